@@ -104,8 +104,6 @@ static int print_line(const struct clients *c, const struct msg_client_add_r *r,
 /* Resolves the path of --only: the parent and name of the export, which may not exist yet. */
 static int find_dir(const struct clients *c, const char *path, struct msg_client_add *ret)
 {
-    struct blocking_client *files;
-    struct wire_attr parent;
     char above[PATH_MAX];
     size_t size = strlen(path);
     while (size > 1 && path[size - 1] == '/')
@@ -120,15 +118,11 @@ static int find_dir(const struct clients *c, const char *path, struct msg_client
         return complain_text(EXIT_USAGE,
                              "--only takes a directory of the cluster, such as /backup");
     (void)snprintf(above, sizeof above, "%.*s", (int)at, path);
-    int code = connect_to(c->cluster, &files);
-    if (code != EXIT_GOOD)
-        return code;
-    int status = blocking_resolve(files, caller_self(), above, &parent);
-    (void)blocking_stop(files);
     ret->path = slice_of(path, size);
-    ret->parent = parent.inode;
     ret->dir = slice_of(path + at, size - at);
-    return status ? complain(status, "%s", above) : EXIT_GOOD;
+    if (slice_equal(ret->dir, slice_str(SNAP_DIR)))
+        return place_refuse_snapped(path);
+    return place_live_dir(c->cluster, above, &ret->parent);
 }
 
 static int complain_add(int status, const char *name, const char *only, const struct err_text *why)
@@ -138,7 +132,7 @@ static int complain_add(int status, const char *name, const char *only, const st
     if (status == -ERR_NOT_EMPTY)
         return complain_text(
             EXIT_REFUSED,
-            "%s has files in it, or attributes\n  name a directory that is not there "
+            "%s has files in it, attributes or snapshots\n  name a directory that is not there "
             "yet, and mv the files into it",
             only);
     if (only && status == -ERR_REFUSED && strcmp(why->text, err_text(status)) == 0)

@@ -72,6 +72,9 @@ check "also in a newer directory" eval 'restore_around && holds "$work/data" ten
 check "exports are named, also if they were moved or have no client" \
     equal "$(take tenants/newer moved 2>&1 | grep -oP 'the export \K\S+' | xargs)" "/tenants/newer/web /tenants/newer/former"
 mv "$M/tenants/newer/web" "$M/tenants"
+for path in .snap .snap/around .snap/around/new; do
+    refuse "$path becomes no export" 7 "cairn snapshot --help" "$cairn" client add odd --only "/tenants/$path"
+done
 check "a snapshot of the export" take tenants/web own
 check "its client sees only that" equal "$(ls "$bound/.snap")" own
 check "thaws a file" mark 0 "$bound/file"
