@@ -53,9 +53,12 @@ check "it has the export" test "$(restic n1 dump latest /exports/cairn/moved/fil
 check "the service has removed its snapshots" has_no_snapshots
 check "the cluster knows its age" wait_for 30 has_age 1
 echo later > "$work/files/later"
+exported() { echo "$1" > "$work/files/again/file" && touch -d @5 "$work/files/again/file"; }
+mkdir "$work/files/again" && exported before
+check "an export" on n1 cairn client add again --only /again
 check "files change" put_files
-on n1 sh -c 'cd /mnt/cairn && cairn client add again --only /again && echo before > again/file && touch -d @5 again/file' > /dev/null
 check "a second copy" copy n1
+exported behind
 on n1 sh -c 'cd /mnt/cairn && echo behind > again/file && touch -d @5 again/file'
 check "a third copy" copy n1
 check "has a change that kept size and mtime" test "$(restic n1 dump latest /exports/cairn/again/file)" = behind
@@ -78,6 +81,10 @@ for host in n1 n2; do pull_plug $host; rm -rf "$work/$host/upper/var/lib/cairn";
 check "the cluster is destroyed; a new one" make_cluster new1 new2
 check "the same settings" configure new1
 check "its service runs too early" copy new1
+check "the export is made again" on new1 sh -c 'cairn client add again --only /again &&
+    mkdir -p /mnt/exports/cairn && mount --bind /mnt/cairn /mnt/exports/cairn'
+check "and restored" restic new1 restore "$good" --target /mnt --include /exports
+on new1 umount /mnt/exports/cairn
 check "the restore" restic new1 restore "$good" --target /mnt --include /cairn
 check "a new mount" on new1 sh -c 'umount /mnt/cairn && cairn mount /etc/cairn /mnt/cairn'
 check "rsync finds no difference" is_equal new1
