@@ -24,3 +24,10 @@ check_PROGRAMS += %D%/security/hostile
 %C%_security_hostile_SOURCES = %D%/security/hostile.h %D%/security/hostile.c %D%/security/hostile_aimed.c \
     %D%/security/hostile_random.c %D%/security/hostile_snapshots.c %D%/security/hostile_values.c
 %C%_security_hostile_LDADD = $(CLIENT_LIBS)
+# Of t0173: the power is cut after each message.
+check_PROGRAMS += %D%/snapshots/cut-at.so
+%C%_snapshots_cut_at_so_SOURCES = %D%/snapshots/cut_at.c
+%C%_snapshots_cut_at_so_CPPFLAGS = -I$(top_srcdir)
+%C%_snapshots_cut_at_so_CFLAGS = $(CAIRN_CFLAGS) -fPIC
+%C%_snapshots_cut_at_so_LDFLAGS = -shared
+%C%_snapshots_cut_at_so_LDADD = -ldl

@@ -1,13 +1,14 @@
-"""Interrupts a thaw at a chosen moment. strace slows the chunkservers' writes and flushes, and shows how far they are."""
+"""Interrupts a thaw at a chosen moment. cut_at.c counts its messages. strace slows the chunkservers, and shows how far they are."""
 import contextlib, fcntl, glob, os, re, signal, struct, subprocess
 
 from chunk_files import HEADER, Chunk
 from cluster import wait_for
 from frozen import BLOCK, FIRST, MIB, WORK, ask, chunk_pattern, clone, copies_of, opened, patched, put, read, run_step, stored, write
 
-SIZE = 8 * MIB
+SIZE = int(os.environ.get('THAW_MIB', 8)) * MIB
 AT, NEW = SIZE - BLOCK, bytes(BLOCK)  # the write that thaws. A copier comes there last
 DELAY_US = 100000
+COUNTED = 'meta_thaw|meta_commit|meta_open_r|meta_entry_r|chunk_thaw|chunk_write|chunk_change|chain_op|chunk_write_r|done_r'
 EXT4_IOC_SHUTDOWN, WITHOUT_FLUSH = 0x8004587d, 2
 pids = {row['name']: row['pid'] for row in ask('dev', 'status')}
 servers = [name for name in pids if name[0] == 'c']
@@ -69,15 +70,27 @@ def cut_power():
             os.kill(pid, signal.SIGKILL)
 
 
-def cut_in_copy(moment):
-    make_clone(moment)
-    with slow_disks():
-        thaw = Thaw(moment)
-        chunk = thaw.reach({'begun': 0, 'half': SIZE // 2, 'copied': SIZE, 'flushed': SIZE}[moment])
-        if moment == 'flushed':
-            os.kill(pids['m1'], signal.SIGSTOP)
-            until(lambda: all(re.search(rf'fdatasync\(.*/{chunk}>|syncfs\(', trace(server)) for server in servers))
+def cut_after_message(number):
+    """Of the thaw, the write and its fsync. The file NUMBER.synced tells that the program has ended well before."""
+    table = read(f'{os.path.dirname(__file__)}/../../../common/wire/messages.tbl').decode()
+    names = {int(code, 16): name for code, name in re.findall(rf'MSG\((\w+), ({COUNTED}),', table)}
+    make_clone(number)
+    with opened(f'{WORK}/control') as control:
+        def state():
+            return dict(zip(('target', 'count', 'is_cut', 'code'), struct.unpack('4I', os.pread(control, 16, 0))))
+
+        write(control, bytes(16) + bytes(code in names for code in range(1 << 16)))
+        write(control, struct.pack('I', int(number)))
+        writer = Thaw(number).writer
+        until(lambda: state()['is_cut'] or writer.poll() is not None)
+        if writer.poll() == 0:
+            put(f'{WORK}/{number}.synced', b'')
+        else:
+            assert state()['is_cut']
         cut_power()
+        assert state()['count'] > 0
+        print(f'# after {names.get(state()["code"], "all messages")}')
+        write(control, bytes(4))
 
 
 def cut_after_write(moment):
@@ -85,8 +98,6 @@ def cut_after_write(moment):
     fd = os.open(f'{FIRST}/{moment}', os.O_RDWR)
     write(fd, NEW, AT)
     assert copies_of(fd), 'the write has not waited for its thaw'
-    if moment == 'synced':
-        os.fsync(fd)
     cut_power()
 
 
@@ -98,13 +109,13 @@ def cut_after_clone(moment):
 
 
 def cut(moment):
-    {'committed': cut_after_write, 'synced': cut_after_write, 'cloned': cut_after_clone}.get(moment, cut_in_copy)(moment)
+    {'committed': cut_after_write, 'cloned': cut_after_clone}.get(moment, cut_after_message)(moment)
 
 
 def is_whole(moment):
     old, seen = read(f'{WORK}/{moment}'), read(f'{FIRST}/{moment}')
     new = patched(old, AT, NEW)
-    assert seen in {'synced': [new], 'cloned': [old]}.get(moment, [old, new])
+    assert seen in ([old] if moment == 'cloned' else [new] if os.path.exists(f'{WORK}/{moment}.synced') else [old, new])
     put(f'{FIRST}/{moment}', b'again')
     assert stored(moment) == patched(seen, 0, b'again')
     assert stored(f'{moment}.source') == old
