@@ -1,6 +1,7 @@
 #!/bin/bash
-# What snapshots and clones cost (docs/internals/snapshots.md). As root.
+# What snapshots and clones cost (docs/guide/performance.md). As root.
 #   tests/bench/snapshots.sh [BUILD]      FILES=1000000 (empty)  CLONE_GIB=100  SIZE_MIB=512  NF=4000  RUNS=3
+# PLAIN=1 measures only the lines without snapshots, so BUILD may be of an older release.
 # The cloned file has one block in each chunk: the time of a clone depends on the number of slots alone.
 bench=$(cd "$(dirname "$0")" && pwd)
 CAIRN_BUILD=$(cd "${1:-$bench/../../build/release}" && pwd)
@@ -54,6 +55,7 @@ lines() { # DIRECTORY
     done
 }
 lines plain
+[ -z "${PLAIN:-}" ] || exit 0
 lines covered
 
 dd if=/dev/urandom of="$M/thaw/file" bs=1M count=64 conv=fsync status=none
