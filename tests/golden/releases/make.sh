@@ -22,8 +22,18 @@ echo restorable > "$M/removed/file"
 check "quotas" sh -c "'$cairn' quota set '$M/limited' --size 1M --files 100 && '$cairn' quota set '$M/removed' --size 2M"
 check "a directory without a trash" "$cairn" trash off "$M/limited/scratch"
 check "a tree with a quota in the trash" sh -c "rm -r '$M/removed' && sync '$M'"
+mkdir "$M/kept" "$M/scheduled"
+yes shared | head -c 2M > "$M/kept/source"
+for name in clone thawed removed; do check "a clone" "$cairn" cp cairn:/kept/source "cairn:/kept/$name"; done
+python3 "$lib/tree.py" "$M/kept" > "$D/snapshot"
+check "a snapshot" "$cairn" snapshot create "$M/kept" first
+check "a schedule" "$cairn" snapshot schedule "$M/scheduled" --weekly 2
+check "a thaw, and saved rows" sh -c "cd '$M/kept' && echo more >> thawed && rm removed && sync thawed ."
 for node in m1 m2 m3; do check "a checkpoint of $node" "$cairn" meta checkpoint --node $node; done
 # These are in the log only.
+check "another snapshot" "$cairn" snapshot create "$M/kept" second
+check "a put, a clone and a thaw" sh -c "cd '$M/kept' && '$cairn' cp '$D/snapshot' cairn:/kept/put && cp source late && echo more >> source && sync source"
+check "a sweep" "$cairn" snapshot rm "$M/kept" second --yes
 mv "$M/three/file" "$M/three/renamed"
 echo later > "$M/later"
 echo gone > "$M/gone"
@@ -33,7 +43,7 @@ sync "$M"
 python3 "$lib/tree.py" "$M" > "$D/listing"
 "$cairn" umount "$M"
 check "all stops" cluster_down
-tar -C "$D" -cSf "$work/all.tar" key listing m{1,2,3}/data c{1,2,3}/data
+tar -C "$D" -cSf "$work/all.tar" key listing snapshot m{1,2,3}/data c{1,2,3}/data
 cluster_up
 check "a backup" "$cairn" meta backup "$work/backup"
 tar -C "$work" -rf "$work/all.tar" backup

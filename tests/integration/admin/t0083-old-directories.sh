@@ -3,7 +3,9 @@
 . "$(dirname "$0")/../../lib/integration.sh"
 begin t0083-old-directories
 export CAIRN_CLUSTER=$D CAIRN_DEV=$D
-is_as_listed() { python3 "$lib/tree.py" "$M" | diff -a "$D/listing" -; }
+shows() { python3 "$lib/tree.py" "$M/$1" | diff -a "$2" -; } # DIRECTORY LISTING
+# Releases before 0.4.0 have no snapshot.
+is_as_listed() { shows . "$D/listing" && { [[ $release = 0.[23].* ]] || shows kept/.snap/first "$D/snapshot"; }; }
 unpack() { cluster_down; rm -rf "$D"/[cm][0-9]/data "$D/backup"; tar -C "$D" -xf "$1"; }
 . "$lib/wrong_clock.sh"
 # The servers start at the archive's time. A day later its trash would expire.
@@ -31,6 +33,9 @@ for archive in "$top"/tests/golden/releases/*.tar.xz; do
     fi
     check "$release: files can be changed" sh -c "echo more >> '$M/later' && sync '$M/later' && rm -r '$M/tree/holes'"
     check "$release: it gets its sums" wait_for 30 python3 "$lib/quota.py" sums "$cairn" "$M" "$M"
+    python3 "$lib/tree.py" "$M/three" > "$work/three"
+    check "$release: a snapshot of old files" wait_for 30 "$cairn" snapshot create "$M/three" new
+    check "$release: keeps them" eval 'echo other 1<> "$M/three/renamed" && sync "$M/three/renamed" && shows three/.snap/new "$work/three"'
     check "$release: and a quota" "$cairn" quota set "$M/tree" --files 1
     refuse "$release: which holds" 1 'quota exceeded' touch "$M/tree/one-more"
     check "$release: no file is damaged" "$cairn" damage ls
