@@ -73,11 +73,12 @@ static int judge(struct walk *w, const struct seen *s)
         return 0;
     return WRONG(w,
                  "directory %llu: sums/recount: bytes %llu/%llu files %llu/%llu directories "
-                 "%llu/%llu",
+                 "%llu/%llu orphans %llu/%llu",
                  (unsigned long long)s->number, (unsigned long long)totals_bytes(sums.total),
                  (unsigned long long)totals_bytes(s->recount), (unsigned long long)sums.total.files,
                  (unsigned long long)s->recount.files, (unsigned long long)sums.total.dirs,
-                 (unsigned long long)s->recount.dirs);
+                 (unsigned long long)s->recount.dirs, (unsigned long long)sums.total.orphans.files,
+                 (unsigned long long)s->recount.orphans.files);
 }
 
 int walk_sums(struct walk *w)

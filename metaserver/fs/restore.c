@@ -3,6 +3,7 @@
 #include "metaserver/fs/restore.h"
 
 #include "metaserver/fs/state.h"
+#include "metaserver/fs/sums.h"
 
 #include "common/base/banned.h"
 
@@ -150,6 +151,7 @@ static int sweep_all(struct op *o)
             return status;
         o->removed_rows = 0;
         int swept = op_sweep(o, &(struct msg_sweep){0});
+        sums_flush(o);
         bytes_clear(o->reply);
         has_more = fs_has_leftovers(o->view);
         status = fs_commit_batch(o->fs);
@@ -204,6 +206,7 @@ int fs_restore(struct fs *fs, struct shard_table *take_newest, const struct fs_s
     cancel_jobs(&o);
     replace_table(&o, take_newest);
     end_sessions(&o);
+    sums_flush(&o); /* their orphans leave the quotas */
     skip_numbers(&fs->state, seen);
     (void)op_config_set(
         &o, &(struct msg_config_set){.name = slice_str("hold_deletes"), .value = slice_str("1")});

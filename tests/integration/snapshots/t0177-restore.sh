@@ -12,7 +12,10 @@ mkdir "$M"/{later,removed,kept,planned}
 for name in later/{thawed,half} removed/{written,idle} kept/file source; do put "$work/old" "$M/$name"; done
 check "a clone and two snapshots" eval 'cp "$M/source" "$M/clone" && sync "$M/clone" && take removed s && take kept s'
 mapfile -t deleted < <(for name in later/{thawed,half} removed/written source; do copies_of "$name"; done)
-check "a backup" "$cairn" meta backup "$work/backup"
+mkdir "$M/limited" && "$cairn" quota set "$M/limited" --size 1G > /dev/null && put "$work/old" "$M/limited/orphan"
+exec 7< "$M/limited/orphan" && rm "$M/limited/orphan" && sync "$M/limited"
+check "a backup, with an orphan below a quota" "$cairn" meta backup "$work/backup"
+exec 7<&-
 
 check "files thaw under a later snapshot, which is removed" eval 'take later s && mark 1 "$M"/later/* && drop later s'
 check "a snapshot is removed, and then its file is written" eval 'drop removed s && mark 1 "$M/removed/written"'
