@@ -3,6 +3,7 @@
  * chunks"). */
 #include <stdlib.h>
 
+#include "common/base/xalloc.h"
 #include "metaserver/fs/restore.h"
 #include "metaserver/fs/shared.h"
 
@@ -179,21 +180,52 @@ static bool follow_move(struct op *o, struct inode *i, const struct fs_found *ch
     return false;
 }
 
-/* Each slot whose chunk is gone takes the newest one that may be its copy. True if any does. */
+/* The table that the file has now. Thaws after a move leave no whole generation there, but still a
+ * chunk for each slot. */
+static uint8_t present_table(const struct inode *i, const struct fs_found *chunks, size_t count)
+{
+    struct fs_found *its = xcalloc(count, sizeof *its);
+    uint8_t found = i->copies;
+    unsigned tried = 1u << i->copies;
+    for (const struct fs_found *next = chunks; next < chunks + count && found == i->copies;
+         next++) {
+        size_t total = 0, slots = 0;
+        if ((tried & 1u << next->copies) || is_of_a_move(i, next->id.generation))
+            continue;
+        tried |= 1u << next->copies;
+        for (size_t n = 0; n < count; n++)
+            if (chunks[n].copies == next->copies)
+                its[total++] = chunks[n];
+        qsort(its, total, sizeof *its, by_slot);
+        for (size_t n = 0; n < total; n += run_length(its + n, total - n, by_slot))
+            its[slots++] = its[n];
+        if (replaces(i, its, slots))
+            found = next->copies;
+    }
+    free(its);
+    return found;
+}
+
+/* Each slot whose chunk is gone takes the newest one that may be its copy. After a move all slots
+ * do. True if any does. */
 static bool follow_thaws(struct op *o, struct inode *i, const struct fs_found *chunks, size_t count)
 {
     uint32_t highest = 0;
+    uint8_t copies = present_table(i, chunks, count);
     struct rec_chunk_slot slot;
     for (const struct fs_found *chunk = chunks; chunk < chunks + count; chunk++) {
-        if (!may_be_thawed(chunk, i) || chunk_get(o->view, i, chunk->id.index, &slot) != 0 ||
+        bool is_copy = copies == i->copies ? may_be_thawed(chunk, i) : chunk->copies == copies;
+        if (!is_copy || chunk_get(o->view, i, chunk->id.index, &slot) != 0 ||
             (slot.origin == 0 && slot.generation >= chunk->id.generation))
             continue;
         slot_replace(o, i, &slot, chunk->id.generation);
         highest = slot.generation > highest ? slot.generation : highest;
     }
-    if (highest != 0)
-        i->chunk_generation = highest;
-    return highest != 0;
+    if (highest == 0)
+        return false;
+    copies_set(o->fs, i, copies);
+    i->chunk_generation = highest;
+    return true;
 }
 
 size_t restore_follow_file(struct op *o, const struct fs_found *chunks, size_t count,

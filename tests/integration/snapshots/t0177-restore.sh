@@ -8,10 +8,11 @@ traced=1
 command -v strace > /dev/null || { skip "half a thaw" "needs strace"; exit 0; }
 start --chunk 2
 head -c 8M /dev/urandom > "$work/old" && cp "$work/old" "$work/new" && mark 1 "$work/new"
-mkdir "$M"/{later,removed,kept,planned}
+mkdir "$M"/{later,removed,kept,planned,moved}
+mark 0 {"$work","$M/moved"}/two && mark 16384 {"$work","$M/moved"}/two
 for name in later/{thawed,half} removed/{written,idle} kept/file source; do put "$work/old" "$M/$name"; done
 check "a clone and two snapshots" eval 'cp "$M/source" "$M/clone" && sync "$M/clone" && take removed s && take kept s'
-mapfile -t deleted < <(for name in later/{thawed,half} removed/written source; do copies_of "$name"; done)
+mapfile -t deleted < <(for name in later/{thawed,half} removed/written source moved/two; do copies_of "$name"; done)
 mkdir "$M/limited" && "$cairn" quota set "$M/limited" --size 1G > /dev/null && put "$work/old" "$M/limited/orphan"
 exec 7< "$M/limited/orphan" && rm "$M/limited/orphan" && sync "$M/limited"
 check "a backup, with an orphan below a quota" "$cairn" meta backup "$work/backup"
@@ -20,6 +21,9 @@ exec 7<&-
 check "files thaw under a later snapshot, which is removed" eval 'take later s && mark 1 "$M"/later/* && drop later s'
 check "a snapshot is removed, and then its file is written" eval 'drop removed s && mark 1 "$M/removed/written"'
 check "source and clone thaw, and a file whose snapshot stays" mark 1 "$M"/{source,clone,kept/file}
+check "a file of two chunks gets other replicas" "$cairn" replicas set --wait 1 "$M/moved/two"
+deleted+=("$(copies_of moved/two | grep '/data/1-.*\.0\.[^.]*$')")
+check "then one of them thaws" eval 'take moved s && mark 0 "$M/moved/two" && drop moved s'
 check "the old chunks are deleted" wait_for 60 are_gone "${deleted[@]}"
 check "another snapshot" take later again
 unsupervise "$M"
@@ -30,6 +34,7 @@ lose_metadata
 restore
 
 for name in later/{thawed,half} removed/written source clone; do check "$name has its newer chunk" holds "$work/new" "$name"; done
+check "the moved file has both chunks" holds "$work/two" moved/two
 check "a file whose old chunk is there is whole" eval 'holds "$work/old" kept/file || holds "$work/new" kept/file'
 refuse "the removed snapshot shows no newer bytes" 2 "Input/output error" cmp "$work/old" "$M/removed/.snap/s/written"
 refuse "its loss is listed" 1 "^/removed/.snap/s/written " "$cairn" damage ls
