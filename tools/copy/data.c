@@ -200,6 +200,7 @@ static int skip_holes(struct compared both[2], uint64_t size, uint64_t *at)
         int status = *at < f->end
                          ? 0
                          : f->file->side->ops->next_data(f->file, *at, size, &f->begin, &f->end);
+        f->file->is_unread |= status != 0;
         if (status != 0)
             return status;
         data = f->begin < data ? f->begin : data;
@@ -213,6 +214,7 @@ static int compare_piece(struct compared both[2], uint64_t at, size_t size)
     for (struct compared *f = both; f < both + 2; f++) {
         size_t got = 0;
         int status = f->file->side->ops->read(f->file, at, size, f->block, &got);
+        f->file->is_unread |= status != 0;
         if (status != 0 || got != size)
             return status != 0 ? status : COPY_DIFFERS;
     }

@@ -137,7 +137,8 @@ static int fill(struct bulk_copy *c, struct side_file *from, struct node *from_n
         status = ops->finish(to->file, now->size);
     if (status == 0)
         status = copy_attributes(c, from_node, to);
-    if (status == 0 && c->options.verify)
+    /* A clone has read nothing, so its source may be damaged. */
+    if (status == 0 && (c->options.verify || (c->options.checksum && from->is_cloned)))
         status = copy_compare(c, from, to->file, now->size);
     return status;
 }

@@ -30,6 +30,11 @@ refuse "the scrub tells of damage" 1 "damaged" "$cairn" scrub --wait
 for name in {,/d}/{rotten,gone} /d/.snap/monday/{rotten,gone,old}; do check "$name is listed" grep "^$name " "$work/list"; done
 check "no sound file is" eval '! grep -E "/(sound|stalled)" "$work/list"'
 
+mkdir "$M"/{bad,good} && cp "$M/rotten" "$M/bad/file" && put "$work/data" "$M/good/file" && touch -d @5 "$M"/{bad,good}/file && sync "$M"
+refuse "sync --checksum tells of a damaged source" 6 "file" "$cairn" sync --checksum cairn:/bad cairn:/good
+check "and keeps the good target" holds "$work/data" good/file
+rm -r "$M/bad" && purge_trash
+
 is_lost() { refuse "$1" 1 "Input/output error" dd if="$M/$2" of=/dev/null bs=4k skip=2 count=1 iflag=direct; }
 check "a write beside the lost block" mark 3 "$work/data" "$M/rotten"
 is_lost "leaves it lost" rotten
