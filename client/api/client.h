@@ -402,10 +402,11 @@ void client_fallocate(struct client_handle *h, const struct client_caller *who,
 typedef void client_clone_fn(void *arg, int status, uint64_t size);
 /* Appends up to `size` bytes from `offset` of `from` to `to`, and moves no data.
  * -ERR_NOT_SUPPORTED: nothing was done, and the caller must copy. docs/internals/snapshots.md has
- * the conditions. Both handles belong to one client. */
+ * the conditions. Both handles belong to one client. `is_unwanted` is NULL, or borrowed until
+ * `done`. Setting it cancels a clone that later calls could still overtake: -ERR_CANCELLED. */
 void client_clone(struct client_handle *from, struct client_handle *to,
                   const struct client_caller *who, uint64_t offset, uint64_t size,
-                  client_clone_fn *done, void *arg);
+                  const bool *is_unwanted, client_clone_fn *done, void *arg);
 
 enum client_seek { CLIENT_SEEK_DATA, CLIENT_SEEK_HOLE };
 typedef void client_seek_fn(void *arg, int status, uint64_t offset);

@@ -18,7 +18,7 @@ struct clone {
     struct client_file *from, *to; /* references */
     struct client_caller who;
     uint64_t offset, size, pause_ms, lock_losses;
-    uint64_t version; /* of the target after the last try; 0 before the first */
+    const bool *is_unwanted;
     struct loop_timer timer;
     client_clone_fn *done;
     void *arg;
@@ -42,9 +42,8 @@ void clone_begin(struct resize *r)
     const struct clone *k = r->arg;
     if (resize_has_lost_deleg(r))
         resize_finish(r, -ERR_ASK_AGAIN, NULL);
-    else if (k->version != 0 &&
-             k->version != r->f->attr.version) /* the caller may be killed, and others at work */
-        resize_finish(r, -ERR_NOT_SUPPORTED, NULL);
+    else if (k->is_unwanted && *k->is_unwanted) /* other programs may use the file by now */
+        resize_finish(r, -ERR_CANCELLED, NULL);
     else
         slots_request(r,
                       MESSAGE(meta_clone, .caller = meta_caller(&r->who), .inode = r->f->inode,
@@ -72,7 +71,6 @@ static void on_tried(void *arg, int status)
         return;
     }
     list_append(&k->to->data->clones, &k->node);
-    k->version = k->to->attr.version;
     loop_timer_start_ms(&k->timer, k->pause_ms);
     k->pause_ms *= 2;
 }
@@ -128,7 +126,7 @@ static bool may_work(const struct client_file *from, const struct client_file *t
 
 void client_clone(struct client_handle *from, struct client_handle *to,
                   const struct client_caller *who, uint64_t offset, uint64_t size,
-                  client_clone_fn *done, void *arg)
+                  const bool *is_unwanted, client_clone_fn *done, void *arg)
 {
     CHECK_OBJ(from, CLIENT_HANDLE_MAGIC);
     CHECK_OBJ(to, CLIENT_HANDLE_MAGIC);
@@ -148,6 +146,7 @@ void client_clone(struct client_handle *from, struct client_handle *to,
                         .size = size,
                         .pause_ms = PAUSE_FIRST_MS,
                         .lock_losses = c->lock_losses,
+                        .is_unwanted = is_unwanted,
                         .done = done,
                         .arg = arg};
     list_init(&k->node);

@@ -22,10 +22,12 @@ void ops_copy_range(fuse_req_t req, fuse_ino_t from_inode, off_t from_offset,
 {
     (void)from_inode, (void)to_inode;
     struct client_caller who = request_anybody(req);
-    if (flags != 0 || from_offset != to_offset || to_offset < 0)
+    if (flags != 0 || from_offset != to_offset || to_offset < 0) {
         fuse_reply_err(req, EOPNOTSUPP);
-    else
-        client_clone(open_file_of(req, from)->handle, open_file_of(req, to)->handle, &who,
-                     (uint64_t)to_offset, size < UINT32_MAX ? size : UINT32_MAX, on_cloned,
-                     request_new(req));
+        return;
+    }
+    struct request *r = request_new(req);
+    client_clone(open_file_of(req, from)->handle, open_file_of(req, to)->handle, &who,
+                 (uint64_t)to_offset, size < UINT32_MAX ? size : UINT32_MAX, &r->append.is_unwanted,
+                 on_cloned, r);
 }

@@ -441,7 +441,7 @@ static void on_found(void *arg, int status, uint64_t offset)
 static int cluster_clone(struct side_file *from, struct side_file *to, uint64_t size)
 {
     struct answer a = ask(to->side);
-    client_clone(from->handle, to->handle, to->side->who, to->end, size, on_found, &a);
+    client_clone(from->handle, to->handle, to->side->who, to->end, size, NULL, on_found, &a);
     int status = wait_for(to->side, &a);
     if (status == 0) {
         from->is_cloned = true;

@@ -13,6 +13,9 @@ else
     skip "a stalled copier" "needs strace"
 fi
 
+step "a killed program clones nothing later" thaws kill_cloner
+check "all are in sync again" wait_for 60 all_copies
+
 head -c 2M /dev/urandom > "$work/data"
 mkdir "$M/d"
 for name in rotten gone old sound; do put "$work/data" "$M/d/$name"; done

@@ -147,6 +147,37 @@ def stall_copier():
     assert stored('stalled') == new
 
 
+@contextlib.contextmanager
+def stopped(*names):
+    for name in names:
+        os.kill(pids[name], signal.SIGSTOP)
+    try:
+        yield
+    finally:
+        for name in names:
+            os.kill(pids[name], signal.SIGCONT)
+
+
+def kill_cloner():
+    """It dies while its clone waits for the fsync of the source."""
+    with opened(f'{FIRST}/unsynced') as source:
+        write(source, os.urandom(2 * MIB))
+    with opened(f'{FIRST}/unsynced', os.O_RDONLY) as source, opened(f'{FIRST}/target') as target:
+        with stopped(*servers):
+            if (pid := os.fork()) == 0:
+                os.copy_file_range(source, target, 2 * MIB, 0, 0)
+                os._exit(0)
+            until(lambda: read(f'/proc/{pid}/syscall').split()[5:6] == [hex(2 * MIB).encode()])
+            os.kill(pid, signal.SIGKILL)
+            until(lambda: b'VmSize' not in read(f'/proc/{pid}/status'))  # its call has ended
+            os.ftruncate(target, 0)
+        os.waitpid(pid, 0)
+        os.fsync(source)
+        assert not wait_for(2, lambda: stored('target'))  # a clone tries so long
+        write(target, b'own')
+    assert stored('target') == b'own'
+
+
 def leave_half(name):
     """Kills the mount and the chunkservers."""
     with slow_disks():

@@ -213,9 +213,9 @@ void client_truncate(struct client_handle *h, const struct client_caller *who, u
 
 void client_clone(struct client_handle *from, struct client_handle *to,
                   const struct client_caller *who, uint64_t offset, uint64_t size,
-                  client_clone_fn *done, void *arg)
+                  const bool *is_unwanted, client_clone_fn *done, void *arg)
 {
-    (void)from, (void)to, (void)who, (void)offset, (void)size;
+    (void)from, (void)to, (void)who, (void)offset, (void)size, (void)is_unwanted;
     done(arg, -ERR_NOT_SUPPORTED, 0);
 }
 
