@@ -326,6 +326,11 @@ static void run_call(struct data_call *call)
     if (call->has_waited) /* for others: its own time begins now */
         call->deadline_ms = client_deadline(call->f->c);
     int status = call->kind == CALL_WRITE || call->kind == CALL_RESIZE ? pass_steps(call) : 0;
+    if (status < 0 && call->is_writeback && !delegs_was_lost(call->f->c, call->f->inode)) {
+        file_fail(call->f,
+                  status); /* the kernel calls the page clean, and soon forgets the error */
+        file_tell_dropped(call->f, status);
+    }
     if (status < 0)
         refuse(call, status);
     if (status != 0)

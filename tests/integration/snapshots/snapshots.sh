@@ -19,8 +19,8 @@ prepare() { # OPTIONS of cluster_up
     export CAIRN_CLUSTER=$D CAIRN_DEV=$D TOOL=$cairn WORK=$work
 }
 start() { prepare "$@"; cluster_up; }
-mount_at() { # DIRECTORY [CLUSTER]
-    mkdir "$1" && mounts+=("$1") && "$build/fuse/cairn-mount" "${2:-$D}" "$1" -o log="$1.log" || { not_ok "another mount"; exit 1; }
+mount_at() { # DIRECTORY [CLUSTER [OPTIONS...]]
+    mkdir "$1" && mounts+=("$1") && "$build/fuse/cairn-mount" "${2:-$D}" "$1" -o log="$1.log" "${@:3}" || { not_ok "another mount"; exit 1; }
 }
 second_pid() { pgrep -of "cairn-mount $D $second "; }
 # step NAME MODULE FUNCTION ARGUMENTS...: a step that is written in Python.

@@ -14,6 +14,11 @@ else
 fi
 
 step "a killed program clones nothing later" thaws kill_cloner
+check "the servers are back" wait_for 60 all_copies
+mount_at "$second" "$D" -o timeout=5s
+step "a write-back that fails at the gate is told by the next fsync" thaws lose_page
+check "and by the log" grep dropped "$second.log"
+"$cairn" umount --force "$second" > /dev/null 2>&1
 check "all are in sync again" wait_for 60 all_copies
 
 head -c 2M /dev/urandom > "$work/data"

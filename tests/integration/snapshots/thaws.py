@@ -1,9 +1,10 @@
 """Interrupts a thaw at a chosen moment. cut_at.c counts its messages. strace slows the chunkservers, and shows how far they are."""
-import contextlib, fcntl, glob, os, re, signal, struct, subprocess
+import contextlib, fcntl, glob, mmap, os, re, signal, struct, subprocess
 
 from chunk_files import HEADER, Chunk
 from cluster import wait_for
-from frozen import BLOCK, FIRST, MIB, WORK, ask, chunk_pattern, clone, copies_of, opened, patched, put, read, run_step, stored, write
+from frozen import (BLOCK, FIRST, MIB, SECOND, WORK, ask, chunk_pattern, clone, copies_of, drop, error_of, opened, patched, put, read, run_step,
+                    stored, take, write)
 
 SIZE = int(os.environ.get('THAW_MIB', 8)) * MIB
 AT, NEW = SIZE - BLOCK, bytes(BLOCK)  # the write that thaws. A copier comes there last
@@ -176,6 +177,19 @@ def kill_cloner():
         assert not wait_for(2, lambda: stored('target'))  # a clone tries so long
         write(target, b'own')
     assert stored('target') == b'own'
+
+
+def lose_page():
+    """The write-back needs a renewal, and the leader does not reply within the second mount's timeout."""
+    put(f'{SECOND}/mapped', b'old')
+    with opened(f'{SECOND}/mapped') as fd, mmap.mmap(fd, 3) as mapping:
+        mapping[:] = b'new'
+        take('', 'mapped')
+        with stopped('m1'):
+            assert error_of(mapping.flush)
+        drop('', 'mapped')
+        with opened(f'{SECOND}/mapped') as other:
+            assert error_of(lambda: os.fsync(other)) and error_of(lambda: os.fsync(fd))
 
 
 def leave_half(name):
