@@ -112,6 +112,8 @@ static void on_reply(struct meta_op *op, int status, struct rpc_reply *reply)
     status = slots_receive(op, status, reply);
     if (resize_is_abandoned(r))
         return;
+    if (status != 0 && resize_has_lost_deleg(r))
+        status = -ERR_ASK_AGAIN;
     if (status == 0 && (decode_meta_open_r(reply->body, &told) != 0 || told.chunks.count == 0))
         status = -ERR_STALE_HANDLE; /* a tool has truncated the file */
     struct chunk_place place = file_locate(r->f, (uint64_t)r->thaw.index * CHUNK_SIZE);
