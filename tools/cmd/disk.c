@@ -159,7 +159,10 @@ static int check_old(struct change *c, const char *name)
     uint64_t last = 0;
     size_t size = strlen(c->disks.server);
     int status = targets_choose(&c->status, &name, 1, true, &c->old, &why);
-    if (status == -ERR_NO_ENTRY && host_disks_find(&c->disks, name)) { /* only its line is left */
+    const struct host_disk *line = host_disks_find(&c->disks, name);
+    if (line && strcmp(line->name, name) != 0)
+        return complain_text(EXIT_USAGE, "%s is a path; name the old disk as %s", name, line->name);
+    if (status == -ERR_NO_ENTRY && line) { /* only its line is left */
         (void)snprintf(c->old.text, sizeof c->old.text, "%s", name);
         return EXIT_GOOD;
     }

@@ -30,6 +30,7 @@ umount /mnt/b
 new_disk /mnt/c
 refuse "a disk is replaced on its own server" 7 "this machine is n2" on n2 cairn target replace n1 /mnt/c
 refuse "and not by itself" 7 "still in use" on n1 cairn target replace n1 /mnt/n1
+refuse "its path is not its name" 2 "name the old disk as n1" on n1 cairn target replace /mnt/n1/cairn /mnt/c
 interrupt() { # PATTERN COMMAND...: kills it when it has said that
     "${@:2}" > "$work/said" 2>&1 &
     wait_for 60 grep "$1" "$work/said" && kill -9 $! || ! cat "$work/said"
