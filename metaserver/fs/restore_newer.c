@@ -10,6 +10,9 @@
 #include "common/base/banned.h"
 
 #define ORDER(a, b) (((a) > (b)) - ((a) < (b)))
+/* A client can give a chunk any id, and a file's generation must not wrap. This is well above what
+ * restore.c raises honest files to. */
+#define FORGED_FROM (UINT32_MAX / 8 * 7)
 
 static int by_inode(const void *left, const void *right)
 {
@@ -106,8 +109,8 @@ static int sift_slot(struct fs_view *v, const struct fs_found *chunks, size_t co
         struct fs_found one = chunks[n];
         one.has_old = has_old;
         one.is_in_backup = is_slot_chunk(&one, &i, &slot);
-        bool is_successor =
-            (may_be_moved(&one, &i) || may_be_thawed(&one, &i)) && one.length >= slot.length;
+        bool is_successor = (may_be_moved(&one, &i) || may_be_thawed(&one, &i)) &&
+                            one.length >= slot.length && one.id.generation < FORGED_FROM;
         bool is_news = slot.generation != 0 && (one.is_in_backup ? one.is_newer : is_successor);
         one.is_origin = !is_news && shared_exists(v, one.id);
         if (is_news || one.is_origin)

@@ -171,6 +171,13 @@ static void thawed_chunks_are_found(void)
     CU_ASSERT(restored.written_count == 1 && !(after.mode & S_ISUID));
     CU_ASSERT_EQUAL(AFTER(OLD(0, 4096), OLD(1, 10), THAWED(1, 3, 10)), 1);
     CU_ASSERT_EQUAL(AFTER(OLD(0, 4096), THAWED(1, 3, 9)), 1);
+    /* Forged. */
+    CU_ASSERT_EQUAL(AFTER(OLD(0, 4096), THAWED(1, UINT32_MAX, 10)), 1);
+    CU_ASSERT_EQUAL(AFTER(NEW(0, UINT32_MAX, 4096), NEW(1, UINT32_MAX, 10)), 1);
+    /* It was moved, and then thawed. The chunks of one slot make no move. */
+    CU_ASSERT_EQUAL(AFTER(NEW(0, FIRST, 4096), NEW(1, FIRST + 3, 10)), FIRST + 3);
+    CU_ASSERT(restored.written_count == 1 && after.copies == COPIES);
+    CU_ASSERT_EQUAL(AFTER(NEW(1, FIRST, 10), NEW(1, FIRST + 3, 10)), 1);
     /* It was frozen, and then moved. */
     CU_ASSERT_EQUAL(AFTER(NEW(0, FIRST + 1, 4096), NEW(1, FIRST + 1, 10)), FIRST + 1);
     CU_ASSERT(restored.written_count == 1 && !(after.mode & S_ISUID));
