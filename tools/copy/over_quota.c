@@ -161,10 +161,47 @@ static bool all_fit(struct bulk_copy *c, struct copy_job *const *jobs, bool with
     return *jobs == NULL;
 }
 
+static int read_file(struct bulk_copy *c, struct dir *in, const char *name, struct entry entry)
+{
+    struct side_file *file;
+    struct entry now;
+    int status = in->side->ops->open(in, name, &entry, &file, &now);
+    if (status != 0)
+        return status;
+    status = copy_compare(c, file, file, now.size);
+    in->side->ops->close(file);
+    return status;
+}
+
+/* Reads a file or a tree of the source. If it was renamed there, a victim is its only other copy.
+ */
+static bool is_readable(struct bulk_copy *c, struct dir *in, const char *name, struct entry entry,
+                        unsigned depth)
+{
+    struct names names = {0};
+    struct dir *d;
+    if (S_ISREG(entry.mode) && read_file(c, in, name, entry) != 0) {
+        copy_note(c, in, name, "cannot be read, so no old name makes room for it");
+        return false;
+    }
+    if (!S_ISDIR(entry.mode))
+        return true;
+    if (depth == MEASURED_DEPTH_MAX || in->side->ops->enter(in, name, &entry, &d) != 0)
+        return false;
+    bool is_good = d->side->ops->list(d, &names) == 0;
+    for (size_t i = 0; is_good && i < names.count; i++)
+        is_good = is_readable(c, d, names.items[i].name, names.items[i].entry, depth + 1);
+    names_release(&names);
+    dir_drop(d);
+    return is_good;
+}
+
 bool over_quota_needs_victims(struct bulk_copy *c)
 {
     struct copy_job **jobs = in_order(c);
     bool needs = !all_fit(c, jobs, false) && all_fit(c, jobs, true);
+    for (struct copy_job **j = jobs; needs && *j; j++)
+        needs = is_readable(c, (*j)->in->from, (*j)->name, (*j)->from, 0);
     free(jobs);
     return needs;
 }
