@@ -82,6 +82,27 @@ static int parse_filter(const struct arguments *a, struct trash_filter *ret)
     return EXIT_GOOD;
 }
 
+/* A directory on the way may have been removed, and made again. The old one's entries show only
+ * from above. */
+static int look_wider(struct run *r, const struct trash_filter *filter)
+{
+    struct trash_top top;
+    struct trash_listing wider = {0};
+    if (trash_top_above(r->client, r->word, &top) != EXIT_GOOD)
+        return -ERR_STALE_HANDLE;
+    int status = trash_top_widen(&top) ? trash_listing_fetch(&wider, &top, filter) : 0;
+    bool has_more = wider.chosen_count > r->listing.chosen_count;
+    wider.is_off = r->listing.is_off;
+    trash_listing_release(has_more ? &r->listing : &wider);
+    trash_top_close(has_more ? &r->top : &top);
+    if (has_more) {
+        r->top = top;
+        r->listing = wider;
+        r->listing.top = &r->top;
+    }
+    return status;
+}
+
 static int with_listing(struct run *r, run_fn *then)
 {
     struct trash_filter filter;
@@ -95,14 +116,8 @@ static int with_listing(struct run *r, run_fn *then)
         filter.since_ns = INT64_MIN;
     }
     int status = trash_listing_fetch(&r->listing, &r->top, &filter);
-    /* A directory on the way may have been removed, and made again. The entries are in the old one.
-     */
-    if (status == 0 && r->listing.chosen_count == 0 && trash_top_widen(&r->top)) {
-        bool is_off = r->listing.is_off;
-        trash_listing_release(&r->listing);
-        status = trash_listing_fetch(&r->listing, &r->top, &filter);
-        r->listing.is_off = is_off;
-    }
+    if (status == 0)
+        status = look_wider(r, &filter);
     trash_removals_sum(&r->listing);
     code = status ? trash_complain(status, r->word) : then(r);
     trash_listing_release(&r->listing);

@@ -78,6 +78,10 @@ refuse "a directory of another group takes nothing" 6 "in use" "$cairn" trash re
 check "each restore goes further back" eval 'chgrp 0 "$M/group" && trash restore "$M/group" && trash restore "$M/group" && ls "$M"/group/{old,f}'
 mkdir -p "$M/src/build" && trash off "$M/src/build" > /dev/null && touch "$M/src/build/f" && rm -r "$M/src"
 refuse "a directory without a trash is named" 6 "build: not whole" "$cairn" trash restore "$M/src"
+mkdir -p "$M/again/src" && touch "$M/again/src/old" && rm -r "$M/again"
+mkdir -p "$M/again/src" && touch "$M/again/src/new" && rm "$M/again/src/new"
+check "the entries of a new directory do not hide those of the old one" eval 'trash ls --names "$M/again/src" | grep /src/$ &&
+    trash restore --all "$M/again/src" && equal "$(files "$M/again/src")" "./new ./old"'
 mkdir "$M/race" && touch "$M"/race/{1..300} && rm -r "$M/race"
 race() { { trash restore "$M/race" & trash restore "$M/race"; wait; } 2>&1 | tee "$work/race"; ! grep "still in the trash" "$work/race"; }
 check "the loser of two restores does not say that the files are in the trash" race
