@@ -53,8 +53,10 @@ show_live() {
     is_live=true
     bind_at "live/$1" "$2"
 }
-show() { if cairn snapshot create "cairn:/$1" "$name"; then bind_at "live/$1/.snap/$name" "$2"; else show_live "$@"; fi; }
-# Only its inode number tells an export that was moved, or has no client.
+show() {
+    if cairn snapshot create "cairn:/$1" "$name" 2> said; then bind_at "live/$1/.snap/$name" "$2"; else cat said >&2; show_live "$@"; fi
+}
+# The messages of cairn name the exports, too, but shorten long paths.
 find_exports() {
     LC_ALL=C find live -type d -inum +$((2 ** 48 - 1)) -prune -printf '%P\0' > exports.list 2> errors ||
         { [ -s errors ] && ! grep -v 'No such file or directory$' errors >&2; }
@@ -62,6 +64,7 @@ find_exports() {
 if find_exports; then show "" cairn; else show_live "" cairn; fi
 if ! $is_live; then # else they are in it
     mapfile -d '' exports < exports.list
+    [ "$(grep -c '^cairn: the export ' said)" = ${#exports[@]} ] || fail "an export was made, moved or removed meanwhile; run it again"
     for path in "${exports[@]}"; do show "$path" "exports/cairn/$path"; done
 fi
 
