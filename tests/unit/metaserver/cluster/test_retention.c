@@ -44,7 +44,19 @@ static void outlasts_a_wrong_clock(void)
     CU_ASSERT(count == 5 && times[0] == 5 * HOUR && times[4] == 2 * HOUR);
 }
 
+/* Leaders with a right and a wrong date take turns. */
+static void a_period_counts_once(void)
+{
+    const struct fs_lane l = {.hourly = 1, .daily = 3};
+    const int hours[] = {0, 24, 48, 10000, 49, 10001, 50};
+    count = 0;
+    for (size_t i = 0; i < sizeof hours / sizeof hours[0]; i++)
+        look_at(&l, hours[i] * HOUR);
+    CU_ASSERT(count == 4 && times[2] == 48 * HOUR && times[3] == 24 * HOUR);
+}
+
 static CU_TestInfo tests[] = {{"keeps_the_first_of_each_period", keeps_the_first_of_each_period},
                               {"outlasts_a_wrong_clock", outlasts_a_wrong_clock},
+                              {"a_period_counts_once", a_period_counts_once},
                               CU_TEST_INFO_NULL};
 CU_SuiteInfo suite_retention = {"cluster/retention", NULL, NULL, NULL, NULL, tests};
