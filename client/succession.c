@@ -149,6 +149,7 @@ static void restore_inode(void *arg, const struct ledger_record *record)
     struct kept_inode kept;
     ledger_head(record, &kept, sizeof kept);
     f->attr = (struct wire_attr){.inode = f->inode,
+                                 .version = kept.snapshot_version,
                                  .mode = kept.mode,
                                  .nlink = 1,
                                  .uid = kept.uid,
@@ -198,6 +199,7 @@ static void resume_file(void *arg, const struct ledger_record *record)
     /* Only under WRITE does the return end each call that has locked a page. */
     struct kept_deleg deleg = {.hold = DELEG_MODE_WRITE, .was_lost = true};
     struct kept_inode kept;
+    bool is_unsynced = record->tail.size > 0;
     ledger_head(record, &kept, sizeof kept);
     if (r->has_session)
         (void)ledger_get(c->ledger, KEPT_DELEG, f->inode, &deleg, sizeof deleg);
@@ -211,7 +213,8 @@ static void resume_file(void *arg, const struct ledger_record *record)
     }
     if (!list_empty(&f->handles)) {
         CHECK(file_map_install(f, &(struct wire_list){.count = 0}, &f->attr) == 0);
-        if (deleg.hold != DELEG_MODE_NONE) /* else the next grant brings the map */
+        /* Else the next grant brings the map. But a clone syncs its source without one (F3). */
+        if (deleg.hold != DELEG_MODE_NONE || is_unsynced)
             gate_await_map(f);
     }
     file_drop(f);

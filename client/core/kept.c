@@ -51,14 +51,16 @@ void keep_inode(const struct client *c, uint64_t number)
     struct kept_inode kept = {0};
     struct bytes chunks = {0};
     if (f)
-        kept = (struct kept_inode){.error_count = f->error_count,
-                                   .error = f->error,
-                                   .mode = f->attr.mode,
-                                   .uid = f->attr.uid,
-                                   .gid = f->attr.gid,
-                                   .extras = f->attr.extras,
-                                   .is_dirty = f->dirty,
-                                   .is_promised = f->is_promised};
+        kept =
+            (struct kept_inode){.error_count = f->error_count,
+                                .error = f->error,
+                                .mode = f->attr.mode,
+                                .uid = f->attr.uid,
+                                .gid = f->attr.gid,
+                                .extras = f->attr.extras,
+                                .is_dirty = f->dirty,
+                                .is_promised = f->is_promised,
+                                .snapshot_version = inode_is_snapped(number) ? f->attr.version : 0};
     kept.unreported = inode->error;
     kept.may_have_pages = f || inode->deleg;
     if (inode->writes)

@@ -27,6 +27,7 @@ struct kept_inode {
     uint32_t mode, uid, gid; /* with `extras`: a write looks at them before it waits at the gate */
     uint8_t extras;
     uint8_t may_have_pages, is_dirty, is_promised;
+    uint64_t snapshot_version; /* for file_is_superseded; 0 outside snapshots */
 };
 
 struct kept_chunk {
@@ -67,7 +68,7 @@ struct kept_deleg {
     uint8_t hold, is_unclean, was_lost;
 };
 
-_Static_assert(sizeof(struct kept_session) == 104 && sizeof(struct kept_inode) == 32 &&
+_Static_assert(sizeof(struct kept_session) == 104 && sizeof(struct kept_inode) == 40 &&
                    sizeof(struct kept_chunk) == 16 && sizeof(struct kept_handle) == 32 &&
                    sizeof(struct kept_locker) == 32 && sizeof(struct kept_handover) == 2088,
                "only append, and leave no padding: see SUCCESSION_FORMAT");
