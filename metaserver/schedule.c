@@ -5,6 +5,7 @@
 #include <time.h>
 
 #include "common/base/log.h"
+#include "common/base/wall.h"
 #include "common/base/xalloc.h"
 #include "metaserver/cluster/retention.h"
 #include "metaserver/daemon.h"
@@ -13,9 +14,10 @@
 #include "metaserver/sessions/freezing.h"
 
 enum {
-    LOOK_MS = 1000,   /* between two looks at a lane */
-    AGAIN_MS = 60000, /* after a failure: each try may hold all writers */
-    BUSY_TRIES = 30,  /* before -ERR_BUSY counts as one */
+    LOOK_MS = 1000,          /* between two looks at a lane */
+    AGAIN_MS = 60000,        /* after a failure: each try may hold all writers */
+    BUSY_TRIES = 30,         /* before -ERR_BUSY counts as one */
+    STANDSTILL_MS = 1800000, /* the time of log entries waits for a clock that was set back (R25) */
 };
 
 struct schedules {
@@ -83,6 +85,10 @@ static void look(struct metaserver *m, unsigned lane, struct fs_lane *l)
     if (surplus < count) {
         m->schedules->is_working = true;
         changes_propose(m, MESSAGE(snapshot_remove, .number = numbers[surplus]), on_removed, NULL);
+    } else if (wall_skew_ms(meta_time_ns(m)) > STANDSTILL_MS) {
+        (void)err_set(
+            ERR_REFUSED, &state->failure,
+            "the leader's clock was set back, and its time stands still; restart that metaserver");
     } else if (retention_is_due(l, times_ns, count, meta_time_ns(m))) {
         take(m, l, state);
     } else {

@@ -203,6 +203,29 @@ static void times_never_run_backwards(void)
     shift_walls(0);
 }
 
+static int set_schedule(uint16_t weekly)
+{
+    struct bytes body = {0};
+    ENCODE(snapshot_schedule, &body, .dir = ROOT_INODE, .path = slice_str("/"), .weekly = weekly);
+    return ask(MSG_snapshot_schedule, &body)->status;
+}
+
+/* No snapshot becomes due while the leader's time waits for its clock. */
+static void a_standstill_makes_schedules_late(void)
+{
+    struct msg_status_r r;
+    bool is_told = false;
+    CU_ASSERT_EQUAL(status_get(&r), 0); /* the leader reads its clock */
+    shift_walls(-1);
+    CU_ASSERT_EQUAL(set_schedule(1), 0);
+    for (uint64_t end = loop_now_ms() + LONG_MS; !is_told && loop_now_ms() < end; pause_ms(50))
+        is_told = status_get(&r) == 0 && r.schedules_late == 1 && r.late_why.size > 0 &&
+                  r.snapshot_count == 0;
+    CU_ASSERT_TRUE(is_told);
+    shift_walls(0);
+    CU_ASSERT_EQUAL(set_schedule(0), 0);
+}
+
 /* ---- R23 ---- */
 
 /* R23: what a leader had proposed when it lost its followers is open. It tells nobody that it
@@ -280,6 +303,7 @@ CU_TestInfo daemon_fault_tests[] = {
     {"slow_checkpoint", slow_checkpoint},
     {"wall_clock_moves_no_timeout", wall_clock_moves_no_timeout},
     {"times_never_run_backwards", times_never_run_backwards},
+    {"a_standstill_makes_schedules_late", a_standstill_makes_schedules_late},
     {"open_proposals_are_not_failed", open_proposals_are_not_failed},
     {"failed_sync_ends_it", failed_sync_ends_it},
     {"hung_disk_makes_room", hung_disk_makes_room},
