@@ -53,7 +53,8 @@ t0125-hostile                REQUESTS=1000000 SANITIZED=1
 t0127-huge-file              CHUNKS=20000000
 t0128-queue-waits-for-room   AWAITED=630
 t0131-greedy-user            LENGTH=300
-t0172-model                  OPERATIONS=100000
+t0172-model                  OPERATIONS=100000 MOUNTS=1
+t0172-model                  OPERATIONS=100000 MOUNTS=2
 t0173-thaw-power-cut         STRIDE=1
 t0175-tree                   FILES=20000 LEVELS=1000 HOLES=1
 t0176-one-moment             SNAPSHOTS=200 CHUNK_KIB=8192
