@@ -54,6 +54,8 @@ killed_again() {
         sleep "0.$(printf %03d $((RANDOM % 400 + 20)))"
         kill -9 $! 2> /dev/null && kills=$((kills + 1))
         wait $! 2> /dev/null; status=$?
+        # A slow disk may still hold the run's last entries. This one is applied after them.
+        "$cairn" mkdir "cairn:/after-$name-$round"
         sleep 1.1 # the mount may know what it saw for a second
         [ -d "$target" ] || continue
         whole "$source" "$target" > "$work/whole" || { half=$((half + 1)); head -3 "$work/whole" | sed 's/^/# /'; }
