@@ -282,5 +282,6 @@ bool attack_unconfined(uint64_t count)
     struct actor *all[] = {actor_create("client", 0, ""), actor_create("other", 0, ""),
                            actor_create("all-reader", CLIENT_READ_ONLY, ""),
                            actor_create("admin", CLIENT_ADMIN, "")};
-    return run(all, sizeof all / sizeof all[0], all[3], count);
+    /* First without the admin, who may ruin the cluster before the others have got anywhere. */
+    return run(all, 3, NULL, count / 2) && run(all, 4, all[3], count);
 }
