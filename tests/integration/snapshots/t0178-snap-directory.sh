@@ -8,6 +8,13 @@ ulimit -c 0
 chmod 755 "$work"
 start --chunk 2
 mount_at "$second"
+
+# The kernel caches a missing name only for a moment, and not after a recall. So each round has a new mount.
+appears_at_once() {
+    "$cairn" mkdir "cairn:/$1" && mount_at "$work/$1" && ls "$work/$1/$1" && test ! -e "$work/$1/$1/.snap" &&
+        take "$1" one && ls "$work/$1/$1/.snap" && drop "$1" one && test ! -e "$work/$1/$1/.snap" && "$cairn" umount "$work/$1"
+}
+for round in 1 2 3; do check "the kernel caches no .snap ($round)" appears_at_once early$round; done
 step "each kind of change gets EROFS" views refuses_changes
 step "locks and mappings work, apart from the live file's" views locks_work
 step "an open file of a removed snapshot never reads newer bytes" views removed_while_open
