@@ -311,7 +311,7 @@ static void unsynced_is_written_again(void)
     if (holder == source)
         source = member_at(shard, 0);
     f.leader.copier = chunkserver_target(f.servers[source]);
-    f.leader.copy_rate = MIB;
+    f.leader.copy_rate = 1000;
     give(5, &old_id, SIZE);
     CU_ASSERT_TRUE_FATAL(run_until(holder_has_acknowledged, 10000));
     server_kill(holder);
@@ -320,6 +320,7 @@ static void unsynced_is_written_again(void)
                    text);
     CU_ASSERT_EQUAL(system(command), 0);
     server_start(holder);
+    f.leader.copy_rate = 0;
     CU_ASSERT_EQUAL(ended(), 0);
     expect_copy(holder, SIZE);
 }
