@@ -284,7 +284,7 @@ static int pass_steps(const struct data_call *call)
         return loss != 0 ? loss : progress->status;
     }
     for (size_t i = 0; i < sizeof steps / sizeof steps[0]; i++) {
-        int status = steps[i].is_once && i < progress->steps_done ? 0 : steps[i].check(call);
+        int status = i < progress->steps_done && steps[i].is_once ? 0 : steps[i].check(call);
         if (status != 0)
             return status == GATE_WAIT ? wait_for(call, &steps[i]) : status;
     }

@@ -54,7 +54,8 @@ static int slot_read(struct fs_view *v, struct row_key from, bool has_cursor,
                      struct rec_chunk_slot *ret)
 {
     struct slice key, value;
-    int status = (has_cursor ? row_next : row_seek)(v, from, CHUNK_PREFIX, &key, &value);
+    int status = has_cursor ? row_next(v, from, CHUNK_PREFIX, &key, &value)
+                            : row_seek(v, from, CHUNK_PREFIX, &key, &value);
     *ret = (struct rec_chunk_slot){0};
     if (status == 0 && !row_is_absent(v, value))
         status = slot_unpack(value, ret);

@@ -61,7 +61,8 @@ uint64_t shared_held_bytes(const struct shared *z)
 static void count(struct fs *fs, const struct shared *z, int by)
 {
     copies_count_garbage(fs, z->copies, by);
-    snapshot_count_held(fs, z->holder, by * (int64_t)shared_held_bytes(z));
+    int64_t held = (int64_t)shared_held_bytes(z);
+    snapshot_count_held(fs, z->holder, by * held);
 }
 
 /* Reads the row, and takes it out of the counts. */
