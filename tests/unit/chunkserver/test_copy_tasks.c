@@ -295,6 +295,15 @@ static bool holder_has_acknowledged(void)
     return length_at(holder) > MIB && list_empty(&f.servers[holder]->pendings);
 }
 
+/* It comes back at another port. That cancels a write to the old one, and so the task. */
+static bool source_knows_holder(void)
+{
+    const struct chunkserver *cs = f.servers[holder];
+    return all_have_lease() &&
+           strcmp(shard_table_target(&f.servers[source]->table, cs->target)->address,
+                  chunkserver_address(cs)) == 0;
+}
+
 /* P1: the only server of the new chain has a power cut in the middle, and comes back without what
  * was not synced: all of it is written again, so that the sync is worth something. */
 static void unsynced_is_written_again(void)
@@ -320,6 +329,7 @@ static void unsynced_is_written_again(void)
                    text);
     CU_ASSERT_EQUAL(system(command), 0);
     server_start(holder);
+    CU_ASSERT_TRUE_FATAL(run_until(source_knows_holder, 10000));
     f.leader.copy_rate = 0;
     CU_ASSERT_EQUAL(ended(), 0);
     expect_copy(holder, SIZE);
