@@ -1,14 +1,16 @@
 """What must hold after the storm. Each function of CHECKS and LAST_CHECKS is one step of the test; it writes findings to the journal."""
-import glob, os, re, subprocess, time
+import contextlib, glob, os, re, subprocess, time
 
 import chunk_files, journal
 from cluster import wait_for
 from events import PATIENCE_S
 from machines import META, MOUNT, read_text
+from workloads import Mirror
 
 CALM_S = 8           # of work in the healed cluster
 SILENT_MS = 4000     # a leader that has not heard a mount for so long ends its session for that reason
 UNCOMMITTED_MAX = 10  # chunks of a lost session; the inventory takes ten minutes to remove them
+REFUSED_MAX = 40     # the same for puts that the quota has refused: one run of the tool has so many under way
 RECONNECT_S = 10     # after a fault of its own, a mount may be silent for so long
 NEVER = r'|meta\.differs|fsck\.findings'
 
@@ -158,13 +160,25 @@ def garbage(s):
     return {chunk for chunk, (inode, index, generation) in ids.items() if inode not in inodes or generation < newest[inode, index]}
 
 
+def nameless_puts(s):
+    """The garbage that has the size of a file that the tool puts."""
+    found, places = set(), chunk_files.everything(s.site.work)
+    for chunk in garbage(s) & places.keys():
+        with contextlib.suppress(OSError):  # deleted meanwhile
+            if chunk_files.Chunk(places[chunk][0][1]).length in Mirror.PUT_SIZES:
+                found.add(chunk)
+    return found
+
+
 def space_returns(s):
     """removing everything gives the space back, and health is OK"""
     def left():
-        return sorted(set(chunk_files.everything(s.site.work)) - revived)
+        chunks = set(chunk_files.everything(s.site.work)) - revived
+        return sorted(chunks - puts if len(chunks & puts) <= REFUSED_MAX else chunks)
 
     # Deletes are not flushed. A power cut brings the last ones back, and the inventory takes ten minutes to remove them.
     revived = garbage(s) if may_have_lost_unsynced(s) else set()
+    puts = nameless_puts(s)
     mount = s.site.admin.mount
     if subprocess.run(['rm', '-r', *glob.glob(f'{mount}/*')]).returncode != 0 or subprocess.run(['sync', mount]).returncode != 0:
         journal.finding('rm -r has failed')

@@ -589,6 +589,7 @@ class Counter(Workload):
 
 class Mirror(Workload):
     """`cairn sync` into a quota that is nearly full, `cairn cp` out of it, and a look through the other host's mount."""
+    PUT_SIZES = 10, 9000, 20000
     pause_s = 2
     hang_s = 400
 
@@ -621,7 +622,7 @@ class Mirror(Workload):
                 file.write(self.chance.randbytes(self.chance.choice([10, 9000, 200000, 1200000])))
         for name in range(30, 70):  # enough for puts (tools/copy/put.c)
             with open(f'{self.source}/{name}', 'wb') as file:
-                file.write(self.chance.randbytes(self.chance.choice([10, 9000, 20000])))
+                file.write(self.chance.randbytes(self.chance.choice(self.PUT_SIZES)))
         paths = sorted(glob.glob(f'{self.source}/*'))
         self.chance.shuffle(paths)
         os.unlink(paths.pop())
