@@ -272,6 +272,9 @@ void sessions_want(struct metaserver *m, uint64_t session, uint64_t since_ms)
 {
     struct session_state *s = session_find(m, session);
     uint64_t now = loop_now_ms();
+    /* After a stall, requests can come before the tick that excuses it (sessions_excuse). */
+    if (now > m->ticked_ms + META_TICK_COUNTS_MS)
+        now = m->ticked_ms + META_TICK_COUNTS_MS;
     bool is_slow = since_ms != 0 && s && deleg_table_is_stuck(since_ms, progress_of(s), now);
     if (s && !s->expiring && (is_slow || now > s->heard_ms + LEASES_SILENT_MS))
         session_expire(m, s);

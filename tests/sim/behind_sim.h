@@ -58,6 +58,7 @@ void leader_end(void);
 bool leader_leads(void);
 void leader_fall(uint64_t ms); /* another one leads so much later */
 void leader_spoil(void);       /* the next message with many changes fails in its middle */
+void leader_delay_tick(uint64_t ms);
 void leader_serves(struct rpc_request *take_request);
 void leader_disconnected(uint64_t connection);
 bool leader_has_session(uint64_t session);

@@ -304,11 +304,17 @@ static void on_tick(void *arg)
 {
     (void)arg;
     loop_timer_start_ms(&m.tick, META_TICK_MS);
+    m.ticked_ms = loop_now_ms();
     if (raft.leads)
         sessions_tick(&m);
     if (raft.leads && pauses_happen() && one_in(10))
         set_quota();
     sessions_check(&m);
+}
+
+void leader_delay_tick(uint64_t ms)
+{
+    loop_timer_start_ms(&m.tick, ms);
 }
 
 static void lead(void *arg)

@@ -61,7 +61,7 @@ check_PROGRAMS += %D%/test-metaserver-queries
 check_PROGRAMS += %D%/test-metaserver-private
 %C%_test_metaserver_private_SOURCES = \
     %D%/calls.c %D%/daemon_fixture.h \
-    %D%/test_private_inodes.c \
+    %D%/private_hooks.c %D%/test_private_inodes.c \
     tests/sim/behind_sim.h tests/sim/behind_sim_leader.c tests/sim/behind_sim_loop.c tests/sim/behind_sim_net.c
 %C%_test_metaserver_private_LDADD = $(TEST_LIBS) metaserver/sessions/libsessions.a metaserver/node/libnode.a metaserver/leases/libleases.a \
     common/net/libnet.a $(FS_LIBS) $(EVENT_LIBS)

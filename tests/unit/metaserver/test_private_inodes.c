@@ -1,6 +1,5 @@
 /* Private inodes of a mount that other clients ask for (docs/internals/coherence.md, "Metadata
  * write-behind"). The leader is that of sim-behind, in simulated time. The mounts are here. */
-#include <stdarg.h>
 #include <stdio.h>
 
 #include "tests/sim/behind_sim.h"
@@ -12,40 +11,6 @@ static struct rpc_identity identity = {.role = ROLE_CLIENT};
 static struct rpc_leader *ways[2]; /* of the mounts, and of a tool */
 static struct answer the_answer;
 static uint8_t the_hold; /* that the last answer gave */
-
-/* The mounts of this test have no client. */
-void mounts_check(void)
-{
-}
-
-bool refusals_happen(void)
-{
-    return false;
-}
-
-bool locks_happen(void)
-{
-    return false;
-}
-
-bool pauses_happen(void)
-{
-    return false;
-}
-
-void fail(const char *format, ...)
-{
-    va_list arguments;
-    va_start(arguments, format);
-    (void)vprintf(format, arguments);
-    va_end(arguments);
-    CU_ASSERT(false);
-}
-
-void trace(const char *format, ...)
-{
-    (void)format;
-}
 
 const struct uuid *daemons_client(void)
 {
@@ -577,6 +542,25 @@ static void stubborn(void)
     bytes_release(&list.body);
 }
 
+/* A leader that has stalled serves a request before its tick, and before the mount's keep-alive. */
+static void stalled(void)
+{
+    enum { STALL_MS = 8000 };
+    static struct answer list;
+    CU_ASSERT_EQUAL(make_dir(&two, "stalled", two.first), 0);
+    two.is_up = false;
+    leader_delay_tick(STALL_MS + 2000);
+    pause_ms(STALL_MS);
+    list_async(&list);
+    pause_ms(1000);
+    CU_ASSERT_TRUE(leader_has_session(two.s.id));
+    two.is_up = true;
+    two.from++;
+    wait_answer(&list);
+    CU_ASSERT_EQUAL(list.status, 0);
+    bytes_release(&list.body);
+}
+
 static CU_TestInfo tests[] = {{"asked at once", asked_at_once},
                               {"only its own", only_its_own},
                               {"given too early", given_too_early},
@@ -590,6 +574,7 @@ static CU_TestInfo tests[] = {{"asked at once", asked_at_once},
                               {"says of others", says_of_others},
                               {"gone at once", gone_at_once},
                               {"stubborn", stubborn},
+                              {"stalled", stalled},
                               CU_TEST_INFO_NULL};
 
 int main(int argc, char **argv)
