@@ -281,9 +281,12 @@ static void suspect_stray_proves_no_version(void)
     CU_ASSERT_TRUE(good_blocks(stayer) == 0 && good_blocks(taker) == 0);
 }
 
+/* The offer can come before the table in which the holder is up. Until then repairs skip it. */
 static bool stray_is_offered(void)
 {
-    return losses_holders(f.servers[stayer], 2, SHARD).targets[0] == holder_target;
+    const struct chunkserver *cs = f.servers[stayer];
+    return losses_holders(cs, 2, SHARD).targets[0] == holder_target &&
+           shard_table_target(&cs->table, holder_target)->state == TARGET_UP;
 }
 
 /* Damage that is found while the stray is there is never a loss. */
