@@ -33,14 +33,17 @@ int meta_may_recover(const struct metaserver *m, struct err_text *why);
  * start Raft. Without the operator's confirmation it prints what the directory holds, and
  * refuses. */
 int meta_force_new_cluster(struct metaserver *m, struct err_text *why);
-/* Prints the clients that the state knows. */
-void meta_print_clients(struct metaserver *m);
 
-/* ---- restore.c, restore_survey.c, restore_chunks.c ---- */
+/* ---- restore.c, new_history.c, restore_survey.c, restore_chunks.c ---- */
 /* Builds the data directory from the backup that the option `restore` names, and prints a report.
  * Call it instead of meta_open. The directory must be missing or empty. A process of root switches
  * to the user that owns the directory, or else its parent. */
 int meta_restore(struct metaserver *m, struct err_text *why);
+/* Reconciles the state in m->fs with the disks, makes it the beginning of a log with this node as
+ * the only member, and prints a report. `metaservers` are the last known ones. Raft must not run.
+ * Errors are those of restore_survey and of the directory; the database is then of no use. */
+int meta_begin_history(struct metaserver *m, const struct raft_config *metaservers,
+                       struct err_text *why);
 /* Asks the disks for the newest shard table, beginning with those of the backup in m->fs. Runs the
  * loop until they have replied. The caller releases the table, and frees ret_seen->newer.
  * -ERR_REFUSED: some disks are silent, or a metaserver runs. */

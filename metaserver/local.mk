@@ -10,6 +10,7 @@ sbin_PROGRAMS += %D%/cairn-metaserver
     %D%/main.c \
     %D%/maintenance.c \
     %D%/member.c \
+    %D%/new_history.c \
     %D%/recover.c \
     %D%/requests.c %D%/requests.tbl \
     %D%/restore.c \

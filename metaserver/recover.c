@@ -1,8 +1,9 @@
 /* Recovery after the majority is lost for good: one surviving directory becomes a cluster of one.
  *
- * This appends a configuration with only this node to its log. Acknowledged entries that the node
- * lacks are lost, and unacknowledged ones that it has take effect. The other metaservers must never
- * return with their old directories: they would be a second cluster of the same name.
+ * Acknowledged entries that the node lacks are lost, and unacknowledged ones that it has take
+ * effect. The disks may hold what the lost entries wrote, so the state at the end of the log is
+ * restored like a backup (docs/internals/backup.md). The other metaservers must never return with
+ * their old directories: they would be a second cluster of the same name.
  *
  * Without the operator's confirmation it only prints what the directory holds, in the lines that
  * tools/host/recover.c reads. */
@@ -87,54 +88,61 @@ static void print_report(const struct metaserver *m, const struct survey *s)
 
 /* ---- forcing the new cluster ---- */
 
-/* This node's address in the new configuration. The options come first, because the machine may
- * have moved. If `peers` omits this node, the old address stays: others may not reach `listen`. */
-static struct slice own_address(const struct metaserver *m, const struct survey *s)
+/* Sets this node's address for the new configuration. The options come first, because the machine
+ * may have moved. If `peers` omits this node, the old address stays: others may not reach `listen`.
+ */
+static void choose_address(struct metaserver *m, const struct survey *s)
 {
     uint32_t self = (uint32_t)m->options.id;
     const struct raft_server *own = raft_config_find(&s->config, self);
-    if (raft_config_find(&m->peers, self) || !own)
-        return slice_str(m->address);
-    return slice_of(own->address, own->address_size);
+    if (own && !raft_config_find(&m->peers, self))
+        (void)snprintf(m->address, sizeof m->address, "%.*s", (int)own->address_size,
+                       (const char *)own->address);
 }
 
-static int append_config(struct metaserver *m, const struct survey *s, uint64_t term,
-                         uint64_t *ret_index)
+/* R9: the last process died after it installed a checkpoint, and before it reset the log. */
+static bool is_log_overruled(const struct metaserver *m)
 {
-    struct raft_config alone = {0};
-    uint8_t bytes[RAFT_CONFIG_BYTES_MAX];
-    uint64_t last = last_entry(m);
-    int status = raft_config_add(&alone, (uint32_t)m->options.id, true, own_address(m, s));
-    /* The last process died after it installed a checkpoint, and before it reset the log (R9). */
-    if (status == 0 && m->recovery.last_index < last)
-        status = log_store_reset(m->log, last, m->checkpoint.term);
-    struct log_entry entry = {.index = last + 1,
-                              .term = term,
-                              .kind = RAFT_ENTRY_CONFIG,
-                              .data = slice_of(bytes, raft_config_encode(&alone, bytes))};
-    if (status == 0)
-        status = log_store_append(m->log, entry.index, &entry, 1);
-    *ret_index = entry.index;
-    return status == 0 ? log_store_sync(m->log) : status;
+    for (unsigned i = 0; i < m->gathered.count; i++)
+        if (m->gathered.entries[i].index == m->checkpoint.index)
+            return m->gathered.entries[i].term != m->checkpoint.term;
+    return false;
 }
 
-/* A client that was removed after this state is valid again, so the operator must check (S13). */
-void meta_print_clients(struct metaserver *m)
+static int apply_batch(struct fs *fs, const struct raft_entry *entries, unsigned count)
 {
-    struct fs_client c;
-    bool is_first = true;
-    while (fs_next_client(meta_view(m), is_first ? NULL : &c.id, &c) == 0) {
-        (void)printf("%s%s", is_first ? "Clients that may use it: " : ", ", c.name);
-        is_first = false;
+    int status = fs_begin_batch(fs);
+    if (status != 0)
+        return status;
+    for (const struct raft_entry *e = entries; status == 0 && e < entries + count; e++) {
+        struct fs_result result = {0};
+        status = e->kind == RAFT_ENTRY_COMMAND
+                     ? fs_apply(fs, e->index, e->term, e->payload, &result)
+                     : fs_skip(fs, e->index, e->term);
     }
-    if (!is_first)
-        (void)printf(". If one was removed recently, remove it again: cairn client rm NAME\n");
+    return status == 0 ? fs_commit_batch(fs) : status;
+}
+
+static int apply_rest_of_log(struct metaserver *m, struct err_text *why)
+{
+    const struct log_gather *g = &m->gathered;
+    uint64_t first = m->recovery.first_index;
+    int status = log_gather_holds(g, first, m->recovery.last_index) ? 0 : -ERR_FAULTY_LOG;
+    uint64_t at = is_log_overruled(m) ? g->count : meta_applied(m) + 1 - first;
+    for (; status == 0 && at < g->count; at += RAFT_DRIVER_APPLY_MAX) {
+        unsigned left = g->count - (unsigned)at;
+        status = apply_batch(m->fs, g->entries + at,
+                             left < RAFT_DRIVER_APPLY_MAX ? left : RAFT_DRIVER_APPLY_MAX);
+        if (status == 0)
+            status = fs_view_renew(m->view);
+    }
+    return status == 0 ? 0
+                       : err_set((enum err) - status, why, "cannot apply the log in %.160s: %s",
+                                 m->options.data, err_text(status));
 }
 
 int meta_force_new_cluster(struct metaserver *m, struct err_text *why)
 {
-    struct log_vote vote;
-    uint64_t index = 0;
     if (m->member.state == MEMBER_NEW)
         return err_set(ERR_REFUSED, why, "%.180s holds no cluster", m->options.data);
     struct survey survey = look(m);
@@ -147,21 +155,17 @@ int meta_force_new_cluster(struct metaserver *m, struct err_text *why)
             "again. Use it when most of them are gone for ever, with "
             "--yes-i-may-lose-data yes");
     }
-    log_store_vote(m->log, &vote);
-    /* The term first: after a crash in between, an unused term does no harm. */
-    int status = log_store_set_vote(m->log, vote.term + 1, (uint32_t)m->options.id);
+    choose_address(m, &survey);
+    /* The database now runs ahead of what is committed. After a failure the next start rebuilds it.
+     */
+    int status = meta_mark_database(m, "building", why);
     if (status == 0)
-        status = append_config(m, &survey, vote.term + 1, &index);
-    m->member.state = MEMBER_FULL;
+        status = apply_rest_of_log(m, why);
     if (status == 0)
-        status = meta_store_member_file(m);
-    if (status != 0)
-        return err_set((enum err) - status, why, "cannot write in %.160s: %s", m->options.data,
-                       err_text(status));
-    (void)printf(
-        "m%llu is a cluster of its own from entry %llu on. Start it; then add others, with "
-        "new numbers and empty directories: cairn meta add\n",
-        (unsigned long long)m->options.id, (unsigned long long)index);
-    meta_print_clients(m);
-    return 0;
+        status = meta_begin_history(m, &survey.config, why);
+    if (status == 0)
+        (void)printf("m%llu is a cluster of its own. Start it; then add others, with new numbers "
+                     "and empty directories: cairn meta add\n",
+                     (unsigned long long)m->options.id);
+    return status;
 }

@@ -12,7 +12,6 @@
 #include <string.h>
 #include <sys/file.h>
 #include <sys/stat.h>
-#include <time.h>
 #include <unistd.h>
 
 #include "common/base/dir.h"
@@ -26,8 +25,6 @@ struct restore {
     int backup_fd, parent_fd;
     struct checkpoint_facts backup;
     char data[PATH_SIZE], staging[PATH_SIZE + 16];
-    int64_t now_ns;
-    struct fs_restored restored;
 };
 
 static int failed(int status, const char *what, const char *path, struct err_text *why)
@@ -134,102 +131,6 @@ static int load_backup(struct restore *r, struct raft_config *ret_metaservers, s
     return status == 0 ? meta_swap_database(r->m, why) : status;
 }
 
-static int change_state(struct restore *r, const struct raft_config *metaservers,
-                        struct err_text *why)
-{
-    struct metaserver *m = r->m;
-    struct shard_table newest;
-    struct fs_seen seen;
-    struct err_text wrong = {""};
-    int status = restore_survey(m, metaservers, &newest, &seen, why);
-    if (status != 0)
-        return status;
-    fs_view_rest(m->view); /* or it would keep every old page of the database */
-    r->now_ns = meta_time_ns(m);
-    status = fs_restore(m->fs, &newest, &seen, r->now_ns, &r->restored);
-    free(seen.newer);
-    if (status == 0)
-        status = fs_view_renew(m->view);
-    if (status != 0)
-        return failed(status, "change the database in", r->staging, why);
-    status = fs_check(m->fs, m->view, &wrong);
-    return status == 0
-               ? 0
-               : err_set((enum err) - status, why,
-                         "the backup contradicts itself (%.150s); take an older one", wrong.text);
-}
-
-static int produce(void *arg, struct checkpoint_writer *writer)
-{
-    struct bytes part = {0};
-    int more = 1, status = 0;
-    while (status == 0 && more == 1) {
-        bytes_clear(&part);
-        more = fs_stream_next(arg, CHECKPOINT_BLOCK_SIZE, &part);
-        status = more < 0 ? more : checkpoint_put(writer, part.data, part.size);
-    }
-    bytes_release(&part);
-    return status;
-}
-
-/* Writes checkpoint, vote, log and member file, as if this node had just installed a checkpoint
- * that names it as the only member. */
-static int begin_log(struct restore *r, struct err_text *why)
-{
-    struct metaserver *m = r->m;
-    struct raft_config alone = {0};
-    uint8_t config[RAFT_CONFIG_BYTES_MAX];
-    struct fs_stream *snapshot = NULL;
-    struct checkpoint_id id = {0, 0};
-    int status = raft_config_add(&alone, (uint32_t)m->options.id, true, slice_str(m->address));
-    if (status == 0)
-        status = fs_stream_begin(m->view, slice_of(config, raft_config_encode(&alone, config)),
-                                 &snapshot);
-    if (status == 0) {
-        fs_stream_position(snapshot, &id.index, &id.term);
-        status = checkpoint_store_write(m->checkpoints, id, produce, snapshot, why);
-    }
-    fs_stream_end(snapshot);
-    if (status == 0)
-        status = checkpoint_store_remove(m->checkpoints, r->backup.id);
-    if (status == 0)
-        status = log_store_set_vote(m->log, id.term, (uint32_t)m->options.id);
-    if (status == 0)
-        status = log_store_reset(m->log, id.index, id.term);
-    m->member.state = MEMBER_FULL;
-    if (status == 0)
-        status = meta_store_member_file(m);
-    return status == 0 ? 0 : failed(status, "write in", r->staging, why);
-}
-
-static void print_newer(const struct restore *r)
-{
-    int64_t before_ns = r->now_ns - 1;
-    if (r->restored.written_count + r->restored.moved_count == 0)
-        return;
-    (void)printf("files that may have newer bytes than at the backup: %llu were written, %llu got "
-                 "other replicas\n  list them: find MOUNT -type f -newerct @%lld.%09lld\n",
-                 (unsigned long long)r->restored.written_count,
-                 (unsigned long long)r->restored.moved_count, (long long)(before_ns / 1000000000),
-                 (long long)(before_ns % 1000000000));
-}
-
-static void print_report(const struct restore *r)
-{
-    struct fs_status counts;
-    struct tm broken;
-    char date[64] = "";
-    time_t seconds = (time_t)(r->restored.changed_ns / 1000000000);
-    fs_get_status(r->m->fs, &counts);
-    if (gmtime_r(&seconds, &broken))
-        (void)strftime(date, sizeof date, "%Y-%m-%d %H:%M:%S UTC", &broken);
-    (void)printf("names from the backup: files %llu, directories %llu, last changed at %s\n",
-                 (unsigned long long)counts.file_count, (unsigned long long)counts.directory_count,
-                 date);
-    print_newer(r);
-    meta_print_clients(r->m);
-}
-
 static int build(struct restore *r, struct err_text *why)
 {
     struct metaserver *m = r->m;
@@ -240,11 +141,9 @@ static int build(struct restore *r, struct err_text *why)
     m->options.join = true; /* whatever `peers` says, this founds nothing */
     int status = load_backup(r, &metaservers, why);
     if (status == 0)
-        status = change_state(r, &metaservers, why);
-    if (status == 0)
-        status = begin_log(r, why);
-    if (status == 0)
-        print_report(r);
+        status = meta_begin_history(m, &metaservers, why);
+    if (status == 0) /* no log continues it, so no start would load it */
+        (void)checkpoint_store_remove(m->checkpoints, r->backup.id);
     meta_close(m, status == 0);
     m->options.data = data;
     if (status == 0 && (rename(r->staging, r->data) != 0 || fsync(r->parent_fd) != 0))

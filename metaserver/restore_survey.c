@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "common/base/xalloc.h"
 #include "common/net/rpc_client.h"
@@ -151,6 +152,18 @@ static void ask_next(void *arg)
         loop_stop(s->m->loop);
 }
 
+static void ask_all(struct survey *s)
+{
+    s->alive = NULL;
+    LIST_EACH_OF(struct place, p, &s->places, node)
+        p->is_asked = false;
+    loop_defer_schedule(&s->next);
+    loop_run(s->m->loop);
+    if (s->under_way > 0) /* a signal */
+        exit(1);
+    loop_defer_cancel(&s->next);
+}
+
 static void add_first_places(struct survey *s, const struct raft_config *metaservers)
 {
     struct bytes own = {0};
@@ -196,11 +209,13 @@ static int judge(const struct survey *s, struct err_text *why)
     const struct shard_table *t = s->newest;
     unsigned replied = 0, silent = 0;
     if (s->alive)
-        return err_set(ERR_REFUSED, why,
-                       "a metaserver of this cluster still runs (%.60s %s). Stop all metaservers. "
-                       "If one still has its directory, it knows more than the backup: cairn meta "
-                       "recover",
-                       s->alive->address, s->alive->is_metaserver ? "replies" : "has its lease");
+        return err_set(
+            ERR_REFUSED, why,
+            "a metaserver of this cluster still runs (%.60s %s). Stop all metaservers.%s",
+            s->alive->address, s->alive->is_metaserver ? "replies" : "has its lease",
+            s->m->options.restore[0] ? " If one still has its directory, it knows more than the "
+                                       "backup: cairn meta recover"
+                                     : "");
     for (unsigned i = 0; i < t->target_count; i++) {
         const struct target *one = &t->targets[i];
         if (one->state == TARGET_OUT ||
@@ -214,8 +229,14 @@ static int judge(const struct survey *s, struct err_text *why)
     }
     (void)printf("places of copies from the disks: %u of %u have replied\n", replied,
                  replied + silent);
-    if (silent == 0 || (replied > 0 && s->m->options.yes_i_may_lose_data))
+    if (silent == 0)
         return 0;
+    if (replied > 0 && s->m->options.restore_allow_silent) {
+        (void)printf("  later changes that only silent disks hold are missed. If such a disk "
+                     "returns, do this again from the %s, before --finish\n",
+                     s->m->options.restore[0] ? "backup" : "copy of the directory");
+        return 0;
+    }
     return err_set(ERR_REFUSED, why,
                    "a silent disk may know better where the copies are. Start its chunkserver. If "
                    "the addresses have changed, name one: --ask HOST:PORT.%s",
@@ -251,11 +272,11 @@ int restore_survey(struct metaserver *m, const struct raft_config *metaservers,
     *ret_seen = (struct fs_seen){0};
     add_first_places(&s, metaservers);
     loop_defer_init(&s.next, m->loop, ask_next, &s);
-    loop_defer_schedule(&s.next);
-    loop_run(m->loop);
-    if (s.under_way > 0) /* a signal */
-        exit(1);
-    loop_defer_cancel(&s.next);
+    ask_all(&s);
+    if (s.alive && !s.alive->is_metaserver) { /* a lease outlives the leader that gave it */
+        (void)usleep((useconds_t)m->options.lease * 1000);
+        ask_all(&s);
+    }
     int status = judge(&s, why);
     if (status == 0)
         status = list_chunks(&s, why);

@@ -17,9 +17,10 @@
       "after losing the majority: make this the only metaserver, and exit")                        \
     X(node, restore, TEXT, "", 0, 0, "make the data directory of this backup, and exit")           \
     X(node, restore_ask, TEXT, "", 0, 0,                                                           \
-      "chunkservers that --restore asks besides: HOST:PORT,...")                                   \
-    X(node, yes_i_may_lose_data, SWITCH, "no", 0, 1,                                               \
-      "confirm --force-new-cluster; --restore: go on without silent disks")                        \
+      "more chunkservers for a restore or recovery to ask: HOST:PORT,...")                         \
+    X(node, restore_allow_silent, SWITCH, "no", 0, 1,                                              \
+      "a restore or recovery goes on without silent disks")                                        \
+    X(node, yes_i_may_lose_data, SWITCH, "no", 0, 1, "confirm --force-new-cluster")                \
     X(node, log_file, TEXT, "", 0, 0, "log to this file instead of standard error")                \
     X(node, log_level, TEXT, "info", 0, 0, "error, warn, info or debug")                           \
     X(node, query_threads, NUMBER, "64", 0, QUERIES_HELPERS_MAX,                                   \

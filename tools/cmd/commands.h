@@ -60,6 +60,9 @@ extern const struct command command_web;
 struct dev_cluster;
 int dev_cluster_of(const struct arguments *a, struct dev_cluster *ret_cluster);
 
+/* Prints what the operator must do after a restore or a recovery. */
+void restore_tell_next(void);
+
 /* Prints the address of the page with its token, as one line. */
 struct key;
 void web_print_url(const struct key *key, const char *address);

@@ -24,6 +24,8 @@
 /* The metaserver to recover, and what its directory holds. */
 struct recovery {
     char config[DEV_PATH_MAX + 64];
+    const char *ask; /* more chunkservers, or NULL */
+    bool allows_silent;
     bool is_dev;
     struct dev_cluster dev;
     struct dev_daemon daemon;
@@ -39,7 +41,7 @@ struct said {
     char out[SAID_MAX], err[SAID_MAX];
 };
 
-static __attribute__((noreturn)) void become(const char *config, bool is_confirmed, int out,
+static __attribute__((noreturn)) void become(const struct recovery *r, bool is_confirmed, int out,
                                              int err)
 {
     char program[DEV_PATH_MAX + 64];
@@ -49,8 +51,10 @@ static __attribute__((noreturn)) void become(const char *config, bool is_confirm
     (void)dup2(null, STDIN_FILENO);
     (void)dup2(out, STDOUT_FILENO);
     (void)dup2(err, STDERR_FILENO);
-    (void)execlp(program, "cairn-metaserver", "--config", config, "--force-new-cluster", "yes",
-                 "--yes-i-may-lose-data", is_confirmed ? "yes" : "no", (char *)NULL);
+    (void)execlp(program, "cairn-metaserver", "--config", r->config, "--restore-ask",
+                 r->ask ? r->ask : "", "--restore-allow-silent", r->allows_silent ? "yes" : "no",
+                 "--force-new-cluster", "yes", "--yes-i-may-lose-data", is_confirmed ? "yes" : "no",
+                 (char *)NULL);
     dprintf(STDERR_FILENO, "cairn-metaserver: cannot run %s: %s\n", program, strerror(errno));
     _exit(127);
 }
@@ -61,14 +65,14 @@ static void read_back(int fd, char ret_text[SAID_MAX])
     ret_text[size > 0 ? size : 0] = '\0';
 }
 
-static void run_daemon(const char *config, bool is_confirmed, struct said *ret_said)
+static void run_daemon(const struct recovery *r, bool is_confirmed, struct said *ret_said)
 {
     int out = memfd_create("out", MFD_CLOEXEC), err = memfd_create("err", MFD_CLOEXEC);
     CHECK(out >= 0 && err >= 0);
     (void)fflush(NULL);
     pid_t pid = fork();
     if (pid == 0)
-        become(config, is_confirmed, out, err);
+        become(r, is_confirmed, out, err);
     ret_said->status = -1;
     while (pid > 0 && waitpid(pid, &ret_said->status, 0) < 0 && errno == EINTR)
         ;
@@ -95,7 +99,7 @@ static const char *reason_of(struct said *said)
 static int look(struct recovery *r)
 {
     static struct said said;
-    run_daemon(r->config, false, &said);
+    run_daemon(r, false, &said);
     if (recover_survey_parse(said.out, &r->found))
         return EXIT_GOOD;
     bool is_usage = WIFEXITED(said.status) && WEXITSTATUS(said.status) == EXIT_USAGE;
@@ -207,11 +211,12 @@ static void warn(const struct recovery *r)
         stderr,
         "\n"
         "WARNING: this makes a cluster of %s alone out of this one directory.\n"
-        "  - What only the others hold is LOST, silently: changes that were acknowledged,\n"
+        "  - What only the others hold is LOST: changes that were acknowledged,\n"
         "    such as new files, may be missing; changes that were never acknowledged may appear.\n"
         "  - The others must NEVER start again with their old directories: that would be a second\n"
         "    cluster of the same name. Remove those directories, or make sure that nothing starts\n"
         "    them. A silent server may be alive: a network partition looks the same.\n"
+        "  - The disks tell which files have changed since. Start all chunkservers that are left.\n"
         "  - Only a copy of the directory can undo this. Make one first.\n"
         "  While others can still come back, wait for them instead.\n\n",
         name);
@@ -261,13 +266,15 @@ static int recover(struct recovery *r)
 {
     static struct said said;
     char name[DEV_NAME_MAX];
-    run_daemon(r->config, true, &said);
+    run_daemon(r, true, &said);
+    printf("%s", said.out);
+    (void)fflush(stdout);
     if (!WIFEXITED(said.status) || WEXITSTATUS(said.status) != 0)
         return complain_text(EXIT_ERROR,
                              "%s was not recovered: %s\n  the same command may be run "
                              "again",
                              name_of(r, name), reason_of(&said));
-    printf("%s", said.out);
+    restore_tell_next();
     if (r->is_dev)
         return forget_others(r);
     printf("Also: `peers` of %s and `metaservers` of chunkservers and mounts should name it, and "
@@ -318,6 +325,8 @@ static int run_meta_recover(const struct arguments *a)
 {
     static struct recovery r;
     bool is_given = option_given(a, "yes-i-may-lose-data");
+    r.ask = option_text(a, "ask");
+    r.allows_silent = option_given(a, "allow-silent");
     int code = find_dir(a, &r);
     if (code == EXIT_GOOD)
         code = refuse_running(&r);
@@ -346,6 +355,9 @@ const struct command command_meta_recover = {
                  "required; changes that only the others hold are lost"},
                 {"config", 'c', OPTION_VALUE, "FILE",
                  "configuration file of the stopped metaserver"},
+                {"ask", 0, OPTION_VALUE, "HOST:PORT,...",
+                 "chunkservers to ask, if none is where the directory says"},
+                {"allow-silent", 0, OPTION_SWITCH, NULL, "go on although some disks do not reply"},
                 DIRECTORY_OPTION,
                 {"yes-i-may-lose-data", 0, OPTION_SWITCH, NULL, "do not ask for confirmation"}},
 };

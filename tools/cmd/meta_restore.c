@@ -31,7 +31,7 @@ static int run_daemon(const struct arguments *a, const char *config)
     if (pid == 0) {
         launch_forget_environment();
         (void)execlp(program, "cairn-metaserver", "--config", config, "--restore", a->words[0],
-                     "--restore-ask", ask ? ask : "", "--yes-i-may-lose-data",
+                     "--restore-ask", ask ? ask : "", "--restore-allow-silent",
                      option_given(a, "allow-silent") ? "yes" : "no", "--log-level", "error",
                      (char *)NULL);
         _exit(complain_text(EXIT_ERROR, "cannot run %s: %s", program, strerror(errno)));
@@ -41,11 +41,11 @@ static int run_daemon(const struct arguments *a, const char *config)
     return status == 0 ? EXIT_GOOD : complain_text(EXIT_REFUSED, "nothing was restored");
 }
 
-static void tell_next(void)
+void restore_tell_next(void)
 {
     (void)printf("No chunk is deleted until: cairn meta restore --finish\n"
                  "First see which files are lost: cairn damage ls\n"
-                 "It also lists snapshots whose chunks were freed after the backup.\n");
+                 "It also lists snapshots whose chunks the lost history has freed.\n");
 }
 
 static int not_started(const struct err_text *why)
@@ -75,7 +75,7 @@ static int restore_dev(const struct arguments *a)
     if (status != 0)
         return not_started(&why);
     (void)printf("m%u runs alone. For more: cairn dev add-meta --dir %s\n", first.number, c.dir);
-    tell_next();
+    restore_tell_next();
     return EXIT_GOOD;
 }
 
@@ -123,7 +123,7 @@ static int restore_host(const struct arguments *a)
         return code;
     if (host_start(&h, DEV_META, &why) != 0)
         return not_started(&why);
-    tell_next();
+    restore_tell_next();
     return print_join_line();
 }
 
@@ -161,7 +161,7 @@ static int run_meta_restore(const struct arguments *a)
     if (code == EXIT_GOOD) {
         (void)printf("Start this metaserver. Then add others, with new numbers and empty "
                      "directories: cairn meta add\n");
-        tell_next();
+        restore_tell_next();
     }
     return code;
 }

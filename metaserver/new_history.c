@@ -1,0 +1,144 @@
+/* An old state becomes the first checkpoint of a cluster of one (docs/internals/backup.md). The
+ * state is that of a backup (restore.c), or of a surviving metaserver (recover.c). */
+#include <stdio.h>
+#include <stdlib.h>
+#include <time.h>
+
+#include "metaserver/daemon.h"
+
+struct history {
+    struct metaserver *m;
+    const char *source; /* of the state, for the report */
+    int64_t now_ns;
+    struct fs_restored restored;
+};
+
+static int not_written(const struct metaserver *m, int status, struct err_text *why)
+{
+    return err_set((enum err) - status, why, "cannot write in %.160s: %s", m->options.data,
+                   err_text(status));
+}
+
+static int change_state(struct history *h, const struct raft_config *metaservers,
+                        struct err_text *why)
+{
+    struct metaserver *m = h->m;
+    struct shard_table newest;
+    struct fs_seen seen;
+    struct log_vote vote;
+    struct err_text wrong = {""};
+    int status = restore_survey(m, metaservers, &newest, &seen, why);
+    if (status != 0)
+        return status;
+    log_store_vote(m->log, &vote);
+    seen.term = vote.term > seen.term ? vote.term : seen.term;
+    fs_view_rest(m->view); /* or it would keep every old page of the database */
+    h->now_ns = meta_time_ns(m);
+    status = fs_restore(m->fs, &newest, &seen, h->now_ns, &h->restored);
+    free(seen.newer);
+    if (status == 0)
+        status = fs_view_renew(m->view);
+    if (status != 0)
+        return not_written(m, status, why);
+    status = fs_check(m->fs, m->view, &wrong);
+    return status == 0
+               ? 0
+               : err_set((enum err) - status, why,
+                         "the metadata contradicts itself (%.150s); restore an older backup",
+                         wrong.text);
+}
+
+static int produce(void *arg, struct checkpoint_writer *writer)
+{
+    struct bytes part = {0};
+    int more = 1, status = 0;
+    while (status == 0 && more == 1) {
+        bytes_clear(&part);
+        more = fs_stream_next(arg, CHECKPOINT_BLOCK_SIZE, &part);
+        status = more < 0 ? more : checkpoint_put(writer, part.data, part.size);
+    }
+    bytes_release(&part);
+    return status;
+}
+
+/* Writes vote, checkpoint, log and member file, as if this node had just installed a checkpoint
+ * that names it as the only member. The checkpoint decides: after a crash before it, an unused term
+ * does no harm. */
+static int begin_log(struct history *h, struct err_text *why)
+{
+    struct metaserver *m = h->m;
+    struct raft_config alone = {0};
+    uint8_t config[RAFT_CONFIG_BYTES_MAX];
+    struct fs_stream *snapshot = NULL;
+    struct checkpoint_id id = {0, 0};
+    int status = raft_config_add(&alone, (uint32_t)m->options.id, true, slice_str(m->address));
+    if (status == 0)
+        status = fs_stream_begin(m->view, slice_of(config, raft_config_encode(&alone, config)),
+                                 &snapshot);
+    if (status == 0) {
+        fs_stream_position(snapshot, &id.index, &id.term);
+        status = log_store_set_vote(m->log, id.term, (uint32_t)m->options.id);
+    }
+    if (status == 0)
+        status = checkpoint_store_write(m->checkpoints, id, produce, snapshot, why);
+    fs_stream_end(snapshot);
+    if (status == 0)
+        status = log_store_reset(m->log, id.index, id.term);
+    m->member.state = MEMBER_FULL;
+    if (status == 0)
+        status = meta_store_member_file(m);
+    return status == 0 ? 0 : not_written(m, status, why);
+}
+
+static void print_newer(const struct history *h)
+{
+    int64_t before_ns = h->now_ns - 1;
+    if (h->restored.written_count + h->restored.moved_count == 0)
+        return;
+    (void)printf("files that may have newer bytes than at the %s: %llu were written, %llu got "
+                 "other replicas\n  list them: find MOUNT -type f -newerct @%lld.%09lld\n",
+                 h->source, (unsigned long long)h->restored.written_count,
+                 (unsigned long long)h->restored.moved_count, (long long)(before_ns / 1000000000),
+                 (long long)(before_ns % 1000000000));
+}
+
+/* A client that was removed after this state is valid again, so the operator must check (S13). */
+static void print_clients(struct metaserver *m)
+{
+    struct fs_client c;
+    bool is_first = true;
+    while (fs_next_client(meta_view(m), is_first ? NULL : &c.id, &c) == 0) {
+        (void)printf("%s%s", is_first ? "Clients that may use it: " : ", ", c.name);
+        is_first = false;
+    }
+    if (!is_first)
+        (void)printf(". If one was removed recently, remove it again: cairn client rm NAME\n");
+}
+
+static void print_report(const struct history *h)
+{
+    struct fs_status counts;
+    struct tm broken;
+    char date[64] = "";
+    time_t seconds = (time_t)(h->restored.changed_ns / 1000000000);
+    fs_get_status(h->m->fs, &counts);
+    if (gmtime_r(&seconds, &broken))
+        (void)strftime(date, sizeof date, "%Y-%m-%d %H:%M:%S UTC", &broken);
+    (void)printf("names from the %s: files %llu, directories %llu, last changed at %s\n", h->source,
+                 (unsigned long long)counts.file_count, (unsigned long long)counts.directory_count,
+                 date);
+    print_newer(h);
+    print_clients(h->m);
+}
+
+int meta_begin_history(struct metaserver *m, const struct raft_config *metaservers,
+                       struct err_text *why)
+{
+    struct history h = {.m = m, .source = m->options.restore[0] ? "backup" : "end of the log"};
+    int status = change_state(&h, metaservers, why);
+    if (status == 0)
+        status = begin_log(&h, why);
+    if (status == 0)
+        print_report(&h);
+    return status;
+}
