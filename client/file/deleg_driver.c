@@ -184,7 +184,8 @@ static bool shows_cut(const struct data_call *call)
  * read of one page may be the kernel's last try. */
 bool delegs_must_read_again(const struct data_call *call)
 {
-    bool is_doubtful = call->has_waited && call->size > page_size();
+    bool is_empty = call->offset >= file_size(call->f); /* its reply would name a wrong end */
+    bool is_doubtful = (call->has_waited || is_empty) && call->size > page_size();
     return (call->invalidated_size != 0 || is_doubtful) && shows_cut(call);
 }
 
@@ -711,7 +712,7 @@ void client_attr_replaced(struct client *c, uint64_t inode)
     }
 }
 
-/* The store locks the last page, as a read does. So the next invalidation waits for it, and no
+/* The store locks a page, as a read does. So the next invalidation waits for it, and no
  * other mount truncates the file before the kernel has this size. */
 bool client_size_is_news(struct client *c, uint64_t inode, uint64_t *ret_size)
 {
@@ -728,7 +729,8 @@ bool client_size_is_news(struct client *c, uint64_t inode, uint64_t *ret_size)
     t->is_told = size == 0;
     if (size == 0)
         return false;
-    deleg_ran(&t->deleg, &(struct deleg_call){.kind = DELEG_READ, .offset = size - 1, .end = size},
+    uint64_t at = range_of_size_push(size, page_size()).from;
+    deleg_ran(&t->deleg, &(struct deleg_call){.kind = DELEG_READ, .offset = at, .end = at + 1},
               loop_now_ms());
     *ret_size = size;
     return true;

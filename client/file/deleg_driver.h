@@ -25,7 +25,7 @@ void delegs_ran(const struct data_call *call);
 bool delegs_fills_pages(const struct data_call *call);
 /* True if the read must fail so that the kernel retries it. The file was truncated, and the kernel
  * has replaced its attributes since it sent the read. It would discard a short reply and show
- * zeros. */
+ * zeros. Also true for a read-ahead that lies wholly beyond the end. */
 bool delegs_must_read_again(const struct data_call *call);
 /* Calls wait, or something has ended: goes on with what there is to do. May run calls. */
 void delegs_check(struct client *c, uint64_t inode);

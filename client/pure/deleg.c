@@ -190,7 +190,7 @@ enum deleg_duty deleg_next(struct deleg *t, uint8_t needs, uint64_t now_ms)
     case DELEG_WRITING:
         if (t->has_ended && t->cached_count == 0)
             return claim(t, needs, now_ms);
-        if (t->has_ended) /* a size push has touched the last page */
+        if (t->has_ended) /* a size push has touched a page */
             enter(t, DELEG_PAUSING, now_ms);
         return DELEG_NOTHING;
     default:

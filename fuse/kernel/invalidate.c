@@ -239,7 +239,9 @@ void invalidate_size(struct invalidations *n, uint64_t inode, uint64_t size,
 {
     CHECK(size > 0);
     struct pending *p = add(n, NOTICE_SIZE, inode);
-    p->notice.offset = (off_t)size - 1;
+    struct deleg_range range = range_of_size_push(size, (uint64_t)sysconf(_SC_PAGESIZE));
+    p->notice.offset = (off_t)range.from;
+    p->notice.size = (off_t)(range.end - range.from);
     wait_begin(p, wait);
     send_unsent(n);
 }

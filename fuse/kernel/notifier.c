@@ -153,7 +153,8 @@ static void tell_kernel(const struct notice *notice)
         protocol_inval_inode(DEVICE_FD, notice->inode, notice->offset, notice->size);
         return;
     case NOTICE_SIZE:
-        protocol_store_nothing(DEVICE_FD, notice->inode, (uint64_t)notice->offset);
+        protocol_store_nothing(DEVICE_FD, notice->inode, (uint64_t)notice->offset,
+                               (uint32_t)notice->size);
         return;
     case NOTICE_NAME:
         protocol_inval_entry(DEVICE_FD, notice->parent, notice->name);

@@ -20,7 +20,7 @@
 
 enum notice_kind {
     NOTICE_PAGES, /* attributes, and the pages of `offset` and `size`; offset -1: no page */
-    NOTICE_SIZE,  /* the last byte of the file is at `offset` or later */
+    NOTICE_SIZE,  /* the file has at least `offset` + `size` bytes */
     NOTICE_NAME,  /* `name` in `parent` */
 };
 

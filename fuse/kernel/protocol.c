@@ -121,10 +121,10 @@ void protocol_inval_entry(int fd, uint64_t parent, const char *name)
 /* The kernel takes the size of a store first, and copies the bytes afterwards. The copy from a null
  * address fails. A real byte would overwrite what a mapping has put there
  * (L26). */
-void protocol_store_nothing(int fd, uint64_t inode, uint64_t offset)
+void protocol_store_nothing(int fd, uint64_t inode, uint64_t offset, uint32_t size)
 {
-    struct fuse_notify_store_out store = {.nodeid = inode, .offset = offset, .size = 1};
-    notify(fd, FUSE_NOTIFY_STORE, (struct iovec){&store, sizeof store}, (struct iovec){NULL, 1});
+    struct fuse_notify_store_out store = {.nodeid = inode, .offset = offset, .size = size};
+    notify(fd, FUSE_NOTIFY_STORE, (struct iovec){&store, sizeof store}, (struct iovec){NULL, size});
 }
 
 /* A field of the request's arguments; 0 when it is another request. */

@@ -61,8 +61,8 @@ int protocol_clone_device(int fd);
 void protocol_inval_inode(int fd, uint64_t inode, off_t offset, off_t size);
 /* Drops the directory entry. */
 void protocol_inval_entry(int fd, uint64_t parent, const char *name);
-/* Makes the file at least `offset` + 1 bytes long for the kernel, and changes no page. */
-void protocol_store_nothing(int fd, uint64_t inode, uint64_t offset);
+/* Makes the file at least `offset` + `size` bytes long for the kernel, and changes no page. */
+void protocol_store_nothing(int fd, uint64_t inode, uint64_t offset, uint32_t size);
 
 /* Replies with an errno value to a request that was read from the device `fd`. */
 void protocol_refuse(int fd, const uint8_t *request, size_t size, int error);

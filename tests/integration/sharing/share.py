@@ -242,6 +242,23 @@ def grown_under_a_lock(here, there):
         lock(reader, fcntl.LOCK_UN)
 
 
+def cut_before_a_lock(here, there):
+    """The read-ahead must include the last page. A read of that page alone would race with the empty reply for those behind it."""
+    writer, reader, page = opened(here), opened(there), mmap.PAGESIZE
+    os.write(writer, b"x" * 4 * page)
+    mapping, is_cached = mmap.mmap(reader, 4 * page), ctypes.c_byte()
+    last_page = ctypes.byref(ctypes.c_byte.from_buffer(mapping, 2 * page))
+    os.ftruncate(writer, 2 * page + 100)
+    fcntl.flock(reader, fcntl.LOCK_SH)
+    end = time.monotonic() + 30
+    while not is_cached.value & 1:
+        assert time.monotonic() < end, "the read-ahead skips the last page"
+        os.posix_fadvise(reader, 0, 4 * page, os.POSIX_FADV_WILLNEED)
+        ctypes.CDLL(None).mincore(last_page, ctypes.c_size_t(page), ctypes.byref(is_cached))
+        time.sleep(0.01)
+    equal(sent(reader, 0, 4 * page), b"x" * (2 * page + 100))
+
+
 def send_the_end(path, end):
     file = opened(path, os.O_RDONLY)
     while time.time() < end:
@@ -455,7 +472,7 @@ def scattered(here, there):
 
 CASES = {case.__name__: case for case in (appends, synced_appends, long_appends, appends_in_turn, reader_has_it_open,
                                           cut_by_the_other, cut_under_a_long_read, cut_before_several_readers,
-                                          cut_under_a_busy_reader, mapped, mapped_and_read_beside, last_byte_mapped,
+                                          cut_under_a_busy_reader, cut_before_a_lock, mapped, mapped_and_read_beside, last_byte_mapped,
                                           grown_under_a_lock, grown_before_fstat, failed_direct_write, direct_beside_pages,
                                           grown_for_an_asynchronous_read, refused_asynchronous_write,
                                           privileges_after_a_direct_write, synced_by_the_other, write_at_the_end,

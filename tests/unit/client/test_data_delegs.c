@@ -1,5 +1,7 @@
 /* A mount's delegation when its leader, its session or the order of messages is against it
  * (docs/internals/coherence.md, "Delegations"). */
+#include <unistd.h>
+
 #include "client/file/data.h"
 #include "client/file/deleg_driver.h"
 #include "tests/unit/client/data_fixture.h"
@@ -212,6 +214,15 @@ static void the_end_is_told_first(void)
     client_release(df.handle);
 }
 
+/* No wait is long enough for a reader that gets no processor. */
+static void a_read_ahead_beyond_the_end_is_refused(void)
+{
+    write_one();
+    CU_ASSERT_EQUAL(data_read(FAR, 2 * (size_t)sysconf(_SC_PAGESIZE)), -ERR_IO);
+    CU_ASSERT_EQUAL(data_read(FAR, 4096), 0);
+    client_release(df.handle);
+}
+
 static void read_again(void *arg, int status, const struct slice *pieces, unsigned count,
                        size_t size)
 {
@@ -402,6 +413,7 @@ static void a_tail_is_never_stale(void)
     T(a_vote_waits_for_no_write)               \
     T(busy_readers_hold_up_no_empty_answer)    \
     T(the_end_is_told_first)                   \
+    T(a_read_ahead_beyond_the_end_is_refused)  \
     T(a_read_older_than_a_inval_tells_no_end)  \
     T(a_read_older_than_a_lookup_tells_no_end) \
     T(pages_of_a_lost_session_stay_out)        \
