@@ -103,11 +103,10 @@ static const struct raft_driver_ops driver_ops = {
  * counts, so that a leader that is always late finds dead targets, too. */
 static void excuse_silence(struct metaserver *m)
 {
-    uint64_t now = loop_now_ms(), since = m->ticked_ms;
+    uint64_t now = loop_now_ms(), lost_ms = now - meta_listened_ms(m, now);
     m->ticked_ms = now;
-    if (since == 0 || now - since <= META_TICK_COUNTS_MS || !meta_is_ready(m))
+    if (lost_ms == 0 || !meta_is_ready(m))
         return;
-    uint64_t lost_ms = now - since - META_TICK_COUNTS_MS;
     if (lost_ms >= STALL_LOGGED_MS)
         log_warn("leader.stalled", "for_ms=%llu: no messages were received meanwhile",
                  (unsigned long long)lost_ms);

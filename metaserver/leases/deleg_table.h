@@ -105,7 +105,7 @@ void deleg_table_drop(struct deleg_table *c, uint64_t session, uint64_t now_ms);
 struct holder_progress {
     uint64_t heard_ms;   /* a message came */
     uint64_t moved_ms;   /* its writes made progress, by its own word */
-    uint64_t blocked_ms; /* the leader had no room for its commits */
+    uint64_t blocked_ms; /* the leader had no room for its commits, or was stalled */
 };
 /* Checks whether others have waited too long for this session. True: the caller must end the
  * session, and then call deleg_table_drop.

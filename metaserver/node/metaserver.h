@@ -138,6 +138,15 @@ struct metaserver {
     struct dumper *dumper;
 };
 
+/* The time up to which this node has surely read its connections: `now_ms`, or less if it has
+ * stalled since its last tick began. Judge a session's silence by it. The next tick excuses the
+ * rest. */
+static inline uint64_t meta_listened_ms(const struct metaserver *m, uint64_t now_ms)
+{
+    uint64_t most_ms = m->ticked_ms + META_TICK_COUNTS_MS;
+    return m->ticked_ms != 0 && most_ms < now_ms ? most_ms : now_ms;
+}
+
 /* ---- leader.c ---- */
 /* True if this node leads, and has applied all entries of earlier terms. Only then may it serve
  * requests and plan. */

@@ -271,10 +271,7 @@ static struct holder_progress progress_of(const struct session_state *s)
 void sessions_want(struct metaserver *m, uint64_t session, uint64_t since_ms)
 {
     struct session_state *s = session_find(m, session);
-    uint64_t now = loop_now_ms();
-    /* After a stall, requests can come before the tick that excuses it (sessions_excuse). */
-    if (now > m->ticked_ms + META_TICK_COUNTS_MS)
-        now = m->ticked_ms + META_TICK_COUNTS_MS;
+    uint64_t now = meta_listened_ms(m, loop_now_ms());
     bool is_slow = since_ms != 0 && s && deleg_table_is_stuck(since_ms, progress_of(s), now);
     if (s && !s->expiring && (is_slow || now > s->heard_ms + LEASES_SILENT_MS))
         session_expire(m, s);
@@ -332,6 +329,8 @@ void sessions_excuse(struct metaserver *m, uint64_t ms)
     MAP_EACH(e, &m->sessions->by_id) {
         struct session_state *s = e->value;
         s->heard_ms = s->heard_ms + ms < now ? s->heard_ms + ms : now;
+        if (ms >= HOLDER_SILENT_MS) /* frequent short stalls must not shield a stuck holder */
+            s->blocked_ms = now;
     }
 }
 
@@ -363,9 +362,9 @@ bool sessions_is_tool(const struct metaserver *m, uint64_t session)
 /* True if the session has blocked other clients for too long. Its writes may be in flight, so it
  * must end before they go on (L16). A new leader does not know its delegations, so others in its
  * export wait until it has returned them. */
-static bool is_in_others_way(const struct metaserver *m, const struct session_state *s)
+static bool is_in_others_way(const struct metaserver *m, const struct session_state *s,
+                             uint64_t now)
 {
-    uint64_t now = loop_now_ms();
     bool is_silent = now >= s->heard_ms + HOLDER_SILENT_MS;
     bool is_slow = deleg_table_is_stuck(m->leader_ready_ms, progress_of(s), now);
     return deleg_table_must_end(m->sessions->deleg_table, s->id, progress_of(s), now) ||
@@ -386,14 +385,14 @@ static bool is_given_up(const struct session_state *s, uint64_t now)
 
 void sessions_tick(struct metaserver *m)
 {
-    uint64_t now = loop_now_ms();
+    uint64_t now = loop_now_ms(), listened = meta_listened_ms(m, now);
     MAP_EACH(e, &m->sessions->by_id) {
         struct session_state *s = e->value;
         if (!(s->rights & CLIENT_READ_ONLY) && space_refusal(m, s->may_hold, MSG_meta_commit) != 0)
             s->blocked_ms = now;
         if (s->reconcile && s->reclaimed)
             session_release_unheld(m, s);
-        if (!s->expiring && (is_given_up(s, now) || is_in_others_way(m, s)))
+        if (!s->expiring && (is_given_up(s, listened) || is_in_others_way(m, s, listened)))
             session_expire(m, s);
         if (s->alive && now >= s->alive->received_ms + ALIVE_HELD_MS)
             answer_alive(m, s);

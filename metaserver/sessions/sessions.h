@@ -25,7 +25,8 @@ void sessions_tick(struct metaserver *m);
 size_t sessions_count(const struct metaserver *m);
 /* What all sessions have done in this term. */
 struct wire_load sessions_load(const struct metaserver *m);
-/* The leader was stalled for `ms`. That time does not count as silence of any session. */
+/* The leader was stalled for `ms`. That time does not count as silence of any session. After a long
+ * stall, each session gets its whole time for an open recall again. */
 void sessions_excuse(struct metaserver *m, uint64_t ms);
 /* The client at the other end has closed this connection. */
 void sessions_disconnected(struct metaserver *m, uint64_t connection);

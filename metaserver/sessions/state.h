@@ -16,7 +16,7 @@ struct session_state {
     uint8_t rights;
     uint64_t root, heard_ms;
     uint64_t bytes_written, moved_ms; /* as last reported, and when that number changed */
-    uint64_t blocked_ms;              /* when the leader last had no room for its commits */
+    uint64_t blocked_ms;              /* when the leader last could not take its commits */
     uint64_t connection;              /* of its last keep-alive; 0 = none came to this leader */
     uint64_t closed_ms;               /* when the client closed that; 0 = it has not */
     bool keeps;                       /* a mount: it gets metadata leases and delegations */

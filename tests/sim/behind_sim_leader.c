@@ -304,7 +304,10 @@ static void on_tick(void *arg)
 {
     (void)arg;
     loop_timer_start_ms(&m.tick, META_TICK_MS);
-    m.ticked_ms = loop_now_ms();
+    uint64_t now_ms = loop_now_ms(), lost_ms = now_ms - meta_listened_ms(&m, now_ms);
+    m.ticked_ms = now_ms;
+    if (raft.leads && lost_ms > 0)
+        sessions_excuse(&m, lost_ms);
     if (raft.leads)
         sessions_tick(&m);
     if (raft.leads && pauses_happen() && one_in(10))

@@ -542,10 +542,11 @@ static void stubborn(void)
     bytes_release(&list.body);
 }
 
-/* A leader that has stalled serves a request before its tick, and before the mount's keep-alive. */
+/* A leader that has stalled serves a request before its tick, and before the mount's keep-alive.
+ * Then it stalls while that recall is open, for longer than a mount may take. */
 static void stalled(void)
 {
-    enum { STALL_MS = 8000 };
+    enum { STALL_MS = 8000, LONG_STALL_MS = 40000 };
     static struct answer list;
     CU_ASSERT_EQUAL(make_dir(&two, "stalled", two.first), 0);
     two.is_up = false;
@@ -555,6 +556,11 @@ static void stalled(void)
     pause_ms(1000);
     CU_ASSERT_TRUE(leader_has_session(two.s.id));
     two.is_up = true;
+    leader_delay_tick(LONG_STALL_MS);
+    for (uint64_t end = loop_now_ms() + LONG_STALL_MS + 2000; loop_now_ms() < end; pause_ms(100))
+        if (list.is_done)
+            list_async(&list);
+    CU_ASSERT_TRUE(leader_has_session(two.s.id));
     two.from++;
     wait_answer(&list);
     CU_ASSERT_EQUAL(list.status, 0);
