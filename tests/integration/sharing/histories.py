@@ -22,6 +22,7 @@ import subprocess
 import sys
 import threading
 import time
+import traceback
 
 WORKERS = 4
 FILES = 6
@@ -111,8 +112,11 @@ def read_by(how, mount, fd, locks):
             return os.pread(memory, size, 0)
     with scratch(how, mount) as target:
         if locks:
-            fcntl.flock(fd, fcntl.LOCK_SH)
-            fcntl.flock(fd, fcntl.LOCK_UN)
+            with mount.locking:
+                try:
+                    fcntl.flock(fd, fcntl.LOCK_SH)
+                finally:
+                    fcntl.flock(fd, fcntl.LOCK_UN)
         else:
             os.fstat(fd)
         transfer(how, fd, target, 0)
@@ -123,6 +127,7 @@ class Mount:
     def __init__(self, path):
         self.path, self.lives, self.is_up = path, 0, True
         self.born = 0  # the life in which its process began
+        self.locking = threading.Lock()  # held with a flock: if that is lost, this whole process can change nothing
 
 
 class File:
@@ -434,8 +439,9 @@ class Faults(threading.Thread):
         except OSError as error:  # a change that meets the loss of the session has an unknown outcome
             if error.errno != errno.EIO:
                 raise
-        os.mkdir(f"{mount.path}/awake")
-        os.rmdir(f"{mount.path}/awake")
+        with mount.locking:
+            os.mkdir(f"{mount.path}/awake")
+            os.rmdir(f"{mount.path}/awake")
         mount.is_up = True
 
     def run(self):
@@ -462,7 +468,7 @@ def main():
     faults = Faults(cairn, cluster, int(seed), mounts, workers)
     for worker in workers:
         worker.faults = faults
-    threading.excepthook = lambda failure: stop(repr(failure.exc_value))
+    threading.excepthook = lambda failure: stop("".join(traceback.format_exception(*failure[:3])))
     signal.signal(signal.SIGUSR1, lambda *_: None)
     signal.siginterrupt(signal.SIGUSR1, False)
     for thread in [faults] + workers:
