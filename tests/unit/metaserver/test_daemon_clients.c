@@ -365,6 +365,14 @@ static int keeper_removes(const char *name, uint64_t closed)
     return ask(MSG_meta_unlink, &body)->status;
 }
 
+static bool keeper_gets_delegation(void)
+{
+    struct bytes body = {0};
+    ENCODE(meta_create, &body, .caller = caller_of(&keeper, true), .parent = ROOT_INODE,
+           .name = slice_str("delegated"), .mode = 0644, .flags = OPEN_READ | OPEN_WRITE);
+    return ask(MSG_meta_create, &body)->hold != 0;
+}
+
 /* L25: a mount closes a file and tells nobody, for it still holds it. When another one removes the
  * file, it stays until the mount has said that it is closed; its own removal says so itself. */
 static void removed_while_held(void)
@@ -375,8 +383,11 @@ static void removed_while_held(void)
     keeper.keeps = 1;
     session_begin(&keeper);
     send_alive(&alive);
-    (void)take_alive(&alive);
-    send_alive(&alive);
+    for (unsigned i = 0; !keeper_gets_delegation(); i++) { /* a new leader grants none at first */
+        CU_ASSERT_TRUE_FATAL(i < 20);
+        (void)take_alive(&alive);
+        send_alive(&alive);
+    }
     CU_ASSERT_EQUAL(file_create(&keeper, "own closed", &inode), 0);
     CU_ASSERT_EQUAL(keeper_removes("own closed", inode), 0);
     CU_ASSERT_EQUAL(file_stat(inode), -ERR_STALE_HANDLE);
