@@ -1,6 +1,6 @@
 """A mount stands still and loses its session. Who had a lock there changes nothing any more; all others go on.
 
-usage: lost_locks.py MOUNT OTHER PID CASE     PID is the process of MOUNT
+usage: lost_locks.py MOUNT OTHER PID CASE     PID is the process of MOUNT, and $LEADER that of the metaserver
        sqlite      a transaction is stopped before each of its system calls in turn, and the other mount works meanwhile
        holders     each way to hold a lock, and each kind of change
 """
@@ -197,6 +197,9 @@ def sqlite(here, there, pid):
             expect("the other mount's transactions", other.value(), "ok")
         for other in reversed(others):
             other.end()
+        with standing_still(int(os.environ["LEADER"])):  # the mount takes the waiting calls before it hears of its loss
+            os.kill(pid, signal.SIGCONT)
+            time.sleep(0.5)
     results = [program.value() for program in programs]
     for (name, _, _), program, call, result in zip(names, programs, calls, results):
         expect(f"{name}, before {call}: its result", "ok" if result in ("disk I/O error", "unable to open database file") else result, "ok")

@@ -6,7 +6,7 @@ cluster_up --meta 1 --chunk 1
 second=$work/second
 mkdir "$second"
 check "a second mount" "$cairn" mount "$D" "$second"
-lost_locks() { timeout 200 python3 "$here/lost_locks.py" "$second" "$M" "$(pgrep -f "^cairn-mount .*$second\$")" "$1"; }
+lost_locks() { LEADER=$(cat "$D/m1/pid") timeout 200 python3 "$here/lost_locks.py" "$second" "$M" "$(pgrep -f "^cairn-mount .*$second\$")" "$1"; }
 for case in ${CASES:-holders sqlite}; do check "$case" lost_locks "$case"; done
 umount -l "$second"
 check "cluster stops" cluster_down
