@@ -216,7 +216,8 @@ static bool search(unsigned mount)
         work.keeps_last[mount] = false;
         if (search(mount + 1))
             return true;
-        work.keeps_last[mount] = i > 0 && i < most;
+        /* Also with none omitted: the contents of the change before it may be lost. */
+        work.keeps_last[mount] = work.lost_session[mount] && i < most;
         if (work.keeps_last[mount] && search(mount + 1))
             return true;
     }
@@ -230,7 +231,8 @@ static void check_told(unsigned mount)
     for (unsigned i = 0; i < work.count; i++)
         open += work.entries[i].mount == mount && work.entries[i].is_open;
     lost += work.omitted[mount];
-    if (!work.is_killed[mount] && work.omitted[mount] > open &&
+    bool lost_contents = work.keeps_last[mount] && open == 0;
+    if (!work.is_killed[mount] && (work.omitted[mount] > open || lost_contents) &&
         mount_told_lost(mount) == work.told_before[mount])
         fail("mount %u has lost %u changes without a word", mount, work.omitted[mount]);
 }

@@ -177,8 +177,11 @@ static bool is_same(struct tree *t, unsigned at, uint64_t inode)
             continue;
         if (attr.mode != n->mode || attr.gid != n->gid)
             return false;
-        if (S_ISREG(n->mode) && (attr.size < n->certain || attr.size > n->size))
+        if (S_ISREG(n->mode) && (attr.size < n->certain || attr.size > n->size)) {
+            trace("inode %lx has %lu bytes, not %lu to %lu", (unsigned long)attr.inode,
+                  (unsigned long)attr.size, (unsigned long)n->certain, (unsigned long)n->size);
             return false;
+        }
         if (S_ISREG(n->mode) && attr.size != 0 && net_lacks(attr.inode))
             fail("a chunk of inode %lx is dead", (unsigned long)attr.inode);
         if (S_ISREG(n->mode))
