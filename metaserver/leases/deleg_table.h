@@ -6,7 +6,7 @@
  * counts as having the file open, until a recall makes it report otherwise.
  *
  * After each event the caller polls deleg_table_next_answer for requests to reply to, and
- * deleg_table_next_recall for recalls to send. */
+ * deleg_table_next_recall for recalls to send. `now_ms` is monotonic, and never 0. */
 #ifndef CAIRN_METASERVER_LEASES_DELEG_TABLE_H
 #define CAIRN_METASERVER_LEASES_DELEG_TABLE_H
 

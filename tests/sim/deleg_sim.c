@@ -291,7 +291,7 @@ static bool is_idle(void)
 static bool live(uint64_t seed, uint64_t events)
 {
     prng_init(&chance, seed);
-    now_us = 1;
+    now_us = 1000; /* for the table, 0 ms means never */
     heap_count = 0;
     has_failed = is_calm = false;
     op_count = size_returned = stored_size = 0;
