@@ -114,7 +114,8 @@ static void end(const char *what)
         (void)pause();
 }
 
-/* A crash elsewhere, or a signal of another process, takes its usual course. */
+/* A crash elsewhere, or a signal of another process, takes its usual course. But LMDB may have
+ * overwritten the heap and returned, so no crash leaves the database trusted. */
 static void on_crash(int signal_number, siginfo_t *info, void *context)
 {
     (void)context;
@@ -123,6 +124,8 @@ static void on_crash(int signal_number, siginfo_t *info, void *context)
         end("error=SIGBUS: a page of the database cannot be read");
     if (is_own && *kv_lmdb_steps() % 2 == 1)
         end("error=ERR_CORRUPT: a call of the database has crashed");
+    if (is_own)
+        meta_distrust_database();
     for (unsigned i = 0; i < CRASH_COUNT; i++)
         (void)sigaction(crashes[i], &fault.before[i], NULL);
     if (info->si_code <= 0) /* a fault comes again by itself */

@@ -85,6 +85,9 @@ static bool sync_fails(int fd)
 
 static int sync_by(long number, int fd)
 {
+    if (atomic_load(&faults->sync_aborts) && is_under(fd, "/log/") &&
+        take_one(&faults->sync_aborts))
+        abort();
     if (sync_fails(fd)) {
         errno = EIO;
         return -1;

@@ -18,6 +18,7 @@ struct faults {
     _Atomic uint64_t sync_inode;      /* of the file whose sync failed last */
     _Atomic uint32_t sync_count;      /* calls for that file since, the failed one included */
     _Atomic uint32_t sync_held;       /* they wait while it is set */
+    _Atomic uint32_t sync_aborts;     /* so many abort, as malloc does in a damaged heap */
     _Atomic uint32_t checkpoint_held; /* writes to a checkpoint wait while it is set */
     _Atomic uint32_t checkpoint_seen; /* one came */
     _Atomic int32_t fallocate_errno;  /* posix_fallocate returns it */

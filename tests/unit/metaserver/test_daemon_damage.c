@@ -1,6 +1,7 @@
 /* A disk that silently gives back zeros for a part of the database: nobody is told a thing that is
  * not so, and nothing is lost. */
 #include <stdio.h>
+#include <unistd.h>
 
 #include "tests/unit/metaserver/daemon_fixture.h"
 #include "tests/unit/metaserver/fs/spoil.h"
@@ -98,8 +99,7 @@ static void meet_fault(_Atomic uint32_t *fault, const char *text, unsigned withi
     CU_ASSERT_EQUAL(count_files(), FILES);
 }
 
-/* R31: LMDB does not return, on a damaged page. The process starts again all the same. */
-static void crash_and_loop_are_damage(void)
+static struct faults *start_with_faults(void)
 {
     char path[96];
     alone_path("", path);
@@ -108,13 +108,40 @@ static void crash_and_loop_are_damage(void)
     CU_ASSERT_EQUAL_FATAL(setenv("CAIRN_FAULTS", path, 1), 0);
     alone_start();
     CU_ASSERT_EQUAL(unsetenv("CAIRN_FAULTS"), 0);
+    return its;
+}
+
+/* R31: LMDB does not return, on a damaged page. The process starts again all the same. */
+static void crash_and_loop_are_damage(void)
+{
+    struct faults *its = start_with_faults();
     make_files("c");
     meet_fault(&its->worker_crashes, "has crashed", CALL_MS);
     meet_fault(&its->loop_spins, "does not end", 10 * WITHIN_MS); /* it needs 5 s of CPU */
     CU_ASSERT_EQUAL(alone_end(SIGTERM, WITHIN_MS), 0);
 }
 
-CU_TestInfo daemon_damage_tests[] = {{"damage_makes_no_checkpoint", damage_makes_no_checkpoint},
-                                     {"damage_shows_at_the_start", damage_shows_at_the_start},
-                                     {"crash_and_loop_are_damage", crash_and_loop_are_damage},
-                                     CU_TEST_INFO_NULL};
+/* R31: on a damaged page LMDB may overwrite the heap and return. The crash comes later. */
+static void any_crash_distrusts_the_database(void)
+{
+    char mark[96];
+    struct faults *its = start_with_faults();
+    make_files("d");
+    CU_ASSERT_EQUAL(alone_end(SIGKILL, WITHIN_MS), 256 + SIGKILL);
+    alone_path("database.state", mark);
+    CU_ASSERT_EQUAL(access(mark, F_OK), 0);
+    its->sync_aborts = 1;
+    (void)start_with_faults();
+    CU_ASSERT_EQUAL(alone_end(0, WITHIN_MS), 256 + SIGABRT);
+    CU_ASSERT_NOT_EQUAL(access(mark, F_OK), 0);
+    alone_start();
+    CU_ASSERT_EQUAL(count_files(), FILES);
+    CU_ASSERT_EQUAL(alone_end(SIGTERM, WITHIN_MS), 0);
+}
+
+CU_TestInfo daemon_damage_tests[] = {
+    {"damage_makes_no_checkpoint", damage_makes_no_checkpoint},
+    {"damage_shows_at_the_start", damage_shows_at_the_start},
+    {"crash_and_loop_are_damage", crash_and_loop_are_damage},
+    {"any_crash_distrusts_the_database", any_crash_distrusts_the_database},
+    CU_TEST_INFO_NULL};

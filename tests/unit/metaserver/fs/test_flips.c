@@ -1,5 +1,6 @@
-/* R31: the file of an open store changes. Each answer of the store is right, or it notices, or LMDB
- * crashes where the daemon knows what that means. Nothing else happens. FLIPS= sets how many. */
+/* R31: the file of an open store changes. Each answer of the store is right, or it notices, or the
+ * process crashes, or loops in LMDB. The daemon rebuilds after each of these. FLIPS= sets how many.
+ */
 #include <fcntl.h>
 #include <signal.h>
 #include <sys/wait.h>
@@ -24,10 +25,11 @@ static void noticed(void)
     _exit(NOTICED);
 }
 
+/* LMDB may overwrite the heap and return, so a crash can come anywhere. */
 static void on_signal(int signal_number)
 {
-    (void)signal_number;
-    _exit(*kv_lmdb_steps() % 2 ? CRASHED : WRONG);
+    bool hangs_elsewhere = signal_number == SIGALRM && *kv_lmdb_steps() % 2 == 0;
+    _exit(hangs_elsewhere ? WRONG : CRASHED);
 }
 
 static void expect(bool is_right)
@@ -171,10 +173,11 @@ static void flipped_bits_are_not_believed(void)
         if (outcome == WRONG)
             printf("# seed=%llu: a wrong answer\n", (unsigned long long)seed);
     }
-    printf("# harmless %u, noticed %u, crashed in LMDB %u\n", outcomes[RIGHT], outcomes[NOTICED],
+    printf("# harmless %u, noticed %u, crashed %u\n", outcomes[RIGHT], outcomes[NOTICED],
            outcomes[CRASHED]);
     CU_ASSERT_EQUAL(outcomes[WRONG], 0);
     CU_ASSERT(outcomes[NOTICED] >= count / 10);
+    CU_ASSERT(outcomes[CRASHED] <= 1 + count / 10);
     end();
 }
 
