@@ -109,18 +109,17 @@ static bool is_log_overruled(const struct metaserver *m)
     return false;
 }
 
-static int apply_batch(struct fs *fs, const struct raft_entry *entries, unsigned count)
+/* -ERR_CORRUPT: the state is not what the leader had (R28). */
+static int apply_batch(struct metaserver *m, const struct raft_entry *entries, unsigned count)
 {
-    int status = fs_begin_batch(fs);
-    if (status != 0)
-        return status;
-    for (const struct raft_entry *e = entries; status == 0 && e < entries + count; e++) {
-        struct fs_result result = {0};
-        status = e->kind == RAFT_ENTRY_COMMAND
-                     ? fs_apply(fs, e->index, e->term, e->payload, &result)
-                     : fs_skip(fs, e->index, e->term);
+    int status = fs_begin_batch(m->fs);
+    for (unsigned i = 0; status == 0 && i < count; i++) {
+        struct fs_result result;
+        status = meta_apply_to_state(m, &entries[i], &result);
+        if (status == 0 && result.diverged)
+            status = -ERR_CORRUPT;
     }
-    return status == 0 ? fs_commit_batch(fs) : status;
+    return status == 0 ? fs_commit_batch(m->fs) : status;
 }
 
 static int apply_rest_of_log(struct metaserver *m, struct err_text *why)
@@ -131,11 +130,15 @@ static int apply_rest_of_log(struct metaserver *m, struct err_text *why)
     uint64_t at = is_log_overruled(m) ? g->count : meta_applied(m) + 1 - first;
     for (; status == 0 && at < g->count; at += RAFT_DRIVER_APPLY_MAX) {
         unsigned left = g->count - (unsigned)at;
-        status = apply_batch(m->fs, g->entries + at,
+        status = apply_batch(m, g->entries + at,
                              left < RAFT_DRIVER_APPLY_MAX ? left : RAFT_DRIVER_APPLY_MAX);
         if (status == 0)
             status = fs_view_renew(m->view);
     }
+    if (status == -ERR_CORRUPT)
+        return err_set(ERR_CORRUPT, why,
+                       "this metaserver's state is not that of the others. A second try rebuilds "
+                       "it. If that fails too, recover another metaserver, or restore a backup");
     return status == 0 ? 0
                        : err_set((enum err) - status, why, "cannot apply the log in %.160s: %s",
                                  m->options.data, err_text(status));

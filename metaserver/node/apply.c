@@ -93,14 +93,14 @@ static void after_apply(struct metaserver *m, uint64_t index, const struct fs_re
         m->plan_at_ms = 0;
 }
 
-static int apply_entry(struct metaserver *m, uint64_t index)
+int meta_apply_to_state(struct metaserver *m, const struct raft_entry *entry,
+                        struct fs_result *ret_result)
 {
-    const struct raft_entry *entry = raft_driver_entry(m->driver, index);
-    struct fs_result result = {0};
-    CHECK(entry != NULL);
+    uint64_t index = entry->index;
+    *ret_result = (struct fs_result){0};
     if (entry->kind != RAFT_ENTRY_COMMAND)
         return fs_skip(m->fs, index, entry->term);
-    int status = fs_apply(m->fs, index, entry->term, entry->payload, &result);
+    int status = fs_apply(m->fs, index, entry->term, entry->payload, ret_result);
     if (status == -ERR_VERSION) {
         log_error("meta.entry_unknown",
                   "index=%llu term=%llu: Cairn %s cannot apply that entry of the log, and ends. "
@@ -109,10 +109,19 @@ static int apply_entry(struct metaserver *m, uint64_t index)
                   (unsigned long long)index, (unsigned long long)entry->term, this_program.release);
         exit(3);
     }
-    if (status != 0)
-        return status; /* the database has failed, not the command */
-    if (!result.repeated)
-        meta_note_status(m, result.status);
+    if (status == 0 && !ret_result->repeated)
+        meta_note_status(m, ret_result->status);
+    return status;
+}
+
+static int apply_entry(struct metaserver *m, uint64_t index)
+{
+    const struct raft_entry *entry = raft_driver_entry(m->driver, index);
+    struct fs_result result;
+    CHECK(entry != NULL && entry->index == index);
+    int status = meta_apply_to_state(m, entry, &result);
+    if (status != 0 || entry->kind != RAFT_ENTRY_COMMAND)
+        return status;
     if (result.diverged)
         meta_end_diverged(m, index);
     meta_note_result(m, index, &result);

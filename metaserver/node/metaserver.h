@@ -206,6 +206,11 @@ _Noreturn void meta_end_diverged(const struct metaserver *m, uint64_t index);
 /* ---- apply.c ---- */
 void meta_apply_init(struct metaserver *m);
 int meta_apply(void *arg, uint64_t first, uint64_t last); /* as raft_driver_ops.apply */
+/* Applies one entry in the open batch of m->fs, and does nothing else. An error is the database's;
+ * the command's is in the result. Ends the process for an entry of a later release, or damage. The
+ * caller must not go on if the result says `diverged`. */
+int meta_apply_to_state(struct metaserver *m, const struct raft_entry *entry,
+                        struct fs_result *ret_result);
 /* Commits the open database transaction, so that views see all applied entries. Call it before
  * another thread reads the state. Cheap if no transaction is open. -ERR_NO_SPACE: the entries since
  * the last commit are rolled back, and are applied again later. */

@@ -441,7 +441,7 @@ void daemons_change_leader(void)
     daemons_start(old);
 }
 
-static pid_t start_alone(const char *data, const char *address)
+static pid_t start_alone(const char *data, const char *address, bool recovers)
 {
     char log[96];
     (void)snprintf(log, sizeof log, "%s.log", data);
@@ -450,7 +450,8 @@ static pid_t start_alone(const char *data, const char *address)
     if (pid == 0) {
         (void)prctl(PR_SET_PDEATHSIG, SIGKILL);
         (void)execl(program(), program(), "--data", data, "--listen", address, "--log-level",
-                    "error", "--log-file", log, NULL);
+                    "error", "--log-file", log, "--force-new-cluster", recovers ? "yes" : "no",
+                    "--yes-i-may-lose-data", recovers ? "yes" : "no", NULL);
         _exit(127);
     }
     return pid;
@@ -465,7 +466,7 @@ void alone_start(void)
     if (f.alone_address[0] == '\0')
         (void)snprintf(f.alone_address, sizeof f.alone_address, "127.0.0.1:%u",
                        free_port(32100 + (unsigned)getpid() % 500));
-    f.alone_pid = start_alone(data, f.alone_address);
+    f.alone_pid = start_alone(data, f.alone_address, false);
     connect_all(addresses, 1, f.others);
     alone_use(true);
 }
@@ -500,6 +501,13 @@ int alone_end(int signal_number, unsigned within_ms)
     return status;
 }
 
+int alone_recover(unsigned within_ms)
+{
+    char data[80];
+    (void)snprintf(data, sizeof data, "%s/single", f.dir);
+    return wait_end(start_alone(data, f.alone_address, true), within_ms);
+}
+
 void alone_path(const char *name, char ret_path[96])
 {
     (void)snprintf(ret_path, 96, "%s/single/%s", f.dir, name);
@@ -528,7 +536,7 @@ bool daemons_alone_answers(void)
                                          .seed = 2};
     for (unsigned round = 0; round < 2; round++) {
         struct bytes body = {0};
-        pid_t pid = start_alone(data, address);
+        pid_t pid = start_alone(data, address, false);
         struct rpc_leader *leader = rpc_leader_create(f.loop, &options);
         send_to(leader, MSG_status, &body, &f.answer);
         wait_answer(&f.answer);

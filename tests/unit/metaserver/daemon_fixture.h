@@ -44,6 +44,7 @@ void alone_start(void);
 void alone_use(bool is_used);
 void alone_signal(int signal_number);
 int alone_end(int signal_number, unsigned within_ms);
+int alone_recover(unsigned within_ms); /* --force-new-cluster, while it is stopped; as alone_end */
 void alone_path(const char *name, char ret_path[96]); /* of a file in its directory */
 const struct uuid *daemons_cluster(void);
 const struct uuid *daemons_client(void); /* who asks */

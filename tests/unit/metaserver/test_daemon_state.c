@@ -118,6 +118,7 @@ static void hashes_are_told_and_compared(void)
     path[strlen(path) - 1] = '\0';
     (void)snprintf(command, sizeof command, "grep -q meta.diverged %s.log", path);
     CU_ASSERT_EQUAL(system(command), 0);
+    CU_ASSERT_EQUAL(alone_recover(WITHIN_MS), 1); /* nor does it begin a history */
 }
 
 /* Of a file beside the data directories of the three. */
