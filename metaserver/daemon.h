@@ -44,6 +44,10 @@ int meta_restore(struct metaserver *m, struct err_text *why);
  * Errors are those of restore_survey and of the directory; the database is then of no use. */
 int meta_begin_history(struct metaserver *m, const struct raft_config *metaservers,
                        struct err_text *why);
+/* Writes the state in m->fs as a checkpoint, and blocks until it is durable. Raft must not run.
+ * Errors are those of checkpoint_store_write. */
+int meta_write_checkpoint(struct metaserver *m, const struct raft_config *config,
+                          struct err_text *why);
 /* Asks the disks for the newest shard table, beginning with those of the backup in m->fs. Runs the
  * loop until they have replied. The caller releases the table, and frees ret_seen->newer.
  * -ERR_REFUSED: some disks are silent, or a metaserver runs. */

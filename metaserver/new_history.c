@@ -61,6 +61,26 @@ static int produce(void *arg, struct checkpoint_writer *writer)
     return status;
 }
 
+static struct checkpoint_id position_of(const struct metaserver *m)
+{
+    struct fs_status status;
+    fs_get_status(m->fs, &status);
+    return (struct checkpoint_id){.index = status.applied_index, .term = status.applied_term};
+}
+
+int meta_write_checkpoint(struct metaserver *m, const struct raft_config *config,
+                          struct err_text *why)
+{
+    uint8_t encoded[RAFT_CONFIG_BYTES_MAX];
+    struct fs_stream *stream = NULL;
+    int status =
+        fs_stream_begin(m->view, slice_of(encoded, raft_config_encode(config, encoded)), &stream);
+    if (status == 0)
+        status = checkpoint_store_write(m->checkpoints, position_of(m), produce, stream, why);
+    fs_stream_end(stream);
+    return status == 0 ? 0 : not_written(m, status, why);
+}
+
 /* Writes vote, checkpoint, log and member file, as if this node had just installed a checkpoint
  * that names it as the only member. The checkpoint decides: after a crash before it, an unused term
  * does no harm. */
@@ -68,20 +88,12 @@ static int begin_log(struct history *h, struct err_text *why)
 {
     struct metaserver *m = h->m;
     struct raft_config alone = {0};
-    uint8_t config[RAFT_CONFIG_BYTES_MAX];
-    struct fs_stream *snapshot = NULL;
-    struct checkpoint_id id = {0, 0};
+    struct checkpoint_id id = position_of(m);
     int status = raft_config_add(&alone, (uint32_t)m->options.id, true, slice_str(m->address));
     if (status == 0)
-        status = fs_stream_begin(m->view, slice_of(config, raft_config_encode(&alone, config)),
-                                 &snapshot);
-    if (status == 0) {
-        fs_stream_position(snapshot, &id.index, &id.term);
         status = log_store_set_vote(m->log, id.term, (uint32_t)m->options.id);
-    }
     if (status == 0)
-        status = checkpoint_store_write(m->checkpoints, id, produce, snapshot, why);
-    fs_stream_end(snapshot);
+        status = meta_write_checkpoint(m, &alone, why);
     if (status == 0)
         status = log_store_reset(m->log, id.index, id.term);
     m->member.state = MEMBER_FULL;

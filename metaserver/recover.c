@@ -35,9 +35,10 @@ int meta_may_recover(const struct metaserver *m, struct err_text *why)
 
 struct survey {
     const struct metaserver *m;
-    struct raft_config config; /* in force at the end of the log */
-    uint64_t term;             /* of the last entry */
-    int64_t time_ns;           /* of the last change; 0 = not in the log */
+    struct raft_config config;  /* in force at the end of the log */
+    struct raft_config applied; /* in force at the last applied entry */
+    uint64_t term;              /* of the last entry */
+    int64_t time_ns;            /* of the last change; 0 = not in the log */
 };
 
 static void look_at_entry(struct survey *s, const struct raft_entry *entry)
@@ -50,6 +51,8 @@ static void look_at_entry(struct survey *s, const struct raft_entry *entry)
     if (entry->kind == RAFT_ENTRY_CONFIG && entry->index > s->m->checkpoint.index &&
         raft_config_decode(entry->payload, &config) == 0)
         s->config = config;
+    if (entry->index == meta_applied(s->m))
+        s->applied = s->config;
 }
 
 static uint64_t last_entry(const struct metaserver *m)
@@ -60,7 +63,7 @@ static uint64_t last_entry(const struct metaserver *m)
 
 static struct survey look(const struct metaserver *m)
 {
-    struct survey s = {.m = m, .config = m->config};
+    struct survey s = {.m = m, .config = m->config, .applied = m->config};
     for (unsigned i = 0; i < m->gathered.count; i++)
         look_at_entry(&s, &m->gathered.entries[i]);
     if (m->recovery.last_index <= m->checkpoint.index)
@@ -98,6 +101,19 @@ static void choose_address(struct metaserver *m, const struct survey *s)
     if (own && !raft_config_find(&m->peers, self))
         (void)snprintf(m->address, sizeof m->address, "%.*s", (int)own->address_size,
                        (const char *)own->address);
+}
+
+/* Makes sure that checkpoint and log can rebuild the database. A start that trusts the database has
+ * read only the beginning of the checkpoint. */
+static int ensure_checkpoint(struct metaserver *m, const struct survey *s, struct err_text *why)
+{
+    struct checkpoint_id id = m->checkpoint;
+    if (id.index + 1 >= m->recovery.first_index &&
+        (id.index == 0 || checkpoint_store_verify(m->checkpoints, id, why) == 0))
+        return 0;
+    if (id.index == meta_applied(m)) /* the new one needs its name */
+        (void)checkpoint_store_remove(m->checkpoints, id);
+    return meta_write_checkpoint(m, &s->applied, why);
 }
 
 /* R9: the last process died after it installed a checkpoint, and before it reset the log. */
@@ -159,9 +175,11 @@ int meta_force_new_cluster(struct metaserver *m, struct err_text *why)
             "--yes-i-may-lose-data yes");
     }
     choose_address(m, &survey);
+    int status = ensure_checkpoint(m, &survey, why);
     /* The database now runs ahead of what is committed. After a failure the next start rebuilds it.
      */
-    int status = meta_mark_database(m, "building", why);
+    if (status == 0)
+        status = meta_mark_database(m, "building", why);
     if (status == 0)
         status = apply_rest_of_log(m, why);
     if (status == 0)

@@ -174,7 +174,8 @@ bool meta_may_trust_database(const struct metaserver *m)
     make_mark(m, "open", same);
     if (strstr(same, "boot=?"))
         return false; /* the machine may have rebooted since */
-    return strcmp(found, same) == 0 && is_written(m);
+    /* Only the first line counts: a kill in write_mark can leave the end of a longer mark. */
+    return strncmp(found, same, strlen(same)) == 0 && is_written(m);
 }
 
 /* Everything that the process wrote is on the disk: the database needs no log to be right. */

@@ -255,14 +255,18 @@ def distrust(directory):
         f.write(re.sub('boot=[^ ]*', 'boot=another', text))
 
 
-def damage_newest(directory):
-    directory += '/checkpoints'
-    newest = max(os.listdir(directory), key=lambda n: int(n.split('-')[1]))
-    with open(f'{directory}/{newest}', 'r+b') as f:
-        f.seek(os.path.getsize(f.name) // 2)
+def flip(path, offset):
+    with open(path, 'r+b') as f:
+        f.seek(offset)
         byte = f.read(1)
         f.seek(-1, 1)
         f.write(bytes([byte[0] ^ 16]))
+
+
+def damage_newest(directory):
+    directory += '/checkpoints'
+    newest = max(os.listdir(directory), key=lambda n: int(n.split('-')[1]))
+    flip(f'{directory}/{newest}', os.path.getsize(f'{directory}/{newest}') // 2)
 
 
 class Lone:
@@ -484,6 +488,23 @@ class Alone(Lone):
         return was_killed
 
 
+class AloneDamaged(Alone):
+    """The same, but the end of each checkpoint is damaged. Only the database has the state."""
+
+    def make(self, lane):
+        super().make(lane)
+        base = f'{lane.directory}/base-{self.name}-1'
+        d = Daemon(lane, 1, base, lane.port)
+        c = Client(lane, f'127.0.0.1:{lane.port}')
+        c.answer()
+        c.ask('checkpoint')
+        d.process.terminate()  # after a clean stop a copy of the database is trusted
+        d.process.wait()
+        lane.clear()
+        for file in os.scandir(f'{base}/checkpoints'):
+            flip(file.path, file.stat().st_size - 1)
+
+
 def addresses(lane):
     return ','.join(f'127.0.0.1:{lane.port + i}' for i in (1, 2, 3))
 
@@ -578,6 +599,7 @@ PIECES = [
     Install('install-empty', [], [40] + 3 * ['checkpoint', 20]),
     Lost('lost', [40, 'checkpoint', 20, 'checkpoint', 30], [60] + 3 * ['checkpoint', 15]),
     Alone('alone', [60, 'checkpoint', 20], []),
+    AloneDamaged('alone-damaged', [60, 'checkpoint', 20, 'checkpoint', 20], []),
     Lone('stop', [60, 'checkpoint', 20], [1], armed=False, stops=True),
     Lone('older', [60, 'checkpoint', 20, 'checkpoint', 20], [2], prepare=lambda f: (distrust(f), damage_newest(f))),
 ]
