@@ -148,9 +148,10 @@ int meta_begin_history(struct metaserver *m, const struct raft_config *metaserve
 {
     struct history h = {.m = m, .source = m->options.restore[0] ? "backup" : "end of the log"};
     int status = change_state(&h, metaservers, why);
-    if (status == 0)
-        status = begin_log(&h, why);
-    if (status == 0)
-        print_report(&h);
-    return status;
+    if (status != 0)
+        return status;
+    /* The report comes first. After the checkpoint, a second try would find no newer files. */
+    print_report(&h);
+    (void)fflush(stdout);
+    return begin_log(&h, why);
 }

@@ -49,7 +49,8 @@ static __attribute__((noreturn)) void become(const struct recovery *r, bool is_c
     dev_program_path(DEV_META, program);
     launch_forget_environment();
     (void)dup2(null, STDIN_FILENO);
-    (void)dup2(out, STDOUT_FILENO);
+    if (!is_confirmed) /* the report must reach the operator, even if this process dies */
+        (void)dup2(out, STDOUT_FILENO);
     (void)dup2(err, STDERR_FILENO);
     (void)execlp(program, "cairn-metaserver", "--config", r->config, "--restore-ask",
                  r->ask ? r->ask : "", "--restore-allow-silent", r->allows_silent ? "yes" : "no",
@@ -267,8 +268,6 @@ static int recover(struct recovery *r)
     static struct said said;
     char name[DEV_NAME_MAX];
     run_daemon(r, true, &said);
-    printf("%s", said.out);
-    (void)fflush(stdout);
     if (!WIFEXITED(said.status) || WEXITSTATUS(said.status) != 0)
         return complain_text(EXIT_ERROR,
                              "%s was not recovered: %s\n  the same command may be run "

@@ -75,6 +75,7 @@ def make_alone(lane, node, control=None):
                           capture_output=True)
     if made.returncode not in (0, -signal.SIGKILL if control else 0):
         raise Bad(f'--force-new-cluster: {made.stderr.decode()}')
+    lane.report = made.stdout
     return made.returncode == 0
 
 
@@ -471,13 +472,20 @@ class Lost(Install):
         return was_killed
 
 
+def checkpoint_term(directory):
+    return max(int(re.split('[-.]', n)[2]) for n in os.listdir(f'{directory}/checkpoints') if not n.endswith('.tmp'))
+
+
 class Alone(Lone):
     """It becomes a cluster of its own, and is killed over that."""
 
     def run(self, lane, moment, target):
         lane.copy_base(self.name, 1)
         lane.control.set(True, moment, target)
+        term = checkpoint_term(lane.data(1))
         was_killed = not make_alone(lane, 1, lane.control)
+        if checkpoint_term(lane.data(1)) > term and b'names from the' not in lane.report:
+            raise Bad('the new history has begun without a report')
         lane.counted = lane.control.counted()
         if was_killed:
             make_alone(lane, 1)
@@ -542,7 +550,7 @@ class Lane:
         self.control, self.idle = Control(f'{self.directory}/control'), Control(f'{self.directory}/idle')
         self.second = Control(f'{self.directory}/second')
         self.daemons, self.clients = [], []
-        self.counted, self.trace = {}, None
+        self.counted, self.trace, self.report = {}, None, b''
 
     def data(self, node):
         return f'{self.directory}/m{node}'
