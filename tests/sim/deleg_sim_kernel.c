@@ -395,6 +395,7 @@ static void begin(int mount, int thread)
         t->count = PLACES - t->from;
     oracle_floor(&t->floor, t->from, t->count);
     uint64_t size = t->floor.size > stored_size ? t->floor.size : stored_size;
+    size = k->size > size ? k->size : size; /* the oracle ignores appends of a doubtful mount */
     if (kind == OP_APPEND && size + 2 * OP_UNITS * MOUNTS * THREADS >= UNITS)
         t->kind = OP_READ;
     if (t->kind == OP_READ) {
