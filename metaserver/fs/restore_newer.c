@@ -80,7 +80,7 @@ static bool is_slot_chunk(const struct fs_found *chunk, const struct inode *i,
 /* F7: a thaw looks like a truncate and a rewrite. A half copy is too short. */
 static bool may_be_thawed(const struct fs_found *chunk, const struct inode *i)
 {
-    return !chunk->has_old && !chunk->is_in_backup && chunk->copies == i->copies &&
+    return !chunk->is_in_backup && chunk->copies == i->copies &&
            chunk->id.generation >= i->chunk_generation;
 }
 
@@ -209,13 +209,25 @@ static uint8_t present_table(const struct inode *i, const struct fs_found *chunk
     return found;
 }
 
-/* Each slot whose chunk is gone takes the newest one that may be its copy. After a move all slots
- * do. True if any does. */
+/* True if the file can have the bytes of the backup: none of its chunks was written in place, or
+ * deleted after a thaw. */
+static bool is_intact(const struct inode *i, const struct fs_found *chunks, size_t count)
+{
+    for (const struct fs_found *chunk = chunks; chunk < chunks + count; chunk++)
+        if (chunk->is_in_backup || (may_be_thawed(chunk, i) && !chunk->has_old))
+            return false;
+    return true;
+}
+
+/* Each slot takes the newest chunk that may be its copy, unless the file is intact. It does so also
+ * if a snapshot has kept its old chunk, or the file would have two ages. True if any slot does. */
 static bool follow_thaws(struct op *o, struct inode *i, const struct fs_found *chunks, size_t count)
 {
     uint32_t highest = 0;
     uint8_t copies = present_table(i, chunks, count);
     struct rec_chunk_slot slot;
+    if (copies == i->copies && is_intact(i, chunks, count))
+        return false;
     for (const struct fs_found *chunk = chunks; chunk < chunks + count; chunk++) {
         bool is_copy = copies == i->copies ? may_be_thawed(chunk, i) : chunk->copies == copies;
         if (!is_copy || chunk_get(o->view, i, chunk->id.index, &slot) != 0 ||

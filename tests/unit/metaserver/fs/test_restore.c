@@ -183,6 +183,18 @@ static void thawed_chunks_are_found(void)
     CU_ASSERT(restored.written_count == 1 && !(after.mode & S_ISUID));
 }
 
+/* F7: a snapshot keeps old chunks. A file must not get the old age in one, and the new in another.
+ */
+static void a_file_has_one_age(void)
+{
+    CU_ASSERT_EQUAL(AFTER(WRITTEN(0, 4096), OLD(1, 10), THAWED(1, 3, 10)), 3);
+    CU_ASSERT_EQUAL(AFTER(THAWED(0, 5, 4096), OLD(1, 10), THAWED(1, 3, 10)), 3);
+    CU_ASSERT_EQUAL(restored.written_count, 1);
+    CU_ASSERT_EQUAL(AFTER(WRITTEN(0, 4096), OLD(1, 10), THAWED(1, 3, 9)), 1);
+    CU_ASSERT_EQUAL(AFTER(OLD(0, 4096), THAWED(0, 5, 4096), OLD(1, 10), THAWED(1, 3, 10)), 1);
+    CU_ASSERT(restored.written_count == 0 && after.ctime_ns == before.ctime_ns);
+}
+
 /* D4: no file has other bytes than at the backup, and the same ctime. */
 static void newer_bytes_show_in_the_times(void)
 {
@@ -205,6 +217,7 @@ CU_TestInfo restore_tests[] = {{"newer_bytes_show_in_the_times", newer_bytes_sho
                                {"moved_files_are_found", moved_files_are_found},
                                {"other_chunks_are_not_taken", other_chunks_are_not_taken},
                                {"thawed_chunks_are_found", thawed_chunks_are_found},
+                               {"a_file_has_one_age", a_file_has_one_age},
                                {"lost_chunks_are_dead", lost_chunks_are_dead},
                                {"the_newest_table_starts_cold", the_newest_table_starts_cold},
                                CU_TEST_INFO_NULL};
