@@ -101,7 +101,8 @@ static uint32_t raised(uint32_t generation, uint32_t least)
 }
 
 /* D9, D12: a file may have grown since. Its new chunks, and the bytes behind its end, must not show
- * when it grows again. 1: the batch is full, and *next is where to go on. */
+ * when it grows again. F8: a newer backup may have a snapshot or a clone of it, so it is frozen.
+ * 1: the batch is full, and *next is where to go on. */
 static int raise_generations(struct fs *fs, uint32_t generation, uint64_t *next,
                              int64_t *changed_ns)
 {
@@ -121,6 +122,10 @@ static int raise_generations(struct fs *fs, uint32_t generation, uint64_t *next,
             continue;
         i.chunk_generation = raised(i.chunk_generation, generation);
         i.moving_copies = 0;
+        if (i.chunk_total > 0 && fs->state.history.client_level >= LEVEL_FROZEN) {
+            i.history.frozen_below = i.chunk_generation;
+            i.history.frozen_at = fs->state.applied_index;
+        }
         inode_put_unsaved(fs, &i);
     }
     return 1;
