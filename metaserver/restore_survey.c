@@ -239,7 +239,7 @@ static int judge(const struct survey *s, struct err_text *why)
     }
     return err_set(ERR_REFUSED, why,
                    "a silent disk may know better where the copies are. Start its chunkserver. If "
-                   "the addresses have changed, name one: --ask HOST:PORT.%s",
+                   "addresses have changed, name them: --ask HOST:PORT,HOST:PORT.%s",
                    replied > 0 ? " If it is gone for ever: --allow-silent" : "");
 }
 

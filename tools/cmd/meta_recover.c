@@ -270,8 +270,8 @@ static int recover(struct recovery *r)
     run_daemon(r, true, &said);
     if (!WIFEXITED(said.status) || WEXITSTATUS(said.status) != 0)
         return complain_text(EXIT_ERROR,
-                             "%s was not recovered: %s\n  the same command may be run "
-                             "again",
+                             "the recovery of %s did not finish: %s\n  run it again; or, to wait "
+                             "for the others, first put your copy of the directory back",
                              name_of(r, name), reason_of(&said));
     restore_tell_next();
     if (r->is_dev)
@@ -355,7 +355,7 @@ const struct command command_meta_recover = {
                 {"config", 'c', OPTION_VALUE, "FILE",
                  "configuration file of the stopped metaserver"},
                 {"ask", 0, OPTION_VALUE, "HOST:PORT,...",
-                 "chunkservers to ask, if none is where the directory says"},
+                 "chunkservers that are not where the directory says"},
                 {"allow-silent", 0, OPTION_SWITCH, NULL, "go on although some disks do not reply"},
                 DIRECTORY_OPTION,
                 {"yes-i-may-lose-data", 0, OPTION_SWITCH, NULL, "do not ask for confirmation"}},

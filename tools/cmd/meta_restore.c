@@ -177,7 +177,7 @@ const struct command command_meta_restore = {
     .words_max = 1,
     .options = {{"finish", 0, OPTION_SWITCH, NULL, "let the restored cluster delete chunks again"},
                 {"ask", 0, OPTION_VALUE, "HOST:PORT,...",
-                 "chunkservers to ask, if none is where the backup says"},
+                 "chunkservers that are not where the backup says"},
                 {"allow-silent", 0, OPTION_SWITCH, NULL, "go on although some disks do not reply"},
                 {"address", 0, OPTION_VALUE, "HOST",
                  "address of this machine, if it had no metaserver"},
