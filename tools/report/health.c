@@ -289,8 +289,8 @@ static void judge_backup(const struct msg_status_r *s, struct health_report *r)
     struct health_note backup = health_note(s, NOTE_BACKUP);
     if (s->holds_deletes)
         add(r, HEALTH_WARN,
-            "DELETES_HELD  no space is freed, as after a restore; see what is lost: cairn damage "
-            "ls; then: cairn meta restore --finish");
+            "DELETES_HELD  no space is freed and no schedule takes snapshots, as after a restore; "
+            "see what is lost: cairn damage ls; then: cairn meta restore --finish");
     if (backup.age_ms > OLD_MS)
         add(r, HEALTH_WARN,
             "BACKUP_OLD  the metadata was %s for %llu days; on a server see: journalctl -u "
