@@ -223,13 +223,12 @@ static struct store_entry entry_of(const struct chunk *c)
 
 static void note_entry(struct store *s, struct chunk *c, bool for_index)
 {
-    if (c->entry_known && c->entry_present)
-        sizes_take(s, &c->entry);
+    struct store_entry now = entry_of(c);
+    bool was_present = c->entry_known && c->entry_present;
     c->entry_known = true;
     c->entry_present = c->state != CHUNK_ABSENT;
-    c->entry = entry_of(c);
-    if (c->entry_present)
-        sizes_add(s, &c->entry);
+    sizes_replace(s, was_present ? &c->entry : NULL, c->entry_present ? &now : NULL);
+    c->entry = now;
     if (for_index)
         store_changes_note(&s->cache.changes, &c->entry, c->entry_present);
 }

@@ -390,7 +390,10 @@ static inline uint64_t entry_bytes(const struct store_entry *e)
     return (uint64_t)e->blocks * BLOCK_SIZE;
 }
 void sizes_add(struct store *s, const struct store_entry *e);
-void sizes_take(struct store *s, const struct store_entry *e);
+/* A chunk's entry has changed; NULL: it is absent. Each total of its shard changes in one step, so
+ * a reader without the lock never misses the chunk or its loss (D31). */
+void sizes_replace(struct store *s, const struct store_entry *before,
+                   const struct store_entry *after);
 void sizes_release(struct store *s);
 void sizes_assert_invariants(const struct store_sizes *sizes); /* needs cache.lock */
 

@@ -24,6 +24,11 @@ bool store_is_new(struct store *s, const struct chunk_id *id)
     return !atomic_load(&s->failed) && (uint32_t)id->inode > atomic_load(newest_of(s, id));
 }
 
+static uint64_t entry_losses(const struct store_entry *e)
+{
+    return (e->flags & STORE_ENTRY_LOST) != 0;
+}
+
 void sizes_add(struct store *s, const struct store_entry *e)
 {
     if ((uint32_t)e->id.inode > atomic_load(newest_of(s, &e->id)))
@@ -40,10 +45,10 @@ void sizes_add(struct store *s, const struct store_entry *e)
     (void)atomic_fetch_add(&s->sizes.chunks, 1);
     (void)atomic_fetch_add(&size->chunks, 1);
     (void)atomic_fetch_add(&size->bytes, entry_bytes(e));
-    (void)atomic_fetch_add(&size->lost, (e->flags & STORE_ENTRY_LOST) != 0);
+    (void)atomic_fetch_add(&size->lost, entry_losses(e));
 }
 
-void sizes_take(struct store *s, const struct store_entry *e)
+static void sizes_take(struct store *s, const struct store_entry *e)
 {
     struct shard_size *size = size_of(s, e);
     if (!size)
@@ -51,8 +56,27 @@ void sizes_take(struct store *s, const struct store_entry *e)
     (void)atomic_fetch_sub(&s->sizes.chunks, 1);
     CHECK(atomic_fetch_sub(&size->chunks, 1) > 0);
     CHECK(atomic_fetch_sub(&size->bytes, entry_bytes(e)) >= entry_bytes(e));
-    if (e->flags & STORE_ENTRY_LOST)
-        CHECK(atomic_fetch_sub(&size->lost, 1) > 0);
+    CHECK(atomic_fetch_sub(&size->lost, entry_losses(e)) >= entry_losses(e));
+}
+
+static void total_replace(atomic_uint_fast64_t *total, uint64_t before, uint64_t after)
+{
+    CHECK(atomic_fetch_add(total, after - before) >= before);
+}
+
+void sizes_replace(struct store *s, const struct store_entry *before,
+                   const struct store_entry *after)
+{
+    struct shard_size *size = before ? size_of(s, before) : NULL;
+    if (size && after && size == size_of(s, after)) {
+        total_replace(&size->bytes, entry_bytes(before), entry_bytes(after));
+        total_replace(&size->lost, entry_losses(before), entry_losses(after));
+        return;
+    }
+    if (before)
+        sizes_take(s, before);
+    if (after)
+        sizes_add(s, after);
 }
 
 void sizes_release(struct store *s)

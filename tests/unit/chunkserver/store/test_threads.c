@@ -2,8 +2,10 @@
 #include "tests/unit/chunkserver/store/suites.h"
 
 #include <pthread.h>
+#include <signal.h>
 #include <stdatomic.h>
 #include <string.h>
+#include <sys/time.h>
 
 #include "common/base/check.h"
 #include "tests/unit/chunkserver/store/fixture.h"
@@ -77,7 +79,40 @@ static void all_at_once(void)
     CU_ASSERT_EQUAL(check_faults(true), 0);
 }
 
-#define TESTS(T) T(all_at_once)
+static atomic_uint looks;
+
+static void look_at_sizes(int signal_number)
+{
+    struct store_size size = store_shard_size(f.store, COPIES, SHARD);
+    (void)signal_number;
+    failures += size.chunks != 1 || size.lost != 1 || size.bytes == 0;
+    looks++;
+}
+
+/* D31: the loop reads the totals without a lock, and a stray goes if they show no loss. A signal
+ * plays the loop here: it meets the writer at any instruction, also on one busy core. */
+static void a_write_never_hides_a_loss(void)
+{
+    enum { LOOKS = 5000, LOOK_EVERY_US = 100 };
+    static const uint8_t data[PIECE] = {1};
+    const struct itimerval often = {{0, LOOK_EVERY_US}, {0, LOOK_EVERY_US}}, never = {{0}, {0}};
+    struct sigaction before, action = {.sa_handler = look_at_sizes, .sa_flags = SA_RESTART};
+    struct chunk_id id = id_of(1);
+    uint32_t new_count, crc = 1;
+    CU_ASSERT_EQUAL_FATAL(put_sync(1, 0, data, sizeof data, 1), 0);
+    CU_ASSERT_EQUAL_FATAL(store_lose_blocks(f.store, &id, 20, 1, &crc, &new_count), 0);
+    CU_ASSERT_EQUAL_FATAL(store_shard_size(f.store, COPIES, SHARD).lost, 1);
+    failures = looks = 0;
+    CHECK(sigaction(SIGALRM, &action, &before) == 0 && setitimer(ITIMER_REAL, &often, NULL) == 0);
+    for (uint64_t seq = 2; looks < LOOKS; seq++)
+        failures += put(1, 0, data, BLOCK_SIZE, seq) != 0;
+    CHECK(setitimer(ITIMER_REAL, &never, NULL) == 0 && sigaction(SIGALRM, &before, NULL) == 0);
+    CU_ASSERT_EQUAL(atomic_load(&failures), 0);
+}
+
+#define TESTS(T)   \
+    T(all_at_once) \
+    T(a_write_never_hides_a_loss)
 CU_TestInfo store_thread_tests[] = {
 #define T(name) {#name, name},
     TESTS(T)
