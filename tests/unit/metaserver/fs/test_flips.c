@@ -3,6 +3,7 @@
  */
 #include <fcntl.h>
 #include <signal.h>
+#include <sys/time.h>
 #include <sys/wait.h>
 
 #include "common/base/prng.h"
@@ -25,17 +26,21 @@ static void noticed(void)
     _exit(NOTICED);
 }
 
-/* LMDB may overwrite the heap and return, so a crash can come anywhere. */
+static void expect_at(int line, bool is_right)
+{
+    if (is_right)
+        return;
+    (void)dprintf(STDOUT_FILENO, "# %s:%d: not as expected\n", __FILE__, line);
+    _exit(WRONG);
+}
+#define expect(is_right) expect_at(__LINE__, is_right)
+
+/* LMDB may overwrite the heap and return, so a crash can come anywhere. The daemon ends a loop
+ * only inside LMDB, by processor time. */
 static void on_signal(int signal_number)
 {
-    bool hangs_elsewhere = signal_number == SIGALRM && *kv_lmdb_steps() % 2 == 0;
-    _exit(hangs_elsewhere ? WRONG : CRASHED);
-}
-
-static void expect(bool is_right)
-{
-    if (!is_right)
-        _exit(WRONG);
+    expect(signal_number != SIGPROF || *kv_lmdb_steps() % 2 == 1);
+    _exit(CRASHED);
 }
 
 static struct slice key_of(unsigned n, uint8_t ret[3])
@@ -126,14 +131,15 @@ static void end(void)
 
 static enum outcome in_child(void (*run)(uint64_t), uint64_t seed)
 {
-    static const int signals[] = {SIGSEGV, SIGBUS, SIGABRT, SIGFPE, SIGALRM};
+    static const int signals[] = {SIGSEGV, SIGBUS, SIGABRT, SIGFPE, SIGILL, SIGPROF};
     int status = -1;
     pid_t child = fork();
     if (child == 0) {
         for (unsigned i = 0; i < sizeof signals / sizeof signals[0]; i++)
             (void)signal(signals[i], on_signal);
         (void)close(STDERR_FILENO); /* LMDB's assertions */
-        (void)alarm(20);
+        CHECK(setitimer(ITIMER_PROF, &(struct itimerval){.it_value.tv_sec = 10}, NULL) == 0);
+        (void)alarm(600); /* a deadlock uses no processor time */
         kv_lmdb_catch_damage(noticed);
         CHECK(kv_lmdb_open(dir, 64 << 20, &kv) == 0);
         run(seed);
@@ -142,7 +148,10 @@ static enum outcome in_child(void (*run)(uint64_t), uint64_t seed)
     CHECK(waitpid(child, &status, 0) == child);
     CHECK(ftruncate(fd, (off_t)sound_size) == 0);
     CHECK(pwrite(fd, sound, sound_size, 0) == (ssize_t)sound_size);
-    return WIFEXITED(status) && WEXITSTATUS(status) < OUTCOMES ? WEXITSTATUS(status) : WRONG;
+    if (WIFEXITED(status) && WEXITSTATUS(status) < OUTCOMES)
+        return WEXITSTATUS(status);
+    printf("# the child has ended with the wait status %#x\n", (unsigned)status);
+    return WRONG;
 }
 
 /* Every second one is near the start of a page, where LMDB says what the rest means. */
