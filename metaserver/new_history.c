@@ -104,14 +104,20 @@ static int begin_log(struct history *h, struct err_text *why)
 
 static void print_newer(const struct history *h)
 {
+    const struct fs_restored *r = &h->restored;
     int64_t before_ns = h->now_ns - 1;
-    if (h->restored.written_count + h->restored.moved_count == 0)
+    if (r->written_count + r->moved_count + r->reverted_count == 0)
         return;
     (void)printf("files that may have newer bytes than at the %s: %llu were written, %llu got "
-                 "other replicas\n  list them: find MOUNT -type f -newerct @%lld.%09lld\n",
-                 h->source, (unsigned long long)h->restored.written_count,
-                 (unsigned long long)h->restored.moved_count, (long long)(before_ns / 1000000000),
-                 (long long)(before_ns % 1000000000));
+                 "other replicas\n",
+                 h->source, (unsigned long long)r->written_count,
+                 (unsigned long long)r->moved_count);
+    if (r->reverted_count > 0)
+        (void)printf("files that have lost their later writes: %llu. They have their old mtime, "
+                     "and the old bytes that a snapshot or a clone has kept\n",
+                     (unsigned long long)r->reverted_count);
+    (void)printf("  list them: find MOUNT -type f -newerct @%lld.%09lld\n",
+                 (long long)(before_ns / 1000000000), (long long)(before_ns % 1000000000));
 }
 
 /* A client that was removed after this state is valid again, so the operator must check (S13). */

@@ -36,6 +36,7 @@ struct fs_restored {
     int64_t changed_ns; /* the last change of a file in the backup */
     /* Files with newer chunks. Their ctime is at least the time of the restore. */
     uint64_t written_count, moved_count;
+    uint64_t reverted_count; /* these have the backup's bytes, and have lost their later writes */
 };
 
 /* Outside a batch. `take_newest` is the newest shard table, as shard_table_update leaves it; the

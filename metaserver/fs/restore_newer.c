@@ -243,6 +243,14 @@ static bool follow_thaws(struct op *o, struct inode *i, const struct fs_found *c
     return true;
 }
 
+static bool has_thawed(const struct inode *i, const struct fs_found *chunks, size_t count)
+{
+    for (const struct fs_found *chunk = chunks; chunk < chunks + count; chunk++)
+        if (may_be_thawed(chunk, i))
+            return true;
+    return false;
+}
+
 size_t restore_follow_file(struct op *o, const struct fs_found *chunks, size_t count,
                            struct fs_restored *restored)
 {
@@ -262,9 +270,13 @@ size_t restore_follow_file(struct op *o, const struct fs_found *chunks, size_t c
         inode_contents_changed(o, &i);
         i.mode &= ~set_id_rights(&i, &(struct wire_caller){.uid = 0});
     }
+    bool is_reverted = !is_written && !has_moved && has_thawed(&i, chunks, n);
+    if (is_reverted)
+        inode_changed(o, &i); /* so that the operator finds it */
     restored->written_count += is_written;
     restored->moved_count += has_moved && !is_written;
-    if (is_written || has_moved)
+    restored->reverted_count += is_reverted;
+    if (is_written || has_moved || is_reverted)
         inode_put(o->fs, &i);
     return n;
 }

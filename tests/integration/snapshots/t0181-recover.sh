@@ -41,7 +41,8 @@ check "all shards serve" wait_for 60 all_copies
 
 check "an unchanged file is equal" holds "$work/old" idle
 for name in frozen/file written; do check "$name has its newer bytes" holds "$work/new" "$name"; done
-check "and these are listed" equal "$(listed)" "frozen/file written"
+check "these and the clone are listed" equal "$(listed)" "clone frozen/file written"
+check "the clone has lost its write, which is said" grep "lost their later writes: 1\." "$work/recover.out"
 refuse "the purged file is listed as damaged" 1 "^/purged " "$cairn" damage ls
 for file in grown clone; do
     cp "$work/old" "$work/$file"

@@ -192,7 +192,9 @@ static void a_file_has_one_age(void)
     CU_ASSERT_EQUAL(restored.written_count, 1);
     CU_ASSERT_EQUAL(AFTER(WRITTEN(0, 4096), OLD(1, 10), THAWED(1, 3, 9)), 1);
     CU_ASSERT_EQUAL(AFTER(OLD(0, 4096), THAWED(0, 5, 4096), OLD(1, 10), THAWED(1, 3, 10)), 1);
-    CU_ASSERT(restored.written_count == 0 && after.ctime_ns == before.ctime_ns);
+    CU_ASSERT(restored.written_count == 0 && restored.reverted_count == 1);
+    CU_ASSERT(after.ctime_ns > before.ctime_ns && after.mtime_ns == before.mtime_ns);
+    CU_ASSERT_EQUAL(after.mode, before.mode);
 }
 
 /* D4: no file has other bytes than at the backup, and the same ctime. */
@@ -200,7 +202,7 @@ static void newer_bytes_show_in_the_times(void)
 {
     CU_ASSERT_EQUAL(AFTER(OLD(0, 4096), OLD(1, 10), WRITTEN(2, 10)), 1);
     CU_ASSERT(after.ctime_ns == before.ctime_ns && after.mode == before.mode);
-    CU_ASSERT_EQUAL(restored.written_count + restored.moved_count, 0);
+    CU_ASSERT_EQUAL(restored.written_count + restored.moved_count + restored.reverted_count, 0);
 
     CU_ASSERT_EQUAL(AFTER(OLD(0, 4096), WRITTEN(1, 10)), 1);
     CU_ASSERT(after.ctime_ns > before.ctime_ns && after.mtime_ns == after.ctime_ns);
