@@ -10,6 +10,7 @@
 #include <stdatomic.h>
 #include <stdlib.h>
 #include <sys/statvfs.h>
+#include <unistd.h>
 
 #include "common/base/check.h"
 #include "common/base/err.h"
@@ -34,7 +35,8 @@ struct lmdb {
     uint64_t map_bytes;
     unsigned snapshots_open; /* changed by the loop thread only, see kv.h */
     struct lmdb_view *writer;
-    uint64_t reserved_end; /* the file's blocks are allocated up to here */
+    uint64_t changes, value_bytes; /* of the last write transaction */
+    uint64_t reserved_end;         /* the file's blocks are allocated up to here */
     bool is_ample;
     /* Of the last commit. The file says so, too, and must agree. */
     _Atomic uint64_t stamp, bytes_used;
@@ -109,6 +111,15 @@ static int use_error_of(int code)
     return error_of(is_absurd ? MDB_CORRUPTED : code);
 }
 
+/* False if the map has room for the worst that the write transaction can need: a copy of each page,
+ * a free list, the values, and a few new pages for each change. */
+static bool may_fill_map(const struct lmdb *s)
+{
+    enum { CHANGE_PAGES_MAX = 4 };
+    uint64_t new_bytes = s->changes * CHANGE_PAGES_MAX * (uint64_t)sysconf(_SC_PAGESIZE);
+    return 3 * s->bytes_used + s->value_bytes + new_bytes + RESERVE_BYTES > s->map_bytes;
+}
+
 /* LMDB calls a write that the file system cut short EIO; on a full disk that is what it means.
  * Elsewhere a damaged page has told a wrong length, or the disk fails: a rebuild will show. */
 static int write_error_of(const struct lmdb *s, int code)
@@ -118,7 +129,8 @@ static int write_error_of(const struct lmdb *s, int code)
     if (code == EIO && mdb_env_get_path(s->env, &dir) == 0 && statvfs(dir, &disk) == 0 &&
         (uint64_t)disk.f_bavail * disk.f_frsize < NEARLY_FULL_BYTES)
         return -ERR_NO_SPACE;
-    return use_error_of(code == MDB_NOTFOUND || code == EIO ? MDB_CORRUPTED : code);
+    bool is_absurd = code == MDB_MAP_FULL && !may_fill_map(s); /* a row's size is damaged */
+    return use_error_of(code == MDB_NOTFOUND || code == EIO || is_absurd ? MDB_CORRUPTED : code);
 }
 
 static struct lmdb *store_of(struct kv *kv)
@@ -230,6 +242,7 @@ static int lmdb_begin(struct kv *kv, struct kv_view **ret_writer)
             return status;
         s->map_bytes *= 2;
     }
+    s->changes = s->value_bytes = 0;
     int status = view_create(s, 0, &s->writer);
     if (status)
         return status;
@@ -276,6 +289,8 @@ static int lmdb_put(struct kv *kv, struct slice key, struct slice value)
 {
     struct lmdb *s = store_of(kv);
     CHECK(s->writer != NULL && key.size <= KV_KEY_SIZE_MAX && value.size <= KV_VALUE_SIZE_MAX);
+    s->changes++;
+    s->value_bytes += value.size;
     step();
     int code = pair_put(&s->writer->at, key, value);
     step();
@@ -286,6 +301,7 @@ static int lmdb_remove(struct kv *kv, struct slice key)
 {
     struct lmdb *s = store_of(kv);
     CHECK(s->writer != NULL);
+    s->changes++;
     step();
     int code = pair_remove(&s->writer->at, key);
     step();

@@ -248,8 +248,46 @@ static void top_page_is_not_believed(void)
     end();
 }
 
+/* Gives each copy of a row a size of 2 GiB, and splits its page without reading the row. */
+static void enlarge_row_and_split(uint64_t n)
+{
+    enum { SIZE_HIGH_BEFORE = 5 }; /* as LMDB 0.9 lays out a row: size, flags, key's size, key */
+    static const uint8_t value[PAGE / 4], high = 0x7f;
+    uint8_t row[2 + 3 + 1] = {3, 0}, *key = row + 2;
+    struct kv_view *writer;
+    key_of((unsigned)n, key);
+    for (size_t at = PAGE; at < sound_size - sizeof row; at++)
+        if (memcmp(sound + at, row, 2 + 3) == 0)
+            CHECK(pwrite(fd, &high, 1, (off_t)(at + 2 - SIZE_HIGH_BEFORE)) == 1);
+    expect(kv->ops->begin(kv, &writer) == 0);
+    for (key[3] = 0; key[3] < 8; key[3]++)
+        expect(kv->ops->put(kv, slice_of(key, 4), slice_of(value, sizeof value)) == 0);
+}
+
+static void fill_map(uint64_t value_size)
+{
+    struct kv_view *writer;
+    int status = kv->ops->begin(kv, &writer);
+    for (uint32_t n = 0; status == 0; n++)
+        status = kv->ops->put(kv, slice_of(&n, sizeof n), slice_of(sound, value_size));
+    expect(status == -ERR_NO_SPACE);
+}
+
+/* LMDB says that its map is full. A daemon that believed it would wait for space for ever. A
+ * transaction that does fill the map is no damage. */
+static void a_huge_row_is_no_lack_of_space(void)
+{
+    begin();
+    CHECK(versions[601] != 0);
+    CU_ASSERT_EQUAL(in_child(enlarge_row_and_split, 601), NOTICED);
+    CU_ASSERT_EQUAL(in_child(fill_map, PAGE / 3), RIGHT);
+    CU_ASSERT_EQUAL(in_child(fill_map, FILE_MAX), RIGHT);
+    end();
+}
+
 CU_TestInfo flip_tests[] = {{"top_page_is_not_believed", top_page_is_not_believed},
                             {"flipped_bits_are_not_believed", flipped_bits_are_not_believed},
                             {"older_pages_are_not_believed", older_pages_are_not_believed},
                             {"older_root_is_not_believed", older_root_is_not_believed},
+                            {"a_huge_row_is_no_lack_of_space", a_huge_row_is_no_lack_of_space},
                             CU_TEST_INFO_NULL};
