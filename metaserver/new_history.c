@@ -113,8 +113,7 @@ static void print_newer(const struct history *h)
                  h->source, (unsigned long long)r->written_count,
                  (unsigned long long)r->moved_count);
     if (r->reverted_count > 0)
-        (void)printf("files that have lost their later writes: %llu. They have their old mtime, "
-                     "and the old bytes that a snapshot or a clone has kept\n",
+        (void)printf("files that may have lost all later writes: %llu\n",
                      (unsigned long long)r->reverted_count);
     (void)printf("  list them: find MOUNT -type f -newerct @%lld.%09lld\n",
                  (long long)(before_ns / 1000000000), (long long)(before_ns % 1000000000));

@@ -11,15 +11,17 @@ struct fs_found {
     struct chunk_id id;
     uint32_t length;
     uint8_t copies;    /* of its table */
-    bool is_newer;     /* it was written after the backup */
-    bool is_in_backup; /* the backup names it */
-    bool has_old;      /* the chunk that the backup names in its place is there, too */
-    bool is_origin;    /* it is only listed to show that a shared chunk is there */
+    bool is_newer : 1; /* it was written after the backup */
+    /* fs_keep_newer sets the rest. */
+    bool is_in_backup : 1; /* the backup names it */
+    bool has_old : 1;      /* the chunk that the backup names in its place is there, too */
+    bool is_origin : 1;    /* it is only listed to show that a shared chunk is there */
+    bool is_trace : 1;     /* it fits no slot, and only shows that its file was written */
 };
 
-/* `chunks`: all with one shard number, of all tables, each once. Keeps the files' own chunks that
- * are newer than the backup, the whole ones that moves and thaws have made since, and shared ones.
- * Sets their `is_in_backup` and `has_old`, and lowers *count. Errors are those of the store. */
+/* `chunks`: all with one shard number, of all tables, each once. Of the backup's files, keeps the
+ * chunks that are newer than the backup, the whole ones that moves and thaws have made since, and
+ * shared ones. Lowers *count. Errors are those of the store. */
 int fs_keep_newer(struct fs_view *view, struct fs_found *chunks, size_t *count);
 
 /* What the disks know. Each number is the highest that any of them has seen. */

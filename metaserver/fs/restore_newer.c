@@ -113,7 +113,8 @@ static int sift_slot(struct fs_view *v, const struct fs_found *chunks, size_t co
                             one.length >= slot.length && one.id.generation < FORGED_FROM;
         bool is_news = slot.generation != 0 && (one.is_in_backup ? one.is_newer : is_successor);
         one.is_origin = !is_news && shared_exists(v, one.id);
-        if (is_news || one.is_origin)
+        one.is_trace = !is_news && !one.is_origin && one.is_newer && S_ISREG(i.mode);
+        if (is_news || one.is_origin || one.is_trace)
             kept[(*kept_count)++] = one;
     }
     return status;
@@ -243,22 +244,25 @@ static bool follow_thaws(struct op *o, struct inode *i, const struct fs_found *c
     return true;
 }
 
-static bool has_thawed(const struct inode *i, const struct fs_found *chunks, size_t count)
+/* Moves the chunks that the file may take to the front, in order. Returns their number. */
+static size_t keep_candidates(struct fs_found *chunks, size_t count)
 {
-    for (const struct fs_found *chunk = chunks; chunk < chunks + count; chunk++)
-        if (may_be_thawed(chunk, i))
-            return true;
-    return false;
+    size_t kept = 0;
+    for (size_t n = 0; n < count; n++)
+        if (!chunks[n].is_trace)
+            chunks[kept++] = chunks[n];
+    return kept;
 }
 
-size_t restore_follow_file(struct op *o, const struct fs_found *chunks, size_t count,
+size_t restore_follow_file(struct op *o, struct fs_found *chunks, size_t count,
                            struct fs_restored *restored)
 {
     struct inode i;
-    size_t n = run_length(chunks, count, by_inode);
+    size_t used = run_length(chunks, count, by_inode);
     bool is_written = false;
     if (inode_get(o->view, chunks->id.inode, &i) != 0)
-        return n;
+        return used;
+    size_t n = keep_candidates(chunks, used);
     restored->changed_ns = i.ctime_ns > restored->changed_ns ? i.ctime_ns : restored->changed_ns;
     for (size_t k = 0; k < n; k++)
         is_written |= chunks[k].is_in_backup;
@@ -270,13 +274,12 @@ size_t restore_follow_file(struct op *o, const struct fs_found *chunks, size_t c
         inode_contents_changed(o, &i);
         i.mode &= ~set_id_rights(&i, &(struct wire_caller){.uid = 0});
     }
-    bool is_reverted = !is_written && !has_moved && has_thawed(&i, chunks, n);
+    bool is_reverted = !is_written && !has_moved;
     if (is_reverted)
         inode_changed(o, &i); /* so that the operator finds it */
     restored->written_count += is_written;
     restored->moved_count += has_moved && !is_written;
     restored->reverted_count += is_reverted;
-    if (is_written || has_moved || is_reverted)
-        inode_put(o->fs, &i);
-    return n;
+    inode_put(o->fs, &i);
+    return used;
 }

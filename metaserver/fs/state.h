@@ -307,8 +307,8 @@ struct fs_restored;
 /* Sorts them, and uses up those with `is_origin`. Returns how many are left. */
 size_t restore_sort_newer(struct fs_view *v, struct fs_found *chunks, size_t count);
 /* Updates the file of chunks[0] to match its newer chunks, and counts it in `restored`. `chunks` is
- * sorted and not empty. Returns how many of them belong to that file. */
-size_t restore_follow_file(struct op *o, const struct fs_found *chunks, size_t count,
+ * sorted and not empty. Returns how many of them belong to that file, and uses these up. */
+size_t restore_follow_file(struct op *o, struct fs_found *chunks, size_t count,
                            struct fs_restored *restored);
 
 /* ---- chunk slots (chunk_map.c) ---- */

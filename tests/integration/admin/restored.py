@@ -77,7 +77,7 @@ def newer_are_listed():
     with open(f'{work}/restore.out', encoding='utf-8') as file:
         command = re.search('list them: (find MOUNT .*)', file.read())[1].replace('MOUNT', '.').split()
     listed = {name[2:] for name in subprocess.run(command, cwd=mount, check=True, capture_output=True, text=True).stdout.split()}
-    listed &= {*names, *moved, 'often', 'empty'} - {*appended}  # those were written in the backup's own second
+    listed &= {*names, *moved, 'often'} - {*appended, *shortened}  # those were written in the backup's own second
     assert listed == {*overwritten, *replaced[4:], *moved, 'often'}, listed
     for name in overwritten + replaced[4:] + ['often']:
         assert read(name) == rewritten(name), name

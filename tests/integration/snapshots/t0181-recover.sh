@@ -21,10 +21,10 @@ check "m3 falls behind, while no session is open" eval '"$cairn" umount "$M" && 
 check "a new mount" wait_for 60 "$cairn" mount "$D" "$M"
 behind_since=$SECONDS
 
+check "a file is overwritten" wait_for 30 is_written_later
 check "a file grows by a chunk" mark 16385 "$M/grown"
 check "the clone thaws, and grows" mark 600 "$M/clone"
 check "a file thaws under a snapshot, which is removed" eval 'take frozen s && mark 1 "$M/frozen/file" && drop frozen s'
-check "a file is overwritten" wait_for 30 is_written_later
 check "a file is purged" eval 'rm "$M/purged" && purge_trash && wait_for 60 are_gone "${deleted[@]}"'
 "$cairn" umount "$M" > /dev/null
 "$cairn" dev kill m1 m2 c1 c2 c3 > /dev/null
@@ -41,8 +41,8 @@ check "all shards serve" wait_for 60 all_copies
 
 check "an unchanged file is equal" holds "$work/old" idle
 for name in frozen/file written; do check "$name has its newer bytes" holds "$work/new" "$name"; done
-check "these and the clone are listed" equal "$(listed)" "clone frozen/file written"
-check "the clone has lost its write, which is said" grep "lost their later writes: 1\." "$work/recover.out"
+check "these are listed, and those that have lost writes" equal "$(listed)" "clone frozen/file grown written"
+check "which are counted" grep "lost all later writes: 2$" "$work/recover.out"
 refuse "the purged file is listed as damaged" 1 "^/purged " "$cairn" damage ls
 for file in grown clone; do
     cp "$work/old" "$work/$file"

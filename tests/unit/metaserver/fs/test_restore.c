@@ -192,15 +192,29 @@ static void a_file_has_one_age(void)
     CU_ASSERT_EQUAL(restored.written_count, 1);
     CU_ASSERT_EQUAL(AFTER(WRITTEN(0, 4096), OLD(1, 10), THAWED(1, 3, 9)), 1);
     CU_ASSERT_EQUAL(AFTER(OLD(0, 4096), THAWED(0, 5, 4096), OLD(1, 10), THAWED(1, 3, 10)), 1);
-    CU_ASSERT(restored.written_count == 0 && restored.reverted_count == 1);
-    CU_ASSERT(after.ctime_ns > before.ctime_ns && after.mtime_ns == before.mtime_ns);
-    CU_ASSERT_EQUAL(after.mode, before.mode);
+}
+
+static bool is_reverted(uint32_t generation)
+{
+    return generation == 1 && restored.reverted_count == 1 && restored.written_count == 0 &&
+           after.ctime_ns > before.ctime_ns && after.mtime_ns == before.mtime_ns &&
+           after.mode == before.mode;
+}
+
+/* F7: a thaw; a write into a hole; a shorter rewrite; a move. Snapshots have kept the old chunks.
+ */
+static void dropped_writes_are_listed(void)
+{
+    CU_ASSERT(is_reverted(AFTER(OLD(0, 4096), OLD(1, 10), THAWED(1, 3, 10))));
+    CU_ASSERT(is_reverted(AFTER(OLD(0, 4096), OLD(1, 10), WRITTEN(2, 10))));
+    CU_ASSERT(is_reverted(AFTER(OLD(0, 4096), OLD(1, 10), THAWED(0, 3, 7))));
+    CU_ASSERT(is_reverted(AFTER(OLD(0, 4096), OLD(1, 10), NEW(0, FIRST, 4096), NEW(1, FIRST, 10))));
 }
 
 /* D4: no file has other bytes than at the backup, and the same ctime. */
 static void newer_bytes_show_in_the_times(void)
 {
-    CU_ASSERT_EQUAL(AFTER(OLD(0, 4096), OLD(1, 10), WRITTEN(2, 10)), 1);
+    CU_ASSERT_EQUAL(AFTER(OLD(0, 4096), OLD(1, 10), OLD(2, 10)), 1);
     CU_ASSERT(after.ctime_ns == before.ctime_ns && after.mode == before.mode);
     CU_ASSERT_EQUAL(restored.written_count + restored.moved_count + restored.reverted_count, 0);
 
@@ -220,6 +234,7 @@ CU_TestInfo restore_tests[] = {{"newer_bytes_show_in_the_times", newer_bytes_sho
                                {"other_chunks_are_not_taken", other_chunks_are_not_taken},
                                {"thawed_chunks_are_found", thawed_chunks_are_found},
                                {"a_file_has_one_age", a_file_has_one_age},
+                               {"dropped_writes_are_listed", dropped_writes_are_listed},
                                {"lost_chunks_are_dead", lost_chunks_are_dead},
                                {"the_newest_table_starts_cold", the_newest_table_starts_cold},
                                CU_TEST_INFO_NULL};
