@@ -22,6 +22,7 @@ struct listing {
     struct rpc_peer *const *peers;
     struct bytes newer; /* struct fs_found */
     uint64_t seq_of_backup;
+    uint64_t seq_of_restore; /* the least that a restore since would stamp */
     uint32_t shard_next;
     unsigned under_way;
     int status;
@@ -90,7 +91,8 @@ static void on_list(void *arg, struct rpc_reply *reply)
         struct fs_found one = {.id = row.id,
                                .length = row.length,
                                .copies = lane->ask.copies,
-                               .is_newer = row.version_seq > l->seq_of_backup};
+                               .is_newer = row.version_seq > l->seq_of_backup,
+                               .is_later = row.version_seq > l->seq_of_restore};
         bytes_append(&lane->found, &one, sizeof one);
         lane->ask.after = row.id;
     }
@@ -124,6 +126,7 @@ int restore_list_chunks(struct metaserver *m, const struct shard_table *table,
                         .table = table,
                         .peers = peers,
                         .seq_of_backup = chunk_seq_at(backup.applied_index),
+                        .seq_of_restore = chunk_seq_at(backup.applied_index + FS_RESTORE_STEP),
                         .why = why};
     struct lane lanes[LANES];
     for (unsigned i = 0; i < LANES; i++) {

@@ -7,8 +7,6 @@
 
 #include "common/base/banned.h"
 
-/* More entries than a log gets without any disk hearing of them. */
-#define INDEX_STEP (UINT64_C(1) << 32)
 /* A client can give a chunk any id. One such chunk must not use up all numbers. */
 #define INODE_STEP_MAX (UINT64_C(1) << 40)
 #define GENERATION_MAX (UINT32_MAX / 4 * 3)
@@ -194,7 +192,7 @@ int fs_restore(struct fs *fs, struct shard_table *take_newest, const struct fs_s
     struct fs_result result = {0};
     struct op o = {.fs = fs,
                    .view = &fs->writer,
-                   .index = larger(seen->index, fs->state.applied_index) + INDEX_STEP,
+                   .index = larger(seen->index, fs->state.applied_index) + FS_RESTORE_STEP,
                    .now_ns = now_ns,
                    .result = &result,
                    .reply = &fs->reply};

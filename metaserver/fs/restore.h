@@ -6,15 +6,20 @@
 
 #include "metaserver/fs/fs.h"
 
+/* A restore skips so many log indexes: more than a log gets without any disk hearing of them. */
+#define FS_RESTORE_STEP (UINT64_C(1) << 32)
+
 /* A chunk that a disk holds. */
 struct fs_found {
     struct chunk_id id;
     uint32_t length;
     uint8_t copies;    /* of its table */
     bool is_newer : 1; /* it was written after the backup */
+    bool is_later : 1; /* it was even written after a restore that followed the backup */
     /* fs_keep_newer sets the rest. */
     bool is_in_backup : 1; /* the backup names it */
     bool has_old : 1;      /* the chunk that the backup names in its place is there, too */
+    bool has_earlier : 1;  /* so is a successor of that one which is not `is_later` */
     bool is_origin : 1;    /* it is only listed to show that a shared chunk is there */
     bool is_trace : 1;     /* it fits no slot, and only shows that its file was written */
 };
@@ -38,7 +43,7 @@ struct fs_restored {
     int64_t changed_ns; /* the last change of a file in the backup */
     /* Files with newer chunks. Their ctime is at least the time of the restore. */
     uint64_t written_count, moved_count;
-    uint64_t reverted_count; /* these have the backup's bytes, and have lost their later writes */
+    uint64_t reverted_count; /* these have taken none of their newer chunks */
 };
 
 /* Outside a batch. `take_newest` is the newest shard table, as shard_table_update leaves it; the

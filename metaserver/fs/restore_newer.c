@@ -84,6 +84,13 @@ static bool may_be_thawed(const struct fs_found *chunk, const struct inode *i)
            chunk->id.generation >= i->chunk_generation;
 }
 
+static bool is_successor(const struct fs_found *chunk, const struct inode *i,
+                         const struct rec_chunk_slot *slot)
+{
+    return (may_be_moved(chunk, i) || may_be_thawed(chunk, i)) && chunk->length >= slot->length &&
+           chunk->id.generation < FORGED_FROM;
+}
+
 /* Generation 0 if the backup has no such slot. */
 static int slot_in_backup(struct fs_view *v, const struct chunk_id *id, struct inode *ret_inode,
                           struct rec_chunk_slot *ret)
@@ -102,16 +109,18 @@ static int sift_slot(struct fs_view *v, const struct fs_found *chunks, size_t co
     struct inode i = {0};
     struct rec_chunk_slot slot;
     int status = slot_in_backup(v, &chunks->id, &i, &slot);
-    bool has_old = false;
-    for (size_t n = 0; n < count; n++)
+    bool has_old = false, has_earlier = false;
+    for (size_t n = 0; n < count; n++) {
         has_old |= is_slot_chunk(&chunks[n], &i, &slot);
+        has_earlier |= !chunks[n].is_later && is_successor(&chunks[n], &i, &slot);
+    }
     for (size_t n = 0; status == 0 && n < count; n++) {
         struct fs_found one = chunks[n];
         one.has_old = has_old;
+        one.has_earlier = has_earlier;
         one.is_in_backup = is_slot_chunk(&one, &i, &slot);
-        bool is_successor = (may_be_moved(&one, &i) || may_be_thawed(&one, &i)) &&
-                            one.length >= slot.length && one.id.generation < FORGED_FROM;
-        bool is_news = slot.generation != 0 && (one.is_in_backup ? one.is_newer : is_successor);
+        bool is_news = slot.generation != 0 &&
+                       (one.is_in_backup ? one.is_newer : is_successor(&one, &i, &slot));
         one.is_origin = !is_news && shared_exists(v, one.id);
         one.is_trace = !is_news && !one.is_origin && one.is_newer && S_ISREG(i.mode);
         if (is_news || one.is_origin || one.is_trace)
@@ -188,7 +197,7 @@ static bool follow_move(struct op *o, struct inode *i, const struct fs_found *ch
  * chunk for each slot. */
 static uint8_t present_table(const struct inode *i, const struct fs_found *chunks, size_t count)
 {
-    struct fs_found *its = xcalloc(count, sizeof *its);
+    struct fs_found *its = xcalloc(count + 1, sizeof *its);
     uint8_t found = i->copies;
     unsigned tried = 1u << i->copies;
     for (const struct fs_found *next = chunks; next < chunks + count && found == i->copies;
@@ -244,12 +253,19 @@ static bool follow_thaws(struct op *o, struct inode *i, const struct fs_found *c
     return true;
 }
 
-/* Moves the chunks that the file may take to the front, in order. Returns their number. */
+/* Moves the chunks that the file may take to the front, in order. Returns their number.
+ *
+ * F8: a thaw after another restore may have copied a chunk of an older backup. So the file takes
+ * such chunks only if one of its slots has no other. */
 static size_t keep_candidates(struct fs_found *chunks, size_t count)
 {
     size_t kept = 0;
+    bool needs_later = false;
+    for (const struct fs_found *c = chunks; c < chunks + count; c++)
+        needs_later |=
+            c->is_later && !c->is_trace && (c->is_in_backup || !(c->has_old || c->has_earlier));
     for (size_t n = 0; n < count; n++)
-        if (!chunks[n].is_trace)
+        if (!chunks[n].is_trace && (needs_later || !chunks[n].is_later))
             chunks[kept++] = chunks[n];
     return kept;
 }

@@ -194,6 +194,25 @@ static void a_file_has_one_age(void)
     CU_ASSERT_EQUAL(AFTER(OLD(0, 4096), THAWED(0, 5, 4096), OLD(1, 10), THAWED(1, 3, 10)), 1);
 }
 
+static struct fs_found later(struct fs_found chunk)
+{
+    chunk.is_later = true;
+    return chunk;
+}
+
+/* F8: after the restore of an older backup, a thaw has copied bytes that are older than this one.
+ */
+static void another_restore_is_the_last_resort(void)
+{
+    CU_ASSERT_EQUAL(AFTER(THAWED(0, 3, 4096), OLD(1, 10), later(THAWED(1, 5000, 10))), 1);
+    CU_ASSERT_EQUAL(AFTER(OLD(0, 4096), THAWED(1, 3, 10), later(THAWED(1, 5000, 10))), 3);
+    /* That restore was finished, or has not frozen the file. */
+    CU_ASSERT_EQUAL(AFTER(OLD(0, 4096), later(THAWED(1, 5000, 10))), 5000);
+    CU_ASSERT_EQUAL(AFTER(later(THAWED(0, 4000, 4096)), OLD(1, 10), later(THAWED(1, 5000, 10))),
+                    5000);
+    CU_ASSERT_EQUAL(AFTER(later(WRITTEN(0, 4096)), OLD(1, 10), later(THAWED(1, 5000, 10))), 5000);
+}
+
 static bool is_reverted(uint32_t generation)
 {
     return generation == 1 && restored.reverted_count == 1 && restored.written_count == 0 &&
@@ -229,12 +248,14 @@ static void newer_bytes_show_in_the_times(void)
     CU_ASSERT(restored.moved_count == 1 && restored.written_count == 0);
 }
 
-CU_TestInfo restore_tests[] = {{"newer_bytes_show_in_the_times", newer_bytes_show_in_the_times},
-                               {"moved_files_are_found", moved_files_are_found},
-                               {"other_chunks_are_not_taken", other_chunks_are_not_taken},
-                               {"thawed_chunks_are_found", thawed_chunks_are_found},
-                               {"a_file_has_one_age", a_file_has_one_age},
-                               {"dropped_writes_are_listed", dropped_writes_are_listed},
-                               {"lost_chunks_are_dead", lost_chunks_are_dead},
-                               {"the_newest_table_starts_cold", the_newest_table_starts_cold},
-                               CU_TEST_INFO_NULL};
+CU_TestInfo restore_tests[] = {
+    {"newer_bytes_show_in_the_times", newer_bytes_show_in_the_times},
+    {"moved_files_are_found", moved_files_are_found},
+    {"other_chunks_are_not_taken", other_chunks_are_not_taken},
+    {"thawed_chunks_are_found", thawed_chunks_are_found},
+    {"a_file_has_one_age", a_file_has_one_age},
+    {"dropped_writes_are_listed", dropped_writes_are_listed},
+    {"another_restore_is_the_last_resort", another_restore_is_the_last_resort},
+    {"lost_chunks_are_dead", lost_chunks_are_dead},
+    {"the_newest_table_starts_cold", the_newest_table_starts_cold},
+    CU_TEST_INFO_NULL};
