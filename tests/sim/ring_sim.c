@@ -94,7 +94,7 @@ static void lookup(bool judge_times)
     CHECK(sum > 0);
     row("look-up chunk -> head with its SHA-1, ns", lookup_best * 1e9 / LOOKUPS,
         judge_times ? 120 : 0);
-    row("look-up / its SHA-1 alone", lookup_best / hash_best, 2);
+    row("look-up / its SHA-1 alone", lookup_best / hash_best, judge_times ? 2 : 0);
 }
 
 static unsigned long long number_from(const char *name, unsigned long long otherwise)
