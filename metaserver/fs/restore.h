@@ -13,15 +13,15 @@
 struct fs_found {
     struct chunk_id id;
     uint32_t length;
-    uint8_t copies;    /* of its table */
-    bool is_newer : 1; /* it was written after the backup */
-    bool is_later : 1; /* it was even written after a restore that followed the backup */
+    uint8_t copies;            /* of its table */
+    bool is_newer : 1;         /* it was written after the backup */
+    bool is_after_restore : 1; /* it was written after another restore, since the backup */
     /* fs_keep_newer sets the rest. */
-    bool is_in_backup : 1; /* the backup names it */
-    bool has_old : 1;      /* the chunk that the backup names in its place is there, too */
-    bool has_earlier : 1;  /* so is a successor of that one which is not `is_later` */
-    bool is_origin : 1;    /* it is only listed to show that a shared chunk is there */
-    bool is_trace : 1;     /* it fits no slot, and only shows that its file was written */
+    bool is_in_backup : 1;  /* the backup names it */
+    bool has_old : 1;       /* the chunk that the backup names in its place is there, too */
+    bool has_successor : 1; /* a thaw or a move has copied that one, before any restore */
+    bool is_origin : 1;     /* it is only listed to show that a shared chunk is there */
+    bool is_trace : 1;      /* it fits no slot, and only shows that its file was written */
 };
 
 /* `chunks`: all with one shard number, of all tables, each once. Of the backup's files, keeps the

@@ -109,15 +109,15 @@ static int sift_slot(struct fs_view *v, const struct fs_found *chunks, size_t co
     struct inode i = {0};
     struct rec_chunk_slot slot;
     int status = slot_in_backup(v, &chunks->id, &i, &slot);
-    bool has_old = false, has_earlier = false;
+    bool has_old = false, has_successor = false;
     for (size_t n = 0; n < count; n++) {
         has_old |= is_slot_chunk(&chunks[n], &i, &slot);
-        has_earlier |= !chunks[n].is_later && is_successor(&chunks[n], &i, &slot);
+        has_successor |= !chunks[n].is_after_restore && is_successor(&chunks[n], &i, &slot);
     }
     for (size_t n = 0; status == 0 && n < count; n++) {
         struct fs_found one = chunks[n];
         one.has_old = has_old;
-        one.has_earlier = has_earlier;
+        one.has_successor = has_successor;
         one.is_in_backup = is_slot_chunk(&one, &i, &slot);
         bool is_news = slot.generation != 0 &&
                        (one.is_in_backup ? one.is_newer : is_successor(&one, &i, &slot));
@@ -260,12 +260,12 @@ static bool follow_thaws(struct op *o, struct inode *i, const struct fs_found *c
 static size_t keep_candidates(struct fs_found *chunks, size_t count)
 {
     size_t kept = 0;
-    bool needs_later = false;
+    bool takes_any = false;
     for (const struct fs_found *c = chunks; c < chunks + count; c++)
-        needs_later |=
-            c->is_later && !c->is_trace && (c->is_in_backup || !(c->has_old || c->has_earlier));
+        takes_any |= c->is_after_restore && !c->is_trace &&
+                     (c->is_in_backup || !(c->has_old || c->has_successor));
     for (size_t n = 0; n < count; n++)
-        if (!chunks[n].is_trace && (needs_later || !chunks[n].is_later))
+        if (!chunks[n].is_trace && (takes_any || !chunks[n].is_after_restore))
             chunks[kept++] = chunks[n];
     return kept;
 }

@@ -196,7 +196,7 @@ static void a_file_has_one_age(void)
 
 static struct fs_found later(struct fs_found chunk)
 {
-    chunk.is_later = true;
+    chunk.is_after_restore = true;
     return chunk;
 }
 
