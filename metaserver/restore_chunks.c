@@ -92,7 +92,8 @@ static void on_list(void *arg, struct rpc_reply *reply)
                                .length = row.length,
                                .copies = lane->ask.copies,
                                .is_newer = row.version_seq > l->seq_of_backup,
-                               .is_after_restore = row.version_seq > l->seq_of_restore};
+                               .is_after_restore = row.version_seq > l->seq_of_restore,
+                               .is_draft = chunk_seq_is_draft(row.version_seq)};
         bytes_append(&lane->found, &one, sizeof one);
         lane->ask.after = row.id;
     }

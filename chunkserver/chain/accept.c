@@ -124,7 +124,6 @@ static int client_error(struct chain *c, struct chain_chunk *k, const struct cha
 
 static void accept_client(struct chain *c, struct chain_chunk *k, struct chain_op *op)
 {
-    struct chain_shard *s = k->shard;
     if (op->kind != CHAIN_SYNC && is_repeated(c, k, op))
         return;
     int error = client_error(c, k, op);
@@ -145,8 +144,7 @@ static void accept_client(struct chain *c, struct chain_chunk *k, struct chain_o
         enqueue_sync(c, k, op);
         return;
     }
-    uint64_t seq = k->latest.seq > s->seq_floor ? k->latest.seq : s->seq_floor;
-    op->version = (struct chunk_version){s->epoch, (seq > c->seq_min ? seq : c->seq_min) + 1};
+    op->version = chunk_next_version(k, op->session >= ALLOWLIST_DRAFTS ? 0 : c->seq_min);
     CHECK(version_compare(op->version, k->latest) > 0);
     enqueue(c, k, op);
 }

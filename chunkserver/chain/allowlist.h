@@ -12,6 +12,8 @@
 /* Sessions from this number on belong to chunkservers that write as clients do. No client gets
  * one. */
 #define ALLOWLIST_SERVERS ((uint64_t)1 << 62)
+/* From this one on, they write drafts (chunk_seq_is_draft). */
+#define ALLOWLIST_DRAFTS (ALLOWLIST_SERVERS | (uint64_t)1 << 61)
 
 /* All zero until the first list arrives: every client is refused. */
 struct allowlist {

@@ -135,7 +135,8 @@ struct chain_shard {
     bool wants_writes;        /* REPORT_WRITES is due in this epoch, */
     int64_t writes_report_ms; /* and is sent next at this time */
     uint64_t source_job; /* the source's latest resync job; requests of older jobs are refused */
-    uint64_t seq_floor;  /* versions up to it may exist at a peer though they failed here */
+    /* Versions up to these may exist at a peer though they failed here. Drafts have their own. */
+    uint64_t seq_floor, draft_floor;
     struct chain_peer members[CHAIN_MEMBERS_MAX];
     struct list chunks;
     struct list held;
@@ -350,6 +351,8 @@ bool chunk_store_is_idle(const struct chain_chunk *k);
 void chunk_delete_local(struct chain *c, struct chain_chunk *k, struct chain_op *take_op);
 /* Deletes the local copy after -ERR_STALE_HANDLE from a peer or from the store. */
 void chunk_bury(struct chain *c, struct chain_chunk *k);
+/* The version of the chunk's next change. Its seq is above `seq_min`, and no peer has it. */
+struct chunk_version chunk_next_version(const struct chain_chunk *k, uint64_t seq_min);
 
 /* accept.c */
 /* Orders, answers or refuses a request that has reached the front of the chunk's queue. */

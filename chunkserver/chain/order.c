@@ -133,14 +133,31 @@ void chunk_look(struct chain *c, struct chain_chunk *k)
     list_append(&c->rerun, &k->rerun_node);
 }
 
+static uint64_t *floor_of(struct chain_shard *s, uint64_t seq)
+{
+    return chunk_seq_is_draft(seq) ? &s->draft_floor : &s->seq_floor;
+}
+
+static void raise_floor(struct chain_shard *s, uint64_t seq)
+{
+    if (seq > *floor_of(s, seq))
+        *floor_of(s, seq) = seq;
+}
+
+struct chunk_version chunk_next_version(const struct chain_chunk *k, uint64_t seq_min)
+{
+    uint64_t seq = k->latest.seq > seq_min ? k->latest.seq : seq_min;
+    uint64_t floor = *floor_of(k->shard, seq);
+    return (struct chunk_version){k->shard->epoch, (seq > floor ? seq : floor) + 1};
+}
+
 /* The only in-sync member has a suspect or damaged copy. Has it repaired as far as possible. The
  * result gets a new version, so that equal versions still mean equal content (D5). */
 static void resolve(struct chain *c, struct chain_chunk *k)
 {
     struct chain_shard *s = k->shard;
     k->load = CHUNK_RESOLVING;
-    uint64_t seq = k->latest.seq > s->seq_floor ? k->latest.seq : s->seq_floor;
-    k->latest = (struct chunk_version){s->epoch, seq + 1};
+    k->latest = chunk_next_version(k, 0);
     struct chain_action *a = action_create(c, ACTION_RESOLVE, s, k);
     struct chain_work *w = work_action(c, CHAIN_WORK_STORE_RESOLVE, s, a);
     w->version = k->latest;
@@ -380,8 +397,9 @@ static void store_failed(struct chain *c, struct chain_chunk *k, int status)
             s->store_retry = true;
             return;
         }
-        if (k->latest.seq > s->seq_floor)
-            s->seq_floor = k->latest.seq;
+        LIST_EACH_OF(const struct chain_op, op, &k->pending, node)
+            raise_floor(s, op->version.seq);
+        raise_floor(s, k->latest.seq);
         LIST_EACH(node, &k->copies) {
             copy_abandon(c, CONTAINER_OF(node, struct chunk_copy, node), 0);
         }

@@ -1,5 +1,5 @@
 /* Copies a chunk. The target reads its copy through the core, piece by piece. It writes each piece
- * to the head of the new chain as a client would. Then it syncs the new chunk. */
+ * to the head of the new chain as a client would. Then it syncs the new chunk, and seals it. */
 #include "chunkserver/target/copier.h"
 
 #include <stdlib.h>
@@ -19,8 +19,9 @@ enum {
 };
 
 /* READ and WRITE alternate until all is copied. LENGTH extends a chunk that ends in a hole. Lost
- * blocks are holes until LOSE marks them. */
-enum step { COPY_READ, COPY_WRITE, COPY_LENGTH, COPY_LOSE, COPY_SYNC, COPY_ENDED };
+ * blocks are holes until LOSE marks them. The copy is a draft until SEAL, a synced write without
+ * bytes (F7). That cannot be part of SYNC: a flush may write the header before the blocks. */
+enum step { COPY_READ, COPY_WRITE, COPY_LENGTH, COPY_LOSE, COPY_SYNC, COPY_SEAL, COPY_ENDED };
 
 struct copier {
     struct chunkserver *cs;
@@ -380,9 +381,9 @@ static void read_piece(struct copier *c)
 
 /* ---- writing ---- */
 
-static uint64_t session_of(const struct chunkserver *cs)
+static uint64_t session_of(const struct copier *c)
 {
-    return ALLOWLIST_SERVERS | cs->target;
+    return (c->step == COPY_SEAL ? ALLOWLIST_SERVERS : ALLOWLIST_DRAFTS) | c->cs->target;
 }
 
 /* D12, F1: a change without a reply may still be on its way. If a retry completed the copy, that
@@ -419,6 +420,13 @@ static void on_written(void *arg, struct rpc_reply *reply)
         return;
     }
     if (c->step == COPY_SYNC) {
+        c->size = c->run_at = c->run_size = 0;
+        c->op = ++c->cs->copier_op;
+        next_step(c, COPY_SEAL);
+        go_on(c);
+        return;
+    }
+    if (c->step == COPY_SEAL) {
         end(c, 0);
         return;
     }
@@ -450,13 +458,17 @@ static void write_piece(struct copier *c)
     struct msg_chunk_write m = {
         .id = c->ask.new_id,
         .shard = new_shard(c),
-        .session = session_of(cs),
+        .session = session_of(c),
         .op = c->op,
         .offset = is_bare ? 0 : c->at + c->run_at,
         .length = c->run_size,
         .flags = CHUNK_WRITE_CREATE | (is_bare ? CHUNK_WRITE_RESERVE : 0u),
         .crcs = is_bare ? slice_of(&c->reserved, sizeof c->reserved)
                         : slice_of(c->crcs + c->run_at / BLOCK_SIZE, crc_count * sizeof *c->crcs)};
+    if (c->step == COPY_SEAL) {
+        m.flags = CHUNK_WRITE_SYNC;
+        m.crcs = slice_of(NULL, 0);
+    }
     c->sent_epoch = m.shard.epoch;
     bytes_clear(&cs->body);
     encode_chunk_write(&cs->body, &m);
@@ -468,7 +480,7 @@ static void change_chunk(struct copier *c, enum chunk_change_kind kind, uint64_t
     struct chunkserver *cs = c->cs;
     struct msg_chunk_change m = {.id = c->ask.new_id,
                                  .shard = new_shard(c),
-                                 .session = session_of(cs),
+                                 .session = session_of(c),
                                  .op = op,
                                  .kind = (uint8_t)kind,
                                  .offset = kind == CHANGE_LOSE ? c->run_at : 0,
@@ -526,7 +538,7 @@ static void go_on(struct copier *c)
     c->is_throttled = c->step == COPY_READ && c->ask.bucket && !bucket_allows(c->ask.bucket);
     if (c->step == COPY_READ && !c->is_throttled)
         read_piece(c);
-    else if (c->step == COPY_WRITE)
+    else if (c->step == COPY_WRITE || c->step == COPY_SEAL)
         write_piece(c);
     else if (c->step == COPY_LENGTH)
         change_chunk(c, CHANGE_TRUNCATE, c->op);

@@ -35,6 +35,13 @@ static inline uint64_t chunk_seq_at(uint64_t index)
     return (index < index_max ? index : index_max) << 20;
 }
 
+/* True if no head has raised this seq to a log index. The chunk is a draft then: a copy that may
+ * not be whole on disk (docs/internals/data-path.md, "A thaw"). */
+static inline bool chunk_seq_is_draft(uint64_t seq)
+{
+    return seq < chunk_seq_at(1);
+}
+
 static inline bool chunk_id_equal(const struct chunk_id *a, const struct chunk_id *b)
 {
     return a->inode == b->inode && a->index == b->index && a->generation == b->generation;

@@ -16,6 +16,7 @@ struct fs_found {
     uint8_t copies;            /* of its table */
     bool is_newer : 1;         /* it was written after the backup */
     bool is_after_restore : 1; /* it was written after another restore, since the backup */
+    bool is_draft : 1;         /* a copy that was never finished; it may be torn */
     /* fs_keep_newer sets the rest. */
     bool is_in_backup : 1;  /* the backup names it */
     bool has_old : 1;       /* the chunk that the backup names in its place is there, too */

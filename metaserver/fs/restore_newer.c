@@ -77,7 +77,7 @@ static bool is_slot_chunk(const struct fs_found *chunk, const struct inode *i,
     return chunk_id_equal(&chunk->id, &id) && chunk->copies == i->copies;
 }
 
-/* F7: a thaw looks like a truncate and a rewrite. A half copy is too short. */
+/* F7: a thaw looks like a truncate and a rewrite. */
 static bool may_be_thawed(const struct fs_found *chunk, const struct inode *i)
 {
     return !chunk->is_in_backup && chunk->copies == i->copies &&
@@ -88,7 +88,7 @@ static bool is_successor(const struct fs_found *chunk, const struct inode *i,
                          const struct rec_chunk_slot *slot)
 {
     return (may_be_moved(chunk, i) || may_be_thawed(chunk, i)) && chunk->length >= slot->length &&
-           chunk->id.generation < FORGED_FROM;
+           !chunk->is_draft && chunk->id.generation < FORGED_FROM;
 }
 
 /* Generation 0 if the backup has no such slot. */

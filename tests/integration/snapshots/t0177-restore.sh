@@ -1,18 +1,18 @@
 #!/bin/bash
-# F7, F8: a backup names chunks that were thawed and deleted since. After a restore each file has its newer chunk, and never half a
+# F7, F8: a backup names chunks that were thawed and deleted since. After a restore each file has its newer chunk, and never a torn
 # copy. A snapshot that the lost history has removed shows its own bytes or an error.
 . "$(dirname "$0")/../../lib/integration.sh"
 begin t0177-restore
 traced=1
 . "$here/snapshots.sh"
-command -v strace > /dev/null || { skip "half a thaw" "needs strace"; exit 0; }
+command -v strace > /dev/null || { skip "a torn thaw" "needs strace"; exit 0; }
 start --chunk 2
 head -c 8M /dev/urandom > "$work/old" && cp "$work/old" "$work/new" && mark 1 "$work/new"
 mkdir "$M"/{later,removed,kept,planned,moved}
 mark 0 {"$work","$M/moved"}/two && mark 16384 {"$work","$M/moved"}/two
-for name in later/{thawed,half} removed/{written,idle} kept/file source; do put "$work/old" "$M/$name"; done
+for name in later/{thawed,torn} removed/{written,idle} kept/file source; do put "$work/old" "$M/$name"; done
 check "a clone and two snapshots" eval 'cp "$M/source" "$M/clone" && sync "$M/clone" && take removed s && take kept s'
-mapfile -t deleted < <(for name in later/{thawed,half} removed/written source moved/two; do copies_of "$name"; done)
+mapfile -t deleted < <(for name in later/{thawed,torn} removed/written source moved/two; do copies_of "$name"; done)
 mkdir "$M/limited" && "$cairn" quota set "$M/limited" --size 1G > /dev/null && put "$work/old" "$M/limited/orphan"
 exec 7< "$M/limited/orphan" && rm "$M/limited/orphan" && sync "$M/limited"
 check "a backup, with an orphan below a quota" "$cairn" meta backup "$work/backup"
@@ -27,20 +27,20 @@ check "then one of them thaws" eval 'take moved s && mark 0 "$M/moved/two" && dr
 check "the old chunks are deleted" wait_for 60 are_gone "${deleted[@]}"
 check "another snapshot" take later again
 unsupervise "$M"
-step "a thaw is left half done" thaws leave_half later/half
+step "a second thaw is torn" thaws leave_torn later/torn
 umount -l "$M"
 lose_metadata
 "$cairn" dev start c1 c2 > /dev/null
 restore
 
-for name in later/{thawed,half} removed/written source clone; do check "$name has its newer chunk" holds "$work/new" "$name"; done
+for name in later/{thawed,torn} removed/written source clone; do check "$name has its newer chunk" holds "$work/new" "$name"; done
 check "the moved file has both chunks" holds "$work/two" moved/two
 check "a file whose old chunk is there is whole" eval 'holds "$work/old" kept/file || holds "$work/new" kept/file'
 refuse "the removed snapshot shows no newer bytes" 2 "Input/output error" cmp "$work/old" "$M/removed/.snap/s/written"
 refuse "its loss is listed" 1 "^/removed/.snap/s/written " "$cairn" damage ls
 cp "$M/kept/file" "$work/kept"
-check "files can be written" mark 2 "$work"/{new,kept} "$M"/{later/half,removed/idle,kept/file}
-check "no chunk of the lost history shows in them" eval 'holds "$work/new" later/half && holds "$work/kept" kept/file'
+check "files can be written" mark 2 "$work"/{new,kept} "$M"/{later/torn,removed/idle,kept/file}
+check "no chunk of the lost history shows in them" eval 'holds "$work/new" later/torn && holds "$work/kept" kept/file'
 for name in removed/.snap/s/idle kept/.snap/s/file; do check "$name is as it was" holds "$work/old" "$name"; done
 
 check "a schedule" "$cairn" snapshot schedule cairn:/planned --daily 1

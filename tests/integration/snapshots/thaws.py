@@ -20,10 +20,11 @@ def until(condition):
 
 
 @contextlib.contextmanager
-def slow_disks():
-    slow = 'pwrite64,pwritev,fdatasync,syncfs'
-    tracers = [subprocess.Popen(['strace', '-qqfyz', '-s0', '-p', str(pids[name]), '-o', f'{WORK}/{name}.trace', '-e', f'trace=pread64,preadv2,{slow}',
-                                 '-e', f'inject={slow}:delay_enter={DELAY_US}']) for name in servers]
+def slow_disks(flush_us=DELAY_US):
+    writes, flushes = 'pwrite64,pwritev', 'fdatasync,syncfs'
+    options = ['-e', f'trace=pread64,preadv2,{writes},{flushes}', '-e', f'inject={writes}:delay_enter={DELAY_US}',
+               '-e', f'inject={flushes}:delay_enter={flush_us}']
+    tracers = [subprocess.Popen(['strace', '-qqfyz', '-s0', '-p', str(pids[name]), '-o', f'{WORK}/{name}.trace', *options]) for name in servers]
     try:
         until(lambda: not any(b'TracerPid:\t0\n' in read(path) for name in servers for path in glob.glob(f'/proc/{pids[name]}/task/*/status')))
         yield
@@ -192,12 +193,19 @@ def lose_page():
             assert error_of(lambda: os.fsync(other)) and error_of(lambda: os.fsync(fd))
 
 
-def leave_half(name):
-    """Kills the mount and the chunkservers."""
-    with slow_disks():
-        Thaw(name).reach(MIB)
+def leave_torn(name):
+    """Kills the mount and the chunkservers during the copy's flush. Then a block in its middle is lost, as a power cut may leave it."""
+    with slow_disks(flush_us=2000000):
+        thaw = Thaw(name)
+        chunk = thaw.reach(SIZE)
+        until(lambda: [Chunk(path).length for path in thaw.copies()] == [SIZE, SIZE])
         for process in 'mount', *servers:
             os.kill(pids[process], signal.SIGKILL)
+    if any(re.search(rf'fdatasync\(.*/{chunk}>', trace(server)) for server in servers):
+        print('# too late: the copy is on disk')
+        return
+    for path in thaw.copies():
+        subprocess.run(['fallocate', '--punch-hole', '--offset', str(HEADER + SIZE // 2), '--length', str(BLOCK), path], check=True)
 
 
 run_step(globals())

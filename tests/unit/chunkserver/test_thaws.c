@@ -104,6 +104,7 @@ static void expect_copies(uint32_t length, unsigned lost_count)
         CU_ASSERT_EQUAL_FATAL(store_stat(store, &id, &e), 0);
         CU_ASSERT_EQUAL(e.length, length);
         CU_ASSERT_EQUAL(e.shard, new_shard);
+        CU_ASSERT_FALSE(chunk_seq_is_draft(e.version.seq));
         for (uint32_t offset = 0; offset < length; offset += BLOCK_SIZE) {
             uint8_t got[BLOCK_SIZE];
             uint32_t crc = 0;

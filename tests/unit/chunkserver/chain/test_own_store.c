@@ -1,5 +1,6 @@
-/* D22: a disk that hangs at the head, where nobody waits for its ack. */
+/* The head's own disk hangs (D22), or fails. No member waits for its ack. */
 #include "tests/unit/chunkserver/chain/fixture.h"
+#include "chunkserver/chain/allowlist.h"
 #include "tests/lib/tap.h"
 
 #include "common/base/banned.h"
@@ -162,13 +163,43 @@ static void last_one_stays(void)
     CU_ASSERT_EQUAL(reports[SELF], 0);
 }
 
+/* The only member fails to store a write of this session. Returns the write's seq. */
+static uint64_t seq_of_failed_write(uint64_t session, uint64_t op)
+{
+    struct msg_chunk_write m = {.id = chunk_a,
+                                .shard = {COPIES, SHARD, 1},
+                                .session = session,
+                                .op = op,
+                                .length = BLOCK_SIZE,
+                                .flags = CREATE};
+    step(&(struct chain_event){
+        .kind = CHAIN_EVENT_WRITE, .request = op, .space_ok = true, .u.write = &m});
+    loaded(work_at(CHAIN_WORK_STORE_LOAD, 0).id, false, 0, 0, false);
+    struct chain_work store = work_at(CHAIN_WORK_STORE_WRITE, 0);
+    done(store.id, -ERR_NO_SPACE);
+    return store.version.seq;
+}
+
+/* F7: a client's failed write stamps no draft. Neither reuses a version. */
+static void drafts_count_apart(void)
+{
+    view(1, 1, CHAIN_OF(2));
+    step(&(struct chain_event){.kind = CHAIN_EVENT_LEASE,
+                               .u.lease = {.expires_ms = now_ms + 1000, .index = 5}});
+    for (uint64_t n = 1; n <= 2; n++) {
+        CU_ASSERT_EQUAL(seq_of_failed_write(9, n), chunk_seq_at(5) + n);
+        CU_ASSERT_EQUAL(seq_of_failed_write(ALLOWLIST_DRAFTS, n), n);
+    }
+}
+
 #define TESTS(T)                            \
     T(hanging_head_gives_way)               \
     T(hanging_flush_is_not_in_sync_again)   \
     T(slow_disk_stays)                      \
     T(queue_behind_a_successor_is_not_ours) \
     T(pause_is_no_hang)                     \
-    T(last_one_stays)
+    T(last_one_stays)                       \
+    T(drafts_count_apart)
 
 extern CU_TestInfo own_store_tests[];
 CU_TestInfo own_store_tests[] = {

@@ -194,6 +194,25 @@ static void a_file_has_one_age(void)
     CU_ASSERT_EQUAL(AFTER(OLD(0, 4096), THAWED(0, 5, 4096), OLD(1, 10), THAWED(1, 3, 10)), 1);
 }
 
+static struct fs_found draft(struct fs_found chunk)
+{
+    chunk.is_draft = true;
+    chunk.is_newer = false;
+    return chunk;
+}
+
+/* F7: a power cut may have torn an unfinished copy, though it has its full length. */
+static void no_file_takes_a_draft(void)
+{
+    CU_ASSERT_EQUAL(AFTER(OLD(0, 4096), THAWED(1, 3, 10), draft(THAWED(1, 5, 10))), 3);
+    CU_ASSERT_EQUAL(AFTER(WRITTEN(0, 4096), OLD(1, 10), draft(THAWED(1, 3, 10))), 1);
+    CU_ASSERT_EQUAL(AFTER(OLD(0, 4096), THAWED(1, 3, 10), NEW(0, FIRST + 3, 4096),
+                          draft(NEW(1, FIRST + 3, 10))),
+                    3);
+    /* A chunkserver of 0.2.0 has stamped nothing. */
+    CU_ASSERT_EQUAL(AFTER(draft(OLD(0, 4096)), draft(OLD(1, 10)), THAWED(1, 3, 10)), 1);
+}
+
 static struct fs_found later(struct fs_found chunk)
 {
     chunk.is_after_restore = true;
@@ -254,6 +273,7 @@ CU_TestInfo restore_tests[] = {
     {"other_chunks_are_not_taken", other_chunks_are_not_taken},
     {"thawed_chunks_are_found", thawed_chunks_are_found},
     {"a_file_has_one_age", a_file_has_one_age},
+    {"no_file_takes_a_draft", no_file_takes_a_draft},
     {"dropped_writes_are_listed", dropped_writes_are_listed},
     {"another_restore_is_the_last_resort", another_restore_is_the_last_resort},
     {"lost_chunks_are_dead", lost_chunks_are_dead},
