@@ -1,19 +1,28 @@
 /* A restore lists the chunks on the disks, and keeps those that are newer than the backup
  * (docs/internals/backup.md, "Files with newer chunks"). A slot of a file has the same shard number
  * in every table, so one shard number at a time is enough. */
+#include <limits.h>
 #include <stdlib.h>
 
+#include "common/base/xalloc.h"
 #include "common/net/rpc_client.h"
 #include "metaserver/daemon.h"
 
 enum { LANES = 32, LIST_MS = 60000 };
+
+/* One member's copy of a chunk. */
+struct copy {
+    struct fs_found chunk;
+    struct chunk_version version;
+};
 
 /* One of LANES parallel series of requests. It lists one shard number after the other. */
 struct lane {
     struct listing *listing;
     struct msg_chunk_list ask;
     const struct target *target;
-    struct bytes found; /* struct fs_found */
+    unsigned member_next; /* in the chain of `ask` */
+    struct bytes found;   /* struct copy */
 };
 
 struct listing {
@@ -34,48 +43,88 @@ static struct rpc_peer *peer_of(const struct listing *l, const struct target *ta
     return l->peers[target - l->table->targets];
 }
 
-/* A member that is in sync, and has replied. The last one stays in sync when it dies. NULL: there
- * is no such table, or no such member. */
-static const struct target *good_member(const struct listing *l, unsigned copies, uint32_t shard)
+/* The next member that is in sync, and has replied. The last one stays in sync when it dies. NULL:
+ * there is no such table, or no further member. */
+static const struct target *next_member(struct lane *lane)
 {
-    if (!shard_table_shard(l->table, copies, shard))
+    const struct listing *l = lane->listing;
+    if (!shard_table_shard(l->table, lane->ask.copies, lane->ask.shard))
         return NULL;
-    struct chain_view chain = shard_table_chain(l->table, copies, shard);
-    for (unsigned i = 0; i < chain.insync_count; i++) {
-        const struct target *target = shard_table_target(l->table, chain.member[i]);
+    struct chain_view chain = shard_table_chain(l->table, lane->ask.copies, lane->ask.shard);
+    while (lane->member_next < chain.insync_count) {
+        const struct target *target =
+            shard_table_target(l->table, chain.member[lane->member_next++]);
         if (target && peer_of(l, target))
             return target;
     }
     return NULL;
 }
 
+static int by_chunk(const struct copy *a, const struct copy *b)
+{
+    return a->chunk.copies != b->chunk.copies ? a->chunk.copies - b->chunk.copies
+                                              : chunk_id_compare(&a->chunk.id, &b->chunk.id);
+}
+
+static int newest_first(const void *left, const void *right)
+{
+    const struct copy *a = left, *b = right;
+    return by_chunk(a, b) != 0 ? by_chunk(a, b) : chunk_version_compare(&b->version, &a->version);
+}
+
+/* The newest copy stands for its chunk. Any one member may have lost its own (F7). */
 static void end_shard(struct lane *lane)
 {
     struct listing *l = lane->listing;
-    size_t count = lane->found.size / sizeof(struct fs_found);
-    int status = fs_keep_newer(l->m->view, (void *)lane->found.data, &count);
+    struct copy *all = (void *)lane->found.data;
+    size_t total = lane->found.size / sizeof *all, count = 0;
+    if (total == 0)
+        return;
+    qsort(all, total, sizeof *all, newest_first);
+    struct fs_found *chunks = xcalloc(total, sizeof *chunks);
+    for (size_t n = 0; n < total; n++)
+        if (n == 0 || by_chunk(&all[n - 1], &all[n]) != 0)
+            chunks[count++] = all[n].chunk;
+    int status = fs_keep_newer(l->m->view, chunks, &count);
     if (status != 0)
         l->status = err_set((enum err) - status, l->why, "cannot read the new database: %s",
                             err_text(status));
-    bytes_append(&l->newer, lane->found.data, count * sizeof(struct fs_found));
+    bytes_append(&l->newer, chunks, count * sizeof *chunks);
     bytes_clear(&lane->found);
+    free(chunks);
 }
 
-/* Goes on to the next table, or the next shard number. False: there is none. */
+/* Goes on to the next member, table or shard number. False: there is none. */
 static bool advance(struct lane *lane)
 {
     struct listing *l = lane->listing;
     lane->ask.after = (struct chunk_id){0};
-    for (lane->target = NULL; !lane->target;) {
+    while (!(lane->target = next_member(lane))) {
         if (lane->ask.copies == COPIES_MAX) {
             end_shard(lane);
             if (l->shard_next == l->table->shard_count)
                 return false;
             lane->ask = (struct msg_chunk_list){.shard = l->shard_next++};
         }
-        lane->target = good_member(l, ++lane->ask.copies, lane->ask.shard);
+        lane->ask.copies++;
+        lane->member_next = 0;
     }
     return true;
+}
+
+/* A copy with a bad header has no version and no length. It counts as whole, as it does once its
+ * server has given it up. So its file reads an error there, and not an older chunk. */
+static struct copy copy_of(const struct lane *lane, const struct rec_chunk_inventory *row)
+{
+    const struct listing *l = lane->listing;
+    bool is_bad = row->version_epoch == 0;
+    return (struct copy){{.id = row->id,
+                          .length = is_bad ? CHUNK_SIZE : row->length,
+                          .copies = lane->ask.copies,
+                          .is_newer = row->version_seq > l->seq_of_backup,
+                          .is_after_restore = row->version_seq > l->seq_of_restore,
+                          .is_draft = !is_bad && chunk_seq_is_draft(row->version_seq)},
+                         {row->version_epoch, row->version_seq}};
 }
 
 static void ask(struct lane *lane);
@@ -88,12 +137,7 @@ static void on_list(void *arg, struct rpc_reply *reply)
     struct rec_chunk_inventory row;
     int status = reply->status ? reply->status : decode_resync_inventory_r(reply->body, &r);
     while (status == 0 && rec_chunk_inventory_next(&r.chunks.raw, &row)) {
-        struct fs_found one = {.id = row.id,
-                               .length = row.length,
-                               .copies = lane->ask.copies,
-                               .is_newer = row.version_seq > l->seq_of_backup,
-                               .is_after_restore = row.version_seq > l->seq_of_restore,
-                               .is_draft = chunk_seq_is_draft(row.version_seq)};
+        struct copy one = copy_of(lane, &row);
         bytes_append(&lane->found, &one, sizeof one);
         lane->ask.after = row.id;
     }
@@ -131,7 +175,7 @@ int restore_list_chunks(struct metaserver *m, const struct shard_table *table,
                         .why = why};
     struct lane lanes[LANES];
     for (unsigned i = 0; i < LANES; i++) {
-        lanes[i] = (struct lane){.listing = &l, .ask.copies = COPIES_MAX};
+        lanes[i] = (struct lane){.listing = &l, .ask.copies = COPIES_MAX, .member_next = UINT_MAX};
         if (advance(&lanes[i]))
             ask(&lanes[i]);
     }

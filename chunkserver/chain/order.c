@@ -157,7 +157,8 @@ static void resolve(struct chain *c, struct chain_chunk *k)
 {
     struct chain_shard *s = k->shard;
     k->load = CHUNK_RESOLVING;
-    k->latest = chunk_next_version(k, 0);
+    /* A chunk of unknown version may have been finished, so it must not become a draft (F7). */
+    k->latest = chunk_next_version(k, version_is_zero(k->latest) ? chunk_seq_at(1) : 0);
     struct chain_action *a = action_create(c, ACTION_RESOLVE, s, k);
     struct chain_work *w = work_action(c, CHAIN_WORK_STORE_RESOLVE, s, a);
     w->version = k->latest;
