@@ -1,5 +1,7 @@
 # Unit tests of every room under ASan and UBSan. The longer checks add the rooms with threads under TSan. Sourced by check.sh.
-unit() { job "unit/$(subject_of "$1")/${1##*/}$2" "$3" 900 build/asan-tests "${@:4}" "$asan/$1"; }
+# A job that only computes gets the time that the clusters leave, which may be a seventh of a core.
+declare -A unit_limits=([waits]=900 [computes]=3000)
+unit() { job "unit/$(subject_of "$1")/${1##*/}$2" "$3" "${unit_limits[$3]}" build/asan-tests "${@:4}" "$asan/$1"; }
 # The programs that mostly wait for servers begin first, each as so many processes.
 declare -A processes=([test-chunkserver]=4 [test-metaserver]=7)
 programs=$(grep -r --include=local.mk '^check_PROGRAMS' tests/unit | sed -n 's|local.mk:.*%D%/\(test-[a-z-]*\).*|\1|p' | sort)
