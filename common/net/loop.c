@@ -21,19 +21,16 @@ enum {
     POSTS_MAX = 4 << 20,
 };
 
-/* Its address tells threads apart without a system call. */
-static _Thread_local char this_thread;
-
 bool loop_is_here(const struct loop *loop)
 {
-    return atomic_load_explicit(&loop->owner, memory_order_relaxed) == (uintptr_t)&this_thread;
+    return atomic_load_explicit(&loop->owner, memory_order_relaxed) == (uintptr_t)pthread_self();
 }
 
 void loop_adopt(struct loop *loop)
 {
     CHECK_OBJ(loop, LOOP_MAGIC);
     CHECK(!loop->is_running);
-    atomic_store_explicit(&loop->owner, (uintptr_t)&this_thread, memory_order_relaxed);
+    atomic_store_explicit(&loop->owner, (uintptr_t)pthread_self(), memory_order_relaxed);
 }
 
 /* The eventfd is watched edge-triggered, so it is never read: each write is one wake-up. */
@@ -61,7 +58,7 @@ struct loop *loop_create(void)
 {
     struct loop *loop = xcalloc(1, sizeof *loop);
     loop->magic = LOOP_MAGIC;
-    atomic_init(&loop->owner, (uintptr_t)&this_thread);
+    atomic_init(&loop->owner, (uintptr_t)pthread_self());
     atomic_init(&loop->stopping, false);
     loop->base = make_base();
     loop->wake_fd = eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC);
