@@ -9,7 +9,7 @@ sbin_PROGRAMS =
 check_PROGRAMS =
 noinst_PROGRAMS =
 EXTRA_PROGRAMS =
-CLEANFILES =
+CLEANFILES = $(EXTRA_PROGRAMS)
 
 # Link sets, lowest last. A room that reaches up does not link.
 BASE_LIBS = common/base/libbase.a $(INIH_LIBS) $(ISAL_LIBS) $(CRYPTO_LIBS) $(ZLIB_LIBS) -lpthread
@@ -49,6 +49,7 @@ include tools/offline/local.mk
 include docs/local.mk
 include packaging/local.mk
 include tests/lib/local.mk
+include tests/world/local.mk
 include tests/history/local.mk
 include tests/sim/local.mk
 include tests/integration/local.mk

@@ -17,7 +17,10 @@ check_PROGRAMS += %D%/test-client
 
 # The data path between a fake metaserver and fake chunkservers.
 check_PROGRAMS += %D%/test-client-data
-%C%_test_client_data_SOURCES = \
+%C%_test_client_data_SOURCES =
+%C%_test_client_data_LDADD = %D%/test-client-data.img $(WORLD_LIBS) $(CUNIT_LIBS)
+EXTRA_PROGRAMS += %D%/test-client-data.img
+%C%_test_client_data_img_SOURCES = \
     %D%/data_fixture.c %D%/data_fixture.h \
     %D%/fake_cluster.c %D%/fake_cluster.h \
     %D%/fake_cluster_meta.c %D%/fake_cluster_private.h \
@@ -30,4 +33,6 @@ check_PROGRAMS += %D%/test-client-data
     %D%/test_data_write_behind.c \
     %D%/test_data_space.c \
     %D%/test_data_delegs.c
-%C%_test_client_data_LDADD = $(TEST_LIBS) $(CLIENT_LIBS)
+%C%_test_client_data_img_LDADD = $(TEST_LIBS) $(CLIENT_LIBS)
+%C%_test_client_data_img_LINK = $(IMAGE_LINK)
+EXTRA_%C%_test_client_data_img_DEPENDENCIES = $(IMAGE_TOOLS)

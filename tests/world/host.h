@@ -1,0 +1,50 @@
+/* Hosts: each has an address, clocks, a tree of files on its disks, and power. A host lives as long
+ * as the world. The rules of world.h apply. */
+#ifndef CAIRN_TESTS_WORLD_HOST_H
+#define CAIRN_TESTS_WORLD_HOST_H
+
+#include "tests/world/disk.h"
+#include "tests/world/world.h"
+
+enum { HOSTS_MAX = 64, HOST_DISKS_MAX = 16, HOST_TEXT_SIZE = 16 };
+
+struct host {
+    /* A test may read these. */
+    char name[HOST_TEXT_SIZE];
+    char address[HOST_TEXT_SIZE]; /* 10.0.0.N */
+    unsigned index;               /* from 0, in the order of creation */
+    bool is_on;
+    struct disk *system; /* mounted at "/" */
+
+    /* A test may change these at any time. */
+    int64_t wall_offset_us; /* of the wall clock, which shows 2027-01-15 when the world begins */
+    unsigned loss_percent;  /* of the packets from and to other hosts */
+    uint64_t delay_us;      /* added to each of them */
+
+    /* The world's. */
+    uint64_t boot_us;
+    uint16_t last_port;
+    struct disk *disks[HOST_DISKS_MAX];
+    struct list processes, sockets;
+};
+
+/* Makes a host that is on. Its system disk has /etc, /tmp, /var/tmp and /proc. */
+struct host *host_create(const char *name, uint64_t system_bytes);
+/* By index; NULL behind the last. */
+struct host *host_at(unsigned index);
+
+/* Mounts the disk at `path`, and makes that directory if it is missing. */
+void host_mount(struct host *h, const char *path, struct disk *d);
+/* Takes the disk away as if its cable were pulled: it loses power. Open files stay usable. */
+void host_unmount(struct host *h, struct disk *d);
+
+/* Cuts the power. The processes end by SIGKILL, no peer hears of it, and each disk keeps a part of
+ * what was not flushed (disk.h). Not from a thread on this host. */
+void host_power_off(struct host *h);
+/* Boots with a new boot id, and starts no process. */
+void host_power_on(struct host *h);
+
+/* Microseconds since 1970 by this host's wall clock. */
+int64_t host_wall_us(const struct host *h);
+
+#endif
