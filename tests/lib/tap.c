@@ -18,6 +18,25 @@ void tap_skip(const char *reason)
     skip_reason = reason;
 }
 
+static unsigned percent(void)
+{
+    const char *text = getenv("TEST_PERCENT");
+    unsigned long value = text ? strtoul(text, NULL, 10) : 0;
+    return value >= 1 && value <= 100 ? (unsigned)value : 100;
+}
+
+unsigned tap_scaled(unsigned count)
+{
+    return (unsigned)(((uint64_t)count * percent() + 99) / 100);
+}
+
+bool tap_is_sampled(uint64_t place)
+{
+    /* Multiples of the golden ratio spread evenly, and keep step with no size of a record. */
+    uint64_t fraction = place * UINT64_C(0x9e3779b97f4a7c15) >> 32;
+    return (fraction * 100 >> 32) < percent();
+}
+
 static void on_start(const CU_pTest test, const CU_pSuite suite)
 {
     (void)test;

@@ -3,6 +3,8 @@
 #ifndef CAIRN_TESTS_LIB_TAP_H
 #define CAIRN_TESTS_LIB_TAP_H
 
+#include <stdbool.h>
+#include <stdint.h>
 #include <CUnit/CUnit.h>
 
 /* `suites` ends with CU_SUITE_INFO_NULL. Returns the exit code for main. With arguments, only the
@@ -13,5 +15,13 @@ int tap_run(CU_SuiteInfo *suites, int argc, char **argv);
 /* The test that runs cannot show what it is for, and is counted as skipped. The caller returns
  * from the test. `reason` must stay valid until then. */
 void tap_skip(const char *reason);
+
+/* A long test does TEST_PERCENT of its work, 1 to 100. The check sets it; without it all is done.
+ * Returns that share of `count` rounds, and at least 1. */
+unsigned tap_scaled(unsigned count);
+
+/* Whether an exhaustive test tries this place, such as an offset. The sample has TEST_PERCENT of
+ * all places, and is the same in each run. */
+bool tap_is_sampled(uint64_t place);
 
 #endif

@@ -144,6 +144,8 @@ static void damage(void)
     struct stat status;
     CU_ASSERT_EQUAL_FATAL(stat(path, &status), 0);
     for (off_t at = 0; at < status.st_size; at += 64) {
+        if (!tap_is_sampled((uint64_t)at / 64))
+            continue;
         file_flip("c/checkpoint-5-2.ckpt", (uint64_t)at, (uint8_t)(1 << (at / 64 % 8)));
         struct stream s = stream_of(5, SIZE);
         struct err_text why = {""};

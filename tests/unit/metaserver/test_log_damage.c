@@ -217,7 +217,7 @@ static void every_byte_flipped(void)
         struct prng p;
         prng_init(&p, fixture_seed());
         for (size_t at = 0; at < IMAGE; at++)
-            for (int whole = 0; whole < 2; whole++) {
+            for (int whole = 0; whole < 2 && tap_is_sampled(at); whole++) {
                 uint8_t mask = (uint8_t)(whole ? 0xff : 1 << prng_below(&p, 8));
                 disk.segments[0].bytes[at] ^= mask;
                 judge(&disk, &o);
@@ -240,7 +240,8 @@ static void every_length(void)
         copy = disk;
         for (size_t length = IMAGE; length-- > 0;) {
             copy.segments[0].bytes[length] = LOG_UNREADABLE;
-            judge(&copy, &o);
+            if (tap_is_sampled(length))
+                judge(&copy, &o);
         }
         report("lengths", &o);
     }

@@ -88,7 +88,7 @@ static void listings_follow_every_change(void)
     prng_init(&p, test_seed());
     for (uint64_t i = 0; i < CHUNKS; i++)
         lengths[i] = 0;
-    for (uint64_t step = 1; step <= STEPS; step++) {
+    for (uint64_t step = 1; step <= tap_scaled(STEPS); step++) {
         for (unsigned i = 0; i < CHANGES_PER_STEP; i++)
             change_one(&p);
         CU_ASSERT_TRUE(listing_is_right(&p));

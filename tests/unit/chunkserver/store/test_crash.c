@@ -372,12 +372,15 @@ static void suspects_are_few(void)
 static void damage_of_header_bytes(void)
 {
     struct store_read r;
-    unsigned noticed = 0, harmless = 0;
+    unsigned tried = 0, noticed = 0, harmless = 0;
     fill(data, LENGTH, 2);
     CU_ASSERT_EQUAL(put_sync(1, 0, data, LENGTH, 5), 0);
     CU_ASSERT_EQUAL(store_close(f.store), 0);
     unsigned step = getenv("EVERY") ? 1 : 13;
     for (uint32_t i = 0; i < HEADER + 3 * 512; i += step) {
+        if (!tap_is_sampled(i / step))
+            continue;
+        tried++;
         uint64_t at = i < HEADER ? i : HEADER + (uint64_t)CHUNK_SIZE + (i - HEADER);
         damage(1, at, 0xff);
         CU_ASSERT_EQUAL_FATAL(open_again(), 0);
@@ -392,7 +395,7 @@ static void damage_of_header_bytes(void)
         CU_ASSERT_EQUAL(store_close(f.store), 0);
         damage(1, at, 0xff);
     }
-    CU_ASSERT_EQUAL(noticed + harmless, (HEADER + 3 * 512 + step - 1) / step);
+    CU_ASSERT_EQUAL(noticed + harmless, tried);
     CU_ASSERT_EQUAL(harmless, 0);
     CU_ASSERT_EQUAL(open_again(), 0);
 }
@@ -527,7 +530,7 @@ static void random_operations_equal_a_model(void)
     prng_init(&p, seed);
     for (int i = 0; i < MODELS; i++)
         models[i] = (struct model){.bytes = calloc(1, MODEL_SIZE)};
-    for (int step = 0; step < 1500; step++) {
+    for (int step = 0; step < (int)tap_scaled(1500); step++) {
         unsigned i = (unsigned)prng_below(&p, MODELS);
         random_step(&p, &models[i], i, ++seq);
         if (prng_chance(&p, 20))

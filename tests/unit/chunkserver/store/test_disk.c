@@ -342,7 +342,7 @@ static void power_cut(void)
     prng_init(&p, seed);
     if (!disk_setup("160M"))
         goto out;
-    unsigned rounds = 30;
+    unsigned rounds = tap_scaled(30);
     for (unsigned round = 0; round < rounds; round++) {
         (void)snprintf(f.boot_id, sizeof f.boot_id, "cut-%u", round);
         unsigned steps = (unsigned)prng_between(&p, 1, 60);

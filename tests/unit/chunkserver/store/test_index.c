@@ -132,7 +132,7 @@ static void spoil_each_sector(bool is_running, bool with_noise)
     unsigned spoilt = 0, ended = 0;
     make_index();
     for (size_t at = 0; at < image_size; at += SECTOR) {
-        if (memcmp(image + at, zeros, SECTOR) == 0)
+        if (memcmp(image + at, zeros, SECTOR) == 0 || !tap_is_sampled(at / SECTOR))
             continue;
         if (with_noise && at % PAGE == 0) /* it could lead to an older state, which is whole */
             continue;
@@ -156,7 +156,7 @@ static void spoil_each_sector(bool is_running, bool with_noise)
         spoilt++;
     }
     printf("# %u sectors, %u of them ended the process\n", spoilt, ended);
-    CU_ASSERT(spoilt > CHUNKS / 10);
+    CU_ASSERT(spoilt > tap_scaled(CHUNKS / 10));
     free(image);
 }
 

@@ -98,7 +98,8 @@ static void killed_in_the_middle(void)
         mmap(NULL, sizeof *d, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
     CHECK(d != MAP_FAILED);
     prng_init(&p, seed);
-    for (int round = 0; round < ROUNDS; round++) {
+    int rounds = (int)tap_scaled(ROUNDS);
+    for (int round = 0; round < rounds; round++) {
         CU_ASSERT_EQUAL_FATAL(store_close(f.store), 0);
         atomic_store(&d->begun, 0);
         atomic_store(&d->done, 0);
@@ -128,7 +129,7 @@ static void killed_in_the_middle(void)
         }
     }
     printf("# %d kills after %" PRIu64 " writes, %u within a write, %u torn blocks reported\n",
-           ROUNDS, writes, in_the_middle, torn);
+           rounds, writes, in_the_middle, torn);
     (void)munmap(d, sizeof *d);
 }
 

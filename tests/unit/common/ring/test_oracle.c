@@ -432,14 +432,15 @@ static void acknowledged_data_stays_in_the_in_sync_set(void)
 {
     const char *seed_text = getenv("SEED"), *seeds_text = getenv("SEEDS");
     uint64_t first = seed_text ? strtoull(seed_text, NULL, 10) : 1;
-    uint64_t count = seed_text ? 1 : seeds_text ? strtoull(seeds_text, NULL, 10) : 4000;
+    uint64_t count = seed_text ? 1 : seeds_text ? strtoull(seeds_text, NULL, 10) : tap_scaled(4000);
     unsigned losses = 0;
     for (uint64_t seed = first; seed < first + count; seed++)
         if (run(seed, &losses)) {
             CU_FAIL("the oracle disagrees");
             return;
         }
-    CU_ASSERT_TRUE(count < 4000 || losses > 100); /* that an authority was lost was tried, too */
+    /* The loss of an authority was tried, too. */
+    CU_ASSERT_TRUE(count < tap_scaled(4000) || losses > tap_scaled(100));
 }
 
 #define TESTS(T) T(acknowledged_data_stays_in_the_in_sync_set)

@@ -486,7 +486,7 @@ static void random_lives(void)
 {
     const char *first = getenv("SEED"), *many = getenv("SEEDS");
     uint64_t seed = first ? strtoull(first, NULL, 10) : 1;
-    uint64_t count = first ? 1 : many ? strtoull(many, NULL, 10) : 60;
+    uint64_t count = first ? 1 : many ? strtoull(many, NULL, 10) : tap_scaled(60);
     for (uint64_t i = 0; i < count; i++) {
         bool good = random_life(seed + i);
         if (!good)

@@ -154,7 +154,7 @@ static void lives(void)
 {
     const char *seed_text = getenv("SEED"), *seeds_text = getenv("SEEDS");
     uint64_t first = seed_text ? strtoull(seed_text, NULL, 10) : 1;
-    uint64_t count = seed_text ? 1 : seeds_text ? strtoull(seeds_text, NULL, 10) : 300;
+    uint64_t count = seed_text ? 1 : seeds_text ? strtoull(seeds_text, NULL, 10) : tap_scaled(300);
     for (uint64_t seed = first; seed < first + count; seed++)
         if (run(seed)) {
             CU_FAIL("a life went wrong");

@@ -328,12 +328,12 @@ static void drains_follow_the_model(void)
 {
     const char *seed_text = getenv("SEED");
     uint64_t first = seed_text ? strtoull(seed_text, NULL, 10) : 1;
-    for (uint64_t seed = first; seed < first + (seed_text ? 1 : LIVES); seed++) {
+    for (uint64_t seed = first; seed < first + (seed_text ? 1 : tap_scaled(LIVES)); seed++) {
         printf("# seed=%llu\n", (unsigned long long)seed);
         live(seed);
     }
     printf("# %u drains done, %u slots counted\n", w.done, w.counted);
-    CU_ASSERT_TRUE(seed_text || (w.done > 100 && w.counted > 500));
+    CU_ASSERT_TRUE(seed_text || (w.done > tap_scaled(100) && w.counted > tap_scaled(500)));
 }
 
 CU_TestInfo drain_tests[] = {{"drains_follow_the_model", drains_follow_the_model},

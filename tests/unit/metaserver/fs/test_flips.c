@@ -173,7 +173,8 @@ static void flip_and_use(uint64_t seed)
 static void flipped_bits_are_not_believed(void)
 {
     const char *flips = getenv("FLIPS"), *given = getenv("SEED");
-    unsigned count = flips ? (unsigned)strtoul(flips, NULL, 10) : 100, outcomes[OUTCOMES] = {0};
+    unsigned count = flips ? (unsigned)strtoul(flips, NULL, 10) : 25 + tap_scaled(75);
+    unsigned outcomes[OUTCOMES] = {0};
     uint64_t first = given ? strtoull(given, NULL, 10) : 1;
     begin();
     for (uint64_t seed = first; seed < first + count; seed++) {
@@ -203,9 +204,10 @@ static void older_pages_are_not_believed(void)
     unsigned outcomes[OUTCOMES] = {0};
     begin();
     for (uint64_t page = 0; page < sound_size / PAGE; page++)
-        outcomes[in_child(lose_page_and_use, page)]++;
+        if (tap_is_sampled(page))
+            outcomes[in_child(lose_page_and_use, page)]++;
     CU_ASSERT_EQUAL(outcomes[WRONG], 0);
-    CU_ASSERT(outcomes[NOTICED] > 10);
+    CU_ASSERT(outcomes[NOTICED] > tap_scaled(10));
     end();
 }
 
@@ -244,7 +246,8 @@ static void top_page_is_not_believed(void)
     uint64_t top = load_u64(sound + newer_meta() * PAGE + META_ROOT_AT) * PAGE;
     unsigned step = getenv("FLIPS") ? 1 : 7; /* under ASan each fork is dear */
     for (uint64_t bit = top * 8; bit < (top + TOP_HEADER) * 8; bit += step)
-        CU_ASSERT_NOT_EQUAL(in_child(flip_top_and_use, bit), WRONG);
+        if (tap_is_sampled(bit))
+            CU_ASSERT_NOT_EQUAL(in_child(flip_top_and_use, bit), WRONG);
     end();
 }
 

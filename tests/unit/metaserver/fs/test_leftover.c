@@ -200,7 +200,7 @@ static void steps_equal_the_whole(void)
         begin(both[n], (uint16_t)(LEVEL_LEFTOVERS - 1 + n));
         file = machine_make(both[n], ROOT(both[n]), ROOT_INODE, "f", S_IFREG | 0644);
     }
-    for (unsigned step = 0; step < STEPS; step++) {
+    for (unsigned step = 0; step < (fenced ? tap_scaled(STEPS) : STEPS); step++) {
         uint64_t kind = prng_below(&p, 6), size = prng_below(&p, (uint64_t)INDEXES * CHUNK_SIZE);
         uint32_t count = 1 + (uint32_t)prng_below(&p, kind == 0 ? 4 : INDEXES / 2);
         uint32_t blocks = kind == 1 ? CHUNK_BLOCK_COUNT : 1 + (uint32_t)prng_below(&p, 99);

@@ -315,9 +315,9 @@ static void run_seed(uint64_t seed)
 static void no_snapshot_changes(void)
 {
     const char *text = getenv("SEEDS");
-    for (uint64_t seed = 1; seed <= (text ? strtoull(text, NULL, 10) : 6); seed++)
+    for (uint64_t seed = 1; seed <= (text ? strtoull(text, NULL, 10) : tap_scaled(6)); seed++)
         run_seed(seed);
-    CU_ASSERT(thaws > 100 && clones > 20);
+    CU_ASSERT(thaws > tap_scaled(100) && clones > tap_scaled(20));
 }
 
 /* ---- single rules ---- */

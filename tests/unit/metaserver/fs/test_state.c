@@ -409,7 +409,7 @@ static void run_model(struct kv *take_kv, unsigned steps, unsigned check_every)
 /* Random operations do what an independent model does; all invariants hold on the way. */
 static void random_operations_follow_the_model(void)
 {
-    run_model(kv_mem_create(), 100000, 500);
+    run_model(kv_mem_create(), tap_scaled(100000), 500);
     machine_stop(&m);
 }
 
@@ -418,9 +418,9 @@ static void stores_are_equal(void)
 {
     char dir[64];
     struct kv *disk = lmdb_in_new_dir(dir), *memory = kv_mem_create();
-    run_model(disk, 5000, 1000);
+    run_model(disk, tap_scaled(5000), 1000);
     struct machine first = m;
-    run_model(memory, 5000, 1000);
+    run_model(memory, tap_scaled(5000), 1000);
     struct fs_status a, b;
     fs_get_status(first.fs, &a);
     fs_get_status(m.fs, &b);

@@ -127,7 +127,7 @@ static void expect_all_in_root(void)
 static void sums_equal_a_recount(void)
 {
     begin_tree(LEVEL_SUMS);
-    for (unsigned n = 0; n < 10000; n++) {
+    for (unsigned n = 0; n < tap_scaled(10000); n++) {
         change_at_random();
         if (n % 500 == 0)
             expect_all_in_root();
@@ -143,7 +143,7 @@ static void level_1_is_counted_under_changes(void)
     CU_ASSERT(row_seek(m.view, key_of_table('a'), 0, &key, &value) == 0 && key.data[0] == 'i');
     CU_ASSERT_EQUAL(APPLY(&m, level_raise, .level = LEVEL_SUMS), 0);
     for (; !usage_of(ROOT_INODE).is_complete; steps++) {
-        for (unsigned n = 0; n < 1000; n++)
+        for (unsigned n = 0; n < tap_scaled(1000); n++)
             change_at_random();
         machine_check(&m);
         CU_ASSERT_EQUAL_FATAL(APPLY(&m, sums_count, 0), 0);

@@ -542,7 +542,7 @@ static void random_histories_keep_the_counts(void)
     uint64_t seed = getenv("SEED") ? strtoull(getenv("SEED"), NULL, 10) : 1, rows = 0;
     printf("# trash seed=%llu\n", (unsigned long long)seed);
     prng_init(&p, seed);
-    for (unsigned history = 0; history < 20; history++) {
+    for (unsigned history = 0; history < tap_scaled(20); history++) {
         begin();
         for (unsigned step = 0; step < 500; step++) {
             if (prng_chance(&p, 700))
@@ -557,7 +557,7 @@ static void random_histories_keep_the_counts(void)
         CU_ASSERT(counts().trash_files == 0 && counts().trash_bytes == 0);
         end();
     }
-    CU_ASSERT(rows > 100);
+    CU_ASSERT(rows > tap_scaled(100));
 }
 
 #define TESTS(T)                              \
