@@ -291,7 +291,7 @@ if len(sys.argv) == 1:
     sys.exit(print(*CASES))
 name, mount, volume, other, cairn, cluster = sys.argv[1:]
 watcher = int(run('pgrep', '-f', f'^cairn-watcher {mount}$'))
-run('tar', 'cf', f'{mount}.tar', '-C', f'{os.path.dirname(__file__)}/..', '.')
+run('tar', 'cf', f'{mount}.tar', '-C', f'{os.path.dirname(__file__)}/../../lib', '.')
 other, direct = f'{other}/{name}', f'{mount}/app/{name}'
 os.mkdir(other), os.chdir(f'{volume}/{name}')
 CASES[name]()

@@ -51,8 +51,8 @@ check "which are nobody's" test "$(stat -c %u:%g "$M/all/made")" = 65534:65534
 mounted() { mkdir "$work/$1.mnt" && "$as" "$1" mount "$(cut -d/ -f1 "$work/$1")" "$work/$1.mnt"; }
 check "a mount of it" mounted slip
 for who in 65534 1000; do # user 1000 gets metadata write-behind (docs/internals/coherence.md)
-    (cd "$work/slip.mnt/all" && tar c -C "$top/tests/integration" . | setpriv --reuid ${who/65534/0} --regid ${who/65534/0} --clear-groups tar x --no-same-owner --one-top-level=of$who)
-    check "what user $who unpacks there is complete" diff -r "$top/tests/integration" "$M/all/of$who"
+    (cd "$work/slip.mnt/all" && tar c -C "$top/tests/lib" . | setpriv --reuid ${who/65534/0} --regid ${who/65534/0} --clear-groups tar x --no-same-owner --one-top-level=of$who)
+    check "what user $who unpacks there is complete" diff -r "$top/tests/lib" "$M/all/of$who"
     check "and his" test -z "$(find "$M/all/of$who" ! -uid $who)"
 done
 check "its mount ends" "$cairn" umount "$work/slip.mnt"
@@ -65,8 +65,8 @@ refuse "none is made inside another" 7 "inside the export of another client" "$c
 check "the client works in it" "$as" nas mkdir cairn:/inside
 check "others see it there" test -d "$M/backup/inside"
 check "a mount of it" mounted nas
-check "it gets a tree" cp -r "$top/tests/integration" "$work/nas.mnt/tree"
-check "which others see at once" diff -r "$top/tests/integration" "$M/backup/tree"
+check "it gets a tree" cp -r "$top/tests/lib" "$work/nas.mnt/tree"
+check "which others see at once" diff -r "$top/tests/lib" "$M/backup/tree"
 check "its mount ends" "$cairn" umount "$work/nas.mnt"
 refuse "it sees nothing outside" 3 "no such file" "$as" nas cat cairn:/secret
 refuse "nor above" 3 "no such file" "$as" nas cat cairn:/../secret
