@@ -1,11 +1,12 @@
 #!/bin/bash
 # Builds Cairn and tests it. Needs Debian 12 and root (missing packages are installed).
-#   ./check.sh          in minutes, with sanitizers: lint, unit tests, a slice of each simulator, some real clusters
-#   ./check.sh full     all unit tests, simulators and clusters; planted bugs and clang-tidy where something has changed
-#   ./check.sh release  all of full for all files, packages, upgrades, other compilers, fuzzers; then all of soak
+#   ./check.sh          in minutes, with sanitizers: lint, unit tests, a slice of each simulator, three real clusters
+#   ./check.sh full     more of each, and other clusters in turn; planted bugs and clang-tidy where something has changed
+#   ./check.sh release  all clusters, plants and files; packages, upgrades, other compilers, fuzzers
 #   ./check.sh soak     for hours: many seeds and rounds. It goes on where it stopped; MINUTES= begins no job after that time
 # Words behind that choose parts (lint, unit, sim, integration, plants, analysis, fuzz), subjects (the directories of
 # tests/integration) or tests: ./check.sh full sharing t0003
+# A job that has passed with the same inputs does not run again, unless AGAIN=1.
 # CAIRN_BUILD=DIRECTORY tests a build that is there: nothing is installed or built.
 # The last line is "N passed, N failed, N skipped". A skip fails all but the first of these checks.
 set -u
@@ -13,15 +14,15 @@ shopt -s extglob
 cd "$(dirname "$0")" || exit 1
 check=quick
 case ${1:-} in full | release | soak) check=$1; shift ;; esac
+words=("$@")
 out=${CAIRN_BUILD_DIR:-${CAIRN_BUILD:-$PWD/build}}
 mkdir -p "$out" || exit 1
+out=$(cd "$out" && pwd)
 log=$out/check.log
+[ -z "${CAIRN_BUILD:-}" ] || CAIRN_BUILD=$(realpath "$CAIRN_BUILD")
 asan=${CAIRN_BUILD:-$out/asan} release=${CAIRN_BUILD:-$out/release}
 export ASAN_OPTIONS=detect_leaks=1:abort_on_error=1 UBSAN_OPTIONS=print_stacktrace=1
 export CAIRN_RELEASE=$release CAIRN_ASAN=$asan
-
-# With more clusters at a time the long checks end no sooner, and their timers slip.
-[ $check = quick ] || export WAITERS=${WAITERS:-$((2 * $(nproc)))}
 
 case $check in
 quick) parts="lint unit integration sim" ;;
@@ -35,18 +36,41 @@ if [ -z "${CAIRN_BUILD:-}" ]; then
     [ -x configure ] && [ configure -nt configure.ac ] && [ configure -nt Makefile.am ] || ./autogen.sh > "$log" 2>&1 || { tail -20 "$log"; exit 1; }
 fi
 
-# `full` leaves out what cannot have changed since a commit that has passed: the last green run here, or else the last release.
-# Without a history, and in the other checks, $since is empty: everything runs.
-head=$(git rev-parse HEAD 2> /dev/null) since=
-if [ $check = full ] && [ -n "$head" ]; then
-    since=$(git rev-parse -q --verify "$(cat "$out/green" 2> /dev/null)^{commit}" ||
-        git log -1 --format=%H --diff-filter=A --min-parents=1 -- tests/golden/releases/\*.tar.xz)
-fi
+# `full` takes plants and files for clang-tidy only if they differ from the last release. Without a history, and in the other
+# checks, $since is empty: all are taken.
+since=
+[ $check != full ] || since=$(git log -1 --format=%H --diff-filter=A --min-parents=1 -- tests/golden/releases/\*.tar.xz 2> /dev/null)
 
-# job NAME LANE LIMIT-SECONDS NEEDS COMMAND...: see tests/lib/pool.py
-job() { local IFS=$'\t'; echo "$*"; }
+# [turn_file=FILE] job NAME LANE LIMIT-SECONDS NEEDS INPUTS COMMAND...: see tests/lib/pool.py
+job() { local IFS=$'\t'; echo "${*:1:5}$IFS${turn_file:-}$IFS${*:6}"; }
+# Inputs: the daemons and tools of a build; and those with the helpers of scripts.
+programs_of() { echo "$1"/{metaserver,chunkserver,fuse,tools}; }
+script_programs_of() { echo "$(programs_of "$1")" "$1"/tests/{lib,history,integration}; }
+script_inputs() { # SCRIPT: what it reads in the tree. The programs stand for their sources
+    local directory=${1%/*}
+    if [ "${directory##*/}" = packages ]; then # they build the tree, and some run its unit tests
+        echo "* !tests/integration/*.sh !tests/integration/*.py !tests/plants/*.txt $directory/* !$directory/t0* $1"
+    else
+        echo "*/* !docs/* !tests/* tests/golden/* tests/lib/* $directory/* !*.[ch] !*.mk !tests/lib/pool* !$directory/t0* $1" \
+            "$(grep -oP '\$top/\K(?!build/)[\w./-]+' "$1" | sed 's/$/*/' | tr '\n' ' ')"
+    fi
+}
+unit_inputs() { # BUILD PROGRAM
+    local inputs="$1/$2 tests/golden/messages.txt tests/lib/own_network.sh"
+    case ${2##*/} in # only these are known to start no other program of the build
+    sim-* | test-history | test-common-* | test-metaserver-@(raft|fs|cluster|leases|private|store) | test-chunkserver-@(chain|store)) echo "$inputs" ;;
+    *) echo "$inputs $(programs_of "$1") $1/${2%/*}" ;;
+    esac
+}
+inputs_of() { # BUILD PROGRAM or SCRIPT
+    case $2 in
+    *.sh) echo "$(script_inputs "$2") $(script_programs_of "$1")" ;;
+    *) unit_inputs "$@" ;;
+    esac
+}
 lane_of() { # PROGRAM: one that knows no clock can be as slow as others make it
     case ${1##*/} in
+    t0*) echo clusters ;;
     sim-* | test-history | test-common-@(base|wire|ring) | test-metaserver-@(raft|fs|cluster|leases|private) | test-chunkserver-chain) echo computes ;;
     *) echo waits ;;
     esac
@@ -64,12 +88,4 @@ subject_of() { # PROGRAM or SCRIPT
     esac
 }
 jobs=$(for part in $parts; do . "tests/parts/$part.sh" || exit; done) || exit 1
-[ $check != soak ] || export PASSED=$out/soak.passed
-[ $check != quick ] && [ $check != soak ] && [ $# -eq 0 ] || exec tests/lib/pool.py "$log" $check "$@" <<< "$jobs"
-
-tests/lib/pool.py "$log" $check <<< "$jobs" || exit
-echo "$head" > "$out/green"
-[ $check = release ] || exit 0
-mv "$log" "$out/release.log"
-rm -f "$out/soak.passed"
-exec ./check.sh soak
+exec tests/lib/pool.py "$out" tests/parts/budgets.txt $check "${words[@]}" <<< "$jobs"

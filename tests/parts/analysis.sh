@@ -1,6 +1,12 @@
-# Other tools at zero findings. `full` has only clang-tidy, on the files that have changed. Sourced by check.sh.
+# Other tools at zero findings. `full` has only clang-tidy, on the sources that have changed and those of changed headers.
+# Sourced by check.sh.
 [ "$check" = soak ] && nodes=225000 || nodes=
-job analysis/clang-tidy computes 10000 build/release env NODES=$nodes tests/lint/clang-tidy "$release" $since
+sources=$(find common client metaserver chunkserver fuse tools -name '*.c' | sort)
+[ -z "$since" ] || sources=$(grep -xFf <(tests/lib/changed.sh "$since" | sed 's/\.h$/.c/') <<< "$sources")
+for source in $sources; do
+    job "analysis/clang-tidy $source" computes 1000 build/release "*.h *.tbl !tests/* *.clang-tidy tests/lint/clang-tidy $source $release/config.h" \
+        env NODES=$nodes tests/lint/clang-tidy "$release" "$source"
+done
 if [ "$check" = release ]; then
-    job analysis/cppcheck computes 3000 "" tests/lint/cppcheck
+    job analysis/cppcheck computes 3000 "" "*.[ch] *.tbl !tests/* tests/lint/cppcheck" tests/lint/cppcheck
 fi

@@ -1,14 +1,15 @@
 # The builds, in the order in which tests wait for them. Only those run that a chosen test needs. Sourced by check.sh.
-build() { job "build/$1" builds 3000 "$2" tests/lib/build.sh "${@:3}"; }
+# They have no inputs, so they always run: make knows what has changed.
+build() { job "build/$1" builds 3000 "$2" "" tests/lib/build.sh "${@:3}"; }
 
 # -g1 and -Og compile faster than -g and -O1, and stack traces still name file and line.
 build release "" "$release" all --enable-werror CFLAGS="-O2 -g1"
 build asan "" "$asan" all --enable-werror --enable-sanitize=address,undefined CFLAGS="-Og -g1"
 build release-tests build/release "$release" check-programs
 build asan-tests build/asan "$asan" check-programs
-[ -n "${CAIRN_DEBS:-}" ] || job build/packages builds 3000 "" tests/lib/debian_once.sh packages "$out/packages"
-[ -n "${DEBIAN_TREE:-}" ] || job build/tree waits 900 "" tests/lib/debian_once.sh tree "$out/tree"
-[ -n "${CAIRN_NEXT:-}" ] || job build/next builds 3000 "" tests/lib/next_release.py "$out/next"
-[ -n "${CAIRN_LAST:-}" ] || job build/last builds 3000 "" tests/lib/last_release.sh "$out/last"
+[ -n "${CAIRN_DEBS:-}" ] || job build/packages builds 3000 "" "" tests/lib/debian_once.sh packages "$out/packages"
+[ -n "${DEBIAN_TREE:-}" ] || job build/tree waits 900 "" "" tests/lib/debian_once.sh tree "$out/tree"
+[ -n "${CAIRN_NEXT:-}" ] || job build/next builds 3000 "" "" tests/lib/next_release.py "$out/next"
+[ -n "${CAIRN_LAST:-}" ] || job build/last builds 3000 "" "" tests/lib/last_release.sh "$out/last"
 build tsan "" "$out/tsan" "tests/unit/common/net/test-common-net tests/unit/chunkserver/store/test-chunkserver-store tests/unit/metaserver/test-metaserver-queries" \
     --enable-werror --enable-sanitize=thread CFLAGS="-Og -g1"

@@ -1,34 +1,61 @@
 # Real daemons with real mounts, each script in a network of its own. Sourced by check.sh.
 #
-# These are all that the quick check runs, always under ASan. The others run on the release build, and in `soak` under ASan.
-few="t0003 t0042 t0001 t0002 t0004 t0007 t0031 t0034 t0035"
+# All that the quick check runs.
+quick="t0001 t0004 t0034"
+# What `full` always adds: a minute of the storm, a power cut, and short forms of posix, sharing and copy. The others take turns.
+full="t0094 t0005 t0035 t0040 t0031 t0049 t0036"
+# These run under ASan. The others run on the release build, and in `soak` under ASan.
+sanitized="$quick t0002 t0003 t0007 t0031 t0035 t0042 t0125"
 # These begin first, so that none of them is left alone at the end.
 longest="t0145 t0144 t0094 t0050 t0091 t0043 t0093 t0014 t0021 t0023 t0025 t0037 t0039 t0052 t0053 t0173 t0179"
 
-for script in $(for number in $longest $few t0; do ls tests/integration/*/"$number"*.sh; done | awk '!seen[$0]++'); do
-    name=$(basename "$script" .sh) subject=$(subject_of "$script")
-    if [[ $few = *${name%%-*}* ]]; then
-        directory=$asan needs=build/asan
-    elif [ "$check" = quick ] || [ "$check/$subject" = full/packages ]; then
-        continue
-    elif [ "$check/$name" = soak/t0101-database-flips ]; then
-        continue # LMDB reads past a damaged page, and ASan ends it; the long form has the release build
-    elif [ "$check" = soak ] || [ "$name" = t0125-hostile ]; then
-        directory=$asan needs="build/asan-tests build/release-tests"
+scripts() { for number in "$@"; do ls tests/integration/*/"$number"*.sh; done; }
+in_order() {
+    if [ "$check/${words[*]}" = full/ ]; then
+        # The order of the first turn in a fresh clone: changed scripts, then the others in an order that differs for each commit.
+        scripts $full $quick
+        [ -z "$since" ] || tests/lib/changed.sh "$since" | grep '^tests/integration/.*/t0.*\.sh$'
+        scripts t0 | sort -R --random-source=<(git rev-parse HEAD 2>&1; echo "the order without a history")
     else
-        directory=$release needs=build/release-tests
+        scripts $longest t0
     fi
-    limit=900 settings=() isolate=(tests/lib/own_network.sh)
+}
+
+for script in $(in_order | awk '!seen[$0]++'); do
+    name=$(basename "$script" .sh) subject=$(subject_of "$script")
+    number=${name%%-*} lane=clusters limit=900 own_file= settings=() isolate=(tests/lib/own_network.sh)
+    [ "$check" != quick ] || [[ $quick = *$number* ]] || continue
+    # LMDB reads past a damaged page, and ASan ends it. The long form has the release build.
+    [ "$check/$number" != soak/t0101 ] || continue
+    if [ "$check/$subject" = full/packages ]; then # only by name: they take long
+        [[ " ${words[*]} " = *" "@(packages|$number|$name)" "* ]] || continue
+    fi
+    if [ "$check/${words[*]}" = full/ ]; then
+        [[ "$quick $full" = *$number* ]] || own_file=$script
+        [ $number != t0094 ] || settings=("LENGTH=${LENGTH:-60}")
+    fi
+    # Some scripts choose the release build themselves. Those of the quick check do not.
+    if [[ $quick = *$number* ]]; then
+        directory=$asan needs=build/asan programs=$(programs_of "$asan")
+    elif [[ $sanitized = *$number* ]] || [ "$check" = soak ]; then
+        directory=$asan needs="build/asan-tests build/release-tests" programs="$(script_programs_of "$asan") $(script_programs_of "$release")"
+    else
+        directory=$release needs=build/release-tests programs=$(script_programs_of "$release")
+    fi
     case $name in
     t0043-* | t0050-* | t0091-* | t0093-* | t014[1-8]-* | t0150-*) # they download, and have networks for what they install
         [ "$check" != soak ] || continue
         needs="build/release build/packages build/tree" isolate=(unshare --mount --propagation slave)
-        settings=("CAIRN_DEBS=${CAIRN_DEBS:-$out/packages}" "DEBIAN_TREE=${DEBIAN_TREE:-$out/tree}") ;;&
-    t0082-* | t0091-*) needs+=" build/last" settings+=("CAIRN_LAST=${CAIRN_LAST:-$out/last}") ;;
-    t0076-*) needs+=" build/next" settings=("CAIRN_NEXT=${CAIRN_NEXT:-$out/next}") ;;
-    t0093-*) needs=build/tree limit=3000 ;;
-    t014[1-5]-*) needs="build/release build/tree" limit=6000 ;;
+        settings=("CAIRN_DEBS=${CAIRN_DEBS:-$out/packages}" "DEBIAN_TREE=${DEBIAN_TREE:-$out/tree}")
+        programs+=" ${CAIRN_DEBS:+$(realpath "$CAIRN_DEBS"/*.deb | tr '\n' ' ')} ${DEBIAN_TREE:+$(realpath "$DEBIAN_TREE")/var/lib/dpkg/status}" ;;&
+    t0082-* | t0091-*)
+        needs+=" build/last" settings+=("CAIRN_LAST=${CAIRN_LAST:-$out/last}") programs+=" $(realpath -m "${CAIRN_LAST:-$out/last}")" ;;
+    t0076-*) needs+=" build/next" settings=("CAIRN_NEXT=${CAIRN_NEXT:-$out/next}") programs+=" ${CAIRN_NEXT:+$(realpath "$CAIRN_NEXT")}" ;;
+    t0093-*) # it clones the commit, and not the files
+        lane=installs needs=build/tree limit=3000 programs= settings+=("COMMIT=$(git rev-parse HEAD 2> /dev/null)") ;;
+    t014[1-5]-*) lane=installs needs="build/release build/tree" limit=6000 ;;
     t0146-*) limit=1800 ;;
     esac
-    job "integration/$subject/$name" waits $limit "$needs" env "CAIRN_ASAN=$directory" "${settings[@]}" "${isolate[@]}" bash "$script"
+    turn_file=$own_file job "integration/$subject/$name" $lane $limit "$needs" "$(script_inputs "$script") $programs" \
+        env "CAIRN_ASAN=$directory" "${settings[@]}" "${isolate[@]}" bash "$script"
 done

@@ -8,7 +8,8 @@ while read -r name settings; do
     directory=$release needs=build/release-tests
     [[ $settings != *SANITIZED=1* ]] || directory=$asan needs=build/asan-tests
     # shellcheck disable=SC2086 # a word for each setting
-    job "long/$(subject_of "$path")/${name##*/} $settings" "$(lane_of "$name")" 36000 $needs env "CAIRN_ASAN=$directory" $settings "${command[@]}"
+    job "long/$(subject_of "$path")/${name##*/} $settings" "$(lane_of "$name")" 36000 $needs "$(inputs_of "$directory" "$path")" \
+        env "CAIRN_ASAN=$directory" $settings "${command[@]}"
 done << 'TABLE'
 t0001-files                  SIZE_MIB=4096
 t0002-leader                 KILLS=10

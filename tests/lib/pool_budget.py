@@ -1,0 +1,74 @@
+"""The budgets of a check, and the jobs that take turns in what the others leave of them."""
+
+# What a job is taken to cost until it has run here: more than most scripts do.
+UNKNOWN_CPU_S, UNKNOWN_WALL_S = 30, 120
+
+
+class Budgets:
+    """One column of a table like tests/parts/budgets.txt."""
+
+    def __init__(self, path, check):
+        with open(path) as file:
+            head, *rows = (line.split() for line in file if line.strip() and not line.startswith('#'))
+        column = {row[0]: float(row[head.index(check)]) for row in rows if check in head and row[head.index(check)] != '-'}
+        self.wall_s = 60 * column.pop('minutes', float('inf'))
+        self.cpu_s = {tuple(parts.split('+')): seconds for parts, seconds in column.items()}
+
+    def of_part(self, part):
+        """The parts that share its budget, and their seconds of CPU."""
+        return next((row for row in self.cpu_s.items() if part in row[0]), ((part,), float('inf')))
+
+    def warnings(self, jobs, wall_s):
+        """Jobs that have passed before count with their cost of then, because the budgets are for a fresh clone."""
+        for parts, budget_s in self.cpu_s.items():
+            used_s = sum(job.cpu_s for job in jobs if job.part in parts)
+            if used_s > budget_s:
+                yield f'{" and ".join(parts)}: {used_s:.0f} s of CPU, and the budget is {budget_s:.0f} s'
+        if wall_s > self.wall_s:
+            yield f'the check: {wall_s / 60:.1f} minutes, and the budget is {self.wall_s / 60:.0f}'
+
+
+class Turn:
+    """Chooses among the jobs that take turns.
+
+    Each new build of their programs gets one turn. It takes the jobs that have waited longest, until the next one does not fit into the
+    budget. With the same programs a later check takes the same jobs, so it has nothing to run.
+    A job also runs out of turn while it fails, and when its own file has changed.
+    """
+
+    def __init__(self, record, budgets, inputs, jobs):
+        self.record, self.budgets = record, budgets
+        programs = inputs.of_programs(jobs)
+        if record.turn.get('programs') != programs:
+            record.turn = {'programs': programs, 'names': [], 'is_over': False}
+        self.files = {job.name: inputs.file_digest(job.turn_file) for job in jobs}
+        for job in jobs:
+            record.of(job).setdefault('file', self.files[job.name])
+        record.save()
+
+    def is_owed(self, job):
+        entry = self.record.of(job)
+        return job.name in self.record.turn['names'] or entry['file'] != self.files[job.name] or entry.get('is_good') is False
+
+    def cpu_s(self, job):
+        return job.cpu_s if job.is_good is not None else self.record.of(job).get('cpu_s', UNKNOWN_CPU_S)
+
+    def fits(self, job, others, now_s):
+        parts, budget_s = self.budgets.of_part(job.part)
+        return (sum(self.cpu_s(one) for one in (job, *others) if one.part in parts) <= budget_s and
+                now_s + self.record.of(job).get('wall_s', UNKNOWN_WALL_S) <= self.budgets.wall_s)
+
+    def takes(self, job, others, now_s):
+        """Whether the job runs now. `others` have run, or will run in any case."""
+        turn = self.record.turn
+        if not self.is_owed(job):
+            # The first always runs. Else a job that is too large for any turn would block all behind it.
+            turn['is_over'] = turn['is_over'] or (bool(turn['names']) and not self.fits(job, others, now_s))
+            if turn['is_over']:
+                return False
+        if job.name not in turn['names']:
+            turn['names'].append(job.name)
+        return True
+
+    def passed(self, job):
+        self.record.of(job)['file'] = self.files[job.name]

@@ -1,0 +1,155 @@
+#!/usr/bin/env python3
+"""pool.py runs each job whose inputs have changed, and no other. It tells of flaky jobs, and keeps limits, lanes and budgets."""
+import os
+import pathlib
+import subprocess
+import sys
+import tempfile
+import traceback
+
+POOL = pathlib.Path(__file__).resolve().with_name('pool.py')
+TESTS = []
+test = TESTS.append
+
+
+class Tree:
+    """A clone with the files a, b and lib, and a build with one program."""
+
+    def __init__(self, directory):
+        self.top, self.out = pathlib.Path(directory, 'top'), pathlib.Path(directory, 'out')
+        self.program = self.out / 'bin/program'
+        self.program.parent.mkdir(parents=True)
+        self.program.touch(0o755)
+        subprocess.run(['git', 'init', '-q', self.top], check=True)
+        self.change('a', 'b', 'lib')
+        (self.out / 'budgets').write_text('parts full\nminutes 15\nt 1000\n')
+        self.jobs = []
+
+    def change(self, *paths):
+        for path in paths:
+            with (self.top / path).open('a') as file:
+                file.write('x')
+
+    def job(self, name, inputs, script='echo ok it', lane='computes', limit=60, turn=''):
+        command = f'echo {name} >> {self.out}/ran; {script}'
+        self.jobs.append('\t'.join([f't/{name}', lane, str(limit), '', inputs, turn, 'sh', '-c', command]))
+
+    def run(self, *words, check='full', **settings):
+        """Returns the names of the jobs that have run, sorted and joined."""
+        (self.out / 'ran').write_text('')
+        done = subprocess.run([sys.executable, POOL, self.out, self.out / 'budgets', check, *words], input='\n'.join(self.jobs), text=True,
+                              capture_output=True, cwd=self.top, env={'PATH': os.environ['PATH'], **settings})
+        self.is_green, self.said = done.returncode == 0, done.stdout + done.stderr
+        assert 'Traceback' not in self.said
+        return ''.join(sorted((self.out / 'ran').read_text().split()))
+
+
+@test
+def only_what_has_changed_runs(t):
+    t.job('a', f'* !b {t.program.parent}')
+    t.job('b', 'b lib')
+    assert t.run() == 'ab'
+    assert t.run() == '' and t.is_green and '2 passed, 0 failed' in t.said
+    for path, jobs in ('b', 'b'), ('lib', 'ab'), ('new', 'a'), (t.program, 'a'):
+        t.change(path)
+        assert t.run() == jobs, path
+    (t.top / 'b').chmod(0o755)
+    assert t.run() == 'b'
+    assert t.run(SEED='7') == 'ab' and t.run(AGAIN='1') == 'ab'
+    t.jobs[1] += '; true'
+    assert t.run() == 'b'
+
+
+@test
+def a_doubtful_pass_is_not_recorded(t):
+    t.job('a', '')
+    t.job('b', 'b misspelt')
+    t.job('c', 'a', 'echo "ok it # skipped: no root"')
+    t.job('d', 'lib', 'printf y >> lib; echo ok it')
+    assert t.run() == 'abcd'
+    (t.top / 'lib').write_text('x')
+    assert t.run() == 'abcd'
+
+
+@test
+def a_pass_after_a_failure_is_flaky_unless_it_was_mended(t):
+    t.job('a', 'a', f'test -e {t.out}/luck && echo ok it')
+    t.job('b', 'b', 'grep -q xx b && echo ok it')
+    assert t.run() == 'ab' and t.run() == 'ab' and not t.is_green and 'FLAKY' not in t.said
+    t.change('b', t.out / 'luck')
+    for jobs in 'ab', '':
+        assert t.run() == jobs and t.is_green and 'FLAKY t/a' in t.said and 'FLAKY t/b' not in t.said
+
+
+@test
+def without_a_clock_only_cpu_time_counts(t):
+    stopped = '(sleep 2.5; kill -CONT $$) & kill -STOP $$; echo ok it'
+    t.job('a', '', stopped, limit=1)
+    t.job('b', '', 'sleep 60', limit=1, lane='waits')
+    t.job('c', '', 'for n in $(seq 2000); do sh -c "i=0; while [ \\$i -lt 9999 ]; do i=\\$((i + 1)); done"; done', limit=1, lane='builds')
+    t.job('d', '', 'sleep 60', limit=1)
+    t.run()
+    assert '1 passed, 3 failed' in t.said and 't/b: over its limit of 1 s\n' in t.said
+    assert 't/c: over its limit of 1 s of CPU' in t.said and 't/d: it hangs' in t.said
+
+
+@test
+def no_cluster_runs_beside_a_build(t):
+    t.job('a', '', f'sleep 0.5; touch {t.out}/built; echo ok it', lane='builds')
+    t.job('b', '', f'test -e {t.out}/built && echo ok it', lane='clusters')
+    assert t.run() == 'ab' and t.is_green
+
+
+@test
+def jobs_take_turns_when_the_programs_change(t):
+    (t.out / 'budgets').write_text('parts full\nt 0\n')
+    for name in 'ab':
+        t.job(name, f'{name} {t.program}', f'! grep -q xxx {name} && echo ok it', lane='clusters', turn=name)
+    assert t.run() == 'a' and t.is_green and 'OVER BUDGET t:' in t.said
+    assert t.run() == ''
+    for jobs in 'ba':
+        t.change(t.program)
+        assert t.run() == jobs
+    t.change('b')
+    assert t.run() == 'b' and t.run() == ''
+    t.change('b')
+    assert t.run() == 'b' and not t.is_green
+    t.change(t.program)
+    assert t.run() == 'ab'
+    t.change(t.program)
+    assert t.run('t') == 'ab' and 'OVER BUDGET' not in t.said
+
+
+@test
+def a_turn_takes_all_that_fit(t):
+    for name in 'ab':
+        t.job(name, name, lane='clusters', turn=name)
+    assert t.run() == 'ab' and 'OVER BUDGET' not in t.said
+
+
+@test
+def soak_goes_on_and_then_begins_anew(t):
+    t.job('a', 'a')
+    t.job('b', 'b', 'grep -q xx b && echo ok it')
+    assert t.run() == 'ab' and t.run(check='soak') == 'ab'
+    t.change('b')
+    assert t.run(check='soak') == 'b' and t.is_green
+    assert t.run(check='soak') == 'ab'
+
+
+def main():
+    has_failed = False
+    for function in TESTS:
+        with tempfile.TemporaryDirectory() as directory:
+            tree = Tree(directory)
+            try:
+                function(tree)
+                print(f'ok pool: {function.__name__}')
+            except AssertionError:
+                print(*(f'# {line}' for line in (tree.said + traceback.format_exc()).splitlines()), sep='\n')
+                print(f'not ok pool: {function.__name__}')
+                has_failed = True
+    sys.exit(has_failed)
+
+
+main()
