@@ -1,15 +1,18 @@
 """What an operator does, as docs/guide/operations.md tells it. A command may be refused; what it has begun must end."""
 import glob, itertools, os, re, signal, subprocess, time
 
-import journal
+import excuses, journal
 from cluster import wait_for
 from events import PATIENCE_S, Busy, Row
 from faults import all_of
 from machines import CHUNK, META, MOUNT, join_line, read_text, run
 from workloads import DIRECTORIES, QUOTA
+from workloads.model import Snapshot
 
 NOT_FOUND, REFUSED, NOTHING_TO_DO = 3, 7, 10  # exit codes
 meta_numbers = itertools.count(100, 5)        # `join` and `retire` give the numbers between
+snapshot_numbers = itertools.count(1)
+COMPARE_S = 10                                # a snapshot that is not compared by then stays, until the next one is removed
 
 
 def activate(e, server):
@@ -28,7 +31,8 @@ def drain(e):
     server = e.chance.choice(e.site.servers)
     e.claim('drain', (server, 'admin'))
     e.begin(server)
-    e.site.admin.cairn('server', 'drain', server, '--yes')
+    if e.site.admin.cairn('server', 'drain', server, '--yes').returncode != 0:
+        excuses.grant('command_failed', e)
     e.hold()
     activate(e, server)
 
@@ -38,6 +42,7 @@ def drain_fully(e, server):
     e.begin(server, 'by a drain')
     try:
         if e.site.admin.cairn('server', 'drain', server, '--yes', '--wait', limit_s=90).returncode != 0:
+            excuses.grant('command_failed', e)
             raise Busy
         e.claim(*all_of(server), within_s=60)
     except Busy:
@@ -138,6 +143,8 @@ def maintenance(e):
         server.end(CHUNK, signal.SIGTERM)
         e.hold()
         server.start(CHUNK)
+    else:
+        excuses.grant('command_failed', e)
     e.insist('server', 'maintenance', server, '--end', good=(0, REFUSED, NOTHING_TO_DO))
 
 
@@ -162,11 +169,16 @@ def replace_mount(e):
     e.begin('of', client)
     done = subprocess.run([client.program, '--replace', client.mount], capture_output=True, text=True)
     journal.note(f'{client}: replace -> {done.returncode}', done.stderr)
+    if done.returncode != 0:
+        excuses.grant('command_failed', e)
 
 
 def command(e, *words, host=None):
     e.begin(*words)
-    return (host or e.site.admin).cairn(*words)
+    done = (host or e.site.admin).cairn(*words)
+    if done.returncode != 0:
+        excuses.grant('command_failed', e)
+    return done
 
 
 def set_replicas(e):
@@ -191,12 +203,35 @@ def set_quota(e):
     command(e, 'quota', 'set', 'cairn:/quota', '--size', QUOTA * e.chance.choice([2, 3, 4]) // 4)
 
 
+def is_compared(e, taken):
+    return sum(text.split()[0] == taken.name for _, text in journal.lines('COMPARED')) >= e.stage.snapshots.get(taken, 0)
+
+
+def remove_snapshot(e, directory, name):
+    if e.site.admin.cairn('snapshot', 'rm', f'cairn:/{directory}', name, '--yes').returncode not in (0, NOT_FOUND):
+        excuses.grant('snapshot_failed', 'rm', name)
+
+
 def snapshot(e):
-    """The workloads below it must thaw, and must not notice."""
-    path, name = f'cairn:/{e.chance.choice(["", e.chance.choice(DIRECTORIES)])}', f'event-{e.seed}'
-    command(e, 'snapshot', 'create', path, name)
+    """It overlaps the writes of the workloads below it. They must thaw, and must not notice. Later they compare it with their histories."""
+    directory, name = e.chance.choice(['', e.chance.choice(DIRECTORIES)]), f'event-{next(snapshot_numbers)}'
+    e.begin(name, f'of /{directory}')
+    if e.site.admin.cairn('snapshot', 'create', f'cairn:/{directory}', name).returncode != 0:
+        excuses.grant('snapshot_failed', 'create', name)
+        remove_snapshot(e, directory, name)
+        return
+    taken = Snapshot(directory, name, e.begun, time.time())
+    below = [workload for workload in e.stage.workloads if directory in ('', workload.directory)]
+    judges = [workload for workload in below if workload.judge_snapshot]
+    excuses.grant('snapshot_not_compared', name, count=len(below) - len(judges))
     e.hold()
-    e.site.admin.cairn('snapshot', 'rm', path, name, '--yes')
+    e.stage.snapshots[taken] = len(judges)
+    for workload in judges:
+        workload.to_compare.put(taken)
+    wait_for(COMPARE_S, lambda: is_compared(e, taken), 1)
+    for old in list(e.stage.snapshots):
+        if is_compared(e, old) and e.stage.snapshots.pop(old, None) is not None:  # the other lane may be here, too
+            remove_snapshot(e, old.directory, old.name)
 
 
 def fsck(e):

@@ -23,7 +23,9 @@ class Stage:
         self.over = threading.Event()
         self.lock, self.claims = threading.Lock(), {}
         self.played = []
-        self.rotted = {}  # chunk -> server
+        self.rotted = {}     # chunk -> server
+        self.workloads = []
+        self.snapshots = {}  # of the action, and not yet removed -> how many workloads compare it
 
     def has_played(self, *names):
         return any(event.name in names for event in self.played)

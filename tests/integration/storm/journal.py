@@ -1,7 +1,7 @@
 """The storm's journal: one line for each event, failed call and finding. All processes append to it.
 
 Its times are UTC, as in the daemons' logs."""
-import collections, datetime, time
+import collections, datetime, math, re, time
 
 Finding = collections.namedtuple('Finding', 'since until text')
 path = None  # set before the first line
@@ -25,7 +25,19 @@ def finding(*words, since=0, until=None):
     note('FINDING', stamp(since), stamp(until or time.time()), *words)
 
 
-def findings():
+def lines(kind):
+    """(time, text) of the lines whose first word is `kind`."""
     with open(path) as file:
-        rows = [line.rstrip('\n').split(' ', 4) for line in file]
-    return [Finding(moment(row[2]), moment(row[3]), row[4]) for row in rows if row[1] == 'FINDING']
+        return [(moment(at), text) for at, text in re.findall(rf'^(\S+) {kind} (.*)\n', file.read(), re.M)]
+
+
+def findings():
+    rows = [text.split(' ', 2) for _, text in lines('FINDING')]
+    return [Finding(moment(since), moment(until), text) for since, until, text in rows]
+
+
+def events(pattern):
+    """The start and the end of each event whose text begins with this pattern. The end of one that still runs is infinite."""
+    begins, ends = lines('BEGINS'), lines('ends')
+    return [(begun, next((ended for ended, other in ends if other == text and ended >= begun), math.inf))
+            for begun, text in begins if re.match(pattern, text)]

@@ -12,16 +12,16 @@ The seed fixes what each lane draws, not the timing.
 """
 import collections, contextlib, os, random, re, signal, sys, threading, time, traceback
 
-import journal, verdict
+import excuses, journal, verdict
 from actions import ACTIONS
 from cluster import wait_for
 from events import Busy, Event, Stage
+from excuses import AFTERMATH_S
 from faults import FAULTS
 from machines import Site, read_text
 from workloads import DIRECTORIES, MIRROR_QUOTA, QUOTA, WORKLOADS
 
 DOWN_OUT_S = 12  # some faults last longer, and some shorter
-AFTERMATH_S = 20  # a fault that has ended so long before a finding may still be its cause
 ROWS = {row.play.__name__: row for row in FAULTS + ACTIONS}
 
 
@@ -43,7 +43,8 @@ class Storm:
                                                  ('quota', 'set', 'cairn:/quota', '--size', QUOTA),
                                                  ('quota', 'set', 'cairn:/mirror', '--size', MIRROR_QUOTA)])
         self.stage = Stage(self.site, replicas, bool(setting('GENTLE', 0)))
-        self.workloads = [kind(self.site, self.seed, *arguments) for kind, *arguments in WORKLOADS]
+        excuses.is_gentle = self.stage.is_gentle
+        self.workloads = self.stage.workloads = [kind(self.site, self.seed, *arguments) for kind, *arguments in WORKLOADS]
         self.first_usage, self.hung = {}, set()
 
     # ---- the lanes ----
@@ -174,6 +175,11 @@ class Storm:
         print('# played:', ', '.join(f'{count} {name}' for name, count in sorted(played.items())))
         for workload in self.workloads:
             print(f'# {workload.name}: {workload.steps.value:.0f} steps, {workload.failures.value:.0f} failed, the slowest {workload.slowest_s.value:.1f} s')
+        print(f'# comparisons of a snapshot with the history of a workload: {len(journal.lines("COMPARED"))}')
+        counts = excuses.counts()
+        for name, count in sorted(counts.items()):
+            print(f'# excused {count} {name}: {excuses.EXCUSES[name].text}')
+        print('# excused 0:', ', '.join(name for name in excuses.EXCUSES if name not in counts))
         if self.reported:
             print(f'# all of it again: {self.settings} LENGTH={self.length_s}')
         return 1 if self.reported else 0

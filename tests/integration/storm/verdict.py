@@ -1,26 +1,31 @@
 """What must hold after the storm. Each function of CHECKS and LAST_CHECKS is one step of the test; it writes findings to the journal."""
-import contextlib, glob, os, re, subprocess, time
+import contextlib, glob, json, os, re, subprocess, time
 
-import chunk_files, journal
+import chunk_files, excuses, journal
 from cluster import wait_for
 from events import PATIENCE_S
+from faults import FAULTS
 from machines import META, MOUNT, read_text
-from workloads import Mirror
+from workloads import Mirror, Sparse, trash
 
 CALM_S = 8           # of work in the healed cluster
 SILENT_MS = 4000     # a leader that has not heard a mount for so long ends its session for that reason
 UNCOMMITTED_MAX = 10  # chunks of a lost session; the inventory takes ten minutes to remove them
 REFUSED_MAX = 40     # the same for puts that the quota has refused: one run of the tool has so many under way
 RECONNECT_S = 10     # after a fault of its own, a mount may be silent for so long
+DELETES_S = 5        # for the last deletes after a purge
+STEP_S = 5           # from a write to the end of its fsync, in a cluster that can take a snapshot
+DAMAGED = 1          # the tool's exit code
 NEVER = r'|meta\.differs|fsck\.findings'
 
 
 def expect(what, condition, why=str, within_s=PATIENCE_S):
     begun = time.time()
-    if wait_for(within_s, condition, 1):
+    if is_met := wait_for(within_s, condition, 1):
         journal.note(f'{what}: after {time.time() - begun:.0f} s')
     else:
         journal.finding(f'not within {within_s} s: {what};', why())
+    return is_met
 
 
 def must(s, *words):
@@ -34,23 +39,34 @@ def logs(s, program):
 
 
 def may_have_lost_unsynced(s):
-    """Then health rightly says LOST, until the workloads have removed these files."""
     return not s.stage.is_gentle and s.stage.has_played('blackout', 'power_cut')
 
 
-def is_healthy(s, *also):
-    """Some warnings stay by design: while the quota is full, for an hour, or until an operator accepts the disk."""
-    staying = ['QUOTA', 'BROKEN_PATH', *also, *['TRASH_SHORT'] * s.stage.has_played('fill'),
-               *(rf'ROTTING .*\b{server}\b' for server in set(s.stage.rotted.values()))]
-    lines = s.site.health()
-    if any(line.startswith('CHECK_DUE') for line in lines or []):
-        s.site.metas()[0].cairn('damage', 'ls', '--if-due')  # as cairn-check.timer does each hour
-    return lines is not None and all(re.match('|'.join(staying), line) for line in lines)
+def staying_lines(s):
+    """Patterns of the warnings that stay by design: while a quota is full, for some minutes, or until an operator accepts the disk."""
+    has_had_fault = s.stage.has_played(*(row.play.__name__ for row in FAULTS))
+    return [r'QUOTA +/(quota|mirror) ', *['BROKEN_PATH'] * has_had_fault,
+            *['TRASH_SHORT'] * (s.stage.has_played('fill') and 'trash.short' in logs(s, META)),
+            *(rf'ROTTING .*\b{server}\b' for server in set(s.stage.rotted.values()))]
+
+
+def expect_health(s, what, *also):
+    def is_healthy():
+        nonlocal lines
+        lines = s.site.health()
+        if any(line.startswith('CHECK_DUE') for line in lines or []):
+            s.site.metas()[0].cairn('damage', 'ls', '--if-due')  # as cairn-check.timer does each hour
+        return lines is not None and all(re.match('|'.join([*staying_lines(s), *also]), line) for line in lines)
+
+    lines = None
+    if expect(what, is_healthy, lambda: lines):
+        for line in lines:
+            excuses.grant('health_warns', line)
 
 
 def heals(s):
     """the cluster heals without an operator"""
-    expect('healthy', lambda: is_healthy(s, *['LOST', 'DAMAGED'] * may_have_lost_unsynced(s)), s.site.health)
+    expect_health(s, 'healthy', *['LOST', 'DAMAGED'] * may_have_lost_unsynced(s))  # nothing_is_damaged judges each such file
 
 
 def works(s):
@@ -78,10 +94,13 @@ def jobs_end(s):
 
 
 def data_is_there(s):
-    """every synced byte is there, on both hosts and with cold caches"""
+    """every synced byte is there, on both hosts and with cold caches, and the trash has kept what was removed"""
     for client in s.site.clients:
-        if not client.unmount() and s.stage.is_gentle:  # else it may report what was lost unsynced
-            journal.finding(client, 'cannot unmount')
+        if not client.unmount():
+            if any(workload.failures.value for workload in s.workloads) or 'changes.lost' in read_text(client.log(MOUNT)):
+                excuses.grant('unmount_failed', client)
+            else:
+                journal.finding(client, 'cannot unmount')
         expect(f'the mount of {client} ends', lambda: not client.pid(MOUNT))
         client.start()
     for workload in s.workloads:
@@ -92,11 +111,38 @@ def data_is_there(s):
             workload.finding('its check has hung or crashed')
 
 
-def trash_kept(s):
-    """the trash has kept what was removed, unless a disk was full"""
-    if not s.stage.has_played('fill'):
-        for line in re.findall('.* not in the trash: .*', read_text(journal.path))[:3]:
-            journal.finding(line)
+def excuse_for(s, damaged):
+    """For an entry of `cairn damage ls`. None: there is none."""
+    directory, written = re.sub(r'/\.snap/[^/]+', '', damaged['path']).split('/')[1], damaged['mtime_ns'] / 1e9
+    if damaged['copies_differ']:
+        return None
+    if excuses.may_be_lost(directory, written):
+        return 'lost_unsynced'
+    for event in s.stage.played:  # the snapshots of the workload overlap no write
+        if event.name == 'snapshot' and f'/.snap/{event.text.split()[0]}/' in damaged['path']:
+            if written > event.begun - STEP_S and excuses.has_power_cut_after(written, written):
+                return 'lost_in_snapshot'
+    return None
+
+
+def damaged_files(s):
+    done = s.site.servers[0].cairn('damage', 'ls', '-o', 'json', limit_s=PATIENCE_S)
+    if done.returncode not in (0, DAMAGED):
+        raise RuntimeError(f'cairn damage ls ends with {done.returncode}: {done.stdout[-400:]}')
+    return json.JSONDecoder().raw_decode(done.stdout, done.stdout.index('{'))[0]['damaged']
+
+
+def nothing_is_damaged(s):
+    """a scrub finds no damage, also not in the trash or in a snapshot"""
+    done = s.site.servers[0].cairn('scrub', '--wait', limit_s=PATIENCE_S)
+    found = damaged_files(s)
+    if done.returncode != (DAMAGED if found else 0):
+        journal.finding(f'cairn scrub --wait ends with {done.returncode}:', done.stdout)
+    for damaged in found:
+        if excuse := excuse_for(s, damaged):
+            excuses.grant(excuse, damaged)
+        else:
+            journal.finding('a file is damaged:', damaged, since=damaged['mtime_ns'] / 1e9)
 
 
 def snapshots_go(s):
@@ -114,22 +160,41 @@ def files_below(s, directory):
     return [os.stat(f'{parent}/{name}') for parent, _, names in walk for name in names], len(walk) - 1
 
 
-def copies_are_equal(s):
-    """a scrub finds no damage, and leaves whole and equal copies, and health is OK"""
-    def wrong():
-        try:
-            return [text for text in chunk_files.compare(s.site.work, inodes)[1] if 'no file has it' not in text]
-        except OSError as error:  # a copy has moved
-            return [str(error)]
+def give_up_damaged(s):
+    """Removes and purges the files that nothing_is_damaged has excused, and no others."""
+    found = damaged_files(s)
+    for damaged in found:
+        if not damaged['in_trash']:
+            os.unlink(s.site.admin.mount + damaged['path'])
+    subprocess.run(['sync', s.site.admin.mount], check=True)
+    for entry in trash.entries(s.site):
+        if entry['inode'] in {damaged['inode'] for damaged in found}:
+            must(s, 'trash', 'purge', 'cairn:/', '--id', entry['id'], '--yes')
 
-    if may_have_lost_unsynced(s):
-        subprocess.run(['sync', s.site.admin.mount], check=True)
-        must(s, 'trash', 'purge', 'cairn:/', '--yes')
-    must(s, 'scrub', '--wait')
+
+def copies_are_equal(s):
+    """all files, also those in the trash, have whole and equal copies, and health is OK"""
+    def is_uncommitted(text):
+        inode, index = (int(part, 16) for part in re.search(r'/([0-9a-f]+)\.([0-9a-f]+)\.[0-9a-f]+\b', text).groups())
+        return index * Sparse.CHUNK >= sizes[inode]
+
+    def are_equal():
+        nonlocal wrong
+        try:  # space_returns judges the chunks that no file has
+            wrong = [text for text in chunk_files.compare(s.site.work, sizes)[1] if 'no file has it' not in text]
+        except OSError as error:  # a copy has moved
+            wrong = [str(error)]
+            return False
+        return all(map(is_uncommitted, wrong))
+
+    give_up_damaged(s)
     must(s, 'damage', 'ls')
-    inodes = {status.st_ino for status in files_below(s, '')[0]}
-    expect('equal copies', lambda: not wrong(), lambda: wrong()[:6])
-    expect('healthy after the scrub', lambda: is_healthy(s), s.site.health)
+    sizes = {entry['inode']: entry['size'] for entry in trash.entries(s.site) if not entry['lost']}
+    sizes |= {status.st_ino: status.st_size for status in files_below(s, '')[0]}
+    wrong = []
+    if expect('equal copies', are_equal, lambda: wrong[:6]):
+        excuses.grant('uncommitted_chunk', *wrong, count=len(wrong))
+    expect_health(s, 'healthy after the scrub')
 
 
 def sums_are_right(s):
@@ -172,10 +237,14 @@ def nameless_puts(s):
 
 def space_returns(s):
     """removing everything gives the space back, and health is OK"""
-    def left():
-        chunks = set(chunk_files.everything(s.site.work)) - revived
-        return sorted(chunks - puts if len(chunks & puts) <= REFUSED_MAX else chunks)
+    def is_back():
+        nonlocal left
+        chunks = set(chunk_files.everything(s.site.work))
+        refused = chunks & puts - revived if len(chunks & puts - revived) <= REFUSED_MAX else set()
+        left = {'garbage_revived': chunks & revived, 'garbage_of_puts': refused, 'garbage_of_sessions': chunks - revived - refused}
+        return len(left['garbage_of_sessions']) <= uncommitted_max
 
+    left = {}
     # Deletes are not flushed. A power cut brings the last ones back, and the inventory takes ten minutes to remove them.
     revived = garbage(s) if may_have_lost_unsynced(s) else set()
     puts = nameless_puts(s)
@@ -184,10 +253,13 @@ def space_returns(s):
         journal.finding('rm -r has failed')
     must(s, 'trash', 'purge', 'cairn:/', '--yes')
     uncommitted_max = UNCOMMITTED_MAX * logs(s, META).count('session.expired')
-    expect('the chunks are deleted', lambda: len(left()) <= uncommitted_max, lambda: left()[:9])
+    if expect('the chunks are deleted', is_back, lambda: sorted(left['garbage_of_sessions'])[:9]):
+        wait_for(DELETES_S, lambda: is_back() and not any(left.values()), 1)  # so that the counts have no delete that is under way
+        for excuse, chunks in left.items():
+            excuses.grant(excuse, *sorted(chunks)[:9], count=len(chunks))
     expect('no shared chunk', lambda: (s.site.ask('fsck') or {}).get('shared_chunks') == 0)
     must(s, 'fsck')
-    expect('healthy and empty', lambda: is_healthy(s), s.site.health)
+    expect_health(s, 'healthy and empty')
 
 
 def nothing_has_grown(s):
@@ -209,11 +281,18 @@ def sessions_stay(s):
     for stamp, session, silent_ms, name in re.findall(expired, logs(s, META), re.M):  # a deposed leader's verdict has no effect
         until = journal.moment(stamp)
         since = until - int(silent_ms) / 1000
-        is_excused = any(name in map(str, event.isolated) and event.overlaps(since - RECONNECT_S, until) for event in s.stage.played)
+        is_isolated = any(name in map(str, event.isolated) and event.overlaps(since - RECONNECT_S, until) for event in s.stage.played)
         # The session of a killed mount outlives it for as long as there is no leader.
         is_replaced = any(other == name and int(number) > int(session) and journal.moment(at) < since for at, number, other in begun)
-        if int(silent_ms) > SILENT_MS and not is_excused and not is_replaced:
-            journal.finding(f'{name} has lost session {session} after {silent_ms} ms of silence', since=since, until=until)
+        text = f'{name} has lost session {session} after {silent_ms} ms of silence'
+        if is_isolated:
+            excuses.grant('session_isolated', text)
+        elif is_replaced:
+            excuses.grant('session_replaced', text)
+        elif int(silent_ms) <= SILENT_MS:
+            excuses.grant('session_not_silent', text)
+        else:
+            journal.finding(text, since=since, until=until)
 
 
 def logs_are_clean(s):
@@ -223,6 +302,6 @@ def logs_are_clean(s):
             journal.finding(f'{os.path.relpath(path, s.site.work)}: {line}')
 
 
-CHECKS = [sessions_stay, heals, works, jobs_end, data_is_there, trash_kept, logs_are_clean]
+CHECKS = [sessions_stay, heals, works, jobs_end, data_is_there, nothing_is_damaged, logs_are_clean]
 # These remove files. After a finding they do not run, so that the disks show its cause.
 LAST_CHECKS = [snapshots_go, copies_are_equal, sums_are_right, metadata_is_whole, space_returns, nothing_has_grown, logs_are_clean]

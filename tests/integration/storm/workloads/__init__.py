@@ -1,6 +1,7 @@
 """What programs do meanwhile. Each workload is a process with a model: all that a name or a sector may hold.
 
-A change is added to the model before its first call. When its fsync returns, it is all that is left."""
+A change is added to the model before its first call. When its fsync returns, it is all that is left.
+A step reads what it is about to destroy. What a failed step leaves stays in the model."""
 from .files import QUOTA, Clones, Files, Limited, Snapshots
 from .in_place import Appends, Image, Sparse
 from .programs import MIRROR_QUOTA, Bank, Counter, Mirror, Trees

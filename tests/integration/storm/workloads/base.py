@@ -1,18 +1,20 @@
 """What all workloads share: the process, and the calls on files."""
 import contextlib, errno, multiprocessing, os, random, sqlite3, time
 
-import journal
+import excuses, journal
 
-NOT_FOUND = 3  # the tool's exit code
 CALL_LIMIT_S = 60
 
 
 class Expected(Exception):
-    """A refusal that is no failure."""
+    """Ends a step that has not failed. The step has granted an excuse or made a finding, or it wanted the refusal."""
 
 
 class Workload(multiprocessing.get_context('fork').Process):
-    """Subclasses have `step`, which may raise OSError, and `verify(client)`, which runs after the storm."""
+    """Subclasses have `step`, which may raise OSError, and `verify(client)`, which runs after the storm.
+
+    One that keeps a history also has `judge_snapshot(top, snapshot)`. `top` is a descriptor of its directory in the snapshot."""
+    judge_snapshot = None
     pause_s = 0.15
     hang_s = 200  # of one step: a call's limit is 60 s, closing takes another, and a mount is paused for 40 s
 
@@ -24,9 +26,15 @@ class Workload(multiprocessing.get_context('fork').Process):
         self.stopping, self.stopped, self.verifying = (multiprocessing.Event() for _ in range(3))
         self.step_begun, self.slowest_s, self.steps, self.failures = (multiprocessing.RawValue('d') for _ in range(4))
         self.doing = ''
+        self.to_compare = multiprocessing.SimpleQueue()  # snapshots of the operator; any thread of the storm may add one
+        self.put_off = []                                # those that could not be read during the storm
 
     def path(self, client, name=''):
         return f'{client.mount}/{self.directory}/{name}'
+
+    @staticmethod
+    def place(top):
+        return os.readlink(f'/proc/self/fd/{top}')
 
     def prepare(self):
         """In the storm's process, before any workload runs."""
@@ -34,46 +42,77 @@ class Workload(multiprocessing.get_context('fork').Process):
     def close(self):
         """Closes what stays open between steps."""
 
-    def tidy(self):
-        """After the checks: removes the files that a power cut may have damaged, since they were never synced."""
-
     def finding(self, *words, since=0):
         journal.finding(f'{self.name}:', *words, since=since)
 
-    def undo(self, client, name):
-        done = client.cairn('trash', 'restore', self.path(client, name), limit_s=self.hang_s, is_quiet=True)
-        if (done.returncode == NOT_FOUND and client.is_mounted()) or 'not whole' in done.stdout:
-            journal.note('not in the trash:', name)  # see verdict.trash_kept
-            raise Expected
-        if done.returncode != 0:
-            raise OSError(errno.EDQUOT if 'quota' in done.stdout else errno.EIO, f'trash restore: {done.stdout}')
+    # ---- snapshots ----
 
-    def try_step(self):
+    def opened_in(self, client, snapshot):
+        below = '' if snapshot.directory else self.directory
+        return opened(f'{client.mount}/{snapshot.directory}/.snap/{snapshot.name}/{below}', os.O_RDONLY)
+
+    def excuse_loss_in(self, snapshot, name):
+        """For a file that was being written when the snapshot was taken, and that gives EIO there. Returns whether that is excused."""
+        if is_excused := excuses.has_power_cut_after(snapshot.begun, snapshot.ended):
+            excuses.grant('lost_in_snapshot', f'{self.name}: {name} in {snapshot.name}')
+        return is_excused
+
+    def read_growing(self, name, top, snapshot):
+        """Reads a file of a snapshot that is extended all the time. Raises Expected if its loss is excused."""
+        try:
+            return read(name, top)
+        except OSError as error:
+            # During the storm EIO may be an outage, so the comparison is put off.
+            if error.errno == errno.EIO and self.verifying.is_set() and self.excuse_loss_in(snapshot, name):
+                raise Expected
+            raise
+
+    def compare(self, client, snapshot):
+        with contextlib.suppress(Expected), self.opened_in(client, snapshot) as top:
+            self.judge_snapshot(top, snapshot)
+            journal.note('COMPARED', snapshot.name, self.name)
+
+    def compare_next(self):
+        self.put_off.append(snapshot := self.to_compare.get())
+        self.doing = f'compare {snapshot.name}'
+        self.compare(self.chance.choice(self.site.clients), snapshot)
+        self.put_off.pop()
+
+    # ---- the process ----
+
+    def try_step(self, step):
         begun = self.step_begun.value = time.time()
         try:
-            self.step()
+            step()
             self.steps.value += 1
         except Expected:
-            pass
+            excuses.note_unfinished(self.directory, begun)
         except OSError as error:
             self.failures.value += 1
             journal.note('failed', f'{self.name}:', self.doing, error)
+            excuses.note_unfinished(self.directory, begun)
             time.sleep(1)
         self.step_begun.value = 0
         self.slowest_s.value = max(self.slowest_s.value, time.time() - begun)
 
+    def at_the_end(self, judge, *arguments):
+        try:
+            judge(*arguments)
+        except (OSError, sqlite3.Error) as error:
+            self.finding(f'at the end, {judge.__name__}', *arguments, error)
+
     def run(self):
         while not self.stopping.wait(self.pause_s):
-            self.try_step()
+            self.try_step(self.step if self.to_compare.empty() else self.compare_next)
         self.close()
         self.stopped.set()
         self.verifying.wait()
         for client in self.site.clients:
-            try:
-                self.verify(client)
-            except (OSError, sqlite3.Error) as error:
-                self.finding(f'at the end on {client}:', error)
-        self.tidy()
+            self.at_the_end(self.verify, client)
+        while not self.to_compare.empty():
+            self.put_off.append(self.to_compare.get())
+        for snapshot in self.put_off:
+            self.at_the_end(self.compare, self.site.admin, snapshot)
 
 
 @contextlib.contextmanager
@@ -85,10 +124,17 @@ def opened(path, flags, top=None):
         os.close(fd)
 
 
-def read(path, top=None):
+def forget(fd):
+    """Drops the file's pages from the cache. The next read asks the servers."""
+    os.posix_fadvise(fd, 0, 0, os.POSIX_FADV_DONTNEED)
+
+
+def read(path, top=None, is_cold=False):
     """None: there is no such file."""
     try:
         with opened(path, os.O_RDONLY, top) as fd:
+            if is_cold:
+                forget(fd)
             return b''.join(iter(lambda: os.read(fd, 1 << 20), b''))
     except FileNotFoundError:
         return None

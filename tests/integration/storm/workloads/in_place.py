@@ -2,7 +2,8 @@
 import contextlib, os, re, struct, time
 
 import journal
-from .base import Workload, must_fit, opened, read, read_at
+from .base import Expected, Workload, forget, must_fit, opened, read, read_at
+from .model import History
 
 
 class OneFile(Workload):
@@ -35,8 +36,7 @@ class Image(OneFile):
 
     def __init__(self, *arguments):
         super().__init__(*arguments)
-        self.model = [{0} for _ in range(self.SECTORS)]  # versions; 0 stands for zeros
-        self.known = [time.time()] * self.SECTORS
+        self.model = [History(0) for _ in range(self.SECTORS)]  # of versions; 0 stands for zeros
         self.version = 0
 
     def prepare(self):
@@ -47,71 +47,110 @@ class Image(OneFile):
     def sector(self, number, version):
         return struct.pack('<QQ', number, version) * (self.SECTOR // 16) if version else bytes(self.SECTOR)
 
-    def overwrite(self, _, fd, numbers):
+    def sectors(self, fd, numbers):
+        data = read_at(fd, len(numbers) * self.SECTOR, self.BASE + numbers[0] * self.SECTOR)
+        return {number: data[at * self.SECTOR:(at + 1) * self.SECTOR] for at, number in enumerate(numbers)}
+
+    def judge_sectors(self, where, sectors, snapshot=None):
+        """Returns when the youngest of their writes began. None: a sector is wrong."""
+        youngest = 0
+        for number, seen in sectors.items():
+            history = self.model[number]
+            begun = [version.begun for version in history.versions(snapshot) if seen == self.sector(number, version.value)]
+            if not begun:
+                self.finding(f'sector {number} {where} is wrong:', struct.unpack_from('<QQ', seen.ljust(16, b'?')), 'versions may be',
+                             history.values(snapshot), since=snapshot.begun if snapshot else history.known)
+                return None
+            youngest = max(youngest, *begun)
+        return youngest
+
+    def judge(self, client, numbers, is_cold=False):
+        with self.descriptor(client, os.O_RDWR) as fd:
+            os.fstat(fd)  # a paused mount's kernel would serve its old pages: semantics.md, "Known gaps"
+            if is_cold:
+                forget(fd)
+            if self.judge_sectors(f'on {client}', self.sectors(fd, numbers)) is None:
+                raise Expected
+
+    def overwrite(self, client, numbers):
+        self.judge(self.chance.choice(self.site.clients), numbers, is_cold=True)
         self.version += 1
         for number in numbers:
-            self.model[number].add(self.version)
+            self.model[number].begin(self.version)
         data = b''.join(self.sector(number, self.version) for number in numbers)
-        must_fit(os.pwrite(fd, data, self.BASE + numbers[0] * self.SECTOR), data)
-        self.chance.choice([os.fsync, os.fdatasync])(fd)
+        with self.descriptor(client, os.O_RDWR) as fd:
+            must_fit(os.pwrite(fd, data, self.BASE + numbers[0] * self.SECTOR), data)
+            self.chance.choice([os.fsync, os.fdatasync])(fd)
         for number in numbers:
-            self.model[number], self.known[number] = {self.version}, time.time()
-
-    def judge(self, client, fd, numbers):
-        os.fstat(fd)  # a paused mount's kernel would serve its old pages: semantics.md, "Known gaps"
-        data = read_at(fd, len(numbers) * self.SECTOR, self.BASE + numbers[0] * self.SECTOR)
-        for at, number in enumerate(numbers):
-            seen = data[at * self.SECTOR:(at + 1) * self.SECTOR]
-            if not any(seen == self.sector(number, version) for version in self.model[number]):
-                self.finding(f'sector {number} on {client} is wrong:', struct.unpack_from('<QQ', seen.ljust(16, b'?')), 'versions may be',
-                             self.model[number], since=self.known[number])
-                return
+            self.model[number].settle()
 
     def step(self):
         client, act = self.chance.choice(self.site.clients), self.chance.choice([self.overwrite, self.judge])
         count = self.chance.choice([1, 3, 8, 40, 124])
         first = self.chance.randrange(self.SECTORS - count)
         self.doing = f'{act.__name__} {first}+{count} on {client}'
-        with self.descriptor(client, os.O_RDWR) as fd:
-            act(client, fd, range(first, first + count))
+        act(client, range(first, first + count))
+
+    def judge_snapshot(self, top, snapshot):
+        """It shows one moment. So if it has a part of a write, it has all that was synced before that write."""
+        with opened('file', os.O_RDONLY, top) as fd:
+            sectors = self.sectors(fd, range(self.SECTORS))
+        if (youngest := self.judge_sectors(f'in {snapshot.name}', sectors, snapshot)) and youngest > snapshot.begun:
+            self.judge_sectors(f'in {snapshot.name}, which has a later write,', sectors, snapshot._replace(begun=youngest))
 
     def verify(self, client):
         with opened(self.path(client, 'file'), os.O_RDONLY) as fd:
-            self.judge(client, fd, range(self.SECTORS))
+            self.judge_sectors(f'on {client}', self.sectors(fd, range(self.SECTORS)))
 
 
 class Sparse(Workload):
     """A file gets a mark in one chunk after the other. Then it loses more chunks than one log entry drops, and grows again."""
-    CHUNK, CHUNKS, AT_ONCE = 64 << 20, 1100, 8
+    CHUNK, CHUNKS, AT_ONCE, READ_AT_ONCE = 64 << 20, 1100, 8, 100
 
     def __init__(self, *arguments):
         super().__init__(*arguments)
         self.marks, self.known = [], 0  # those that are synced
         self.file_number, self.has_unsynced = 0, False
+        self.read_count = 0  # of the marks of a full file
+        self.left = {}       # file number -> marks, of the files whose truncate has failed
 
     def truncate(self, fd):
-        marks, self.marks = self.marks, []
-        self.file_number += 1  # a truncate that has failed may still happen, so the next step takes another file
-        os.ftruncate(fd, len(marks) * self.CHUNK)
-        os.ftruncate(fd, self.CHUNKS * self.CHUNK)
-        os.fsync(fd)
-        self.file_number -= 1
-        self.marks, self.has_unsynced = marks, False
+        """A truncate that has failed may still happen, so the next step takes another file."""
+        try:
+            os.ftruncate(fd, len(self.marks) * self.CHUNK)
+            os.ftruncate(fd, self.CHUNKS * self.CHUNK)
+            os.fsync(fd)
+        except OSError:
+            self.left[self.file_number], self.marks = self.marks, []
+            self.file_number += 1
+            raise
+        self.has_unsynced = False
 
-    def judge(self, client, fd, index):
-        mark = self.marks[index] if index < len(self.marks) else bytes(8)
-        if (seen := read_at(fd, 8, index * self.CHUNK)) != mark:
-            self.finding(f'chunk {index} on {client} has {seen}, and not {mark}', since=self.known)
+    def judge(self, client, fd, indexes, marks):
+        for index in indexes:
+            mark = marks[index] if index < len(marks) else bytes(8)
+            if (seen := read_at(fd, 8, index * self.CHUNK)) != mark:
+                self.finding(f'chunk {index} on {client} has {seen}, and not {mark}', since=self.known)
+
+    def read_back(self, fd):
+        """Before the marks are dropped. One step would take too long for all of them."""
+        forget(fd)
+        end = min(self.read_count + self.READ_AT_ONCE, len(self.marks))
+        self.judge(self.client, fd, range(self.read_count, end), self.marks)
+        self.read_count = end
+        if end == len(self.marks):
+            journal.note('a truncate of', len(self.marks), 'chunks')
+            self.marks, self.read_count, self.known = [], 0, time.time()
 
     def step(self):
         with opened(self.path(self.client, self.file_number), os.O_RDWR | os.O_CREAT) as fd:
             if len(self.marks) + self.AT_ONCE > self.CHUNKS:
-                journal.note('a truncate of', len(self.marks), 'chunks')
-                self.marks, self.known = [], time.time()
+                self.read_back(fd)
+                if self.marks:
+                    return
             if self.has_unsynced or not self.marks:
                 self.truncate(fd)
-            for index in self.CHUNKS - self.AT_ONCE, self.chance.randrange(self.CHUNKS):
-                self.judge(self.client, fd, index)
+            self.judge(self.client, fd, [self.CHUNKS - self.AT_ONCE, self.chance.randrange(self.CHUNKS)], self.marks)
             new, self.has_unsynced = [self.chance.randbytes(8) for _ in range(self.AT_ONCE)], True
             for index, mark in enumerate(new, len(self.marks)):
                 must_fit(os.pwrite(fd, mark, index * self.CHUNK), mark)
@@ -120,13 +159,12 @@ class Sparse(Workload):
 
     def verify(self, client):
         with opened(self.path(client, self.file_number), os.O_RDONLY) as fd:
-            for index in range(len(self.marks) if self.has_unsynced else self.CHUNKS):
-                self.judge(client, fd, index)
-
-    def tidy(self):
-        for number in range(self.file_number):
-            with contextlib.suppress(FileNotFoundError):
-                os.unlink(self.path(self.client, number))
+            unsynced = range(len(self.marks), len(self.marks) + self.AT_ONCE * self.has_unsynced)
+            self.judge(client, fd, [index for index in range(self.CHUNKS) if index not in unsynced], self.marks)
+        for number, marks in self.left.items():
+            if marks:  # else even its creation may not be synced
+                with opened(self.path(client, number), os.O_RDONLY) as fd:
+                    self.judge(client, fd, range(len(marks)), marks)
 
 
 class Appends(OneFile):
@@ -134,7 +172,7 @@ class Appends(OneFile):
 
     def __init__(self, *arguments):
         super().__init__(*arguments)
-        self.count, self.synced = 0, {}  # number -> when
+        self.count, self.begun, self.synced = 0, {}, {}  # number -> when
 
     def prepare(self):
         with opened(self.path(self.client, 'file'), os.O_WRONLY | os.O_CREAT) as fd:
@@ -146,21 +184,33 @@ class Appends(OneFile):
 
     def step(self):
         self.count += 1
+        self.begun[self.count] = time.time()
         line = self.line(self.client, self.count)
         with self.descriptor(self.client, os.O_WRONLY | os.O_APPEND) as fd:
             must_fit(os.write(fd, line), line)
             os.fsync(fd)
         self.synced[self.count] = time.time()
 
-    def verify(self, client):
+    def judge(self, where, data, synced):
+        """Returns the numbers of this host's lines."""
         own = []
-        for line in read(self.path(client, 'file')).splitlines(keepends=True):
+        for line in data.splitlines(keepends=True):
             head = re.match(rb'(u\d) (\d+) ', line)
             if not head or line != self.line(head[1].decode(), int(head[2])):
-                self.finding(f'a torn line on {client}:', line[:60], f'{len(line)} bytes, behind line', own[-1:], since=own and self.synced.get(own[-1]) or 0)
+                self.finding(f'a torn line {where}:', line[:60], f'{len(line)} bytes, behind line', own[-1:], since=own and self.synced.get(own[-1]) or 0)
             elif head[1].decode() == self.client.name:
                 own.append(int(head[2]))
-        if lost := sorted(self.synced.keys() - set(own)):
-            self.finding(f'synced lines are missing on {client}:', lost[:9], since=self.synced[lost[0]])
+        if lost := sorted(set(synced) - set(own)):
+            self.finding(f'synced lines are missing {where}:', lost[:9], since=self.synced[lost[0]])
         if own != sorted(set(own)):
-            self.finding(f'lines are there twice or out of order on {client}')
+            self.finding(f'lines are there twice or out of order {where}')
+        return own
+
+    def judge_snapshot(self, top, snapshot):
+        own = self.judge(f'in {snapshot.name}', self.read_growing('file', top, snapshot) or b'',
+                         [number for number, when in self.synced.items() if when < snapshot.begun])
+        if late := [number for number in own if self.begun[number] > snapshot.ended]:
+            self.finding(f'{snapshot.name} has later lines:', late[:9], since=snapshot.begun)
+
+    def verify(self, client):
+        self.judge(f'on {client}', read(self.path(client, 'file')), self.synced)

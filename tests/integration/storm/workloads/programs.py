@@ -1,7 +1,9 @@
 """Workloads of real programs, and of their habits: rm, SQLite, a lock file, and the tool."""
-import contextlib, errno, fcntl, glob, hashlib, multiprocessing, os, shutil, sqlite3, subprocess, time
+import contextlib, errno, fcntl, glob, hashlib, multiprocessing, os, shutil, sqlite3, subprocess, tempfile, time
 
+import excuses
 from machines import TIMED_OUT
+from . import trash
 from .base import CALL_LIMIT_S, Expected, Workload, opened, read, write
 
 MIRROR_QUOTA = 6 << 20
@@ -15,14 +17,15 @@ class Trees(Workload):
 
     def __init__(self, *arguments):
         super().__init__(*arguments)
-        self.number, self.model, self.known = 0, {}, 0  # after a failure the next step begins another tree
+        self.number, self.model, self.known = 0, {}, 0  # the model has the synced files
+        self.left = {}  # number -> (model, when), of the trees whose step has failed. The next step begins another tree
 
     def judge(self, client, model):
         with opened(self.path(client, self.number), os.O_RDONLY) as top:
             seen = {}
             for directory in 'ab':
                 with opened(directory, os.O_RDONLY, top) as fd:
-                    seen |= {f'{directory}/{name}': read(name, fd) for name in os.listdir(fd)}
+                    seen |= {f'{directory}/{name}': read(name, fd, is_cold=True) for name in os.listdir(fd)}
         if seen != model:
             self.finding(f'tree {self.number} on {client} differs:', sorted({name for name, _ in seen.items() ^ model.items()}), since=self.known)
 
@@ -31,37 +34,51 @@ class Trees(Workload):
         if model:
             os.unlink(f'{self.number}/{model.popitem()[0]}', dir_fd=top)
         else:
-            self.number += 1
             for directory in '', 'a', 'b':
                 os.mkdir(f'{self.number}/{directory}', dir_fd=top)
         while len(model) < 8:
             name = f'{self.chance.choice("ab")}/{self.chance.randrange(10)}'
-            model[name] = self.chance.randbytes(self.chance.randrange(9000))
+            data = self.chance.randbytes(self.chance.randrange(9000))
+            model.pop(name, None)
             with opened(f'{self.number}/{name}', os.O_WRONLY | os.O_CREAT | os.O_TRUNC, top) as fd:
-                write(fd, model[name])
+                write(fd, data)
                 os.fsync(fd)
+            model[name] = data
 
-    def step(self):
-        model, self.model, self.known = self.model, {}, time.time()
+    def remove_and_restore(self):
         remover, restorer = self.chance.choices(self.site.clients, k=2)
         self.doing = self.chance.choice(self.COMMANDS)
         with opened(self.path(remover), os.O_RDONLY) as top:
-            self.change(top, model)
+            self.change(top, self.model)
             done = subprocess.run(['bash', '-c', self.doing, self.path(remover, self.number)], capture_output=True, text=True)
             if done.returncode != 0:
                 raise OSError(errno.EIO, done.stderr[-200:])
             os.fsync(top)
-        self.undo(restorer, self.number)
-        self.judge(remover, model)
-        self.model = model
+        trash.restore(self, restorer, self.number, self.known)
+        self.judge(remover, self.model)
+
+    def step(self):
+        self.known = time.time()
+        try:
+            self.remove_and_restore()
+        except (OSError, Expected):
+            self.left[self.number], self.model = (self.model, self.known), {}
+            self.number += 1
+            raise
 
     def verify(self, client):
+        """Each synced file of a tree that was left is in its place, or in the trash."""
         if self.model:
             self.judge(client, self.model)
-
-    def tidy(self):
-        for number in range(self.number + (not self.model)):
-            shutil.rmtree(self.path(self.site.admin, number), ignore_errors=True)
+        removed = {}
+        for number, (model, since) in self.left.items():
+            for name, data in model.items():
+                if (seen := read(self.path(client, f'{number}/{name}'))) is None:
+                    removed[f'{number}/{name}'] = len(data), since
+                elif seen != data:
+                    self.finding(f'{number}/{name} on {client} is wrong', since=since)
+        if client is self.site.admin:
+            trash.verify(self, removed)
 
 
 class Bank(Workload):
@@ -73,49 +90,73 @@ class Bank(Workload):
         super().__init__(*arguments)
         self.committed, self.known = {}, time.time()
 
-    def connect(self, client, mode='rw'):
-        return contextlib.closing(sqlite3.connect(f'file:{self.path(client, "db")}?mode={mode}', uri=True, timeout=30, isolation_level=None))
+    @staticmethod
+    def connect(directory, mode='rw'):
+        return contextlib.closing(sqlite3.connect(f'file:{directory}/db?mode={mode}', uri=True, timeout=30, isolation_level=None))
 
     def prepare(self):
-        with self.connect(self.client, 'rwc') as db:
+        with self.connect(self.path(self.client), 'rwc') as db:
             db.executescript(f'''begin; create table if not exists done (id); create table if not exists account (id primary key, money, pad);
                 with recursive n(i) as (select 0 union select i + 1 from n where i < {self.ACCOUNTS - 1})
                 insert or ignore into account select i, 0, zeroblob(500) from n; commit''')
 
-    def judge_sum(self, client, db):
+    def judge_sum(self, where, db):
         if db.execute('select sum(money), count(*) from account').fetchone() != (0, self.ACCOUNTS):
-            raise sqlite3.DatabaseError(f'the sum is wrong on {client}')
+            self.finding(f'the sum is wrong {where}', since=self.known)
+
+    def is_readable(self):
+        with contextlib.suppress(OSError):
+            return read(self.path(self.client, 'db')) is not None
+        return False
 
     def step(self):
         key = self.chance.getrandbits(60)
         try:
-            with self.connect(self.client) as db:
+            with self.connect(self.path(self.client)) as db:
                 db.execute('pragma synchronous=extra')
                 for _ in range(self.chance.choice([0, 10])):  # the mount may take the lock delegation
-                    self.judge_sum(self.client, db)
+                    self.judge_sum(f'on {self.client}', db)
                 db.execute('begin immediate')
-                self.judge_sum(self.client, db)
+                self.judge_sum(f'on {self.client}', db)
                 for sign in 1, -1:
                     db.execute('update account set money = money + ? where id = ?', (sign * (key % 99), self.chance.randrange(self.ACCOUNTS)))
                 db.execute('insert into done values (?)', (key,))
                 db.execute('commit')
             self.committed[key] = self.known = time.time()
         except sqlite3.OperationalError as error:
-            raise Expected if error.sqlite_errorname == 'SQLITE_BUSY' else OSError(errno.EIO, error.sqlite_errorname)
+            if error.sqlite_errorname != 'SQLITE_BUSY':
+                raise OSError(errno.EIO, error.sqlite_errorname)
+            excuses.grant('database_busy', self.name)
+            raise Expected
         except sqlite3.DatabaseError as error:
             # SQLite calls the database malformed, too, when a read fails with EIO: in a long outage, or at a rotten block.
-            if time.time() > self.step_begun.value + CALL_LIMIT_S or read(self.path(self.client, 'db')) is None:
+            if time.time() > self.step_begun.value + CALL_LIMIT_S or not self.is_readable():
+                excuses.grant('database_unreadable', self.name, error)
                 raise OSError(errno.EIO, str(error))
             self.finding(error, since=self.known)
             self.stopping.wait(30)
 
-    def verify(self, client):
-        with self.connect(client) as db:
-            self.judge_sum(client, db)
+    def judge(self, where, directory, committed):
+        with self.connect(directory) as db:
+            self.judge_sum(where, db)
             if (verdict := db.execute('pragma integrity_check').fetchone()) != ('ok',):
-                self.finding(f'the database is malformed on {client}:', verdict)
-            if lost := self.committed.keys() - {key for key, in db.execute('select id from done')}:
-                self.finding(f'{len(lost)} commits are missing on {client}', since=min(self.committed[key] for key in lost))
+                self.finding(f'the database is malformed {where}:', verdict)
+            if lost := set(committed) - {key for key, in db.execute('select id from done')}:
+                self.finding(f'{len(lost)} commits are missing {where}', since=min(self.committed[key] for key in lost))
+
+    def judge_snapshot(self, top, snapshot):
+        """It looks as after a crash. SQLite rolls the journal back in a copy."""
+        with tempfile.TemporaryDirectory(dir=self.site.work) as copy:
+            for name in os.listdir(top):
+                with open(f'{copy}/{name}', 'wb') as file:
+                    file.write(self.read_growing(name, top, snapshot))
+            try:
+                self.judge(f'in {snapshot.name}', copy, [key for key, when in self.committed.items() if when < snapshot.begun])
+            except sqlite3.Error as error:
+                self.finding(f'in {snapshot.name}:', error, since=snapshot.begun)
+
+    def verify(self, client):
+        self.judge(f'on {client}', self.path(client), self.committed)
 
 
 class Counter(Workload):
@@ -159,7 +200,8 @@ class Mirror(Workload):
     def __init__(self, *arguments):
         super().__init__(*arguments)
         self.source, self.copy = f'{self.site.work}/source', f'{self.site.work}/restored'
-        self.model, self.known = None, 0  # None while a sync has not ended
+        self.model, self.known = {}, 0  # name -> the digests that it may have; None stands for no file
+        self.is_sure = True             # the last sync has ended
 
     def prepare(self):
         os.mkdir(self.source)
@@ -171,15 +213,31 @@ class Mirror(Workload):
             raise OSError(errno.ETIMEDOUT if done.returncode == TIMED_OUT else errno.EIO, done.stdout[-200:])
 
     @staticmethod
-    def digests(directory):
+    def digests(directory, is_cold=False):
         with opened(directory, os.O_RDONLY) as top:
-            return {name: hashlib.sha1(read(name, top) or b'').hexdigest() for name in os.listdir(top)}
+            files = {name: read(name, top, is_cold) for name in os.listdir(top)}
+        return {name: hashlib.sha1(data).hexdigest() for name, data in files.items() if data is not None}
 
     def judge(self, directory):
-        if different := self.digests(directory).items() ^ self.model.items():
-            self.finding(directory, 'differs:', sorted(different)[:4], since=self.known)
+        """A sync that has failed may leave temporary names."""
+        seen = self.digests(directory, is_cold=directory != self.copy)
+        names = self.model.keys() | (seen.keys() if self.is_sure else set())
+        if wrong := sorted(name for name in names if seen.get(name) not in self.model.get(name, {None})):
+            self.finding(directory, 'differs:', [(name, seen.get(name), self.model.get(name)) for name in wrong[:4]], since=self.known)
+
+    def sync(self):
+        """Meanwhile a file that changes is old, new or absent: the tool removes it first if the quota has no room for both."""
+        new = self.digests(self.source)
+        for name in self.model.keys() | new.keys():
+            if self.model.setdefault(name, {None}) != {new.get(name)}:
+                self.model[name] |= {new.get(name), None}
+        self.is_sure, self.known = False, time.time()
+        self.tool('sync', '-q', '--max-delete', 999, self.source, f'cairn:/{self.directory}')
+        self.model, self.is_sure = {name: {digest} for name, digest in new.items()}, True
 
     def step(self):
+        self.doing = 'look'
+        self.judge(self.path(self.site.clients[0]))
         for _ in range(6):
             with open(f'{self.source}/{self.chance.randrange(30)}', 'wb') as file:
                 file.write(self.chance.randbytes(self.chance.choice([10, 9000, 200000, 1200000])))
@@ -191,14 +249,10 @@ class Mirror(Workload):
         os.unlink(paths.pop())
         while sum(map(os.path.getsize, paths)) > MIRROR_QUOTA - 2 * 1200000:  # a file needs room beside its old version
             os.unlink(paths.pop())
-        self.model, self.known = None, time.time()
-        self.tool('sync', '-q', '--max-delete', 999, self.source, f'cairn:/{self.directory}')
-        self.model = self.digests(self.source)
+        self.sync()
         shutil.rmtree(self.copy, ignore_errors=True)
         self.tool('cp', '-rq', f'cairn:/{self.directory}', self.copy)
         self.judge(self.copy)
-        self.judge(self.path(self.site.clients[0]))
 
     def verify(self, client):
-        if self.model is not None:
-            self.judge(self.path(client))
+        self.judge(self.path(client))
