@@ -41,8 +41,8 @@ struct disk_call {
  * errno with which the call fails. It may sleep, as a slow or hung disk does. To end the process it
  * starts a timer that does so, and sleeps.
  *
- * A failed flush of a file drops its unflushed pages, as Linux does: they can be read until the
- * next power cut, and no later flush writes them. */
+ * A failed flush of a file drops its unflushed pages, as Linux does: they can be read until
+ * POSIX_FADV_DONTNEED or a power cut, and no later flush writes them. */
 typedef int disk_fault_fn(void *arg, const struct disk_call *call);
 
 struct disk {

@@ -51,6 +51,11 @@ void files_write(struct host *h, const char *path, struct slice contents)
     inode_flush(i);
 }
 
+void files_set_group(struct host *h, const char *path, uint32_t gid)
+{
+    path_find(h, path)->gid = gid;
+}
+
 static void remove_entry(struct inode *dir, const char *name)
 {
     struct inode *i = directory_get(dir, name);

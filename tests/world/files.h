@@ -11,6 +11,7 @@ void files_make_directory(struct host *h, const char *path);
 /* Makes or replaces a file with the mode 0600, and the directories above it, also on a full disk.
  */
 void files_write(struct host *h, const char *path, struct slice contents);
+void files_set_group(struct host *h, const char *path, uint32_t gid);
 /* Removes a file or a tree, if it is there. */
 void files_remove(struct host *h, const char *path);
 /* Copies a file or a tree, with its holes. `to` must not exist. */

@@ -317,6 +317,21 @@ void inode_fail_flush(struct inode *i)
         page->is_dropped = page->state == PAGE_WRITTEN;
 }
 
+static void revert(struct inode *i, struct page *page)
+{
+    store(i, page, 0, page->data_on_disk ? page->data_on_disk : zeros, DISK_PAGE);
+    set_state(i, page, page->state_on_disk);
+}
+
+void inode_evict(struct inode *i)
+{
+    LIST_EACH_OF(struct page, page, &i->dirty, dirty_node)
+        if (page->is_dropped && !i->mapping) {
+            revert(i, page);
+            mark_clean(i, page);
+        }
+}
+
 /* The truncate has reached the disk, so no page behind it can come back. */
 static void commit_shrink(struct inode *i)
 {
@@ -340,10 +355,8 @@ void inode_lose_power(struct inode *i, unsigned kept_percent)
     if (i->shrunk_to != NOT_SHRUNK || world_below(100) >= kept_percent)
         i->size = i->size_on_disk;
     LIST_EACH_OF(struct page, page, &i->dirty, dirty_node) {
-        if (page->is_dropped || is_behind_shrink(i, page) || world_below(100) >= kept_percent) {
-            store(i, page, 0, page->data_on_disk ? page->data_on_disk : zeros, DISK_PAGE);
-            set_state(i, page, page->state_on_disk);
-        }
+        if (page->is_dropped || is_behind_shrink(i, page) || world_below(100) >= kept_percent)
+            revert(i, page);
         mark_clean(i, page);
     }
     MAP_EACH(entry, &i->pages) { /* what lies behind the length is gone, but keeps its space */

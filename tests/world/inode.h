@@ -12,6 +12,7 @@ struct inode {
     struct disk *disk;
     uint64_t number;
     mode_t mode;
+    gid_t gid;
     unsigned references;
     unsigned links, opens; /* with either, its pages take space */
     struct inode *parent;  /* of its last name; referenced. NULL for a root */
@@ -60,6 +61,8 @@ bool inode_flip(struct inode *i, uint64_t offset, uint8_t bits);
 
 void inode_flush(struct inode *i);
 void inode_fail_flush(struct inode *i);
+/* Takes the pages of a failed flush out of the cache: a read then gets what the disk has. */
+void inode_evict(struct inode *i);
 /* Keeps each unflushed page with this chance, and drops the others. */
 void inode_lose_power(struct inode *i, unsigned kept_percent);
 

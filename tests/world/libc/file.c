@@ -265,7 +265,15 @@ int sys_sync_file_range(int fd, off_t offset, off_t size, unsigned flags)
     return (int)sys_result(finish(reach(use_fd(fd), DISK_WRITE_OUT, offset, size)));
 }
 
-SYS_DOES_NOTHING(posix_fadvise)
+SYS(posix_fadvise);
+int sys_posix_fadvise(int fd, off_t offset, off_t size, int advice)
+{
+    const struct open_file *f = sys_description(fd, &open_file_ops);
+    (void)offset, (void)size;
+    if (f && advice == POSIX_FADV_DONTNEED)
+        inode_evict(f->inode);
+    return f ? 0 : EBADF;
+}
 
 /* ---- attributes and locks ---- */
 
@@ -284,9 +292,10 @@ SYS(flock);
 int sys_flock(int fd, int operation)
 {
     struct open_file *f = sys_description(fd, &open_file_ops);
-    CHECK(f && operation == (LOCK_EX | LOCK_NB));
-    if (f->inode->locker && f->inode->locker != f)
-        return sys_status(-EWOULDBLOCK);
+    CHECK(f && operation & LOCK_EX);
+    for (; f->inode->locker && f->inode->locker != f; world_sleep_us(10 * MS))
+        if (operation & LOCK_NB)
+            return sys_status(-EWOULDBLOCK);
     f->inode->locker = f;
     return 0;
 }

@@ -24,6 +24,7 @@ void sys_rewinddir(DIR *dir)
 {
     struct listing *l = (struct listing *)(void *)dir;
     const struct open_file *f = sys_description(l->fd, &open_file_ops);
+    CHECK(f != NULL);
     l->entries = xrealloc(l->entries, (f->inode->entries.count + 2) * sizeof *l->entries);
     l->count = l->next = 0;
     add(l, slice_str("."), f->inode);

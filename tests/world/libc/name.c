@@ -264,6 +264,7 @@ int sys_fstatat(int dir_fd, const char *path, struct stat *ret, int flags)
                          .st_ino = i->number,
                          .st_mode = i->mode,
                          .st_nlink = i->links,
+                         .st_gid = i->gid,
                          .st_size = (off_t)i->size,
                          .st_blksize = DISK_PAGE,
                          .st_blocks = (blkcnt_t)i->page_count * (DISK_PAGE / 512)};
@@ -371,6 +372,10 @@ char *sys_getcwd(char *into, size_t size)
     (void)snprintf(into, size, "/");
     return into;
 }
+
+SYS_FAILS(getxattr, ENOTSUP)
+SYS_FAILS(listxattr, ENOTSUP)
+SYS_FAILS(llistxattr, ENOTSUP)
 
 /* ---- space ---- */
 

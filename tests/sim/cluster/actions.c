@@ -1,0 +1,256 @@
+/* What an operator does, with the real `cairn`. A command may be refused; what it has begun must
+ * end. */
+#include "config.h"
+#include <stdio.h>
+
+#include "common/base/xalloc.h"
+#include "tests/sim/cluster/operator.h"
+#include "tests/sim/cluster/reading.h"
+#include "tests/sim/cluster/rows.h"
+#include "tests/sim/cluster/watch.h"
+
+#define GOOD_OR_GONE    (GOOD | EXITS(EXIT_NOT_FOUND))
+#define GOOD_OR_REFUSED (GOOD | EXITS(EXIT_REFUSED))
+enum { SNAPSHOTS_KEPT = 3 };
+
+static const char *any_directory(void)
+{
+    return era.shelf_count > 0 ? era.shelves[world_below(era.shelf_count)].workload->name : "";
+}
+
+/* ---- servers and disks ---- */
+
+/* The operator changes course: the job goes, and the server is filled again. */
+static void activate(const char *server)
+{
+    for (uint64_t begun_us = world_now_us();; be_patient(begun_us, "%s stays drained", server)) {
+        size_t i;
+        json_t *jobs = ask("job ls"), *job;
+        json_array_foreach(jobs, i, job) if (json_array_size(json_object_get(job, "targets")) > 0 &&
+                                             is_running_job(job))(void)
+            CAIRN("job cancel %s", json_string_value(json_object_get(job, "job")));
+        json_decref(jobs);
+        int status = CAIRN("server activate %s", server);
+        if (status == EXIT_GOOD || status == EXIT_NOTHING)
+            return;
+    }
+}
+
+static bool drain_and_cancel(void)
+{
+    const char *server = any_server()->host->name;
+    (void)attempt(GOOD_OR_REFUSED, "server drain %s --yes", server);
+    rows_hold();
+    activate(server);
+    return true;
+}
+
+/* The server is switched off as soon as the command says that this is safe. */
+static bool retire_server(void)
+{
+    struct machine *server = any_server();
+    const char *name = server->host->name;
+    if (server->meta_id != 0 || site.server_count <= site_servers_needed())
+        return false;
+    if (!attempt(GOOD, "server drain %s --yes --wait", name)) {
+        activate(name);
+        return true;
+    }
+    site_drop_server(server);
+    insist(GOOD_OR_GONE, "server remove %s", name);
+    return true;
+}
+
+static bool retire_disk(void)
+{
+    struct machine *server = any_server();
+    struct drive *drive = any_drive(server);
+    unsigned number = drive->number;
+    if (drive_count(server) < 2 || !watch_knows(drive))
+        return false;
+    if (!attempt(GOOD, "target drain %s.%u --yes --wait", server->host->name, number)) {
+        activate(server->host->name);
+        return true;
+    }
+    site_drop_drive(drive);
+    insist(GOOD_OR_GONE, "target remove %s.%u", server->host->name, number);
+    return true;
+}
+
+static bool add_server(void)
+{
+    if (!site_may_add_server(0))
+        return false;
+    (void)site_add_server((unsigned)world_between(1, DRIVES_MAX));
+    return true;
+}
+
+/* To one server, or to several. */
+static bool add_disks(void)
+{
+    unsigned added = 0;
+    for (uint64_t n = world_between(1, site.server_count); n > 0; n--) {
+        struct machine *server = any_server();
+        if (drive_count(server) < DRIVES_MAX && site_add_drive(server))
+            added++;
+    }
+    return added > 0;
+}
+
+static bool maintenance(void)
+{
+    struct machine *server = any_server();
+    if (attempt(GOOD, "server maintenance %s --for 2m", server->host->name)) {
+        daemon_stop(&server->daemons[CHUNKSERVER]);
+        rows_hold();
+        daemon_start(&server->daemons[CHUNKSERVER]);
+    }
+    insist(GOOD_OR_REFUSED | EXITS(EXIT_NOTHING) | EXITS(EXIT_NOT_FOUND),
+           "server maintenance %s --end", server->host->name);
+    return true;
+}
+
+static bool throttle(void)
+{
+    static const char *const rates[] = {"100KiB", "1MiB", "0"};
+    (void)attempt(GOOD, "config set background_bandwidth %s", rates[world_below(3)]);
+    return true;
+}
+
+/* ---- metaservers ---- */
+
+/* One more is added, and any one is removed. */
+static bool replace_metaserver(void)
+{
+    if (metaserver_count() == site.server_count)
+        return false;
+    add_metaservers(metaserver_count() + 1);
+    rows_hold();
+    remove_metaserver(any_metaserver());
+    return true;
+}
+
+static bool restart_metaserver(void)
+{
+    struct daemon *d = &any_metaserver()->daemons[METASERVER];
+    daemon_stop(d);
+    rows_hold();
+    daemon_start(d);
+    return true;
+}
+
+static bool transfer(void)
+{
+    (void)attempt(GOOD, "meta transfer m%u", any_metaserver()->meta_id);
+    return true;
+}
+
+static bool fsck(void)
+{
+    (void)check_metadata();
+    return true;
+}
+
+static bool backup(void)
+{
+    uint64_t begun_us = world_now_us();
+    struct outcome o = run_on(site.admin, 3 * MINUTE, "cairn meta backup /var/lib/cairn/backups");
+    const char *path = strstr(o.text, "/var/lib/cairn/backups/");
+    if (o.status != EXIT_GOOD) {
+        excuse(EXCUSE_failed_command, "backup: %s", o.text);
+        return true;
+    }
+    struct backup *b = xmalloc(sizeof *b);
+    *b = (struct backup){.view = {VIEW_BACKUP, begun_us, world_now_us()}, .older = era.backups};
+    (void)snprintf(b->path, sizeof b->path, "%.*s", (int)strcspn(path, " \n"), path);
+    era.backups = b;
+    return true;
+}
+
+/* ---- directories ---- */
+
+static bool set_replicas(void)
+{
+    unsigned most = site.server_count < 3 ? site.server_count : 3;
+    unsigned replicas = world_one_in(8) ? 1 : (unsigned)world_between(2, most);
+    site.replicas_max = replicas > site.replicas_max ? replicas : site.replicas_max;
+    (void)attempt(GOOD_OR_REFUSED, "replicas set %u cairn:/%s/%s -r", replicas, era.name,
+                  world_one_in(2) ? "" : any_directory());
+    return true;
+}
+
+static bool quota(void)
+{
+    const char *directory = any_directory();
+    (void)attempt(GOOD, "quota set cairn:/%s/%s --size %uM", era.name, directory,
+                  1u << world_between(2, 10));
+    rows_hold();
+    rows_hold();
+    insist(GOOD_OR_GONE | EXITS(EXIT_NOTHING), "quota rm cairn:/%s/%s", era.name, directory);
+    return true;
+}
+
+static bool scrub(void)
+{
+    (void)attempt(GOOD, "scrub");
+    return true;
+}
+
+static bool schedule(void)
+{
+    (void)attempt(GOOD, "snapshot schedule cairn:/%s --hourly 1 --daily 2", era.name);
+    return true;
+}
+
+/* The oldest goes only after it was read. */
+static void remove_oldest_snapshot(void)
+{
+    struct snapshot *oldest = NULL;
+    unsigned kept = 0;
+    struct step step = step_begin();
+    for (struct snapshot *s = era.snapshots; s; s = s->older)
+        if (s->removed_us == NEVER && ++kept > SNAPSHOTS_KEPT)
+            oldest = s;
+    if (!oldest || !read_snapshot(&step, oldest))
+        return;
+    oldest->removed_us = world_now_us();
+    (void)attempt(GOOD, "snapshot rm cairn:/%s %s --yes", era.name, oldest->name);
+}
+
+static bool snapshot(void)
+{
+    static unsigned last_number;
+    struct snapshot *s = xmalloc(sizeof *s);
+    *s = (struct snapshot){.view = {VIEW_SNAPSHOT, world_now_us(), NEVER}, .removed_us = NEVER};
+    (void)snprintf(s->name, sizeof s->name, "s%u", ++last_number);
+    if (attempt(GOOD, "snapshot create cairn:/%s %s", era.name, s->name)) {
+        s->view.to_us = world_now_us();
+        s->older = era.snapshots;
+        era.snapshots = s;
+    } else {
+        free(s);
+    }
+    remove_oldest_snapshot();
+    return true;
+}
+
+const struct row actions[] = {
+    ROW(drain_and_cancel, 2, CLAIM_LAYOUT),
+    ROW(retire_server, 2, CLAIM_LAYOUT | CLAIM_MEMBERS | CLAIM_REDUNDANCY),
+    ROW(retire_disk, 2, CLAIM_LAYOUT | CLAIM_REDUNDANCY),
+    ROW(add_server, 1, CLAIM_LAYOUT),
+    ROW(add_disks, 1, CLAIM_LAYOUT),
+    ROW(maintenance, 1, CLAIM_LAYOUT),
+    ROW(throttle, 1, 0),
+    ROW(replace_metaserver, 1, CLAIM_MEMBERS),
+    ROW(restart_metaserver, 1, CLAIM_MEMBERS),
+    ROW(transfer, 1, 0),
+    ROW(fsck, 1, 0),
+    ROW(backup, 2, CLAIM_BACKUP),
+    ROW(set_replicas, 3, CLAIM_LAYOUT),
+    ROW(quota, 1, 0),
+    ROW(scrub, 1, 0),
+    ROW(schedule, 1, 0),
+    ROW(snapshot, 4, CLAIM_SNAPSHOTS),
+    {NULL, NULL, 0, 0},
+};

@@ -1,0 +1,70 @@
+/* One call of a workload to a mount. The workload's thread owns it. mount_main.c carries it out on
+ * the client's loop, and writes the results. */
+#ifndef CAIRN_TESTS_SIM_CLUSTER_CALL_H
+#define CAIRN_TESTS_SIM_CLUSTER_CALL_H
+
+#include "client/api/client.h"
+#include "common/base/list.h"
+
+/* Each with the fields that it uses. */
+#define CALL_KINDS(X)                                                      \
+    X(lookup)   /* inode, name */                                          \
+    X(getattr)  /* inode */                                                \
+    X(setattr)  /* inode, set */                                           \
+    X(mknod)    /* inode, name, tag */                                     \
+    X(mkdir)    /* inode, name, tag */                                     \
+    X(link)     /* other, as name in inode */                              \
+    X(unlink)   /* inode, name */                                          \
+    X(rmdir)    /* inode, name */                                          \
+    X(rename)   /* inode, name, other, other_name, flags */                \
+    X(list)     /* inode, offset, each; gives offset and is_end */         \
+    X(sync)     /* as fsync of a directory */                              \
+    X(create)   /* inode, name, tag, flags; gives handle */                \
+    X(open)     /* inode, flags; gives handle */                           \
+    X(release)  /* handle */                                               \
+    X(read)     /* handle, offset, size, data; gives size */               \
+    X(write)    /* handle, offset, size, data */                           \
+    X(append)   /* handle, size, data; gives append */                     \
+    X(truncate) /* handle, offset */                                       \
+    X(allocate) /* handle, offset, size, flags: a client_fallocate_mode */ \
+    X(clone)    /* source, handle, offset, size; gives size */             \
+    X(flush)    /* handle */                                               \
+    X(fsync)    /* handle; flags 1: fdatasync */                           \
+    X(lock)     /* handle, flags: a lock_type, tag: the owner */
+
+enum call_kind {
+#define X(name) CALL_##name,
+    CALL_KINDS(X)
+#undef X
+};
+
+/* An open file. It dies with the mount's process. */
+struct handle {
+    struct client_handle *of_client; /* NULL: none */
+    unsigned life;
+};
+
+struct call {
+    enum call_kind kind;
+    uint64_t inode, other;
+    const char *name, *other_name;
+    struct handle handle, source;
+    uint64_t offset, size;
+    uint8_t *data;
+    uint32_t flags;
+    uint32_t tag; /* becomes the group of a new inode, by which the oracle knows it */
+    struct client_setattr set;
+    void (*each)(void *arg, const struct client_dirent *entry); /* on the client's loop */
+    void *arg;
+
+    int status;
+    struct wire_attr attr;
+    struct client_append append;
+    bool is_end;
+
+    /* For mount.c: */
+    struct list node, waiter;
+    bool is_done;
+};
+
+#endif

@@ -1,0 +1,173 @@
+/* The processes of the site: daemons that are kept running, and commands. */
+#include "config.h"
+#include <signal.h>
+#include <stdarg.h>
+#include <stdio.h>
+
+#include "common/base/xalloc.h"
+#include "tests/sim/cluster/counts.h"
+#include "tests/sim/cluster/mount.h"
+#include "tests/sim/cluster/site.h"
+#include "tests/sim/cluster/watch.h"
+
+#define KILLED     (PROCESS_SIGNALED + SIGKILL)
+#define STOP_US    (5 * MINUTE)
+#define RESTART_US (2 * SECOND)
+enum {
+    WORDS_MAX = 24,
+    TAIL_SIZE = 600,
+    COMMANDS_MAX = 4, /* at a time: local.mk links so many copies of cairn */
+};
+
+static const char *const argvs[PROGRAMS][4] = {
+    [METASERVER] = {"metaserver", "--config", "/etc/cairn/metaserver.conf"},
+    [CHUNKSERVER] = {"chunkserver", "--config", "/etc/cairn/chunkserver.conf"},
+    [MOUNT] = {"mount"},
+};
+
+/* Lines that no fault excuses. */
+static const char *const findings[] = {" meta.diverged ", " meta.differs ", " fsck.findings ",
+                                       " meta.entry_unknown ", " raft.bad_message "};
+
+static const char *tail_of(const struct process *p)
+{
+    const char *text = process_output(p);
+    return strlen(text) > TAIL_SIZE ? text + strlen(text) - TAIL_SIZE : text;
+}
+
+/* ---- daemons ---- */
+
+static void on_line(void *arg, const char *line)
+{
+    const struct daemon *d = arg;
+    count_line(line);
+    if (strstr(line, " leader.ready "))
+        watch.leader = d->machine;
+    for (size_t i = 0; i < sizeof findings / sizeof findings[0]; i++)
+        if (strstr(line, findings[i]))
+            world_fail("%s logs: %s", d->machine->host->name, line);
+}
+
+static void on_restart(void *arg)
+{
+    daemon_settle(arg);
+}
+
+static void on_end(void *arg, int status)
+{
+    struct daemon *d = arg;
+    const struct machine *m = d->machine;
+    bool is_exit = status < PROCESS_SIGNALED && status != PROCESS_LEAKED;
+    bool is_asked_for = status == KILLED || (!d->is_wanted && status == 0) ||
+                        (!d->is_wanted && status == PROCESS_SIGNALED + SIGTERM) ||
+                        (is_exit && (d->may_exit || d->program == MOUNT));
+    if (!is_asked_for)
+        excuse(is_exit && m->disk_trouble_us >= world_now_us() ? EXCUSE_daemon_exit : NO_DOUBT,
+               "the %s of %s has ended with status %d: %s", argvs[d->program][0], m->host->name,
+               status, tail_of(d->process));
+    if (d->program == MOUNT)
+        mount_on_end(d->machine);
+    d->restart.fn = on_restart;
+    d->restart.arg = d;
+    world_timer_start(&d->restart, world_now_us() + world_between(1, RESTART_US));
+}
+
+bool daemon_runs(const struct daemon *d)
+{
+    return d->process && process_status(d->process) == PROCESS_RUNS;
+}
+
+void daemon_settle(struct daemon *d)
+{
+    if (d->kills > 0 && daemon_runs(d))
+        process_signal(d->process, SIGKILL);
+    if (d->is_wanted && d->kills == 0 && d->machine->host->is_on && !daemon_runs(d)) {
+        process_destroy(d->process);
+        d->process = process_start(
+            d->machine->host,
+            &(struct process_options){
+                .argv = argvs[d->program], .on_line = on_line, .on_end = on_end, .arg = d});
+    }
+    if (d->process)
+        process_signal(d->process, d->pauses > 0 ? SIGSTOP : SIGCONT);
+}
+
+void daemon_start(struct daemon *d)
+{
+    d->is_wanted = true;
+    d->may_exit = false;
+    daemon_settle(d);
+}
+
+/* During faults a daemon may be unable to say goodbye. */
+void daemon_stop(struct daemon *d)
+{
+    d->is_wanted = false;
+    if (!daemon_runs(d))
+        return;
+    d->may_exit = !site.is_calm;
+    process_signal(d->process, SIGTERM);
+    if (process_wait(d->process, STOP_US) == PROCESS_RUNS)
+        world_fail("the %s of %s does not stop", argvs[d->program][0], d->machine->host->name);
+}
+
+void machine_cut_power(struct machine *m)
+{
+    m->outages++;
+    if (m->host->is_on)
+        host_power_off(m->host);
+}
+
+void machine_return_power(struct machine *m)
+{
+    if (--m->outages > 0)
+        return;
+    host_power_on(m->host);
+    for (enum program p = 0; p < PROGRAMS; p++)
+        daemon_settle(&m->daemons[p]);
+}
+
+/* ---- commands ---- */
+
+static struct process *start_command(struct host *h, const char *line)
+{
+    static const char *const env[] = {"CAIRN_CLUSTER=/etc/cairn", NULL};
+    const char *argv[WORDS_MAX + 1] = {NULL};
+    char *words = xstrdup(line), *rest = words;
+    for (unsigned count = 0; rest; count++) {
+        CHECK(count < WORDS_MAX);
+        argv[count] = strsep(&rest, " ");
+    }
+    struct process *p = process_start(h, &(struct process_options){.argv = argv, .env = env});
+    free(words);
+    return p;
+}
+
+struct outcome run_on(struct host *h, uint64_t limit_us, const char *format, ...)
+{
+    static char *text;
+    static unsigned running;
+    static struct list turn;
+    char line[2 * TEXT_SIZE];
+    va_list args;
+    va_start(args, format);
+    CHECK((size_t)vsnprintf(line, sizeof line, format, args) < sizeof line);
+    va_end(args);
+    while (h == site.admin && running == COMMANDS_MAX)
+        (void)world_wait(&turn, NEVER);
+    running += h == site.admin;
+    world_note("%s$ %s", h->name, line);
+    struct process *p = start_command(h, line);
+    if (process_wait(p, limit_us) == PROCESS_RUNS)
+        process_signal(p, SIGKILL);
+    int status = process_status(p);
+    world_note("%s$ %s -> %d", h->name, line, status);
+    if (status == PROCESS_LEAKED || (status >= PROCESS_SIGNALED && status != KILLED))
+        world_fail("%s has ended with status %d: %s", line, status, tail_of(p));
+    free(text);
+    text = xstrdup(process_output(p));
+    process_destroy(p);
+    running -= h == site.admin;
+    world_wake_one(&turn);
+    return (struct outcome){status, text};
+}

@@ -1,0 +1,457 @@
+/* What goes wrong by itself. No fault destroys the last good copy of a block. */
+#include "config.h"
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "common/base/chunk.h"
+#include "tests/sim/cluster/counts.h"
+#include "tests/sim/cluster/operator.h"
+#include "tests/sim/cluster/rows.h"
+#include "tests/sim/cluster/watch.h"
+#include "tests/world/files.h"
+#include "tests/world/net.h"
+
+#define AFTERMATH_US (2 * MINUTE) /* a daemon may meet the fault of its disk so much later */
+enum { CHUNK_HEADER_BYTES = 4096, ROT_BYTES_MAX = 2 << 20 };
+
+/* ---- processes ---- */
+
+/* The leader more often than the others. */
+static struct daemon *any_daemon(void)
+{
+    if (world_one_in(4))
+        return &watch.leader->daemons[METASERVER];
+    if (world_one_in(3))
+        return &any_client()->daemons[MOUNT];
+    return world_one_in(3) ? &any_metaserver()->daemons[METASERVER]
+                           : &any_server()->daemons[CHUNKSERVER];
+}
+
+static bool hold_down(struct daemon *d, unsigned *counter)
+{
+    world_note("hits program %d of %s", d->program, d->machine->host->name);
+    ++*counter;
+    daemon_settle(d);
+    rows_hold();
+    --*counter;
+    daemon_settle(d);
+    return true;
+}
+
+static bool crash(void)
+{
+    struct daemon *d = any_daemon();
+    return hold_down(d, &d->kills);
+}
+
+static bool stall(void)
+{
+    struct daemon *d = any_daemon();
+    return hold_down(d, &d->pauses);
+}
+
+static bool crash_client(void)
+{
+    struct daemon *d = &any_client()->daemons[MOUNT];
+    return hold_down(d, &d->kills);
+}
+
+/* ---- the network: sets of hosts are masks of their indexes ---- */
+
+#define ALL_HOSTS UINT64_MAX
+
+static uint64_t any_host(void)
+{
+    return 1ull << any_daemon()->machine->host->index;
+}
+
+static void each_path(uint64_t from, uint64_t to,
+                      void (*fn)(const struct host *from, const struct host *to))
+{
+    for (unsigned a = 0; host_at(a); a++)
+        for (unsigned b = 0; host_at(b); b++)
+            if (from >> a & 1 && to >> b & 1)
+                fn(host_at(a), host_at(b));
+}
+
+static bool cut(uint64_t from, uint64_t to, bool is_both_ways)
+{
+    uint64_t existing = 0;
+    for (unsigned i = 0; host_at(i); i++)
+        existing |= 1ull << i;
+    from &= existing;
+    to &= existing;
+    world_note("cuts the hosts %llx from %llx", (unsigned long long)from, (unsigned long long)to);
+    each_path(from, to, net_cut);
+    each_path(to, is_both_ways ? from : 0, net_cut);
+    rows_hold();
+    each_path(from, to, net_mend);
+    each_path(to, is_both_ways ? from : 0, net_mend);
+    return true;
+}
+
+static bool unplug(void)
+{
+    return cut(any_host(), ALL_HOSTS, true);
+}
+
+/* A host hears nothing, and still sends. */
+static bool deaf(void)
+{
+    return cut(ALL_HOSTS, any_host(), false);
+}
+
+static bool broken_path(void)
+{
+    uint64_t from = any_host();
+    from |= any_host();
+    return cut(from, any_host(), world_one_in(2));
+}
+
+static bool partition(void)
+{
+    uint64_t side = world_below(UINT64_MAX);
+    return cut(side, ~side, true);
+}
+
+static bool bad_link(void)
+{
+    struct host *h = any_daemon()->machine->host;
+    unsigned loss_percent = world_one_in(2) ? (unsigned)world_between(1, 30) : 0;
+    uint64_t delay_us = loss_percent > 0 ? 0 : world_between(20 * MS, 600 * MS);
+    world_note("hits %s", h->name);
+    h->loss_percent += loss_percent;
+    h->delay_us += delay_us;
+    rows_hold();
+    h->loss_percent -= loss_percent;
+    h->delay_us -= delay_us;
+    return true;
+}
+
+/* ---- power ---- */
+
+struct outage {
+    struct machine *servers[SERVERS_MAX];
+    unsigned count;
+};
+
+/* `first`, and each other server with this chance. */
+static struct outage cut_power(struct machine *first, unsigned percent)
+{
+    struct outage o = {.count = 0};
+    for (unsigned i = 0; i < site.server_count; i++)
+        if (site.servers[i] == first || world_below(100) < percent) {
+            world_note("%s loses power", site.servers[i]->host->name);
+            machine_cut_power(o.servers[o.count++] = site.servers[i]);
+        }
+    return o;
+}
+
+/* The servers boot in any order, and some take long. */
+static bool return_power(struct outage o)
+{
+    rows_hold();
+    while (o.count > 0) {
+        struct machine **next = &o.servers[world_below(o.count)];
+        machine_return_power(*next);
+        *next = o.servers[--o.count];
+        if (world_one_in(4))
+            rows_hold();
+    }
+    return true;
+}
+
+static bool power_cut(void)
+{
+    return return_power(cut_power(any_server(), world_one_in(3) ? 30 : 0));
+}
+
+static bool blackout(void)
+{
+    return return_power(cut_power(NULL, 100));
+}
+
+/* The next calls to the disks are counted down. The last one waits for the fault. */
+static struct {
+    unsigned calls_left;
+    struct drive *hit;
+    struct list waiter;
+} ambush;
+
+static void count_down(struct drive *drive, const struct disk_call *call)
+{
+    (void)call;
+    if (--ambush.calls_left > 0)
+        return;
+    site.on_disk_call = NULL;
+    ambush.hit = drive;
+    world_wake_all(&ambush.waiter);
+    world_sleep_us(MS);
+}
+
+/* Returns in the middle of some work on a disk. NULL if there was none. */
+static struct drive *await_disk_call(void)
+{
+    if (site.on_disk_call)
+        return NULL;
+    ambush.calls_left = (unsigned)world_between(1, 200);
+    site.on_disk_call = count_down;
+    if (world_wait(&ambush.waiter, world_now_us() + 20 * SECOND))
+        return ambush.hit;
+    site.on_disk_call = NULL;
+    return NULL;
+}
+
+static bool cut_in_call(void)
+{
+    struct drive *drive = await_disk_call();
+    return drive && return_power(cut_power(drive->machine, world_one_in(2) ? 100 : 0));
+}
+
+static bool crash_in_call(void)
+{
+    struct drive *drive = await_disk_call();
+    struct daemon *d =
+        drive ? &drive->machine->daemons[drive->number ? CHUNKSERVER : METASERVER] : NULL;
+    return d && hold_down(d, &d->kills);
+}
+
+/* ---- disks ---- */
+
+static struct drive *any_disk(void)
+{
+    struct drive *drive = world_one_in(3) ? &any_metaserver()->system : any_drive(any_server());
+    world_note("hits disk %u of %s", drive->number, drive->machine->host->name);
+    return drive;
+}
+
+static void expect_exits(struct machine *server, uint64_t for_us)
+{
+    if (server->disk_trouble_us < world_now_us() + for_us)
+        server->disk_trouble_us = world_now_us() + for_us;
+}
+
+/* A target that has failed stays down until the operator restarts its chunkserver. */
+static void restart_chunkserver(struct machine *server)
+{
+    struct daemon *d = &server->daemons[CHUNKSERVER];
+    if (daemon_runs(d) && (strstr(process_output(d->process), " target.failed ") ||
+                           strstr(process_output(d->process), " target.hangs ")))
+        process_signal(d->process, SIGKILL);
+}
+
+/* The bay may hold another disk at the end. */
+static bool trouble(struct drive *drive, struct trouble trouble)
+{
+    struct machine *server = drive->machine;
+    const struct disk *disk = drive->disk;
+    if (drive->trouble.is_active)
+        return false;
+    expect_exits(server, AFTERMATH_US + 2 * MINUTE);
+    drive->trouble = trouble;
+    drive->trouble.is_active = true;
+    rows_hold();
+    if (drive->disk == disk || !drive->disk)
+        drive->trouble = (struct trouble){.is_active = false};
+    world_sleep_us(world_between(SECOND, 10 * SECOND));
+    restart_chunkserver(server);
+    return true;
+}
+
+static bool disk_hangs(void)
+{
+    return trouble(any_disk(), (struct trouble){.hangs = true});
+}
+
+static bool disk_is_slow(void)
+{
+    return trouble(any_disk(), (struct trouble){.slow_us = world_between(10 * MS, 800 * MS)});
+}
+
+static bool disk_errs(void)
+{
+    return trouble(any_disk(), (struct trouble){.error_percent = world_one_in(2) ? 100 : 5});
+}
+
+static bool disk_fills(void)
+{
+    static unsigned full_count;
+    struct drive *drive = any_disk();
+    struct disk *disk = drive->disk;
+    uint64_t taken = disk_free_bytes(disk) - (world_one_in(2) ? 0 : disk_free_bytes(disk) / 1000);
+    disk->foreign_bytes += taken;
+    full_count++;
+    site.short_us = NEVER;
+    bool has_begun = trouble(drive, (struct trouble){.is_active = true});
+    disk->foreign_bytes -= taken < disk->foreign_bytes ? taken : disk->foreign_bytes;
+    if (--full_count == 0 && !site.is_nearly_full)
+        site.short_us = world_now_us();
+    return has_begun;
+}
+
+/* ---- faults that destroy a copy ---- */
+
+struct victim {
+    struct host *host;
+    char path[TEXT_SIZE];
+    unsigned seen;
+};
+
+/* A path is /mnt/dN/cairn/COPIES-SHARD/CHUNK. */
+static void consider(void *arg, const char *path)
+{
+    struct victim *v = arg;
+    const char *below = strstr(path, "/cairn/") + strlen("/cairn/");
+    int64_t size = files_size(v->host, path);
+    if (below[0] >= '2' && below[0] <= '5' && size > CHUNK_HEADER_BYTES && size < ROT_BYTES_MAX &&
+        !files_is_dirty(v->host, path) && world_one_in(++v->seen))
+        (void)snprintf(v->path, sizeof v->path, "%s", path);
+}
+
+/* True if each target of the chunk's shard is in sync, and has this block on its disk. */
+static bool has_equal_copies(const struct victim *v, uint64_t block_at)
+{
+    uint8_t own[BLOCK_SIZE] = {0};
+    const char *below = strstr(v->path, "/cairn/");
+    char *rest, path[TEXT_SIZE];
+    unsigned copies = (unsigned)strtoul(below + strlen("/cairn/"), &rest, 10), own_count = 0;
+    const struct shard *s =
+        shard_table_shard(&watch.table, copies, (uint32_t)strtoul(rest + 1, NULL, 16));
+    (void)files_read(v->host, v->path, block_at, own, sizeof own);
+    for (unsigned i = 0; s && s->move.incoming == 0 && i < copies; i++) {
+        uint8_t its[BLOCK_SIZE] = {0};
+        const struct drive *d = watch_drive_of(shard_table_target(&watch.table, s->slot[i].target));
+        if (!d || s->slot[i].state != SLOT_INSYNC)
+            return false;
+        (void)snprintf(path, sizeof path, "/mnt/d%u%s", d->number, below);
+        if (files_read(d->machine->host, path, block_at, its, sizeof its) == 0 ||
+            files_is_dirty(d->machine->host, path) || memcmp(own, its, sizeof own) != 0)
+            return false;
+        own_count += d->machine->host == v->host && strcmp(path, v->path) == 0;
+    }
+    return own_count == 1;
+}
+
+/* It ends when the byte is right again, or its file is gone. */
+static bool rot(void)
+{
+    struct machine *server = any_server();
+    struct victim v = {.host = server->host};
+    uint8_t bad = 0, found;
+    files_walk(v.host, "/mnt", consider, &v);
+    if (v.seen == 0)
+        return false;
+    uint64_t size = (uint64_t)files_size(v.host, v.path);
+    uint64_t at = world_one_in(2) ? size - 1 - world_below(size - CHUNK_HEADER_BYTES) % BLOCK_SIZE
+                                  : world_between(CHUNK_HEADER_BYTES, size - 1);
+    if (!has_equal_copies(&v, at - at % BLOCK_SIZE) ||
+        !files_flip(v.host, v.path, at, (uint8_t)(1u << world_below(8))))
+        return false;
+    world_note("flips byte %llu of %s on %s", (unsigned long long)at, v.path, v.host->name);
+    site.has_rotted = true;
+    (void)files_read(v.host, v.path, at, &bad, 1);
+    rows_hold();
+    for (unsigned tries = 0; files_read(v.host, v.path, at, &found, 1) == 1 && found == bad &&
+                             (rows_are_storming() || tries++ < 2);) {
+        (void)attempt(GOOD | EXITS(EXIT_NOT_FOUND), "scrub %s", v.host->name);
+        world_sleep_us(20 * SECOND);
+    }
+    return true;
+}
+
+/* Other faults may leave the dead one as the last in sync. It has missed no write, however: none
+ * was acknowledged after its death. So giving it up loses nothing. */
+static void bury(const char *what, const char *name)
+{
+    const unsigned good = GOOD | EXITS(EXIT_NOT_FOUND);
+    rows_hold();
+    if (world_one_in(3) || !attempt(good, "%s drain %s --yes --wait", what, name) ||
+        !attempt(good, "%s remove %s", what, name))
+        insist(good, "%s forget %s --data-loss --yes", what, name);
+}
+
+static bool disk_dies(void)
+{
+    char name[TEXT_SIZE];
+    struct machine *server = any_server();
+    struct drive *drive = any_drive(server);
+    if (!watch_can_spare(server, drive))
+        return false;
+    (void)snprintf(name, sizeof name, "%s.%u", server->host->name, drive->number);
+    world_note("%s dies", name);
+    expect_exits(server, AFTERMATH_US + 2 * MINUTE);
+    drive->is_dead = true;
+    rows_hold();
+    site_drop_drive(drive);
+    if (drive_count(server) == 0 || world_one_in(2))
+        (void)site_add_drive(server);
+    bury("target", name);
+    return true;
+}
+
+static bool server_dies(void)
+{
+    struct machine *server = any_server();
+    if (!watch_can_spare(server, NULL) || (server->meta_id != 0 && metaserver_count() < 3) ||
+        !site_may_add_server(1))
+        return false;
+    world_note("%s dies", server->host->name);
+    site_drop_server(server);
+    rows_hold();
+    if (site.server_count < site_servers_needed() || world_one_in(2))
+        (void)site_add_server((unsigned)world_between(1, DRIVES_MAX));
+    if (server->meta_id != 0)
+        remove_metaserver(server);
+    add_metaservers(site.meta_count);
+    bury("server", server->host->name);
+    return true;
+}
+
+/* ---- clocks ---- */
+
+static bool days_pass(void)
+{
+    int64_t jump_us =
+        (int64_t)(world_one_in(2) ? world_between(HOUR, DAY) : world_between(DAY, 40 * DAY));
+    for (unsigned i = 0; host_at(i); i++)
+        host_at(i)->wall_offset_us += jump_us;
+    site.wall_jump_us = world_now_us();
+    return true;
+}
+
+static bool wrong_clock(void)
+{
+    struct host *h = any_daemon()->machine->host;
+    int64_t error_us = (int64_t)world_below(6 * DAY) - (int64_t)(3 * DAY);
+    h->wall_offset_us += error_us;
+    site.wall_jump_us = world_now_us() + 2 * MINUTE; /* for as long as it may last */
+    rows_hold();
+    h->wall_offset_us -= error_us;
+    return true;
+}
+
+const struct row faults[] = {
+    ROW(crash, 4, 0),
+    ROW(stall, 4, 0),
+    ROW(crash_client, 1, 0),
+    ROW(crash_in_call, 2, 0),
+    ROW(unplug, 2, 0),
+    ROW(deaf, 2, 0),
+    ROW(broken_path, 2, 0),
+    ROW(partition, 2, 0),
+    ROW(bad_link, 2, 0),
+    ROW(power_cut, 3, 0),
+    ROW(blackout, 3, 0),
+    ROW(cut_in_call, 3, 0),
+    ROW(disk_hangs, 1, 0),
+    ROW(disk_is_slow, 1, 0),
+    ROW(disk_errs, 1, 0),
+    ROW(disk_fills, 2, 0),
+    ROW(rot, 2, CLAIM_REDUNDANCY),
+    ROW(disk_dies, 1, CLAIM_REDUNDANCY | CLAIM_LAYOUT),
+    ROW(server_dies, 1, CLAIM_REDUNDANCY | CLAIM_LAYOUT | CLAIM_MEMBERS),
+    ROW(days_pass, 1, 0),
+    ROW(wrong_clock, 1, 0),
+    {NULL, NULL, 0, 0},
+};

@@ -1,0 +1,44 @@
+# sim-cluster: the whole cluster in the world (docs/internals/world.md).
+EXTRA_PROGRAMS += %D%/metaserver.img
+%C%_metaserver_img_SOURCES = $(metaserver_cairn_metaserver_SOURCES) %D%/metaserver_probe.c %D%/probe.h
+%C%_metaserver_img_LDADD = $(metaserver_cairn_metaserver_LDADD)
+%C%_metaserver_img_LINK = $(IMAGE_LINK) --wrap=fs_apply
+EXTRA_%C%_metaserver_img_DEPENDENCIES = $(IMAGE_TOOLS)
+
+EXTRA_PROGRAMS += %D%/mount.img
+%C%_mount_img_SOURCES = %D%/mount_main.c %D%/call.h
+%C%_mount_img_LDADD = $(CLIENT_LIBS)
+%C%_mount_img_LINK = $(IMAGE_LINK)
+EXTRA_%C%_mount_img_DEPENDENCIES = $(IMAGE_TOOLS)
+
+check_PROGRAMS += tests/sim/sim-cluster
+tests_sim_sim_cluster_SOURCES = \
+    %D%/actions.c \
+    %D%/counts.c %D%/counts.h %D%/counts.tbl \
+    %D%/daemon.c \
+    %D%/disasters.c \
+    %D%/faults.c \
+    %D%/main.c \
+    %D%/model.c %D%/model.h \
+    %D%/mount.c %D%/mount.h \
+    %D%/operator.c %D%/operator.h \
+    %D%/reading.c %D%/reading.h \
+    %D%/rows.c %D%/rows.h \
+    %D%/site.c %D%/site.h \
+    %D%/story.c %D%/story.h \
+    %D%/verdict.c %D%/verdict.h \
+    %D%/watch.c %D%/watch.h \
+    %D%/workload.c %D%/workload.h \
+    %D%/workload_data.c \
+    %D%/workload_names.c \
+    %D%/workload_trees.c \
+    %D%/writing.c %D%/writing.h
+# Each image once for each process that may run at a time.
+three_metaservers = %D%/metaserver.img %D%/metaserver.img %D%/metaserver.img
+three_chunkservers = tests/world/chunkserver.img tests/world/chunkserver.img tests/world/chunkserver.img
+tests_sim_sim_cluster_LDADD = \
+    $(three_metaservers) $(three_metaservers) \
+    $(three_chunkservers) $(three_chunkservers) $(three_chunkservers) \
+    %D%/mount.img %D%/mount.img %D%/mount.img \
+    tests/world/cairn.img tests/world/cairn.img tests/world/cairn.img tests/world/cairn.img \
+    $(HISTORY_LIBS) common/ring/libring.a common/wire/libwire.a $(WORLD_LIBS)

@@ -1,0 +1,15 @@
+/* In the image of the metaserver: shows each applied entry to watch.c. */
+#include "common/base/check.h"
+#include "tests/sim/cluster/probe.h"
+
+__typeof__(fs_apply) __real_fs_apply, __wrap_fs_apply;
+
+int __wrap_fs_apply(struct fs *fs, uint64_t index, uint64_t term, struct slice envelope,
+                    struct fs_result *ret)
+{
+    struct fs_command command;
+    int status = __real_fs_apply(fs, index, term, envelope, ret);
+    if (status == 0 && fs_command_decode(envelope, &command) == 0)
+        probe_applied(index, &command, ret, fs_shard_table(fs));
+    return status;
+}

@@ -1,0 +1,154 @@
+#include "config.h"
+#include "tests/sim/cluster/mount.h"
+
+#include <inttypes.h>
+
+#include "common/base/check.h"
+#include "common/base/map.h"
+#include "tests/sim/cluster/probe.h"
+#include "tests/sim/cluster/watch.h"
+
+/* P6. A call has a minute, and its process may be paused several times meanwhile. */
+#define HANG_US (10 * MINUTE)
+
+static struct mount {
+    bool is_up;
+    unsigned life;
+    uint64_t session, lost_us;
+    struct list waiting, running; /* calls */
+    struct list receiver;
+    struct map dropped; /* inode -> time */
+} mounts[HOSTS_MAX];
+
+static struct mount *mount_of(const struct host *h)
+{
+    struct mount *m = &mounts[h->index];
+    if (!m->waiting.next) {
+        list_init(&m->waiting);
+        list_init(&m->running);
+    }
+    return m;
+}
+
+static struct mount *own_mount(void)
+{
+    return mount_of(process_host(process_self()));
+}
+
+/* ---- for workloads ---- */
+
+const char *mount_call_name(const struct call *call)
+{
+#define X(name) #name,
+    static const char *const names[] = {CALL_KINDS(X)};
+    return names[call->kind];
+}
+
+int mount_call(struct machine *client, struct call *call)
+{
+    struct mount *m = mount_of(client->host);
+    uint64_t begun_us = world_now_us();
+    if (!m->is_up || (call->handle.of_client && call->handle.life != m->life) ||
+        (call->source.of_client && call->source.life != m->life))
+        return call->status = -ERR_CANCELLED;
+    call->handle.life = m->life;
+    call->is_done = false;
+    list_append(&m->waiting, &call->node);
+    world_wake_one(&m->receiver);
+    while (!call->is_done)
+        if (!world_wait(&call->waiter, begun_us + HANG_US))
+            world_fail("a %s on %s hangs", mount_call_name(call), client->host->name);
+    world_note("%s: %s %s inode=%" PRIx64 " offset=%" PRIu64 " size=%" PRIu64
+               " flags=%x -> %s %" PRIx64 " after %" PRIu64 " us",
+               client->host->name, mount_call_name(call), call->name ? call->name : "", call->inode,
+               call->kind == CALL_append ? call->append.offset : call->offset, call->size,
+               call->flags, call->status ? err_name(call->status) : "ok", call->attr.inode,
+               world_now_us() - begun_us);
+    if (call->kind == CALL_fsync && call->status != 0 && call->status != -ERR_TIMEOUT &&
+        mount_dropped_us(client, call->inode) == NEVER)
+        (void)map_put(&m->dropped, call->inode, (void *)(uintptr_t)world_now_us());
+    return call->status;
+}
+
+bool mount_is_up(const struct machine *client)
+{
+    return mount_of(client->host)->is_up;
+}
+
+unsigned mount_life(const struct machine *client)
+{
+    return mount_of(client->host)->life;
+}
+
+/* The leader ends a session before its mount hears of that. */
+bool mount_has_lost_since(const struct machine *client, uint64_t since_us)
+{
+    const struct mount *m = mount_of(client->host);
+    return m->lost_us >= since_us || watch_is_session_lost(m->session);
+}
+
+uint64_t mount_dropped_us(const struct machine *client, uint64_t inode)
+{
+    return (uintptr_t)map_get(&mount_of(client->host)->dropped, inode);
+}
+
+void mount_on_end(struct machine *client)
+{
+    struct mount *m = mount_of(client->host);
+    LIST_EACH_OF(struct call, call, &m->waiting, node)
+        probe_call_done(call, -ERR_CANCELLED);
+    LIST_EACH_OF(struct call, call, &m->running, node)
+        probe_call_done(call, -ERR_CANCELLED);
+    MAP_EACH(entry, &m->dropped)
+        if ((uintptr_t)entry->value == NEVER)
+            entry->value = (void *)(uintptr_t)world_now_us();
+    m->is_up = false;
+    m->life++;
+    m->session = 0;
+    m->lost_us = world_now_us();
+}
+
+/* ---- for the image ---- */
+
+struct call *probe_next_call(void)
+{
+    struct mount *m = own_mount();
+    m->is_up = true;
+    while (list_empty(&m->waiting))
+        (void)world_wait(&m->receiver, NEVER);
+    struct call *call = CONTAINER_OF(m->waiting.next, struct call, node);
+    list_remove(&call->node);
+    list_append(&m->running, &call->node);
+    return call;
+}
+
+void probe_call_done(struct call *call, int status)
+{
+    CHECK(!call->is_done);
+    list_remove(&call->node);
+    call->status = status;
+    call->is_done = true;
+    world_wake_one(&call->waiter);
+}
+
+void probe_session(uint64_t session)
+{
+    struct mount *m = own_mount();
+    if (m->session != 0 && session != m->session)
+        m->lost_us = world_now_us();
+    m->session = session;
+}
+
+void probe_news(const struct client_news *news)
+{
+    struct mount *m = own_mount();
+    if (news->event == CLIENT_SESSION_LOST || news->event == CLIENT_CHANGES_LOST) {
+        world_note("the session is lost, with %" PRIu64 " changes", news->count);
+        if (site.is_calm)
+            world_fail("a mount has lost its session without a fault");
+        m->lost_us = world_now_us();
+    } else if (news->event == CLIENT_DATA_DROPPED) {
+        world_note("data of %" PRIx64 " is dropped: %s", news->inode, err_name(news->status));
+        (void)map_put(&m->dropped, news->inode, (void *)(uintptr_t)NEVER);
+    }
+}

@@ -1,0 +1,26 @@
+/* The mounts, as programs see them. A workload is a thread of the test, so it outlives a mount that
+ * is killed: its call fails, as a program's does. */
+#ifndef CAIRN_TESTS_SIM_CLUSTER_MOUNT_H
+#define CAIRN_TESTS_SIM_CLUSTER_MOUNT_H
+
+#include "tests/sim/cluster/call.h"
+#include "tests/sim/cluster/site.h"
+
+/* Makes the call, waits, and returns its status. -ERR_CANCELLED: the mount was not there, or has
+ * ended meanwhile. A call that hangs fails the seed. */
+int mount_call(struct machine *client, struct call *call);
+const char *mount_call_name(const struct call *call);
+
+bool mount_is_up(const struct machine *client);
+/* Rises with each process of the mount. */
+unsigned mount_life(const struct machine *client);
+/* True if the mount has lost a session, or its process, at that time or later. */
+bool mount_has_lost_since(const struct machine *client, uint64_t since_us);
+/* Until when the mount may have dropped data of this file; 0 = never. It logs only the first drop,
+ * so the answer is NEVER until an fsync has reported that. */
+uint64_t mount_dropped_us(const struct machine *client, uint64_t inode);
+
+/* For daemon.c: the mount's process has ended. */
+void mount_on_end(struct machine *client);
+
+#endif

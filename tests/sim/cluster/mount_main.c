@@ -1,0 +1,247 @@
+/* The image "mount": the real client, without FUSE. It takes leases and delegations as a mount
+ * does. It has no page cache, so each invalidation is done at once. */
+#include <pthread.h>
+#include <stdio.h>
+#include <sys/stat.h>
+
+#include "client/api/page_cache.h"
+#include "common/base/xalloc.h"
+#include "tests/sim/cluster/call.h"
+#include "tests/sim/cluster/probe.h"
+
+enum { LISTING_BYTES = 64 << 10 };
+
+static struct loop *loop;
+static struct client *client;
+static uint64_t losses_told;
+static bool is_ending;
+static int exit_status;
+
+/* ---- replies ---- */
+
+static void on_done(void *arg, int status)
+{
+    if (!is_ending)
+        probe_session(client_session(client));
+    probe_call_done(arg, status);
+}
+
+static void on_attr(void *arg, int status, const struct wire_attr *attr)
+{
+    if (status == 0)
+        ((struct call *)arg)->attr = *attr;
+    on_done(arg, status);
+}
+
+static void on_opened(void *arg, int status, const struct client_opened *opened)
+{
+    if (status == 0)
+        ((struct call *)arg)->handle.of_client = opened->handle;
+    on_attr(arg, status, status == 0 ? &opened->attr : NULL);
+}
+
+static void on_listed(void *arg, int status, const struct client_dirent *entries, unsigned count,
+                      bool is_end)
+{
+    struct call *call = arg;
+    for (unsigned i = 0; status == 0 && i < count; i++) {
+        call->offset = entries[i].cookie;
+        call->each(call->arg, &entries[i]);
+    }
+    call->is_end = is_end;
+    on_done(call, status);
+}
+
+static void on_synced(void *arg, int status)
+{
+    bool has_lost = !is_ending && client_has_lost(client, &losses_told);
+    on_done(arg, status == 0 && has_lost ? -ERR_IO : status);
+}
+
+static void on_read(void *arg, int status, const struct slice *pieces, unsigned count, size_t size)
+{
+    struct call *call = arg;
+    for (size_t i = 0, at = 0; status == 0 && i < count; at += pieces[i++].size)
+        memcpy(call->data + at, pieces[i].data, pieces[i].size);
+    call->size = size;
+    on_done(call, status);
+}
+
+static void on_cloned(void *arg, int status, uint64_t size)
+{
+    ((struct call *)arg)->size = size;
+    on_done(arg, status);
+}
+
+/* ---- calls ---- */
+
+static struct buf *block_of(const struct call *call)
+{
+    struct buf *block = buf_create(call->size);
+    memcpy(block->data, call->data, call->size);
+    return block;
+}
+
+static void start_on_file(struct call *call, const struct client_caller *who)
+{
+    struct client_handle *h = call->handle.of_client;
+    struct client_lock lock = {
+        .kind = LOCK_FCNTL, .type = call->flags, .owner = call->tag, .last = LOCK_END};
+    switch (call->kind) {
+    case CALL_read:
+        return client_read_direct(h, call->offset, call->size, on_read, call);
+    case CALL_write:
+        return client_write_direct(h, call->offset, block_of(call), 0, call->size, on_done, call);
+    case CALL_append:
+        call->append.is_direct = true;
+        return client_append(h, &call->append, block_of(call), 0, call->size, on_done, call);
+    case CALL_truncate:
+        return client_truncate(h, who, call->offset, on_attr, call);
+    case CALL_allocate:
+        return client_fallocate(h, who, call->flags, call->offset, call->size, on_done, call);
+    case CALL_clone:
+        return client_clone(call->source.of_client, h, who, call->offset, call->size, NULL,
+                            on_cloned, call);
+    case CALL_flush:
+        return client_flush(h, on_done, call);
+    case CALL_fsync:
+        return (call->flags ? client_fdatasync : client_fsync)(h, on_done, call);
+    case CALL_lock:
+        return client_lock(h, &lock, false, on_done, call);
+    case CALL_release:
+        client_release(h);
+        return on_done(call, 0);
+    default:
+        UNREACHABLE("call %d", call->kind);
+    }
+}
+
+static void start(void *arg)
+{
+    struct call *call = arg;
+    struct client *c = client;
+    const struct client_caller who = {.gid = call->tag, .removal.id = call->tag};
+    struct slice name = slice_str(call->name ? call->name : "");
+    if (is_ending)
+        return; /* the end of the process fails the call */
+    switch (call->kind) {
+    case CALL_lookup:
+        return client_lookup(c, &who, call->inode, name, on_attr, call);
+    case CALL_getattr:
+        return client_getattr(c, &who, call->inode, on_attr, call);
+    case CALL_setattr:
+        return client_setattr(c, &who, call->inode, NULL, &call->set, on_attr, call);
+    case CALL_mknod:
+        return client_mknod(c, &who, call->inode, name, S_IFREG | 0644, 0, on_attr, call);
+    case CALL_mkdir:
+        return client_mkdir(c, &who, call->inode, name, 0755, on_attr, call);
+    case CALL_link:
+        return client_link(c, &who, call->other, call->inode, name, on_attr, call);
+    case CALL_unlink:
+        return client_unlink(c, &who, call->inode, name, on_attr, call);
+    case CALL_rmdir:
+        return client_rmdir(c, &who, call->inode, name, on_attr, call);
+    case CALL_rename:
+        return client_rename(c, &who, call->inode, name, call->other, slice_str(call->other_name),
+                             call->flags, on_attr, call);
+    case CALL_list:
+        return client_readdir(c, &who, call->inode, call->offset, LISTING_BYTES, on_listed, call);
+    case CALL_sync:
+        return client_write_out(c, false, on_synced, call);
+    case CALL_create:
+        return client_create_file(c, &who, call->inode, name, 0644, call->flags, on_opened, call);
+    case CALL_open:
+        return client_open(c, &who, call->inode, call->flags, on_opened, call);
+    default:
+        return start_on_file(call, &who);
+    }
+}
+
+/* This thread stands for the kernel. */
+static void *receive_calls(void *arg)
+{
+    for (;;)
+        loop_post(loop, start, probe_next_call());
+    return arg;
+}
+
+/* ---- life ---- */
+
+static void on_closed(void *arg, int status)
+{
+    (void)arg, (void)status;
+    loop_stop(loop);
+}
+
+static void end(void *arg)
+{
+    if (client && !is_ending) {
+        is_ending = true;
+        client_close(client, on_closed, arg);
+    }
+}
+
+static void on_signal(void *arg, int signal_number)
+{
+    (void)signal_number;
+    if (!client)
+        exit(0);
+    end(arg);
+}
+
+static void on_over(void *arg, int status, const char *why)
+{
+    (void)printf("over: %s: %s\n", err_name(status), why);
+    exit_status = 1;
+    loop_post(loop, end, arg);
+}
+
+static void invalidated(void *inode)
+{
+    if (!is_ending)
+        client_invalidated(client, (uintptr_t)inode);
+}
+
+static void on_inval(void *arg, uint64_t inode, const struct deleg_range *ranges, unsigned count)
+{
+    (void)arg, (void)ranges, (void)count;
+    if (is_ending)
+        client_invalidated(client, inode);
+    else
+        loop_post(loop, invalidated, (void *)(uintptr_t)inode);
+}
+
+static void on_news(void *arg, const struct client_news *news)
+{
+    (void)arg;
+    probe_news(news);
+}
+
+static void on_ready(void *arg, int status, struct client *take_client, const char *why)
+{
+    pthread_t thread;
+    if (status != 0) {
+        (void)printf("cannot mount: %s\n", why);
+        exit_status = 1;
+        loop_stop(loop);
+        return;
+    }
+    client = take_client;
+    losses_told = client_losses_told(client);
+    client_on_inval(client, on_inval, arg);
+    client_on_news(client, on_news, arg);
+    client_on_over(client, on_over, arg);
+    probe_session(client_session(client));
+    CHECK(pthread_create(&thread, NULL, receive_calls, arg) == 0);
+}
+
+int main(int argc, char **argv)
+{
+    (void)argc, (void)argv;
+    loop = loop_create();
+    loop_watch_signals(loop, on_signal, NULL);
+    client_create(loop, &(struct client_options){.cluster = CLIENT_DIR_DEFAULT, .mount = "/mnt"},
+                  on_ready, NULL);
+    loop_run(loop);
+    return exit_status;
+}

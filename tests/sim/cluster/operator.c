@@ -1,0 +1,126 @@
+#include "config.h"
+#include "tests/sim/cluster/operator.h"
+
+#include <stdarg.h>
+#include <stdio.h>
+
+#include "common/base/xalloc.h"
+#include "tests/sim/cluster/counts.h"
+#include "tests/sim/cluster/rows.h"
+#include "tests/world/files.h"
+
+#define PATIENCE_US (30 * MINUTE)
+#define COMMAND_US  (3 * MINUTE)
+enum { REASON_SIZE = 1500 };
+
+#define FORMAT(text, format)                              \
+    do {                                                  \
+        va_list args;                                     \
+        va_start(args, format);                           \
+        (void)vsnprintf(text, sizeof text, format, args); \
+        va_end(args);                                     \
+    } while (0)
+
+void be_patient(uint64_t begun_us, const char *format, ...)
+{
+    char why[REASON_SIZE];
+    uint64_t now_us = world_now_us(), waited_us = now_us - begun_us;
+    FORMAT(why, format);
+    if (!rows_are_storming() && now_us - rows_quiet_since_us() > PATIENCE_US &&
+        waited_us > PATIENCE_US)
+        world_fail("%s", why);
+    world_sleep_us(SECOND + (waited_us < 2 * MINUTE ? waited_us / 8 : 15 * SECOND));
+}
+
+static bool is_among(int status, unsigned good)
+{
+    return status < 32 && good & EXITS(status);
+}
+
+bool attempt(unsigned good, const char *format, ...)
+{
+    char words[TEXT_SIZE];
+    bool was_calm = site.is_calm;
+    FORMAT(words, format);
+    struct outcome o = run_on(site.admin, COMMAND_US, "cairn %s", words);
+    if (!is_among(o.status, good))
+        excuse(was_calm || o.status == EXIT_USAGE ? NO_DOUBT : EXCUSE_failed_command,
+               "cairn %s ends with %d: %s", words, o.status, o.text);
+    return is_among(o.status, good);
+}
+
+void insist(unsigned good, const char *format, ...)
+{
+    char words[TEXT_SIZE];
+    FORMAT(words, format);
+    for (uint64_t begun_us = world_now_us();;) {
+        struct outcome o = run_on(site.admin, COMMAND_US, "cairn %s", words);
+        if (is_among(o.status, good))
+            return;
+        CHECK(o.status != EXIT_USAGE);
+        be_patient(begun_us, "cairn %s keeps ending with %d: %s", words, o.status, o.text);
+    }
+}
+
+json_t *ask(const char *format, ...)
+{
+    char words[TEXT_SIZE];
+    FORMAT(words, format);
+    for (uint64_t begun_us = world_now_us();;) {
+        struct outcome o = run_on(site.admin, COMMAND_US, "cairn %s -o json", words);
+        json_t *answer = json_loads(o.text + strcspn(o.text, "[{"), JSON_DISABLE_EOF_CHECK, NULL);
+        if (answer && !json_object_get(answer, "error"))
+            return answer;
+        json_decref(answer);
+        be_patient(begun_us, "cairn %s gives no answer: %s", words, o.text);
+    }
+}
+
+uint64_t number_of(const json_t *object, const char *key)
+{
+    if (!json_is_integer(json_object_get(object, key)))
+        world_fail("an answer has no number \"%s\": %s", key, json_dumps(object, 0));
+    return (uint64_t)json_integer_value(json_object_get(object, key));
+}
+
+bool is_running_job(const json_t *job)
+{
+    const char *state = json_string_value(json_object_get(job, "state"));
+    return strcmp(state, "running") == 0 || strcmp(state, "paused") == 0;
+}
+
+/* ---- metaservers ---- */
+
+bool check_metadata(void)
+{
+    struct outcome o = run_on(site.admin, COMMAND_US, "cairn fsck");
+    if (o.status != EXIT_GOOD)
+        excuse(strstr(o.text, "finding") ? NO_DOUBT : EXCUSE_failed_command, "fsck: %s", o.text);
+    return o.status == EXIT_GOOD;
+}
+
+void add_metaservers(unsigned wanted)
+{
+    while (metaserver_count() < wanted && metaserver_count() < site.server_count) {
+        struct machine *server = any_server();
+        if (server->meta_id != 0)
+            continue;
+        server->meta_id = ++site.last_meta_id;
+        server->founds = false;
+        site_write_metaservers();
+        daemon_start(&server->daemons[METASERVER]);
+        insist(GOOD, "meta add %u=%s:%u", server->meta_id, server->host->address, META_PORT);
+    }
+}
+
+void remove_metaserver(struct machine *server)
+{
+    char path[TEXT_SIZE];
+    (void)snprintf(path, sizeof path, "/var/lib/cairn/m%u", server->meta_id);
+    insist(GOOD | EXITS(EXIT_NOT_FOUND), "meta remove m%u", server->meta_id);
+    world_sleep_us(10 * SECOND); /* as the guide says: programs learn the new list from it */
+    daemon_stop(&server->daemons[METASERVER]);
+    files_remove(server->host, path);
+    server->meta_id = 0;
+    site_write_metaservers();
+}

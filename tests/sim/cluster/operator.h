@@ -1,0 +1,38 @@
+/* What the operator does in several rows, as docs/guide/operations.md tells it. */
+#ifndef CAIRN_TESTS_SIM_CLUSTER_OPERATOR_H
+#define CAIRN_TESTS_SIM_CLUSTER_OPERATOR_H
+
+#include <jansson.h>
+
+#include "tests/sim/cluster/site.h"
+#include "tools/cli/command.h" /* the exit statuses */
+
+/* A set of exit statuses. */
+#define EXITS(status) (1u << (status))
+#define GOOD          EXITS(EXIT_GOOD)
+
+/* One step of a loop that waits since `begun_us`: sleeps some seconds. Fails the seed with this
+ * text if the loop has lasted half an hour after the faults. */
+__attribute__((format(printf, 2, 3))) void be_patient(uint64_t begun_us, const char *format, ...);
+
+/* Runs `cairn` once, and returns whether its status is in `good`. If not, that is excused during
+ * the faults, and fails the seed after them. */
+__attribute__((format(printf, 2, 3))) bool attempt(unsigned good, const char *format, ...);
+/* Runs `cairn` until its status is in `good`, with patience. */
+__attribute__((format(printf, 2, 3))) void insist(unsigned good, const char *format, ...);
+/* Runs `cairn ... -o json` until it gives an answer. The caller owns that. */
+__attribute__((format(printf, 1, 2))) json_t *ask(const char *format, ...);
+/* A member of an object; the seed fails if it is no number. */
+uint64_t number_of(const json_t *object, const char *key);
+
+/* Of a row of `cairn job ls`. */
+bool is_running_job(const json_t *job);
+
+/* Runs `cairn fsck`, and returns whether it could. A finding fails the seed. */
+bool check_metadata(void);
+/* Adds metaservers on servers that have none, until there are so many. */
+void add_metaservers(unsigned wanted);
+/* Removes a metaserver from the cluster, and stops it. */
+void remove_metaserver(struct machine *server);
+
+#endif

@@ -1,0 +1,26 @@
+/* What the images of sim-cluster call outside of themselves. image.sh lets names with "probe_"
+ * pass. No memory changes its owner here: each side has its own heap. */
+#ifndef CAIRN_TESTS_SIM_CLUSTER_PROBE_H
+#define CAIRN_TESTS_SIM_CLUSTER_PROBE_H
+
+#include "client/api/client.h"
+#include "metaserver/fs/fs.h"
+
+struct call;
+
+/* ---- from metaserver_probe.c to watch.c ---- */
+
+/* A metaserver has applied an entry. All arguments are borrowed. */
+void probe_applied(uint64_t index, const struct fs_command *command, const struct fs_result *result,
+                   const struct shard_table *table);
+
+/* ---- from mount_main.c to mount.c ---- */
+
+/* Waits for the next call of a workload. It stays valid until probe_call_done. */
+struct call *probe_next_call(void);
+void probe_call_done(struct call *call, int status);
+/* The client has this session now; 0 while it has none. */
+void probe_session(uint64_t session);
+void probe_news(const struct client_news *news);
+
+#endif

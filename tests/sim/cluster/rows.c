@@ -1,0 +1,149 @@
+#include "config.h"
+#include "tests/sim/cluster/rows.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/base/map.h"
+#include "tests/sim/cluster/counts.h"
+#include "tests/sim/cluster/workload.h"
+
+enum { LANES = 2, TRIES_MAX = 8 }; /* so many faults, and so many actions, may overlap */
+
+static const struct row *const tables[] = {faults, actions, disasters};
+
+static struct {
+    struct map on; /* by the address of the row */
+    unsigned claims, lane_count;
+    bool is_storming;
+    uint64_t quiet_since_us;
+    uint64_t gap_us; /* the longest pause of a lane */
+    struct list sleepers, ended;
+} rows;
+
+/* ---- which rows are on ---- */
+
+static size_t listed_size(const char *variable, const char *name)
+{
+    return is_listed(variable, name) ? strlen(name) + 1 : 0;
+}
+
+static void check_names(const char *variable)
+{
+    const char *list = getenv(variable);
+    size_t known_size = 0;
+    for (size_t t = 0; t < sizeof tables / sizeof tables[0]; t++)
+        for (const struct row *row = tables[t]; row->name; row++)
+            known_size += listed_size(variable, row->name);
+    for (const struct workload *const *w = workloads; *w; w++)
+        known_size += listed_size(variable, (*w)->name);
+    if (list && *list && known_size != strlen(list) + 1) {
+        (void)fprintf(stderr, "%s=%s: there is no such row\n", variable, list);
+        exit(2);
+    }
+}
+
+void rows_check_names(void)
+{
+    check_names("ONLY");
+    check_names("OFF");
+}
+
+bool rows_draw_is_on(const char *name)
+{
+    bool is_drawn = world_one_in(2);
+    return !is_listed("OFF", name) && (getenv("ONLY") ? is_listed("ONLY", name) : is_drawn);
+}
+
+void rows_draw(void)
+{
+    map_init(&rows.on, 0);
+    for (size_t t = 0; t < sizeof tables / sizeof tables[0]; t++)
+        for (const struct row *row = tables[t]; row->name; row++)
+            if (rows_draw_is_on(row->name))
+                (void)map_put(&rows.on, (uintptr_t)row, &rows);
+    rows.gap_us = world_between(10, 60) * SECOND;
+}
+
+/* ---- the lottery ---- */
+
+static const struct row *pick(const struct row *table)
+{
+    const struct row *picked = NULL;
+    uint64_t total = 0;
+    for (const struct row *row = table; row->name; row++)
+        if (map_get(&rows.on, (uintptr_t)row) && !(row->claims & rows.claims) &&
+            world_below(total += row->weight) < row->weight)
+            picked = row;
+    return picked;
+}
+
+bool rows_has_any(const struct row *table)
+{
+    return pick(table) != NULL;
+}
+
+bool rows_play_one(const struct row *table)
+{
+    const struct row *row;
+    for (unsigned tries = 0; tries < TRIES_MAX && (row = pick(table)) != NULL; tries++) {
+        rows.claims |= row->claims;
+        world_note("ROW %s", row->name);
+        bool has_played = row->play();
+        world_note("ROW %s %s", row->name, has_played ? "has ended" : "could not begin");
+        rows.claims &= ~row->claims;
+        if (has_played) {
+            count_row(row->name);
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Ends early when the storm does. */
+static void nap(uint64_t duration_us)
+{
+    if (rows.is_storming)
+        (void)world_wait(&rows.sleepers, world_now_us() + duration_us);
+}
+
+static void run_lane(void *table)
+{
+    while (nap(world_below(rows.gap_us)), rows.is_storming)
+        (void)rows_play_one(table);
+    rows.lane_count--;
+    world_wake_all(&rows.ended);
+}
+
+void rows_begin(bool has_faults)
+{
+    rows.is_storming = true;
+    for (unsigned i = 0; i < (has_faults ? 2 : 1) * LANES; i++, rows.lane_count++)
+        world_spawn(run_lane, (void *)(uintptr_t)(i < LANES ? actions : faults));
+}
+
+void rows_end(void)
+{
+    rows.is_storming = false;
+    rows.quiet_since_us = world_now_us();
+    world_wake_all(&rows.sleepers);
+    site_make_room();
+    while (rows.lane_count > 0)
+        (void)world_wait(&rows.ended, NEVER);
+}
+
+bool rows_are_storming(void)
+{
+    return rows.is_storming;
+}
+
+uint64_t rows_quiet_since_us(void)
+{
+    return rows.quiet_since_us;
+}
+
+void rows_hold(void)
+{
+    nap(world_below(world_one_in(3) ? 2 * SECOND : world_one_in(5) ? 80 * SECOND : 15 * SECOND));
+}

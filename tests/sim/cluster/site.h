@@ -1,0 +1,131 @@
+/* The site: servers with their disks and daemons, clients, and the operator's host. The seed draws
+ * its shape. Like systemd, it starts each daemon that should run. */
+#ifndef CAIRN_TESTS_SIM_CLUSTER_SITE_H
+#define CAIRN_TESTS_SIM_CLUSTER_SITE_H
+
+#include "tests/world/process.h"
+
+#define MIB ((uint64_t)1 << 20)
+#define GIB ((uint64_t)1 << 30)
+enum {
+    SERVERS_MAX = 8, /* at a time */
+    DRIVES_MAX = 4,  /* of one server, at a time */
+    CLIENTS_MAX = 3,
+    META_PORT = 7001,
+    TEXT_SIZE = 256,
+};
+
+enum program { METASERVER, CHUNKSERVER, MOUNT, PROGRAMS };
+
+struct daemon {
+    struct machine *machine;
+    enum program program;
+    struct process *process; /* the last one, which may have ended; or NULL */
+    bool is_wanted;          /* by the operator */
+    /* Faults count themselves here, so that they may overlap. Then they call daemon_settle. */
+    unsigned kills, pauses;
+    bool may_exit; /* its next end is no finding */
+    struct world_timer restart;
+};
+
+/* A passing fault of a disk. */
+struct trouble {
+    bool is_active, hangs;
+    unsigned error_percent; /* of its changes and flushes */
+    uint64_t slow_us;
+};
+
+struct drive {
+    struct machine *machine;
+    struct disk *disk; /* NULL: this bay is empty */
+    unsigned number;   /* of its target; 0 for the system disk */
+    struct trouble trouble;
+    bool is_dead;
+};
+
+struct machine {
+    struct host *host;
+    struct daemon daemons[PROGRAMS];
+    struct drive system, drives[DRIVES_MAX];
+    unsigned last_drive_number;
+    unsigned meta_id;         /* 0: it has no metaserver */
+    bool founds;              /* its metaserver is one of the first, or was restored */
+    unsigned outages;         /* faults that keep its power off */
+    uint64_t disk_trouble_us; /* until then a daemon may exit because of a disk */
+};
+
+extern struct site {
+    struct machine *servers[SERVERS_MAX], *clients[CLIENTS_MAX];
+    unsigned server_count, client_count;
+    struct host *admin;    /* the operator's; no fault stops it */
+    unsigned replicas;     /* of the cluster */
+    unsigned replicas_max; /* that a directory was ever given */
+    unsigned meta_count;   /* that the operator wants */
+    unsigned last_meta_id;
+    bool is_nearly_full, has_rotted, has_lost_disks;
+    bool is_calm;          /* the faults are over and the cluster has healed: nothing may fail */
+    uint64_t short_us;     /* when a disk was last nearly full; NEVER while one is */
+    uint64_t wall_jump_us; /* when a wall clock last jumped */
+    /* Hears of each call to a server's disk, before it has an effect; or NULL. It may sleep. */
+    void (*on_disk_call)(struct drive *drive, const struct disk_call *call);
+} site;
+
+/* Draws a cluster, starts it, and waits until it serves. A small one has at most three servers. */
+void site_found(bool is_small);
+/* Stops all daemons by SIGTERM. Each must end cleanly. */
+void site_stop(void);
+
+/* ---- choosing ---- */
+
+struct machine *any_server(void);
+struct machine *any_client(void);
+struct machine *any_metaserver(void);
+struct drive *any_drive(struct machine *server); /* not its system disk */
+unsigned drive_count(const struct machine *server);
+unsigned metaserver_count(void);
+
+/* ---- daemons and power ---- */
+
+/* Starts, kills, stops or continues the process, as the fields of `d` say. */
+void daemon_settle(struct daemon *d);
+bool daemon_runs(const struct daemon *d);
+/* Sends SIGTERM, and waits for the end. The daemon is no longer wanted. */
+void daemon_stop(struct daemon *d);
+void daemon_start(struct daemon *d);
+/* Each cut needs one return. */
+void machine_cut_power(struct machine *m);
+void machine_return_power(struct machine *m);
+
+/* ---- the operator's hands; the caller then tells the cluster ---- */
+
+/* For the replicas and the metaservers that the operator wants. */
+unsigned site_servers_needed(void);
+/* True if there is room for a new server, after so many have gone. */
+bool site_may_add_server(unsigned leaving);
+/* Installs a server with so many disks, and starts its chunkserver. */
+struct machine *site_add_server(unsigned drive_count);
+/* Switches it off for ever. */
+void site_drop_server(struct machine *server);
+/* Mounts a disk in a free bay, makes its target, and has the chunkserver reload. */
+struct drive *site_add_drive(struct machine *server);
+/* Takes the disk out for ever. */
+void site_drop_drive(struct drive *drive);
+/* Writes the configuration of the server's metaserver, and the list of all on each host. */
+void site_write_metaservers(void);
+/* Frees what others take on all disks. */
+void site_make_room(void);
+
+/* ---- commands ---- */
+
+struct outcome {
+    int status; /* as process_status; PROCESS_SIGNALED + SIGKILL after the limit */
+    char *text; /* all output; borrowed until the thread next waits */
+};
+/* Runs a program on the host, which must be on, for at most `limit_us`. The words are split at
+ * spaces. A crash or a leak fails the seed. */
+__attribute__((format(printf, 3, 4))) struct outcome run_on(struct host *h, uint64_t limit_us,
+                                                            const char *format, ...);
+/* Runs `cairn` on the operator's host, and returns its status. */
+#define CAIRN(...) run_on(site.admin, 3 * MINUTE, "cairn " __VA_ARGS__).status
+
+#endif

@@ -1,0 +1,25 @@
+/* What one seed does. Each runs as the first thread of the world, and returns if all is well. */
+#ifndef CAIRN_TESTS_SIM_CLUSTER_STORY_H
+#define CAIRN_TESTS_SIM_CLUSTER_STORY_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+struct story {
+    uint64_t seed;
+    uint64_t length_us; /* of the faults; of the scene of story_aim */
+    /* For story_aim. Calls to the disks are numbered from 1. */
+    unsigned cut;    /* the one call at which the power is cut; 0 = see `stride` */
+    unsigned stride; /* a cut at one of so many calls, each in a forked process */
+};
+
+/* Faults and actions by lot, perhaps a disaster, and the verdict. */
+void story_storm(void *story);
+/* A short scene of workloads and actions on a small cluster, with power cuts aimed at its calls. */
+void story_aim(void *story);
+
+/* Of main.c: forks. The child gets false, and runs to the end of its story. The parent gets true
+ * when the child has succeeded; else it ends, too. */
+bool story_fork(void);
+
+#endif

@@ -1,0 +1,278 @@
+#include "config.h"
+#include "tests/sim/cluster/verdict.h"
+
+#include <inttypes.h>
+#include <signal.h>
+#include <stdio.h>
+#include <sys/stat.h>
+
+#include "common/base/xalloc.h"
+#include "tests/sim/cluster/operator.h"
+#include "tests/sim/cluster/reading.h"
+#include "tests/sim/cluster/watch.h"
+#include "tests/world/files.h"
+
+#define LIVE_INODE_BITS (((uint64_t)1 << 48) - 1) /* a snapshot has its prefix above them */
+
+/* ---- healing ---- */
+
+static bool has_code(const char *line, const char *code)
+{
+    return strncmp(line, code, strlen(code)) == 0 && line[strlen(code)] == ' ';
+}
+
+/* Damage is judged file by file, later. */
+static bool may_stay(const char *line, bool is_restored)
+{
+    const struct {
+        const char *code;
+        bool may_stay;
+    } warnings[] = {
+        {"LOST", watch.forgot_us != 0},
+        {"DAMAGED", watch.forgot_us != 0},
+        {"DELETES_HELD", is_restored},
+        {"SNAPSHOT_LATE", is_restored},
+        {"QUOTA", is_restored},
+        {"ROTTING", site.has_rotted},        /* until the operator accepts the disk */
+        {"TRASH_SHORT", site.short_us != 0}, /* for an hour */
+        {"BROKEN_PATH", true},               /* for an hour */
+        {"BACKUP_OLD", site.wall_jump_us != 0},
+        {"FEW_SHARDS", true},
+        {"FEW_METASERVERS", site.meta_count == 1},
+    };
+    for (size_t i = 0; i < sizeof warnings / sizeof warnings[0]; i++)
+        if (has_code(line, warnings[i].code))
+            return warnings[i].may_stay;
+    return false;
+}
+
+/* Returns the first line that must go, or NULL. */
+static const char *first_problem(const char *text, bool is_restored, unsigned *ret_staying)
+{
+    *ret_staying = 0;
+    for (const char *line = text; *line; line += strcspn(line, "\n"), line += *line != '\0') {
+        if (strspn(line, "ABCDEFGHIJKLMNOPQRSTUVWXYZ_") < 3 || strncmp(line, "HEALTH_", 7) == 0)
+            continue;
+        if (!may_stay(line, is_restored))
+            return line;
+        ++*ret_staying;
+    }
+    return NULL;
+}
+
+static void await_health(bool is_restored)
+{
+    for (uint64_t begun_us = world_now_us();;) {
+        unsigned staying = 0;
+        struct outcome o = run_on(site.admin, MINUTE, "cairn health");
+        const char *problem = o.status > 2 ? o.text : first_problem(o.text, is_restored, &staying);
+        if (!problem && staying > 0)
+            excuse(EXCUSE_warning, "%s", o.text);
+        if (!problem)
+            return;
+        bool is_check_due = has_code(problem, "CHECK_DUE");
+        bool wants_restart =
+            has_code(problem, "SNAPSHOT_LATE") && strstr(problem, "clock was set back");
+        be_patient(begun_us, "the cluster does not heal: %s", problem);
+        if (is_check_due) /* as cairn-check.timer does each hour */
+            (void)CAIRN("damage ls --if-due");
+        if (wants_restart && site.wall_jump_us != 0) /* as the line says */
+            process_signal(watch.leader->daemons[METASERVER].process, SIGKILL);
+    }
+}
+
+static void await_jobs(void)
+{
+    for (uint64_t begun_us = world_now_us();; be_patient(begun_us, "a job does not end")) {
+        size_t i, running = 0;
+        json_t *jobs = ask("job ls"), *job;
+        json_array_foreach(jobs, i, job) running += is_running_job(job);
+        json_decref(jobs);
+        if (running == 0)
+            return;
+    }
+}
+
+static bool has_session(struct machine *client)
+{
+    struct client_setattr set = {.valid = SETATTR_MODE, .mode = 0755};
+    return mount_call(client, CALL(setattr, .inode = ROOT_INODE, .set = set)) == 0;
+}
+
+static void await_mounts(void)
+{
+    for (unsigned i = 0; i < site.client_count; i++)
+        for (uint64_t begun_us = world_now_us(); !has_session(site.clients[i]);)
+            be_patient(begun_us, "%s does not get a session", site.clients[i]->host->name);
+}
+
+void verdict_heals(bool is_restored)
+{
+    insist(GOOD, "config set background_bandwidth 0");
+    await_health(is_restored);
+    await_mounts();
+    site.is_calm = true;
+}
+
+/* ---- the files ---- */
+
+static void mount_anew(void)
+{
+    for (unsigned i = 0; i < site.client_count; i++) {
+        daemon_stop(&site.clients[i]->daemons[MOUNT]);
+        daemon_start(&site.clients[i]->daemons[MOUNT]);
+    }
+    await_mounts();
+}
+
+static void read_everything(void)
+{
+    for (struct shelf *shelf = era.shelves; shelf < era.shelves + era.shelf_count; shelf++) {
+        struct step step = step_begin();
+        CHECK(read_shelf(&step, shelf, shelf->inode, NULL));
+        if (shelf->workload->verify)
+            shelf->workload->verify(shelf);
+    }
+    for (const struct snapshot *s = era.snapshots; s; s = s->older) {
+        struct step step = step_begin();
+        CHECK(s->removed_us != NEVER || read_snapshot(&step, s));
+    }
+}
+
+bool is_damaged(const json_t *damage, uint64_t inode)
+{
+    size_t i;
+    json_t *entry;
+    json_array_foreach(json_object_get(damage, "damaged"), i,
+                       entry) if (number_of(entry, "inode") == inode) return true;
+    return false;
+}
+
+static const struct content *content_with(uint64_t inode)
+{
+    for (struct shelf *shelf = era.shelves; shelf < era.shelves + era.shelf_count; shelf++)
+        for (unsigned i = 0; i < shelf->file_count; i++)
+            for (const struct naming *n = shelf->files[i]->naming; n; n = n->before)
+                if (n->content && n->content->inode == inode)
+                    return n->content;
+    return NULL;
+}
+
+/* Also in the trash and in snapshots: only a power cut may have damaged a file. */
+static void judge_damage(void)
+{
+    size_t i;
+    int status = CAIRN("scrub --wait");
+    json_t *damage = ask("damage ls"), *entry;
+    if (json_array_size(json_object_get(damage, "damaged")) == 0 && status != EXIT_GOOD)
+        world_fail("scrub --wait ends with %d, and no file is damaged", status);
+    json_array_foreach(json_object_get(damage, "damaged"), i, entry)
+    {
+        bool is_snapped = json_is_true(json_object_get(entry, "in_snapshot"));
+        const struct content *c = content_with(number_of(entry, "inode") & LIVE_INODE_BITS);
+        struct view v = {VIEW_LIVE, is_snapped ? 0 : world_now_us(), NEVER};
+        bool is_known = c && content_may_have_lost_end(c, &v) &&
+                        !json_is_true(json_object_get(entry, "copies_differ"));
+        excuse(!is_known    ? NO_DOUBT
+               : is_snapped ? KNOWN_snapshot_unsynced
+                            : KNOWN_lost_end,
+               "a file is damaged: %s", json_dumps(entry, 0));
+    }
+    if (json_array_size(json_object_get(damage, "damaged")) > 0 && CAIRN("health") == EXIT_GOOD)
+        world_fail("health is OK, although files are damaged");
+    json_decref(damage);
+}
+
+/* ---- the metadata ---- */
+
+struct sums {
+    uint64_t bytes, files, directories;
+    uint64_t *to_list;
+};
+
+static void add_entry(void *arg, const struct client_dirent *entry)
+{
+    struct sums *s = arg;
+    if (S_ISDIR(entry->attr.mode)) {
+        s->to_list = xrealloc(s->to_list, (s->directories + 1) * sizeof *s->to_list);
+        s->to_list[s->directories++] = entry->attr.inode;
+    }
+    s->bytes += S_ISDIR(entry->attr.mode) ? 0 : entry->attr.size;
+}
+
+/* Only empty files have several names. */
+static void judge_sums(void)
+{
+    struct sums s = {.bytes = 0};
+    struct step step = step_begin();
+    CHECK(step_list(&step, era.inode, add_entry, &s));
+    for (uint64_t i = 0; i < s.directories; i++)
+        CHECK(step_list(&step, s.to_list[i], add_entry, &s));
+    json_t *said = ask("du cairn:/%s", era.name);
+    const json_t *row = json_is_array(said) ? json_array_get(said, 0) : said;
+    if (number_of(row, "bytes") != s.bytes || number_of(row, "directories") != s.directories)
+        world_fail("du says %s; a recount gives %" PRIu64 " bytes and %" PRIu64 " directories",
+                   json_dumps(row, 0), s.bytes, s.directories);
+    json_decref(said);
+    free(s.to_list);
+}
+
+static void judge_metaservers(void)
+{
+    for (unsigned i = 0; i < site.server_count; i++)
+        if (site.servers[i]->meta_id != 0) {
+            insist(GOOD, "meta transfer m%u", site.servers[i]->meta_id);
+            for (uint64_t begun_us = world_now_us(); !check_metadata();)
+                be_patient(begun_us, "fsck cannot run");
+        }
+}
+
+void verdict_on_era(void)
+{
+    verdict_heals(false);
+    workloads_await_steps();
+    workloads_stop();
+    mount_anew();
+    await_jobs();
+    read_everything();
+    judge_damage();
+    judge_sums();
+    judge_metaservers();
+}
+
+/* ---- space ---- */
+
+void verdict_clear_era(void)
+{
+    size_t i;
+    insist(GOOD | EXITS(EXIT_NOTHING) | EXITS(EXIT_NOT_FOUND), "snapshot schedule cairn:/%s --off",
+           era.name);
+    json_t *listed = ask("snapshot ls"), *entry;
+    json_array_foreach(json_object_get(listed, "snapshots"), i, entry)
+        insist(GOOD | EXITS(EXIT_NOT_FOUND), "snapshot rm cairn:/%s %s --yes", era.name,
+               json_string_value(json_object_get(entry, "name")));
+    json_decref(listed);
+    insist(GOOD | EXITS(EXIT_NOT_FOUND), "rm -r cairn:/%s", era.name);
+    insist(GOOD | EXITS(EXIT_NOTHING) | EXITS(EXIT_NOT_FOUND), "trash purge cairn:/ --yes");
+}
+
+static void note_chunk(void *ret_path, const char *path)
+{
+    const char *below = strstr(path, "/cairn/") + strlen("/cairn/");
+    if (below[0] >= '1' && below[0] <= '5')
+        (void)snprintf(ret_path, TEXT_SIZE, "%s", path);
+}
+
+/* A delete that a power cut has undone waits for the inventory. */
+void verdict_space_returns(void)
+{
+    for (unsigned i = 0; i < site.server_count; i++)
+        for (uint64_t begun_us = world_now_us();;) {
+            char path[TEXT_SIZE] = "";
+            files_walk(site.servers[i]->host, "/mnt", note_chunk, path);
+            if (path[0] == '\0')
+                break;
+            be_patient(begun_us, "%s keeps %s", site.servers[i]->host->name, path);
+        }
+    (void)attempt(GOOD, "fsck");
+}

@@ -1,0 +1,219 @@
+#include "config.h"
+#include "tests/sim/cluster/watch.h"
+
+#include <stdio.h>
+
+#include "common/base/map.h"
+#include "common/base/xalloc.h"
+#include "tests/sim/cluster/counts.h"
+#include "tests/sim/cluster/probe.h"
+
+#define STEADY_US   (30 * SECOND) /* the leader knows a target's state and space after that time */
+#define AMPLE_BYTES (200 * MIB)
+
+struct watch watch;
+static struct map lost_sessions, moved_files;
+static uint64_t changed_us[TARGET_COUNT_MAX]; /* by target id */
+
+bool watch_is_session_lost(uint64_t session)
+{
+    return map_get(&lost_sessions, session) != NULL;
+}
+
+uint64_t watch_moved_us(uint64_t inode)
+{
+    return (uintptr_t)map_get(&moved_files, inode);
+}
+
+/* The port of target N is 7100 + N. */
+struct drive *watch_drive_of(const struct target *target)
+{
+    char address[TARGET_TEXT_MAX];
+    for (unsigned i = 0; i < site.server_count; i++) {
+        struct machine *m = site.servers[i];
+        for (struct drive *d = m->drives; d < m->drives + DRIVES_MAX; d++) {
+            (void)snprintf(address, sizeof address, "%s:%u", m->host->address, 7100 + d->number);
+            if (d->disk && strcmp(address, target->address) == 0)
+                return d;
+        }
+    }
+    return NULL;
+}
+
+bool watch_knows(const struct drive *drive)
+{
+    for (unsigned i = 0; i < watch.table.target_count; i++)
+        if (watch_drive_of(&watch.table.targets[i]) == drive)
+            return true;
+    return false;
+}
+
+static bool has_copy_outside(const struct shard *s, unsigned copies, const struct machine *server,
+                             const struct drive *drive)
+{
+    for (const struct slot *slot = s->slot; slot < s->slot + copies; slot++) {
+        const struct target *t = shard_table_target(&watch.table, slot->target);
+        const struct drive *its = watch_drive_of(t);
+        if (slot->state == SLOT_INSYNC && slot->marks == 0 && t->state == TARGET_UP && its &&
+            (drive ? its != drive : its->machine != server))
+            return true;
+    }
+    return false;
+}
+
+/* A target that is going to take over a slot has no past: a move must not end on the victim. */
+bool watch_can_spare(const struct machine *server, const struct drive *drive)
+{
+    for (unsigned copies = 1; copies <= COPIES_MAX; copies++)
+        for (uint32_t i = 0; watch.table.shards[copies] && i < watch.table.shard_count; i++) {
+            const struct shard *s = &watch.table.shards[copies][i];
+            if (s->move.incoming != 0 || !has_copy_outside(s, copies, server, drive))
+                return false;
+        }
+    return true;
+}
+
+/* ---- how near the copies are ---- */
+
+static const char *host_of(const struct shard_table *t, uint32_t id)
+{
+    return shard_table_target(t, id)->host;
+}
+
+/* The target of a slot when its move has ended. */
+static uint32_t destination(const struct shard *s, unsigned slot)
+{
+    bool moves = s->move.incoming != 0 && s->slot[slot].target == s->move.outgoing;
+    return moves ? s->move.incoming : s->slot[slot].target;
+}
+
+static bool has_host(const struct shard_table *t, const struct shard *s, unsigned slots,
+                     const char *host)
+{
+    for (unsigned i = 0; i < slots; i++)
+        if (strcmp(host_of(t, destination(s, i)), host) == 0)
+            return true;
+    return false;
+}
+
+static unsigned host_count(const struct shard_table *t, const struct shard *s, unsigned copies)
+{
+    unsigned count = 0;
+    for (unsigned i = 0; i < copies; i++)
+        count += !has_host(t, s, i, host_of(t, destination(s, i)));
+    return count;
+}
+
+/* A target that the planner could surely have taken instead; or NULL. */
+static const struct target *better_target(const struct shard_table *t, const struct shard *s,
+                                          unsigned copies)
+{
+    uint64_t now_us = world_now_us();
+    for (const struct target *x = t->targets; x < t->targets + t->target_count; x++) {
+        const struct drive *drive = watch_drive_of(x);
+        if (x->state == TARGET_UP && x->admin == TARGET_ACTIVE && !x->aside &&
+            changed_us[x->id] + STEADY_US < now_us && site.short_us < now_us - STEADY_US && drive &&
+            disk_free_bytes(drive->disk) > AMPLE_BYTES && !has_host(t, s, copies, x->host))
+            return x;
+    }
+    return NULL;
+}
+
+static void judge_nearness(const struct shard_table *t, unsigned copies, uint32_t number,
+                           const struct shard *before, const struct shard *s)
+{
+    unsigned hosts = host_count(t, s, copies);
+    if (hosts >= (before ? host_count(&watch.table, before, copies) : copies))
+        return;
+    const struct target *better = better_target(t, s, copies);
+    bool is_move = before && (s->move.incoming != 0 || before->move.incoming != 0);
+    excuse(is_move  ? KNOWN_nearer_by_move
+           : better ? NO_DOUBT
+                    : EXCUSE_nearer_for_want_of_hosts,
+           "the %u copies of shard %u come onto %u hosts; free for one: %s", copies, number, hosts,
+           better ? better->name : "no other");
+}
+
+/* ---- changes of the table ---- */
+
+static void see_shard(const struct shard *before, const struct shard *s, unsigned copies)
+{
+    if (s->forgot_epoch > before->forgot_epoch) {
+        watch.forgot_us = world_now_us();
+        count(EVENT_cache_forgotten);
+    }
+    if (before->move.incoming == 0 && s->move.incoming != 0)
+        count(EVENT_slot_moved);
+    for (unsigned i = 0; i < copies; i++) {
+        if (s->slot[i].marks & SLOT_EARLY && !(before->slot[i].marks & SLOT_EARLY))
+            count(EVENT_authority);
+        if (s->slot[i].instead_of != 0 && before->slot[i].instead_of == 0)
+            count(EVENT_slot_replaced);
+    }
+}
+
+static void *duplicate(const void *data, size_t size)
+{
+    return data ? memcpy(xmalloc(size + 1), data, size) : NULL;
+}
+
+static void see_table(const struct shard_table *t, bool follows)
+{
+    struct err_text why = {""};
+    if (shard_table_check(t, &why) != 0)
+        world_fail("the shard table is broken: %s", why.text);
+    for (const struct target *x = t->targets; x < t->targets + t->target_count; x++)
+        if (x->changed_version == t->version)
+            changed_us[x->id] = world_now_us();
+    for (unsigned copies = 1; follows && copies <= COPIES_MAX; copies++)
+        for (uint32_t i = 0; t->shards[copies] && i < t->shard_count; i++) {
+            const struct shard *before = shard_table_shard(&watch.table, copies, i);
+            judge_nearness(t, copies, i, before, &t->shards[copies][i]);
+            if (before)
+                see_shard(before, &t->shards[copies][i], copies);
+        }
+    count(EVENT_table_checked);
+    shard_table_release(&watch.table);
+    watch.table = *t;
+    watch.table.targets = duplicate(t->targets, t->target_count * sizeof *t->targets);
+    for (unsigned copies = 1; copies <= COPIES_MAX; copies++)
+        watch.table.shards[copies] =
+            duplicate(t->shards[copies], t->shard_count * sizeof(struct shard));
+}
+
+static void see_command(const struct fs_command *command, const struct fs_result *result)
+{
+    struct msg_copies_end end;
+    struct msg_snapshot_take take;
+    if (result->session_lost) {
+        (void)map_put(&lost_sessions, result->session_ended, &watch);
+        count(EVENT_session_lost);
+    }
+    if (result->status != 0)
+        return;
+    if (command->code == MSG_copies_end && decode_copies_end(command->body, &end) == 0) {
+        (void)map_put(&moved_files, end.inode, (void *)(uintptr_t)world_now_us());
+        count(EVENT_file_moved);
+    }
+    if (command->code == MSG_snapshot_take && decode_snapshot_take(command->body, &take) == 0 &&
+        take.name.data[0] != 's')
+        count(EVENT_scheduled_snapshot);
+}
+
+/* A restore begins far above all indexes, with a table that no entry has made. */
+void probe_applied(uint64_t index, const struct fs_command *command, const struct fs_result *result,
+                   const struct shard_table *table)
+{
+    if (index < watch.index)
+        return;
+    watch.caught_up_us[process_host(process_self())->index] = world_now_us();
+    if (index == watch.index)
+        return;
+    bool is_restored = index - watch.index > UINT32_MAX / 2;
+    watch.index = index;
+    see_command(command, result);
+    if (is_restored)
+        watch.forgot_us = world_now_us();
+    if (is_restored || table->version != watch.table.version)
+        see_table(table, !is_restored);
+}

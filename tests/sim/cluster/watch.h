@@ -1,0 +1,29 @@
+/* What the replicated log has decided so far, seen as the metaservers apply it. Each change of the
+ * shard table is judged: it must bring no copies nearer to each other than they must be. */
+#ifndef CAIRN_TESTS_SIM_CLUSTER_WATCH_H
+#define CAIRN_TESTS_SIM_CLUSTER_WATCH_H
+
+#include "common/ring/shard_table.h"
+#include "tests/sim/cluster/site.h"
+
+extern struct watch {
+    struct shard_table table;
+    uint64_t index;         /* the highest that was applied */
+    struct machine *leader; /* the last one; NULL before the first */
+    uint64_t forgot_us;     /* when a shard last lost all its page caches; 0 = never */
+    uint64_t
+        caught_up_us[HOSTS_MAX]; /* until then that host's metaserver had applied all entries */
+} watch;
+
+bool watch_is_session_lost(uint64_t session);
+/* When the file was last given another number of replicas; 0 = never. */
+uint64_t watch_moved_us(uint64_t inode);
+/* The drive of a target, or NULL if it is gone. */
+struct drive *watch_drive_of(const struct target *target);
+/* True if the drive has registered. */
+bool watch_knows(const struct drive *drive);
+/* True if each shard has an in-sync copy that is up, outside the server. With `drive`: outside
+ * that drive of it. */
+bool watch_can_spare(const struct machine *server, const struct drive *drive);
+
+#endif

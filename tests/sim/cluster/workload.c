@@ -1,0 +1,184 @@
+/* The threads of the workloads, and the errors that their calls may have. */
+#include "config.h"
+#include "tests/sim/cluster/workload.h"
+
+#include <stdio.h>
+
+#include "common/base/xalloc.h"
+#include "tests/sim/cluster/operator.h"
+#include "tests/sim/cluster/rows.h"
+
+const struct workload *const workloads[] = {
+    &workload_files,  &workload_logs,    &workload_images,
+    &workload_copies, &workload_readers, &workload_trees,
+    &workload_names,  &workload_locks,   NULL,
+};
+
+struct era era;
+
+static struct {
+    bool is_running;
+    unsigned thread_count;
+    unsigned round, behind_count; /* so many threads have not yet done a step of this round */
+    struct list sleepers, watchers;
+} threads;
+
+/* ---- steps ---- */
+
+struct step step_begin(void)
+{
+    return (struct step){
+        .client = any_client(), .begun_us = world_now_us(), .is_calm = site.is_calm};
+}
+
+/* Such an error says something about the names. No fault makes it true. */
+static bool is_definite(int status)
+{
+    static const enum err errors[] = {
+        ERR_NO_ENTRY, ERR_EXISTS,  ERR_NOT_DIR,    ERR_IS_DIR,   ERR_NOT_EMPTY, ERR_PERMISSION,
+        ERR_ACCESS,   ERR_INVALID, ERR_BAD_HANDLE, ERR_PROTOCOL, ERR_READ_ONLY, ERR_CROSS_DEVICE};
+    for (size_t i = 0; i < sizeof errors / sizeof errors[0]; i++)
+        if (status == -(int)errors[i])
+            return true;
+    return false;
+}
+
+static enum count reason_for_error(const struct step *step, int status)
+{
+    struct view now = {VIEW_LIVE, world_now_us(), NEVER};
+    if (is_definite(status))
+        return mount_has_lost_since(step->client, step->begun_us) ? EXCUSE_lost_with_session
+                                                                  : NO_DOUBT;
+    if (!step->is_calm)
+        return EXCUSE_failed_call;
+    if (step->content && content_may_have_lost_end(step->content, &now))
+        return KNOWN_lost_end;
+    return step->content && content_doubt(step->content, &now) > EXCUSE_overlap ? EXCUSE_old_error
+                                                                                : NO_DOUBT;
+}
+
+void step_judge(struct step *step, const struct call *call)
+{
+    excuse(reason_for_error(step, call->status), "%s %s on %s fails with %s", mount_call_name(call),
+           call->name ? call->name : "", step->client->host->name, err_name(call->status));
+}
+
+bool step_call(struct step *step, struct call *call)
+{
+    if (mount_call(step->client, call) != 0)
+        step_judge(step, call);
+    return call->status == 0;
+}
+
+void step_release(struct step *step, struct handle handle)
+{
+    if (handle.of_client)
+        (void)mount_call(step->client, CALL(release, .handle = handle));
+}
+
+bool step_list(struct step *step, uint64_t dir,
+               void (*each)(void *arg, const struct client_dirent *entry), void *arg)
+{
+    struct call *list = CALL(list, .inode = dir, .each = each, .arg = arg);
+    while (step_call(step, list))
+        if (list->is_end)
+            return true;
+    return false;
+}
+
+/* ---- eras ---- */
+
+struct file *shelf_add_file(struct shelf *shelf)
+{
+    struct file *f = xcalloc(1, sizeof *f);
+    (void)snprintf(f->name, sizeof f->name, "f%u", shelf->file_count);
+    shelf->files = xrealloc(shelf->files, (shelf->file_count + 1) * sizeof(void *));
+    return shelf->files[shelf->file_count++] = f;
+}
+
+static void ignore_entry(void *arg, const struct client_dirent *entry)
+{
+    (void)arg, (void)entry;
+}
+
+static uint64_t make_old_directory(uint64_t parent, const char *name)
+{
+    struct step step = {.client = site.clients[0], .begun_us = world_now_us(), .is_calm = true};
+    struct call *mkdir = CALL(mkdir, .inode = parent, .name = name);
+    CHECK(step_call(&step, mkdir) && step_call(&step, CALL(sync, .inode = parent)));
+    for (unsigned i = 0; i < site.client_count; i++) {
+        step.client = site.clients[i];
+        CHECK(step_list(&step, mkdir->attr.inode, ignore_entry, NULL));
+    }
+    return mkdir->attr.inode;
+}
+
+void era_begin(void)
+{
+    static unsigned last_number;
+    for (unsigned i = 0; i < site.client_count; i++)
+        for (uint64_t begun_us = world_now_us(); !mount_is_up(site.clients[i]);)
+            be_patient(begun_us, "a client cannot mount");
+    era = (struct era){.shelf_count = 0};
+    (void)snprintf(era.name, sizeof era.name, "e%u", ++last_number);
+    era.inode = make_old_directory(ROOT_INODE, era.name);
+    for (const struct workload *const *w = workloads; *w; w++) {
+        bool is_needed = era.shelf_count == 0 && *w == &workload_images && !getenv("ONLY") &&
+                         !is_listed("OFF", (*w)->name);
+        if (rows_draw_is_on((*w)->name) || is_needed)
+            era.shelves[era.shelf_count++] =
+                (struct shelf){.workload = *w, .inode = make_old_directory(era.inode, (*w)->name)};
+    }
+}
+
+/* ---- threads ---- */
+
+bool workload_nap(uint64_t duration_us)
+{
+    if (threads.is_running && threads.behind_count == 0)
+        (void)world_wait(&threads.sleepers, world_now_us() + duration_us);
+    else
+        world_sleep_us(duration_us < 100 * MS ? duration_us : 100 * MS);
+    return threads.is_running && threads.behind_count == 0;
+}
+
+static void run(void *arg)
+{
+    struct shelf *shelf = arg;
+    for (unsigned done_round = threads.round; threads.is_running;) {
+        unsigned round = threads.round;
+        shelf->workload->step(shelf);
+        count_row(shelf->workload->name);
+        if (round != done_round && --threads.behind_count == 0)
+            world_wake_all(&threads.watchers);
+        done_round = round;
+        (void)workload_nap(world_between(1, shelf->workload->pause_us));
+    }
+    threads.thread_count--;
+    world_wake_all(&threads.watchers);
+}
+
+void workloads_start(void)
+{
+    threads.is_running = true;
+    for (struct shelf *shelf = era.shelves; shelf < era.shelves + era.shelf_count; shelf++)
+        for (unsigned i = 0; i < shelf->workload->threads; i++, threads.thread_count++)
+            world_spawn(run, shelf);
+}
+
+void workloads_await_steps(void)
+{
+    threads.round++;
+    threads.behind_count = threads.thread_count;
+    world_wake_all(&threads.sleepers);
+    while (threads.behind_count > 0)
+        (void)world_wait(&threads.watchers, NEVER);
+}
+
+void workloads_stop(void)
+{
+    threads.is_running = false;
+    world_wake_all(&threads.sleepers);
+    while (threads.thread_count > 0)
+        (void)world_wait(&threads.watchers, NEVER);
+}

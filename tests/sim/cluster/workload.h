@@ -1,0 +1,91 @@
+/* Workloads: threads that use the mounts as programs do, each in a directory of its own.
+ *
+ * An *era* is one top directory with all that the workloads know of it. A restore ends it. */
+#ifndef CAIRN_TESTS_SIM_CLUSTER_WORKLOAD_H
+#define CAIRN_TESTS_SIM_CLUSTER_WORKLOAD_H
+
+#include "tests/sim/cluster/model.h"
+#include "tests/sim/cluster/mount.h"
+
+enum { SHELVES_MAX = 8 };
+
+/* The directory of a workload. */
+struct shelf {
+    const struct workload *workload;
+    uint64_t inode;
+    struct file **files; /* all that it ever had. Snapshots and backups are judged by them */
+    unsigned file_count;
+    void *state; /* the workload's */
+};
+
+struct workload {
+    const char *name; /* of the row, and of its directory */
+    unsigned threads;
+    uint64_t pause_us; /* the longest between two steps */
+    void (*step)(struct shelf *shelf);
+    /* After the faults: checks what it knows besides shelf->files. Or NULL. */
+    void (*verify)(struct shelf *shelf);
+};
+/* Ends with NULL. */
+extern const struct workload *const workloads[];
+extern const struct workload workload_files, workload_logs, workload_images, workload_copies,
+    workload_readers, workload_trees, workload_names, workload_locks;
+
+struct snapshot {
+    char name[NAME_SIZE];
+    struct view view;
+    uint64_t removed_us; /* when its removal began; or NEVER */
+    struct snapshot *older;
+};
+
+struct backup {
+    char path[TEXT_SIZE]; /* on the operator's host */
+    struct view view;
+    struct backup *older;
+};
+
+extern struct era {
+    char name[NAME_SIZE];
+    uint64_t inode;
+    struct shelf shelves[SHELVES_MAX];
+    unsigned shelf_count;
+    struct snapshot *snapshots; /* of the top directory; the newest first */
+    struct backup *backups;     /* the newest first */
+} era;
+
+/* Makes the directories of a new era, and has each mount list them: so the trees are not new. */
+void era_begin(void);
+void workloads_start(void);
+/* Returns when each thread has begun and ended a further step. */
+void workloads_await_steps(void);
+/* Returns when all threads have ended. */
+void workloads_stop(void);
+/* Sleeps, and ends early when the workloads stop. Returns whether they go on. */
+bool workload_nap(uint64_t duration_us);
+
+/* Adds a file that does not exist yet. */
+struct file *shelf_add_file(struct shelf *shelf);
+
+/* ---- one step: some calls of one program ---- */
+
+struct step {
+    struct machine *client;
+    uint64_t begun_us;
+    bool is_calm;            /* when it began */
+    struct content *content; /* that it works on; or NULL */
+};
+/* On any client. */
+struct step step_begin(void);
+/* Makes the call, and returns whether it has succeeded. Else it judges the error: during the faults
+ * most are excused. */
+bool step_call(struct step *step, struct call *call);
+/* Judges the error of a call that was made with mount_call. */
+void step_judge(struct step *step, const struct call *call);
+void step_release(struct step *step, struct handle handle);
+/* Lists the whole directory. `each` must not wait. */
+bool step_list(struct step *step, uint64_t dir,
+               void (*each)(void *arg, const struct client_dirent *entry), void *arg);
+
+#define CALL(what, ...) (&(struct call){.kind = CALL_##what, __VA_ARGS__})
+
+#endif

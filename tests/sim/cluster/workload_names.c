@@ -1,0 +1,168 @@
+/* The workloads in which all mounts meet, with their caches on: on a few names, and on one lock. */
+#include "config.h"
+#include <stdio.h>
+
+#include "common/base/xalloc.h"
+#include "tests/history/history.h"
+#include "tests/sim/cluster/workload.h"
+
+enum { CALLS_EACH = 25, SEARCH_STEPS_MAX = 1000000 };
+
+/* ---- names: the history of one round must be linearizable (P3) ---- */
+
+struct round {
+    uint64_t directories[2];
+    struct history history;
+    struct history_plan plan;
+    struct prng chance;
+    unsigned started, running;
+    struct list ended;
+};
+
+static void note_entry(void *op, const struct client_dirent *entry)
+{
+    history_see_entry(op, entry->name, &entry->attr);
+}
+
+/* Returns false for a listing that the cache has served only in part: that is no one moment. */
+static bool carry_out(struct machine *client, const struct round *r, struct history_op *op)
+{
+    static const enum call_kind kinds[HISTORY_KIND_COUNT] = {
+        [HISTORY_CREATE] = CALL_mknod,    [HISTORY_MKDIR] = CALL_mkdir,
+        [HISTORY_UNLINK] = CALL_unlink,   [HISTORY_RMDIR] = CALL_rmdir,
+        [HISTORY_LOOKUP] = CALL_lookup,   [HISTORY_GETATTR] = CALL_getattr,
+        [HISTORY_SETATTR] = CALL_setattr, [HISTORY_LINK] = CALL_link,
+        [HISTORY_RENAME] = CALL_rename,   [HISTORY_LIST] = CALL_list};
+    char name[HISTORY_NAME_SIZE], other_name[HISTORY_NAME_SIZE];
+    struct call call = {.kind = kinds[op->kind],
+                        .inode = r->directories[history_directory(op->slot)],
+                        .name = (const char *)history_name(op->slot, name).data,
+                        .other = r->directories[history_directory(op->slot2)],
+                        .other_name = (const char *)history_name(op->slot2, other_name).data,
+                        .flags = op->flags,
+                        .tag = op->value,
+                        .set = {.valid = SETATTR_UID, .uid = op->value},
+                        .each = note_entry,
+                        .arg = op};
+    if (op->kind == HISTORY_LINK)
+        call.other = op->inode;
+    else if (op->kind == HISTORY_LIST)
+        call.inode = r->directories[op->slot];
+    else if (op->inode != 0)
+        call.inode = op->inode;
+    if (mount_call(client, &call) == 0)
+        op->seen = history_see(&call.attr);
+    op->status = call.status;
+    return op->kind != HISTORY_LIST || call.status != 0 || call.is_end;
+}
+
+static void run_client(void *arg)
+{
+    struct round *r = arg;
+    unsigned number = r->started++;
+    for (unsigned i = 0; i < CALLS_EACH && mount_is_up(site.clients[number]); i++) {
+        struct history_op op = {.client = number, .invoke_ns = (int64_t)world_now_us() * 1000};
+        bool is_calm = site.is_calm;
+        history_pick(&r->plan, &r->chance, world_one_in(3), &op);
+        if (!carry_out(site.clients[number], r, &op))
+            continue;
+        op.return_ns = history_is_definite(op.status) ? (int64_t)world_now_us() * 1000 : INT64_MAX;
+        if (history_unknown(&op))
+            excuse(is_calm ? NO_DOUBT : EXCUSE_failed_call, "%s fails with %s",
+                   history_kind_name(op.kind), err_name(op.status));
+        history_learn(&r->plan, &r->chance, &op);
+        history_add(&r->history, &op);
+        (void)workload_nap(1 + world_below(world_one_in(4) ? 2 * SECOND : 5 * MS));
+    }
+    r->running--;
+    world_wake_all(&r->ended);
+}
+
+/* Another mount looks at it, so that it is not private. */
+static uint64_t make_directory(const struct shelf *shelf)
+{
+    static unsigned last_number;
+    char name[NAME_SIZE];
+    struct step step = step_begin();
+    (void)snprintf(name, sizeof name, "d%u", ++last_number);
+    struct call *mkdir = CALL(mkdir, .inode = shelf->inode, .name = name);
+    if (!step_call(&step, mkdir))
+        return 0;
+    step.client = site.clients[step.client == site.clients[0]];
+    return mount_call(step.client, CALL(getattr, .inode = mkdir->attr.inode)) == 0
+               ? mkdir->attr.inode
+               : 0;
+}
+
+static void judge(const struct round *r, uint64_t begun_us)
+{
+    char report[HISTORY_REPORT_SIZE] = "";
+    struct history_figures figures;
+    bool has_lost = false;
+    for (unsigned i = 0; i < site.client_count; i++)
+        has_lost |= mount_has_lost_since(site.clients[i], begun_us);
+    if (history_search(&r->history, SEARCH_STEPS_MAX, report, &figures) > 0)
+        excuse(has_lost ? EXCUSE_history_unchecked : NO_DOUBT, "no order explains the names: %s",
+               report);
+    else if (figures.undecided == 0)
+        count(EVENT_history_checked);
+}
+
+static void step_names(struct shelf *shelf)
+{
+    uint64_t begun_us = world_now_us();
+    struct round r = {.directories[0] = make_directory(shelf), .plan.groups = 1};
+    r.directories[1] = make_directory(shelf);
+    if (r.directories[0] == 0 || r.directories[1] == 0)
+        return;
+    prng_init(&r.chance, world_below(UINT64_MAX));
+    for (; r.running < site.client_count; r.running++)
+        world_spawn(run_client, &r);
+    while (r.running > 0)
+        (void)world_wait(&r.ended, NEVER);
+    judge(&r, begun_us);
+    history_release(&r.history);
+}
+
+const struct workload workload_names = {"names", 1, 20 * SECOND, step_names, NULL};
+
+/* ---- locks: one program at a time has the lock, unless its session is lost ---- */
+
+struct holder {
+    struct machine *client; /* NULL: none */
+    uint64_t since_us;
+    uint32_t owner;
+};
+
+static void hold(struct holder *holder, struct step *step, uint32_t owner)
+{
+    if (holder->client)
+        excuse(mount_has_lost_since(holder->client, holder->since_us) ? EXCUSE_lock_lost : NO_DOUBT,
+               "%s and %s have the same lock", holder->client->host->name,
+               step->client->host->name);
+    *holder = (struct holder){step->client, step->begun_us, owner};
+    (void)workload_nap(world_below(world_one_in(8) ? 20 * SECOND : SECOND));
+    if (holder->owner == owner)
+        holder->client = NULL;
+}
+
+static void step_locks(struct shelf *shelf)
+{
+    static uint32_t last_owner;
+    struct step step = step_begin();
+    struct call *open =
+        CALL(create, .inode = shelf->inode, .name = "lock", .flags = OPEN_READ | OPEN_WRITE);
+    if (!shelf->state)
+        shelf->state = xcalloc(1, sizeof(struct holder));
+    if (!step_call(&step, open))
+        return;
+    struct call *lock =
+        CALL(lock, .handle = open->handle, .flags = LOCK_EXCLUSIVE, .tag = ++last_owner);
+    if (mount_call(step.client, lock) == 0 && !mount_has_lost_since(step.client, step.begun_us))
+        hold(shelf->state, &step, lock->tag);
+    else if (lock->status != 0 && lock->status != -ERR_LOCKED)
+        step_judge(&step, lock);
+    step_release(&step, open->handle);
+}
+
+const struct workload workload_locks = {"locks", 3, 3 * SECOND, step_locks, NULL};

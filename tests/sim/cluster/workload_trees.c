@@ -1,0 +1,236 @@
+/* trees: a program builds a tree in a new directory, so its mount answers before the leader knows.
+ * Another mount must see the tree as it was built. If the session is lost, only the last changes
+ * may be missing, and none from before a sync. */
+#include "config.h"
+#include <inttypes.h>
+#include <stdio.h>
+#include <sys/stat.h>
+
+#include "common/base/checksum.h"
+#include "common/base/xalloc.h"
+#include "tests/sim/cluster/workload.h"
+
+enum { NODES_MAX = 16, CHANGES_MAX = 40, TOP = 0 };
+
+struct node {
+    bool exists, is_directory;
+    unsigned parent;
+    char name[NAME_SIZE];
+    uint32_t tag, mode;
+    uint64_t inode;
+};
+
+struct tree {
+    struct node nodes[NODES_MAX];
+    /* Of the tree before each change, and after the last. */
+    uint64_t digests[CHANGES_MAX + 2];
+    unsigned count, synced; /* changes that were begun; of them, those before the last sync */
+    bool has_failed;
+    struct machine *client;
+    uint64_t begun_us;
+    struct tree *older; /* those that were left for the end */
+};
+
+/* A tree's digest is the sum of these. */
+static uint64_t digest_of(uint32_t parent_tag, struct slice name, uint32_t tag, uint32_t mode)
+{
+    uint32_t words[] = {parent_tag, checksum_crc32(0, name.data, name.size), tag, mode};
+    uint64_t low = checksum_crc32(0, words, sizeof words);
+    return low * low * 0x9e3779b97f4a7c15u + low;
+}
+
+static void record(struct tree *t)
+{
+    uint64_t digest = 0;
+    for (const struct node *n = t->nodes; n < t->nodes + NODES_MAX; n++)
+        if (n->exists)
+            digest += digest_of(n == t->nodes ? 0 : t->nodes[n->parent].tag, slice_str(n->name),
+                                n->tag, n->mode);
+    t->digests[++t->count] = digest;
+}
+
+/* ---- building ---- */
+
+static unsigned any_directory(const struct tree *t)
+{
+    unsigned i = (unsigned)world_below(NODES_MAX);
+    return t->nodes[i].exists && t->nodes[i].is_directory ? i : any_directory(t);
+}
+
+static bool has_entries(const struct tree *t, unsigned dir)
+{
+    for (unsigned i = TOP + 1; i < NODES_MAX; i++)
+        if (t->nodes[i].exists && t->nodes[i].parent == dir)
+            return true;
+    return false;
+}
+
+static void give_name(struct node *n, unsigned parent)
+{
+    static unsigned last_number;
+    n->parent = parent;
+    (void)snprintf(n->name, sizeof n->name, "t%u", ++last_number);
+}
+
+static bool make(struct step *step, struct tree *t, struct node *n, uint64_t dir, unsigned parent)
+{
+    *n = (struct node){.exists = true, .tag = content_create()->tag};
+    n->is_directory = n == t->nodes || world_one_in(3);
+    n->mode = n->is_directory ? S_IFDIR | 0755 : S_IFREG | 0644;
+    give_name(n, parent);
+    record(t);
+    struct call call = {.kind = n->is_directory ? CALL_mkdir : CALL_mknod,
+                        .inode = dir,
+                        .name = n->name,
+                        .tag = n->tag};
+    bool is_made = step_call(step, &call);
+    n->inode = call.attr.inode;
+    return is_made;
+}
+
+static bool change(struct step *step, struct tree *t)
+{
+    unsigned i = (unsigned)world_between(TOP + 1, NODES_MAX - 1), parent = any_directory(t);
+    struct node *n = &t->nodes[i], old = *n;
+    struct call call = {.inode = t->nodes[n->parent].inode, .name = old.name};
+    if (!n->exists)
+        return make(step, t, n, t->nodes[parent].inode, parent);
+    if (world_one_in(3) && !has_entries(t, i)) {
+        n->exists = false;
+        call.kind = n->is_directory ? CALL_rmdir : CALL_unlink;
+    } else if (world_one_in(2) && !n->is_directory) {
+        give_name(n, parent);
+        call.kind = CALL_rename;
+        call.other = t->nodes[parent].inode;
+        call.other_name = n->name;
+    } else {
+        n->mode = (n->mode & S_IFMT) | 0700 | (uint32_t)world_below(0100);
+        call = *CALL(setattr, .inode = n->inode,
+                     .set = {.valid = SETATTR_MODE, .mode = n->mode & 0777});
+    }
+    record(t);
+    return step_call(step, &call);
+}
+
+static void build(struct tree *t, const struct shelf *shelf)
+{
+    struct step step = step_begin();
+    t->client = step.client;
+    t->begun_us = step.begun_us;
+    t->has_failed = !make(&step, t, &t->nodes[TOP], shelf->inode, TOP);
+    for (uint64_t wanted = world_between(1, CHANGES_MAX);
+         !t->has_failed && t->count < wanted && !mount_has_lost_since(t->client, t->begun_us);) {
+        t->has_failed = !change(&step, t);
+        if (!t->has_failed && world_one_in(15) &&
+            mount_call(t->client, CALL(sync, .inode = shelf->inode)) == 0 &&
+            !mount_has_lost_since(t->client, t->begun_us))
+            t->synced = t->count;
+        if (world_one_in(8))
+            (void)workload_nap(world_below(SECOND));
+    }
+}
+
+/* ---- checking ---- */
+
+struct walk {
+    struct node found[2 * NODES_MAX];
+    unsigned count, parent;
+};
+
+static void note_entry(void *arg, const struct client_dirent *entry)
+{
+    struct walk *w = arg;
+    if (w->count == 2 * NODES_MAX)
+        world_fail("a tree has too many entries");
+    struct node *n = &w->found[w->count++];
+    *n = (struct node){.parent = w->parent,
+                       .tag = entry->attr.gid,
+                       .mode = entry->attr.mode,
+                       .inode = entry->attr.inode};
+    (void)snprintf(n->name, sizeof n->name, "%.*s", (int)entry->name.size, entry->name.data);
+}
+
+static bool walk_tree(struct step *step, const struct shelf *shelf, const char *name,
+                      struct walk *w)
+{
+    struct call *lookup = CALL(lookup, .inode = shelf->inode, .name = name);
+    if (mount_call(step->client, lookup) == -ERR_NO_ENTRY)
+        return true;
+    if (lookup->status != 0) {
+        step_judge(step, lookup);
+        return false;
+    }
+    note_entry(w, &(struct client_dirent){.name = slice_str(name), .attr = lookup->attr});
+    for (; w->parent < w->count; w->parent++)
+        if (S_ISDIR(w->found[w->parent].mode) &&
+            !step_list(step, w->found[w->parent].inode, note_entry, w))
+            return false;
+    return true;
+}
+
+static void judge(const struct tree *t, const struct walk *w)
+{
+    uint64_t digest = 0;
+    for (unsigned i = 0; i < w->count; i++) {
+        const struct node *n = &w->found[i];
+        digest +=
+            digest_of(i == TOP ? 0 : w->found[n->parent].tag, slice_str(n->name), n->tag, n->mode);
+    }
+    bool has_lost = mount_has_lost_since(t->client, t->begun_us);
+    unsigned kept = t->count, least = has_lost ? t->synced : t->count - t->has_failed;
+    while (kept > least && t->digests[kept] != digest)
+        kept--;
+    if (t->digests[kept] != digest)
+        world_fail("the tree %s is not what %u to %u of its changes make", t->nodes[TOP].name,
+                   least, t->count);
+    if (kept < t->count)
+        excuse(has_lost ? EXCUSE_lost_with_session : EXCUSE_failed_change,
+               "the tree %s has %u of %u changes", t->nodes[TOP].name, kept, t->count);
+    count(EVENT_tree_checked);
+}
+
+static bool remove_tree(struct step *step, const struct shelf *shelf, const struct walk *w)
+{
+    for (unsigned i = w->count; i-- > 0;) {
+        const struct node *n = &w->found[i];
+        if (!step_call(step,
+                       &(struct call){.kind = S_ISDIR(n->mode) ? CALL_rmdir : CALL_unlink,
+                                      .inode = i == TOP ? shelf->inode : w->found[n->parent].inode,
+                                      .name = n->name,
+                                      .tag = w->found[TOP].tag}))
+            return false;
+    }
+    return true;
+}
+
+/* A tree with a failed change may still change, so only the end judges it. */
+static void step_trees(struct shelf *shelf)
+{
+    struct tree *t = xcalloc(1, sizeof *t);
+    struct walk w = {.count = 0};
+    build(t, shelf);
+    struct step step = step_begin();
+    step.begun_us = t->begun_us;
+    if (t->has_failed || mount_has_lost_since(t->client, t->begun_us) ||
+        !walk_tree(&step, shelf, t->nodes[TOP].name, &w) ||
+        mount_has_lost_since(t->client, t->begun_us)) {
+        t->older = shelf->state;
+        shelf->state = t;
+        return;
+    }
+    judge(t, &w);
+    (void)remove_tree(&step, shelf, &w);
+    free(t);
+}
+
+static void verify_trees(struct shelf *shelf)
+{
+    for (const struct tree *t = shelf->state; t; t = t->older) {
+        struct step step = step_begin();
+        struct walk w = {.count = 0};
+        CHECK(walk_tree(&step, shelf, t->nodes[TOP].name, &w));
+        judge(t, &w);
+    }
+}
+
+const struct workload workload_trees = {"trees", 1, 10 * SECOND, step_trees, verify_trees};
