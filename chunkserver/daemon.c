@@ -109,9 +109,19 @@ static void end(struct daemon *d, bool hangs)
     d->ended(d->arg, exit_of(d), hangs);
 }
 
+static bool is_all_down(const struct daemon *d)
+{
+    EACH_UNIT(d, u)
+    if (u->state != UNIT_DOWN)
+        return false;
+    return true;
+}
+
+/* A retry or a reload may have opened a target since the timer was started. */
 static void on_end(void *arg)
 {
-    end(arg, false);
+    if (is_all_down(arg))
+        end(arg, false);
 }
 
 static void on_close_limit(void *arg)
@@ -131,7 +141,7 @@ static void on_close_limit(void *arg)
 static void settle(struct daemon *d)
 {
     unsigned serving = count_of(d, UNIT_SERVING), opening = count_of(d, UNIT_OPENING);
-    if (serving + opening + count_of(d, UNIT_UNLABELLED) + count_of(d, UNIT_CLOSING) == 0)
+    if (is_all_down(d))
         loop_timer_start_ms(&d->end, 0);
     else if (!d->stopping && serving + opening > 0)
         loop_timer_stop(&d->close_limit);
