@@ -40,6 +40,7 @@ struct file_deleg {
     bool is_unclean;      /* see delegs_is_unclean */
     bool is_busy;         /* in deleg_pump */
     bool is_writing;
+    int late;        /* the last write-out has run out of time, with this status */
     bool is_counted; /* the leader was told that it is open here */
 };
 
@@ -359,7 +360,7 @@ static void claim(struct file_deleg *t)
 static void on_written(void *arg, int status)
 {
     struct file_deleg *t = arg;
-    (void)status; /* kept with file_fail */
+    t->late = status != 0 && err_retry(status) == RETRY_LATER ? status : 0; /* others: file_fail */
     t->is_writing = false;
     loop_timer_start_ms(&t->timer, status == 0 ? 0 : AGAIN_MS);
 }
@@ -370,8 +371,19 @@ static void note_invalidated_size(const struct file_data *fd)
         CONTAINER_OF(node, struct data_call, node)->invalidated_size = file_size(fd->f);
 }
 
+/* P6: without a leader the commit is repeated for ever. The calls behind it keep their time. */
+static void fail_late_calls(struct file_deleg *t)
+{
+    const struct client_file *f = file_find(t->c, t->inode);
+    int late = t->late;
+    t->late = 0;
+    if (late != 0 && f && f->data && !f->data->gate_closed)
+        gate_fail(f->data, late);
+}
+
 static void write_out(struct file_deleg *t)
 {
+    fail_late_calls(t);
     struct client_file *f = file_find(t->c, t->inode);
     struct file_data *fd = f ? f->data : NULL;
     if (t->is_writing || (fd && fd->gate_closed))

@@ -405,6 +405,24 @@ static void a_tail_is_never_stale(void)
     client_release(df.handle);
 }
 
+/* P6: the delegation cannot be returned before the commit, and no leader takes that. */
+static void a_call_outwaits_no_endless_commit(void)
+{
+    write_one();
+    CU_ASSERT_EQUAL(data_write(4096, 4096, 2), 0);
+    df.cluster->commit_fails = -ERR_UNAVAILABLE;
+    delegs_recall_all(df.client, true);
+    data_sleep_ms(WAIT_MS);
+    unsigned deadline_ms = df.client->deadline_ms;
+    df.client->deadline_ms = 2000;
+    CU_ASSERT_EQUAL(data_write(0, 4096, 3), -ERR_UNAVAILABLE);
+    df.client->deadline_ms = deadline_ms;
+    df.cluster->commit_fails = 0;
+    CU_ASSERT_EQUAL(data_fsync(), 0);
+    CU_ASSERT(data_read(4096, 4096) == 0 && data_is_pattern(0, 4096, 2));
+    client_release(df.handle);
+}
+
 #define TESTS(T)                               \
     T(a_tail_is_read_here_once)                \
     T(a_tail_is_never_stale)                   \
@@ -422,6 +440,7 @@ static void a_tail_is_never_stale(void)
     T(pages_end_with_the_file)                 \
     T(a_recall_before_the_chunks_counts)       \
     T(opens_again_without_asking)              \
+    T(a_call_outwaits_no_endless_commit)       \
     T(each_call_has_its_own_time)              \
     T(a_new_number_gives_all_back)
 
