@@ -42,15 +42,3 @@ EXTRA_PROGRAMS += %D%/metaserver.img
 %C%_metaserver_img_LDADD = $(metaserver_cairn_metaserver_LDADD)
 %C%_metaserver_img_LINK = $(IMAGE_LINK)
 EXTRA_%C%_metaserver_img_DEPENDENCIES = $(IMAGE_TOOLS)
-
-EXTRA_PROGRAMS += %D%/chunkserver.img
-%C%_chunkserver_img_SOURCES = $(chunkserver_cairn_chunkserver_SOURCES)
-%C%_chunkserver_img_LDADD = $(chunkserver_cairn_chunkserver_LDADD)
-%C%_chunkserver_img_LINK = $(IMAGE_LINK)
-EXTRA_%C%_chunkserver_img_DEPENDENCIES = $(IMAGE_TOOLS)
-
-EXTRA_PROGRAMS += %D%/cairn.img
-%C%_cairn_img_SOURCES = $(tools_cairn_SOURCES)
-%C%_cairn_img_LDADD = $(tools_cairn_LDADD)
-%C%_cairn_img_LINK = $(IMAGE_LINK)
-EXTRA_%C%_cairn_img_DEPENDENCIES = $(IMAGE_TOOLS)

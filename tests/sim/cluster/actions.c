@@ -153,17 +153,7 @@ static bool fsck(void)
 
 static bool backup(void)
 {
-    uint64_t begun_us = world_now_us();
-    struct outcome o = run_on(site.admin, 3 * MINUTE, "cairn meta backup /var/lib/cairn/backups");
-    const char *path = strstr(o.text, "/var/lib/cairn/backups/");
-    if (o.status != EXIT_GOOD) {
-        excuse(EXCUSE_failed_command, "backup: %s", o.text);
-        return true;
-    }
-    struct backup *b = xmalloc(sizeof *b);
-    *b = (struct backup){.view = {VIEW_BACKUP, begun_us, world_now_us()}, .older = era.backups};
-    (void)snprintf(b->path, sizeof b->path, "%.*s", (int)strcspn(path, " \n"), path);
-    era.backups = b;
+    (void)take_backup();
     return true;
 }
 

@@ -9,6 +9,7 @@
 #include <sys/mman.h>
 
 #include "common/base/check.h"
+#include "tests/sim/cluster/probe.h"
 #include "tests/world/world.h"
 
 enum kind { IS_EVENT = 1, IS_EXCUSE, IS_KNOWN };
@@ -64,6 +65,11 @@ void counts_init(void)
 void count(enum count event)
 {
     totals->counts[event]++;
+}
+
+void probe_count(enum count event)
+{
+    count(event);
 }
 
 void count_line(const char *line)

@@ -174,8 +174,10 @@ static bool finish(const struct past *past)
 static bool restore(void)
 {
     char how[TEXT_SIZE + 16];
-    const struct backup *b = era.backups;
     struct machine *server = any_metaserver();
+    if (!era.backups && take_backup())
+        world_sleep_us(world_below(MINUTE));
+    const struct backup *b = era.backups;
     if (!b)
         return false;
     while (b->older && world_one_in(2))

@@ -248,7 +248,7 @@ static bool trouble(struct drive *drive, struct trouble trouble)
     const struct disk *disk = drive->disk;
     if (drive->trouble.is_active)
         return false;
-    expect_exits(server, AFTERMATH_US + 2 * MINUTE);
+    expect_exits(server, AFTERMATH_US + ROWS_HOLD_US_MAX);
     drive->trouble = trouble;
     drive->trouble.is_active = true;
     rows_hold();
@@ -380,7 +380,7 @@ static bool disk_dies(void)
         return false;
     (void)snprintf(name, sizeof name, "%s.%u", server->host->name, drive->number);
     world_note("%s dies", name);
-    expect_exits(server, AFTERMATH_US + 2 * MINUTE);
+    expect_exits(server, AFTERMATH_US + ROWS_HOLD_US_MAX);
     drive->is_dead = true;
     rows_hold();
     site_drop_drive(drive);
@@ -425,7 +425,7 @@ static bool wrong_clock(void)
     struct host *h = any_daemon()->machine->host;
     int64_t error_us = (int64_t)world_below(6 * DAY) - (int64_t)(3 * DAY);
     h->wall_offset_us += error_us;
-    site.wall_jump_us = world_now_us() + 2 * MINUTE; /* for as long as it may last */
+    site.wall_jump_us = world_now_us() + ROWS_HOLD_US_MAX; /* for as long as it may last */
     rows_hold();
     h->wall_offset_us -= error_us;
     return true;

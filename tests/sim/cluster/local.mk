@@ -5,6 +5,18 @@ EXTRA_PROGRAMS += %D%/metaserver.img
 %C%_metaserver_img_LINK = $(IMAGE_LINK) --wrap=fs_apply
 EXTRA_%C%_metaserver_img_DEPENDENCIES = $(IMAGE_TOOLS)
 
+EXTRA_PROGRAMS += %D%/chunkserver.img
+%C%_chunkserver_img_SOURCES = $(chunkserver_cairn_chunkserver_SOURCES) %D%/chunkserver_probe.c
+%C%_chunkserver_img_LDADD = $(chunkserver_cairn_chunkserver_LDADD)
+%C%_chunkserver_img_LINK = $(IMAGE_LINK) --wrap=rpc_reply_error --wrap=survey_read_stray
+EXTRA_%C%_chunkserver_img_DEPENDENCIES = $(IMAGE_TOOLS)
+
+EXTRA_PROGRAMS += %D%/cairn.img
+%C%_cairn_img_SOURCES = $(tools_cairn_SOURCES)
+%C%_cairn_img_LDADD = $(tools_cairn_LDADD)
+%C%_cairn_img_LINK = $(IMAGE_LINK)
+EXTRA_%C%_cairn_img_DEPENDENCIES = $(IMAGE_TOOLS)
+
 EXTRA_PROGRAMS += %D%/mount.img
 %C%_mount_img_SOURCES = %D%/mount_main.c %D%/call.h
 %C%_mount_img_LDADD = $(CLIENT_LIBS)
@@ -35,10 +47,10 @@ tests_sim_sim_cluster_SOURCES = \
     %D%/writing.c %D%/writing.h
 # Each image once for each process that may run at a time.
 three_metaservers = %D%/metaserver.img %D%/metaserver.img %D%/metaserver.img
-three_chunkservers = tests/world/chunkserver.img tests/world/chunkserver.img tests/world/chunkserver.img
+three_chunkservers = %D%/chunkserver.img %D%/chunkserver.img %D%/chunkserver.img
 tests_sim_sim_cluster_LDADD = \
     $(three_metaservers) $(three_metaservers) \
     $(three_chunkservers) $(three_chunkservers) $(three_chunkservers) \
     %D%/mount.img %D%/mount.img %D%/mount.img \
-    tests/world/cairn.img tests/world/cairn.img tests/world/cairn.img tests/world/cairn.img \
+    %D%/cairn.img %D%/cairn.img %D%/cairn.img %D%/cairn.img \
     $(HISTORY_LIBS) common/ring/libring.a common/wire/libwire.a $(WORLD_LIBS)

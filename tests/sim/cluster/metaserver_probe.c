@@ -1,5 +1,5 @@
 /* In the image of the metaserver: shows each applied entry to watch.c. */
-#include "common/base/check.h"
+#include "metaserver/fs/fs.h"
 #include "tests/sim/cluster/probe.h"
 
 __typeof__(fs_apply) __real_fs_apply, __wrap_fs_apply;

@@ -8,8 +8,9 @@
 #include "tests/sim/cluster/probe.h"
 #include "tests/sim/cluster/watch.h"
 
-/* P6. A call has a minute, and its process may be paused several times meanwhile. */
-#define HANG_US (10 * MINUTE)
+/* P6. A call has a minute for each of its stages. A paused mount's time does not count. */
+#define HANG_US (200 * SECOND)
+#define LOOK_US (5 * SECOND)
 
 static struct mount {
     bool is_up;
@@ -55,9 +56,13 @@ int mount_call(struct machine *client, struct call *call)
     call->is_done = false;
     list_append(&m->waiting, &call->node);
     world_wake_one(&m->receiver);
-    while (!call->is_done)
-        if (!world_wait(&call->waiter, begun_us + HANG_US))
-            world_fail("a %s on %s hangs", mount_call_name(call), client->host->name);
+    for (uint64_t waited_us = 0; !call->is_done;
+         waited_us += client->daemons[MOUNT].pauses ? 0 : LOOK_US) {
+        if (waited_us > HANG_US)
+            world_fail("%s of inode %" PRIx64 " on %s hangs", mount_call_name(call), call->inode,
+                       client->host->name);
+        (void)world_wait(&call->waiter, world_now_us() + LOOK_US);
+    }
     world_note("%s: %s %s inode=%" PRIx64 " offset=%" PRIu64 " size=%" PRIu64
                " flags=%x -> %s %" PRIx64 " after %" PRIu64 " us",
                client->host->name, mount_call_name(call), call->name ? call->name : "", call->inode,

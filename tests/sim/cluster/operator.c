@@ -7,6 +7,7 @@
 #include "common/base/xalloc.h"
 #include "tests/sim/cluster/counts.h"
 #include "tests/sim/cluster/rows.h"
+#include "tests/sim/cluster/workload.h"
 #include "tests/world/files.h"
 
 #define PATIENCE_US (30 * MINUTE)
@@ -97,6 +98,22 @@ bool check_metadata(void)
     if (o.status != EXIT_GOOD)
         excuse(strstr(o.text, "finding") ? NO_DOUBT : EXCUSE_failed_command, "fsck: %s", o.text);
     return o.status == EXIT_GOOD;
+}
+
+bool take_backup(void)
+{
+    uint64_t begun_us = world_now_us();
+    struct outcome o = run_on(site.admin, COMMAND_US, "cairn meta backup /var/lib/cairn/backups");
+    const char *path = strstr(o.text, "/var/lib/cairn/backups/");
+    if (o.status != EXIT_GOOD) {
+        excuse(EXCUSE_failed_command, "backup: %s", o.text);
+        return false;
+    }
+    struct backup *b = xmalloc(sizeof *b);
+    *b = (struct backup){.view = {VIEW_BACKUP, begun_us, world_now_us()}, .older = era.backups};
+    (void)snprintf(b->path, sizeof b->path, "%.*s", (int)strcspn(path, " \n"), path);
+    era.backups = b;
+    return true;
 }
 
 void add_metaservers(unsigned wanted)

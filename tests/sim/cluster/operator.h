@@ -30,6 +30,8 @@ bool is_running_job(const json_t *job);
 
 /* Runs `cairn fsck`, and returns whether it could. A finding fails the seed. */
 bool check_metadata(void);
+/* Runs `cairn meta backup`, and adds the file to the era. Returns whether it could. */
+bool take_backup(void);
 /* Adds metaservers on servers that have none, until there are so many. */
 void add_metaservers(unsigned wanted);
 /* Removes a metaserver from the cluster, and stops it. */

@@ -4,9 +4,16 @@
 #define CAIRN_TESTS_SIM_CLUSTER_PROBE_H
 
 #include "client/api/client.h"
-#include "metaserver/fs/fs.h"
+#include "tests/sim/cluster/counts.h"
 
 struct call;
+struct fs_command;
+struct fs_result;
+struct shard_table;
+
+/* ---- from chunkserver_probe.c to counts.c ---- */
+
+void probe_count(enum count event);
 
 /* ---- from metaserver_probe.c to watch.c ---- */
 

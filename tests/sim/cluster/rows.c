@@ -145,5 +145,9 @@ uint64_t rows_quiet_since_us(void)
 
 void rows_hold(void)
 {
-    nap(world_below(world_one_in(3) ? 2 * SECOND : world_one_in(5) ? 80 * SECOND : 15 * SECOND));
+    uint64_t lot = world_below(100);
+    nap(world_below(lot < 33   ? 2 * SECOND
+                    : lot < 86 ? 15 * SECOND
+                    : lot < 98 ? 80 * SECOND
+                               : ROWS_HOLD_US_MAX));
 }

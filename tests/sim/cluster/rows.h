@@ -50,7 +50,8 @@ bool rows_play_one(const struct row *table);
 bool rows_are_storming(void);
 /* When rows_end was last called. */
 uint64_t rows_quiet_since_us(void);
-/* Sleeps as long as a fault lasts: mostly seconds, sometimes over a minute. */
+/* Sleeps as long as a fault lasts: mostly seconds, sometimes minutes. */
+#define ROWS_HOLD_US_MAX (6 * MINUTE)
 void rows_hold(void);
 
 #endif

@@ -5,7 +5,7 @@
 
 #include "common/base/map.h"
 #include "common/base/xalloc.h"
-#include "tests/sim/cluster/counts.h"
+#include "metaserver/fs/fs.h"
 #include "tests/sim/cluster/probe.h"
 
 #define STEADY_US   (30 * SECOND) /* the leader knows a target's state and space after that time */

@@ -7,6 +7,7 @@
 #include "common/base/xalloc.h"
 #include "tests/sim/cluster/operator.h"
 #include "tests/sim/cluster/rows.h"
+#include "tests/sim/cluster/watch.h"
 
 const struct workload *const workloads[] = {
     &workload_files,  &workload_logs,    &workload_images,
@@ -53,6 +54,10 @@ static enum count reason_for_error(const struct step *step, int status)
         return EXCUSE_failed_call;
     if (step->content && content_may_have_lost_end(step->content, &now))
         return KNOWN_lost_end;
+    /* A mount reports a power cut to the next fsync, although the write may have been flushed. */
+    if (step->content && status == -ERR_FORGOTTEN && step->content->count > 0 &&
+        watch.forgot_us >= step->content->changes[0].deed.begun_us)
+        return EXCUSE_old_error;
     return step->content && content_doubt(step->content, &now) > EXCUSE_overlap ? EXCUSE_old_error
                                                                                 : NO_DOUBT;
 }

@@ -16,6 +16,7 @@ struct round {
     struct history_plan plan;
     struct prng chance;
     unsigned started, running;
+    bool has_unknown; /* a call has failed: the round ends early */
     struct list ended;
 };
 
@@ -60,7 +61,8 @@ static void run_client(void *arg)
 {
     struct round *r = arg;
     unsigned number = r->started++;
-    for (unsigned i = 0; i < CALLS_EACH && mount_is_up(site.clients[number]); i++) {
+    for (unsigned i = 0; i < CALLS_EACH && !r->has_unknown && mount_is_up(site.clients[number]);
+         i++) {
         struct history_op op = {.client = number, .invoke_ns = (int64_t)world_now_us() * 1000};
         bool is_calm = site.is_calm;
         history_pick(&r->plan, &r->chance, world_one_in(3), &op);
@@ -70,6 +72,7 @@ static void run_client(void *arg)
         if (history_unknown(&op))
             excuse(is_calm ? NO_DOUBT : EXCUSE_failed_call, "%s fails with %s",
                    history_kind_name(op.kind), err_name(op.status));
+        r->has_unknown |= history_unknown(&op) && world_one_in(2);
         history_learn(&r->plan, &r->chance, &op);
         history_add(&r->history, &op);
         (void)workload_nap(1 + world_below(world_one_in(4) ? 2 * SECOND : 5 * MS));
