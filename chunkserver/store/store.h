@@ -334,6 +334,9 @@ bool store_next_shard(struct store *s, struct store_shard *at);
  * CRC is itself lost has 0xffffffff, which no peer's CRC matches but by a chance of 2^-32. */
 int store_crcs(struct store *s, const struct chunk_id *id, uint32_t *ret_crcs, uint32_t *ret_count,
                struct chunk_version *ret_version);
+/* The same for one block; its CRC is 0 behind the length. */
+int store_block_crc(struct store *s, const struct chunk_id *id, uint32_t block, uint32_t *ret_crc,
+                    struct chunk_version *ret_version);
 
 /* ---- repair ---- */
 

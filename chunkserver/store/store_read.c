@@ -136,6 +136,22 @@ int store_crcs(struct store *s, const struct chunk_id *id, uint32_t *ret_crcs, u
     return status;
 }
 
+int store_block_crc(struct store *s, const struct chunk_id *id, uint32_t block, uint32_t *ret_crc,
+                    struct chunk_version *ret_version)
+{
+    struct chunk *c;
+    int status = chunk_acquire(s, id, CHUNK_READ, &c);
+    if (status != 0)
+        return status;
+    status = chunk_usable(c, NULL);
+    if (status == 0) {
+        *ret_crc = (uint64_t)block * BLOCK_SIZE < c->header.length ? chunk_crc(c, block) : 0;
+        *ret_version = c->header.version;
+    }
+    chunk_let_go(s, c, false);
+    return status;
+}
+
 uint32_t store_placed_blocks(struct store *s, const struct chunk_id *id)
 {
     struct chunk *c;

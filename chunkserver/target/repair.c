@@ -212,11 +212,7 @@ struct own {
 
 static int own_state(struct repair *r, struct own *ret_own)
 {
-    uint32_t count, *crcs = xmalloc(CHUNK_BLOCK_COUNT * sizeof *crcs);
-    int status = store_crcs(r->cs->store, &r->id, crcs, &count, &ret_own->version);
-    if (status == 0)
-        ret_own->crc = r->block < count ? crcs[r->block] : 0;
-    free(crcs);
+    int status = store_block_crc(r->cs->store, &r->id, r->block, &ret_own->crc, &ret_own->version);
     if (status == 0)
         status = store_lost_block(r->cs->store, &r->id, r->block, &ret_own->lost);
     if (status == 0)
