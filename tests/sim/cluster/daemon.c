@@ -20,8 +20,8 @@ enum {
 };
 
 static const char *const argvs[PROGRAMS][4] = {
-    [METASERVER] = {"metaserver", "--config", "/etc/cairn/metaserver.conf"},
-    [CHUNKSERVER] = {"chunkserver", "--config", "/etc/cairn/chunkserver.conf"},
+    [METASERVER] = {"metaserver", "--config", METASERVER_CONF},
+    [CHUNKSERVER] = {"chunkserver", "--config", CHUNKSERVER_CONF},
     [MOUNT] = {"mount"},
 };
 

@@ -376,7 +376,7 @@ static bool disk_dies(void)
     char name[TEXT_SIZE];
     struct machine *server = any_server();
     struct drive *drive = any_drive(server);
-    if (!watch_can_spare(server, drive))
+    if (!watch_knows(drive) || !watch_can_spare(server, drive))
         return false;
     (void)snprintf(name, sizeof name, "%s.%u", server->host->name, drive->number);
     world_note("%s dies", name);

@@ -79,7 +79,8 @@ __attribute__((format(printf, 2, 3))) static void add(char text[CONFIG_SIZE], co
     va_end(args);
 }
 
-static void write_chunkserver(struct machine *server)
+/* A disk comes into the daemon's own file when it has its target. */
+static void write_chunkserver(struct machine *server, const char *path, const struct drive *new)
 {
     char text[CONFIG_SIZE] = "";
     add(text,
@@ -87,9 +88,9 @@ static void write_chunkserver(struct machine *server)
         "[store]\ninventory_every = 1m\n[targets]\n",
         server->host->name, server->host->address);
     for (const struct drive *d = server->drives; d < server->drives + DRIVES_MAX; d++)
-        if (d->disk)
+        if (d->disk && (d->is_listed || d == new))
             add(text, "%u = /mnt/d%u/cairn\n", d->number, d->number);
-    files_write(server->host, "/etc/cairn/chunkserver.conf", slice_str(text));
+    files_write(server->host, path, slice_str(text));
 }
 
 static void write_metaserver(struct machine *server, const char *peers)
@@ -102,7 +103,7 @@ static void write_metaserver(struct machine *server, const char *peers)
         server->meta_id, server->meta_id, server->founds ? "no" : "yes", server->host->address,
         META_PORT, peers, site.replicas, drawn.shards, drawn.initial_targets, drawn.down_out_s,
         drawn.checkpoint_s);
-    files_write(server->host, "/etc/cairn/metaserver.conf", slice_str(text));
+    files_write(server->host, METASERVER_CONF, slice_str(text));
 }
 
 void site_write_metaservers(void)
@@ -161,27 +162,28 @@ static struct drive *mount_drive(struct machine *server)
             disk->bytes / 100 * (100 - RESERVE_PER_CENT) - world_between(6, 60) * MIB;
     (void)snprintf(path, sizeof path, "/mnt/d%u", drive->number);
     host_mount(server->host, path, disk);
-    write_chunkserver(server);
     return drive;
 }
 
 /* A chunkserver makes targets by itself only if it has none. After a failure the operator wipes
  * the directory. */
-static void make_target(struct machine *server, const struct drive *drive)
+static void make_target(struct machine *server, struct drive *drive)
 {
+    write_chunkserver(server, "/tmp/new.conf", drive);
     char path[TEXT_SIZE];
     (void)snprintf(path, sizeof path, "/mnt/d%u/cairn", drive->number);
     for (uint64_t begun_us = world_now_us();; be_patient(begun_us, "a new disk gets no target")) {
         if (!server->host->is_on)
             continue;
-        int status =
-            run_on(server->host, MINUTE,
-                   "chunkserver --config /etc/cairn/chunkserver.conf --init %u", drive->number)
-                .status;
+        int status = run_on(server->host, MINUTE, "chunkserver --config /tmp/new.conf --init %u",
+                            drive->number)
+                         .status;
         if (status == 0)
-            return;
+            break;
         files_remove(server->host, path);
     }
+    drive->is_listed = true;
+    write_chunkserver(server, CHUNKSERVER_CONF, NULL);
 }
 
 static void reload(struct machine *server)
@@ -209,7 +211,7 @@ void site_drop_drive(struct drive *drive)
     site.has_lost_disks = true;
     host_unmount(server->host, drive->disk);
     drive->disk = NULL;
-    write_chunkserver(server);
+    write_chunkserver(server, CHUNKSERVER_CONF, NULL);
     reload(server);
 }
 
@@ -316,6 +318,9 @@ static void draw(bool is_small)
         struct machine *server = make_server((unsigned)world_between(1, drives_max));
         site.servers[site.server_count++] = server;
         drawn.initial_targets += drive_count(server);
+        for (struct drive *d = server->drives; d < server->drives + DRIVES_MAX; d++)
+            d->is_listed = true; /* the first start makes their targets */
+        write_chunkserver(server, CHUNKSERVER_CONF, NULL);
         server->founds = i < site.meta_count;
         server->meta_id = server->founds ? ++site.last_meta_id : 0;
     }

@@ -5,8 +5,10 @@
 
 #include "tests/world/process.h"
 
-#define MIB ((uint64_t)1 << 20)
-#define GIB ((uint64_t)1 << 30)
+#define MIB              ((uint64_t)1 << 20)
+#define GIB              ((uint64_t)1 << 30)
+#define METASERVER_CONF  "/etc/cairn/metaserver.conf"
+#define CHUNKSERVER_CONF "/etc/cairn/chunkserver.conf"
 enum {
     SERVERS_MAX = 8, /* at a time */
     DRIVES_MAX = 4,  /* of one server, at a time */
@@ -40,6 +42,7 @@ struct drive {
     struct disk *disk; /* NULL: this bay is empty */
     unsigned number;   /* of its target; 0 for the system disk */
     struct trouble trouble;
+    bool is_listed; /* in the chunkserver's configuration */
     bool is_dead;
 };
 
