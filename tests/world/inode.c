@@ -13,7 +13,7 @@
 
 #define NOT_SHRUNK    UINT64_MAX
 #define MAPPING_BYTES ((size_t)4 << 30) /* address space */
-enum { WRITTEN_BACK_ONE_IN = 4 };
+enum { WRITTEN_BACK_ONE_IN = 4, WRITABLE_STEP = 1 << 20 };
 
 enum page_state { PAGE_HOLE, PAGE_RESERVED, PAGE_WRITTEN };
 
@@ -115,12 +115,22 @@ static void set_state(struct inode *i, struct page *page, enum page_state state)
     i->disk->used_pages += takes_space(i) ? (uint64_t)more : 0;
 }
 
+/* Only what is writable counts against the limit of a process's data. */
+static void make_writable(struct inode *i, uint64_t end)
+{
+    if (!i->mapping || end <= i->writable_bytes)
+        return;
+    i->writable_bytes = (end + WRITABLE_STEP - 1) / WRITABLE_STEP * WRITABLE_STEP;
+    CHECK(end <= MAPPING_BYTES);
+    CHECK(mprotect(i->mapping, i->writable_bytes, PROT_READ | PROT_WRITE) == 0);
+}
+
 /* Zeros take no memory: a metaserver fills whole segments of its log with them. */
 static void store(struct inode *i, struct page *page, size_t at, const uint8_t *data, size_t size)
 {
     if (!page->data && memcmp(data, zeros, size) == 0)
         return;
-    CHECK(!i->mapping || page->index < MAPPING_BYTES / DISK_PAGE);
+    make_writable(i, (page->index + 1) * DISK_PAGE);
     if (!page->data)
         page->data = i->mapping ? i->mapping + page->index * DISK_PAGE : xcalloc(1, DISK_PAGE);
     memcpy(page->data + at, data, size);
@@ -197,6 +207,7 @@ static void grow(struct inode *i, uint64_t size)
     if (i->shrunk_to == NOT_SHRUNK && world_one_in(WRITTEN_BACK_ONE_IN))
         i->size_on_disk = i->size;
     i->size = size;
+    make_writable(i, size);
     mark_dirty(i);
 }
 
@@ -272,9 +283,10 @@ void *inode_map(struct inode *i)
 {
     if (i->mapping)
         return i->mapping;
-    i->mapping = mmap(NULL, MAPPING_BYTES, PROT_READ | PROT_WRITE,
-                      MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE, -1, 0);
+    i->mapping =
+        mmap(NULL, MAPPING_BYTES, PROT_READ, MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE, -1, 0);
     CHECK(i->mapping != MAP_FAILED);
+    make_writable(i, i->size);
     MAP_EACH(entry, &i->pages) {
         struct page *page = entry->value;
         uint8_t *data = page->data;

@@ -27,10 +27,11 @@ struct inode {
 
     /* A file: */
     uint64_t size, page_count;
-    struct map pages;       /* by index */
-    uint8_t *mapping;       /* if it was ever mapped, its pages lie here */
-    struct list dirty;      /* unflushed pages */
-    struct list dirty_node; /* in the disk */
+    struct map pages;        /* by index */
+    uint8_t *mapping;        /* if it was ever mapped, its pages lie here */
+    uint64_t writable_bytes; /* of the mapping */
+    struct list dirty;       /* unflushed pages */
+    struct list dirty_node;  /* in the disk */
     uint64_t size_on_disk;
     uint64_t shrunk_to; /* the lowest length since the last flush, if that fell; else UINT64_MAX */
 };
