@@ -56,6 +56,14 @@ void files_set_group(struct host *h, const char *path, uint32_t gid)
     path_find(h, path)->gid = gid;
 }
 
+void files_overwrite(struct host *h, const char *path, uint64_t offset, struct slice contents)
+{
+    struct inode *i = path_find(h, path);
+    CHECK(i != NULL);
+    write_anyway(i, offset, contents.data, contents.size);
+    inode_flush(i);
+}
+
 static void remove_entry(struct inode *dir, const char *name)
 {
     struct inode *i = directory_get(dir, name);

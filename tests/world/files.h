@@ -12,6 +12,8 @@ void files_make_directory(struct host *h, const char *path);
  */
 void files_write(struct host *h, const char *path, struct slice contents);
 void files_set_group(struct host *h, const char *path, uint32_t gid);
+/* Writes into a file that exists, also on a full disk. The file keeps its inode. */
+void files_overwrite(struct host *h, const char *path, uint64_t offset, struct slice contents);
 /* Removes a file or a tree, if it is there. */
 void files_remove(struct host *h, const char *path);
 /* Copies a file or a tree, with its holes. `to` must not exist. */
