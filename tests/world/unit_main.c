@@ -1,17 +1,22 @@
 /* The main of a unit program in the world. It runs the image of the program's own name on the host
- * "test", with the real arguments and environment, and prints its output. */
+ * "test", with the real arguments and environment, and prints its output. SEED= is the world's
+ * seed, 1 by default. SEEDS= runs so many, and stops at the first that fails. */
 #include "config.h"
 
 #include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/wait.h>
 #include <unistd.h>
 
+#include "common/base/check.h"
 #include "tests/world/process.h"
 
 #define DISK_BYTES ((uint64_t)100 << 30)
 #define LIMIT_US   (4 * HOUR)
+
+static uint64_t seed;
 
 static void print_line(void *arg, const char *line)
 {
@@ -29,17 +34,34 @@ static void run(void *argv)
         world_fail("the tests do not end");
     if (status == PROCESS_LEAKED || status >= PROCESS_SIGNALED)
         world_fail("the tests have ended with status %d", status);
-    (void)printf("# hash=%016" PRIx64 " after %" PRIu64 " s\n", world_hash(),
+    (void)printf("# seed=%" PRIu64 " hash=%016" PRIx64 " after %" PRIu64 " s\n", seed, world_hash(),
                  world_now_us() / SECOND);
     (void)fflush(stdout);
     _exit(status); /* LeakSanitizer would blame the world for its hosts */
 }
 
-/* The tests have a seed of their own. Without one they must draw it from the world. */
+static uint64_t setting(const char *name)
+{
+    const char *text = getenv(name);
+    return text ? strtoull(text, NULL, 10) : 1;
+}
+
+/* A world needs a fresh process. So each seed but the last runs in a child. */
 int main(int argc, char **argv)
 {
-    const char *seed = getenv("SEED");
     (void)argc;
     argv[0] = program_invocation_short_name;
-    world_run(seed ? strtoull(seed, NULL, 10) : 1, run, argv);
+    seed = setting("SEED");
+    for (uint64_t left = setting("SEEDS"); left > 1; left--, seed++) {
+        int status;
+        pid_t child = fork();
+        if (child == 0)
+            break;
+        CHECK(child > 0 && waitpid(child, &status, 0) == child);
+        if (status != 0) {
+            (void)printf("not ok %s seed=%" PRIu64 "\n", argv[0], seed);
+            return EXIT_FAILURE;
+        }
+    }
+    world_run(seed, run, argv);
 }
