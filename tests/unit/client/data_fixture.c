@@ -27,7 +27,7 @@ void data_begin(void)
 static void on_late(void *arg)
 {
     (void)arg;
-    printf("# seed=%llu: a call did not end within 40 s\n", (unsigned long long)df.seed);
+    printf("# a call did not end within 40 s\n");
     abort();
 }
 
@@ -215,11 +215,9 @@ static void on_ready(void *arg, int status, struct client *client, const char *w
 
 void data_setup_with(uint64_t write_buffer_bytes, unsigned deadline_ms)
 {
-    const char *text = getenv("SEED");
     memset(&df, 0, sizeof df);
-    df.seed = text ? strtoull(text, NULL, 10) : random_u64() % 1000000;
     df.loop = loop_create();
-    df.cluster = fake_cluster_create(df.loop, df.seed);
+    df.cluster = fake_cluster_create(df.loop, random_u64());
     data_begin();
     client_create(df.loop,
                   &(struct client_options){.cluster = rpc_server_address(df.cluster->meta),

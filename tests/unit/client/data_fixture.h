@@ -16,7 +16,6 @@ struct data_fixture {
     int worst;                    /* the first error of any */
     uint8_t *read_data;           /* the last read */
     size_t read_size;
-    uint64_t seed;
 };
 
 extern struct data_fixture df;

@@ -1,6 +1,9 @@
 # Unit tests of client/: the real core between a fake metaserver and a fake data path.
 check_PROGRAMS += %D%/test-client
-%C%_test_client_SOURCES = \
+%C%_test_client_SOURCES =
+%C%_test_client_LDADD = %D%/test-client.img $(WORLD_LIBS) $(CUNIT_LIBS)
+EXTRA_PROGRAMS += %D%/test-client.img
+%C%_test_client_img_SOURCES = \
     %D%/fake_data.c %D%/fake_data.h \
     %D%/fake_meta.c %D%/fake_meta.h %D%/fake_meta_private.h \
     %D%/fake_names.c \
@@ -13,7 +16,9 @@ check_PROGRAMS += %D%/test-client
     %D%/test_write_behind.c \
     %D%/test_session.c tests/lib/blocking_calls.c tests/lib/blocking_calls.h \
     %D%/test_deleg.c
-%C%_test_client_LDADD = $(TEST_LIBS) $(CLIENT_LIBS)
+%C%_test_client_img_LDADD = $(TEST_LIBS) $(CLIENT_LIBS)
+%C%_test_client_img_LINK = $(IMAGE_LINK)
+EXTRA_%C%_test_client_img_DEPENDENCIES = $(IMAGE_TOOLS)
 
 # The data path between a fake metaserver and fake chunkservers.
 check_PROGRAMS += %D%/test-client-data

@@ -77,21 +77,16 @@ static bool matches(const struct chunk_map *map, const struct chunk_slot *model)
 
 static void slots_match_the_model(void)
 {
-    const char *text = getenv("SEED");
-    uint64_t seed = text ? strtoull(text, NULL, 10) : random_u64() % 1000000;
     struct chunk_slot model[CHUNKS] = {0};
     struct chunk_map map = {0};
     struct prng p;
-    prng_init(&p, seed);
+    prng_init(&p, random_u64());
     load(&map, 0, false);
     for (unsigned step = 0; step < STEPS && matches(&map, model); step++) {
         change(&map, model, &p);
         chunk_map_check(&map);
     }
-    if (!matches(&map, model)) {
-        printf("# seed=%llu\n", (unsigned long long)seed);
-        CU_FAIL("the map differs from the model");
-    }
+    CU_ASSERT(matches(&map, model));
     chunk_map_release(&map);
 }
 

@@ -35,8 +35,8 @@ static void on_read(void *arg, int status, const struct slice *pieces, unsigned 
         at += pieces[i].size;
     }
     if (!same)
-        printf("# seed=%llu: read at %llu of %zu: status %d size %zu\n",
-               (unsigned long long)df.seed, (unsigned long long)e->offset, e->size, status, size);
+        printf("# read at %llu of %zu: status %d size %zu\n", (unsigned long long)e->offset,
+               e->size, status, size);
     CU_ASSERT(same);
     free(e->data);
     free(e);
@@ -137,7 +137,7 @@ static void random_step(struct prng *p)
 static void run_model(unsigned rounds)
 {
     struct prng p;
-    prng_init(&p, df.seed);
+    prng_init(&p, random_u64());
     memset(model, 0, sizeof model);
     model_end = 0;
     data_create("a");
@@ -163,8 +163,6 @@ static void run_model(unsigned rounds)
         model_read(at, 1 << 20);
     data_wait();
     client_release(df.handle);
-    if (df.worst != 0 || CU_get_number_of_failures() != 0)
-        printf("# seed=%llu\n", (unsigned long long)df.seed);
 }
 
 /* Whatever is asked for in whatever order, reads see what was written before them. */
