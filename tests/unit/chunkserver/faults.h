@@ -1,34 +1,23 @@
-/* Disks that hang, or have sectors that cannot be read. Calls of libc, in front of it for the whole
- * program: by default they do what they always do. A file is meant when its path contains `part`,
- * a directory's when it ends with a slash. */
+/* Faults of the test's disk, by its hook (tests/world/disk.h). A file is meant if its path contains
+ * `part`. The path of a directory ends with a slash. */
 #ifndef CAIRN_TESTS_UNIT_CHUNKSERVER_FAULTS_H
 #define CAIRN_TESTS_UNIT_CHUNKSERVER_FAULTS_H
 
 #include <stdbool.h>
 #include <stdint.h>
 
-/* Writes and flushes there wait, until disk_let_go. */
-void disk_hold(const char *part);
-void disk_hold_reads(const char *part);        /* the same with reads */
-void disk_slow(const char *part, unsigned us); /* each takes so long */
-void disk_let_go(void);                        /* ends all three */
-bool disk_holds_somebody(void);
+void fault_hold(const char *part);              /* writes and flushes wait */
+void fault_hold_reads(const char *part);        /* reads wait */
+void fault_slow(const char *part, uint64_t us); /* each write and flush takes so long */
+void fault_kill(const char *part);              /* reads, writes and flushes fail */
+void fault_let_go(void);                        /* ends the first three */
+bool fault_holds_a_call(void);
 
-/* So many flushes of files, wherever they are, fail from now on. */
-void disk_fail_flushes(unsigned count);
-void disk_fail_flush_after(unsigned good_count); /* one does, after so many others */
-void disk_fail_write_out(void);                  /* the next start of a write-out does */
-
-/* These bytes cannot be read (EIO) before all of them have been written. */
-void disk_spoil(const char *part, uint64_t at, uint64_t size);
-/* Nothing there can be read or written. */
-void disk_kill(const char *part);
-/* The file there can be neither opened nor renamed nor removed any more. False: there is none, or
- * there are four already. */
-bool disk_lose_inode(const char *path);
-/* A directory there takes no names and gives none away (EIO); its files are well. */
-void disk_seal(const char *part);
-void disk_fill(void); /* file systems say that nothing is free */
-void disk_mend(void); /* ends all five */
+/* These bytes cannot be read until one write has covered them all. */
+void fault_spoil(const char *part, uint64_t at, uint64_t size);
+/* The file cannot be opened, renamed or removed. False if it is missing. */
+bool fault_lose_inode(const char *path);
+void fault_fill(void); /* the disk has no free page */
+void fault_mend(void); /* ends all faults */
 
 #endif

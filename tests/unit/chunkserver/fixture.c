@@ -4,27 +4,23 @@
 #include "tests/unit/chunkserver/fixture.h"
 
 #include <dirent.h>
-#include <fcntl.h>
-#include <ftw.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <unistd.h>
 
 #include "chunkserver/target/private.h"
 #include "common/base/check.h"
 #include "common/base/log.h"
+#include "tests/unit/chunkserver/faults.h"
+#include "tests/world/process.h"
 #include "common/base/banned.h"
 
 struct fixture f;
 static const struct uuid cluster = {{1, 2, 3, 4, 5, 6, 0x47, 8, 0x89, 10, 11, 12, 13, 14, 15, 16}};
 
-static int remove_one(const char *path, const struct stat *st, int kind, struct FTW *where)
+struct host *fixture_host(void)
 {
-    (void)st;
-    (void)kind;
-    (void)where;
-    return remove(path);
+    return process_host(process_self());
 }
 
 void fixture_setup(void)
@@ -34,14 +30,14 @@ void fixture_setup(void)
     f.cluster = cluster;
     f.stray_grace_ms = CHUNKSERVER_GRACE_ENDLESS;
     f.client = (struct rpc_identity){.role = ROLE_CLIENT, .tls = test_tls()};
-    (void)snprintf(f.dir, sizeof f.dir, "/tmp/cairn-test-chunkserver-%d", (int)getpid());
-    (void)nftw(f.dir, remove_one, 16, FTW_DEPTH | FTW_PHYS);
-    CHECK(mkdir(f.dir, 0755) == 0);
+    (void)snprintf(f.dir, sizeof f.dir, "/tmp/servers");
+    files_make_directory(fixture_host(), f.dir);
     leader_start();
 }
 
 void fixture_teardown(void)
 {
+    fault_mend();
     for (unsigned i = 0; i < SERVERS_MAX; i++) {
         if (f.servers[i])
             server_kill(i);
@@ -50,7 +46,7 @@ void fixture_teardown(void)
     }
     leader_stop();
     loop_destroy(f.loop);
-    (void)nftw(f.dir, remove_one, 16, FTW_DEPTH | FTW_PHYS);
+    files_remove(fixture_host(), f.dir);
 }
 
 /* ---- running the loop ---- */
@@ -336,24 +332,35 @@ int client_suspect(unsigned server, const struct chunk_id *id, uint32_t shard, u
     return a.status;
 }
 
+struct search {
+    char name[CHUNK_ID_TEXT_SIZE], path[PATH_SIZE];
+};
+
+static void compare_name(void *arg, const char *path)
+{
+    struct search *search = arg;
+    if (strcmp(strrchr(path, '/') + 1, search->name) == 0)
+        (void)snprintf(search->path, sizeof search->path, "%s", path);
+}
+
+bool chunk_file_find(unsigned server, const struct chunk_id *id, char ret_path[PATH_SIZE])
+{
+    struct search search = {.path = ""};
+    char dir[PATH_SIZE];
+    chunk_id_format(id, search.name);
+    (void)snprintf(dir, sizeof dir, "%s/c%u", f.dir, server + 1);
+    files_walk(fixture_host(), dir, compare_name, &search);
+    memcpy(ret_path, search.path, PATH_SIZE);
+    return search.path[0] != '\0';
+}
+
 int chunk_file_flip(unsigned server, const struct chunk_id *id, long at)
 {
-    char command[256], path[200] = "", text[CHUNK_ID_TEXT_SIZE];
-    chunk_id_format(id, text);
-    (void)snprintf(command, sizeof command, "find %s/c%u -name '%s'", f.dir, server + 1, text);
-    FILE *pipe = popen(command, "r");
-    if (!pipe || !fgets(path, sizeof path, pipe) || pclose(pipe) != 0)
+    char path[PATH_SIZE];
+    if (!chunk_file_find(server, id, path))
         return -1;
-    path[strcspn(path, "\n")] = '\0';
-    int fd = open(path, O_RDWR | O_CLOEXEC);
-    uint8_t byte;
-    off_t end = lseek(fd, 0, SEEK_END);
-    int status = pread(fd, &byte, 1, end - at) == 1 ? 0 : -1;
-    byte ^= 0x40;
-    if (status == 0 && pwrite(fd, &byte, 1, end - at) != 1)
-        status = -1;
-    (void)close(fd);
-    return status;
+    uint64_t offset = (uint64_t)(files_size(fixture_host(), path) - at);
+    return files_flip(fixture_host(), path, offset, 0x40) ? 0 : -1;
 }
 
 unsigned trash_count(unsigned server)

@@ -7,8 +7,10 @@
 #include "common/net/rpc_server.h"
 #include "common/ring/shard_table.h"
 #include "tests/lib/tap.h"
+#include "tests/world/files.h"
 
 enum { SERVERS_MAX = 4, DELETES_MAX = 64, COPY_TASKS_GIVEN = 16, SHARDS = 8, ALLOWLIST_MAX = 100 };
+enum { PATH_SIZE = 200 };
 
 struct leader {
     struct rpc_server *server;
@@ -72,6 +74,7 @@ void leader_unmute(void);
 
 void fixture_setup(void);
 void fixture_teardown(void);
+struct host *fixture_host(void); /* of all servers */
 
 void server_start(unsigned i);
 void server_kill(unsigned i); /* as kill -9 */
@@ -120,6 +123,8 @@ int client_suspect(unsigned server, const struct chunk_id *id, uint32_t shard, u
 struct wire_shardref shardref(uint32_t shard);
 /* Index of the server that is slot `at` in write order. */
 unsigned member_at(uint32_t shard, unsigned at);
+/* False if the server has no file of the chunk. */
+bool chunk_file_find(unsigned server, const struct chunk_id *id, char ret_path[PATH_SIZE]);
 /* Flips a bit `at` bytes before the end of the chunk's file. */
 int chunk_file_flip(unsigned server, const struct chunk_id *id, long at);
 unsigned trash_count(unsigned server); /* files in its trash/ */

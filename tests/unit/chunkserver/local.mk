@@ -1,6 +1,9 @@
 # Unit tests of chunkserver.
 check_PROGRAMS += %D%/test-chunkserver
-%C%_test_chunkserver_SOURCES = \
+%C%_test_chunkserver_SOURCES =
+%C%_test_chunkserver_LDADD = %D%/test-chunkserver.img $(WORLD_LIBS) $(CUNIT_LIBS)
+EXTRA_PROGRAMS += %D%/test-chunkserver.img
+%C%_test_chunkserver_img_SOURCES = \
     %D%/faults.c %D%/faults.h \
     %D%/fixture.c %D%/fixture.h \
     %D%/hold.c %D%/hold.h \
@@ -22,4 +25,6 @@ check_PROGRAMS += %D%/test-chunkserver
     %D%/test_returns.c \
     %D%/test_thaws.c \
     %D%/test_views.c
-%C%_test_chunkserver_LDADD = $(TEST_LIBS) $(CHUNKSERVER_LIBS)
+%C%_test_chunkserver_img_LDADD = $(TEST_LIBS) $(CHUNKSERVER_LIBS)
+%C%_test_chunkserver_img_LINK = $(IMAGE_LINK)
+EXTRA_%C%_test_chunkserver_img_DEPENDENCIES = $(IMAGE_TOOLS)

@@ -33,7 +33,7 @@ static void hanging_head_gives_way(void)
     cluster_start(3, 2);
     unsigned head = member_at(SHARD, 0);
     CU_ASSERT_EQUAL(client_write(head, &id, SHARD, 0, data, SIZE, CHUNK_WRITE_CREATE), 0);
-    disk_hold(dir_of(head));
+    fault_hold(dir_of(head));
     CU_ASSERT_EQUAL(client_write(head, &id, SHARD, 0, "abc", 3, 0), -ERR_STALE);
     CU_ASSERT_TRUE(run_until(table_is_known, 2000));
     for (uint32_t shard = 0; shard < SHARDS; shard++)
@@ -42,7 +42,7 @@ static void hanging_head_gives_way(void)
     uint64_t version = f.leader.table.version;
     run_ms(3000);
     CU_ASSERT_EQUAL(f.leader.table.version, version);
-    disk_let_go();
+    fault_let_go();
     CU_ASSERT_TRUE(run_until(all_insync, 20000));
     CU_ASSERT_TRUE(copies_equal(member_at(SHARD, 0), member_at(SHARD, 1), &id));
 }
@@ -63,10 +63,10 @@ static void hanging_disk_is_down(void)
     unsigned head = member_at(SHARD, 0);
     hanging = chunkserver_target(f.servers[head]);
     CU_ASSERT_EQUAL(client_write(head, &id, SHARD, 0, data, SIZE, CHUNK_WRITE_CREATE), 0);
-    disk_hold(dir_of(head));
+    fault_hold(dir_of(head));
     CU_ASSERT_NOT_EQUAL(client_write(head, &id, SHARD, 0, "abc", 3, 0), 0);
     CU_ASSERT_TRUE(run_until(hanging_is_down, 20000));
-    disk_let_go();
+    fault_let_go();
     CU_ASSERT_TRUE(run_until(all_insync, 20000));
     CU_ASSERT_FALSE(hanging_is_down());
 }
@@ -82,9 +82,9 @@ static void dead_disk_is_noticed_without_writes(void)
     f.probe_ms = 200;
     cluster_start(2, 2);
     run_ms(1000);
-    disk_kill(dir_of(1));
+    fault_kill(dir_of(1));
     CU_ASSERT_TRUE(run_until(one_has_failed, 8000));
-    disk_mend();
+    fault_mend();
     CU_ASSERT_FALSE(f.ended[0]);
 }
 
@@ -96,9 +96,9 @@ static void hanging_disk_is_noticed_without_writes(void)
     cluster_start(2, 2);
     hanging = chunkserver_target(f.servers[1]);
     run_ms(1000);
-    disk_hold_reads(dir_of(1));
+    fault_hold_reads(dir_of(1));
     CU_ASSERT_TRUE(run_until(hanging_is_down, 20000));
-    disk_let_go();
+    fault_let_go();
     CU_ASSERT_TRUE(run_until(all_insync, 20000));
 }
 
@@ -112,7 +112,7 @@ static void slow_disk_does_not_hang(void)
     cluster_start(2, 2);
     unsigned head = member_at(SHARD, 0);
     hanging = chunkserver_target(f.servers[head]);
-    disk_slow(dir_of(head), SLOW_US);
+    fault_slow(dir_of(head), SLOW_US);
     for (uint32_t i = 0; i < MANY; i++) {
         struct chunk_id other = {1000 + i, 0, 1};
         client_write_begin(head, &other, SHARD, 0, data, BLOCK_SIZE, CHUNK_WRITE_CREATE,
@@ -120,7 +120,7 @@ static void slow_disk_does_not_hang(void)
     }
     CU_ASSERT_FALSE(run_until(hanging_is_down, 6000));
     CU_ASSERT_FALSE(answers[MANY - 1].done); /* or the queue was too short */
-    disk_let_go();
+    fault_let_go();
     run_ms(3000);
 }
 
@@ -150,17 +150,17 @@ static void failed_flush_at_the_end_is_told(void)
     is_closed = false;
     cluster_start(1, 1);
     CU_ASSERT_EQUAL(client_write(0, &id, SHARD, 0, data, SIZE, CHUNK_WRITE_CREATE), 0);
-    disk_hold(dir_of(0));
-    CU_ASSERT_TRUE(run_until(disk_holds_somebody, 10000));
+    fault_hold(dir_of(0));
+    CU_ASSERT_TRUE(run_until(fault_holds_a_call, 10000));
     chunkserver_stop(f.servers[0]);
     CU_ASSERT_TRUE(run_until(stop_is_over, 5000));
     CU_ASSERT_EQUAL(f.ends[0], CHUNKSERVER_STOPPED);
     chunkserver_close(f.servers[0], on_closed);
     f.servers[0] = NULL;
-    disk_kill(dir_of(0));
-    disk_let_go();
+    fault_kill(dir_of(0));
+    fault_let_go();
     CU_ASSERT_TRUE(run_until(close_is_over, 10000));
-    disk_mend();
+    fault_mend();
     CU_ASSERT_EQUAL(closed_status, -ERR_TARGET_FAILED);
 }
 
@@ -187,7 +187,7 @@ static unsigned spoil_source(unsigned copies)
     chunk_id_format(&id, chunk);
     (void)snprintf(part, sizeof part, "%s%x-%04x/%s", dir_of(source), copies, (unsigned)SHARD,
                    chunk);
-    disk_spoil(part, 3 * BLOCK_SIZE, 512);
+    fault_spoil(part, 3 * BLOCK_SIZE, 512);
     server_start(away);
     CU_ASSERT_TRUE(run_until(all_insync, 20000));
     return source;
@@ -215,7 +215,7 @@ static void bad_sector_of_the_only_copy_is_lost(void)
         CU_ASSERT_EQUAL(chunk_block_crc(&id, block, bytes) == a.crcs[block], block != 2);
     }
     free(a.bytes);
-    disk_mend();
+    fault_mend();
     CU_ASSERT_EQUAL(client_suspect(copy, &id, SHARD, 2), 0); /* it can be read again */
     CU_ASSERT_TRUE(copies_equal(0, 1, &id));
 }
@@ -227,9 +227,9 @@ static void disk_of_the_other_copy_is_waited_for(void)
     unsigned head = member_at(SHARD, 0), other = member_at(SHARD, 1);
     CU_ASSERT_EQUAL(client_write(head, &id, SHARD, 0, data, SIZE, CHUNK_WRITE_CREATE), 0);
     CU_ASSERT_EQUAL_FATAL(chunk_file_flip(head, &id, 1000), 0);
-    disk_spoil(dir_of(other), 0, 1ul << 40); /* all of it; a flush that fails would be the end */
+    fault_spoil(dir_of(other), 0, 1ul << 40); /* all of it; a flush that fails would be the end */
     CU_ASSERT_EQUAL(client_suspect(head, &id, SHARD, SIZE / BLOCK_SIZE), -ERR_UNREACHABLE);
-    disk_mend();
+    fault_mend();
     CU_ASSERT_EQUAL(client_suspect(head, &id, SHARD, SIZE / BLOCK_SIZE), 0);
     CU_ASSERT_TRUE(copies_equal(0, 1, &id));
 }
@@ -249,13 +249,13 @@ static void bad_inode_heals(void)
     server_stop(tail);
     chunk_id_format(&id, chunk);
     (void)snprintf(path, sizeof path, "%s2-%04x/%s", dir_of(tail), (unsigned)SHARD, chunk);
-    CU_ASSERT_TRUE_FATAL(disk_lose_inode(path));
+    CU_ASSERT_TRUE_FATAL(fault_lose_inode(path));
     server_start(tail);
     CU_ASSERT_TRUE(run_until(all_insync, 20000));
     CU_ASSERT_EQUAL(client_write(member_at(SHARD, 0), &id, SHARD, 0, "abc", 3, 0), 0);
     CU_ASSERT_TRUE(run_until(all_insync, 20000));
     CU_ASSERT_TRUE(copies_equal(head, tail, &id));
-    disk_mend();
+    fault_mend();
 }
 
 static bool loss_is_known(void)
@@ -312,7 +312,7 @@ static void full_disk_takes_overwrites(void)
     CU_ASSERT_EQUAL(client_write(head, &id, SHARD, 0, data, SIZE, CHUNK_WRITE_CREATE), 0);
     CU_ASSERT_EQUAL(client_write(head, &large, SHARD, 0, other, sizeof other, CHUNK_WRITE_CREATE),
                     0);
-    disk_fill();
+    fault_fill();
     CU_ASSERT_TRUE_FATAL(run_until(fullness_is_known, 10000));
     CU_ASSERT_EQUAL(client_write(head, &id, SHARD, 5000, data, 10, 0), 0);
     CU_ASSERT_EQUAL(client_write(head, &id, SHARD, SIZE, data, end - SIZE, 0), 0);
@@ -322,7 +322,7 @@ static void full_disk_takes_overwrites(void)
                     -ERR_NO_SPACE);
     CU_ASSERT_EQUAL(f.leader.table.version, version);
     CU_ASSERT_TRUE(copies_equal(0, 1, &id) && copies_equal(0, 1, &large));
-    disk_mend();
+    fault_mend();
 }
 
 static bool reserve(uint32_t end)
@@ -362,10 +362,10 @@ static void reservations_are_on_all_copies(void)
     uint32_t end = (2 * SIZE + BLOCK_SIZE - 1) / BLOCK_SIZE * BLOCK_SIZE;
     CU_ASSERT_TRUE(reserved_at(0) == end && reserved_at(1) == end);
     uint64_t version = f.leader.table.version;
-    disk_fill();
+    fault_fill();
     CU_ASSERT_FALSE(reserve(CHUNK_SIZE));
     CU_ASSERT_TRUE(reserve(SIZE)); /* is there */
-    disk_mend();
+    fault_mend();
     CU_ASSERT_TRUE(reserved_at(0) == end && reserved_at(1) == end);
     CU_ASSERT_EQUAL(f.leader.table.version, version);
     unsigned away = member_at(SHARD, 1);

@@ -269,7 +269,7 @@ static bool intents_are_retired(void)
 /* D23: the CRCs of a chunk that was torn by an unclean stop may be those of the source while its
  * bytes are not. It is in sync only with the bytes. The first write brings a checkpoint of the
  * store at some time in the next second; after it none is due for a minute, and what is written
- * then is suspect after a kill, however slow the machine is. */
+ * then is suspect after a kill. */
 static void torn_copy_is_made_good(void)
 {
     static const long torn[] = {100, 150000, 290000}; /* before the end of the file */

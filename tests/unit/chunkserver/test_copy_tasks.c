@@ -309,7 +309,7 @@ static bool source_knows_holder(void)
 static void unsynced_is_written_again(void)
 {
     struct shard_table *t = &f.leader.table;
-    char command[300], text[CHUNK_ID_TEXT_SIZE];
+    char path[PATH_SIZE];
     begin();
     CU_ASSERT_EQUAL_FATAL(shard_table_form(t, t->version + 1, 1), 0);
     CU_ASSERT_TRUE_FATAL(run_until(all_insync, 10000));
@@ -324,10 +324,8 @@ static void unsynced_is_written_again(void)
     give(5, &old_id, SIZE);
     CU_ASSERT_TRUE_FATAL(run_until(holder_has_acknowledged, 10000));
     server_kill(holder);
-    chunk_id_format(&new_id, text);
-    (void)snprintf(command, sizeof command, "find %s/c%u -name '%s' -delete", f.dir, holder + 1,
-                   text);
-    CU_ASSERT_EQUAL(system(command), 0);
+    CU_ASSERT_TRUE_FATAL(chunk_file_find(holder, &new_id, path));
+    files_remove(fixture_host(), path);
     server_start(holder);
     CU_ASSERT_TRUE_FATAL(run_until(source_knows_holder, 10000));
     f.leader.copy_rate = 0;

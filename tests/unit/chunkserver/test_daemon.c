@@ -13,7 +13,7 @@
 #include "tests/unit/chunkserver/suites.h"
 #include "common/base/banned.h"
 
-enum { WORKERS = 2, WAIT_MS = 60000 /* a disk under load takes its time */ };
+enum { WORKERS = 2, WAIT_MS = 60000 };
 
 static struct daemon *d;
 static struct daemon_config config;
@@ -394,13 +394,11 @@ static void reload_follows_the_configuration(void)
 /* Two copies of a target are one target: the second directory is refused, whoever is first. */
 static void copied_dir_is_refused(void)
 {
-    char command[400];
     struct err_text why;
     start_formed(1);
     stop(DAEMON_GOOD);
     config_make(2);
-    (void)snprintf(command, sizeof command, "cp -a '%s' '%s'", dirs[0], dirs[1]);
-    CHECK(system(command) == 0); // NOLINT(cert-env33-c)
+    files_copy(fixture_host(), dirs[0], fixture_host(), dirs[1]);
     start();
     CU_ASSERT_TRUE(wait_serving(1));
     run_ms(300);

@@ -62,8 +62,7 @@ static void dead_twice_is_quarantined(void)
     uint64_t from_ms = loop_now_ms();
     ask_more(2);
     run_ms(100);
-    if (loop_now_ms() - from_ms < 1500) /* on a slow machine it may be time */
-        CU_ASSERT_TRUE(held_by(0) == CHUNKS && held_by(1) == CHUNKS);
+    CU_ASSERT_TRUE(held_by(0) == CHUNKS && held_by(1) == CHUNKS);
     CU_ASSERT_TRUE(run_until(the_dead_are_gone, 20000));
     CU_ASSERT_TRUE(loop_now_ms() - from_ms >= 1500);
     ask_more(3);

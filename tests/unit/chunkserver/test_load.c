@@ -6,6 +6,7 @@
 
 #include "chunkserver/target/private.h"
 #include "common/base/prng.h"
+#include "tests/unit/chunkserver/faults.h"
 #include "tests/unit/chunkserver/suites.h"
 #include "common/base/banned.h"
 
@@ -15,6 +16,7 @@ enum {
     PIECE = 3000 /* not whole blocks: merges too */,
     PIECES_MAX = CHUNK_SIZE / PIECE - 2,
     RETRY_MS = 20,
+    DISK_US = 3000, /* of each write to the disk; it sets the pace, and keeps writes in flight */
     SIZE_READ = 1 << 20
 };
 
@@ -52,7 +54,7 @@ static void on_answer(void *arg, struct rpc_reply *reply)
         w->acknowledged++;
     else
         w->repeated++;
-    if (!stopping && w->acknowledged < PIECES_MAX) /* a fast machine is there in 20 s */
+    if (!stopping && w->acknowledged < PIECES_MAX)
         loop_timer_start_ms(&w->timer, reply->status == 0 ? 0 : RETRY_MS);
 }
 
@@ -177,12 +179,10 @@ static bool all_moved(unsigned ms)
 
 static void rounds(bool kill)
 {
-    const char *given = getenv("SEED");
-    uint64_t seed = given ? strtoull(given, NULL, 0) : random_u64();
     struct prng random;
-    prng_init(&random, seed);
-    unsigned failures = CU_get_number_of_failures();
+    prng_init(&random, random_u64());
     cluster_start(SERVERS, 2);
+    fault_slow(f.dir, DISK_US);
     writers_start();
     for (unsigned round = 0; round < 3; round++) {
         unsigned victim = (unsigned)(prng_next(&random) % SERVERS);
@@ -204,8 +204,6 @@ static void rounds(bool kill)
         if (wrong)
             (void)fprintf(stderr, "writer %u, %u pieces: %s\n", i, writers[i].acknowledged, wrong);
     }
-    if (CU_get_number_of_failures() != failures)
-        (void)fprintf(stderr, "seed=%llu\n", (unsigned long long)seed);
 }
 
 /* D1, D2, D13: kill -9. */

@@ -1,8 +1,7 @@
 /* All servers went down; the first to return is the authority, and cannot read the header of a
  * chunk, of which it knows nothing else, because its index went, too. What the others have of it
  * counts when they were in sync until then, and never when they had left before (D2, D19). */
-#include <fcntl.h>
-#include <glob.h>
+#include <fnmatch.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -57,19 +56,27 @@ static bool is_lost(unsigned server)
     return lost;
 }
 
-static unsigned count_files(const char *pattern, bool damage)
+struct search {
+    const char *pattern;
+    bool damages;
+    unsigned count;
+};
+
+static void match_file(void *arg, const char *path)
 {
-    char path[200];
-    glob_t found;
-    (void)snprintf(path, sizeof path, "%s/%s", f.dir, pattern);
-    unsigned count = glob(path, 0, NULL, &found) == 0 ? (unsigned)found.gl_pathc : 0;
-    for (unsigned i = 0; damage && i < count; i++) {
-        int fd = open(found.gl_pathv[i], O_WRONLY | O_CLOEXEC);
-        CU_ASSERT_EQUAL(pwrite(fd, "bad", 3, 20), 3);
-        (void)close(fd);
-    }
-    globfree(&found);
-    return count;
+    struct search *search = arg;
+    if (fnmatch(search->pattern, path + strlen(f.dir) + 1, FNM_PATHNAME | FNM_PERIOD) != 0)
+        return;
+    search->count++;
+    if (search->damages)
+        files_overwrite(fixture_host(), path, 20, slice_str("bad"));
+}
+
+static unsigned count_files(const char *pattern, bool damages)
+{
+    struct search search = {pattern, damages, 0};
+    files_walk(fixture_host(), f.dir, match_file, &search);
+    return search.count;
 }
 
 /* Its index is gone, and with it all that was known of the chunk but its name. */

@@ -1,7 +1,7 @@
 # Unit tests of chunkserver/store.
 check_PROGRAMS += %D%/test-chunkserver-store
 %C%_test_chunkserver_store_SOURCES = \
-    tests/unit/chunkserver/faults.c tests/unit/chunkserver/faults.h \
+    %D%/faults.c %D%/faults.h \
     %D%/fixture.c %D%/fixture.h \
     %D%/main.c \
     %D%/steps.h \

@@ -8,7 +8,7 @@
 #include <unistd.h>
 
 #include "common/base/check.h"
-#include "tests/unit/chunkserver/faults.h"
+#include "tests/unit/chunkserver/store/faults.h"
 #include "tests/unit/chunkserver/store/fixture.h"
 #include "common/base/banned.h"
 

@@ -4,7 +4,7 @@
 
 #include <string.h>
 
-#include "tests/unit/chunkserver/faults.h"
+#include "tests/unit/chunkserver/store/faults.h"
 #include "tests/unit/chunkserver/store/fixture.h"
 #include "common/base/banned.h"
 

@@ -7,7 +7,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "tests/unit/chunkserver/faults.h"
+#include "tests/unit/chunkserver/store/faults.h"
 #include "tests/unit/chunkserver/store/fixture.h"
 #include "common/base/banned.h"
 
