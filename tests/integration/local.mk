@@ -11,6 +11,12 @@ check_PROGRAMS += %D%/meta/kill-at.so %D%/meta/names-client %D%/meta/small-log
 %C%_meta_names_client_LDADD = $(CLIENT_LIBS)
 %C%_meta_small_log_SOURCES = %D%/meta/small_log.c
 %C%_meta_small_log_LDADD = common/net/libnet.a $(METASTORE_LIBS)
+# Of t0184: LMDB crashes or loops.
+check_PROGRAMS += %D%/meta/crash-at.so
+%C%_meta_crash_at_so_SOURCES = %D%/meta/crash_at.c
+%C%_meta_crash_at_so_CFLAGS = $(CAIRN_CFLAGS) -fPIC
+%C%_meta_crash_at_so_LDFLAGS = -shared
+%C%_meta_crash_at_so_LDADD = -ldl
 # Of t0019: a client that checks each reply.
 check_PROGRAMS += %D%/meta/names-check
 %C%_meta_names_check_SOURCES = %D%/meta/names_check.c tests/lib/blocking_calls.c tests/lib/blocking_calls.h

@@ -2,145 +2,129 @@
 #include "tests/lib/test_key.h"
 #include "tests/unit/metaserver/daemon_fixture.h"
 
-#include <fcntl.h>
-#include <netinet/in.h>
 #include <stdio.h>
-#include <sys/prctl.h>
-#include <sys/mman.h>
-#include <sys/socket.h>
-#include <sys/wait.h>
-#include <unistd.h>
 
 #include "common/base/check.h"
+#include "tests/world/files.h"
+
+#define KEY_FILE      "/etc/key"
+#define ALONE_ADDRESS "127.0.0.1:7001"
+#define DISK_BYTES    ((uint64_t)100 << 30)
 
 /* Connections to the cluster. OTHER: a second one of the client. STRANGER: another client. */
 enum way { AS_CLIENT, AS_OTHER, AS_STRANGER, AS_TOOL, AS_CHUNKSERVER, WAYS };
 
 unsigned daemons_leaders_lost;
 
+struct daemon {
+    struct host *host;
+    struct process *process; /* the last one, which may have ended */
+    bool has_ended;          /* and the test knows that */
+    char address[32];
+    char complaint[400]; /* its first log line that no test should cause */
+};
+
 static struct {
-    char dir[64], peers[160], addresses[METAS][32];
-    pid_t pids[METAS];
+    struct daemon daemons[METAS];
+    char peers[160];
+    const char *image;
+    uint64_t reserve_bytes;
     struct loop *loop;
     struct rpc_identity identities[WAYS];
     struct rpc_leader *ways[WAYS];
     struct rpc_leader *others[WAYS]; /* alone_use: those that are not in use */
-    char alone_address[32];
-    pid_t alone_pid;
+    struct process *alone;
     bool is_alone; /* calls go to that one */
     struct answer answer;
-    unsigned failures;            /* of the daemons, met while no test runs */
-    struct faults *faults[METAS]; /* NULL: they run as they are */
+    unsigned failures; /* of the daemons, met while no test runs */
 } f;
 
-/* Beside this program, whatever directory it is run in. */
-static const char *program_with_faults(void)
+static struct host *own_host(void)
 {
-    static char path[512];
-    ssize_t size = readlink("/proc/self/exe", path, sizeof path - 32);
-    CHECK(size > 0);
-    path[size] = '\0';
-    (void)strcpy(strrchr(path, '/') + 1, "metaserver-with-faults");
-    return path;
+    return process_host(process_self());
 }
 
-static const char *program(void)
+/* It runs on a thread of the daemon, so it must not print or allocate. */
+static void on_line(void *arg, const char *line)
 {
-    if (f.faults[0])
-        return program_with_faults();
-    const char *named = getenv("CAIRN_METASERVER");
-    return named ? named : "metaserver/cairn-metaserver";
-}
-
-/* A port of 127.0.0.1 that nobody listens on, from `from` on. */
-static unsigned free_port(unsigned from)
-{
-    for (unsigned port = from; port < from + 100; port++) {
-        struct sockaddr_in at = {.sin_family = AF_INET,
-                                 .sin_port = htons((uint16_t)port),
-                                 .sin_addr = {htonl(INADDR_LOOPBACK)}};
-        int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
-        int one = 1;
-        (void)setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &one, sizeof one);
-        int status = bind(fd, (struct sockaddr *)&at, sizeof at);
-        (void)close(fd);
-        if (status == 0)
-            return port;
-    }
-    UNREACHABLE("no port is free");
-}
-
-static void faults_path(unsigned which, char ret_path[96])
-{
-    (void)snprintf(ret_path, 96, "%s/m%u.faults", f.dir, which + 1);
+    struct daemon *d = arg;
+    bool is_bad = strstr(line, "check failed") || strstr(line, "meta.diverged") ||
+                  strstr(line, "other_history");
+    if (is_bad && d->complaint[0] == '\0')
+        (void)snprintf(d->complaint, sizeof d->complaint, "%s", line);
 }
 
 void daemons_start(unsigned which)
 {
-    char id[8], data[96], log[96], faulty[96];
+    struct daemon *d = &f.daemons[which];
+    char id[8], reserve[48];
     (void)snprintf(id, sizeof id, "%u", which + 1);
-    (void)snprintf(data, sizeof data, "%s/m%u", f.dir, which + 1);
-    (void)snprintf(log, sizeof log, "%s/m%u.log", f.dir, which + 1);
-    faults_path(which, faulty);
-    pid_t pid = fork();
-    CHECK(pid >= 0);
-    if (pid == 0) {
-        (void)prctl(PR_SET_PDEATHSIG, SIGKILL); /* a test that breaks off leaves none behind */
-        if (f.faults[0])
-            (void)setenv("CAIRN_FAULTS", faulty, 1);
-        (void)execl(program(), program(), "--id", id, "--data", data, "--log-file", log, "--listen",
-                    f.addresses[which], "--peers", f.peers, "--shards", "8", "--initial-targets",
-                    "2", "--lease", "1s", NULL);
-        _exit(127);
-    }
-    f.pids[which] = pid;
+    (void)snprintf(reserve, sizeof reserve, "CAIRN_RESERVE=%llu",
+                   (unsigned long long)f.reserve_bytes);
+    const char *argv[] = {f.image,     "--id",     id,         "--data",
+                          DAEMON_DATA, "--listen", d->address, "--peers",
+                          f.peers,     "--shards", "8",        "--initial-targets",
+                          "2",         "--lease",  "1s",       NULL};
+    const char *env[] = {"CAIRN_KEY_FILE=" KEY_FILE, f.reserve_bytes ? reserve : NULL, NULL};
+    process_destroy(d->process);
+    d->has_ended = false;
+    d->process = process_start(
+        d->host, &(struct process_options){.argv = argv, .env = env, .on_line = on_line, .arg = d});
+}
+
+/* Our loop runs meanwhile. */
+static int wait_end(const struct process *p, unsigned within_ms)
+{
+    uint64_t end_ms = loop_now_ms() + within_ms;
+    while (process_status(p) == PROCESS_RUNS && loop_now_ms() < end_ms)
+        pause_ms(20);
+    return process_status(p);
 }
 
 void daemons_kill(unsigned which, int signal_number)
 {
-    int status;
-    if (f.pids[which] == 0)
+    struct daemon *d = &f.daemons[which];
+    if (d->has_ended)
         return;
-    CHECK(kill(f.pids[which], signal_number) == 0);
-    CHECK(waitpid(f.pids[which], &status, 0) == f.pids[which]);
-    f.pids[which] = 0;
-    /* Otherwise it met a broken invariant, or a sanitizer found something. */
-    bool is_clean = WIFEXITED(status) ? WEXITSTATUS(status) == 0
-                                      : WTERMSIG(status) == signal_number; /* it just began */
-    if (!is_clean) {
-        (void)printf("# metaserver %u ended with wait status %d\n", which + 1, status);
+    process_signal(d->process, signal_number);
+    int status = process_wait(d->process, MINUTE);
+    d->has_ended = true;
+    /* Otherwise it has met a broken invariant, or has leaked memory. */
+    if (status != 0 && status != PROCESS_SIGNALED + signal_number) {
+        (void)printf("# metaserver %u ended with status %d\n", which + 1, status);
         f.failures++;
     }
 }
 
 void daemons_signal(unsigned which, int signal_number)
 {
-    CHECK(f.pids[which] != 0 && kill(f.pids[which], signal_number) == 0);
-}
-
-static int wait_end(pid_t pid, unsigned within_ms)
-{
-    int status;
-    uint64_t end = loop_now_ms() + within_ms;
-    while (waitpid(pid, &status, WNOHANG) == 0) {
-        if (loop_now_ms() >= end)
-            return -1;
-        pause_ms(20);
-    }
-    return WIFEXITED(status) ? WEXITSTATUS(status) : 256 + WTERMSIG(status);
+    CHECK(process_status(f.daemons[which].process) == PROCESS_RUNS);
+    process_signal(f.daemons[which].process, signal_number);
 }
 
 int daemons_end(unsigned which, unsigned within_ms)
 {
-    int status = wait_end(f.pids[which], within_ms);
-    if (status >= 0)
-        f.pids[which] = 0;
+    int status = wait_end(f.daemons[which].process, within_ms);
+    f.daemons[which].has_ended = status != PROCESS_RUNS;
     return status;
 }
 
-struct faults *daemons_faults(unsigned which)
+bool daemons_has_said(unsigned which, const char *text)
 {
-    return f.faults[which];
+    if (!strstr(process_output(f.daemons[which].process), text))
+        return false;
+    f.daemons[which].complaint[0] = '\0';
+    return true;
+}
+
+struct host *daemons_host(unsigned which)
+{
+    return f.daemons[which].host;
+}
+
+void daemons_set_reserve(uint64_t bytes)
+{
+    f.reserve_bytes = bytes;
 }
 
 static void on_leader(void *arg, const char *address)
@@ -178,7 +162,7 @@ static void connect_to_daemons(void)
             identity->client = i == AS_STRANGER ? uuid_make() : client;
     }
     for (unsigned i = 0; i < METAS; i++)
-        addresses[i] = f.addresses[i];
+        addresses[i] = f.daemons[i].address;
     connect_all(addresses, METAS, f.ways);
 }
 
@@ -186,38 +170,38 @@ void daemons_reconnect(void)
 {
     const char *addresses[METAS];
     for (unsigned i = 0; i < METAS; i++)
-        addresses[i] = f.addresses[i];
+        addresses[i] = f.daemons[i].address;
     for (unsigned i = 0; i < WAYS; i++)
         rpc_leader_destroy(f.ways[i]);
     connect_all(addresses, METAS, f.ways);
 }
 
-static int set_up(bool with_faults)
+/* The hosts serve all suites. */
+static void create_hosts(void)
 {
-    (void)signal(SIGPIPE, SIG_IGN);
-    (void)test_tls(); /* the daemons find the key by it */
-    const char *base = getenv("CAIRN_TEST_DIR");
-    if (!base || strlen(base) > 40)
-        base = "/var/tmp";
-    (void)snprintf(f.dir, sizeof f.dir, "%s/cairn-meta-XXXXXX", base);
-    CHECK(mkdtemp(f.dir) != NULL);
-    /* Below those that the kernel gives away, and apart from those of other programs. */
-    unsigned port = 20000 + (unsigned)getpid() % 1200 * 10;
-    for (unsigned i = 0; with_faults && i < METAS; i++) {
-        char path[96];
-        faults_path(i, path);
-        f.faults[i] = faults_map(path);
-    }
-    f.peers[0] = '\0';
+    (void)test_tls(); /* it writes the key */
     for (unsigned i = 0; i < METAS; i++) {
-        port = free_port(port);
-        (void)snprintf(f.addresses[i], sizeof f.addresses[i], "127.0.0.1:%u", port++);
+        struct daemon *d = &f.daemons[i];
+        char name[8];
         size_t used = strlen(f.peers);
-        (void)snprintf(f.peers + used, sizeof f.peers - used, "%s%u=%s", i ? "," : "", i + 1,
-                       f.addresses[i]);
+        (void)snprintf(name, sizeof name, "m%u", i + 1);
+        d->host = host_create(name, DISK_BYTES);
+        files_copy(own_host(), getenv("CAIRN_KEY_FILE"), d->host, KEY_FILE);
+        (void)snprintf(d->address, sizeof d->address, "%s:7001", d->host->address);
+        (void)snprintf(f.peers + used, sizeof f.peers - used, "%s%u=%s:7001", i ? "," : "", i + 1,
+                       d->host->address);
     }
+    files_copy(own_host(), getenv("CAIRN_KEY_FILE"), own_host(), KEY_FILE);
+}
+
+static int set_up(const char *image)
+{
+    if (!f.daemons[0].host)
+        create_hosts();
+    f.image = image;
     for (unsigned i = 0; i < METAS; i++)
         daemons_start(i);
+    f.image = "metaserver";
     f.loop = loop_create();
     connect_to_daemons();
     f.failures = 0;
@@ -227,51 +211,37 @@ static int set_up(bool with_faults)
 
 int daemons_setup(void)
 {
-    return set_up(false);
-}
-
-int daemons_setup_with_faults(void)
-{
-    return set_up(true);
+    return set_up("metaserver");
 }
 
 int daemons_setup_at_level_2(void)
 {
-    CHECK(setenv("CAIRN_FAULTS_LEVEL", "2", 1) == 0);
-    int status = set_up(true);
-    CHECK(unsetenv("CAIRN_FAULTS_LEVEL") == 0);
-    return status;
-}
-
-/* What the daemons met is in their logs: shown when one of them says so. */
-static void look_into_log(unsigned which)
-{
-    char command[256];
-    (void)snprintf(command, sizeof command,
-                   "! grep -E 'check failed|meta.diverged|other_history|ERROR: "
-                   "(Address|Leak)|runtime error' %s/m%u.log",
-                   f.dir, which + 1);
-    f.failures += system(command) != 0;
+    return set_up("metaserver-level-2");
 }
 
 int daemons_teardown(void)
 {
-    char command[128];
     for (unsigned i = 0; i < WAYS; i++)
         rpc_leader_destroy(f.ways[i]);
     for (unsigned i = 0; i < METAS; i++) {
+        struct daemon *d = &f.daemons[i];
         daemons_kill(i, SIGTERM);
-        look_into_log(i);
-        CHECK(!f.faults[i] || munmap(f.faults[i], sizeof *f.faults[i]) == 0);
-        f.faults[i] = NULL;
+        if (d->complaint[0] != '\0') {
+            (void)printf("# metaserver %u: %s\n", i + 1, d->complaint);
+            f.failures++;
+        }
+        d->complaint[0] = '\0';
+        process_destroy(d->process);
+        d->process = NULL;
+        files_remove(d->host, DAEMON_DATA);
     }
+    process_destroy(f.alone);
+    f.alone = NULL;
+    files_remove(own_host(), ALONE_DATA);
     bytes_release(&f.answer.body);
     loop_destroy(f.loop);
-    (void)snprintf(command, sizeof command, "rm -rf %s", f.dir);
-    if (f.failures == 0 && !getenv("KEEP"))
-        f.failures += system(command) != 0;
     if (f.failures != 0)
-        (void)printf("not ok daemons ended cleanly; see %s\n", f.dir);
+        (void)printf("not ok daemons ended cleanly; TRACE=1 shows their logs\n");
     return f.failures == 0 ? 0 : -1;
 }
 
@@ -441,32 +411,24 @@ void daemons_change_leader(void)
     daemons_start(old);
 }
 
-static pid_t start_alone(const char *data, const char *address, bool recovers)
+static void start_alone(bool recovers)
 {
-    char log[96];
-    (void)snprintf(log, sizeof log, "%s.log", data);
-    pid_t pid = fork();
-    CHECK(pid >= 0);
-    if (pid == 0) {
-        (void)prctl(PR_SET_PDEATHSIG, SIGKILL);
-        (void)execl(program(), program(), "--data", data, "--listen", address, "--log-level",
-                    "error", "--log-file", log, "--force-new-cluster", recovers ? "yes" : "no",
-                    "--yes-i-may-lose-data", recovers ? "yes" : "no", NULL);
-        _exit(127);
-    }
-    return pid;
+    const char *yes_or_no = recovers ? "yes" : "no";
+    const char *argv[] = {"metaserver",  "--data",
+                          ALONE_DATA,    "--listen",
+                          ALONE_ADDRESS, "--force-new-cluster",
+                          yes_or_no,     "--yes-i-may-lose-data",
+                          yes_or_no,     NULL};
+    const char *env[] = {"CAIRN_KEY_FILE=" KEY_FILE, NULL};
+    process_destroy(f.alone);
+    f.alone = process_start(own_host(), &(struct process_options){.argv = argv, .env = env});
 }
 
 void alone_start(void)
 {
-    char data[80];
-    const char *addresses[] = {f.alone_address};
+    const char *addresses[] = {ALONE_ADDRESS};
     f.is_alone = false;
-    (void)snprintf(data, sizeof data, "%s/single", f.dir);
-    if (f.alone_address[0] == '\0')
-        (void)snprintf(f.alone_address, sizeof f.alone_address, "127.0.0.1:%u",
-                       free_port(32100 + (unsigned)getpid() % 500));
-    f.alone_pid = start_alone(data, f.alone_address, false);
+    start_alone(false);
     connect_all(addresses, 1, f.others);
     alone_use(true);
 }
@@ -484,7 +446,7 @@ void alone_use(bool is_used)
 
 void alone_signal(int signal_number)
 {
-    CHECK(kill(f.alone_pid, signal_number) == 0);
+    process_signal(f.alone, signal_number);
 }
 
 int alone_end(int signal_number, unsigned within_ms)
@@ -494,23 +456,23 @@ int alone_end(int signal_number, unsigned within_ms)
         rpc_leader_destroy(f.others[i]);
     if (signal_number != 0)
         alone_signal(signal_number);
-    int status = wait_end(f.alone_pid, within_ms);
-    if (status < 0) {
-        CHECK(kill(f.alone_pid, SIGKILL) == 0 && waitpid(f.alone_pid, NULL, 0) == f.alone_pid);
-    }
+    int status = wait_end(f.alone, within_ms);
+    alone_signal(SIGKILL);
     return status;
 }
 
 int alone_recover(unsigned within_ms)
 {
-    char data[80];
-    (void)snprintf(data, sizeof data, "%s/single", f.dir);
-    return wait_end(start_alone(data, f.alone_address, true), within_ms);
+    start_alone(true);
+    return wait_end(f.alone, within_ms);
 }
 
-void alone_path(const char *name, char ret_path[96])
+unsigned alone_count_said(const char *text)
 {
-    (void)snprintf(ret_path, 96, "%s/single/%s", f.dir, name);
+    unsigned count = 0;
+    for (const char *at = process_output(f.alone); (at = strstr(at, text)) != NULL; at++)
+        count++;
+    return count;
 }
 
 const struct uuid *daemons_cluster(void)
@@ -525,25 +487,13 @@ const struct uuid *daemons_client(void)
 
 bool daemons_alone_answers(void)
 {
-    char data[96], address[32];
-    const char *addresses[] = {address};
     unsigned answered = 0;
-    (void)snprintf(data, sizeof data, "%s/alone", f.dir);
-    (void)snprintf(address, sizeof address, "127.0.0.1:%u", free_port(7900));
-    struct rpc_leader_options options = {.addresses = addresses,
-                                         .address_count = 1,
-                                         .identity = &f.identities[AS_CLIENT],
-                                         .seed = 2};
     for (unsigned round = 0; round < 2; round++) {
-        struct bytes body = {0};
-        pid_t pid = start_alone(data, address, false);
-        struct rpc_leader *leader = rpc_leader_create(f.loop, &options);
-        send_to(leader, MSG_status, &body, &f.answer);
-        wait_answer(&f.answer);
-        answered += f.answer.status == 0;
-        rpc_leader_destroy(leader);
-        (void)kill(pid, SIGKILL);
-        CHECK(waitpid(pid, NULL, 0) == pid);
+        struct msg_status_r r;
+        alone_start();
+        answered += status_get(&r) == 0;
+        (void)alone_end(SIGKILL, 0);
     }
+    files_remove(own_host(), ALONE_DATA);
     return answered == 2;
 }

@@ -1,4 +1,4 @@
-/* Three cairn-metaserver processes on loopback, and blocking calls to them over real rpc. */
+/* Three metaservers in the world, each on a host of its own, and blocking calls to them. */
 #ifndef CAIRN_TESTS_UNIT_METASERVER_DAEMON_FIXTURE_H
 #define CAIRN_TESTS_UNIT_METASERVER_DAEMON_FIXTURE_H
 
@@ -10,17 +10,20 @@
 #include "common/net/rpc_leader.h"
 #include "common/wire/codec.h"
 #include "tests/lib/tap.h"
-#include "tests/unit/metaserver/faults.h"
+#include "tests/world/process.h"
 
 enum { METAS = 3, CALL_MS = 10000 };
+#define DAEMON_DATA "/var/tmp/data"  /* on its host */
+#define ALONE_DATA  "/var/tmp/alone" /* on the test's host */
 
 int daemons_setup(void);
-/* The same with metaserver-with-faults, whose disks and clocks daemons_faults misleads. */
-int daemons_setup_with_faults(void);
 /* The same, founded at level 2. A cluster that is founded at level 3 refuses older clients. */
 int daemons_setup_at_level_2(void);
-struct faults *daemons_faults(unsigned which);
 int daemons_teardown(void);
+/* Its data is in DAEMON_DATA. The test must undo what it changes in the host. */
+struct host *daemons_host(unsigned which);
+/* The option `reserve` of those that start from now on; 0 = the default. */
+void daemons_set_reserve(uint64_t bytes);
 /* Number of the leader, 0 .. METAS - 1, as `status` says; waits for one. */
 unsigned daemons_leader(void);
 void daemons_wait_all_up(void);
@@ -30,8 +33,10 @@ extern unsigned daemons_leaders_lost;
 void daemons_kill(unsigned which, int signal_number); /* and waits for its end */
 void daemons_start(unsigned which);
 void daemons_signal(unsigned which, int signal_number);
-/* Its exit status (256 + the signal that ended it) once it has ended by itself, or -1. */
+/* Its status (process.h) once it has ended by itself, or PROCESS_RUNS. */
 int daemons_end(unsigned which, unsigned within_ms);
+/* Whether its last process has logged the text. If so, the teardown excuses its log. */
+bool daemons_has_said(unsigned which, const char *text);
 /* kill -9 of the leader, and start it again. Returns when another one answers. */
 void daemons_change_leader(void);
 /* A metaserver without others, started twice on the same directory: it answers each time. */
@@ -45,7 +50,7 @@ void alone_use(bool is_used);
 void alone_signal(int signal_number);
 int alone_end(int signal_number, unsigned within_ms);
 int alone_recover(unsigned within_ms); /* --force-new-cluster, while it is stopped; as alone_end */
-void alone_path(const char *name, char ret_path[96]); /* of a file in its directory */
+unsigned alone_count_said(const char *text); /* in the log of its last process */
 const struct uuid *daemons_cluster(void);
 const struct uuid *daemons_client(void); /* who asks */
 

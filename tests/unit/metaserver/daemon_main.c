@@ -1,4 +1,4 @@
-/* Runs the tests of the metaserver daemon: processes, killed and started again. */
+/* Runs the tests of the metaserver daemon: processes of the world, killed and started again. */
 #include "tests/unit/metaserver/daemon_fixture.h"
 
 int main(int argc, char **argv)

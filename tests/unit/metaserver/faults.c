@@ -5,42 +5,15 @@
 #include <fcntl.h>
 #include <stdbool.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
-#include <sys/mman.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
-#include <time.h>
 #include <unistd.h>
 
 #include "common/base/check.h"
 
-enum { HELD_STEP_US = 5000, HELD_MAX_US = 60000000 };
-
 static struct faults own;
 struct faults *faults = &own;
-
-struct faults *faults_map(const char *path)
-{
-    int fd = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0600);
-    CHECK(fd >= 0 && ftruncate(fd, sizeof(struct faults)) == 0);
-    void *at = mmap(NULL, sizeof(struct faults), PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0);
-    CHECK(at != MAP_FAILED && close(fd) == 0);
-    return at;
-}
-
-__attribute__((constructor)) static void begin(void)
-{
-    const char *path = getenv("CAIRN_FAULTS");
-    if (path)
-        faults = faults_map(path);
-}
-
-static void wait_while(const _Atomic uint32_t *held)
-{
-    for (unsigned us = 0; atomic_load(held) && us < HELD_MAX_US; us += HELD_STEP_US)
-        (void)usleep(HELD_STEP_US);
-}
 
 static bool is_under(int fd, const char *part)
 {
@@ -66,11 +39,9 @@ static bool take_one(_Atomic uint32_t *left)
 /* True when this call is to fail. */
 static bool sync_fails(int fd)
 {
-    bool is_armed = atomic_load(&faults->sync_errors) || atomic_load(&faults->sync_inode) ||
-                    atomic_load(&faults->sync_held);
+    bool is_armed = atomic_load(&faults->sync_errors) || atomic_load(&faults->sync_inode);
     if (!is_armed || !is_under(fd, "/log/"))
         return false;
-    wait_while(&faults->sync_held);
     if (take_one(&faults->sync_skip))
         return false;
     struct stat file;
@@ -85,9 +56,6 @@ static bool sync_fails(int fd)
 
 static int sync_by(long number, int fd)
 {
-    if (atomic_load(&faults->sync_aborts) && is_under(fd, "/log/") &&
-        take_one(&faults->sync_aborts))
-        abort();
     if (sync_fails(fd)) {
         errno = EIO;
         return -1;
@@ -105,31 +73,10 @@ int fsync(int fd)
     return sync_by(SYS_fsync, fd);
 }
 
-ssize_t pwrite(int fd, const void *data, size_t size, off_t offset)
-{
-    if (atomic_load(&faults->checkpoint_held) && is_under(fd, "/checkpoint-")) {
-        atomic_store(&faults->checkpoint_seen, 1);
-        wait_while(&faults->checkpoint_held);
-    }
-    return syscall(SYS_pwrite64, fd, data, size, offset);
-}
-
 int posix_fallocate(int fd, off_t offset, off_t size)
 {
     int failed = atomic_load(&faults->fallocate_errno);
     if (failed != 0)
         return failed;
     return syscall(SYS_fallocate, fd, 0, offset, size) == 0 ? 0 : errno;
-}
-
-int clock_gettime(clockid_t clock, struct timespec *ret)
-{
-    int result = (int)syscall(SYS_clock_gettime, clock, ret);
-    int64_t shift = clock == CLOCK_REALTIME ? atomic_load(&faults->wall_ns) : 0;
-    if (result == 0 && shift != 0) {
-        int64_t ns = (int64_t)ret->tv_sec * 1000000000 + ret->tv_nsec + shift;
-        ret->tv_sec = ns / 1000000000;
-        ret->tv_nsec = ns % 1000000000;
-    }
-    return result;
 }

@@ -15,11 +15,21 @@ check_PROGRAMS += %D%/test-metaserver-store
     %D%/test_vote.c
 %C%_test_metaserver_store_LDADD = $(TEST_LIBS) $(METASTORE_LIBS)
 
-# Starts metaserver/cairn-metaserver of the build directory it is run in.
+# Three metaservers, and a fourth that runs alone.
+FOUR_METASERVERS = tests/world/metaserver.img tests/world/metaserver.img tests/world/metaserver.img tests/world/metaserver.img
+THREE_AT_LEVEL_2 = %D%/metaserver-level-2.img %D%/metaserver-level-2.img %D%/metaserver-level-2.img
+EXTRA_PROGRAMS += %D%/metaserver-level-2.img
+%C%_metaserver_level_2_img_SOURCES = $(metaserver_cairn_metaserver_SOURCES) %D%/level_2.c
+%C%_metaserver_level_2_img_LDADD = $(metaserver_cairn_metaserver_LDADD)
+%C%_metaserver_level_2_img_LINK = $(IMAGE_LINK) --wrap=this_program
+EXTRA_%C%_metaserver_level_2_img_DEPENDENCIES = $(IMAGE_TOOLS)
+
 check_PROGRAMS += %D%/test-metaserver
-%C%_test_metaserver_SOURCES = \
+%C%_test_metaserver_SOURCES =
+%C%_test_metaserver_LDADD = %D%/test-metaserver.img $(FOUR_METASERVERS) $(THREE_AT_LEVEL_2) $(WORLD_LIBS) $(CUNIT_LIBS)
+EXTRA_PROGRAMS += %D%/test-metaserver.img
+%C%_test_metaserver_img_SOURCES = \
     %D%/calls.c %D%/daemon_fixture.c %D%/daemon_fixture.h \
-    %D%/faults.c %D%/faults.h \
     %D%/daemon_main.c \
     %D%/test_daemon_clients.c \
     %D%/test_daemon_jobs.c \
@@ -29,24 +39,25 @@ check_PROGRAMS += %D%/test-metaserver
     %D%/test_daemon_space.c \
     %D%/test_daemon_targets.c \
     %D%/test_daemon_trash.c
-%C%_test_metaserver_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=this_program
-%C%_test_metaserver_LDADD = $(TEST_LIBS) common/ring/libring.a $(NET_LIBS)
+%C%_test_metaserver_img_LDADD = $(TEST_LIBS) common/ring/libring.a $(NET_LIBS)
+%C%_test_metaserver_img_LINK = $(IMAGE_LINK) --wrap=this_program
+EXTRA_%C%_test_metaserver_img_DEPENDENCIES = $(IMAGE_TOOLS)
 
-# Starts metaserver-with-faults: cairn-metaserver with calls of libc that fail on request.
-check_PROGRAMS += %D%/test-metaserver-faults %D%/metaserver-with-faults
-%C%_test_metaserver_faults_SOURCES = \
+# The same with faults of disks and clocks.
+check_PROGRAMS += %D%/test-metaserver-faults
+%C%_test_metaserver_faults_SOURCES =
+%C%_test_metaserver_faults_LDADD = %D%/test-metaserver-faults.img $(FOUR_METASERVERS) $(WORLD_LIBS) $(CUNIT_LIBS)
+EXTRA_PROGRAMS += %D%/test-metaserver-faults.img
+%C%_test_metaserver_faults_img_SOURCES = \
     %D%/calls.c %D%/daemon_fixture.c %D%/daemon_fixture.h \
-    %D%/faults.c %D%/faults.h \
     %D%/fs/spoil.c %D%/fs/spoil.h \
     %D%/test_daemon_damage.c \
     %D%/test_daemon_faults.c \
     %D%/test_daemon_state.c
-%C%_test_metaserver_faults_LDADD = $(TEST_LIBS) metaserver/store/libmetastore.a metaserver/raft/libraft.a \
+%C%_test_metaserver_faults_img_LDADD = $(TEST_LIBS) metaserver/store/libmetastore.a metaserver/raft/libraft.a \
     metaserver/fs/libfs.a common/ring/libring.a $(NET_LIBS) $(LMDB_LIBS)
-%C%_metaserver_with_faults_SOURCES = $(metaserver_cairn_metaserver_SOURCES) \
-    %D%/faults.c %D%/faults.h %D%/faults_level.c %D%/faults_lmdb.c
-%C%_metaserver_with_faults_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=this_program
-%C%_metaserver_with_faults_LDADD = $(metaserver_cairn_metaserver_LDADD) -ldl
+%C%_test_metaserver_faults_img_LINK = $(IMAGE_LINK)
+EXTRA_%C%_test_metaserver_faults_img_DEPENDENCIES = $(IMAGE_TOOLS)
 
 check_PROGRAMS += %D%/test-metaserver-jobs
 %C%_test_metaserver_jobs_SOURCES = %D%/test_jobs.c tests/unit/metaserver/fs/fixture.c

@@ -253,26 +253,19 @@ static void other_history(void)
 }
 
 /* SIGTERM hands leadership over first: another one answers before a follower would have stood for
- * election, if the two that stay are there. A busy machine may need a second try for it; without
- * the order none is ever so fast. */
+ * election, if the two that stay are there. */
 static void handing_over(void)
 {
-    enum { ELECTION_MS = 500, TRIES = 6 };
-    uint64_t fastest_ms = UINT64_MAX, inode;
-    char name[16];
-    for (unsigned i = 0; i < TRIES && fastest_ms >= ELECTION_MS; i++) {
-        daemons_wait_all_up();
-        unsigned old = daemons_leader();
-        uint64_t begun = loop_now_ms();
-        (void)snprintf(name, sizeof name, "after%u", i);
-        daemons_kill(old, SIGTERM);
-        CU_ASSERT_EQUAL(file_create(&two, name, &inode), 0);
-        uint64_t took_ms = loop_now_ms() - begun;
-        fastest_ms = took_ms < fastest_ms ? took_ms : fastest_ms;
-        daemons_start(old);
-    }
-    CU_ASSERT_TRUE(fastest_ms < ELECTION_MS);
-    (void)printf("# handed over and created in %u ms\n", (unsigned)fastest_ms);
+    enum { ELECTION_MS = 500 };
+    uint64_t inode;
+    daemons_wait_all_up();
+    pause_ms(3000); /* until the followers have connected to each other, too */
+    unsigned old = daemons_leader();
+    uint64_t begun = loop_now_ms();
+    daemons_kill(old, SIGTERM);
+    CU_ASSERT_EQUAL(file_create(&two, "after", &inode), 0);
+    CU_ASSERT_TRUE(loop_now_ms() - begun < ELECTION_MS);
+    daemons_start(old);
 }
 
 /* ---- what is leased (docs/internals/coherence.md) ---- */
@@ -471,7 +464,7 @@ static void leads_while_busy(void)
             ask_async(MSG_meta_claim, &body, &claimed);
             wait_answer(&claimed);
             good += claimed.status == 0;
-            if (alive.is_done) { /* on a slow machine the loop outlasts a lease */
+            if (alive.is_done) { /* the loop may outlast a lease */
                 (void)take_alive(&alive);
                 send_alive(&alive);
             }

@@ -1,12 +1,12 @@
 /* Metaservers on disks and with clocks that misbehave, and leaders that lose their followers. */
+#include <errno.h>
 #include <stdio.h>
 
 #include "tests/unit/metaserver/daemon_fixture.h"
 
 enum {
-    TRIES = 3,         /* a slow machine may change the leader by itself */
     ELECTION_MS = 500, /* the option's value; a follower stands after twice this at most */
-    LONG_MS = 30000,   /* nothing takes so long, on any machine */
+    LONG_MS = 30000,   /* nothing takes so long */
 };
 
 static struct client_session one;
@@ -72,59 +72,70 @@ static void begin(void)
     CU_ASSERT_EQUAL(make("begin", &entry), 0);
 }
 
+/* ---- a fault of one disk ---- */
+
+static struct fault {
+    struct disk *disk;
+    enum disk_call_kind kind; /* of the calls that it hits, */
+    const char *part;         /* if their paths contain this */
+    int error;                /* of the first one; 0 = all of them hang */
+    unsigned hit_count;
+} fault;
+
+static int on_disk_call(void *arg, const struct disk_call *call)
+{
+    (void)arg;
+    if (call->kind != fault.kind || !strstr(call->path, fault.part))
+        return 0;
+    if (fault.hit_count++ == 0 && fault.error != 0)
+        return fault.error;
+    while (fault.error == 0 && call->disk->fault)
+        world_sleep_us(5 * MS);
+    return 0;
+}
+
+static void fault_begin(unsigned which, enum disk_call_kind kind, const char *part, int error)
+{
+    fault = (struct fault){daemons_host(which)->system, kind, part, error, 0};
+    fault.disk->fault = on_disk_call;
+}
+
+static void fault_end(void)
+{
+    fault.disk->fault = NULL;
+}
+
 /* ---- R24 ---- */
-
-static bool becomes_set(const _Atomic uint32_t *flag)
-{
-    for (uint64_t end = loop_now_ms() + LONG_MS; loop_now_ms() < end; pause_ms(10))
-        if (atomic_load(flag))
-            return true;
-    return false;
-}
-
-/* Whether the leader answered and stayed one while its checkpoint could not be written. */
-static bool goes_on_during_checkpoint(void)
-{
-    static struct answer written;
-    struct bytes body = {0};
-    struct msg_meta_entry_r entry;
-    struct reign before = reign_now();
-    struct faults *faulty = daemons_faults(before.leader);
-    bool is_done_early = false;
-    atomic_store(&faulty->checkpoint_seen, 0);
-    atomic_store(&faulty->checkpoint_held, 1);
-    written = (struct answer){.is_done = false};
-    ask_async(MSG_meta_checkpoint, &body, &written);
-    CU_ASSERT_TRUE(becomes_set(&faulty->checkpoint_seen));
-    uint64_t end = loop_now_ms() + 4 * ELECTION_MS;
-    while (loop_now_ms() < end) {
-        CU_ASSERT_EQUAL(make("during", &entry), 0);
-        CU_ASSERT_EQUAL(file_stat(entry.attr.inode), 0);
-        is_done_early |= written.is_done;
-    }
-    bool goes_on = is_still(before) && !is_done_early;
-    atomic_store(&faulty->checkpoint_held, 0);
-    wait_answer(&written);
-    bytes_release(&written.body);
-    return goes_on && written.status == 0;
-}
 
 /* R24: heartbeats and answers go on while a checkpoint is written, however long it takes. */
 static void slow_checkpoint(void)
 {
-    bool goes_on = false;
-    for (unsigned i = 0; i < TRIES && !goes_on; i++) {
-        begin();
-        goes_on = goes_on_during_checkpoint();
+    static struct answer written;
+    struct msg_meta_entry_r entry;
+    begin();
+    struct reign before = reign_now();
+    fault_begin(before.leader, DISK_WRITE, "/checkpoint-", 0);
+    ask_async(MSG_meta_checkpoint, &(struct bytes){0}, &written);
+    for (uint64_t end = loop_now_ms() + LONG_MS; fault.hit_count == 0 && loop_now_ms() < end;)
+        pause_ms(10);
+    CU_ASSERT_TRUE(fault.hit_count > 0);
+    for (uint64_t end = loop_now_ms() + 4 * ELECTION_MS; loop_now_ms() < end; pause_ms(10)) {
+        CU_ASSERT_EQUAL(make("during", &entry), 0);
+        CU_ASSERT_EQUAL(file_stat(entry.attr.inode), 0);
     }
-    CU_ASSERT_TRUE(goes_on);
+    CU_ASSERT_TRUE(is_still(before));
+    CU_ASSERT_FALSE(written.is_done);
+    fault_end();
+    wait_answer(&written);
+    CU_ASSERT_EQUAL(written.status, 0);
+    bytes_release(&written.body);
 }
 
 /* ---- R25 ---- */
 
 static void shift_wall(unsigned which, int64_t hours)
 {
-    atomic_store(&daemons_faults(which)->wall_ns, hours * 3600 * 1000000000);
+    daemons_host(which)->wall_offset_us = hours * (int64_t)HOUR;
 }
 
 static void shift_walls(int64_t hours)
@@ -133,28 +144,18 @@ static void shift_walls(int64_t hours)
         shift_wall(i, hours);
 }
 
-/* All clocks jump on to `hours`, then the leader's alone back by one. */
-static bool is_calm_over(int64_t hours)
-{
-    struct reign before = reign_now();
-    shift_walls(hours);
-    pause_ms(4 * ELECTION_MS);
-    bool is_calm = is_still(before);
-    shift_wall(before.leader, hours - 1);
-    pause_ms(4 * ELECTION_MS);
-    return is_calm && is_still(before);
-}
-
-/* R25: nobody stands, and no session ends, when wall clocks jump. */
+/* R25: no metaserver stands, and no session ends, when wall clocks jump. */
 static void wall_clock_moves_no_timeout(void)
 {
-    bool is_calm = false;
     begin();
-    for (unsigned i = 0; i < TRIES && !is_calm; i++) {
-        is_calm = is_calm_over(2 * (int64_t)i + 2); /* further each time: no jump is the same */
-        CU_ASSERT_EQUAL(session_alive(&one, false, NULL, 0, NULL), 0);
-    }
-    CU_ASSERT_TRUE(is_calm);
+    struct reign before = reign_now();
+    shift_walls(2);
+    pause_ms(4 * ELECTION_MS);
+    CU_ASSERT_TRUE(is_still(before));
+    shift_wall(before.leader, 1);
+    pause_ms(4 * ELECTION_MS);
+    CU_ASSERT_TRUE(is_still(before));
+    CU_ASSERT_EQUAL(session_alive(&one, false, NULL, 0, NULL), 0);
     shift_walls(0);
 }
 
@@ -168,7 +169,7 @@ static int change_mode(uint64_t inode, struct msg_meta_entry_r *ret)
 }
 
 /* One leader's times, before and after its clock goes back by an hour. */
-static bool times_ascend_in_one_reign(void)
+static void times_ascend_in_one_reign(void)
 {
     struct msg_meta_entry_r first = {.index = 0}, second = {.index = 0};
     shift_walls(0);
@@ -176,11 +177,9 @@ static bool times_ascend_in_one_reign(void)
     CU_ASSERT_EQUAL(make("early", &first), 0);
     shift_walls(-1);
     CU_ASSERT_EQUAL(make("late", &second), 0);
-    if (!is_still(before))
-        return false;
+    CU_ASSERT_TRUE(is_still(before));
     CU_ASSERT_TRUE(second.attr.ctime_ns > first.attr.ctime_ns);
     CU_ASSERT_TRUE(second.attr.mtime_ns > first.attr.mtime_ns);
-    return true;
 }
 
 /* R25: times of files do not go back with the leader's clock; those of one file not even when
@@ -188,11 +187,8 @@ static bool times_ascend_in_one_reign(void)
 static void times_never_run_backwards(void)
 {
     struct msg_meta_entry_r old = {.index = 0}, now = {.index = 0};
-    bool was_one_reign = false;
     begin();
-    for (unsigned i = 0; i < TRIES && !was_one_reign; i++)
-        was_one_reign = times_ascend_in_one_reign();
-    CU_ASSERT_TRUE(was_one_reign);
+    times_ascend_in_one_reign();
     shift_walls(0);
     daemons_change_leader(); /* has no memory of clocks that were ahead */
     CU_ASSERT_EQUAL(make("kept", &old), 0);
@@ -267,12 +263,11 @@ static void failed_sync_ends_it(void)
     struct msg_meta_entry_r entry;
     begin();
     unsigned leader = daemons_leader();
-    struct faults *faulty = daemons_faults(leader);
-    atomic_store(&faulty->sync_errors, 1);
+    fault_begin(leader, DISK_FLUSH, "/log/", EIO);
     make_async("failed", one.sequence + 1, &made);
     CU_ASSERT_EQUAL(daemons_end(leader, CALL_MS), 3);
-    CU_ASSERT_EQUAL(atomic_load(&faulty->sync_count), 1);
-    *faulty = (struct faults){0};
+    CU_ASSERT_EQUAL(fault.hit_count, 1);
+    fault_end();
     wait_answer(&made);
     CU_ASSERT_EQUAL(made.status, 0);
     bytes_release(&made.body);
@@ -288,14 +283,13 @@ static void hung_disk_makes_room(void)
     static struct answer made;
     begin();
     struct reign before = reign_now();
-    struct faults *faulty = daemons_faults(before.leader);
-    atomic_store(&faulty->sync_held, 1);
+    fault_begin(before.leader, DISK_FLUSH, "/log/", 0);
     make_async("hung", one.sequence + 1, &made);
     wait_answer(&made);
     CU_ASSERT_EQUAL(made.status, 0);
     bytes_release(&made.body);
     CU_ASSERT_NOT_EQUAL(reign_now().leader, before.leader);
-    atomic_store(&faulty->sync_held, 0);
+    fault_end();
     begin();
 }
 
@@ -311,12 +305,10 @@ CU_TestInfo daemon_fault_tests[] = {
 
 int main(int argc, char **argv)
 {
-    CU_SuiteInfo suites[] = {{"metaserver/faults", daemons_setup_with_faults, daemons_teardown,
-                              NULL, NULL, daemon_fault_tests},
-                             {"metaserver/state", daemons_setup_with_faults, daemons_teardown, NULL,
-                              NULL, daemon_state_tests},
-                             {"metaserver/damage", daemons_setup_with_faults, daemons_teardown,
-                              NULL, NULL, daemon_damage_tests},
-                             CU_SUITE_INFO_NULL};
+    CU_SuiteInfo suites[] = {
+        {"metaserver/faults", daemons_setup, daemons_teardown, NULL, NULL, daemon_fault_tests},
+        {"metaserver/state", daemons_setup, daemons_teardown, NULL, NULL, daemon_state_tests},
+        {"metaserver/damage", daemons_setup, daemons_teardown, NULL, NULL, daemon_damage_tests},
+        CU_SUITE_INFO_NULL};
     return tap_run(suites, argc, argv);
 }

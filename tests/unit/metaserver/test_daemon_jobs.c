@@ -96,7 +96,7 @@ static void beat(struct server *s)
     CU_ASSERT_EQUAL_FATAL(DECODE(heartbeat_r, answer, &r), 0);
     s->background_rate = r.background_rate;
     s->hurry = r.hurry != 0;
-    if (r.lease_ms == 0) /* on a slow machine it was silent for too long */
+    if (r.lease_ms == 0) /* it was silent for too long */
         enroll(s);
 }
 

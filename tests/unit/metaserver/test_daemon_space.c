@@ -1,6 +1,5 @@
 /* R21, R22: what metaservers short of room refuse, and what they must not. */
 #include <stdio.h>
-#include <sys/statvfs.h>
 
 #include "tests/unit/metaserver/daemon_fixture.h"
 
@@ -9,13 +8,7 @@ static struct client_session one;
 /* Starts all daemons again with a reserve of so many times what is free. */
 static void restart_with_reserve(unsigned times)
 {
-    struct statvfs disk;
-    char text[32];
-    CU_ASSERT_EQUAL_FATAL(statvfs("/var/tmp", &disk), 0);
-    (void)snprintf(text, sizeof text, "%llu",
-                   (unsigned long long)disk.f_bavail * disk.f_frsize * times);
-    int result = times > 0 ? setenv("CAIRN_RESERVE", text, 1) : unsetenv("CAIRN_RESERVE");
-    CU_ASSERT_EQUAL(result, 0);
+    daemons_set_reserve(times * disk_free_bytes(daemons_host(0)->system));
     for (unsigned i = 0; i < METAS; i++)
         daemons_kill(i, SIGTERM);
     for (unsigned i = 0; i < METAS; i++)
@@ -127,14 +120,14 @@ static bool becomes_ample(bool wanted, uint32_t target, uint64_t bytes_total)
 static void restart_followers(void)
 {
     unsigned leader = daemons_leader();
-    CU_ASSERT_EQUAL(setenv("CAIRN_RESERVE", "1000000000000000", 1), 0);
+    daemons_set_reserve(2 * daemons_host(0)->system->bytes);
     for (unsigned i = 0; i < METAS; i++)
         if (i != leader) {
             daemons_kill(i, SIGTERM);
             daemons_start(i);
             daemons_wait_all_up();
         }
-    CU_ASSERT_EQUAL(unsetenv("CAIRN_RESERVE"), 0);
+    daemons_set_reserve(0);
     CU_ASSERT_EQUAL(daemons_leader(), leader);
 }
 

@@ -5,6 +5,7 @@
 #include "metaserver/store/log_store.h"
 #include "metaserver/raft/raft.h"
 #include "tests/unit/metaserver/daemon_fixture.h"
+#include "tests/world/files.h"
 
 enum { WITHIN_MS = 30000, FLOOD = 100 };
 
@@ -52,13 +53,12 @@ static int look_for_hash(void *arg, const struct log_entry *entry)
 
 static struct log_store *open_log(struct log_range *ret_range)
 {
-    char dir[96];
     struct log_store_options options;
     struct log_store *log = NULL;
     struct err_text why = {""};
-    alone_path("log", dir);
     log_store_options_defaults(&options);
-    CU_ASSERT_EQUAL_FATAL(log_store_open(dir, daemons_cluster(), 1, &options, &log, NULL, &why), 0);
+    CU_ASSERT_EQUAL_FATAL(
+        log_store_open(ALONE_DATA "/log", daemons_cluster(), 1, &options, &log, NULL, &why), 0);
     log_store_range(log, ret_range);
     return log;
 }
@@ -91,7 +91,6 @@ static void hashes_are_told_and_compared(void)
 {
     struct told told = {.count = 0};
     struct log_range range;
-    char path[96], command[160];
     alone_start();
     session_begin(&one);
     make_many(2 * FS_HASH_INTERVAL + 200);
@@ -113,33 +112,23 @@ static void hashes_are_told_and_compared(void)
     told.newest.hash ^= 1;
     append_hash(&told.newest);
     alone_start();
-    CU_ASSERT_EQUAL(alone_end(0, WITHIN_MS / 3), 256 + SIGABRT);
-    alone_path("", path);
-    path[strlen(path) - 1] = '\0';
-    (void)snprintf(command, sizeof command, "grep -q meta.diverged %s.log", path);
-    CU_ASSERT_EQUAL(system(command), 0);
+    CU_ASSERT_EQUAL(alone_end(0, WITHIN_MS / 3), PROCESS_SIGNALED + SIGABRT);
+    CU_ASSERT(alone_count_said("meta.diverged") > 0);
     CU_ASSERT_EQUAL(alone_recover(WITHIN_MS), 1); /* nor does it begin a history */
 }
 
-/* Of a file beside the data directories of the three. */
-static void path_beside(const char *name, char ret_path[96])
-{
-    alone_path("", ret_path);
-    (void)snprintf(strstr(ret_path, "single/"), 40, "%s", name);
-}
-
-/* What a bad page can do: from here on its hash is another one. */
+/* What a bad page can do: from here on its hash is another one. The file must keep its inode, or
+ * the metaserver would not trust it. */
 static void change_state(unsigned which)
 {
     enum { HASH_AT = 133 }; /* in the row M */
-    char name[32], dir[96];
+    struct host *own = process_host(process_self());
     struct kv *kv;
     struct kv_view *writer;
     struct slice value;
     struct bytes changed = {0};
-    (void)snprintf(name, sizeof name, "m%u/database", which + 1);
-    path_beside(name, dir);
-    CU_ASSERT_EQUAL_FATAL(kv_lmdb_open(dir, 1ull << 30, &kv), 0);
+    files_copy(daemons_host(which), DAEMON_DATA "/database", own, "/tmp/database");
+    CU_ASSERT_EQUAL_FATAL(kv_lmdb_open("/tmp/database", 1ull << 30, &kv), 0);
     CU_ASSERT_EQUAL_FATAL(kv->ops->begin(kv, &writer), 0);
     CU_ASSERT_EQUAL_FATAL(kv->ops->get(writer, slice_of("M", 1), &value), 0);
     bytes_append(&changed, value.data, value.size);
@@ -148,16 +137,11 @@ static void change_state(unsigned which)
     CU_ASSERT_EQUAL(kv->ops->commit(kv), 0);
     kv->ops->destroy(kv);
     bytes_release(&changed);
-}
-
-/* Reads and empties the log, in which the fixture looks for what should not happen. */
-static bool has_said(unsigned which, const char *what)
-{
-    char name[32], path[96], command[256];
-    (void)snprintf(name, sizeof name, "m%u.log", which + 1);
-    path_beside(name, path);
-    (void)snprintf(command, sizeof command, "grep -q '%s' %s && : > %s", what, path, path);
-    return system(command) == 0;
+    size_t size = (size_t)files_size(own, "/tmp/database/data.mdb");
+    void *file = malloc(size);
+    files_overwrite(daemons_host(which), DAEMON_DATA "/database/data.mdb", 0,
+                    slice_of(file, files_read(own, "/tmp/database/data.mdb", 0, file, size)));
+    free(file);
 }
 
 /* A leader whose state is another one than that of both others takes nobody with it: it ends
@@ -179,14 +163,14 @@ static void odd_leader_ends_alone(void)
     }
     CU_ASSERT_EQUAL_FATAL(daemons_leader(), odd);
     make_many(FS_HASH_INTERVAL + 100);
-    CU_ASSERT_EQUAL(daemons_end(odd, WITHIN_MS), 256 + SIGABRT);
-    CU_ASSERT(has_said(odd, "meta.diverged"));
+    CU_ASSERT_EQUAL(daemons_end(odd, WITHIN_MS), PROCESS_SIGNALED + SIGABRT);
+    CU_ASSERT(daemons_has_said(odd, "meta.diverged"));
     make_many(100);
     daemons_start(odd);
     daemons_wait_all_up();
     make_many(2 * FS_HASH_INTERVAL);
     for (unsigned i = 0; i < METAS; i++)
-        CU_ASSERT_EQUAL(daemons_end(i, 1000), -1);
+        CU_ASSERT_EQUAL(daemons_end(i, 1000), PROCESS_RUNS);
 }
 
 /* R29: in the log each of these would end all metaservers. */
