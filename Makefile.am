@@ -72,6 +72,7 @@ include tests/unit/chunkserver/local.mk
 include tests/unit/fuse/local.mk
 include tests/unit/tools/local.mk
 include tests/unit/history/local.mk
+include tests/unit/world/local.mk
 
 # Everything the tests run, without running it.
 # After all, in a make of its own: "make -j all check-programs" would compile shared objects twice.
