@@ -55,7 +55,10 @@ script_inputs() { # SCRIPT: what it reads in the tree. The programs stand for th
             "$(grep -oP '\$top/\K(?!build/)[\w./-]+' "$1" | sed 's/$/*/' | tr '\n' ' ')"
     fi
 }
+in_world=$(grep -r --include=local.mk '^IN_WORLD +=' tests | sed 's|local.mk:.*%D%/||; s|.* ||' | sort | tr '\n' ' ')
+is_in_world() { [[ $in_world = *"/${1##*/} "* ]]; } # PROGRAM
 unit_inputs() { # BUILD PROGRAM
+    is_in_world "$2" && { echo "$1/$2 tests/world/run.sh"; return; }
     local inputs="$1/$2 tests/golden/messages.txt tests/lib/own_network.sh"
     case ${2##*/} in # only these are known to start no other program of the build
     sim-* | test-history | test-common-* | test-metaserver-@(raft|fs|cluster|leases|private|store) | test-chunkserver-@(chain|store)) echo "$inputs" ;;
@@ -69,6 +72,7 @@ inputs_of() { # BUILD PROGRAM or SCRIPT
     esac
 }
 lane_of() { # PROGRAM: one that knows no clock can be as slow as others make it
+    is_in_world "$1" && { echo computes; return; }
     case ${1##*/} in
     t0*) echo clusters ;;
     sim-* | test-history | test-common-@(base|wire|ring) | test-metaserver-@(raft|fs|cluster|leases|private) | test-chunkserver-chain) echo computes ;;

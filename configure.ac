@@ -20,6 +20,7 @@ CAIRN_WARNINGS
 CAIRN_SANITIZERS
 CAIRN_HARDENING
 CAIRN_PROBE_LIBRARIES
+CAIRN_PROBE_WORLD
 
 AC_ARG_WITH([systemdsystemunitdir],
   [AS_HELP_STRING([--with-systemdsystemunitdir=DIR], [units of systemd @<:@PREFIX/lib/systemd/system@:>@])],

@@ -9,6 +9,18 @@ AC_DEFUN([CAIRN_NEED_PLAIN], [
     [AC_MSG_ERROR([lib$3 was not found; on Debian: apt-get install $4])])
   AC_SUBST([$1_LIBS])
 ])
+# An image of tests/world has LMDB and inih inside it.
+AC_DEFUN([CAIRN_PROBE_WORLD], [
+  AC_MSG_CHECKING([for liblmdb.a and libinih.a])
+  have_world=yes
+  for archive in liblmdb.a libinih.a; do
+    test -f "$($CC -print-file-name=$archive)" || have_world=no
+  done
+  AC_MSG_RESULT([$have_world])
+  AS_IF([test $have_world = no],
+    [AC_MSG_NOTICE([without them "make check" skips the tests in the world: docs/internals/world.md])])
+  AM_CONDITIONAL([HAVE_WORLD], [test $have_world = yes])
+])
 AC_DEFUN([CAIRN_PROBE_LIBRARIES], [
   AC_CHECK_TYPE([unsigned __int128], [],
     [AC_MSG_ERROR([the compiler has no __int128: Cairn needs a 64-bit system, and gcc or clang])])

@@ -80,21 +80,8 @@ static bool wanted(const char *suite, const char *test, int argc, char **argv)
     return false;
 }
 
-/* Whether the test or suite with this number, counted from 0, belongs to PART=k/n. */
-static bool is_in_part(unsigned long number)
-{
-    const char *part = getenv("PART");
-    if (!part)
-        return true;
-    char *rest;
-    unsigned long k = strtoul(part, &rest, 10);
-    unsigned long n = *rest == '/' ? strtoul(rest + 1, NULL, 10) : 0;
-    return n > 0 && number % n + 1 == k;
-}
-
 int tap_run(CU_SuiteInfo *suites, int argc, char **argv)
 {
-    unsigned long number = 0;
     if (CU_initialize_registry() != CUE_SUCCESS || CU_register_suites(suites) != CUE_SUCCESS) {
         fprintf(stderr, "cannot register the suites: %s\n", CU_get_error_msg());
         return 2;
@@ -102,9 +89,7 @@ int tap_run(CU_SuiteInfo *suites, int argc, char **argv)
     for (CU_pSuite suite = CU_get_registry()->pSuite; suite; suite = suite->pNext) {
         bool any = false;
         for (CU_pTest test = suite->pTest; test; test = test->pNext) {
-            bool is_wanted = wanted(suite->pName, test->pName, argc, argv) && is_in_part(number);
-            /* The tests of a suite with a set-up share what it has made, and stay together. */
-            number += !suite->pInitializeFunc || !test->pNext;
+            bool is_wanted = wanted(suite->pName, test->pName, argc, argv);
             any = any || is_wanted;
             if (!is_wanted)
                 (void)CU_set_test_active(test, CU_FALSE);

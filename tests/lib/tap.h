@@ -8,8 +8,7 @@
 #include <CUnit/CUnit.h>
 
 /* `suites` ends with CU_SUITE_INFO_NULL. Returns the exit code for main. With arguments, only the
- * suites or tests whose name contains one of them are run. PART=2/4 in the environment runs the
- * second of every four tests, so that several processes can share a program that mostly waits. */
+ * suites or tests whose name contains one of them are run. */
 int tap_run(CU_SuiteInfo *suites, int argc, char **argv);
 
 /* The test that runs cannot show what it is for, and is counted as skipped. The caller returns

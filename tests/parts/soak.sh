@@ -68,6 +68,11 @@ tests/sim/sim-deleg          SEEDS=5000
 tests/sim/sim-pause          SEEDS=20000
 tests/sim/sim-behind         SEEDS=5000
 tests/sim/sim-ring
+tests/unit/client/test-client                       SEEDS=1000
+tests/unit/client/test-client-data                  SEEDS=200
+tests/unit/chunkserver/test-chunkserver             SEEDS=100
+tests/unit/metaserver/test-metaserver               SEEDS=100
+tests/unit/metaserver/test-metaserver-faults        SEEDS=200
 tests/unit/metaserver/test-metaserver-store         LONG=1
 tests/unit/metaserver/fs/test-metaserver-fs         FLIPS=100000
 tests/unit/chunkserver/store/test-chunkserver-store EVERY=1

@@ -1,20 +1,15 @@
 # Unit tests of every room under ASan and UBSan. The longer checks add the rooms with threads under TSan. Sourced by check.sh.
 # Exhaustive and random tests do this share of their work: see tap_scaled in tests/lib/tap.h.
 declare -A percents=([quick]=10 [full]=30)
-unit() { # PROGRAM SUFFIX LANE COMMAND...
-    job "unit/$(subject_of "$1")/${1##*/}$2" "$3" 900 build/asan-tests "$(unit_inputs "$asan" "$1")" \
-        env "TEST_PERCENT=${TEST_PERCENT:-${percents[$check]:-100}}" "${@:4}" "$asan/$1"
+unit() { # PROGRAM COMMAND...
+    job "unit/$(subject_of "$1")/${1##*/}" "$(lane_of "$1")" 900 build/asan-tests "$(unit_inputs "$asan" "$1")" \
+        env "TEST_PERCENT=${TEST_PERCENT:-${percents[$check]:-100}}" "${@:2}"
 }
-# The programs that mostly wait for servers begin first, each as so many processes.
-declare -A processes=([test-chunkserver]=4 [test-metaserver]=7)
-programs=$(grep -r --include=local.mk '^check_PROGRAMS' tests/unit | sed -n 's|local.mk:.*%D%/\(test-[a-z-]*\).*|\1|p' | sort)
-waiting=(env "CAIRN_METASERVER=$asan/metaserver/cairn-metaserver" tests/lib/own_network.sh)
-for program in $programs; do
-    count=${processes[${program##*/}]:-0}
-    for k in $(seq "$count"); do unit "$program" " $k/$count" waits "${waiting[@]}" env "PART=$k/$count"; done
+for program in $in_world; do
+    [[ $program != tests/unit/* ]] || unit "$program" tests/world/run.sh "$asan" "$program"
 done
-for program in $programs; do
-    [ -n "${processes[${program##*/}]:-}" ] || unit "$program" "" "$(lane_of "$program")" "${waiting[@]}"
+for program in $(grep -r --include=local.mk '^check_PROGRAMS' tests/unit | sed -n 's|local.mk:.*%D%/\(test-[a-z-]*\).*|\1|p' | sort); do
+    unit "$program" tests/lib/own_network.sh "$asan/$program"
 done
 if [ "$check" != quick ] && [ -z "${CAIRN_BUILD:-}" ]; then
     tsan() {

@@ -30,6 +30,12 @@ check_LIBRARIES += %D%/libworld.a
     %D%/libc/sys.h \
     %D%/libc/time.c
 
+# The programs in the world. They are tests only where configure has found what an image needs.
+IN_WORLD =
+if HAVE_WORLD
+check_PROGRAMS += $(IN_WORLD)
+endif
+
 # A program in the world links its images, and then these.
 WORLD_LIBS = %D%/libworld.a $(BASE_LIBS) $(JANSSON_LIBS)
 

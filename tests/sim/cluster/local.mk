@@ -23,7 +23,7 @@ EXTRA_PROGRAMS += %D%/mount.img
 %C%_mount_img_LINK = $(IMAGE_LINK)
 EXTRA_%C%_mount_img_DEPENDENCIES = $(IMAGE_TOOLS)
 
-check_PROGRAMS += tests/sim/sim-cluster
+IN_WORLD += tests/sim/sim-cluster
 tests_sim_sim_cluster_SOURCES = \
     %D%/actions.c \
     %D%/counts.c %D%/counts.h %D%/counts.tbl \

@@ -1,5 +1,5 @@
 # Unit tests of chunkserver.
-check_PROGRAMS += %D%/test-chunkserver
+IN_WORLD += %D%/test-chunkserver
 %C%_test_chunkserver_SOURCES =
 %C%_test_chunkserver_LDADD = %D%/test-chunkserver.img $(WORLD_LIBS) $(CUNIT_LIBS)
 EXTRA_PROGRAMS += %D%/test-chunkserver.img

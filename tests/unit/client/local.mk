@@ -1,5 +1,5 @@
 # Unit tests of client/: the real core between a fake metaserver and a fake data path.
-check_PROGRAMS += %D%/test-client
+IN_WORLD += %D%/test-client
 %C%_test_client_SOURCES =
 %C%_test_client_LDADD = %D%/test-client.img $(WORLD_LIBS) $(CUNIT_LIBS)
 EXTRA_PROGRAMS += %D%/test-client.img
@@ -21,7 +21,7 @@ EXTRA_PROGRAMS += %D%/test-client.img
 EXTRA_%C%_test_client_img_DEPENDENCIES = $(IMAGE_TOOLS)
 
 # The data path between a fake metaserver and fake chunkservers.
-check_PROGRAMS += %D%/test-client-data
+IN_WORLD += %D%/test-client-data
 %C%_test_client_data_SOURCES =
 %C%_test_client_data_LDADD = %D%/test-client-data.img $(WORLD_LIBS) $(CUNIT_LIBS)
 EXTRA_PROGRAMS += %D%/test-client-data.img

@@ -24,7 +24,7 @@ EXTRA_PROGRAMS += %D%/metaserver-level-2.img
 %C%_metaserver_level_2_img_LINK = $(IMAGE_LINK) --wrap=this_program
 EXTRA_%C%_metaserver_level_2_img_DEPENDENCIES = $(IMAGE_TOOLS)
 
-check_PROGRAMS += %D%/test-metaserver
+IN_WORLD += %D%/test-metaserver
 %C%_test_metaserver_SOURCES =
 %C%_test_metaserver_LDADD = %D%/test-metaserver.img $(FOUR_METASERVERS) $(THREE_AT_LEVEL_2) $(WORLD_LIBS) $(CUNIT_LIBS)
 EXTRA_PROGRAMS += %D%/test-metaserver.img
@@ -44,7 +44,7 @@ EXTRA_PROGRAMS += %D%/test-metaserver.img
 EXTRA_%C%_test_metaserver_img_DEPENDENCIES = $(IMAGE_TOOLS)
 
 # The same with faults of disks and clocks.
-check_PROGRAMS += %D%/test-metaserver-faults
+IN_WORLD += %D%/test-metaserver-faults
 %C%_test_metaserver_faults_SOURCES =
 %C%_test_metaserver_faults_LDADD = %D%/test-metaserver-faults.img $(FOUR_METASERVERS) $(WORLD_LIBS) $(CUNIT_LIBS)
 EXTRA_PROGRAMS += %D%/test-metaserver-faults.img

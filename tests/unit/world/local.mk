@@ -1,5 +1,5 @@
 # Unit tests of tests/world. The program also starts a second copy of itself.
-check_PROGRAMS += %D%/test-world
+IN_WORLD += %D%/test-world
 %C%_test_world_SOURCES =
 %C%_test_world_LDADD = %D%/test-world.img %D%/test-world.img $(WORLD_LIBS) $(CUNIT_LIBS)
 EXTRA_PROGRAMS += %D%/test-world.img
