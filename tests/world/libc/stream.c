@@ -105,7 +105,7 @@ int sys_fileno(FILE *file)
 }
 
 SYS(printf);
-int sys_printf(const char *format, ...)
+__attribute__((format(printf, 1, 2))) int sys_printf(const char *format, ...)
 {
     va_list args;
     va_start(args, format);
