@@ -27,6 +27,7 @@ static void on_end(void *arg, enum daemon_exit exit, bool does_hang)
     ended = true;
     result = exit;
     hangs = does_hang;
+    CU_ASSERT(does_hang || daemon_busy(d) == 0);
 }
 
 static void config_make(unsigned count)
@@ -391,6 +392,18 @@ static void reload_follows_the_configuration(void)
     stop(DAEMON_GOOD);
 }
 
+/* The end of the last target that served starts a retry of the other. */
+static void retry_at_the_end_is_awaited(void)
+{
+    struct err_text why;
+    start_formed(1);
+    config_make(2);
+    config.targets[0] = config.targets[1];
+    config.target_count = 1;
+    CU_ASSERT_EQUAL(daemon_reload(d, &config, &why), 0);
+    finish(DAEMON_STARTUP);
+}
+
 /* Two copies of a target are one target: the second directory is refused, whoever is first. */
 static void copied_dir_is_refused(void)
 {
@@ -449,6 +462,7 @@ static void one_target_alone_ends(void)
     T(missing_disk_is_not_made_anew)    \
     T(later_disks_are_made_by_command)  \
     T(reload_follows_the_configuration) \
+    T(retry_at_the_end_is_awaited)      \
     T(copied_dir_is_refused)            \
     T(older_metadata_begins_anew)       \
     T(one_target_alone_ends)
