@@ -83,6 +83,7 @@ void daemon_settle(struct daemon *d)
         process_signal(d->process, SIGKILL);
     if (d->is_wanted && d->kills == 0 && d->machine->host->is_on && !daemon_runs(d)) {
         process_destroy(d->process);
+        d->started_us = world_now_us();
         d->process = process_start(
             d->machine->host,
             &(struct process_options){

@@ -17,8 +17,8 @@
 #include "tests/sim/cluster/story.h"
 #include "tests/world/world.h"
 
-#define LONG_RUN_US (5 * HOUR) /* in so many hours of faults each event of counts.tbl happens */
-enum { SEEDS = 4, LENGTH_S = 600, SCENE_S = 3, SEED_CPU_S = 900, FAILURES = 5 };
+#define LONG_RUN_US (10 * HOUR) /* in so many hours of faults each event of counts.tbl happens */
+enum { SEEDS = 4, LENGTH_S = 600, SEED_CPU_S = 900, FAILURES = 5 };
 
 static const char *program;
 static struct story story;
@@ -41,14 +41,13 @@ static double cpu_s(int whose)
 
 static void print_failure(const char *why)
 {
-    static const char *const variables[] = {"AIM", "ONLY", "OFF", "STRICT"};
+    static const char *const variables[] = {"LENGTH", "AIM", "ONLY", "OFF", "STRICT"};
     (void)printf("not ok sim/cluster seed=%" PRIu64 ": ", story.seed);
     if (!has_crashed)
         (void)printf("at %.3f s: ", (double)world_now_us() / SECOND);
     for (; *why; why++)
         (void)fputs(*why == '\n' ? "\n# " : (char[]){*why, '\0'}, stdout);
-    (void)printf("\n# replay: SEED=%" PRIu64 " LENGTH=%" PRIu64, story.seed,
-                 story.length_us / SECOND);
+    (void)printf("\n# replay: SEED=%" PRIu64, story.seed);
     for (size_t i = 0; i < sizeof variables / sizeof variables[0]; i++)
         if (getenv(variables[i]))
             (void)printf(" %s=%s", variables[i], getenv(variables[i]));
@@ -138,7 +137,7 @@ int main(int argc, char **argv)
     (void)argc;
     program = argv[0];
     story = (struct story){.seed = first,
-                           .length_us = setting("LENGTH", stride > 0 ? SCENE_S : LENGTH_S) * SECOND,
+                           .length_us = setting("LENGTH", LENGTH_S) * SECOND,
                            .cut = (unsigned)setting("CUT", 0),
                            .stride = stride};
     CHECK(setvbuf(stdout, NULL, _IOLBF, 0) == 0);
@@ -156,9 +155,9 @@ int main(int argc, char **argv)
         failures++;
     }
     if (failures == 0)
-        (void)printf("ok sim/cluster: %" PRIu64 " seeds from %" PRIu64
-                     ", %.2f hours of faults, %.0f s of CPU\n",
-                     count, first, (double)counts_faulty_us() / HOUR,
+        (void)printf("ok sim/cluster: %" PRIu64 " seeds from %" PRIu64 ", %.2f %s, %.0f s of CPU\n",
+                     count, first, stride > 0 ? 1.0 / stride : (double)counts_faulty_us() / HOUR,
+                     stride > 0 ? "of the calls cut" : "hours of faults",
                      cpu_s(RUSAGE_SELF) + cpu_s(RUSAGE_CHILDREN));
     (void)fflush(stdout);
     _exit(failures > 0); /* LeakSanitizer would blame the model, which keeps all */

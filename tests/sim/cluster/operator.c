@@ -123,6 +123,7 @@ void add_metaservers(unsigned wanted)
         if (server->meta_id != 0)
             continue;
         server->meta_id = ++site.last_meta_id;
+        server->meta_since_us = world_now_us();
         server->founds = false;
         site_write_metaservers();
         daemon_start(&server->daemons[METASERVER]);

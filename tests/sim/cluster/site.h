@@ -26,6 +26,7 @@ struct daemon {
     bool is_wanted;          /* by the operator */
     /* Faults count themselves here, so that they may overlap. Then they call daemon_settle. */
     unsigned kills, pauses;
+    uint64_t started_us;
     bool may_exit; /* its next end is no finding */
     struct world_timer restart;
 };
@@ -52,6 +53,7 @@ struct machine {
     struct drive system, drives[DRIVES_MAX];
     unsigned last_drive_number;
     unsigned meta_id;         /* 0: it has no metaserver */
+    uint64_t meta_since_us;   /* when it got its metaserver */
     bool founds;              /* its metaserver is one of the first, or was restored */
     unsigned outages;         /* faults that keep its power off */
     uint64_t disk_trouble_us; /* until then a daemon may exit because of a disk */

@@ -6,6 +6,7 @@
 #include "tests/sim/cluster/workload.h"
 
 #define WARM_UP_US (20 * SECOND)
+enum { SCENE_CALLS = 150 }; /* to the disks of all servers */
 
 /* ---- a storm ---- */
 
@@ -59,11 +60,11 @@ static void on_disk_call(struct drive *drive, const struct disk_call *call)
         if (story_fork())
             story->cut = 0;
     }
-    if (aim.calls != story->cut)
+    if (aim.calls != story->cut && aim.calls < SCENE_CALLS)
         return;
-    world_note("the power fails at call %u, of kind %d, to %s", aim.calls, call->kind, call->path);
+    world_note("the scene ends at call %u, of kind %d, to %s", aim.calls, call->kind, call->path);
     site.on_disk_call = NULL;
-    aim.hit = drive;
+    aim.hit = aim.calls == story->cut ? drive : NULL;
     world_wake_all(&aim.waiter);
     world_sleep_us(MS);
 }
@@ -95,7 +96,8 @@ void story_aim(void *arg)
     rows_begin(false);
     world_sleep_us(WARM_UP_US + world_below(WARM_UP_US));
     site.on_disk_call = on_disk_call;
-    if (!world_wait(&aim.waiter, world_now_us() + aim.story->length_us))
+    (void)world_wait(&aim.waiter, NEVER);
+    if (!aim.hit)
         return;
     count_row("aimed_cut");
     cut_power();

@@ -7,7 +7,7 @@
 
 struct story {
     uint64_t seed;
-    uint64_t length_us; /* of the faults; of the scene of story_aim */
+    uint64_t length_us; /* of the faults of story_storm */
     /* For story_aim. Calls to the disks are numbered from 1. */
     unsigned cut;    /* the one call at which the power is cut; 0 = see `stride` */
     unsigned stride; /* a cut at one of so many calls, each in a forked process */

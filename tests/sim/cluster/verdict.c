@@ -60,6 +60,18 @@ static const char *first_problem(const char *text, bool is_restored, unsigned *r
     return NULL;
 }
 
+/* A program that has missed all of today's metaservers reads their list only at its start. */
+static void restart_if_lost(struct daemon *d, uint64_t waited_since_us)
+{
+    for (unsigned i = 0; i < site.server_count; i++)
+        if (site.servers[i]->meta_id != 0 && site.servers[i]->meta_since_us <= d->started_us)
+            return;
+    if (world_now_us() - waited_since_us < 3 * MINUTE || !daemon_runs(d))
+        return;
+    excuse(KNOWN_stale_metaservers, "%s may know no metaserver", d->machine->host->name);
+    process_signal(d->process, SIGKILL);
+}
+
 static void await_health(bool is_restored)
 {
     for (uint64_t begun_us = world_now_us();;) {
@@ -70,6 +82,8 @@ static void await_health(bool is_restored)
             excuse(EXCUSE_warning, "%s", o.text);
         if (!problem)
             return;
+        for (unsigned i = 0; i < site.server_count; i++)
+            restart_if_lost(&site.servers[i]->daemons[CHUNKSERVER], begun_us);
         bool is_check_due = has_code(problem, "CHECK_DUE");
         bool wants_restart =
             has_code(problem, "SNAPSHOT_LATE") && strstr(problem, "clock was set back");
@@ -102,8 +116,10 @@ static bool has_session(struct machine *client)
 static void await_mounts(void)
 {
     for (unsigned i = 0; i < site.client_count; i++)
-        for (uint64_t begun_us = world_now_us(); !has_session(site.clients[i]);)
+        for (uint64_t begun_us = world_now_us(); !has_session(site.clients[i]);) {
+            restart_if_lost(&site.clients[i]->daemons[MOUNT], begun_us);
             be_patient(begun_us, "%s does not get a session", site.clients[i]->host->name);
+        }
 }
 
 void verdict_heals(bool is_restored)
