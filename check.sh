@@ -87,6 +87,7 @@ subject_of() { # PROGRAM or SCRIPT
     *test-metaserver* | *test-history | *sim-@(raft|meta)) echo meta ;;
     *test-common-@(net|wire)) echo network ;;
     *test-fuse) echo posix ;;
+    *sim-cluster) echo storm ;;
     *sim-pause) echo space ;;
     *) echo data ;;
     esac

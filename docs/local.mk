@@ -23,7 +23,7 @@ nobase_dist_doc_DATA = \
     %D%/internals/data-path.md %D%/internals/decisions.md %D%/internals/hazards.md \
     %D%/internals/placement.md %D%/internals/raft.md %D%/internals/replicas.md \
     %D%/internals/quotas.md %D%/internals/known-issues.md \
-    %D%/internals/scrub.md %D%/internals/testing.md %D%/internals/trash.md \
+    %D%/internals/scrub.md %D%/internals/testing.md %D%/internals/trash.md %D%/internals/world.md \
     %D%/internals/upgrades.md
 
 protocol:

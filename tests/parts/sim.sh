@@ -8,3 +8,15 @@ for name in raft meta chain planner leases deleg pause behind ring; do
         job "sim/$(subject_of sim-$name)/$name" computes 3000 build/release-tests "$release/tests/sim/sim-$name" "$release/tests/sim/sim-$name"
     fi
 done
+
+# The whole cluster in the world: storms by seed, and power cuts aimed at one of so many calls to a disk.
+cluster() { # NAME BUILD SETTING...
+    job "sim/storm/$1" computes 3000 "build/$2-tests" "$(unit_inputs "${!2}" tests/sim/sim-cluster)" \
+        env "${@:3}" tests/world/run.sh "${!2}" tests/sim/sim-cluster
+}
+cluster cluster-asan asan SEED=1 SEEDS=3 LENGTH=150
+cluster cluster-aimed-asan asan SEED=1 SEEDS=1 AIM=50
+case $check in
+full) cluster cluster release SEED=101 SEEDS=12 && cluster cluster-aimed release SEED=101 SEEDS=3 AIM=5 ;;
+release) cluster cluster release SEED=101 SEEDS=60 && cluster cluster-aimed release SEED=101 SEEDS=4 AIM=1 ;;
+esac

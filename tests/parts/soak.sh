@@ -1,5 +1,6 @@
 # The long forms: many seeds and rounds, on the release build unless SANITIZED=1. Sourced by check.sh.
 # A row is a program of the build, or the name of a script in tests/integration, and its environment.
+first_seed=$(($(git rev-list --count HEAD 2> /dev/null || echo 1) * 1000)) # new ones for each commit
 while read -r name settings; do
     case $name in
     t0*) path=$(echo tests/integration/*/"$name.sh") command=(tests/lib/own_network.sh bash "$path") ;;
@@ -10,7 +11,7 @@ while read -r name settings; do
     # shellcheck disable=SC2086 # a word for each setting
     job "long/$(subject_of "$path")/${name##*/} $settings" "$(lane_of "$name")" 36000 $needs "$(inputs_of "$directory" "$path")" \
         env "CAIRN_ASAN=$directory" $settings "${command[@]}"
-done << 'TABLE'
+done << TABLE
 t0001-files                  SIZE_MIB=4096
 t0002-leader                 KILLS=10
 t0003-chunkserver            SIZE_MIB=2048
@@ -68,6 +69,8 @@ tests/sim/sim-deleg          SEEDS=5000
 tests/sim/sim-pause          SEEDS=20000
 tests/sim/sim-behind         SEEDS=5000
 tests/sim/sim-ring
+tests/sim/sim-cluster        SEED=$first_seed SEEDS=600
+tests/sim/sim-cluster        SEED=$first_seed SEEDS=40 AIM=1
 tests/unit/client/test-client                       SEEDS=1000
 tests/unit/client/test-client-data                  SEEDS=200
 tests/unit/chunkserver/test-chunkserver             SEEDS=100

@@ -392,16 +392,25 @@ static void reload_follows_the_configuration(void)
     stop(DAEMON_GOOD);
 }
 
-/* The end of the last target that served starts a retry of the other. */
-static void retry_at_the_end_is_awaited(void)
+static void reload_when_all_are_down(void *defer)
 {
     struct err_text why;
+    if (daemon_serving(d) + daemon_busy(d) > 0)
+        loop_defer_schedule(defer);
+    else
+        CU_ASSERT_EQUAL(daemon_reload(d, &config, &why), 0);
+}
+
+/* The daemon is about to end, and a reload or a retry opens a target. */
+static void retry_at_the_end_is_awaited(void)
+{
+    struct loop_defer defer;
     start_formed(1);
+    heartbeat_fail(daemon_target(d, 1));
     config_make(2);
-    config.targets[0] = config.targets[1];
-    config.target_count = 1;
-    CU_ASSERT_EQUAL(daemon_reload(d, &config, &why), 0);
-    finish(DAEMON_STARTUP);
+    loop_defer_init(&defer, f.loop, reload_when_all_are_down, &defer);
+    loop_defer_schedule(&defer);
+    finish(DAEMON_TARGET_FAILED);
 }
 
 /* Two copies of a target are one target: the second directory is refused, whoever is first. */
