@@ -63,7 +63,6 @@ void host_mount(struct host *h, const char *path, struct disk *d)
 void host_unmount(struct host *h, struct disk *d)
 {
     *place_of(h, d) = NULL;
-    disk_lose_power(d);
     d->mount_point->mounted = NULL;
     inode_unref(d->mount_point);
     d->mount_point = NULL;

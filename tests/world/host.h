@@ -35,7 +35,7 @@ struct host *host_at(unsigned index);
 
 /* Mounts the disk at `path`, and makes that directory if it is missing. */
 void host_mount(struct host *h, const char *path, struct disk *d);
-/* Takes the disk away as if its cable were pulled: it loses power. Open files stay usable. */
+/* As umount -l: open files stay usable. */
 void host_unmount(struct host *h, struct disk *d);
 
 /* Cuts the power. The processes end by SIGKILL, no peer hears of it, and each disk keeps a part of

@@ -26,8 +26,9 @@ static const char *const argvs[PROGRAMS][4] = {
 };
 
 /* Lines that no fault excuses. */
-static const char *const findings[] = {" meta.diverged ", " meta.differs ", " fsck.findings ",
-                                       " meta.entry_unknown ", " raft.bad_message "};
+static const char *const findings[] = {" meta.diverged ",    " meta.differs ",
+                                       " fsck.findings ",    " meta.entry_unknown ",
+                                       " raft.bad_message ", " index.unreadable "};
 
 static const char *tail_of(const struct process *p)
 {
