@@ -1,4 +1,4 @@
-/* What clients ask for, whoever carries it: daemon_fixture.c, or test_private_inodes.c. */
+/* What clients ask for, through daemon_fixture.c. */
 #include <unistd.h>
 
 #include "tests/unit/metaserver/daemon_fixture.h"

@@ -15,6 +15,7 @@
 enum way { AS_CLIENT, AS_OTHER, AS_STRANGER, AS_TOOL, AS_CHUNKSERVER, WAYS };
 
 unsigned daemons_leaders_lost;
+void (*daemons_on_answer)(struct answer *answer);
 
 struct daemon {
     struct host *host;
@@ -259,6 +260,8 @@ static void on_reply(void *arg, struct rpc_reply *reply)
     if (reply->status == 0)
         bytes_append(&a->body, reply->body.data, reply->body.size);
     a->is_done = true;
+    if (daemons_on_answer)
+        daemons_on_answer(a);
     loop_stop(f.loop);
 }
 

@@ -74,6 +74,9 @@ void ask_async(uint16_t code, struct bytes *take_body, struct answer *answer);
 void ask_async_elsewhere(uint16_t code, struct bytes *take_body, struct answer *answer);
 void wait_answer(struct answer *answer);
 void pause_ms(unsigned ms);
+/* Is called with each answer, on the loop; or NULL. It may ask a client's request without waiting.
+ */
+extern void (*daemons_on_answer)(struct answer *answer);
 
 #define ENCODE(name, out, ...)                \
     do {                                      \
@@ -109,9 +112,13 @@ int status_get(struct msg_status_r *ret);
 void stall_begins(void);
 void stall_is_no_silence(void);
 
+/* Before and after each of daemon_private_tests. */
+void daemon_private_begin(void);
+void daemon_private_end(void);
+
 extern CU_TestInfo daemon_job_tests[], daemon_client_tests[], daemon_lock_tests[],
     daemon_move_tests[], daemon_target_tests[], daemon_expiry_tests[], daemon_space_tests[],
     daemon_fault_tests[], daemon_state_tests[], daemon_damage_tests[], daemon_trash_tests[],
-    daemon_quota_tests[], daemon_old_client_tests[];
+    daemon_quota_tests[], daemon_old_client_tests[], daemon_private_tests[];
 
 #endif

@@ -35,6 +35,7 @@ EXTRA_PROGRAMS += %D%/test-metaserver.img
     %D%/test_daemon_jobs.c \
     %D%/test_daemon_locks.c \
     %D%/test_daemon_moves.c \
+    %D%/test_daemon_private.c \
     %D%/test_daemon_quotas.c \
     %D%/test_daemon_space.c \
     %D%/test_daemon_targets.c \
@@ -67,12 +68,3 @@ check_PROGRAMS += %D%/test-metaserver-queries
 %C%_test_metaserver_queries_SOURCES = %D%/test_queries.c
 %C%_test_metaserver_queries_LDADD = $(TEST_LIBS) metaserver/node/libnode.a \
     metaserver/leases/libleases.a metaserver/fs/libfs.a common/ring/libring.a $(NET_LIBS) $(LMDB_LIBS)
-
-# The leader of sim-behind, in simulated time.
-check_PROGRAMS += %D%/test-metaserver-private
-%C%_test_metaserver_private_SOURCES = \
-    %D%/calls.c %D%/daemon_fixture.h \
-    %D%/private_hooks.c %D%/test_private_inodes.c \
-    tests/sim/behind_sim.h tests/sim/behind_sim_leader.c tests/sim/behind_sim_loop.c tests/sim/behind_sim_net.c
-%C%_test_metaserver_private_LDADD = $(TEST_LIBS) metaserver/sessions/libsessions.a metaserver/node/libnode.a metaserver/leases/libleases.a \
-    common/net/libnet.a $(FS_LIBS) $(EVENT_LIBS)

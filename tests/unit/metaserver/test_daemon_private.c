@@ -1,105 +1,10 @@
 /* Private inodes of a mount that other clients ask for (docs/internals/coherence.md, "Metadata
- * write-behind"). The leader is that of sim-behind, in simulated time. The mounts are here. */
+ * write-behind"), at a real leader. The mounts are here. */
 #include <stdio.h>
 
-#include "tests/sim/behind_sim.h"
+#include "common/base/check.h"
+#include "metaserver/leases/deleg_table.h"
 #include "tests/unit/metaserver/daemon_fixture.h"
-
-/* ---- calls ---- */
-
-static struct rpc_identity identity = {.role = ROLE_CLIENT};
-static struct rpc_leader *ways[2]; /* of the mounts, and of a tool */
-static struct answer the_answer;
-static uint8_t the_hold; /* that the last answer gave */
-
-const struct uuid *daemons_client(void)
-{
-    return &identity.client;
-}
-
-static void on_reply(void *arg, struct rpc_reply *reply)
-{
-    struct answer *a = arg;
-    a->status = reply->status;
-    a->code = reply->code;
-    the_hold = reply->hold;
-    bytes_clear(&a->body);
-    bytes_append(&a->body, reply->body.data, reply->body.size);
-    a->is_done = true;
-}
-
-static void ask_by(struct rpc_leader *way, uint16_t code, struct bytes *take_body,
-                   struct answer *answer)
-{
-    struct rpc_call_options options = {
-        .code = code, .body = bytes_slice(take_body), .deadline_ms = loop_now_ms() + CALL_MS};
-    answer->is_done = false;
-    (void)rpc_leader_call(way, &options, on_reply, answer);
-    bytes_release(take_body);
-}
-
-void ask_async(uint16_t code, struct bytes *take_body, struct answer *answer)
-{
-    ask_by(ways[0], code, take_body, answer);
-}
-
-/* Mounts send one keep-alive after the other meanwhile. */
-static void go_on(void);
-
-void wait_answer(struct answer *answer)
-{
-    while (!answer->is_done)
-        go_on();
-}
-
-struct answer *ask(uint16_t code, struct bytes *take_body)
-{
-    ask_async(code, take_body, &the_answer);
-    wait_answer(&the_answer);
-    return &the_answer;
-}
-
-static void on_pause(void *arg)
-{
-    *(bool *)arg = true;
-}
-
-void pause_ms(unsigned ms)
-{
-    bool is_over = false;
-    after_ms(ms, on_pause, &is_over);
-    while (!is_over)
-        go_on();
-}
-
-static void on_changed(void *arg, const char *address)
-{
-    (void)arg, (void)address;
-}
-
-static int begin(void)
-{
-    loop_begin(1);
-    leader_begin();
-    for (unsigned i = 0; i < 2; i++) {
-        net_place(i);
-        ways[i] = rpc_leader_create(
-            the_loop, &(struct rpc_leader_options){.identity = &identity, .changed = on_changed});
-    }
-    return 0;
-}
-
-static int end(void)
-{
-    leader_check();
-    for (unsigned i = 0; i < 2; i++)
-        rpc_leader_destroy(ways[i]);
-    leader_end();
-    while (loop_next())
-        ;
-    bytes_release(&the_answer.body);
-    return 0;
-}
 
 /* ---- mounts ---- */
 
@@ -109,6 +14,7 @@ struct mount {
     uint64_t from, said; /* smaller ones are everybody's */
     uint64_t leased;
     uint32_t recalls_done;
+    uint8_t hold;         /* that the answer to its last batch gave */
     bool is_up, is_asked; /* for what is its own */
     bool is_slow;         /* it cannot say yet that it holds no contents */
     struct answer alive;
@@ -139,13 +45,24 @@ static void hear(struct mount *m)
     say(m, &m->alive);
 }
 
-static void go_on(void)
+/* Each mount sends one keep-alive after the other, while it is up. */
+static void on_answer(struct answer *answer)
 {
-    CHECK(loop_next());
-    if (one.is_up && one.alive.is_done)
-        hear(&one);
-    if (two.is_up && two.alive.is_done)
-        hear(&two);
+    struct mount *m = answer == &one.alive ? &one : answer == &two.alive ? &two : NULL;
+    if (m && m->is_up)
+        hear(m);
+}
+
+static void fall_silent(struct mount *m)
+{
+    m->is_up = false;
+    wait_answer(&m->alive);
+}
+
+static void resume(struct mount *m)
+{
+    m->is_up = true;
+    hear(m);
 }
 
 static void begin_mount(struct mount *m)
@@ -173,37 +90,43 @@ static void end_mount(struct mount *m)
 {
     if (m->is_up)
         end_session(m->s.id);
-    wait_answer(&m->alive);
-    m->is_up = false;
+    fall_silent(m);
     bytes_release(&m->alive.body);
 }
 
-static void before_each(void)
+void daemon_private_begin(void)
 {
+    daemons_on_answer = on_answer;
     session_begin(&other);
     begin_mount(&one);
     begin_mount(&two);
 }
 
-static void after_each(void)
+void daemon_private_end(void)
 {
+    struct bytes body = {0};
+    struct msg_fsck_r r;
+    ENCODE(fsck, &body);
+    struct answer *a = ask(MSG_fsck, &body);
+    CU_ASSERT_TRUE(a->status == 0 && DECODE(fsck_r, a, &r) == 0 && r.findings.count == 0);
     end_mount(&one);
     end_mount(&two);
     end_session(other.id);
+    daemons_on_answer = NULL;
 }
 
 /* Whether it is asked for its own within two seconds. */
 static bool is_asked(const struct mount *m)
 {
     for (uint64_t end = loop_now_ms() + 2000; !m->is_asked && loop_now_ms() < end;)
-        go_on();
+        pause_ms(1);
     return m->is_asked;
 }
 
 static void give_up(struct mount *m, uint64_t from)
 {
     m->from = from;
-    for (uint64_t end = loop_now_ms() + 60000; m->said != from; go_on())
+    for (uint64_t end = loop_now_ms() + 60000; m->said != from; pause_ms(1))
         CHECK(loop_now_ms() < end);
     m->is_asked = false;
 }
@@ -229,9 +152,12 @@ static void tell_async(struct mount *m, uint16_t code, struct bytes *take_body,
 
 static int tell_one(struct mount *m, uint16_t code, struct bytes *take_body)
 {
-    tell_async(m, code, take_body, &the_answer);
-    wait_answer(&the_answer);
-    return the_answer.status;
+    struct answer told = {.is_done = false};
+    tell_async(m, code, take_body, &told);
+    wait_answer(&told);
+    bytes_release(&told.body);
+    m->hold = told.hold;
+    return told.status;
 }
 
 static int tell_create(struct mount *m, uint64_t parent, const char *name, uint32_t flags,
@@ -248,7 +174,7 @@ static void list_async(struct answer *answer)
     struct bytes body = {0};
     ENCODE(meta_readdir, &body, .caller = caller_of(&other, false), .inode = ROOT_INODE,
            .bytes_max = 128 << 10);
-    ask_async(MSG_meta_readdir, &body, answer);
+    ask_async_elsewhere(MSG_meta_readdir, &body, answer);
 }
 
 /* Who lists a directory with things of two mounts waits once, not for one after the other. */
@@ -320,11 +246,10 @@ static void new_leader(void)
 {
     CU_ASSERT_EQUAL(make_dir(&one, "led", one.first), 0);
     give_up(&one, one.first + 1);
-    one.is_up = false;
-    wait_answer(&one.alive);
-    leader_fall(10);
+    fall_silent(&one);
+    daemons_change_leader();
     CU_ASSERT_EQUAL(tell_create(&one, one.first, "f", OPEN_EXCLUSIVE, one.first + 1), -ERR_BUSY);
-    one.is_up = true;
+    resume(&one);
     CU_ASSERT_EQUAL(make_dir(&one, "next", one.first + 1), 0);
     CU_ASSERT_EQUAL(tell_create(&one, one.first + 1, "f", OPEN_EXCLUSIVE, one.first + 2), 0);
 }
@@ -338,7 +263,7 @@ static bool claim(struct mount *m, uint64_t inode, struct answer *answer, unsign
                .hold = DELEG_MODE_READ, .is_open = 1);
         ask_async(MSG_meta_claim, &body, answer);
         while (!answer->is_done && loop_now_ms() < end)
-            go_on();
+            pause_ms(1);
     } while (answer->is_done && answer->status == -ERR_BUSY && loop_now_ms() < end);
     return answer->is_done;
 }
@@ -351,11 +276,15 @@ static void at_work(void)
     static struct answer list, read;
     uint64_t file = one.first + 1;
     CU_ASSERT_EQUAL(make_dir(&one, "slow", one.first), 0);
+    fall_silent(&one);
+    fall_silent(&two);
+    daemons_reconnect();
     one.is_slow = true;
-    net_break(0);
+    resume(&one);
+    resume(&two);
     pause_ms(1000);
     CU_ASSERT_EQUAL(tell_create(&one, one.first, "f", OPEN_EXCLUSIVE, file), 0);
-    CU_ASSERT_EQUAL(the_hold, DELEG_MODE_NONE);
+    CU_ASSERT_EQUAL(one.hold, DELEG_MODE_NONE);
     list_async(&list);
     CU_ASSERT_TRUE(is_asked(&one));
     give_up(&one, file + 1);
@@ -386,10 +315,10 @@ static void claimed_before(void)
     }
     ENCODE(meta_many, &body, .caller = caller_of(&one.s, true),
            .changes = {.count = 2, .items = changes});
-    CU_ASSERT_EQUAL(ask(MSG_meta_many, &body)->status, 0);
-    CU_ASSERT_EQUAL(the_hold, DELEG_MODE_NONE);
+    const struct answer *a = ask(MSG_meta_many, &body);
+    CU_ASSERT_TRUE(a->status == 0 && a->hold == DELEG_MODE_NONE);
     CU_ASSERT_EQUAL(tell_create(&one, one.first, "c", OPEN_EXCLUSIVE, one.first + 3), 0);
-    CU_ASSERT_EQUAL(the_hold, DELEG_MODE_WRITE);
+    CU_ASSERT_EQUAL(one.hold, DELEG_MODE_WRITE);
     bytes_release(&bodies[0]);
     bytes_release(&bodies[1]);
     bytes_release(&taken.body);
@@ -448,7 +377,7 @@ static void closed_for_a_client(void)
     ENCODE(client_add, &body, .client = {{0, 0, 0, 0, 0, 0, 0x80, 0, 0x80, 2, 1}},
            .name = slice_str("nas"), .path = slice_str("/data"), .parent = ROOT_INODE,
            .dir = slice_str("data"));
-    ask_by(ways[1], MSG_client_add, &body, &added);
+    ask_async(MSG_client_add, &body, &added);
     CU_ASSERT_TRUE(is_asked(&one));
     CU_ASSERT_EQUAL(tell_create(&one, one.first, "f", OPEN_EXCLUSIVE, one.first + 1), 0);
     give_up(&one, one.first + 2);
@@ -459,9 +388,7 @@ static void closed_for_a_client(void)
 
 static bool is_gone(uint64_t inode)
 {
-    for (unsigned i = 0; i < 30 && file_stat(inode) == 0; i++)
-        pause_ms(100);
-    return file_stat(inode) == -ERR_STALE_HANDLE;
+    return file_becomes(inode, false, 3000) && file_stat(inode) == -ERR_STALE_HANDLE;
 }
 
 /* What a mount says of files that are not its own: that it has made them, so that they stay; and
@@ -542,50 +469,101 @@ static void stubborn(void)
     bytes_release(&list.body);
 }
 
-/* A leader that has stalled serves a request before its tick, and before the mount's keep-alive.
- * Then it stalls while that recall is open, for longer than a mount may take. */
-static void stalled(void)
+/* Makes a file with its write delegation, which the mount never returns. A new leader grants none
+ * in its first seconds. */
+static uint64_t hold_file(struct mount *m, const char *name)
 {
-    enum { STALL_MS = 8000, LONG_STALL_MS = 40000 };
-    static struct answer list;
-    CU_ASSERT_EQUAL(make_dir(&two, "stalled", two.first), 0);
-    two.is_up = false;
-    leader_delay_tick(STALL_MS + 2000);
-    pause_ms(STALL_MS);
-    list_async(&list);
+    uint64_t file = 0;
+    pause_ms(HOLDER_SILENT_MS + 1000);
+    m->is_slow = true;
+    pause_ms(100);
+    CU_ASSERT_EQUAL(file_create(&m->s, name, &file), 0);
+    return file;
+}
+
+/* A leader without peers stays the leader, however long it stalls. */
+static void begin_alone(void)
+{
+    daemon_private_end();
+    alone_start();
+    daemon_private_begin();
+}
+
+static void end_alone(void)
+{
+    daemon_private_end();
+    CU_ASSERT_EQUAL(alone_end(SIGTERM, CALL_MS), 0);
+    daemon_private_begin();
+}
+
+static void stop_leader(void)
+{
+    fall_silent(&one);
+    fall_silent(&two);
+    alone_signal(SIGSTOP);
+}
+
+/* The mounts are heard only a second later. */
+static void continue_leader(unsigned after_ms)
+{
+    pause_ms(after_ms);
+    alone_signal(SIGCONT);
     pause_ms(1000);
-    CU_ASSERT_TRUE(leader_has_session(two.s.id));
-    two.is_up = true;
-    leader_delay_tick(LONG_STALL_MS);
-    for (uint64_t end = loop_now_ms() + LONG_STALL_MS + 2000; loop_now_ms() < end; pause_ms(100))
-        if (list.is_done)
-            list_async(&list);
-    CU_ASSERT_TRUE(leader_has_session(two.s.id));
-    two.from++;
-    wait_answer(&list);
-    CU_ASSERT_EQUAL(list.status, 0);
-    bytes_release(&list.body);
+    resume(&one);
+    resume(&two);
+    pause_ms(2000);
 }
 
-static CU_TestInfo tests[] = {{"asked at once", asked_at_once},
-                              {"only its own", only_its_own},
-                              {"given too early", given_too_early},
-                              {"refused", refused},
-                              {"new leader", new_leader},
-                              {"at work", at_work},
-                              {"claimed before", claimed_before},
-                              {"deep batches", deep_batches},
-                              {"opened by create", opened_by_create},
-                              {"closed for a client", closed_for_a_client},
-                              {"says of others", says_of_others},
-                              {"gone at once", gone_at_once},
-                              {"stubborn", stubborn},
-                              {"stalled", stalled},
-                              CU_TEST_INFO_NULL};
-
-int main(int argc, char **argv)
+/* A leader that has stalled serves a request before its tick, and before the mount's keep-alive. */
+static void stalled_before_a_recall(void)
 {
-    CU_SuiteInfo suites[] = {{"metaserver/private", begin, end, before_each, after_each, tests},
-                             CU_SUITE_INFO_NULL};
-    return tap_run(suites, argc, argv);
+    static struct answer changed;
+    struct bytes body = {0};
+    begin_alone();
+    list_async(&changed); /* this opens the connection */
+    wait_answer(&changed);
+    CU_ASSERT_EQUAL(make_dir(&two, "stalled", two.first), 0);
+    stop_leader();
+    ENCODE(meta_setattr, &body, .caller = caller_of(&other, true), .inode = two.first,
+           .valid = SETATTR_MODE, .mode = 0700);
+    ask_async_elsewhere(MSG_meta_setattr, &body, &changed);
+    continue_leader(HOLDER_SILENT_MS + 1000);
+    CU_ASSERT_TRUE(two.is_up && is_asked(&two));
+    two.from++;
+    wait_answer(&changed);
+    bytes_release(&changed.body);
+    end_alone();
 }
+
+/* It stalls while a recall is open, for longer than a mount may take. */
+static void stalled_during_a_recall(void)
+{
+    static struct answer read;
+    begin_alone();
+    CU_ASSERT_FALSE(claim(&one, hold_file(&two, "held"), &read, 1000));
+    stop_leader();
+    continue_leader(HOLDER_SLOW_MS + 10000);
+    CU_ASSERT_TRUE(two.is_up);
+    wait_answer(&read);
+    bytes_release(&read.body);
+    end_alone();
+}
+
+CU_TestInfo daemon_private_tests[] = {
+    {"asked at once", asked_at_once},
+    {"only its own", only_its_own},
+    {"given too early", given_too_early},
+    {"refused", refused},
+    {"new leader", new_leader},
+    {"at work", at_work},
+    {"claimed before", claimed_before},
+    {"deep batches", deep_batches},
+    {"opened by create", opened_by_create},
+    {"closed for a client", closed_for_a_client},
+    {"says of others", says_of_others},
+    {"gone at once", gone_at_once},
+    {"stubborn", stubborn},
+    {"stalled before a recall", stalled_before_a_recall},
+    {"stalled during a recall", stalled_during_a_recall},
+    CU_TEST_INFO_NULL,
+};
