@@ -88,7 +88,6 @@ subject_of() { # PROGRAM or SCRIPT
     *test-common-@(net|wire)) echo network ;;
     *test-fuse) echo posix ;;
     *sim-cluster) echo storm ;;
-    *sim-pause) echo space ;;
     *) echo data ;;
     esac
 }

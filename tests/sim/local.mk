@@ -76,10 +76,6 @@ check_PROGRAMS += %D%/sim-deleg
     %D%/deleg_sim_leader.c \
     client/pure/deleg.c
 %C%_sim_deleg_LDADD = metaserver/leases/libleases.a $(BASE_LIBS)
-# The coordinator of a pause, and its participants.
-check_PROGRAMS += %D%/sim-pause
-%C%_sim_pause_SOURCES = %D%/pause_sim.c client/pure/participant.c
-%C%_sim_pause_LDADD = metaserver/leases/libleases.a $(BASE_LIBS)
 # Whole clients and their leader: what a mount answers before the leader knows.
 check_PROGRAMS += %D%/sim-behind
 %C%_sim_behind_SOURCES = \

@@ -375,6 +375,7 @@ int main(int argc, char **argv)
 {
     CU_SuiteInfo suites[] = {{"leases", NULL, NULL, NULL, NULL, tests},
                              {"claims", NULL, NULL, NULL, NULL, tests_claims},
+                             {"pause", NULL, NULL, pause_setup, pause_teardown, tests_pause},
                              CU_SUITE_INFO_NULL};
     return tap_run(suites, argc, argv);
 }

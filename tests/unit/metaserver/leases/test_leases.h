@@ -4,6 +4,8 @@
 
 #include "tests/lib/tap.h"
 
-extern CU_TestInfo tests_claims[];
+extern CU_TestInfo tests_claims[], tests_pause[];
+void pause_setup(void);
+void pause_teardown(void);
 
 #endif
