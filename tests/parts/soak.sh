@@ -64,7 +64,6 @@ tests/sim/sim-raft           SEEDS=100000
 tests/sim/sim-meta           SEEDS=20000
 tests/sim/sim-chain          SEEDS=100000
 tests/sim/sim-planner        SEEDS=10000
-tests/sim/sim-leases         SEEDS=10000
 tests/sim/sim-deleg          SEEDS=5000
 tests/sim/sim-behind         SEEDS=5000
 tests/sim/sim-ring

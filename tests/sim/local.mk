@@ -59,14 +59,6 @@ check_PROGRAMS += %D%/sim-planner
     %D%/planner_sim_operator.c
 %C%_sim_planner_LDADD = %D%/libchainsim.a chunkserver/chain/libchain.a \
     metaserver/cluster/libcluster.a $(RING_LIBS)
-# What clients keep, and the leader's table.
-check_PROGRAMS += %D%/sim-leases
-%C%_sim_leases_SOURCES = \
-    %D%/lease_sim.c %D%/lease_sim.h \
-    %D%/lease_sim_client.c \
-    %D%/lease_sim_leader.c \
-    client/pure/attr_cache.c client/pure/attr_cache_names.c
-%C%_sim_leases_LDADD = metaserver/leases/libleases.a $(WIRE_LIBS)
 # Mounts that share a file.
 check_PROGRAMS += %D%/sim-deleg
 %C%_sim_deleg_SOURCES = \

@@ -8,6 +8,7 @@ EXTRA_PROGRAMS += %D%/test-client.img
     %D%/fake_meta.c %D%/fake_meta.h %D%/fake_meta_private.h \
     %D%/fake_names.c \
     %D%/fixture.c %D%/fixture.h \
+    %D%/test_attr_cache.c \
     %D%/test_chunk_map.c \
     %D%/test_client.h \
     %D%/test_lock.c \
