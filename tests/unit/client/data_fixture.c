@@ -265,6 +265,7 @@ int main(int argc, char **argv)
          tests_data_write_behind},
         {"client/data_space", NULL, NULL, data_setup, data_teardown, tests_data_space},
         {"client/data_delegs", NULL, NULL, data_setup, data_teardown, tests_data_delegs},
+        {"client/data_locks", NULL, NULL, data_setup, data_teardown, tests_data_locks},
         {"client/data_model", NULL, NULL, data_setup, data_teardown, tests_data_model},
         CU_SUITE_INFO_NULL,
     };

@@ -47,6 +47,7 @@ struct fake_cluster {
     struct loop_timer alive_timer;
     uint64_t renumbered, recalled; /* what the next answer says: another number; an inode */
     uint32_t recall_count;
+    uint16_t level;                /* in the answers to keep-alives */
     struct pause_word pause, vote; /* in the answers to keep-alives, and in the last one */
     uint64_t credit_bytes;         /* of each grant; 0: -ERR_BUSY */
     unsigned stale_figures;        /* so many statfs show a GiB that a write has taken since */
@@ -79,8 +80,10 @@ struct fake_cluster {
     uint64_t told;            /* the number under which the last set of open files came */
     unsigned commit_unsynced; /* commits while a chunk of the file was not synced */
     unsigned reserves, releases;
-    unsigned moves;        /* files that a job gave another number of copies */
-    unsigned commit_early; /* commits while a change of the file was not answered */
+    bool is_lock_delegated;
+    unsigned locks, locks_returned; /* requests; locks in the last return of the delegation */
+    unsigned moves;                 /* files that a job gave another number of copies */
+    unsigned commit_early;          /* commits while a change of the file was not answered */
     uint64_t bytes_held, bytes_held_max;
 };
 

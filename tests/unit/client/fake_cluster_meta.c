@@ -251,6 +251,26 @@ static void on_create(struct fake_cluster *k, struct rpc_request *req)
     reply_open(k, req, inode, true);
 }
 
+/* Each lock is granted, and none is kept. */
+static void on_lock(struct fake_cluster *k, struct rpc_request *req)
+{
+    struct bytes body = {0};
+    if (req->code == MSG_meta_lock_take) {
+        k->is_lock_delegated = true;
+        encode_meta_lock_r(&body, &(struct msg_meta_lock_r){0});
+        reply(req, MSG_meta_lock_r, &body);
+        return;
+    }
+    if (req->code == MSG_meta_lock_return) {
+        DECODE(meta_lock_return, req);
+        k->is_lock_delegated = false;
+        k->locks_returned = r.locks.count;
+    }
+    k->locks += req->code == MSG_meta_lock;
+    encode_done_r(&body, &(struct msg_done_r){0});
+    reply(req, MSG_done_r, &body);
+}
+
 static void on_file(struct fake_cluster *k, struct rpc_request *req)
 {
     if (req->code == MSG_meta_numbers || req->code == MSG_meta_read_times) {
@@ -261,6 +281,9 @@ static void on_file(struct fake_cluster *k, struct rpc_request *req)
         on_commit(k, req);
     } else if (req->code == MSG_meta_claim) {
         on_claim(k, req);
+    } else if (req->code == MSG_meta_lock || req->code == MSG_meta_lock_take ||
+               req->code == MSG_meta_lock_return) {
+        on_lock(k, req);
     } else if (req->code == MSG_meta_set_copies) {
         on_set_copies(k, req);
     } else if (req->code == MSG_job_start || req->code == MSG_job_set ||
@@ -311,6 +334,7 @@ static void answer_alive(void *arg)
                                       .term = 1,
                                       .leased = 1 + k->renumbered,
                                       .is_ample = 1,
+                                      .level = k->level,
                                       .pause = k->pause.id,
                                       .phase = k->pause.phase,
                                       .recall_count = k->recall_count,

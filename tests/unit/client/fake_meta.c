@@ -135,6 +135,8 @@ static void answer_alive(struct fake_meta *m, struct rpc_request *req)
                                              .time_ns = fake_time_ns(m),
                                              .leased = m->leased,
                                              .is_ample = !m->is_crowded,
+                                             .pause = m->pause.id,
+                                             .phase = m->pause.phase,
                                              .recall_count = m->recalls_told,
                                              .recalls = {.count = count, .items = recalls}});
     rpc_reply(req, MSG_session_alive_r, bytes_slice(&body), NULL, 0);

@@ -60,6 +60,11 @@ struct fake_meta {
     unsigned blocks, changes_seen;
     int64_t commit_ns; /* the time of the last commit among them */
 
+    /* quotas */
+    struct pause_word pause; /* in the answers to keep-alives */
+    uint64_t quota;          /* of each new inode */
+    uint64_t credit_files;   /* of the next grant */
+
     /* locks */
     bool is_locked;                /* each file, by another client */
     struct rpc_request *lock_wait; /* who wants to hear when that is over */

@@ -78,7 +78,8 @@ struct fake_inode *fake_inode_make(struct fake_meta *m, uint32_t mode, uint32_t 
                                       .uid = uid,
                                       .gid = gid,
                                       .chunk_generation = 1,
-                                      .copies = 1}};
+                                      .copies = 1,
+                                      .quota = m->quota}};
     changed(m, i, true);
     i->attr.atime_ns = i->attr.mtime_ns;
     return i;
@@ -469,6 +470,11 @@ void fake_execute(struct fake_meta *m, struct fake_reply *a, const struct rpc_re
                                             .count = FAKE_BLOCK,
                                             .generation = 1});
         m->blocks++;
+        return;
+    case MSG_meta_credit:
+        a->code = MSG_meta_credit_r;
+        encode_meta_credit_r(&a->body, &(struct msg_meta_credit_r){.files = m->credit_files});
+        m->credit_files = 0;
         return;
     case MSG_meta_many:
         do_many(m, a, req);

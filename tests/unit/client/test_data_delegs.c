@@ -320,6 +320,23 @@ static void a_vote_waits_for_no_write(void)
     client_release(df.handle);
 }
 
+/* Q1: it still overwrites. */
+static void a_prepared_mount_extends_no_file(void)
+{
+    write_one();
+    df.cluster->pause = (struct pause_word){1, PAUSE_PREPARE};
+    for (unsigned i = 0; i < WAITS_MAX && df.cluster->vote.phase != PAUSE_PREPARE; i++)
+        data_sleep_ms(WAIT_MS);
+    CU_ASSERT_EQUAL(data_write(0, 4096, 2), 0);
+    data_begin();
+    client_write(df.handle, 4096, data_pattern(1, 3), 0, 1, data_on_done, NULL);
+    data_sleep_ms(500);
+    CU_ASSERT_EQUAL(df.pending, 1);
+    df.cluster->pause = (struct pause_word){0};
+    CU_ASSERT_EQUAL(data_wait(), 0);
+    client_release(df.handle);
+}
+
 /* D40: a flush may leave the file unclean while a write waits for credit. */
 static void a_retry_checks_earlier_steps(void)
 {
@@ -428,6 +445,7 @@ static void a_call_outwaits_no_endless_commit(void)
     T(a_tail_is_never_stale)                   \
     T(a_retry_checks_earlier_steps)            \
     T(a_refusal_fails_one_call)                \
+    T(a_prepared_mount_extends_no_file)        \
     T(a_vote_waits_for_no_write)               \
     T(busy_readers_hold_up_no_empty_answer)    \
     T(the_end_is_told_first)                   \

@@ -467,6 +467,91 @@ static void removes_what_is_closed(void)
     CU_ASSERT_EQUAL(fx.meta->calls[MSG_meta_unlink], 1);
 }
 
+/* L17: the leader must keep a file that is open here. */
+static void the_leader_removes_what_is_open(void)
+{
+    uint64_t d = begin("d");
+    CU_ASSERT_EQUAL(fx_create(d, "removed"), 0);
+    struct client_handle *removed = fx.opened.handle;
+    CU_ASSERT_EQUAL(fx_unlink(d, "removed"), 0);
+    CU_ASSERT_EQUAL(fx.meta->calls[MSG_meta_unlink], 1);
+    CU_ASSERT_EQUAL(fx_create(d, "new"), 0);
+    client_release(fx.opened.handle);
+    CU_ASSERT_EQUAL(fx_create(d, "replaced"), 0);
+    CU_ASSERT_EQUAL(rename_in(d, "new", "replaced"), 0);
+    CU_ASSERT_EQUAL(fx.meta->calls[MSG_meta_rename], 1);
+    client_release(fx.opened.handle);
+    client_release(removed);
+}
+
+/* L20 */
+static void changes_have_no_deadline(void)
+{
+    uint64_t d = begin("d");
+    fx.meta->fail_code = MSG_meta_many;
+    fx.meta->fail_status = -ERR_BUSY;
+    fx.meta->fail_count = UINT32_MAX;
+    CU_ASSERT_EQUAL(fx_mkdir(d, "a"), 0);
+    fx_sleep_ms(5 * fx.client->deadline_ms);
+    fx.meta->fail_count = 0;
+    sync_all();
+    CU_ASSERT_NOT_EQUAL(fake_meta_find(fx.meta, d, "a"), 0);
+    CU_ASSERT_EQUAL(fx.client->counters.sessions_lost, 0);
+}
+
+/* The mount answers as the state machine will. */
+static void groups_are_inherited(void)
+{
+    uint64_t d = begin("d");
+    struct client_setattr set = {.valid = SETATTR_MODE | SETATTR_GID, .mode = 02755, .gid = 7};
+    client_setattr(fx.client, &root, d, NULL, &set, fx_on_attr, NULL);
+    CU_ASSERT_EQUAL(fx_wait(), 0);
+    CU_ASSERT_EQUAL(fx_mkdir(d, "a"), 0);
+    CU_ASSERT(fx.attr.gid == 7 && fx.attr.mode == (S_IFDIR | 02755));
+    CU_ASSERT_EQUAL(fx_create(d, "f"), 0);
+    CU_ASSERT(fx.opened.attr.gid == 7 && fx.opened.attr.mode == (S_IFREG | 0644));
+    client_release(fx.opened.handle);
+}
+
+/* Makes a directory. True if the mount has answered that by itself. */
+static bool is_made_here(uint64_t dir, const char *name)
+{
+    unsigned asked = fx.meta->calls[MSG_meta_mkdir];
+    CU_ASSERT_EQUAL(fx_mkdir(dir, name), 0);
+    return fx.meta->calls[MSG_meta_mkdir] == asked;
+}
+
+static void tell_phase(uint64_t pause, enum pause_phase phase)
+{
+    fx.meta->pause = (struct pause_word){pause, phase};
+    for (unsigned i = 0; i < WAITS_MAX && fx.client->pause.heard.phase != phase; i++)
+        fx_sleep_ms(1);
+}
+
+/* Q1 */
+static void a_prepared_mount_queues_nothing(void)
+{
+    uint64_t d = begin("d");
+    tell_phase(1, PAUSE_CAN_COMMIT);
+    CU_ASSERT_TRUE(is_made_here(d, "a"));
+    tell_phase(1, PAUSE_PREPARE);
+    CU_ASSERT_FALSE(is_made_here(d, "b"));
+    tell_phase(0, PAUSE_NONE);
+    CU_ASSERT_TRUE(is_made_here(d, "c"));
+}
+
+/* Q4 */
+static void each_queued_inode_costs_credit(void)
+{
+    fx.meta->quota = ROOT_INODE;
+    fx.meta->credit_files = 2;
+    uint64_t d = begin("d");
+    CU_ASSERT_FALSE(is_made_here(d, "asks for credit"));
+    CU_ASSERT_TRUE(is_made_here(d, "a"));
+    CU_ASSERT_TRUE(is_made_here(d, "b"));
+    CU_ASSERT_FALSE(is_made_here(d, "c"));
+}
+
 CU_TestInfo tests_write_behind[] = {
     {"the leader hears behind", the_leader_hears_behind},
     {"others wait for the queue", others_wait_for_the_queue},
@@ -487,5 +572,10 @@ CU_TestInfo tests_write_behind[] = {
     {"numbers are given up before others come", numbers_are_given_up_before_others_come},
     {"what is not leased is forgotten", what_is_not_leased_is_forgotten},
     {"removes what is closed", removes_what_is_closed},
+    {"the leader removes what is open", the_leader_removes_what_is_open},
+    {"changes have no deadline", changes_have_no_deadline},
+    {"groups are inherited", groups_are_inherited},
+    {"a prepared mount queues nothing", a_prepared_mount_queues_nothing},
+    {"each queued inode costs credit", each_queued_inode_costs_credit},
     CU_TEST_INFO_NULL,
 };

@@ -481,6 +481,35 @@ static uint64_t hold_file(struct mount *m, const char *name)
     return file;
 }
 
+/* L53: a mount that does not hear of its eviction trusts its delegations until its leases end. */
+static void evict(bool changes_leader)
+{
+    static struct answer read;
+    struct bytes body = {0};
+    uint64_t file = hold_file(&two, changes_leader ? "before an election" : "evicted");
+    fall_silent(&two);
+    uint64_t heard_ms = loop_now_ms();
+    say(&two, &two.alive);
+    pause_ms(100);
+    ENCODE(session_evict, &body, .evicted = two.s.id);
+    CU_ASSERT_EQUAL(ask(MSG_session_evict, &body)->status, 0);
+    if (changes_leader)
+        daemons_change_leader();
+    CU_ASSERT_TRUE(claim(&one, file, &read, CALL_MS) && read.status == 0);
+    CU_ASSERT_TRUE(loop_now_ms() >= heard_ms + HOLDER_SILENT_MS);
+    bytes_release(&read.body);
+}
+
+static void evicted(void)
+{
+    evict(false);
+}
+
+static void evicted_before_an_election(void)
+{
+    evict(true);
+}
+
 /* A leader without peers stays the leader, however long it stalls. */
 static void begin_alone(void)
 {
@@ -563,6 +592,8 @@ CU_TestInfo daemon_private_tests[] = {
     {"says of others", says_of_others},
     {"gone at once", gone_at_once},
     {"stubborn", stubborn},
+    {"an evicted mount", evicted},
+    {"evicted before an election", evicted_before_an_election},
     {"stalled before a recall", stalled_before_a_recall},
     {"stalled during a recall", stalled_during_a_recall},
     CU_TEST_INFO_NULL,
