@@ -10,9 +10,8 @@
 #include "tests/sim/cluster/watch.h"
 
 const struct workload *const workloads[] = {
-    &workload_files,  &workload_logs,    &workload_images,
-    &workload_copies, &workload_readers, &workload_trees,
-    &workload_names,  &workload_locks,   NULL,
+    &workload_files, &workload_logs,  &workload_images, &workload_copies, &workload_readers,
+    &workload_trees, &workload_names, &workload_locks,  &workload_bursts, NULL,
 };
 
 struct era era;

@@ -1,0 +1,73 @@
+/* bursts: programs change the lock of an open file many times, as SQLite does. Mostly one mount is
+ * busy, so it takes the lock delegation, and the others recall that (L12, L49). */
+#include "config.h"
+
+#include "common/base/xalloc.h"
+#include "tests/sim/cluster/workload.h"
+
+enum { THREADS = 3, LOCKS_MAX = 40 };
+#define BUSY_US (30 * SECOND) /* then the next mount is the busy one */
+
+/* What a program was granted, and has not begun to unlock. */
+struct grant {
+    bool is_taken; /* by a thread */
+    enum lock_type type;
+    struct step step;
+};
+
+static bool has_lost(const struct grant *g)
+{
+    return mount_has_lost_since(g->step.client, g->step.begun_us);
+}
+
+static void judge(const struct grant *all, const struct grant *own)
+{
+    for (const struct grant *g = all; g < all + THREADS; g++)
+        if (g != own && g->type != LOCK_NONE &&
+            (g->type == LOCK_EXCLUSIVE || own->type == LOCK_EXCLUSIVE))
+            excuse(has_lost(g) || has_lost(own) ? EXCUSE_lock_lost : NO_DOUBT,
+                   "%s and %s have conflicting locks", g->step.client->host->name,
+                   own->step.client->host->name);
+}
+
+/* Returns whether the program may go on. */
+static bool lock_once(const struct grant *all, struct grant *own, struct call *lock)
+{
+    lock->flags = world_one_in(2) ? LOCK_SHARED : LOCK_EXCLUSIVE;
+    if (mount_call(own->step.client, lock) != 0) {
+        if (lock->status != -ERR_LOCKED)
+            step_judge(&own->step, lock);
+        return lock->status == -ERR_LOCKED;
+    }
+    own->type = lock->flags;
+    judge(all, own);
+    bool goes_on = workload_nap(world_below(world_one_in(20) ? 10 * SECOND : 100 * MS));
+    lock->flags = own->type = LOCK_NONE;
+    return step_call(&own->step, lock) && goes_on;
+}
+
+static void step_bursts(struct shelf *shelf)
+{
+    static uint32_t last_owner;
+    if (!shelf->state)
+        shelf->state = xcalloc(THREADS, sizeof(struct grant));
+    struct grant *own = shelf->state;
+    while (own->is_taken)
+        own++;
+    *own = (struct grant){.is_taken = true, .type = LOCK_NONE, .step = step_begin()};
+    bool is_busy = !world_one_in(4);
+    if (is_busy)
+        own->step.client = site.clients[world_now_us() / BUSY_US % site.client_count];
+    struct call *open =
+        CALL(create, .inode = shelf->inode, .name = "db", .flags = OPEN_READ | OPEN_WRITE);
+    if (step_call(&own->step, open)) {
+        struct call *lock = CALL(lock, .handle = open->handle, .tag = ++last_owner);
+        for (uint64_t n = is_busy ? world_between(1, LOCKS_MAX) : 1;
+             n > 0 && lock_once(shelf->state, own, lock); n--)
+            (void)workload_nap(world_below(100 * MS));
+        step_release(&own->step, open->handle);
+    }
+    own->is_taken = false;
+}
+
+const struct workload workload_bursts = {"bursts", THREADS, 10 * SECOND, step_bursts, NULL};
