@@ -79,13 +79,38 @@ static bool make(struct step *step, struct tree *t, struct node *n, uint64_t dir
     n->mode = n->is_directory ? S_IFDIR | 0755 : S_IFREG | 0644;
     give_name(n, parent);
     record(t);
-    struct call call = {.kind = n->is_directory ? CALL_mkdir : CALL_mknod,
-                        .inode = dir,
-                        .name = n->name,
-                        .tag = n->tag};
-    bool is_made = step_call(step, &call);
-    n->inode = call.attr.inode;
+    struct call *call = CALL(mkdir, .inode = dir, .name = n->name, .tag = n->tag,
+                             .flags = OPEN_READ | OPEN_WRITE | OPEN_EXCLUSIVE);
+    if (!n->is_directory)
+        call->kind = world_one_in(4) ? CALL_mknod : CALL_create;
+    bool is_made = step_call(step, call);
+    n->inode = call->attr.inode;
+    step_release(step, call->handle);
     return is_made;
+}
+
+/* To a new name, or over another file. */
+static void move(struct tree *t, struct node *n, unsigned parent)
+{
+    struct node *victim = &t->nodes[world_below(NODES_MAX)];
+    if (victim == n || !victim->exists || victim->is_directory)
+        return give_name(n, parent);
+    victim->exists = false;
+    n->parent = victim->parent;
+    memcpy(n->name, victim->name, sizeof n->name);
+}
+
+/* The mount must show its own change at once. `now` has the name that `old` had; or is NULL. */
+static void look(struct step *step, const struct tree *t, const struct node *old,
+                 const struct node *now)
+{
+    struct call *lookup = CALL(lookup, .inode = t->nodes[old->parent].inode, .name = old->name);
+    if (mount_call(step->client, lookup) != 0 && (now || lookup->status != -ERR_NO_ENTRY))
+        step_judge(step, lookup);
+    else if (now ? lookup->attr.gid != now->tag || lookup->attr.mode != now->mode
+                 : lookup->status == 0)
+        excuse(mount_has_lost_since(t->client, t->begun_us) ? EXCUSE_lost_with_session : NO_DOUBT,
+               "%s does not show its own change of %s", t->client->host->name, old->name);
 }
 
 static bool change(struct step *step, struct tree *t)
@@ -99,9 +124,9 @@ static bool change(struct step *step, struct tree *t)
         n->exists = false;
         call.kind = n->is_directory ? CALL_rmdir : CALL_unlink;
     } else if (world_one_in(2) && !n->is_directory) {
-        give_name(n, parent);
+        move(t, n, parent);
         call.kind = CALL_rename;
-        call.other = t->nodes[parent].inode;
+        call.other = t->nodes[n->parent].inode;
         call.other_name = n->name;
     } else {
         n->mode = (n->mode & S_IFMT) | 0700 | (uint32_t)world_below(0100);
@@ -109,7 +134,11 @@ static bool change(struct step *step, struct tree *t)
                      .set = {.valid = SETATTR_MODE, .mode = n->mode & 0777});
     }
     record(t);
-    return step_call(step, &call);
+    if (!step_call(step, &call))
+        return false;
+    if (world_one_in(2))
+        look(step, t, &old, call.kind == CALL_setattr ? n : NULL);
+    return true;
 }
 
 static void build(struct tree *t, const struct shelf *shelf)
