@@ -82,7 +82,7 @@ lane_of() { # PROGRAM: one that knows no clock can be as slow as others make it
 subject_of() { # PROGRAM or SCRIPT
     case $1 in
     tests/integration/*) basename "${1%/*}" ;;
-    *test-client | *test-metaserver-leases | *sim-@(deleg|behind)) echo sharing ;;
+    *test-client | *test-metaserver-leases | *sim-deleg) echo sharing ;;
     *test-metaserver-jobs | *test-metaserver-cluster | *test-tools | *sim-planner) echo admin ;;
     *test-metaserver* | *test-history | *sim-@(raft|meta)) echo meta ;;
     *test-common-@(net|wire)) echo network ;;

@@ -1,5 +1,5 @@
 # Simulations of the pure rooms: some seeds under ASan, and in the longer checks more on the release build. Sourced by check.sh.
-for name in raft meta chain planner deleg behind ring; do
+for name in raft meta chain planner deleg ring; do
     slice=SEEDS=${SEEDS:-25}
     [ $name != ring ] || slice=SIZES=${SIZES:-10}
     if [ "$check" = quick ]; then

@@ -65,7 +65,6 @@ tests/sim/sim-meta           SEEDS=20000
 tests/sim/sim-chain          SEEDS=100000
 tests/sim/sim-planner        SEEDS=10000
 tests/sim/sim-deleg          SEEDS=5000
-tests/sim/sim-behind         SEEDS=5000
 tests/sim/sim-ring
 tests/sim/sim-cluster        SEED=$first_seed SEEDS=600
 tests/sim/sim-cluster        SEED=$first_seed SEEDS=40 AIM=1

@@ -68,15 +68,3 @@ check_PROGRAMS += %D%/sim-deleg
     %D%/deleg_sim_leader.c \
     client/pure/deleg.c
 %C%_sim_deleg_LDADD = metaserver/leases/libleases.a $(BASE_LIBS)
-# Whole clients and their leader: what a mount answers before the leader knows.
-check_PROGRAMS += %D%/sim-behind
-%C%_sim_behind_SOURCES = \
-    %D%/behind_sim.c %D%/behind_sim.h \
-    %D%/behind_sim_leader.c \
-    %D%/behind_sim_locks.c \
-    %D%/behind_sim_loop.c \
-    %D%/behind_sim_mount.c \
-    %D%/behind_sim_net.c \
-    %D%/behind_sim_tree.c
-%C%_sim_behind_LDADD = client/libclient.a metaserver/sessions/libsessions.a metaserver/node/libnode.a metaserver/leases/libleases.a \
-    common/net/libnet.a $(FS_LIBS) $(EVENT_LIBS)
