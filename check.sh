@@ -61,7 +61,7 @@ unit_inputs() { # BUILD PROGRAM
     is_in_world "$2" && { echo "$1/$2 tests/world/run.sh"; return; }
     local inputs="$1/$2 tests/golden/messages.txt tests/lib/own_network.sh"
     case ${2##*/} in # only these are known to start no other program of the build
-    sim-* | test-history | test-common-* | test-metaserver-@(raft|fs|cluster|leases|store) | test-chunkserver-@(chain|store)) echo "$inputs" ;;
+    sim-* | test-history | test-common-* | test-metaserver-@(raft|fs|cluster|leases|store*) | test-chunkserver-@(chain|store*)) echo "$inputs" ;;
     *) echo "$inputs $(programs_of "$1") $1/${2%/*}" ;;
     esac
 }
@@ -75,17 +75,17 @@ lane_of() { # PROGRAM: one that knows no clock can be as slow as others make it
     is_in_world "$1" && { echo computes; return; }
     case ${1##*/} in
     t0*) echo clusters ;;
-    sim-* | test-history | test-common-@(base|wire|ring) | test-metaserver-@(raft|fs|cluster|leases) | test-chunkserver-chain) echo computes ;;
-    *) echo waits ;;
+    *-timed | test-fuse) echo waits ;;
+    *) echo computes ;;
     esac
 }
 subject_of() { # PROGRAM or SCRIPT
     case $1 in
     tests/integration/*) basename "${1%/*}" ;;
     *test-client | *test-metaserver-leases | *sim-deleg) echo sharing ;;
-    *test-metaserver-jobs | *test-metaserver-cluster | *test-tools | *sim-planner) echo admin ;;
+    *test-metaserver-jobs | *test-metaserver-cluster | *test-tools* | *sim-planner) echo admin ;;
     *test-metaserver* | *test-history | *sim-@(raft|meta)) echo meta ;;
-    *test-common-@(net|wire)) echo network ;;
+    *test-common-@(net*|wire)) echo network ;;
     *test-fuse) echo posix ;;
     *sim-cluster) echo storm ;;
     *) echo data ;;

@@ -11,5 +11,5 @@ build asan-tests build/asan "$asan" check-programs
 [ -n "${DEBIAN_TREE:-}" ] || job build/tree waits 900 "" "" tests/lib/debian_once.sh tree "$out/tree"
 [ -n "${CAIRN_NEXT:-}" ] || job build/next builds 3000 "" "" tests/lib/next_release.py "$out/next"
 [ -n "${CAIRN_LAST:-}" ] || job build/last builds 3000 "" "" tests/lib/last_release.sh "$out/last"
-build tsan "" "$out/tsan" "tests/unit/common/net/test-common-net tests/unit/chunkserver/store/test-chunkserver-store tests/unit/metaserver/test-metaserver-queries" \
+build tsan "" "$out/tsan" "tests/unit/common/net/test-common-net-timed tests/unit/chunkserver/store/test-chunkserver-store-timed tests/unit/metaserver/test-metaserver-queries" \
     --enable-werror --enable-sanitize=thread CFLAGS="-Og -g1"

@@ -9,14 +9,16 @@ for program in $in_world; do
     [[ $program != tests/unit/* ]] || unit "$program" tests/world/run.sh "$asan" "$program"
 done
 for program in $(grep -r --include=local.mk '^check_PROGRAMS' tests/unit | sed -n 's|local.mk:.*%D%/\(test-[a-z-]*\).*|\1|p' | sort); do
-    unit "$program" tests/lib/own_network.sh "$asan/$program"
+    suites=() # all. But the world runs most of those of the network, and TSan all of them on real sockets
+    [[ $program != */test-common-net-timed ]] || suites=(net/loop net/work net/sock net/service net/key net/abort)
+    unit "$program" tests/lib/own_network.sh "$asan/$program" "${suites[@]}"
 done
 if [ "$check" != quick ] && [ -z "${CAIRN_BUILD:-}" ]; then
     tsan() {
         job "unit/$(subject_of "$1")/${1##*/} under TSan" waits 900 build/tsan "$out/tsan/tests/unit/$1 tests/lib/own_network.sh" \
             tests/lib/own_network.sh "$out/tsan/tests/unit/$1" "${@:2}"
     }
-    tsan common/net/test-common-net
-    tsan chunkserver/store/test-chunkserver-store threads
+    tsan common/net/test-common-net-timed
+    tsan chunkserver/store/test-chunkserver-store-timed threads
     tsan metaserver/test-metaserver-queries
 fi

@@ -1,9 +1,7 @@
 # Unit tests of metaserver.
-check_PROGRAMS += %D%/test-metaserver-store
-%C%_test_metaserver_store_SOURCES = \
+%C%_test_metaserver_store_files = \
     %D%/faults.c %D%/faults.h \
     %D%/store_fixture.c %D%/store_fixture.h \
-    %D%/store_main.c \
     %D%/test_checkpoint.c \
     %D%/test_damage_large.c \
     %D%/test_log.c \
@@ -13,7 +11,12 @@ check_PROGRAMS += %D%/test-metaserver-store
     %D%/test_log_space.c \
     %D%/test_member_file.c \
     %D%/test_vote.c
+check_PROGRAMS += %D%/test-metaserver-store
+%C%_test_metaserver_store_SOURCES = $(%C%_test_metaserver_store_files) %D%/store_main.c
 %C%_test_metaserver_store_LDADD = $(TEST_LIBS) $(METASTORE_LIBS)
+check_PROGRAMS += %D%/test-metaserver-store-timed
+%C%_test_metaserver_store_timed_SOURCES = $(%C%_test_metaserver_store_files) %D%/store_timed_main.c
+%C%_test_metaserver_store_timed_LDADD = $(TEST_LIBS) $(METASTORE_LIBS)
 
 # Three metaservers, and a fourth that runs alone.
 FOUR_METASERVERS = tests/world/metaserver.img tests/world/metaserver.img tests/world/metaserver.img tests/world/metaserver.img

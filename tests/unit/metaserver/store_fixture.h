@@ -9,7 +9,7 @@
 #include "metaserver/store/log_store.h"
 #include "tests/lib/tap.h"
 
-extern CU_TestInfo log_tests[];
+extern CU_TestInfo log_tests[], log_timed_tests[];
 extern CU_TestInfo log_random_tests[];
 extern CU_TestInfo log_damage_tests[];
 extern CU_TestInfo log_fault_tests[];

@@ -414,6 +414,7 @@ CU_TestInfo log_tests[] = {{"reopen after every prefix", reopen_after_every_pref
                            {"unreadable is not faulty", unreadable_is_not_faulty},
                            {"rot is faulty, and heals", rot_is_faulty},
                            {"missing segments", missing_segments},
-                           {"killed at any moment", killed},
                            {"threads", threads},
                            CU_TEST_INFO_NULL};
+
+CU_TestInfo log_timed_tests[] = {{"killed at any moment", killed}, CU_TEST_INFO_NULL};

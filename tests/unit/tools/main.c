@@ -1,22 +1,17 @@
-/* Runs the unit tests of tools. */
+/* Runs the unit tests of tools that need no kernel, in the world. */
 #include "tests/unit/tools/test_tools.h"
 
 int main(int argc, char **argv)
 {
     CU_SuiteInfo suites[] = {{"tools/command", NULL, NULL, NULL, NULL, tests_command},
                              {"tools/copy/filter", NULL, NULL, NULL, NULL, tests_copy_filter},
-                             {"tools/copy/races", NULL, NULL, NULL, NULL, tests_copy_races},
                              {"tools/copy/rules", NULL, NULL, NULL, NULL, tests_copy_rules},
-                             {"tools/copy/tree", NULL, NULL, NULL, NULL, tests_copy_tree},
-                             {"tools/dev_cluster", NULL, NULL, NULL, NULL, tests_dev_cluster},
                              {"tools/examine", NULL, NULL, NULL, NULL, tests_examine},
                              {"tools/figures", NULL, NULL, NULL, NULL, tests_figures},
                              {"tools/health", NULL, NULL, NULL, NULL, tests_health},
                              {"tools/job_text", NULL, NULL, NULL, NULL, tests_job_text},
-                             {"tools/job_wait", NULL, NULL, NULL, NULL, tests_job_wait},
                              {"tools/join_line", NULL, NULL, NULL, NULL, tests_join_line},
                              {"tools/json", NULL, NULL, NULL, NULL, tests_json},
-                             {"tools/orders", NULL, NULL, NULL, NULL, tests_orders},
                              {"tools/progress", NULL, NULL, NULL, NULL, tests_progress},
                              {"tools/recover", NULL, NULL, NULL, NULL, tests_recover},
                              {"tools/snapshots", NULL, NULL, NULL, NULL, tests_snapshots},

@@ -1,4 +1,4 @@
-/* The tests of each file, listed in main.c. */
+/* The tests of each file, listed in main.c or timed_main.c. */
 #ifndef CAIRN_TESTS_UNIT_TOOLS_TEST_TOOLS_H
 #define CAIRN_TESTS_UNIT_TOOLS_TEST_TOOLS_H
 

@@ -1,9 +1,7 @@
 # Unit tests of chunkserver/store.
-check_PROGRAMS += %D%/test-chunkserver-store
-%C%_test_chunkserver_store_SOURCES = \
+%C%_test_chunkserver_store_files = \
     %D%/faults.c %D%/faults.h \
     %D%/fixture.c %D%/fixture.h \
-    %D%/main.c \
     %D%/steps.h \
     %D%/suites.h \
     %D%/test_bad_disk.c \
@@ -20,4 +18,9 @@ check_PROGRAMS += %D%/test-chunkserver-store
     %D%/test_strays.c \
     %D%/test_store.c \
     %D%/test_threads.c
+check_PROGRAMS += %D%/test-chunkserver-store
+%C%_test_chunkserver_store_SOURCES = $(%C%_test_chunkserver_store_files) %D%/main.c
 %C%_test_chunkserver_store_LDADD = $(TEST_LIBS) $(STORE_LIBS)
+check_PROGRAMS += %D%/test-chunkserver-store-timed
+%C%_test_chunkserver_store_timed_SOURCES = $(%C%_test_chunkserver_store_files) %D%/timed_main.c
+%C%_test_chunkserver_store_timed_LDADD = $(TEST_LIBS) $(STORE_LIBS)

@@ -1,4 +1,4 @@
-/* Runs the tests of chunkserver/store. */
+/* Runs the tests of chunkserver/store that need no clock. timed_main.c has the others. */
 #include "tests/unit/chunkserver/store/fixture.h"
 #include "tests/unit/chunkserver/store/suites.h"
 #include "common/base/banned.h"
@@ -12,8 +12,6 @@ int main(int argc, char **argv)
         {"store/faults", NULL, NULL, fixture_setup, fixture_teardown, store_fault_tests},
         {"store/import", NULL, NULL, fixture_setup, fixture_teardown, store_import_tests},
         {"store/index", NULL, NULL, fixture_setup, fixture_teardown, store_index_tests},
-        {"store/threads", NULL, NULL, fixture_setup, fixture_teardown, store_thread_tests},
-        {"store/kill", NULL, NULL, fixture_setup, fixture_teardown, store_kill_tests},
         {"store/left", NULL, NULL, fixture_setup, fixture_teardown, store_left_tests},
         {"store/lost", NULL, NULL, fixture_setup, fixture_teardown, store_lost_tests},
         {"store/names", NULL, NULL, fixture_setup, fixture_teardown, store_name_tests},

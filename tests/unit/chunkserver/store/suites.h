@@ -5,9 +5,9 @@
 #include "tests/lib/tap.h"
 
 extern CU_TestInfo store_operation_tests[];
-extern CU_TestInfo store_bad_disk_tests[];
+extern CU_TestInfo store_bad_disk_tests[], store_bad_disk_timed_tests[];
 extern CU_TestInfo store_change_tests[];
-extern CU_TestInfo store_crash_tests[];
+extern CU_TestInfo store_crash_tests[], store_crash_timed_tests[];
 extern CU_TestInfo store_disk_tests[];
 extern CU_TestInfo store_fault_tests[];
 extern CU_TestInfo store_import_tests[];

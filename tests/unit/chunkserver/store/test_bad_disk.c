@@ -213,7 +213,6 @@ static void forgetting_finds_a_removed_file(void)
 }
 
 #define TESTS(T)                       \
-    T(position_is_told_during_a_flush) \
     T(bad_sector_is_a_bad_block)       \
     T(unreadable_is_not_accepted)      \
     T(bad_header_sector_is_damage)     \
@@ -227,3 +226,8 @@ CU_TestInfo store_bad_disk_tests[] = {
     TESTS(T)
 #undef T
         CU_TEST_INFO_NULL};
+
+CU_TestInfo store_bad_disk_timed_tests[] = {
+    {"position_is_told_during_a_flush", position_is_told_during_a_flush},
+    CU_TEST_INFO_NULL,
+};

@@ -566,11 +566,9 @@ static void killed_suspect_keeps_its_version(void)
 #define TESTS(T)                          \
     T(failed_flush_is_final)              \
     T(failed_flush_is_told)               \
-    T(failed_flush_is_told_to_both)       \
     T(failed_flush_is_told_by_the_killed) \
     T(bad_intent_log_is_made_anew)        \
     T(bad_index_is_made_anew)             \
-    T(bad_index_is_met_by_several)        \
     T(bad_label_page_is_written_anew)     \
     T(half_made_chunk_is_none)            \
     T(torn_write_is_suspect)              \
@@ -589,3 +587,9 @@ CU_TestInfo store_crash_tests[] = {
     TESTS(T)
 #undef T
         CU_TEST_INFO_NULL};
+
+CU_TestInfo store_crash_timed_tests[] = {
+    {"failed_flush_is_told_to_both", failed_flush_is_told_to_both},
+    {"bad_index_is_met_by_several", bad_index_is_met_by_several},
+    CU_TEST_INFO_NULL,
+};

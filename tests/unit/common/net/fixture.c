@@ -205,7 +205,8 @@ int raw_connect(void)
     CHECK(sock_parse(rpc_server_address(f.server), &address, NULL) == 0);
     int fd = socket(AF_INET, SOCK_STREAM, 0);
     CHECK(fd >= 0);
-    CHECK(connect(fd, (struct sockaddr *)&address.storage, address.size) == 0);
+    if (connect(fd, (struct sockaddr *)&address.storage, address.size) != 0)
+        CHECK(errno == EINPROGRESS && usleep(10000) == 0); /* no socket of the world blocks */
     return fd;
 }
 

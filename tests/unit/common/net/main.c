@@ -1,14 +1,12 @@
-/* Tests of common/net. */
+/* The tests of common/net that need no kernel, in the world. */
 #include "tests/lib/tap.h"
 
-extern CU_SuiteInfo suite_loop, suite_work, suite_sock, suite_rpc, suite_rpc_limits, suite_hostile,
-    suite_leader, suite_roles, suite_paths, suite_tls, suite_service, suite_key;
+extern CU_SuiteInfo suite_rpc, suite_rpc_limits, suite_hostile, suite_leader, suite_roles,
+    suite_paths, suite_tls;
 
 int main(int argc, char **argv)
 {
-    CU_SuiteInfo suites[] = {suite_loop,        suite_work,    suite_sock,    suite_rpc,
-                             suite_rpc_limits,  suite_hostile, suite_leader,  suite_roles,
-                             suite_paths,       suite_tls,     suite_service, suite_key,
-                             CU_SUITE_INFO_NULL};
+    CU_SuiteInfo suites[] = {suite_rpc,   suite_rpc_limits, suite_hostile, suite_leader,
+                             suite_roles, suite_paths,      suite_tls,     CU_SUITE_INFO_NULL};
     return tap_run(suites, argc, argv);
 }

@@ -259,7 +259,6 @@ static void relays_so_many_of_each(void)
 #define TESTS(T)                       \
     T(relays_so_many_of_each)          \
     T(newer_connection_ends_the_older) \
-    T(given_up_is_aborted)             \
     T(goes_round_a_broken_path)        \
     T(goes_round_with_a_key)           \
     T(busy_server_is_not_left)         \
@@ -272,3 +271,9 @@ static CU_TestInfo tests[] = {
         CU_TEST_INFO_NULL};
 
 CU_SuiteInfo suite_paths = {"net/paths", NULL, NULL, fixture_setup_plain, fixture_teardown, tests};
+
+/* What a reset does to full buffers is the kernel's matter. */
+static CU_TestInfo kernel_tests[] = {{"given_up_is_aborted", given_up_is_aborted},
+                                     CU_TEST_INFO_NULL};
+CU_SuiteInfo suite_abort = {"net/abort",      NULL,        NULL, fixture_setup_plain,
+                            fixture_teardown, kernel_tests};

@@ -459,7 +459,7 @@ static void on_wire(void *arg)
 {
     struct wire *w = arg;
     if (w->caller < 0) {
-        w->caller = accept(w->listen_fd, NULL, NULL);
+        w->caller = accept4(w->listen_fd, NULL, NULL, 0);
         w->server = w->caller < 0 ? -1 : raw_connect();
     }
     for (int i = 0; w->caller >= 0 && i < 64; i++)

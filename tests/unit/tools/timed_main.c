@@ -1,0 +1,13 @@
+/* Runs the unit tests of tools that need the kernel: real directories, or a child process. */
+#include "tests/unit/tools/test_tools.h"
+
+int main(int argc, char **argv)
+{
+    CU_SuiteInfo suites[] = {{"tools/copy/races", NULL, NULL, NULL, NULL, tests_copy_races},
+                             {"tools/copy/tree", NULL, NULL, NULL, NULL, tests_copy_tree},
+                             {"tools/dev_cluster", NULL, NULL, NULL, NULL, tests_dev_cluster},
+                             {"tools/job_wait", NULL, NULL, NULL, NULL, tests_job_wait},
+                             {"tools/orders", NULL, NULL, NULL, NULL, tests_orders},
+                             CU_SUITE_INFO_NULL};
+    return tap_run(suites, argc, argv);
+}
