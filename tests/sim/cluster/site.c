@@ -153,7 +153,7 @@ static struct drive *mount_drive(struct machine *server)
 {
     char path[TEXT_SIZE];
     struct drive *drive = server->drives;
-    struct disk *disk = disk_create(world_between(2, 8) * 256 * MIB);
+    struct disk *disk = disk_create(world_between(2, 8) * GIB); /* less ends write-behind */
     while (drive->disk)
         CHECK(++drive < server->drives + DRIVES_MAX);
     attach(drive, server, disk, ++server->last_drive_number);
