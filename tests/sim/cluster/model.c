@@ -87,11 +87,22 @@ bool file_is_settled(const struct file *f)
 
 /* ---- recording ---- */
 
+static const struct content *last_content;
+
 struct content *content_create(void)
 {
     static uint32_t last_tag;
     struct content *c = xmalloc(sizeof *c);
-    *c = (struct content){.tag = ++last_tag, .gone_us = NEVER};
+    *c = (struct content){.tag = ++last_tag, .gone_us = NEVER, .older = last_content};
+    last_content = c;
+    return c;
+}
+
+const struct content *content_with(uint64_t inode)
+{
+    const struct content *c = last_content;
+    while (c && c->inode != inode)
+        c = c->older;
     return c;
 }
 

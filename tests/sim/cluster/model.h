@@ -43,6 +43,7 @@ struct content {
     uint64_t gone_us; /* when it first lost a name; or NEVER */
     struct change *changes;
     unsigned count;
+    const struct content *older; /* the one that was created before it */
 };
 
 /* A name was given to a content, or was removed. */
@@ -82,6 +83,8 @@ void file_synced(struct file *f, struct content *c, struct machine *client, uint
 
 /* ---- asking ---- */
 
+/* The newest content with this inode, or NULL. */
+const struct content *content_with(uint64_t inode);
 /* The bytes of a write, from `offset` on. */
 void change_fill(const struct change *change, uint64_t offset, uint8_t *into, size_t size);
 /* The lengths that the content may have. */

@@ -5,6 +5,7 @@
 #include <sys/stat.h>
 
 #include "client/api/page_cache.h"
+#include "client/core/inode.h"
 #include "common/base/xalloc.h"
 #include "tests/sim/cluster/call.h"
 #include "tests/sim/cluster/probe.h"
@@ -124,6 +125,7 @@ static void start(void *arg)
     struct slice name = slice_str(call->name ? call->name : "");
     if (is_ending)
         return; /* the end of the process fails the call */
+    client_inodes_check(c);
     switch (call->kind) {
     case CALL_lookup:
         return client_lookup(c, &who, call->inode, name, on_attr, call);

@@ -164,16 +164,6 @@ bool is_damaged(const json_t *damage, uint64_t inode)
     return false;
 }
 
-static const struct content *content_with(uint64_t inode)
-{
-    for (struct shelf *shelf = era.shelves; shelf < era.shelves + era.shelf_count; shelf++)
-        for (unsigned i = 0; i < shelf->file_count; i++)
-            for (const struct naming *n = shelf->files[i]->naming; n; n = n->before)
-                if (n->content && n->content->inode == inode)
-                    return n->content;
-    return NULL;
-}
-
 /* Also in the trash and in snapshots: only a power cut may have damaged a file. */
 static void judge_damage(void)
 {

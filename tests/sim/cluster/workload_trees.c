@@ -1,14 +1,16 @@
 /* trees: a program builds a tree in a new directory, so its mount answers before the leader knows.
  * Another mount must see the tree as it was built. If the session is lost, only the last changes
- * may be missing, and none from before a sync. */
+ * may be missing, and none from before a sync. The close of a file has its place among them. */
 #include "config.h"
 #include <inttypes.h>
+#include <limits.h>
 #include <stdio.h>
 #include <sys/stat.h>
 
 #include "common/base/checksum.h"
 #include "common/base/xalloc.h"
-#include "tests/sim/cluster/workload.h"
+#include "tests/sim/cluster/reading.h"
+#include "tests/sim/cluster/writing.h"
 
 enum { NODES_MAX = 16, CHANGES_MAX = 40, TOP = 0 };
 
@@ -20,8 +22,15 @@ struct node {
     uint64_t inode;
 };
 
+struct filled {
+    struct content *content;
+    unsigned closed; /* changes that were begun before its close; UINT_MAX without one */
+};
+
 struct tree {
     struct node nodes[NODES_MAX];
+    struct filled filled[CHANGES_MAX]; /* each file that has got contents */
+    unsigned filled_count;
     /* Of the tree before each change, and after the last. */
     uint64_t digests[CHANGES_MAX + 2];
     unsigned count, synced; /* changes that were begun; of them, those before the last sync */
@@ -72,9 +81,22 @@ static void give_name(struct node *n, unsigned parent)
     (void)snprintf(n->name, sizeof n->name, "t%u", ++last_number);
 }
 
+/* As tar does: the close returns before the data is written. */
+static bool fill(struct step *step, struct tree *t, struct content *c, const struct call *create)
+{
+    struct writer w = {.step = *step, .handle = create->handle};
+    w.step.content = c;
+    c->inode = create->attr.inode;
+    bool is_closed = writer_overwrite(&w) && writer_flush(&w);
+    step_release(step, w.handle);
+    t->filled[t->filled_count++] = (struct filled){c, is_closed ? t->count : UINT_MAX};
+    return is_closed;
+}
+
 static bool make(struct step *step, struct tree *t, struct node *n, uint64_t dir, unsigned parent)
 {
-    *n = (struct node){.exists = true, .tag = content_create()->tag};
+    struct content *c = content_create();
+    *n = (struct node){.exists = true, .tag = c->tag};
     n->is_directory = n == t->nodes || world_one_in(3);
     n->mode = n->is_directory ? S_IFDIR | 0755 : S_IFREG | 0644;
     give_name(n, parent);
@@ -85,8 +107,7 @@ static bool make(struct step *step, struct tree *t, struct node *n, uint64_t dir
         call->kind = world_one_in(4) ? CALL_mknod : CALL_create;
     bool is_made = step_call(step, call);
     n->inode = call->attr.inode;
-    step_release(step, call->handle);
-    return is_made;
+    return is_made && (call->kind != CALL_create || fill(step, t, c, call));
 }
 
 /* To a new name, or over another file. */
@@ -197,7 +218,8 @@ static bool walk_tree(struct step *step, const struct shelf *shelf, const char *
     return true;
 }
 
-static void judge(const struct tree *t, const struct walk *w)
+/* Returns how many changes are surely there. Several states of a tree may be equal. */
+static unsigned judge(const struct tree *t, const struct walk *w)
 {
     uint64_t digest = 0;
     for (unsigned i = 0; i < w->count; i++) {
@@ -216,6 +238,38 @@ static void judge(const struct tree *t, const struct walk *w)
         excuse(has_lost ? EXCUSE_lost_with_session : EXCUSE_failed_change,
                "the tree %s has %u of %u changes", t->nodes[TOP].name, kept, t->count);
     count(EVENT_tree_checked);
+    while (t->digests[least] != digest)
+        least++;
+    return least;
+}
+
+/* A close is committed if a later change is there. The last change shows nothing: it may belong to
+ * the next session. */
+static bool read_filled(struct step *step, const struct tree *t, const struct walk *w,
+                        const struct node *n, unsigned kept)
+{
+    const struct filled *f = t->filled;
+    while (f < t->filled + t->filled_count && f->content->tag != n->tag)
+        f++;
+    if (f == t->filled + t->filled_count)
+        return true;
+    struct deed *write = &f->content->changes[0].deed;
+    if (f->closed < kept && f->closed < t->count - 1)
+        write->committed_us = write->ended_us;
+    struct naming certain = {.content = f->content};
+    struct file file = {.naming = &certain};
+    memcpy(file.name, n->name, sizeof file.name);
+    return read_file(step, w->found[n->parent].inode, &file, NULL);
+}
+
+/* Returns whether all contents were read. */
+static bool check_tree(struct step *step, const struct tree *t, const struct walk *w)
+{
+    unsigned kept = judge(t, w);
+    for (unsigned i = 0; i < w->count; i++)
+        if (!read_filled(step, t, w, &w->found[i], kept))
+            return false;
+    return true;
 }
 
 static bool remove_tree(struct step *step, const struct shelf *shelf, const struct walk *w)
@@ -242,12 +296,11 @@ static void step_trees(struct shelf *shelf)
     step.begun_us = t->begun_us;
     if (t->has_failed || mount_has_lost_since(t->client, t->begun_us) ||
         !walk_tree(&step, shelf, t->nodes[TOP].name, &w) ||
-        mount_has_lost_since(t->client, t->begun_us)) {
+        mount_has_lost_since(t->client, t->begun_us) || !check_tree(&step, t, &w)) {
         t->older = shelf->state;
         shelf->state = t;
         return;
     }
-    judge(t, &w);
     (void)remove_tree(&step, shelf, &w);
     free(t);
 }
@@ -257,8 +310,7 @@ static void verify_trees(struct shelf *shelf)
     for (const struct tree *t = shelf->state; t; t = t->older) {
         struct step step = step_begin();
         struct walk w = {.count = 0};
-        CHECK(walk_tree(&step, shelf, t->nodes[TOP].name, &w));
-        judge(t, &w);
+        CHECK(walk_tree(&step, shelf, t->nodes[TOP].name, &w) && check_tree(&step, t, &w));
     }
 }
 
