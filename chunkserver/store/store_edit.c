@@ -159,6 +159,10 @@ int store_end_copy(struct store *s, const struct chunk_id *id, uint32_t length,
     c->header.lost_version = lost_version;
     if (c->header.length != length)
         status = resize(s, c, none, length, is_lost ? block_end(length) : length, ret_fault);
+    /* The last block has rotted. Its CRC equals the source's, so a new resync would not send it
+     * either. It keeps that CRC, and the next read or scrub repairs it. */
+    if (status == -ERR_CORRUPT)
+        status = resize(s, c, none, length, block_end(length), ret_fault);
     return edit_end(s, c, status);
 }
 

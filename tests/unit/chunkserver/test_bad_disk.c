@@ -293,6 +293,24 @@ static void write_into_a_bad_block_of_one_copy(void)
     CU_ASSERT_EQUAL(write_a_byte(), 0);
 }
 
+/* Zeros change the length and no CRC, so the resync does not send the bad block. It must end all
+ * the same. */
+static void zeros_into_a_bad_last_block(void)
+{
+    static const uint8_t zeros[100];
+    cluster_start(2, 2);
+    unsigned head = member_at(SHARD, 0), tail = member_at(SHARD, 1);
+    CU_ASSERT_EQUAL(client_write(head, &id, SHARD, 0, data, SIZE, CHUNK_WRITE_CREATE), 0);
+    CU_ASSERT_EQUAL_FATAL(chunk_file_flip(tail, &id, 1000), 0);
+    server_stop(tail);
+    CU_ASSERT_TRUE_FATAL(run_until(one_is_away, 5000));
+    CU_ASSERT_EQUAL(client_write(head, &id, SHARD, SIZE, zeros, sizeof zeros, 0), 0);
+    server_start(tail);
+    CU_ASSERT_TRUE_FATAL(run_until(all_insync, 20000));
+    CU_ASSERT_EQUAL(client_suspect(tail, &id, SHARD, SIZE / BLOCK_SIZE), 0);
+    CU_ASSERT_TRUE(copies_equal(0, 1, &id));
+}
+
 static bool fullness_is_known(void)
 {
     return f.servers[0]->housekeeping.space.bytes_free == 0 &&
@@ -431,6 +449,7 @@ static void late_trim_is_refused(void)
     T(bad_inode_heals)                        \
     T(write_into_a_bad_block_ends)            \
     T(write_into_a_bad_block_of_one_copy)     \
+    T(zeros_into_a_bad_last_block)            \
     T(full_disk_takes_overwrites)             \
     T(late_trim_is_refused)                   \
     T(reservations_are_on_all_copies)
