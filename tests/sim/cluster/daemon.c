@@ -44,6 +44,8 @@ static void on_line(void *arg, const char *line)
     count_line(line);
     if (strstr(line, " leader.ready "))
         watch.leader = d->machine;
+    if (strstr(line, " session.expired "))
+        mount_on_expiry(line);
     for (size_t i = 0; i < sizeof findings / sizeof findings[0]; i++)
         if (strstr(line, findings[i]))
             world_fail("%s logs: %s", d->machine->host->name, line);

@@ -17,6 +17,19 @@ enum { CHUNK_HEADER_BYTES = 4096, ROT_BYTES_MAX = 2 << 20 };
 
 /* ---- processes ---- */
 
+/* As rows_hold. Meanwhile the mounts in this mask of hosts may be unable to reach the leader. */
+static void hold_silence(uint64_t hosts)
+{
+    for (unsigned i = 0; i < site.client_count; i++)
+        site.clients[i]->silences += (hosts >> site.clients[i]->host->index & 1) != 0;
+    rows_hold();
+    for (unsigned i = 0; i < site.client_count; i++)
+        if (hosts >> site.clients[i]->host->index & 1) {
+            site.clients[i]->silences--;
+            site.clients[i]->silenced_us = world_now_us();
+        }
+}
+
 /* The leader more often than the others. */
 static struct daemon *any_daemon(void)
 {
@@ -33,7 +46,7 @@ static bool hold_down(struct daemon *d, unsigned *counter)
     world_note("hits program %d of %s", d->program, d->machine->host->name);
     ++*counter;
     daemon_settle(d);
-    rows_hold();
+    hold_silence(1ull << d->machine->host->index);
     --*counter;
     daemon_settle(d);
     return true;
@@ -85,7 +98,7 @@ static bool cut(uint64_t from, uint64_t to, bool is_both_ways)
     world_note("cuts the hosts %llx from %llx", (unsigned long long)from, (unsigned long long)to);
     each_path(from, to, net_cut);
     each_path(to, is_both_ways ? from : 0, net_cut);
-    rows_hold();
+    hold_silence(from | to);
     each_path(from, to, net_mend);
     each_path(to, is_both_ways ? from : 0, net_mend);
     return true;
@@ -123,7 +136,7 @@ static bool bad_link(void)
     world_note("hits %s", h->name);
     h->loss_percent += loss_percent;
     h->delay_us += delay_us;
-    rows_hold();
+    hold_silence(ALL_HOSTS);
     h->loss_percent -= loss_percent;
     h->delay_us -= delay_us;
     return true;

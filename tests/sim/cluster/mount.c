@@ -2,20 +2,25 @@
 #include "tests/sim/cluster/mount.h"
 
 #include <inttypes.h>
+#include <stdlib.h>
 
 #include "common/base/check.h"
 #include "common/base/map.h"
+#include "metaserver/leases/leases.h"
 #include "tests/sim/cluster/probe.h"
 #include "tests/sim/cluster/watch.h"
 
 /* P6. A call has a minute for each of its stages. A paused mount's time does not count. */
 #define HANG_US (200 * SECOND)
 #define LOOK_US (5 * SECOND)
+#define RECONNECT_US \
+    (15 * SECOND) /* after a fault, a mount has found the leader within that time */
 
 static struct mount {
     bool is_up;
     unsigned life;
     uint64_t session, lost_us;
+    enum count reason_to_expire;  /* that a leader has had for this session */
     struct list waiting, running; /* calls */
     struct list receiver;
     struct map dropped; /* inode -> time */
@@ -110,7 +115,49 @@ void mount_on_end(struct machine *client)
     m->is_up = false;
     m->life++;
     m->session = 0;
+    m->reason_to_expire = NO_DOUBT;
     m->lost_us = world_now_us();
+}
+
+/* ---- a session ends only for a reason (docs/guide/semantics.md) ---- */
+
+static enum count reason_for_silence(const struct machine *client)
+{
+    bool was_silenced =
+        client->silenced_us != 0 && client->silenced_us + RECONNECT_US >= world_now_us();
+    return client->silences > 0 || was_silenced ? EXCUSE_silent_mount : NO_DOUBT;
+}
+
+/* A deposed leader logs the same, without an effect. So only the mount's loss is judged. */
+void mount_on_expiry(const char *line)
+{
+    uint64_t session = strtoull(strstr(line, "session=") + strlen("session="), NULL, 10);
+    uint64_t silent_ms = strtoull(strstr(line, "silent_ms=") + strlen("silent_ms="), NULL, 10);
+    for (unsigned i = 0; i < site.client_count; i++) {
+        struct mount *m = mount_of(site.clients[i]->host);
+        if (m->session == session && m->reason_to_expire == NO_DOUBT)
+            m->reason_to_expire = silent_ms < LEASES_SILENT_MS
+                                      ? EXCUSE_stuck_mount
+                                      : reason_for_silence(site.clients[i]);
+    }
+}
+
+void mount_on_disaster(void)
+{
+    for (unsigned i = 0; i < site.client_count; i++)
+        mount_of(site.clients[i]->host)->reason_to_expire = EXCUSE_session_of_the_past;
+}
+
+static void judge_lost_session(struct mount *m)
+{
+    for (unsigned i = 0; i < site.client_count; i++)
+        if (mount_of(site.clients[i]->host) == m)
+            excuse(m->reason_to_expire != NO_DOUBT ? m->reason_to_expire
+                                                   : reason_for_silence(site.clients[i]),
+                   "%s has lost its session, although it could reach the leader",
+                   site.clients[i]->host->name);
+    m->reason_to_expire = NO_DOUBT;
+    m->session = 0; /* the end of the next call tells the new one */
 }
 
 /* ---- for the image ---- */
@@ -147,6 +194,8 @@ void probe_session(uint64_t session)
 void probe_news(const struct client_news *news)
 {
     struct mount *m = own_mount();
+    if (news->event == CLIENT_SESSION_LOST && m->session != 0)
+        judge_lost_session(m);
     if (news->event == CLIENT_SESSION_LOST || news->event == CLIENT_CHANGES_LOST) {
         world_note("the session is lost, with %" PRIu64 " changes", news->count);
         if (site.is_calm)

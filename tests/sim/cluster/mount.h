@@ -22,5 +22,9 @@ uint64_t mount_dropped_us(const struct machine *client, uint64_t inode);
 
 /* For daemon.c: the mount's process has ended. */
 void mount_on_end(struct machine *client);
+/* For daemon.c: a metaserver has logged this line with "session.expired". */
+void mount_on_expiry(const char *line);
+/* For disasters.c: the metadata is lost, and with it each session. */
+void mount_on_disaster(void);
 
 #endif

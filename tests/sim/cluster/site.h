@@ -57,6 +57,8 @@ struct machine {
     bool founds;              /* its metaserver is one of the first, or was restored */
     unsigned outages;         /* faults that keep its power off */
     uint64_t disk_trouble_us; /* until then a daemon may exit because of a disk */
+    unsigned silences;        /* of a client: faults that may keep it from the leader */
+    uint64_t silenced_us;     /* when such a fault last ended */
 };
 
 extern struct site {

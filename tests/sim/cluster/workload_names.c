@@ -6,7 +6,7 @@
 #include "tests/history/history.h"
 #include "tests/sim/cluster/workload.h"
 
-enum { CALLS_EACH = 25, SEARCH_STEPS_MAX = 1000000 };
+enum { CALLS_EACH = 25, SEARCH_STEPS_MAX = 1000000, LOCK_TRIES_MAX = 40 };
 
 /* ---- names: the history of one round must be linearizable (P3) ---- */
 
@@ -161,7 +161,10 @@ static void step_locks(struct shelf *shelf)
         return;
     struct call *lock =
         CALL(lock, .handle = open->handle, .flags = LOCK_EXCLUSIVE, .tag = ++last_owner);
-    if (mount_call(step.client, lock) == 0 && !mount_has_lost_since(step.client, step.begun_us))
+    for (uint64_t tries = world_between(1, LOCK_TRIES_MAX);
+         mount_call(step.client, lock) == -ERR_LOCKED && --tries > 0;)
+        world_sleep_us(world_below(200 * MS));
+    if (lock->status == 0 && !mount_has_lost_since(step.client, step.begun_us))
         hold(shelf->state, &step, lock->tag);
     else if (lock->status != 0 && lock->status != -ERR_LOCKED)
         step_judge(&step, lock);
