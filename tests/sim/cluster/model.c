@@ -194,6 +194,13 @@ void file_synced(struct file *f, struct content *c, struct machine *client, uint
     file_committed(f, client, since_us);
 }
 
+void change_synced(const struct content *c, struct change *change)
+{
+    struct view now = view_of_now();
+    if (doubt_of(&change->deed, c, &now) == NO_DOUBT)
+        change->deed.committed_us = change->deed.synced_us = world_now_us();
+}
+
 /* ---- contents ---- */
 
 static uint64_t scramble(uint64_t x)

@@ -80,6 +80,8 @@ void content_failed(struct content *c);
 void file_committed(struct file *f, struct machine *client, uint64_t since_us);
 /* An fsync of the client has succeeded. */
 void file_synced(struct file *f, struct content *c, struct machine *client, uint64_t since_us);
+/* Its mount has synced the change by itself. That ends no doubt, because it reports no loss. */
+void change_synced(const struct content *c, struct change *change);
 
 /* ---- asking ---- */
 

@@ -144,7 +144,11 @@ static void step_logs(struct shelf *shelf)
     } else {
         bool is_good = open_or_create(&w, slot, true);
         for (uint64_t n = world_between(1, 4); is_good && n > 0; n--) {
-            is_good = writer_append(&w) && (world_one_in(2) || writer_sync(&w));
+            is_good = writer_append(&w);
+            if (is_good && world_one_in(2))
+                is_good = writer_sync(&w);
+            else if (is_good && world_one_in(2))
+                writer_show(&w);
             (void)workload_nap(world_below(world_one_in(4) ? 8 * SECOND : 10 * MS));
         }
         (void)writer_close(&w);

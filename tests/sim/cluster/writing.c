@@ -6,6 +6,7 @@
 #include "tests/sim/cluster/operator.h"
 #include "tests/sim/cluster/reading.h"
 
+#define RECALL_WAIT_US (10 * SECOND) /* then a mount commits without the sync */
 enum { APPEND_BYTES_MAX = 6000 };
 
 /* After an error, all that was not synced may be lost. */
@@ -57,6 +58,19 @@ bool writer_sync(struct writer *w)
         return false;
     file_synced(w->file, w->step.content, w->step.client, begun_us);
     return true;
+}
+
+/* D36: a mount syncs the growth of an open file before it commits it, unless that takes too long.
+ */
+void writer_show(struct writer *w)
+{
+    struct content *c = w->step.content;
+    struct change *append = &c->changes[c->count - 1];
+    struct step other = w->step;
+    other.client = site.clients[w->step.client == site.clients[0]];
+    if (read_file(&other, w->shelf->inode, w->file, NULL) &&
+        world_now_us() < append->deed.begun_us + RECALL_WAIT_US)
+        change_synced(c, append);
 }
 
 bool writer_close(struct writer *w)

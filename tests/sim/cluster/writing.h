@@ -29,6 +29,8 @@ bool writer_clone(struct writer *w, struct handle source, const struct content *
 /* close(2) of a second descriptor. */
 bool writer_flush(struct writer *w);
 bool writer_sync(struct writer *w);
+/* Another mount reads the file, just after an append. */
+void writer_show(struct writer *w);
 
 /* fsync of the directory. */
 bool file_commit(struct step *step, struct shelf *shelf, struct file *f);
