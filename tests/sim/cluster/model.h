@@ -40,6 +40,7 @@ struct content {
     uint64_t inode;   /* 0 until it is known */
     bool is_log;      /* it is only appended to */
     bool is_wide;     /* it has data around the end of its first chunk */
+    bool is_sparse;   /* it is wide, but only behind that end: so both chunks are short */
     uint64_t gone_us; /* when it first lost a name; or NEVER */
     struct change *changes;
     unsigned count;

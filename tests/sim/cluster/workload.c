@@ -10,8 +10,17 @@
 #include "tests/sim/cluster/watch.h"
 
 const struct workload *const workloads[] = {
-    &workload_files, &workload_logs,  &workload_images, &workload_copies, &workload_readers,
-    &workload_trees, &workload_names, &workload_locks,  &workload_bursts, NULL,
+    &workload_files,
+    &workload_logs,
+    &workload_images,
+    &workload_copies,
+    &workload_readers,
+    &workload_trees,
+    &workload_names,
+    &workload_locks,
+    &workload_bursts,
+    &workload_scratch,
+    NULL,
 };
 
 struct era era;

@@ -7,7 +7,7 @@
 #include "tests/sim/cluster/model.h"
 #include "tests/sim/cluster/mount.h"
 
-enum { SHELVES_MAX = 9 };
+enum { SHELVES_MAX = 10 };
 
 /* The directory of a workload. */
 struct shelf {
@@ -29,7 +29,8 @@ struct workload {
 /* Ends with NULL. */
 extern const struct workload *const workloads[];
 extern const struct workload workload_files, workload_logs, workload_images, workload_copies,
-    workload_readers, workload_trees, workload_names, workload_locks, workload_bursts;
+    workload_readers, workload_trees, workload_names, workload_locks, workload_bursts,
+    workload_scratch;
 
 struct snapshot {
     char name[NAME_SIZE];

@@ -48,7 +48,8 @@ static bool open_or_create(struct writer *w, struct slot *slot, bool is_log)
         w->file = slot->file = shelf_add_file(w->shelf);
     struct content *c = content_create();
     c->is_log = is_log;
-    c->is_wide = !is_log && world_one_in(WIDE_ONE_IN);
+    c->is_sparse = !is_log && world_one_in(3);
+    c->is_wide = c->is_sparse || (!is_log && world_one_in(WIDE_ONE_IN));
     return writer_create(w, c);
 }
 
@@ -183,6 +184,29 @@ static void step_images(struct shelf *shelf)
 }
 
 const struct workload workload_images = {"images", 4, 2 * SECOND, step_images, NULL};
+
+/* ---- scratch: files without a name, as O_TMPFILE makes them ---- */
+
+static void step_scratch(struct shelf *shelf)
+{
+    struct writer w = {.step = step_begin(), .shelf = shelf};
+    struct content *c = w.step.content = content_create();
+    struct call *create = CALL(create, .inode = shelf->inode, .name = "", .tag = c->tag,
+                               .flags = OPEN_READ | OPEN_WRITE | OPEN_NAMELESS);
+    if (!step_call(&w.step, create))
+        return;
+    c->inode = create->attr.inode;
+    w.handle = create->handle;
+    if (writer_overwrite(&w)) {
+        (void)workload_nap(world_below(MINUTE));
+        int status = read_content(&w.step, w.handle, c, NULL, NULL, "a file without a name");
+        if (status != 0)
+            step_judge(&w.step, CALL(read, .status = status));
+    }
+    step_release(&w.step, w.handle);
+}
+
+const struct workload workload_scratch = {"scratch", 1, 5 * SECOND, step_scratch, NULL};
 
 /* ---- copies: `cairn cp` puts small files, and syncs them ---- */
 

@@ -114,6 +114,8 @@ static struct change draw_change(struct writer *w)
         at = most - start;
     else if (world_one_in(3))
         at -= at % BLOCK_SIZE;
+    if (c->is_sparse && start + WINDOW_BYTES > CHUNK_SIZE && start + at < CHUNK_SIZE)
+        at += WINDOW_BYTES / 2;
     return draw_write(w, start + at, draw_size(WINDOW_BYTES - at));
 }
 
@@ -192,6 +194,7 @@ bool writer_clone(struct writer *w, struct handle source, const struct content *
     uint64_t size, done = 0;
     content_sizes(of, &now, &size, &size);
     c->is_wide = of->is_wide;
+    c->is_sparse = of->is_sparse;
     for (unsigned i = 0; i < of->count; i++)
         content_add(c, of->changes[i])->deed = deed_begin(w->step.client);
     struct call *clone = CALL(clone, .handle = w->handle, .source = source);
