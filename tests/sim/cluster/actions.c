@@ -20,28 +20,12 @@ static const char *any_directory(void)
 
 /* ---- servers and disks ---- */
 
-/* The operator changes course: the job goes, and the server is filled again. */
-static void activate(const char *server)
-{
-    for (uint64_t begun_us = world_now_us();; be_patient(begun_us, "%s stays drained", server)) {
-        size_t i;
-        json_t *jobs = ask("job ls"), *job;
-        json_array_foreach(jobs, i, job) if (json_array_size(json_object_get(job, "targets")) > 0 &&
-                                             is_running_job(job))(void)
-            CAIRN("job cancel %s", json_string_value(json_object_get(job, "job")));
-        json_decref(jobs);
-        int status = CAIRN("server activate %s", server);
-        if (status == EXIT_GOOD || status == EXIT_NOTHING)
-            return;
-    }
-}
-
 static bool drain_and_cancel(void)
 {
     const char *server = any_server()->host->name;
     (void)attempt(GOOD_OR_REFUSED, "server drain %s --yes", server);
     rows_hold();
-    activate(server);
+    activate_server(server);
     return true;
 }
 
@@ -53,7 +37,7 @@ static bool retire_server(void)
     if (server->meta_id != 0 || site.server_count <= site_servers_needed())
         return false;
     if (!attempt(GOOD, "server drain %s --yes --wait", name)) {
-        activate(name);
+        activate_server(name);
         return true;
     }
     site_drop_server(server);
@@ -69,7 +53,7 @@ static bool retire_disk(void)
     if (drive_count(server) < 2 || !watch_knows(drive))
         return false;
     if (!attempt(GOOD, "target drain %s.%u --yes --wait", server->host->name, number)) {
-        activate(server->host->name);
+        activate_server(server->host->name);
         return true;
     }
     site_drop_drive(drive);

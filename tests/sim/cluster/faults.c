@@ -6,6 +6,7 @@
 
 #include "common/base/chunk.h"
 #include "tests/sim/cluster/counts.h"
+#include "tests/sim/cluster/model.h"
 #include "tests/sim/cluster/operator.h"
 #include "tests/sim/cluster/rows.h"
 #include "tests/sim/cluster/watch.h"
@@ -13,6 +14,9 @@
 #include "tests/world/net.h"
 
 #define AFTERMATH_US (2 * MINUTE) /* a daemon may meet the fault of its disk so much later */
+#define INTENT_US    (2 * MINUTE) /* so long after a write, rot may pass for its torn block */
+enum { AWAY_S_MAX = 60 };
+enum { AWAY_S_MAX = 60 };
 enum { CHUNK_HEADER_BYTES = 4096, ROT_BYTES_MAX = 2 << 20 };
 
 /* ---- processes ---- */
@@ -309,6 +313,8 @@ struct victim {
     struct host *host;
     char path[TEXT_SIZE];
     unsigned seen;
+    uint64_t at; /* the byte that has rotted */
+    uint8_t bad; /* its value now */
 };
 
 /* A path is /mnt/dN/cairn/COPIES-SHARD/CHUNK. */
@@ -322,15 +328,30 @@ static void consider(void *arg, const char *path)
         (void)snprintf(v->path, sizeof v->path, "%s", path);
 }
 
+/* Only of a file that `cairn cp` has put some minutes ago, and that no program changes. */
+static void consider_cold(void *arg, const char *path)
+{
+    const struct content *c = content_with(strtoull(strrchr(path, '/') + 1, NULL, 16));
+    if (c && c->count == 1 && !c->changes->deed.client &&
+        c->changes->deed.begun_us + INTENT_US < world_now_us())
+        consider(arg, path);
+}
+
+static const struct shard *shard_of(const struct victim *v, unsigned *ret_copies)
+{
+    char *rest;
+    *ret_copies = (unsigned)strtoul(strstr(v->path, "/cairn/") + strlen("/cairn/"), &rest, 10);
+    return shard_table_shard(&watch.table, *ret_copies, (uint32_t)strtoul(rest + 1, NULL, 16));
+}
+
 /* True if each target of the chunk's shard is in sync, and has this block on its disk. */
 static bool has_equal_copies(const struct victim *v, uint64_t block_at)
 {
     uint8_t own[BLOCK_SIZE] = {0};
     const char *below = strstr(v->path, "/cairn/");
-    char *rest, path[TEXT_SIZE];
-    unsigned copies = (unsigned)strtoul(below + strlen("/cairn/"), &rest, 10), own_count = 0;
-    const struct shard *s =
-        shard_table_shard(&watch.table, copies, (uint32_t)strtoul(rest + 1, NULL, 16));
+    char path[TEXT_SIZE];
+    unsigned copies, own_count = 0;
+    const struct shard *s = shard_of(v, &copies);
     (void)files_read(v->host, v->path, block_at, own, sizeof own);
     for (unsigned i = 0; s && s->move.incoming == 0 && i < copies; i++) {
         uint8_t its[BLOCK_SIZE] = {0};
@@ -346,31 +367,100 @@ static bool has_equal_copies(const struct victim *v, uint64_t block_at)
     return own_count == 1;
 }
 
-/* It ends when the byte is right again, or its file is gone. */
-static bool rot(void)
+/* Flips a bit in one of the chunks that `choose` considers. Often that is in the last block. */
+static bool flip_any(struct victim *v, files_fn *choose)
 {
-    struct machine *server = any_server();
-    struct victim v = {.host = server->host};
-    uint8_t bad = 0, found;
-    files_walk(v.host, "/mnt", consider, &v);
-    if (v.seen == 0)
+    files_walk(v->host, "/mnt", choose, v);
+    if (v->seen == 0)
         return false;
-    uint64_t size = (uint64_t)files_size(v.host, v.path);
-    uint64_t at = world_one_in(2) ? size - 1 - world_below(size - CHUNK_HEADER_BYTES) % BLOCK_SIZE
-                                  : world_between(CHUNK_HEADER_BYTES, size - 1);
-    if (!has_equal_copies(&v, at - at % BLOCK_SIZE) ||
-        !files_flip(v.host, v.path, at, (uint8_t)(1u << world_below(8))))
+    uint64_t size = (uint64_t)files_size(v->host, v->path);
+    v->at = world_one_in(2) ? size - 1 - world_below(size - CHUNK_HEADER_BYTES) % BLOCK_SIZE
+                            : world_between(CHUNK_HEADER_BYTES, size - 1);
+    if (!has_equal_copies(v, v->at - v->at % BLOCK_SIZE) ||
+        !files_flip(v->host, v->path, v->at, (uint8_t)(1u << world_below(8))))
         return false;
-    world_note("flips byte %llu of %s on %s", (unsigned long long)at, v.path, v.host->name);
+    world_note("flips byte %llu of %s on %s", (unsigned long long)v->at, v->path, v->host->name);
     site.has_rotted = true;
-    (void)files_read(v.host, v.path, at, &bad, 1);
+    (void)files_read(v->host, v->path, v->at, &v->bad, 1);
+    return true;
+}
+
+/* Returns when the byte is right again, or its file is gone. */
+static bool await_repair(const struct victim *v)
+{
+    uint8_t found;
     rows_hold();
-    for (unsigned tries = 0; files_read(v.host, v.path, at, &found, 1) == 1 && found == bad &&
-                             (rows_are_storming() || tries++ < 2);) {
-        (void)attempt(GOOD | EXITS(EXIT_NOT_FOUND), "scrub %s", v.host->name);
+    for (unsigned tries = 0; files_read(v->host, v->path, v->at, &found, 1) == 1 &&
+                             found == v->bad && (rows_are_storming() || tries++ < 2);) {
+        (void)attempt(GOOD | EXITS(EXIT_NOT_FOUND), "scrub %s", v->host->name);
         world_sleep_us(20 * SECOND);
     }
     return true;
+}
+
+static bool rot(void)
+{
+    struct victim v = {.host = any_server()->host};
+    return flip_any(&v, consider) && await_repair(&v);
+}
+
+static unsigned drive_number_of(const struct victim *v)
+{
+    return (unsigned)strtoul(v->path + strlen("/mnt/d"), NULL, 10);
+}
+
+/* True while the victim's disk has a slot of its shard. */
+static bool is_member(const struct victim *v)
+{
+    unsigned copies;
+    const struct shard *s = shard_of(v, &copies);
+    for (unsigned i = 0; s && i < copies; i++) {
+        const struct drive *d = watch_drive_of(shard_table_target(&watch.table, s->slot[i].target));
+        if (d && d->machine->host == v->host && d->number == drive_number_of(v))
+            return true;
+    }
+    return false;
+}
+
+/* The servers of the other copies are away, so the block is lost until they return (D31, D34).
+ * Meanwhile the operator drains them, and the disk that rots. */
+static bool rot_alone(void)
+{
+    struct victim v = {.host = any_server()->host};
+    struct daemon *away[COPIES_MAX];
+    unsigned copies, count = 0;
+    if (!flip_any(&v, consider_cold))
+        return false;
+    const struct shard *s = shard_of(&v, &copies);
+    for (unsigned i = 0; i < copies; i++) {
+        struct machine *m =
+            watch_drive_of(shard_table_target(&watch.table, s->slot[i].target))->machine;
+        if (m->host != v.host)
+            away[count++] = &m->daemons[CHUNKSERVER];
+    }
+    for (unsigned i = 0; i < count; i++) {
+        away[i]->kills++;
+        daemon_settle(away[i]);
+    }
+    world_sleep_us(15 * SECOND);
+    (void)CAIRN("scrub %s", v.host->name);
+    world_sleep_us(15 * SECOND);
+    (void)attempt(GOOD | EXITS(EXIT_REFUSED), "target drain %s.%u --yes --accept-degraded",
+                  v.host->name, drive_number_of(&v));
+    for (unsigned i = 0; i < count; i++)
+        (void)attempt(GOOD | EXITS(EXIT_REFUSED), "server drain %s --yes --accept-degraded",
+                      away[i]->machine->host->name);
+    for (unsigned n = 0; n < AWAY_S_MAX && is_member(&v); n++)
+        world_sleep_us(SECOND);
+    for (unsigned i = 0; i < count; i++) {
+        away[i]->kills--;
+        daemon_settle(away[i]);
+    }
+    rows_hold();
+    activate_server(v.host->name);
+    for (unsigned i = 0; i < count; i++)
+        activate_server(away[i]->machine->host->name);
+    return await_repair(&v);
 }
 
 /* Other faults may leave the dead one as the last in sync. It has missed no write, however: none
@@ -462,6 +552,7 @@ const struct row faults[] = {
     ROW(disk_errs, 1, 0),
     ROW(disk_fills, 2, 0),
     ROW(rot, 2, CLAIM_REDUNDANCY),
+    ROW(rot_alone, 2, CLAIM_REDUNDANCY | CLAIM_LAYOUT),
     ROW(disk_dies, 1, CLAIM_REDUNDANCY | CLAIM_LAYOUT),
     ROW(server_dies, 1, CLAIM_REDUNDANCY | CLAIM_LAYOUT | CLAIM_MEMBERS),
     ROW(days_pass, 1, 0),

@@ -90,6 +90,21 @@ bool is_running_job(const json_t *job)
     return strcmp(state, "running") == 0 || strcmp(state, "paused") == 0;
 }
 
+void activate_server(const char *server)
+{
+    for (uint64_t begun_us = world_now_us();; be_patient(begun_us, "%s stays drained", server)) {
+        size_t i;
+        json_t *jobs = ask("job ls"), *job;
+        json_array_foreach(jobs, i, job) if (json_array_size(json_object_get(job, "targets")) > 0 &&
+                                             is_running_job(job))(void)
+            CAIRN("job cancel %s", json_string_value(json_object_get(job, "job")));
+        json_decref(jobs);
+        int status = CAIRN("server activate %s", server);
+        if (status == EXIT_GOOD || status == EXIT_NOTHING)
+            return;
+    }
+}
+
 /* ---- metaservers ---- */
 
 bool check_metadata(void)

@@ -27,6 +27,8 @@ uint64_t number_of(const json_t *object, const char *key);
 
 /* Of a row of `cairn job ls`. */
 bool is_running_job(const json_t *job);
+/* Changes course after a drain: the job goes, and the server is filled again. */
+void activate_server(const char *server);
 
 /* Runs `cairn fsck`, and returns whether it could. A finding fails the seed. */
 bool check_metadata(void);

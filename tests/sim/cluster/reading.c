@@ -147,9 +147,11 @@ bool read_file(struct step *step, uint64_t dir, const struct file *f, const stru
         return false;
     }
     struct view v = view_since(past, begun_us);
-    const struct content *c = judge_name(f, &v, lookup->attr.gid, where);
+    struct content *c = judge_name(f, &v, lookup->attr.gid, where);
     if (!c)
         return true;
+    if (!past)
+        c->inode = lookup->attr.inode; /* `cairn cp` does not tell it */
     struct call *open = CALL(open, .inode = lookup->attr.inode, .flags = OPEN_READ);
     if (mount_call(step->client, open) != 0) {
         if (!past && (has_changed_since(f, c, begun_us) || !file_is_settled(f)))
