@@ -1,5 +1,7 @@
 /* What goes wrong by itself. No fault destroys the last good copy of a block. */
 #include "config.h"
+#include "tests/sim/cluster/faults.h"
+
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -16,8 +18,7 @@
 #define AFTERMATH_US (2 * MINUTE) /* a daemon may meet the fault of its disk so much later */
 #define INTENT_US    (2 * MINUTE) /* so long after a write, rot may pass for its torn block */
 enum { AWAY_S_MAX = 60 };
-enum { AWAY_S_MAX = 60 };
-enum { CHUNK_HEADER_BYTES = 4096, ROT_BYTES_MAX = 2 << 20 };
+enum { CHUNK_HEADER_BYTES = 4096, CHUNK_SECTOR_BYTES = 512, ROT_BYTES_MAX = 2 << 20 };
 
 /* ---- processes ---- */
 
@@ -207,8 +208,7 @@ static void count_down(struct drive *drive, const struct disk_call *call)
     world_sleep_us(MS);
 }
 
-/* Returns in the middle of some work on a disk. NULL if there was none. */
-static struct drive *await_disk_call(void)
+struct drive *await_disk_call(void)
 {
     if (site.on_disk_call)
         return NULL;
@@ -461,6 +461,21 @@ static bool rot_alone(void)
     for (unsigned i = 0; i < count; i++)
         activate_server(away[i]->machine->host->name);
     return await_repair(&v);
+}
+
+static void rot_header(void *host, const char *path)
+{
+    struct victim v = {.host = host};
+    consider(&v, path);
+    if (v.seen > 0 && has_equal_copies(&v, 0))
+        site.has_rotted |= files_flip(host, path, world_below(CHUNK_SECTOR_BYTES), 1);
+}
+
+void rot_headers(void)
+{
+    world_note("headers rot");
+    for (unsigned i = 0; i < site.server_count; i++)
+        files_walk(site.servers[i]->host, "/mnt", rot_header, site.servers[i]->host);
 }
 
 /* Other faults may leave the dead one as the last in sync. It has missed no write, however: none

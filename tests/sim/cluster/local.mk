@@ -29,7 +29,7 @@ tests_sim_sim_cluster_SOURCES = \
     %D%/counts.c %D%/counts.h %D%/counts.tbl \
     %D%/daemon.c \
     %D%/disasters.c \
-    %D%/faults.c \
+    %D%/faults.c %D%/faults.h \
     %D%/main.c \
     %D%/model.c %D%/model.h \
     %D%/mount.c %D%/mount.h \
