@@ -26,16 +26,14 @@ void story_storm(void *arg)
     const struct story *story = arg;
     site_found(false);
     rows_draw();
-    bool has_two_eras = world_one_in(2) && rows_has_any(disasters);
-    storm(story->length_us / (has_two_eras ? 2 : 1));
-    if (has_two_eras && !rows_play_one(disasters)) {
+    uint64_t eras = world_one_in(2) && rows_has_any(disasters) ? world_between(2, 3) : 1;
+    for (uint64_t n = 1; n <= eras; n++) {
+        storm(story->length_us / eras);
+        if (n < eras && rows_play_one(disasters))
+            continue;
         verdict_on_era();
         verdict_clear_era();
     }
-    if (has_two_eras)
-        storm(story->length_us / 2);
-    verdict_on_era();
-    verdict_clear_era();
     if (world_one_in(4))
         verdict_space_returns();
     site_stop();

@@ -13,7 +13,7 @@ struct story {
     unsigned stride; /* a cut at one of so many calls, each in a forked process */
 };
 
-/* Faults and actions by lot, perhaps a disaster, and the verdict. */
+/* Faults and actions by lot, perhaps a disaster or two, and the verdict. */
 void story_storm(void *story);
 /* A short scene of workloads and actions on a small cluster, with power cuts aimed at its calls. */
 void story_aim(void *story);
