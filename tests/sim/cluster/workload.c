@@ -10,17 +10,9 @@
 #include "tests/sim/cluster/watch.h"
 
 const struct workload *const workloads[] = {
-    &workload_files,
-    &workload_logs,
-    &workload_images,
-    &workload_copies,
-    &workload_readers,
-    &workload_trees,
-    &workload_names,
-    &workload_locks,
-    &workload_bursts,
-    &workload_scratch,
-    NULL,
+    &workload_files,   &workload_logs,    &workload_images, &workload_copies,
+    &workload_readers, &workload_trees,   &workload_names,  &workload_locks,
+    &workload_bursts,  &workload_scratch, &workload_spool,  NULL,
 };
 
 struct era era;

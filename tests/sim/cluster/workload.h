@@ -7,7 +7,7 @@
 #include "tests/sim/cluster/model.h"
 #include "tests/sim/cluster/mount.h"
 
-enum { SHELVES_MAX = 10 };
+enum { SHELVES_MAX = 11 };
 
 /* The directory of a workload. */
 struct shelf {
@@ -30,7 +30,7 @@ struct workload {
 extern const struct workload *const workloads[];
 extern const struct workload workload_files, workload_logs, workload_images, workload_copies,
     workload_readers, workload_trees, workload_names, workload_locks, workload_bursts,
-    workload_scratch;
+    workload_scratch, workload_spool;
 
 struct snapshot {
     char name[NAME_SIZE];

@@ -185,6 +185,30 @@ static void step_images(struct shelf *shelf)
 
 const struct workload workload_images = {"images", 4, 2 * SECOND, step_images, NULL};
 
+/* ---- spool: files that are closed, and much later opened again for a sync ---- */
+
+static void step_spool(struct shelf *shelf)
+{
+    struct slot *slot = take_slot(shelf, SLOTS);
+    if (!slot)
+        return;
+    struct writer w = {.step = step_begin(), .shelf = shelf, .file = slot->file};
+    if (is_worn_out(w.file)) {
+        (void)read_and_remove(&w);
+    } else {
+        bool is_written = open_or_create(&w, slot, false) && writer_overwrite(&w);
+        if (writer_close(&w) && is_written) {
+            (void)workload_nap(world_below(MINUTE));
+            if (writer_open(&w) && writer_sync(&w))
+                (void)read_file(&w.step, shelf->inode, w.file, NULL);
+            (void)writer_close(&w);
+        }
+    }
+    slot->is_taken = false;
+}
+
+const struct workload workload_spool = {"spool", 6, SECOND, step_spool, NULL};
+
 /* ---- scratch: files without a name, as O_TMPFILE makes them ---- */
 
 static void step_scratch(struct shelf *shelf)
