@@ -368,7 +368,7 @@ static bool has_equal_copies(const struct victim *v, uint64_t block_at)
 }
 
 /* Flips a bit in one of the chunks that `choose` considers. Often that is in the last block. */
-static bool flip_any(struct victim *v, files_fn *choose)
+static bool flip_any(struct victim *v, files_fn *choose, bool hits_header)
 {
     files_walk(v->host, "/mnt", choose, v);
     if (v->seen == 0)
@@ -376,11 +376,14 @@ static bool flip_any(struct victim *v, files_fn *choose)
     uint64_t size = (uint64_t)files_size(v->host, v->path);
     v->at = world_one_in(2) ? size - 1 - world_below(size - CHUNK_HEADER_BYTES) % BLOCK_SIZE
                             : world_between(CHUNK_HEADER_BYTES, size - 1);
+    if (hits_header)
+        v->at = world_below(CHUNK_SECTOR_BYTES);
     if (!has_equal_copies(v, v->at - v->at % BLOCK_SIZE) ||
         !files_flip(v->host, v->path, v->at, (uint8_t)(1u << world_below(8))))
         return false;
     world_note("flips byte %llu of %s on %s", (unsigned long long)v->at, v->path, v->host->name);
     site.has_rotted = true;
+    site.has_lost_headers |= hits_header;
     (void)files_read(v->host, v->path, v->at, &v->bad, 1);
     return true;
 }
@@ -401,7 +404,7 @@ static bool await_repair(const struct victim *v)
 static bool rot(void)
 {
     struct victim v = {.host = any_server()->host};
-    return flip_any(&v, consider) && await_repair(&v);
+    return flip_any(&v, consider, false) && await_repair(&v);
 }
 
 static unsigned drive_number_of(const struct victim *v)
@@ -422,14 +425,14 @@ static bool is_member(const struct victim *v)
     return false;
 }
 
-/* The servers of the other copies are away, so the block is lost until they return (D31, D34).
- * Meanwhile the operator drains them, and the disk that rots. */
+/* The servers of the other copies are away, so a block or a whole chunk is lost until they return
+ * (D31, D34). Meanwhile the operator drains them, and the disk that rots. */
 static bool rot_alone(void)
 {
     struct victim v = {.host = any_server()->host};
     struct daemon *away[COPIES_MAX];
     unsigned copies, count = 0;
-    if (!flip_any(&v, consider_cold))
+    if (!flip_any(&v, consider_cold, world_one_in(2)))
         return false;
     const struct shard *s = shard_of(&v, &copies);
     for (unsigned i = 0; i < copies; i++) {
