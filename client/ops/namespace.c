@@ -350,8 +350,8 @@ static void renamed(struct meta_op *op, const struct msg_meta_rename_r *r)
     bool exchange = (op->flags & RENAME_FLAG_EXCHANGE) != 0;
     bool replaced = r->replaced.inode != 0;
     int moved = link_change(&r->moved), other = link_change(&r->replaced);
-    /* Renaming one link of an inode onto another link of it does nothing: both stay. */
-    bool is_known = exchange || replaced || r->moved.nlink == 1 || moved;
+    /* Renaming or exchanging two links of one inode does nothing: both stay. */
+    bool is_known = replaced || r->moved.nlink == 1 || moved;
     if (is_known && !(op->flags & RENAME_FLAG_WHITEOUT)) /* the reply does not describe that one */
         attr_cache_name_put(&c->cache, op->parent, op->name, exchange ? r->replaced.inode : 0,
                             op->leased_at);

@@ -174,6 +174,12 @@ static void do_rename(struct fake_meta *m, struct fake_reply *a, const struct ms
     }
     struct fake_inode *moved = inode_of(m, from->inode);
     CHECK(moved != NULL);
+    if (to && to->inode == from->inode) { /* two links of one file: nothing changes */
+        out.moved = moved->attr;
+        a->code = MSG_meta_rename_r;
+        encode_meta_rename_r(&a->body, &out);
+        return;
+    }
     from->inode = 0;
     changed(m, moved, false);
     if (to) {

@@ -27,6 +27,20 @@ static void names_are_cached(void)
     CU_ASSERT_EQUAL(fx_lookup(ROOT_INODE, "a name that another one makes"), -ERR_NO_ENTRY);
 }
 
+static void exchanged_links_stay(void)
+{
+    CU_ASSERT_EQUAL_FATAL(fx_create(ROOT_INODE, "a"), 0);
+    client_link(fx.client, &root, fx.opened.attr.inode, ROOT_INODE, slice_str("b"), fx_on_attr,
+                NULL);
+    CU_ASSERT_EQUAL(fx_wait(), 0);
+    client_release(fx.opened.handle);
+    client_rename(fx.client, &root, ROOT_INODE, slice_str("a"), ROOT_INODE, slice_str("b"),
+                  RENAME_FLAG_EXCHANGE, fx_on_attr, NULL);
+    CU_ASSERT_EQUAL(fx_wait(), 0);
+    CU_ASSERT_EQUAL(fx_lookup(ROOT_INODE, "a"), 0);
+    CU_ASSERT_EQUAL(fx_lookup(ROOT_INODE, "b"), 0);
+}
+
 /* Times and links of a directory follow own changes in it at once, without an rpc. */
 static void parents_follow(void)
 {
@@ -386,6 +400,7 @@ static void reads_are_noted(void)
 #define TESTS(T)                          \
     T(names_are_cached)                   \
     T(parents_follow)                     \
+    T(exchanged_links_stay)               \
     T(lost_answers_run_once)              \
     T(window_moves)                       \
     T(busy_and_mute)                      \
