@@ -183,19 +183,25 @@ static bool schedule(void)
     return true;
 }
 
-/* The oldest goes only after it was read. */
-static void remove_oldest_snapshot(void)
+/* A snapshot goes only after it was read. */
+static void remove_snapshot(struct snapshot *s)
+{
+    struct step step = step_begin();
+    if (!s || !read_snapshot(&step, s))
+        return;
+    s->removed_us = world_now_us();
+    (void)attempt(GOOD, "snapshot rm cairn:/%s %s --yes", era.name, s->name);
+}
+
+/* NULL unless there are too many. */
+static struct snapshot *oldest_snapshot(void)
 {
     struct snapshot *oldest = NULL;
     unsigned kept = 0;
-    struct step step = step_begin();
     for (struct snapshot *s = era.snapshots; s; s = s->older)
         if (s->removed_us == NEVER && ++kept > SNAPSHOTS_KEPT)
             oldest = s;
-    if (!oldest || !read_snapshot(&step, oldest))
-        return;
-    oldest->removed_us = world_now_us();
-    (void)attempt(GOOD, "snapshot rm cairn:/%s %s --yes", era.name, oldest->name);
+    return oldest;
 }
 
 static bool snapshot(void)
@@ -208,10 +214,12 @@ static bool snapshot(void)
         s->view.to_us = world_now_us();
         s->older = era.snapshots;
         era.snapshots = s;
+        if (world_one_in(2)) /* it was only for a copy elsewhere */
+            remove_snapshot(s);
     } else {
         free(s);
     }
-    remove_oldest_snapshot();
+    remove_snapshot(oldest_snapshot());
     return true;
 }
 
