@@ -339,7 +339,7 @@ static void end(struct lock_call *take_call, int status)
 static void on_pause(void *arg)
 {
     struct lock_call *call = arg;
-    if (call->found)
+    if (!call->waits)
         end(call, -ERR_TIMEOUT);
     else
         start(call);
@@ -495,7 +495,7 @@ static void begin(struct lock_call as)
     loop_timer_init(&call->pause, c->loop, on_pause, call);
     list_append(&c->lock_calls, &call->node);
     file_handle_hold(call->h);
-    if (call->found) /* an unlock before it may be tried for a day */
+    if (!call->waits) /* an unlock before it may be tried for a day */
         loop_timer_start_ms(&call->pause, c->deadline_ms);
     start(call);
 }

@@ -199,6 +199,17 @@ static void unknown_fate(void)
     client_release(h);
 }
 
+/* The unlock is tried for a day. A call that does not wait ends in time all the same. */
+static void times_out_behind_an_unlock(void)
+{
+    struct client_handle *h = open_file("f");
+    fx.meta->mute = true;
+    CU_ASSERT_EQUAL(take(h, LOCK_FCNTL, LOCK_SHARED), -ERR_TIMEOUT);
+    CU_ASSERT_EQUAL(take(h, LOCK_FCNTL, LOCK_SHARED), -ERR_TIMEOUT);
+    fx.meta->mute = false;
+    client_release(h);
+}
+
 static void on_end(void *arg, int status)
 {
     *(int *)arg = status;
@@ -228,6 +239,7 @@ static void ends_while_somebody_waits(void)
     T(lost_until_given_up)          \
     T(a_lock_builds_on_no_lost_one) \
     T(unknown_fate)                 \
+    T(times_out_behind_an_unlock)   \
     T(ends_while_somebody_waits)
 CU_TestInfo tests_lock[] = {
 #define T(name) {#name, name},
