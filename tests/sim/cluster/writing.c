@@ -145,18 +145,26 @@ bool writer_overwrite(struct writer *w)
     return is_done;
 }
 
+/* Cairn refuses a reservation beyond the end of a file below a quota. */
+static bool reserve(struct writer *w, struct call *call)
+{
+    call->flags = CLIENT_ALLOCATE_KEEP_SIZE;
+    call->handle = w->handle;
+    if (mount_call(w->step.client, call) == 0 || call->status == -ERR_NOT_SUPPORTED)
+        return true;
+    step_judge(&w->step, call);
+    content_failed(w->step.content);
+    return false;
+}
+
 bool writer_change(struct writer *w)
 {
     if (!world_one_in(4))
         return writer_overwrite(w);
     struct change change = draw_change(w);
     struct call *call = CALL(allocate, .offset = change.from, .size = change.to - change.from);
-    if (world_one_in(6)) {
-        call->flags = CLIENT_ALLOCATE_KEEP_SIZE;
-        return mount_call(w->step.client, (call->handle = w->handle, call)) == 0 ||
-               call->status == -ERR_NOT_SUPPORTED || /* beyond the end, below a quota */
-               (step_judge(&w->step, call), content_failed(w->step.content), false);
-    }
+    if (world_one_in(6))
+        return reserve(w, call);
     if (world_one_in(4)) {
         call->flags = CLIENT_PUNCH_HOLE;
         change.kind = DID_PUNCH;
