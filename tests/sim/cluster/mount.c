@@ -116,7 +116,8 @@ void mount_on_end(struct machine *client)
     m->life++;
     m->session = 0;
     m->reason_to_expire = NO_DOUBT;
-    m->lost_us = world_now_us();
+    if (!site.is_calm) /* an unmount from a healthy cluster must lose nothing */
+        m->lost_us = world_now_us();
 }
 
 /* ---- a session ends only for a reason (docs/guide/semantics.md) ---- */
