@@ -73,25 +73,50 @@ static void restart_if_lost(struct daemon *d, uint64_t waited_since_us)
     process_signal(d->process, SIGKILL);
 }
 
+/* A restore may bring back the record of a disk that is gone. */
+static void forget_gone_targets(void)
+{
+    for (unsigned i = 0; i < watch.table.target_count; i++) {
+        const struct target *t = &watch.table.targets[i];
+        if (!watch_drive_of(t))
+            (void)CAIRN("target forget %s --data-loss --yes", t->name);
+    }
+}
+
+/* The site has spoilt no header, so no disk is to blame. */
+static void accept_if_blamed(const char *problem)
+{
+    const char *advice = strstr(problem, "cairn target accept ");
+    if (!has_code(problem, "DISK_LACKED") || !advice || watch.forgot_us == 0)
+        return;
+    excuse(KNOWN_false_blame, "%s", problem);
+    advice += strlen("cairn ");
+    (void)CAIRN("%.*s", (int)strcspn(advice, "\n"), advice);
+}
+
 static void await_health(bool is_restored)
 {
     for (uint64_t begun_us = world_now_us();;) {
         unsigned staying = 0;
         struct outcome o = run_on(site.admin, MINUTE, "cairn health");
-        const char *problem = o.status > 2 ? o.text : first_problem(o.text, is_restored, &staying);
-        if (!problem && staying > 0)
+        const char *line = o.status > 2 ? o.text : first_problem(o.text, is_restored, &staying);
+        if (!line && staying > 0)
             excuse(EXCUSE_warning, "%s", o.text);
-        if (!problem)
+        if (!line)
             return;
+        char problem[1024]; /* the next command frees the outcome */
+        (void)snprintf(problem, sizeof problem, "%s", line);
         for (unsigned i = 0; i < site.server_count; i++)
             restart_if_lost(&site.servers[i]->daemons[CHUNKSERVER], begun_us);
-        bool is_check_due = has_code(problem, "CHECK_DUE");
-        bool wants_restart =
-            has_code(problem, "SNAPSHOT_LATE") && strstr(problem, "clock was set back");
+
         be_patient(begun_us, "the cluster does not heal: %s", problem);
-        if (is_check_due) /* as cairn-check.timer does each hour */
+        accept_if_blamed(problem);
+        if (is_restored)
+            forget_gone_targets();
+        if (has_code(problem, "CHECK_DUE")) /* as cairn-check.timer does each hour */
             (void)CAIRN("damage ls --if-due");
-        if (wants_restart && site.wall_jump_us != 0) /* as the line says */
+        if (has_code(problem, "SNAPSHOT_LATE") && strstr(problem, "clock was set back") &&
+            site.wall_jump_us != 0) /* as the line says */
             process_signal(watch.leader->daemons[METASERVER].process, SIGKILL);
     }
 }
