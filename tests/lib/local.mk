@@ -1,7 +1,7 @@
 # Helpers shared by all tests.
 check_LIBRARIES = tests/lib/libtest.a
 tests_lib_libtest_a_SOURCES = tests/lib/tap.c tests/lib/tap.h \
-    tests/lib/founded.h tests/lib/test_key.c tests/lib/test_key.h
+    tests/lib/founded.h tests/lib/setting.h tests/lib/test_key.c tests/lib/test_key.h
 
 # Makes many names fast.
 check_PROGRAMS += %D%/load-names

@@ -10,6 +10,7 @@
 #include <string.h>
 
 #include "common/base/check.h"
+#include "tests/lib/setting.h"
 #include "common/base/banned.h"
 
 enum { TICK_MS = 20, HANG_MS_MAX = 15000 };
@@ -452,17 +453,11 @@ static bool run_seed(uint64_t seed, uint64_t events)
     return ok;
 }
 
-static uint64_t number_from_env(const char *name, uint64_t otherwise)
-{
-    const char *text = getenv(name);
-    return text && *text ? strtoull(text, NULL, 10) : otherwise;
-}
-
 int sim_main(void)
 {
-    uint64_t first = number_from_env("SEED", 1);
-    uint64_t seeds = number_from_env("SEEDS", getenv("SEED") ? 1 : sim_program.seeds);
-    uint64_t events = number_from_env("EVENTS", sim_program.events);
+    uint64_t first = setting("SEED", 1, 0);
+    uint64_t seeds = setting("SEEDS", getenv("SEED") ? 1 : sim_program.seeds, 1);
+    uint64_t events = setting("EVENTS", sim_program.events, 1);
     for (uint64_t i = 0; i < seeds; i++)
         if (!run_seed(first + i, events))
             return EXIT_FAILURE;

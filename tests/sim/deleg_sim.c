@@ -11,6 +11,7 @@
 #include <string.h>
 
 #include "common/base/check.h"
+#include "tests/lib/setting.h"
 
 enum { LAST_US = 120000000 };
 
@@ -327,17 +328,11 @@ static bool live(uint64_t seed, uint64_t events)
     return !has_failed;
 }
 
-static uint64_t number_from(const char *name, uint64_t otherwise)
-{
-    const char *text = getenv(name);
-    return text && *text ? strtoull(text, NULL, 10) : otherwise;
-}
-
 int main(void)
 {
-    uint64_t first = number_from("SEED", 0), events = number_from("EVENTS", 20000);
-    uint64_t count = number_from("SEEDS", first ? 1 : 200);
-    is_traced = number_from("TRACE", 0) != 0;
+    uint64_t first = setting("SEED", 0, 0), events = setting("EVENTS", 20000, 1);
+    uint64_t count = setting("SEEDS", first ? 1 : 200, 1);
+    is_traced = setting("TRACE", 0, 0) != 0;
     first += first == 0;
     for (uint64_t seed = first; seed < first + count; seed++) {
         if (live(seed, events))

@@ -11,6 +11,7 @@
 #include <string.h>
 
 #include "common/base/check.h"
+#include "tests/lib/setting.h"
 
 struct meta meta;
 
@@ -73,7 +74,7 @@ static void judge_history(struct sim *s)
     struct history_figures figures;
     report[0] = 0;
     write_history();
-    unsigned wrong = history_search(&meta.history, sim_number("STEPS", 2000000), report, &figures);
+    unsigned wrong = history_search(&meta.history, setting("STEPS", 2000000, 1), report, &figures);
     unsigned broken = history_rules(&meta.history, report);
     for (size_t i = 0; i < meta.history.count; i++)
         meta.unknown += history_unknown(&meta.history.ops[i]);
@@ -143,8 +144,7 @@ int main(void)
                                            .forget_node = server_forget,
                                            .calm = session_calm,
                                            .served = session_all_served};
-    meta.check_every = sim_number("CHECK_EVERY", 1);
-    meta.check_every += meta.check_every == 0;
-    meta.steps_max = sim_number("STEPS", 2000000);
+    meta.check_every = setting("CHECK_EVERY", 1, 1);
+    meta.steps_max = setting("STEPS", 2000000, 1);
     return sim_main(&machine);
 }

@@ -12,6 +12,7 @@
 #include <unistd.h>
 
 #include "common/base/check.h"
+#include "tests/lib/setting.h"
 
 static struct sim sim;
 
@@ -293,21 +294,15 @@ static void sim_release(struct sim *s)
     buf_unref(s->commands);
 }
 
-uint64_t sim_number(const char *name, uint64_t otherwise)
-{
-    const char *text = getenv(name);
-    return text && *text ? strtoull(text, NULL, 10) : otherwise;
-}
-
 int sim_main(const struct machine *machine)
 {
     struct sim *s = &sim;
     s->machine = machine;
-    uint64_t seeds = sim_number("SEEDS", getenv("SEED") ? 1 : machine->seeds);
-    uint64_t first = sim_number("SEED", 1), bad = 0;
-    s->events_wanted = sim_number("EVENTS", machine->events);
-    s->trace = sim_number("TRACE", 0) != 0;
-    uint64_t most = sim_number("FAILURES", 5);
+    uint64_t seeds = setting("SEEDS", getenv("SEED") ? 1 : machine->seeds, 1);
+    uint64_t first = setting("SEED", 1, 0), bad = 0;
+    s->events_wanted = setting("EVENTS", machine->events, 1);
+    s->trace = setting("TRACE", 0, 0) != 0;
+    uint64_t most = setting("FAILURES", 5, 1);
     sim_init(s);
     (void)signal(SIGABRT, on_abort);
     for (uint64_t i = 0; i < seeds && bad < most; i++)

@@ -224,7 +224,6 @@ struct sim {
 __attribute__((format(printf, 2, 3))) void sim_fail(struct sim *s, const char *format, ...);
 __attribute__((format(printf, 2, 3))) void sim_trace(struct sim *s, const char *format, ...);
 void sim_run_for(struct sim *s, uint64_t length_us);
-uint64_t sim_number(const char *name, uint64_t otherwise); /* from the environment */
 int sim_main(const struct machine *machine); /* returns the exit status of the process */
 
 /* raft_sim_world.c */

@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "common/base/check.h"
+#include "tests/lib/setting.h"
 #include "tests/sim/ring_sim.h"
 
 enum { ROWS_MAX = 128, SIZES_MAX = 8, LOOKUPS = 200000, ROUNDS = 5 };
@@ -97,17 +98,11 @@ static void lookup(bool judge_times)
     row("look-up / its SHA-1 alone", lookup_best / hash_best, judge_times ? 2 : 0);
 }
 
-static unsigned long long number_from(const char *name, unsigned long long otherwise)
-{
-    const char *text = getenv(name);
-    return text && *text ? strtoull(text, NULL, 10) : otherwise;
-}
-
 /* Large clusters take long: fewer lives. */
 static bool lives(uint64_t seed, unsigned size)
 {
     struct worst worst = {.moved = 0};
-    unsigned long long count = number_from("SEEDS", size < 100 ? 8 : size < 1000 ? 3 : 1);
+    unsigned long long count = setting("SEEDS", size < 100 ? 8 : size < 1000 ? 3 : 1, 1);
     bool good = true;
     for (uint64_t i = 0; good && i < count; i++)
         good = run_life(seed + i, size, size < 1000 ? 10 : 3, &worst);
@@ -139,7 +134,7 @@ static void read_sizes(void)
 
 int main(void)
 {
-    uint64_t seed = number_from("SEED", 1);
+    uint64_t seed = setting("SEED", 1, 0);
     bool good = true;
     read_sizes();
     printf("# %d shards, %d copies, seed=%llu\n", SHARDS, COPIES, (unsigned long long)seed);
@@ -148,7 +143,7 @@ int main(void)
         run_plain(sizes[column]);
         run_real(sizes[column]);
         good = lives(seed, sizes[column]) && good;
-        lookup(number_from("TIMES", 0) != 0);
+        lookup(setting("TIMES", 0, 0) != 0);
     }
     unsigned broken = print_table();
     good = good && broken == 0;

@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "common/base/check.h"
+#include "tests/lib/setting.h"
 #include "tests/world/process.h"
 
 #define DISK_BYTES ((uint64_t)100 << 30)
@@ -40,19 +41,13 @@ static void run(void *argv)
     _exit(status); /* LeakSanitizer would blame the world for its hosts */
 }
 
-static uint64_t setting(const char *name)
-{
-    const char *text = getenv(name);
-    return text ? strtoull(text, NULL, 10) : 1;
-}
-
 /* A world needs a fresh process. So each seed but the last runs in a child. */
 int main(int argc, char **argv)
 {
     (void)argc;
     argv[0] = program_invocation_short_name;
-    seed = setting("SEED");
-    for (uint64_t left = setting("SEEDS"); left > 1; left--, seed++) {
+    seed = setting("SEED", 1, 0);
+    for (uint64_t left = setting("SEEDS", 1, 1); left > 1; left--, seed++) {
         int status;
         pid_t child = fork();
         if (child == 0)

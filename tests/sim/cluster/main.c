@@ -12,6 +12,7 @@
 #include <unistd.h>
 
 #include "common/base/check.h"
+#include "tests/lib/setting.h"
 #include "tests/sim/cluster/counts.h"
 #include "tests/sim/cluster/rows.h"
 #include "tests/sim/cluster/story.h"
@@ -23,11 +24,6 @@ enum { SEEDS = 4, LENGTH_S = 600, SEED_CPU_S = 900, FAILURES = 5 };
 static const char *program;
 static struct story story;
 static bool has_crashed; /* a child has, at a time that its parent does not know */
-
-static uint64_t setting(const char *name, uint64_t usual)
-{
-    return getenv(name) ? strtoull(getenv(name), NULL, 10) : usual;
-}
 
 static double cpu_s(int whose)
 {
@@ -105,7 +101,7 @@ static void run_seed(void)
 static unsigned run_seeds(uint64_t count)
 {
     unsigned failures = 0;
-    for (; count > 0 && failures < setting("FAILURES", FAILURES); count--, story.seed++) {
+    for (; count > 0 && failures < setting("FAILURES", FAILURES, 1); count--, story.seed++) {
         pid_t child = fork_child();
         if (child == 0) {
             run_seed();
@@ -132,13 +128,13 @@ const char *__ubsan_default_options(void)
 
 int main(int argc, char **argv)
 {
-    uint64_t first = setting("SEED", 1), count = setting("SEEDS", getenv("SEED") ? 1 : SEEDS);
-    unsigned failures = 0, stride = (unsigned)setting("AIM", 0);
+    uint64_t first = setting("SEED", 1, 0), count = setting("SEEDS", getenv("SEED") ? 1 : SEEDS, 1);
+    unsigned failures = 0, stride = (unsigned)setting("AIM", 0, 0);
     (void)argc;
     program = argv[0];
     story = (struct story){.seed = first,
-                           .length_us = setting("LENGTH", LENGTH_S) * SECOND,
-                           .cut = (unsigned)setting("CUT", 0),
+                           .length_us = setting("LENGTH", LENGTH_S, 1) * SECOND,
+                           .cut = (unsigned)setting("CUT", 0, 0),
                            .stride = stride};
     CHECK(setvbuf(stdout, NULL, _IOLBF, 0) == 0);
     counts_init();
