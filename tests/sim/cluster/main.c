@@ -136,6 +136,10 @@ int main(int argc, char **argv)
                            .length_us = setting("LENGTH", LENGTH_S, 1) * SECOND,
                            .cut = (unsigned)setting("CUT", 0, 0),
                            .stride = stride};
+    if (stride > SCENE_CALLS || story.cut > (stride > 0 ? SCENE_CALLS : 0)) {
+        (void)fprintf(stderr, "AIM and CUT are at most %d, and CUT needs AIM\n", SCENE_CALLS);
+        return 2;
+    }
     CHECK(setvbuf(stdout, NULL, _IOLBF, 0) == 0);
     counts_init();
     rows_check_names();

@@ -44,16 +44,26 @@ static void check_names(const char *variable)
     }
 }
 
+static bool may_be_on(const char *name)
+{
+    return !is_listed("OFF", name) && (!getenv("ONLY") || is_listed("ONLY", name));
+}
+
 void rows_check_names(void)
 {
     check_names("ONLY");
     check_names("OFF");
+    for (const struct workload *const *w = workloads; *w; w++)
+        if (may_be_on((*w)->name))
+            return;
+    (void)fputs("ONLY and OFF must leave a workload on, such as files\n", stderr);
+    exit(2);
 }
 
 bool rows_draw_is_on(const char *name)
 {
     bool is_drawn = world_one_in(2);
-    return !is_listed("OFF", name) && (getenv("ONLY") ? is_listed("ONLY", name) : is_drawn);
+    return may_be_on(name) && (is_drawn || getenv("ONLY"));
 }
 
 void rows_draw(void)

@@ -31,7 +31,7 @@ struct row {
 /* Each table ends with a zeroed row. */
 extern const struct row faults[], actions[], disasters[];
 
-/* Ends the program if ONLY or OFF has an unknown name. */
+/* Ends the program if ONLY or OFF has an unknown name, or if they leave no workload on. */
 void rows_check_names(void);
 /* Whether a row of this name is on. It draws the same lot whatever ONLY and OFF say. */
 bool rows_draw_is_on(const char *name);

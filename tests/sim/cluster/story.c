@@ -5,8 +5,8 @@
 #include "tests/sim/cluster/verdict.h"
 #include "tests/sim/cluster/workload.h"
 
-#define WARM_UP_US (20 * SECOND)
-enum { SCENE_CALLS = 150 }; /* to the disks of all servers */
+#define WARM_UP_US   (20 * SECOND)
+#define SCENE_US_MAX HOUR /* a scene that writes takes seconds */
 
 /* ---- a storm ---- */
 
@@ -94,7 +94,8 @@ void story_aim(void *arg)
     rows_begin(false);
     world_sleep_us(WARM_UP_US + world_below(WARM_UP_US));
     site.on_disk_call = on_disk_call;
-    (void)world_wait(&aim.waiter, NEVER);
+    if (!world_wait(&aim.waiter, world_now_us() + SCENE_US_MAX))
+        world_fail("the scene has only %u of %d calls to the disks", aim.calls, SCENE_CALLS);
     if (!aim.hit)
         return;
     count_row("aimed_cut");

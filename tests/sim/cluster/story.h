@@ -5,6 +5,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+enum { SCENE_CALLS = 150 }; /* of story_aim, to the disks of all servers */
+
 struct story {
     uint64_t seed;
     uint64_t length_us; /* of the faults of story_storm */
