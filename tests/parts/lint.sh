@@ -1,6 +1,6 @@
 # Rules that a machine can check, and the test of the runner. Sourced by check.sh.
-for rule in rooms pure clock size plants format; do
+for rule in rooms pure clock size format; do
     job "lint/$rule" computes 300 "" "* !*.md !tests/integration/*.sh !tests/integration/*.py" "tests/lint/$rule"
 done
-for rule in words hazards docs; do job "lint/$rule" computes 300 "" "*" "tests/lint/$rule"; done
+for rule in plants words hazards docs; do job "lint/$rule" computes 300 "" "*" "tests/lint/$rule"; done
 job lint/pool waits 300 "" "tests/lib/pool*" tests/lib/pool_test.py
