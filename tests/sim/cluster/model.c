@@ -15,7 +15,7 @@
 /* ---- doubt ---- */
 
 /* Cairn notes each loss of a shard's page caches in its table, before it serves that shard again.
- * The oracle excuses nothing without that note. */
+ * The oracle excuses nothing without that note, but for the known fault fsync_unnoted. */
 static bool has_met_power_cut(const struct deed *d)
 {
     return watch.forgot_us >= d->begun_us;
@@ -183,6 +183,8 @@ static void sync_change(struct deed *d, const struct content *c, const struct ma
         d->waiver = KNOWN_fsync_elsewhere;
     else if (has_met_power_cut(d) && watch_moved_us(c->inode) >= d->begun_us)
         d->waiver = KNOWN_fsync_after_move;
+    else if (watch.unnoted_us >= d->begun_us)
+        d->waiver = KNOWN_fsync_unnoted;
     d->synced_us = world_now_us();
     d->committed_us = d->committed_us == NEVER ? d->synced_us : d->committed_us;
 }
@@ -356,7 +358,7 @@ static enum count reason_for(const struct content *c, const struct view *v, uint
     }
     if (value != 0 || !c->is_log)
         return value == 0 ? reason : NO_DOUBT;
-    return content_may_have_lost_end(c, v) ? KNOWN_zeros_in_append : NO_DOUBT;
+    return content_may_have_lost_end(c, v) ? graver(reason, KNOWN_zeros_in_append) : NO_DOUBT;
 }
 
 static void render(const struct content *c, const struct view *v, uint64_t offset, uint8_t *into,
