@@ -85,12 +85,14 @@ static int status_of(int error)
     return error == 0 ? 0 : -ERR_IO;
 }
 
-static int begin(const struct store *s, unsigned flags, MDB_txn **ret_txn)
+static int begin(struct store *s, unsigned flags, MDB_txn **ret_txn)
 {
     user = s;
     int error = mdb_txn_begin(s->index.env, NULL, flags, ret_txn);
     if (error == MDB_MAP_RESIZED) /* nothing resizes the map: the file's head is damaged */
         on_bad_page();
+    if (error == MDB_PANIC) /* a write of the file's head has failed: LMDB never recovers */
+        (void)store_fail(s, "write of the index", EIO);
     return error;
 }
 
@@ -405,7 +407,7 @@ int index_list(struct store *s, bool suspects, struct store_cursor *cursor, int6
 /* False: the pair is damaged. */
 typedef bool visit_pair(void *context, const MDB_val *key, const MDB_val *value);
 
-static int walk(const struct store *s, MDB_dbi table, visit_pair *visit, void *context)
+static int walk(struct store *s, MDB_dbi table, visit_pair *visit, void *context)
 {
     MDB_txn *txn;
     MDB_cursor *at;

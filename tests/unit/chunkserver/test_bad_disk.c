@@ -88,6 +88,29 @@ static void dead_disk_is_noticed_without_writes(void)
     CU_ASSERT_FALSE(f.ended[0]);
 }
 
+/* D22: after a failed write of its first pages, LMDB refuses each transaction. Such a target can
+ * neither find nor list its chunks, so its copies must not count. */
+static void dead_index_fails_the_target(void)
+{
+    char index[128];
+    f.probe_ms = 200;
+    cluster_start(2, 2);
+    (void)snprintf(index, sizeof index, "%sindex/data.mdb", dir_of(1));
+    fault_spoil(index, 0, 512);
+    for (uint32_t i = 0; i < 3; i++) { /* commits use the two pages in turn */
+        struct chunk_id next = {500, i, 1};
+        struct store_cursor cursor = {.started = false};
+        struct store_entry entry;
+        uint32_t count;
+        (void)client_write(member_at(SHARD, 0), &next, SHARD, 0, "abc", 3, CHUNK_WRITE_CREATE);
+        if (!one_has_failed())
+            (void)store_list_all(f.servers[1]->store, &cursor, &entry, 1, &count);
+    }
+    CU_ASSERT_TRUE(run_until(one_has_failed, 8000));
+    fault_mend();
+    CU_ASSERT_FALSE(f.ended[0]);
+}
+
 /* One that hangs is as good as dead (see above), also when nobody wants anything of it. */
 static void hanging_disk_is_noticed_without_writes(void)
 {
@@ -440,6 +463,7 @@ static void late_trim_is_refused(void)
     T(hanging_head_gives_way)                 \
     T(hanging_disk_is_down)                   \
     T(dead_disk_is_noticed_without_writes)    \
+    T(dead_index_fails_the_target)            \
     T(hanging_disk_is_noticed_without_writes) \
     T(slow_disk_does_not_hang)                \
     T(failed_flush_at_the_end_is_told)        \
