@@ -25,7 +25,7 @@ export ASAN_OPTIONS=detect_leaks=1:abort_on_error=1 UBSAN_OPTIONS=print_stacktra
 export CAIRN_RELEASE=$release CAIRN_ASAN=$asan
 
 case $check in
-quick) parts="lint unit integration sim" ;;
+quick) parts="lint sim unit integration" ;;
 full) parts="lint integration unit analysis sim plants" ;;
 release) parts="lint integration unit analysis fuzz sim plants" ;;
 soak) parts="soak integration analysis fuzz plants" ;;
