@@ -320,19 +320,26 @@ static int lmdb_read_begin(struct kv *kv, struct kv_view **ret_view)
     return 0;
 }
 
-static int lmdb_read_renew(struct kv_view *view)
+static int renew(struct lmdb_view *v)
 {
-    struct lmdb_view *v = view_of(view);
     uint64_t least = v->store->stamp;
-    step();
     mdb_txn_reset(v->txn);
     int code = mdb_txn_renew(v->txn);
     if (code == 0)
         code = mdb_cursor_renew(v->txn, v->at.rows);
     if (code == 0)
         code = mdb_cursor_renew(v->txn, v->at.crcs);
-    if (code == 0)
-        code = top_check(v->store, v->txn, mdb_txn_id(v->txn), least);
+    return code == 0 ? top_check(v->store, v->txn, mdb_txn_id(v->txn), least) : code;
+}
+
+static int lmdb_read_renew(struct kv_view *view)
+{
+    step();
+    int code = renew(view_of(view));
+    /* LMDB takes a reader's id first, and its roots later. After two commits in between, the stamp
+     * is newer than the id. Damage fails the second try, too. */
+    if (code == MDB_CORRUPTED)
+        code = renew(view_of(view));
     step();
     return use_error_of(code == MDB_BAD_TXN ? MDB_CORRUPTED : code);
 }
