@@ -320,9 +320,8 @@ static int lmdb_read_begin(struct kv *kv, struct kv_view **ret_view)
     return 0;
 }
 
-static int renew(struct lmdb_view *v)
+static int renew(struct lmdb_view *v, uint64_t least)
 {
-    uint64_t least = v->store->stamp;
     mdb_txn_reset(v->txn);
     int code = mdb_txn_renew(v->txn);
     if (code == 0)
@@ -332,14 +331,17 @@ static int renew(struct lmdb_view *v)
     return code == 0 ? top_check(v->store, v->txn, mdb_txn_id(v->txn), least) : code;
 }
 
+/* LMDB takes a reader's id first, and its roots later. If the writer commits twice in between, the
+ * roots are newer than the id. So only a try that no commit has overlapped shows damage. */
 static int lmdb_read_renew(struct kv_view *view)
 {
+    struct lmdb_view *v = view_of(view);
+    uint64_t stamp;
+    int code;
     step();
-    int code = renew(view_of(view));
-    /* LMDB takes a reader's id first, and its roots later. After two commits in between, the stamp
-     * is newer than the id. Damage fails the second try, too. */
-    if (code == MDB_CORRUPTED)
-        code = renew(view_of(view));
+    do
+        code = renew(v, stamp = v->store->stamp);
+    while (code == MDB_CORRUPTED && stamp != v->store->stamp);
     step();
     return use_error_of(code == MDB_BAD_TXN ? MDB_CORRUPTED : code);
 }

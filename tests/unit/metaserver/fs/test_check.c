@@ -1,5 +1,7 @@
 /* The check of all invariants: each planted damage is found and named, whatever the size of the
  * ranges, and a sound state has no finding. */
+#include <signal.h>
+#include <sys/mman.h>
 #include <sys/wait.h>
 
 #include "metaserver/fs/fs_check.h"
@@ -323,7 +325,64 @@ static void spoilt_pages_end_the_process(void)
     remove_dir(dir);
 }
 
+/* A reader is preempted at its first look at LMDB's two meta pages, for which it has its id. */
+static struct {
+    struct kv *kv;
+    void *meta_pages;
+    size_t size;
+    uint8_t commits;
+} preemption;
+
+static void commit_twice(int signal_number)
+{
+    struct kv *kv = preemption.kv;
+    struct kv_view *writer;
+    (void)signal_number;
+    CHECK(mprotect(preemption.meta_pages, preemption.size, PROT_READ) == 0);
+    for (unsigned i = 0; i < 2; i++) {
+        preemption.commits++;
+        CHECK(kv->ops->begin(kv, &writer) == 0);
+        CHECK(kv->ops->put(kv, slice_str("key"), slice_of(&preemption.commits, 1)) == 0);
+        CHECK(kv->ops->commit(kv) == 0);
+    }
+}
+
+static void *map_of_database(const char *dir)
+{
+    char line[512];
+    uintptr_t start = 0;
+    FILE *maps = fopen("/proc/self/maps", "r");
+    while (start == 0 && fgets(line, sizeof line, maps))
+        if (strstr(line, dir) && strstr(line, "/data.mdb"))
+            start = strtoul(line, NULL, 16);
+    CHECK(fclose(maps) == 0 && start != 0);
+    return (void *)start;
+}
+
+/* R31: else a metaserver under load would rebuild a sound database. */
+static void a_preempted_reader_sees_no_damage(void)
+{
+    char dir[64];
+    struct kv *kv = preemption.kv = lmdb_in_new_dir(dir);
+    struct kv_view *reader;
+    struct slice value;
+    struct sigaction before;
+    CHECK(kv->ops->read_begin(kv, &reader) == 0);
+    preemption.meta_pages = map_of_database(dir);
+    preemption.size = 2 * (size_t)sysconf(_SC_PAGESIZE);
+    CHECK(sigaction(SIGSEGV, &(struct sigaction){.sa_handler = commit_twice}, &before) == 0);
+    CHECK(mprotect(preemption.meta_pages, preemption.size, PROT_NONE) == 0);
+    int status = kv->ops->read_renew(reader);
+    CHECK(sigaction(SIGSEGV, &before, NULL) == 0);
+    CU_ASSERT_EQUAL(status, 0);
+    CU_ASSERT(kv->ops->get(reader, slice_str("key"), &value) == 0 && value.data[0] == 2);
+    kv->ops->read_end(reader);
+    kv->ops->destroy(kv);
+    remove_dir(dir);
+}
+
 CU_TestInfo check_tests[] = {
+    {"a_preempted_reader_sees_no_damage", a_preempted_reader_sees_no_damage},
     {"spoilt_pages_end_the_process", spoilt_pages_end_the_process},
     {"a_sound_state_is_counted", a_sound_state_is_counted},
     {"each_damage_is_named", each_damage_is_named},
