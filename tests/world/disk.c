@@ -133,10 +133,12 @@ static unsigned draw_kept_percent(void)
     return percents[world_below(sizeof percents / sizeof percents[0])];
 }
 
+/* Names and lengths are in the journal, so they may fare better or worse than the pages. */
 void disk_lose_power(struct disk *d)
 {
     unsigned kept_percent = draw_kept_percent();
-    lose_names(d, world_one_in(2) ? kept_percent : draw_kept_percent());
+    unsigned journal_percent = world_one_in(3) ? kept_percent : draw_kept_percent();
+    lose_names(d, journal_percent);
     LIST_EACH_OF(struct inode, i, &d->dirty, dirty_node)
-        inode_lose_power(i, kept_percent);
+        inode_lose_power(i, kept_percent, journal_percent);
 }

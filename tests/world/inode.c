@@ -360,11 +360,11 @@ static void commit_shrink(struct inode *i)
     i->shrunk_to = NOT_SHRUNK;
 }
 
-void inode_lose_power(struct inode *i, unsigned kept_percent)
+void inode_lose_power(struct inode *i, unsigned kept_percent, unsigned length_percent)
 {
-    if (i->shrunk_to != NOT_SHRUNK && world_below(100) < kept_percent)
+    if (i->shrunk_to != NOT_SHRUNK && world_below(100) < length_percent)
         commit_shrink(i);
-    if (i->shrunk_to != NOT_SHRUNK || world_below(100) >= kept_percent)
+    if (i->shrunk_to != NOT_SHRUNK || world_below(100) >= length_percent)
         i->size = i->size_on_disk;
     LIST_EACH_OF(struct page, page, &i->dirty, dirty_node) {
         if (page->is_dropped || is_behind_shrink(i, page) || world_below(100) >= kept_percent)

@@ -64,8 +64,9 @@ void inode_flush(struct inode *i);
 void inode_fail_flush(struct inode *i);
 /* Takes the pages of a failed flush out of the cache: a read then gets what the disk has. */
 void inode_evict(struct inode *i);
-/* Keeps each unflushed page with this chance, and drops the others. */
-void inode_lose_power(struct inode *i, unsigned kept_percent);
+/* Keeps each unflushed page with the first chance, and drops the others. Keeps an unflushed length
+ * with the second. */
+void inode_lose_power(struct inode *i, unsigned kept_percent, unsigned length_percent);
 
 /* ---- names: disk.c ---- */
 
