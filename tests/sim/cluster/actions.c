@@ -1,6 +1,7 @@
 /* What an operator does, with the real `cairn`. A command may be refused; what it has begun must
  * end. */
 #include "config.h"
+#include <inttypes.h>
 #include <stdio.h>
 
 #include "common/base/xalloc.h"
@@ -141,6 +142,16 @@ static bool backup(void)
     return true;
 }
 
+/* ---- clients ---- */
+
+static bool evict(void)
+{
+    uint64_t session = mount_on_eviction(any_client());
+    if (session != 0)
+        insist(GOOD_OR_GONE, "client evict %" PRIu64 " --yes", session);
+    return session != 0;
+}
+
 /* ---- directories ---- */
 
 static bool set_replicas(void)
@@ -153,13 +164,33 @@ static bool set_replicas(void)
     return true;
 }
 
+static uint64_t bytes_below(const char *directory)
+{
+    for (uint64_t begun_us = world_now_us();; be_patient(begun_us, "du keeps failing")) {
+        json_t *rows = ask("du cairn:/%s/%s", era.name, directory);
+        uint64_t bytes =
+            json_array_size(rows) > 0 ? number_of(json_array_get(rows, 0), "bytes") : UINT64_MAX;
+        json_decref(rows);
+        if (bytes != UINT64_MAX)
+            return bytes;
+    }
+}
+
+/* Mostly it leaves little room, so the mounts compete for credit. Together they must not pass it
+ * (Q4). */
 static bool quota(void)
 {
     const char *directory = any_directory();
-    (void)attempt(GOOD, "quota set cairn:/%s/%s --size %uM", era.name, directory,
-                  1u << world_between(2, 10));
+    uint64_t limit = bytes_below(directory) + (1ull << world_between(12, 28));
+    bool is_set =
+        attempt(GOOD, "quota set cairn:/%s/%s --size %" PRIu64, era.name, directory, limit);
+    uint64_t before = bytes_below(directory);
     rows_hold();
     rows_hold();
+    uint64_t after = bytes_below(directory);
+    if (is_set && after > limit && after > before)
+        world_fail("%s has grown from %" PRIu64 " to %" PRIu64 " bytes, past its quota of %" PRIu64,
+                   directory, before, after, limit);
     insist(GOOD_OR_GONE | EXITS(EXIT_NOTHING), "quota rm cairn:/%s/%s", era.name, directory);
     return true;
 }
@@ -237,7 +268,8 @@ const struct row actions[] = {
     ROW(fsck, 1, 0),
     ROW(backup, 2, CLAIM_BACKUP),
     ROW(set_replicas, 3, CLAIM_LAYOUT),
-    ROW(quota, 1, 0),
+    ROW(evict, 1, 0),
+    ROW(quota, 2, CLAIM_QUOTA),
     ROW(ample_quota, 1, 0),
     ROW(scrub, 1, 0),
     ROW(schedule, 1, 0),

@@ -8,6 +8,7 @@
 #include "tests/sim/cluster/counts.h"
 #include "tests/sim/cluster/mount.h"
 #include "tests/sim/cluster/site.h"
+#include "tests/sim/cluster/verdict.h"
 #include "tests/sim/cluster/watch.h"
 
 #define KILLED     (PROCESS_SIGNALED + SIGKILL)
@@ -46,6 +47,8 @@ static void on_line(void *arg, const char *line)
         watch.leader = d->machine;
     if (strstr(line, " session.expired "))
         mount_on_expiry(line);
+    if (strstr(line, " target.lacked "))
+        verdict_on_blame(line);
     for (size_t i = 0; i < sizeof findings / sizeof findings[0]; i++)
         if (strstr(line, findings[i]))
             world_fail("%s logs: %s", d->machine->host->name, line);

@@ -10,6 +10,7 @@
 #include "tests/sim/cluster/faults.h"
 #include "tests/sim/cluster/operator.h"
 #include "tests/sim/cluster/reading.h"
+#include "tests/sim/cluster/rot.h"
 #include "tests/sim/cluster/rows.h"
 #include "tests/sim/cluster/verdict.h"
 #include "tests/sim/cluster/watch.h"

@@ -4,21 +4,16 @@
 
 #include <signal.h>
 #include <stdio.h>
-#include <stdlib.h>
 
-#include "common/base/chunk.h"
 #include "tests/sim/cluster/counts.h"
-#include "tests/sim/cluster/model.h"
 #include "tests/sim/cluster/operator.h"
+#include "tests/sim/cluster/rot.h"
 #include "tests/sim/cluster/rows.h"
 #include "tests/sim/cluster/watch.h"
-#include "tests/world/files.h"
 #include "tests/world/net.h"
 
 #define AFTERMATH_US (2 * MINUTE) /* a daemon may meet the fault of its disk so much later */
-#define INTENT_US    (2 * MINUTE) /* so long after a write, rot may pass for its torn block */
-enum { AWAY_S_MAX = 60 };
-enum { CHUNK_HEADER_BYTES = 4096, CHUNK_SECTOR_BYTES = 512, ROT_BYTES_MAX = 2 << 20 };
+enum { LEFT_BYTES_MAX = 20 << 20 };
 
 /* ---- processes ---- */
 
@@ -190,17 +185,19 @@ static bool blackout(void)
     return return_power(cut_power(NULL, 100));
 }
 
+typedef bool call_filter(const struct drive *drive, const struct disk_call *call);
+
 /* The next calls to the disks are counted down. The last one waits for the fault. */
 static struct {
     unsigned calls_left;
+    call_filter *counts; /* NULL: each call does */
     struct drive *hit;
     struct list waiter;
 } ambush;
 
 static void count_down(struct drive *drive, const struct disk_call *call)
 {
-    (void)call;
-    if (--ambush.calls_left > 0)
+    if ((ambush.counts && !ambush.counts(drive, call)) || --ambush.calls_left > 0)
         return;
     site.on_disk_call = NULL;
     ambush.hit = drive;
@@ -208,11 +205,12 @@ static void count_down(struct drive *drive, const struct disk_call *call)
     world_sleep_us(MS);
 }
 
-struct drive *await_disk_call(void)
+static struct drive *await_call(call_filter *counts, unsigned calls_max)
 {
     if (site.on_disk_call)
         return NULL;
-    ambush.calls_left = (unsigned)world_between(1, 200);
+    ambush.calls_left = (unsigned)world_between(1, calls_max);
+    ambush.counts = counts;
     site.on_disk_call = count_down;
     if (world_wait(&ambush.waiter, world_now_us() + 20 * SECOND))
         return ambush.hit;
@@ -220,10 +218,33 @@ struct drive *await_disk_call(void)
     return NULL;
 }
 
+struct drive *await_disk_call(void)
+{
+    return await_call(NULL, 200);
+}
+
 static bool cut_in_call(void)
 {
     struct drive *drive = await_disk_call();
     return drive && return_power(cut_power(drive->machine, world_one_in(2) ? 100 : 0));
+}
+
+static bool begins_a_copy(const struct drive *drive, const struct disk_call *call)
+{
+    unsigned copies;
+    const struct shard *s = watch_shard_of(call->path, &copies);
+    return call->kind == DISK_WRITE && call->offset == 0 && s &&
+           watch_is_being_filled(s, copies, drive);
+}
+
+/* A second fault during the recovery from a first one, or during a move. */
+static bool cut_in_resync(void)
+{
+    struct drive *drive = await_call(begins_a_copy, 2);
+    if (!drive)
+        return false;
+    world_sleep_us(MS + 1); /* the write is made, and not yet flushed */
+    return return_power(cut_power(drive->machine, 0));
 }
 
 static bool crash_in_call(void)
@@ -291,195 +312,48 @@ static bool disk_errs(void)
     return trouble(any_disk(), (struct trouble){.error_percent = world_one_in(2) ? 100 : 5});
 }
 
+/* Another program takes all space of these disks but some megabytes, or all. */
+static bool fill(struct drive *const *drives, unsigned count)
+{
+    static unsigned filling_count;
+    struct disk *disks[SERVERS_MAX];
+    uint64_t taken[SERVERS_MAX], left = world_one_in(2) ? 0 : world_below(LEFT_BYTES_MAX);
+    for (unsigned i = 0; i < count; i++) {
+        uint64_t bytes = disk_free_bytes(disks[i] = drives[i]->disk);
+        disks[i]->foreign_bytes += taken[i] = bytes > left ? bytes - left : 0;
+        expect_exits(drives[i]->machine, AFTERMATH_US + ROWS_HOLD_US_MAX);
+    }
+    filling_count++;
+    site.short_us = NEVER;
+    rows_hold();
+    for (unsigned i = 0; i < count; i++)
+        disks[i]->foreign_bytes -=
+            taken[i] < disks[i]->foreign_bytes ? taken[i] : disks[i]->foreign_bytes;
+    if (--filling_count == 0 && !site.is_nearly_full)
+        site.short_us = world_now_us();
+    world_sleep_us(world_between(SECOND, 10 * SECOND));
+    for (unsigned i = 0; i < count; i++)
+        restart_chunkserver(drives[i]->machine);
+    return true;
+}
+
 static bool disk_fills(void)
 {
-    static unsigned full_count;
-    struct drive *drive = any_disk();
-    struct disk *disk = drive->disk;
-    uint64_t taken = disk_free_bytes(disk) - (world_one_in(2) ? 0 : disk_free_bytes(disk) / 1000);
-    disk->foreign_bytes += taken;
-    full_count++;
-    site.short_us = NEVER;
-    bool has_begun = trouble(drive, (struct trouble){.is_active = true});
-    disk->foreign_bytes -= taken < disk->foreign_bytes ? taken : disk->foreign_bytes;
-    if (--full_count == 0 && !site.is_nearly_full)
-        site.short_us = world_now_us();
-    return has_begun;
+    return fill((struct drive *[]){any_disk()}, 1);
 }
 
-/* ---- faults that destroy a copy ---- */
-
-struct victim {
-    struct host *host;
-    char path[TEXT_SIZE];
-    unsigned seen;
-    uint64_t at; /* the byte that has rotted */
-    uint8_t bad; /* its value now */
-};
-
-/* A path is /mnt/dN/cairn/COPIES-SHARD/CHUNK. */
-static void consider(void *arg, const char *path)
+/* All metaservers have the same program that fills their disks, so no hand-over helps. It strikes
+ * while a mount has changes to send. */
+static bool system_disks_fill(void)
 {
-    struct victim *v = arg;
-    const char *below = strstr(path, "/cairn/") + strlen("/cairn/");
-    int64_t size = files_size(v->host, path);
-    if (below[0] >= '2' && below[0] <= '5' && size > CHUNK_HEADER_BYTES && size < ROT_BYTES_MAX &&
-        !files_is_dirty(v->host, path) && world_one_in(++v->seen))
-        (void)snprintf(v->path, sizeof v->path, "%s", path);
-}
-
-/* Only of a file that `cairn cp` has put some minutes ago, and that no program changes. */
-static void consider_cold(void *arg, const char *path)
-{
-    const struct content *c = content_with(strtoull(strrchr(path, '/') + 1, NULL, 16));
-    if (c && c->count == 1 && !c->changes->deed.client &&
-        c->changes->deed.begun_us + INTENT_US < world_now_us())
-        consider(arg, path);
-}
-
-static const struct shard *shard_of(const struct victim *v, unsigned *ret_copies)
-{
-    char *rest;
-    *ret_copies = (unsigned)strtoul(strstr(v->path, "/cairn/") + strlen("/cairn/"), &rest, 10);
-    return shard_table_shard(&watch.table, *ret_copies, (uint32_t)strtoul(rest + 1, NULL, 16));
-}
-
-/* True if each target of the chunk's shard is in sync, and has this block on its disk. */
-static bool has_equal_copies(const struct victim *v, uint64_t block_at)
-{
-    uint8_t own[BLOCK_SIZE] = {0};
-    const char *below = strstr(v->path, "/cairn/");
-    char path[TEXT_SIZE];
-    unsigned copies, own_count = 0;
-    const struct shard *s = shard_of(v, &copies);
-    (void)files_read(v->host, v->path, block_at, own, sizeof own);
-    for (unsigned i = 0; s && s->move.incoming == 0 && i < copies; i++) {
-        uint8_t its[BLOCK_SIZE] = {0};
-        const struct drive *d = watch_drive_of(shard_table_target(&watch.table, s->slot[i].target));
-        if (!d || s->slot[i].state != SLOT_INSYNC)
-            return false;
-        (void)snprintf(path, sizeof path, "/mnt/d%u%s", d->number, below);
-        if (files_read(d->machine->host, path, block_at, its, sizeof its) == 0 ||
-            files_is_dirty(d->machine->host, path) || memcmp(own, its, sizeof own) != 0)
-            return false;
-        own_count += d->machine->host == v->host && strcmp(path, v->path) == 0;
-    }
-    return own_count == 1;
-}
-
-/* Flips a bit in one of the chunks that `choose` considers. Often that is in the last block. */
-static bool flip_any(struct victim *v, files_fn *choose, bool hits_header)
-{
-    files_walk(v->host, "/mnt", choose, v);
-    if (v->seen == 0)
-        return false;
-    uint64_t size = (uint64_t)files_size(v->host, v->path);
-    v->at = world_one_in(2) ? size - 1 - world_below(size - CHUNK_HEADER_BYTES) % BLOCK_SIZE
-                            : world_between(CHUNK_HEADER_BYTES, size - 1);
-    if (hits_header)
-        v->at = world_below(CHUNK_SECTOR_BYTES);
-    if (!has_equal_copies(v, v->at - v->at % BLOCK_SIZE) ||
-        !files_flip(v->host, v->path, v->at, (uint8_t)(1u << world_below(8))))
-        return false;
-    world_note("flips byte %llu of %s on %s", (unsigned long long)v->at, v->path, v->host->name);
-    site.has_rotted = true;
-    site.has_lost_headers |= hits_header;
-    (void)files_read(v->host, v->path, v->at, &v->bad, 1);
-    return true;
-}
-
-/* Returns when the byte is right again, or its file is gone. */
-static bool await_repair(const struct victim *v)
-{
-    uint8_t found;
-    rows_hold();
-    for (unsigned tries = 0; files_read(v->host, v->path, v->at, &found, 1) == 1 &&
-                             found == v->bad && (rows_are_storming() || tries++ < 2);) {
-        (void)attempt(GOOD | EXITS(EXIT_NOT_FOUND), "scrub %s", v->host->name);
-        world_sleep_us(20 * SECOND);
-    }
-    return true;
-}
-
-static bool rot(void)
-{
-    struct victim v = {.host = any_server()->host};
-    return flip_any(&v, consider, false) && await_repair(&v);
-}
-
-static unsigned drive_number_of(const struct victim *v)
-{
-    return (unsigned)strtoul(v->path + strlen("/mnt/d"), NULL, 10);
-}
-
-/* True while the victim's disk has a slot of its shard. */
-static bool is_member(const struct victim *v)
-{
-    unsigned copies;
-    const struct shard *s = shard_of(v, &copies);
-    for (unsigned i = 0; s && i < copies; i++) {
-        const struct drive *d = watch_drive_of(shard_table_target(&watch.table, s->slot[i].target));
-        if (d && d->machine->host == v->host && d->number == drive_number_of(v))
-            return true;
-    }
-    return false;
-}
-
-/* The servers of the other copies are away, so a block or a whole chunk is lost until they return
- * (D31, D34). Meanwhile the operator drains them, and the disk that rots. */
-static bool rot_alone(void)
-{
-    struct victim v = {.host = any_server()->host};
-    struct daemon *away[COPIES_MAX];
-    unsigned copies, count = 0;
-    if (!flip_any(&v, consider_cold, world_one_in(2)))
-        return false;
-    const struct shard *s = shard_of(&v, &copies);
-    for (unsigned i = 0; i < copies; i++) {
-        struct machine *m =
-            watch_drive_of(shard_table_target(&watch.table, s->slot[i].target))->machine;
-        if (m->host != v.host)
-            away[count++] = &m->daemons[CHUNKSERVER];
-    }
-    for (unsigned i = 0; i < count; i++) {
-        away[i]->kills++;
-        daemon_settle(away[i]);
-    }
-    world_sleep_us(15 * SECOND);
-    (void)CAIRN("scrub %s", v.host->name);
-    world_sleep_us(15 * SECOND);
-    (void)attempt(GOOD | EXITS(EXIT_REFUSED), "target drain %s.%u --yes --accept-degraded",
-                  v.host->name, drive_number_of(&v));
-    for (unsigned i = 0; i < count; i++)
-        (void)attempt(GOOD | EXITS(EXIT_REFUSED), "server drain %s --yes --accept-degraded",
-                      away[i]->machine->host->name);
-    for (unsigned n = 0; n < AWAY_S_MAX && is_member(&v); n++)
-        world_sleep_us(SECOND);
-    for (unsigned i = 0; i < count; i++) {
-        away[i]->kills--;
-        daemon_settle(away[i]);
-    }
-    rows_hold();
-    activate_server(v.host->name);
-    for (unsigned i = 0; i < count; i++)
-        activate_server(away[i]->machine->host->name);
-    return await_repair(&v);
-}
-
-static void rot_header(void *host, const char *path)
-{
-    struct victim v = {.host = host};
-    consider(&v, path);
-    if (v.seen > 0 && has_equal_copies(&v, 0))
-        site.has_rotted |= files_flip(host, path, world_below(CHUNK_SECTOR_BYTES), 1);
-}
-
-void rot_headers(void)
-{
-    world_note("headers rot");
+    struct drive *drives[SERVERS_MAX];
+    (void)await_disk_call();
     for (unsigned i = 0; i < site.server_count; i++)
-        files_walk(site.servers[i]->host, "/mnt", rot_header, site.servers[i]->host);
+        drives[i] = &site.servers[i]->system;
+    return fill(drives, site.server_count);
 }
+
+/* ---- disks and servers that die ---- */
 
 /* Other faults may leave the dead one as the last in sync. It has missed no write, however: none
  * was acknowledged after its death. So giving it up loses nothing. */
@@ -565,10 +439,12 @@ const struct row faults[] = {
     ROW(power_cut, 3, 0),
     ROW(blackout, 3, 0),
     ROW(cut_in_call, 3, 0),
+    ROW(cut_in_resync, 3, 0),
     ROW(disk_hangs, 1, 0),
     ROW(disk_is_slow, 1, 0),
     ROW(disk_errs, 1, 0),
     ROW(disk_fills, 2, 0),
+    ROW(system_disks_fill, 2, 0),
     ROW(rot, 2, CLAIM_REDUNDANCY),
     ROW(rot_alone, 2, CLAIM_REDUNDANCY | CLAIM_LAYOUT),
     ROW(disk_dies, 1, CLAIM_REDUNDANCY | CLAIM_LAYOUT),

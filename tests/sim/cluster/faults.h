@@ -6,7 +6,5 @@
 
 /* Returns in the middle of some work on a disk. NULL if there was none. */
 struct drive *await_disk_call(void);
-/* Spoils the header of one copy of each chunk whose other copies are good. */
-void rot_headers(void);
 
 #endif

@@ -35,6 +35,7 @@ tests_sim_sim_cluster_SOURCES = \
     %D%/mount.c %D%/mount.h \
     %D%/operator.c %D%/operator.h \
     %D%/reading.c %D%/reading.h \
+    %D%/rot.c %D%/rot.h \
     %D%/rows.c %D%/rows.h \
     %D%/site.c %D%/site.h \
     %D%/story.c %D%/story.h \

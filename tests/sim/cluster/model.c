@@ -98,6 +98,11 @@ struct content *content_create(void)
     return c;
 }
 
+bool content_is_cold(const struct content *c)
+{
+    return c->count == 1 && !c->changes->deed.client;
+}
+
 const struct content *content_with(uint64_t inode)
 {
     const struct content *c = last_content;

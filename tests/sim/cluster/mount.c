@@ -143,6 +143,14 @@ void mount_on_expiry(const char *line)
     }
 }
 
+uint64_t mount_on_eviction(const struct machine *client)
+{
+    struct mount *m = mount_of(client->host);
+    if (m->session != 0)
+        m->reason_to_expire = EXCUSE_evicted;
+    return m->session;
+}
+
 void mount_on_disaster(void)
 {
     for (unsigned i = 0; i < site.client_count; i++)

@@ -24,6 +24,8 @@ uint64_t mount_dropped_us(const struct machine *client, uint64_t inode);
 void mount_on_end(struct machine *client);
 /* For daemon.c: a metaserver has logged this line with "session.expired". */
 void mount_on_expiry(const char *line);
+/* For actions.c: the operator is going to evict the mount. Returns its session; 0 = none. */
+uint64_t mount_on_eviction(const struct machine *client);
 /* For disasters.c: the metadata is lost, and with it each session. */
 void mount_on_disaster(void);
 

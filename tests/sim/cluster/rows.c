@@ -10,6 +10,7 @@
 #include "tests/sim/cluster/workload.h"
 
 enum { LANES = 2, TRIES_MAX = 8 }; /* so many faults, and so many actions, may overlap */
+enum { NARROW_ONE_IN = 6 };
 
 static const struct row *const tables[] = {faults, actions, disasters};
 
@@ -60,18 +61,19 @@ void rows_check_names(void)
     exit(2);
 }
 
-bool rows_draw_is_on(const char *name)
+bool rows_draw_is_on(const char *name, unsigned one_in)
 {
-    bool is_drawn = world_one_in(2);
+    bool is_drawn = world_one_in(one_in);
     return may_be_on(name) && (is_drawn || getenv("ONLY"));
 }
 
 void rows_draw(void)
 {
+    unsigned one_in = world_one_in(2) ? NARROW_ONE_IN : 2;
     map_init(&rows.on, 0);
     for (size_t t = 0; t < sizeof tables / sizeof tables[0]; t++)
         for (const struct row *row = tables[t]; row->name; row++)
-            if (rows_draw_is_on(row->name))
+            if (rows_draw_is_on(row->name, tables[t] == disasters ? 2 : one_in))
                 (void)map_put(&rows.on, (uintptr_t)row, &rows);
     rows.gap_us = world_between(10, 60) * SECOND;
 }

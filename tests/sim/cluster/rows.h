@@ -1,5 +1,6 @@
 /* The rows, and the lottery that plays them. Each seed switches on a random half of each table.
- * ONLY=name,name and OFF=name,name overrule that. */
+ * A *narrow* seed has far fewer faults and actions. They meet each other more often, and the
+ * excuses of the others hide nothing. ONLY=name,name and OFF=name,name overrule that. */
 #ifndef CAIRN_TESTS_SIM_CLUSTER_ROWS_H
 #define CAIRN_TESTS_SIM_CLUSTER_ROWS_H
 
@@ -13,6 +14,7 @@ enum claim {
     CLAIM_REDUNDANCY = 4, /* it destroys copies, or gives some up */
     CLAIM_SNAPSHOTS = 8,
     CLAIM_BACKUP = 16,
+    CLAIM_QUOTA = 32,
 };
 
 /* A fault, an action of the operator, or a disaster. `play` does its harm and undoes it. It returns
@@ -33,8 +35,9 @@ extern const struct row faults[], actions[], disasters[];
 
 /* Ends the program if ONLY or OFF has an unknown name, or if they leave no workload on. */
 void rows_check_names(void);
-/* Whether a row of this name is on. It draws the same lot whatever ONLY and OFF say. */
-bool rows_draw_is_on(const char *name);
+/* Whether a row of this name is on: one in so many is. It draws the same lot whatever ONLY and OFF
+ * say. */
+bool rows_draw_is_on(const char *name, unsigned one_in);
 /* Draws which faults, actions and disasters this seed has. */
 void rows_draw(void);
 

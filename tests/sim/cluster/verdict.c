@@ -83,6 +83,15 @@ static void forget_gone_targets(void)
     }
 }
 
+/* `cairn cp` has synced its file on each member, so no power cut can have taken it. */
+void verdict_on_blame(const char *line)
+{
+    const struct content *c =
+        content_with(strtoull(strstr(line, "chunk=") + strlen("chunk="), NULL, 16));
+    if (c && content_is_cold(c) && !site.has_rotted)
+        world_fail("a good disk is blamed: %s", line);
+}
+
 /* The site has spoilt no header, so no disk is to blame. */
 static void accept_if_blamed(const char *problem)
 {

@@ -19,4 +19,7 @@ void verdict_space_returns(void);
 /* True if this answer of `cairn damage ls` names the inode. */
 bool is_damaged(const json_t *damage, uint64_t inode);
 
+/* For daemon.c: a leader has logged this line with "target.lacked". */
+void verdict_on_blame(const char *line);
+
 #endif

@@ -2,6 +2,7 @@
 #include "tests/sim/cluster/watch.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 
 #include "common/base/map.h"
 #include "common/base/xalloc.h"
@@ -46,6 +47,30 @@ bool watch_knows(const struct drive *drive)
         if (watch_drive_of(&watch.table.targets[i]) == drive)
             return true;
     return false;
+}
+
+static bool is_drive_of(const struct drive *drive, uint32_t target)
+{
+    return watch_drive_of(shard_table_target(&watch.table, target)) == drive;
+}
+
+const struct shard *watch_shard_of(const char *path, unsigned *ret_copies)
+{
+    const char *below = strstr(path, "/cairn/");
+    char *rest = NULL;
+    *ret_copies = below ? (unsigned)strtoul(below + strlen("/cairn/"), &rest, 10) : 0;
+    if (*ret_copies == 0 || *rest != '-')
+        return NULL;
+    return shard_table_shard(&watch.table, *ret_copies, (uint32_t)strtoul(rest + 1, NULL, 16));
+}
+
+bool watch_is_being_filled(const struct shard *s, unsigned copies, const struct drive *drive)
+{
+    for (const struct slot *slot = s->slot; slot < s->slot + copies; slot++)
+        if (slot->state == SLOT_SYNCING && is_drive_of(drive, slot->target))
+            return true;
+    return s->move.incoming != 0 && s->move.state == SLOT_SYNCING &&
+           is_drive_of(drive, s->move.incoming);
 }
 
 static bool has_copy_outside(const struct shard *s, unsigned copies, const struct machine *server,

@@ -64,6 +64,8 @@ static enum count reason_for_error(const struct step *step, int status)
 
 void step_judge(struct step *step, const struct call *call)
 {
+    if (call->status == -ERR_QUOTA)
+        count(EVENT_quota_reached);
     excuse(reason_for_error(step, call->status), "%s %s on %s fails with %s", mount_call_name(call),
            call->name ? call->name : "", step->client->host->name, err_name(call->status));
 }
@@ -130,7 +132,7 @@ void era_begin(void)
     for (const struct workload *const *w = workloads; *w; w++) {
         bool is_needed = era.shelf_count == 0 && *w == &workload_images && !getenv("ONLY") &&
                          !is_listed("OFF", (*w)->name);
-        if (rows_draw_is_on((*w)->name) || is_needed)
+        if (rows_draw_is_on((*w)->name, 2) || is_needed)
             era.shelves[era.shelf_count++] =
                 (struct shelf){.workload = *w, .inode = make_old_directory(era.inode, (*w)->name)};
     }

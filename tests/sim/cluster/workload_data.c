@@ -232,13 +232,16 @@ static void step_scratch(struct shelf *shelf)
 
 const struct workload workload_scratch = {"scratch", 1, 5 * SECOND, step_scratch, NULL};
 
-/* ---- copies: `cairn cp` puts small files, and syncs them ---- */
+/* ---- copies: `cairn cp` puts small files, and syncs them. Most are an archive, and grow old ----
+ */
 
 static void step_copies(struct shelf *shelf)
 {
     struct slot *slot = take_slot(shelf, SLOTS);
     struct step step = step_begin();
-    if (content_of(slot->file) && !read_file(&step, shelf->inode, slot->file, NULL)) {
+    bool is_archive = slot - (struct slot *)shelf->state >= SLOTS / 4;
+    if (content_of(slot->file) &&
+        (!read_file(&step, shelf->inode, slot->file, NULL) || is_archive)) {
         slot->is_taken = false;
         return;
     }
@@ -260,7 +263,7 @@ static void step_copies(struct shelf *shelf)
     slot->is_taken = false;
 }
 
-const struct workload workload_copies = {"copies", 1, 30 * SECOND, step_copies, NULL};
+const struct workload workload_copies = {"copies", 1, 8 * SECOND, step_copies, NULL};
 
 /* ---- readers: they read the files of the others while those change ---- */
 

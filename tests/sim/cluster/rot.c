@@ -1,0 +1,178 @@
+#include "config.h"
+#include "tests/sim/cluster/rot.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "common/base/chunk.h"
+#include "tests/sim/cluster/model.h"
+#include "tests/sim/cluster/operator.h"
+#include "tests/sim/cluster/rows.h"
+#include "tests/sim/cluster/watch.h"
+#include "tests/world/files.h"
+
+#define INTENT_US (2 * MINUTE) /* so long after a write, rot may pass for its torn block */
+enum { AWAY_S_MAX = 60 };
+enum { CHUNK_HEADER_BYTES = 4096, CHUNK_SECTOR_BYTES = 512, ROT_BYTES_MAX = 2 << 20 };
+
+struct victim {
+    struct host *host;
+    char path[TEXT_SIZE];
+    unsigned seen;
+    uint64_t at; /* the byte that has rotted */
+    uint8_t bad; /* its value now */
+};
+
+/* A path is /mnt/dN/cairn/COPIES-SHARD/CHUNK. */
+static void consider(void *arg, const char *path)
+{
+    struct victim *v = arg;
+    const char *below = strstr(path, "/cairn/") + strlen("/cairn/");
+    int64_t size = files_size(v->host, path);
+    if (below[0] >= '2' && below[0] <= '5' && size > CHUNK_HEADER_BYTES && size < ROT_BYTES_MAX &&
+        !files_is_dirty(v->host, path) && world_one_in(++v->seen))
+        (void)snprintf(v->path, sizeof v->path, "%s", path);
+}
+
+/* Only of a file that is cold since some minutes. */
+static void consider_cold(void *arg, const char *path)
+{
+    const struct content *c = content_with(strtoull(strrchr(path, '/') + 1, NULL, 16));
+    if (c && content_is_cold(c) && c->changes->deed.begun_us + INTENT_US < world_now_us())
+        consider(arg, path);
+}
+
+/* True if each target of the chunk's shard is in sync, and has this block on its disk. */
+static bool has_equal_copies(const struct victim *v, uint64_t block_at)
+{
+    uint8_t own[BLOCK_SIZE] = {0};
+    const char *below = strstr(v->path, "/cairn/");
+    char path[TEXT_SIZE];
+    unsigned copies, own_count = 0;
+    const struct shard *s = watch_shard_of(v->path, &copies);
+    (void)files_read(v->host, v->path, block_at, own, sizeof own);
+    for (unsigned i = 0; s && s->move.incoming == 0 && i < copies; i++) {
+        uint8_t its[BLOCK_SIZE] = {0};
+        const struct drive *d = watch_drive_of(shard_table_target(&watch.table, s->slot[i].target));
+        if (!d || s->slot[i].state != SLOT_INSYNC)
+            return false;
+        (void)snprintf(path, sizeof path, "/mnt/d%u%s", d->number, below);
+        if (files_read(d->machine->host, path, block_at, its, sizeof its) == 0 ||
+            files_is_dirty(d->machine->host, path) || memcmp(own, its, sizeof own) != 0)
+            return false;
+        own_count += d->machine->host == v->host && strcmp(path, v->path) == 0;
+    }
+    return own_count == 1;
+}
+
+/* Flips a bit in one of the chunks that `choose` considers. Often that is in the last block. */
+static bool flip_any(struct victim *v, files_fn *choose, bool hits_header)
+{
+    files_walk(v->host, "/mnt", choose, v);
+    if (v->seen == 0)
+        return false;
+    uint64_t size = (uint64_t)files_size(v->host, v->path);
+    v->at = world_one_in(2) ? size - 1 - world_below(size - CHUNK_HEADER_BYTES) % BLOCK_SIZE
+                            : world_between(CHUNK_HEADER_BYTES, size - 1);
+    if (hits_header)
+        v->at = world_below(CHUNK_SECTOR_BYTES);
+    if (!has_equal_copies(v, v->at - v->at % BLOCK_SIZE) ||
+        !files_flip(v->host, v->path, v->at, (uint8_t)(1u << world_below(8))))
+        return false;
+    world_note("flips byte %llu of %s on %s", (unsigned long long)v->at, v->path, v->host->name);
+    site.has_rotted = true;
+    site.has_lost_headers |= hits_header;
+    (void)files_read(v->host, v->path, v->at, &v->bad, 1);
+    return true;
+}
+
+/* Returns when the byte is right again, or its file is gone. */
+static bool await_repair(const struct victim *v)
+{
+    uint8_t found;
+    rows_hold();
+    for (unsigned tries = 0; files_read(v->host, v->path, v->at, &found, 1) == 1 &&
+                             found == v->bad && (rows_are_storming() || tries++ < 2);) {
+        (void)attempt(GOOD | EXITS(EXIT_NOT_FOUND), "scrub %s", v->host->name);
+        world_sleep_us(20 * SECOND);
+    }
+    return true;
+}
+
+bool rot(void)
+{
+    struct victim v = {.host = any_server()->host};
+    return flip_any(&v, consider, false) && await_repair(&v);
+}
+
+static unsigned drive_number_of(const struct victim *v)
+{
+    return (unsigned)strtoul(v->path + strlen("/mnt/d"), NULL, 10);
+}
+
+/* True while the victim's disk has a slot of its shard. */
+static bool is_member(const struct victim *v)
+{
+    unsigned copies;
+    const struct shard *s = watch_shard_of(v->path, &copies);
+    for (unsigned i = 0; s && i < copies; i++) {
+        const struct drive *d = watch_drive_of(shard_table_target(&watch.table, s->slot[i].target));
+        if (d && d->machine->host == v->host && d->number == drive_number_of(v))
+            return true;
+    }
+    return false;
+}
+
+bool rot_alone(void)
+{
+    struct victim v = {.host = any_server()->host};
+    struct daemon *away[COPIES_MAX];
+    unsigned copies, count = 0;
+    if (!flip_any(&v, consider_cold, world_one_in(2)))
+        return false;
+    const struct shard *s = watch_shard_of(v.path, &copies);
+    for (unsigned i = 0; i < copies; i++) {
+        struct machine *m =
+            watch_drive_of(shard_table_target(&watch.table, s->slot[i].target))->machine;
+        if (m->host != v.host)
+            away[count++] = &m->daemons[CHUNKSERVER];
+    }
+    for (unsigned i = 0; i < count; i++) {
+        away[i]->kills++;
+        daemon_settle(away[i]);
+    }
+    world_sleep_us(15 * SECOND);
+    (void)CAIRN("scrub %s", v.host->name);
+    world_sleep_us(15 * SECOND);
+    (void)attempt(GOOD | EXITS(EXIT_REFUSED), "target drain %s.%u --yes --accept-degraded",
+                  v.host->name, drive_number_of(&v));
+    for (unsigned i = 0; i < count; i++)
+        (void)attempt(GOOD | EXITS(EXIT_REFUSED), "server drain %s --yes --accept-degraded",
+                      away[i]->machine->host->name);
+    for (unsigned n = 0; n < AWAY_S_MAX && is_member(&v); n++)
+        world_sleep_us(SECOND);
+    for (unsigned i = 0; i < count; i++) {
+        away[i]->kills--;
+        daemon_settle(away[i]);
+    }
+    rows_hold();
+    activate_server(v.host->name);
+    for (unsigned i = 0; i < count; i++)
+        activate_server(away[i]->machine->host->name);
+    return await_repair(&v);
+}
+
+static void rot_header(void *host, const char *path)
+{
+    struct victim v = {.host = host};
+    consider(&v, path);
+    if (v.seen > 0 && has_equal_copies(&v, 0))
+        site.has_rotted |= files_flip(host, path, world_below(CHUNK_SECTOR_BYTES), 1);
+}
+
+void rot_headers(void)
+{
+    world_note("headers rot");
+    for (unsigned i = 0; i < site.server_count; i++)
+        files_walk(site.servers[i]->host, "/mnt", rot_header, site.servers[i]->host);
+}

@@ -1,0 +1,15 @@
+/* Bits that flip in the files of chunks. Another disk always has a good copy. */
+#ifndef CAIRN_TESTS_SIM_CLUSTER_ROT_H
+#define CAIRN_TESTS_SIM_CLUSTER_ROT_H
+
+#include <stdbool.h>
+
+/* A row of the faults: one block rots. Returns when it is repaired. */
+bool rot(void);
+/* A row of the faults. The servers of the other copies are away, so a block or a whole chunk is
+ * lost until they return (D31, D34). Meanwhile the operator drains them, and the disk that rots. */
+bool rot_alone(void);
+/* Spoils the header of one copy of each chunk whose other copies are good. */
+void rot_headers(void);
+
+#endif
