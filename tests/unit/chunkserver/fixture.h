@@ -23,7 +23,7 @@ struct leader {
     bool table_mute;           /* questions about the table are not answered */
     uint64_t past_incarnation; /* these and older ones know a newer state; 0 = nobody */
     bool mute;                 /* heartbeats are not answered */
-    bool holds_deletes;
+    bool holds_deletes, frees_space;
     uint16_t level;
     struct rpc_request *muted[256];
     unsigned muted_count;

@@ -71,7 +71,8 @@ static void on_heartbeat(struct leader *l, struct rpc_request *q)
                                 .table_version = l->table.version,
                                 .index_term = l->term,
                                 .level = l->level,
-                                .holds_deletes = l->holds_deletes};
+                                .holds_deletes = l->holds_deletes,
+                                .frees_space = l->frees_space};
     CHECK(decode_heartbeat(q->body, &m) == 0);
     l->heartbeats++;
     if (m.index_seen < l->allowlist_index || m.index_seen == 0) {

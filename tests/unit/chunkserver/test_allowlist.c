@@ -2,6 +2,7 @@
 #include <stdlib.h>
 
 #include "chunkserver/target/private.h"
+#include "common/ring/ring.h"
 #include "tests/unit/chunkserver/suites.h"
 #include "common/base/banned.h"
 
@@ -93,7 +94,20 @@ static void nobody_waits_without_a_leader(void)
     leader_unmute();
 }
 
+/* S28: a chunk in another shard than its own could force a member out of its chain. */
+static void a_chunk_goes_only_to_its_shard(void)
+{
+    uint32_t own = ring_shard_of_chunk(id.inode, id.index, SHARDS);
+    cluster_start(1, 1);
+    f.servers[0]->config.takes_any_shard = false;
+    CU_ASSERT_EQUAL(
+        client_write(0, &id, (own + 1) % SHARDS, 0, page, sizeof page, CHUNK_WRITE_CREATE),
+        -ERR_INVALID);
+    CU_ASSERT_EQUAL(client_write(0, &id, own, 0, page, sizeof page, CHUNK_WRITE_CREATE), 0);
+}
+
 CU_TestInfo allowlist_tests[] = {
+    {"a_chunk_goes_only_to_its_shard", a_chunk_goes_only_to_its_shard},
     {"new_sessions_are_served_at_once", new_sessions_are_served_at_once},
     {"unknown_sessions_wait_for_nothing", unknown_sessions_wait_for_nothing},
     {"ended_sessions_are_refused", ended_sessions_are_refused},

@@ -361,6 +361,9 @@ static void full_disk_takes_overwrites(void)
     CU_ASSERT_EQUAL(client_write(head, &id, SHARD, end - 1, data, 2, 0), -ERR_NO_SPACE);
     CU_ASSERT_EQUAL(client_write(head, &absent, SHARD, 0, data, 10, CHUNK_WRITE_CREATE),
                     -ERR_NO_SPACE);
+    f.leader.frees_space = true; /* T9: the trash gives way, so the client must try again */
+    run_ms(3000);
+    CU_ASSERT_EQUAL(client_write(head, &absent, SHARD, 0, data, 10, CHUNK_WRITE_CREATE), -ERR_BUSY);
     CU_ASSERT_EQUAL(f.leader.table.version, version);
     CU_ASSERT_TRUE(copies_equal(0, 1, &id) && copies_equal(0, 1, &large));
     fault_mend();

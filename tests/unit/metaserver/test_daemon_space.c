@@ -3,6 +3,8 @@
 
 #include "tests/unit/metaserver/daemon_fixture.h"
 
+enum { INODES = 1 << 30 };
+
 static struct client_session one;
 
 /* Starts all daemons again with a reserve of so many times what is free. */
@@ -99,14 +101,15 @@ static void refuses_what_grows(void)
 }
 
 /* Whether clients are told so within ten seconds, while a chunkserver is there with a disk of this
- * size. */
-static bool becomes_ample(bool wanted, uint32_t target, uint64_t bytes_total)
+ * size, and so many free inodes. */
+static bool becomes_ample(bool wanted, uint32_t target, uint64_t bytes_total, uint64_t inodes_free)
 {
     struct msg_session_alive_r r = {.is_ample = !wanted};
     for (uint64_t end = loop_now_ms() + 10000; loop_now_ms() < end; pause_ms(100)) {
         struct bytes body = {0};
         ENCODE(heartbeat, &body, .target = target, .incarnation = 1,
-               .figures = {.bytes_total = bytes_total});
+               .figures = {
+                   .bytes_total = bytes_total, .inodes_total = INODES, .inodes_free = inodes_free});
         (void)ask_as_chunkserver(MSG_heartbeat, &body);
         ENCODE(session_alive, &body, .session = one.id);
         struct answer *a = ask(MSG_session_alive, &body);
@@ -147,14 +150,16 @@ static void ample(void)
     CU_ASSERT_TRUE_FATAL(a->status == 0 && DECODE(target_register_r, a, &t) == 0);
     CU_ASSERT_EQUAL_FATAL(status_get(&now), 0);
     uint64_t enough = (1ull << 30) + now.session_count * (16ull << 20);
-    CU_ASSERT_TRUE(becomes_ample(true, t.target, enough));
+    CU_ASSERT_TRUE(becomes_ample(true, t.target, enough, INODES));
+    CU_ASSERT_TRUE(becomes_ample(false, t.target, enough, 100)); /* D21 */
+    CU_ASSERT_TRUE(becomes_ample(true, t.target, enough, INODES));
     session_begin(&more);
-    CU_ASSERT_TRUE(becomes_ample(false, t.target, enough));
+    CU_ASSERT_TRUE(becomes_ample(false, t.target, enough, INODES));
     ENCODE(session_close, &body, .session = more.id);
     CU_ASSERT_EQUAL(ask(MSG_session_close, &body)->status, 0);
-    CU_ASSERT_TRUE(becomes_ample(true, t.target, enough));
+    CU_ASSERT_TRUE(becomes_ample(true, t.target, enough, INODES));
     restart_followers();
-    CU_ASSERT_TRUE(becomes_ample(false, t.target, enough));
+    CU_ASSERT_TRUE(becomes_ample(false, t.target, enough, INODES));
 }
 
 CU_TestInfo daemon_space_tests[] = {

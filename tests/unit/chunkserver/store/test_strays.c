@@ -162,7 +162,25 @@ static void a_chunk_is_in_one_shard(void)
     CU_ASSERT_EQUAL(check_faults(true), 0);
 }
 
+/* S29: either chunk may be the file's, so the first one stays. A resync would retry -ERR_BUSY for
+ * ever. */
+static void one_id_in_two_tables(void)
+{
+    struct store_write w = {.id = id_of(1),
+                            .shard = SHARD,
+                            .copies = COPIES + 1,
+                            .flags = STORE_WRITE_CREATE,
+                            .version = {1, 2},
+                            .data = slice_of(new_bytes, SIZE)};
+    fill(old_bytes, SIZE, 1);
+    fill(new_bytes, SIZE, 2);
+    CU_ASSERT_EQUAL(put(1, 0, old_bytes, SIZE, 1), 0);
+    CU_ASSERT_EQUAL(store_write(f.store, &w, NULL), -ERR_STALE_HANDLE);
+    CU_ASSERT_TRUE(reads_as(1, old_bytes));
+}
+
 #define TESTS(T)                         \
+    T(one_id_in_two_tables)              \
     T(an_index_that_is_gone_is_rebuilt)  \
     T(a_file_put_back_is_not_read)       \
     T(an_unknown_file_is_put_away)       \

@@ -260,8 +260,7 @@ static void times_are_no_wall_clock(void)
     T(a_post_wakes_a_sleeping_loop)   \
     T(several_loops_work)             \
     T(hooks_run_once_at_the_end)      \
-    T(signals_come_to_the_loop)       \
-    T(times_are_no_wall_clock)
+    T(signals_come_to_the_loop)
 static CU_TestInfo tests[] = {
 #define T(name) {#name, name},
     TESTS(T)
@@ -269,3 +268,9 @@ static CU_TestInfo tests[] = {
         CU_TEST_INFO_NULL};
 extern CU_SuiteInfo suite_loop;
 CU_SuiteInfo suite_loop = {"net/loop", NULL, NULL, fixture_setup, fixture_teardown, tests};
+
+/* In the world, too, the two clocks are years apart. */
+static CU_TestInfo clock_tests[] = {{"times_are_no_wall_clock", times_are_no_wall_clock},
+                                    CU_TEST_INFO_NULL};
+extern CU_SuiteInfo suite_clock;
+CU_SuiteInfo suite_clock = {"net/clock", NULL, NULL, fixture_setup, fixture_teardown, clock_tests};

@@ -279,7 +279,30 @@ static void a_restore_leaves_none(void)
     machine_stop(&m);
 }
 
-CU_TestInfo leftover_tests[] = {{"a_removal_takes_steps", a_removal_takes_steps},
+static bool is_unclean(uint64_t inode)
+{
+    struct msg_meta_open_r r = {.is_unclean = 0};
+    CU_ASSERT_EQUAL(ASK(&m, meta_open, ROOT(&m), inode, OPEN_READ), 0);
+    CU_ASSERT_EQUAL(decode_meta_open_r(bytes_slice(&m.out), &r), 0);
+    return r.is_unclean;
+}
+
+/* D9: a killed writer may have left bytes behind the end. The next writer must hear of that. */
+static void a_lost_session_may_leave_bytes(void)
+{
+    begin(&m, LEVEL_LEFTOVERS);
+    uint64_t file = make_file("f", 1), other = fs_sessions_end(m.fs);
+    CU_ASSERT_EQUAL(APPLY(&m, session_open, .client = {{9}}), 0);
+    CU_ASSERT_FALSE(is_unclean(file));
+    CU_ASSERT_EQUAL(APPLY(&m, session_expire, other), 0);
+    CU_ASSERT_TRUE(is_unclean(file));
+    CU_ASSERT_EQUAL(commit(&m, file, 1, 1, 1, 1), 0);
+    CU_ASSERT_FALSE(is_unclean(file));
+    machine_stop(&m);
+}
+
+CU_TestInfo leftover_tests[] = {{"a_lost_session_may_leave_bytes", a_lost_session_may_leave_bytes},
+                                {"a_removal_takes_steps", a_removal_takes_steps},
                                 {"a_truncate_shows_at_once", a_truncate_shows_at_once},
                                 {"a_forged_file_does_not_move", a_forged_file_does_not_move},
                                 {"a_commit_moves_the_fence", a_commit_moves_the_fence},

@@ -252,7 +252,22 @@ static void orphans_count_while_they_are_open(void)
     end();
 }
 
+/* Q11: a mount that holds such a file has a stake, so a pause of the directory must ask it. */
+static void a_file_is_below_each_ancestor(void)
+{
+    uint64_t reads = 0;
+    begin();
+    uint64_t beside = machine_make(&m, ROOT, outer, "beside", S_IFDIR | 0755);
+    CU_ASSERT_TRUE(fs_counts_below(m.view, file, inner, &reads));
+    CU_ASSERT_TRUE(fs_counts_below(m.view, file, outer, &reads));
+    CU_ASSERT_TRUE(fs_counts_below(m.view, inner, inner, &reads));
+    CU_ASSERT_FALSE(fs_counts_below(m.view, file, beside, &reads));
+    CU_ASSERT_FALSE(fs_counts_below(m.view, outer, inner, &reads));
+    end();
+}
+
 CU_TestInfo quota_tests[] = {
+    {"a_file_is_below_each_ancestor", a_file_is_below_each_ancestor},
     {"orphans_count_while_they_are_open", orphans_count_while_they_are_open},
     {"sparse_files_do_not_wrap_the_sum", sparse_files_do_not_wrap_the_sum},
     {"restore_meets_quotas", restore_meets_quotas},
