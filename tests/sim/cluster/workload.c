@@ -130,9 +130,8 @@ void era_begin(void)
     (void)snprintf(era.name, sizeof era.name, "e%u", ++last_number);
     era.inode = make_old_directory(ROOT_INODE, era.name);
     for (const struct workload *const *w = workloads; *w; w++) {
-        bool is_needed = era.shelf_count == 0 && *w == &workload_images && !getenv("ONLY") &&
-                         !is_listed("OFF", (*w)->name);
-        if (rows_draw_is_on((*w)->name, 2) || is_needed)
+        unsigned one_in = *w == &workload_copies ? 1 : 2; /* each site has some old files */
+        if (rows_draw_is_on((*w)->name, one_in))
             era.shelves[era.shelf_count++] =
                 (struct shelf){.workload = *w, .inode = make_old_directory(era.inode, (*w)->name)};
     }
