@@ -172,9 +172,14 @@ static void pause_round(struct rpc_leader *leader)
                         prng_between(&leader->prng, (pause_ms + 1) / 2, pause_ms));
 }
 
+/* Goes on with the round where a hint has interrupted it. Else a wrong hint would hide all servers
+ * behind the one that gives it (B18). */
 static void ask_next(struct rpc_leader *leader, unsigned after)
 {
-    leader->next = (after + 1) % leader->server_count;
+    leader->next = (leader->hinter != 0 ? leader->hinter : after + 1) % leader->server_count;
+    if (leader->next == after)
+        leader->next = (after + 1) % leader->server_count;
+    leader->hinter = 0;
     if (++leader->asked >= leader->server_count)
         pause_round(leader);
     loop_defer_schedule(&leader->advance);
@@ -190,6 +195,8 @@ static bool follow_hint(struct rpc_leader *leader, unsigned from, const char *hi
     if (index < 0 || (unsigned)index == from)
         return false;
     leader->hints++;
+    if (leader->hinter == 0)
+        leader->hinter = from + 1;
     leader->next = (unsigned)index;
     loop_defer_schedule(&leader->advance);
     return true;
@@ -232,7 +239,7 @@ void leader_found(struct rpc_leader *leader, struct leader_server *server)
     if (leader->found || index_of(leader, server) < 0)
         return;
     leader->found = server;
-    leader->asked = leader->hints = leader->pauses = 0;
+    leader->asked = leader->hints = leader->hinter = leader->pauses = 0;
     leader->is_pausing = false;
     loop_timer_stop(&leader->pause_timer);
     server->problem[0] = '\0';

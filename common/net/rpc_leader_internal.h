@@ -47,6 +47,7 @@ struct rpc_leader {
     unsigned server_count;
     struct leader_server *found; /* the server that replies as the leader; NULL = none */
     unsigned next;               /* the server to ask while no leader is known */
+    unsigned hinter;             /* 1 + the server whose hint has interrupted the round; 0 = none */
     unsigned asked, hints;       /* servers asked, hints followed since the last pause */
     unsigned pauses;             /* since a leader was last known */
     bool is_pausing;

@@ -465,7 +465,24 @@ static void the_list_is_learnt(void)
     (void)unlink(file);
 }
 
+/* B18: a removed leader names the first member for ever, also a dead one. */
+static void a_wrong_hint_hides_no_server(void)
+{
+    start_node(0, NODE_NO_HINT);
+    start_node(1, NODE_HINTS);
+    start_node(2, NODE_LEADER);
+    stop_node(0);
+    nodes[1].names = 0;
+    struct rpc_leader *leader = make_leader(3);
+    struct outcome o = {0};
+    ask(leader, MSG_ping + 0x7000, 3000, &o);
+    CU_ASSERT(wait_for(&o.count, 1) && o.good == 1);
+    CU_ASSERT_EQUAL(nodes[1].served, 1);
+    rpc_leader_destroy(leader);
+}
+
 #define TESTS(T)                       \
+    T(a_wrong_hint_hides_no_server)    \
     T(hints_are_followed)              \
     T(a_keep_alive_waits_for_no_call)  \
     T(repeats_are_told)                \
