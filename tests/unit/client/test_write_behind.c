@@ -523,7 +523,7 @@ static bool is_made_here(uint64_t dir, const char *name)
 
 static void tell_phase(uint64_t pause, enum pause_phase phase)
 {
-    fx.meta->pause = (struct pause_word){pause, phase};
+    fx.meta->pause = (struct pause_word){pause, (uint8_t)phase};
     for (unsigned i = 0; i < WAITS_MAX && fx.client->pause.heard.phase != phase; i++)
         fx_sleep_ms(1);
 }
