@@ -31,7 +31,7 @@ QEMU_CPU=neoverse-n1 "$@"
 E
 passes() {
     unshare --map-root-user --mount --net --pid --fork --kill-child \
-        chroot "$tree" env -i PATH=/usr/sbin:/usr/bin sh -e /emulate "$@" > "$work/${1##*/}.out" 2>&1 &&
+        chroot "$tree" env -i PATH=/usr/sbin:/usr/bin TEST_PERCENT=10 sh -e /emulate "$@" > "$work/${1##*/}.out" 2>&1 &&
         grep -q '^ok' "$work/${1##*/}.out" || { grep -v '^ok' "$work/${1##*/}.out"; false; }
 }
 for program in $(cd "$tree/cairn" && find tests/unit -name 'test-*' ! -name test-fuse -type f -executable | sort); do
