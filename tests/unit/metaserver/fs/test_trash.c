@@ -538,11 +538,15 @@ static uint64_t random_inode(struct prng *p)
 
 static void random_histories_keep_the_counts(void)
 {
+    enum {
+        ROWS = 200,
+        HISTORIES_MAX = 200
+    }; /* some histories put next to nothing into the trash */
     struct prng p;
     uint64_t seed = getenv("SEED") ? strtoull(getenv("SEED"), NULL, 10) : 1, rows = 0;
     printf("# trash seed=%llu\n", (unsigned long long)seed);
     prng_init(&p, seed);
-    for (unsigned history = 0; history < tap_scaled(20); history++) {
+    for (unsigned history = 0; history < HISTORIES_MAX && rows <= tap_scaled(ROWS); history++) {
         begin();
         for (unsigned step = 0; step < 500; step++) {
             if (prng_chance(&p, 700))
@@ -557,7 +561,7 @@ static void random_histories_keep_the_counts(void)
         CU_ASSERT(counts().trash_files == 0 && counts().trash_bytes == 0);
         end();
     }
-    CU_ASSERT(rows > tap_scaled(100));
+    CU_ASSERT(rows > tap_scaled(ROWS));
 }
 
 #define TESTS(T)                              \
