@@ -81,6 +81,6 @@ check-programs: all
 .PHONY: check-programs
 
 # The unit tests, on this build. ./check.sh runs more.
-CLEANFILES += check.log
+CLEANFILES += check.log check-record.json
 check-local: $(check_PROGRAMS)
 	CAIRN_BUILD=$(abs_builddir) $(srcdir)/check.sh unit
