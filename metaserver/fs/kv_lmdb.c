@@ -341,7 +341,7 @@ static int lmdb_read_renew(struct kv_view *view)
     step();
     do
         code = renew(v, stamp = v->store->stamp);
-    while (code == MDB_CORRUPTED && stamp != v->store->stamp);
+    while (code != 0 && stamp != v->store->stamp);
     step();
     return use_error_of(code == MDB_BAD_TXN ? MDB_CORRUPTED : code);
 }
