@@ -291,11 +291,6 @@ int process_wait(struct process *p, uint64_t limit_us)
     return p->status;
 }
 
-size_t process_heap_bytes(const struct process *p)
-{
-    return p->heap.bytes;
-}
-
 struct host *process_host(const struct process *p)
 {
     return p->host;

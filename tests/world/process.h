@@ -37,7 +37,6 @@ int process_wait(struct process *p, uint64_t limit_us);
 
 /* The last 512 KiB, or more, of what the process has printed. Borrowed until it prints again. */
 const char *process_output(const struct process *p);
-size_t process_heap_bytes(const struct process *p);
 unsigned process_descriptor_count(const struct process *p);
 /* The process of the calling thread; NULL in a thread of the test. */
 struct process *process_self(void);

@@ -59,18 +59,26 @@ static void on_restart(void *arg)
     daemon_settle(arg);
 }
 
+static enum count reason_to_exit(const struct daemon *d)
+{
+    if (d->program == MOUNT && site.has_gone_back &&
+        strstr(tail_of(d->process), "ERR_OTHER_HISTORY"))
+        return EXCUSE_session_of_the_past;
+    return d->machine->disk_trouble_us >= world_now_us() ? EXCUSE_daemon_exit : NO_DOUBT;
+}
+
 static void on_end(void *arg, int status)
 {
     struct daemon *d = arg;
     const struct machine *m = d->machine;
     bool is_exit = status < PROCESS_SIGNALED && status != PROCESS_LEAKED;
+    bool has_not_mounted = d->program == MOUNT && !mount_is_up(m); /* await_mounts judges that */
     bool is_asked_for = status == KILLED || (!d->is_wanted && status == 0) ||
                         (!d->is_wanted && status == PROCESS_SIGNALED + SIGTERM) ||
-                        (is_exit && (d->may_exit || d->program == MOUNT));
+                        (is_exit && (d->may_exit || has_not_mounted));
     if (!is_asked_for)
-        excuse(is_exit && m->disk_trouble_us >= world_now_us() ? EXCUSE_daemon_exit : NO_DOUBT,
-               "the %s of %s has ended with status %d: %s", argvs[d->program][0], m->host->name,
-               status, tail_of(d->process));
+        excuse(is_exit ? reason_to_exit(d) : NO_DOUBT, "the %s of %s has ended with status %d: %s",
+               argvs[d->program][0], m->host->name, status, tail_of(d->process));
     if (d->program == MOUNT)
         mount_on_end(d->machine);
     d->restart.fn = on_restart;

@@ -60,6 +60,7 @@ static void lose_metaservers(const struct machine *survivor, bool is_blackout)
         files_make_directory(server->host, "/var/lib/cairn");
         server->meta_id = 0;
     }
+    site.has_gone_back = true;
     mount_on_disaster();
     for (unsigned i = 0; is_blackout && i < site.server_count; i++)
         machine_return_power(site.servers[i]);

@@ -16,9 +16,9 @@
 
 /* Cairn notes each loss of a shard's page caches in its table, before it serves that shard again.
  * The oracle excuses nothing without that note, but for the known fault fsync_unnoted. */
-static bool has_met_power_cut(const struct deed *d)
+static bool has_met_power_cut(const struct deed *d, const struct content *c)
 {
-    return watch.forgot_us >= d->begun_us;
+    return watch_forgot_us(c->inode, c->is_wide ? 2 : 1) >= d->begun_us;
 }
 
 static bool has_lost_session(const struct deed *d, uint64_t at_us)
@@ -41,7 +41,7 @@ static enum count doubt_of(const struct deed *d, const struct content *c, const 
         return EXCUSE_lost_with_session;
     if (c && d->client && mount_dropped_us(d->client, c->inode) >= d->begun_us)
         return EXCUSE_dropped_write;
-    if (c && has_met_power_cut(d))
+    if (c && has_met_power_cut(d, c))
         return v->kind == VIEW_SNAPSHOT ? KNOWN_snapshot_unsynced : EXCUSE_lost_with_power;
     return NO_DOUBT;
 }
@@ -64,17 +64,17 @@ enum count content_doubt(const struct content *c, const struct view *v)
     return NO_DOUBT;
 }
 
-static bool may_be_torn(const struct change *change, const struct view *v)
+static bool may_be_torn(const struct content *c, const struct change *change, const struct view *v)
 {
     const struct deed *d = &change->deed;
-    return is_seen(d, v) && has_met_power_cut(d) &&
+    return is_seen(d, v) && has_met_power_cut(d, c) &&
            (d->synced_us >= v->from_us || d->waiver != NO_DOUBT);
 }
 
 bool content_may_have_lost_end(const struct content *c, const struct view *v)
 {
     EACH_CHANGE_BACKWARDS(change, c)
-        if (change->kind == DID_WRITE && may_be_torn(change, v))
+        if (change->kind == DID_WRITE && may_be_torn(c, change, v))
             return true;
     return false;
 }
@@ -184,9 +184,9 @@ static void sync_change(struct deed *d, const struct content *c, const struct ma
         return;
     if (!is_own(d, client) && doubt != NO_DOUBT && doubt != EXCUSE_lost_with_power)
         return;
-    if (has_met_power_cut(d) && !is_own(d, client))
+    if (has_met_power_cut(d, c) && !is_own(d, client))
         d->waiver = KNOWN_fsync_elsewhere;
-    else if (has_met_power_cut(d) && watch_moved_us(c->inode) >= d->begun_us)
+    else if (has_met_power_cut(d, c) && watch_moved_us(c->inode) >= d->begun_us)
         d->waiver = KNOWN_fsync_after_move;
     else if (watch.unnoted_us >= d->begun_us)
         d->waiver = KNOWN_fsync_unnoted;
@@ -295,7 +295,7 @@ enum duty content_duty(const struct content *c, const struct view *v, uint64_t o
     if (!certain_write(c, v, offset, &may_be_zero))
         return DUTY_NONE;
     EACH_CHANGE_BACKWARDS(change, c)
-        if (may_be_zero && may_be_torn(change, v) && change->from / BLOCK_SIZE <= block &&
+        if (may_be_zero && may_be_torn(c, change, v) && change->from / BLOCK_SIZE <= block &&
             (change->to - 1) / BLOCK_SIZE >= block)
             return DUTY_TORN_ZERO;
     return DUTY_READABLE;

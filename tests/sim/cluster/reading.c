@@ -60,11 +60,6 @@ int read_content(struct step *step, struct handle handle, const struct content *
 
 /* ---- a file with a lost end ---- */
 
-static bool is_loss(int status)
-{
-    return status == -ERR_LOST_CHUNK || status == -ERR_CORRUPT || status == -ERR_IO;
-}
-
 /* The end of the run of bytes from `offset` on that have a duty, or have none. */
 static uint64_t run_end(const struct content *c, const struct view *v, uint64_t offset,
                         uint64_t limit)

@@ -166,8 +166,9 @@ static void rot_header(void *host, const char *path)
 {
     struct victim v = {.host = host};
     consider(&v, path);
-    if (v.seen > 0 && has_equal_copies(&v, 0))
-        site.has_rotted |= files_flip(host, path, world_below(CHUNK_SECTOR_BYTES), 1);
+    if (v.seen > 0 && has_equal_copies(&v, 0) &&
+        files_flip(host, path, world_below(CHUNK_SECTOR_BYTES), 1))
+        site.has_rotted = site.has_lost_headers = true;
 }
 
 void rot_headers(void)

@@ -88,7 +88,7 @@ void verdict_on_blame(const char *line)
 {
     const struct content *c =
         content_with(strtoull(strstr(line, "chunk=") + strlen("chunk="), NULL, 16));
-    if (c && content_is_cold(c) && !site.has_rotted)
+    if (c && content_is_cold(c) && !site.has_lost_headers)
         world_fail("a good disk is blamed: %s", line);
 }
 
@@ -212,7 +212,7 @@ static void judge_damage(void)
         bool is_snapped = json_is_true(json_object_get(entry, "in_snapshot"));
         const struct content *c = content_with(number_of(entry, "inode") & LIVE_INODE_BITS);
         struct view v = {VIEW_LIVE, is_snapped ? 0 : world_now_us(), NEVER};
-        bool is_known = c && content_may_have_lost_end(c, &v) &&
+        bool is_known = c && !content_is_cold(c) && content_may_have_lost_end(c, &v) &&
                         !json_is_true(json_object_get(entry, "copies_differ"));
         excuse(!is_known    ? NO_DOUBT
                : is_snapped ? KNOWN_snapshot_unsynced
@@ -227,7 +227,7 @@ static void judge_damage(void)
 /* ---- the metadata ---- */
 
 struct sums {
-    uint64_t bytes, files, directories;
+    uint64_t bytes, directories;
     uint64_t *to_list;
 };
 

@@ -14,11 +14,34 @@
 
 struct watch watch;
 static struct map lost_sessions, moved_files;
+static uint64_t forgot_us[SHARD_COUNT_MAX];   /* by shard, of all tables */
 static uint64_t changed_us[TARGET_COUNT_MAX]; /* by target id */
 
 bool watch_is_session_lost(uint64_t session)
 {
     return map_get(&lost_sessions, session) != NULL;
+}
+
+uint64_t watch_forgot_us(uint64_t inode, unsigned chunk_count)
+{
+    uint64_t last_us = 0;
+    for (uint32_t index = 0; index < chunk_count; index++) {
+        uint64_t at_us = forgot_us[ring_shard_of_chunk(inode, index, watch.table.shard_count)];
+        last_us = at_us > last_us ? at_us : last_us;
+    }
+    return last_us;
+}
+
+static void forget_in_all_shards(void)
+{
+    for (uint32_t i = 0; i < watch.table.shard_count; i++)
+        forgot_us[i] = watch.forgot_us = world_now_us();
+}
+
+void watch_on_unnoted_failure(void)
+{
+    watch.unnoted_us = world_now_us();
+    forget_in_all_shards();
 }
 
 uint64_t watch_moved_us(uint64_t inode)
@@ -161,10 +184,11 @@ static void judge_nearness(const struct shard_table *t, unsigned copies, uint32_
 
 /* ---- changes of the table ---- */
 
-static void see_shard(const struct shard *before, const struct shard *s, unsigned copies)
+static void see_shard(uint32_t number, const struct shard *before, const struct shard *s,
+                      unsigned copies)
 {
     if (s->forgot_epoch > before->forgot_epoch) {
-        watch.forgot_us = world_now_us();
+        forgot_us[number] = watch.forgot_us = world_now_us();
         count(EVENT_cache_forgotten);
     }
     if (before->move.incoming == 0 && s->move.incoming != 0)
@@ -195,7 +219,7 @@ static void see_table(const struct shard_table *t, bool follows)
             const struct shard *before = shard_table_shard(&watch.table, copies, i);
             judge_nearness(t, copies, i, before, &t->shards[copies][i]);
             if (before)
-                see_shard(before, &t->shards[copies][i], copies);
+                see_shard(i, before, &t->shards[copies][i], copies);
         }
     count(EVENT_table_checked);
     shard_table_release(&watch.table);
@@ -238,7 +262,7 @@ void probe_applied(uint64_t index, const struct fs_command *command, const struc
     watch.index = index;
     see_command(command, result);
     if (is_restored)
-        watch.forgot_us = world_now_us();
+        forget_in_all_shards();
     if (is_restored || table->version != watch.table.version)
         see_table(table, !is_restored);
 }

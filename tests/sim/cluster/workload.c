@@ -44,6 +44,11 @@ static bool is_definite(int status)
     return false;
 }
 
+bool is_loss(int status)
+{
+    return status == -ERR_LOST_CHUNK || status == -ERR_CORRUPT || status == -ERR_IO;
+}
+
 static enum count reason_for_error(const struct step *step, int status)
 {
     struct view now = {VIEW_LIVE, world_now_us(), NEVER};
@@ -52,7 +57,7 @@ static enum count reason_for_error(const struct step *step, int status)
                                                                   : NO_DOUBT;
     if (!step->is_calm)
         return EXCUSE_failed_call;
-    if (step->content && content_may_have_lost_end(step->content, &now))
+    if (step->content && is_loss(status) && content_may_have_lost_end(step->content, &now))
         return KNOWN_lost_end;
     /* A mount reports a power cut to the next fsync, although the write may have been flushed. */
     if (step->content && status == -ERR_FORGOTTEN && step->content->count > 0 &&

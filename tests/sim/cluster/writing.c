@@ -221,7 +221,8 @@ bool writer_clone(struct writer *w, struct handle source, const struct content *
 
 /* ---- names ---- */
 
-/* It also reports the losses of other files, and those of long ago. */
+/* It also reports the losses of other files, and those of long ago. But it reports each only once.
+ */
 bool file_commit(struct step *step, struct shelf *shelf, struct file *f)
 {
     uint64_t begun_us = world_now_us();
@@ -229,6 +230,8 @@ bool file_commit(struct step *step, struct shelf *shelf, struct file *f)
     if (mount_call(step->client, sync) != 0) {
         excuse(step->is_calm ? EXCUSE_old_error : EXCUSE_failed_call, "a sync fails with %s",
                err_name(sync->status));
+        if (step->is_calm && mount_call(step->client, sync) != 0)
+            world_fail("a sync keeps failing with %s", err_name(sync->status));
         return false;
     }
     file_committed(f, step->client, begun_us);
@@ -281,6 +284,7 @@ static enum count reason_to_be_gone(uint64_t removed_us)
 void file_restore(struct shelf *shelf, struct file *f)
 {
     uint64_t removed_us = f->naming->deed.begun_us;
+    bool was_calm = site.is_calm;
     struct naming *naming = file_rename(f, NULL, f->naming->before->content);
     struct outcome o = run_on(site.admin, 3 * MINUTE, "cairn trash restore cairn:/%s/%s/%s",
                               era.name, shelf->workload->name, f->name);
@@ -290,5 +294,6 @@ void file_restore(struct shelf *shelf, struct file *f)
     else if (o.status == EXIT_NOT_FOUND || o.status == EXIT_NOTHING || strstr(o.text, "given way"))
         excuse(reason_to_be_gone(removed_us), "%s is not in the trash: %s", f->name, o.text);
     else
-        excuse(EXCUSE_failed_command, "%s cannot be restored: %s", f->name, o.text);
+        excuse(was_calm || o.status == EXIT_USAGE ? NO_DOUBT : EXCUSE_failed_command,
+               "%s cannot be restored: %s", f->name, o.text);
 }
