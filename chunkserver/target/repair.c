@@ -17,7 +17,7 @@
 enum {
     SCAN_SIZE = 1 << 20,
     SUSPECTS_MAX = 64, /* REPAIR_SUSPECT repairs at a time; no single block starts beyond */
-    CRC_LOST = -1,     /* what store_crcs gives for a CRC that is itself lost */
+    CRC_LOST = -1,     /* what the store gives for a CRC that is itself lost */
 };
 
 /* RESOLVE and RANGE are the core's CHAIN_WORK_STORE_RESOLVE and CHAIN_WORK_STORE_REPAIR. SUSPECT is
