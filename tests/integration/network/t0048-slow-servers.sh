@@ -43,7 +43,9 @@ check "slow witness: nobody else is aside" test "$(aside)" = "c2 "
 
 rig_up
 load "two slow servers" 600
-rate c2 1mbit; rate c4 1mbit
+# On a busy machine tc takes long. A late call would start a probe while only one server is slow.
+signal_load() { pkill "-$1" -f "longest_call.py $M "; }
+signal_load STOP; rate c2 1mbit; rate c4 1mbit; signal_load CONT
 both() { told "target.slow.* name=c2 " && told "target.slow.* name=c4 "; }
 check "two slow servers: both are named" wait_for 60 both
 check "two slow servers: a larger file is written" dd if=/dev/zero of="$M/large" bs=64K count=4 conv=fsync
