@@ -343,7 +343,7 @@ static bool disk_fills(void)
 }
 
 /* All metaservers have the same program that fills their disks, so no hand-over helps. It strikes
- * while a mount has changes to send. */
+ * in the middle of some work on a disk. */
 static bool system_disks_fill(void)
 {
     struct drive *drives[SERVERS_MAX];
