@@ -250,6 +250,14 @@ static void keep_received(struct tls_stream *s)
     s->in = slice_of(NULL, 0);
 }
 
+/* An old error of another connection would end this one (S4). OpenSSL 3 clears an empty queue
+ * slowly, so look first. */
+static void forget_errors(void)
+{
+    if (ERR_peek_error() != 0)
+        ERR_clear_error();
+}
+
 /* Until both ends have said hello, one record at a time: what is behind it may be in clear. */
 static size_t decrypt(struct tls_stream *s, struct places *p, int *ret_error)
 {
@@ -258,7 +266,7 @@ static size_t decrypt(struct tls_stream *s, struct places *p, int *ret_error)
     while (p->room > 0 && (s->is_settled || total == 0)) {
         struct iovec to = place_now(p);
         size_t got = 0;
-        ERR_clear_error(); /* an old error of another connection would end this one (S4) */
+        forget_errors();
         if (SSL_read_ex(s->ssl, to.iov_base, to.iov_len, &got) != 1) {
             *ret_error = SSL_get_error(s->ssl, 0);
             break;
@@ -345,7 +353,7 @@ static void count_record(struct tls_stream *s)
 static bool encrypt(struct tls_stream *s, const void *data, size_t size)
 {
     size_t written = 0;
-    ERR_clear_error();
+    forget_errors();
     if (SSL_write_ex(s->ssl, data, size, &written) != 1)
         return false;
     CHECK(written == size);
@@ -429,7 +437,7 @@ static bool shake_hands(struct transport *t, ssize_t *ret_result)
     struct tls_stream *s = t->state;
     if (is_ready(s))
         return true;
-    ERR_clear_error();
+    forget_errors();
     int done = SSL_do_handshake(s->ssl);
     bool waits = done != 1 && SSL_get_error(s->ssl, done) == SSL_ERROR_WANT_READ;
     send_answer(t);
