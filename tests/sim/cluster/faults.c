@@ -229,22 +229,34 @@ static bool cut_in_call(void)
     return drive && return_power(cut_power(drive->machine, world_one_in(2) ? 100 : 0));
 }
 
-static bool begins_a_copy(const struct drive *drive, const struct disk_call *call)
+static bool flushes_an_old_copy(const struct drive *drive, const struct disk_call *call)
 {
     unsigned copies;
     const struct shard *s = watch_shard_of(call->path, &copies);
-    return call->kind == DISK_WRITE && call->offset == 0 && s &&
-           watch_is_being_filled(s, copies, drive);
+    return call->kind == DISK_FLUSH && s && watch_is_being_filled(s, copies, drive) &&
+           is_old_chunk(call->path);
 }
 
-/* A second fault during the recovery from a first one, or during a move. */
+static bool cut_in_next_copy(void)
+{
+    struct drive *drive = await_call(flushes_an_old_copy, 1);
+    return drive && return_power(cut_power(drive->machine, 0));
+}
+
+/* Old chunks move seldom. So the operator drains a disk, and later fills it again. The resync of
+ * each move is cut, and has time to begin again. */
 static bool cut_in_resync(void)
 {
-    struct drive *drive = await_call(begins_a_copy, 2);
-    if (!drive)
-        return false;
-    world_sleep_us(MS + 1); /* the write is made, and not yet flushed */
-    return return_power(cut_power(drive->machine, 0));
+    struct machine *server = any_server();
+    const struct drive *drive = any_drive(server);
+    if (drive_count(server) == 1 && site.server_count <= site.replicas_max)
+        (void)site_add_drive(server);
+    (void)attempt(GOOD | EXITS(EXIT_REFUSED) | EXITS(EXIT_NOT_FOUND), "target drain %s.%u --yes",
+                  server->host->name, drive->number);
+    bool has_cut = cut_in_next_copy();
+    world_sleep_us(has_cut ? 15 * SECOND : 0);
+    activate_server(server->host->name);
+    return cut_in_next_copy() || has_cut;
 }
 
 static bool crash_in_call(void)
@@ -439,14 +451,14 @@ const struct row faults[] = {
     ROW(power_cut, 3, 0),
     ROW(blackout, 3, 0),
     ROW(cut_in_call, 3, 0),
-    ROW(cut_in_resync, 3, 0),
+    ROW(cut_in_resync, 4, CLAIM_LAYOUT),
     ROW(disk_hangs, 1, 0),
     ROW(disk_is_slow, 1, 0),
     ROW(disk_errs, 1, 0),
     ROW(disk_fills, 2, 0),
     ROW(system_disks_fill, 2, 0),
     ROW(rot, 2, CLAIM_REDUNDANCY),
-    ROW(rot_alone, 2, CLAIM_REDUNDANCY | CLAIM_LAYOUT),
+    ROW(rot_alone, 4, CLAIM_REDUNDANCY | CLAIM_LAYOUT),
     ROW(disk_dies, 1, CLAIM_REDUNDANCY | CLAIM_LAYOUT),
     ROW(server_dies, 1, CLAIM_REDUNDANCY | CLAIM_LAYOUT | CLAIM_MEMBERS),
     ROW(days_pass, 1, 0),

@@ -34,11 +34,15 @@ static void consider(void *arg, const char *path)
         (void)snprintf(v->path, sizeof v->path, "%s", path);
 }
 
-/* Only of a file that is cold since some minutes. */
-static void consider_cold(void *arg, const char *path)
+bool is_old_chunk(const char *path)
 {
     const struct content *c = content_with(strtoull(strrchr(path, '/') + 1, NULL, 16));
-    if (c && content_is_cold(c) && c->changes->deed.begun_us + INTENT_US < world_now_us())
+    return c && content_is_cold(c) && c->changes->deed.begun_us + INTENT_US < world_now_us();
+}
+
+static void consider_cold(void *arg, const char *path)
+{
+    if (is_old_chunk(path))
         consider(arg, path);
 }
 
@@ -125,11 +129,16 @@ static bool is_member(const struct victim *v)
 
 bool rot_alone(void)
 {
-    struct victim v = {.host = any_server()->host};
+    struct machine *server;
+    struct victim v;
     struct daemon *away[COPIES_MAX];
-    unsigned copies, count = 0;
-    if (!flip_any(&v, consider_cold, world_one_in(2)))
-        return false;
+    unsigned copies, count = 0, tries = 0;
+    do {
+        if (tries++ == SERVERS_MAX)
+            return false;
+        server = any_server();
+        v = (struct victim){.host = server->host};
+    } while (!flip_any(&v, consider_cold, !world_one_in(4)));
     const struct shard *s = watch_shard_of(v.path, &copies);
     for (unsigned i = 0; i < copies; i++) {
         struct machine *m =
@@ -141,12 +150,16 @@ bool rot_alone(void)
         away[i]->kills++;
         daemon_settle(away[i]);
     }
-    world_sleep_us(15 * SECOND);
+    world_sleep_us(5 * SECOND);
     (void)CAIRN("scrub %s", v.host->name);
-    world_sleep_us(15 * SECOND);
+    if (drive_count(server) < DRIVES_MAX)
+        (void)site_add_drive(server);
+    if (site.server_count <= copies && site_may_add_server(0))
+        (void)site_add_server(1);
+    world_sleep_us(5 * SECOND);
     (void)attempt(GOOD | EXITS(EXIT_REFUSED), "target drain %s.%u --yes --accept-degraded",
                   v.host->name, drive_number_of(&v));
-    for (unsigned i = 0; i < count; i++)
+    for (unsigned i = 0; i < count; i++) /* a shard moves only when it is whole */
         (void)attempt(GOOD | EXITS(EXIT_REFUSED), "server drain %s --yes --accept-degraded",
                       away[i]->machine->host->name);
     for (unsigned n = 0; n < AWAY_S_MAX && is_member(&v); n++)

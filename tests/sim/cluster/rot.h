@@ -7,9 +7,13 @@
 /* A row of the faults: one block rots. Returns when it is repaired. */
 bool rot(void);
 /* A row of the faults. The servers of the other copies are away, so a block or a whole chunk is
- * lost until they return (D31, D34). Meanwhile the operator drains them, and the disk that rots. */
+ * lost until they return (D31, D34). Meanwhile the operator makes room, and drains them and the
+ * disk that rots. */
 bool rot_alone(void);
 /* Spoils the header of one copy of each chunk whose other copies are good. */
 void rot_headers(void);
+
+/* True for the file of a chunk that has been cold for some minutes. */
+bool is_old_chunk(const char *path);
 
 #endif
