@@ -242,6 +242,21 @@ def grown_under_a_lock(here, there):
         lock(reader, fcntl.LOCK_UN)
 
 
+def written_beyond_the_old_end(here, there):
+    """A kernel that takes a call for one that extends the file zeroes its cached page behind the old end."""
+    writer, other, page = opened(here), opened(there), mmap.PAGESIZE
+    for number, extend in enumerate((lambda at: os.pwrite(writer, b"b", at),
+                                     lambda at: os.pwrite(opened(here, os.O_WRONLY | os.O_DIRECT), b"b", at),
+                                     lambda at: os.posix_fallocate(writer, at, 1),
+                                     lambda at: os.ftruncate(writer, at))):
+        old_end = 10 * number * page + 100
+        os.pwrite(writer, b"a" * 100, old_end - 100)
+        os.pwrite(other, b"x" * 3 * page, old_end)
+        equal(os.pread(writer, 100, old_end - 100), b"a" * 100)
+        extend(old_end + 2 * page)
+        equal(os.pread(writer, page, old_end), b"x" * page, f"call {number}:")
+
+
 def cut_before_a_lock(here, there):
     """The read-ahead must include the last page. A read of that page alone would race with the empty reply for those behind it."""
     writer, reader, page = opened(here), opened(there), mmap.PAGESIZE
@@ -476,7 +491,7 @@ CASES = {case.__name__: case for case in (appends, synced_appends, long_appends,
                                           grown_under_a_lock, grown_before_fstat, failed_direct_write, direct_beside_pages,
                                           grown_for_an_asynchronous_read, refused_asynchronous_write,
                                           privileges_after_a_direct_write, synced_by_the_other, write_at_the_end,
-                                          one_page, followers, many_files, busy_readers, scattered)}
+                                          written_beyond_the_old_end, one_page, followers, many_files, busy_readers, scattered)}
 
 if __name__ == "__main__" and len(sys.argv) == 1:
     print("\n".join(CASES))
