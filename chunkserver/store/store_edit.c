@@ -117,6 +117,14 @@ static uint32_t block_end(uint32_t length)
     return (length + BLOCK_SIZE - 1) / BLOCK_SIZE * BLOCK_SIZE;
 }
 
+/* Where zeroing from `from` on must begin. The bytes behind the end are zeros already. To zero them
+ * in a lost block would only drop its CRC, which can prove a returning copy (D34). */
+static uint32_t spare_lost_end(const struct chunk *c, uint32_t from)
+{
+    bool is_lost = from < CHUNK_SIZE && header_is_lost(&c->header, from / BLOCK_SIZE);
+    return is_lost && from >= c->header.length ? block_end(from) : from;
+}
+
 /* The bytes from `from` on become zeros; that is at or behind `length`. */
 static int resize(struct store *s, struct chunk *c, struct chunk_version version, uint32_t length,
                   uint32_t from, struct store_fault *ret_fault)
@@ -140,7 +148,9 @@ int store_truncate(struct store *s, const struct chunk_id *id, struct chunk_vers
     if (length > CHUNK_SIZE)
         return -ERR_INVALID;
     int status = edit_begin(s, id, &c, ret_fault);
-    return status == 0 ? edit_end(s, c, resize(s, c, version, length, length, ret_fault)) : status;
+    if (status != 0)
+        return status;
+    return edit_end(s, c, resize(s, c, version, length, spare_lost_end(c, length), ret_fault));
 }
 
 int store_end_copy(struct store *s, const struct chunk_id *id, uint32_t length,
@@ -179,6 +189,7 @@ int store_zero(struct store *s, const struct chunk_id *id, struct chunk_version 
     uint32_t to = offset + size, end = block_end(c->header.length);
     if (to >= c->header.length) /* zeros already, but reservations may be freed */
         to = c->reserved && to > end ? to : end;
+    offset = spare_lost_end(c, offset);
     c->header.version = version;
     status = clear(s, c, offset < to ? offset : to, to, ret_fault);
     if (status != 0)

@@ -158,6 +158,24 @@ static void cut_through_a_loss(void)
     CU_ASSERT_EQUAL(lost_count(), 0);
 }
 
+/* D34: a truncate or punch behind the end changes no byte, so the proofs of a loss stay. */
+static void behind_a_lost_end(void)
+{
+    const uint32_t end = LENGTH - BLOCK_SIZE + 100;
+    struct chunk_id id = id_of(9);
+    struct chunk_version version;
+    bool given_up;
+    lose_file(9, false);
+    CU_ASSERT_EQUAL(store_give_up(f.store, &id, &given_up), 0);
+    CU_ASSERT_EQUAL(store_truncate(f.store, &id, (struct chunk_version){1, 8}, end, NULL), 0);
+    CU_ASSERT_EQUAL(store_zero(f.store, &id, (struct chunk_version){1, 9}, end, 10, NULL), 0);
+    CU_ASSERT_EQUAL(store_truncate(f.store, &id, (struct chunk_version){1, 10}, end + 1, NULL), 0);
+    CU_ASSERT_EQUAL(store_lost_version(f.store, &id, &version), 0);
+    CU_ASSERT(version.epoch == 1 && version.seq == 7);
+    CU_ASSERT(is_lost(9, BLOCKS - 1));
+    CU_ASSERT_EQUAL(store_delete(f.store, &id, false), 0);
+}
+
 /* D2: a block that was fetched for the content of before does not cover a newer one that a resync
  * has brought meanwhile, be it by its CRC or, where that is lost, by the version. */
 static void late_repair_is_refused(void)
@@ -253,6 +271,7 @@ static void single_blocks(void)
     T(lost_is_not_accepted)           \
     T(written_anew)                   \
     T(cut_through_a_loss)             \
+    T(behind_a_lost_end)              \
     T(late_repair_is_refused)         \
     T(what_a_loss_has_put_away_stays) \
     T(single_blocks)
