@@ -245,8 +245,9 @@ def grown_under_a_lock(here, there):
 def written_beyond_the_old_end(here, there):
     """A kernel that takes a call for one that extends the file zeroes its cached page behind the old end."""
     writer, other, page = opened(here), opened(there), mmap.PAGESIZE
+    direct = opened(here, os.O_WRONLY | os.O_DIRECT)  # now: a look-up would tell the kernel the size
     for number, extend in enumerate((lambda at: os.pwrite(writer, b"b", at),
-                                     lambda at: os.pwrite(opened(here, os.O_WRONLY | os.O_DIRECT), b"b", at),
+                                     lambda at: os.pwrite(direct, b"b", at),
                                      lambda at: os.posix_fallocate(writer, at, 1),
                                      lambda at: os.ftruncate(writer, at))):
         old_end = 10 * number * page + 100
