@@ -83,6 +83,14 @@ bool story_fork(void)
     return child != 0;
 }
 
+void story_break_off(void)
+{
+    (void)printf("# seed=%" PRIu64 " breaks off at a known fault, after %" PRIu64 " s\n",
+                 story.seed, world_now_us() / SECOND);
+    (void)fflush(stdout);
+    _exit(0);
+}
+
 static void run_seed(void)
 {
     bool was_cut = story.cut != 0;

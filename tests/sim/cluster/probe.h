@@ -15,6 +15,15 @@ struct shard_table;
 
 void probe_count(enum count event);
 
+/* ---- from store_probe.c to rot.c ---- */
+
+/* All blocks of a chunk of this file are lost now. */
+void probe_given_up(uint64_t inode, bool knows_version);
+/* A stray has answered a repair without the version of its copy. */
+void probe_version_withheld(uint64_t inode);
+/* A lost block was cut, or copied into a new chunk. Neither keeps its CRC. */
+void probe_loss_changed(uint64_t inode);
+
 /* ---- from metaserver_probe.c to watch.c ---- */
 
 /* A metaserver has applied an entry. All arguments are borrowed. */

@@ -5,9 +5,12 @@
 #include <stdlib.h>
 
 #include "common/base/chunk.h"
+#include "common/base/map.h"
 #include "tests/sim/cluster/model.h"
 #include "tests/sim/cluster/operator.h"
+#include "tests/sim/cluster/probe.h"
 #include "tests/sim/cluster/rows.h"
+#include "tests/sim/cluster/story.h"
 #include "tests/sim/cluster/watch.h"
 #include "tests/world/files.h"
 
@@ -23,7 +26,22 @@ struct victim {
     uint8_t bad; /* its value now */
 };
 
+/* Sets of inodes. At some time a byte has rotted; a header has; a server has given that chunk up.
+ */
+static struct map rotted, spoilt_headers, given_up;
+
 /* A path is /mnt/dN/cairn/COPIES-SHARD/CHUNK. */
+static uint64_t inode_of(const char *path)
+{
+    return strtoull(strrchr(path, '/') + 1, NULL, 16);
+}
+
+static void note_spoilt_header(const char *path)
+{
+    (void)map_put(&spoilt_headers, inode_of(path), &spoilt_headers);
+    site.has_lost_headers = true;
+}
+
 static void consider(void *arg, const char *path)
 {
     struct victim *v = arg;
@@ -36,7 +54,7 @@ static void consider(void *arg, const char *path)
 
 bool is_old_chunk(const char *path)
 {
-    const struct content *c = content_with(strtoull(strrchr(path, '/') + 1, NULL, 16));
+    const struct content *c = content_with(inode_of(path));
     return c && content_is_cold(c) && c->changes->deed.begun_us + INTENT_US < world_now_us();
 }
 
@@ -69,8 +87,8 @@ static bool has_equal_copies(const struct victim *v, uint64_t block_at)
     return own_count == 1;
 }
 
-/* Flips a bit in one of the chunks that `choose` considers. Often that is in the last block. */
-static bool flip_any(struct victim *v, files_fn *choose, bool hits_header)
+/* Chooses a byte in one of the chunks that `choose` considers. Often that is in the last block. */
+static bool choose_byte(struct victim *v, files_fn *choose, bool hits_header)
 {
     files_walk(v->host, "/mnt", choose, v);
     if (v->seen == 0)
@@ -78,14 +96,22 @@ static bool flip_any(struct victim *v, files_fn *choose, bool hits_header)
     uint64_t size = (uint64_t)files_size(v->host, v->path);
     v->at = world_one_in(2) ? size - 1 - world_below(size - CHUNK_HEADER_BYTES) % BLOCK_SIZE
                             : world_between(CHUNK_HEADER_BYTES, size - 1);
-    if (hits_header)
+    if (!has_equal_copies(v, v->at - v->at % BLOCK_SIZE))
+        return false;
+    if (hits_header) /* good headers differ, so no comparison shows that the others are good */
         v->at = world_below(CHUNK_SECTOR_BYTES);
-    if (!has_equal_copies(v, v->at - v->at % BLOCK_SIZE) ||
-        !files_flip(v->host, v->path, v->at, (uint8_t)(1u << world_below(8))))
+    return !map_get(&spoilt_headers, inode_of(v->path));
+}
+
+static bool flip(struct victim *v)
+{
+    if (!files_flip(v->host, v->path, v->at, (uint8_t)(1u << world_below(8))))
         return false;
     world_note("flips byte %llu of %s on %s", (unsigned long long)v->at, v->path, v->host->name);
     site.has_rotted = true;
-    site.has_lost_headers |= hits_header;
+    (void)map_put(&rotted, inode_of(v->path), &rotted);
+    if (v->at < CHUNK_HEADER_BYTES)
+        note_spoilt_header(v->path);
     (void)files_read(v->host, v->path, v->at, &v->bad, 1);
     return true;
 }
@@ -106,7 +132,7 @@ static bool await_repair(const struct victim *v)
 bool rot(void)
 {
     struct victim v = {.host = any_server()->host};
-    return flip_any(&v, consider, false) && await_repair(&v);
+    return choose_byte(&v, consider, false) && flip(&v) && await_repair(&v);
 }
 
 static unsigned drive_number_of(const struct victim *v)
@@ -127,34 +153,45 @@ static bool is_member(const struct victim *v)
     return false;
 }
 
+/* As a member, or as a stray. */
+static bool has_copy(const struct machine *server, const struct victim *v)
+{
+    char path[TEXT_SIZE];
+    for (const struct drive *d = server->drives; d < server->drives + DRIVES_MAX; d++) {
+        (void)snprintf(path, sizeof path, "/mnt/d%u%s", d->number, strstr(v->path, "/cairn/"));
+        if (d->disk && files_size(server->host, path) > 0)
+            return true;
+    }
+    return false;
+}
+
 bool rot_alone(void)
 {
     struct machine *server;
     struct victim v;
-    struct daemon *away[COPIES_MAX];
+    struct daemon *away[SERVERS_MAX];
     unsigned copies, count = 0, tries = 0;
+    bool hits_header = !world_one_in(4);
     do {
         if (tries++ == SERVERS_MAX)
             return false;
         server = any_server();
         v = (struct victim){.host = server->host};
-    } while (!flip_any(&v, consider_cold, !world_one_in(4)));
-    const struct shard *s = watch_shard_of(v.path, &copies);
-    for (unsigned i = 0; i < copies; i++) {
-        struct machine *m =
-            watch_drive_of(shard_table_target(&watch.table, s->slot[i].target))->machine;
-        if (m->host != v.host)
-            away[count++] = &m->daemons[CHUNKSERVER];
-    }
+    } while (!choose_byte(&v, consider_cold, hits_header));
+    (void)watch_shard_of(v.path, &copies);
+    for (unsigned i = 0; i < site.server_count; i++)
+        if (site.servers[i] != server && has_copy(site.servers[i], &v))
+            away[count++] = &site.servers[i]->daemons[CHUNKSERVER];
     for (unsigned i = 0; i < count; i++) {
         away[i]->kills++;
         daemon_settle(away[i]);
     }
-    world_sleep_us(5 * SECOND);
+    world_sleep_us(5 * SECOND); /* until they are offline */
+    bool has_rotted = flip(&v);
     (void)CAIRN("scrub %s", v.host->name);
     if (drive_count(server) < DRIVES_MAX)
         (void)site_add_drive(server);
-    if (site.server_count <= copies && site_may_add_server(0))
+    while (site.server_count - count < copies && site_may_add_server(0))
         (void)site_add_server(1);
     world_sleep_us(5 * SECOND);
     (void)attempt(GOOD | EXITS(EXIT_REFUSED), "target drain %s.%u --yes --accept-degraded",
@@ -172,7 +209,7 @@ bool rot_alone(void)
     activate_server(v.host->name);
     for (unsigned i = 0; i < count; i++)
         activate_server(away[i]->machine->host->name);
-    return await_repair(&v);
+    return has_rotted && await_repair(&v);
 }
 
 static void rot_header(void *host, const char *path)
@@ -180,8 +217,10 @@ static void rot_header(void *host, const char *path)
     struct victim v = {.host = host};
     consider(&v, path);
     if (v.seen > 0 && has_equal_copies(&v, 0) &&
-        files_flip(host, path, world_below(CHUNK_SECTOR_BYTES), 1))
-        site.has_rotted = site.has_lost_headers = true;
+        files_flip(host, path, world_below(CHUNK_SECTOR_BYTES), 1)) {
+        site.has_rotted = true;
+        note_spoilt_header(path);
+    }
 }
 
 void rot_headers(void)
@@ -189,4 +228,34 @@ void rot_headers(void)
     world_note("headers rot");
     for (unsigned i = 0; i < site.server_count; i++)
         files_walk(site.servers[i]->host, "/mnt", rot_header, site.servers[i]->host);
+}
+
+/* The good copies will never be taken back. That spoils reads, snapshots, jobs and health, so the
+ * seed ends here. */
+static void end_without_proof(uint64_t inode)
+{
+    excuse(KNOWN_loss_without_proof, "nothing proves the good copies of inode %llx",
+           (unsigned long long)inode);
+    story_break_off();
+}
+
+void probe_given_up(uint64_t inode, bool knows_version)
+{
+    if (!map_get(&spoilt_headers, inode))
+        return;
+    (void)map_put(&given_up, inode, &given_up);
+    if (!knows_version)
+        end_without_proof(inode);
+}
+
+void probe_version_withheld(uint64_t inode)
+{
+    if (map_get(&given_up, inode))
+        end_without_proof(inode);
+}
+
+void probe_loss_changed(uint64_t inode)
+{
+    if (map_get(&rotted, inode))
+        end_without_proof(inode);
 }
