@@ -184,6 +184,19 @@ static bool try_through_others(struct trial *trial, unsigned i)
     return first != NULL;
 }
 
+/* B3: true if a server has failed both rounds, and no heartbeat has shown it alive meanwhile. It
+ * may be slow, too. So the others must not count as the only slow ones. */
+static bool has_open_verdict(const struct trial *trial)
+{
+    for (unsigned i = 0; i < trial->count; i++) {
+        const struct target_report *h = targets_report(trial->m, trial->tried[i].target);
+        if (!is_back(trial, i) && trial->tried[i].leg_count > 1 && h &&
+            h->heard_ms <= trial->began_ms)
+            return true;
+    }
+    return false;
+}
+
 static void on_timer(void *arg)
 {
     struct trial *trial = arg;
@@ -199,8 +212,9 @@ static void on_timer(void *arg)
         loop_timer_start_ms(&trial->timer, trial->limit_ms);
         return;
     }
+    bool is_open = has_open_verdict(trial);
     for (unsigned i = 0; trial->limit_ms && i < trial->count; i++)
-        if (is_back(trial, i) || trial->tried[i].leg_count > 1)
+        if (is_back(trial, i) || (trial->tried[i].leg_count > 1 && !is_open))
             note(trial, i, !is_back(trial, i));
     trial_end(trial);
 }
