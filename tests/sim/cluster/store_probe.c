@@ -27,7 +27,7 @@ bool __wrap_store_version_holds(const struct store *s, const struct store_entry 
 bool __wrap_lost_leave(struct chunk *c, uint32_t block)
 {
     bool is_lost = __real_lost_leave(c, block);
-    if (is_lost)
+    if (is_lost && c->header.version.epoch != 0) /* a resync has none, and no excuse (D34) */
         probe_loss_changed(c->id.inode);
     return is_lost;
 }
