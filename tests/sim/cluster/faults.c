@@ -88,6 +88,13 @@ static void each_path(uint64_t from, uint64_t to,
                 fn(host_at(a), host_at(b));
 }
 
+static void hold_bad_paths(uint64_t hosts)
+{
+    site.bad_path_count++;
+    hold_silence(hosts);
+    site.bad_path_count--;
+}
+
 static bool cut(uint64_t from, uint64_t to, bool is_both_ways)
 {
     uint64_t existing = 0;
@@ -98,7 +105,7 @@ static bool cut(uint64_t from, uint64_t to, bool is_both_ways)
     world_note("cuts the hosts %llx from %llx", (unsigned long long)from, (unsigned long long)to);
     each_path(from, to, net_cut);
     each_path(to, is_both_ways ? from : 0, net_cut);
-    hold_silence(from | to);
+    hold_bad_paths(from | to);
     each_path(from, to, net_mend);
     each_path(to, is_both_ways ? from : 0, net_mend);
     return true;
@@ -136,7 +143,7 @@ static bool bad_link(void)
     world_note("hits %s", h->name);
     h->loss_percent += loss_percent;
     h->delay_us += delay_us;
-    hold_silence(ALL_HOSTS);
+    hold_bad_paths(ALL_HOSTS);
     h->loss_percent -= loss_percent;
     h->delay_us -= delay_us;
     return true;

@@ -152,6 +152,13 @@ static unsigned host_count(const struct shard_table *t, const struct shard *s, u
     return count;
 }
 
+/* A target that has fallen silent stays up in the table for some seconds. */
+static bool is_surely_heard(const struct drive *drive)
+{
+    const struct daemon *d = &drive->machine->daemons[CHUNKSERVER];
+    return daemon_runs(d) && d->pauses == 0 && site.bad_path_count == 0;
+}
+
 /* A target that the planner could surely have taken instead; or NULL. */
 static const struct target *better_target(const struct shard_table *t, const struct shard *s,
                                           unsigned copies)
@@ -161,7 +168,8 @@ static const struct target *better_target(const struct shard_table *t, const str
         const struct drive *drive = watch_drive_of(x);
         if (x->state == TARGET_UP && x->admin == TARGET_ACTIVE && !x->aside &&
             changed_us[x->id] + STEADY_US < now_us && site.short_us < now_us - STEADY_US && drive &&
-            disk_free_bytes(drive->disk) > AMPLE_BYTES && !has_host(t, s, copies, x->host))
+            is_surely_heard(drive) && disk_free_bytes(drive->disk) > AMPLE_BYTES &&
+            !has_host(t, s, copies, x->host))
             return x;
     }
     return NULL;
