@@ -365,6 +365,8 @@ static void on_written(void *arg, int status)
 {
     struct file_deleg *t = arg;
     t->late = status != 0 && err_retry(status) == RETRY_LATER ? status : 0; /* others: file_fail */
+    if (status == -ERR_NO_SPACE) /* L44: repeated, too. Calls with time left may still succeed */
+        t->late = -ERR_TIMEOUT;
     t->is_writing = false;
     loop_timer_start_ms(&t->timer, status == 0 ? 0 : AGAIN_MS);
 }
@@ -375,7 +377,7 @@ static void note_invalidated_size(const struct file_data *fd)
         CONTAINER_OF(node, struct data_call, node)->invalidated_size = file_size(fd->f);
 }
 
-/* P6: without a leader the commit is repeated for ever. The calls behind it keep their time. */
+/* P6: the commit is repeated until a leader takes it. The calls behind it keep their time. */
 static void fail_late_calls(struct file_deleg *t)
 {
     const struct client_file *f = file_find(t->c, t->inode);

@@ -423,21 +423,31 @@ static void a_tail_is_never_stale(void)
 }
 
 /* P6: the delegation cannot be returned before the commit, and no leader takes that. */
-static void a_call_outwaits_no_endless_commit(void)
+static void wait_behind_commit(int commit_status, int call_status)
 {
     write_one();
     CU_ASSERT_EQUAL(data_write(4096, 4096, 2), 0);
-    df.cluster->commit_fails = -ERR_UNAVAILABLE;
+    df.cluster->commit_fails = commit_status;
     delegs_recall_all(df.client, true);
     data_sleep_ms(WAIT_MS);
     unsigned deadline_ms = df.client->deadline_ms;
     df.client->deadline_ms = 2000;
-    CU_ASSERT_EQUAL(data_write(0, 4096, 3), -ERR_UNAVAILABLE);
+    CU_ASSERT_EQUAL(data_write(0, 4096, 3), call_status);
     df.client->deadline_ms = deadline_ms;
     df.cluster->commit_fails = 0;
     CU_ASSERT_EQUAL(data_fsync(), 0);
     CU_ASSERT(data_read(4096, 4096) == 0 && data_is_pattern(0, 4096, 2));
     client_release(df.handle);
+}
+
+static void a_call_outwaits_no_endless_commit(void)
+{
+    wait_behind_commit(-ERR_UNAVAILABLE, -ERR_UNAVAILABLE);
+}
+
+static void a_call_outwaits_no_full_leader(void)
+{
+    wait_behind_commit(-ERR_NO_SPACE, -ERR_TIMEOUT);
 }
 
 #define TESTS(T)                               \
@@ -459,6 +469,7 @@ static void a_call_outwaits_no_endless_commit(void)
     T(a_recall_before_the_chunks_counts)       \
     T(opens_again_without_asking)              \
     T(a_call_outwaits_no_endless_commit)       \
+    T(a_call_outwaits_no_full_leader)          \
     T(each_call_has_its_own_time)              \
     T(a_new_number_gives_all_back)
 
