@@ -26,8 +26,7 @@ struct victim {
     uint8_t bad; /* its value now */
 };
 
-/* Sets of inodes. At some time a byte has rotted; a header has; a server has given that chunk up.
- */
+/* The inodes in which any byte has rotted; a header has; a server has then given the chunk up. */
 static struct map rotted, spoilt_headers, given_up;
 
 /* A path is /mnt/dN/cairn/COPIES-SHARD/CHUNK. */
