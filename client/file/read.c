@@ -271,6 +271,13 @@ static uint64_t tail_offset(const struct read *r)
     return t && r->is_for_pages && r->offset <= t->offset && r->end == t->end ? t->offset : r->end;
 }
 
+/* True if the read reaches growth behind a failed write. The next flush takes that back. Until then
+ * the size includes it, and it would read as zeros. */
+static bool reaches_dropped_growth(const struct read *r, const struct file_data *fd)
+{
+    return r->end > r->offset && r->end > fd->fail_floor && r->end > r->f->attr.size;
+}
+
 static void begin(struct read *r)
 {
     struct client_file *f = r->f;
@@ -279,6 +286,11 @@ static void begin(struct read *r)
     if (r->end > size) {
         r->end = size > r->offset ? size : r->offset;
         r->is_short = true;
+    }
+    if (reaches_dropped_growth(r, fd)) {
+        r->status = -ERR_IO;
+        end_read(r);
+        return;
     }
     r->status = 0;
     r->is_map_old = false;

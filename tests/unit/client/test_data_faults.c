@@ -72,6 +72,21 @@ static void full_store_is_told_once(void)
     client_release(df.handle);
 }
 
+/* P4: the size still includes the append that a full disk has refused. */
+static void dropped_growth_is_no_zeros(void)
+{
+    write_one();
+    fake_cluster_member(df.cluster, 2, 0, 0)->fail_status = -ERR_NO_SPACE;
+    fake_cluster_member(df.cluster, 2, 0, 0)->fail_count = 1;
+    CU_ASSERT_EQUAL(data_write(8192, 4096, 2), 0);
+    data_sleep_ms(2000); /* it is sent without a flush */
+    CU_ASSERT_EQUAL(data_read(8192, 4096), -ERR_IO);
+    CU_ASSERT_EQUAL(data_read(0, 4096), 0);
+    CU_ASSERT_EQUAL(data_fsync(), -ERR_NO_SPACE);
+    CU_ASSERT_EQUAL(data_read(8192, 4096), 0); /* beyond the end */
+    client_release(df.handle);
+}
+
 /* A head that fell silent is replaced by a newer table; the write arrives once. */
 static void write_follows_the_new_head(void)
 {
@@ -304,6 +319,7 @@ static void chunk_of_a_lost_session(void)
 #define TESTS(T)                    \
     T(bad_block_is_read_elsewhere)  \
     T(lost_chunk_is_an_error)       \
+    T(dropped_growth_is_no_zeros)   \
     T(full_store_is_told_once)      \
     T(write_follows_the_new_head)   \
     T(write_leaves_a_dead_head)     \
