@@ -422,8 +422,8 @@ void store_import_abort(struct store_import *take_import);
  * needed. A block that is here with the same CRC stays. -ERR_REFUSED: that would destroy good bytes
  * of other content; nothing was changed.
  *
- * A lost block reads as -ERR_CORRUPT, until a write of the whole block, store_truncate, store_zero
- * or store_repair_blocks replaces it. `ret_new_count`: the new losses. Losses are recorded in
+ * A lost block reads as -ERR_CORRUPT, until a write, store_truncate, store_zero or
+ * store_repair_blocks replaces all of it. `ret_new_count`: the new losses. Losses are recorded in
  * groups of 8 blocks, and each group counts once. */
 int store_lose_blocks(struct store *s, const struct chunk_id *id, uint32_t first_block,
                       uint32_t count, const uint32_t *crcs, uint32_t *ret_new_count);
@@ -463,6 +463,8 @@ bool store_has_place(struct store *s, const struct chunk_id *id, uint32_t offset
 
 /* -ERR_LOST_CHUNK when a write there would have to be merged with lost bytes. */
 int store_merge_check(struct store *s, const struct chunk_id *id, uint32_t offset, uint32_t size);
+/* The same for store_zero. store_truncate clears all from its length to CHUNK_SIZE. */
+int store_clear_check(struct store *s, const struct chunk_id *id, uint32_t offset, uint32_t size);
 
 /* ---- figures and checks ---- */
 

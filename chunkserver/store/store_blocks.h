@@ -29,10 +29,6 @@ int edit_begin(struct store *s, const struct chunk_id *id, struct chunk **ret_ch
                struct store_fault *ret_fault);
 int edit_end(struct store *s, struct chunk *c, int status);
 
-/* For an unreadable block that is to be zeroed in part. True if it is known to be lost. It then
- * stays lost, and no old copy can restore it any more. */
-bool lost_leave(struct chunk *c, uint32_t block);
-
 /* True if a write of [offset, end) replaces all bytes of a lost block, up to the chunk's end. */
 bool lost_is_covered(const struct chunk *c, uint32_t block, uint32_t offset, uint32_t end);
 

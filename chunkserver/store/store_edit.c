@@ -50,8 +50,6 @@ static int zero_edge(struct store *s, struct chunk *c, uint32_t from, uint32_t t
     if (from == to || chunk_crc(c, block) == 0)
         return 0;
     int status = chunk_read_block(s, c, block, data, ret_fault);
-    if (status != 0 && lost_leave(c, block))
-        return 0; /* the block was lost already, and stays so */
     if (status != 0)
         return status;
     memset(data + from % BLOCK_SIZE, 0, to - from);
@@ -72,8 +70,7 @@ static int check_edge(struct store *s, struct chunk *c, uint32_t from, uint32_t 
     uint32_t block = from / BLOCK_SIZE;
     if (from == to || chunk_crc(c, block) == 0)
         return 0;
-    int status = chunk_read_block(s, c, block, data, ret_fault);
-    return status != 0 && header_is_lost(&c->header, block) ? 0 : status;
+    return chunk_read_block(s, c, block, data, ret_fault);
 }
 
 /* Makes [from, to) zeros and writes CRCs and header, then gives the space back: the CRCs decide, so
@@ -117,8 +114,8 @@ static uint32_t block_end(uint32_t length)
     return (length + BLOCK_SIZE - 1) / BLOCK_SIZE * BLOCK_SIZE;
 }
 
-/* Where zeroing from `from` on must begin. The bytes behind the end are zeros already. To zero them
- * in a lost block would only drop its CRC, which can prove a returning copy (D34). */
+/* Where zeroing from `from` on must begin. The bytes behind the end are zeros already, so a lost
+ * last block need not be read for them. */
 static uint32_t spare_lost_end(const struct chunk *c, uint32_t from)
 {
     bool is_lost = from < CHUNK_SIZE && header_is_lost(&c->header, from / BLOCK_SIZE);
@@ -162,15 +159,12 @@ int store_end_copy(struct store *s, const struct chunk_id *id, uint32_t length,
     int status = edit_begin(s, id, &c, ret_fault);
     if (status != 0)
         return status;
-    /* A truncate within a lost block would drop its CRC. If a copy returns, only that CRC can prove
-     * its bytes right (D34). */
-    bool is_lost = length < CHUNK_SIZE && header_is_lost(&c->header, length / BLOCK_SIZE);
     struct chunk_version none = {0};
     c->header.lost_version = lost_version;
     if (c->header.length != length)
-        status = resize(s, c, none, length, is_lost ? block_end(length) : length, ret_fault);
-    /* The last block has rotted. Its CRC equals the source's, so a new resync would not send it
-     * either. It keeps that CRC, and the next read or scrub repairs it. */
+        status = resize(s, c, none, length, length, ret_fault);
+    /* The last block is lost, or has rotted here. It keeps the source's CRC, which proves a good
+     * copy to a later repair (D34). A new resync would not send it either. */
     if (status == -ERR_CORRUPT)
         status = resize(s, c, none, length, block_end(length), ret_fault);
     return edit_end(s, c, status);

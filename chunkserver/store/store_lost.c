@@ -42,39 +42,49 @@ void lost_settle(struct chunk *c, struct block_range changed)
     }
 }
 
-bool lost_leave(struct chunk *c, uint32_t block)
-{
-    static const uint32_t unknown = CRC_LOST;
-    if (!header_is_lost(&c->header, block))
-        return false;
-    /* What was there is not what belongs there now: no older copy may come back into it. */
-    chunk_set_crcs(c, block, 1, &unknown);
-    c->header.lost_version = (struct chunk_version){0};
-    return true;
-}
-
 bool lost_is_covered(const struct chunk *c, uint32_t block, uint32_t offset, uint32_t end)
 {
     return header_is_lost(&c->header, block) && offset <= block * BLOCK_SIZE &&
            end >= c->header.length;
 }
 
-int store_merge_check(struct store *s, const struct chunk_id *id, uint32_t offset, uint32_t size)
+/* True if [offset, end) begins or ends within a lost block, and leaves some of its bytes. */
+static bool cuts_lost_block(const struct chunk *c, uint32_t offset, uint32_t end)
 {
-    struct chunk *c;
-    uint32_t end = offset + size;
-    int status = chunk_acquire(s, id, CHUNK_READ, &c);
-    if (status != 0)
-        return status;
     uint32_t edges[] = {offset, end};
-    for (unsigned i = 0; c->state == CHUNK_PRESENT && size > 0 && i < 2; i++) {
+    for (unsigned i = 0; c->state == CHUNK_PRESENT && offset < end && i < 2; i++) {
         uint32_t block = edges[i] / BLOCK_SIZE;
         if (edges[i] % BLOCK_SIZE != 0 && header_is_lost(&c->header, block) &&
             !lost_is_covered(c, block, offset, end) && !is_good(c, block))
-            status = -ERR_LOST_CHUNK;
+            return true;
     }
+    return false;
+}
+
+static int check_edges(struct store *s, const struct chunk_id *id, uint32_t offset, uint32_t size,
+                       bool clears)
+{
+    struct chunk *c;
+    if (offset > CHUNK_SIZE || size > CHUNK_SIZE - offset)
+        return -ERR_INVALID;
+    int status = chunk_acquire(s, id, CHUNK_READ, &c);
+    if (status != 0)
+        return status;
+    bool changes_nothing = clears && offset >= c->header.length;
+    if (!changes_nothing && cuts_lost_block(c, offset, offset + size))
+        status = -ERR_LOST_CHUNK;
     chunk_let_go(s, c, false);
     return status;
+}
+
+int store_merge_check(struct store *s, const struct chunk_id *id, uint32_t offset, uint32_t size)
+{
+    return check_edges(s, id, offset, size, false);
+}
+
+int store_clear_check(struct store *s, const struct chunk_id *id, uint32_t offset, uint32_t size)
+{
+    return check_edges(s, id, offset, size, true);
 }
 
 /* ---- blocks ---- */
@@ -135,6 +145,7 @@ int store_lose_blocks(struct store *s, const struct chunk_id *id, uint32_t first
 int store_lose_range(struct store *s, const struct chunk_id *id, struct chunk_version version,
                      uint32_t offset, uint32_t size)
 {
+    static const uint32_t unknown = CRC_LOST;
     struct chunk *c;
     if (offset > CHUNK_SIZE || size > CHUNK_SIZE - offset)
         return -ERR_INVALID;
@@ -150,7 +161,8 @@ int store_lose_range(struct store *s, const struct chunk_id *id, struct chunk_ve
         return edit_end(s, c, status);
     for (uint32_t block = range.first; offset < end && block <= range.last; block++) {
         header_set_lost(&c->header, block, true);
-        (void)lost_leave(c, block);
+        chunk_set_crcs(c, block, 1, &unknown);
+        c->header.lost_version = (struct chunk_version){0};
     }
     c->header.version = version;
     return edit_end(s, c, chunk_write_header(s, c, range));

@@ -312,18 +312,17 @@ static int pending_check(struct pending *p)
     return status;
 }
 
-/* True if this target is the head, and the shard has lost blocks. No member can store a write that
- * covers part of a lost block. So the head must refuse it, or the members would leave the chain one
- * after the other. */
-static bool may_meet_loss(const struct pending *p)
+/* True if this target is the head, and the shard has lost blocks. No member can store a write or a
+ * change that covers part of a lost block. So the head must refuse it, or the members would leave
+ * the chain one after the other. */
+static bool may_meet_loss(const struct chunkserver *cs, const struct wire_shardref *shard)
 {
-    struct msg_chunk_write m;
-    if (decode_chunk_write(p->rpc->body, &m) != 0 || m.shard.copies > COPIES_MAX ||
-        store_shard_size(p->cs->store, m.shard.copies, m.shard.shard).lost == 0)
+    if (shard->copies > COPIES_MAX ||
+        store_shard_size(cs->store, shard->copies, shard->shard).lost == 0)
         return false;
-    struct chain_view chain = shard_table_chain(&p->cs->table, m.shard.copies, m.shard.shard);
-    return chain.epoch == m.shard.epoch && chain.insync_count > 0 &&
-           chain.member[0] == p->cs->target && chunkserver_has_lease(p->cs);
+    struct chain_view chain = shard_table_chain(&cs->table, shard->copies, shard->shard);
+    return chain.epoch == shard->epoch && chain.insync_count > 0 && chain.member[0] == cs->target &&
+           chunkserver_has_lease(cs);
 }
 
 /* One line a second, or a client could fill the log's disk. */
@@ -336,7 +335,8 @@ static void note_damaged(struct chunkserver *cs, const struct rpc_request *q)
     log_warn("write.damaged", "from=%s", q->remote->address);
 }
 
-/* Ends the checks of a client's write: refuses it with `status`, or gives it to the core. */
+/* Ends the checks of a client's write or change: refuses it with `status`, or gives it to the core.
+ */
 static void checked(struct pending *p, int status)
 {
     struct chunkserver *cs = p->cs;
@@ -401,13 +401,20 @@ static void check_done(struct work *work)
         checked(p, work->status);
 }
 
+static void check_start(struct pending *p, void (*run)(struct work *))
+{
+    p->check = (struct work){.run = run, .done = check_done};
+    if (work_submit(p->cs->pool, &p->check) != 0)
+        pending_reply(p, -ERR_BUSY, (struct chunk_version){0}, NULL);
+}
+
 static void write_start(struct pending *p, const struct msg_chunk_write *m)
 {
     enum { INODES_FEW = 16384 }; /* more than are used between two space measurements */
     const struct store_space *space = &p->cs->housekeeping.space;
     p->may_hide_loss =
         hides_loss(m, 0) && hides_loss(m, stored_length(p->cs->store, &m->id, STORE_READ_NOWAIT));
-    p->meets_loss = may_meet_loss(p);
+    p->meets_loss = may_meet_loss(p->cs, &m->shard);
     p->counts_inodes = space->inodes_total > 0 && space->inodes_free < INODES_FEW;
     /* This write is among the pending bytes already. */
     p->lacks_room = space->bytes_free <= p->cs->space_bytes_pending;
@@ -416,9 +423,22 @@ static void write_start(struct pending *p, const struct msg_chunk_write *m)
         checked(p, pending_check(p));
         return;
     }
-    p->check = (struct work){.run = check_run, .done = check_done};
-    if (work_submit(p->cs->pool, &p->check) != 0)
-        pending_reply(p, -ERR_BUSY, (struct chunk_version){0}, NULL);
+    check_start(p, check_run);
+}
+
+static void clear_check_run(struct work *work)
+{
+    struct pending *p = CONTAINER_OF(work, struct pending, check);
+    struct msg_chunk_change m;
+    CHECK(decode_chunk_change(p->rpc->body, &m) == 0);
+    work->status = m.kind == CHANGE_ZERO
+                       ? store_clear_check(p->cs->store, &m.id, m.offset, m.length)
+                       : store_clear_check(p->cs->store, &m.id, m.length, CHUNK_SIZE - m.length);
+}
+
+static bool may_cut_loss(const struct chunkserver *cs, const struct msg_chunk_change *m)
+{
+    return (m->kind == CHANGE_ZERO || m->kind == CHANGE_TRUNCATE) && may_meet_loss(cs, &m->shard);
 }
 
 void server_dispatch(void *arg, struct rpc_request *take_request)
@@ -470,6 +490,8 @@ void server_dispatch(void *arg, struct rpc_request *take_request)
     struct pending *p = pending_create(cs, q);
     if (e.kind == CHAIN_EVENT_WRITE)
         write_start(p, &m.write);
+    else if (e.kind == CHAIN_EVENT_CHANGE && may_cut_loss(cs, &m.change))
+        check_start(p, clear_check_run);
     else if (e.kind == CHAIN_EVENT_REPAIR_READ &&
              stray_is(cs, m.repair_read.shard.copies, m.repair_read.shard.shard))
         survey_read_stray(p, &m.repair_read);

@@ -21,8 +21,6 @@ void probe_count(enum count event);
 void probe_given_up(uint64_t inode, bool knows_version);
 /* A stray has answered a repair without the version of its copy. */
 void probe_version_withheld(uint64_t inode);
-/* A lost block was cut, or copied into a new chunk. Neither keeps its CRC. */
-void probe_loss_changed(uint64_t inode);
 
 /* ---- from metaserver_probe.c to watch.c ---- */
 

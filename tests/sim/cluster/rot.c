@@ -26,8 +26,8 @@ struct victim {
     uint8_t bad; /* its value now */
 };
 
-/* The inodes in which any byte has rotted; a header has; a server has then given the chunk up. */
-static struct map rotted, spoilt_headers, given_up;
+/* The inodes in which a header has rotted; a server has then given the chunk up. */
+static struct map spoilt_headers, given_up;
 
 /* A path is /mnt/dN/cairn/COPIES-SHARD/CHUNK. */
 static uint64_t inode_of(const char *path)
@@ -108,7 +108,6 @@ static bool flip(struct victim *v)
         return false;
     world_note("flips byte %llu of %s on %s", (unsigned long long)v->at, v->path, v->host->name);
     site.has_rotted = true;
-    (void)map_put(&rotted, inode_of(v->path), &rotted);
     if (v->at < CHUNK_HEADER_BYTES)
         note_spoilt_header(v->path);
     (void)files_read(v->host, v->path, v->at, &v->bad, 1);
@@ -250,11 +249,5 @@ void probe_given_up(uint64_t inode, bool knows_version)
 void probe_version_withheld(uint64_t inode)
 {
     if (map_get(&given_up, inode))
-        end_without_proof(inode);
-}
-
-void probe_loss_changed(uint64_t inode)
-{
-    if (map_get(&rotted, inode))
         end_without_proof(inode);
 }

@@ -1,11 +1,9 @@
 /* In the image of the chunkserver: reports when its store drops what could prove a good copy. */
-#include "chunkserver/store/store_blocks.h"
+#include "chunkserver/store/store.h"
 #include "tests/sim/cluster/probe.h"
 
 __typeof__(store_give_up) __real_store_give_up, __wrap_store_give_up;
 __typeof__(store_version_holds) __real_store_version_holds, __wrap_store_version_holds;
-__typeof__(lost_leave) __real_lost_leave, __wrap_lost_leave;
-__typeof__(store_lose_range) __real_store_lose_range, __wrap_store_lose_range;
 
 int __wrap_store_give_up(struct store *s, const struct chunk_id *id, bool *ret_given_up)
 {
@@ -22,19 +20,4 @@ bool __wrap_store_version_holds(const struct store *s, const struct store_entry 
     if (!holds)
         probe_version_withheld(e->id.inode);
     return holds;
-}
-
-bool __wrap_lost_leave(struct chunk *c, uint32_t block)
-{
-    bool is_lost = __real_lost_leave(c, block);
-    if (is_lost && c->header.version.epoch != 0) /* a resync has none, and no excuse (D34) */
-        probe_loss_changed(c->id.inode);
-    return is_lost;
-}
-
-int __wrap_store_lose_range(struct store *s, const struct chunk_id *id,
-                            struct chunk_version version, uint32_t offset, uint32_t size)
-{
-    probe_loss_changed(id->inode);
-    return __real_store_lose_range(s, id, version, offset, size);
 }

@@ -162,6 +162,40 @@ static void stray_repairs_a_lost_block(void)
     all_is_repaired();
 }
 
+static int change(enum chunk_change_kind kind, uint32_t offset, uint32_t length)
+{
+    static uint64_t op = UINT32_MAX; /* beyond those of the fixture's writes */
+    struct bytes body = {0};
+    struct answer a;
+    encode_chunk_change(&body, &(struct msg_chunk_change){.id = id,
+                                                          .shard = shardref(SHARD),
+                                                          .session = ALLOWLIST_MAX,
+                                                          .op = ++op,
+                                                          .kind = (uint8_t)kind,
+                                                          .offset = offset,
+                                                          .length = length});
+    client_call(member_at(SHARD, 0), MSG_chunk_change, &body, NULL, 0, &a);
+    bytes_release(&body);
+    return a.status;
+}
+
+/* D34: no member could compute the new CRC, and without one no copy could restore the rest. */
+static void no_change_cuts_a_lost_block(void)
+{
+    holder_leaves(server_stop);
+    rot(3);
+    slot_is_given_away();
+    uint64_t epoch = the_shard()->epoch;
+    CU_ASSERT_EQUAL(change(CHANGE_ZERO, 3 * BLOCK_SIZE + 9, BLOCK_SIZE), -ERR_LOST_CHUNK);
+    CU_ASSERT_EQUAL(change(CHANGE_ZERO, 2 * BLOCK_SIZE, BLOCK_SIZE + 9), -ERR_LOST_CHUNK);
+    CU_ASSERT_EQUAL(change(CHANGE_TRUNCATE, 0, 3 * BLOCK_SIZE + 9), -ERR_LOST_CHUNK);
+    memset(data + 9, 0, BLOCK_SIZE);
+    CU_ASSERT_EQUAL(change(CHANGE_ZERO, 9, BLOCK_SIZE), 0);
+    CU_ASSERT_EQUAL(the_shard()->epoch, epoch);
+    server_start(holder);
+    all_is_repaired();
+}
+
 static bool two_offers_have_ended(void)
 {
     const struct stray_shard *ls = map_get(&f.servers[holder]->stray.shards, shard_key(2, SHARD));
@@ -362,6 +396,7 @@ static void stray_is_needed_while_all_are_down(void)
     T(stray_repairs_a_lost_header)        \
     T(copy_of_a_loss_keeps_the_crc)       \
     T(copy_of_a_loss_keeps_the_version)   \
+    T(no_change_cuts_a_lost_block)        \
     T(stale_stray_is_kept_and_not_taken)  \
     T(killed_stray_repairs_a_lost_header) \
     T(suspect_stray_proves_no_version)    \

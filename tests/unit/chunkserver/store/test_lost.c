@@ -134,26 +134,24 @@ static void written_anew(void)
     CU_ASSERT_EQUAL(check_faults(true), 0);
 }
 
-/* D9: a truncate through a lost block leaves it lost, and what was cut off does not come back with
- * an older copy of the block. */
+/* D34: a truncate or punch through a lost block is refused, so its proofs stay. */
 static void cut_through_a_loss(void)
 {
+    const struct chunk_version next = {1, 8};
+    const uint32_t within = 2 * BLOCK_SIZE + 9;
     struct chunk_id id = id_of(6);
     struct chunk_version version;
-    bool given_up, lost;
+    bool given_up;
     lose_file(6, false);
     CU_ASSERT_EQUAL(store_give_up(f.store, &id, &given_up), 0);
-    CU_ASSERT_EQUAL(store_lost_block(f.store, &id, 2, &lost), 0);
+    CU_ASSERT_EQUAL(store_clear_check(f.store, &id, within, 1), -ERR_LOST_CHUNK);
+    CU_ASSERT_EQUAL(store_truncate(f.store, &id, next, within, NULL), -ERR_CORRUPT);
+    CU_ASSERT_EQUAL(store_zero(f.store, &id, next, 0, within, NULL), -ERR_CORRUPT);
+    CU_ASSERT_EQUAL(store_clear_check(f.store, &id, BLOCK_SIZE, BLOCK_SIZE), 0);
+    CU_ASSERT_EQUAL(store_zero(f.store, &id, next, BLOCK_SIZE, BLOCK_SIZE, NULL), 0);
+    CU_ASSERT(is_lost(6, 0) && !is_lost(6, 1) && is_lost(6, 2));
     CU_ASSERT_EQUAL(store_lost_version(f.store, &id, &version), 0);
-    CU_ASSERT(lost);
     CU_ASSERT(version.epoch == 1 && version.seq == 7);
-    CU_ASSERT_EQUAL(
-        store_truncate(f.store, &id, (struct chunk_version){1, 8}, 2 * BLOCK_SIZE + 9, NULL), 0);
-    CU_ASSERT(is_lost(6, 2));
-    CU_ASSERT_EQUAL(store_lost_block(f.store, &id, 2, &lost), 0);
-    CU_ASSERT_EQUAL(store_lost_version(f.store, &id, &version), 0);
-    CU_ASSERT(lost);
-    CU_ASSERT_EQUAL(version.epoch, 0);
     CU_ASSERT_EQUAL(store_delete(f.store, &id, false), 0);
     CU_ASSERT_EQUAL(lost_count(), 0);
 }
@@ -168,6 +166,7 @@ static void behind_a_lost_end(void)
     lose_file(9, false);
     CU_ASSERT_EQUAL(store_give_up(f.store, &id, &given_up), 0);
     CU_ASSERT_EQUAL(store_truncate(f.store, &id, (struct chunk_version){1, 8}, end, NULL), 0);
+    CU_ASSERT_EQUAL(store_clear_check(f.store, &id, end, 10), 0);
     CU_ASSERT_EQUAL(store_zero(f.store, &id, (struct chunk_version){1, 9}, end, 10, NULL), 0);
     CU_ASSERT_EQUAL(store_truncate(f.store, &id, (struct chunk_version){1, 10}, end + 1, NULL), 0);
     CU_ASSERT_EQUAL(store_lost_version(f.store, &id, &version), 0);
