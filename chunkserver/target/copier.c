@@ -141,7 +141,7 @@ static bool are_all_present(const struct copier *c)
     return s && table_shard_is_whole(c->cs, s, c->ask.copies);
 }
 
-/* A repair has asked all peers for the piece's lost blocks. The mark alone proves too little: it
+/* A repair has asked all targets for the piece's lost blocks. The mark alone proves too little: it
  * covers a group of blocks, and a peer may have returned since. */
 static void on_repaired(void *arg, int status, uint32_t repaired, uint32_t lost)
 {
@@ -299,7 +299,8 @@ static void check_done(struct work *work)
         end(c, work->status);
     } else if (c->lost_count > 0) {
         c->is_busy = true;
-        repair_range(c->cs, &c->ask.id, &shard, c->at, block_end(c->size), on_repaired, c);
+        repair_range(c->cs, &c->ask.id, &shard, c->at, block_end(c->size), REPAIR_FROM_ALL,
+                     on_repaired, c);
     } else {
         next_run(c);
     }

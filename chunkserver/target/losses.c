@@ -137,7 +137,8 @@ static void on_looked(void *arg, int status, const struct store_action *result)
     if (status != 0)
         walk_end(w, status);
     else
-        repair_range(w->cs, &w->rows[w->row_next].id, &shard, 0, CHUNK_SIZE, on_repaired, w);
+        repair_range(w->cs, &w->rows[w->row_next].id, &shard, 0, CHUNK_SIZE, REPAIR_FROM_PEERS,
+                     on_repaired, w);
 }
 
 static void list_run(struct work *work)

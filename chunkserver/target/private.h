@@ -556,12 +556,16 @@ void repair_suspect(struct chunkserver *cs, struct rpc_request *take_request);
 void repair_block(struct chunkserver *cs, const struct chunk_id *id,
                   const struct wire_shardref *shard, uint32_t block);
 
+enum repair_reach {
+    REPAIR_FROM_PEERS, /* the members, and the holders that have offered strays */
+    REPAIR_FROM_ALL,   /* each target. -ERR_UNREACHABLE if one is silent, and a block stays bad */
+};
 /* Repairs all bad blocks of a range; both numbers are multiples of BLOCK_SIZE. -ERR_CORRUPT with
  * `lost` > 0: so many blocks are lost, and the others are good now. */
 typedef void repair_fn(void *arg, int status, uint32_t repaired, uint32_t lost);
 void repair_range(struct chunkserver *cs, const struct chunk_id *id,
                   const struct wire_shardref *shard, uint32_t offset, uint32_t size,
-                  repair_fn *done, void *arg);
+                  enum repair_reach reach, repair_fn *done, void *arg);
 
 /* ---- scrub.c ---- */
 

@@ -34,7 +34,6 @@ struct repair {
     struct chunk_id id;
     struct wire_shardref shard;
     struct chunk_version version; /* RESOLVE: the chunk's new version */
-    uint32_t targets[CHAIN_VIEW_MAX + 1 + HOLDERS_MAX];
     unsigned target_count, target_next;
     uint32_t at, end; /* the byte range that is still to be scanned */
     bool found;       /* `block` is bad */
@@ -44,11 +43,13 @@ struct repair {
     struct chunk_version peer_version;
     bool is_stray; /* the peer is no member */
     uint32_t repaired, accepted, lost;
-    bool lacks_reply;   /* a peer that may have the block gave no usable reply */
-    bool has_witnesses; /* witnesses are present: a silent peer must be waited for */
-    bool known;         /* `block` was lost before */
-    bool is_new;        /* this repair has recorded a new loss */
+    bool lacks_reply;    /* a peer that may have the block gave no usable reply */
+    bool has_witnesses;  /* witnesses are present: a silent peer must be waited for */
+    bool is_last_chance; /* the caller will make a loss final, so each target must reply */
+    bool known;          /* `block` was lost before */
+    bool is_new;         /* this repair has recorded a new loss */
     struct work work;
+    uint32_t targets[]; /* the peers, in the order in which they are asked */
 };
 
 static void repair_free(struct driver_action *take_action)
@@ -357,7 +358,7 @@ static void pass_by(struct repair *r, const struct rpc_reply *reply)
     bool answered =
         reply->is_remote && (reply->status == -ERR_CORRUPT || reply->status == -ERR_LOST_CHUNK);
     bool refuses = r->is_stray && reply->is_remote && reply->status == -ERR_STALE; /* downgraded */
-    r->lacks_reply = r->lacks_reply || (!answered && !refuses);
+    r->lacks_reply = r->lacks_reply || (!answered && (!refuses || r->is_last_chance));
     if (!answered || reply->status == -ERR_LOST_CHUNK)
         drop_target(r);
 }
@@ -438,7 +439,8 @@ static void targets_add(struct repair *r, uint32_t target)
 static struct repair *repair_create(struct chunkserver *cs, enum repair_kind kind,
                                     const struct chunk_id *id, const struct wire_shardref *shard)
 {
-    struct repair *r = xcalloc(1, sizeof *r);
+    size_t targets_max = CHAIN_VIEW_MAX + 1 + cs->table.target_count;
+    struct repair *r = xcalloc(1, sizeof *r + targets_max * sizeof *r->targets);
     list_init(&r->action.node);
     r->action.release = repair_free;
     r->cs = cs;
@@ -516,9 +518,20 @@ void repair_block(struct chunkserver *cs, const struct chunk_id *id,
         suspect(cs, id, shard, block, NULL);
 }
 
+/* A holder is up some time before it has offered its strays. */
+static void add_all_targets(struct repair *r)
+{
+    const struct shard_table *t = &r->cs->table;
+    for (unsigned i = 0; i < t->target_count; i++)
+        if (t->targets[i].state == TARGET_UP)
+            targets_add(r, t->targets[i].id);
+        else
+            r->lacks_reply = true;
+}
+
 void repair_range(struct chunkserver *cs, const struct chunk_id *id,
                   const struct wire_shardref *shard, uint32_t offset, uint32_t size,
-                  repair_fn *done, void *arg)
+                  enum repair_reach reach, repair_fn *done, void *arg)
 {
     struct repair *r = repair_create(cs, REPAIR_SUSPECT, id, shard);
     cs->repair_count++;
@@ -526,5 +539,8 @@ void repair_range(struct chunkserver *cs, const struct chunk_id *id,
     r->arg = arg;
     r->at = offset;
     r->end = offset + size;
+    r->is_last_chance = reach == REPAIR_FROM_ALL;
+    if (r->is_last_chance)
+        add_all_targets(r);
     submit(r, scan_run, scan_done);
 }

@@ -226,7 +226,8 @@ static void on_looked(void *arg, int status, const struct store_action *result)
     if (status != 0 || s->walk.fault.header)
         try_later(s, status ? status : -ERR_CORRUPT);
     else
-        repair_range(s->cs, &faulty(s)->id, &shard, s->walk.at, PIECE_SIZE, on_repaired, s);
+        repair_range(s->cs, &faulty(s)->id, &shard, s->walk.at, PIECE_SIZE, REPAIR_FROM_PEERS,
+                     on_repaired, s);
 }
 
 /* The core sees the chunk first. It refuses a copy that is not in sync, takes a better one after a

@@ -233,6 +233,29 @@ static void thaw_waits_for_absent_servers(void)
     CU_ASSERT_EQUAL(thaw(), -ERR_UNAVAILABLE);
 }
 
+/* D31: a server that has just returned is up before it has offered its strays. */
+static void thaw_asks_a_silent_holder(void)
+{
+    uint32_t crc;
+    begin(LEVEL_FROZEN);
+    lose(9);
+    struct chunkserver *holder = f.servers[3 - source - member_at(old_shard, 0)];
+    holder->stray.is_offering = true; /* so no offer starts */
+    chunk_block_crcs(&old_id, 9, data + 9 * BLOCK_SIZE, 1, &crc);
+    struct store_write stray = {.id = old_id,
+                                .shard = old_shard,
+                                .copies = COPIES,
+                                .flags = STORE_WRITE_CREATE,
+                                .version = {1, 1},
+                                .offset = 9 * BLOCK_SIZE,
+                                .data = slice_of(data + 9 * BLOCK_SIZE, BLOCK_SIZE),
+                                .crcs = &crc};
+    CU_ASSERT_EQUAL_FATAL(store_write(holder->store, &stray, NULL), 0);
+    ask.keeps_damage = 1;
+    CU_ASSERT_EQUAL(thaw(), 0);
+    expect_copies(SIZE, 0);
+}
+
 /* ---- thaws that the new head holds up ---- */
 
 static void *hold_new_chunk(void)
@@ -354,6 +377,7 @@ CU_TestInfo thaw_tests[] = {{"thaw_copies_to_another_shard", thaw_copies_to_anot
                             {"thaw_keeps_a_lost_end", thaw_keeps_a_lost_end},
                             {"thaw_prefers_a_longer_copy", thaw_prefers_a_longer_copy},
                             {"thaw_waits_for_absent_servers", thaw_waits_for_absent_servers},
+                            {"thaw_asks_a_silent_holder", thaw_asks_a_silent_holder},
                             {"thaw_repeats_no_unanswered_write", thaw_repeats_no_unanswered_write},
                             {"thaws_are_limited", thaws_are_limited},
                             {"odd_thaws_are_refused", odd_thaws_are_refused},
