@@ -56,6 +56,9 @@ void client_await_size(struct client *c, uint64_t inode, client_done_fn *done, v
  * The caller must then push `*ret_size` (more than 0) to the kernel before its next
  * invalidation. */
 bool client_size_is_news(struct client *c, uint64_t inode, uint64_t *ret_size);
+/* Like client_size_is_news, from the callback of client_read. True if the caller must push the size
+ * before the kernel gets the pages: this mount may write, and has not pushed one yet (L54). */
+bool client_size_precedes_pages(struct client *c, uint64_t inode, uint64_t *ret_size);
 /* Reports that the kernel has this size. Until then client_size_is_news is true for other callers,
  * too. */
 void client_size_told(struct client *c, uint64_t inode, uint64_t size);
@@ -64,11 +67,6 @@ void client_size_told(struct client *c, uint64_t inode, uint64_t size);
 void client_attr_replaced(struct client *c, uint64_t inode);
 /* Reports that the kernel has dropped the inode with all its pages. */
 void client_pages_dropped(struct client *c, uint64_t inode);
-/* Call it for a write or fallocate at `offset`. True if the kernel's size may be stale and below
- * `offset`, and its last page is cached. The caller must then invalidate `*ret_page` before it
- * replies (L54). True only once for each read of that page. */
-bool client_take_old_end(struct client *c, uint64_t inode, uint64_t offset,
-                         struct deleg_range *ret_page);
 /* True if the page cache may contain a part of the bytes [from, end). */
 bool client_may_be_cached(const struct client *c, uint64_t inode, uint64_t from, uint64_t end);
 

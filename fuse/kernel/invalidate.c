@@ -234,14 +234,28 @@ void invalidate_inode(struct invalidations *n, uint64_t inode)
     send_unsent(n);
 }
 
-void invalidate_size(struct invalidations *n, uint64_t inode, uint64_t size,
-                     struct invalidate_wait wait)
+static struct pending *add_size(struct invalidations *n, uint64_t inode, uint64_t size)
 {
     CHECK(size > 0);
     struct pending *p = add(n, NOTICE_SIZE, inode);
     struct deleg_range range = range_of_size_push(size, (uint64_t)sysconf(_SC_PAGESIZE));
     p->notice.offset = (off_t)range.from;
     p->notice.size = (off_t)(range.end - range.from);
+    return p;
+}
+
+void invalidate_size(struct invalidations *n, uint64_t inode, uint64_t size,
+                     struct invalidate_wait wait)
+{
+    wait_begin(add_size(n, inode, size), wait);
+    send_unsent(n);
+}
+
+void invalidate_size_at_once(struct invalidations *n, uint64_t inode, uint64_t size,
+                             struct invalidate_wait wait)
+{
+    struct pending *p = add_size(n, inode, size);
+    p->notice.is_urgent = true;
     wait_begin(p, wait);
     send_unsent(n);
 }

@@ -1,6 +1,7 @@
 /* The mount's pending invalidations of the kernel's caches. The notifier carries them out
  * (notifier.h). This file keeps each one until then, with its callback and its time limit, so no
- * caller needs a list or a timer. Those of one inode end in order. On the loop. */
+ * caller needs a list or a timer. Those of one inode end in order, but for
+ * invalidate_size_at_once. On the loop. */
 #ifndef CAIRN_FUSE_KERNEL_INVALIDATE_H
 #define CAIRN_FUSE_KERNEL_INVALIDATE_H
 
@@ -48,6 +49,10 @@ void invalidate_inode(struct invalidations *n, uint64_t inode);
 /* Raises the kernel's size of the file to `size` bytes, more than 0. No page changes. */
 void invalidate_size(struct invalidations *n, uint64_t inode, uint64_t size,
                      struct invalidate_wait wait);
+/* The same for a caller that holds up locked pages of the file. It overtakes the file's other
+ * invalidations, and `done` does not wait for a page: some ms later at most, the size is taken. */
+void invalidate_size_at_once(struct invalidations *n, uint64_t inode, uint64_t size,
+                             struct invalidate_wait wait);
 /* Drops the entry `name` of the directory `inode`, for a lookup by `thread`. The kernel needs the
  * lock of `parent` for that. The name is copied. */
 void invalidate_name(struct invalidations *n, uint64_t inode, uint64_t parent, const char *name,

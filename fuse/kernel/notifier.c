@@ -1,12 +1,14 @@
 /* The process that invalidates the kernel's caches. */
-#define _GNU_SOURCE /* close_range, closefrom */
+#define _GNU_SOURCE /* close_range, closefrom, gettid */
 #include "fuse/kernel/notifier.h"
 
 #include <errno.h>
 #include <fcntl.h>
 #include <poll.h>
 #include <pthread.h>
+#include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/prctl.h>
 #include <sys/socket.h>
 #include <sys/wait.h>
@@ -46,7 +48,9 @@ struct queued {
 struct worker {
     struct list node; /* notifier.workers */
     struct notifier *n;
-    uint64_t inode; /* of its notice; 0 = none */
+    pid_t thread;
+    uint64_t inode;     /* of its notice; 0 = none */
+    uint64_t urgent_id; /* of its notice, if that is urgent and the mount has not been told */
 };
 
 struct notifier {
@@ -74,7 +78,7 @@ static bool is_in_work(const struct notifier *n, uint64_t inode)
 static struct queued *next(const struct notifier *n)
 {
     LIST_EACH_OF(struct queued, q, &n->queue, node) {
-        if (!is_in_work(n, q->notice.inode))
+        if (q->notice.is_urgent || !is_in_work(n, q->notice.inode))
             return q;
     }
     return NULL;
@@ -110,6 +114,43 @@ static void go_on(struct notifier *n)
         start_worker(n);
 }
 
+/* It fails when the mount has ended. */
+static void tell_mount(uint64_t id)
+{
+    while (send(SOCKET_FD, &id, sizeof id, MSG_NOSIGNAL) < 0 &&
+           (errno == EINTR || errno == ENOMEM || errno == ENOBUFS))
+        ;
+}
+
+/* True also if /proc does not say: a read that waits for ever would be worse. */
+static bool is_asleep(pid_t thread)
+{
+    char text[128];
+    (void)snprintf(text, sizeof text, "/proc/self/task/%d/stat", (int)thread);
+    int fd = open(text, O_RDONLY | O_CLOEXEC);
+    if (fd < 0)
+        return true;
+    ssize_t size = read(fd, text, sizeof text - 1);
+    close(fd);
+    text[size < 0 ? 0 : size] = '\0';
+    const char *state = strstr(text, NOTIFIER_NAME ") ");
+    return !state || strchr("DS", state[strlen(NOTIFIER_NAME ") ")]);
+}
+
+/* Returns whether an urgent notice is still on its way into the kernel. */
+static bool tell_of_sleepers(struct notifier *n)
+{
+    bool has_more = false;
+    LIST_EACH_OF(struct worker, w, &n->workers, node) {
+        if (w->urgent_id != 0 && is_asleep(w->thread)) {
+            tell_mount(w->urgent_id);
+            w->urgent_id = 0;
+        }
+        has_more = has_more || w->urgent_id != 0;
+    }
+    return has_more;
+}
+
 /* All workers wait for pages: another one goes on with the other files. */
 static void on_look(void *arg)
 {
@@ -118,7 +159,7 @@ static void on_look(void *arg)
     if (n->idle == 0 && n->taken == n->seen && next(n))
         start_worker(n);
     n->seen = n->taken;
-    if (!list_empty(&n->queue))
+    if (tell_of_sleepers(n) || !list_empty(&n->queue))
         loop_timer_start_ms(&n->look, STUCK_MS);
     CHECK(pthread_mutex_unlock(&n->lock) == 0);
 }
@@ -129,7 +170,7 @@ static struct queued *take(struct worker *w)
     struct notifier *n = w->n;
     struct queued *q = NULL;
     CHECK(pthread_mutex_lock(&n->lock) == 0);
-    w->inode = 0;
+    w->inode = w->urgent_id = 0;
     n->idle++;
     while (!n->stop && (q = next(n)) == NULL && n->idle <= IDLE_MAX)
         CHECK(pthread_cond_wait(&n->changed, &n->lock) == 0);
@@ -138,6 +179,7 @@ static struct queued *take(struct worker *w)
         list_remove(&q->node);
         n->taken++;
         w->inode = q->notice.inode;
+        w->urgent_id = q->notice.is_urgent ? q->notice.id : 0;
         go_on(n);
     } else {
         list_remove(&w->node);
@@ -162,14 +204,6 @@ static void tell_kernel(const struct notice *notice)
     }
 }
 
-/* It fails when the mount has ended. */
-static void tell_mount(uint64_t id)
-{
-    while (send(SOCKET_FD, &id, sizeof id, MSG_NOSIGNAL) < 0 &&
-           (errno == EINTR || errno == ENOMEM || errno == ENOBUFS))
-        ;
-}
-
 static void on_told(void *take_queued)
 {
     struct queued *q = take_queued;
@@ -180,6 +214,7 @@ static void on_told(void *take_queued)
 static void *run(void *take_worker)
 {
     struct worker *w = take_worker;
+    w->thread = gettid();
     /* A worker that waits in the kernel survives SIGKILL. It must not keep the socket open. */
     if (close_range(SOCKET_FD, SOCKET_FD, CLOSE_RANGE_UNSHARE) == 0)
         close(LIFELINE_FD);
@@ -204,7 +239,7 @@ static bool add(struct notifier *n, const struct notice *notice)
     if (!merges) {
         struct queued *q = xmalloc(sizeof *q);
         q->notice = *notice;
-        list_append(&n->queue, &q->node);
+        (notice->is_urgent ? list_prepend : list_append)(&n->queue, &q->node);
         go_on(n);
     }
     CHECK(pthread_mutex_unlock(&n->lock) == 0);

@@ -8,7 +8,8 @@
  * then.
  *
  * The mount sends one struct notice per message on a socket. The notifier sends its id back when
- * the kernel has acted on it. Notices of one inode keep their order. */
+ * the kernel has acted on it. Notices of one inode keep their order, but an urgent one goes first.
+ */
 #ifndef CAIRN_FUSE_KERNEL_NOTIFIER_H
 #define CAIRN_FUSE_KERNEL_NOTIFIER_H
 
@@ -29,6 +30,9 @@ struct notice {
     off_t offset, size; /* bytes; size 0 = to the end */
     enum notice_kind kind;
     bool may_merge; /* all pages, and no request waits for it */
+    /* A NOTICE_SIZE whose page may be locked until the mount has the id back. The kernel takes the
+     * size first, so the id returns as soon as the thread sleeps. It then returns twice. */
+    bool is_urgent;
     char name[NAME_LENGTH_MAX + 1];
 };
 

@@ -37,6 +37,7 @@ struct mount {
     unsigned long flags;      /* MS_RDONLY and so on; a remount changes them */
     bool live_inodes;         /* st_ino has no prefix of a snapshot */
     unsigned sizes_under_way; /* to the kernel: request_tell_size */
+    struct list held_reads;   /* held_reads.c */
     uint32_t *groups;         /* GROUPS_MAX slots: the groups of the last caller examined */
     bool hears_kill_sgid;     /* the kernel says whether an ACL takes the set-gid bit away */
     struct map handles;       /* the kernel's number -> struct open_file or struct directory */

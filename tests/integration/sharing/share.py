@@ -258,6 +258,26 @@ def written_beyond_the_old_end(here, there):
         equal(os.pread(writer, page, old_end), b"x" * page, f"call {number}:")
 
 
+def mapped_before_an_append(here, there):
+    """The kernel zeroes the page behind its size at a write-back, too. The next one takes the zeros to the file."""
+    page = mmap.PAGESIZE
+    for old_end in 100, 3 * page + 100:
+        for step in (lambda: mapping.flush()), (lambda: os.ftruncate(writer, old_end + 300)):
+            writer, other = opened(here), opened(there)
+            os.ftruncate(writer, 0)
+            os.pwrite(writer, b"a" * old_end, 0)
+            with mmap.mmap(writer, old_end) as mapping:
+                os.pwrite(other, b"x" * 200, old_end)
+                os.fsync(other)
+                mapping[-1] = ord("b")
+                step()
+                mapping[-1] = ord("c")
+                os.fstat(writer)
+                mapping.flush()
+            for file in writer, other:
+                equal(os.pread(file, 201, old_end - 1), b"c" + b"x" * 200, f"at {old_end}:")
+
+
 def cut_before_a_lock(here, there):
     """The read-ahead must include the last page. A read of that page alone would race with the empty reply for those behind it."""
     writer, reader, page = opened(here), opened(there), mmap.PAGESIZE
@@ -492,7 +512,8 @@ CASES = {case.__name__: case for case in (appends, synced_appends, long_appends,
                                           grown_under_a_lock, grown_before_fstat, failed_direct_write, direct_beside_pages,
                                           grown_for_an_asynchronous_read, refused_asynchronous_write,
                                           privileges_after_a_direct_write, synced_by_the_other, write_at_the_end,
-                                          written_beyond_the_old_end, one_page, followers, many_files, busy_readers, scattered)}
+                                          written_beyond_the_old_end, mapped_before_an_append, one_page, followers, many_files,
+                                          busy_readers, scattered)}
 
 if __name__ == "__main__" and len(sys.argv) == 1:
     print("\n".join(CASES))

@@ -393,10 +393,9 @@ void client_await_size(struct client *c, uint64_t inode, client_done_fn *done, v
     done(arg, 0);
 }
 
-bool client_take_old_end(struct client *c, uint64_t inode, uint64_t offset,
-                         struct deleg_range *ret_page)
+bool client_size_precedes_pages(struct client *c, uint64_t inode, uint64_t *ret_size)
 {
-    (void)c, (void)inode, (void)offset, (void)ret_page;
+    (void)c, (void)inode, (void)ret_size;
     return false;
 }
 
