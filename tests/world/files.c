@@ -47,6 +47,7 @@ void files_write(struct host *h, const char *path, struct slice contents)
 {
     struct place place = prepare(h, path);
     struct inode *i = make(place.dir, place.name, S_IFREG | 0600);
+    i->born_us = i->changed_us = host_wall_us(h);
     write_anyway(i, 0, contents.data, contents.size);
     inode_flush(i);
 }
