@@ -163,6 +163,22 @@ static bool has_copy(const struct machine *server, const struct victim *v)
     return false;
 }
 
+/* Adds disks until the storm brake lets the shards of the absent servers move (D26). */
+static void outnumber(struct daemon *const *away, unsigned count)
+{
+    int lack = 0;
+    for (unsigned i = 0; i < site.server_count; i++)
+        lack -= (int)drive_count(site.servers[i]);
+    for (unsigned i = 0; count > 1 && i < count; i++)
+        lack += 3 * (int)drive_count(away[i]->machine);
+    for (unsigned i = 0; i < site.server_count; i++)
+        for (struct machine *server = site.servers[i];
+             lack > 0 && server->daemons[CHUNKSERVER].kills == 0 &&
+             drive_count(server) < DRIVES_MAX;
+             lack--)
+            (void)site_add_drive(server);
+}
+
 bool rot_alone(void)
 {
     struct machine *server;
@@ -191,6 +207,7 @@ bool rot_alone(void)
         (void)site_add_drive(server);
     while (site.server_count - count < copies && site_may_add_server(0))
         (void)site_add_server(1);
+    outnumber(away, count);
     world_sleep_us(5 * SECOND);
     (void)attempt(GOOD | EXITS(EXIT_REFUSED), "target drain %s.%u --yes --accept-degraded",
                   v.host->name, drive_number_of(&v));
