@@ -1,7 +1,7 @@
 #!/bin/bash
 # Builds Cairn and tests it. Needs Debian 12 and root (missing packages are installed).
 #   ./check.sh          in minutes, with sanitizers: lint, unit tests, a slice of each simulator, three real clusters
-#   ./check.sh full     more of each, and other clusters in turn; planted bugs and clang-tidy where something has changed
+#   ./check.sh full     more of each; other clusters and changed plants in turn; clang-tidy where something has changed
 #   ./check.sh release  all clusters, plants and files; packages, upgrades, other compilers, fuzzers
 #   ./check.sh soak     for hours: many seeds and rounds. It goes on where it stopped; MINUTES= begins no job after that time
 # Words behind that choose parts (lint, unit, sim, integration, plants, analysis, fuzz), subjects (the directories of
@@ -41,8 +41,9 @@ fi
 since=
 [ $check != full ] || since=$(git log -1 --format=%H --diff-filter=A --min-parents=1 -- tests/golden/releases/\*.tar.xz 2> /dev/null)
 
-# [turn_file=FILE] job NAME LANE LIMIT-SECONDS NEEDS INPUTS COMMAND...: see tests/lib/pool.py
-job() { local IFS=$'\t'; echo "${*:1:5}$IFS${turn_file:-}$IFS${*:6}"; }
+# [stamp=HASH] job NAME LANE LIMIT-SECONDS NEEDS INPUTS COMMAND...: see tests/lib/pool.py
+job() { local IFS=$'\t'; echo "${*:1:5}$IFS${stamp:-}$IFS${*:6}"; }
+shuffled() { sort -R --random-source=<(git rev-parse HEAD 2>&1; echo "the order without a history"); } # anew for each commit
 # Inputs: the daemons and tools of a build; and those with the helpers of scripts.
 programs_of() { echo "$1"/{metaserver,chunkserver,fuse,tools}; }
 script_programs_of() { echo "$(programs_of "$1")" "$1"/tests/{lib,history,integration}; }

@@ -10,7 +10,7 @@ A job is a line with tabs between these fields:
     limit      seconds: of wall time in a lane with a real clock, else of CPU
     needs      the jobs that must pass first
     inputs     all that it runs or reads; see pool_inputs.py. A job does not run if it has passed with the same hash
-    turn file  empty, or the job's own file. Then it takes turns with others; see pool_budget.py
+    stamp      empty, or a hash of the job's own source. Then it takes turns with others; see pool_budget.py
     command    a field for each word
 
 A WORD chooses a part or a subject, or else the jobs that have it in their name. Those take no turns.
@@ -44,7 +44,7 @@ class Pool:
 
     def place(self, job):
         """Jobs that take turns come last. The one that has waited longest is their first."""
-        return (1, self.record.of(job).get('ended_s', 0)) if job.turn_file else (0, 0)
+        return (1, self.record.of(job).get('ended_s', 0)) if job.stamp else (0, 0)
 
     def now_s(self):
         return time.monotonic() - self.begun
@@ -67,17 +67,17 @@ class Pool:
         return True
 
     def has_turn(self, job):
-        others = [other for other in self.jobs.values() if not other.turn_file or other.has_run or other.is_good]
+        others = [other for other in self.jobs.values() if not other.stamp or other.has_run or other.is_good]
         return self.turn.takes(job, others, self.now_s())
 
     def begin(self, job):
         """Runs the job, unless it has passed before or must wait for another turn."""
         job.hash = self.inputs.of_job(job)
-        if job.turn_file and not self.turn:
-            self.turn = Turn(self.record, self.budgets, self.inputs, [other for other in self.jobs.values() if other.turn_file])
+        if job.stamp and not self.turn:
+            self.turn = Turn(self.record, self.budgets, self.inputs, [other for other in self.jobs.values() if other.stamp])
         if self.has_passed_before(job):
             return
-        if job.turn_file and not self.has_turn(job):
+        if job.stamp and not self.has_turn(job):
             self.left_out.append(job)
             return
         job.begun_s = self.now_s()
@@ -115,7 +115,7 @@ class Pool:
         # A skip proves nothing. Nor does a run whose inputs have changed under it.
         if (skipped and not failed) or self.inputs.of_job(job) != job.hash:
             job.hash = None
-        if job.turn_file and job.is_good:
+        if job.stamp and job.is_good:
             self.turn.passed(job)
         self.record.add(job, passed_count)
 
@@ -188,7 +188,7 @@ def choose(jobs, words):
         if job.name in names:
             names.update(job.needs)
         if words:
-            job.turn_file = ''
+            job.stamp = ''
     return [job for job in jobs if job.name in names]
 
 

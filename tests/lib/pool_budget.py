@@ -1,7 +1,8 @@
 """The budgets of a check, and the jobs that take turns in what the others leave of them."""
+from pool_job import LANES
 
-# What a job is taken to cost until it has run here: more than most scripts do.
-UNKNOWN_CPU_S, UNKNOWN_WALL_S = 30, 120
+# What a job is taken to cost until it has run here: more than most scripts do, and most plants without a clock.
+UNKNOWN_CPU_S, UNKNOWN_WALL_S, UNKNOWN_COMPUTING_S = 30, 120, 3
 
 
 class Budgets:
@@ -31,27 +32,28 @@ class Budgets:
 class Turn:
     """Chooses among the jobs that take turns.
 
-    Each new build of their programs gets one turn. It takes the jobs that have waited longest, until the next one does not fit into the
-    budget. With the same programs a later check takes the same jobs, so it has nothing to run.
-    A job also runs out of turn while it fails, and when its own file has changed.
+    Each new build of their programs gets one turn. In each part it takes the jobs that have waited longest, until the next one does not
+    fit into the budget. With the same programs a later check takes the same jobs, so it has nothing to run.
+    A job also runs out of turn while it fails, when its stamp has changed, and when it is new in its part.
     """
 
     def __init__(self, record, budgets, inputs, jobs):
         self.record, self.budgets = record, budgets
         programs = inputs.of_programs(jobs)
-        if record.turn.get('programs') != programs:
-            record.turn = {'programs': programs, 'names': [], 'is_over': False}
-        self.files = {job.name: inputs.file_digest(job.turn_file) for job in jobs}
+        if record.turn.get('programs') != programs or 'ended_parts' not in record.turn:
+            record.turn = {'programs': programs, 'names': [], 'ended_parts': []}
+        known_parts = {job.part for job in jobs if 'stamp' in record.of(job)}
         for job in jobs:
-            record.of(job).setdefault('file', self.files[job.name])
+            record.of(job).setdefault('stamp', '' if job.part in known_parts else job.stamp)
         record.save()
 
     def is_owed(self, job):
         entry = self.record.of(job)
-        return job.name in self.record.turn['names'] or entry['file'] != self.files[job.name] or entry.get('is_good') is False
+        return job.name in self.record.turn['names'] or entry['stamp'] != job.stamp or entry.get('is_good') is False
 
     def cpu_s(self, job):
-        return job.cpu_s if job.is_good is not None else self.record.of(job).get('cpu_s', UNKNOWN_CPU_S)
+        unknown_s = UNKNOWN_CPU_S if LANES[job.lane].has_clock else UNKNOWN_COMPUTING_S
+        return job.cpu_s if job.is_good is not None else self.record.of(job).get('cpu_s', unknown_s)
 
     def fits(self, job, others, now_s):
         parts, budget_s = self.budgets.of_part(job.part)
@@ -63,12 +65,14 @@ class Turn:
         turn = self.record.turn
         if not self.is_owed(job):
             # The first always runs. Else a job that is too large for any turn would block all behind it.
-            turn['is_over'] = turn['is_over'] or (bool(turn['names']) and not self.fits(job, others, now_s))
-            if turn['is_over']:
+            has_begun = any(name.startswith(f'{job.part}/') for name in turn['names'])
+            if job.part not in turn['ended_parts'] and has_begun and not self.fits(job, others, now_s):
+                turn['ended_parts'].append(job.part)
+            if job.part in turn['ended_parts']:
                 return False
         if job.name not in turn['names']:
             turn['names'].append(job.name)
         return True
 
     def passed(self, job):
-        self.record.of(job)['file'] = self.files[job.name]
+        self.record.of(job)['stamp'] = job.stamp

@@ -28,7 +28,7 @@ POLL_S = 0.5
 
 class Job:
     def __init__(self, line):
-        self.name, self.lane, limit, needs, inputs, self.turn_file, *self.command = line.rstrip('\n').split('\t')
+        self.name, self.lane, limit, needs, inputs, self.stamp, *self.command = line.rstrip('\n').split('\t')
         self.groups = self.name.split('/')[:2 if self.name.split(' ')[0].count('/') > 1 else 1]
         self.part = self.groups[0]
         self.limit_s, self.needs, self.inputs = int(limit), needs.split(), inputs.split()

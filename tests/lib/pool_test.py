@@ -30,14 +30,17 @@ class Tree:
             with (self.top / path).open('a') as file:
                 file.write('x')
 
-    def job(self, name, inputs, script='echo ok it', lane='computes', limit=60, turn=''):
+    def job(self, name, inputs, script='echo ok it', lane='computes', limit=60, turn='', part='t'):
+        """With `turn`, that file's contents are its stamp."""
         command = f'echo {name} >> {self.out}/ran; {script}'
-        self.jobs.append('\t'.join([f't/{name}', lane, str(limit), '', inputs, turn, 'sh', '-c', command]))
+        self.jobs.append(lambda: '\t'.join([f'{part}/{name}', lane, str(limit), '', inputs, turn and (self.top / turn).read_text(),
+                                            'sh', '-c', command]))
 
     def run(self, *words, check='full', **settings):
         """Returns the names of the jobs that have run, sorted and joined."""
         (self.out / 'ran').write_text('')
-        done = subprocess.run([sys.executable, POOL, self.out, self.out / 'budgets', check, *words], input='\n'.join(self.jobs), text=True,
+        done = subprocess.run([sys.executable, POOL, self.out, self.out / 'budgets', check, *words], text=True,
+                              input='\n'.join(line() for line in self.jobs),
                               capture_output=True, cwd=self.top, env={'PATH': os.environ['PATH'], **settings})
         self.is_green, self.said = done.returncode == 0, done.stdout + done.stderr
         assert 'Traceback' not in self.said
@@ -56,7 +59,7 @@ def only_what_has_changed_runs(t):
     (t.top / 'b').chmod(0o755)
     assert t.run() == 'b'
     assert t.run(SEED='7') == 'ab' and t.run(AGAIN='1') == 'ab'
-    t.jobs[1] += '; true'
+    t.jobs[1] = lambda line=t.jobs[1]: line() + '; true'
     assert t.run() == 'b'
 
 
@@ -118,6 +121,16 @@ def jobs_take_turns_when_the_programs_change(t):
     assert t.run() == 'ab'
     t.change(t.program)
     assert t.run('t') == 'ab' and 'OVER BUDGET' not in t.said
+
+
+@test
+def each_part_has_its_turn_and_a_new_job_does_not_wait(t):
+    (t.out / 'budgets').write_text('parts full\nt 0\nu 1000\n')
+    for name, part in zip('abcd', 'ttuu'):
+        t.job(name, 'lib', turn='lib', part=part)
+    assert t.run() == 'acd' and t.run() == ''
+    t.job('e', 'lib', turn='lib')
+    assert t.run() == 'e' and t.run() == ''
 
 
 @test

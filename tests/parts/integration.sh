@@ -15,7 +15,7 @@ in_order() {
         # The order of the first turn in a fresh clone: changed scripts, then the others in an order that differs for each commit.
         scripts $full $quick
         [ -z "$since" ] || tests/lib/changed.sh "$since" | grep '^tests/integration/.*/t0.*\.sh$'
-        scripts t0 | sort -R --random-source=<(git rev-parse HEAD 2>&1; echo "the order without a history")
+        scripts t0 | shuffled
     else
         scripts $longest t0
     fi
@@ -23,7 +23,7 @@ in_order() {
 
 for script in $(in_order | awk '!seen[$0]++'); do
     name=$(basename "$script" .sh) subject=$(subject_of "$script")
-    number=${name%%-*} lane=clusters limit=900 own_file= settings=() isolate=(tests/lib/own_network.sh)
+    number=${name%%-*} lane=clusters limit=900 own_hash= settings=() isolate=(tests/lib/own_network.sh)
     [ "$check" != quick ] || [[ $quick = *$number* ]] || continue
     # LMDB reads past a damaged page, and ASan ends it. The long form has the release build.
     [ "$check/$number" != soak/t0101 ] || continue
@@ -31,7 +31,7 @@ for script in $(in_order | awk '!seen[$0]++'); do
         [[ " ${words[*]} " = *" "@(packages|$number|$name)" "* ]] || continue
     fi
     if [ "$check/${words[*]}" = full/ ]; then
-        [[ "$quick $full" = *$number* ]] || own_file=$script
+        [[ "$quick $full" = *$number* ]] || own_hash=$(cksum < "$script")
         [ $number != t0094 ] || settings=("LENGTH=${LENGTH:-60}")
     fi
     # Some scripts choose the release build themselves. Those of the quick check do not.
@@ -56,6 +56,6 @@ for script in $(in_order | awk '!seen[$0]++'); do
     t014[1-5]-*) lane=installs needs="build/release build/tree" limit=6000 ;;
     t0146-*) limit=1800 ;;
     esac
-    turn_file=$own_file job "integration/$subject/$name" $lane $limit "$needs" "$(script_inputs "$script") $programs" \
+    stamp=$own_hash job "integration/$subject/$name" $lane $limit "$needs" "$(script_inputs "$script") $programs" \
         env "CAIRN_ASAN=$directory" "${settings[@]}" "${isolate[@]}" bash "$script"
 done

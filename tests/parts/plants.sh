@@ -1,13 +1,19 @@
 # Bugs planted in the release build. In `release` the first test of each must see it, in `soak` all others.
-# `full` takes a plant only when its entry or its test has changed. Whole clusters take longest, and begin first.
+# `full` takes a plant only when its entry or its test has changed, and these take turns.
 # Sourced by check.sh.
 plants=$(tests/plants/run --list $since) || return
+if [ "$check" = full ]; then
+    order=shuffled needs="build/release-tests build/asan-tests" # a turn belongs to the programs of both
+else
+    order="sort -s -k4.1,4.8" needs=build/release-tests # whole clusters take longest, and begin first
+fi
 while read -r name entry_hash sources program _; do
     [[ $name = *:1 ]] && is_first=true || is_first=false
     if [ "$check" = soak ]; then ! $is_first; else $is_first; fi || continue
     lane=$(lane_of "$program") inputs=tests/plants/run
     [ "$check" = full ] || inputs="$(inputs_of "$release" "$program") $inputs ${sources//,/ } *.h *.tbl *.mk $release/Makefile"
     [ "$lane" = computes ] && wait_s=inf || wait_s=
-    job "plants/$(subject_of "$program")/$name" "$lane" 1500 build/release-tests "$inputs" \
+    [ "$check" = full ] && own_hash=$entry_hash || own_hash=
+    stamp=$own_hash job "plants/$(subject_of "$program")/$name" "$lane" 1500 "$needs" "$inputs" \
         env "ENTRY_HASH=$entry_hash" "WAIT_S=$wait_s" tests/plants/run "$release" "$name"
-done < <(grep . <<< "$plants" | sort -s -k4.1,4.8)
+done < <(grep . <<< "$plants" | $order)
