@@ -358,7 +358,8 @@ static void pass_by(struct repair *r, const struct rpc_reply *reply)
     bool answered =
         reply->is_remote && (reply->status == -ERR_CORRUPT || reply->status == -ERR_LOST_CHUNK);
     bool refuses = r->is_stray && reply->is_remote && reply->status == -ERR_STALE; /* downgraded */
-    r->lacks_reply = r->lacks_reply || (!answered && (!refuses || r->is_last_chance));
+    refuses = refuses && !r->is_last_chance;
+    r->lacks_reply = r->lacks_reply || (!answered && !refuses);
     if (!answered || reply->status == -ERR_LOST_CHUNK)
         drop_target(r);
 }
