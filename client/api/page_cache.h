@@ -67,6 +67,12 @@ void client_size_told(struct client *c, uint64_t inode, uint64_t size);
 void client_attr_replaced(struct client *c, uint64_t inode);
 /* Reports that the kernel has dropped the inode with all its pages. */
 void client_pages_dropped(struct client *c, uint64_t inode);
+/* Call it before a write or fallocate at `offset`. True if the kernel may take that to be beyond
+ * the end, and has cached what another mount has put behind that end. The caller must then
+ * invalidate
+ * `*ret_page` before it replies (L54). True only once for each read of that page. */
+bool client_take_old_end(struct client *c, uint64_t inode, uint64_t offset,
+                         struct deleg_range *ret_page);
 /* True if the page cache may contain a part of the bytes [from, end). */
 bool client_may_be_cached(const struct client *c, uint64_t inode, uint64_t from, uint64_t end);
 

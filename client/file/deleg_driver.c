@@ -32,6 +32,7 @@ struct file_deleg {
     struct loop_timer timer;
     uint64_t told_size;   /* the end that the kernel heard of last */
     bool is_told;         /* under this delegation */
+    uint64_t read_end;    /* of the highest page that the kernel has read without is_told; or 0 */
     bool is_shared;       /* it was requested or returned: other mounts use the file, too */
     uint8_t hold_loading; /* the granted mode, while the chunk map is loading */
     bool is_wanted;       /* recalled meanwhile */
@@ -198,6 +199,8 @@ void delegs_ran(const struct data_call *call)
         return;
     if (call->kind == CALL_WRITE && asked.end > t->told_size)
         t->told_size = asked.end;
+    if (delegs_fills_pages(call) && t->is_shared && !t->is_told && asked.end > t->read_end)
+        t->read_end = asked.end;
     if (shows_cut(call))
         deleg_shortened(&t->deleg, loop_now_ms());
     deleg_ran(&t->deleg, &asked, loop_now_ms());
@@ -222,6 +225,7 @@ static void granted(struct file_deleg *t, uint8_t hold)
     bool is_wanted = t->is_wanted;
     t->was_silent = t->was_lost = t->is_wanted = t->is_told = false;
     t->hold_loading = DELEG_MODE_NONE;
+    t->read_end = 0;
     deleg_granted(&t->deleg, hold, loop_now_ms());
     if (is_wanted)
         deleg_recalled(&t->deleg);
@@ -764,6 +768,21 @@ void client_size_told(struct client *c, uint64_t inode, uint64_t size)
         return;
     t->told_size = size > t->told_size ? size : t->told_size; /* something was written since */
     t->is_told = true;
+}
+
+/* The kernel reads no page beyond its end, so only the highest page can contain that. */
+bool client_take_old_end(struct client *c, uint64_t inode, uint64_t offset,
+                         struct deleg_range *ret_page)
+{
+    struct file_deleg *t = deleg_find(c, inode);
+    if (!t || t->read_end == 0)
+        return false;
+    uint64_t from = (t->read_end - 1) / page_size() * page_size();
+    if (offset <= from)
+        return false;
+    *ret_page = (struct deleg_range){from, from + page_size()};
+    t->read_end = 0;
+    return true;
 }
 
 bool client_may_be_cached(const struct client *c, uint64_t inode, uint64_t from, uint64_t end)

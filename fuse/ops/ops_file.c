@@ -26,11 +26,6 @@
  * megabyte: copying 32 KiB costs 3 us, a tenth of the request. */
 enum { TAKE_BLOCK_BYTES = 64 << 10 };
 
-/* A buffered write keeps its last page locked until the reply, if that page was not cached and is
- * only partly written. An invalidation then cannot end first, and need not: no program can read
- * that page. The kernel does not tell which case it is, so the reply waits this long at most. */
-enum { LOCKED_PAGE_MS = 100 };
-
 /* ---- open, create, release ---- */
 
 void ops_close_file(struct mount *m, struct open_file *take_file)
@@ -406,6 +401,25 @@ static void on_setid_cleared(void *arg, int status, const struct wire_attr *attr
         drop_capability(r);
 }
 
+static void clear_setid(void *arg)
+{
+    struct request *r = arg;
+    struct wire_attr attr = {.inode = r->inode};
+    if (!may_go_on(r, 0))
+        return;
+    attr.mode = r->file->mode;
+    if (r->kills_setid) /* they may have been set since the open */
+        client_newest_attr(r->m->client, &attr);
+    if (r->kills_setid && (attr.mode & (S_ISUID | S_ISGID)) != 0) {
+        struct client_caller who = request_caller_with_groups(r->req);
+        struct client_setattr set = {.valid = SETATTR_KILL_SUID};
+        r->file->mode = attr.mode;
+        client_setattr(r->m->client, &who, r->inode, r->file->handle, &set, on_setid_cleared, r);
+    } else {
+        drop_capability(r);
+    }
+}
+
 /* The block the request came in, or a copy of a short one. */
 static struct buf *take_data(struct mount *m, const char *data, size_t size, size_t *ret_at)
 {
@@ -428,8 +442,8 @@ void ops_write(fuse_req_t req, fuse_ino_t inode, const char *data, size_t size, 
         fuse_reply_write(req, 0);
         return;
     }
-    bool kills_setid = protocol_write_kills_setid(m->request, m->request_size);
     struct request *r = request_new(req);
+    r->kills_setid = protocol_write_kills_setid(m->request, m->request_size);
     r->file = open_file_of(req, fi);
     r->offset = (uint64_t)offset;
     r->size = size;
@@ -451,17 +465,10 @@ void ops_write(fuse_req_t req, fuse_ino_t inode, const char *data, size_t size, 
         return;
     }
     r->block = take_data(m, data, size, &r->at);
-    struct wire_attr attr = {.inode = inode, .mode = r->file->mode};
-    if (kills_setid) /* they may have been set since the open */
-        client_newest_attr(m->client, &attr);
-    if (kills_setid && (attr.mode & (S_ISUID | S_ISGID)) != 0) {
-        struct client_caller who = request_caller_with_groups(req);
-        struct client_setattr set = {.valid = SETATTR_KILL_SUID};
-        r->file->mode = attr.mode;
-        client_setattr(m->client, &who, inode, r->file->handle, &set, on_setid_cleared, r);
-    } else {
-        drop_capability(r);
-    }
+    if (r->is_direct || r->is_writeback)
+        clear_setid(r);
+    else
+        request_drop_old_end(r, clear_setid);
 }
 
 /* ---- flush, fsync, fallocate ---- */
@@ -517,10 +524,28 @@ void ops_fsync(fuse_req_t req, fuse_ino_t inode, int datasync, struct fuse_file_
     client_await_size(r->m->client, inode, on_fsync_turn, r);
 }
 
+static void answer_allocated(void *arg)
+{
+    request_end_status(arg, 0);
+}
+
+static void tell_allocated(void *arg)
+{
+    request_tell_size(arg, answer_allocated); /* L54: it zeroes behind the size that it has then */
+}
+
+static void on_allocated(void *arg, int status)
+{
+    struct request *r = arg;
+    if (status != 0 || r->m->ended)
+        request_end_status(r, status);
+    else
+        request_drop_old_end(r, tell_allocated);
+}
+
 void ops_fallocate(fuse_req_t req, fuse_ino_t inode, int mode, off_t offset, off_t size,
                    struct fuse_file_info *fi)
 {
-    (void)inode;
     enum client_fallocate_mode how = convert_fallocate(mode);
     if (how == 0) {
         fuse_reply_err(req, EOPNOTSUPP);
@@ -531,8 +556,11 @@ void ops_fallocate(fuse_req_t req, fuse_ino_t inode, int mode, off_t offset, off
         return;
     }
     struct client_caller who = request_anybody(req);
+    struct request *r = request_new(req);
+    r->inode = inode;
+    r->offset = (uint64_t)offset + (uint64_t)size;
     client_fallocate(open_file_of(req, fi)->handle, &who, how, (uint64_t)offset, (uint64_t)size,
-                     request_on_done, request_new(req));
+                     on_allocated, r);
 }
 
 /* ---- holes ---- */

@@ -115,6 +115,16 @@ void request_tell_size(struct request *r, loop_fn *then)
                     (struct invalidate_wait){.done = on_size_told, .arg = r});
 }
 
+void request_drop_old_end(struct request *r, loop_fn *then)
+{
+    struct deleg_range page;
+    if (client_take_old_end(r->m->client, r->inode, r->offset, &page))
+        invalidate_ranges(r->m->invalidations, r->inode, &page, 1,
+                          request_wait(r, then, LOCKED_PAGE_MS));
+    else
+        then(r);
+}
+
 void request_on_done(void *arg, int status)
 {
     request_end_status(arg, status);

@@ -24,6 +24,11 @@ struct open_file {
     struct size_watch *watch; /* if it is direct and readable; else NULL */
 };
 
+/* A buffered write keeps its last page locked until the reply, if that page was not cached and is
+ * only partly written. An invalidation then cannot end first, and need not: no program can read
+ * that page. The kernel does not tell which case it is, so the reply waits this long at most. */
+enum { LOCKED_PAGE_MS = 100 };
+
 struct request {
     struct mount *m;
     fuse_req_t req; /* NULL after an early reply, such as EINTR */
@@ -41,7 +46,7 @@ struct request {
     uint64_t lock_losses; /* of a read or write: client_lock_losses at its arrival */
     struct directory *directory;
     bool plus;
-    bool appends, is_writeback, is_direct, syncs, syncs_times, truncates;
+    bool appends, is_writeback, is_direct, syncs, syncs_times, truncates, kills_setid;
     loop_fn *then; /* of request_wait */
     off_t from;    /* of a seek */
     int whence;
@@ -67,6 +72,10 @@ struct invalidate_wait request_wait(struct request *r, loop_fn *then, unsigned l
 /* From the callback of client_await_size: the kernel takes the size of `r->inode`, if another mount
  * may have changed it. Then then(r), perhaps at once; the mount may have ended by then. */
 void request_tell_size(struct request *r, loop_fn *then);
+/* For a call that may extend r->inode from r->offset on. Calls `then`, maybe at once, when the page
+ * with the kernel's old end is gone. The kernel zeroes the rest of that page, although it may hold
+ * another mount's bytes (L54). */
+void request_drop_old_end(struct request *r, loop_fn *then);
 /* For client_done_fn and client_attr_fn whose attributes are not wanted. */
 void request_on_done(void *arg, int status);
 void request_on_attr_done(void *arg, int status, const struct wire_attr *attr);

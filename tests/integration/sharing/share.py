@@ -258,6 +258,23 @@ def written_beyond_the_old_end(here, there):
         equal(os.pread(writer, page, old_end), b"x" * page, f"call {number}:")
 
 
+def extended_beside_a_read(here, there):
+    """Both wait for the delegation, so the call takes the old size and then meets the read's page."""
+    writer, other, page = opened(here), opened(there), mmap.PAGESIZE
+    for extend in 5 * [lambda: os.pwrite(writer, b"b", 2 * page), lambda: os.posix_fallocate(writer, 0, 2 * page)]:
+        for is_read_first in True, False:
+            os.ftruncate(writer, 0)
+            os.pwrite(writer, b"a" * 100, 0)
+            os.pwrite(other, b"x" * 200, 100)
+            calls = [lambda: os.pread(writer, 1, 0), extend]
+            thread = threading.Thread(target=calls.pop(not is_read_first))
+            thread.start()
+            time.sleep(0.0005)
+            calls[0]()
+            thread.join()
+            equal(os.pread(writer, 200, 100), b"x" * 200)
+
+
 def mapped_before_an_append(here, there):
     """The kernel zeroes the page behind its size at a write-back, too. The next one takes the zeros to the file."""
     page = mmap.PAGESIZE
@@ -512,8 +529,8 @@ CASES = {case.__name__: case for case in (appends, synced_appends, long_appends,
                                           grown_under_a_lock, grown_before_fstat, failed_direct_write, direct_beside_pages,
                                           grown_for_an_asynchronous_read, refused_asynchronous_write,
                                           privileges_after_a_direct_write, synced_by_the_other, write_at_the_end,
-                                          written_beyond_the_old_end, mapped_before_an_append, one_page, followers, many_files,
-                                          busy_readers, scattered)}
+                                          written_beyond_the_old_end, extended_beside_a_read, mapped_before_an_append, one_page,
+                                          followers, many_files, busy_readers, scattered)}
 
 if __name__ == "__main__" and len(sys.argv) == 1:
     print("\n".join(CASES))

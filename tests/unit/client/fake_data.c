@@ -399,6 +399,13 @@ bool client_size_precedes_pages(struct client *c, uint64_t inode, uint64_t *ret_
     return false;
 }
 
+bool client_take_old_end(struct client *c, uint64_t inode, uint64_t offset,
+                         struct deleg_range *ret_page)
+{
+    (void)c, (void)inode, (void)offset, (void)ret_page;
+    return false;
+}
+
 bool client_may_be_cached(const struct client *c, uint64_t inode, uint64_t from, uint64_t end)
 {
     (void)c, (void)inode, (void)from, (void)end;
