@@ -42,7 +42,7 @@ static bool retire_server(void)
         return true;
     }
     site_drop_server(server);
-    insist(GOOD_OR_GONE, "server remove %s", name);
+    remove_drained("server", name);
     return true;
 }
 
@@ -50,15 +50,16 @@ static bool retire_disk(void)
 {
     struct machine *server = any_server();
     struct drive *drive = any_drive(server);
-    unsigned number = drive->number;
+    char name[TEXT_SIZE];
     if (drive_count(server) < 2 || !watch_knows(drive))
         return false;
-    if (!attempt(GOOD, "target drain %s.%u --yes --wait", server->host->name, number)) {
+    (void)snprintf(name, sizeof name, "%s.%u", server->host->name, drive->number);
+    if (!attempt(GOOD, "target drain %s --yes --wait", name)) {
         activate_server(server->host->name);
         return true;
     }
     site_drop_drive(drive);
-    insist(GOOD_OR_GONE, "target remove %s.%u", server->host->name, number);
+    remove_drained("target", name);
     return true;
 }
 

@@ -3,6 +3,7 @@
 
 #include <stdarg.h>
 #include <stdio.h>
+#include <string.h>
 
 #include "common/base/xalloc.h"
 #include "tests/sim/cluster/counts.h"
@@ -113,6 +114,22 @@ bool check_metadata(void)
     if (o.status != EXIT_GOOD)
         excuse(strstr(o.text, "finding") ? NO_DOUBT : EXCUSE_failed_command, "fsck: %s", o.text);
     return o.status == EXIT_GOOD;
+}
+
+void remove_drained(const char *what, const char *name)
+{
+    for (uint64_t begun_us = world_now_us();;) {
+        struct outcome o = run_on(site.admin, COMMAND_US, "cairn %s remove %s", what, name);
+        if (is_among(o.status, GOOD | EXITS(EXIT_NOT_FOUND)))
+            return;
+        if (strstr(o.text, "--data-loss") && !rows_are_storming() &&
+            world_now_us() - rows_quiet_since_us() > PATIENCE_US / 2 &&
+            strstr(run_on(site.admin, COMMAND_US, "cairn health").text, "LOST "))
+            break;
+        be_patient(begun_us, "%s cannot be removed: %s", name, o.text);
+    }
+    excuse(EXCUSE_gone_with_strays, "%s is forgotten", name);
+    insist(GOOD, "%s forget %s --data-loss --yes", what, name);
 }
 
 bool take_backup(void)
