@@ -521,6 +521,12 @@ static void on_map_loaded(void *arg, int status)
     tell_leader(r);
 }
 
+/* F3: a copy must not hide that a power cut has taken writes of the frozen chunk. */
+static bool must_sync(const struct resize *r)
+{
+    return r->kind == RESIZE_THAW && chunk_state_get(r->fd->chunks, r->thaw.index)->unsynced;
+}
+
 static void on_flushed(void *arg, int status)
 {
     struct resize *r = arg;
@@ -534,7 +540,7 @@ static void on_flushed(void *arg, int status)
         r->status = status;
         tell_leader(r);
     } else if (r->kind == RESIZE_THAW || r->kind == RESIZE_CLONE) {
-        if (r->f->dirty) /* the new generation would void its commit */
+        if (must_sync(r) || r->f->dirty) /* the new generation would void a later commit */
             resize_finish(r, status != 0 ? status : -ERR_IO, NULL);
         else
             (r->kind == RESIZE_THAW ? thaw_begin : clone_begin)(r);
@@ -543,12 +549,11 @@ static void on_flushed(void *arg, int status)
     }
 }
 
-/* F3: a copy must not hide that a power cut has taken writes of the frozen chunk. */
 static enum flush_kind flush_before(const struct resize *r)
 {
     if (r->kind != RESIZE_THAW)
         return FLUSH_CLOSE;
-    return chunk_state_get(r->fd->chunks, r->thaw.index)->unsynced ? FLUSH_FSYNC : FLUSH_ORDERED;
+    return must_sync(r) ? FLUSH_FSYNC : FLUSH_ORDERED;
 }
 
 void resize_start(struct resize *r, uint64_t deadline_ms)

@@ -127,8 +127,5 @@ void thaw_begin(struct resize *r)
 {
     r->deadline_ms = client_deadline(r->f->c);
     loop_timer_init(&r->timer, r->f->c->loop, on_rested, r);
-    if (chunk_state_get(r->fd->chunks, r->thaw.index)->unsynced) /* F3: its sync has failed */
-        resize_finish(r, -ERR_UNAVAILABLE, NULL);
-    else
-        ask_leader(r, false);
+    ask_leader(r, false);
 }
