@@ -347,6 +347,17 @@ void judge_size(const struct content *c, const struct view *v, uint64_t least, u
            least > 0 ? least : most, may_least, may_most);
 }
 
+/* True if the file grew after this truncate, and a power cut may have taken the zeros of the gap.
+ */
+static bool may_have_lost_gap(const struct content *c, const struct change *cut,
+                              const struct view *v)
+{
+    for (const struct change *x = cut + 1; x < c->changes + c->count; x++)
+        if (cut->kind == DID_TRUNCATE && x->from > cut->from && may_be_torn(c, x, v))
+            return true;
+    return false;
+}
+
 /* Why the byte may have this value, which is not its newest; NO_DOUBT if it may not. */
 static enum count reason_for(const struct content *c, const struct view *v, uint64_t offset,
                              uint8_t value)
@@ -357,9 +368,10 @@ static enum count reason_for(const struct content *c, const struct view *v, uint
             continue;
         if (byte_of(change, offset) == value)
             return reason;
-        if (doubt_of(&change->deed, c, v) == NO_DOUBT)
+        enum count doubt = doubt_of(&change->deed, c, v);
+        if (doubt == NO_DOUBT && !may_have_lost_gap(c, change, v))
             return NO_DOUBT;
-        reason = graver(reason, doubt_of(&change->deed, c, v));
+        reason = graver(reason, doubt == NO_DOUBT ? KNOWN_cut_bytes_return : doubt);
     }
     if (value != 0 || !c->is_log)
         return value == 0 ? reason : NO_DOUBT;

@@ -92,13 +92,14 @@ void verdict_on_blame(const char *line)
         world_fail("a good disk is blamed: %s", line);
 }
 
-/* The site has spoilt no header, so no disk is to blame. */
+/* The site has spoilt no such byte, so no disk is to blame. */
 static void accept_if_blamed(const char *problem)
 {
     const char *advice = strstr(problem, "cairn target accept ");
-    if (!has_code(problem, "DISK_LACKED") || !advice || watch.forgot_us == 0)
+    bool is_rot = has_code(problem, "ROTTING");
+    if (!(is_rot || has_code(problem, "DISK_LACKED")) || !advice || watch.forgot_us == 0)
         return;
-    excuse(KNOWN_false_blame, "%s", problem);
+    excuse(is_rot ? KNOWN_false_rot : KNOWN_false_blame, "%s", problem);
     advice += strlen("cairn ");
     (void)CAIRN("%.*s", (int)strcspn(advice, "\n"), advice);
 }
