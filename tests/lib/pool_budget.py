@@ -1,8 +1,8 @@
 """The budgets of a check, and the jobs that take turns in what the others leave of them."""
 from pool_job import LANES
 
-# What a job is taken to cost until it has run here: more than most scripts do, and most plants without a clock.
-UNKNOWN_CPU_S, UNKNOWN_WALL_S, UNKNOWN_COMPUTING_S = 30, 120, 3
+# What a job is taken to cost until it has run here: more than most scripts do. Without a clock, what clang-tidy or a plant does.
+UNKNOWN_CPU_S, UNKNOWN_WALL_S, UNKNOWN_COMPUTING_S = 30, 120, 1
 
 
 class Budgets:
