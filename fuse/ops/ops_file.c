@@ -531,7 +531,7 @@ static void answer_allocated(void *arg)
 
 static void tell_allocated(void *arg)
 {
-    request_tell_size(arg, answer_allocated); /* L54: it zeroes behind the size that it has then */
+    request_tell_size(arg, answer_allocated); /* L54: or the kernel zeroes from a stale size */
 }
 
 static void on_allocated(void *arg, int status)
