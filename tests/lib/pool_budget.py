@@ -1,7 +1,6 @@
 """The budgets of a check, and the jobs that take turns in what the others leave of them."""
-from pool_job import LANES
 
-# What a job is taken to cost until it has run here: more than most scripts do. Without a clock, what clang-tidy or a plant does.
+# What a job is taken to cost until it has run here: more than most scripts do. Without a cluster, what clang-tidy or a plant does.
 UNKNOWN_CPU_S, UNKNOWN_WALL_S, UNKNOWN_COMPUTING_S = 30, 120, 1
 
 
@@ -52,7 +51,7 @@ class Turn:
         return job.name in self.record.turn['names'] or entry['stamp'] != job.stamp or entry.get('is_good') is False
 
     def cpu_s(self, job):
-        unknown_s = UNKNOWN_CPU_S if LANES[job.lane].has_clock else UNKNOWN_COMPUTING_S
+        unknown_s = UNKNOWN_CPU_S if job.lane == 'clusters' else UNKNOWN_COMPUTING_S
         return job.cpu_s if job.is_good is not None else self.record.of(job).get('cpu_s', unknown_s)
 
     def fits(self, job, others, now_s):
