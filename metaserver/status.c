@@ -206,6 +206,7 @@ void status_answer(struct metaserver *m, struct rpc_request *take_request)
         .shards_last_copy = summary.last_copy,
         .shards_unavailable = summary.unavailable,
         .shards_waiting = summary.waiting,
+        .shards_too_near = m->plan->too_near,
         .copies_unformed = copies_unformed(m),
         .deletes_pending = counts.garbage_count,
         .space_level = (uint8_t)space_of_cluster(m),

@@ -44,6 +44,10 @@ int placement_shares(const struct ring *r, uint32_t shard_count, unsigned copies
 
 /* ---- how well the copies are spread ---- */
 
+/* How near copies on these targets stand; only the order of results has a meaning. 0 = they share
+ * no domain that could be avoided. Ids that are not in the ring are left out. At most 16. */
+uint64_t placement_nearness(const struct ring *r, const uint32_t *ids, unsigned count);
+
 struct placement_spread {
     unsigned hosts, racks, zones; /* in which a target has weight */
     bool too_few_hosts;           /* fewer hosts than copies: some copies must share a host */

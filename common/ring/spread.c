@@ -54,6 +54,22 @@ uint64_t ring_least_nearness(const struct ring *r, unsigned copies)
     return sum;
 }
 
+uint64_t placement_nearness(const struct ring *r, const uint32_t *ids, unsigned count)
+{
+    uint32_t members[COPIES_LIMIT];
+    unsigned known = 0;
+    uint64_t sum = 0;
+    CHECK(count <= COPIES_LIMIT);
+    for (unsigned i = 0; i < count; i++) {
+        uint32_t member = ring_member_of(r, ids[i]);
+        if (member == NOBODY)
+            continue;
+        sum += ring_nearness_to(r, member, members, known);
+        members[known++] = member;
+    }
+    return sum;
+}
+
 /* ---- the report ---- */
 
 /* Counts the zones, racks and hosts that have a target with weight. */

@@ -256,7 +256,7 @@ void plan_balance(struct planning *p)
 {
     struct inputs in;
     gather(p, &in);
-    if (in.changed_count == 0) {
+    if (in.changed_count == 0 && p->plan->too_near == 0) {
         balance_destroy(p->planner->balance);
         p->planner->balance = NULL;
         release(&in);
@@ -296,7 +296,8 @@ uint32_t balance_wish(const struct planning *p, unsigned copies, uint32_t shard,
     for (unsigned i = 0; i < copies; i++) {
         const struct standing_of *in = standing_of(p, row[i]);
         if (holds(s, copies, row[i]) || in->standing != STANDING_WELL || in->is_maintained ||
-            in->is_drained || !plan_has_room(p, in))
+            in->is_drained || !plan_has_room(p, in) ||
+            plan_brings_nearer(p, s, copies, target, row[i]))
             continue;
         if (may_receive(p, row[i]))
             return row[i];
@@ -312,6 +313,28 @@ struct wanted_move {
     bool is_complete; /* nothing is missing that the plan wants here, by the drain either */
 };
 
+/* D41: only the plan's end keeps the copies apart. So a step must be a pair of targets that brings
+ * them no nearer. Sets the pair in `move` if both can begin now. False: there is no such pair. */
+static bool pair_up(const struct planning *p, const struct shard *s, unsigned copies,
+                    const uint32_t *row, struct wanted_move *move)
+{
+    bool has_pair = false;
+    for (unsigned i = 0; i < copies; i++) {
+        uint32_t out = s->slot[i].target;
+        for (unsigned k = 0; !is_listed(row, copies, out) && k < copies; k++) {
+            if (holds(s, copies, row[k]) || plan_brings_nearer(p, s, copies, out, row[k]))
+                continue;
+            const struct standing_of *from = standing_of(p, out);
+            has_pair = true;
+            if (from->standing == STANDING_WELL && !from->is_drained && may_receive(p, row[k])) {
+                move->outgoing = out;
+                move->incoming = row[k];
+            }
+        }
+    }
+    return has_pair;
+}
+
 static struct wanted_move wanted_move(const struct planning *p, const struct balance *b,
                                       unsigned copies, uint32_t shard)
 {
@@ -320,18 +343,12 @@ static struct wanted_move wanted_move(const struct planning *p, const struct bal
     struct wanted_move move = {0, 0, 0, false};
     unsigned leave = 0, enter = 0;
     for (unsigned i = 0; i < copies; i++) {
-        uint32_t out = holder(s, i), in = row[i];
-        if (!is_listed(row, copies, out) && !standing_of(p, out)->is_drained) {
-            leave++;
-            if (standing_of(p, out)->standing == STANDING_WELL)
-                move.outgoing = out;
-        }
-        if (!holds(s, copies, in)) {
-            enter++;
-            if (may_receive(p, in))
-                move.incoming = in;
-        }
+        uint32_t out = holder(s, i);
+        leave += !is_listed(row, copies, out) && !standing_of(p, out)->is_drained;
+        enter += !holds(s, copies, row[i]);
     }
+    if (!s->move.incoming && !pair_up(p, s, copies, row, &move))
+        enter = 0; /* distance outranks load */
     move.count = leave < enter ? leave : enter;
     move.is_complete = enter == 0 && s->move.incoming == 0;
     return move;
@@ -343,8 +360,8 @@ static void start_move(const struct planning *p, unsigned copies, uint32_t shard
     const struct shard *s = shard_table_shard(p->view->table, copies, shard);
     struct chain_view chain = shard_table_chain(p->view->table, copies, shard);
     struct standing_of *source = standing_of(p, chain.member[chain.insync_count - 1]);
-    if (move->outgoing == 0 || move->incoming == 0 || s->move.incoming ||
-        source->standing != STANDING_WELL || source->sends >= p->moves_max.sends)
+    if (move->incoming == 0 || source->standing != STANDING_WELL ||
+        source->sends >= p->moves_max.sends)
         return;
     source->sends++;
     standing_of(p, move->incoming)->receptions++;

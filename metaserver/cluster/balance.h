@@ -5,7 +5,7 @@
  * lost slots while it was away, its weight has changed. While a target is marked, the planner keeps
  * a placement plan from the present assignment to a balanced one. It starts a few moves at a time,
  * after all repairs and drains. When the plan is done it clears the marks, so nothing moves in a
- * balanced cluster. */
+ * balanced cluster. Shards whose copies stand too near need no mark to get a plan. */
 #ifndef CAIRN_METASERVER_CLUSTER_BALANCE_H
 #define CAIRN_METASERVER_CLUSTER_BALANCE_H
 

@@ -317,7 +317,7 @@ static void plan_clear(struct plan *plan)
 {
     plan->failed_count = plan->offline_count = plan->replacement_count = plan->blocked_count = 0;
     plan->unform_copies = plan->form_copies = plan->vanished = plan->aside_count = 0;
-    plan->weight_count = plan->waiting = plan->balance_left = 0;
+    plan->weight_count = plan->waiting = plan->balance_left = plan->too_near = 0;
     plan->storm = false;
     plan->wake_at_ms = UINT64_MAX;
 }
@@ -336,6 +336,8 @@ void planner_run(struct planner *planner, const struct cluster_view *view,
     CHECK(p.standings != NULL && p.drains != NULL);
     plan_clear(ret_plan);
     judge_all(&p);
+    plan_update_ring(&p);
+    plan_count_too_near(&p);
     plan_set_pace(&p);
     plan_offline(&p);
     plan_aside(&p);

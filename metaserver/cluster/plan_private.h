@@ -66,7 +66,7 @@ struct filling {
 };
 
 struct planner {
-    struct ring *ring; /* of all targets with weight; NULL before it is first needed */
+    struct ring *ring; /* of all targets */
     uint64_t ring_digest;
     struct balance *balance;                  /* NULL while no target needs balancing */
     uint64_t unused_since_ms[COPIES_MAX + 1]; /* 0 = it is used */
@@ -101,6 +101,17 @@ void plan_block_drains(const struct planning *p, enum job_reason reason);
  * can, or has begun. */
 enum job_reason plan_reason_of(const struct planning *p, const struct shard *s, unsigned copies,
                                unsigned slot, uint32_t *ret_waits_for);
+
+/* ---- distance.c ---- */
+/* Makes planner->ring fit the table. Call it before the others. */
+void plan_update_ring(const struct planning *p);
+/* placement_nearness of the shard's slots, with `incoming` in place of `outgoing` (0 = as is). */
+uint64_t plan_nearness(const struct planning *p, const struct shard *s, unsigned copies,
+                       uint32_t outgoing, uint32_t incoming);
+bool plan_brings_nearer(const struct planning *p, const struct shard *s, unsigned copies,
+                        uint32_t outgoing, uint32_t incoming);
+/* Sets plan->too_near. */
+void plan_count_too_near(const struct planning *p);
 
 /* ---- limits.c ---- */
 /* Sets the limits on concurrent resyncs: higher for small slots, and higher for repairs. */

@@ -1,11 +1,9 @@
 /* The planner: which slots get another target, fewest copies first, few at a time (D25): those
  * whose target is gone for good, and those that a drained target still has. */
 #include <stdlib.h>
-#include <string.h>
 
 #include "common/base/xalloc.h"
 #include "metaserver/cluster/balance.h"
-#include "metaserver/cluster/cluster_ring.h"
 #include "common/base/banned.h"
 
 /* A drained target is itself the source for some of its shards, and its sends are limited. If the
@@ -97,7 +95,19 @@ static uint32_t find_drained(const struct planning *p, const struct shard *s, un
     return found;
 }
 
-/* A move to a disk that has become full is given up; the slot finds another place by itself. */
+/* True if a move that is being filled must be given up. Its disk has become full. Or it would take
+ * the slot of a copy that has gone meanwhile, and so stand nearer to the others (D41). */
+static bool is_in_vain(const struct planning *p, const struct shard *s, unsigned copies)
+{
+    if (!s->move.incoming || s->move.state != SLOT_SYNCING)
+        return false;
+    for (unsigned i = 0; i < copies; i++)
+        if (s->slot[i].state == SLOT_OFFLINE &&
+            plan_brings_nearer(p, s, copies, s->slot[i].target, s->move.incoming))
+            return true;
+    return plan_is_stuck(p, s->move.incoming);
+}
+
 static void cancel_move(const struct planning *p, const struct shard *s, unsigned copies,
                         uint32_t shard)
 {
@@ -117,7 +127,7 @@ static void find_lost(const struct planning *p, unsigned copies, uint32_t shard,
     const struct shard *s = shard_table_shard(p->view->table, copies, shard);
     if (s->epoch == 0)
         return;
-    if (s->move.incoming && s->move.state == SLOT_SYNCING && plan_is_stuck(p, s->move.incoming)) {
+    if (is_in_vain(p, s, copies)) {
         cancel_move(p, s, copies, shard);
         return;
     }
@@ -143,37 +153,6 @@ static int compare_lost(const void *a, const void *b)
     if (x->shard != y->shard)
         return x->shard < y->shard ? -1 : 1;
     return x->copies < y->copies ? -1 : x->copies > y->copies;
-}
-
-/* ---- the ring ---- */
-
-/* FNV-1a over what the ring is made of. */
-static uint64_t digest_targets(const struct shard_table *table)
-{
-    uint64_t digest = 0xcbf29ce484222325u;
-    for (unsigned i = 0; i < table->target_count; i++) {
-        const struct target *t = &table->targets[i];
-        uint8_t key[UUID_SIZE + sizeof t->weight + sizeof t->host];
-        uint32_t weight = target_ring_weight(t);
-        memcpy(key, t->uuid.bytes, UUID_SIZE);
-        memcpy(key + UUID_SIZE, &weight, sizeof t->weight);
-        memcpy(key + UUID_SIZE + sizeof t->weight, t->host, sizeof t->host);
-        for (size_t byte = 0; byte < sizeof key; byte++)
-            digest = (digest ^ key[byte]) * 0x100000001b3u;
-    }
-    return digest;
-}
-
-static const struct ring *ring_of(const struct planning *p)
-{
-    const struct shard_table *table = p->view->table;
-    uint64_t digest = digest_targets(table);
-    if (p->planner->ring && p->planner->ring_digest == digest)
-        return p->planner->ring;
-    ring_destroy(p->planner->ring);
-    p->planner->ring = cluster_ring_create(table, NULL, 0);
-    p->planner->ring_digest = digest;
-    return p->planner->ring;
 }
 
 /* ---- choosing ---- */
@@ -207,9 +186,10 @@ static uint32_t pending_of(const void *arg, uint32_t id)
  * to a target that spreads the copies less well, but never to a full disk, which would refuse the
  * data. A drained copy still exists, so it waits for space in the right place. It prefers the
  * target that a balance would fill. */
-static int choose(const struct planning *p, const struct ring *ring, const struct lost_slot *lost,
-                  const uint32_t *taken, unsigned taken_count, uint32_t *ret_target)
+static int choose(const struct planning *p, const struct lost_slot *lost, const uint32_t *taken,
+                  unsigned taken_count, uint32_t *ret_target)
 {
+    const struct ring *ring = p->planner->ring;
     struct asking asking = {p, limits_of(p, lost)->receptions,
                             lost->is_drained ? RING_BUSY : RING_CLOSED, true};
     uint32_t wish =
@@ -236,6 +216,42 @@ static int choose(const struct planning *p, const struct ring *ring, const struc
             status = -ERR_NO_SPACE;
     }
     return status;
+}
+
+struct expecting {
+    const struct planning *p;
+    bool is_drained;
+};
+
+/* A missing copy waits only for a late heartbeat. A drained copy still exists, so it also waits for
+ * a target that may return. */
+static uint32_t open_if_expected(const void *arg, uint32_t id)
+{
+    const struct expecting *e = arg;
+    const struct standing_of *s = standing_of(e->p, id);
+    bool may_return = s->is_maintained || s->standing == STANDING_EXPIRED ||
+                      (s->standing == STANDING_DOWN && !is_out_of_time(e->p, s));
+    bool is_late = s->standing == STANDING_SUSPECT && !s->is_maintained;
+    return is_late || (e->is_drained && may_return && s->standing != STANDING_FAILED) ? 0
+                                                                                      : RING_CLOSED;
+}
+
+/* D41: a target that cannot take the slot now, and is worth waiting for, because `chosen` would
+ * bring the copies nearer. 0 = none. */
+static uint32_t farther_later(const struct planning *p, const struct lost_slot *lost,
+                              const uint32_t *taken, unsigned taken_count, uint32_t chosen)
+{
+    const struct shard *s = shard_table_shard(p->view->table, lost->copies, lost->shard);
+    struct expecting e = {p, lost->is_drained};
+    uint32_t later;
+    if (!plan_brings_nearer(p, s, lost->copies, lost->target, chosen) ||
+        ring_replacement(p->planner->ring, lost->shard, taken, taken_count, open_if_expected, &e,
+                         &later) != 0)
+        return 0;
+    return plan_nearness(p, s, lost->copies, lost->target, later) <
+                   plan_nearness(p, s, lost->copies, lost->target, chosen)
+               ? later
+               : 0;
 }
 
 /* For a slot that no target can take: a target that could, if it were up and not in maintenance. 0
@@ -266,8 +282,7 @@ static unsigned list_taken(const struct shard *s, const struct lost_slot *lost,
     return count;
 }
 
-static void replace_slot(const struct planning *p, const struct ring *ring,
-                         const struct lost_slot *lost)
+static void replace_slot(const struct planning *p, const struct lost_slot *lost)
 {
     struct chain_view chain = shard_table_chain(p->view->table, lost->copies, lost->shard);
     const struct shard *s = shard_table_shard(p->view->table, lost->copies, lost->shard);
@@ -289,7 +304,14 @@ static void replace_slot(const struct planning *p, const struct ring *ring,
     }
     if (!plan_may_drain(p, drain))
         return;
-    int status = choose(p, ring, lost, taken, taken_count, &target);
+    int status = choose(p, lost, taken, taken_count, &target);
+    uint32_t later = status == 0 ? farther_later(p, lost, taken, taken_count, target) : 0;
+    if (later && standing_of(p, later)->standing != STANDING_SUSPECT) {
+        plan_note_blocked(p, lost->target, JOB_NO_TARGET, later, 1);
+        return;
+    }
+    if (later)
+        status = -ERR_BUSY;
     p->plan->waiting += status == -ERR_BUSY;
     if (status == -ERR_NO_ENTRY)
         plan_note_blocked(p, lost->target, JOB_NO_TARGET, awaited(p, taken, taken_count), 1);
@@ -333,10 +355,9 @@ void plan_replacements(struct planning *p)
             find_lost(p, copies, shard, &lost);
     plan_balance(p);
     if (lost.count > 0) {
-        const struct ring *ring = ring_of(p);
         qsort(lost.slots, lost.count, sizeof *lost.slots, compare_lost);
         for (size_t i = 0; i < lost.count && p->plan->replacement_count < limit; i++)
-            replace_slot(p, ring, &lost.slots[i]);
+            replace_slot(p, &lost.slots[i]);
     }
     free(lost.slots);
     if (p->plan->replacement_count < limit)

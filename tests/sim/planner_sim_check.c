@@ -201,6 +201,21 @@ void check_plan(struct world *w)
 
 /* ---- at the end ---- */
 
+/* D41: the plan says that a drain waits for the end of a maintenance. */
+static bool waits_for_maintenance(const struct world *w, unsigned shard, uint32_t holder)
+{
+    const struct plan *plan = w->planned->plan;
+    for (const struct plan_blocked *b = plan->blocked; b < plan->blocked + plan->blocked_count;
+         b++) {
+        const struct target *t =
+            b->target == holder && b->waits_for ? leader_target(w, b->waits_for - 1) : NULL;
+        if (t && t->admin == TARGET_MAINTENANCE &&
+            shard_has_in_sync(leader_shard(w, shard), w->leader.copies[shard], holder))
+            return true;
+    }
+    return false;
+}
+
 bool slot_is_settled(const struct world *w, unsigned shard, unsigned slot)
 {
     const struct shard *s = leader_shard(w, shard);
@@ -211,6 +226,8 @@ bool slot_is_settled(const struct world *w, unsigned shard, unsigned slot)
         return true;
     if (s->slot[slot].state == SLOT_SYNCING)
         return false;
+    if (waits_for_maintenance(w, shard, holder->id))
+        return true;
     for (unsigned i = 0; i < w->server_count; i++) {
         const struct target *t = leader_target(w, i);
         if (t && t->state == TARGET_UP && t->admin == TARGET_ACTIVE &&

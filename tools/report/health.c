@@ -375,6 +375,12 @@ void health_judge(const struct msg_status_r *s, struct health_report *ret_report
             text_count(s->slots_no_room, count),
             text_plural(s->slots_no_room, "copy is", "copies are"),
             text_plural(s->slots_no_room, "it", "them"));
+    if (s->shards_too_near)
+        add(r, HEALTH_WARN,
+            "TOO_NEAR  %s %s copies on one server, or in one rack or zone, so one failure can take "
+            "them all; the leader moves them apart if the other servers have free space",
+            text_count(s->shards_too_near, count),
+            text_plural(s->shards_too_near, "shard has", "shards have"));
     if (s->shards_full + s->shards_under + s->shards_unavailable == 0)
         add(r, HEALTH_WARN,
             "NOT_FORMED  no file can be written until enough chunkservers have joined; start them, "

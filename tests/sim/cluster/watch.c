@@ -152,6 +152,25 @@ static unsigned host_count(const struct shard_table *t, const struct shard *s, u
     return count;
 }
 
+/* A move that would have parted the copies may be cancelled. */
+static unsigned sure_host_count(const struct shard *before, unsigned copies)
+{
+    struct shard still = *before;
+    still.move.incoming = 0;
+    unsigned now = host_count(&watch.table, &still, copies);
+    unsigned later = host_count(&watch.table, before, copies);
+    return now < later ? now : later;
+}
+
+static bool has_kept_both_ends(const struct shard *before, const struct shard *s, unsigned copies)
+{
+    unsigned ends = 0;
+    for (unsigned i = 0; before->move.incoming != 0 && i < copies; i++)
+        ends += s->slot[i].target == before->move.incoming ||
+                s->slot[i].target == before->move.outgoing;
+    return ends == 2;
+}
+
 /* A target that has fallen silent stays up in the table for some seconds. */
 static bool is_surely_heard(const struct drive *drive)
 {
@@ -179,13 +198,14 @@ static void judge_nearness(const struct shard_table *t, unsigned copies, uint32_
                            const struct shard *before, const struct shard *s)
 {
     unsigned hosts = host_count(t, s, copies);
-    if (hosts >= (before ? host_count(&watch.table, before, copies) : copies))
+    if (hosts >= (before ? sure_host_count(before, copies) : copies))
         return;
     const struct target *better = better_target(t, s, copies);
-    bool is_move = before && (s->move.incoming != 0 || before->move.incoming != 0);
-    excuse(is_move  ? KNOWN_nearer_by_move
-           : better ? NO_DOUBT
-                    : EXCUSE_nearer_for_want_of_hosts,
+    bool is_balance = before && before->move.incoming == 0 && s->move.incoming != 0 &&
+                      shard_table_target(t, s->move.outgoing)->admin != TARGET_DRAINING;
+    excuse(before && has_kept_both_ends(before, s, copies) ? KNOWN_nearer_by_move
+           : better || is_balance                          ? NO_DOUBT
+                                                           : EXCUSE_nearer_for_want_of_hosts,
            "the %u copies of shard %u come onto %u hosts; free for one: %s", copies, number, hosts,
            better ? better->name : "no other");
 }

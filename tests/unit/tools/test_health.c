@@ -553,6 +553,9 @@ static void old_backups_warn(void)
     status.holds_deletes = 1;
     expect_one(HEALTH_WARN, "DELETES_HELD  ");
     status.holds_deletes = 0;
+    status.shards_too_near = 2;
+    expect_one(HEALTH_WARN, "TOO_NEAR  2 shards have copies on one server");
+    status.shards_too_near = 0;
     status.trash_early_ns = status.time_ns - day_ns / 25;
     expect_one(HEALTH_WARN, "TRASH_SHORT  ");
     status.time_ns = 6 * day_ns;

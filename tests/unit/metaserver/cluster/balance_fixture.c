@@ -180,7 +180,7 @@ void world_set_space(uint32_t target, uint64_t total, unsigned used_percent)
     world.l.views[target - 1].figures.bytes_used = (total << 30) / 100 * used_percent;
 }
 
-static void stand_in(uint32_t number, const char *host)
+void world_stand_in(uint32_t number, const char *host)
 {
     struct target_registration r = {.uuid = fixture_uuid(number),
                                     .incarnation = 1,
@@ -197,6 +197,6 @@ void world_name_zones(unsigned targets, unsigned zones)
     char host[TARGET_TEXT_MAX];
     for (uint32_t id = 1; id <= targets; id++) {
         (void)snprintf(host, sizeof host, "zone%u/r/h%u", id % zones, id);
-        stand_in(id, host);
+        world_stand_in(id, host);
     }
 }

@@ -42,6 +42,8 @@ void world_expect_balance(void);
 void world_expect_little(double ideal);
 void world_set_admin(uint32_t target, enum target_admin admin);
 void world_set_space(uint32_t target, uint64_t gibibytes, unsigned used_percent);
+/* Registers the target with this failure domain. */
+void world_stand_in(uint32_t number, const char *host);
 /* Target t stands in zone t % zones. */
 void world_name_zones(unsigned targets, unsigned zones);
 

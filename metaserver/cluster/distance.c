@@ -1,0 +1,77 @@
+/* The planner: how far the copies of a shard stand apart. No move may bring them nearer (D41). */
+#include <string.h>
+
+#include "common/ring/placement.h"
+#include "metaserver/cluster/cluster_ring.h"
+#include "metaserver/cluster/plan_private.h"
+#include "common/base/banned.h"
+
+/* FNV-1a over what the ring is made of. */
+static uint64_t digest_targets(const struct shard_table *table)
+{
+    uint64_t digest = 0xcbf29ce484222325u;
+    for (unsigned i = 0; i < table->target_count; i++) {
+        const struct target *t = &table->targets[i];
+        uint8_t key[UUID_SIZE + sizeof t->weight + sizeof t->host];
+        uint32_t weight = target_ring_weight(t);
+        memcpy(key, t->uuid.bytes, UUID_SIZE);
+        memcpy(key + UUID_SIZE, &weight, sizeof t->weight);
+        memcpy(key + UUID_SIZE + sizeof t->weight, t->host, sizeof t->host);
+        for (size_t byte = 0; byte < sizeof key; byte++)
+            digest = (digest ^ key[byte]) * 0x100000001b3u;
+    }
+    return digest;
+}
+
+void plan_update_ring(const struct planning *p)
+{
+    const struct shard_table *table = p->view->table;
+    uint64_t digest = digest_targets(table);
+    if (p->planner->ring && p->planner->ring_digest == digest)
+        return;
+    ring_destroy(p->planner->ring);
+    p->planner->ring = cluster_ring_create(table, NULL, 0);
+    p->planner->ring_digest = digest;
+}
+
+uint64_t plan_nearness(const struct planning *p, const struct shard *s, unsigned copies,
+                       uint32_t outgoing, uint32_t incoming)
+{
+    uint32_t ids[COPIES_MAX] = {0};
+    for (unsigned i = 0; i < copies; i++)
+        ids[i] = s->slot[i].target == outgoing ? incoming : s->slot[i].target;
+    return placement_nearness(p->planner->ring, ids, copies);
+}
+
+bool plan_brings_nearer(const struct planning *p, const struct shard *s, unsigned copies,
+                        uint32_t outgoing, uint32_t incoming)
+{
+    return plan_nearness(p, s, copies, outgoing, incoming) > plan_nearness(p, s, copies, 0, 0);
+}
+
+static uint32_t open_if_up(const void *arg, uint32_t id)
+{
+    return standing_of(arg, id)->standing < STANDING_DOWN ? 0 : RING_CLOSED;
+}
+
+/* The best that the targets which are up allow; UINT64_MAX if they are too few. */
+static uint64_t least_nearness(const struct planning *p, unsigned copies)
+{
+    uint32_t ids[COPIES_MAX] = {0};
+    for (unsigned i = 0; i < copies; i++)
+        if (ring_replacement(p->planner->ring, 0, ids, i, open_if_up, p, &ids[i]) != 0)
+            return UINT64_MAX;
+    return placement_nearness(p->planner->ring, ids, copies);
+}
+
+void plan_count_too_near(const struct planning *p)
+{
+    const struct shard_table *table = p->view->table;
+    for (unsigned copies = 2; copies <= COPIES_MAX; copies++) {
+        if (!plan_counts_table(p->view, copies))
+            continue;
+        uint64_t least = least_nearness(p, copies);
+        for (uint32_t i = 0; i < table->shard_count; i++)
+            p->plan->too_near += plan_nearness(p, &table->shards[copies][i], copies, 0, 0) > least;
+    }
+}
