@@ -245,17 +245,6 @@ static bool is_unwritten_end(const struct chunk *c, uint32_t block)
     return data < 0 ? errno == ENXIO : (uint64_t)data >= DATA_AT + end;
 }
 
-/* The same within a last block that is not full: zeros are what it held before the append. */
-static void drop_unwritten_bytes(struct chunk *c, uint32_t block, const uint8_t *data)
-{
-    uint32_t start = block * BLOCK_SIZE, size = c->header.length - start;
-    if (size >= BLOCK_SIZE)
-        return;
-    while (size > 1 && data[size - 1] == 0)
-        size--;
-    c->header.length = start + size;
-}
-
 int store_accept_block(struct store *s, const struct chunk_id *id, uint32_t block)
 {
     struct chunk *c;
@@ -287,7 +276,6 @@ int store_accept_block(struct store *s, const struct chunk_id *id, uint32_t bloc
         chunk_let_go(s, c, false);
         return status == -ERR_CORRUPT ? -ERR_REFUSED : status;
     }
-    drop_unwritten_bytes(c, block, data);
     uint32_t crc = chunk_block_crc(id, block, data);
     chunk_set_crcs(c, block, 1, &crc);
     COUNT(s, blocks_accepted);

@@ -219,8 +219,7 @@ static void check_overwrites(struct step *step, struct handle handle, const stru
             struct call *read =
                 CALL(read, .inode = c->inode, .handle = handle,
                      .offset = world_between(x->from, x->to - 1), .size = 1, .data = &byte);
-            if (content_duty(c, &past->view, read->offset) == DUTY_READABLE &&
-                step_call(step, read))
+            if (content_must_be_readable(c, &past->view, read->offset) && step_call(step, read))
                 judge_bytes(c, &at_loss, read->offset, &byte, read->size, where);
         }
 }

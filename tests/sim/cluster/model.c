@@ -272,33 +272,17 @@ void content_sizes(const struct content *c, const struct view *v, uint64_t *ret_
     sizes(c, v, false, ret_least, ret_most);
 }
 
-/* The last certain write of the byte; NULL if there is none, or if it may be cut away. */
-static const struct change *certain_write(const struct content *c, const struct view *v,
-                                          uint64_t offset, bool *ret_may_be_zero)
+bool content_must_be_readable(const struct content *c, const struct view *v, uint64_t offset)
 {
     EACH_CHANGE_BACKWARDS(change, c) {
         if (!covers(change, v, offset))
             continue;
-        *ret_may_be_zero |= byte_of(change, offset) == 0;
         if (change->kind != DID_WRITE)
-            return NULL;
+            return false;
         if (doubt_of(&change->deed, c, v) == NO_DOUBT)
-            return change;
+            return true;
     }
-    return NULL;
-}
-
-enum duty content_duty(const struct content *c, const struct view *v, uint64_t offset)
-{
-    uint64_t block = offset / BLOCK_SIZE;
-    bool may_be_zero = false;
-    if (!certain_write(c, v, offset, &may_be_zero))
-        return DUTY_NONE;
-    EACH_CHANGE_BACKWARDS(change, c)
-        if (may_be_zero && may_be_torn(c, change, v) && change->from / BLOCK_SIZE <= block &&
-            (change->to - 1) / BLOCK_SIZE >= block)
-            return DUTY_TORN_ZERO;
-    return DUTY_READABLE;
+    return false;
 }
 
 /* ---- judging ---- */

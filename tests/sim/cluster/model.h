@@ -102,13 +102,9 @@ bool content_may_have_lost_end(const struct content *c, const struct view *v);
 /* True if the file's last naming is certain. */
 bool file_is_settled(const struct file *f);
 
-enum duty {
-    DUTY_NONE,      /* no certain write has put this byte there */
-    DUTY_TORN_ZERO, /* a certain zero at the end of a block that a power cut may have torn */
-    DUTY_READABLE,
-};
-/* Whether a healed cluster must be able to read the byte, even in a file with a lost end. */
-enum duty content_duty(const struct content *c, const struct view *v, uint64_t offset);
+/* True if a certain write has put the byte there. A healed cluster must then be able to read it,
+ * even in a file with a lost end. */
+bool content_must_be_readable(const struct content *c, const struct view *v, uint64_t offset);
 
 /* ---- judging: each counts its excuses, or fails the seed. `where` is for the message. ---- */
 

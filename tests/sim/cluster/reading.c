@@ -64,8 +64,8 @@ int read_content(struct step *step, struct handle handle, const struct content *
 static uint64_t run_end(const struct content *c, const struct view *v, uint64_t offset,
                         uint64_t limit)
 {
-    bool has_duty = content_duty(c, v, offset) != DUTY_NONE;
-    while (offset < limit && (content_duty(c, v, offset) != DUTY_NONE) == has_duty)
+    bool has_duty = content_must_be_readable(c, v, offset);
+    while (offset < limit && content_must_be_readable(c, v, offset) == has_duty)
         offset++;
     return offset;
 }
@@ -77,12 +77,7 @@ static bool read_run(struct step *step, struct handle handle, const struct conte
     int status = read_range(step, handle, c, past, past, from, to - from, where);
     if (status == 0 || !step->is_calm)
         return status == 0;
-    uint64_t firm = to;
-    while (firm > from && content_duty(c, v, firm - 1) == DUTY_TORN_ZERO)
-        firm--;
-    bool is_known = firm < to && (firm == from || read_range(step, handle, c, past, past, from,
-                                                             firm - from, where) == 0);
-    excuse(is_known ? KNOWN_torn_append : NO_DOUBT,
+    excuse(NO_DOUBT,
            "%s (inode %" PRIx64 "): the acknowledged bytes %" PRIu64 " to %" PRIu64
            " cannot be read: %s",
            where, c->inode, from, to, err_name(status));
@@ -95,8 +90,7 @@ bool read_certain_bytes(struct step *step, struct handle handle, const struct co
     for (unsigned i = 0; i < window_count(c); i++)
         for (uint64_t at = window_start(i), limit = at + WINDOW_BYTES, end; at < limit; at = end) {
             end = run_end(c, v, at, limit);
-            if (content_duty(c, v, at) != DUTY_NONE &&
-                !read_run(step, handle, c, v, at, end, where))
+            if (content_must_be_readable(c, v, at) && !read_run(step, handle, c, v, at, end, where))
                 return false;
         }
     return true;

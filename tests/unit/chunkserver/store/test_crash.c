@@ -270,31 +270,23 @@ static void torn_write_is_suspect(void)
     }
 }
 
-/* D8: the header of an append has reached the disk, and its bytes have not: whole blocks, or the
- * rest of the last one. The chunk ends before them, so that a reader gets an error and no zeros. */
+/* D8: the header of an append has reached the disk, and its blocks have not. The chunk ends before
+ * them, so that a reader gets an error and no zeros. */
 static void torn_append_is_cut_off(void)
 {
-    static const uint8_t zeros[100];
     struct chunk_id id = id_of(1);
+    struct store_read r;
     char path[400];
-    for (uint32_t added = 100; added <= 3 * BLOCK_SIZE; added += 3 * BLOCK_SIZE - 100) {
-        uint32_t synced = added == 100 ? BLOCK_SIZE + 50 : BLOCK_SIZE;
-        struct store_read r;
-        memset(data, 'x', synced + added);
-        CU_ASSERT_EQUAL(put_sync(1, 0, data, synced, 1), 0);
-        CU_ASSERT_EQUAL(put(1, synced, data, added, 2), 0);
-        file_of(1, path);
-        if (added == 100)
-            overwrite(1, HEADER + synced, zeros, sizeof zeros);
-        else
-            CU_ASSERT_EQUAL(truncate(path, HEADER + synced), 0);
-        reopen_scanned();
-        CU_ASSERT_EQUAL(store_accept_block(f.store, &id, 1), 0);
-        CU_ASSERT_EQUAL(get(1, 0, 4 * BLOCK_SIZE, back, &r, NULL), 0);
-        CU_ASSERT(r.length == synced && memcmp(back, data, synced) == 0);
-        CU_ASSERT_EQUAL(check_faults(true), 0);
-        CU_ASSERT_EQUAL(store_delete(f.store, &id, false), 0);
-    }
+    memset(data, 'x', 3 * BLOCK_SIZE);
+    CU_ASSERT_EQUAL(put_sync(1, 0, data, BLOCK_SIZE, 1), 0);
+    CU_ASSERT_EQUAL(put(1, BLOCK_SIZE, data, 3 * BLOCK_SIZE, 2), 0);
+    file_of(1, path);
+    CU_ASSERT_EQUAL(truncate(path, HEADER + BLOCK_SIZE), 0);
+    reopen_scanned();
+    CU_ASSERT_EQUAL(store_accept_block(f.store, &id, 1), 0);
+    CU_ASSERT_EQUAL(get(1, 0, 4 * BLOCK_SIZE, back, &r, NULL), 0);
+    CU_ASSERT(r.length == BLOCK_SIZE && memcmp(back, data, BLOCK_SIZE) == 0);
+    CU_ASSERT_EQUAL(check_faults(true), 0);
 }
 
 /* D35: a chunk that was only appended to, one that was overwritten once, one that was

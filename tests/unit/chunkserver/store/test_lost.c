@@ -93,6 +93,25 @@ static void unknown_length_is_the_longest(void)
     CU_ASSERT_EQUAL(version.epoch, 0);
 }
 
+/* P1: zeros at the end of a torn block may have been synced, as those of a padded record. */
+static void torn_append_keeps_synced_zeros(void)
+{
+    enum { RECORD = 500, SYNCED = 10 * RECORD };
+    static const uint8_t zeros[RECORD];
+    struct chunk_id id = id_of(1);
+    struct store_read r;
+    memset(data, 0, SYNCED + RECORD);
+    for (unsigned at = 0; at <= SYNCED; at += RECORD)
+        data[at] = 'x';
+    CU_ASSERT_EQUAL(put_sync(1, 0, data, SYNCED, 1), 0);
+    CU_ASSERT_EQUAL(put(1, SYNCED, data, RECORD, 2), 0);
+    overwrite(1, BLOCK_SIZE + SYNCED, zeros, RECORD);
+    reopen_scanned();
+    CU_ASSERT_EQUAL(store_accept_block(f.store, &id, 1), 0);
+    CU_ASSERT_EQUAL(get(1, 0, 2 * BLOCK_SIZE, back, &r, NULL), 0);
+    CU_ASSERT(r.length >= SYNCED && memcmp(back, data, SYNCED) == 0);
+}
+
 /* D5, D8: after an unclean stop lost blocks are not taken for torn ones. */
 static void lost_is_not_accepted(void)
 {
@@ -267,6 +286,7 @@ static void single_blocks(void)
 #define TESTS(T)                      \
     T(given_up_for_good)              \
     T(unknown_length_is_the_longest)  \
+    T(torn_append_keeps_synced_zeros) \
     T(lost_is_not_accepted)           \
     T(written_anew)                   \
     T(cut_through_a_loss)             \
