@@ -305,7 +305,9 @@ static int start(struct store *s, const struct store_options *o, bool is_new,
     s->label.clean = false;
     s->label.index_good = true;
     s->label.logs_overwrites = true;
-    error = label_write(s->label_fd, &s->label);
+    error = intent_begin_slots(&s->intents, s->label.incarnation);
+    if (error == 0)
+        error = label_write(s->label_fd, &s->label);
     if (error == 0 && fsync(s->root) != 0)
         error = errno;
     tell_position(s);

@@ -235,6 +235,7 @@ static void note_entry(struct store *s, struct chunk *c, bool for_index)
 
 void chunk_publish(struct store *s, struct chunk *c, bool changed)
 {
+    intent_end_overwrite(s, c);
     lock_mutex(&s->cache.lock);
     if (changed) {
         if (c->write_count == c->synced_count)

@@ -6,9 +6,11 @@
  * generation g + 1, flushes everything changed in g, then notes in the label that g is clean, which
  * frees g's area. Entries are 32 bytes, never across a 512-byte sector, so each is whole or absent.
  *
+ * A kill tears only the overwrites that are under way. The file's last page names these.
+ *
  * Why not double entries {old, new} per block CRC: they survive one overwrite in flight, but the
  * kernel may write pages back in any order over many overwrites; the log says "any mixture" about
- * few chunks for a bounded time, and costs nothing per write. */
+ * few chunks for a bounded time, and costs no flush per write. */
 #include <errno.h>
 #include <fcntl.h>
 #include <stdlib.h>
@@ -20,16 +22,19 @@
 #include "common/base/banned.h"
 
 enum {
-    AREA_SIZE = INTENT_CAPACITY * INTENT_SIZE,
+    AREA_SIZE = INTENT_AREA_COUNT * INTENT_SIZE,
+    SLOTS_SIZE = INTENT_SLOT_COUNT * INTENT_SIZE,
+    SLOTS_AT = 2 * AREA_SIZE - SLOTS_SIZE,
     INTENT_CRC_AT = INTENT_SIZE - 4,
     SHARD_BITS = 16,
     COPIES_BITS = 4,
     BLOCK_BITS = 16,
     LOG_SEED = 0x494e544c,       /* a zeroed entry is not a valid one */
     OVERWRITE_SEED = 0x4f564552, /* to release 0.3.0 such an entry is not a valid one */
+    SLOT_SEED = 0x534c4f54,      /* nor is this to 0.4.0 */
 };
 
-static void pack(const struct intent *e, uint8_t at[INTENT_SIZE])
+static void pack(const struct intent *e, uint32_t seed, uint8_t at[INTENT_SIZE])
 {
     put_u64(at, e->id.inode);
     put_u32(at + 8, e->id.index);
@@ -37,11 +42,11 @@ static void pack(const struct intent *e, uint8_t at[INTENT_SIZE])
     put_u64(at + 16, e->generation);
     put_u32(at + 24, e->is_overwrite ? e->blocks.first | e->blocks.last << BLOCK_BITS
                                      : e->shard | (uint32_t)e->copies << SHARD_BITS);
-    put_u32(at + INTENT_CRC_AT,
-            checksum_crc32(e->is_overwrite ? OVERWRITE_SEED : LOG_SEED, at, INTENT_CRC_AT));
+    put_u32(at + INTENT_CRC_AT, checksum_crc32(seed, at, INTENT_CRC_AT));
 }
 
-static bool unpack(const uint8_t at[INTENT_SIZE], struct intent *ret_intent)
+static bool unpack(const uint8_t at[INTENT_SIZE], uint32_t overwrite_seed,
+                   struct intent *ret_intent)
 {
     uint32_t place = get_u32(at + 24), crc = get_u32(at + INTENT_CRC_AT);
     struct intent e = {.id = {get_u64(at), get_u32(at + 8), get_u32(at + 12)},
@@ -50,7 +55,7 @@ static bool unpack(const uint8_t at[INTENT_SIZE], struct intent *ret_intent)
         place >> (SHARD_BITS + COPIES_BITS) == 0) {
         e.shard = place & ((1u << SHARD_BITS) - 1);
         e.copies = (uint8_t)(place >> SHARD_BITS);
-    } else if (e.generation != 0 && crc == checksum_crc32(OVERWRITE_SEED, at, INTENT_CRC_AT)) {
+    } else if (e.generation != 0 && crc == checksum_crc32(overwrite_seed, at, INTENT_CRC_AT)) {
         e.is_overwrite = true;
         e.blocks = (struct block_range){place & ((1u << BLOCK_BITS) - 1), place >> BLOCK_BITS};
     } else {
@@ -101,7 +106,7 @@ int intent_read(struct intent_log *log, uint64_t generation_clean, struct intent
                 uint32_t *ret_count)
 {
     uint8_t *raw = xmalloc(2 * (size_t)AREA_SIZE);
-    struct intent *found = xcalloc(2 * (size_t)INTENT_CAPACITY, sizeof *found);
+    struct intent *found = xcalloc(2 * (size_t)INTENT_AREA_COUNT, sizeof *found);
     size_t size;
     int error = io_read(log->fd, raw, 2 * (size_t)AREA_SIZE, 0, &size);
     if (error != 0) {
@@ -111,7 +116,8 @@ int intent_read(struct intent_log *log, uint64_t generation_clean, struct intent
     }
     uint32_t count = 0;
     for (size_t at = 0; at + INTENT_SIZE <= size; at += INTENT_SIZE)
-        if (unpack(raw + at, &found[count]) && found[count].generation > generation_clean)
+        if (unpack(raw + at, OVERWRITE_SEED, &found[count]) &&
+            found[count].generation > generation_clean)
             count++;
     free(raw);
     *ret_intents = found;
@@ -162,7 +168,7 @@ static int append(struct store *s, const struct intent *e)
     uint8_t raw[INTENT_SIZE];
     if (used == INTENT_CAPACITY)
         return -ERR_BUSY;
-    pack(e, raw);
+    pack(e, e->is_overwrite ? OVERWRITE_SEED : LOG_SEED, raw);
     int error = io_write(log->fd, raw, sizeof raw,
                          e->generation % 2 * AREA_SIZE + (uint64_t)used * INTENT_SIZE);
     if (error != 0)
@@ -216,7 +222,7 @@ static struct block_range widened(struct block_range old, struct block_range blo
     return r;
 }
 
-int intent_cover_overwrite(struct store *s, struct chunk *c, struct block_range blocks)
+static int log_overwrite(struct store *s, struct chunk *c, struct block_range blocks)
 {
     bool has_entry = c->overwrite_generation == atomic_load(&s->intents.generation);
     if (has_entry && blocks.first >= c->overwritten.first && blocks.last <= c->overwritten.last)
@@ -230,6 +236,60 @@ int intent_cover_overwrite(struct store *s, struct chunk *c, struct block_range 
         c->overwritten = e.blocks;
     }
     return status;
+}
+
+/* ---- slots: the overwrites under way ---- */
+
+/* Slot 0 is the signature: an entry whose generation is the incarnation. */
+int intent_begin_slots(const struct intent_log *log, uint64_t incarnation)
+{
+    uint8_t raw[SLOTS_SIZE] = {0};
+    pack(&(struct intent){.generation = incarnation, .is_overwrite = true}, SLOT_SEED, raw);
+    return io_write(log->fd, raw, sizeof raw, SLOTS_AT);
+}
+
+bool intent_read_slots(const struct intent_log *log, uint64_t incarnation,
+                       struct intent ret_intents[INTENT_SLOT_COUNT], uint32_t *ret_count)
+{
+    uint8_t raw[SLOTS_SIZE];
+    struct intent signature;
+    size_t size;
+    if (io_read(log->fd, raw, sizeof raw, SLOTS_AT, &size) != 0 || size != sizeof raw ||
+        !unpack(raw, SLOT_SEED, &signature) || signature.generation != incarnation)
+        return false;
+    *ret_count = 0;
+    for (size_t at = INTENT_SIZE; at < sizeof raw; at += INTENT_SIZE)
+        *ret_count += unpack(raw + at, SLOT_SEED, &ret_intents[*ret_count]);
+    return true;
+}
+
+static int write_slot(struct store *s, unsigned slot, const uint8_t raw[INTENT_SIZE])
+{
+    int error = io_write(s->intents.fd, raw, INTENT_SIZE, SLOTS_AT + (uint64_t)slot * INTENT_SIZE);
+    return error == 0 ? 0 : store_fail(s, "write to the intent log", error);
+}
+
+int intent_cover_overwrite(struct store *s, struct chunk *c, struct block_range blocks)
+{
+    uint8_t raw[INTENT_SIZE];
+    int status = log_overwrite(s, c, blocks);
+    for (unsigned i = 1; status == 0 && c->slot == 0 && i < INTENT_SLOT_COUNT; i++)
+        c->slot = atomic_exchange(&s->intents.is_slot_used[i], true) ? 0 : i;
+    if (status != 0 || c->slot == 0)
+        return status != 0 ? status : -ERR_BUSY;
+    struct intent e = {
+        .id = c->id, .generation = c->intent_generation, .is_overwrite = true, .blocks = blocks};
+    pack(&e, SLOT_SEED, raw);
+    return write_slot(s, c->slot, raw);
+}
+
+/* A change that has failed the target may be half done, so its slot stays. */
+void intent_end_overwrite(struct store *s, struct chunk *c)
+{
+    static const uint8_t empty[INTENT_SIZE];
+    if (c->slot != 0 && !atomic_load(&s->failed) && write_slot(s, c->slot, empty) == 0)
+        atomic_store(&s->intents.is_slot_used[c->slot], false);
+    c->slot = 0;
 }
 
 void intent_assert_invariants(struct intent_log *log)

@@ -22,7 +22,10 @@ struct recovery {
     struct map named;       /* ids in the intent log */
     struct map overwritten; /* id -> one of its overwrites, widened to cover them all */
     bool unclean, all_suspect;
-    bool kept_all; /* the kernel has lost no write of the last process */
+    bool kept_all;  /* the kernel has lost no write of the last process */
+    bool has_slots; /* and `under_way` has all that its end can have torn */
+    struct intent under_way[INTENT_SLOT_COUNT];
+    uint32_t under_way_count;
     uint64_t generation_max;
     struct index_change changes[BATCH];
     uint32_t count;
@@ -166,12 +169,23 @@ static uint16_t blocks_on_disk(int fd)
     return (uint16_t)(blocks < MOST ? blocks : MOST);
 }
 
+/* The blocks of the chunk that the stop may have torn; NULL = none. */
+static const struct intent *overwrite_of(const struct recovery *r, const struct chunk_id *id)
+{
+    if (!r->has_slots)
+        return map_get_bytes(&r->overwritten, slice_of(id, sizeof *id));
+    for (uint32_t i = 0; i < r->under_way_count; i++)
+        if (chunk_id_equal(&r->under_way[i].id, id))
+            return &r->under_way[i];
+    return NULL;
+}
+
 static void note_suspicion(struct recovery *r, const struct chunk_header *h)
 {
     struct slice key = slice_of(&h->id, sizeof h->id);
-    const struct intent *overwrite = map_get_bytes(&r->overwritten, key);
+    const struct intent *overwrite = overwrite_of(r, &h->id);
     struct suspicion *n = xmalloc(sizeof *n);
-    *n = (struct suspicion){h->version, r->kept_all, {0, CHUNK_BLOCK_COUNT - 1}};
+    *n = (struct suspicion){h->version, r->kept_all, !r->has_slots, {0, CHUNK_BLOCK_COUNT - 1}};
     if (!r->all_suspect && r->store->label.logs_overwrites)
         n->overwritten = overwrite ? overwrite->blocks : (struct block_range){1, 0};
     free(map_put_bytes(&r->store->suspicions, key, n));
@@ -201,7 +215,7 @@ bool chunk_may_be_torn(const struct store *s, const struct chunk *c, uint32_t bl
         return false;
     const struct suspicion *n = suspicion_of(s, &c->id, &c->header.version);
     return !n || (block >= n->overwritten.first && block <= n->overwritten.last) ||
-           memcmp(data, zeros, BLOCK_SIZE) == 0;
+           (n->may_lack_blocks && memcmp(data, zeros, BLOCK_SIZE) == 0);
 }
 
 void store_recover_release(struct store *s)
@@ -387,6 +401,9 @@ int store_recover(struct store *s, bool index_trusted, bool log_whole, enum stor
         status = intent_create(s->root) == 0 ? 0 : -ERR_IO;
     }
     r->all_suspect = !log_whole;
+    r->has_slots =
+        r->kept_all && log_whole &&
+        intent_read_slots(&s->intents, s->label.incarnation, r->under_way, &r->under_way_count);
     /* A missing index would open as an empty one, and all chunks would be forgotten. So would those
      * that an untrusted index lacks (D8). */
     bool usable = index_trusted && log_whole && index_exists(s);

@@ -290,7 +290,8 @@ static void torn_append_is_cut_off(void)
 }
 
 /* D35: a chunk that was only appended to, one that was overwritten once, one that was
- * twice, and a truncated one. Only a block that a write can have torn is taken as it is. */
+ * twice, and a truncated one. Only a block that a write can have torn is taken as it is. After a
+ * kill between writes that is none. */
 static void rot_is_no_torn_write(void)
 {
     enum { CHUNKS = 4 };
@@ -317,10 +318,10 @@ static void rot_is_no_torn_write(void)
         for (uint32_t i = 0; i < CHUNKS * 8; i++) {
             struct chunk_id id = id_of(first + i / 8);
             CU_ASSERT_EQUAL(store_accept_block(f.store, &id, i % 8),
-                            torn[i / 8] >> i % 8 & 1 ? 0 : -ERR_REFUSED);
+                            round == 1 && torn[i / 8] >> i % 8 & 1 ? 0 : -ERR_REFUSED);
         }
         overwrite(first, HEADER + 5 * BLOCK_SIZE, zeros, BLOCK_SIZE); /* the disk has missed it */
-        CU_ASSERT_EQUAL(store_accept_block(f.store, &appended, 5), 0);
+        CU_ASSERT_EQUAL(store_accept_block(f.store, &appended, 5), round == 1 ? 0 : -ERR_REFUSED);
     }
 }
 

@@ -132,7 +132,7 @@ static void torn_block_of_the_winner(void)
     struct chunk_id id = id_of(1);
     write_new();
     CU_ASSERT_EQUAL(put(1, 100 * BLOCK_SIZE, fresh + 100 * BLOCK_SIZE, BLOCK_SIZE, 9), 0);
-    reopen_killed();
+    reopen_scanned();
     damage(1, HEADER + 100 * BLOCK_SIZE, 1);
     export_and_go_back();
     CU_ASSERT(copy.suspect && states[100] == STORE_BLOCK_TORN);

@@ -3,6 +3,7 @@
 #include "tests/unit/chunkserver/store/suites.h"
 
 #include <inttypes.h>
+#include <pthread.h>
 #include <signal.h>
 #include <stdatomic.h>
 #include <stdio.h>
@@ -13,6 +14,7 @@
 #include <unistd.h>
 
 #include "common/base/check.h"
+#include "tests/unit/chunkserver/store/faults.h"
 #include "tests/unit/chunkserver/store/fixture.h"
 #include "common/base/banned.h"
 
@@ -77,7 +79,9 @@ static unsigned wrong_blocks(const struct diary *d, unsigned *torn)
                 status = 0;
             }
             bool flying = in_flight(d, chunk, b);
-            if (status == -ERR_CORRUPT && flying && fault.suspect)
+            struct chunk_id id = id_of(chunk);
+            if (status == -ERR_CORRUPT && flying && fault.suspect &&
+                store_accept_block(f.store, &id, b) == 0)
                 *torn += 1;
             else if (status != 0 || (!flying && memcmp(back, want, 4096) != 0))
                 wrong++;
@@ -133,7 +137,49 @@ static void killed_in_the_middle(void)
     (void)munmap(d, sizeof *d);
 }
 
-#define TESTS(T) T(killed_in_the_middle)
+static void *overwrite_block_2(void *arg)
+{
+    (void)put(1, 2 * BLOCK_SIZE, data, BLOCK_SIZE, 4);
+    return arg;
+}
+
+/* Overwrites blocks 1 and 3, and ends within the overwrite of block 2. */
+static _Noreturn void end_within_a_write(void)
+{
+    char path[400];
+    pthread_t thread;
+    CHECK(open_again() == 0 && put(1, BLOCK_SIZE, data, BLOCK_SIZE, 2) == 0 &&
+          put(1, 3 * BLOCK_SIZE, data, BLOCK_SIZE, 3) == 0);
+    file_of(1, path);
+    disk_hold(path);
+    CHECK(pthread_create(&thread, NULL, overwrite_block_2, NULL) == 0);
+    while (!disk_holds_somebody())
+        (void)usleep(1000);
+    _exit(0);
+}
+
+/* D35 */
+static void kill_tears_only_the_write_under_way(void)
+{
+    struct chunk_id id = id_of(1);
+    int status = -1;
+    fill(data, 4 * BLOCK_SIZE, 1);
+    CU_ASSERT_EQUAL(put_sync(1, 0, data, 4 * BLOCK_SIZE, 1), 0);
+    CU_ASSERT_EQUAL_FATAL(store_close(f.store), 0);
+    pid_t pid = fork();
+    if (pid == 0)
+        end_within_a_write();
+    CU_ASSERT(waitpid(pid, &status, 0) == pid && status == 0);
+    CU_ASSERT_EQUAL_FATAL(open_again(), 0);
+    for (uint32_t block = 0; block < 4; block++) {
+        damage(1, (1 + block) * BLOCK_SIZE, 1);
+        CU_ASSERT_EQUAL(store_accept_block(f.store, &id, block), block == 2 ? 0 : -ERR_REFUSED);
+    }
+}
+
+#define TESTS(T)            \
+    T(killed_in_the_middle) \
+    T(kill_tears_only_the_write_under_way)
 CU_TestInfo store_kill_tests[] = {
 #define T(name) {#name, name},
     TESTS(T)
