@@ -34,7 +34,8 @@ void keep_session(const struct client *c)
 static void list_unsynced(const struct chunk_states *chunks, struct bytes *out)
 {
     CHUNK_STATES_EACH(state, chunks) {
-        struct kept_chunk kept = {state->unsynced_epoch, state->index, state->unsynced_copies};
+        struct kept_chunk kept = {state->unsynced_epoch, state->index, state->unsynced_copies,
+                                  state->is_forgotten};
         if (state->unsynced)
             bytes_append(out, &kept, sizeof kept);
     }

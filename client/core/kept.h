@@ -32,7 +32,8 @@ struct kept_inode {
 
 struct kept_chunk {
     uint64_t epoch;
-    uint32_t index, copies;
+    uint32_t index;
+    uint16_t copies, is_forgotten;
 };
 
 /* Key: the number of client_handle_keep. */

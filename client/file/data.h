@@ -62,6 +62,7 @@ struct client_data {
     struct buf *zeros;
     struct list retrying; /* files whose first call waits for gate_retry_all */
     struct loop_timer retry_timer;
+    uint64_t forgot_sum;               /* of the forgot_epochs in the last shard table */
     uint64_t unsynced_ms;              /* CLIENT_UNSYNCED_MS; tests shorten it */
     uint64_t heard_since_ms, heard_ms; /* the leader has answered keep-alives without a gap */
 };
@@ -223,6 +224,8 @@ struct chunk_states *unsynced_open(struct client_file *f);
 void unsynced_close(struct client_file *f);
 /* True if a sync has work to do, although the file has no struct file_data. */
 bool unsynced_known(const struct client_file *f);
+/* True if a power cut has taken the state's writes, by its mark or by the present shard table. */
+bool unsynced_is_forgotten(const struct client *c, uint64_t inode, const struct chunk_state *state);
 void unsynced_of_others(struct file_data *fd); /* a sync begins: it is for their writes, too */
 void unsynced_release(struct client *c);
 

@@ -55,6 +55,7 @@ struct flush {
 struct chunk_sync {
     struct list node; /* flush->syncs */
     struct flush *flush;
+    struct chunk_state was; /* before the sync */
     struct chunk_io io;
 };
 
@@ -297,8 +298,19 @@ void flush_end_file(struct file_data *fd, uint64_t end)
     }
 }
 
-static void sync_failed(struct flush *flush, const struct chunk_io *io, int status)
+/* The next sync is for these writes, too. */
+static void put_back(const struct chunk_sync *sync)
 {
+    const struct client_file *f = sync->flush->f;
+    struct chunk_state *state = chunk_state_get(sync->flush->fd->chunks, sync->was.index);
+    chunk_state_unsynced(state, sync->io.copies, sync->io.since_epoch);
+    state->is_forgotten = state->is_forgotten || unsynced_is_forgotten(f->c, f->inode, &sync->was);
+}
+
+static void sync_failed(const struct chunk_sync *sync, int status)
+{
+    struct flush *flush = sync->flush;
+    const struct chunk_io *io = &sync->io;
     struct chunk_state *state = chunk_state_get(flush->fd->chunks, io->id.index);
     bool is_forgotten = status == -ERR_FORGOTTEN;
     bool is_growth_lost = state->is_growing && (is_forgotten ? state->grown_epoch < io->forgot_epoch
@@ -306,7 +318,7 @@ static void sync_failed(struct flush *flush, const struct chunk_io *io, int stat
     /* An ordered flush leaves the loss of older writes to the fsync that asks for them. */
     bool is_for_fsync = is_forgotten && !is_growth_lost && !is_fsync(flush->kind);
     if (!is_forgotten || is_for_fsync) /* else no other sync brings it back */
-        chunk_state_unsynced(state, io->copies, io->since_epoch);
+        put_back(sync);
     if (is_late(status))
         flush->late = status;
     else if (!is_for_fsync)
@@ -322,9 +334,12 @@ static void on_synced(struct chunk_io *io, int status)
 {
     struct chunk_sync *sync = CONTAINER_OF(io, struct chunk_sync, io);
     struct flush *flush = sync->flush;
-    /* A deleted chunk was truncated away, or copied to other servers and is stable there. */
-    if (status != 0 && status != -ERR_STALE_HANDLE)
-        sync_failed(flush, io, status);
+    /* A deleted chunk was truncated away, or copied to other servers and is stable there. But a
+     * copy does not know what its source had lost (D42). */
+    if (status == 0 || status == -ERR_STALE_HANDLE)
+        status = unsynced_is_forgotten(io->c, io->inode, &sync->was) ? -ERR_FORGOTTEN : 0;
+    if (status != 0)
+        sync_failed(sync, status);
     list_remove(&sync->node);
     flush->sync_count--;
     free(sync);
@@ -341,6 +356,7 @@ static void sync_chunk(struct flush *flush, uint32_t index)
         return;
     struct chunk_sync *sync = xcalloc(1, sizeof *sync);
     sync->flush = flush;
+    sync->was = *state;
     sync->io = (struct chunk_io){
         .c = f->c,
         .kind = CHUNK_IO_CHANGE,
@@ -348,8 +364,7 @@ static void sync_chunk(struct flush *flush, uint32_t index)
         .inode = f->inode,
         .id = place.id,
         .copies = place.copies,
-        /* What was copied into another table since was synced there. */
-        .since_epoch = state->unsynced_copies == place.copies ? state->unsynced_epoch : 0,
+        .since_epoch = state->unsynced_copies == place.copies ? state->unsynced_epoch : UINT64_MAX,
         .deadline_ms = flush->deadline_ms,
         .done = on_synced,
     };
@@ -382,8 +397,7 @@ static void cancel_syncs(struct flush *flush)
     while (!list_empty(&flush->syncs)) {
         struct chunk_sync *sync = CONTAINER_OF(flush->syncs.next, struct chunk_sync, node);
         chunk_io_cancel(&sync->io);
-        chunk_state_unsynced(chunk_state_get(flush->fd->chunks, sync->io.id.index), sync->io.copies,
-                             sync->io.since_epoch);
+        put_back(sync);
         list_remove(&sync->node);
         flush->sync_count--;
         free(sync);

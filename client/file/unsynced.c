@@ -3,6 +3,7 @@
  * It forgets them when their servers have had the time to flush by themselves. */
 #include <stdlib.h>
 
+#include "client/core/kept.h"
 #include "client/core/table.h"
 #include "client/file/data.h"
 #include "common/base/xalloc.h"
@@ -41,14 +42,60 @@ static void forget(struct client *c, struct inode_writes *w)
     free(w);
 }
 
+static struct chain_view chain_of(const struct shard_table *table, uint64_t inode, uint32_t index,
+                                  uint8_t copies)
+{
+    return shard_table_chain(table, copies, ring_shard_of_chunk(inode, index, table->shard_count));
+}
+
+bool unsynced_is_forgotten(const struct client *c, uint64_t inode, const struct chunk_state *state)
+{
+    struct chain_view chain =
+        chain_of(client_shard_table(c), inode, state->index, state->unsynced_copies);
+    return state->is_forgotten ||
+           (state->unsynced_epoch != 0 && state->unsynced_epoch < chain.forgot_epoch);
+}
+
+static void mark_forgotten(struct client *c, struct inode_writes *w)
+{
+    bool is_news = false;
+    CHUNK_STATES_EACH(state, &w->chunks)
+        if (state->unsynced && !state->is_forgotten &&
+            unsynced_is_forgotten(c, w->owner->number, state))
+            is_news = state->is_forgotten = true;
+    if (is_news)
+        keep_inode(c, w->owner->number);
+}
+
+/* D42: a change of replicas copies what the power cut has left, and then the table may go. So the
+ * loss is noted while the table shows it. */
+void unsynced_table_changed(struct client *c)
+{
+    const struct shard_table *table = client_shard_table(c);
+    uint64_t sum = 0;
+    for (unsigned copies = 1; copies <= COPIES_MAX; copies++)
+        for (uint32_t i = 0; table->shards[copies] && i < table->shard_count; i++)
+            sum += table->shards[copies][i].forgot_epoch;
+    if (sum == c->data->forgot_sum)
+        return;
+    c->data->forgot_sum = sum;
+    LIST_EACH_OF(struct inode_writes, w, &c->inodes.aging, node)
+        mark_forgotten(c, w);
+    LIST_EACH_OF(struct client_file, f, &c->inodes.files, node)
+        if (f->data)
+            mark_forgotten(c, f->owner->writes);
+}
+
 /* D33: time alone proves no flush. The servers may have lost power, or may still be down. */
 static bool has_outlived(const struct shard_table *table, const struct inode_writes *w)
 {
     if (table->version == 0)
         return true;
     CHUNK_STATES_EACH(state, &w->chunks) {
-        uint32_t shard = ring_shard_of_chunk(w->owner->number, state->index, table->shard_count);
-        struct chain_view chain = shard_table_chain(table, state->unsynced_copies, shard);
+        struct chain_view chain =
+            chain_of(table, w->owner->number, state->index, state->unsynced_copies);
+        if (state->is_forgotten)
+            return false;
         if (chain.insync_count == 0) /* its table is gone: the file was copied, and synced */
             continue;
         if (state->unsynced_epoch < chain.forgot_epoch ||

@@ -38,6 +38,7 @@ void chunk_state_unsynced(struct chunk_state *state, uint8_t copies, uint64_t ep
     if (!state->unsynced || copies != state->unsynced_copies || epoch < state->unsynced_epoch)
         state->unsynced_epoch = epoch;
     state->unsynced_copies = copies;
+    state->is_forgotten = state->unsynced && state->is_forgotten;
     state->unsynced = true;
 }
 
@@ -51,6 +52,7 @@ void chunk_states_close(struct chunk_states *states)
         }
         struct chunk_state rest = {.index = state->index};
         chunk_state_unsynced(&rest, state->unsynced_copies, state->unsynced_epoch);
+        rest.is_forgotten = state->is_forgotten;
         *state = rest;
         states->items[count++] = state;
     }

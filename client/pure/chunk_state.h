@@ -17,12 +17,13 @@ struct chunk_state {
     bool unsynced;     /* written since its last sync */
     uint64_t unsynced_epoch; /* unsynced: the shard's epoch of the oldest such write */
     uint8_t unsynced_copies; /* and whose table that epoch is of */
-    uint32_t blocks;         /* that have data, as its server said last */
-    bool blocks_new;         /* the metadata does not know: until a commit succeeds */
-    bool reserved_new;       /* it was made by a reservation that has not ended */
-    bool is_growing;         /* unsynced writes have made it longer, and no commit has said so */
-    uint32_t grown_from;     /* is_growing: its length before them */
-    uint64_t grown_epoch;    /* and the shard's epoch of the first */
+    bool is_forgotten;   /* unsynced: a power cut has taken such a write. This outlasts the table */
+    uint32_t blocks;     /* that have data, as its server said last */
+    bool blocks_new;     /* the metadata does not know: until a commit succeeds */
+    bool reserved_new;   /* it was made by a reservation that has not ended */
+    bool is_growing;     /* unsynced writes have made it longer, and no commit has said so */
+    uint32_t grown_from; /* is_growing: its length before them */
+    uint64_t grown_epoch; /* and the shard's epoch of the first */
 };
 
 /* Owns its states: at most one for each chunk, sorted by index. All zero is empty. */

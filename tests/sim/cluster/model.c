@@ -186,8 +186,6 @@ static void sync_change(struct deed *d, const struct content *c, const struct ma
         return;
     if (has_met_power_cut(d, c) && !is_own(d, client))
         d->waiver = KNOWN_fsync_elsewhere;
-    else if (has_met_power_cut(d, c) && watch_moved_us(c->inode) >= d->begun_us)
-        d->waiver = KNOWN_fsync_after_move;
     else if (watch.unnoted_us >= d->begun_us)
         d->waiver = KNOWN_fsync_unnoted;
     d->synced_us = world_now_us();

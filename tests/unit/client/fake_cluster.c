@@ -148,7 +148,9 @@ static bool is_repeat(struct fake_cluster *k, uint64_t session, uint64_t op)
 
 static struct chain_view chain_of(struct fake_cluster *k, uint64_t inode, uint32_t index)
 {
-    return shard_table_chain(&k->table, FAKE_COPIES, ring_shard_of_chunk(inode, index, 4));
+    uint8_t copies =
+        inode < FAKE_FILES && k->files[inode].copies ? k->files[inode].copies : FAKE_COPIES;
+    return shard_table_chain(&k->table, copies, ring_shard_of_chunk(inode, index, 4));
 }
 
 /* A server knows the present table, and answers for no other. */

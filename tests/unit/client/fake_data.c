@@ -54,6 +54,11 @@ void client_data_create(struct client *c)
     c->data = NULL;
 }
 
+void unsynced_table_changed(struct client *c)
+{
+    (void)c;
+}
+
 void unsynced_heard(struct client *c)
 {
     (void)c;

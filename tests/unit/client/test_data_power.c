@@ -96,6 +96,36 @@ static void late_sync_after_a_power_cut(void)
     client_release(df.handle);
 }
 
+/* D42: also after another write, and when the old table is gone. */
+static void sync_after_a_power_cut_and_a_move(void)
+{
+    write_one();
+    for (unsigned round = 0; round < 6; round++) {
+        uint8_t copies = round % 2 ? 2 : 3;
+        bool is_real = round < 3;
+        CU_ASSERT_EQUAL(data_write(0, 4096, 2), 0);
+        CU_ASSERT_EQUAL(data_flush(), 0);
+        fake_cluster_power_cut(df.cluster, is_real);
+        fake_cluster_move(df.cluster, 2, copies);
+        client_heard_table(df.client, df.cluster->table.version);
+        data_sleep_ms(50);
+        if (round % 3 == 2)
+            CU_ASSERT_TRUE(shard_table_unform(&df.cluster->table, ++df.cluster->index, 5 - copies));
+        client_heard_table(df.client, df.cluster->table.version);
+        client_release(df.handle);
+        data_recall_all();
+        data_open(2);
+        if (round % 3 == 1) {
+            CU_ASSERT_EQUAL(data_write(4096, 4096, 3), 0);
+            CU_ASSERT_EQUAL(data_flush(), 0);
+        }
+        CU_ASSERT_EQUAL(data_fsync(), is_real ? -ERR_FORGOTTEN : 0);
+        CU_ASSERT_EQUAL(data_fsync(), 0);
+        CU_ASSERT_EQUAL(data_read(0, 4096), 0);
+    }
+    client_release(df.handle);
+}
+
 static void on_seek(void *arg, int status, uint64_t offset)
 {
     (void)offset;
@@ -450,6 +480,7 @@ static void recall_outlasts_no_session(void)
 #define TESTS(T)                                      \
     T(sync_after_a_power_cut)                         \
     T(late_sync_after_a_power_cut)                    \
+    T(sync_after_a_power_cut_and_a_move)              \
     T(lost_end_is_an_error)                           \
     T(lost_end_of_a_new_chunk)                        \
     T(forgotten_chunk_is_not_committed)               \
