@@ -60,6 +60,7 @@ noinst_LIBRARIES += %D%/libclient.a
     %D%/ops/open_ahead.c %D%/ops/open_ahead.h \
     %D%/ops/ops.h \
     %D%/ops/readdir.c \
+    %D%/ops/rename.c \
     %D%/ops/replicas.c \
     %D%/ops/setattr.c \
     %D%/ops/trash.c \

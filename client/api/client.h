@@ -205,7 +205,9 @@ void client_unlink(struct client *c, const struct client_caller *who, uint64_t p
                    struct slice name, client_attr_fn *done, void *arg);
 void client_rmdir(struct client *c, const struct client_caller *who, uint64_t parent,
                   struct slice name, client_attr_fn *done, void *arg);
-/* Moves an entry, and returns the attributes of the moved inode. `flags`: enum rename_flags. */
+/* Moves an entry, and returns the attributes of the moved inode. `flags`: enum rename_flags.
+ * Before it replaces an entry, it syncs what this client has written to the moved file. If that
+ * fails, nothing is renamed. */
 void client_rename(struct client *c, const struct client_caller *who, uint64_t parent,
                    struct slice name, uint64_t new_parent, struct slice new_name, uint32_t flags,
                    client_attr_fn *done, void *arg);

@@ -104,6 +104,8 @@ void client_data_create(struct client *c);  /* sets c->data */
 void client_data_destroy(struct client *c); /* no file is dirty any more */
 /* Call it when the leader has answered a keep-alive. Forgets writes that are flushed by now. */
 void unsynced_heard(struct client *c);
+/* True if this client has written to the file, and the data may not be on the disks. */
+bool unsynced_has(const struct client *c, uint64_t inode);
 /* The file goes: frees file->data (may be NULL). Never dirty. */
 void file_data_release(struct client_file *f);
 enum flush_kind {

@@ -153,6 +153,17 @@ bool unsynced_known(const struct client_file *f)
     return file_map(f)->may_be_unsynced || f->owner->writes;
 }
 
+bool unsynced_has(const struct client *c, uint64_t inode)
+{
+    const struct client_inode *owner = client_inode_find(c, inode);
+    if (!owner || !owner->writes)
+        return false;
+    CHUNK_STATES_EACH(state, &owner->writes->chunks)
+        if (state->unsynced)
+            return true;
+    return owner->file && (owner->file->dirty || file_data_is_busy(owner->file));
+}
+
 /* The client cannot know which chunks another mount has written, nor in which epoch. */
 void unsynced_of_others(struct file_data *fd)
 {

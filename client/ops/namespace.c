@@ -391,27 +391,27 @@ static void finish_rename(struct meta_op *op, int status, struct rpc_reply *repl
     meta_answer_attr(op, &r.moved);
 }
 
-void client_rename(struct client *c, const struct client_caller *who, uint64_t parent,
-                   struct slice name, uint64_t new_parent, struct slice new_name, uint32_t flags,
-                   client_attr_fn *done, void *arg)
+void meta_rename(struct client *c, const struct client_caller *who, const struct rename_ask *ask,
+                 client_attr_fn *done, void *arg)
 {
-    if (refuse_name(name, done, arg) || refuse_name(new_name, done, arg) ||
-        (flags == 0 && write_behind_rename(c, who, parent, name, new_parent, new_name, done, arg)))
+    if (refuse_name(ask->name, done, arg) || refuse_name(ask->new_name, done, arg) ||
+        (ask->flags == 0 && write_behind_rename(c, who, ask->parent, ask->name, ask->new_parent,
+                                                ask->new_name, done, arg)))
         return;
-    struct meta_op *op = meta_op_new_named(c, finish_rename, arg, name, new_name);
+    struct meta_op *op = meta_op_new_named(c, finish_rename, arg, ask->name, ask->new_name);
     op->fn.attr = done;
-    op->parent = parent;
-    op->new_parent = new_parent;
-    op->flags = flags;
-    op->inode = closed_file(c, new_parent, new_name);
+    op->parent = ask->parent;
+    op->new_parent = ask->new_parent;
+    op->flags = ask->flags;
+    op->inode = closed_file(c, ask->new_parent, ask->new_name);
     const struct client_removal *by = meta_removal(c, who);
     encode_meta_rename(&op->call.body,
                        &(struct msg_meta_rename){.caller = meta_caller(who),
-                                                 .parent = parent,
-                                                 .name = name,
-                                                 .new_parent = new_parent,
-                                                 .new_name = new_name,
-                                                 .flags = flags,
+                                                 .parent = ask->parent,
+                                                 .name = ask->name,
+                                                 .new_parent = ask->new_parent,
+                                                 .new_name = ask->new_name,
+                                                 .flags = ask->flags,
                                                  .closed = op->inode,
                                                  .removal = by->id,
                                                  .program = slice_str(by->program)});

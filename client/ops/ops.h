@@ -7,6 +7,14 @@
 
 /* ---- namespace.c ---- */
 
+struct rename_ask {
+    uint64_t parent, new_parent;
+    struct slice name, new_name;
+    uint32_t flags;
+};
+/* The last step of client_rename. */
+void meta_rename(struct client *c, const struct client_caller *who, const struct rename_ask *ask,
+                 client_attr_fn *done, void *arg);
 /* The last step of client_put. `number` and `epoch`: as in meta_put. */
 void meta_send_put(struct client *c, const struct client_put *file, uint64_t number, uint64_t epoch,
                    client_attr_fn *done, void *arg);

@@ -102,12 +102,20 @@ static void replace(struct writer *old)
     if (!read_file(&old->step, old->shelf->inode, old->file, NULL))
         return;
     struct writer w = {.step = old->step, .shelf = old->shelf, .file = shelf_add_file(old->shelf)};
-    bool is_good = writer_create(&w, content_create()) && (world_one_in(3) || clone_from(&w)) &&
+    struct content *c = content_create();
+    bool is_clone = !world_one_in(3);
+    bool is_good = writer_create(&w, c) && (!is_clone || clone_from(&w)) &&
                    (world_one_in(3) || writer_overwrite(&w)) &&
                    (world_one_in(2) || writer_sync(&w));
-    if (writer_close(&w) && is_good && file_is_settled(old->file) &&
-        file_move(&w.step, w.shelf, w.file, old->file) && world_one_in(2))
-        (void)file_commit(&w.step, w.shelf, old->file);
+    if (!writer_close(&w) || !is_good || !file_is_settled(old->file) ||
+        !file_move(&w.step, w.shelf, w.file, old->file))
+        return;
+    /* D43: the rename has synced what this mount wrote. */
+    struct view now = {VIEW_LIVE, world_now_us() + 1, NEVER};
+    bool is_synced = !is_clone && content_doubt(c, &now) == NO_DOUBT;
+    if (world_one_in(2) && file_commit(&w.step, w.shelf, old->file))
+        for (unsigned i = 0; is_synced && i < c->count; i++)
+            change_synced(c, &c->changes[i]);
 }
 
 static void step_files(struct shelf *shelf)

@@ -294,6 +294,10 @@ static void on_file(struct fake_cluster *k, struct rpc_request *req)
     } else if (req->code == MSG_meta_open) {
         DECODE(meta_open, req);
         reply_open(k, req, r.inode, false);
+    } else if (req->code == MSG_meta_lookup) {
+        reply_entry(req, &k->files[k->inode_count + 1]); /* each name leads to the newest file */
+    } else if (req->code == MSG_meta_rename) {
+        rpc_reply_error(req, -ERR_CROSS_DEVICE, NULL, NULL);
     } else if (req->code == MSG_meta_getattr) {
         DECODE(meta_getattr, req);
         reply_entry(req, &k->files[r.inode]);

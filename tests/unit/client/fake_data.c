@@ -54,6 +54,12 @@ void client_data_create(struct client *c)
     c->data = NULL;
 }
 
+bool unsynced_has(const struct client *c, uint64_t inode)
+{
+    (void)c, (void)inode;
+    return false;
+}
+
 void unsynced_table_changed(struct client *c)
 {
     (void)c;

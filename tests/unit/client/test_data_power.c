@@ -126,6 +126,44 @@ static void sync_after_a_power_cut_and_a_move(void)
     client_release(df.handle);
 }
 
+static int rename_a(uint32_t flags)
+{
+    data_begin();
+    client_rename(df.client, &(struct client_caller){0}, ROOT_INODE, slice_str("a"), ROOT_INODE,
+                  slice_str("b"), flags, data_on_attr, NULL);
+    return data_wait();
+}
+
+static void write_and_close(void)
+{
+    data_open(2);
+    CU_ASSERT_EQUAL(data_write(0, 4096, 2), 0);
+    CU_ASSERT_EQUAL(data_flush(), 0);
+    client_release(df.handle);
+}
+
+/* D43. The fake leader refuses each rename that reaches it. */
+static void rename_syncs_first(void)
+{
+    write_one();
+    client_release(df.handle);
+    CU_ASSERT_EQUAL(rename_a(RENAME_FLAG_NOREPLACE), -ERR_CROSS_DEVICE);
+    CU_ASSERT_EQUAL(df.cluster->syncs, 0);
+    CU_ASSERT_EQUAL(rename_a(0), -ERR_CROSS_DEVICE);
+    CU_ASSERT_EQUAL(df.cluster->syncs, 1);
+    CU_ASSERT_EQUAL(rename_a(0), -ERR_CROSS_DEVICE);
+    CU_ASSERT_EQUAL(df.cluster->syncs, 1);
+    write_and_close();
+    data_recall_all(); /* the name must be looked up */
+    fake_cluster_power_cut(df.cluster, true);
+    CU_ASSERT_EQUAL(rename_a(0), -ERR_FORGOTTEN);
+    CU_ASSERT_EQUAL(rename_a(0), -ERR_FORGOTTEN); /* until a sync has reported it */
+    data_open(2);
+    CU_ASSERT_EQUAL(data_fsync(), -ERR_FORGOTTEN);
+    CU_ASSERT_EQUAL(rename_a(0), -ERR_CROSS_DEVICE);
+    client_release(df.handle);
+}
+
 static void on_seek(void *arg, int status, uint64_t offset)
 {
     (void)offset;
@@ -481,6 +519,7 @@ static void recall_outlasts_no_session(void)
     T(sync_after_a_power_cut)                         \
     T(late_sync_after_a_power_cut)                    \
     T(sync_after_a_power_cut_and_a_move)              \
+    T(rename_syncs_first)                             \
     T(lost_end_is_an_error)                           \
     T(lost_end_of_a_new_chunk)                        \
     T(forgotten_chunk_is_not_committed)               \
