@@ -207,6 +207,7 @@ void client_create(struct loop *loop, const struct client_options *options, clie
         done(arg, status, NULL, why.text);
         return;
     }
+    kept_addresses(options->ledger, &cluster);
     struct client *c = make(loop, options, &cluster);
     struct client_start *start = xcalloc(1, sizeof *start);
     *start = (struct client_start){.c = c, .done = done, .arg = arg};

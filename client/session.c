@@ -328,6 +328,7 @@ static void finish_alive(struct meta_op *op, int status, struct rpc_reply *reply
             s->index_seen = r.index;
         }
         keep_session(c);
+        keep_addresses(c);
         if (r.want_reclaim)
             s->reclaim_wanted = true;
     } else if (op->flags) {

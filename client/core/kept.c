@@ -1,6 +1,9 @@
 /* Writes the client's records. client/succession.c and client/session.c read them. */
 #include "client/core/kept.h"
 
+#include <stdio.h>
+#include <string.h>
+
 #include "common/base/banned.h"
 
 void keep_no_more(const struct client *c, enum kept_kind kind, uint64_t key)
@@ -29,6 +32,43 @@ void keep_session(const struct client *c)
                                       .snapshot_epoch = c->pause.snapshot_epoch};
     if (c->ledger)
         LEDGER_PUT(c->ledger, KEPT_SESSION, 0, &kept);
+}
+
+/* The record has no head. Its tail is an array of CLIENT_ADDRESS_SIZE bytes for each address. */
+void keep_addresses(const struct client *c)
+{
+    char list[CLIENT_ADDRESSES_MAX][CLIENT_ADDRESS_SIZE] = {{0}};
+    unsigned count = 0;
+    if (!c->ledger)
+        return;
+    for (const char *a; count < CLIENT_ADDRESSES_MAX && (a = rpc_leader_listed(c->leader, count));
+         count++)
+        (void)snprintf(list[count], sizeof list[count], "%s", a);
+    ledger_put(c->ledger, KEPT_ADDRESSES, 0, slice_of(NULL, 0),
+               slice_of(list, count * sizeof *list));
+}
+
+static void add_address(struct client_cluster *cluster, const char *address)
+{
+    for (unsigned i = 0; i < cluster->count; i++)
+        if (strncmp(cluster->address[i], address, CLIENT_ADDRESS_SIZE) == 0)
+            return;
+    if (cluster->count < CLIENT_ADDRESSES_MAX)
+        (void)snprintf(cluster->address[cluster->count++], CLIENT_ADDRESS_SIZE, "%.*s",
+                       CLIENT_ADDRESS_SIZE - 1, address);
+}
+
+void kept_addresses(const struct ledger *ledger, struct client_cluster *cluster)
+{
+    struct ledger_record record;
+    if (!ledger || !ledger_find(ledger, KEPT_ADDRESSES, 0, &record))
+        return;
+    const struct client_cluster named = *cluster;
+    cluster->count = 0;
+    for (size_t at = 0; at + CLIENT_ADDRESS_SIZE <= record.tail.size; at += CLIENT_ADDRESS_SIZE)
+        add_address(cluster, (const char *)record.tail.data + at);
+    for (unsigned i = 0; i < named.count; i++)
+        add_address(cluster, named.address[i]);
 }
 
 static void list_unsynced(const struct chunk_states *chunks, struct bytes *out)

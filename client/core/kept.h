@@ -75,6 +75,10 @@ _Static_assert(sizeof(struct kept_session) == 104 && sizeof(struct kept_inode) =
                "only append, and leave no padding: see SUCCESSION_FORMAT");
 
 void keep_session(const struct client *c);
+/* The metaservers that the client knows now. They may all have changed since its start. */
+void keep_addresses(const struct client *c);
+/* Puts a predecessor's addresses before those of `cluster`, as far as there is room. */
+void kept_addresses(const struct ledger *ledger, struct client_cluster *cluster);
 /* Drops the record of an inode that the client no longer has. */
 void keep_inode(const struct client *c, uint64_t number);
 void keep_handle(const struct client_handle *h);

@@ -65,4 +65,11 @@ refuse "also those on open files" 1 "timed out|No route" python3 -c 'import os; 
 check "which go on when it is back" wait_for 60 python3 -c 'import os; assert os.pread(7, 9, 0) == b"kept\n"'
 exec 7<&-
 check "an unmount ends all processes" eval '"$cairn" umount "$at" && wait_for 20 is_alone'
+old=$(head -1 "$D/metaservers")
+check "it is mounted by address" env CAIRN_KEY_FILE="$D/key" "$program" "$old" "$at" -o log="$log"
+server() { pgrep -of "^$program $old $at "; }
+"$cairn" dev add-meta --dir "$D" > /dev/null
+check "that metaserver is replaced" wait_for 30 "$cairn" dev remove-meta --dir "$D" m1
+check "the mount follows" eval 'echo more > "$at/more" && sync "$at/more" && sleep 2'
+check "and so does its successor" eval 'crash KILL && grep -x more "$at/more" && "$cairn" umount "$at"'
 check "the metadata is sound" "$cairn" fsck --cluster "$D"
