@@ -453,7 +453,10 @@ void ops_ioctl(fuse_req_t req, fuse_ino_t inode, unsigned command, void *argumen
     }
     struct mount *m = request_mount(req);
     if (command == REPLACE_IOCTL && m->on_replace) {
-        m->on_replace(m->handover, req);
+        if (inode == FUSE_ROOT_ID)
+            m->on_replace(m->handover, req);
+        else /* a container that has only a volume must not pause all others */
+            fuse_reply_err(req, EXDEV);
         return;
     }
     if (command == SURVIVED_IOCTL && (uintptr_t)argument == m->survived_as) {

@@ -233,6 +233,11 @@ int options_parse(int argc, char **argv, bool is_root, struct mount_args *ret_op
             o->help = true;
         else if (strcmp(word, "-V") == 0 || strcmp(word, "--version") == 0)
             o->version = true;
+        else if (o->replaces && word[0] == '-')
+            status = err_set(ERR_CONFIG, why,
+                             "--replace keeps a mount's options, so it takes no %s; try -o "
+                             "remount, or mount again",
+                             word);
         else if (strcmp(word, "-o") == 0 && i + 1 < argc)
             status = parse_list(o, argv[++i], why);
         else if (strncmp(word, "-o", 2) == 0 && word[2] != 0)

@@ -27,6 +27,10 @@ static const char *reason_of(int error)
     case EPERM:
     case EACCES:
         return "only the user that has mounted it may ask; try sudo, or that user";
+    case ENODEV:
+        return "Cairn is not mounted there";
+    case EXDEV:
+        return "that is only a part of the mount; name its mount point";
     case ENOEXEC:
         return "the installed program has failed its trial; the mount's log says why";
     case EDEADLK:
@@ -42,22 +46,25 @@ static const char *reason_of(int error)
     }
 }
 
-static bool replace_one(const char *path)
+/* 0 or an errno value. */
+static int ask(const char *path)
 {
     uid_t owner;
     int fd = open(path, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
-    const char *why = NULL;
-    if (fd >= 0 && !dir_is_in_cairn(fd, &owner))
-        why = "Cairn is not mounted there";
-    else if (fd < 0 || ioctl(fd, REPLACE_IOCTL) != 0)
-        why = reason_of(errno);
-    if (fd >= 0)
-        close(fd);
-    if (why)
-        fprintf(stderr, "cairn-mount: %s is not replaced: %s\n", path, why);
+    if (fd < 0)
+        return errno;
+    int error = !dir_is_in_cairn(fd, &owner) ? ENODEV : ioctl(fd, REPLACE_IOCTL) != 0 ? errno : 0;
+    close(fd);
+    return error;
+}
+
+static bool tell(const char *path, int error)
+{
+    if (error != 0)
+        fprintf(stderr, "cairn-mount: %s is not replaced: %s\n", path, reason_of(error));
     else
         printf("%s: replaced\n", path);
-    return !why;
+    return error == 0;
 }
 
 /* Any user can give a FUSE mount our type, and never reply. So root asks only its own mounts. */
@@ -67,18 +74,33 @@ static bool is_own(const struct mntent *entry)
     return user && strtoul(user + strlen("user_id="), NULL, 10) == geteuid();
 }
 
-/* Bind mounts have the device of their mount. */
-static bool is_repeated(struct map *devices, const char *path)
+/* Bind mounts have the device of their mount. 0 = unknown. */
+static uint64_t device_of(const char *path)
 {
     struct statx st;
-    return statx(AT_FDCWD, path, AT_STATX_DONT_SYNC, 0, &st) == 0 &&
-           map_put(devices, (uint64_t)st.stx_dev_major << 32 | st.stx_dev_minor, devices);
+    bool is_known = statx(AT_FDCWD, path, AT_STATX_DONT_SYNC, 0, &st) == 0;
+    return is_known ? (uint64_t)st.stx_dev_major << 32 | st.stx_dev_minor : 0;
+}
+
+/* Asks each mount once. A bind mount of a subdirectory may come before its mount in the table. */
+static bool replace_listed(struct map *devices, const char *path)
+{
+    uint64_t device = device_of(path);
+    if (device != 0 && map_get(devices, device))
+        return true;
+    int error = ask(path);
+    if (error == EXDEV) {
+        printf("%s: left, because it is only a part of a mount\n", path);
+        return true;
+    }
+    (void)map_put(devices, device, devices);
+    return tell(path, error);
 }
 
 int replace_mounts(const char *path)
 {
     if (path)
-        return !replace_one(path);
+        return !tell(path, ask(path));
     FILE *table = setmntent("/proc/self/mounts", "r");
     struct map devices;
     bool is_whole = true;
@@ -92,8 +114,8 @@ int replace_mounts(const char *path)
             continue;
         if (!is_own(entry))
             printf("%s: left to the user that has mounted it\n", entry->mnt_dir);
-        else if (!is_repeated(&devices, entry->mnt_dir))
-            is_whole &= replace_one(entry->mnt_dir);
+        else
+            is_whole &= replace_listed(&devices, entry->mnt_dir);
     }
     map_release(&devices);
     (void)endmntent(table);

@@ -35,6 +35,8 @@ check "which also follows a crash" eval 'crash && is_installed_one && grep -x ke
 check "a service that mounts again then finds it done" eval 'mount_it && [ "$(grep -c " $at " /proc/self/mounts)" = 1 ]'
 refuse "but not with other options" 1 "mount already" "$program" "$D" "$at" -o ro
 refuse "another user cannot ask" 1 "only the user" setpriv --reuid 1001 "$program" --replace "$at"
+refuse "nor can a volume" 1 "only a part" "${replace[@]}" "$volume"
+refuse "it takes no options" 2 "takes no -o" "${replace[@]}" -o ro "$at"
 refuse "nor is any directory a mount" 1 "not mounted there" "${replace[@]}" "$work"
 install_it /bin/false
 refuse "a broken program does not take over" 1 "failed its trial" "${replace[@]}" "$at"
