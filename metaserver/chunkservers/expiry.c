@@ -87,12 +87,14 @@ static struct trash_sight look(struct metaserver *m, const struct fs_status *cou
                             .has_leftovers = fs_has_leftovers(meta_view(m)),
                             .is_meta_tight = space_is_tight(m, in_checkpoints),
                             .meta_bytes = counts->store_bytes};
+    uint64_t meta_wanted = space_wanted_bytes(m);
     bytes_clear(&m->expiry->disks);
     for (unsigned i = 0; i < t->target_count; i++) {
         const struct target_report *h = targets_report(m, t->targets[i].id);
         if (!h || !h->has_figures || t->targets[i].state != TARGET_UP)
             continue;
         struct trash_disk disk = {t->targets[i].id, h->figures, h->lacks_space};
+        trash_disk_spare_meta(&disk, meta_wanted);
         bytes_append(&m->expiry->disks, &disk, sizeof disk);
         s.disk_count++;
     }

@@ -50,6 +50,17 @@ static bool add(struct trash_round *r, uint32_t target, struct shortage s)
     return true;
 }
 
+void trash_disk_spare_meta(struct trash_disk *disk, uint64_t wanted_bytes)
+{
+    struct wire_figures *f = &disk->figures;
+    if (disk->has_refused || wanted_bytes == 0 || wanted_bytes >= f->bytes_total ||
+        f->bytes_used + wanted_bytes <= f->bytes_total)
+        return;
+    disk->has_refused = true;
+    if (f->bytes_reserve < wanted_bytes)
+        f->bytes_reserve = wanted_bytes;
+}
+
 bool trash_round_add_disk(struct trash_round *r, const struct trash_disk *disk, bool is_blocked)
 {
     const struct wire_figures *f = &disk->figures;

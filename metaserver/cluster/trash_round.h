@@ -19,6 +19,11 @@ struct trash_disk {
     bool has_refused; /* a write or a reservation, whatever the figures say */
 };
 
+/* T19: a metaserver refuses new files until its disk has `wanted_bytes` free; 0 = none does. A
+ * target with less may be on that disk. It then counts as refusing, with that reserve. One that
+ * does refuse keeps its own, because less trash may help its writers. */
+void trash_disk_spare_meta(struct trash_disk *disk, uint64_t wanted_bytes);
+
 /* What an entry takes on one target. */
 struct trash_cost {
     uint32_t target;

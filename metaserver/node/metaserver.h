@@ -280,6 +280,9 @@ bool space_is_ample(const struct metaserver *m);
 bool space_is_for_all(const struct metaserver *m, size_t session_count);
 /* True if `more_bytes` would bring the leader, or half of the voters, near SPACE_LOW. */
 bool space_is_tight(const struct metaserver *m, uint64_t more_bytes);
+/* The free bytes that a metaserver's disk needs to take new files. 0 unless the cluster refuses
+ * them for lack of these. */
+uint64_t space_wanted_bytes(const struct metaserver *m);
 /* The latest time that the wall clocks of this node and of a majority have reached; 0 = too few
  * have reported theirs. */
 int64_t space_agreed_time_ns(struct metaserver *m);

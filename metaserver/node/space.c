@@ -367,6 +367,22 @@ bool space_is_tight(const struct metaserver *m, uint64_t more_bytes)
            database_left(m) < m->options.database_max / 4;
 }
 
+/* An empty place means that the limit is database_max. */
+uint64_t space_wanted_bytes(const struct metaserver *m)
+{
+    const struct space *s = m->space;
+    const struct raft_config *config = raft_driver_config(m->driver);
+    if (space_of_cluster(m) == SPACE_OK)
+        return 0;
+    bool is_low = s->is_known && s->level != SPACE_OK && s->place[0] != '\0';
+    for (unsigned i = 0; i < config->count; i++) {
+        const struct space_peer *peer = find_peer(s, config->servers[i].id);
+        is_low = is_low || (config->servers[i].voter && peer && peer->level != SPACE_OK &&
+                            peer->place[0] != '\0');
+    }
+    return is_low ? m->options.reserve + m->options.reserve / 4 + LOG_BALLAST_SIZE_DEFAULT : 0;
+}
+
 /* ---- clocks, which the same message reports ---- */
 
 static bool is_past_for_most(const struct metaserver *m, int64_t time_ns)

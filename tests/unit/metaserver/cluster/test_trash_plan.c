@@ -11,6 +11,7 @@ static struct world {
     struct trash_sight sight;
     uint64_t live, deleting, foreign, size; /* bytes */
     uint64_t delete_rate;                   /* a second */
+    uint64_t meta_needs;                    /* free bytes, on the same disk */
     bool has_refused;
 } w;
 
@@ -46,6 +47,7 @@ static void run(unsigned seconds)
             1,
             {.bytes_total = w.size, .bytes_used = ours + w.foreign, .chunk_bytes = ours},
             w.has_refused};
+        trash_disk_spare_meta(&disk, w.meta_needs);
         s.disks = &disk;
         s.disk_count = 1;
         trash_plan_step(&w.plan, &s);
@@ -81,6 +83,24 @@ static void a_disk_that_others_fill_costs_no_trash(void)
     w.has_refused = true;
     run(100);
     CU_ASSERT(w.sight.bytes == 20 * GIB && !w.plan.frees_space);
+}
+
+/* T19. Another target has half of the disk. */
+static void a_metaserver_on_the_disk_gets_its_room(void)
+{
+    begin(0, 400 * GIB);
+    w.foreign = 550 * GIB;
+    w.meta_needs = 40 * GIB; /* so it is on another disk */
+    run(100);
+    CU_ASSERT_EQUAL(w.sight.bytes, 400 * GIB);
+    w.meta_needs = 100 * GIB;
+    run(1000);
+    CU_ASSERT(w.sight.bytes <= 350 * GIB && w.sight.bytes >= 300 * GIB);
+    begin(0, 20 * GIB);
+    w.foreign = 970 * GIB;
+    w.meta_needs = 100 * GIB; /* the trash cannot give that */
+    run(100);
+    CU_ASSERT_EQUAL(w.sight.bytes, 20 * GIB);
 }
 
 static void slow_deletes_cost_no_more_trash(void)
@@ -213,6 +233,7 @@ static void names_go_only_for_a_database_that_grows(void)
     T(stuck_deletes_do_not_stop_the_rounds)      \
     T(a_refused_write_frees_space)               \
     T(writers_hear_when_the_trash_is_not_enough) \
+    T(a_metaserver_on_the_disk_gets_its_room)    \
     T(inodes_count_too)                          \
     T(names_go_only_for_a_database_that_grows)
 #define T(name) {#name, name},
