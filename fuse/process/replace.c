@@ -14,6 +14,7 @@
 #include "client/api/succession.h"
 #include "common/base/dir.h"
 #include "common/base/map.h"
+#include "common/base/xalloc.h"
 
 #include "common/base/banned.h"
 
@@ -82,17 +83,19 @@ static uint64_t device_of(const char *path)
     return is_known ? (uint64_t)st.stx_dev_major << 32 | st.stx_dev_minor : 0;
 }
 
-/* Asks each mount once. A bind mount of a subdirectory may come before its mount in the table. */
-static bool replace_listed(struct map *devices, const char *path)
+/* Asks each mount once. A bind mount of a subdirectory may come before its mount in the table, so
+ * its path stays in `left` until that is met. */
+static bool replace_listed(struct map *devices, struct map *left, const char *path)
 {
     uint64_t device = device_of(path);
     if (device != 0 && map_get(devices, device))
         return true;
     int error = ask(path);
     if (error == EXDEV) {
-        printf("%s: left, because it is only a part of a mount\n", path);
+        free(map_put(left, device, xstrdup(path)));
         return true;
     }
+    free(map_remove(left, device));
     (void)map_put(devices, device, devices);
     return tell(path, error);
 }
@@ -102,21 +105,25 @@ int replace_mounts(const char *path)
     if (path)
         return !tell(path, ask(path));
     FILE *table = setmntent("/proc/self/mounts", "r");
-    struct map devices;
+    struct map devices, left;
     bool is_whole = true;
     if (!table) {
         perror("cairn-mount: /proc/self/mounts");
         return 1;
     }
     map_init(&devices, 0);
+    map_init(&left, 0);
     for (const struct mntent *entry; (entry = getmntent(table)) != NULL;) {
         if (strcmp(entry->mnt_type, "fuse.cairn") != 0)
             continue;
         if (!is_own(entry))
             printf("%s: left to the user that has mounted it\n", entry->mnt_dir);
         else
-            is_whole &= replace_listed(&devices, entry->mnt_dir);
+            is_whole &= replace_listed(&devices, &left, entry->mnt_dir);
     }
+    MAP_EACH(e, &left)
+        is_whole &= tell(e->value, EXDEV);
+    map_release_and_free(&left);
     map_release(&devices);
     (void)endmntent(table);
     return !is_whole;

@@ -36,6 +36,8 @@ check "a service that mounts again then finds it done" eval 'mount_it && [ "$(gr
 refuse "but not with other options" 1 "mount already" "$program" "$D" "$at" -o ro
 refuse "another user cannot ask" 1 "only the user" setpriv --reuid 1001 "$program" --replace "$at"
 refuse "nor can a volume" 1 "only a part" "${replace[@]}" "$volume"
+only_volume='findmnt -nrt fuse.cairn -o TARGET | grep -vxF "$0" | xargs -n1 umount -l -i -c; exec "$@"'
+refuse "nor is a mount skipped that only a volume shows" 1 "only a part" unshare --mount sh -c "$only_volume" "$volume" "${replace[@]}"
 refuse "it takes no options" 2 "takes no -o" "${replace[@]}" -o ro "$at"
 refuse "nor is any directory a mount" 1 "not mounted there" "${replace[@]}" "$work"
 install_it /bin/false
