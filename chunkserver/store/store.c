@@ -305,7 +305,7 @@ static int start(struct store *s, const struct store_options *o, bool is_new,
     s->label.clean = false;
     s->label.index_good = true;
     s->label.logs_overwrites = true;
-    error = intent_begin_slots(&s->intents, s->label.incarnation);
+    error = intent_reset_inflight(&s->intents, s->label.incarnation);
     if (error == 0)
         error = label_write(s->label_fd, &s->label);
     if (error == 0 && fsync(s->root) != 0)

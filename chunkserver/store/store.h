@@ -188,10 +188,10 @@ struct store_write {
  * -ERR_STALE_HANDLE: it would create a chunk that is here in another table.
  * -ERR_LOST_CHUNK without STORE_WRITE_CREATE for a missing chunk. -ERR_NO_SPACE below the reserve
  * or from the disk. Every refusal leaves the chunk, its version included, as it was. System calls,
- * steady state: 4 KiB over an existing block: 2 (1 for block 0), and 2 for its slot. New small
- * file: openat and pwritev, plus 1 pwrite to the intent log. 1 MiB into a new chunk: data, CRC
- * page, header. First write to an existing chunk since the last checkpoint of the target (at most
- * once a minute): one group-committed fdatasync of the intent log more. */
+ * steady state: 4 KiB over an existing block: 2 (1 for block 0), and 2 for its in-flight record.
+ * New small file: openat and pwritev, plus 1 pwrite to the intent log. 1 MiB into a new chunk:
+ * data, CRC page, header. First write to an existing chunk since the last checkpoint of the target
+ * (at most once a minute): one group-committed fdatasync of the intent log more. */
 int store_write(struct store *s, const struct store_write *w, struct store_fault *ret_fault);
 
 enum store_read_flags {

@@ -23,15 +23,15 @@
 
 enum {
     AREA_SIZE = INTENT_AREA_COUNT * INTENT_SIZE,
-    SLOTS_SIZE = INTENT_SLOT_COUNT * INTENT_SIZE,
-    SLOTS_AT = 2 * AREA_SIZE - SLOTS_SIZE,
+    INFLIGHT_SIZE = INFLIGHT_COUNT * INTENT_SIZE,
+    INFLIGHT_AT = 2 * AREA_SIZE - INFLIGHT_SIZE,
     INTENT_CRC_AT = INTENT_SIZE - 4,
     SHARD_BITS = 16,
     COPIES_BITS = 4,
     BLOCK_BITS = 16,
     LOG_SEED = 0x494e544c,       /* a zeroed entry is not a valid one */
     OVERWRITE_SEED = 0x4f564552, /* to release 0.3.0 such an entry is not a valid one */
-    SLOT_SEED = 0x534c4f54,      /* nor is this to 0.4.0 */
+    INFLIGHT_SEED = 0x534c4f54,  /* nor is this to 0.4.0 */
 };
 
 static void pack(const struct intent *e, uint32_t seed, uint8_t at[INTENT_SIZE])
@@ -238,34 +238,35 @@ static int log_overwrite(struct store *s, struct chunk *c, struct block_range bl
     return status;
 }
 
-/* ---- slots: the overwrites under way ---- */
+/* ---- in-flight records ---- */
 
-/* Slot 0 is the signature: an entry whose generation is the incarnation. */
-int intent_begin_slots(const struct intent_log *log, uint64_t incarnation)
+/* Record 0 is the signature: an entry whose generation is the incarnation. */
+int intent_reset_inflight(const struct intent_log *log, uint64_t incarnation)
 {
-    uint8_t raw[SLOTS_SIZE] = {0};
-    pack(&(struct intent){.generation = incarnation, .is_overwrite = true}, SLOT_SEED, raw);
-    return io_write(log->fd, raw, sizeof raw, SLOTS_AT);
+    uint8_t raw[INFLIGHT_SIZE] = {0};
+    pack(&(struct intent){.generation = incarnation, .is_overwrite = true}, INFLIGHT_SEED, raw);
+    return io_write(log->fd, raw, sizeof raw, INFLIGHT_AT);
 }
 
-bool intent_read_slots(const struct intent_log *log, uint64_t incarnation,
-                       struct intent ret_intents[INTENT_SLOT_COUNT], uint32_t *ret_count)
+bool intent_read_inflight(const struct intent_log *log, uint64_t incarnation,
+                          struct intent ret_intents[INFLIGHT_COUNT], uint32_t *ret_count)
 {
-    uint8_t raw[SLOTS_SIZE];
+    uint8_t raw[INFLIGHT_SIZE];
     struct intent signature;
     size_t size;
-    if (io_read(log->fd, raw, sizeof raw, SLOTS_AT, &size) != 0 || size != sizeof raw ||
-        !unpack(raw, SLOT_SEED, &signature) || signature.generation != incarnation)
+    if (io_read(log->fd, raw, sizeof raw, INFLIGHT_AT, &size) != 0 || size != sizeof raw ||
+        !unpack(raw, INFLIGHT_SEED, &signature) || signature.generation != incarnation)
         return false;
     *ret_count = 0;
     for (size_t at = INTENT_SIZE; at < sizeof raw; at += INTENT_SIZE)
-        *ret_count += unpack(raw + at, SLOT_SEED, &ret_intents[*ret_count]);
+        *ret_count += unpack(raw + at, INFLIGHT_SEED, &ret_intents[*ret_count]);
     return true;
 }
 
-static int write_slot(struct store *s, unsigned slot, const uint8_t raw[INTENT_SIZE])
+static int write_inflight(struct store *s, unsigned record, const uint8_t raw[INTENT_SIZE])
 {
-    int error = io_write(s->intents.fd, raw, INTENT_SIZE, SLOTS_AT + (uint64_t)slot * INTENT_SIZE);
+    int error =
+        io_write(s->intents.fd, raw, INTENT_SIZE, INFLIGHT_AT + (uint64_t)record * INTENT_SIZE);
     return error == 0 ? 0 : store_fail(s, "write to the intent log", error);
 }
 
@@ -273,23 +274,23 @@ int intent_cover_overwrite(struct store *s, struct chunk *c, struct block_range 
 {
     uint8_t raw[INTENT_SIZE];
     int status = log_overwrite(s, c, blocks);
-    for (unsigned i = 1; status == 0 && c->slot == 0 && i < INTENT_SLOT_COUNT; i++)
-        c->slot = atomic_exchange(&s->intents.is_slot_used[i], true) ? 0 : i;
-    if (status != 0 || c->slot == 0)
+    for (unsigned i = 1; status == 0 && c->inflight == 0 && i < INFLIGHT_COUNT; i++)
+        c->inflight = atomic_exchange(&s->intents.is_inflight_used[i], true) ? 0 : i;
+    if (status != 0 || c->inflight == 0)
         return status != 0 ? status : -ERR_BUSY;
     struct intent e = {
         .id = c->id, .generation = c->intent_generation, .is_overwrite = true, .blocks = blocks};
-    pack(&e, SLOT_SEED, raw);
-    return write_slot(s, c->slot, raw);
+    pack(&e, INFLIGHT_SEED, raw);
+    return write_inflight(s, c->inflight, raw);
 }
 
-/* A change that has failed the target may be half done, so its slot stays. */
+/* A change that has failed the target may be half done, so its record stays. */
 void intent_end_overwrite(struct store *s, struct chunk *c)
 {
     static const uint8_t empty[INTENT_SIZE];
-    if (c->slot != 0 && !atomic_load(&s->failed) && write_slot(s, c->slot, empty) == 0)
-        atomic_store(&s->intents.is_slot_used[c->slot], false);
-    c->slot = 0;
+    if (c->inflight != 0 && !atomic_load(&s->failed) && write_inflight(s, c->inflight, empty) == 0)
+        atomic_store(&s->intents.is_inflight_used[c->inflight], false);
+    c->inflight = 0;
 }
 
 void intent_assert_invariants(struct intent_log *log)

@@ -74,8 +74,8 @@ int store_read_place(struct store *s, int fd, void *into, size_t size, uint64_t 
 enum {
     INTENT_SIZE = 32,
     INTENT_AREA_COUNT = 32768, /* entries that fit into an area */
-    INTENT_SLOT_COUNT = 128,   /* at the end of the file: see intent_begin_slots */
-    INTENT_CAPACITY = INTENT_AREA_COUNT - INTENT_SLOT_COUNT,
+    INFLIGHT_COUNT = 128,      /* at the end of the file: see intent_reset_inflight */
+    INTENT_CAPACITY = INTENT_AREA_COUNT - INFLIGHT_COUNT,
     INTENT_HIGH_WATER = INTENT_CAPACITY * 3 / 4,
 };
 /* More changes than this are not kept in memory for an index that cannot be written. */
@@ -118,7 +118,7 @@ struct intent_log {
     atomic_uint used;                /* entries in the current generation's area */
     uint64_t entries_written, entries_synced;
     bool syncing;
-    atomic_bool is_slot_used[INTENT_SLOT_COUNT];
+    atomic_bool is_inflight_used[INFLIGHT_COUNT];
 };
 
 int intent_create(int root);
@@ -127,12 +127,13 @@ void intent_release(struct intent_log *log);
 /* All entries newer than `generation_clean`, in the caller's hands (free). */
 int intent_read(struct intent_log *log, uint64_t generation_clean, struct intent **ret_intents,
                 uint32_t *ret_count);
-/* A *slot* names an overwrite that is under way. It is never flushed, so it counts only after a
- * kill. This empties all slots, and signs them for the process. 0 or an errno. */
-int intent_begin_slots(const struct intent_log *log, uint64_t incarnation);
-/* The overwrites that the process had under way. False if it has not signed the slots. */
-bool intent_read_slots(const struct intent_log *log, uint64_t incarnation,
-                       struct intent ret_intents[INTENT_SLOT_COUNT], uint32_t *ret_count);
+/* An *in-flight record* names an overwrite that is under way. No write waits for its flush, so it
+ * counts only after a kill. This empties all records, and signs them for the process. 0 or an
+ * errno. */
+int intent_reset_inflight(const struct intent_log *log, uint64_t incarnation);
+/* The overwrites that the process had under way. False if it has not signed the records. */
+bool intent_read_inflight(const struct intent_log *log, uint64_t incarnation,
+                          struct intent ret_intents[INFLIGHT_COUNT], uint32_t *ret_count);
 void intent_next_generation(struct intent_log *log, uint64_t generation);
 void intent_assert_invariants(struct intent_log *log); /* takes its lock */
 
@@ -161,7 +162,7 @@ struct chunk {
     uint64_t intent_generation;     /* covered by the intent log in this generation */
     uint64_t overwrite_generation;  /* likewise for overwrites, */
     struct block_range overwritten; /* of these blocks */
-    unsigned slot;                  /* of the overwrite under way; 0 = none */
+    unsigned inflight;              /* the record of the overwrite under way; 0 = none */
     struct block_map *reserved;     /* blocks with allocated space, written or not; NULL = none */
     uint32_t placed_blocks;         /* for which chunk_has_place holds; chunk_set_crcs keeps it */
     uint8_t page[HEADER_SIZE];
@@ -289,8 +290,9 @@ int io_writev(int fd, struct iovec *parts, int count, uint64_t offset);
 
 /* store_intent.c, needs the chunk's write lock */
 int intent_cover(struct store *s, struct chunk *c, bool durable);
-/* The same, durably, before these blocks are changed, of which some have bytes. It also takes a
- * slot, which chunk_publish frees through intent_end_overwrite. -ERR_BUSY: none is free. */
+/* The same, durably, before these blocks are changed, of which some have bytes. It also takes an
+ * in-flight record, which chunk_publish frees through intent_end_overwrite. -ERR_BUSY: none is
+ * free. */
 int intent_cover_overwrite(struct store *s, struct chunk *c, struct block_range blocks);
 void intent_end_overwrite(struct store *s, struct chunk *c);
 

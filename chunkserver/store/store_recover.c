@@ -22,9 +22,9 @@ struct recovery {
     struct map named;       /* ids in the intent log */
     struct map overwritten; /* id -> one of its overwrites, widened to cover them all */
     bool unclean, all_suspect;
-    bool kept_all;  /* the kernel has lost no write of the last process */
-    bool has_slots; /* and `under_way` has all that its end can have torn */
-    struct intent under_way[INTENT_SLOT_COUNT];
+    bool kept_all;       /* the kernel has lost no write of the last process */
+    bool knows_inflight; /* and `under_way` has all that its end can have torn */
+    struct intent under_way[INFLIGHT_COUNT];
     uint32_t under_way_count;
     uint64_t generation_max;
     struct index_change changes[BATCH];
@@ -172,7 +172,7 @@ static uint16_t blocks_on_disk(int fd)
 /* The blocks of the chunk that the stop may have torn; NULL = none. */
 static const struct intent *overwrite_of(const struct recovery *r, const struct chunk_id *id)
 {
-    if (!r->has_slots)
+    if (!r->knows_inflight)
         return map_get_bytes(&r->overwritten, slice_of(id, sizeof *id));
     for (uint32_t i = 0; i < r->under_way_count; i++)
         if (chunk_id_equal(&r->under_way[i].id, id))
@@ -185,7 +185,8 @@ static void note_suspicion(struct recovery *r, const struct chunk_header *h)
     struct slice key = slice_of(&h->id, sizeof h->id);
     const struct intent *overwrite = overwrite_of(r, &h->id);
     struct suspicion *n = xmalloc(sizeof *n);
-    *n = (struct suspicion){h->version, r->kept_all, !r->has_slots, {0, CHUNK_BLOCK_COUNT - 1}};
+    *n =
+        (struct suspicion){h->version, r->kept_all, !r->knows_inflight, {0, CHUNK_BLOCK_COUNT - 1}};
     if (!r->all_suspect && r->store->label.logs_overwrites)
         n->overwritten = overwrite ? overwrite->blocks : (struct block_range){1, 0};
     free(map_put_bytes(&r->store->suspicions, key, n));
@@ -401,9 +402,9 @@ int store_recover(struct store *s, bool index_trusted, bool log_whole, enum stor
         status = intent_create(s->root) == 0 ? 0 : -ERR_IO;
     }
     r->all_suspect = !log_whole;
-    r->has_slots =
+    r->knows_inflight =
         r->kept_all && log_whole &&
-        intent_read_slots(&s->intents, s->label.incarnation, r->under_way, &r->under_way_count);
+        intent_read_inflight(&s->intents, s->label.incarnation, r->under_way, &r->under_way_count);
     /* A missing index would open as an empty one, and all chunks would be forgotten. So would those
      * that an untrusted index lacks (D8). */
     bool usable = index_trusted && log_whole && index_exists(s);
