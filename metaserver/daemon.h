@@ -82,7 +82,6 @@ struct request_needs {
     unsigned rights;     /* enum request_right */
     uint64_t leaves;     /* it asks for ".." of this directory; 0 = of none */
     bool names_no_inode; /* its inode 0 stands for the whole cluster */
-    bool adds;           /* it may add bytes or files to a quota */
     uint64_t only_reads; /* with RIGHT_WRITE: an inode that may lie in a snapshot all the same */
 };
 /* Checks each incoming request, and passes it to its handler. Here and below, `arg` is the
@@ -145,10 +144,6 @@ int limits_check(struct metaserver *m, const struct rpc_request *request, limit_
 void hashes_tick(struct metaserver *m);
 /* Records a peer's state hash. There is no reply. */
 void hashes_on_report(struct metaserver *m, struct rpc_request *take_request);
-
-/* ---- sums.c ---- */
-/* After an upgrade from level 1: proposes the next step of counting the sums. */
-void sums_tick(struct metaserver *m);
 
 /* ---- schedule.c ---- */
 struct schedules *schedules_create(void); /* the caller frees it */

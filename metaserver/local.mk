@@ -21,7 +21,6 @@ sbin_PROGRAMS += %D%/cairn-metaserver
     %D%/start.c \
     %D%/state_hash.c \
     %D%/status.c \
-    %D%/sums.c \
     %D%/sweep.c \
     %D%/upgrade.c
 %C%_cairn_metaserver_LDADD = metaserver/chunkservers/libchunkservers.a metaserver/sessions/libsessions.a metaserver/node/libnode.a \

@@ -131,7 +131,6 @@ static void on_tick(void *arg)
     if (!meta_is_ready(m))
         return;
     sessions_tick(m);
-    sums_tick(m);
     sweep_tick(m);
     schedules_tick(m);
     slow_tick(m);

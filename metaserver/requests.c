@@ -53,7 +53,7 @@ static void on_config_set(struct metaserver *m, struct rpc_request *take_request
     struct err_text why = {""};
     int status = decode_config_set(take_request->body, &ask);
     if (status == 0)
-        status = fs_config_check(m->fs, &ask, &why);
+        status = fs_config_check(&ask, &why);
     if (status != 0)
         rpc_reply_error(take_request, status, why.text, NULL);
     else
@@ -139,14 +139,11 @@ static void dispatch_at_leader(struct metaserver *m, const struct request_row *r
                                struct rpc_request *take_request)
 {
     struct err_text why = {""};
-    bool is_old = take_request->remote->program.level_max < LEVEL_SUMS;
     int status = sessions_may_use(m, take_request) ? 0 : -ERR_NO_SESSION;
     if (status == 0)
         status = check_frozen(m, row, take_request, &why);
     if (status == 0)
         status = limits_check(m, take_request, row->limit, &why);
-    if (status == 0 && is_old && row->needs(take_request->body).adds)
-        status = quotas_check_old_client(m, take_request, &why);
     if (status == 0)
         row->handler(m, take_request);
     else

@@ -74,9 +74,8 @@ static int open_state(struct metaserver *m, struct err_text *why)
                        m->database, err_text(status));
     status = fs_open(kv, &m->fs);
     if (status == -ERR_VERSION) {
-        uint16_t level = fs_level_in(kv);
+        fs_explain_version(kv, why);
         kv->ops->destroy(kv);
-        (void)program_runs_at(&this_program, level, why);
         return -ERR_REFUSED;
     }
     if (status != 0) {

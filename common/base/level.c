@@ -5,7 +5,13 @@
 
 #include "common/base/banned.h"
 
-const struct program_info this_program = {PACKAGE_VERSION, .level_min = 1, .level_max = 3};
+const struct program_info this_program = {PACKAGE_VERSION, .level_min = 3, .level_max = 4};
+
+/* The release that brings a cluster from any older level to this one. */
+static const char *release_that_reaches(unsigned level)
+{
+    return level == 3 ? "Cairn 0.4.0" : "an older release";
+}
 
 struct program_info program_of(struct slice release, uint16_t level_min, uint16_t level_max)
 {
@@ -24,11 +30,10 @@ int program_runs_at(const struct program_info *p, unsigned level, struct err_tex
                        "Cairn %s is too old for level %u; install the release of the other servers",
                        p->release, level);
     if (level != 0 && level < p->level_min)
-        return err_set(
-            ERR_VERSION, why,
-            "Cairn %s is too new for level %u; use an older release until `cairn upgrade "
-            "finish` has reached level %u",
-            p->release, level, p->level_min);
+        return err_set(ERR_VERSION, why,
+                       "Cairn %s is too new for level %u; use %s until `cairn upgrade finish` has "
+                       "reached level %u",
+                       p->release, level, release_that_reaches(p->level_min), p->level_min);
     return 0;
 }
 

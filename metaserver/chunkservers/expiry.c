@@ -130,16 +130,15 @@ static void propose(struct metaserver *m, struct wire_message message)
 }
 
 /* Purges the oldest entries. False: none has to go. */
-static bool expire(struct metaserver *m, const struct fs_status *counts, uint64_t bytes_max)
+static bool expire(struct metaserver *m, const struct fs_status *counts)
 {
     struct msg_trash_expire command = {.before_ns = old_before_ns(m),
                                        .names_max = m->expiry->plan.names_max,
-                                       .bytes_max = bytes_max};
+                                       .bytes_max = UINT64_MAX};
     int64_t oldest_ns;
     if (fs_trash_oldest(meta_view(m), &oldest_ns) != 0)
         return false;
-    if (oldest_ns >= command.before_ns && counts->trash_names <= command.names_max &&
-        counts->trash_bytes <= command.bytes_max)
+    if (oldest_ns >= command.before_ns && counts->trash_names <= command.names_max)
         return false;
     propose(m, MESSAGE_OF(trash_expire, &command));
     return true;
@@ -191,7 +190,6 @@ static struct trash_candidate candidate_of(struct metaserver *m, const struct fs
 struct chosen {
     struct rec_trash_ref rows[FS_EVICTIONS_MAX];
     uint32_t count;
-    uint64_t bytes; /* with all copies */
 };
 
 /* A file frees nothing before its last entry goes. So its later entries follow the first. */
@@ -231,23 +229,9 @@ static bool walk_on(struct metaserver *m, struct chosen *chosen)
             trash_round_tally(round, &entry);
         } else if (is_chosen(e, &file, &entry)) {
             chosen->rows[chosen->count++] = (struct rec_trash_ref){.row = file.row};
-            chosen->bytes += file.names ? file.blocks * BLOCK_SIZE * file.copies / file.names : 0;
         }
     }
     return true;
-}
-
-/* Below LEVEL_REMOVALS only the oldest entries can go: as many bytes of those. */
-static void evict(struct metaserver *m, const struct fs_status *counts, const struct chosen *chosen)
-{
-    bool purges = m->expiry->plan.round.is_for_names;
-    if (fs_level(m->fs) >= LEVEL_REMOVALS) {
-        propose(m, MESSAGE(trash_evict, .rows = {.count = chosen->count, .items = chosen->rows},
-                           .purges = purges));
-    } else if (!purges) {
-        (void)expire(m, counts,
-                     counts->trash_bytes > chosen->bytes ? counts->trash_bytes - chosen->bytes : 0);
-    }
 }
 
 static void walk(struct metaserver *m, const struct fs_status *counts)
@@ -258,7 +242,8 @@ static void walk(struct metaserver *m, const struct fs_status *counts)
         e->last_row = counts->trash_last_row;
     bool goes_on = walk_on(m, &chosen);
     if (chosen.count > 0)
-        evict(m, counts, &chosen);
+        propose(m, MESSAGE(trash_evict, .rows = {.count = chosen.count, .items = chosen.rows},
+                           .purges = e->plan.round.is_for_names));
     loop_timer_start_ms(&e->again, 1);
     if (goes_on)
         return;
@@ -291,7 +276,7 @@ void expiry_tick(struct metaserver *m)
                  "names=%llu: the metaservers have little space, the oldest names go early",
                  (unsigned long long)sight.names);
     bool must_walk = e->plan.phase == TRASH_TALLYING || e->plan.phase == TRASH_CHOOSING;
-    bool has_expired = (e->has_walked || !must_walk) && expire(m, &counts, UINT64_MAX);
+    bool has_expired = (e->has_walked || !must_walk) && expire(m, &counts);
     e->has_walked = must_walk && !has_expired;
     if (e->has_walked)
         walk(m, &counts);

@@ -119,14 +119,7 @@ static unsigned count_at_level(const struct fs *fs)
     return count;
 }
 
-/* Metaservers below level 3 do not know the units kB to TB, and all must reach the same state. */
-static bool has_new_unit(const struct fs *fs, const char *text)
-{
-    size_t size = strlen(text);
-    return fs_level(fs) < 3 && size > 2 && text[size - 1] == 'B' && strchr("kKMGT", text[size - 2]);
-}
-
-int fs_config_check(const struct fs *fs, const struct msg_config_set *m, struct err_text *why)
+int fs_config_check(const struct msg_config_set *m, struct err_text *why)
 {
     enum { DOWN_OUT_MIN_MS = 1000 }; /* not in the table: an old row may have less */
     char text[CONFIG_TEXT_MAX] = "";
@@ -136,8 +129,6 @@ int fs_config_check(const struct fs *fs, const struct msg_config_set *m, struct 
         return 0;
     memcpy(text, m->value.data, m->value.size);
     int status = parse(&table[key], text, &value);
-    if (status == 0 && has_new_unit(fs, text))
-        status = -ERR_CONFIG;
     if (status == 0 && key == CONFIG_down_out && value < DOWN_OUT_MIN_MS)
         status = -ERR_RANGE;
     return status ? err_set((enum err) - status, why, "it takes %s", table[key].range) : 0;
@@ -153,9 +144,8 @@ int op_config_set(struct op *o, const struct msg_config_set *m)
         return -ERR_RANGE;
     if (m->value.size > 0) {
         memcpy(v.text, m->value.data, m->value.size);
-        int status = strlen(v.text) == m->value.size && !has_new_unit(o->fs, v.text)
-                         ? parse(&table[key], v.text, &v.value)
-                         : -ERR_CONFIG;
+        int status =
+            strlen(v.text) == m->value.size ? parse(&table[key], v.text, &v.value) : -ERR_CONFIG;
         if (status)
             return status;
     }

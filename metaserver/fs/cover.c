@@ -103,6 +103,5 @@ void inode_renew(struct op *o, struct inode *i)
     i->version = i->data_version = o->index;
     /* A move owns the generation below the file's. That is now the dead writer's, whose
      * uncommitted chunks would pass for the move's, and stay on the disks. */
-    if (fs_level(o->fs) >= LEVEL_MOVE_CANCEL)
-        i->moving_copies = 0;
+    i->moving_copies = 0;
 }

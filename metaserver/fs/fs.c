@@ -215,6 +215,8 @@ static int load_committed(struct fs *fs)
             .inode_next = ROOT_INODE + 1, .export_next = 1, .session_next = 1, .garbage_next = 1};
     }
     fs->committed = fs->state;
+    if (status == 0 && fs->state.level != 0)
+        status = sums_check_complete(v);
     if (status == 0)
         status = table_load(&fs->table, &fs->state, v);
     if (status == 0)
@@ -446,6 +448,8 @@ int fs_apply(struct fs *fs, uint64_t index, uint64_t term, struct slice envelope
     int status = fs->writer.failure;
     if (status == 0)
         status = program_runs_at(&this_program, fs->state.level, NULL);
+    if (status == -ERR_VERSION)
+        ret->refused_level = fs->state.level;
     if (status)
         fs_abort_batch(fs);
     return status;

@@ -44,10 +44,6 @@ enum {
     FS_DEPTH_MAX = 4096,    /* of directories: each change updates the sums of all above it (Q5) */
     FS_QUOTAS_MAX = 16384,  /* each status reads them all */
     FS_EVICTIONS_MAX = 256, /* in one trash_evict: about a millisecond */
-    LEVEL_SUMS = 2,         /* brought sums and quotas */
-    LEVEL_LEFTOVERS = 3,    /* brought the limits on the work of one log entry (leftover.h) */
-    LEVEL_INODE_TAGS = 3,   /* brought tags for the optional parts of an inode (inode_row.c) */
-    LEVEL_MOVE_CANCEL = 3,  /* from here on SETATTR_GENERATION cancels a move */
 };
 #define FS_VICTIM_NONE   UINT64_MAX
 #define FS_FILE_SIZE_MAX ((uint64_t)UINT32_MAX * CHUNK_SIZE)
@@ -58,8 +54,8 @@ struct fs;
 
 /* Takes over the store only on success. An empty store becomes an empty state (applied 0) that
  * waits for cluster_init. Rebuilds the mirror of the shard table. -ERR_CORRUPT for rows that are
- * not of this format or an unfinished fs_load, -ERR_VERSION for a level that this program cannot
- * run at. */
+ * not of this format or an unfinished fs_load, -ERR_VERSION for a state that only another release
+ * can continue: see fs_explain_version. */
 int fs_open(struct kv *take_kv, struct fs **ret_fs);
 void fs_close(struct fs *fs); /* also destroys the store; all views are closed before */
 
@@ -90,8 +86,8 @@ void fs_get_status(const struct fs *fs, struct fs_status *ret);
 uint16_t fs_level(const struct fs *fs);
 /* Clients below it must be refused (F19); 0 = none. */
 uint16_t fs_client_level(const struct fs *fs);
-/* The level in the committed state of a store that fs_open has refused; 0 = it has none. */
-uint16_t fs_level_in(struct kv *kv);
+/* Says what to do about a store that fs_open has refused with -ERR_VERSION. */
+void fs_explain_version(struct kv *kv, struct err_text *why);
 
 /* ---- commands ---- */
 
@@ -132,6 +128,7 @@ struct fs_result {
     uint64_t quota_epoch;    /* this entry has begun it; 0 = it has begun none */
     uint64_t snapshot_epoch; /* the same */
     bool reuses_prefixes;    /* all mounts must drop their caches (F18) */
+    uint16_t refused_level;  /* with -ERR_VERSION: the entry would go to this level; 0 = to none */
     uint32_t freed_count;
     uint64_t freed_inode;     /* the last one that was freed, or trashed with no holder; 0 = none */
     uint64_t orphan_inode;    /* the inode that became an orphan, 0 = none */
@@ -202,9 +199,7 @@ int fs_get_extent(struct fs_view *view, uint64_t inode, struct fs_extent *ret); 
 /* -ERR_NO_ENTRY for no such name; used by the leader to learn what an unlink or rename will hit. */
 int fs_find_name(struct fs_view *view, uint64_t parent, struct slice name, uint64_t *ret_inode);
 
-/* True if the sums of all directories are complete. Else sums_count has work to do. */
-bool fs_has_sums(struct fs_view *view);
-/* True if `sweep` has work to do; never below LEVEL_LEFTOVERS. */
+/* True if `sweep` has work to do. */
 bool fs_has_leftovers(struct fs_view *view);
 
 struct fs_quota {

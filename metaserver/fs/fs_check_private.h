@@ -15,7 +15,7 @@ struct seen {
     uint64_t blocks, slot_blocks; /* with data: as the inode says, and of its slots */
     uint32_t names, subdirectories, slots, holds;
     struct totals recount;  /* of what counts in this directory */
-    uint64_t name_marks;    /* of its counted names, less those that the sums know */
+    uint64_t name_marks;    /* of its names, less those that the sums know */
     uint32_t trash_names;   /* as the inode says; the rows V that are seen are taken off */
     uint64_t trash_entries; /* the same */
     bool is_trashed;        /* it has no name but in the trash */
@@ -67,10 +67,8 @@ int walk_rows(struct walk *w, struct row_key from, uint64_t last, row_fn *fn);
 int walk_tree(struct walk *w);
 /* The inode of the present range with this number; NULL. */
 struct seen *walk_find(struct walk *w, uint64_t number);
-/* The sums of the present range, after walk_counted_name has had all its names
- * (fs_check_sums.c). */
+/* The sums of the present range, after the walk has seen all its names (fs_check_sums.c). */
 int walk_sums(struct walk *w);
-void walk_counted_name(const struct walk *w, struct seen *s, struct name_place at);
 int walk_quotas(struct walk *w); /* and credit */
 /* Rows Z, before walk_reference gets each slot; and all else of snapshots, after it
  * (fs_check_history.c). */

@@ -5,12 +5,6 @@
 
 #include "common/base/banned.h"
 
-void walk_counted_name(const struct walk *w, struct seen *s, struct name_place at)
-{
-    if (sums_count_name(&w->sums, at))
-        s->name_marks += mark_of(at.dir);
-}
-
 static void count_in(struct walk *w, uint64_t inode, uint64_t dir, struct totals its)
 {
     struct seen *itself = walk_find(w, inode), *parent = walk_find(w, dir);

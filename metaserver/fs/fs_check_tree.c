@@ -137,7 +137,7 @@ static int see_name(struct walk *w, struct slice key, struct slice value)
                      (unsigned long long)parent, (unsigned long long)d.inode);
     s->names++;
     s->named_in = parent;
-    walk_counted_name(w, s, (struct name_place){parent, d.cookie});
+    s->name_marks += mark_of(parent);
     return 0;
 }
 

@@ -19,7 +19,7 @@ enum history_table {
     TABLE_SWEEP = '6',     /* no key: u8 another round follows, the key of the next saved row */
 };
 
-/* Part of row M from LEVEL_FROZEN on. */
+/* Part of row M. */
 struct history_state {
     uint16_t client_level;
     uint32_t snapshot_count;

@@ -1,11 +1,11 @@
 /* Row i: packs and unpacks a struct inode. No other file knows this layout.
  *
  * A row has 64 bytes that all inodes share, then the fields of its type, then optional parts.
- * From LEVEL_INODE_TAGS on, each part is a u8 tag, a u8 length and a value, by rising tag.
+ * Each part is a u8 tag, a u8 length and a value, by rising tag.
  *
  * An *untagged* row has the same values in the same order. Two flags and the row's length say which
- * are there. Below that level a metaserver must write such rows, or its state hash would differ
- * from that of an older release. It reads them for ever, because only a change converts a row.
+ * are there. Levels 1 and 2 wrote such rows. They are read for ever, because only a change
+ * converts a row.
  *
  * A new part needs a tag, and a case in each switch over the tags. Operations must leave its fields
  * zero below the level that brings it. */
@@ -235,21 +235,16 @@ static bool unpack_untagged(struct inode *i, unsigned flags, struct slice rest)
 }
 
 /* Appends the parts to a row of `size` bytes, and sets its flags. Returns the new size. */
-static size_t pack_parts(const struct inode *i, bool is_tagged, uint8_t *row, size_t size)
+static size_t pack_parts(const struct inode *i, uint8_t *row, size_t size)
 {
-    static const uint8_t untagged_flag[PART_LAST + 1] = {
-        [PART_TRASH] = UNTAGGED_TRASH, [PART_COUNTED_IN] = UNTAGGED_COUNTED_IN};
-    size_t head = is_tagged ? PART_HEAD_SIZE : 0;
     for (unsigned tag = 1; tag <= PART_LAST; tag++) {
         size_t length = part_size(tag, i->mode);
-        if (length == 0 || !part_pack(tag, i, row + size + head))
+        if (length == 0 || !part_pack(tag, i, row + size + PART_HEAD_SIZE))
             continue;
-        if (is_tagged) {
-            row[size] = (uint8_t)tag;
-            row[size + 1] = (uint8_t)length;
-        }
-        row[FLAGS_AT] |= is_tagged ? (uint8_t)ROW_TAGGED : untagged_flag[tag];
-        size += head + length;
+        row[size] = (uint8_t)tag;
+        row[size + 1] = (uint8_t)length;
+        row[FLAGS_AT] |= ROW_TAGGED;
+        size += PART_HEAD_SIZE + length;
     }
     return size;
 }
@@ -325,7 +320,6 @@ void inode_put_unsaved(struct fs *fs, const struct inode *i)
     store_u64(b + 55, i->data_version);
     b[FLAGS_AT] = i->extras;
     fields_pack(i, b + SHARED_SIZE);
-    bool is_tagged = fs->state.level >= LEVEL_INODE_TAGS;
-    size_t size = pack_parts(i, is_tagged, b, SHARED_SIZE + fields_size(i->mode));
+    size_t size = pack_parts(i, b, SHARED_SIZE + fields_size(i->mode));
     row_put_unsaved(fs, key_of_u64('i', i->number), slice_of(b, size));
 }

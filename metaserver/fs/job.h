@@ -93,6 +93,6 @@ enum config_key {
  */
 uint64_t fs_config(const struct fs *fs, enum config_key key);
 /* For the leader, before it proposes a value. -ERR_CONFIG or -ERR_RANGE; `why` has the range. */
-int fs_config_check(const struct fs *fs, const struct msg_config_set *m, struct err_text *why);
+int fs_config_check(const struct msg_config_set *m, struct err_text *why);
 
 #endif

@@ -7,7 +7,7 @@ enum { FENCE_SIZE = 13 };
 
 bool leftover_spend(struct op *o, uint32_t rows_max)
 {
-    if (o->fs->state.level >= LEVEL_LEFTOVERS && o->removed_rows >= rows_max)
+    if (o->removed_rows >= rows_max)
         return false;
     o->removed_rows++;
     return true;
@@ -147,20 +147,11 @@ static bool drop_each(struct op *o, char table, uint64_t session,
     return true;
 }
 
-/* Release 0.3.0 kept the answer with the last number, and its log entries keep their result. */
-static bool drop_answers(struct op *o, uint64_t session)
-{
-    if (o->fs->state.level >= LEVEL_LEFTOVERS)
-        return drop_each(o, 'A', session, answer_drop);
-    answers_forget_below(o->fs, session, UINT64_MAX);
-    return true;
-}
-
 void leftover_end_session(struct op *o, uint64_t session)
 {
     bool is_done = drop_each(o, 'H', session, hold_drop) && drop_each(o, 'Q', session, locks_drop);
     credits_end_of_session(o, session); /* others wait for it; at most one row for each quota */
-    is_done = is_done && drop_answers(o, session);
+    is_done = is_done && drop_each(o, 'A', session, answer_drop);
     if (!is_done)
         row_put(o->fs, key_of_u64('a', session), slice_of(NULL, 0));
     else if (leftover_has_session(o->view, session))

@@ -4,8 +4,7 @@
  *
  *   d inode    a fence: the file's rows K from this index on are dropped slots
  *   a session  the session has ended, and rows H, Q or A of it are left
- *
- * Below LEVEL_LEFTOVERS an entry does all its work, so there are no such rows. */
+ */
 #ifndef CAIRN_METASERVER_FS_LEFTOVER_H
 #define CAIRN_METASERVER_FS_LEFTOVER_H
 

@@ -26,8 +26,7 @@ int fs_get_note(struct fs_view *view, enum note_kind kind, struct rec_note *ret)
 
 int op_note_set(struct op *o, const struct msg_note_set *m)
 {
-    bool is_offsite = m->kind == NOTE_OFFSITE && fs_level(o->fs) >= LEVEL_OFFSITE;
-    if (m->kind != NOTE_FILES_CHECKED && m->kind != NOTE_BACKUP && !is_offsite)
+    if (m->kind != NOTE_FILES_CHECKED && m->kind != NOTE_BACKUP && m->kind != NOTE_OFFSITE)
         return -ERR_INVALID;
     if (o->check_only)
         return 0;

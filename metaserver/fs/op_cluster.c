@@ -15,8 +15,8 @@ int op_cluster_init(struct op *o, const struct msg_cluster_init *m)
         return -ERR_INVALID;
     if (o->check_only)
         return 0;
-    s->level = m->level ? m->level : 1;
-    s->history.client_level = s->level >= LEVEL_FROZEN ? LEVEL_FROZEN : 0;
+    s->level = m->level ? m->level : 1; /* fs_apply refuses an old one */
+    s->history.client_level = LEVEL_FROZEN;
     s->cluster = m->cluster;
     s->copies = m->copies;
     s->shard_count = m->shard_count;
@@ -39,8 +39,7 @@ int op_cluster_init(struct op *o, const struct msg_cluster_init *m)
     s->directory_count = 1;
     copies_count_inode(o->fs, &root, 1);
     inode_put(o->fs, &root);
-    if (s->level >= LEVEL_SUMS)
-        sums_state_put(o->fs, &(struct sums_state){.next_dir = SUMS_COMPLETE});
+    sums_state_put(o->fs, &(struct sums_state){.next_dir = SUMS_COMPLETE});
     note_put(o->fs, &(struct rec_note){.kind = NOTE_FOUNDED, .time_ns = o->now_ns});
     return reply_done(o);
 }

@@ -138,7 +138,7 @@ int op_copies_begin(struct op *o, const struct msg_copies_begin *m)
         return -ERR_FILE_OPEN;
     /* copies_end rewrites all slots in one entry, which must not outlast the watchdog (S35). Only a
      * forged file has more chunks than this. */
-    if (fs_level(o->fs) >= LEVEL_LEFTOVERS && i.chunk_total > FILE_CHUNKS_MAX)
+    if (i.chunk_total > FILE_CHUNKS_MAX)
         return -ERR_FILE_TOO_BIG;
     if (o->check_only)
         return 0;

@@ -34,7 +34,7 @@ static int place_admit(struct op *o, uint64_t parent, struct slice name,
 
 static void place_fill(struct op *o, struct place *p, struct slice name, struct inode *i)
 {
-    sums_name_added(o, i, (struct name_place){p->parent.number, p->cookie});
+    sums_name_added(o, i, p->parent.number);
     dentry_put(o->fs, p->parent.number, p->cookie, i->number, i->mode, name);
     inode_put(o->fs, i);
     inode_contents_changed(o, &p->parent);
@@ -100,7 +100,7 @@ static int create_nameless(struct op *o, const struct msg_meta_create *m)
     int status = directory_get(o->view, m->parent, &dir);
     if (status == 0)
         status = directory_writable(o->view, &dir, &m->caller);
-    uint64_t quota = fs_level(o->fs) >= LEVEL_REMOVALS ? quota_at(o->view, m->parent) : 0;
+    uint64_t quota = quota_at(o->view, m->parent);
     if (status == 0 && quota != 0)
         status = quota_admit(o, quota, (struct quota_amount){.files = 1});
     if (status || o->check_only)
@@ -223,8 +223,7 @@ int export_get(struct op *o, uint64_t parent, struct slice name, uint64_t *ret_i
     *ret_inode = old.number;
     if (status || o->check_only || export_of(old.number))
         return status;
-    if (s->export_next > UINT16_MAX ||
-        (s->level >= LEVEL_FROZEN && s->export_next >= PREFIX_SNAPSHOTS))
+    if (s->export_next >= PREFIX_SNAPSHOTS)
         return -ERR_LIMIT;
     o->new_export = (uint16_t)s->export_next++;
     struct inode i = inode_make(o, &p.parent, S_IFDIR | 0755, 0, &root);
@@ -234,7 +233,7 @@ int export_get(struct op *o, uint64_t parent, struct slice name, uint64_t *ret_i
         i.gid = old.gid;
         copies_set(o->fs, &i, old.copies);
         i.trash.setting = old.trash.setting;
-        sums_name_removed(o, &old, (struct name_place){parent, p.cookie});
+        sums_name_removed(o, &old, parent);
         quota_dir_restored(o, old.number, i.number);
         if (old.trash.entries > 0) /* its removed names stay outside the export */
             trash_add(o, &old, &p.parent, name, &(struct remover){.uid = root.uid});

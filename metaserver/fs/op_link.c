@@ -42,7 +42,7 @@ int op_meta_link(struct op *o, const struct msg_meta_link *m)
         holds_forget(o, i.number);
     sums_adopt(o, &i);
     i.nlink++;
-    sums_name_added(o, &i, (struct name_place){dir.number, cookie});
+    sums_name_added(o, &i, dir.number);
     inode_changed(o, &i);
     inode_put(o->fs, &i);
     dentry_put(o->fs, dir.number, cookie, i.number, i.mode, m->name);
@@ -89,7 +89,7 @@ int op_meta_unlink(struct op *o, const struct msg_meta_unlink *m)
     dentry_remove(o->fs, dir.number, cookie);
     trash_add(o, &i, &dir, m->name,
               &(struct remover){m->caller.uid, m->removal, m->program, false});
-    sums_name_removed(o, &i, (struct name_place){dir.number, cookie});
+    sums_name_removed(o, &i, dir.number);
     inode_contents_changed(o, &dir);
     inode_put(o->fs, &dir);
     inode_drop_link(o, &i);
@@ -110,7 +110,7 @@ int op_meta_rmdir(struct op *o, const struct msg_meta_rmdir *m)
     dentry_remove(o->fs, dir.number, cookie);
     trash_add(o, &i, &dir, m->name,
               &(struct remover){m->caller.uid, m->removal, m->program, false});
-    sums_name_removed(o, &i, (struct name_place){dir.number, cookie});
+    sums_name_removed(o, &i, dir.number);
     dir.nlink--;
     inode_contents_changed(o, &dir);
     inode_put(o->fs, &dir);

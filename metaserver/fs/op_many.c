@@ -104,18 +104,16 @@ bool may_touch(const struct op *o, uint64_t inode)
 static bool admit_inode(void *arg, uint64_t *inode)
 {
     struct op *o = arg;
-    if (fs_level(o->fs) >= LEVEL_LEFTOVERS)
-        o->climbed_levels += sums_depth_beyond(o, *inode, SHALLOW_LEVELS);
+    o->climbed_levels += sums_depth_beyond(o, *inode, SHALLOW_LEVELS);
     return may_touch(o, *inode);
 }
 
 static int run_one(struct op *o, const struct rec_change *c)
 {
-    bool is_plain = c->code == MSG_meta_create || c->code == MSG_meta_mkdir ||
-                    c->code == MSG_meta_symlink || c->code == MSG_meta_unlink ||
-                    c->code == MSG_meta_rmdir || c->code == MSG_meta_rename ||
-                    c->code == MSG_meta_setattr || c->code == MSG_meta_commit ||
-                    (c->code == MSG_meta_set_xattr && fs_level(o->fs) >= LEVEL_XATTRS_BEHIND);
+    bool is_plain =
+        c->code == MSG_meta_create || c->code == MSG_meta_mkdir || c->code == MSG_meta_symlink ||
+        c->code == MSG_meta_unlink || c->code == MSG_meta_rmdir || c->code == MSG_meta_rename ||
+        c->code == MSG_meta_setattr || c->code == MSG_meta_commit || c->code == MSG_meta_set_xattr;
     int status = is_plain ? msg_each_inode(c->code, c->body, admit_inode, o, NULL) : -ERR_INVALID;
     return status ? status : op_run(o, c->code, c->body);
 }
@@ -147,7 +145,7 @@ static int run_rest(struct op *o, struct slice changes, uint8_t *done)
 static bool ignores_depth(struct op *o)
 {
     sums_flush(o);
-    return fs_level(o->fs) >= LEVEL_LEFTOVERS && o->depth > 3 * FS_DEPTH_MAX;
+    return o->depth > 3 * FS_DEPTH_MAX;
 }
 
 static void note_progress(struct op *o, uint64_t batch, uint8_t done)
@@ -180,7 +178,7 @@ int op_meta_many(struct op *o, const struct msg_meta_many *m)
     if (o->check_only)
         return 0;
     int status = run_rest(o, m->changes.raw, &w.batch_done);
-    bool goes_on = status == -ERR_BUSY && fs_level(o->fs) >= LEVEL_LEFTOVERS;
+    bool goes_on = status == -ERR_BUSY;
     if (status != 0 && !goes_on)
         return refuse(o, m, status);
     if (ignores_depth(o))

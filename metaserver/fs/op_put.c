@@ -72,7 +72,7 @@ static struct inode make_file(struct op *o, const struct msg_meta_put *m, const 
         i.mode &= ~(uint32_t)S_ISGID;
     i.atime_ns = m->atime_ns;
     i.mtime_ns = m->mtime_ns;
-    sums_name_added(o, &i, (struct name_place){m->parent, p->cookie});
+    sums_name_added(o, &i, m->parent);
     inode_set_size(o, &i, m->size);
     struct rec_chunk_slot slot = {.generation = i.chunk_generation,
                                   .blocks = (m->size + BLOCK_SIZE - 1) / BLOCK_SIZE,
@@ -101,7 +101,7 @@ int op_meta_put(struct op *o, const struct msg_meta_put *m)
     struct msg_meta_rename_r reply = {.moved = inode_attr(&i), .index = o->index};
     dentry_put(o->fs, m->parent, p.cookie, i.number, i.mode, m->name);
     if (p.old.number != 0) {
-        sums_name_removed(o, &p.old, (struct name_place){m->parent, p.cookie});
+        sums_name_removed(o, &p.old, m->parent);
         trash_add(o, &p.old, &p.dir, m->name,
                   &(struct remover){m->caller.uid, m->removal, m->program, true});
         inode_drop_link(o, &p.old);

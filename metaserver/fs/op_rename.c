@@ -139,15 +139,10 @@ static void put_directories(struct op *o, struct rename *r, int from_links, int 
     }
 }
 
-static struct name_place place_of(const struct side *s)
-{
-    return (struct name_place){s->dir.number, s->cookie};
-}
-
 static void put_moved(struct op *o, struct side *from, const struct side *to)
 {
     struct inode *i = &from->inode;
-    sums_name_moved(o, i, place_of(from), place_of(to));
+    sums_name_moved(o, i, from->dir.number, to->dir.number);
     if (S_ISDIR(i->mode))
         i->parent = to->dir.number;
     inode_changed(o, i);
@@ -170,7 +165,7 @@ static void put_whiteout(struct op *o, const struct side *from, const struct msg
 {
     struct inode i = inode_make(o, &from->dir, S_IFCHR, 0, &m->caller);
     dentry_put(o->fs, m->parent, from->cookie, i.number, i.mode, m->name);
-    sums_name_added(o, &i, place_of(from));
+    sums_name_added(o, &i, from->dir.number);
     inode_put(o->fs, &i);
 }
 
@@ -189,7 +184,7 @@ static void move_apply(struct op *o, struct rename *r, const struct msg_meta_ren
         /* The one stored below. */
         struct inode *dir = r->same_directory ? &r->from.dir : &r->to.dir;
         to_links -= S_ISDIR(r->to.inode.mode) ? 1 : 0;
-        sums_name_removed(o, &r->to.inode, place_of(&r->to));
+        sums_name_removed(o, &r->to.inode, r->to.dir.number);
         trash_add(o, &r->to.inode, dir, m->new_name,
                   &(struct remover){m->caller.uid, m->removal, m->program, true});
         inode_drop_link(o, &r->to.inode);

@@ -18,8 +18,7 @@ static int lane_choose(struct op *o, uint64_t dir, struct slice path, struct lan
 {
     const struct fs_state *s = &o->fs->state;
     struct dentry d;
-    if (s->history.client_level < LEVEL_FROZEN || !fs_has_sums(o->view) ||
-        s->export_next > PREFIX_SNAPSHOTS)
+    if (s->history.client_level < LEVEL_FROZEN || s->export_next > PREFIX_SNAPSHOTS)
         return -ERR_NOT_SUPPORTED;
     int status = directory_get(o->view, dir, &ret->dir), lane = lane_of(o->view, dir);
     if (status != 0)

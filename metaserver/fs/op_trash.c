@@ -110,7 +110,7 @@ int op_trash_restore(struct op *o, const struct msg_trash_restore *m)
     if (is_moved)
         inode_put(o->fs, &r.from);
     sums_adopt(o, &r.inode);
-    sums_name_added(o, &r.inode, (struct name_place){r.to.number, r.cookie});
+    sums_name_added(o, &r.inode, r.to.number);
     quota_dir_restored(o, r.inode.number, r.inode.number);
     take_rights(o, &r.inode, &m->caller);
     give_name(o, &r.inode, &r.to);

@@ -118,7 +118,7 @@ static int list_quotas(struct query *q, uint64_t after, struct surroundings *nea
 {
     struct fs_quota one = {.dir = after};
     struct bytes rows = {0};
-    struct msg_quota_list_r reply = {.has_sums = fs_has_sums(q->view)};
+    struct msg_quota_list_r reply = {.has_sums = true};
     unsigned own_reads = 0, *reads = near ? &near->scope.reads : &own_reads;
     int status = 0;
     while (rows.size < LIST_BYTES_MAX && *reads < READS_MAX &&

@@ -9,13 +9,6 @@ enum {
     LIST_BYTES_MAX = TRASH_MESSAGE_MAX - 512, /* then the longest entry still fits */
 };
 
-static int scope_of(struct query *q, const struct wire_caller *caller, uint64_t top,
-                    struct trash_scope *ret)
-{
-    return fs_level(q->fs) < TRASH_LEVEL ? -ERR_VERSION
-                                         : trash_scope_init(ret, q->view, caller, top);
-}
-
 /* ---- the entries ---- */
 
 struct listing {
@@ -105,7 +98,7 @@ int query_trash_list(struct query *q, const struct msg_trash_list *m)
     struct listing l = {.ask = m};
     struct msg_trash_list_r reply = {.top = m->top, .last = m->after};
     struct dentry d;
-    int status = scope_of(q, &m->caller, m->top, &l.scope);
+    int status = trash_scope_init(&l.scope, q->view, &m->caller, m->top);
     if (status)
         return status;
     if (name_check(m->name) != 0 || dentry_find(q->view, m->top, m->name, &d) != 0 ||
@@ -157,7 +150,8 @@ int query_trash_dir(struct query *q, const struct msg_trash_dir *m)
 {
     struct trash_scope s;
     struct msg_trash_dir_r reply = {.parent = 0};
-    int status = m->dir == m->top ? -ERR_INVALID : scope_of(q, &m->caller, m->top, &s);
+    int status =
+        m->dir == m->top ? -ERR_INVALID : trash_scope_init(&s, q->view, &m->caller, m->top);
     if (status == 0)
         status = trash_scope_enter(&s, m->dir);
     if (status == 0)

@@ -281,8 +281,8 @@ int op_quota_change(struct op *o, const struct msg_quota_change *m)
     int status = directory_get(o->view, m->dir, &dir);
     if (status != 0)
         return status;
-    if (m->path.size > QUOTA_PATH_MAX || !fs_has_sums(o->view))
-        return m->path.size > QUOTA_PATH_MAX ? -ERR_NAME_TOO_LONG : -ERR_REFUSED;
+    if (m->path.size > QUOTA_PATH_MAX)
+        return -ERR_NAME_TOO_LONG;
     struct quota_amount old = quota_get(o->view, m->dir).limit;
     struct quota_amount limit = {m->bytes == QUOTA_UNCHANGED ? old.bytes : m->bytes,
                                  m->files == QUOTA_UNCHANGED ? old.files : m->files};

@@ -266,8 +266,7 @@ static bool get_state(struct wire_in *in, struct fs_state *s)
            get_u64(in, &s->orphan_count) && get_u32(in, &s->session_count) &&
            get_u64(in, &s->expired_index) && get_u64(in, &s->hash) && get_hashes(in, s) &&
            get_u32(in, &s->target_next) && get_copies(in, s) &&
-           (s->level < 2 || get_trash(in, &s->trash)) &&
-           (s->level < LEVEL_FROZEN || get_history(in, s)) && in->at == in->end;
+           (s->level == 0 || (get_trash(in, &s->trash) && get_history(in, s))) && in->at == in->end;
 }
 
 int state_unpack(struct slice value, struct fs_state *ret)
@@ -287,7 +286,7 @@ int state_unpack(struct slice value, struct fs_state *ret)
     return 0;
 }
 
-uint16_t fs_level_in(struct kv *kv)
+static uint16_t level_in(struct kv *kv)
 {
     struct fs_view v = {0};
     struct slice value;
@@ -297,6 +296,14 @@ uint16_t fs_level_in(struct kv *kv)
     uint16_t level = has ? load_u16(value.data + 2) : 0;
     v.kv->ops->read_end(v.kv);
     return level;
+}
+
+void fs_explain_version(struct kv *kv, struct err_text *why)
+{
+    if (program_runs_at(&this_program, level_in(kv), why) == 0)
+        (void)err_set(ERR_VERSION, why,
+                      "the cluster had not counted its files after an upgrade from level 1; use "
+                      "Cairn 0.4.0 until `cairn du cairn:/` works");
 }
 
 int state_read(struct fs_view *v, struct fs_state *ret)
@@ -344,10 +351,10 @@ void state_write(struct fs *fs)
         put_u64(&out, s->by_copies[copies].wanted_index);
         put_u64(&out, s->by_copies[copies].unformed);
     }
-    if (s->level >= 2)
+    if (s->level != 0) { /* before cluster_init the row ends here */
         put_trash(&out, &s->trash);
-    if (s->level >= LEVEL_FROZEN)
         put_history(&out, s);
+    }
     /* Not through row_put: the hash must not depend on where a replica's batches end. */
     struct row_key key = key_of_table('M');
     view_fail(&fs->writer,

@@ -77,7 +77,7 @@ void answer_drop(struct op *o, uint64_t session, uint64_t sequence)
     row_remove(o->fs, key_of_pair('A', session, sequence));
 }
 
-void answers_forget_below(struct fs *fs, uint64_t session, uint64_t lowest)
+static void answers_forget_below(struct fs *fs, uint64_t session, uint64_t lowest)
 {
     struct slice key, value;
     struct row_key from = key_of_pair('A', session, 0);
@@ -118,7 +118,7 @@ static int answer_open(struct op *o, uint64_t session, const struct fs_client *c
                                        .root = client->root,
                                        .quota_epoch = fs_quota_epoch(o->view),
                                        .snapshot_epoch = s->history.epoch,
-                                       .level = s->level >= LEVEL_REMOVALS ? s->level : 0};
+                                       .level = s->level};
     encode_session_open_r(o->reply, &reply);
     return 0;
 }

@@ -77,7 +77,7 @@ struct trash_state {
     uint64_t names;                     /* rows V */
     uint64_t files, directories, bytes; /* of the inodes that have no other name */
     int64_t early_ns;
-    uint64_t shared_bytes; /* of `bytes`: a purge may not free them (F15). From LEVEL_FROZEN on */
+    uint64_t shared_bytes; /* of `bytes`: a purge may not free them (F15) */
 };
 
 /* Row M, the global counters. It is read at open, and written with each batch. */
@@ -456,7 +456,6 @@ struct session_window {
 int window_get(struct fs_view *v, uint64_t session, struct session_window *ret); /* -ERR_NO_ENTRY */
 void window_put(struct fs *fs, uint64_t session, const struct session_window *w);
 void answer_drop(struct op *o, uint64_t session, uint64_t sequence);
-void answers_forget_below(struct fs *fs, uint64_t session, uint64_t lowest);
 /* Ends a session, and releases its holds, locks, credit and replies. Some may become leftovers. */
 void session_end(struct op *o, uint64_t session);
 /* Takes back one hold; frees the inode when it was the last, and the trash does not have it. */

@@ -1,8 +1,5 @@
 /* Sums: each directory knows the bytes, files and directories below it (docs/internals/quotas.md).
- *
- * Sums are made of the directory entries that are *counted*: those before a cursor. The cursor is
- * past the last entry, except after an upgrade from level 1. Before its first step nothing is
- * counted, so nothing here writes a row at level 1. */
+ */
 #include "metaserver/fs/state.h"
 
 #include "common/base/banned.h"
@@ -11,7 +8,6 @@ enum {
     SUMS_SIZE = 45,
     SUMS_WITH_ORPHANS_SIZE = 61,
     SUMS_STATE_SIZE = 28,
-    COUNT_STEP = 1024, /* directory entries in one log entry: a few ms */
 };
 
 /* ---- rows ---- */
@@ -85,17 +81,11 @@ void sums_put(struct fs *fs, uint64_t dir, const struct sums *s)
     row_put(fs, key_of_u64('f', dir), slice_of(row, has_orphans ? sizeof row : SUMS_SIZE));
 }
 
-bool fs_has_sums(struct fs_view *v)
+int sums_check_complete(struct fs_view *v)
 {
     struct sums_state s;
-    return sums_state_get(v, &s) == 0 && s.next_dir == SUMS_COMPLETE;
-}
-
-static bool is_counted(struct fs_view *v, struct name_place at)
-{
-    struct sums_state s;
-    view_fail(v, sums_state_get(v, &s));
-    return sums_count_name(&s, at);
+    int status = sums_state_get(v, &s);
+    return status == 0 && s.next_dir != SUMS_COMPLETE ? -ERR_VERSION : status;
 }
 
 /* ---- up the tree ---- */
@@ -263,8 +253,8 @@ static void hand_over(struct op *o, struct inode *i)
 
 /* ---- what the operations call ---- */
 
-/* One counted name moves between directories; 0 = none. */
-static void move_name(struct op *o, struct inode *i, uint64_t from, uint64_t to)
+/* Here a directory may be 0, for none. */
+void sums_name_moved(struct op *o, struct inode *i, uint64_t from, uint64_t to)
 {
     if (from == to)
         return;
@@ -284,25 +274,18 @@ static void move_name(struct op *o, struct inode *i, uint64_t from, uint64_t to)
     }
 }
 
-void sums_name_added(struct op *o, struct inode *i, struct name_place at)
+void sums_name_added(struct op *o, struct inode *i, uint64_t dir)
 {
-    if (is_counted(o->view, at))
-        move_name(o, i, 0, at.dir);
+    sums_name_moved(o, i, 0, dir);
 }
 
-void sums_name_removed(struct op *o, struct inode *i, struct name_place at)
+void sums_name_removed(struct op *o, struct inode *i, uint64_t dir)
 {
     if (S_ISDIR(i->mode))
         quota_dir_removed(o, i->number);
-    if (is_counted(o->view, at))
-        move_name(o, i, at.dir, 0);
-    if (!S_ISDIR(i->mode) && i->nlink == 1 && fs_level(o->fs) >= LEVEL_REMOVALS)
-        i->counted_in = quota_at(o->view, at.dir);
-}
-
-void sums_name_moved(struct op *o, struct inode *i, struct name_place from, struct name_place to)
-{
-    move_name(o, i, is_counted(o->view, from) ? from.dir : 0, is_counted(o->view, to) ? to.dir : 0);
+    sums_name_moved(o, i, dir, 0);
+    if (!S_ISDIR(i->mode) && i->nlink == 1)
+        i->counted_in = quota_at(o->view, dir);
 }
 
 void sums_resized(struct op *o, const struct inode *i, uint64_t old_size)
@@ -369,29 +352,8 @@ void sums_adopt(struct op *o, struct inode *i)
         i->counted_in = 0;
 }
 
-/* ---- the count after an upgrade ---- */
-
-/* Counts the first directory entry from the cursor on. -ERR_NO_ENTRY: there is none. */
-static int count_next(struct op *o, struct sums_state *s)
-{
-    struct slice key, value;
-    struct dentry d;
-    struct inode i;
-    int status = row_seek(o->view, key_of_pair('D', s->next_dir, s->next_cookie), 1, &key, &value);
-    if (status == 0)
-        status = dentry_unpack(key, value, &d);
-    if (status != 0)
-        return status;
-    if (inode_get(o->view, d.inode, &i) != 0)
-        return -ERR_CORRUPT;
-    s->next_dir = key_u64(key, 1);
-    s->next_cookie = d.cookie + 1;
-    move_name(o, &i, 0, s->next_dir);
-    if (!S_ISDIR(i.mode))
-        inode_put(o->fs, &i);
-    return 0;
-}
-
+/* A leader of 0.4.0 may have proposed one step of its count too many. There such a step writes the
+ * row as it is, which enters the state hash. */
 int op_sums_count(struct op *o, const struct msg_sums_count *m)
 {
     struct sums_state s;
@@ -399,14 +361,8 @@ int op_sums_count(struct op *o, const struct msg_sums_count *m)
     (void)m;
     if (status || o->check_only)
         return status;
-    /* Each pending change may have a long way up, so their number ends a step, too. */
-    for (unsigned n = 0; status == 0 && n < COUNT_STEP; n++)
-        if (o->fs->pending_count < SUMS_PENDING_MAX)
-            status = count_next(o, &s);
-    if (status == -ERR_NO_ENTRY)
-        s.next_dir = SUMS_COMPLETE;
     sums_state_put(o->fs, &s);
-    return status == 0 || status == -ERR_NO_ENTRY ? reply_done(o) : status;
+    return reply_done(o);
 }
 
 /* ---- cairn du ---- */
@@ -420,10 +376,8 @@ int query_meta_usage(struct query *q, const struct msg_meta_usage *m)
     if (status != 0)
         return status;
     struct totals t = S_ISDIR(i.mode) ? sums_get(q->view, i.number).total : totals_of_file(&i);
-    struct msg_meta_usage_r reply = {.is_complete = fs_has_sums(q->view),
-                                     .bytes = totals_bytes(t),
-                                     .files = t.files,
-                                     .dirs = t.dirs};
+    struct msg_meta_usage_r reply = {
+        .is_complete = true, .bytes = totals_bytes(t), .files = t.files, .dirs = t.dirs};
     if (q->view->failure == 0)
         encode_meta_usage_r(q->out, &reply);
     return q->view->failure;

@@ -21,16 +21,17 @@ struct totals {
 
 /* A row f. A directory without one has all zeros. */
 struct sums {
-    uint64_t parent; /* 0: the root, or its name is not counted */
+    uint64_t parent; /* 0: the root, or it has no name */
     struct totals total;
     uint32_t height; /* levels of directories below it, or more: it falls only with total.dirs */
     bool has_quota;
 };
 
-/* The row e. Without it no directory entry is counted. */
+/* The row e. */
 struct sums_state {
-    uint64_t next_dir, next_cookie; /* the first entry that is not counted; or SUMS_COMPLETE */
-    uint64_t quota_epoch;           /* the log index of the last pause; 0 = there was none */
+    uint64_t next_dir,
+        next_cookie;      /* where the count of 0.4.0 has ended: see sums_check_complete */
+    uint64_t quota_epoch; /* the log index of the last pause; 0 = there was none */
     uint32_t quota_count;
 };
 
@@ -39,11 +40,6 @@ struct sums_change {
     uint64_t dir;
     struct totals by;
     uint32_t height; /* the directory has at least this one afterwards */
-};
-
-/* The key of a directory entry. */
-struct name_place {
-    uint64_t dir, cookie;
 };
 
 static inline void totals_add(struct totals *to, struct totals more)
@@ -67,22 +63,20 @@ static inline uint64_t totals_bytes(struct totals t)
     return t.bytes < INT64_MAX ? (uint64_t)t.bytes : INT64_MAX;
 }
 
-static inline bool sums_count_name(const struct sums_state *s, struct name_place at)
-{
-    return at.dir < s->next_dir || (at.dir == s->next_dir && at.cookie < s->next_cookie);
-}
-
 int sums_state_get(struct fs_view *v, struct sums_state *ret);
 void sums_state_put(struct fs *fs, const struct sums_state *s);
+/* A cluster that came from level 1 had to count its files. Only 0.4.0 and earlier releases do that.
+ * -ERR_VERSION: they have not finished. */
+int sums_check_complete(struct fs_view *v);
 int sums_unpack(struct slice value, struct sums *ret); /* -ERR_CORRUPT */
 struct sums sums_get(struct fs_view *v, uint64_t dir);
 void sums_put(struct fs *fs, uint64_t dir, const struct sums *s);
 
 /* An operation reports each change of a directory entry, and puts the inode afterwards. It reports
  * a removal before it lowers nlink. */
-void sums_name_added(struct op *o, struct inode *i, struct name_place at);
-void sums_name_removed(struct op *o, struct inode *i, struct name_place at);
-void sums_name_moved(struct op *o, struct inode *i, struct name_place from, struct name_place to);
+void sums_name_added(struct op *o, struct inode *i, uint64_t dir);
+void sums_name_removed(struct op *o, struct inode *i, uint64_t dir);
+void sums_name_moved(struct op *o, struct inode *i, uint64_t from, uint64_t to);
 void sums_resized(struct op *o, const struct inode *i, uint64_t old_size);
 /* Writes the reported changes into the rows. Runs at the end of each log entry. */
 void sums_flush(struct op *o);

@@ -126,7 +126,7 @@ int fs_next_trashed(struct fs_view *v, uint64_t after, struct fs_trashed *ret)
 
 uint64_t fs_trash_keep_ms(const struct fs *fs)
 {
-    return fs_level(fs) >= TRASH_LEVEL ? fs_config(fs, CONFIG_trash_keep) : 0;
+    return fs_config(fs, CONFIG_trash_keep);
 }
 
 bool trash_is_on(const struct fs *fs, struct fs_view *v, const struct inode *dir)
@@ -156,7 +156,7 @@ void trash_add(struct op *o, struct inode *i, struct inode *dir, struct slice na
                             .dir_mtime_ns = dir->mtime_ns,
                             .name = name,
                             .removal = by->removal};
-    if (by->replaces && fs_level(o->fs) >= LEVEL_REMOVALS)
+    if (by->replaces)
         row.flags = TRASH_REPLACED;
     trash_put(o->fs, &row);
     removal_add_name(o, by);

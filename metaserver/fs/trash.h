@@ -7,8 +7,6 @@
 
 #include "metaserver/fs/removal.h"
 
-enum { TRASH_LEVEL = 2 };
-
 struct trash_row {
     uint64_t number; /* its key; rises with each removal */
     int64_t time_ns;
@@ -16,7 +14,7 @@ struct trash_row {
     uint64_t dir, inode;  /* with TRASH_EVICTED the row does not keep the inode */
     int64_t dir_mtime_ns; /* before the removal */
     struct slice name;    /* in the store: valid until the next change */
-    /* These are zero in rows from before LEVEL_REMOVALS. */
+    /* These are zero in rows that level 2 wrote. */
     uint64_t removal;
     uint8_t flags;  /* enum trash_flags */
     uint32_t owner; /* of an evicted file */

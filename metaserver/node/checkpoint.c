@@ -190,7 +190,10 @@ struct checkpointer *checkpointer_create(struct metaserver *m)
     c->m = m;
     c->pool = work_pool_create(m->loop, 1, 2);
     c->work = (struct work){.run = run, .done = done};
-    c->next_ms = loop_now_ms() + m->options.checkpoint_every;
+    /* R29: the last release may have left a checkpoint that this one refuses. A power cut would
+     * need it, so a start during an upgrade writes one at once. */
+    bool is_upgrading = m->fs && fs_level(m->fs) != 0 && fs_level(m->fs) < this_program.level_max;
+    c->next_ms = loop_now_ms() + (is_upgrading ? 0 : m->options.checkpoint_every);
     find_written(c);
     return c;
 }

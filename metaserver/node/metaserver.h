@@ -112,9 +112,7 @@ struct metaserver {
     uint64_t allowlist_index;       /* leader: the last entry that has changed it */
     struct allowed_list *allowlist; /* leader: of allowlist.c; NULL until it is needed */
     bool is_data_ample;             /* leader: the chunkservers have ample space */
-    /* sums.c: a step is proposed; the sums were incomplete at the last check. */
-    bool is_counting, was_counting;
-    bool is_sweeping; /* sweep.c: a step is proposed */
+    bool is_sweeping;               /* sweep.c: a step is proposed */
     struct schedules *schedules;
     struct map target_reports; /* leader: target -> struct target_report */
     struct planner *planner;

@@ -49,9 +49,7 @@ static int try_command(struct metaserver *m, uint16_t code, struct slice body, s
             fs_client_level(m->fs) < LEVEL_FROZEN
                 ? "older mounts would write into snapshots; upgrade all hosts, and run: cairn "
                   "upgrade finish"
-            : fs_has_sums(meta_view(m))
-                ? "the cluster has had too many exports for snapshots"
-                : "the cluster still counts its files after an upgrade; try again later");
+                : "the cluster has had too many exports for snapshots");
     case ERR_NOT_EMPTY:
         return err_set(ERR_REFUSED, why,
                        "the directory has an entry named " SNAP_DIR "; rename it");
@@ -103,11 +101,8 @@ static int check(struct metaserver *m, struct slice body, uint64_t *ret_dir, str
                                 : err_set(ERR_BUSY, why, "a client has just lost its session");
 }
 
-static const struct paused_command snapshots = {.subject = "snapshots",
-                                                .level = LEVEL_FROZEN,
-                                                .holds_writes = true,
-                                                .check = check,
-                                                .propose = propose};
+static const struct paused_command snapshots = {
+    .subject = "snapshots", .holds_writes = true, .check = check, .propose = propose};
 
 static void reply(struct metaserver *m, void *take_request, const struct paused_result *result)
 {

@@ -15,19 +15,9 @@ enum {
     STAKE_READS_MAX = 1000000, /* rows for one pause: a third of a second. Then it is aborted */
 };
 
-/* Level 0: it has not sent a keep-alive yet. */
-static bool is_too_old(const struct metaserver *m, uint64_t session)
-{
-    struct rec_session_info info = {.session = session};
-    sessions_describe(m, &info);
-    return info.level_max != 0 && info.level_max < m->sessions->pausing.command->level;
-}
-
 bool pausing_on_alive(struct metaserver *m, const struct msg_session_alive *ask)
 {
     struct pause *p = &m->sessions->pausing.pause;
-    if (p->phase != PAUSE_NONE && is_too_old(m, ask->session))
-        return false;
     return pause_hear(p, ask->session, (struct pause_word){ask->pause, ask->vote});
 }
 
@@ -38,22 +28,17 @@ static void announce(struct metaserver *m)
         sessions_answer(m, session);
 }
 
-/* Names the participants that are too old to vote, or else those that have not voted. Returns 0 if
- * there is none. */
-static int name_obstacles(struct metaserver *m, bool of_old, struct err_text *why)
+/* Names the participants that have not voted. Returns 0 if there is none. */
+static int name_obstacles(struct metaserver *m, struct err_text *why)
 {
     const struct pause *p = &m->sessions->pausing.pause;
     struct session_names names = {0};
     size_t cursor = 0;
     for (uint64_t s; (s = pause_each(p, &cursor)) != 0;)
-        if (of_old ? is_too_old(m, s) : !pause_has_voted(p, s))
+        if (!pause_has_voted(p, s))
             session_names_add(m, s, &names);
     if (names.count == 0)
         return 0;
-    if (of_old)
-        return err_set(ERR_REFUSED, why,
-                       "upgrade or unmount the clients that are too old for %s: %s",
-                       m->sessions->pausing.command->subject, names.text);
     return err_set(ERR_LOCKED, why, "%s: %s",
                    p->phase == PAUSE_PREPARE ? "not written out in time" : "no answer from",
                    names.text);
@@ -155,8 +140,7 @@ static bool excuse_sleepers(struct metaserver *m)
                                   .dir = m->sessions->pausing.dir,
                                   .is_snapshot = m->sessions->pausing.command->holds_writes};
     for (uint64_t s; (s = pause_each(p, &cursor)) != 0;) {
-        if (pause_has_voted(p, s) || is_too_old(m, s) || !sessions_is_asleep(m, s) ||
-            has_stake(&search, s))
+        if (pause_has_voted(p, s) || !sessions_is_asleep(m, s) || has_stake(&search, s))
             continue;
         leases_renumber(m->sessions->leases, s);
         pause_excuse(p, s);
@@ -192,8 +176,7 @@ void pausing_go_on(struct metaserver *m)
         } else if (duty == PAUSE_COMMIT) {
             p->command->propose(m, bytes_slice(&p->body), do_excuses_hold(m));
         } else if (!excuse_sleepers(m)) {
-            int status = name_obstacles(m, true, &why);
-            end(m, status ? status : name_obstacles(m, false, &why), why.text);
+            end(m, name_obstacles(m, &why), why.text);
         }
     }
 }
@@ -215,9 +198,8 @@ void pausing_run(struct metaserver *m, const struct paused_command *command, str
     bytes_clear(&p->body);
     bytes_append(&p->body, body.data, body.size);
     int status = command->check(m, body, &p->dir, &why);
-    int refusal = status == PAUSE_NEEDED ? name_obstacles(m, true, &why) : status;
-    if (refusal != 0) {
-        end(m, refusal, why.text);
+    if (status < 0) {
+        end(m, status, why.text);
     } else if (status == 0) {
         command->propose(m, body, false);
     } else {

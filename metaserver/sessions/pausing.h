@@ -11,7 +11,6 @@
 /* A kind of request that may need a pause. */
 struct paused_command {
     const char *subject; /* for error texts, in the plural */
-    unsigned level;      /* a client below it cannot take part, and the request is refused */
     bool holds_writes;   /* all changes of contents, not only growth */
     /* 0: it needs no pause. PAUSE_NEEDED: it needs one of all clients that may write below
      * *ret_dir. An error refuses the request. */

@@ -67,10 +67,6 @@ static int check(struct metaserver *m, struct slice request, uint64_t *ret_dir,
     int status = decode_quota_set(request, &ask);
     if (status != 0)
         return status;
-    if (!fs_has_sums(meta_view(m)))
-        return err_set(ERR_REFUSED, why,
-                       "the cluster has no sums yet; it counts its files in the background after: "
-                       "cairn upgrade finish");
     struct msg_quota_change change = change_of(m, request, false);
     encode_quota_change(&body, &change);
     (void)fs_check_request(m->fs, meta_view(m), MSG_quota_change, bytes_slice(&body), &result);
@@ -84,7 +80,7 @@ static int check(struct metaserver *m, struct slice request, uint64_t *ret_dir,
 void quotas_on_set(struct metaserver *m, struct rpc_request *take_request)
 {
     static const struct paused_command command = {
-        .subject = "quotas", .level = LEVEL_SUMS, .check = check, .propose = propose};
+        .subject = "quotas", .check = check, .propose = propose};
     pausing_run(m, &command, take_request->body, pausing_reply, take_request);
 }
 
@@ -113,21 +109,4 @@ void quotas_on_restore(struct metaserver *m, struct rpc_request *take_request)
 {
     static const struct change_steps steps = {.check = pin_for_restore};
     changes_submit(m, take_request, &steps);
-}
-
-/* ---- clients of level 1 (Q8) ---- */
-
-static bool has_no_quota(void *m, uint64_t *inode)
-{
-    return fs_quota_of(meta_view(m), *inode) == 0;
-}
-
-/* No quota appears while such a client has a session, so no admitted request meets one later. */
-int quotas_check_old_client(struct metaserver *m, const struct rpc_request *request,
-                            struct err_text *why)
-{
-    if (m->sessions->quota_epoch == 0 ||
-        msg_each_inode(request->code, request->body, has_no_quota, m, NULL) != -ERR_REFUSED)
-        return 0;
-    return err_set(ERR_READ_ONLY, why, "this client is too old to write below a quota; upgrade it");
 }

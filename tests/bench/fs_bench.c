@@ -72,7 +72,9 @@ static void commit_first_chunk(struct bench *b, uint64_t inode)
 static void begin_cluster(struct bench *b)
 {
     CHECK(fs_begin_batch(b->fs) == 0);
-    encode_cluster_init(&b->body, &(struct msg_cluster_init){.copies = 3, .shard_count = 1024});
+    encode_cluster_init(&b->body, &(struct msg_cluster_init){.copies = 3,
+                                                             .shard_count = 1024,
+                                                             .level = this_program.level_max});
     apply(b, MSG_cluster_init);
     bytes_clear(&b->body);
     encode_session_open(&b->body, &(struct msg_session_open){.name = slice_str("bench")});

@@ -79,7 +79,8 @@ static void begin_cluster(struct load *l)
 {
     struct msg_session_open_r r;
     CHECK(fs_begin_batch(l->fs) == 0);
-    struct msg_cluster_init init = {.copies = 2, .shard_count = 1024, .initial_targets = 2};
+    struct msg_cluster_init init = {
+        .copies = 2, .shard_count = 1024, .initial_targets = 2, .level = this_program.level_max};
     CHECK(uuid_parse(META_CLUSTER, &init.cluster) == 0);
     encode_cluster_init(&l->body, &init);
     apply(l, MSG_cluster_init);

@@ -51,8 +51,23 @@ static void make_cluster(struct machine *m)
     MUST(client_add, .client = {{[6] = 0x80}}, .name = S("client"));
 }
 
-/* A file whose row has every optional part, in the form of `level`. */
-static void make_all_parts(struct machine *m, uint64_t inode, const char *name, uint16_t level)
+/* Rewrites the row of a file that has no other part than counted_in, as level 2 wrote it. */
+static void untag(struct machine *m, uint64_t inode)
+{
+    enum { FLAGS_AT = 63, PARTS_AT = 76, UNTAGGED_COUNTED_IN = 0x80 };
+    uint8_t row[PARTS_AT + 8];
+    struct slice value;
+    CHECK(row_get(m->view, key_of_u64('i', inode), &value) == 0 && value.size == sizeof row + 2);
+    memcpy(row, value.data, PARTS_AT);
+    memcpy(row + PARTS_AT, value.data + PARTS_AT + 2, 8);
+    row[FLAGS_AT] = UNTAGGED_COUNTED_IN;
+    CHECK(fs_begin_batch(m->fs) == 0);
+    row_put(m->fs, key_of_u64('i', inode), slice_of(row, sizeof row));
+    CHECK(fs_commit_batch(m->fs) == 0);
+}
+
+/* A file whose row has many optional parts. */
+static void make_all_parts(struct machine *m, uint64_t inode, const char *name)
 {
     struct inode i;
     MUST(meta_mknod, ROOT, DIRECTORY, S(name), S_IFREG | 0644);
@@ -60,9 +75,7 @@ static void make_all_parts(struct machine *m, uint64_t inode, const char *name, 
     CHECK(inode_get(m->view, inode, &i) == 0 && i.counted_in != 0);
     i.moved_generation = i.trash.restores = 1;
     CHECK(fs_begin_batch(m->fs) == 0);
-    m->fs->state.level = level;
     inode_put(m->fs, &i);
-    m->fs->state.level = this_program.level_max;
     CHECK(fs_commit_batch(m->fs) == 0);
 }
 
@@ -75,8 +88,9 @@ static void make_files(struct machine *m)
     MUST(meta_mknod, ROOT, DIRECTORY, S("deleted"), S_IFREG | 0644);
     MUST(meta_mknod, ROOT, DIRECTORY, S("orphan"), S_IFREG | 0644);
     MUST(meta_mkdir, ROOT, DIRECTORY, S("trashed"), 0755);
-    make_all_parts(m, UNTAGGED, "untagged", LEVEL_INODE_TAGS - 1);
-    make_all_parts(m, TAGGED, "tagged", LEVEL_INODE_TAGS);
+    MUST(meta_mknod, ROOT, DIRECTORY, S("untagged"), S_IFREG | 0644);
+    untag(m, UNTAGGED);
+    make_all_parts(m, TAGGED, "tagged");
     MUST(meta_commit, ROOT, REGULAR, CHUNK_SIZE + 10, 0, {.count = 2, .items = chunks});
     MUST(meta_commit, ROOT, DELETED, 10, 0, {.count = 1, .items = chunks});
     MUST(meta_set_xattr, ROOT, REGULAR, S("user.a"), S("value"));

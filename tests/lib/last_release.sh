@@ -1,18 +1,19 @@
 #!/bin/bash
-# Builds the last release before this tree's version from the repository's history:  last_release.sh DIRECTORY
+# Builds the last release whose highest level is below this tree's, from the repository's history:  last_release.sh DIRECTORY
 # RELEASE= names another one.
 # A release is the commit that added its file to tests/golden/releases. The directory gets its packages, and their programs laid out like a build.
 set -eu
 top=$(cd "$(dirname "$0")/../.." && pwd)
 programs=(tools/cairn fuse/cairn-mount metaserver/cairn-metaserver chunkserver/cairn-chunkserver)
-own=$(sed -n 's/^AC_INIT(\[cairn\], \[\([0-9.]*\)\].*/\1/p' "$top/configure.ac")
-last=$({ basename -s .tar.xz "$top"/tests/golden/releases/*.tar.xz; echo "$own"; } | sort -uV | grep -Fx -B1 "$own" | head -1)
-last=${RELEASE:-$last}
 if [ "$(git -C "$top" rev-parse --is-shallow-repository)" != false ]; then
     echo "not ok build/last: this needs a clone with its history (git fetch --unshallow)"
     exit 1
 fi
-commit=$(git -C "$top" log -1 --format=%H --diff-filter=A -- "tests/golden/releases/$last.tar.xz")
+level_max() { grep -m1 -oP 'level_max = \K[0-9]+'; }
+for last in ${RELEASE:-$(basename -s .tar.xz "$top"/tests/golden/releases/*.tar.xz | sort -rV)}; do
+    commit=$(git -C "$top" log -1 --format=%H --diff-filter=A -- "tests/golden/releases/$last.tar.xz")
+    [ -z "$commit" ] || [ "$(git -C "$top" show "$commit:common/base/level.c" | level_max)" -ge "$(level_max < "$top/common/base/level.c")" ] || break
+done
 [ -n "$commit" ] || { echo "not ok build/last: release $last is not committed"; exit 1; }
 [ "$(cat "$1/commit" 2> /dev/null)" != "$commit" ] || { echo "ok build/last: $last, built before"; exit 0; }
 

@@ -3,7 +3,7 @@
 
 usage: next_release.py DIRECTORY
 
-DIRECTORY/next knows one level more than this tree. That level adds a field to every message and record, and to attributes, callers and figures.
+DIRECTORY/next knows the highest level of this tree, and one more. That level adds a field to every message and record, and to attributes, callers and figures.
 It always fills that field where no log entry or row can get it, and everywhere once it has heard of the level.
 DIRECTORY/later is the same, but knows only that level and the next. Both are laid out like a build.
 """
@@ -76,7 +76,7 @@ def main():
     shutil.copytree(TOP, source, symlinks=True, ignore=lambda at, names: ['build', '.git', 'autom4te.cache'] if at == str(TOP) else [])
     add_level(source)
     subprocess.run(['./configure', '-q', '--disable-dependency-tracking', 'CFLAGS=-O0 -w'], cwd=source, check=True)
-    build(source, into, 'next', 1, LEVEL)
+    build(source, into, 'next', LEVEL - 1, LEVEL)
     build(source, into, 'later', LEVEL, LEVEL + 1)
     shutil.rmtree(source)
     print('ok build/next')

@@ -38,7 +38,8 @@ void request_prepare(struct session *c, uint32_t client, unsigned step)
     char name[HISTORY_NAME_SIZE];
     struct uuid uuid = {{(uint8_t)client, (uint8_t)c->lives, (uint8_t)(c->lives >> 8), 1}};
     if (step == 0) {
-        PUT(cluster_init, .cluster = uuid, .copies = 1, .shard_count = 2);
+        PUT(cluster_init, .cluster = uuid, .copies = 1, .shard_count = 2,
+            .level = this_program.level_max);
     } else if (step == 1) {
         PUT(session_open, .client = uuid, .name = slice_str("client"), .mount = slice_str("/"));
     } else {

@@ -1,38 +1,48 @@
 #!/bin/bash
-# The data directories and the backup of each release (tests/golden/releases) start and read right, for ever.
+# The data directories and the backup of each release (tests/golden/releases) start and read right.
+# Those below level 3 are refused with advice, and stay as they are.
 . "$(dirname "$0")/../../lib/integration.sh"
 begin t0083-old-directories
 export CAIRN_CLUSTER=$D CAIRN_DEV=$D
 shows() { python3 "$lib/tree.py" "$M/$1" | diff -a "$2" -; } # DIRECTORY LISTING
-# Releases before 0.4.0 have no snapshot.
-is_as_listed() { shows . "$D/listing" && { [[ $release = 0.[23].* ]] || shows kept/.snap/first "$D/snapshot"; }; }
+is_as_listed() { shows . "$D/listing" && shows kept/.snap/first "$D/snapshot"; }
 unpack() { cluster_down; rm -rf "$D"/[cm][0-9]/data "$D/backup"; tar -C "$D" -xf "$1"; }
 . "$lib/wrong_clock.sh"
 # The servers start at the archive's time. A day later its trash would expire.
 up_as_then() { skewed $(($(stat -c %Y "$D/listing") + 60 - EPOCHSECONDS)) dev up --dir "$D" --mount "$M"; }
+advice='too new for level [12]; use Cairn 0.4.0 until .cairn upgrade finish'
+is_refused() { : > "$D/$1/log"; ! "$cairn" dev start "$1" && grep "$advice" "$D/$1/log"; }
+# A metaserver's database is derived, and each release rebuilds it.
+contents() { find "$D"/[cm][0-9]/data -name 'database*' -prune -o -type f -print0 | sort -z | xargs -0 cksum; }
+expect_refusals() {
+    contents > "$work/before"
+    for server in m1 c1; do check "$release: $server is refused" is_refused $server; done
+    check "$release: nothing has changed" diff "$work/before" <(contents)
+    rm -r "$D"/m?/data
+    refuse "$release: its backup is refused" 7 "$advice" "$cairn" meta restore "$D"/backup/*.backup
+}
 
 cluster_up --chunk 3
 for archive in "$top"/tests/golden/releases/*.tar.xz; do
     release=$(basename "$archive" .tar.xz)
     unpack "$archive"
+    if [[ $release = 0.[23].* ]]; then expect_refusals; continue; fi
     rm -r "$D"/m3/data/database* # it replays its log; the members compare their hashes
     check "$release: it starts" up_as_then
     check "$release: all files are as they were" is_as_listed
     check "$release: so are the clients" sh -c "'$cairn' client ls | grep 'web.*/export'"
     check "$release: and the policy" sh -c "'$cairn' config show | grep 'scrub_every *7d'"
     check "$release: all copies get in sync" wait_for 60 all_copies
-    check "$release: a copy does without puts" sh -c "'$cairn' cp -r '$lib' cairn:/lib && diff -r '$lib' '$M/lib' && rm -r '$M/lib'"
+    check "$release: a copy works" sh -c "'$cairn' cp -r '$lib' cairn:/lib && diff -r '$lib' '$M/lib' && rm -r '$M/lib'"
     check "$release: the upgrade is finished" wait_for 30 "$cairn" upgrade finish --yes
     check "$release: a tree is removed and restored" sh -c "rm -r '$M/tree' && '$cairn' trash restore '$M/tree'"
     check "$release: as it was, but for the time of the root" eval 'python3 "$lib/tree.py" "$M" | sed 1d | diff -a <(sed 1d "$D/listing") -'
-    if [ "$release" != 0.2.0 ]; then
-        refuse "$release: its quota holds" 1 'quota exceeded' dd if=/dev/zero of="$M/limited/large" bs=1M count=2
-        check "$release: its trash is listed" sh -c "'$cairn' trash ls '$M/removed' | grep ' $M/removed/$'"
-        check "$release: its trash has a tree with a quota" sh -c "'$cairn' trash restore '$M/removed' && '$cairn' quota ls | grep /removed"
-        check "$release: and its contents" grep restorable "$M/removed/file"
-    fi
+    refuse "$release: its quota holds" 1 'quota exceeded' dd if=/dev/zero of="$M/limited/large" bs=1M count=2
+    check "$release: its trash is listed" sh -c "'$cairn' trash ls '$M/removed' | grep ' $M/removed/$'"
+    check "$release: its trash has a tree with a quota" sh -c "'$cairn' trash restore '$M/removed' && '$cairn' quota ls | grep /removed"
+    check "$release: and its contents" grep restorable "$M/removed/file"
     check "$release: files can be changed" sh -c "echo more >> '$M/later' && sync '$M/later' && rm -r '$M/tree/holes'"
-    check "$release: it gets its sums" wait_for 30 python3 "$lib/quota.py" sums "$cairn" "$M" "$M"
+    check "$release: its sums are right" wait_for 30 python3 "$lib/quota.py" sums "$cairn" "$M" "$M"
     python3 "$lib/tree.py" "$M/three" > "$work/three"
     check "$release: a snapshot of old files" wait_for 30 "$cairn" snapshot create "$M/three" new
     check "$release: keeps them" eval 'echo other 1<> "$M/three/renamed" && sync "$M/three/renamed" && shows three/.snap/new "$work/three"'

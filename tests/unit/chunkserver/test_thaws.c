@@ -336,7 +336,7 @@ static void thaws_are_limited(void)
 static void odd_thaws_are_refused(void)
 {
     const uint64_t exported = inode_with_prefix(old_id.inode, 1);
-    begin(LEVEL_FROZEN - 1);
+    begin(0);
     CU_ASSERT_EQUAL(thaw(), -ERR_BUSY);
     f.leader.level = LEVEL_FROZEN;
     CU_ASSERT_TRUE_FATAL(run_until(level_is_known, 10000));

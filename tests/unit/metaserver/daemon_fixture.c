@@ -28,7 +28,6 @@ struct daemon {
 static struct {
     struct daemon daemons[METAS];
     char peers[160];
-    const char *image;
     uint64_t reserve_bytes;
     struct loop *loop;
     struct rpc_identity identities[WAYS];
@@ -62,10 +61,10 @@ void daemons_start(unsigned which)
     (void)snprintf(id, sizeof id, "%u", which + 1);
     (void)snprintf(reserve, sizeof reserve, "CAIRN_RESERVE=%llu",
                    (unsigned long long)f.reserve_bytes);
-    const char *argv[] = {f.image,     "--id",     id,         "--data",
-                          DAEMON_DATA, "--listen", d->address, "--peers",
-                          f.peers,     "--shards", "8",        "--initial-targets",
-                          "2",         "--lease",  "1s",       NULL};
+    const char *argv[] = {"metaserver", "--id",     id,         "--data",
+                          DAEMON_DATA,  "--listen", d->address, "--peers",
+                          f.peers,      "--shards", "8",        "--initial-targets",
+                          "2",          "--lease",  "1s",       NULL};
     const char *env[] = {"CAIRN_KEY_FILE=" KEY_FILE, f.reserve_bytes ? reserve : NULL, NULL};
     process_destroy(d->process);
     d->has_ended = false;
@@ -195,29 +194,17 @@ static void create_hosts(void)
     files_copy(own_host(), getenv("CAIRN_KEY_FILE"), own_host(), KEY_FILE);
 }
 
-static int set_up(const char *image)
+int daemons_setup(void)
 {
     if (!f.daemons[0].host)
         create_hosts();
-    f.image = image;
     for (unsigned i = 0; i < METAS; i++)
         daemons_start(i);
-    f.image = "metaserver";
     f.loop = loop_create();
     connect_to_daemons();
     f.failures = 0;
     (void)daemons_leader();
     return daemons_set_policy("trash_keep", "0s"); /* most tests wait for files to be freed */
-}
-
-int daemons_setup(void)
-{
-    return set_up("metaserver");
-}
-
-int daemons_setup_at_level_2(void)
-{
-    return set_up("metaserver-level-2");
 }
 
 int daemons_teardown(void)

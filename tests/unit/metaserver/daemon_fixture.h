@@ -17,8 +17,6 @@ enum { METAS = 3, CALL_MS = 10000 };
 #define ALONE_DATA  "/var/tmp/alone" /* on the test's host */
 
 int daemons_setup(void);
-/* The same, founded at level 2. A cluster that is founded at level 3 refuses older clients. */
-int daemons_setup_at_level_2(void);
 int daemons_teardown(void);
 /* Its data is in DAEMON_DATA. The test must undo what it changes in the host. */
 struct host *daemons_host(unsigned which);
@@ -119,6 +117,6 @@ void daemon_private_end(void);
 extern CU_TestInfo daemon_job_tests[], daemon_client_tests[], daemon_lock_tests[],
     daemon_move_tests[], daemon_target_tests[], daemon_expiry_tests[], daemon_space_tests[],
     daemon_fault_tests[], daemon_state_tests[], daemon_damage_tests[], daemon_trash_tests[],
-    daemon_quota_tests[], daemon_old_client_tests[], daemon_private_tests[];
+    daemon_quota_tests[], daemon_private_tests[];
 
 #endif

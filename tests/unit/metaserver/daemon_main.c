@@ -15,8 +15,6 @@ int main(int argc, char **argv)
         {"metaserver/space", daemons_setup, daemons_teardown, NULL, NULL, daemon_space_tests},
         {"metaserver/trash", daemons_setup, daemons_teardown, NULL, NULL, daemon_trash_tests},
         {"metaserver/quotas", daemons_setup, daemons_teardown, NULL, NULL, daemon_quota_tests},
-        {"metaserver/level2", daemons_setup_at_level_2, daemons_teardown, NULL, NULL,
-         daemon_old_client_tests},
         CU_SUITE_INFO_NULL};
     return tap_run(suites, argc, argv);
 }

@@ -20,16 +20,10 @@ check_PROGRAMS += %D%/test-metaserver-store-timed
 
 # Three metaservers, and a fourth that runs alone.
 FOUR_METASERVERS = tests/world/metaserver.img tests/world/metaserver.img tests/world/metaserver.img tests/world/metaserver.img
-THREE_AT_LEVEL_2 = %D%/metaserver-level-2.img %D%/metaserver-level-2.img %D%/metaserver-level-2.img
-EXTRA_PROGRAMS += %D%/metaserver-level-2.img
-%C%_metaserver_level_2_img_SOURCES = $(metaserver_cairn_metaserver_SOURCES) %D%/level_2.c
-%C%_metaserver_level_2_img_LDADD = $(metaserver_cairn_metaserver_LDADD)
-%C%_metaserver_level_2_img_LINK = $(IMAGE_LINK) --wrap=this_program
-EXTRA_%C%_metaserver_level_2_img_DEPENDENCIES = $(IMAGE_TOOLS)
 
 IN_WORLD += %D%/test-metaserver
 %C%_test_metaserver_SOURCES =
-%C%_test_metaserver_LDADD = %D%/test-metaserver.img $(FOUR_METASERVERS) $(THREE_AT_LEVEL_2) $(WORLD_LIBS) $(CUNIT_LIBS)
+%C%_test_metaserver_LDADD = %D%/test-metaserver.img $(FOUR_METASERVERS) $(WORLD_LIBS) $(CUNIT_LIBS)
 EXTRA_PROGRAMS += %D%/test-metaserver.img
 %C%_test_metaserver_img_SOURCES = \
     %D%/calls.c %D%/daemon_fixture.c %D%/daemon_fixture.h \
@@ -44,7 +38,7 @@ EXTRA_PROGRAMS += %D%/test-metaserver.img
     %D%/test_daemon_targets.c \
     %D%/test_daemon_trash.c
 %C%_test_metaserver_img_LDADD = $(TEST_LIBS) common/ring/libring.a $(NET_LIBS)
-%C%_test_metaserver_img_LINK = $(IMAGE_LINK) --wrap=this_program
+%C%_test_metaserver_img_LINK = $(IMAGE_LINK)
 EXTRA_%C%_test_metaserver_img_DEPENDENCIES = $(IMAGE_TOOLS)
 
 # The same with faults of disks and clocks.

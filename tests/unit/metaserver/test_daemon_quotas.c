@@ -1,18 +1,7 @@
-/* What the leader keeps from passing a quota: clients of level 1 (Q8), and a removed file that is
- * restored under its writer (Q7). */
+/* Q7: a removed file that is restored under its writer does not pass a quota. */
 #include <sys/stat.h>
 
-#include "common/base/level.h"
 #include "tests/unit/metaserver/daemon_fixture.h"
-
-/* The linker makes this what new connections say of their program. */
-struct program_info greeting __asm__("__wrap_this_program");
-extern const struct program_info real_program __asm__("__real_this_program");
-
-__attribute__((constructor)) static void greet_truly(void)
-{
-    greeting = real_program;
-}
 
 static struct client_session user;
 static struct bytes body;
@@ -22,10 +11,8 @@ static uint64_t dir, file; /* /NAME/file */
     (encode_##name(&body, &(struct msg_##name){__VA_ARGS__}), ask(MSG_##name, &body))
 #define CALLER .caller = caller_of(&user, true)
 
-static void begin_as(uint16_t level)
+static void begin(void)
 {
-    greeting.level_max = level;
-    daemons_reconnect();
     session_begin(&user);
     CU_ASSERT_EQUAL(session_alive(&user, true, NULL, 0, NULL), 0);
 }
@@ -33,7 +20,6 @@ static void begin_as(uint16_t level)
 static void leave(void)
 {
     CU_ASSERT_EQUAL(CALL(session_close, .session = user.id)->status, 0);
-    greeting = real_program;
 }
 
 static uint64_t inode_of(const struct answer *a)
@@ -60,32 +46,6 @@ static int open_file(uint32_t flags)
         ->status;
 }
 
-static void old_clients_add_nothing(void)
-{
-    struct slice name = slice_str("new");
-    begin_as(1);
-    make_tree("old");
-    const struct answer *a = set_quota();
-    CU_ASSERT(a->status == -ERR_REFUSED && strstr(a->detail, "too old for quotas: test:/mnt"));
-    leave();
-    CU_ASSERT_EQUAL(set_quota()->status, 0);
-    begin_as(1);
-    int refused[] = {
-        CALL(meta_create, CALLER, .parent = dir, .name = name)->status,
-        CALL(meta_mkdir, CALLER, .parent = dir, .name = name)->status,
-        CALL(meta_setattr, CALLER, .inode = file, .valid = SETATTR_SIZE, .size = 1)->status,
-        CALL(meta_commit, CALLER, .inode = file, .size_min = 1)->status,
-        CALL(meta_claim, CALLER, .inode = file, .hold = DELEG_MODE_WRITE)->status,
-        open_file(OPEN_WRITE),
-    };
-    for (size_t i = 0; i < sizeof refused / sizeof refused[0]; i++)
-        CU_ASSERT_EQUAL(refused[i], -ERR_READ_ONLY);
-    CU_ASSERT_EQUAL(open_file(OPEN_READ), 0);
-    CU_ASSERT_EQUAL(CALL(meta_unlink, CALLER, .parent = dir, .name = slice_str("file"))->status, 0);
-    CU_ASSERT_EQUAL(CALL(meta_create, CALLER, .parent = ROOT_INODE, .name = name)->status, 0);
-    leave();
-}
-
 static int restore_file(void)
 {
     struct msg_trash_list_r list;
@@ -101,11 +61,11 @@ static int restore_file(void)
 static void a_restore_waits_for_the_writer(void)
 {
     CU_ASSERT_EQUAL(daemons_set_policy("trash_keep", "1h"), 0);
-    begin_as(real_program.level_max);
+    begin();
     make_tree("open");
     leave();
     CU_ASSERT_EQUAL(set_quota()->status, 0);
-    begin_as(real_program.level_max);
+    begin();
     CU_ASSERT_EQUAL(open_file(OPEN_WRITE), 0);
     CU_ASSERT_EQUAL(CALL(meta_unlink, CALLER, .parent = dir, .name = slice_str("file"))->status, 0);
     CU_ASSERT_EQUAL_FATAL(restore_file(), -ERR_QUOTA_HELD);
@@ -113,9 +73,6 @@ static void a_restore_waits_for_the_writer(void)
     CU_ASSERT_EQUAL(restore_file(), 0);
     leave();
 }
-
-CU_TestInfo daemon_old_client_tests[] = {{"old_clients_add_nothing", old_clients_add_nothing},
-                                         CU_TEST_INFO_NULL};
 
 CU_TestInfo daemon_quota_tests[] = {
     {"a_restore_waits_for_the_writer", a_restore_waits_for_the_writer}, CU_TEST_INFO_NULL};

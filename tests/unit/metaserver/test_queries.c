@@ -66,7 +66,9 @@ static void make_files(void)
     struct msg_meta_entry_r made;
     char name[32];
     CHECK(fs_begin_batch(f.fs) == 0);
-    encode_cluster_init(&f.body, &(struct msg_cluster_init){.copies = 1, .shard_count = 8});
+    encode_cluster_init(
+        &f.body,
+        &(struct msg_cluster_init){.copies = 1, .shard_count = 8, .level = this_program.level_max});
     (void)apply(MSG_cluster_init);
     encode_session_open(&f.body, &(struct msg_session_open){.name = slice_str("test")});
     CHECK(decode_session_open_r(apply(MSG_session_open).body, &opened) == 0);

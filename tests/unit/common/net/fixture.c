@@ -233,8 +233,8 @@ struct bytes raw_frame(uint16_t code, uint64_t id, struct slice body, uint32_t p
 struct bytes raw_hello(const struct rpc_identity *who)
 {
     struct bytes body = {0};
-    struct msg_hello hello = {.level_min = 1,
-                              .level_max = 1,
+    struct msg_hello hello = {.level_min = this_program.level_min,
+                              .level_max = this_program.level_max,
                               .cluster = who->cluster,
                               .role = who->role,
                               .node = who->node,

@@ -14,8 +14,8 @@
 
 static int hello_as(uint64_t caller, uint64_t number)
 {
-    struct msg_hello hello = {.level_min = 1,
-                              .level_max = 1,
+    struct msg_hello hello = {.level_min = this_program.level_min,
+                              .level_max = this_program.level_max,
                               .cluster = f.client_identity.cluster,
                               .role = ROLE_CLIENT,
                               .caller = caller,

@@ -524,26 +524,23 @@ static void epochs_never_come_again(void)
     remove_dir(dir);
 }
 
-/* D9: the chunks that a dead writer never committed must not pass for those of a move. Level 2 is
- * released, and keeps its result. */
+/* D9: the chunks that a dead writer never committed must not pass for those of a move. */
 static void new_generation_ends_a_move(void)
 {
-    for (uint16_t level = 2; level <= 3; level++) {
-        struct move b;
-        bool is_dead = false;
-        machine_start(&m, kv_mem_create());
-        machine_init_at_level(&m, level);
-        uint64_t f = make(ROOT, ROOT_INODE, "f", S_IFREG | 0644);
-        CU_ASSERT_EQUAL(commit(f, 0, 1, 1), 0);
-        CU_ASSERT_EQUAL(move_begin(f, 2, &b), 0);
-        struct chunk_id uncommitted = {f, 1, attr_of(f).chunk_generation};
-        CU_ASSERT_EQUAL(APPLY(&m, meta_setattr, ROOT, f, .valid = SETATTR_GENERATION), 0);
-        CU_ASSERT_EQUAL(move_end(&b), -ERR_FILE_OPEN);
-        CU_ASSERT_EQUAL(APPLY(&m, copies_drop, f, b.generation, 2, 1), 0);
-        CU_ASSERT_EQUAL(fs_chunk_is_dead(m.view, &uncommitted, 0, &is_dead), 0);
-        CU_ASSERT_EQUAL(is_dead, level == 3);
-        end();
-    }
+    struct move b;
+    bool is_dead = false;
+    machine_start(&m, kv_mem_create());
+    machine_init_at_level(&m, this_program.level_max);
+    uint64_t f = make(ROOT, ROOT_INODE, "f", S_IFREG | 0644);
+    CU_ASSERT_EQUAL(commit(f, 0, 1, 1), 0);
+    CU_ASSERT_EQUAL(move_begin(f, 2, &b), 0);
+    struct chunk_id uncommitted = {f, 1, attr_of(f).chunk_generation};
+    CU_ASSERT_EQUAL(APPLY(&m, meta_setattr, ROOT, f, .valid = SETATTR_GENERATION), 0);
+    CU_ASSERT_EQUAL(move_end(&b), -ERR_FILE_OPEN);
+    CU_ASSERT_EQUAL(APPLY(&m, copies_drop, f, b.generation, 2, 1), 0);
+    CU_ASSERT_EQUAL(fs_chunk_is_dead(m.view, &uncommitted, 0, &is_dead), 0);
+    CU_ASSERT_TRUE(is_dead);
+    end();
 }
 
 #define TESTS(T)                     \

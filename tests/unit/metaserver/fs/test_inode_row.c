@@ -1,9 +1,9 @@
-/* The inode row: its exact bytes at each level, for each type and each choice of optional parts.
- * Each form converts to the other without a loss, and a malformed row is refused. */
+/* The inode row: its exact bytes, for each type and each choice of optional parts. An untagged row
+ * is read without a loss, and a malformed row is refused. */
 #include "metaserver/fs/state.h"
 #include "tests/unit/metaserver/fs/fixture.h"
 
-enum { NUMBER = 99, FLAGS_AT = 63, FILE_SIZE = 76 };
+enum { NUMBER = 99, FLAGS_AT = 63 };
 enum { MOVED = 1, SPARSE = 2, TRASH = 4, COUNTED = 8, ALL = 15 };
 
 #define BYTES(text) slice_of(text, sizeof(text) - 1)
@@ -62,8 +62,8 @@ static void append(struct slice bytes)
     bytes_append(&row, bytes.data, bytes.size);
 }
 
-/* Spells the row of that sample. Levels 1 and 2 are released: their bytes must never change. */
-static struct slice spell(uint32_t mode, unsigned parts, uint16_t level)
+/* Spells the row of that sample. Both forms are released: their bytes must never change. */
+static struct slice spell(uint32_t mode, unsigned parts, bool is_tagged)
 {
     const struct slice values[] = {
         BYTES(U32("m")),
@@ -78,7 +78,7 @@ static struct slice spell(uint32_t mode, unsigned parts, uint16_t level)
     append(BYTES("\2" U32("\1") U32("\2") U32("\3")));
     for (uint64_t field = 4; field <= 9; field++)
         put_u64(&row, field);
-    put_u8(&row, (uint8_t)(1 | (level >= 3 && parts ? 0x20 : old_flags)));
+    put_u8(&row, (uint8_t)(1 | (is_tagged && parts ? 0x20 : old_flags)));
     if (S_ISREG(mode))
         append(BYTES(U32("g") U32("t") U32("f")));
     else if (!S_ISLNK(mode))
@@ -86,7 +86,7 @@ static struct slice spell(uint32_t mode, unsigned parts, uint16_t level)
     for (unsigned n = 0; n < 4; n++) {
         if (!(parts & 1u << n))
             continue;
-        if (level >= 3) {
+        if (is_tagged) {
             put_u8(&row, (uint8_t)(n + 1));
             put_u8(&row, (uint8_t)values[n].size);
         }
@@ -95,10 +95,9 @@ static struct slice spell(uint32_t mode, unsigned parts, uint16_t level)
     return bytes_slice(&row);
 }
 
-static struct slice stored(const struct inode *i, uint16_t level)
+static struct slice stored(const struct inode *i)
 {
     struct slice value = {0};
-    m.fs->state.level = level;
     inode_put(m.fs, i);
     CU_ASSERT_EQUAL(row_get(&m.fs->writer, key_of_u64('i', NUMBER), &value), 0);
     return value;
@@ -111,23 +110,24 @@ static bool is_refused(struct slice value)
 
 static void expect_type(uint32_t mode, unsigned possible)
 {
-    static const uint16_t levels[] = {1, 2, 3, 2};
     for (unsigned parts = 0; parts <= ALL; parts++) {
         struct inode i = sample(mode, parts);
-        for (unsigned n = 0; n < sizeof levels / sizeof *levels; n++) {
-            struct slice wanted = spell(mode, parts, levels[n]);
+        if (!(parts & ~possible))
+            CU_ASSERT(slice_equal(stored(&i), spell(mode, parts, true)));
+        for (int is_tagged = 0; is_tagged <= 1; is_tagged++) {
+            struct slice form = spell(mode, parts, is_tagged);
             if (parts & ~possible) {
-                CU_ASSERT(is_refused(wanted));
+                CU_ASSERT(is_refused(form));
                 continue;
             }
-            CU_ASSERT(slice_equal(stored(&i, levels[n]), wanted));
-            CU_ASSERT_EQUAL(inode_unpack(NUMBER, wanted, &i), 0);
-            CU_ASSERT(is_refused(slice_of(wanted.data, wanted.size - 1)));
+            CU_ASSERT(is_refused(slice_of(form.data, form.size - 1)));
+            CU_ASSERT_EQUAL(inode_unpack(NUMBER, form, &i), 0);
+            CU_ASSERT(slice_equal(stored(&i), spell(mode, parts, true)));
         }
     }
 }
 
-static void rows_have_the_form_of_their_level(void)
+static void both_forms_are_read(void)
 {
     begin();
     expect_type(S_IFREG | 0644, ALL);
@@ -139,7 +139,7 @@ static void rows_have_the_form_of_their_level(void)
 
 static bool refuses_parts(uint8_t flags, struct slice parts)
 {
-    (void)spell(S_IFREG, 0, 3);
+    (void)spell(S_IFREG, 0, true);
     row.data[FLAGS_AT] = flags;
     append(parts);
     return is_refused(bytes_slice(&row));
@@ -157,32 +157,6 @@ static void malformed_parts_are_refused(void)
     bytes_release(&row);
 }
 
-static size_t size_of_row(uint64_t inode)
-{
-    struct slice value = {0};
-    CU_ASSERT_EQUAL(row_get(m.view, key_of_u64('i', inode), &value), 0);
-    return value.size;
-}
-
-static void a_small_file_grows_by_two_bytes(void)
-{
-    struct rec_chunk_slot slot = {.generation = 1, .blocks = 2, .length = 5000};
-    machine_start(&m, kv_mem_create());
-    machine_init_at_level(&m, LEVEL_INODE_TAGS - 1);
-    uint64_t f = machine_make(&m, caller_of(&m, 0, 0), ROOT_INODE, "f", S_IFREG | 0644);
-    CU_ASSERT_EQUAL(
-        APPLY(&m, meta_commit, caller_of(&m, 0, 0), f, 5000, 0, {.count = 1, .items = &slot}), 0);
-    CU_ASSERT_EQUAL(APPLY(&m, level_raise, .level = LEVEL_INODE_TAGS), 0);
-    CU_ASSERT_EQUAL(size_of_row(f), FILE_SIZE + 8);
-    machine_check(&m);
-    CU_ASSERT_EQUAL(APPLY(&m, meta_setattr, caller_of(&m, 0, 0), f, .valid = SETATTR_MODE), 0);
-    CU_ASSERT_EQUAL(size_of_row(f), FILE_SIZE + 8 + 2);
-    machine_check(&m);
-    machine_stop(&m);
-}
-
-CU_TestInfo inode_row_tests[] = {
-    {"rows_have_the_form_of_their_level", rows_have_the_form_of_their_level},
-    {"malformed_parts_are_refused", malformed_parts_are_refused},
-    {"a_small_file_grows_by_two_bytes", a_small_file_grows_by_two_bytes},
-    CU_TEST_INFO_NULL};
+CU_TestInfo inode_row_tests[] = {{"both_forms_are_read", both_forms_are_read},
+                                 {"malformed_parts_are_refused", malformed_parts_are_refused},
+                                 CU_TEST_INFO_NULL};

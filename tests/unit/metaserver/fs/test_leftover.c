@@ -9,11 +9,10 @@
 static struct machine m;
 #define ROOT(m) caller_of((m), 0, 0)
 
-static void begin(struct machine *at, uint16_t level)
+static void begin(struct machine *at)
 {
     machine_start(at, kv_mem_create());
-    machine_init_at_level(at, level);
-    CU_ASSERT_EQUAL(APPLY(at, config_set, S("trash_keep"), S("0s")), 0);
+    machine_init_cluster(at);
 }
 
 static struct fs_status status_of(const struct machine *at)
@@ -83,7 +82,7 @@ static uint32_t dumped_chunks(void)
 
 static void a_removal_takes_steps(void)
 {
-    begin(&m, LEVEL_LEFTOVERS);
+    begin(&m);
     uint64_t file = make_file("f", 5000);
     (void)make_file("g", 10);
     CU_ASSERT_EQUAL(APPLY(&m, meta_unlink, ROOT(&m), ROOT_INODE, S("f")), 0);
@@ -97,7 +96,7 @@ static void a_removal_takes_steps(void)
 
 static void a_truncate_shows_at_once(void)
 {
-    begin(&m, LEVEL_LEFTOVERS);
+    begin(&m);
     uint64_t file = make_file("f", 5000);
     resize(&m, file, 10ull * CHUNK_SIZE);
     CU_ASSERT_TRUE(fs_has_leftovers(m.view));
@@ -117,7 +116,7 @@ static void a_truncate_shows_at_once(void)
 static void a_forged_file_does_not_move(void)
 {
     struct inode i;
-    begin(&m, LEVEL_LEFTOVERS);
+    begin(&m);
     CU_ASSERT_EQUAL_FATAL(inode_get(m.view, make_file("f", 2), &i), 0);
     i.chunk_total = FILE_CHUNKS_MAX + 1;
     CU_ASSERT_EQUAL_FATAL(fs_begin_batch(m.fs), 0);
@@ -132,7 +131,7 @@ static void a_forged_file_does_not_move(void)
 static void a_commit_moves_the_fence(void)
 {
     enum { COUNT = 2 * LEFTOVER_COMMIT_ROWS };
-    begin(&m, LEVEL_LEFTOVERS);
+    begin(&m);
     uint64_t file = make_file("f", COUNT);
     resize(&m, file, 0);
     CU_ASSERT_EQUAL(commit(&m, file, COUNT - 10, 1, 1, 1), -ERR_BUSY);
@@ -150,7 +149,7 @@ static void a_batch_moves_the_fence(void)
 {
     enum { COUNT = 2 * LEFTOVER_COMMIT_ROWS };
     struct bytes bodies[2] = {{0}};
-    begin(&m, LEVEL_LEFTOVERS);
+    begin(&m);
     CU_ASSERT_EQUAL(APPLY(&m, meta_numbers, ROOT(&m)), 0);
     uint64_t file = load_u64(m.result.body.data);
     CU_ASSERT_EQUAL(APPLY(&m, meta_create, ROOT(&m), ROOT_INODE, S("f"), .number = file), 0);
@@ -185,7 +184,7 @@ static void expect_same_slots(struct machine *whole, uint64_t file)
     CU_ASSERT_EQUAL(status_of(&m).garbage_count, status_of(whole).garbage_count);
 }
 
-/* The model is the level before, where each entry does all its work. */
+/* The model is a machine that sweeps all its leftovers after each entry. */
 static void steps_equal_the_whole(void)
 {
     enum { INDEXES = 6000, STEPS = 150 };
@@ -197,7 +196,7 @@ static void steps_equal_the_whole(void)
     printf("# seed=%llu\n", (unsigned long long)seed);
     prng_init(&p, seed);
     for (unsigned n = 0; n < 2; n++) {
-        begin(both[n], (uint16_t)(LEVEL_LEFTOVERS - 1 + n));
+        begin(both[n]);
         file = machine_make(both[n], ROOT(both[n]), ROOT_INODE, "f", S_IFREG | 0644);
     }
     for (unsigned step = 0; step < (fenced ? tap_scaled(STEPS) : STEPS); step++) {
@@ -214,7 +213,8 @@ static void steps_equal_the_whole(void)
         if (kind == 5)
             CU_ASSERT_EQUAL(APPLY(&m, sweep, 0), 0);
         CU_ASSERT_EQUAL(status[0], status[1]);
-        CU_ASSERT_FALSE(fs_has_leftovers(whole.view));
+        while (fs_has_leftovers(whole.view))
+            CU_ASSERT_EQUAL_FATAL(APPLY(&whole, sweep, 0), 0);
         fenced += fs_has_leftovers(m.view);
         expect_same_slots(&whole, file);
         machine_check(&m);
@@ -250,7 +250,7 @@ static uint64_t hold_many(void)
 
 static void a_session_ends_in_steps(void)
 {
-    begin(&m, LEVEL_LEFTOVERS);
+    begin(&m);
     uint64_t file = hold_many();
     CU_ASSERT_EQUAL(APPLY(&m, session_expire, m.session), 0);
     CU_ASSERT(status_of(&m).orphan_count > 0 && status_of(&m).session_count == 0);
@@ -268,7 +268,7 @@ static void a_restore_leaves_none(void)
 {
     struct shard_table table;
     struct fs_restored restored;
-    begin(&m, LEVEL_LEFTOVERS);
+    begin(&m);
     (void)hold_many();
     resize(&m, make_file("f", 5000), 0);
     shard_table_init(&table, fs_shard_table(m.fs)->shard_count);
@@ -290,7 +290,7 @@ static bool is_unclean(uint64_t inode)
 /* D9: a killed writer may have left bytes behind the end. The next writer must hear of that. */
 static void a_lost_session_may_leave_bytes(void)
 {
-    begin(&m, LEVEL_LEFTOVERS);
+    begin(&m);
     uint64_t file = make_file("f", 1), other = fs_sessions_end(m.fs);
     CU_ASSERT_EQUAL(APPLY(&m, session_open, .client = {{9}}), 0);
     CU_ASSERT_FALSE(is_unclean(file));

@@ -1,4 +1,5 @@
 /* The level: it only rises, and a program stops at one that it cannot run at (R29). */
+#include "metaserver/fs/state.h"
 #include "tests/unit/metaserver/fs/fixture.h"
 
 static struct machine m;
@@ -43,6 +44,43 @@ static void unknown_level_stops_the_program(void)
     machine_stop(&m);
 }
 
+static void old_log_stops_the_program(void)
+{
+    machine_start(&m, kv_mem_create());
+    for (uint16_t level = 0; level < this_program.level_min; level++) {
+        bytes_clear(&m.body);
+        encode_cluster_init(
+            &m.body, &(struct msg_cluster_init){.copies = 1, .shard_count = 8, .level = level});
+        expect_stop(MSG_cluster_init);
+        CU_ASSERT_EQUAL(m.result.refused_level, level ? level : 1);
+    }
+    machine_stop(&m);
+}
+
+static void expect_refusal(const char *advice)
+{
+    struct err_text why = {""};
+    struct fs *again;
+    CHECK(fs_commit_batch(m.fs) == 0);
+    CU_ASSERT_EQUAL_FATAL(fs_open(m.fs->kv, &again), -ERR_VERSION);
+    fs_explain_version(m.fs->kv, &why);
+    CU_ASSERT_PTR_NOT_NULL(strstr(why.text, advice));
+    CHECK(fs_begin_batch(m.fs) == 0);
+}
+
+static void old_states_are_refused(void)
+{
+    begin();
+    CHECK(fs_begin_batch(m.fs) == 0);
+    sums_state_put(m.fs, &(struct sums_state){.next_dir = ROOT_INODE});
+    expect_refusal("0.4.0 until `cairn du");
+    row_remove(m.fs, key_of_table('e')); /* before the first step of the count */
+    expect_refusal("0.4.0 until `cairn du");
+    m.fs->state.level = this_program.level_min - 1;
+    expect_refusal("until `cairn upgrade finish`");
+    machine_stop(&m);
+}
+
 /* A decoder may skip a field. A state machine may not: the field may change the result. */
 static void unknown_field_stops_the_program(void)
 {
@@ -77,6 +115,8 @@ static void releases_have_a_range_of_levels(void)
 
 CU_TestInfo level_tests[] = {{"level_only_rises", level_only_rises},
                              {"unknown_level_stops_the_program", unknown_level_stops_the_program},
+                             {"old_log_stops_the_program", old_log_stops_the_program},
+                             {"old_states_are_refused", old_states_are_refused},
                              {"unknown_field_stops_the_program", unknown_field_stops_the_program},
                              {"releases_have_a_range_of_levels", releases_have_a_range_of_levels},
                              CU_TEST_INFO_NULL};

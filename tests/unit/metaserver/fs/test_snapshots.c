@@ -442,8 +442,8 @@ static void prefixes_come_back(void)
 static void needs_a_pause_and_new_clients(void)
 {
     machine_start(&m, kv_mem_create());
-    machine_init_at_level(&m, LEVEL_SUMS);
-    CU_ASSERT_EQUAL(APPLY(&m, level_raise, LEVEL_FROZEN), 0);
+    machine_init_at_level(&m, LEVEL_FROZEN);
+    m.fs->state.history.client_level = 0; /* as after an upgrade beside older mounts */
     CU_ASSERT_EQUAL(APPLY(&m, snapshot_take, ROOT_INODE, S("s"), S("/"), 1, 1, m.session),
                     -ERR_NOT_SUPPORTED);
     CU_ASSERT_EQUAL(APPLY(&m, level_raise, LEVEL_FROZEN, LEVEL_FROZEN), 0);

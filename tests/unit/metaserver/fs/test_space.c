@@ -122,7 +122,8 @@ static void tell_story(struct machine *m)
     struct msg_meta_entry_r entry;
     struct rec_chunk_slot slot = {.index = 0, .generation = 1};
     machine_start(&good, kv_mem_create());
-    BOTH(cluster_init, .copies = 1, .shard_count = 8, .initial_targets = 1);
+    BOTH(cluster_init, .copies = 1, .shard_count = 8, .initial_targets = 1,
+         .level = this_program.level_max);
     BOTH(session_open, .client = {{1}}, .name = S("test"), .mount = S("/m"));
     struct msg_session_open_r session;
     CU_ASSERT_EQUAL_FATAL(decode_session_open_r(good.result.body, &session), 0);

@@ -1,5 +1,5 @@
-/* The sums of directories equal a recount: after random changes, and while a cluster of level 1 is
- * counted (Q6). The check finds sums that are wrong. The depth of a tree is bounded (Q5). */
+/* The sums of directories equal a recount after random changes (Q6). The check finds sums that are
+ * wrong. The depth of a tree is bounded (Q5). */
 #include "common/base/prng.h"
 #include "metaserver/fs/trash.h"
 #include "tests/unit/metaserver/fs/fixture.h"
@@ -96,13 +96,13 @@ static void change_at_random(void)
                     flags[prng_below(&prng, 4)]);
 }
 
-static void begin_tree(uint16_t level)
+static void begin_tree(void)
 {
     uint64_t seed = getenv("SEED") ? strtoull(getenv("SEED"), NULL, 10) : 1;
     printf("# seed=%llu\n", (unsigned long long)seed);
     prng_init(&prng, seed);
     machine_start(&m, kv_mem_create());
-    machine_init_at_level(&m, level);
+    machine_init_at_level(&m, this_program.level_max);
     dirs[0] = ROOT_INODE;
     for (unsigned n = 1; n < DIRS; n++) {
         char name[16];
@@ -126,32 +126,12 @@ static void expect_all_in_root(void)
 
 static void sums_equal_a_recount(void)
 {
-    begin_tree(LEVEL_SUMS);
+    begin_tree();
     for (unsigned n = 0; n < tap_scaled(10000); n++) {
         change_at_random();
         if (n % 500 == 0)
             expect_all_in_root();
     }
-    machine_stop(&m);
-}
-
-static void level_1_is_counted_under_changes(void)
-{
-    struct slice key, value;
-    unsigned steps = 0;
-    begin_tree(1);
-    CU_ASSERT(row_seek(m.view, key_of_table('a'), 0, &key, &value) == 0 && key.data[0] == 'i');
-    CU_ASSERT_EQUAL(APPLY(&m, level_raise, .level = LEVEL_SUMS), 0);
-    for (; !usage_of(ROOT_INODE).is_complete; steps++) {
-        for (unsigned n = 0; n < tap_scaled(1000); n++)
-            change_at_random();
-        machine_check(&m);
-        CU_ASSERT_EQUAL_FATAL(APPLY(&m, sums_count, 0), 0);
-    }
-    CU_ASSERT(steps > 3);
-    expect_all_in_root();
-    CU_ASSERT_EQUAL(APPLY(&m, sums_count, 0), 0); /* of a leader that did not know */
-    expect_all_in_root();
     machine_stop(&m);
 }
 
@@ -183,26 +163,26 @@ static void check_finds_wrong_sums(void)
 
 /* ---- depth ---- */
 
-/* As a mount does it: many directories in one batch. It goes back to the level at which a batch is
- * one entry, because that is faster. Returns the deepest. */
+/* Makes directories as the changes of a meta_many do. That would take an entry for every few of
+ * them, which is too slow here. Returns the deepest. */
 static uint64_t dig(uint64_t dir, unsigned levels)
 {
-    struct bytes bodies[MANY_MAX] = {{0}};
-    struct rec_change changes[MANY_MAX];
-    uint16_t level = m.fs->state.level;
-    m.fs->state.level = LEVEL_LEFTOVERS - 1;
-    for (unsigned count; levels > 0; levels -= count) {
-        for (count = 0; count < levels && count < MANY_MAX; count++, dir++) {
-            bytes_clear(&bodies[count]);
-            encode_meta_mkdir(&bodies[count],
-                              &(struct msg_meta_mkdir){.parent = dir, S("d"), .number = dir + 1});
-            changes[count] = (struct rec_change){MSG_meta_mkdir, 1, bytes_slice(&bodies[count])};
-        }
-        CU_ASSERT_EQUAL_FATAL(APPLY(&m, meta_many, ROOT, {.count = count, .items = changes}), 0);
+    m.result = (struct fs_result){.session = m.session};
+    struct op o = {.fs = m.fs,
+                   .view = &m.fs->writer,
+                   .index = ++m.index,
+                   .block = block_of_inode(dir),
+                   .result = &m.result,
+                   .reply = &m.out};
+    CHECK(fs_begin_batch(m.fs) == 0 && fs_skip(m.fs, m.index, m.term) == 0);
+    for (; levels > 0; levels--, dir++) {
+        struct msg_meta_mkdir ask = {.parent = dir, S("d"), .number = dir + 1};
+        bytes_clear(&m.out);
+        o.number = 0;
+        CU_ASSERT_EQUAL_FATAL(op_meta_mkdir(&o, &ask), 0);
     }
-    for (unsigned n = 0; n < MANY_MAX; n++)
-        bytes_release(&bodies[n]);
-    m.fs->state.level = level;
+    sums_flush(&o);
+    CHECK(fs_commit_batch(m.fs) == 0 && fs_view_renew(m.view) == 0);
     return dir;
 }
 
@@ -284,7 +264,6 @@ CU_TestInfo sums_tests[] = {{"a_deep_batch_takes_steps", a_deep_batch_takes_step
                             {"private_depth_is_bounded", private_depth_is_bounded},
                             {"a_file_counts_once", a_file_counts_once},
                             {"sums_equal_a_recount", sums_equal_a_recount},
-                            {"level_1_is_counted_under_changes", level_1_is_counted_under_changes},
                             {"check_finds_wrong_sums", check_finds_wrong_sums},
                             {"depth_is_bounded", depth_is_bounded},
                             CU_TEST_INFO_NULL};

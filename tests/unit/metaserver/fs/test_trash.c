@@ -465,27 +465,6 @@ static void an_evicted_file_leaves_its_name(void)
     end();
 }
 
-static void level_1_has_no_trash(void)
-{
-    struct msg_config_get_r config;
-    machine_start(&m, kv_mem_create());
-    CU_ASSERT_EQUAL(APPLY(&m, cluster_init, .copies = 1, .shard_count = 8, .level = 1), 0);
-    CU_ASSERT_EQUAL(APPLY(&m, session_open, .client = {{1}}), 0);
-    m.session = 1;
-    (void)make_file(0, ROOT_INODE, "f");
-    (void)make_file(0, ROOT_INODE, "g");
-    CU_ASSERT(remove_name(0, ROOT_INODE, "f") == 0 && counts().garbage_count == 1);
-    CU_ASSERT_EQUAL(APPLY(&m, config_set, S("trash_keep"), S("1h")), -ERR_NO_ENTRY);
-    CU_ASSERT_EQUAL(ASK(&m, config_get, 0), 0);
-    CU_ASSERT(decode_config_get_r(bytes_slice(&m.out), &config) == 0 && config.entries.count == 8);
-    CU_ASSERT_EQUAL(ASK(&m, trash_list, as(0), ROOT_INODE), -ERR_VERSION);
-    CU_ASSERT_EQUAL(fs_command_level(MSG_trash_expire, slice_of("", 0)), 2);
-    machine_check(&m);
-    CU_ASSERT_EQUAL(APPLY(&m, level_raise, 2), 0);
-    CU_ASSERT_EQUAL(restore(0, remove_name(0, ROOT_INODE, "g")), 0);
-    end();
-}
-
 /* ---- random histories: the check recounts everything after each step ---- */
 
 static void random_name_step(struct prng *p, uint64_t dir, uint64_t other)
@@ -580,7 +559,6 @@ static void random_histories_keep_the_counts(void)
     T(a_purge_during_a_removal_is_remembered) \
     T(a_dump_passes_the_trash_in_pieces)      \
     T(an_evicted_file_leaves_its_name)        \
-    T(level_1_has_no_trash)                   \
     T(random_histories_keep_the_counts)
 #define T(name) {#name, name},
 CU_TestInfo trash_tests[] = {TESTS(T) CU_TEST_INFO_NULL};
