@@ -395,7 +395,7 @@ static void abandon_file(struct client_file *f, void *arg)
 {
     (void)arg;
     f->c->session.reclaim_wanted = true;
-    if (!client_is_mount(f->c) && f->c->session.level >= LEVEL_FROZEN)
+    if (!client_is_mount(f->c))
         f->may_lack_slots = true; /* a clone may freeze it now */
     if (f->dirty) {
         file_tell_dropped(f, -ERR_IO);

@@ -62,7 +62,6 @@ void client_hand_over(struct client *c)
                                  .newest_ns = c->newest_ns,
                                  .began_ms = c->load.began_ms};
     struct bytes load = {0};
-    memcpy(kept.unnamed, c->session.unnamed, sizeof kept.unnamed);
     put_load(&load, c->load.sum);
     keep_session(c);
     delegs_hand_over(c);
@@ -89,7 +88,6 @@ static void continue_session(struct client *c, const struct ledger_record *recor
     s->id = s->abandoned;
     s->abandoned = 0;
     s->leased = kept.leased;
-    memcpy(s->unnamed, kept.unnamed, sizeof s->unnamed);
     c->calls.next_sequence = kept.next_sequence;
     c->lock_waits = kept.lock_waits;
     c->cache.shown_ms = c->cache.dropped_ms = kept.shown_ms;

@@ -223,7 +223,7 @@ struct client_put {
     uint32_t size;    /* bytes, at most PUT_BYTES_MAX */
     struct buf *data; /* NULL: it is empty, or one hole */
 };
-/* False in a mount, below LEVEL_PUT, and while a disk is nearly full. */
+/* False in a mount, and while a disk is nearly full. */
 bool client_may_put(const struct client *c);
 /* Makes the file, durably and at once. It replaces a name as client_rename does, and inherits no
  * ACL. Borrows `file` and all in it until `done`, which must not start another put itself.
@@ -278,10 +278,10 @@ void client_statfs(struct client *c, uint64_t inode, client_statfs_fn *done, voi
 
 /* What lies below a directory, as far as it is committed; or one file. */
 struct client_usage {
-    bool is_complete; /* false: the cluster still counts after an upgrade */
+    bool is_complete; /* false: a leader of 0.4.0 still counts after an upgrade */
     uint64_t bytes, files, dirs;
 };
-/* Fills `*ret_usage`, which must live until `done`. -ERR_NOT_SUPPORTED from a leader of 0.2.0. */
+/* Fills `*ret_usage`, which must live until `done`. */
 void client_usage(struct client *c, const struct client_caller *who, uint64_t inode,
                   struct client_usage *ret_usage, client_done_fn *done, void *arg);
 

@@ -152,15 +152,6 @@ struct wire_caller meta_caller(const struct client_caller *who)
     };
 }
 
-const struct client_removal *meta_removal(struct client *c, const struct client_caller *who)
-{
-    static const struct client_removal unknown;
-    uint64_t *unnamed = &c->session.unnamed[who->removal.id % UNNAMED_REMOVALS];
-    if (c->session.level < LEVEL_REMOVALS)
-        *unnamed = who->removal.id;
-    return *unnamed == who->removal.id ? &unknown : &who->removal;
-}
-
 int meta_entry(const struct rpc_reply *reply, int status, struct msg_meta_entry_r *ret_entry)
 {
     if (status != 0)

@@ -62,8 +62,6 @@ void meta_op_free(struct meta_op *op);
 void meta_op_fail(struct meta_op *op, int status);
 /* uid, gid and groups as the wire wants them; session and numbers are written at each send. */
 struct wire_caller meta_caller(const struct client_caller *who);
-/* The caller's removal, or an empty one while the leader would refuse it. Borrows `who`. */
-const struct client_removal *meta_removal(struct client *c, const struct client_caller *who);
 /* Decodes the reply of an operation that ends with meta_entry_r. Returns 0 or an error. */
 int meta_entry(const struct rpc_reply *reply, int status, struct msg_meta_entry_r *ret_entry);
 

@@ -49,8 +49,6 @@ struct file_data; /* the data path's part of a file */
 /* ---- session.c ---- */
 enum session_state { SESSION_NONE, SESSION_OPENING, SESSION_UP, SESSION_CLOSED };
 
-enum { UNNAMED_REMOVALS = 251 };
-
 struct client_session {
     enum session_state state;
     uint64_t id; /* 0 unless UP */
@@ -62,10 +60,7 @@ struct client_session {
     int over;                       /* not 0: why no other session follows; see client_on_over */
     uint8_t rights;                 /* enum client_rights */
     uint16_t level;                 /* of the cluster, as last heard; 0 = not yet */
-    /* Removals that began below LEVEL_REMOVALS, hashed by id. They stay without one: an upgrade in
-     * their middle would make two of each, and a restore would bring back half. */
-    uint64_t unnamed[UNNAMED_REMOVALS];
-    uint64_t idle_look_ms; /* the next search for idle delegations */
+    uint64_t idle_look_ms;          /* the next search for idle delegations */
     uint64_t changes_seen,
         changed_ms;    /* a count of write-behind then, and when it has last risen */
     uint64_t root;     /* the metaservers' number for this client's ROOT_INODE; 0 = the same */

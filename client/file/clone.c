@@ -118,9 +118,9 @@ static bool may_work(const struct client_file *from, const struct client_file *t
                      uint64_t size)
 {
     uint64_t end = file_size(from);
-    return to->c->session.level >= LEVEL_FROZEN && end >= CLONE_BYTES_MIN && end > offset &&
-           (size >= CHUNK_SIZE || size >= end - offset) && offset % CHUNK_SIZE == 0 &&
-           offset == file_size(to) && from->attr.copies == to->attr.copies &&
+    return end >= CLONE_BYTES_MIN && end > offset && (size >= CHUNK_SIZE || size >= end - offset) &&
+           offset % CHUNK_SIZE == 0 && offset == file_size(to) &&
+           from->attr.copies == to->attr.copies &&
            (inode_is_snapped(from->inode) || export_of(from->inode) == export_of(to->inode));
 }
 

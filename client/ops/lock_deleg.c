@@ -269,8 +269,7 @@ static bool should_take(const struct client_file *f)
     const struct client *c = f->c;
     return !f->lock_deleg && f->lock_rpcs == 0 && f->lock_changes >= TAKE_AFTER &&
            loop_now_ms() >= f->lock_calm_ms && !list_empty(&f->handles) &&
-           c->session.state == SESSION_UP && c->session.level >= LEVEL_LOCK_DELEGS &&
-           delegs_is_alone(c, f->inode);
+           c->session.state == SESSION_UP && delegs_is_alone(c, f->inode);
 }
 
 static void take(struct client_file *f)

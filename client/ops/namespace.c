@@ -310,7 +310,7 @@ void client_unlink(struct client *c, const struct client_caller *who, uint64_t p
     struct meta_op *op = op_made(c, parent, name, done, arg);
     op->finish = finish_gone;
     op->inode = closed_file(c, parent, name);
-    const struct client_removal *by = meta_removal(c, who);
+    const struct client_removal *by = &who->removal;
     encode_meta_unlink(&op->call.body,
                        &(struct msg_meta_unlink){.caller = meta_caller(who),
                                                  .parent = parent,
@@ -328,7 +328,7 @@ void client_rmdir(struct client *c, const struct client_caller *who, uint64_t pa
         return;
     struct meta_op *op = op_made(c, parent, name, done, arg);
     op->finish = finish_gone;
-    const struct client_removal *by = meta_removal(c, who);
+    const struct client_removal *by = &who->removal;
     encode_meta_rmdir(&op->call.body, &(struct msg_meta_rmdir){.caller = meta_caller(who),
                                                                .parent = parent,
                                                                .name = name,
@@ -404,7 +404,7 @@ void meta_rename(struct client *c, const struct client_caller *who, const struct
     op->new_parent = ask->new_parent;
     op->flags = ask->flags;
     op->inode = closed_file(c, ask->new_parent, ask->new_name);
-    const struct client_removal *by = meta_removal(c, who);
+    const struct client_removal *by = &who->removal;
     encode_meta_rename(&op->call.body,
                        &(struct msg_meta_rename){.caller = meta_caller(who),
                                                  .parent = ask->parent,
@@ -447,7 +447,7 @@ void meta_send_put(struct client *c, const struct client_put *file, uint64_t num
     op->finish = finish_put;
     op->inode = closed_file(c, file->parent, file->name);
     op->call.ends_with_session = true;
-    const struct client_removal *by = meta_removal(c, file->who);
+    const struct client_removal *by = &file->who->removal;
     encode_meta_put(&op->call.body, &(struct msg_meta_put){.caller = meta_caller(file->who),
                                                            .parent = file->parent,
                                                            .name = file->name,

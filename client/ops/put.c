@@ -128,8 +128,8 @@ static void go_on(struct client *c)
 /* A number decides a file's placement, and only the leader knows which ones avoid a full disk. */
 bool client_may_put(const struct client *c)
 {
-    return c->session.level >= LEVEL_PUT && c->behind.has_room && !client_is_mount(c) &&
-           !client_is_squashed(c) && !client_is_read_only(c);
+    return c->behind.has_room && !client_is_mount(c) && !client_is_squashed(c) &&
+           !client_is_read_only(c);
 }
 
 void client_put(struct client *c, const struct client_put *file, client_attr_fn *done, void *arg)

@@ -295,7 +295,7 @@ bool write_behind_remove(struct client *c, const struct client_caller *who, uint
         forget(c, attr.inode);
     else
         know(c, &attr); /* a program may have a descriptor */
-    const struct client_removal *by = meta_removal(c, who);
+    const struct client_removal *by = &who->removal;
     if (is_dir)
         encode_meta_rmdir(&body, &(struct msg_meta_rmdir){.caller = meta_caller(who),
                                                           .parent = parent,
@@ -338,7 +338,7 @@ bool write_behind_rename(struct client *c, const struct client_caller *who, uint
     know(c, &attr);
     dir_changed(c, parent, 0);
     dir_changed(c, new_parent, 0);
-    const struct client_removal *by = meta_removal(c, who);
+    const struct client_removal *by = &who->removal;
     encode_meta_rename(&body, &(struct msg_meta_rename){.caller = meta_caller(who),
                                                         .parent = parent,
                                                         .name = name,
@@ -496,8 +496,8 @@ bool write_behind_set_xattr(struct client *c, const struct client_caller *who, u
     if (!known || known->nlink == 0 || has_special_xattrs(known) ||
         !(S_ISREG(known->mode) || S_ISDIR(known->mode)))
         return false;
-    bool may = c->session.level >= LEVEL_XATTRS_BEHIND && (who->flags & CALLER_CHECKED) &&
-               is_below(name, "user.") && !is_below(name, "user.cairn.") &&
+    bool may = (who->flags & CALLER_CHECKED) && is_below(name, "user.") &&
+               !is_below(name, "user.cairn.") &&
                attr_cache_xattrs(&c->cache, inode, client_lease_ms(), &old) &&
                list_with(old, (struct rec_xattr){.name = name, .value = value}, flags, &list);
     if (may) {

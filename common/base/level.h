@@ -12,8 +12,15 @@
 
 enum { RELEASE_SIZE = 32 };
 
+/* What the code compares a level with. */
+enum {
+    /* Brought frozen chunks. Each cluster has it, but its client level may still be 0, and a target
+     * may not have heard the level yet. */
+    LEVEL_FROZEN = 3,
+};
+
 struct program_info {
-    char release[RELEASE_SIZE];    /* "0.2.0"; "" = not known */
+    char release[RELEASE_SIZE];    /* "0.4.0"; "" = not known */
     uint16_t level_min, level_max; /* 0 = not known */
 };
 

@@ -258,11 +258,6 @@ enum { TRASH_MESSAGE_MAX = 16000 }; /* a request or reply fits into one ioctl */
  * directories. GUARDED: it has an ACL or a quota. WAS_OFF: the trash has not kept its files. */
 enum trash_flags { TRASH_REPLACED = 1, TRASH_EVICTED = 2, TRASH_GUARDED = 4, TRASH_WAS_OFF = 8 };
 enum {
-    LEVEL_REMOVALS = 3,      /* brought removals, evictions, and orphans that count for quotas */
-    LEVEL_XATTRS_BEHIND = 3, /* brought meta_set_xattr in a meta_many */
-    LEVEL_PUT = 3,           /* brought meta_put */
-    LEVEL_OFFSITE = 3,       /* brought NOTE_OFFSITE */
-    LEVEL_LOCK_DELEGS = 3,   /* brought meta_lock_take */
     /* A bit in the id of a removal: these are the journals and lock files of a program at work. */
     REMOVAL_OF_SCRATCH = 1,
     REMOVAL_PROGRAM_MAX = 15, /* bytes, as the kernel keeps the name of a process */
@@ -366,7 +361,7 @@ enum copy_presence { COPY_PRESENT = 1, COPY_ABSENT, COPY_UNUSABLE };
 /* FOUNDED: the cluster began; a duty that was never done is as old as this. FILES_CHECKED: `count`
  * files are damaged; with table_version 0 not all were checked. BACKUP: the metadata was saved, up
  * to the log index `count`. FORGOT: a shard may have lost writes. RESTORED: a restore began this
- * history at the log index `count`. OFFSITE, from level 3: all files were copied elsewhere; with
+ * history at the log index `count`. OFFSITE: all files were copied elsewhere; with
  * `count` 0 no more copies are expected. Only the state machine writes FOUNDED, FORGOT and
  * RESTORED. */
 enum note_kind {
@@ -390,7 +385,7 @@ enum chunk_write_flags {
 /* CRCS: the reply has only CRCs, so a read may cover a whole chunk. They show where the holes
  * are. */
 enum chunk_read_flags { CHUNK_READ_CRCS = 1u << 0 };
-/* LOSE marks the blocks of a range as lost. Only a chunkserver sends it, from LEVEL_FROZEN on. It
+/* LOSE marks the blocks of a range as lost. Only a chunkserver sends it. It
  * goes down the chain as a CHAIN_ZERO with the flag CHAIN_ZERO_LOSES. */
 enum chunk_change_kind {
     CHANGE_TRUNCATE = 1,
@@ -457,7 +452,6 @@ static inline uint64_t block_of_inode(uint64_t inode)
 /* ---- clones and snapshots (docs/internals/snapshots.md) ---- */
 
 enum {
-    LEVEL_FROZEN = 3,          /* brought frozen chunks; the client level must reach it, too */
     CLONE_BYTES_MIN = 1 << 20, /* less is copied: that is as fast, and no write waits for a thaw */
     SNAPSHOT_LANES = 64,       /* directories with snapshots or a schedule */
     SNAPSHOTS_MAX = 4096,      /* in the cluster */

@@ -32,7 +32,7 @@ static int show(struct listing *l, const char *path, int status, struct client_u
 {
     if (status == IN_SNAPSHOT)
         return place_refuse_snapped(path);
-    if (status == -ERR_NOT_SUPPORTED || (status == 0 && !u.is_complete))
+    if (status == 0 && !u.is_complete) /* from a leader of 0.4.0 */
         return complain_text(EXIT_REFUSED,
                              "%s: the cluster has no sums yet; it counts its files in the "
                              "background after: cairn upgrade finish",

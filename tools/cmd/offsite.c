@@ -19,10 +19,6 @@ static int record(const struct arguments *a, bool expects_more)
         return code;
     int status = admin_note(client, NOTE_OFFSITE, expects_more, 0, &why);
     (void)blocking_stop(client);
-    if (status == -ERR_INVALID)
-        return complain_text(
-            EXIT_REFUSED,
-            "health watches copies elsewhere only from level 3\n  try: sudo cairn upgrade finish");
     if (status != 0)
         return complain_text((enum exit_code)exit_of(status), "health was not told: %s", why.text);
     (void)puts(expects_more ? "health expects the next copy elsewhere within two days"

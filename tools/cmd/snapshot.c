@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/base/level.h"
 #include "common/base/xalloc.h"
 #include "tools/cli/confirm.h"
 #include "tools/cli/text.h"

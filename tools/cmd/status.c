@@ -3,6 +3,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "common/base/level.h"
 #include "tools/cli/json.h"
 #include "tools/cluster/admin.h"
 #include "tools/cmd/commands.h"

@@ -47,7 +47,6 @@ struct fake_cluster {
     struct loop_timer alive_timer;
     uint64_t renumbered, recalled; /* what the next answer says: another number; an inode */
     uint32_t recall_count;
-    uint16_t level;                /* in the answers to keep-alives */
     struct pause_word pause, vote; /* in the answers to keep-alives, and in the last one */
     uint64_t credit_bytes;         /* of each grant; 0: -ERR_BUSY */
     unsigned stale_figures;        /* so many statfs show a GiB that a write has taken since */

@@ -338,7 +338,7 @@ static void answer_alive(void *arg)
                                       .term = 1,
                                       .leased = 1 + k->renumbered,
                                       .is_ample = 1,
-                                      .level = k->level,
+                                      .level = this_program.level_max,
                                       .pause = k->pause.id,
                                       .phase = k->pause.phase,
                                       .recall_count = k->recall_count,

@@ -23,7 +23,6 @@ static int lock(uint64_t owner, enum lock_type type, uint64_t byte)
 /* The mount has the delegation, and HOLDER has byte 0. */
 static void take_delegation(void)
 {
-    df.cluster->level = LEVEL_LOCK_DELEGS;
     data_be_mount();
     data_create("a");
     CU_ASSERT_EQUAL(data_write(0, 4096, 1), 0);
