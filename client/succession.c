@@ -153,6 +153,7 @@ static void restore_inode(void *arg, const struct ledger_record *record)
                                  .uid = kept.uid,
                                  .gid = kept.gid,
                                  .extras = kept.extras};
+    f->owner->directory = kept.directory;
     f->error = kept.error;
     f->error_count = kept.error_count;
     if (kept.unreported != 0)
@@ -205,8 +206,10 @@ static void resume_file(void *arg, const struct ledger_record *record)
         (void)ledger_get(c->ledger, KEPT_DELEG, f->inode, &deleg, sizeof deleg);
     if (kept.may_have_pages)
         delegs_inherit(c, f->inode, &deleg);
-    if (kept.is_promised)
+    if (kept.is_promised) {
+        queue_directory_lost(c, kept.directory);
         queue_lost(c);
+    }
     if (kept.is_dirty) {
         file_tell_dropped(f, -ERR_IO);
         file_lost(c, f->inode, -ERR_IO);
@@ -227,10 +230,17 @@ static void lose_queued(void *arg, const struct ledger_record *record)
     ledger_head(record, &kept, sizeof kept);
     if (r->changes_lost++ == 0)
         queue_lost(r->c);
-    for (unsigned i = 0; i < 2; i++)
+    for (unsigned i = 0; i < 2; i++) {
         if (kept.files[i] != 0)
             file_lost(r->c, kept.files[i], -ERR_IO);
+        queue_directory_lost(r->c, kept.directories[i]);
+    }
     keep_no_more(r->c, KEPT_QUEUED, record->key);
+}
+
+static void restore_lost_directory(void *arg, const struct ledger_record *record)
+{
+    queue_directory_lost(arg, record->key);
 }
 
 void client_restore(struct client *c, client_adopt_fn *adopt, void *arg)
@@ -238,6 +248,7 @@ void client_restore(struct client *c, client_adopt_fn *adopt, void *arg)
     restore_session(c);
     struct restoring r = {.c = c, .has_session = c->session.state == SESSION_UP};
     map_init(&r.handles, 0);
+    ledger_each(c->ledger, KEPT_LOST_DIRECTORY, restore_lost_directory, c);
     ledger_each(c->ledger, KEPT_INODE, restore_inode, &r);
     ledger_each(c->ledger, KEPT_HANDLE, restore_handle, &r);
     ledger_each(c->ledger, KEPT_LOCKER, restore_locker, &r);

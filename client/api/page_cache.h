@@ -35,6 +35,10 @@ void client_newest_attr(struct client *c, struct wire_attr *attr);
 /* Returns a number that changes whenever this client changes an entry of the directory. */
 uint64_t client_name_changes(const struct client *c, uint64_t parent);
 
+/* True if the directory has lost a change, or the data of a closed file, since the last call for
+ * it. Unlike client_has_lost, no other directory can take this news away. */
+bool client_take_directory_loss(struct client *c, uint64_t inode);
+
 /* Updates atime by the relatime rule. Call it when a program has read the file, or may read its
  * cached pages. */
 void client_note_read(struct client *c, uint64_t inode);

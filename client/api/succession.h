@@ -27,8 +27,9 @@ enum kept_kind {
     KEPT_REQUEST,
     KEPT_NAME,
     KEPT_HINTS,
-    KEPT_REMOVER,   /* fuse/ops/removers.c */
-    KEPT_ADDRESSES, /* client/core/kept.c */
+    KEPT_REMOVER,        /* fuse/ops/removers.c */
+    KEPT_ADDRESSES,      /* client/core/kept.c */
+    KEPT_LOST_DIRECTORY, /* key: the inode; no head */
 };
 
 /* A hash of the cluster and of the client that the key belongs to. With another one, the kernel's

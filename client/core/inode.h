@@ -39,6 +39,7 @@ struct client_inode {
     struct tail *tail;           /* core/tail.c; or NULL */
     struct chunk_map map;
     uint64_t writable_epoch; /* see file_note_writable */
+    uint64_t directory;      /* where this client has created the file, or moved it; or 0 */
     int error;               /* a loss that no sync has reported; or 0 */
 };
 

@@ -102,6 +102,7 @@ void keep_inode(const struct client *c, uint64_t number)
                                 .is_dirty = f->dirty,
                                 .is_promised = f->is_promised,
                                 .snapshot_version = inode_is_snapped(number) ? f->attr.version : 0};
+    kept.directory = inode->directory;
     kept.unreported = inode->error;
     kept.may_have_pages = f || inode->deleg;
     if (inode->writes)
@@ -125,11 +126,16 @@ void client_handle_keep(struct client_handle *h, uint64_t number)
     keep_handle(h);
 }
 
-uint64_t keep_queued(const struct client *c, uint64_t file, uint64_t replaced)
+uint64_t keep_queued(const struct client *c, const struct kept_queued *kept)
 {
-    const struct kept_queued kept = {{file, replaced}};
     uint64_t key = c->ledger ? ledger_new_key(c->ledger) : 0;
     if (key != 0)
-        LEDGER_PUT(c->ledger, KEPT_QUEUED, key, &kept);
+        LEDGER_PUT(c->ledger, KEPT_QUEUED, key, kept);
     return key;
+}
+
+void keep_lost_directory(const struct client *c, uint64_t inode)
+{
+    if (c->ledger)
+        ledger_put(c->ledger, KEPT_LOST_DIRECTORY, inode, slice_of(NULL, 0), slice_of(NULL, 0));
 }

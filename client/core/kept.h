@@ -28,6 +28,7 @@ struct kept_inode {
     uint8_t extras;
     uint8_t may_have_pages, is_dirty, is_promised;
     uint64_t snapshot_version; /* for file_is_superseded; 0 outside snapshots */
+    uint64_t directory;
 };
 
 struct kept_chunk {
@@ -49,9 +50,9 @@ struct kept_locker {
     uint16_t kind, is_lost;
 };
 
-/* Any key. */
+/* Any key. The inodes that a queued change affects; 0 = none. */
 struct kept_queued {
-    uint64_t files[2];
+    uint64_t files[2], directories[2];
 };
 
 /* Key 0; only for a handover. */
@@ -69,7 +70,7 @@ struct kept_deleg {
     uint8_t hold, is_unclean, was_lost;
 };
 
-_Static_assert(sizeof(struct kept_session) == 104 && sizeof(struct kept_inode) == 40 &&
+_Static_assert(sizeof(struct kept_session) == 104 && sizeof(struct kept_inode) == 48 &&
                    sizeof(struct kept_chunk) == 16 && sizeof(struct kept_handle) == 32 &&
                    sizeof(struct kept_locker) == 32 && sizeof(struct kept_handover) == 2088,
                "only append, and leave no padding: see SUCCESSION_FORMAT");
@@ -83,7 +84,8 @@ void kept_addresses(const struct ledger *ledger, struct client_cluster *cluster)
 void keep_inode(const struct client *c, uint64_t number);
 void keep_handle(const struct client_handle *h);
 /* Returns the record's key. */
-uint64_t keep_queued(const struct client *c, uint64_t file, uint64_t replaced);
+uint64_t keep_queued(const struct client *c, const struct kept_queued *kept);
+void keep_lost_directory(const struct client *c, uint64_t inode);
 void keep_no_more(const struct client *c, enum kept_kind kind, uint64_t key);
 
 #endif

@@ -3,6 +3,7 @@
 
 #include <stdlib.h>
 
+#include "client/api/page_cache.h"
 #include "client/core/kept.h"
 #include "client/core/meta_op.h"
 #include "common/base/xalloc.h"
@@ -19,6 +20,7 @@ enum {
     /* The pause between two messages, unless a caller waits. Each message costs all metaservers a
      * flush, however small it is. */
     PAUSE_MS = 10,
+    LOST_DIRECTORIES_MAX = 65536, /* of further ones only client_has_lost tells */
 };
 
 struct queued {
@@ -30,8 +32,8 @@ struct queued {
     uint64_t moment;       /* of the cache, when it was added */
     int64_t time_ns;
     struct bytes body;
-    uint64_t files[2]; /* that it changes */
-    uint64_t kept;     /* the key of its record in the ledger; or 0 */
+    struct kept_queued inodes; /* that it changes */
+    uint64_t kept;             /* the key of its record in the ledger; or 0 */
     queued_fn *done;
     void *arg;
 };
@@ -95,13 +97,15 @@ static void end_item(struct client *c, struct queued *item, struct many_answer *
     if (item->owner)
         *item->owner = NULL;
     if (item->code == MSG_meta_create && answer->made == 0)
-        answer->made = number_of_inode(item->files[0]);
-    for (unsigned i = 0; i < 2; i++)
-        if (is_lost && has_hearer(c, item->files[i], answer))
-            file_lost(c, item->files[i], answer->status);
+        answer->made = number_of_inode(item->inodes.files[0]);
+    for (unsigned i = 0; is_lost && i < 2; i++) {
+        if (has_hearer(c, item->inodes.files[i], answer))
+            file_lost(c, item->inodes.files[i], answer->status);
+        queue_directory_lost(c, item->inodes.directories[i]);
+    }
     /* The leader has another lease number for this client, and has not recorded the delegation. */
     if (item->code == MSG_meta_create && answer->status == 0 && answer->hold != DELEG_MODE_WRITE)
-        delegs_recalled(c, item->files[0]);
+        delegs_recalled(c, item->inodes.files[0]);
     if (item->done)
         item->done(item->arg, answer->status, answer->index);
     keep_no_more(c, KEPT_QUEUED, item->kept);
@@ -303,13 +307,11 @@ void queue_leave(struct client *c, struct queued *place)
     loop_timer_start_ms(&c->queue.timer, 0); /* outside the caller's stack frames */
 }
 
-void queue_add(struct client *c, uint16_t code, struct bytes *take_body, uint64_t file,
-               uint64_t replaced)
+void queue_add(struct client *c, uint16_t code, struct bytes *take_body, struct kept_queued inodes)
 {
     struct queued *item = append(c);
-    item->files[0] = file;
-    item->files[1] = replaced;
-    item->kept = keep_queued(c, file, replaced);
+    item->inodes = inodes;
+    item->kept = keep_queued(c, &inodes);
     queue_fill(c, item, code, c->newest_ns, take_body, NULL, NULL);
 }
 
@@ -349,7 +351,24 @@ bool client_has_lost(struct client *c, uint64_t *told)
     return is_news;
 }
 
+bool client_take_directory_loss(struct client *c, uint64_t inode)
+{
+    if (!map_remove(&c->queue.lost_directories, inode))
+        return false;
+    keep_no_more(c, KEPT_LOST_DIRECTORY, inode);
+    return true;
+}
+
 /* ---- the end ---- */
+
+void queue_directory_lost(struct client *c, uint64_t inode)
+{
+    struct map *all = &c->queue.lost_directories;
+    if (inode == 0 || c->closing || all->count >= LOST_DIRECTORIES_MAX)
+        return;
+    (void)map_put(all, inode, all);
+    keep_lost_directory(c, inode);
+}
 
 void queue_lost(struct client *c)
 {
@@ -379,6 +398,7 @@ void queue_init(struct client *c)
 {
     list_init(&c->queue.items);
     list_init(&c->queue.waiters);
+    map_init(&c->queue.lost_directories, 0);
     loop_timer_init(&c->queue.timer, c->loop, on_timer, c);
     loop_timer_init(&c->queue.pause, c->loop, on_pause_over, c);
 }
@@ -389,6 +409,7 @@ void queue_release(struct client *c)
     CHECK(c->closing && list_empty(&c->queue.items));
     loop_timer_stop(&c->queue.timer);
     loop_timer_stop(&c->queue.pause);
+    map_release(&c->queue.lost_directories);
     while (!list_empty(&c->queue.waiters))
         end_waiter(CONTAINER_OF(c->queue.waiters.next, struct queue_waiter, node), -ERR_CANCELLED);
 }

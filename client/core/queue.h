@@ -4,6 +4,7 @@
 #ifndef CAIRN_CLIENT_CORE_QUEUE_H
 #define CAIRN_CLIENT_CORE_QUEUE_H
 
+#include "client/core/kept.h"
 #include "client/core/state.h"
 #include "common/base/bytes.h"
 
@@ -24,9 +25,8 @@ static inline bool queue_has_room(const struct client *c)
 /* True if the mount may acknowledge a change before the leader has it. */
 bool queue_may_add(const struct client *c);
 /* Queues a change. The body's wire_caller has neither session nor numbers. If the change is lost,
- * an fsync of these files reports it (file_lost); 0 = no file. */
-void queue_add(struct client *c, uint16_t code, struct bytes *take_body, uint64_t file,
-               uint64_t replaced);
+ * an fsync of these inodes reports it. */
+void queue_add(struct client *c, uint16_t code, struct bytes *take_body, struct kept_queued inodes);
 /* A place for a change that is not known yet: what is added later waits for it. *ret_place is NULL
  * again when it is filled, left, or gone with the session. */
 void queue_place(struct client *c, struct queued **ret_place);
@@ -45,6 +45,8 @@ void queue_wait(struct client *c, uint64_t deadline_ms, client_done_fn *done, vo
 /* Records the loss of an acknowledged change. Changes that wait for the queue may depend on it, so
  * they end with -ERR_IO. */
 void queue_lost(struct client *c);
+/* The next fsync of this directory reports a loss. Does nothing for inode 0. */
+void queue_directory_lost(struct client *c, uint64_t inode);
 /* The deadline for acknowledged changes: practically never (L20). */
 uint64_t queue_deadline(void);
 /* Drops all queued changes, because the session has ended. */

@@ -131,14 +131,15 @@ struct client_calls {
 
 /* ---- core/queue.c ---- */
 struct client_queue {
-    struct list items;        /* struct queued, in order */
-    uint64_t added, answered; /* changes queued so far; those with a reply */
-    uint64_t awaited;         /* a caller waits until `answered` reaches this */
-    uint64_t moment;          /* all cache changes up to this moment have a reply */
-    unsigned under_way;       /* of the first items */
-    struct meta_op *sent;     /* the message with them */
-    uint64_t losses;          /* losses of queued changes so far */
-    uint64_t losses_told;     /* those that were reported */
+    struct list items;           /* struct queued, in order */
+    uint64_t added, answered;    /* changes queued so far; those with a reply */
+    uint64_t awaited;            /* a caller waits until `answered` reaches this */
+    uint64_t moment;             /* all cache changes up to this moment have a reply */
+    unsigned under_way;          /* of the first items */
+    struct meta_op *sent;        /* the message with them */
+    uint64_t losses;             /* losses of queued changes so far */
+    uint64_t losses_told;        /* those that were reported */
+    struct map lost_directories; /* a set of inodes: see queue_directory_lost */
     struct list waiters;
     struct loop_timer timer; /* ends places that are not filled */
     struct loop_timer pause; /* runs for a moment after each message */

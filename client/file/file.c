@@ -213,11 +213,17 @@ void file_lost(struct client *c, uint64_t inode, int status)
     keep_inode(c, inode);
 }
 
+static void lose_closed(const struct client_file *f)
+{
+    queue_directory_lost(f->c, f->owner->directory);
+    queue_lost(f->c);
+}
+
 void file_fail(struct client_file *f, int status)
 {
     file_lost(f->c, f->inode, status);
     if (f->is_promised && f->attr.nlink > 0) /* else no program misses it */
-        queue_lost(f->c);
+        lose_closed(f);
 }
 
 /* A mount keeps the error over a close, because fork, exec and dup cause closes whose result is

@@ -244,6 +244,8 @@ static void finish_create(struct meta_op *op, int status, struct rpc_reply *repl
     o->is_counted = op->reclaims == c->session.reclaims;
     o->file = file_get(c, r.attr.inode);
     o->file->writes_pending += o->may_write;
+    if (r.created)
+        o->file->owner->directory = op->parent;
     o->truncate = !r.created && (o->flags & OPEN_TRUNCATE) != 0;
     opened(o, &r, meta_leased_at(op, r.leased & LEASED_INODE), reply->hold);
 }

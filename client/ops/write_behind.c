@@ -114,10 +114,14 @@ static bool is_free(struct client *c, uint64_t parent, struct slice name)
            attr_cache_name(&c->cache, parent, name, client_lease_ms(), &inode) == NAME_ABSENT;
 }
 
-/* Of directories a sync hears of all that is lost (client_has_lost). */
 static uint64_t file_of(const struct wire_attr *attr)
 {
     return S_ISREG(attr->mode) ? attr->inode : 0;
+}
+
+static struct kept_queued only_inode(const struct wire_attr *attr)
+{
+    return (struct kept_queued){{file_of(attr)}, {S_ISDIR(attr->mode) ? attr->inode : 0}};
 }
 
 /* ---- what is known from now on ---- */
@@ -198,7 +202,7 @@ bool write_behind_mkdir(struct client *c, const struct client_caller *who, uint6
                                                       .mode = mode,
                                                       .umask = who->umask,
                                                       .number = attr.inode});
-    queue_add(c, MSG_meta_mkdir, &body, 0, 0);
+    queue_add(c, MSG_meta_mkdir, &body, (struct kept_queued){.directories = {parent}});
     done(arg, 0, &attr);
     return true;
 }
@@ -220,7 +224,7 @@ bool write_behind_symlink(struct client *c, const struct client_caller *who, uin
                                                           .name = name,
                                                           .link_target = link_target,
                                                           .number = attr.inode});
-    queue_add(c, MSG_meta_symlink, &body, 0, 0);
+    queue_add(c, MSG_meta_symlink, &body, (struct kept_queued){.directories = {parent}});
     done(arg, 0, &attr);
     return true;
 }
@@ -242,6 +246,7 @@ bool write_behind_create(struct client *c, const struct client_caller *who, uint
     struct client_file *f = file_get(c, attr.inode);
     file_note_writable(f, c->pause.snapshot_epoch);
     f->attr = attr;
+    f->owner->directory = parent;
     CHECK(file_map_install(f, &(struct wire_list){.count = 0}, &attr) == 0);
     delegs_opened(c, attr.inode, DELEG_MODE_WRITE, true);
     struct client_opened opened = {
@@ -253,7 +258,7 @@ bool write_behind_create(struct client *c, const struct client_caller *who, uint
                                                         .flags = flags | OPEN_EXCLUSIVE,
                                                         .umask = who->umask,
                                                         .number = attr.inode});
-    queue_add(c, MSG_meta_create, &body, attr.inode, 0);
+    queue_add(c, MSG_meta_create, &body, (struct kept_queued){{attr.inode}, {parent}});
     done(arg, 0, &opened);
     file_drop(f);
     return true;
@@ -309,7 +314,8 @@ bool write_behind_remove(struct client *c, const struct client_caller *who, uint
                                                             .closed = attr.inode,
                                                             .removal = by->id,
                                                             .program = slice_str(by->program)});
-    queue_add(c, is_dir ? MSG_meta_rmdir : MSG_meta_unlink, &body, file_of(&attr), 0);
+    queue_add(c, is_dir ? MSG_meta_rmdir : MSG_meta_unlink, &body,
+              (struct kept_queued){{file_of(&attr)}, {parent}});
     done(arg, 0, &attr);
     return true;
 }
@@ -338,6 +344,11 @@ bool write_behind_rename(struct client *c, const struct client_caller *who, uint
     know(c, &attr);
     dir_changed(c, parent, 0);
     dir_changed(c, new_parent, 0);
+    struct client_inode *moved = client_inode_find(c, attr.inode);
+    if (moved) {
+        moved->directory = new_parent;
+        keep_inode(c, attr.inode);
+    }
     const struct client_removal *by = &who->removal;
     encode_meta_rename(&body, &(struct msg_meta_rename){.caller = meta_caller(who),
                                                         .parent = parent,
@@ -347,7 +358,8 @@ bool write_behind_rename(struct client *c, const struct client_caller *who, uint
                                                         .closed = replaced,
                                                         .removal = by->id,
                                                         .program = slice_str(by->program)});
-    queue_add(c, MSG_meta_rename, &body, file_of(&attr), replaced);
+    queue_add(c, MSG_meta_rename, &body,
+              (struct kept_queued){{file_of(&attr), replaced}, {parent, new_parent}});
     done(arg, 0, &attr);
     return true;
 }
@@ -419,7 +431,7 @@ bool write_behind_setattr(struct client *c, const struct client_caller *who, uin
                                                           .gid = set->gid,
                                                           .atime_ns = set->atime_ns,
                                                           .mtime_ns = set->mtime_ns});
-    queue_add(c, MSG_meta_setattr, &body, file_of(&attr), 0);
+    queue_add(c, MSG_meta_setattr, &body, only_inode(&attr));
     file_overlay(c, &attr);
     done(arg, 0, &attr);
     return true;
@@ -509,7 +521,7 @@ bool write_behind_set_xattr(struct client *c, const struct client_caller *who, u
         encode_meta_set_xattr(
             &body, &(struct msg_meta_set_xattr){
                        .caller = meta_caller(who), .inode = inode, .name = name, .value = value});
-        queue_add(c, MSG_meta_set_xattr, &body, file_of(&attr), 0);
+        queue_add(c, MSG_meta_set_xattr, &body, only_inode(&attr));
     }
     bytes_release(&list);
     return may;

@@ -203,6 +203,8 @@ static void on_synced(void *arg, int status)
         ops_keep_directory(r->m, r->directory);
         status = -ERR_IO;
     }
+    if (r->req && client_take_directory_loss(r->m->client, r->directory->inode))
+        status = -ERR_IO;
     request_end_status(r, status);
 }
 

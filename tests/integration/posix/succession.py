@@ -182,6 +182,24 @@ def a_crash_tells_what_it_has_lost():
 
 
 @case
+def the_directory_with_the_loss_hears_of_it():
+    def sync(name):
+        return error_of(os.fsync, os.open(name, os.O_RDONLY))
+
+    for name in 'names', 'data', 'whole':
+        os.mkdir(name)
+    file = make('data/file', b'')
+    sync('.')
+    with stopped('m1'), stopped('c1'), stopped('c2'):
+        os.mkdir('names/lost')
+        os.write(file, b'lost'), os.close(file)
+        kill()
+    assert sync('.') == 'EIO'
+    kill(), replace()
+    assert [sync(name) for name in 2 * ('whole', 'names', 'data')] == [None, 'EIO', 'EIO', None, None, None]
+
+
+@case
 def a_crash_fences_holders_of_locks():
     locked, orphan = make('locked', b'x'), os.open('.', os.O_TMPFILE | os.O_RDWR)
     os.write(orphan, b'x'), os.fsync(orphan), os.fsync(locked), fcntl.lockf(locked, fcntl.LOCK_EX)

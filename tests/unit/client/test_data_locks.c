@@ -70,7 +70,7 @@ static void an_unlock_follows_the_queue(void)
     take_delegation();
     encode_meta_commit(&body, &(struct msg_meta_commit){.inode = client_handle_inode(df.handle)});
     df.cluster->commit_fails = -ERR_BUSY;
-    queue_add(df.client, MSG_meta_commit, &body, 0, 0);
+    queue_add(df.client, MSG_meta_commit, &body, (struct kept_queued){0});
     start(HOLDER, LOCK_NONE, 0);
     data_sleep_ms(MOMENT_MS);
     CU_ASSERT_EQUAL(df.pending, 1);

@@ -3,6 +3,7 @@
 
 #include <sys/stat.h>
 
+#include "client/api/page_cache.h"
 #include "client/ops/write_behind.h"
 #include "client/core/queue.h"
 #include "client/file/file.h"
@@ -316,6 +317,9 @@ static void a_refusal_ends_the_session(void)
     CU_ASSERT_FALSE(client_has_lost(fx.client, &first));
     third = client_losses_told(fx.client);
     CU_ASSERT_FALSE(client_has_lost(fx.client, &third));
+    CU_ASSERT_FALSE(client_take_directory_loss(fx.client, ROOT_INODE));
+    CU_ASSERT_TRUE(client_take_directory_loss(fx.client, d));
+    CU_ASSERT_FALSE(client_take_directory_loss(fx.client, d));
     CU_ASSERT_EQUAL(fx_mkdir(d, "c"), 0);
     CU_ASSERT_EQUAL(fx.meta->calls[MSG_meta_mkdir], 2);
 }
