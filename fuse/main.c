@@ -46,6 +46,7 @@ struct program {
     int exit_code;
     bool again; /* mount again when this mount has ended */
     struct loop_timer pause;
+    struct supervisor_watch supervisor;
     bool was_mounted;
     bool is_successor; /* it goes on with the connection of an earlier process */
     bool signalled;
@@ -279,6 +280,8 @@ static void on_close_after_failure(void *arg, int status)
 static void on_mounted(void *arg)
 {
     struct program *p = arg;
+    if (!p->options.foreground)
+        supervisor_watch_start(&p->supervisor);
     if (p->is_successor) {
         log_info("mount.continued", "path=%s release=" PACKAGE_VERSION " after=%s", p->mount_point,
                  p->estate.served >= 0 ? "handover" : "crash");
@@ -397,6 +400,7 @@ static void run(struct program *p)
     p->loop = loop_create();
     loop_watch_signals(p->loop, on_signal, p);
     loop_timer_init(&p->pause, p->loop, on_pause, p);
+    supervisor_watch_init(&p->supervisor, p->loop, &p->estate);
     client_create(p->loop,
                   &(struct client_options){
                       .cluster = o->cluster,
@@ -411,6 +415,7 @@ static void run(struct program *p)
                   },
                   on_client, p);
     loop_run(p->loop);
+    supervisor_watch_stop(&p->supervisor);
     if (p->unmounter_started)
         pthread_join(p->unmounter, NULL);
     if (p->mount)
@@ -440,6 +445,18 @@ static _Noreturn void refuse_start(const char *why)
 {
     fprintf(stderr, "cairn-mount: %s\n", why);
     exit(1);
+}
+
+/* `has_failed`: the last successor could not start. */
+static void take_estate(struct program *p, bool has_failed)
+{
+    p->is_successor = anchor_is_full(&p->estate.anchor);
+    bool is_readable = estate_open(&p->estate);
+    /* If the installed program is gone or broken, the old code is better than none. */
+    if (p->is_successor && (!is_readable || (p->estate.process.was_replaced && !has_failed)))
+        (void)estate_exec(&p->estate, -1);
+    if (!is_readable)
+        fail_to_follow(p, "its ledger is damaged");
 }
 
 /* Returns in the process that will mount, and in each successor that its supervisor forks. */
@@ -472,18 +489,11 @@ static void start_first(struct program *p)
     bool has_failed = false;
     if (!o->foreground) {
         daemonise(p);
-        has_failed = supervisor_run(&p->estate.anchor,
-                                    &(struct supervisor_options){.mount_point = p->mount_point,
-                                                                 .detach = detach_supervisor,
-                                                                 .arg = p});
+        supervisor_begin(&p->estate);
+        has_failed = supervisor_run(
+            &p->estate, &(struct supervisor_options){.detach = detach_supervisor, .arg = p});
     }
-    p->is_successor = anchor_is_full(&p->estate.anchor);
-    bool is_readable = estate_open(&p->estate);
-    /* If the installed program is gone or broken, the old code is better than none. */
-    if (p->is_successor && (!is_readable || (process->was_replaced && !has_failed)))
-        (void)estate_exec(&p->estate, -1);
-    if (!is_readable)
-        fail_to_follow(p, "its ledger is damaged");
+    take_estate(p, has_failed);
 }
 
 static void start_after_exec(struct program *p)
@@ -493,6 +503,17 @@ static void start_after_exec(struct program *p)
         refuse_start("the ledger is damaged, or of another release");
     p->options.cluster = process->cluster;
     (void)log_open(process->log_file[0] ? process->log_file : NULL, p->options.log_level);
+}
+
+/* Returns in each successor that this supervisor forks. */
+static void start_as_supervisor(struct program *p)
+{
+    supervisor_begin(&p->estate);
+    start_after_exec(p);
+    ledger_close(p->estate.ledger);
+    log_error("mount.crashed", "path=%s: locks and unsent writes are lost; a new process goes on",
+              p->mount_point);
+    take_estate(p, supervisor_run(&p->estate, &(struct supervisor_options){0}));
 }
 
 int main(int argc, char **argv)
@@ -521,7 +542,9 @@ int main(int argc, char **argv)
             refuse_start(why.text);
         return 0;
     }
-    if (p.is_successor)
+    if (p.estate.watched >= 0)
+        start_as_supervisor(&p);
+    else if (p.is_successor)
         start_after_exec(&p);
     else
         start_first(&p);

@@ -65,3 +65,13 @@ void anchor_clear(const struct anchor *a)
     char byte;
     (void)recv(a->holder, &byte, 1, 0); /* the kernel closes what finds no room */
 }
+
+void anchor_dismiss_supervisor(const struct anchor *a)
+{
+    (void)send(a->holder, "", 1, MSG_NOSIGNAL);
+}
+
+bool anchor_wants_supervisor(const struct anchor *a)
+{
+    return poll(&(struct pollfd){.fd = a->lifeline, .events = POLLIN}, 1, 0) == 0;
+}

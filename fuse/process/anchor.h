@@ -22,4 +22,9 @@ bool anchor_is_full(const struct anchor *a);
 /* Empties it. The connection then ends with the process that serves it. */
 void anchor_clear(const struct anchor *a);
 
+/* From now on the mount shall have no supervisor. The mark is a byte that travels the other way.
+ * Safe in a signal handler. */
+void anchor_dismiss_supervisor(const struct anchor *a);
+bool anchor_wants_supervisor(const struct anchor *a);
+
 #endif

@@ -4,7 +4,9 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
+#include <signal.h>
 #include <stdio.h>
+#include <sys/syscall.h>
 #include <unistd.h>
 
 #include "common/base/xalloc.h"
@@ -14,6 +16,8 @@
 /* An argument, because a release without succession refuses that. It would overlook a variable, and
  * wait for its own mount point. */
 #define FOLLOW "--follow="
+/* The same descriptors, but the last one is a pidfd. Then the mount point: the ledger is in use. */
+#define SUPERVISE "--supervise="
 
 static void set_inherited(const struct estate *e, int served, bool is_inherited)
 {
@@ -25,17 +29,21 @@ static void set_inherited(const struct estate *e, int served, bool is_inherited)
 
 bool estate_init(struct estate *e, int argc, char **argv)
 {
-    int *const fds[] = {&e->ledger_fd, &e->anchor.holder, &e->anchor.lifeline, &e->served};
     char *last = argv[argc - 1];
-    *e = (struct estate){.argc = argc, .argv = argv, .served = -1};
-    if (argc < 2 || strncmp(last, FOLLOW, strlen(FOLLOW)) != 0)
+    bool supervises = strncmp(last, SUPERVISE, strlen(SUPERVISE)) == 0;
+    int *own = supervises ? &e->watched : &e->served;
+    int *const fds[] = {&e->ledger_fd, &e->anchor.holder, &e->anchor.lifeline, own};
+    *e = (struct estate){.argc = argc, .argv = argv, .served = -1, .watched = -1};
+    if (argc < 2 || (!supervises && strncmp(last, FOLLOW, strlen(FOLLOW)) != 0))
         return false;
-    char *at = last + strlen(FOLLOW);
+    char *at = strchr(last, '=') + 1;
     for (size_t i = 0; i < sizeof fds / sizeof *fds; i++)
         *fds[i] = (int)strtol(at, &at, 10);
+    if (supervises)
+        (void)snprintf(e->process.mount_point, sizeof e->process.mount_point, "%s", at);
     memset(last, 0, strlen(last)); /* `ps` shows the mount as before */
     e->argc--;
-    set_inherited(e, e->served, false);
+    set_inherited(e, *own, false);
     return true;
 }
 
@@ -82,17 +90,48 @@ pid_t estate_start_trial(const struct estate *e)
     _exit(127);
 }
 
+/* The caller frees the array. */
+static char **arguments_with(const struct estate *e, char *last)
+{
+    char **argv = xcalloc((size_t)e->argc + 2, sizeof *argv);
+    memcpy(argv, e->argv, (size_t)e->argc * sizeof *argv);
+    argv[e->argc] = last;
+    return argv;
+}
+
 int estate_exec(const struct estate *e, int served)
 {
-    char follow[64], **argv = xcalloc((size_t)e->argc + 2, sizeof *argv);
+    char follow[64] = "", **argv = arguments_with(e, follow);
     (void)snprintf(follow, sizeof follow, FOLLOW "%d %d %d %d", e->ledger_fd, e->anchor.holder,
                    e->anchor.lifeline, served);
-    memcpy(argv, e->argv, (size_t)e->argc * sizeof *argv);
-    argv[e->argc] = follow;
     set_inherited(e, served, true);
     execv(e->process.program, argv);
     int error = errno;
     set_inherited(e, served, false);
     free(argv);
     return error;
+}
+
+/* Not the installed program, which may be broken, or older. */
+pid_t estate_start_supervisor(const struct estate *e)
+{
+    char last[64 + OPTIONS_PATH_SIZE];
+    sigset_t none;
+    int self = (int)syscall(SYS_pidfd_open, getpid(), 0);
+    if (self < 0)
+        return -1;
+    (void)snprintf(last, sizeof last, SUPERVISE "%d %d %d %d%s", e->ledger_fd, e->anchor.holder,
+                   e->anchor.lifeline, self, e->process.mount_point);
+    char **argv = arguments_with(e, last);
+    pid_t child = fork();
+    if (child == 0) {
+        (void)sigemptyset(&none);
+        (void)sigprocmask(SIG_SETMASK, &none, NULL);
+        set_inherited(e, self, true);
+        execv("/proc/self/exe", argv);
+        _exit(127);
+    }
+    free(argv);
+    close(self);
+    return child;
 }

@@ -29,12 +29,13 @@ struct estate {
     int ledger_fd;
     struct anchor anchor;
     int served;            /* after a handover: the predecessor's clone of /dev/fuse; else -1 */
+    int watched;           /* in a new supervisor: a pidfd of the running mount; else -1 */
     struct ledger *ledger; /* from estate_open on */
     struct kept_process process;
 };
 
-/* Takes the arguments of main. True if estate_exec has started this process; its last argument is
- * then removed. */
+/* Takes the arguments of main. True if estate_exec or estate_start_supervisor has started this
+ * process; its last argument is then removed. */
 bool estate_init(struct estate *e, int argc, char **argv);
 /* For the first process: makes ledger and anchor, and finds the program's path. 0 or -errno. */
 int estate_create(struct estate *e);
@@ -50,5 +51,7 @@ void estate_clear(const struct estate *e);
 pid_t estate_start_trial(const struct estate *e);
 /* Becomes the installed program, which gets `served`. Returns only an errno value. */
 int estate_exec(const struct estate *e, int served);
+/* Starts this very program as a child, to supervise the caller. Returns its process id, or -1. */
+pid_t estate_start_supervisor(const struct estate *e);
 
 #endif

@@ -1,8 +1,13 @@
-/* A parent process that starts a successor when the mount's process has died. */
+/* The supervisor starts a successor when the mount has died, and the mount a new supervisor. */
 #include "fuse/process/supervisor.h"
 
 #include <errno.h>
+#include <fcntl.h>
+#include <poll.h>
 #include <signal.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/prctl.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -12,6 +17,8 @@
 #include "fuse/process/title.h"
 
 #include "common/base/banned.h"
+
+#define TITLE "cairn-watcher"
 
 /* So many early failures in a row have a cause that a new process does not cure. Calls then fail,
  * instead of waiting for ever. */
@@ -45,20 +52,118 @@ static void await_death(pid_t child, const struct anchor *anchor, const char *pa
         (void)sleep(1u << (f->count - 1)); /* a package manager may be at work */
 }
 
-bool supervisor_run(const struct anchor *anchor, const struct supervisor_options *o)
+/* The supervisor locks the ledger's file. No child inherits such a lock. */
+static struct flock whole_file(void)
+{
+    return (struct flock){.l_type = F_WRLCK, .l_whence = SEEK_SET};
+}
+
+static const struct anchor *own_anchor; /* for the signal handler */
+
+static void on_terminate(int number)
+{
+    (void)number;
+    anchor_dismiss_supervisor(own_anchor);
+    _exit(0);
+}
+
+void supervisor_begin(const struct estate *estate)
+{
+    struct flock lock = whole_file();
+    own_anchor = &estate->anchor;
+    (void)signal(SIGHUP, SIG_IGN); /* as the mount does */
+    (void)signal(SIGTERM, on_terminate);
+    if (fcntl(estate->ledger_fd, F_SETLK, &lock) != 0)
+        _exit(1);
+    title_set(TITLE, estate->process.mount_point);
+    if (estate->watched < 0)
+        return;
+    (void)prctl(PR_SET_NAME, "cairn-mount"); /* not "exe" */
+    while (poll(&(struct pollfd){.fd = estate->watched, .events = POLLIN}, 1, -1) != 1)
+        ;
+    close(estate->watched);
+    if (!anchor_is_full(&estate->anchor))
+        _exit(0);
+}
+
+bool supervisor_run(const struct estate *estate, const struct supervisor_options *o)
 {
     struct failures failures = {0};
-    (void)signal(SIGHUP, SIG_IGN); /* as the mount does */
-    title_set("cairn-watcher", o->mount_point);
     for (unsigned count = 0;; count++) {
         pid_t child = fork();
         CHECK(child >= 0);
         if (child == 0)
             break;
-        if (count == 0)
+        if (count == 0 && o->detach)
             o->detach(o->arg);
-        await_death(child, anchor, o->mount_point, &failures);
+        await_death(child, &estate->anchor, estate->process.mount_point, &failures);
     }
+    (void)signal(SIGTERM, SIG_DFL);
     title_restore();
     return failures.is_of_start;
+}
+
+/* ---- in the mount ---- */
+
+enum {
+    LOOK_MS = 300,   /* it takes two looks, so that one command can kill both processes */
+    RETRY_MS = 10000 /* after a supervisor could not start */
+};
+
+/* A supervisor of release 0.4.0 has no lock. */
+static bool is_parent_supervisor(void)
+{
+    char path[64], title[sizeof TITLE] = "";
+    (void)snprintf(path, sizeof path, "/proc/%d/cmdline", (int)getppid());
+    int fd = open(path, O_RDONLY | O_CLOEXEC);
+    if (fd < 0)
+        return false;
+    (void)!read(fd, title, sizeof title - 1);
+    close(fd);
+    return strcmp(title, TITLE) == 0;
+}
+
+static bool is_absent(const struct estate *estate)
+{
+    struct flock lock = whole_file();
+    return fcntl(estate->ledger_fd, F_GETLK, &lock) == 0 && lock.l_type == F_UNLCK &&
+           anchor_wants_supervisor(&estate->anchor) && !is_parent_supervisor();
+}
+
+static void on_look(void *arg)
+{
+    struct supervisor_watch *w = arg;
+    int status = 0;
+    bool was_absent = w->was_absent;
+    if (w->child > 0 && waitpid(w->child, &status, WNOHANG) != 0)
+        w->child = 0;
+    w->was_absent = w->child == 0 && is_absent(w->estate);
+    bool has_failed = WIFEXITED(status) && WEXITSTATUS(status) != 0;
+    if (was_absent && w->was_absent) {
+        pid_t child = estate_start_supervisor(w->estate);
+        log_warn("mount.unsupervised", "path=%s: " TITLE " has died; %s",
+                 w->estate->process.mount_point,
+                 child > 0 ? "starting a new one" : strerror(errno));
+        w->child = child > 0 ? child : 0;
+        w->was_absent = false;
+        has_failed = child < 0;
+    }
+    loop_timer_start_ms(&w->timer, has_failed ? RETRY_MS : LOOK_MS);
+}
+
+void supervisor_watch_init(struct supervisor_watch *w, struct loop *loop,
+                           const struct estate *estate)
+{
+    w->estate = estate;
+    loop_timer_init(&w->timer, loop, on_look, w);
+}
+
+void supervisor_watch_start(struct supervisor_watch *w)
+{
+    loop_timer_start_ms(&w->timer, LOOK_MS);
+}
+
+void supervisor_watch_stop(struct supervisor_watch *w)
+{
+    loop_timer_stop(&w->timer);
 }

@@ -1,19 +1,39 @@
-/* The supervisor: a parent process that starts a successor when the mount's process has died. `ps`
- * shows it as cairn-watcher. main.c calls this before it starts any thread. */
+/* The supervisor: a process that starts a successor when the mount's process has died. `ps` shows
+ * it as cairn-watcher. The mount in turn replaces a supervisor that has died. */
 #ifndef CAIRN_FUSE_PROCESS_SUPERVISOR_H
 #define CAIRN_FUSE_PROCESS_SUPERVISOR_H
 
-#include "fuse/process/anchor.h"
+#include "common/net/loop.h"
+#include "fuse/process/estate.h"
 
 struct supervisor_options {
-    const char *mount_point;
-    void (*detach)(void *arg); /* runs once in the supervisor: it lets go of terminal and pipes */
+    /* Runs once in the supervisor, when it has forked its first child. It lets go of terminal and
+     * pipes. May be NULL. */
+    void (*detach)(void *arg);
     void *arg;
 };
 
+/* Makes the caller the mount's only supervisor, or exits. With `estate->watched` it then waits
+ * until that process has ended, and exits unless a successor is needed. Call it before any thread
+ * starts. The estate must live as long as the process. */
+void supervisor_begin(const struct estate *estate);
 /* Forks, and returns in the child only: once at the start, and again whenever a child ends and
  * leaves the anchor full. The calling process stays as the supervisor. It exits when the anchor is
  * empty, or its children keep failing. True: the last child has failed to start. */
-bool supervisor_run(const struct anchor *anchor, const struct supervisor_options *options);
+bool supervisor_run(const struct estate *estate, const struct supervisor_options *options);
+
+/* The mount's side. On its loop. */
+struct supervisor_watch {
+    const struct estate *estate; /* borrowed */
+    struct loop_timer timer;
+    pid_t child;     /* a supervisor that this process has started; or 0 */
+    bool was_absent; /* at the last look */
+};
+
+void supervisor_watch_init(struct supervisor_watch *w, struct loop *loop,
+                           const struct estate *estate);
+/* From now on a supervisor that dies is replaced, unless SIGTERM has ended it. */
+void supervisor_watch_start(struct supervisor_watch *w);
+void supervisor_watch_stop(struct supervisor_watch *w);
 
 #endif

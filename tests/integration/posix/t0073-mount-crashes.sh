@@ -32,6 +32,10 @@ check "only SIGKILL has ended a process" eval '! grep -E "$broken" "$log"'
 install_it
 check "an upgrade brings the new program" eval '! is_installed_one && "${replace[@]}" "$at" && is_installed_one'
 check "which also follows a crash" eval 'crash && is_installed_one && grep -x kept "$volume/file"'
+watcher() { pgrep -f "^cairn-watcher $at"; }
+kill_watcher() { local old; old=$(watcher) && kill -KILL "$old" && wait_for 10 eval 'watcher | grep -vx "$old"'; }
+check "a killed supervisor is replaced, and so is that one" eval 'kill_watcher && kill_watcher'
+check "the new one outlives a handover, and follows crashes" eval '"${replace[@]}" "$at" && crash KILL && crash KILL && grep -x kept "$volume/file"'
 check "a service that mounts again then finds it done" eval 'mount_it && [ "$(grep -c " $at " /proc/self/mounts)" = 1 ]'
 refuse "but not with other options" 1 "mount already" "$program" "$D" "$at" -o ro
 refuse "another user cannot ask" 1 "only the user" setpriv --reuid 1001 "$program" --replace "$at"

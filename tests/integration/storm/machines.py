@@ -215,7 +215,7 @@ class Client(Host):
     def end(self, program, number=signal.SIGKILL):
         """Without a successor."""
         if watcher := self.titled('cairn-watcher'):
-            os.kill(watcher, signal.SIGKILL)
+            os.kill(watcher, signal.SIGTERM)
         super().end(program, number)
 
     def is_mounted(self):
