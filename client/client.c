@@ -208,6 +208,7 @@ void client_create(struct loop *loop, const struct client_options *options, clie
         return;
     }
     kept_addresses(options->ledger, &cluster);
+    kept_key(options->ledger, &cluster);
     struct client *c = make(loop, options, &cluster);
     struct client_start *start = xcalloc(1, sizeof *start);
     *start = (struct client_start){.c = c, .done = done, .arg = arg};

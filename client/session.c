@@ -345,6 +345,7 @@ static void send_alive(struct client *c)
     s->is_returning = s->is_returning && !delegs_hold_nothing(c);
     bool reclaims = may_reclaim(s);
     struct pause_word vote = pause_driver_vote(c);
+    keep_key(c); /* before the leader hears of it, and revokes the old one */
     struct msg_session_alive alive = {
         .session = s->id,
         .term_seen = s->term_seen,

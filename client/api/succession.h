@@ -30,6 +30,7 @@ enum kept_kind {
     KEPT_REMOVER,        /* fuse/ops/removers.c */
     KEPT_ADDRESSES,      /* client/core/kept.c */
     KEPT_LOST_DIRECTORY, /* key: the inode; no head */
+    KEPT_KEY,            /* client/core/kept.c */
 };
 
 /* A hash of the cluster and of the client that the key belongs to. With another one, the kernel's

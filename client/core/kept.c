@@ -4,6 +4,8 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "common/net/tls.h"
+
 #include "common/base/banned.h"
 
 void keep_no_more(const struct client *c, enum kept_kind kind, uint64_t key)
@@ -69,6 +71,24 @@ void kept_addresses(const struct ledger *ledger, struct client_cluster *cluster)
         add_address(cluster, (const char *)record.tail.data + at);
     for (unsigned i = 0; i < named.count; i++)
         add_address(cluster, named.address[i]);
+}
+
+/* The head is the key's text. All servers accept a new key before a client gets it. */
+void keep_key(const struct client *c)
+{
+    char text[KEY_TEXT_SIZE] = "";
+    if (!c->ledger || tls_has_file(c->identity.tls))
+        return;
+    key_format(tls_key(c->identity.tls), text);
+    LEDGER_PUT(c->ledger, KEPT_KEY, 0, &text);
+}
+
+void kept_key(const struct ledger *ledger, struct client_cluster *cluster)
+{
+    char text[KEY_TEXT_SIZE + 1] = "";
+    if (ledger && ledger_get(ledger, KEPT_KEY, 0, text, KEY_TEXT_SIZE) &&
+        key_parse(text, &cluster->key, NULL) == 0)
+        cluster->key_file[0] = 0;
 }
 
 static void list_unsynced(const struct chunk_states *chunks, struct bytes *out)

@@ -80,6 +80,10 @@ void keep_session(const struct client *c);
 void keep_addresses(const struct client *c);
 /* Puts a predecessor's addresses before those of `cluster`, as far as there is room. */
 void kept_addresses(const struct ledger *ledger, struct client_cluster *cluster);
+/* The key, if no file has it: it came from CAIRN_KEY, or a new one could not be written. */
+void keep_key(const struct client *c);
+/* Puts a predecessor's key in the place of that of `cluster`, and of its file. */
+void kept_key(const struct ledger *ledger, struct client_cluster *cluster);
 /* Drops the record of an inode that the client no longer has. */
 void keep_inode(const struct client *c, uint64_t number);
 void keep_handle(const struct client_handle *h);

@@ -34,6 +34,8 @@ bool tls_has_two(const struct tls *tls);
 /* Names the key file. It is read now, and again when a server refuses the keys. New keys are
  * written to it. */
 void tls_keep_in(struct tls *tls, struct loop *loop, const char *path);
+/* False if new keys stay in memory: no file was named, or it could not be written. */
+bool tls_has_file(const struct tls *tls);
 /* Installs new keys, given as the text of a key file. 0: done. -ERR_BUSY: they are being written;
  * call again. -ERR_REFUSED: they are not successors of the current keys. -ERR_IO: they cannot be
  * written. */

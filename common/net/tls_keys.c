@@ -99,6 +99,11 @@ void tls_keep_in(struct tls *tls, struct loop *loop, const char *path)
         tls_set_keys(tls, &keys);
 }
 
+bool tls_has_file(const struct tls *tls)
+{
+    return tls->file.path != NULL;
+}
+
 void tls_file_release(struct tls_file *file)
 {
     if (file->pool)

@@ -1,4 +1,5 @@
 /* Passes ledger and anchor from one program to the next. */
+#define _GNU_SOURCE /* F_GET_SEALS */
 #include "fuse/process/estate.h"
 
 #include <errno.h>
@@ -71,7 +72,31 @@ void estate_keep(const struct estate *e)
 void estate_clear(const struct estate *e)
 {
     for (unsigned kind = KEPT_PROCESS + 1; kind < LEDGER_KINDS; kind++)
-        ledger_drop_all(e->ledger, kind);
+        if (kind != KEPT_KEY)
+            ledger_drop_all(e->ledger, kind);
+}
+
+/* The trial cannot read a ledger that is in use. So it gets one of its own, with the records that
+ * lead to the cluster. Returns its descriptor, or -errno. */
+static int make_trial_ledger(const struct estate *e)
+{
+    static const unsigned kinds[] = {KEPT_ADDRESSES, KEPT_KEY};
+    struct ledger_record record;
+    int fd = ledger_make(SUCCESSION_FORMAT);
+    struct ledger *copy = fd < 0 ? NULL : ledger_open(fd, SUCCESSION_FORMAT);
+    if (!copy)
+        return fd;
+    for (size_t i = 0; i < sizeof kinds / sizeof *kinds; i++)
+        if (ledger_find(e->ledger, kinds[i], 0, &record))
+            ledger_put(copy, kinds[i], 0, record.head, record.tail);
+    ledger_close(copy);
+    return fd;
+}
+
+struct ledger *estate_trial_ledger(void)
+{
+    bool is_given = fcntl(STDIN_FILENO, F_GET_SEALS) >= 0; /* only shared memory has seals */
+    return is_given ? ledger_open(STDIN_FILENO, SUCCESSION_FORMAT) : NULL;
 }
 
 pid_t estate_start_trial(const struct estate *e)
@@ -79,9 +104,14 @@ pid_t estate_start_trial(const struct estate *e)
     char format[16], origin[24];
     (void)snprintf(format, sizeof format, "%d", SUCCESSION_FORMAT);
     (void)snprintf(origin, sizeof origin, "%" PRIu64, e->process.origin);
+    int ledger_fd = make_trial_ledger(e);
     pid_t child = fork();
+    if (child != 0 && ledger_fd >= 0)
+        close(ledger_fd);
     if (child != 0)
         return child;
+    if (ledger_fd >= 0)
+        (void)dup2(ledger_fd, STDIN_FILENO);
     int log = open(e->process.log_file, O_WRONLY | O_APPEND | O_CLOEXEC);
     if (log >= 0)
         (void)dup2(log, STDERR_FILENO);

@@ -43,12 +43,14 @@ int estate_create(struct estate *e);
 bool estate_open(struct estate *e);
 /* Writes `process`. */
 void estate_keep(const struct estate *e);
-/* Drops all other records, for a new connection. */
+/* Drops all other records except the key, for a new connection. */
 void estate_clear(const struct estate *e);
 
 /* Starts the installed program on trial. It exits with 0 if it could be the successor, and else
  * says why in the log. Returns its process id, or -1. */
 pid_t estate_start_trial(const struct estate *e);
+/* In a trial: the mount's addresses and key, from standard input. NULL if a mount of 0.4.0 asks. */
+struct ledger *estate_trial_ledger(void);
 /* Becomes the installed program, which gets `served`. Returns only an errno value. */
 int estate_exec(const struct estate *e, int served);
 /* Starts this very program as a child, to supervise the caller. Returns its process id, or -1. */

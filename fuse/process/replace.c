@@ -15,6 +15,7 @@
 #include "common/base/dir.h"
 #include "common/base/map.h"
 #include "common/base/xalloc.h"
+#include "fuse/process/estate.h"
 
 #include "common/base/banned.h"
 
@@ -179,15 +180,19 @@ static void on_connected(void *arg, int status, struct client *client, const cha
     client_close(client, on_closed, t);
 }
 
-/* The mount may know a newer key or newer addresses than its files have. So the trial connects. */
+/* The trial connects with the key and the addresses that the successor will have. */
 int replace_trial(const char *format, const char *origin, const char *cluster)
 {
     if (strtoul(format, NULL, 10) != SUCCESSION_FORMAT)
         return fail_trial("the two releases are too different; unmount, and mount again");
     struct trial t = {.loop = loop_create(), .origin = strtoull(origin, NULL, 10)};
-    client_create(t.loop, &(struct client_options){.cluster = cluster, .no_cache = true},
+    struct ledger *ledger = estate_trial_ledger();
+    client_create(t.loop,
+                  &(struct client_options){.cluster = cluster, .ledger = ledger, .no_cache = true},
                   on_connected, &t);
     loop_run(t.loop);
     loop_destroy(t.loop);
+    if (ledger)
+        ledger_close(ledger);
     return t.exit_status;
 }

@@ -74,10 +74,14 @@ check "which go on when it is back" wait_for 60 python3 -c 'import os; assert os
 exec 7<&-
 check "an unmount ends all processes" eval '"$cairn" umount "$at" && wait_for 20 is_alone'
 old=$(head -1 "$D/metaservers")
-check "it is mounted by address" env CAIRN_KEY_FILE="$D/key" "$program" "$old" "$at" -o log="$log"
+key=$("$cairn" client add web1 --print-key --cluster "$D")
+check "it is mounted by address, with a key that no file has" env CAIRN_KEY="$key" "$program" "$old" "$at" -o log="$log"
 server() { pgrep -of "^$program $old $at "; }
 "$cairn" dev add-meta --dir "$D" > /dev/null
 check "that metaserver is replaced" wait_for 30 "$cairn" dev remove-meta --dir "$D" m1
 check "the mount follows" eval 'echo more > "$at/more" && sync "$at/more" && sleep 2'
-check "and so does its successor" eval 'crash KILL && grep -x more "$at/more" && "$cairn" umount "$at"'
+check "and so does its successor" eval 'crash KILL && grep -x more "$at/more"'
+check "the key is changed" "$cairn" key change --yes --cluster "$D"
+check "a handover keeps the new key" eval '"${replace[@]}" "$at" && grep -x more "$at/more"'
+check "and so does a crash" eval 'crash KILL && timeout -s KILL 20 grep -x more "$at/more" && "$cairn" umount "$at"'
 check "the metadata is sound" "$cairn" fsck --cluster "$D"
