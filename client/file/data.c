@@ -236,7 +236,7 @@ static void submit_read(struct client_handle *h, struct data_call *call)
     }
     call->kind = CALL_READ;
     call->f = h->file;
-    call->deadline_ms = client_deadline(h->file->c);
+    read_set_deadline(call);
     gate_submit(call);
 }
 

@@ -138,7 +138,9 @@ struct file_data {
 
     /* read.c, read_ahead.c */
     struct list reads;
-    struct list fetches; /* all of this file */
+    uint64_t retry_until_ms; /* see read_set_deadline */
+    int retry_status;        /* of the read that has set it */
+    struct list fetches;     /* all of this file */
     unsigned fetch_count;
     uint64_t stream_next, stream_bytes; /* where a sequential reader would go on; how far it came */
 };
@@ -288,6 +290,8 @@ struct data_call {
     enum flush_kind flush;
     struct gate_progress progress;
     bool is_direct, is_writeback, has_waited;
+    bool is_retry;           /* a read: see read_set_deadline */
+    struct loop_timer timer; /* of a read that waits: its deadline */
     /* The size when the kernel's attributes were replaced while this call waited; or 0. */
     uint64_t invalidated_size;
     struct resize *resize;
@@ -391,6 +395,12 @@ void clone_abandon(struct file_data *fd, int status);
 
 struct segment; /* a part of a read that waits for a fetch */
 void read_start(const struct data_call *call);
+/* The kernel repeats a failed read-ahead at once, for the one page that its program waits for. That
+ * program's time is over. So after a read has run out of time, such a read gets READ_GRACE_MS. */
+void read_set_deadline(struct data_call *call);
+/* A read has failed. Returns the status to report: for a late retry, that of the read before it. */
+int read_note_failure(struct file_data *fd, bool is_retry, int status);
+enum { READ_GRACE_MS = 1000 }; /* enough for a server that is well */
 void read_abandon(struct file_data *fd, int status);
 /* The fetch it waits for has ended. */
 void read_segment_ready(struct segment *segment, int status);

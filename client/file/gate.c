@@ -28,6 +28,8 @@ bool gate_must_wait(const struct file_data *fd, enum call_kind kind)
 
 static void refuse(const struct data_call *call, int status)
 {
+    if (call->kind == CALL_READ && call->f->data)
+        status = read_note_failure(call->f->data, call->is_retry, status);
     if (call->kind == CALL_READ)
         call->read_done(call->arg, status, NULL, 0, 0);
     else if (call->kind == CALL_RESIZE)
@@ -315,6 +317,15 @@ static bool must_ask_again(const struct data_call *call)
            call->lock_losses != call->f->c->lock_losses;
 }
 
+/* A change has waited for others, and its own time begins now. A read keeps its deadline. */
+static uint64_t deadline_after_wait(const struct data_call *call)
+{
+    uint64_t least_ms = loop_now_ms() + READ_GRACE_MS;
+    if (call->kind != CALL_READ)
+        return client_deadline(call->f->c);
+    return call->deadline_ms > least_ms ? call->deadline_ms : least_ms;
+}
+
 static void run_call(struct data_call *call)
 {
     struct file_data *fd = file_data_get(call->f);
@@ -323,8 +334,8 @@ static void run_call(struct data_call *call)
         return;
     }
     delegs_ran(call);
-    if (call->has_waited) /* for others: its own time begins now */
-        call->deadline_ms = client_deadline(call->f->c);
+    if (call->has_waited)
+        call->deadline_ms = deadline_after_wait(call);
     int status = call->kind == CALL_WRITE || call->kind == CALL_RESIZE ? pass_steps(call) : 0;
     if (status < 0 && call->is_writeback && !delegs_was_lost(call->f->c, call->f->inode)) {
         file_fail(call->f,
@@ -367,6 +378,24 @@ static bool overtakes(const struct file_data *fd, const struct data_call *call)
     return !fd->gate_closed && fd->flushes_of_data == 0 && delegs_overtakes(call);
 }
 
+/* P6: what the read waits for may have begun later, and so end later. */
+static void on_read_late(void *arg)
+{
+    struct data_call *call = arg;
+    struct client_file *f = file_hold(call->f);
+    list_remove(&call->node);
+    gate_end_call(call, -ERR_TIMEOUT);
+    gate_check(f->data);
+    delegs_check(f->c, f->inode);
+    file_drop(f);
+}
+
+static void stop_timer(struct data_call *call)
+{
+    if (call->kind == CALL_READ)
+        loop_timer_stop(&call->timer);
+}
+
 void gate_submit(struct data_call *call)
 {
     struct file_data *fd = file_data_get(call->f);
@@ -385,6 +414,10 @@ void gate_submit(struct data_call *call)
     copy->has_waited = !delegs_may_run(call);
     file_hold(copy->f);
     list_append(&fd->waiting, &copy->node);
+    if (copy->kind == CALL_READ) { /* a little late: a request that fails now knows the reason */
+        loop_timer_init(&copy->timer, c->loop, on_read_late, copy);
+        loop_timer_start_at_ms(&copy->timer, copy->deadline_ms + OVER_MS);
+    }
     delegs_check(c, inode);
 }
 
@@ -392,6 +425,7 @@ static void run_waiting(struct data_call *call)
 {
     struct client_file *f = call->f;
     list_remove(&call->node);
+    stop_timer(call);
     run_call(call);
     file_drop(f);
     free(call);
@@ -452,6 +486,7 @@ void gate_open(struct file_data *fd)
 
 void gate_end_call(struct data_call *call, int status)
 {
+    stop_timer(call);
     refuse(call, status);
     file_drop(call->f);
     free(call);

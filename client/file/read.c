@@ -2,7 +2,9 @@
  * begins, so it sees every earlier write whatever happens to them meanwhile. */
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
+#include "client/core/clock.h"
 #include "client/core/tail.h"
 #include "client/file/data.h"
 #include "client/file/deleg_driver.h"
@@ -10,7 +12,8 @@
 
 #include "common/base/banned.h"
 
-enum { EMPTY_WAIT_MS = 10 }; /* on a busy machine a thread waits for a processor for some ms */
+enum { EMPTY_WAIT_MS = 10 };    /* on a busy machine a thread waits for a processor for some ms */
+enum { RETRY_WINDOW_MS = 250 }; /* the kernel repeats a read as soon as its program runs */
 
 struct segment {
     struct list node;   /* read->segments, in order */
@@ -32,7 +35,8 @@ struct read {
     int status;
     bool refreshed, refreshing, abandoned;
     bool is_for_pages; /* of the kernel */
-    bool is_short;     /* the file ends before all that was asked for */
+    bool is_retry;
+    bool is_short; /* the file ends before all that was asked for */
     struct loop_timer timer;
     bool is_map_old;        /* a hole, in a map from before the last change that was heard of */
     uint64_t tried_version; /* the map's data_version before the last refresh */
@@ -63,7 +67,36 @@ static void free_read(struct read *r)
     file_drop(f);
 }
 
+/* ---- the deadline ---- */
+
+void read_set_deadline(struct data_call *call)
+{
+    uint64_t now_ms = loop_now_ms();
+    call->deadline_ms = client_deadline(call->f->c);
+    call->is_retry = now_ms < file_data_get(call->f)->retry_until_ms && delegs_fills_pages(call) &&
+                     call->size <= (size_t)sysconf(_SC_PAGESIZE);
+    if (call->is_retry && call->deadline_ms > now_ms + READ_GRACE_MS)
+        call->deadline_ms = now_ms + READ_GRACE_MS;
+}
+
+int read_note_failure(struct file_data *fd, bool is_retry, int status)
+{
+    bool is_damage = status == -ERR_CORRUPT || status == -ERR_LOST_CHUNK;
+    if (err_retry(status) == RETRY_NEVER || is_damage)
+        return status;
+    if (!is_retry) {
+        fd->retry_until_ms = loop_now_ms() + RETRY_WINDOW_MS;
+        fd->retry_status = status;
+    }
+    return fd->retry_status;
+}
+
 /* ---- the reply ---- */
+
+static void fail(const struct read *r, int status)
+{
+    r->done(r->arg, read_note_failure(r->f->data, r->is_retry, status), NULL, 0, 0);
+}
 
 struct pieces {
     struct slice *slices;
@@ -159,7 +192,7 @@ static void end_read(struct read *r)
     if (r->status == 0)
         answer(r);
     else
-        r->done(r->arg, r->status, NULL, 0, 0);
+        fail(r, r->status);
     free_read(r);
 }
 
@@ -184,7 +217,7 @@ static void on_refreshed(void *arg, int status)
     if (r->abandoned) {
         free_read(r);
     } else if (status != 0) {
-        r->done(r->arg, status, NULL, 0, 0);
+        fail(r, status);
         free_read(r);
     } else {
         begin(r);
@@ -329,6 +362,7 @@ void read_start(const struct data_call *call)
                        .offset = call->offset,
                        .end = call->offset + call->size,
                        .is_for_pages = delegs_fills_pages(call),
+                       .is_retry = call->is_retry,
                        .deadline_ms = call->deadline_ms,
                        .done = call->read_done,
                        .arg = call->arg};

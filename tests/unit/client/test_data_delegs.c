@@ -196,6 +196,39 @@ static void note_answer(void *arg, int status, const struct slice *pieces, unsig
     data_on_done(arg, status);
 }
 
+static void note_status(void *arg, int status, const struct slice *pieces, unsigned count,
+                        size_t size)
+{
+    (void)pieces, (void)count, (void)size;
+    *(int *)arg = status;
+}
+
+/* P6: the request for the delegation has more time than the read. So has the kernel's retry. */
+static void a_waiting_read_ends_in_time(void)
+{
+    static int status;
+    write_one();
+    unsigned waits = 0;
+    df.cluster->recalled = client_handle_inode(df.handle);
+    while (df.cluster->claimed != DELEG_MODE_NONE && ++waits < WAITS_MAX)
+        data_sleep_ms(WAIT_MS);
+    df.cluster->refuses_claims = true;
+    ask_size(60000);
+    while (df.cluster->refused == 0 && ++waits < WAITS_MAX)
+        data_sleep_ms(WAIT_MS);
+    for (unsigned is_retry = 0; is_retry < 2; is_retry++) {
+        df.client->deadline_ms = is_retry ? 60000 : 10;
+        status = 1;
+        client_read(df.handle, 0, is_retry ? 4096 : 16384, note_status, &status);
+        while (status == 1 && ++waits < WAITS_MAX)
+            data_sleep_ms(WAIT_MS);
+        CU_ASSERT_EQUAL(status, -ERR_TIMEOUT);
+    }
+    df.cluster->refuses_claims = false;
+    (void)data_wait();
+    client_release(df.handle);
+}
+
 static void read_far_and_near(size_t near_size)
 {
     client_read(df.handle, FAR, 4096, note_answer, NULL);
@@ -470,6 +503,7 @@ static void a_call_outwaits_no_full_leader(void)
     T(opens_again_without_asking)              \
     T(a_call_outwaits_no_endless_commit)       \
     T(a_call_outwaits_no_full_leader)          \
+    T(a_waiting_read_ends_in_time)             \
     T(each_call_has_its_own_time)              \
     T(a_new_number_gives_all_back)
 
