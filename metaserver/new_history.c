@@ -36,6 +36,7 @@ static int change_state(struct history *h, const struct raft_config *metaservers
     h->now_ns = meta_time_ns(m);
     status = fs_restore(m->fs, &newest, &seen, h->now_ns, &h->restored);
     free(seen.newer);
+    free(seen.silent);
     if (status == 0)
         status = fs_view_renew(m->view);
     if (status != 0)
@@ -119,6 +120,19 @@ static void print_newer(const struct history *h)
                  (long long)(before_ns / 1000000000), (long long)(before_ns % 1000000000));
 }
 
+static void print_doubtful(const struct history *h)
+{
+    int64_t before_ns = h->now_ns - 2;
+    if (h->restored.doubtful_count == 0)
+        return;
+    (void)printf("files that may have old bytes: %llu. These are all files in the shards of the "
+                 "silent disks;\n  only those disks know which of them were written\n"
+                 "  list them, with any from above: find MOUNT -type f -newerct '@%lld.%09lld'\n"
+                 "  Check them, or copy them back. A disk that returns does not mend them\n",
+                 (unsigned long long)h->restored.doubtful_count,
+                 (long long)(before_ns / 1000000000), (long long)(before_ns % 1000000000));
+}
+
 /* A client that was removed after this state is valid again, so the operator must check (S13). */
 static void print_clients(struct metaserver *m)
 {
@@ -145,6 +159,7 @@ static void print_report(const struct history *h)
                  (unsigned long long)counts.file_count, (unsigned long long)counts.directory_count,
                  date);
     print_newer(h);
+    print_doubtful(h);
     print_clients(h->m);
 }
 

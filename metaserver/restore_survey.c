@@ -243,6 +243,26 @@ static int judge(const struct survey *s, struct err_text *why)
                    replied > 0 ? " If it is gone for ever: --allow-silent" : "");
 }
 
+/* Returns fs_seen.silent. `peers` has NULL for each target that has not replied. */
+static uint8_t *silent_shards(const struct shard_table *t, struct rpc_peer *const *peers)
+{
+    uint8_t *silent = NULL;
+    for (unsigned copies = 1; copies <= COPIES_MAX; copies++)
+        for (uint32_t n = 0; t->shards[copies] && n < t->shard_count; n++)
+            for (unsigned k = 0; k <= copies; k++) {
+                const struct shard *shard = shard_table_shard(t, copies, n);
+                uint32_t id = !shard       ? 0
+                              : k < copies ? shard->slot[k].target
+                                           : shard->move.incoming;
+                const struct target *member = id != 0 ? shard_table_target(t, id) : NULL;
+                if (!member || member->state == TARGET_OUT || peers[member - t->targets])
+                    continue;
+                silent = silent ? silent : xcalloc(t->shard_count, 1);
+                silent[n] |= (uint8_t)(1u << copies);
+            }
+    return silent;
+}
+
 static int list_chunks(struct survey *s, struct err_text *why)
 {
     const struct shard_table *t = s->newest;
@@ -253,6 +273,8 @@ static int list_chunks(struct survey *s, struct err_text *why)
             peers[i] = peer_create(s, p);
     }
     int status = restore_list_chunks(s->m, t, peers, s->seen, why);
+    if (status == 0)
+        s->seen->silent = silent_shards(t, peers);
     for (unsigned i = 0; i < t->target_count; i++)
         if (peers[i])
             rpc_peer_destroy(peers[i]);

@@ -2,6 +2,7 @@
  * history wrote, so no number of it may be given out again. */
 #include "metaserver/fs/restore.h"
 
+#include "common/ring/ring.h"
 #include "metaserver/fs/state.h"
 #include "metaserver/fs/sums.h"
 
@@ -183,6 +184,70 @@ static int follow_files(struct op *o, struct fs_found *chunks, size_t count,
     return status;
 }
 
+/* ---- silent disks ---- */
+
+static bool is_silent(const struct fs *fs, const uint8_t *silent, const struct inode *i,
+                      const struct rec_chunk_slot *slot)
+{
+    struct chunk_id id = slot_chunk(i->number, slot);
+    return silent[ring_shard_of_chunk(id.inode, id.index, fs->table.shard_count)] >> i->copies & 1;
+}
+
+static bool is_doubtful(struct op *o, const uint8_t *silent, const struct inode *i)
+{
+    if (!S_ISREG(i->mode) || i->chunk_total == 0)
+        return false;
+    struct rec_chunk_slot slot = i->first;
+    if (slot.generation != 0 && is_silent(o->fs, silent, i, &slot))
+        return true;
+    for (uint32_t from = 1; from != 0 && slot_seek(o->view, i->number, from, &slot) == 0;
+         from = slot.index + 1)
+        if (is_silent(o->fs, silent, i, &slot))
+            return true;
+    return false;
+}
+
+/* 1: the batch is full, and *next is where to go on. */
+static int mark_some(struct op *o, const uint8_t *silent, uint64_t *next,
+                     struct fs_restored *restored)
+{
+    struct slice key, value;
+    struct inode i;
+    for (unsigned count = 0; count < BATCH_INODES; count++) {
+        int status = row_seek(o->view, key_of_u64('i', *next), 1, &key, &value);
+        if (status == 0)
+            status = inode_unpack(key_u64(key, 1), value, &i);
+        if (status != 0)
+            return status == -ERR_NO_ENTRY ? 0 : status;
+        *next = i.number + 1;
+        if (!is_doubtful(o, silent, &i))
+            continue;
+        if (i.version < o->index && i.ctime_ns > restored->changed_ns)
+            restored->changed_ns = i.ctime_ns;
+        i.ctime_ns = i.ctime_ns < o->now_ns ? o->now_ns - 1 : i.ctime_ns;
+        i.version = o->index;
+        inode_put(o->fs, &i);
+        restored->doubtful_count++;
+    }
+    return 1;
+}
+
+/* P4: the members that have replied may be stale, and only the silent one would know. */
+static int mark_doubtful(struct op *o, const uint8_t *silent, struct fs_restored *restored)
+{
+    uint64_t next = ROOT_INODE;
+    for (int more = 1; more == 1;) {
+        int status = fs_begin_batch(o->fs);
+        if (status != 0)
+            return status;
+        more = mark_some(o, silent, &next, restored);
+        status = fs_commit_batch(o->fs);
+        if (status != 0 || more < 0)
+            return status != 0 ? status : more;
+    }
+    return 0;
+}
+
 /* ---- all of it ---- */
 
 int fs_restore(struct fs *fs, struct shard_table *take_newest, const struct fs_seen *seen,
@@ -219,5 +284,7 @@ int fs_restore(struct fs *fs, struct shard_table *take_newest, const struct fs_s
         status = sweep_all(&o);
     if (status == 0)
         status = follow_files(&o, seen->newer, seen->newer_count, ret);
+    if (status == 0 && seen->silent)
+        status = mark_doubtful(&o, seen->silent, ret);
     return status != 0 ? status : renew_files(fs, (uint32_t)generation, &ret->changed_ns);
 }

@@ -34,6 +34,8 @@ int fs_keep_newer(struct fs_view *view, struct fs_found *chunks, size_t *count);
 struct fs_seen {
     struct fs_found *newer; /* all that fs_keep_newer has kept; fs_restore sorts them */
     size_t newer_count;
+    /* For each shard number, bit `copies` is set if that shard has a silent member. Or NULL. */
+    uint8_t *silent;
     uint64_t term, index;
     uint64_t inode_number; /* without the number of its export */
     uint16_t export_id;
@@ -45,6 +47,9 @@ struct fs_restored {
     /* Files with newer chunks. Their ctime is at least the time of the restore. */
     uint64_t written_count, moved_count;
     uint64_t reverted_count; /* these have taken none of their newer chunks */
+    /* Files with a chunk in a shard of fs_seen.silent. Their ctime is at most 1 ns before the
+     * restore, so a search for the files above does not find them. */
+    uint64_t doubtful_count;
 };
 
 /* Outside a batch. `take_newest` is the newest shard table, as shard_table_update leaves it; the

@@ -42,6 +42,8 @@ check "all shards serve" wait_for 60 all_copies
 check "an unchanged file is equal" holds "$work/old" idle
 for name in frozen/file written; do check "$name has its newer bytes" holds "$work/new" "$name"; done
 check "these are listed, and those that have lost writes" equal "$(listed)" "clone frozen/file grown written"
+doubtful() { find "$M" -type f -newerct "$(grep -oP "'\K@[0-9.]*" "$work/recover.out")" -printf '%P\n'; }
+check "a second list has the files of the silent disk's shards" eval 'grep "may have old bytes: [1-9]" "$work/recover.out" && doubtful | grep -x written'
 check "which are counted" grep "lost all later writes: 2$" "$work/recover.out"
 refuse "the purged file is listed as damaged" 1 "^/purged " "$cairn" damage ls
 for file in grown clone; do

@@ -1,4 +1,6 @@
 /* D4: restored metadata gives out no number that the lost history has used. */
+#include "common/base/xalloc.h"
+#include "common/ring/ring.h"
 #include "metaserver/fs/restore.h"
 #include "tests/unit/metaserver/fs/cluster.h"
 
@@ -267,7 +269,36 @@ static void newer_bytes_show_in_the_times(void)
     CU_ASSERT(restored.moved_count == 1 && restored.written_count == 0);
 }
 
+/* P4: any chunk counts, but only in the file's own table. */
+static void files_of_silent_shards_are_listed(void)
+{
+    struct rec_chunk_slot slots[] = {{0, 1, 1, 4096}, {1, 1, 1, 10}};
+    for (unsigned round = 0; round < 3; round++) {
+        machine_start(&m, kv_mem_create());
+        form(COPIES);
+        uint64_t file = machine_make(&m, ROOT, ROOT_INODE, "f", S_IFREG | 0644);
+        CU_ASSERT_EQUAL(APPLY(&m, meta_commit, ROOT, file, CHUNK_SIZE + 10, INT64_MIN,
+                              {.count = 2, .items = slots}),
+                        0);
+        CHECK(fs_view_renew(m.view) == 0 && fs_get_attr(m.view, file, &before) == 0);
+        struct shard_table table = kept_table();
+        uint8_t *silent = xcalloc(table.shard_count, 1);
+        bool is_listed = round < 2;
+        silent[ring_shard_of_chunk(file, round % 2, table.shard_count)] =
+            (uint8_t)(1u << (is_listed ? before.copies : before.copies + 1));
+        m.now_ns = before.ctime_ns + 1000;
+        restore(&table, &(struct fs_seen){.silent = silent});
+        free(silent);
+        CU_ASSERT_EQUAL(fs_get_attr(m.view, file, &after), 0);
+        CU_ASSERT_EQUAL(restored.doubtful_count, is_listed);
+        CU_ASSERT_EQUAL(after.ctime_ns, before.ctime_ns + (is_listed ? 999 : 0));
+        CU_ASSERT(after.mtime_ns == before.mtime_ns && restored.changed_ns == before.ctime_ns);
+        machine_stop(&m);
+    }
+}
+
 CU_TestInfo restore_tests[] = {
+    {"files_of_silent_shards_are_listed", files_of_silent_shards_are_listed},
     {"newer_bytes_show_in_the_times", newer_bytes_show_in_the_times},
     {"moved_files_are_found", moved_files_are_found},
     {"other_chunks_are_not_taken", other_chunks_are_not_taken},
