@@ -138,8 +138,11 @@ static uint64_t *floor_of(struct chain_shard *s, uint64_t seq)
     return chunk_seq_is_draft(seq) ? &s->draft_floor : &s->seq_floor;
 }
 
+/* F7: a floor near the first stamp would stamp every new draft. Half of their seqs stay free. */
 static void raise_floor(struct chain_shard *s, uint64_t seq)
 {
+    if (chunk_seq_is_draft(seq) && seq > chunk_seq_at(1) / 2)
+        seq = chunk_seq_at(1) / 2;
     if (seq > *floor_of(s, seq))
         *floor_of(s, seq) = seq;
 }

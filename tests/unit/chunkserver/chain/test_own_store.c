@@ -163,8 +163,9 @@ static void last_one_stays(void)
     CU_ASSERT_EQUAL(reports[SELF], 0);
 }
 
-/* The only member fails to store a write of this session. Returns the write's seq. */
-static uint64_t seq_of_failed_write(uint64_t session, uint64_t op)
+/* The only member fails to store a write of this session. Returns the write's seq. `old_seq`: of
+ * the chunk; 0 = it is new. */
+static uint64_t seq_of_failed_write(uint64_t session, uint64_t op, uint64_t old_seq)
 {
     struct msg_chunk_write m = {.id = chunk_a,
                                 .shard = {COPIES, SHARD, 1},
@@ -174,7 +175,7 @@ static uint64_t seq_of_failed_write(uint64_t session, uint64_t op)
                                 .flags = CREATE};
     step(&(struct chain_event){
         .kind = CHAIN_EVENT_WRITE, .request = op, .space_ok = true, .u.write = &m});
-    loaded(work_at(CHAIN_WORK_STORE_LOAD, 0).id, false, 0, 0, false);
+    loaded(work_at(CHAIN_WORK_STORE_LOAD, 0).id, old_seq != 0, old_seq != 0, old_seq, false);
     struct chain_work store = work_at(CHAIN_WORK_STORE_WRITE, 0);
     done(store.id, -ERR_NO_SPACE);
     return store.version.seq;
@@ -187,9 +188,12 @@ static void drafts_count_apart(void)
     step(&(struct chain_event){.kind = CHAIN_EVENT_LEASE,
                                .u.lease = {.expires_ms = now_ms + 1000, .index = 5}});
     for (uint64_t n = 1; n <= 2; n++) {
-        CU_ASSERT_EQUAL(seq_of_failed_write(9, n), chunk_seq_at(5) + n);
-        CU_ASSERT_EQUAL(seq_of_failed_write(ALLOWLIST_DRAFTS, n), n);
+        CU_ASSERT_EQUAL(seq_of_failed_write(9, n, 0), chunk_seq_at(5) + n);
+        CU_ASSERT_EQUAL(seq_of_failed_write(ALLOWLIST_DRAFTS, n, 0), n);
     }
+    CU_ASSERT_EQUAL(seq_of_failed_write(ALLOWLIST_DRAFTS, 3, chunk_seq_at(1) - 2),
+                    chunk_seq_at(1) - 1);
+    CU_ASSERT_TRUE(chunk_seq_is_draft(seq_of_failed_write(ALLOWLIST_DRAFTS, 4, 0)));
 }
 
 #define TESTS(T)                            \
