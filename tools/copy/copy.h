@@ -218,6 +218,7 @@ struct new_file {
     char temporary[TEMPORARY_SIZE]; /* or "" */
     struct side_file *file;
     struct entry made;
+    bool replaces; /* a file that has its name by then */
 };
 /* Creates the file. `old`: the entry that it will replace. `size`: an upper bound of its size. */
 int new_file_begin(struct bulk_copy *c, struct dir *to, const struct entry *old, uint64_t size,

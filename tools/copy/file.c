@@ -54,6 +54,10 @@ void copy_name_end(struct bulk_copy *c, struct copy_job *take_job, const struct 
     struct copy_job *j = take_job;
     if (j->from.nlink > 1)
         links_end(c, j, made, status);
+    if (status == -ERR_EXISTS && c->options.ignore_existing) { /* it has appeared meanwhile */
+        c->counts.unchanged++;
+        status = 0;
+    }
     if (status == -ERR_QUOTA && over_quota_add(c, j))
         return;
     if (status == -ERR_NO_SPACE && !j->was_full) { /* what is under way may free space */
@@ -147,7 +151,7 @@ int new_file_begin(struct bulk_copy *c, struct dir *to, const struct entry *old,
                    struct new_file *n)
 {
     bool is_nameless = to->side->client && old->mode == 0 && size > NAMED_MAX;
-    *n = (struct new_file){.to = to};
+    *n = (struct new_file){.to = to, .replaces = !c->options.ignore_existing};
     if (!is_nameless)
         copy_temporary(c, n->temporary);
     int status = to->side->ops->create(to, n->temporary, S_ISREG(old->mode) ? old->copies : 0,
@@ -161,7 +165,7 @@ int new_file_end(struct new_file *n, const char *name, int status)
 {
     const struct side_ops *ops = n->to->side->ops;
     if (status == 0 && *n->temporary)
-        status = ops->rename(n->to, n->temporary, name, true);
+        status = ops->rename(n->to, n->temporary, name, n->replaces);
     else if (status == 0)
         status = ops->link(n->to, name, NULL, NULL, &n->made);
     if (status == -ERR_NO_ENTRY && !*n->temporary)

@@ -22,8 +22,8 @@ bool copy_may_put(const struct bulk_copy *c, const struct copy_job *j, const str
     const struct client *client = j->in->to->side->client;
     const struct entry *now = &from->entry;
     return client && client_may_put(client) && c->serial >= PUT_FROM && !c->avoids_put &&
-           !c->options.verify && now->size <= PUT_BYTES_MAX && now->stored >= now->size &&
-           has_no_xattrs(from);
+           !c->options.verify && !c->options.ignore_existing /* a put replaces */ &&
+           now->size <= PUT_BYTES_MAX && now->stored >= now->size && has_no_xattrs(from);
 }
 
 int copy_put(struct bulk_copy *c, const struct copy_job *j, const struct node *from,

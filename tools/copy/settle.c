@@ -44,7 +44,7 @@ static void give_name(struct bulk_copy *c, struct finished *f, int status, bool 
     struct dir *to = f->job->in->to;
     const struct side_ops *ops = to->side->ops;
     if (status == 0)
-        status = ops->rename(to, f->temporary, f->job->target, true);
+        status = ops->rename(to, f->temporary, f->job->target, !c->options.ignore_existing);
     if (status != 0)
         copy_discard(to, f->temporary, status);
     else if (is_few)

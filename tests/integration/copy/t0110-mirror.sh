@@ -1,5 +1,5 @@
 #!/bin/bash
-# cairn sync keeps old names after a failure that may hide a rename, and only then.
+# cairn sync keeps old names after a failure that may hide a rename, and only then. cairn cp --ignore-existing replaces nothing.
 . "$(dirname "$0")/../../lib/integration.sh"
 begin t0110-mirror
 cluster_up --meta 1 --chunk 1
@@ -32,4 +32,16 @@ check "keep none" test ! -e "$to/3"
 mv "$from/4" "$from/shared"
 refuse "a file that may not be made" 6 'old names stay' "${sync[@]}"
 check "keeps its old name" test -e "$to/4"
+
+# appears SOURCE TARGET DIRECTORY: another program makes the file in DIRECTORY while it is being copied.
+appears() {
+    CAIRN_CLUSTER=$D "$cairn" cp --ignore-existing --bwlimit 100K "$1" "$2" & local copier=$!
+    wait_for 20 eval "ls -A '$3' | grep ."
+    (set -C; echo mine > "$3/slow") || { wait $copier; return; } # too late
+    wait $copier && [ "$(ls -A "$3")" = slow ] && grep -x mine "$3/slow"
+}
+mkdir "$M/in" "$work/out"
+head -c 200K /dev/urandom | tee "$work/slow" > "$M/slow"; sync "$M/slow"
+check "--ignore-existing spares a file that appears in the cluster" appears "$work/slow" cairn:/in "$M/in"
+check "or on a local disk" appears cairn:/slow "$work/out" "$work/out"
 check "cluster stops" cluster_down
