@@ -37,12 +37,15 @@ noinst_LIBRARIES += %D%/libclient.a
     %D%/file/deleg_driver.c %D%/file/deleg_driver.h \
     %D%/file/file.c %D%/file/file.h \
     %D%/file/flush.c \
+    %D%/file/flush.h \
+    %D%/file/flush_sync.c \
     %D%/file/gate.c \
     %D%/file/growth.c \
     %D%/file/map_load.c %D%/file/map_load.h \
     %D%/file/pause_driver.c %D%/file/pause_driver.h \
     %D%/file/read.c \
     %D%/file/read_ahead.c \
+    %D%/file/reserve.c \
     %D%/file/resize.c \
     %D%/file/resize.h \
     %D%/file/clone.c \
@@ -52,6 +55,7 @@ noinst_LIBRARIES += %D%/libclient.a
     %D%/file/write.c \
     %D%/file/write_buf.c \
     %D%/file/write_send.c \
+    %D%/file/young.c \
     %D%/ops/lock.c \
     %D%/ops/lock_deleg.c %D%/ops/lock_deleg.h \
     %D%/ops/namespace.c \

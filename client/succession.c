@@ -215,7 +215,7 @@ static void resume_file(void *arg, const struct ledger_record *record)
         file_lost(c, f->inode, -ERR_IO);
     }
     if (!list_empty(&f->handles)) {
-        CHECK(file_map_install(f, &(struct wire_list){.count = 0}, &f->attr) == 0);
+        CHECK(file_map_install(f, &(struct msg_meta_open_r){.attr = f->attr}) == 0);
         /* Else the next grant brings the map. But a clone syncs its source without one (F3). */
         if (deleg.hold != DELEG_MODE_NONE || is_unsynced)
             gate_await_map(f);

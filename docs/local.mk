@@ -18,7 +18,7 @@ nobase_dist_doc_DATA = \
     %D%/guide/gateways.md \
     %D%/guide/containers.md %D%/guide/virtual-machines.md \
     %D%/reference/disk-formats.md %D%/reference/protocol.md \
-    %D%/internals/authority.md %D%/internals/client.md %D%/internals/coherence.md %D%/internals/succession.md \
+    %D%/internals/authority.md %D%/internals/power-cuts.md %D%/internals/client.md %D%/internals/coherence.md %D%/internals/succession.md \
     %D%/internals/backup.md %D%/internals/database.md %D%/internals/figures.md \
     %D%/internals/data-path.md %D%/internals/decisions.md %D%/internals/hazards.md \
     %D%/internals/placement.md %D%/internals/raft.md %D%/internals/replicas.md \

@@ -21,6 +21,7 @@
 #include "metaserver/chunkservers/slow.h"
 #include "metaserver/daemon.h"
 #include "metaserver/chunkservers/targets.h"
+#include "metaserver/chunkservers/young_ends.h"
 #include "metaserver/sessions/sessions.h"
 
 #define ROW(...) CONF_ROW(struct metaserver_options, __VA_ARGS__)
@@ -135,6 +136,7 @@ static void on_tick(void *arg)
     schedules_tick(m);
     slow_tick(m);
     targets_tick(m);
+    young_ends_tick(m);
     jobs_tick(m);
     copies_tick(m);
     expiry_tick(m);
@@ -440,6 +442,7 @@ int main(int argc, char **argv)
     }
     (void)signal(SIGPIPE, SIG_IGN);
     map_init(&m.target_reports, random_u64());
+    map_init(&m.young.cutting, 0); /* its keys are inode numbers */
     m.loop = loop_create();
     tls_keep_in(m.tls, m.loop, m.options.key_file);
     loop_watch_signals(m.loop, on_signal, &m);

@@ -10,6 +10,7 @@
 #include "metaserver/cluster/retention.h"
 #include "metaserver/daemon.h"
 #include "metaserver/fs/job.h"
+#include "metaserver/fs/young.h"
 #include "metaserver/sessions/changes.h"
 #include "metaserver/sessions/freezing.h"
 
@@ -68,6 +69,14 @@ static void on_removed(struct metaserver *m, void *arg, int status)
     m->schedules->is_working = false;
 }
 
+/* Such a snapshot goes if its servers have lost power. So would all that follow it. */
+static bool has_stuck_snapshot(struct metaserver *m)
+{
+    struct fs_snapshot s;
+    return fs_oldest_young_snapshot(m->fs, meta_view(m), &s) == 0 &&
+           meta_time_ns(m) - s.time_ns > (int64_t)AGAIN_MS * 1000000;
+}
+
 static void look(struct metaserver *m, unsigned lane, struct fs_lane *l)
 {
     struct lane_state *state = &m->schedules->lanes[lane];
@@ -82,13 +91,16 @@ static void look(struct metaserver *m, unsigned lane, struct fs_lane *l)
     }
     unsigned surplus = retention_surplus(l, times_ns, count);
     state->look_ms = loop_now_ms() + LOOK_MS;
-    if (surplus < count) {
+    if (surplus < count && fs_young_snapshot(m->fs) == 0) { /* a power cut would remove that */
         m->schedules->is_working = true;
         changes_propose(m, MESSAGE(snapshot_remove, .number = numbers[surplus]), on_removed, NULL);
     } else if (wall_skew_ms(meta_time_ns(m)) > STANDSTILL_MS) {
         (void)err_set(
             ERR_REFUSED, &state->failure,
             "the leader's clock was set back, and its time stands still; restart that metaserver");
+    } else if (has_stuck_snapshot(m)) {
+        (void)err_set(ERR_REFUSED, &state->failure,
+                      "the last snapshot is not on the disks, because servers are down or slow");
     } else if (retention_is_due(l, times_ns, count, meta_time_ns(m))) {
         take(m, l, state);
     } else {

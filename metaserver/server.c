@@ -5,6 +5,7 @@
 #include "metaserver/chunkservers/copies.h"
 #include "metaserver/chunkservers/jobs.h"
 #include "metaserver/chunkservers/targets.h"
+#include "metaserver/chunkservers/young_ends.h"
 #include "metaserver/daemon.h"
 #include "metaserver/sessions/changes.h"
 #include "metaserver/sessions/sessions.h"
@@ -77,6 +78,7 @@ static void on_leader_ready(void *arg, int status)
     m->allowlist_index = meta_applied(m);
     sessions_start(m);
     targets_start(m);
+    young_ends_start(m);
     jobs_begin(m);
     copies_start(m);
     log_info("leader.ready", "term=%llu applied=%llu", (unsigned long long)m->leader_term,

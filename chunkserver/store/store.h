@@ -274,6 +274,12 @@ int store_sync_shard(struct store *s, uint8_t copies, uint32_t shard);
  * retires the intent log (once a minute, or when it is half full). `now_ms` is monotonic. */
 int store_sync_some(struct store *s, uint64_t now_ms);
 
+/* How far the flushes have come, in log indexes. The caller tells the newest one that it has heard
+ * of. All that was written before it told the clean index is on the disk. The next store_sync_some
+ * reaches `wanted`, which is at most `index`. Both NON-BLOCKING. */
+void store_follow_log(struct store *s, uint64_t index, uint64_t wanted);
+uint64_t store_clean_index(struct store *s);
+
 /* ---- what is there ---- */
 
 enum store_entry_flags {
@@ -368,10 +374,15 @@ int store_repair_blocks(struct store *s, const struct chunk_id *id, uint32_t fir
                         const struct store_seen *seen);
 
 /* Takes the bytes of a suspect chunk's block as they are and gives them a new CRC, for the case
- * that no peer has a good copy. An append that never reached the disk is truncated away instead: it
- * must not become zeros (D8). Counted. -ERR_REFUSED when the chunk is not suspect, the block is
- * known to be lost, or no write can have torn it (D35): rot is never declared good. */
-int store_accept_block(struct store *s, const struct chunk_id *id, uint32_t block);
+ * that no peer has a good copy. With `cuts_end`, an append that never reached the disk is truncated
+ * away instead: unless the leader cuts its file, it must not become zeros (D8). Counted.
+ * -ERR_REFUSED when the chunk is not suspect, the block is known to be lost, or no write can have
+ * torn it (D35): rot is never declared good. */
+int store_accept_block(struct store *s, const struct chunk_id *id, uint32_t block, bool cuts_end);
+
+/* The last process has met a failed disk. If this start took its end for a mere kill, any block of
+ * a suspect may be torn from now on. NON-BLOCKING. */
+void store_doubt_kill(struct store *s);
 
 /* ---- a whole copy, from one target to another ---- */
 

@@ -238,8 +238,10 @@ void chunk_publish(struct store *s, struct chunk *c, bool changed)
     intent_end_overwrite(s, c);
     lock_mutex(&s->cache.lock);
     if (changed) {
-        if (c->write_count == c->synced_count)
+        if (c->write_count == c->synced_count) {
             c->dirty_since_ms = atomic_load(&s->now_ms);
+            c->dirty_index = atomic_load(&s->log_index);
+        }
         c->write_count++;
     }
     note_entry(s, c, changed);

@@ -245,7 +245,7 @@ static bool is_unwritten_end(const struct chunk *c, uint32_t block)
     return data < 0 ? errno == ENXIO : (uint64_t)data >= DATA_AT + end;
 }
 
-int store_accept_block(struct store *s, const struct chunk_id *id, uint32_t block)
+int store_accept_block(struct store *s, const struct chunk_id *id, uint32_t block, bool cuts_end)
 {
     struct chunk *c;
     uint8_t data[BLOCK_SIZE];
@@ -260,7 +260,7 @@ int store_accept_block(struct store *s, const struct chunk_id *id, uint32_t bloc
         chunk_let_go(s, c, false);
         return status;
     }
-    if (is_unwritten_end(c, block)) {
+    if (cuts_end && is_unwritten_end(c, block)) {
         uint32_t end = block_end(c->header.length);
         c->header.length = block * BLOCK_SIZE;
         COUNT(s, blocks_accepted);

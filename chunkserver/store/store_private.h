@@ -176,7 +176,8 @@ struct chunk {
      * at the last flush of its name. */
     uint64_t write_count, synced_count, created_count, name_synced_count;
     uint64_t dirty_since_ms;
-    bool written_gently; /* a hint: it may have an unflushed STORE_WRITE_GENTLY */
+    uint64_t dirty_index; /* no unflushed write is older than this value of store.log_index */
+    bool written_gently;  /* a hint: it may have an unflushed STORE_WRITE_GENTLY */
 };
 
 /* A pending update of one chunk's index entry. */
@@ -238,6 +239,8 @@ struct store {
     struct store_position position; /* the label's, once it is durable */
     atomic_uint_fast64_t heard_index,
         flushed_index; /* the second: the label's, once it is durable */
+    atomic_uint_fast64_t log_index, clean_wanted, clean_index; /* see store_follow_log */
+    atomic_bool doubts_kill;
     struct intent_log intents;
     struct store_index index;
     struct cache cache;

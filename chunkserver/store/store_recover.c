@@ -197,7 +197,14 @@ static const struct suspicion *suspicion_of(const struct store *s, const struct 
                                             const struct chunk_version *version)
 {
     const struct suspicion *n = map_get_bytes(&s->suspicions, slice_of(id, sizeof *id));
-    return n && chunk_version_compare(&n->version, version) == 0 ? n : NULL;
+    if (!n || (n->was_killed && atomic_load(&s->doubts_kill)))
+        return NULL;
+    return chunk_version_compare(&n->version, version) == 0 ? n : NULL;
+}
+
+void store_doubt_kill(struct store *s)
+{
+    atomic_store(&s->doubts_kill, true);
 }
 
 bool store_version_holds(const struct store *s, const struct store_entry *e)

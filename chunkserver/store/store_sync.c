@@ -11,7 +11,7 @@
 
 /* What a flush that starts now will have made durable when it succeeds. */
 struct flush_goal {
-    uint64_t write_count;
+    uint64_t write_count, log_index;
     bool dirty, name_dirty;
     uint8_t copies; /* this and the shard: the directory of a name that is dirty */
     uint32_t shard;
@@ -21,6 +21,7 @@ static struct flush_goal goal_of(struct store *s, struct chunk *c)
 {
     lock_mutex(&s->cache.lock);
     struct flush_goal goal = {.write_count = c->write_count,
+                              .log_index = atomic_load(&s->log_index),
                               .dirty = c->write_count != c->synced_count,
                               .name_dirty = c->created_count > c->name_synced_count};
     unlock_mutex(&s->cache.lock);
@@ -32,6 +33,7 @@ static void reached(struct store *s, struct chunk *c, const struct flush_goal *g
     lock_mutex(&s->cache.lock);
     if (goal->write_count > c->synced_count) {
         c->synced_count = goal->write_count;
+        c->dirty_index = goal->log_index;
         if (c->synced_count != c->write_count)
             c->dirty_since_ms = atomic_load(&s->now_ms);
         else
@@ -281,22 +283,39 @@ int store_sync_shard(struct store *s, uint8_t copies, uint32_t shard)
     return status;
 }
 
+void store_follow_log(struct store *s, uint64_t index, uint64_t wanted)
+{
+    atomic_store(&s->log_index, index);
+    atomic_store(&s->clean_wanted, wanted);
+}
+
+uint64_t store_clean_index(struct store *s)
+{
+    return atomic_load(&s->clean_index);
+}
+
 static int flush_due(struct store *s, uint64_t now_ms)
 {
+    uint64_t clean = atomic_load(&s->log_index), wanted = atomic_load(&s->clean_wanted);
     uint32_t count, due = 0;
     struct chunk **dirty = cache_all(s, true, &count);
     bool crowded = count > s->cache.count_max / 2;
     for (uint32_t i = 0; i < count; i++) {
         lock_mutex(&s->cache.lock);
         bool old = now_ms - dirty[i]->dirty_since_ms >= FLUSH_AGE_MS;
+        uint64_t index = dirty[i]->dirty_index;
         unlock_mutex(&s->cache.lock);
-        if (old || crowded) {
+        if (old || crowded || index < wanted) {
             struct chunk *swapped = dirty[due];
             dirty[due++] = dirty[i];
             dirty[i] = swapped;
+        } else if (index < clean) {
+            clean = index;
         }
     }
     int status = flush_these(s, dirty, due);
+    if (status == 0)
+        atomic_store(&s->clean_index, clean);
     unref_all(s, dirty, count);
     return status;
 }

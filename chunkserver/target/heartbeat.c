@@ -114,6 +114,8 @@ static void registered(struct chunkserver *cs, const struct msg_target_register_
         return;
     }
     h->registered = true;
+    if (m->had_failed)
+        store_doubt_kill(cs->store);
     h->first_version = 0;
     h->is_disk_right = false;
     store_hear_index(cs->store, 0);
@@ -244,8 +246,11 @@ static void answered(struct chunkserver *cs, const struct beat *b, const struct 
     }
     if (!term_take(cs, m->term, m->index, m->level))
         return;
-    if (m->lease_ms != 0 && m->index >= h->index_told) /* answers may overtake each other */
+    if (m->lease_ms != 0 && m->index >= h->index_told) { /* answers may overtake each other */
         label_hear(cs, m);
+        housekeeping_hear(cs, m);
+        h->client_level = m->client_level;
+    }
     h->term_told = m->index_term;
     h->index_told = m->index;
     allowlist_take(&cs->allowlist, m); /* before the lease, or ended sessions could write */
@@ -354,6 +359,7 @@ static void beat_send(struct chunkserver *cs, bool failed)
                               .directory = slice_str(cs->config.data),
                               .device = slice_str(cs->device),
                               .flushed_index = store_flushed_index(cs->store),
+                              .clean_index = store_clean_index(cs->store),
                               .lacks_space = h->lacks_space,
                               .stray_worth = (uint8_t)held.worth,
                               .rotted = cs->rot.found > cs->rot.told,

@@ -80,8 +80,12 @@ static void sync_done(struct work *work)
     if (cs->housekeeping.purge_more)
         cs->housekeeping.purge_due_ms = loop_now_ms();
     cs->housekeeping.purge_more = false;
-    if (!cs->closing)
-        store_status_note(cs, work->status);
+    if (cs->closing)
+        return;
+    store_status_note(cs, work->status);
+    if (cs->housekeeping.is_awaited && work->status == 0)
+        heartbeat_soon(cs);
+    cs->housekeeping.is_awaited = false;
 }
 
 static void space_run(struct work *work)
@@ -184,6 +188,15 @@ void housekeeping_tick(struct chunkserver *cs)
         table_log(cs);
         log_totals(cs);
     }
+}
+
+void housekeeping_hear(struct chunkserver *cs, const struct msg_heartbeat_r *m)
+{
+    store_follow_log(cs->store, m->index, m->clean_wanted);
+    if (m->clean_wanted <= store_clean_index(cs->store))
+        return;
+    cs->housekeeping.is_awaited = true;
+    cs->housekeeping.sync_due_ms = 0;
 }
 
 int housekeeping_start(struct chunkserver *cs)

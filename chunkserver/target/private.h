@@ -139,11 +139,11 @@ struct heartbeat {
     uint16_t level, level_wanted;   /* durable in the label; on its way there */
     uint64_t term_told, index_told; /* the log position in the last heartbeat reply */
     uint64_t first_version;         /* of the table, at the first lease since it registered */
-    bool is_disk_right; /* a table since first_version has no went-back mark for this target */
-    uint64_t beat_ms;   /* when the last heartbeat was sent */
-    bool seeing;
+    bool is_disk_right;    /* a table since first_version has no went-back mark for this target */
+    uint64_t beat_ms;      /* when the last heartbeat was sent */
+    uint16_t client_level; /* of the last reply */
+    bool seeing, failing;
     struct work see_work, number_work;
-    bool failing;
     bool lacks_space; /* for the next heartbeat */
     bool frees_space; /* of the last reply */
     bool silent;      /* because the disk hangs */
@@ -268,7 +268,7 @@ struct dead_chunks {
 
 struct housekeeping {
     struct work sync_work, space_work;
-    bool sync_running, space_running;
+    bool sync_running, space_running, is_awaited; /* the last: by a snapshot */
     uint64_t sync_due_ms, space_due_ms, purge_due_ms, log_due_ms;
     bool purge, crowded;          /* what the sync work is to do besides */
     bool purge_more;              /* the purge has hit its limit, and must continue */
@@ -590,6 +590,7 @@ int housekeeping_start(struct chunkserver *cs);
 void housekeeping_tick(struct chunkserver *cs);
 /* Records the latency of a disk operation that began at `since_us`. Any thread. */
 void housekeeping_worked(struct chunkserver *cs, uint64_t since_us);
+void housekeeping_hear(struct chunkserver *cs, const struct msg_heartbeat_r *m);
 /* Fills in disk_latency and disk_ms. */
 void housekeeping_tell_work(struct chunkserver *cs, struct msg_heartbeat *m);
 /* For how long the disk has not answered; 0 = it does. */

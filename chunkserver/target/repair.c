@@ -263,7 +263,8 @@ static int nobody_has_it(struct repair *r)
     if (r->lacks_reply && r->has_witnesses && !r->known)
         return -ERR_UNAVAILABLE;
     if (r->kind == REPAIR_RESOLVE)
-        status = store_accept_block(r->cs->store, &r->id, r->block);
+        status = store_accept_block(r->cs->store, &r->id, r->block,
+                                    r->cs->heartbeat.client_level < LEVEL_YOUNG);
     r->accepted += status == 0;
     if (status != -ERR_REFUSED)
         return status;

@@ -109,6 +109,7 @@ struct client_table {
     bool fetching;
     struct list waiters;
     struct loop_timer timer; /* a fetch that failed is repeated */
+    uint64_t forgot_sum;     /* of its forgot_epochs; unsynced_table_changed sets it */
 };
 
 /* ---- core/meta_call.c ---- */

@@ -103,14 +103,15 @@ static void on_source_synced(void *arg, int status)
         end(arg, status);
 }
 
-/* F3: only this client would know that a power cut has taken these writes. */
+/* F3: only this client would know that a power cut has taken these writes. And the leader
+ * clones no file with a young end. */
 static bool has_unsynced_writes(const struct client_file *f)
 {
     if (f->owner->writes)
         CHUNK_STATES_EACH(state, &f->owner->writes->chunks)
             if (state->unsynced)
                 return true;
-    return f->dirty;
+    return f->dirty || file_map(f)->young_news != 0;
 }
 
 /* Saves the leader a request that it would refuse. The rest of a large file may be short. */

@@ -1,13 +1,57 @@
 /* The commit: the request that gives the leader a file's new size, time and chunks. flush.c and
  * resize.c decide when. It goes out alone, or at the file's place in the write-behind queue. */
+#include <stdlib.h>
 #include <string.h>
 
 #include "client/core/clock.h"
 #include "client/core/meta_op.h"
 #include "client/core/queue.h"
-#include "client/file/file.h"
+#include "client/file/data.h"
+#include "common/base/xalloc.h"
 
 #include "common/base/banned.h"
+
+/* ---- its slots ---- */
+
+static void add_slot(const struct client_file *f, struct chunk_state *state, unsigned wanted,
+                     struct commit_slots *slots)
+{
+    if (state->made && state->is_growing && state->grown_from == 0 && (wanted & SLOTS_EARLIER))
+        return;
+    slots->items[slots->count++] = (struct rec_chunk_slot){
+        .index = state->index,
+        .generation = state->generation,
+        .blocks = state->blocks,
+        .length = chunk_map_length(file_map(f), state->index, state->generation),
+    };
+    if (state->is_young && f->c->session.level >= LEVEL_YOUNG)
+        slots->unsynced[slots->unsynced_count++] = (struct rec_growth){
+            .index = state->index, .synced_length = state->young_from, .epoch = state->young_epoch};
+    state->blocks_new = false; /* so no chunk is in both parts */
+}
+
+struct commit_slots commit_slots_take(struct file_data *fd, unsigned wanted)
+{
+    struct commit_slots slots = {.items = xcalloc(fd->chunks->count + 1, sizeof *slots.items),
+                                 .unsynced =
+                                     xcalloc(fd->chunks->count + 1, sizeof *slots.unsynced)};
+    CHUNK_STATES_EACH(state, fd->chunks)
+        if (state->made && (wanted & SLOTS_MADE))
+            add_slot(fd->f, state, wanted, &slots);
+    slots.added_count = slots.count;
+    CHUNK_STATES_EACH(state, fd->chunks)
+        if (state->blocks_new && (wanted & SLOTS_TOUCHED))
+            add_slot(fd->f, state, wanted, &slots);
+    return slots;
+}
+
+void commit_slots_release(struct commit_slots *slots)
+{
+    free(slots->items);
+    free(slots->unsynced);
+}
+
+/* ---- the request ---- */
 
 /* `slots` is the copy of the commit's records in op->name. It may be unaligned. */
 static void slots_are_known(struct client_file *f, struct slice slots)
@@ -62,6 +106,8 @@ void file_commit(struct client_file *f, uint64_t size_min, int64_t mtime_ns,
     op->fn.done = done;
     op->file = file_hold(f);
     op->inode = f->inode;
+    if (slots->unsynced_count > 0)
+        young_note(file_map(f));
     encode_meta_commit(&op->call.body,
                        &(struct msg_meta_commit){
                            .caller = {.uid = f->writer_uid, .gid = f->writer_gid},
@@ -70,6 +116,8 @@ void file_commit(struct client_file *f, uint64_t size_min, int64_t mtime_ns,
                            .mtime_ns = mtime_ns,
                            .added = {.count = added, .items = records},
                            .touched = {.count = count - added, .items = records + added},
+                           .unsynced = {.count = slots->unsynced_count, .items = slots->unsynced},
+                           .is_synced = slots->is_synced,
                            .generation = f->dirty ? f->dirty_generation : file_map(f)->generation,
                        });
     op->call.deadline_ms = deadline_ms;

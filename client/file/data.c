@@ -159,6 +159,7 @@ void file_data_clean(struct file_data *fd)
     fd->committed_count = fd->write_count;
     fd->is_sync_late = false;
     growth_committed(fd, UINT64_MAX);
+    young_forget(fd);
     file_cleaned(fd->f);
     if (fd->held) {
         fd->held = false;

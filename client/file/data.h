@@ -7,10 +7,13 @@
  *   write_buf.c   unsent data by 1 MiB windows: pieces that never overlap
  *   write_send.c  pieces -> requests, limits in flight, replies
  *   flush.c       flush and fsync
+ *   flush_sync.c  their syncs of chunks
  *   commit.c      gives the leader size, time and new chunks
  *   map_load.c    gets the chunk map from the leader
  *   growth.c      growth that is not stable yet: synced before its commit, or taken back
+ *   young.c       growth that is committed before it is stable
  *   resize.c      truncate, fallocate
+ *   reserve.c     disk space for fallocate
  *   thaw.c        a copy of a frozen chunk, before its first change
  *   clone.c       copies that move no data
  *   read.c        a read from buffered pieces, holes and fetches
@@ -62,7 +65,6 @@ struct client_data {
     struct buf *zeros;
     struct list retrying; /* files whose first call waits for gate_retry_all */
     struct loop_timer retry_timer;
-    uint64_t forgot_sum;               /* of the forgot_epochs in the last shard table */
     uint64_t unsynced_ms;              /* CLIENT_UNSYNCED_MS; tests shorten it */
     uint64_t heard_since_ms, heard_ms; /* the leader has answered keep-alives without a gap */
 };
@@ -152,7 +154,7 @@ void file_data_dirty(struct file_data *fd, const struct client_handle *h, uint64
 /* Everything is committed or given up. */
 void file_data_clean(struct file_data *fd);
 
-/* ---- flush.c ---- */
+/* ---- commit.c ---- */
 
 /* What a commit tells: MADE the chunks that came into being, TOUCHED of the others only how much
  * data they have now. */
@@ -161,13 +163,16 @@ enum slots_wanted {
     SLOTS_TOUCHED = 2,
     SLOTS_EARLIER = 4, /* no new chunk behind the committed size: it may not be stable (D36) */
 };
-/* The caller frees `items`. */
-struct commit_slots flush_slots(struct file_data *fd, unsigned wanted);
+/* The caller releases them. */
+struct commit_slots commit_slots_take(struct file_data *fd, unsigned wanted);
+void commit_slots_release(struct commit_slots *slots);
 
 /* ---- growth.c ---- */
 
 /* A write was acknowledged without a sync. Call it before the chunk map has the new length. */
 void growth_note(struct file_data *fd, struct chunk_state *state, const struct chunk_io *write);
+/* The bytes by which the client has let the file grow, and that are not committed. */
+uint64_t flush_owed_bytes(const struct client_file *f);
 /* Over all chunks of the file. */
 uint64_t growth_bytes(const struct file_data *fd);
 /* True if the growth, with all that is buffered, is small enough for an ordered commit. */
@@ -177,6 +182,26 @@ void growth_committed(struct file_data *fd, uint64_t size);
 /* The chunk's servers have lost what was not synced. Shortens it in the chunk map to what was
  * committed, or removes it. Returns the offset at which the file must end; UINT64_MAX = any. */
 uint64_t growth_take_back(struct file_data *fd, struct chunk_state *state);
+
+/* ---- young.c ---- */
+
+/* The chunk grows from `length` on, or is made, in that epoch of its shard and without a sync. */
+void young_begin(struct chunk_state *state, uint32_t length, uint64_t epoch);
+/* A sync has succeeded that began when the chunk had that length. */
+void young_synced(const struct file_data *fd, struct chunk_state *state, uint32_t length);
+/* The leader has taken these slots. */
+void young_committed(const struct file_data *fd, const struct commit_slots *slots);
+/* No growth is left to commit. */
+void young_forget(const struct file_data *fd);
+/* True if a power cut has met growth in this range of the file before its commit. */
+bool young_is_lost(const struct file_data *fd, uint64_t offset, uint64_t end);
+/* The leader may have a new young end of the file. */
+void young_note(struct chunk_map *map);
+/* True if the leader may have cut the file since its map was loaded, or is about to. */
+bool young_may_be_cut(const struct client_file *f);
+/* Sends meta_synced for the commits up to this attr.version. */
+void young_tell_synced(struct client_file *f, uint64_t version, uint64_t deadline_ms,
+                       client_done_fn *done, void *arg);
 
 /* ---- write_buf.c ---- */
 
@@ -245,9 +270,7 @@ uint64_t flush_deadline(const struct file_data *fd, uint64_t deadline_ms);
  * flush waits for it (B14). */
 void flush_start(struct file_data *fd, enum flush_kind kind, uint64_t deadline_ms,
                  client_done_fn *done, void *arg);
-/* The bytes by which the client has let the file grow, and that are not committed. */
-uint64_t flush_owed_bytes(const struct client_file *f);
-/* Starts their commit, unless a flush or resize is under way. */
+/* Starts the commit of growth, unless a flush or resize is under way. */
 void flush_growth(struct client_file *f);
 /* The same for any uncommitted write. */
 void flush_dirty(struct client_file *f);

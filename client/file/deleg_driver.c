@@ -325,7 +325,7 @@ static void finish_claim(struct meta_op *op, int status, struct rpc_reply *reply
     t->hold_loading = hold;
     file_note_writable(f, r.writable_epoch);
     if (r.chunk_total <= r.chunks.count)
-        on_map_loaded(t, file_map_install(f, &r.chunks, &r.attr));
+        on_map_loaded(t, file_map_install(f, &r));
     else
         file_map_load(f, client_deadline(c), on_map_loaded, t);
 }

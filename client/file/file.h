@@ -84,6 +84,9 @@ struct commit_slots {
     struct rec_chunk_slot *items; /* never NULL */
     unsigned count;
     unsigned added_count; /* the first ones are new; the others only update blocks and length */
+    struct rec_growth *unsynced; /* of some of them; never NULL */
+    unsigned unsynced_count;
+    bool is_synced; /* as in meta_commit */
 };
 /* Sends meta_commit in the name of the file's last writer. It raises the size to size_min (0 =
  * unchanged), sets mtime_ns (INT64_MIN = the leader's time), and lists the chunks created or
@@ -104,7 +107,7 @@ void client_data_create(struct client *c);  /* sets c->data */
 void client_data_destroy(struct client *c); /* no file is dirty any more */
 /* Call it when the leader has answered a keep-alive. Forgets writes that are flushed by now. */
 void unsynced_heard(struct client *c);
-/* True if this client has written to the file, and the data may not be on the disks. */
+/* True if this client knows of writes to the file that may not be on the disks. */
 bool unsynced_has(const struct client *c, uint64_t inode);
 /* The file goes: frees file->data (may be NULL). Never dirty. */
 void file_data_release(struct client_file *f);

@@ -11,52 +11,17 @@
 #include "client/core/queue.h"
 #include "client/core/tail.h"
 #include "client/file/attr.h"
-#include "client/file/data.h"
 #include "client/file/deleg_driver.h"
+#include "client/file/flush.h"
 #include "common/base/xalloc.h"
 
 #include "common/base/banned.h"
-
-enum flush_stage { FLUSH_DATA, FLUSH_QUEUED, FLUSH_SYNC, FLUSH_COMMIT };
 
 enum {
     SYNCS_MAX = 16,    /* chunk syncs under way per file */
     LATE_MS = 50,      /* what the data itself says about its end comes first */
     LAST_MS = 1000,    /* data that failed has used up the time: what did arrive is committed */
     RECALL_MS = 10000, /* for a sync that a recall waits for: the leader's patience is 30 s (L18) */
-};
-
-struct flush {
-    struct list node; /* fd->flushes */
-    struct file_data *fd;
-    struct client_file *f; /* a reference */
-    enum flush_stage stage;
-    enum flush_kind kind;
-    bool abandoned;
-    bool is_for_recall;
-    bool has_renewed;
-    bool has_committed; /* the commit has its reply */
-    bool stays_dirty;   /* it has left the commit to the next one */
-    int late; /* a stage timed out: nothing is lost, the next flush starts it again (B14) */
-    uint64_t deadline_ms;    /* of the whole call */
-    struct loop_timer timer; /* until its own requests keep that deadline */
-    uint64_t errors_before;  /* f->error_count */
-    uint64_t write_count, blocks_written, growth, size;
-    int64_t mtime_ns;
-    struct list syncs;
-    unsigned sync_count;
-    uint32_t *todo;
-    unsigned todo_count, todo_next;
-    struct commit_slots slots;
-    client_done_fn *done;
-    void *arg;
-};
-
-struct chunk_sync {
-    struct list node; /* flush->syncs */
-    struct flush *flush;
-    struct chunk_state was; /* before the sync */
-    struct chunk_io io;
 };
 
 static void advance(struct file_data *fd);
@@ -66,7 +31,7 @@ static void flush_free(struct flush *flush)
     struct client_file *f = flush->f;
     loop_timer_stop(&flush->timer);
     free(flush->todo);
-    free(flush->slots.items);
+    commit_slots_release(&flush->slots);
     free(flush);
     file_drop(f);
 }
@@ -80,44 +45,12 @@ static void flush_end(struct flush *flush, int status)
 
 /* ---- commit ---- */
 
-static void add_slot(const struct client_file *f, struct chunk_state *state, unsigned wanted,
-                     struct commit_slots *slots)
-{
-    if (state->made && state->is_growing && state->grown_from == 0 && (wanted & SLOTS_EARLIER))
-        return;
-    slots->items[slots->count++] = (struct rec_chunk_slot){
-        .index = state->index,
-        .generation = state->generation,
-        .blocks = state->blocks,
-        .length = chunk_map_length(file_map(f), state->index, state->generation),
-    };
-    state->blocks_new = false; /* so no chunk is in both parts */
-}
-
-struct commit_slots flush_slots(struct file_data *fd, unsigned wanted)
-{
-    struct commit_slots slots = {.items = xcalloc(fd->chunks->count + 1, sizeof *slots.items)};
-    CHUNK_STATES_EACH(state, fd->chunks)
-        if (state->made && (wanted & SLOTS_MADE))
-            add_slot(fd->f, state, wanted, &slots);
-    slots.added_count = slots.count;
-    CHUNK_STATES_EACH(state, fd->chunks)
-        if (state->blocks_new && (wanted & SLOTS_TOUCHED))
-            add_slot(fd->f, state, wanted, &slots);
-    return slots;
-}
-
 static bool has_made(const struct file_data *fd)
 {
     CHUNK_STATES_EACH(state, fd->chunks)
         if (state->made)
             return true;
     return false;
-}
-
-static bool is_late(int status)
-{
-    return status != 0 && err_retry(status) == RETRY_LATER;
 }
 
 /* L44: also a leader without room has done nothing. The file stays dirty, and the next flush asks
@@ -178,6 +111,12 @@ static void finish(struct flush *flush)
     file_drop(f);
 }
 
+static void leader_knows_sync(const struct flush *flush)
+{
+    if (file_map(flush->f)->young_news == flush->young_news)
+        file_map(flush->f)->young_news = 0;
+}
+
 static void on_committed(void *arg, int status)
 {
     struct flush *flush = arg;
@@ -192,8 +131,11 @@ static void on_committed(void *arg, int status)
         file_tell_dropped(flush->f, status);
         file_fail(flush->f, status);
     }
-    if (status == -ERR_STALE_HANDLE)
+    bool is_void = status == -ERR_STALE_HANDLE || status == -ERR_FORGOTTEN;
+    if (is_void)
         file_data_forget_made(flush->f);
+    if (status == -ERR_FORGOTTEN) /* its chunks have bytes behind the file's end */
+        delegs_set_unclean(flush->f->c, flush->f->inode, true);
     for (unsigned i = 0; i < flush->slots.count; i++) {
         const struct rec_chunk_slot *slot = &flush->slots.items[i];
         /* After any other error the next commit tells of the chunk again: what is written to it
@@ -201,7 +143,7 @@ static void on_committed(void *arg, int status)
         struct chunk_state *state = chunk_state_get(fd->chunks, slot->index);
         if (status == 0 && state->generation == slot->generation)
             state->made = false;
-        else if (status != 0 && status != -ERR_STALE_HANDLE)
+        else if (status != 0 && !is_void)
             state->blocks_new = true;
         /* The leader takes no length beyond the size. */
         if ((uint64_t)state->index * CHUNK_SIZE + slot->length > flush->f->attr.size)
@@ -212,12 +154,54 @@ static void on_committed(void *arg, int status)
     if (status == 0) {
         flush->f->blocks_told = flush->blocks_written;
         flush->f->growth_told = flush->growth;
+        young_committed(fd, &flush->slots);
     }
+    if (status == 0 && flush->slots.is_synced)
+        leader_knows_sync(flush);
     flush->has_committed = true;
     if (flush->sync_count > 0)
         flush->stage = FLUSH_SYNC;
     else
         finish(flush);
+}
+
+static uint64_t leader_deadline(const struct flush *flush)
+{
+    uint64_t last_ms = loop_now_ms() + LAST_MS;
+    return flush->deadline_ms > last_ms ? flush->deadline_ms : last_ms;
+}
+
+static bool has_synced_all(const struct flush *flush)
+{
+    return is_fsync(flush->kind) && flush->sync_count == 0 && !flush->late &&
+           flush->f->error_count == flush->errors_before;
+}
+
+static void on_told_synced(void *arg, int status)
+{
+    struct flush *flush = arg;
+    if (flush->abandoned) {
+        flush_free(flush);
+        return;
+    }
+    if (is_put_off(status))
+        flush->late = status;
+    else if (status != 0)
+        file_fail(flush->f, status);
+    else
+        leader_knows_sync(flush);
+    finish(flush);
+}
+
+/* D44: the leader must hear of an fsync all the same, or it could cut what is synced. */
+static void finish_uncommitted(struct flush *flush)
+{
+    if (flush->young_news == 0 || !has_synced_all(flush)) {
+        finish(flush);
+        return;
+    }
+    flush->stage = FLUSH_COMMIT;
+    young_tell_synced(flush->f, flush->version, leader_deadline(flush), on_told_synced, flush);
 }
 
 /* P1: neither the file nor a chunk has grown, and all went well. The leader has what it takes to
@@ -259,35 +243,29 @@ static void commit(struct flush *flush)
     fd->is_sync_late = must_not_commit(flush);
     flush->stays_dirty = fd->is_sync_late || needs_no_commit(flush);
     if (flush->stays_dirty) {
-        finish(flush);
+        finish_uncommitted(flush);
         return;
     }
     bool has_news = flush->write_count != fd->committed_count;
-    uint64_t last_ms = loop_now_ms() + LAST_MS;
     flush->stage = FLUSH_COMMIT;
     growth_committed(fd, flush->size > flush->f->attr.size ? flush->size : flush->f->attr.size);
     unsigned wanted = SLOTS_MADE | (has_news ? SLOTS_TOUCHED : 0u);
     if (fd->write_count != flush->write_count)
         wanted |= SLOTS_EARLIER;
-    flush->slots = flush_slots(fd, wanted);
+    flush->slots = commit_slots_take(fd, wanted);
     if (!has_news && flush->slots.count == 0) {
-        finish(flush);
+        finish_uncommitted(flush);
         return;
     }
+    flush->slots.is_synced = has_synced_all(flush) &&
+                             (flush->young_news != 0 || flush->f->c->session.level >= LEVEL_YOUNG);
     if (flush->f->place)
         fd->queued_count = flush->write_count;
-    file_commit(flush->f, flush->size, flush->mtime_ns, &flush->slots,
-                flush->deadline_ms > last_ms ? flush->deadline_ms : last_ms, on_committed, flush);
+    file_commit(flush->f, flush->size, flush->mtime_ns, &flush->slots, leader_deadline(flush),
+                on_committed, flush);
 }
 
 /* ---- sync ---- */
-
-static void sync_more(struct flush *flush);
-
-static bool is_fsync(enum flush_kind kind)
-{
-    return kind == FLUSH_FSYNC || kind == FLUSH_FDATASYNC;
-}
 
 void flush_end_file(struct file_data *fd, uint64_t end)
 {
@@ -298,110 +276,23 @@ void flush_end_file(struct file_data *fd, uint64_t end)
     }
 }
 
-/* The next sync is for these writes, too. */
-static void put_back(const struct chunk_sync *sync)
-{
-    const struct client_file *f = sync->flush->f;
-    struct chunk_state *state = chunk_state_get(sync->flush->fd->chunks, sync->was.index);
-    chunk_state_unsynced(state, sync->io.copies, sync->io.since_epoch);
-    state->is_forgotten = state->is_forgotten || unsynced_is_forgotten(f->c, f->inode, &sync->was);
-}
-
-static void sync_failed(const struct chunk_sync *sync, int status)
-{
-    struct flush *flush = sync->flush;
-    const struct chunk_io *io = &sync->io;
-    struct chunk_state *state = chunk_state_get(flush->fd->chunks, io->id.index);
-    bool is_forgotten = status == -ERR_FORGOTTEN;
-    bool is_growth_lost = state->is_growing && (is_forgotten ? state->grown_epoch < io->forgot_epoch
-                                                             : status == -ERR_LOST_CHUNK);
-    /* An ordered flush leaves the loss of older writes to the fsync that asks for them. */
-    bool is_for_fsync = is_forgotten && !is_growth_lost && !is_fsync(flush->kind);
-    if (!is_forgotten || is_for_fsync) /* else no other sync brings it back */
-        put_back(sync);
-    if (is_late(status))
-        flush->late = status;
-    else if (!is_for_fsync)
-        file_fail(flush->f, status);
-    if (is_growth_lost) {
-        flush_end_file(flush->fd, growth_take_back(flush->fd, state));
-        file_tell_dropped(flush->f, status);
-        file_discard_pages(flush->f);
-    }
-}
-
-static void on_synced(struct chunk_io *io, int status)
-{
-    struct chunk_sync *sync = CONTAINER_OF(io, struct chunk_sync, io);
-    struct flush *flush = sync->flush;
-    /* A deleted chunk was truncated away, or copied to other servers and is stable there. But a
-     * copy does not know what its source had lost (D42). */
-    if (status == 0 || status == -ERR_STALE_HANDLE)
-        status = unsynced_is_forgotten(io->c, io->inode, &sync->was) ? -ERR_FORGOTTEN : 0;
-    if (status != 0)
-        sync_failed(sync, status);
-    list_remove(&sync->node);
-    flush->sync_count--;
-    free(sync);
-    sync_more(flush);
-}
-
-static void sync_chunk(struct flush *flush, uint32_t index)
-{
-    struct client_file *f = flush->f;
-    struct chunk_state *state = chunk_state_get(flush->fd->chunks, index);
-    struct chunk_place place = file_locate(f, (uint64_t)index * CHUNK_SIZE);
-    state->unsynced = false;
-    if (!place.exists)
-        return;
-    struct chunk_sync *sync = xcalloc(1, sizeof *sync);
-    sync->flush = flush;
-    sync->was = *state;
-    sync->io = (struct chunk_io){
-        .c = f->c,
-        .kind = CHUNK_IO_CHANGE,
-        .change = CHANGE_SYNC,
-        .inode = f->inode,
-        .id = place.id,
-        .copies = place.copies,
-        .since_epoch = state->unsynced_copies == place.copies ? state->unsynced_epoch : UINT64_MAX,
-        .deadline_ms = flush->deadline_ms,
-        .done = on_synced,
-    };
-    list_append(&flush->syncs, &sync->node);
-    flush->sync_count++;
-    chunk_io_start(&sync->io);
-}
-
 /* The disks of chunkservers and metaservers then work at the same time. */
 static bool may_commit_early(const struct flush *flush)
 {
     return flush->kind == FLUSH_FSYNC && is_overwrite(flush) && growth_bytes(flush->fd) == 0 &&
-           flush->write_count != flush->fd->committed_count;
+           flush->write_count != flush->fd->committed_count && flush->young_news == 0;
 }
 
-static void sync_more(struct flush *flush)
+void flush_sync_more(struct flush *flush)
 {
     while (flush->todo_next < flush->todo_count && flush->sync_count < SYNCS_MAX)
-        sync_chunk(flush, flush->todo[flush->todo_next++]);
+        flush_sync_chunk(flush, flush->todo[flush->todo_next++]);
     if (flush->stage == FLUSH_COMMIT || (flush->has_committed && flush->sync_count > 0))
         return;
     if (flush->has_committed)
         finish(flush);
     else if (flush->sync_count == 0 || may_commit_early(flush))
         commit(flush);
-}
-
-static void cancel_syncs(struct flush *flush)
-{
-    while (!list_empty(&flush->syncs)) {
-        struct chunk_sync *sync = CONTAINER_OF(flush->syncs.next, struct chunk_sync, node);
-        chunk_io_cancel(&sync->io);
-        put_back(sync);
-        list_remove(&sync->node);
-        flush->sync_count--;
-        free(sync);
-    }
 }
 
 /* To hold up a recall any longer would cost the session, with all its locks and unsent data. */
@@ -411,7 +302,7 @@ static void on_sync_slow(struct flush *flush)
         loop_timer_start_ms(&flush->timer, RECALL_MS);
         return;
     }
-    cancel_syncs(flush);
+    flush_cancel_syncs(flush);
     flush->late = -ERR_TIMEOUT;
     commit(flush);
 }
@@ -420,6 +311,8 @@ static void sync_all(struct flush *flush)
 {
     struct file_data *fd = flush->fd;
     flush->stage = FLUSH_SYNC;
+    flush->young_news = client_is_read_only(fd->f->c) ? 0 : file_map(fd->f)->young_news;
+    flush->version = flush->f->attr.version;
     if (is_fsync(flush->kind))
         unsynced_of_others(fd);
     else
@@ -428,7 +321,7 @@ static void sync_all(struct flush *flush)
     CHUNK_STATES_EACH(state, fd->chunks)
         if (state->unsynced && (state->is_growing || is_fsync(flush->kind)))
             flush->todo[flush->todo_count++] = state->index;
-    sync_more(flush);
+    flush_sync_more(flush);
 }
 
 /* ---- stages ---- */
@@ -561,7 +454,7 @@ void flush_abandon(struct file_data *fd, int status)
     fd->flushes_of_data = 0;
     while (!list_empty(&fd->flushes)) {
         struct flush *flush = CONTAINER_OF(fd->flushes.next, struct flush, node);
-        cancel_syncs(flush);
+        flush_cancel_syncs(flush);
         list_remove(&flush->node);
         flush->done(flush->arg, status);
         if (flush->stage == FLUSH_COMMIT)
@@ -572,15 +465,6 @@ void flush_abandon(struct file_data *fd, int status)
 }
 
 /* ---- growth that the leader does not know ---- */
-
-uint64_t flush_owed_bytes(const struct client_file *f)
-{
-    uint64_t bytes = f->growth - f->growth_told;
-    if (f->data)
-        LIST_EACH(node, &f->data->resizes)
-            bytes += CONTAINER_OF(node, struct resize, node)->growth;
-    return bytes;
-}
 
 /* Bypasses the gate: a call there may wait for the pause that waits for this commit (Q2). */
 void flush_dirty(struct client_file *f)

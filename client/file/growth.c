@@ -26,11 +26,23 @@ static uint32_t length_of(const struct file_data *fd, const struct chunk_state *
 void growth_note(struct file_data *fd, struct chunk_state *state, const struct chunk_io *write)
 {
     uint32_t length = length_of(fd, state);
-    if (state->is_growing || write->offset + write->length <= length)
+    if (write->offset + write->length <= length)
+        return;
+    young_begin(state, length, write->version_epoch);
+    if (state->is_growing)
         return;
     state->is_growing = true;
     state->grown_from = length;
     state->grown_epoch = write->version_epoch;
+}
+
+uint64_t flush_owed_bytes(const struct client_file *f)
+{
+    uint64_t bytes = f->growth - f->growth_told;
+    if (f->data)
+        LIST_EACH(node, &f->data->resizes)
+            bytes += CONTAINER_OF(node, struct resize, node)->growth;
+    return bytes;
 }
 
 uint64_t growth_bytes(const struct file_data *fd)
@@ -63,6 +75,8 @@ uint64_t growth_take_back(struct file_data *fd, struct chunk_state *state)
 {
     bool was_growing = state->is_growing;
     state->is_growing = false;
+    state->is_young =
+        state->is_young && !state->made && (!was_growing || state->young_from < state->grown_from);
     if (state->made || was_growing) /* the servers may still have bytes behind the new end */
         delegs_set_unclean(fd->f->c, fd->f->inode, true);
     if (state->made) {

@@ -7,31 +7,49 @@
 #include "common/base/xalloc.h"
 
 #include "client/core/clock.h"
-#include "client/file/file.h"
+#include "client/file/data.h"
 
 #include "common/base/banned.h"
 
 enum { PAGE_SLOTS = 65536 }; /* of one reply: 1 MiB */
 
+/* What a reply says about power cuts. */
+struct ends {
+    bool is_young;
+    uint32_t cut_generation;
+};
+
+/* A program that has the file open for writing hears of a cut, as of any dropped write. */
 static void install(struct client_file *f, struct chunk_map *take_whole,
-                    const struct wire_attr *as_of)
+                    const struct wire_attr *as_of, struct ends ends)
 {
     struct chunk_map *map = file_map(f);
+    bool was_cut =
+        chunk_map_is_loaded(map) && map->generation != 0 && map->generation < ends.cut_generation;
     chunk_map_replace(map, take_whole, as_of, f->dirty);
+    map->forgot_sum = f->c->table.forgot_sum;
     bool is_recent = client_time_ns(f->c) - as_of->ctime_ns < (int64_t)CLIENT_UNSYNCED_MS * 1000000;
-    if (is_recent && map->count > 0 && !client_is_read_only(f->c))
+    if ((is_recent || ends.is_young) && map->count > 0 && !client_is_read_only(f->c))
         map->may_be_unsynced = true;
+    if (ends.is_young)
+        young_note(map);
+    if (was_cut)
+        file_data_forget_read(f);
+    if (was_cut && file_has_writer(f)) {
+        file_tell_dropped(f, -ERR_FORGOTTEN);
+        file_lost(f->c, f->inode, -ERR_FORGOTTEN);
+    }
 }
 
-int file_map_install(struct client_file *f, const struct wire_list *slots,
-                     const struct wire_attr *attr)
+int file_map_install(struct client_file *f, const struct msg_meta_open_r *reply)
 {
     struct chunk_map whole = {0};
-    if (chunk_map_is_newer(file_map(f), attr->chunk_generation))
+    if (chunk_map_is_newer(file_map(f), reply->attr.chunk_generation))
         return 0;
-    int status = chunk_map_add(&whole, slots);
+    int status = chunk_map_add(&whole, &reply->chunks);
     if (status == 0)
-        install(f, &whole, attr);
+        install(f, &whole, &reply->attr,
+                (struct ends){reply->is_young != 0, reply->cut_generation});
     else
         chunk_map_release(&whole);
     return status;
@@ -43,6 +61,7 @@ struct map_load {
     struct client_file *file; /* a reference */
     struct chunk_map map;
     uint32_t next;
+    struct ends ends;       /* of the first piece */
     struct wire_attr as_of; /* data_version: when it began, what came later is found by the next
                                open; copies and chunk_generation: of the first piece */
     uint64_t deadline_ms;
@@ -52,15 +71,21 @@ struct map_load {
 
 static void load_piece(struct map_load *load);
 
+/* The size from before a cut must not meet the map from after it: the rest would read as a hole. */
 static void load_end(struct map_load *load, int status)
 {
-    if (status == 0) {
+    bool has_old_size =
+        status == 0 && load->ends.cut_generation > load->file->attr.chunk_generation;
+    if (status == 0 && !has_old_size) {
         load->as_of.ctime_ns = load->file->attr.ctime_ns;
-        install(load->file, &load->map, &load->as_of);
+        install(load->file, &load->map, &load->as_of, load->ends);
     } else {
         chunk_map_release(&load->map);
     }
-    load->done(load->arg, status);
+    if (has_old_size)
+        file_refresh(load->file, load->deadline_ms, load->done, load->arg);
+    else
+        load->done(load->arg, status);
     file_drop(load->file);
     free(load);
 }
@@ -78,6 +103,7 @@ static void finish_piece(struct meta_op *op, int status, struct rpc_reply *reply
     if (status == 0 && load->next == 0) {
         load->as_of.copies = r.copies;
         load->as_of.chunk_generation = r.generation;
+        load->ends = (struct ends){r.is_young != 0, r.cut_generation};
     }
     /* It has moved in between, or this client has thawed or cloned chunks since the first piece. */
     if (status == 0 && (load->as_of.copies != r.copies ||

@@ -6,9 +6,8 @@
 
 #include "client/core/state.h"
 
-/* A reply has brought the whole map, with these attributes. Both are borrowed. */
-int file_map_install(struct client_file *f, const struct wire_list *slots,
-                     const struct wire_attr *attr);
+/* A reply has brought the whole map. It is borrowed. */
+int file_map_install(struct client_file *f, const struct msg_meta_open_r *reply);
 /* Fetches the map in pieces. The old map stays in use until the new one is complete. Keeps a
  * reference to the file until `done`. */
 void file_map_load(struct client_file *f, uint64_t deadline_ms, client_done_fn *done, void *arg);

@@ -227,10 +227,12 @@ static void on_refreshed(void *arg, int status)
 static void finish(struct read *r)
 {
     bool is_again = r->refreshed && file_map(r->f)->data_version == r->tried_version;
-    if ((r->status == -ERR_LOST_CHUNK && !is_again) ||
-        (r->status == 0 && r->is_map_old && !r->refreshed)) {
-        /* The chunks may have moved to another table, perhaps once more since. If not, it stays an
-         * error: never zeros. */
+    if (young_is_lost(r->f->data, r->offset, r->end)) {
+        r->status = -ERR_FORGOTTEN;
+    } else if ((r->status == -ERR_LOST_CHUNK && !is_again) || young_may_be_cut(r->f) ||
+               (r->status == 0 && r->is_map_old && !r->refreshed)) {
+        /* The chunks may have moved to another table, perhaps once more since. Or the leader has
+         * cut a lost end. If not, it stays an error: never zeros. */
         r->refreshed = r->refreshing = true;
         r->tried_version = file_map(r->f)->data_version;
         drop_segments(r);

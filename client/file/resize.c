@@ -14,15 +14,8 @@
 #include "common/base/banned.h"
 
 enum {
-    CHANGES_MAX = 16, /* chunk operations under way */
-    TRIM_MS = 2000,   /* the truncate is done: servers that are away do not hold it up for long */
-    ROOM_WAIT_MS = 4000, /* freed space shows in the figures within a few seconds */
-    ROOM_AGAIN_MS = 250,
-    MEASURED_MS = 300, /* a heartbeat carries a measurement of about this age */
+    TRIM_MS = 2000, /* the truncate is done: servers that are away do not hold it up for long */
 };
-#define ROOM_MARGIN ((uint64_t)4 << 30)
-
-static void ask_room(void *arg);
 
 struct resize *resize_new(struct file_data *fd, enum resize_kind kind,
                           const struct client_caller *who)
@@ -33,7 +26,7 @@ struct resize *resize_new(struct file_data *fd, enum resize_kind kind,
     r->who = caller_keep(who);
     list_init(&r->node);
     list_init(&r->changes);
-    loop_timer_init(&r->timer, fd->f->c->loop, ask_room, r);
+    loop_timer_init(&r->timer, fd->f->c->loop, NULL, r);
     return r;
 }
 
@@ -78,6 +71,30 @@ bool resize_has_lost_deleg(const struct resize *r)
     return client_is_mount(r->f->c) && r->sessions_lost != r->f->c->counters.sessions_lost;
 }
 
+struct chunk_change *chunk_change_new(struct resize *r, struct chunk_place place, chunk_io_fn *done)
+{
+    struct chunk_change *change = xcalloc(1, sizeof *change);
+    change->resize = r;
+    change->io = (struct chunk_io){
+        .c = r->f->c,
+        .inode = r->f->inode,
+        .id = place.id,
+        .copies = place.copies,
+        .deadline_ms = r->deadline_ms,
+        .done = done,
+    };
+    list_append(&r->changes, &change->node);
+    r->change_count++;
+    return change;
+}
+
+void chunk_change_free(struct chunk_change *change)
+{
+    list_remove(&change->node);
+    change->resize->change_count--;
+    free(change);
+}
+
 /* ---- the leader's part ---- */
 
 bool resize_is_abandoned(struct resize *r)
@@ -101,7 +118,7 @@ static void on_size_set(void *arg, int status, const struct wire_attr *attr)
         uint64_t cut = (attr->size + CHUNK_SIZE - 1) / CHUNK_SIZE;
         CHUNK_STATES_EACH(state, r->fd->chunks)
             if (state->index >= cut)
-                state->unsynced = state->made = false;
+                state->unsynced = state->made = state->is_young = false;
     }
     if (status == 0 && attr->chunk_generation != r->attr.chunk_generation)
         delegs_set_unclean(r->f->c, r->f->inode, false);
@@ -129,11 +146,11 @@ static void on_committed(void *arg, int status)
     /* All was flushed before, and nothing was written since: the commit has named every new one. */
     if (status == 0 && r->reserve_end != 0)
         CHUNK_STATES_EACH(state, r->fd->chunks)
-            state->made = false;
+            state->made = state->is_young = false;
     resize_finish(r, status, NULL);
 }
 
-static void tell_leader(struct resize *r)
+void resize_tell_leader(struct resize *r)
 {
     struct client_file *f = r->f;
     if (r->status != 0 || resize_has_lost_deleg(r)) {
@@ -150,179 +167,12 @@ static void tell_leader(struct resize *r)
         f->writer_uid = r->who.uid;
         f->writer_gid = r->who.gid;
         struct commit_slots slots =
-            flush_slots(r->fd, SLOTS_TOUCHED | (r->reserve_end != 0 ? SLOTS_MADE : 0u));
+            commit_slots_take(r->fd, SLOTS_TOUCHED | (r->reserve_end != 0 ? SLOTS_MADE : 0u));
         file_commit(f, r->size, client_time_ns(f->c), &slots, r->deadline_ms, on_committed, r);
-        free(slots.items);
+        commit_slots_release(&slots);
     } else {
         resize_finish(r, 0, NULL);
     }
-}
-
-/* ---- reservations ---- */
-
-struct chunk_change *chunk_change_new(struct resize *r, struct chunk_place place, chunk_io_fn *done)
-{
-    struct chunk_change *change = xcalloc(1, sizeof *change);
-    change->resize = r;
-    change->io = (struct chunk_io){
-        .c = r->f->c,
-        .inode = r->f->inode,
-        .id = place.id,
-        .copies = place.copies,
-        .deadline_ms = r->deadline_ms,
-        .done = done,
-    };
-    list_append(&r->changes, &change->node);
-    r->change_count++;
-    return change;
-}
-
-void chunk_change_free(struct chunk_change *change)
-{
-    list_remove(&change->node);
-    change->resize->change_count--;
-    free(change);
-}
-
-static void on_released(struct chunk_io *io, int status)
-{
-    struct chunk_change *change = CONTAINER_OF(io, struct chunk_change, io);
-    struct resize *r = change->resize;
-    (void)status; /* the servers find it, as a chunk that no file has */
-    chunk_change_free(change);
-    if (r->change_count == 0)
-        tell_leader(r);
-}
-
-/* After a failed reservation, the chunks created for it leave the file and release their space.
- * Older chunks keep what they got. */
-static void release(struct resize *r)
-{
-    CHUNK_STATES_EACH(state, r->fd->chunks) {
-        if (!state->reserved_new)
-            continue;
-        state->reserved_new = state->made = state->unsynced = state->blocks_new = false;
-        chunk_map_unmake(file_map(r->f), state->index);
-        struct chunk_place place = file_locate(r->f, (uint64_t)state->index * CHUNK_SIZE);
-        place.id.generation = state->generation;
-        struct chunk_change *change = chunk_change_new(r, place, on_released);
-        change->io.kind = CHUNK_IO_WRITE;
-        change->io.flags = CHUNK_WRITE_RESERVE;
-        chunk_io_start(&change->io);
-    }
-    if (r->change_count == 0)
-        tell_leader(r);
-}
-
-static void reserve_more(struct resize *r);
-static void on_reserved(struct chunk_io *io, int status);
-
-static void reserve_chunk(struct resize *r, uint32_t index, bool is_again)
-{
-    uint64_t start = (uint64_t)index * CHUNK_SIZE;
-    struct chunk_place place = file_locate(r->f, start);
-    if (!place.exists)
-        place.id.generation = r->f->attr.chunk_generation;
-    struct chunk_change *change = chunk_change_new(r, place, on_reserved);
-    change->is_again = is_again;
-    change->io.kind = CHUNK_IO_WRITE;
-    change->io.flags = CHUNK_WRITE_RESERVE | (place.exists ? 0u : CHUNK_WRITE_CREATE);
-    uint64_t from = offset_clamp(r->reserve_from, start, start + CHUNK_SIZE) - start;
-    uint64_t end = offset_clamp(r->reserve_end, start, start + CHUNK_SIZE) - start;
-    change->io.reserve_first = (uint32_t)(from / BLOCK_SIZE);
-    change->io.reserve_end = (uint32_t)((end + BLOCK_SIZE - 1) / BLOCK_SIZE);
-    chunk_io_start(&change->io);
-}
-
-static void on_reserved(struct chunk_io *io, int status)
-{
-    struct chunk_change *change = CONTAINER_OF(io, struct chunk_change, io);
-    struct resize *r = change->resize;
-    struct chunk_state *state = chunk_state_get(r->fd->chunks, io->id.index);
-    bool is_unsure = status == 0 && !io->reserved;
-    if (status == 0) {
-        chunk_state_unsynced(state, io->copies, io->version_epoch);
-        state->generation = io->id.generation;
-        state->blocks = io->blocks;
-        state->blocks_new = true;
-    }
-    if (status == 0 && (io->flags & CHUNK_WRITE_CREATE) && !state->made) {
-        state->made = state->reserved_new = true;
-        chunk_map_make(file_map(r->f), state->index, state->generation);
-    }
-    bool ask_again = is_unsure && !change->is_again; /* it may not have been known */
-    chunk_change_free(change);
-    if (ask_again && r->status == 0)
-        reserve_chunk(r, state->index, true);
-    else if (r->status == 0)
-        r->status = is_unsure ? -ERR_NO_SPACE : status;
-    reserve_more(r);
-}
-
-static void reserve_more(struct resize *r)
-{
-    while (r->status == 0 && r->next_chunk < r->end_chunk && r->change_count < CHANGES_MAX)
-        reserve_chunk(r, r->next_chunk++, false);
-    if (r->change_count != 0)
-        return;
-    if (r->status != 0)
-        release(r);
-    else
-        tell_leader(r);
-}
-
-/* Free space is known from heartbeats, so it may not count the latest writes. True if it does, or
- * if `spare` is more than they can have taken. */
-static bool is_room_sure(const struct resize *r, const struct client_statfs *statfs, uint64_t spare)
-{
-    return r->room_asked_ms >= r->room_first_ms + statfs->age_ms + MEASURED_MS ||
-           spare > ROOM_MARGIN + statfs->bytes_total / 1000;
-}
-
-/* T17: a reservation that cannot succeed does not start. It would take all free space for a while,
- * and push out the trash. The blocks that the file has may lie in the range. */
-static void on_room(void *arg, int status, const struct client_statfs *statfs)
-{
-    struct resize *r = arg;
-    if (resize_is_abandoned(r))
-        return;
-    if (status != 0) {
-        resize_finish(r, status, NULL);
-        return;
-    }
-    uint64_t wanted = r->reserve_end - r->reserve_from;
-    uint64_t room = statfs->bytes_free * r->f->c->copies / file_map(r->f)->copies +
-                    r->f->attr.blocks * BLOCK_SIZE;
-    bool fits = wanted <= room;
-    if (!(fits && is_room_sure(r, statfs, room - wanted)) &&
-        r->room_asked_ms < r->room_first_ms + ROOM_WAIT_MS) {
-        loop_timer_start_ms(&r->timer, ROOM_AGAIN_MS);
-        return;
-    }
-    if (!fits || resize_has_lost_deleg(r))
-        r->status = fits ? -ERR_ASK_AGAIN : -ERR_NO_SPACE;
-    reserve_more(r);
-}
-
-static void ask_room(void *arg)
-{
-    struct resize *r = arg;
-    r->at_leader = true;
-    r->room_asked_ms = loop_now_ms();
-    client_statfs(r->f->c, 0, on_room, r);
-}
-
-static void reserve_begin(struct resize *r)
-{
-    CHUNK_STATES_EACH(state, r->fd->chunks)
-        state->reserved_new = false; /* of one that was broken off */
-    r->next_chunk = (uint32_t)(r->reserve_from / CHUNK_SIZE);
-    r->end_chunk = (uint32_t)((r->reserve_end - 1) / CHUNK_SIZE) + 1;
-    r->room_first_ms = loop_now_ms();
-    if (r->reserve_end - r->reserve_from <= CHUNK_SIZE)
-        reserve_more(r);
-    else
-        ask_room(r);
 }
 
 /* ---- trimming the chunk with the new end ---- */
@@ -392,6 +242,28 @@ static bool trim_begin(struct resize *r, const struct wire_attr *attr)
 
 static void zero_more(struct resize *r);
 
+static void on_gap_synced(struct chunk_io *io, int status)
+{
+    struct chunk_change *sync = CONTAINER_OF(io, struct chunk_change, io);
+    struct resize *r = sync->resize;
+    if (status != 0 && status != -ERR_STALE_HANDLE && r->status == 0)
+        r->status = status;
+    chunk_change_free(sync);
+    zero_more(r);
+}
+
+/* D46: the zeros are on the disks before the file grows over them. Else a power cut would bring
+ * back what a truncate has removed. */
+static void sync_gap(struct resize *r, const struct chunk_io *zero)
+{
+    struct chunk_place place = {.id = zero->id, .copies = zero->copies};
+    struct chunk_io *io = &chunk_change_new(r, place, on_gap_synced)->io;
+    io->kind = CHUNK_IO_CHANGE;
+    io->change = CHANGE_SYNC;
+    io->since_epoch = zero->version_epoch;
+    chunk_io_start(io);
+}
+
 static void on_zeroed(struct chunk_io *io, int status)
 {
     struct chunk_change *zero = CONTAINER_OF(io, struct chunk_change, io);
@@ -407,6 +279,8 @@ static void on_zeroed(struct chunk_io *io, int status)
         state->blocks = io->blocks;
         state->blocks_new = true;
     }
+    if (status == 0 && r->gap_from != UINT64_MAX)
+        sync_gap(r, io);
     chunk_change_free(zero);
     zero_more(r);
 }
@@ -471,7 +345,7 @@ static void zero_more(struct resize *r)
     } else if (r->status == 0 && r->reserve_end != 0) {
         reserve_begin(r);
     } else {
-        tell_leader(r);
+        resize_tell_leader(r);
     }
 }
 
@@ -518,7 +392,7 @@ static void on_map_loaded(void *arg, int status)
     r->status = status;
     if (status == 0)
         r->f->may_lack_slots = false;
-    tell_leader(r);
+    resize_tell_leader(r);
 }
 
 /* F3: a copy must not hide that a power cut has taken writes of the frozen chunk. */
@@ -538,7 +412,7 @@ static void on_flushed(void *arg, int status)
         status != 0 && r->size > file_size(r->f) && delegs_is_unclean(r->f->c, r->f->inode);
     if (r->fd->piece_count != 0 || shows_failed) {
         r->status = status;
-        tell_leader(r);
+        resize_tell_leader(r);
     } else if (r->kind == RESIZE_THAW || r->kind == RESIZE_CLONE) {
         if (must_sync(r) || r->f->dirty) /* the new generation would void a later commit */
             resize_finish(r, status != 0 ? status : -ERR_IO, NULL);

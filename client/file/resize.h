@@ -33,4 +33,10 @@ void slots_request(struct resize *r, struct wire_message message, meta_finish_fn
 /* Puts the attributes and slots of its reply into the file. Returns the request's status. */
 int slots_receive(const struct meta_op *op, int status, const struct rpc_reply *reply);
 
+enum { CHANGES_MAX = 16 }; /* chunk operations of one resize that are under way */
+/* The last step of a truncate or fallocate. It reports r->status, if that is an error. */
+void resize_tell_leader(struct resize *r);
+/* reserve.c. Ends with that step. */
+void reserve_begin(struct resize *r);
+
 #endif

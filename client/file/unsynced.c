@@ -76,9 +76,9 @@ void unsynced_table_changed(struct client *c)
     for (unsigned copies = 1; copies <= COPIES_MAX; copies++)
         for (uint32_t i = 0; table->shards[copies] && i < table->shard_count; i++)
             sum += table->shards[copies][i].forgot_epoch;
-    if (sum == c->data->forgot_sum)
+    if (sum == c->table.forgot_sum)
         return;
-    c->data->forgot_sum = sum;
+    c->table.forgot_sum = sum;
     LIST_EACH_OF(struct inode_writes, w, &c->inodes.aging, node)
         mark_forgotten(c, w);
     LIST_EACH_OF(struct client_file, f, &c->inodes.files, node)
@@ -144,18 +144,23 @@ void unsynced_close(struct client_file *f)
         forget(c, w);
     else
         start_aging(c, w);
-    if (c->inodes.aging_count > INODES_AGING_MAX)
+    if (c->inodes.aging_count > INODES_AGING_MAX) {
+        struct chunk_map *map = &oldest(c)->owner->map;
+        map->may_be_unsynced = map->may_be_unsynced || map->young_news != 0;
         forget(c, oldest(c));
+    }
 }
 
 bool unsynced_known(const struct client_file *f)
 {
-    return file_map(f)->may_be_unsynced || f->owner->writes;
+    return file_map(f)->may_be_unsynced || file_map(f)->young_news != 0 || f->owner->writes;
 }
 
 bool unsynced_has(const struct client *c, uint64_t inode)
 {
     const struct client_inode *owner = client_inode_find(c, inode);
+    if (owner && owner->map.young_news != 0)
+        return true;
     if (!owner || !owner->writes)
         return false;
     CHUNK_STATES_EACH(state, &owner->writes->chunks)

@@ -405,16 +405,18 @@ void meta_rename(struct client *c, const struct client_caller *who, const struct
     op->flags = ask->flags;
     op->inode = closed_file(c, ask->new_parent, ask->new_name);
     const struct client_removal *by = &who->removal;
-    encode_meta_rename(&op->call.body,
-                       &(struct msg_meta_rename){.caller = meta_caller(who),
-                                                 .parent = ask->parent,
-                                                 .name = ask->name,
-                                                 .new_parent = ask->new_parent,
-                                                 .new_name = ask->new_name,
-                                                 .flags = ask->flags,
-                                                 .closed = op->inode,
-                                                 .removal = by->id,
-                                                 .program = slice_str(by->program)});
+    encode_meta_rename(
+        &op->call.body,
+        &(struct msg_meta_rename){.caller = meta_caller(who),
+                                  .parent = ask->parent,
+                                  .name = ask->name,
+                                  .new_parent = ask->new_parent,
+                                  .new_name = ask->new_name,
+                                  .flags = ask->flags,
+                                  .if_synced = ask->if_synced && c->session.level >= LEVEL_YOUNG,
+                                  .closed = op->inode,
+                                  .removal = by->id,
+                                  .program = slice_str(by->program)});
     meta_op_start(op, META_CHANGE, MSG_meta_rename);
 }
 

@@ -115,7 +115,7 @@ static void opened(struct opening *o, const struct msg_meta_open_r *r, uint64_t 
     file_absorb(o->c, &r->attr, leased_at);
     file_note_writable(o->file, r->writable_epoch);
     bool is_whole = r->chunk_total <= r->chunks.count;
-    int status = is_whole ? file_map_install(o->file, &r->chunks, &r->attr) : 0;
+    int status = is_whole ? file_map_install(o->file, r) : 0;
     if (r->is_unclean)
         delegs_set_unclean(o->c, r->attr.inode, true);
     delegs_opened(o->c, r->attr.inode, is_whole && status == 0 ? hold : DELEG_MODE_NONE,

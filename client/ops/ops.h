@@ -11,6 +11,7 @@ struct rename_ask {
     uint64_t parent, new_parent;
     struct slice name, new_name;
     uint32_t flags;
+    bool if_synced; /* as in meta_rename */
 };
 /* The last step of client_rename. */
 void meta_rename(struct client *c, const struct client_caller *who, const struct rename_ask *ask,

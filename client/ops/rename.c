@@ -1,7 +1,10 @@
 /* A rename that replaces a file first syncs the new one (D43). Editors and `sed -i` call no fsync,
- * and rely on the old or the new contents after a power cut: ext4's auto_da_alloc. */
+ * and rely on the old or the new contents after a power cut: ext4's auto_da_alloc.
+ *
+ * The mount knows its own writes. For those of other mounts the leader refuses the first try. */
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 
 #include "client/core/meta_op.h"
 #include "common/base/xalloc.h"
@@ -22,6 +25,8 @@ struct replacing {
     uint64_t deadline_ms, lock_losses;
     client_attr_fn *done;
     void *arg;
+    bool is_refused;  /* the leader has asked for a sync */
+    bool is_at_other; /* an exchange has come to its second file */
     uint64_t source;
     struct client_file *file; /* of the source, a reference; or NULL */
     uint8_t names[];
@@ -45,19 +50,42 @@ static struct replacing *replacing_new(struct client *c, const struct client_cal
     return r;
 }
 
-/* Renames, unless `status` is an error. The program may have lost a lock while it waited (L39). */
-static void finish(struct replacing *r, int status)
+static void find_source(struct replacing *r);
+
+static void on_renamed(void *arg, int status, const struct wire_attr *attr)
 {
-    if (r->file)
-        file_drop(r->file);
-    if (r->lock_losses != r->c->lock_losses)
-        status = -ERR_ASK_AGAIN;
-    if (status == 0)
-        meta_rename(r->c, &r->who, &r->ask, r->done, r->arg);
-    else
-        r->done(r->arg, status, NULL);
+    struct replacing *r = arg;
+    if (status == -ERR_UNSYNCED && !r->is_refused) {
+        r->is_refused = true;
+        r->is_at_other = false;
+        find_source(r);
+        return;
+    }
+    r->done(r->arg, status, attr);
     caller_release(&r->who);
     free(r);
+}
+
+/* Goes on with the other file of an exchange, or renames, unless `status` is an error. The program
+ * may have lost a lock while it waited (L39). Only a first try can be refused, so a busy writer
+ * does not hold the rename up. */
+static void finish(struct replacing *r, int status)
+{
+    bool is_exchange = (r->ask.flags & RENAME_FLAG_EXCHANGE) != 0;
+    if (r->file)
+        file_drop(r->file);
+    r->file = NULL;
+    if (r->lock_losses != r->c->lock_losses)
+        status = -ERR_ASK_AGAIN;
+    r->ask.if_synced = !r->is_refused;
+    if (status != 0) {
+        on_renamed(r, status, NULL);
+    } else if (is_exchange && !r->is_at_other) {
+        r->is_at_other = true;
+        find_source(r);
+    } else {
+        meta_rename(r->c, &r->who, &r->ask, on_renamed, r);
+    }
 }
 
 /* The leader has not shown a file. If it has refused to, the rename needs no sync: its new name is
@@ -100,7 +128,7 @@ static void on_victim(void *arg, int status, const struct wire_attr *attr)
         return;
     }
     r->file = file_get(r->c, r->source);
-    if (chunk_map_is_loaded(file_map(r->file)) || delegs_reopen(r->file))
+    if (!r->is_refused && (chunk_map_is_loaded(file_map(r->file)) || delegs_reopen(r->file)))
         on_map_loaded(r, 0);
     else
         file_refresh(r->file, r->deadline_ms, on_map_loaded, r);
@@ -115,9 +143,10 @@ static enum name_found cached(struct client *c, uint64_t parent, struct slice na
 static void have_source(struct replacing *r)
 {
     uint64_t victim;
-    if (!unsynced_has(r->c, r->source) && loss_of(r) == 0)
+    if (!r->is_refused && !unsynced_has(r->c, r->source) && loss_of(r) == 0)
         finish(r, 0);
-    else if (cached(r->c, r->ask.new_parent, r->ask.new_name, &victim) == NAME_KNOWN)
+    else if (r->is_refused ||
+             cached(r->c, r->ask.new_parent, r->ask.new_name, &victim) == NAME_KNOWN)
         on_victim(r, 0, NULL);
     else
         client_lookup(r->c, &r->who, r->ask.new_parent, r->ask.new_name, on_victim, r);
@@ -131,15 +160,31 @@ static void on_source(void *arg, int status, const struct wire_attr *attr)
         return;
     }
     r->source = attr->inode;
-    have_source(r);
+    if (S_ISREG(attr->mode))
+        have_source(r);
+    else
+        finish(r, 0);
+}
+
+static void find_source(struct replacing *r)
+{
+    struct client *c = r->c;
+    uint64_t parent = r->is_at_other ? r->ask.new_parent : r->ask.parent;
+    struct slice name = r->is_at_other ? r->ask.new_name : r->ask.name;
+    if (!r->is_refused && cached(c, parent, name, &r->source) == NAME_KNOWN)
+        have_source(r);
+    else if (r->is_refused ||
+             c->inodes.aging_count + c->inodes.file_count + c->inodes.error_count != 0)
+        client_lookup(c, &r->who, parent, name, on_source, r);
+    else
+        finish(r, 0);
 }
 
 /* The quick tests, which need no message. */
-static bool may_need_sync(struct client *c, const struct rename_ask *ask)
+static bool may_replace(struct client *c, const struct rename_ask *ask)
 {
     uint64_t victim;
-    return c->inodes.aging_count + c->inodes.file_count + c->inodes.error_count != 0 &&
-           ask->name.size != 0 && ask->new_name.size != 0 &&
+    return ask->name.size != 0 && ask->new_name.size != 0 &&
            !(ask->flags & RENAME_FLAG_NOREPLACE) &&
            cached(c, ask->new_parent, ask->new_name, &victim) != NAME_ABSENT;
 }
@@ -148,14 +193,9 @@ void client_rename(struct client *c, const struct client_caller *who, uint64_t p
                    struct slice name, uint64_t new_parent, struct slice new_name, uint32_t flags,
                    client_attr_fn *done, void *arg)
 {
-    const struct rename_ask ask = {parent, new_parent, name, new_name, flags};
-    if (!may_need_sync(c, &ask)) {
-        meta_rename(c, who, &ask, done, arg);
-        return;
-    }
-    struct replacing *r = replacing_new(c, who, &ask, done, arg);
-    if (cached(c, parent, name, &r->source) == NAME_KNOWN)
-        have_source(r);
+    const struct rename_ask ask = {parent, new_parent, name, new_name, flags, false};
+    if (may_replace(c, &ask))
+        find_source(replacing_new(c, who, &ask, done, arg));
     else
-        client_lookup(c, &r->who, parent, r->ask.name, on_source, r);
+        meta_rename(c, who, &ask, done, arg);
 }

@@ -247,7 +247,7 @@ bool write_behind_create(struct client *c, const struct client_caller *who, uint
     file_note_writable(f, c->pause.snapshot_epoch);
     f->attr = attr;
     f->owner->directory = parent;
-    CHECK(file_map_install(f, &(struct wire_list){.count = 0}, &attr) == 0);
+    CHECK(file_map_install(f, &(struct msg_meta_open_r){.attr = attr}) == 0);
     delegs_opened(c, attr.inode, DELEG_MODE_WRITE, true);
     struct client_opened opened = {
         .created = true, .handle = file_handle_create(f, who, flags), .attr = attr};

@@ -51,7 +51,7 @@ int program_may_mount(const struct program_info *p, unsigned client_level, struc
     if (p->level_max >= client_level)
         return 0;
     return err_set(ERR_VERSION, why,
-                   "Cairn %s is too old for a cluster with clones and snapshots; install Cairn %s "
-                   "on this host",
-                   p->release, this_program.release);
+                   "Cairn %s is too old for this cluster, which refuses clients below level %u; "
+                   "install the release of its servers on this host",
+                   p->release, client_level);
 }

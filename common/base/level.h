@@ -17,7 +17,16 @@ enum {
     /* Brought frozen chunks. Each cluster has it, but its client level may still be 0, and a target
      * may not have heard the level yet. */
     LEVEL_FROZEN = 3,
+    /* Brought young ends and young snapshots (docs/internals/power-cuts.md). The first need that
+     * client level, too. */
+    LEVEL_YOUNG = 4,
 };
+
+/* The client level that turns on all that a cluster's level has brought. */
+static inline unsigned level_for_clients(unsigned level)
+{
+    return level < LEVEL_YOUNG ? level : LEVEL_YOUNG;
+}
 
 struct program_info {
     char release[RELEASE_SIZE];    /* "0.4.0"; "" = not known */

@@ -24,4 +24,6 @@ noinst_LIBRARIES += %D%/libchunkservers.a
     %D%/slow.c \
     %D%/slow.h \
     %D%/targets.c \
-    %D%/targets.h
+    %D%/targets.h \
+    %D%/young_ends.c \
+    %D%/young_ends.h

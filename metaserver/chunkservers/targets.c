@@ -11,6 +11,7 @@
 #include "metaserver/chunkservers/copies.h"
 #include "metaserver/chunkservers/jobs.h"
 #include "metaserver/cluster/summary.h"
+#include "metaserver/fs/young.h"
 #include "metaserver/node/metaserver.h"
 #include "metaserver/chunkservers/expiry.h"
 #include "metaserver/chunkservers/garbage.h"
@@ -157,7 +158,7 @@ static void on_registered(struct metaserver *m, struct rpc_request *request, str
     h->figures.bytes_used = ask.bytes_used;
     h->figures.bytes_reserve = ask.bytes_reserve;
     h->failed = h->has_waited = false;
-    h->flushed_index = 0;
+    h->flushed_index = h->clean_index = 0;
     h->silent_ms = 0;
     /* A machine that lost power may lack what it had not flushed. */
     h->kept_index = ask.memory_since == ask.incarnation ? ask.flushed_index : UINT64_MAX;
@@ -207,6 +208,7 @@ static void take_figures(struct metaserver *m, struct target_report *h,
     /* An index above index_seen is from before a rollback of the metadata. The target's next
      * checkpoint replaces it. */
     h->flushed_index = ask->flushed_index <= ask->index_seen ? ask->flushed_index : 0;
+    h->clean_index = ask->clean_index <= ask->index_seen ? ask->clean_index : 0;
     keep_text(h->relays, sizeof h->relays, ask->relays);
     keep_text(h->directory, sizeof h->directory, ask->directory);
     keep_text(h->device, sizeof h->device, ask->device);
@@ -253,6 +255,8 @@ void targets_on_heartbeat(struct metaserver *m, struct rpc_request *take_request
     r.index_term = raft_driver_term_at(m->driver, r.index);
     r.table_version = t->version;
     r.level = fs_level(m->fs);
+    r.client_level = fs_client_level(m->fs);
+    r.clean_wanted = fs_young_snapshot(m->fs);
     r.holds_deletes = (uint8_t)fs_config(m->fs, CONFIG_hold_deletes);
     if (target && target->incarnation == ask.incarnation) {
         struct target_report *h = report_of(m, ask.target);

@@ -37,6 +37,7 @@ struct target_report {
     char relays[256];   /* of the last heartbeat, too */
     char directory[128], device[64]; /* the same; longer ones are cut */
     uint64_t disk_slow_ms; /* since when its disk is much slower than others; 0 = it is not */
+    uint64_t clean_index;  /* as in the heartbeat */
     /* For returns.h. */
     uint64_t flushed_index; /* of its label */
     uint64_t

@@ -207,15 +207,33 @@ void slot_discard(struct op *o, const struct inode *i, const struct rec_chunk_sl
     slot_release(o, i, slot);
 }
 
+void slot_remove(struct op *o, struct inode *i, const struct rec_chunk_slot *slot)
+{
+    i->blocks -= slot->blocks;
+    i->chunk_total--;
+    if (slot->index > 0) {
+        slot_discard(o, i, slot);
+    } else {
+        slot_release(o, i, slot);
+        i->first = (struct rec_chunk_slot){0};
+    }
+}
+
+void slot_shorten(struct op *o, struct inode *i, struct rec_chunk_slot *slot, uint32_t length,
+                  uint32_t blocks_max)
+{
+    uint32_t blocks = slot->blocks < blocks_max ? slot->blocks : blocks_max;
+    i->blocks -= slot->blocks - blocks;
+    slot->blocks = blocks;
+    slot->length = length;
+    chunk_put(o, i, slot);
+}
+
 bool chunks_drop(struct op *o, struct inode *i, uint32_t first)
 {
     bool drops_first = first == 0 && i->first.generation;
-    if (drops_first) {
-        slot_release(o, i, &i->first);
-        i->blocks -= i->first.blocks;
-        i->first = (struct rec_chunk_slot){0};
-        i->chunk_total--;
-    }
+    if (drops_first)
+        slot_remove(o, i, &i->first);
     return fence_drop(o, i, first) || drops_first;
 }
 

@@ -120,6 +120,7 @@ struct fs_result {
     uint64_t sequence;
     bool repeated;      /* the stored answer of an earlier entry; nothing was done */
     bool table_changed; /* the shard table has a new version */
+    bool has_lost_ends; /* there may be young ends to cut (young.h) */
     bool diverged;      /* this replica's state hash differs: stop it (R28) */
     /* A meta_many has made directories below FS_DEPTH_MAX. They were acknowledged, so they stay.
      * The leader recalls the session's private inodes, and then refuses the next mkdir. */
@@ -127,6 +128,7 @@ struct fs_result {
     uint64_t held_quota;     /* credit of this quota is in the way of the change; 0 = of none */
     uint64_t quota_epoch;    /* this entry has begun it; 0 = it has begun none */
     uint64_t snapshot_epoch; /* the same */
+    uint32_t snapshots_lost; /* removed, because a power cut has come before their flush */
     bool reuses_prefixes;    /* all mounts must drop their caches (F18) */
     uint16_t refused_level;  /* with -ERR_VERSION: the entry would go to this level; 0 = to none */
     uint32_t freed_count;

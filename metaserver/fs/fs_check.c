@@ -136,6 +136,8 @@ static int walk_all(struct walk *w)
     if (status == 0)
         status = walk_garbage(w);
     if (status == 0)
+        status = walk_young(w);
+    if (status == 0)
         status = compare_counts(w);
     if (status == 0)
         status = check_table(w);

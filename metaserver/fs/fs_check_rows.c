@@ -1,6 +1,7 @@
 /* The check of what is not the tree: sessions with their answers and holds, deleted chunks, jobs.
  */
 #include "metaserver/fs/fs_check_private.h"
+#include "metaserver/fs/young.h"
 
 #include <stdlib.h>
 
@@ -158,6 +159,22 @@ static int see_garbage(struct walk *w, struct slice key, struct slice value)
 int walk_garbage(struct walk *w)
 {
     return walk_rows(w, key_of_table('G'), UINT64_MAX, see_garbage);
+}
+
+/* ---- young ends ---- */
+
+static int see_young(struct walk *w, struct slice key, struct slice value)
+{
+    struct fs_young y;
+    if (young_unpack(key, value, &y) != 0 || y.ref.index > w->state.applied_index ||
+        y.shard >= w->state.shard_count)
+        return WRONG(w, "young end of inode %llu", (unsigned long long)key_u64(key, 1));
+    return 0;
+}
+
+int walk_young(struct walk *w)
+{
+    return walk_rows(w, key_of_table(TABLE_YOUNG), UINT64_MAX, see_young);
 }
 
 /* ---- jobs and policy ---- */

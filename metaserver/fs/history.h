@@ -27,6 +27,7 @@ struct history_state {
     uint64_t lanes;      /* a bit for each one in use */
     uint64_t prefixes;   /* how many were given out or skipped */
     uint64_t held_bytes; /* of all rows Z */
+    uint64_t flushed;    /* the snapshots up to this number are on the disks; from LEVEL_YOUNG on */
 };
 
 /* The snapshots of these lanes, up to this number. */
@@ -66,6 +67,12 @@ bool inode_is_due(struct fs_view *v, const struct history_state *h, const struct
  * caller must call inode_put. */
 void inode_freeze(struct op *o, struct inode *i);
 void inode_renew(struct op *o, struct inode *i);
+
+/* ---- op_snapshot.c ---- */
+
+/* Removes the snapshots of these lanes, behind this log index, that may not be on the disks. Moves
+ * the cursor. */
+void snapshots_remove_young(struct op *o, uint64_t lanes, uint64_t after);
 
 /* ---- history.c ---- */
 

@@ -36,10 +36,11 @@ enum part_tag {
     PART_COUNTED_IN,
     PART_BORN,
     PART_STAMP,
-    PART_FROZEN
+    PART_FROZEN,
+    PART_CUT
 };
 enum {
-    PART_LAST = PART_FROZEN,
+    PART_LAST = PART_CUT,
     ROW_SIZE_MAX = SHARED_SIZE + FILE_FIELDS_SIZE + PART_LAST * (PART_HEAD_SIZE + UINT8_MAX),
 };
 
@@ -97,6 +98,7 @@ static size_t part_size(enum part_tag tag, uint32_t mode)
 {
     switch (tag) {
     case PART_MOVED:
+    case PART_CUT:
         return S_ISREG(mode) ? 4 : 0;
     case PART_SPARSE:
         return S_ISREG(mode) ? 14 : 0;
@@ -153,6 +155,9 @@ static bool part_pack(enum part_tag tag, const struct inode *i, uint8_t *p)
         store_u64(p + 12, i->first.origin);
         p[20] = t->is_shared;
         return i->history.frozen_at || i->first.origin || t->is_shared;
+    case PART_CUT:
+        store_u32(p, i->cut_generation);
+        return i->cut_generation != 0;
     }
     return false;
 }
@@ -200,6 +205,9 @@ static bool part_unpack(enum part_tag tag, struct inode *i, struct slice *rest)
         i->history.frozen_below = load_u32(p + 8);
         i->first.origin = load_u64(p + 12);
         i->trash.is_shared = p[20] != 0;
+        break;
+    case PART_CUT:
+        i->cut_generation = load_u32(p);
         break;
     }
     return true;

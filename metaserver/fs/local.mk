@@ -60,4 +60,6 @@ noinst_LIBRARIES += %D%/libfs.a
     %D%/touches.c %D%/touches.h %D%/touches.tbl \
     %D%/trash.c %D%/trash.h \
     %D%/sums.c %D%/sums.h \
-    %D%/xattr.c
+    %D%/xattr.c \
+    %D%/young.c \
+    %D%/young.h

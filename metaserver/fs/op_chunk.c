@@ -2,6 +2,7 @@
 #include "metaserver/fs/leftover.h"
 #include "metaserver/fs/shared.h"
 #include "metaserver/fs/snapshots.h"
+#include "metaserver/fs/young.h"
 
 #include "common/base/banned.h"
 
@@ -26,9 +27,9 @@ static int slots_check(struct fs_view *v, const struct inode *i, const struct ms
     return 0;
 }
 
-static int commit_check(struct fs_view *v, const struct msg_meta_commit *m, struct inode *i)
+static int commit_check(struct op *o, const struct msg_meta_commit *m, struct inode *i)
 {
-    int status = inode_get(v, m->inode, i);
+    int status = inode_get(o->view, m->inode, i);
     if (status)
         return status == -ERR_NO_ENTRY ? -ERR_STALE_HANDLE : status;
     if (!S_ISREG(i->mode))
@@ -38,7 +39,8 @@ static int commit_check(struct fs_view *v, const struct msg_meta_commit *m, stru
         return -ERR_STALE_HANDLE;
     if (m->size_min > FS_FILE_SIZE_MAX)
         return -ERR_FILE_TOO_BIG;
-    return slots_check(v, i, m);
+    status = young_check_commit(o, i, m);
+    return status ? status : slots_check(o->view, i, m);
 }
 
 /* S35: a slot behind the fence would count as dropped. The client repeats the commit after
@@ -68,15 +70,19 @@ static void take_slots(struct op *o, struct inode *i, const struct msg_meta_comm
 int op_meta_commit(struct op *o, const struct msg_meta_commit *m)
 {
     struct inode i;
-    int status = commit_check(o->view, m, &i);
+    int status = commit_check(o, m, &i);
+    if (status == 0 && !o->check_only && m->is_synced)
+        status = young_drop(o, i.number, UINT64_MAX);
     if (status == 0 && !o->check_only)
         status = make_room(o, &i, m);
     if (status || o->check_only)
         return status;
+    uint64_t old_size = i.size;
     if (m->size_min > i.size) {
         credit_pay(o, i.counted_in, (struct quota_amount){.bytes = m->size_min - i.size});
         inode_set_size(o, &i, m->size_min);
     }
+    young_add(o, &i, old_size, m);
     take_slots(o, &i, m);
     inode_contents_changed(o, &i);
     /* The writer estimates the leader's clock. A time that is ahead is ignored, or a file that is
@@ -89,15 +95,21 @@ int op_meta_commit(struct op *o, const struct msg_meta_commit *m)
 
 /* ---- open, chunks ---- */
 
+/* No client gets a chunk map with a lost end: it asks again, and finds the file cut. */
 int reply_open(struct fs_view *v, const struct fs_state *s, const struct inode *i, bool created,
                uint64_t index, struct bytes *out)
 {
     struct bytes list = {0};
     struct msg_meta_chunks_r first;
+    enum young_state young = created ? YOUNG_NONE : young_state_of(v, i->number);
+    if (young == YOUNG_LOST)
+        return -ERR_BUSY;
     struct msg_meta_open_r reply = {.attr = quota_attr(v, i),
                                     .created = created,
                                     .chunk_total = i->chunk_total,
                                     .index = index,
+                                    .is_young = young == YOUNG_SOME,
+                                    .cut_generation = i->cut_generation,
                                     .is_unclean = s->expired_index > i->data_version};
     if (v->as_of == 0 && !inode_is_due(v, &s->history, i))
         reply.writable_epoch = s->history.epoch;
@@ -166,7 +178,12 @@ int query_meta_chunks(struct query *q, const struct msg_meta_chunks *m)
     if (!S_ISREG(i.mode) || m->count_max == 0)
         return -ERR_INVALID;
     uint32_t count_max = m->count_max < FS_CHUNKS_MAX ? m->count_max : FS_CHUNKS_MAX;
+    enum young_state young = young_state_of(q->view, i.number);
+    if (young == YOUNG_LOST)
+        return -ERR_BUSY;
     status = chunks_list(q->view, &i, m->first_index, count_max, &list, &reply);
+    reply.is_young = young == YOUNG_SOME;
+    reply.cut_generation = i.cut_generation;
     if (status == 0)
         encode_meta_chunks_r(q->out, &reply);
     bytes_release(&list);

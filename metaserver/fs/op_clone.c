@@ -3,6 +3,7 @@
 #include "metaserver/fs/leftover.h"
 #include "metaserver/fs/shared.h"
 #include "metaserver/fs/snapshots.h"
+#include "metaserver/fs/young.h"
 
 #include "common/base/banned.h"
 
@@ -109,6 +110,14 @@ static bool is_covered(struct op *o, uint64_t inode, uint64_t snapshot)
            cover_of(o->view, &o->fs->state.history, &i).newest >= snapshot;
 }
 
+/* A power cut would cut the source, and leave the clone with a lost end. */
+static bool is_young(struct op *o, uint64_t source, uint64_t snapshot)
+{
+    if (snapshot != 0)
+        return fs_young_snapshot(o->fs) != 0 && snapshot > o->fs->state.history.flushed;
+    return young_state_of(o->view, source) != YOUNG_NONE;
+}
+
 static int clone_check(struct op *o, const struct msg_meta_clone *m, struct inode *i,
                        struct clone *c)
 {
@@ -125,7 +134,8 @@ static int clone_check(struct op *o, const struct msg_meta_clone *m, struct inod
     if (status != 0)
         return status;
     if (c->end <= m->offset || c->source.copies != i->copies ||
-        export_of(c->source.number) != export_of(i->number))
+        export_of(c->source.number) != export_of(i->number) ||
+        is_young(o, c->source.number, snapshot))
         return -ERR_NOT_SUPPORTED;
     return quota_admit(o, i->counted_in, (struct quota_amount){.bytes = c->end - m->offset});
 }

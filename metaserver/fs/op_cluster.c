@@ -16,13 +16,14 @@ int op_cluster_init(struct op *o, const struct msg_cluster_init *m)
     if (o->check_only)
         return 0;
     s->level = m->level ? m->level : 1; /* fs_apply refuses an old one */
-    s->history.client_level = LEVEL_FROZEN;
+    s->history.client_level = (uint16_t)level_for_clients(s->level);
     s->cluster = m->cluster;
     s->copies = m->copies;
     s->shard_count = m->shard_count;
     s->initial_targets = m->initial_targets;
     shard_table_release(&o->fs->table);
     shard_table_init(&o->fs->table, m->shard_count);
+    o->fs->table.is_level_3 = s->level < LEVEL_YOUNG;
     o->fs->mirrors_touched = true;
     struct inode root = {
         .number = ROOT_INODE,
@@ -63,7 +64,11 @@ int op_level_raise(struct op *o, const struct msg_level_raise *m)
         return -ERR_INVALID;
     if (o->check_only)
         return 0;
+    if (s->level < LEVEL_YOUNG && m->level >= LEVEL_YOUNG)
+        s->history.flushed = s->history.epoch;
     s->level = m->level;
+    o->fs->table.is_level_3 = s->level < LEVEL_YOUNG;
+    o->fs->mirrors_touched = true;
     if (m->client_level > s->history.client_level)
         s->history.client_level = m->client_level;
     return reply_done(o);

@@ -88,6 +88,8 @@ static int open_existing(struct op *o, const struct msg_meta_create *m, struct i
         i->moving_copies = 0; /* cancels the move, which would miss the coming writes */
         inode_put(o->fs, i);
     }
+    if (o->block != 0) /* a batch drops the reply, and must not wait for a cut */
+        return 0;
     return reply_open(o->view, &o->fs->state, i, false, o->index, o->reply);
 }
 

@@ -1,6 +1,7 @@
 /* rename: move, replace, exchange. */
 #include "metaserver/fs/state.h"
 #include "metaserver/fs/trash.h"
+#include "metaserver/fs/young.h"
 
 #include "common/base/banned.h"
 
@@ -201,12 +202,23 @@ static bool may_be_one_of_many(const struct op *o, const struct msg_meta_rename 
            (!r->to.exists || may_touch(o, r->to.inode.number));
 }
 
+/* D43: a power cut would leave the name with neither its old nor its new contents. */
+static int check_synced(struct op *o, const struct inode *i)
+{
+    enum young_state state = young_state_of(o->view, i->number);
+    return state == YOUNG_NONE ? 0 : state == YOUNG_LOST ? -ERR_FORGOTTEN : -ERR_UNSYNCED;
+}
+
 int op_meta_rename(struct op *o, const struct msg_meta_rename *m)
 {
     struct rename r = {0};
     int status = rename_check(o, m, &r);
     if (status == 0 && o->block != 0 && !may_be_one_of_many(o, m, &r))
         status = -ERR_REFUSED;
+    if (status == 0 && m->if_synced && r.to.exists)
+        status = check_synced(o, &r.from.inode);
+    if (status == 0 && m->if_synced && (m->flags & RENAME_FLAG_EXCHANGE))
+        status = check_synced(o, &r.to.inode);
     bool replaces = status == 0 && r.to.exists && !(m->flags & RENAME_FLAG_EXCHANGE) &&
                     r.to.inode.number != r.from.inode.number;
     if (replaces)

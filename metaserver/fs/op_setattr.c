@@ -1,5 +1,6 @@
 /* setattr: chmod, chown, truncate, utimens; and times of reading. */
 #include "metaserver/fs/state.h"
+#include "metaserver/fs/young.h"
 
 #include "common/base/banned.h"
 
@@ -86,6 +87,9 @@ int op_meta_setattr(struct op *o, const struct msg_meta_setattr *m)
 {
     struct inode i;
     int status = setattr_check(o->view, m, &i);
+    if (status == 0 && (m->valid & SETATTR_SIZE) && o->block == 0 &&
+        young_state_of(o->view, i.number) == YOUNG_LOST)
+        status = -ERR_BUSY; /* the cut comes first */
     if (status == 0 && (m->valid & SETATTR_SIZE) && m->size > i.size)
         status = quota_admit(o, i.counted_in, (struct quota_amount){.bytes = m->size - i.size});
     if (status || o->check_only)

@@ -1,6 +1,7 @@
 /* The commands that take and remove a snapshot, and set a schedule. */
 #include "metaserver/fs/snapshots.h"
 #include "metaserver/fs/state.h"
+#include "metaserver/fs/young.h"
 
 #include "common/base/banned.h"
 
@@ -146,19 +147,31 @@ int op_snapshot_take(struct op *o, const struct msg_snapshot_take *m)
     return reply_done(o);
 }
 
-int op_snapshot_remove(struct op *o, const struct msg_snapshot_remove *m)
+static int remove_one(struct op *o, const struct fs_snapshot *s)
 {
-    struct fs_snapshot s;
-    if (snapshot_get(o->view, m->number, &s) != 0 || o->check_only)
-        return reply_done(o);
-    struct lane_choice c = {.lane = s.lane};
-    if (fs_get_lane(o->view, s.lane, &c.row) != 0 || inode_get(o->view, s.dir, &c.dir) != 0)
+    struct lane_choice c = {.lane = s->lane};
+    if (fs_get_lane(o->view, s->lane, &c.row) != 0 || inode_get(o->view, s->dir, &c.dir) != 0)
         return -ERR_CORRUPT;
-    row_remove(o->fs, key_of_u64(TABLE_SNAPSHOTS, s.number));
-    row_remove(o->fs, key_of_pair(TABLE_ORDER, s.lane, ~s.number));
-    prefix_free(o->fs, s.prefix);
+    row_remove(o->fs, key_of_u64(TABLE_SNAPSHOTS, s->number));
+    row_remove(o->fs, key_of_pair(TABLE_ORDER, s->lane, ~s->number));
+    prefix_free(o->fs, s->prefix);
     o->fs->state.history.snapshot_count--;
     lane_settle(o, &c);
     history_begin_sweep(o->fs);
-    return reply_done(o);
+    return 0;
+}
+
+int op_snapshot_remove(struct op *o, const struct msg_snapshot_remove *m)
+{
+    struct fs_snapshot s;
+    int status = snapshot_get(o->view, m->number, &s) != 0 || o->check_only ? 0 : remove_one(o, &s);
+    return status ? status : reply_done(o);
+}
+
+void snapshots_remove_young(struct op *o, uint64_t lanes, uint64_t after)
+{
+    struct fs_snapshot s = {.number = o->fs->state.history.flushed};
+    while (fs_young_snapshot(o->fs) != 0 && fs_next_snapshot(o->view, s.number, &s) == 0)
+        if (s.number > after && (lanes >> s.lane & 1))
+            o->result->snapshots_lost += remove_one(o, &s) == 0;
 }

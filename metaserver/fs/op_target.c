@@ -92,21 +92,32 @@ static void put_shard(struct fs *fs, unsigned copies, uint32_t number, const str
     row_put(fs, key_of_shard(copies, number), slice_of(row, size));
 }
 
-/* Writes NOTE_FORGOT if the shard's forgot_epoch has changed. Health then asks for a check of all
- * files. Call it before the shard's row is replaced. */
-static void note_forgetting(struct op *o, unsigned copies, uint32_t number, const struct shard *s)
+int shard_get(struct fs_view *v, unsigned copies, uint32_t number, struct shard *ret)
 {
     struct slice row;
-    struct shard was;
-    if (s->forgot_epoch == 0)
+    int status = row_get(v, key_of_shard(copies, number), &row);
+    if (status == 0 &&
+        (row.size < SHARD_FIXED_SIZE ||
+         shard_unpack_row(slice_of(row.data + SHARD_FIXED_SIZE, row.size - SHARD_FIXED_SIZE),
+                          copies, ret) != 0))
+        return -ERR_CORRUPT;
+    return status;
+}
+
+/* Acts if the shard's forgot_epoch has changed. Call it before the shard's row is replaced. After
+ * a power cut the leader mends all by itself (P11). Else health asks for a check of all files. */
+static void note_forgetting(struct op *o, unsigned copies, uint32_t number, const struct shard *s)
+{
+    struct shard was = {0};
+    if (s->forgot_epoch == 0 ||
+        (shard_get(o->view, copies, number, &was) == 0 && was.forgot_epoch == s->forgot_epoch))
         return;
-    if (row_get(o->view, key_of_shard(copies, number), &row) == 0 && row.size >= SHARD_FIXED_SIZE &&
-        shard_unpack_row(slice_of(row.data + SHARD_FIXED_SIZE, row.size - SHARD_FIXED_SIZE), copies,
-                         &was) == 0 &&
-        was.forgot_epoch == s->forgot_epoch)
-        return;
-    note_put(o->fs, &(struct rec_note){
-                        .kind = NOTE_FORGOT, .time_ns = o->now_ns, .table_version = o->index});
+    o->result->has_lost_ends = true;
+    if (o->is_return)
+        snapshots_remove_young(o, UINT64_MAX, 0);
+    if (!o->is_return || o->fs->state.history.client_level < LEVEL_YOUNG)
+        note_put(o->fs, &(struct rec_note){
+                            .kind = NOTE_FORGOT, .time_ns = o->now_ns, .table_version = o->index});
 }
 
 void table_save(struct op *o)
@@ -186,6 +197,7 @@ int table_load(struct shard_table *table, const struct fs_state *s, struct fs_vi
         status = load_shards(table, v);
     table->version = table->known_since = s->table_version;
     table->target_next = s->target_next;
+    table->is_level_3 = s->level < LEVEL_YOUNG;
     for (unsigned copies = 1; copies <= COPIES_MAX; copies++)
         table->unformed[copies] = s->by_copies[copies].unformed;
     return status;
@@ -247,14 +259,19 @@ int op_target_register(struct op *o, const struct msg_target_register *m)
                                     .epoch_min = epoch_min(o->fs->state.applied_term)};
     uint64_t before = o->fs->table.version;
     uint32_t target;
+    bool had_failed = shard_table_doubts_cache(&o->fs->table,
+                                               shard_table_target_by_uuid(&o->fs->table, &m->uuid));
     status = shard_table_register(&o->fs->table, o->index, &r, &target);
     if (status)
         return status;
     removed_forget(o->fs, &m->uuid);
+    o->is_return = true;
     if (o->fs->table.version != before)
         table_save(o);
-    struct msg_target_register_r reply = {
-        .target = target, .term = o->fs->state.applied_term, .table_version = o->fs->table.version};
+    struct msg_target_register_r reply = {.target = target,
+                                          .term = o->fs->state.applied_term,
+                                          .table_version = o->fs->table.version,
+                                          .had_failed = had_failed};
     encode_target_register_r(o->reply, &reply);
     return 0;
 }

@@ -4,6 +4,7 @@
 
 #include "common/ring/ring.h"
 #include "metaserver/fs/state.h"
+#include "metaserver/fs/young.h"
 #include "metaserver/fs/sums.h"
 
 #include "common/base/banned.h"
@@ -45,6 +46,7 @@ static void replace_table(struct op *o, struct shard_table *take_newest)
     remove_rows(fs, t);
     shard_table_release(t);
     *t = *take_newest;
+    t->is_level_3 = fs->state.level < LEVEL_YOUNG;
     shard_table_init(take_newest, t->shard_count);
     for (unsigned i = 0; i < t->target_count; i++)
         if (t->targets[i].state != TARGET_OUT)
@@ -272,6 +274,7 @@ int fs_restore(struct fs *fs, struct shard_table *take_newest, const struct fs_s
     }
     (void)fs_skip(fs, o.index, term);
     cancel_jobs(&o);
+    young_forget_all(&o); /* D45: they may have been synced after the backup */
     replace_table(&o, take_newest);
     end_sessions(&o);
     sums_flush(&o); /* their orphans leave the quotas */

@@ -3,6 +3,7 @@
  *
  * Keys begin with the letter of their table; numbers in keys are big-endian, so that they sort.
  *   1 to 6                 snapshots and saved rows (history.h)
+ *   7                      young ends (young.h)
  *   A session sequence     the stored answer: u16 status, u16 code, body
  *   B removal uid          struct removal (removal.h)
  *   B 0 slot               a removal that has lost its last name: u64 removal, u32 uid, u64 gone
@@ -144,6 +145,7 @@ struct op {
     uint64_t victim;
     struct slice holders;
     bool check_only;
+    bool is_return;      /* a target registers: a lost page cache is then no loss of synced data */
     uint16_t new_export; /* not 0: the new directory is the root of this export */
     /* Not 0: the inode that is being made gets this number, which the client has chosen. */
     uint64_t number;
@@ -200,6 +202,7 @@ struct inode {
     struct rec_chunk_slot first;            /* of chunk 0; generation 0 = a hole */
     uint64_t blocks;                        /* blocks with data in all chunks */
     uint32_t moved_generation; /* chunk_generation after the last change of replicas, or 0 */
+    uint32_t cut_generation;   /* the same after the last cut of a lost end (young.h) */
     /* The number of replicas that a job is moving the file to (op_copies_job.c). 0 = no move, or a
      * write has cancelled it. */
     uint8_t moving_copies;
@@ -325,10 +328,14 @@ int slot_seek(struct fs_view *v, uint64_t inode, uint32_t from, struct rec_chunk
 /* Removes a row K, and drops its reference. The counts of the inode are the caller's duty. */
 void slot_discard(struct op *o, const struct inode *i, const struct rec_chunk_slot *slot);
 bool slot_is_frozen(const struct inode *i, const struct rec_chunk_slot *slot);
-/* Fills a hole. After this and the next, the caller must call inode_put. */
+/* Fills a hole. After this and the next three, the caller must call inode_put. */
 void slot_add(struct op *o, struct inode *i, const struct rec_chunk_slot *slot);
 /* Drops the slot's reference, and gives it the file's own chunk of this generation. */
 void slot_replace(struct op *o, struct inode *i, struct rec_chunk_slot *slot, uint32_t generation);
+/* Makes the chunk a hole. */
+void slot_remove(struct op *o, struct inode *i, const struct rec_chunk_slot *slot);
+void slot_shorten(struct op *o, struct inode *i, struct rec_chunk_slot *slot, uint32_t length,
+                  uint32_t blocks_max);
 /* True if a clone or a snapshot may have some of the file's chunks. Looks at the first ones. */
 bool chunks_may_be_shared(struct fs_view *v, const struct history_state *h, const struct inode *i);
 /* Records the length and block count that a writer reports for a chunk. Adds a missing slot only
@@ -492,6 +499,8 @@ int export_get(struct op *o, uint64_t parent, struct slice name, uint64_t *ret_i
 
 /* Replaces `table` by what the rows say; it may be all zero. */
 int table_load(struct shard_table *table, const struct fs_state *s, struct fs_view *v);
+/* Reads a shard's row, without epoch and changed_version. -ERR_NO_ENTRY. */
+int shard_get(struct fs_view *v, unsigned copies, uint32_t number, struct shard *ret);
 int target_unpack(struct slice value, struct target *ret);
 /* The lowest new shard epoch for this term. It is above every epoch of earlier terms. */
 uint64_t epoch_min(uint64_t term);

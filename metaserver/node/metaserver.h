@@ -126,6 +126,13 @@ struct metaserver {
         uint64_t look_at_ms, news_at_ms;
         unsigned under_way; /* commands */
     } returns;
+    struct {
+        struct rec_young_ref last; /* that this round has seen; inode 0 = no round is under way */
+        uint64_t round_at_ms;      /* 0: at once, because ends are lost */
+        uint64_t snapshot;         /* that this round will call flushed; 0 = none */
+        struct map cutting;        /* inode -> its cut that is under way */
+        bool is_proposing;
+    } young;
     uint64_t plan_at_ms, moving_until_ms;
     struct garbage *garbage;
     struct expiry *expiry;

@@ -153,6 +153,12 @@ void delegs_on_made(struct metaserver *m, struct rpc_request *request, uint64_t 
         request->hold = hold;
 }
 
+void delegs_recall_file(struct metaserver *m, uint64_t inode)
+{
+    deleg_table_ask_all(m->sessions->deleg_table, inode, 0, loop_now_ms());
+    sessions_go_on(m);
+}
+
 struct expired {
     struct list node; /* m->sessions->expired */
     uint64_t session, until_ms;

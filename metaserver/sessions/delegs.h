@@ -22,6 +22,8 @@ void delegs_on_open(struct metaserver *m, struct rpc_request *request, uint64_t 
 void delegs_on_made(struct metaserver *m, struct rpc_request *request, uint64_t inode);
 /* False if the inode is gone or was never made. A private one may be on its way. */
 bool delegs_may_exist(struct metaserver *m, uint64_t inode);
+/* The leader has changed the file's contents. All holders must return their delegations. */
+void delegs_recall_file(struct metaserver *m, uint64_t inode);
 /* The session holds no delegation any more: it has said so, or has ended. */
 void delegs_dropped(struct metaserver *m, uint64_t session);
 

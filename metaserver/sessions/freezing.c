@@ -1,6 +1,7 @@
 /* Pins the source of a clone, and runs the pause of a snapshot. */
 #include "metaserver/sessions/freezing.h"
 
+#include "metaserver/fs/young.h"
 #include "metaserver/sessions/changes.h"
 #include "metaserver/sessions/delegs.h"
 #include "metaserver/sessions/state.h"
@@ -107,7 +108,8 @@ static const struct paused_command snapshots = {
 static void reply(struct metaserver *m, void *take_request, const struct paused_result *result)
 {
     if (result->status == 0)
-        rpc_answer(take_request, MESSAGE(paused_r, .waited_ms = result->waited_ms));
+        rpc_answer(take_request, MESSAGE(paused_r, .waited_ms = result->waited_ms,
+                                         .is_young = fs_young_snapshot(m->fs) != 0));
     else
         pausing_reply(m, take_request, result);
 }

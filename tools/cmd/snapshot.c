@@ -2,6 +2,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "common/base/level.h"
 #include "common/base/xalloc.h"
@@ -101,6 +102,8 @@ static int find_listed(struct order *o, struct msg_snapshot_list_r *list, uint64
 
 /* ---- create, schedule ---- */
 
+enum { FLUSH_USUAL_MS = 2000, FLUSH_WAIT_MS = 120000 };
+
 static struct slice shown_path(const struct order *o)
 {
     size_t size = strlen(o->path);
@@ -141,6 +144,37 @@ static void name_exports(struct order *o, uint64_t dir)
     } while (r.next != 0);
 }
 
+static int ask_for(struct order *o, const struct msg_snapshot_create *m, struct msg_paused_r *ret)
+{
+    int status = admin_ask_paused(o->admin, MESSAGE_OF(snapshot_create, m), MSG_paused_r, &o->reply,
+                                  &o->why);
+    return status ? status : decode_paused_r(bytes_slice(&o->reply), ret);
+}
+
+static bool has_unavailable_shards(struct order *o)
+{
+    struct msg_status_r s;
+    return status_fetch(o->admin, &o->reply, &s, &o->why) == 0 && s.shards_unavailable > 0;
+}
+
+/* Repeats the request until the chunkservers have flushed. If a power cut removes the snapshot
+ * meanwhile, that takes it again. */
+static int await_disks(struct order *o, const struct msg_snapshot_create *m, bool *is_young)
+{
+    uint64_t begun_ms = loop_now_ms();
+    struct msg_paused_r r = {.is_young = *is_young};
+    int status = 0;
+    for (uint64_t ms = 0; status == 0 && r.is_young && ms < FLUSH_WAIT_MS;
+         ms = loop_now_ms() - begun_ms) {
+        if (ms >= FLUSH_USUAL_MS && has_unavailable_shards(o))
+            break;
+        (void)usleep((ms < FLUSH_USUAL_MS ? 50 : 500) * 1000);
+        status = ask_for(o, m, &r);
+    }
+    *is_young = r.is_young != 0;
+    return status;
+}
+
 static int create(struct order *o)
 {
     char waited[TEXT_SIZE];
@@ -151,12 +185,16 @@ static int create(struct order *o)
     int code = place_live_dir(o->cluster, o->path, &m.dir);
     if (code != EXIT_GOOD)
         return code;
-    int status = admin_ask_paused(o->admin, MESSAGE_OF(snapshot_create, &m), MSG_paused_r,
-                                  &o->reply, &o->why);
-    if (status == 0)
-        status = decode_paused_r(bytes_slice(&o->reply), &r);
+    int status = ask_for(o, &m, &r);
     if (status != 0)
         return refused(o, status);
+    bool is_young = r.is_young != 0;
+    if (await_disks(o, &m, &is_young) != 0 || is_young)
+        return complain_text(
+            EXIT_PARTIAL,
+            "%s: the snapshot is not on the disks yet, because servers are down or slow\n  it goes "
+            "if they have lost power; see: cairn health, and then: cairn snapshot ls",
+            o->path);
     text_print_line(stdout, "%s/" SNAP_DIR "/%s: taken; writers waited %s",
                     o->path[1] ? o->path : "", name, text_duration(r.waited_ms, waited));
     name_exports(o, m.dir);

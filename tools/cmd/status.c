@@ -85,8 +85,7 @@ static void print_releases(const struct msg_status_r *s)
         note_release(&r, m.release, m.level_max);
     for (struct slice at = s->targets.raw; rec_target_status_next(&at, &t);)
         note_release(&r, t.release, t.level_max);
-    bool is_unfinished =
-        r.level_max > s->level || (s->level >= LEVEL_FROZEN && s->client_level < LEVEL_FROZEN);
+    bool is_unfinished = r.level_max > s->level || s->client_level < level_for_clients(s->level);
     (void)printf("release  %.*s%s%.*s   level %u%s\n", (int)r.first.size,
                  (const char *)r.first.data, r.other.size ? " and " : "", (int)r.other.size,
                  (const char *)r.other.data, s->level,

@@ -125,7 +125,14 @@ static void print_behind(const struct survey *s, unsigned level)
 
 static bool admits_old_clients(const struct survey *s, unsigned level)
 {
-    return level >= LEVEL_FROZEN && s->client_level < LEVEL_FROZEN;
+    return s->client_level < level_for_clients(level);
+}
+
+/* What the cluster does without, below the client level that it could have. */
+static const char *what_is_off(unsigned client_level)
+{
+    return client_level < LEVEL_FROZEN ? "there are no clones and no snapshots"
+                                       : "a power cut can leave the ends of files unreadable";
 }
 
 static void print_survey(const struct survey *s)
@@ -140,9 +147,9 @@ static void print_survey(const struct survey *s)
     if (s->client_level != 0)
         (void)printf("Clients below level %u are refused.\n", s->client_level);
     if (level == s->level && admits_old_clients(s, level))
-        (void)printf("Clones and snapshots are off while clients below level %d may connect. "
+        (void)printf("While clients below level %u may connect, %s. "
                      "Upgrade all mounts, then: cairn upgrade finish\n",
-                     LEVEL_FROZEN);
+                     level_for_clients(level), what_is_off(s->client_level));
     else if (level == s->level)
         (void)printf("No server knows a higher level: there is nothing to finish.\n");
     else if (servers_behind == 0)
@@ -168,7 +175,8 @@ static int confirm_finish(const struct survey *s, unsigned level, bool is_confir
     char question[200];
     if (level == s->level)
         (void)snprintf(question, sizeof question,
-                       "Refuse mounts and tools below level %d from now on?", LEVEL_FROZEN);
+                       "Refuse mounts and tools below level %u from now on?",
+                       level_for_clients(level));
     else
         (void)snprintf(
             question, sizeof question,
@@ -178,21 +186,24 @@ static int confirm_finish(const struct survey *s, unsigned level, bool is_confir
     return confirm_or_refuse(is_confirmed, question);
 }
 
-/* F19: an older client would write into frozen chunks. */
-static int raise_client_level(struct blocking_client *client, unsigned level)
+/* An older client would write into frozen chunks (F19), or not report an fsync (D44). It goes level
+ * by level, as far as the connected clients allow. */
+static int raise_client_level(struct blocking_client *client, const struct survey *s,
+                              unsigned level)
 {
     struct err_text why = {""};
     (void)fflush(stdout);
-    if (admin_do(client,
-                 MESSAGE(level_raise, .level = (uint16_t)level, .client_level = LEVEL_FROZEN),
-                 &why) != 0)
-        return complain_text(
-            EXIT_PARTIAL,
-            "clones and snapshots stay off: %s\n"
-            "  upgrade or unmount old clients, then run this again; to list them: cairn upgrade",
-            why.text);
-    (void)printf("Clones and snapshots work now. Clients below level %d are refused.\n",
-                 LEVEL_FROZEN);
+    for (unsigned next = s->client_level < LEVEL_FROZEN ? LEVEL_FROZEN : s->client_level + 1;
+         next <= level_for_clients(level); next++)
+        if (admin_do(client,
+                     MESSAGE(level_raise, .level = (uint16_t)level, .client_level = (uint16_t)next),
+                     &why) != 0)
+            return complain_text(EXIT_PARTIAL,
+                                 "%s, until all clients are upgraded: %s\n"
+                                 "  upgrade or unmount old clients, then run this again; to list "
+                                 "them: cairn upgrade",
+                                 what_is_off(next - 1), why.text);
+    (void)printf("Clients below level %u are refused now.\n", level_for_clients(level));
     return EXIT_GOOD;
 }
 
@@ -214,7 +225,7 @@ static int finish(struct blocking_client *client, const struct survey *s, bool i
         return complain_text((enum exit_code)exit_of(status), "the level is not raised: %s",
                              why.text);
     (void)printf("The cluster is at level %u %s.\n", level, rises ? "now" : "already");
-    return admits_old_clients(s, level) ? raise_client_level(client, level) : EXIT_GOOD;
+    return admits_old_clients(s, level) ? raise_client_level(client, s, level) : EXIT_GOOD;
 }
 
 static int run_upgrade(const struct arguments *a)

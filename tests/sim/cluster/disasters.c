@@ -229,10 +229,9 @@ static void check_unreadable(struct step *step, struct handle handle, const stru
 {
     struct view since = {VIEW_BACKUP, past->view.from_us, NEVER};
     bool is_listed = is_damaged(damage, c->inode), is_gone = may_be_damaged(c, past);
-    excuse(!is_listed                             ? NO_DOUBT
-           : is_gone                              ? EXCUSE_damaged_by_restore
-           : content_may_have_lost_end(c, &since) ? KNOWN_lost_end
-                                                  : NO_DOUBT,
+    excuse(is_listed && (is_gone || content_may_have_lost_end(c, &since))
+               ? EXCUSE_damaged_by_restore
+               : NO_DOUBT,
            "the restored %s (inode %" PRIx64 ") cannot be read, and is %s as damaged", name,
            c->inode, is_listed ? "listed" : "not listed");
     if (!is_gone)

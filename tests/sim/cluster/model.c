@@ -16,9 +16,9 @@
 
 /* Cairn notes each loss of a shard's page caches in its table, before it serves that shard again.
  * The oracle excuses nothing without that note, but for the known fault fsync_unnoted. */
-static bool has_met_power_cut(const struct deed *d, const struct content *c)
+static bool has_met_power_cut(const struct deed *d, const struct content *c, uint64_t until_us)
 {
-    return watch_forgot_us(c->inode, c->is_wide ? 2 : 1) >= d->begun_us;
+    return watch_has_forgotten(c->inode, c->is_wide ? 2 : 1, d->begun_us, until_us);
 }
 
 static bool has_lost_session(const struct deed *d, uint64_t at_us)
@@ -41,8 +41,9 @@ static enum count doubt_of(const struct deed *d, const struct content *c, const 
         return EXCUSE_lost_with_session;
     if (c && d->client && mount_dropped_us(d->client, c->inode) >= d->begun_us)
         return EXCUSE_dropped_write;
-    if (c && has_met_power_cut(d, c))
-        return v->kind == VIEW_SNAPSHOT ? KNOWN_snapshot_unsynced : EXCUSE_lost_with_power;
+    /* P11: no later power cut changes a snapshot. */
+    if (c && has_met_power_cut(d, c, v->kind == VIEW_SNAPSHOT ? v->to_us : NEVER))
+        return EXCUSE_lost_with_power;
     return NO_DOUBT;
 }
 
@@ -67,7 +68,7 @@ enum count content_doubt(const struct content *c, const struct view *v)
 static bool may_be_torn(const struct content *c, const struct change *change, const struct view *v)
 {
     const struct deed *d = &change->deed;
-    return is_seen(d, v) && has_met_power_cut(d, c) &&
+    return is_seen(d, v) && has_met_power_cut(d, c, NEVER) &&
            (d->synced_us >= v->from_us || d->waiver != NO_DOUBT);
 }
 
@@ -75,6 +76,14 @@ bool content_may_have_lost_end(const struct content *c, const struct view *v)
 {
     EACH_CHANGE_BACKWARDS(change, c)
         if (change->kind == DID_WRITE && may_be_torn(c, change, v))
+            return true;
+    return false;
+}
+
+bool content_has_waiver(const struct content *c)
+{
+    EACH_CHANGE_BACKWARDS(change, c)
+        if (watch.unnoted_us >= change->deed.begun_us)
             return true;
     return false;
 }
@@ -174,7 +183,7 @@ void file_committed(struct file *f, struct machine *client, uint64_t since_us)
 }
 
 /* The mount that wrote must report each loss, so its fsync ends all doubt. Another mount cannot
- * know what that one has not sent. */
+ * know what that one has not sent, or has lost. */
 static void sync_change(struct deed *d, const struct content *c, const struct machine *client,
                         uint64_t since_us)
 {
@@ -182,11 +191,9 @@ static void sync_change(struct deed *d, const struct content *c, const struct ma
     enum count doubt = doubt_of(d, c, &now);
     if (d->synced_us != NEVER || d->ended_us > since_us || d->has_failed)
         return;
-    if (!is_own(d, client) && doubt != NO_DOUBT && doubt != EXCUSE_lost_with_power)
+    if (!is_own(d, client) && doubt != NO_DOUBT)
         return;
-    if (has_met_power_cut(d, c) && !is_own(d, client))
-        d->waiver = KNOWN_fsync_elsewhere;
-    else if (watch.unnoted_us >= d->begun_us)
+    if (watch.unnoted_us >= d->begun_us)
         d->waiver = KNOWN_fsync_unnoted;
     d->synced_us = world_now_us();
     d->committed_us = d->committed_us == NEVER ? d->synced_us : d->committed_us;
@@ -329,17 +336,6 @@ void judge_size(const struct content *c, const struct view *v, uint64_t least, u
            least > 0 ? least : most, may_least, may_most);
 }
 
-/* True if the file grew after this truncate, and a power cut may have taken the zeros of the gap.
- */
-static bool may_have_lost_gap(const struct content *c, const struct change *cut,
-                              const struct view *v)
-{
-    for (const struct change *x = cut + 1; x < c->changes + c->count; x++)
-        if (cut->kind == DID_TRUNCATE && x->from > cut->from && may_be_torn(c, x, v))
-            return true;
-    return false;
-}
-
 /* Why the byte may have this value, which is not its newest; NO_DOUBT if it may not. */
 static enum count reason_for(const struct content *c, const struct view *v, uint64_t offset,
                              uint8_t value)
@@ -351,13 +347,16 @@ static enum count reason_for(const struct content *c, const struct view *v, uint
         if (byte_of(change, offset) == value)
             return reason;
         enum count doubt = doubt_of(&change->deed, c, v);
-        if (doubt == NO_DOUBT && !may_have_lost_gap(c, change, v))
+        if (doubt == NO_DOUBT)
             return NO_DOUBT;
-        reason = graver(reason, doubt == NO_DOUBT ? KNOWN_cut_bytes_return : doubt);
+        reason = graver(reason, doubt);
     }
     if (value != 0 || !c->is_log)
         return value == 0 ? reason : NO_DOUBT;
-    return content_may_have_lost_end(c, v) ? graver(reason, KNOWN_zeros_in_append) : NO_DOUBT;
+    /* P11: a log has no zeros. */
+    if (v->kind == VIEW_BACKUP && content_may_have_lost_end(c, v))
+        return graver(reason, EXCUSE_damaged_by_restore);
+    return content_has_waiver(c) ? KNOWN_fsync_unnoted : NO_DOUBT;
 }
 
 static void render(const struct content *c, const struct view *v, uint64_t offset, uint8_t *into,

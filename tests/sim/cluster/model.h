@@ -97,7 +97,10 @@ void content_sizes(const struct content *c, const struct view *v, uint64_t *ret_
                    uint64_t *ret_most);
 /* Why some change of the content is in doubt, or NO_DOUBT. */
 enum count content_doubt(const struct content *c, const struct view *v);
-/* True if a power cut may have taken an unsynced write, and so the end of a chunk. */
+/* True if a flush may have failed unnoted since one of its changes. */
+bool content_has_waiver(const struct content *c);
+/* True if a power cut may have taken an unsynced write, and so the end of a chunk. The leader cuts
+ * such a file; a restore does not. */
 bool content_may_have_lost_end(const struct content *c, const struct view *v);
 /* True if the file's last naming is certain. */
 bool file_is_settled(const struct file *f);

@@ -112,15 +112,14 @@ static bool read_opened(struct step *step, struct handle handle, const struct fi
     struct view v = view_since(past, begun_us);
     if (status == 0)
         return true;
-    if (!is_loss(status) || !content_may_have_lost_end(c, &v)) {
+    if (!is_loss(status) || !content_has_waiver(c)) {
         excuse(step->is_calm ? NO_DOUBT : EXCUSE_failed_call,
                "%s (inode %" PRIx64 ") cannot be read: %s", where, c->inode, err_name(status));
         return false;
     }
     if (!past && has_changed_since(f, c, begun_us))
         return false;
-    excuse(past ? KNOWN_snapshot_unsynced : KNOWN_lost_end, "%s cannot be read: %s", where,
-           err_name(status));
+    excuse(KNOWN_fsync_unnoted, "%s cannot be read: %s", where, err_name(status));
     return read_certain_bytes(step, handle, c, &v, where);
 }
 

@@ -142,7 +142,7 @@ static int on_disk_call(void *arg, const struct disk_call *call)
     if (!changes || world_below(100) >= trouble->error_percent)
         return 0;
     if (call->kind == DISK_WRITE && call->offset == FAILURE_NOTE_AT && strstr(call->path, "/label"))
-        watch_on_unnoted_failure();
+        drive->lacks_note = true;
     return EIO;
 }
 

@@ -200,7 +200,7 @@ bool is_damaged(const json_t *damage, uint64_t inode)
     return false;
 }
 
-/* Also in the trash and in snapshots: only a power cut may have damaged a file. */
+/* Also in the trash and in snapshots: no fault may have damaged a file (P11). */
 static void judge_damage(void)
 {
     size_t i;
@@ -210,15 +210,11 @@ static void judge_damage(void)
         world_fail("scrub --wait ends with %d, and no file is damaged", status);
     json_array_foreach(json_object_get(damage, "damaged"), i, entry)
     {
-        bool is_snapped = json_is_true(json_object_get(entry, "in_snapshot"));
         const struct content *c = content_with(number_of(entry, "inode") & LIVE_INODE_BITS);
-        struct view v = {VIEW_LIVE, is_snapped ? 0 : world_now_us(), NEVER};
-        bool is_known = c && !content_is_cold(c) && content_may_have_lost_end(c, &v) &&
+        bool is_known = c && !content_is_cold(c) && content_has_waiver(c) &&
                         !json_is_true(json_object_get(entry, "copies_differ"));
-        excuse(!is_known    ? NO_DOUBT
-               : is_snapped ? KNOWN_snapshot_unsynced
-                            : KNOWN_lost_end,
-               "a file is damaged: %s", json_dumps(entry, 0));
+        excuse(is_known ? KNOWN_fsync_unnoted : NO_DOUBT, "a file is damaged: %s",
+               json_dumps(entry, 0));
     }
     if (json_array_size(json_object_get(damage, "damaged")) > 0 && CAIRN("health") == EXIT_GOOD)
         world_fail("health is OK, although files are damaged");

@@ -6,6 +6,7 @@
 
 #include "common/base/map.h"
 #include "common/base/xalloc.h"
+#include "common/wire/prim.h"
 #include "metaserver/fs/fs.h"
 #include "tests/sim/cluster/probe.h"
 
@@ -14,34 +15,36 @@
 
 struct watch watch;
 static struct map lost_sessions, moved_files;
-static uint64_t forgot_us[SHARD_COUNT_MAX];   /* by shard, of all tables */
-static uint64_t changed_us[TARGET_COUNT_MAX]; /* by target id */
+static struct bytes forgot_us[SHARD_COUNT_MAX]; /* by shard, of all tables: the times */
+static uint64_t changed_us[TARGET_COUNT_MAX];   /* by target id */
 
 bool watch_is_session_lost(uint64_t session)
 {
     return map_get(&lost_sessions, session) != NULL;
 }
 
-uint64_t watch_forgot_us(uint64_t inode, unsigned chunk_count)
+bool watch_has_forgotten(uint64_t inode, unsigned chunk_count, uint64_t from_us, uint64_t to_us)
 {
-    uint64_t last_us = 0;
     for (uint32_t index = 0; index < chunk_count; index++) {
-        uint64_t at_us = forgot_us[ring_shard_of_chunk(inode, index, watch.table.shard_count)];
-        last_us = at_us > last_us ? at_us : last_us;
+        const struct bytes *times =
+            &forgot_us[ring_shard_of_chunk(inode, index, watch.table.shard_count)];
+        for (size_t at = times->size; at > 0 && load_u64(times->data + at - 8) >= from_us; at -= 8)
+            if (load_u64(times->data + at - 8) <= to_us)
+                return true;
     }
-    return last_us;
+    return false;
+}
+
+static void forget_in_shard(uint32_t number)
+{
+    watch.forgot_us = world_now_us();
+    put_u64(&forgot_us[number], watch.forgot_us);
 }
 
 static void forget_in_all_shards(void)
 {
     for (uint32_t i = 0; i < watch.table.shard_count; i++)
-        forgot_us[i] = watch.forgot_us = world_now_us();
-}
-
-void watch_on_unnoted_failure(void)
-{
-    watch.unnoted_us = world_now_us();
-    forget_in_all_shards();
+        forget_in_shard(i);
 }
 
 uint64_t watch_moved_us(uint64_t inode)
@@ -162,15 +165,6 @@ static unsigned sure_host_count(const struct shard *before, unsigned copies)
     return now < later ? now : later;
 }
 
-static bool has_kept_both_ends(const struct shard *before, const struct shard *s, unsigned copies)
-{
-    unsigned ends = 0;
-    for (unsigned i = 0; before->move.incoming != 0 && i < copies; i++)
-        ends += s->slot[i].target == before->move.incoming ||
-                s->slot[i].target == before->move.outgoing;
-    return ends == 2;
-}
-
 /* A target that has fallen silent stays up in the table for some seconds. */
 static bool is_surely_heard(const struct drive *drive)
 {
@@ -203,9 +197,7 @@ static void judge_nearness(const struct shard_table *t, unsigned copies, uint32_
     const struct target *better = better_target(t, s, copies);
     bool is_balance = before && before->move.incoming == 0 && s->move.incoming != 0 &&
                       shard_table_target(t, s->move.outgoing)->admin != TARGET_DRAINING;
-    excuse(before && has_kept_both_ends(before, s, copies) ? KNOWN_nearer_by_move
-           : better || is_balance                          ? NO_DOUBT
-                                                           : EXCUSE_nearer_for_want_of_hosts,
+    excuse(better || is_balance ? NO_DOUBT : EXCUSE_nearer_for_want_of_hosts,
            "the %u copies of shard %u come onto %u hosts; free for one: %s", copies, number, hosts,
            better ? better->name : "no other");
 }
@@ -216,7 +208,7 @@ static void see_shard(uint32_t number, const struct shard *before, const struct 
                       unsigned copies)
 {
     if (s->forgot_epoch > before->forgot_epoch) {
-        forgot_us[number] = watch.forgot_us = world_now_us();
+        forget_in_shard(number);
         count(EVENT_cache_forgotten);
     }
     if (before->move.incoming == 0 && s->move.incoming != 0)
@@ -234,14 +226,30 @@ static void *duplicate(const void *data, size_t size)
     return data ? memcpy(xmalloc(size + 1), data, size) : NULL;
 }
 
+/* A failed flush is unnoted if neither the disk nor the leader has taken the news. */
+static void see_return(const struct target *before, const struct target *x)
+{
+    struct drive *drive =
+        before && before->incarnation != x->incarnation ? watch_drive_of(x) : NULL;
+    if (!drive || !drive->lacks_note)
+        return;
+    drive->lacks_note = false;
+    if (before->state == TARGET_FAILED)
+        return;
+    watch.unnoted_us = world_now_us();
+    forget_in_all_shards();
+}
+
 static void see_table(const struct shard_table *t, bool follows)
 {
     struct err_text why = {""};
     if (shard_table_check(t, &why) != 0)
         world_fail("the shard table is broken: %s", why.text);
     for (const struct target *x = t->targets; x < t->targets + t->target_count; x++)
-        if (x->changed_version == t->version)
+        if (x->changed_version == t->version) {
             changed_us[x->id] = world_now_us();
+            see_return(shard_table_target(&watch.table, x->id), x);
+        }
     for (unsigned copies = 1; follows && copies <= COPIES_MAX; copies++)
         for (uint32_t i = 0; t->shards[copies] && i < t->shard_count; i++) {
             const struct shard *before = shard_table_shard(&watch.table, copies, i);

@@ -17,10 +17,8 @@ extern struct watch {
 } watch;
 
 bool watch_is_session_lost(uint64_t session);
-/* When a shard of the file's first chunks last lost all its page caches; 0 = never. */
-uint64_t watch_forgot_us(uint64_t inode, unsigned chunk_count);
-/* A disk has refused the note of its failure, so each of its shards may have lost them. */
-void watch_on_unnoted_failure(void);
+/* True if a shard of the file's first chunks has lost all its page caches in that time. */
+bool watch_has_forgotten(uint64_t inode, unsigned chunk_count, uint64_t from_us, uint64_t to_us);
 /* When the file was last given another number of replicas; 0 = never. */
 uint64_t watch_moved_us(uint64_t inode);
 /* The drive of a target, or NULL if it is gone. */

@@ -260,7 +260,7 @@ static void torn_write_is_suspect(void)
         CU_ASSERT(fault.suspect && fault.block == 3);
         reopen_clean(); /* the mark is not forgotten */
         CU_ASSERT_EQUAL(suspect_count(), 1);
-        CU_ASSERT_EQUAL(store_accept_block(f.store, &id, 3), 0);
+        CU_ASSERT_EQUAL(store_accept_block(f.store, &id, 3, true), 0);
         CU_ASSERT_EQUAL(get(1, 3 * BLOCK_SIZE, BLOCK_SIZE, back, &r, &fault), 0);
         CU_ASSERT(memcmp(back, torn, BLOCK_SIZE) == 0);
         CU_ASSERT_EQUAL(store_clear_suspect(f.store, &id), 0);
@@ -283,7 +283,7 @@ static void torn_append_is_cut_off(void)
     file_of(1, path);
     CU_ASSERT_EQUAL(truncate(path, HEADER + BLOCK_SIZE), 0);
     reopen_scanned();
-    CU_ASSERT_EQUAL(store_accept_block(f.store, &id, 1), 0);
+    CU_ASSERT_EQUAL(store_accept_block(f.store, &id, 1, true), 0);
     CU_ASSERT_EQUAL(get(1, 0, 4 * BLOCK_SIZE, back, &r, NULL), 0);
     CU_ASSERT(r.length == BLOCK_SIZE && memcmp(back, data, BLOCK_SIZE) == 0);
     CU_ASSERT_EQUAL(check_faults(true), 0);
@@ -317,11 +317,12 @@ static void rot_is_no_torn_write(void)
         (round == 0 ? reopen_killed : reopen_scanned)();
         for (uint32_t i = 0; i < CHUNKS * 8; i++) {
             struct chunk_id id = id_of(first + i / 8);
-            CU_ASSERT_EQUAL(store_accept_block(f.store, &id, i % 8),
+            CU_ASSERT_EQUAL(store_accept_block(f.store, &id, i % 8, true),
                             round == 1 && torn[i / 8] >> i % 8 & 1 ? 0 : -ERR_REFUSED);
         }
         overwrite(first, HEADER + 5 * BLOCK_SIZE, zeros, BLOCK_SIZE); /* the disk has missed it */
-        CU_ASSERT_EQUAL(store_accept_block(f.store, &appended, 5), round == 1 ? 0 : -ERR_REFUSED);
+        CU_ASSERT_EQUAL(store_accept_block(f.store, &appended, 5, true),
+                        round == 1 ? 0 : -ERR_REFUSED);
     }
 }
 

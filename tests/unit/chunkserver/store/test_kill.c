@@ -81,7 +81,7 @@ static unsigned wrong_blocks(const struct diary *d, unsigned *torn)
             bool flying = in_flight(d, chunk, b);
             struct chunk_id id = id_of(chunk);
             if (status == -ERR_CORRUPT && flying && fault.suspect &&
-                store_accept_block(f.store, &id, b) == 0)
+                store_accept_block(f.store, &id, b, true) == 0)
                 *torn += 1;
             else if (status != 0 || (!flying && memcmp(back, want, 4096) != 0))
                 wrong++;
@@ -173,7 +173,8 @@ static void kill_tears_only_the_write_under_way(void)
     CU_ASSERT_EQUAL_FATAL(open_again(), 0);
     for (uint32_t block = 0; block < 4; block++) {
         damage(1, (1 + block) * BLOCK_SIZE, 1);
-        CU_ASSERT_EQUAL(store_accept_block(f.store, &id, block), block == 2 ? 0 : -ERR_REFUSED);
+        CU_ASSERT_EQUAL(store_accept_block(f.store, &id, block, true),
+                        block == 2 ? 0 : -ERR_REFUSED);
     }
 }
 

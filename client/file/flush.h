@@ -1,0 +1,59 @@
+/* What flush.c and flush_sync.c share. On the client's loop. */
+#ifndef CAIRN_CLIENT_FILE_FLUSH_H
+#define CAIRN_CLIENT_FILE_FLUSH_H
+
+#include "client/file/data.h"
+
+enum flush_stage { FLUSH_DATA, FLUSH_QUEUED, FLUSH_SYNC, FLUSH_COMMIT };
+
+struct flush {
+    struct list node; /* fd->flushes */
+    struct file_data *fd;
+    struct client_file *f; /* a reference */
+    enum flush_stage stage;
+    enum flush_kind kind;
+    bool abandoned;
+    bool is_for_recall;
+    bool has_renewed;
+    bool has_committed; /* the commit has its reply */
+    bool stays_dirty;   /* it has left the commit to the next one */
+    int late; /* a stage timed out: nothing is lost, the next flush starts it again (B14) */
+    uint64_t deadline_ms;    /* of the whole call */
+    struct loop_timer timer; /* until its own requests keep that deadline */
+    uint64_t errors_before;  /* f->error_count */
+    uint64_t write_count, blocks_written, growth, size;
+    int64_t mtime_ns;
+    uint32_t young_news; /* of the map, and the file's version, when the syncs of an fsync began */
+    uint64_t version;
+    struct list syncs;
+    unsigned sync_count;
+    uint32_t *todo;
+    unsigned todo_count, todo_next;
+    struct commit_slots slots;
+    client_done_fn *done;
+    void *arg;
+};
+
+static inline bool is_late(int status)
+{
+    return status != 0 && err_retry(status) == RETRY_LATER;
+}
+
+static inline bool is_fsync(enum flush_kind kind)
+{
+    return kind == FLUSH_FSYNC || kind == FLUSH_FDATASYNC;
+}
+
+/* ---- flush_sync.c ---- */
+
+/* Starts the sync of one chunk, and counts it in sync_count. Its end calls flush_sync_more. */
+void flush_sync_chunk(struct flush *flush, uint32_t index);
+/* The chunks stay unsynced. */
+void flush_cancel_syncs(struct flush *flush);
+
+/* ---- flush.c ---- */
+
+/* Starts further syncs, or the next stage. May end the flush. */
+void flush_sync_more(struct flush *flush);
+
+#endif

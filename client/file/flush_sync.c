@@ -1,0 +1,108 @@
+/* The sync of one chunk within a flush, and what its failure means for the file. */
+#include <stdlib.h>
+
+#include "client/file/flush.h"
+#include "common/base/xalloc.h"
+
+#include "common/base/banned.h"
+
+struct chunk_sync {
+    struct list node; /* flush->syncs */
+    struct flush *flush;
+    struct chunk_state was; /* before the sync, like the next */
+    uint32_t length;
+    struct chunk_io io;
+};
+
+/* The next sync is for these writes, too. */
+static void put_back(const struct chunk_sync *sync)
+{
+    const struct client_file *f = sync->flush->f;
+    struct chunk_state *state = chunk_state_get(sync->flush->fd->chunks, sync->was.index);
+    chunk_state_unsynced(state, sync->io.copies, sync->io.since_epoch);
+    state->is_forgotten = state->is_forgotten || unsynced_is_forgotten(f->c, f->inode, &sync->was);
+}
+
+static void sync_failed(const struct chunk_sync *sync, int status)
+{
+    struct flush *flush = sync->flush;
+    const struct chunk_io *io = &sync->io;
+    struct chunk_state *state = chunk_state_get(flush->fd->chunks, io->id.index);
+    bool is_forgotten = status == -ERR_FORGOTTEN;
+    bool is_growth_lost = state->is_growing && (is_forgotten ? state->grown_epoch < io->forgot_epoch
+                                                             : status == -ERR_LOST_CHUNK);
+    /* An ordered flush leaves the loss of older writes to the fsync that asks for them. */
+    bool is_for_fsync = is_forgotten && !is_growth_lost && !is_fsync(flush->kind);
+    if (!is_forgotten || is_for_fsync) /* else no other sync brings it back */
+        put_back(sync);
+    if (is_late(status))
+        flush->late = status;
+    else if (!is_for_fsync)
+        file_fail(flush->f, status);
+    if (is_growth_lost) {
+        flush_end_file(flush->fd, growth_take_back(flush->fd, state));
+        file_tell_dropped(flush->f, status);
+        file_discard_pages(flush->f);
+    }
+}
+
+static void on_synced(struct chunk_io *io, int status)
+{
+    struct chunk_sync *sync = CONTAINER_OF(io, struct chunk_sync, io);
+    struct flush *flush = sync->flush;
+    /* A deleted chunk was truncated away, or copied to other servers and is stable there. But a
+     * copy does not know what its source had lost (D42). */
+    if (status == 0 || status == -ERR_STALE_HANDLE)
+        status = unsynced_is_forgotten(io->c, io->inode, &sync->was) ? -ERR_FORGOTTEN : 0;
+    struct chunk_state *state = chunk_state_get(flush->fd->chunks, io->id.index);
+    if (status == 0 || (status == -ERR_FORGOTTEN && state->young_epoch >= io->forgot_epoch))
+        young_synced(flush->fd, state, sync->length);
+    if (status != 0)
+        sync_failed(sync, status);
+    list_remove(&sync->node);
+    flush->sync_count--;
+    free(sync);
+    flush_sync_more(flush);
+}
+
+void flush_sync_chunk(struct flush *flush, uint32_t index)
+{
+    struct client_file *f = flush->f;
+    struct chunk_state *state = chunk_state_get(flush->fd->chunks, index);
+    struct chunk_place place = file_locate(f, (uint64_t)index * CHUNK_SIZE);
+    state->unsynced = false;
+    if (!place.exists && unsynced_is_forgotten(f->c, f->inode, state))
+        file_fail(f, -ERR_FORGOTTEN); /* the leader has cut it off */
+    if (!place.exists)
+        return;
+    struct chunk_sync *sync = xcalloc(1, sizeof *sync);
+    sync->flush = flush;
+    sync->was = *state;
+    sync->length = chunk_map_length(file_map(f), index, place.id.generation);
+    sync->io = (struct chunk_io){
+        .c = f->c,
+        .kind = CHUNK_IO_CHANGE,
+        .change = CHANGE_SYNC,
+        .inode = f->inode,
+        .id = place.id,
+        .copies = place.copies,
+        .since_epoch = state->unsynced_copies == place.copies ? state->unsynced_epoch : UINT64_MAX,
+        .deadline_ms = flush->deadline_ms,
+        .done = on_synced,
+    };
+    list_append(&flush->syncs, &sync->node);
+    flush->sync_count++;
+    chunk_io_start(&sync->io);
+}
+
+void flush_cancel_syncs(struct flush *flush)
+{
+    while (!list_empty(&flush->syncs)) {
+        struct chunk_sync *sync = CONTAINER_OF(flush->syncs.next, struct chunk_sync, node);
+        chunk_io_cancel(&sync->io);
+        put_back(sync);
+        list_remove(&sync->node);
+        flush->sync_count--;
+        free(sync);
+    }
+}

@@ -1,0 +1,156 @@
+/* The step of fallocate that gives a range disk space, on all copies or not at all. */
+#include "client/core/clock.h"
+#include "client/file/resize.h"
+
+#include "common/base/banned.h"
+
+enum {
+    ROOM_WAIT_MS = 4000, /* freed space shows in the figures within a few seconds */
+    ROOM_AGAIN_MS = 250,
+    MEASURED_MS = 300, /* a heartbeat carries a measurement of about this age */
+};
+#define ROOM_MARGIN ((uint64_t)4 << 30)
+
+static void on_released(struct chunk_io *io, int status)
+{
+    struct chunk_change *change = CONTAINER_OF(io, struct chunk_change, io);
+    struct resize *r = change->resize;
+    (void)status; /* the servers find it, as a chunk that no file has */
+    chunk_change_free(change);
+    if (r->change_count == 0)
+        resize_tell_leader(r);
+}
+
+/* After a failed reservation, the chunks created for it leave the file and release their space.
+ * Older chunks keep what they got. */
+static void release(struct resize *r)
+{
+    CHUNK_STATES_EACH(state, r->fd->chunks) {
+        if (!state->reserved_new)
+            continue;
+        state->reserved_new = state->made = state->unsynced = state->blocks_new = false;
+        state->is_young = false;
+        chunk_map_unmake(file_map(r->f), state->index);
+        struct chunk_place place = file_locate(r->f, (uint64_t)state->index * CHUNK_SIZE);
+        place.id.generation = state->generation;
+        struct chunk_change *change = chunk_change_new(r, place, on_released);
+        change->io.kind = CHUNK_IO_WRITE;
+        change->io.flags = CHUNK_WRITE_RESERVE;
+        chunk_io_start(&change->io);
+    }
+    if (r->change_count == 0)
+        resize_tell_leader(r);
+}
+
+static void reserve_more(struct resize *r);
+static void on_reserved(struct chunk_io *io, int status);
+
+static void reserve_chunk(struct resize *r, uint32_t index, bool is_again)
+{
+    uint64_t start = (uint64_t)index * CHUNK_SIZE;
+    struct chunk_place place = file_locate(r->f, start);
+    if (!place.exists)
+        place.id.generation = r->f->attr.chunk_generation;
+    struct chunk_change *change = chunk_change_new(r, place, on_reserved);
+    change->is_again = is_again;
+    change->io.kind = CHUNK_IO_WRITE;
+    change->io.flags = CHUNK_WRITE_RESERVE | (place.exists ? 0u : CHUNK_WRITE_CREATE);
+    uint64_t from = offset_clamp(r->reserve_from, start, start + CHUNK_SIZE) - start;
+    uint64_t end = offset_clamp(r->reserve_end, start, start + CHUNK_SIZE) - start;
+    change->io.reserve_first = (uint32_t)(from / BLOCK_SIZE);
+    change->io.reserve_end = (uint32_t)((end + BLOCK_SIZE - 1) / BLOCK_SIZE);
+    chunk_io_start(&change->io);
+}
+
+static void on_reserved(struct chunk_io *io, int status)
+{
+    struct chunk_change *change = CONTAINER_OF(io, struct chunk_change, io);
+    struct resize *r = change->resize;
+    struct chunk_state *state = chunk_state_get(r->fd->chunks, io->id.index);
+    bool is_unsure = status == 0 && !io->reserved;
+    if (status == 0) {
+        chunk_state_unsynced(state, io->copies, io->version_epoch);
+        state->generation = io->id.generation;
+        state->blocks = io->blocks;
+        state->blocks_new = true;
+    }
+    if (status == 0 && (io->flags & CHUNK_WRITE_CREATE) && !state->made) {
+        state->made = state->reserved_new = true;
+        young_begin(state, 0, io->version_epoch);
+        chunk_map_make(file_map(r->f), state->index, state->generation);
+    }
+    bool ask_again = is_unsure && !change->is_again; /* it may not have been known */
+    chunk_change_free(change);
+    if (ask_again && r->status == 0)
+        reserve_chunk(r, state->index, true);
+    else if (r->status == 0)
+        r->status = is_unsure ? -ERR_NO_SPACE : status;
+    reserve_more(r);
+}
+
+static void reserve_more(struct resize *r)
+{
+    while (r->status == 0 && r->next_chunk < r->end_chunk && r->change_count < CHANGES_MAX)
+        reserve_chunk(r, r->next_chunk++, false);
+    if (r->change_count != 0)
+        return;
+    if (r->status != 0)
+        release(r);
+    else
+        resize_tell_leader(r);
+}
+
+/* Free space is known from heartbeats, so it may not count the latest writes. True if it does, or
+ * if `spare` is more than they can have taken. */
+static bool is_room_sure(const struct resize *r, const struct client_statfs *statfs, uint64_t spare)
+{
+    return r->room_asked_ms >= r->room_first_ms + statfs->age_ms + MEASURED_MS ||
+           spare > ROOM_MARGIN + statfs->bytes_total / 1000;
+}
+
+/* T17: a reservation that cannot succeed does not start. It would take all free space for a while,
+ * and push out the trash. The blocks that the file has may lie in the range. */
+static void on_room(void *arg, int status, const struct client_statfs *statfs)
+{
+    struct resize *r = arg;
+    if (resize_is_abandoned(r))
+        return;
+    if (status != 0) {
+        resize_finish(r, status, NULL);
+        return;
+    }
+    uint64_t wanted = r->reserve_end - r->reserve_from;
+    uint64_t room = statfs->bytes_free * r->f->c->copies / file_map(r->f)->copies +
+                    r->f->attr.blocks * BLOCK_SIZE;
+    bool fits = wanted <= room;
+    if (!(fits && is_room_sure(r, statfs, room - wanted)) &&
+        r->room_asked_ms < r->room_first_ms + ROOM_WAIT_MS) {
+        loop_timer_start_ms(&r->timer, ROOM_AGAIN_MS);
+        return;
+    }
+    if (!fits || resize_has_lost_deleg(r))
+        r->status = fits ? -ERR_ASK_AGAIN : -ERR_NO_SPACE;
+    reserve_more(r);
+}
+
+static void ask_room(void *arg)
+{
+    struct resize *r = arg;
+    r->at_leader = true;
+    r->room_asked_ms = loop_now_ms();
+    client_statfs(r->f->c, 0, on_room, r);
+}
+
+void reserve_begin(struct resize *r)
+{
+    loop_timer_init(&r->timer, r->f->c->loop, ask_room, r);
+    CHUNK_STATES_EACH(state, r->fd->chunks)
+        state->reserved_new = false; /* of one that was broken off */
+    r->next_chunk = (uint32_t)(r->reserve_from / CHUNK_SIZE);
+    r->end_chunk = (uint32_t)((r->reserve_end - 1) / CHUNK_SIZE) + 1;
+    r->room_first_ms = loop_now_ms();
+    if (r->reserve_end - r->reserve_from <= CHUNK_SIZE)
+        reserve_more(r);
+    else
+        ask_room(r);
+}

@@ -1,0 +1,191 @@
+/* Goes through the young ends once a second, and proposes what has become of each. */
+#include "metaserver/chunkservers/young_ends.h"
+
+#include <stdlib.h>
+
+#include "common/base/log.h"
+#include "common/base/xalloc.h"
+#include "metaserver/chunkservers/targets.h"
+#include "metaserver/fs/young.h"
+#include "metaserver/sessions/changes.h"
+#include "metaserver/sessions/delegs.h"
+
+#include "common/base/banned.h"
+
+enum {
+    ROUND_MS = 1000,
+    STEP_ROWS = 2048, /* that one step reads, and one entry may end: about 4 ms */
+    BUSY_MS = 10,     /* of steps in one tick */
+    CUT_ROWS = 256,
+};
+
+/* ---- what the disks have ---- */
+
+/* The log index up to which all in-sync members have flushed the shard. A table that is gone has
+ * nothing to lose. */
+static uint64_t clean_index(const struct metaserver *m, unsigned copies, uint32_t shard)
+{
+    const struct shard_table *table = fs_shard_table(m->fs);
+    struct chain_view chain = shard_table_chain(table, copies, shard);
+    uint64_t least = UINT64_MAX;
+    for (unsigned i = 0; i < chain.insync_count; i++) {
+        const struct target *t = shard_table_target(table, chain.member[i]);
+        const struct target_report *h = targets_report(m, t->id);
+        if (t->state != TARGET_UP || !h || h->incarnation != t->incarnation)
+            return 0;
+        least = h->clean_index < least ? h->clean_index : least;
+    }
+    return least;
+}
+
+static bool is_all_clean(const struct metaserver *m, uint64_t index)
+{
+    const struct shard_table *table = fs_shard_table(m->fs);
+    unsigned unused = fs_copies_unused(m->fs);
+    for (unsigned copies = 1; copies <= COPIES_MAX; copies++)
+        for (uint32_t n = 0; table->shards[copies] && n < table->shard_count; n++)
+            if (!(unused & 1u << copies) && clean_index(m, copies, n) < index)
+                return false;
+    return true;
+}
+
+/* ---- cuts ---- */
+
+struct cut {
+    uint64_t term;
+    unsigned count;
+    struct rec_young_ref ends[CUT_ROWS];
+    struct {
+        uint64_t size, data_version;
+    } files[CUT_ROWS]; /* before the cut */
+};
+
+/* The entry has recalled the leases. The delegations go now; until then their holders' commits are
+ * refused. */
+static void on_cut(struct metaserver *m, void *take_cut, int status)
+{
+    struct cut *c = take_cut;
+    struct wire_attr attr;
+    m->young.round_at_ms = 0; /* its files may have more lost ends */
+    for (unsigned i = 0; i < c->count; i++) {
+        uint64_t inode = c->ends[i].inode;
+        if (!map_remove(&m->young.cutting, inode) || status != 0 ||
+            fs_get_attr(meta_view(m), inode, &attr) != 0)
+            continue;
+        if (m->sessions && m->leader_term == c->term)
+            delegs_recall_file(m, inode);
+        if (attr.data_version != c->files[i].data_version)
+            log_warn("file.cut",
+                     "inode=%llu size=%llu was=%llu: its servers lost power before the last writes "
+                     "were on their disks",
+                     (unsigned long long)inode, (unsigned long long)attr.size,
+                     (unsigned long long)c->files[i].size);
+    }
+    if (m->young.cutting.count == 0)
+        map_release(&m->young.cutting);
+    free(c);
+}
+
+static void propose_cut(struct metaserver *m, struct cut *take_cut)
+{
+
+    changes_propose(m,
+                    MESSAGE(young_cut, .ends = {.count = take_cut->count, .items = take_cut->ends}),
+                    on_cut, take_cut);
+}
+
+/* A cut waits for the mount whose private inodes it names. So each block of inode numbers gets its
+ * own, and a dead mount holds up no other's files. Returns the cut that is being filled. */
+static struct cut *add_to_cut(struct metaserver *m, struct cut *c, const struct rec_young_ref *end)
+{
+    struct wire_attr attr = {0};
+    const struct cut *earlier = map_get(&m->young.cutting, end->inode);
+    if (earlier && (earlier != c || c->count == CUT_ROWS))
+        return c;
+    if (c &&
+        (c->count == CUT_ROWS || block_of_inode(c->ends->inode) != block_of_inode(end->inode))) {
+        propose_cut(m, c);
+        c = NULL;
+    }
+    if (!c) {
+        c = xcalloc(1, sizeof *c);
+        c->term = m->leader_term;
+    }
+    (void)fs_get_attr(meta_view(m), end->inode, &attr);
+    c->files[c->count].size = attr.size;
+    c->files[c->count].data_version = attr.data_version;
+    c->ends[c->count++] = *end;
+    (void)map_put(&m->young.cutting, end->inode, c);
+    return c;
+}
+
+/* ---- rounds ---- */
+
+static void on_flushed(struct metaserver *m, void *arg, int status)
+{
+    (void)arg;
+    m->young.is_proposing = false;
+    if (status == 0 && meta_is_ready(m)) /* else the next round tries again */
+        young_ends_tick(m);
+}
+
+static void propose_flushed(struct metaserver *m, const struct msg_young_flushed *flushed)
+{
+    m->young.is_proposing = true;
+    changes_propose(m, MESSAGE_OF(young_flushed, flushed), on_flushed, NULL);
+}
+
+static void step(struct metaserver *m)
+{
+    struct rec_young_ref *flushed = NULL;
+    struct cut *cut = NULL;
+    struct fs_young y;
+    unsigned count = 0, rows = 0;
+    for (; rows < STEP_ROWS && fs_next_young(meta_view(m), &m->young.last, &y) == 0; rows++) {
+        m->young.last = y.ref;
+        if (young_is_lost(&y, shard_table_shard(fs_shard_table(m->fs), y.copies, y.shard))) {
+            cut = add_to_cut(m, cut, &y.ref);
+            if (y.ref.index < m->young.snapshot) /* it may show this end */
+                m->young.snapshot = 0;
+        } else if (clean_index(m, y.copies, y.shard) >= y.ref.index) {
+            flushed = flushed ? flushed : xcalloc(STEP_ROWS, sizeof *flushed);
+            flushed[count++] = y.ref;
+        }
+    }
+    uint64_t snapshot = rows < STEP_ROWS ? m->young.snapshot : 0;
+    if (rows < STEP_ROWS)
+        m->young.last = (struct rec_young_ref){0};
+    if (cut)
+        propose_cut(m, cut);
+    if (count > 0 || snapshot != 0)
+        propose_flushed(m, &(struct msg_young_flushed){.ends = {.count = count, .items = flushed},
+                                                       .snapshot = snapshot});
+    free(flushed);
+}
+
+void young_ends_start(struct metaserver *m)
+{
+    m->young.last = (struct rec_young_ref){0};
+    m->young.round_at_ms = 0;
+}
+
+/* F20: a snapshot is called flushed at the end of a round. The ends that it shows are gone by then.
+ */
+static void begin_round_if_due(struct metaserver *m)
+{
+    uint64_t snapshot = fs_young_snapshot(m->fs);
+    m->young.snapshot = snapshot != 0 && is_all_clean(m, snapshot) ? snapshot : 0;
+    if (m->young.snapshot == 0 && loop_now_ms() < m->young.round_at_ms)
+        return;
+    m->young.round_at_ms = loop_now_ms() + ROUND_MS;
+    step(m);
+}
+
+void young_ends_tick(struct metaserver *m)
+{
+    uint64_t end_ms = loop_now_ms() + BUSY_MS;
+    if (!m->young.is_proposing && m->young.last.inode == 0)
+        begin_round_if_due(m);
+    while (!m->young.is_proposing && m->young.last.inode != 0 && loop_now_ms() < end_ms)
+        step(m);
+}

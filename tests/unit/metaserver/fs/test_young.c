@@ -1,0 +1,274 @@
+/* Young ends: what a power cut takes from a file, and what it must leave. P11, D44. */
+#include "metaserver/fs/state.h"
+#include "metaserver/fs/young.h"
+#include "tests/unit/metaserver/fs/cluster.h"
+
+#define ROOT caller_of(&m, 0, 0)
+#define MIB  (UINT64_C(1) << 20)
+
+static uint64_t file, incarnation;
+
+/* One server has the only copy of all shards. */
+static void begin(uint16_t level)
+{
+    machine_start(&m, kv_mem_create());
+    machine_init_at_level(&m, level);
+    CU_ASSERT_EQUAL(enlist(1, incarnation = 1), 0);
+    CU_ASSERT_EQUAL(APPLY(&m, shards_form, .copies = 1), 0);
+    file = machine_make(&m, ROOT, ROOT_INODE, "f", S_IFREG | 0644);
+}
+
+static void end(void)
+{
+    machine_check(&m);
+    machine_stop(&m);
+}
+
+static struct inode inode_now(void)
+{
+    struct inode i = {0};
+    CU_ASSERT_EQUAL(inode_get(m.view, file, &i), 0);
+    return i;
+}
+
+static uint64_t epoch_of(uint32_t chunk)
+{
+    return shard_table_shard(fs_shard_table(m.fs), 1, ring_shard_of_chunk(file, chunk, SHARDS))
+        ->epoch;
+}
+
+/* Commits a chunk up to this offset of the file. `epoch` 0: that is synced. */
+static int commit_in(uint64_t to, uint64_t epoch, bool is_synced)
+{
+    struct inode i = inode_now();
+    uint32_t index = (uint32_t)((to - 1) / CHUNK_SIZE);
+    struct rec_chunk_slot slot = {index, i.chunk_generation};
+    bool is_new = chunk_get(m.view, &i, index, &slot) != 0;
+    struct rec_growth growth = {index, 0, epoch};
+    slot.length = (uint32_t)(to - (uint64_t)index * CHUNK_SIZE);
+    slot.blocks = (uint32_t)blocks_of(slot.length);
+    return APPLY(&m, meta_commit, ROOT, file, to, INT64_MIN, {.count = is_new, .items = &slot},
+                 i.chunk_generation, {.count = !is_new, .items = &slot},
+                 {.count = epoch != 0, .items = &growth}, is_synced);
+}
+
+static void closed(uint64_t to)
+{
+    CU_ASSERT_EQUAL(commit_in(to, epoch_of((uint32_t)((to - 1) / CHUNK_SIZE)), false), 0);
+}
+
+static void fsynced(uint64_t to)
+{
+    CU_ASSERT_EQUAL(commit_in(to, 0, true), 0);
+}
+
+static void restart(bool has_lost_power)
+{
+    incarnation++;
+    CU_ASSERT_EQUAL(APPLY(&m, target_register, .uuid = {{1}}, .incarnation = incarnation,
+                          .memory_since = has_lost_power ? incarnation : 1, .name = S("c1"),
+                          .address = S("a:1"), .host = S("c1")),
+                    0);
+}
+
+/* As the leader does. Returns the size of the file. */
+static uint64_t cut_all(void)
+{
+    for (struct fs_young y = {0}; fs_next_young(m.view, &y.ref, &y) == 0;)
+        CU_ASSERT_EQUAL(APPLY(&m, young_cut, {.count = 1, .items = &y.ref}), 0);
+    return inode_now().size;
+}
+
+static uint64_t size_after_power_cut(void)
+{
+    restart(true);
+    return cut_all();
+}
+
+static void cuts_what_is_not_synced(void)
+{
+    struct rec_note note;
+    begin(LEVEL_YOUNG);
+    fsynced(100);
+    closed(200);
+    closed(CHUNK_SIZE);
+    closed(CHUNK_SIZE + 5);
+    restart(false);
+    CU_ASSERT_EQUAL(cut_all(), CHUNK_SIZE + 5);
+    struct inode before = inode_now();
+    restart(true);
+    CU_ASSERT(m.result.has_lost_ends);
+    CU_ASSERT_EQUAL(ASK(&m, meta_open, ROOT, file, OPEN_READ), -ERR_BUSY);
+    CU_ASSERT_EQUAL(APPLY(&m, meta_setattr, ROOT, file, SETATTR_SIZE, .size = 150), -ERR_BUSY);
+    CU_ASSERT_EQUAL(APPLY(&m, meta_synced, ROOT, file, m.index), -ERR_FORGOTTEN);
+    CU_ASSERT_EQUAL(cut_all(), 100);
+    struct inode i = inode_now();
+    CU_ASSERT(i.chunk_total == 1 && i.first.length == 100 && i.mtime_ns == before.mtime_ns);
+    CU_ASSERT_EQUAL(APPLY(&m, meta_commit, ROOT, file, 300, .generation = before.chunk_generation),
+                    -ERR_FORGOTTEN);
+    CU_ASSERT_EQUAL(fs_get_note(m.view, NOTE_FORGOT, &note), -ERR_NO_ENTRY);
+    closed(120);
+    CU_ASSERT_EQUAL(cut_all(), 120);
+    end();
+}
+
+static void leaves_what_is_synced(void)
+{
+    struct fs_young y;
+    begin(LEVEL_YOUNG);
+    closed(100);
+    fsynced(CHUNK_SIZE + 1);
+    CU_ASSERT_EQUAL(size_after_power_cut(), CHUNK_SIZE + 1);
+    closed(CHUNK_SIZE + 2);
+    uint64_t version = m.index;
+    closed(CHUNK_SIZE + 3); /* by another mount, during the fsync */
+    CU_ASSERT_EQUAL(APPLY(&m, meta_synced, ROOT, file, version), 0);
+    CU_ASSERT_EQUAL(size_after_power_cut(), CHUNK_SIZE + 2);
+    closed(CHUNK_SIZE + 4);
+    CU_ASSERT_EQUAL(fs_next_young(m.view, &(struct rec_young_ref){0}, &y), 0);
+    CU_ASSERT_EQUAL(APPLY(&m, young_flushed, {.count = 1, .items = &y.ref}), 0);
+    CU_ASSERT_EQUAL(size_after_power_cut(), CHUNK_SIZE + 4);
+    closed(CHUNK_SIZE + 5);
+    CU_ASSERT_EQUAL(commit_in(CHUNK_SIZE + 6, 0, false), 0); /* an ordered commit */
+    CU_ASSERT_EQUAL(size_after_power_cut(), CHUNK_SIZE + 6);
+    end();
+}
+
+/* A write during the fsync has filled a hole before the synced end. */
+static void a_lost_middle_is_a_hole(void)
+{
+    struct rec_chunk_slot slot;
+    begin(LEVEL_YOUNG);
+    struct rec_chunk_slot slots[] = {{0, inode_now().chunk_generation, 1, 10},
+                                     {2, inode_now().chunk_generation, 1, 10}};
+    struct rec_growth growth = {0, 0, epoch_of(0)};
+    CU_ASSERT_EQUAL(APPLY(&m, meta_commit, ROOT, file, 128 * MIB + 10, INT64_MIN,
+                          {.count = 2, .items = slots}, .unsynced = {.count = 1, .items = &growth},
+                          .is_synced = true),
+                    0);
+    CU_ASSERT_EQUAL(size_after_power_cut(), 128 * MIB + 10);
+    struct inode i = inode_now();
+    CU_ASSERT(chunk_get(m.view, &i, 0, &slot) != 0 && chunk_get(m.view, &i, 2, &slot) == 0);
+    end();
+}
+
+static void a_row_outlives_a_truncate(void)
+{
+    begin(LEVEL_YOUNG);
+    CU_ASSERT_EQUAL(APPLY(&m, meta_setattr, ROOT, file, SETATTR_SIZE, .size = MIB), 0);
+    closed(100);
+    CU_ASSERT_EQUAL(APPLY(&m, meta_setattr, ROOT, file, SETATTR_SIZE), 0);
+    closed(1500);
+    CU_ASSERT_EQUAL(size_after_power_cut(), 0);
+    end();
+}
+
+static void reservations_stay(void)
+{
+    begin(LEVEL_YOUNG);
+    struct rec_chunk_slot slots[] = {{0, inode_now().chunk_generation, CHUNK_BLOCK_COUNT},
+                                     {1, inode_now().chunk_generation, 7}};
+    CU_ASSERT_EQUAL(APPLY(&m, meta_commit, ROOT, file, .added = {.count = 2, .items = slots},
+                          .is_synced = true),
+                    0);
+    closed(100);
+    CU_ASSERT_EQUAL(size_after_power_cut(), 0);
+    CU_ASSERT_EQUAL(inode_now().chunk_total, 2);
+    end();
+}
+
+static void growth_can_be_lost_on_arrival(void)
+{
+    begin(LEVEL_YOUNG);
+    fsynced(100);
+    uint64_t epoch = epoch_of(0);
+    restart(true);
+    CU_ASSERT_EQUAL(commit_in(200, epoch, true), -ERR_FORGOTTEN);
+    CU_ASSERT_EQUAL(commit_in(200, epoch, false), 0);
+    CU_ASSERT(m.result.has_lost_ends);
+    CU_ASSERT_EQUAL(commit_in(300, epoch_of(0), false), -ERR_FORGOTTEN);
+    CU_ASSERT_EQUAL(cut_all(), 100);
+    end();
+}
+
+static void an_old_client_stops_all_cuts(void)
+{
+    struct rec_note note;
+    begin(LEVEL_YOUNG - 1);
+    CU_ASSERT_EQUAL(APPLY(&m, level_raise, LEVEL_YOUNG), 0);
+    closed(100);
+    CU_ASSERT_EQUAL(size_after_power_cut(), 100);
+    CU_ASSERT_EQUAL(fs_get_note(m.view, NOTE_FORGOT, &note), 0);
+    CU_ASSERT_EQUAL(APPLY(&m, level_raise, LEVEL_YOUNG, LEVEL_YOUNG), 0);
+    closed(200);
+    CU_ASSERT_EQUAL(size_after_power_cut(), 100);
+    end();
+}
+
+static void nothing_builds_on_a_young_end(void)
+{
+    begin(LEVEL_YOUNG);
+    uint64_t other = machine_make(&m, ROOT, ROOT_INODE, "g", S_IFREG | 0644);
+    closed(2 * MIB);
+    CU_ASSERT_EQUAL(APPLY(&m, meta_clone, ROOT, other, file, 0, 2 * MIB), -ERR_NOT_SUPPORTED);
+    CU_ASSERT_EQUAL(
+        APPLY(&m, meta_rename, ROOT, ROOT_INODE, S("f"), ROOT_INODE, S("g"), .if_synced = true),
+        -ERR_UNSYNCED);
+    CU_ASSERT_EQUAL(APPLY(&m, meta_rename, ROOT, ROOT_INODE, S("g"), ROOT_INODE, S("f"),
+                          RENAME_FLAG_EXCHANGE, .if_synced = true),
+                    -ERR_UNSYNCED);
+    CU_ASSERT_EQUAL(
+        APPLY(&m, meta_rename, ROOT, ROOT_INODE, S("f"), ROOT_INODE, S("h"), .if_synced = true), 0);
+    CU_ASSERT_EQUAL(APPLY(&m, meta_synced, ROOT, file, m.index), 0);
+    CU_ASSERT_EQUAL(APPLY(&m, meta_clone, ROOT, other, file, 0, 2 * MIB), 0);
+    end();
+}
+
+static uint64_t snapshot(const char *name)
+{
+    CU_ASSERT_EQUAL(APPLY(&m, snapshot_take, ROOT_INODE, S(name), S("/"), 1, true, UINT64_MAX - 1),
+                    0);
+    return m.index;
+}
+
+static void a_snapshot_is_whole_or_gone(void)
+{
+    begin(LEVEL_YOUNG);
+    uint64_t first = snapshot("a");
+    CU_ASSERT_EQUAL(fs_young_snapshot(m.fs), first);
+    CU_ASSERT_EQUAL(APPLY(&m, young_flushed, .snapshot = first), 0);
+    closed(100);
+    (void)snapshot("b");
+    restart(true);
+    CU_ASSERT_EQUAL(m.fs->state.history.snapshot_count, 1);
+    (void)snapshot("c"); /* it has the lost end */
+    CU_ASSERT_EQUAL(cut_all(), 0);
+    CU_ASSERT_EQUAL(m.fs->state.history.snapshot_count, 1);
+    end();
+}
+
+static void a_failed_disk_has_lost_its_cache(void)
+{
+    struct msg_target_register_r r = {0};
+    begin(LEVEL_YOUNG);
+    closed(100);
+    CU_ASSERT_EQUAL(APPLY(&m, target_failed, 1), 0);
+    restart(false);
+    CU_ASSERT(decode_target_register_r(m.result.body, &r) == 0 && r.had_failed);
+    CU_ASSERT_EQUAL(cut_all(), 0);
+    end();
+}
+
+CU_TestInfo young_tests[] = {
+    {"cuts what is not synced", cuts_what_is_not_synced},
+    {"leaves what is synced", leaves_what_is_synced},
+    {"a lost middle is a hole", a_lost_middle_is_a_hole},
+    {"a row outlives a truncate", a_row_outlives_a_truncate},
+    {"reservations stay", reservations_stay},
+    {"growth can be lost on arrival", growth_can_be_lost_on_arrival},
+    {"an old client stops all cuts", an_old_client_stops_all_cuts},
+    {"nothing builds on a young end", nothing_builds_on_a_young_end},
+    {"a snapshot is whole or gone", a_snapshot_is_whole_or_gone},
+    {"a failed disk has lost its cache", a_failed_disk_has_lost_its_cache},
+    CU_TEST_INFO_NULL,
+};
