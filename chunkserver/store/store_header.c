@@ -15,7 +15,8 @@ enum {
     LOST_AT = TAIL_GENERATIONS_AT + 8 * TAIL_PAGE_COUNT,
     LOST_VERSION_AT = LOST_AT + LOST_MAP_SIZE,
     RESERVED_AT = LOST_VERSION_AT + 16,
-    FIELDS_END = RESERVED_AT + 4
+    TORN_AT = RESERVED_AT + 4,
+    FIELDS_END = TORN_AT + 28
 };
 
 /* Seeded with the chunk's id and the sector's number, so that a misplaced sector fails. */
@@ -51,6 +52,13 @@ void header_pack(const struct chunk_header *h, uint8_t *page)
     put_u64(page + LOST_VERSION_AT, h->lost_version.epoch);
     put_u64(page + LOST_VERSION_AT + 8, h->lost_version.seq);
     put_u32(page + RESERVED_AT, h->has_reserved);
+    if (h->flags & HEADER_SUSPECT) {
+        put_u64(page + TORN_AT, h->torn.version.epoch);
+        put_u64(page + TORN_AT + 8, h->torn.version.seq);
+        put_u32(page + TORN_AT + 16, h->torn.first);
+        put_u32(page + TORN_AT + 20, h->torn.last);
+        put_u32(page + TORN_AT + 24, h->torn.may_lack_blocks);
+    }
     put_u32(page + SECTOR_CRC_AT, sector_crc(&h->id, 0, page));
 }
 
@@ -72,6 +80,10 @@ int header_unpack(const uint8_t page[HEADER_SIZE], struct chunk_header *ret_head
         .tail_pages = get_u32(page + 60),
         .generation = get_u64(page + 64),
         .has_reserved = get_u32(page + RESERVED_AT) != 0,
+        .torn = {{get_u64(page + TORN_AT), get_u64(page + TORN_AT + 8)},
+                 get_u32(page + TORN_AT + 16),
+                 get_u32(page + TORN_AT + 20),
+                 get_u32(page + TORN_AT + 24) != 0},
     };
     if (get_u64(page) != HEADER_MAGIC ||
         get_u32(page + SECTOR_CRC_AT) != sector_crc(&h.id, 0, page))

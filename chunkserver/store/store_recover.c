@@ -12,6 +12,7 @@
 #include <unistd.h>
 
 #include "chunkserver/store/store_private.h"
+#include "common/base/level.h"
 #include "common/base/xalloc.h"
 #include "common/base/banned.h"
 
@@ -180,7 +181,7 @@ static const struct intent *overwrite_of(const struct recovery *r, const struct 
     return NULL;
 }
 
-static void note_suspicion(struct recovery *r, const struct chunk_header *h)
+static void note_suspicion(struct recovery *r, struct chunk_header *h)
 {
     struct slice key = slice_of(&h->id, sizeof h->id);
     const struct intent *overwrite = overwrite_of(r, &h->id);
@@ -190,6 +191,9 @@ static void note_suspicion(struct recovery *r, const struct chunk_header *h)
     if (!r->all_suspect && r->store->label.logs_overwrites)
         n->overwritten = overwrite ? overwrite->blocks : (struct block_range){1, 0};
     free(map_put_bytes(&r->store->suspicions, key, n));
+    if (r->store->label.level >= LEVEL_YOUNG)
+        h->torn = (struct header_torn){h->version, n->overwritten.first, n->overwritten.last,
+                                       n->may_lack_blocks};
 }
 
 /* NULL: it was a suspect before this start, or has changed since. */
@@ -222,8 +226,15 @@ bool chunk_may_be_torn(const struct store *s, const struct chunk *c, uint32_t bl
     if (!(c->header.flags & HEADER_SUSPECT) || header_is_lost(&c->header, block))
         return false;
     const struct suspicion *n = suspicion_of(s, &c->id, &c->header.version);
-    return !n || (block >= n->overwritten.first && block <= n->overwritten.last) ||
-           (n->may_lack_blocks && memcmp(data, zeros, BLOCK_SIZE) == 0);
+    struct header_torn t = c->header.torn; /* of an earlier start */
+    if (n)
+        t = (struct header_torn){n->version, n->overwritten.first, n->overwritten.last,
+                                 n->may_lack_blocks};
+    else if (t.version.epoch == 0 || chunk_version_compare(&t.version, &c->header.version) != 0 ||
+             (!t.may_lack_blocks && atomic_load(&s->doubts_kill)))
+        return true;
+    return (block >= t.first && block <= t.last) ||
+           (t.may_lack_blocks && memcmp(data, zeros, BLOCK_SIZE) == 0);
 }
 
 void store_recover_release(struct store *s)
@@ -267,6 +278,8 @@ static int judge(struct recovery *r, int fd, struct store_entry *e)
         return 0;
     if (!(h.flags & HEADER_SUSPECT))
         note_suspicion(r, &h);
+    else if (r->all_suspect || overwrite_of(r, &h.id) || is_named(r, &h.id)) /* written again */
+        h.torn = (struct header_torn){0};
     /* Rewrite even a marked header. An earlier start may have ended before its mark reached the
      * disk, and the kernel does not retry a failed write. */
     h.flags |= HEADER_SUSPECT;

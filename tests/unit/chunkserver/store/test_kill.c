@@ -13,6 +13,8 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "common/base/level.h"
+
 #include "common/base/check.h"
 #include "tests/unit/chunkserver/store/faults.h"
 #include "tests/unit/chunkserver/store/fixture.h"
@@ -158,12 +160,13 @@ static _Noreturn void end_within_a_write(void)
     _exit(0);
 }
 
-/* D35 */
+/* D35. The header keeps that over a second start. */
 static void kill_tears_only_the_write_under_way(void)
 {
     struct chunk_id id = id_of(1);
     int status = -1;
     fill(data, 4 * BLOCK_SIZE, 1);
+    CU_ASSERT_EQUAL(store_raise_level(f.store, LEVEL_YOUNG), 0);
     CU_ASSERT_EQUAL(put_sync(1, 0, data, 4 * BLOCK_SIZE, 1), 0);
     CU_ASSERT_EQUAL_FATAL(store_close(f.store), 0);
     pid_t pid = fork();
@@ -172,6 +175,10 @@ static void kill_tears_only_the_write_under_way(void)
     CU_ASSERT(waitpid(pid, &status, 0) == pid && status == 0);
     CU_ASSERT_EQUAL_FATAL(open_again(), 0);
     for (uint32_t block = 0; block < 4; block++) {
+        if (block == 1) {
+            CU_ASSERT_EQUAL_FATAL(store_close(f.store), 0);
+            CU_ASSERT_EQUAL_FATAL(open_again(), 0);
+        }
         damage(1, (1 + block) * BLOCK_SIZE, 1);
         CU_ASSERT_EQUAL(store_accept_block(f.store, &id, block, true),
                         block == 2 ? 0 : -ERR_REFUSED);
