@@ -1,6 +1,7 @@
 #!/bin/bash
 # A cluster of the last release, built from the repository's history, is upgraded to this tree under load from an old and a new mount:
 # daemons in random order, forth and back. ROUNDS= of forth and back, SEED= of the order.
+# All machines lose power before the finish, after it beside an old mount, and when old mounts are refused.
 # Then the oldest directories that are kept come to this tree by way of the last release.
 . "$(dirname "$0")/../../lib/integration.sh"
 begin t0082-last-release
@@ -10,41 +11,86 @@ old=$last/tools/cairn new=$cairn
 . "$here/rolling.sh"
 "$old" --version | sed 's/^/# from /'
 
+start_load() { # DIRECTORY
+    rm -f "$work/stop" && mkdir "$M/$1"
+    python3 "$here/steady_load.py" "$M/$1" "$second/$1" "$work/stop" "$work/manifest.$1" > "$work/load.out" 2>&1 &
+    load=$!
+    wait_for 30 test -e "$M/$1/b/5"
+}
+stop_load() {
+    sleep 1 && touch "$work/stop"
+    check "no call has failed, on the old mount or the new one" wait $load
+    sed 's/^[^#]/# &/' "$work/load.out"
+}
+seq 2000 > "$work/synced"
+# Each mount appends to a synced log, and the disks do not get that. Only the mount at $M is on a host that loses power.
+lose_ends() { # NAME TOOL-OF-THAT-MOUNT
+    cp "$work/synced" "$M/$1.1" && cp "$work/synced" "$second/$1.2" && sync "$M/$1.1" "$second/$1.2"
+    seq 5000 >> "$M/$1.1" && seq 5000 >> "$second/$1.2" && sync "$M" "$second"
+    cut_power
+    umount -l "$M" 2> /dev/null
+    "$new" dev start --dir "$D" "${servers[@]}" && wait_for 60 is_whole && "$2" dev start --dir "$D" mount
+}
+logs_go_on() { # NAME
+    for log in "$M/$1".{1,2}; do
+        cat "$log" > "$work/read" && cmp -n "$(wc -c < "$work/read")" "$work/read" <(seq 2000; seq 5000) &&
+            cmp -n "$(wc -c < "$work/synced")" "$work/synced" "$log" && echo more >> "$log" && sync "$log" || return
+    done
+}
+mend() { "$new" damage truncate --yes --cluster "$D" && logs_go_on "$1"; }
+
+own_disk || { echo "ok $test_name # skipped: no loop devices"; exit 0; }
 cairn=$old
 few_shards 64 --chunk 3
 cluster_up
 check "a new mount works with old servers" "$new" mount "$D" "$second"
-python3 "$here/steady_load.py" "$M" "$second" "$work/stop" "$work/manifest" > "$work/load.out" 2>&1 &
-load=$!
+start_load rolled
 for round in $(seq "${ROUNDS:-1}"); do
     check "round $round: forth" roll "$new" "${servers[@]}"
     check "round $round: back" roll "$old" "${servers[@]}"
 done
 check "forth for good" roll "$new" "${servers[@]}"
 check "status says that a step is left" says 'level 3 .*not finished' "$new" status
-check "finish raises the level" says 'level 4 now' "$new" upgrade finish --yes
+stop_load
+check "the power is cut before the finish" lose_ends before "$old"
+check "an operator makes the logs go on" mend before
+
+start_load finished
+refuse "finish names the old mount" 6 "ends of files unreadable.*${M:0:40}" "$new" upgrade finish --yes --cluster "$D"
+check "but it has raised the level" says 'level 4 .*not finished' "$new" status
 mkdir "$M/old" && echo kept > "$M/old/file" && rm -r "$M/old" && sync "$M"
 check "what the old mount removes is restored" "$new" trash restore "$second/old"
 check "and it sees that" grep kept "$M/old/file"
-touch "$work/stop"
-check "no call has failed, on the old mount or the new one" wait $load
-sed 's/^[^#]/# &/' "$work/load.out"
+stop_load
 check "an old tool still works" "$old" status --cluster "$D"
 
 check "du equals a walk" python3 "$lib/quota.py" sums "$new" "$second" "$second"
 mkdir "$second/limited"
 check "a quota is set while the old mount works" "$new" quota set "$second/limited" --size 1M
 refuse "it meets the limit" 1 'quota exceeded' dd if=/dev/zero of="$M/limited/old" bs=1M count=2
-"$old" umount "$M"
 refuse "the mount from before the finish meets the limit" 1 'quota exceeded' dd if=/dev/zero of="$second/limited/large" bs=1M count=2
 
 check "the mount from before the finish reads a snapshot" sh -c "'$new' snapshot create '$second' first && grep kept '$second/.snap/first/old/file'"
 
-"$new" umount "$second"
+check "the power is cut beside an old mount" lose_ends beside "$old"
+check "an operator makes these logs go on" mend beside
+check "D44: the leader has cut no file so far" bash -c "! grep -F file.cut '$D'/m?/log"
+"$old" umount "$M"
+check "without the old mount the upgrade is finished" wait_for 90 says 'below level 4 are refused' "$new" upgrade finish --yes
+refuse "D44: an old mount is refused, with advice" 0 'too old' sh -c "! '$old' mount '$D' '$M'"
 cairn=$new
+cluster_up
+check "the power is cut after the finish" lose_ends after "$new"
+check "P11: the leader cuts the lost ends" wait_for 30 grep -F file.cut "$D"/m?/log
+check "P11: the logs go on without an operator" logs_go_on after
+check "P11: no file is damaged" "$new" damage ls --cluster "$D"
+
+"$new" umount "$second"
 check "all stops" cluster_down
 cluster_up
-check "nothing that was fsynced is lost" python3 "$here/steady_load.py" --verify "$M" "$work/manifest"
+for name in rolled finished; do
+    check "$name: nothing that was fsynced is lost" python3 "$here/steady_load.py" --verify "$M/$name" "$work/manifest.$name"
+done
 check "the metadata is sound" "$new" fsck --cluster "$D"
 
 # This leaves rows of level 1 in the database, and older checkpoints beside it.
