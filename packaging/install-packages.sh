@@ -32,7 +32,7 @@ check="autoconf automake libcunit1-dev acl attr libcap2-bin clang-format-14 e2fs
 case $purpose in
 build) [ -e "$(dirname "$0")/../MANIFEST" ] || wanted="$wanted autoconf automake" ;; # the archive has its configure
 check) wanted="$wanted $check" ;;
-full) wanted="$wanted $check clang-14 libclang-rt-14-dev clang-tidy-14 cppcheck debhelper debootstrap dpkg-dev patchelf rpm rsync sqlite3
+full) wanted="$wanted $check clang-14 libclang-rt-14-dev clang-tidy-14 cppcheck debhelper debootstrap dpkg-dev patchelf rpm rsync sqlite3 xfsprogs
     postgresql chromium chromium-driver curl openapi-specification prometheus python3-jsonschema python3-selenium" ;;
 *) echo "usage: install-packages.sh build|check|full" >&2; exit 2 ;;
 esac
