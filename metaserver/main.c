@@ -459,6 +459,7 @@ int main(int argc, char **argv)
     } else if (m.options.force_new_cluster) {
         stop(&m, false);
     } else {
+        m.ticked_ms = loop_now_ms(); /* a stall may come before the first tick */
         loop_timer_start_ms(&m.tick, META_TICK_MS);
         meta_restart_by_damage(true);
         service_ready(&service, m.loop);
