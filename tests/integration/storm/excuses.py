@@ -5,15 +5,11 @@ import collections
 
 import journal
 
-UNSYNCED_S = 60   # after a failed call the mount may still send the data, and a chunkserver flushes it 5 s later
 AFTERMATH_S = 20  # a fault that has ended so long ago may still have effects
-CLOCK_S = 1       # the times of files lag behind the clock
 
 # is_gentle: it also holds with one short fault at a time. Otherwise its use there is a finding.
 Excuse = collections.namedtuple('Excuse', 'text is_gentle', defaults=[False])
 EXCUSES = {
-    'lost_unsynced': Excuse('a file has lost bytes: a step wrote it and did not finish, and a power cut followed'),
-    'lost_in_snapshot': Excuse('a file in a snapshot has lost bytes: it was being written at that moment, and a power cut followed'),
     'trash_evicted': Excuse('a removed file has lost its data: a chunkserver\'s disk was filled meanwhile, and the leader logged trash.short'),
     'trash_capped': Excuse('a removed name has left the trash: a metaserver\'s disk was filled meanwhile, and the leader logged trash.short'),
     'snapshot_failed': Excuse('a snapshot was not taken or removed during a fault or an action', True),
@@ -56,24 +52,3 @@ def counts():
 def has_event(pattern, since, until):
     """Whether an event has run in that time. The pattern matches its start, such as 'fill/7 disk of c1'."""
     return any(begun <= until and ended >= since for begun, ended in journal.events(pattern))
-
-
-def has_power_cut_after(since, until):
-    """Whether a power cut may have taken what was written in that time, and not synced."""
-    return has_event('(power_cut|blackout)/', since, until + UNSYNCED_S)
-
-
-def note_unfinished(directory, begun):
-    """A step in this directory ends now by an error or a refusal. It may leave data that it has not synced."""
-    journal.note('UNFINISHED', directory, journal.stamp(begun))
-
-
-def unfinished_steps(directory, moment):
-    """The start and the end of those that ran in this directory at that moment."""
-    steps = [(journal.moment(text.split()[1]), ended) for ended, text in journal.lines('UNFINISHED') if text.split()[0] == directory]
-    return [(begun, ended) for begun, ended in steps if begun - CLOCK_S <= moment <= ended + CLOCK_S]
-
-
-def may_be_lost(directory, written):
-    """The condition of lost_unsynced, for a file in this directory that was written at that moment."""
-    return any(has_power_cut_after(*step) for step in unfinished_steps(directory, written))

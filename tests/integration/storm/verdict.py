@@ -14,7 +14,6 @@ UNCOMMITTED_MAX = 10  # chunks of a lost session; the inventory takes ten minute
 REFUSED_MAX = 40     # the same for puts that the quota has refused: one run of the tool has so many under way
 RECONNECT_S = 10     # after a fault of its own, a mount may be silent for so long
 DELETES_S = 5        # for the last deletes after a purge
-STEP_S = 5           # from a write to the end of its fsync, in a cluster that can take a snapshot
 DAMAGED = 1          # the tool's exit code
 NEVER = r'|meta\.differs|fsck\.findings'
 
@@ -66,7 +65,7 @@ def expect_health(s, what, *also):
 
 def heals(s):
     """the cluster heals without an operator"""
-    expect_health(s, 'healthy', *['LOST', 'DAMAGED'] * may_have_lost_unsynced(s))  # nothing_is_damaged judges each such file
+    expect_health(s, 'healthy')
 
 
 def works(s):
@@ -111,20 +110,6 @@ def data_is_there(s):
             workload.finding('its check has hung or crashed')
 
 
-def excuse_for(s, damaged):
-    """For an entry of `cairn damage ls`. None: there is none."""
-    directory, written = re.sub(r'/\.snap/[^/]+', '', damaged['path']).split('/')[1], damaged['mtime_ns'] / 1e9
-    if damaged['copies_differ']:
-        return None
-    if excuses.may_be_lost(directory, written):
-        return 'lost_unsynced'
-    for event in s.stage.played:  # the snapshots of the workload overlap no write
-        if event.name == 'snapshot' and f'/.snap/{event.text.split()[0]}/' in damaged['path']:
-            if written > event.begun - STEP_S and excuses.has_power_cut_after(written, written):
-                return 'lost_in_snapshot'
-    return None
-
-
 def damaged_files(s):
     done = s.site.servers[0].cairn('damage', 'ls', '-o', 'json', limit_s=PATIENCE_S)
     if done.returncode not in (0, DAMAGED):
@@ -139,10 +124,7 @@ def nothing_is_damaged(s):
     if done.returncode != (DAMAGED if found else 0):
         journal.finding(f'cairn scrub --wait ends with {done.returncode}:', done.stdout)
     for damaged in found:
-        if excuse := excuse_for(s, damaged):
-            excuses.grant(excuse, damaged)
-        else:
-            journal.finding('a file is damaged:', damaged, since=damaged['mtime_ns'] / 1e9)
+        journal.finding('a file is damaged:', damaged, since=damaged['mtime_ns'] / 1e9)
 
 
 def snapshots_go(s):

@@ -1,7 +1,7 @@
 """What all workloads share: the process, and the calls on files."""
 import contextlib, errno, multiprocessing, os, random, sqlite3, time
 
-import excuses, journal
+import journal
 
 CALL_LIMIT_S = 60
 
@@ -51,22 +51,6 @@ class Workload(multiprocessing.get_context('fork').Process):
         below = '' if snapshot.directory else self.directory
         return opened(f'{client.mount}/{snapshot.directory}/.snap/{snapshot.name}/{below}', os.O_RDONLY)
 
-    def excuse_loss_in(self, snapshot, name):
-        """For a file that was being written when the snapshot was taken, and that gives EIO there. Returns whether that is excused."""
-        if is_excused := excuses.has_power_cut_after(snapshot.begun, snapshot.ended):
-            excuses.grant('lost_in_snapshot', f'{self.name}: {name} in {snapshot.name}')
-        return is_excused
-
-    def read_growing(self, name, top, snapshot):
-        """Reads a file of a snapshot that is extended all the time. Raises Expected if its loss is excused."""
-        try:
-            return read(name, top)
-        except OSError as error:
-            # During the storm EIO may be an outage, so the comparison is put off.
-            if error.errno == errno.EIO and self.verifying.is_set() and self.excuse_loss_in(snapshot, name):
-                raise Expected
-            raise
-
     def compare(self, client, snapshot):
         with contextlib.suppress(Expected), self.opened_in(client, snapshot) as top:
             self.judge_snapshot(top, snapshot)
@@ -86,11 +70,10 @@ class Workload(multiprocessing.get_context('fork').Process):
             step()
             self.steps.value += 1
         except Expected:
-            excuses.note_unfinished(self.directory, begun)
+            pass
         except OSError as error:
             self.failures.value += 1
             journal.note('failed', f'{self.name}:', self.doing, error)
-            excuses.note_unfinished(self.directory, begun)
             time.sleep(1)
         self.step_begun.value = 0
         self.slowest_s.value = max(self.slowest_s.value, time.time() - begun)

@@ -64,26 +64,10 @@ class Named(Workload):
 
     # ---- the oracle ----
 
-    def is_loss_excused(self, name, snapshot):
-        """Only a write puts bytes at risk. A rename, a truncate or a removal that fails leaves them readable."""
-        for version in self.model[name].versions(snapshot):
-            if version.value and version.value.is_partial:
-                if excuses.may_be_lost(self.directory, version.begun):
-                    excuses.grant('lost_unsynced', f'{self.name}: {name}')
-                    return True
-                if snapshot and self.excuse_loss_in(snapshot, name):
-                    return True
-        return False
-
     def judge(self, top, name, snapshot=None, is_cold=False):
         """Whether the name is right. `top` is the workload's directory, now or in the snapshot."""
         history = self.model[name]
-        try:
-            data = read(name, top, is_cold)
-        except OSError as error:
-            if error.errno == errno.EIO and self.is_loss_excused(name, snapshot):
-                return True
-            raise
+        data = read(name, top, is_cold)
         if any(fits(content, data) for content in history.values(snapshot)):
             history.known = history.known if snapshot else time.time()
             return True

@@ -207,7 +207,7 @@ class Appends(OneFile):
         return own
 
     def judge_snapshot(self, top, snapshot):
-        own = self.judge(f'in {snapshot.name}', self.read_growing('file', top, snapshot) or b'',
+        own = self.judge(f'in {snapshot.name}', read('file', top) or b'',
                          [number for number, when in self.synced.items() if when < snapshot.begun])
         if late := [number for number in own if self.begun[number] > snapshot.ended]:
             self.finding(f'{snapshot.name} has later lines:', late[:9], since=snapshot.begun)

@@ -149,7 +149,7 @@ class Bank(Workload):
         with tempfile.TemporaryDirectory(dir=self.site.work) as copy:
             for name in os.listdir(top):
                 with open(f'{copy}/{name}', 'wb') as file:
-                    file.write(self.read_growing(name, top, snapshot))
+                    file.write(read(name, top))
             try:
                 self.judge(f'in {snapshot.name}', copy, [key for key, when in self.committed.items() if when < snapshot.begun])
             except sqlite3.Error as error:
