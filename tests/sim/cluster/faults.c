@@ -466,6 +466,7 @@ const struct row faults[] = {
     ROW(system_disks_fill, 2, 0),
     ROW(rot, 2, CLAIM_REDUNDANCY),
     ROW(rot_alone, 4, CLAIM_REDUNDANCY | CLAIM_LAYOUT),
+    ROW(rot_and_kill, 1, CLAIM_REDUNDANCY | CLAIM_LAYOUT),
     ROW(disk_dies, 1, CLAIM_REDUNDANCY | CLAIM_LAYOUT),
     ROW(server_dies, 1, CLAIM_REDUNDANCY | CLAIM_LAYOUT | CLAIM_MEMBERS),
     ROW(days_pass, 1, 0),

@@ -155,11 +155,12 @@ void add_metaservers(unsigned wanted)
         if (server->meta_id != 0)
             continue;
         server->meta_id = ++site.last_meta_id;
-        server->meta_since_us = world_now_us();
+        server->meta_since_us = NEVER;
         server->founds = false;
         site_write_metaservers();
         daemon_start(&server->daemons[METASERVER]);
         insist(GOOD, "meta add %u=%s:%u", server->meta_id, server->host->address, META_PORT);
+        server->meta_since_us = world_now_us();
     }
 }
 

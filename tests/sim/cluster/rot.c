@@ -133,6 +133,13 @@ bool rot(void)
     return choose_byte(&v, consider, false) && flip(&v) && await_repair(&v);
 }
 
+static void consider_new(void *arg, const char *path)
+{
+    const struct content *c = content_with(inode_of(path));
+    if (c && content_is_cold(c) && !is_old_chunk(path))
+        consider(arg, path);
+}
+
 static unsigned drive_number_of(const struct victim *v)
 {
     return (unsigned)strtoul(v->path + strlen("/mnt/d"), NULL, 10);
@@ -161,6 +168,37 @@ static bool has_copy(const struct machine *server, const struct victim *v)
             return true;
     }
     return false;
+}
+
+bool rot_and_kill(void)
+{
+    struct machine *server = any_server();
+    struct victim v = {.host = server->host};
+    struct daemon *away[SERVERS_MAX];
+    unsigned count = 0;
+    if (!choose_byte(&v, consider_new, false) || !flip(&v))
+        return false;
+    for (unsigned i = 0; i < site.server_count; i++)
+        if (has_copy(site.servers[i], &v))
+            away[count++] = &site.servers[i]->daemons[CHUNKSERVER];
+    for (unsigned i = 0; i < count; i++) {
+        away[i]->kills++;
+        daemon_settle(away[i]);
+    }
+    world_sleep_us(5 * SECOND); /* until they are offline */
+    for (unsigned turn = 0; turn < 2; turn++) {
+        for (unsigned i = 0; i < count; i++)
+            if ((away[i]->machine == server) == (turn == 0)) {
+                away[i]->kills--;
+                daemon_settle(away[i]);
+            }
+        if (turn == 0) {
+            world_sleep_us(40 * SECOND); /* beyond return_wait */
+            (void)CAIRN("scrub %s", v.host->name);
+            world_sleep_us(10 * SECOND);
+        }
+    }
+    return await_repair(&v);
 }
 
 /* Adds disks until the storm brake lets the shards of the absent servers move (D26). */

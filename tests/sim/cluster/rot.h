@@ -10,6 +10,9 @@ bool rot(void);
  * lost until they return (D31, D34). Meanwhile the operator makes room, and drains them and the
  * disk that rots. */
 bool rot_alone(void);
+/* A row of the faults. A chunk that was just written rots, and all its servers are killed. Its own
+ * returns first, and must not take the block for a torn one (P11). */
+bool rot_and_kill(void);
 /* Spoils the header of one copy of each chunk whose other copies are good. */
 void rot_headers(void);
 

@@ -195,6 +195,14 @@ const struct workload workload_images = {"images", 4, 2 * SECOND, step_images, N
 
 /* ---- spool: files that are closed, and much later opened again for a sync ---- */
 
+/* The last write is half cut off, and the file grows again without a sync. */
+static bool regrow(struct writer *w)
+{
+    struct change last = w->step.content->changes[w->step.content->count - 1];
+    return writer_truncate(w, world_between(last.from, last.to - 1)) && writer_sync(w) &&
+           writer_truncate(w, last.to);
+}
+
 static void step_spool(struct shelf *shelf)
 {
     struct slot *slot = take_slot(shelf, SLOTS);
@@ -204,7 +212,8 @@ static void step_spool(struct shelf *shelf)
     if (is_worn_out(w.file)) {
         (void)read_and_remove(&w);
     } else {
-        bool is_written = open_or_create(&w, slot, false) && writer_overwrite(&w);
+        bool is_written = open_or_create(&w, slot, false) && writer_overwrite(&w) &&
+                          (!world_one_in(4) || regrow(&w));
         if (writer_close(&w) && is_written) {
             (void)workload_nap(world_below(MINUTE));
             if (writer_open(&w) && writer_sync(&w))

@@ -157,6 +157,13 @@ static bool reserve(struct writer *w, struct call *call)
     return false;
 }
 
+bool writer_truncate(struct writer *w, uint64_t size)
+{
+    struct change change = {
+        .deed = deed_begin(w->step.client), .kind = DID_TRUNCATE, .from = size, .to = UINT64_MAX};
+    return carry_out(w, change, CALL(truncate, .offset = size));
+}
+
 bool writer_change(struct writer *w)
 {
     if (!world_one_in(4))
@@ -170,10 +177,7 @@ bool writer_change(struct writer *w)
         change.kind = DID_PUNCH;
         return carry_out(w, change, call);
     }
-    change.kind = DID_TRUNCATE;
-    change.from = world_one_in(4) ? 0 : change.from;
-    change.to = UINT64_MAX;
-    return carry_out(w, change, CALL(truncate, .offset = change.from));
+    return writer_truncate(w, world_one_in(4) ? 0 : change.from);
 }
 
 bool writer_append(struct writer *w)

@@ -23,6 +23,7 @@ bool writer_close(struct writer *w);
 /* Writes, punches, reserves or truncates somewhere in the file's windows, by lot. */
 bool writer_change(struct writer *w);
 bool writer_overwrite(struct writer *w);
+bool writer_truncate(struct writer *w, uint64_t size);
 bool writer_append(struct writer *w);
 /* Makes the empty file a clone of a synced one. */
 bool writer_clone(struct writer *w, struct handle source, const struct content *of);

@@ -1,4 +1,5 @@
 /* Young ends: what a power cut takes from a file, and what it must leave. P11, D44. */
+#include "metaserver/fs/restore.h"
 #include "metaserver/fs/state.h"
 #include "metaserver/fs/young.h"
 #include "tests/unit/metaserver/fs/cluster.h"
@@ -259,16 +260,36 @@ static void a_failed_disk_has_lost_its_cache(void)
     end();
 }
 
+static void a_restore_cuts_nothing(void)
+{
+    struct shard_table table;
+    struct msg_shard_table_r r;
+    struct fs_restored restored;
+    begin(LEVEL_YOUNG);
+    closed(100);
+    shard_table_init(&table, 0);
+    CHECK(ASK(&m, shard_table, .since = 0) == 0 &&
+          decode_shard_table_r(bytes_slice(&m.out), &r) == 0 &&
+          shard_table_update(&table, &r) == 0);
+    CU_ASSERT_EQUAL(fs_restore(m.fs, &table, &(struct fs_seen){0}, m.now_ns, &restored), 0);
+    CHECK(fs_view_renew(m.view) == 0);
+    m.index = m.fs->state.applied_index;
+    m.term = m.fs->state.applied_term;
+    CU_ASSERT_EQUAL(cut_all(), 100);
+    end();
+}
+
 CU_TestInfo young_tests[] = {
-    {"cuts what is not synced", cuts_what_is_not_synced},
-    {"leaves what is synced", leaves_what_is_synced},
-    {"a lost middle is a hole", a_lost_middle_is_a_hole},
-    {"a row outlives a truncate", a_row_outlives_a_truncate},
-    {"reservations stay", reservations_stay},
-    {"growth can be lost on arrival", growth_can_be_lost_on_arrival},
-    {"an old client stops all cuts", an_old_client_stops_all_cuts},
-    {"nothing builds on a young end", nothing_builds_on_a_young_end},
-    {"a snapshot is whole or gone", a_snapshot_is_whole_or_gone},
-    {"a failed disk has lost its cache", a_failed_disk_has_lost_its_cache},
+    {"a_restore_cuts_nothing", a_restore_cuts_nothing},
+    {"cuts_what_is_not_synced", cuts_what_is_not_synced},
+    {"leaves_what_is_synced", leaves_what_is_synced},
+    {"a_lost_middle_is_a_hole", a_lost_middle_is_a_hole},
+    {"a_row_outlives_a_truncate", a_row_outlives_a_truncate},
+    {"reservations_stay", reservations_stay},
+    {"growth_can_be_lost_on_arrival", growth_can_be_lost_on_arrival},
+    {"an_old_client_stops_all_cuts", an_old_client_stops_all_cuts},
+    {"nothing_builds_on_a_young_end", nothing_builds_on_a_young_end},
+    {"a_snapshot_is_whole_or_gone", a_snapshot_is_whole_or_gone},
+    {"a_failed_disk_has_lost_its_cache", a_failed_disk_has_lost_its_cache},
     CU_TEST_INFO_NULL,
 };
