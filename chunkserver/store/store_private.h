@@ -240,7 +240,8 @@ struct store {
     atomic_uint_fast64_t heard_index,
         flushed_index; /* the second: the label's, once it is durable */
     atomic_uint_fast64_t log_index, clean_wanted, clean_index; /* see store_follow_log */
-    atomic_bool doubts_kill;
+    atomic_bool doubts_kill;                                   /* see store_doubt_kill */
+    atomic_bool has_deleted_dirty; /* a chunk with unflushed writes, since the last checkpoint */
     struct intent_log intents;
     struct store_index index;
     struct cache cache;

@@ -206,6 +206,9 @@ int store_checkpoint(struct store *s)
         old--;
     wait_for_changes(s);
     int status = flush_all(s);
+    /* A power cut could bring such a chunk back torn, and no intent would tell that from rot. */
+    if (status == 0 && atomic_exchange(&s->has_deleted_dirty, false))
+        status = flush_by_syncfs(s, NULL, NULL, 0);
     if (status != 0)
         return status;
     bool index_good = index_commit(s) == 0;

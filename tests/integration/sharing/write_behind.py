@@ -1,5 +1,4 @@
 """For t0056: a tree of small files; is it the same, and which part of it is there?"""
-import errno
 import os
 import random
 import stat
@@ -84,7 +83,7 @@ def unpack(archive, root, synced, kind):
 
 def prefix(archive, root, synced, kind):
     """What is there is the beginning, and reaches to the last fsync. Contents are whole; without power only those that were
-    synced must be there, and of others none is wrong. Where changes wait, that is so of names and attributes only."""
+    synced must be there, and others may be cut (P11). Where changes wait, that is so of names and attributes only."""
     with open(synced, encoding="ascii") as f:
         marks = [int(line) for line in f]
     lost = 0
@@ -100,15 +99,14 @@ def prefix(archive, root, synced, kind):
             if not m.isreg():
                 continue
             s = os.stat(path)
-            have = s.st_mode & 0o777, s.st_uid, s.st_size, int(s.st_mtime)
-            assert have == (m.mode & 0o777, m.uid, m.size, int(m.mtime)), (path, have)
-            try:
-                with open(path, "rb") as f:
-                    assert f.read() == tar.extractfile(m).read(), path
-            except OSError as e:
-                assert e.errno == errno.EIO and (kind == "waits" or (kind == "power" and i not in marks)), (path, e)
-                lost += 1
-    print(f"{count} of {len(members)} are there, {len(marks)} were synced, {lost} cannot be read")
+            have = s.st_mode & 0o777, s.st_uid, int(s.st_mtime)
+            assert have == (m.mode & 0o777, m.uid, int(m.mtime)), (path, have)
+            may_be_cut = kind == "waits" or (kind == "power" and i not in marks)
+            assert s.st_size == m.size or (may_be_cut and s.st_size < m.size), (path, s.st_size)
+            with open(path, "rb") as f:
+                assert f.read() == tar.extractfile(m).read(s.st_size), path
+            lost += s.st_size < m.size
+    print(f"{count} of {len(members)} are there, {len(marks)} were synced, {lost} were cut")
 
 
 {"make": make, "same": same, "turns": turns, "unpack": unpack, "prefix": prefix}[sys.argv[1]](*sys.argv[2:])

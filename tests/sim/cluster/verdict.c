@@ -96,10 +96,9 @@ void verdict_on_blame(const char *line)
 static void accept_if_blamed(const char *problem)
 {
     const char *advice = strstr(problem, "cairn target accept ");
-    bool is_rot = has_code(problem, "ROTTING");
-    if (!(is_rot || has_code(problem, "DISK_LACKED")) || !advice || watch.forgot_us == 0)
+    if (!has_code(problem, "DISK_LACKED") || !advice || watch.forgot_us == 0)
         return;
-    excuse(is_rot ? KNOWN_false_rot : KNOWN_false_blame, "%s", problem);
+    excuse(KNOWN_false_blame, "%s", problem);
     advice += strlen("cairn ");
     (void)CAIRN("%.*s", (int)strcspn(advice, "\n"), advice);
 }
