@@ -109,6 +109,8 @@ void client_data_destroy(struct client *c); /* no file is dirty any more */
 void unsynced_heard(struct client *c);
 /* True if this client knows of writes to the file that may not be on the disks. */
 bool unsynced_has(const struct client *c, uint64_t inode);
+/* A map has come. Its file has left shards whose highest forgot_epoch is this. */
+void unsynced_left_behind(struct client_file *f, uint64_t forgot_epoch);
 /* The file goes: frees file->data (may be NULL). Never dirty. */
 void file_data_release(struct client_file *f);
 enum flush_kind {

@@ -17,6 +17,7 @@ enum { PAGE_SLOTS = 65536 }; /* of one reply: 1 MiB */
 struct ends {
     bool is_young;
     uint32_t cut_generation;
+    uint64_t forgot_epoch;
 };
 
 /* A program that has the file open for writing hears of a cut, as of any dropped write. */
@@ -33,6 +34,7 @@ static void install(struct client_file *f, struct chunk_map *take_whole,
         map->may_be_unsynced = true;
     if (ends.is_young)
         young_note(map);
+    unsynced_left_behind(f, ends.forgot_epoch);
     if (was_cut)
         file_data_forget_read(f);
     if (was_cut && file_has_writer(f)) {
@@ -49,7 +51,7 @@ int file_map_install(struct client_file *f, const struct msg_meta_open_r *reply)
     int status = chunk_map_add(&whole, &reply->chunks);
     if (status == 0)
         install(f, &whole, &reply->attr,
-                (struct ends){reply->is_young != 0, reply->cut_generation});
+                (struct ends){reply->is_young != 0, reply->cut_generation, reply->forgot_epoch});
     else
         chunk_map_release(&whole);
     return status;
@@ -103,7 +105,7 @@ static void finish_piece(struct meta_op *op, int status, struct rpc_reply *reply
     if (status == 0 && load->next == 0) {
         load->as_of.copies = r.copies;
         load->as_of.chunk_generation = r.generation;
-        load->ends = (struct ends){r.is_young != 0, r.cut_generation};
+        load->ends = (struct ends){r.is_young != 0, r.cut_generation, r.forgot_epoch};
     }
     /* It has moved in between, or this client has thawed or cloned chunks since the first piece. */
     if (status == 0 && (load->as_of.copies != r.copies ||

@@ -86,6 +86,18 @@ void unsynced_table_changed(struct client *c)
             mark_forgotten(c, f->owner->writes);
 }
 
+/* A mount that has slept has not seen that table. Another chunk's shard may cause a false alarm. */
+void unsynced_left_behind(struct client_file *f, uint64_t forgot_epoch)
+{
+    if (forgot_epoch == 0 || !f->owner->writes)
+        return;
+    CHUNK_STATES_EACH(state, &f->owner->writes->chunks)
+        if (state->unsynced && state->unsynced_copies != file_map(f)->copies &&
+            state->unsynced_epoch < forgot_epoch)
+            state->is_forgotten = true;
+    keep_inode(f->c, f->inode);
+}
+
 /* D33: time alone proves no flush. The servers may have lost power, or may still be down. */
 static bool has_outlived(const struct shard_table *table, const struct inode_writes *w)
 {

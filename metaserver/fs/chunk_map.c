@@ -237,12 +237,25 @@ bool chunks_drop(struct op *o, struct inode *i, uint32_t first)
     return fence_drop(o, i, first) || drops_first;
 }
 
+/* D42: the copy has only what a power cut has left, and the shard that tells of it may go. */
+static void keep_forgot_epoch(const struct op *o, struct inode *i,
+                              const struct rec_chunk_slot *slot)
+{
+    uint32_t number = ring_shard_of_chunk(slot_chunk(i->number, slot).inode, slot->index,
+                                          o->fs->state.shard_count);
+    const struct shard *s = shard_table_shard(&o->fs->table, i->copies, number);
+    if (s && s->forgot_epoch > i->forgot_epoch && fs_level(o->fs) >= LEVEL_YOUNG)
+        i->forgot_epoch = s->forgot_epoch;
+}
+
 void chunks_replace(struct op *o, struct inode *i, uint32_t generation)
 {
     struct slot_walk walk = {.view = o->view, .inode = i, .changes_rows = true};
     struct rec_chunk_slot slot;
-    while (slot_walk_next(&walk, &slot) == 0)
+    while (slot_walk_next(&walk, &slot) == 0) {
+        keep_forgot_epoch(o, i, &slot);
         slot_replace(o, i, &slot, generation);
+    }
 }
 
 void chunks_forget(struct op *o, const struct inode *i, uint32_t end, uint8_t copies,

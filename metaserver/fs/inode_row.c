@@ -37,10 +37,11 @@ enum part_tag {
     PART_BORN,
     PART_STAMP,
     PART_FROZEN,
-    PART_CUT
+    PART_CUT,
+    PART_FORGOT
 };
 enum {
-    PART_LAST = PART_CUT,
+    PART_LAST = PART_FORGOT,
     ROW_SIZE_MAX = SHARED_SIZE + FILE_FIELDS_SIZE + PART_LAST * (PART_HEAD_SIZE + UINT8_MAX),
 };
 
@@ -112,6 +113,8 @@ static size_t part_size(enum part_tag tag, uint32_t mode)
         return 16;
     case PART_FROZEN:
         return S_ISREG(mode) ? 21 : 0;
+    case PART_FORGOT:
+        return S_ISREG(mode) ? 8 : 0;
     }
     return 0;
 }
@@ -158,6 +161,9 @@ static bool part_pack(enum part_tag tag, const struct inode *i, uint8_t *p)
     case PART_CUT:
         store_u32(p, i->cut_generation);
         return i->cut_generation != 0;
+    case PART_FORGOT:
+        store_u64(p, i->forgot_epoch);
+        return i->forgot_epoch != 0;
     }
     return false;
 }
@@ -208,6 +214,9 @@ static bool part_unpack(enum part_tag tag, struct inode *i, struct slice *rest)
         break;
     case PART_CUT:
         i->cut_generation = load_u32(p);
+        break;
+    case PART_FORGOT:
+        i->forgot_epoch = load_u64(p);
         break;
     }
     return true;

@@ -110,6 +110,7 @@ int reply_open(struct fs_view *v, const struct fs_state *s, const struct inode *
                                     .index = index,
                                     .is_young = young == YOUNG_SOME,
                                     .cut_generation = i->cut_generation,
+                                    .forgot_epoch = i->forgot_epoch,
                                     .is_unclean = s->expired_index > i->data_version};
     if (v->as_of == 0 && !inode_is_due(v, &s->history, i))
         reply.writable_epoch = s->history.epoch;
@@ -184,6 +185,7 @@ int query_meta_chunks(struct query *q, const struct msg_meta_chunks *m)
     status = chunks_list(q->view, &i, m->first_index, count_max, &list, &reply);
     reply.is_young = young == YOUNG_SOME;
     reply.cut_generation = i.cut_generation;
+    reply.forgot_epoch = i.forgot_epoch;
     if (status == 0)
         encode_meta_chunks_r(q->out, &reply);
     bytes_release(&list);

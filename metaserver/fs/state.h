@@ -203,6 +203,7 @@ struct inode {
     uint64_t blocks;                        /* blocks with data in all chunks */
     uint32_t moved_generation; /* chunk_generation after the last change of replicas, or 0 */
     uint32_t cut_generation;   /* the same after the last cut of a lost end (young.h) */
+    uint64_t forgot_epoch;     /* as in meta_open_r */
     /* The number of replicas that a job is moving the file to (op_copies_job.c). 0 = no move, or a
      * write has cancelled it. */
     uint8_t moving_copies;
@@ -359,7 +360,7 @@ void file_resize(struct op *o, struct inode *i, uint64_t size);
  * LEFTOVER_COMMIT_ROWS; the targets' inventories find the rest. */
 void chunks_forget(struct op *o, const struct inode *i, uint32_t end, uint8_t copies,
                    uint32_t generation);
-/* All slots get `generation`; the chunks they named become garbage. */
+/* All slots get `generation`; the chunks they named become garbage. Updates i->forgot_epoch. */
 void chunks_replace(struct op *o, struct inode *i, uint32_t generation);
 
 /* ---- numbers of replicas (op_copies.c) ---- */

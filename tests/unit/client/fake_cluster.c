@@ -90,6 +90,10 @@ void fake_cluster_move(struct fake_cluster *k, uint64_t inode, uint8_t copies)
         struct rec_chunk_slot *slot = &k->slots[inode][i];
         struct chunk_id id = {inode, slot->index, slot->generation};
         struct fake_chunk *from = find(k, &id, attr->copies, false);
+        k->forgot_epoch[inode] =
+            shard_table_chain(&k->table, attr->copies,
+                              ring_shard_of_chunk(inode, slot->index, k->table.shard_count))
+                .forgot_epoch;
         CHECK(from);
         id.generation = slot->generation = attr->chunk_generation + 1;
         struct fake_chunk *to = find(k, &id, copies, true);

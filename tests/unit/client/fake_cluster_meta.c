@@ -31,6 +31,7 @@ static void reply_open(struct fake_cluster *k, struct rpc_request *req, uint64_t
     struct bytes body = {0};
     encode_meta_open_r(&body, &(struct msg_meta_open_r){.attr = k->files[inode],
                                                         .created = created,
+                                                        .forgot_epoch = k->forgot_epoch[inode],
                                                         .chunk_total = k->slot_count[inode],
                                                         .chunks = {.count = k->slot_count[inode],
                                                                    .items = k->slots[inode]},

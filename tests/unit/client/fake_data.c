@@ -65,6 +65,11 @@ void unsynced_table_changed(struct client *c)
     (void)c;
 }
 
+void unsynced_left_behind(struct client_file *f, uint64_t forgot_epoch)
+{
+    (void)f, (void)forgot_epoch;
+}
+
 void unsynced_heard(struct client *c)
 {
     (void)c;

@@ -96,17 +96,19 @@ static void late_sync_after_a_power_cut(void)
     client_release(df.handle);
 }
 
-/* D42: also after another write, and when the old table is gone. */
+/* D42: also after another write, and when the old table is gone, seen or unseen. */
 static void sync_after_a_power_cut_and_a_move(void)
 {
     write_one();
-    for (unsigned round = 0; round < 6; round++) {
+    for (unsigned round = 0; round < 7; round++) {
         uint8_t copies = round % 2 ? 2 : 3;
-        bool is_real = round < 3;
+        bool has_slept = round == 6, is_real = round < 3 || has_slept;
         CU_ASSERT_EQUAL(data_write(0, 4096, 2), 0);
         CU_ASSERT_EQUAL(data_flush(), 0);
         fake_cluster_power_cut(df.cluster, is_real);
         fake_cluster_move(df.cluster, 2, copies);
+        if (has_slept)
+            CU_ASSERT_TRUE(shard_table_unform(&df.cluster->table, ++df.cluster->index, 5 - copies));
         client_heard_table(df.client, df.cluster->table.version);
         data_sleep_ms(50);
         if (round % 3 == 2)

@@ -260,6 +260,24 @@ static void a_failed_disk_has_lost_its_cache(void)
     end();
 }
 
+/* D42 */
+static void a_move_keeps_the_loss(void)
+{
+    begin(LEVEL_YOUNG);
+    fsynced(100);
+    uint64_t epoch = epoch_of(0);
+    restart(true);
+    struct inode i = inode_now();
+    CU_ASSERT_EQUAL(APPLY(&m, job_start, .kind = JOB_COPIES, .inode = file, .copies = 2), 0);
+    uint32_t job = started().job;
+    CU_ASSERT_EQUAL(APPLY(&m, copies_begin, job, file, i.chunk_generation, i.data_version), 0);
+    CU_ASSERT_EQUAL(
+        APPLY(&m, copies_end, job, file, i.chunk_generation + FS_MOVE_STEP - 1, 1, i.data_version),
+        0);
+    CU_ASSERT(inode_now().forgot_epoch > epoch);
+    end();
+}
+
 static void a_restore_cuts_nothing(void)
 {
     struct shard_table table;
@@ -280,6 +298,7 @@ static void a_restore_cuts_nothing(void)
 }
 
 CU_TestInfo young_tests[] = {
+    {"a_move_keeps_the_loss", a_move_keeps_the_loss},
     {"a_restore_cuts_nothing", a_restore_cuts_nothing},
     {"cuts_what_is_not_synced", cuts_what_is_not_synced},
     {"leaves_what_is_synced", leaves_what_is_synced},
