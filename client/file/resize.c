@@ -410,7 +410,9 @@ static void on_flushed(void *arg, int status)
     /* Writes under way must not meet ours (B14). Nor may the file grow over a failed one (D40). */
     bool shows_failed =
         status != 0 && r->size > file_size(r->f) && delegs_is_unclean(r->f->c, r->f->inode);
-    if (r->fd->piece_count != 0 || shows_failed) {
+    /* L44: a commit that was put off would bring the old size back. */
+    bool awaits_commit = status != 0 && r->kind == RESIZE_TRUNCATE && r->f->dirty;
+    if (r->fd->piece_count != 0 || shows_failed || awaits_commit) {
         r->status = status;
         resize_tell_leader(r);
     } else if (r->kind == RESIZE_THAW || r->kind == RESIZE_CLONE) {

@@ -280,6 +280,7 @@ static void commit_waits_for_room(void)
     df.cluster->commit_fails = -ERR_NO_SPACE;
     CU_ASSERT_EQUAL(data_write(8192, 500, 3), 0);
     CU_ASSERT_EQUAL(data_fsync(), -ERR_NO_SPACE);
+    CU_ASSERT_EQUAL(data_truncate(0), -ERR_NO_SPACE); /* the commit would undo it */
     df.cluster->commit_fails = 0;
     CU_ASSERT_EQUAL(data_fsync(), 0);
     CU_ASSERT_EQUAL(df.cluster->files[2].size, 8692);
