@@ -37,6 +37,8 @@ static void install(struct client_file *f, struct chunk_map *take_whole,
     unsynced_left_behind(f, ends.forgot_epoch);
     if (was_cut)
         file_data_forget_read(f);
+    if (was_cut && f->dirty && f->data && f->attr.size < f->data->fail_floor)
+        f->data->fail_floor = f->attr.size; /* or a hole would show before its unsent appends */
     if (was_cut && file_has_writer(f)) {
         file_tell_dropped(f, -ERR_FORGOTTEN);
         file_lost(f->c, f->inode, -ERR_FORGOTTEN);
