@@ -243,6 +243,8 @@ static unsigned judge(const struct tree *t, const struct walk *w)
     return least;
 }
 
+#define CLOSE_HOLDS_US (20 * SECOND) /* then later changes go ahead of a close's commit */
+
 /* A close is committed if a later change is there. The last change shows nothing: it may belong to
  * the next session. */
 static bool read_filled(struct step *step, const struct tree *t, const struct walk *w,
@@ -254,7 +256,8 @@ static bool read_filled(struct step *step, const struct tree *t, const struct wa
     if (f == t->filled + t->filled_count)
         return true;
     struct deed *write = &f->content->changes[0].deed;
-    if (f->closed < kept && f->closed < t->count - 1)
+    if (f->closed < kept && f->closed < t->count - 1 &&
+        !mount_has_lost_since(t->client, write->ended_us + CLOSE_HOLDS_US))
         write->committed_us = write->ended_us;
     struct naming certain = {.content = f->content};
     struct file file = {.naming = &certain};
