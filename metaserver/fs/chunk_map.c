@@ -198,7 +198,7 @@ bool chunks_may_be_shared(struct fs_view *v, const struct history_state *h, cons
         if (slot_is_frozen(i, &slot) && shared_get(v, slot_chunk(i->number, &slot), &z) &&
             z.slots + z.saved > 1)
             return true;
-    return cover_reader(v, h, cover_of(v, h, i), i->history.born) != 0;
+    return cover_reader(v, h, cover_of(v, h, i)) != 0;
 }
 
 void slot_discard(struct op *o, const struct inode *i, const struct rec_chunk_slot *slot)

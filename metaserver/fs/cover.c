@@ -6,57 +6,71 @@
 
 enum { COVER_READS_MAX = 256 }; /* S35: one entry may ask for a thousand inodes */
 
+static uint64_t larger(uint64_t a, uint64_t b)
+{
+    return a > b ? a : b;
+}
+
 void cover_add(struct cover *to, struct cover more)
 {
+    if (more.newest != 0 && (to->newest == 0 || more.since < to->since))
+        to->since = more.since;
     to->lanes |= more.lanes;
-    to->newest = more.newest > to->newest ? more.newest : to->newest;
+    to->newest = larger(more.newest, to->newest);
 }
 
 struct climb {
     struct fs_view view;
     struct cover cover;
+    uint64_t epoch;
     unsigned reads;
 };
 
-/* An export is in no snapshot of a directory above it. */
-static void climb_from(struct climb *c, uint64_t dir, uint16_t export_id)
+/* An export is in no snapshot of a directory above it. Nor is an inode in those that are older than
+ * its way there: if they have shown it elsewhere, a stamp on that way has them. */
+static void climb_from(struct climb *c, uint64_t dir, const struct inode *from)
 {
     struct inode i;
-    while (export_of(dir) == export_id && ++c->reads < COVER_READS_MAX &&
-           view_fail(&c->view, inode_get(&c->view, dir, &i)) == 0) {
-        cover_add(&c->cover, i.history.stamp);
+    uint64_t entered = from->history.entered;
+    while (entered < c->epoch && export_of(dir) == export_of(from->number) &&
+           ++c->reads < COVER_READS_MAX && view_fail(&c->view, inode_get(&c->view, dir, &i)) == 0) {
+        struct cover stamp = i.history.stamp;
+        stamp.since = larger(stamp.since, entered);
+        if (entered == 0 || stamp.newest > entered)
+            cover_add(&c->cover, stamp);
+        entered = larger(entered, i.history.entered);
         if (dir == ROOT_INODE)
             return;
         dir = i.parent;
     }
 }
 
-static void climb_from_spare_names(struct climb *c, uint64_t inode)
+static void climb_from_spare_names(struct climb *c, const struct inode *i)
 {
     struct slice key, value;
-    struct row_key from = key_of_u64('b', inode);
+    struct row_key from = key_of_u64('b', i->number);
     int status = row_seek(&c->view, from, from.size, &key, &value);
     for (; status == 0 && c->reads < COVER_READS_MAX;
          status = row_next(&c->view, from, from.size, &key, &value))
-        climb_from(c, key_u64(key, 9), export_of(inode));
+        climb_from(c, key_u64(key, 9), i);
 }
 
 struct cover cover_of(struct fs_view *v, const struct history_state *h, const struct inode *i)
 {
-    struct climb c = {.view = view_beside(v), .cover = i->history.stamp};
+    struct climb c = {.view = view_beside(v), .cover = i->history.stamp, .epoch = h->epoch};
     if (h->epoch == i->history.born)
         return (struct cover){0};
     if (i->nlink > 0)
-        climb_from(&c, S_ISDIR(i->mode) ? i->parent : i->counted_in, export_of(i->number));
-    if (i->nlink > 1 && !S_ISDIR(i->mode))
-        climb_from_spare_names(&c, i->number);
+        climb_from(&c, S_ISDIR(i->mode) ? i->parent : i->counted_in, i);
+    if (i->nlink > 1 && !S_ISDIR(i->mode) && i->history.entered < h->epoch)
+        climb_from_spare_names(&c, i);
     if (view_rejoin(v, &c.view) != 0 || c.reads >= COVER_READS_MAX)
-        return (struct cover){h->lanes, h->epoch};
+        return (struct cover){h->lanes, h->epoch, i->history.born};
+    c.cover.since = larger(c.cover.since, i->history.born);
     return c.cover.newest > i->history.born ? c.cover : (struct cover){0};
 }
 
-uint64_t cover_reader(struct fs_view *v, const struct history_state *h, struct cover c,
-                      uint64_t born)
+uint64_t cover_reader(struct fs_view *v, const struct history_state *h, struct cover c)
 {
     struct fs_view beside = view_beside(v);
     uint64_t newest = 0;
@@ -65,17 +79,25 @@ uint64_t cover_reader(struct fs_view *v, const struct history_state *h, struct c
         newest = its > newest ? its : newest;
     }
     (void)view_rejoin(v, &beside);
-    return newest > born ? newest : 0;
+    return newest > c.since ? newest : 0;
 }
 
 /* F9: the inode is saved now, because its spare names change before its row does. */
-void cover_stamp(struct op *o, struct inode *i)
+void cover_move(struct op *o, struct inode *i, uint64_t from, uint64_t to)
 {
     const struct history_state *h = &o->fs->state.history;
     struct row_key key = key_of_u64('i', i->number);
+    bool is_exact = fs_level(o->fs) >= LEVEL_YOUNG;
+    bool enters = is_exact && to != 0 && h->epoch > i->history.born;
+    if (from == 0 && !enters)
+        return;
     history_keep(o->fs, &key);
     cover_add(&i->history.stamp, cover_of(o->view, h, i));
     i->history.stamp.lanes &= h->lanes;
+    if (!is_exact || i->history.stamp.since <= i->history.born)
+        i->history.stamp.since = 0;
+    if (enters)
+        i->history.entered = h->epoch;
 }
 
 /* ---- freezing ---- */

@@ -51,8 +51,7 @@ static int see_saved(struct walk *w, struct slice key, struct slice value)
     struct saved s;
     w->counts->saved_rows++;
     if (saved_unpack(key, value, &s) != 0 ||
-        (cover_reader(w->view, &w->state.history, s.cover, s.born) == 0 &&
-         !history_is_sweeping(w->view)))
+        (cover_reader(w->view, &w->state.history, s.cover) == 0 && !history_is_sweeping(w->view)))
         return WRONG(w, "saved row of %llu: unreadable, or of no snapshot",
                      (unsigned long long)saved_inode(key));
     return saved_slot(key, &s, &slot) ? walk_reference(w, saved_inode(key), &slot, true) : 0;

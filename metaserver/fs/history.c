@@ -67,8 +67,7 @@ int saved_unpack(struct slice key, struct slice value, struct saved *ret)
     if (key.size <= 1 + INDEX_SIZE || key.size != 1 + key_size_of(key.data[1]) + INDEX_SIZE ||
         value.size < SAVED_HEAD_SIZE || p[24] == 0 || p[24] > COPIES_MAX)
         return -ERR_CORRUPT;
-    *ret = (struct saved){.cover = {load_u64(p), load_u64(p + 8)},
-                          .born = load_u64(p + 16),
+    *ret = (struct saved){.cover = {load_u64(p), load_u64(p + 8), load_u64(p + 16)},
                           .copies = p[24],
                           .value = slice_of(p + SAVED_HEAD_SIZE, value.size - SAVED_HEAD_SIZE)};
     return 0;
@@ -118,10 +117,8 @@ static void describe_freed(struct fs_view *v, uint64_t inode, struct saved *head
     if (fence_get(v, inode, &f) != 0)
         return;
     head->copies = f.copies;
-    for (uint64_t at = 0; (at = find_saved(v, key_slice(&key), at, &s)) != 0;) {
+    for (uint64_t at = 0; (at = find_saved(v, key_slice(&key), at, &s)) != 0;)
         cover_add(&head->cover, s.cover);
-        head->born = s.born;
-    }
 }
 
 /* The head of a saved row of this inode. Its cover ends at a snapshot that exists, or is 0. */
@@ -133,11 +130,10 @@ static struct saved head_for(struct fs *fs, struct fs_view *v, uint64_t inode)
     if (fs->head_inode == inode)
         return fs->head;
     if (view_fail(v, inode_get(v, inode, &i)) == 0)
-        head =
-            (struct saved){.cover = cover_of(v, h, &i), .born = i.history.born, .copies = i.copies};
+        head = (struct saved){.cover = cover_of(v, h, &i), .copies = i.copies};
     else
         describe_freed(v, inode, &head);
-    head.cover.newest = cover_reader(v, h, head.cover, head.born);
+    head.cover.newest = cover_reader(v, h, head.cover);
     fs->head_inode = inode;
     return fs->head = head;
 }
@@ -152,7 +148,7 @@ static void save(struct fs *fs, const struct row_key *key, struct saved s)
     bool has_slot = saved_slot(key_slice(&saved_key), &s, &slot);
     put_u64(&row, s.cover.lanes);
     put_u64(&row, s.cover.newest);
-    put_u64(&row, s.born);
+    put_u64(&row, s.cover.since);
     put_u8(&row, s.copies);
     bytes_append(&row, s.value.data, s.value.size);
     row_put(fs, saved_key, bytes_slice(&row));
@@ -277,7 +273,7 @@ static void sweep_row(struct fs *fs, struct row_key row, const struct saved *s)
     struct saved other;
     bool has_slot = saved_slot(key, s, &slot);
     struct chunk_id id = slot_chunk(saved_inode(key), &slot);
-    uint64_t reader = cover_reader(&fs->writer, &fs->state.history, s->cover, s->born);
+    uint64_t reader = cover_reader(&fs->writer, &fs->state.history, s->cover);
     bool is_read =
         reader != 0 && find_saved(&fs->writer, live_key(key), reader, &other) == index_of(key);
     if (!is_read)

@@ -30,15 +30,16 @@ struct history_state {
     uint64_t flushed;    /* the snapshots up to this number are on the disks; from LEVEL_YOUNG on */
 };
 
-/* The snapshots of these lanes, up to this number. */
+/* The snapshots of these lanes whose numbers lie above `since`, up to `newest`. */
 struct cover {
-    uint64_t lanes, newest;
+    uint64_t lanes, newest, since;
 };
 
 /* What an inode keeps for clones and snapshots. All zero in a cluster that has had none. */
 struct inode_history {
     struct cover stamp;
     uint64_t born;         /* the snapshot epoch at its creation */
+    uint64_t entered;      /* the same when it last came into a directory; from LEVEL_YOUNG on */
     uint64_t frozen_at;    /* files: the log index of the last freeze */
     uint32_t frozen_below; /* as in struct wire_attr */
 };
@@ -46,8 +47,7 @@ struct inode_history {
 /* A row of TABLE_SAVED. */
 struct saved {
     struct cover cover; /* of the row's inode, when it was saved */
-    uint64_t born;      /* of that inode, like the next */
-    uint8_t copies;
+    uint8_t copies;     /* of that inode */
     struct slice value; /* empty: the row was absent. No table with a history has empty rows */
 };
 
@@ -55,12 +55,12 @@ struct saved {
 
 /* The snapshots that may show the inode, also removed ones. */
 struct cover cover_of(struct fs_view *v, const struct history_state *h, const struct inode *i);
-/* The newest snapshot of a cover that exists and is newer than `born`; 0 = none. */
-uint64_t cover_reader(struct fs_view *v, const struct history_state *h, struct cover c,
-                      uint64_t born);
+/* The newest snapshot of a cover that exists; 0 = none. */
+uint64_t cover_reader(struct fs_view *v, const struct history_state *h, struct cover c);
 void cover_add(struct cover *to, struct cover more);
-/* Call it before the inode loses or moves a name. The caller must call inode_put. */
-void cover_stamp(struct op *o, struct inode *i);
+/* Call it before a name of the inode leaves the directory `from`, or comes into `to`; 0 = none. The
+ * caller must call inode_put. */
+void cover_move(struct op *o, struct inode *i, uint64_t from, uint64_t to);
 /* True if a snapshot may show chunks of the file that are not frozen. */
 bool inode_is_due(struct fs_view *v, const struct history_state *h, const struct inode *i);
 /* Both raise the generation, and cancel a move. inode_renew freezes only a file that is due. The

@@ -38,10 +38,11 @@ enum part_tag {
     PART_STAMP,
     PART_FROZEN,
     PART_CUT,
-    PART_FORGOT
+    PART_FORGOT,
+    PART_ENTERED
 };
 enum {
-    PART_LAST = PART_FORGOT,
+    PART_LAST = PART_ENTERED,
     ROW_SIZE_MAX = SHARED_SIZE + FILE_FIELDS_SIZE + PART_LAST * (PART_HEAD_SIZE + UINT8_MAX),
 };
 
@@ -110,6 +111,7 @@ static size_t part_size(enum part_tag tag, uint32_t mode)
     case PART_BORN:
         return 8;
     case PART_STAMP:
+    case PART_ENTERED:
         return 16;
     case PART_FROZEN:
         return S_ISREG(mode) ? 21 : 0;
@@ -164,6 +166,10 @@ static bool part_pack(enum part_tag tag, const struct inode *i, uint8_t *p)
     case PART_FORGOT:
         store_u64(p, i->forgot_epoch);
         return i->forgot_epoch != 0;
+    case PART_ENTERED:
+        store_u64(p, i->history.entered);
+        store_u64(p + 8, i->history.stamp.since);
+        return i->history.entered || i->history.stamp.since;
     }
     return false;
 }
@@ -204,7 +210,7 @@ static bool part_unpack(enum part_tag tag, struct inode *i, struct slice *rest)
         i->history.born = load_u64(p);
         break;
     case PART_STAMP:
-        i->history.stamp = (struct cover){load_u64(p), load_u64(p + 8)};
+        i->history.stamp = (struct cover){load_u64(p), load_u64(p + 8), 0};
         break;
     case PART_FROZEN:
         i->history.frozen_at = load_u64(p);
@@ -217,6 +223,10 @@ static bool part_unpack(enum part_tag tag, struct inode *i, struct slice *rest)
         break;
     case PART_FORGOT:
         i->forgot_epoch = load_u64(p);
+        break;
+    case PART_ENTERED:
+        i->history.entered = load_u64(p);
+        i->history.stamp.since = load_u64(p + 8);
         break;
     }
     return true;

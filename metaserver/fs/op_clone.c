@@ -106,8 +106,10 @@ static bool ends_at(struct fs_view *v, const struct inode *i, uint64_t offset)
 static bool is_covered(struct op *o, uint64_t inode, uint64_t snapshot)
 {
     struct inode i;
-    return snapshot == 0 || inode_get(o->view, inode, &i) != 0 ||
-           cover_of(o->view, &o->fs->state.history, &i).newest >= snapshot;
+    if (snapshot == 0 || inode_get(o->view, inode, &i) != 0)
+        return true;
+    struct cover c = cover_of(o->view, &o->fs->state.history, &i);
+    return c.since < snapshot && snapshot <= c.newest;
 }
 
 /* A power cut would cut the source, and leave the clone with a lost end. */

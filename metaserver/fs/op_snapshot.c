@@ -42,7 +42,7 @@ static void lane_settle(struct op *o, struct lane_choice *c)
     uint64_t bit = UINT64_C(1) << c->lane, newest = fs_lane_newest(o->view, c->lane, UINT64_MAX);
     if (newest != 0 || lane_has_schedule(&c->row)) {
         o->fs->state.history.lanes |= bit;
-        cover_add(&c->dir.history.stamp, (struct cover){bit, newest});
+        cover_add(&c->dir.history.stamp, (struct cover){bit, newest, 0});
         lane_put(o->fs, c->lane, &c->row);
     } else {
         o->fs->state.history.lanes &= ~bit;

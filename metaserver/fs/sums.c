@@ -258,8 +258,7 @@ void sums_name_moved(struct op *o, struct inode *i, uint64_t from, uint64_t to)
 {
     if (from == to)
         return;
-    if (from != 0)
-        cover_stamp(o, i);
+    cover_move(o, i, from, to);
     if (S_ISDIR(i->mode)) {
         set_parent(o, i->number, to);
     } else if (from == 0 ? i->counted_in != 0 : has_spare(o->view, i, from)) {

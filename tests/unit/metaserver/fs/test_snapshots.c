@@ -43,7 +43,7 @@ static uint64_t below(uint64_t count)
 static void begin(uint64_t seed)
 {
     machine_start(&m, kv_mem_create());
-    machine_init_at_level(&m, LEVEL_FROZEN);
+    machine_init_at_level(&m, seed % 5 == 0 ? LEVEL_FROZEN : LEVEL_YOUNG);
     prng_init(&chance, seed);
     map_init(&contents, seed);
     memset(kept, 0, sizeof kept);
@@ -187,6 +187,8 @@ static void take(uint64_t dir, struct kept *ret)
     ret->mark = mark_of_tree(dir);
     CU_ASSERT_EQUAL_FATAL(APPLY(&m, snapshot_take, dir, S(name), S("/"), 1, 1, m.session), 0);
     ret->number = m.result.snapshot_epoch;
+    if (fs_level(m.fs) >= LEVEL_YOUNG)
+        CU_ASSERT_EQUAL(APPLY(&m, young_flushed, .snapshot = ret->number), 0);
     ret->top = find(find(dir, SNAP_DIR).inode, name).inode;
 }
 
@@ -376,6 +378,29 @@ static void others_pay_nothing(void)
     end();
 }
 
+/* Neither the snapshot before the move holds it, nor does that inherit it from a later one. */
+static void what_moves_in_is_not_held(void)
+{
+    begin(2);
+    uint64_t home = machine_make(&m, ROOT, ROOT_INODE, "home", S_IFDIR | 0755);
+    uint64_t dir = machine_make(&m, ROOT, ROOT_INODE, "d", S_IFDIR | 0755);
+    (void)make_file(dir, "early", 2);
+    (void)make_file(dir, "late", 2);
+    take(home, &kept[0]);
+    CU_ASSERT_EQUAL(APPLY(&m, meta_rename, ROOT, ROOT_INODE, S("d"), home, S("d")), 0);
+    CU_ASSERT_EQUAL(APPLY(&m, meta_unlink, ROOT, dir, S("early")), 0);
+    settle();
+    CU_ASSERT_EQUAL(contents.count, 2);
+    take(home, &kept[1]);
+    CU_ASSERT_EQUAL(APPLY(&m, meta_unlink, ROOT, dir, S("late")), 0);
+    settle();
+    compare();
+    drop(&kept[1]);
+    settle();
+    CU_ASSERT_EQUAL(contents.count, 0);
+    end();
+}
+
 /* F8; and F1: the end of a thaw that the client has given up comes late. */
 static void a_removal_unfreezes_nothing(void)
 {
@@ -459,6 +484,7 @@ CU_TestInfo snapshot_tests[] = {
     {"no_snapshot_changes", no_snapshot_changes},
     {"leftovers_are_saved", leftovers_are_saved},
     {"others_pay_nothing", others_pay_nothing},
+    {"what_moves_in_is_not_held", what_moves_in_is_not_held},
     {"a_removal_unfreezes_nothing", a_removal_unfreezes_nothing},
     {"a_listing_skips_in_steps", a_listing_skips_in_steps},
     {"prefixes_come_back", prefixes_come_back},
