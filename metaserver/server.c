@@ -75,6 +75,7 @@ static void on_leader_ready(void *arg, int status)
     if (status != 0 || !m->is_leader || meta_is_ready(m))
         return; /* the tick asks again if it still matters */
     m->leader_ready_ms = loop_now_ms();
+    m->leader_ready_index = meta_applied(m);
     m->allowlist_index = meta_applied(m);
     sessions_start(m);
     targets_start(m);

@@ -2,6 +2,7 @@
  * check that it follows their latest one. Called from the chunk's queue (order.c). */
 #include "chunkserver/chain/chain_internal.h"
 #include "chunkserver/chain/allowlist.h"
+#include "chunkserver/chain/permits.h"
 
 #include "common/base/banned.h"
 
@@ -107,6 +108,12 @@ static int client_error(struct chain *c, struct chain_chunk *k, const struct cha
      * (S12). */
     if (c->options.allowlist && !allowlist_have(c->options.allowlist, op->session))
         return -ERR_NO_SESSION;
+    /* F21: and a snapshot may have come. The next try waits for a new permit. */
+    if (c->options.permits && op->kind != CHAIN_SYNC &&
+        !permits_allow(
+            c->options.permits,
+            &(struct rec_permit_wish){.id = op->id, .copies = op->copies, .session = op->session}))
+        return -ERR_BUSY;
     if (op->kind == CHAIN_DELETE)
         return 0;
     if (tombstone_has(c, k))
@@ -146,7 +153,18 @@ static void accept_client(struct chain *c, struct chain_chunk *k, struct chain_o
     }
     op->version = chunk_next_version(k, op->session >= ALLOWLIST_DRAFTS ? 0 : c->seq_min);
     CHECK(version_compare(op->version, k->latest) > 0);
+    if (c->options.permits) {
+        op->permits_from = c->options.permits->from;
+        list_append(&c->permitted, &op->permit_node);
+    }
     enqueue(c, k, op);
+}
+
+bool chain_has_void_changes(const struct chain *c)
+{
+    return !list_empty(&c->permitted) &&
+           CONTAINER_OF(c->permitted.next, struct chain_op, permit_node)->permits_from <
+               c->options.permits->from;
 }
 
 /* A chunk left incomplete by a resync (version 0) or torn by an unclean stop follows nothing. */

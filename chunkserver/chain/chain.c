@@ -48,6 +48,7 @@ struct chain *chain_create(const struct chain_options *options)
     list_init(&c->awake);
     list_init(&c->queued_jobs);
     list_init(&c->graveyard);
+    list_init(&c->permitted);
     list_init(&c->pace.waiting);
     c->pace.window = 1;
     return c;

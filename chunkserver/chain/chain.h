@@ -54,6 +54,7 @@ enum {
 
 struct chain;
 struct allowlist;
+struct permits;
 
 /* All limits of the core; chain_options_defaults fills the values in brackets. */
 struct chain_options {
@@ -64,6 +65,7 @@ struct chain_options {
     bool has_suspects;
     bool simulated;                    /* writes come without payload and CRCs */
     const struct allowlist *allowlist; /* the sessions that may write; NULL: all (simulations) */
+    const struct permits *permits;     /* the chunks that may change; NULL: all */
     uint32_t chunks_max;               /* [8192] chunks with state in memory; all busy: -ERR_BUSY */
     uint32_t chunk_pending_max;        /* [64] operations under way per chunk; beyond: -ERR_BUSY */
     uint32_t held_max;       /* [1024] requests that wait for a newer table; beyond: -ERR_STALE */
@@ -364,6 +366,8 @@ void chain_step(struct chain *c, const struct chain_event *event, struct chain_w
 int64_t chain_rests_until_ms(const struct chain *c);
 /* True while work for clients takes twice its usual time here. Replies to a resync carry it. */
 bool chain_is_strained(const struct chain *c);
+/* True while a change is under way that this head has ordered under a permit which is void now. */
+bool chain_has_void_changes(const struct chain *c);
 
 #define CHAIN_COUNTERS(C)                                              \
     C(ops, "chunk operations accepted")                                \

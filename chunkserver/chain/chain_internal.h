@@ -37,6 +37,8 @@ struct chain_op {
     struct chunk_id id;
     uint64_t session, op;
     struct chunk_version version, previous, lost_version;
+    struct list permit_node; /* chain.permitted, once the head has ordered it */
+    uint64_t permits_from;   /* at that time */
     uint32_t offset, length, chunk_length, flags;
     uint32_t blocks; /* for the reply: the chunk's written or reserved blocks */
     /* CHUNK_WRITE_RESERVE: the space was reserved here, and by the successors. */
@@ -225,6 +227,7 @@ struct chain {
     struct list dead;      /* tombstones, oldest first */
     struct list rerun;     /* chunk_state.rerun_node */
     struct list graveyard; /* ops freed at the next step: work items may borrow from them */
+    struct list permitted; /* struct chain_op by permit_node, the oldest first */
     struct resync_pace pace;
     struct list awake; /* shards that get ticks: all of 32,768 would take a fifteenth of a core */
     struct list queued_jobs; /* resyncs that wait for a place among resync_jobs_max */

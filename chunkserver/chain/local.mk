@@ -16,6 +16,8 @@ noinst_LIBRARIES += %D%/libchain.a
     %D%/order.c \
     %D%/own_store.c \
     %D%/pace.c \
+    %D%/permits.c \
+    %D%/permits.h \
     %D%/proof.c \
     %D%/read.c \
     %D%/resync.c \

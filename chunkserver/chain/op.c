@@ -11,6 +11,7 @@ struct chain_op *op_create(struct chain *c, uint8_t kind, const struct chain_eve
 {
     struct chain_op *op = xcalloc(1, sizeof *op);
     list_init(&op->node);
+    list_init(&op->permit_node);
     op->serial = chain_next_id(c);
     op->kind = kind;
     op->request = event->request;
@@ -42,6 +43,7 @@ void op_destroy(struct chain *c, struct chain_op *take_op)
     CHECK(c->op_count > 0);
     c->op_count--;
     list_remove(&take_op->node);
+    list_remove(&take_op->permit_node);
     list_append(&c->graveyard, &take_op->node);
 }
 

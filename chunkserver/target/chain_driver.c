@@ -26,6 +26,7 @@ void driver_start(struct chunkserver *cs, uint32_t target)
     options.target = target;
     options.incarnation = cs->info.incarnation;
     options.allowlist = &cs->allowlist;
+    options.permits = &cs->wishes.permits;
     options.has_suspects = cs->has_suspects;
     options.resync_jobs_max = RESYNC_JOBS_MAX;
     options.resync_chunks_max = RESYNC_CHUNKS_MAX;

@@ -273,6 +273,8 @@ static struct chunkserver *allocate(struct loop *loop, const struct chunkserver_
     cs->data_fd = -1;
     config_copy(cs, config);
     list_init(&cs->pendings);
+    list_init(&cs->wishes.waiting);
+    cs->wishes.permits.seed = random_u64();
     list_init(&cs->driver.done);
     list_init(&cs->copy_tasks.tasks);
     list_init(&cs->thaws.running);
@@ -368,6 +370,7 @@ static int release(struct chunkserver *cs, bool abandon)
     thaws_release(cs);
     driver_release(cs);
     strangers_drop(cs);
+    wishes_release(cs);
     allowlist_release(&cs->allowlist);
     while (!list_empty(&cs->pendings))
         pending_drop(CONTAINER_OF(cs->pendings.next, struct pending, node));

@@ -246,6 +246,7 @@ static void answered(struct chunkserver *cs, const struct beat *b, const struct 
     }
     if (!term_take(cs, m->term, m->index, m->level))
         return;
+    permits_hear(&cs->wishes.permits, m->permits_from);  /* before clean_index can rise (F21) */
     if (m->lease_ms != 0 && m->index >= h->index_told) { /* answers may overtake each other */
         label_hear(cs, m);
         housekeeping_hear(cs, m);
@@ -319,6 +320,12 @@ static uint32_t disk_silent_ms(const struct chunkserver *cs)
     return ms < UINT32_MAX ? (uint32_t)ms : UINT32_MAX;
 }
 
+/* F21: a snapshot is not taken while a write from before it may still land in its chunks. */
+static uint64_t clean_index(const struct chunkserver *cs)
+{
+    return chain_has_void_changes(cs->driver.chain) ? 0 : store_clean_index(cs->store);
+}
+
 static void beat_send(struct chunkserver *cs, bool failed)
 {
     struct heartbeat *h = &cs->heartbeat;
@@ -359,7 +366,7 @@ static void beat_send(struct chunkserver *cs, bool failed)
                               .directory = slice_str(cs->config.data),
                               .device = slice_str(cs->device),
                               .flushed_index = store_flushed_index(cs->store),
-                              .clean_index = store_clean_index(cs->store),
+                              .clean_index = clean_index(cs),
                               .lacks_space = h->lacks_space,
                               .stray_worth = (uint8_t)held.worth,
                               .rotted = cs->rot.found > cs->rot.told,

@@ -28,4 +28,5 @@ noinst_LIBRARIES += %D%/libtarget.a
     %D%/survey.c \
     %D%/table.c \
     %D%/thaws.c \
+    %D%/wishes.c \
     %D%/write_crcs.c

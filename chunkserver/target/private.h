@@ -7,6 +7,7 @@
 
 #include "chunkserver/chain/chain.h"
 #include "chunkserver/chain/allowlist.h"
+#include "chunkserver/chain/permits.h"
 #include "chunkserver/target/chunkserver.h"
 #include "chunkserver/chain/lease.h"
 #include "chunkserver/target/copy_tasks.h"
@@ -158,6 +159,16 @@ struct deletes {
 /* The clients' requests to copy a frozen chunk (thaws.c). */
 struct thaws {
     struct list running, waiting; /* struct thaw, the oldest first */
+};
+
+/* The changes that wait for a write permit (wishes.c). */
+struct wishes {
+    struct permits permits;
+    struct list waiting; /* the oldest first */
+    struct rec_permit_wish asked[PERMIT_WISHES_MAX];
+    uint32_t asked_count;
+    bool is_asking;
+    uint64_t logged_ms; /* of the last refusal */
 };
 
 /* What waits for the next message (reports.c). Beyond SHARD_REPORTS_MAX reports are dropped: the
@@ -336,6 +347,7 @@ struct chunkserver {
     struct loop_timer tick;
     struct list pendings;
     struct allowlist allowlist;
+    struct wishes wishes;
     uint64_t damaged_write_ms;     /* when one was logged last */
     struct rpc_request *strangers; /* wait for a newer allowlist; linked by `user` */
     uint64_t space_bytes_pending;
@@ -398,6 +410,13 @@ bool strangers_know(void *arg, const struct uuid *client);
 /* True if the ring puts this chunk into another shard. Any thread. */
 bool strangers_is_misplaced(const struct chunkserver *cs, uint32_t shard_count,
                             const struct chunk_id *id, uint32_t shard);
+
+/* ---- wishes.c ---- */
+
+/* True if the request may be served. False: it was refused, or waits for its write permit, and then
+ * comes to server_dispatch again. */
+bool wishes_admit(struct chunkserver *cs, struct rpc_request *q);
+void wishes_release(struct chunkserver *cs); /* without answers */
 
 /* ---- chain_driver.c ---- */
 

@@ -460,7 +460,7 @@ void server_dispatch(void *arg, struct rpc_request *take_request)
         rpc_reply_error(q, -ERR_NO_LEASE, "not registered", NULL);
         return;
     }
-    if (!strangers_admit(cs, q) || survey_dispatch(cs, q))
+    if (!strangers_admit(cs, q) || !wishes_admit(cs, q) || survey_dispatch(cs, q))
         return;
     if (q->code == MSG_chunk_suspect) {
         repair_suspect(cs, q);

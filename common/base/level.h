@@ -17,8 +17,8 @@ enum {
     /* Brought frozen chunks. Each cluster has it, but its client level may still be 0, and a target
      * may not have heard the level yet. */
     LEVEL_FROZEN = 3,
-    /* Brought young ends and young snapshots (docs/internals/power-cuts.md). The first need that
-     * client level, too. */
+    /* Brought young ends, which need that client level too, and young snapshots
+     * (docs/internals/power-cuts.md). Also write permits, and the restore of a snapshot. */
     LEVEL_YOUNG = 4,
 };
 

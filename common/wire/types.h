@@ -457,6 +457,8 @@ enum {
     SNAPSHOTS_MAX = 4096,      /* in the cluster */
     SNAPSHOT_NAME_MAX = 64,
     SCHEDULE_KEPT_MAX = 1000,
+    PERMIT_WISHES_MAX = 256,
+    PERMIT_GENERATIONS = 64, /* a private file may be so many truncates ahead of the leader */
     /* Prefixes of inode numbers: those of exports, of snapshots, and of each lane's SNAP_DIR. */
     PREFIX_SNAPSHOTS = 0x8000,
     PREFIX_SNAP_DIRS = 0x10000 - SNAPSHOT_LANES,

@@ -5,6 +5,8 @@
 
 #include "common/base/log.h"
 #include "common/base/xalloc.h"
+#include "metaserver/sessions/changes.h"
+#include "metaserver/sessions/delegs.h"
 #include "metaserver/sessions/private_inodes.h"
 #include "metaserver/chunkservers/garbage.h"
 #include "metaserver/fs/job.h"
@@ -47,6 +49,42 @@ static int find_dead(struct metaserver *m, const struct msg_inventory_check *ask
     return status;
 }
 
+/* ---- uncommitted chunks ---- */
+
+struct renewal {
+    uint64_t term, inode;
+};
+
+static void on_renewed(struct metaserver *m, void *take_renewal, int status)
+{
+    struct renewal *r = take_renewal;
+    (void)status; /* the next round tries again */
+    if (m->leader_term == r->term)
+        delegs_unpin(m, r->inode);
+    free(r);
+}
+
+/* S36: a writer that has died, or a hostile one, has left chunks in a file's present generation.
+ * The next round finds them dead. */
+static void renew_files(struct metaserver *m, struct slice chunks)
+{
+    struct rec_chunk_ref row;
+    if (fs_level(m->fs) < LEVEL_YOUNG || space_refusal(m, false, MSG_file_renew) != 0)
+        return;
+    while (m->sessions && rec_chunk_ref_next(&chunks, &row)) {
+        uint64_t inode = row.id.inode;
+        if (!fs_chunk_is_uncommitted(meta_view(m), &row.id) || !delegs_is_unused(m, inode) ||
+            delegs_pin(m, inode) != 0)
+            continue;
+        struct renewal *r = xmalloc(sizeof *r);
+        *r = (struct renewal){m->leader_term, inode};
+        changes_propose(m, MESSAGE(file_renew, .inode = inode, .generation = row.id.generation),
+                        on_renewed, r);
+    }
+}
+
+/* ---- the reply ---- */
+
 static uint64_t round_ms(const struct metaserver *m)
 {
     const struct shard_table *t = fs_shard_table(m->fs);
@@ -81,6 +119,8 @@ static void answer(struct metaserver *m, struct rpc_request *take_request, bool 
     } else if (status != 0) {
         rpc_reply_error(take_request, status, NULL, NULL);
     } else {
+        if (dead)
+            renew_files(m, ask.chunks.raw);
         rpc_answer(take_request, MESSAGE_OF(inventory_check_r, &r));
     }
     free(dead);

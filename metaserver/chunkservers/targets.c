@@ -227,6 +227,15 @@ static bool is_going_offline(const struct metaserver *m, uint32_t target)
     return false;
 }
 
+/* F21: each snapshot ends all write permits. So does each term, which may follow a restore. */
+static uint64_t permits_from(const struct metaserver *m)
+{
+    uint64_t epoch = fs_snapshot_epoch(m->fs);
+    if (fs_level(m->fs) < LEVEL_YOUNG)
+        return 0;
+    return epoch > m->leader_ready_index ? epoch : m->leader_ready_index;
+}
+
 void targets_on_heartbeat(struct metaserver *m, struct rpc_request *take_request)
 {
     struct msg_heartbeat ask;
@@ -257,6 +266,7 @@ void targets_on_heartbeat(struct metaserver *m, struct rpc_request *take_request
     r.level = fs_level(m->fs);
     r.client_level = fs_client_level(m->fs);
     r.clean_wanted = fs_young_snapshot(m->fs);
+    r.permits_from = permits_from(m);
     r.holds_deletes = (uint8_t)fs_config(m->fs, CONFIG_hold_deletes);
     if (target && target->incarnation == ask.incarnation) {
         struct target_report *h = report_of(m, ask.target);

@@ -340,7 +340,7 @@ void file_resize(struct op *o, struct inode *i, uint64_t size)
     if (inode_is_due(o->view, &o->fs->state.history, i))
         inode_freeze(o, i);
     else if (is_cut)
-        i->chunk_generation++;
+        generation_raise(i, 1);
     inode_set_size(o, i, size);
     struct rec_chunk_slot last;
     uint32_t left = (uint32_t)blocks_of(size % CHUNK_SIZE);

@@ -23,7 +23,7 @@ struct climb {
     struct fs_view view;
     struct cover cover;
     uint64_t epoch;
-    unsigned reads;
+    unsigned reads, reads_max;
 };
 
 /* An export is in no snapshot of a directory above it. Nor is an inode in those that are older than
@@ -33,7 +33,7 @@ static void climb_from(struct climb *c, uint64_t dir, const struct inode *from)
     struct inode i;
     uint64_t entered = from->history.entered;
     while (entered < c->epoch && export_of(dir) == export_of(from->number) &&
-           ++c->reads < COVER_READS_MAX && view_fail(&c->view, inode_get(&c->view, dir, &i)) == 0) {
+           ++c->reads < c->reads_max && view_fail(&c->view, inode_get(&c->view, dir, &i)) == 0) {
         struct cover stamp = i.history.stamp;
         stamp.since = larger(stamp.since, entered);
         if (entered == 0 || stamp.newest > entered)
@@ -50,24 +50,33 @@ static void climb_from_spare_names(struct climb *c, const struct inode *i)
     struct slice key, value;
     struct row_key from = key_of_u64('b', i->number);
     int status = row_seek(&c->view, from, from.size, &key, &value);
-    for (; status == 0 && c->reads < COVER_READS_MAX;
+    for (; status == 0 && c->reads < c->reads_max;
          status = row_next(&c->view, from, from.size, &key, &value))
         climb_from(c, key_u64(key, 9), i);
 }
 
-struct cover cover_of(struct fs_view *v, const struct history_state *h, const struct inode *i)
+static struct cover cover_within(struct fs_view *v, const struct history_state *h,
+                                 const struct inode *i, unsigned reads_max)
 {
-    struct climb c = {.view = view_beside(v), .cover = i->history.stamp, .epoch = h->epoch};
+    struct climb c = {.view = view_beside(v),
+                      .cover = i->history.stamp,
+                      .epoch = h->epoch,
+                      .reads_max = reads_max};
     if (h->epoch == i->history.born)
         return (struct cover){0};
     if (i->nlink > 0)
         climb_from(&c, S_ISDIR(i->mode) ? i->parent : i->counted_in, i);
     if (i->nlink > 1 && !S_ISDIR(i->mode) && i->history.entered < h->epoch)
         climb_from_spare_names(&c, i);
-    if (view_rejoin(v, &c.view) != 0 || c.reads >= COVER_READS_MAX)
+    if (view_rejoin(v, &c.view) != 0 || c.reads >= reads_max)
         return (struct cover){h->lanes, h->epoch, i->history.born};
     c.cover.since = larger(c.cover.since, i->history.born);
     return c.cover.newest > i->history.born ? c.cover : (struct cover){0};
+}
+
+struct cover cover_of(struct fs_view *v, const struct history_state *h, const struct inode *i)
+{
+    return cover_within(v, h, i, COVER_READS_MAX);
 }
 
 uint64_t cover_reader(struct fs_view *v, const struct history_state *h, struct cover c)
@@ -108,9 +117,15 @@ bool inode_is_due(struct fs_view *v, const struct history_state *h, const struct
     return h->epoch > i->history.frozen_at && cover_of(v, h, i).newest > i->history.frozen_at;
 }
 
+bool inode_is_surely_due(struct fs_view *v, const struct history_state *h, const struct inode *i)
+{
+    return h->epoch > i->history.frozen_at &&
+           cover_within(v, h, i, 3 * FS_DEPTH_MAX + COVER_READS_MAX).newest > i->history.frozen_at;
+}
+
 void inode_freeze(struct op *o, struct inode *i)
 {
-    i->history.frozen_below = ++i->chunk_generation;
+    i->history.frozen_below = generation_raise(i, 1);
     i->history.frozen_at = o->index;
     i->version = o->index;
     i->moving_copies = 0;
@@ -121,7 +136,7 @@ void inode_renew(struct op *o, struct inode *i)
     if (inode_is_due(o->view, &o->fs->state.history, i))
         inode_freeze(o, i);
     else
-        i->chunk_generation++;
+        generation_raise(i, 1);
     i->version = i->data_version = o->index;
     /* A move owns the generation below the file's. That is now the dead writer's, whose
      * uncommitted chunks would pass for the move's, and stay on the disks. */

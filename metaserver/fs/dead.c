@@ -54,6 +54,32 @@ int fs_chunk_is_dead(struct fs_view *v, const struct chunk_id *id, uint64_t sess
     return 0;
 }
 
+/* A move's chunks are in no slot either. */
+static bool is_within_reach(const struct inode *i, uint32_t generation)
+{
+    return S_ISREG(i->mode) && !i->moving_copies && generation >= i->chunk_generation &&
+           generation - i->chunk_generation <= PERMIT_GENERATIONS;
+}
+
+bool fs_chunk_is_uncommitted(struct fs_view *v, const struct chunk_id *id)
+{
+    struct inode i;
+    return inode_get(v, id->inode, &i) == 0 && is_within_reach(&i, id->generation) &&
+           fs_find_chunk(v, id) == -ERR_NO_ENTRY;
+}
+
+int op_file_renew(struct op *o, const struct msg_file_renew *m)
+{
+    struct inode i;
+    if (!o->check_only && inode_get(o->view, m->inode, &i) == 0 &&
+        is_within_reach(&i, m->generation)) {
+        i.chunk_generation = m->generation;
+        inode_renew(o, &i);
+        inode_put(o->fs, &i);
+    }
+    return reply_done(o);
+}
+
 int fs_chunk_written_at(struct fs_view *v, const struct chunk_id *id, uint64_t *ret_index)
 {
     struct inode i;

@@ -109,6 +109,11 @@ uint16_t fs_client_level(const struct fs *fs)
     return fs->state.history.client_level;
 }
 
+uint64_t fs_snapshot_epoch(const struct fs *fs)
+{
+    return fs->state.history.epoch;
+}
+
 bool fs_is_query(uint16_t code)
 {
     const struct row_of_ops *row = find_op(code);

@@ -86,6 +86,8 @@ void fs_get_status(const struct fs *fs, struct fs_status *ret);
 uint16_t fs_level(const struct fs *fs);
 /* Clients below it must be refused (F19); 0 = none. */
 uint16_t fs_client_level(const struct fs *fs);
+/* The number of the newest snapshot that was ever taken; 0 = none. */
+uint64_t fs_snapshot_epoch(const struct fs *fs);
 /* Says what to do about a store that fs_open has refused with -ERR_VERSION. */
 void fs_explain_version(struct kv *kv, struct err_text *why);
 
@@ -313,6 +315,9 @@ int fs_find_chunk(struct fs_view *view, const struct chunk_id *id);
  * -ERR_UNAVAILABLE before the cluster is formed. */
 int fs_chunk_is_dead(struct fs_view *view, const struct chunk_id *id, uint64_t session,
                      bool *ret_dead);
+/* True if no file has the chunk, but a writer of its file could still commit it. file_renew ends
+ * that. */
+bool fs_chunk_is_uncommitted(struct fs_view *view, const struct chunk_id *id);
 /* The log index of the last change of contents of the chunk's file. -ERR_NO_ENTRY: no file has this
  * chunk now. */
 int fs_chunk_written_at(struct fs_view *v, const struct chunk_id *id, uint64_t *ret_index);

@@ -28,6 +28,7 @@ struct history_state {
     uint64_t prefixes;   /* how many were given out or skipped */
     uint64_t held_bytes; /* of all rows Z */
     uint64_t flushed;    /* the snapshots up to this number are on the disks; from LEVEL_YOUNG on */
+    uint8_t is_guarded;  /* 1: a snapshot was taken at that level (permit.c) */
 };
 
 /* The snapshots of these lanes whose numbers lie above `since`, up to `newest`. */
@@ -63,6 +64,8 @@ void cover_add(struct cover *to, struct cover more);
 void cover_move(struct op *o, struct inode *i, uint64_t from, uint64_t to);
 /* True if a snapshot may show chunks of the file that are not frozen. */
 bool inode_is_due(struct fs_view *v, const struct history_state *h, const struct inode *i);
+/* The same without the excess of a deep file's cover. It is too slow for a log entry. */
+bool inode_is_surely_due(struct fs_view *v, const struct history_state *h, const struct inode *i);
 /* Both raise the generation, and cancel a move. inode_renew freezes only a file that is due. The
  * caller must call inode_put. */
 void inode_freeze(struct op *o, struct inode *i);

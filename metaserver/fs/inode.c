@@ -68,6 +68,12 @@ uint32_t first_generation(const struct op *o)
     return now_s < 1 ? 1 : now_s > UINT32_MAX / 2 ? UINT32_MAX / 2 : (uint32_t)now_s;
 }
 
+uint32_t generation_raise(struct inode *i, uint32_t by)
+{
+    uint32_t left = UINT32_MAX - i->chunk_generation;
+    return i->chunk_generation += by < left ? by : left;
+}
+
 static bool is_full(const struct shard_table *t, uint32_t target)
 {
     const struct target *known = target ? shard_table_target(t, target) : NULL;
@@ -169,7 +175,7 @@ void inode_relocated(struct op *o, struct inode *i)
 {
     inode_changed(o, i);
     i->data_version = o->index; /* clients refetch their cached chunk maps */
-    i->moved_generation = ++i->chunk_generation;
+    i->moved_generation = generation_raise(i, 1);
     i->moving_copies = 0;
 }
 

@@ -52,7 +52,9 @@ int op_meta_thaw(struct op *o, const struct msg_meta_thaw *m)
     else if (m->generation != 0 && fs_find_chunk(o->view, &copy) == -ERR_NO_ENTRY)
         garbage_add(o->fs, copy, i.copies);
     inode_renew(o, &i);
-    if (is_thawed && slot_is_frozen(&i, &slot)) /* a snapshot during the thaw has the old chunk */
+    /* A snapshot during the thaw has the old chunk, so the new one need not be frozen. But a
+     * hostile client could unfreeze its other chunks that way (F22). */
+    if (is_thawed && slot_is_frozen(&i, &slot) && fs_level(o->fs) < LEVEL_YOUNG)
         i.history.frozen_below = slot.generation;
     return put_and_reply(o, &i, &slot, has_slot);
 }

@@ -147,7 +147,7 @@ int op_copies_begin(struct op *o, const struct msg_copies_begin *m)
         forget_made(o, &i, UINT32_MAX, i.moving_copies, i.chunk_generation - 1);
     /* Writers use the new generation, and the move uses the one below it. So they never create the
      * same chunk id. */
-    i.chunk_generation += FS_MOVE_STEP;
+    generation_raise(&i, FS_MOVE_STEP);
     i.moving_copies = j->of_copies.copies;
     i.version = o->index; /* so that no late answer brings the old generation back to a client */
     inode_put(o->fs, &i);
@@ -196,7 +196,7 @@ int op_copies_end(struct op *o, const struct msg_copies_end *m)
         return 0;
     chunks_replace(o, &i, m->generation); /* before copies_set: garbage of the old table */
     copies_set(o->fs, &i, j->of_copies.copies);
-    i.chunk_generation += FS_MOVE_STEP - 1; /* inode_relocated adds the last one */
+    generation_raise(&i, FS_MOVE_STEP - 1); /* inode_relocated adds the last one */
     inode_relocated(o, &i);
     inode_put(o->fs, &i);
     j->slots_done++;

@@ -123,6 +123,7 @@ static void take(struct op *o, const struct msg_snapshot_take *m, struct lane_ch
     row_put(o->fs, key_of_pair(TABLE_ORDER, s.lane, ~s.number), slice_of(NULL, 0));
     lane_settle(o, c);
     h->snapshot_count++;
+    h->is_guarded = fs_level(o->fs) >= LEVEL_YOUNG;
     h->epoch = o->result->snapshot_epoch = s.number;
 }
 

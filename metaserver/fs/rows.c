@@ -241,7 +241,7 @@ static bool get_history(struct wire_in *in, struct fs_state *s)
     return get_u16(in, &h->client_level) && get_u32(in, &h->snapshot_count) &&
            get_u64(in, &h->epoch) && get_u64(in, &h->lanes) && get_u64(in, &h->prefixes) &&
            get_u64(in, &h->held_bytes) && get_u64(in, &s->trash.shared_bytes) &&
-           (s->level < LEVEL_YOUNG || get_u64(in, &h->flushed));
+           (s->level < LEVEL_YOUNG || (get_u64(in, &h->flushed) && get_u8(in, &h->is_guarded)));
 }
 
 static void put_history(struct bytes *out, const struct fs_state *s)
@@ -253,8 +253,10 @@ static void put_history(struct bytes *out, const struct fs_state *s)
     put_u64(out, s->history.prefixes);
     put_u64(out, s->history.held_bytes);
     put_u64(out, s->trash.shared_bytes);
-    if (s->level >= LEVEL_YOUNG)
-        put_u64(out, s->history.flushed);
+    if (s->level < LEVEL_YOUNG)
+        return;
+    put_u64(out, s->history.flushed);
+    put_u8(out, s->history.is_guarded);
 }
 
 static bool get_state(struct wire_in *in, struct fs_state *s)

@@ -232,6 +232,9 @@ struct inode inode_make(struct op *o, const struct inode *parent, uint32_t mode,
                         const struct wire_caller *caller);
 /* The chunk generation of a file that is created now. */
 uint32_t first_generation(const struct op *o);
+/* Raises the file's chunk generation, and returns it. F22: it stops at UINT32_MAX, where the file
+ * takes no more writes. */
+uint32_t generation_raise(struct inode *i, uint32_t by);
 /* True if this inode number has been issued. The inode need not exist. */
 bool inode_was_given(const struct fs_state *s, uint64_t number);
 /* Records that the file's chunks are in another shard table now. Contents and mtime stay. Cached

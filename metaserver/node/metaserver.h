@@ -90,8 +90,9 @@ struct metaserver {
     bool is_init_under_way; /* a first command is proposed, and not applied yet */
     struct loop_timer stop_timer;
     uint64_t leader_term;
-    uint64_t leader_ready_ms; /* when all entries of earlier terms were applied; 0 = not yet */
-    int64_t last_time_ns;     /* the last result of meta_time_ns */
+    uint64_t leader_ready_ms;    /* when all entries of earlier terms were applied; 0 = not yet */
+    uint64_t leader_ready_index; /* the last applied entry at that time */
+    int64_t last_time_ns;        /* the last result of meta_time_ns */
 
     /* state_hash.c: the index of the last hash that was proposed, that of the last hash that was
      * sent to the peers, and when it was sent; 0 = none. */

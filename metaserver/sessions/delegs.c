@@ -240,6 +240,12 @@ static void give_back(struct metaserver *m, uint64_t inode)
     sessions_go_on(m);
 }
 
+bool delegs_is_unused(const struct metaserver *m, uint64_t inode)
+{
+    return !pin_of(m, inode) && !deleg_table_has_writer(m->sessions->deleg_table, inode) &&
+           !private_is_of(m, private_session(m, inode), inode);
+}
+
 int delegs_pin(struct metaserver *m, uint64_t inode)
 {
     struct pin *pin = pin_of(m, inode);

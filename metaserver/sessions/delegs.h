@@ -48,6 +48,8 @@ void delegs_go_on(struct metaserver *m);
  * client that wants to write ends the pin, and the copy is discarded. That client waits only while
  * a command about the file is on its way through the log. */
 
+/* True if the file has no pin and no known writer, and is not private. */
+bool delegs_is_unused(const struct metaserver *m, uint64_t inode);
 /* Pins the file for one command. No client writes to it until delegs_unpin. -ERR_BUSY: a mount may
  * be writing, or waits to; try again. -ERR_FILE_OPEN: a tool has the file open for writing. */
 int delegs_pin(struct metaserver *m, uint64_t inode);

@@ -79,9 +79,7 @@ void sessions_start(struct metaserver *m)
     all->leases = leases_create(first_number, LEASES_MAX);
     all->deleg_table = deleg_table_create(m->leader_term);
     all->quota_epoch = fs_quota_epoch(meta_view(m));
-    struct fs_status status;
-    fs_get_status(m->fs, &status);
-    all->snapshot_epoch = status.snapshot_epoch;
+    all->snapshot_epoch = fs_snapshot_epoch(m->fs);
     pause_init(&all->pausing.pause, first_number);
     m->sessions = all;
     m->on_applied = on_applied;

@@ -74,6 +74,21 @@ static struct inode inode_of(uint64_t number)
     return i;
 }
 
+static struct rec_permit permit_of(struct chunk_id id)
+{
+    struct rec_permit_wish wish = {id, 1, m.session};
+    struct msg_permit_get_r r;
+    struct rec_permit permit = {0};
+    struct bytes kept_out = m.out;
+    m.out = (struct bytes){0};
+    CU_ASSERT_EQUAL_FATAL(ASK(&m, permit_get, {.count = 1, .items = &wish}), 0);
+    CU_ASSERT_FATAL(decode_permit_get_r(bytes_slice(&m.out), &r) == 0 &&
+                    rec_permit_next(&r.permits.raw, &permit));
+    bytes_release(&m.out);
+    m.out = kept_out;
+    return permit;
+}
+
 /* ---- a tree as a client reads it ---- */
 
 static uint64_t mark_of_chunks(uint64_t inode)
@@ -88,6 +103,8 @@ static uint64_t mark_of_chunks(uint64_t inode)
         bool is_dead = true;
         CU_ASSERT_FATAL(written != 0 && fs_chunk_is_dead(m.view, &id, 0, &is_dead) == 0 &&
                         !is_dead);
+        if (inode_is_snapped(inode) && fs_level(m.fs) >= LEVEL_YOUNG) /* P10 */
+            CU_ASSERT_FATAL(permit_of(id).error != 0);
         mark = mix(mix(mark, written << 1), (uint64_t)slot.index << 32 | slot.length << 1);
     }
     return mark;
@@ -137,6 +154,7 @@ static void thaw(uint64_t inode, uint32_t index)
 {
     CU_ASSERT_EQUAL(APPLY(&m, meta_thaw, ROOT, inode, index), 0);
     struct chunk_id copy = {inode, index, inode_of(inode).chunk_generation};
+    CU_ASSERT_EQUAL(permit_of(copy).error, 0);
     (void)map_put(&contents, key_of(copy), (void *)++writes);
     CU_ASSERT_EQUAL(APPLY(&m, meta_thaw, ROOT, inode, index, copy.generation, below(4) != 0), 0);
     thaws++;
@@ -156,6 +174,7 @@ static void write_chunk(uint64_t inode, uint32_t index)
         thaw(inode, index);
     if (chunk_get(m.view, &i, index, &slot) != 0)
         slot = (struct rec_chunk_slot){index, i.chunk_generation, 1, 100};
+    CU_ASSERT_EQUAL(permit_of(slot_chunk(inode, &slot)).error, 0);
     (void)map_put(&contents, key_of(slot_chunk(inode, &slot)), (void *)++writes);
     CU_ASSERT_EQUAL(APPLY(&m, meta_commit, ROOT, inode, (uint64_t)index * CHUNK_SIZE + 100,
                           INT64_MIN, {.count = 1, .items = &slot}),
@@ -401,6 +420,32 @@ static void what_moves_in_is_not_held(void)
     end();
 }
 
+/* S36: each chunk that a client may make is dead in the end, or belongs to a file. */
+static void permits_leave_no_junk(void)
+{
+    struct msg_meta_numbers_r block;
+    bool is_dead = false;
+    begin(2);
+    uint64_t file = make_file(ROOT_INODE, "f", 1);
+    struct chunk_id id = {file, 7, inode_of(file).chunk_generation};
+    CU_ASSERT_EQUAL(permit_of((struct chunk_id){1ull << 46, 0, 1}).error, ERR_STALE_HANDLE);
+    CU_ASSERT_EQUAL(permit_of((struct chunk_id){file, 7, id.generation + 1}).error,
+                    ERR_STALE_HANDLE);
+    CU_ASSERT(permit_of(id).error == 0 && fs_chunk_is_uncommitted(m.view, &id));
+    CU_ASSERT(!fs_chunk_is_uncommitted(m.view, &(struct chunk_id){file, 0, id.generation}));
+    CU_ASSERT_EQUAL(APPLY(&m, file_renew, file, id.generation), 0);
+    CU_ASSERT(fs_chunk_is_dead(m.view, &id, 0, &is_dead) == 0 && is_dead);
+    CU_ASSERT_EQUAL(APPLY(&m, meta_numbers, ROOT), 0);
+    CU_ASSERT_EQUAL_FATAL(decode_meta_numbers_r(m.result.body, &block), 0);
+    CU_ASSERT_EQUAL(APPLY(&m, meta_create, ROOT, ROOT_INODE, S("g"), .number = block.first), 0);
+    id = (struct chunk_id){block.first, 0, block.generation + PERMIT_GENERATIONS};
+    CU_ASSERT(permit_of(id).error == 0 && permit_of(id).unused == block.first + 1);
+    CU_ASSERT(fs_chunk_is_uncommitted(m.view, &id));
+    id.generation++;
+    CU_ASSERT_EQUAL(permit_of(id).error, ERR_BUSY);
+    end();
+}
+
 /* F8; and F1: the end of a thaw that the client has given up comes late. */
 static void a_removal_unfreezes_nothing(void)
 {
@@ -414,6 +459,20 @@ static void a_removal_unfreezes_nothing(void)
     CU_ASSERT_EQUAL(APPLY(&m, meta_thaw, ROOT, file, 0, given_up, 1), 0);
     struct inode i = inode_of(file);
     CU_ASSERT(slot_is_frozen(&i, &i.first));
+    end();
+}
+
+/* F22 */
+static void no_thaw_unfreezes_others(void)
+{
+    begin(2);
+    uint64_t file = make_file(ROOT_INODE, "f", 1);
+    take(ROOT_INODE, &kept[0]);
+    write_chunk(file, 1);
+    take(ROOT_INODE, &kept[1]);
+    struct chunk_id other = {file, 1, inode_of(file).chunk_generation};
+    CU_ASSERT_EQUAL(APPLY(&m, meta_thaw, ROOT, file, 0, other.generation, 1), 0);
+    CU_ASSERT_EQUAL(permit_of(other).error, ERR_READ_ONLY);
     end();
 }
 
@@ -484,6 +543,8 @@ CU_TestInfo snapshot_tests[] = {
     {"no_snapshot_changes", no_snapshot_changes},
     {"leftovers_are_saved", leftovers_are_saved},
     {"others_pay_nothing", others_pay_nothing},
+    {"no_thaw_unfreezes_others", no_thaw_unfreezes_others},
+    {"permits_leave_no_junk", permits_leave_no_junk},
     {"what_moves_in_is_not_held", what_moves_in_is_not_held},
     {"a_removal_unfreezes_nothing", a_removal_unfreezes_nothing},
     {"a_listing_skips_in_steps", a_listing_skips_in_steps},

@@ -1,0 +1,84 @@
+/* The cache of write permits: two direct-mapped tables, for chunks and for blocks of numbers. */
+#include "chunkserver/chain/permits.h"
+
+#include <stdlib.h>
+
+#include "common/base/xalloc.h"
+
+#include "common/base/banned.h"
+
+enum { CHUNK_BITS = 14, BLOCK_BITS = 10 };
+
+struct permit_cache {
+    struct chunk_permit {
+        uint64_t index; /* of the log; 0 = unused */
+        struct chunk_id id;
+        uint8_t copies;
+    } chunks[1 << CHUNK_BITS];
+    struct block_permit {
+        uint64_t index, session, first;
+        uint32_t generation;
+    } blocks[1 << BLOCK_BITS];
+};
+
+static size_t place_of(const struct permits *p, uint64_t a, uint64_t b, unsigned bits)
+{
+    const uint64_t odd = 0x9e3779b97f4a7c15u;
+    uint64_t hash = (a ^ p->seed) * odd;
+    return (size_t)((hash ^ hash >> 32 ^ b) * odd >> (64 - bits));
+}
+
+static struct chunk_permit *chunk_place(const struct permits *p, const struct chunk_id *id)
+{
+    uint64_t rest = (uint64_t)id->generation << 32 | id->index;
+    return &p->cache->chunks[place_of(p, id->inode, rest, CHUNK_BITS)];
+}
+
+static struct block_permit *block_place(const struct permits *p, const struct rec_permit_wish *wish)
+{
+    return &p->cache
+                ->blocks[place_of(p, wish->session, wish->id.inode >> NUMBERS_SHIFT, BLOCK_BITS)];
+}
+
+void permits_release(struct permits *p)
+{
+    free(p->cache);
+    p->cache = NULL;
+}
+
+void permits_hear(struct permits *p, uint64_t from)
+{
+    if (from > p->from)
+        p->from = from;
+}
+
+void permits_take(struct permits *p, uint64_t index, const struct rec_permit_wish *wish,
+                  const struct rec_permit *permit)
+{
+    if (!p->cache)
+        p->cache = xcalloc(1, sizeof *p->cache);
+    if (permit->error == 0)
+        *chunk_place(p, &wish->id) = (struct chunk_permit){index, wish->id, wish->copies};
+    if (permit->unused != 0)
+        *block_place(p, wish) =
+            (struct block_permit){index, wish->session, permit->unused, permit->generation};
+}
+
+static bool block_allows(const struct block_permit *b, const struct rec_permit_wish *wish)
+{
+    const struct chunk_id *id = &wish->id;
+    return b->session == wish->session && id->inode >= b->first &&
+           id->inode >> NUMBERS_SHIFT == b->first >> NUMBERS_SHIFT &&
+           id->generation <= (uint64_t)b->generation + PERMIT_GENERATIONS;
+}
+
+bool permits_allow(const struct permits *p, const struct rec_permit_wish *wish)
+{
+    if (p->from == 0 || !p->cache)
+        return p->from == 0;
+    const struct chunk_permit *c = chunk_place(p, &wish->id);
+    const struct block_permit *b = block_place(p, wish);
+    return (c->index >= p->from && c->copies == wish->copies &&
+            chunk_id_equal(&c->id, &wish->id)) ||
+           (b->index >= p->from && block_allows(b, wish));
+}
