@@ -344,7 +344,6 @@ static void send_alive(struct client *c)
         return;
     s->is_returning = s->is_returning && !delegs_hold_nothing(c);
     bool reclaims = may_reclaim(s);
-    struct pause_word vote = pause_driver_vote(c);
     keep_key(c); /* before the leader hears of it, and revokes the old one */
     struct msg_session_alive alive = {
         .session = s->id,
@@ -356,10 +355,10 @@ static void send_alive(struct client *c)
         .key = tls_key(c->identity.tls)->mark,
         .private_from = c->puts.end != 0 ? c->puts.end : write_behind_say_from(c),
         .bytes_written = c->counters.bytes_written,
-        .pause = vote.id,
-        .vote = vote.phase,
     };
     struct rec_inode_ref *set = NULL;
+    struct bytes unsent = {0};
+    pause_driver_fill(c, &alive, &unsent);
     client_load_tell(c, &alive);
     if (reclaims) {
         set = open_set(c, &alive.open.count);
@@ -372,6 +371,7 @@ static void send_alive(struct client *c)
     op->flags = alive.reclaim;
     encode_session_alive(&op->call.body, &alive);
     free(set);
+    bytes_release(&unsent);
     s->alive_sent = true;
     s->alive_sent_ms = client_lease_ms();
     meta_op_start(op, META_PLAIN, MSG_session_alive);

@@ -27,6 +27,8 @@ static void settle_file(struct client_file *f, void *arg)
     bool is_busy = file_data_is_busy(f) || (f->data && f->data->gate_closed);
     *is_at_rest = *is_at_rest && !f->dirty && !is_busy && !f->lock_deleg;
     lock_deleg_return(f); /* the ledger has no types of locks */
+    if (f->data)
+        reserve_hurry(f->data);
     if (f->dirty && f->data && !f->data->gate_closed && list_empty(&f->data->flushes))
         flush_start(f->data, FLUSH_ORDERED, client_deadline(f->c), flush_nobody_waits, NULL);
 }

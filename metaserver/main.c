@@ -340,6 +340,7 @@ static void stop(struct metaserver *m, bool is_clean)
     garbage_destroy(m->garbage);
     expiry_destroy(m->expiry);
     free(m->schedules);
+    shard_walk_release(&m->young.walk);
     planner_destroy(m->planner);
     jobs_destroy(m->jobs);
     copies_destroy(m);

@@ -8,16 +8,20 @@
 #include "common/base/wall.h"
 #include "common/base/xalloc.h"
 #include "metaserver/cluster/retention.h"
+#include "metaserver/cluster/summary.h"
 #include "metaserver/daemon.h"
 #include "metaserver/fs/job.h"
 #include "metaserver/fs/young.h"
 #include "metaserver/sessions/changes.h"
 #include "metaserver/sessions/freezing.h"
+#include "metaserver/sessions/obstacles.h"
 
 enum {
     LOOK_MS = 1000,          /* between two looks at a lane */
     AGAIN_MS = 60000,        /* after a failure: each try may hold all writers */
     BUSY_TRIES = 30,         /* before -ERR_BUSY counts as one */
+    FORCE_AFTER_MS = 240000, /* then the clients in the way lose their sessions (F24), */
+    FORCE_EVERY_MS = 30000,  /* but not more often */
     STANDSTILL_MS = 1800000, /* the time of log entries waits for a clock that was set back (R25) */
 };
 
@@ -26,6 +30,8 @@ struct schedules {
     unsigned lane; /* that was looked at last */
     struct lane_state {
         uint64_t look_ms;
+        uint64_t force_ms; /* 0 = no snapshot is due */
+        bool is_forced;
         unsigned busy_count;
         struct err_text failure; /* of the snapshot that is due; "" = none */
     } lanes[SNAPSHOT_LANES];
@@ -48,6 +54,21 @@ static void on_taken(struct metaserver *m, void *arg, const struct paused_result
                   result->why[0] ? result->why : err_text(result->status));
     log_warn("snapshot.late", "why=\"%s\": the leader tries again in a minute",
              state->failure.text);
+}
+
+/* While shards are unavailable, honest clients cannot send what they have. */
+static void force_if_late(struct metaserver *m, const struct fs_lane *l, struct lane_state *state)
+{
+    uint64_t now_ms = loop_now_ms();
+    if (state->force_ms == 0)
+        state->force_ms = now_ms + FORCE_AFTER_MS;
+    if (now_ms < state->force_ms)
+        return;
+    state->force_ms = now_ms + FORCE_EVERY_MS;
+    if (cluster_summarize(fs_shard_table(m->fs), fs_copies_unused(m->fs)).unavailable > 0)
+        return;
+    state->is_forced = true;
+    obstacles_remove(m, l->dir);
 }
 
 static void take(struct metaserver *m, struct fs_lane *l, struct lane_state *state)
@@ -102,8 +123,11 @@ static void look(struct metaserver *m, unsigned lane, struct fs_lane *l)
         (void)err_set(ERR_REFUSED, &state->failure,
                       "the last snapshot is not on the disks, because servers are down or slow");
     } else if (retention_is_due(l, times_ns, count, meta_time_ns(m))) {
+        force_if_late(m, l, state);
         take(m, l, state);
-    } else {
+    } else if (fs_young_snapshot(m->fs) == 0) {
+        if (state->is_forced)
+            obstacles_forgive(m);
         *state = (struct lane_state){.look_ms = state->look_ms};
     }
 }

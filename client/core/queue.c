@@ -271,6 +271,13 @@ static struct queued *append(struct client *c)
     return item;
 }
 
+void queue_each_inode(const struct client *c, bool (*each)(void *arg, uint64_t *inode), void *arg)
+{
+    LIST_EACH_OF(const struct queued, item, &c->queue.items, node)
+        if (item->code != 0)
+            (void)msg_each_inode(item->code, bytes_slice(&item->body), each, arg, NULL);
+}
+
 void queue_place(struct client *c, struct queued **ret_place)
 {
     CHECK(!*ret_place); /* the owner has one place at a time */

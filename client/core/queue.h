@@ -36,6 +36,9 @@ void queue_fill(struct client *c, struct queued *place, uint16_t code, int64_t t
                 struct bytes *take_body, queued_fn *done, void *arg);
 void queue_leave(struct client *c, struct queued *place);
 
+/* Calls `each` for the inodes that the unanswered changes name. */
+void queue_each_inode(const struct client *c, bool (*each)(void *arg, uint64_t *inode), void *arg);
+
 /* Sends the queued changes without delay, because a caller waits. Otherwise they gather for some
  * ms. */
 void queue_hurry(struct client *c);

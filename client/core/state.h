@@ -290,6 +290,7 @@ struct client_file {
     bool is_opened;          /* by a reply of the leader */
     bool is_gone;            /* a successor has not found it at the leader: its handles fail */
     bool may_lack_slots;     /* it may have changed unseen, as by a clone without a reply */
+    bool is_left_out;        /* of the last vote in a pause, so its calls may go on */
     uint32_t writes_pending; /* opens for writing that have no handle yet */
     /* What commits say: the map's generation at the oldest uncommitted write. */
     uint32_t dirty_generation;

@@ -373,10 +373,12 @@ struct resize {
     bool commits;            /* ZERO: tells the leader that contents changed */
     struct loop_timer timer; /* a thaw rests, or a reservation waits for newer figures */
     uint64_t room_first_ms, room_asked_ms; /* its first request for them, and its last */
-    uint64_t size;                         /* TRUNCATE: the new size; GROW: its lower bound */
-    uint64_t growth;                       /* GROW: the bytes that were paid for */
-    uint64_t zero_from, zero_end;          /* asked for: reads as zeros afterwards */
-    uint64_t reserve_from, reserve_end;    /* gets disk space; both 0 = nothing */
+    uint64_t epochs; /* the sum of those of the last pauses, at that first request */
+    bool is_idle;    /* a reservation waits for these figures, or gives up: it changes no file */
+    uint64_t size;   /* TRUNCATE: the new size; GROW: its lower bound */
+    uint64_t growth; /* GROW: the bytes that were paid for */
+    uint64_t zero_from, zero_end;       /* asked for: reads as zeros afterwards */
+    uint64_t reserve_from, reserve_end; /* gets disk space; both 0 = nothing */
     uint64_t gap_from; /* the end moves from here to `size`; UINT64_MAX = it does not */
     struct {
         uint32_t index, generation; /* of the last copy; generation 0 = there was none */
@@ -409,8 +411,10 @@ bool resize_meets_old_bytes(const struct client_file *f, uint64_t size);
 void resize_refuse(struct resize *take_resize, int status);
 void resize_abandon(struct file_data *fd, int status);
 
-/* ---- seek.c, clone.c ---- */
+/* ---- reserve.c, seek.c, clone.c ---- */
 
+/* A reservation waits no longer for space to be freed. */
+void reserve_hurry(struct file_data *fd);
 void seek_abandon(struct file_data *fd, int status);
 void clone_abandon(struct file_data *fd, int status);
 

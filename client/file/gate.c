@@ -93,7 +93,8 @@ static void renew_generation(const struct data_call *call)
 static int check_snapshot(const struct data_call *call)
 {
     const struct participant *p = &call->f->c->pause;
-    bool has_begun = call->progress.steps_done > 0 && p->voted != PAUSE_PREPARE;
+    bool has_voted = p->voted == PAUSE_PREPARE || (p->has_voted_but && !call->f->is_left_out);
+    bool has_begun = call->progress.steps_done > 0 && !has_voted;
     if (!client_is_mount(call->f->c) && call->f->may_lack_slots && call->f->c->session.id == 0)
         return GATE_WAIT; /* a tool learns the epoch with its next session */
     return participant_holds_writes(p) && !has_begun ? GATE_WAIT : 0;

@@ -33,14 +33,28 @@ void pause_driver_hear(struct client *c, const struct msg_session_alive_r *r)
     }
 }
 
-/* F13: a thaw changes no byte, and may take longer than the pause. */
+/* F13: a thaw changes no byte, and may take longer than the pause. So may an idle reservation. */
 static bool is_changing(const struct client_file *f)
 {
     if (f->data)
         LIST_EACH_OF(const struct resize, r, &f->data->resizes, node)
-            if (r->kind != RESIZE_THAW)
+            if (r->kind != RESIZE_THAW && !r->is_idle)
                 return true;
     return f->dirty;
+}
+
+static bool is_growing(const struct client_file *f)
+{
+    uint64_t bytes = flush_owed_bytes(f);
+    if (f->data)
+        LIST_EACH_OF(const struct resize, r, &f->data->resizes, node)
+            bytes -= r->is_idle ? r->growth : 0;
+    return bytes != 0;
+}
+
+static bool is_unsent(const struct client_file *f)
+{
+    return f->c->pause.holds_writes ? is_changing(f) : is_growing(f);
 }
 
 static enum backlog backlog_of(const struct client *c)
@@ -48,7 +62,7 @@ static enum backlog backlog_of(const struct client *c)
     if (!write_buffer_is_small(c->data))
         return BACKLOG_LARGE;
     LIST_EACH_OF(const struct client_file, f, &c->inodes.files, node)
-        if (c->pause.holds_writes ? is_changing(f) : flush_owed_bytes(f) != 0)
+        if (is_unsent(f))
             return BACKLOG_SMALL;
     return c->queue.added == c->queue.answered ? BACKLOG_NONE : BACKLOG_SMALL;
 }
@@ -57,4 +71,38 @@ struct pause_word pause_driver_vote(struct client *c)
 {
     struct participant *p = &c->pause;
     return participant_is_in_pause(p) ? participant_vote(p, backlog_of(c)) : (struct pause_word){0};
+}
+
+/* ---- a vote for all but some inodes (F23) ---- */
+
+static bool add_unsent(void *set, uint64_t *inode)
+{
+    (void)map_put(set, *inode, set);
+    return true;
+}
+
+void pause_driver_fill(struct client *c, struct msg_session_alive *alive, struct bytes *list)
+{
+    struct participant *p = &c->pause;
+    struct pause_word vote = pause_driver_vote(c);
+    struct map set;
+    alive->pause = vote.id;
+    alive->vote = vote.phase;
+    if (vote.phase == p->heard.phase || c->session.level < LEVEL_YOUNG)
+        return;
+    map_init(&set, p->heard.id);
+    LIST_EACH_OF(struct client_file, f, &c->inodes.files, node)
+        if (is_unsent(f))
+            (void)add_unsent(&set, &(uint64_t){f->inode});
+    queue_each_inode(c, add_unsent, &set);
+    if (set.count <= PAUSE_UNSENT_MAX) {
+        LIST_EACH_OF(struct client_file, f, &c->inodes.files, node)
+            f->is_left_out = is_unsent(f);
+        MAP_EACH(e, &set)
+            put_rec_inode_ref(list, &(struct rec_inode_ref){.inode = e->key});
+        p->has_voted_but = participant_is_blocked(p);
+        alive->vote_but = p->heard.phase;
+        alive->unsent = (struct wire_list){.count = (uint32_t)set.count, .raw = bytes_slice(list)};
+    }
+    map_release(&set);
 }

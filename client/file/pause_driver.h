@@ -11,7 +11,9 @@
 void pause_driver_reset(struct client *c, uint64_t epoch);
 /* Handles the reply to a keep-alive. May start commits, and run calls that have waited. */
 void pause_driver_hear(struct client *c, const struct msg_session_alive_r *r);
-/* Returns what the next keep-alive says. */
+/* Returns the last phase in which the client votes without exceptions. */
 struct pause_word pause_driver_vote(struct client *c);
+/* Puts the votes into a keep-alive, which then borrows `list`. The caller releases that. */
+void pause_driver_fill(struct client *c, struct msg_session_alive *alive, struct bytes *list);
 
 #endif

@@ -25,6 +25,7 @@ static void on_released(struct chunk_io *io, int status)
  * Older chunks keep what they got. */
 static void release(struct resize *r)
 {
+    r->is_idle = true;
     CHUNK_STATES_EACH(state, r->fd->chunks) {
         if (!state->reserved_new)
             continue;
@@ -88,8 +89,25 @@ static void on_reserved(struct chunk_io *io, int status)
     reserve_more(r);
 }
 
+static uint64_t epochs_of(const struct client *c)
+{
+    return c->pause.epoch + c->pause.snapshot_epoch;
+}
+
+/* F23: a pause does not wait for a long reservation. That begins again at the gate. */
+static bool meets_pause(const struct resize *r)
+{
+    const struct client *c = r->f->c;
+    bool is_long = r->is_idle || r->end_chunk - r->next_chunk > CHANGES_MAX;
+    return is_long && client_is_mount(c) &&
+           (participant_is_blocked(&c->pause) || (r->is_idle && r->epochs != epochs_of(c)));
+}
+
 static void reserve_more(struct resize *r)
 {
+    if (r->status == 0 && meets_pause(r))
+        r->status = -ERR_ASK_AGAIN;
+    r->is_idle = false;
     while (r->status == 0 && r->next_chunk < r->end_chunk && r->change_count < CHANGES_MAX)
         reserve_chunk(r, r->next_chunk++, false);
     if (r->change_count != 0)
@@ -137,6 +155,7 @@ static void ask_room(void *arg)
 {
     struct resize *r = arg;
     r->at_leader = true;
+    r->is_idle = client_is_mount(r->f->c);
     r->room_asked_ms = loop_now_ms();
     client_statfs(r->f->c, 0, on_room, r);
 }
@@ -149,8 +168,15 @@ void reserve_begin(struct resize *r)
     r->next_chunk = (uint32_t)(r->reserve_from / CHUNK_SIZE);
     r->end_chunk = (uint32_t)((r->reserve_end - 1) / CHUNK_SIZE) + 1;
     r->room_first_ms = loop_now_ms();
+    r->epochs = epochs_of(r->f->c);
     if (r->reserve_end - r->reserve_from <= CHUNK_SIZE)
         reserve_more(r);
     else
         ask_room(r);
+}
+
+void reserve_hurry(struct file_data *fd)
+{
+    LIST_EACH_OF(struct resize, r, &fd->resizes, node)
+        r->room_first_ms = 0;
 }

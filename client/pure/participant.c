@@ -5,8 +5,10 @@
 
 void participant_hear(struct participant *p, struct pause_word word, uint64_t epoch)
 {
-    if (word.id != p->heard.id)
+    if (word.id != p->heard.id) {
         p->voted = PAUSE_NONE;
+        p->has_voted_but = false;
+    }
     p->heard = word;
     if (epoch > p->epoch)
         p->epoch = epoch;

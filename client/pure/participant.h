@@ -12,6 +12,7 @@
 struct participant {
     struct pause_word heard; /* in the last reply */
     uint8_t voted;           /* the last phase of that pause in which it has voted */
+    bool has_voted_but;      /* in its prepare phase, for all but some files; the driver sets it */
     uint64_t epoch;          /* the log index of the last pause that was committed */
     uint64_t snapshot_epoch; /* the same for snapshots; the driver sets it, and the next */
     bool holds_writes;       /* the pause is for a snapshot */

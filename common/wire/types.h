@@ -110,6 +110,7 @@ static inline unsigned quota_percent(struct quota_amount used, struct quota_amou
 }
 
 enum pause_phase { PAUSE_NONE, PAUSE_CAN_COMMIT, PAUSE_PREPARE };
+enum { PAUSE_UNSENT_MAX = 4096 }; /* inodes that a vote may leave out */
 
 /* From the leader: the phase that a pause is in. From a client: the last in which it has voted. */
 struct pause_word {

@@ -38,15 +38,46 @@ static uint64_t clean_index(const struct metaserver *m, unsigned copies, uint32_
     return least;
 }
 
-static bool is_all_clean(const struct metaserver *m, uint64_t index)
+enum shards_state { SHARDS_CLEAN, SHARDS_FLUSHING, SHARDS_DOWN };
+
+static bool is_down(const struct shard_table *table, unsigned copies, uint32_t shard)
+{
+    struct chain_view chain = shard_table_chain(table, copies, shard);
+    return chain.insync_count > 0 && shard_table_target(table, chain.member[0])->state != TARGET_UP;
+}
+
+/* Of the shards that the walk has found; with NULL, of all. */
+static enum shards_state state_of(const struct metaserver *m, uint64_t index,
+                                  const struct shard_walk *only)
 {
     const struct shard_table *table = fs_shard_table(m->fs);
     unsigned unused = fs_copies_unused(m->fs);
+    enum shards_state state = SHARDS_CLEAN;
     for (unsigned copies = 1; copies <= COPIES_MAX; copies++)
-        for (uint32_t n = 0; table->shards[copies] && n < table->shard_count; n++)
-            if (!(unused & 1u << copies) && clean_index(m, copies, n) < index)
-                return false;
-    return true;
+        for (uint32_t n = 0; table->shards[copies] && n < table->shard_count; n++) {
+            if ((unused & 1u << copies) || (only && !shard_walk_has(only, copies, n)) ||
+                clean_index(m, copies, n) >= index)
+                continue;
+            if (is_down(table, copies, n))
+                return SHARDS_DOWN;
+            state = SHARDS_FLUSHING;
+        }
+    return state;
+}
+
+/* F23: a shard that is down matters only if the snapshots have a chunk in it. */
+static bool are_snapshots_clean(struct metaserver *m, uint64_t newest)
+{
+    enum shards_state state = newest != 0 ? state_of(m, newest, NULL) : SHARDS_FLUSHING;
+    bool is_walked = false;
+    if (state != SHARDS_DOWN)
+        shard_walk_release(&m->young.walk);
+    else
+        is_walked = shard_walk_on(&m->young.walk, m->fs, meta_view(m), 8 * STEP_ROWS);
+    if (is_walked)
+        state = state_of(m, newest, &m->young.walk);
+    m->young.is_stuck = is_walked && state == SHARDS_DOWN;
+    return state == SHARDS_CLEAN;
 }
 
 /* ---- cuts ---- */
@@ -167,6 +198,8 @@ void young_ends_start(struct metaserver *m)
 {
     m->young.last = (struct rec_young_ref){0};
     m->young.round_at_ms = 0;
+    m->young.is_stuck = false;
+    shard_walk_release(&m->young.walk);
 }
 
 /* F20: a snapshot is called flushed at the end of a round. The ends that it shows are gone by then.
@@ -174,7 +207,7 @@ void young_ends_start(struct metaserver *m)
 static void begin_round_if_due(struct metaserver *m)
 {
     uint64_t snapshot = fs_young_snapshot(m->fs);
-    m->young.snapshot = snapshot != 0 && is_all_clean(m, snapshot) ? snapshot : 0;
+    m->young.snapshot = are_snapshots_clean(m, snapshot) ? snapshot : 0;
     if (m->young.snapshot == 0 && loop_now_ms() < m->young.round_at_ms)
         return;
     m->young.round_at_ms = loop_now_ms() + ROUND_MS;

@@ -119,14 +119,28 @@ static bool next_credit(struct fs_view *v, uint64_t *session, uint64_t *quota)
 void credits_end_of_quota(struct op *o, uint64_t quota)
 {
     for (uint64_t session = 0, its = 0; next_credit(o->view, &session, &its);)
-        if (quota == 0 || its == quota)
+        if (its == quota)
             credit_set(o, session, its, (struct quota_amount){0});
 }
 
-bool fs_has_credit(struct fs_view *v, uint64_t session)
+static bool is_below(struct fs_view *v, uint64_t quota, uint64_t dir)
 {
-    struct slice key, value;
-    return row_seek(v, key_of_u64('c', session), 9, &key, &value) != -ERR_NO_ENTRY;
+    return dir == ROOT_INODE || fs_counts_below(v, quota, dir, &(uint64_t){0});
+}
+
+void credits_end_below(struct op *o, uint64_t dir)
+{
+    for (uint64_t session = 0, its = 0; next_credit(o->view, &session, &its);)
+        if (is_below(o->view, its, dir))
+            credit_set(o, session, its, (struct quota_amount){0});
+}
+
+bool fs_has_credit(struct fs_view *v, uint64_t session, uint64_t dir)
+{
+    for (uint64_t at = session, its = 0; next_credit(v, &at, &its) && at == session;)
+        if (is_below(v, its, dir))
+            return true;
+    return false;
 }
 
 uint64_t fs_next_credit_holder(struct fs_view *v, uint64_t quota, uint64_t after)

@@ -222,8 +222,8 @@ uint64_t fs_quota_of(struct fs_view *view, uint64_t inode);
 uint64_t fs_quota_epoch(struct fs_view *view);
 /* Narrows the cluster's figures in `r` to what the inode's quotas allow. */
 void fs_quota_statfs(struct fs_view *view, uint64_t inode, struct msg_meta_statfs_r *r);
-/* True if the session has credit of any quota. */
-bool fs_has_credit(struct fs_view *view, uint64_t session);
+/* True if the session has credit of a quota at or below the directory. */
+bool fs_has_credit(struct fs_view *view, uint64_t session, uint64_t dir);
 /* True if the inode is `dir`, or counts below it. Adds the rows that it has read to *reads. */
 bool fs_counts_below(struct fs_view *view, uint64_t inode, uint64_t dir, uint64_t *reads);
 /* The first inode with a number >= from; 0 = none. */
@@ -242,6 +242,13 @@ struct fs_session {
 /* The first session with id > after; -ERR_NO_ENTRY. */
 int fs_next_session(struct fs_view *view, uint64_t after, struct fs_session *ret);
 uint64_t fs_sessions_end(const struct fs *fs); /* above every number that was given */
+/* What a pause is for. A quota also counts the exports below its directory; a snapshot does not. */
+struct fs_scope {
+    uint64_t dir;
+    bool has_exports;
+};
+/* True if a session with these rights and this root may write there. */
+bool fs_scope_admits(struct fs_view *view, struct fs_scope scope, uint8_t rights, uint64_t root);
 /* A host with a key of its own. */
 struct fs_client {
     struct uuid id;

@@ -73,9 +73,9 @@ void inode_renew(struct op *o, struct inode *i);
 
 /* ---- op_snapshot.c ---- */
 
-/* Removes the snapshots of these lanes, behind this log index, that may not be on the disks. Moves
- * the cursor. */
-void snapshots_remove_young(struct op *o, uint64_t lanes, uint64_t after);
+/* Removes the snapshots behind this log index that may not be on the disks, and may show the file;
+ * with NULL all of them. Moves the cursor. */
+void snapshots_remove_young(struct op *o, const struct inode *file, uint64_t after);
 
 /* ---- history.c ---- */
 

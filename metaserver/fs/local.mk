@@ -56,6 +56,8 @@ noinst_LIBRARIES += %D%/libfs.a
     %D%/rows.c \
     %D%/rows.h \
     %D%/session.c \
+    %D%/shard_walk.c \
+    %D%/shard_walk.h \
     %D%/stream.c \
     %D%/state.h \
     %D%/touches.c %D%/touches.h %D%/touches.tbl \

@@ -131,7 +131,6 @@ int op_snapshot_take(struct op *o, const struct msg_snapshot_take *m)
 {
     struct lane_choice c;
     struct fs_snapshot same;
-    struct fs_session later;
     int status = m->name.size > SNAPSHOT_NAME_MAX ? -ERR_NAME_TOO_LONG : name_check(m->name);
     if (status == 0)
         status = lane_choose(o, m->dir, m->path, &c);
@@ -141,7 +140,7 @@ int op_snapshot_take(struct op *o, const struct msg_snapshot_take *m)
         return same.token == m->token ? reply_done(o) : -ERR_EXISTS;
     if (o->fs->state.history.snapshot_count >= SNAPSHOTS_MAX)
         return -ERR_RANGE;
-    if (!m->is_paused || fs_next_session(o->view, m->session_last, &later) != -ERR_NO_ENTRY)
+    if (!m->is_paused || session_is_newer(o, m->session_last, (struct fs_scope){.dir = m->dir}))
         return -ERR_BUSY;
     if (!o->check_only)
         take(o, m, &c);
@@ -169,10 +168,12 @@ int op_snapshot_remove(struct op *o, const struct msg_snapshot_remove *m)
     return status ? status : reply_done(o);
 }
 
-void snapshots_remove_young(struct op *o, uint64_t lanes, uint64_t after)
+void snapshots_remove_young(struct op *o, const struct inode *file, uint64_t after)
 {
+    uint64_t lanes = file ? cover_of(o->view, &o->fs->state.history, file).lanes : UINT64_MAX;
     struct fs_snapshot s = {.number = o->fs->state.history.flushed};
     while (fs_young_snapshot(o->fs) != 0 && fs_next_snapshot(o->view, s.number, &s) == 0)
-        if (s.number > after && (lanes >> s.lane & 1))
+        if (s.number > after && (lanes >> s.lane & 1) &&
+            (!file || export_of(s.dir) == export_of(file->number)))
             o->result->snapshots_lost += remove_one(o, &s) == 0;
 }

@@ -259,18 +259,12 @@ static bool needs_pause(struct fs_view *v, uint64_t dir, struct quota_amount lim
     return is_lower(limit.bytes, old.bytes) || is_lower(limit.files, old.files);
 }
 
-/* Q1: a session that began after the last vote has not stood still. */
-static bool all_have_voted(struct fs_view *v, const struct msg_quota_change *m)
-{
-    struct fs_session s;
-    return m->is_paused && fs_next_session(v, m->session_last, &s) == -ERR_NO_ENTRY;
-}
-
-/* No client has anything left to pay, and each forgets its credit when it hears the epoch. */
-static void begin_epoch(struct op *o)
+/* No client has anything left to pay below the directory. Each forgets all its credit when it hears
+ * the epoch, and then returns that of other quotas. */
+static void begin_epoch(struct op *o, uint64_t dir)
 {
     struct sums_state state = state_of(o->view);
-    credits_end_of_quota(o, 0);
+    credits_end_below(o, fs_level(o->fs) < LEVEL_YOUNG ? ROOT_INODE : dir);
     state.quota_epoch = o->result->quota_epoch = o->index;
     sums_state_put(o->fs, &state);
 }
@@ -291,12 +285,13 @@ int op_quota_change(struct op *o, const struct msg_quota_change *m)
         state_of(o->view).quota_count >= FS_QUOTAS_MAX)
         return -ERR_RANGE;
     bool pauses = needs_pause(o->view, m->dir, limit, old);
-    if (pauses && !all_have_voted(o->view, m))
+    if (pauses &&
+        (!m->is_paused || session_is_newer(o, m->session_last, (struct fs_scope){m->dir, true})))
         return -ERR_BUSY;
     if (o->check_only)
         return 0;
     if (pauses)
-        begin_epoch(o);
+        begin_epoch(o, m->dir);
     struct quota_row row = {.limit = limit, .reserved = quota_get(o->view, m->dir).reserved};
     memcpy(row.path, m->path.data, m->path.size);
     set(o, m->dir, has_limit ? &row : NULL);

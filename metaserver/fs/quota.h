@@ -56,6 +56,7 @@ int credit_unpack(struct slice value, struct quota_amount *ret); /* -ERR_CORRUPT
  * cannot fail, because the client has acknowledged the change. */
 void credit_pay(struct op *o, uint64_t dir, struct quota_amount spent);
 void credits_end_of_session(struct op *o, uint64_t session);
-void credits_end_of_quota(struct op *o, uint64_t quota); /* 0 = of all */
+void credits_end_of_quota(struct op *o, uint64_t quota);
+void credits_end_below(struct op *o, uint64_t dir); /* of its own quota, too */
 
 #endif

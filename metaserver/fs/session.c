@@ -341,6 +341,24 @@ int fs_next_session(struct fs_view *v, uint64_t after, struct fs_session *ret)
     return 0;
 }
 
+bool fs_scope_admits(struct fs_view *v, struct fs_scope scope, uint8_t rights, uint64_t root)
+{
+    if (rights & CLIENT_READ_ONLY)
+        return false;
+    return root == 0 || export_of(root) == export_of(scope.dir) ||
+           (scope.has_exports && fs_counts_below(v, root, scope.dir, &(uint64_t){0}));
+}
+
+bool session_is_newer(struct op *o, uint64_t last, struct fs_scope scope)
+{
+    struct fs_session s = {.id = last};
+    int status;
+    while ((status = fs_next_session(o->view, s.id, &s)) == 0)
+        if (fs_level(o->fs) < LEVEL_YOUNG || fs_scope_admits(o->view, scope, s.rights, s.root))
+            return true;
+    return status != -ERR_NO_ENTRY;
+}
+
 int fs_next_hold(struct fs_view *v, uint64_t session, uint64_t after, uint64_t *ret_inode)
 {
     struct slice key, value;

@@ -449,6 +449,8 @@ int session_admit(struct fs_view *v, const struct wire_caller *c, struct slice *
 void session_remember(struct fs *fs, const struct wire_caller *c, int status, uint16_t code,
                       struct slice body);
 bool session_exists(struct fs_view *v, uint64_t session);
+/* Q1: true if a session that began after `last`, and so has not voted, may write in the scope. */
+bool session_is_newer(struct op *o, uint64_t last, struct fs_scope scope);
 /* Row W: the part of a session that changes with its requests. */
 struct session_window {
     uint64_t lowest; /* the lowest sequence whose reply the client still awaits */

@@ -311,8 +311,7 @@ int op_young_cut(struct op *o, const struct msg_young_cut *m)
         row_remove(o->fs, key_of_ref(&ref));
         if (inode_get(o->view, ref.inode, &i) == 0 && cut(o, &i, &y) &&
             ref.index < fs_young_snapshot(o->fs))
-            snapshots_remove_young(o, cover_of(o->view, &o->fs->state.history, &i).lanes,
-                                   ref.index);
+            snapshots_remove_young(o, &i, ref.index);
     }
     return reply_done(o);
 }

@@ -99,6 +99,13 @@ void pause_end(struct pause *p)
     p->is_proposed = false;
 }
 
+void pause_dismiss(struct pause *p)
+{
+    map_release(&p->participants);
+    map_init(&p->participants, p->id);
+    p->missing = 0;
+}
+
 uint64_t pause_each(const struct pause *p, size_t *cursor)
 {
     const struct map_entry *e = map_next(&p->participants, cursor);

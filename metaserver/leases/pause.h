@@ -60,6 +60,8 @@ void pause_excuse(struct pause *p, uint64_t session);
 enum pause_duty pause_next(struct pause *p, uint64_t now_ms);
 /* Ends the pause. The driver must announce that. */
 void pause_end(struct pause *p);
+/* All participants leave. */
+void pause_dismiss(struct pause *p);
 
 /* Walks the participants in no order: start with *cursor = 0; 0 at the end. */
 uint64_t pause_each(const struct pause *p, size_t *cursor);

@@ -17,6 +17,7 @@
 #include "common/net/rpc_server.h"
 #include "metaserver/store/checkpoint_store.h"
 #include "metaserver/fs/fs.h"
+#include "metaserver/fs/shard_walk.h"
 #include "metaserver/store/log_gather.h"
 #include "metaserver/store/log_store.h"
 #include "metaserver/node/options.h"
@@ -133,6 +134,8 @@ struct metaserver {
         uint64_t snapshot;         /* that this round will call flushed; 0 = none */
         struct map cutting;        /* inode -> its cut that is under way */
         bool is_proposing;
+        struct shard_walk walk; /* runs only while shards are unavailable */
+        bool is_stuck;          /* the young snapshots have chunks in those */
     } young;
     uint64_t plan_at_ms, moving_until_ms;
     struct garbage *garbage;

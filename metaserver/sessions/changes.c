@@ -45,6 +45,15 @@ bool changes_is_pending(const struct metaserver *m, uint16_t code)
     return false;
 }
 
+bool changes_any_proposed(struct metaserver *m,
+                          bool (*matches)(struct metaserver *m, const struct rpc_request *request))
+{
+    LIST_EACH_OF(const struct pending, p, &m->sessions->proposals, node)
+        if (p->is_proposed && matches(m, p->request))
+            return true;
+    return false;
+}
+
 bool changes_has_batch(const struct metaserver *m, uint64_t session)
 {
     LIST_EACH_OF(const struct pending, p, &m->sessions->proposals, node) {
@@ -166,6 +175,8 @@ static int refusal_of(struct metaserver *m, struct pending *p, struct err_text *
         space_refusal(m, sessions_is_unknown(m, p->change.change.session), p->request->code);
     if (refusal == -ERR_NO_SPACE)
         (void)err_set(ERR_NO_SPACE, why, "the disks of the metaservers are full");
+    if (refusal == 0 && pausing_holds(m, p->request))
+        return -ERR_BUSY;
     return refusal || !p->steps->check ? refusal : p->steps->check(m, p->request, &p->pinned, why);
 }
 

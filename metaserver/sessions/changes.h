@@ -35,6 +35,9 @@ void changes_propose(struct metaserver *m, struct wire_message message, meta_com
 bool changes_may_remove(const struct metaserver *m, uint64_t inode);
 /* True if a request with this code waits for recalls, or for its entry to be applied. */
 bool changes_is_pending(const struct metaserver *m, uint16_t code);
+/* True if `matches` is true of a request that is on its way through the log. */
+bool changes_any_proposed(struct metaserver *m,
+                          bool (*matches)(struct metaserver *m, const struct rpc_request *request));
 /* True if a write-behind batch (meta_many) of the session is proposed, and not applied yet. */
 bool changes_has_batch(const struct metaserver *m, uint64_t session);
 

@@ -1,6 +1,7 @@
 /* Delegations at the leader: from the request to the reply. */
 #include "metaserver/sessions/delegs.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 
 #include "common/base/check.h"
@@ -162,6 +163,9 @@ void delegs_recall_file(struct metaserver *m, uint64_t inode)
 struct expired {
     struct list node; /* m->sessions->expired */
     uint64_t session, until_ms;
+    uint8_t rights;
+    uint64_t root;
+    char name[SESSION_NAME_SIZE];
 };
 
 void delegs_dropped(struct metaserver *m, uint64_t session)
@@ -178,17 +182,22 @@ static uint64_t harmless_at(const struct metaserver *m, uint64_t lost_ms, uint64
     return fenced_ms > heard_ms + HOLDER_SILENT_MS ? fenced_ms : heard_ms + HOLDER_SILENT_MS;
 }
 
-static void wait_for(struct metaserver *m, uint64_t session, uint64_t until_ms)
+static struct expired *wait_for(struct metaserver *m, uint64_t session, uint64_t until_ms)
 {
     struct expired *e = xcalloc(1, sizeof *e);
     e->session = session;
     e->until_ms = until_ms;
     list_append(&m->sessions->expired, &e->node);
+    return e;
 }
 
-void delegs_expired(struct metaserver *m, uint64_t session, uint64_t heard_ms)
+void delegs_expired(struct metaserver *m, const struct session_state *s)
 {
-    wait_for(m, session, harmless_at(m, loop_now_ms(), heard_ms));
+    uint64_t heard_ms = s->keeps && !s->is_abandoned ? s->heard_ms : 0; /* 0: it trusts nothing */
+    struct expired *e = wait_for(m, s->id, harmless_at(m, loop_now_ms(), heard_ms));
+    e->rights = s->rights;
+    e->root = s->root;
+    session_name(s, e->name);
 }
 
 /* This leader does not know the files of a session that was lost just before its term. So all
@@ -199,12 +208,16 @@ void delegs_began(struct metaserver *m)
     if (m->allowlist_loss_ms == 0 || loop_now_ms() >= until_ms)
         return;
     deleg_table_add_unknown(m->sessions->deleg_table, HOLDER_FORMER, 0, false);
-    wait_for(m, HOLDER_FORMER, until_ms);
+    (void)snprintf(wait_for(m, HOLDER_FORMER, until_ms)->name, SESSION_NAME_SIZE,
+                   "before the election");
 }
 
-bool delegs_are_fenced(const struct metaserver *m)
+const char *delegs_find_unfenced(struct metaserver *m, struct fs_scope scope)
 {
-    return list_empty(&m->sessions->expired);
+    LIST_EACH_OF(const struct expired, e, &m->sessions->expired, node)
+        if (fs_scope_admits(meta_view(m), scope, e->rights, e->root))
+            return e->name;
+    return NULL;
 }
 
 void delegs_tick(struct metaserver *m)

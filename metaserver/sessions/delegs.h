@@ -5,9 +5,11 @@
 #define CAIRN_METASERVER_SESSIONS_DELEGS_H
 
 #include "common/net/rpc_server.h"
+#include "metaserver/fs/fs.h"
 #include "metaserver/leases/deleg_table.h"
 
 struct metaserver;
+struct session_state;
 
 /* These handle meta_create and meta_claim. */
 void delegs_on_create(struct metaserver *m, struct rpc_request *take_request);
@@ -29,13 +31,13 @@ void delegs_dropped(struct metaserver *m, uint64_t session);
 
 /* The session has expired, and may have writes in flight. Its delegations are dropped once no
  * chunkserver accepts these writes. By then each chunkserver has the new allowlist, or has lost its
- * target lease (L16). They also stay until the client has stopped trusting them (L53).
- * `heard_ms`: its last keep-alive; 0 = it trusts nothing. */
-void delegs_expired(struct metaserver *m, uint64_t session, uint64_t heard_ms);
+ * target lease (L16). They also stay until the client has stopped trusting them (L53). */
+void delegs_expired(struct metaserver *m, const struct session_state *s);
 /* A new leader has loaded the sessions. Grants wait for any that may have ended just before. */
 void delegs_began(struct metaserver *m);
-/* True if no write of a lost session can be in flight. */
-bool delegs_are_fenced(const struct metaserver *m);
+/* Names a lost session whose writes to the scope can be in flight; NULL if there is none. The text
+ * is borrowed until the next tick. */
+const char *delegs_find_unfenced(struct metaserver *m, struct fs_scope scope);
 void delegs_tick(struct metaserver *m);
 
 /* Sends the replies and recalls that are due. See sessions_go_on. */

@@ -80,7 +80,8 @@ static struct msg_snapshot_take entry_of(const struct metaserver *m, struct slic
 /* L16: a session that was lost during the pause has not voted, and its writes may be in flight. */
 static void propose(struct metaserver *m, struct slice body, bool is_paused)
 {
-    struct msg_snapshot_take entry = entry_of(m, body, is_paused && delegs_are_fenced(m));
+    struct msg_snapshot_take entry =
+        entry_of(m, body, is_paused && !delegs_find_unfenced(m, m->sessions->pausing.scope));
     pausing_commit(m, MESSAGE_OF(snapshot_take, &entry));
 }
 
@@ -98,8 +99,9 @@ static int check(struct metaserver *m, struct slice body, uint64_t *ret_dir, str
         return status;
     if (space_refusal(m, false, MSG_snapshot_take) != 0)
         return err_set(ERR_NO_SPACE, why, "the disks of the metaservers are nearly full");
-    return delegs_are_fenced(m) ? PAUSE_NEEDED
-                                : err_set(ERR_BUSY, why, "a client has just lost its session");
+    const char *lost = delegs_find_unfenced(m, (struct fs_scope){.dir = entry.dir});
+    return lost ? err_set(ERR_BUSY, why, "a client has just lost its session: %s", lost)
+                : PAUSE_NEEDED;
 }
 
 static const struct paused_command snapshots = {
@@ -109,7 +111,8 @@ static void reply(struct metaserver *m, void *take_request, const struct paused_
 {
     if (result->status == 0)
         rpc_answer(take_request, MESSAGE(paused_r, .waited_ms = result->waited_ms,
-                                         .is_young = fs_young_snapshot(m->fs) != 0));
+                                         .is_young = fs_young_snapshot(m->fs) != 0,
+                                         .is_stuck = m->young.is_stuck));
     else
         pausing_reply(m, take_request, result);
 }

@@ -13,6 +13,8 @@ noinst_LIBRARIES += %D%/libsessions.a
     %D%/leasing.h \
     %D%/locks.c \
     %D%/locks.h \
+    %D%/obstacles.c \
+    %D%/obstacles.h \
     %D%/pausing.c \
     %D%/pausing.h \
     %D%/private_inodes.c \

@@ -1,24 +1,32 @@
-/* Drives a pause (pausing.h): announces its phases, passes over sleeping mounts, and names the
- * clients that are in the way. */
+/* Drives a pause (pausing.h): announces its phases, passes over clients without a stake, and names
+ * the clients that are in the way. */
 #include "metaserver/sessions/pausing.h"
 
+#include <stdlib.h>
 #include <sys/stat.h>
 
 #include "common/base/log.h"
+#include "common/base/xalloc.h"
+#include "metaserver/fs/touches.h"
 #include "metaserver/sessions/changes.h"
+#include "metaserver/sessions/obstacles.h"
 #include "metaserver/sessions/sessions.h"
 #include "metaserver/sessions/state.h"
 
 #include "common/base/banned.h"
 
-enum {
-    STAKE_READS_MAX = 1000000, /* rows for one pause: a third of a second. Then it is aborted */
-};
-
-bool pausing_on_alive(struct metaserver *m, const struct msg_session_alive *ask)
+static void join_all(struct metaserver *m)
 {
-    struct pause *p = &m->sessions->pausing.pause;
-    return pause_hear(p, ask->session, (struct pause_word){ask->pause, ask->vote});
+    MAP_EACH(e, &m->sessions->by_id)
+        pausing_join(m, e->value);
+}
+
+void pausing_join(struct metaserver *m, const struct session_state *s)
+{
+    struct pausing *p = &m->sessions->pausing;
+    if (p->pause.phase != PAUSE_NONE && !map_get(&p->pause.participants, s->id) &&
+        fs_scope_admits(meta_view(m), p->scope, s->rights, s->root))
+        pause_join(&p->pause, s->id);
 }
 
 static void announce(struct metaserver *m)
@@ -28,15 +36,20 @@ static void announce(struct metaserver *m)
         sessions_answer(m, session);
 }
 
-/* Names the participants that have not voted. Returns 0 if there is none. */
+/* Names the participants that have not voted. A silent one loses its session, as when any other
+ * client wants what it has. Returns 0 if there is none. */
 static int name_obstacles(struct metaserver *m, struct err_text *why)
 {
     const struct pause *p = &m->sessions->pausing.pause;
     struct session_names names = {0};
     size_t cursor = 0;
-    for (uint64_t s; (s = pause_each(p, &cursor)) != 0;)
-        if (!pause_has_voted(p, s))
-            session_names_add(m, s, &names);
+    for (uint64_t s; (s = pause_each(p, &cursor)) != 0;) {
+        if (pause_has_voted(p, s))
+            continue;
+        session_names_add(m, s, &names);
+        obstacles_blame(m, session_find(m, s));
+        sessions_want(m, s, 0);
+    }
     if (names.count == 0)
         return 0;
     return err_set(ERR_LOCKED, why, "%s: %s",
@@ -67,6 +80,8 @@ static void end(struct metaserver *m, int status, const char *why)
     if (status != 0)
         log_info("pause.aborted", "error=%s why=\"%s\"", err_name(status), why);
     announce(m);
+    pause_dismiss(&p->pause);
+    map_release_and_free(&p->unsent);
 }
 
 /* Q1: with -ERR_CLOSED the next leader may still commit the entry. This term is ending, and the
@@ -83,24 +98,35 @@ void pausing_commit(struct metaserver *m, struct wire_message entry)
     changes_propose(m, entry, on_applied, (void *)(uintptr_t)m->leader_term);
 }
 
-/* ---- sleeping mounts (Q11) ---- */
+/* ---- stakes (Q11, F23) ---- */
+
+enum {
+    SLEEPER_READS_MAX = 250000, /* rows for one session: a tenth of a second. Then it has a stake */
+    VOTE_READS_MAX = 65536,     /* the same for each keep-alive */
+};
 
 struct stake_search {
     struct metaserver *m;
-    uint64_t dir, reads;
-    bool is_snapshot;
+    uint64_t reads, reads_max;
 };
 
+static bool is_below(struct metaserver *m, uint64_t inode, uint64_t *reads)
+{
+    const struct fs_scope *scope = &m->sessions->pausing.scope;
+    return (scope->has_exports || export_of(inode) == export_of(scope->dir)) &&
+           fs_counts_below(meta_view(m), inode, scope->dir, reads);
+}
+
+/* F11: a file counts in one directory, but any of its names may be in the snapshot. */
 static bool is_at_stake(void *arg, uint64_t inode)
 {
     struct stake_search *s = arg;
+    const struct pausing *p = &s->m->sessions->pausing;
     struct wire_attr attr;
-    if (s->is_snapshot && fs_get_attr(meta_view(s->m), inode, &attr) == 0 && !S_ISDIR(attr.mode) &&
-        attr.nlink > 1)
-        return true; /* F11: it counts in one directory, but any of its names may be below this one
-                      */
-    return s->reads >= STAKE_READS_MAX ||
-           fs_counts_below(meta_view(s->m), inode, s->dir, &s->reads);
+    if (p->command->holds_writes && export_of(inode) == export_of(p->scope.dir) &&
+        fs_get_attr(meta_view(s->m), inode, &attr) == 0 && !S_ISDIR(attr.mode) && attr.nlink > 1)
+        return true;
+    return s->reads >= s->reads_max || is_below(s->m, inode, &s->reads);
 }
 
 /* A queued change needs a private directory or file that the leader has. The session's numbers may
@@ -123,11 +149,13 @@ static bool has_private_stake(struct stake_search *s, uint64_t session)
 
 /* Whether the mount may have acknowledged growth that the pause must count: below the directory, or
  * from credit, which the pause of a quota makes void. */
-static bool has_stake(struct stake_search *s, uint64_t session)
+static bool has_stake(struct metaserver *m, uint64_t session)
 {
-    return (!s->is_snapshot && fs_has_credit(meta_view(s->m), session)) ||
-           has_private_stake(s, session) ||
-           deleg_table_any_written(s->m->sessions->deleg_table, session, is_at_stake, s);
+    const struct pausing *p = &m->sessions->pausing;
+    struct stake_search s = {.m = m, .reads_max = SLEEPER_READS_MAX};
+    return (!p->command->holds_writes && fs_has_credit(meta_view(m), session, p->scope.dir)) ||
+           has_private_stake(&s, session) ||
+           deleg_table_any_written(m->sessions->deleg_table, session, is_at_stake, &s);
 }
 
 /* With a new lease number, a mount gets no delegation before a keep-alive has told it of the pause
@@ -136,11 +164,8 @@ static bool excuse_sleepers(struct metaserver *m)
 {
     struct pause *p = &m->sessions->pausing.pause;
     size_t cursor = 0;
-    struct stake_search search = {.m = m,
-                                  .dir = m->sessions->pausing.dir,
-                                  .is_snapshot = m->sessions->pausing.command->holds_writes};
     for (uint64_t s; (s = pause_each(p, &cursor)) != 0;) {
-        if (pause_has_voted(p, s) || !sessions_is_asleep(m, s) || has_stake(&search, s))
+        if (pause_has_voted(p, s) || !sessions_is_asleep(m, s) || has_stake(m, s))
             continue;
         leases_renumber(m->sessions->leases, s);
         pause_excuse(p, s);
@@ -148,33 +173,109 @@ static bool excuse_sleepers(struct metaserver *m)
     return p->missing == 0;
 }
 
-/* F11: another mount may have moved a sleeper's file into the snapshot's directory since. While
- * such a change is on its way through the log, a stake anywhere counts. */
-static bool do_excuses_hold(struct metaserver *m)
+struct unsent {
+    uint32_t count;
+    uint64_t inodes[];
+};
+
+static bool is_elsewhere(struct metaserver *m, const struct unsent *u)
+{
+    struct stake_search s = {.m = m, .reads_max = VOTE_READS_MAX};
+    for (uint32_t i = 0; i < u->count; i++)
+        if (is_at_stake(&s, u->inodes[i]))
+            return false;
+    return true;
+}
+
+/* True if the client votes for all but some inodes, and none of these matters. */
+static bool take_vote_but(struct metaserver *m, const struct msg_session_alive *ask)
+{
+    struct pausing *p = &m->sessions->pausing;
+    struct pause_word now = pause_tell(&p->pause, ask->session);
+    struct rec_inode_ref ref;
+    if (now.id == 0 || ask->pause != now.id || ask->vote_but != now.phase ||
+        ask->unsent.count > PAUSE_UNSENT_MAX)
+        return false;
+    struct unsent *u = xmalloc(sizeof *u + ask->unsent.count * sizeof u->inodes[0]);
+    u->count = 0;
+    for (struct slice at = ask->unsent.raw; rec_inode_ref_next(&at, &ref);)
+        u->inodes[u->count++] = ref.inode;
+    bool is_taken = is_elsewhere(m, u);
+    free(is_taken && now.phase == PAUSE_PREPARE ? map_put(&p->unsent, ask->session, u) : u);
+    return is_taken;
+}
+
+bool pausing_on_alive(struct metaserver *m, const struct msg_session_alive *ask)
+{
+    uint8_t phase = take_vote_but(m, ask) ? ask->vote_but : ask->vote;
+    return pause_hear(&m->sessions->pausing.pause, ask->session,
+                      (struct pause_word){ask->pause, phase});
+}
+
+/* ---- changes that void a vote ---- */
+
+/* True if it may bring a file with unsent writes into the scope. */
+static bool crosses_border(struct metaserver *m, const struct rpc_request *request)
+{
+    struct touches t = fs_touches(request->code, request->body);
+    uint64_t reads = 0;
+    if (request->code == MSG_meta_rename)
+        return t.entries[0].parent != t.entries[1].parent &&
+               is_below(m, t.entries[0].parent, &reads) != is_below(m, t.entries[1].parent, &reads);
+    return (request->code == MSG_meta_link || request->code == MSG_trash_restore) &&
+           is_below(m, t.entries[0].parent, &reads);
+}
+
+static bool may_write_in_scope(struct metaserver *m, const struct uuid *owner)
+{
+    struct fs_client key = {.rights = 0};
+    (void)fs_find_client(meta_view(m), owner, &key);
+    return fs_scope_admits(meta_view(m), m->sessions->pausing.scope, key.rights, key.root);
+}
+
+bool pausing_holds(struct metaserver *m, const struct rpc_request *request)
+{
+    const struct uuid *owner = &request->remote->identity.client;
+    bool is_prepared = m->sessions->pausing.pause.phase == PAUSE_PREPARE;
+    if (request->code == MSG_session_open)
+        return obstacles_hold_key(m, owner) || (is_prepared && may_write_in_scope(m, owner));
+    return is_prepared && crosses_border(m, request);
+}
+
+/* F11: another mount may have moved a file with unsent writes into the scope since its vote. */
+static bool do_votes_hold(struct metaserver *m)
 {
     const struct pausing *p = &m->sessions->pausing;
-    bool may_move = changes_is_pending(m, MSG_meta_rename) || changes_is_pending(m, MSG_meta_link);
-    struct stake_search search = {
-        .m = m, .dir = may_move ? ROOT_INODE : p->dir, .is_snapshot = true};
     size_t cursor = 0;
-    for (uint64_t s; p->command->holds_writes && (s = pause_each(&p->pause, &cursor)) != 0;)
-        if (sessions_is_asleep(m, s) && has_stake(&search, s))
+    for (uint64_t s; (s = pause_each(&p->pause, &cursor)) != 0;) {
+        const struct unsent *u = map_get(&p->unsent, s);
+        if ((u && !is_elsewhere(m, u)) || (sessions_is_asleep(m, s) && has_stake(m, s)))
             return false;
+    }
     return true;
 }
 
 /* ---- the driver ---- */
 
+/* The votes are checked on a state that has the changes from before the prepare phase. */
+static bool awaits_log(struct metaserver *m)
+{
+    const struct pause *p = &m->sessions->pausing.pause;
+    return p->phase == PAUSE_PREPARE && !p->is_proposed && changes_any_proposed(m, pausing_holds);
+}
+
 void pausing_go_on(struct metaserver *m)
 {
     struct err_text why = {""};
     struct pausing *p = &m->sessions->pausing;
-    for (enum pause_duty duty; (duty = pause_next(&p->pause, loop_now_ms())) != PAUSE_WAIT;) {
+    for (enum pause_duty duty;
+         !awaits_log(m) && (duty = pause_next(&p->pause, loop_now_ms())) != PAUSE_WAIT;) {
         if (duty == PAUSE_ANNOUNCE) {
             p->prepared_ms = loop_now_ms();
+            join_all(m); /* an export may have moved */
             announce(m);
         } else if (duty == PAUSE_COMMIT) {
-            p->command->propose(m, bytes_slice(&p->body), do_excuses_hold(m));
+            p->command->propose(m, bytes_slice(&p->body), do_votes_hold(m));
         } else if (!excuse_sleepers(m)) {
             end(m, name_obstacles(m, &why), why.text);
         }
@@ -197,13 +298,15 @@ void pausing_run(struct metaserver *m, const struct paused_command *command, str
     p->arg = arg;
     bytes_clear(&p->body);
     bytes_append(&p->body, body.data, body.size);
-    int status = command->check(m, body, &p->dir, &why);
+    p->scope.has_exports = !command->holds_writes;
+    int status = command->check(m, body, &p->scope.dir, &why);
     if (status < 0) {
         end(m, status, why.text);
     } else if (status == 0) {
         command->propose(m, body, false);
     } else {
         pause_begin(&p->pause, loop_now_ms());
+        join_all(m);
         announce(m);
         sessions_go_on(m);
     }
@@ -215,5 +318,6 @@ void pausing_stop(struct metaserver *m, struct sessions *ended)
         ended->pausing.done(m, ended->pausing.arg,
                             &(struct paused_result){.status = -ERR_NOT_LEADER, .why = ""});
     bytes_release(&ended->pausing.body);
+    map_release_and_free(&ended->pausing.unsent);
     pause_release(&ended->pausing.pause);
 }

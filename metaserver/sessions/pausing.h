@@ -29,14 +29,17 @@ struct paused_result {
 };
 typedef void paused_fn(struct metaserver *m, void *arg, const struct paused_result *result);
 
-/* Part of struct sessions. Each session that may write is a participant of `pause`. */
+/* Part of struct sessions. The participants of `pause` are the sessions that may write in `scope`.
+ */
 struct pausing {
     struct pause pause;
     paused_fn *done; /* of the request that is under way; NULL = none, and no pause runs */
     void *arg;
     const struct paused_command *command;
     struct bytes body;
-    uint64_t dir, prepared_ms;
+    struct fs_scope scope;
+    uint64_t prepared_ms;
+    struct map unsent; /* session -> the inodes that its vote has left out */
 };
 
 /* Calls `done` when the command is applied or refused, perhaps at once. `command` must stay valid,
@@ -49,6 +52,8 @@ paused_fn pausing_reply;
 void pausing_commit(struct metaserver *m, struct wire_message entry);
 /* Takes the vote of a keep-alive. True if its reply should leave at once. */
 bool pausing_on_alive(struct metaserver *m, const struct msg_session_alive *ask);
+/* True if this change must wait, because it could void the votes of the running pause. */
+bool pausing_holds(struct metaserver *m, const struct rpc_request *request);
 /* Does what is due: the next phase, the commit or the abort. */
 void pausing_go_on(struct metaserver *m);
 

@@ -10,6 +10,7 @@
 #include "common/net/tls.h"
 #include "metaserver/sessions/changes.h"
 #include "metaserver/sessions/locks.h"
+#include "metaserver/sessions/obstacles.h"
 #include "metaserver/sessions/pausing.h"
 #include "metaserver/sessions/private_inodes.h"
 #include "metaserver/sessions/delegs.h"
@@ -42,8 +43,10 @@ struct session_state *session_add(struct metaserver *m, const struct fs_session 
         leases_session_began(m->sessions->leases, row->id, reclaimed, s->heard_ms);
     private_given(m, row->id, fs_block_of(meta_view(m), row->id), 0);
     m->sessions->newest = s->id > m->sessions->newest ? s->id : m->sessions->newest;
-    if (!(s->rights & CLIENT_READ_ONLY))
-        pause_join(&m->sessions->pausing.pause, s->id);
+    struct fs_client client;
+    if (fs_find_client(meta_view(m), &s->owner, &client) == 0)
+        memcpy(s->key_name, client.name, sizeof s->key_name);
+    pausing_join(m, s);
     return s;
 }
 
@@ -58,19 +61,28 @@ void sessions_describe(const struct metaserver *m, struct rec_session_info *info
     session_figures_fill(&s->figures, info);
 }
 
+/* Any client chooses its name, but not its key or its address. */
+void session_name(const struct session_state *s, char ret_name[SESSION_NAME_SIZE])
+{
+    const struct fs_session *row = &s->figures.row;
+    char name[2 * SESSION_NAME_SIZE];
+    (void)snprintf(name, sizeof name, "%s%.32s%s%.46s %.32s%s%.40s",
+                   s->key_name[0] ? "key " : "a server's key", s->key_name,
+                   s->address[0] ? " at " : "", s->address, row->name, row->mount[0] ? ":" : "",
+                   row->mount);
+    (void)escape_text(slice_str(name), ret_name, SESSION_NAME_SIZE);
+}
+
 void session_names_add(struct metaserver *m, uint64_t session, struct session_names *names)
 {
-    struct fs_session row = {.name = ""};
     char name[SESSION_NAME_SIZE], *end = names->text + names->size;
     if (++names->count > SESSIONS_NAMED) {
         (void)snprintf(end, SESSION_NAME_SIZE, " and %u more", names->count - SESSIONS_NAMED);
         return;
     }
-    (void)fs_next_session(meta_view(m), session - 1, &row);
-    (void)snprintf(name, sizeof name, "%s%.40s%s%.40s", names->size ? ", " : "", row.name,
-                   row.mount[0] ? ":" : "", row.mount);
-    (void)escape_text(slice_str(name), end, SESSION_NAME_SIZE); /* any client chooses its name */
-    names->size += strlen(end);
+    session_name(session_find(m, session), name);
+    names->size +=
+        (size_t)snprintf(end, SESSION_NAME_SIZE + 2, "%s%s", names->size ? ", " : "", name);
 }
 
 int sessions_name_older(struct metaserver *m, unsigned level, struct err_text *why)
@@ -126,7 +138,9 @@ static void on_opened(struct metaserver *m, struct rpc_request *request, struct 
     if (decode_session_open_r(reply, &begun) != 0 || session_find(m, begun.session) ||
         fs_next_session(meta_view(m), begun.session - 1, &row) != 0 || row.id != begun.session)
         return;
-    session_add(m, &row, true)->program = request->remote->program;
+    struct session_state *s = session_add(m, &row, true);
+    s->program = request->remote->program;
+    (void)snprintf(s->address, sizeof s->address, "%s", request->remote->address);
 }
 
 /* S9: the owner decides the session's rights, so it must be the sender. */
@@ -151,16 +165,17 @@ void sessions_ended(struct metaserver *m, uint64_t session, bool is_lost)
     s->alive = NULL;
     session_figures_end(&s->figures, is_lost);
     private_ended(m, &s->privates);
-    uint64_t heard_ms = s->keeps && !s->is_abandoned ? s->heard_ms : 0;
-    free(s);
     leases_session_ended(m->sessions->leases, session);
     locks_session_ended(m, session);
     pause_leave(&m->sessions->pausing.pause, session);
     sessions_go_on(m);
+    if (is_lost && !s->is_ousted)
+        obstacles_blame(m, s);
     if (is_lost)
-        delegs_expired(m, session, heard_ms);
+        delegs_expired(m, s);
     else
         delegs_dropped(m, session);
+    free(s);
 }
 
 void sessions_client_ended(struct metaserver *m, const struct uuid *client)

@@ -13,6 +13,7 @@
 struct session_state {
     uint64_t id;
     struct uuid owner;
+    char key_name[FS_CLIENT_NAME_MAX + 1]; /* of the owner; "" = a server */
     uint8_t rights;
     uint64_t root, heard_ms;
     uint64_t bytes_written, moved_ms; /* as last reported, and when that number changed */
@@ -23,6 +24,7 @@ struct session_state {
     bool reclaimed;                   /* it has listed its open files to this leader */
     bool reconcile;                   /* orphans that it does not have open are to be released */
     bool expiring;
+    bool is_ousted;               /* obstacles.c has ended it */
     bool is_abandoned;            /* the successor of its crashed process has said so */
     bool is_credit_wanted;        /* its next keep-alive reply recalls its credit */
     bool may_hold;                /* it may still hold delegations of the last leader */
@@ -39,7 +41,7 @@ struct session_state {
 /* Exists while this node is a ready leader. sessions_check verifies these invariants:
  *   - `privates` has exactly the blocks of the live sessions. A session's `from` is 0 or in its
  * block.
- *   - The participants of the pause are exactly the live sessions that may write.
+ *   - The participants of the pause are live sessions that may write, and only while it runs.
  *   - A pause runs only for a request.
  *   - Only a mount that has not listed its open files may hold delegations of the last leader.
  *   - Those of the table of delegations (deleg_table_check). */
@@ -68,6 +70,7 @@ struct sessions {
     struct list lock_waits;  /* locks.c */
     struct map lock_recalls; /* locks.c: inode -> struct lock_recall */
     struct pausing pausing;
+    struct map obstacles;    /* obstacles.c */
     uint64_t snapshot_epoch; /* freezing.c; like quota_epoch */
 
     /* quotas.c */
@@ -85,6 +88,11 @@ void delegs_stop(struct metaserver *m, struct sessions *ended);
 void pausing_stop(struct metaserver *m, struct sessions *ended);
 void locks_stop(struct metaserver *m, struct sessions *ended);
 void changes_stop(struct metaserver *m, struct sessions *ended);
+
+/* pausing.c: the session joins the running pause, if it may write there. */
+void pausing_join(struct metaserver *m, const struct session_state *s);
+/* obstacles.c: the session has been in the way of a snapshot, or may have. */
+void obstacles_blame(struct metaserver *m, const struct session_state *s);
 
 /* NULL: there is none, or the term has ended. */
 static inline struct session_state *session_find(const struct metaserver *m, uint64_t id)
@@ -146,12 +154,13 @@ bool sessions_is_tool(const struct metaserver *m, uint64_t session);
 void session_expire(struct metaserver *m, struct session_state *s);
 
 /* Some clients, for an error text. All zero is empty. */
-enum { SESSIONS_NAMED = 3, SESSION_NAME_SIZE = 120 };
+enum { SESSIONS_NAMED = 3, SESSION_NAME_SIZE = 140 };
 struct session_names {
     unsigned count;
     size_t size; /* of the names in `text`, which ends with the number of the others */
     char text[(SESSIONS_NAMED + 1) * SESSION_NAME_SIZE];
 };
+void session_name(const struct session_state *s, char ret_name[SESSION_NAME_SIZE]);
 void session_names_add(struct metaserver *m, uint64_t session, struct session_names *names);
 
 /* Takes the open files that a keep-alive lists. `lease_number`: its lease number. */

@@ -27,6 +27,8 @@ static void on_applied(struct metaserver *m, const struct fs_result *result)
         sessions_ended(m, result->session_ended, result->session_lost);
     if (result->is_too_deep && sessions_exists(m, result->session))
         private_recall(m, result->session);
+    if (result->has_lost_ends && sessions_exists(m, result->session))
+        obstacles_blame(m, session_find(m, result->session)); /* the cut removes young snapshots */
     quotas_applied(m, result);
     freezing_applied(m, result);
     if (result->unlocked_inode)
@@ -109,6 +111,7 @@ void sessions_stop(struct metaserver *m)
     changes_stop(m, ended);
     map_release_and_free(&ended->by_id);
     map_release(&ended->held_quotas);
+    map_release_and_free(&ended->obstacles);
     free(ended);
 }
 
@@ -129,12 +132,12 @@ void sessions_check(const struct metaserver *m)
         CHECK(p->block == 0 || map_get(&all->privates, p->block) == session_as_arg(s->id));
         CHECK(p->from == 0 || block_of_inode(p->from) == p->block ||
               block_of_inode(p->from - 1) == p->block);
-        CHECK((map_get(&pause->participants, s->id) != NULL) == may_write);
+        CHECK(may_write || !map_get(&pause->participants, s->id));
         blocks += p->block != 0;
-        writers += may_write;
+        writers += map_get(&pause->participants, s->id) != NULL;
     }
     CHECK(all->privates.count == blocks);
     CHECK(pause->participants.count == writers && pause->missing <= writers);
-    CHECK(pause->phase == PAUSE_NONE || all->pausing.done);
+    CHECK(pause->phase == PAUSE_NONE ? writers == 0 : all->pausing.done != NULL);
     deleg_table_check(all->deleg_table);
 }

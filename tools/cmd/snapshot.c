@@ -151,12 +151,6 @@ static int ask_for(struct order *o, const struct msg_snapshot_create *m, struct 
     return status ? status : decode_paused_r(bytes_slice(&o->reply), ret);
 }
 
-static bool has_unavailable_shards(struct order *o)
-{
-    struct msg_status_r s;
-    return status_fetch(o->admin, &o->reply, &s, &o->why) == 0 && s.shards_unavailable > 0;
-}
-
 /* Repeats the request until the chunkservers have flushed. If a power cut removes the snapshot
  * meanwhile, that takes it again. */
 static int await_disks(struct order *o, const struct msg_snapshot_create *m, bool *is_young)
@@ -166,7 +160,7 @@ static int await_disks(struct order *o, const struct msg_snapshot_create *m, boo
     int status = 0;
     for (uint64_t ms = 0; status == 0 && r.is_young && ms < FLUSH_WAIT_MS;
          ms = loop_now_ms() - begun_ms) {
-        if (ms >= FLUSH_USUAL_MS && has_unavailable_shards(o))
+        if (ms >= FLUSH_USUAL_MS && r.is_stuck)
             break;
         (void)usleep((ms < FLUSH_USUAL_MS ? 50 : 500) * 1000);
         status = ask_for(o, m, &r);

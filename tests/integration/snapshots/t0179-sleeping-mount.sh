@@ -1,6 +1,6 @@
 #!/bin/bash
 # F11: a mount that was idle for a minute before it fell asleep stops no snapshot, and changes none when it wakes up. One that may have
-# unsent writes stops the snapshots of that directory. Health says so, and the mount loses nothing.
+# unsent writes in that directory loses its session, as when another client wants its files.
 . "$(dirname "$0")/../../lib/integration.sh"
 begin t0179-sleeping-mount
 . "$here/snapshots.sh"
@@ -36,13 +36,12 @@ check "and not to the snapshot" has idle/.snap/s/file old
 writer "$second/busy/file"
 check "it writes, and falls asleep at once" eval 'tell old && kill -STOP "$sleeper"'
 check "another directory gets its snapshot" take other second
-check "this one gets a schedule" "$cairn" snapshot schedule cairn:/busy --hourly 2
-check "health says that it is late" wait_for 90 says "SNAPSHOT_LATE.*/busy"
-check "and names the mount" says "$second|$(hostname)"
-check "no snapshot lacks the write" equal "$(snapshots_of busy)" ""
-check "others write meanwhile" put "$0" "$M/other/file"
+check "for which the mount keeps its session" eval '! grep session.expired "$D/m1/log"'
+check "this one gets its snapshot, too" take busy s
+check "the leader has named the mount" grep "pause.aborted.*$second" "$D/m1/log"
+check "and has ended its session" grep session.expired "$D/m1/log"
+kept=$("$cairn" cat cairn:/busy/.snap/s/file)
 kill -CONT "$sleeper"
-check "awake, it lets a snapshot pass" take busy s
-check "it has lost nothing" eval 'tell new && end_writer && has busy/.snap/s/file old && has busy/file new'
-check "nor its session" eval '! grep session.expired "$D/m1/log"'
-check "the schedule catches up" wait_for 400 eval 'snapshots_of busy | grep auto- && ! says SNAPSHOT_LATE'
+echo end >&"${COPROC[1]}"
+check "awake, its program hears of the loss" eval '! read -rt 100 -u "${COPROC[0]}"'
+check "and the snapshot stays" has busy/.snap/s/file "$kept"
