@@ -394,10 +394,15 @@ static void on_late(void *arg)
         return;
     }
     struct client_file *f = file_hold(flush->f);
+    bool tells_failure = is_data && is_fsync(flush->kind) && fd->fail_floor != UINT64_MAX;
+    /* P11: appends behind a failed one are still under way, and would leave zeros before them. So
+     * new writes wait on, until the file ends at the failure. */
+    if (tells_failure && f->dirty_end > f->attr.size)
+        flush_start(fd, FLUSH_FDATASYNC, client_deadline(f->c), flush_nobody_waits, NULL);
+    else if (tells_failure)
+        fd->fail_floor = UINT64_MAX; /* what is written from now on stays */
     if (is_data)
         fd->flushes_of_data--;
-    if (is_data && is_fsync(flush->kind))
-        fd->fail_floor = UINT64_MAX; /* it is told now */
     flush_end(flush, -ERR_TIMEOUT);
     if (f->data)
         gate_check(f->data);

@@ -149,7 +149,8 @@ static void sync_has_one_deadline(void)
 }
 
 /* B14: what is under way when the time of a sync is over stays dirty, and the next one waits for
- * it. Here 8 of 12 MiB were sent first, and are given up; the rest has just begun. */
+ * it. Here 8 of 12 MiB were sent first, and are given up; the rest has just begun. It must not
+ * stay behind a hole (P11). */
 static void next_sync_waits_for_the_rest(void)
 {
     data_teardown();
@@ -164,7 +165,10 @@ static void next_sync_waits_for_the_rest(void)
     CU_ASSERT(client_handle_dirty(df.handle));
     df.cluster->hold = false;
     CU_ASSERT_EQUAL(data_fsync(), 0);
-    CU_ASSERT_EQUAL(data_read(11 << 20, 1 << 20), 0);
+    CU_ASSERT_EQUAL(df.cluster->files[2].size, 0);
+    CU_ASSERT_EQUAL(data_write(0, 1 << 20, 11), 0);
+    CU_ASSERT_EQUAL(data_fsync(), 0);
+    CU_ASSERT_EQUAL(data_read(0, 1 << 20), 0);
     CU_ASSERT(data_is_pattern(0, 1 << 20, 11));
     client_release(df.handle);
 }
