@@ -130,9 +130,11 @@ static void await_health(bool is_restored)
     }
 }
 
+/* A job ends no session. So it waits for the files of a host that has died for up to an hour. */
 static void await_jobs(void)
 {
-    for (uint64_t begun_us = world_now_us();; be_patient(begun_us, "a job does not end")) {
+    uint64_t late_us = world_now_us() + 40 * MINUTE;
+    for (;; be_patient(late_us < world_now_us() ? late_us : world_now_us(), "a job does not end")) {
         size_t i, running = 0;
         json_t *jobs = ask("job ls"), *job;
         json_array_foreach(jobs, i, job) running += is_running_job(job);
