@@ -98,7 +98,8 @@ static int judge(struct metaserver *m, const struct rpc_request *request,
         return 0;
     if (needs->rights & RIGHT_SERVER)
         return err_set(ERR_REFUSED, why,
-                       "only a server can make keys or copy the metadata; " ON_A_SERVER);
+                       "only a server can make keys, copy the metadata, or give up snapshots and "
+                       "data; run this on a server");
     int status = find_rights(m, request, &rights, &root, why);
     if (status == 0 && (rights & CLIENT_WATCH))
         return check_watcher(needs, why);

@@ -152,9 +152,10 @@ void schedules_tick(struct metaserver *m);
 struct snapshot_texts {
     struct fs_lane holder, late;
     struct fs_snapshot oldest;
+    struct bytes flaws; /* empty at first; the caller releases it */
 };
-/* Fills in the late schedules, and the snapshots that hold most. `r` borrows from `texts`. With
- * NULL it gets no names. */
+/* Fills in the late and flawed schedules, and the snapshots that hold most. `r` borrows from
+ * `texts`. With NULL it gets no names. */
 void schedules_report(struct metaserver *m, struct snapshot_texts *texts, struct msg_status_r *r);
 
 /* ---- sweep.c ---- */

@@ -1,5 +1,5 @@
 /* The leader takes and removes scheduled snapshots, one at a time, and reports on snapshots.
- * cluster/retention.h decides. A new leader finds all that it needs in the state. */
+ * common/base/retention.h decides. A new leader finds all that it needs in the state. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <time.h>
@@ -7,7 +7,6 @@
 #include "common/base/log.h"
 #include "common/base/wall.h"
 #include "common/base/xalloc.h"
-#include "metaserver/cluster/retention.h"
 #include "metaserver/cluster/summary.h"
 #include "metaserver/daemon.h"
 #include "metaserver/fs/job.h"
@@ -35,6 +34,15 @@ struct schedules {
         unsigned busy_count;
         struct err_text failure; /* of the snapshot that is due; "" = none */
     } lanes[SNAPSHOT_LANES];
+    /* The exports below a lane that have no schedule: of the last search, and of the running one.
+     */
+    struct gaps {
+        struct gap {
+            uint64_t first;
+            uint32_t count;
+        } known, found;
+        uint64_t at;
+    } gaps[SNAPSHOT_LANES];
 };
 
 struct schedules *schedules_create(void)
@@ -98,23 +106,85 @@ static bool has_stuck_snapshot(struct metaserver *m)
            meta_time_ns(m) - s.time_ns > (int64_t)AGAIN_MS * 1000000;
 }
 
+/* ---- exports that no schedule covers ---- */
+
+static bool has_schedule_in(struct metaserver *m, uint16_t export_id)
+{
+    struct fs_lane l;
+    for (unsigned lane = 0; lane < SNAPSHOT_LANES; lane++)
+        if (fs_get_lane(meta_view(m), lane, &l) == 0 && export_of(l.dir) == export_id &&
+            lane_has_schedule(&l))
+            return true;
+    return false;
+}
+
+static void look_for_gaps(struct metaserver *m, struct gaps *g, uint64_t dir)
+{
+    enum { STEPS_MAX = 32 };
+    for (unsigned step = 0; step < STEPS_MAX; step++) {
+        uint64_t root = fs_find_export(meta_view(m), dir, &g->at);
+        if (root != 0 && !has_schedule_in(m, export_of(root)) && g->found.count++ == 0)
+            g->found.first = root;
+        if (g->at == 0)
+            *g = (struct gaps){.known = g->found};
+        if (g->at == 0 || root == 0)
+            return;
+    }
+}
+
+/* ---- one look at a lane ---- */
+
+struct kept {
+    int64_t times_ns[SNAPSHOTS_MAX]; /* of the scheduled snapshots, the newest first */
+    uint64_t numbers[SNAPSHOTS_MAX];
+    unsigned count;
+    uint64_t old_undo; /* a restore's snapshot whose time is over; 0 = none */
+    bool is_restoring; /* one is less than a day old: its restore may still need its source */
+};
+
+static void list_kept(struct metaserver *m, unsigned lane, struct kept *k)
+{
+    const int64_t day_ns = INT64_C(86400) * 1000000000, now_ns = meta_time_ns(m);
+    struct fs_snapshot s = {.number = UINT64_MAX};
+    k->count = 0;
+    k->old_undo = 0;
+    k->is_restoring = false;
+    while (k->count < SNAPSHOTS_MAX && fs_lane_older(meta_view(m), lane, s.number, &s) == 0) {
+        k->times_ns[k->count] = s.time_ns;
+        k->numbers[k->count] = s.number;
+        k->count += s.token == 0;
+        k->is_restoring |= s.token == SNAPSHOT_UNDO && now_ns - s.time_ns < day_ns;
+        if (s.token == SNAPSHOT_UNDO && now_ns - s.time_ns > UNDO_KEPT_DAYS * day_ns)
+            k->old_undo = s.number;
+    }
+}
+
+/* The snapshot to remove now; 0 = none. A power cut would remove a young one, and a directory that
+ * has moved may be an empty shell: neither replaces an older snapshot. */
+static uint64_t surplus_of(struct metaserver *m, const struct fs_lane *l, const struct kept *k)
+{
+    unsigned at = retention_surplus(RETENTION_OF(*l), k->times_ns, k->count);
+    uint64_t number = at < k->count ? k->numbers[at] : k->old_undo;
+    bool must_keep = number == 0 || l->is_held || k->is_restoring ||
+                     fs_young_snapshot(m->fs) != 0 ||
+                     (lane_has_schedule(l) && fs_lane_has_moved(meta_view(m), l));
+    return must_keep ? 0 : number;
+}
+
 static void look(struct metaserver *m, unsigned lane, struct fs_lane *l)
 {
     struct lane_state *state = &m->schedules->lanes[lane];
-    int64_t times_ns[SNAPSHOTS_MAX];
-    uint64_t numbers[SNAPSHOTS_MAX];
-    unsigned count = 0;
-    struct fs_snapshot s = {.number = UINT64_MAX};
-    while (count < SNAPSHOTS_MAX && fs_lane_older(meta_view(m), lane, s.number, &s) == 0) {
-        times_ns[count] = s.time_ns;
-        numbers[count] = s.number;
-        count += s.token == 0;
-    }
-    unsigned surplus = retention_surplus(l, times_ns, count);
+    struct kept kept;
+    list_kept(m, lane, &kept);
+    uint64_t surplus = surplus_of(m, l, &kept);
     state->look_ms = loop_now_ms() + LOOK_MS;
-    if (surplus < count && fs_young_snapshot(m->fs) == 0) { /* a power cut would remove that */
+    if (lane_has_schedule(l))
+        look_for_gaps(m, &m->schedules->gaps[lane], l->dir);
+    if (surplus != 0) {
         m->schedules->is_working = true;
-        changes_propose(m, MESSAGE(snapshot_remove, .number = numbers[surplus]), on_removed, NULL);
+        changes_propose(m, MESSAGE(snapshot_remove, .number = surplus), on_removed, NULL);
+    } else if (!lane_has_schedule(l)) {
+        *state = (struct lane_state){.look_ms = state->look_ms};
     } else if (wall_skew_ms(meta_time_ns(m)) > STANDSTILL_MS) {
         (void)err_set(
             ERR_REFUSED, &state->failure,
@@ -122,7 +192,7 @@ static void look(struct metaserver *m, unsigned lane, struct fs_lane *l)
     } else if (has_stuck_snapshot(m)) {
         (void)err_set(ERR_REFUSED, &state->failure,
                       "the last snapshot is not on the disks, because servers are down or slow");
-    } else if (retention_is_due(l, times_ns, count, meta_time_ns(m))) {
+    } else if (retention_is_due(RETENTION_OF(*l), kept.times_ns, kept.count, meta_time_ns(m))) {
         force_if_late(m, l, state);
         take(m, l, state);
     } else if (fs_young_snapshot(m->fs) == 0) {
@@ -141,8 +211,9 @@ void schedules_tick(struct metaserver *m)
         return;
     for (unsigned n = 0; n < SNAPSHOT_LANES; n++) {
         all->lane = (all->lane + 1) % SNAPSHOT_LANES;
-        if (fs_get_lane(meta_view(m), all->lane, &l) != 0 || !lane_has_schedule(&l)) {
+        if (fs_get_lane(meta_view(m), all->lane, &l) != 0) {
             all->lanes[all->lane] = (struct lane_state){0};
+            all->gaps[all->lane] = (struct gaps){.at = 0};
         } else if (loop_now_ms() >= all->lanes[all->lane].look_ms) {
             look(m, all->lane, &l);
             return;
@@ -175,10 +246,44 @@ static void report_holder(struct metaserver *m, struct snapshot_texts *texts,
     r->snapshot_path = path_of(m, most, &texts->holder);
 }
 
+static void add_flaw(struct rec_flaw flaw, struct bytes *list, struct msg_status_r *r)
+{
+    put_rec_flaw(list, &flaw);
+    r->flaws = (struct wire_list){.count = r->flaws.count + 1, .raw = bytes_slice(list)};
+}
+
+static void report_flaws(struct metaserver *m, unsigned lane, struct bytes *list,
+                         struct msg_status_r *r)
+{
+    const struct gap *gap = &m->schedules->gaps[lane].known;
+    struct fs_lane l, now;
+    if (fs_get_lane(meta_view(m), lane, &l) != 0 || (!lane_has_schedule(&l) && !l.is_held))
+        return;
+    struct slice path = path_of(m, lane, &now);
+    if (l.is_held)
+        add_flaw((struct rec_flaw){.kind = SCHEDULE_HELD, .path = path}, list, r);
+    if (lane_has_schedule(&l) && fs_lane_has_moved(meta_view(m), &l))
+        add_flaw(
+            (struct rec_flaw){
+                .kind = SCHEDULE_MOVED, .path = path, .other = slice_str(l.path), .count = 0},
+            list, r);
+    if (lane_has_schedule(&l) && gap->count > 0) {
+        struct fs_quota first = {.dir = gap->first};
+        (void)fs_quota_find_path(meta_view(m), &first, &(unsigned){0});
+        add_flaw((struct rec_flaw){.kind = SCHEDULE_GAP,
+                                   .path = path,
+                                   .other = slice_str(first.path),
+                                   .count = gap->count},
+                 list, r);
+    }
+}
+
 void schedules_report(struct metaserver *m, struct snapshot_texts *texts, struct msg_status_r *r)
 {
     for (unsigned lane = 0; lane < SNAPSHOT_LANES; lane++) {
         const char *failure = m->schedules->lanes[lane].failure.text;
+        if (texts)
+            report_flaws(m, lane, &texts->flaws, r);
         if (failure[0] == '\0' || r->schedules_late++ > 0 || !texts)
             continue;
         r->late_path = path_of(m, lane, &texts->late);

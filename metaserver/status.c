@@ -228,7 +228,7 @@ void status_answer(struct metaserver *m, struct rpc_request *take_request)
     sessions_report_worst(m, &r);
     (void)fs_trash_oldest(meta_view(m), &r.trash_oldest_ns);
     bool tells_paths = may_see_paths(m, take_request->remote);
-    struct snapshot_texts texts;
+    struct snapshot_texts texts = {.flaws = {0}};
     fill_quotas(m, tells_paths, &fullest, &r);
     schedules_report(m, tells_paths ? &texts : NULL, &r);
     r.metas =
@@ -237,6 +237,7 @@ void status_answer(struct metaserver *m, struct rpc_request *take_request)
         fill_target(m, &t->targets[i], &slots[i], &targets[i]);
     r.targets = (struct wire_list){.count = t->target_count, .items = targets};
     rpc_answer(take_request, MESSAGE_OF(status_r, &r));
+    bytes_release(&texts.flaws);
     free(slots);
     free(targets);
 }

@@ -63,11 +63,8 @@ static const struct command *const quota_commands[] = {
 };
 
 static const struct command *const snapshot_commands[] = {
-    &command_snapshot_create,
-    &command_snapshot_ls,
-    &command_snapshot_rm,
-    &command_snapshot_schedule,
-    NULL,
+    &command_snapshot_create, &command_snapshot_hold,     &command_snapshot_ls,
+    &command_snapshot_rm,     &command_snapshot_schedule, NULL,
 };
 
 static const struct command *const cluster_commands[] = {

@@ -21,6 +21,7 @@ noinst_LIBRARIES += %D%/libbase.a
     %D%/map.c %D%/map.h \
     %D%/metrics.h \
     %D%/prng.c %D%/prng.h \
+    %D%/retention.c %D%/retention.h \
     %D%/slice.h \
     %D%/wall.c %D%/wall.h \
     %D%/write_out.c %D%/write_out.h \

@@ -458,12 +458,17 @@ enum {
     SNAPSHOTS_MAX = 4096,      /* in the cluster */
     SNAPSHOT_NAME_MAX = 64,
     SCHEDULE_KEPT_MAX = 1000,
+    SNAPSHOT_UNDO = 2, /* the token of the snapshot that a restore takes first; others are odd */
+    UNDO_KEPT_DAYS = 7,
     PERMIT_WISHES_MAX = 256,
     PERMIT_GENERATIONS = 64, /* a private file may be so many truncates ahead of the leader */
     /* Prefixes of inode numbers: those of exports, of snapshots, and of each lane's SNAP_DIR. */
     PREFIX_SNAPSHOTS = 0x8000,
     PREFIX_SNAP_DIRS = 0x10000 - SNAPSHOT_LANES,
 };
+/* What health says of a schedule. MOVED: its directory has left the operator's path. HELD: it
+ * removes nothing. GAP: an export below it has no schedule. */
+enum schedule_flaw { SCHEDULE_MOVED = 1, SCHEDULE_HELD, SCHEDULE_GAP };
 #define SNAP_DIR       ".snap"
 #define SCHEDULED_NAME "auto-%Y.%m.%d-%H.%M.%S" /* for strftime, in UTC */
 

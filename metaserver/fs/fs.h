@@ -216,6 +216,8 @@ int fs_next_quota(struct fs_view *view, uint64_t after, struct fs_quota *ret);
 /* Brings q->path up to date. False: that takes too long, or the path does not fit; the old one then
  * ends with the inode number. Adds the rows that it has read to *reads. */
 bool fs_quota_find_path(struct fs_view *view, struct fs_quota *q, unsigned *reads);
+/* True if a path that it has found leads elsewhere now, or nowhere. */
+bool fs_path_is_stale(struct fs_view *view, const char *path, uint64_t dir);
 /* The directory of the inode's nearest quota; 0 = none, or no such inode. */
 uint64_t fs_quota_of(struct fs_view *view, uint64_t inode);
 /* The log index of the last pause; 0 = there was none. */

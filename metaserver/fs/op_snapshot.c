@@ -15,7 +15,7 @@ struct lane_choice {
 
 /* Finds the directory's lane, or a free one. -ERR_NOT_SUPPORTED: the cluster is not ready for
  * snapshots. -ERR_NOT_EMPTY: the name SNAP_DIR is taken. -ERR_RANGE: all lanes are. */
-static int lane_choose(struct op *o, uint64_t dir, struct slice path, struct lane_choice *ret)
+static int lane_choose(struct op *o, uint64_t dir, struct lane_choice *ret)
 {
     const struct fs_state *s = &o->fs->state;
     struct dentry d;
@@ -31,9 +31,16 @@ static int lane_choose(struct op *o, uint64_t dir, struct slice path, struct lan
     ret->lane = (unsigned)(lane < 0 ? __builtin_ctzll(~s->history.lanes) : lane);
     (void)fs_get_lane(o->view, ret->lane, &ret->row);
     ret->row.dir = dir;
-    memset(ret->row.path, 0, sizeof ret->row.path);
-    memcpy(ret->row.path, path.data, path.size < QUOTA_PATH_MAX ? path.size : QUOTA_PATH_MAX);
     return 0;
+}
+
+/* The leader later checks that the path still leads there. So it must do so now. */
+static void lane_set_path(struct op *o, struct fs_lane *l, struct slice path)
+{
+    memset(l->path, 0, sizeof l->path);
+    memcpy(l->path, path.data, path.size < QUOTA_PATH_MAX ? path.size : QUOTA_PATH_MAX);
+    if (fs_level(o->fs) >= LEVEL_YOUNG)
+        fs_lane_find_path(o->view, l);
 }
 
 /* A lane lasts while it has a snapshot or a schedule. No snapshot shows a stamp. */
@@ -55,15 +62,29 @@ static void lane_settle(struct op *o, struct lane_choice *c)
 int op_snapshot_schedule(struct op *o, const struct msg_snapshot_schedule *m)
 {
     struct lane_choice c;
-    if (m->hourly + m->daily + m->weekly > SCHEDULE_KEPT_MAX)
+    if (retention_total(RETENTION_OF(*m)) > SCHEDULE_KEPT_MAX)
         return -ERR_INVALID;
-    int status = lane_choose(o, m->dir, m->path, &c);
+    int status = lane_choose(o, m->dir, &c);
     if (status || o->check_only)
         return status;
     c.row.hourly = m->hourly;
     c.row.daily = m->daily;
     c.row.weekly = m->weekly;
+    c.row.monthly = m->monthly;
+    lane_set_path(o, &c.row, m->path);
     lane_settle(o, &c);
+    return reply_done(o);
+}
+
+int op_snapshot_hold(struct op *o, const struct msg_snapshot_hold *m)
+{
+    struct fs_lane l;
+    int lane = lane_of(o->view, m->dir);
+    int status = lane < 0 ? -ERR_NO_ENTRY : fs_get_lane(o->view, (unsigned)lane, &l);
+    if (status || o->check_only)
+        return status;
+    l.is_held = m->is_held != 0;
+    lane_put(o->fs, (unsigned)lane, &l);
     return reply_done(o);
 }
 
@@ -121,6 +142,8 @@ static void take(struct op *o, const struct msg_snapshot_take *m, struct lane_ch
     memcpy(s.name, m->name.data, m->name.size);
     snapshot_put(o->fs, &s);
     row_put(o->fs, key_of_pair(TABLE_ORDER, s.lane, ~s.number), slice_of(NULL, 0));
+    if (!lane_has_schedule(&c->row) || fs_level(o->fs) < LEVEL_YOUNG)
+        lane_set_path(o, &c->row, m->path);
     lane_settle(o, c);
     h->snapshot_count++;
     h->is_guarded = fs_level(o->fs) >= LEVEL_YOUNG;
@@ -133,7 +156,7 @@ int op_snapshot_take(struct op *o, const struct msg_snapshot_take *m)
     struct fs_snapshot same;
     int status = m->name.size > SNAPSHOT_NAME_MAX ? -ERR_NAME_TOO_LONG : name_check(m->name);
     if (status == 0)
-        status = lane_choose(o, m->dir, m->path, &c);
+        status = lane_choose(o, m->dir, &c);
     if (status != 0)
         return status;
     if (snapshot_by_name(o->view, c.lane, m->name, &same) == 0)

@@ -43,9 +43,11 @@ static bool search_path(struct fs_view *v, struct fs_quota *q, unsigned *budget)
     return true;
 }
 
+#define BY_NUMBER " (inode "
+
 static void name_by_number(struct fs_quota *q, size_t kept)
 {
-    (void)snprintf(q->path + kept, sizeof q->path - kept, " (inode %llu)",
+    (void)snprintf(q->path + kept, sizeof q->path - kept, BY_NUMBER "%llu)",
                    (unsigned long long)q->dir);
 }
 
@@ -57,6 +59,12 @@ bool fs_quota_find_path(struct fs_view *v, struct fs_quota *q, unsigned *reads)
     if (!is_found)
         name_by_number(q, strnlen(q->path, QUOTA_PATH_MAX - 32));
     return is_found;
+}
+
+bool fs_path_is_stale(struct fs_view *v, const char *path, uint64_t dir)
+{
+    return dir != ROOT_INODE && path[0] == '/' && !strstr(path, BY_NUMBER) &&
+           !leads_to(v, path, dir, &(unsigned){0});
 }
 
 /* ---- as seen from a directory ---- */

@@ -141,7 +141,9 @@ int query_snapshot_list(struct query *q, const struct msg_snapshot_list *m)
                                                                .path = slice_str(l.path),
                                                                .hourly = l.hourly,
                                                                .daily = l.daily,
-                                                               .weekly = l.weekly});
+                                                               .weekly = l.weekly,
+                                                               .monthly = l.monthly,
+                                                               .is_held = l.is_held});
         r.dirs.count++;
     }
     for (struct fs_snapshot s = {0}; fs_next_snapshot(q->view, s.number, &s) == 0;
@@ -167,22 +169,28 @@ int query_snapshot_list(struct query *q, const struct msg_snapshot_list *m)
 enum { FIND_READS_MAX = 4096 }; /* for one reply, without its path */
 
 /* No row lists the exports. The root of each is among the first inodes with its prefix. */
+uint64_t fs_find_export(struct fs_view *v, uint64_t dir, uint64_t *at)
+{
+    uint64_t found = 0;
+    struct inode i;
+    *at = fs_next_inode(v, *at ? *at : inode_with_prefix(0, 1));
+    for (uint64_t reads = 0; *at != 0 && found == 0 && reads < FIND_READS_MAX; reads++) {
+        bool is_root = inode_get(v, *at, &i) == 0 && S_ISDIR(i.mode) && i.nlink > 0 &&
+                       export_of(i.parent) != export_of(*at);
+        if (is_root && fs_counts_below(v, i.parent, dir, &reads))
+            found = *at;
+        uint64_t last = is_root ? inode_with_prefix(UINT64_MAX, export_of(*at)) : *at;
+        *at = last < UINT64_MAX ? fs_next_inode(v, last + 1) : 0;
+    }
+    return found;
+}
+
 int query_export_find(struct query *q, const struct msg_export_find *m)
 {
-    struct fs_quota found = {.dir = 0};
-    struct inode i;
-    unsigned path_reads = 0;
-    uint64_t at = fs_next_inode(q->view, m->from ? m->from : inode_with_prefix(0, 1));
-    for (uint64_t reads = 0; at != 0 && found.dir == 0 && reads < FIND_READS_MAX; reads++) {
-        bool is_root = inode_get(q->view, at, &i) == 0 && S_ISDIR(i.mode) && i.nlink > 0 &&
-                       export_of(i.parent) != export_of(at);
-        if (is_root && fs_counts_below(q->view, i.parent, m->dir, &reads))
-            found.dir = at;
-        uint64_t last = is_root ? inode_with_prefix(UINT64_MAX, export_of(at)) : at;
-        at = last < UINT64_MAX ? fs_next_inode(q->view, last + 1) : 0;
-    }
+    uint64_t at = m->from;
+    struct fs_quota found = {.dir = fs_find_export(q->view, m->dir, &at)};
     if (found.dir != 0)
-        (void)fs_quota_find_path(q->view, &found, &path_reads);
+        (void)fs_quota_find_path(q->view, &found, &(unsigned){0});
     encode_export_find_r(q->out,
                          &(struct msg_export_find_r){.path = slice_str(found.path), .next = at});
     return q->view->failure;

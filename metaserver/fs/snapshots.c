@@ -5,19 +5,18 @@
 
 #include "common/base/banned.h"
 
-/* The rest of the row, into an array that is all zero. */
-static bool get_text(const struct wire_in *in, char *text, size_t capacity)
+/* The rest of the row, or all up to a zero byte, into an array that is all zero. */
+static bool get_text(struct wire_in *in, char *text, size_t capacity)
 {
-    size_t size = (size_t)(in->end - in->at);
+    size_t size = strnlen((const char *)in->at, (size_t)(in->end - in->at));
     if (size < capacity)
         memcpy(text, in->at, size);
+    in->at += size;
     return size < capacity;
 }
 
-static void put_with_text(struct fs *fs, struct row_key key, struct bytes *take_row,
-                          const char *text)
+static void put_row(struct fs *fs, struct row_key key, struct bytes *take_row)
 {
-    bytes_append(take_row, text, strlen(text));
     row_put(fs, key, bytes_slice(take_row));
     bytes_release(take_row);
 }
@@ -35,6 +34,8 @@ int fs_get_lane(struct fs_view *v, unsigned lane, struct fs_lane *ret)
     bool is_sane = get_u64(&in, &ret->dir) && get_u16(&in, &ret->hourly) &&
                    get_u16(&in, &ret->daily) && get_u16(&in, &ret->weekly) &&
                    get_text(&in, ret->path, sizeof ret->path);
+    if (is_sane && get_u8(&in, &(uint8_t){0}))
+        is_sane = get_u16(&in, &ret->monthly) && get_u8(&in, &ret->is_held);
     return is_sane ? 0 : view_fail(v, -ERR_CORRUPT);
 }
 
@@ -45,7 +46,13 @@ void lane_put(struct fs *fs, unsigned lane, const struct fs_lane *l)
     put_u16(&row, l->hourly);
     put_u16(&row, l->daily);
     put_u16(&row, l->weekly);
-    put_with_text(fs, key_of_u64(TABLE_LANES, lane), &row, l->path);
+    bytes_append(&row, l->path, strlen(l->path));
+    if (fs_level(fs) >= LEVEL_YOUNG) {
+        put_u8(&row, 0);
+        put_u16(&row, l->monthly);
+        put_u8(&row, l->is_held);
+    }
+    put_row(fs, key_of_u64(TABLE_LANES, lane), &row);
 }
 
 int lane_of(struct fs_view *v, uint64_t dir)
@@ -66,6 +73,11 @@ void fs_lane_find_path(struct fs_view *v, struct fs_lane *l)
     memcpy(q.path, l->path, sizeof q.path);
     (void)fs_quota_find_path(v, &q, &reads);
     memcpy(l->path, q.path, sizeof q.path);
+}
+
+bool fs_lane_has_moved(struct fs_view *v, const struct fs_lane *l)
+{
+    return fs_path_is_stale(v, l->path, l->dir);
 }
 
 uint64_t fs_lane_newest(struct fs_view *v, unsigned lane, uint64_t number)
@@ -106,7 +118,8 @@ void snapshot_put(struct fs *fs, const struct fs_snapshot *s)
     put_i64(&row, s->time_ns);
     put_u16(&row, s->prefix);
     put_u8(&row, s->lane);
-    put_with_text(fs, key_of_u64(TABLE_SNAPSHOTS, s->number), &row, s->name);
+    bytes_append(&row, s->name, strlen(s->name));
+    put_row(fs, key_of_u64(TABLE_SNAPSHOTS, s->number), &row);
 }
 
 int fs_next_snapshot(struct fs_view *v, uint64_t after, struct fs_snapshot *ret)

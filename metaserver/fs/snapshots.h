@@ -4,6 +4,7 @@
 #ifndef CAIRN_METASERVER_FS_SNAPSHOTS_H
 #define CAIRN_METASERVER_FS_SNAPSHOTS_H
 
+#include "common/base/retention.h"
 #include "metaserver/fs/fs.h"
 
 struct inode;
@@ -21,12 +22,16 @@ struct fs_snapshot {
 struct fs_lane {
     uint64_t dir;
     uint16_t hourly, daily, weekly;
-    char path[QUOTA_PATH_MAX + 1]; /* as the operator last gave it */
+    char path[QUOTA_PATH_MAX +
+              1]; /* where it was when it got its schedule; else its last snapshot */
+    /* From LEVEL_YOUNG on. */
+    uint16_t monthly;
+    uint8_t is_held;
 };
 
 static inline bool lane_has_schedule(const struct fs_lane *l)
 {
-    return l->hourly != 0 || l->daily != 0 || l->weekly != 0;
+    return retention_total(RETENTION_OF(*l)) > 0;
 }
 
 /* ---- snapshots.c ---- */
@@ -34,6 +39,8 @@ static inline bool lane_has_schedule(const struct fs_lane *l)
 int fs_get_lane(struct fs_view *v, unsigned lane, struct fs_lane *ret);
 /* Brings l->path up to date, as fs_quota_find_path does. */
 void fs_lane_find_path(struct fs_view *v, struct fs_lane *l);
+/* True if l->path has led to the directory, and does so no more. */
+bool fs_lane_has_moved(struct fs_view *v, const struct fs_lane *l);
 /* The number of the lane's newest snapshot up to `number`; 0 = none. */
 uint64_t fs_lane_newest(struct fs_view *v, unsigned lane, uint64_t number);
 /* The lane's newest snapshot below that number. */
@@ -52,6 +59,10 @@ int lane_of(struct fs_view *v, uint64_t dir);
 void lane_put(struct fs *fs, unsigned lane, const struct fs_lane *l);
 
 /* ---- query_snapshot.c ---- */
+
+/* Goes on with a search for the exports below `dir`, for a bounded time. *at is 0 at the start and
+ * at the end. Returns the root of the next one, or 0. */
+uint64_t fs_find_export(struct fs_view *v, uint64_t dir, uint64_t *at);
 
 /* inode_get for a number that a client has named. For one in a snapshot, *ret has the live number,
  * and the view stays in that snapshot until view_leave. For a SNAP_DIR it is made up. A session

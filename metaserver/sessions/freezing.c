@@ -131,10 +131,30 @@ void freezing_snapshot(struct metaserver *m, const struct msg_snapshot_create *a
     bytes_release(&body);
 }
 
+/* P10: true if the request may cost snapshots. A directory without a schedule may have some of an
+ * earlier one. */
+static bool may_keep_less(struct metaserver *m, struct slice body)
+{
+    struct msg_snapshot_schedule ask;
+    struct fs_lane l;
+    int lane = decode_snapshot_schedule(body, &ask) == 0 ? lane_of(meta_view(m), ask.dir) : -1;
+    if (lane < 0 || fs_get_lane(meta_view(m), (unsigned)lane, &l) != 0)
+        return false;
+    for (struct fs_snapshot s = {.number = UINT64_MAX};
+         !lane_has_schedule(&l) && fs_lane_older(meta_view(m), (unsigned)lane, s.number, &s) == 0;)
+        if (s.token == 0)
+            return true;
+    return ask.hourly < l.hourly || ask.daily < l.daily || ask.weekly < l.weekly ||
+           ask.monthly < l.monthly;
+}
+
 void freezing_on_schedule(struct metaserver *m, struct rpc_request *take_request)
 {
     struct err_text why = {""};
     int status = try_command(m, take_request->code, take_request->body, &why);
+    if (status == 0 && take_request->remote->has_client_key && may_keep_less(m, take_request->body))
+        status =
+            err_set(ERR_REFUSED, &why, "only a server can lower a schedule; run this on a server");
     if (status != 0)
         rpc_reply_error(take_request, status, why.text, NULL);
     else

@@ -1,4 +1,4 @@
-/* cairn snapshot create, schedule, rm, ls. */
+/* cairn snapshot create, schedule, hold, rm, ls. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -215,46 +215,67 @@ const struct command command_snapshot_create = {
     .options = {OPTION_CLUSTER},
 };
 
-static int parse_schedule(const struct arguments *a, struct msg_snapshot_schedule *m)
+/* A count that is not named stays as it is in `r`. */
+static int parse_schedule(const struct arguments *a, struct retention *r)
 {
+    static const char *const names[] = {"hourly", "daily", "weekly", "monthly"};
+    uint16_t *counts[] = {&r->hourly, &r->daily, &r->weekly, &r->monthly};
     struct err_text why = {""};
-    unsigned hourly, daily, weekly;
-    if (option_number(a, "hourly", 0, 0, SCHEDULE_KEPT_MAX, &hourly, &why) != 0 ||
-        option_number(a, "daily", 0, 0, SCHEDULE_KEPT_MAX, &daily, &why) != 0 ||
-        option_number(a, "weekly", 0, 0, SCHEDULE_KEPT_MAX, &weekly, &why) != 0)
-        return complain_text(EXIT_USAGE, "%s", why.text);
-    unsigned kept = hourly + daily + weekly;
-    if (kept > SCHEDULE_KEPT_MAX || option_given(a, "off") != (kept == 0))
+    bool is_off = option_given(a, "off");
+    for (unsigned i = 0, count; i < sizeof names / sizeof *names; i++) {
+        if (option_number(a, names[i], is_off ? 0 : *counts[i], 0, SCHEDULE_KEPT_MAX, &count,
+                          &why) != 0)
+            return complain_text(EXIT_USAGE, "%s", why.text);
+        *counts[i] = (uint16_t)count;
+    }
+    unsigned kept = retention_total(*r);
+    if (kept > SCHEDULE_KEPT_MAX || is_off != (kept == 0))
         return complain_text(EXIT_USAGE,
                              "keep 1 to %d snapshots, or give only --off\n"
                              "  try: cairn snapshot schedule %s --hourly 24 --daily 7",
                              SCHEDULE_KEPT_MAX, a->words[0]);
-    m->hourly = (uint16_t)hourly;
-    m->daily = (uint16_t)daily;
-    m->weekly = (uint16_t)weekly;
     return EXIT_GOOD;
+}
+
+static int confirm_loss(const struct order *o, unsigned count)
+{
+    if (count == 0)
+        return EXIT_GOOD;
+    text_print_line(stderr, "cairn: %s: the schedule then removes %u %s for good", o->path, count,
+                    text_plural(count, "snapshot", "snapshots"));
+    return confirm_or_refuse(option_given(o->a, "yes"), "Go on?");
 }
 
 static int schedule(struct order *o)
 {
     struct msg_snapshot_list_r list;
-    struct msg_snapshot_schedule m = {.path = shown_path(o)};
+    char text[SCHEDULE_TEXT_SIZE];
+    uint64_t dir = 0;
     bool is_off = option_given(o->a, "off");
-    int code = parse_schedule(o->a, &m);
-    if (code == EXIT_GOOD)
-        code = is_off ? find_listed(o, &list, &m.dir) : place_live_dir(o->cluster, o->path, &m.dir);
+    int code = find_listed(o, &list, &dir);
+    if (code == EXIT_GOOD && !is_off)
+        code = place_live_dir(o->cluster, o->path, &dir);
     if (code != EXIT_GOOD)
         return code;
-    int status = admin_do(o->admin, MESSAGE_OF(snapshot_schedule, &m), &o->why);
+    struct retention r = snapshots_schedule_of(&list, dir);
+    code = parse_schedule(o->a, &r);
+    if (code == EXIT_GOOD)
+        code = confirm_loss(o, snapshots_beyond(&list, dir, r));
+    if (code != EXIT_GOOD)
+        return code;
+    int status =
+        admin_do(o->admin,
+                 MESSAGE(snapshot_schedule, .dir = dir, .path = shown_path(o), .hourly = r.hourly,
+                         .daily = r.daily, .weekly = r.weekly, .monthly = r.monthly),
+                 &o->why);
     if (status != 0)
         return refused(o, status);
     if (is_off) {
         text_print_line(stdout, "%s: no schedule; its snapshots stay", o->path);
         return EXIT_GOOD;
     }
-    text_print_line(stdout, "%s: keeps %u hourly, %u daily, %u weekly", o->path, m.hourly, m.daily,
-                    m.weekly);
-    name_exports(o, m.dir);
+    text_print_line(stdout, "%s: keeps %s", o->path, schedule_text(r, text));
+    name_exports(o, dir);
     return EXIT_GOOD;
 }
 
@@ -266,16 +287,62 @@ static int run_schedule(const struct arguments *a)
 const struct command command_snapshot_schedule = {
     .name = "schedule",
     .run = run_schedule,
-    .usage = "DIRECTORY [--hourly N] [--daily N] [--weekly N] | DIRECTORY --off",
-    .summary = "take and remove snapshots by the clock; a count that is not named becomes 0",
-    .examples = "sudo cairn snapshot schedule cairn:/home --hourly 24 --daily 7 --weekly 4\n",
+    .usage =
+        "DIRECTORY [--hourly N] [--daily N] [--weekly N] [--monthly N] [--yes] | DIRECTORY --off",
+    .summary = "take and remove snapshots by the clock; a count that is not named stays",
+    .examples = "sudo cairn snapshot schedule cairn:/home --hourly 24 --daily 7 --monthly 6\n",
     .words_min = 1,
     .words_max = 1,
     .options = {OPTION_CLUSTER,
                 {"hourly", 0, OPTION_VALUE, "N", "keep the first snapshot of N hours"},
                 {"daily", 0, OPTION_VALUE, "N", "keep the first snapshot of N days"},
                 {"weekly", 0, OPTION_VALUE, "N", "keep the first snapshot of N weeks"},
-                {"off", 0, OPTION_SWITCH, NULL, "end the schedule; its snapshots stay"}},
+                {"monthly", 0, OPTION_VALUE, "N", "keep the first snapshot of N months"},
+                {"off", 0, OPTION_SWITCH, NULL, "end the schedule; its snapshots stay"},
+                {"yes", 'y', OPTION_SWITCH, NULL, "do not ask before it removes snapshots"}},
+};
+
+/* ---- hold ---- */
+
+static int hold(struct order *o)
+{
+    struct msg_snapshot_list_r list;
+    uint64_t dir = 0;
+    bool is_off = option_given(o->a, "off");
+    int code = find_listed(o, &list, &dir);
+    if (code == EXIT_GOOD && is_off)
+        code = confirm_loss(o, snapshots_beyond(&list, dir, snapshots_schedule_of(&list, dir)));
+    if (code != EXIT_GOOD)
+        return code;
+    int status =
+        admin_do(o->admin, MESSAGE(snapshot_hold, .dir = dir, .is_held = !is_off), &o->why);
+    if (status == -ERR_NO_ENTRY)
+        return complain_text(EXIT_NOT_FOUND, "%s has no snapshots\n  see: cairn snapshot ls",
+                             o->path);
+    if (status != 0)
+        return failed(o, status);
+    text_print_line(stdout, "%s: %s", o->path,
+                    is_off ? "its snapshots expire again"
+                           : "none of its snapshots expires; new ones are still taken");
+    return EXIT_GOOD;
+}
+
+static int run_hold(const struct arguments *a)
+{
+    return run_order(a, hold);
+}
+
+const struct command command_snapshot_hold = {
+    .name = "hold",
+    .run = run_hold,
+    .usage = "DIRECTORY [--off [--yes]]",
+    .summary = "let no snapshot of a directory expire",
+    .examples = "sudo cairn snapshot hold cairn:/home\n",
+    .words_min = 1,
+    .words_max = 1,
+    .options = {OPTION_CLUSTER,
+                {"off", 0, OPTION_SWITCH, NULL, "let them expire again"},
+                {"yes", 'y', OPTION_SWITCH, NULL, "do not ask before that removes snapshots"}},
 };
 
 /* ---- rm, ls ---- */

@@ -46,10 +46,43 @@ static void tell_late(const struct msg_status_r *s, struct health_report *r)
     health_insert(r, r->cluster_lines++, "", HEALTH_WARN, text);
 }
 
+/* An export may be meant to have no snapshots, so that is only a note. */
+static void tell_flaw(const struct rec_flaw *f, struct health_report *r)
+{
+    char path[SHOWN_SIZE], other[SHOWN_SIZE], text[HEALTH_LINE_MAX], more[TEXT_SIZE] = "";
+    (void)escape_text(f->path, path, sizeof path);
+    (void)escape_text(f->other, other, sizeof other);
+    if (f->count > 1)
+        (void)snprintf(more, sizeof more, " and %u more", f->count - 1);
+    if (f->kind == SCHEDULE_MOVED)
+        (void)snprintf(
+            text, sizeof text,
+            "SCHEDULE_MOVED  the directory with the schedule of %s is now %s; no snapshot "
+            "of it expires; move it back, or give it its schedule again: cairn snapshot "
+            "schedule",
+            other, path);
+    else if (f->kind == SCHEDULE_HELD)
+        (void)snprintf(
+            text, sizeof text,
+            "SNAPSHOTS_HELD  no snapshot of %s expires, and they take more and more space; "
+            "to end that: cairn snapshot hold cairn:%s --off",
+            path, path);
+    else
+        (void)snprintf(text, sizeof text,
+                       "SCHEDULE_GAP  the snapshots of %s leave out the export %s%s; to cover it: "
+                       "cairn snapshot schedule cairn:%s --daily 7",
+                       path, other, more, other);
+    health_insert(r, r->cluster_lines++, "", f->kind == SCHEDULE_GAP ? HEALTH_OK : HEALTH_WARN,
+                  text);
+}
+
 void health_judge_snapshots(const struct msg_status_r *s, struct health_report *r)
 {
     if (s->snapshot_count > 0 && s->snapshot_bytes > 0 && is_space_short(s))
         tell_space(s, r);
     if (s->schedules_late > 0)
         tell_late(s, r);
+    struct rec_flaw flaw;
+    for (struct slice at = s->flaws.raw; rec_flaw_next(&at, &flaw);)
+        tell_flaw(&flaw, r);
 }

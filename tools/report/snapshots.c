@@ -50,7 +50,37 @@ static bool next_snapshot(struct slice *at, uint64_t dir, struct rec_snapshot_in
 
 static bool has_schedule(const struct rec_snapshot_dir *d)
 {
-    return d->hourly || d->daily || d->weekly;
+    return retention_total(RETENTION_OF(*d)) > 0;
+}
+
+const char *schedule_text(struct retention r, char ret_text[SCHEDULE_TEXT_SIZE])
+{
+    (void)snprintf(ret_text, SCHEDULE_TEXT_SIZE, "%u hourly, %u daily, %u weekly, %u monthly",
+                   r.hourly, r.daily, r.weekly, r.monthly);
+    return ret_text;
+}
+
+struct retention snapshots_schedule_of(const struct msg_snapshot_list_r *list, uint64_t dir)
+{
+    struct rec_snapshot_dir d;
+    struct slice at = list->dirs.raw;
+    return next_dir(&at, dir, &d) ? RETENTION_OF(d) : (struct retention){0};
+}
+
+unsigned snapshots_beyond(const struct msg_snapshot_list_r *list, uint64_t dir, struct retention r)
+{
+    int64_t times_ns[SNAPSHOTS_MAX], *first = times_ns + SNAPSHOTS_MAX;
+    struct rec_snapshot_info s;
+    unsigned count = 0, beyond = 0;
+    for (struct slice at = list->snapshots.raw;
+         count < SNAPSHOTS_MAX && next_snapshot(&at, dir, &s);)
+        if (s.is_scheduled) {
+            *--first = s.time_ns;
+            count++;
+        }
+    for (unsigned at; (at = retention_surplus(r, first, count)) < count; beyond++)
+        memmove(first + at, first + at + 1, (--count - at) * sizeof *first);
+    return beyond;
 }
 
 /* In UTC, like the names of scheduled snapshots. */
@@ -67,13 +97,14 @@ static const char *time_text(int64_t time_ns, char ret_text[TEXT_SIZE])
 static uint64_t print_dir(FILE *out, const struct rec_snapshot_dir *d, struct slice snapshots)
 {
     char path[4 * QUOTA_PATH_MAX + 1], name[4 * SNAPSHOT_NAME_MAX + 1];
-    char taken[TEXT_SIZE], held[TEXT_SIZE], frees[TEXT_SIZE];
+    char taken[TEXT_SIZE], held[TEXT_SIZE], frees[TEXT_SIZE], kept[SCHEDULE_TEXT_SIZE];
     struct rec_snapshot_info s;
     uint64_t sum = 0;
     (void)fputs(escape_text(d->path, path, sizeof path), out);
     if (has_schedule(d))
-        (void)fprintf(out, "   keeps %u hourly, %u daily, %u weekly", d->hourly, d->daily,
-                      d->weekly);
+        (void)fprintf(out, "   keeps %s", schedule_text(RETENTION_OF(*d), kept));
+    if (d->is_held)
+        (void)fputs("   held: none expires", out);
     (void)fprintf(out, "\n  %-20s  %10s  %10s  %s\n", "TAKEN", "HOLDS", "WITH OLDER", "NAME");
     while (next_snapshot(&snapshots, d->dir, &s)) {
         sum += s.held_bytes;
@@ -109,8 +140,9 @@ json_t *snapshots_json(const struct msg_snapshot_list_r *list, uint64_t only)
     for (struct slice dirs = list->dirs.raw; next_dir(&dirs, only, &d);) {
         if (has_schedule(&d))
             (void)json_array_append_new(
-                schedules, json_pack("{s:o s:i s:i s:i}", "path", json_of_slice(d.path), "hourly",
-                                     d.hourly, "daily", d.daily, "weekly", d.weekly));
+                schedules, json_pack("{s:o s:i s:i s:i s:i s:b}", "path", json_of_slice(d.path),
+                                     "hourly", d.hourly, "daily", d.daily, "weekly", d.weekly,
+                                     "monthly", d.monthly, "held", d.is_held));
         for (struct slice at = list->snapshots.raw; next_snapshot(&at, d.dir, &s);)
             (void)json_array_append_new(
                 snapshots,

@@ -4,6 +4,7 @@
 
 #include <stdio.h>
 
+#include "common/base/retention.h"
 #include "tools/cli/json.h"
 #include "tools/cluster/admin.h"
 
@@ -15,6 +16,14 @@ int snapshots_fetch(struct blocking_client *b, struct bytes *out,
  * been moved. Returns 0 if none fits, or several. */
 uint64_t snapshots_find_dir(const struct msg_snapshot_list_r *list, const char *path,
                             uint64_t inode);
+
+/* All zero if the directory has no schedule. */
+struct retention snapshots_schedule_of(const struct msg_snapshot_list_r *list, uint64_t dir);
+/* How many of the directory's snapshots that schedule would remove now. */
+unsigned snapshots_beyond(const struct msg_snapshot_list_r *list, uint64_t dir, struct retention r);
+enum { SCHEDULE_TEXT_SIZE = 64 };
+/* "24 hourly, 7 daily, ..."; returns `ret_text`. */
+const char *schedule_text(struct retention r, char ret_text[SCHEDULE_TEXT_SIZE]);
 
 /* These two show one directory, or all if `only` is 0. The caller owns the JSON. */
 void snapshots_print(FILE *out, const struct msg_snapshot_list_r *list, uint64_t only);

@@ -1,0 +1,56 @@
+/* The calendar of scheduled snapshots. */
+#include "common/base/retention.h"
+
+#include "common/base/banned.h"
+
+enum period_kind { HOURS, DAYS, WEEKS, MONTHS, KINDS };
+
+/* Hinnant, chrono-Compatible Low-Level Date Algorithms, civil_from_days. Its years begin in March.
+ */
+static int64_t month_of(int64_t days)
+{
+    int64_t era = (days + 719468) / 146097, day = (days + 719468) % 146097;
+    int64_t year = (day - day / 1460 + day / 36524 - day / 146096) / 365;
+    day -= 365 * year + year / 4 - year / 100;
+    return (era * 400 + year) * 12 + (5 * day + 2) / 153;
+}
+
+/* 1970 began on a Thursday, and weeks begin on Monday. */
+static int64_t period_of(int64_t time_ns, enum period_kind kind)
+{
+    int64_t hours = time_ns / 1000000000 / 3600;
+    if (kind == MONTHS)
+        return month_of(hours / 24);
+    return kind == HOURS ? hours : kind == DAYS ? hours / 24 : (hours / 24 + 3) / 7;
+}
+
+static bool has_period(const int64_t *times_ns, unsigned count, int64_t time_ns,
+                       enum period_kind kind)
+{
+    for (unsigned i = 0; i < count; i++)
+        if (period_of(times_ns[i], kind) == period_of(time_ns, kind))
+            return true;
+    return false;
+}
+
+bool retention_is_due(struct retention r, const int64_t *times_ns, unsigned count, int64_t now_ns)
+{
+    enum period_kind kind = r.hourly ? HOURS : r.daily ? DAYS : r.weekly ? WEEKS : MONTHS;
+    return retention_total(r) > 0 && !has_period(times_ns, count, now_ns, kind);
+}
+
+unsigned retention_surplus(struct retention r, const int64_t *times_ns, unsigned count)
+{
+    unsigned left[KINDS] = {r.hourly, r.daily, r.weekly, r.monthly}, surplus = count;
+    for (unsigned i = 0; retention_total(r) > 0 && i < count; i++) {
+        bool is_kept = false;
+        for (enum period_kind kind = HOURS; kind < KINDS; kind++) {
+            if (left[kind] > 0 && !has_period(times_ns + i + 1, count - i - 1, times_ns[i], kind)) {
+                left[kind]--;
+                is_kept = true;
+            }
+        }
+        surplus = is_kept ? surplus : i;
+    }
+    return surplus;
+}
