@@ -92,6 +92,6 @@ make_cluster() { # SERVERS...
     for host in "${@:2}"; do on "$host" cairn join "$(line_of "$work/line")" || return; done
     gets_well "$1"
 }
-add_client() { on "$1" cairn client add "$2" > "$work/line" && on "$2" cairn join "$(line_of "$work/line")" /mnt/cairn; } # SERVER HOST
+add_client() { on "$1" cairn client add "${@:2}" > "$work/line" && on "$2" cairn join "$(line_of "$work/line")" /mnt/cairn; } # SERVER HOST [OPTIONS...]
 on_each() { local host; for host in $hosts; do on "$host" "$@" || return; done; }
 prints() { "${@:2}" > "$work/printed" 2>&1; cat "$work/printed"; grep -qE "$1" "$work/printed"; } # PATTERN COMMAND...
