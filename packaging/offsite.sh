@@ -10,12 +10,14 @@ PATH=@bindir@:@sbindir@:$PATH
 fail() { echo "offsite: $*" >&2; exit 1; }
 [ -n "${CACHE_DIRECTORY:-}" ] || fail "run it as a service: systemctl start cairn-offsite"
 for program in restic cairn cairn-mount; do command -v $program > /dev/null || fail "$program is missing; install it"; done
-export CAIRN_CLUSTER=/etc/cairn RESTIC_CACHE_DIR=$CACHE_DIRECTORY/restic
+export LC_ALL=C CAIRN_CLUSTER=/etc/cairn RESTIC_CACHE_DIR=$CACHE_DIRECTORY/restic
 cd "$CACHE_DIRECTORY"
 
 name=offsite-${HOSTNAME:0:56}
 remove_snapshots() {
     local list line path code=0
+    # The list below shortens long paths.
+    [ ! -e exports.list ] || xargs -0 -I{} cairn snapshot rm --yes cairn:/{} "$name" < exports.list 2> /dev/null || true
     list=$(cairn snapshot ls) || { [ $? = 7 ]; return; } # 7: the upgrade is not finished, so there are none
     while IFS= read -r line; do
         case $line in
@@ -56,15 +58,27 @@ show_live() {
 show() {
     if cairn snapshot create "cairn:/$1" "$name" 2> said; then bind_at "live/$1/.snap/$name" "$2"; else cat said >&2; show_live "$@"; fi
 }
-# The messages of cairn name the exports, too, but shorten long paths.
+# Prints the paths of the exports that `cairn snapshot create` has named. For a path that is long or hard to find it gives the
+# inode. Only the low 48 bits of that are sure to be in st_ino.
 find_exports() {
-    LC_ALL=C find live -type d -inum +$((2 ** 48 - 1)) -prune -printf '%P\0' > exports.list 2> errors ||
-        { [ -s errors ] && ! grep -v 'No such file or directory$' errors >&2; }
+    local line path numbers=()
+    while IFS= read -r line; do
+        line=${line#cairn: the export } line=${line% is left out; *}
+        if [[ $line =~ ^\ \(inode\ ([0-9]+)\)$ ]]; then
+            numbers+=(-o -inum "${BASH_REMATCH[1]}" -o -inum $((BASH_REMATCH[1] % 2 ** 48)))
+        else # these messages have control characters as \xHH, and a backslash as it is
+            printf -v path %b "$(sed -E 's/\\/&&/g; s/\\(\\x([0189][0-9a-f]|7f|c2))/\1/g' <<< "$line")"
+            [ ! -d "live$path" ] || printf '%s\0' "${path#/}"
+        fi
+    done < <(grep '^cairn: the export ' said)
+    [ ${#numbers[@]} = 0 ] || find live -ignore_readdir_race -type d \( "${numbers[@]:1}" \) -prune -printf '%P\0'
 }
-if find_exports; then show "" cairn; else show_live "" cairn; fi
+show "" cairn
+lacks=
 if ! $is_live; then # else they are in it
+    find_exports > exports.list || true # the count tells
     mapfile -d '' exports < exports.list
-    [ "$(grep -c '^cairn: the export ' said)" = ${#exports[@]} ] || fail "an export was made, moved or removed meanwhile; run it again"
+    [ "$(grep -cE '^cairn: (the export|exports) ' said)" = ${#exports[@]} ] || { cat said >&2; lacks="not all of these exports were found; run it again"; }
     for path in "${exports[@]}"; do show "$path" "exports/cairn/$path"; done
 fi
 
@@ -76,6 +90,7 @@ code=0
 # 3: restic could not read some files. Those that users have removed meanwhile are no loss.
 if [ $code = 3 ] && $is_live && ! grep -qvE 'no such file or directory$|^Warning: at least one source file|^$' errors; then code=0; fi
 [ $code = 0 ] || fail "there is no complete copy: restic has ended with $code; see the lines above"
+[ -z "$lacks" ] || fail "there is no complete copy: $lacks"
 
 restic tag --host "$host" --add complete latest
 cairn offsite done
