@@ -2,7 +2,7 @@
 # The work of cairn-offsite.service: one snapshot of restic with three directories.
 #   cairn      all files, from a snapshot of Cairn
 #   exports    the exports, which that leaves out, each from a snapshot of its own
-#   cluster    the key, a backup of the metadata, and the settings as text
+#   cluster    the key, a backup of the metadata, the settings as text, and the names of files that were left out
 # Only a run that has read all files tags its snapshot "complete", tells health, and removes old snapshots.
 # With the word "clean" it only removes its snapshots of Cairn. The service runs that at each end.
 set -euf -o pipefail
@@ -33,6 +33,7 @@ if [ "${1:-}" = clean ]; then
 fi
 remove_snapshots || true # those of a run that has lost power
 
+holes_max=$(numfmt --from=iec "${HOLES_MAX:-256G}") || fail "HOLES_MAX in offsite.env must be a size, such as 256G"
 restic unlock # only stale locks, as of a run that was killed
 rm -rf cluster exports
 mkdir -p live cairn cluster exports
@@ -82,10 +83,42 @@ if ! $is_live; then # else they are in it
     for path in "${exports[@]}"; do show "$path" "exports/cairn/$path"; done
 fi
 
+# Prints "DENSITY SIZE BLOCKS PATH/" for each file with holes, the densest first. The slash guards white space at the end.
+# It passes over what BACKUP_OPTIONS exclude by a plain path. Wildcards would match more in find than in restic.
+find_sparse() {
+    local word previous='' excluded=()
+    for word in ${BACKUP_OPTIONS:-}; do
+        [[ $previous != --exclude || $word = *[*?[\\]* ]] || excluded+=(-path "${word%/}" -prune -o)
+        previous=$word
+    done
+    # restic meets the errors of find, too, and judges them.
+    { find cairn exports -ignore_readdir_race "${excluded[@]}" -type f -size +0 -printf '%S %s %b %p/\0' || true; } |
+        sed -zn '/^0\|^[0-9.]*e-/p' | sort -z -k1,1gr -k2,2n
+}
+# restic reads each hole as zeros, and holes cost a user nothing. So all files share one limit, which many files cannot evade.
+# The densest get it first: only real data can push out a real image. Prints the paths of the others, and names them on descriptor 3.
+choose_left_out() {
+    local size blocks path holes room=$holes_max
+    while read -r -d '' _ size blocks path; do
+        holes=$((size - 512 * blocks))
+        if ((holes <= room)); then room=$((room - holes)); continue; fi
+        printf '%q\n' "${path%/}" >&3
+        # restic cannot open a path beyond PATH_MAX, and a much longer pattern would end it.
+        ((${#path} > 4096)) || printf '%s\0' "$PWD/$path"
+    done
+}
+# A line of --exclude-file has wildcards and variables. It cannot have a newline, so that becomes "no other character".
+as_patterns() { sed -z 's/[[*?\\]/\\&/g; s/\$/[$]/g; s/\n/[^\x01-\x09\x0b-\xf4\x8f\xbf\xbf]/g' | tr '\0' '\n'; }
+find_sparse | choose_left_out 3> cluster/left-out.txt | as_patterns > patterns
+if [ -s cluster/left-out.txt ]; then
+    tail -n 20 cluster/left-out.txt | sed 's/^/offsite: left out for its holes: /' >&2
+    lacks="the holes exceed HOLES_MAX in offsite.env; files left out: $(wc -l < cluster/left-out.txt); see $PWD/cluster/left-out.txt"
+fi
+
 exec 3< cairn
 code=0
 # shellcheck disable=SC2086
-{ restic backup --host "$host" ${BACKUP_OPTIONS:-} cairn cluster exports 2>&1 >&4 | tee errors >&2; } 4>&1 || code=$?
+{ restic backup --host "$host" --exclude-file patterns ${BACKUP_OPTIONS:-} cairn cluster exports 2>&1 >&4 | tee errors >&2; } 4>&1 || code=$?
 [ cairn -ef /dev/fd/3 ] || fail "the mount has ended meanwhile, so files may be missing; run it again"
 # 3: restic could not read some files. Those that users have removed meanwhile are no loss.
 if [ $code = 3 ] && $is_live && ! grep -qvE 'no such file or directory$|^Warning: at least one source file|^$' errors; then code=0; fi

@@ -1,6 +1,7 @@
 #!/bin/bash
 # docs/guide/offsite.md: the service copies a cluster elsewhere. The cluster is destroyed, and a new one gets all files back.
 # Neither a run that could not read all files nor the new, empty cluster pushes out the good snapshot.
+# Sparse files cannot keep a run from ending.
 . "$(dirname "$0")/../../lib/integration.sh"
 begin t0147-offsite
 hosts="n1 n2 new1 new2"
@@ -41,6 +42,9 @@ check "and the cluster knows of no copy" wait_for 30 has_age 0
 check "restic init" restic n1 init
 check "an export that was moved, and has no client" on n1 sh -c 'cairn client add tenant --only /tenant && cairn client rm tenant &&
     cd /mnt/cairn && echo inside > tenant/file && mv tenant moved'
+long=$(printf '%0200d/%0200d' 1 2)
+check "an export whose path is too long for messages" on n1 sh -c "cairn client add distant --only /distant && cairn client rm distant &&
+    cd /mnt/cairn && echo below > distant/file && mkdir -p $long && mv distant $long"
 check "the timer" on n1 systemctl enable --now cairn-offsite.timer
 on n1 sh -c 'mkdir /mnt/cairn/busy && cd /mnt/cairn/busy && touch $(seq 3000)'
 on n1 perl -e 'chdir "/mnt/cairn/busy"; for ($n = 3000; !-e "/tmp/stop"; $n++) { rename $n, $n + 1 }' &
@@ -50,6 +54,7 @@ on n1 touch /tmp/stop
 wait $busy
 check "it shows one moment" test "$(restic n1 ls latest /cairn/busy | grep -c '^/cairn/busy/')" = 3000
 check "it has the export" test "$(restic n1 dump latest /exports/cairn/moved/file)" = inside
+check "and the one with the long path" test "$(restic n1 dump latest "/exports/cairn/$long/distant/file")" = below
 check "the service has removed its snapshots" has_no_snapshots
 check "the cluster knows its age" wait_for 30 has_age 1
 echo later > "$work/files/later"
@@ -65,6 +70,38 @@ check "has a change that kept size and mtime" test "$(restic n1 dump latest /exp
 check "and has skipped the unchanged files" on n1 sh -c 'journalctl -u cairn-offsite | grep Files: | tail -1 | grep -E "[0-9]{3} unmodified"'
 good=$(complete n1)
 check "only that one is kept" test "$(wc -w <<< "$good")" = 1
+
+set_option() { on n1 sh -c 'echo "$0" >> /etc/cairn/offsite.env' "$1"; }
+saved() { restic n1 ls --json latest /cairn/sparse | grep -c '"type":"file"'; }
+# Each odd name has a neighbour with data, which a careless pattern would match.
+check "sparse files with odd names, and many below the limit" on n1 bash -ex << 'E'
+mkdir /mnt/cairn/sparse
+cd /mnt/cairn/sparse
+truncate -s 1T '*' '**' '?' '[a]' '\a' '$HOME' '$$' 'a ' $'a\nb' $'a\n' $'a\r' $'\xff'
+for name in a '$' $'a\tb' $'\xfe'; do echo data > "$name"; done
+truncate -s 15M many{1..200}
+head -c 4M /dev/urandom > image && truncate -s 20M image && sync image
+E
+set_option HOLES_MAX=32M
+set_option 'BACKUP_OPTIONS="--exclude cairn/holes"' # those of everything.py
+check "the service ends, and fails" fails copy n1
+check "it names a file" on n1 sh -c 'journalctl -u cairn-offsite | grep -F "left out for its holes: cairn/sparse/\\*"'
+check "and lists all" test "$(restic n1 dump latest /cluster/left-out.txt | wc -l)" = 211
+check "it has saved the neighbours, the image, and one of the many" test "$(saved)" = 6
+check "the image is whole" test "$(restic n1 dump latest /cairn/sparse/image | cksum)" = "$(on n1 cat /mnt/cairn/sparse/image | cksum)"
+check "that copy is not complete" test "$(complete n1)" = "$good"
+check "the service has a time limit" prints =22h on n1 systemctl show -p TimeoutStartUSec cairn-offsite
+set_option HOLES_MAX=1P
+on n1 sh -c 'cd /run/systemd/system && mkdir cairn-offsite.service.d &&
+    printf "[Service]\nTimeoutStartSec=8s\n" > cairn-offsite.service.d/test.conf && systemctl daemon-reload'
+check "a run that reads all holes fails" fails copy n1
+check "at that limit" prints =timeout on n1 systemctl show -p Result cairn-offsite
+check "and removes its snapshots" has_no_snapshots
+on n1 sh -c 'rm -r /run/systemd/system/cairn-offsite.service.d && systemctl daemon-reload'
+set_option HOLES_MAX=256G
+set_option 'BACKUP_OPTIONS="--exclude cairn/sparse"'
+check "the holes of an excluded directory do not count" copy n1
+good=$(complete n1)
 
 on n1 sh -c 'yes doomed | head -c 100000 > /mnt/cairn/damaged && sync /mnt/cairn/damaged'
 for host in n1 n2; do on $host sh -c 'grep -rlZ doomed /var/lib/cairn/chunks | xargs -0 shred -x -n 1'; done
