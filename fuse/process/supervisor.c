@@ -63,7 +63,7 @@ static const struct anchor *own_anchor; /* for the signal handler */
 static void on_terminate(int number)
 {
     (void)number;
-    anchor_dismiss_supervisor(own_anchor);
+    anchor_dismiss_supervisor(own_anchor); // NOLINT(bugprone-signal-handler) only a send
     _exit(0);
 }
 

@@ -55,6 +55,7 @@ static int get(struct fs_view *v, const struct rec_young_ref *ref, struct fs_you
     struct row_key key = key_of_ref(ref);
     struct slice value;
     int status = row_get(v, key, &value);
+    *ret = (struct fs_young){0};
     return status ? status : view_fail(v, young_unpack(key_slice(&key), value, ret));
 }
 
@@ -79,6 +80,7 @@ static int seek(struct fs_view *v, struct row_key from, size_t prefix_size, stru
 {
     struct slice key, value;
     int status = row_seek(v, from, prefix_size, &key, &value);
+    *ret = (struct fs_young){0};
     return status ? status : view_fail(v, young_unpack(key, value, ret));
 }
 
