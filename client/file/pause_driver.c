@@ -1,6 +1,7 @@
 /* The driver of a pause: sends the leader what the client has acknowledged, and then votes. */
 #include "client/file/pause_driver.h"
 
+#include "client/core/clock.h"
 #include "client/core/queue.h"
 #include "client/file/data.h"
 
@@ -22,8 +23,10 @@ void pause_driver_hear(struct client *c, const struct msg_session_alive_r *r)
     bool was_in_pause = participant_is_in_pause(&c->pause);
     participant_hear(&c->pause, (struct pause_word){r->pause, r->phase}, r->quota_epoch);
     c->pause.holds_writes = r->holds_writes != 0;
-    if (r->snapshot_epoch > c->pause.snapshot_epoch)
+    if (r->snapshot_epoch > c->pause.snapshot_epoch) {
         c->pause.snapshot_epoch = r->snapshot_epoch;
+        (void)attr_cache_recall(&c->cache, SNAP_DIRS_KEY, client_lease_ms()); /* their times */
+    }
     if (participant_is_blocked(&c->pause)) {
         files_each(c, commit_file, NULL);
         queue_hurry(c);

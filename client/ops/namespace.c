@@ -50,7 +50,8 @@ static void keep_found(struct meta_op *op, const struct msg_meta_entry_r *entry)
         return;
     if (name_leased_at != 0)
         attr_cache_lease(cache, op->parent);
-    attr_cache_name_put(cache, op->parent, op->name, entry->attr.inode, name_leased_at);
+    attr_cache_name_put(cache, op->parent, op->name, entry->attr.inode,
+                        entry->leased & LEASED_NO_NAME ? 0 : name_leased_at);
     attr_cache_found(cache, op->parent);
     if ((entry->leased & LEASED_RIGHTS) && !write_behind_is_newer(op, entry->attr.inode))
         attr_cache_rights_put(cache, &entry->attr, meta_leased_at(op, true));
@@ -83,8 +84,7 @@ void client_lookup(struct client *c, const struct client_caller *who, uint64_t p
     }
     if (parent == ROOT_INODE && slice_equal(name, slice_str("..")))
         name = slice_str("."); /* S23: also where the metaservers know something above it */
-    bool is_uncached = slice_equal(name, slice_str(".")) || slice_equal(name, slice_str("..")) ||
-                       slice_equal(name, slice_str(SNAP_DIR)) || inode_is_snap_dir(parent);
+    bool is_uncached = slice_equal(name, slice_str(".")) || slice_equal(name, slice_str(".."));
     enum name_found found =
         is_uncached ? NAME_UNKNOWN
                     : attr_cache_name(&c->cache, parent, name, client_lease_ms(), &inode);
@@ -104,7 +104,8 @@ void client_lookup(struct client *c, const struct client_caller *who, uint64_t p
     encode_meta_lookup(
         &op->call.body,
         &(struct msg_meta_lookup){.caller = meta_caller(who), .parent = parent, .name = name});
-    if (!is_uncached) /* the listing then arrives before the program's next lookup */
+    if (!is_uncached &&
+        !inode_is_snap_dir(parent)) /* the listing then arrives before the program's next lookup */
         meta_guess_list(c, parent);
     meta_op_start(op, META_READ, MSG_meta_lookup);
 }

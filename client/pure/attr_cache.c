@@ -87,7 +87,7 @@ static void lease(struct attr_cache *cache, struct attr_entry *e)
     if (attr_entry_is_leased(cache, e))
         return;
     e->lease = ++cache->leases;
-    e->told = e->cookie = 0;
+    e->told = e->cookie = e->snap_dir = 0;
     e->found = e->guesses = e->present = 0;
     attr_entry_forget_listing(e);
     forget_xattrs(e);
@@ -108,10 +108,23 @@ static uint64_t wait_until(struct attr_cache *cache, uint64_t end_ms, uint64_t n
     return end_ms - now_ms;
 }
 
+static uint64_t recall_snap_dirs(struct attr_cache *cache, uint64_t now_ms)
+{
+    uint64_t shown_ms = cache->dropped_ms;
+    LIST_EACH_OF(struct attr_entry, e, &cache->attrs_used, node)
+        if (inode_is_snap_dir(e->attr.inode)) {
+            e->lease = 0;
+            shown_ms = e->shown_ms > shown_ms ? e->shown_ms : shown_ms;
+        }
+    return wait_until(cache, shown_ms, now_ms);
+}
+
 uint64_t attr_cache_recall(struct attr_cache *cache, uint64_t inode, uint64_t now_ms)
 {
     struct attr_entry *e = attr_entry_find(cache, inode),
                       *dir = attr_entry_find(cache, rights_key(inode));
+    if (inode == SNAP_DIRS_KEY)
+        return recall_snap_dirs(cache, now_ms);
     if (dir)
         dir->rights = 0;
     if (dir && !e)

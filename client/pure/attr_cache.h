@@ -98,7 +98,8 @@ void attr_cache_xattrs_put(struct attr_cache *cache, uint64_t inode, struct slic
 uint64_t attr_cache_swap_next(struct attr_cache *cache, uint64_t inode, uint64_t next);
 
 enum name_found { NAME_UNKNOWN, NAME_KNOWN, NAME_ABSENT };
-/* Looks up a directory entry. `*ret_inode` is its inode for NAME_KNOWN. */
+/* Looks up a directory entry. `*ret_inode` is its inode for NAME_KNOWN. Snapshots come without a
+ * recall, so a SNAP_DIR or a name in one is never NAME_ABSENT. */
 enum name_found attr_cache_name(struct attr_cache *cache, uint64_t parent, struct slice name,
                                 uint64_t now_ms, uint64_t *ret_inode);
 /* Stores a directory entry; inode 0 = a negative one. It is valid while the current lease on

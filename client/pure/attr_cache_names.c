@@ -122,6 +122,10 @@ enum name_found attr_cache_name(struct attr_cache *cache, uint64_t parent, struc
         return NAME_UNKNOWN;
     struct name_entry *e = map_get_bytes(&cache->names, name_key(parent, name, space));
     *ret_inode = 0;
+    if (slice_equal(name, slice_str(SNAP_DIR))) {
+        *ret_inode = dir->snap_dir;
+        return dir->snap_dir != 0 ? NAME_KNOWN : NAME_UNKNOWN;
+    }
     if (!e || e->lease != dir->lease)
         return is_whole(cache, dir) ? NAME_ABSENT : NAME_UNKNOWN;
     if (e->inode == NAME_UNSURE)
@@ -151,7 +155,13 @@ void attr_cache_name_put(struct attr_cache *cache, uint64_t parent, struct slice
     if (name.size > NAME_LENGTH_MAX)
         return;
     struct slice key = name_key(parent, name, space);
-    if (!attr_entry_is_leased(cache, dir) || leased_at == 0 || leased_at < dir->names_changed)
+    bool is_leased =
+        attr_entry_is_leased(cache, dir) && leased_at != 0 && leased_at >= dir->names_changed;
+    if (dir && slice_equal(name, slice_str(SNAP_DIR)))
+        dir->snap_dir = is_leased && inode_is_snap_dir(inode) ? inode : 0;
+    if (inode_is_snap_dir(inode))
+        return;
+    if (!is_leased || (inode == 0 && inode_is_snap_dir(parent)))
         name_drop(cache, dir, key);
     else
         name_set(cache, dir, key, inode);

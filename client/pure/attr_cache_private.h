@@ -24,6 +24,7 @@ struct attr_entry {
     uint64_t cookie; /* where the next prefetch starts; LISTED = the listing is complete */
     uint8_t *xattrs; /* owned; NULL = not known under this lease */
     size_t xattrs_size;
+    uint64_t snap_dir;       /* its SNAP_DIR, under this lease; 0 = not known */
     uint64_t next_listed;    /* see attr_cache_swap_next */
     struct listing *listing; /* owned; or NULL */
 };

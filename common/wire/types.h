@@ -275,8 +275,8 @@ enum lock_type { LOCK_NONE, LOCK_SHARED, LOCK_EXCLUSIVE };
 
 /* What a reply leases if one of its inodes is busy (docs/internals/coherence.md). PARENT: the
  * directory of a lookup. INODE: the one that it describes. RIGHTS: only mode, owner and ACL of
- * that. */
-enum leased_parts { LEASED_PARENT = 1, LEASED_INODE = 2, LEASED_RIGHTS = 4 };
+ * that. NO_NAME: whatever is leased, the name can end without a recall (F25). */
+enum leased_parts { LEASED_PARENT = 1, LEASED_INODE = 2, LEASED_RIGHTS = 4, LEASED_NO_NAME = 8 };
 
 /* The mode of a delegation: what a mount may do with a file's contents without asking
  * (docs/internals/coherence.md). */
@@ -486,6 +486,31 @@ static inline bool inode_is_snap_dir(uint64_t inode)
 static inline uint64_t inode_with_prefix(uint64_t inode, uint16_t prefix)
 {
     return (uint64_t)prefix << EXPORT_SHIFT | number_of_inode(inode);
+}
+
+/* A snapshot has an entrance at each of its directories, and a kernel wants one path for each
+ * directory. So the numbers behind a lower entrance have ENTRANCE_FLAG, and that entrance's depth
+ * in the bits below it. No live number has the flag. */
+enum { ENTRANCE_SHIFT = 40, ENTRANCE_DEPTH_MAX = 63 };
+#define ENTRANCE_FLAG ((uint64_t)(ENTRANCE_DEPTH_MAX + 1) << ENTRANCE_SHIFT)
+
+static inline unsigned entrance_of(uint64_t inode)
+{
+    return inode & ENTRANCE_FLAG ? (unsigned)(inode >> ENTRANCE_SHIFT) & ENTRANCE_DEPTH_MAX : 0;
+}
+
+/* The number that the inode of a snapshot has among the live ones, without any prefix. */
+static inline uint64_t number_of_snapped(uint64_t inode)
+{
+    return inode & ENTRANCE_FLAG ? inode & (((uint64_t)1 << ENTRANCE_SHIFT) - 1)
+                                 : number_of_inode(inode);
+}
+
+/* One lease covers every SNAP_DIR. */
+#define SNAP_DIRS_KEY ((uint64_t)PREFIX_SNAP_DIRS << EXPORT_SHIFT)
+static inline uint64_t lease_key(uint64_t inode)
+{
+    return inode_is_snap_dir(inode) ? SNAP_DIRS_KEY : inode;
 }
 
 /* The extended attributes that Cairn interprets. */

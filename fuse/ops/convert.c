@@ -32,6 +32,20 @@ static int64_t convert_ns(struct timespec t)
     return ns;
 }
 
+/* The numbers below 2^53 are 32 ranges, one for each of the first prefixes. Live numbers stay in
+ * the first quarter of a range. The rest has a place for each prefix of a snapshot. */
+uint64_t convert_inode(uint64_t inode)
+{
+    enum { RANGES = 1 << (53 - EXPORT_SHIFT), PLACES = PREFIX_SNAPSHOTS / RANGES };
+    const uint64_t place_size = 3 * ENTRANCE_FLAG / PLACES, number = number_of_snapped(inode);
+    if (!inode_is_snapped(inode))
+        return export_of(inode) < RANGES ? inode : number_of_inode(inode);
+    uint64_t place = (uint64_t)export_of(inode) - PREFIX_SNAPSHOTS;
+    if (number >= place_size)
+        return inode_with_prefix(number, export_of(inode));
+    return (place / PLACES << EXPORT_SHIFT) + ENTRANCE_FLAG + place % PLACES * place_size + number;
+}
+
 struct stat convert_stat(const struct wire_attr *attr)
 {
     return (struct stat){

@@ -6,6 +6,9 @@
 
 #include "fuse/ops/state.h"
 
+/* The number that programs see. It is below 2^53, which JavaScript and many JSON readers need,
+ * while the cluster has given out fewer than 3 * 2^36 numbers. Later ones stay unique. */
+uint64_t convert_inode(uint64_t inode);
 struct stat convert_stat(const struct wire_attr *attr);
 struct fuse_entry_param convert_entry(const struct wire_attr *attr, unsigned valid_ms);
 /* open(2) flags to enum open_flags. */

@@ -37,7 +37,9 @@ static bool add(struct filling *f, const char *name, const struct fuse_entry_par
 /* "." and ".." carry no inode the kernel would look up: entry.ino stays 0. */
 static bool add_dots(struct filling *f, const struct directory *d, uint64_t offset)
 {
-    struct fuse_entry_param entry = {.attr = {.st_ino = d->inode, .st_mode = S_IFDIR}};
+    struct fuse_entry_param entry = {
+        .attr = {.st_ino = request_shown_inode(request_mount(f->req), d->inode),
+                 .st_mode = S_IFDIR}};
     if (offset < 1 && !add(f, ".", &entry, 1))
         return false;
     entry.attr.st_ino = 0xffffffff; /* "unknown" by libfuse's convention */

@@ -100,9 +100,22 @@ static void answer_open(void *arg)
         ops_close_file(m, file);
 }
 
+/* A snapshot keeps a program whose fault has been mended since. stat must show its bits to a
+ * backup, and the kernel would then grant them. */
+static bool is_stale_privilege(const struct mount *m, const struct wire_attr *attr)
+{
+    return inode_is_snapped(attr->inode) && !(m->flags & MS_NOSUID) &&
+           ((attr->mode & S_ISUID) || (attr->mode & (S_ISGID | S_IXGRP)) == (S_ISGID | S_IXGRP) ||
+            (attr->extras & ATTR_HAS_CAPABILITY));
+}
+
 static void on_open(void *arg, int status, const struct client_opened *opened)
 {
     struct request *r = arg;
+    if (status == 0 && r->executes && is_stale_privilege(r->m, &opened->attr)) {
+        client_release(opened->handle);
+        status = -ERR_ACCESS;
+    }
     if (status != 0) {
         if (status == -ERR_STALE_HANDLE)
             request_note_refusal(r);
@@ -121,6 +134,8 @@ static void on_open(void *arg, int status, const struct client_opened *opened)
         answer_open(r);
 }
 
+enum { KERNEL_OPENS_TO_EXECUTE = 0x20 }; /* __FMODE_EXEC */
+
 /* False if the caller or the mount asks for no atime updates. */
 static bool notes_read(const struct mount *m, const struct fuse_file_info *fi)
 {
@@ -137,6 +152,7 @@ void ops_open(fuse_req_t req, fuse_ino_t inode, struct fuse_file_info *fi)
     r->inode = inode;
     r->is_direct = wants_direct(fi);
     r->truncates = (flags & OPEN_TRUNCATE) != 0;
+    r->executes = (fi->flags & KERNEL_OPENS_TO_EXECUTE) != 0;
     r->notes_read = notes_read(r->m, fi);
     if (estale_take_refusal(&r->m->estale, fuse_req_ctx(req)->pid, inode))
         flags |= OPEN_NAMELESS;

@@ -39,8 +39,11 @@ static void on_entry(void *arg, int status, const struct wire_attr *attr)
 {
     struct request *r = arg;
     unsigned valid_ms = 0;
-    /* No lease covers SNAP_DIR: it comes and goes without a change of its parent. */
-    if ((status == 0 || status == -ERR_NO_ENTRY) && strcmp(r->text, SNAP_DIR) != 0)
+    if (strcmp(r->text, SNAP_DIR) == 0 || inode_is_snap_dir(r->parent))
+        valid_ms = status == 0 ? client_valid_name_ms(r->m->client, r->parent, slice_str(r->text),
+                                                      attr->inode)
+                               : 0;
+    else if (status == 0 || status == -ERR_NO_ENTRY)
         valid_ms = client_valid_ms(r->m->client, r->parent, attr ? attr->inode : 0);
     note_name(r, attr);
     fuse_req_t req = request_end(r);

@@ -139,7 +139,7 @@ void request_on_attr_done(void *arg, int status, const struct wire_attr *attr)
 uint64_t request_shown_inode(const struct mount *m, uint64_t inode)
 {
     bool is_plain = m->live_inodes && inode_is_snapped(inode) && !inode_is_snap_dir(inode);
-    return is_plain ? number_of_inode(inode) : inode;
+    return is_plain ? number_of_snapped(inode) : convert_inode(inode);
 }
 
 /* L32: the kernel forgets a cached ACL when it asks for attributes, but not when it finds the inode

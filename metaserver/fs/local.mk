@@ -27,6 +27,7 @@ noinst_LIBRARIES += %D%/libfs.a
     %D%/op_snapshot.c \
     %D%/query_snapshot.c \
     %D%/shared.c %D%/shared.h \
+    %D%/snap_dir.c \
     %D%/snapshots.c %D%/snapshots.h \
     %D%/mode.h \
     %D%/note.c \

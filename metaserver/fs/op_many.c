@@ -72,7 +72,8 @@ int op_meta_numbers(struct op *o, const struct msg_meta_numbers *m)
     struct fs_state *s = &o->fs->state;
     struct session_window w;
     int status = window_get(o->view, m->caller.session, &w);
-    if (status == 0 && s->inode_next >= (uint64_t)1 << (EXPORT_SHIFT - 1))
+    if (status == 0 &&
+        s->inode_next >= (s->level >= LEVEL_YOUNG ? ENTRANCE_FLAG : 2 * ENTRANCE_FLAG))
         status = -ERR_LIMIT;
     if (status || o->check_only)
         return status;

@@ -1,4 +1,5 @@
 /* setattr: chmod, chown, truncate, utimens; and times of reading. */
+#include "metaserver/fs/snapshots.h"
 #include "metaserver/fs/state.h"
 #include "metaserver/fs/young.h"
 
@@ -86,6 +87,8 @@ static void set_mode_and_owner(struct op *o, struct inode *i, const struct msg_m
 int op_meta_setattr(struct op *o, const struct msg_meta_setattr *m)
 {
     struct inode i;
+    if (inode_is_snap_dir(m->inode))
+        return snap_dir_setattr(o, m);
     int status = setattr_check(o->view, m, &i);
     if (status == 0 && (m->valid & SETATTR_SIZE) && o->block == 0 &&
         young_state_of(o->view, i.number) == YOUNG_LOST)

@@ -144,6 +144,7 @@ static void take(struct op *o, const struct msg_snapshot_take *m, struct lane_ch
     row_put(o->fs, key_of_pair(TABLE_ORDER, s.lane, ~s.number), slice_of(NULL, 0));
     if (!lane_has_schedule(&c->row) || fs_level(o->fs) < LEVEL_YOUNG)
         lane_set_path(o, &c->row, m->path);
+    c->row.changed_ns = o->now_ns;
     lane_settle(o, c);
     h->snapshot_count++;
     h->is_guarded = fs_level(o->fs) >= LEVEL_YOUNG;
@@ -179,6 +180,7 @@ static int remove_one(struct op *o, const struct fs_snapshot *s)
     row_remove(o->fs, key_of_pair(TABLE_ORDER, s->lane, ~s->number));
     prefix_free(o->fs, s->prefix);
     o->fs->state.history.snapshot_count--;
+    c.row.changed_ns = o->now_ns;
     lane_settle(o, &c);
     history_begin_sweep(o->fs);
     return 0;

@@ -11,9 +11,10 @@ static int stale(int status)
     return status == -ERR_NO_ENTRY ? -ERR_STALE_HANDLE : status;
 }
 
-static int answer_entry(struct query *q, const struct inode *i)
+static int answer_entry(struct query *q, const struct inode *i, uint8_t leased)
 {
-    struct msg_meta_entry_r reply = {.attr = quota_attr(q->view, i), .index = i->version};
+    struct msg_meta_entry_r reply = {
+        .attr = quota_attr(q->view, i), .index = i->version, .leased = leased};
     encode_meta_entry_r(q->out, &reply);
     return 0;
 }
@@ -35,7 +36,7 @@ static int lookup_itself(struct query *q, const struct msg_meta_lookup *m)
     int status = view_enter(q->view, m->caller.session, m->parent, &i);
     if (status == 0 && i.nlink == 0 && !hold_exists(q->view, m->caller.session, i.number))
         status = -ERR_NO_ENTRY;
-    return status ? status : answer_entry(q, &i);
+    return status ? status : answer_entry(q, &i, 0);
 }
 
 static int enter_directory(struct fs_view *v, uint64_t session, uint64_t number, struct inode *ret)
@@ -54,21 +55,22 @@ static bool is_hidden(const struct fs_view *v, uint64_t dir, uint64_t inode)
 }
 
 static int lookup_in(struct fs_view *v, const struct inode *dir, struct slice name,
-                     struct inode *ret)
+                     struct inode *ret, uint8_t *leased)
 {
     uint64_t number = dir->parent;
-    int status = snap_dir_lookup(v, dir, name, ret);
+    int status = snap_dir_lookup(v, dir, name, ret, leased);
     if (status <= 0)
         return status;
     status = slice_equal(name, slice_str("..")) ? 0 : fs_find_name(v, dir->number, name, &number);
     if (status == 0 && is_hidden(v, dir->number, number))
-        status = -ERR_NO_ENTRY;
+        status = -ERR_CROSS_DEVICE; /* not ENOENT: a mirror must not take it for removed */
     return status ? status : inode_get(v, number, ret);
 }
 
 int query_meta_lookup(struct query *q, const struct msg_meta_lookup *m)
 {
     struct inode dir, i;
+    uint8_t leased = 0;
     if (m->name.size > NAME_LENGTH_MAX)
         return -ERR_NAME_TOO_LONG;
     if (slice_equal(m->name, slice_str(".")))
@@ -77,8 +79,8 @@ int query_meta_lookup(struct query *q, const struct msg_meta_lookup *m)
     if (status == 0)
         status = inode_access(q->view, &dir, &m->caller, MAY_EXECUTE);
     if (status == 0)
-        status = lookup_in(q->view, &dir, m->name, &i);
-    return status ? status : answer_entry(q, &i);
+        status = lookup_in(q->view, &dir, m->name, &i, &leased);
+    return status ? status : answer_entry(q, &i, leased);
 }
 
 int fs_get_attr(struct fs_view *v, uint64_t inode, struct wire_attr *ret_attr)
@@ -95,7 +97,7 @@ int query_meta_getattr(struct query *q, const struct msg_meta_getattr *m)
 {
     struct inode i;
     int status = view_enter(q->view, m->caller.session, m->inode, &i);
-    return status ? stale(status) : answer_entry(q, &i);
+    return status ? stale(status) : answer_entry(q, &i, 0);
 }
 
 int query_meta_readlink(struct query *q, const struct msg_meta_readlink *m)
@@ -123,8 +125,9 @@ struct listing {
 };
 
 /* -ERR_RANGE when it does not fit. */
-static int add_entry(struct listing *l, const struct rec_dirent *entry)
+static int add_entry(void *listing, const struct rec_dirent *entry)
 {
+    struct listing *l = listing;
     size_t before = l->list.size;
     put_rec_dirent(&l->list, entry);
     if (l->list.size > l->bytes_max) {
@@ -140,8 +143,12 @@ static int add_row(struct fs_view *v, struct slice key, struct slice value, stru
     struct dentry d;
     struct inode i;
     int status = dentry_unpack(key, value, &d);
-    if (status || is_hidden(v, key_u64(key, 1), d.inode))
+    if (status != 0)
         return status;
+    if (is_hidden(v, key_u64(key, 1), d.inode)) {
+        l->reply.has_hidden = 1;
+        return 0;
+    }
     status = inode_get(v, d.inode, &i);
     if (status)
         return status == -ERR_NO_ENTRY ? -ERR_CORRUPT : status;
@@ -169,13 +176,11 @@ static int list_entries(struct fs_view *v, uint64_t dir, uint64_t cookie, struct
     return status;
 }
 
-static int list_snapshots(struct fs_view *v, uint64_t dir, uint64_t cookie, struct listing *l)
+static int list_snapshots(struct fs_view *v, const struct inode *dir, uint64_t cookie,
+                          struct listing *l)
 {
-    struct fs_snapshot s;
-    struct rec_dirent entry = {.cookie = cookie};
-    int status = 0;
-    while (status == 0 && (status = snap_dir_next(v, dir, entry.cookie, &s, &entry)) == 0)
-        status = add_entry(l, &entry);
+    int status = snap_dir_list(v, dir, cookie, add_entry, l, &cookie);
+    l->reply.resume = status == 0 && l->reply.entries.count == 0 ? cookie : 0;
     return status;
 }
 
@@ -189,8 +194,8 @@ int query_meta_readdir(struct query *q, const struct msg_meta_readdir *m)
     int status = enter_directory(q->view, m->caller.session, m->inode, &dir);
     if (status != 0)
         return status;
-    status = (inode_is_snap_dir(m->inode) ? list_snapshots : list_entries)(q->view, dir.number,
-                                                                           m->cookie, &l);
+    status = inode_is_snap_dir(m->inode) ? list_snapshots(q->view, &dir, m->cookie, &l)
+                                         : list_entries(q->view, dir.number, m->cookie, &l);
     l.reply.end = status == -ERR_NO_ENTRY;
     if (l.reply.end || (status == -ERR_RANGE && l.reply.entries.count > 0))
         status = 0;

@@ -1,4 +1,4 @@
-/* Snapshots as clients see them: their inode numbers, the directory SNAP_DIR, and their list. */
+/* Snapshots as clients see them: their inode numbers, and their list. */
 #include "metaserver/fs/snapshots.h"
 #include "metaserver/fs/state.h"
 
@@ -13,10 +13,12 @@ static bool may_reach(struct fs_view *v, uint64_t session, uint64_t dir)
                             (s.root == 0 || export_of(s.root) == export_of(dir)));
 }
 
-static int enter(struct fs_view *v, const struct fs_snapshot *s, uint64_t number, struct inode *ret)
+int snapshot_enter(struct fs_view *v, const struct fs_snapshot *s, uint64_t number,
+                   struct inode *ret)
 {
     v->as_of = s->number;
     v->prefix = s->prefix;
+    v->entrance = 0;
     int status = inode_get(v, inode_with_prefix(number, export_of(s->dir)), ret);
     return status == 0 && (ret->history.born >= s->number || ret->nlink == 0) ? -ERR_NO_ENTRY
                                                                               : status;
@@ -27,52 +29,22 @@ void view_leave(struct fs_view *v)
     v->as_of = 0;
 }
 
-static unsigned lane_of_snap_dir(uint64_t number)
-{
-    return (unsigned)(export_of(number) - PREFIX_SNAP_DIRS);
-}
-
-/* A link count of 1 tells programs that it does not count subdirectories. */
-static int snap_dir_get(struct fs_view *v, unsigned lane, struct inode *ret)
-{
-    struct fs_lane l;
-    struct fs_snapshot newest;
-    struct fs_state s;
-    view_leave(v);
-    int status = fs_get_lane(v, lane, &l);
-    if (status == 0)
-        status = state_read(v, &s);
-    if (status != 0)
-        return status;
-    int64_t time_ns = fs_lane_older(v, lane, UINT64_MAX, &newest) == 0 ? newest.time_ns : 0;
-    *ret = (struct inode){.number = inode_with_prefix(l.dir, (uint16_t)(PREFIX_SNAP_DIRS + lane)),
-                          .mode = S_IFDIR | 0555,
-                          .copies = s.copies,
-                          .nlink = 1,
-                          .atime_ns = time_ns,
-                          .mtime_ns = time_ns,
-                          .ctime_ns = time_ns,
-                          .version = s.applied_index,
-                          .data_version = s.applied_index,
-                          .parent = l.dir};
-    return 0;
-}
-
 int view_enter(struct fs_view *v, uint64_t session, uint64_t number, struct inode *ret)
 {
     struct fs_snapshot s;
     if (!inode_is_snapped(number))
         return inode_get(v, number, ret);
     if (inode_is_snap_dir(number)) {
-        int status = snap_dir_get(v, lane_of_snap_dir(number), ret);
-        bool is_other =
-            status == 0 && (ret->number != number || !may_reach(v, session, ret->parent));
-        return is_other ? -ERR_NO_ENTRY : status;
+        int status = snap_dir_get(v, number, ret);
+        return status == 0 && !may_reach(v, session, ret->parent) ? -ERR_NO_ENTRY : status;
     }
     int status = snapshot_by_prefix(v, export_of(number), &s);
     if (status == 0 && !may_reach(v, session, s.dir))
         status = -ERR_NO_ENTRY;
-    return status ? status : enter(v, &s, number, ret);
+    if (status == 0)
+        status = snapshot_enter(v, &s, number_of_snapped(number), ret);
+    v->entrance = (uint8_t)entrance_of(number);
+    return status;
 }
 
 /* F18: version and generation tell the snapshots of one prefix apart. The history has no atime. */
@@ -82,47 +54,12 @@ struct wire_attr view_attr(const struct fs_view *v, const struct inode *i)
     if (v->as_of == 0)
         return attr;
     attr.inode = inode_with_prefix(i->number, v->prefix);
+    if (v->entrance != 0 && number_of_inode(i->number) >> ENTRANCE_SHIFT == 0)
+        attr.inode |= ENTRANCE_FLAG | (uint64_t)v->entrance << ENTRANCE_SHIFT;
     attr.version = attr.data_version = v->as_of;
     attr.restores = (uint32_t)v->as_of;
     attr.atime_ns = attr.mtime_ns;
     return attr;
-}
-
-/* ---- SNAP_DIR ---- */
-
-int snap_dir_lookup(struct fs_view *v, const struct inode *dir, struct slice name,
-                    struct inode *ret)
-{
-    struct fs_snapshot s;
-    if (slice_equal(name, slice_str(".."))) {
-        bool is_top = v->as_of != 0 && snapshot_get(v, v->as_of, &s) == 0 && s.dir == dir->number;
-        return is_top ? snap_dir_get(v, s.lane, ret) : 1;
-    }
-    if (inode_is_snap_dir(dir->number)) {
-        int status = snapshot_by_name(v, lane_of_snap_dir(dir->number), name, &s);
-        return status ? status : enter(v, &s, s.dir, ret);
-    }
-    int lane =
-        v->as_of == 0 && slice_equal(name, slice_str(SNAP_DIR)) ? lane_of(v, dir->number) : -1;
-    return lane < 0 ? 1 : snap_dir_get(v, (unsigned)lane, ret);
-}
-
-/* Cookies rise, and the newest snapshot comes first. */
-int snap_dir_next(struct fs_view *v, uint64_t dir, uint64_t cookie,
-                  struct fs_snapshot *ret_snapshot, struct rec_dirent *ret)
-{
-    const uint64_t top = UINT64_C(1) << 62;
-    struct inode i;
-    int status = cookie < top ? fs_lane_older(v, lane_of_snap_dir(dir), top - cookie, ret_snapshot)
-                              : -ERR_NO_ENTRY;
-    if (status == 0)
-        status = enter(v, ret_snapshot, ret_snapshot->dir, &i);
-    if (status == 0)
-        *ret = (struct rec_dirent){.cookie = top - ret_snapshot->number,
-                                   .name = slice_str(ret_snapshot->name),
-                                   .attr = view_attr(v, &i)};
-    view_leave(v);
-    return status;
 }
 
 /* ---- cairn snapshot ls ---- */

@@ -35,7 +35,8 @@ struct fs_view {
     int failure;              /* the first error of the store */
     uint64_t as_of;           /* not 0: reads show this snapshot (history.h) */
     uint16_t prefix;          /* of that snapshot */
-    struct row_key at;        /* the key that a seek in it has found last */
+    uint8_t entrance;  /* the depth of the directory by whose SNAP_DIR the client has come in */
+    struct row_key at; /* the key that a seek in it has found last */
 };
 
 /* The live rows of the same transaction, with a cursor of their own. view_rejoin ends it, and

@@ -8,6 +8,7 @@
 #include "metaserver/fs/fs.h"
 
 struct inode;
+struct op;
 
 struct fs_snapshot {
     uint64_t number, dir;
@@ -27,6 +28,9 @@ struct fs_lane {
     /* From LEVEL_YOUNG on. */
     uint16_t monthly;
     uint8_t is_held;
+    uint16_t closed;    /* the mode bits that its SNAP_DIR lacks */
+    uint32_t gid;       /* of that */
+    int64_t changed_ns; /* when it last gained or lost an entry */
 };
 
 static inline bool lane_has_schedule(const struct fs_lane *l)
@@ -71,11 +75,24 @@ int view_enter(struct fs_view *v, uint64_t session, uint64_t number, struct inod
 void view_leave(struct fs_view *v);
 /* The attributes as a client sees them in the view's snapshot, or else as they are. */
 struct wire_attr view_attr(const struct fs_view *v, const struct inode *i);
-/* Looks up the names that lead into or out of a SNAP_DIR. Returns 1 for all others. */
+/* Enters the snapshot at the inode with this live number. */
+int snapshot_enter(struct fs_view *v, const struct fs_snapshot *s, uint64_t number,
+                   struct inode *ret);
+
+/* ---- snap_dir.c ---- */
+
+/* Makes up the inode of a SNAP_DIR. Leaves the snapshot. */
+int snap_dir_get(struct fs_view *v, uint64_t number, struct inode *ret);
+/* Looks up the names that lead into or out of a SNAP_DIR. Returns 1 for all others. Adds
+ * LEASED_NO_NAME to *leased where that applies. */
 int snap_dir_lookup(struct fs_view *v, const struct inode *dir, struct slice name,
-                    struct inode *ret);
-/* The entry of a SNAP_DIR behind this cookie. Its name lies in *ret_snapshot. */
-int snap_dir_next(struct fs_view *v, uint64_t dir, uint64_t cookie,
-                  struct fs_snapshot *ret_snapshot, struct rec_dirent *ret);
+                    struct inode *ret, uint8_t *leased);
+/* Calls `add` for the entries behind the cookie, and returns its error, or -ERR_NO_ENTRY at the
+ * end. After a bounded time it returns 0, and *ret_resume is where to go on. */
+int snap_dir_list(struct fs_view *v, const struct inode *dir, uint64_t cookie,
+                  int (*add)(void *arg, const struct rec_dirent *entry), void *arg,
+                  uint64_t *ret_resume);
+/* chmod and chgrp of a SNAP_DIR. */
+int snap_dir_setattr(struct op *o, const struct msg_meta_setattr *m);
 
 #endif

@@ -9,6 +9,7 @@
 
 static void describe(struct bytes *out, uint64_t inode)
 {
+    inode = lease_key(inode);
     bytes_append(out, &inode, sizeof inode);
 }
 
@@ -52,7 +53,9 @@ static void describe_listing(const struct fs_exchange *x, struct bytes *out)
 {
     struct msg_meta_readdir_r list;
     struct rec_dirent entry;
-    if (x->status != 0 || decode_meta_readdir_r(x->reply, &list) != 0)
+    struct msg_meta_readdir ask;
+    if (x->status != 0 || decode_meta_readdir_r(x->reply, &list) != 0 || list.has_hidden ||
+        decode_meta_readdir(x->request, &ask) != 0 || inode_is_snap_dir(ask.inode))
         return;
     describe_named(x, out);
     while (rec_dirent_next(&list.entries.raw, &entry))

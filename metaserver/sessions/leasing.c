@@ -153,10 +153,10 @@ void leasing_asked(struct metaserver *m, struct rpc_request *request)
     request->user = (void *)(uintptr_t)since;
 }
 
-/* Snapshots come and go without a recall. */
-static bool shows_snap_dir(const struct leases_answer *answer)
+/* A mount of 0.4.0 does not know the lease on SNAP_DIRS_KEY. */
+static bool shows_snap_dir(const struct metaserver *m, const struct leases_answer *answer)
 {
-    for (unsigned i = 0; i < answer->count; i++)
+    for (unsigned i = 0; i < answer->count && fs_client_level(m->fs) < LEVEL_YOUNG; i++)
         if (inode_is_snap_dir(answer->inodes[i]))
             return true;
     return false;
@@ -170,7 +170,7 @@ void leasing_answer(struct metaserver *m, struct rpc_request *request, struct sl
                                    .inodes = (const uint64_t *)(const void *)described.data,
                                    .count = count,
                                    .since = (uintptr_t)request->user};
-    request->is_leased = m->sessions && count > 0 && !shows_snap_dir(&answer) &&
+    request->is_leased = m->sessions && count > 0 && !shows_snap_dir(m, &answer) &&
                          leases_grant(m->sessions->leases, &answer, loop_now_ms());
 }
 
@@ -224,7 +224,7 @@ static bool grant_one(struct metaserver *m, const struct rpc_request *request, u
                                    .inodes = &inode,
                                    .count = 1,
                                    .since = since};
-    return !shows_snap_dir(&answer) && leases_grant(m->sessions->leases, &answer, loop_now_ms());
+    return !shows_snap_dir(m, &answer) && leases_grant(m->sessions->leases, &answer, loop_now_ms());
 }
 
 struct slice leasing_found(struct metaserver *m, const struct rpc_request *request,
@@ -236,11 +236,12 @@ struct slice leasing_found(struct metaserver *m, const struct rpc_request *reque
     if (request->is_leased || !m->sessions || since == 0 || request->code != MSG_meta_lookup ||
         decode_meta_lookup(request->body, &ask) != 0 || decode_meta_entry_r(body, &found) != 0)
         return body;
-    if (grant_one(m, request, found.attr.inode, since))
-        found.leased = LEASED_INODE;
-    else if (S_ISDIR(found.attr.mode) && grant_one(m, request, rights_key(found.attr.inode), since))
-        found.leased = LEASED_RIGHTS;
-    if (grant_one(m, request, ask.parent, since))
+    if (grant_one(m, request, lease_key(found.attr.inode), since))
+        found.leased |= LEASED_INODE;
+    else if (S_ISDIR(found.attr.mode) && !inode_is_snapped(found.attr.inode) &&
+             grant_one(m, request, rights_key(found.attr.inode), since))
+        found.leased |= LEASED_RIGHTS;
+    if (grant_one(m, request, lease_key(ask.parent), since))
         found.leased |= LEASED_PARENT;
     encode_meta_entry_r(out, &found);
     return bytes_slice(out);

@@ -202,8 +202,10 @@ static void add_near(const struct trash_top *top, struct rec_quota_info q, struc
     struct stat st;
     (void)snprintf(path, sizeof path, "%s%.*s", top->path, (int)q.path.size,
                    q.path.size ? (const char *)q.path.data : "");
-    q.path =
-        slice_str(realpath(path, real) && stat(real, &st) == 0 && st.st_ino == q.dir ? real : path);
+    q.path = slice_str(realpath(path, real) && stat(real, &st) == 0 &&
+                               number_of_inode(st.st_ino) == number_of_inode(q.dir)
+                           ? real
+                           : path);
     put_rec_quota_info(rows, &q);
 }
 

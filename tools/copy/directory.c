@@ -112,14 +112,18 @@ static bool is_beyond_snapshot(const struct copy_job *j)
     return p && p->from->side->client && inode_is_snapped(p->from->inode);
 }
 
+static void note_export(struct bulk_copy *c, struct pair *p, const char *name)
+{
+    if (!c->is_counting || c->options.dry_run)
+        copy_note(c, p->to, name, "is an export, which the snapshot does not have: left as it is");
+}
+
 static int open_both(struct bulk_copy *c, struct copy_job *j, struct pair *p)
 {
     struct dir *from = j->in->from;
     int status = 0;
     if (c->options.mirrors && is_beyond_snapshot(j)) {
-        if (!c->is_counting || c->options.dry_run)
-            copy_note(c, j->in->to, j->target,
-                      "is an export, which the snapshot does not have: left as it is");
+        note_export(c, j->in, j->target);
         j->in->has_excluded = true;
         return -ERR_CANCELLED;
     }
@@ -217,10 +221,23 @@ void copy_meet(struct bulk_copy *c, struct pair *p, struct copy_job *take_job)
     }
 }
 
+/* A snapshot does not list an export, but tells of it when it is looked up. */
+static bool is_hidden_export(struct pair *p, const struct listed *one)
+{
+    struct entry found;
+    return S_ISDIR(one->entry.mode) &&
+           (!p->from->side->client || inode_is_snapped(p->from->inode)) &&
+           p->from->side->ops->look(p->from, one->name, &found) == -ERR_CROSS_DEVICE;
+}
+
 /* A name that only the target has. */
 static void only_there(struct bulk_copy *c, struct pair *p, const struct listed *one)
 {
-    if (c->options.mirrors && (c->options.delete_excluded || takes(c, p, one)))
+    if (!c->options.mirrors || !(c->options.delete_excluded || takes(c, p, one)))
+        return;
+    if (is_hidden_export(p, one))
+        note_export(c, p, one->name);
+    else
         remove_later(c, p, one, NULL);
 }
 

@@ -40,7 +40,7 @@ static bool has_snapshots(struct dir *d)
 {
     struct entry found;
     return d->side->client && d->side->ops->look(d, SNAP_DIR, &found) == 0 &&
-           inode_is_snap_dir(found.inode);
+           inode_is_snap_dir(found.inode) && found.size != 0;
 }
 
 void remove_dir_end(struct bulk_copy *c, struct pair *p)
