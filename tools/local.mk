@@ -113,6 +113,8 @@ noinst_LIBRARIES += %D%/libtools.a
     %D%/report/snapshots.c %D%/report/snapshots.h \
     %D%/report/survey.c %D%/report/survey.h \
     %D%/report/take_out.c %D%/report/take_out.h \
+    %D%/snapshot/put_back.c %D%/snapshot/put_back.h \
+    %D%/snapshot/versions.c %D%/snapshot/versions.h \
     %D%/trash/listing.c %D%/trash/listing.h \
     %D%/trash/removals.c %D%/trash/removals.h \
     %D%/trash/show.c %D%/trash/show.h \

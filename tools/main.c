@@ -63,8 +63,10 @@ static const struct command *const quota_commands[] = {
 };
 
 static const struct command *const snapshot_commands[] = {
-    &command_snapshot_create, &command_snapshot_hold,     &command_snapshot_ls,
-    &command_snapshot_rm,     &command_snapshot_schedule, NULL,
+    &command_snapshot_create,   &command_snapshot_hold,
+    &command_snapshot_ls,       &command_snapshot_rm,
+    &command_snapshot_schedule, &command_snapshot_diff,
+    &command_snapshot_restore,  NULL,
 };
 
 static const struct command *const cluster_commands[] = {

@@ -460,6 +460,7 @@ enum {
     SCHEDULE_KEPT_MAX = 1000,
     SNAPSHOT_UNDO = 2, /* the token of the snapshot that a restore takes first; others are odd */
     UNDO_KEPT_DAYS = 7,
+    PUT_BACK_SLOTS = 1024, /* that one snapshot_put_back shares */
     PERMIT_WISHES_MAX = 256,
     PERMIT_GENERATIONS = 64, /* a private file may be so many truncates ahead of the leader */
     /* Prefixes of inode numbers: those of exports, of snapshots, and of each lane's SNAP_DIR. */
@@ -469,6 +470,17 @@ enum {
 /* What health says of a schedule. MOVED: its directory has left the operator's path. HELD: it
  * removes nothing. GAP: an export below it has no schedule. */
 enum schedule_flaw { SCHEDULE_MOVED = 1, SCHEDULE_HELD, SCHEDULE_GAP };
+/* How a name differs from its snapshot. INODE: it needs another inode, or none. ATTRIBUTES, TIME
+ * and QUOTA: of a directory that stays. EXPORT: one of the two is the root of an export. HAS_LANE:
+ * the live directory has snapshots of its own. */
+enum difference_kinds {
+    DIFFERS_INODE = 1,
+    DIFFERS_ATTRIBUTES = 2,
+    DIFFERS_TIME = 4,
+    DIFFERS_QUOTA = 8,
+    DIFFERS_EXPORT = 16,
+    DIFFERS_HAS_LANE = 32,
+};
 #define SNAP_DIR       ".snap"
 #define SCHEDULED_NAME "auto-%Y.%m.%d-%H.%M.%S" /* for strftime, in UTC */
 

@@ -132,6 +132,18 @@ static int slot_walk_next(struct slot_walk *w, struct rec_chunk_slot *ret)
     return 0;
 }
 
+int slot_from(struct fs_view *v, const struct inode *i, uint32_t index, struct rec_chunk_slot *ret)
+{
+    struct slot_walk walk = {.view = v, .inode = i, .next = index, .changes_rows = true};
+    int status = slot_walk_next(&walk, ret);
+    if (status == 0 && (chunk_part(i, ret->index) == 0 ||
+                        (ret->index > 0 && ret->index >= fence_index(v, i->number))))
+        return -ERR_NO_ENTRY;
+    if (status == 0)
+        ret->origin = slot_chunk(i->number, ret).inode;
+    return status;
+}
+
 void chunk_commit_slot(struct op *o, struct inode *i, const struct rec_chunk_slot *slot,
                        bool may_add)
 {

@@ -91,6 +91,15 @@ uint64_t cover_reader(struct fs_view *v, const struct history_state *h, struct c
     return newest > c.since ? newest : 0;
 }
 
+bool snapshot_covers(struct op *o, uint64_t inode, uint64_t snapshot)
+{
+    struct inode i;
+    if (snapshot == 0 || inode_get(o->view, inode, &i) != 0)
+        return true;
+    struct cover c = cover_of(o->view, &o->fs->state.history, &i);
+    return c.since < snapshot && snapshot <= c.newest;
+}
+
 /* F9: the inode is saved now, because its spare names change before its row does. */
 void cover_move(struct op *o, struct inode *i, uint64_t from, uint64_t to)
 {

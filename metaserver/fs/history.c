@@ -18,6 +18,7 @@ static size_t key_size_of(uint8_t table)
     case 'E':
     case 'L':
     case 'd':
+    case 'g':
     case 'i':
         return 9;
     default:
@@ -160,7 +161,8 @@ static void save(struct fs *fs, const struct row_key *key, struct saved s)
 
 void history_keep(struct fs *fs, const struct row_key *key)
 {
-    if (fs->state.history.snapshot_count == 0 || !history_has_table(key->bytes[0]))
+    if (fs->state.history.snapshot_count == 0 || !history_has_table(key->bytes[0]) ||
+        (key->bytes[0] == 'g' && fs_level(fs) < LEVEL_YOUNG))
         return;
     struct fs_view v = view_beside(&fs->writer);
     struct saved old, head = head_for(fs, &v, key_u64(key_slice(key), 1));

@@ -59,6 +59,8 @@ struct cover cover_of(struct fs_view *v, const struct history_state *h, const st
 /* The newest snapshot of a cover that exists; 0 = none. */
 uint64_t cover_reader(struct fs_view *v, const struct history_state *h, struct cover c);
 void cover_add(struct cover *to, struct cover more);
+/* False if the live inode is surely not in the snapshot. A client can name any inode with one. */
+bool snapshot_covers(struct op *o, uint64_t inode, uint64_t snapshot);
 /* Call it before a name of the inode leaves the directory `from`, or comes into `to`; 0 = none. The
  * caller must call inode_put. */
 void cover_move(struct op *o, struct inode *i, uint64_t from, uint64_t to);
@@ -73,6 +75,8 @@ void inode_renew(struct op *o, struct inode *i);
 
 /* ---- op_snapshot.c ---- */
 
+/* True if a power cut may still remove it. */
+bool snapshot_is_young(const struct fs *fs, uint64_t number);
 /* Removes the snapshots behind this log index that may not be on the disks, and may show the file;
  * with NULL all of them. Moves the cursor. */
 void snapshots_remove_young(struct op *o, const struct inode *file, uint64_t after);

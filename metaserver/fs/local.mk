@@ -25,6 +25,7 @@ noinst_LIBRARIES += %D%/libfs.a
     %D%/fs_check_history.c \
     %D%/op_clone.c \
     %D%/op_snapshot.c \
+    %D%/query_diff.c \
     %D%/query_snapshot.c \
     %D%/shared.c %D%/shared.h \
     %D%/snap_dir.c \
@@ -42,6 +43,7 @@ noinst_LIBRARIES += %D%/libfs.a
     %D%/op_lock.c \
     %D%/op_many.c \
     %D%/op_put.c \
+    %D%/op_put_back.c \
     %D%/op_remove.c \
     %D%/op_rename.c \
     %D%/op_setattr.c \

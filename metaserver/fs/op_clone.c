@@ -104,21 +104,11 @@ static bool ends_at(struct fs_view *v, const struct inode *i, uint64_t offset)
            fence_index(v, i->number) == UINT32_MAX;
 }
 
-/* A client can put any inode of the export behind a snapshot's prefix. */
-static bool is_covered(struct op *o, uint64_t inode, uint64_t snapshot)
-{
-    struct inode i;
-    if (snapshot == 0 || inode_get(o->view, inode, &i) != 0)
-        return true;
-    struct cover c = cover_of(o->view, &o->fs->state.history, &i);
-    return c.since < snapshot && snapshot <= c.newest;
-}
-
 /* A power cut would cut the source, and leave the clone with a lost end. */
 static bool is_young(struct op *o, uint64_t source, uint64_t snapshot)
 {
     if (snapshot != 0)
-        return fs_young_snapshot(o->fs) != 0 && snapshot > o->fs->state.history.flushed;
+        return snapshot_is_young(o->fs, snapshot);
     return young_state_of(o->view, source) != YOUNG_NONE;
 }
 
@@ -133,7 +123,7 @@ static int clone_check(struct op *o, const struct msg_meta_clone *m, struct inod
     status = read_source(o->view, m, c);
     uint64_t snapshot = o->view->as_of;
     view_leave(o->view);
-    if (status == 0 && !is_covered(o, c->source.number, snapshot))
+    if (status == 0 && !snapshot_covers(o, c->source.number, snapshot))
         status = -ERR_STALE_HANDLE;
     if (status != 0)
         return status;

@@ -193,6 +193,11 @@ int op_snapshot_remove(struct op *o, const struct msg_snapshot_remove *m)
     return status ? status : reply_done(o);
 }
 
+bool snapshot_is_young(const struct fs *fs, uint64_t number)
+{
+    return fs_young_snapshot(fs) != 0 && number > fs->state.history.flushed;
+}
+
 void snapshots_remove_young(struct op *o, const struct inode *file, uint64_t after)
 {
     uint64_t lanes = file ? cover_of(o->view, &o->fs->state.history, file).lanes : UINT64_MAX;

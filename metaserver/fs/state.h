@@ -329,6 +329,9 @@ int slot_unpack(struct slice value, struct rec_chunk_slot *ret); /* without the 
 void slot_put(struct fs *fs, uint64_t inode, const struct rec_chunk_slot *slot);
 /* The first row K with index >= from, also behind a fence; -ERR_NO_ENTRY. */
 int slot_seek(struct fs_view *v, uint64_t inode, uint32_t from, struct rec_chunk_slot *ret);
+/* The first slot from this index on that lies within the file's size, with its origin filled in. A
+ * hole may be yielded too, with generation 0. -ERR_NO_ENTRY after the last. */
+int slot_from(struct fs_view *v, const struct inode *i, uint32_t index, struct rec_chunk_slot *ret);
 /* Removes a row K, and drops its reference. The counts of the inode are the caller's duty. */
 void slot_discard(struct op *o, const struct inode *i, const struct rec_chunk_slot *slot);
 bool slot_is_frozen(const struct inode *i, const struct rec_chunk_slot *slot);

@@ -104,7 +104,8 @@ static void on_applied(void *arg, int status, uint64_t index)
     if (status == 0 && is_same_term && p->steps->applied)
         p->steps->applied(m, p->request, body);
     if (status == 0 && is_same_term && p->removes)
-        deleg_table_ask_all(m->sessions->deleg_table, p->removes, load_u64(p->request->body.data),
+        deleg_table_ask_all(m->sessions->deleg_table, p->removes,
+                            fs_has_caller(p->request->code) ? load_u64(p->request->body.data) : 0,
                             loop_now_ms());
     if (status == 0 && meta_is_repeated(m, index))
         p->request->hold = DELEG_MODE_NONE; /* others may have written to the file since */

@@ -37,7 +37,7 @@ extern const struct command command_server_maintenance, command_server_activate,
     command_target_accept;
 extern const struct command command_server_ls, command_target_ls, command_status, command_health;
 extern const struct command command_snapshot_create, command_snapshot_schedule, command_snapshot_rm,
-    command_snapshot_ls, command_snapshot_hold;
+    command_snapshot_ls, command_snapshot_hold, command_snapshot_restore, command_snapshot_diff;
 extern const struct command command_top;
 extern const struct command command_trash_ls, command_trash_restore, command_trash_purge,
     command_trash_off, command_trash_on;

@@ -1,7 +1,8 @@
-/* cairn snapshot create, schedule, hold, rm, ls. */
+/* cairn snapshot create, schedule, hold, restore, diff, rm, ls. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <time.h>
 #include <unistd.h>
 
 #include "common/base/level.h"
@@ -11,6 +12,8 @@
 #include "tools/cluster/path.h"
 #include "tools/cmd/commands.h"
 #include "tools/report/snapshots.h"
+#include "tools/snapshot/put_back.h"
+#include "tools/snapshot/versions.h"
 
 #include "common/base/banned.h"
 
@@ -169,6 +172,21 @@ static int await_disks(struct order *o, const struct msg_snapshot_create *m, boo
     return status;
 }
 
+static int take(struct order *o, const struct msg_snapshot_create *m, struct msg_paused_r *ret)
+{
+    int status = ask_for(o, m, ret);
+    if (status != 0)
+        return refused(o, status);
+    bool is_young = ret->is_young != 0;
+    if (await_disks(o, m, &is_young) != 0 || is_young)
+        return complain_text(
+            EXIT_PARTIAL,
+            "%s: the snapshot is not on the disks yet, because servers are down or slow\n  it goes "
+            "if they have lost power; see: cairn health, and then: cairn snapshot ls",
+            o->path);
+    return EXIT_GOOD;
+}
+
 static int create(struct order *o)
 {
     char waited[TEXT_SIZE];
@@ -177,18 +195,8 @@ static int create(struct order *o)
     struct msg_snapshot_create m = {
         .name = slice_str(name), .path = shown_path(o), .token = random_u64() | 1};
     int code = place_live_dir(o->cluster, o->path, &m.dir);
-    if (code != EXIT_GOOD)
+    if (code != EXIT_GOOD || (code = take(o, &m, &r)) != EXIT_GOOD)
         return code;
-    int status = ask_for(o, &m, &r);
-    if (status != 0)
-        return refused(o, status);
-    bool is_young = r.is_young != 0;
-    if (await_disks(o, &m, &is_young) != 0 || is_young)
-        return complain_text(
-            EXIT_PARTIAL,
-            "%s: the snapshot is not on the disks yet, because servers are down or slow\n  it goes "
-            "if they have lost power; see: cairn health, and then: cairn snapshot ls",
-            o->path);
     text_print_line(stdout, "%s/" SNAP_DIR "/%s: taken; writers waited %s",
                     o->path[1] ? o->path : "", name, text_duration(r.waited_ms, waited));
     name_exports(o, m.dir);
@@ -345,6 +353,174 @@ const struct command command_snapshot_hold = {
                 {"yes", 'y', OPTION_SWITCH, NULL, "do not ask before that removes snapshots"}},
 };
 
+/* ---- restore, diff ---- */
+
+static int tell_where(const struct order *o, struct msg_snapshot_list_r list, const char *name)
+{
+    struct rec_snapshot_info s;
+    struct rec_snapshot_dir d;
+    while (rec_snapshot_info_next(&list.snapshots.raw, &s))
+        for (struct slice at = list.dirs.raw; rec_snapshot_dir_next(&at, &d);)
+            if (d.dir == s.dir && slice_equal(s.name, slice_str(name)))
+                return complain_text(EXIT_NOT_FOUND,
+                                     "%s is in no snapshot %s; %.*s has one\n  if that was moved, "
+                                     "move it back first",
+                                     o->path, name, (int)d.path.size, (const char *)d.path.data);
+    return complain_text(EXIT_NOT_FOUND, "%s is in no snapshot %s\n  see: cairn snapshot ls",
+                         o->path, name);
+}
+
+/* Finds the nearest directory at or above the path that has a snapshot of this name. */
+static int find_named(struct order *o, char ret_dir[PATH_MAX], struct put_back *p)
+{
+    struct msg_snapshot_list_r list;
+    struct blocking_client *files;
+    struct rec_snapshot_info s;
+    struct wire_attr attr;
+    int status = snapshots_fetch(o->admin, &o->reply, &list, &o->why);
+    int code = status ? failed(o, status) : connect_to(o->cluster, &files);
+    if (code != EXIT_GOOD)
+        return code;
+    for (size_t size = strlen(o->path) + 1; p->snapshot == 0 && status == 0 && size-- > 0;) {
+        if ((o->path[size] != '/' && o->path[size] != '\0') || (size == 1 && !o->path[1]))
+            continue;
+        (void)snprintf(ret_dir, PATH_MAX, "%.*s", (int)size, o->path);
+        p->below = o->path[1] ? o->path + size : "";
+        status = blocking_resolve(files, caller_self(), ret_dir, &attr);
+        for (struct slice at = list.snapshots.raw; status == 0 && rec_snapshot_info_next(&at, &s);)
+            if (s.dir == attr.inode && slice_equal(s.name, slice_str(o->a->words[1])))
+                p->snapshot = s.number, p->dir = s.dir;
+        status = status == -ERR_NO_ENTRY || status == -ERR_NOT_DIR ? 0 : status;
+    }
+    (void)blocking_stop(files);
+    return status        ? complain(status, "%s", ret_dir)
+           : p->snapshot ? EXIT_GOOD
+                         : tell_where(o, list, o->a->words[1]);
+}
+
+static int check_path(const struct order *o, struct put_back *p)
+{
+    int status = put_back_check(p);
+    switch (-status) {
+    case 0:
+        return EXIT_GOOD;
+    case ERR_NO_ENTRY:
+        return complain_text(EXIT_NOT_FOUND,
+                             "%s is not in that snapshot\n  see: cairn snapshot ls cairn:%s",
+                             o->path, o->path);
+    case ERR_NOT_DIR:
+        return complain_text(
+            EXIT_ERROR, "%s: a file is in the way now\n  restore the directory above", o->path);
+    case ERR_CROSS_DEVICE:
+        return complain_text(EXIT_NOT_FOUND, "%s is in an export, which that snapshot leaves out",
+                             o->path);
+    default:
+        return complain_text((enum exit_code)exit_of(status), "%s: %s", o->path, p->why.text);
+    }
+}
+
+/* Its pause also brings what mounts have not sent yet, so the comparison sees all. */
+static int take_undo(struct order *o, const struct put_back *p, char ret_name[SNAPSHOT_NAME_MAX])
+{
+    struct msg_paused_r r;
+    time_t now = time(NULL);
+    struct tm tm;
+    size_t size = strftime(ret_name, SNAPSHOT_NAME_MAX, "before-restore-%Y.%m.%d-%H.%M.%S",
+                           gmtime_r(&now, &tm));
+    (void)snprintf(ret_name + size, SNAPSHOT_NAME_MAX - size, "-%04x",
+                   (unsigned)random_u64() & 0xffff);
+    int code = take(o,
+                    &(struct msg_snapshot_create){
+                        .dir = p->dir, .name = slice_str(ret_name), .token = SNAPSHOT_UNDO},
+                    &r);
+    if (code != EXIT_GOOD)
+        text_print_line(
+            stderr, "cairn: nothing was restored: a snapshot of the present state must come first");
+    return code == EXIT_PARTIAL ? EXIT_REFUSED : code;
+}
+
+static int tell_end(const struct order *o, const struct put_back *p, int status, const char *undo)
+{
+    if (p->changes) {
+        text_print_line(stdout, "%s: %llu put back as they were, %llu brought back, %llu removed",
+                        o->path, (unsigned long long)p->changed, (unsigned long long)p->removed,
+                        (unsigned long long)p->added);
+        text_print_line(stdout, "to undo that within %d days: cairn snapshot restore cairn:%s %s",
+                        UNDO_KEPT_DAYS, o->path, undo);
+        (void)fflush(stdout);
+    }
+    if (status != 0)
+        return complain_text(p->changes ? EXIT_PARTIAL : (enum exit_code)exit_of(status),
+                             "%s: not finished: %s\n  run the command again", o->path, p->why.text);
+    if (p->failed != 0)
+        return complain_text(EXIT_PARTIAL, "%s: %llu of its names %s; see above", o->path,
+                             (unsigned long long)p->failed,
+                             p->changes ? "could not be restored" : "cannot be restored");
+    return EXIT_GOOD;
+}
+
+static int compare(struct order *o, bool changes)
+{
+    char dir[PATH_MAX], undo[SNAPSHOT_NAME_MAX];
+    struct put_back p = {.admin = o->admin,
+                         .dir_path = dir,
+                         .changes = changes,
+                         .lists = !changes || option_given(o->a, "verbose")};
+    int code = find_named(o, dir, &p);
+    if (code == EXIT_GOOD)
+        code = check_path(o, &p);
+    if (code == EXIT_GOOD && changes && isatty(STDIN_FILENO))
+        code = confirm_or_refuse(option_given(o->a, "yes"),
+                                 "Replace what has changed, and remove what is newer?");
+    if (code == EXIT_GOOD && changes)
+        code = take_undo(o, &p, undo);
+    return code != EXIT_GOOD ? code : tell_end(o, &p, put_back_run(&p), undo);
+}
+
+static int restore(struct order *o)
+{
+    return compare(o, true);
+}
+
+static int run_restore(const struct arguments *a)
+{
+    return run_order(a, restore);
+}
+
+const struct command command_snapshot_restore = {
+    .name = "restore",
+    .run = run_restore,
+    .usage = "PATH NAME [-v] [--yes]",
+    .summary = "put a tree or a file back as it is in a snapshot",
+    .examples = "sudo cairn snapshot restore cairn:/home/bob before-upgrade\n",
+    .words_min = 2,
+    .words_max = 2,
+    .options = {OPTION_CLUSTER,
+                {"verbose", 'v', OPTION_SWITCH, NULL, "list each name, as diff does"},
+                {"yes", 'y', OPTION_SWITCH, NULL, "do not ask on a terminal"}},
+};
+
+static int diff(struct order *o)
+{
+    return compare(o, false);
+}
+
+static int run_diff(const struct arguments *a)
+{
+    return run_order(a, diff);
+}
+
+const struct command command_snapshot_diff = {
+    .name = "diff",
+    .run = run_diff,
+    .usage = "PATH NAME",
+    .summary = "list what was added, removed or changed since a snapshot",
+    .examples = "sudo cairn snapshot diff cairn:/home/bob before-upgrade\n",
+    .words_min = 2,
+    .words_max = 2,
+    .options = {OPTION_CLUSTER},
+};
+
 /* ---- rm, ls ---- */
 
 static int remove_named(struct order *o)
@@ -400,17 +576,40 @@ static int show(struct order *o)
     return code;
 }
 
+/* A path in a mount needs no key. The list of a directory's own snapshots is for its admin. */
+static bool has_shown_versions(const struct arguments *a)
+{
+    struct order o = {.a = a};
+    struct blocking_client *files = NULL;
+    const char *path = a->words[0];
+    if (strncmp(path, "cairn:", 6) == 0) {
+        if (parse_path(&o) != EXIT_GOOD || connect_to(o.cluster, &files) != EXIT_GOOD)
+            return false;
+        path = o.path;
+    }
+    bool is_admins = (files || geteuid() == 0) && versions_has_own(files, path);
+    bool has_shown = !is_admins && versions_print(files, path, a->is_json) > 0;
+    if (files)
+        (void)blocking_stop(files);
+    return has_shown;
+}
+
 static int run_ls(const struct arguments *a)
 {
+    if (a->word_count > 0 && has_shown_versions(a))
+        return EXIT_GOOD;
+    if (a->word_count > 0 && geteuid() != 0 && strncmp(a->words[0], "cairn:", 6) != 0)
+        return complain_text(EXIT_NOT_FOUND, "no snapshot that you may read has %s", a->words[0]);
     return run_order(a, show);
 }
 
 const struct command command_snapshot_ls = {
     .name = "ls",
     .run = run_ls,
-    .usage = "[DIRECTORY] [-o json]",
-    .summary = "list snapshots, the space that they hold, and schedules",
-    .examples = "sudo cairn snapshot ls\n",
+    .usage = "[DIRECTORY | FILE] [-o json]",
+    .summary = "list snapshots, their space and schedules; or the versions of a file",
+    .examples = "sudo cairn snapshot ls\n"
+                "cairn snapshot ls ~/thesis.tex\n",
     .words_max = 1,
     .options = {OPTION_CLUSTER, OPTION_OUTPUT},
 };

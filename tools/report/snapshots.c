@@ -83,8 +83,7 @@ unsigned snapshots_beyond(const struct msg_snapshot_list_r *list, uint64_t dir, 
     return beyond;
 }
 
-/* In UTC, like the names of scheduled snapshots. */
-static const char *time_text(int64_t time_ns, char ret_text[TEXT_SIZE])
+const char *snapshots_time_text(int64_t time_ns, char ret_text[TEXT_SIZE])
 {
     time_t seconds = (time_t)(time_ns / 1000000000);
     struct tm tm;
@@ -108,7 +107,7 @@ static uint64_t print_dir(FILE *out, const struct rec_snapshot_dir *d, struct sl
     (void)fprintf(out, "\n  %-20s  %10s  %10s  %s\n", "TAKEN", "HOLDS", "WITH OLDER", "NAME");
     while (next_snapshot(&snapshots, d->dir, &s)) {
         sum += s.held_bytes;
-        (void)fprintf(out, "  %-20s  %10s  %10s  %s\n", time_text(s.time_ns, taken),
+        (void)fprintf(out, "  %-20s  %10s  %10s  %s\n", snapshots_time_text(s.time_ns, taken),
                       text_bytes(s.held_bytes, held), text_bytes(sum, frees),
                       escape_text(s.name, name, sizeof name));
     }
@@ -147,8 +146,8 @@ json_t *snapshots_json(const struct msg_snapshot_list_r *list, uint64_t only)
             (void)json_array_append_new(
                 snapshots,
                 json_pack("{s:o s:o s:s s:b s:o}", "path", json_of_slice(d.path), "name",
-                          json_of_slice(s.name), "time", time_text(s.time_ns, taken), "scheduled",
-                          s.is_scheduled, "held_bytes", json_of_number(s.held_bytes)));
+                          json_of_slice(s.name), "time", snapshots_time_text(s.time_ns, taken),
+                          "scheduled", s.is_scheduled, "held_bytes", json_of_number(s.held_bytes)));
     }
     return json_pack("{s:b s:o s:o}", "is_sweeping", list->is_sweeping, "snapshots", snapshots,
                      "schedules", schedules);

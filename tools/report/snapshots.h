@@ -6,6 +6,7 @@
 
 #include "common/base/retention.h"
 #include "tools/cli/json.h"
+#include "tools/cli/text.h"
 #include "tools/cluster/admin.h"
 
 /* Blocks; the errors of admin_ask. The lists point into `out`, which the caller releases. */
@@ -21,6 +22,8 @@ uint64_t snapshots_find_dir(const struct msg_snapshot_list_r *list, const char *
 struct retention snapshots_schedule_of(const struct msg_snapshot_list_r *list, uint64_t dir);
 /* How many of the directory's snapshots that schedule would remove now. */
 unsigned snapshots_beyond(const struct msg_snapshot_list_r *list, uint64_t dir, struct retention r);
+/* In UTC, like the names of scheduled snapshots. */
+const char *snapshots_time_text(int64_t time_ns, char ret_text[TEXT_SIZE]);
 enum { SCHEDULE_TEXT_SIZE = 64 };
 /* "24 hourly, 7 daily, ..."; returns `ret_text`. */
 const char *schedule_text(struct retention r, char ret_text[SCHEDULE_TEXT_SIZE]);

@@ -1,0 +1,360 @@
+#include "tools/snapshot/put_back.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#include "common/base/map.h"
+#include "common/base/xalloc.h"
+#include "tools/cli/text.h"
+
+#include "common/base/banned.h"
+
+enum { STEPS_MAX = 128 }; /* in flight at once, so that one flush of the log serves many */
+
+struct step {
+    struct walk *walk;
+    struct bytes body;
+    char *path;
+    int status;
+    struct err_text why;
+};
+
+struct walk {
+    struct put_back *p;
+    struct bytes path;         /* of the entry at hand */
+    struct map twins, claimed; /* an old file with several names -> its live inode; and those */
+    struct step steps[STEPS_MAX];
+    unsigned count, open;
+    struct blocking_call *call;
+    uint64_t made; /* changes that were sent */
+    int status;    /* not 0: the walk ends */
+};
+
+static const char *path_of(struct walk *w)
+{
+    bytes_append(&w->path, "", 1);
+    return --w->path.size ? (const char *)w->path.data : "/";
+}
+
+static void leave_out(struct walk *w, const char *path, const char *why)
+{
+    text_print_line(stderr, "cairn: %s: %s", path, why);
+    w->p->failed++;
+}
+
+/* An error of one name leaves the others to do. */
+static bool judge(struct walk *w, const char *path, int status, const struct err_text *why)
+{
+    bool ends = may_come_back(status) || status == -ERR_STALE_HANDLE || status == -ERR_NO_SPACE ||
+                status == -ERR_VERSION || exit_of(status) == EXIT_NOT_ALLOWED ||
+                status == -ERR_REFUSED;
+    if (status != 0 && !ends)
+        leave_out(w, path, *why->text ? why->text : err_text(status));
+    if (status != 0 && ends && w->status == 0)
+        w->status = err_set((enum err) - status, &w->p->why, "%s",
+                            status == -ERR_STALE_HANDLE ? "the snapshot was removed"
+                            : *why->text                ? why->text
+                                                        : err_text(status));
+    return status == 0;
+}
+
+/* ---- steps ---- */
+
+static void on_step(void *arg, int status, uint16_t code, struct slice body, const char *detail)
+{
+    struct step *s = arg;
+    (void)code, (void)body;
+    s->status = status ? err_set((enum err) - status, &s->why, "%s", detail) : 0;
+    if (--s->walk->open == 0)
+        blocking_done(s->walk->call, 0);
+}
+
+static void start_steps(struct blocking_call *call, struct client *c, void *arg)
+{
+    struct walk *w = arg;
+    w->call = call;
+    for (unsigned i = 0, count = w->open = w->count; i < count; i++)
+        client_leader_call(c, MSG_snapshot_put_back, bytes_slice(&w->steps[i].body), on_step,
+                           &w->steps[i]);
+}
+
+static void finish_steps(struct walk *w)
+{
+    if (w->count > 0)
+        (void)blocking_run(w->p->admin, start_steps, w);
+    for (struct step *s = w->steps; s < w->steps + w->count; s++) {
+        (void)judge(w, s->path, s->status, &s->why);
+        bytes_release(&s->body);
+        free(s->path);
+    }
+    w->count = 0;
+}
+
+/* For a step on which no other depends, until finish_steps. */
+static void send_later(struct walk *w, struct msg_snapshot_put_back m)
+{
+    struct step *s = &w->steps[w->count++];
+    *s = (struct step){.walk = w, .path = xstrdup(path_of(w))};
+    m.snapshot = w->p->snapshot;
+    encode_snapshot_put_back(&s->body, &m);
+    w->made++;
+    if (w->count == STEPS_MAX)
+        finish_steps(w);
+}
+
+/* Returns the inode that has the name; 0 after an error, which is told. */
+static uint64_t send_now(struct walk *w, struct msg_snapshot_put_back m)
+{
+    struct msg_snapshot_put_back_r r = {0};
+    struct bytes reply = {0};
+    struct err_text why;
+    int status;
+    m.snapshot = w->p->snapshot;
+    w->made++;
+    do {
+        m.from = r.next;
+        status = admin_ask(w->p->admin, MESSAGE_OF(snapshot_put_back, &m), MSG_snapshot_put_back_r,
+                           &reply, &why);
+    } while (status == 0 && (status = decode_snapshot_put_back_r(bytes_slice(&reply), &r)) == 0 &&
+             r.next != 0);
+    bytes_release(&reply);
+    return judge(w, path_of(w), status, &why) ? r.inode : 0;
+}
+
+/* ---- one name ---- */
+
+static void tell(struct walk *w, const struct rec_difference *d)
+{
+    struct put_back *p = w->p;
+    bool is_dir = S_ISDIR(d->old.inode ? d->old.mode : d->live.mode) && w->path.size > 0;
+    ++*(!d->old.inode ? &p->added : !d->live.inode ? &p->removed : &p->changed);
+    if (p->lists)
+        text_print_line(stdout, "%-8s%s%s",
+                        !d->old.inode    ? "added"
+                        : !d->live.inode ? "removed"
+                                         : "changed",
+                        path_of(w), is_dir ? "/" : "");
+}
+
+/* A file of many steps gets its name only when it is whole. The next run removes a left part. */
+static uint64_t put_file(struct walk *w, uint64_t dir, const struct rec_difference *d)
+{
+    char part[TEXT_SIZE + 32];
+    struct msg_snapshot_put_back m = {.parent = dir, .name = d->name, .source = d->old.inode};
+    if (d->old.size <= (uint64_t)PUT_BACK_SLOTS * CHUNK_SIZE) {
+        if (d->old.nlink > 1)
+            return send_now(w, m);
+        send_later(w, m);
+        return 0;
+    }
+    (void)snprintf(part, sizeof part, ".cairn-restore-%llu", (unsigned long long)d->old.inode);
+    m.name = slice_str(part);
+    uint64_t inode = send_now(w, m);
+    if (inode != 0)
+        inode = send_now(
+            w, (struct msg_snapshot_put_back){.parent = dir, .name = d->name, .same_as = inode});
+    send_later(w, (struct msg_snapshot_put_back){.parent = dir, .name = m.name});
+    return inode;
+}
+
+/* The first name of a file with several decides its live inode. */
+static void meet_file(struct walk *w, uint64_t dir, const struct rec_difference *d)
+{
+    uint64_t twin = (uintptr_t)map_get(&w->twins, d->old.inode), inode = d->live.inode;
+    bool differs = twin ? twin != inode : (d->what & DIFFERS_INODE) || map_get(&w->claimed, inode);
+    if (differs)
+        tell(w, d);
+    if (differs && w->p->changes && twin)
+        send_later(w,
+                   (struct msg_snapshot_put_back){.parent = dir, .name = d->name, .same_as = twin});
+    else if (differs)
+        inode = w->p->changes ? put_file(w, dir, d) : UINT64_MAX;
+    if (d->old.nlink > 1 && !twin && inode != 0) {
+        (void)map_put(&w->twins, d->old.inode, (void *)(uintptr_t)inode);
+        (void)map_put(&w->claimed, inode, w);
+    }
+}
+
+static void put_quota(struct walk *w, uint64_t dir, const struct rec_difference *d)
+{
+    struct bytes reply = {0};
+    struct err_text why;
+    const char *path = path_of(w);
+    struct slice shown =
+        slice_str(path + (w->path.size > QUOTA_PATH_MAX ? w->path.size - QUOTA_PATH_MAX : 0));
+    int status = admin_ask_paused(w->p->admin,
+                                  MESSAGE(quota_set, .dir = dir, .bytes = d->quota_bytes,
+                                          .files = d->quota_files, .path = shown),
+                                  MSG_done_r, &reply, &why);
+    bytes_release(&reply);
+    if (judge(w, path, status, &why))
+        text_print_line(stdout, "%s: %s", path,
+                        d->quota_bytes || d->quota_files ? "has its old quota again"
+                                                         : "has no quota again");
+}
+
+/* Makes the directory, or closes it as it was, before its files come back. Returns its inode. */
+static uint64_t begin_dir(struct walk *w, uint64_t dir, const struct rec_difference *d)
+{
+    uint64_t inode = S_ISDIR(d->live.mode) ? d->live.inode : 0;
+    if (d->what & (DIFFERS_INODE | DIFFERS_ATTRIBUTES | DIFFERS_QUOTA))
+        tell(w, d);
+    if (!w->p->changes)
+        return inode;
+    if (inode == 0)
+        inode = send_now(w, (struct msg_snapshot_put_back){
+                                .parent = dir, .name = d->name, .source = d->old.inode});
+    else if (d->what & DIFFERS_ATTRIBUTES)
+        inode =
+            send_now(w, (struct msg_snapshot_put_back){.parent = inode, .source = d->old.inode});
+    if (inode != 0 && (d->what & DIFFERS_QUOTA))
+        put_quota(w, inode, d);
+    return inode;
+}
+
+static void go_through(struct walk *w, uint64_t old, uint64_t live);
+
+static void meet_dir(struct walk *w, uint64_t dir, const struct rec_difference *d)
+{
+    uint64_t inode = begin_dir(w, dir, d), made = w->made;
+    if (inode == 0 && w->p->changes)
+        return;
+    go_through(w, d->old.inode, inode);
+    if (!w->p->changes || w->status != 0 || (made == w->made && !(d->what & DIFFERS_TIME)))
+        return;
+    finish_steps(w); /* they change its time */
+    send_later(w, (struct msg_snapshot_put_back){.parent = inode, .source = d->old.inode});
+}
+
+static void meet_export(struct walk *w, const struct rec_difference *d)
+{
+    if (d->old.inode == d->live.inode || d->old.inode == 0)
+        text_print_line(stderr,
+                        "cairn: the export %s stays as it is; it has snapshots of its own, or none",
+                        path_of(w));
+    else
+        leave_out(w, path_of(w),
+                  "an export was here, or is here now; the snapshot does not have its files");
+}
+
+static void meet(struct walk *w, uint64_t dir, const struct rec_difference *d)
+{
+    bool goes = S_ISDIR(d->live.mode) && !S_ISDIR(d->old.mode);
+    if (d->what & DIFFERS_EXPORT) {
+        meet_export(w, d);
+    } else if (S_ISDIR(d->old.mode)) {
+        meet_dir(w, dir, d);
+    } else if (goes && (d->what & DIFFERS_HAS_LANE)) {
+        leave_out(w, path_of(w),
+                  "stays, because it has snapshots of its own; see: cairn snapshot ls");
+    } else {
+        if (goes) {
+            go_through(w, 0, d->live.inode);
+            finish_steps(w);
+        }
+        if (d->old.inode != 0)
+            meet_file(w, dir, d);
+        else
+            tell(w, d);
+        if (d->old.inode == 0 && w->p->changes)
+            send_later(w, (struct msg_snapshot_put_back){.parent = dir, .name = d->name});
+    }
+}
+
+/* ---- the walk ---- */
+
+static int ask(struct put_back *p, struct msg_snapshot_diff m, struct bytes *reply,
+               struct msg_snapshot_diff_r *ret, struct err_text *why)
+{
+    m.snapshot = p->snapshot;
+    int status =
+        admin_ask(p->admin, MESSAGE_OF(snapshot_diff, &m), MSG_snapshot_diff_r, reply, why);
+    return status ? status : decode_snapshot_diff_r(bytes_slice(reply), ret);
+}
+
+static void add_name(struct walk *w, struct slice name)
+{
+    bytes_append(&w->path, "/", 1);
+    bytes_append(&w->path, name.data, name.size);
+}
+
+static void go_through(struct walk *w, uint64_t old, uint64_t live)
+{
+    struct msg_snapshot_diff_r r = {.end = 0};
+    struct rec_difference d;
+    struct bytes reply = {0};
+    struct err_text why;
+    size_t size = w->path.size;
+    while (!r.end && w->status == 0) {
+        int status =
+            ask(w->p,
+                (struct msg_snapshot_diff){
+                    .old = old, .live = live, .is_second = r.is_second, .cookie = r.cookie},
+                &reply, &r, &why);
+        if (!judge(w, path_of(w), status, &why))
+            break;
+        for (; w->status == 0 && rec_difference_next(&r.entries.raw, &d); w->path.size = size) {
+            add_name(w, d.name);
+            meet(w, live, &d);
+        }
+    }
+    bytes_release(&reply);
+}
+
+/* Follows p->below. With a walk, it makes the directories that are missing on the way, and then
+ * meets the last name. */
+static int descend(struct put_back *p, struct walk *w)
+{
+    struct rec_difference d = {.old.inode = p->dir, .live.inode = p->dir};
+    struct msg_snapshot_diff_r r;
+    struct bytes reply = {0};
+    const char *rest = *p->below ? p->below : "/.";
+    int status = 0;
+    while (*rest && status == 0) {
+        struct msg_snapshot_diff m = {.old = d.old.inode,
+                                      .live = d.live.inode,
+                                      .name = slice_of(rest + 1, strcspn(rest + 1, "/"))};
+        rest += 1 + m.name.size;
+        if ((status = ask(p, m, &reply, &r, &p->why)) != 0 ||
+            !rec_difference_next(&r.entries.raw, &d))
+            break;
+        status = d.what & DIFFERS_EXPORT                               ? -ERR_CROSS_DEVICE
+                 : d.old.inode == 0 || (*rest && !S_ISDIR(d.old.mode)) ? -ERR_NO_ENTRY
+                 : *rest && d.live.inode && !S_ISDIR(d.live.mode)      ? -ERR_NOT_DIR
+                                                                       : 0;
+        if (status != 0 || !w)
+            continue;
+        if (*p->below)
+            add_name(w, m.name);
+        if (!*rest)
+            meet(w, m.live, &d);
+        else if (d.live.inode == 0 && (d.live.inode = begin_dir(w, m.live, &d)) == 0 && p->changes)
+            break;
+    }
+    bytes_release(&reply);
+    return status;
+}
+
+int put_back_check(struct put_back *p)
+{
+    return descend(p, NULL);
+}
+
+int put_back_run(struct put_back *p)
+{
+    struct walk *w = xcalloc(1, sizeof *w);
+    w->p = p;
+    map_init(&w->twins, p->snapshot);
+    map_init(&w->claimed, p->snapshot);
+    bytes_append(&w->path, p->dir_path, strlen(p->dir_path));
+    int status = descend(p, w);
+    finish_steps(w);
+    status = w->status ? w->status : status;
+    map_release(&w->twins);
+    map_release(&w->claimed);
+    bytes_release(&w->path);
+    free(w);
+    return status;
+}

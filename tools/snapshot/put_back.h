@@ -1,0 +1,26 @@
+/* The walk of `cairn snapshot restore` and `diff`. The leader compares and changes; this side keeps
+ * the order and the hard links. One thread. */
+#ifndef CAIRN_TOOLS_SNAPSHOT_PUT_BACK_H
+#define CAIRN_TOOLS_SNAPSHOT_PUT_BACK_H
+
+#include "tools/cluster/admin.h"
+
+struct put_back {
+    struct blocking_client *admin;
+    uint64_t snapshot, dir; /* its number, and the directory of which it was taken */
+    const char *dir_path;   /* "" for the root */
+    const char *below;      /* what is put back: "" or "/a/b", from that directory */
+    bool changes, lists;    /* it puts back; it prints each difference on standard output */
+
+    uint64_t added, removed, changed; /* names, since the snapshot */
+    uint64_t failed;                  /* names that are not as in the snapshot; each was told */
+    struct err_text why;
+};
+
+/* -ERR_NO_ENTRY if the snapshot lacks the path, -ERR_NOT_DIR if a file is in the way now,
+ * -ERR_CROSS_DEVICE if it leads into an export. Changes nothing. */
+int put_back_check(struct put_back *p);
+/* Returns the error that has ended the walk, with p->why. */
+int put_back_run(struct put_back *p);
+
+#endif

@@ -1,0 +1,147 @@
+#include "tools/snapshot/versions.h"
+
+#include <dirent.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "common/base/xalloc.h"
+#include "tools/cli/json.h"
+#include "tools/cli/text.h"
+#include "tools/cluster/path.h"
+#include "tools/report/snapshots.h"
+
+#include "common/base/banned.h"
+
+struct version {
+    struct wire_attr attr; /* size, mode and times */
+    size_t order;          /* in which it was found */
+    char *path;
+};
+
+struct search {
+    struct blocking_client *files;
+    const char *entrance, *rest; /* ".../SNAP_DIR", and the way from its directory to the file */
+    struct bytes found;          /* struct version */
+};
+
+static int64_t ns_of(struct timespec t)
+{
+    return (int64_t)t.tv_sec * 1000000000 + t.tv_nsec;
+}
+
+static bool look(struct blocking_client *files, const char *path, struct wire_attr *ret)
+{
+    struct stat st;
+    if (files)
+        return blocking_resolve(files, caller_self(), path, ret) == 0;
+    if (lstat(path, &st) != 0)
+        return false;
+    *ret = (struct wire_attr){.mode = st.st_mode,
+                              .size = (uint64_t)st.st_size,
+                              .mtime_ns = ns_of(st.st_mtim),
+                              .ctime_ns = ns_of(st.st_ctim)};
+    return true;
+}
+
+bool versions_has_own(struct blocking_client *files, const char *path)
+{
+    char entrance[PATH_MAX];
+    struct wire_attr attr;
+    return place_join(path, SNAP_DIR, entrance) == 0 && look(files, entrance, &attr) &&
+           attr.size == 1;
+}
+
+static void try_snapshot(void *arg, const struct client_dirent *entry)
+{
+    struct search *s = arg;
+    struct version v = {.order = s->found.size};
+    char path[PATH_MAX];
+    int size = snprintf(path, sizeof path, "%s/%.*s%s", s->entrance, (int)entry->name.size,
+                        (const char *)entry->name.data, s->rest);
+    if (size >= PATH_MAX || !look(s->files, path, &v.attr))
+        return;
+    v.path = xstrdup(path);
+    bytes_append(&s->found, &v, sizeof v);
+}
+
+static void search_entrance(struct search *s)
+{
+    struct wire_attr attr;
+    uint64_t cursor = 0;
+    bool is_end = !s->files || !look(s->files, s->entrance, &attr);
+    while (!is_end && blocking_readdir(s->files, caller_self(), attr.inode, &cursor, try_snapshot,
+                                       s, &is_end) == 0)
+        continue;
+    DIR *dir = s->files ? NULL : opendir(s->entrance);
+    if (!dir)
+        return;
+    for (const struct dirent *e; (e = readdir(dir)) != NULL;)
+        if (!place_is_dots(e->d_name))
+            try_snapshot(s, &(struct client_dirent){.name = slice_str(e->d_name)});
+    (void)closedir(dir);
+}
+
+/* Each directory on the way, because one may have been replaced since. The nearest comes first. */
+static void search_up(struct search *s, const char *path)
+{
+    char entrance[PATH_MAX + sizeof SNAP_DIR + 1];
+    s->entrance = entrance;
+    for (size_t size = strlen(path) + 1; size-- > 0;) {
+        if (path[size] != '/' && path[size] != '\0')
+            continue;
+        (void)snprintf(entrance, sizeof entrance, "%.*s/" SNAP_DIR, (int)size, path);
+        s->rest = path + size;
+        search_entrance(s);
+    }
+}
+
+/* No program can set a ctime, so it tells versions with equal sizes and dates apart. */
+static int newest_first(const void *left, const void *right)
+{
+    const struct version *a = left, *b = right;
+    if (a->attr.ctime_ns != b->attr.ctime_ns)
+        return a->attr.ctime_ns > b->attr.ctime_ns ? -1 : 1;
+    return a->order < b->order ? -1 : 1;
+}
+
+static void print_one(const struct search *s, const struct version *v, json_t *rows)
+{
+    char time[TEXT_SIZE], size[TEXT_SIZE];
+    (void)snapshots_time_text(v->attr.mtime_ns, time);
+    if (rows)
+        (void)json_array_append_new(rows, json_pack("{s:o s:s s:o}", "path",
+                                                    json_of_slice(slice_str(v->path)), "modified",
+                                                    time, "bytes", json_of_number(v->attr.size)));
+    else
+        text_print_line(stdout, "%-20s  %10s  %s%s", time,
+                        S_ISDIR(v->attr.mode) ? "directory" : text_bytes(v->attr.size, size),
+                        s->files ? "cairn:" : "", v->path);
+}
+
+size_t versions_print(struct blocking_client *files, const char *path, bool is_json)
+{
+    struct search s = {.files = files};
+    char here[PATH_MAX], whole[PATH_MAX];
+    bool is_relative =
+        *path != '/' && getcwd(here, sizeof here) && place_join(here, path, whole) == 0;
+    search_up(&s, is_relative ? whole : path);
+    struct version *all = (void *)s.found.data;
+    size_t count = s.found.size / sizeof *all;
+    if (count == 0)
+        return 0;
+    json_t *rows = is_json ? json_array() : NULL;
+    qsort(all, count, sizeof *all, newest_first);
+    if (!is_json)
+        (void)printf("%-20s  %10s  PATH\n", "MODIFIED", "SIZE");
+    for (size_t i = 0; i < count; i++) {
+        if (i == 0 || all[i].attr.ctime_ns != all[i - 1].attr.ctime_ns)
+            print_one(&s, &all[i], rows);
+        free(all[i].path);
+    }
+    if (rows)
+        json_print(json_pack("{s:o}", "versions", rows));
+    bytes_release(&s.found);
+    return count;
+}
