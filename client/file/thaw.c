@@ -53,7 +53,8 @@ static void ask_leader(struct resize *r, bool is_copied)
     else
         slots_request(r,
                       MESSAGE(meta_thaw, .inode = r->f->inode, .index = r->thaw.index,
-                              .generation = r->thaw.generation, .is_copied = is_copied),
+                              .generation = r->thaw.generation, .is_copied = is_copied,
+                              .in_place = r->thaw.is_in_place),
                       on_reply);
 }
 
@@ -117,10 +118,18 @@ static void on_reply(struct meta_op *op, int status, struct rpc_reply *reply)
     if (status == 0 && (decode_meta_open_r(reply->body, &told) != 0 || told.chunks.count == 0))
         status = -ERR_STALE_HANDLE; /* a tool has truncated the file */
     struct chunk_place place = file_locate(r->f, (uint64_t)r->thaw.index * CHUNK_SIZE);
-    if (status == 0 && r->status == 0 && file_is_frozen_at(r->f, place))
+    bool is_frozen = status == 0 && file_is_frozen_at(r->f, place);
+    if (is_frozen && r->status == 0) {
         copy(r, place);
-    else
-        resize_finish(r, r->status != 0 ? r->status : status, NULL);
+    } else if (is_frozen && r->status == -ERR_NO_SPACE && !r->thaw.is_in_place &&
+               r->f->c->session.level >= LEVEL_YOUNG) {
+        r->thaw.is_in_place = true;
+        r->thaw.generation = 0;
+        ask_leader(r, false);
+    } else {
+        bool has_failed = r->status != 0 && !(r->thaw.is_in_place && status == 0 && !is_frozen);
+        resize_finish(r, has_failed ? r->status : status, NULL);
+    }
 }
 
 void thaw_begin(struct resize *r)

@@ -32,6 +32,15 @@ static int put_and_reply(struct op *o, const struct inode *i, const struct rec_c
 
 /* ---- thaw ---- */
 
+/* F27: nothing in the metadata has a chunk of the file. The leader has checked the open files. */
+static bool is_alone(struct op *o, const struct inode *i)
+{
+    const struct history_state *h = &o->fs->state.history;
+    return h->client_level >= LEVEL_YOUNG && !fs_config(o->fs, CONFIG_hold_deletes) &&
+           !shared_any_of(o->view, i->number) && fence_index(o->view, i->number) == UINT32_MAX &&
+           cover_reader(o->view, h, cover_of(o->view, h, i)) == 0;
+}
+
 /* F1: each call ends the file's generation. So no two copiers share a chunk, and a late request
  * finds its copy out of date. */
 int op_meta_thaw(struct op *o, const struct msg_meta_thaw *m)
@@ -42,6 +51,8 @@ int op_meta_thaw(struct op *o, const struct msg_meta_thaw *m)
     int status = file_get(o, m->inode, &i);
     if (status == 0 && m->generation > i.chunk_generation)
         status = -ERR_INVALID;
+    if (status == 0 && m->in_place && !is_alone(o, &i))
+        status = -ERR_NO_SPACE;
     if (status || o->check_only)
         return status;
     bool has_slot = view_fail(o->view, chunk_get(o->view, &i, m->index, &slot)) == 0;
@@ -56,6 +67,8 @@ int op_meta_thaw(struct op *o, const struct msg_meta_thaw *m)
      * hostile client could unfreeze its other chunks that way (F22). */
     if (is_thawed && slot_is_frozen(&i, &slot) && fs_level(o->fs) < LEVEL_YOUNG)
         i.history.frozen_below = slot.generation;
+    if (m->in_place)
+        i.history.frozen_below = 0;
     return put_and_reply(o, &i, &slot, has_slot);
 }
 

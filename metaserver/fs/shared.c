@@ -87,6 +87,12 @@ static void put(struct fs *fs, struct chunk_id id, const struct shared *z)
     count(fs, z, 1);
 }
 
+bool shared_any_of(struct fs_view *v, uint64_t inode)
+{
+    struct slice key, value;
+    return row_seek(v, key_of_u64('Z', inode), 9, &key, &value) != -ERR_NO_ENTRY;
+}
+
 void shared_add(struct fs *fs, struct chunk_id id, uint8_t copies, uint32_t blocks, uint64_t holder)
 {
     struct shared z = {

@@ -18,6 +18,8 @@ struct shared {
 int shared_unpack(struct slice value, struct shared *ret); /* -ERR_CORRUPT */
 bool shared_get(struct fs_view *v, struct chunk_id id, struct shared *ret);
 bool shared_exists(struct fs_view *v, struct chunk_id id);
+/* True if a chunk with this inode in its id has a row. Moves the cursor. */
+bool shared_any_of(struct fs_view *v, uint64_t inode);
 /* True also if a row K names the chunk. Behind a fence that row is no slot, but a snapshot may
  * still read it (F4). */
 bool shared_or_fenced(struct fs_view *v, struct chunk_id id);

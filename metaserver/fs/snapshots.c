@@ -151,6 +151,12 @@ int snapshot_by_prefix(struct fs_view *v, uint16_t prefix, struct fs_snapshot *r
     return status ? status : snapshot_get(v, load_u64(value.data), ret);
 }
 
+bool fs_snapshot_is_gone(struct fs_view *v, uint64_t inode)
+{
+    struct fs_snapshot s;
+    return inode_is_snapped(inode) && snapshot_by_prefix(v, export_of(inode), &s) != 0;
+}
+
 void snapshot_count_held(struct fs *fs, uint64_t number, int64_t bytes)
 {
     struct fs_snapshot s;

@@ -51,6 +51,8 @@ uint64_t fs_lane_newest(struct fs_view *v, unsigned lane, uint64_t number);
 int fs_lane_older(struct fs_view *v, unsigned lane, uint64_t number, struct fs_snapshot *ret);
 /* The first snapshot with number > after. */
 int fs_next_snapshot(struct fs_view *v, uint64_t after, struct fs_snapshot *ret);
+/* True for the number of an inode in a snapshot that was removed. */
+bool fs_snapshot_is_gone(struct fs_view *v, uint64_t inode);
 
 int snapshot_get(struct fs_view *v, uint64_t number, struct fs_snapshot *ret);
 int snapshot_by_name(struct fs_view *v, unsigned lane, struct slice name, struct fs_snapshot *ret);

@@ -344,6 +344,18 @@ void deleg_table_ask_all(struct deleg_table *c, uint64_t inode, uint64_t session
         }
 }
 
+uint64_t deleg_table_ask_each(struct deleg_table *c, bool (*matches)(void *arg, uint64_t inode),
+                              void *arg, uint64_t now_ms)
+{
+    uint64_t count = 0;
+    MAP_EACH(e, &c->files)
+        if (matches(arg, e->key)) {
+            deleg_table_ask_all(c, e->key, LEADER, now_ms);
+            count++;
+        }
+    return count;
+}
+
 /* ---- the leader as a holder ---- */
 
 static int in_its_way(const struct held_file *f)

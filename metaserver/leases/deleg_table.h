@@ -82,6 +82,10 @@ bool deleg_table_any_written(const struct deleg_table *c, uint64_t session,
                              bool (*matches)(void *arg, uint64_t inode), void *arg);
 /* The file has lost its last name. Asks all sessions except `session` whether they have it open. */
 void deleg_table_ask_all(struct deleg_table *c, uint64_t inode, uint64_t session, uint64_t now_ms);
+/* The same for all files of which `matches` is true. Returns their number. It looks at every file.
+ */
+uint64_t deleg_table_ask_each(struct deleg_table *c, bool (*matches)(void *arg, uint64_t inode),
+                              void *arg, uint64_t now_ms);
 
 /* ---- the leader as a holder ---- */
 

@@ -1,6 +1,7 @@
 /* Pins the source of a clone, and runs the pause of a snapshot. */
 #include "metaserver/sessions/freezing.h"
 
+#include "metaserver/fs/snapshots.h"
 #include "metaserver/fs/young.h"
 #include "metaserver/sessions/changes.h"
 #include "metaserver/sessions/delegs.h"
@@ -34,6 +35,59 @@ void freezing_on_clone(struct metaserver *m, struct rpc_request *take_request)
         rpc_reply_error(take_request, -ERR_NOT_SUPPORTED, NULL, NULL);
     else
         changes_submit(m, take_request, &steps);
+}
+
+/* ---- a thaw without a copy (F27) ---- */
+
+static bool is_gone(void *view, uint64_t inode)
+{
+    return fs_snapshot_is_gone(view, inode);
+}
+
+/* A program may still read a file of a removed snapshot. Mounts that merely cache one give it up
+ * when they are asked. The search is long, so its result is kept for a moment. */
+static int check_readers(struct metaserver *m)
+{
+    enum { KEPT_MS = 250, ANSWER_MS = 2000 };
+    struct stale_readers *r = &m->sessions->stale_readers;
+    struct fs_status now;
+    uint64_t now_ms = loop_now_ms();
+    fs_get_status(m->fs, &now);
+    if (now_ms >= r->looked_ms + KEPT_MS) {
+        r->looked_ms = now_ms;
+        r->epoch = now.snapshot_epoch;
+        r->count = now.snapshot_count;
+        r->is_clear =
+            deleg_table_ask_each(m->sessions->deleg_table, is_gone, meta_view(m), now_ms) == 0;
+        MAP_EACH(e, &m->sessions->by_id)
+            r->is_clear = r->is_clear && ((const struct session_state *)e->value)->reclaimed;
+        r->since_ms = r->is_clear ? 0 : r->since_ms ? r->since_ms : now_ms;
+        sessions_go_on(m);
+    }
+    if (r->is_clear)
+        return r->epoch == now.snapshot_epoch && r->count == now.snapshot_count ? 0 : -ERR_BUSY;
+    return now_ms < r->since_ms + ANSWER_MS ? -ERR_BUSY : -ERR_NO_SPACE;
+}
+
+/* The state machine is asked first: the removal of the snapshot may be on its way through the log.
+ */
+static int check_in_place(struct metaserver *m, const struct rpc_request *request,
+                          uint64_t *ret_pinned, struct err_text *why)
+{
+    struct fs_result result;
+    (void)ret_pinned, (void)why;
+    (void)fs_check_request(m->fs, meta_view(m), request->code, request->body, &result);
+    return result.status ? result.status : check_readers(m);
+}
+
+void freezing_on_thaw(struct metaserver *m, struct rpc_request *take_request)
+{
+    static const struct change_steps steps = {.check = check_in_place};
+    struct msg_meta_thaw ask;
+    if (decode_meta_thaw(take_request->body, &ask) == 0 && ask.in_place)
+        changes_submit(m, take_request, &steps);
+    else
+        changes_on_request(m, take_request);
 }
 
 /* ---- snapshots ---- */

@@ -45,7 +45,16 @@ struct session_state {
  *   - A pause runs only for a request.
  *   - Only a mount that has not listed its open files may hold delegations of the last leader.
  *   - Those of the table of delegations (deleg_table_check). */
+/* The last search for open files of removed snapshots (freezing.c). */
+struct stale_readers {
+    uint64_t looked_ms, since_ms; /* since: it has found some from then on */
+    uint64_t epoch;               /* these two: of the snapshots then */
+    uint32_t count;
+    bool is_clear;
+};
+
 struct sessions {
+    struct stale_readers stale_readers;
     struct map by_id; /* -> struct session_state */
     uint64_t newest;  /* the highest id that it has had */
     struct wire_load client_load;
