@@ -101,6 +101,28 @@ int query_snapshot_list(struct query *q, const struct msg_snapshot_list *m)
     return q->view->failure;
 }
 
+/* ---- cairn replicas set ---- */
+
+void snapshots_tell_sharing(struct fs_view *v, const struct inode *i, struct msg_meta_usage_r *r)
+{
+    struct fs_lane l;
+    struct fs_state s;
+    struct slice key, value;
+    uint64_t reads = 0;
+    for (unsigned lane = 0; lane < SNAPSHOT_LANES; lane++) {
+        if (fs_get_lane(v, lane, &l) != 0 || !(fs_counts_below(v, l.dir, i->number, &reads) ||
+                                               (export_of(l.dir) == export_of(i->number) &&
+                                                fs_counts_below(v, i->number, l.dir, &reads))))
+            continue;
+        for (uint64_t n = UINT64_MAX; (n = fs_lane_newest(v, lane, n - 1)) != 0;)
+            r->snapshots++;
+    }
+    if (S_ISDIR(i->mode))
+        r->has_clones = row_seek(v, key_of_table('Z'), 1, &key, &value) == 0;
+    else if (S_ISREG(i->mode) && state_read(v, &s) == 0)
+        r->has_clones = chunks_may_be_shared(v, &s.history, i);
+}
+
 /* ---- what a snapshot leaves out ---- */
 
 enum { FIND_READS_MAX = 4096 }; /* for one reply, without its path */

@@ -1,5 +1,6 @@
 /* Sums: each directory knows the bytes, files and directories below it (docs/internals/quotas.md).
  */
+#include "metaserver/fs/snapshots.h"
 #include "metaserver/fs/state.h"
 
 #include "common/base/banned.h"
@@ -377,6 +378,8 @@ int query_meta_usage(struct query *q, const struct msg_meta_usage *m)
     struct totals t = S_ISDIR(i.mode) ? sums_get(q->view, i.number).total : totals_of_file(&i);
     struct msg_meta_usage_r reply = {
         .is_complete = true, .bytes = totals_bytes(t), .files = t.files, .dirs = t.dirs};
+    if (m->with_sharing)
+        snapshots_tell_sharing(q->view, &i, &reply);
     if (q->view->failure == 0)
         encode_meta_usage_r(q->out, &reply);
     return q->view->failure;

@@ -62,6 +62,31 @@ static int start_job(struct blocking_client *b, const struct change *c, const ch
                        : complain_text((enum exit_code)exit_of(status), "%s: %s", path, why.text);
 }
 
+/* A job gives each file new chunks, and whatever shares the old ones keeps them. */
+static void tell_sharing(struct blocking_client *b, const char *path, const struct wire_attr *attr)
+{
+    struct bytes body = {0}, reply = {0};
+    struct msg_meta_usage_r r;
+    encode_meta_usage(&body, &(struct msg_meta_usage){.with_sharing = 1});
+    if (blocking_trash(b, caller_self(), attr->inode, MSG_meta_usage, bytes_slice(&body), &reply) !=
+            0 ||
+        decode_meta_usage_r(bytes_slice(&reply), &r) != 0)
+        r = (struct msg_meta_usage_r){0};
+    if (r.snapshots > 0)
+        text_print_line(stderr,
+                        "cairn: %s: %u %s the old replicas. They are no safer than before, and "
+                        "hold their space beside the new copies until they are removed",
+                        path, r.snapshots,
+                        text_plural(r.snapshots, "snapshot keeps", "snapshots keep"));
+    else if (r.has_clones)
+        text_print_line(stderr,
+                        "cairn: %s: %s copies of its own, and no longer shares space; the other "
+                        "clones keep the old replicas",
+                        path, S_ISDIR(attr->mode) ? "each clone in it gets" : "this clone gets");
+    bytes_release(&body);
+    bytes_release(&reply);
+}
+
 /* A file that has data or is being written needs a job, and so does -r. All else changes at
  * once. */
 static int set_path(struct blocking_client *b, const struct change *c, const char *path)
@@ -82,6 +107,8 @@ static int set_path(struct blocking_client *b, const struct change *c, const cha
         return why.text[0]
                    ? complain_text((enum exit_code)exit_of(status), "%s: %s", path, why.text)
                    : complain(status, "%s", path);
+    if (needs_job)
+        tell_sharing(b, path, &attr);
     int code = needs_job ? start_job(b, c, path, &attr, &job) : EXIT_GOOD;
     if (code == EXIT_GOOD && (S_ISDIR(attr.mode) || !needs_job))
         say_set(path, &attr, c->copies);
