@@ -2,9 +2,11 @@
  * them and their sessions. */
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 
 #include "common/base/xalloc.h"
 #include "common/net/key.h"
+#include "metaserver/chunkservers/exports.h"
 #include "metaserver/chunkservers/targets.h"
 #include "metaserver/daemon.h"
 #include "metaserver/sessions/sessions.h"
@@ -82,6 +84,30 @@ static int squash_root(const struct rpc_request *request, const struct request_n
     return 0;
 }
 
+static bool sets_id(struct metaserver *m, const struct request_needs *needs)
+{
+    struct wire_attr attr;
+    return (needs->mode & (S_ISUID | S_ISGID)) &&
+           !(needs->mode_of && fs_get_attr(meta_view(m), needs->mode_of, &attr) == 0 &&
+             S_ISDIR(attr.mode));
+}
+
+/* Makes each caller the key's one user (S38). The leader tells such a mount to queue no changes. */
+static int act_as(struct metaserver *m, const struct rpc_request *request,
+                  const struct request_needs *needs, struct err_text *why)
+{
+    struct fs_client c;
+    if (fs_find_client(meta_view(m), &request->remote->identity.client, &c) != 0)
+        return -ERR_NO_SESSION;
+    if (msg_has_caller(request->code))
+        caller_become((uint8_t *)(uintptr_t)request->body.data, request->body.size, c.as_uid,
+                      c.as_gid);
+    if (request->code == MSG_meta_many || sets_id(m, needs) ||
+        (needs->job_uid != 0 && needs->job_uid != c.as_uid))
+        return err_set(ERR_PERMISSION, why, "this host acts as user %u alone (--as)", c.as_uid);
+    return 0;
+}
+
 static int judge(struct metaserver *m, const struct rpc_request *request,
                  const struct request_needs *needs, struct err_text *why)
 {
@@ -113,6 +139,8 @@ static int judge(struct metaserver *m, const struct rpc_request *request,
         status = check_dir(request, needs, root);
     if (status == 0 && (rights & CLIENT_SQUASH_ROOT))
         status = squash_root(request, needs, why);
+    if (status == 0 && (rights & CLIENT_AS))
+        status = act_as(m, request, needs, why);
     if (status == -ERR_REFUSED && why->text[0] == '\0')
         (void)err_set(ERR_REFUSED, why,
                       "the key of this host is confined to an export, and this is outside it");
@@ -175,7 +203,11 @@ void clients_on_list(struct metaserver *m, struct rpc_request *take_request)
                                             .path = slice_str(c->path),
                                             .sessions = c->sessions,
                                             .added_ns = c->added_ns,
-                                            .seen_ns = c->seen_ns};
+                                            .seen_ns = c->seen_ns,
+                                            .as_uid = c->as_uid,
+                                            .as_gid = c->as_gid,
+                                            .space = c->space,
+                                            .space_used = exports_used(m, export_of(c->root))};
     }
     for (unsigned i = 0; i < t->target_count; i++) {
         const struct target_report *h = targets_report(m, t->targets[i].id);

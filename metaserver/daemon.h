@@ -83,6 +83,9 @@ struct request_needs {
     uint64_t leaves;     /* it asks for ".." of this directory; 0 = of none */
     bool names_no_inode; /* its inode 0 stands for the whole cluster */
     uint64_t only_reads; /* with RIGHT_WRITE: an inode that may lie in a snapshot all the same */
+    uint32_t mode;       /* that it gives to a file */
+    uint64_t mode_of;    /* that inode, if it exists already */
+    uint32_t job_uid; /* in whose name it starts a job; 0 = it starts none, or needs RIGHT_ROOT */
 };
 /* Checks each incoming request, and passes it to its handler. Here and below, `arg` is the
  * metaserver. */

@@ -17,6 +17,7 @@
 #include "metaserver/chunkservers/jobs.h"
 #include "metaserver/node/metaserver.h"
 #include "metaserver/chunkservers/expiry.h"
+#include "metaserver/chunkservers/exports.h"
 #include "metaserver/chunkservers/garbage.h"
 #include "metaserver/chunkservers/slow.h"
 #include "metaserver/daemon.h"
@@ -299,6 +300,7 @@ static int start(struct metaserver *m, struct err_text *why)
     m->garbage = garbage_create();
     m->expiry = expiry_create(m);
     m->schedules = schedules_create();
+    exports_init(m);
     m->planner = planner_create();
     m->jobs = jobs_create();
     m->copies = copies_create(m);
@@ -340,6 +342,7 @@ static void stop(struct metaserver *m, bool is_clean)
     garbage_destroy(m->garbage);
     expiry_destroy(m->expiry);
     free(m->schedules);
+    exports_release(m);
     shard_walk_release(&m->young.walk);
     planner_destroy(m->planner);
     jobs_destroy(m->jobs);

@@ -1,5 +1,7 @@
 /* The way of each request into a metaserver: finds its row in requests.tbl, checks the sender's
  * rights and limits, and calls its handler. */
+#include <sys/stat.h>
+
 #include "metaserver/chunkservers/copies.h"
 #include "metaserver/chunkservers/garbage.h"
 #include "metaserver/chunkservers/jobs.h"

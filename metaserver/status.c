@@ -5,6 +5,7 @@
 #include "common/net/tls.h"
 #include "metaserver/cluster/maintenance.h"
 #include "metaserver/cluster/summary.h"
+#include "metaserver/chunkservers/exports.h"
 #include "metaserver/chunkservers/jobs.h"
 #include "metaserver/chunkservers/slow.h"
 #include "metaserver/node/metaserver.h"
@@ -231,6 +232,8 @@ void status_answer(struct metaserver *m, struct rpc_request *take_request)
     struct snapshot_texts texts = {.flaws = {0}};
     fill_quotas(m, tells_paths, &fullest, &r);
     schedules_report(m, tells_paths ? &texts : NULL, &r);
+    if (tells_paths)
+        exports_report(m, &r);
     r.metas =
         (struct wire_list){.count = status_fill_metas(m, metas, &r.commit_index), .items = metas};
     for (unsigned i = 0; i < t->target_count; i++)

@@ -335,6 +335,10 @@ struct store_shard {
     struct store_size size;
 };
 bool store_next_shard(struct store *s, struct store_shard *at);
+/* What the chunks of an export take, with one block for each chunk's header. Exports from
+ * store_export_end on have none. */
+uint64_t store_export_bytes(struct store *s, uint16_t export_id);
+unsigned store_export_end(struct store *s);
 
 /* All stored block CRCs up to the length: ret_crcs holds CHUNK_BLOCK_COUNT entries. A block whose
  * CRC is itself lost has 0xffffffff, which no peer's CRC matches but by a chance of 2^-32. */

@@ -220,8 +220,10 @@ struct store_sizes {
     /* By a hash of the inode: the highest low half of one that had a chunk here. Numbers rise. */
     atomic_uint newest[1 << NEWEST_BITS];
     _Atomic(struct shard_size *) by_copies[STORE_COPIES_MAX + 1]; /* STORE_SHARD_MAX + 1 each */
-    atomic_uint end[STORE_COPIES_MAX + 1]; /* no shard from here on was ever seen */
-    atomic_uint_fast64_t chunks;           /* of all shards */
+    atomic_uint end[STORE_COPIES_MAX + 1];       /* no shard from here on was ever seen */
+    atomic_uint_fast64_t chunks;                 /* of all shards */
+    atomic_uint_fast64_t by_export[EXPORTS_END]; /* as store_export_bytes */
+    atomic_uint export_end;                      /* no export from here on was ever seen */
 };
 
 struct atomic_counters {

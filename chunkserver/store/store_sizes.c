@@ -29,8 +29,30 @@ static uint64_t entry_losses(const struct store_entry *e)
     return (e->flags & STORE_ENTRY_LOST) != 0;
 }
 
+static void count_export(struct store *s, const struct store_entry *e, int sign)
+{
+    uint16_t export_id = export_of(e->id.inode);
+    if (export_id == 0 || export_id >= EXPORTS_END)
+        return;
+    if (atomic_load(&s->sizes.export_end) <= export_id)
+        atomic_store(&s->sizes.export_end, export_id + 1u);
+    (void)atomic_fetch_add(&s->sizes.by_export[export_id],
+                           (uint64_t)sign * (entry_bytes(e) + BLOCK_SIZE));
+}
+
+uint64_t store_export_bytes(struct store *s, uint16_t export_id)
+{
+    return export_id < EXPORTS_END ? atomic_load(&s->sizes.by_export[export_id]) : 0;
+}
+
+unsigned store_export_end(struct store *s)
+{
+    return atomic_load(&s->sizes.export_end);
+}
+
 void sizes_add(struct store *s, const struct store_entry *e)
 {
+    count_export(s, e, 1);
     if ((uint32_t)e->id.inode > atomic_load(newest_of(s, &e->id)))
         atomic_store(newest_of(s, &e->id), (uint32_t)e->id.inode);
     if (e->copies <= STORE_COPIES_MAX && !atomic_load(&s->sizes.by_copies[e->copies])) {
@@ -51,6 +73,7 @@ void sizes_add(struct store *s, const struct store_entry *e)
 static void sizes_take(struct store *s, const struct store_entry *e)
 {
     struct shard_size *size = size_of(s, e);
+    count_export(s, e, -1);
     if (!size)
         return;
     (void)atomic_fetch_sub(&s->sizes.chunks, 1);
@@ -69,6 +92,8 @@ void sizes_replace(struct store *s, const struct store_entry *before,
 {
     struct shard_size *size = before ? size_of(s, before) : NULL;
     if (size && after && size == size_of(s, after)) {
+        count_export(s, after, 1);
+        count_export(s, before, -1);
         total_replace(&size->bytes, entry_bytes(before), entry_bytes(after));
         total_replace(&size->lost, entry_losses(before), entry_losses(after));
         return;

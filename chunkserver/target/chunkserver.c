@@ -371,6 +371,7 @@ static int release(struct chunkserver *cs, bool abandon)
     driver_release(cs);
     strangers_drop(cs);
     wishes_release(cs);
+    map_release(&cs->ceilings);
     allowlist_release(&cs->allowlist);
     while (!list_empty(&cs->pendings))
         pending_drop(CONTAINER_OF(cs->pendings.next, struct pending, node));

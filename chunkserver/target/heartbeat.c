@@ -264,6 +264,7 @@ static void answered(struct chunkserver *cs, const struct beat *b, const struct 
     }
     h->lease_ms = m->lease_ms;
     h->frees_space = m->frees_space != 0;
+    ceilings_take(cs, m);
     lacking_told(cs, b->lacking_end);
     cs->rot.told = b->rot_found;
     scrub_set_every(cs, m->scrub_every_ms);
@@ -374,8 +375,11 @@ static void beat_send(struct chunkserver *cs, bool failed)
     struct beat *b = xmalloc(sizeof *b);
     scrub_tell(cs, &m.figures);
     housekeeping_tell_work(cs, &m);
+    struct bytes exports = {0};
+    ceilings_report(cs, &exports, &m);
     bytes_clear(&cs->body);
     encode_heartbeat(&cs->body, &m);
+    bytes_release(&exports);
     *b = (struct beat){.cs = cs,
                        .sent_ms = clock_now_ms(),
                        .lacking_end = cs->lacking.first + cs->lacking.count,

@@ -3,6 +3,7 @@ noinst_LIBRARIES += %D%/libtarget.a
 %C%_libtarget_a_SOURCES = \
     %D%/adopt.c \
     %D%/chain_driver.c \
+    %D%/ceilings.c \
     %D%/chunkserver.c \
     %D%/chunkserver.h \
     %D%/copier.c %D%/copier.h \

@@ -106,6 +106,7 @@ struct pending {
     bool meets_loss;      /* a write into a shard with lost blocks, of which we are the head */
     bool counts_inodes;   /* a write while the disk has few free inodes */
     bool lacks_room;      /* a write that needs space or an inode on a full disk */
+    int over_limit;       /* not 0: the error if the write needs space, as of ceilings_check */
     bool may_hide_loss;   /* a write that could turn a lost end of the chunk into a hole */
     struct work check;
 };
@@ -356,6 +357,8 @@ struct chunkserver {
     struct driver driver;
     struct peers peers;
     struct heartbeat heartbeat;
+    struct map
+        ceilings; /* export -> the bytes here at which it must wait, plus 1; 1 = it is full */
     struct deletes deletes;
     struct target_copy_tasks copy_tasks;
     struct thaws thaws;
@@ -615,5 +618,14 @@ void housekeeping_tell_work(struct chunkserver *cs, struct msg_heartbeat *m);
 /* For how long the disk has not answered; 0 = it does. */
 uint64_t housekeeping_silent_ms(const struct chunkserver *cs);
 bool housekeeping_is_crowded(const struct chunkserver *cs); /* less than a tenth is free */
+
+/* ---- ceilings.c: the limits of exports ---- */
+
+/* Fills in m->exports, which borrows from `list`. */
+void ceilings_report(struct chunkserver *cs, struct bytes *list, struct msg_heartbeat *m);
+void ceilings_take(struct chunkserver *cs, const struct msg_heartbeat_r *m);
+/* May chunks of this inode grow? -ERR_NO_SPACE: its export is full. -ERR_BUSY: that has used up
+ * this target's share, until the next heartbeat. */
+int ceilings_check(const struct chunkserver *cs, uint64_t inode);
 
 #endif

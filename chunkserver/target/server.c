@@ -164,7 +164,9 @@ void pending_reply(struct pending *take_pending, int status, struct chunk_versio
 {
     struct pending *p = take_pending;
     CHECK_OBJ(p, PENDING_MAGIC);
-    if (status == -ERR_NO_SPACE && p->rpc && p->rpc->code == MSG_chunk_write) {
+    if (status == -ERR_NO_SPACE && p->over_limit != 0) {
+        status = p->over_limit; /* it must not cost the others their trash */
+    } else if (status == -ERR_NO_SPACE && p->rpc && p->rpc->code == MSG_chunk_write) {
         p->cs->heartbeat.lacks_space = true;
         if (p->cs->heartbeat.frees_space)
             status = -ERR_BUSY; /* T9: the client tries again while the leader purges the trash */
@@ -305,7 +307,7 @@ static int pending_check(struct pending *p)
         status = store_merge_check(p->cs->store, &m.id, m.offset, m.length);
     if (status == 0 && p->may_hide_loss)
         p->may_hide_loss = hides_loss(&m, stored_length(p->cs->store, &m.id, 0));
-    if (status == 0 && p->lacks_room)
+    if (status == 0 && p->lacks_room && !(p->over_limit && (m.flags & CHUNK_WRITE_RESERVE)))
         p->lacks_room = !store_has_place(p->cs->store, &m.id, m.offset, m.length);
     if (status == 0 && p->counts_inodes && !p->lacks_room)
         p->lacks_room = !store_has_inode(p->cs->store, &m.id);
@@ -418,6 +420,8 @@ static void write_start(struct pending *p, const struct msg_chunk_write *m)
     p->counts_inodes = space->inodes_total > 0 && space->inodes_free < INODES_FEW;
     /* This write is among the pending bytes already. */
     p->lacks_room = space->bytes_free <= p->cs->space_bytes_pending;
+    p->over_limit = ceilings_check(p->cs, m->id.inode);
+    p->lacks_room = p->lacks_room || p->over_limit != 0;
     if (p->payload_size <= CHECK_INLINE_MAX && !p->meets_loss && !p->lacks_room &&
         !p->may_hide_loss && !p->counts_inodes) {
         checked(p, pending_check(p));

@@ -91,4 +91,12 @@ void chunk_id_format(const struct chunk_id *id, char ret_text[CHUNK_ID_TEXT_SIZE
 /* Accepts exactly what chunk_id_format makes; otherwise -ERR_INVALID. */
 int chunk_id_parse(const char *text, struct chunk_id *ret_id);
 
+/* An export has a number, which is the prefix of its own inode number and of all that are
+ * created in it. So an inode number alone says which export a file is in. 0: in none. */
+enum { EXPORT_SHIFT = 48, EXPORTS_END = 0x8000 };
+static inline uint16_t export_of(uint64_t inode)
+{
+    return (uint16_t)(inode >> EXPORT_SHIFT);
+}
+
 #endif

@@ -270,9 +270,11 @@ bool get_caller(struct wire_in *in, struct wire_caller *ret)
            ret->groups.size <= GROUPS_MAX * 4;
 }
 
+enum { AT_UID = 24, AT_GROUPS_SIZE = 32 }; /* in an encoded caller */
+
 void caller_squash_root(uint8_t *body, size_t size)
 {
-    enum { AT_UID = 24, AT_GROUPS_SIZE = 32, NOBODY = 65534 };
+    enum { NOBODY = 65534 };
     struct wire_in in = wire_in_of(slice_of(body, size));
     struct wire_caller c;
     if (!get_caller(&in, &c))
@@ -282,6 +284,18 @@ void caller_squash_root(uint8_t *body, size_t size)
     for (uint8_t *id = body + AT_UID; id < flags; id += 4)
         if (id != body + AT_GROUPS_SIZE && load_u32(id) == 0)
             store_u32(id, NOBODY);
+}
+
+void caller_become(uint8_t *body, size_t size, uint32_t uid, uint32_t gid)
+{
+    struct wire_in in = wire_in_of(slice_of(body, size));
+    struct wire_caller c;
+    if (!get_caller(&in, &c))
+        return;
+    uint8_t *flags = body + (c.groups.data - body) + c.groups.size;
+    for (uint8_t *id = body + AT_UID; id < flags; id += 4)
+        if (id != body + AT_GROUPS_SIZE)
+            store_u32(id, id == body + AT_UID ? uid : gid);
 }
 
 static int by_number(const void *a, const void *b)

@@ -166,6 +166,8 @@ bool tail_get_end(struct wire_in *in, struct tail_in *t);
 /* Maps uid 0 and gid 0 to 65534, and clears the caller's flags. Works in place, on a body that
  * begins with a caller. */
 void caller_squash_root(uint8_t *body, size_t size);
+/* Likewise gives the caller this user, and only this group. */
+void caller_become(uint8_t *body, size_t size, uint32_t uid, uint32_t gid);
 /* Sorts the supplementary groups in such a body, in ascending order. */
 void caller_sort_groups(uint8_t *body, size_t size);
 

@@ -51,6 +51,7 @@ enum client_rights {
     CLIENT_ADMIN = 2,       /* change the cluster, too */
     CLIENT_SQUASH_ROOT = 4, /* its root acts as the user `nobody` */
     CLIENT_WATCH = 8,       /* ask how the cluster is, and nothing else; never with the others */
+    CLIENT_AS = 16, /* all its users act as one; only with an export and CLIENT_SQUASH_ROOT */
 };
 
 enum inode_type { /* the short form of the S_IFMT bits of a mode */
@@ -420,18 +421,11 @@ enum {
     READ_TIMES_MAX = 1024, /* files in one meta_read_times */
 };
 
-/* An export has a number, which is the prefix of its own inode number and of all that are
- * created in it. So an inode number alone says which export a file is in. 0: in none. */
 enum {
-    EXPORT_SHIFT = 48,
     NUMBERS_SHIFT = 17, /* log2 of the inode numbers that a client gets at a time */
     PUT_WINDOW = 1024, /* puts may use their numbers so far out of order; a copy runs 256 at once */
     PUT_BYTES_MAX = 256 << 10, /* of a put. A larger file spends most of its time on its data */
 };
-static inline uint16_t export_of(uint64_t inode)
-{
-    return (uint16_t)(inode >> EXPORT_SHIFT);
-}
 
 /* The inode number without its export prefix, and the block of numbers that it is in. */
 static inline uint64_t number_of_inode(uint64_t inode)
@@ -464,7 +458,7 @@ enum {
     PERMIT_WISHES_MAX = 256,
     PERMIT_GENERATIONS = 64, /* a private file may be so many truncates ahead of the leader */
     /* Prefixes of inode numbers: those of exports, of snapshots, and of each lane's SNAP_DIR. */
-    PREFIX_SNAPSHOTS = 0x8000,
+    PREFIX_SNAPSHOTS = EXPORTS_END,
     PREFIX_SNAP_DIRS = 0x10000 - SNAPSHOT_LANES,
 };
 /* What health says of a schedule. MOVED: its directory has left the operator's path. HELD: it

@@ -14,6 +14,7 @@
 #include "metaserver/fs/young.h"
 #include "metaserver/node/metaserver.h"
 #include "metaserver/chunkservers/expiry.h"
+#include "metaserver/chunkservers/exports.h"
 #include "metaserver/chunkservers/garbage.h"
 #include "metaserver/chunkservers/returns.h"
 #include "metaserver/chunkservers/slow.h"
@@ -278,6 +279,7 @@ void targets_on_heartbeat(struct metaserver *m, struct rpc_request *take_request
             h->program = take_request->remote->program;
             take_figures(m, h, &ask);
             returns_on_heartbeat(m, &ask);
+            exports_on_heartbeat(m, &ask, &r);
             copies_on_heartbeat(m, &ask);
             garbage_fill(m, h, &r);
             copies_fill(m, &ask, &r, tasks);

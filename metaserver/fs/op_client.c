@@ -10,14 +10,23 @@
 
 /* ---- rows ---- */
 
+/* A row has it only if it is not all zero. */
+static bool get_tail(struct wire_in *in, struct fs_client *ret)
+{
+    ret->as_uid = ret->as_gid = 0;
+    ret->space = 0;
+    return in->at == in->end || (get_u32(in, &ret->as_uid) && get_u32(in, &ret->as_gid) &&
+                                 get_u64(in, &ret->space) && in->at == in->end);
+}
+
 static int unpack(struct slice key, struct slice value, struct fs_client *ret)
 {
     struct wire_in in = wire_in_of(value);
     struct slice name, path;
     if (key.size != 1 + UUID_SIZE || !get_u8(&in, &ret->rights) || !get_u32(&in, &ret->sessions) ||
         !get_i64(&in, &ret->added_ns) || !get_i64(&in, &ret->seen_ns) || !get_str(&in, &name) ||
-        !get_u64(&in, &ret->root) || !get_str(&in, &path) || in.at != in.end || name.size == 0 ||
-        name.size > FS_CLIENT_NAME_MAX || path.size > FS_CLIENT_PATH_MAX)
+        !get_u64(&in, &ret->root) || !get_str(&in, &path) || !get_tail(&in, ret) ||
+        name.size == 0 || name.size > FS_CLIENT_NAME_MAX || path.size > FS_CLIENT_PATH_MAX)
         return -ERR_CORRUPT;
     memcpy(ret->id.bytes, key.data + 1, UUID_SIZE);
     memcpy(ret->name, name.data, name.size);
@@ -37,6 +46,11 @@ static void put(struct fs *fs, const struct fs_client *c)
     put_str(&row, slice_str(c->name));
     put_u64(&row, c->root);
     put_str(&row, slice_str(c->path));
+    if (c->as_uid != 0 || c->space != 0) {
+        put_u32(&row, c->as_uid);
+        put_u32(&row, c->as_gid);
+        put_u64(&row, c->space);
+    }
     row_put(fs, key_of_uuid('P', &c->id), bytes_slice(&row));
     bytes_release(&row);
 }
@@ -97,8 +111,13 @@ static bool is_name(struct slice name)
     return name.size > 0 && name.size <= FS_CLIENT_NAME_MAX;
 }
 
-static bool are_rights(uint8_t rights, bool has_export)
+static bool are_rights(const struct msg_client_add *m)
 {
+    bool has_export = m->path.size > 0;
+    uint8_t rights = m->rights & (uint8_t)~CLIENT_AS;
+    if ((m->rights & CLIENT_AS) ? !has_export || !(rights & CLIENT_SQUASH_ROOT) || m->as_uid == 0
+                                : m->as_uid != 0)
+        return false;
     if (rights & CLIENT_WATCH)
         return rights == CLIENT_WATCH && !has_export;
     return (rights & ~(CLIENT_READ_ONLY | CLIENT_ADMIN | CLIENT_SQUASH_ROOT)) == 0 &&
@@ -109,8 +128,19 @@ static int answer(struct op *o, const struct fs_client *c)
 {
     encode_client_add_r(o->reply, &(struct msg_client_add_r){.client = c->id,
                                                              .rights = c->rights,
-                                                             .path = slice_str(c->path)});
+                                                             .path = slice_str(c->path),
+                                                             .as_uid = c->as_uid,
+                                                             .as_gid = c->as_gid});
     return 0;
+}
+
+static int add_again(struct op *o, const struct msg_client_add *m, struct fs_client *c)
+{
+    if (m->space != 0 && c->root != 0 && slice_equal(m->path, slice_str(c->path))) {
+        c->space = m->space == UINT64_MAX ? 0 : m->space;
+        put(o->fs, c);
+    }
+    return answer(o, c);
 }
 
 int op_client_add(struct op *o, const struct msg_client_add *m)
@@ -118,19 +148,23 @@ int op_client_add(struct op *o, const struct msg_client_add *m)
     struct fs_client c = {.id = {{0}}};
     unsigned count = 0;
     int status;
-    if (!is_name(m->name) || !uuid_is_custom(&m->client) ||
-        !are_rights(m->rights, m->path.size > 0))
+    if (!is_name(m->name) || !uuid_is_custom(&m->client) || !are_rights(m))
         return -ERR_INVALID;
     while ((status = fs_next_client(o->view, count ? &c.id : NULL, &c)) == 0) {
         if (slice_equal(slice_str(c.name), m->name))
-            return o->check_only ? 0 : answer(o, &c);
+            return o->check_only ? 0 : add_again(o, m, &c);
         count++;
     }
     if (status != -ERR_NO_ENTRY)
         return status;
     if (count >= FS_CLIENTS_MAX)
         return -ERR_LIMIT;
-    c = (struct fs_client){.id = m->client, .rights = m->rights, .added_ns = o->now_ns};
+    c = (struct fs_client){.id = m->client,
+                           .rights = m->rights,
+                           .added_ns = o->now_ns,
+                           .as_uid = m->as_uid,
+                           .as_gid = m->as_gid,
+                           .space = m->space == UINT64_MAX ? 0 : m->space};
     status = m->path.size ? export_get(o, m->parent, m->dir, &c.root) : 0;
     if (status || o->check_only)
         return status;

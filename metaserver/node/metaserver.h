@@ -116,6 +116,8 @@ struct metaserver {
     bool is_data_ample;             /* leader: the chunkservers have ample space */
     bool is_sweeping;               /* sweep.c: a step is proposed */
     struct schedules *schedules;
+    struct exports *exports;
+    struct map tight_exports;  /* a set: those that are near their limit; exports.c keeps it */
     struct map target_reports; /* leader: target -> struct target_report */
     struct planner *planner;
     struct plan *plan;

@@ -1,4 +1,5 @@
 /* cairn client: hosts with a key of their own, and the sessions of all clients. */
+#include <ctype.h>
 #include <jansson.h>
 #include <limits.h>
 #include <stdio.h>
@@ -7,6 +8,7 @@
 #include <unistd.h>
 #include <stdlib.h>
 
+#include "common/base/conf.h"
 #include "common/base/escape.h"
 #include "common/base/level.h"
 #include "common/net/loop.h"
@@ -19,6 +21,7 @@
 #include "tools/cmd/commands.h"
 #include "tools/host/join_line.h"
 #include "tools/report/sessions.h"
+#include "tools/report/snapshots.h"
 
 enum { KNOWN_MS = 5000, POLL_US = 50000 };
 
@@ -69,13 +72,18 @@ static bool find(const struct clients *c, const char *name, struct rec_client_in
     return false;
 }
 
-static const char *rights_text(uint8_t rights, char ret_text[TABLE_CELL_MAX])
+static const char *rights_text(uint8_t rights, uint32_t uid, uint32_t gid,
+                               char ret_text[TABLE_CELL_MAX])
 {
+    char as[sizeof " as 4294967295:4294967295"];
+    (void)snprintf(as, sizeof as, " as %u:%u", uid, gid);
     (void)snprintf(ret_text, TABLE_CELL_MAX, "%s%s%s%s",
                    rights & CLIENT_WATCH ? "status only" : "files",
                    rights & CLIENT_READ_ONLY ? " for reading" : "",
                    rights & CLIENT_ADMIN ? " and cluster" : "",
-                   rights & CLIENT_SQUASH_ROOT ? ", root is nobody" : "");
+                   rights & CLIENT_AS            ? as
+                   : rights & CLIENT_SQUASH_ROOT ? ", root is nobody"
+                                                 : "");
     return ret_text;
 }
 
@@ -140,47 +148,102 @@ static int complain_add(int status, const char *name, const char *only, const st
     return complain_text((enum exit_code)exit_of(status), "%s", why->text);
 }
 
+static int parse_as(const char *text, struct msg_client_add *ret)
+{
+    char *end = NULL;
+    unsigned long long uid = strtoull(text, &end, 10), gid = 0;
+    if (isdigit((uint8_t)*text) && end[0] == ':' && isdigit((uint8_t)end[1]))
+        gid = strtoull(end + 1, &end, 10);
+    if (*end || uid == 0 || gid == 0 || uid >= UINT32_MAX || gid >= UINT32_MAX)
+        return complain_text(EXIT_USAGE, "--as takes two numbers other than 0, such as 1501:100");
+    ret->rights |= CLIENT_AS | CLIENT_SQUASH_ROOT;
+    ret->as_uid = (uint32_t)uid;
+    ret->as_gid = (uint32_t)gid;
+    return EXIT_GOOD;
+}
+
+static int parse_rights(const struct arguments *a, struct msg_client_add *ret)
+{
+    const char *only = option_text(a, "only"), *as = option_text(a, "as"),
+               *space = option_text(a, "space");
+    struct err_text why = {""};
+    ret->rights = (option_given(a, "read-only") ? CLIENT_READ_ONLY : 0) |
+                  (option_given(a, "admin") ? CLIENT_ADMIN : 0) |
+                  (option_given(a, "squash-root") ? CLIENT_SQUASH_ROOT : 0) |
+                  (option_given(a, "watch") ? CLIENT_WATCH : 0);
+    if (only && (ret->rights & CLIENT_ADMIN))
+        return complain_text(
+            EXIT_USAGE, "--only and --admin exclude each other: an admin has access to all files");
+    if ((ret->rights & CLIENT_WATCH) && (only || ret->rights != CLIENT_WATCH))
+        return complain_text(EXIT_USAGE, "--watch excludes other rights: such a key opens no file");
+    if ((as || space) && !only)
+        return complain_text(EXIT_USAGE,
+                             "--%s needs --only: the chunkservers tell only exports apart",
+                             as ? "as" : "space");
+    if (space && strcmp(space, "none") == 0)
+        ret->space = UINT64_MAX;
+    else if (space && (conf_parse_size(space, &ret->space, &why) != 0 || ret->space == 0))
+        return complain_text(EXIT_USAGE, "--space takes a size, such as 500G, or none");
+    return as ? parse_as(as, ret) : EXIT_GOOD;
+}
+
+static void warn_of_schedule(struct clients *c, const char *only)
+{
+    struct msg_snapshot_list_r list;
+    struct rec_snapshot_dir d;
+    struct bytes out = {0};
+    struct err_text why;
+    bool is_below = false;
+    if (snapshots_fetch(c->client, &out, &list, &why) == 0)
+        while (rec_snapshot_dir_next(&list.dirs.raw, &d))
+            is_below =
+                is_below || (retention_total(RETENTION_OF(d)) > 0 && d.path.size < strlen(only) &&
+                             memcmp(only, d.path.data, d.path.size) == 0 &&
+                             (d.path.size == 1 || only[d.path.size] == '/'));
+    if (is_below)
+        text_print_line(stderr,
+                        "cairn: the snapshots of the directory above leave this export out; for "
+                        "its own: cairn snapshot schedule cairn:%s --daily 7",
+                        only);
+    bytes_release(&out);
+}
+
 static int add(const struct arguments *a, struct clients *c)
 {
     const char *name = a->words[0], *only = option_text(a, "only");
-    uint8_t rights = (option_given(a, "read-only") ? CLIENT_READ_ONLY : 0) |
-                     (option_given(a, "admin") ? CLIENT_ADMIN : 0) |
-                     (option_given(a, "squash-root") ? CLIENT_SQUASH_ROOT : 0) |
-                     (option_given(a, "watch") ? CLIENT_WATCH : 0);
     char texts[TABLE_CELL_MAX], path[PATH_MAX]; /* as the cluster has them */
     struct bytes out = {0};
     struct msg_client_add_r r;
-    struct msg_client_add ask = {
-        .client = key_client_make(), .name = slice_str(name), .rights = rights};
+    struct msg_client_add ask = {.client = key_client_make(), .name = slice_str(name)};
     struct err_text why = {""};
     struct rec_client_info known;
     bool is_known = find(c, name, &known);
-    if (only && (rights & CLIENT_ADMIN))
-        return complain_text(
-            EXIT_USAGE, "--only and --admin exclude each other: an admin has access to all files");
-    if ((rights & CLIENT_WATCH) && (only || rights != CLIENT_WATCH))
-        return complain_text(EXIT_USAGE, "--watch excludes other rights: such a key opens no file");
-    int code = only ? find_dir(c, only, &ask) : EXIT_GOOD;
-    if (code != EXIT_GOOD)
+    int code = parse_rights(a, &ask);
+    if (code != EXIT_GOOD || (only && (code = find_dir(c, only, &ask)) != EXIT_GOOD))
         return code;
     int status = admin_ask(c->client, MESSAGE_OF(client_add, &ask), MSG_client_add_r, &out, &why);
     if (status == 0)
         status = decode_client_add_r(bytes_slice(&out), &r);
-    bool is_other = status == 0 && ((r.rights != rights && rights != 0) ||
-                                    (only && !slice_equal(r.path, ask.path)));
+    bool is_other =
+        status == 0 && ((ask.rights != 0 && (r.rights != ask.rights || r.as_uid != ask.as_uid ||
+                                             r.as_gid != ask.as_gid)) ||
+                        (only && !slice_equal(r.path, ask.path)));
     (void)snprintf(path, sizeof path, "%.*s", status == 0 ? (int)r.path.size : 0,
                    status == 0 ? (const char *)r.path.data : "");
     bytes_release(&out);
     if (status != 0)
         return complain_add(status, name, only, &why);
+    (void)rights_text(r.rights, r.as_uid, r.as_gid, texts);
     if (is_other)
         return complain_text(EXIT_REFUSED,
                              "%s is there, with other rights: %s%s%s\n  to change them: cairn "
                              "client rm %s, then the same command again",
-                             name, rights_text(r.rights, texts), *path ? " in " : "", path, name);
+                             name, texts, *path ? " in " : "", path, name);
     if (is_known)
-        (void)fprintf(stderr, "%s is known, with its rights: %s\n", name,
-                      rights_text(r.rights, texts));
+        (void)fprintf(stderr, "%s is known, with its rights: %s%s\n", name, texts,
+                      ask.space ? "; its --space is changed" : "");
+    else if (only)
+        warn_of_schedule(c, path);
     return print_line(c, &r, name, option_given(a, "print-key"));
 }
 
@@ -194,7 +257,8 @@ static int run_client_add(const struct arguments *a)
 const struct command command_client_add = {
     .name = "add",
     .run = run_client_add,
-    .usage = "NAME [--only DIRECTORY] [--read-only] [--squash-root] [--admin] [--watch] "
+    .usage = "NAME [--only DIRECTORY [--space SIZE] [--as UID:GID]] [--read-only] [--squash-root] "
+             "[--admin] [--watch] "
              "[--print-key]",
     .summary = "admit a client host with its own key; print the command to run there",
     .examples = "sudo cairn client add web1\n"
@@ -206,6 +270,10 @@ const struct command command_client_add = {
     .options = {OPTION_CLUSTER,
                 {"only", 0, OPTION_VALUE, "DIRECTORY",
                  "confine the client to this directory (an export), e.g. /backup"},
+                {"space", 0, OPTION_VALUE, "SIZE",
+                 "limit the export on the disks, with copies, trash and snapshots; or none"},
+                {"as", 0, OPTION_VALUE, "UID:GID",
+                 "all users of the client act as this one, also root"},
                 {"read-only", 0, OPTION_SWITCH, NULL, "the client cannot write"},
                 {"squash-root", 0, OPTION_SWITCH, NULL,
                  "map the client's root to user and group 65534"},
@@ -275,19 +343,27 @@ static struct program_info program_of_client(const struct clients *c, const stru
     return (struct program_info){0};
 }
 
+static const char *space_text(const struct rec_client_info *one, char ret_text[TABLE_CELL_MAX])
+{
+    char used[TEXT_SIZE], limit[TEXT_SIZE];
+    (void)snprintf(ret_text, TABLE_CELL_MAX, "%.20s%s%.20s", text_bytes(one->space_used, used),
+                   one->space ? " of " : "", one->space ? text_bytes(one->space, limit) : "");
+    return one->path.size ? ret_text : "-";
+}
+
 static void print_table(const struct clients *c)
 {
-    static const char *const head[] = {"NAME",     "MAY USE", "DIRECTORY",
-                                       "SESSIONS", "SEEN",    "RELEASE"};
+    static const char *const head[] = {"NAME", "MAY USE", "DIRECTORY", "SESSIONS",
+                                       "SEEN", "RELEASE", "SPACE"};
     struct slice cursor = c->list.clients.raw;
     struct rec_client_info one;
     struct text_table table;
     int64_t now_s = (int64_t)time(NULL);
-    text_table_init(&table, 6);
+    text_table_init(&table, 7);
     text_table_row(&table, head);
     while (rec_client_info_next(&cursor, &one)) {
         char name[TABLE_CELL_MAX], path[TABLE_CELL_MAX], sessions[TEXT_SIZE];
-        char rights[TABLE_CELL_MAX];
+        char rights[TABLE_CELL_MAX], space[TABLE_CELL_MAX];
         char seen[TEXT_SIZE] = "never";
         int64_t ago_s = now_s - one.seen_ns / 1000000000;
         (void)snprintf(name, sizeof name, "%.*s", (int)(one.name.size % sizeof name),
@@ -301,13 +377,14 @@ static void print_table(const struct clients *c)
                        one.path.size ? (const char *)one.path.data : "/");
         struct program_info runs = program_of_client(c, &one.client);
         const char *row[] = {name,
-                             rights_text(one.rights, rights),
+                             rights_text(one.rights, one.as_uid, one.as_gid, rights),
                              one.path.size               ? path
                              : one.rights & CLIENT_WATCH ? "none"
                                                          : "all",
                              text_count(one.sessions, sessions),
                              seen,
-                             runs.release[0] ? runs.release : "-"};
+                             runs.release[0] ? runs.release : "-",
+                             space_text(&one, space)};
         text_table_row(&table, row);
     }
     text_table_print(&table);
@@ -324,15 +401,18 @@ static json_t *as_json(const struct clients *c)
         struct program_info runs = program_of_client(c, &one.client);
         uuid_format(&one.client, id);
         json_array_append_new(
-            list, json_pack("{s:s? s:o s:s s:o s:b s:b s:b s:b s:i s:o s:o}", "release",
-                            runs.release[0] ? runs.release : NULL, "name", json_of_slice(one.name),
-                            "id", id, "only", json_of_slice(one.path), "read_only",
-                            (one.rights & CLIENT_READ_ONLY) != 0, "admin",
+            list, json_pack("{s:s? s:o s:s s:o s:b s:b s:b s:b s:i s:o s:o s:o s:o s:o s:o}",
+                            "release", runs.release[0] ? runs.release : NULL, "name",
+                            json_of_slice(one.name), "id", id, "only", json_of_slice(one.path),
+                            "read_only", (one.rights & CLIENT_READ_ONLY) != 0, "admin",
                             (one.rights & CLIENT_ADMIN) != 0, "squash_root",
                             (one.rights & CLIENT_SQUASH_ROOT) != 0, "watch",
                             (one.rights & CLIENT_WATCH) != 0, "sessions", (int)one.sessions,
                             "added_s", json_of_number((uint64_t)one.added_ns / 1000000000),
-                            "seen_s", json_of_number((uint64_t)one.seen_ns / 1000000000)));
+                            "seen_s", json_of_number((uint64_t)one.seen_ns / 1000000000), "as_uid",
+                            json_of_number(one.as_uid), "as_gid", json_of_number(one.as_gid),
+                            "space_bytes", json_of_number(one.space_used), "space_limit",
+                            json_of_number(one.space)));
     }
     return list;
 }

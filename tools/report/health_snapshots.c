@@ -1,4 +1,4 @@
-/* The lines of health about snapshots. */
+/* The lines of health about snapshots, and about exports that take their space. */
 #include <stdio.h>
 
 #include "common/base/escape.h"
@@ -76,8 +76,24 @@ static void tell_flaw(const struct rec_flaw *f, struct health_report *r)
                   text);
 }
 
+static void tell_full(const struct msg_status_r *s, struct health_report *r)
+{
+    char name[SHOWN_SIZE], text[HEALTH_LINE_MAX], size[TEXT_SIZE], more[TEXT_SIZE] = "";
+    if (s->exports_full > 1)
+        (void)snprintf(more, sizeof more, "; so are %u more", s->exports_full - 1);
+    (void)snprintf(
+        text, sizeof text,
+        "EXPORT_FULL  the export of client %s takes %s, %s, and is stopped%s; see: cairn client ls",
+        escape_text(s->full_client, name, sizeof name), text_bytes(s->full_bytes, size),
+        s->full_unexplained ? "far more than its quota explains" : "the limit of its --space",
+        more);
+    health_insert(r, r->cluster_lines++, "", HEALTH_WARN, text);
+}
+
 void health_judge_snapshots(const struct msg_status_r *s, struct health_report *r)
 {
+    if (s->exports_full > 0)
+        tell_full(s, r);
     if (s->snapshot_count > 0 && s->snapshot_bytes > 0 && is_space_short(s))
         tell_space(s, r);
     if (s->schedules_late > 0)
