@@ -1,10 +1,7 @@
 /* Moves an in-sync slot to another target. The incoming target is filled, and becomes an additional
  * in-sync member. The outgoing target leaves when it reports that it serves no more reads. So no
  * write waits for a lease to expire, and the number of good copies never drops. */
-#include <string.h>
-
 #include "common/base/check.h"
-#include "common/ring/placement.h"
 #include "common/ring/shard_private.h"
 #include "common/base/banned.h"
 
@@ -94,40 +91,11 @@ static struct slot *slot_without_copy(struct shard *s, unsigned copies)
     return found;
 }
 
-/* A shared host weighs more than any number of racks, and a rack more than zones. */
-static unsigned closeness(const struct shard_table *t, uint32_t a, uint32_t b)
-{
-    const char *x = shard_table_target(t, a)->host, *y = shard_table_target(t, b)->host;
-    struct placement_domain p, q;
-    if (strcmp(x, y) == 0)
-        return COPIES_MAX * COPIES_MAX;
-    if (placement_domain_parse(x, &p) != 0 || placement_domain_parse(y, &q) != 0 ||
-        strcmp(p.zone, q.zone) != 0)
-        return 0;
-    return strcmp(p.rack, q.rack) == 0 ? COPIES_MAX : 1;
-}
-
-/* D41: true if the outgoing copy stands nearer to the others than the missing one did. */
-static bool would_stand_nearer(const struct shard_table *t, const struct shard *s, unsigned copies,
-                               const struct slot *missing)
-{
-    unsigned outgoing = 0, before = 0;
-    for (const struct slot *slot = s->slot; slot < s->slot + copies; slot++) {
-        uint32_t other = slot->target == s->move.outgoing ? s->move.incoming : slot->target;
-        if (slot == missing)
-            continue;
-        outgoing += closeness(t, s->move.outgoing, other);
-        before += closeness(t, missing->target, other);
-    }
-    return outgoing > before;
-}
-
 bool move_settle_short(const struct shard_table *t, struct shard *s, unsigned copies)
 {
     struct slot *slot = slot_without_copy(s, copies);
     if (!s->move.incoming || s->move.state != SLOT_INSYNC || !slot ||
-        shard_best_other(t, s, copies, 0) == RANK_DOWN ||
-        (!t->is_level_3 && would_stand_nearer(t, s, copies, slot)))
+        shard_best_other(t, s, copies, 0) == RANK_DOWN)
         return false;
     struct shard_move next = {0};
     if (slot->state == SLOT_OFFLINE)

@@ -188,6 +188,15 @@ static const struct target *better_target(const struct shard_table *t, const str
     return NULL;
 }
 
+static bool has_kept_both_ends(const struct shard *before, const struct shard *s, unsigned copies)
+{
+    unsigned ends = 0;
+    for (unsigned i = 0; before->move.incoming != 0 && i < copies; i++)
+        ends += s->slot[i].target == before->move.incoming ||
+                s->slot[i].target == before->move.outgoing;
+    return ends == 2;
+}
+
 static void judge_nearness(const struct shard_table *t, unsigned copies, uint32_t number,
                            const struct shard *before, const struct shard *s)
 {
@@ -197,7 +206,9 @@ static void judge_nearness(const struct shard_table *t, unsigned copies, uint32_
     const struct target *better = better_target(t, s, copies);
     bool is_balance = before && before->move.incoming == 0 && s->move.incoming != 0 &&
                       shard_table_target(t, s->move.outgoing)->admin != TARGET_DRAINING;
-    excuse(better || is_balance ? NO_DOUBT : EXCUSE_nearer_for_want_of_hosts,
+    excuse(before && has_kept_both_ends(before, s, copies) ? EXCUSE_nearer_for_a_copy
+           : better || is_balance                          ? NO_DOUBT
+                                                           : EXCUSE_nearer_for_want_of_hosts,
            "the %u copies of shard %u come onto %u hosts; free for one: %s", copies, number, hosts,
            better ? better->name : "no other");
 }
