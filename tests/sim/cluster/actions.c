@@ -5,6 +5,7 @@
 #include <stdio.h>
 
 #include "common/base/xalloc.h"
+#include "tests/sim/cluster/actions_snapshots.h"
 #include "tests/sim/cluster/operator.h"
 #include "tests/sim/cluster/reading.h"
 #include "tests/sim/cluster/rows.h"
@@ -275,5 +276,8 @@ const struct row actions[] = {
     ROW(scrub, 1, 0),
     ROW(schedule, 1, 0),
     ROW(snapshot, 4, CLAIM_SNAPSHOTS),
+    ROW(put_back, 2, CLAIM_SNAPSHOTS),
+    ROW(forge, 2, CLAIM_SNAPSHOTS),
+    ROW(months, 1, CLAIM_SNAPSHOTS),
     {NULL, NULL, 0, 0},
 };

@@ -47,6 +47,8 @@ static void on_line(void *arg, const char *line)
         watch.leader = d->machine;
     if (strstr(line, " session.expired "))
         mount_on_expiry(line);
+    if (strstr(line, " write.refused ") && !site.has_forged)
+        world_fail("an honest client is refused: %s", line);
     if (strstr(line, " target.lacked "))
         verdict_on_blame(line);
     for (size_t i = 0; i < sizeof findings / sizeof findings[0]; i++)

@@ -27,6 +27,7 @@ EXTRA_%C%_mount_img_DEPENDENCIES = $(IMAGE_TOOLS)
 IN_WORLD += tests/sim/sim-cluster
 tests_sim_sim_cluster_SOURCES = \
     %D%/actions.c \
+    %D%/actions_snapshots.c %D%/actions_snapshots.h \
     %D%/counts.c %D%/counts.h %D%/counts.tbl \
     %D%/daemon.c \
     %D%/disasters.c \

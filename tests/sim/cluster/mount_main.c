@@ -5,7 +5,9 @@
 #include <sys/stat.h>
 
 #include "client/api/page_cache.h"
+#include "client/chunk/chunk_io.h"
 #include "client/core/inode.h"
+#include "client/file/file.h"
 #include "common/base/xalloc.h"
 #include "tests/sim/cluster/call.h"
 #include "tests/sim/cluster/probe.h"
@@ -83,6 +85,43 @@ static struct buf *block_of(const struct call *call)
     return block;
 }
 
+struct forgery {
+    struct chunk_io io;
+    struct call *call;
+};
+
+static void on_forged(struct chunk_io *io, int status)
+{
+    struct forgery *f = CONTAINER_OF(io, struct forgery, io);
+    buf_unref(io->slices[0].buf);
+    on_done(f->call, status);
+    free(f);
+}
+
+/* It goes past all checks of the client. */
+static void forge(struct call *call, const struct client_file *file)
+{
+    struct chunk_place place = file_locate(file, 0);
+    if (!place.exists)
+        return on_done(call, -ERR_NO_ENTRY);
+    struct forgery *f = xmalloc(sizeof *f);
+    struct buf *block = buf_create(BLOCK_SIZE);
+    memset(block->data, 0xee, BLOCK_SIZE);
+    *f =
+        (struct forgery){{.c = client,
+                          .kind = call->flags ? CHUNK_IO_CHANGE : CHUNK_IO_WRITE,
+                          .change = call->flags,
+                          .inode = place.id.inode,
+                          .id = place.id,
+                          .copies = place.copies,
+                          .length = call->flags == 0 || call->flags == CHANGE_ZERO ? BLOCK_SIZE : 0,
+                          .slices = {{block, 0, BLOCK_SIZE}},
+                          .slice_count = call->flags == 0,
+                          .done = on_forged},
+                         call};
+    chunk_io_start(&f->io);
+}
+
 static void start_on_file(struct call *call, const struct client_caller *who)
 {
     struct client_handle *h = call->handle.of_client;
@@ -109,6 +148,8 @@ static void start_on_file(struct call *call, const struct client_caller *who)
         return (call->flags ? client_fdatasync : client_fsync)(h, on_done, call);
     case CALL_lock:
         return client_lock(h, &lock, false, on_done, call);
+    case CALL_forge:
+        return forge(call, h->file);
     case CALL_release:
         client_release(h);
         return on_done(call, 0);
