@@ -22,6 +22,7 @@ noinst_LIBRARIES += %D%/libfuseroom.a
     %D%/ops/ops_file.c \
     %D%/ops/ops_lock.c \
     %D%/ops/ops_meta.c \
+    %D%/ops/ops_seek.c \
     %D%/ops/ops_trash.c \
     %D%/ops/ops_xattr.c \
     %D%/ops/removers.c %D%/ops/removers.h \

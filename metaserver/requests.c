@@ -133,7 +133,7 @@ static int check_frozen(struct metaserver *m, const struct request_row *row,
     struct request_needs needs = row->needs(request->body);
     struct msg_meta_setattr set;
     if (request->code == MSG_meta_setattr && decode_meta_setattr(request->body, &set) == 0 &&
-        inode_is_snap_dir(set.inode))
+        inode_is_snap_dir(set.inode) && fs_level(m->fs) >= LEVEL_YOUNG)
         needs.only_reads = set.inode; /* snap_dir_setattr checks it */
     if ((needs.rights & RIGHT_WRITE) && msg_each_inode(request->code, request->body, is_live,
                                                        &needs.only_reads, NULL) == -ERR_REFUSED)

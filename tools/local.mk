@@ -52,7 +52,8 @@ noinst_LIBRARIES += %D%/libtools.a
     %D%/cmd/retire.c \
     %D%/cmd/scrub.c \
     %D%/cmd/server.c \
-    %D%/cmd/snapshot.c \
+    %D%/cmd/snapshot.c %D%/cmd/snapshot.h \
+    %D%/cmd/snapshot_restore.c \
     %D%/cmd/status.c \
     %D%/cmd/top.c \
     %D%/cmd/trash.c \

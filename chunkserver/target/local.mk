@@ -1,6 +1,7 @@
 # chunkserver/target: one disk, served.
 noinst_LIBRARIES += %D%/libtarget.a
 %C%_libtarget_a_SOURCES = \
+    %D%/admission.h \
     %D%/adopt.c \
     %D%/chain_driver.c \
     %D%/ceilings.c \

@@ -7,11 +7,11 @@
 
 #include "chunkserver/chain/chain.h"
 #include "chunkserver/chain/allowlist.h"
-#include "chunkserver/chain/permits.h"
 #include "chunkserver/target/chunkserver.h"
 #include "chunkserver/chain/lease.h"
 #include "chunkserver/target/copy_tasks.h"
 #include "chunkserver/target/device.h"
+#include "chunkserver/target/admission.h"
 #include "common/base/bucket.h"
 #include "common/base/bytes.h"
 #include "common/base/list.h"
@@ -160,16 +160,6 @@ struct deletes {
 /* The clients' requests to copy a frozen chunk (thaws.c). */
 struct thaws {
     struct list running, waiting; /* struct thaw, the oldest first */
-};
-
-/* The changes that wait for a write permit (wishes.c). */
-struct wishes {
-    struct permits permits;
-    struct list waiting; /* the oldest first */
-    struct rec_permit_wish asked[PERMIT_WISHES_MAX];
-    uint32_t asked_count;
-    bool is_asking;
-    uint64_t logged_ms; /* of the last refusal */
 };
 
 /* What waits for the next message (reports.c). Beyond SHARD_REPORTS_MAX reports are dropped: the
@@ -357,8 +347,7 @@ struct chunkserver {
     struct driver driver;
     struct peers peers;
     struct heartbeat heartbeat;
-    struct map
-        ceilings; /* export -> the bytes here at which it must wait, plus 1; 1 = it is full */
+    struct map ceilings; /* export -> 1 + its bytes here at which it must wait; 1 = full */
     struct deletes deletes;
     struct target_copy_tasks copy_tasks;
     struct thaws thaws;
@@ -400,26 +389,6 @@ void pending_drop(struct pending *take_pending);
  * and is not called for a request that is under way when the server closes. */
 void pending_look(struct chunkserver *cs, const struct chunk_id *id,
                   const struct wire_shardref *shard, pending_fn *done, void *arg);
-
-/* ---- strangers.c ---- */
-
-/* True if the request may be served. False: it was refused, or waits for a newer allowlist. */
-bool strangers_admit(struct chunkserver *cs, struct rpc_request *q);
-/* Serves or refuses the waiting requests, after a heartbeat has ended or the lease has run out. */
-void strangers_look_again(struct chunkserver *cs);
-void strangers_drop(struct chunkserver *cs); /* without an answer */
-/* As rpc_server_options.knows: the client has a session. `arg` is the chunkserver. */
-bool strangers_know(void *arg, const struct uuid *client);
-/* True if the ring puts this chunk into another shard. Any thread. */
-bool strangers_is_misplaced(const struct chunkserver *cs, uint32_t shard_count,
-                            const struct chunk_id *id, uint32_t shard);
-
-/* ---- wishes.c ---- */
-
-/* True if the request may be served. False: it was refused, or waits for its write permit, and then
- * comes to server_dispatch again. */
-bool wishes_admit(struct chunkserver *cs, struct rpc_request *q);
-void wishes_release(struct chunkserver *cs); /* without answers */
 
 /* ---- chain_driver.c ---- */
 
@@ -618,14 +587,5 @@ void housekeeping_tell_work(struct chunkserver *cs, struct msg_heartbeat *m);
 /* For how long the disk has not answered; 0 = it does. */
 uint64_t housekeeping_silent_ms(const struct chunkserver *cs);
 bool housekeeping_is_crowded(const struct chunkserver *cs); /* less than a tenth is free */
-
-/* ---- ceilings.c: the limits of exports ---- */
-
-/* Fills in m->exports, which borrows from `list`. */
-void ceilings_report(struct chunkserver *cs, struct bytes *list, struct msg_heartbeat *m);
-void ceilings_take(struct chunkserver *cs, const struct msg_heartbeat_r *m);
-/* May chunks of this inode grow? -ERR_NO_SPACE: its export is full. -ERR_BUSY: that has used up
- * this target's share, until the next heartbeat. */
-int ceilings_check(const struct chunkserver *cs, uint64_t inode);
 
 #endif

@@ -43,6 +43,8 @@ struct inode_history {
     uint64_t entered;      /* the same when it last came into a directory; from LEVEL_YOUNG on */
     uint64_t frozen_at;    /* files: the log index of the last freeze */
     uint32_t frozen_below; /* as in struct wire_attr */
+    uint16_t closed; /* directories: the mode bits that their SNAP_DIR lacks; from LEVEL_YOUNG on */
+    uint32_t closed_gid; /* and its group */
 };
 
 /* A row of TABLE_SAVED. */

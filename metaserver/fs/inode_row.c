@@ -39,10 +39,11 @@ enum part_tag {
     PART_FROZEN,
     PART_CUT,
     PART_FORGOT,
-    PART_ENTERED
+    PART_ENTERED,
+    PART_CLOSED
 };
 enum {
-    PART_LAST = PART_ENTERED,
+    PART_LAST = PART_CLOSED,
     ROW_SIZE_MAX = SHARED_SIZE + FILE_FIELDS_SIZE + PART_LAST * (PART_HEAD_SIZE + UINT8_MAX),
 };
 
@@ -117,6 +118,8 @@ static size_t part_size(enum part_tag tag, uint32_t mode)
         return S_ISREG(mode) ? 21 : 0;
     case PART_FORGOT:
         return S_ISREG(mode) ? 8 : 0;
+    case PART_CLOSED:
+        return S_ISDIR(mode) ? 6 : 0;
     }
     return 0;
 }
@@ -170,6 +173,10 @@ static bool part_pack(enum part_tag tag, const struct inode *i, uint8_t *p)
         store_u64(p, i->history.entered);
         store_u64(p + 8, i->history.stamp.since);
         return i->history.entered || i->history.stamp.since;
+    case PART_CLOSED:
+        store_u16(p, i->history.closed);
+        store_u32(p + 2, i->history.closed_gid);
+        return i->history.closed || i->history.closed_gid;
     }
     return false;
 }
@@ -227,6 +234,10 @@ static bool part_unpack(enum part_tag tag, struct inode *i, struct slice *rest)
     case PART_ENTERED:
         i->history.entered = load_u64(p);
         i->history.stamp.since = load_u64(p + 8);
+        break;
+    case PART_CLOSED:
+        i->history.closed = load_u16(p);
+        i->history.closed_gid = load_u32(p + 2);
         break;
     }
     return true;

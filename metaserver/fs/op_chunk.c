@@ -67,6 +67,13 @@ static void take_slots(struct op *o, struct inode *i, const struct msg_meta_comm
         chunk_commit_slot(o, i, &slot, false);
 }
 
+/* S38: the kernel of such a host takes its root for privileged, and leaves set-id bits alone. */
+static bool acts_as_one(struct op *o)
+{
+    struct fs_session s;
+    return fs_next_session(o->view, o->result->session - 1, &s) == 0 && (s.rights & CLIENT_AS);
+}
+
 int op_meta_commit(struct op *o, const struct msg_meta_commit *m)
 {
     struct inode i;
@@ -85,6 +92,8 @@ int op_meta_commit(struct op *o, const struct msg_meta_commit *m)
     young_add(o, &i, old_size, m);
     take_slots(o, &i, m);
     inode_contents_changed(o, &i);
+    if ((i.mode & (S_ISUID | S_ISGID)) && acts_as_one(o))
+        i.mode &= ~set_id_rights(&i, &m->caller);
     /* The writer estimates the leader's clock. A time that is ahead is ignored, or a file that is
      * touched next would look older. */
     if (m->mtime_ns != INT64_MIN && m->mtime_ns < i.mtime_ns)

@@ -1,5 +1,5 @@
 /* snapshot_put_back: one step of `cairn snapshot restore`. A file comes back as a new inode that
- * shares the snapshot's chunks, as a clone does. Each step may be repeated. */
+ * shares the snapshot's chunks, as a clone does. A repeated step changes nothing. */
 #include "metaserver/fs/leftover.h"
 #include "metaserver/fs/shared.h"
 #include "metaserver/fs/snapshots.h"
@@ -86,6 +86,15 @@ static bool is_part(struct op *o, const struct put_back *p)
            fence_index(o->view, i->number) == UINT32_MAX;
 }
 
+/* The tool has taken a snapshot first. What is not in that must stay, also if this step has made
+ * it. */
+static bool is_kept(struct op *o, const struct fs_snapshot *s, const struct inode *victim)
+{
+    uint64_t newest = fs_lane_newest(o->view, s->lane, UINT64_MAX);
+    return victim->nlink != 1 || S_ISDIR(victim->mode) ||
+           (victim->data_version < newest && victim->history.entered < newest);
+}
+
 static int check(struct op *o, const struct msg_snapshot_put_back *m, struct put_back *p)
 {
     struct fs_snapshot s;
@@ -101,8 +110,10 @@ static int check(struct op *o, const struct msg_snapshot_put_back *m, struct put
     if (status != 0 || m->name.size == 0)
         return status ? status : S_ISDIR(p->source.mode) ? 0 : -ERR_NOT_DIR;
     status = find_victim(o, m->name, p);
-    if (status == 0 && m->from != 0 && !is_part(o, p))
-        return -ERR_REFUSED;
+    if (status == 0 &&
+        (m->from != 0 ? !is_part(o, p)
+                      : p->victim.number != m->same_as && !is_kept(o, &s, &p->victim)))
+        return -ERR_EXISTS;
     if (status == 0 && S_ISDIR(p->source.mode) && !S_ISDIR(p->victim.mode))
         status =
             p->dir.nlink < FS_LINK_MAX ? sums_check_depth(o, m->parent, 0) : -ERR_TOO_MANY_LINKS;

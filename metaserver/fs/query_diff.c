@@ -12,6 +12,7 @@ struct diff {
     struct fs_snapshot snapshot;
     const struct msg_snapshot_diff *m;
     bool has_same_names; /* the live directory is the old one, and has not changed */
+    bool is_stale;       /* an inode is missing: the snapshot does not have that directory */
     struct msg_snapshot_diff_r reply;
     struct bytes list;
 };
@@ -98,7 +99,7 @@ static void add(struct diff *d, struct slice name, uint64_t old_number, uint64_t
         entry.what = DIFFERS_EXPORT;
     else if ((old_number && inode_get(d->old, old_number, &old) != 0) ||
              (live_number && inode_get(&d->live, live_number, &live) != 0))
-        view_fail(d->old, -ERR_CORRUPT);
+        d->is_stale = true;
     else
         compare(d, &old, &live, &entry);
     if (entry.what == 0 && !S_ISDIR(old.mode) && old.nlink == 1 && d->m->name.size == 0)
@@ -187,6 +188,8 @@ int query_snapshot_diff(struct query *q, const struct msg_snapshot_diff *m)
     }
     if (view_rejoin(q->view, &d.live) != 0 || q->view->failure != 0)
         status = q->view->failure;
+    else if (d.is_stale)
+        status = -ERR_STALE_HANDLE;
     d.reply.entries.raw = bytes_slice(&d.list);
     if (status == 0)
         encode_snapshot_diff_r(q->out, &d.reply);

@@ -13,7 +13,7 @@ struct way_up {
     unsigned dir_count, lane_count;
     uint64_t dirs[ENTRANCE_DEPTH_MAX + 1];
     uint8_t lanes[SNAPSHOT_LANES];
-    struct fs_lane nearest;
+    struct inode nearest; /* the directory of the first lane */
     int64_t changed_ns;
 };
 
@@ -24,15 +24,16 @@ static bool is_top(const struct inode *dir)
 
 /* A SNAP_DIR has the rights of the nearest lane. So it leaves out a lane that is closed otherwise.
  */
-static void add_lane(struct fs_view *v, struct way_up *w, unsigned lane)
+static void add_lane(struct fs_view *v, struct way_up *w, const struct inode *dir, unsigned lane)
 {
     struct fs_lane l;
     struct fs_snapshot newest;
     if (fs_get_lane(v, lane, &l) != 0)
         return;
     if (w->lane_count == 0)
-        w->nearest = l;
-    if (l.closed != 0 && (l.closed != w->nearest.closed || l.gid != w->nearest.gid))
+        w->nearest = *dir;
+    const struct inode_history *its = &dir->history, *first = &w->nearest.history;
+    if (its->closed != 0 && (its->closed != first->closed || its->closed_gid != first->closed_gid))
         return;
     w->lanes[w->lane_count++] = (uint8_t)lane;
     if (l.changed_ns == 0 && fs_lane_older(v, lane, UINT64_MAX, &newest) == 0)
@@ -51,7 +52,7 @@ static int climb(struct fs_view *v, uint64_t dir, struct way_up *ret)
         int lane = i.history.stamp.lanes != 0 ? lane_of(v, dir) : -1;
         ret->dirs[ret->dir_count++] = dir;
         if (lane >= 0)
-            add_lane(v, ret, (unsigned)lane);
+            add_lane(v, ret, &i, (unsigned)lane);
         if (is_top(&i))
             break;
         dir = i.parent;
@@ -72,9 +73,9 @@ static int make_up(struct fs_view *v, uint64_t dir, struct inode *ret)
         return status;
     *ret =
         (struct inode){.number = inode_with_prefix(dir, (uint16_t)(PREFIX_SNAP_DIRS + w.lanes[0])),
-                       .mode = S_IFDIR | (OPEN_MODE & ~w.nearest.closed),
-                       .gid = w.nearest.gid,
-                       .size = w.nearest.dir == dir,
+                       .mode = S_IFDIR | (OPEN_MODE & ~w.nearest.history.closed),
+                       .gid = w.nearest.history.closed_gid,
+                       .size = w.nearest.number == dir,
                        .copies = s.copies,
                        .nlink = 1,
                        .atime_ns = w.changed_ns,
@@ -86,13 +87,16 @@ static int make_up(struct fs_view *v, uint64_t dir, struct inode *ret)
     return 0;
 }
 
-/* The lane of the number tells the export. It need not be the nearest one any more. */
+/* The lane of the number tells the export. It need not be the nearest one any more. But a kernel
+ * may then have cached the rights of the other (F25). */
 int snap_dir_get(struct fs_view *v, uint64_t number, struct inode *ret)
 {
     struct fs_lane l;
     int status = fs_get_lane(v, (unsigned)(export_of(number) - PREFIX_SNAP_DIRS), &l);
     if (status == 0)
         status = make_up(v, inode_with_prefix(number, export_of(l.dir)), ret);
+    if (status == 0 && ret->number != number && ret->mode != (S_IFDIR | OPEN_MODE))
+        return -ERR_NO_ENTRY;
     ret->number = number;
     return status;
 }
@@ -227,27 +231,27 @@ int snap_dir_list(struct fs_view *v, const struct inode *dir, uint64_t cookie,
 
 /* ---- closing it ---- */
 
+/* The directory keeps it, so it outlasts the lane. No snapshot shows it. */
 int snap_dir_setattr(struct op *o, const struct msg_meta_setattr *m)
 {
-    struct fs_lane l;
-    struct inode i;
+    struct inode i, dir;
     int status = view_enter(o->view, m->caller.session, m->inode, &i);
-    int lane = status == 0 ? lane_of(o->view, i.parent) : -1;
-    if (lane < 0 || fs_level(o->fs) < LEVEL_YOUNG ||
-        (m->valid & ~(SETATTR_MODE | SETATTR_GID | SETATTR_UID)))
-        return status ? status : -ERR_READ_ONLY;
+    if (status != 0)
+        return status;
+    if (lane_of(o->view, i.parent) < 0 || (m->valid & ~(SETATTR_MODE | SETATTR_GID | SETATTR_UID)))
+        return -ERR_READ_ONLY;
     if (m->caller.uid != 0 || ((m->valid & SETATTR_UID) && m->uid != 0))
         return -ERR_PERMISSION;
-    status = fs_get_lane(o->view, (unsigned)lane, &l);
+    status = inode_get(o->view, i.parent, &dir);
     if (status || o->check_only)
         return status;
     if (m->valid & SETATTR_MODE)
-        l.closed = (uint16_t)(OPEN_MODE & ~m->mode);
+        dir.history.closed = (uint16_t)(OPEN_MODE & ~m->mode);
     if (m->valid & SETATTR_GID)
-        l.gid = m->gid;
-    lane_put(o->fs, (unsigned)lane, &l);
-    i.mode = S_IFDIR | (OPEN_MODE & ~l.closed);
-    i.gid = l.gid;
+        dir.history.closed_gid = m->gid;
+    inode_put_unsaved(o->fs, &dir);
+    i.mode = S_IFDIR | (OPEN_MODE & ~dir.history.closed);
+    i.gid = dir.history.closed_gid;
     i.version = o->index;
     return reply_entry(o, &i);
 }

@@ -36,7 +36,6 @@ int fs_get_lane(struct fs_view *v, unsigned lane, struct fs_lane *ret)
                    get_text(&in, ret->path, sizeof ret->path);
     if (is_sane && get_u8(&in, &(uint8_t){0}))
         is_sane = get_u16(&in, &ret->monthly) && get_u8(&in, &ret->is_held) &&
-                  get_u16(&in, &ret->closed) && get_u32(&in, &ret->gid) &&
                   get_i64(&in, &ret->changed_ns);
     return is_sane ? 0 : view_fail(v, -ERR_CORRUPT);
 }
@@ -53,8 +52,6 @@ void lane_put(struct fs *fs, unsigned lane, const struct fs_lane *l)
         put_u8(&row, 0);
         put_u16(&row, l->monthly);
         put_u8(&row, l->is_held);
-        put_u16(&row, l->closed);
-        put_u32(&row, l->gid);
         put_i64(&row, l->changed_ns);
     }
     put_row(fs, key_of_u64(TABLE_LANES, lane), &row);

@@ -28,9 +28,7 @@ struct fs_lane {
     /* From LEVEL_YOUNG on. */
     uint16_t monthly;
     uint8_t is_held;
-    uint16_t closed;    /* the mode bits that its SNAP_DIR lacks */
-    uint32_t gid;       /* of that */
-    int64_t changed_ns; /* when it last gained or lost an entry */
+    int64_t changed_ns; /* when its SNAP_DIR last gained or lost an entry */
 };
 
 static inline bool lane_has_schedule(const struct fs_lane *l)

@@ -75,7 +75,11 @@ static int check_in_place(struct metaserver *m, const struct rpc_request *reques
                           uint64_t *ret_pinned, struct err_text *why)
 {
     struct fs_result result;
+    struct msg_meta_thaw ask;
     (void)ret_pinned, (void)why;
+    if (decode_meta_thaw(request->body, &ask) != 0 ||
+        (m->is_data_ample && !map_get(&m->tight_exports, export_of(ask.inode))))
+        return -ERR_NO_SPACE; /* a client must not do that at will: see known-issues.md */
     (void)fs_check_request(m->fs, meta_view(m), request->code, request->body, &result);
     return result.status ? result.status : check_readers(m);
 }
@@ -219,7 +223,7 @@ void freezing_applied(struct metaserver *m, const struct fs_result *result)
 {
     if (result->snapshot_epoch != 0)
         m->sessions->snapshot_epoch = result->snapshot_epoch;
-    if (!result->reuses_prefixes)
+    if (!result->reuses_prefixes && result->snapshots_lost == 0)
         return;
     MAP_EACH(e, &m->sessions->by_id)
         leases_renumber(m->sessions->leases, e->key);

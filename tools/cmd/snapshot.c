@@ -1,8 +1,7 @@
-/* cairn snapshot create, schedule, hold, restore, diff, rm, ls. */
+/* cairn snapshot create, schedule, hold, rm, ls. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <time.h>
 #include <unistd.h>
 
 #include "common/base/level.h"
@@ -11,24 +10,13 @@
 #include "tools/cli/text.h"
 #include "tools/cluster/path.h"
 #include "tools/cmd/commands.h"
+#include "tools/cmd/snapshot.h"
 #include "tools/report/snapshots.h"
-#include "tools/snapshot/put_back.h"
 #include "tools/snapshot/versions.h"
 
 #include "common/base/banned.h"
 
-/* One run of a command. */
-struct order {
-    const struct arguments *a;
-    char cluster[CLUSTER_TEXT_MAX];
-    char path[PATH_MAX]; /* "" = none was given */
-    struct blocking_client *admin;
-    struct bytes reply; /* the last one */
-    struct err_text why;
-};
-typedef int order_fn(struct order *o); /* returns an exit code */
-
-static int failed(const struct order *o, int status)
+int order_fail(const struct order *o, int status)
 {
     return complain_text((enum exit_code)exit_of(status), "%s: %s", *o->path ? o->path : o->cluster,
                          o->why.text);
@@ -46,9 +34,13 @@ static int parse_path(struct order *o)
         code = complain_text(EXIT_USAGE,
                              "%s is not in a cluster\n  write cairn:/PATH or a path inside a mount",
                              first.words[0]);
-    memcpy(o->path, place->path, sizeof o->path);
-    for (size_t size = strlen(o->path); size > 1 && o->path[size - 1] == '/'; size--)
-        o->path[size - 1] = '\0';
+    size_t size = 0;
+    char *state;
+    memcpy(o->path, "/", sizeof "/");
+    for (char *name = strtok_r(place->path, "/", &state); name && size < PATH_MAX;
+         name = strtok_r(NULL, "/", &state))
+        if (strcmp(name, ".") != 0)
+            size += (size_t)snprintf(o->path + size, PATH_MAX - size, "/%s", name);
     free(place);
     return code;
 }
@@ -66,7 +58,7 @@ static int check_level(struct order *o)
     return EXIT_GOOD;
 }
 
-static int run_order(const struct arguments *a, order_fn *then)
+int order_run(const struct arguments *a, order_fn *then)
 {
     struct order o = {.a = a};
     int code = a->word_count > 0 ? parse_path(&o) : cluster_of(a, o.cluster);
@@ -89,7 +81,7 @@ static int find_listed(struct order *o, struct msg_snapshot_list_r *list, uint64
     struct wire_attr attr;
     int status = snapshots_fetch(o->admin, &o->reply, list, &o->why);
     if (status != 0 || !*o->path)
-        return status ? failed(o, status) : EXIT_GOOD;
+        return status ? order_fail(o, status) : EXIT_GOOD;
     int code = connect_to(o->cluster, &files);
     if (code != EXIT_GOOD)
         return code;
@@ -125,7 +117,7 @@ static int refused(const struct order *o, int status)
         return complain_text(
             EXIT_ERROR, "%s: a snapshot of that name exists\n  see: cairn snapshot ls", o->path);
     default:
-        return failed(o, status);
+        return order_fail(o, status);
     }
 }
 
@@ -172,7 +164,7 @@ static int await_disks(struct order *o, const struct msg_snapshot_create *m, boo
     return status;
 }
 
-static int take(struct order *o, const struct msg_snapshot_create *m, struct msg_paused_r *ret)
+int order_take(struct order *o, const struct msg_snapshot_create *m, struct msg_paused_r *ret)
 {
     int status = ask_for(o, m, ret);
     if (status != 0)
@@ -195,7 +187,7 @@ static int create(struct order *o)
     struct msg_snapshot_create m = {
         .name = slice_str(name), .path = shown_path(o), .token = random_u64() | 1};
     int code = place_live_dir(o->cluster, o->path, &m.dir);
-    if (code != EXIT_GOOD || (code = take(o, &m, &r)) != EXIT_GOOD)
+    if (code != EXIT_GOOD || (code = order_take(o, &m, &r)) != EXIT_GOOD)
         return code;
     text_print_line(stdout, "%s/" SNAP_DIR "/%s: taken; writers waited %s",
                     o->path[1] ? o->path : "", name, text_duration(r.waited_ms, waited));
@@ -209,7 +201,7 @@ static int run_create(const struct arguments *a)
     if (!*name || strlen(name) > SNAPSHOT_NAME_MAX || strchr(name, '/') || place_is_dots(name))
         return complain_text(EXIT_USAGE, "the name of a snapshot is a file name of 1 to %d bytes",
                              SNAPSHOT_NAME_MAX);
-    return run_order(a, create);
+    return order_run(a, create);
 }
 
 const struct command command_snapshot_create = {
@@ -289,7 +281,7 @@ static int schedule(struct order *o)
 
 static int run_schedule(const struct arguments *a)
 {
-    return run_order(a, schedule);
+    return order_run(a, schedule);
 }
 
 const struct command command_snapshot_schedule = {
@@ -328,7 +320,7 @@ static int hold(struct order *o)
         return complain_text(EXIT_NOT_FOUND, "%s has no snapshots\n  see: cairn snapshot ls",
                              o->path);
     if (status != 0)
-        return failed(o, status);
+        return order_fail(o, status);
     text_print_line(stdout, "%s: %s", o->path,
                     is_off ? "its snapshots expire again"
                            : "none of its snapshots expires; new ones are still taken");
@@ -337,7 +329,7 @@ static int hold(struct order *o)
 
 static int run_hold(const struct arguments *a)
 {
-    return run_order(a, hold);
+    return order_run(a, hold);
 }
 
 const struct command command_snapshot_hold = {
@@ -351,174 +343,6 @@ const struct command command_snapshot_hold = {
     .options = {OPTION_CLUSTER,
                 {"off", 0, OPTION_SWITCH, NULL, "let them expire again"},
                 {"yes", 'y', OPTION_SWITCH, NULL, "do not ask before that removes snapshots"}},
-};
-
-/* ---- restore, diff ---- */
-
-static int tell_where(const struct order *o, struct msg_snapshot_list_r list, const char *name)
-{
-    struct rec_snapshot_info s;
-    struct rec_snapshot_dir d;
-    while (rec_snapshot_info_next(&list.snapshots.raw, &s))
-        for (struct slice at = list.dirs.raw; rec_snapshot_dir_next(&at, &d);)
-            if (d.dir == s.dir && slice_equal(s.name, slice_str(name)))
-                return complain_text(EXIT_NOT_FOUND,
-                                     "%s is in no snapshot %s; %.*s has one\n  if that was moved, "
-                                     "move it back first",
-                                     o->path, name, (int)d.path.size, (const char *)d.path.data);
-    return complain_text(EXIT_NOT_FOUND, "%s is in no snapshot %s\n  see: cairn snapshot ls",
-                         o->path, name);
-}
-
-/* Finds the nearest directory at or above the path that has a snapshot of this name. */
-static int find_named(struct order *o, char ret_dir[PATH_MAX], struct put_back *p)
-{
-    struct msg_snapshot_list_r list;
-    struct blocking_client *files;
-    struct rec_snapshot_info s;
-    struct wire_attr attr;
-    int status = snapshots_fetch(o->admin, &o->reply, &list, &o->why);
-    int code = status ? failed(o, status) : connect_to(o->cluster, &files);
-    if (code != EXIT_GOOD)
-        return code;
-    for (size_t size = strlen(o->path) + 1; p->snapshot == 0 && status == 0 && size-- > 0;) {
-        if ((o->path[size] != '/' && o->path[size] != '\0') || (size == 1 && !o->path[1]))
-            continue;
-        (void)snprintf(ret_dir, PATH_MAX, "%.*s", (int)size, o->path);
-        p->below = o->path[1] ? o->path + size : "";
-        status = blocking_resolve(files, caller_self(), ret_dir, &attr);
-        for (struct slice at = list.snapshots.raw; status == 0 && rec_snapshot_info_next(&at, &s);)
-            if (s.dir == attr.inode && slice_equal(s.name, slice_str(o->a->words[1])))
-                p->snapshot = s.number, p->dir = s.dir;
-        status = status == -ERR_NO_ENTRY || status == -ERR_NOT_DIR ? 0 : status;
-    }
-    (void)blocking_stop(files);
-    return status        ? complain(status, "%s", ret_dir)
-           : p->snapshot ? EXIT_GOOD
-                         : tell_where(o, list, o->a->words[1]);
-}
-
-static int check_path(const struct order *o, struct put_back *p)
-{
-    int status = put_back_check(p);
-    switch (-status) {
-    case 0:
-        return EXIT_GOOD;
-    case ERR_NO_ENTRY:
-        return complain_text(EXIT_NOT_FOUND,
-                             "%s is not in that snapshot\n  see: cairn snapshot ls cairn:%s",
-                             o->path, o->path);
-    case ERR_NOT_DIR:
-        return complain_text(
-            EXIT_ERROR, "%s: a file is in the way now\n  restore the directory above", o->path);
-    case ERR_CROSS_DEVICE:
-        return complain_text(EXIT_NOT_FOUND, "%s is in an export, which that snapshot leaves out",
-                             o->path);
-    default:
-        return complain_text((enum exit_code)exit_of(status), "%s: %s", o->path, p->why.text);
-    }
-}
-
-/* Its pause also brings what mounts have not sent yet, so the comparison sees all. */
-static int take_undo(struct order *o, const struct put_back *p, char ret_name[SNAPSHOT_NAME_MAX])
-{
-    struct msg_paused_r r;
-    time_t now = time(NULL);
-    struct tm tm;
-    size_t size = strftime(ret_name, SNAPSHOT_NAME_MAX, "before-restore-%Y.%m.%d-%H.%M.%S",
-                           gmtime_r(&now, &tm));
-    (void)snprintf(ret_name + size, SNAPSHOT_NAME_MAX - size, "-%04x",
-                   (unsigned)random_u64() & 0xffff);
-    int code = take(o,
-                    &(struct msg_snapshot_create){
-                        .dir = p->dir, .name = slice_str(ret_name), .token = SNAPSHOT_UNDO},
-                    &r);
-    if (code != EXIT_GOOD)
-        text_print_line(
-            stderr, "cairn: nothing was restored: a snapshot of the present state must come first");
-    return code == EXIT_PARTIAL ? EXIT_REFUSED : code;
-}
-
-static int tell_end(const struct order *o, const struct put_back *p, int status, const char *undo)
-{
-    if (p->changes) {
-        text_print_line(stdout, "%s: %llu put back as they were, %llu brought back, %llu removed",
-                        o->path, (unsigned long long)p->changed, (unsigned long long)p->removed,
-                        (unsigned long long)p->added);
-        text_print_line(stdout, "to undo that within %d days: cairn snapshot restore cairn:%s %s",
-                        UNDO_KEPT_DAYS, o->path, undo);
-        (void)fflush(stdout);
-    }
-    if (status != 0)
-        return complain_text(p->changes ? EXIT_PARTIAL : (enum exit_code)exit_of(status),
-                             "%s: not finished: %s\n  run the command again", o->path, p->why.text);
-    if (p->failed != 0)
-        return complain_text(EXIT_PARTIAL, "%s: %llu of its names %s; see above", o->path,
-                             (unsigned long long)p->failed,
-                             p->changes ? "could not be restored" : "cannot be restored");
-    return EXIT_GOOD;
-}
-
-static int compare(struct order *o, bool changes)
-{
-    char dir[PATH_MAX], undo[SNAPSHOT_NAME_MAX];
-    struct put_back p = {.admin = o->admin,
-                         .dir_path = dir,
-                         .changes = changes,
-                         .lists = !changes || option_given(o->a, "verbose")};
-    int code = find_named(o, dir, &p);
-    if (code == EXIT_GOOD)
-        code = check_path(o, &p);
-    if (code == EXIT_GOOD && changes && isatty(STDIN_FILENO))
-        code = confirm_or_refuse(option_given(o->a, "yes"),
-                                 "Replace what has changed, and remove what is newer?");
-    if (code == EXIT_GOOD && changes)
-        code = take_undo(o, &p, undo);
-    return code != EXIT_GOOD ? code : tell_end(o, &p, put_back_run(&p), undo);
-}
-
-static int restore(struct order *o)
-{
-    return compare(o, true);
-}
-
-static int run_restore(const struct arguments *a)
-{
-    return run_order(a, restore);
-}
-
-const struct command command_snapshot_restore = {
-    .name = "restore",
-    .run = run_restore,
-    .usage = "PATH NAME [-v] [--yes]",
-    .summary = "put a tree or a file back as it is in a snapshot",
-    .examples = "sudo cairn snapshot restore cairn:/home/bob before-upgrade\n",
-    .words_min = 2,
-    .words_max = 2,
-    .options = {OPTION_CLUSTER,
-                {"verbose", 'v', OPTION_SWITCH, NULL, "list each name, as diff does"},
-                {"yes", 'y', OPTION_SWITCH, NULL, "do not ask on a terminal"}},
-};
-
-static int diff(struct order *o)
-{
-    return compare(o, false);
-}
-
-static int run_diff(const struct arguments *a)
-{
-    return run_order(a, diff);
-}
-
-const struct command command_snapshot_diff = {
-    .name = "diff",
-    .run = run_diff,
-    .usage = "PATH NAME",
-    .summary = "list what was added, removed or changed since a snapshot",
-    .examples = "sudo cairn snapshot diff cairn:/home/bob before-upgrade\n",
-    .words_min = 2,
-    .words_max = 2,
-    .options = {OPTION_CLUSTER},
 };
 
 /* ---- rm, ls ---- */
@@ -543,14 +367,14 @@ static int remove_named(struct order *o)
         return code;
     int status = admin_do(o->admin, MESSAGE(snapshot_remove, .number = number), &o->why);
     if (status != 0)
-        return failed(o, status);
+        return order_fail(o, status);
     text_print_line(stdout, "%s: the snapshot %s is removed", o->path, name);
     return EXIT_GOOD;
 }
 
 static int run_rm(const struct arguments *a)
 {
-    return run_order(a, remove_named);
+    return order_run(a, remove_named);
 }
 
 const struct command command_snapshot_rm = {
@@ -600,7 +424,7 @@ static int run_ls(const struct arguments *a)
         return EXIT_GOOD;
     if (a->word_count > 0 && geteuid() != 0 && strncmp(a->words[0], "cairn:", 6) != 0)
         return complain_text(EXIT_NOT_FOUND, "no snapshot that you may read has %s", a->words[0]);
-    return run_order(a, show);
+    return order_run(a, show);
 }
 
 const struct command command_snapshot_ls = {

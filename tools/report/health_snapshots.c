@@ -81,12 +81,13 @@ static void tell_full(const struct msg_status_r *s, struct health_report *r)
     char name[SHOWN_SIZE], text[HEALTH_LINE_MAX], size[TEXT_SIZE], more[TEXT_SIZE] = "";
     if (s->exports_full > 1)
         (void)snprintf(more, sizeof more, "; so are %u more", s->exports_full - 1);
-    (void)snprintf(
-        text, sizeof text,
-        "EXPORT_FULL  the export of client %s takes %s, %s, and is stopped%s; see: cairn client ls",
-        escape_text(s->full_client, name, sizeof name), text_bytes(s->full_bytes, size),
-        s->full_unexplained ? "far more than its quota explains" : "the limit of its --space",
-        more);
+    (void)snprintf(text, sizeof text,
+                   "EXPORT_FULL  the export of client %s takes %s with its trash and snapshots, "
+                   "%s, and is stopped%s; see: cairn client ls",
+                   escape_text(s->full_client, name, sizeof name), text_bytes(s->full_bytes, size),
+                   s->full_unexplained ? "far more than its quota explains"
+                                       : "the limit of its --space",
+                   more);
     health_insert(r, r->cluster_lines++, "", HEALTH_WARN, text);
 }
 

@@ -5,6 +5,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "common/base/check.h"
 #include "common/base/map.h"
 #include "common/base/xalloc.h"
 #include "tools/cli/text.h"
@@ -51,7 +52,10 @@ static bool judge(struct walk *w, const char *path, int status, const struct err
                 status == -ERR_VERSION || exit_of(status) == EXIT_NOT_ALLOWED ||
                 status == -ERR_REFUSED;
     if (status != 0 && !ends)
-        leave_out(w, path, *why->text ? why->text : err_text(status));
+        leave_out(w, path,
+                  status == -ERR_EXISTS ? "has changed meanwhile, and stays; run the command again"
+                  : *why->text          ? why->text
+                                        : err_text(status));
     if (status != 0 && ends && w->status == 0)
         w->status = err_set((enum err) - status, &w->p->why, "%s",
                             status == -ERR_STALE_HANDLE ? "the snapshot was removed"
@@ -303,6 +307,17 @@ static void go_through(struct walk *w, uint64_t old, uint64_t live)
     bytes_release(&reply);
 }
 
+static int check_way(const struct put_back *p, const struct rec_difference *d, bool is_last)
+{
+    if (d->what & DIFFERS_EXPORT)
+        return -ERR_CROSS_DEVICE;
+    if (d->old.inode == 0)
+        return p->is_undo && d->live.inode != 0 ? 0 : -ERR_NO_ENTRY;
+    if (is_last)
+        return p->wants_dir && !S_ISDIR(d->old.mode) ? -ERR_NOT_DIR : 0;
+    return S_ISDIR(d->old.mode) && (d->live.inode == 0 || S_ISDIR(d->live.mode)) ? 0 : -ERR_NOT_DIR;
+}
+
 /* Follows p->below. With a walk, it makes the directories that are missing on the way, and then
  * meets the last name. */
 static int descend(struct put_back *p, struct walk *w)
@@ -317,13 +332,11 @@ static int descend(struct put_back *p, struct walk *w)
                                       .live = d.live.inode,
                                       .name = slice_of(rest + 1, strcspn(rest + 1, "/"))};
         rest += 1 + m.name.size;
+        CHECK(m.name.size > 0); /* else the leader would list the directory */
         if ((status = ask(p, m, &reply, &r, &p->why)) != 0 ||
             !rec_difference_next(&r.entries.raw, &d))
             break;
-        status = d.what & DIFFERS_EXPORT                               ? -ERR_CROSS_DEVICE
-                 : d.old.inode == 0 || (*rest && !S_ISDIR(d.old.mode)) ? -ERR_NO_ENTRY
-                 : *rest && d.live.inode && !S_ISDIR(d.live.mode)      ? -ERR_NOT_DIR
-                                                                       : 0;
+        status = check_way(p, &d, *rest == 0);
         if (status != 0 || !w)
             continue;
         if (*p->below)

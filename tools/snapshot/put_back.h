@@ -11,13 +11,15 @@ struct put_back {
     const char *dir_path;   /* "" for the root */
     const char *below;      /* what is put back: "" or "/a/b", from that directory */
     bool changes, lists;    /* it puts back; it prints each difference on standard output */
+    bool is_undo;           /* the path may be missing in the snapshot, and is then removed */
+    bool wants_dir;         /* it was named with a slash at its end */
 
     uint64_t added, removed, changed; /* names, since the snapshot */
     uint64_t failed;                  /* names that are not as in the snapshot; each was told */
     struct err_text why;
 };
 
-/* -ERR_NO_ENTRY if the snapshot lacks the path, -ERR_NOT_DIR if a file is in the way now,
+/* -ERR_NO_ENTRY if the snapshot lacks the path, -ERR_NOT_DIR if a file is in the way,
  * -ERR_CROSS_DEVICE if it leads into an export. Changes nothing. */
 int put_back_check(struct put_back *p);
 /* Returns the error that has ended the walk, with p->why. */

@@ -39,6 +39,7 @@ static bool look(struct blocking_client *files, const char *path, struct wire_at
     if (lstat(path, &st) != 0)
         return false;
     *ret = (struct wire_attr){.mode = st.st_mode,
+                              .nlink = (uint32_t)st.st_nlink,
                               .size = (uint64_t)st.st_size,
                               .mtime_ns = ns_of(st.st_mtim),
                               .ctime_ns = ns_of(st.st_ctim)};
@@ -70,7 +71,9 @@ static void search_entrance(struct search *s)
 {
     struct wire_attr attr;
     uint64_t cursor = 0;
-    bool is_end = !s->files || !look(s->files, s->entrance, &attr);
+    if (!look(s->files, s->entrance, &attr) || !S_ISDIR(attr.mode) || attr.nlink != 1)
+        return; /* a real directory of that name has more links, and any user may have made it */
+    bool is_end = !s->files;
     while (!is_end && blocking_readdir(s->files, caller_self(), attr.inode, &cursor, try_snapshot,
                                        s, &is_end) == 0)
         continue;
