@@ -55,7 +55,7 @@ bool attack_shards(uint64_t count)
     struct actor *a = tenant("shards", 0, false);
     unsigned misplaced = 0, twice = 0;
     for (uint32_t i = 0; i < count; i++) {
-        struct chunk_id id = {a->root + 1000, i, 1}, other = {id.inode + 1, i, 1};
+        struct chunk_id id = {a->root, i, 1}, other = {id.inode + 1, i, 1};
         struct wire_shardref own, others;
         CHECK(head_of(&id, 2, &own) && head_of(&other, 2, &others));
         misplaced += own.shard != others.shard && make_chunk(a, &id, 2, &other) != -ERR_INVALID;
@@ -108,7 +108,7 @@ bool attack_races(uint64_t count)
     enum { AT_ONCE = 16 };
     struct actor *a = tenant("races", 0, false);
     for (uint32_t i = 0; i < count; i++) {
-        struct chunk_id id = {a->root + 1000, i, 1};
+        struct chunk_id id = {a->root, i, 1};
         if (i % 16 == 0 && ASK(a, NULL, NULL, session_alive, .session = a->session) != 0)
             return false;
         while (a->calls < AT_ONCE)

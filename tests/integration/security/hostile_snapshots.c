@@ -1,5 +1,5 @@
-/* F18: a client that is bound to an export gets nothing from another export's snapshot, and the
- * leader lets no client change a snapshot. The exports /victim and /intruder each have a "file" of
+/* F18: a client that is bound to an export gets nothing from another export's snapshot, and no
+ * client changes a snapshot. The exports /victim and /intruder each have a "file" of
  * CLONE_BYTES_MIN with two replicas, and a snapshot "s". */
 #include <stdio.h>
 
@@ -106,6 +106,38 @@ static void thaw_across(struct actor *a, uint64_t from, uint64_t to)
     expect("chunk_thaw", __LINE__, false, status);
 }
 
+static int change_chunk(struct actor *a, struct chunk_id id, uint8_t kind)
+{
+    struct wire_shardref shard;
+    const char *head = head_of(&id, 2, &shard);
+    int status;
+    CHECK(head != NULL);
+    do /* until the target knows the session */
+        status = kind == 0 ? ASK(a, head, NULL, chunk_write, .id = id, .shard = shard,
+                                 .session = a->session, .op = ++a->sequence,
+                                 .offset = CHUNK_SIZE / 2, .flags = CHUNK_WRITE_CREATE)
+                           : ASK(a, head, NULL, chunk_change, .id = id, .shard = shard,
+                                 .session = a->session, .op = ++a->sequence, .kind = kind,
+                                 .length = kind == CHANGE_DELETE ? 0 : BLOCK_SIZE);
+    while (status == -ERR_NO_LEASE || status == -ERR_BUSY);
+    return status;
+}
+
+/* F21: the owner of the file, and a client that may write everywhere. */
+static void change_chunks(struct actor *a, const struct tenant *of)
+{
+    static const uint8_t kinds[] = {0, CHANGE_TRUNCATE, CHANGE_ZERO, CHANGE_DELETE};
+    struct slice body;
+    struct msg_meta_chunks_r r;
+    struct rec_chunk_slot slot;
+    CHECK(ASK(a, NULL, &body, meta_chunks, .caller = actor_caller(a), .inode = of->file,
+              .count_max = 1) == 0);
+    CHECK(decode_meta_chunks_r(body, &r) == 0 && rec_chunk_slot_next(&r.chunks.raw, &slot));
+    for (unsigned i = 0; i < sizeof kinds; i++)
+        expect("a change of a chunk", __LINE__, false,
+               change_chunk(a, slot_chunk(of->file, &slot), kinds[i]));
+}
+
 bool attack_snapshots(uint64_t count)
 {
     struct tenant victim = tenant_begin("victim"), intruder = tenant_begin("intruder");
@@ -121,6 +153,8 @@ bool attack_snapshots(uint64_t count)
         change(t->actor, &victim);
     }
     change(unbound, &victim);
+    change_chunks(victim.actor, &victim);
+    change_chunks(unbound, &victim);
     /* The victim's numbers, behind the prefix of the intruder's own snapshot. */
     read_dir(a, inode_with_prefix(victim.top, export_of(intruder.top)), "file", false);
     read_file(&intruder, inode_with_prefix(victim.file, export_of(intruder.top)), false);

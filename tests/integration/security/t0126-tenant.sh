@@ -29,7 +29,7 @@ if wants snapshots; then # first, because the sessions of other attacks vote in 
         check "a file in $export" cp "$work/frozen" "$M/$export/file"
         check "and a snapshot" "$cairn" snapshot create "$M/$export" s
     done
-    check "a tenant reads no other's snapshot, and the leader lets nobody change one" hostile snapshots
+    check "a tenant reads no other's snapshot, and nobody changes one" hostile snapshots
     check "the snapshot is as it was" cmp "$work/frozen" "$M/victim/.snap/s/file"
     for export in victim intruder; do check "that of $export is removed" "$cairn" snapshot rm "$M/$export" s --yes; done
 fi

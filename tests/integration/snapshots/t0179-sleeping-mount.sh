@@ -38,7 +38,7 @@ check "it writes, and falls asleep at once" eval 'tell old && kill -STOP "$sleep
 check "another directory gets its snapshot" take other second
 check "for which the mount keeps its session" eval '! grep session.expired "$D/m1/log"'
 check "this one gets its snapshot, too" take busy s
-check "the leader has named the mount" grep "pause.aborted.*$second" "$D/m1/log"
+check "the leader has named the mount" grep "pause.aborted.*no answer from.*${second:0:20}" "$D/m1/log"
 check "and has ended its session" grep session.expired "$D/m1/log"
 kept=$("$cairn" cat cairn:/busy/.snap/s/file)
 kill -CONT "$sleeper"

@@ -55,7 +55,7 @@ def refuses_changes():
         'mkdir in .snap': lambda: os.mkdir(f'{top}2'),
         'rmdir in .snap': lambda: os.rmdir(top),
         'rename in .snap': lambda: os.rename(top, f'{top}2'),
-        'chmod of .snap': lambda: os.chmod(os.path.dirname(top), 0o700),
+        'utime of .snap': lambda: os.utime(os.path.dirname(top)),
     }
     wrong = {name: error for name, change in changes.items() if (error := error_of(change)) != 'EROFS'}
     assert not wrong, wrong

@@ -309,6 +309,42 @@ static void change_anything(void)
         write_chunk(inode, (uint32_t)below(SLOTS));
 }
 
+/* Returns how many names differ. A directory with snapshots cannot go. */
+static unsigned put_back(uint64_t snapshot, uint64_t old, uint64_t live)
+{
+    struct msg_snapshot_diff_r r;
+    unsigned count = 0;
+    CU_ASSERT_EQUAL_FATAL(ASK(&m, snapshot_diff, snapshot, old, live), 0);
+    struct bytes list = m.out;
+    m.out = (struct bytes){0};
+    CU_ASSERT_FATAL(decode_snapshot_diff_r(bytes_slice(&list), &r) == 0 && r.end);
+    for (struct rec_difference d; rec_difference_next(&r.entries.raw, &d);) {
+        if (S_ISDIR(d.live.mode) && !S_ISDIR(d.old.mode))
+            count += put_back(snapshot, 0, d.live.inode);
+        int status = d.what & DIFFERS_INODE
+                         ? APPLY(&m, snapshot_put_back, snapshot, live, d.name, d.old.inode)
+                         : 1;
+        CU_ASSERT_FATAL(status >= 0 || status == -ERR_NOT_EMPTY);
+        count += status == 0;
+        char name[2] = {(char)d.name.data[0]};
+        if (S_ISDIR(d.old.mode))
+            count += put_back(snapshot, d.old.inode, find(live, name).inode);
+    }
+    bytes_release(&list);
+    return count;
+}
+
+static void roll_back(const struct kept *k)
+{
+    struct kept undo;
+    uint64_t dir = number_of_inode(k->top);
+    take(dir, &undo);
+    (void)put_back(k->number, dir, dir);
+    CU_ASSERT_EQUAL(put_back(k->number, dir, dir), 0);
+    CU_ASSERT_EQUAL(mark_of_tree(undo.top), undo.mark);
+    drop(&undo);
+}
+
 static void run_seed(uint64_t seed)
 {
     begin(seed);
@@ -320,6 +356,8 @@ static void run_seed(uint64_t seed)
             drop(k);
         else if (below(6) == 0 && k->number == 0 && (dir != ROOT_INODE || seed % 3 == 0))
             take(dir, k);
+        else if (below(150) == 0 && k->number != 0 && fs_level(m.fs) >= LEVEL_YOUNG)
+            roll_back(k);
         if (below(40) == 0)
             settle();
         if (step % 40 == 0)
