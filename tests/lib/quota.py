@@ -250,6 +250,8 @@ def stopped_mount(pid):
     free = create(f'{one}/free')
     theirs, ours = create(f'{there}/theirs'), create(f'{here}/ours')
     os.write(theirs, b'kept')
+    os.fsync(theirs)
+    os.write(theirs, b'unsent')
     os.kill(int(pid), signal.SIGSTOP)
     try:
         setter.stdin.close()
@@ -270,7 +272,7 @@ def stopped_mount(pid):
     finally:
         os.kill(int(pid), signal.SIGCONT)
     assert setter.wait() == 0
-    os.fsync(theirs)
+    fails(errno.EIO, os.fsync, theirs)  # it has lost its session, as if another host had wanted the file
     assert open(f'{here}/theirs').read() == 'kept'
     assert os.pwrite(ours, b'x', 7 * MIB - 5) == 1
 

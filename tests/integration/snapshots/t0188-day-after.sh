@@ -33,12 +33,12 @@ check "a client encrypts it" encrypt "$work/web1/home"
 refuse "it cannot remove a snapshot" 7 "only a server" env -u CAIRN_CLUSTER "CAIRN_KEY=$key" "$cairn" snapshot rm cairn:/home.locked "$good" --yes
 refuse "nor end the schedule" 7 "only a server" env -u CAIRN_CLUSTER "CAIRN_KEY=$key" "$cairn" snapshot schedule cairn:/home.locked --off
 
-check "1. the snapshots are held" eval '"$cairn" snapshot hold cairn:/home && says SNAPSHOTS_HELD'
+check "1. health names the new path" says "SCHEDULE_MOVED.*/home.locked"
+check "the snapshots are held" eval '"$cairn" snapshot hold cairn:/home.locked && says SNAPSHOTS_HELD'
 "$cairn" umount "$work/web1" > /dev/null
 check "2. the host is shut out" "$cairn" client rm web1
-check "3. health names the new path" says "SCHEDULE_MOVED.*/home.locked"
-refuse "and so does a restore" 3 "/home.locked has one" "$cairn" snapshot restore cairn:/home "$good"
-check "the tree is moved back" eval '"$cairn" mv cairn:/home cairn:/home.new && "$cairn" mv cairn:/home.locked cairn:/home'
+refuse "a restore names that path, too" 3 "/home.locked has one" "$cairn" snapshot restore cairn:/home "$good"
+check "3. the tree is moved back" eval '"$cairn" mv cairn:/home cairn:/home.new && "$cairn" mv cairn:/home.locked cairn:/home'
 check "4. diff lists each file" eval '"$cairn" snapshot diff cairn:/home "$good" > "$work/diff" && equal "$(grep -c "^changed /home/ann/[0-9]" "$work/diff")" 150'
 before=$(chunks)
 check "the restore does the same" eval '"$cairn" snapshot restore cairn:/home "$good" -v > "$work/said" && diff "$work/diff" <(grep -v "^/home\|^to undo" "$work/said")'
@@ -58,7 +58,7 @@ check "the printed line undoes a return" eval 'test -d "$M/home/a b;c" && "$cair
 # ---- users
 ann=(setpriv --reuid 1001 --regid 1001 --clear-groups env -u CAIRN_CLUSTER -u CAIRN_DEV)
 cp "$cairn" "$work/cairn"
-check "a user lists each version" equal "$(cd "$M/home/ann" && "${ann[@]}" "$work/cairn" snapshot ls 7 | grep -c /ann/.snap/)" 3
+check "a user lists each version" equal "$(cd "$M/home/ann" && "${ann[@]}" "$work/cairn" snapshot ls 7 | grep -c /ann/.snap/)" 4
 check "inode numbers are below 2^53" test "$(stat -c %i "$M/home/ann/.snap/$good/7")" -lt $((1 << 53))
 check "a working directory keeps its path" eval '(cd "$M/home/ann/.snap/$good" && ls "$M/home/.snap/$good/ann" && equal "$(/bin/pwd -P)" "$PWD")'
 mount_at "$second" "$D" -o suid

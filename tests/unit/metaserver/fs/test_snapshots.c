@@ -12,7 +12,7 @@ static struct machine m;
 static struct prng chance;
 static struct map contents; /* mark of a chunk's id -> the number of its last write, as a pointer */
 static uintptr_t writes;
-static unsigned thaws, clones;
+static unsigned thaws, clones, put_backs;
 static struct kept {
     uint64_t number, top, mark;
 } kept[KEPT];
@@ -339,7 +339,7 @@ static void roll_back(const struct kept *k)
     struct kept undo;
     uint64_t dir = number_of_inode(k->top);
     take(dir, &undo);
-    (void)put_back(k->number, dir, dir);
+    put_backs += put_back(k->number, dir, dir);
     CU_ASSERT_EQUAL(put_back(k->number, dir, dir), 0);
     CU_ASSERT_EQUAL(mark_of_tree(undo.top), undo.mark);
     drop(&undo);
@@ -350,13 +350,13 @@ static void run_seed(uint64_t seed)
     begin(seed);
     for (unsigned step = 1; step <= 1200; step++) {
         struct kept *k = &kept[below(KEPT)];
-        uint64_t dir = any_spot(ROOT_INODE).dir;
         change_anything();
+        uint64_t dir = any_spot(ROOT_INODE).dir;
         if (below(12) == 0 && k->number != 0)
             drop(k);
         else if (below(6) == 0 && k->number == 0 && (dir != ROOT_INODE || seed % 3 == 0))
             take(dir, k);
-        else if (below(150) == 0 && k->number != 0 && fs_level(m.fs) >= LEVEL_YOUNG)
+        else if (below(80) == 0 && k->number != 0 && fs_level(m.fs) >= LEVEL_YOUNG)
             roll_back(k);
         if (below(40) == 0)
             settle();
@@ -376,7 +376,7 @@ static void no_snapshot_changes(void)
     const char *text = getenv("SEEDS");
     for (uint64_t seed = 1; seed <= (text ? strtoull(text, NULL, 10) : tap_scaled(6)); seed++)
         run_seed(seed);
-    CU_ASSERT(thaws > tap_scaled(100) && clones > tap_scaled(20));
+    CU_ASSERT(thaws > tap_scaled(60) && clones > tap_scaled(20) && put_backs > 0);
 }
 
 /* ---- single rules ---- */
