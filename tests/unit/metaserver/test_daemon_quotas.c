@@ -1,4 +1,5 @@
-/* Q7: a removed file that is restored under its writer does not pass a quota. */
+/* Q7: a removed file that is restored under its writer does not pass a quota. F23, F24: what a
+ * pause does with a client that does not vote. */
 #include <sys/stat.h>
 
 #include "tests/unit/metaserver/daemon_fixture.h"
@@ -74,5 +75,47 @@ static void a_restore_waits_for_the_writer(void)
     leave();
 }
 
+static uint32_t count_snapshots(void)
+{
+    struct msg_snapshot_list_r list;
+    const struct answer *a = ask(MSG_snapshot_list, &body);
+    CU_ASSERT_EQUAL_FATAL(DECODE(snapshot_list_r, a, &list), 0);
+    return list.snapshots.count;
+}
+
+/* Sends keep-alives until there is one more snapshot, for ten minutes at most. Each vote leaves out
+ * the inode `unsent`. Returns the status of the last one. */
+static int hang_on(uint64_t unsent)
+{
+    struct msg_session_alive_r r = {0};
+    struct rec_inode_ref ref = {.inode = unsent};
+    uint32_t before = count_snapshots();
+    int status = 0;
+    CU_ASSERT_EQUAL(
+        CALL(snapshot_schedule, .dir = dir, .path = slice_str("/dir"), .daily = 1)->status, 0);
+    for (uint64_t end_ms = loop_now_ms() + 600000; count_snapshots() == before; pause_ms(200)) {
+        CU_ASSERT_FATAL(loop_now_ms() < end_ms);
+        const struct answer *a = CALL(session_alive, .session = user.id, .pause = r.pause,
+                                      .vote_but = r.phase, .unsent = {.count = 1, .items = &ref});
+        status = a->status ? a->status : DECODE(session_alive_r, a, &r);
+    }
+    return status;
+}
+
+static void no_client_stops_a_schedule(void)
+{
+    begin();
+    make_tree("elsewhere");
+    uint64_t elsewhere = file, begun_ms = loop_now_ms();
+    make_tree("first");
+    CU_ASSERT_EQUAL(hang_on(elsewhere), 0);
+    CU_ASSERT(loop_now_ms() < begun_ms + 30000);
+    make_tree("second");
+    CU_ASSERT_EQUAL(hang_on(file), -ERR_NO_SESSION);
+    CU_ASSERT(loop_now_ms() > begun_ms + 240000);
+}
+
 CU_TestInfo daemon_quota_tests[] = {
-    {"a_restore_waits_for_the_writer", a_restore_waits_for_the_writer}, CU_TEST_INFO_NULL};
+    {"a_restore_waits_for_the_writer", a_restore_waits_for_the_writer},
+    {"no_client_stops_a_schedule", no_client_stops_a_schedule},
+    CU_TEST_INFO_NULL};
