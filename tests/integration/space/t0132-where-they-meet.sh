@@ -62,15 +62,17 @@ mkdir "$laptop" "$M"/{written,private,new} && touch "$M"/{written,new}/f && "$ca
 ls "$laptop"/{written,private,new} > /dev/null && echo x >> "$laptop/written/f" && mkdir "$laptop/private/d" && cat "$laptop/old/final/1" > /dev/null
 sleeper=$(pgrep -n -f "cairn-mount $D $laptop") && kill -STOP "$sleeper"
 check "it does not block the quota of another directory" timeout 50 "$cairn" quota set "$M/new" --size 1M
-blocks() {
-    "$cairn" quota set "cairn:/$1" --size 1M 2> "$work/$1.err" &
-    wait_for 40 eval "grep 'no answer from' '$work/$1.err' || ! kill -0 $!" && kill $!
-}
-check "but where it may have written" blocks written
-check "and where it may have made files" blocks private
 check "a file that it has read gives its room back" eval 'rm "$M/old/final/1" && make_files 6M "$M/old/more"'
 kill -CONT "$sleeper"
 refuse "awake, it keeps to the new quota" 1 "quota exceeded" dd if=/dev/zero of="$laptop/new/f" bs=1M count=2
+expired() { cat "$D"/m?/log | grep -c session.expired; }
+is_ousted() { # by a quota of this directory
+    local before; before=$(expired)
+    kill -STOP "$sleeper" && timeout 50 "$cairn" quota set "cairn:/$1" --size 1M
+    kill -CONT "$sleeper" && [ "$(expired)" -gt "$before" ]
+}
+check "it loses its session where it may have written" eval 'echo x >> "$laptop/written/f" && is_ousted written'
+check "and where it may have made files" eval 'wait_for 20 mkdir "$laptop/private/e" && sleep 2 && mkdir "$laptop/private/f" && is_ousted private'
 
 # ---- a disk is drained
 check "a disk is drained" timeout 200 "$cairn" target drain c2.2 --wait
