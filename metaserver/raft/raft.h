@@ -97,9 +97,11 @@ struct raft_options {
      * difference covers clocks of different speed: 300 of 400 is safe while the fastest clock of
      * the cluster runs less than 4/3 as fast as the slowest. 0 turns leases off. */
     uint32_t lease_ms;
-    uint32_t persist_stall_ms; /* [2000] a leader whose writer stands still this long steps down */
-    uint32_t append_count_max; /* [1024] entries per message */
-    uint32_t append_bytes_max; /* [1 MiB] payload per message; one larger entry goes alone */
+    /* [2000] A leader whose writer stands still this long steps down, if the others commit without
+     * it; else after five times as long. */
+    uint32_t persist_stall_ms;
+    uint32_t append_count_max;      /* [1024] entries per message */
+    uint32_t append_bytes_max;      /* [1 MiB] payload per message; one larger entry goes alone */
     uint32_t inflight_count_max;    /* [64] unanswered appends per follower */
     uint32_t inflight_bytes_max;    /* [8 MiB] payload in them; one message always may go */
     uint64_t uncommitted_bytes_max; /* [64 MiB] RAFT_EV_PROPOSE is refused with -ERR_BUSY beyond */

@@ -121,6 +121,7 @@ struct raft {
     uint64_t election_at_ms;
     uint64_t heard_ms;         /* from a leader, or started: stickiness counts from here */
     uint64_t persist_since_ms; /* the log writer owes something since */
+    uint64_t abreast_ms; /* leader: the last tick at which its disk had all committed entries */
 
     /* Follower. `verified` is the last entry known to equal the leader's, in this term. */
     uint64_t verified_index;

@@ -182,6 +182,19 @@ static bool quorum_lost(const struct raft *r)
     return r->now_ms - raft_quorum_value(r, heard_value) > r->options.election_ms_max;
 }
 
+/* R20: a hung disk would block the leader's replies. But if the other disks are as slow, as under
+ * one stream on all of them, an election only adds to the wait. It has a limit all the same: a
+ * follower may wait for entries that are only on this disk. */
+static bool is_disk_in_the_way(struct raft *r)
+{
+    enum { PATIENCE = 5 };
+    uint64_t stall_ms = r->options.persist_stall_ms;
+    if (r->commit_index <= r->log.durable_index)
+        r->abreast_ms = r->now_ms;
+    return raft_persist_stalled(r) && (r->now_ms - r->abreast_ms >= stall_ms / 2 ||
+                                       r->now_ms - r->persist_since_ms >= PATIENCE * stall_ms);
+}
+
 /* R30: TIMEOUT_NOW has voided the lease for this term, so the leader begins another. */
 static void give_up_transfer(struct raft *r)
 {
@@ -194,7 +207,7 @@ static void give_up_transfer(struct raft *r)
 
 void raft_leader_tick(struct raft *r)
 {
-    if (quorum_lost(r) || raft_persist_stalled(r)) { /* R20: a hung disk would block all writes */
+    if (quorum_lost(r) || is_disk_in_the_way(r)) {
         raft_become_follower(r, r->term, 0);
         return;
     }

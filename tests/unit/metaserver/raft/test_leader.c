@@ -157,7 +157,7 @@ static void persist_stall(void)
     CU_ASSERT_EQUAL(propose(1), 0);
     for (int i = 0; i < 19; i++) {
         CU_ASSERT_EQUAL(tick(100), 0);
-        CU_ASSERT_EQUAL(answer(2, 3), 0);
+        CU_ASSERT_EQUAL(answer(2, 3) | answer(3, 3), 0);
     }
     CU_ASSERT_EQUAL(status().role, RAFT_LEADER);
     CU_ASSERT_EQUAL(tick(100), 0);
@@ -167,6 +167,21 @@ static void persist_stall(void)
     persist();
     CU_ASSERT_EQUAL(tick(5000), 0);
     CU_ASSERT_EQUAL(update.role, RAFT_PRE_CANDIDATE);
+}
+
+/* R20: the other disks are as slow, and one of them is done a moment earlier. */
+static void all_disks_stall(void)
+{
+    restart(3, 1, 0, "1");
+    lead();
+    CU_ASSERT_EQUAL(propose(1), 0);
+    for (int i = 0; i < 99; i++) {
+        CU_ASSERT_EQUAL(tick(100), 0);
+        CU_ASSERT_EQUAL(answer(2, i < 50 ? 2 : 3) | answer(3, i < 95 ? 2 : 3), 0);
+    }
+    CU_ASSERT_EQUAL(status().role, RAFT_LEADER);
+    CU_ASSERT_EQUAL(tick(100), 0);
+    CU_ASSERT_EQUAL(update.role, RAFT_FOLLOWER);
 }
 
 static int read_request(uint64_t id)
@@ -326,6 +341,7 @@ static void reads_put_off_no_tick(void)
     T(flow_window)                       \
     T(uncommitted_limit)                 \
     T(persist_stall)                     \
+    T(all_disks_stall)                   \
     T(read_index_rounds)                 \
     T(read_waits_for_the_no_op)          \
     T(reads_end_with_leadership)         \
