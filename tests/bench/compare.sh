@@ -1,6 +1,6 @@
 #!/bin/bash
 # Cairn, MooseFS and GlusterFS side by side on this machine: 2 copies each, Cairn with 3 metaservers.
-#   tests/bench/compare.sh [BUILD]      PEERS="moosefs gluster" ROUNDS=1 SZ=512 NF=2000 RT=5 PARTS="bulk mount" TREE=/usr/include
+#   tests/bench/compare.sh [BUILD]      PEERS="moosefs gluster" ROUNDS=1 SZ=512 NF=2000 RT=5 PARTS="bulk mount day_two" TREE=/usr/include
 # Prints one line per figure and, at the end, a table of medians. Needs root; installs the peers' packages and
 # fio. Figures are worth comparing within one run only; the machine should do nothing else.
 set -u
@@ -65,7 +65,20 @@ part_bulk() {
         put_away
     done
 }
-for part in ${PARTS:-bulk mount}; do "part_$part"; done | tee "$work/figures"
+# Everyday jobs in a tree that exists, in seconds. Cairn is mounted anew, so nothing is private or cached.
+part_day_two() {
+    for _ in $(seq "${ROUNDS:-1}"); do
+        up
+        "$here/day-two.sh" prepare "$work/cairn-mnt" || exit 1
+        "$build/tools/cairn" umount "$work/cairn-mnt" && "$build/tools/cairn" mount "$work/cairn" "$work/cairn-mnt" 2> /dev/null || exit 1
+        "$here/day-two.sh" run cairn "$work/cairn-mnt"
+        for peer in $peers; do
+            "$here/day-two.sh" prepare "$work/$peer/mnt" && "$here/day-two.sh" run $peer "$work/$peer/mnt"
+        done
+        put_away
+    done
+}
+for part in ${PARTS:-bulk mount day_two}; do "part_$part"; done | tee "$work/figures"
 [ "${PIPESTATUS[0]}" = 0 ] || exit 1
 python3 - "$work/figures" <<'P'
 import statistics, sys
