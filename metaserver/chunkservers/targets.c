@@ -25,6 +25,7 @@
 enum {
     PLAN_EVERY_MS = 1000,
     PLAN_RETRY_MS = 100,
+    PLAN_REST_TIMES = 9, /* so plans take a tenth of the loop's time */
     REGISTER_PATIENCE_MS = 3000,
     BEAT_SOON_MS = 100,
     SILENT_MS = 2000, /* four heartbeats */
@@ -71,7 +72,7 @@ static struct target_report *report_of(struct metaserver *m, uint32_t target)
 void targets_start(struct metaserver *m)
 {
     m->plan_at_ms = 0;
-    m->is_data_ample = false; /* until the first plan */
+    m->is_data_ample = false; /* until all targets have reported */
 }
 
 void targets_stop(struct metaserver *m)
@@ -526,13 +527,17 @@ void targets_tick(struct metaserver *m)
     uint64_t now = loop_now_ms(), seen = meta_applied(m);
     struct leader_view look;
     returns_tick(m);
-    if (m->commands_under_way > 0 || now < m->plan_at_ms)
-        return;
     m->is_data_ample = have_ample_room(m);
+    if (m->commands_under_way > 0 || now < m->plan_at_ms || now < m->plan_rests_until_ms)
+        return;
     struct plan_options options = plan_options_of(m);
     targets_look(m, &look);
     planner_run(m->planner, &look.view, &options, m->plan);
     targets_look_end(&look);
+    /* A plan looks at every shard. On a starved machine, plans in a row would hold up Raft's
+     * heartbeats. */
+    uint64_t rest_ms = PLAN_REST_TIMES * (loop_now_ms() - now);
+    m->plan_rests_until_ms = loop_now_ms() + (rest_ms < PLAN_EVERY_MS ? rest_ms : PLAN_EVERY_MS);
     m->plan_at_ms =
         m->plan->wake_at_ms < now + PLAN_EVERY_MS ? m->plan->wake_at_ms : now + PLAN_EVERY_MS;
     if (m->plan_at_ms < now + PLAN_RETRY_MS)

@@ -139,7 +139,7 @@ struct metaserver {
         struct shard_walk walk; /* runs only while shards are unavailable */
         bool is_stuck;          /* the young snapshots have chunks in those */
     } young;
-    uint64_t plan_at_ms, moving_until_ms;
+    uint64_t plan_at_ms, plan_rests_until_ms, moving_until_ms;
     struct garbage *garbage;
     struct expiry *expiry;
     struct checkpointer *checkpointer;
