@@ -67,8 +67,10 @@ noinst_LIBRARIES += %D%/libclient.a
     %D%/ops/rename.c \
     %D%/ops/replicas.c \
     %D%/ops/setattr.c \
+    %D%/ops/take.c %D%/ops/take.h \
     %D%/ops/trash.c \
     %D%/ops/write_behind.c %D%/ops/write_behind.h \
+    %D%/ops/write_behind_attr.c %D%/ops/write_behind_private.h \
     %D%/ops/xattr.c \
     %D%/pure/attr_cache.c %D%/pure/attr_cache.h \
     %D%/pure/attr_cache_names.c %D%/pure/attr_cache_private.h \

@@ -275,20 +275,26 @@ static uint64_t pause_ms(struct client *c, bool is_answered)
     return s->leased != 0 || expects_news ? REOPEN_MS : alive_ms(c);
 }
 
-/* F11: a mount that falls asleep with write delegations or private inodes stops snapshots. */
+/* A mount that falls asleep with taken inodes loses its session to the next client that looks at
+ * one. With write delegations or other private inodes, it loses it to a snapshot (F11). */
 static void return_idle(struct client *c)
 {
-    enum { IDLE_MS = 60000, LOOK_MS = 5000 };
+    enum { TAKEN_IDLE_MS = 2000, IDLE_MS = 60000, LOOK_MS = 5000 };
     struct client_session *s = &c->session;
     uint64_t now_ms = loop_now_ms(), changes = c->queue.added + c->behind.next;
-    if (c->pause.snapshot_epoch == 0 || now_ms < s->idle_look_ms || s->is_leaving)
+    bool has_snapshots = c->pause.snapshot_epoch != 0,
+         has_taken = c->takes.asked_from == c->behind.from;
+    if (s->is_leaving)
         return;
-    s->idle_look_ms = now_ms + LOOK_MS;
     if (changes != s->changes_seen)
         s->changed_ms = now_ms;
     s->changes_seen = changes;
-    if (c->behind.from != c->behind.next && now_ms >= s->changed_ms + IDLE_MS)
+    if (c->behind.from != c->behind.next && (has_taken || has_snapshots) &&
+        now_ms >= s->changed_ms + (has_taken ? TAKEN_IDLE_MS : IDLE_MS))
         write_behind_recalled(c);
+    if (!has_snapshots || now_ms < s->idle_look_ms)
+        return;
+    s->idle_look_ms = now_ms + LOOK_MS;
     delegs_return_idle(c, IDLE_MS);
 }
 

@@ -216,7 +216,7 @@ void client_statfs(struct client *c, uint64_t inode, client_statfs_fn *done, voi
     struct meta_op *op = meta_op_new(c, finish_statfs, arg);
     op->fn.statfs = done;
     encode_meta_statfs(&op->call.body, &(struct msg_meta_statfs){.inode = inode});
-    if (c->pause.epoch != 0 && inode_is_private(c, inode))
+    if (c->pause.epoch != 0 && inode_is_made_here(c, inode))
         client_sync(c, send_statfs, op); /* the leader may not know it yet */
     else
         send_statfs(op, 0);

@@ -87,7 +87,8 @@ static void wake(struct client *c, int status)
  * report the error. Inode numbers rise, so `made` identifies these files. */
 static bool has_hearer(struct client *c, uint64_t file, const struct many_answer *answer)
 {
-    bool is_new = answer->made != 0 && number_of_inode(file) >= answer->made;
+    bool is_new = answer->made != 0 && block_of_inode(file) == block_of_inode(answer->made) &&
+                  number_of_inode(file) >= answer->made;
     return file != 0 && (!is_new || file_find(c, file));
 }
 

@@ -52,10 +52,21 @@ void session_want_reclaim(struct client *c)
     session_hurry(c);
 }
 
-bool inode_is_private(const struct client *c, uint64_t inode)
+bool inode_is_made_here(const struct client *c, uint64_t inode)
 {
     uint64_t number = number_of_inode(inode);
     return !inode_is_snapped(inode) && number >= c->behind.from && number < c->behind.next;
+}
+
+bool inode_is_private(const struct client *c, uint64_t inode)
+{
+    return inode_is_made_here(c, inode) ||
+           (c->takes.from == c->behind.from && map_get(&c->takes.inodes, inode));
+}
+
+bool inode_taken_changes_after(const struct client *c, uint64_t inode, uint64_t count)
+{
+    return (uintptr_t)map_get(&c->takes.inodes, inode) > 1 + count;
 }
 
 struct client_file *file_find(const struct client *c, uint64_t inode)

@@ -157,6 +157,21 @@ struct client_write_behind {
     uint64_t calm_ms;       /* no new inode becomes private until then */
     bool is_unleased;       /* the leader has not leased all new inodes */
     bool has_room;          /* the leader last reported enough free space */
+    uint8_t synced_closes;  /* so many of the next files are likely to replace others (D43) */
+};
+
+/* ---- ops/take.c ---- */
+struct client_takes {
+    /* The taken inodes -> 1 + queue.added as of the last queued change of each, as a pointer. They
+     * are private while behind.from is `from`. */
+    struct map inodes;
+    uint64_t from;
+    uint64_t asked_from; /* behind.from at the last request: the leader may count more as taken */
+    struct map running;  /* directory -> struct take */
+    struct map misses;   /* directory -> its changes that could not be queued, as a pointer */
+    uint64_t counted_ms; /* since when `misses` counts */
+    uint64_t missed_ms;  /* of the last such change */
+    bool is_resuming;    /* a change that has waited runs again */
 };
 
 /* ---- ops/put.c ---- */
@@ -246,6 +261,7 @@ struct client {
     struct client_delegs delegs;
     struct client_queue queue;
     struct client_write_behind behind;
+    struct client_takes takes;
     struct client_puts puts;
     struct client_quotas quotas;
     struct participant pause; /* file/pause_driver.c */
@@ -353,5 +369,10 @@ void session_want_reclaim(struct client *c);
 struct client_file *file_find(const struct client *c, uint64_t inode);
 /* True for a private inode, which write-behind may change. */
 bool inode_is_private(const struct client *c, uint64_t inode);
+/* True for a private inode that this mount has made, not taken. */
+bool inode_is_made_here(const struct client *c, uint64_t inode);
+/* For an inode that is taken, or was until lately: true if a change of it follows the first `count`
+ * of the queue. */
+bool inode_taken_changes_after(const struct client *c, uint64_t inode, uint64_t count);
 
 #endif

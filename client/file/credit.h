@@ -20,7 +20,7 @@ int credit_allow_space(struct client_file *f);
 /* Pays for a new inode in the directory, for write-behind. False: the leader must create it.
  * Credit is then requested for the next ones. */
 bool credit_pay_inode(struct client *c, const struct wire_attr *dir);
-/* True if the two directories surely have the same quota, or none. */
+/* True if the two inodes surely have the same quota, or none. */
 bool credit_is_same_quota(const struct client *c, const struct wire_attr *a,
                           const struct wire_attr *b);
 

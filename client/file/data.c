@@ -327,14 +327,24 @@ static void promise(struct client_file *f)
     }
 }
 
-/* Starts the flush of a private file, and returns true: close need not wait for it.
+/* A rename over another file needs a sync first. After the commit, that costs a second log entry.
+ * A batch does not report the loss of an earlier commit, so the file must have had none. */
+static enum flush_kind kind_of_close(struct client_file *f)
+{
+    if (f->c->behind.synced_closes == 0 || f->attr.size != 0 || file_map(f)->young_news != 0)
+        return FLUSH_CLOSE;
+    f->c->behind.synced_closes--;
+    return FLUSH_FDATASYNC;
+}
+
+/* Starts the flush of a new, private file, and returns true: close need not wait for it.
  * Not for a file without a name: it may be gone at the leader before its last commit, which would
  * be refused then. */
 static bool close_behind(struct client_handle *h)
 {
     struct client_file *f = h->file;
     struct client *c = f->c;
-    if (!queue_may_add(c) || !inode_is_private(c, f->inode) || f->attr.nlink == 0 || !f->dirty ||
+    if (!queue_may_add(c) || !inode_is_made_here(c, f->inode) || f->attr.nlink == 0 || !f->dirty ||
         f->place || f->error_count != h->errors_told || !list_empty(&f->data->flushes) ||
         c->data->buffered_bytes > BEHIND_MAX || c->data->piece_count > BEHIND_PIECES_MAX)
         return false;
@@ -342,7 +352,7 @@ static bool close_behind(struct client_handle *h)
         return false; /* a write at the gate may need credit, whose request waits for the queue */
     queue_place(c, &f->place);
     promise(f);
-    file_data_flush(f, FLUSH_CLOSE, client_deadline(c), on_closed_behind, file_hold(f));
+    file_data_flush(f, kind_of_close(f), client_deadline(c), on_closed_behind, file_hold(f));
     return true;
 }
 

@@ -7,6 +7,7 @@
 #include <sys/stat.h>
 
 #include "client/file/deleg_driver.h"
+#include "client/ops/take.h"
 #include "client/ops/write_behind.h"
 
 #include "client/core/clock.h"
@@ -198,7 +199,10 @@ void client_mknod(struct client *c, const struct client_caller *who, uint64_t pa
 void client_mkdir(struct client *c, const struct client_caller *who, uint64_t parent,
                   struct slice name, uint32_t mode, client_attr_fn *done, void *arg)
 {
-    if (refuse_name(name, done, arg) || write_behind_mkdir(c, who, parent, name, mode, done, arg))
+    if (refuse_name(name, done, arg) || write_behind_mkdir(c, who, parent, name, mode, done, arg) ||
+        take_first(
+            c, who,
+            &(struct change){MSG_meta_mkdir, parent, name, .mode = mode, .done = done, .arg = arg}))
         return;
     struct meta_op *op = op_made(c, parent, name, done, arg);
     encode_meta_mkdir(&op->call.body,
@@ -220,7 +224,10 @@ void client_symlink(struct client *c, const struct client_caller *who, uint64_t 
         done(arg, -ERR_NAME_TOO_LONG, NULL);
         return;
     }
-    if (write_behind_symlink(c, who, parent, name, link_target, done, arg))
+    if (write_behind_symlink(c, who, parent, name, link_target, done, arg) ||
+        take_first(c, who,
+                   &(struct change){MSG_meta_symlink, parent, name, .new_name = link_target,
+                                    .done = done, .arg = arg}))
         return;
     struct meta_op *op = op_made(c, parent, name, done, arg);
     encode_meta_symlink(&op->call.body, &(struct msg_meta_symlink){.caller = meta_caller(who),
@@ -243,7 +250,7 @@ static void send_link(void *take_op, int status)
 void client_link(struct client *c, const struct client_caller *who, uint64_t inode, uint64_t parent,
                  struct slice name, client_attr_fn *done, void *arg)
 {
-    if (refuse_name(name, done, arg))
+    if (refuse_name(name, done, arg) || write_behind_link(c, who, inode, parent, name, done, arg))
         return;
     struct meta_op *op = op_made(c, parent, name, done, arg);
     op->inode = inode;
@@ -306,7 +313,10 @@ static uint64_t closed_file(struct client *c, uint64_t parent, struct slice name
 void client_unlink(struct client *c, const struct client_caller *who, uint64_t parent,
                    struct slice name, client_attr_fn *done, void *arg)
 {
-    if (refuse_name(name, done, arg) || write_behind_remove(c, who, parent, name, false, done, arg))
+    if (refuse_name(name, done, arg) ||
+        write_behind_remove(c, who, parent, name, false, done, arg) ||
+        take_first(c, who,
+                   &(struct change){MSG_meta_unlink, parent, name, .done = done, .arg = arg}))
         return;
     struct meta_op *op = op_made(c, parent, name, done, arg);
     op->finish = finish_gone;
@@ -398,6 +408,12 @@ void meta_rename(struct client *c, const struct client_caller *who, const struct
     if (refuse_name(ask->name, done, arg) || refuse_name(ask->new_name, done, arg) ||
         (ask->flags == 0 && write_behind_rename(c, who, ask->parent, ask->name, ask->new_parent,
                                                 ask->new_name, done, arg)))
+        return;
+    if (ask->flags == 0 &&
+        take_first(c, who,
+                   &(struct change){MSG_meta_rename, ask->parent, ask->name, ask->new_parent,
+                                    ask->new_name, .if_synced = ask->if_synced, .done = done,
+                                    .arg = arg}))
         return;
     struct meta_op *op = meta_op_new_named(c, finish_rename, arg, ask->name, ask->new_name);
     op->fn.attr = done;

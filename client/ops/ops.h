@@ -36,6 +36,9 @@ void file_open(struct client *c, const struct client_caller *who, uint64_t inode
 /* Fetches a part of the directory's list for the cache, if attr_cache_guess says so.
  */
 void meta_guess_list(struct client *c, uint64_t dir);
+/* client_readdir for which no program waits: it recalls no private inodes of other mounts. */
+void meta_guess_readdir(struct client *c, uint64_t dir, uint64_t cookie, uint32_t bytes_max,
+                        client_readdir_fn *done, void *arg);
 
 /* ---- lock.c ---- */
 

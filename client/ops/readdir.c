@@ -240,6 +240,18 @@ void client_readdir(struct client *c, const struct client_caller *who, uint64_t 
     meta_op_start(op, META_READ, MSG_meta_readdir);
 }
 
+void meta_guess_readdir(struct client *c, uint64_t dir, uint64_t cookie, uint32_t bytes_max,
+                        client_readdir_fn *done, void *arg)
+{
+    const struct msg_meta_readdir m = {
+        .inode = dir, .cookie = cookie, .bytes_max = bytes_max, .is_guess = 1};
+    if (list_from_cache(c, &m, done, arg))
+        return;
+    struct meta_op *op = listing_new(c, &m, arg);
+    op->fn.readdir = done;
+    meta_op_start(op, META_READ, MSG_meta_readdir);
+}
+
 void meta_guess_list(struct client *c, uint64_t dir)
 {
     struct msg_meta_readdir m = {.inode = dir, .is_guess = 1};

@@ -16,6 +16,8 @@
 
 #include "common/base/banned.h"
 
+enum { SYNCED_CLOSES = 4 }; /* a program that replaces one file goes on, as rsync does */
+
 /* A rename that waits: for the source's inode, the new name's entry, the chunk map, and the sync.
  */
 struct replacing {
@@ -143,6 +145,8 @@ static enum name_found cached(struct client *c, uint64_t parent, struct slice na
 static void have_source(struct replacing *r)
 {
     uint64_t victim;
+    if (inode_is_made_here(r->c, r->source))
+        r->c->behind.synced_closes = SYNCED_CLOSES;
     if (!r->is_refused && !unsynced_has(r->c, r->source) && loss_of(r) == 0)
         finish(r, 0);
     else if (r->is_refused ||

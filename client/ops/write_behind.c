@@ -1,5 +1,5 @@
 /* Metadata write-behind: changes of private inodes. */
-#include "client/ops/write_behind.h"
+#include "client/ops/write_behind_private.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -17,9 +17,6 @@
 #include "common/base/banned.h"
 
 enum {
-    MODE_BITS = 07777,
-    SET_BITS = SETATTR_MODE | SETATTR_UID | SETATTR_GID | SETATTR_ATIME | SETATTR_MTIME |
-               SETATTR_ATIME_NOW | SETATTR_MTIME_NOW | SETATTR_KILL_SUID,
     CALM_MS = 1000, /* after two recalls within this time, nothing becomes private for as long */
     VICTIM_BYTES = 1 << 30,
 };
@@ -79,32 +76,36 @@ uint64_t write_behind_number(struct client *c, uint64_t parent)
     return may_choose && provide_number(c) ? take_number(c, parent) : 0;
 }
 
-/* ---- what may be done here ---- */
-
-/* The leader squashes root if the client was added with --squash-root. */
-static bool is_somebody_else(const struct client *c, const struct client_caller *who)
+/* A recall ends all that is private by raising `from` to `next`. So they must differ. */
+bool write_behind_prepare_take(struct client *c)
 {
-    return client_is_squashed(c) && (who->uid == 0 || who->gid == 0);
+    struct client_write_behind *behind = &c->behind;
+    if (!queue_may_add(c) || write_behind_say_from(c) != behind->from ||
+        loop_now_ms() < behind->calm_ms || !provide_number(c))
+        return false;
+    behind->next += behind->next == behind->from;
+    return true;
 }
 
-/* ACLs and capabilities change with other attributes, by rules that only the leader has. */
-static bool has_special_xattrs(const struct wire_attr *attr)
+/* ---- what may be done here ---- */
+
+bool write_behind_suits(struct client *c, const struct client_caller *who, uint64_t inode)
 {
-    return (attr->extras & ~ATTR_HAS_XATTRS) != 0;
+    const struct wire_attr *dir = queue_may_add(c) ? client_known_attr(c, inode) : NULL;
+    bool is_plain = dir && S_ISDIR(dir->mode) && dir->nlink > 0 && !attr_has_special_xattrs(dir);
+    if (!is_plain || write_behind_is_squashed(c, who))
+        return false;
+    bool is_owner = who->uid == dir->uid && (dir->mode & 0300) == 0300;
+    bool is_checked = (who->flags & CALLER_CHECKED) && !(dir->mode & S_ISVTX);
+    return who->uid == 0 || is_owner || is_checked;
 }
 
 /* NULL: the leader must decide. */
 static const struct wire_attr *dir_of(struct client *c, const struct client_caller *who,
                                       uint64_t parent)
 {
-    const struct wire_attr *dir =
-        queue_may_add(c) && inode_is_private(c, parent) ? client_known_attr(c, parent) : NULL;
-    bool is_plain = dir && S_ISDIR(dir->mode) && dir->nlink > 0 && !has_special_xattrs(dir);
-    if (!is_plain || is_somebody_else(c, who))
-        return NULL;
-    bool is_owner = who->uid == dir->uid && (dir->mode & 0300) == 0300;
-    bool is_checked = (who->flags & CALLER_CHECKED) && !(dir->mode & S_ISVTX);
-    return who->uid == 0 || is_owner || is_checked ? dir : NULL;
+    bool may = inode_is_private(c, parent) && write_behind_suits(c, who, parent);
+    return may ? client_known_attr(c, parent) : NULL;
 }
 
 static bool is_free(struct client *c, uint64_t parent, struct slice name)
@@ -119,28 +120,32 @@ static uint64_t file_of(const struct wire_attr *attr)
     return S_ISREG(attr->mode) ? attr->inode : 0;
 }
 
-static struct kept_queued only_inode(const struct wire_attr *attr)
-{
-    return (struct kept_queued){{file_of(attr)}, {S_ISDIR(attr->mode) ? attr->inode : 0}};
-}
-
 /* ---- what is known from now on ---- */
 
-/* Replies to earlier requests are older than this. */
-static void know(struct client *c, const struct wire_attr *attr)
+/* L58: a query about a taken inode waits for the change that is queued next. */
+static void note_change(struct client *c, uint64_t inode)
 {
+    if (map_get(&c->takes.inodes, inode))
+        (void)map_put(&c->takes.inodes, inode, (void *)(uintptr_t)(1 + c->queue.added + 1));
+}
+
+void write_behind_know(struct client *c, const struct wire_attr *attr)
+{
+    note_change(c, attr->inode);
     attr_cache_change(&c->cache, attr->inode);
     file_absorb(c, attr, c->cache.moment);
 }
 
 static void forget(struct client *c, uint64_t inode)
 {
+    note_change(c, inode);
     attr_cache_drop(&c->cache, inode);
     delegs_removed(c, inode, true);
 }
 
 static void set_name(struct client *c, uint64_t parent, struct slice name, uint64_t inode)
 {
+    note_change(c, parent);
     attr_cache_name_change(&c->cache, parent, name);
     attr_cache_name_put(&c->cache, parent, name, inode, c->cache.moment);
 }
@@ -153,7 +158,7 @@ static void dir_changed(struct client *c, uint64_t inode, int links)
     struct wire_attr attr = *known;
     attr.nlink += (uint32_t)links;
     attr.mtime_ns = attr.ctime_ns = c->newest_ns;
-    know(c, &attr);
+    write_behind_know(c, &attr);
 }
 
 /* A new inode in the directory, as the state machine makes it. */
@@ -178,7 +183,7 @@ static struct wire_attr make(struct client *c, const struct client_caller *who,
         .quota_epoch = dir->quota_epoch,
         .quota = dir->quota,
     };
-    know(c, &attr);
+    write_behind_know(c, &attr);
     set_name(c, parent, name, attr.inode);
     dir_changed(c, parent, S_ISDIR(mode) ? 1 : 0);
     return attr;
@@ -218,7 +223,7 @@ bool write_behind_symlink(struct client *c, const struct client_caller *who, uin
         return false;
     struct wire_attr attr = make(c, who, dir, name, S_IFLNK | 0777);
     attr.size = link_target.size;
-    know(c, &attr);
+    write_behind_know(c, &attr);
     encode_meta_symlink(&body, &(struct msg_meta_symlink){.caller = meta_caller(who),
                                                           .parent = parent,
                                                           .name = name,
@@ -264,6 +269,33 @@ bool write_behind_create(struct client *c, const struct client_caller *who, uint
     return true;
 }
 
+/* git gives each object its name with a link and an unlink. */
+bool write_behind_link(struct client *c, const struct client_caller *who, uint64_t inode,
+                       uint64_t parent, struct slice name, client_attr_fn *done, void *arg)
+{
+    const struct wire_attr *dir = dir_of(c, who, parent);
+    bool may = dir && c->session.level >= LEVEL_YOUNG && inode_is_made_here(c, inode) &&
+               export_of(inode) == export_of(parent) && is_free(c, parent, name);
+    const struct wire_attr *known = may ? client_known_attr(c, inode) : NULL;
+    struct bytes body = {0};
+    if (!known || !S_ISREG(known->mode) || known->nlink != 1 ||
+        !credit_is_same_quota(c, known, dir))
+        return false;
+    struct wire_attr attr = *known;
+    attr.ctime_ns = client_time_ns(c);
+    attr.nlink++;
+    write_behind_know(c, &attr);
+    set_name(c, parent, name, inode);
+    dir_changed(c, parent, 0);
+    encode_meta_link(
+        &body, &(struct msg_meta_link){
+                   .caller = meta_caller(who), .inode = inode, .parent = parent, .name = name});
+    queue_add(c, MSG_meta_link, &body, (struct kept_queued){{inode}, {parent}});
+    file_overlay(c, &attr);
+    done(arg, 0, &attr);
+    return true;
+}
+
 /* ---- removing and moving entries ---- */
 
 static const struct wire_attr *find_private(struct client *c, uint64_t parent, struct slice name)
@@ -279,27 +311,38 @@ static const struct wire_attr *find_private(struct client *c, uint64_t parent, s
 static const struct wire_attr *find_victim(struct client *c, uint64_t parent, struct slice name)
 {
     const struct wire_attr *attr = find_private(c, parent, name);
-    bool goes = attr && (S_ISDIR(attr->mode) || attr->nlink == 1) && !file_find(c, attr->inode);
+    bool goes = attr && !S_ISDIR(attr->mode) && attr->nlink == 1 && !file_find(c, attr->inode);
     return goes && attr->size <= VICTIM_BYTES ? attr : NULL;
+}
+
+/* L59: a taken directory may have snapshots, which the mount cannot see. */
+static const struct wire_attr *find_removable(struct client *c, uint64_t parent, struct slice name)
+{
+    const struct wire_attr *attr = find_private(c, parent, name);
+    if (attr && S_ISDIR(attr->mode))
+        return inode_is_made_here(c, attr->inode) && attr_cache_is_empty(&c->cache, attr->inode)
+                   ? attr
+                   : NULL;
+    bool stays = attr && attr->nlink > 1 && inode_is_made_here(c, attr->inode);
+    return stays ? attr : find_victim(c, parent, name);
 }
 
 bool write_behind_remove(struct client *c, const struct client_caller *who, uint64_t parent,
                          struct slice name, bool is_dir, client_attr_fn *done, void *arg)
 {
-    const struct wire_attr *known = dir_of(c, who, parent) ? find_victim(c, parent, name) : NULL;
+    const struct wire_attr *known = dir_of(c, who, parent) ? find_removable(c, parent, name) : NULL;
     struct bytes body = {0};
-    if (!known || (S_ISDIR(known->mode) != 0) != is_dir ||
-        (is_dir && !attr_cache_is_empty(&c->cache, known->inode)))
+    if (!known || (S_ISDIR(known->mode) != 0) != is_dir)
         return false;
     struct wire_attr attr = *known;
     attr.ctime_ns = client_time_ns(c);
-    attr.nlink = 0;
+    attr.nlink = is_dir ? 0 : attr.nlink - 1;
     set_name(c, parent, name, 0);
     dir_changed(c, parent, is_dir ? -1 : 0);
-    if (S_ISREG(attr.mode))
+    if (S_ISREG(attr.mode) && attr.nlink == 0)
         forget(c, attr.inode);
     else
-        know(c, &attr); /* a program may have a descriptor */
+        write_behind_know(c, &attr); /* a program may have a descriptor */
     const struct client_removal *by = &who->removal;
     if (is_dir)
         encode_meta_rmdir(&body, &(struct msg_meta_rmdir){.caller = meta_caller(who),
@@ -311,16 +354,18 @@ bool write_behind_remove(struct client *c, const struct client_caller *who, uint
         encode_meta_unlink(&body, &(struct msg_meta_unlink){.caller = meta_caller(who),
                                                             .parent = parent,
                                                             .name = name,
-                                                            .closed = attr.inode,
+                                                            .closed = attr.nlink ? 0 : attr.inode,
                                                             .removal = by->id,
                                                             .program = slice_str(by->program)});
     queue_add(c, is_dir ? MSG_meta_rmdir : MSG_meta_unlink, &body,
               (struct kept_queued){{file_of(&attr)}, {parent}});
+    file_overlay(c, &attr);
     done(arg, 0, &attr);
     return true;
 }
 
-/* Of files (L9), and within one export and one quota. */
+/* Of files (L9), and within one export and one quota. A taken file replaces none: only the leader
+ * knows whether its last writer has synced it (D43). */
 bool write_behind_rename(struct client *c, const struct client_caller *who, uint64_t parent,
                          struct slice name, uint64_t new_parent, struct slice new_name,
                          client_attr_fn *done, void *arg)
@@ -332,7 +377,7 @@ bool write_behind_rename(struct client *c, const struct client_caller *who, uint
     const struct wire_attr *old = known ? find_victim(c, new_parent, new_name) : NULL;
     struct bytes body = {0};
     if (!known || S_ISDIR(known->mode) || (!old && !is_free(c, new_parent, new_name)) ||
-        (old && (S_ISDIR(old->mode) || old->inode == known->inode)))
+        (old && (!inode_is_made_here(c, known->inode) || old->inode == known->inode)))
         return false;
     struct wire_attr attr = *known;
     uint64_t replaced = old ? old->inode : 0;
@@ -341,7 +386,7 @@ bool write_behind_rename(struct client *c, const struct client_caller *who, uint
     set_name(c, new_parent, new_name, attr.inode);
     if (replaced != 0)
         forget(c, replaced);
-    know(c, &attr);
+    write_behind_know(c, &attr);
     dir_changed(c, parent, 0);
     dir_changed(c, new_parent, 0);
     struct client_inode *moved = client_inode_find(c, attr.inode);
@@ -362,169 +407,6 @@ bool write_behind_rename(struct client *c, const struct client_caller *who, uint
               (struct kept_queued){{file_of(&attr), replaced}, {parent, new_parent}});
     done(arg, 0, &attr);
     return true;
-}
-
-/* ---- attributes ---- */
-
-/* The leader would allow it, and would change no more than was asked for. */
-static bool may_set(const struct wire_attr *attr, const struct client_caller *who,
-                    const struct client_setattr *set)
-{
-    bool has_rights =
-        !S_ISDIR(attr->mode) && (attr->mode & (S_ISUID | S_ISGID)); /* go with chown */
-    if ((set->valid & ~(uint32_t)SET_BITS) != 0 || has_special_xattrs(attr) || has_rights)
-        return false;
-    if (who->uid == 0)
-        return true;
-    uint32_t uid = set->valid & SETATTR_UID ? set->uid : attr->uid;
-    uint32_t gid = set->valid & SETATTR_GID ? set->gid : attr->gid;
-    bool sets_sgid = (set->valid & SETATTR_MODE) && (set->mode & S_ISGID);
-    if (who->flags & CALLER_CHECKED)
-        return who->uid == attr->uid && (!sets_sgid || gid == who->gid || S_ISDIR(attr->mode));
-    return who->uid == attr->uid && uid == attr->uid &&
-           (gid == who->gid || (gid == attr->gid && !sets_sgid));
-}
-
-/* A commit that has no place in the queue would put the time of the last write over this one. And
- * of a commit the leader takes no time that is ahead of its clock. */
-static bool needs_commit(struct client *c, const struct client_file *f,
-                         const struct client_setattr *set)
-{
-    const struct file_data *fd = f ? f->data : NULL;
-    bool is_ahead = (set->valid & SETATTR_MTIME) && set->mtime_ns > client_time_ns(c);
-    if (f && f->dirty && is_ahead)
-        return true;
-    return fd && !list_empty(&fd->flushes) && !f->place && fd->queued_count != fd->write_count;
-}
-
-bool write_behind_setattr(struct client *c, const struct client_caller *who, uint64_t inode,
-                          const struct client_setattr *set, client_attr_fn *done, void *arg)
-{
-    const struct wire_attr *known =
-        queue_may_add(c) && inode_is_private(c, inode) ? client_known_attr(c, inode) : NULL;
-    struct client_file *f = file_find(c, inode);
-    struct bytes body = {0};
-    if (!known || known->nlink == 0 || needs_commit(c, f, set) || is_somebody_else(c, who) ||
-        !may_set(known, who, set))
-        return false;
-    struct wire_attr attr = *known;
-    int64_t now_ns = client_time_ns(c);
-    attr.ctime_ns = now_ns;
-    if (set->valid & SETATTR_MODE)
-        attr.mode = (attr.mode & S_IFMT) | (set->mode & MODE_BITS);
-    if (set->valid & SETATTR_UID)
-        attr.uid = set->uid;
-    if (set->valid & SETATTR_GID)
-        attr.gid = set->gid;
-    if (set->valid & (SETATTR_ATIME | SETATTR_ATIME_NOW))
-        attr.atime_ns = (set->valid & SETATTR_ATIME) ? set->atime_ns : now_ns;
-    if (set->valid & (SETATTR_MTIME | SETATTR_MTIME_NOW))
-        attr.mtime_ns = (set->valid & SETATTR_MTIME) ? set->mtime_ns : now_ns;
-    if (f && f->dirty && (set->valid & (SETATTR_MTIME | SETATTR_MTIME_NOW)))
-        f->dirty_mtime_ns = attr.mtime_ns; /* what the commit says */
-    know(c, &attr);
-    encode_meta_setattr(&body, &(struct msg_meta_setattr){.caller = meta_caller(who),
-                                                          .inode = inode,
-                                                          .valid = set->valid,
-                                                          .mode = set->mode,
-                                                          .uid = set->uid,
-                                                          .gid = set->gid,
-                                                          .atime_ns = set->atime_ns,
-                                                          .mtime_ns = set->mtime_ns});
-    queue_add(c, MSG_meta_setattr, &body, only_inode(&attr));
-    file_overlay(c, &attr);
-    done(arg, 0, &attr);
-    return true;
-}
-
-/* An ACL with the three entries that a mode has, in the kernel's binary form. */
-static bool acl_is_mode(struct slice acl, uint32_t *ret_mode)
-{
-    enum { VERSION = 2, HEAD = 4, ENTRY = 8 };
-    static const uint16_t tags[] = {0x01, 0x04, 0x20}; /* owner, owning group, others */
-    *ret_mode = 0;
-    if (acl.size != HEAD + 3 * ENTRY || load_u32(acl.data) != VERSION)
-        return false;
-    for (unsigned i = 0; i < 3; i++) {
-        const uint8_t *entry = acl.data + HEAD + (size_t)i * ENTRY;
-        if (load_u16(entry) != tags[i] || load_u16(entry + 2) > 7)
-            return false;
-        *ret_mode = *ret_mode << 3 | load_u16(entry + 2);
-    }
-    return true;
-}
-
-static void on_acl_set(void *arg, int status, const struct wire_attr *attr)
-{
-    (void)arg, (void)status, (void)attr; /* write_behind_setattr has reported success */
-}
-
-bool write_behind_set_acl(struct client *c, const struct client_caller *who, uint64_t inode,
-                          struct slice name, struct slice value, uint32_t flags)
-{
-    const struct wire_attr *known = inode_is_private(c, inode) ? client_known_attr(c, inode) : NULL;
-    bool is_access = slice_equal(name, slice_str(XATTR_ACL));
-    struct client_setattr set = {.valid = 0}; /* to remove an ACL that is not there moves ctime */
-    if (!known || S_ISLNK(known->mode) ||
-        (!is_access && !slice_equal(name, slice_str(XATTR_DEFAULT_ACL))))
-        return false;
-    if (flags != XATTR_REMOVE) {
-        if (!is_access || (flags & ~(uint32_t)XATTR_KILL_SGID) || !acl_is_mode(value, &set.mode))
-            return false;
-        set.valid = SETATTR_MODE;
-        set.mode |= known->mode & (S_ISUID | S_ISVTX | (flags ? 0 : S_ISGID));
-    }
-    return write_behind_setattr(c, who, inode, &set, on_acl_set, NULL);
-}
-
-static bool is_below(struct slice name, const char *space)
-{
-    return name.size > strlen(space) && memcmp(name.data, space, strlen(space)) == 0;
-}
-
-/* Builds the list as the leader will. False if that would refuse the change. */
-static bool list_with(struct slice list, struct rec_xattr new, uint32_t flags,
-                      struct bytes *ret_list)
-{
-    bool exists = false;
-    for (struct rec_xattr x; rec_xattr_next(&list, &x);) {
-        if (slice_equal(x.name, new.name))
-            exists = true;
-        else
-            put_rec_xattr(ret_list, &x);
-    }
-    put_rec_xattr(ret_list, &new);
-    return ret_list->size <= XATTRS_SMALL &&
-           (flags == 0 || flags == (exists ? XATTR_REPLACE_ONLY : XATTR_CREATE_ONLY));
-}
-
-bool write_behind_set_xattr(struct client *c, const struct client_caller *who, uint64_t inode,
-                            struct slice name, struct slice value, uint32_t flags)
-{
-    const struct wire_attr *known =
-        queue_may_add(c) && inode_is_private(c, inode) ? client_known_attr(c, inode) : NULL;
-    struct bytes list = {0}, body = {0};
-    struct slice old;
-    if (!known || known->nlink == 0 || has_special_xattrs(known) ||
-        !(S_ISREG(known->mode) || S_ISDIR(known->mode)))
-        return false;
-    bool may = (who->flags & CALLER_CHECKED) && is_below(name, "user.") &&
-               !is_below(name, "user.cairn.") &&
-               attr_cache_xattrs(&c->cache, inode, client_lease_ms(), &old) &&
-               list_with(old, (struct rec_xattr){.name = name, .value = value}, flags, &list);
-    if (may) {
-        struct wire_attr attr = *known;
-        attr.ctime_ns = client_time_ns(c);
-        attr.extras = ATTR_HAS_XATTRS;
-        know(c, &attr);
-        attr_cache_xattrs_put(&c->cache, inode, bytes_slice(&list), c->cache.moment);
-        encode_meta_set_xattr(
-            &body, &(struct msg_meta_set_xattr){
-                       .caller = meta_caller(who), .inode = inode, .name = name, .value = value});
-        queue_add(c, MSG_meta_set_xattr, &body, only_inode(&attr));
-    }
-    bytes_release(&list);
-    return may;
 }
 
 /* ---- recalls ---- */
@@ -580,5 +462,6 @@ bool write_behind_is_newer(const struct meta_op *op, uint64_t inode)
     uint64_t number = number_of_inode(inode);
     bool was_private = number >= op->private_from && number < op->private_next;
     bool has_changed = op->call.after != op->c->queue.added; /* queued since the request */
-    return (was_private || inode_is_private(op->c, inode)) && has_changed;
+    return ((was_private || inode_is_made_here(op->c, inode)) && has_changed) ||
+           inode_taken_changes_after(op->c, inode, op->call.after);
 }

@@ -10,6 +10,10 @@
 /* Returns a number for an inode that the leader creates in `parent`, so that it is private; 0 = the
  * leader chooses. */
 uint64_t write_behind_number(struct client *c, uint64_t parent);
+/* True if the mount may take inodes now, under behind.from. */
+bool write_behind_prepare_take(struct client *c);
+/* True if write-behind could change the entries of this directory, were it private. */
+bool write_behind_suits(struct client *c, const struct client_caller *who, uint64_t dir);
 /* True if this client may have changed the inode since the op's request. The cache is then newer
  * than the reply. */
 bool write_behind_is_newer(const struct meta_op *op, uint64_t inode);
@@ -22,6 +26,8 @@ bool write_behind_mkdir(struct client *c, const struct client_caller *who, uint6
 bool write_behind_symlink(struct client *c, const struct client_caller *who, uint64_t parent,
                           struct slice name, struct slice link_target, client_attr_fn *done,
                           void *arg);
+bool write_behind_link(struct client *c, const struct client_caller *who, uint64_t inode,
+                       uint64_t parent, struct slice name, client_attr_fn *done, void *arg);
 /* A file's name, or that of an empty directory. */
 bool write_behind_remove(struct client *c, const struct client_caller *who, uint64_t parent,
                          struct slice name, bool is_dir, client_attr_fn *done, void *arg);

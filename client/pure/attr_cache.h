@@ -112,6 +112,8 @@ void attr_cache_name_put(struct attr_cache *cache, uint64_t parent, struct slice
  */
 bool attr_cache_name_of(const struct attr_cache *cache, uint64_t inode, unsigned *budget,
                         uint64_t *ret_parent, struct slice *ret_name);
+/* The directory in which the inode was seen last, as a hint; 0 = none. */
+uint64_t attr_cache_parent(const struct attr_cache *cache, uint64_t inode);
 /* Records that the client sends a change of this entry, which becomes unknown. */
 void attr_cache_name_change(struct attr_cache *cache, uint64_t parent, struct slice name);
 /* Marks a new directory as empty, if it is leased and no entry has changed since the request. The

@@ -161,6 +161,9 @@ void attr_cache_name_put(struct attr_cache *cache, uint64_t parent, struct slice
         dir->snap_dir = is_leased && inode_is_snap_dir(inode) ? inode : 0;
     if (inode_is_snap_dir(inode))
         return;
+    struct attr_entry *e = attr_entry_find(cache, inode);
+    if (e)
+        e->parent = parent;
     if (!is_leased || (inode == 0 && inode_is_snap_dir(parent)))
         name_drop(cache, dir, key);
     else
@@ -181,6 +184,12 @@ bool attr_cache_name_of(const struct attr_cache *cache, uint64_t inode, unsigned
         }
     }
     return false;
+}
+
+uint64_t attr_cache_parent(const struct attr_cache *cache, uint64_t inode)
+{
+    const struct attr_entry *e = attr_entry_find(cache, inode);
+    return e ? e->parent : 0;
 }
 
 void attr_cache_name_change(struct attr_cache *cache, uint64_t parent, struct slice name)

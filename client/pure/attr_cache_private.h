@@ -26,6 +26,7 @@ struct attr_entry {
     size_t xattrs_size;
     uint64_t snap_dir;       /* its SNAP_DIR, under this lease; 0 = not known */
     uint64_t next_listed;    /* see attr_cache_swap_next */
+    uint64_t parent;         /* see attr_cache_parent */
     struct listing *listing; /* owned; or NULL */
 };
 

@@ -418,6 +418,8 @@ enum { FILE_CHUNKS_MAX = 1 << 20 };
 /* Limits for one log entry, so that it does not delay the others. */
 enum {
     MANY_MAX = 128,        /* changes in one meta_many */
+    TAKE_MAX = 4096,       /* inodes in one meta_take */
+    TAKEN_MAX = 16384,     /* inodes that a session has taken */
     READ_TIMES_MAX = 1024, /* files in one meta_read_times */
 };
 

@@ -31,6 +31,14 @@ static int see_held(struct walk *w, struct slice key, struct slice value)
     return 0;
 }
 
+static int see_taken(struct walk *w, struct slice key, struct slice value)
+{
+    if (key.size != 17 || value.size != 16 || !walk_knows_session(w, key_u64(key, 1)))
+        return WRONG(w, "taken inode %llu: unreadable, or of no session",
+                     (unsigned long long)key_u64(key, 9));
+    return 0;
+}
+
 static int see_locks(struct walk *w, struct slice key, struct slice value)
 {
     struct slice row;
@@ -128,9 +136,9 @@ int walk_sessions(struct walk *w)
         char table;
         row_fn *fn;
     } passes[] = {
-        {'H', see_held},   {'S', see_session}, {'U', see_client},
-        {'A', see_answer}, {'W', see_window},  {'P', see_host},
-        {'F', see_locks},  {'Q', see_locked},  {'a', see_ended},
+        {'H', see_held},   {'S', see_session}, {'U', see_client}, {'A', see_answer},
+        {'W', see_window}, {'P', see_host},    {'F', see_locks},  {'Q', see_locked},
+        {'a', see_ended},  {'8', see_taken},
     };
     int status = 0;
     for (unsigned i = 0; status == 0 && i < sizeof passes / sizeof passes[0]; i++)

@@ -151,7 +151,8 @@ void leftover_end_session(struct op *o, uint64_t session)
 {
     bool is_done = drop_each(o, 'H', session, hold_drop) && drop_each(o, 'Q', session, locks_drop);
     credits_end_of_session(o, session); /* others wait for it; at most one row for each quota */
-    is_done = is_done && drop_each(o, 'A', session, answer_drop);
+    is_done = is_done && drop_each(o, 'A', session, answer_drop) &&
+              drop_each(o, '8', session, taken_drop);
     if (!is_done)
         row_put(o->fs, key_of_u64('a', session), slice_of(NULL, 0));
     else if (leftover_has_session(o->view, session))

@@ -3,7 +3,7 @@
  * design.
  *
  *   d inode    a fence: the file's rows K from this index on are dropped slots
- *   a session  the session has ended, and rows H, Q or A of it are left
+ *   a session  the session has ended, and rows H, Q, A or 8 of it are left
  */
 #ifndef CAIRN_METASERVER_FS_LEFTOVER_H
 #define CAIRN_METASERVER_FS_LEFTOVER_H

@@ -1,4 +1,4 @@
-/* Metadata write-behind: inode numbers in advance, and many changes in one entry
+/* Metadata write-behind: inode numbers in advance, taken inodes, and many changes in one entry
  * (docs/internals/coherence.md). */
 #include "metaserver/fs/state.h"
 
@@ -89,6 +89,64 @@ int op_meta_numbers(struct op *o, const struct msg_meta_numbers *m)
     return 0;
 }
 
+/* ---- taken inodes ---- */
+
+enum { TAKEN_SIZE = 16 };
+
+/* No root: each path of a client begins there. No deep directory: a batch does not check the depth
+ * (S35). No file with another name: a create that opens it by that name would not wait (L56). */
+bool fs_may_take(struct fs_view *v, uint64_t dir, uint64_t inode)
+{
+    struct inode i;
+    uint64_t depth = 0;
+    if (inode == ROOT_INODE || inode_is_snapped(inode) || inode_get(v, inode, &i) != 0)
+        return false;
+    if (inode != dir)
+        return !S_ISDIR(i.mode) && i.nlink == 1 && i.counted_in == dir;
+    return S_ISDIR(i.mode) && i.nlink > 0 && export_of(i.parent) == export_of(dir) &&
+           fs_counts_below(v, dir, ROOT_INODE, &depth) && depth < FS_DEPTH_MAX / 2;
+}
+
+int fs_next_taken(struct fs_view *v, struct fs_taken *taken)
+{
+    struct slice key, value;
+    int status = row_seek(v, key_of_pair('8', taken->session, taken->inode + 1), 1, &key, &value);
+    if (status == 0 && value.size != TAKEN_SIZE)
+        status = -ERR_CORRUPT;
+    if (status == 0)
+        *taken = (struct fs_taken){key_u64(key, 1), key_u64(key, 9), load_u64(value.data),
+                                   load_u64(value.data + 8)};
+    return status;
+}
+
+void taken_drop(struct op *o, uint64_t session, uint64_t inode)
+{
+    row_remove(o->fs, key_of_pair('8', session, inode));
+}
+
+/* The rows tell a new leader what may be private (L57). All rows of a session have one
+ * `private_from`, so those of an older one go first. The leader keeps them below TAKEN_MAX. */
+int op_meta_take(struct op *o, const struct msg_meta_take *m)
+{
+    struct fs_taken old = {.session = m->session};
+    struct rec_inode_ref ref;
+    uint8_t row[TAKEN_SIZE];
+    if (!session_exists(o->view, m->session))
+        return -ERR_NO_SESSION;
+    if (o->check_only)
+        return 0;
+    while (fs_next_taken(o->view, &old) == 0 && old.session == m->session &&
+           old.private_from != m->private_from)
+        taken_drop(o, old.session, old.inode);
+    store_u64(row, m->private_from);
+    store_u64(row + 8, o->index);
+    for (struct slice at = m->inodes.raw; rec_inode_ref_next(&at, &ref);)
+        row_put(o->fs, key_of_pair('8', m->session, ref.inode), slice_of(row, sizeof row));
+    struct msg_meta_take_r reply = {.inodes = {.count = m->inodes.count, .raw = m->inodes.raw}};
+    encode_meta_take_r(o->reply, &reply);
+    return 0;
+}
+
 /* ---- many changes ---- */
 
 /* S35: a change may climb from each inode that it names to the root, for sums and quotas. An entry
@@ -98,8 +156,12 @@ _Static_assert(MANY_MAX <= UINT8_MAX, "window.batch_done");
 
 bool may_touch(const struct op *o, uint64_t inode)
 {
-    return o->block == 0 ||
-           (block_of_inode(inode) == o->block && number_of_inode(inode) >= o->private_from);
+    struct slice row;
+    if (o->block == 0 ||
+        (block_of_inode(inode) == o->block && number_of_inode(inode) >= o->private_from))
+        return true;
+    return row_get(o->view, key_of_pair('8', o->result->session, inode), &row) == 0 &&
+           row.size == TAKEN_SIZE && load_u64(row.data) >= o->private_from;
 }
 
 static bool admit_inode(void *arg, uint64_t *inode)
@@ -111,10 +173,12 @@ static bool admit_inode(void *arg, uint64_t *inode)
 
 static int run_one(struct op *o, const struct rec_change *c)
 {
-    bool is_plain =
-        c->code == MSG_meta_create || c->code == MSG_meta_mkdir || c->code == MSG_meta_symlink ||
-        c->code == MSG_meta_unlink || c->code == MSG_meta_rmdir || c->code == MSG_meta_rename ||
-        c->code == MSG_meta_setattr || c->code == MSG_meta_commit || c->code == MSG_meta_set_xattr;
+    bool is_plain = c->code == MSG_meta_create || c->code == MSG_meta_mkdir ||
+                    c->code == MSG_meta_symlink || c->code == MSG_meta_unlink ||
+                    c->code == MSG_meta_rmdir || c->code == MSG_meta_rename ||
+                    c->code == MSG_meta_setattr || c->code == MSG_meta_commit ||
+                    c->code == MSG_meta_set_xattr ||
+                    (c->code == MSG_meta_link && fs_level(o->fs) >= LEVEL_YOUNG);
     int status = is_plain ? msg_each_inode(c->code, c->body, admit_inode, o, NULL) : -ERR_INVALID;
     return status ? status : op_run(o, c->code, c->body);
 }

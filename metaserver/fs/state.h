@@ -4,6 +4,7 @@
  * Keys begin with the letter of their table; numbers in keys are big-endian, so that they sort.
  *   1 to 6                 snapshots and saved rows (history.h)
  *   7                      young ends (young.h)
+ *   8 session inode        the session has taken it (op_many.c): u64 private_from, u64 log index
  *   A session sequence     the stored answer: u16 status, u16 code, body
  *   B removal uid          struct removal (removal.h)
  *   B 0 slot               a removal that has lost its last name: u64 removal, u32 uid, u64 gone
@@ -151,7 +152,7 @@ struct op {
     uint64_t number;
     uint32_t generation; /* the chunk generation that goes with `number` */
     /* `block` is not 0 in a write-behind batch (meta_many). Its changes may touch only private
-     * inodes: those in this block of numbers, from `private_from` on. */
+     * inodes: those in this block of numbers from `private_from` on, and those taken since. */
     uint64_t block, private_from;
     uint64_t paid_dir, paid_quota; /* cache: the directory last charged (0 = none), its quota */
     uint32_t removed_rows;         /* counted by leftover_spend */
@@ -304,6 +305,7 @@ bool number_may_come(const struct session_window *w, uint64_t number);
 /* False if a write-behind batch names an inode that is not private to its session. The leader
  * recalls no leases for a batch, so other mounts would keep stale caches. */
 bool may_touch(const struct op *o, uint64_t inode);
+void taken_drop(struct op *o, uint64_t session, uint64_t inode); /* removes its row 8 */
 /* Runs one command, without looking up or storing its reply in the session. */
 int op_run(struct op *o, uint16_t code, struct slice body);
 

@@ -328,6 +328,14 @@ uint32_t deleg_table_count(const struct deleg_table *c, uint64_t session)
     return own ? own->count : 0;
 }
 
+bool deleg_table_is_alone(const struct deleg_table *c, uint64_t session, uint64_t inode)
+{
+    const struct held_file *f = map_get(&c->files, inode);
+    if (f && (!list_empty(&f->waiting) || f->holds.next != f->holds.previous || !find(f, session)))
+        return false;
+    return may_grant(c, session, inode, DELEG_MODE_WRITE);
+}
+
 bool deleg_table_may_have_open(const struct deleg_table *c, uint64_t session, uint64_t inode)
 {
     const struct held_file *f = map_get(&c->files, inode);

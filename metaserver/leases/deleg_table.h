@@ -77,6 +77,8 @@ void deleg_table_opened(struct deleg_table *c, uint64_t session, uint64_t inode,
 /* The number of files that the session has open or holds. */
 uint32_t deleg_table_count(const struct deleg_table *c, uint64_t session);
 bool deleg_table_may_have_open(const struct deleg_table *c, uint64_t session, uint64_t inode);
+/* True if no other session, nor the leader, has the file open, holds it, waits for it or may. */
+bool deleg_table_is_alone(const struct deleg_table *c, uint64_t session, uint64_t inode);
 /* True if `matches` is true of a file that the session may write. It must not change the table. */
 bool deleg_table_any_written(const struct deleg_table *c, uint64_t session,
                              bool (*matches)(void *arg, uint64_t inode), void *arg);

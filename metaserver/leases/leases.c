@@ -49,7 +49,7 @@ struct holder {
 struct spot {
     uint64_t session; /* of the pending changes, or the last; 0 = several */
     uint64_t ended;   /* `moment` when the last change ended */
-    uint64_t quiet_ms;
+    uint64_t quiet_ms, wanted_ms;
     uint32_t count; /* waiting or under way */
 };
 
@@ -437,6 +437,17 @@ struct leases_change *leases_next_ready(struct leases *l)
     struct list *node = l->ready.next;
     list_remove(node);
     return CONTAINER_OF(node, struct leases_change, node);
+}
+
+void leases_wanted(struct leases *l, uint64_t inode, uint64_t now_ms)
+{
+    spot_of(l, inode)->wanted_ms = now_ms + LEASES_WANTED_MS;
+}
+
+bool leases_is_contended(const struct leases *l, uint64_t session, uint64_t inode, uint64_t now_ms)
+{
+    const struct spot *spot = spot_of(l, inode);
+    return now_ms < spot->wanted_ms || (spot->count > 0 && spot->session != session);
 }
 
 /* ---- granting ---- */

@@ -17,9 +17,10 @@
 #include "common/wire/codec.h"
 
 enum {
-    LEASES_SILENT_MS = 5000, /* a client trusts its cache for 4 s */
-    LEASES_QUIET_MS = 50,    /* L6: after a recall, others get no lease on the inode this long */
-    LEASES_MAX = 8 << 20,    /* L10: entries; 32 to 64 bytes each */
+    LEASES_SILENT_MS = 5000,  /* a client trusts its cache for 4 s */
+    LEASES_QUIET_MS = 50,     /* L6: after a recall, others get no lease on the inode this long */
+    LEASES_WANTED_MS = 10000, /* no session takes an inode this long after a conflict over it */
+    LEASES_MAX = 8 << 20,     /* L10: entries; 32 to 64 bytes each */
 };
 
 struct leases;
@@ -84,6 +85,12 @@ bool leases_begin(struct leases *l, struct leases_change *change);
 /* Ends a change that was applied or refused. True: other changes are ready now. */
 bool leases_end(struct leases *l, struct leases_change *change, uint64_t now_ms);
 struct leases_change *leases_next_ready(struct leases *l); /* NULL = none */
+
+/* Records that a request waits because the inode is private to another session. */
+void leases_wanted(struct leases *l, uint64_t inode, uint64_t now_ms);
+/* True if the session must not take the inode (meta_take): a change of another session has begun
+ * (L55), or it was wanted lately. May be true without a reason, but rarely. */
+bool leases_is_contended(const struct leases *l, uint64_t session, uint64_t inode, uint64_t now_ms);
 
 /* ---- granting ---- */
 

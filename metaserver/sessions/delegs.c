@@ -60,6 +60,11 @@ void delegs_on_claim(struct metaserver *m, struct rpc_request *take_request)
         rpc_reply_error(take_request, status, why.text, NULL);
         return;
     }
+    /* L56: a mount may know a taken file from earlier. */
+    if (map_get(&m->sessions->taken, ask.inode) &&
+        private_holds_up_query(m, take_request, slice_of(&ask.inode, sizeof ask.inode),
+                               delegs_on_claim))
+        return;
     struct waiting_claim *w = xcalloc(1, sizeof *w);
     w->request = take_request;
     w->claim = (struct deleg_claim){.session = ask.caller.session,
@@ -256,7 +261,7 @@ static void give_back(struct metaserver *m, uint64_t inode)
 bool delegs_is_unused(const struct metaserver *m, uint64_t inode)
 {
     return !pin_of(m, inode) && !deleg_table_has_writer(m->sessions->deleg_table, inode) &&
-           !private_is_of(m, private_session(m, inode), inode);
+           private_owner(m, inode) == 0;
 }
 
 int delegs_pin(struct metaserver *m, uint64_t inode)

@@ -49,6 +49,10 @@ static bool add_listed(void *arg, uint64_t *inode)
 static void add_rights(struct metaserver *m, struct leasing_change *c)
 {
     struct wire_attr attr;
+    if (c->many) { /* a list has its directory first */
+        c->many[c->change.count++] = rights_key(c->many[0]);
+        return;
+    }
     for (unsigned i = c->change.count; i-- > 0;)
         if (fs_get_attr(meta_view(m), c->few[i], &attr) != 0 || S_ISDIR(attr.mode))
             add(c, rights_key(c->few[i]));
@@ -80,7 +84,7 @@ static uint64_t changer_of(struct metaserver *m, const struct leasing_change *c)
     const struct rpc_request *request = c->request;
     if (!request || c->touches.bypasses_caches)
         return 0;
-    return fs_has_caller(request->code)
+    return fs_has_caller(request->code) || request->code == MSG_meta_take
                ? session_of(request)
                : leases_session_at(m->sessions->leases, request->remote->connection);
 }
@@ -125,7 +129,7 @@ void leasing_begin(struct metaserver *m, struct leasing_change *c,
     }
     c->change.session = changer_of(m, c);
     if (c->touches.listed > 0)
-        c->change.inodes = c->many = xcalloc(c->touches.listed, sizeof *c->many);
+        c->change.inodes = c->many = xcalloc(c->touches.listed + 1, sizeof *c->many);
     for (unsigned i = 0; i < TOUCHED_ENTRIES; i++) {
         const struct touched_entry *e = &c->touches.entries[i];
         c->change.names[i] = e->name.size > 0 ? leases_name(e->parent, e->name) : 0;

@@ -135,6 +135,9 @@ static bool has_private_stake(struct stake_search *s, uint64_t session)
 {
     const struct private_block *p = sessions_private(s->m, session);
     uint64_t first = p->from != 0 ? p->from : p->block << NUMBERS_SHIFT;
+    for (size_t at = 0; at < p->taken.size; at += sizeof(uint64_t))
+        if (is_at_stake(s, load_u64(p->taken.data + at)))
+            return true;
     for (uint64_t at = first; p->block != 0 && (at = fs_next_inode(meta_view(s->m), at)) != 0;) {
         uint64_t export_id = export_of(at);
         if (number_of_inode(at) < first)

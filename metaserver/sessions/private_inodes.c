@@ -2,11 +2,13 @@
 #include "metaserver/sessions/private_inodes.h"
 
 #include <stdlib.h>
+#include <string.h>
 
 #include "common/base/xalloc.h"
 #include "metaserver/sessions/changes.h"
 #include "metaserver/sessions/delegs.h"
 #include "metaserver/sessions/leasing.h"
+#include "metaserver/sessions/sessions.h"
 #include "metaserver/sessions/state.h"
 
 #include "common/base/banned.h"
@@ -38,6 +40,48 @@ bool private_is_of(const struct metaserver *m, uint64_t session, uint64_t inode)
     return p && number_of_inode(inode) >= p->from;
 }
 
+/* A session that has taken an inode has it later than the one that made it. */
+uint64_t private_owner(const struct metaserver *m, uint64_t inode)
+{
+    uint64_t taker = (uintptr_t)map_get(&m->sessions->taken, inode);
+    uint64_t maker = private_session(m, inode);
+    return taker != 0 ? taker : private_is_of(m, maker, inode) ? maker : 0;
+}
+
+static void add_taken(struct metaserver *m, uint64_t session, uint64_t from, uint64_t inode)
+{
+    struct private_block *p = sessions_private(m, session);
+    p->taken_from = from;
+    if (map_put(&m->sessions->taken, inode, session_as_arg(session)) != session_as_arg(session))
+        put_u64(&p->taken, inode);
+}
+
+static void drop_taken(struct metaserver *m, uint64_t session, struct private_block *p)
+{
+    for (size_t at = 0; at < p->taken.size; at += sizeof(uint64_t)) {
+        uint64_t inode = load_u64(p->taken.data + at);
+        if (map_get(&m->sessions->taken, inode) == session_as_arg(session))
+            (void)map_remove(&m->sessions->taken, inode);
+    }
+    bytes_release(&p->taken);
+}
+
+/* L57: of several sessions that have taken an inode, only the last may still have it. */
+void private_start(struct metaserver *m)
+{
+    struct map newest; /* inode -> log index, as a pointer */
+    map_init(&newest, m->identity.instance);
+    for (struct fs_taken row = {0}; fs_next_taken(meta_view(m), &row) == 0;) {
+        const struct private_block *p = sessions_private(m, row.session);
+        if (!p || block_of_inode(row.private_from) != p->block ||
+            row.index < (uintptr_t)map_get(&newest, row.inode))
+            continue;
+        (void)map_put(&newest, row.inode, (void *)(uintptr_t)row.index);
+        add_taken(m, row.session, row.private_from, row.inode);
+    }
+    map_release(&newest);
+}
+
 static void go_on(struct metaserver *m)
 {
     m->sessions->private_ends++;
@@ -55,16 +99,17 @@ void private_given(struct metaserver *m, uint64_t session, uint64_t block, uint6
     struct private_block *p = sessions_private(m, session);
     if (!p || p->block == block)
         return;
-    private_ended(m, p);
+    private_ended(m, session, p);
     p->block = block;
     p->from = from;
     (void)map_put(&m->sessions->privates, block, (void *)(uintptr_t)session);
 }
 
-void private_ended(struct metaserver *m, const struct private_block *p)
+void private_ended(struct metaserver *m, uint64_t session, struct private_block *p)
 {
     if (p->block == 0)
         return;
+    drop_taken(m, session, p);
     (void)map_remove(&m->sessions->privates, p->block);
     go_on(m);
 }
@@ -77,6 +122,8 @@ bool private_on_alive(struct metaserver *m, uint64_t session, uint64_t from)
     if (from > p->from && block_of_inode(from - 1) == p->block && !changes_has_batch(m, session)) {
         p->from = from;
         p->is_asked = false;
+        if (from > p->taken_from)
+            drop_taken(m, session, p);
         go_on(m);
     }
     return p->is_asked && loop_now_ms() < p->asked_ms + PAUSE_MS;
@@ -107,8 +154,8 @@ uint64_t private_wanted_since(const struct metaserver *m, uint64_t session)
 
 static bool is_of_another(const struct metaserver *m, uint64_t session, uint64_t inode)
 {
-    uint64_t owner = private_session(m, inode);
-    return owner != session && private_is_of(m, owner, inode);
+    uint64_t owner = private_owner(m, inode);
+    return owner != 0 && owner != session;
 }
 
 /* Recalls all of the inodes that are private to other sessions, and queues `as` to wait for the
@@ -120,7 +167,8 @@ static bool wait(struct metaserver *m, uint64_t session, const uint64_t *inodes,
     for (unsigned i = 0; m->sessions->privates.count != 0 && i < count; i++) {
         if (!is_of_another(m, session, inodes[i]))
             continue;
-        private_recall(m, private_session(m, inodes[i]));
+        private_recall(m, private_owner(m, inodes[i]));
+        leases_wanted(m->sessions->leases, inodes[i], loop_now_ms());
         as.inode = inodes[i];
     }
     if (as.inode == 0)
@@ -166,7 +214,7 @@ bool private_holds_up_change(struct metaserver *m, struct leasing_change *c)
 void private_go_on(struct metaserver *m)
 {
     LIST_EACH_OF(struct waiter, w, &m->sessions->private_waiters, node) {
-        if (loop_now_ms() < w->until_ms && private_is_of(m, private_session(m, w->inode), w->inode))
+        if (loop_now_ms() < w->until_ms && private_owner(m, w->inode) != 0)
             continue;
         list_remove(&w->node);
         if (w->request)
@@ -193,22 +241,115 @@ static void on_batch_applied(struct metaserver *m, struct rpc_request *request, 
         struct touches t = fs_touches(change.code, change.body);
         if (t.entries[0].kind == ENTRY_OPENED)
             delegs_on_made(m, request, t.made);
-        if (private_is_of(m, session, t.closed))
+        if (private_owner(m, t.closed) == session)
             deleg_table_forget(m->sessions->deleg_table, t.closed);
     }
 }
 
+struct asker {
+    const struct metaserver *m;
+    uint64_t session;
+};
+
+static bool is_not_of_another(void *arg, uint64_t *inode)
+{
+    const struct asker *a = arg;
+    return !is_of_another(a->m, a->session, *inode);
+}
+
+/* L57: the state machine believes `from`. A hostile client can tell a new leader an old one. */
 static int check_batch(struct metaserver *m, const struct rpc_request *request,
                        uint64_t *ret_pinned, struct err_text *why)
 {
+    struct asker asker = {m, load_u64(request->body.data)};
+    struct slice changes = msg_changes(request->code, request->body);
+    struct rec_change change;
     (void)ret_pinned, (void)why;
-    return private_from(m, load_u64(request->body.data)) == 0 ? -ERR_BUSY : 0;
+    if (private_from(m, asker.session) == 0)
+        return -ERR_BUSY;
+    while (m->sessions->taken.count != 0 && rec_change_next(&changes, &change))
+        if (msg_each_inode(change.code, change.body, is_not_of_another, &asker, NULL) != 0)
+            return -ERR_REFUSED;
+    return 0;
 }
 
 void private_on_batch(struct metaserver *m, struct rpc_request *take_request)
 {
     static const struct change_steps steps = {check_batch, on_batch_applied, .is_batch = true};
     changes_submit(m, take_request, &steps);
+}
+
+/* ---- taking ---- */
+
+/* L55, L56: a batch recalls no lease, and keeps no removed file for another client. */
+static bool may_take(struct metaserver *m, uint64_t session, uint64_t dir, uint64_t inode)
+{
+    return !is_of_another(m, session, inode) &&
+           !leases_is_contended(m->sessions->leases, session, inode, loop_now_ms()) &&
+           (inode == dir || sessions_is_alone_with(m, session, inode)) &&
+           fs_may_take(meta_view(m), dir, inode);
+}
+
+/* The inodes are private from now on, before the leases of others are recalled. So no other client
+ * can begin to use one. The request loses those that it may not take. False: its directory is one
+ * of them. */
+static bool take_inodes(struct metaserver *m, struct rpc_request *request, struct msg_meta_take ask)
+{
+    struct rec_inode_ref *refs = xcalloc(ask.inodes.count + 1, sizeof *refs);
+    struct bytes body = {0};
+    uint32_t count = 0;
+    for (struct slice at = ask.inodes.raw; rec_inode_ref_next(&at, &refs[count]);) {
+        if (may_take(m, ask.session, refs[0].inode, refs[count].inode))
+            add_taken(m, ask.session, ask.private_from, refs[count++].inode);
+        else if (count == 0)
+            break;
+    }
+    encode_meta_take(&body, &(struct msg_meta_take){.session = ask.session,
+                                                    .private_from = ask.private_from,
+                                                    .inodes = {.count = count, .items = refs}});
+    CHECK(body.size <= request->body.size);
+    memcpy((uint8_t *)(uintptr_t)request->body.data, body.data, body.size); /* it owns its body */
+    request->body.size = body.size;
+    bytes_release(&body);
+    free(refs);
+    return count != 0;
+}
+
+/* L57: the session may have given the inodes up during the recall, and another may have them. */
+static int check_take(struct metaserver *m, const struct rpc_request *request, uint64_t *ret_pinned,
+                      struct err_text *why)
+{
+    struct msg_meta_take ask;
+    (void)ret_pinned, (void)why;
+    int status = decode_meta_take(request->body, &ask);
+    return status == 0 && private_from(m, ask.session) != ask.private_from ? -ERR_REFUSED : status;
+}
+
+static bool may_ask(struct metaserver *m, const struct rpc_request *request,
+                    const struct msg_meta_take *ask)
+{
+    const struct session_state *s = session_find(m, ask->session);
+    if (!s || (s->rights & CLIENT_AS) || fs_level(m->fs) < LEVEL_YOUNG ||
+        !sessions_take_delegs(m, s->id, request->remote->connection))
+        return false;
+    (void)private_on_alive(m, s->id, ask->private_from);
+    const struct private_block *p = &s->privates;
+    return p->from != 0 && p->from == ask->private_from && block_of_inode(p->from) == p->block &&
+           ask->inodes.count <= TAKE_MAX &&
+           p->taken.size / sizeof(uint64_t) + ask->inodes.count <= TAKEN_MAX;
+}
+
+void private_on_take(struct metaserver *m, struct rpc_request *take_request)
+{
+    static const struct change_steps steps = {.check = check_take};
+    struct msg_meta_take ask;
+    int status = decode_meta_take(take_request->body, &ask);
+    if (status == 0 && !(may_ask(m, take_request, &ask) && take_inodes(m, take_request, ask)))
+        status = -ERR_REFUSED;
+    if (status != 0)
+        rpc_reply_error(take_request, status, NULL, NULL);
+    else
+        changes_submit(m, take_request, &steps);
 }
 
 /* A tool queues no changes, so no client need wait for it, even if it is killed. Its keep-alives
@@ -226,6 +367,9 @@ void private_on_put(struct metaserver *m, struct rpc_request *take_request)
 void private_stop(struct metaserver *m, struct sessions *ended)
 {
     map_release(&ended->privates);
+    map_release(&ended->taken);
+    MAP_EACH(e, &ended->by_id)
+        bytes_release(&((struct session_state *)e->value)->privates.taken);
     while (!list_empty(&ended->private_waiters)) {
         struct waiter *w = CONTAINER_OF(ended->private_waiters.next, struct waiter, node);
         list_remove(&w->node);

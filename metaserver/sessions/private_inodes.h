@@ -1,8 +1,8 @@
 /* Private inodes at the leader (docs/internals/coherence.md). An inode that a client has created in
- * its block of numbers is private: the client may change it and tell the leader later. So the
- * leader neither shows it to another client nor lets one change it, until the owner has sent its
- * queue and given the inode up. This module keeps the requests that wait for that. Leader only;
- * runs on the loop. */
+ * its block of numbers, or has taken, is private: the client may change it and tell the leader
+ * later. So the leader neither shows it to another client nor lets one change it, until the owner
+ * has sent its queue and given the inode up. This module keeps the requests that wait for that.
+ * Leader only; runs on the loop. */
 #ifndef CAIRN_METASERVER_SESSIONS_PRIVATE_INODES_H
 #define CAIRN_METASERVER_SESSIONS_PRIVATE_INODES_H
 
@@ -16,12 +16,16 @@ struct private_block {
     uint64_t from;  /* the first private number; 0 = the client has not reported it yet */
     /* The time of the last recall, and the start of the current unbroken series of recalls. */
     uint64_t asked_ms, since_ms;
-    bool is_asked; /* recalled, and `from` has not advanced since */
+    bool is_asked;      /* recalled, and `from` has not advanced since */
+    struct bytes taken; /* inodes, as u64 each. They are private until `from` passes: */
+    uint64_t taken_from;
 };
 
 /* Gives the session this block in place of its previous one. `from`: see struct private_block. */
 void private_given(struct metaserver *m, uint64_t session, uint64_t block, uint64_t from);
-void private_ended(struct metaserver *m, const struct private_block *block);
+void private_ended(struct metaserver *m, uint64_t session, struct private_block *block);
+/* A term begins: counts all that the sessions may have taken as private. */
+void private_start(struct metaserver *m);
 /* Handles a keep-alive, which says that numbers below `from` are no longer private. True: a request
  * waits for the remaining ones, so the next keep-alive should come soon. */
 bool private_on_alive(struct metaserver *m, uint64_t session, uint64_t from);
@@ -34,7 +38,9 @@ uint64_t private_wanted_since(const struct metaserver *m, uint64_t session);
 uint64_t private_from(const struct metaserver *m, uint64_t session);
 /* The session whose block contains the inode number; 0 = none. */
 uint64_t private_session(const struct metaserver *m, uint64_t inode);
-/* True if the inode is private to this session. */
+/* The session to which the inode is private; 0 = none. */
+uint64_t private_owner(const struct metaserver *m, uint64_t inode);
+/* True if the inode is private to this session by its number. It need not exist yet. */
 bool private_is_of(const struct metaserver *m, uint64_t session, uint64_t inode);
 
 /* Checks the inodes that a reply describes (fs_described). True: one is private to another session.
@@ -47,6 +53,8 @@ bool private_holds_up_change(struct metaserver *m, struct leasing_change *c);
 
 /* Handles meta_many. */
 void private_on_batch(struct metaserver *m, struct rpc_request *take_request);
+/* Handles meta_take. */
+void private_on_take(struct metaserver *m, struct rpc_request *take_request);
 /* Handles meta_put. A session that puts gives up all its private inodes. */
 void private_on_put(struct metaserver *m, struct rpc_request *take_request);
 void private_go_on(struct metaserver *m); /* See sessions_go_on */

@@ -58,6 +58,14 @@ void sessions_holders(struct metaserver *m, uint64_t inode, uint64_t except, str
     }
 }
 
+bool sessions_is_alone_with(const struct metaserver *m, uint64_t session, uint64_t inode)
+{
+    MAP_EACH(e, &m->sessions->by_id)
+        if (e->key != session && may_have_unlisted(e->value, inode))
+            return false;
+    return deleg_table_is_alone(m->sessions->deleg_table, session, inode);
+}
+
 bool sessions_may_write_unreported(const struct metaserver *m, uint64_t inode)
 {
     MAP_EACH(e, &m->sessions->by_id) {

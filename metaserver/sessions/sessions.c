@@ -164,7 +164,7 @@ void sessions_ended(struct metaserver *m, uint64_t session, bool is_lost)
         rpc_reply_error(s->alive, -ERR_NO_SESSION, NULL, NULL);
     s->alive = NULL;
     session_figures_end(&s->figures, is_lost);
-    private_ended(m, &s->privates);
+    private_ended(m, s->id, &s->privates);
     leases_session_ended(m->sessions->leases, session);
     locks_session_ended(m, session);
     pause_leave(&m->sessions->pausing.pause, session);

@@ -34,6 +34,8 @@ void sessions_disconnected(struct metaserver *m, uint64_t connection);
 unsigned sessions_behind(const struct metaserver *m);
 /* Handles a keep-alive. Holds it for up to a second, and replies earlier if there is a recall. */
 void sessions_on_alive(struct metaserver *m, struct rpc_request *take_request);
+/* True if no other session has the file open or delegated, and none may have. */
+bool sessions_is_alone_with(const struct metaserver *m, uint64_t session, uint64_t inode);
 /* True if a session that may write this file has not told this leader what it has open. */
 bool sessions_may_write_unreported(const struct metaserver *m, uint64_t inode);
 /* False if the request names a session of another client (S9). An unknown session passes: the

@@ -73,6 +73,7 @@ struct sessions {
 
     /* private_inodes.c */
     struct map privates; /* block of inode numbers -> session, as a pointer */
+    struct map taken;    /* inode -> session, as a pointer */
     struct list private_waiters;
     uint64_t private_ends; /* counts releases of private inodes, and ends of their blocks */
 

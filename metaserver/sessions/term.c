@@ -70,6 +70,7 @@ void sessions_start(struct metaserver *m)
     uint64_t first_number = m->leader_term << 32; /* above all those of earlier leaders */
     map_init(&all->by_id, m->identity.instance);
     map_init(&all->pins, m->identity.instance);
+    map_init(&all->taken, m->identity.instance);
     map_init(&all->lock_recalls, m->identity.instance);
     list_init(&all->proposals);
     list_init(&all->commands);
@@ -87,6 +88,7 @@ void sessions_start(struct metaserver *m)
     m->on_applied = on_applied;
     for (struct fs_session row = {.id = 0}; fs_next_session(meta_view(m), row.id, &row) == 0;)
         session_add(m, &row, false);
+    private_start(m);
     delegs_began(m);
 }
 

@@ -287,6 +287,8 @@ static void see_command(const struct fs_command *command, const struct fs_result
     }
     if (result->status != 0)
         return;
+    if (command->code == MSG_meta_take)
+        count(EVENT_take);
     if (command->code == MSG_copies_end && decode_copies_end(command->body, &end) == 0) {
         (void)map_put(&moved_files, end.inode, (void *)(uintptr_t)world_now_us());
         count(EVENT_file_moved);

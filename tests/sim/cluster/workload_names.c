@@ -7,6 +7,8 @@
 #include "tests/sim/cluster/workload.h"
 
 enum { CALLS_EACH = 25, SEARCH_STEPS_MAX = 1000000, LOCK_TRIES_MAX = 40 };
+enum { SPELL_CALLS = 12, SPELLS = 4 };
+#define SPELL_US (11 * SECOND) /* after a conflict, no mount takes a directory for 10 s */
 
 /* ---- names: the history of one round must be linearizable (P3) ---- */
 
@@ -17,6 +19,7 @@ struct round {
     struct prng chance;
     unsigned started, running;
     bool has_unknown; /* a call has failed: the round ends early */
+    bool has_spells;  /* the clients work in spells, so that one takes the directories */
     struct list ended;
 };
 
@@ -51,21 +54,38 @@ static bool carry_out(struct machine *client, const struct round *r, struct hist
         call.inode = r->directories[op->slot];
     else if (op->inode != 0)
         call.inode = op->inode;
+    if (op->kind == HISTORY_CREATE && r->has_spells && !world_one_in(3)) {
+        call.kind = CALL_create;
+        call.flags = OPEN_READ | OPEN_WRITE | OPEN_EXCLUSIVE;
+    }
     if (mount_call(client, &call) == 0)
         op->seen = history_see(&call.attr);
+    if (call.kind == CALL_create && call.status == 0)
+        (void)mount_call(client, CALL(release, .handle = call.handle));
     op->status = call.status;
     return op->kind != HISTORY_LIST || call.status != 0 || call.is_end;
+}
+
+/* All spells begin at about the same times. So clients collide, or one finds another idle. */
+static void await_spell(void)
+{
+    (void)workload_nap(SPELL_US * world_between(1, 2) - world_now_us() % SPELL_US +
+                       world_below(world_one_in(2) ? 50 * MS : 3 * SECOND));
 }
 
 static void run_client(void *arg)
 {
     struct round *r = arg;
     unsigned number = r->started++;
-    for (unsigned i = 0; i < CALLS_EACH && !r->has_unknown && mount_is_up(site.clients[number]);
-         i++) {
+    unsigned calls = r->has_spells ? SPELLS * SPELL_CALLS : CALLS_EACH;
+    for (unsigned i = 0; i < calls && !r->has_unknown && mount_is_up(site.clients[number]); i++) {
+        if (r->has_spells && i % SPELL_CALLS == 0)
+            await_spell();
         struct history_op op = {.client = number, .invoke_ns = (int64_t)world_now_us() * 1000};
         bool is_calm = site.is_calm;
         history_pick(&r->plan, &r->chance, world_one_in(3), &op);
+        if (r->has_spells && op.kind == HISTORY_RENAME && world_one_in(2))
+            op.flags = 0;
         if (!carry_out(site.clients[number], r, &op))
             continue;
         op.return_ns = history_is_definite(op.status) ? (int64_t)world_now_us() * 1000 : INT64_MAX;
@@ -75,7 +95,8 @@ static void run_client(void *arg)
         r->has_unknown |= history_unknown(&op) && world_one_in(2);
         history_learn(&r->plan, &r->chance, &op);
         history_add(&r->history, &op);
-        (void)workload_nap(1 + world_below(world_one_in(4) ? 2 * SECOND : 5 * MS));
+        (void)workload_nap(1 +
+                           world_below(!r->has_spells && world_one_in(4) ? 2 * SECOND : 5 * MS));
     }
     r->running--;
     world_wake_all(&r->ended);
@@ -116,6 +137,7 @@ static void step_names(struct shelf *shelf)
     uint64_t begun_us = world_now_us();
     struct round r = {.directories[0] = make_directory(shelf), .plan.groups = 1};
     r.directories[1] = make_directory(shelf);
+    r.has_spells = !world_one_in(3);
     if (r.directories[0] == 0 || r.directories[1] == 0)
         return;
     prng_init(&r.chance, world_below(UINT64_MAX));

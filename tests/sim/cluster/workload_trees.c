@@ -1,4 +1,5 @@
 /* trees: a program builds a tree in a new directory, so its mount answers before the leader knows.
+ * It may go on after another mount has listed the tree, and so takes it again.
  * Another mount must see the tree as it was built. If the session is lost, only the last changes
  * may be missing, and none from before a sync. The close of a file has its place among them. */
 #include "config.h"
@@ -162,6 +163,21 @@ static bool change(struct step *step, struct tree *t)
     return true;
 }
 
+static void ignore_entry(void *arg, const struct client_dirent *entry)
+{
+    (void)arg, (void)entry;
+}
+
+/* The other mount keeps its leases, unless the builder's takes recall them. */
+static void age(const struct tree *t)
+{
+    struct machine *other = site.clients[t->client == site.clients[0]];
+    for (const struct node *n = t->nodes; n < t->nodes + NODES_MAX; n++)
+        if (n->exists && n->is_directory)
+            (void)mount_call(other, CALL(list, .inode = n->inode, .each = ignore_entry));
+    (void)workload_nap(11 * SECOND);
+}
+
 static void build(struct tree *t, const struct shelf *shelf)
 {
     struct step step = step_begin();
@@ -177,6 +193,8 @@ static void build(struct tree *t, const struct shelf *shelf)
             t->synced = t->count;
         if (world_one_in(8))
             (void)workload_nap(world_below(SECOND));
+        else if (world_one_in(15))
+            age(t);
     }
 }
 

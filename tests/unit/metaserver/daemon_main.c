@@ -9,6 +9,8 @@ int main(int argc, char **argv)
         {"metaserver/locks", daemons_setup, daemons_teardown, NULL, NULL, daemon_lock_tests},
         {"metaserver/private", daemons_setup, daemons_teardown, daemon_private_begin,
          daemon_private_end, daemon_private_tests},
+        {"metaserver/takes", daemons_setup, daemons_teardown, daemon_private_begin,
+         daemon_private_end, daemon_take_tests},
         {"metaserver/targets", daemons_setup, daemons_teardown, NULL, NULL, daemon_target_tests},
         {"metaserver/jobs", daemons_setup, daemons_teardown, NULL, NULL, daemon_job_tests},
         {"metaserver/expiry", daemons_setup, daemons_teardown, NULL, NULL, daemon_expiry_tests},
