@@ -16,7 +16,6 @@ takes_few_entries() {
 }
 sessions_lost() { cat "$D"/m?/log | grep -c 'session.expired\|by=leader'; }
 
-own_disk && has_disk=1
 cluster_up --meta 1 --chunk 2
 check "a second mount" "$cairn" mount "$D" "$second"
 check "the tool copies trees in" eval 'for to in a b c; do "$cairn" cp -rq --cluster "$D" "$work/t" cairn:/$to || exit; done'
@@ -43,15 +42,16 @@ check "a directory is made just after an election" eval '"$cairn" dev kill --dir
 sleep 3
 check "tar x is queued there" takes_few_entries tar xf "$work/t.tar" -C "$M/late"
 
-if [ -n "${has_disk:-}" ]; then
-    check "the second mount appends without a sync" eval 'echo more >> "$second/c/3/2" && cat "$M/c/3/2"'
-    check "the first one renames that over another file" eval 'rm "$M"/c/3/{7,8,9} && mv "$M"/c/3/{2,3} && sync "$M/c/3"'
-    cut_power
-    umount -l "$M" "$second" 2> /dev/null
-    cluster_up
-    check "after a power cut it has all its contents" wait_for 30 eval '[ "$(cat "$M/c/3/3")" = "$(printf "3 2\nmore")" ]'
-else
-    skip "a power cut" "no loop devices"
-fi
+# D43: the chunkservers are stopped, so a rename that syncs cannot end.
+rename_waits() {
+    pkill -STOP -f "cairn-chunkserver .*$D"
+    mv "$M"/c/3/{2,3} &
+    sleep 1
+    kill -0 $!; local waits=$?
+    pkill -CONT -f "cairn-chunkserver .*$D"
+    wait $! && [ $waits = 0 ]
+}
+check "the second mount appends without a sync" eval 'echo more >> "$second/c/3/2" && cat "$M/c/3/2" && rm "$M"/c/3/{6,7,8,9}'
+check "a rename of that over another file syncs it" rename_waits
 check "the metadata is in order" timeout 60 "$cairn" fsck --cluster "$D"
 check "cluster stops" cluster_down

@@ -19,14 +19,15 @@ static uint64_t make(uint64_t parent, const char *name, uint32_t type)
 /* A directory with one file "f", both made by the tool. */
 struct old {
     uint64_t dir, file;
+    char name[16];
 };
 
 static struct old make_old(void)
 {
     static unsigned last;
-    char name[16];
-    (void)snprintf(name, sizeof name, "old%u", ++last);
-    struct old old = {.dir = make(ROOT_INODE, name, S_IFDIR)};
+    struct old old;
+    (void)snprintf(old.name, sizeof old.name, "old%u", ++last);
+    old.dir = make(ROOT_INODE, old.name, S_IFDIR);
     old.file = make(old.dir, "f", S_IFREG);
     CU_ASSERT_EQUAL(session_alive(&other, true, NULL, 0, &(bool){false}), 0);
     pause_ms(100); /* the mounts have echoed their lease numbers */
@@ -113,7 +114,7 @@ static void leaves_what_others_use(void)
     CU_ASSERT_EQUAL(ask(MSG_meta_link, &body)->status, 0);
     CU_ASSERT_EQUAL(take(&one, opened), 1);
     CU_ASSERT_EQUAL(take(&one, linked), 1);
-    CU_ASSERT_EQUAL(take(&one, (struct old){ROOT_INODE, linked.dir}), -ERR_REFUSED);
+    CU_ASSERT_EQUAL(take(&one, (struct old){.dir = ROOT_INODE, .file = linked.dir}), -ERR_REFUSED);
     CU_ASSERT_EQUAL(tell_chmod(&one, opened.file), -ERR_REFUSED);
 }
 
@@ -131,6 +132,23 @@ static void recalls_leases(void)
     lease_both(&two, old);
     CU_ASSERT_EQUAL(take(&one, old), 2);
     CU_ASSERT_EQUAL(two.leases_recalled, 2);
+}
+
+/* Of a directory that has just changed, a lookup leases only the rights. */
+static void recalls_rights(void)
+{
+    struct old old = make_old();
+    struct msg_meta_entry_r r = {0};
+    struct bytes body = {0};
+    lease_both(&two, old);
+    old.file = make(old.dir, "g", S_IFREG);
+    ENCODE(meta_lookup, &body, .caller = caller_of(&two.s, false), .parent = ROOT_INODE,
+           .name = slice_str(old.name));
+    struct answer *a = ask(MSG_meta_lookup, &body);
+    CU_ASSERT_TRUE(DECODE(meta_entry_r, a, &r) == 0 && (r.leased & LEASED_RIGHTS));
+    two.leases_recalled = 0;
+    CU_ASSERT_EQUAL(take(&one, old), 2);
+    CU_ASSERT_EQUAL(two.leases_recalled, 1);
 }
 
 /* The other change has found the directory public, and waits for a silent mount's lease. */
@@ -212,6 +230,7 @@ CU_TestInfo daemon_take_tests[] = {
     {"private until recalled", private_until_recalled},
     {"leaves what others use", leaves_what_others_use},
     {"recalls leases", recalls_leases},
+    {"recalls rights", recalls_rights},
     {"not before a change", not_before_a_change},
     {"given up during the recall", given_up_during_the_recall},
     {"claims wait", claims_wait},
