@@ -42,6 +42,7 @@ enum {
     FILE_FLYING_MAX = 8 << 20,               /* bytes of writes under way per file */
     FILE_BUFFERED_MAX = 2 * FILE_FLYING_MAX, /* more is no faster, and another mount waits for it */
     ALL_FLYING_MAX = 64 << 20,               /* and over all files */
+    CHUNK_FLYING_MAX = 48,                   /* requests per chunk; a head refuses the 65th */
     PAUSE_BUFFERED_MAX = 8 << 20, /* over all files, during a pause: all clients wait for it */
     PIECES_MAX = 2048,            /* over all files: each may be a request, however small */
     GATHER_SIZE = 128 << 10,      /* small writes that follow one another are copied together */

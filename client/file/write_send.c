@@ -114,10 +114,12 @@ static void account(struct write_request *r, bool begins)
     if (begins) {
         fd->flying_bytes += bytes;
         data->flying_bytes += bytes;
+        state->flying++;
         state->creating += (r->io.flags & CHUNK_WRITE_CREATE) != 0;
     } else {
         fd->flying_bytes -= bytes;
         data->flying_bytes -= bytes;
+        state->flying--;
         state->creating -= (r->io.flags & CHUNK_WRITE_CREATE) != 0;
     }
 }
@@ -243,11 +245,21 @@ static bool has_room(const struct file_data *fd)
     return fd->flying_bytes < FILE_FLYING_MAX && fd->f->c->data->flying_bytes < ALL_FLYING_MAX;
 }
 
+/* A request that the head refuses has carried its data in vain, and pauses before the next try.
+ * After a failure the rest leaves at once, or each few would wait for a time limit of their own. */
+static bool chunk_has_room(const struct window *w)
+{
+    if (w->fd->fail_floor != UINT64_MAX)
+        return true;
+    uint32_t index = (uint32_t)(w->index / (CHUNK_SIZE / WINDOW_SIZE));
+    return chunk_state_get(w->fd->chunks, index)->flying < CHUNK_FLYING_MAX;
+}
+
 static void send_window(struct window *w)
 {
     struct file_data *fd = w->fd;
     struct list pieces;
-    while (has_room(fd) && write_buf_take_run(w, fd->push, &pieces)) {
+    while (has_room(fd) && chunk_has_room(w) && write_buf_take_run(w, fd->push, &pieces)) {
         struct write_request *r = xcalloc(1, sizeof *r);
         r->window = w;
         list_init(&r->pieces);

@@ -74,6 +74,6 @@ void chunk_states_check(const struct chunk_states *states, bool is_closed)
         const struct chunk_state *state = states->items[i];
         CHECK(i == 0 || states->items[i - 1]->index < state->index);
         CHECK(!is_closed || (state->unsynced && !state->made && !state->blocks_new &&
-                             !state->is_growing && state->creating == 0));
+                             !state->is_growing && state->flying == 0 && state->creating == 0));
     }
 }

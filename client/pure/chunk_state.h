@@ -12,7 +12,8 @@
 
 struct chunk_state {
     uint32_t index, generation;
-    unsigned creating; /* requests under way that carry CREATE */
+    unsigned flying;   /* write requests under way */
+    unsigned creating; /* those that carry CREATE */
     bool made;         /* it exists, the metadata does not know yet: until a commit succeeds */
     bool unsynced;     /* written since its last sync */
     uint64_t unsynced_epoch; /* unsynced: the shard's epoch of the oldest such write */

@@ -207,6 +207,45 @@ static void scattered_writers_are_held_back(void)
     client_release(df.handle);
 }
 
+/* A head would refuse more, and their data would travel again. Other chunks do not wait. */
+static void one_chunk_has_few_requests(void)
+{
+    enum { COUNT = 4 * CHUNK_FLYING_MAX, STEP = 5 * BLOCK_SIZE };
+    data_create("a");
+    df.cluster->hold = true;
+    for (unsigned i = 0; i < COUNT; i++)
+        CU_ASSERT_EQUAL(data_write(i * STEP, BLOCK_SIZE, i), 0);
+    CU_ASSERT_EQUAL(data_write(CHUNK_SIZE, BLOCK_SIZE, 0), 0);
+    data_sleep_ms(IDLE_SEND_MS + 300);
+    CU_ASSERT_EQUAL(df.cluster->writes, CHUNK_FLYING_MAX + 1);
+    df.cluster->hold = false;
+    CU_ASSERT_EQUAL(data_fsync(), 0);
+    CU_ASSERT_EQUAL(df.cluster->writes, COUNT + 1);
+    CU_ASSERT_EQUAL(df.cluster->commit_early, 0);
+    for (unsigned i = 0; i < COUNT; i++) {
+        CU_ASSERT_EQUAL(data_read(i * STEP, BLOCK_SIZE), 0);
+        CU_ASSERT(data_is_pattern(0, BLOCK_SIZE, i));
+    }
+    client_release(df.handle);
+}
+
+/* P6: in an outage the buffer is empty after two time limits, however many requests it holds. */
+static void scattered_writes_fail_together(void)
+{
+    enum { DEADLINE_MS = 2000 };
+    data_teardown();
+    data_setup_with(0, DEADLINE_MS);
+    data_create("a");
+    df.cluster->hold = true;
+    for (unsigned i = 0; i < 10 * CHUNK_FLYING_MAX; i++)
+        CU_ASSERT_EQUAL(data_write(i * 2 * BLOCK_SIZE, BLOCK_SIZE, i), 0);
+    data_sleep_ms(IDLE_SEND_MS + 2 * DEADLINE_MS + 500);
+    CU_ASSERT_EQUAL(df.client->data->piece_count, 0);
+    df.cluster->hold = false;
+    CU_ASSERT_NOT_EQUAL(data_fsync(), 0);
+    client_release(df.handle);
+}
+
 /* L18: another mount would wait for all of it. Writers of other files go on. */
 static void one_file_buffers_little(void)
 {
@@ -255,6 +294,8 @@ static void idle_data_leaves(void)
     T(sequential_reads_fetch_ahead)    \
     T(budget_holds_writers_back)       \
     T(scattered_writers_are_held_back) \
+    T(one_chunk_has_few_requests)      \
+    T(scattered_writes_fail_together)  \
     T(one_file_buffers_little)         \
     T(idle_data_leaves)
 
