@@ -161,7 +161,7 @@ static void on_done(struct chain *c, const struct chain_done *done)
         return;
     shard_wake(c, a->shard);
     own_store_end(c, a);
-    pace_measure(c, a);
+    pace_measure(c, a, done);
     struct chain_chunk *k = a->chunk;
     if (k) {
         CHECK_OBJ(k, CHUNK_MAGIC);

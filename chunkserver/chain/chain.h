@@ -50,6 +50,7 @@
 enum {
     CHAIN_MEMBERS_MAX = 2 * COPIES_MAX, /* slots and their incoming targets */
     CHAIN_OP_MEMORY = 64,               /* operation ids remembered per chunk */
+    CHAIN_JOINED_MAX = 31, /* writes behind a STORE_WRITE; half a queue, so that the rest refills */
 };
 
 struct chain;
@@ -183,8 +184,11 @@ struct chain_done {
     bool lost; /* STORE_LOAD, STORE_RESOLVE: the chunk has lost blocks */
     struct chunk_version version;
     uint32_t blocks; /* STORE_WRITE, TRUNCATE, ZERO: the chunk's written or reserved blocks */
-    bool reserved;   /* STORE_WRITE, FORWARD, with CHUNK_WRITE_RESERVE: the space was reserved.
-                      * A lack of space is no error: no contents are missing */
+    /* STORE_WRITE: how many of its joined writes the store has begun. `status` is that of the last
+     * write begun. All before that one are stored, and `blocks` counts them. */
+    uint32_t joined;
+    bool reserved; /* STORE_WRITE, FORWARD, with CHUNK_WRITE_RESERVE: the space was reserved.
+                    * A lack of space is no error: no contents are missing */
     /* STORE_LIST, RESYNC_INVENTORY: in the order of chunk_id_compare */
     const struct chain_inventory *entries;
     uint32_t entry_count;
@@ -297,12 +301,16 @@ enum chain_work_kind {
     /* to the metadata leader; no end is reported, the core repeats them while they matter */
     CHAIN_WORK_REPORT,  /* shard_report: copies, shard, epoch, target, report */
     CHAIN_WORK_LACKING, /* `target` came back without `chunk`; told once */
-    CHAIN_WORK_REFRESH  /* fetch the shard table now */
+    CHAIN_WORK_REFRESH, /* fetch the shard table now */
+
+    /* A further write of the STORE_WRITE before it in the list, with the same fields. The store
+     * runs them in order. It must stop at the first failure, and may stop after any write. */
+    CHAIN_WORK_JOINED
 };
 
 struct chain_work {
     enum chain_work_kind kind;
-    uint64_t id;      /* of the action; 0 for REPLY, REPORT, LACKING, REFRESH */
+    uint64_t id;      /* of the action; 0 for REPLY, REPORT, LACKING, REFRESH, JOINED */
     uint64_t request; /* REPLY */
     uint64_t result;  /* REPLY: id of the action whose result is sent or dropped */
     int status;       /* REPLY; REPORT: why a member is out of sync */
@@ -321,6 +329,7 @@ struct chain_work {
     uint32_t offset, length;
     uint32_t flags; /* enum chunk_write_flags, as on the wire */
     uint32_t chunk_length;
+    uint32_t joined; /* STORE_WRITE: so many items CHAIN_WORK_JOINED follow */
     uint32_t blocks; /* REPLY */
     bool reserved;   /* REPLY */
     bool create, sync, gently, keep, verify, absent, lost;

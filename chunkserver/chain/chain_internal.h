@@ -176,7 +176,8 @@ struct chain_action {
     uint32_t attempt, chunk_attempt;
     unsigned step; /* JOB, COPY: which call */
     uint32_t offset, length;
-    bool gives_way; /* COPY: counted in its copy's giving_way */
+    uint32_t joined; /* STORE_OP: the ops behind `serial` that are part of it */
+    bool gives_way;  /* COPY: counted in its copy's giving_way */
     int64_t begun_ms;
 };
 
@@ -510,7 +511,8 @@ bool pace_grants(struct chain *c, struct chunk_copy *copy);
 void pace_take(struct chain *c, uint32_t bytes);
 /* A run or seal that gave way has ended. */
 void pace_end_run(struct chain *c, const struct chain_action *a, const struct chain_done *done);
-void pace_measure(struct chain *c, const struct chain_action *a); /* at the end of each action */
+/* At the end of each action. */
+void pace_measure(struct chain *c, const struct chain_action *a, const struct chain_done *done);
 void pace_serve(struct chain *c); /* at the end of a step: runs the copies that may go now */
 
 /* resync_target.c: the other end */

@@ -1,8 +1,10 @@
-/* One chunk's queue: requests are accepted in order, stored one at a time in version order, and
- * answered once the members behind have them. */
+/* One chunk's queue: requests are accepted in order, stored in version order, and answered
+ * once the members behind have them. */
 #include "chunkserver/chain/chain_internal.h"
 
 #include "common/base/banned.h"
+
+enum { JOINED_BYTES_MAX = 64 << 10 }; /* of a write; a longer one is worth its own action */
 
 bool chunk_store_is_idle(const struct chain_chunk *k)
 {
@@ -260,6 +262,46 @@ void chunk_load_done(struct chain *c, const struct chain_action *a, const struct
         resolve(c, k);
 }
 
+static bool is_plain_write(const struct chain_op *op)
+{
+    return op->kind == CHAIN_WRITE && (op->flags & ~(uint32_t)CHUNK_WRITE_CREATE) == 0 &&
+           op->length > 0 && op->length <= JOINED_BYTES_MAX;
+}
+
+static struct chain_op *next_pending(const struct chain_chunk *k, const struct chain_op *op)
+{
+    return op->node.next == &k->pending ? NULL : CONTAINER_OF(op->node.next, struct chain_op, node);
+}
+
+/* True if the op behind this one may be stored in the same action. A sync between them would have
+ * to wait for a later write. */
+static bool next_joins(const struct chain_chunk *k, const struct chain_op *op)
+{
+    const struct chain_op *next = next_pending(k, op);
+    if (!next || !is_plain_write(op) || !is_plain_write(next))
+        return false;
+    LIST_EACH_OF(const struct chain_op, sync, &k->syncs, node) {
+        if (version_equal(sync->version, op->version))
+            return false;
+    }
+    return true;
+}
+
+/* Adds the writes that wait behind `op` to its action, which is the last work item. */
+static void store_join(struct chain *c, struct chain_action *a, struct chain_op *op)
+{
+    size_t first = c->work->count - 1;
+    while (a->joined < CHAIN_JOINED_MAX && next_joins(a->chunk, op)) {
+        op = next_pending(a->chunk, op);
+        op->storing = true;
+        struct chain_work *w = work_add(c, CHAIN_WORK_JOINED, a->shard);
+        w->chunk = a->chunk_id;
+        work_set_op(w, op);
+        a->joined++;
+    }
+    c->work->items[first].joined = a->joined;
+}
+
 static void store_emit(struct chain *c, struct chain_chunk *k, struct chain_op *op)
 {
     static const enum chain_work_kind kinds[] = {[CHAIN_WRITE] = CHAIN_WORK_STORE_WRITE,
@@ -273,6 +315,8 @@ static void store_emit(struct chain *c, struct chain_chunk *k, struct chain_op *
     a->serial = op->serial;
     a->step = op->kind;
     work_set_op(work_action(c, kinds[op->kind], k->shard, a), op);
+    if (op->kind == CHAIN_WRITE)
+        store_join(c, a, op);
 }
 
 /* Syncs run beside the changes that follow them. One that a delete overtakes would fail, and this
@@ -421,31 +465,43 @@ static struct chain_op *op_by_serial(struct list *list, uint64_t serial)
     return NULL;
 }
 
+static void op_stored(struct chain_chunk *k, struct chain_op *op, const struct chain_done *done)
+{
+    op->stored = true;
+    op->reserved = done->reserved;
+    if (op->kind == CHAIN_SYNC)
+        return;
+    k->blocks = done->blocks;
+    LIST_EACH(node, &k->copies) {
+        copy_mark(CONTAINER_OF(node, struct chunk_copy, node), op);
+    }
+}
+
 void chunk_store_done(struct chain *c, const struct chain_action *a, const struct chain_done *done)
 {
     struct chain_chunk *k = a->chunk;
     bool is_sync = a->step == CHAIN_SYNC;
+    CHECK(done->joined <= a->joined);
     if (!is_sync)
         k->store_busy = false;
     struct chain_op *op = op_by_serial(is_sync ? &k->syncs : &k->pending, a->serial);
     if (!op)
-        return;
-    op->storing = false;
+        return; /* it has failed meanwhile, and so have all behind it */
+    /* D48: the store has not begun the writes behind a failed one. */
+    uint32_t stored_count = done->joined + (done->status == 0);
+    for (uint32_t i = 0; i <= a->joined; i++) {
+        op = i == 0 ? op : next_pending(k, op);
+        CHECK(op && op->storing);
+        op->storing = false;
+        if (i < stored_count)
+            op_stored(k, op, done);
+    }
     if (done->status == -ERR_STALE_HANDLE) { /* another table has the id; blame no member (S29) */
         chunk_bury(c, k);
-        return;
-    }
-    if (done->status) {
+    } else if (done->status) {
+        if (stored_count > 0)
+            (void)settle(c, k); /* these must not get the error */
         store_failed(c, k, done->status);
-        return;
-    }
-    op->stored = true;
-    op->reserved = done->reserved;
-    if (!is_sync)
-        k->blocks = done->blocks;
-    LIST_EACH(node, &k->copies) {
-        if (!is_sync)
-            copy_mark(CONTAINER_OF(node, struct chunk_copy, node), op);
     }
 }
 

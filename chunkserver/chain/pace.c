@@ -36,12 +36,12 @@ static struct client_delay *delay_of(struct chain *c, enum action_kind kind)
     return NULL;
 }
 
-void pace_measure(struct chain *c, const struct chain_action *a)
+void pace_measure(struct chain *c, const struct chain_action *a, const struct chain_done *done)
 {
     struct client_delay *d = delay_of(c, a->kind);
     if (!d)
         return;
-    int64_t took_ns = (c->now_ms - a->begun_ms) * TICK_NS;
+    int64_t took_ns = (c->now_ms - a->begun_ms) * TICK_NS / (1 + done->joined);
     bool is_in_resync = c->job_count > 0 || c->now_ms < c->pace.received_ms + STRAIN_MS;
     bool learns = !is_in_resync || d->count < RECENT_COUNT;
     d->count += learns && d->count < USUAL_COUNT;

@@ -2,6 +2,7 @@
 #include <stdlib.h>
 
 #include "chunkserver/target/private.h"
+#include "chunkserver/target/write_batch.h"
 #include "common/base/check.h"
 #include "common/base/banned.h"
 
@@ -105,9 +106,14 @@ static void carry_out(struct chunkserver *cs, const struct chain_work *w)
     case CHAIN_WORK_RESYNC_SEAL:
         peers_start(cs, w);
         break;
+    case CHAIN_WORK_JOINED:
+        break; /* started with the write before it */
     default:
         CHECK(store_action_is_ours(w->kind));
-        store_action_start(cs, w);
+        if (w->joined > 0)
+            write_batch_start(cs, w);
+        else
+            store_action_start(cs, w);
     }
 }
 

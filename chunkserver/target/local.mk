@@ -31,4 +31,5 @@ noinst_LIBRARIES += %D%/libtarget.a
     %D%/table.c \
     %D%/thaws.c \
     %D%/wishes.c \
+    %D%/write_batch.c %D%/write_batch.h \
     %D%/write_crcs.c

@@ -406,6 +406,8 @@ void driver_done(struct chunkserver *cs, struct driver_action *take_action);
 bool store_action_is_ours(enum chain_work_kind kind);
 /* Runs a store action on a worker, or at once if memory can answer it. */
 void store_action_start(struct chunkserver *cs, const struct chain_work *item);
+/* Without a start: the caller runs its `work`, or releases its `action`. */
+struct store_action *store_action_create(struct chunkserver *cs, const struct chain_work *item);
 /* late_flush.c: may split a new action, a write with SYNC, into two works. It still ends once. */
 void late_flush_arrange(struct store_action *a);
 /* Compares the bytes of a write with its CRCs as they travel. -ERR_CORRUPT, -ERR_INVALID. */

@@ -541,7 +541,7 @@ static void on_loop(struct work *work)
     finished(CONTAINER_OF(work, struct store_action, work), work->status);
 }
 
-static struct store_action *action_create(struct chunkserver *cs, const struct chain_work *item)
+struct store_action *store_action_create(struct chunkserver *cs, const struct chain_work *item)
 {
     struct store_action *a = xcalloc(1, sizeof *a);
     list_init(&a->action.node);
@@ -555,6 +555,8 @@ static struct store_action *action_create(struct chunkserver *cs, const struct c
         a->crcs = xmalloc(a->crc_count * sizeof *a->crcs);
         memcpy(a->crcs, item->crcs.data, a->crc_count * sizeof *a->crcs);
     }
+    if (item->kind == CHAIN_WORK_STORE_WRITE && item->payload)
+        a->checked = map_get(&cs->driver.checked, (uint64_t)(uintptr_t)item->payload) != NULL;
     a->action.done.id = item->id;
     a->action.keep = item->keep;
     a->action.release = action_free;
@@ -575,9 +577,7 @@ static int submit(struct chunkserver *cs, struct store_action *a)
 
 void store_action_start(struct chunkserver *cs, const struct chain_work *item)
 {
-    struct store_action *a = action_create(cs, item);
-    if (item->kind == CHAIN_WORK_STORE_WRITE && item->payload)
-        a->checked = map_get(&cs->driver.checked, (uint64_t)(uintptr_t)item->payload) != NULL;
+    struct store_action *a = store_action_create(cs, item);
     bool is_short = item->length <= NOWAIT_SIZE_MAX || item->crcs_only;
     if (item->kind == CHAIN_WORK_STORE_READ && !item->verify && is_short) {
         int status = run_read(a, STORE_READ_NOWAIT);

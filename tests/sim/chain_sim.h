@@ -38,6 +38,8 @@ struct content {
     struct chunk_version lost_version; /* what its lost blocks held, 0 = unknown */
 };
 
+enum { JOINED_KEPT = 3 }; /* the store may stop after any write */
+
 struct stored {
     struct content now, durable;
     bool suspect;
@@ -45,7 +47,8 @@ struct stored {
     bool spoilt;  /* old or gone, and not looked at since (chain_sim_spoil.c) */
     bool writing; /* a change is under way: `change` would be torn by a crash */
     struct chain_work change;
-    struct content change_source; /* of a RESYNC_WRITE */
+    struct chain_work joined[JOINED_KEPT]; /* the first writes behind it in the same action */
+    struct content change_source;          /* of a RESYNC_WRITE */
 };
 
 struct call { /* an action of one server that another one answers */
@@ -217,6 +220,7 @@ struct world {
     unsigned sleepy; /* of 1000 operations after so many a client sleeps, and its table gets old */
     bool spoilt[SHARDS_MAX]; /* until it is whole again: its witnesses are waited for */
     uint64_t events_done, ops_done, moves, moved, lost, spoilt_count, adopted;
+    uint64_t joined, joined_failed; /* writes that were begun behind another in one action */
     bool failed;
     bool trace;
 };

@@ -103,7 +103,7 @@ void program_end(struct world *w)
 }
 
 static struct {
-    uint64_t operations, moves, moved, lost, spoilt, adopted;
+    uint64_t operations, moves, moved, lost, spoilt, adopted, joined, joined_failed;
 } totals;
 
 void program_count(struct world *w)
@@ -114,6 +114,8 @@ void program_count(struct world *w)
     totals.lost += w->lost;
     totals.spoilt += w->spoilt_count;
     totals.adopted += w->adopted;
+    totals.joined += w->joined;
+    totals.joined_failed += w->joined_failed;
 }
 
 void program_print(void)
@@ -123,6 +125,8 @@ void program_print(void)
            (unsigned long)totals.moves, (unsigned long)totals.lost);
     printf("# %lu copies spoilt at cold starts, %lu adopted\n", (unsigned long)totals.spoilt,
            (unsigned long)totals.adopted);
+    printf("# %lu writes joined another, %lu of them failed\n", (unsigned long)totals.joined,
+           (unsigned long)totals.joined_failed);
 }
 
 int main(void)

@@ -286,6 +286,7 @@ static void carry_out(struct world *w, unsigned i, const struct chain_work *work
         e->work = *work;
         break;
     case CHAIN_WORK_LACKING:
+    case CHAIN_WORK_JOINED:
         break;
     case CHAIN_WORK_REFRESH:
         s->table_seen = UINT64_MAX;

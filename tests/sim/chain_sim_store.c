@@ -90,6 +90,11 @@ void store_start_change(struct world *w, unsigned server, const struct chain_wor
         sim_fail(w, "server %u: two changes of one chunk at a time", server);
     s->writing = true;
     s->change = *work;
+    for (uint32_t i = 0; i < work->joined && i < JOINED_KEPT; i++) {
+        CHECK(work[1 + i].kind == CHAIN_WORK_JOINED);
+        s->joined[i] = work[1 + i];
+        s->joined[i].kind = CHAIN_WORK_STORE_WRITE;
+    }
     if (work->kind == CHAIN_WORK_STORE_RESYNC_WRITE) {
         CHECK(work->payload != NULL);
         memcpy(&s->change_source, work->payload->data, sizeof s->change_source);
@@ -248,6 +253,23 @@ static int change_finish(struct world *w, unsigned server, const struct chain_wo
     return 0;
 }
 
+/* Runs a change and the writes that have joined it. Stops at a failure, and sometimes before. */
+static int changes_finish(struct world *w, unsigned server, const struct chain_work *work,
+                          struct chain_done *done)
+{
+    const struct stored *s = stored_of(w, server, work);
+    int status = change_finish(w, server, work);
+    while (status == 0 && done->joined < work->joined && done->joined < JOINED_KEPT &&
+           prng_chance(&w->prng, 900)) {
+        if (prng_chance(&w->prng, 50)) /* else few actions would fail in their middle */
+            w->servers[server].no_space_until_ms = w->faults ? w->now_ms + 1 : 0;
+        status = change_finish(w, server, &s->joined[done->joined++]);
+        w->joined++;
+        w->joined_failed += status != 0;
+    }
+    return status;
+}
+
 static void list_chunks(struct world *w, unsigned server, const struct chain_work *work,
                         struct result *ret_result)
 {
@@ -344,7 +366,7 @@ int store_finish(struct world *w, unsigned server, const struct chain_work *work
 {
     struct stored *s = stored_of(w, server, work);
     if (is_change(work->kind))
-        return change_finish(w, server, work);
+        return changes_finish(w, server, work, done);
     if (work->kind == CHAIN_WORK_STORE_ADOPT && adopt(w, server, work) != 0)
         return -ERR_UNREACHABLE;
     if (work->kind >= CHAIN_WORK_STORE_LOAD && work->kind <= CHAIN_WORK_STORE_READ)

@@ -283,10 +283,51 @@ static void full_chains_go_on(void)
     burst_ends(3, 3);
 }
 
-#define TESTS(T)          \
-    T(kills_under_load)   \
-    T(stops_under_load)   \
-    T(full_servers_go_on) \
+enum { SCATTERED = 40, FAILING = 20 };
+static struct answer scattered[SCATTERED];
+
+static bool all_are_answered(void)
+{
+    for (unsigned i = 0; i < SCATTERED; i++)
+        if (!scattered[i].done)
+            return false;
+    return true;
+}
+
+/* D48: writes queue up behind a slow one, and one of them covers part of a bad block. Exactly those
+ * before it are acknowledged and stored. */
+static void batch_stops_at_a_failure(void)
+{
+    static uint8_t old[SCATTERED * BLOCK_SIZE], new[BLOCK_SIZE];
+    struct chunk_id id = {3000, 0, 1};
+    struct answer got;
+    memset(old, 1, sizeof old);
+    memset(new, 2, sizeof new);
+    cluster_start(1, 1);
+    CU_ASSERT_EQUAL_FATAL(client_write(0, &id, 0, 0, old, sizeof old, CHUNK_WRITE_CREATE), 0);
+    CU_ASSERT_EQUAL(chunk_file_flip(0, &id, (SCATTERED - FAILING) * BLOCK_SIZE - 100), 0);
+    fault_hold(f.dir);
+    for (unsigned i = 0; i < SCATTERED; i++)
+        client_write_begin(0, &id, 0, i * BLOCK_SIZE, new, i == FAILING ? 10 : BLOCK_SIZE, 0,
+                           &scattered[i]);
+    run_ms(100);
+    fault_let_go();
+    CU_ASSERT_TRUE_FATAL(run_until(all_are_answered, 5000));
+    for (unsigned i = 0; i < SCATTERED; i++) {
+        CU_ASSERT_EQUAL(scattered[i].status == 0, i < FAILING);
+        if (i == FAILING)
+            continue;
+        CU_ASSERT_EQUAL_FATAL(client_read(0, &id, 0, i * BLOCK_SIZE, BLOCK_SIZE, &got), 0);
+        CU_ASSERT_EQUAL(got.bytes[0], i < FAILING ? 2 : 1);
+        free(got.bytes);
+    }
+}
+
+#define TESTS(T)                \
+    T(batch_stops_at_a_failure) \
+    T(kills_under_load)         \
+    T(stops_under_load)         \
+    T(full_servers_go_on)       \
     T(full_chains_go_on)
 CU_TestInfo load_tests[] = {
 #define T(name) {#name, name},

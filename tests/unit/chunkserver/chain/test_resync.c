@@ -519,12 +519,14 @@ static CU_TestInfo tests[] = {
 #undef T
         CU_TEST_INFO_NULL};
 
-extern CU_TestInfo allowlist_tests[], order_tests[], own_store_tests[], pace_tests[], proof_tests[];
+extern CU_TestInfo allowlist_tests[], batch_tests[], order_tests[], own_store_tests[], pace_tests[],
+    proof_tests[];
 
 int main(int argc, char **argv)
 {
     CU_SuiteInfo suites[] = {
         {"chunkserver/chain/allowlist", NULL, NULL, core_start, core_stop, allowlist_tests},
+        {"chunkserver/chain/batch", NULL, NULL, core_start, core_stop, batch_tests},
         {"chunkserver/chain/order", NULL, NULL, core_start, core_stop, order_tests},
         {"chunkserver/chain/own_store", NULL, NULL, core_start, core_stop, own_store_tests},
         {"chunkserver/chain/resync", NULL, NULL, core_start, core_stop, tests},
