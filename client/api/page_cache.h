@@ -79,5 +79,9 @@ bool client_take_old_end(struct client *c, uint64_t inode, uint64_t offset,
                          struct deleg_range *ret_page);
 /* True if the page cache may contain a part of the bytes [from, end). */
 bool client_may_be_cached(const struct client *c, uint64_t inode, uint64_t from, uint64_t end);
+/* Call it before a direct write invalidates `range`. True if it has widened the range to all cached
+ * pages, so that later direct writes need no invalidation. Call client_cleared when that ends. */
+bool client_begin_clearing(struct client *c, uint64_t inode, struct deleg_range *range);
+void client_cleared(struct client *c, uint64_t inode);
 
 #endif

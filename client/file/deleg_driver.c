@@ -790,3 +790,16 @@ bool client_may_be_cached(const struct client *c, uint64_t inode, uint64_t from,
     const struct file_deleg *t = deleg_find(c, inode);
     return t && deleg_may_be_cached(&t->deleg, from, end);
 }
+
+bool client_begin_clearing(struct client *c, uint64_t inode, struct deleg_range *range)
+{
+    struct file_deleg *t = deleg_find(c, inode);
+    return t && deleg_begin_clearing(&t->deleg, range);
+}
+
+void client_cleared(struct client *c, uint64_t inode)
+{
+    struct file_deleg *t = deleg_find(c, inode);
+    if (t)
+        deleg_cleared(&t->deleg);
+}

@@ -27,6 +27,8 @@ static void note_cached(struct deleg *t, uint64_t from, uint64_t end)
 {
     if (from >= end)
         return;
+    t->drop_count = 0;
+    t->is_refilled = true;
     for (unsigned i = 0; i < t->cached_count; i++) {
         struct deleg_range *r = &t->cached[i];
         bool is_last = i == DELEG_RANGES - 1;
@@ -47,6 +49,28 @@ bool deleg_may_be_cached(const struct deleg *t, uint64_t from, uint64_t end)
             return true;
     /* The kernel may still have the ranges being invalidated. */
     return t->phase == DELEG_INVALIDATING;
+}
+
+bool deleg_begin_clearing(struct deleg *t, struct deleg_range *range)
+{
+    if (t->phase != DELEG_STEADY || t->is_clearing ||
+        ++t->drop_count < (unsigned)DELEG_DROPS << t->clearings)
+        return false;
+    for (const struct deleg_range *r = t->cached; r < t->cached + t->cached_count; r++) {
+        range->from = r->from < range->from ? r->from : range->from;
+        range->end = r->end > range->end ? r->end : range->end;
+    }
+    t->clearings += t->clearings < DELEG_DOUBLINGS;
+    t->is_clearing = true;
+    t->is_refilled = false;
+    return true;
+}
+
+void deleg_cleared(struct deleg *t)
+{
+    if (t->is_clearing && !t->is_refilled)
+        t->cached_count = 0;
+    t->is_clearing = false;
 }
 
 void deleg_ran(struct deleg *t, const struct deleg_call *call, uint64_t now_ms)

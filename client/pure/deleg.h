@@ -28,6 +28,8 @@ enum {
     DELEG_BLOCKED_MS = 2,
     DELEG_PAGE = 4096, /* with larger pages, more is invalidated than necessary */
     DELEG_RANGES = 8,
+    DELEG_DROPS = 8,      /* see deleg_begin_clearing */
+    DELEG_DOUBLINGS = 12, /* of that number, at most */
 };
 
 enum deleg_phase {
@@ -59,6 +61,10 @@ struct deleg {
     /* The whole pages that the kernel may have cached since the last invalidation began. */
     struct deleg_range cached[DELEG_RANGES];
     unsigned cached_count;
+    unsigned drop_count; /* direct writes that have invalidated pages since one was last cached */
+    unsigned clearings;  /* so far, up to DELEG_DOUBLINGS */
+    bool is_clearing;    /* between deleg_begin_clearing and deleg_cleared */
+    bool is_refilled;    /* a page may have been cached since that began */
 };
 
 enum deleg_kind {
@@ -80,6 +86,14 @@ struct deleg_call {
 bool deleg_may_run(const struct deleg *t, const struct deleg_call *call);
 /* True if the kernel may have cached a page of [from, end) under this delegation. */
 bool deleg_may_be_cached(const struct deleg *t, uint64_t from, uint64_t end);
+/* Records that a direct write must invalidate `range`. After DELEG_DROPS of them with no page
+ * cached in between, it widens the range to all cached pages and returns true: a *clearing*. The
+ * caller then calls deleg_cleared when that invalidation has ended. Each clearing doubles the
+ * number, because programs may use cached pages without any call. */
+bool deleg_begin_clearing(struct deleg *t, struct deleg_range *range);
+/* Forgets the cached ranges, unless a page may have been cached meanwhile. Until then they count,
+ * so other direct writes and a return wait for an invalidation of their own (D49). */
+void deleg_cleared(struct deleg *t);
 /* Records that the call runs. */
 void deleg_ran(struct deleg *t, const struct deleg_call *call, uint64_t now_ms);
 

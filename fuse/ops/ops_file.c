@@ -261,16 +261,26 @@ static void answer_write(void *arg)
         fuse_reply_write(req, size);
 }
 
+static void on_cleared(void *arg)
+{
+    const struct request *r = arg;
+    if (!r->m->ended)
+        client_cleared(r->m->client, r->inode);
+    answer_write(arg);
+}
+
 /* It went past the kernel's pages. One that others have read has zeros behind the old end: it is
  * dropped before the kernel hears of the new end. */
 static void drop_pages(struct request *r)
 {
     struct deleg_range range = {r->offset, r->offset + r->size};
-    if (client_may_be_cached(r->m->client, r->inode, range.from, range.end))
-        invalidate_ranges(r->m->invalidations, r->inode, &range, 1,
-                          request_wait(r, answer_write, 0));
-    else
+    if (!client_may_be_cached(r->m->client, r->inode, range.from, range.end)) {
         answer_write(r);
+        return;
+    }
+    bool clears = client_begin_clearing(r->m->client, r->inode, &range);
+    invalidate_ranges(r->m->invalidations, r->inode, &range, 1,
+                      request_wait(r, clears ? on_cleared : answer_write, 0));
 }
 
 static void sync_file(struct request *r, client_done_fn *done)

@@ -404,6 +404,27 @@ def direct_beside_pages(here, _):
         equal(os.pread(reader, 4096, 0), block[:])
 
 
+def direct_clears_pages(here, there):
+    """D49: many direct writes make the mount drop all pages, also dirty ones and beside a reader."""
+    pages, block = 256, mmap.mmap(-1, 4096)
+    wanted = bytearray(os.urandom(pages * 4096))
+    reader, direct = opened(here), opened(here, os.O_WRONLY | os.O_DIRECT)
+    os.write(reader, wanted)
+    mapping = mmap.mmap(reader, len(wanted))
+    for turn in range(12):
+        equal(mapping[:], bytes(wanted))
+        mapping[turn] = wanted[turn] = turn
+        beside = threading.Timer(random.random() / 200, os.pread, (reader, len(wanted), 0))
+        if turn % 2:
+            beside.start()
+        for page in random.sample(range(1, pages), pages - 1):
+            block[:] = wanted[page * 4096:(page + 1) * 4096] = os.urandom(4096)
+            os.pwrite(direct, block, page * 4096)
+        if turn % 2:
+            beside.join()
+    equal(os.pread(opened(there), len(wanted), 0), bytes(wanted))
+
+
 def synced_by_the_other(here, there):
     """stat of a file that is not open tells what is committed."""
     writer, other = opened(here), opened(there, os.O_RDONLY)
@@ -527,7 +548,7 @@ CASES = {case.__name__: case for case in (appends, synced_appends, long_appends,
                                           cut_by_the_other, cut_under_a_long_read, cut_before_several_readers,
                                           cut_under_a_busy_reader, cut_before_a_lock, mapped, mapped_and_read_beside, last_byte_mapped,
                                           grown_under_a_lock, grown_before_fstat, failed_direct_write, direct_beside_pages,
-                                          grown_for_an_asynchronous_read, refused_asynchronous_write,
+                                          direct_clears_pages, grown_for_an_asynchronous_read, refused_asynchronous_write,
                                           privileges_after_a_direct_write, synced_by_the_other, write_at_the_end,
                                           written_beyond_the_old_end, extended_beside_a_read, mapped_before_an_append, one_page,
                                           followers, many_files, busy_readers, scattered)}

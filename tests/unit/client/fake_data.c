@@ -428,6 +428,17 @@ bool client_may_be_cached(const struct client *c, uint64_t inode, uint64_t from,
     return true;
 }
 
+bool client_begin_clearing(struct client *c, uint64_t inode, struct deleg_range *range)
+{
+    (void)c, (void)inode, (void)range;
+    return false;
+}
+
+void client_cleared(struct client *c, uint64_t inode)
+{
+    (void)c, (void)inode;
+}
+
 /* What the client calls below a quota, or in a pause. The fake metaserver has neither. */
 
 void gate_retry_all(struct client *c, uint64_t inode, int status)

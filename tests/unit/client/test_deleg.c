@@ -159,7 +159,52 @@ static void appends_drop_the_last_page(void)
     CU_ASSERT_FALSE(deleg_may_be_cached(&t, 5100, 5200));
 }
 
-CU_TestInfo tests_deleg[] = {{"is_returning", is_returning},
+/* Returns the number of direct writes up to the one that clears. */
+static unsigned write_until_clearing(struct deleg_range *ret_range)
+{
+    for (unsigned count = 1; count < 1000; count++) {
+        *ret_range = (struct deleg_range){DELEG_PAGE, DELEG_PAGE + 1};
+        if (deleg_begin_clearing(&t, ret_range))
+            return count;
+    }
+    return 0;
+}
+
+/* Direct writes stop paying for pages that were read long ago. */
+static void direct_writes_clear_the_cache(void)
+{
+    struct deleg_range range = {0, 1};
+    begin(DELEG_MODE_WRITE);
+    CU_ASSERT_TRUE(call(DELEG_READ, 0, 2 * DELEG_PAGE));
+    CU_ASSERT_FALSE(deleg_begin_clearing(&t, &range));
+    CU_ASSERT_TRUE(call(DELEG_WRITE, 9 * DELEG_PAGE, DELEG_PAGE));
+    CU_ASSERT_EQUAL(write_until_clearing(&range), DELEG_DROPS);
+    CU_ASSERT(range.from == 0 && range.end == 10 * DELEG_PAGE);
+    CU_ASSERT_TRUE(deleg_may_be_cached(&t, 0, 1)); /* D49: other writes wait for the end */
+    deleg_cleared(&t);
+    CU_ASSERT_FALSE(deleg_may_be_cached(&t, 0, 10 * DELEG_PAGE));
+    CU_ASSERT_TRUE(call(DELEG_READ, 0, 2 * DELEG_PAGE));
+    CU_ASSERT_EQUAL(write_until_clearing(&range), 2 * DELEG_DROPS);
+    deleg_recalled(&t);
+    CU_ASSERT_EQUAL(next(DELEG_MODE_NONE), DELEG_INVAL); /* and so does a return */
+}
+
+/* D49: the invalidation may have passed the page already. */
+static void read_during_a_clearing_counts(void)
+{
+    struct deleg_range range;
+    begin(DELEG_MODE_WRITE);
+    CU_ASSERT_TRUE(call(DELEG_READ, 0, 2 * DELEG_PAGE));
+    CU_ASSERT_EQUAL(write_until_clearing(&range), DELEG_DROPS);
+    CU_ASSERT_TRUE(call(DELEG_READ, 0, DELEG_PAGE));
+    CU_ASSERT_EQUAL(write_until_clearing(&range), 0); /* one at a time */
+    deleg_cleared(&t);
+    CU_ASSERT_TRUE(deleg_may_be_cached(&t, 0, 1));
+}
+
+CU_TestInfo tests_deleg[] = {{"direct_writes_clear_the_cache", direct_writes_clear_the_cache},
+                             {"read_during_a_clearing_counts", read_during_a_clearing_counts},
+                             {"is_returning", is_returning},
                              {"blocked", blocked},
                              {"calls_run_on_after_a_cut", calls_run_on_after_a_cut},
                              {"locked_pages_stay", locked_pages_stay},
