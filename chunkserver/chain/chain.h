@@ -282,8 +282,8 @@ enum chain_work_kind {
      * version to (0, 0) = incomplete. `lost`: a block of zeros that fails its CRC is lost at the
      * source. Good bytes of another version here then go to trash/, and the status is -ERR_BUSY.
      * With a version the blocks are the whole chunk, and the action includes STORE_RESYNC_FINISH,
-     * with `chunk_length`. `gently`: other work goes first at the disk, now and in
-     * STORE_SYNC_SHARD. */
+     * with `chunk_length`. `gently`: the action ends when the disk has taken a long run or a whole
+     * chunk, and other work goes first in STORE_SYNC_SHARD. */
     CHAIN_WORK_STORE_RESYNC_WRITE,
     CHAIN_WORK_STORE_RESYNC_FINISH, /* length becomes `length`, then version, suspicion cleared */
 

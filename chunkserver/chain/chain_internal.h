@@ -209,6 +209,7 @@ struct resync_pace {
     unsigned giving_way;    /* runs and seals in flight of resyncs that give way to clients */
     int64_t rests_until_ms; /* no such run begins before this time */
     unsigned window;        /* nor while `giving_way` has reached this */
+    int64_t widens_ms;      /* the window does not grow before this time */
     int64_t received_ms;    /* when a resync last brought something to this target */
     struct client_delay delays[DELAY_KINDS];
 };
@@ -481,6 +482,7 @@ struct chunk_copy {
     uint32_t whole_blocks;    /* not 0: a new, short chunk of so many blocks, sent in one message */
     uint32_t truncated_block; /* the lowest truncation before both CRC lists were known */
     uint32_t grown_count;     /* the end, in blocks, of the writes during this copy */
+    uint64_t written_blocks;  /* by the writes during this copy */
     unsigned inflight, rounds; /* runs and FINISH in flight; locks released as too early */
     unsigned giving_way;       /* of these, counted in chain.pace too */
     uint32_t repaired_blocks;  /* blocks of the failed runs that were given to a repair */

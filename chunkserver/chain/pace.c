@@ -1,10 +1,10 @@
 /* Paces the resyncs that this target sends. There are two limits.
  *
  * Clients first: while clients are active, the resyncs of slots that merely move share a window of
- * runs in flight. Each run that ends widens it by one. It is halved instead while this target or
- * the receiver is strained: work for clients takes twice its usual time there. At a window of one,
- * the resyncs rest after each run for as long as it took, up to REST_MS_MAX, because the disk still
- * has to write it out. A seal, which makes the copied chunks durable, counts as a run.
+ * runs in flight. A run that ends widens it by one, once in WIDEN_MS. It is halved instead while
+ * this target or the receiver is strained: work for clients takes twice its usual time there. At a
+ * window of one, the resyncs rest after each run for as long as it took, up to REST_MS_MAX. A seal,
+ * which makes the copied chunks durable, counts as a run.
  *
  * Rate limit: the leader may set bytes a second. A run is never split. Waiting copies rotate, so
  * that a small chunk does not wait for all of a large one. */
@@ -15,6 +15,7 @@
 enum {
     WINDOW_MAX = 8, /* runs: a client finds at most 2 MiB before it at a disk */
     REST_MS_MAX = 100,
+    WIDEN_MS = 200, /* a client needs some calls to show strain; runs end much faster */
     /* A mean follows about so many actions. The usual time hardly moves during a resync, or the
      * delays that it causes would soon count as usual. */
     RECENT_COUNT = 4,
@@ -112,7 +113,11 @@ void pace_end_run(struct chain *c, const struct chain_action *a, const struct ch
     struct resync_pace *p = &c->pace;
     int64_t took_ms = c->now_ms - a->begun_ms;
     p->giving_way--;
-    if (done->status == 0 && !done->is_strained && !chain_is_strained(c))
+    bool is_calm = done->status == 0 && !done->is_strained && !chain_is_strained(c);
+    if (is_calm && c->now_ms < p->widens_ms)
+        return;
+    p->widens_ms = c->now_ms + WIDEN_MS;
+    if (is_calm)
         p->window += p->window < WINDOW_MAX;
     else if (p->window > 1)
         p->window /= 2;

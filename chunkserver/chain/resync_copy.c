@@ -54,6 +54,7 @@ void copy_mark(struct chunk_copy *copy, const struct chain_op *op)
     if (copy->state == COPY_LOADING || copy->state == COPY_HEALING)
         return; /* its CRCs are read later */
     uint32_t end = (op->offset + op->length + BLOCK_SIZE - 1) / BLOCK_SIZE;
+    uint32_t dirty_before = copy->dirty_count;
     switch (op->kind) {
     case CHAIN_WRITE:
         if (op->length > 0 && end > copy->grown_count)
@@ -71,6 +72,7 @@ void copy_mark(struct chunk_copy *copy, const struct chain_op *op)
     default:
         break;
     }
+    copy->written_blocks += copy->dirty_count - dirty_before;
 }
 
 static void unlock(struct chunk_copy *copy)
@@ -250,10 +252,19 @@ static void send_whole(struct chain *c, struct chunk_copy *copy)
     c->work->items[c->work->count - 1].version = copy->chunk->latest;
 }
 
+/* The most blocks that are sent under the lock, where they need no turn. While the resync gives way
+ * that is one run. A chunk that is being written may never get down to that. */
+static uint32_t lock_blocks_of(const struct chain *c, const struct chunk_copy *copy)
+{
+    uint32_t run = c->options.resync_run_blocks, most = c->options.resync_lock_blocks;
+    bool is_quiet = copy->written_blocks <= run;
+    return is_quiet && run < most && resync_gives_way(c, copy->job) ? run : most;
+}
+
 static void run_blocks(struct chain *c, struct chunk_copy *copy)
 {
     struct chain_chunk *k = copy->chunk;
-    uint32_t lock_blocks = c->options.resync_lock_blocks;
+    uint32_t lock_blocks = lock_blocks_of(c, copy);
     if (!k->exists) {
         memset(copy->dirty, 0, sizeof copy->dirty);
         copy->dirty_count = 0;

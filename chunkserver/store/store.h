@@ -166,7 +166,7 @@ enum store_write_flags {
     STORE_WRITE_SYNC = 1u << 1,         /* store_sync before returning */
     STORE_WRITE_CRCS_CHECKED = 1u << 2, /* the caller has compared crcs with the data already */
     STORE_WRITE_GENTLY =
-        /* background write: starts write-out now, and never causes a flush of the whole disk */
+        /* background write: waits for its write-out, and never causes a flush of the whole disk */
     1u << 3
 };
 

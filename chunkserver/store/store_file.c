@@ -284,14 +284,23 @@ static int write_locked(struct store *s, struct chunk *c, const struct store_wri
     return status;
 }
 
-/* Starts write-out without waiting. An error fails the target, as that of a flush does. */
-static int begin_flush(struct store *s, struct chunk *c)
+/* Waits until the disk has taken the chunk's dirty pages. The chunk is referenced, not locked. The
+ * kernel reports an error only once, so no flush may run before it has failed the target (R19). */
+static int write_out_gently(struct store *s, struct chunk *c)
 {
     lock_mutex(&s->cache.lock);
     c->written_gently = true;
     unlock_mutex(&s->cache.lock);
-    int error = write_out(c->fd, 0, 0, false);
-    return error == 0 ? 0 : store_fail(s, "write of a chunk to the disk", error);
+    lock_mutex(&c->flushing);
+    CHECK(pthread_rwlock_rdlock(&c->lock) == 0);
+    int fd = fcntl(c->fd, F_DUPFD_CLOEXEC, 0);
+    chunk_unlock(c);
+    int error = fd < 0 ? 0 : write_out(fd, 0, 0, true); /* deleted, or left to the flush */
+    if (fd >= 0)
+        (void)close(fd);
+    int status = error == 0 ? 0 : store_fail(s, "write of a chunk to the disk", error);
+    unlock_mutex(&c->flushing);
+    return status;
 }
 
 /* Starts write-out of the window that a large write has completed, so that network and disk work at
@@ -328,11 +337,11 @@ int store_write(struct store *s, const struct store_write *w, struct store_fault
     status = write_locked(s, c, w, ret_fault, &changed);
     if (changed)
         chunk_publish(s, c, true);
-    if (status == 0 && (w->flags & STORE_WRITE_GENTLY))
-        status = begin_flush(s, c);
     chunk_unlock(c);
     if (status == 0 && (w->flags & STORE_WRITE_SYNC))
         status = chunk_flush(s, c);
+    else if (status == 0 && (w->flags & STORE_WRITE_GENTLY))
+        status = write_out_gently(s, c);
     else if (status == 0)
         status = write_window_out(s, c, w);
     chunk_unref(s, c);

@@ -8,7 +8,9 @@
 #include "common/wire/prim.h"
 #include "common/base/banned.h"
 
-enum { LIST_MAX = 1024 };
+/* GENTLE_FROM: bytes of a run. Shorter ones stay in the page cache: hundreds may come under the
+ * source's lock, which would not last for a seek each. */
+enum { LIST_MAX = 1024, GENTLE_FROM = 64 << 10 };
 
 uint64_t chunk_strand(const struct chunk_id *id)
 {
@@ -274,10 +276,11 @@ static int write_run(struct store_action *a, enum run_kind kind, uint32_t first,
     const struct chain_work *w = &a->item;
     struct store *store = a->cs->store;
     uint32_t offset = w->offset + first * BLOCK_SIZE, size = count * BLOCK_SIZE, new_count;
+    uint32_t gently = w->gently && size >= GENTLE_FROM ? STORE_WRITE_GENTLY : 0u;
     struct store_write write = {.id = w->chunk,
                                 .shard = w->shard,
                                 .copies = w->copies,
-                                .flags = STORE_WRITE_CREATE,
+                                .flags = STORE_WRITE_CREATE | gently,
                                 .offset = offset,
                                 .data =
                                     slice_of(w->payload->data + (size_t)first * BLOCK_SIZE, size),

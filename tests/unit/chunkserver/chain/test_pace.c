@@ -221,12 +221,12 @@ static void begin_move(bool is_used)
     fill(LARGE, 0);
 }
 
-/* Beside clients that wait, what nobody needs goes one run at a time, but for the last few under
+/* Beside clients that wait, what nobody needs goes one run at a time, also under
  * the chunk's lock; what is missing as fast as it can, and all when the operator wants it so. */
 static void clients_go_first(void)
 {
     begin_move(true);
-    CU_ASSERT_TRUE(alone >= LARGE / 64 - 4);
+    CU_ASSERT_TRUE(alone == LARGE / 64);
     CU_ASSERT_EQUAL(sent, (uint64_t)LARGE * BLOCK_SIZE);
     begin_move(false);
     CU_ASSERT_TRUE(alone < 8);
@@ -323,6 +323,17 @@ static void reads_take(unsigned count, unsigned ms)
     }
 }
 
+/* Lets the window grow by so many steps. */
+static unsigned widen(unsigned steps)
+{
+    unsigned count = 0;
+    while (steps-- > 0) {
+        now_ms += 200;
+        count = end_runs(1);
+    }
+    return count;
+}
+
 /* One chunk has at most four runs in flight. */
 static void window_follows_clients(void)
 {
@@ -332,21 +343,55 @@ static void window_follows_clients(void)
     run_ms = 0;
     note_runs();
     is_strained = false;
-    CU_ASSERT_EQUAL(end_runs(1), 2);
-    CU_ASSERT_EQUAL(end_runs(8), 4);
+    CU_ASSERT_EQUAL(end_runs(4), 1); /* not so soon after strain */
+    CU_ASSERT_EQUAL(widen(1), 2);
+    CU_ASSERT_EQUAL(end_runs(8), 2); /* nor faster than clients can show it */
+    CU_ASSERT_EQUAL(widen(2), 4);
     is_strained = true;
-    CU_ASSERT_EQUAL(end_runs(8), 1);
+    CU_ASSERT(end_runs(4) <= 1);
+    tick(100);
+    note_runs();
     is_strained = false;
     reads_take(8, 10);
     reads_take(8, 19);
-    CU_ASSERT_EQUAL(end_runs(8), 4);
+    CU_ASSERT_EQUAL(widen(2), 3);
     reads_take(200, 25); /* this does not become usual */
     CU_ASSERT(end_runs(8) <= 1);
     CU_ASSERT_TRUE(chain_is_strained(core));
     tick(500);
     note_runs();
-    CU_ASSERT_EQUAL(end_runs(8), 4);
+    CU_ASSERT_EQUAL(widen(3), 4);
     is_strained = true;
+}
+
+/* Writes keep two runs dirty. The copy still ends. */
+static void busy_chunk_gets_its_lock(void)
+{
+    struct msg_chain_op m = {.id = chunk_a,
+                             .shard = {COPIES, SHARD, 1},
+                             .sender = 4,
+                             .kind = CHAIN_WRITE,
+                             .version_epoch = 1,
+                             .previous_epoch = 1,
+                             .offset = LARGE * BLOCK_SIZE - 2 * RUN, /* these blocks go last */
+                             .length = 2 * RUN};
+    run_ms = 10;
+    begin_move(true);
+    tick(run_ms);
+    run_ms = 0;
+    oldest = newest = 0;
+    note_runs();
+    for (m.previous_seq = 4; m.previous_seq < 200; m.previous_seq++) {
+        m.version_seq = m.previous_seq + 1;
+        step(&(struct chain_event){.kind = CHAIN_EVENT_CHAIN_OP, .request = 20, .u.chain_op = &m});
+        if (work_count(CHAIN_WORK_STORE_WRITE) == 0)
+            break;
+        done(work_at(CHAIN_WORK_STORE_WRITE, 0).id, 0);
+        note_runs();
+        (void)end_runs(1);
+    }
+    CU_ASSERT(m.previous_seq < 200);
+    CU_ASSERT_EQUAL(reply_of(20), 1); /* it waits for the lock */
 }
 
 #define TESTS(T)                  \
@@ -358,6 +403,7 @@ static void window_follows_clients(void)
     T(clients_go_first)           \
     T(copies_rest_beside_clients) \
     T(window_follows_clients)     \
+    T(busy_chunk_gets_its_lock)   \
     T(copies_wait_for_a_seal)
 CU_TestInfo pace_tests[] = {
 #define T(name) {#name, name},

@@ -356,6 +356,11 @@ static void idle_receiver_is_not_gentle(void)
     done(work_at(CHAIN_WORK_STORE_WRITE, 0).id, 0);
     resync_write_version(12, 1, 6);
     CU_ASSERT_TRUE(work_at(CHAIN_WORK_STORE_RESYNC_WRITE, 0).gently);
+    done(work_at(CHAIN_WORK_STORE_RESYNC_WRITE, 0).id, 0);
+    step(&(struct chain_event){.kind = CHAIN_EVENT_PACE, .u.pace.hurry = true});
+    resync_write_version(13, 1, 7);
+    CU_ASSERT_EQUAL(work_count(CHAIN_WORK_STORE_RESYNC_WRITE), 1);
+    CU_ASSERT_FALSE(work_at(CHAIN_WORK_STORE_RESYNC_WRITE, 0).gently);
 }
 
 /* The target obeys the source of its epoch only, and only while it is not in sync. */

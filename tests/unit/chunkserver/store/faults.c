@@ -183,8 +183,17 @@ void disk_fail_write_out(void)
     atomic_store(&fails_write_out, true);
 }
 
+static atomic_uint write_outs_awaited;
+
+unsigned disk_write_outs_awaited(void)
+{
+    return atomic_load(&write_outs_awaited);
+}
+
 int sync_file_range(int fd, off_t offset, off_t size, unsigned flags)
 {
+    if (flags & SYNC_FILE_RANGE_WAIT_AFTER)
+        atomic_fetch_add(&write_outs_awaited, 1);
     if (!atomic_exchange(&fails_write_out, false))
         return (int)syscall(SYS_sync_file_range, fd, offset, size, flags);
     errno = EIO;

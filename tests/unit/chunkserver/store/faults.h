@@ -15,6 +15,7 @@ bool disk_holds_somebody(void);
 /* So many flushes of files, wherever they are, fail from now on. */
 void disk_fail_flushes(unsigned count);
 void disk_fail_flush_after(unsigned good_count); /* one does, after so many others */
+unsigned disk_write_outs_awaited(void);          /* so far */
 void disk_fail_write_out(void);                  /* the next start of a write-out does */
 
 /* These bytes cannot be read (EIO) before all of them have been written. */

@@ -428,6 +428,21 @@ static void gentle_writes_are_flushed_alone(void)
     CU_ASSERT_EQUAL(store_counters(f.store).disk_syncs, 1);
 }
 
+/* Else a drain's window would not bound the disk's queue. R19: the error fails the target. */
+static void gentle_write_waits_for_the_disk(void)
+{
+    unsigned before = disk_write_outs_awaited();
+    fill(data, 5000, 1);
+    put_in_shard(1, 5, 0);
+    CU_ASSERT_EQUAL(disk_write_outs_awaited(), before);
+    put_in_shard(2, 5, STORE_WRITE_GENTLY);
+    CU_ASSERT_EQUAL(disk_write_outs_awaited(), before + 1);
+    struct store_write w = {
+        .id = id_of(2), .shard = 5, .copies = COPIES, .flags = STORE_WRITE_GENTLY};
+    disk_fail_write_out();
+    CU_ASSERT_EQUAL(store_write(f.store, &w, NULL), -ERR_TARGET_FAILED);
+}
+
 /* A syncfs holds up every other flush of the disk; whoever overwrites files deletes many chunks. */
 static void deleted_chunks_need_no_flush(void)
 {
@@ -490,6 +505,7 @@ static void new_chunks_are_known_as_new(void)
     T(new_chunks_are_known_as_new)          \
     T(sync_of_a_shard)                      \
     T(gentle_writes_are_flushed_alone)      \
+    T(gentle_write_waits_for_the_disk)      \
     T(deleted_chunks_need_no_flush)         \
     T(intent_log_costs_nothing_per_write)
 CU_TestInfo store_operation_tests[] = {
