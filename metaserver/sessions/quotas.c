@@ -7,6 +7,7 @@
 #include "metaserver/sessions/changes.h"
 #include "metaserver/sessions/delegs.h"
 #include "metaserver/sessions/pausing.h"
+#include "metaserver/sessions/sessions.h"
 #include "metaserver/sessions/state.h"
 
 #include "common/base/banned.h"
@@ -100,7 +101,8 @@ static int pin_for_restore(struct metaserver *m, const struct rpc_request *reque
         return 0;
     int status = delegs_pin(m, ask.inode);
     *ret_pinned = status == 0 ? ask.inode : 0;
-    return status != 0 && deleg_table_has_writer(m->sessions->deleg_table, ask.inode)
+    bool is_recalled = !sessions_may_write_unreported(m, ask.inode); /* else no writer was asked */
+    return status != 0 && is_recalled && deleg_table_has_writer(m->sessions->deleg_table, ask.inode)
                ? -ERR_QUOTA_HELD
                : status;
 }

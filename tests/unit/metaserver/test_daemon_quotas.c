@@ -70,6 +70,14 @@ static void a_restore_waits_for_the_writer(void)
     CU_ASSERT_EQUAL(open_file(OPEN_WRITE), 0);
     CU_ASSERT_EQUAL(CALL(meta_unlink, CALLER, .parent = dir, .name = slice_str("file"))->status, 0);
     CU_ASSERT_EQUAL_FATAL(restore_file(), -ERR_QUOTA_HELD);
+    struct client_session unreported = {0};
+    session_begin(&unreported);
+    daemons_change_leader();
+    CU_ASSERT_EQUAL(
+        session_alive(&user, true, &(struct rec_inode_ref){.inode = file, .writers = 1}, 1, NULL),
+        0);
+    CU_ASSERT_EQUAL(restore_file(), -ERR_BUSY); /* the quota is not what it waits for */
+    CU_ASSERT_EQUAL(CALL(session_close, .session = unreported.id)->status, 0);
     CU_ASSERT_EQUAL(file_release(&user, file), 0);
     CU_ASSERT_EQUAL(restore_file(), 0);
     leave();
