@@ -391,6 +391,7 @@ static void attempt(struct chunk_io *io)
         chain = shard_table_chain(table, io->copies, shard.shard);
         shard.epoch = chain.epoch;
         io->forgot_epoch = chain.forgot_epoch;
+        io->first_epoch = io->first_epoch != 0 ? io->first_epoch : chain.epoch;
     }
     if (io->state == CHUNK_IO_WAITING && has_moved_away(io)) { /* never from chunk_io_start */
         end(io, -ERR_LOST_CHUNK);

@@ -71,6 +71,7 @@ struct chunk_io {
     uint64_t rpc_id;
     uint64_t table_version; /* that the present try is made with */
     uint64_t forgot_epoch;  /* of the chain in that table */
+    uint64_t first_epoch;   /* of the chain at the first try */
     uint32_t target;        /* asked now */
     uint32_t known_length;  /* chunk_map_length when it was */
     struct table_wait *wait;

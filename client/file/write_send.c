@@ -187,11 +187,19 @@ static void request_end(struct write_request *r, int status)
     write_send_others(data);
 }
 
+/* D50: a power cut has caught the first try, and left the new chunk without a header. All its
+ * blocks then count as lost, and no commit may make them part of the file. */
+static bool has_met_remains(const struct write_request *r)
+{
+    return r->io.first_epoch < r->io.forgot_epoch && r->io.blocks == CHUNK_BLOCK_COUNT &&
+           !file_locate(r->window->fd->f, file_offset(r)).exists;
+}
+
 static void on_written(struct chunk_io *io, int status)
 {
     struct write_request *r = CONTAINER_OF(io, struct write_request, io);
     account(r, false);
-    request_end(r, status);
+    request_end(r, status == 0 && has_met_remains(r) ? -ERR_LOST_CHUNK : status);
 }
 
 /* ---- a new request ---- */

@@ -52,7 +52,7 @@ static uint32_t data_blocks(const struct fake_cluster *k, const struct chunk_id 
     uint32_t count = 0;
     for (unsigned i = 0; i < FAKE_CHUNKS; i++)
         for (uint32_t b = 0; chunk_id_equal(&k->chunks[i].id, id) && b < CHUNK_BLOCK_COUNT; b++)
-            count += k->chunks[i].written[b];
+            count += k->has_remains || k->chunks[i].written[b];
     return count;
 }
 

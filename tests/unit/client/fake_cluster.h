@@ -69,6 +69,7 @@ struct fake_cluster {
     bool keep_garbage;        /* the old chunks of a moved file stay */
     bool hold;                /* chunk writes are not answered until it is false */
     bool defers_syncs;        /* they get -ERR_BUSY */
+    bool has_remains; /* a power cut has taken the headers, so all blocks of a chunk count */
 
     /* what was seen */
     unsigned writes, reads, changes, syncs, commits, setattrs, goodbyes, overlaps, crc_wrong,

@@ -517,6 +517,25 @@ static void recall_outlasts_no_session(void)
     expect_whole(500);
 }
 
+/* D50 */
+static void first_write_meets_remains(void)
+{
+    data_create("f");
+    struct fake_target *head = fake_cluster_member(df.cluster, 2, 0, 0);
+    head->fail_status = -ERR_BUSY;
+    head->fail_count = 1000;
+    CU_ASSERT_EQUAL(data_write(65536, 4096, 1), 0);
+    data_begin();
+    client_fsync(df.handle, data_on_done, NULL);
+    data_sleep_ms(50);
+    df.cluster->has_remains = true;
+    fake_cluster_power_cut(df.cluster, true);
+    head->fail_count = 0;
+    CU_ASSERT_EQUAL(data_wait(), -ERR_LOST_CHUNK);
+    CU_ASSERT_EQUAL(df.cluster->slot_count[2], 0);
+    client_release(df.handle);
+}
+
 #define TESTS(T)                                      \
     T(sync_after_a_power_cut)                         \
     T(late_sync_after_a_power_cut)                    \
@@ -524,6 +543,7 @@ static void recall_outlasts_no_session(void)
     T(rename_syncs_first)                             \
     T(lost_end_is_an_error)                           \
     T(lost_end_of_a_new_chunk)                        \
+    T(first_write_meets_remains)                      \
     T(forgotten_chunk_is_not_committed)               \
     T(forgotten_growth_is_taken_back)                 \
     T(refused_write_takes_growth_back)                \
