@@ -52,6 +52,7 @@ struct disk {
     uint64_t flush_us;      /* the longest that a flush takes */
     disk_fault_fn *fault;   /* or NULL */
     void *fault_arg;
+    bool clones; /* FICLONERANGE works, but its blocks take space at once */
 
     /* The world's. */
     unsigned number;

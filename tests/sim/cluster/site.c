@@ -162,6 +162,7 @@ static struct drive *mount_drive(struct machine *server)
     while (drive->disk)
         CHECK(++drive < server->drives + DRIVES_MAX);
     attach(drive, server, disk, ++server->last_drive_number);
+    disk->clones = disk->number % 3 != 0;
     if (site.is_nearly_full)
         disk->foreign_bytes =
             disk->bytes / 100 * (100 - RESERVE_PER_CENT) - world_between(6, 60) * MIB;

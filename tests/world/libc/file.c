@@ -1,6 +1,8 @@
 /* Calls on an open file. */
 #include "tests/world/libc/sys.h"
 
+#include <linux/fiemap.h>
+#include <linux/fs.h>
 #include <stdio.h>
 #include <sys/file.h>
 
@@ -236,6 +238,32 @@ SYS(posix_fallocate);
 int sys_posix_fallocate(int fd, off_t offset, off_t size)
 {
     return sys_fallocate(fd, 0, offset, size) == 0 ? 0 : errno;
+}
+
+static int clone_range(struct open_file *f, const struct file_clone_range *r)
+{
+    uint8_t page[DISK_PAGE];
+    int status = reach(f, DISK_WRITE, r->dest_offset, r->src_length);
+    const struct open_file *from = sys_description((int)r->src_fd, &open_file_ops);
+    for (uint64_t at = 0; status == 0 && at < r->src_length; at += sizeof page) {
+        if (!from || inode_read(from->inode, r->src_offset + at, page, sizeof page) < sizeof page)
+            return -EINVAL;
+        if (inode_write(f->inode, r->dest_offset + at, page, sizeof page) < sizeof page)
+            return -ENOSPC;
+    }
+    return status;
+}
+
+int sys_file_ioctl(int fd, unsigned long request, void *arg)
+{
+    struct open_file *f = sys_description(fd, &open_file_ops);
+    if (f && request == FS_IOC_FIEMAP) { /* no block is shared */
+        ((struct fiemap *)arg)->fm_mapped_extents = 0;
+        return 0;
+    }
+    if (!f || request != FICLONERANGE)
+        return -ENOTTY;
+    return f->inode->disk->clones ? (int)finish(clone_range(use(f), arg)) : -EOPNOTSUPP;
 }
 
 /* ---- flushes ---- */

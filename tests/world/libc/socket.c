@@ -112,11 +112,12 @@ SYS(ioctl);
 int sys_ioctl(int fd, unsigned long request, ...)
 {
     va_list more;
-    if (request != SIOCOUTQ)
-        return sys_status(-ENOTTY);
     va_start(more, request);
-    *va_arg(more, int *) = (int)tcp_of(fd)->sending_bytes;
+    void *arg = va_arg(more, void *);
     va_end(more);
+    if (request != SIOCOUTQ)
+        return sys_status(sys_file_ioctl(fd, request, arg));
+    *(int *)arg = (int)tcp_of(fd)->sending_bytes;
     return 0;
 }
 

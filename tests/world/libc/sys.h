@@ -87,6 +87,8 @@ int open_file_install(struct inode *i, int flags);
  * unless the thread has it in use. */
 int sys_reach_disk(enum disk_call_kind kind, const struct inode *i, const char *name,
                    uint64_t offset, uint64_t size);
+/* The ioctl of a file. Returns 0 or the negated errno. */
+int sys_file_ioctl(int fd, unsigned long request, void *arg);
 
 SYS(close);
 SYS(lseek);
