@@ -188,7 +188,8 @@ struct chain_done {
      * write begun. All before that one are stored, and `blocks` counts them. */
     uint32_t joined;
     bool reserved; /* STORE_WRITE, FORWARD, with CHUNK_WRITE_RESERVE: the space was reserved.
-                    * A lack of space is no error: no contents are missing */
+                    * A lack of space is no error: no contents are missing. With
+                    * CHUNK_WRITE_CLONE: the bytes were taken */
     /* STORE_LIST, RESYNC_INVENTORY: in the order of chunk_id_compare */
     const struct chain_inventory *entries;
     uint32_t entry_count;

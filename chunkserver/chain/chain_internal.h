@@ -41,7 +41,7 @@ struct chain_op {
     uint64_t permits_from;   /* at that time */
     uint32_t offset, length, chunk_length, flags;
     uint32_t blocks; /* for the reply: the chunk's written or reserved blocks */
-    /* CHUNK_WRITE_RESERVE: the space was reserved here, and by the successors. */
+    /* CHUNK_WRITE_RESERVE or CHUNK_WRITE_CLONE has succeeded here, and at the successors. */
     bool reserved, reserved_behind;
     struct buf *payload;
     uint32_t payload_size;

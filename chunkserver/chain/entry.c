@@ -18,6 +18,9 @@ static bool write_is_whole(const struct chain *c, const struct chain_op *op)
         return true;
     uint32_t first = op->offset / BLOCK_SIZE;
     uint32_t end = (op->offset + op->length + BLOCK_SIZE - 1) / BLOCK_SIZE;
+    if (op->flags & CHUNK_WRITE_CLONE)
+        return op->length == 0 && op->payload_size == 0 &&
+               op->crcs_size == sizeof(struct chunk_clone);
     if (op->length == 0)
         return op->payload_size == 0 && op_has_map_or_none(op);
     return op->payload_size == op->length && op->payload &&
@@ -48,7 +51,8 @@ void entry_client(struct chain *c, const struct chain_event *event)
         op->op = m->op;
         op->offset = m->offset;
         op->length = m->length;
-        op->flags = m->flags & (CHUNK_WRITE_CREATE | CHUNK_WRITE_SYNC | CHUNK_WRITE_RESERVE);
+        op->flags = m->flags & (CHUNK_WRITE_CREATE | CHUNK_WRITE_SYNC | CHUNK_WRITE_RESERVE |
+                                CHUNK_WRITE_CLONE);
         op_set_crcs(op, m->crcs);
         sane = write_is_whole(c, op);
     } else {

@@ -6,6 +6,7 @@ noinst_LIBRARIES += %D%/libstore.a
     %D%/store_cache.c \
     %D%/store_changes.c \
     %D%/store_check.c \
+    %D%/store_clone.c \
     %D%/store_edit.c \
     %D%/store_file.c \
     %D%/store_header.c %D%/store_header.h \

@@ -83,6 +83,10 @@ static int measure(struct store *s, struct store_space *ret_space)
     if (fstatvfs(s->root, &f) != 0)
         return err_from_errno(errno);
     uint64_t total = (uint64_t)f.f_blocks * f.f_frsize, avail = (uint64_t)f.f_bavail * f.f_frsize;
+    /* F31: a repair or a drain writes each chunk whole, and so may a client. */
+    uint64_t unused = avail, chunks = s->shares_blocks ? atomic_load(&s->sizes.bytes) : 0;
+    if (chunks > total - avail)
+        avail = chunks < total ? total - chunks : 0;
     uint64_t reserve = total / 1000 * s->reserve_per_mille;
     if (reserve < RESERVE_BYTES_MIN)
         reserve = RESERVE_BYTES_MIN;
@@ -93,6 +97,8 @@ static int measure(struct store *s, struct store_space *ret_space)
     *ret_space = (struct store_space){.bytes_total = total,
                                       .bytes_free = avail > reserve ? avail - reserve : 0,
                                       .bytes_used = total - avail,
+                                      .bytes_unused = unused,
+                                      .shares_blocks = s->shares_blocks,
                                       .bytes_reserve = reserve,
                                       .inodes_total = f.f_files,
                                       .inodes_free = inodes_free};
@@ -360,6 +366,7 @@ int store_open(const char *path, const struct store_options *options, struct sto
     map_init(&s->suspicions, random_u64());
     s->root = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     int status = s->root < 0 ? err_set(ERR_CONFIG, why, "%s: %s", path, strerror(errno)) : 0;
+    s->shares_blocks = status == 0 && disk_may_share(s->root);
     if (status == 0)
         status = take_target(s, path, options, &is_new, why);
     if (status == 0)

@@ -230,6 +230,12 @@ int store_end_copy(struct store *s, const struct chunk_id *id, uint32_t length,
 int store_zero(struct store *s, const struct chunk_id *id, struct chunk_version version,
                uint32_t offset, uint32_t size, struct store_fault *ret_fault);
 
+/* Appends bytes of another generation to a chunk that is `ask->offset` long. They are shared if the
+ * file system can, and are not checked then. Holes stay holes, and the version stays. After an
+ * error the content is as it was. -ERR_REFUSED: the source is missing, suspect, damaged, too short
+ * or of another version, or has lost blocks. -ERR_BUSY: it is being changed. */
+int store_clone(struct store *s, const struct chunk_id *id, const struct chunk_clone *ask);
+
 /* Gives the chunk another version and leaves its content alone (end of a resync). The content is
  * flushed first: after a power cut the version must not lie over old blocks, for it may win (H2).
  */
@@ -473,8 +479,11 @@ bool store_reserved(struct store *s, const struct chunk_id *id, struct block_map
 uint32_t store_placed_blocks(struct store *s, const struct chunk_id *id);
 
 /* True if all blocks of the range are written or reserved. Even a full disk accepts a write
- * there. */
+ * there. A shared block has its place only while half of the reserve is unused (F30). */
 bool store_has_place(struct store *s, const struct chunk_id *id, uint32_t offset, uint32_t size);
+/* False if store_zero would cover part of a shared block that has no place. */
+bool store_has_room_to_clear(struct store *s, const struct chunk_id *id, uint32_t offset,
+                             uint32_t size);
 
 /* -ERR_LOST_CHUNK when a write there would have to be merged with lost bytes. */
 int store_merge_check(struct store *s, const struct chunk_id *id, uint32_t offset, uint32_t size);
@@ -485,7 +494,9 @@ int store_clear_check(struct store *s, const struct chunk_id *id, uint32_t offse
 
 struct store_space {
     uint64_t bytes_total, bytes_free; /* of the file system; free does not count the reserve */
-    uint64_t bytes_used;              /* by all users of the file system */
+    uint64_t bytes_used;   /* by all users of the file system; at least the chunks' sizes */
+    uint64_t bytes_unused; /* as the file system says: with the reserve, and what sharing saves */
+    bool shares_blocks;
     uint64_t bytes_reserve;
     uint64_t inodes_total; /* 0: the file system has no limit */
     uint64_t inodes_free;  /* without their reserve, which is the same share as that of bytes */

@@ -84,6 +84,8 @@ static int clear(struct store *s, struct chunk *c, uint32_t from, uint32_t to,
     uint32_t tail_from = whole_end >= whole_first ? whole_end * BLOCK_SIZE : to;
     struct block_range blocks = {from / BLOCK_SIZE, (to - 1) / BLOCK_SIZE};
     int status = check_edge(s, c, tail_from, to, ret_fault);
+    if (status == 0)
+        status = chunk_check_shared_edges(s, c, from, to, RESERVE_QUARTER);
     if (status == 0 && from < to)
         status = intent_cover_overwrite(s, c, blocks);
     if (status == 0)
@@ -290,6 +292,9 @@ static int repair_run(struct store *s, struct chunk *c, uint32_t first, uint32_t
         struct block_source source = {
             .first = first, .last = first + count - 1, .middle_first = first, .middle = data};
         status = store_take_space(s, (uint64_t)count * BLOCK_SIZE);
+        if (status == 0)
+            status = chunk_check_shared(s, c, (struct block_range){source.first, source.last},
+                                        RESERVE_QUARTER);
         if (status == 0)
             status = chunk_want_tail(s, c, (struct block_range){source.first, source.last});
         if (status == 0)

@@ -212,6 +212,8 @@ static int write_plan(struct store *s, struct chunk *c, const struct plan *p, bo
     if (homeless > 0)
         status = store_take_space(s, (uint64_t)homeless * BLOCK_SIZE);
     if (status == 0 && holes <= range.last - range.first)
+        status = chunk_check_shared(s, c, range, RESERVE_QUARTER);
+    if (status == 0 && holes <= range.last - range.first)
         status = intent_cover_overwrite(s, c, (struct block_range){range.first, last_written});
     else if (status == 0 && !fresh)
         status = intent_cover(s, c, true);

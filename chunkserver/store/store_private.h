@@ -221,7 +221,7 @@ struct store_sizes {
     atomic_uint newest[1 << NEWEST_BITS];
     _Atomic(struct shard_size *) by_copies[STORE_COPIES_MAX + 1]; /* STORE_SHARD_MAX + 1 each */
     atomic_uint end[STORE_COPIES_MAX + 1];       /* no shard from here on was ever seen */
-    atomic_uint_fast64_t chunks;                 /* of all shards */
+    atomic_uint_fast64_t chunks, bytes;          /* of all shards */
     atomic_uint_fast64_t by_export[EXPORTS_END]; /* as store_export_bytes */
     atomic_uint export_end;                      /* no export from here on was ever seen */
 };
@@ -255,6 +255,7 @@ struct store {
     atomic_uint_fast64_t now_ms;
     uint64_t checkpoint_ms;
     uint32_t reserve_per_mille;
+    bool shares_blocks; /* the file system may */
     atomic_int_fast64_t space_credit_bytes;
     atomic_bool failed;
     struct err_text failure; /* written once, before `failed` */
@@ -349,6 +350,20 @@ void chunk_set_crcs(struct chunk *c, uint32_t first, uint32_t count, const uint3
 void reserved_load(struct chunk *c);
 /* Blocks [first, end) are about to become holes. The caller writes the header. */
 int reserved_drop(struct store *s, struct chunk *c, uint32_t first, uint32_t end);
+
+/* -ERR_NO_SPACE unless these bytes leave a margin beyond the reserve. */
+int store_check_room(struct store *s, uint64_t bytes);
+
+/* store_clone.c */
+bool disk_may_share(int root);
+/* What an overwrite of shared blocks must leave. The head stops first, so that no member fails. */
+enum reserve_part { RESERVE_HALF = 2, RESERVE_QUARTER = 4 };
+/* -ERR_NO_SPACE if the range has a shared block, and the disk has no room to overwrite it. */
+int chunk_check_shared(struct store *s, const struct chunk *c, struct block_range range,
+                       enum reserve_part keep);
+/* The same for the blocks that the bytes [from, to) cover in part. */
+int chunk_check_shared_edges(struct store *s, const struct chunk *c, uint32_t from, uint32_t to,
+                             enum reserve_part keep);
 
 /* Counts its placed_blocks again. There is none from block `end` on. */
 void chunk_count_blocks(struct chunk *c, uint32_t end);

@@ -184,6 +184,9 @@ bool store_has_place(struct store *s, const struct chunk_id *id, uint32_t offset
     uint32_t end = (offset + size + BLOCK_SIZE - 1) / BLOCK_SIZE;
     for (uint32_t block = offset / BLOCK_SIZE; has_place && block < end; block++)
         has_place = chunk_has_place(c, block);
+    struct block_range range = {offset / BLOCK_SIZE, end - 1};
+    if (has_place && size > 0)
+        has_place = chunk_check_shared(s, c, range, RESERVE_HALF) == 0;
     chunk_let_go(s, c, false);
     return has_place;
 }

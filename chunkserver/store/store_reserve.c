@@ -93,7 +93,7 @@ static void punch_all(const struct chunk *c, const struct block_map *map)
 
 /* Reservations must not fill the disk, so twice the reserve must stay free. A small one is probably
  * written soon, and needs less. */
-static int check_room(struct store *s, uint64_t bytes)
+int store_check_room(struct store *s, uint64_t bytes)
 {
     struct store_space space;
     int status = store_space(s, &space);
@@ -104,7 +104,7 @@ static int check_room(struct store *s, uint64_t bytes)
 }
 
 /* Extends the file's size, which is not the chunk's length. ext4 punches no holes beyond the size,
- * so space there could not be freed. Without fallocate, check_room is the only guarantee. */
+ * so space there could not be freed. Without fallocate, store_check_room is the only guarantee. */
 static int allocate(struct store *s, struct chunk *c, uint32_t first, uint32_t end)
 {
     off_t from = (off_t)(DATA_AT + (uint64_t)first * BLOCK_SIZE);
@@ -140,7 +140,7 @@ int store_reserve(struct store *s, const struct chunk_id *id, const struct block
         return 0;
     }
     struct block_map all = c->reserved ? *c->reserved : (struct block_map){0};
-    status = check_room(s, (uint64_t)count * BLOCK_SIZE);
+    status = store_check_room(s, (uint64_t)count * BLOCK_SIZE);
     for (uint32_t first, end = 0;
          status == 0 && block_map_next_run(&homeless, end, &first, &end);) {
         block_map_set(&all, first, end, true);

@@ -53,6 +53,7 @@ unsigned store_export_end(struct store *s)
 void sizes_add(struct store *s, const struct store_entry *e)
 {
     count_export(s, e, 1);
+    (void)atomic_fetch_add(&s->sizes.bytes, entry_bytes(e));
     if ((uint32_t)e->id.inode > atomic_load(newest_of(s, &e->id)))
         atomic_store(newest_of(s, &e->id), (uint32_t)e->id.inode);
     if (e->copies <= STORE_COPIES_MAX && !atomic_load(&s->sizes.by_copies[e->copies])) {
@@ -74,6 +75,7 @@ static void sizes_take(struct store *s, const struct store_entry *e)
 {
     struct shard_size *size = size_of(s, e);
     count_export(s, e, -1);
+    (void)atomic_fetch_sub(&s->sizes.bytes, entry_bytes(e));
     if (!size)
         return;
     (void)atomic_fetch_sub(&s->sizes.chunks, 1);
@@ -94,6 +96,7 @@ void sizes_replace(struct store *s, const struct store_entry *before,
     if (size && after && size == size_of(s, after)) {
         count_export(s, after, 1);
         count_export(s, before, -1);
+        total_replace(&s->sizes.bytes, entry_bytes(before), entry_bytes(after));
         total_replace(&size->bytes, entry_bytes(before), entry_bytes(after));
         total_replace(&size->lost, entry_losses(before), entry_losses(after));
         return;

@@ -7,6 +7,7 @@ noinst_LIBRARIES += %D%/libtarget.a
     %D%/ceilings.c \
     %D%/chunkserver.c \
     %D%/chunkserver.h \
+    %D%/cloner.c %D%/cloner.h \
     %D%/copier.c %D%/copier.h \
     %D%/copy_tasks.c %D%/copy_tasks.h \
     %D%/dead_chunks.c \

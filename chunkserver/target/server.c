@@ -307,7 +307,9 @@ static int pending_check(struct pending *p)
         status = store_merge_check(p->cs->store, &m.id, m.offset, m.length);
     if (status == 0 && p->may_hide_loss)
         p->may_hide_loss = hides_loss(&m, stored_length(p->cs->store, &m.id, 0));
-    if (status == 0 && p->lacks_room && !(p->over_limit && (m.flags & CHUNK_WRITE_RESERVE)))
+    bool is_growth =
+        (m.flags & CHUNK_WRITE_CLONE) || (p->over_limit && (m.flags & CHUNK_WRITE_RESERVE));
+    if (status == 0 && p->lacks_room && !is_growth)
         p->lacks_room = !store_has_place(p->cs->store, &m.id, m.offset, m.length);
     if (status == 0 && p->counts_inodes && !p->lacks_room)
         p->lacks_room = !store_has_inode(p->cs->store, &m.id);
@@ -435,14 +437,21 @@ static void clear_check_run(struct work *work)
     struct pending *p = CONTAINER_OF(work, struct pending, check);
     struct msg_chunk_change m;
     CHECK(decode_chunk_change(p->rpc->body, &m) == 0);
-    work->status = m.kind == CHANGE_ZERO
-                       ? store_clear_check(p->cs->store, &m.id, m.offset, m.length)
-                       : store_clear_check(p->cs->store, &m.id, m.length, CHUNK_SIZE - m.length);
+    uint32_t offset = m.kind == CHANGE_ZERO ? m.offset : m.length;
+    uint32_t size = m.kind == CHANGE_ZERO ? m.length : CHUNK_SIZE - m.length;
+    work->status = p->meets_loss ? store_clear_check(p->cs->store, &m.id, offset, size) : 0;
+    if (work->status == 0 && !store_has_room_to_clear(p->cs->store, &m.id, offset, size))
+        work->status = -ERR_NO_SPACE;
 }
 
-static bool may_cut_loss(const struct chunkserver *cs, const struct msg_chunk_change *m)
+/* True if the change may cover part of a lost block, or of a shared one on a full disk. */
+static bool needs_clear_check(struct pending *p, const struct msg_chunk_change *m)
 {
-    return (m->kind == CHANGE_ZERO || m->kind == CHANGE_TRUNCATE) && may_meet_loss(cs, &m->shard);
+    const struct store_space *space = &p->cs->housekeeping.space;
+    if (m->kind != CHANGE_ZERO && m->kind != CHANGE_TRUNCATE)
+        return false;
+    p->meets_loss = may_meet_loss(p->cs, &m->shard);
+    return p->meets_loss || (space->shares_blocks && space->bytes_free == 0);
 }
 
 void server_dispatch(void *arg, struct rpc_request *take_request)
@@ -494,7 +503,7 @@ void server_dispatch(void *arg, struct rpc_request *take_request)
     struct pending *p = pending_create(cs, q);
     if (e.kind == CHAIN_EVENT_WRITE)
         write_start(p, &m.write);
-    else if (e.kind == CHAIN_EVENT_CHANGE && may_cut_loss(cs, &m.change))
+    else if (e.kind == CHAIN_EVENT_CHANGE && needs_clear_check(p, &m.change))
         check_start(p, clear_check_run);
     else if (e.kind == CHAIN_EVENT_REPAIR_READ &&
              stray_is(cs, m.repair_read.shard.copies, m.repair_read.shard.shard))

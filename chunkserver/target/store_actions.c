@@ -49,9 +49,10 @@ static int run_write(struct store_action *a)
         .crcs = a->crcs ? a->crcs + (whole_first - first) : NULL,
     };
     status = store_write(a->cs->store, &write, &a->fault);
-    if (status != 0 || !(w->flags & CHUNK_WRITE_RESERVE) || w->length > 0)
+    if (status != 0 || !(w->flags & (CHUNK_WRITE_RESERVE | CHUNK_WRITE_CLONE)) || w->length > 0)
         return status;
-    status = store_reserve(a->cs->store, &w->chunk, map_of(a));
+    status = w->flags & CHUNK_WRITE_CLONE ? store_clone(a->cs->store, &w->chunk, (void *)a->crcs)
+                                          : store_reserve(a->cs->store, &w->chunk, map_of(a));
     a->action.done.reserved = status == 0;
     a->lacks_space = status == -ERR_NO_SPACE;
     return status == -ERR_TARGET_FAILED ? status : 0;

@@ -51,10 +51,18 @@ static bool marks_loss(const struct rpc_request *q)
            m.kind == CHANGE_LOSE;
 }
 
+/* Only a cloner may clone. It empties the chunk if the members' results differ (F29). */
+static bool clones(const struct rpc_request *q)
+{
+    struct msg_chunk_write m;
+    return q->code == MSG_chunk_write && decode_chunk_write(q->body, &m) == 0 &&
+           (m.flags & CHUNK_WRITE_CLONE);
+}
+
 static int check(const struct chunkserver *cs, const struct rpc_request *q)
 {
     struct named n;
-    int status = marks_loss(q) ? -ERR_INVALID : read_named(q, &n);
+    int status = marks_loss(q) || clones(q) ? -ERR_INVALID : read_named(q, &n);
     if (status == 0)
         status = allowlist_check(&cs->allowlist, n.session, &q->remote->identity.client, n.id.inode,
                                  n.writes);

@@ -1,10 +1,10 @@
-/* Serves chunk_thaw: checks a client's request, and gives it a copier in its turn
+/* Serves chunk_thaw: checks a client's request, and gives it a cloner or a copier in its turn
  * (docs/internals/data-path.md, "A thaw"). A program waits for it, so it has no rate limit, and
  * does not wait for copy tasks. */
 #include <stdlib.h>
 #include <string.h>
 
-#include "chunkserver/target/copier.h"
+#include "chunkserver/target/cloner.h"
 #include "chunkserver/target/private.h"
 #include "common/base/xalloc.h"
 #include "common/wire/prim.h"
@@ -23,7 +23,8 @@ struct thaw {
     struct chunkserver *cs;
     struct rpc_request *rpc;
     struct msg_chunk_thaw ask;
-    struct copier *copier; /* NULL while it waits */
+    struct cloner *cloner; /* a running thaw has one of these two */
+    struct copier *copier;
 };
 
 static const struct uuid *client_of(const struct rpc_request *q)
@@ -49,6 +50,7 @@ static void thaw_end(struct thaw *take_thaw, int status)
         rpc_reply_error(t->rpc, status, NULL, NULL);
     else
         rpc_answer(t->rpc, MESSAGE(done_r, .is_strained = 0));
+    cloner_destroy(t->cloner);
     copier_destroy(t->copier);
     list_remove(&t->node);
     free(t);
@@ -73,12 +75,8 @@ static struct thaw *next_in_turn(const struct thaws *all)
 
 static void on_copied(void *arg, int status, uint64_t bytes);
 
-/* Called whenever one thaw has come or ended, so at most one can start. */
-static void start_next(struct chunkserver *cs)
+static void start(struct thaw *t, bool may_clone)
 {
-    struct thaw *t = next_in_turn(&cs->thaws);
-    if (!t)
-        return;
     const struct msg_chunk_thaw *m = &t->ask;
     struct copier_order order = {.id = m->id,
                                  .new_id = {m->new_inode, m->id.index, m->new_generation},
@@ -91,9 +89,21 @@ static void start_next(struct chunkserver *cs)
                                  .is_thaw = true,
                                  .done = on_copied,
                                  .arg = t};
+    cloner_destroy(t->cloner);
+    t->cloner = may_clone ? cloner_create(t->cs, &order) : NULL;
+    if (!t->cloner)
+        t->copier = copier_create(t->cs, &order);
+}
+
+/* Called whenever one thaw has come or ended, so at most one can start. */
+static void start_next(struct chunkserver *cs)
+{
+    struct thaw *t = next_in_turn(&cs->thaws);
+    if (!t)
+        return;
     list_remove(&t->node);
     list_append(&cs->thaws.running, &t->node);
-    t->copier = copier_create(cs, &order);
+    start(t, true);
 }
 
 static void on_copied(void *arg, int status, uint64_t bytes)
@@ -101,9 +111,15 @@ static void on_copied(void *arg, int status, uint64_t bytes)
     struct thaw *t = arg;
     struct chunkserver *cs = t->cs;
     char chunk[CHUNK_ID_TEXT_SIZE];
+    if (status == CLONER_DECLINED && !allowlist_have(&cs->allowlist, t->ask.session))
+        status = -ERR_NO_SESSION;
+    if (status == CLONER_DECLINED) {
+        start(t, false);
+        return;
+    }
     chunk_id_format(&t->ask.id, chunk);
-    log_debug("thaw.end", "chunk=%s bytes=%llu error=%s", chunk, (unsigned long long)bytes,
-              status ? err_name(status) : "none");
+    log_debug("thaw.end", "chunk=%s by=%s bytes=%llu error=%s", chunk, t->cloner ? "clone" : "copy",
+              (unsigned long long)bytes, status ? err_name(status) : "none");
     thaw_end(t, status);
     start_next(cs);
 }
@@ -150,7 +166,11 @@ void thaws_look_again(struct chunkserver *cs)
             thaw_end(t, -ERR_NO_SESSION);
     }
     LIST_EACH_OF(struct thaw, t, &cs->thaws.running, node) {
-        if (!allowlist_have(&cs->allowlist, t->ask.session))
+        if (allowlist_have(&cs->allowlist, t->ask.session))
+            continue;
+        if (t->cloner)
+            cloner_cancel(t->cloner, -ERR_NO_SESSION);
+        else
             copier_cancel(t->copier, -ERR_NO_SESSION);
     }
 }

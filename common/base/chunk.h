@@ -83,6 +83,16 @@ bool block_map_is_empty(const struct block_map *map);
 bool block_map_next_run(const struct block_map *map, uint32_t from, uint32_t *ret_first,
                         uint32_t *ret_end);
 
+/* Bytes that a chunk is to take from another generation of itself. So the source is of the same
+ * file, export and shard. This is also its form on the wire. */
+struct chunk_clone {
+    struct chunk_version version; /* of the source */
+    uint32_t generation;          /* of the source */
+    uint32_t offset, end;         /* `offset` is a multiple of BLOCK_SIZE */
+    uint32_t is_last;             /* not 0: also take its reservations, if there is space */
+};
+_Static_assert(sizeof(struct chunk_clone) == 32, "it must not have padding");
+
 /* "inode.index.generation" in hexadecimal without leading zeros, the name of a chunk in messages
  * and on disk. */
 enum { CHUNK_ID_TEXT_SIZE = 16 + 1 + 8 + 1 + 8 + 1 };

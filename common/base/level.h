@@ -18,7 +18,8 @@ enum {
      * may not have heard the level yet. */
     LEVEL_FROZEN = 3,
     /* Brought young ends, which need that client level too, and young snapshots
-     * (docs/internals/power-cuts.md). Also write permits, and the restore of a snapshot. */
+     * (docs/internals/power-cuts.md). Also write permits, the restore of a snapshot, and thaws by
+     * clone. */
     LEVEL_YOUNG = 4,
 };
 

@@ -2,12 +2,14 @@
 # What snapshots and clones cost (docs/guide/performance.md). As root.
 #   tests/bench/snapshots.sh [BUILD]      FILES=1000000 (empty)  CLONE_GIB=100  SIZE_MIB=512  NF=4000  RUNS=3
 # PLAIN=1 measures only the lines without snapshots, so BUILD may be of an older release.
+# FS=xfs puts the cluster on a loop device with XFS. THAWS=1 measures only the first writes.
 # The cloned file has one block in each chunk: the time of a clone depends on the number of slots alone.
 bench=$(cd "$(dirname "$0")" && pwd)
 CAIRN_BUILD=$(cd "${1:-$bench/../../build/release}" && pwd)
 . "$bench/../lib/integration.sh"
 begin snapshots
 trap 'code=$?; set +e; "$cairn" umount --force "$work/second"; (exit $code); finish' EXIT
+[ -z "${FS:-}" ] || own_disk "$FS" || exit
 cluster_up --chunk 2
 set -eo pipefail
 export CAIRN_CLUSTER=$D
@@ -54,9 +56,9 @@ lines() { # DIRECTORY
         deletes_end
     done
 }
-lines plain
+[ -n "${THAWS:-}" ] || lines plain
 [ -z "${PLAIN:-}" ] || exit 0
-lines covered
+[ -n "${THAWS:-}" ] || lines covered
 
 dd if=/dev/urandom of="$M/thaw/file" bs=1M count=64 conv=fsync status=none
 for run in $runs; do
@@ -65,6 +67,7 @@ for run in $runs; do
         timed "$which write and fsync in a full chunk" dd if=/dev/zero of="$M/thaw/file" bs=4k count=1 conv=notrunc,fsync status=none
     done
 done
+[ -z "${THAWS:-}" ] || exit 0
 
 python3 - "$M" "${CLONE_GIB:-100}" << 'P'
 import os, sys, time

@@ -59,8 +59,10 @@ few_shards() {
 cluster_for() { install -d -o "$1" "$work/of-$1" && install -o "$1" -m 600 "$D/metaservers" "$D/key" "$work/of-$1" && echo "$work/of-$1"; }
 
 # The cluster gets a disk of its own, whose power can be cut. It fails where there are no loop devices.
-own_disk() {
-    mkdir "$work/disk" && truncate -s 3G "$work/disk.img" && mkfs.ext4 -q -m 0 "$work/disk.img" && mount -o loop "$work/disk.img" "$work/disk" &&
+own_disk() { # [xfs]
+    local mkfs=(mkfs.ext4 -m 0)
+    [ "${1:-}" != xfs ] || mkfs=(mkfs.xfs)
+    mkdir "$work/disk" && truncate -s 3G "$work/disk.img" && "${mkfs[@]}" -q "$work/disk.img" && mount -o loop "$work/disk.img" "$work/disk" &&
         D=$work/disk/cluster
 }
 # Nothing more is flushed, and all processes are killed. Then the disk is there again, and nothing runs.

@@ -2,6 +2,7 @@
 exec < /dev/null
 second=$work/second
 mounts=() disks=()
+FS=${FS:-$(command -v mkfs.xfs > /dev/null && echo xfs || echo ext4)} # of the tests with their own disks
 planted=none # the name of a chunk that the test itself has put on the disks
 export ASAN_OPTIONS=${ASAN_OPTIONS:+$ASAN_OPTIONS:}${traced:+detect_leaks=0} # leaks cannot be looked for under strace
 trap 'code=$?; tidy; (exit $code); finish' EXIT
@@ -44,6 +45,7 @@ mark() {
 holds() { cmp "$1" "$M/$2" && "$cairn" cat "cairn:/$2" | cmp "$1" -; }
 chunks() { find "$D"/c?/data/[1-5]-* -name '*.*.*' ! -name "$planted" 2> /dev/null | sort; }
 copies_of() { chunks | grep "/$(printf %x "$(stat -c %i "$M/$1")")\.[^/]*$"; }
+shares_blocks() { local file; for file; do xfs_io -r -c "fiemap -v" "$file" | grep -qE " 0x200[01]$" || return; done; [ $# -gt 0 ]; }
 are_gone() { local file; for file; do [ ! -e "$file" ] || return; done; [ $# -gt 0 ]; }
 is_freed() { equal "$(ask "j['is_sweeping']" snapshot ls) $(status_value deletes_pending)" "False 0"; }
 

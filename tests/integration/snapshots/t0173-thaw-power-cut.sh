@@ -1,18 +1,18 @@
 #!/bin/bash
 # F3, P1: all servers lose power after a message of a thaw, and after the fsync of a clone whose source was never synced. No synced byte
-# is lost, and the file can be written again.
-#   STRIDE=1 cuts after each message
+# is lost, and the file can be written again. A clone is thawed by the copier, and its source by the cloner.
+#   STRIDE=1 cuts after each message. FS=ext4: the disk shares no blocks
 . "$(dirname "$0")/../../lib/integration.sh"
 begin t0173-thaw-power-cut
 . "$here/snapshots.sh"
-own_disk || { skip "power cuts" "needs loop devices"; exit 0; }
+own_disk "$FS" || { skip "power cuts" "needs loop devices"; exit 0; }
 export THAW_MIB=2 # the copier writes two pieces
 truncate -s 128K "$work/control"
 up() {
     ASAN_OPTIONS=$ASAN_OPTIONS:verify_asan_link_order=0 CUT_AT=$work/control CUT_DISK=$work/disk \
         LD_PRELOAD=$build/tests/integration/snapshots/cut-at.so cluster_up
 }
-cut_at() { # MOMENT, or the number of a message
+cut_at() { # MOMENT, or KIND-NUMBER of a message
     unsupervise "$M"
     step "$1: the power is cut" thaws cut "$1"
     cut_power 2> /dev/null
@@ -28,10 +28,15 @@ sync -f "$D"
 cut_at committed
 cut_at cloned
 stride=${STRIDE:-8}
-for ((number = 1 + RANDOM % stride; ; number += stride)); do
-    cut_at $number
-    [ ! -e "$work/$number.synced" ] || break
+for kind in copier cloner; do
+    [ $kind = copier ] || THAW_MIB=9 # two pieces, too
+    for ((number = 1 + RANDOM % stride; ; number += stride)); do
+        cut_at $kind-$number
+        [ ! -e "$work/$kind-$number.synced" ] || break
+    done
+    check "$kind: the messages were counted" test $number -gt 20
 done
-check "the messages were counted" test $number -gt 20
+mapfile -t thawed < <(copies_of "cloner-$number")
+[ "$FS" != xfs ] || check "the cloner has shared the blocks" shares_blocks "${thawed[@]}"
 check "no file is damaged" "$cairn" damage ls
 check "the metadata is sound" "$cairn" fsck

@@ -1,12 +1,14 @@
 #!/bin/bash
 # F15: df does not count trash as free that a clone or a snapshot holds. F14: on full disks a write to a frozen chunk gets ENOSPC, and
-# harms nothing. Health names the snapshots, and their removal makes room.
+# harms nothing. Health names the snapshots, and their removal makes room. F30, F31: shared blocks count as used, and an overwrite of one
+# on a full disk gets ENOSPC. FS=ext4 leaves that out.
 . "$(dirname "$0")/../../lib/integration.sh"
 begin t0180-full-disks
 . "$here/snapshots.sh"
 prepare --chunk 2
+[ "$FS" = xfs ] && size=300M mkfs=(mkfs.xfs) || size=200M mkfs=(mkfs.ext4 -m 0 -b 4096)
 for server in c1 c2; do
-    mkdir "$D/$server/data" && truncate -s 200M "$work/$server.img" && mkfs.ext4 -q -m 0 -b 4096 "$work/$server.img" &&
+    mkdir "$D/$server/data" && truncate -s $size "$work/$server.img" && "${mkfs[@]}" -q "$work/$server.img" &&
         mount -o loop "$work/$server.img" "$D/$server/data" || { skip "small disks" "no loop devices"; exit 0; }
     disks+=("$D/$server/data")
 done
@@ -40,4 +42,23 @@ check "snapshot rm works" drop d oldest
 check "then the write succeeds" wait_for 90 mark 0 "$work/data" "$M/d/live"
 check "and is right" holds "$work/data" d/live
 check "health names no snapshot" wait_for 30 eval '! says SNAPSHOTS_HOLD_SPACE'
+
+if [ "$FS" = xfs ]; then
+    rm "${disks[@]/%//ballast}"
+    for n in 1 2 3 4 5 6; do check "snapshot $n, and a write" eval 'take d $n && cp "$work/data" "$work/old" && mark $n "$work/data" "$M/d/live"'; done
+    mapfile -t thawed < <(copies_of d/live | xargs ls -t | head -2)
+    check "the thaws have shared the blocks" shares_blocks "${thawed[@]}"
+    check "df counts each chunk whole" wait_for 30 eval '[ "$(free_mib "$M")" -lt $(($(free_mib "${disks[0]}") - 40)) ]'
+    for disk in "${disks[@]}"; do sync -f "$disk" && { fallocate -l $(($(free_mib "$disk") - 3))M "$disk/ballast"; cat /dev/zero > "$disk/rest"; } 2> /dev/null; done
+    check "the disks are full" wait_for 30 eval '[ "$(free_mib "$M")" = 0 ]'
+    refuse "an overwrite of shared blocks gets ENOSPC" 1 "No space left" dd if=/dev/zero of="$M/d/live" bs=1M seek=4 count=8 conv=notrunc,fsync
+    refuse "and so does a hole in one" 1 "No space left" fallocate --punch-hole -o 1000000 -l 100 "$M/d/live"
+    check "a block of its own can be overwritten" mark 6 "$M/d/live"
+    check "the file is unharmed" holds "$work/data" d/live
+    check "and so is its snapshot" holds "$work/old" d/.snap/6/live
+    check "no server has failed, or left a shard" eval '! grep -E "target\.failed|out_of_sync" "$D"/[cm]?/log && all_copies'
+    rm "${disks[@]/%//ballast}" "${disks[@]/%//rest}"
+    check "with space, the overwrite succeeds" wait_for 30 mark 1024 "$work/data" "$M/d/live"
+    check "and is right" holds "$work/data" d/live
+fi
 nothing_is_left

@@ -57,36 +57,41 @@ class Thaw:
 
 
 def make_clone(name):
-    data = put(f'{FIRST}/{name}.source', put(f'{WORK}/{name}', os.urandom(SIZE)))
-    clone(f'{FIRST}/{name}.source', f'{FIRST}/{name}')
+    """For the cloner the two change places: only the first file has the inode of the frozen chunk."""
+    first, second = (name, f'{name}.source') if name.startswith('cloner') else (f'{name}.source', name)
+    data = put(f'{FIRST}/{first}', put(f'{WORK}/{name}', os.urandom(SIZE)))
+    clone(f'{FIRST}/{first}', f'{FIRST}/{second}')
     return data
 
 
 # ---- power cuts ----
 
 def cut_power():
-    with opened(f'{WORK}/disk', os.O_RDONLY) as fd:
-        fcntl.ioctl(fd, EXT4_IOC_SHUTDOWN, struct.pack('I', WITHOUT_FLUSH))
+    def shut_down():
+        with opened(f'{WORK}/disk', os.O_RDONLY) as fd:
+            fcntl.ioctl(fd, EXT4_IOC_SHUTDOWN, struct.pack('I', WITHOUT_FLUSH))
+
+    assert error_of(shut_down) in (None, 'EIO')  # of an XFS that is down already
     for pid in filter(None, pids.values()):
         with contextlib.suppress(ProcessLookupError):
             os.kill(pid, signal.SIGKILL)
 
 
-def cut_after_message(number):
-    """Of the thaw, the write and its fsync. The file NUMBER.synced tells that the program has ended well before."""
+def cut_after_message(moment):
+    """Of the thaw, the write and its fsync. The file MOMENT.synced tells that the program has ended well before."""
     table = read(f'{os.path.dirname(__file__)}/../../../common/wire/messages.tbl').decode()
     names = {int(code, 16): name for code, name in re.findall(rf'MSG\((\w+), ({COUNTED}),', table)}
-    make_clone(number)
+    make_clone(moment)
     with opened(f'{WORK}/control') as control:
         def state():
             return dict(zip(('target', 'count', 'is_cut', 'code'), struct.unpack('4I', os.pread(control, 16, 0))))
 
         write(control, bytes(16) + bytes(code in names for code in range(1 << 16)))
-        write(control, struct.pack('I', int(number)))
-        writer = Thaw(number).writer
+        write(control, struct.pack('I', int(moment.split('-')[1])))
+        writer = Thaw(moment).writer
         until(lambda: state()['is_cut'] or writer.poll() is not None)
         if writer.poll() == 0:
-            put(f'{WORK}/{number}.synced', b'')
+            put(f'{WORK}/{moment}.synced', b'')
         else:
             assert state()['is_cut']
         cut_power()

@@ -1,9 +1,11 @@
-/* In the image of the chunkserver: reports when its store drops what could prove a good copy. */
+/* In the image of the chunkserver: reports when its store drops what could prove a good copy. Also
+ * lets some clones fail, at one member or more. */
 #include "chunkserver/store/store.h"
 #include "tests/sim/cluster/probe.h"
 
 __typeof__(store_give_up) __real_store_give_up, __wrap_store_give_up;
 __typeof__(store_version_holds) __real_store_version_holds, __wrap_store_version_holds;
+__typeof__(store_clone) __real_store_clone, __wrap_store_clone;
 
 int __wrap_store_give_up(struct store *s, const struct chunk_id *id, bool *ret_given_up)
 {
@@ -20,4 +22,11 @@ bool __wrap_store_version_holds(const struct store *s, const struct store_entry 
     if (!holds)
         probe_version_withheld(e->id.inode);
     return holds;
+}
+
+int __wrap_store_clone(struct store *s, const struct chunk_id *id, const struct chunk_clone *ask)
+{
+    int status = random_u64() % 8 == 0 ? -ERR_BUSY : __real_store_clone(s, id, ask);
+    probe_count(status == 0 ? EVENT_piece_cloned : EVENT_clone_declined);
+    return status;
 }

@@ -322,6 +322,85 @@ static void thaws_are_limited(void)
     }
 }
 
+/* ---- thaws by clone ---- */
+
+static void begin_in_shard(uint16_t level)
+{
+    begin(level);
+    ask.new_inode = old_id.inode;
+    new_shard = old_shard;
+}
+
+/* Expects success. True if bytes were sent to the head. */
+static bool thaw_sends_bytes(void)
+{
+    const struct chunkserver *head = f.servers[member_at(old_shard, 0)];
+    uint64_t before = atomic_load(&head->metrics.write_bytes);
+    CU_ASSERT_EQUAL(thaw(), 0);
+    return atomic_load(&head->metrics.write_bytes) > before;
+}
+
+static void thaw_clones_from_level_4_on(void)
+{
+    struct block_map wanted = {0}, got;
+    begin_in_shard(LEVEL_FROZEN);
+    CU_ASSERT_TRUE(thaw_sends_bytes());
+    f.leader.level = LEVEL_YOUNG;
+    CU_ASSERT_TRUE_FATAL(run_until(level_is_known, 10000));
+    block_map_set(&wanted, 300, 310, true);
+    CU_ASSERT_EQUAL(store_reserve(store_at(old_shard, 0), &old_id, &wanted), 0);
+    CU_ASSERT_FALSE(thaw_sends_bytes());
+    expect_copies(SIZE, 0);
+    const struct chunk_id id = new_id();
+    CU_ASSERT(store_reserved(store_at(old_shard, 0), &id, &got) && block_map_has(&got, 309));
+    ask.length = 9 * BLOCK_SIZE;
+    CU_ASSERT_FALSE(thaw_sends_bytes());
+    expect_copies(9 * BLOCK_SIZE, 0);
+    ask.length = ask.known_length = SIZE + 1;
+    CU_ASSERT_EQUAL(thaw(), -ERR_LOST_CHUNK); /* D8 */
+}
+
+/* F28: the head's copy is of another version. */
+static void thaw_copies_if_a_member_cannot_clone(void)
+{
+    struct store_entry e;
+    begin_in_shard(LEVEL_YOUNG);
+    CU_ASSERT_EQUAL_FATAL(store_stat(store_at(old_shard, 0), &old_id, &e), 0);
+    e.version.seq++;
+    CU_ASSERT_EQUAL(store_zero(store_at(old_shard, 0), &old_id, e.version, 0, 9000, NULL), 0);
+    CU_ASSERT_TRUE(thaw_sends_bytes());
+    expect_copies(SIZE, 0);
+    CU_ASSERT_TRUE(all_insync());
+}
+
+/* F29: the head has cloned, and the copier then fails. */
+static void failed_clone_leaves_equal_copies(void)
+{
+    begin_in_shard(LEVEL_YOUNG);
+    rot(source, 9);
+    CU_ASSERT_EQUAL(thaw(), -ERR_CORRUPT);
+    const struct chunk_id id = new_id();
+    CU_ASSERT_TRUE(copies_equal(member_at(old_shard, 0), source, &id));
+}
+
+/* F29 */
+static void clone_needs_one_whole_epoch(void)
+{
+    static struct answer a;
+    begin_in_shard(LEVEL_YOUNG);
+    unsigned other = source;
+    source = member_at(old_shard, 0);
+    void *held = hold_new_chunk();
+    send_thaw(&a);
+    run_ms(100);
+    server_stop(other);
+    CU_ASSERT_TRUE(run_until(source_knows_the_table, 10000));
+    chunk_release(store_at(new_shard, 0), held);
+    client_await(&a);
+    CU_ASSERT_EQUAL(a.status, -ERR_UNAVAILABLE);
+    CU_ASSERT_TRUE(thaw_sends_bytes());
+}
+
 /* ---- hostile requests ---- */
 
 /* The honest request, after these assignments. */
@@ -371,15 +450,39 @@ static void clients_mark_no_loss(void)
     bytes_release(&body);
 }
 
-CU_TestInfo thaw_tests[] = {{"thaw_copies_to_another_shard", thaw_copies_to_another_shard},
-                            {"thaw_keeps_lost_blocks", thaw_keeps_lost_blocks},
-                            {"thaw_copies_no_rot", thaw_copies_no_rot},
-                            {"thaw_keeps_a_lost_end", thaw_keeps_a_lost_end},
-                            {"thaw_prefers_a_longer_copy", thaw_prefers_a_longer_copy},
-                            {"thaw_waits_for_absent_servers", thaw_waits_for_absent_servers},
-                            {"thaw_asks_a_silent_holder", thaw_asks_a_silent_holder},
-                            {"thaw_repeats_no_unanswered_write", thaw_repeats_no_unanswered_write},
-                            {"thaws_are_limited", thaws_are_limited},
-                            {"odd_thaws_are_refused", odd_thaws_are_refused},
-                            {"clients_mark_no_loss", clients_mark_no_loss},
-                            CU_TEST_INFO_NULL};
+static void clients_send_no_clone(void)
+{
+    const struct chunk_clone piece = {.generation = old_id.generation, .end = SIZE};
+    struct bytes body = {0};
+    struct answer a;
+    begin_in_shard(LEVEL_YOUNG);
+    encode_chunk_write(&body,
+                       &(struct msg_chunk_write){.id = new_id(),
+                                                 .shard = ask.shard,
+                                                 .session = HONEST,
+                                                 .op = 1,
+                                                 .flags = CHUNK_WRITE_CREATE | CHUNK_WRITE_CLONE,
+                                                 .crcs = slice_of(&piece, sizeof piece)});
+    client_call(member_at(old_shard, 0), MSG_chunk_write, &body, NULL, 0, &a);
+    CU_ASSERT_EQUAL(a.status, -ERR_INVALID);
+    bytes_release(&body);
+}
+
+CU_TestInfo thaw_tests[] = {
+    {"thaw_copies_to_another_shard", thaw_copies_to_another_shard},
+    {"thaw_keeps_lost_blocks", thaw_keeps_lost_blocks},
+    {"thaw_copies_no_rot", thaw_copies_no_rot},
+    {"thaw_keeps_a_lost_end", thaw_keeps_a_lost_end},
+    {"thaw_prefers_a_longer_copy", thaw_prefers_a_longer_copy},
+    {"thaw_waits_for_absent_servers", thaw_waits_for_absent_servers},
+    {"thaw_asks_a_silent_holder", thaw_asks_a_silent_holder},
+    {"thaw_repeats_no_unanswered_write", thaw_repeats_no_unanswered_write},
+    {"thaws_are_limited", thaws_are_limited},
+    {"thaw_clones_from_level_4_on", thaw_clones_from_level_4_on},
+    {"thaw_copies_if_a_member_cannot_clone", thaw_copies_if_a_member_cannot_clone},
+    {"failed_clone_leaves_equal_copies", failed_clone_leaves_equal_copies},
+    {"clone_needs_one_whole_epoch", clone_needs_one_whole_epoch},
+    {"clients_send_no_clone", clients_send_no_clone},
+    {"odd_thaws_are_refused", odd_thaws_are_refused},
+    {"clients_mark_no_loss", clients_mark_no_loss},
+    CU_TEST_INFO_NULL};

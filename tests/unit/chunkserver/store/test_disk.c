@@ -1,4 +1,5 @@
-/* Full disks and power cuts, on a small ext4 in a loop file. Needs root; says so when it is not. */
+/* Full disks and power cuts, on a small ext4 or XFS in a loop file. Needs root; says so when it is
+ * not. */
 #define _GNU_SOURCE
 #include "tests/unit/chunkserver/store/suites.h"
 
@@ -39,7 +40,7 @@ static void attach(void)
 }
 
 /* A target on a file system of `size`; false (with the reason) where that cannot be had. */
-static bool disk_setup(const char *size)
+static bool disk_setup_by(const char *mkfs, const char *size)
 {
     if (geteuid() != 0) {
         tap_skip("needs root to mount a loop file");
@@ -51,9 +52,9 @@ static bool disk_setup(const char *size)
     (void)snprintf(image, sizeof image, "%s/image", f.base);
     (void)snprintf(mounted, sizeof mounted, "%s/disk", f.base);
     CHECK(mkdir(mounted, 0700) == 0);
-    if (!run("truncate -s %s '%s'", size, image) || !run("mkfs.ext4 -q -F -m 0 '%s'", image) ||
+    if (!run("truncate -s %s '%s'", size, image) || !run("%s '%s'", mkfs, image) ||
         !run("mount -o loop '%s' '%s' 2>/dev/null", image, mounted)) {
-        tap_skip("no ext4 or no loop device here");
+        tap_skip("no such file system or no loop device here");
         (void)rmdir(mounted);
         return false;
     }
@@ -66,6 +67,11 @@ static bool disk_setup(const char *size)
                               .boot_id = f.boot_id};
     CHECK(store_open(f.path, &o, &f.store, &f.info, &f.why) == 0);
     return true;
+}
+
+static bool disk_setup(const char *size)
+{
+    return disk_setup_by("mkfs.ext4 -q -F -m 0", size);
 }
 
 static void disk_teardown(void)
@@ -382,10 +388,126 @@ out:
     free(now);
 }
 
-#define TESTS(T)              \
-    T(full_disk)              \
-    T(reservations)           \
-    T(reservations_are_exact) \
+/* ---- clones of chunk 1 ---- */
+
+static struct chunk_id clone_id(uint32_t number)
+{
+    struct chunk_id id = id_of(1);
+    id.generation += number;
+    return id;
+}
+
+static int put_clone(uint32_t number, uint32_t offset, uint32_t size)
+{
+    struct store_write w = {.id = clone_id(number),
+                            .shard = SHARD,
+                            .copies = COPIES,
+                            .flags = STORE_WRITE_CREATE,
+                            .version = {1, 1},
+                            .offset = offset,
+                            .data = slice_of(data + offset, size)};
+    return store_write(f.store, &w, NULL);
+}
+
+static int make_clone(uint32_t number, uint64_t seq, uint32_t end)
+{
+    const struct chunk_id id = clone_id(number);
+    struct chunk_clone ask = {.version = {1, seq}, .generation = id_of(1).generation, .end = end};
+    CU_ASSERT_EQUAL(put_clone(number, 0, 0), 0);
+    return store_clone(f.store, &id, &ask);
+}
+
+/* Changes the end of a block of `data`, so that its CRC in this chunk is 0 before it is stored. */
+static void forge_zero_crc(struct chunk_id id, uint32_t block)
+{
+    uint8_t *bytes = data + (size_t)block * 4096;
+    uint32_t change = chunk_block_crc(&id, block, bytes);
+    for (unsigned bit = 0; bit < 32; bit++)
+        change = change >> 31 ? (change ^ 0xedb88320) << 1 | 1 : change << 1;
+    for (unsigned i = 0; i < 4; i++)
+        bytes[4092 + i] ^= (uint8_t)(change >> 8 * i);
+    CU_ASSERT_EQUAL(chunk_block_crc(&id, block, bytes), 1);
+}
+
+/* F28 */
+static void clones_on(const char *mkfs)
+{
+    enum { END = LENGTH - 5000 };
+    static uint32_t crcs[BLOCKS];
+    const struct chunk_id source = id_of(1), id = clone_id(1);
+    struct store_read r;
+    if (!disk_setup_by(mkfs, "300M"))
+        return;
+    fill(data, LENGTH, 1);
+    forge_zero_crc(source, 3);
+    forge_zero_crc(id, 4);
+    CU_ASSERT_EQUAL(put_sync(1, 0, data, LENGTH, 1), 0);
+    CU_ASSERT_EQUAL(store_zero(f.store, &source, (struct chunk_version){1, 2}, 8192, 4096, NULL),
+                    0);
+    CU_ASSERT_EQUAL(make_clone(1, 1, END), -ERR_REFUSED);
+    CU_ASSERT_EQUAL(make_clone(1, 2, LENGTH + 1), -ERR_REFUSED);
+    CU_ASSERT_EQUAL(make_clone(1, 2, END), 0);
+    CU_ASSERT_EQUAL(make_clone(1, 2, END), -ERR_REFUSED);
+    reopen_clean();
+    CU_ASSERT_EQUAL(store_read(f.store, &id, 0, LENGTH, STORE_READ_VERIFY, back, crcs, &r, NULL),
+                    0);
+    memset(data + 8192, 0, 4096);
+    memset(data + END, 0, LENGTH - END);
+    CU_ASSERT(r.length == END && crcs[2] == 0 && memcmp(back, data, r.size) == 0);
+    CU_ASSERT_EQUAL(check_faults(true), 0);
+    CU_ASSERT_EQUAL(put(1, 0, data, 4096, 3), 0);
+    reopen_killed();
+    CU_ASSERT_EQUAL(make_clone(2, 3, END), -ERR_REFUSED); /* a suspect */
+    CU_ASSERT_EQUAL(store_clear_suspect(f.store, &source), 0);
+    CU_ASSERT_EQUAL(make_clone(2, 3, END), 0);
+    CU_ASSERT_EQUAL(store_lose_range(f.store, &source, (struct chunk_version){1, 4}, 0, 1), 0);
+    CU_ASSERT_EQUAL(make_clone(3, 4, END), -ERR_REFUSED);
+    disk_teardown();
+}
+
+static void clones_are_exact(void)
+{
+    clones_on("mkfs.ext4 -q -F -m 0");
+    clones_on("mkfs.xfs -q");
+}
+
+/* F30, F31 */
+static void shared_blocks_need_space(void)
+{
+    const struct chunk_id id = clone_id(1);
+    struct store_space space;
+    uint32_t count = 0;
+    if (!disk_setup_by("mkfs.xfs -q", "300M"))
+        return;
+    fill(data, LENGTH, 1);
+    CU_ASSERT_EQUAL(put_sync(1, 0, data, LENGTH, 1), 0);
+    while (count < 100 && make_clone(count + 1, 1, LENGTH) == 0)
+        count++;
+    CU_ASSERT(store_space(f.store, &space) == 0 && space.bytes_unused > space.bytes_total / 2);
+    CU_ASSERT(count > 30 && (uint64_t)count * LENGTH < space.bytes_total);
+    CU_ASSERT_EQUAL(put_clone(1, 0, 8192), 0);
+    CU_ASSERT_EQUAL(store_sync(f.store, &id), 0);
+    fill_disk(0);
+    CU_ASSERT_TRUE(store_has_place(f.store, &id, 0, 8192));
+    CU_ASSERT_FALSE(store_has_place(f.store, &id, 0, 8193));
+    CU_ASSERT_FALSE(store_has_room_to_clear(f.store, &id, 100, 8192));
+    CU_ASSERT_EQUAL(put_clone(1, 0, 8192), 0);
+    CU_ASSERT_EQUAL(put_clone(1, 0, LENGTH), -ERR_NO_SPACE);
+    CU_ASSERT_EQUAL(put_clone(0, 0, LENGTH), -ERR_NO_SPACE);
+    CU_ASSERT_EQUAL(store_zero(f.store, &id, (struct chunk_version){1, 2}, 100, 1 << 20, NULL),
+                    -ERR_NO_SPACE);
+    free_disk();
+    CU_ASSERT_EQUAL(put_clone(1, 0, LENGTH), 0);
+    CU_ASSERT_EQUAL(store_failed(f.store, NULL), 0);
+    disk_teardown();
+}
+
+#define TESTS(T)                \
+    T(clones_are_exact)         \
+    T(shared_blocks_need_space) \
+    T(full_disk)                \
+    T(reservations)             \
+    T(reservations_are_exact)   \
     T(power_cut)
 CU_TestInfo store_disk_tests[] = {
 #define T(name) {#name, name},

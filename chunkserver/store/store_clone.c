@@ -1,0 +1,273 @@
+/* Fills a chunk from another generation of it. XFS and btrfs share the blocks, and all other file
+ * systems get a copy. A shared block needs space when it is overwritten, in either chunk (F30). */
+#define _GNU_SOURCE
+#include <errno.h>
+#include <linux/fiemap.h>
+#include <linux/fs.h>
+#include <linux/magic.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/ioctl.h>
+#include <sys/vfs.h>
+#undef BLOCK_SIZE /* of linux/fs.h */
+
+#include "chunkserver/store/store_blocks.h"
+#include "common/base/write_out.h"
+#include "common/base/xalloc.h"
+#include "common/base/banned.h"
+
+enum { RUN_BLOCKS = 64 }; /* copied at a time */
+
+static uint64_t data_at(uint32_t block)
+{
+    return DATA_AT + (uint64_t)block * BLOCK_SIZE;
+}
+
+/* ---- shared blocks ---- */
+
+bool disk_may_share(int root)
+{
+    struct statfs f;
+    return fstatfs(root, &f) == 0 &&
+           (f.f_type == XFS_SUPER_MAGIC || (uint32_t)f.f_type == BTRFS_SUPER_MAGIC);
+}
+
+/* Also true if the file system does not say. */
+static bool is_shared(const struct chunk *c, uint32_t block)
+{
+    struct fiemap *map = xcalloc(1, sizeof *map + sizeof *map->fm_extents);
+    *map = (struct fiemap){.fm_start = data_at(block), .fm_length = BLOCK_SIZE};
+    map->fm_extent_count = 1;
+    bool is = ioctl(c->fd, FS_IOC_FIEMAP, map) != 0 ||
+              (map->fm_extents[0].fe_flags & FIEMAP_EXTENT_SHARED);
+    free(map);
+    return is;
+}
+
+/* It measures each time: a write that the disk refuses half-way fails the target. */
+int chunk_check_shared(struct store *s, const struct chunk *c, struct block_range range,
+                       enum reserve_part keep)
+{
+    struct store_space space;
+    uint64_t bytes = (uint64_t)(range.last - range.first + 1) * BLOCK_SIZE;
+    if (!s->shares_blocks || store_space(s, &space) != 0 ||
+        space.bytes_unused >= bytes + space.bytes_reserve / keep)
+        return 0;
+    for (uint32_t block = range.first; block <= range.last; block++)
+        if (chunk_crc(c, block) != 0 && is_shared(c, block))
+            return store_write_error(s, "overwrite of a shared block", ENOSPC);
+    return 0;
+}
+
+int chunk_check_shared_edges(struct store *s, const struct chunk *c, uint32_t from, uint32_t to,
+                             enum reserve_part keep)
+{
+    const uint32_t edges[] = {from, to};
+    int status = 0;
+    for (unsigned i = 0; i < 2 && status == 0 && from < to; i++) {
+        uint32_t block = edges[i] / BLOCK_SIZE;
+        if (edges[i] % BLOCK_SIZE != 0)
+            status = chunk_check_shared(s, c, (struct block_range){block, block}, keep);
+    }
+    return status;
+}
+
+bool store_has_room_to_clear(struct store *s, const struct chunk_id *id, uint32_t offset,
+                             uint32_t size)
+{
+    struct chunk *c;
+    if (offset > CHUNK_SIZE || size > CHUNK_SIZE - offset ||
+        chunk_acquire(s, id, CHUNK_READ, &c) != 0)
+        return true; /* the change will tell what is wrong */
+    bool has_room = c->state != CHUNK_PRESENT ||
+                    chunk_check_shared_edges(s, c, offset, offset + size, RESERVE_HALF) == 0;
+    chunk_let_go(s, c, false);
+    return has_room;
+}
+
+/* ---- the clone ---- */
+
+struct cloning {
+    struct store *store;
+    struct chunk *from, *to;
+    uint32_t first, end; /* blocks */
+    uint32_t cut;        /* the bytes to keep of the last block; 0 = all */
+    uint32_t delta;      /* a CRC is linear, so the new id changes each by the same bits */
+    bool has_copied;
+    uint32_t crcs[CHUNK_BLOCK_COUNT]; /* the new ones */
+};
+
+/* False if the new CRC does not follow from the old one. A stored 1 may stand for 0. */
+static bool crc_follows(const struct cloning *k, uint32_t block)
+{
+    uint32_t crc = chunk_crc(k->from, block);
+    return crc != 1 && crc != CRC_LOST && !(k->cut != 0 && block == k->end - 1);
+}
+
+static void derive_crc(struct cloning *k, uint32_t block)
+{
+    uint32_t crc = chunk_crc(k->from, block) ^ k->delta;
+    k->crcs[block] = crc != 0 ? crc : 1;
+}
+
+/* The difference for a block of zeros, whose own CRCs must not be a 1. */
+static uint32_t delta_of(const struct chunk_id *a, const struct chunk_id *b)
+{
+    static const uint8_t zeros[BLOCK_SIZE];
+    for (uint32_t block = 0;; block++) {
+        uint32_t of_a = chunk_block_crc(a, block, zeros), of_b = chunk_block_crc(b, block, zeros);
+        if (of_a != 1 && of_b != 1)
+            return of_a ^ of_b;
+    }
+}
+
+static bool share_run(struct cloning *k, uint32_t first, uint32_t end)
+{
+    struct file_clone_range range = {.src_fd = k->from->fd,
+                                     .src_offset = data_at(first),
+                                     .src_length = (uint64_t)(end - first) * BLOCK_SIZE,
+                                     .dest_offset = data_at(first)};
+    if (!k->store->shares_blocks || ioctl(k->to->fd, FICLONERANGE, &range) != 0)
+        return false;
+    for (uint32_t block = first; block < end; block++)
+        derive_crc(k, block);
+    return true;
+}
+
+static int copy_blocks(struct cloning *k, uint32_t first, uint32_t count, uint8_t *data)
+{
+    size_t size = (size_t)count * BLOCK_SIZE, got = 0;
+    int status = store_read_place(k->store, k->from->fd, data, size, data_at(first), &got);
+    if (status != 0 || got != size)
+        return status != 0 ? status : -ERR_CORRUPT;
+    for (uint32_t block = first; block < first + count; block++) {
+        uint8_t *bytes = data + (size_t)(block - first) * BLOCK_SIZE;
+        if (chunk_block_crc(&k->from->id, block, bytes) != chunk_crc(k->from, block))
+            return -ERR_CORRUPT;
+        if (k->cut != 0 && block == k->end - 1)
+            memset(bytes + k->cut, 0, BLOCK_SIZE - k->cut);
+        if (crc_follows(k, block))
+            derive_crc(k, block);
+        else
+            k->crcs[block] = chunk_block_crc(&k->to->id, block, bytes);
+    }
+    k->has_copied = true;
+    int error = io_write(k->to->fd, data, size, data_at(first));
+    return error == 0 ? 0 : store_write_error(k->store, "write of a chunk", error);
+}
+
+static int copy_run(struct cloning *k, uint32_t first, uint32_t end)
+{
+    uint8_t *data = xmalloc((size_t)RUN_BLOCKS * BLOCK_SIZE);
+    int status = 0;
+    for (; status == 0 && first < end; first += RUN_BLOCKS)
+        status = copy_blocks(k, first, end - first < RUN_BLOCKS ? end - first : RUN_BLOCKS, data);
+    free(data);
+    return status;
+}
+
+/* Skips holes. The file may have old bytes there. */
+static int take_runs(struct cloning *k)
+{
+    int status = 0;
+    for (uint32_t first = k->first, end; status == 0 && first < k->end; first = end) {
+        bool follows = crc_follows(k, first);
+        end = first + 1;
+        if (chunk_crc(k->from, first) == 0)
+            continue;
+        while (end < k->end && chunk_crc(k->from, end) != 0 && crc_follows(k, end) == follows)
+            end++;
+        status = chunk_want_tail(k->store, k->to, (struct block_range){first, end - 1});
+        if (status == 0 && !(follows && share_run(k, first, end)))
+            status = copy_run(k, first, end);
+    }
+    return status;
+}
+
+/* F28: only then has each member the same bytes. */
+static bool is_fit(const struct chunk *from, const struct chunk *to, const struct chunk_clone *ask)
+{
+    const struct chunk_header *h = &from->header;
+    if (from->state != CHUNK_PRESENT || h->copies != to->header.copies ||
+        h->shard != to->header.shard)
+        return false;
+    if ((h->flags & HEADER_SUSPECT) || header_has_losses(h))
+        return false;
+    if (chunk_version_compare(&h->version, &ask->version) != 0)
+        return false;
+    return h->length >= ask->end && to->header.length == ask->offset;
+}
+
+/* A shared block counts like a copy (F31). */
+static int take_space(const struct cloning *k)
+{
+    uint64_t bytes = 0;
+    for (uint32_t block = k->first; block < k->end; block++)
+        bytes += chunk_crc(k->from, block) != 0 ? BLOCK_SIZE : 0;
+    int status = store_check_room(k->store, bytes);
+    return status == 0 ? store_take_space(k->store, bytes) : status;
+}
+
+static int fill(struct cloning *k, uint32_t length)
+{
+    struct chunk *c = k->to;
+    int status = take_space(k);
+    if (status != 0)
+        return status;
+    status = take_runs(k);
+    if (status != 0) {
+        blocks_punch(c, k->first, k->end - 1);
+        return status;
+    }
+    chunk_set_crcs(c, k->first, k->end - k->first, k->crcs + k->first);
+    c->header.length = length;
+    status = chunk_write_header(k->store, c, (struct block_range){k->first, k->end - 1});
+    if (status != 0 || !k->has_copied)
+        return status;
+    int error = write_out(c->fd, data_at(k->first), data_at(k->end) - data_at(k->first), false);
+    return error == 0 ? 0 : store_fail(k->store, "write of a chunk to the disk", error);
+}
+
+static int clone_locked(struct store *s, struct chunk *from, struct chunk *to,
+                        const struct chunk_clone *ask)
+{
+    if (!is_fit(from, to, ask))
+        return -ERR_REFUSED;
+    struct cloning *k = xcalloc(1, sizeof *k);
+    k->store = s;
+    k->from = from;
+    k->to = to;
+    k->first = ask->offset / BLOCK_SIZE;
+    k->end = (ask->end + BLOCK_SIZE - 1) / BLOCK_SIZE;
+    k->cut = ask->end < from->header.length ? ask->end % BLOCK_SIZE : 0;
+    k->delta = delta_of(&from->id, &to->id);
+    int status = fill(k, ask->end);
+    free(k);
+    return status;
+}
+
+int store_clone(struct store *s, const struct chunk_id *id, const struct chunk_clone *ask)
+{
+    const struct chunk_id source = {id->inode, id->index, ask->generation};
+    struct chunk *from, *to;
+    if (ask->generation == id->generation || ask->offset % BLOCK_SIZE != 0 ||
+        ask->offset >= ask->end || ask->end > CHUNK_SIZE)
+        return -ERR_INVALID;
+    int status = chunk_acquire(s, &source, CHUNK_READ, &from);
+    if (status != 0)
+        return status;
+    chunk_unlock(from); /* no thread may wait for one chunk while it has locked another */
+    status = edit_begin(s, id, &to, NULL);
+    if (status == 0 && pthread_rwlock_tryrdlock(&from->lock) != 0) {
+        status = edit_end(s, to, -ERR_BUSY);
+    } else if (status == 0) {
+        status = edit_end(s, to, clone_locked(s, from, to, ask));
+        chunk_unlock(from);
+    }
+    chunk_unref(s, from);
+    struct block_map reserved;
+    if (status == 0 && ask->is_last && store_reserved(s, &source, &reserved) &&
+        store_reserve(s, id, &reserved) == -ERR_TARGET_FAILED)
+        return -ERR_TARGET_FAILED;
+    return status;
+}
