@@ -60,8 +60,11 @@ static bool carry_out(struct machine *client, const struct round *r, struct hist
     }
     if (mount_call(client, &call) == 0)
         op->seen = history_see(&call.attr);
-    if (call.kind == CALL_create && call.status == 0)
+    if (call.kind == CALL_create && call.status == 0) {
+        op->seen.nlink = 1; /* the attributes are those of the open, which comes later */
+        op->seen.value = 0;
         (void)mount_call(client, CALL(release, .handle = call.handle));
+    }
     op->status = call.status;
     return op->kind != HISTORY_LIST || call.status != 0 || call.is_end;
 }
