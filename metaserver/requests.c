@@ -30,6 +30,27 @@ static void on_query(struct metaserver *m, struct rpc_request *take_request)
         queries_add(m->queries, take_request, m->leader_term, moment);
 }
 
+static void on_trash_list(struct metaserver *m, struct rpc_request *take_request)
+{
+    struct msg_trash_list ask = {0};
+    (void)decode_trash_list(take_request->body, &ask);
+    private_recall_below(m, take_request, ask.top, on_query);
+}
+
+static void on_trash_set(struct metaserver *m, struct rpc_request *take_request)
+{
+    struct msg_trash_set ask = {0};
+    (void)decode_trash_set(take_request->body, &ask);
+    private_recall_below(m, take_request, ask.top, changes_on_request);
+}
+
+static void on_snapshot_diff(struct metaserver *m, struct rpc_request *take_request)
+{
+    struct msg_snapshot_diff ask = {0};
+    (void)decode_snapshot_diff(take_request->body, &ask);
+    private_recall_below(m, take_request, ask.live, on_query);
+}
+
 void meta_answer_queries(void *arg, const struct query_answer *answers, unsigned count)
 {
     answers_send(arg, answers, count, on_query);

@@ -14,8 +14,9 @@
 #include "common/base/banned.h"
 
 enum {
-    ASK_AGAIN_MS = 500, /* a client that gets a new lease number forgets the recall */
-    PAUSE_MS = 900,     /* after two recalls a client makes nothing private for a second */
+    ASK_AGAIN_MS = 500,      /* a client that gets a new lease number forgets the recall */
+    PAUSE_MS = 900,          /* after two recalls a client makes nothing private for a second */
+    BELOW_READS_MAX = 65536, /* rows for one request; then all that is taken counts as below */
 };
 
 struct waiter {
@@ -24,6 +25,7 @@ struct waiter {
     struct rpc_request *request; /* a query, or NULL */
     meta_request_fn *ask;
     struct leasing_change *change;
+    struct bytes takers; /* or it waits for these: a session and its `taken_from`, as u64 each */
 };
 
 uint64_t private_session(const struct metaserver *m, uint64_t inode)
@@ -48,12 +50,16 @@ uint64_t private_owner(const struct metaserver *m, uint64_t inode)
     return taker != 0 ? taker : private_is_of(m, maker, inode) ? maker : 0;
 }
 
-static void add_taken(struct metaserver *m, uint64_t session, uint64_t from, uint64_t inode)
+static void add_taken(struct metaserver *m, uint64_t session, uint64_t from, uint64_t inode,
+                      bool may_be_dir)
 {
     struct private_block *p = sessions_private(m, session);
     p->taken_from = from;
-    if (map_put(&m->sessions->taken, inode, session_as_arg(session)) != session_as_arg(session))
-        put_u64(&p->taken, inode);
+    if (map_put(&m->sessions->taken, inode, session_as_arg(session)) == session_as_arg(session))
+        return;
+    put_u64(&p->taken, inode);
+    if (may_be_dir)
+        put_u64(&p->taken_dirs, inode);
 }
 
 static void drop_taken(struct metaserver *m, uint64_t session, struct private_block *p)
@@ -64,6 +70,7 @@ static void drop_taken(struct metaserver *m, uint64_t session, struct private_bl
             (void)map_remove(&m->sessions->taken, inode);
     }
     bytes_release(&p->taken);
+    bytes_release(&p->taken_dirs);
 }
 
 /* L57: of several sessions that have taken an inode, only the last may still have it. */
@@ -77,7 +84,7 @@ void private_start(struct metaserver *m)
             row.index < (uintptr_t)map_get(&newest, row.inode))
             continue;
         (void)map_put(&newest, row.inode, (void *)(uintptr_t)row.index);
-        add_taken(m, row.session, row.private_from, row.inode);
+        add_taken(m, row.session, row.private_from, row.inode, true);
     }
     map_release(&newest);
 }
@@ -211,12 +218,61 @@ bool private_holds_up_change(struct metaserver *m, struct leasing_change *c)
            wait(m, c->change.session, c->found, LEASES_NAMES, as);
 }
 
+static bool has_taken_below(struct metaserver *m, const struct private_block *p, uint64_t dir,
+                            uint64_t *reads)
+{
+    for (size_t at = 0; at < p->taken_dirs.size; at += sizeof(uint64_t))
+        if (*reads >= BELOW_READS_MAX ||
+            fs_counts_below(meta_view(m), load_u64(p->taken_dirs.data + at), dir, reads))
+            return true;
+    return false;
+}
+
+/* Recalls those that still have what they had taken. */
+static bool awaits_takers(struct metaserver *m, struct slice takers)
+{
+    struct wire_in in = wire_in_of(takers);
+    bool waits = false;
+    for (uint64_t session, from; get_u64(&in, &session) && get_u64(&in, &from);) {
+        const struct private_block *p = sessions_private(m, session);
+        if (!p || p->taken.size == 0 || p->taken_from != from)
+            continue;
+        private_recall(m, session);
+        waits = true;
+    }
+    return waits;
+}
+
+/* L60 */
+void private_recall_below(struct metaserver *m, struct rpc_request *take_request, uint64_t dir,
+                          meta_request_fn *then)
+{
+    struct waiter as = {.request = take_request, .ask = then};
+    uint64_t reads = 0;
+    MAP_EACH(e, &m->sessions->by_id) {
+        const struct private_block *p = sessions_private(m, e->key);
+        if (!has_taken_below(m, p, dir, &reads))
+            continue;
+        put_u64(&as.takers, e->key);
+        put_u64(&as.takers, p->taken_from);
+    }
+    if (!awaits_takers(m, bytes_slice(&as.takers))) {
+        then(m, take_request);
+        return;
+    }
+    struct waiter *w = xmalloc(sizeof *w);
+    *w = as;
+    list_append(&m->sessions->private_waiters, &w->node);
+}
+
 void private_go_on(struct metaserver *m)
 {
     LIST_EACH_OF(struct waiter, w, &m->sessions->private_waiters, node) {
-        if (loop_now_ms() < w->until_ms && private_owner(m, w->inode) != 0)
+        if ((loop_now_ms() < w->until_ms && private_owner(m, w->inode) != 0) ||
+            awaits_takers(m, bytes_slice(&w->takers)))
             continue;
         list_remove(&w->node);
+        bytes_release(&w->takers);
         if (w->request)
             w->ask(m, w->request);
         else
@@ -299,9 +355,10 @@ static bool take_inodes(struct metaserver *m, struct rpc_request *request, struc
     struct bytes body = {0};
     uint32_t count = 0;
     for (struct slice at = ask.inodes.raw; rec_inode_ref_next(&at, &refs[count]);) {
+        bool is_first = count == 0;
         if (may_take(m, ask.session, refs[0].inode, refs[count].inode))
-            add_taken(m, ask.session, ask.private_from, refs[count++].inode);
-        else if (count == 0)
+            add_taken(m, ask.session, ask.private_from, refs[count++].inode, is_first);
+        else if (is_first)
             break;
     }
     encode_meta_take(&body, &(struct msg_meta_take){.session = ask.session,
@@ -368,13 +425,17 @@ void private_stop(struct metaserver *m, struct sessions *ended)
 {
     map_release(&ended->privates);
     map_release(&ended->taken);
-    MAP_EACH(e, &ended->by_id)
-        bytes_release(&((struct session_state *)e->value)->privates.taken);
+    MAP_EACH(e, &ended->by_id) {
+        struct session_state *s = e->value;
+        bytes_release(&s->privates.taken);
+        bytes_release(&s->privates.taken_dirs);
+    }
     while (!list_empty(&ended->private_waiters)) {
         struct waiter *w = CONTAINER_OF(ended->private_waiters.next, struct waiter, node);
         list_remove(&w->node);
         if (w->request)
             meta_refuse(m, w->request);
+        bytes_release(&w->takers);
         free(w);
     }
 }

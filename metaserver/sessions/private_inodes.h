@@ -19,6 +19,7 @@ struct private_block {
     bool is_asked;      /* recalled, and `from` has not advanced since */
     struct bytes taken; /* inodes, as u64 each. They are private until `from` passes: */
     uint64_t taken_from;
+    struct bytes taken_dirs; /* those of them that may be directories */
 };
 
 /* Gives the session this block in place of its previous one. `from`: see struct private_block. */
@@ -50,6 +51,11 @@ bool private_holds_up_query(struct metaserver *m, struct rpc_request *request,
                             struct slice described, meta_request_fn *ask);
 /* The same for a change whose inodes are known. The change resumes in leasing_take_turn. */
 bool private_holds_up_change(struct metaserver *m, struct leasing_change *c);
+
+/* For a request that concerns all below a directory, as those about the trash do. Recalls the
+ * sessions that have taken a directory there, once. Then passes the request to `then`. */
+void private_recall_below(struct metaserver *m, struct rpc_request *take_request, uint64_t dir,
+                          meta_request_fn *then);
 
 /* Handles meta_many. */
 void private_on_batch(struct metaserver *m, struct rpc_request *take_request);

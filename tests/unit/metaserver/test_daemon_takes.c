@@ -192,6 +192,19 @@ static void claims_wait(void)
     expect_recall(&one, &claimed);
 }
 
+static void trash_above_waits(void)
+{
+    struct old old = make_old(), beside = make_old();
+    struct answer listed = {.is_done = false};
+    struct bytes body = {0};
+    CU_ASSERT_EQUAL(take(&one, old), 2);
+    ENCODE(trash_list, &body, .caller = caller_of(&other, false), .top = beside.dir);
+    CU_ASSERT_TRUE(ask(MSG_trash_list, &body)->status == 0 && !one.is_asked);
+    ENCODE(trash_list, &body, .caller = caller_of(&other, false), .top = ROOT_INODE);
+    ask_async(MSG_trash_list, &body, &listed);
+    expect_recall(&one, &listed);
+}
+
 /* The rows of `one` come first, and are newer. `two` then claims that it has given up nothing. */
 static void new_leader_knows_the_last_taker(void)
 {
@@ -234,6 +247,7 @@ CU_TestInfo daemon_take_tests[] = {
     {"not before a change", not_before_a_change},
     {"given up during the recall", given_up_during_the_recall},
     {"claims wait", claims_wait},
+    {"trash above waits", trash_above_waits},
     {"new leader knows the last taker", new_leader_knows_the_last_taker},
     {"sleeper has a stake", sleeper_has_a_stake},
     CU_TEST_INFO_NULL,
