@@ -75,9 +75,24 @@ static void note_refusal(struct chunkserver *cs, const struct waiter *w)
              (unsigned long long)w->wish.session, w->rpc->remote->address);
 }
 
+/* A try of an earlier epoch may come after its client has written elsewhere, and after a snapshot.
+ * That is no attack. */
+static bool is_late(const struct chunkserver *cs, const struct rpc_request *q)
+{
+    struct msg_chunk_write w = {0};
+    struct msg_chunk_change c = {0};
+    int status = q->code == MSG_chunk_write ? decode_chunk_write(q->body, &w)
+                                            : decode_chunk_change(q->body, &c);
+    const struct wire_shardref *ref = q->code == MSG_chunk_write ? &w.shard : &c.shard;
+    const struct shard *s = shard_table_shard(&cs->table, ref->copies, ref->shard);
+    return status == 0 && s && ref->epoch < s->epoch;
+}
+
 static void end_wait(struct chunkserver *cs, struct waiter *take_waiter, int status)
 {
     list_remove(&take_waiter->node);
+    if (status == -ERR_READ_ONLY && is_late(cs, take_waiter->rpc))
+        status = -ERR_STALE;
     if (status == -ERR_READ_ONLY)
         note_refusal(cs, take_waiter);
     if (status != 0)
