@@ -401,6 +401,8 @@ void private_on_take(struct metaserver *m, struct rpc_request *take_request)
     static const struct change_steps steps = {.check = check_take};
     struct msg_meta_take ask;
     int status = decode_meta_take(take_request->body, &ask);
+    if (status == 0 && ask.inodes.count == 0)
+        status = -ERR_INVALID;
     if (status == 0 && !(may_ask(m, take_request, &ask) && take_inodes(m, take_request, ask)))
         status = -ERR_REFUSED;
     if (status != 0)
