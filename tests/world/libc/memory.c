@@ -122,6 +122,7 @@ int sys_munmap(void *address, size_t size)
 }
 
 SYS_DOES_NOTHING(madvise)
+SYS_DOES_NOTHING(mlock)
 
 static void free_connection(struct object *o)
 {

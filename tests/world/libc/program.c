@@ -114,6 +114,8 @@ int sys_getrlimit(__rlimit_resource_t resource, struct rlimit *ret)
 SYS(sysconf);
 long sys_sysconf(int name)
 {
+    if (name == _SC_PHYS_PAGES) /* unknown, so a metaserver locks nothing in memory */
+        return -1;
     CHECK(name == _SC_PAGESIZE || name == _SC_NPROCESSORS_ONLN);
     return name == _SC_PAGESIZE ? DISK_PAGE : CORES;
 }
