@@ -70,8 +70,9 @@ part_day_two() {
     for _ in $(seq "${ROUNDS:-1}"); do
         up
         "$here/day-two.sh" prepare "$work/cairn-mnt" || exit 1
-        "$build/tools/cairn" umount "$work/cairn-mnt" && "$build/tools/cairn" mount "$work/cairn" "$work/cairn-mnt" 2> /dev/null || exit 1
+        "$build/tools/cairn" umount "$work/cairn-mnt" && "$build/tools/cairn" mount "$work/cairn" "$work/cairn-mnt" &> /dev/null || exit 1
         "$here/day-two.sh" run cairn "$work/cairn-mnt"
+        "$build/tools/cairn" umount "$work/cairn-mnt" >&2
         for peer in $peers; do
             "$here/day-two.sh" prepare "$work/$peer/mnt" && "$here/day-two.sh" run $peer "$work/$peer/mnt"
         done

@@ -1,6 +1,7 @@
 #!/bin/bash
 # Names and small files on a mount that is far from its cluster (docs/internals/coherence.md, "What it costs").
 #   tests/bench/distance.sh [BUILD]      TRIPS="0 0.5 2 10" (ms)  TREE=/usr/include  FILES=2000  MOUNT_OPTIONS=sync_metadata
+#   DAY_TWO=1 runs the jobs of day-two.sh instead, with its COPIES.
 # Each host has a network of its own, and all is encrypted. The cluster is on a new ext4: one with many deleted files is slow to make
 # new ones. Each job ends with an fsync, so its time is that until the leader knows all. Needs root, and some minutes.
 bench=$(cd "$(dirname "$0")" && pwd)
@@ -46,6 +47,10 @@ for trip in ${TRIPS:-0 0.5 2 10}; do
     far "$trip"
     at=$M/$trip
     wait_for 30 tool health && mkdir "$at" "$at/tar" || exit 1
+    if [ -n "${DAY_TWO:-}" ]; then
+        far 0 && "$bench/day-two.sh" prepare "$at" && far "$trip" && mount_anew && "$bench/day-two.sh" run "${trip}ms" "$at" || exit 1
+        continue
+    fi
     job "create + close" "$files" create 1
     job "the same, 8 at a time" "$files" create 8
     job "tar x" "$names" tar xf "$disk/tree.tar" -C "$at/tar"
