@@ -183,7 +183,7 @@ static int create(struct order *o)
 {
     char waited[TEXT_SIZE];
     const char *name = o->a->words[1];
-    struct msg_paused_r r;
+    struct msg_paused_r r = {0};
     struct msg_snapshot_create m = {
         .name = slice_str(name), .path = shown_path(o), .token = random_u64() | 1};
     int code = place_live_dir(o->cluster, o->path, &m.dir);

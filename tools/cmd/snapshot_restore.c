@@ -35,7 +35,7 @@ static int tell_where(const struct order *o, struct msg_snapshot_list_r list, co
 static int find_named(struct order *o, char ret_dir[PATH_MAX], struct put_back *p)
 {
     struct msg_snapshot_list_r list;
-    struct blocking_client *files;
+    struct blocking_client *files = NULL;
     struct rec_snapshot_info s;
     struct wire_attr attr;
     int status = snapshots_fetch(o->admin, &o->reply, &list, &o->why);

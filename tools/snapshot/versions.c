@@ -98,6 +98,7 @@ static void search_up(struct search *s, const char *path)
         s->rest = path + size;
         search_entrance(s);
     }
+    s->entrance = NULL;
 }
 
 /* No program can set a ctime, so it tells versions with equal sizes and dates apart. */
