@@ -195,7 +195,12 @@ void attr_cache_put(struct attr_cache *cache, const struct wire_attr *attr, uint
     /* Our own chmod changes an ACL, and our chown or write removes capabilities. */
     if (attr->version != e->attr.version && e->attr.extras != ATTR_HAS_XATTRS)
         forget_xattrs(e);
+    struct wire_attr old = e->attr;
     e->attr = *attr;
+    if (attr->quota_epoch == 0 && attr->version == old.version) { /* a listing names no quotas */
+        e->attr.quota = old.quota;
+        e->attr.quota_epoch = old.quota_epoch;
+    }
     list_remove(&e->node);
     list_prepend(&cache->attrs_used, &e->node);
 }

@@ -186,7 +186,6 @@ def the_directory_with_the_loss_hears_of_it():
     def sync(name):
         return error_of(os.fsync, os.open(name, os.O_RDONLY))
 
-    time.sleep(1)  # after the last case's crash, leases come only when the kernel's cache has expired
     for name in 'names', 'data', 'whole':
         os.mkdir(name)
     file = make('data/file', b'')
