@@ -51,7 +51,8 @@ rename_waits() {
     pkill -CONT -f "cairn-chunkserver .*$D"
     wait $! && [ $waits = 0 ]
 }
-check "the second mount appends without a sync" eval 'echo more >> "$second/c/3/2" && cat "$M/c/3/2" && rm "$M"/c/3/{6,7,8,9}'
+check "the second mount appends without a sync, and ends" eval 'echo more >> "$second/c/3/2" && "$cairn" umount "$second" &&
+    sleep 0.2 && rm "$M"/c/3/{6,7,8,9}'
 check "a rename of that over another file syncs it" rename_waits
 check "the metadata is in order" timeout 60 "$cairn" fsck --cluster "$D"
 check "cluster stops" cluster_down
