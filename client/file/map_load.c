@@ -29,6 +29,7 @@ static void install(struct client_file *f, struct chunk_map *take_whole,
         chunk_map_is_loaded(map) && map->generation != 0 && map->generation < ends.cut_generation;
     chunk_map_replace(map, take_whole, as_of, f->dirty);
     map->forgot_sum = f->c->table.forgot_sum;
+    map->cut_generation = ends.cut_generation;
     /* A new file reads no clock here: its queued create has the last time that was read. */
     bool is_recent = map->count > 0 &&
                      client_time_ns(f->c) - as_of->ctime_ns < (int64_t)CLIENT_UNSYNCED_MS * 1000000;
