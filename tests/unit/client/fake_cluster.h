@@ -42,7 +42,8 @@ struct fake_cluster {
     struct rec_chunk_slot slots[FAKE_FILES][16];
     unsigned slot_count[FAKE_FILES];
     uint32_t moved_generation[FAKE_FILES];
-    uint64_t forgot_epoch[FAKE_FILES]; /* as in meta_open_r */
+    uint64_t forgot_epoch[FAKE_FILES];   /* as in meta_open_r */
+    uint32_t cut_generation[FAKE_FILES]; /* the same */
     uint64_t index, session, inode_count;
     struct rpc_request *alive; /* a keep-alive that waits: all that is answered is leased */
     struct loop_timer alive_timer;

@@ -32,6 +32,7 @@ static void reply_open(struct fake_cluster *k, struct rpc_request *req, uint64_t
     encode_meta_open_r(&body, &(struct msg_meta_open_r){.attr = k->files[inode],
                                                         .created = created,
                                                         .forgot_epoch = k->forgot_epoch[inode],
+                                                        .cut_generation = k->cut_generation[inode],
                                                         .chunk_total = k->slot_count[inode],
                                                         .chunks = {.count = k->slot_count[inode],
                                                                    .items = k->slots[inode]},

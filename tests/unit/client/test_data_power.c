@@ -517,6 +517,18 @@ static void recall_outlasts_no_session(void)
     expect_whole(500);
 }
 
+/* D33: the chunk map shows the cut, and the shard table shows no loss yet. */
+static void cut_before_its_table(void)
+{
+    write_one();
+    client_release(df.handle);
+    fake_cluster_cut(df.cluster, 2);
+    df.cluster->cut_generation[2] = ++df.cluster->files[2].chunk_generation;
+    data_open(2);
+    CU_ASSERT_EQUAL(data_fsync(), -ERR_FORGOTTEN);
+    client_release(df.handle);
+}
+
 /* D50 */
 static void first_write_meets_remains(void)
 {
@@ -543,6 +555,7 @@ static void first_write_meets_remains(void)
     T(rename_syncs_first)                             \
     T(lost_end_is_an_error)                           \
     T(lost_end_of_a_new_chunk)                        \
+    T(cut_before_its_table)                           \
     T(first_write_meets_remains)                      \
     T(forgotten_chunk_is_not_committed)               \
     T(forgotten_growth_is_taken_back)                 \
