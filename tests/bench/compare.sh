@@ -1,13 +1,13 @@
 #!/bin/bash
-# Cairn, MooseFS and GlusterFS side by side on this machine: 2 copies each, Cairn with 3 metaservers.
-#   tests/bench/compare.sh [BUILD]      PEERS="moosefs gluster" ROUNDS=1 SZ=512 NF=2000 RT=5 PARTS="bulk mount day_two" TREE=/usr/include
+# Cairn, MooseFS and GlusterFS side by side on this machine, with 2 copies each, and its local disk. Cairn has 3 metaservers.
+#   tests/bench/compare.sh [BUILD]      PEERS="moosefs gluster local" ROUNDS=1 SZ=1024 NF=2000 RT=5 PARTS="bulk mount day_two" TREE=/usr/include
 # Prints one line per figure and, at the end, a table of medians. Needs root; installs the peers' packages and
 # fio. Figures are worth comparing within one run only; the machine should do nothing else.
 set -u
 here=$(cd "$(dirname "$0")" && pwd)
 build=$(cd "${1:-$here/../../build/release}" && pwd)
-export SZ=${SZ:-512} NF=${NF:-2000} RT=${RT:-5}
-peers=${PEERS-moosefs gluster}
+export SZ=${SZ:-1024} NF=${NF:-2000} RT=${RT:-5}
+peers=${PEERS-moosefs gluster local}
 work=$(mktemp -d "${TMPDIR:-/var/tmp}/cairn-bench.XXXXXX")
 export TMPDIR=$work
 for tool in fio python3 bc gcc; do command -v $tool > /dev/null || missing="${missing:-} $tool"; done
