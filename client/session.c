@@ -321,12 +321,13 @@ static void finish_alive(struct meta_op *op, int status, struct rpc_reply *reply
         client_heard_time(c, r.time_ns);
         hear_leases(c, &r);
         s->level = r.level;
+        s->clean_index = r.clean_index;
         write_behind_heard(c, r.is_ample != 0);
         if (r.recalls_credit && !s->is_leaving)
             credits_recalled(c);
         pause_driver_hear(c, &r);
         return_idle(c);
-        unsynced_heard(c);
+        unsynced_heard(c, &r);
         if (r.keys.size > 0) /* what cannot be taken now comes again */
             (void)tls_take(c->identity.tls, r.keys, NULL);
         if (r.term != 0) {

@@ -14,13 +14,12 @@ enum {
 };
 
 /* The chunks that this client has changed. They *age* while the file has no struct file_data: the
- * client forgets them when their servers must have flushed them. */
+ * client forgets them when their servers have flushed them. */
 struct inode_writes {
     struct client_inode *owner;
     struct chunk_states chunks;
-    struct list node;       /* in inodes.aging, while they age */
-    uint64_t until_ms;      /* they age at least so long */
-    uint64_t table_version; /* of the shard table when that time began */
+    struct list node; /* in inodes.aging, while they age */
+    uint64_t round;   /* of unsynced.c, in which they began to age */
 };
 
 /* The invariants hold between two events of the loop, and client_inodes_check checks them:

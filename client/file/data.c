@@ -37,7 +37,6 @@ void client_data_create(struct client *c)
     list_init(&data->fetched);
     list_init(&data->retrying);
     loop_timer_init(&data->retry_timer, c->loop, on_retry_time, c);
-    data->unsynced_ms = CLIENT_UNSYNCED_MS;
     chunk_peers_create(c);
     data->zeros = buf_create(ZERO_SIZE);
     memset(data->zeros->data, 0, ZERO_SIZE);

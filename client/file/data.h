@@ -53,6 +53,20 @@ enum {
 
 /* ---- of the client ---- */
 
+/* A round of unsynced.c proves that the files which were closed before it are on the disks. */
+struct flush_round {
+    uint64_t number;
+    enum flush_round_step {
+        ROUND_NONE,
+        ROUND_QUEUED,   /* their commits may still be in the write-behind queue */
+        ROUND_ANSWERED, /* the next keep-alive's reply has a log index that covers them */
+        ROUND_FLUSHING, /* until the leader's clean index reaches `index` */
+    } step;
+    uint64_t queued, table_version, begun_ms; /* at its begin */
+    uint64_t index;
+    uint64_t heard_ms; /* of the last keep-alive's reply */
+};
+
 struct client_data {
     struct client *c;
     uint64_t buffered_bytes; /* of all pieces, sent or not; bounded by write_buffer_bytes */
@@ -66,8 +80,7 @@ struct client_data {
     struct buf *zeros;
     struct list retrying; /* files whose first call waits for gate_retry_all */
     struct loop_timer retry_timer;
-    uint64_t unsynced_ms;              /* CLIENT_UNSYNCED_MS; tests shorten it */
-    uint64_t heard_since_ms, heard_ms; /* the leader has answered keep-alives without a gap */
+    struct flush_round flush_round;
 };
 
 /* ---- pieces and windows ---- */

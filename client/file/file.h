@@ -106,7 +106,7 @@ void file_refresh(struct client_file *f, uint64_t deadline_ms, client_done_fn *d
 void client_data_create(struct client *c);  /* sets c->data */
 void client_data_destroy(struct client *c); /* no file is dirty any more */
 /* Call it when the leader has answered a keep-alive. Forgets writes that are flushed by now. */
-void unsynced_heard(struct client *c);
+void unsynced_heard(struct client *c, const struct msg_session_alive_r *r);
 /* True if this client knows of writes to the file that may not be on the disks. */
 bool unsynced_has(const struct client *c, uint64_t inode);
 /* A map has come. Its file has left shards whose highest forgot_epoch is this. */

@@ -20,6 +20,14 @@ struct ends {
     uint64_t forgot_epoch;
 };
 
+/* True if the file's last change may not be on the disks. Below LEVEL_YOUNG only its time tells. */
+static bool is_recent(struct client *c, const struct wire_attr *attr)
+{
+    if (c->session.level >= LEVEL_YOUNG)
+        return attr->data_version > c->session.clean_index;
+    return client_time_ns(c) - attr->ctime_ns < (int64_t)CLIENT_UNSYNCED_MS * 1000000;
+}
+
 /* A program that has the file open for writing hears of a cut, as of any dropped write. */
 static void install(struct client_file *f, struct chunk_map *take_whole,
                     const struct wire_attr *as_of, struct ends ends)
@@ -31,9 +39,7 @@ static void install(struct client_file *f, struct chunk_map *take_whole,
     map->forgot_sum = f->c->table.forgot_sum;
     map->cut_generation = ends.cut_generation;
     /* A new file reads no clock here: its queued create has the last time that was read. */
-    bool is_recent = map->count > 0 &&
-                     client_time_ns(f->c) - as_of->ctime_ns < (int64_t)CLIENT_UNSYNCED_MS * 1000000;
-    if ((is_recent || ends.is_young) && map->count > 0 && !client_is_read_only(f->c))
+    if (map->count > 0 && (is_recent(f->c, as_of) || ends.is_young) && !client_is_read_only(f->c))
         map->may_be_unsynced = true;
     if (ends.is_young)
         young_note(map);

@@ -1,6 +1,6 @@
 /* Remembers which chunks of closed files this client wrote and never synced, so that fsync through
  * a later open (`sync FILE`) makes them stable too, or reports that a power cut has taken them.
- * It forgets them when their servers have had the time to flush by themselves. */
+ * It forgets them when the leader says that their servers have flushed by themselves. */
 #include <stdlib.h>
 
 #include "client/core/kept.h"
@@ -23,9 +23,7 @@ static void stop_aging(struct client *c, struct inode_writes *w)
 static void start_aging(struct client *c, struct inode_writes *w)
 {
     stop_aging(c, w);
-    w->until_ms = loop_now_ms() + c->data->unsynced_ms;
-    const struct shard_table *table = client_shard_table(c); /* NULL at the end of the client */
-    w->table_version = table ? table->version : 0;
+    w->round = c->data->flush_round.number;
     list_append(&c->inodes.aging, &w->node);
     c->inodes.aging_count++;
 }
@@ -100,9 +98,10 @@ void unsynced_left_behind(struct client_file *f, uint64_t forgot_epoch)
     keep_inode(f->c, f->inode);
 }
 
-/* D33: time alone proves no flush. The servers may have lost power, or may still be down. Or they
- * were down meanwhile, and have only just come back. */
-static bool has_outlived(const struct shard_table *table, const struct inode_writes *w)
+/* D33: the leader's clean index says nothing of a shard that has changed during the round, or is
+ * down. And what a power cut has taken stays lost. */
+static bool has_outlived(const struct shard_table *table, const struct inode_writes *w,
+                         uint64_t table_version)
 {
     if (table->version == 0)
         return true;
@@ -116,29 +115,55 @@ static bool has_outlived(const struct shard_table *table, const struct inode_wri
         uint32_t shard = ring_shard_of_chunk(w->owner->number, state->index, table->shard_count);
         if (state->unsynced_epoch < chain.forgot_epoch ||
             shard_table_shard(table, state->unsynced_copies, shard)->changed_version >
-                w->table_version ||
+                table_version ||
             shard_table_target(table, chain.member[0])->state != TARGET_UP)
             return false;
     }
     return true;
 }
 
-void unsynced_heard(struct client *c)
+/* Below LEVEL_YOUNG no server reports its flushes, and only the time is left. */
+static bool is_flushed(const struct client *c, const struct msg_session_alive_r *r)
 {
-    struct client_data *data = c->data;
-    uint64_t now_ms = loop_now_ms();
-    if (now_ms > data->heard_ms + GAP_MS)
-        data->heard_since_ms = now_ms;
-    data->heard_ms = now_ms;
-    while (now_ms >= data->heard_since_ms + data->unsynced_ms && c->inodes.aging_count != 0) {
-        struct inode_writes *w = oldest(c);
-        if (w->until_ms > now_ms)
-            return;
-        if (has_outlived(client_shard_table(c), w))
-            forget(c, w);
+    const struct flush_round *round = &c->data->flush_round;
+    if (c->table.heard > c->table.version)
+        return false;
+    return r->level >= LEVEL_YOUNG ? r->clean_index >= round->index
+                                   : loop_now_ms() >= round->begun_ms + CLIENT_UNSYNCED_MS;
+}
+
+static void end_round(struct client *c, struct flush_round *round)
+{
+    while (c->inodes.aging_count != 0 && oldest(c)->round < round->number) {
+        if (has_outlived(client_shard_table(c), oldest(c), round->table_version))
+            forget(c, oldest(c));
         else
-            start_aging(c, w);
+            start_aging(c, oldest(c));
     }
+    round->step = ROUND_NONE;
+}
+
+void unsynced_heard(struct client *c, const struct msg_session_alive_r *r)
+{
+    struct flush_round *round = &c->data->flush_round;
+    if (r->level < LEVEL_YOUNG && loop_now_ms() > round->heard_ms + GAP_MS)
+        round->step = ROUND_NONE;
+    round->heard_ms = loop_now_ms();
+    if (round->step == ROUND_ANSWERED && r->term != 0) {
+        round->index = r->index;
+        round->step = ROUND_FLUSHING;
+    }
+    if (round->step == ROUND_FLUSHING && is_flushed(c, r))
+        end_round(c, round);
+    if (round->step == ROUND_NONE && c->inodes.aging_count != 0) {
+        round->number++;
+        round->queued = c->queue.added;
+        round->table_version = c->table.version;
+        round->begun_ms = loop_now_ms();
+        round->step = ROUND_QUEUED;
+    }
+    if (round->step == ROUND_QUEUED && c->queue.answered >= round->queued)
+        round->step = ROUND_ANSWERED;
 }
 
 struct chunk_states *unsynced_open(struct client_file *f)

@@ -21,6 +21,12 @@ enum {
 
 /* ---- what the disks have ---- */
 
+static uint64_t target_clean_index(const struct metaserver *m, const struct target *t)
+{
+    const struct target_report *h = targets_report(m, t->id);
+    return t->state == TARGET_UP && h && h->incarnation == t->incarnation ? h->clean_index : 0;
+}
+
 /* The log index up to which all in-sync members have flushed the shard. A table that is gone has
  * nothing to lose. */
 static uint64_t clean_index(const struct metaserver *m, unsigned copies, uint32_t shard)
@@ -29,12 +35,20 @@ static uint64_t clean_index(const struct metaserver *m, unsigned copies, uint32_
     struct chain_view chain = shard_table_chain(table, copies, shard);
     uint64_t least = UINT64_MAX;
     for (unsigned i = 0; i < chain.insync_count; i++) {
-        const struct target *t = shard_table_target(table, chain.member[i]);
-        const struct target_report *h = targets_report(m, t->id);
-        if (t->state != TARGET_UP || !h || h->incarnation != t->incarnation)
-            return 0;
-        least = h->clean_index < least ? h->clean_index : least;
+        uint64_t index = target_clean_index(m, shard_table_target(table, chain.member[i]));
+        least = index < least ? index : least;
     }
+    return least;
+}
+
+/* The log index up to which all targets that are up have flushed. */
+static uint64_t least_clean_index(const struct metaserver *m)
+{
+    const struct shard_table *table = fs_shard_table(m->fs);
+    uint64_t least = meta_applied(m);
+    for (const struct target *t = table->targets; t < table->targets + table->target_count; t++)
+        if (t->state == TARGET_UP && target_clean_index(m, t) < least)
+            least = target_clean_index(m, t);
     return least;
 }
 
@@ -158,6 +172,8 @@ static void on_flushed(struct metaserver *m, void *arg, int status)
     m->young.is_proposing = false;
     if (status == 0 && meta_is_ready(m)) /* else the next round tries again */
         young_ends_tick(m);
+    else
+        m->young.next_clean_index = 0;
 }
 
 static void propose_flushed(struct metaserver *m, const struct msg_young_flushed *flushed)
@@ -181,6 +197,9 @@ static void step(struct metaserver *m)
         } else if (clean_index(m, y.copies, y.shard) >= y.ref.index) {
             flushed = flushed ? flushed : xcalloc(STEP_ROWS, sizeof *flushed);
             flushed[count++] = y.ref;
+        } else if (y.ref.index <= m->young.next_clean_index &&
+                   !is_down(fs_shard_table(m->fs), y.copies, y.shard)) {
+            m->young.next_clean_index = y.ref.index - 1;
         }
     }
     uint64_t snapshot = rows < STEP_ROWS ? m->young.snapshot : 0;
@@ -199,6 +218,7 @@ void young_ends_start(struct metaserver *m)
     m->young.last = (struct rec_young_ref){0};
     m->young.round_at_ms = 0;
     m->young.is_stuck = false;
+    m->young.clean_index = m->young.next_clean_index = 0;
     shard_walk_release(&m->young.walk);
 }
 
@@ -211,6 +231,8 @@ static void begin_round_if_due(struct metaserver *m)
     if (m->young.snapshot == 0 && loop_now_ms() < m->young.round_at_ms)
         return;
     m->young.round_at_ms = loop_now_ms() + ROUND_MS;
+    m->young.clean_index = m->young.next_clean_index; /* D33: only now are its rows gone */
+    m->young.next_clean_index = least_clean_index(m);
     step(m);
 }
 

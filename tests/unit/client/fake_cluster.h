@@ -67,6 +67,7 @@ struct fake_cluster {
     bool is_full;             /* nothing can be reserved */
     int commit_fails;         /* the status of all commits */
     bool is_silent;           /* keep-alives are not answered until it is false */
+    uint64_t clean_index;     /* for their replies */
     bool keep_garbage;        /* the old chunks of a moved file stay */
     bool hold;                /* chunk writes are not answered until it is false */
     bool defers_syncs;        /* they get -ERR_BUSY */

@@ -338,6 +338,8 @@ static void answer_alive(void *arg)
     k->recall_count += k->recalled != 0;
     encode_session_alive_r(&body, &(struct msg_session_alive_r){
                                       .term = 1,
+                                      .index = k->index,
+                                      .clean_index = k->clean_index,
                                       .leased = 1 + k->renumbered,
                                       .is_ample = 1,
                                       .level = this_program.level_max,

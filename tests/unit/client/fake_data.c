@@ -70,9 +70,9 @@ void unsynced_left_behind(struct client_file *f, uint64_t forgot_epoch)
     (void)f, (void)forgot_epoch;
 }
 
-void unsynced_heard(struct client *c)
+void unsynced_heard(struct client *c, const struct msg_session_alive_r *r)
 {
-    (void)c;
+    (void)c, (void)r;
 }
 
 void client_data_destroy(struct client *c)

@@ -45,7 +45,7 @@ static void sync_is_for_others_too(void)
     client_release(df.handle);
     fake_cluster_write(df.cluster, 2, 0, 4096, 1);
     fake_cluster_write(df.cluster, 2, CHUNK_SIZE, 4096, 1);
-    df.cluster->files[2].ctime_ns = client_time_ns(df.client);
+    data_sleep_ms(4 * CLIENT_UNSYNCED_MS); /* the disks do not flush */
     data_recall_all();
     data_open(2);
     unsigned syncs = df.cluster->syncs;

@@ -68,14 +68,13 @@ static void overwrite_commits_beside_its_sync(void)
 
 static void close_and_age(void)
 {
-    uint64_t until_ms = loop_now_ms() + 200;
-    df.client->data->unsynced_ms = 100;
     client_release(df.handle);
-    while (df.client->data->heard_ms < until_ms)
-        data_sleep_ms(20);
+    df.cluster->clean_index = UINT64_MAX;
+    data_sleep_ms(2000);
+    df.cluster->clean_index = 0;
 }
 
-/* D33: however late the sync comes. A file whose servers have stayed up is forgotten. */
+/* D33: however late the sync comes. A file is forgotten when its servers have flushed it. */
 static void late_sync_after_a_power_cut(void)
 {
     write_one();
@@ -83,11 +82,13 @@ static void late_sync_after_a_power_cut(void)
     CU_ASSERT_EQUAL(df.client->inodes.aging_count, 0);
     data_open(2);
     CU_ASSERT_EQUAL(data_write(0, 4096, 2), 0);
-    df.client->data->unsynced_ms = 4000;
     client_release(df.handle);
-    data_sleep_ms(1000);
-    fake_cluster_power_cut(df.cluster, false); /* a restart: their time begins again */
+    data_sleep_ms(4 * CLIENT_UNSYNCED_MS); /* the disks do not flush */
+    CU_ASSERT_EQUAL(df.client->inodes.aging_count, 1);
+    uint64_t clean_index = df.cluster->index;
+    fake_cluster_power_cut(df.cluster, false); /* a restart: the clean index must pass it, too */
     client_heard_table(df.client, df.cluster->table.version);
+    df.cluster->clean_index = clean_index;
     data_sleep_ms(6000);
     CU_ASSERT_EQUAL(df.client->inodes.aging_count, 1);
     data_open(2);

@@ -9,7 +9,7 @@ struct test_target {
     struct uuid uuid;
     uint32_t id;
     uint64_t gib, used; /* of a large disk; 0 = a small one */
-    uint64_t incarnation, batch_done;
+    uint64_t incarnation, batch_done, clean_index;
     const char *device; /* NULL = it tells no place */
 };
 static struct test_target a, b;
@@ -48,6 +48,7 @@ static int beat(struct test_target *t, uint64_t incarnation, bool is_deleting,
                        .bytes_used = t->gib ? t->used << 30 : 100,
                        .chunk_bytes = 20,
                        .stray_bytes = 10},
+           .clean_index = t->clean_index, .index_seen = t->clean_index,
            .deleted_batch = t->batch_done, .directory = slice_str(t->device ? "/mnt/d1/cairn" : ""),
            .device = slice_str(t->device ? t->device : ""));
     struct answer *answer = ask_as_chunkserver(MSG_heartbeat, &body);
@@ -98,6 +99,26 @@ static void leases(void)
     CU_ASSERT_EQUAL_FATAL(DECODE(meta_statfs_r, answer, &space), 0);
     CU_ASSERT_EQUAL(space.bytes_total, 930); /* other programs use 70 of each disk */
     CU_ASSERT_EQUAL(space.bytes_free, 900);
+}
+
+static uint64_t clean_index_after(uint64_t of_a, uint64_t of_b)
+{
+    struct bytes body = {0};
+    struct msg_session_alive_r r;
+    a.clean_index = of_a, b.clean_index = of_b;
+    beat_for(2500, true, true);
+    a.clean_index = b.clean_index = 0;
+    ENCODE(session_alive, &body, .session = user.id);
+    struct answer *answer = ask(MSG_session_alive, &body);
+    CU_ASSERT_TRUE_FATAL(answer->status == 0 && DECODE(session_alive_r, answer, &r) == 0);
+    return r.clean_index;
+}
+
+/* D33: mounts hear how far the slowest disk has flushed. */
+static void clean_index_is_the_least(void)
+{
+    CU_ASSERT_EQUAL(clean_index_after(3, 0), 0);
+    CU_ASSERT_EQUAL(clean_index_after(2, 3), 2);
 }
 
 /* What a target knows of sessions, and what the last answer told it. */
@@ -416,7 +437,7 @@ static void new_leader_holds_registrations(void)
  * number, until that one's lease is over. */
 static void one_server_serves_a_target(void)
 {
-    struct test_target twin;
+    struct test_target twin = {0};
     beat_for(300, true, true);
     CU_ASSERT_EQUAL(enroll_at(&twin, "a", "127.0.0.1:2", 13), -ERR_BUSY);
     CU_ASSERT_EQUAL(enroll_at(&twin, "a", "127.0.0.1:2", 14), -ERR_BUSY);
@@ -545,6 +566,7 @@ void stall_is_no_silence(void)
 
 CU_TestInfo daemon_target_tests[] = {
     {"leases", leases},
+    {"clean_index_is_the_least", clean_index_is_the_least},
     {"allowed_list", allowed_list},
     {"who_accuses_is_not_believed", who_accuses_is_not_believed},
     {"garbage", garbage},
