@@ -14,6 +14,8 @@ mkdir "$M/three"
 echo three > "$M/three/file"
 check "another number of replicas, by a job" "$cairn" replicas set -r --wait 3 "$M/three"
 check "a client with an export" "$cairn" client add web --only /export
+check "one with a limit and a user" "$cairn" client add gateway --only /shared --space 1G --as 1000:1000
+check "one that watches names" "$cairn" client add page --watch --names
 check "a policy" "$cairn" config set scrub_every 7d
 mkdir -p "$M/limited/scratch" "$M/removed"
 echo linked > "$M/limited/file"
@@ -27,13 +29,17 @@ yes shared | head -c 2M > "$M/kept/source"
 for name in clone thawed removed; do check "a clone" "$cairn" cp cairn:/kept/source "cairn:/kept/$name"; done
 python3 "$lib/tree.py" "$M/kept" > "$D/snapshot"
 check "a snapshot" "$cairn" snapshot create "$M/kept" first
-check "a schedule" "$cairn" snapshot schedule "$M/scheduled" --weekly 2
+check "a schedule" "$cairn" snapshot schedule "$M/scheduled" --weekly 2 --monthly 3
+check "a hold" "$cairn" snapshot hold "$M/kept"
 check "a thaw, and saved rows" sh -c "cd '$M/kept' && echo more >> thawed && rm removed && sync thawed ."
 for node in m1 m2 m3; do check "a checkpoint of $node" "$cairn" meta checkpoint --node $node; done
 # These are in the log only.
 check "another snapshot" "$cairn" snapshot create "$M/kept" second
 check "a put, a clone and a thaw" sh -c "cd '$M/kept' && '$cairn' cp '$D/snapshot' cairn:/kept/put && cp source late && echo more >> source && sync source"
+check "a file is put back" "$cairn" snapshot restore "$M/kept/removed" first --yes
 check "a sweep" "$cairn" snapshot rm "$M/kept" second --yes
+check "a new mount" sh -c "'$cairn' umount '$M' && '$cairn' mount '$D' '$M'"
+check "takes an old directory" sh -c "cd '$M/three' && for n in \$(seq 50); do echo \$n > new\$n; done"
 mv "$M/three/file" "$M/three/renamed"
 echo later > "$M/later"
 echo gone > "$M/gone"
