@@ -1,6 +1,7 @@
 /* The planner: which slots get another target, fewest copies first, few at a time (D25): those
  * whose target is gone for good, and those that a drained target still has. */
 #include <stdlib.h>
+#include <string.h>
 
 #include "common/base/xalloc.h"
 #include "metaserver/cluster/balance.h"
@@ -10,6 +11,8 @@
  * other sources ran ahead, this one disk would set the pace at the end, and the time left could not
  * be estimated. So they wait when this many of its slots are held back. */
 enum { LEAD_MAX = 8 };
+/* Of a disk, above its reserve. The trash then keeps its time, and users can write for long. */
+enum { PERCENT_SPARED = 25 };
 
 struct lost_slot {
     uint32_t shard, target;
@@ -162,11 +165,30 @@ struct asking {
     uint32_t receptions_max;
     uint32_t full; /* what a target without space is: RING_CLOSED, RING_BUSY, or 0 as good as any */
     bool now;      /* limits of what goes on at a time count */
+    const uint32_t *taken;
+    unsigned taken_count; /* 0: a server may fill with copies of what it has */
 };
 
 static const struct resync_limits *limits_of(const struct planning *p, const struct lost_slot *lost)
 {
     return lost->is_drained ? &p->moves_max : &p->repairs_max;
+}
+
+/* With as many servers as copies, the copies of a dead server can only go beside the others. They
+ * would fill those servers, and stop all writers. So they leave PERCENT_SPARED free. */
+static bool is_spared(const struct asking *asking, const struct standing_of *s)
+{
+    const struct planning *p = asking->p;
+    const char *host = shard_table_target(p->view->table, s->target)->host;
+    const struct target_view *v = plan_view_of(p->view, s->target);
+    uint64_t spared = v ? v->figures.bytes_total / 100 * PERCENT_SPARED : 0;
+    struct standing_of smaller = *s;
+    smaller.bytes_free -= spared < s->bytes_free ? spared : s->bytes_free;
+    for (const uint32_t *id = asking->taken; id < asking->taken + asking->taken_count; id++)
+        if (plan_is_there(p, *id) &&
+            strcmp(shard_table_target(p->view->table, *id)->host, host) == 0)
+            return !plan_has_room(p, &smaller);
+    return false;
 }
 
 static uint32_t pending_of(const void *arg, uint32_t id)
@@ -176,6 +198,8 @@ static uint32_t pending_of(const void *arg, uint32_t id)
     const struct standing_of *s = standing_of(p, id);
     /* A target in maintenance may go down at any moment, and its new copy would be stale. */
     if (s->standing != STANDING_WELL || s->is_maintained)
+        return RING_CLOSED;
+    if (asking->taken_count > 0 && is_spared(asking, s))
         return RING_CLOSED;
     if (asking->full && !plan_has_room(p, s))
         return asking->full;
@@ -190,8 +214,14 @@ static int choose(const struct planning *p, const struct lost_slot *lost, const 
                   unsigned taken_count, uint32_t *ret_target)
 {
     const struct ring *ring = p->planner->ring;
-    struct asking asking = {p, limits_of(p, lost)->receptions,
-                            lost->is_drained ? RING_BUSY : RING_CLOSED, true};
+    const struct standing_of *old = standing_of(p, lost->target);
+    bool may_return = old->standing == STANDING_DOWN && !old->is_drained;
+    struct asking asking = {.p = p,
+                            .receptions_max = limits_of(p, lost)->receptions,
+                            .full = lost->is_drained ? RING_BUSY : RING_CLOSED,
+                            .now = true,
+                            .taken = taken,
+                            .taken_count = may_return ? taken_count : 0};
     uint32_t wish =
         lost->is_drained ? balance_wish(p, lost->copies, lost->shard, lost->target) : RING_CLOSED;
     if (wish == RING_BUSY)

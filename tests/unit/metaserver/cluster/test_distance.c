@@ -187,15 +187,36 @@ static void too_few_hosts_are_not_too_near(void)
     world_finish();
 }
 
-#define TESTS(T)                           \
-    T(each_host_gets_a_disk)               \
-    T(disks_are_exchanged)                 \
-    T(a_host_dies_during_moves)            \
-    T(a_host_fails_during_moves)           \
-    T(a_drain_waits_for_the_right_host)    \
-    T(a_repair_waits_for_a_late_heartbeat) \
-    T(a_target_gets_a_new_number)          \
-    T(near_copies_are_parted)              \
+/* Copies beside the others would take the space that writers need. The operator can still say that
+ * the host will not return. */
+static void a_dead_host_does_not_fill_the_others(void)
+{
+    start(2 * HOSTS, 3);
+    world.l.options.down_out_ms = 20000;
+    for (uint32_t id = 1; id <= 2 * HOSTS; id++)
+        world_set_space(id, 1000, 78);
+    stay_apart(100, SILENT(1, 4));
+    CU_ASSERT(leader_blocked(&world.l, 1, JOB_NO_TARGET, NULL) > 0);
+    world_set_admin(1, TARGET_DRAINING);
+    world_pass(100, SILENT(1, 4));
+    CU_ASSERT(slots_of(&world.l.f.table, 1).slots == 0 && slots_of(&world.l.f.table, 4).slots > 0);
+    for (uint32_t id = 1; id <= 2 * HOSTS; id++)
+        world_set_space(id, 1000, 50);
+    world_settle(SILENT(1, 4));
+    CU_ASSERT_EQUAL(near_count(), SHARDS);
+    world_finish();
+}
+
+#define TESTS(T)                            \
+    T(a_dead_host_does_not_fill_the_others) \
+    T(each_host_gets_a_disk)                \
+    T(disks_are_exchanged)                  \
+    T(a_host_dies_during_moves)             \
+    T(a_host_fails_during_moves)            \
+    T(a_drain_waits_for_the_right_host)     \
+    T(a_repair_waits_for_a_late_heartbeat)  \
+    T(a_target_gets_a_new_number)           \
+    T(near_copies_are_parted)               \
     T(too_few_hosts_are_not_too_near)
 static CU_TestInfo tests[] = {
 #define T(name) {#name, name},
