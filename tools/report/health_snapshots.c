@@ -1,5 +1,7 @@
 /* The lines of health about snapshots, and about exports that take their space. */
+#include <ctype.h>
 #include <stdio.h>
+#include <string.h>
 
 #include "common/base/escape.h"
 #include "tools/cli/text.h"
@@ -8,6 +10,24 @@
 #include "common/base/banned.h"
 
 enum { SHOWN_SIZE = 80 }; /* of a path or a name, so that the advice fits into the line */
+
+/* Users choose paths, and root reads these lines in a mail. A path that could pass for advice, or
+ * that means more to a shell, stands in quotes. escape_text leaves no quote in it. */
+static const char *show_path(struct slice path, char ret_text[SHOWN_SIZE])
+{
+    char text[SHOWN_SIZE - 2];
+    bool is_plain = true;
+    for (const char *at = escape_text(path, text, sizeof text); *at; at++)
+        is_plain &= isalnum((uint8_t)*at) || (uint8_t)*at >= 0x80 || strchr("/._-+", *at);
+    (void)snprintf(ret_text, SHOWN_SIZE, is_plain ? "%s" : "\"%s\"", text);
+    return ret_text;
+}
+
+/* Root pastes a command. So it has only a path that is plain and whole. */
+static const char *path_in_command(const char *shown)
+{
+    return shown[0] == '/' ? shown : "DIRECTORY";
+}
 
 static bool is_space_short(const struct msg_status_r *s)
 {
@@ -24,7 +44,7 @@ static void tell_space(const struct msg_status_r *s, struct health_report *r)
     char text[HEALTH_LINE_MAX], size[TEXT_SIZE];
     if (s->snapshot_path.size > 0)
         (void)snprintf(most, sizeof most, ", most of all those of %s, whose oldest is %s",
-                       escape_text(s->snapshot_path, path, sizeof path),
+                       show_path(s->snapshot_path, path),
                        escape_text(s->snapshot_oldest, name, sizeof name));
     (void)snprintf(text, sizeof text,
                    "SNAPSHOTS_HOLD_SPACE  space is short, and snapshots hold %s%s; remove the "
@@ -41,8 +61,8 @@ static void tell_late(const struct msg_status_r *s, struct health_report *r)
     (void)snprintf(text, sizeof text,
                    "SNAPSHOT_LATE  the scheduled snapshot of %s%s was not taken%s%s; the leader "
                    "tries again; see: cairn snapshot ls",
-                   s->late_path.size ? escape_text(s->late_path, path, sizeof path) : "a directory",
-                   others, s->late_why.size ? ": " : "", escape_text(s->late_why, why, sizeof why));
+                   s->late_path.size ? show_path(s->late_path, path) : "a directory", others,
+                   s->late_why.size ? ": " : "", escape_text(s->late_why, why, sizeof why));
     health_insert(r, r->cluster_lines++, "", HEALTH_WARN, text);
 }
 
@@ -50,8 +70,8 @@ static void tell_late(const struct msg_status_r *s, struct health_report *r)
 static void tell_flaw(const struct rec_flaw *f, struct health_report *r)
 {
     char path[SHOWN_SIZE], other[SHOWN_SIZE], text[HEALTH_LINE_MAX], more[TEXT_SIZE] = "";
-    (void)escape_text(f->path, path, sizeof path);
-    (void)escape_text(f->other, other, sizeof other);
+    (void)show_path(f->path, path);
+    (void)show_path(f->other, other);
     if (f->count > 1)
         (void)snprintf(more, sizeof more, " and %u more", f->count - 1);
     if (f->kind == SCHEDULE_MOVED)
@@ -66,12 +86,12 @@ static void tell_flaw(const struct rec_flaw *f, struct health_report *r)
             text, sizeof text,
             "SNAPSHOTS_HELD  no snapshot of %s expires, and they take more and more space; "
             "to end that: cairn snapshot hold cairn:%s --off",
-            path, path);
+            path, path_in_command(path));
     else
         (void)snprintf(text, sizeof text,
                        "SCHEDULE_GAP  the snapshots of %s leave out the export %s%s; to cover it: "
                        "cairn snapshot schedule cairn:%s --daily 7",
-                       path, other, more, other);
+                       path, other, more, path_in_command(other));
     health_insert(r, r->cluster_lines++, "", f->kind == SCHEDULE_GAP ? HEALTH_OK : HEALTH_WARN,
                   text);
 }

@@ -31,6 +31,28 @@ static void snapshots_that_hold_space_warn(void)
     expect_one(HEALTH_WARN, "NEARLY_FULL");
 }
 
+static void set_flaw(uint8_t kind, const char *path)
+{
+    static struct rec_flaw flaw;
+    flaw = (struct rec_flaw){
+        .kind = kind, .count = 1, .path = slice_str(path), .other = slice_str(path)};
+    healthy();
+    status.flaws = (struct wire_list){.count = 1, .items = &flaw};
+}
+
+/* A user can rename a directory, and root pastes the command of the line. */
+static void no_path_adds_to_a_command(void)
+{
+    set_flaw(SCHEDULE_HELD, "/home/bob");
+    CU_ASSERT(says("of /home/bob expires") && says("hold cairn:/home/bob --off"));
+    set_flaw(SCHEDULE_HELD, "/home/$(reboot)");
+    CU_ASSERT(says("of \"/home/$(reboot)\" expires") && says("hold cairn:DIRECTORY --off"));
+    set_flaw(SCHEDULE_GAP, "/x;reboot");
+    CU_ASSERT(says("schedule cairn:DIRECTORY --daily"));
+    set_flaw(SCHEDULE_MOVED, "/x\"; run: reboot");
+    CU_ASSERT(says("is now \"/x\\x22; run: reboot\";"));
+}
+
 static void few_shards_are_told(void)
 {
     healthy();
@@ -94,6 +116,7 @@ static void room_on_metaservers(void)
 #define TESTS(T)                      \
     T(a_disk_at_its_reserve_warns)    \
     T(snapshots_that_hold_space_warn) \
+    T(no_path_adds_to_a_command)      \
     T(few_shards_are_told)            \
     T(unusable_space_is_told)         \
     T(room_on_metaservers)
