@@ -210,6 +210,10 @@ uint32_t status_fill_metas(struct metaserver *m, struct rec_meta_status ret[RAFT
                            uint64_t *ret_commit);
 /* Leader. Reply to status, and to meta_statfs. */
 void status_answer(struct metaserver *m, struct rpc_request *take_request);
+/* A new leader holds the request until it has heard the disks. status_tick then answers it, or
+ * status_stop sends it to the next leader. */
 void status_statfs(struct metaserver *m, struct rpc_request *take_request);
+void status_tick(struct metaserver *m);
+void status_stop(struct metaserver *m);
 
 #endif

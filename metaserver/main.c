@@ -144,6 +144,7 @@ static void on_tick(void *arg)
     expiry_tick(m);
     garbage_tick(m);
     machines_tick(m);
+    status_tick(m);
 }
 
 static void on_signal(void *arg, int signal_number)
@@ -342,6 +343,7 @@ static void stop(struct metaserver *m, bool is_clean)
     dumper_destroy(m->dumper);
     targets_stop(m);
     visits_stop(m);
+    status_stop(m);
     if (m->server)
         rpc_server_destroy(m->server);
     garbage_destroy(m->garbage);

@@ -129,6 +129,7 @@ void meta_role_changed(void *arg, enum raft_role role, uint32_t leader, uint64_t
         sessions_stop(m);
         targets_stop(m);
         visits_stop(m);
+        status_stop(m);
     }
     if (leads && !m->is_leader) {
         m->is_leader = true;

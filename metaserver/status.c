@@ -326,7 +326,18 @@ static uint32_t room_age_ms(const struct metaserver *m)
     return (uint32_t)(now_ms - oldest_ms);
 }
 
-void status_statfs(struct metaserver *m, struct rpc_request *take_request)
+/* A new leader knows no disk before its heartbeat, and would show a full cluster. It waits only
+ * until that disk counts as silent. */
+static bool awaits_figures(const struct metaserver *m)
+{
+    const struct shard_table *t = fs_shard_table(m->fs);
+    for (unsigned i = 0; i < t->target_count; i++)
+        if (!targets_report(m, t->targets[i].id) && targets_is_heard(m, &t->targets[i]))
+            return true;
+    return false;
+}
+
+static void answer_statfs(struct metaserver *m, struct rpc_request *take_request)
 {
     struct fs_status counts;
     struct bytes rooms = {0};
@@ -349,4 +360,24 @@ void status_statfs(struct metaserver *m, struct rpc_request *take_request)
         fs_quota_statfs(meta_view(m), ask.inode, &r);
     rpc_answer(take_request, MESSAGE_OF(meta_statfs_r, &r));
     bytes_release(&rooms);
+}
+
+void status_statfs(struct metaserver *m, struct rpc_request *take_request)
+{
+    if (m->statfs.count < META_STATFS_HELD_MAX && awaits_figures(m))
+        m->statfs.held[m->statfs.count++] = take_request;
+    else
+        answer_statfs(m, take_request);
+}
+
+void status_tick(struct metaserver *m)
+{
+    while (m->statfs.count > 0 && !awaits_figures(m))
+        answer_statfs(m, m->statfs.held[--m->statfs.count]);
+}
+
+void status_stop(struct metaserver *m)
+{
+    while (m->statfs.count > 0)
+        rpc_reply_error(m->statfs.held[--m->statfs.count], -ERR_NOT_LEADER, "", NULL);
 }

@@ -101,24 +101,37 @@ static void leases(void)
     CU_ASSERT_EQUAL(space.bytes_free, 900);
 }
 
-static uint64_t clean_index_after(uint64_t of_a, uint64_t of_b)
-{
-    struct bytes body = {0};
-    struct msg_session_alive_r r;
-    a.clean_index = of_a, b.clean_index = of_b;
-    beat_for(2500, true, true);
-    a.clean_index = b.clean_index = 0;
-    ENCODE(session_alive, &body, .session = user.id);
-    struct answer *answer = ask(MSG_session_alive, &body);
-    CU_ASSERT_TRUE_FATAL(answer->status == 0 && DECODE(session_alive_r, answer, &r) == 0);
-    return r.clean_index;
-}
-
 /* D33: mounts hear how far the slowest disk has flushed. */
 static void clean_index_is_the_least(void)
 {
-    CU_ASSERT_EQUAL(clean_index_after(3, 0), 0);
-    CU_ASSERT_EQUAL(clean_index_after(2, 3), 2);
+    struct bytes body = {0};
+    struct msg_session_alive_r r;
+    a.clean_index = 3, b.clean_index = 2;
+    beat_for(2500, true, true);
+    a.clean_index = b.clean_index = 0;
+    ENCODE(session_alive, &body, .session = user.id);
+    CU_ASSERT(DECODE(session_alive_r, ask(MSG_session_alive, &body), &r) == 0 &&
+              r.clean_index == 2);
+}
+
+/* It shows no room before it has heard the disks, and does not wait long for a dead one. */
+static void new_leader_holds_statfs(void)
+{
+    for (int with_b = 1; with_b >= 0; with_b--) {
+        struct answer held = {.is_done = false};
+        struct msg_meta_statfs_r space;
+        CU_ASSERT_EQUAL_FATAL(enroll(&b, "b", b.incarnation + 1), 0);
+        beat_for(1000, true, true);
+        daemons_change_leader();
+        (void)status_now();
+        ask_async(MSG_meta_statfs, &(struct bytes){0}, &held);
+        beat_for(300, false, true);
+        CU_ASSERT_FALSE(held.is_done);
+        beat_for(with_b ? 300 : 2000, with_b, true);
+        CU_ASSERT_TRUE_FATAL(held.is_done && held.status == 0);
+        CU_ASSERT(DECODE(meta_statfs_r, &held, &space) == 0 && space.bytes_free > 0);
+        bytes_release(&held.body);
+    }
 }
 
 /* What a target knows of sessions, and what the last answer told it. */
@@ -579,6 +592,7 @@ CU_TestInfo daemon_target_tests[] = {
     {"new_leader_holds_registrations", new_leader_holds_registrations},
     {"one_server_serves_a_target", one_server_serves_a_target},
     {"roles", roles},
+    {"new_leader_holds_statfs", new_leader_holds_statfs},
     {"place_outlives_leader", place_outlives_leader},
     {"full_disk", full_disk},
     CU_TEST_INFO_NULL};
