@@ -9,9 +9,7 @@
 #include "metaserver/cluster/plan_private.h"
 #include "common/base/banned.h"
 
-#define BYTES_MAX                                                                   \
-    ((uint64_t)1 << 47) /* of a disk; a report beyond it must not overflow the sums \
-                         */
+#define SUM_MAX ((uint64_t)1 << 58) /* half of what placement_room takes: the trash is added */
 enum { ONE_POINT = RING_WEIGHT_MEAN / RING_POINTS_PER_WEIGHT + 1 };
 
 /* The targets that take new data. */
@@ -24,6 +22,7 @@ struct takers {
     const struct target_view **seen;
     const char **host;
     struct placement_disk *disks;
+    uint64_t bytes_max;     /* of one disk, so that no report overflows the sums */
     uint64_t kept, leaving; /* bytes of chunks: on all targets, and on those that are drained */
 };
 
@@ -32,9 +31,9 @@ static uint64_t least(uint64_t a, uint64_t b)
     return a < b ? a : b;
 }
 
-static uint64_t kept_by(const struct target_view *v)
+static uint64_t kept_by(const struct takers *all, const struct target_view *v)
 {
-    return least(v->figures.chunk_bytes + v->figures.stray_bytes, BYTES_MAX);
+    return least(v->figures.chunk_bytes + v->figures.stray_bytes, all->bytes_max);
 }
 
 static void takers_init(struct takers *all, const struct cluster_view *view)
@@ -44,6 +43,7 @@ static void takers_init(struct takers *all, const struct cluster_view *view)
     uint32_t *weights = xcalloc(size, sizeof *weights);
     uint32_t id_end = size > 1 ? table->targets[size - 2].id + 1 : 1;
     *all = (struct takers){.table = table,
+                           .bytes_max = SUM_MAX / size,
                            .by_id = xcalloc(id_end, sizeof *all->by_id),
                            .id_end = id_end,
                            .seen = xcalloc(size, sizeof *all->seen),
@@ -54,9 +54,9 @@ static void takers_init(struct takers *all, const struct cluster_view *view)
         const struct target_view *v = plan_view_of(view, t->id);
         if (t->state != TARGET_UP || !v || v->figures.bytes_total == 0)
             continue;
-        all->kept += kept_by(v);
+        all->kept += kept_by(all, v);
         if (target_ring_weight(t) == 0) {
-            all->leaving += least(v->figures.chunk_bytes, BYTES_MAX);
+            all->leaving += least(v->figures.chunk_bytes, all->bytes_max);
             continue;
         }
         weights[i] = ONE_POINT; /* only its domains matter, and such a ring is quick to make */
@@ -88,9 +88,9 @@ static uint64_t fit(const struct takers *all, unsigned copies)
 /* Each disk is taken to have its part of the trash. */
 static uint64_t part_of(const struct takers *all, unsigned i, uint64_t amount)
 {
-    return all->kept == 0
-               ? 0
-               : (uint64_t)((double)amount * ((double)kept_by(all->seen[i]) / (double)all->kept));
+    return all->kept == 0 ? 0
+                          : (uint64_t)((double)amount *
+                                       ((double)kept_by(all, all->seen[i]) / (double)all->kept));
 }
 
 /* Sets what each disk has free, without the last `percent` of its size. */
@@ -98,25 +98,26 @@ static void set_free(const struct takers *all, uint64_t trash_bytes, unsigned pe
 {
     for (unsigned i = 0; i < all->count; i++) {
         uint64_t bytes =
-            least(target_view_free(all->seen[i]), BYTES_MAX) + part_of(all, i, trash_bytes);
+            least(target_view_free(all->seen[i]), all->bytes_max) + part_of(all, i, trash_bytes);
         all->disks[i].free =
             bytes - least(all->seen[i]->figures.bytes_total / 100 * percent, bytes);
     }
 }
 
-/* Until the first disk is full, if no slot moves. UINT64_MAX if the table is not formed. */
+/* Until the first disk is full, if no slot moves. No bound if the table is not formed. */
 static uint64_t fit_in_slots(const struct takers *all, unsigned copies)
 {
     const struct shard *shards = all->table->shards[copies];
     uint32_t *slots = xcalloc(all->count + 1, sizeof *slots);
-    uint64_t bytes = UINT64_MAX;
+    uint64_t bytes = 2 * SUM_MAX;
     for (uint32_t n = 0; shards && n < all->table->shard_count; n++)
         for (const struct slot *slot = shards[n].slot; slot < shards[n].slot + copies; slot++)
             slots[slot->target < all->id_end ? all->by_id[slot->target] : 0]++;
-    for (unsigned i = 0; i < all->count; i++)
-        if (slots[i + 1] > 0)
-            bytes = least(bytes, (uint64_t)((double)all->disks[i].free * all->table->shard_count /
-                                            slots[i + 1]));
+    for (unsigned i = 0; i < all->count; i++) {
+        double scaled = (double)all->disks[i].free * all->table->shard_count;
+        if (scaled < (double)bytes * slots[i + 1])
+            bytes = (uint64_t)(scaled / slots[i + 1]);
+    }
     free(slots);
     return bytes;
 }
@@ -146,7 +147,7 @@ static void find_unusable(const struct takers *all, unsigned copies, struct room
     uint64_t sum = 0, largest = 0, smallest = UINT64_MAX;
     for (unsigned i = 0; i < all->count; i++) {
         all->disks[i].free =
-            least(target_view_free(all->seen[i]) + kept_by(all->seen[i]), BYTES_MAX);
+            least(target_view_free(all->seen[i]) + kept_by(all, all->seen[i]), all->bytes_max);
         sum += all->disks[i].free;
     }
     uint64_t usable = fit(all, copies) * copies;

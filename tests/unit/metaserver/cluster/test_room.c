@@ -44,6 +44,14 @@ static void a_large_server_has_unusable_space(void)
     world_finish();
 }
 
+/* Each server has one RAID of 300 TiB. */
+static void a_large_disk_counts_in_full(void)
+{
+    start((const char *[]){"a", "b", "c", NULL}, (uint64_t[]){307200, 307200, 307200});
+    CU_ASSERT(is_about(room(0).bytes[2], 460800));
+    world_finish();
+}
+
 static void a_small_zone_bounds_the_room(void)
 {
     start((const char *[]){"x/r/a", "x/r/b", "x/r/c", "y/r/d", NULL},
@@ -69,6 +77,7 @@ static void the_trash_is_free_and_a_drained_disk_is_not(void)
 
 #define TESTS(T)                         \
     T(a_large_server_has_unusable_space) \
+    T(a_large_disk_counts_in_full)       \
     T(a_small_zone_bounds_the_room)      \
     T(the_trash_is_free_and_a_drained_disk_is_not)
 static CU_TestInfo tests[] = {
