@@ -74,6 +74,14 @@ void copy_tell_owner(struct bulk_copy *c, const struct entry *from, const struct
     }
 }
 
+static void tell_nfs4_acl(struct bulk_copy *c, const struct node *from)
+{
+    if (c->counts.acls_left_out++ == 0 || c->options.verbose)
+        copy_note(c, from->dir, from->name,
+                  c->options.verbose ? "has an ACL of NFS 4, which is left out"
+                                     : "has an ACL of NFS 4, which is left out; -v names all such");
+}
+
 int copy_attributes(struct bulk_copy *c, const struct node *from, struct node *to)
 {
     const struct side_ops *ops = to->dir->side->ops;
@@ -97,6 +105,8 @@ int copy_attributes(struct bulk_copy *c, const struct node *from, struct node *t
         status = set_new(c, &want, &have, to, true);
     if (status == 0)
         status = set_new(c, &want, &have, to, false);
+    if (status == 0 && want.lacks_nfs4_acl)
+        tell_nfs4_acl(c, from);
     xattrs_release(&want);
     xattrs_release(&have);
     return status;

@@ -43,7 +43,8 @@ struct copy_counts {
     uint64_t bytes_found, bytes_done; /* of the files that are copied */
     uint64_t copied, linked, unchanged, removed, failed, differ;
     uint64_t copied_bytes;
-    bool is_listing; /* more may be found */
+    uint64_t acls_left_out; /* of NFS 4 */
+    bool is_listing;        /* more may be found */
 };
 
 /* A source directory and its counterpart at the target. */

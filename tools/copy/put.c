@@ -12,7 +12,7 @@ static bool has_no_xattrs(const struct node *from)
 {
     struct xattrs all = {0};
     int status = from->entry.may_have_xattrs ? from->dir->side->ops->xattrs(from, &all) : 0;
-    bool has_none = status == 0 && all.count == 0;
+    bool has_none = status == 0 && all.count == 0 && !all.lacks_nfs4_acl;
     xattrs_release(&all);
     return has_none;
 }

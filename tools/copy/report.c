@@ -99,6 +99,7 @@ void report_end(const struct copy_counts *c, bool dry_run, uint64_t took_ms,
     } others[] = {{"linked", c->linked},
                   {"unchanged", c->unchanged},
                   {"removed", c->removed},
+                  {"ACLs left out", c->acls_left_out},
                   {"failed", c->failed}};
     (void)snprintf(ret_text, REPORT_SIZE, "%s %s %s (%s)",
                    dry_run ? "would be done: copied" : "copied", text_count(c->copied, a),

@@ -189,7 +189,48 @@ static void dry_runs_compare_contents(void)
     bench_end();
 }
 
+#define ENTRY(flags, size, who) "\0\0\0\0\0\0\0" flags "\0\0\0\1\0\0\0" size who
+#define OWNER(flags)            ENTRY(flags, "\6", "OWNER@\0\0")
+#define ACL(entries)            slice_of("\0\0\0\2" entries, 4 + sizeof entries - 1)
+
+/* As on NFS 4, all have an ACL. */
+static int nfs4_xattrs(const struct node *n, struct xattrs *x)
+{
+    struct slice acl = ACL(ENTRY("\0", "\11", "EVERYONE@\0\0\0") OWNER("\0"));
+    if (!n->name && strcmp(n->dir->name, "from") == 0)
+        acl = ACL(OWNER("\0") OWNER("\3"));
+    else if (n->name && strcmp(n->name, "named") == 0)
+        acl = ACL(OWNER("\0") ENTRY("\0", "\4", "1501"));
+    else if (n->name && strcmp(n->name, "short") == 0)
+        acl = ACL(OWNER("\0") ENTRY("\0", "\377", "GROUP@"));
+    xattrs_add(x, XATTR_NFS4_ACL, acl, true);
+    return 0;
+}
+
+static void be_nfs4(struct side *side)
+{
+    static struct side_ops ops;
+    ops = *side->ops;
+    ops.xattrs = nfs4_xattrs;
+    side->ops = &ops;
+}
+
+static void acls_of_nfs4_are_counted(void)
+{
+    int status;
+    bench_begin();
+    write_file("from/plain", "text");
+    write_file("from/named", "text");
+    write_file("from/short", "text");
+    bench_prepare = be_nfs4;
+    struct copy_counts n = copy_with(&plain, 0, &status);
+    CU_ASSERT(status == 0 && n.copied == 3 && n.failed == 0);
+    CU_ASSERT_EQUAL(n.acls_left_out, 3);
+    bench_end();
+}
+
 #define TESTS(T)                         \
+    T(acls_of_nfs4_are_counted)          \
     T(trees_are_deeper_than_descriptors) \
     T(names_of_one_file)                 \
     T(names_far_from_each_other)         \
