@@ -197,10 +197,11 @@ static void print_client(const struct rec_client_info *c, struct slice only)
         (void)printf(" --space %llu", (unsigned long long)c->space);
     if (c->rights & CLIENT_AS)
         (void)printf(" --as %u:%u", c->as_uid, c->as_gid);
-    (void)printf("%s%s%s%s\n", c->rights & CLIENT_READ_ONLY ? " --read-only" : "",
+    (void)printf("%s%s%s%s%s\n", c->rights & CLIENT_READ_ONLY ? " --read-only" : "",
                  c->rights & CLIENT_SQUASH_ROOT ? " --squash-root" : "",
                  c->rights & CLIENT_ADMIN ? " --admin" : "",
-                 c->rights & CLIENT_WATCH ? " --watch" : "");
+                 c->rights & CLIENT_WATCH ? " --watch" : "",
+                 c->rights & CLIENT_NAMES ? " --names" : "");
 }
 
 /* Without -r, so that the script changes no file. A new directory inherits from its parent. */

@@ -13,7 +13,7 @@ set_all() {
         cairn replicas set 1 cairn:/scratch -r --wait && cairn replicas set 2 cairn:/scratch/a/safe && cairn trash off cairn:/scratch &&
         cairn quota set "cairn:/home/$odd" --size 5G --files 10k && cairn snapshot schedule cairn:/home --daily 7 --monthly 6 &&
         cairn client add nas --only /nas --space 1G --as 1501:100 && mv "$M/nas" "$M/scratch/a/moved" && sync "$M/scratch/a" &&
-        cairn client add ci --read-only --squash-root && cairn client add eye --watch
+        cairn client add ci --read-only --squash-root && cairn client add eye --watch --names
 }
 check "all kinds of settings" set_all
 check "are saved" eval 'cairn config script > old.sh'
@@ -30,4 +30,5 @@ check "the trash" grep "trash off 'cairn:/scratch'" old.sh
 check "the quota" eval 'cairn quota ls | grep -F "5.0 GiB"'
 check "the schedule" eval 'cairn snapshot ls | grep "^/home .* 7 daily, 0 weekly, 6 monthly"'
 check "the export, where it was last" eval 'cairn client ls | grep -E "^nas .* as 1501:100 +/scratch/a/moved "'
+check "a key that may see names" eval 'cairn client ls | grep -E "^eye .*status, names"'
 check "no name has run as code" eval 'test -d "$M/home/$odd" && ! ls | grep ran'
