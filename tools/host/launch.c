@@ -1,4 +1,5 @@
 /* Programs in the background: pid files, starting, waiting, stopping. */
+#define _GNU_SOURCE /* O_PATH */
 #include "tools/host/launch.h"
 
 #include <fcntl.h>
@@ -14,6 +15,8 @@
 #include <sys/syscall.h>
 #include <sys/un.h>
 #include <sys/wait.h>
+#include <limits.h>
+#include <sys/stat.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -82,10 +85,25 @@ static bool said_ready(int fd)
     return recv(fd, text, sizeof text - 1, 0) > 0 && strstr(text, "READY=1");
 }
 
+/* Like open. Root opens logs and pid files in a directory of the daemon's user, so it follows only
+ * its own links, and only absolute ones. */
+static int open_no_foreign_link(const char *path, int flags)
+{
+    char target[PATH_MAX] = "";
+    struct stat link;
+    int link_fd = open(path, O_PATH | O_NOFOLLOW | O_CLOEXEC);
+    if (link_fd >= 0 && fstat(link_fd, &link) == 0 && link.st_uid == geteuid() &&
+        readlinkat(link_fd, "", target, sizeof target - 1) > 0 && target[0] == '/')
+        path = target;
+    if (link_fd >= 0)
+        (void)close(link_fd);
+    return open(path, flags | O_NOFOLLOW | O_CLOEXEC, 0644);
+}
+
 static int write_pid(const char *path, pid_t pid)
 {
     char text[32];
-    int fd = open(path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0644);
+    int fd = open_no_foreign_link(path, O_WRONLY | O_CREAT | O_TRUNC);
     if (fd < 0)
         return -ERR_IO;
     int size = snprintf(text, sizeof text, "%d\n", (int)pid);
@@ -132,7 +150,7 @@ static void last_line(const char *log, char *ret_text, size_t size)
 {
     char tail[2048];
     ret_text[0] = '\0';
-    int fd = open(log, O_RDONLY | O_CLOEXEC);
+    int fd = open_no_foreign_link(log, O_RDONLY);
     if (fd < 0)
         return;
     off_t end = lseek(fd, 0, SEEK_END);
@@ -171,7 +189,7 @@ int launch_start(const struct launch *l, struct err_text *why)
     int ready_fd = listen_for_ready(ready_name);
     if (ready_fd < 0)
         return err_set(ERR_IO, why, "cannot make a socket: %s", strerror(errno));
-    int log_fd = open(l->log, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0644);
+    int log_fd = open_no_foreign_link(l->log, O_WRONLY | O_CREAT | O_APPEND);
     int status =
         log_fd < 0 ? err_set(ERR_IO, why, "cannot write %.180s: %s", l->log, strerror(errno)) : 0;
     pid_t pid = status == 0 ? fork() : -1;

@@ -22,3 +22,6 @@ as_user() {
 }
 check "through the mount, and with cairn cp" as_user first
 check "also after a second start" as_user second
+setpriv --reuid nobody ln -sf "$work/victim" "$D/c1/log"
+refuse "root follows no link of that user" 1 'cannot write .*/c1/log' "$cairn" dev start c1 --dir "$D"
+check "and writes nothing there" test ! -e "$work/victim"
