@@ -6,6 +6,9 @@ images=$(cd "$(dirname "$0")" && pwd)
 CAIRN_BUILD=$(realpath "${1:?usage: make.sh BUILD-DIRECTORY}")
 . "$images/../../tests/lib/integration.sh"
 begin pictures
+# For short names on the page.
+[ "$(readlink /proc/self/ns/mnt)" != "$(readlink /proc/1/ns/mnt)" ] && mount -t tmpfs none /mnt && mount -t tmpfs none /srv || exit
+D=/srv/cairn
 export CAIRN_CLUSTER=$D CAIRN_DEV=$D CAIRN_DEV_WEB=yes
 clients="build-1 render-7 archive"
 end() {
@@ -22,7 +25,6 @@ for n in 1 2 3 4 5; do # disks of their own, so that the capacity is theirs
         rmdir "$D/c$n/data/lost+found" || exit
 done
 url=$("$cairn" dev up --chunk 5 | grep -o 'http://.*') || exit
-[ "$(readlink /proc/self/ns/mnt)" != "$(readlink /proc/1/ns/mnt)" ] && mount -t tmpfs none /mnt || exit # for short names
 for name in $clients; do mkdir "/mnt/$name" && "$cairn" mount "$D" "/mnt/$name" -o "name=$name" || exit; done
 mkdir /mnt/archive/{video,frames,src}
 for n in $(seq 150); do dd if=/dev/zero of="/mnt/archive/video/$n.mkv" bs=1M count=8 conv=fsync status=none; done
