@@ -7,7 +7,7 @@ full="t0094 t0005 t0035 t0040 t0031 t0049 t0036"
 # These run under ASan. The others run on the release build, and in `soak` under ASan.
 sanitized="$quick t0002 t0003 t0007 t0031 t0035 t0042 t0125"
 # These begin first, so that none of them is left alone at the end.
-longest="t0145 t0144 t0094 t0050 t0091 t0043 t0093 t0014 t0021 t0023 t0025 t0037 t0039 t0052 t0053 t0173 t0179"
+longest="t0145 t0144 t0094 t0050 t0149 t0091 t0043 t0093 t0014 t0021 t0023 t0025 t0037 t0039 t0052 t0053 t0173 t0179"
 
 scripts() { for number in "$@"; do ls tests/integration/*/"$number"*.sh; done; }
 in_order() {
@@ -43,7 +43,7 @@ for script in $(in_order | awk '!seen[$0]++'); do
         directory=$release needs=build/release-tests programs=$(script_programs_of "$release")
     fi
     case $name in
-    t0043-* | t0050-* | t0091-* | t0093-* | t014[1-8]-* | t0150-*) # they download, and have networks for what they install
+    t0043-* | t0050-* | t0091-* | t0093-* | t014[1-9]-* | t0150-*) # they download, and have networks for what they install
         [ "$check" != soak ] || continue
         needs="build/release build/packages build/tree" isolate=(unshare --mount --propagation slave)
         settings=("CAIRN_DEBS=${CAIRN_DEBS:-$out/packages}" "DEBIAN_TREE=${DEBIAN_TREE:-$out/tree}")
