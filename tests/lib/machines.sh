@@ -15,7 +15,7 @@ address() { echo "10.0.0.${number[$1]}"; }
 on() { local host=$1; shift; nsenter --target "${first[$host]}" --all env -i HOME=/root LANG=C.UTF-8 PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin "$@"; }
 has_ended() { ! kill -0 "${machine[$1]}" 2> /dev/null && find "$groups/$(net "$1")" -depth -type d -exec rmdir {} +; }
 # Each process of it, also those that would outlive the first one.
-pull_plug() { echo 1 > "$groups/$(net "$1")/cgroup.kill"; wait_for 60 has_ended "$1"; }
+pull_plug() { [ ! -d "$groups/$(net "$1")" ] || { echo 1 > "$groups/$(net "$1")/cgroup.kill"; wait_for 60 has_ended "$1"; }; }
 machines_finish() {
     local code=$? host
     touch "$work/stop"
