@@ -75,7 +75,7 @@ set_option() { on n1 sh -c 'echo "$0" >> /etc/cairn/offsite.env' "$1"; }
 saved() { restic n1 ls --json latest /cairn/sparse | grep -c '"type":"file"'; }
 # Each odd name has a neighbour with data, which a careless pattern would match.
 check "sparse files with odd names, and many below the limit" on n1 bash -ex << 'E'
-mkdir /mnt/cairn/sparse
+touch -r /mnt/cairn /tmp/time && mkdir /mnt/cairn/sparse && touch -r /tmp/time /mnt/cairn # rsync compares that time at the end
 cd /mnt/cairn/sparse
 truncate -s 1T '*' '**' '?' '[a]' '\a' '$HOME' '$$' 'a ' $'a\nb' $'a\n' $'a\r' $'\xff'
 for name in a '$' $'a\tb' $'\xfe'; do echo data > "$name"; done
