@@ -10,7 +10,7 @@ build_packages() {
 make_tree() { # [SUITE]
     local ready=DEBIAN_TREE${1:+_$1}
     if [ -n "${!ready:-}" ]; then cp -a "${!ready}" "$tree"; else
-        DEBIAN_SUITE=${1:-bookworm} "$lib/debian_once.sh" tree "$tree"
+        DEBIAN_SUITE=${1:-${DEBIAN_SUITE:-}} "$lib/debian_once.sh" tree "$tree"
     fi && cp /etc/resolv.conf "$tree/etc/" && cp -r /etc/apt/apt.conf.d/. "$tree/etc/apt/apt.conf.d/" &&
         mount -t proc proc "$tree/proc" && mount -t tmpfs run "$tree/run" && chroot "$tree" apt-get update -q
 }
