@@ -321,7 +321,7 @@ static void finish_alive(struct meta_op *op, int status, struct rpc_reply *reply
         client_heard_time(c, r.time_ns);
         hear_leases(c, &r);
         s->level = r.level;
-        s->clean_index = r.clean_index;
+        s->clean_index = r.clean_index > s->clean_index ? r.clean_index : s->clean_index;
         write_behind_heard(c, r.is_ample != 0);
         if (r.recalls_credit && !s->is_leaving)
             credits_recalled(c);

@@ -38,7 +38,7 @@ _Static_assert(CLIENT_READS_MAX + CLIENT_DELEGS_MAX + CLIENT_CHANGES_MAX + CLIEN
 
 #define CLIENT_FILE_SIZE_MAX ((uint64_t)CHUNK_SIZE * FILE_CHUNKS_MAX)
 
-enum { CLIENT_UNSYNCED_MS = 15000 }; /* below LEVEL_YOUNG; chunkservers flush within 5 s */
+enum { CLIENT_UNSYNCED_MS = 15000 }; /* chunkservers flush in the background within 5 s */
 
 struct chunk_peers;
 struct shard_table;
@@ -60,7 +60,7 @@ struct client_session {
     int over;                       /* not 0: why no other session follows; see client_on_over */
     uint8_t rights;                 /* enum client_rights */
     uint16_t level;                 /* of the cluster, as last heard; 0 = not yet */
-    uint64_t clean_index;           /* of the last keep-alive's reply */
+    uint64_t clean_index;           /* the highest in a keep-alive's reply */
     uint64_t idle_look_ms;          /* the next search for idle delegations */
     uint64_t changes_seen,
         changed_ms;    /* a count of write-behind then, and when it has last risen */

@@ -41,24 +41,40 @@ static uint64_t clean_index(const struct metaserver *m, unsigned copies, uint32_
     return least;
 }
 
-/* The log index up to which all targets that are up have flushed. */
-static uint64_t least_clean_index(const struct metaserver *m)
-{
-    const struct shard_table *table = fs_shard_table(m->fs);
-    uint64_t least = meta_applied(m);
-    for (const struct target *t = table->targets; t < table->targets + table->target_count; t++)
-        if (t->state == TARGET_UP && target_clean_index(m, t) < least)
-            least = target_clean_index(m, t);
-    return least;
-}
-
-enum shards_state { SHARDS_CLEAN, SHARDS_FLUSHING, SHARDS_DOWN };
-
 static bool is_down(const struct shard_table *table, unsigned copies, uint32_t shard)
 {
     struct chain_view chain = shard_table_chain(table, copies, shard);
     return chain.insync_count > 0 && shard_table_target(table, chain.member[0])->state != TARGET_UP;
 }
+
+static uint64_t least_of_shards(const struct metaserver *m)
+{
+    const struct shard_table *table = fs_shard_table(m->fs);
+    uint64_t least = meta_applied(m);
+    for (unsigned copies = 1; copies <= COPIES_MAX; copies++)
+        for (uint32_t n = 0; table->shards[copies] && n < table->shard_count; n++)
+            if (clean_index(m, copies, n) < least && !is_down(table, copies, n))
+                least = clean_index(m, copies, n);
+    return least;
+}
+
+/* The log index up to which all shards that are up are flushed. The targets tell that more cheaply.
+ * But one that is aside may never flush, and counts only where it is still in sync. */
+static uint64_t least_clean_index(const struct metaserver *m)
+{
+    const struct shard_table *table = fs_shard_table(m->fs);
+    uint64_t least = meta_applied(m);
+    for (const struct target *t = table->targets; t < table->targets + table->target_count; t++) {
+        if (t->state != TARGET_UP || target_clean_index(m, t) >= least)
+            continue;
+        if (t->aside)
+            return least_of_shards(m);
+        least = target_clean_index(m, t);
+    }
+    return least;
+}
+
+enum shards_state { SHARDS_CLEAN, SHARDS_FLUSHING, SHARDS_DOWN };
 
 /* Of the shards that the walk has found; with NULL, of all. */
 static enum shards_state state_of(const struct metaserver *m, uint64_t index,
@@ -213,12 +229,17 @@ static void step(struct metaserver *m)
     free(flushed);
 }
 
+void young_ends_forget_clean(struct metaserver *m)
+{
+    m->young.clean_index = m->young.next_clean_index = 0;
+}
+
 void young_ends_start(struct metaserver *m)
 {
     m->young.last = (struct rec_young_ref){0};
     m->young.round_at_ms = 0;
     m->young.is_stuck = false;
-    m->young.clean_index = m->young.next_clean_index = 0;
+    young_ends_forget_clean(m);
     shard_walk_release(&m->young.walk);
 }
 

@@ -38,21 +38,33 @@ static void holes_are_filled_by_others(void)
     client_release(df.handle);
 }
 
-/* P1: an fsync is for the file, whoever has written it. */
-static void sync_is_for_others_too(void)
+/* The syncs of chunks that two fsyncs cost, after another host has written two chunks. */
+static unsigned syncs_after_others(bool is_clean, bool is_new)
 {
-    data_create("a");
-    client_release(df.handle);
     fake_cluster_write(df.cluster, 2, 0, 4096, 1);
     fake_cluster_write(df.cluster, 2, CHUNK_SIZE, 4096, 1);
-    data_sleep_ms(4 * CLIENT_UNSYNCED_MS); /* the disks do not flush */
+    df.cluster->files[2].ctime_ns = client_time_ns(df.client) - (is_new ? 0 : 60000000000);
+    df.cluster->clean_index = is_clean ? df.cluster->index : 0;
+    data_sleep_ms(1000);
+    df.cluster->clean_index = 0; /* as after an election */
+    data_sleep_ms(1000);
     data_recall_all();
     data_open(2);
     unsigned syncs = df.cluster->syncs;
     CU_ASSERT_EQUAL(data_fsync(), 0);
     CU_ASSERT_EQUAL(data_fsync(), 0);
-    CU_ASSERT_EQUAL(df.cluster->syncs, syncs + 2);
     client_release(df.handle);
+    return df.cluster->syncs - syncs;
+}
+
+/* P1: an fsync is for the file, whoever has written it. */
+static void sync_is_for_others_too(void)
+{
+    data_create("a");
+    client_release(df.handle);
+    CU_ASSERT_EQUAL(syncs_after_others(false, false), 2); /* the disks do not flush */
+    CU_ASSERT_EQUAL(syncs_after_others(true, true), 2);   /* the shard may be down */
+    CU_ASSERT_EQUAL(syncs_after_others(true, false), 0);
 }
 
 static void on_one(void *arg, int status)

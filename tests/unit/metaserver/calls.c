@@ -100,6 +100,7 @@ int session_alive(struct client_session *s, bool is_set, const struct rec_inode_
     CU_ASSERT_EQUAL_FATAL(DECODE(session_alive_r, a, &r), 0);
     s->term_seen = r.term;
     s->index_seen = r.index;
+    s->clean_index = r.clean_index;
     if (ret_wanted)
         *ret_wanted = r.want_reclaim != 0;
     return 0;

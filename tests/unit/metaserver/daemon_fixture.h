@@ -86,8 +86,9 @@ extern void (*daemons_on_answer)(struct answer *answer);
 /* A client's session with its own numbering. */
 struct client_session {
     uint64_t id, sequence;
-    uint8_t keeps;                  /* said by session_begin */
-    uint64_t term_seen, index_seen; /* told by the last session_alive, and sent with the next */
+    uint8_t keeps; /* said by session_begin */
+    uint64_t term_seen, index_seen,
+        clean_index; /* told by the last session_alive, and sent with the next */
 };
 void session_begin(struct client_session *s);
 struct wire_caller caller_of(struct client_session *s, bool is_change);

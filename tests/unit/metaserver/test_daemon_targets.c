@@ -101,17 +101,15 @@ static void leases(void)
     CU_ASSERT_EQUAL(space.bytes_free, 900);
 }
 
-/* D33: mounts hear how far the slowest disk has flushed. */
+/* D33: mounts hear how far the slowest disk has flushed. A returning disk may be slower. */
 static void clean_index_is_the_least(void)
 {
-    struct bytes body = {0};
-    struct msg_session_alive_r r;
     a.clean_index = 3, b.clean_index = 2;
     beat_for(2500, true, true);
     a.clean_index = b.clean_index = 0;
-    ENCODE(session_alive, &body, .session = user.id);
-    CU_ASSERT(DECODE(session_alive_r, ask(MSG_session_alive, &body), &r) == 0 &&
-              r.clean_index == 2);
+    CU_ASSERT(session_alive(&user, false, NULL, 0, NULL) == 0 && user.clean_index == 2);
+    CU_ASSERT_EQUAL(enroll(&b, "b", b.incarnation), 0);
+    CU_ASSERT(session_alive(&user, false, NULL, 0, NULL) == 0 && user.clean_index == 0);
 }
 
 /* It shows no room before it has heard the disks, and does not wait long for a dead one. */
