@@ -115,6 +115,7 @@ static void sync_after_a_power_cut_and_a_move(void)
         CU_ASSERT_EQUAL(data_flush(), 0);
         fake_cluster_power_cut(df.cluster, is_real);
         fake_cluster_move(df.cluster, 2, copies);
+        df.cluster->forgot_epoch[2] *= has_slept; /* else as at level 3, which does not keep it */
         if (has_slept)
             CU_ASSERT_TRUE(shard_table_unform(&df.cluster->table, ++df.cluster->index, 5 - copies));
         client_heard_table(df.client, df.cluster->table.version);
