@@ -1,6 +1,8 @@
 /* Codec generated from messages.tbl: the table is included once per pass. */
 #include "common/wire/codec.h"
 
+#include <string.h>
+
 #include "common/base/check.h"
 #include "common/base/err.h"
 
@@ -48,6 +50,19 @@ static bool get_list(struct wire_in *in, struct wire_list *ret, skip_fn *skip)
             return false;
     *ret = (struct wire_list){.count = count, .raw = slice_of(start, (size_t)(in->at - start))};
     return true;
+}
+
+void wire_list_shorten(struct slice *body, const struct wire_list *list, uint32_t count,
+                       struct slice kept)
+{
+    CHECK(count <= list->count && kept.size <= list->raw.size);
+    uint8_t *at = (uint8_t *)(uintptr_t)list->raw.data;
+    const uint8_t *rest = at + list->raw.size;
+    store_u32(at - sizeof count, count);
+    if (kept.size > 0)
+        memcpy(at, kept.data, kept.size);
+    memmove(at + kept.size, rest, (size_t)(body->data + body->size - rest));
+    body->size -= list->raw.size - kept.size;
 }
 
 /* ---- pass 2: encoders of records and messages ---- */

@@ -102,6 +102,12 @@ bool msg_has_caller(uint16_t code); /* the first field is a caller */
 int msg_level(uint16_t code, struct slice body);
 /* Decodes and encodes again into `out`: for round-trip tests and fuzzing. Returns as msg_level. */
 int msg_reencode(uint16_t code, struct slice body, struct bytes *out);
+/* Leaves only the `count` records in `kept` of a list of level 1 that was decoded from `body`. It
+ * changes the body in place, so the caller must own that. The message keeps its sender's level, and
+ * cannot grow. `list` is then stale. */
+void wire_list_shorten(struct slice *body, const struct wire_list *list, uint32_t count,
+                       struct slice kept);
+
 /* Calls `fn` for each inode number in the message, also in its lists. Returns -ERR_REFUSED if `fn`
  * returns false. `fn` may change the numbers outside lists; the changed message is appended to
  * `out`, which may be NULL. */

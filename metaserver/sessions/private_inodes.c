@@ -2,7 +2,6 @@
 #include "metaserver/sessions/private_inodes.h"
 
 #include <stdlib.h>
-#include <string.h>
 
 #include "common/base/xalloc.h"
 #include "metaserver/sessions/changes.h"
@@ -387,24 +386,22 @@ static bool may_take(struct metaserver *m, uint64_t session, uint64_t dir, uint6
  * of them. */
 static bool take_inodes(struct metaserver *m, struct rpc_request *request, struct msg_meta_take ask)
 {
-    struct rec_inode_ref *refs = xcalloc(ask.inodes.count + 1, sizeof *refs);
-    struct bytes body = {0};
+    struct rec_inode_ref ref;
+    struct bytes kept = {0};
+    uint64_t dir = 0;
     uint32_t count = 0;
-    for (struct slice at = ask.inodes.raw; rec_inode_ref_next(&at, &refs[count]);) {
-        bool is_first = count == 0;
-        if (may_take(m, ask.session, refs[0].inode, refs[count].inode))
-            add_taken(m, ask.session, ask.private_from, refs[count++].inode, is_first);
-        else if (is_first)
+    struct slice at = ask.inodes.raw;
+    for (const uint8_t *from = at.data; rec_inode_ref_next(&at, &ref); from = at.data) {
+        dir = count == 0 ? ref.inode : dir;
+        if (may_take(m, ask.session, dir, ref.inode)) {
+            add_taken(m, ask.session, ask.private_from, ref.inode, count++ == 0);
+            bytes_append(&kept, from, (size_t)(at.data - from));
+        } else if (count == 0) {
             break;
+        }
     }
-    encode_meta_take(&body, &(struct msg_meta_take){.session = ask.session,
-                                                    .private_from = ask.private_from,
-                                                    .inodes = {.count = count, .items = refs}});
-    CHECK(body.size <= request->body.size);
-    memcpy((uint8_t *)(uintptr_t)request->body.data, body.data, body.size); /* it owns its body */
-    request->body.size = body.size;
-    bytes_release(&body);
-    free(refs);
+    wire_list_shorten(&request->body, &ask.inodes, count, bytes_slice(&kept));
+    bytes_release(&kept);
     return count != 0;
 }
 
