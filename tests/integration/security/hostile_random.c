@@ -54,9 +54,23 @@ static void on_reply(void *arg, struct rpc_reply *reply)
     loop_stop(world.loop);
 }
 
+/* An attack that gets nowhere shows nothing. Returns a request that must still succeed, or 0. */
+static uint16_t missing_code(void)
+{
+    static const uint16_t must[] = {MSG_meta_create, MSG_meta_commit,  MSG_meta_rename,
+                                    MSG_meta_many,   MSG_meta_claim,   MSG_chunk_write,
+                                    MSG_chunk_read,  MSG_chunk_change, MSG_meta_put};
+    for (unsigned i = 0; i < sizeof must / sizeof must[0]; i++)
+        if (counts[must[i]].served == 0)
+            return must[i];
+    return 0;
+}
+
 /* Mostly one that a client may send. Those that end a session or a connection come seldom. */
 static uint16_t pick_code(bool is_admin)
 {
+    if (missing_code() != 0 && chance(200))
+        return missing_code();
     for (;;) {
         uint16_t code = (uint16_t)prng_below(&world.prng, CODES_END);
         bool is_for_client = msg_is_known(code) && msg_may_send(code, ROLE_CLIENT);
@@ -213,18 +227,6 @@ static void renew(struct actor *a)
         a->number = number_of_inode(numbers.first);
 }
 
-/* An attack that gets nowhere shows nothing. */
-static bool is_deep(void)
-{
-    static const uint16_t must[] = {MSG_meta_create, MSG_meta_commit,  MSG_meta_rename,
-                                    MSG_meta_many,   MSG_meta_claim,   MSG_chunk_write,
-                                    MSG_chunk_read,  MSG_chunk_change, MSG_meta_put};
-    for (unsigned i = 0; i < sizeof must / sizeof must[0]; i++)
-        if (counts[must[i]].served == 0)
-            return false;
-    return true;
-}
-
 static void report(void)
 {
     (void)printf("served of sent:");
@@ -243,7 +245,7 @@ static void report(void)
 static bool run(struct actor **actors, unsigned actor_count, const struct actor *admin,
                 uint64_t count)
 {
-    for (uint64_t n = 0; n < count || (n < 10 * count && !is_deep()); n++) {
+    for (uint64_t n = 0; n < count || (n < 10 * count && missing_code() != 0); n++) {
         uint64_t which = prng_below(&world.prng, chance(700) ? 2 : actor_count);
         struct actor *a = actors[which];
         while (a->calls >= CALLS_MAX)
@@ -256,7 +258,7 @@ static bool run(struct actor **actors, unsigned actor_count, const struct actor 
         send_one(a, a == admin);
     }
     report();
-    return is_deep();
+    return missing_code() == 0;
 }
 
 /* Each kind of key that must not harm files outside its export. */
