@@ -39,7 +39,7 @@ int store_fail(struct store *s, const char *what, int errno_value)
     }
     unlock_mutex(&s->told_lock);
     if (is_first && s->label_fd >= 0)
-        label_note_failure(s->label_fd, s->label.incarnation, false);
+        label_note_failure(s->label_fd, &s->label, false);
     return -ERR_TARGET_FAILED;
 }
 
@@ -293,10 +293,11 @@ static int start(struct store *s, const struct store_options *o, bool is_new,
                        "the directories of the chunks cannot be read, or moved: %s",
                        strerror(error));
     /* After a failed flush, what was in memory only may be gone as after a power cut. */
-    bool kept_all = (s->label.clean || memcmp(s->label.instance, instance, INSTANCE_SIZE) == 0) &&
-                    !label_tells_failure(s->label_fd, s->label.incarnation);
-    bool trusted = s->label.index_good && kept_all;
-    status = store_recover(s, trusted, log_whole, ret_start, &reason);
+    const struct label before = s->label;
+    bool has_failed = label_tells_failure(s->label_fd, &before);
+    bool kept_all =
+        !has_failed && (before.clean || memcmp(before.instance, instance, INSTANCE_SIZE) == 0);
+    status = store_recover(s, &kept_all, log_whole, ret_start, &reason);
     if (status == 0)
         status = index_each(s, sizes_add);
     if (status != 0)
@@ -316,6 +317,8 @@ static int start(struct store *s, const struct store_options *o, bool is_new,
         error = label_write(s->label_fd, &s->label);
     if (error == 0 && fsync(s->root) != 0)
         error = errno;
+    if (error == 0 && has_failed)
+        label_forget_failure(&before);
     tell_position(s);
     atomic_store(&s->flushed_index, s->label.flushed_index);
     return error == 0
@@ -326,7 +329,7 @@ static int start(struct store *s, const struct store_options *o, bool is_new,
 static void let_go(struct store *s)
 {
     if (s->label_fd >= 0 && atomic_load(&s->failed))
-        label_note_failure(s->label_fd, s->label.incarnation, true);
+        label_note_failure(s->label_fd, &s->label, true);
     index_close(s, false);
     cache_release(&s->cache);
     sizes_release(s);

@@ -27,6 +27,7 @@ enum {
     FLAG_LOGS_OVERWRITES = 8, /* a program that does not know it clears it */
     FAILURE_AT = SLOT_COUNT * SLOT_SPACING,
     FAILURE_SIZE = 20,
+    MEMORY_NOTE_SIZE = 96,
     LABEL_SIZE = FAILURE_AT + SLOT_SPACING,
 };
 
@@ -133,22 +134,42 @@ static void pack_failure(uint64_t incarnation, uint8_t at[FAILURE_SIZE])
     put_u32(at + 16, checksum_crc32(0, at, 16));
 }
 
-void label_note_failure(int fd, uint64_t incarnation, bool flushed)
+/* D47: a failing disk may refuse the note. So an empty directory in memory says the same. It lives
+ * as long as the page cache, and needs no descriptor. */
+static const char *memory_note(const struct label *l, char ret_path[MEMORY_NOTE_SIZE])
 {
+    char target[UUID_TEXT_SIZE];
+    uuid_format(&l->target, target);
+    (void)snprintf(ret_path, MEMORY_NOTE_SIZE, "/dev/shm/cairn-failed-%s-%llu", target,
+                   (unsigned long long)l->incarnation);
+    return ret_path;
+}
+
+void label_note_failure(int fd, const struct label *l, bool flushed)
+{
+    char path[MEMORY_NOTE_SIZE];
     uint8_t note[FAILURE_SIZE];
-    pack_failure(incarnation, note);
-    /* A disk that does not even take this must be mounted again, which has the same effect. */
+    (void)mkdir(memory_note(l, path), 0700); /* first: the disk may hang */
+    pack_failure(l->incarnation, note);
     if (write_page(fd, note, sizeof note, FAILURE_AT) == 0 && flushed)
         (void)fdatasync(fd);
 }
 
-bool label_tells_failure(int fd, uint64_t incarnation)
+bool label_tells_failure(int fd, const struct label *l)
 {
+    char path[MEMORY_NOTE_SIZE];
     uint8_t note[FAILURE_SIZE], found[FAILURE_SIZE];
     size_t size;
-    pack_failure(incarnation, note);
-    return io_read(fd, found, sizeof found, FAILURE_AT, &size) == 0 && size == sizeof found &&
-           memcmp(found, note, sizeof note) == 0;
+    pack_failure(l->incarnation, note);
+    return access(memory_note(l, path), F_OK) == 0 ||
+           (io_read(fd, found, sizeof found, FAILURE_AT, &size) == 0 && size == sizeof found &&
+            memcmp(found, note, sizeof note) == 0);
+}
+
+void label_forget_failure(const struct label *l)
+{
+    char path[MEMORY_NOTE_SIZE];
+    (void)rmdir(memory_note(l, path));
 }
 
 int label_create(int root, struct label *l, int *ret_fd)

@@ -54,10 +54,13 @@ int label_create(int root, struct label *l, int *ret_fd);
 int label_open(int root, int *ret_fd, struct err_text *why); /* and locks it */
 int label_read(int fd, struct label *ret_label, struct err_text *why);
 int label_write(int fd, struct label *l); /* durable on return; raises the sequence */
-/* Records that a flush has failed in this incarnation: the kernel will not report it to the next
- * process. Without `flushed` the note only reaches the page cache, which survives a kill. */
-void label_note_failure(int fd, uint64_t incarnation, bool flushed);
-bool label_tells_failure(int fd, uint64_t incarnation);
+/* Records that a flush has failed in the label's incarnation: the kernel will not report it to the
+ * next process. Without `flushed` the note only reaches the page cache, which survives a kill. A
+ * second note goes to /dev/shm. */
+void label_note_failure(int fd, const struct label *l, bool flushed);
+bool label_tells_failure(int fd, const struct label *l);
+/* Removes that second note. A label of a later incarnation must be durable. */
+void label_forget_failure(const struct label *l);
 /* True if the label can be read past the page cache. Another read error then means a bad sector,
  * not a missing disk. */
 bool store_disk_answers(struct store *s);
@@ -465,8 +468,10 @@ bool names_is_bad_trash(struct store *s, const char *name, int error);
 /* At a start: completes the directory moves that the last process left unfinished. */
 int names_resume(struct store *s);
 
-/* store_recover.c; `why` says which directory cannot be read, where that is the reason */
-int store_recover(struct store *s, bool index_trusted, bool log_whole, enum store_start *ret_start,
+/* store_recover.c; `why` says which directory cannot be read, where that is the reason.
+ * `kept_all`: the kernel has lost no write of the last process. It is cleared if that is in doubt.
+ */
+int store_recover(struct store *s, bool *kept_all, bool log_whole, enum store_start *ret_start,
                   struct err_text *why);
 void store_recover_release(struct store *s);
 /* Calls `visit` for each chunk file; entry has id, shard, copies. Stops at its first error. */

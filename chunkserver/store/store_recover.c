@@ -413,12 +413,34 @@ static int drop_cached_suspects(struct recovery *r)
     return status;
 }
 
-int store_recover(struct store *s, bool index_trusted, bool log_whole, enum store_start *ret_start,
+/* D47: a process that is killed inside a failing syncfs leaves no note, and no later syncfs gets
+ * that error. But each file keeps its own until a process waits for its write-out. */
+static int check_write_outs(struct store *s, const struct intent *intents, uint32_t count)
+{
+    for (const struct intent *i = intents; i < intents + count; i++) {
+        char name[FILE_NAME_SIZE];
+        int fd;
+        store_file_name(&(struct store_entry){.id = i->id, .shard = i->shard, .copies = i->copies},
+                        name);
+        if (i->is_overwrite || names_open(s, name, O_RDONLY, &fd) != 0)
+            continue;
+        int error = sync_file_range(fd, 0, 0, SYNC_FILE_RANGE_WAIT_BEFORE) == 0 ? 0 : errno;
+        (void)close(fd);
+        if (error != 0) {
+            (void)store_fail(s, "an earlier flush of a chunk", error);
+            return -ERR_IO;
+        }
+    }
+    return 0;
+}
+
+int store_recover(struct store *s, bool *kept_all, bool log_whole, enum store_start *ret_start,
                   struct err_text *why)
 {
     struct recovery *r = calloc(1, sizeof *r);
     struct intent *intents = NULL;
     uint32_t count = 0;
+    bool index_trusted = s->label.index_good && *kept_all;
     CHECK(r != NULL);
     r->store = s;
     r->unclean = !s->label.clean;
@@ -454,6 +476,9 @@ int store_recover(struct store *s, bool index_trusted, bool log_whole, enum stor
         (void)store_fail(s, "flush of the directory", errno); /* what a killed process left, too */
         status = -ERR_IO;
     }
+    *kept_all = *kept_all && (log_whole || !r->unclean); /* only the log names the chunks to ask */
+    if (status == 0 && r->unclean && *kept_all)
+        status = check_write_outs(s, intents, count);
     if (status == 0 && r->unclean)
         status = drop_cached_suspects(r);
     if (status == 0) {

@@ -32,6 +32,7 @@ struct host *host_create(const char *name, uint64_t system_bytes)
     files_make_directory(h, "/tmp");
     files_make_directory(h, "/var/tmp");
     host_mount(h, "/proc", disk_create(PROC_BYTES));
+    host_mount(h, "/dev/shm", disk_create(PROC_BYTES));
     host_power_on(h);
     return h;
 }

@@ -189,8 +189,7 @@ static uint64_t last_lasting_write_us(const struct content *c, const struct view
     for (const struct change *x = c->changes; x < c->changes + c->count; x++)
         if (x->kind == DID_TRUNCATE)
             write_us = 0;
-        else if (x->kind == DID_WRITE && x->deed.begun_us > v->to_us &&
-                 x->deed.synced_us != NEVER && x->deed.waiver == NO_DOUBT)
+        else if (x->kind == DID_WRITE && x->deed.begun_us > v->to_us && x->deed.synced_us != NEVER)
             write_us = x->deed.begun_us;
     return c->gone_us == NEVER ? write_us : 0;
 }

@@ -15,7 +15,7 @@
 /* ---- doubt ---- */
 
 /* Cairn notes each loss of a shard's page caches in its table, before it serves that shard again.
- * The oracle excuses nothing without that note, but for the known fault fsync_unnoted. */
+ * The oracle excuses nothing without that note. */
 static bool has_met_power_cut(const struct deed *d, const struct content *c, uint64_t until_us)
 {
     return watch_has_forgotten(c->inode, c->is_wide ? 2 : 1, d->begun_us, until_us);
@@ -32,7 +32,7 @@ static enum count doubt_of(const struct deed *d, const struct content *c, const 
     if (d->ended_us >= v->from_us)
         return EXCUSE_overlap;
     if (d->synced_us < v->from_us)
-        return d->waiver;
+        return NO_DOUBT;
     if (d->has_failed)
         return EXCUSE_failed_change;
     if (d->committed_us >= v->from_us && v->kind == VIEW_BACKUP)
@@ -68,22 +68,13 @@ enum count content_doubt(const struct content *c, const struct view *v)
 static bool may_be_torn(const struct content *c, const struct change *change, const struct view *v)
 {
     const struct deed *d = &change->deed;
-    return is_seen(d, v) && has_met_power_cut(d, c, NEVER) &&
-           (d->synced_us >= v->from_us || d->waiver != NO_DOUBT);
+    return is_seen(d, v) && has_met_power_cut(d, c, NEVER) && d->synced_us >= v->from_us;
 }
 
 bool content_may_have_lost_end(const struct content *c, const struct view *v)
 {
     EACH_CHANGE_BACKWARDS(change, c)
         if (change->kind == DID_WRITE && may_be_torn(c, change, v))
-            return true;
-    return false;
-}
-
-bool content_has_waiver(const struct content *c)
-{
-    EACH_CHANGE_BACKWARDS(change, c)
-        if (watch.unnoted_us >= change->deed.begun_us)
             return true;
     return false;
 }
@@ -193,8 +184,6 @@ static void sync_change(struct deed *d, const struct content *c, const struct ma
         return;
     if (!is_own(d, client) && doubt != NO_DOUBT)
         return;
-    if (watch.unnoted_us >= d->begun_us)
-        d->waiver = KNOWN_fsync_unnoted;
     d->synced_us = world_now_us();
     d->committed_us = d->committed_us == NEVER ? d->synced_us : d->committed_us;
 }
@@ -356,7 +345,7 @@ static enum count reason_for(const struct content *c, const struct view *v, uint
     /* P11: a log has no zeros. */
     if (v->kind == VIEW_BACKUP && content_may_have_lost_end(c, v))
         return graver(reason, EXCUSE_damaged_by_restore);
-    return content_has_waiver(c) ? KNOWN_fsync_unnoted : NO_DOUBT;
+    return NO_DOUBT;
 }
 
 static void render(const struct content *c, const struct view *v, uint64_t offset, uint8_t *into,

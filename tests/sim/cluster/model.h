@@ -20,7 +20,6 @@ struct deed {
     uint64_t committed_us; /* it survives its mount */
     uint64_t synced_us;    /* it survives a power cut */
     bool has_failed;       /* a program was told that it may be lost */
-    enum count waiver;     /* a known fault for which even the sync may not hold */
 };
 
 enum change_kind { DID_WRITE, DID_PUNCH, DID_TRUNCATE };
@@ -97,8 +96,6 @@ void content_sizes(const struct content *c, const struct view *v, uint64_t *ret_
                    uint64_t *ret_most);
 /* Why some change of the content is in doubt, or NO_DOUBT. */
 enum count content_doubt(const struct content *c, const struct view *v);
-/* True if a flush may have failed unnoted since one of its changes. */
-bool content_has_waiver(const struct content *c);
 /* True if a power cut may have taken an unsynced write, and so the end of a chunk. The leader cuts
  * such a file; a restore does not. */
 bool content_may_have_lost_end(const struct content *c, const struct view *v);

@@ -104,23 +104,14 @@ static bool has_changed_since(const struct file *f, const struct content *c, uin
            (c->count > 0 && c->changes[c->count - 1].deed.ended_us >= since_us);
 }
 
-static bool read_opened(struct step *step, struct handle handle, const struct file *f,
-                        const struct content *c, const struct view *past, const char *where)
+static bool read_opened(struct step *step, struct handle handle, const struct content *c,
+                        const struct view *past, const char *where)
 {
-    uint64_t begun_us = world_now_us();
     int status = read_content(step, handle, c, past, past, where);
-    struct view v = view_since(past, begun_us);
-    if (status == 0)
-        return true;
-    if (!is_loss(status) || !content_has_waiver(c)) {
+    if (status != 0)
         excuse(step->is_calm ? NO_DOUBT : EXCUSE_failed_call,
                "%s (inode %" PRIx64 ") cannot be read: %s", where, c->inode, err_name(status));
-        return false;
-    }
-    if (!past && has_changed_since(f, c, begun_us))
-        return false;
-    excuse(KNOWN_fsync_unnoted, "%s cannot be read: %s", where, err_name(status));
-    return read_certain_bytes(step, handle, c, &v, where);
+    return status == 0;
 }
 
 bool read_file(struct step *step, uint64_t dir, const struct file *f, const struct view *past)
@@ -148,7 +139,7 @@ bool read_file(struct step *step, uint64_t dir, const struct file *f, const stru
             step_judge(step, open);
         return false;
     }
-    bool is_read = read_opened(step, open->handle, f, c, past, where);
+    bool is_read = read_opened(step, open->handle, c, past, where);
     step_release(step, open->handle);
     if (is_read && past)
         count(EVENT_snapshot_file_checked);

@@ -17,7 +17,6 @@
     "cairn1-server-0123456789abcdef0123456789abcdef-" \
     "0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef\n"
 enum { CONFIG_SIZE = 1024, RESERVE_PER_CENT = 5 };
-enum { FAILURE_NOTE_AT = 8192 }; /* in the label of a target: docs/reference/disk-formats.md */
 
 struct site site;
 
@@ -142,11 +141,7 @@ static int on_disk_call(void *arg, const struct disk_call *call)
         world_sleep_us(world_below(trouble->slow_us));
     if (drive->is_dead || drive->disk != call->disk)
         return EIO;
-    if (!changes || world_below(100) >= trouble->error_percent)
-        return 0;
-    if (call->kind == DISK_WRITE && call->offset == FAILURE_NOTE_AT && strstr(call->path, "/label"))
-        drive->lacks_note = true;
-    return EIO;
+    return changes && world_below(100) < trouble->error_percent ? EIO : 0;
 }
 
 static void attach(struct drive *drive, struct machine *m, struct disk *disk, unsigned number)

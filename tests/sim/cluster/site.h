@@ -43,8 +43,7 @@ struct drive {
     struct disk *disk; /* NULL: this bay is empty */
     unsigned number;   /* of its target; 0 for the system disk */
     struct trouble trouble;
-    bool lacks_note; /* it has refused the note of its failure, and has not registered since */
-    bool is_listed;  /* in the chunkserver's configuration */
+    bool is_listed; /* in the chunkserver's configuration */
     bool is_dead;
 };
 

@@ -205,21 +205,13 @@ bool is_damaged(const json_t *damage, uint64_t inode)
 /* Also in the trash and in snapshots: no fault may have damaged a file (P11). */
 static void judge_damage(void)
 {
-    size_t i;
     int status = CAIRN("scrub --wait");
-    json_t *damage = ask("damage ls"), *entry;
-    if (json_array_size(json_object_get(damage, "damaged")) == 0 && status != EXIT_GOOD)
+    json_t *damage = ask("damage ls");
+    json_t *entry = json_array_get(json_object_get(damage, "damaged"), 0);
+    if (!entry && status != EXIT_GOOD)
         world_fail("scrub --wait ends with %d, and no file is damaged", status);
-    json_array_foreach(json_object_get(damage, "damaged"), i, entry)
-    {
-        const struct content *c = content_with(number_of(entry, "inode") & LIVE_INODE_BITS);
-        bool is_known = c && !content_is_cold(c) && content_has_waiver(c) &&
-                        !json_is_true(json_object_get(entry, "copies_differ"));
-        excuse(is_known ? KNOWN_fsync_unnoted : NO_DOUBT, "a file is damaged: %s",
-               json_dumps(entry, 0));
-    }
-    if (json_array_size(json_object_get(damage, "damaged")) > 0 && CAIRN("health") == EXIT_GOOD)
-        world_fail("health is OK, although files are damaged");
+    if (entry)
+        world_fail("a file is damaged: %s", json_dumps(entry, 0));
     json_decref(damage);
 }
 

@@ -270,30 +270,14 @@ static void *duplicate(const void *data, size_t size)
     return data ? memcpy(xmalloc(size + 1), data, size) : NULL;
 }
 
-/* A failed flush is unnoted if neither the disk nor the leader has taken the news. */
-static void see_return(const struct target *before, const struct target *x)
-{
-    struct drive *drive =
-        before && before->incarnation != x->incarnation ? watch_drive_of(x) : NULL;
-    if (!drive || !drive->lacks_note)
-        return;
-    drive->lacks_note = false;
-    if (before->state == TARGET_FAILED)
-        return;
-    watch.unnoted_us = world_now_us();
-    forget_in_all_shards();
-}
-
 static void see_table(const struct shard_table *t, bool follows)
 {
     struct err_text why = {""};
     if (shard_table_check(t, &why) != 0)
         world_fail("the shard table is broken: %s", why.text);
     for (const struct target *x = t->targets; x < t->targets + t->target_count; x++)
-        if (x->changed_version == t->version) {
+        if (x->changed_version == t->version)
             changed_us[x->id] = world_now_us();
-            see_return(shard_table_target(&watch.table, x->id), x);
-        }
     for (unsigned copies = 1; follows && copies <= COPIES_MAX; copies++)
         for (uint32_t i = 0; t->shards[copies] && i < t->shard_count; i++) {
             const struct shard *before = shard_table_shard(&watch.table, copies, i);

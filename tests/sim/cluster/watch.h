@@ -11,7 +11,6 @@ extern struct watch {
     uint64_t index;         /* the highest that was applied */
     struct machine *leader; /* the last one; NULL before the first */
     uint64_t forgot_us;     /* when a shard last lost all its page caches; 0 = never */
-    uint64_t unnoted_us;    /* when a disk last refused the note of its failure; 0 = never */
     uint64_t
         caught_up_us[HOSTS_MAX]; /* until then that host's metaserver had applied all entries */
 } watch;

@@ -44,11 +44,6 @@ static bool is_definite(int status)
     return false;
 }
 
-bool is_loss(int status)
-{
-    return status == -ERR_LOST_CHUNK || status == -ERR_CORRUPT || status == -ERR_IO;
-}
-
 static enum count reason_for_error(const struct step *step, int status)
 {
     struct view now = {VIEW_LIVE, world_now_us(), NEVER};
@@ -57,8 +52,6 @@ static enum count reason_for_error(const struct step *step, int status)
                                                                   : NO_DOUBT;
     if (!step->is_calm)
         return EXCUSE_failed_call;
-    if (step->content && is_loss(status) && content_has_waiver(step->content))
-        return KNOWN_fsync_unnoted;
     /* A mount reports a power cut to the next fsync, although the write may have been flushed. */
     if (step->content && status == -ERR_FORGOTTEN && step->content->count > 0 &&
         watch.forgot_us >= step->content->changes[0].deed.begun_us)

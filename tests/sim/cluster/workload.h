@@ -80,8 +80,6 @@ struct step step_begin(void);
 /* Makes the call, and returns whether it has succeeded. Else it judges the error: during the faults
  * most are excused. */
 bool step_call(struct step *step, struct call *call);
-/* True for the errors of bytes that no server has. */
-bool is_loss(int status);
 /* Judges the error of a call that was made with mount_call. */
 void step_judge(struct step *step, const struct call *call);
 void step_release(struct step *step, struct handle handle);

@@ -194,7 +194,7 @@ int sync_file_range(int fd, off_t offset, off_t size, unsigned flags)
 {
     if (flags & SYNC_FILE_RANGE_WAIT_AFTER)
         atomic_fetch_add(&write_outs_awaited, 1);
-    if (!atomic_exchange(&fails_write_out, false))
+    if (is_under(fd, "/index") || !atomic_exchange(&fails_write_out, false))
         return (int)syscall(SYS_sync_file_range, fd, offset, size, flags);
     errno = EIO;
     return -1;

@@ -16,7 +16,7 @@ bool disk_holds_somebody(void);
 void disk_fail_flushes(unsigned count);
 void disk_fail_flush_after(unsigned good_count); /* one does, after so many others */
 unsigned disk_write_outs_awaited(void);          /* so far */
-void disk_fail_write_out(void);                  /* the next start of a write-out does */
+void disk_fail_write_out(void);                  /* the next write-out of a chunk does */
 
 /* These bytes cannot be read (EIO) before all of them have been written. */
 void disk_spoil(const char *part, uint64_t at, uint64_t size);

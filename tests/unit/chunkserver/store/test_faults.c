@@ -168,6 +168,34 @@ static void failed_flush_is_judged_by_the_disk(void)
     CU_ASSERT_EQUAL(get(1, 0, BLOCK_SIZE, back, &r, NULL), 0);
 }
 
+/* D47 */
+static void failure_outlasts_its_note(void)
+{
+    char label[400];
+    (void)snprintf(label, sizeof label, "%s/label", f.path);
+    struct chunk_id id = id_of(1);
+    CU_ASSERT_EQUAL(put(1, 0, "abc", 3, 1), 0);
+    disk_fail_flushes(1);
+    CU_ASSERT_EQUAL(store_sync(f.store, &id), -ERR_TARGET_FAILED);
+    store_abandon(f.store);
+    CU_ASSERT_EQUAL(truncate(label, 8192), 0); /* the disk has refused the note */
+    CU_ASSERT_EQUAL_FATAL(open_again(), 0);
+    CU_ASSERT_EQUAL(f.info.memory_since, f.info.incarnation);
+    reopen_killed();
+    CU_ASSERT(f.info.memory_since < f.info.incarnation);
+}
+
+/* D47: the process was killed inside the flush. Only the chunk's file still has the error. */
+static void failure_outlasts_a_kill(void)
+{
+    CU_ASSERT_EQUAL(put(1, 0, "abc", 3, 1), 0);
+    store_abandon(f.store);
+    disk_fail_write_out();
+    CU_ASSERT_EQUAL_FATAL(open_again(), -ERR_IO);
+    CU_ASSERT_EQUAL_FATAL(open_again(), 0);
+    CU_ASSERT_EQUAL(f.info.memory_since, f.info.incarnation);
+}
+
 static void no_descriptor_is_no_fault(void)
 {
     static uint8_t back[BLOCK_SIZE];
@@ -193,6 +221,8 @@ static void no_descriptor_is_no_fault(void)
     T(no_descriptor_is_no_fault)           \
     T(marks_are_flushed_by_the_next_start) \
     T(failed_flush_is_judged_by_the_disk)  \
+    T(failure_outlasts_its_note)           \
+    T(failure_outlasts_a_kill)             \
     T(unreadable_dir_is_no_end)            \
     T(unreadable_dir_is_not_empty)
 CU_TestInfo store_fault_tests[] = {
