@@ -98,8 +98,8 @@ void unsynced_left_behind(struct client_file *f, uint64_t forgot_epoch)
     keep_inode(f->c, f->inode);
 }
 
-/* D33: the leader's clean index says nothing of a shard that has changed during the round, or is
- * down. And what a power cut has taken stays lost. */
+/* D33: what a power cut has taken stays lost. And below LEVEL_YOUNG the time proves nothing for a
+ * shard that has changed during the round, or is down. */
 static bool has_outlived(const struct shard_table *table, const struct inode_writes *w,
                          uint64_t table_version)
 {

@@ -12,7 +12,6 @@
 #include "metaserver/chunkservers/jobs.h"
 #include "metaserver/cluster/summary.h"
 #include "metaserver/fs/young.h"
-#include "metaserver/chunkservers/young_ends.h"
 #include "metaserver/node/metaserver.h"
 #include "metaserver/chunkservers/expiry.h"
 #include "metaserver/chunkservers/exports.h"
@@ -167,7 +166,6 @@ static void on_registered(struct metaserver *m, struct rpc_request *request, str
     h->kept_index = ask.memory_since == ask.incarnation ? ask.flushed_index : UINT64_MAX;
     h->deleted_batch = 0;
     m->plan_at_ms = 0;
-    young_ends_forget_clean(m);
 }
 
 void targets_on_register(struct metaserver *m, struct rpc_request *take_request)

@@ -52,22 +52,23 @@ static uint64_t least_of_shards(const struct metaserver *m)
     const struct shard_table *table = fs_shard_table(m->fs);
     uint64_t least = meta_applied(m);
     for (unsigned copies = 1; copies <= COPIES_MAX; copies++)
-        for (uint32_t n = 0; table->shards[copies] && n < table->shard_count; n++)
-            if (clean_index(m, copies, n) < least && !is_down(table, copies, n))
-                least = clean_index(m, copies, n);
+        for (uint32_t n = 0; table->shards[copies] && n < table->shard_count && least > 0; n++) {
+            uint64_t index = clean_index(m, copies, n);
+            least = index < least ? index : least;
+        }
     return least;
 }
 
-/* The log index up to which all shards that are up are flushed. The targets tell that more cheaply.
- * But one that is aside may never flush, and counts only where it is still in sync. */
+/* The log index up to which all shards are flushed. The targets tell that more cheaply. But one
+ * that is down or aside may never flush, and counts only where it is still in sync. */
 static uint64_t least_clean_index(const struct metaserver *m)
 {
     const struct shard_table *table = fs_shard_table(m->fs);
     uint64_t least = meta_applied(m);
     for (const struct target *t = table->targets; t < table->targets + table->target_count; t++) {
-        if (t->state != TARGET_UP || target_clean_index(m, t) >= least)
+        if (target_clean_index(m, t) >= least)
             continue;
-        if (t->aside)
+        if (t->state != TARGET_UP || t->aside)
             return least_of_shards(m);
         least = target_clean_index(m, t);
     }
@@ -213,8 +214,7 @@ static void step(struct metaserver *m)
         } else if (clean_index(m, y.copies, y.shard) >= y.ref.index) {
             flushed = flushed ? flushed : xcalloc(STEP_ROWS, sizeof *flushed);
             flushed[count++] = y.ref;
-        } else if (y.ref.index <= m->young.next_clean_index &&
-                   !is_down(fs_shard_table(m->fs), y.copies, y.shard)) {
+        } else if (y.ref.index <= m->young.next_clean_index) {
             m->young.next_clean_index = y.ref.index - 1;
         }
     }
@@ -229,17 +229,12 @@ static void step(struct metaserver *m)
     free(flushed);
 }
 
-void young_ends_forget_clean(struct metaserver *m)
-{
-    m->young.clean_index = m->young.next_clean_index = 0;
-}
-
 void young_ends_start(struct metaserver *m)
 {
     m->young.last = (struct rec_young_ref){0};
     m->young.round_at_ms = 0;
     m->young.is_stuck = false;
-    young_ends_forget_clean(m);
+    m->young.clean_index = m->young.next_clean_index = 0;
     shard_walk_release(&m->young.walk);
 }
 
@@ -252,7 +247,8 @@ static void begin_round_if_due(struct metaserver *m)
     if (m->young.snapshot == 0 && loop_now_ms() < m->young.round_at_ms)
         return;
     m->young.round_at_ms = loop_now_ms() + ROUND_MS;
-    m->young.clean_index = m->young.next_clean_index; /* D33: only now are its rows gone */
+    if (m->young.next_clean_index > m->young.clean_index) /* D33: only now are its rows gone */
+        m->young.clean_index = m->young.next_clean_index;
     m->young.next_clean_index = least_clean_index(m);
     step(m);
 }

@@ -7,8 +7,6 @@
 #include "metaserver/node/metaserver.h"
 
 void young_ends_start(struct metaserver *m); /* the leader has become ready */
-/* Call it when a target comes up. The clean index has left out its shards while it was down. */
-void young_ends_forget_clean(struct metaserver *m);
 /* Call it every META_TICK_MS. */
 void young_ends_tick(struct metaserver *m);
 

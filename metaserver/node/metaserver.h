@@ -149,7 +149,7 @@ struct metaserver {
         struct rec_young_ref last; /* that this round has seen; inode 0 = no round is under way */
         uint64_t round_at_ms;      /* 0: at once, because ends are lost */
         uint64_t snapshot;         /* that this round will call flushed; 0 = none */
-        uint64_t clean_index;      /* as in session_alive_r; the last round has proved it */
+        uint64_t clean_index;      /* as in session_alive_r; an earlier round has proved it */
         uint64_t next_clean_index; /* that this round will prove; 0 = none */
         struct map cutting;        /* inode -> its cut that is under way */
         bool is_proposing;

@@ -39,11 +39,11 @@ static void holes_are_filled_by_others(void)
 }
 
 /* The syncs of chunks that two fsyncs cost, after another host has written two chunks. */
-static unsigned syncs_after_others(bool is_clean, bool is_new)
+static unsigned syncs_after_others(bool is_clean)
 {
     fake_cluster_write(df.cluster, 2, 0, 4096, 1);
     fake_cluster_write(df.cluster, 2, CHUNK_SIZE, 4096, 1);
-    df.cluster->files[2].ctime_ns = client_time_ns(df.client) - (is_new ? 0 : 60000000000);
+    df.cluster->files[2].ctime_ns = client_time_ns(df.client) - 60000000000;
     df.cluster->clean_index = is_clean ? df.cluster->index : 0;
     data_sleep_ms(1000);
     df.cluster->clean_index = 0; /* as after an election */
@@ -62,9 +62,8 @@ static void sync_is_for_others_too(void)
 {
     data_create("a");
     client_release(df.handle);
-    CU_ASSERT_EQUAL(syncs_after_others(false, false), 2); /* the disks do not flush */
-    CU_ASSERT_EQUAL(syncs_after_others(true, true), 2);   /* the shard may be down */
-    CU_ASSERT_EQUAL(syncs_after_others(true, false), 0);
+    CU_ASSERT_EQUAL(syncs_after_others(false), 2); /* the disks do not flush */
+    CU_ASSERT_EQUAL(syncs_after_others(true), 0);
 }
 
 static void on_one(void *arg, int status)

@@ -101,15 +101,16 @@ static void leases(void)
     CU_ASSERT_EQUAL(space.bytes_free, 900);
 }
 
-/* D33: mounts hear how far the slowest disk has flushed. A returning disk may be slower. */
+/* D33: mounts hear how far the slowest disk has flushed. That stays when the shards go down. */
 static void clean_index_is_the_least(void)
 {
+    CU_ASSERT_EQUAL(enroll(&b, "b", b.incarnation), 0);
     a.clean_index = 3, b.clean_index = 2;
     beat_for(2500, true, true);
     a.clean_index = b.clean_index = 0;
+    pause_ms(LEASE_MS + 5000);
+    session_begin(&user);
     CU_ASSERT(session_alive(&user, false, NULL, 0, NULL) == 0 && user.clean_index == 2);
-    CU_ASSERT_EQUAL(enroll(&b, "b", b.incarnation), 0);
-    CU_ASSERT(session_alive(&user, false, NULL, 0, NULL) == 0 && user.clean_index == 0);
 }
 
 /* It shows no room before it has heard the disks, and does not wait long for a dead one. */
@@ -577,7 +578,6 @@ void stall_is_no_silence(void)
 
 CU_TestInfo daemon_target_tests[] = {
     {"leases", leases},
-    {"clean_index_is_the_least", clean_index_is_the_least},
     {"allowed_list", allowed_list},
     {"who_accuses_is_not_believed", who_accuses_is_not_believed},
     {"garbage", garbage},
@@ -592,5 +592,6 @@ CU_TestInfo daemon_target_tests[] = {
     {"roles", roles},
     {"new_leader_holds_statfs", new_leader_holds_statfs},
     {"place_outlives_leader", place_outlives_leader},
+    {"clean_index_is_the_least", clean_index_is_the_least},
     {"full_disk", full_disk},
     CU_TEST_INFO_NULL};
