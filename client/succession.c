@@ -167,6 +167,11 @@ static void restore_inode(void *arg, const struct ledger_record *record)
         chunk_state_unsynced(state, (uint8_t)chunks[i].copies, chunks[i].epoch);
         state->is_forgotten = chunks[i].is_forgotten;
     }
+    if (f->owner->writes) {
+        f->owner->writes->forgot_sum = kept.forgot_sum;
+        f->owner->writes->generation = kept.generation;
+        f->owner->writes->was_young = kept.was_young != 0;
+    }
 }
 
 static void restore_handle(void *arg, const struct ledger_record *record)

@@ -20,6 +20,10 @@ struct inode_writes {
     struct chunk_states chunks;
     struct list node; /* in inodes.aging, while they age */
     uint64_t round;   /* of unsynced.c, in which they began to age */
+    /* Of the last chunk map, which may be gone. */
+    uint64_t forgot_sum;
+    uint32_t generation;
+    bool was_young;
 };
 
 /* The invariants hold between two events of the loop, and client_inodes_check checks them:

@@ -125,8 +125,12 @@ void keep_inode(const struct client *c, uint64_t number)
     kept.directory = inode->directory;
     kept.unreported = inode->error;
     kept.may_have_pages = f || inode->deleg;
-    if (inode->writes)
+    if (inode->writes) {
+        kept.forgot_sum = inode->writes->forgot_sum;
+        kept.was_young = inode->writes->was_young;
+        kept.generation = inode->writes->generation;
         list_unsynced(&inode->writes->chunks, &chunks);
+    }
     ledger_put(c->ledger, KEPT_INODE, number, slice_of(&kept, sizeof kept), bytes_slice(&chunks));
     bytes_release(&chunks);
 }

@@ -29,6 +29,8 @@ struct kept_inode {
     uint8_t may_have_pages, is_dirty, is_promised;
     uint64_t snapshot_version; /* for file_is_superseded; 0 outside snapshots */
     uint64_t directory;
+    uint64_t forgot_sum; /* this and the rest: of its inode_writes */
+    uint32_t generation, was_young;
 };
 
 struct kept_chunk {
@@ -70,7 +72,7 @@ struct kept_deleg {
     uint8_t hold, is_unclean, was_lost;
 };
 
-_Static_assert(sizeof(struct kept_session) == 104 && sizeof(struct kept_inode) == 48 &&
+_Static_assert(sizeof(struct kept_session) == 104 && sizeof(struct kept_inode) == 64 &&
                    sizeof(struct kept_chunk) == 16 && sizeof(struct kept_handle) == 32 &&
                    sizeof(struct kept_locker) == 32 && sizeof(struct kept_handover) == 2088,
                "only append, and leave no padding: see SUCCESSION_FORMAT");

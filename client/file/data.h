@@ -213,9 +213,10 @@ bool young_is_lost(const struct file_data *fd, uint64_t offset, uint64_t end);
 void young_note(struct chunk_map *map);
 /* True if the leader may have cut the file since its map was loaded, or is about to. */
 bool young_may_be_cut(const struct client_file *f);
-/* Sends meta_synced for the commits up to this attr.version. */
-void young_tell_synced(struct client_file *f, uint64_t version, uint64_t deadline_ms,
-                       client_done_fn *done, void *arg);
+/* Sends meta_synced for the commits up to this attr.version. `generation` is the map's when the
+ * syncs began: the leader refuses if it has cut the file since. */
+void young_tell_synced(struct client_file *f, uint64_t version, uint32_t generation,
+                       uint64_t deadline_ms, client_done_fn *done, void *arg);
 
 /* ---- write_buf.c ---- */
 

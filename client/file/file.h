@@ -109,8 +109,8 @@ void client_data_destroy(struct client *c); /* no file is dirty any more */
 void unsynced_heard(struct client *c, const struct msg_session_alive_r *r);
 /* True if this client knows of writes to the file that may not be on the disks. */
 bool unsynced_has(const struct client *c, uint64_t inode);
-/* A map has come. Its file has left shards whose highest forgot_epoch is this. */
-void unsynced_left_behind(struct client_file *f, uint64_t forgot_epoch);
+/* A map has come, with these fields of meta_open_r. Marks the writes that they show as lost. */
+void unsynced_see_map(struct client_file *f, uint64_t forgot_epoch, uint32_t cut_generation);
 /* The file goes: frees file->data (may be NULL). Never dirty. */
 void file_data_release(struct client_file *f);
 enum flush_kind {

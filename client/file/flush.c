@@ -201,7 +201,8 @@ static void finish_uncommitted(struct flush *flush)
         return;
     }
     flush->stage = FLUSH_COMMIT;
-    young_tell_synced(flush->f, flush->version, leader_deadline(flush), on_told_synced, flush);
+    young_tell_synced(flush->f, flush->version, flush->generation, leader_deadline(flush),
+                      on_told_synced, flush);
 }
 
 /* P1: neither the file nor a chunk has grown, and all went well. The leader has what it takes to
@@ -312,6 +313,7 @@ static void sync_all(struct flush *flush)
     struct file_data *fd = flush->fd;
     flush->stage = FLUSH_SYNC;
     flush->young_news = client_is_read_only(fd->f->c) ? 0 : file_map(fd->f)->young_news;
+    flush->generation = file_map(fd->f)->generation;
     flush->version = flush->f->attr.version;
     if (is_fsync(flush->kind))
         unsynced_of_others(fd);

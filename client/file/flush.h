@@ -23,7 +23,8 @@ struct flush {
     uint64_t errors_before;  /* f->error_count */
     uint64_t write_count, blocks_written, growth, size;
     int64_t mtime_ns;
-    uint32_t young_news; /* of the map, and the file's version, when the syncs of an fsync began */
+    /* Of the map, and the file's version, when the syncs of an fsync began. */
+    uint32_t young_news, generation;
     uint64_t version;
     struct list syncs;
     unsigned sync_count;

@@ -71,9 +71,7 @@ void flush_sync_chunk(struct flush *flush, uint32_t index)
     struct chunk_state *state = chunk_state_get(flush->fd->chunks, index);
     struct chunk_place place = file_locate(f, (uint64_t)index * CHUNK_SIZE);
     state->unsynced = false;
-    /* The chunk map may show the cut before the shard table shows the loss. */
-    bool has_met_cut = state->generation < file_map(f)->cut_generation;
-    if (!place.exists && (has_met_cut || unsynced_is_forgotten(f->c, f->inode, state)))
+    if (!place.exists && unsynced_is_forgotten(f->c, f->inode, state))
         file_fail(f, -ERR_FORGOTTEN); /* the leader has cut it off */
     if (!place.exists)
         return;

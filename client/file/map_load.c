@@ -38,13 +38,12 @@ static void install(struct client_file *f, struct chunk_map *take_whole,
         chunk_map_is_loaded(map) && map->generation != 0 && map->generation < ends.cut_generation;
     chunk_map_replace(map, take_whole, as_of, f->dirty);
     map->forgot_sum = f->c->table.forgot_sum;
-    map->cut_generation = ends.cut_generation;
     /* A new file reads no clock here: its queued create has the last time that was read. */
     if (map->count > 0 && (is_recent(f->c, as_of) || ends.is_young) && !client_is_read_only(f->c))
         map->may_be_unsynced = true;
     if (ends.is_young)
         young_note(map);
-    unsynced_left_behind(f, ends.forgot_epoch);
+    unsynced_see_map(f, ends.forgot_epoch, ends.cut_generation);
     if (was_cut)
         file_data_forget_read(f);
     if (was_cut && f->dirty && f->data && f->attr.size < f->data->fail_floor)

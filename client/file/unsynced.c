@@ -86,16 +86,50 @@ void unsynced_table_changed(struct client *c)
             mark_forgotten(c, f->owner->writes);
 }
 
-/* A mount that has slept has not seen that table. Another chunk's shard may cause a false alarm. */
-void unsynced_left_behind(struct client_file *f, uint64_t forgot_epoch)
+static void remember_map(struct inode_writes *w)
 {
-    if (forgot_epoch == 0 || !f->owner->writes)
+    const struct chunk_map *map = &w->owner->map;
+    w->forgot_sum = map->forgot_sum;
+    w->generation = map->generation;
+    w->was_young = map->young_news != 0;
+}
+
+/* A mount that has slept has not seen that table. Another chunk's shard may cause a false alarm. */
+static bool is_left_behind(const struct client_file *f, const struct chunk_state *state,
+                           uint64_t forgot_epoch)
+{
+    return state->unsynced_copies != file_map(f)->copies && state->unsynced_epoch < forgot_epoch;
+}
+
+/* The file may have grown into that chunk again. */
+static bool is_cut_off(const struct client_file *f, const struct chunk_state *state,
+                       uint32_t cut_generation)
+{
+    struct chunk_place place = file_locate(f, (uint64_t)state->index * CHUNK_SIZE);
+    uint32_t known = f->owner->writes->generation;
+    return known < cut_generation &&
+           (!place.exists || place.has_origin || place.id.generation > known);
+}
+
+void unsynced_see_map(struct client_file *f, uint64_t forgot_epoch, uint32_t cut_generation)
+{
+    struct inode_writes *w = f->owner->writes;
+    if (!w || file_map(f)->generation == 0) /* a successor begins with an empty map */
         return;
-    CHUNK_STATES_EACH(state, &f->owner->writes->chunks)
-        if (state->unsynced && state->unsynced_copies != file_map(f)->copies &&
-            state->unsynced_epoch < forgot_epoch)
+    CHUNK_STATES_EACH(state, &w->chunks)
+        if (state->unsynced &&
+            (is_left_behind(f, state, forgot_epoch) || is_cut_off(f, state, cut_generation)))
             state->is_forgotten = true;
+    remember_map(w);
     keep_inode(f->c, f->inode);
+}
+
+/* D51: the cut of an earlier chunk takes the later ones, also if they are on the disks. Only the
+ * next map tells whether it has. */
+static bool may_be_cut(const struct client *c, const struct inode_writes *w)
+{
+    return w->was_young && w->forgot_sum != c->table.forgot_sum &&
+           w->chunks.items[w->chunks.count - 1]->index > 0;
 }
 
 /* D33: what a power cut has taken stays lost. And below LEVEL_YOUNG the time proves nothing for a
@@ -135,7 +169,8 @@ static bool is_flushed(const struct client *c, const struct msg_session_alive_r 
 static void end_round(struct client *c, struct flush_round *round)
 {
     while (c->inodes.aging_count != 0 && oldest(c)->round < round->number) {
-        if (has_outlived(client_shard_table(c), oldest(c), round->table_version))
+        if (!may_be_cut(c, oldest(c)) &&
+            has_outlived(client_shard_table(c), oldest(c), round->table_version))
             forget(c, oldest(c));
         else
             start_aging(c, oldest(c));
@@ -173,6 +208,7 @@ struct chunk_states *unsynced_open(struct client_file *f)
         w = f->owner->writes = xcalloc(1, sizeof *w);
         w->owner = f->owner;
         list_init(&w->node);
+        remember_map(w);
     }
     stop_aging(f->c, w);
     return &w->chunks;

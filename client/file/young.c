@@ -93,16 +93,15 @@ static void finish_synced(struct meta_op *op, int status, struct rpc_reply *repl
     op->fn.done(op->arg, status);
 }
 
-void young_tell_synced(struct client_file *f, uint64_t version, uint64_t deadline_ms,
-                       client_done_fn *done, void *arg)
+void young_tell_synced(struct client_file *f, uint64_t version, uint32_t generation,
+                       uint64_t deadline_ms, client_done_fn *done, void *arg)
 {
     struct meta_op *op = meta_op_new(f->c, finish_synced, arg);
     op->fn.done = done;
     op->file = file_hold(f);
-    encode_meta_synced(&op->call.body,
-                       &(struct msg_meta_synced){.inode = f->inode,
-                                                 .version = version,
-                                                 .generation = file_map(f)->generation});
+    encode_meta_synced(
+        &op->call.body,
+        &(struct msg_meta_synced){.inode = f->inode, .version = version, .generation = generation});
     op->call.deadline_ms = deadline_ms;
     meta_op_start(op, META_CHANGE, MSG_meta_synced);
 }

@@ -65,9 +65,9 @@ void unsynced_table_changed(struct client *c)
     (void)c;
 }
 
-void unsynced_left_behind(struct client_file *f, uint64_t forgot_epoch)
+void unsynced_see_map(struct client_file *f, uint64_t forgot_epoch, uint32_t cut_generation)
 {
-    (void)f, (void)forgot_epoch;
+    (void)f, (void)forgot_epoch, (void)cut_generation;
 }
 
 void unsynced_heard(struct client *c, const struct msg_session_alive_r *r)

@@ -1,6 +1,8 @@
 /* One file, several clients, and errors in between: no client's data is lost silently. The other
  * client is the fake cluster. */
+#include "client/core/table.h"
 #include "client/file/data.h"
+#include "common/ring/ring.h"
 #include "tests/unit/client/data_fixture.h"
 #include "client/core/clock.h"
 
@@ -64,6 +66,56 @@ static void sync_is_for_others_too(void)
     client_release(df.handle);
     CU_ASSERT_EQUAL(syncs_after_others(false), 2); /* the disks do not flush */
     CU_ASSERT_EQUAL(syncs_after_others(true), 0);
+}
+
+static void close_and_age(void)
+{
+    client_release(df.handle);
+    df.cluster->clean_index = UINT64_MAX;
+    data_sleep_ms(5000);
+    df.cluster->clean_index = 0;
+    data_recall_all();
+}
+
+/* Appends in the second chunk. Then the shard of the other host's young end loses its caches. */
+static void append_behind_a_loss(void)
+{
+    struct shard_table *table = &df.cluster->table;
+    uint32_t shard = ring_shard_of_chunk(2, 0, table->shard_count);
+    CU_ASSERT_NOT_EQUAL_FATAL(shard, ring_shard_of_chunk(2, 1, table->shard_count));
+    data_open(2);
+    CU_ASSERT_EQUAL(data_write(CHUNK_SIZE, 4096, 2), 0);
+    CU_ASSERT_EQUAL(data_flush(), 0);
+    struct shard *s = &table->shards[df.cluster->files[2].copies][shard];
+    s->forgot_epoch = ++s->epoch;
+    s->changed_version = table->version = ++df.cluster->index;
+    client_heard_table(df.client, table->version);
+    close_and_age();
+}
+
+/* D51: also if the file has grown into that chunk again. */
+static void cut_takes_a_flushed_append(void)
+{
+    data_create("a");
+    close_and_age();
+    fake_cluster_write(df.cluster, 2, 0, 4096, 1);
+    df.cluster->is_young[2] = true;
+    append_behind_a_loss();
+    fake_cluster_write(df.cluster, 2, 0, 4096, 1); /* the end was flushed: no cut */
+    data_open(2);
+    close_and_age();
+    CU_ASSERT_EQUAL(df.client->inodes.aging_count, 0);
+    append_behind_a_loss();
+    fake_cluster_cut(df.cluster, 2);
+    df.cluster->cut_generation[2] = ++df.cluster->files[2].chunk_generation;
+    df.cluster->is_young[2] = false;
+    fake_cluster_write(df.cluster, 2, CHUNK_SIZE, 4096, 3);
+    data_open(2);
+    close_and_age();
+    data_open(2);
+    CU_ASSERT_EQUAL(data_fsync(), -ERR_FORGOTTEN);
+    CU_ASSERT_EQUAL(data_fsync(), 0);
+    client_release(df.handle);
 }
 
 static void on_one(void *arg, int status)
@@ -204,6 +256,7 @@ static void unwanted_appends_are_not_done(void)
 #define TESTS(T)                            \
     T(holes_are_filled_by_others)           \
     T(sync_is_for_others_too)               \
+    T(cut_takes_a_flushed_append)           \
     T(each_sync_tells_its_loss)             \
     T(size_after_a_failed_write)            \
     T(uncommitted_bytes_go_with_a_truncate) \
