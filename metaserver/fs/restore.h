@@ -46,6 +46,7 @@ struct fs_restored {
     int64_t changed_ns; /* the last change of a file in the backup */
     /* Files with newer chunks. Their ctime is at least the time of the restore. */
     uint64_t written_count, moved_count;
+    uint64_t shared_count;   /* of the written: a snapshot or a clone may show the new bytes */
     uint64_t reverted_count; /* these have taken none of their newer chunks */
     /* Files with a chunk in a shard of fs_seen.silent. Their ctime is at most 1 ns before the
      * restore, so a search for the files above does not find them. */

@@ -270,6 +270,18 @@ static size_t keep_candidates(struct fs_found *chunks, size_t count)
     return kept;
 }
 
+/* F27: a write has changed a frozen chunk, so the lost history has removed its other readers. The
+ * backup has them still. */
+static bool has_changed_frozen(struct op *o, const struct inode *i, const struct fs_found *chunks,
+                               size_t count)
+{
+    for (const struct fs_found *c = chunks; c < chunks + count; c++)
+        if (c->is_in_backup && (c->id.generation < i->history.frozen_below ||
+                                inode_is_surely_due(o->view, &o->fs->state.history, i)))
+            return true;
+    return false;
+}
+
 size_t restore_follow_file(struct op *o, struct fs_found *chunks, size_t count,
                            struct fs_restored *restored)
 {
@@ -282,6 +294,7 @@ size_t restore_follow_file(struct op *o, struct fs_found *chunks, size_t count,
     restored->changed_ns = i.ctime_ns > restored->changed_ns ? i.ctime_ns : restored->changed_ns;
     for (size_t k = 0; k < n; k++)
         is_written |= chunks[k].is_in_backup;
+    restored->shared_count += has_changed_frozen(o, &i, chunks, n);
     const struct inode before = i;
     bool has_moved = follow_move(o, &i, chunks, n);
     is_written |= has_moved && !is_of_a_move(&before, i.chunk_generation - 1);

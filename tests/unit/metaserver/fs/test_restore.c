@@ -8,6 +8,7 @@
 
 static struct fs_restored restored;
 static struct wire_attr before, after; /* of the file of generation_after() */
+static bool has_snapshot;              /* the same */
 
 /* As a target has it. */
 static struct shard_table kept_table(void)
@@ -117,6 +118,8 @@ static uint32_t generation_after(const struct fs_found *on_disks, size_t count)
     CU_ASSERT_EQUAL(APPLY(&m, meta_commit, ROOT, file, CHUNK_SIZE + 10, INT64_MIN,
                           {.count = 2, .items = slots}),
                     0);
+    if (has_snapshot)
+        CU_ASSERT_EQUAL(APPLY(&m, snapshot_take, ROOT_INODE, S("s"), S("/"), 1, 1, m.session), 0);
     for (size_t i = 0; i < count; i++) {
         chunks[i] = on_disks[i];
         chunks[i].id.inode = file;
@@ -251,6 +254,16 @@ static void dropped_writes_are_listed(void)
     CU_ASSERT(is_reverted(AFTER(OLD(0, 4096), OLD(1, 10), NEW(0, FIRST, 4096), NEW(1, FIRST, 10))));
 }
 
+/* F27 */
+static void changed_snapshots_are_told(void)
+{
+    CU_ASSERT(AFTER(OLD(0, 4096), WRITTEN(1, 10)) == 1 && restored.shared_count == 0);
+    has_snapshot = true;
+    CU_ASSERT(AFTER(OLD(0, 4096), WRITTEN(1, 10)) == 1 && restored.shared_count == 1);
+    CU_ASSERT(AFTER(OLD(0, 4096), OLD(1, 10), THAWED(1, 3, 10)) == 1 && restored.shared_count == 0);
+    has_snapshot = false;
+}
+
 /* D4: no file has other bytes than at the backup, and the same ctime. */
 static void newer_bytes_show_in_the_times(void)
 {
@@ -300,6 +313,7 @@ static void files_of_silent_shards_are_listed(void)
 CU_TestInfo restore_tests[] = {
     {"files_of_silent_shards_are_listed", files_of_silent_shards_are_listed},
     {"newer_bytes_show_in_the_times", newer_bytes_show_in_the_times},
+    {"changed_snapshots_are_told", changed_snapshots_are_told},
     {"moved_files_are_found", moved_files_are_found},
     {"other_chunks_are_not_taken", other_chunks_are_not_taken},
     {"thawed_chunks_are_found", thawed_chunks_are_found},
