@@ -40,6 +40,8 @@ struct read {
     struct loop_timer timer;
     bool is_map_old;        /* a hole, in a map from before the last change that was heard of */
     uint64_t tried_version; /* the map's data_version before the last refresh */
+    uint64_t forgot_sum;    /* of the shard table when it began */
+    bool began_at_loss;     /* its end was lost by then, or may have been */
     uint64_t abandons;      /* of the file, before its flush */
     uint64_t deadline_ms;
     client_read_fn *done;
@@ -232,6 +234,14 @@ static void on_flushed(void *arg, int status)
     on_refreshed(r, r->f->data->abandons != r->abandons ? status : 0);
 }
 
+/* P11: while the read waited for its shard, another call may have brought the map with the cut, or
+ * taken the lost growth back. */
+static bool may_have_met_cut(const struct read *r)
+{
+    bool has_met_loss = r->began_at_loss || r->forgot_sum != r->f->c->table.forgot_sum;
+    return has_met_loss || young_may_be_cut(r->f);
+}
+
 static void finish(struct read *r)
 {
     bool is_again = r->refreshed && file_map(r->f)->data_version == r->tried_version;
@@ -246,7 +256,7 @@ static void finish(struct read *r)
     }
     if (is_lost) {
         r->status = -ERR_FORGOTTEN;
-    } else if ((r->status == -ERR_LOST_CHUNK && !is_again) || young_may_be_cut(r->f) ||
+    } else if ((r->status == -ERR_LOST_CHUNK && !is_again) || may_have_met_cut(r) ||
                (r->status == 0 && r->is_map_old && !r->refreshed)) {
         /* The chunks may have moved to another table, perhaps once more since. Or the leader has
          * cut a lost end. If not, it stays an error: never zeros. */
@@ -346,6 +356,8 @@ static void begin(struct read *r)
     }
     r->status = 0;
     r->is_map_old = false;
+    r->forgot_sum = f->c->table.forgot_sum;
+    r->began_at_loss = young_may_be_cut(f) || young_is_lost(fd, r->offset, r->end);
     r->pending = 1;
     if (r->refreshed) /* what is lost may lie behind it, in what is fetched ahead */
         read_ahead_drop(fd, r->offset, r->end);

@@ -2,6 +2,7 @@
  * client is the fake cluster. */
 #include "client/core/table.h"
 #include "client/file/data.h"
+#include "client/file/map_load.h"
 #include "common/ring/ring.h"
 #include "tests/unit/client/data_fixture.h"
 #include "client/core/clock.h"
@@ -115,6 +116,45 @@ static void cut_takes_a_flushed_append(void)
     data_open(2);
     CU_ASSERT_EQUAL(data_fsync(), -ERR_FORGOTTEN);
     CU_ASSERT_EQUAL(data_fsync(), 0);
+    client_release(df.handle);
+}
+
+static void on_read_size(void *arg, int status, const struct slice *pieces, unsigned count,
+                         size_t size)
+{
+    (void)pieces, (void)count;
+    *(size_t *)arg = size;
+    data_on_done(NULL, status);
+}
+
+static void fail_targets(unsigned count)
+{
+    for (unsigned i = 0; i < FAKE_TARGETS; i++)
+        df.cluster->target[i].fail_count = count; /* no answer */
+}
+
+/* P11: the read waits for its shard, and another call brings the map with the cut. */
+static void waiting_read_meets_a_cut(void)
+{
+    size_t size = 1;
+    write_one();
+    client_release(df.handle);
+    data_recall_all();
+    data_open(2);
+    fail_targets(100000);
+    data_begin();
+    client_read(df.handle, 0, 4096, on_read_size, &size);
+    data_sleep_ms(50);
+    fake_cluster_power_cut(df.cluster, true);
+    client_heard_table(df.client, df.cluster->table.version);
+    df.cluster->keep_garbage = true;
+    fake_cluster_cut(df.cluster, 2);
+    df.cluster->cut_generation[2] = ++df.cluster->files[2].chunk_generation;
+    data_sleep_ms(50);
+    file_refresh(df.handle->file, client_deadline(df.client), flush_nobody_waits, NULL);
+    data_sleep_ms(50);
+    fail_targets(0);
+    CU_ASSERT(data_wait() == 0 && size == 0);
     client_release(df.handle);
 }
 
@@ -257,6 +297,7 @@ static void unwanted_appends_are_not_done(void)
     T(holes_are_filled_by_others)           \
     T(sync_is_for_others_too)               \
     T(cut_takes_a_flushed_append)           \
+    T(waiting_read_meets_a_cut)             \
     T(each_sync_tells_its_loss)             \
     T(size_after_a_failed_write)            \
     T(uncommitted_bytes_go_with_a_truncate) \
