@@ -193,8 +193,8 @@ static void note_suspicion(struct recovery *r, struct chunk_header *h)
         h->torn = n->torn;
 }
 
-/* A suspect was written again, or the start that marked it did not end. store_doubt_kill cannot
- * widen a record that a power cut has made, so a kill then counts as a power cut. */
+/* A suspect was written again, or the start that marked it did not end. The record of a power cut
+ * stays one, so a kill then counts as a power cut. */
 static void widen_suspicion(const struct recovery *r, struct chunk_header *h)
 {
     struct header_torn old = h->torn;
@@ -215,9 +215,7 @@ static const struct suspicion *suspicion_of(const struct store *s, const struct 
                                             const struct chunk_version *version)
 {
     const struct suspicion *n = map_get_bytes(&s->suspicions, slice_of(id, sizeof *id));
-    if (!n || (n->was_killed && atomic_load(&s->doubts_kill)))
-        return NULL;
-    return chunk_version_compare(&n->version, version) == 0 ? n : NULL;
+    return n && chunk_version_compare(&n->version, version) == 0 ? n : NULL;
 }
 
 void store_doubt_kill(struct store *s)
@@ -228,7 +226,8 @@ void store_doubt_kill(struct store *s)
 bool store_version_holds(const struct store *s, const struct store_entry *e)
 {
     const struct suspicion *n = suspicion_of(s, &e->id, &e->version);
-    return !(e->flags & STORE_ENTRY_SUSPECT) || (n && n->was_killed);
+    return !(e->flags & STORE_ENTRY_SUSPECT) ||
+           (n && n->was_killed && !atomic_load(&s->doubts_kill));
 }
 
 /* A write into a hole that the disk has missed leaves the hole, since a file system maps a new
@@ -241,7 +240,7 @@ bool chunk_may_be_torn(const struct store *s, const struct chunk *c, uint32_t bl
         return false;
     const struct suspicion *n = suspicion_of(s, &c->id, &c->header.version);
     struct header_torn t = n ? n->torn : c->header.torn;
-    if (!t.is_known || (!t.may_lack_blocks && atomic_load(&s->doubts_kill)))
+    if (!t.is_known)
         return true;
     return (block >= t.first && block <= t.last) ||
            (t.may_lack_blocks && memcmp(data, zeros, BLOCK_SIZE) == 0);
