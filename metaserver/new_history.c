@@ -119,10 +119,10 @@ static void print_newer(const struct history *h)
     (void)printf("  list them: find MOUNT -type f -newerct @%lld.%09lld\n",
                  (long long)(before_ns / 1000000000), (long long)(before_ns % 1000000000));
     if (r->shared_count > 0)
-        (void)printf("warning: snapshots and clones of %llu of these files may have the newer "
-                     "bytes, too.\n  Only those that were removed after the %s: remove them "
-                     "again.\n",
-                     (unsigned long long)r->shared_count, h->source);
+        (void)printf(
+            "warning: snapshots or clones of %llu of these files may show the newer bytes\n"
+            "  remove again each snapshot and clone that was removed after the %s\n",
+            (unsigned long long)r->shared_count, h->source);
 }
 
 static void print_doubtful(const struct history *h)

@@ -396,9 +396,8 @@ int store_repair_blocks(struct store *s, const struct chunk_id *id, uint32_t fir
  * torn it (D35): rot is never declared good. */
 int store_accept_block(struct store *s, const struct chunk_id *id, uint32_t block, bool cuts_end);
 
-/* The last process has met a failed disk. If this start took its end for a mere kill, no suspect's
- * version holds from now on. No more blocks count as torn: rot would pass for that. NON-BLOCKING.
- */
+/* The last process has met a failed disk. If this start took its end for a mere kill,
+ * store_version_holds is false for each suspect from now on. NON-BLOCKING. */
 void store_doubt_kill(struct store *s);
 
 /* ---- a whole copy, from one target to another ---- */
