@@ -1,5 +1,6 @@
 /* A client hands its state over, or rebuilds that of its predecessor
  * (docs/internals/succession.md). */
+#include "client/core/loss_bits.h"
 #include "client/core/queue.h"
 #include "client/file/credit.h"
 #include "client/file/data.h"
@@ -209,7 +210,7 @@ static void resume_file(void *arg, const struct ledger_record *record)
     /* Only under WRITE does the return end each call that has locked a page. */
     struct kept_deleg deleg = {.hold = DELEG_MODE_WRITE, .was_lost = true};
     struct kept_inode kept;
-    bool is_unsynced = record->tail.size > 0;
+    bool is_unsynced = record->tail.size > 0 || loss_bits_is_doubted(c, f->inode);
     ledger_head(record, &kept, sizeof kept);
     if (r->has_session)
         (void)ledger_get(c->ledger, KEPT_DELEG, f->inode, &deleg, sizeof deleg);
@@ -247,17 +248,12 @@ static void lose_queued(void *arg, const struct ledger_record *record)
     keep_no_more(r->c, KEPT_QUEUED, record->key);
 }
 
-static void restore_lost_directory(void *arg, const struct ledger_record *record)
-{
-    queue_directory_lost(arg, record->key);
-}
-
 void client_restore(struct client *c, client_adopt_fn *adopt, void *arg)
 {
     restore_session(c);
     struct restoring r = {.c = c, .has_session = c->session.state == SESSION_UP};
     map_init(&r.handles, 0);
-    ledger_each(c->ledger, KEPT_LOST_DIRECTORY, restore_lost_directory, c);
+    loss_bits_restore(c);
     ledger_each(c->ledger, KEPT_INODE, restore_inode, &r);
     ledger_each(c->ledger, KEPT_HANDLE, restore_handle, &r);
     ledger_each(c->ledger, KEPT_LOCKER, restore_locker, &r);

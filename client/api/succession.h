@@ -27,10 +27,10 @@ enum kept_kind {
     KEPT_REQUEST,
     KEPT_NAME,
     KEPT_HINTS,
-    KEPT_REMOVER,        /* fuse/ops/removers.c */
-    KEPT_ADDRESSES,      /* client/core/kept.c */
-    KEPT_LOST_DIRECTORY, /* key: the inode; no head */
-    KEPT_KEY,            /* client/core/kept.c */
+    KEPT_REMOVER,   /* fuse/ops/removers.c */
+    KEPT_ADDRESSES, /* client/core/kept.c */
+    KEPT_LOSS_BITS, /* client/core/loss_bits.c */
+    KEPT_KEY,       /* client/core/kept.c */
 };
 
 /* A hash of the cluster and of the client that the key belongs to. With another one, the kernel's

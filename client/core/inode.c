@@ -2,6 +2,7 @@
 #include "client/core/inode.h"
 
 #include "client/core/kept.h"
+#include "client/core/loss_bits.h"
 #include "common/base/xalloc.h"
 
 #include "common/base/banned.h"
@@ -12,6 +13,7 @@ void client_inodes_init(struct client *c)
     list_init(&c->inodes.files);
     list_init(&c->inodes.aging);
     list_init(&c->inodes.tails);
+    loss_bits_init(c);
 }
 
 void client_inodes_release(struct client *c)
@@ -23,6 +25,7 @@ void client_inodes_release(struct client *c)
     }
     CHECK(c->inodes.table.count == 0);
     map_release(&c->inodes.table);
+    loss_bits_release(c);
 }
 
 struct client_inode *client_inode_find(const struct client *c, uint64_t number)
@@ -62,17 +65,28 @@ void client_inode_tidy(struct client *c, struct client_inode *inode)
 void client_inode_keep_error(struct client *c, uint64_t number, int status)
 {
     CHECK(status < 0);
-    if (c->inodes.error_count >= INODES_ERRORS_MAX)
+    if (c->inodes.error_count >= INODES_ERRORS_MAX) {
+        loss_bits_lose(c, number);
         return;
+    }
     struct client_inode *inode = client_inode_get(c, number);
     c->inodes.error_count += inode->error == 0;
     inode->error = status;
 }
 
+int client_inode_error(const struct client *c, uint64_t number)
+{
+    const struct client_inode *inode = client_inode_find(c, number);
+    if (inode && inode->error != 0)
+        return inode->error;
+    return loss_bits_is_lost(c, number) ? -ERR_IO : 0;
+}
+
 int client_inode_take_error(struct client_file *f)
 {
-    int error = f->owner->error;
-    f->c->inodes.error_count -= error != 0;
+    int error = client_inode_error(f->c, f->inode);
+    (void)loss_bits_take(f->c, f->inode);
+    f->c->inodes.error_count -= f->owner->error != 0;
     f->owner->error = 0;
     if (error != 0)
         keep_inode(f->c, f->inode);
@@ -147,5 +161,5 @@ void client_inodes_check(const struct client *c)
     CHECK(delegs == all->deleg_count);
     CHECK(aging == all->aging_count && aging == length_of(&all->aging));
     CHECK(errors == all->error_count);
-    CHECK(aging <= INODES_AGING_MAX && errors <= INODES_ERRORS_MAX);
+    CHECK(errors <= INODES_ERRORS_MAX);
 }

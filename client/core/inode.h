@@ -8,10 +8,8 @@
 #include "client/pure/chunk_map.h"
 #include "client/pure/chunk_state.h"
 
-enum {
-    INODES_ERRORS_MAX = 65536, /* of further errors only open handles and the log tell */
-    INODES_AGING_MAX = 65536,  /* more: the oldest are left to their servers' background flush */
-};
+/* Further ones become loss bits (core/loss_bits.h). */
+enum { INODES_ERRORS_MAX = 65536, INODES_AGING_MAX = 65536 };
 
 /* The chunks that this client has changed. They *age* while the file has no struct file_data: the
  * client forgets them when their servers have flushed them. */
@@ -34,7 +32,7 @@ struct inode_writes {
  *   - An unknown map has no slots.
  *   - A file with a struct file_data has `writes`. All other `writes` age. They have at least one
  *     chunk, and each chunk only waits for a sync.
- *   - The counts of struct client_inodes are exact, and within the two limits above. */
+ *   - The counts of struct client_inodes are exact. */
 struct client_inode {
     uint64_t number;
     struct client_file *file;    /* file/file.c; NULL while the file is not in use */
@@ -62,7 +60,9 @@ void client_inode_tidy(struct client *c, struct client_inode *inode);
 
 /* Keeps an error for the file's next sync. */
 void client_inode_keep_error(struct client *c, uint64_t number, int status);
-/* Returns that error or 0, and forgets it. */
+/* Returns that error, or 0. */
+int client_inode_error(const struct client *c, uint64_t number);
+/* The same, and forgets it. */
 int client_inode_take_error(struct client_file *f);
 /* Returns the error of any inode, or 0. */
 int client_inodes_any_error(const struct client *c);

@@ -157,9 +157,3 @@ uint64_t keep_queued(const struct client *c, const struct kept_queued *kept)
         LEDGER_PUT(c->ledger, KEPT_QUEUED, key, kept);
     return key;
 }
-
-void keep_lost_directory(const struct client *c, uint64_t inode)
-{
-    if (c->ledger)
-        ledger_put(c->ledger, KEPT_LOST_DIRECTORY, inode, slice_of(NULL, 0), slice_of(NULL, 0));
-}

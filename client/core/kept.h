@@ -39,6 +39,13 @@ struct kept_chunk {
     uint16_t copies, is_forgotten;
 };
 
+/* Key: the inode / 64. */
+struct kept_loss_bits {
+    uint64_t lost, doubted; /* a bit for each inode */
+    uint64_t tables;        /* of the doubted writes: a bit for each number of copies */
+    uint64_t forgot_sum;    /* of these tables, at the first doubt in each */
+};
+
 /* Key: the number of client_handle_keep. */
 struct kept_handle {
     uint64_t inode, errors_told, flags;
@@ -91,7 +98,6 @@ void keep_inode(const struct client *c, uint64_t number);
 void keep_handle(const struct client_handle *h);
 /* Returns the record's key. */
 uint64_t keep_queued(const struct client *c, const struct kept_queued *kept);
-void keep_lost_directory(const struct client *c, uint64_t inode);
 void keep_no_more(const struct client *c, enum kept_kind kind, uint64_t key);
 
 #endif

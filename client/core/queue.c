@@ -5,6 +5,7 @@
 
 #include "client/api/page_cache.h"
 #include "client/core/kept.h"
+#include "client/core/loss_bits.h"
 #include "client/core/meta_op.h"
 #include "common/base/xalloc.h"
 
@@ -20,7 +21,6 @@ enum {
     /* The pause between two messages, unless a caller waits. Each message costs all metaservers a
      * flush, however small it is. */
     PAUSE_MS = 10,
-    LOST_DIRECTORIES_MAX = 65536, /* of further ones only client_has_lost tells */
 };
 
 struct queued {
@@ -361,21 +361,15 @@ bool client_has_lost(struct client *c, uint64_t *told)
 
 bool client_take_directory_loss(struct client *c, uint64_t inode)
 {
-    if (!map_remove(&c->queue.lost_directories, inode))
-        return false;
-    keep_no_more(c, KEPT_LOST_DIRECTORY, inode);
-    return true;
+    return loss_bits_take(c, inode);
 }
 
 /* ---- the end ---- */
 
 void queue_directory_lost(struct client *c, uint64_t inode)
 {
-    struct map *all = &c->queue.lost_directories;
-    if (inode == 0 || c->closing || all->count >= LOST_DIRECTORIES_MAX)
-        return;
-    (void)map_put(all, inode, all);
-    keep_lost_directory(c, inode);
+    if (inode != 0 && !c->closing)
+        loss_bits_lose(c, inode);
 }
 
 void queue_lost(struct client *c)
@@ -406,7 +400,6 @@ void queue_init(struct client *c)
 {
     list_init(&c->queue.items);
     list_init(&c->queue.waiters);
-    map_init(&c->queue.lost_directories, 0);
     loop_timer_init(&c->queue.timer, c->loop, on_timer, c);
     loop_timer_init(&c->queue.pause, c->loop, on_pause_over, c);
 }
@@ -417,7 +410,6 @@ void queue_release(struct client *c)
     CHECK(c->closing && list_empty(&c->queue.items));
     loop_timer_stop(&c->queue.timer);
     loop_timer_stop(&c->queue.pause);
-    map_release(&c->queue.lost_directories);
     while (!list_empty(&c->queue.waiters))
         end_waiter(CONTAINER_OF(c->queue.waiters.next, struct queue_waiter, node), -ERR_CANCELLED);
 }

@@ -88,6 +88,8 @@ struct client_inodes {
     struct list tails; /* struct tail, the oldest first */
     size_t tail_bytes;
     size_t file_count, deleg_count, aging_count, error_count; /* of inodes with such a part */
+    struct map loss_bits;                                     /* core/loss_bits.c */
+    size_t doubted_count;                                     /* of its records with a doubt */
 };
 
 /* ---- core/load.c ---- */
@@ -109,8 +111,9 @@ struct client_table {
     uint64_t heard;            /* the newest version seen in any frame */
     bool fetching;
     struct list waiters;
-    struct loop_timer timer; /* a fetch that failed is repeated */
-    uint64_t forgot_sum;     /* of its forgot_epochs; unsynced_table_changed sets it */
+    struct loop_timer timer;              /* a fetch that failed is repeated */
+    uint64_t forgot_sum;                  /* of its forgot_epochs; unsynced_table_changed sets it */
+    uint64_t forgot_sums[COPIES_MAX + 1]; /* the same, for each number of copies */
 };
 
 /* ---- core/meta_call.c ---- */
@@ -133,15 +136,14 @@ struct client_calls {
 
 /* ---- core/queue.c ---- */
 struct client_queue {
-    struct list items;           /* struct queued, in order */
-    uint64_t added, answered;    /* changes queued so far; those with a reply */
-    uint64_t awaited;            /* a caller waits until `answered` reaches this */
-    uint64_t moment;             /* all cache changes up to this moment have a reply */
-    unsigned under_way;          /* of the first items */
-    struct meta_op *sent;        /* the message with them */
-    uint64_t losses;             /* losses of queued changes so far */
-    uint64_t losses_told;        /* those that were reported */
-    struct map lost_directories; /* a set of inodes: see queue_directory_lost */
+    struct list items;        /* struct queued, in order */
+    uint64_t added, answered; /* changes queued so far; those with a reply */
+    uint64_t awaited;         /* a caller waits until `answered` reaches this */
+    uint64_t moment;          /* all cache changes up to this moment have a reply */
+    unsigned under_way;       /* of the first items */
+    struct meta_op *sent;     /* the message with them */
+    uint64_t losses;          /* losses of queued changes so far */
+    uint64_t losses_told;     /* those that were reported */
     struct list waiters;
     struct loop_timer timer; /* ends places that are not filled */
     struct loop_timer pause; /* runs for a moment after each message */

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "client/core/clock.h"
+#include "client/core/loss_bits.h"
 #include "client/file/resize.h"
 #include "common/base/xalloc.h"
 
@@ -97,6 +98,9 @@ void clone_abandon(struct file_data *fd, int status)
 
 static void on_source_synced(void *arg, int status)
 {
+    const struct client_file *from = ((struct clone *)arg)->from;
+    if (status == 0 && loss_bits_is_lost(from->c, from->inode))
+        status = -ERR_IO;
     if (status == 0)
         try_once(arg);
     else
@@ -111,7 +115,8 @@ static bool has_unsynced_writes(const struct client_file *f)
         CHUNK_STATES_EACH(state, &f->owner->writes->chunks)
             if (state->unsynced)
                 return true;
-    return f->dirty || file_map(f)->young_news != 0;
+    return f->dirty || file_map(f)->young_news != 0 || loss_bits_is_doubted(f->c, f->inode) ||
+           loss_bits_is_lost(f->c, f->inode);
 }
 
 /* Saves the leader a request that it would refuse. The rest of a large file may be short. */

@@ -8,6 +8,7 @@
 
 #include "client/core/clock.h"
 #include "client/core/kept.h"
+#include "client/core/loss_bits.h"
 #include "client/core/queue.h"
 #include "client/core/tail.h"
 #include "client/file/attr.h"
@@ -105,6 +106,8 @@ static void finish(struct flush *flush)
         file_data_clean(fd);
     else if (!f->dirty)
         keep_inode(f->c, f->inode); /* its chunks are synced */
+    if (is_fsync(flush->kind) && !failed && !flush->late)
+        loss_bits_end_doubt(f->c, f->inode);
     flush_end(flush, failed ? f->error : flush->late);
     if (f->data == fd && fd->abandons == abandons)
         advance(fd);

@@ -4,6 +4,7 @@
 
 #include "client/core/kept.h"
 #include "client/file/resize.h"
+#include "client/core/loss_bits.h"
 #include "client/file/deleg_driver.h"
 #include "common/base/xalloc.h"
 
@@ -122,8 +123,10 @@ static void on_size_set(void *arg, int status, const struct wire_attr *attr)
     }
     if (status == 0 && attr->chunk_generation != r->attr.chunk_generation)
         delegs_set_unclean(r->f->c, r->f->inode, false);
-    if (status == 0 && attr->size == 0) /* a program that rewrites the file misses nothing */
+    if (status == 0 && attr->size == 0) { /* a program that rewrites the file misses nothing */
+        loss_bits_end_doubt(r->f->c, r->f->inode);
         (void)client_inode_take_error(r->f);
+    }
     if (status != 0 || !trim_begin(r, attr))
         resize_finish(r, status, attr);
 }

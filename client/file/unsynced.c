@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "client/core/kept.h"
+#include "client/core/loss_bits.h"
 #include "client/core/table.h"
 #include "client/file/data.h"
 #include "common/base/xalloc.h"
@@ -73,12 +74,16 @@ void unsynced_table_changed(struct client *c)
 {
     const struct shard_table *table = client_shard_table(c);
     uint64_t sum = 0;
-    for (unsigned copies = 1; copies <= COPIES_MAX; copies++)
+    for (unsigned copies = 1; copies <= COPIES_MAX; copies++) {
+        c->table.forgot_sums[copies] = 0;
         for (uint32_t i = 0; table->shards[copies] && i < table->shard_count; i++)
-            sum += table->shards[copies][i].forgot_epoch;
+            c->table.forgot_sums[copies] += table->shards[copies][i].forgot_epoch;
+        sum += c->table.forgot_sums[copies];
+    }
     if (sum == c->table.forgot_sum)
         return;
     c->table.forgot_sum = sum;
+    loss_bits_settle(c, 0);
     LIST_EACH_OF(struct inode_writes, w, &c->inodes.aging, node)
         mark_forgotten(c, w);
     LIST_EACH_OF(struct client_file, f, &c->inodes.files, node)
@@ -114,6 +119,12 @@ static bool is_cut_off(const struct client_file *f, const struct chunk_state *st
 void unsynced_see_map(struct client_file *f, uint64_t forgot_epoch, uint32_t cut_generation)
 {
     struct inode_writes *w = f->owner->writes;
+    bool is_table_old = f->c->table.heard > f->c->table.version;
+    bool has_left_a_loss =
+        forgot_epoch != 0 && loss_bits_may_have_moved(f->c, f->inode, file_map(f)->copies);
+    if (loss_bits_is_doubted(f->c, f->inode) &&
+        (has_left_a_loss || (cut_generation != 0 && is_table_old)))
+        loss_bits_lose(f->c, f->inode);
     if (!w || file_map(f)->generation == 0) /* a successor begins with an empty map */
         return;
     CHUNK_STATES_EACH(state, &w->chunks)
@@ -156,6 +167,20 @@ static bool has_outlived(const struct shard_table *table, const struct inode_wri
     return true;
 }
 
+/* The same for loss bits, which know no shard. */
+static bool was_quiet(const struct client *c, const struct flush_round *round)
+{
+    const struct shard_table *table = client_shard_table(c);
+    for (uint8_t copies = 1; c->inodes.doubted_count != 0 && copies <= COPIES_MAX; copies++)
+        for (uint32_t i = 0; table->shards[copies] && i < table->shard_count; i++) {
+            struct chain_view chain = shard_table_chain(table, copies, i);
+            if (chain.insync_count != 0 &&
+                shard_table_target(table, chain.member[0])->state != TARGET_UP)
+                return false;
+        }
+    return c->table.version == round->table_version;
+}
+
 /* Below LEVEL_YOUNG no server reports its flushes, and only the time is left. */
 static bool is_flushed(const struct client *c, const struct msg_session_alive_r *r)
 {
@@ -175,6 +200,8 @@ static void end_round(struct client *c, struct flush_round *round)
         else
             start_aging(c, oldest(c));
     }
+    if (c->table.version != 0 && (c->session.level >= LEVEL_YOUNG || was_quiet(c, round)))
+        loss_bits_settle(c, round->number);
     round->step = ROUND_NONE;
 }
 
@@ -190,7 +217,7 @@ void unsynced_heard(struct client *c, const struct msg_session_alive_r *r)
     }
     if (round->step == ROUND_FLUSHING && is_flushed(c, r))
         end_round(c, round);
-    if (round->step == ROUND_NONE && c->inodes.aging_count != 0) {
+    if (round->step == ROUND_NONE && c->inodes.aging_count + c->inodes.doubted_count != 0) {
         round->number++;
         round->queued = c->queue.added;
         round->table_version = c->table.version;
@@ -214,6 +241,18 @@ struct chunk_states *unsynced_open(struct client_file *f)
     return &w->chunks;
 }
 
+/* D52: nothing proves that these writes are flushed. So a loss bit takes their place. */
+static void evict(struct client *c, struct inode_writes *w)
+{
+    uint64_t inode = w->owner->number;
+    CHUNK_STATES_EACH(state, &w->chunks)
+        if (unsynced_is_forgotten(c, inode, state) || may_be_cut(c, w))
+            loss_bits_lose(c, inode);
+        else
+            loss_bits_doubt(c, inode, state->unsynced_copies, c->data->flush_round.number);
+    forget(c, w);
+}
+
 void unsynced_close(struct client_file *f)
 {
     struct client *c = f->c;
@@ -223,22 +262,20 @@ void unsynced_close(struct client_file *f)
         forget(c, w);
     else
         start_aging(c, w);
-    if (c->inodes.aging_count > INODES_AGING_MAX) {
-        struct chunk_map *map = &oldest(c)->owner->map;
-        map->may_be_unsynced = map->may_be_unsynced || map->young_news != 0;
-        forget(c, oldest(c));
-    }
+    while (c->inodes.aging_count > INODES_AGING_MAX && !c->closing && c->table.version != 0)
+        evict(c, oldest(c));
 }
 
 bool unsynced_known(const struct client_file *f)
 {
-    return file_map(f)->may_be_unsynced || file_map(f)->young_news != 0 || f->owner->writes;
+    return file_map(f)->may_be_unsynced || file_map(f)->young_news != 0 || f->owner->writes ||
+           loss_bits_is_doubted(f->c, f->inode);
 }
 
 bool unsynced_has(const struct client *c, uint64_t inode)
 {
     const struct client_inode *owner = client_inode_find(c, inode);
-    if (owner && owner->map.young_news != 0)
+    if (loss_bits_is_doubted(c, inode) || (owner && owner->map.young_news != 0))
         return true;
     if (!owner || !owner->writes)
         return false;
@@ -248,11 +285,13 @@ bool unsynced_has(const struct client *c, uint64_t inode)
     return owner->file && (owner->file->dirty || file_data_is_busy(owner->file));
 }
 
-/* The client cannot know which chunks another mount has written, nor in which epoch. */
+/* The client cannot know which chunks another mount has written, nor in which epoch. A loss bit
+ * does not tell either. */
 void unsynced_of_others(struct file_data *fd)
 {
     struct chunk_map *map = file_map(fd->f);
-    for (uint32_t i = 0; map->may_be_unsynced && i < map->count; i++) {
+    bool is_for_all = map->may_be_unsynced || loss_bits_is_doubted(fd->f->c, fd->f->inode);
+    for (uint32_t i = 0; is_for_all && i < map->count; i++) {
         struct chunk_state *state = chunk_state_get(fd->chunks, map->slots[i].index);
         if (!state->unsynced)
             chunk_state_unsynced(state, map->copies, UINT64_MAX);

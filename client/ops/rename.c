@@ -6,6 +6,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "client/core/loss_bits.h"
 #include "client/core/meta_op.h"
 #include "common/base/xalloc.h"
 
@@ -103,8 +104,7 @@ static void finish_unseen(struct replacing *r, int status)
 /* A loss that no sync has reported. It stays for that sync. */
 static int loss_of(const struct replacing *r)
 {
-    const struct client_inode *inode = client_inode_find(r->c, r->source);
-    return inode ? inode->error : 0;
+    return client_inode_error(r->c, r->source);
 }
 
 static void on_synced(void *arg, int status)
@@ -170,15 +170,21 @@ static void on_source(void *arg, int status, const struct wire_attr *attr)
         finish(r, 0);
 }
 
+static bool may_have_unsynced(const struct client *c)
+{
+    const struct client_inodes *all = &c->inodes;
+    return all->aging_count + all->file_count + all->error_count + all->loss_bits.count != 0;
+}
+
 static void find_source(struct replacing *r)
 {
     struct client *c = r->c;
     uint64_t parent = r->is_at_other ? r->ask.new_parent : r->ask.parent;
     struct slice name = r->is_at_other ? r->ask.new_name : r->ask.name;
-    if (!r->is_refused && cached(c, parent, name, &r->source) == NAME_KNOWN)
+    if (!r->is_refused && cached(c, parent, name, &r->source) == NAME_KNOWN &&
+        !loss_bits_is_lost(c, r->source)) /* else it may be a directory */
         have_source(r);
-    else if (r->is_refused ||
-             c->inodes.aging_count + c->inodes.file_count + c->inodes.error_count != 0)
+    else if (r->is_refused || may_have_unsynced(c))
         client_lookup(c, &r->who, parent, name, on_source, r);
     else
         finish(r, 0);

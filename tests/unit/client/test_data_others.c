@@ -293,10 +293,65 @@ static void unwanted_appends_are_not_done(void)
     client_release(df.handle);
 }
 
+/* Closes so many other files with unsynced writes that all earlier ones lose their place. */
+static void crowd_out(void)
+{
+    static uint64_t inode = 1000;
+    const struct shard_table *table = &df.cluster->table;
+    for (unsigned i = 0; i < INODES_AGING_MAX; i++) {
+        struct client_file *f = file_get(df.client, ++inode);
+        chunk_state_unsynced(chunk_state_get(file_data_get(f)->chunks, 0),
+                             df.cluster->files[2].copies, table->version);
+        file_drop(f);
+    }
+}
+
+static void overwrite_and_crowd_out(void)
+{
+    CU_ASSERT_EQUAL(data_write(0, 4096, 2), 0);
+    CU_ASSERT_EQUAL(data_flush(), 0);
+    client_release(df.handle);
+    data_sleep_ms(50);
+    crowd_out();
+}
+
+static int fsync_after_a_power_cut(void)
+{
+    fake_cluster_power_cut(df.cluster, true);
+    client_heard_table(df.client, df.cluster->table.version);
+    data_sleep_ms(50);
+    data_open(2);
+    return data_fsync();
+}
+
+/* D52 */
+static void loss_outlasts_many_files(void)
+{
+    write_one();
+    overwrite_and_crowd_out();
+    CU_ASSERT_EQUAL(fsync_after_a_power_cut(), -ERR_IO);
+    CU_ASSERT_EQUAL(data_fsync(), 0);
+    overwrite_and_crowd_out();
+    df.cluster->clean_index = UINT64_MAX;
+    data_sleep_ms(4000);
+    CU_ASSERT_EQUAL(df.client->inodes.doubted_count, 0);
+    CU_ASSERT_EQUAL(fsync_after_a_power_cut(), 0);
+    df.cluster->clean_index = 0;
+    overwrite_and_crowd_out();
+    data_open(2);
+    CU_ASSERT_EQUAL(data_fsync(), 0);
+    client_release(df.handle);
+    CU_ASSERT_EQUAL(fsync_after_a_power_cut(), 0);
+    overwrite_and_crowd_out();
+    data_open(2); /* it stays open, so the client's end closes one file too many */
+    CU_ASSERT_EQUAL(data_write(0, 4096, 2), 0);
+}
+
 #define TESTS(T)                            \
     T(holes_are_filled_by_others)           \
     T(sync_is_for_others_too)               \
     T(cut_takes_a_flushed_append)           \
+    T(loss_outlasts_many_files)             \
     T(waiting_read_meets_a_cut)             \
     T(each_sync_tells_its_loss)             \
     T(size_after_a_failed_write)            \

@@ -1,0 +1,159 @@
+/* The loss bits, in records for groups of neighbours: a mount numbers its files in a row. */
+#include "client/core/loss_bits.h"
+
+#include <stdlib.h>
+
+#include "client/core/kept.h"
+#include "common/base/xalloc.h"
+
+#include "common/base/banned.h"
+
+enum { GROUP_SIZE = 64 };
+
+struct group {
+    struct kept_loss_bits bits;
+    uint64_t round; /* of the newest doubt */
+};
+
+static uint64_t key_of(uint64_t inode)
+{
+    return inode / GROUP_SIZE;
+}
+
+static uint64_t bit_of(uint64_t inode)
+{
+    return UINT64_C(1) << inode % GROUP_SIZE;
+}
+
+static struct group *get_group(struct client *c, uint64_t key)
+{
+    struct group *g = map_get(&c->inodes.loss_bits, key);
+    if (!g) {
+        g = xcalloc(1, sizeof *g);
+        (void)map_put(&c->inodes.loss_bits, key, g);
+    }
+    return g;
+}
+
+/* Frees an empty group. */
+static void keep_group(struct client *c, uint64_t key, struct group *g)
+{
+    if (g->bits.lost == 0 && g->bits.doubted == 0) {
+        free(map_remove(&c->inodes.loss_bits, key));
+        keep_no_more(c, KEPT_LOSS_BITS, key);
+    } else if (c->ledger) {
+        LEDGER_PUT(c->ledger, KEPT_LOSS_BITS, key, &g->bits);
+    }
+}
+
+void loss_bits_init(struct client *c)
+{
+    map_init(&c->inodes.loss_bits, 0);
+}
+
+void loss_bits_release(struct client *c)
+{
+    map_release_and_free(&c->inodes.loss_bits);
+}
+
+static void restore_group(void *arg, const struct ledger_record *record)
+{
+    struct client *c = arg;
+    struct group *g = get_group(c, record->key);
+    ledger_head(record, &g->bits, sizeof g->bits);
+    c->inodes.doubted_count += g->bits.doubted != 0;
+}
+
+void loss_bits_restore(struct client *c)
+{
+    ledger_each(c->ledger, KEPT_LOSS_BITS, restore_group, c);
+}
+
+/* ---- losses ---- */
+
+void loss_bits_lose(struct client *c, uint64_t inode)
+{
+    struct group *g = get_group(c, key_of(inode));
+    g->bits.lost |= bit_of(inode);
+    keep_group(c, key_of(inode), g);
+}
+
+bool loss_bits_is_lost(const struct client *c, uint64_t inode)
+{
+    const struct group *g = map_get(&c->inodes.loss_bits, key_of(inode));
+    return g && (g->bits.lost & bit_of(inode));
+}
+
+bool loss_bits_take(struct client *c, uint64_t inode)
+{
+    if (!loss_bits_is_lost(c, inode))
+        return false;
+    struct group *g = get_group(c, key_of(inode));
+    g->bits.lost &= ~bit_of(inode);
+    keep_group(c, key_of(inode), g);
+    return true;
+}
+
+/* ---- doubts ---- */
+
+static uint64_t forgot_sum_of(const struct client *c, uint64_t tables)
+{
+    uint64_t sum = 0;
+    for (unsigned copies = 1; copies <= COPIES_MAX; copies++)
+        if (tables >> copies & 1)
+            sum += c->table.forgot_sums[copies];
+    return sum;
+}
+
+/* Only the new table's share is added, so a loss that is not yet settled still shows. */
+void loss_bits_doubt(struct client *c, uint64_t inode, uint8_t copies, uint64_t round)
+{
+    struct group *g = get_group(c, key_of(inode));
+    uint64_t table = UINT64_C(1) << copies;
+    c->inodes.doubted_count += g->bits.doubted == 0;
+    g->bits.doubted |= bit_of(inode);
+    g->bits.forgot_sum += forgot_sum_of(c, table & ~g->bits.tables);
+    g->bits.tables |= table;
+    g->round = round;
+    keep_group(c, key_of(inode), g);
+}
+
+bool loss_bits_is_doubted(const struct client *c, uint64_t inode)
+{
+    const struct group *g = map_get(&c->inodes.loss_bits, key_of(inode));
+    return g && (g->bits.doubted & bit_of(inode));
+}
+
+bool loss_bits_may_have_moved(const struct client *c, uint64_t inode, uint8_t copies)
+{
+    const struct group *g = map_get(&c->inodes.loss_bits, key_of(inode));
+    return g && (g->bits.tables & ~(UINT64_C(1) << copies));
+}
+
+void loss_bits_end_doubt(struct client *c, uint64_t inode)
+{
+    if (!loss_bits_is_doubted(c, inode))
+        return;
+    struct group *g = get_group(c, key_of(inode));
+    g->bits.doubted &= ~bit_of(inode);
+    if (g->bits.doubted == 0) {
+        g->bits = (struct kept_loss_bits){.lost = g->bits.lost};
+        c->inodes.doubted_count--;
+    }
+    keep_group(c, key_of(inode), g);
+}
+
+void loss_bits_settle(struct client *c, uint64_t flushed_round)
+{
+    if (c->inodes.doubted_count == 0)
+        return;
+    MAP_EACH(e, &c->inodes.loss_bits) {
+        struct group *g = e->value;
+        bool is_lost = g->bits.forgot_sum != forgot_sum_of(c, g->bits.tables);
+        if (g->bits.doubted == 0 || (!is_lost && g->round >= flushed_round))
+            continue;
+        g->bits = (struct kept_loss_bits){.lost = g->bits.lost | (is_lost ? g->bits.doubted : 0)};
+        c->inodes.doubted_count--;
+        keep_group(c, e->key, g);
+    }
+}

@@ -1,0 +1,33 @@
+/* A bit for each inode whose next fsync must report a loss, or may have to (D52). They hold
+ * what the table of inodes has no room for, and the directories that have lost a change. A bit is
+ * never dropped for lack of room: 64 neighbours share one record. The ledger has them, too.
+ * On the client's loop. No function fails. */
+#ifndef CAIRN_CLIENT_CORE_LOSS_BITS_H
+#define CAIRN_CLIENT_CORE_LOSS_BITS_H
+
+#include "client/core/state.h"
+
+void loss_bits_init(struct client *c);
+void loss_bits_release(struct client *c);
+/* Takes over those of a predecessor. */
+void loss_bits_restore(struct client *c);
+
+/* The inode has lost data or a change. */
+void loss_bits_lose(struct client *c, uint64_t inode);
+bool loss_bits_is_lost(const struct client *c, uint64_t inode);
+/* The same, and forgets that loss. */
+bool loss_bits_take(struct client *c, uint64_t inode);
+
+/* The inode has unsynced writes in the shard table for `copies`. Their shard is no longer known,
+ * so a loss in any shard of that table counts as theirs. */
+void loss_bits_doubt(struct client *c, uint64_t inode, uint8_t copies, uint64_t round);
+bool loss_bits_is_doubted(const struct client *c, uint64_t inode);
+/* True if the inode or a neighbour has a doubt in another table than that for `copies`. */
+bool loss_bits_may_have_moved(const struct client *c, uint64_t inode, uint8_t copies);
+/* A sync of the file has succeeded, or it is empty. */
+void loss_bits_end_doubt(struct client *c, uint64_t inode);
+/* Turns each doubt into a loss if its shard table has lost writes since. Ends the others of rounds
+ * below `flushed_round` (client/file/unsynced.c). Visits all records. */
+void loss_bits_settle(struct client *c, uint64_t flushed_round);
+
+#endif
