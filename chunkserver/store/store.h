@@ -101,6 +101,8 @@ struct store_info {
  * process has written is durable on return. */
 int store_open(const char *path, const struct store_options *options, struct store **ret_store,
                struct store_info *ret_info, struct err_text *why);
+/* False if /dev/shm is not writable. store_open then takes each kill for a power cut (D47). */
+bool store_can_trust_kills(void);
 
 /* Installs a handler for the whole process. The index is memory-mapped, so an unreadable page
  * raises SIGBUS. After that, or after a corrupt page, the store removes the index and calls `end`,
@@ -158,6 +160,7 @@ struct store_fault {
                    * most likely a torn write and not rot; store_accept_block is allowed */
     bool header;  /* nothing of the chunk can be used, its header or file is gone: to be copied as a
                    * whole. Written with -ERR_LOST_CHUNK, too */
+    bool was_lost; /* the block was known to be lost: this is no new damage */
     uint32_t block;
 };
 

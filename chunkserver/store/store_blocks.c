@@ -109,6 +109,7 @@ int chunk_bad_block(struct store *s, const struct chunk *c, uint32_t block,
 {
     if (ret_fault)
         *ret_fault = (struct store_fault){.suspect = (c->header.flags & HEADER_SUSPECT) != 0,
+                                          .was_lost = header_is_lost(&c->header, block),
                                           .block = block};
     COUNT(s, crc_errors);
     return -ERR_CORRUPT;

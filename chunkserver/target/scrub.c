@@ -190,7 +190,8 @@ static void try_later(struct scrub *s, int status)
     s->hopeless = shard;
     s->give_up_ms = 0;
     s->found.chunks_left++;
-    s->cs->rot.found += !s->walk.fault.suspect; /* health must show it, whatever the error */
+    /* Health must show each new fault, whatever the error. */
+    s->cs->rot.found += !s->walk.fault.suspect && !s->walk.fault.was_lost;
     next_chunk(&s->walk);
 }
 

@@ -25,6 +25,15 @@ static bool is_lost(uint64_t inode, uint32_t block)
     return get(inode, block * BLOCK_SIZE, BLOCK_SIZE, back, &r, NULL) == -ERR_CORRUPT;
 }
 
+/* The scrub does not blame the disk for it. */
+static bool was_lost(uint64_t inode, uint32_t block)
+{
+    struct store_read r;
+    struct store_fault fault;
+    return get(inode, block * BLOCK_SIZE, BLOCK_SIZE, back, &r, &fault) == -ERR_CORRUPT &&
+           fault.was_lost;
+}
+
 static bool is_block(uint64_t inode, uint32_t block, const void *wanted)
 {
     struct store_read r;
@@ -67,7 +76,7 @@ static void given_up_for_good(void)
             CU_ASSERT_EQUAL(e.version.seq, 7);
             CU_ASSERT_EQUAL(e.length, LENGTH - BLOCK_SIZE + 100);
             CU_ASSERT_EQUAL(e.flags & ~STORE_ENTRY_SUSPECT, STORE_ENTRY_LOST);
-            CU_ASSERT(is_lost(inode, 0) && is_lost(inode, 500) && is_lost(inode, BLOCKS - 1));
+            CU_ASSERT(was_lost(inode, 0) && is_lost(inode, 500) && is_lost(inode, BLOCKS - 1));
             CU_ASSERT_EQUAL(lost_count(), inode);
         }
         CU_ASSERT_EQUAL(store_give_up(f.store, &id, &given_up), 0);
