@@ -26,9 +26,6 @@ enum { RESERVE_INODES_MIN = 64 };
 /* Space is asked for once per this much at most, not once per write. */
 #define SPACE_CREDIT_BYTES_MAX ((int64_t)64 << 20)
 
-/* Statx attribute for the mount's number; the unique kind (Linux 6.8) is never used twice. */
-enum { STATX_MOUNT_UNIQUE = 0x4000 };
-
 int store_fail(struct store *s, const char *what, int errno_value)
 {
     lock_mutex(&s->told_lock);
@@ -233,22 +230,6 @@ static int take_target(struct store *s, const char *path, const struct store_opt
     return status == 0 ? check_label(&s->label, o, path, why) : status;
 }
 
-/* An index left without a flush may be used while neither the machine nor the mount has changed. */
-static void instance_of(int root, const char *boot_id, uint8_t ret_instance[INSTANCE_SIZE])
-{
-    struct statx x;
-    char text[160];
-    uint8_t digest[SHA1_SIZE];
-    memset(&x, 0, sizeof x);
-    if (statx(root, "", AT_EMPTY_PATH, STATX_MOUNT_UNIQUE, &x) != 0 ||
-        !(x.stx_mask & STATX_MOUNT_UNIQUE))
-        (void)statx(root, "", AT_EMPTY_PATH, STATX_MNT_ID, &x);
-    int size = snprintf(text, sizeof text, "%.100s:%llu", boot_id ? boot_id : "",
-                        (unsigned long long)x.stx_mnt_id);
-    checksum_sha1(text, (size_t)size, digest);
-    memcpy(ret_instance, digest, INSTANCE_SIZE);
-}
-
 /* Takes the incarnation from the clock. With a mere counter, a restored or cloned disk could repeat
  * a number that the cluster knows. The leader would then count it as in sync, although it lacks
  * that process's writes (D2). */
@@ -275,7 +256,7 @@ static int start(struct store *s, const struct store_options *o, bool is_new,
 {
     uint8_t instance[INSTANCE_SIZE];
     struct err_text reason = {""};
-    instance_of(s->root, o->boot_id, instance);
+    label_instance(s->root, o->boot_id, instance);
     int status = intent_open(s->root, &s->intents);
     bool log_whole = status == 0;
     if (status == -ERR_CORRUPT && intent_create(s->root) == 0)

@@ -1,11 +1,13 @@
 /* The label of a target: its identity, and how it was last closed. Two slots written in turn, so
  * that one of them is whole whenever the power goes. */
+#define _GNU_SOURCE
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/file.h>
 #include <sys/stat.h>
+#include <sys/statvfs.h>
 #include <unistd.h>
 
 #include "chunkserver/store/store_private.h"
@@ -15,6 +17,7 @@
 #define LABEL_MAGIC UINT64_C(0x5447544e52494143)
 /* "CAIRNERR" */
 #define FAILURE_MAGIC UINT64_C(0x5252454e52494143)
+#define MEMORY_NOTES  "/dev/shm"
 enum {
     LABEL_FORMAT = 1,
     SLOT_COUNT = 2,
@@ -29,6 +32,7 @@ enum {
     FAILURE_SIZE = 20,
     MEMORY_NOTE_SIZE = 96,
     LABEL_SIZE = FAILURE_AT + SLOT_SPACING,
+    STATX_MOUNT_UNIQUE = 0x4000, /* a mount id that is never used twice; Linux 6.8 */
 };
 
 /* Writes a whole page. For a partial write the kernel reads the page first, which fails on a bad
@@ -127,6 +131,44 @@ int label_write(int fd, struct label *l)
     return error;
 }
 
+/* ext4 and XFS make a directory in sysfs when they read their superblock. Its inode number is new
+ * each time, and the same in all mount namespaces. 0: there is none. */
+static uint64_t superblock_number(const struct statx *x)
+{
+    static const char *const kinds[] = {"ext4", "xfs"};
+    char path[128], device[256] = "";
+    struct stat st;
+    (void)snprintf(path, sizeof path, "/sys/dev/block/%u:%u", x->stx_dev_major, x->stx_dev_minor);
+    const char *name = readlink(path, device, sizeof device - 1) > 0 ? strrchr(device, '/') : NULL;
+    for (size_t i = 0; name && i < sizeof kinds / sizeof *kinds; i++) {
+        (void)snprintf(path, sizeof path, "/sys/fs/%s%.64s", kinds[i], name);
+        if (stat(path, &st) == 0)
+            return st.st_ino;
+    }
+    return 0;
+}
+
+/* D53: the mount id is only the second choice. systemd gives a service new mounts at each start.
+ * A container gets a new /dev/shm, and so loses the notes of D47. */
+void label_instance(int root, const char *boot_id, uint8_t ret_instance[INSTANCE_SIZE])
+{
+    struct statx x = {0};
+    struct statvfs notes;
+    char text[160];
+    uint8_t digest[SHA1_SIZE];
+    if (statx(root, "", AT_EMPTY_PATH, STATX_MOUNT_UNIQUE, &x) != 0 ||
+        !(x.stx_mask & STATX_MOUNT_UNIQUE))
+        (void)statx(root, "", AT_EMPTY_PATH, STATX_MNT_ID, &x);
+    if (statvfs(MEMORY_NOTES, &notes) != 0)
+        notes.f_fsid = 0;
+    uint64_t superblock = superblock_number(&x);
+    int size = snprintf(text, sizeof text, "%.100s:%s%llu:%lx", boot_id ? boot_id : "",
+                        superblock ? "s" : "",
+                        (unsigned long long)(superblock ? superblock : x.stx_mnt_id), notes.f_fsid);
+    checksum_sha1(text, (size_t)size, digest);
+    memcpy(ret_instance, digest, INSTANCE_SIZE);
+}
+
 static void pack_failure(uint64_t incarnation, uint8_t at[FAILURE_SIZE])
 {
     put_u64(at, FAILURE_MAGIC);
@@ -140,7 +182,7 @@ static const char *memory_note(const struct label *l, char ret_path[MEMORY_NOTE_
 {
     char target[UUID_TEXT_SIZE];
     uuid_format(&l->target, target);
-    (void)snprintf(ret_path, MEMORY_NOTE_SIZE, "/dev/shm/cairn-failed-%s-%llu", target,
+    (void)snprintf(ret_path, MEMORY_NOTE_SIZE, MEMORY_NOTES "/cairn-failed-%s-%llu", target,
                    (unsigned long long)l->incarnation);
     return ret_path;
 }
@@ -155,12 +197,19 @@ void label_note_failure(int fd, const struct label *l, bool flushed)
         (void)fdatasync(fd);
 }
 
+bool store_can_trust_kills(void)
+{
+    return access(MEMORY_NOTES, W_OK) == 0;
+}
+
 bool label_tells_failure(int fd, const struct label *l)
 {
     char path[MEMORY_NOTE_SIZE];
     uint8_t note[FAILURE_SIZE], found[FAILURE_SIZE];
     size_t size;
     pack_failure(l->incarnation, note);
+    if (!l->clean && !store_can_trust_kills())
+        return true;
     return access(memory_note(l, path), F_OK) == 0 ||
            (io_read(fd, found, sizeof found, FAILURE_AT, &size) == 0 && size == sizeof found &&
             memcmp(found, note, sizeof note) == 0);

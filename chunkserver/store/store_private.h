@@ -54,10 +54,14 @@ int label_create(int root, struct label *l, int *ret_fd);
 int label_open(int root, int *ret_fd, struct err_text *why); /* and locks it */
 int label_read(int fd, struct label *ret_label, struct err_text *why);
 int label_write(int fd, struct label *l); /* durable on return; raises the sequence */
+/* Names the page cache of this directory: it changes with a boot, and when the file system is
+ * mounted anew. An index that was left without a flush may be used while it stays. */
+void label_instance(int root, const char *boot_id, uint8_t ret_instance[INSTANCE_SIZE]);
 /* Records that a flush has failed in the label's incarnation: the kernel will not report it to the
  * next process. Without `flushed` the note only reaches the page cache, which survives a kill. A
  * second note goes to /dev/shm. */
 void label_note_failure(int fd, const struct label *l, bool flushed);
+/* Also true after each unclean stop on a host where that second note cannot be made. */
 bool label_tells_failure(int fd, const struct label *l);
 /* Removes that second note. A label of a later incarnation must be durable. */
 void label_forget_failure(const struct label *l);

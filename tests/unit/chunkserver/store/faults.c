@@ -25,7 +25,7 @@ static uint64_t bad_from, bad_end;
 static atomic_bool holding, spoilt, killed, sealed;
 static _Atomic ino_t bad_inodes[INODES_MAX];
 static atomic_uint bad_inode_count;
-static atomic_bool full, fails_write_out;
+static atomic_bool full, fails_write_out, lacks_shm;
 static atomic_uint held_count, flushes_to_fail, flushes_to_pass;
 
 static bool is_under(int fd, const char *part)
@@ -93,6 +93,7 @@ void disk_mend(void)
     atomic_store(&spoilt, false);
     atomic_store(&killed, false);
     atomic_store(&full, false);
+    atomic_store(&lacks_shm, false);
     atomic_store(&bad_inode_count, 0);
 }
 
@@ -203,6 +204,19 @@ int sync_file_range(int fd, off_t offset, off_t size, unsigned flags)
 int fsync(int fd)
 {
     return may_change(fd) ? (int)syscall(SYS_fsync, fd) : -1;
+}
+
+void disk_hide_shm(void)
+{
+    atomic_store(&lacks_shm, true);
+}
+
+int access(const char *path, int mode)
+{
+    if (!atomic_load(&lacks_shm) || strstr(path, "/dev/shm") != path)
+        return (int)syscall(SYS_faccessat, AT_FDCWD, path, mode);
+    errno = ENOENT;
+    return -1;
 }
 
 /* ---- an inode that cannot be read ---- */

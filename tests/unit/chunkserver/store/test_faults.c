@@ -185,6 +185,18 @@ static void failure_outlasts_its_note(void)
     CU_ASSERT(f.info.memory_since < f.info.incarnation);
 }
 
+/* D47: there the missing note proves nothing. */
+static void kill_without_shm_is_doubted(void)
+{
+    disk_hide_shm();
+    reopen_clean();
+    CU_ASSERT(f.info.memory_since < f.info.incarnation);
+    store_abandon(f.store);
+    CU_ASSERT_EQUAL(open_again(), 0);
+    CU_ASSERT_EQUAL(f.info.memory_since, f.info.incarnation);
+    disk_mend();
+}
+
 /* D47: the process was killed inside the flush. Only the chunk's file still has the error. */
 static void failure_outlasts_a_kill(void)
 {
@@ -222,6 +234,7 @@ static void no_descriptor_is_no_fault(void)
     T(marks_are_flushed_by_the_next_start) \
     T(failed_flush_is_judged_by_the_disk)  \
     T(failure_outlasts_its_note)           \
+    T(kill_without_shm_is_doubted)         \
     T(failure_outlasts_a_kill)             \
     T(unreadable_dir_is_no_end)            \
     T(unreadable_dir_is_not_empty)
