@@ -40,6 +40,21 @@ bool dir_has_place(const char *path)
     return access(path, F_OK) == 0 || access(above, F_OK) == 0;
 }
 
+bool dir_sync_name(const char *path)
+{
+    char dir[PATH_MAX];
+    const char *slash = strrchr(path, '/');
+    (void)snprintf(dir, sizeof dir, "%.*s", slash ? (int)(slash - path) + 1 : 1,
+                   slash ? path : ".");
+    int fd = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    bool is_good = fd >= 0 && fsync(fd) == 0;
+    int error = errno;
+    if (fd >= 0)
+        (void)close(fd);
+    errno = error;
+    return is_good;
+}
+
 static int put_file(const char *path, const char *text, mode_t mode, struct err_text *why)
 {
     char fresh[PATH_MAX];
@@ -50,7 +65,7 @@ static int put_file(const char *path, const char *text, mode_t mode, struct err_
     (void)unlink(fresh);
     int fd = open(fresh, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, mode);
     bool is_good = fd >= 0 && fchmod(fd, mode) == 0 && write(fd, text, size) == (ssize_t)size &&
-                   fsync(fd) == 0 && rename(fresh, path) == 0;
+                   fsync(fd) == 0 && rename(fresh, path) == 0 && dir_sync_name(path);
     int status =
         is_good ? 0 : err_set(ERR_IO, why, "cannot write %.180s: %s", path, strerror(errno));
     if (fd >= 0)

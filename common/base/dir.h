@@ -24,8 +24,10 @@ bool dir_is_within(const char *path, const char *top);
 /* The line of the daemons' units that hides this path from them, or makes it read-only; or NULL. */
 const char *dir_hidden_by(const char *path);
 
-/* Creates or replaces a file with mode 0644. This is atomic, also across a power cut. -ERR_IO with
- * a reason. */
+/* Flushes the file's directory, so that a new name survives a power cut. False with errno. */
+bool dir_sync_name(const char *path);
+/* Creates or replaces a file with mode 0644. This is atomic, and durable on return. -ERR_IO with a
+ * reason. */
 int dir_put_file(const char *path, const char *text, struct err_text *why);
 /* The same with mode 0600. */
 int dir_put_secret(const char *path, const char *text, struct err_text *why);

@@ -15,6 +15,7 @@
 #include <unistd.h>
 
 #include "common/base/check.h"
+#include "common/base/dir.h"
 #include "common/base/banned.h"
 
 static const char server_prefix[] = "cairn1-server-", client_prefix[] = "cairn1-client-",
@@ -306,22 +307,6 @@ int key_read_server(const char *path, struct key *ret_key, struct err_text *why)
     return 0;
 }
 
-/* Flushes the file's directory, so that a new name survives a power cut. */
-static bool sync_dir(const char *path)
-{
-    char dir[PATH_MAX];
-    const char *slash = strrchr(path, '/');
-    (void)snprintf(dir, sizeof dir, "%.*s", slash ? (int)(slash - path) + 1 : 1,
-                   slash ? path : ".");
-    int fd = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    bool is_good = fd >= 0 && fsync(fd) == 0;
-    int error = errno;
-    if (fd >= 0)
-        (void)close(fd);
-    errno = error;
-    return is_good;
-}
-
 /* Writes a temporary file, and names it only when it is complete. A partial key file would stay for
  * ever, because key_write never overwrites. */
 static int write_keys(const char *path, const struct keys *keys,
@@ -334,7 +319,7 @@ static int write_keys(const char *path, const struct keys *keys,
     size_t size = strlen(text);
     int fd = open(whole, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
     bool is_good = fd >= 0 && write(fd, text, size) == (ssize_t)size && fsync(fd) == 0 &&
-                   give_name(whole, path) == 0 && sync_dir(path);
+                   give_name(whole, path) == 0 && dir_sync_name(path);
     int error = errno;
     OPENSSL_cleanse(text, sizeof text);
     if (fd >= 0) {

@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "common/base/check.h"
+#include "common/base/dir.h"
 #include "tests/unit/world/suites.h"
 #include "tests/world/files.h"
 #include "tests/world/process.h"
@@ -147,6 +148,15 @@ SCENARIO(a_failed_flush_drops_pages, "aca")
     CHECK(fsync(fd) == 0 && pread(fd, &letter, 1, 0) == 1 && letter == 'b');
 }
 
+/* An older list of metaservers may name only those that are gone. */
+SCENARIO(a_put_file_stays, "b")
+{
+    char text[DISK_PAGE + 1] = "";
+    (void)fd;
+    memset(text, 'b', DISK_PAGE);
+    CHECK(dir_put_file(FILE_PATH, text, NULL) == 0);
+}
+
 CU_TestInfo disk_tests[] = {{"flushed_data_stays", flushed_data_stays},
                             {"any_subset_of_pages_stays", any_subset_of_pages_stays},
                             {"a_page_has_any_later_contents", a_page_has_any_later_contents},
@@ -154,5 +164,6 @@ CU_TestInfo disk_tests[] = {{"flushed_data_stays", flushed_data_stays},
                             {"a_truncate_is_all_or_nothing", a_truncate_is_all_or_nothing},
                             {"a_rename_is_atomic", a_rename_is_atomic},
                             {"a_flushed_name_stays", a_flushed_name_stays},
+                            {"a_put_file_stays", a_put_file_stays},
                             {"a_failed_flush_drops_pages", a_failed_flush_drops_pages},
                             CU_TEST_INFO_NULL};
