@@ -168,9 +168,12 @@ bool attack_huge(uint64_t count)
                         count * CHUNK_SIZE);
         CHECK(ASK(a, NULL, NULL, session_alive, .session = a->session) == 0);
     }
-    CHECK(ASK(a, NULL, NULL, session_close, .session = a->session) == 0);
+    int closed; /* the long commits can cost an election, so the close may be sent twice */
+    while ((closed = ASK(a, NULL, NULL, session_close, .session = a->session)) == -ERR_BUSY)
+        (void)usleep(20000);
     actor_remove(a);
-    return expect("its commits", status, 0);
+    return expect("its commits", status, 0) &&
+           (closed == -ERR_NO_SESSION || expect("its close", closed, 0));
 }
 
 static void send_set(struct actor *a, const struct rec_inode_ref *refs, uint32_t count)
