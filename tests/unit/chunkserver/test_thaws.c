@@ -6,6 +6,7 @@
 #include "chunkserver/target/private.h"
 #include "common/base/prng.h"
 #include "common/ring/ring.h"
+#include "tests/unit/chunkserver/faults.h"
 #include "tests/unit/chunkserver/hold.h"
 #include "tests/unit/chunkserver/suites.h"
 #include "common/base/banned.h"
@@ -129,6 +130,29 @@ static void thaw_copies_to_another_shard(void)
     f.leader.copy_rate = 1;
     bucket_set(&f.servers[source]->copy_tasks.bucket, 1, (int64_t)loop_now_ms());
     CU_ASSERT_EQUAL(thaw(), 0);
+    expect_copies(SIZE, 0);
+}
+
+static struct store_entry first_copy;
+
+static bool has_first_copy(void)
+{
+    const struct chunk_id id = new_id();
+    return store_stat(store_at(new_shard, 0), &id, &first_copy) == 0 && first_copy.length > 0;
+}
+
+/* F7: a restore takes no draft. */
+static void unfinished_copy_is_a_draft(void)
+{
+    static struct answer a;
+    begin(LEVEL_FROZEN);
+    fault_slow("/", 50000);
+    send_thaw(&a);
+    CU_ASSERT_TRUE(run_until(has_first_copy, 10000));
+    CU_ASSERT_TRUE(chunk_seq_is_draft(first_copy.version.seq));
+    fault_let_go();
+    client_await(&a);
+    CU_ASSERT_EQUAL(a.status, 0);
     expect_copies(SIZE, 0);
 }
 
@@ -470,6 +494,7 @@ static void clients_send_no_clone(void)
 
 CU_TestInfo thaw_tests[] = {
     {"thaw_copies_to_another_shard", thaw_copies_to_another_shard},
+    {"unfinished_copy_is_a_draft", unfinished_copy_is_a_draft},
     {"thaw_keeps_lost_blocks", thaw_keeps_lost_blocks},
     {"thaw_copies_no_rot", thaw_copies_no_rot},
     {"thaw_keeps_a_lost_end", thaw_keeps_a_lost_end},
