@@ -14,6 +14,7 @@ noinst_LIBRARIES += %D%/libstore.a
     %D%/store_index.c \
     %D%/store_intent.c \
     %D%/store_io.c \
+    %D%/store_kill.c \
     %D%/store_label.c \
     %D%/store_load.c \
     %D%/store_lost.c \

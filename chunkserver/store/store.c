@@ -28,15 +28,13 @@ enum { RESERVE_INODES_MIN = 64 };
 
 int store_fail(struct store *s, const char *what, int errno_value)
 {
+    kill_note_remove(&s->note); /* the kernel will not tell the next process */
     lock_mutex(&s->told_lock);
-    bool is_first = !atomic_load(&s->failed);
-    if (is_first) {
+    if (!atomic_load(&s->failed)) {
         (void)err_set(ERR_TARGET_FAILED, &s->failure, "%s: %s", what, strerror(errno_value));
         atomic_store(&s->failed, true);
     }
     unlock_mutex(&s->told_lock);
-    if (is_first && s->label_fd >= 0)
-        label_note_failure(s->label_fd, &s->label, false);
     return -ERR_TARGET_FAILED;
 }
 
@@ -273,11 +271,9 @@ static int start(struct store *s, const struct store_options *o, bool is_new,
         return err_set((enum err)(-err_from_errno(error)), why,
                        "the directories of the chunks cannot be read, or moved: %s",
                        strerror(error));
-    /* After a failed flush, what was in memory only may be gone as after a power cut. */
-    const struct label before = s->label;
-    bool has_failed = label_tells_failure(s->label_fd, &before);
+    bool has_note = kill_note_find(&s->note, &s->label);
     bool kept_all =
-        !has_failed && (before.clean || memcmp(before.instance, instance, INSTANCE_SIZE) == 0);
+        s->label.clean || (has_note && memcmp(s->label.instance, instance, INSTANCE_SIZE) == 0);
     status = store_recover(s, &kept_all, log_whole, ret_start, &reason);
     if (status == 0)
         status = index_each(s, sizes_add);
@@ -293,13 +289,17 @@ static int start(struct store *s, const struct store_options *o, bool is_new,
     s->label.clean = false;
     s->label.index_good = true;
     s->label.logs_overwrites = true;
+    /* Both notes exist while the label changes. */
+    struct kill_note last = s->note;
+    kill_note_create(&s->note, &s->label);
+    mark_file(s->intents.fd);
     error = intent_reset_inflight(&s->intents, s->label.incarnation);
     if (error == 0)
         error = label_write(s->label_fd, &s->label);
     if (error == 0 && fsync(s->root) != 0)
         error = errno;
-    if (error == 0 && has_failed)
-        label_forget_failure(&before);
+    kill_note_remove(error == 0 ? &last : &s->note);
+    kill_note_close(&last);
     tell_position(s);
     atomic_store(&s->flushed_index, s->label.flushed_index);
     return error == 0
@@ -309,9 +309,8 @@ static int start(struct store *s, const struct store_options *o, bool is_new,
 
 static void let_go(struct store *s)
 {
-    if (s->label_fd >= 0 && atomic_load(&s->failed))
-        label_note_failure(s->label_fd, &s->label, true);
     index_close(s, false);
+    kill_note_close(&s->note);
     cache_release(&s->cache);
     sizes_release(s);
     store_recover_release(s);
@@ -334,7 +333,7 @@ int store_open(const char *path, const struct store_options *options, struct sto
     enum store_start how;
     CHECK(s != NULL);
     s->magic = STORE_MAGIC;
-    s->label_fd = s->trash = s->intents.fd = -1;
+    s->label_fd = s->trash = s->intents.fd = s->note.fd = -1;
     s->reserve_per_mille =
         options->reserve_per_mille ? options->reserve_per_mille : RESERVE_PER_MILLE_DEFAULT;
     CHECK(pthread_mutex_init(&s->label_lock, NULL) == 0);
@@ -366,7 +365,8 @@ int store_open(const char *path, const struct store_options *options, struct sto
                                         .memory_since = s->label.memory_since,
                                         .number = s->label.number,
                                         .scrub = s->label.scrub,
-                                        .start = how};
+                                        .start = how,
+                                        .can_prove_kill = s->note.fd >= 0};
     *ret_store = s;
     return 0;
 }
@@ -384,13 +384,14 @@ int store_close(struct store *s)
     if (status == 0)
         status = store_failed(s, NULL);
     /* The next start believes the index: a file deleted just now must not come back. */
-    if (status == 0 && syncfs(s->root) != 0)
-        status = store_fail(s, "syncfs", errno);
+    if (status == 0)
+        status = store_syncfs(s);
     if (status == 0) {
         s->label.clean = true;
         s->label.index_good = indexed;
         if (label_write(s->label_fd, &s->label) != 0)
             status = -ERR_IO;
+        kill_note_remove(&s->note);
     }
     let_go(s);
     return status;

@@ -81,10 +81,11 @@ struct store_scrub {
 struct store_info {
     struct uuid cluster, target;
     uint64_t incarnation;  /* unique per open: a restarted target is a different member */
-    uint64_t memory_since; /* the first incarnation after the last power cut, or unmount, without an
-                              orderly stop: none since has lost what was only in the page cache */
+    uint64_t memory_since; /* the first incarnation after the last power cut, failure or unproven
+                              kill: none since has lost what was only in the page cache */
     uint32_t number;       /* in the cluster, as store_set_number left it; 0 = none yet */
     enum store_start start;
+    bool can_prove_kill;      /* false without /dev/shm: a kill then counts as a power cut (D47) */
     struct store_scrub scrub; /* as store_set_scrub left it */
 };
 
@@ -101,8 +102,6 @@ struct store_info {
  * process has written is durable on return. */
 int store_open(const char *path, const struct store_options *options, struct store **ret_store,
                struct store_info *ret_info, struct err_text *why);
-/* False if /dev/shm is not writable. store_open then takes each kill for a power cut (D47). */
-bool store_can_trust_kills(void);
 
 /* Installs a handler for the whole process. The index is memory-mapped, so an unreadable page
  * raises SIGBUS. After that, or after a corrupt page, the store removes the index and calls `end`,
@@ -398,10 +397,6 @@ int store_repair_blocks(struct store *s, const struct chunk_id *id, uint32_t fir
  * -ERR_REFUSED when the chunk is not suspect, the block is known to be lost, or no write can have
  * torn it (D35): rot is never declared good. */
 int store_accept_block(struct store *s, const struct chunk_id *id, uint32_t block, bool cuts_end);
-
-/* The last process has met a failed disk. If this start took its end for a mere kill,
- * store_version_holds is false for each suspect from now on. NON-BLOCKING. */
-void store_doubt_kill(struct store *s);
 
 /* ---- a whole copy, from one target to another ---- */
 

@@ -153,6 +153,7 @@ static int create_chunk(struct store *s, struct chunk *c, const struct store_wri
     status = open_new(s, name, &c->fd);
     if (status != 0)
         return status;
+    mark_file(c->fd);
     memset(c->page, 0, sizeof c->page);
     c->placed_blocks = 0;
     header_seal(&c->id, c->page, NULL, 0, HEADER_CRC_COUNT - 1);
@@ -300,7 +301,7 @@ static int write_out_gently(struct store *s, struct chunk *c)
     CHECK(pthread_rwlock_rdlock(&c->lock) == 0);
     int fd = fcntl(c->fd, F_DUPFD_CLOEXEC, 0);
     chunk_unlock(c);
-    int error = fd < 0 ? 0 : write_out(fd, 0, 0, true); /* deleted, or left to the flush */
+    int error = fd < 0 ? 0 : wait_for_file(fd, WAIT_WRITTEN); /* deleted, or left to the flush */
     if (fd >= 0)
         (void)close(fd);
     int status = error == 0 ? 0 : store_fail(s, "write of a chunk to the disk", error);

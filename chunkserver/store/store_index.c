@@ -24,7 +24,6 @@ enum { INDEX_READERS_MAX = 1024, FAULT_PAUSE_S = 10 };
 #define INDEX_MAP_BYTES ((size_t)8 << 30)
 /* The file's blocks are allocated this far ahead, so that deletes can be noted on a full disk. */
 #define INDEX_AHEAD_BYTES ((uint64_t)1 << 20)
-#define INDEX_FILE        "index/data.mdb"
 
 /* ---- pages that cannot be read, or are not what was written ---- */
 
@@ -157,9 +156,11 @@ int index_open(struct store *s)
         x->env = NULL;
         return -ERR_CORRUPT;
     }
-    int fd; /* close on exec, or each restart after a fault would leak it */
-    if (mdb_env_get_fd(x->env, &fd) == 0)
-        (void)fcntl(fd, F_SETFD, FD_CLOEXEC);
+    int fd;
+    if (mdb_env_get_fd(x->env, &fd) == 0) {
+        (void)fcntl(fd, F_SETFD, FD_CLOEXEC); /* or each restart after a fault would leak it */
+        mark_file(fd);
+    }
     x->bytes_allocated = 0;
     allocate_ahead(x);
     return 0;

@@ -147,7 +147,7 @@ static int wait_durable(struct store *s, uint64_t entry)
         log->syncing = true;
         uint64_t upto = log->entries_written;
         unlock_mutex(&log->lock);
-        int error = fdatasync(log->fd) == 0 ? 0 : errno;
+        int error = wait_for_file(log->fd, WAIT_DURABLE);
         COUNT(s, intent_syncs);
         if (error != 0)
             (void)store_fail(s, "flush of the intent log", error);

@@ -7,7 +7,6 @@
 #include <string.h>
 #include <sys/file.h>
 #include <sys/stat.h>
-#include <sys/statvfs.h>
 #include <unistd.h>
 
 #include "chunkserver/store/store_private.h"
@@ -15,9 +14,6 @@
 
 /* "CAIRNTGT" read as a little-endian number. */
 #define LABEL_MAGIC UINT64_C(0x5447544e52494143)
-/* "CAIRNERR" */
-#define FAILURE_MAGIC UINT64_C(0x5252454e52494143)
-#define MEMORY_NOTES  "/dev/shm"
 enum {
     LABEL_FORMAT = 1,
     SLOT_COUNT = 2,
@@ -28,10 +24,7 @@ enum {
     FLAG_CLEAN = 1,
     FLAG_INDEX_GOOD = 4,      /* formerly 2, without CRCs; an old release rebuilds the index */
     FLAG_LOGS_OVERWRITES = 8, /* a program that does not know it clears it */
-    FAILURE_AT = SLOT_COUNT * SLOT_SPACING,
-    FAILURE_SIZE = 20,
-    MEMORY_NOTE_SIZE = 96,
-    LABEL_SIZE = FAILURE_AT + SLOT_SPACING,
+    LABEL_SIZE = SLOT_COUNT * SLOT_SPACING,
     STATX_MOUNT_UNIQUE = 0x4000, /* a mount id that is never used twice; Linux 6.8 */
 };
 
@@ -148,77 +141,21 @@ static uint64_t superblock_number(const struct statx *x)
     return 0;
 }
 
-/* D53: the mount id is only the second choice. systemd gives a service new mounts at each start.
- * A container gets a new /dev/shm, and so loses the notes of D47. */
+/* D53: the mount id is only the second choice. systemd gives a service new mounts at each start. */
 void label_instance(int root, const char *boot_id, uint8_t ret_instance[INSTANCE_SIZE])
 {
     struct statx x = {0};
-    struct statvfs notes;
     char text[160];
     uint8_t digest[SHA1_SIZE];
     if (statx(root, "", AT_EMPTY_PATH, STATX_MOUNT_UNIQUE, &x) != 0 ||
         !(x.stx_mask & STATX_MOUNT_UNIQUE))
         (void)statx(root, "", AT_EMPTY_PATH, STATX_MNT_ID, &x);
-    if (statvfs(MEMORY_NOTES, &notes) != 0)
-        notes.f_fsid = 0;
     uint64_t superblock = superblock_number(&x);
-    int size = snprintf(text, sizeof text, "%.100s:%s%llu:%lx", boot_id ? boot_id : "",
-                        superblock ? "s" : "",
-                        (unsigned long long)(superblock ? superblock : x.stx_mnt_id), notes.f_fsid);
+    int size =
+        snprintf(text, sizeof text, "%.100s:%c%llu", boot_id ? boot_id : "", superblock ? 's' : 'm',
+                 (unsigned long long)(superblock ? superblock : x.stx_mnt_id));
     checksum_sha1(text, (size_t)size, digest);
     memcpy(ret_instance, digest, INSTANCE_SIZE);
-}
-
-static void pack_failure(uint64_t incarnation, uint8_t at[FAILURE_SIZE])
-{
-    put_u64(at, FAILURE_MAGIC);
-    put_u64(at + 8, incarnation);
-    put_u32(at + 16, checksum_crc32(0, at, 16));
-}
-
-/* D47: a failing disk may refuse the note. So an empty directory in memory says the same. It lives
- * as long as the page cache, and needs no descriptor. */
-static const char *memory_note(const struct label *l, char ret_path[MEMORY_NOTE_SIZE])
-{
-    char target[UUID_TEXT_SIZE];
-    uuid_format(&l->target, target);
-    (void)snprintf(ret_path, MEMORY_NOTE_SIZE, MEMORY_NOTES "/cairn-failed-%s-%llu", target,
-                   (unsigned long long)l->incarnation);
-    return ret_path;
-}
-
-void label_note_failure(int fd, const struct label *l, bool flushed)
-{
-    char path[MEMORY_NOTE_SIZE];
-    uint8_t note[FAILURE_SIZE];
-    (void)mkdir(memory_note(l, path), 0700); /* first: the disk may hang */
-    pack_failure(l->incarnation, note);
-    if (write_page(fd, note, sizeof note, FAILURE_AT) == 0 && flushed)
-        (void)fdatasync(fd);
-}
-
-bool store_can_trust_kills(void)
-{
-    return access(MEMORY_NOTES, W_OK) == 0;
-}
-
-bool label_tells_failure(int fd, const struct label *l)
-{
-    char path[MEMORY_NOTE_SIZE];
-    uint8_t note[FAILURE_SIZE], found[FAILURE_SIZE];
-    size_t size;
-    pack_failure(l->incarnation, note);
-    if (!l->clean && !store_can_trust_kills())
-        return true;
-    return access(memory_note(l, path), F_OK) == 0 ||
-           (io_read(fd, found, sizeof found, FAILURE_AT, &size) == 0 && size == sizeof found &&
-            memcmp(found, note, sizeof note) == 0);
-}
-
-void label_forget_failure(const struct label *l)
-{
-    char path[MEMORY_NOTE_SIZE];
-    (void)rmdir(memory_note(l, path));
 }
 
 int label_create(int root, struct label *l, int *ret_fd)

@@ -70,6 +70,7 @@ int load_header(struct store *s, const struct store_entry *entry, bool will_read
      * nothing. */
     if (header_check_crcs(&h, page, tail) > 0)
         h.lost_version = (struct chunk_version){0};
+    mark_file(fd);
     *ret_fd = fd;
     *ret_header = h;
     *ret_tail = tail;

@@ -218,6 +218,8 @@ int store_open_draft(struct store *s, const char *name, char ret_made[TRASH_NAME
     memcpy(ret_made + size, "+", 2); /* no other file there is called so */
     *ret_fd = openat(s->trash, ret_made, O_RDWR | O_CREAT | O_TRUNC | O_CLOEXEC | O_NOFOLLOW, 0600);
     int error = *ret_fd < 0 ? errno : 0;
+    if (error == 0)
+        mark_file(*ret_fd);
     if (store_lacks_descriptor(error))
         return -ERR_LIMIT;
     if (error != 0 && names_is_bad_inode(s, error)) /* of a bad trash/, when the disk is there */

@@ -57,14 +57,6 @@ int label_write(int fd, struct label *l); /* durable on return; raises the seque
 /* Names the page cache of this directory: it changes with a boot, and when the file system is
  * mounted anew. An index that was left without a flush may be used while it stays. */
 void label_instance(int root, const char *boot_id, uint8_t ret_instance[INSTANCE_SIZE]);
-/* Records that a flush has failed in the label's incarnation: the kernel will not report it to the
- * next process. Without `flushed` the note only reaches the page cache, which survives a kill. A
- * second note goes to /dev/shm. */
-void label_note_failure(int fd, const struct label *l, bool flushed);
-/* Also true after each unclean stop on a host where that second note cannot be made. */
-bool label_tells_failure(int fd, const struct label *l);
-/* Removes that second note. A label of a later incarnation must be durable. */
-void label_forget_failure(const struct label *l);
 /* True if the label can be read past the page cache. Another read error then means a bad sector,
  * not a missing disk. */
 bool store_disk_answers(struct store *s);
@@ -142,6 +134,36 @@ bool intent_read_inflight(const struct intent_log *log, uint64_t incarnation,
                           struct intent ret_intents[INFLIGHT_COUNT], uint32_t *ret_count);
 void intent_next_generation(struct intent_log *log, uint64_t generation);
 void intent_assert_invariants(struct intent_log *log); /* takes its lock */
+
+/* ---- what a kill leaves in the kernel: store_kill.c explains the note and the marks ---- */
+
+struct kill_note {
+    int fd; /* -1 = there is none, and a kill counts as a power cut */
+    char path[96];
+};
+
+/* Opens the note of the label's incarnation. False: there is none. */
+bool kill_note_find(struct kill_note *n, const struct label *l);
+void kill_note_create(struct kill_note *n, const struct label *l);
+void kill_note_remove(const struct kill_note *n); /* any thread; it stays open */
+void kill_note_close(struct kill_note *n);
+/* Flushes the whole file system, or fails the target. One call at a time. */
+int store_syncfs(struct store *s);
+
+/* Marks a file that has no unflushed write of an earlier open. */
+void mark_file(int fd);
+enum file_wait { WAIT_WRITTEN, WAIT_DURABLE };
+/* Writes a marked file out, and waits. One call at a time for each file. 0 or an errno. */
+int wait_for_file(int fd, enum file_wait how);
+
+/* From the best to the worst. */
+enum kill_verdict {
+    KILL_KEPT_ALL,    /* if the next syncfs succeeds */
+    KILL_DOUBTED,     /* the record of a failed write-out may be gone */
+    KILL_LOST_WRITES, /* a write-out has failed */
+};
+/* Asks the files that the last process has written. `s->note` is that process's. */
+enum kill_verdict kill_judge(struct store *s, const struct intent *intents, uint32_t count);
 
 /* ---- chunks in memory ---- */
 
@@ -257,8 +279,8 @@ struct store {
     atomic_uint_fast64_t heard_index,
         flushed_index; /* the second: the label's, once it is durable */
     atomic_uint_fast64_t log_index, clean_wanted, clean_index; /* see store_follow_log */
-    atomic_bool doubts_kill;                                   /* see store_doubt_kill */
     atomic_bool has_deleted_dirty; /* a chunk with unflushed writes, since the last checkpoint */
+    struct kill_note note;         /* fixed once open */
     struct intent_log intents;
     struct store_index index;
     struct cache cache;
@@ -409,6 +431,7 @@ int store_take_name(struct store *s, int fd, const char *made, const char *name,
 int chunk_end_renamed(struct store *s, struct chunk *c, int status);
 
 /* store_index.c */
+#define INDEX_FILE "index/data.mdb"
 int index_open(struct store *s);
 bool index_exists(struct store *s);
 int index_drop(struct store *s); /* removes the files */

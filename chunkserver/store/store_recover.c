@@ -1,5 +1,5 @@
-/* Recovery in store_open. After a kill it repairs the index for the chunks that the intent log
- * names. After a power cut it rebuilds the whole index from the headers of all files. Either way
+/* Recovery in store_open. After a proven kill it repairs the index for the chunks that the intent
+ * log names. Otherwise it rebuilds the whole index from the headers of all files. Either way
  * the chunks that may hold a torn write are marked suspect in their headers before the log is
  * reused. */
 #define _GNU_SOURCE
@@ -24,7 +24,7 @@ struct recovery {
     struct map overwritten; /* id -> one of its overwrites, widened to cover them all */
     bool unclean, all_suspect;
     bool kept_all;       /* the kernel has lost no write of the last process */
-    bool knows_inflight; /* and `under_way` has all that its end can have torn */
+    bool knows_inflight; /* `under_way` has all that its end can have torn */
     struct intent under_way[INFLIGHT_COUNT];
     uint32_t under_way_count;
     uint64_t generation_max;
@@ -218,16 +218,10 @@ static const struct suspicion *suspicion_of(const struct store *s, const struct 
     return n && chunk_version_compare(&n->version, version) == 0 ? n : NULL;
 }
 
-void store_doubt_kill(struct store *s)
-{
-    atomic_store(&s->doubts_kill, true);
-}
-
 bool store_version_holds(const struct store *s, const struct store_entry *e)
 {
     const struct suspicion *n = suspicion_of(s, &e->id, &e->version);
-    return !(e->flags & STORE_ENTRY_SUSPECT) ||
-           (n && n->was_killed && !atomic_load(&s->doubts_kill));
+    return !(e->flags & STORE_ENTRY_SUSPECT) || (n && n->was_killed);
 }
 
 /* A write into a hole that the disk has missed leaves the hole, since a file system maps a new
@@ -412,25 +406,20 @@ static int drop_cached_suspects(struct recovery *r)
     return status;
 }
 
-/* D47: a process that is killed inside a failing syncfs leaves no note, and no later syncfs gets
- * that error. But each file keeps its own until a process waits for its write-out. */
-static int check_write_outs(struct store *s, const struct intent *intents, uint32_t count)
+/* Only the intent log names the chunks to ask. A bad verdict must outlast this start, which takes
+ * the kernel's records, and may fail or be killed. */
+static enum kill_verdict judge_stop(struct recovery *r, bool was_killed,
+                                    const struct intent *intents, uint32_t count)
 {
-    for (const struct intent *i = intents; i < intents + count; i++) {
-        char name[FILE_NAME_SIZE];
-        int fd;
-        store_file_name(&(struct store_entry){.id = i->id, .shard = i->shard, .copies = i->copies},
-                        name);
-        if (i->is_overwrite || names_open(s, name, O_RDONLY, &fd) != 0)
-            continue;
-        int error = sync_file_range(fd, 0, 0, SYNC_FILE_RANGE_WAIT_BEFORE) == 0 ? 0 : errno;
-        (void)close(fd);
-        if (error != 0) {
-            (void)store_fail(s, "an earlier flush of a chunk", error);
-            return -ERR_IO;
-        }
+    if (!r->unclean)
+        return KILL_KEPT_ALL;
+    enum kill_verdict verdict =
+        was_killed && !r->all_suspect ? kill_judge(r->store, intents, count) : KILL_LOST_WRITES;
+    if (verdict != KILL_KEPT_ALL) {
+        kill_note_remove(&r->store->note);
+        memset(r->store->label.instance, 0, INSTANCE_SIZE); /* for a note that it cannot open */
     }
-    return 0;
+    return verdict;
 }
 
 int store_recover(struct store *s, bool *kept_all, bool log_whole, enum store_start *ret_start,
@@ -439,11 +428,9 @@ int store_recover(struct store *s, bool *kept_all, bool log_whole, enum store_st
     struct recovery *r = calloc(1, sizeof *r);
     struct intent *intents = NULL;
     uint32_t count = 0;
-    bool index_trusted = s->label.index_good && *kept_all;
     CHECK(r != NULL);
     r->store = s;
     r->unclean = !s->label.clean;
-    r->kept_all = index_trusted;
     r->generation_max = s->label.generation_clean;
     map_init(&r->named, random_u64());
     map_init(&r->overwritten, random_u64());
@@ -453,8 +440,14 @@ int store_recover(struct store *s, bool *kept_all, bool log_whole, enum store_st
         status = intent_create(s->root) == 0 ? 0 : -ERR_IO;
     }
     r->all_suspect = !log_whole;
+    enum kill_verdict verdict =
+        status == 0 ? judge_stop(r, *kept_all, intents, count) : KILL_DOUBTED;
+    *kept_all = verdict == KILL_KEPT_ALL;
+    bool index_trusted = s->label.index_good && *kept_all;
+    r->kept_all = index_trusted;
+    /* A mere doubt excuses no rot (D35). */
     r->knows_inflight =
-        r->kept_all && log_whole &&
+        s->label.index_good && verdict != KILL_LOST_WRITES && log_whole &&
         intent_read_inflight(&s->intents, s->label.incarnation, r->under_way, &r->under_way_count);
     /* A missing index would open as an empty one, and all chunks would be forgotten. So would those
      * that an untrusted index lacks (D8). */
@@ -471,13 +464,8 @@ int store_recover(struct store *s, bool *kept_all, bool log_whole, enum store_st
     if (status == 0)
         status = write_batch(r);
     /* The label is about to call these generations clean. */
-    if (status == 0 && r->unclean && syncfs(s->root) != 0) {
-        (void)store_fail(s, "flush of the directory", errno); /* what a killed process left, too */
+    if (status == 0 && r->unclean && store_syncfs(s) != 0)
         status = -ERR_IO;
-    }
-    *kept_all = *kept_all && (log_whole || !r->unclean); /* only the log names the chunks to ask */
-    if (status == 0 && r->unclean && *kept_all)
-        status = check_write_outs(s, intents, count);
     if (status == 0 && r->unclean)
         status = drop_cached_suspects(r);
     if (status == 0) {

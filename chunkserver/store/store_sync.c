@@ -63,8 +63,7 @@ static int flush_data(struct store *s, struct chunk *c, struct flush_goal *ret_g
         return 0;
     if (error != 0)
         return store_lacks_descriptor(error) ? -ERR_LIMIT : err_from_errno(error);
-    if (fdatasync(fd) != 0)
-        error = errno;
+    error = wait_for_file(fd, WAIT_DURABLE);
     (void)close(fd);
     COUNT(s, flushes);
     return error == 0 ? 0 : store_fail(s, "flush of a chunk", error);
@@ -131,8 +130,8 @@ static int flush_by_syncfs(struct store *s, struct chunk **chunks, struct flush_
     int status = store_failed(s, NULL);
     for (uint32_t i = 0; i < count; i++)
         goals[i] = goal_of(s, chunks[i]);
-    if (status == 0 && syncfs(s->root) != 0)
-        status = store_fail(s, "syncfs", errno);
+    if (status == 0)
+        status = store_syncfs(s);
     COUNT(s, disk_syncs);
     unlock_mutex(&s->flushing);
     for (uint32_t i = 0; i < count && status == 0; i++) {

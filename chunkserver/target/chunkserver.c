@@ -162,7 +162,7 @@ static int store_start(struct chunkserver *cs, struct err_text *why)
     log_info("store.open", "name=%s target=%s incarnation=%llu start=%s suspects=%s",
              cs->config.name, target, (unsigned long long)cs->info.incarnation,
              starts[cs->info.start], cs->has_suspects ? "yes" : "no");
-    if (!store_can_trust_kills())
+    if (!cs->info.can_prove_kill)
         log_warn("store.no_shm",
                  "name=%s: a crash will count as a power cut; make /dev/shm writable",
                  cs->config.name);

@@ -114,8 +114,6 @@ static void registered(struct chunkserver *cs, const struct msg_target_register_
         return;
     }
     h->registered = true;
-    if (m->had_failed)
-        store_doubt_kill(cs->store);
     h->first_version = 0;
     h->is_disk_right = false;
     store_hear_index(cs->store, 0);

@@ -258,11 +258,6 @@ static struct target *add_target(struct shard_table *t)
     return target;
 }
 
-bool shard_table_doubts_cache(const struct shard_table *t, const struct target *target)
-{
-    return !t->is_level_3 && target && target->state == TARGET_FAILED;
-}
-
 int shard_table_register(struct shard_table *t, uint64_t version,
                          const struct target_registration *r, uint32_t *ret_target)
 {
@@ -281,8 +276,7 @@ int shard_table_register(struct shard_table *t, uint64_t version,
     if (found && target->incarnation > r->incarnation)
         return -ERR_STALE; /* a message of a process that has been replaced */
     struct comeback c = {.target = target->id,
-                         .has_forgotten = found && (r->memory_since > target->incarnation ||
-                                                    shard_table_doubts_cache(t, target))};
+                         .has_forgotten = found && r->memory_since > target->incarnation};
     disk_register(t, target, version, r->flushed_index, &c);
     c.is_new_process = !found || target->incarnation != r->incarnation || c.went_back;
     /* Also the same process may have lost writes: a virtual machine can be rolled back with its

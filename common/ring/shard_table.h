@@ -220,9 +220,6 @@ struct target_registration {
  * authority, the others go OFFLINE, and the complete ones become its witnesses. */
 int shard_table_register(struct shard_table *t, uint64_t version,
                          const struct target_registration *r, uint32_t *ret_target);
-/* True if the target, which may be NULL, counts as having lost its page cache whatever it reports:
- * a disk that has failed may have refused the note of that, too (D47). */
-bool shard_table_doubts_cache(const struct shard_table *t, const struct target *target);
 /* return_wait is over for this process: its shards go on without the witnesses that are away. */
 bool shard_table_end_wait(struct shard_table *t, uint64_t version, uint32_t target,
                           uint64_t incarnation);

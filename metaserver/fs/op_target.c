@@ -259,8 +259,6 @@ int op_target_register(struct op *o, const struct msg_target_register *m)
                                     .epoch_min = epoch_min(o->fs->state.applied_term)};
     uint64_t before = o->fs->table.version;
     uint32_t target;
-    bool had_failed = shard_table_doubts_cache(&o->fs->table,
-                                               shard_table_target_by_uuid(&o->fs->table, &m->uuid));
     status = shard_table_register(&o->fs->table, o->index, &r, &target);
     if (status)
         return status;
@@ -268,10 +266,8 @@ int op_target_register(struct op *o, const struct msg_target_register *m)
     o->is_return = true;
     if (o->fs->table.version != before)
         table_save(o);
-    struct msg_target_register_r reply = {.target = target,
-                                          .term = o->fs->state.applied_term,
-                                          .table_version = o->fs->table.version,
-                                          .had_failed = had_failed};
+    struct msg_target_register_r reply = {
+        .target = target, .term = o->fs->state.applied_term, .table_version = o->fs->table.version};
     encode_target_register_r(o->reply, &reply);
     return 0;
 }

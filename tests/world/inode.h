@@ -33,7 +33,8 @@ struct inode {
     struct list dirty;       /* unflushed pages */
     struct list dirty_node;  /* in the disk */
     uint64_t size_on_disk;
-    uint64_t shrunk_to; /* the lowest length since the last flush, if that fell; else UINT64_MAX */
+    uint64_t write_hint; /* F_SET_RW_HINT; the world evicts no inode */
+    uint64_t shrunk_to;  /* the lowest length since the last flush, if that fell; else UINT64_MAX */
 };
 
 /* Without a name, and with one reference. */

@@ -58,6 +58,16 @@ int sys_fcntl(int fd, int command, ...)
         return sys_dup(fd);
     if (command == F_GETFL)
         return file ? file->flags : O_RDWR | O_NONBLOCK;
+    if (file && (command == F_GET_RW_HINT || command == F_SET_RW_HINT)) {
+        va_list more;
+        va_start(more, command);
+        uint64_t *hint = va_arg(more, uint64_t *);
+        va_end(more);
+        if (command == F_SET_RW_HINT)
+            file->inode->write_hint = *hint;
+        *hint = file->inode->write_hint;
+        return 0;
+    }
     if (command != F_GETFD && command != F_SETFD && command != F_SETLK && command != F_SETLKW)
         image_lacks("such fcntl");
     return 0;

@@ -211,14 +211,6 @@ void disk_hide_shm(void)
     atomic_store(&lacks_shm, true);
 }
 
-int access(const char *path, int mode)
-{
-    if (!atomic_load(&lacks_shm) || strstr(path, "/dev/shm") != path)
-        return (int)syscall(SYS_faccessat, AT_FDCWD, path, mode);
-    errno = ENOENT;
-    return -1;
-}
-
 /* ---- an inode that cannot be read ---- */
 
 bool disk_lose_inode(const char *path)
@@ -260,6 +252,8 @@ int openat(int dir, const char *name, int flags, ...)
     va_end(more);
     if (is_lost(dir, name) || (flags & O_CREAT && is_sealed(dir)))
         return -1;
+    if (atomic_load(&lacks_shm) && strstr(name, "/dev/shm") == name)
+        name = "";
     return (int)syscall(SYS_openat, dir, name, flags, mode);
 }
 

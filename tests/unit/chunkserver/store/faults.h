@@ -27,7 +27,7 @@ void disk_kill(const char *part);
 bool disk_lose_inode(const char *path);
 /* A directory there takes no names and gives none away (EIO); its files are well. */
 void disk_seal(const char *part);
-void disk_hide_shm(void); /* access(2) finds no /dev/shm */
+void disk_hide_shm(void); /* openat(2) finds no /dev/shm */
 void disk_fill(void);     /* file systems say that nothing is free */
 void disk_mend(void);     /* ends all five */
 

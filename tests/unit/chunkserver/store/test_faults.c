@@ -6,12 +6,14 @@
 #include <dlfcn.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <pthread.h>
 #include <stdatomic.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/resource.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
+#include <sys/wait.h>
 #include <unistd.h>
 
 #include "common/base/check.h"
@@ -33,9 +35,12 @@ struct dirent *readdir(DIR *dir)
 }
 
 static atomic_uint syncs_to_fail, sync_count; /* workers call it, too */
+static bool dies_in_syncfs;
 int syncfs(int fd)
 {
     sync_count++;
+    if (dies_in_syncfs)
+        _exit(0);
     if (syncs_to_fail == 0)
         return (int)syscall(SYS_syncfs, fd);
     syncs_to_fail--;
@@ -168,44 +173,134 @@ static void failed_flush_is_judged_by_the_disk(void)
     CU_ASSERT_EQUAL(get(1, 0, BLOCK_SIZE, back, &r, NULL), 0);
 }
 
-/* D47 */
-static void failure_outlasts_its_note(void)
+static bool has_forgotten(void)
 {
-    char label[400];
-    (void)snprintf(label, sizeof label, "%s/label", f.path);
-    struct chunk_id id = id_of(1);
-    CU_ASSERT_EQUAL(put(1, 0, "abc", 3, 1), 0);
-    disk_fail_flushes(1);
-    CU_ASSERT_EQUAL(store_sync(f.store, &id), -ERR_TARGET_FAILED);
-    store_abandon(f.store);
-    CU_ASSERT_EQUAL(truncate(label, 8192), 0); /* the disk has refused the note */
-    CU_ASSERT_EQUAL_FATAL(open_again(), 0);
-    CU_ASSERT_EQUAL(f.info.memory_since, f.info.incarnation);
-    reopen_killed();
-    CU_ASSERT(f.info.memory_since < f.info.incarnation);
+    return f.info.memory_since == f.info.incarnation;
 }
 
-/* D47: there the missing note proves nothing. */
-static void kill_without_shm_is_doubted(void)
+/* D47: /dev/shm was emptied, and nothing says whether a flush has failed. */
+static void kill_without_note_is_doubted(void)
 {
+    char target[UUID_TEXT_SIZE], note[128];
+    uuid_format(&f.info.target, target);
+    (void)snprintf(note, sizeof note, "/dev/shm/cairn-%s-%llu", target,
+                   (unsigned long long)f.info.incarnation);
+    CU_ASSERT_EQUAL(unlink(note), 0);
+    reopen_killed();
+    CU_ASSERT(has_forgotten());
+    reopen_killed();
+    CU_ASSERT(!has_forgotten() && f.info.can_prove_kill);
+    CU_ASSERT_EQUAL_FATAL(store_close(f.store), 0);
     disk_hide_shm();
-    reopen_clean();
-    CU_ASSERT(f.info.memory_since < f.info.incarnation);
-    store_abandon(f.store);
-    CU_ASSERT_EQUAL(open_again(), 0);
-    CU_ASSERT_EQUAL(f.info.memory_since, f.info.incarnation);
+    CU_ASSERT_EQUAL_FATAL(open_again(), 0);
+    CU_ASSERT(!has_forgotten() && !f.info.can_prove_kill);
+    reopen_killed();
+    CU_ASSERT(has_forgotten());
     disk_mend();
 }
 
-/* D47: the process was killed inside the flush. Only the chunk's file still has the error. */
+/* D47: another program's syncfs has taken the error. Only the file still has it. */
 static void failure_outlasts_a_kill(void)
 {
     CU_ASSERT_EQUAL(put(1, 0, "abc", 3, 1), 0);
-    store_abandon(f.store);
     disk_fail_write_out();
+    reopen_killed();
+    CU_ASSERT(has_forgotten());
+}
+
+/* D47: a start that cannot see the note, as one by another user, takes the error. */
+static void failure_outlasts_a_start_without_note(void)
+{
+    CU_ASSERT_EQUAL(put(1, 0, "abc", 3, 1), 0);
+    store_abandon(f.store);
+    disk_hide_shm();
+    syncs_to_fail = 1;
     CU_ASSERT_EQUAL_FATAL(open_again(), -ERR_IO);
+    disk_mend();
     CU_ASSERT_EQUAL_FATAL(open_again(), 0);
-    CU_ASSERT_EQUAL(f.info.memory_since, f.info.incarnation);
+    CU_ASSERT(has_forgotten());
+}
+
+static void *sync_first_chunk(void *unused)
+{
+    struct chunk_id id = id_of(1);
+    (void)store_sync(f.store, &id);
+    return unused;
+}
+
+/* A child overwrites chunk 1, and makes so many others that their flush is a syncfs. */
+static void kill_in_syncfs(bool also_in_fdatasync)
+{
+    enum { CHUNKS = 40 };
+    int status = -1;
+    CU_ASSERT_EQUAL_FATAL(store_close(f.store), 0);
+    pid_t pid = fork();
+    if (pid == 0) {
+        pthread_t thread;
+        char path[400];
+        CHECK(open_again() == 0);
+        for (uint64_t i = 1; i <= CHUNKS; i++)
+            CHECK(put(i, 0, "abc", 3, f.info.incarnation) == 0);
+        if (also_in_fdatasync) {
+            file_of(1, path);
+            disk_hold(strrchr(path, '/'));
+            CHECK(pthread_create(&thread, NULL, sync_first_chunk, NULL) == 0);
+            CHECK(pthread_detach(thread) == 0);
+            while (!disk_holds_somebody())
+                (void)usleep(1000);
+        }
+        dies_in_syncfs = true;
+        (void)store_sync_shard(f.store, COPIES, SHARD);
+        _exit(1);
+    }
+    CU_ASSERT(waitpid(pid, &status, 0) == pid && status == 0);
+}
+
+/* An inode that the kernel reads again has neither a write hint nor an error. False where there
+ * are no hints, as under qemu-user. */
+static bool evict(const char *path)
+{
+    uint64_t none = 0;
+    int fd = open(path, O_RDONLY | O_CLOEXEC);
+    bool has_hints = fcntl(fd, F_SET_RW_HINT, &none) == 0;
+    CHECK(close(fd) == 0);
+    return has_hints;
+}
+
+/* D47: that syncfs may have taken an error. The kill is trusted if each file still has its own. */
+static void kill_in_syncfs_needs_all_files(void)
+{
+    char paths[3][400];
+    file_of(1, paths[0]);
+    (void)snprintf(paths[1], sizeof paths[1], "%s/intents", f.path);
+    (void)snprintf(paths[2], sizeof paths[2], "%s/index/data.mdb", f.path);
+    bool has_hints = evict(paths[1]);
+    for (unsigned i = 0; i < 3; i++) {
+        kill_in_syncfs(false);
+        CU_ASSERT_EQUAL_FATAL(open_again(), 0);
+        CU_ASSERT_EQUAL(has_forgotten(), !has_hints);
+        CU_ASSERT_EQUAL(f.info.start, has_hints ? STORE_START_KILLED : STORE_START_SCANNED);
+        kill_in_syncfs(false);
+        (void)evict(paths[i]);
+        CU_ASSERT_EQUAL_FATAL(open_again(), 0);
+        CU_ASSERT(has_forgotten());
+    }
+    CU_ASSERT_EQUAL(put(1, 0, "def", 3, f.info.incarnation), 0);
+    (void)evict(paths[0]);
+    reopen_killed(); /* outside a syncfs */
+    CU_ASSERT_FALSE(has_forgotten());
+}
+
+/* D47: both records of an error may be gone. D35: that doubt excuses no rot. */
+static void kill_in_both_flushes_is_doubted(void)
+{
+    struct chunk_id id = id_of(1);
+    CU_ASSERT_EQUAL(put_sync(1, 0, "old", 3, 1), 0);
+    kill_in_syncfs(true);
+    CU_ASSERT_EQUAL_FATAL(open_again(), 0);
+    CU_ASSERT(has_forgotten());
+    damage(1, BLOCK_SIZE, 1);
+    CU_ASSERT_EQUAL(store_accept_block(f.store, &id, 0, true), -ERR_REFUSED);
 }
 
 static void no_descriptor_is_no_fault(void)
@@ -229,14 +324,16 @@ static void no_descriptor_is_no_fault(void)
     CU_ASSERT_EQUAL(store_sync(f.store, &unsynced), 0);
 }
 
-#define TESTS(T)                           \
-    T(no_descriptor_is_no_fault)           \
-    T(marks_are_flushed_by_the_next_start) \
-    T(failed_flush_is_judged_by_the_disk)  \
-    T(failure_outlasts_its_note)           \
-    T(kill_without_shm_is_doubted)         \
-    T(failure_outlasts_a_kill)             \
-    T(unreadable_dir_is_no_end)            \
+#define TESTS(T)                             \
+    T(no_descriptor_is_no_fault)             \
+    T(marks_are_flushed_by_the_next_start)   \
+    T(failed_flush_is_judged_by_the_disk)    \
+    T(kill_without_note_is_doubted)          \
+    T(kill_in_syncfs_needs_all_files)        \
+    T(kill_in_both_flushes_is_doubted)       \
+    T(failure_outlasts_a_kill)               \
+    T(failure_outlasts_a_start_without_note) \
+    T(unreadable_dir_is_no_end)              \
     T(unreadable_dir_is_not_empty)
 CU_TestInfo store_fault_tests[] = {
 #define T(name) {#name, name},

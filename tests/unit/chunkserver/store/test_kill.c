@@ -179,8 +179,6 @@ static void kill_tears_only_the_write_under_way(void)
             CU_ASSERT_EQUAL_FATAL(store_close(f.store), 0);
             CU_ASSERT_EQUAL_FATAL(open_again(), 0);
         }
-        if (block != 1)
-            store_doubt_kill(f.store); /* nor does a failed disk excuse rot */
         damage(1, (1 + block) * BLOCK_SIZE, 1);
         CU_ASSERT_EQUAL(store_accept_block(f.store, &id, block, true),
                         block == 2 ? 0 : -ERR_REFUSED);

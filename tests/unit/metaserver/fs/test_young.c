@@ -248,18 +248,6 @@ static void a_snapshot_is_whole_or_gone(void)
     end();
 }
 
-static void a_failed_disk_has_lost_its_cache(void)
-{
-    struct msg_target_register_r r = {0};
-    begin(LEVEL_YOUNG);
-    closed(100);
-    CU_ASSERT_EQUAL(APPLY(&m, target_failed, 1), 0);
-    restart(false);
-    CU_ASSERT(decode_target_register_r(m.result.body, &r) == 0 && r.had_failed);
-    CU_ASSERT_EQUAL(cut_all(), 0);
-    end();
-}
-
 /* D42 */
 static void a_move_keeps_the_loss(void)
 {
@@ -309,6 +297,5 @@ CU_TestInfo young_tests[] = {
     {"an_old_client_stops_all_cuts", an_old_client_stops_all_cuts},
     {"nothing_builds_on_a_young_end", nothing_builds_on_a_young_end},
     {"a_snapshot_is_whole_or_gone", a_snapshot_is_whole_or_gone},
-    {"a_failed_disk_has_lost_its_cache", a_failed_disk_has_lost_its_cache},
     CU_TEST_INFO_NULL,
 };

@@ -1,0 +1,145 @@
+/* What proves that the kernel has kept all writes of a killed process (hazard D47).
+ *
+ * The kernel records a failed write-out twice: in the file's cached inode, and in the superblock.
+ * A wait for the file takes the first record, and syncfs takes the second. A killed process can
+ * take either, and never act on it. So it leaves two things, both only in memory:
+ *
+ * - The *note* is a file in /dev/shm. It exists while no flush has failed. Its length is 1 during a
+ *   syncfs, and 0 otherwise.
+ * - The *mark* of a file is a write hint that changes no placement. It goes with the cached inode,
+ *   and is off during a wait. So a marked file still has each error that it has met. */
+#define _GNU_SOURCE
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "chunkserver/store/store_private.h"
+#include "common/base/write_out.h"
+#include "common/base/banned.h"
+
+/* ---- the note ---- */
+
+/* All users may write to /dev/shm, so the owner is checked. */
+static bool open_note(struct kill_note *n, const struct label *l, int flags)
+{
+    char target[UUID_TEXT_SIZE];
+    struct stat st;
+    uuid_format(&l->target, target);
+    (void)snprintf(n->path, sizeof n->path, "/dev/shm/cairn-%s-%llu", target,
+                   (unsigned long long)l->incarnation);
+    n->fd = openat(AT_FDCWD, n->path, flags | O_RDWR | O_NOFOLLOW | O_CLOEXEC, 0600);
+    if (n->fd >= 0 && (fstat(n->fd, &st) != 0 || st.st_uid != geteuid()))
+        kill_note_close(n);
+    return n->fd >= 0;
+}
+
+bool kill_note_find(struct kill_note *n, const struct label *l)
+{
+    return open_note(n, l, 0);
+}
+
+void kill_note_create(struct kill_note *n, const struct label *l)
+{
+    (void)open_note(n, l, O_CREAT | O_EXCL);
+}
+
+void kill_note_remove(const struct kill_note *n)
+{
+    if (n->fd >= 0)
+        (void)unlink(n->path);
+}
+
+void kill_note_close(struct kill_note *n)
+{
+    if (n->fd >= 0)
+        (void)close(n->fd);
+    n->fd = -1;
+}
+
+static void note_syncfs(const struct kill_note *n, bool is_under_way)
+{
+    if (n->fd >= 0 && ftruncate(n->fd, is_under_way) != 0)
+        kill_note_remove(n);
+}
+
+int store_syncfs(struct store *s)
+{
+    note_syncfs(&s->note, true);
+    if (syncfs(s->root) != 0)
+        return store_fail(s, "syncfs", errno);
+    note_syncfs(&s->note, false);
+    return 0;
+}
+
+/* ---- marks ---- */
+
+static void set_hint(int fd, uint64_t hint)
+{
+    (void)fcntl(fd, F_SET_RW_HINT, &hint);
+}
+
+void mark_file(int fd)
+{
+    set_hint(fd, RWH_WRITE_LIFE_NONE);
+}
+
+static bool is_marked(int fd)
+{
+    uint64_t hint = 0;
+    return fcntl(fd, F_GET_RW_HINT, &hint) == 0 && hint == RWH_WRITE_LIFE_NONE;
+}
+
+int wait_for_file(int fd, enum file_wait how)
+{
+    set_hint(fd, 0);
+    int error = how == WAIT_WRITTEN ? write_out(fd, 0, 0, true) : fdatasync(fd) == 0 ? 0 : errno;
+    if (error == 0)
+        mark_file(fd);
+    return error;
+}
+
+/* ---- the verdict ---- */
+
+/* Keeps the file's mark as it is, in case this start is killed, too. */
+static enum kill_verdict ask_file(struct store *s, const char *name, bool needs_mark)
+{
+    int fd = openat(s->root, name, O_RDONLY | O_NOFOLLOW | O_CLOEXEC);
+    if (fd < 0)
+        return needs_mark && errno != ENOENT ? KILL_DOUBTED : KILL_KEPT_ALL;
+    bool was_marked = is_marked(fd);
+    set_hint(fd, 0);
+    bool has_failed = sync_file_range(fd, 0, 0, SYNC_FILE_RANGE_WAIT_BEFORE) != 0;
+    if (was_marked && !has_failed)
+        mark_file(fd);
+    (void)close(fd);
+    return has_failed ? KILL_LOST_WRITES : needs_mark && !was_marked ? KILL_DOUBTED : KILL_KEPT_ALL;
+}
+
+static enum kill_verdict worse(enum kill_verdict a, enum kill_verdict b)
+{
+    return a > b ? a : b;
+}
+
+/* Outside a syncfs the superblock still has its record, and the next syncfs fails. The files are
+ * asked then, too: another program's syncfs may have taken that record. */
+enum kill_verdict kill_judge(struct store *s, const struct intent *intents, uint32_t count)
+{
+    struct stat st;
+    bool was_in_syncfs = fstat(s->note.fd, &st) != 0 || st.st_size != 0;
+    enum kill_verdict verdict = ask_file(s, "intents", was_in_syncfs);
+    if (s->label.index_good)
+        verdict = worse(verdict, ask_file(s, INDEX_FILE, was_in_syncfs));
+    for (const struct intent *i = intents; i < intents + count; i++) {
+        char name[FILE_NAME_SIZE];
+        if (i->is_overwrite)
+            continue;
+        store_file_name(&(struct store_entry){.id = i->id, .shard = i->shard, .copies = i->copies},
+                        name);
+        verdict = worse(verdict, ask_file(s, name, was_in_syncfs));
+        if (verdict == KILL_LOST_WRITES)
+            break;
+    }
+    return verdict;
+}
