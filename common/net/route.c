@@ -202,7 +202,7 @@ static void start_leg(struct race *race, const char *via)
     leg->race = race;
     leg->rpc = rpc_peer_try(peer->loop, &whom, via, on_leg, leg);
     leg->rpc->source = peer->source;
-    leg->rpc->remote = peer->remote;
+    leg->rpc->route.node = race->route->node;
     race->running++;
 }
 
@@ -304,6 +304,13 @@ void rpc_peer_doubt(struct rpc_peer *peer)
         return;
     race_begin(route, false);
     route->race->is_doubt = true;
+}
+
+void rpc_peer_leader_changed(struct rpc_peer *peer)
+{
+    CHECK_OBJ(peer, RPC_PEER_MAGIC);
+    if (peer->state == PEER_UP && peer->route.via[0] && !peer->options.node && !peer->route.node)
+        peer_again(peer, "was relayed to a former leader");
 }
 
 void route_watch(struct route *route)

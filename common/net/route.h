@@ -32,6 +32,7 @@ struct route {
     bool is_asked, is_told;   /* pinged; reported as silent */
     char via[SOCK_TEXT_SIZE]; /* the relay's address; "" = direct */
     bool is_relayed;          /* the relay has accepted */
+    uint32_t node;            /* of the last direct hello; 0 = a relay goes to its leader */
     uint64_t raced_ms, direct_at_ms;
     unsigned direct_ms; /* the pause before the direct route is retried */
     struct race *race;

@@ -157,6 +157,8 @@ static void on_up(struct rpc_peer *peer, const struct msg_hello_r *hello)
                                          .role = hello->role,
                                          .node = hello->node,
                                          .instance = hello->instance};
+    if (!peer->route.via[0]) /* a relay may have led to another address (B19) */
+        peer->route.node = hello->node;
     peer->state = PEER_UP;
     peer->failures = 0;
     peer->calls_second = false; /* next time the server may know the new key */
@@ -203,7 +205,7 @@ static void refuse_stranger(struct rpc_peer *peer, const struct msg_hello_r *hel
  * addresses would open the whole network (B10). */
 static void ask_to_reach(struct rpc_peer *peer)
 {
-    struct msg_reach reach = {.node = peer->options.node ? peer->options.node : peer->remote.node};
+    struct msg_reach reach = {.node = peer->options.node ? peer->options.node : peer->route.node};
     struct bytes body = {0};
     encode_reach(&body, &reach);
     peer->state = PEER_REACHING;

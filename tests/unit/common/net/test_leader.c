@@ -5,7 +5,9 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "common/base/check.h"
 #include "common/net/rpc_leader.h"
+#include "common/net/sock.h"
 #include "tests/unit/common/net/fixture.h"
 
 enum { NODES = 3 };
@@ -23,6 +25,7 @@ static struct node {
 } nodes[NODES];
 static char addresses[NODES][64];
 static unsigned changes;
+static bool relays;
 
 /* The nodes from `listed` - 1 on vote. */
 static void answer_list(const struct node *node, struct rpc_request *request)
@@ -71,6 +74,17 @@ static void serve_node(void *arg, struct rpc_request *request)
     }
 }
 
+/* Relays to the leader, or by number: all nodes have the same one, and it means the last. */
+static int find_node(void *arg, uint32_t number, char ret_address[SOCK_TEXT_SIZE])
+{
+    const struct node *to = &nodes[number == 0 && nodes[1].kind == NODE_LEADER ? 1 : 2];
+    (void)arg;
+    if (!relays)
+        return -ERR_NO_ENTRY;
+    (void)snprintf(ret_address, SOCK_TEXT_SIZE, "%s", rpc_server_address(to->server));
+    return 0;
+}
+
 static void start_node(int i, enum node_kind kind)
 {
     struct node *node = &nodes[i];
@@ -78,6 +92,7 @@ static void start_node(int i, enum node_kind kind)
     struct rpc_server_options o = {.address = addresses[i][0] ? addresses[i] : "127.0.0.1:0",
                                    .identity = &f.server_identity,
                                    .dispatch = serve_node,
+                                   .find = find_node,
                                    .arg = node};
     CU_ASSERT_EQUAL(rpc_server_create(f.loop, &o, &node->server, NULL), 0);
     (void)snprintf(addresses[i], sizeof addresses[i], "%s", rpc_server_address(node->server));
@@ -100,6 +115,7 @@ static void setup(void)
     memset(nodes, 0, sizeof nodes);
     memset(addresses, 0, sizeof addresses);
     changes = 0;
+    relays = false;
 }
 
 static void teardown(void)
@@ -481,7 +497,36 @@ static void a_wrong_hint_hides_no_server(void)
     rpc_leader_destroy(leader);
 }
 
+/* B19: the path to node 1 is broken from the start. Node 0 relays it to the leader, node 2. */
+static void a_relay_follows_the_leader(void)
+{
+    struct sock_address address;
+    struct outcome o = {0};
+    char text[SOCK_TEXT_SIZE] = "";
+    int dead;
+    start_node(0, NODE_HINTS);
+    start_node(1, NODE_NO_HINT);
+    start_node(2, NODE_LEADER);
+    CHECK(sock_parse("127.0.0.1:0", &address, NULL) == 0);
+    CHECK(sock_listen(&address, &dead, NULL) == 0 && sock_local(dead, &address) == 0);
+    sock_format(&address, text);
+    memcpy(addresses[1], text, sizeof addresses[1]);
+    memcpy(nodes[1].address, text, sizeof nodes[1].address);
+    nodes[0].names = nodes[2].names = 1;
+    relays = true;
+    struct rpc_leader *leader = make_leader(2);
+    ask(leader, MSG_session_alive, 5000, &o);
+    CU_ASSERT(wait_for(&o.count, 1) && o.good == 1 && nodes[2].served == 1);
+    nodes[1].kind = NODE_LEADER;
+    nodes[2].kind = NODE_HINTS;
+    ask(leader, MSG_session_alive, 1000, &o);
+    CU_ASSERT(wait_for(&o.count, 2) && o.good == 2 && nodes[1].served == 1);
+    rpc_leader_destroy(leader);
+    (void)close(dead);
+}
+
 #define TESTS(T)                       \
+    T(a_relay_follows_the_leader)      \
     T(a_wrong_hint_hides_no_server)    \
     T(hints_are_followed)              \
     T(a_keep_alive_waits_for_no_call)  \
