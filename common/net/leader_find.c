@@ -231,8 +231,8 @@ void leader_try_failed(struct rpc_leader *leader, struct leader_server *server,
         return;
     if (reply->status != -ERR_NOT_LEADER || !follow_hint(leader, (unsigned)index, reply->leader))
         ask_next(leader, (unsigned)index);
-    if (reply->status == -ERR_NOT_LEADER && reply->leader[0])
-        rpc_peer_leader_changed(server->peer); /* B19 */
+    if (reply->status == -ERR_NOT_LEADER)
+        rpc_peer_not_leader(server->peer); /* B19 */
 }
 
 void leader_found(struct rpc_leader *leader, struct leader_server *server)

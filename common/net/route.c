@@ -21,9 +21,10 @@ enum {
     RACE_MS = 1000,       /* a leg that takes longer has failed */
     RACE_PAUSE_MS = 5000, /* between races, which add load to a busy server (B9) */
     RACE_SIZE = 64 << 10,
-    QUICKER = 3,   /* a relay must be this many times faster, or routes would flap (B6) */
-    AHEAD_MS = 50, /* and be ahead by at least this */
-    SLOW_MS = 300, /* or by this, in a race that rpc_peer_doubt started */
+    QUICKER = 3,    /* a relay must be this many times faster, or routes would flap (B6) */
+    AHEAD_MS = 50,  /* and be ahead by at least this */
+    SLOW_MS = 300,  /* or by this, in a race that rpc_peer_doubt started */
+    FRESH_MS = 500, /* a newer connection may lead to a new leader that is still catching up */
     DIRECT_MIN_MS = 10000,
     DIRECT_MAX_MS = 600000,
     LEGS_MAX = 1 + ROUTE_HELPERS_MAX,
@@ -131,9 +132,12 @@ static void decide(struct race *race)
     struct route *route = race->route;
     const struct leg *best = NULL;
     char via[SOCK_TEXT_SIZE] = "";
-    for (unsigned i = race->count; i-- > 0;)
+    for (unsigned i = race->count; i-- > 0;) {
         if (race->legs[i].is_there)
             best = &race->legs[i];
+        if (race->legs[i].rpc->route.node == 0)
+            route->node = 0; /* a relay did not know it */
+    }
     if (best)
         (void)snprintf(via, sizeof via, "%s", best->rpc->route.via);
     bool is_doubt = race->is_doubt;
@@ -306,10 +310,12 @@ void rpc_peer_doubt(struct rpc_peer *peer)
     route->race->is_doubt = true;
 }
 
-void rpc_peer_leader_changed(struct rpc_peer *peer)
+void rpc_peer_not_leader(struct rpc_peer *peer)
 {
     CHECK_OBJ(peer, RPC_PEER_MAGIC);
-    if (peer->state == PEER_UP && peer->route.via[0] && !peer->options.node && !peer->route.node)
+    const struct route *route = &peer->route;
+    bool is_to_leader = route->via[0] && !peer->options.node && !route->node;
+    if (peer->state == PEER_UP && is_to_leader && loop_now_ms() >= route->tried_ms + FRESH_MS)
         peer_again(peer, "was relayed to a former leader");
 }
 

@@ -218,6 +218,8 @@ static void say_hello(struct rpc_peer *peer);
 /* From here on the bytes go to the far end, so the handshake starts again. */
 static void on_reached(struct rpc_peer *peer, const struct conn_message *message)
 {
+    if (message->header.status == ERR_NO_ENTRY)
+        peer->route.node = 0; /* B19: another metaserver may have this address now */
     if (message->header.code != MSG_done_r) {
         peer_down(peer, -ERR_UNREACHABLE, "another server does not reach it either");
         return;

@@ -107,10 +107,10 @@ void rpc_peer_reset(struct rpc_peer *peer, const char *why);
 /* Starts a race of routes without waiting for silence. Call it when the server has needed a relay
  * to reach this process: the direct route may be broken in both directions. */
 void rpc_peer_doubt(struct rpc_peer *peer);
-/* Call it when the far end names another leader. A peer that has never reached its metaserver
- * directly is relayed to the leader instead. It then connects again, and its sent calls fail with
- * -ERR_CLOSED. Any other peer stays as it is. */
-void rpc_peer_leader_changed(struct rpc_peer *peer);
+/* Call it when the far end says that it does not lead. A peer that has never reached its metaserver
+ * directly is relayed to the leader instead. Unless that connection is new, it then connects again,
+ * and its sent calls fail with -ERR_CLOSED. Any other peer stays as it is. */
+void rpc_peer_not_leader(struct rpc_peer *peer);
 /* RPC_ROUTE_SILENT comes once for each silence. After this it comes once more, if the server stays
  * silent for another second. For a caller that has left the server, and returns to it. */
 void rpc_peer_watch_again(struct rpc_peer *peer);

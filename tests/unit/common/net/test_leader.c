@@ -25,7 +25,7 @@ static struct node {
 } nodes[NODES];
 static char addresses[NODES][64];
 static unsigned changes;
-static bool relays;
+static enum { RELAYS_NOTHING, RELAYS_ALL, RELAYS_TO_LEADER } relays;
 
 /* The nodes from `listed` - 1 on vote. */
 static void answer_list(const struct node *node, struct rpc_request *request)
@@ -79,7 +79,7 @@ static int find_node(void *arg, uint32_t number, char ret_address[SOCK_TEXT_SIZE
 {
     const struct node *to = &nodes[number == 0 && nodes[1].kind == NODE_LEADER ? 1 : 2];
     (void)arg;
-    if (!relays)
+    if (relays == RELAYS_NOTHING || (relays == RELAYS_TO_LEADER && number != 0))
         return -ERR_NO_ENTRY;
     (void)snprintf(ret_address, SOCK_TEXT_SIZE, "%s", rpc_server_address(to->server));
     return 0;
@@ -115,7 +115,7 @@ static void setup(void)
     memset(nodes, 0, sizeof nodes);
     memset(addresses, 0, sizeof addresses);
     changes = 0;
-    relays = false;
+    relays = RELAYS_NOTHING;
 }
 
 static void teardown(void)
@@ -497,36 +497,68 @@ static void a_wrong_hint_hides_no_server(void)
     rpc_leader_destroy(leader);
 }
 
-/* B19: the path to node 1 is broken from the start. Node 0 relays it to the leader, node 2. */
-static void a_relay_follows_the_leader(void)
+/* Gives node 1 an address at which nothing replies. The caller closes the result. */
+static int break_path(const char *at)
 {
     struct sock_address address;
-    struct outcome o = {0};
     char text[SOCK_TEXT_SIZE] = "";
     int dead;
-    start_node(0, NODE_HINTS);
-    start_node(1, NODE_NO_HINT);
-    start_node(2, NODE_LEADER);
-    CHECK(sock_parse("127.0.0.1:0", &address, NULL) == 0);
+    CHECK(sock_parse(at, &address, NULL) == 0);
     CHECK(sock_listen(&address, &dead, NULL) == 0 && sock_local(dead, &address) == 0);
     sock_format(&address, text);
     memcpy(addresses[1], text, sizeof addresses[1]);
     memcpy(nodes[1].address, text, sizeof nodes[1].address);
-    nodes[0].names = nodes[2].names = 1;
-    relays = true;
+    return dead;
+}
+
+/* B19: the path to node 1 is broken from the start. Node 0 relays it to the leader, node 2. That
+ * steps down, and may not hear who is elected. */
+static void a_relay_follows_the_leader(void)
+{
+    struct outcome o = {0};
+    start_node(0, NODE_HINTS);
+    start_node(1, NODE_NO_HINT);
+    start_node(2, NODE_LEADER);
+    int dead = break_path("127.0.0.1:0");
+    nodes[0].names = 1;
+    relays = RELAYS_ALL;
     struct rpc_leader *leader = make_leader(2);
     ask(leader, MSG_session_alive, 5000, &o);
     CU_ASSERT(wait_for(&o.count, 1) && o.good == 1 && nodes[2].served == 1);
     nodes[1].kind = NODE_LEADER;
-    nodes[2].kind = NODE_HINTS;
-    ask(leader, MSG_session_alive, 1000, &o);
+    nodes[2].kind = NODE_NO_HINT;
+    ask(leader, MSG_session_alive, 1500, &o);
     CU_ASSERT(wait_for(&o.count, 2) && o.good == 2 && nodes[1].served == 1);
+    rpc_leader_destroy(leader);
+    (void)close(dead);
+}
+
+/* B19: a metaserver with another number has the address of node 1 now, and its path is broken. */
+static void a_replaced_server_is_relayed(void)
+{
+    struct outcome o = {0};
+    start_node(0, NODE_HINTS);
+    start_node(1, NODE_LEADER);
+    nodes[0].names = 1;
+    struct rpc_leader *leader = make_leader(2);
+    ask(leader, MSG_session_alive, 5000, &o);
+    CU_ASSERT(wait_for(&o.count, 1) && o.good == 1);
+    stop_node(1);
+    int dead = break_path(nodes[1].address);
+    nodes[1].kind = NODE_NO_HINT;
+    start_node(2, NODE_LEADER);
+    relays = RELAYS_TO_LEADER;
+    ask(leader, MSG_session_alive, 15000, &o);
+    for (unsigned i = 0; i < 160 && o.count < 2; i++)
+        run_for_ms(100);
+    CU_ASSERT(o.good == 2 && nodes[2].served == 1);
     rpc_leader_destroy(leader);
     (void)close(dead);
 }
 
 #define TESTS(T)                       \
     T(a_relay_follows_the_leader)      \
+    T(a_replaced_server_is_relayed)    \
     T(a_wrong_hint_hides_no_server)    \
     T(hints_are_followed)              \
     T(a_keep_alive_waits_for_no_call)  \
