@@ -4,8 +4,8 @@
 #define CAIRN_METASERVER_DAEMON_H
 
 #include "common/net/key.h"
-#include "metaserver/fs/restore.h"
-#include "metaserver/fs/snapshots.h"
+#include "metaserver/fs/restore/restore.h"
+#include "metaserver/fs/snapshots/snapshots.h"
 #include "metaserver/node/metaserver.h"
 
 /* ---- start.c ---- */

@@ -6,7 +6,7 @@
 
 #include "common/base/check.h"
 #include "common/base/xalloc.h"
-#include "metaserver/fs/dump.h"
+#include "metaserver/fs/restore/dump.h"
 #include "metaserver/node/metaserver.h"
 #include "metaserver/daemon.h"
 

@@ -8,7 +8,7 @@
 #include "common/base/log.h"
 #include "common/base/xalloc.h"
 #include "common/net/work.h"
-#include "metaserver/fs/fs_check.h"
+#include "metaserver/fs/check/fs_check.h"
 #include "metaserver/node/metaserver.h"
 #include "metaserver/daemon.h"
 

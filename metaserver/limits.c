@@ -4,7 +4,7 @@
  * The leader checks before it proposes. The state machine does not, because it must give an old log
  * entry its old result (R29). So concurrent requests can pass a limit a little. */
 #include "metaserver/daemon.h"
-#include "metaserver/fs/job.h"
+#include "metaserver/fs/servers/job.h"
 #include "metaserver/sessions/changes.h"
 #include "metaserver/sessions/sessions.h"
 

@@ -10,8 +10,8 @@
 #ifndef CAIRN_METASERVER_CHUNKSERVERS_COPIES_H
 #define CAIRN_METASERVER_CHUNKSERVERS_COPIES_H
 
-#include "metaserver/fs/copies_walk.h"
-#include "metaserver/fs/job.h"
+#include "metaserver/fs/chunks/copies_walk.h"
+#include "metaserver/fs/servers/job.h"
 #include "metaserver/node/metaserver.h"
 
 /* ---- copy_tasks.c: independent of struct metaserver ---- */

@@ -9,7 +9,7 @@
 #include "metaserver/sessions/delegs.h"
 #include "metaserver/sessions/private_inodes.h"
 #include "metaserver/chunkservers/garbage.h"
-#include "metaserver/fs/job.h"
+#include "metaserver/fs/servers/job.h"
 #include "metaserver/chunkservers/targets.h"
 
 enum {

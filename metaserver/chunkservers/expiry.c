@@ -12,7 +12,7 @@
 #include "common/ring/ring.h"
 #include "metaserver/chunkservers/targets.h"
 #include "metaserver/cluster/trash_plan.h"
-#include "metaserver/fs/job.h"
+#include "metaserver/fs/servers/job.h"
 #include "metaserver/sessions/changes.h"
 
 #include "common/base/banned.h"

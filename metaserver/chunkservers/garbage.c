@@ -15,7 +15,7 @@
 #include "metaserver/node/metaserver.h"
 #include "metaserver/chunkservers/garbage.h"
 #include "metaserver/chunkservers/targets.h"
-#include "metaserver/fs/job.h"
+#include "metaserver/fs/servers/job.h"
 #include "metaserver/sessions/changes.h"
 
 enum {

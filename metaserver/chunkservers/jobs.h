@@ -1,6 +1,6 @@
 /* Jobs at the leader: the checks before they start, their progress, their rate limits and their
- * end. What must outlive a leader is in the replicated state (metaserver/fs/job.h). The state here
- * lasts for one term. Runs on the loop.
+ * end. What must outlive a leader is in the replicated state (metaserver/fs/servers/job.h). The
+ * state here lasts for one term. Runs on the loop.
  *
  *   jobs.c       requests and proposals
  *   job_rates.c  rates, measured and allowed
@@ -9,7 +9,7 @@
 #define CAIRN_METASERVER_CHUNKSERVERS_JOBS_H
 
 #include "metaserver/cluster/drain_plan.h"
-#include "metaserver/fs/job.h"
+#include "metaserver/fs/servers/job.h"
 #include "metaserver/node/metaserver.h"
 
 /* ---- job_rates.c ---- */

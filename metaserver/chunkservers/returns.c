@@ -8,7 +8,7 @@
 #include "common/base/log.h"
 #include "metaserver/chunkservers/targets.h"
 #include "metaserver/cluster/summary.h"
-#include "metaserver/fs/job.h"
+#include "metaserver/fs/servers/job.h"
 #include "metaserver/sessions/changes.h"
 
 enum {

@@ -11,7 +11,7 @@
 #include "metaserver/chunkservers/copies.h"
 #include "metaserver/chunkservers/jobs.h"
 #include "metaserver/cluster/summary.h"
-#include "metaserver/fs/young.h"
+#include "metaserver/fs/chunks/young.h"
 #include "metaserver/node/metaserver.h"
 #include "metaserver/chunkservers/expiry.h"
 #include "metaserver/chunkservers/exports.h"

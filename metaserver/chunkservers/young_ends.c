@@ -6,7 +6,7 @@
 #include "common/base/log.h"
 #include "common/base/xalloc.h"
 #include "metaserver/chunkservers/targets.h"
-#include "metaserver/fs/young.h"
+#include "metaserver/fs/chunks/young.h"
 #include "metaserver/sessions/changes.h"
 #include "metaserver/sessions/delegs.h"
 

@@ -1,6 +1,6 @@
 /* The state machine from outside: open, batches, dispatch of commands and queries. */
 #include "metaserver/fs/state.h"
-#include "metaserver/fs/snapshots.h"
+#include "metaserver/fs/snapshots/snapshots.h"
 
 #include <stdlib.h>
 

@@ -20,7 +20,7 @@
 #include "common/base/level.h"
 #include "common/ring/shard_table.h"
 #include "common/wire/codec.h"
-#include "metaserver/fs/kv.h"
+#include "metaserver/fs/db/kv.h"
 
 enum {
     FS_HOLDERS_MAX = 65535,   /* sessions in one envelope */

@@ -1,72 +1,76 @@
-# metaserver/fs: sees common/base, common/wire, common/ring; only kv_lmdb*.c do input and output.
+# metaserver/fs: sees common/base, common/wire, common/ring; only db/kv_lmdb*.c do input and output.
 noinst_LIBRARIES += %D%/libfs.a
 %C%_libfs_a_SOURCES = \
-    %D%/acl.c \
-    %D%/chunk_map.c \
-    %D%/config.c %D%/config.tbl \
-    %D%/copies_count.c \
-    %D%/copies_walk.c %D%/copies_walk.h \
-    %D%/credit.c \
-    %D%/dead.c \
-    %D%/dentry.c \
-    %D%/dump.c %D%/dump.h \
     %D%/fs.c %D%/fs.h \
-    %D%/fs_check.c %D%/fs_check.h %D%/fs_check_private.h %D%/fs_check_rows.c %D%/fs_check_tree.c \
-    %D%/fs_check_sums.c \
-    %D%/inode.c \
-    %D%/inode_row.c \
-    %D%/job.c %D%/job.h \
-    %D%/kv.h %D%/kv_lmdb.c \
-    %D%/kv_lmdb_pair.c \
-    %D%/kv_lmdb_pair.h %D%/kv_mem.c \
     %D%/leftover.c %D%/leftover.h \
-    %D%/cover.c \
-    %D%/history.c %D%/history.h \
-    %D%/fs_check_history.c \
-    %D%/op_clone.c \
-    %D%/op_snapshot.c \
-    %D%/query_diff.c \
-    %D%/query_snapshot.c \
-    %D%/shared.c %D%/shared.h \
-    %D%/snap_dir.c \
-    %D%/snapshots.c %D%/snapshots.h \
     %D%/mode.h \
-    %D%/note.c \
-    %D%/op_chunk.c \
-    %D%/op_client.c \
-    %D%/op_cluster.c \
-    %D%/op_copies.c \
-    %D%/op_copies_job.c \
-    %D%/op_create.c \
-    %D%/op_job.c \
-    %D%/op_link.c \
-    %D%/op_lock.c \
-    %D%/op_many.c \
-    %D%/op_put.c \
-    %D%/op_put_back.c \
-    %D%/op_remove.c \
-    %D%/op_rename.c \
-    %D%/op_setattr.c \
-    %D%/op_target.c \
-    %D%/op_trash.c \
-    %D%/op_xattr.c \
-    %D%/permit.c \
-    %D%/place.c \
     %D%/ops.tbl \
-    %D%/query.c %D%/query_quota.c %D%/query_trash.c \
-    %D%/removal.c %D%/removal.h \
-    %D%/quota.c %D%/quota.h \
-    %D%/restore.c %D%/restore.h %D%/restore_newer.c \
-    %D%/rows.c \
-    %D%/rows.h \
-    %D%/session.c \
-    %D%/shard_walk.c \
-    %D%/shard_walk.h \
-    %D%/stream.c \
     %D%/state.h \
     %D%/touches.c %D%/touches.h %D%/touches.tbl \
-    %D%/trash.c %D%/trash.h \
-    %D%/sums.c %D%/sums.h \
-    %D%/xattr.c \
-    %D%/young.c \
-    %D%/young.h
+    %D%/check/fs_check.c %D%/check/fs_check.h \
+    %D%/check/fs_check_history.c \
+    %D%/check/fs_check_private.h \
+    %D%/check/fs_check_rows.c \
+    %D%/check/fs_check_sums.c \
+    %D%/check/fs_check_tree.c \
+    %D%/chunks/chunk_map.c \
+    %D%/chunks/copies_count.c \
+    %D%/chunks/copies_walk.c %D%/chunks/copies_walk.h \
+    %D%/chunks/dead.c \
+    %D%/chunks/op_chunk.c \
+    %D%/chunks/op_copies.c \
+    %D%/chunks/op_copies_job.c \
+    %D%/chunks/permit.c \
+    %D%/chunks/young.c %D%/chunks/young.h \
+    %D%/clients/op_client.c \
+    %D%/clients/op_lock.c \
+    %D%/clients/session.c \
+    %D%/db/kv.h \
+    %D%/db/kv_lmdb.c \
+    %D%/db/kv_lmdb_pair.c %D%/db/kv_lmdb_pair.h \
+    %D%/db/kv_mem.c \
+    %D%/db/rows.c %D%/db/rows.h \
+    %D%/db/stream.c \
+    %D%/names/acl.c \
+    %D%/names/dentry.c \
+    %D%/names/inode.c \
+    %D%/names/inode_row.c \
+    %D%/names/op_create.c \
+    %D%/names/op_link.c \
+    %D%/names/op_many.c \
+    %D%/names/op_put.c \
+    %D%/names/op_rename.c \
+    %D%/names/op_setattr.c \
+    %D%/names/op_xattr.c \
+    %D%/names/query.c \
+    %D%/names/xattr.c \
+    %D%/quotas/credit.c \
+    %D%/quotas/query_quota.c \
+    %D%/quotas/quota.c %D%/quotas/quota.h \
+    %D%/quotas/sums.c %D%/quotas/sums.h \
+    %D%/restore/dump.c %D%/restore/dump.h \
+    %D%/restore/restore.c %D%/restore/restore.h \
+    %D%/restore/restore_newer.c \
+    %D%/servers/config.c %D%/servers/config.tbl \
+    %D%/servers/job.c %D%/servers/job.h \
+    %D%/servers/note.c \
+    %D%/servers/op_cluster.c \
+    %D%/servers/op_job.c \
+    %D%/servers/op_remove.c \
+    %D%/servers/op_target.c \
+    %D%/servers/place.c \
+    %D%/snapshots/cover.c \
+    %D%/snapshots/history.c %D%/snapshots/history.h \
+    %D%/snapshots/op_clone.c \
+    %D%/snapshots/op_put_back.c \
+    %D%/snapshots/op_snapshot.c \
+    %D%/snapshots/query_diff.c \
+    %D%/snapshots/query_snapshot.c \
+    %D%/snapshots/shard_walk.c %D%/snapshots/shard_walk.h \
+    %D%/snapshots/shared.c %D%/snapshots/shared.h \
+    %D%/snapshots/snap_dir.c \
+    %D%/snapshots/snapshots.c %D%/snapshots/snapshots.h \
+    %D%/trash/op_trash.c \
+    %D%/trash/query_trash.c \
+    %D%/trash/removal.c %D%/trash/removal.h \
+    %D%/trash/trash.c %D%/trash/trash.h

@@ -54,12 +54,12 @@
 
 #include "common/wire/prim.h"
 #include "metaserver/fs/fs.h"
-#include "metaserver/fs/history.h"
-#include "metaserver/fs/job.h"
+#include "metaserver/fs/snapshots/history.h"
+#include "metaserver/fs/servers/job.h"
 #include "metaserver/fs/mode.h"
-#include "metaserver/fs/quota.h"
-#include "metaserver/fs/rows.h"
-#include "metaserver/fs/sums.h"
+#include "metaserver/fs/quotas/quota.h"
+#include "metaserver/fs/db/rows.h"
+#include "metaserver/fs/quotas/sums.h"
 
 enum { FS_MAGIC = 0x46535354, GARBAGE_SIZE = 17, TABLE_MACHINES = '0', TABLE_PLACES = '9' };
 

@@ -21,7 +21,7 @@
 #include "common/base/check.h"
 #include "common/base/err.h"
 #include "common/base/log.h"
-#include "metaserver/fs/kv.h"
+#include "metaserver/fs/db/kv.h"
 #include "metaserver/node/metaserver.h"
 
 enum {

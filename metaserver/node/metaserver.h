@@ -17,7 +17,7 @@
 #include "common/net/rpc_server.h"
 #include "metaserver/store/checkpoint_store.h"
 #include "metaserver/fs/fs.h"
-#include "metaserver/fs/shard_walk.h"
+#include "metaserver/fs/snapshots/shard_walk.h"
 #include "metaserver/store/log_gather.h"
 #include "metaserver/store/log_store.h"
 #include "metaserver/node/options.h"

@@ -1,8 +1,8 @@
 /* Pins the source of a clone, and runs the pause of a snapshot. */
 #include "metaserver/sessions/freezing.h"
 
-#include "metaserver/fs/snapshots.h"
-#include "metaserver/fs/young.h"
+#include "metaserver/fs/snapshots/snapshots.h"
+#include "metaserver/fs/chunks/young.h"
 #include "metaserver/sessions/changes.h"
 #include "metaserver/sessions/delegs.h"
 #include "metaserver/sessions/state.h"

@@ -1,6 +1,6 @@
 /* Requests that wait for file locks. The locks themselves are in the replicated state
- * (fs/op_lock.c). Only this leader knows the waiters: after its term, the clients ask the next
- * one. */
+ * (fs/clients/op_lock.c). Only this leader knows the waiters: after its term, the clients ask the
+ * next one. */
 #include <stdlib.h>
 #include <string.h>
 

@@ -2,8 +2,8 @@
  * dumped and asked without a crash. Input: changes to the rows of a small state with all tables,
  * and with inodes in both forms. */
 #include "common/base/level.h"
-#include "metaserver/fs/dump.h"
-#include "metaserver/fs/fs_check.h"
+#include "metaserver/fs/restore/dump.h"
+#include "metaserver/fs/check/fs_check.h"
 #include "metaserver/fs/state.h"
 #include "tests/fuzz/fuzz.h"
 #include "tests/unit/metaserver/fs/fixture.h"

@@ -3,7 +3,7 @@
 #ifndef CAIRN_TOOLS_OFFLINE_INSPECT_H
 #define CAIRN_TOOLS_OFFLINE_INSPECT_H
 
-#include "metaserver/fs/fs_check.h"
+#include "metaserver/fs/check/fs_check.h"
 #include "metaserver/store/checkpoint_store.h"
 #include "tools/cli/command.h"
 

@@ -8,7 +8,7 @@
 #include <unistd.h>
 
 #include "common/base/map.h"
-#include "metaserver/fs/dump.h"
+#include "metaserver/fs/restore/dump.h"
 #include "tools/offline/inspect.h"
 #include "tools/offline/row_sink.h"
 #include "tools/report/dump_json.h"

@@ -3,7 +3,7 @@
 #ifndef CAIRN_TOOLS_OFFLINE_ROW_SINK_H
 #define CAIRN_TOOLS_OFFLINE_ROW_SINK_H
 
-#include "metaserver/fs/kv.h"
+#include "metaserver/fs/db/kv.h"
 
 /* Not 0 ends the load with this error. The row of the counters (key M) comes last. */
 typedef int row_sink_fn(void *arg, struct slice key, struct slice value);

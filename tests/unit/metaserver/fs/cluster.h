@@ -2,7 +2,7 @@
 #ifndef CAIRN_TESTS_FS_CLUSTER_H
 #define CAIRN_TESTS_FS_CLUSTER_H
 
-#include "metaserver/fs/job.h"
+#include "metaserver/fs/servers/job.h"
 #include "tests/unit/metaserver/fs/fixture.h"
 
 enum { TARGETS = 6, COPIES = 2, SHARDS = 8 };

@@ -4,8 +4,8 @@
 #include <sys/mman.h>
 #include <sys/wait.h>
 
-#include "metaserver/fs/fs_check.h"
-#include "metaserver/fs/kv.h"
+#include "metaserver/fs/check/fs_check.h"
+#include "metaserver/fs/db/kv.h"
 #include "metaserver/fs/state.h"
 #include "tests/unit/metaserver/fs/fixture.h"
 

@@ -1,6 +1,6 @@
 /* Numbers of copies: who may set them, who inherits them, and moving a file into another table
  * (docs/internals/replicas.md). */
-#include "metaserver/fs/copies_walk.h"
+#include "metaserver/fs/chunks/copies_walk.h"
 #include "metaserver/fs/state.h"
 #include "tests/unit/metaserver/fs/fixture.h"
 

@@ -1,5 +1,5 @@
 /* The leader's cursor through a tree for a job of copies. */
-#include "metaserver/fs/copies_walk.h"
+#include "metaserver/fs/chunks/copies_walk.h"
 #include "tests/unit/metaserver/fs/fixture.h"
 
 static struct machine m;

@@ -1,5 +1,5 @@
 /* Dumps: the namespace in pieces. */
-#include "metaserver/fs/dump.h"
+#include "metaserver/fs/restore/dump.h"
 #include "tests/unit/metaserver/fs/fixture.h"
 
 static struct machine m;

@@ -1,9 +1,9 @@
 /* S35: no log entry removes more than a fixed number of rows, and no client can tell. */
 #include "common/base/prng.h"
 #include "common/base/xalloc.h"
-#include "metaserver/fs/dump.h"
+#include "metaserver/fs/restore/dump.h"
 #include "metaserver/fs/leftover.h"
-#include "metaserver/fs/restore.h"
+#include "metaserver/fs/restore/restore.h"
 #include "tests/unit/metaserver/fs/fixture.h"
 
 static struct machine m;

@@ -1,7 +1,7 @@
 /* D4: restored metadata gives out no number that the lost history has used. */
 #include "common/base/xalloc.h"
 #include "common/ring/ring.h"
-#include "metaserver/fs/restore.h"
+#include "metaserver/fs/restore/restore.h"
 #include "tests/unit/metaserver/fs/cluster.h"
 
 #define ROOT caller_of(&m, 0, 0)

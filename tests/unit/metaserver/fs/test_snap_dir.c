@@ -1,5 +1,5 @@
 /* What users and operators do with a snapshot: SNAP_DIR, a restore, and a thaw in place. */
-#include "metaserver/fs/snapshots.h"
+#include "metaserver/fs/snapshots/snapshots.h"
 #include "metaserver/fs/state.h"
 #include "tests/unit/metaserver/fs/fixture.h"
 

@@ -3,7 +3,7 @@
 #include "common/base/map.h"
 #include "common/base/prng.h"
 #include "metaserver/fs/leftover.h"
-#include "metaserver/fs/snapshots.h"
+#include "metaserver/fs/snapshots/snapshots.h"
 #include "tests/unit/metaserver/fs/fixture.h"
 
 enum { NAMES = 3, KEPT = 8, SLOTS = 3, MANY = 1500 };

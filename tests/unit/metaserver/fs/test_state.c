@@ -1,6 +1,6 @@
 /* The state as a whole: a reference model, two stores, snapshots, replicas, garbage, restarts. */
 #include "common/base/prng.h"
-#include "metaserver/fs/copies_walk.h"
+#include "metaserver/fs/chunks/copies_walk.h"
 #include "tests/unit/metaserver/fs/fixture.h"
 
 enum { NODES_MAX = 4000, NAMES = 24, LIVE_MAX = 300 };

@@ -1,7 +1,7 @@
 /* The sums of directories equal a recount after random changes (Q6). The check finds sums that are
  * wrong. The depth of a tree is bounded (Q5). */
 #include "common/base/prng.h"
-#include "metaserver/fs/trash.h"
+#include "metaserver/fs/trash/trash.h"
 #include "tests/unit/metaserver/fs/fixture.h"
 
 static struct machine m;

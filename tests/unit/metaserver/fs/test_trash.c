@@ -1,8 +1,8 @@
 /* The trash: removed names come back as they were, only for those who may see them, and what leaves
  * it is freed (T1 to T5, T7, T10, T11, T14, T16). */
 #include "common/base/prng.h"
-#include "metaserver/fs/dump.h"
-#include "metaserver/fs/trash.h"
+#include "metaserver/fs/restore/dump.h"
+#include "metaserver/fs/trash/trash.h"
 #include "tests/unit/metaserver/fs/fixture.h"
 
 enum { ANN = 1000, BOB = 1001 };

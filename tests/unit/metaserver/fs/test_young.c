@@ -1,7 +1,7 @@
 /* Young ends: what a power cut takes from a file, and what it must leave. P11, D44. */
-#include "metaserver/fs/restore.h"
+#include "metaserver/fs/restore/restore.h"
 #include "metaserver/fs/state.h"
-#include "metaserver/fs/young.h"
+#include "metaserver/fs/chunks/young.h"
 #include "tests/unit/metaserver/fs/cluster.h"
 
 #define ROOT caller_of(&m, 0, 0)

@@ -1,0 +1,106 @@
+/* The check of snapshots, saved rows and shared chunks. */
+#include "metaserver/fs/check/fs_check_private.h"
+
+#include "metaserver/fs/snapshots/shared.h"
+#include "metaserver/fs/snapshots/snapshots.h"
+
+#include "common/base/banned.h"
+
+static uint64_t mark_of_reference(struct chunk_id id, bool is_saved)
+{
+    return mark_of(mark_of(mark_of(id.inode) + ((uint64_t)id.index << 32 | id.generation)) +
+                   is_saved);
+}
+
+int walk_reference(struct walk *w, uint64_t inode, const struct rec_chunk_slot *slot, bool is_saved)
+{
+    struct chunk_id id = slot_chunk(inode, slot);
+    if (w->counts->shared_chunks > 0 && shared_exists(w->view, id))
+        w->reference_marks += mark_of_reference(id, is_saved);
+    else if (is_saved || slot->origin != 0)
+        return WRONG(w, "chunk %u of %llu: shared, and not counted", slot->index,
+                     (unsigned long long)inode);
+    return 0;
+}
+
+static int see_shared(struct walk *w, struct slice key, struct slice value)
+{
+    struct chunk_id id = {key_u64(key, 1), (uint32_t)key_u64(key, 5), (uint32_t)key_u64(key, 9)};
+    struct fs_snapshot holder;
+    struct shared z;
+    w->counts->shared_chunks++;
+    if (key.size != 17 || shared_unpack(value, &z) != 0 || z.slots + z.saved == 0)
+        return WRONG(w, "shared chunk of %llu: unreadable", (unsigned long long)id.inode);
+    w->reference_marks -=
+        z.slots * mark_of_reference(id, false) + z.saved * mark_of_reference(id, true);
+    w->by_copies[z.copies]++;
+    w->history.held_bytes += shared_held_bytes(&z);
+    if (z.slots == 0 && snapshot_get(w->view, z.holder, &holder) == 0)
+        w->held_marks += shared_held_bytes(&z) * mark_of(z.holder);
+    return 0;
+}
+
+int walk_shared(struct walk *w)
+{
+    return walk_rows(w, key_of_table('Z'), UINT64_MAX, see_shared);
+}
+
+static int see_saved(struct walk *w, struct slice key, struct slice value)
+{
+    struct rec_chunk_slot slot;
+    struct saved s;
+    w->counts->saved_rows++;
+    if (saved_unpack(key, value, &s) != 0 ||
+        (cover_reader(w->view, &w->state.history, s.cover) == 0 && !history_is_sweeping(w->view)))
+        return WRONG(w, "saved row of %llu: unreadable, or of no snapshot",
+                     (unsigned long long)saved_inode(key));
+    return saved_slot(key, &s, &slot) ? walk_reference(w, saved_inode(key), &slot, true) : 0;
+}
+
+static int see_snapshot(struct walk *w, struct slice key, struct slice value)
+{
+    uint64_t number = key_u64(key, 1);
+    struct fs_snapshot s, found;
+    struct inode dir;
+    (void)value;
+    w->history.snapshot_count++;
+    if (snapshot_get(w->view, number, &s) != 0 || number > w->state.history.epoch ||
+        inode_get(w->view, s.dir, &dir) != 0 || dir.history.stamp.newest < number ||
+        lane_of(w->view, s.dir) != s.lane || fs_lane_newest(w->view, s.lane, number) != number ||
+        snapshot_by_prefix(w->view, s.prefix, &found) != 0 || found.number != number)
+        return WRONG(w, "snapshot %llu: unreadable, or without its lane or prefix",
+                     (unsigned long long)number);
+    w->held_marks -= s.held_bytes * mark_of(number);
+    return 0;
+}
+
+static int see_lane(struct walk *w, struct slice key, struct slice value)
+{
+    uint64_t lane = key_u64(key, 1);
+    struct fs_lane l;
+    struct inode dir;
+    (void)value;
+    if (lane >= SNAPSHOT_LANES || fs_get_lane(w->view, (unsigned)lane, &l) != 0 ||
+        directory_get(w->view, l.dir, &dir) != 0 || lane_of(w->view, l.dir) != (int)lane)
+        return WRONG(w, "lane %llu of the snapshots: unreadable, or without its directory",
+                     (unsigned long long)lane);
+    w->history.lanes |= UINT64_C(1) << lane;
+    return 0;
+}
+
+int walk_history(struct walk *w)
+{
+    const struct history_state *said = &w->state.history, *seen = &w->history;
+    int status = walk_rows(w, key_of_table(TABLE_SAVED), UINT64_MAX, see_saved);
+    if (status == 0)
+        status = walk_rows(w, key_of_table(TABLE_SNAPSHOTS), UINT64_MAX, see_snapshot);
+    if (status == 0)
+        status = walk_rows(w, key_of_table(TABLE_LANES), UINT64_MAX, see_lane);
+    if (status == 0 && w->reference_marks != 0)
+        status = WRONG(w, "shared chunks: their counts differ from the slots and saved rows");
+    if (status == 0 &&
+        (said->lanes != seen->lanes || said->snapshot_count != seen->snapshot_count ||
+         said->held_bytes != seen->held_bytes || w->held_marks != 0))
+        status = WRONG(w, "snapshots: their counters differ from their rows");
+    return status;
+}

@@ -1,0 +1,86 @@
+/* Internal to fs_check*.c: the state of one check (fs_check.h), and its passes. */
+#ifndef CAIRN_METASERVER_FS_CHECK_FS_CHECK_PRIVATE_H
+#define CAIRN_METASERVER_FS_CHECK_FS_CHECK_PRIVATE_H
+
+#include "metaserver/fs/check/fs_check.h"
+#include "metaserver/fs/leftover.h"
+#include "metaserver/fs/trash/trash.h"
+
+/* What the walk learns about one inode. */
+struct seen {
+    uint64_t number, size, parent; /* parent: as the inode says, of directories */
+    uint64_t named_in;             /* the parent of its last name */
+    uint32_t mode, nlink;
+    uint32_t chunk_total, chunk_generation;
+    uint64_t blocks, slot_blocks; /* with data: as the inode says, and of its slots */
+    uint32_t names, subdirectories, slots, holds;
+    struct totals recount;  /* of what counts in this directory */
+    uint64_t name_marks;    /* of its names, less those that the sums know */
+    uint32_t trash_names;   /* as the inode says; the rows V that are seen are taken off */
+    uint64_t trash_entries; /* the same */
+    bool is_trashed;        /* it has no name but in the trash */
+    uint8_t extras;         /* that no row E was seen for yet */
+};
+
+struct walk {
+    const struct fs_check_options *options;
+    struct fs_check_counts *counts;
+    struct fs_view *view;
+    struct fs_state state; /* the row M */
+    struct sums_state sums;
+    uint64_t quota_flags, quota_rows;
+    struct quota_amount reserved_marks; /* of all credit, less those of the quotas */
+    struct shard_table table;
+    uint64_t rows; /* walked, to ask go_on now and then */
+    /* The range of inodes: ascending; all that lie in first .. last are here. */
+    struct seen *seen;
+    uint64_t seen_count, seen_max, first, last;
+    uint64_t orphans;
+    struct trash_state trash;
+    struct history_state history;
+    uint64_t reference_marks;  /* of slots and saved rows, less those that the rows Z count */
+    uint64_t held_marks;       /* of the rows Z, less the held bytes of the snapshots */
+    uint64_t removal_marks;    /* of all rows V, less those that the rows B count */
+    uint64_t trash_file_bytes; /* sizes of the files that are only there */
+    int64_t client_sessions;   /* of hosts with a key of their own; those that their rows count are
+                                  taken off */
+    uint64_t by_copies[COPIES_MAX + 1]; /* files, directories and deleted chunks */
+};
+
+/* Sums of these compare two multisets of numbers in constant memory. */
+static inline uint64_t mark_of(uint64_t number)
+{
+    uint64_t mixed = number * 0x9e3779b97f4a7c15u;
+    return (mixed ^ mixed >> 29) * 0xbf58476d1ce4e5b9u;
+}
+
+/* Counts and reports a finding. Returns 0, or -ERR_LIMIT when the walk must end. */
+int walk_wrong(struct walk *w, const char *format, ...) __attribute__((format(printf, 2, 3)));
+#define WRONG(w, ...) walk_wrong((w), __VA_ARGS__)
+
+/* Called for each row. A result other than 0 ends the walk. It may use the view's cursor. */
+typedef int row_fn(struct walk *w, struct slice key, struct slice value);
+/* All rows of `from`'s table from that key on whose first number is at most `last`. */
+int walk_rows(struct walk *w, struct row_key from, uint64_t last, row_fn *fn);
+
+/* Inodes, names, chunk slots, links, holds (fs_check_tree.c). */
+int walk_tree(struct walk *w);
+/* The inode of the present range with this number; NULL. */
+struct seen *walk_find(struct walk *w, uint64_t number);
+/* The sums of the present range, after the walk has seen all its names (fs_check_sums.c). */
+int walk_sums(struct walk *w);
+int walk_quotas(struct walk *w); /* and credit */
+/* Rows Z, before walk_reference gets each slot; and all else of snapshots, after it
+ * (fs_check_history.c). */
+int walk_shared(struct walk *w);
+int walk_reference(struct walk *w, uint64_t inode, const struct rec_chunk_slot *slot,
+                   bool is_saved);
+int walk_history(struct walk *w);
+/* Everything else (fs_check_rows.c). */
+int walk_sessions(struct walk *w);
+bool walk_knows_session(struct walk *w, uint64_t session); /* it lives, or has left rows */
+int walk_garbage(struct walk *w);
+int walk_young(struct walk *w);
+int walk_jobs(struct walk *w); /* and the policy; w->table is loaded */
+
+#endif

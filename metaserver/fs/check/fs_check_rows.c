@@ -1,0 +1,284 @@
+/* The check of what is not the tree: sessions with their answers and holds, deleted chunks, jobs.
+ */
+#include "metaserver/fs/check/fs_check_private.h"
+#include "metaserver/fs/chunks/young.h"
+
+#include <stdlib.h>
+
+#include "common/base/xalloc.h"
+
+#include "common/base/banned.h"
+
+bool walk_knows_session(struct walk *w, uint64_t session)
+{
+    return session_exists(w->view, session) || leftover_has_session(w->view, session);
+}
+
+static int see_ended(struct walk *w, struct slice key, struct slice value)
+{
+    uint64_t session = key_u64(key, 1);
+    if (key.size != 9 || value.size != 0 || session_exists(w->view, session))
+        return WRONG(w, "session %llu lives, and counts as ended", (unsigned long long)session);
+    return 0;
+}
+
+static int see_held(struct walk *w, struct slice key, struct slice value)
+{
+    if (key.size != 17 ||
+        row_get(w->view, key_of_pair('O', key_u64(key, 9), key_u64(key, 1)), &value) != 0)
+        return WRONG(w, "hold of session %llu has no other side",
+                     (unsigned long long)key_u64(key, 1));
+    return 0;
+}
+
+static int see_taken(struct walk *w, struct slice key, struct slice value)
+{
+    if (key.size != 17 || value.size != 16 || !walk_knows_session(w, key_u64(key, 1)))
+        return WRONG(w, "taken inode %llu: unreadable, or of no session",
+                     (unsigned long long)key_u64(key, 9));
+    return 0;
+}
+
+static int see_locks(struct walk *w, struct slice key, struct slice value)
+{
+    struct slice row;
+    if (key.size != 17 || !locks_are_sane(value) || !walk_knows_session(w, key_u64(key, 9)) ||
+        row_get(w->view, key_of_pair('Q', key_u64(key, 9), key_u64(key, 1)), &row) != 0)
+        return WRONG(w, "locks of inode %llu: unreadable, or of no session",
+                     (unsigned long long)key_u64(key, 1));
+    return 0;
+}
+
+static int see_locked(struct walk *w, struct slice key, struct slice value)
+{
+    if (key.size != 17 ||
+        row_get(w->view, key_of_pair('F', key_u64(key, 9), key_u64(key, 1)), &value) != 0)
+        return WRONG(w, "locks of session %llu have no other side",
+                     (unsigned long long)key_u64(key, 1));
+    return 0;
+}
+
+static int see_session(struct walk *w, struct slice key, struct slice value)
+{
+    uint64_t session = key_u64(key, 1);
+    struct uuid client, owner;
+    struct slice id;
+    w->counts->sessions++;
+    if (key.size != 9 || value.size < 2 * UUID_SIZE || session >= w->state.session_next)
+        return WRONG(w, "session %llu: unreadable", (unsigned long long)session);
+    memcpy(client.bytes, value.data, UUID_SIZE);
+    memcpy(owner.bytes, value.data + UUID_SIZE, UUID_SIZE);
+    w->client_sessions += uuid_is_custom(&owner);
+    if (!session_exists(w->view, session) ||
+        row_get(w->view, key_of_uuid('U', &client), &id) != 0 || id.size != 8 ||
+        load_u64(id.data) != session)
+        return WRONG(w, "session %llu: not found by its client", (unsigned long long)session);
+    return 0;
+}
+
+/* A host with a key of its own. */
+static int see_host(struct walk *w, struct slice key, struct slice value)
+{
+    struct uuid id;
+    struct fs_client c;
+    (void)value;
+    if (key.size != 1 + UUID_SIZE)
+        return WRONG(w, "client: unreadable");
+    memcpy(id.bytes, key.data + 1, UUID_SIZE);
+    if (fs_find_client(w->view, &id, &c) != 0)
+        return WRONG(w, "client: unreadable");
+    w->client_sessions -= c.sessions;
+    return 0;
+}
+
+static int see_client(struct walk *w, struct slice key, struct slice value)
+{
+    struct slice row;
+    if (key.size != 1 + UUID_SIZE || value.size != 8 ||
+        row_get(w->view, key_of_u64('S', load_u64(value.data)), &row) != 0)
+        return WRONG(w, "client without a session");
+    return 0;
+}
+
+static int see_answer(struct walk *w, struct slice key, struct slice value)
+{
+    uint64_t session = key_u64(key, 1), sequence = key_u64(key, 9);
+    struct session_window window;
+    w->counts->answers++;
+    if (key.size == 17 &&
+        sequence == UINT64_MAX) /* harmless; release 0.3.0 let a client leave it */
+        return 0;
+    if (leftover_has_session(w->view, session))
+        return 0;
+    if (key.size != 17 || value.size < 4 || window_get(w->view, session, &window) != 0 ||
+        sequence < window.lowest || sequence - window.lowest >= FS_SESSION_WINDOW)
+        return WRONG(w, "answer %llu of session %llu outside its window",
+                     (unsigned long long)sequence, (unsigned long long)session);
+    return 0;
+}
+
+static int see_window(struct walk *w, struct slice key, struct slice value)
+{
+    struct slice row;
+    struct session_window window;
+    (void)value;
+    if (key.size != 9 || window_get(w->view, key_u64(key, 1), &window) != 0 ||
+        window.number >= w->state.inode_next ||
+        row_get(w->view, key_of_u64('S', key_u64(key, 1)), &row) != 0)
+        return WRONG(w, "window of session %llu: unreadable, or without it",
+                     (unsigned long long)key_u64(key, 1));
+    return 0;
+}
+
+int walk_sessions(struct walk *w)
+{
+    static const struct {
+        char table;
+        row_fn *fn;
+    } passes[] = {
+        {'H', see_held},   {'S', see_session}, {'U', see_client}, {'A', see_answer},
+        {'W', see_window}, {'P', see_host},    {'F', see_locks},  {'Q', see_locked},
+        {'a', see_ended},  {'8', see_taken},
+    };
+    int status = 0;
+    for (unsigned i = 0; status == 0 && i < sizeof passes / sizeof passes[0]; i++)
+        status = walk_rows(w, key_of_table(passes[i].table), UINT64_MAX, passes[i].fn);
+    if (status == 0 && w->client_sessions != 0)
+        status = WRONG(w, "clients count %lld sessions less than there are",
+                       (long long)w->client_sessions);
+    return status;
+}
+
+static int see_garbage(struct walk *w, struct slice key, struct slice value)
+{
+    w->counts->garbage++;
+    if (key.size != 9 || value.size != GARBAGE_SIZE || value.data[GARBAGE_SIZE - 1] > COPIES_MAX ||
+        key_u64(key, 1) >= w->state.garbage_next)
+        return WRONG(w, "garbage row %llu", (unsigned long long)key_u64(key, 1));
+    struct chunk_id id = {load_u64(value.data), load_u32(value.data + 8),
+                          load_u32(value.data + 12)};
+    w->by_copies[value.data[GARBAGE_SIZE - 1]]++;
+    if (fs_find_chunk(w->view, &id) == 0)
+        return WRONG(w, "garbage row %llu names a living chunk",
+                     (unsigned long long)key_u64(key, 1));
+    return 0;
+}
+
+int walk_garbage(struct walk *w)
+{
+    return walk_rows(w, key_of_table('G'), UINT64_MAX, see_garbage);
+}
+
+/* ---- young ends ---- */
+
+static int see_young(struct walk *w, struct slice key, struct slice value)
+{
+    struct fs_young y;
+    if (young_unpack(key, value, &y) != 0 || y.ref.index > w->state.applied_index ||
+        y.shard >= w->state.shard_count)
+        return WRONG(w, "young end of inode %llu", (unsigned long long)key_u64(key, 1));
+    return 0;
+}
+
+int walk_young(struct walk *w)
+{
+    return walk_rows(w, key_of_table(TABLE_YOUNG), UINT64_MAX, see_young);
+}
+
+/* ---- jobs and policy ---- */
+
+static int judge_drain(struct walk *w, const struct job_list *jobs, const struct job *j)
+{
+    for (unsigned i = 0; i < j->target_count; i++) {
+        const struct target *t = shard_table_target(&w->table, j->targets[i]);
+        if (t && t->admin != TARGET_DRAINING && t->state != TARGET_OUT)
+            return WRONG(w, "job %u: target %u is not draining", j->number, t->id);
+        for (const struct job *other = jobs->list; other < j; other++)
+            if (job_is_running(other) && job_has_target(other, j->targets[i]))
+                return WRONG(w, "jobs %u and %u drain target %u", other->number, j->number,
+                             j->targets[i]);
+    }
+    return 0;
+}
+
+static int judge_jobs(struct walk *w, const struct job_list *jobs)
+{
+    unsigned running = 0;
+    int status = 0;
+    for (unsigned i = 0; status == 0 && i < jobs->count; i++) {
+        if (!job_is_running(&jobs->list[i]))
+            continue;
+        running++;
+        status = judge_drain(w, jobs, &jobs->list[i]);
+    }
+    if (status == 0 && (running > JOBS_RUNNING_MAX || jobs->count - running > JOBS_ENDED_KEPT))
+        status = WRONG(w, "jobs: %u run, %u ended", running, jobs->count - running);
+    return status;
+}
+
+static int see_removed(struct walk *w, struct slice key, struct slice value)
+{
+    struct uuid uuid;
+    if (key.size != 1 + UUID_SIZE || value.size != 12)
+        return WRONG(w, "removed target: unreadable");
+    memcpy(uuid.bytes, key.data + 1, UUID_SIZE);
+    if (shard_table_target_by_uuid(&w->table, &uuid))
+        return WRONG(w, "target %u is back and counts as removed", load_u32(value.data));
+    return 0;
+}
+
+static int see_note(struct walk *w, struct slice key, struct slice value)
+{
+    struct rec_note note;
+    uint64_t kind = key_u64(key, 1);
+    (void)value;
+    if (key.size != 9 || kind >= NOTE_KINDS_END ||
+        fs_get_note(w->view, (enum note_kind)kind, &note) != 0)
+        return WRONG(w, "note %llu: unreadable", (unsigned long long)kind);
+    return 0;
+}
+
+static int see_place(struct walk *w, struct slice key, struct slice value)
+{
+    struct fs_place place;
+    uint32_t target = (uint32_t)key_u64(key, 1);
+    (void)value;
+    if (key.size != 9 || !shard_table_target(&w->table, target) ||
+        fs_get_place(w->view, target, &place) != 0)
+        return WRONG(w, "place of target %u: unreadable, or without it", target);
+    return 0;
+}
+
+static int see_machine(struct walk *w, struct slice key, struct slice value)
+{
+    struct fs_machine machine;
+    uint32_t node = (uint32_t)key_u64(key, 1);
+    (void)value;
+    if (key.size != 9 || fs_get_machine(w->view, node, &machine) != 0)
+        return WRONG(w, "machine of metaserver %u: unreadable", node);
+    return 0;
+}
+
+int walk_jobs(struct walk *w)
+{
+    struct config_values config;
+    struct job_list *jobs = xcalloc(1, sizeof *jobs);
+    int status = jobs_load(jobs, w->view);
+    if (status == -ERR_CORRUPT)
+        status = WRONG(w, "jobs: a row is unreadable");
+    else if (status == 0)
+        status = judge_jobs(w, jobs);
+    free(jobs);
+    if (status)
+        return status;
+    status = config_load(&config, w->view);
+    if (status == -ERR_CORRUPT)
+        status = WRONG(w, "policy: a row is unreadable");
+    if (status == 0)
+        status = walk_rows(w, key_of_table('Y'), UINT64_MAX, see_note);
+    if (status == 0)
+        status = walk_rows(w, key_of_table(TABLE_PLACES), UINT64_MAX, see_place);
+    if (status == 0)
+        status = walk_rows(w, key_of_table(TABLE_MACHINES), UINT64_MAX, see_machine);
+    return status ? status : walk_rows(w, key_of_table('X'), UINT64_MAX, see_removed);
+}

@@ -1,0 +1,159 @@
+/* The recount of the sums. Each directory must have the sum of what counts directly in it, and each
+ * inode must count by one of its names. By induction all totals are then right. Also the check of
+ * quotas and credit. */
+#include "metaserver/fs/check/fs_check_private.h"
+
+#include "common/base/banned.h"
+
+static void count_in(struct walk *w, uint64_t inode, uint64_t dir, struct totals its)
+{
+    struct seen *itself = walk_find(w, inode), *parent = walk_find(w, dir);
+    if (itself)
+        itself->name_marks -= mark_of(dir);
+    if (parent)
+        totals_add(&parent->recount, its);
+}
+
+/* The first pass has reported an unreadable one. */
+static int see_file(struct walk *w, struct slice key, struct slice value)
+{
+    struct inode i;
+    if (inode_unpack(key_u64(key, 1), value, &i) != 0 || i.counted_in == 0)
+        return 0;
+    if (i.nlink > 0)
+        count_in(w, i.number, i.counted_in, totals_of_file(&i));
+    else if (sums_is_charged(w->view, &i))
+        count_in(w, 0, i.counted_in, totals_of_orphan(&i));
+    return 0;
+}
+
+static int see_sums(struct walk *w, struct slice key, struct slice value)
+{
+    uint64_t dir = key_u64(key, 1);
+    const struct seen *s = walk_find(w, dir);
+    struct sums sums;
+    bool is_readable = key.size == 9 && sums_unpack(value, &sums) == 0;
+    if (is_readable && !s && sums.parent == 0 && sums.total.orphans.files > 0)
+        return 0; /* the directory has gone before its orphans */
+    if (dir >= w->first && dir <= w->last && (!is_readable || !s || !S_ISDIR(s->mode)))
+        return WRONG(w, "sums of %llu: unreadable, or of no directory", (unsigned long long)dir);
+    if (is_readable && sums.parent != 0) {
+        sums.total.dirs++;
+        count_in(w, dir, sums.parent, sums.total);
+    }
+    return 0;
+}
+
+static int see_spare(struct walk *w, struct slice key, struct slice value)
+{
+    struct seen *s = walk_find(w, key_u64(key, 1));
+    if (key.size != 17 || value.size != 4 || load_u32(value.data) == 0 || !s || S_ISDIR(s->mode))
+        return WRONG(w, "spare names of %llu", (unsigned long long)key_u64(key, 1));
+    s->name_marks -= load_u32(value.data) * mark_of(key_u64(key, 9));
+    return 0;
+}
+
+static int judge(struct walk *w, const struct seen *s)
+{
+    struct sums sums = {.parent = 0};
+    struct slice value;
+    if (s->name_marks != 0)
+        return WRONG(w, "inode %llu: it does not count where its names are",
+                     (unsigned long long)s->number);
+    if (S_ISDIR(s->mode) && row_get(w->view, key_of_u64('f', s->number), &value) == 0)
+        (void)sums_unpack(value, &sums);
+    w->quota_flags += sums.has_quota;
+    if (totals_are_equal(sums.total, s->recount))
+        return 0;
+    return WRONG(w,
+                 "directory %llu: sums/recount: bytes %llu/%llu files %llu/%llu directories "
+                 "%llu/%llu orphans %llu/%llu",
+                 (unsigned long long)s->number, (unsigned long long)totals_bytes(sums.total),
+                 (unsigned long long)totals_bytes(s->recount), (unsigned long long)sums.total.files,
+                 (unsigned long long)s->recount.files, (unsigned long long)sums.total.dirs,
+                 (unsigned long long)s->recount.dirs, (unsigned long long)sums.total.orphans.files,
+                 (unsigned long long)s->recount.orphans.files);
+}
+
+int walk_sums(struct walk *w)
+{
+    int status = walk_rows(w, key_of_table('i'), UINT64_MAX, see_file);
+    if (status == 0)
+        status = walk_rows(w, key_of_table('f'), UINT64_MAX, see_sums);
+    if (status == 0)
+        status = walk_rows(w, key_of_u64('b', w->first), w->last, see_spare);
+    for (uint64_t i = 0; status == 0 && i < w->seen_count; i++)
+        status = judge(w, &w->seen[i]);
+    return status;
+}
+
+/* ---- quotas and credit ---- */
+
+static void mark_reserved(struct walk *w, uint64_t mark, struct quota_amount amount)
+{
+    w->reserved_marks.bytes += mark * amount.bytes;
+    w->reserved_marks.files += mark * amount.files;
+}
+
+static int see_quota(struct walk *w, struct slice key, struct slice value)
+{
+    struct quota_row row;
+    uint64_t dir = key_u64(key, 1);
+    w->quota_rows++;
+    if (key.size != 9 || quota_unpack(value, &row) != 0 || !sums_get(w->view, dir).has_quota)
+        return WRONG(w, "quota of %llu: unreadable, or not in its sums", (unsigned long long)dir);
+    mark_reserved(w, -mark_of(dir), row.reserved);
+    return 0;
+}
+
+static int see_waiting(struct walk *w, struct slice key, struct slice value)
+{
+    struct quota_row row;
+    struct inode i;
+    if (key.size != 9 || quota_unpack(value, &row) != 0 ||
+        inode_get(w->view, key_u64(key, 1), &i) != 0 || i.nlink != 0)
+        return WRONG(w, "quota of %llu: unreadable, or its directory is not in the trash",
+                     (unsigned long long)key_u64(key, 1));
+    return 0;
+}
+
+static int see_credit(struct walk *w, struct slice key, struct slice value)
+{
+    struct quota_amount credit;
+    uint64_t session = key_u64(key, 1), quota = key_u64(key, 9);
+    if (key.size != 17 || credit_unpack(value, &credit) != 0 || !session_exists(w->view, session) ||
+        !sums_get(w->view, quota).has_quota)
+        return WRONG(w, "credit of session %llu: unreadable, or without session or quota",
+                     (unsigned long long)session);
+    for (; quota != 0; quota = quota_above(w->view, quota))
+        mark_reserved(w, mark_of(quota), credit);
+    return 0;
+}
+
+static int see_charge(struct walk *w, struct slice key, struct slice value)
+{
+    if (key.size != 17 || value.size != 0 ||
+        !hold_exists(w->view, key_u64(key, 9), key_u64(key, 1)))
+        return WRONG(w, "orphan %llu: charged without a hold", (unsigned long long)key_u64(key, 1));
+    return 0;
+}
+
+int walk_quotas(struct walk *w)
+{
+    if (w->counts->findings > 0) /* the chain of parents may have a cycle */
+        return 0;
+    int status = walk_rows(w, key_of_table('g'), UINT64_MAX, see_quota);
+    if (status == 0)
+        status = walk_rows(w, key_of_table('h'), UINT64_MAX, see_waiting);
+    if (status == 0)
+        status = walk_rows(w, key_of_table('c'), UINT64_MAX, see_credit);
+    if (status == 0)
+        status = walk_rows(w, key_of_table('I'), UINT64_MAX, see_charge);
+    if (status == 0 && (w->quota_rows != w->sums.quota_count || w->quota_flags != w->quota_rows))
+        status = WRONG(w, "quotas: %u are counted, %llu have a row, %llu are in the sums",
+                       w->sums.quota_count, (unsigned long long)w->quota_rows,
+                       (unsigned long long)w->quota_flags);
+    if (status == 0 && (w->reserved_marks.bytes != 0 || w->reserved_marks.files != 0))
+        status = WRONG(w, "quotas: what they have reserved is not the credit of the sessions");
+    return status;
+}

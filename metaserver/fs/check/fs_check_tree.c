@@ -1,0 +1,370 @@
+/* The check of the tree: inodes in ranges, and for each range all names that lead to them. */
+#include "metaserver/fs/check/fs_check_private.h"
+
+#include <stdlib.h>
+
+#include "common/base/check.h"
+
+#include "common/base/banned.h"
+
+struct seen *walk_find(struct walk *w, uint64_t number)
+{
+    uint64_t low = 0, high = w->seen_count;
+    while (low < high) {
+        uint64_t middle = low + (high - low) / 2;
+        if (w->seen[middle].number < number)
+            low = middle + 1;
+        else
+            high = middle;
+    }
+    return low < w->seen_count && w->seen[low].number == number ? &w->seen[low] : NULL;
+}
+
+static bool in_range(const struct walk *w, uint64_t number)
+{
+    return number >= w->first && number <= w->last;
+}
+
+/* ---- the inodes of a range ---- */
+
+static void count_trashed(struct walk *w, const struct inode *i)
+{
+    w->trash.directories += S_ISDIR(i->mode);
+    w->trash.files += !S_ISDIR(i->mode);
+    w->trash.bytes += i->trash.bytes;
+    w->trash.shared_bytes += i->trash.is_shared ? i->trash.bytes : 0;
+    w->trash_file_bytes += S_ISREG(i->mode) ? i->size : 0;
+}
+
+static void count_inode(struct walk *w, const struct inode *i)
+{
+    struct fs_check_counts *c = w->counts;
+    if (trash_is_only_name(i))
+        count_trashed(w, i);
+    else if (S_ISDIR(i->mode))
+        c->directories++;
+    else if (S_ISREG(i->mode))
+        c->files++;
+    else if (S_ISLNK(i->mode))
+        c->links++;
+    else
+        c->others++;
+    if (S_ISREG(i->mode)) {
+        c->file_bytes += trash_is_only_name(i) ? 0 : i->size;
+        c->chunks += i->first.generation ? 1 : 0;
+    }
+    if (inode_needs_table(i->mode) && i->copies <= COPIES_MAX)
+        w->by_copies[i->copies]++;
+}
+
+static int see_inode(struct walk *w, struct slice key, struct slice value)
+{
+    struct inode i;
+    uint64_t number = key_u64(key, 1);
+    if (w->seen_count == w->seen_max) { /* the next range begins here */
+        w->last = number - 1;
+        return -ERR_RANGE;
+    }
+    if (key.size != 9 || inode_unpack(number, value, &i) != 0)
+        return WRONG(w, "inode %llu: unreadable", (unsigned long long)number);
+    count_inode(w, &i);
+    struct seen *s = &w->seen[w->seen_count++];
+    *s = (struct seen){.number = number,
+                       .size = i.size,
+                       .parent = i.parent,
+                       .mode = i.mode,
+                       .nlink = i.nlink,
+                       .chunk_total = i.chunk_total,
+                       .chunk_generation = i.chunk_generation,
+                       .slots = i.first.generation ? 1 : 0,
+                       .blocks = i.blocks,
+                       .slot_blocks = i.first.blocks,
+                       .trash_names = i.trash.names,
+                       .trash_entries = i.trash.entries,
+                       .is_trashed = trash_is_only_name(&i),
+                       .extras = i.extras};
+    if (number == 0 || !inode_was_given(&w->state, number))
+        return WRONG(w, "inode %llu: number not given out", (unsigned long long)number);
+    if (S_ISREG(i.mode) &&
+        (i.chunk_generation == 0 || i.history.frozen_below > i.chunk_generation ||
+         (i.first.origin == 0 && i.first.generation > i.chunk_generation)))
+        return WRONG(w, "inode %llu: generation", (unsigned long long)number);
+    if (i.moved_generation > i.chunk_generation || (i.moving_copies && !S_ISREG(i.mode)))
+        return WRONG(w, "inode %llu: move", (unsigned long long)number);
+    unsigned wanted = 1u << w->state.copies | w->state.copies_used;
+    if (i.copies == 0 || i.copies > COPIES_MAX ||
+        (inode_needs_table(i.mode) && !(wanted & 1u << i.copies)))
+        return WRONG(w, "inode %llu: no shard table is being formed for %u replicas",
+                     (unsigned long long)number, i.copies);
+    return i.first.generation ? walk_reference(w, number, &i.first, false) : 0;
+}
+
+/* ---- what belongs to them ---- */
+
+/* The name stands in a directory of this range: the row itself and its place. */
+static int see_name_of(struct walk *w, const struct dentry *d, uint64_t parent)
+{
+    struct seen *dir = walk_find(w, parent);
+    struct dentry found;
+    w->counts->names++;
+    if (!dir || !S_ISDIR(dir->mode) || dir->nlink == 0)
+        return WRONG(w, "directory entry in %llu, which is not a directory",
+                     (unsigned long long)parent);
+    if (d->type == INODE_DIRECTORY)
+        dir->subdirectories++;
+    if (name_check(d->name) != 0)
+        return WRONG(w, "directory %llu: unreadable entry", (unsigned long long)parent);
+    if (dentry_find(w->view, parent, d->name, &found) != 0 || found.cookie != d->cookie)
+        return WRONG(w, "directory %llu: an entry is not found by look-up",
+                     (unsigned long long)parent);
+    return 0;
+}
+
+static int see_name(struct walk *w, struct slice key, struct slice value)
+{
+    struct dentry d;
+    uint64_t parent = key_u64(key, 1);
+    if (dentry_unpack(key, value, &d) != 0)
+        return in_range(w, parent)
+                   ? WRONG(w, "directory %llu: unreadable entry", (unsigned long long)parent)
+                   : 0;
+    int status = in_range(w, parent) ? see_name_of(w, &d, parent) : 0;
+    if (status || !in_range(w, d.inode))
+        return status;
+    struct seen *s = walk_find(w, d.inode);
+    if (!s || inode_type(s->mode) != (enum inode_type)d.type)
+        return WRONG(w, "directory entry in %llu leads to %llu: missing or of another type",
+                     (unsigned long long)parent, (unsigned long long)d.inode);
+    s->names++;
+    s->named_in = parent;
+    s->name_marks += mark_of(parent);
+    return 0;
+}
+
+/* A directory in the trash knows its row, which is younger than the rows in it. */
+static bool has_place(struct walk *w, const struct trash_row *row)
+{
+    struct inode i = {.mode = S_IFREG}, dir;
+    if ((!(row->flags & TRASH_EVICTED) && inode_get(w->view, row->inode, &i) != 0) ||
+        inode_get(w->view, row->dir, &dir) != 0 || !S_ISDIR(dir.mode) ||
+        (dir.nlink == 0 && dir.trash.row <= row->number))
+        return false;
+    return !S_ISDIR(i.mode) || (i.nlink == 0 && i.trash.row == row->number && i.parent == row->dir);
+}
+
+static uint64_t mark_of_removal(uint64_t id, uint64_t uid)
+{
+    return id == 0 ? 0 : mark_of(mark_of(id) + uid);
+}
+
+static int see_removal(struct walk *w, struct slice key, struct slice value)
+{
+    struct removal r;
+    if (key.size == 17 && key_u64(key, 1) == 0 && value.size == REMOVAL_SLOT_SIZE)
+        return 0; /* a slot of the ring may name any removal, or none */
+    if (key.size != 17 || removal_unpack(value, &r) != 0)
+        return WRONG(w, "removal %llx: unreadable", (unsigned long long)key_u64(key, 1));
+    w->removal_marks -= r.names * mark_of_removal(key_u64(key, 1), key_u64(key, 9));
+    return 0;
+}
+
+/* After all rows V were seen. */
+static int walk_removals(struct walk *w)
+{
+    int status = walk_rows(w, key_of_table('B'), UINT64_MAX, see_removal);
+    if (status == 0 && w->removal_marks != 0)
+        status = WRONG(w, "removals: their counts differ from the rows of the trash");
+    return status;
+}
+
+static int see_trash(struct walk *w, struct slice key, struct slice value)
+{
+    struct trash_row row = {.number = key_u64(key, 1)};
+    struct seen *s;
+    bool is_read = trash_unpack(key, value, &row) == 0;
+    if (is_read && !(row.flags & TRASH_EVICTED) && (s = walk_find(w, row.inode)))
+        s->trash_names--;
+    if (is_read && (s = walk_find(w, row.dir)))
+        s->trash_entries--;
+    if (w->first != 0) /* the first range has judged the row itself */
+        return 0;
+    w->counts->trash_names++;
+    w->removal_marks += mark_of_removal(row.removal, row.uid);
+    if (!is_read || name_check(row.name) != 0 || row.number > w->state.trash.last_row ||
+        !has_place(w, &row))
+        return WRONG(w, "trash row %llu: unreadable, or without its inode or directory",
+                     (unsigned long long)row.number);
+    return 0;
+}
+
+static int see_slot(struct walk *w, struct slice key, struct slice value)
+{
+    uint64_t number = key_u64(key, 1);
+    struct seen *s = walk_find(w, number);
+    struct rec_chunk_slot slot = {.index = (uint32_t)key_u64(key, 5)};
+    bool is_read = key.size == 13 && slot_unpack(value, &slot) == 0;
+    if (!s && is_read && slot.index >= fence_index(w->view, number))
+        return walk_reference(w, number, &slot, false); /* a leftover */
+    w->counts->chunks++;
+    if (!is_read || !s || !S_ISREG(s->mode))
+        return WRONG(w, "chunk slot of %llu, which is no file", (unsigned long long)number);
+    s->slots++;
+    s->slot_blocks += slot.blocks;
+    if (slot.generation == 0 || (slot.origin == 0 && slot.generation > s->chunk_generation))
+        return WRONG(w, "chunk slot of %llu: generation %u", (unsigned long long)number,
+                     slot.generation);
+    return walk_reference(w, number, &slot, false);
+}
+
+static int see_fence(struct walk *w, struct slice key, struct slice value)
+{
+    uint64_t number = key_u64(key, 1);
+    struct seen *s = walk_find(w, number);
+    struct fence f;
+    struct inode i;
+    if (key.size != 9 || fence_unpack(value, &f) != 0 ||
+        row_get(w->view, key_of_chunk(number, f.first), &value) != 0 ||
+        (s && (inode_get(w->view, number, &i) != 0 || i.copies != f.copies)))
+        return WRONG(w, "fence of %llu: unreadable, or not at a chunk of that file",
+                     (unsigned long long)number);
+    w->by_copies[f.copies]++;
+    if (s)
+        s->blocks += f.blocks;
+    return 0;
+}
+
+static int see_link_target(struct walk *w, struct slice key, struct slice value)
+{
+    struct seen *s = walk_find(w, key_u64(key, 1));
+    if (key.size != 9 || !s || !S_ISLNK(s->mode) || s->size != value.size)
+        return WRONG(w, "link target of %llu", (unsigned long long)key_u64(key, 1));
+    s->slots++;
+    return 0;
+}
+
+static int see_xattrs(struct walk *w, struct slice key, struct slice value)
+{
+    struct seen *s = walk_find(w, key_u64(key, 1));
+    if (key.size != 9 || !s || !xattrs_are_sane(value) || s->extras != xattrs_extras(value))
+        return WRONG(w, "extended attributes of %llu", (unsigned long long)key_u64(key, 1));
+    s->extras = 0;
+    return 0;
+}
+
+static int see_hold(struct walk *w, struct slice key, struct slice value)
+{
+    uint64_t inode = key_u64(key, 1), session = key_u64(key, 9);
+    struct seen *s = walk_find(w, inode);
+    if (key.size != 17 || !s || s->nlink != 0 || !walk_knows_session(w, session) ||
+        row_get(w->view, key_of_pair('H', session, inode), &value) != 0)
+        return WRONG(w, "hold of %llu by session %llu", (unsigned long long)inode,
+                     (unsigned long long)session);
+    s->holds++;
+    return 0;
+}
+
+/* ---- judgement of a range ---- */
+
+/* Up the parents; a ring that does not hold the root is found as Brent does it (An improved Monte
+ * Carlo factorization algorithm, BIT 1980): the mark moves to where we are at powers of two. */
+static bool reaches_root(struct walk *w, uint64_t number)
+{
+    uint64_t at = number, mark = number;
+    for (uint64_t steps = 1, power = 2; at != ROOT_INODE; steps++) {
+        struct inode i;
+        if (inode_get(w->view, at, &i) != 0 || !S_ISDIR(i.mode))
+            return false;
+        at = i.parent;
+        if (at == mark)
+            return false;
+        if (steps == power) {
+            mark = at;
+            power *= 2;
+        }
+    }
+    return true;
+}
+
+static int judge_directory(struct walk *w, const struct seen *s)
+{
+    bool root = s->number == ROOT_INODE;
+    int status = 0;
+    if (s->names != (root ? 0 : 1) || s->parent != (root ? ROOT_INODE : s->named_in))
+        status = WRONG(w, "directory %llu: %u entries, parent %llu", (unsigned long long)s->number,
+                       s->names, (unsigned long long)s->parent);
+    if (status == 0 && s->nlink != 2 + s->subdirectories)
+        status = WRONG(w, "directory %llu: nlink %u, %u subdirectories",
+                       (unsigned long long)s->number, s->nlink, s->subdirectories);
+    if (status == 0 && !reaches_root(w, s->number))
+        status = WRONG(w, "directory %llu: no path to the root", (unsigned long long)s->number);
+    return status;
+}
+
+static int judge(struct walk *w, const struct seen *s)
+{
+    int status = 0;
+    if (s->extras)
+        status = WRONG(w, "inode %llu: its extended attributes are missing",
+                       (unsigned long long)s->number);
+    if (status == 0 && (s->trash_names != 0 || s->trash_entries != 0))
+        status = WRONG(w, "inode %llu: its counts differ from the rows of the trash",
+                       (unsigned long long)s->number);
+    if (status == 0 && S_ISDIR(s->mode) && !s->is_trashed)
+        return judge_directory(w, s);
+    bool needs_hold = s->nlink == 0 && !s->is_trashed;
+    w->orphans += needs_hold || s->holds > 0;
+    if (status == 0 && (s->nlink != s->names || (needs_hold && s->holds == 0)))
+        status = WRONG(w, "inode %llu: nlink %u, %u directory entries, %u holds",
+                       (unsigned long long)s->number, s->nlink, s->names, s->holds);
+    if (status == 0 && S_ISREG(s->mode) && s->slots != s->chunk_total)
+        status = WRONG(w, "inode %llu: %u chunk slots, total %u", (unsigned long long)s->number,
+                       s->slots, s->chunk_total);
+    if (status == 0 && S_ISREG(s->mode) && s->slot_blocks != s->blocks)
+        status = WRONG(w, "inode %llu: %llu blocks with data, its chunks have %llu",
+                       (unsigned long long)s->number, (unsigned long long)s->blocks,
+                       (unsigned long long)s->slot_blocks);
+    if (status == 0 && S_ISLNK(s->mode) && s->slots != 1)
+        status = WRONG(w, "symbolic link %llu: no target", (unsigned long long)s->number);
+    return status;
+}
+
+static int walk_range(struct walk *w)
+{
+    w->seen_count = 0;
+    w->last = UINT64_MAX;
+    int status = walk_rows(w, key_of_u64('i', w->first), UINT64_MAX, see_inode);
+    if (status == -ERR_RANGE)
+        status = 0;
+    if (status == 0)
+        status = walk_rows(w, key_of_table('D'), UINT64_MAX, see_name);
+    if (status == 0)
+        status = walk_rows(w, key_of_table('V'), UINT64_MAX, see_trash);
+    if (status == 0)
+        status = walk_rows(w, key_of_u64('E', w->first), w->last, see_xattrs);
+    if (status == 0)
+        status = walk_rows(w, key_of_u64('K', w->first), w->last, see_slot);
+    if (status == 0)
+        status = walk_rows(w, key_of_u64('d', w->first), w->last, see_fence);
+    if (status == 0)
+        status = walk_rows(w, key_of_u64('L', w->first), w->last, see_link_target);
+    if (status == 0)
+        status = walk_rows(w, key_of_u64('O', w->first), w->last, see_hold);
+    for (uint64_t i = 0; status == 0 && i < w->seen_count; i++)
+        status = judge(w, &w->seen[i]);
+    return status ? status : walk_sums(w);
+}
+
+int walk_tree(struct walk *w)
+{
+    uint64_t wanted = w->state.file_count + w->state.directory_count + 1;
+    if (wanted < w->seen_max)
+        w->seen_max = wanted; /* should the counters be wrong, there are just more ranges */
+    w->seen = calloc(w->seen_max, sizeof *w->seen);
+    CHECK(w->seen != NULL);
+    for (;;) {
+        int status = walk_range(w);
+        if (status || w->last == UINT64_MAX)
+            return status ? status : walk_removals(w);
+        w->first = w->last + 1;
+    }
+}

@@ -1,0 +1,40 @@
+/* The leader's cursor for a job that changes replicas. It finds the inodes of a tree whose number
+ * of replicas is not yet the wanted one. The cursor is in memory only: a new leader walks again,
+ * and skips what is done.
+ *
+ * The walk is depth first, and keeps its position in each directory on the current path. One
+ * thread. */
+#ifndef CAIRN_METASERVER_FS_CHUNKS_COPIES_WALK_H
+#define CAIRN_METASERVER_FS_CHUNKS_COPIES_WALK_H
+
+#include "metaserver/fs/fs.h"
+#include "metaserver/fs/servers/job.h"
+
+struct copies_item {
+    struct wire_attr attr;
+    uint32_t chunk_total; /* of a file; 0: it changes without copying anything */
+};
+
+struct copies_walk {
+    struct job_copies wanted;
+    struct copies_level {
+        uint64_t inode, cookie; /* a directory, and the last entry visited in it */
+    } * levels;
+    unsigned depth, capacity;
+    bool is_begun, is_over;
+    bool is_disturbed; /* inodes may have been missed: a directory moved, or a read failed */
+    uint64_t refused;  /* other users' files and directories; these are not looked into */
+};
+
+void copies_walk_begin(struct copies_walk *w, const struct job_copies *wanted);
+void copies_walk_release(struct copies_walk *w);
+/* Continues the walk. Visits at most *looks entries, and subtracts them. Returns 1 if *ret needs
+ * the change, 0 if the looks are used up or the walk is over, or an error of the store. A directory
+ * comes before its entries, so that new files in it inherit the wanted number. */
+int copies_walk_next(struct copies_walk *w, struct fs_view *view, unsigned *looks,
+                     struct copies_item *ret);
+
+/* Reads the current state of one inode; -ERR_NO_ENTRY. */
+int copies_look(struct fs_view *view, uint64_t inode, struct copies_item *ret);
+
+#endif

@@ -1,0 +1,100 @@
+/* Which chunks are part of a file, and which can never be again. */
+#include "metaserver/fs/snapshots/shared.h"
+
+#include "common/base/banned.h"
+
+/* S36: a client can make chunks with any inode number of its export, also one that is never given
+ * out. An export whose last inode is gone gets no other, so removing it frees these chunks. */
+static bool is_export_gone(struct fs_view *v, const struct fs_state *s, uint64_t inode)
+{
+    struct slice key, value;
+    uint16_t export_id = export_of(inode);
+    struct row_key first = key_of_u64('i', (uint64_t)export_id << EXPORT_SHIFT);
+    return export_id < s->export_next &&
+           row_seek(v, first, 1 + sizeof export_id, &key, &value) == -ERR_NO_ENTRY;
+}
+
+/* The rule, in docs/internals/placement.md ("Dead chunks"). A commit adds only slots of the file's
+ * present generation, which never falls, so what is older and in no slot stays outside for ever.
+ * But a file that gets another number of copies is filled under the one before the present. */
+int fs_chunk_is_dead(struct fs_view *v, const struct chunk_id *id, uint64_t session, bool *ret_dead)
+{
+    struct fs_state s;
+    struct session_window w;
+    struct inode i;
+    struct rec_chunk_slot slot;
+    if (shared_or_fenced(v, *id)) { /* F4: its own file may be gone */
+        *ret_dead = false;
+        return 0;
+    }
+    int status = inode_get(v, id->inode, &i);
+    if (status == -ERR_NO_ENTRY && session != 0 && window_get(v, session, &w) == 0 &&
+        number_may_come(&w, id->inode)) {
+        *ret_dead = false; /* a private file that the leader does not know yet (L11) */
+        return 0;
+    }
+    if (status == -ERR_NO_ENTRY) {
+        /* A number that was never issued may belong to newer metadata than this, so its chunks stay
+         * (D4, D14). */
+        status = state_read(v, &s);
+        if (status == 0)
+            *ret_dead = inode_was_given(&s, id->inode) || is_export_gone(v, &s, id->inode);
+        return status == -ERR_NO_ENTRY ? -ERR_UNAVAILABLE : status;
+    }
+    if (status != 0)
+        return status;
+    if (!S_ISREG(i.mode) || id->generation + (i.moving_copies ? 1ull : 0) >= i.chunk_generation) {
+        *ret_dead = false;
+        return 0;
+    }
+    status = chunk_get(v, &i, id->index, &slot);
+    if (status != 0 && status != -ERR_NO_ENTRY)
+        return status;
+    *ret_dead = status != 0 || slot.origin != 0 || slot.generation != id->generation;
+    return 0;
+}
+
+/* A move's chunks are in no slot either. */
+static bool is_within_reach(const struct inode *i, uint32_t generation)
+{
+    return S_ISREG(i->mode) && !i->moving_copies && generation >= i->chunk_generation &&
+           generation - i->chunk_generation <= PERMIT_GENERATIONS;
+}
+
+bool fs_chunk_is_uncommitted(struct fs_view *v, const struct chunk_id *id)
+{
+    struct inode i;
+    return inode_get(v, id->inode, &i) == 0 && is_within_reach(&i, id->generation) &&
+           fs_find_chunk(v, id) == -ERR_NO_ENTRY;
+}
+
+int op_file_renew(struct op *o, const struct msg_file_renew *m)
+{
+    struct inode i;
+    if (!o->check_only && inode_get(o->view, m->inode, &i) == 0 &&
+        is_within_reach(&i, m->generation)) {
+        i.chunk_generation = m->generation;
+        inode_renew(o, &i);
+        inode_put(o->fs, &i);
+    }
+    return reply_done(o);
+}
+
+int fs_chunk_written_at(struct fs_view *v, const struct chunk_id *id, uint64_t *ret_index)
+{
+    struct inode i;
+    struct rec_chunk_slot slot;
+    struct shared z;
+    if (shared_get(v, *id, &z)) {
+        *ret_index = z.since;
+        return 0;
+    }
+    int status = inode_get(v, id->inode, &i);
+    if (status == 0)
+        status = S_ISREG(i.mode) ? chunk_get(v, &i, id->index, &slot) : -ERR_NO_ENTRY;
+    if (status == 0 && (slot.origin != 0 || slot.generation != id->generation))
+        status = -ERR_NO_ENTRY;
+    if (status == 0)
+        *ret_index = i.data_version;
+    return status;
+}

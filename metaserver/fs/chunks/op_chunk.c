@@ -1,0 +1,259 @@
+/* Contents: commit of what was written, open and its slots, collected garbage. */
+#include "metaserver/fs/leftover.h"
+#include "metaserver/fs/snapshots/shared.h"
+#include "metaserver/fs/snapshots/snapshots.h"
+#include "metaserver/fs/chunks/young.h"
+
+#include "common/base/banned.h"
+
+/* ---- commit ---- */
+
+/* New chunks are of the file's present generation; one of an older generation is garbage, or will
+ * be (dead.c). The writer made it with a chunk map from before a truncate or a move, and must hear
+ * that what it wrote is lost. A slot that is there already is one that another writer committed,
+ * too. */
+static int slots_check(struct fs_view *v, const struct inode *i, const struct msg_meta_commit *m)
+{
+    struct rec_chunk_slot slot;
+    struct slice cursor = m->added.raw;
+    while (rec_chunk_slot_next(&cursor, &slot)) {
+        struct rec_chunk_slot present = {.generation = i->chunk_generation};
+        int status = chunk_get(v, i, slot.index, &present);
+        if (status != 0 && status != -ERR_NO_ENTRY)
+            return status;
+        if (slot.generation != present.generation || present.origin != 0)
+            return -ERR_STALE_HANDLE;
+    }
+    return 0;
+}
+
+static int commit_check(struct op *o, const struct msg_meta_commit *m, struct inode *i)
+{
+    int status = inode_get(o->view, m->inode, i);
+    if (status)
+        return status == -ERR_NO_ENTRY ? -ERR_STALE_HANDLE : status;
+    if (!S_ISREG(i->mode))
+        return -ERR_INVALID;
+    /* What was written went to chunks that are garbage now: the writer must hear of it. */
+    if (m->generation != 0 && m->generation < i->moved_generation)
+        return -ERR_STALE_HANDLE;
+    if (m->size_min > FS_FILE_SIZE_MAX)
+        return -ERR_FILE_TOO_BIG;
+    status = young_check_commit(o, i, m);
+    return status ? status : slots_check(o->view, i, m);
+}
+
+/* S35: a slot behind the fence would count as dropped. The client repeats the commit after
+ * -ERR_BUSY, and each try moves the fence. */
+static int make_room(struct op *o, struct inode *i, const struct msg_meta_commit *m)
+{
+    struct rec_chunk_slot slot;
+    uint32_t last = 0;
+    for (struct slice at = m->added.raw; rec_chunk_slot_next(&at, &slot);)
+        last = slot.index > last ? slot.index : last;
+    int status = last > 0 ? fence_make_room(o, i, last) : 0;
+    if (status != 0)
+        inode_put(o->fs, i);
+    return status;
+}
+
+static void take_slots(struct op *o, struct inode *i, const struct msg_meta_commit *m)
+{
+    struct rec_chunk_slot slot;
+    struct slice added = m->added.raw, touched = m->touched.raw;
+    while (rec_chunk_slot_next(&added, &slot))
+        chunk_commit_slot(o, i, &slot, true);
+    while (rec_chunk_slot_next(&touched, &slot))
+        chunk_commit_slot(o, i, &slot, false);
+}
+
+/* S38: the kernel of such a host takes its root for privileged, and leaves set-id bits alone. */
+static bool acts_as_one(struct op *o)
+{
+    struct fs_session s;
+    return fs_next_session(o->view, o->result->session - 1, &s) == 0 && (s.rights & CLIENT_AS);
+}
+
+int op_meta_commit(struct op *o, const struct msg_meta_commit *m)
+{
+    struct inode i;
+    int status = commit_check(o, m, &i);
+    if (status == 0 && !o->check_only && m->is_synced)
+        status = young_drop(o, i.number, UINT64_MAX);
+    if (status == 0 && !o->check_only)
+        status = make_room(o, &i, m);
+    if (status || o->check_only)
+        return status;
+    uint64_t old_size = i.size;
+    if (m->size_min > i.size) {
+        credit_pay(o, i.counted_in, (struct quota_amount){.bytes = m->size_min - i.size});
+        inode_set_size(o, &i, m->size_min);
+    }
+    young_add(o, &i, old_size, m);
+    take_slots(o, &i, m);
+    inode_contents_changed(o, &i);
+    if ((i.mode & (S_ISUID | S_ISGID)) && acts_as_one(o))
+        i.mode &= ~set_id_rights(&i, &m->caller);
+    /* The writer estimates the leader's clock. A time that is ahead is ignored, or a file that is
+     * touched next would look older. */
+    if (m->mtime_ns != INT64_MIN && m->mtime_ns < i.mtime_ns)
+        i.mtime_ns = m->mtime_ns;
+    inode_put(o->fs, &i);
+    return reply_entry(o, &i);
+}
+
+/* ---- open, chunks ---- */
+
+/* No client gets a chunk map with a lost end: it asks again, and finds the file cut. */
+int reply_open(struct fs_view *v, const struct fs_state *s, const struct inode *i, bool created,
+               uint64_t index, struct bytes *out)
+{
+    struct bytes list = {0};
+    struct msg_meta_chunks_r first;
+    enum young_state young = created ? YOUNG_NONE : young_state_of(v, i->number);
+    if (young == YOUNG_LOST)
+        return -ERR_BUSY;
+    struct msg_meta_open_r reply = {.attr = quota_attr(v, i),
+                                    .created = created,
+                                    .chunk_total = i->chunk_total,
+                                    .index = index,
+                                    .is_young = young == YOUNG_SOME,
+                                    .cut_generation = i->cut_generation,
+                                    .forgot_epoch = i->forgot_epoch,
+                                    .is_unclean = s->expired_index > i->data_version};
+    if (v->as_of == 0 && !inode_is_due(v, &s->history, i))
+        reply.writable_epoch = s->history.epoch;
+    int status = chunks_list(v, i, 0, FS_OPEN_CHUNKS_MAX, &list, &first);
+    if (status == 0) {
+        reply.chunks = first.chunks;
+        encode_meta_open_r(out, &reply);
+    }
+    bytes_release(&list);
+    return status;
+}
+
+static int answer_open(struct query *q, const struct inode *i)
+{
+    struct fs_state s;
+    int status = state_read(q->view, &s);
+    return status ? status : reply_open(q->view, &s, i, false, i->version, q->out);
+}
+
+static bool may_open_nameless(struct fs_view *v, const struct msg_meta_open *m,
+                              const struct inode *i)
+{
+    if ((m->flags & OPEN_TRASHED) && S_ISREG(i->mode) && i->trash.names > 0)
+        return true;
+    return (m->flags & OPEN_NAMELESS) && hold_exists(v, m->caller.session, i->number);
+}
+
+int query_meta_open(struct query *q, const struct msg_meta_open *m)
+{
+    struct inode i;
+    int status = view_enter(q->view, m->caller.session, m->inode, &i);
+    if (status)
+        return status == -ERR_NO_ENTRY ? -ERR_STALE_HANDLE : status;
+    if (S_ISDIR(i.mode) && (m->flags & (OPEN_WRITE | OPEN_TRUNCATE)))
+        return -ERR_IS_DIR;
+    if (S_ISLNK(i.mode))
+        return -ERR_LOOP;
+    /* The caller may know the inode by a name that leads to another one by now, or to none. */
+    if (i.nlink == 0 && !may_open_nameless(q->view, m, &i))
+        return -ERR_STALE_HANDLE;
+    unsigned want = (m->flags & OPEN_READ ? MAY_READ : 0) |
+                    (m->flags & (OPEN_WRITE | OPEN_TRUNCATE) ? MAY_WRITE : 0) |
+                    (m->flags & OPEN_EXECUTE ? MAY_EXECUTE : 0);
+    status = inode_access(q->view, &i, &m->caller, want);
+    return status ? status : answer_open(q, &i);
+}
+
+/* Checks no rights: they were checked at open. */
+int query_meta_claim(struct query *q, const struct msg_meta_claim *m)
+{
+    struct inode i;
+    int status = view_enter(q->view, m->caller.session, m->inode, &i);
+    if (status)
+        return status == -ERR_NO_ENTRY ? -ERR_STALE_HANDLE : status;
+    return S_ISREG(i.mode) ? answer_open(q, &i) : -ERR_INVALID;
+}
+
+int query_meta_chunks(struct query *q, const struct msg_meta_chunks *m)
+{
+    struct inode i;
+    struct bytes list = {0};
+    struct msg_meta_chunks_r reply = {0};
+    int status = view_enter(q->view, m->caller.session, m->inode, &i);
+    if (status)
+        return status == -ERR_NO_ENTRY ? -ERR_STALE_HANDLE : status;
+    if (!S_ISREG(i.mode) || m->count_max == 0)
+        return -ERR_INVALID;
+    uint32_t count_max = m->count_max < FS_CHUNKS_MAX ? m->count_max : FS_CHUNKS_MAX;
+    enum young_state young = young_state_of(q->view, i.number);
+    if (young == YOUNG_LOST)
+        return -ERR_BUSY;
+    status = chunks_list(q->view, &i, m->first_index, count_max, &list, &reply);
+    reply.is_young = young == YOUNG_SOME;
+    reply.cut_generation = i.cut_generation;
+    reply.forgot_epoch = i.forgot_epoch;
+    if (status == 0)
+        encode_meta_chunks_r(q->out, &reply);
+    bytes_release(&list);
+    return status;
+}
+
+/* ---- garbage ---- */
+
+int op_garbage_done(struct op *o, const struct msg_garbage_done *m)
+{
+    struct rec_garbage_ref row;
+    struct slice cursor = m->rows.raw, value;
+    if (o->check_only)
+        return 0;
+    while (rec_garbage_ref_next(&cursor, &row)) {
+        struct row_key key = key_of_u64('G', row.seq);
+        if (row_get(o->view, key, &value) == 0 && value.size == GARBAGE_SIZE) {
+            copies_count_garbage(o->fs, value.data[GARBAGE_SIZE - 1], -1);
+            row_remove(o->fs, key);
+            o->fs->state.garbage_count--;
+        }
+    }
+    return reply_done(o);
+}
+
+int fs_next_garbage(struct fs_view *v, uint64_t after, struct fs_garbage *ret)
+{
+    struct slice key, value;
+    if (after == UINT64_MAX)
+        return -ERR_NO_ENTRY;
+    int status = row_seek(v, key_of_u64('G', after + 1), 1, &key, &value);
+    if (status)
+        return status;
+    if (key.size != 9 || value.size != GARBAGE_SIZE)
+        return -ERR_CORRUPT;
+    *ret = (struct fs_garbage){
+        .seq = key_u64(key, 1),
+        .id = {load_u64(value.data), load_u32(value.data + 8), load_u32(value.data + 12)},
+        .copies = value.data[16],
+    };
+    return 0;
+}
+
+int fs_find_chunk(struct fs_view *v, const struct chunk_id *id)
+{
+    struct inode i;
+    struct rec_chunk_slot slot;
+    if (shared_or_fenced(v, *id))
+        return 0;
+    int status = inode_get(v, id->inode, &i);
+    if (status == 0 && !S_ISREG(i.mode))
+        status = -ERR_NO_ENTRY;
+    if (status)
+        return status;
+    /* The new chunks of a move are in no slot yet, but are not garbage. */
+    if (i.moving_copies && id->generation == i.chunk_generation - 1)
+        return 0;
+    status = chunk_get(v, &i, id->index, &slot);
+    if (status)
+        return status;
+    return slot.origin == 0 && slot.generation == id->generation ? 0 : -ERR_NO_ENTRY;
+}

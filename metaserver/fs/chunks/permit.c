@@ -1,0 +1,84 @@
+/* Write permits: the leader tells a head which chunks may change (docs/internals/snapshots.md).
+ *
+ * An honest client is never refused. So a chunk that is dead is permitted: its writer may be late,
+ * and the inventory removes it. */
+#include "metaserver/fs/snapshots/shared.h"
+
+#include "common/base/banned.h"
+
+struct judge {
+    struct fs_view *view;
+    struct fs_state state;
+    struct rec_permit_wish wish;
+    struct session_window window; /* of the writer, if the file's number is in its block; else 0 */
+};
+
+/* The writer's queue may have truncates that the leader has not seen. Beyond those it waits. */
+static int judge_generation(const struct judge *j, uint32_t present)
+{
+    uint64_t generation = j->wish.id.generation;
+    if (j->window.number == 0)
+        return generation <= present ? 0 : -ERR_STALE_HANDLE;
+    return generation <= (uint64_t)present + PERMIT_GENERATIONS ? 0 : -ERR_BUSY;
+}
+
+/* F21: below LEVEL_YOUNG a rename could make a file due behind its writer's back. The first
+ * snapshot at that level makes all writers ask again. */
+static int judge_slot(const struct judge *j, const struct inode *i,
+                      const struct rec_chunk_slot *slot)
+{
+    const struct history_state *h = &j->state.history;
+    if (slot_is_frozen(i, slot) || (h->is_guarded && inode_is_surely_due(j->view, h, i)))
+        return -ERR_READ_ONLY;
+    return j->wish.copies == i->copies ? 0 : -ERR_STALE_HANDLE;
+}
+
+static int judge_chunk(const struct judge *j)
+{
+    const struct chunk_id *id = &j->wish.id;
+    struct rec_chunk_slot slot;
+    struct inode i;
+    bool has_file = view_fail(j->view, inode_get(j->view, id->inode, &i)) == 0 && S_ISREG(i.mode);
+    if (has_file && i.chunk_generation == UINT32_MAX)
+        return -ERR_FILE_TOO_BIG;
+    if (has_file && view_fail(j->view, chunk_get(j->view, &i, id->index, &slot)) == 0 &&
+        slot.origin == 0 && slot.generation == id->generation)
+        return judge_slot(j, &i, &slot);
+    if (shared_or_fenced(j->view, *id))
+        return -ERR_STALE_HANDLE;
+    if (has_file)
+        return judge_generation(j, i.chunk_generation);
+    if (j->window.number != 0 && number_may_come(&j->window, id->inode))
+        return judge_generation(j, j->window.generation);
+    return inode_was_given(&j->state, id->inode) ? 0 : -ERR_STALE_HANDLE; /* S36 */
+}
+
+static struct rec_permit permit_for(struct judge *j)
+{
+    uint64_t inode = j->wish.id.inode;
+    struct session_window *w = &j->window;
+    if (window_get(j->view, j->wish.session, w) != 0 || export_of(inode) >= j->state.export_next ||
+        block_of_inode(w->number) != block_of_inode(inode))
+        w->number = 0;
+    struct rec_permit permit = {.error = (uint32_t)-judge_chunk(j), .generation = w->generation};
+    if (w->number != 0 && block_of_inode(w->number + 1) == block_of_inode(inode))
+        permit.unused = inode_with_prefix(w->number + 1, export_of(inode));
+    return permit;
+}
+
+int query_permit_get(struct query *q, const struct msg_permit_get *m)
+{
+    struct rec_permit permits[PERMIT_WISHES_MAX];
+    struct judge j = {.view = q->view};
+    uint32_t count = 0;
+    int status =
+        m->wishes.count <= PERMIT_WISHES_MAX ? state_read(q->view, &j.state) : -ERR_INVALID;
+    if (status != 0)
+        return status;
+    for (struct slice at = m->wishes.raw; rec_permit_wish_next(&at, &j.wish);)
+        permits[count++] = permit_for(&j);
+    encode_permit_get_r(q->out,
+                        &(struct msg_permit_get_r){.index = j.state.applied_index,
+                                                   .permits = {.count = count, .items = permits}});
+    return q->view->failure;
+}

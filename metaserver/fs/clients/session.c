@@ -1,0 +1,371 @@
+/* Sessions: their rows, their holds on orphans, and their stored replies, which keep a resent
+ * request from running twice (R22). */
+#include "metaserver/fs/leftover.h"
+#include "metaserver/fs/trash/trash.h"
+
+#include "common/base/check.h"
+
+#include "common/base/banned.h"
+
+enum { SESSION_NAME_MAX = 255, ANSWER_FIXED_SIZE = 4, WINDOW_SIZE = 20, WINDOW_BATCH_SIZE = 29 };
+enum { WINDOW_PUT_SIZE = WINDOW_BATCH_SIZE + PUT_WINDOW / 8 };
+
+bool session_exists(struct fs_view *v, uint64_t session)
+{
+    struct slice value;
+    return row_get(v, key_of_u64('W', session), &value) == 0;
+}
+
+int window_get(struct fs_view *v, uint64_t session, struct session_window *ret)
+{
+    struct slice value;
+    int status = row_get(v, key_of_u64('W', session), &value);
+    if (status == 0 && value.size != WINDOW_SIZE && value.size != WINDOW_BATCH_SIZE &&
+        value.size != WINDOW_PUT_SIZE)
+        status = -ERR_CORRUPT;
+    if (status)
+        return status;
+    *ret = (struct session_window){.lowest = load_u64(value.data),
+                                   .number = load_u64(value.data + 8),
+                                   .generation = load_u32(value.data + 16)};
+    if (value.size >= WINDOW_BATCH_SIZE) {
+        ret->batch = load_u64(value.data + 20);
+        ret->batch_done = value.data[28];
+    }
+    if (value.size == WINDOW_PUT_SIZE)
+        memcpy(ret->skipped, value.data + WINDOW_BATCH_SIZE, sizeof ret->skipped);
+    return 0;
+}
+
+void window_put(struct fs *fs, uint64_t session, const struct session_window *w)
+{
+    static const uint8_t none[sizeof w->skipped];
+    uint8_t row[WINDOW_PUT_SIZE];
+    size_t size = w->batch ? WINDOW_BATCH_SIZE : WINDOW_SIZE;
+    if (memcmp(w->skipped, none, sizeof none) != 0)
+        size = WINDOW_PUT_SIZE;
+    store_u64(row, w->lowest);
+    store_u64(row + 8, w->number);
+    store_u32(row + 16, w->generation);
+    store_u64(row + 20, w->batch);
+    row[28] = w->batch_done;
+    memcpy(row + WINDOW_BATCH_SIZE, w->skipped, sizeof w->skipped);
+    row_put(fs, key_of_u64('W', session), slice_of(row, size));
+}
+
+/* ---- exactly once ---- */
+
+int session_admit(struct fs_view *v, const struct wire_caller *c, struct slice *ret_answer)
+{
+    struct session_window w;
+    int status = window_get(v, c->session, &w);
+    if (status)
+        return status == -ERR_NO_ENTRY ? -ERR_NO_SESSION : status;
+    uint64_t lowest = c->lowest_unanswered > w.lowest ? c->lowest_unanswered : w.lowest;
+    if (c->sequence == 0 || c->sequence < lowest)
+        return -ERR_INVALID;
+    if (c->sequence - lowest >= FS_SESSION_WINDOW)
+        return -ERR_LIMIT;
+    status = row_get(v, key_of_pair('A', c->session, c->sequence), ret_answer);
+    if (status == 0)
+        return ret_answer->size < ANSWER_FIXED_SIZE ? -ERR_CORRUPT : 1;
+    return status == -ERR_NO_ENTRY ? 0 : status;
+}
+
+void answer_drop(struct op *o, uint64_t session, uint64_t sequence)
+{
+    row_remove(o->fs, key_of_pair('A', session, sequence));
+}
+
+static void answers_forget_below(struct fs *fs, uint64_t session, uint64_t lowest)
+{
+    struct slice key, value;
+    struct row_key from = key_of_pair('A', session, 0);
+    while (row_seek(&fs->writer, from, 9, &key, &value) == 0 && key_u64(key, 9) < lowest)
+        row_remove(fs, key_of_pair('A', session, key_u64(key, 9)));
+}
+
+void session_remember(struct fs *fs, const struct wire_caller *c, int status, uint16_t code,
+                      struct slice body)
+{
+    struct session_window w;
+    if (window_get(&fs->writer, c->session, &w))
+        return;
+    if (c->lowest_unanswered > w.lowest) {
+        w.lowest = c->lowest_unanswered;
+        window_put(fs, c->session, &w);
+        answers_forget_below(fs, c->session, c->lowest_unanswered);
+    }
+    struct bytes answer = {0};
+    put_u16(&answer, (uint16_t)-status);
+    put_u16(&answer, code);
+    bytes_append(&answer, body.data, body.size);
+    row_put(fs, key_of_pair('A', c->session, c->sequence), bytes_slice(&answer));
+    bytes_release(&answer);
+}
+
+/* ---- open and end ---- */
+
+static int answer_open(struct op *o, uint64_t session, const struct fs_client *client)
+{
+    const struct fs_state *s = &o->fs->state;
+    struct msg_session_open_r reply = {.session = session,
+                                       .timeout_ms = FS_SESSION_TIMEOUT_MS,
+                                       .copies = s->copies,
+                                       .shard_count = s->shard_count,
+                                       .time_ns = o->now_ns,
+                                       .rights = client->rights,
+                                       .root = client->root,
+                                       .quota_epoch = fs_quota_epoch(o->view),
+                                       .snapshot_epoch = s->history.epoch,
+                                       .level = s->level};
+    encode_session_open_r(o->reply, &reply);
+    return 0;
+}
+
+int op_session_open(struct op *o, const struct msg_session_open *m)
+{
+    struct fs_state *s = &o->fs->state;
+    struct fs_client client;
+    struct slice value;
+    if (s->copies == 0)
+        return -ERR_UNAVAILABLE;
+    if (m->name.size > SESSION_NAME_MAX || m->mount.size > LINK_TARGET_MAX)
+        return -ERR_NAME_TOO_LONG;
+    int refusal = client_admit(o->view, &m->owner, &client);
+    int status = row_get(o->view, key_of_uuid('U', &m->client), &value);
+    if (status == 0 && value.size != 8)
+        return -ERR_CORRUPT;
+    if (status == 0)
+        return o->check_only ? 0 : answer_open(o, load_u64(value.data), &client);
+    if (s->session_count >= FS_SESSIONS_MAX)
+        return -ERR_LIMIT;
+    if (refusal)
+        return refusal;
+    if (o->check_only)
+        return 0;
+    uint64_t session = s->session_next++;
+    struct bytes row = {0};
+    uint8_t id[8];
+    put_uuid(&row, m->client);
+    put_uuid(&row, m->owner);
+    put_str(&row, m->name);
+    put_str(&row, m->mount);
+    put_u8(&row, client.rights);
+    put_u8(&row, m->keeps);
+    put_u64(&row, client.root);
+    store_u64(id, session);
+    row_put(o->fs, key_of_u64('S', session), bytes_slice(&row));
+    row_put(o->fs, key_of_uuid('U', &m->client), slice_of(id, sizeof id));
+    window_put(o->fs, session, &(struct session_window){.lowest = 0});
+    bytes_release(&row);
+    s->session_count++;
+    client_count(o, &m->owner, 1);
+    o->result->sessions_changed = true;
+    return answer_open(o, session, &client);
+}
+
+void hold_put(struct fs *fs, uint64_t session, uint64_t inode, bool may_link)
+{
+    const uint8_t yes = 1;
+    row_put(fs, key_of_pair('H', session, inode), slice_of(&yes, may_link ? 1 : 0));
+    row_put(fs, key_of_pair('O', inode, session), slice_of(NULL, 0));
+}
+
+bool hold_exists(struct fs_view *v, uint64_t session, uint64_t inode)
+{
+    struct slice value;
+    return row_get(v, key_of_pair('H', session, inode), &value) == 0;
+}
+
+bool hold_may_link(struct fs_view *v, uint64_t session, uint64_t inode)
+{
+    struct slice value;
+    return row_get(v, key_of_pair('H', session, inode), &value) == 0 && value.size == 1;
+}
+
+bool is_held(struct fs_view *v, uint64_t inode)
+{
+    struct slice key, value;
+    return row_seek(v, key_of_u64('O', inode), 9, &key, &value) != -ERR_NO_ENTRY;
+}
+
+void holds_forget(struct op *o, uint64_t inode)
+{
+    struct slice key, value;
+    while (row_seek(o->view, key_of_u64('O', inode), 9, &key, &value) == 0) {
+        uint64_t session = key_u64(key, 9);
+        row_remove(o->fs, key_of_pair('H', session, inode));
+        row_remove(o->fs, key_of_pair('O', inode, session));
+    }
+    o->fs->state.orphan_count--;
+}
+
+void hold_drop(struct op *o, uint64_t session, uint64_t inode)
+{
+    struct slice value;
+    struct inode i;
+    if (row_get(o->view, key_of_pair('H', session, inode), &value))
+        return;
+    row_remove(o->fs, key_of_pair('H', session, inode));
+    row_remove(o->fs, key_of_pair('O', inode, session));
+    if (inode_get(o->view, inode, &i) != 0)
+        return;
+    sums_discharge(o, &i, session);
+    if (is_held(o->view, inode))
+        return;
+    CHECK(i.nlink == 0);
+    o->fs->state.orphan_count--;
+    if (i.trash.names == 0) {
+        inode_free(o, &i);
+        return;
+    }
+    trash_uncount(o->fs, &i); /* its holders may have written to it */
+    trash_count(o->fs, &i);
+    inode_put(o->fs, &i);
+}
+
+static bool lacks_hold(struct fs_view *v, uint64_t session, const struct inode *i)
+{
+    return S_ISREG(i->mode) && trash_is_only_name(i) && !hold_exists(v, session, i->number);
+}
+
+bool fs_lacks_hold(struct fs_view *v, uint64_t session, uint64_t inode)
+{
+    struct inode i;
+    return inode_get(v, inode, &i) == 0 &&
+           (lacks_hold(v, session, &i) || sums_lacks_charge(v, &i, session));
+}
+
+int op_orphan_hold(struct op *o, const struct msg_orphan_hold *m)
+{
+    struct inode i;
+    if (o->check_only || !session_exists(o->view, m->session) ||
+        inode_get(o->view, m->inode, &i) != 0)
+        return reply_done(o);
+    if (lacks_hold(o->view, m->session, &i)) {
+        o->fs->state.orphan_count += !is_held(o->view, m->inode);
+        hold_put(o->fs, m->session, m->inode, false);
+        o->result->orphan_inode = m->inode;
+    }
+    sums_charge(o, &i, m->session);
+    return reply_done(o);
+}
+
+void session_end(struct op *o, uint64_t session)
+{
+    struct slice value;
+    struct fs *fs = o->fs;
+    if (row_get(o->view, key_of_u64('S', session), &value) == 0 && value.size >= 2 * UUID_SIZE) {
+        struct uuid client, owner;
+        memcpy(client.bytes, value.data, UUID_SIZE);
+        memcpy(owner.bytes, value.data + UUID_SIZE, UUID_SIZE);
+        leftover_end_session(o, session);
+        row_remove(fs, key_of_u64('W', session));
+        row_remove(fs, key_of_uuid('U', &client));
+        row_remove(fs, key_of_u64('S', session));
+        fs->state.session_count--;
+        client_count(o, &owner, -1);
+        o->result->sessions_changed = true;
+        o->result->session_ended = session;
+    }
+}
+
+int op_session_close(struct op *o, const struct msg_session_close *m)
+{
+    if (!o->check_only)
+        session_end(o, m->session);
+    return reply_done(o);
+}
+
+int op_session_expire(struct op *o, const struct msg_session_expire *m)
+{
+    if (!o->check_only) {
+        session_end(o, m->session);
+        o->fs->state.expired_index = o->index;
+        o->result->session_lost = true;
+    }
+    return reply_done(o);
+}
+
+int op_session_evict(struct op *o, const struct msg_session_evict *m)
+{
+    return op_session_expire(o, &(struct msg_session_expire){.session = m->evicted});
+}
+
+int op_orphan_release(struct op *o, const struct msg_orphan_release *m)
+{
+    struct rec_inode_ref ref;
+    struct slice cursor = m->inodes.raw;
+    if (o->check_only)
+        return 0;
+    while (rec_inode_ref_next(&cursor, &ref))
+        hold_drop(o, m->session, ref.inode);
+    return reply_done(o);
+}
+
+/* ---- queries of the leader ---- */
+
+uint64_t fs_sessions_end(const struct fs *fs)
+{
+    return fs->state.session_next;
+}
+
+static void cut_text(char *ret, size_t capacity, struct slice text)
+{
+    size_t size = text.size < capacity - 1 ? text.size : capacity - 1;
+    memcpy(ret, text.data, size);
+    ret[size] = 0;
+}
+
+int fs_next_session(struct fs_view *v, uint64_t after, struct fs_session *ret)
+{
+    struct slice key, value, name, mount;
+    struct uuid client, owner;
+    uint8_t rights, keeps;
+    uint64_t root;
+    if (after == UINT64_MAX)
+        return -ERR_NO_ENTRY;
+    int status = row_seek(v, key_of_u64('S', after + 1), 1, &key, &value);
+    if (status)
+        return status;
+    struct wire_in in = wire_in_of(value);
+    if (key.size != 9 || !get_uuid(&in, &client) || !get_uuid(&in, &owner) ||
+        !get_str(&in, &name) || !get_str(&in, &mount) || !get_u8(&in, &rights) ||
+        !get_u8(&in, &keeps) || !get_u64(&in, &root))
+        return -ERR_CORRUPT;
+    *ret = (struct fs_session){
+        .id = key_u64(key, 1), .owner = owner, .rights = rights, .keeps = keeps != 0, .root = root};
+    cut_text(ret->name, sizeof ret->name, name);
+    cut_text(ret->mount, sizeof ret->mount, mount);
+    return 0;
+}
+
+bool fs_scope_admits(struct fs_view *v, struct fs_scope scope, uint8_t rights, uint64_t root)
+{
+    if (rights & CLIENT_READ_ONLY)
+        return false;
+    return root == 0 || export_of(root) == export_of(scope.dir) ||
+           (scope.has_exports && fs_counts_below(v, root, scope.dir, &(uint64_t){0}));
+}
+
+bool session_is_newer(struct op *o, uint64_t last, struct fs_scope scope)
+{
+    struct fs_session s = {.id = last};
+    int status;
+    while ((status = fs_next_session(o->view, s.id, &s)) == 0)
+        if (fs_level(o->fs) < LEVEL_YOUNG || fs_scope_admits(o->view, scope, s.rights, s.root))
+            return true;
+    return status != -ERR_NO_ENTRY;
+}
+
+int fs_next_hold(struct fs_view *v, uint64_t session, uint64_t after, uint64_t *ret_inode)
+{
+    struct slice key, value;
+    if (after == UINT64_MAX)
+        return -ERR_NO_ENTRY;
+    int status = row_seek(v, key_of_pair('H', session, after + 1), 9, &key, &value);
+    if (status == 0)
+        *ret_inode = key_u64(key, 9);
+    return status;
+}

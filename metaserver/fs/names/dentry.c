@@ -1,0 +1,141 @@
+/* Names: (parent, hash of the name) -> inode, so that one tree serves lookup and readdir.
+ *
+ * The cookie is 55 bits of hash and 8 bits that tell names of equal hash apart; it fits a positive
+ * off_t and is never below 256. It stays with the name, so a reader of the directory goes on behind
+ * the last cookie it saw whatever comes and goes. */
+#include "metaserver/fs/state.h"
+#include "metaserver/fs/snapshots/snapshots.h"
+
+#include "common/base/check.h"
+#include "common/base/checksum.h"
+
+#include "common/base/banned.h"
+
+enum { COLLISIONS_MAX = 256, DENTRY_FIXED_SIZE = 9, DENTRY_PREFIX = 9 };
+
+/* SHA-1; part of the format. With a simpler hash, such as FNV-1a, a user could compute collisions
+ * in a second, and make creates fail (S26). */
+static uint64_t first_cookie(struct slice name)
+{
+    uint8_t digest[SHA1_SIZE];
+    checksum_sha1(name.data, name.size, digest);
+    uint64_t h = load_u64(digest) >> 9;
+    return (h ? h : 1) << 8;
+}
+
+int dentry_unpack(struct slice key, struct slice value, struct dentry *ret)
+{
+    if (key.size != 17 || value.size <= DENTRY_FIXED_SIZE ||
+        value.size > DENTRY_FIXED_SIZE + NAME_LENGTH_MAX)
+        return -ERR_CORRUPT;
+    *ret = (struct dentry){
+        .cookie = key_u64(key, 9),
+        .inode = load_u64(value.data),
+        .type = value.data[8],
+        .name = slice_of(value.data + DENTRY_FIXED_SIZE, value.size - DENTRY_FIXED_SIZE),
+    };
+    return 0;
+}
+
+/* The name's entry, and the first free place for it. */
+static int search(struct fs_view *v, uint64_t parent, struct slice name, struct dentry *ret,
+                  uint64_t *ret_free)
+{
+    uint64_t first = first_cookie(name), expected = first;
+    struct row_key start = key_of_pair('D', parent, first);
+    struct slice key, value;
+    int status = row_seek(v, start, DENTRY_PREFIX, &key, &value);
+    for (; status == 0; status = row_next(v, start, DENTRY_PREFIX, &key, &value)) {
+        struct dentry d;
+        if (key_u64(key, 9) >= first + COLLISIONS_MAX)
+            break;
+        if (row_is_absent(v, value))
+            continue;
+        status = dentry_unpack(key, value, &d);
+        if (status)
+            return status;
+        if (slice_equal(d.name, name)) {
+            *ret = d;
+            return 0;
+        }
+        if (d.cookie == expected)
+            expected++;
+    }
+    if (status && status != -ERR_NO_ENTRY)
+        return status;
+    *ret_free = expected;
+    return -ERR_NO_ENTRY;
+}
+
+int dentry_find(struct fs_view *v, uint64_t parent, struct slice name, struct dentry *ret)
+{
+    uint64_t unused;
+    return search(v, parent, name, ret, &unused);
+}
+
+int dentry_place(struct fs_view *v, uint64_t parent, struct slice name, uint64_t *ret_cookie)
+{
+    struct dentry d;
+    uint64_t place;
+    int status = search(v, parent, name, &d, &place);
+    if (status != -ERR_NO_ENTRY)
+        return status ? status : -ERR_EXISTS;
+    if (slice_equal(name, slice_str(SNAP_DIR)) && lane_of(v, parent) >= 0)
+        return -ERR_PERMISSION;
+    if (place >= first_cookie(name) + COLLISIONS_MAX)
+        return -ERR_NO_SPACE;
+    *ret_cookie = place;
+    return 0;
+}
+
+void dentry_put(struct fs *fs, uint64_t parent, uint64_t cookie, uint64_t inode, uint32_t mode,
+                struct slice name)
+{
+    uint8_t value[DENTRY_FIXED_SIZE + NAME_LENGTH_MAX];
+    CHECK(name.size > 0 && name.size <= NAME_LENGTH_MAX);
+    store_u64(value, inode);
+    value[8] = (uint8_t)inode_type(mode);
+    memcpy(value + DENTRY_FIXED_SIZE, name.data, name.size);
+    row_put(fs, key_of_pair('D', parent, cookie), slice_of(value, DENTRY_FIXED_SIZE + name.size));
+}
+
+void dentry_remove(struct fs *fs, uint64_t parent, uint64_t cookie)
+{
+    row_remove(fs, key_of_pair('D', parent, cookie));
+}
+
+bool directory_is_empty(struct fs_view *v, uint64_t number)
+{
+    struct slice key, value;
+    struct sums sums = sums_get(v, number);
+    if (lane_of(v, number) >= 0)
+        return false; /* it has a SNAP_DIR */
+    if (sums.total.orphans.files > 0 && quota_at(v, sums.parent) != 0)
+        return false; /* Q10: without it, its orphans could grow past the quota around it */
+    return row_seek(v, key_of_u64('D', number), DENTRY_PREFIX, &key, &value) == -ERR_NO_ENTRY;
+}
+
+int name_check(struct slice name)
+{
+    if (name.size > NAME_LENGTH_MAX)
+        return -ERR_NAME_TOO_LONG;
+    if (name.size == 0 || memchr(name.data, '/', name.size) || memchr(name.data, 0, name.size) ||
+        slice_equal(name, slice_str(".")) || slice_equal(name, slice_str("..")))
+        return -ERR_INVALID;
+    return 0;
+}
+
+int dentry_of_directory(struct fs_view *v, const struct inode *dir, uint64_t after,
+                        unsigned *budget, struct dentry *ret)
+{
+    struct slice key, value;
+    struct row_key from = key_of_pair('D', dir->parent, after + 1);
+    int status = row_seek(v, from, 9, &key, &value);
+    for (; status == 0 && *budget > 0; --*budget) {
+        status = dentry_unpack(key, value, ret);
+        if (status != 0 || ret->inode == dir->number)
+            return status;
+        status = row_next(v, from, 9, &key, &value);
+    }
+    return status ? status : -ERR_LIMIT;
+}

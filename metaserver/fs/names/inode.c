@@ -1,0 +1,342 @@
+/* The life of an inode, for the operations in op_*.c: its number, times, links and permissions.
+ * inode_row.c stores it. */
+#include "metaserver/fs/state.h"
+
+#include "common/base/check.h"
+#include "common/ring/ring.h"
+#include "metaserver/fs/trash/trash.h"
+
+#include "common/base/banned.h"
+
+enum {
+    NUMBERS_TRIED = 64, /* for a new file, while disks are full, */
+    CHUNKS_AHEAD = 8,   /* until so many of its chunks fit */
+};
+
+enum inode_type inode_type(uint32_t mode)
+{
+    switch (mode & S_IFMT) {
+    case S_IFREG:
+        return INODE_FILE;
+    case S_IFDIR:
+        return INODE_DIRECTORY;
+    case S_IFLNK:
+        return INODE_SYMLINK;
+    case S_IFIFO:
+        return INODE_FIFO;
+    case S_IFSOCK:
+        return INODE_SOCKET;
+    case S_IFCHR:
+        return INODE_CHARACTER;
+    case S_IFBLK:
+        return INODE_BLOCK;
+    default:
+        return 0;
+    }
+}
+
+struct wire_attr inode_attr(const struct inode *i)
+{
+    return (struct wire_attr){
+        .inode = i->number,
+        .mode = i->mode,
+        .nlink = i->nlink,
+        .uid = i->uid,
+        .gid = i->gid,
+        .rdev = i->rdev,
+        .size = i->size,
+        .blocks = i->blocks,
+        .atime_ns = i->atime_ns,
+        .mtime_ns = i->mtime_ns,
+        .ctime_ns = i->ctime_ns,
+        .version = i->version,
+        .data_version = i->data_version,
+        .chunk_generation = i->chunk_generation,
+        .copies = i->copies,
+        .extras = i->extras,
+        .restores = i->trash.restores,
+        .frozen_below = i->history.frozen_below,
+    };
+}
+
+/* Generations start at the current time in seconds. Metadata that went back to an older state
+ * issues inode numbers again, while the disks still have chunks with these numbers. With a fixed
+ * start, a new file would show their bytes where it has not written. */
+uint32_t first_generation(const struct op *o)
+{
+    int64_t now_s = o->now_ns / 1000000000;
+    return now_s < 1 ? 1 : now_s > UINT32_MAX / 2 ? UINT32_MAX / 2 : (uint32_t)now_s;
+}
+
+uint32_t generation_raise(struct inode *i, uint32_t by)
+{
+    uint32_t left = UINT32_MAX - i->chunk_generation;
+    return i->chunk_generation += by < left ? by : left;
+}
+
+static bool is_full(const struct shard_table *t, uint32_t target)
+{
+    const struct target *known = target ? shard_table_target(t, target) : NULL;
+    return known && known->full;
+}
+
+static bool meets_full_disk(const struct shard_table *t, uint8_t copies, uint64_t number,
+                            uint32_t index)
+{
+    const struct shard *s =
+        shard_table_shard(t, copies, ring_shard_of_chunk(number, index, t->shard_count));
+    for (unsigned i = 0; s && i < copies; i++)
+        if (is_full(t, s->slot[i].target))
+            return true;
+    return s && is_full(t, s->move.incoming);
+}
+
+/* Picks an inode number. It decides where the file's chunks lie, so this takes, of the next few,
+ * the one that lets the file grow furthest before it meets a full disk. If no first chunk fits, it
+ * takes the next number, and the chunkserver refuses the write. */
+static uint64_t take_number(struct op *o, const struct inode *parent, uint32_t mode)
+{
+    struct fs_state *s = &o->fs->state;
+    uint16_t export_id = o->new_export ? o->new_export : export_of(parent->number);
+    uint64_t first = (uint64_t)export_id << EXPORT_SHIFT | s->inode_next, number = first;
+    uint32_t most = 0;
+    for (unsigned i = 0; S_ISREG(mode) && i < NUMBERS_TRIED && most < CHUNKS_AHEAD; i++) {
+        uint32_t chunks = 0;
+        while (chunks < CHUNKS_AHEAD &&
+               !meets_full_disk(&o->fs->table, parent->copies, first + i, chunks))
+            chunks++;
+        if (chunks > most) {
+            most = chunks;
+            number = first + i;
+        }
+    }
+    s->inode_next += number - first + 1;
+    return number;
+}
+
+bool inode_was_given(const struct fs_state *s, uint64_t number)
+{
+    return (number & (((uint64_t)1 << EXPORT_SHIFT) - 1)) < s->inode_next &&
+           export_of(number) < s->export_next;
+}
+
+struct inode inode_make(struct op *o, const struct inode *parent, uint32_t mode, uint32_t umask,
+                        const struct wire_caller *caller)
+{
+    struct fs_state *s = &o->fs->state;
+    struct inode i = {
+        .number = o->number ? o->number : take_number(o, parent, mode),
+        .mode = mode,
+        .copies = parent->copies,
+        .nlink = S_ISDIR(mode) ? 2 : 1,
+        .uid = caller->uid,
+        .gid = caller->gid,
+        .atime_ns = o->now_ns,
+        .mtime_ns = o->now_ns,
+        .ctime_ns = o->now_ns,
+        .version = o->index,
+        .data_version = o->index,
+        .parent = S_ISDIR(mode) ? parent->number : 0,
+        .history.born = s->history.epoch,
+        .chunk_generation = !S_ISREG(mode) ? 0
+                            : o->number    ? o->generation
+                                           : first_generation(o),
+    };
+    acl_inherit(o, parent, &i, umask);
+    if (parent->mode & S_ISGID) {
+        i.gid = parent->gid;
+        if (S_ISDIR(mode))
+            i.mode |= S_ISGID;
+    }
+    /* A caller outside the group must not create a program that runs with the group's rights. */
+    if (!S_ISDIR(mode) && (i.mode & (S_ISGID | S_IXGRP)) == (S_ISGID | S_IXGRP) &&
+        !caller_keeps_sgid(caller, &i))
+        i.mode &= ~(uint32_t)S_ISGID;
+    if (S_ISDIR(mode))
+        s->directory_count++;
+    else
+        s->file_count++;
+    copies_count_inode(o->fs, &i, 1);
+    return i;
+}
+
+int64_t inode_stamp(const struct op *o, const struct inode *i)
+{
+    return o->now_ns > i->ctime_ns ? o->now_ns : i->ctime_ns;
+}
+
+void inode_changed(struct op *o, struct inode *i)
+{
+    i->ctime_ns = inode_stamp(o, i);
+    i->version = o->index;
+}
+
+void inode_relocated(struct op *o, struct inode *i)
+{
+    inode_changed(o, i);
+    i->data_version = o->index; /* clients refetch their cached chunk maps */
+    i->moved_generation = generation_raise(i, 1);
+    i->moving_copies = 0;
+}
+
+void inode_contents_changed(struct op *o, struct inode *i)
+{
+    i->moving_copies = 0; /* cancels a move: its copies are stale */
+    inode_changed(o, i);
+    i->mtime_ns = i->ctime_ns;
+    i->data_version = o->index;
+    if (S_ISREG(i->mode)) /* a writer must not gain the program's capabilities */
+        capability_drop(o, i);
+}
+
+void inode_set_size(struct op *o, struct inode *i, uint64_t size)
+{
+    uint64_t old_size = i->size;
+    sums_charge(o, i, o->result->session);
+    o->fs->state.file_bytes += size - old_size;
+    i->size = size;
+    sums_resized(o, i, old_size);
+}
+
+void inode_free(struct op *o, struct inode *i)
+{
+    struct fs_state *s = &o->fs->state;
+    if (S_ISREG(i->mode)) {
+        chunks_drop(o, i, 0);
+        s->file_bytes -= i->size;
+    }
+    if (S_ISLNK(i->mode))
+        row_remove(o->fs, key_of_u64('L', i->number));
+    if (i->extras)
+        row_remove(o->fs, key_of_u64('E', i->number));
+    if (S_ISDIR(i->mode))
+        quota_dir_freed(o, i->number);
+    if (S_ISDIR(i->mode))
+        s->directory_count--;
+    else
+        s->file_count--;
+    copies_count_inode(o->fs, i, -1);
+    row_remove(o->fs, key_of_u64('i', i->number));
+    o->result->freed_count++;
+    o->result->freed_inode = i->number;
+}
+
+int inode_check_victim(const struct op *o, const struct inode *i)
+{
+    bool is_last = !S_ISDIR(i->mode) && i->nlink == 1;
+    return is_last && !o->check_only && o->victim != 0 && o->victim != i->number ? -ERR_BUSY : 0;
+}
+
+/* Gives each live session in o->holders a hold. True if there is any. */
+static bool put_holds(struct op *o, const struct inode *i)
+{
+    unsigned holds = 0;
+    for (size_t at = 0; at < o->holders.size; at += 8) {
+        uint64_t session = load_u64(o->holders.data + at);
+        if (session_exists(o->view, session)) {
+            hold_put(o->fs, session, i->number, false);
+            holds++;
+        }
+    }
+    return holds > 0;
+}
+
+void inode_drop_link(struct op *o, struct inode *i)
+{
+    CHECK(i->nlink > 0);
+    i->nlink = S_ISDIR(i->mode) ? 0 : i->nlink - 1;
+    inode_changed(o, i);
+    trash_count(o->fs, i);
+    if (i->nlink > 0) {
+        inode_put(o->fs, i);
+    } else if (!S_ISDIR(i->mode) && put_holds(o, i)) {
+        o->fs->state.orphan_count++;
+        o->result->orphan_inode = i->number;
+        sums_charge(o, i, o->result->session); /* the other holders are asked first */
+        inode_put(o->fs, i);
+    } else if (i->trash.names > 0) {
+        o->result->freed_inode = i->number;
+        inode_put(o->fs, i);
+    } else {
+        inode_free(o, i);
+    }
+}
+
+static bool has_sorted(struct slice numbers, uint32_t wanted)
+{
+    size_t low = 0, high = numbers.size / 4;
+    while (low < high) {
+        size_t middle = low + (high - low) / 2;
+        uint32_t found = load_u32(numbers.data + 4 * middle);
+        if (found == wanted)
+            return true;
+        if (found < wanted)
+            low = middle + 1;
+        else
+            high = middle;
+    }
+    return false;
+}
+
+/* One command can ask this for each entry of each ACL on a path. So the leader sorts the groups
+ * before it proposes (S34). Older log entries may have any order. */
+bool caller_in_group(const struct wire_caller *c, uint32_t gid)
+{
+    if (c->gid == gid)
+        return true;
+    if (c->groups_ascend)
+        return has_sorted(c->groups, gid);
+    for (size_t at = 0; at + 4 <= c->groups.size; at += 4)
+        if (load_u32(c->groups.data + at) == gid)
+            return true;
+    return false;
+}
+
+bool caller_keeps_sgid(const struct wire_caller *c, const struct inode *i)
+{
+    return c->uid == 0 || caller_in_group(c, i->gid) || (S_ISDIR(i->mode) && caller_is_allowed(c));
+}
+
+uint32_t set_id_rights(const struct inode *i, const struct wire_caller *c)
+{
+    bool takes_group = (i->mode & S_IXGRP) || (c->uid != 0 && !caller_in_group(c, i->gid));
+    return S_ISDIR(i->mode) ? 0 : i->mode & (S_ISUID | (takes_group ? S_ISGID : 0));
+}
+
+int inode_access(struct fs_view *v, const struct inode *i, const struct wire_caller *c,
+                 unsigned want)
+{
+    if (c->flags & CALLER_CHECKED)
+        return 0;
+    if (c->uid == 0) /* root may do all but execute a file that has no execute bit */
+        return (want & MAY_EXECUTE) && !S_ISDIR(i->mode) && !(i->mode & 0111) ? -ERR_ACCESS : 0;
+    /* Where the group has no right at all, the kernel looks at no ACL either. */
+    if (c->uid != i->uid && (i->extras & ATTR_HAS_ACL) && (i->mode & 0070))
+        return acl_access(v, i, c, want);
+    unsigned shift = c->uid == i->uid ? 6 : caller_in_group(c, i->gid) ? 3 : 0;
+    return (i->mode >> shift & want) == want ? 0 : -ERR_ACCESS;
+}
+
+int directory_get(struct fs_view *v, uint64_t number, struct inode *ret)
+{
+    int status = inode_get(v, number, ret);
+    if (status)
+        return status;
+    if (!S_ISDIR(ret->mode))
+        return -ERR_NOT_DIR;
+    return ret->nlink == 0 ? -ERR_NO_ENTRY : 0; /* T1: a program may still have its number */
+}
+
+int directory_writable(struct fs_view *v, const struct inode *dir, const struct wire_caller *c)
+{
+    return inode_access(v, dir, c, MAY_WRITE | MAY_EXECUTE);
+}
+
+int sticky_check(const struct inode *dir, const struct inode *i, const struct wire_caller *c,
+                 enum caller_flags seen)
+{
+    if (!(dir->mode & S_ISVTX) || c->uid == 0 || c->uid == i->uid || c->uid == dir->uid ||
+        (c->flags & seen))
+        return 0;
+    return c->flags & CALLER_CHECKED ? -ERR_STALE_HANDLE : -ERR_PERMISSION;
+}

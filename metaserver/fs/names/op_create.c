@@ -1,0 +1,272 @@
+/* New names: create, mknod, mkdir, symlink. */
+#include "metaserver/fs/state.h"
+#include "metaserver/fs/trash/trash.h"
+
+#include "common/base/banned.h"
+
+enum { MODE_BITS = 07777 };
+
+/* Where a new name goes: found by place_check, used by place_fill. */
+struct place {
+    struct inode parent;
+    uint64_t cookie;
+};
+
+static int place_check(struct fs_view *v, uint64_t parent, struct slice name,
+                       const struct wire_caller *c, struct place *ret)
+{
+    int status = name_check(name);
+    if (status == 0)
+        status = directory_get(v, parent, &ret->parent);
+    if (status == 0)
+        status = inode_access(v, &ret->parent, c, MAY_EXECUTE);
+    if (status == 0)
+        status = dentry_place(v, parent, name, &ret->cookie);
+    return status ? status : directory_writable(v, &ret->parent, c);
+}
+
+static int place_admit(struct op *o, uint64_t parent, struct slice name,
+                       const struct wire_caller *c, struct place *ret)
+{
+    int status = place_check(o->view, parent, name, c, ret);
+    return status ? status : quota_admit(o, parent, (struct quota_amount){.files = 1});
+}
+
+static void place_fill(struct op *o, struct place *p, struct slice name, struct inode *i)
+{
+    sums_name_added(o, i, p->parent.number);
+    dentry_put(o->fs, p->parent.number, p->cookie, i->number, i->mode, name);
+    inode_put(o->fs, i);
+    inode_contents_changed(o, &p->parent);
+    inode_put(o->fs, &p->parent);
+}
+
+/* ---- create ---- */
+
+static unsigned wanted_access(uint32_t flags)
+{
+    return (flags & OPEN_READ ? MAY_READ : 0) |
+           (flags & (OPEN_WRITE | OPEN_TRUNCATE) ? MAY_WRITE : 0) |
+           (flags & OPEN_EXECUTE ? MAY_EXECUTE : 0);
+}
+
+/* Checks access to a file that a create has found. The caller's kernel thought that the name was
+ * free, so it has not checked (L31). If the mode alone does not allow it, -ERR_STALE_HANDLE makes
+ * the kernel look again. */
+static int unseen_check(const struct inode *i, const struct wire_caller *c, unsigned want)
+{
+    unsigned of_all = i->extras & ATTR_HAS_ACL ? 0 : i->mode & i->mode >> 3;
+    unsigned rights = c->uid == i->uid ? i->mode >> 6 : of_all;
+    return (rights & want) == want ? 0 : -ERR_STALE_HANDLE;
+}
+
+static int existing_check(struct fs_view *v, const struct msg_meta_create *m, struct inode *ret)
+{
+    struct dentry d;
+    int status = dentry_find(v, m->parent, m->name, &d);
+    if (status == 0)
+        status = inode_get(v, d.inode, ret);
+    if (status)
+        return status;
+    if (m->flags & OPEN_EXCLUSIVE)
+        return -ERR_EXISTS;
+    if (S_ISDIR(ret->mode))
+        return -ERR_IS_DIR;
+    if (S_ISLNK(ret->mode))
+        return -ERR_LOOP;
+    if (!S_ISREG(ret->mode))
+        return -ERR_EXISTS; /* only the caller's kernel can open it */
+    if (m->caller.flags & CALLER_CHECKED)
+        return unseen_check(ret, &m->caller, wanted_access(m->flags));
+    return inode_access(v, ret, &m->caller, wanted_access(m->flags));
+}
+
+/* With OPEN_TRUNCATE the client truncates it next, once it has the write delegation. */
+static int open_existing(struct op *o, const struct msg_meta_create *m, struct inode *i)
+{
+    if ((m->flags & OPEN_WRITE) && i->moving_copies) {
+        i->moving_copies = 0; /* cancels the move, which would miss the coming writes */
+        inode_put(o->fs, i);
+    }
+    if (o->block != 0) /* a batch drops the reply, and must not wait for a cut */
+        return 0;
+    return reply_open(o->view, &o->fs->state, i, false, o->index, o->reply);
+}
+
+/* O_TMPFILE: creates an orphan. The leader records the open when it sends the reply. */
+static int create_nameless(struct op *o, const struct msg_meta_create *m)
+{
+    struct inode dir;
+    if (m->name.size != 0)
+        return -ERR_INVALID;
+    int status = directory_get(o->view, m->parent, &dir);
+    if (status == 0)
+        status = directory_writable(o->view, &dir, &m->caller);
+    uint64_t quota = quota_at(o->view, m->parent);
+    if (status == 0 && quota != 0)
+        status = quota_admit(o, quota, (struct quota_amount){.files = 1});
+    if (status || o->check_only)
+        return status;
+    struct inode i = inode_make(o, &dir, S_IFREG | (m->mode & MODE_BITS), m->umask, &m->caller);
+    i.nlink = 0;
+    i.counted_in = quota;
+    hold_put(o->fs, o->result->session, i.number, true);
+    sums_charge(o, &i, o->result->session);
+    o->fs->state.orphan_count++;
+    inode_put(o->fs, &i);
+    return reply_open(o->view, &o->fs->state, &i, true, o->index, o->reply);
+}
+
+int op_meta_create(struct op *o, const struct msg_meta_create *m)
+{
+    struct place p;
+    if (m->flags & OPEN_NAMELESS)
+        return create_nameless(o, m);
+    int status = place_admit(o, m->parent, m->name, &m->caller, &p);
+    if (status == -ERR_EXISTS) {
+        struct inode old;
+        status = existing_check(o->view, m, &old);
+        if (status || o->check_only)
+            return status;
+        return open_existing(o, m, &old);
+    }
+    if (status == 0)
+        status = number_use(o, m->number, m->parent);
+    if (status || o->check_only)
+        return status;
+    struct inode i =
+        inode_make(o, &p.parent, S_IFREG | (m->mode & MODE_BITS), m->umask, &m->caller);
+    place_fill(o, &p, m->name, &i);
+    return reply_open(o->view, &o->fs->state, &i, true, o->index, o->reply);
+}
+
+/* ---- mknod ---- */
+
+static int make_directory(struct op *o, struct place *p, struct slice name, uint32_t mode,
+                          uint32_t umask, const struct wire_caller *c)
+{
+    if (p->parent.nlink >= FS_LINK_MAX)
+        return -ERR_TOO_MANY_LINKS;
+    int status = sums_check_depth(o, p->parent.number, 0);
+    if (status || o->check_only)
+        return status;
+    struct inode i = inode_make(o, &p->parent, S_IFDIR | (mode & MODE_BITS), umask, c);
+    p->parent.nlink++;
+    place_fill(o, p, name, &i);
+    return reply_entry(o, &i);
+}
+
+int op_meta_mknod(struct op *o, const struct msg_meta_mknod *m)
+{
+    struct place p;
+    enum inode_type type = inode_type(m->mode);
+    if (type == 0 || type == INODE_SYMLINK)
+        return -ERR_INVALID;
+    bool device = type == INODE_CHARACTER || type == INODE_BLOCK;
+    /* Character device 0 is a whiteout of overlayfs. Any user may create one. */
+    bool is_whiteout = type == INODE_CHARACTER && m->rdev == 0;
+    if (device && !is_whiteout && !caller_is_allowed(&m->caller))
+        return -ERR_PERMISSION;
+    int status = place_admit(o, m->parent, m->name, &m->caller, &p);
+    if (status)
+        return status;
+    if (type == INODE_DIRECTORY)
+        return make_directory(o, &p, m->name, m->mode, m->umask, &m->caller);
+    if (o->check_only)
+        return 0;
+    struct inode i =
+        inode_make(o, &p.parent, (m->mode & S_IFMT) | (m->mode & MODE_BITS), m->umask, &m->caller);
+    i.rdev = device ? m->rdev : 0;
+    place_fill(o, &p, m->name, &i);
+    return reply_entry(o, &i);
+}
+
+/* ---- mkdir ---- */
+
+int op_meta_mkdir(struct op *o, const struct msg_meta_mkdir *m)
+{
+    struct place p;
+    int status = place_admit(o, m->parent, m->name, &m->caller, &p);
+    if (status == 0)
+        status = number_use(o, m->number, m->parent);
+    return status ? status : make_directory(o, &p, m->name, m->mode, m->umask, &m->caller);
+}
+
+/* ---- exports ---- */
+
+/* What is to become an export: the directory of that name, or none. */
+static int find_export(struct fs_view *v, uint64_t parent, struct slice name,
+                       struct place *ret_place, struct inode *ret_old)
+{
+    static const struct wire_caller root = {.groups = {NULL, 0}};
+    struct dentry d;
+    int status = place_check(v, parent, name, &root, ret_place);
+    if (status != -ERR_EXISTS)
+        return status;
+    status = dentry_find(v, parent, name, &d);
+    if (status == 0)
+        status = inode_get(v, d.inode, ret_old);
+    if (status)
+        return status;
+    ret_place->cookie = d.cookie;
+    if (!S_ISDIR(ret_old->mode))
+        return -ERR_NOT_DIR;
+    bool is_bare = export_of(d.inode) || (!ret_old->extras && directory_is_empty(v, d.inode));
+    return is_bare ? 0 : -ERR_NOT_EMPTY;
+}
+
+int export_get(struct op *o, uint64_t parent, struct slice name, uint64_t *ret_inode)
+{
+    static const struct wire_caller root = {.groups = {NULL, 0}};
+    struct fs_state *s = &o->fs->state;
+    struct inode old = {.number = 0};
+    struct place p = {.cookie = 0};
+    int status = export_of(parent) ? -ERR_REFUSED : find_export(o->view, parent, name, &p, &old);
+    *ret_inode = old.number;
+    if (status || o->check_only || export_of(old.number))
+        return status;
+    if (s->export_next >= PREFIX_SNAPSHOTS)
+        return -ERR_LIMIT;
+    o->new_export = (uint16_t)s->export_next++;
+    struct inode i = inode_make(o, &p.parent, S_IFDIR | 0755, 0, &root);
+    if (old.number) {
+        i.mode = old.mode;
+        i.uid = old.uid;
+        i.gid = old.gid;
+        copies_set(o->fs, &i, old.copies);
+        i.trash.setting = old.trash.setting;
+        sums_name_removed(o, &old, parent);
+        quota_dir_restored(o, old.number, i.number);
+        if (old.trash.entries > 0) /* its removed names stay outside the export */
+            trash_add(o, &old, &p.parent, name, &(struct remover){.uid = root.uid});
+        inode_drop_link(o, &old);
+    } else {
+        p.parent.nlink++;
+    }
+    place_fill(o, &p, name, &i);
+    *ret_inode = i.number;
+    return 0;
+}
+
+/* ---- symlink ---- */
+
+int op_meta_symlink(struct op *o, const struct msg_meta_symlink *m)
+{
+    struct place p;
+    if (m->link_target.size == 0)
+        return -ERR_NO_ENTRY;
+    if (m->link_target.size > LINK_TARGET_MAX)
+        return -ERR_NAME_TOO_LONG;
+    if (memchr(m->link_target.data, 0, m->link_target.size))
+        return -ERR_INVALID;
+    int status = place_admit(o, m->parent, m->name, &m->caller, &p);
+    if (status == 0)
+        status = number_use(o, m->number, m->parent);
+    if (status || o->check_only)
+        return status;
+    struct inode i = inode_make(o, &p.parent, S_IFLNK | 0777, 0, &m->caller);
+    i.size = m->link_target.size;
+    row_put(o->fs, key_of_u64('L', i.number), m->link_target);
+    place_fill(o, &p, m->name, &i);
+    return reply_entry(o, &i);
+}

@@ -1,0 +1,114 @@
+/* put: a complete small file gets its inode and its name in one log entry. The client has flushed
+ * its chunk before, under a reserved inode number (docs/internals/client.md, "Put"). */
+#include "metaserver/fs/state.h"
+#include "metaserver/fs/trash/trash.h"
+
+#include "common/base/banned.h"
+
+enum { MODE_BITS = 07777 };
+
+struct put {
+    struct inode dir;
+    struct inode old; /* that has the name; number 0 = none */
+    uint64_t cookie;
+};
+
+static int old_check(struct op *o, const struct msg_meta_put *m, struct put *p)
+{
+    struct dentry d;
+    int status = dentry_find(o->view, m->parent, m->name, &d);
+    if (status == 0)
+        status = inode_get(o->view, d.inode, &p->old);
+    if (status == 0)
+        status = sticky_check(&p->dir, &p->old, &m->caller, CALLER_SAW_FOREIGN_NEW);
+    if (status)
+        return status;
+    p->cookie = d.cookie;
+    return S_ISDIR(p->old.mode) ? -ERR_IS_DIR : inode_check_victim(o, &p->old);
+}
+
+static int place_check(struct op *o, const struct msg_meta_put *m, struct put *p)
+{
+    int status = name_check(m->name);
+    if (status == 0)
+        status = directory_get(o->view, m->parent, &p->dir);
+    if (status == 0)
+        status = directory_writable(o->view, &p->dir, &m->caller);
+    if (status == 0)
+        status = dentry_place(o->view, m->parent, m->name, &p->cookie);
+    return status == -ERR_EXISTS ? old_check(o, m, p) : status;
+}
+
+/* Allows what a create and a chown would. */
+static int owner_check(const struct msg_meta_put *m, const struct inode *dir)
+{
+    const struct wire_caller *c = &m->caller;
+    bool inherits = (dir->mode & S_ISGID) && m->gid == dir->gid;
+    bool is_own = m->uid == c->uid && (inherits || caller_in_group(c, m->gid));
+    return is_own || c->uid == 0 ? 0 : -ERR_PERMISSION;
+}
+
+/* No inode has kept the chunk's shard table alive. If the leader gave that table up since the
+ * write, the chunk is gone, even if there is a new one. */
+static int chunk_check(const struct op *o, const struct msg_meta_put *m, const struct inode *dir)
+{
+    if (m->size > PUT_BYTES_MAX || (m->size == 0 && m->epoch != 0))
+        return -ERR_INVALID;
+    if (m->copies != dir->copies)
+        return -ERR_STALE_HANDLE;
+    return m->epoch != 0 && m->epoch < o->fs->table.unformed[dir->copies] ? -ERR_STALE_HANDLE : 0;
+}
+
+/* A copy has the permissions of its source, so it inherits no ACL. */
+static struct inode make_file(struct op *o, const struct msg_meta_put *m, const struct put *p)
+{
+    struct inode without_acl = p->dir;
+    without_acl.extras = 0;
+    struct inode i = inode_make(o, &without_acl, S_IFREG, 0, &m->caller);
+    i.uid = m->uid;
+    i.gid = m->gid;
+    i.mode |= m->mode & MODE_BITS;
+    if (!caller_keeps_sgid(&m->caller, &i))
+        i.mode &= ~(uint32_t)S_ISGID;
+    i.atime_ns = m->atime_ns;
+    i.mtime_ns = m->mtime_ns;
+    sums_name_added(o, &i, m->parent);
+    inode_set_size(o, &i, m->size);
+    struct rec_chunk_slot slot = {.generation = i.chunk_generation,
+                                  .blocks = (m->size + BLOCK_SIZE - 1) / BLOCK_SIZE,
+                                  .length = m->size};
+    if (m->epoch != 0)
+        chunk_commit_slot(o, &i, &slot, true);
+    inode_put(o->fs, &i);
+    return i;
+}
+
+int op_meta_put(struct op *o, const struct msg_meta_put *m)
+{
+    struct put p = {.cookie = 0};
+    int status = place_check(o, m, &p);
+    if (status == 0)
+        status = owner_check(m, &p.dir);
+    if (status == 0)
+        status = chunk_check(o, m, &p.dir);
+    if (status == 0) /* beside the old file, which may live on as an orphan */
+        status = quota_admit(o, m->parent, (struct quota_amount){.bytes = m->size, .files = 1});
+    if (status == 0)
+        status = number_use_for_put(o, m->number, m->parent);
+    if (status || o->check_only)
+        return status;
+    struct inode i = make_file(o, m, &p);
+    struct msg_meta_rename_r reply = {.moved = inode_attr(&i), .index = o->index};
+    dentry_put(o->fs, m->parent, p.cookie, i.number, i.mode, m->name);
+    if (p.old.number != 0) {
+        sums_name_removed(o, &p.old, m->parent);
+        trash_add(o, &p.old, &p.dir, m->name,
+                  &(struct remover){m->caller.uid, m->removal, m->program, true});
+        inode_drop_link(o, &p.old);
+        reply.replaced = inode_attr(&p.old);
+    }
+    inode_contents_changed(o, &p.dir);
+    inode_put(o->fs, &p.dir);
+    encode_meta_rename_r(o->reply, &reply);
+    return 0;
+}

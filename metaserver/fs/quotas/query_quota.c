@@ -1,0 +1,170 @@
+/* Lists of quotas, with the paths that their directories have now. Each query does a bounded amount
+ * of work, and says where to go on. */
+#include "metaserver/fs/trash/trash.h"
+
+#include <stdio.h>
+
+#include "common/base/banned.h"
+
+enum {
+    READS_MAX = 16384, /* for one reply, and for the search of one path: a few ms */
+    LIST_BYTES_MAX = TRASH_MESSAGE_MAX - 512, /* then the longest entry still fits an ioctl */
+};
+
+/* ---- paths ---- */
+
+static bool leads_to(struct fs_view *v, const char *path, uint64_t dir, unsigned *reads)
+{
+    uint64_t at = ROOT_INODE;
+    for (; *path == '/'; ++*reads) {
+        struct slice name = slice_of(path + 1, strcspn(path + 1, "/"));
+        if (name_check(name) != 0 || fs_find_name(v, at, name, &at) != 0)
+            return false;
+        path += 1 + name.size;
+    }
+    return at == dir && at != ROOT_INODE;
+}
+
+static bool search_path(struct fs_view *v, struct fs_quota *q, unsigned *budget)
+{
+    char path[QUOTA_PATH_MAX + 1] = "";
+    size_t first = QUOTA_PATH_MAX;
+    struct inode dir;
+    struct dentry d;
+    for (uint64_t at = q->dir; at != ROOT_INODE; at = dir.parent) {
+        if (inode_get(v, at, &dir) != 0 || dentry_of_directory(v, &dir, 0, budget, &d) != 0 ||
+            d.name.size >= first)
+            return false;
+        first -= d.name.size + 1;
+        path[first] = '/';
+        memcpy(path + first + 1, d.name.data, d.name.size);
+    }
+    (void)snprintf(q->path, sizeof q->path, "%s", path[first] ? path + first : "/");
+    return true;
+}
+
+#define BY_NUMBER " (inode "
+
+static void name_by_number(struct fs_quota *q, size_t kept)
+{
+    (void)snprintf(q->path + kept, sizeof q->path - kept, BY_NUMBER "%llu)",
+                   (unsigned long long)q->dir);
+}
+
+bool fs_quota_find_path(struct fs_view *v, struct fs_quota *q, unsigned *reads)
+{
+    unsigned budget = READS_MAX;
+    bool is_found = leads_to(v, q->path, q->dir, reads) || search_path(v, q, &budget);
+    *reads += READS_MAX - budget;
+    if (!is_found)
+        name_by_number(q, strnlen(q->path, QUOTA_PATH_MAX - 32));
+    return is_found;
+}
+
+bool fs_path_is_stale(struct fs_view *v, const char *path, uint64_t dir)
+{
+    return dir != ROOT_INODE && path[0] == '/' && !strstr(path, BY_NUMBER) &&
+           !leads_to(v, path, dir, &(unsigned){0});
+}
+
+/* ---- as seen from a directory ---- */
+
+/* The way up from `top`, as far as a path can tell it. */
+struct surroundings {
+    struct trash_scope scope;
+    uint64_t above[QUOTA_PATH_MAX / 3]; /* the first is `top` itself */
+    unsigned count;
+};
+
+static bool is_above(const struct surroundings *s, struct fs_quota *q)
+{
+    unsigned levels = 0;
+    while (levels < s->count && s->above[levels] != q->dir)
+        levels++;
+    if (levels == s->count || export_of(q->dir) != export_of(s->above[0]))
+        return false;
+    memset(q->path, 0, sizeof q->path);
+    while (levels-- > 0)
+        memcpy(q->path + 3 * levels, "/..", 3);
+    return true;
+}
+
+/* Of the directory that the scope has entered. Its owner knows it anyway. */
+static bool may_learn_path(const struct trash_scope *scope)
+{
+    struct inode at = scope->dir;
+    while (!caller_owns(&scope->caller, &scope->dir) && at.number != scope->top.number)
+        if (inode_get(scope->view, at.parent, &at) != 0 ||
+            inode_access(scope->view, &at, &scope->caller, MAY_READ) != 0)
+            return false;
+    return true;
+}
+
+/* The caller learns no name above `top`. */
+static bool is_below(struct surroundings *s, struct fs_quota *q)
+{
+    struct trash_scope *scope = &s->scope;
+    if (trash_scope_enter(scope, q->dir) != 0 ||
+        directory_writable(scope->view, &scope->dir, &scope->caller) != 0)
+        return false;
+    bool is_known = s->above[s->count - 1] == ROOT_INODE && may_learn_path(scope) &&
+                    fs_quota_find_path(scope->view, q, &scope->reads);
+    const char *rest = is_known ? q->path : NULL;
+    for (unsigned n = 1; rest && n < s->count; n++)
+        rest = strchr(rest + 1, '/');
+    if (rest)
+        memmove(q->path, rest, strlen(rest) + 1);
+    else
+        name_by_number(q, 0);
+    return true;
+}
+
+/* ---- the queries ---- */
+
+/* `near` NULL: all quotas. */
+static int list_quotas(struct query *q, uint64_t after, struct surroundings *near)
+{
+    struct fs_quota one = {.dir = after};
+    struct bytes rows = {0};
+    struct msg_quota_list_r reply = {.has_sums = true};
+    unsigned own_reads = 0, *reads = near ? &near->scope.reads : &own_reads;
+    int status = 0;
+    while (rows.size < LIST_BYTES_MAX && *reads < READS_MAX &&
+           (status = fs_next_quota(q->view, one.dir, &one)) == 0) {
+        if (!near)
+            (void)fs_quota_find_path(q->view, &one, reads);
+        else if (!is_above(near, &one) && !is_below(near, &one))
+            continue;
+        put_rec_quota_info(&rows, &(struct rec_quota_info){.dir = one.dir,
+                                                           .path = slice_str(one.path),
+                                                           .bytes = one.used.bytes,
+                                                           .files = one.used.files,
+                                                           .bytes_max = one.limit.bytes,
+                                                           .files_max = one.limit.files});
+        reply.quotas.count++;
+    }
+    reply.quotas.raw = bytes_slice(&rows);
+    reply.end = status == -ERR_NO_ENTRY;
+    reply.last = near && !reply.end ? one.dir : 0;
+    if (status == 0 || reply.end)
+        encode_quota_list_r(q->out, &reply);
+    bytes_release(&rows);
+    return reply.end ? 0 : status;
+}
+
+int query_quota_list(struct query *q, const struct msg_quota_list *m)
+{
+    return list_quotas(q, m->after, NULL);
+}
+
+int query_quota_near(struct query *q, const struct msg_quota_near *m)
+{
+    struct surroundings s = {.count = 0};
+    int status = trash_scope_init(&s.scope, q->view, &m->caller, m->top);
+    if (status != 0)
+        return status;
+    for (uint64_t at = m->top; at != 0 && s.count < sizeof s.above / sizeof *s.above;
+         at = sums_get(q->view, at).parent)
+        s.above[s.count++] = at;
+    return list_quotas(q, m->after, &s);
+}

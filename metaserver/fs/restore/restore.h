@@ -1,0 +1,63 @@
+/* Makes the state of a backup fit the disks, which have lived on since
+ * (docs/internals/backup.md). It is no command: one metaserver does it before it has a log, and the
+ * others get its checkpoint. The thread that owns the fs. */
+#ifndef CAIRN_METASERVER_FS_RESTORE_RESTORE_H
+#define CAIRN_METASERVER_FS_RESTORE_RESTORE_H
+
+#include "metaserver/fs/fs.h"
+
+/* A restore skips so many log indexes: more than a log gets without any disk hearing of them. */
+#define FS_RESTORE_STEP (UINT64_C(1) << 32)
+
+/* A chunk that a disk holds. */
+struct fs_found {
+    struct chunk_id id;
+    uint32_t length;
+    uint8_t copies;            /* of its table */
+    bool is_newer : 1;         /* it was written after the backup */
+    bool is_after_restore : 1; /* it was written after another restore, since the backup */
+    bool is_draft : 1;         /* a copy that was never finished; it may be torn */
+    /* fs_keep_newer sets the rest. */
+    bool is_in_backup : 1;  /* the backup names it */
+    bool has_old : 1;       /* the chunk that the backup names in its place is there, too */
+    bool has_successor : 1; /* a thaw or a move has copied that one, before any restore */
+    bool is_origin : 1;     /* it is only listed to show that a shared chunk is there */
+    bool is_trace : 1;      /* it fits no slot, and only shows that its file was written */
+};
+
+/* `chunks`: all with one shard number, of all tables, each once. Of the backup's files, keeps the
+ * chunks that are newer than the backup, the whole ones that moves and thaws have made since, and
+ * shared ones. Lowers *count. Errors are those of the store. */
+int fs_keep_newer(struct fs_view *view, struct fs_found *chunks, size_t *count);
+
+/* What the disks know. Each number is the highest that any of them has seen. */
+struct fs_seen {
+    struct fs_found *newer; /* all that fs_keep_newer has kept; fs_restore sorts them */
+    size_t newer_count;
+    /* For each shard number, bit `copies` is set if that shard has a silent member. Or NULL. */
+    uint8_t *silent;
+    uint64_t term, index;
+    uint64_t inode_number; /* without the number of its export */
+    uint16_t export_id;
+    uint32_t generation;
+};
+
+struct fs_restored {
+    int64_t changed_ns; /* the last change of a file in the backup */
+    /* Files with newer chunks. Their ctime is at least the time of the restore. */
+    uint64_t written_count, moved_count;
+    uint64_t shared_count;   /* of the written: a snapshot or a clone may show the new bytes */
+    uint64_t reverted_count; /* these have taken none of their newer chunks */
+    /* Files with a chunk in a shard of fs_seen.silent. Their ctime is at most 1 ns before the
+     * restore, so a search for the files above does not find them. */
+    uint64_t doubtful_count;
+};
+
+/* Outside a batch. `take_newest` is the newest shard table, as shard_table_update leaves it; the
+ * call takes it over and leaves it empty. The state is at a new index and term afterwards, and
+ * holds all deletes. Errors are those of the store; the state is then half changed, and must be
+ * thrown away. */
+int fs_restore(struct fs *fs, struct shard_table *take_newest, const struct fs_seen *seen,
+               int64_t now_ns, struct fs_restored *ret);
+
+#endif

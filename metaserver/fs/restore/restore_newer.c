@@ -1,0 +1,314 @@
+/* Files whose chunks are newer than the backup. Such a file was written in place, or it was moved
+ * or thawed, and has its bytes under other chunk ids (docs/internals/backup.md, "Files with newer
+ * chunks"). */
+#include <stdlib.h>
+
+#include "common/base/xalloc.h"
+#include "metaserver/fs/restore/restore.h"
+#include "metaserver/fs/snapshots/shared.h"
+
+#include "common/base/banned.h"
+
+#define ORDER(a, b) (((a) > (b)) - ((a) < (b)))
+/* A client can give a chunk any id, and a file's generation must not wrap. This is well above what
+ * restore.c raises honest files to. */
+#define FORGED_FROM (UINT32_MAX / 8 * 7)
+
+static int by_inode(const void *left, const void *right)
+{
+    const struct fs_found *a = left, *b = right;
+    return ORDER(a->id.inode, b->id.inode);
+}
+
+static int by_slot(const void *left, const void *right)
+{
+    const struct fs_found *a = left, *b = right;
+    return a->id.inode != b->id.inode ? ORDER(a->id.inode, b->id.inode)
+                                      : ORDER(a->id.index, b->id.index);
+}
+
+/* Groups the chunks by file and move. A file's last move comes first. */
+static int by_move(const void *left, const void *right)
+{
+    const struct fs_found *a = left, *b = right;
+    if (a->id.inode != b->id.inode)
+        return ORDER(a->id.inode, b->id.inode);
+    return a->id.generation != b->id.generation ? ORDER(b->id.generation, a->id.generation)
+                                                : ORDER(a->copies, b->copies);
+}
+
+static int by_chunk(const void *left, const void *right)
+{
+    return by_move(left, right) != 0 ? by_move(left, right) : by_slot(left, right);
+}
+
+static size_t run_length(const struct fs_found *first, size_t count,
+                         int (*compare)(const void *, const void *))
+{
+    size_t n = 1;
+    while (n < count && compare(first, first + n) == 0)
+        n++;
+    return n;
+}
+
+/* ---- which chunks matter ---- */
+
+/* True if moves alone lead from the backup to this generation. FS_MOVE_STEP truncates look like
+ * one. */
+static bool is_of_a_move(const struct inode *i, uint32_t generation)
+{
+    uint64_t begun = generation + 1ull; /* the file's generation while it moved */
+    if (begun == i->chunk_generation)
+        return i->moving_copies != 0;
+    return begun > i->chunk_generation && (begun - i->chunk_generation) % FS_MOVE_STEP == 0;
+}
+
+/* Freezes and thaws before a move raise the generation, too. Then only the table shows it. */
+static bool may_be_moved(const struct fs_found *chunk, const struct inode *i)
+{
+    return is_of_a_move(i, chunk->id.generation) ||
+           (chunk->copies != i->copies && chunk->id.generation > i->chunk_generation);
+}
+
+static bool is_slot_chunk(const struct fs_found *chunk, const struct inode *i,
+                          const struct rec_chunk_slot *slot)
+{
+    struct chunk_id id = slot_chunk(i->number, slot);
+    return chunk_id_equal(&chunk->id, &id) && chunk->copies == i->copies;
+}
+
+/* F7: a thaw looks like a truncate and a rewrite. */
+static bool may_be_thawed(const struct fs_found *chunk, const struct inode *i)
+{
+    return !chunk->is_in_backup && chunk->copies == i->copies &&
+           chunk->id.generation >= i->chunk_generation;
+}
+
+static bool is_successor(const struct fs_found *chunk, const struct inode *i,
+                         const struct rec_chunk_slot *slot)
+{
+    return (may_be_moved(chunk, i) || may_be_thawed(chunk, i)) && chunk->length >= slot->length &&
+           !chunk->is_draft && chunk->id.generation < FORGED_FROM;
+}
+
+/* Generation 0 if the backup has no such slot. */
+static int slot_in_backup(struct fs_view *v, const struct chunk_id *id, struct inode *ret_inode,
+                          struct rec_chunk_slot *ret)
+{
+    *ret = (struct rec_chunk_slot){0};
+    int status = inode_get(v, id->inode, ret_inode);
+    if (status == 0 && S_ISREG(ret_inode->mode))
+        status = chunk_get(v, ret_inode, id->index, ret);
+    return status == -ERR_NO_ENTRY ? 0 : status;
+}
+
+/* `chunks` are those of one slot. `kept` may be the same memory, or lie before it. */
+static int sift_slot(struct fs_view *v, const struct fs_found *chunks, size_t count,
+                     struct fs_found *kept, size_t *kept_count)
+{
+    struct inode i = {0};
+    struct rec_chunk_slot slot;
+    int status = slot_in_backup(v, &chunks->id, &i, &slot);
+    bool has_old = false, has_successor = false;
+    for (size_t n = 0; n < count; n++) {
+        has_old |= is_slot_chunk(&chunks[n], &i, &slot);
+        has_successor |= !chunks[n].is_after_restore && is_successor(&chunks[n], &i, &slot);
+    }
+    for (size_t n = 0; status == 0 && n < count; n++) {
+        struct fs_found one = chunks[n];
+        one.has_old = has_old;
+        one.has_successor = has_successor;
+        one.is_in_backup = is_slot_chunk(&one, &i, &slot);
+        bool is_news = slot.generation != 0 &&
+                       (one.is_in_backup ? one.is_newer : is_successor(&one, &i, &slot));
+        one.is_origin = !is_news && shared_exists(v, one.id);
+        one.is_trace = !is_news && !one.is_origin && one.is_newer && S_ISREG(i.mode);
+        if (is_news || one.is_origin || one.is_trace)
+            kept[(*kept_count)++] = one;
+    }
+    return status;
+}
+
+int fs_keep_newer(struct fs_view *v, struct fs_found *chunks, size_t *count)
+{
+    size_t kept = 0;
+    int status = 0;
+    if (*count > 0)
+        qsort(chunks, *count, sizeof *chunks, by_slot);
+    for (size_t at = 0, n; status == 0 && at < *count; at += n) {
+        n = run_length(chunks + at, *count - at, by_slot);
+        status = sift_slot(v, chunks + at, n, chunks, &kept);
+    }
+    *count = kept;
+    return status;
+}
+
+/* ---- which files take them ---- */
+
+/* True if the move has a chunk for each slot, and some of the backup's chunks are missing (D4). An
+ * unfinished move has deleted none, so it does not count. */
+static bool replaces(const struct inode *i, const struct fs_found *chunks, size_t count)
+{
+    bool is_needed = false;
+    for (size_t n = 0; n < count; n++)
+        is_needed |= !chunks[n].has_old;
+    return is_needed && count == i->chunk_total;
+}
+
+/* The chunk of a slot with an origin lies in another shard, so sift_slot has not seen it. */
+size_t restore_sort_newer(struct fs_view *v, struct fs_found *chunks, size_t count)
+{
+    struct inode i;
+    struct rec_chunk_slot slot;
+    size_t kept = 0;
+    if (count > 0)
+        qsort(chunks, count, sizeof *chunks, by_chunk);
+    for (size_t n = 0; n < count; n++) {
+        if (view_fail(v, slot_in_backup(v, &chunks[n].id, &i, &slot)) != 0 || slot.origin == 0)
+            continue;
+        struct fs_found old = {.id = slot_chunk(i.number, &slot), .copies = i.copies};
+        chunks[n].has_old = bsearch(&old, chunks, count, sizeof *chunks, by_chunk) != NULL;
+    }
+    for (size_t n = 0; n < count; n++)
+        if (!chunks[n].is_origin)
+            chunks[kept++] = chunks[n];
+    return kept;
+}
+
+/* The file takes the chunks of its last whole move, if there is one. */
+static bool follow_move(struct op *o, struct inode *i, const struct fs_found *chunks, size_t count)
+{
+    for (size_t at = 0, n; at < count; at += n) {
+        const struct fs_found *first = chunks + at;
+        n = run_length(first, count - at, by_move);
+        if (first->is_in_backup || !may_be_moved(first, i) || !replaces(i, first, n))
+            continue;
+        chunks_replace(o, i, first->id.generation);
+        copies_set(o->fs, i, first->copies);
+        i->chunk_generation = first->id.generation + 1;
+        i->data_version = o->index;
+        inode_changed(o, i); /* nothing proves that it was not written, too */
+        return true;
+    }
+    return false;
+}
+
+/* The table that the file has now. Thaws after a move leave no whole generation there, but still a
+ * chunk for each slot. */
+static uint8_t present_table(const struct inode *i, const struct fs_found *chunks, size_t count)
+{
+    struct fs_found *its = xcalloc(count + 1, sizeof *its);
+    uint8_t found = i->copies;
+    unsigned tried = 1u << i->copies;
+    for (const struct fs_found *next = chunks; next < chunks + count && found == i->copies;
+         next++) {
+        size_t total = 0, slots = 0;
+        if ((tried & 1u << next->copies) || is_of_a_move(i, next->id.generation))
+            continue;
+        tried |= 1u << next->copies;
+        for (size_t n = 0; n < count; n++)
+            if (chunks[n].copies == next->copies)
+                its[total++] = chunks[n];
+        qsort(its, total, sizeof *its, by_slot);
+        for (size_t n = 0; n < total; n += run_length(its + n, total - n, by_slot))
+            its[slots++] = its[n];
+        if (replaces(i, its, slots))
+            found = next->copies;
+    }
+    free(its);
+    return found;
+}
+
+/* True if the file can have the bytes of the backup: none of its chunks was written in place, or
+ * deleted after a thaw. */
+static bool is_intact(const struct inode *i, const struct fs_found *chunks, size_t count)
+{
+    for (const struct fs_found *chunk = chunks; chunk < chunks + count; chunk++)
+        if (chunk->is_in_backup || (may_be_thawed(chunk, i) && !chunk->has_old))
+            return false;
+    return true;
+}
+
+/* Each slot takes the newest chunk that may be its copy, unless the file is intact. It does so also
+ * if a snapshot has kept its old chunk, or the file would have two ages. True if any slot does. */
+static bool follow_thaws(struct op *o, struct inode *i, const struct fs_found *chunks, size_t count)
+{
+    uint32_t highest = 0;
+    uint8_t copies = present_table(i, chunks, count);
+    struct rec_chunk_slot slot;
+    if (copies == i->copies && is_intact(i, chunks, count))
+        return false;
+    for (const struct fs_found *chunk = chunks; chunk < chunks + count; chunk++) {
+        bool is_copy = copies == i->copies ? may_be_thawed(chunk, i) : chunk->copies == copies;
+        if (!is_copy || chunk_get(o->view, i, chunk->id.index, &slot) != 0 ||
+            (slot.origin == 0 && slot.generation >= chunk->id.generation))
+            continue;
+        slot_replace(o, i, &slot, chunk->id.generation);
+        highest = slot.generation > highest ? slot.generation : highest;
+    }
+    if (highest == 0)
+        return false;
+    copies_set(o->fs, i, copies);
+    i->chunk_generation = highest;
+    return true;
+}
+
+/* Moves the chunks that the file may take to the front, in order. Returns their number.
+ *
+ * F8: a thaw after another restore may have copied a chunk of an older backup. So the file takes
+ * such chunks only if one of its slots has no other. */
+static size_t keep_candidates(struct fs_found *chunks, size_t count)
+{
+    size_t kept = 0;
+    bool takes_any = false;
+    for (const struct fs_found *c = chunks; c < chunks + count; c++)
+        takes_any |= c->is_after_restore && !c->is_trace &&
+                     (c->is_in_backup || !(c->has_old || c->has_successor));
+    for (size_t n = 0; n < count; n++)
+        if (!chunks[n].is_trace && (takes_any || !chunks[n].is_after_restore))
+            chunks[kept++] = chunks[n];
+    return kept;
+}
+
+/* F27: a write has changed a frozen chunk, so the lost history has removed its other readers. The
+ * backup has them still. */
+static bool has_changed_frozen(struct op *o, const struct inode *i, const struct fs_found *chunks,
+                               size_t count)
+{
+    for (const struct fs_found *c = chunks; c < chunks + count; c++)
+        if (c->is_in_backup && (c->id.generation < i->history.frozen_below ||
+                                inode_is_surely_due(o->view, &o->fs->state.history, i)))
+            return true;
+    return false;
+}
+
+size_t restore_follow_file(struct op *o, struct fs_found *chunks, size_t count,
+                           struct fs_restored *restored)
+{
+    struct inode i;
+    size_t used = run_length(chunks, count, by_inode);
+    bool is_written = false;
+    if (inode_get(o->view, chunks->id.inode, &i) != 0)
+        return used;
+    size_t n = keep_candidates(chunks, used);
+    restored->changed_ns = i.ctime_ns > restored->changed_ns ? i.ctime_ns : restored->changed_ns;
+    for (size_t k = 0; k < n; k++)
+        is_written |= chunks[k].is_in_backup;
+    restored->shared_count += has_changed_frozen(o, &i, chunks, n);
+    const struct inode before = i;
+    bool has_moved = follow_move(o, &i, chunks, n);
+    is_written |= has_moved && !is_of_a_move(&before, i.chunk_generation - 1);
+    is_written |= !has_moved && follow_thaws(o, &i, chunks, n);
+    if (is_written) { /* the writer is unknown, so set-id bits and capabilities go */
+        inode_contents_changed(o, &i);
+        i.mode &= ~set_id_rights(&i, &(struct wire_caller){.uid = 0});
+    }
+    bool is_reverted = !is_written && !has_moved;
+    if (is_reverted)
+        inode_changed(o, &i); /* so that the operator finds it */
+    restored->written_count += is_written;
+    restored->moved_count += has_moved && !is_written;
+    restored->reverted_count += is_reverted;
+    inode_put(o->fs, &i);
+    return used;
+}

@@ -1,0 +1,308 @@
+/* Saves rows for snapshots, reads them as of a snapshot, and sweeps those that none reads. */
+#include "metaserver/fs/leftover.h"
+#include "metaserver/fs/snapshots/shared.h"
+
+#include "common/base/banned.h"
+
+enum { SAVED_HEAD_SIZE = 25, INDEX_SIZE = 8 };
+
+/* All keys of a table have one size, so saved rows sort like the live ones. 0: it has no history.
+ */
+static size_t key_size_of(uint8_t table)
+{
+    switch (table) {
+    case 'D':
+        return 17;
+    case 'K':
+        return 13;
+    case 'E':
+    case 'L':
+    case 'd':
+    case 'g':
+    case 'i':
+        return 9;
+    default:
+        return 0;
+    }
+}
+
+bool history_has_table(uint8_t table)
+{
+    return key_size_of(table) != 0;
+}
+
+/* ---- saved rows ---- */
+
+static struct row_key key_of_versions(struct slice key)
+{
+    struct row_key k = key_of_table(TABLE_SAVED);
+    key_add(&k, key);
+    return k;
+}
+
+static struct row_key key_of_saved(struct slice key, uint64_t index)
+{
+    struct row_key k = key_of_versions(key);
+    key_add_u64(&k, index);
+    return k;
+}
+
+static struct slice live_key(struct slice saved_key)
+{
+    return slice_of(saved_key.data + 1, saved_key.size - 1 - INDEX_SIZE);
+}
+
+static uint64_t index_of(struct slice saved_key)
+{
+    return key_u64(saved_key, saved_key.size - INDEX_SIZE);
+}
+
+uint64_t saved_inode(struct slice key)
+{
+    return key_u64(key, 2);
+}
+
+int saved_unpack(struct slice key, struct slice value, struct saved *ret)
+{
+    const uint8_t *p = value.data;
+    if (key.size <= 1 + INDEX_SIZE || key.size != 1 + key_size_of(key.data[1]) + INDEX_SIZE ||
+        value.size < SAVED_HEAD_SIZE || p[24] == 0 || p[24] > COPIES_MAX)
+        return -ERR_CORRUPT;
+    *ret = (struct saved){.cover = {load_u64(p), load_u64(p + 8), load_u64(p + 16)},
+                          .copies = p[24],
+                          .value = slice_of(p + SAVED_HEAD_SIZE, value.size - SAVED_HEAD_SIZE)};
+    return 0;
+}
+
+bool saved_slot(struct slice key, const struct saved *s, struct rec_chunk_slot *ret)
+{
+    struct inode i;
+    *ret = (struct rec_chunk_slot){0};
+    if (key.data[1] == 'K' && slot_unpack(s->value, ret) == 0)
+        ret->index = (uint32_t)key_u64(key, 6);
+    if (key.data[1] == 'i' && inode_unpack(saved_inode(key), s->value, &i) == 0)
+        *ret = i.first;
+    return ret->generation != 0;
+}
+
+/* The first saved row from this key on, like row_seek. */
+static int saved_seek(struct fs_view *v, struct row_key from, size_t prefix_size,
+                      struct slice *ret_key, struct saved *ret)
+{
+    struct slice value;
+    int status = row_seek(v, from, prefix_size, ret_key, &value);
+    if (status == 0)
+        status = saved_unpack(*ret_key, value, ret);
+    view_fail(v, status);
+    return status;
+}
+
+/* Finds the saved row that this snapshot reads, and returns its index; 0 = it reads the live one.
+ * F10: the snapshot's own entry saves no row. */
+static uint64_t find_saved(struct fs_view *v, struct slice key, uint64_t snapshot,
+                           struct saved *ret)
+{
+    struct slice found;
+    int status = saved_seek(v, key_of_saved(key, snapshot + 1), 1 + key.size, &found, ret);
+    return status == 0 ? index_of(found) : 0;
+}
+
+/* ---- saving ---- */
+
+/* The leftovers of a freed file are for the snapshots that have its inode. */
+static void describe_freed(struct fs_view *v, uint64_t inode, struct saved *head)
+{
+    struct row_key key = key_of_u64('i', inode);
+    struct saved s;
+    struct fence f;
+    if (fence_get(v, inode, &f) != 0)
+        return;
+    head->copies = f.copies;
+    for (uint64_t at = 0; (at = find_saved(v, key_slice(&key), at, &s)) != 0;)
+        cover_add(&head->cover, s.cover);
+}
+
+/* The head of a saved row of this inode. Its cover ends at a snapshot that exists, or is 0. */
+static struct saved head_for(struct fs *fs, struct fs_view *v, uint64_t inode)
+{
+    const struct history_state *h = &fs->state.history;
+    struct saved head = {0};
+    struct inode i;
+    if (fs->head_inode == inode)
+        return fs->head;
+    if (view_fail(v, inode_get(v, inode, &i)) == 0)
+        head = (struct saved){.cover = cover_of(v, h, &i), .copies = i.copies};
+    else
+        describe_freed(v, inode, &head);
+    head.cover.newest = cover_reader(v, h, head.cover);
+    fs->head_inode = inode;
+    return fs->head = head;
+}
+
+static void save(struct fs *fs, const struct row_key *key, struct saved s)
+{
+    struct row_key saved_key = key_of_saved(key_slice(key), fs->state.applied_index);
+    struct rec_chunk_slot slot;
+    struct bytes row = {0};
+    if (row_get(&fs->writer, *key, &s.value) != 0)
+        s.value = slice_str("");
+    bool has_slot = saved_slot(key_slice(&saved_key), &s, &slot);
+    put_u64(&row, s.cover.lanes);
+    put_u64(&row, s.cover.newest);
+    put_u64(&row, s.cover.since);
+    put_u8(&row, s.copies);
+    bytes_append(&row, s.value.data, s.value.size);
+    row_put(fs, saved_key, bytes_slice(&row));
+    bytes_release(&row);
+    if (has_slot)
+        shared_add(fs, slot_chunk(key_u64(key_slice(key), 1), &slot), s.copies, slot.blocks,
+                   s.cover.newest);
+}
+
+void history_keep(struct fs *fs, const struct row_key *key)
+{
+    if (fs->state.history.snapshot_count == 0 || !history_has_table(key->bytes[0]) ||
+        (key->bytes[0] == 'g' && fs_level(fs) < LEVEL_YOUNG))
+        return;
+    struct fs_view v = view_beside(&fs->writer);
+    struct saved old, head = head_for(fs, &v, key_u64(key_slice(key), 1));
+    bool is_needed =
+        head.cover.newest != 0 && find_saved(&v, key_slice(key), head.cover.newest, &old) == 0;
+    if (view_rejoin(&fs->writer, &v) == 0 && is_needed)
+        save(fs, key, head);
+}
+
+/* A name that has come and gone since the last snapshot leaves no row. */
+static void forget_absence(struct fs *fs, struct slice key)
+{
+    struct fs_view v = view_beside(&fs->writer);
+    struct saved s;
+    uint64_t reader = head_for(fs, &v, key_u64(key, 1)).cover.newest;
+    uint64_t index = reader != 0 ? find_saved(&v, key, reader, &s) : 0;
+    bool is_needless = index != 0 && s.value.size == 0 && find_saved(&v, key, index, &s) == 0;
+    if (view_rejoin(&fs->writer, &v) == 0 && is_needless)
+        row_remove(fs, key_of_saved(key, index));
+}
+
+void history_changed(struct fs *fs, const struct row_key *key, bool is_removed)
+{
+    uint8_t table = key->bytes[0];
+    if (table == 'i' || table == 'b')
+        fs->head_inode = 0;
+    if (table == 'D' && is_removed && fs->state.history.snapshot_count > 0)
+        forget_absence(fs, key_slice(key));
+}
+
+/* ---- reading ---- */
+
+int history_get(struct fs_view *v, const struct row_key *key, struct slice *ret_value)
+{
+    struct saved s;
+    if (find_saved(v, key_slice(key), v->as_of, &s) == 0)
+        return v->failure ? v->failure : row_get_live(v, *key, ret_value);
+    *ret_value = s.value;
+    return s.value.size > 0 ? 0 : -ERR_NO_ENTRY;
+}
+
+int history_seek(struct fs_view *v, const struct row_key *key, size_t prefix_size,
+                 struct slice *ret_key, struct slice *ret_value)
+{
+    struct slice found, saved_key;
+    struct saved s;
+    bool has_live = row_seek_live(v, *key, prefix_size, &found, ret_value) == 0;
+    bool has_saved =
+        saved_seek(v, key_of_versions(key_slice(key)), 1 + prefix_size, &saved_key, &s) == 0;
+    if (has_live && found.size != key_size_of(key->bytes[0]))
+        view_fail(v, -ERR_CORRUPT);
+    if (v->failure != 0 || !(has_live || has_saved))
+        return v->failure ? v->failure : -ERR_NO_ENTRY;
+    if (has_saved && (!has_live || memcmp(live_key(saved_key).data, found.data, found.size) < 0))
+        found = live_key(saved_key);
+    v->at = key_of_slice(found);
+    *ret_key = key_slice(&v->at);
+    if (history_get(v, &v->at, ret_value) != 0)
+        *ret_value = slice_str("");
+    return v->failure;
+}
+
+/* ---- the sweep ---- */
+
+struct sweep {
+    bool is_again;
+    struct row_key next;
+};
+
+static bool sweep_get(struct fs_view *v, struct sweep *ret)
+{
+    struct slice value;
+    if (row_get(v, key_of_table(TABLE_SWEEP), &value) != 0)
+        return false;
+    if (value.size < 2 || value.size > ROW_KEY_MAX || value.data[1] != TABLE_SAVED) {
+        view_fail(v, -ERR_CORRUPT);
+        return false;
+    }
+    *ret =
+        (struct sweep){value.data[0] != 0, key_of_slice(slice_of(value.data + 1, value.size - 1))};
+    return true;
+}
+
+static void sweep_put(struct fs *fs, const struct sweep *s)
+{
+    uint8_t row[1 + ROW_KEY_MAX] = {s->is_again};
+    memcpy(row + 1, s->next.bytes, s->next.size);
+    row_put(fs, key_of_table(TABLE_SWEEP), slice_of(row, 1 + s->next.size));
+}
+
+bool history_is_sweeping(struct fs_view *v)
+{
+    struct sweep s;
+    return sweep_get(v, &s);
+}
+
+/* A sweep that began anew with each removal might never reach the last rows. */
+void history_begin_sweep(struct fs *fs)
+{
+    struct sweep s = {.next = key_of_table(TABLE_SAVED)};
+    s.is_again = sweep_get(&fs->writer, &s) && s.next.size > 1;
+    sweep_put(fs, &s);
+}
+
+/* If the newest snapshot of its cover reads an earlier row, all older ones do. */
+static void sweep_row(struct fs *fs, struct row_key row, const struct saved *s)
+{
+    struct slice key = key_slice(&row);
+    struct rec_chunk_slot slot;
+    struct saved other;
+    bool has_slot = saved_slot(key, s, &slot);
+    struct chunk_id id = slot_chunk(saved_inode(key), &slot);
+    uint64_t reader = cover_reader(&fs->writer, &fs->state.history, s->cover);
+    bool is_read =
+        reader != 0 && find_saved(&fs->writer, live_key(key), reader, &other) == index_of(key);
+    if (!is_read)
+        row_remove(fs, row);
+    if (has_slot && is_read)
+        shared_pass_on(fs, id, reader);
+    else if (has_slot)
+        shared_drop(fs, id, s->copies, 0);
+}
+
+void history_sweep(struct op *o)
+{
+    struct sweep sweep;
+    struct slice key;
+    struct saved s;
+    if (!sweep_get(o->view, &sweep))
+        return;
+    while (leftover_spend(o, LEFTOVER_ROWS)) {
+        if (saved_seek(o->view, sweep.next, 1, &key, &s) == 0) {
+            sweep.next = key_of_saved(live_key(key), index_of(key) + 1);
+            sweep_row(o->fs, key_of_slice(key), &s);
+        } else if (sweep.is_again) {
+            sweep = (struct sweep){.next = key_of_table(TABLE_SAVED)};
+        } else {
+            row_remove(o->fs, key_of_table(TABLE_SWEEP));
+            return;
+        }
+    }
+    sweep_put(o->fs, &sweep);
+}

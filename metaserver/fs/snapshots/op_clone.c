@@ -1,0 +1,172 @@
+/* Clone and thaw: a file gets the frozen chunks of another one, or its own copy of a frozen chunk.
+ */
+#include "metaserver/fs/leftover.h"
+#include "metaserver/fs/snapshots/shared.h"
+#include "metaserver/fs/snapshots/snapshots.h"
+#include "metaserver/fs/chunks/young.h"
+
+#include "common/base/banned.h"
+
+static int file_get(struct op *o, uint64_t number, struct inode *ret)
+{
+    int status = inode_get(o->view, number, ret);
+    if (status != 0)
+        return status == -ERR_NO_ENTRY ? -ERR_STALE_HANDLE : status;
+    if (!S_ISREG(ret->mode))
+        return -ERR_INVALID;
+    return o->fs->state.history.client_level < LEVEL_FROZEN ? -ERR_NOT_SUPPORTED : 0;
+}
+
+static int put_and_reply(struct op *o, const struct inode *i, const struct rec_chunk_slot *slots,
+                         uint32_t count)
+{
+    inode_put(o->fs, i);
+    encode_meta_open_r(o->reply,
+                       &(struct msg_meta_open_r){.attr = quota_attr(o->view, i),
+                                                 .chunk_total = i->chunk_total,
+                                                 .chunks = {.count = count, .items = slots},
+                                                 .index = o->index,
+                                                 .writable_epoch = o->fs->state.history.epoch});
+    return 0;
+}
+
+/* ---- thaw ---- */
+
+/* F27: nothing in the metadata has a chunk of the file. The leader has checked the open files. */
+static bool is_alone(struct op *o, const struct inode *i)
+{
+    const struct history_state *h = &o->fs->state.history;
+    return h->client_level >= LEVEL_YOUNG && !fs_config(o->fs, CONFIG_hold_deletes) &&
+           !shared_any_of(o->view, i->number) && fence_index(o->view, i->number) == UINT32_MAX &&
+           cover_reader(o->view, h, cover_of(o->view, h, i)) == 0;
+}
+
+/* F1: each call ends the file's generation. So no two copiers share a chunk, and a late request
+ * finds its copy out of date. */
+int op_meta_thaw(struct op *o, const struct msg_meta_thaw *m)
+{
+    struct inode i;
+    struct rec_chunk_slot slot = {0};
+    const struct chunk_id copy = {m->inode, m->index, m->generation};
+    int status = file_get(o, m->inode, &i);
+    if (status == 0 && m->generation > i.chunk_generation)
+        status = -ERR_INVALID;
+    if (status == 0 && m->in_place && !is_alone(o, &i))
+        status = -ERR_NO_SPACE;
+    if (status || o->check_only)
+        return status;
+    bool has_slot = view_fail(o->view, chunk_get(o->view, &i, m->index, &slot)) == 0;
+    bool is_current = m->generation == i.chunk_generation;
+    bool is_thawed = has_slot && slot_is_frozen(&i, &slot) && m->is_copied && is_current;
+    if (is_thawed)
+        slot_replace(o, &i, &slot, m->generation);
+    else if (m->generation != 0 && fs_find_chunk(o->view, &copy) == -ERR_NO_ENTRY)
+        garbage_add(o->fs, copy, i.copies);
+    inode_renew(o, &i);
+    /* A snapshot during the thaw has the old chunk, so the new one need not be frozen. But a
+     * hostile client could unfreeze its other chunks that way (F22). */
+    if (is_thawed && slot_is_frozen(&i, &slot) && fs_level(o->fs) < LEVEL_YOUNG)
+        i.history.frozen_below = slot.generation;
+    if (m->in_place)
+        i.history.frozen_below = 0;
+    return put_and_reply(o, &i, &slot, has_slot);
+}
+
+/* ---- clone ---- */
+
+enum { CLONE_SLOTS = FS_OPEN_CHUNKS_MAX }; /* the reply is stored. FUSE asks for 4 GiB at most */
+
+struct clone {
+    struct inode source;
+    uint64_t end;
+    struct rec_chunk_slot slots[CLONE_SLOTS];
+    uint32_t count;
+};
+
+/* The end of the range that can be cloned. Not above m->offset if there is none. */
+static uint64_t end_of(const struct msg_meta_clone *m, uint64_t source_size)
+{
+    const uint64_t most = (uint64_t)CLONE_SLOTS * CHUNK_SIZE;
+    uint64_t end = m->offset + (m->size < most ? m->size : most);
+    return end >= source_size ? source_size : end / CHUNK_SIZE * CHUNK_SIZE;
+}
+
+static int read_source(struct fs_view *v, const struct msg_meta_clone *m, struct clone *c)
+{
+    int status = view_enter(v, m->caller.session, m->source, &c->source);
+    if (status != 0)
+        return status == -ERR_NO_ENTRY ? -ERR_STALE_HANDLE : status;
+    c->end = S_ISREG(c->source.mode) ? end_of(m, c->source.size) : 0;
+    for (uint64_t at = m->offset; at < c->end; at += CHUNK_SIZE) {
+        struct rec_chunk_slot *slot = &c->slots[c->count];
+        if (view_fail(v, chunk_get(v, &c->source, (uint32_t)(at / CHUNK_SIZE), slot)) != 0)
+            continue;
+        slot->origin = slot_chunk(c->source.number, slot).inode;
+        c->count++;
+    }
+    return v->failure;
+}
+
+/* It may have reserved chunks beyond its end, or leftovers. */
+static bool ends_at(struct fs_view *v, const struct inode *i, uint64_t offset)
+{
+    struct rec_chunk_slot slot;
+    return i->size == offset && offset % CHUNK_SIZE == 0 &&
+           (offset > 0 || i->first.generation == 0) &&
+           slot_seek(v, i->number, (uint32_t)(offset / CHUNK_SIZE), &slot) == -ERR_NO_ENTRY &&
+           fence_index(v, i->number) == UINT32_MAX;
+}
+
+/* A power cut would cut the source, and leave the clone with a lost end. */
+static bool is_young(struct op *o, uint64_t source, uint64_t snapshot)
+{
+    if (snapshot != 0)
+        return snapshot_is_young(o->fs, snapshot);
+    return young_state_of(o->view, source) != YOUNG_NONE;
+}
+
+static int clone_check(struct op *o, const struct msg_meta_clone *m, struct inode *i,
+                       struct clone *c)
+{
+    int status = file_get(o, m->inode, i);
+    if (status == 0 && !ends_at(o->view, i, m->offset))
+        status = -ERR_NOT_SUPPORTED;
+    if (status != 0)
+        return status;
+    status = read_source(o->view, m, c);
+    uint64_t snapshot = o->view->as_of;
+    view_leave(o->view);
+    if (status == 0 && !snapshot_covers(o, c->source.number, snapshot))
+        status = -ERR_STALE_HANDLE;
+    if (status != 0)
+        return status;
+    if (c->end <= m->offset || c->source.copies != i->copies ||
+        export_of(c->source.number) != export_of(i->number) ||
+        is_young(o, c->source.number, snapshot))
+        return -ERR_NOT_SUPPORTED;
+    return quota_admit(o, i->counted_in, (struct quota_amount){.bytes = c->end - m->offset});
+}
+
+/* A file in a snapshot is frozen before its next write anyway. */
+int op_meta_clone(struct op *o, const struct msg_meta_clone *m)
+{
+    struct inode i;
+    struct clone c = {.count = 0};
+    int status = clone_check(o, m, &i, &c);
+    if (status || o->check_only)
+        return status;
+    if (!inode_is_snapped(m->source) && c.source.data_version >= c.source.history.frozen_at) {
+        inode_freeze(o, &c.source);
+        inode_put(o->fs, &c.source);
+    }
+    inode_renew(o, &i);
+    inode_set_size(o, &i, c.end);
+    for (const struct rec_chunk_slot *slot = c.slots; slot < c.slots + c.count; slot++) {
+        shared_add(o->fs, slot_chunk(i.number, slot), i.copies, slot->blocks, 0);
+        slot_add(o, &i, slot);
+    }
+    inode_contents_changed(o, &i);
+    if (m->caller.uid != 0)
+        i.mode &= ~set_id_rights(&i, &m->caller);
+    return put_and_reply(o, &i, c.slots, c.count);
+}

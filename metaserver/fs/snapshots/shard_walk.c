@@ -1,0 +1,98 @@
+/* Walks the young snapshots depth first, and notes the shard of each chunk. */
+#include "metaserver/fs/snapshots/shard_walk.h"
+
+#include "metaserver/fs/state.h"
+#include "metaserver/fs/chunks/young.h"
+
+#include "common/base/banned.h"
+
+/* Of a directory the next cookie; of a file the next chunk. */
+struct position {
+    uint64_t inode, next;
+};
+
+void shard_walk_release(struct shard_walk *w)
+{
+    bytes_release(&w->todo);
+    map_release(&w->shards);
+    *w = (struct shard_walk){.oldest = 0};
+}
+
+bool shard_walk_has(const struct shard_walk *w, unsigned copies, uint32_t shard)
+{
+    return map_get(&w->shards, (uint64_t)copies << 32 | shard) != NULL;
+}
+
+static void push(struct shard_walk *w, uint64_t inode, uint64_t next)
+{
+    bytes_append(&w->todo, &(struct position){inode, next}, sizeof(struct position));
+}
+
+static int next_entry(struct shard_walk *w, struct fs_view *v, struct position at)
+{
+    struct slice key, value;
+    struct dentry d;
+    int status = row_seek(v, key_of_pair('D', at.inode, at.next), 9, &key, &value);
+    if (status != 0)
+        return status;
+    push(w, at.inode, key_u64(key, 9) + 1);
+    if (!row_is_absent(v, value) && (status = dentry_unpack(key, value, &d)) == 0 &&
+        export_of(d.inode) == export_of(at.inode))
+        push(w, d.inode, 0);
+    return status;
+}
+
+static int next_chunk(struct shard_walk *w, const struct fs *fs, struct fs_view *v,
+                      const struct inode *i, uint32_t index)
+{
+    struct rec_chunk_slot slot = i->first;
+    int status = index > 0 ? slot_seek(v, i->number, index, &slot) : 0;
+    if (status != 0 || chunk_part(i, slot.index) == 0)
+        return status;
+    uint32_t shard =
+        ring_shard_of_chunk(slot_chunk(i->number, &slot).inode, slot.index, fs->state.shard_count);
+    if (slot.generation != 0)
+        (void)map_put(&w->shards, (uint64_t)i->copies << 32 | shard, w);
+    if (i->size > (slot.index + UINT64_C(1)) * CHUNK_SIZE)
+        push(w, i->number, slot.index + 1);
+    return 0;
+}
+
+static int step(struct shard_walk *w, const struct fs *fs, struct fs_view *v)
+{
+    struct position at;
+    struct inode i;
+    w->todo.size -= sizeof at;
+    memcpy(&at, w->todo.data + w->todo.size, sizeof at);
+    v->as_of = w->newest;
+    int status = inode_get(v, at.inode, &i);
+    if (status == 0 && S_ISDIR(i.mode))
+        status = next_entry(w, v, at);
+    else if (status == 0 && S_ISREG(i.mode))
+        status = next_chunk(w, fs, v, &i, (uint32_t)at.next);
+    view_leave(v);
+    return status == -ERR_NO_ENTRY ? 0 : status;
+}
+
+bool shard_walk_on(struct shard_walk *w, const struct fs *fs, struct fs_view *v, unsigned rows)
+{
+    struct fs_snapshot s = {.number = 0};
+    int status = fs_oldest_young_snapshot(fs, v, &s);
+    if (s.number != w->oldest || (w->todo.size > 0 && snapshot_get(v, w->newest, &s) != 0))
+        shard_walk_release(w);
+    for (; status == 0 && rows > 0; rows--) {
+        if (w->todo.size > 0) {
+            status = step(w, fs, v);
+            continue;
+        }
+        status = fs_next_snapshot(v, w->newest ? w->newest : fs->state.history.flushed, &s);
+        if (status != 0)
+            break;
+        w->oldest = w->oldest ? w->oldest : s.number;
+        w->newest = s.number;
+        push(w, s.dir, 0);
+    }
+    if (status != 0 && status != -ERR_NO_ENTRY)
+        shard_walk_release(w);
+    return status == -ERR_NO_ENTRY;
+}

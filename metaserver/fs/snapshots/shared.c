@@ -1,0 +1,159 @@
+/* Counts the references to shared chunks, and turns the chunks without any into garbage. */
+#include "metaserver/fs/snapshots/shared.h"
+
+#include "metaserver/fs/snapshots/snapshots.h"
+
+#include "common/base/banned.h"
+
+enum { SHARED_SIZE = 37 };
+
+static struct row_key key_of_shared(struct chunk_id id)
+{
+    return key_of_pair('Z', id.inode, (uint64_t)id.index << 32 | id.generation);
+}
+
+int shared_unpack(struct slice value, struct shared *ret)
+{
+    const uint8_t *p = value.data;
+    if (value.size != SHARED_SIZE || p[36] == 0 || p[36] > COPIES_MAX)
+        return -ERR_CORRUPT;
+    *ret = (struct shared){.slots = load_u64(p),
+                           .saved = load_u64(p + 8),
+                           .since = load_u64(p + 16),
+                           .holder = load_u64(p + 24),
+                           .blocks = load_u32(p + 32),
+                           .copies = p[36]};
+    return 0;
+}
+
+bool shared_get(struct fs_view *v, struct chunk_id id, struct shared *ret)
+{
+    struct slice value;
+    int status = row_get(v, key_of_shared(id), &value);
+    if (status == 0)
+        status = shared_unpack(value, ret);
+    view_fail(v, status);
+    return status == 0;
+}
+
+/* True also after an error: that keeps the chunk. */
+bool shared_exists(struct fs_view *v, struct chunk_id id)
+{
+    struct slice value;
+    return row_get(v, key_of_shared(id), &value) != -ERR_NO_ENTRY;
+}
+
+bool shared_or_fenced(struct fs_view *v, struct chunk_id id)
+{
+    struct rec_chunk_slot slot;
+    struct slice value;
+    return shared_exists(v, id) ||
+           (id.index != 0 && row_get(v, key_of_chunk(id.inode, id.index), &value) == 0 &&
+            slot_unpack(value, &slot) == 0 && slot.origin == 0 && slot.generation == id.generation);
+}
+
+uint64_t shared_held_bytes(const struct shared *z)
+{
+    return z->slots == 0 ? (uint64_t)z->blocks * BLOCK_SIZE * z->copies : 0;
+}
+
+/* F5: a row Z keeps its shard table. */
+static void count(struct fs *fs, const struct shared *z, int by)
+{
+    copies_count_garbage(fs, z->copies, by);
+    int64_t held = (int64_t)shared_held_bytes(z);
+    snapshot_count_held(fs, z->holder, by * held);
+}
+
+/* Reads the row, and takes it out of the counts. */
+static bool take(struct fs *fs, struct chunk_id id, struct shared *ret)
+{
+    if (!shared_get(&fs->writer, id, ret))
+        return false;
+    count(fs, ret, -1);
+    return true;
+}
+
+static void put(struct fs *fs, struct chunk_id id, const struct shared *z)
+{
+    uint8_t row[SHARED_SIZE];
+    store_u64(row, z->slots);
+    store_u64(row + 8, z->saved);
+    store_u64(row + 16, z->since);
+    store_u64(row + 24, z->holder);
+    store_u32(row + 32, z->blocks);
+    row[36] = z->copies;
+    row_put(fs, key_of_shared(id), slice_of(row, sizeof row));
+    count(fs, z, 1);
+}
+
+bool shared_any_of(struct fs_view *v, uint64_t inode)
+{
+    struct slice key, value;
+    return row_seek(v, key_of_u64('Z', inode), 9, &key, &value) != -ERR_NO_ENTRY;
+}
+
+void shared_add(struct fs *fs, struct chunk_id id, uint8_t copies, uint32_t blocks, uint64_t holder)
+{
+    struct shared z = {
+        .slots = 1, .since = fs->state.applied_index, .blocks = blocks, .copies = copies};
+    (void)take(fs, id, &z);
+    z.slots += holder == 0;
+    z.saved += holder != 0;
+    z.holder = holder > z.holder ? holder : z.holder;
+    put(fs, id, &z);
+}
+
+static bool is_in_own_slot(struct fs_view *v, struct chunk_id id)
+{
+    struct inode i;
+    struct rec_chunk_slot slot;
+    return inode_get(v, id.inode, &i) == 0 && chunk_get(v, &i, id.index, &slot) == 0 &&
+           slot.origin == 0 && slot.generation == id.generation;
+}
+
+void shared_drop(struct fs *fs, struct chunk_id id, uint8_t copies, uint64_t inode)
+{
+    struct shared z;
+    if (!take(fs, id, &z)) {
+        garbage_add(fs, id, copies);
+        return;
+    }
+    z.slots -= inode != 0;
+    z.saved -= inode == 0;
+    /* The rows of `inode` may still show the slot that is being dropped. */
+    bool is_own_again = z.slots == 1 && inode != id.inode && is_in_own_slot(&fs->writer, id);
+    if (z.saved > 0 || (z.slots > 0 && !is_own_again)) {
+        put(fs, id, &z);
+        return;
+    }
+    row_remove(fs, key_of_shared(id));
+    if (z.slots == 0)
+        garbage_add(fs, id, z.copies);
+}
+
+void shared_pass_on(struct fs *fs, struct chunk_id id, uint64_t snapshot)
+{
+    struct shared z;
+    struct fs_snapshot holder;
+    if (!shared_get(&fs->writer, id, &z) || z.holder == snapshot ||
+        (z.holder > snapshot && snapshot_get(&fs->writer, z.holder, &holder) == 0))
+        return;
+    count(fs, &z, -1);
+    z.holder = snapshot;
+    put(fs, id, &z);
+}
+
+void garbage_add(struct fs *fs, struct chunk_id id, uint8_t copies)
+{
+    uint8_t value[GARBAGE_SIZE];
+    if (shared_exists(&fs->writer, id))
+        return;
+    store_u64(value, id.inode);
+    store_u32(value + 8, id.index);
+    store_u32(value + 12, id.generation);
+    value[16] = copies;
+    row_put(fs, key_of_u64('G', fs->state.garbage_next++), slice_of(value, sizeof value));
+    fs->state.garbage_count++;
+    copies_count_garbage(fs, copies, 1);
+}

@@ -1,0 +1,42 @@
+/* Rows Z: the references to a chunk that clones or snapshots share (docs/internals/snapshots.md).
+ * A chunk without such a row has one reference, the slot of its own file. Inside the state machine;
+ * an unreadable row becomes the view's failure. */
+#ifndef CAIRN_METASERVER_FS_SNAPSHOTS_SHARED_H
+#define CAIRN_METASERVER_FS_SNAPSHOTS_SHARED_H
+
+#include "metaserver/fs/state.h"
+
+struct shared {
+    uint64_t slots;  /* of files, also behind a fence */
+    uint64_t saved;  /* rows of the history */
+    uint64_t since;  /* a log index after its last write */
+    uint64_t holder; /* the newest snapshot that reads one of the saved rows */
+    uint32_t blocks;
+    uint8_t copies;
+};
+
+int shared_unpack(struct slice value, struct shared *ret); /* -ERR_CORRUPT */
+bool shared_get(struct fs_view *v, struct chunk_id id, struct shared *ret);
+bool shared_exists(struct fs_view *v, struct chunk_id id);
+/* True if a chunk with this inode in its id has a row. Moves the cursor. */
+bool shared_any_of(struct fs_view *v, uint64_t inode);
+/* True also if a row K names the chunk. Behind a fence that row is no slot, but a snapshot may
+ * still read it (F4). */
+bool shared_or_fenced(struct fs_view *v, struct chunk_id id);
+/* With all copies; 0 while a file has the chunk. */
+uint64_t shared_held_bytes(const struct shared *z);
+
+/* Adds a reference to a chunk that has one already: a saved row that the snapshot `holder` reads,
+ * or with 0 a slot. */
+void shared_add(struct fs *fs, struct chunk_id id, uint8_t copies, uint32_t blocks,
+                uint64_t holder);
+/* Drops the reference of a slot of `inode`, or with 0 that of a saved row. After the last one the
+ * chunk is garbage. */
+void shared_drop(struct fs *fs, struct chunk_id id, uint8_t copies, uint64_t inode);
+/* This snapshot reads the chunk. It becomes the holder, unless a newer one is. */
+void shared_pass_on(struct fs *fs, struct chunk_id id, uint64_t snapshot);
+
+/* Queues a chunk for deletion. Does nothing while it has a row Z. */
+void garbage_add(struct fs *fs, struct chunk_id id, uint8_t copies);
+
+#endif

@@ -1,0 +1,257 @@
+/* SNAP_DIR: the entrance from a live directory into the snapshots that have it. Its number is that
+ * of the directory, with the prefix of the nearest lane at or above it. */
+#include "metaserver/fs/snapshots/snapshots.h"
+#include "metaserver/fs/state.h"
+
+#include "common/base/banned.h"
+
+enum { OPEN_MODE = 0555, LISTED_MAX = 128 };
+#define COOKIE_TOP (UINT64_C(1) << 62)
+
+/* The live directories from one upwards, and their lanes. The nearest come first. */
+struct way_up {
+    unsigned dir_count, lane_count;
+    uint64_t dirs[ENTRANCE_DEPTH_MAX + 1];
+    uint8_t lanes[SNAPSHOT_LANES];
+    struct inode nearest; /* the directory of the first lane */
+    int64_t changed_ns;
+};
+
+static bool is_top(const struct inode *dir)
+{
+    return dir->number == ROOT_INODE || export_of(dir->parent) != export_of(dir->number);
+}
+
+/* A SNAP_DIR has the rights of the nearest lane. So it leaves out a lane that is closed otherwise.
+ */
+static void add_lane(struct fs_view *v, struct way_up *w, const struct inode *dir, unsigned lane)
+{
+    struct fs_lane l;
+    struct fs_snapshot newest;
+    if (fs_get_lane(v, lane, &l) != 0)
+        return;
+    if (w->lane_count == 0)
+        w->nearest = *dir;
+    const struct inode_history *its = &dir->history, *first = &w->nearest.history;
+    if (its->closed != 0 && (its->closed != first->closed || its->closed_gid != first->closed_gid))
+        return;
+    w->lanes[w->lane_count++] = (uint8_t)lane;
+    if (l.changed_ns == 0 && fs_lane_older(v, lane, UINT64_MAX, &newest) == 0)
+        l.changed_ns = newest.time_ns; /* a row of the level before */
+    if (l.changed_ns > w->changed_ns)
+        w->changed_ns = l.changed_ns;
+}
+
+/* Leaves the snapshot. -ERR_NO_ENTRY without a lane. */
+static int climb(struct fs_view *v, uint64_t dir, struct way_up *ret)
+{
+    struct inode i;
+    view_leave(v);
+    *ret = (struct way_up){0};
+    while (ret->dir_count <= ENTRANCE_DEPTH_MAX && directory_get(v, dir, &i) == 0) {
+        int lane = i.history.stamp.lanes != 0 ? lane_of(v, dir) : -1;
+        ret->dirs[ret->dir_count++] = dir;
+        if (lane >= 0)
+            add_lane(v, ret, &i, (unsigned)lane);
+        if (is_top(&i))
+            break;
+        dir = i.parent;
+    }
+    return v->failure ? v->failure : ret->lane_count > 0 ? 0 : -ERR_NO_ENTRY;
+}
+
+/* A link count of 1 tells programs that it does not count subdirectories. The size is 1 where the
+ * directory itself has the lane. */
+static int make_up(struct fs_view *v, uint64_t dir, struct inode *ret)
+{
+    struct way_up w;
+    struct fs_state s;
+    int status = climb(v, dir, &w);
+    if (status == 0)
+        status = state_read(v, &s);
+    if (status != 0)
+        return status;
+    *ret =
+        (struct inode){.number = inode_with_prefix(dir, (uint16_t)(PREFIX_SNAP_DIRS + w.lanes[0])),
+                       .mode = S_IFDIR | (OPEN_MODE & ~w.nearest.history.closed),
+                       .gid = w.nearest.history.closed_gid,
+                       .size = w.nearest.number == dir,
+                       .copies = s.copies,
+                       .nlink = 1,
+                       .atime_ns = w.changed_ns,
+                       .mtime_ns = w.changed_ns,
+                       .ctime_ns = w.changed_ns,
+                       .version = s.applied_index,
+                       .data_version = s.applied_index,
+                       .parent = dir};
+    return 0;
+}
+
+/* The lane of the number tells the export. It need not be the nearest one any more. But a kernel
+ * may then have cached the rights of the other (F25). */
+int snap_dir_get(struct fs_view *v, uint64_t number, struct inode *ret)
+{
+    struct fs_lane l;
+    int status = fs_get_lane(v, (unsigned)(export_of(number) - PREFIX_SNAP_DIRS), &l);
+    if (status == 0)
+        status = make_up(v, inode_with_prefix(number, export_of(l.dir)), ret);
+    if (status == 0 && ret->number != number && ret->mode != (S_IFDIR | OPEN_MODE))
+        return -ERR_NO_ENTRY;
+    ret->number = number;
+    return status;
+}
+
+/* ---- from a SNAP_DIR into a snapshot ---- */
+
+static bool is_open_to_all(const struct inode *dir)
+{
+    return (dir->mode & 0111) == 0111 && !(dir->extras & ATTR_HAS_ACL);
+}
+
+/* True if a user who has come down the live way could have passed `old`. */
+static bool was_passed(struct fs_view *v, const struct way_up *w, const struct inode *old)
+{
+    struct fs_view live = view_beside(v);
+    struct slice then, now;
+    struct inode i;
+    bool is_on_way = false;
+    for (unsigned n = 1; n < w->dir_count; n++)
+        is_on_way = is_on_way || w->dirs[n] == old->number;
+    bool is_passed = is_on_way && inode_get(&live, old->number, &i) == 0 && i.uid == old->uid &&
+                     i.gid == old->gid && (i.mode & ~old->mode & 0111) == 0;
+    if (is_passed && ((i.extras | old->extras) & ATTR_HAS_ACL))
+        is_passed = row_get(v, key_of_u64('E', old->number), &then) == 0 &&
+                    row_get(&live, key_of_u64('E', old->number), &now) == 0 &&
+                    slice_equal(then, now);
+    return view_rejoin(v, &live) == 0 && is_passed;
+}
+
+/* Steps to the parent that the directory had. A newer row shows that the snapshot lacks it. */
+static bool step_up(struct fs_view *v, struct inode *dir)
+{
+    return dir->version <= v->as_of && !is_top(dir) && inode_get(v, dir->parent, dir) == 0;
+}
+
+/* F25: a lower entrance skips directories, and must not open what one of them had closed. */
+static int enter_below(struct fs_view *v, const struct way_up *w, const struct fs_snapshot *s,
+                       struct inode *ret, uint8_t *leased)
+{
+    unsigned depth = 0;
+    int status = snapshot_enter(v, s, w->dirs[0], ret);
+    if (status != 0)
+        return status;
+    for (struct inode i = *ret; i.number != s->dir;) {
+        if (++depth > ENTRANCE_DEPTH_MAX || !step_up(v, &i) ||
+            !(is_open_to_all(&i) || was_passed(v, w, &i)))
+            return v->failure ? v->failure : -ERR_NO_ENTRY;
+        *leased |= is_open_to_all(&i) ? 0 : LEASED_NO_NAME;
+    }
+    v->entrance = (uint8_t)depth;
+    return 0;
+}
+
+/* Searches the first `count` lanes. The nearest one wins. */
+static int enter_named(struct fs_view *v, const struct way_up *w, unsigned count, struct slice name,
+                       struct inode *ret, uint8_t *leased)
+{
+    struct fs_snapshot s;
+    int status = -ERR_NO_ENTRY;
+    for (unsigned n = 0; n < count && status == -ERR_NO_ENTRY; n++)
+        if ((status = snapshot_by_name(v, w->lanes[n], name, &s)) == 0)
+            status = enter_below(v, w, &s, ret, leased);
+    return status;
+}
+
+static bool is_entrance(struct fs_view *v, struct inode dir)
+{
+    struct fs_snapshot s;
+    if (v->as_of == 0 || snapshot_get(v, v->as_of, &s) != 0)
+        return false;
+    for (unsigned depth = v->entrance; depth > 0; depth--)
+        if (!step_up(v, &dir))
+            return false;
+    return dir.number == s.dir;
+}
+
+int snap_dir_lookup(struct fs_view *v, const struct inode *dir, struct slice name,
+                    struct inode *ret, uint8_t *leased)
+{
+    struct way_up w;
+    if (slice_equal(name, slice_str("..")))
+        return is_entrance(v, *dir) ? make_up(v, dir->number, ret) : 1;
+    if (inode_is_snap_dir(dir->number)) {
+        int status = climb(v, dir->parent, &w);
+        return status ? status : enter_named(v, &w, w.lane_count, name, ret, leased);
+    }
+    bool is_made_up = v->as_of == 0 && slice_equal(name, slice_str(SNAP_DIR)) &&
+                      fs_find_name(v, dir->number, name, &(uint64_t){0}) == -ERR_NO_ENTRY;
+    return is_made_up ? make_up(v, dir->number, ret) : 1;
+}
+
+/* Finds the newest snapshot of all lanes below that number, and returns the position of its lane.
+ */
+static int next_older(struct fs_view *v, const struct way_up *w, uint64_t below,
+                      struct fs_snapshot *ret)
+{
+    uint64_t newest = 0;
+    int position = 0;
+    for (unsigned n = 0; n < w->lane_count; n++) {
+        uint64_t its = fs_lane_newest(v, w->lanes[n], below - 1);
+        position = its > newest ? (int)n : position;
+        newest = its > newest ? its : newest;
+    }
+    int status = snapshot_get(v, newest, ret);
+    return status ? status : position;
+}
+
+/* Cookies rise, and the newest snapshot comes first. */
+int snap_dir_list(struct fs_view *v, const struct inode *dir, uint64_t cookie,
+                  int (*add)(void *arg, const struct rec_dirent *entry), void *arg,
+                  uint64_t *ret_resume)
+{
+    struct way_up w;
+    struct fs_snapshot s = {0};
+    struct inode i;
+    uint8_t leased = 0;
+    int status = cookie < COOKIE_TOP ? climb(v, dir->parent, &w) : -ERR_NO_ENTRY;
+    for (unsigned n = 0; n < LISTED_MAX && status == 0; n++) {
+        int position = next_older(v, &w, COOKIE_TOP - cookie, &s);
+        if (position < 0)
+            return position;
+        struct slice name = slice_str(s.name);
+        *ret_resume = cookie = COOKIE_TOP - s.number;
+        if (enter_named(v, &w, (unsigned)position, name, &i, &leased) != 0 &&
+            enter_below(v, &w, &s, &i, &leased) == 0)
+            status =
+                add(arg,
+                    &(struct rec_dirent){.cookie = cookie, .name = name, .attr = view_attr(v, &i)});
+    }
+    return v->failure ? v->failure : status;
+}
+
+/* ---- closing it ---- */
+
+/* The directory keeps it, so it outlasts the lane. No snapshot shows it. */
+int snap_dir_setattr(struct op *o, const struct msg_meta_setattr *m)
+{
+    struct inode i, dir;
+    int status = view_enter(o->view, m->caller.session, m->inode, &i);
+    if (status != 0)
+        return status;
+    if (lane_of(o->view, i.parent) < 0 || (m->valid & ~(SETATTR_MODE | SETATTR_GID | SETATTR_UID)))
+        return -ERR_READ_ONLY;
+    if (m->caller.uid != 0 || ((m->valid & SETATTR_UID) && m->uid != 0))
+        return -ERR_PERMISSION;
+    status = inode_get(o->view, i.parent, &dir);
+    if (status || o->check_only)
+        return status;
+    if (m->valid & SETATTR_MODE)
+        dir.history.closed = (uint16_t)(OPEN_MODE & ~m->mode);
+    if (m->valid & SETATTR_GID)
+        dir.history.closed_gid = m->gid;
+    inode_put_unsaved(o->fs, &dir);
+    i.mode = S_IFDIR | (OPEN_MODE & ~dir.history.closed);
+    i.gid = dir.history.closed_gid;
+    i.version = o->index;
+    return reply_entry(o, &i);
+}

@@ -1,0 +1,268 @@
+/* The rows of the trash, their counters, and who may see them. */
+#include "metaserver/fs/trash/trash.h"
+
+#include "common/base/check.h"
+
+#include "common/base/banned.h"
+
+enum {
+    ROW_FIXED_SIZE = 36,
+    ROW_TAIL_SIZE = 14, /* behind the name, from a zero byte on; left out if it says nothing */
+    SETTING_DEPTH_MAX = 4096, /* a setting counts for so many levels: each removal walks them */
+    /* T11: removed directories count for no depth, so moves can stack them without end. This is a
+     * whole removed tree below the deepest directory. */
+    CLIMB_MAX = 2 * FS_DEPTH_MAX,
+};
+
+/* ---- rows ---- */
+
+int trash_unpack(struct slice key, struct slice value, struct trash_row *ret)
+{
+    const uint8_t *p = value.data;
+    if (key.size != 9 || value.size <= ROW_FIXED_SIZE)
+        return -ERR_CORRUPT;
+    size_t name_size = strnlen((const char *)p + ROW_FIXED_SIZE, value.size - ROW_FIXED_SIZE);
+    size_t tail_size = value.size - ROW_FIXED_SIZE - name_size;
+    if (name_size == 0 || name_size > NAME_LENGTH_MAX ||
+        (tail_size != 0 && tail_size != ROW_TAIL_SIZE))
+        return -ERR_CORRUPT;
+    *ret = (struct trash_row){.number = key_u64(key, 1),
+                              .time_ns = (int64_t)load_u64(p),
+                              .uid = load_u32(p + 8),
+                              .dir = load_u64(p + 12),
+                              .inode = load_u64(p + 20),
+                              .dir_mtime_ns = (int64_t)load_u64(p + 28),
+                              .name = slice_of(p + ROW_FIXED_SIZE, name_size)};
+    if (tail_size != 0) {
+        const uint8_t *tail = p + ROW_FIXED_SIZE + name_size;
+        ret->removal = load_u64(tail + 1);
+        ret->flags = tail[9];
+        ret->owner = load_u32(tail + 10);
+    }
+    return 0;
+}
+
+void trash_put(struct fs *fs, const struct trash_row *row)
+{
+    uint8_t value[ROW_FIXED_SIZE + NAME_LENGTH_MAX + ROW_TAIL_SIZE];
+    size_t size = ROW_FIXED_SIZE + row->name.size;
+    CHECK(row->name.size > 0 && row->name.size <= NAME_LENGTH_MAX);
+    store_u64(value, (uint64_t)row->time_ns);
+    store_u32(value + 8, row->uid);
+    store_u64(value + 12, row->dir);
+    store_u64(value + 20, row->inode);
+    store_u64(value + 28, (uint64_t)row->dir_mtime_ns);
+    memcpy(value + ROW_FIXED_SIZE, row->name.data, row->name.size);
+    if (row->removal != 0 || row->flags != 0) {
+        value[size] = 0;
+        store_u64(value + size + 1, row->removal);
+        value[size + 9] = row->flags;
+        store_u32(value + size + 10, row->owner);
+        size += ROW_TAIL_SIZE;
+    }
+    row_put(fs, key_of_u64('V', row->number), slice_of(value, size));
+}
+
+int trash_get(struct fs_view *v, uint64_t number, struct trash_row *ret)
+{
+    struct slice value;
+    struct row_key key = key_of_u64('V', number);
+    int status = row_get(v, key, &value);
+    return status ? status : trash_unpack(slice_of(key.bytes, key.size), value, ret);
+}
+
+int trash_next(struct fs_view *v, uint64_t after, struct trash_row *ret)
+{
+    struct slice key, value;
+    if (after == UINT64_MAX)
+        return -ERR_NO_ENTRY;
+    int status = row_seek(v, key_of_u64('V', after + 1), 1, &key, &value);
+    return status ? status : trash_unpack(key, value, ret);
+}
+
+int fs_trash_oldest(struct fs_view *v, int64_t *ret_time_ns)
+{
+    struct trash_row row;
+    int status = trash_next(v, 0, &row);
+    if (status == 0)
+        *ret_time_ns = row.time_ns;
+    return status;
+}
+
+bool trash_may_evict(struct fs_view *v, const struct trash_row *row, struct inode *ret)
+{
+    return !(row->flags & TRASH_EVICTED) && inode_get(v, row->inode, ret) == 0 &&
+           ret->chunk_total > 0 && trash_is_only_name(ret) && !is_held(v, ret->number);
+}
+
+/* Replaced files have an account of their own. So a job that saves its state all the time does not
+ * push out what its user has removed by mistake. */
+static uint64_t account_of(const struct trash_row *row)
+{
+    return (uint64_t)(row->flags & TRASH_REPLACED) << 48 | (uint64_t)export_of(row->dir) << 32 |
+           row->uid;
+}
+
+int fs_next_trashed(struct fs_view *v, uint64_t after, struct fs_trashed *ret)
+{
+    struct trash_row row;
+    struct inode i;
+    int status = trash_next(v, after, &row);
+    if (status != 0)
+        return status;
+    if (!trash_may_evict(v, &row, &i))
+        i = (struct inode){.number = 0};
+    *ret = (struct fs_trashed){.row = row.number,
+                               .account = account_of(&row),
+                               .inode = i.number,
+                               .blocks = i.blocks,
+                               .chunk_count = i.chunk_total,
+                               .names = i.trash.names,
+                               .copies = i.copies};
+    return 0;
+}
+
+/* ---- in and out ---- */
+
+uint64_t fs_trash_keep_ms(const struct fs *fs)
+{
+    return fs_config(fs, CONFIG_trash_keep);
+}
+
+bool trash_is_on(const struct fs *fs, struct fs_view *v, const struct inode *dir)
+{
+    struct inode at = *dir;
+    if (fs_trash_keep_ms(fs) == 0)
+        return false;
+    for (unsigned depth = 0; depth < SETTING_DEPTH_MAX; depth++)
+        if (at.trash.setting != TRASH_INHERIT || at.number == ROOT_INODE ||
+            inode_get(v, at.parent, &at) != 0)
+            break;
+    return at.trash.setting != TRASH_OFF;
+}
+
+void trash_add(struct op *o, struct inode *i, struct inode *dir, struct slice name,
+               const struct remover *by)
+{
+    struct trash_state *t = &o->fs->state.trash;
+    bool is_needed = i->trash.entries > 0; /* T2: rows of the trash have their path through it */
+    if (!is_needed && !trash_is_on(o->fs, o->view, dir))
+        return;
+    struct trash_row row = {.number = ++t->last_row,
+                            .time_ns = o->now_ns,
+                            .uid = by->uid,
+                            .dir = dir->number,
+                            .inode = i->number,
+                            .dir_mtime_ns = dir->mtime_ns,
+                            .name = name,
+                            .removal = by->removal};
+    if (by->replaces)
+        row.flags = TRASH_REPLACED;
+    trash_put(o->fs, &row);
+    removal_add_name(o, by);
+    t->names++;
+    dir->trash.entries++;
+    i->trash.names++;
+    i->trash.row = S_ISDIR(i->mode) ? row.number : 0;
+}
+
+void trash_remove(struct fs *fs, const struct trash_row *row, struct inode *dir, bool is_restored)
+{
+    row_remove(fs, key_of_u64('V', row->number));
+    removal_drop_name(fs, row, is_restored);
+    fs->state.trash.names--;
+    dir->trash.entries--;
+}
+
+void trash_detach(struct fs *fs, struct inode *i)
+{
+    trash_uncount(fs, i);
+    i->trash.names--;
+    i->trash.row = 0;
+}
+
+static uint64_t *counter_of(struct fs *fs, const struct inode *i)
+{
+    return S_ISDIR(i->mode) ? &fs->state.trash.directories : &fs->state.trash.files;
+}
+
+/* The inode remembers its share, so the sum stays right whatever changes the file meanwhile. */
+void trash_count(struct fs *fs, struct inode *i)
+{
+    if (!trash_is_only_name(i))
+        return;
+    i->trash.bytes = i->blocks * BLOCK_SIZE * i->copies;
+    fs->state.trash.bytes += i->trash.bytes;
+    i->trash.is_shared = chunks_may_be_shared(&fs->writer, &fs->state.history, i);
+    fs->state.trash.shared_bytes += i->trash.is_shared ? i->trash.bytes : 0;
+    ++*counter_of(fs, i);
+}
+
+void trash_uncount(struct fs *fs, struct inode *i)
+{
+    if (!trash_is_only_name(i))
+        return;
+    fs->state.trash.bytes -= i->trash.bytes;
+    fs->state.trash.shared_bytes -= i->trash.is_shared ? i->trash.bytes : 0;
+    i->trash.is_shared = false;
+    i->trash.bytes = 0;
+    --*counter_of(fs, i);
+}
+
+/* ---- who may see what ---- */
+
+int trash_scope_init(struct trash_scope *s, struct fs_view *v, const struct wire_caller *caller,
+                     uint64_t top)
+{
+    *s = (struct trash_scope){.view = v, .caller = *caller};
+    s->caller.flags = 0; /* no kernel has seen the directories below `top` */
+    int status = directory_get(v, top, &s->top);
+    return status ? status : inode_access(v, &s->top, &s->caller, MAY_EXECUTE);
+}
+
+/* T3: the whole way up is walked first, so a directory outside looks like none. */
+static int climb(struct trash_scope *s)
+{
+    int refusal = 0;
+    unsigned reads_max = s->reads + CLIMB_MAX;
+    s->branch.number = 0;
+    for (struct inode at = s->dir; at.number != s->top.number; s->reads++) {
+        if (at.number == ROOT_INODE || !S_ISDIR(at.mode))
+            return -ERR_NO_ENTRY;
+        if (s->reads == reads_max)
+            return -ERR_NO_ENTRY;
+        if (refusal == 0)
+            refusal = inode_access(s->view, &at, &s->caller, MAY_EXECUTE);
+        s->branch = at;
+        int status = inode_get(s->view, at.parent, &at);
+        if (status)
+            return status;
+    }
+    return refusal;
+}
+
+int trash_scope_enter(struct trash_scope *s, uint64_t dir)
+{
+    if (dir != 0 && s->dir.number == dir)
+        return s->status;
+    s->reads++;
+    int status = inode_get(s->view, dir, &s->dir);
+    return status ? status : (s->status = climb(s));
+}
+
+int trash_scope_see(struct trash_scope *s, const struct trash_row *row, struct inode *ret_inode)
+{
+    uint32_t uid = s->caller.uid;
+    int status = trash_scope_enter(s, row->dir);
+    if (status == 0 && (row->flags & TRASH_EVICTED)) {
+        *ret_inode = (struct inode){.mode = S_IFREG, .uid = row->owner};
+    } else if (status == 0) {
+        s->reads++;
+        status = inode_get(s->view, row->inode, ret_inode);
+    }
+    /* T4: the user who removed a name knew it. The file's owner must be able to list it. */
+    if (status == 0 && uid != 0 && uid != row->uid)
+        status = uid == ret_inode->uid ? inode_access(s->view, &s->dir, &s->caller, MAY_READ)
+                                       : -ERR_ACCESS;
+    return status == -ERR_ACCESS ? -ERR_NO_ENTRY : status;
+}
