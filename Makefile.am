@@ -38,6 +38,7 @@ include metaserver/driver/local.mk
 include metaserver/node/local.mk
 include metaserver/sessions/local.mk
 include metaserver/chunkservers/local.mk
+include metaserver/backup/local.mk
 include metaserver/local.mk
 include chunkserver/store/local.mk
 include chunkserver/chain/local.mk

@@ -9,8 +9,9 @@
 
 #include "common/base/log.h"
 #include "common/base/xalloc.h"
-#include "metaserver/node/metaserver.h"
 #include "metaserver/daemon.h"
+#include "metaserver/node/metaserver.h"
+#include "metaserver/node/start.h"
 
 enum {
     PAUSE_MS = 50,

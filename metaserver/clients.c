@@ -10,6 +10,7 @@
 #include "metaserver/chunkservers/targets.h"
 #include "metaserver/daemon.h"
 #include "metaserver/sessions/sessions.h"
+#include "metaserver/sessions/visits.h"
 
 #define ON_A_SERVER "on a server of the cluster: sudo cairn client add NAME"
 

@@ -1,62 +1,11 @@
-/* What the files of the daemon share: start, stop, recovery, and the handlers of requests. All run
- * on the loop, unless their comment says otherwise. */
+/* What the files of the daemon share: its life, and the handlers of requests. All run on
+ * the loop, unless their comment says otherwise. */
 #ifndef CAIRN_METASERVER_DAEMON_H
 #define CAIRN_METASERVER_DAEMON_H
 
 #include "common/net/key.h"
-#include "metaserver/fs/restore/restore.h"
 #include "metaserver/fs/snapshots/snapshots.h"
 #include "metaserver/node/metaserver.h"
-
-/* ---- start.c ---- */
-/* Opens directory, log, checkpoints and database. On failure `why` tells the operator what to
- * do. */
-int meta_open(struct metaserver *m, struct err_text *why);
-/* `is_clean`: everything is written and the database may be trusted at the next start. */
-void meta_close(struct metaserver *m, bool is_clean);
-/* Two steps that replace the database with a checkpoint. The first fills a new database beside the
- * old one, on any thread. It removes a damaged checkpoint, so that it is not offered again. The
- * second switches to the new database. If it fails, the old one is gone, too. */
-int meta_fill_database(struct metaserver *m, struct checkpoint_id id,
-                       struct raft_config *ret_config, struct err_text *why);
-int meta_swap_database(struct metaserver *m, struct err_text *why);
-/* Sets m->peers and m->address from the options. */
-int meta_parse_peers(struct metaserver *m, struct err_text *why);
-/* Writes m->member to the data directory. Durable when it returns 0. */
-int meta_store_member_file(struct metaserver *m);
-
-/* ---- recover.c ---- */
-/* -ERR_REFUSED if the data directory has no log, or belongs to another user. Call it before
- * meta_open, which would make a new directory. */
-int meta_may_recover(const struct metaserver *m, struct err_text *why);
-/* Makes this node the only member, from its next start on. Call it after meta_open, and do not
- * start Raft. Without the operator's confirmation it prints what the directory holds, and
- * refuses. */
-int meta_force_new_cluster(struct metaserver *m, struct err_text *why);
-
-/* ---- restore.c, new_history.c, restore_survey.c, restore_chunks.c ---- */
-/* Builds the data directory from the backup that the option `restore` names, and prints a report.
- * Call it instead of meta_open. The directory must be missing or empty. A process of root switches
- * to the user that owns the directory, or else its parent. */
-int meta_restore(struct metaserver *m, struct err_text *why);
-/* Reconciles the state in m->fs with the disks, makes it the beginning of a log with this node as
- * the only member, and prints a report. `metaservers` are the last known ones. Raft must not run.
- * Errors are those of restore_survey and of the directory; the database is then of no use. */
-int meta_begin_history(struct metaserver *m, const struct raft_config *metaservers,
-                       struct err_text *why);
-/* Writes the state in m->fs as a checkpoint, and blocks until it is durable. Raft must not run.
- * Errors are those of checkpoint_store_write. */
-int meta_write_checkpoint(struct metaserver *m, const struct raft_config *config,
-                          struct err_text *why);
-/* Asks the disks for the newest shard table, beginning with those of the backup in m->fs. Runs the
- * loop until they have replied. The caller releases the table, and frees ret_seen->newer.
- * -ERR_REFUSED: some disks are silent, or a metaserver runs. */
-int restore_survey(struct metaserver *m, const struct raft_config *metaservers,
-                   struct shard_table *ret_newest, struct fs_seen *ret_seen, struct err_text *why);
-/* The survey's last step: sets seen->newer. `peers` has one entry for each target of the table, in
- * its order; NULL for a silent one. Errors are those of a call that fails. */
-int restore_list_chunks(struct metaserver *m, const struct shard_table *table,
-                        struct rpc_peer *const *peers, struct fs_seen *seen, struct err_text *why);
 
 /* ---- bootstrap.c ---- */
 /* Asks the first members until it is known whether this new directory founds or joins; then its
@@ -140,19 +89,6 @@ int clients_key(struct metaserver *m, const struct rpc_request *request, const s
 void clients_on_list(struct metaserver *m, struct rpc_request *take_request);
 void clients_on_sessions(struct metaserver *m, struct rpc_request *take_request);
 
-/* ---- visits.c: the leader ---- */
-/* Begin and end a term. */
-void visits_start(struct metaserver *m);
-void visits_stop(struct metaserver *m);
-/* Notes a request or a refused hello. Does nothing for a server's key, or on a follower. */
-void visits_note(struct metaserver *m, const struct rpc_remote *remote, bool is_refused);
-/* Logs the visits that differ from their rows, and forgets those of removed clients. */
-void visits_tick(struct metaserver *m);
-/* Adds to a copy of a client's row what is not logged yet. */
-void visits_update(const struct metaserver *m, struct fs_client *c);
-/* Fills in the refused clients. The texts are borrowed until the caller returns to the loop. */
-void visits_report(const struct metaserver *m, struct msg_status_r *r);
-
 /* ---- upgrade.c ---- */
 /* Leader. Proposes a level_raise. A refusal names a server that is not ready. */
 void upgrade_on_raise(struct metaserver *m, struct rpc_request *take_request);
@@ -184,25 +120,6 @@ struct snapshot_texts {
 /* Fills in the late and flawed schedules, and the snapshots that hold most. `r` borrows from
  * `texts`. With NULL it gets no names. */
 void schedules_report(struct metaserver *m, struct snapshot_texts *texts, struct msg_status_r *r);
-
-/* ---- sweep.c ---- */
-/* Proposes the next step of sweeping leftovers, if there are any. */
-void sweep_tick(struct metaserver *m);
-
-/* ---- fsck.c ---- */
-struct fsck *fsck_create(struct metaserver *m);
-void fsck_destroy(struct fsck *f); /* NULL is allowed; cancels a running check */
-/* Cancels a running check, and waits until the worker has released the database. */
-void fsck_cancel(struct fsck *f);
-/* Leader. Starts a check, and replies with its findings. -ERR_BUSY while another runs. */
-void fsck_on_request(struct metaserver *m, struct rpc_request *take_request);
-
-/* ---- dump.c ---- */
-struct dumper *dumper_create(void);
-void dumper_destroy(struct dumper *d);   /* NULL is allowed */
-void dumper_close_all(struct dumper *d); /* releases all views of the database */
-void dumper_tick(struct metaserver *m);
-void dumper_on_dump(struct metaserver *m, struct rpc_request *take_request); /* leader */
 
 /* ---- status.c ---- */
 /* One row per metaserver; returns how many. Only a leader knows match_index and up of others. */

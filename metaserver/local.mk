@@ -4,27 +4,18 @@ sbin_PROGRAMS += %D%/cairn-metaserver
     %D%/bootstrap.c \
     %D%/clients.c \
     %D%/daemon.h \
-    %D%/dump.c \
-    %D%/fsck.c \
     %D%/limits.c \
     %D%/machines.c \
     %D%/main.c \
     %D%/maintenance.c \
     %D%/member.c \
-    %D%/new_history.c \
-    %D%/recover.c \
     %D%/requests.c %D%/requests.tbl \
-    %D%/restore.c \
-    %D%/restore_chunks.c \
-    %D%/restore_survey.c \
     %D%/schedule.c \
     %D%/server.c \
-    %D%/start.c \
     %D%/state_hash.c \
     %D%/status.c \
-    %D%/sweep.c \
-    %D%/upgrade.c \
-    %D%/visits.c
-%C%_cairn_metaserver_LDADD = metaserver/chunkservers/libchunkservers.a metaserver/sessions/libsessions.a metaserver/node/libnode.a \
+    %D%/upgrade.c
+%C%_cairn_metaserver_LDADD = metaserver/backup/libbackup.a \
+    metaserver/chunkservers/libchunkservers.a metaserver/sessions/libsessions.a metaserver/node/libnode.a \
     metaserver/driver/libdriver.a metaserver/store/libmetastore.a metaserver/cluster/libcluster.a metaserver/leases/libleases.a \
     metaserver/raft/libraft.a metaserver/fs/libfs.a common/ring/libring.a $(NET_LIBS) $(LMDB_LIBS)

@@ -2,12 +2,14 @@
  * rights and limits, and calls its handler. */
 #include <sys/stat.h>
 
+#include "metaserver/backup/backup.h"
 #include "metaserver/chunkservers/copies.h"
 #include "metaserver/chunkservers/garbage.h"
 #include "metaserver/chunkservers/jobs.h"
 #include "metaserver/chunkservers/slow.h"
 #include "metaserver/chunkservers/targets.h"
 #include "metaserver/daemon.h"
+#include "metaserver/node/fsck.h"
 #include "metaserver/sessions/answers.h"
 #include "metaserver/sessions/changes.h"
 #include "metaserver/sessions/delegs.h"
@@ -16,6 +18,7 @@
 #include "metaserver/sessions/private_inodes.h"
 #include "metaserver/sessions/quotas.h"
 #include "metaserver/sessions/sessions.h"
+#include "metaserver/sessions/visits.h"
 
 #include "common/base/banned.h"
 

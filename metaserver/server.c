@@ -9,6 +9,7 @@
 #include "metaserver/daemon.h"
 #include "metaserver/sessions/changes.h"
 #include "metaserver/sessions/sessions.h"
+#include "metaserver/sessions/visits.h"
 
 void meta_server_event(void *arg, enum rpc_server_event event, const struct rpc_remote *remote,
                        int status, const char *why)

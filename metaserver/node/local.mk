@@ -7,10 +7,11 @@ noinst_LIBRARIES += %D%/libnode.a
     %D%/database_fault.c \
     %D%/database_mark.c \
     %D%/database_writeback.c \
+    %D%/fsck.c %D%/fsck.h \
     %D%/leader.c \
     %D%/metaserver.h \
     %D%/options.h \
     %D%/propose.c \
-    %D%/queries.c \
-    %D%/queries.h \
-    %D%/space.c
+    %D%/queries.c %D%/queries.h \
+    %D%/space.c \
+    %D%/start.c %D%/start.h

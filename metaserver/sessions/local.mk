@@ -1,30 +1,20 @@
 # metaserver/sessions: the leader's side of its clients.
 noinst_LIBRARIES += %D%/libsessions.a
 %C%_libsessions_a_SOURCES = \
-    %D%/answers.c \
-    %D%/answers.h \
-    %D%/changes.c \
-    %D%/changes.h \
-    %D%/delegs.c \
-    %D%/delegs.h \
-    %D%/freezing.c \
-    %D%/freezing.h \
-    %D%/leasing.c \
-    %D%/leasing.h \
-    %D%/locks.c \
-    %D%/locks.h \
-    %D%/obstacles.c \
-    %D%/obstacles.h \
-    %D%/pausing.c \
-    %D%/pausing.h \
-    %D%/private_inodes.c \
-    %D%/private_inodes.h \
-    %D%/quotas.c \
-    %D%/quotas.h \
-    %D%/session_figures.c \
-    %D%/session_figures.h \
+    %D%/answers.c %D%/answers.h \
+    %D%/changes.c %D%/changes.h \
+    %D%/delegs.c %D%/delegs.h \
+    %D%/freezing.c %D%/freezing.h \
+    %D%/leasing.c %D%/leasing.h \
+    %D%/locks.c %D%/locks.h \
+    %D%/obstacles.c %D%/obstacles.h \
+    %D%/pausing.c %D%/pausing.h \
+    %D%/private_inodes.c %D%/private_inodes.h \
+    %D%/quotas.c %D%/quotas.h \
+    %D%/session_figures.c %D%/session_figures.h \
     %D%/session_files.c \
-    %D%/sessions.c \
-    %D%/sessions.h \
+    %D%/sessions.c %D%/sessions.h \
     %D%/state.h \
-    %D%/term.c
+    %D%/sweep.c %D%/sweep.h \
+    %D%/term.c \
+    %D%/visits.c %D%/visits.h

@@ -1,5 +1,6 @@
 /* cairn meta restore: has the daemon's own program make a metaserver's directory of a backup
- * (metaserver/restore.c), and starts it. And --finish, which lets the cluster delete again. */
+ * (metaserver/backup/restore.c), and starts it. And --finish, which lets the cluster delete again.
+ */
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>

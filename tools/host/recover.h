@@ -1,5 +1,5 @@
 /* What a metaserver's directory holds, as `cairn-metaserver --force-new-cluster yes` tells it
- * (metaserver/recover.c), and the confirmation of a recovery. Pure. */
+ * (metaserver/backup/recover.c), and the confirmation of a recovery. Pure. */
 #ifndef CAIRN_TOOLS_HOST_RECOVER_H
 #define CAIRN_TOOLS_HOST_RECOVER_H
 

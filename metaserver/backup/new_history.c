@@ -4,7 +4,8 @@
 #include <stdlib.h>
 #include <time.h>
 
-#include "metaserver/daemon.h"
+#include "metaserver/backup/backup.h"
+#include "metaserver/node/start.h"
 
 struct history {
     struct metaserver *m;

@@ -1,7 +1,7 @@
 /* The leader's part of removing leftovers (metaserver/fs/leftover.h): it proposes one step at a
  * time, so the changes of clients go in between. A new leader finds the rest in the state. */
-#include "metaserver/daemon.h"
 #include "metaserver/sessions/changes.h"
+#include "metaserver/sessions/sweep.h"
 
 #include "common/base/banned.h"
 

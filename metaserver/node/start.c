@@ -18,10 +18,10 @@
 #include "common/base/log.h"
 #include "common/base/xalloc.h"
 #include "common/net/sock.h"
+#include "metaserver/node/metaserver.h"
+#include "metaserver/node/start.h"
 #include "metaserver/store/log_files.h"
 #include "metaserver/store/log_format.h"
-#include "metaserver/node/metaserver.h"
-#include "metaserver/daemon.h"
 
 enum {
     PATH_SIZE = 4096,

@@ -16,7 +16,8 @@
 
 #include "common/base/dir.h"
 #include "common/base/xalloc.h"
-#include "metaserver/daemon.h"
+#include "metaserver/backup/backup.h"
+#include "metaserver/node/start.h"
 
 enum { PATH_SIZE = 4096, PIECE_SIZE = 1 << 20, WALK_DESCRIPTORS = 8 };
 

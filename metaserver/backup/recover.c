@@ -13,8 +13,8 @@
 #include <unistd.h>
 
 #include "common/base/check.h"
+#include "metaserver/backup/backup.h"
 #include "metaserver/node/metaserver.h"
-#include "metaserver/daemon.h"
 
 int meta_may_recover(const struct metaserver *m, struct err_text *why)
 {

@@ -6,9 +6,9 @@
 
 #include "common/base/check.h"
 #include "common/base/xalloc.h"
+#include "metaserver/backup/backup.h"
 #include "metaserver/fs/restore/dump.h"
 #include "metaserver/node/metaserver.h"
-#include "metaserver/daemon.h"
 
 enum { DUMPS_MAX = 4, DUMP_IDLE_MS = 30000 };
 

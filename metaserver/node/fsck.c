@@ -9,8 +9,8 @@
 #include "common/base/xalloc.h"
 #include "common/net/work.h"
 #include "metaserver/fs/check/fs_check.h"
+#include "metaserver/node/fsck.h"
 #include "metaserver/node/metaserver.h"
-#include "metaserver/daemon.h"
 
 enum { FINDINGS_MAX = 1000 };
 

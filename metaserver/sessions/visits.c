@@ -6,8 +6,8 @@
 
 #include "common/base/wall.h"
 #include "common/base/xalloc.h"
-#include "metaserver/daemon.h"
 #include "metaserver/sessions/changes.h"
+#include "metaserver/sessions/visits.h"
 
 #include "common/base/banned.h"
 

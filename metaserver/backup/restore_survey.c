@@ -7,7 +7,7 @@
 
 #include "common/base/xalloc.h"
 #include "common/net/rpc_client.h"
-#include "metaserver/daemon.h"
+#include "metaserver/backup/backup.h"
 
 enum {
     AT_ONCE_MAX = 32,   /* each may reply with a whole table */

@@ -6,7 +6,7 @@
 
 #include "common/base/xalloc.h"
 #include "common/net/rpc_client.h"
-#include "metaserver/daemon.h"
+#include "metaserver/backup/backup.h"
 
 enum { LANES = 32, LIST_MS = 60000 };
 

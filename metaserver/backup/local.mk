@@ -1,0 +1,10 @@
+# metaserver/backup: recovery, restore and dumps.
+noinst_LIBRARIES += %D%/libbackup.a
+%C%_libbackup_a_SOURCES = \
+    %D%/backup.h \
+    %D%/dump.c \
+    %D%/new_history.c \
+    %D%/recover.c \
+    %D%/restore.c \
+    %D%/restore_chunks.c \
+    %D%/restore_survey.c
