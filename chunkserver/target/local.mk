@@ -1,37 +1,45 @@
 # chunkserver/target: one disk, served.
 noinst_LIBRARIES += %D%/libtarget.a
 %C%_libtarget_a_SOURCES = \
-    %D%/admission.h \
-    %D%/adopt.c \
-    %D%/chain_driver.c \
-    %D%/ceilings.c \
-    %D%/chunkserver.c \
-    %D%/chunkserver.h \
-    %D%/cloner.c %D%/cloner.h \
-    %D%/copier.c %D%/copier.h \
-    %D%/copy_tasks.c %D%/copy_tasks.h \
-    %D%/dead_chunks.c \
-    %D%/deletes.c \
-    %D%/device.c %D%/device.h \
+    %D%/chunkserver.c %D%/chunkserver.h \
+    %D%/directory.c \
     %D%/heartbeat.c \
-    %D%/housekeeping.c \
-    %D%/kept_table.c \
-    %D%/late_flush.c \
-    %D%/losses.c \
-    %D%/peers.c \
     %D%/private.h \
-    %D%/repair.c \
-    %D%/scrub.c \
-    %D%/reports.c \
-    %D%/server.c \
-    %D%/store_actions.c \
-    %D%/store_work.c \
-    %D%/strangers.c \
-    %D%/stray.c \
-    %D%/stray_offer.c \
-    %D%/survey.c \
-    %D%/table.c \
-    %D%/thaws.c \
-    %D%/wishes.c \
-    %D%/write_batch.c %D%/write_batch.h \
-    %D%/write_crcs.c
+    %D%/requests.c %D%/requests.tbl \
+    %D%/copy/cloner.c %D%/copy/cloner.h \
+    %D%/copy/copier.c %D%/copy/copier.h \
+    %D%/copy/copy.c %D%/copy/copy.h \
+    %D%/copy/copy_tasks.c \
+    %D%/copy/thaws.c \
+    %D%/mend/dead_chunks.c \
+    %D%/mend/kept_table.c \
+    %D%/mend/losses.c \
+    %D%/mend/mend.c %D%/mend/mend.h \
+    %D%/mend/repair.c \
+    %D%/mend/scrub.c \
+    %D%/mend/stray.c \
+    %D%/mend/stray_offer.c \
+    %D%/mend/survey.c \
+    %D%/serve/admission.h \
+    %D%/serve/adopt.c \
+    %D%/serve/ceilings.c \
+    %D%/serve/chain_driver.c \
+    %D%/serve/checks.c \
+    %D%/serve/config.h \
+    %D%/serve/deletes.c \
+    %D%/serve/device.c %D%/serve/device.h \
+    %D%/serve/housekeeping.c \
+    %D%/serve/late_flush.c \
+    %D%/serve/peers.c \
+    %D%/serve/pending.c \
+    %D%/serve/reports.c \
+    %D%/serve/serve.h \
+    %D%/serve/state.h \
+    %D%/serve/store_actions.c \
+    %D%/serve/store_work.c \
+    %D%/serve/strangers.c \
+    %D%/serve/table.c \
+    %D%/serve/upcalls.h \
+    %D%/serve/wishes.c \
+    %D%/serve/write_batch.c %D%/serve/write_batch.h \
+    %D%/serve/write_crcs.c

@@ -3,7 +3,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "chunkserver/target/device.h"
+#include "chunkserver/target/serve/device.h"
 #include "tests/unit/chunkserver/suites.h"
 
 #include "common/base/banned.h"

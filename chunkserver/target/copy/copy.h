@@ -1,0 +1,53 @@
+/* How a target copies a chunk into a new one: for a change of replicas, and for a thaw. On the
+ * target's loop. */
+#ifndef CAIRN_CHUNKSERVER_TARGET_COPY_COPY_H
+#define CAIRN_CHUNKSERVER_TARGET_COPY_COPY_H
+
+#include "chunkserver/target/serve/serve.h"
+
+/* The chunks that this target copies for the leader (copy_tasks.c). */
+struct target_copy_tasks {
+    struct list tasks; /* struct taken_task, in the order of their numbers */
+    uint64_t last;     /* highest task number taken; no task up to it is started again */
+    unsigned running;
+    bool has_news; /* a task has ended, so an early heartbeat is due */
+    uint64_t reported_ms;
+    struct bucket bucket;
+};
+
+/* The clients' requests to copy a frozen chunk (thaws.c). */
+struct thaws {
+    struct list running, waiting; /* struct thaw, the oldest first */
+};
+
+struct copying {
+    struct target_copy_tasks tasks;
+    struct thaws thaws;
+    uint64_t last_op; /* the last operation id of any copier */
+};
+
+/* ---- copy.c ---- */
+
+void copying_create(struct chunkserver *cs);  /* sets cs->copying */
+void copying_destroy(struct chunkserver *cs); /* after the workers have ended */
+
+/* ---- copy_tasks.c ---- */
+
+enum { COPY_TASKS_LISTED_MAX = 256 }; /* tasks that are taken from one answer */
+/* Takes the full task list from a heartbeat reply: adds new tasks, and drops unlisted ones. */
+void copy_tasks_take(struct chunkserver *cs, const struct msg_heartbeat_r *m);
+/* Lists the results of ended tasks for a heartbeat. Returns their number. */
+uint32_t copy_tasks_report(struct chunkserver *cs,
+                           struct rec_copy_result list[COPY_TASKS_LISTED_MAX]);
+void copy_tasks_tick(struct chunkserver *cs);
+void copy_tasks_release(struct chunkserver *cs);
+
+/* ---- thaws.c ---- */
+
+/* Serves an admitted chunk_thaw. Replies when the copy has ended. */
+void thaws_on_request(struct chunkserver *cs, struct rpc_request *take_request);
+/* Stops the thaws of sessions that have left the allowlist. */
+void thaws_look_again(struct chunkserver *cs);
+void thaws_release(struct chunkserver *cs); /* without replies; after the workers have ended */
+
+#endif

@@ -1,0 +1,176 @@
+/* Copy tasks: this target's part in a change of a file's replicas (docs/internals/replicas.md). A
+ * task copies one chunk, which is in sync here, into the table of the new number of replicas.
+ *
+ * Each heartbeat reply lists all of this target's tasks whose result the leader lacks. A process
+ * starts a task only once. When a late reply arrives, the file may already use the new chunk, and a
+ * second copy would overwrite newer writes. So a task that was dropped and is listed again fails
+ * with -ERR_CANCELLED. */
+#include <stdlib.h>
+
+#include "chunkserver/target/copy/copier.h"
+#include "chunkserver/target/copy/copy.h"
+#include "common/base/xalloc.h"
+#include "common/wire/prim.h"
+#include "common/base/banned.h"
+
+enum {
+    RUNNING_MAX = 8, /* tasks at a time; the others wait */
+    REPORT_EVERY_MS = 50,
+};
+
+/* One task: a chunk that the leader has asked this target to copy. */
+struct taken_task {
+    struct list node;
+    struct chunkserver *cs;
+    struct rec_copy_task ask;
+    struct copier *copier; /* NULL: the task waits, or has ended */
+    bool has_ended;
+    bool is_unasked; /* the leader no longer lists it; freed when its copier has ended */
+    int status;
+    uint64_t bytes; /* written to the new chunk */
+};
+
+static void copy_free(struct taken_task *c)
+{
+    copier_destroy(c->copier);
+    list_remove(&c->node);
+    free(c);
+}
+
+/* The next tick, which comes at once, reports the result and starts other tasks. */
+static void end(struct taken_task *c, int status)
+{
+    struct target_copy_tasks *all = &c->cs->copying->tasks;
+    char chunk[CHUNK_ID_TEXT_SIZE];
+    c->has_ended = true;
+    c->status = status;
+    all->has_news = true;
+    chunk_id_format(&c->ask.id, chunk);
+    if (status != 0)
+        log_info("copy.failed", "chunk=%s replicas=%u error=%s: the leader starts the copy again",
+                 chunk, c->ask.new_copies, err_name(status));
+    loop_timer_start_ms(&c->cs->tick, 1);
+}
+
+static void on_copied(void *arg, int status, uint64_t bytes)
+{
+    struct taken_task *c = arg;
+    c->cs->copying->tasks.running--;
+    copier_destroy(c->copier);
+    c->copier = NULL;
+    c->bytes = bytes;
+    if (c->is_unasked)
+        copy_free(c);
+    else
+        end(c, status);
+}
+
+static void start(struct taken_task *c)
+{
+    struct copier_order order = {.id = c->ask.id,
+                                 .new_id = {c->ask.new_inode ? c->ask.new_inode : c->ask.id.inode,
+                                            c->ask.id.index, c->ask.new_generation},
+                                 .copies = c->ask.copies,
+                                 .new_copies = c->ask.new_copies,
+                                 .length = c->ask.length,
+                                 .bucket = &c->cs->copying->tasks.bucket,
+                                 .done = on_copied,
+                                 .arg = c};
+    c->cs->copying->tasks.running++;
+    c->copier = copier_create(c->cs, &order);
+}
+
+void copy_tasks_tick(struct chunkserver *cs)
+{
+    struct target_copy_tasks *all = &cs->copying->tasks;
+    uint64_t now = loop_now_ms();
+    if (cs->life != LIFE_SERVING || list_empty(&all->tasks))
+        return;
+    bucket_refill(&all->bucket, (int64_t)loop_now_ms());
+    LIST_EACH_OF(struct taken_task, c, &all->tasks, node) {
+        if (c->copier)
+            copier_resume(c->copier);
+        else if (!c->has_ended && all->running < RUNNING_MAX)
+            start(c);
+    }
+    if (all->has_news && (all->running == 0 || now >= all->reported_ms + REPORT_EVERY_MS)) {
+        all->has_news = false;
+        all->reported_ms = now;
+        heartbeat_now(cs);
+    }
+}
+
+/* ---- the leader ---- */
+
+static struct taken_task *find(const struct target_copy_tasks *all, uint64_t task)
+{
+    LIST_EACH_OF(struct taken_task, c, &all->tasks, node) {
+        if (c->ask.task == task)
+            return c;
+    }
+    return NULL;
+}
+
+static void add(struct chunkserver *cs, const struct rec_copy_task *ask)
+{
+    struct target_copy_tasks *all = &cs->copying->tasks;
+    struct taken_task *c = xcalloc(1, sizeof *c);
+    c->cs = cs;
+    c->ask = *ask;
+    list_append(&all->tasks, &c->node);
+    bool is_old = ask->task <= all->last;
+    if (is_old)
+        end(c, -ERR_CANCELLED);
+    else if (ask->length > CHUNK_SIZE || ask->copies < 1 || ask->copies > COPIES_MAX ||
+             ask->new_copies < 1 || ask->new_copies > COPIES_MAX)
+        end(c, -ERR_INVALID);
+    all->last = ask->task > all->last ? ask->task : all->last;
+}
+
+void copy_tasks_take(struct chunkserver *cs, const struct msg_heartbeat_r *m)
+{
+    struct target_copy_tasks *all = &cs->copying->tasks;
+    struct rec_copy_task ask;
+    struct slice at = m->copies.raw;
+    if (m->copies.count > COPY_TASKS_LISTED_MAX)
+        return;
+    if (m->copy_rate != all->bucket.rate) {
+        all->bucket.burst = COPIER_PIECE_SIZE;
+        bucket_set(&all->bucket, m->copy_rate, (int64_t)loop_now_ms());
+    }
+    LIST_EACH(node, &all->tasks)
+        CONTAINER_OF(node, struct taken_task, node)->is_unasked = true;
+    while (rec_copy_task_next(&at, &ask)) {
+        struct taken_task *c = find(all, ask.task);
+        if (c)
+            c->is_unasked = false;
+        else
+            add(cs, &ask);
+    }
+    LIST_EACH_OF(struct taken_task, c, &all->tasks, node) {
+        if (c->is_unasked && c->copier)
+            copier_cancel(c->copier, -ERR_CANCELLED);
+        else if (c->is_unasked)
+            copy_free(c);
+    }
+    if (!list_empty(&all->tasks))
+        loop_timer_start_ms(&cs->tick, 1);
+}
+
+uint32_t copy_tasks_report(struct chunkserver *cs,
+                           struct rec_copy_result list[COPY_TASKS_LISTED_MAX])
+{
+    uint32_t count = 0;
+    LIST_EACH_OF(const struct taken_task, c, &cs->copying->tasks.tasks, node) {
+        if (c->has_ended && count < COPY_TASKS_LISTED_MAX)
+            list[count++] = (struct rec_copy_result){
+                .task = c->ask.task, .error = (uint32_t)-c->status, .bytes = c->bytes};
+    }
+    return count;
+}
+
+void copy_tasks_release(struct chunkserver *cs)
+{
+    LIST_EACH(node, &cs->copying->tasks.tasks)
+        copy_free(CONTAINER_OF(node, struct taken_task, node));
+}

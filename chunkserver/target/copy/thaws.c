@@ -1,0 +1,184 @@
+/* Serves chunk_thaw: checks a client's request, and gives it a cloner or a copier in its turn
+ * (docs/internals/data-path.md, "A thaw"). A program waits for it, so it has no rate limit, and
+ * does not wait for copy tasks. */
+#include <stdlib.h>
+#include <string.h>
+
+#include "chunkserver/target/copy/cloner.h"
+#include "chunkserver/target/copy/copy.h"
+#include "common/base/xalloc.h"
+#include "common/wire/prim.h"
+#include "common/base/banned.h"
+
+/* A client is a key here, because one key can open many sessions. */
+enum {
+    RUNNING_MAX = 16, /* as many as there are workers; further thaws wait */
+    CLIENT_RUNNING_MAX = RUNNING_MAX / 2,
+    WAITING_MAX = 1024, /* beyond this or the next: -ERR_BUSY */
+    CLIENT_WAITING_MAX = 64,
+};
+
+struct thaw {
+    struct list node; /* thaws.running or thaws.waiting */
+    struct chunkserver *cs;
+    struct rpc_request *rpc;
+    struct msg_chunk_thaw ask;
+    struct cloner *cloner; /* a running thaw has one of these two */
+    struct copier *copier;
+};
+
+static const struct uuid *client_of(const struct rpc_request *q)
+{
+    return &q->remote->identity.client;
+}
+
+/* `client` NULL: of all clients. */
+static unsigned count_of(const struct list *thaws, const struct uuid *client)
+{
+    unsigned count = 0;
+    LIST_EACH_OF(const struct thaw, t, thaws, node)
+        count += !client || memcmp(client_of(t->rpc), client, sizeof *client) == 0;
+    return count;
+}
+
+static void thaw_end(struct thaw *take_thaw, int status)
+{
+    struct thaw *t = take_thaw;
+    if (t->cs->closing)
+        rpc_request_drop(t->rpc);
+    else if (status != 0)
+        rpc_reply_error(t->rpc, status, NULL, NULL);
+    else
+        rpc_answer(t->rpc, MESSAGE(done_r, .is_strained = 0));
+    cloner_destroy(t->cloner);
+    copier_destroy(t->copier);
+    list_remove(&t->node);
+    free(t);
+}
+
+/* The oldest waiting thaw of the clients that have the fewest running. NULL: none may start. */
+static struct thaw *next_in_turn(const struct thaws *all)
+{
+    struct thaw *best = NULL;
+    unsigned fewest = CLIENT_RUNNING_MAX;
+    if (count_of(&all->running, NULL) >= RUNNING_MAX)
+        return NULL;
+    LIST_EACH_OF(struct thaw, t, &all->waiting, node) {
+        unsigned count = count_of(&all->running, client_of(t->rpc));
+        if (count < fewest) {
+            best = t;
+            fewest = count;
+        }
+    }
+    return best;
+}
+
+static void on_copied(void *arg, int status, uint64_t bytes);
+
+static void start(struct thaw *t, bool may_clone)
+{
+    const struct msg_chunk_thaw *m = &t->ask;
+    struct copier_order order = {.id = m->id,
+                                 .new_id = {m->new_inode, m->id.index, m->new_generation},
+                                 .copies = m->shard.copies,
+                                 .new_copies = m->shard.copies,
+                                 .length = m->length,
+                                 .known_length =
+                                     m->known_length < m->length ? m->known_length : m->length,
+                                 .keeps_damage = m->keeps_damage != 0,
+                                 .is_thaw = true,
+                                 .done = on_copied,
+                                 .arg = t};
+    cloner_destroy(t->cloner);
+    t->cloner = may_clone ? cloner_create(t->cs, &order) : NULL;
+    if (!t->cloner)
+        t->copier = copier_create(t->cs, &order);
+}
+
+/* Called whenever one thaw has come or ended, so at most one can start. */
+static void start_next(struct chunkserver *cs)
+{
+    struct thaw *t = next_in_turn(&cs->copying->thaws);
+    if (!t)
+        return;
+    list_remove(&t->node);
+    list_append(&cs->copying->thaws.running, &t->node);
+    start(t, true);
+}
+
+static void on_copied(void *arg, int status, uint64_t bytes)
+{
+    struct thaw *t = arg;
+    struct chunkserver *cs = t->cs;
+    char chunk[CHUNK_ID_TEXT_SIZE];
+    if (status == CLONER_DECLINED && !allowlist_have(&cs->allowlist, t->ask.session))
+        status = -ERR_NO_SESSION;
+    if (status == CLONER_DECLINED) {
+        start(t, false);
+        return;
+    }
+    chunk_id_format(&t->ask.id, chunk);
+    log_debug("thaw.end", "chunk=%s by=%s bytes=%llu error=%s", chunk, t->cloner ? "clone" : "copy",
+              (unsigned long long)bytes, status ? err_name(status) : "none");
+    thaw_end(t, status);
+    start_next(cs);
+}
+
+/* strangers_admit has checked the old chunk's export and shard. */
+static int check(const struct chunkserver *cs, const struct msg_chunk_thaw *m,
+                 const struct uuid *client)
+{
+    int status = allowlist_check(&cs->allowlist, m->session, client, m->new_inode, true);
+    if (status != 0)
+        return status;
+    bool is_same = m->new_inode == m->id.inode && m->new_generation == m->id.generation;
+    if (is_same || inode_is_snapped(m->new_inode) || m->length > CHUNK_SIZE)
+        return -ERR_INVALID;
+    if (shard_table_chain(&cs->table, m->shard.copies, m->shard.shard).epoch == 0)
+        return -ERR_STALE;
+    if (cs->heartbeat.level < LEVEL_FROZEN)
+        return -ERR_BUSY; /* an honest client has only heard of the level first */
+    bool is_full = count_of(&cs->copying->thaws.waiting, NULL) >= WAITING_MAX ||
+                   count_of(&cs->copying->thaws.waiting, client) >= CLIENT_WAITING_MAX;
+    return is_full ? -ERR_BUSY : 0;
+}
+
+void thaws_on_request(struct chunkserver *cs, struct rpc_request *take_request)
+{
+    struct msg_chunk_thaw m;
+    int status = decode_chunk_thaw(take_request->body, &m);
+    if (status == 0)
+        status = check(cs, &m, client_of(take_request));
+    if (status != 0) {
+        rpc_reply_error(take_request, status, NULL, NULL);
+        return;
+    }
+    struct thaw *t = xmalloc(sizeof *t);
+    *t = (struct thaw){.cs = cs, .rpc = take_request, .ask = m};
+    list_append(&cs->copying->thaws.waiting, &t->node);
+    start_next(cs);
+}
+
+void thaws_look_again(struct chunkserver *cs)
+{
+    LIST_EACH_OF(struct thaw, t, &cs->copying->thaws.waiting, node) {
+        if (!allowlist_have(&cs->allowlist, t->ask.session))
+            thaw_end(t, -ERR_NO_SESSION);
+    }
+    LIST_EACH_OF(struct thaw, t, &cs->copying->thaws.running, node) {
+        if (allowlist_have(&cs->allowlist, t->ask.session))
+            continue;
+        if (t->cloner)
+            cloner_cancel(t->cloner, -ERR_NO_SESSION);
+        else
+            copier_cancel(t->copier, -ERR_NO_SESSION);
+    }
+}
+
+void thaws_release(struct chunkserver *cs)
+{
+    LIST_EACH_OF(struct thaw, t, &cs->copying->thaws.waiting, node)
+        thaw_end(t, -ERR_CLOSED);
+    LIST_EACH_OF(struct thaw, t, &cs->copying->thaws.running, node)
+        thaw_end(t, -ERR_CLOSED);
+}

@@ -1,0 +1,169 @@
+/* A target's directory: makes it, checks it, and opens its store. */
+#include <dirent.h>
+#include <fcntl.h>
+#include <limits.h>
+#include <pwd.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "chunkserver/target/private.h"
+#include "common/base/banned.h"
+
+enum { BOOT_ID_SIZE = 64, USER_NAME_SIZE = 33 };
+
+/* Creates a missing directory. An empty one becomes a target; any other must be one already. With
+ * keep_out a missing or empty directory is an error: its disk is probably not mounted (D16,
+ * D17). */
+static int dir_prepare(const char *path, bool keep_out, bool *ret_init, struct err_text *why)
+{
+    if (!keep_out && mkdir(path, 0755) != 0 && errno != EEXIST)
+        return err_set(ERR_CONFIG, why, "data directory %.150s cannot be made: %s", path,
+                       strerror(errno));
+    DIR *dir = opendir(path);
+    if (!dir && keep_out && errno == ENOENT)
+        return err_set(ERR_NO_ENTRY, why, "data directory %.150s does not exist", path);
+    if (!dir)
+        return err_set(ERR_CONFIG, why, "data directory %.150s cannot be read: %s", path,
+                       strerror(errno));
+    bool empty = true;
+    struct dirent *e;
+    while ((errno = 0, e = readdir(dir)) != NULL)
+        if (strcmp(e->d_name, ".") != 0 && strcmp(e->d_name, "..") != 0 &&
+            strcmp(e->d_name, "lost+found") != 0)
+            empty = false;
+    int error = errno;
+    (void)closedir(dir);
+    if (error != 0)
+        return err_set(ERR_CONFIG, why, "data directory %.150s cannot be read: %s", path,
+                       strerror(error));
+    if (empty && keep_out)
+        return err_set(ERR_NO_ENTRY, why, "data directory %.150s is empty", path);
+    *ret_init = empty;
+    return 0;
+}
+
+static void boot_id_read(char ret_text[BOOT_ID_SIZE])
+{
+    int fd = open("/proc/sys/kernel/random/boot_id", O_RDONLY | O_CLOEXEC);
+    ssize_t size = fd >= 0 ? read(fd, ret_text, BOOT_ID_SIZE - 1) : 0;
+    if (fd >= 0)
+        (void)close(fd);
+    ret_text[size > 0 ? size : 0] = '\0';
+    ret_text[strcspn(ret_text, "\n")] = '\0';
+}
+
+/* Adds advice for the operator to the store's error text. */
+static int store_refused(const struct chunkserver_config *config, int status, struct err_text *why)
+{
+    const char *advice = "check the disk";
+    struct err_text reason = *why;
+    if (status == -ERR_BUSY)
+        advice = "stop it, or give this server a separate directory (data in [node])";
+    else if (status == -ERR_WRONG_CLUSTER)
+        advice = "check cluster and data in [node]";
+    else if (status == -ERR_CONFIG)
+        advice = "mount the disk, or give an empty directory to make a new target";
+    else if (status == -ERR_VERSION) /* the reason says what to do */
+        return err_set(ERR_VERSION, why, "data directory %.80s: %.150s", config->data, reason.text);
+    return err_set((enum err) - status, why, "data directory %.80s: %.100s: %s", config->data,
+                   reason.text[0] ? reason.text : err_text(status), advice);
+}
+
+static const char *user_name(uid_t user, char ret_name[USER_NAME_SIZE])
+{
+    char space[4096];
+    struct passwd entry, *found = NULL;
+    if (getpwuid_r(user, &entry, space, sizeof space, &found) == 0 && found)
+        (void)snprintf(ret_name, USER_NAME_SIZE, "%s", found->pw_name);
+    else
+        (void)snprintf(ret_name, USER_NAME_SIZE, "%u", user);
+    return ret_name;
+}
+
+/* "Permission denied" alone would send the operator to a disk that is well. */
+static int owner_check(const char *data, const char *below, struct err_text *why)
+{
+    char path[PATH_MAX], owner[USER_NAME_SIZE], self[USER_NAME_SIZE];
+    struct stat st;
+    (void)snprintf(path, sizeof path, "%s%s", data, below);
+    if (access(path, R_OK | W_OK) == 0 || errno != EACCES || stat(path, &st) != 0 ||
+        st.st_uid == geteuid())
+        return 0;
+    return err_set(
+        ERR_CONFIG, why,
+        "%.100s belongs to %s, but the daemon runs as %s: give it the directory with chown -R",
+        path, user_name(st.st_uid, owner), user_name(geteuid(), self));
+}
+
+static int dir_open(const struct chunkserver_config *config, struct store **ret_store,
+                    struct store_info *ret_info, struct err_text *why)
+{
+    char boot_id[BOOT_ID_SIZE];
+    bool init = false;
+    int status = owner_check(config->data, "", why);
+    if (status == 0)
+        status = owner_check(config->data, "/label", why);
+    if (status == 0)
+        status = dir_prepare(config->data, config->keep_out, &init, why);
+    if (status != 0)
+        return status;
+    boot_id_read(boot_id);
+    struct store_options options = {.cluster = config->cluster,
+                                    .init = init,
+                                    .reserve_per_mille = config->reserve_per_mille,
+                                    .boot_id = boot_id,
+                                    .open_chunks_max = config->open_chunks_max};
+    status = store_open(config->data, &options, ret_store, ret_info, why);
+    return status == 0 ? 0 : store_refused(config, status, why);
+}
+
+int directory_open_store(struct chunkserver *cs, struct err_text *why)
+{
+    static const char *const starts[] = {"new", "clean", "killed", "scanned"};
+    struct store_entry entry;
+    struct store_cursor cursor = {0};
+    uint32_t count = 0;
+    int status = dir_open(&cs->config, &cs->store, &cs->info, why);
+    if (status != 0)
+        return status;
+    cs->data_fd = open(cs->config.data, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (cs->data_fd < 0)
+        return err_set(ERR_IO, why, "data directory %.150s: %s", cs->config.data, strerror(errno));
+    device_describe(cs->data_fd, cs->device);
+    status = store_suspects(cs->store, &cursor, &entry, 1, &count);
+    cs->has_suspects = count > 0;
+    char target[UUID_TEXT_SIZE];
+    uuid_format(&cs->info.target, target);
+    log_info("store.open", "name=%s target=%s incarnation=%llu start=%s suspects=%s",
+             cs->config.name, target, (unsigned long long)cs->info.incarnation,
+             starts[cs->info.start], cs->has_suspects ? "yes" : "no");
+    if (!cs->info.can_prove_kill)
+        log_warn("store.no_shm",
+                 "name=%s: a crash will count as a power cut; make /dev/shm writable",
+                 cs->config.name);
+    return status == 0 ? housekeeping_start(cs) : status;
+}
+
+int chunkserver_make_target(const struct chunkserver_config *config, struct uuid *ret_target,
+                            struct err_text *why)
+{
+    struct store *store;
+    struct store_info info;
+    bool init = false;
+    *why = (struct err_text){""};
+    int status = dir_prepare(config->data, false, &init, why);
+    if (status == 0 && !init)
+        status = err_set(ERR_NOT_EMPTY_STATE, why,
+                         "data directory %.150s is not empty: nothing was changed", config->data);
+    if (status == 0)
+        status = dir_open(config, &store, &info, why);
+    if (status != 0)
+        return status;
+    *ret_target = info.target;
+    status = store_close(store);
+    return status == 0
+               ? 0
+               : err_set(ERR_IO, why, "data directory %.150s cannot be written", config->data);
+}

@@ -1,0 +1,206 @@
+/* The shard table on this disk, and the reply to a restore that asks for it
+ * (docs/internals/backup.md). The target itself never uses the file: it is for the day on which the
+ * metaservers are lost. */
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "chunkserver/target/mend/mend.h"
+#include "common/base/xalloc.h"
+#include "common/wire/prim.h"
+#include "common/base/banned.h"
+
+#define NAME       "table"
+#define FRESH_NAME "table.new"
+#define MAGIC      UINT64_C(0x4c42544e52494143) /* "CAIRNTBL" */
+
+enum {
+    HEADER_SIZE = 12,      /* the magic, and a CRC of the rest */
+    WRITE_EVERY_MS = 1000, /* while slots move, the table changes ten times as often */
+    RETRY_MS = 10000,
+    LIST_ROWS = 4096,
+};
+
+/* ---- the file, on a worker ---- */
+
+static int write_file(int dir, struct slice table)
+{
+    uint8_t header[HEADER_SIZE];
+    store_u64(header, MAGIC);
+    store_u32(header + 8, checksum_crc32(0, table.data, table.size));
+    int fd = openat(dir, FRESH_NAME, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
+    if (fd < 0)
+        return err_from_errno(errno);
+    errno = ENOSPC; /* of a short write */
+    bool is_good = write(fd, header, sizeof header) == (ssize_t)sizeof header &&
+                   write(fd, table.data, table.size) == (ssize_t)table.size && fdatasync(fd) == 0 &&
+                   renameat(dir, FRESH_NAME, dir, NAME) == 0 && fsync(dir) == 0;
+    int status = is_good ? 0 : err_from_errno(errno);
+    (void)close(fd);
+    if (!is_good)
+        (void)unlinkat(dir, FRESH_NAME, 0);
+    return status;
+}
+
+/* A file that is missing or damaged is no table: the other disks have the same one. */
+static void read_file(int dir, struct bytes *out)
+{
+    struct stat st;
+    int fd = openat(dir, NAME, O_RDONLY | O_CLOEXEC);
+    if (fd < 0)
+        return;
+    if (fstat(fd, &st) == 0 && st.st_size > HEADER_SIZE && st.st_size <= BLOB_SIZE_MAX) {
+        size_t size = (size_t)st.st_size - HEADER_SIZE;
+        uint8_t *data = xmalloc((size_t)st.st_size);
+        if (read(fd, data, (size_t)st.st_size) == st.st_size && load_u64(data) == MAGIC &&
+            load_u32(data + 8) == checksum_crc32(0, data + HEADER_SIZE, size))
+            bytes_append(out, data + HEADER_SIZE, size);
+        free(data);
+    }
+    (void)close(fd);
+}
+
+/* ---- keeping it ---- */
+
+static void write_run(struct work *work)
+{
+    struct chunkserver *cs = CONTAINER_OF(work, struct mend, kept_table.work)->cs;
+    work->status = write_file(cs->data_fd, bytes_slice(&cs->mend->kept_table.encoded));
+}
+
+static void write_done(struct work *work)
+{
+    struct chunkserver *cs = CONTAINER_OF(work, struct mend, kept_table.work)->cs;
+    struct kept_table *k = &cs->mend->kept_table;
+    bytes_release(&k->encoded);
+    if (work->status == 0)
+        k->version = k->version_writing;
+    else
+        log_warn("table.not_kept",
+                 "name=%s error=%s: cannot write the file " NAME " in %s; shards that have left "
+                 "this disk stay on it meanwhile",
+                 cs->config.name, err_name(work->status), cs->config.data);
+    k->version_writing = 0;
+    k->due_ms = loop_now_ms() + (work->status == 0 ? WRITE_EVERY_MS : RETRY_MS);
+}
+
+/* Without a lease the table may be that of a follower that lags, or of another history. */
+void kept_table_tick(struct chunkserver *cs)
+{
+    struct kept_table *k = &cs->mend->kept_table;
+    if (k->version_writing != 0 || cs->table.version <= k->version || loop_now_ms() < k->due_ms ||
+        !target_has_lease(cs))
+        return;
+    shard_table_encode(&cs->table, 0, &k->encoded);
+    k->version_writing = cs->table.version;
+    k->work = (struct work){.run = write_run, .done = write_done};
+    if (work_submit(cs->pool, &k->work) != 0) {
+        k->work.status = -ERR_BUSY;
+        write_done(&k->work);
+    }
+}
+
+/* ---- a restore asks ---- */
+
+struct survey {
+    struct work work;
+    struct chunkserver *cs;
+    struct rpc_request *request;
+    uint64_t since;
+    struct msg_restore_survey_r reply;
+    struct bytes table;
+};
+
+static uint64_t larger(uint64_t a, uint64_t b)
+{
+    return a > b ? a : b;
+}
+
+static int find_highest_ids(struct store *store, struct msg_restore_survey_r *r)
+{
+    struct store_entry *rows = xcalloc(LIST_ROWS, sizeof *rows);
+    struct store_cursor cursor = {.started = false};
+    uint32_t count;
+    int status;
+    while ((status = store_list_all(store, &cursor, rows, LIST_ROWS, &count)) == 0 && count > 0)
+        for (uint32_t i = 0; i < count; i++) {
+            r->inode_number = larger(r->inode_number, number_of_inode(rows[i].id.inode));
+            r->export_id = (uint16_t)larger(r->export_id, export_of(rows[i].id.inode));
+            r->generation = (uint32_t)larger(r->generation, rows[i].id.generation);
+        }
+    free(rows);
+    return status;
+}
+
+static void survey_run(struct work *work)
+{
+    struct survey *s = CONTAINER_OF(work, struct survey, work);
+    read_file(s->cs->data_fd, &s->table);
+    work->status = find_highest_ids(s->cs->store, &s->reply);
+}
+
+/* The table in memory is newer than the file when the metaservers died within a second. */
+static void survey_reply(struct survey *s)
+{
+    struct chunkserver *cs = s->cs;
+    struct msg_restore_survey_r *r = &s->reply;
+    struct msg_shard_table_r kept = {.version = 0};
+    struct store_position seen = store_position(cs->store);
+    struct bytes body = {0};
+    (void)decode_shard_table_r(bytes_slice(&s->table), &kept);
+    uint64_t version = kept.version;
+    if (cs->target != 0 && cs->table.version > version) {
+        bytes_clear(&s->table);
+        shard_table_encode(&cs->table, 0, &s->table);
+        version = cs->table.version;
+    }
+    r->uuid = cs->info.target;
+    r->has_lease = target_has_lease(cs);
+    r->term = seen.term;
+    r->index = larger(larger(seen.index, store_flushed_index(cs->store)),
+                      larger(cs->heartbeat.index_told, version));
+    if (version > s->since && s->table.size <= BLOB_SIZE_MAX)
+        r->table = bytes_slice(&s->table);
+    encode_restore_survey_r(&body, r);
+    if (s->table.size <= BLOB_SIZE_MAX)
+        rpc_reply(s->request, MSG_restore_survey_r, bytes_slice(&body), NULL, 0);
+    else
+        rpc_reply_error(s->request, -ERR_LIMIT, "the shard table is too large", NULL);
+    bytes_release(&body);
+}
+
+static void survey_done(struct work *work)
+{
+    struct survey *s = CONTAINER_OF(work, struct survey, work);
+    if (s->cs->closing)
+        rpc_request_drop(s->request);
+    else if (work->status != 0)
+        rpc_reply_error(s->request, work->status, "it cannot list its chunks", NULL);
+    else
+        survey_reply(s);
+    bytes_release(&s->table);
+    free(s);
+}
+
+void kept_table_on_survey(struct chunkserver *cs, struct rpc_request *take_request)
+{
+    struct msg_restore_survey ask;
+    int status = decode_restore_survey(take_request->body, &ask);
+    if (status != 0) {
+        rpc_reply_error(take_request, status, NULL, NULL);
+        return;
+    }
+    struct survey *s = xcalloc(1, sizeof *s);
+    *s = (struct survey){.work = {.run = survey_run, .done = survey_done},
+                         .cs = cs,
+                         .request = take_request,
+                         .since = ask.since};
+    if (work_submit(cs->behind, &s->work) != 0) {
+        rpc_reply_error(take_request, -ERR_BUSY, NULL, NULL);
+        free(s);
+    }
+}

@@ -1,0 +1,254 @@
+/* Tries to recover lost blocks, and remembers the holders: the targets with strays of a shard,
+ * which repair.c asks besides the members.
+ *
+ * A *walk* repairs each chunk of one shard that has lost blocks, and lists those that stay lost. It
+ * starts when a holder offers its strays. It also starts when a shard is whole again after a
+ * change: a returning member may have given the blocks only to the source of its resync. */
+#include <stdlib.h>
+#include <string.h>
+
+#include "chunkserver/target/mend/mend.h"
+#include "common/base/check.h"
+#include "common/base/xalloc.h"
+#include "common/base/banned.h"
+
+enum {
+    ROWS_MAX = 256,
+    WALKS_MAX = 32, /* at a time; beyond: -ERR_BUSY */
+    TOLD_MAX = 1024 /* lost chunks in one answer; beyond: it has no `end` */
+};
+
+struct loss_walk {
+    struct list node; /* losses.walks */
+    struct chunkserver *cs;
+    struct pending *pending; /* the offer to answer; NULL: none */
+    uint8_t copies;
+    uint32_t shard;
+    bool repairs;
+    struct work work;
+    struct store_cursor cursor;
+    struct store_entry rows[ROWS_MAX];
+    uint32_t row_count, row_next;
+    struct bytes lost; /* struct rec_chunk_inventory */
+    uint32_t lost_count;
+    bool has_more;
+};
+
+/* ---- holders ---- */
+
+struct holders losses_holders(const struct chunkserver *cs, uint8_t copies, uint32_t shard)
+{
+    const struct holders *h = map_get(&cs->mend->losses.holders, shard_key(copies, shard));
+    return h ? *h : (struct holders){{0}};
+}
+
+static void holder_note(struct chunkserver *cs, const struct msg_stray_offer *m)
+{
+    struct holders *h = map_get(&cs->mend->losses.holders, shard_key(m->copies, m->shard));
+    if (!h) {
+        h = xcalloc(1, sizeof *h);
+        (void)map_put(&cs->mend->losses.holders, shard_key(m->copies, m->shard), h);
+    }
+    unsigned at = 0;
+    while (at < HOLDERS_MAX - 1 && h->targets[at] != m->sender)
+        at++;
+    memmove(h->targets + 1, h->targets, at * sizeof *h->targets);
+    h->targets[0] = m->sender;
+}
+
+/* ---- a walk ---- */
+
+static void answer(struct chunkserver *cs, struct rpc_request *take_request,
+                   const struct msg_resync_inventory_r *r)
+{
+    bytes_clear(&cs->body);
+    encode_resync_inventory_r(&cs->body, r);
+    rpc_reply(take_request, MSG_resync_inventory_r, bytes_slice(&cs->body), NULL, 0);
+}
+
+static void walk_free(struct loss_walk *w)
+{
+    w->cs->mend->losses.walk_count--;
+    list_remove(&w->node);
+    bytes_release(&w->lost);
+    free(w);
+}
+
+static void walk_end(struct loss_walk *w, int status)
+{
+    struct msg_resync_inventory_r r = {
+        .chunks = {.count = w->lost_count, .raw = bytes_slice(&w->lost)}, .end = !w->has_more};
+    if (w->pending && status != 0) {
+        pending_reply(w->pending, status, (struct chunk_version){0}, NULL);
+    } else if (w->pending) {
+        answer(w->cs, w->pending->rpc, &r);
+        w->pending->rpc = NULL;
+        pending_drop(w->pending);
+    }
+    walk_free(w);
+}
+
+static void stays_lost(struct loss_walk *w, const struct store_entry *e)
+{
+    w->has_more = w->lost_count == TOLD_MAX;
+    if (w->has_more)
+        return;
+    put_rec_chunk_inventory(&w->lost,
+                            &(struct rec_chunk_inventory){.id = e->id,
+                                                          .version_epoch = e->version.epoch,
+                                                          .version_seq = e->version.seq,
+                                                          .length = e->length,
+                                                          .suspect = 1});
+    w->lost_count++;
+}
+
+static struct wire_shardref shard_of(const struct loss_walk *w)
+{
+    return (struct wire_shardref){w->copies, w->shard,
+                                  shard_table_chain(&w->cs->table, w->copies, w->shard).epoch};
+}
+
+static void go_on(struct loss_walk *w);
+
+static void on_repaired(void *arg, int status, uint32_t repaired, uint32_t lost)
+{
+    struct loss_walk *w = arg;
+    (void)repaired;
+    if (w->cs->closing)
+        return;
+    if (status != 0 && !(status == -ERR_CORRUPT && lost > 0)) {
+        walk_end(w, status);
+        return;
+    }
+    if (lost > 0)
+        stays_lost(w, &w->rows[w->row_next]);
+    w->row_next++;
+    go_on(w);
+}
+
+/* The core has loaded the chunk first, for the reasons given at mend in scrub.c. */
+static void on_looked(void *arg, int status, const struct store_action *result)
+{
+    struct loss_walk *w = arg;
+    (void)result;
+    if (w->cs->closing)
+        return;
+    struct wire_shardref shard = shard_of(w);
+    if (status != 0)
+        walk_end(w, status);
+    else
+        repair_range(w->cs, &w->rows[w->row_next].id, &shard, 0, CHUNK_SIZE, REPAIR_FROM_PEERS,
+                     on_repaired, w);
+}
+
+static void list_run(struct work *work)
+{
+    struct loss_walk *w = CONTAINER_OF(work, struct loss_walk, work);
+    w->row_next = 0;
+    work->status =
+        store_list(w->cs->store, w->copies, w->shard, &w->cursor, w->rows, ROWS_MAX, &w->row_count);
+}
+
+static void list_done(struct work *work)
+{
+    struct loss_walk *w = CONTAINER_OF(work, struct loss_walk, work);
+    if (w->cs->closing)
+        return;
+    if (work->status != 0 || w->row_count == 0)
+        walk_end(w, work->status);
+    else
+        go_on(w);
+}
+
+static void go_on(struct loss_walk *w)
+{
+    for (; w->row_next < w->row_count; w->row_next++) {
+        const struct store_entry *e = &w->rows[w->row_next];
+        if (!(e->flags & STORE_ENTRY_LOST))
+            continue;
+        if (w->repairs) {
+            struct wire_shardref shard = shard_of(w);
+            pending_look(w->cs, &e->id, &shard, on_looked, w);
+            return;
+        }
+        stays_lost(w, e);
+    }
+    w->work = (struct work){.run = list_run, .done = list_done};
+    if (work_submit(w->cs->behind, &w->work) != 0)
+        walk_end(w, -ERR_BUSY);
+}
+
+static void walk_start(struct chunkserver *cs, uint8_t copies, uint32_t shard, bool repairs,
+                       struct pending *take_pending)
+{
+    struct loss_walk *w = xcalloc(1, sizeof *w);
+    w->cs = cs;
+    w->pending = take_pending;
+    w->copies = copies;
+    w->shard = shard;
+    w->repairs = repairs;
+    list_append(&cs->mend->losses.walks, &w->node);
+    cs->mend->losses.walk_count++;
+    go_on(w);
+}
+
+/* ---- what starts a walk ---- */
+
+static const struct shard *shard_in_sync(const struct chunkserver *cs, uint8_t copies,
+                                         uint32_t shard)
+{
+    const struct shard *s = shard_table_shard(&cs->table, copies, shard);
+    return s && shard_has_in_sync(s, copies, cs->target) ? s : NULL;
+}
+
+void losses_on_offer(struct chunkserver *cs, struct rpc_request *take_request)
+{
+    struct msg_stray_offer m;
+    int status = decode_stray_offer(take_request->body, &m);
+    if (status == 0 && !shard_in_sync(cs, m.copies, m.shard))
+        status = -ERR_NOT_SYNCED;
+    if (status != 0) {
+        rpc_reply_error(take_request, status, NULL, NULL);
+        return;
+    }
+    const struct target *holder = shard_table_target(&cs->table, m.sender);
+    holder_note(cs, &m);
+    if (store_shard_size(cs->store, m.copies, m.shard).lost == 0)
+        answer(cs, take_request, &(struct msg_resync_inventory_r){.end = 1});
+    else if (!holder || holder->state != TARGET_UP) /* the table is old; repairs would skip it */
+        rpc_reply_error(take_request, -ERR_UNAVAILABLE, NULL, NULL);
+    else if (cs->mend->losses.walk_count >= WALKS_MAX)
+        rpc_reply_error(take_request, -ERR_BUSY, NULL, NULL);
+    else
+        walk_start(cs, m.copies, m.shard, m.repairs != 0, pending_create(cs, take_request));
+}
+
+/* One shard at a time. What a walk fails to repair is left to readers and to the scrub. */
+void losses_tick(struct chunkserver *cs)
+{
+    struct losses *l = &cs->mend->losses;
+    if (cs->life != LIFE_SERVING || l->walk_count > 0 || !target_has_lease(cs) ||
+        l->walked_version == cs->table.version)
+        return;
+    if (l->at.copies == 0)
+        l->walking_version = cs->table.version;
+    while (store_next_shard(cs->store, &l->at)) {
+        const struct store_shard *at = &l->at;
+        const struct shard *s = at->size.lost ? shard_in_sync(cs, at->copies, at->shard) : NULL;
+        if (s && s->changed_version > l->walked_version && at->copies > 1 &&
+            table_shard_is_whole(cs, s, at->copies)) {
+            walk_start(cs, at->copies, at->shard, true, NULL);
+            return;
+        }
+    }
+    l->at = (struct store_shard){.copies = 0};
+    l->walked_version = l->walking_version;
+}
+
+void losses_release(struct chunkserver *cs)
+{
+    map_release_and_free(&cs->mend->losses.holders);
+    LIST_EACH(node, &cs->mend->losses.walks) {
+        walk_free(CONTAINER_OF(node, struct loss_walk, node));
+    }
+}

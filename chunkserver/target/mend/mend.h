@@ -1,0 +1,178 @@
+/* How a target keeps its chunks right: repair, lost blocks, the scrub, strays and dead chunks. On
+ * the target's loop. */
+#ifndef CAIRN_CHUNKSERVER_TARGET_MEND_MEND_H
+#define CAIRN_CHUNKSERVER_TARGET_MEND_MEND_H
+
+#include "chunkserver/target/serve/serve.h"
+
+/* The copy of the table on the disk (kept_table.c). */
+struct kept_table {
+    struct work work;
+    struct bytes encoded;
+    uint64_t version;         /* that this process has made durable; 0 = none */
+    uint64_t version_writing; /* 0 = no write is under way */
+    uint64_t due_ms;
+};
+
+static inline uint64_t shard_key(uint8_t copies, uint32_t shard)
+{
+    return (uint64_t)copies << 32 | shard;
+}
+
+struct stray_shard {
+    uint8_t copies;
+    uint32_t shard;
+    uint64_t due_ms;   /* not removed before, unless space is short */
+    uint64_t retry_ms; /* not tried again before */
+    uint64_t removed;
+    /* stray_offer.c */
+    enum stray_worth worth;
+    struct offer *offer; /* under way */
+    uint64_t offer_epoch, offer_due_ms;
+    uint64_t spare_ms; /* when all members of offer_epoch last needed none of it, or 0 */
+    uint32_t rounds, pause_ms;
+};
+
+/* What the disk holds of shards that have left (stray.c). */
+struct stray {
+    struct map shards; /* copies, shard -> struct stray_shard */
+    uint64_t look_due_ms;
+    struct store_position heard; /* of the leader's last answer; term 0 = none yet */
+    uint64_t heard_table;
+    uint64_t batch_due_ms;
+    size_t offer_cursor; /* in `shards` */
+    unsigned offer_count;
+    bool is_offering;
+    /* the batch on its worker */
+    struct work work;
+    bool running, table_waits;
+    atomic_bool stop;
+    uint8_t copies;
+    uint32_t shard, count, count_max;
+    struct store_position position;
+};
+
+/* The last HOLDERS_MAX targets that have offered strays of a shard, latest first; 0 = unused. */
+enum { HOLDERS_MAX = 8 };
+struct holders {
+    uint32_t targets[HOLDERS_MAX];
+};
+
+/* losses.c */
+struct losses {
+    struct map holders; /* copies, shard -> struct holders */
+    struct list walks;
+    unsigned walk_count;
+    struct store_shard at;                    /* of the pass over the shards that have changed, */
+    uint64_t walked_version, walking_version; /* between these two tables */
+};
+
+/* The leader is asked which of our chunks are dead (dead_chunks.c). */
+struct dead_chunks {
+    struct work work; /* the next batch is listed */
+    bool listing, asking;
+    uint64_t due_ms;
+    uint64_t round_ms; /* as the leader said last */
+    uint32_t round;
+    struct store_cursor cursor;
+    struct store_entry *rows;
+    struct rec_chunk_ref *asked; /* the rows sent to the leader, in order */
+    uint32_t row_count, asked_count;
+    struct map doubts; /* chunk id -> struct doubt: said to be dead once */
+};
+
+struct mend {
+    struct chunkserver *cs;
+    struct kept_table kept_table;
+    struct scrub *scrub;
+    struct stray stray;
+    struct losses losses;
+    struct dead_chunks dead_chunks;
+    unsigned repair_count; /* of single blocks, under way */
+};
+
+/* ---- mend.c ---- */
+
+void mend_create(struct chunkserver *cs); /* sets cs->mend */
+void mend_tick(struct chunkserver *cs);
+void mend_destroy(struct chunkserver *cs); /* after the workers have ended */
+
+/* ---- repair.c ---- */
+
+/* Serves chunk_suspect: a client has read a bad block here. Replies after the repair. */
+void repair_suspect(struct chunkserver *cs, struct rpc_request *take_request);
+
+enum repair_reach {
+    REPAIR_FROM_PEERS, /* the members, and the holders that have offered strays */
+    REPAIR_FROM_ALL,   /* each target. -ERR_UNREACHABLE if one is silent, and a block stays bad */
+};
+/* Repairs all bad blocks of a range; both numbers are multiples of BLOCK_SIZE. -ERR_CORRUPT with
+ * `lost` > 0: so many blocks are lost, and the others are good now. */
+typedef void repair_fn(void *arg, int status, uint32_t repaired, uint32_t lost);
+void repair_range(struct chunkserver *cs, const struct chunk_id *id,
+                  const struct wire_shardref *shard, uint32_t offset, uint32_t size,
+                  enum repair_reach reach, repair_fn *done, void *arg);
+
+/* ---- losses.c ---- */
+
+struct holders losses_holders(const struct chunkserver *cs, uint8_t copies, uint32_t shard);
+void losses_on_offer(struct chunkserver *cs, struct rpc_request *take_request);
+void losses_tick(struct chunkserver *cs);
+void losses_release(struct chunkserver *cs); /* after the workers have ended */
+
+/* ---- scrub.c ---- */
+
+void scrub_start(struct chunkserver *cs);
+void scrub_tick(struct chunkserver *cs);
+void scrub_set_every(struct chunkserver *cs, uint64_t every_ms);
+/* Adds the scrub's progress to a heartbeat's figures, and reads the stored bytes from them. */
+void scrub_tell(struct chunkserver *cs, struct wire_figures *figures);
+/* Serves the message `scrub`. */
+void scrub_on_request(struct chunkserver *cs, struct rpc_request *take_request);
+
+/* ---- stray.c ---- */
+
+/* What the disk holds of shards that this target is a member of, and of those it has left. What the
+ * table does not tell about counts as ours. `ours.lost` is of the shards that we are the head of,
+ * so that the sum over all targets counts each chunk once. */
+struct held {
+    struct store_size ours, stray;
+    enum stray_worth worth;
+};
+bool stray_is(const struct chunkserver *cs, unsigned copies, uint32_t shard);
+struct held stray_held(const struct chunkserver *cs);
+/* Records a heartbeat reply. The leader's term must be durable here. */
+void stray_heard(struct chunkserver *cs, const struct msg_heartbeat_r *m);
+/* True if `heard` has the durable term, and is not behind what this disk has seen (D4). */
+bool stray_position_is_good(const struct chunkserver *cs, struct store_position heard);
+void stray_tick(struct chunkserver *cs);
+void stray_stop(struct chunkserver *cs);    /* before the workers are waited for */
+void stray_release(struct chunkserver *cs); /* after */
+
+/* ---- stray_offer.c ---- */
+
+void stray_offer_tick(struct chunkserver *cs);
+
+/* ---- kept_table.c ---- */
+
+/* Writes a changed table to the disk, at most once a second. */
+void kept_table_tick(struct chunkserver *cs);
+void kept_table_on_survey(struct chunkserver *cs, struct rpc_request *take_request);
+
+/* ---- dead_chunks.c ---- */
+
+void dead_chunks_start(struct chunkserver *cs);
+void dead_chunks_tick(struct chunkserver *cs);
+/* Serves chunk_dead from another member, with the same checks as for the leader's verdict. */
+void dead_chunks_on_told(struct chunkserver *cs, struct rpc_request *take_request);
+void dead_chunks_release(struct chunkserver *cs);
+
+/* ---- survey.c ---- */
+
+/* Serve chunk_list and chunk_check, for an operator's tool. */
+void survey_on_list(struct chunkserver *cs, struct rpc_request *take_request);
+void survey_on_check(struct chunkserver *cs, struct rpc_request *take_request);
+/* Answers a repair_read from a stray, which the core does not know. */
+void survey_read_stray(struct pending *take_pending, const struct msg_repair_read *m);
+
+#endif

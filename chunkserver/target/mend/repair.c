@@ -1,0 +1,549 @@
+/* Repairs bad blocks of this target's chunks. A repair scans a range until a block fails its check.
+ * It asks the peers for that block in turn: the shard's other members, then the holders of strays.
+ * It stores the first copy that is provably right, and continues the scan.
+ *
+ * A block that no peer has is recorded as lost. The exception is a block torn by an unclean stop,
+ * which a resolve accepts as it is. A resolve treats a damaged chunk (no file or header) as one in
+ * which all blocks are bad. See docs/internals/data-path.md, "Losses". */
+#include <stdlib.h>
+#include <string.h>
+
+#include "chunkserver/target/mend/mend.h"
+#include "common/base/check.h"
+#include "common/base/xalloc.h"
+#include "common/wire/prim.h"
+#include "common/base/banned.h"
+
+enum {
+    SCAN_SIZE = 1 << 20,
+    SUSPECTS_MAX = 64, /* REPAIR_SUSPECT repairs at a time; no single block starts beyond */
+    CRC_LOST = -1,     /* what the store gives for a CRC that is itself lost */
+};
+
+/* RESOLVE and RANGE are the core's CHAIN_WORK_STORE_RESOLVE and CHAIN_WORK_STORE_REPAIR. SUSPECT is
+ * any other repair: a client, the scrub or another part of this target has found bad blocks. */
+enum repair_kind { REPAIR_RESOLVE, REPAIR_RANGE, REPAIR_SUSPECT };
+
+struct repair {
+    struct driver_action action; /* RESOLVE, RANGE */
+    struct rpc_request *rpc;     /* SUSPECT: the client's request, or NULL */
+    struct chunkserver *cs;
+    repair_fn *done; /* SUSPECT: the callback of repair_range, or NULL */
+    void *arg;
+    enum repair_kind kind;
+    struct chunk_id id;
+    struct wire_shardref shard;
+    struct chunk_version version; /* RESOLVE: the chunk's new version */
+    unsigned target_count, target_next;
+    uint32_t at, end; /* the byte range that is still to be scanned */
+    bool found;       /* `block` is bad */
+    uint32_t block;
+    struct buf *data; /* the block from the last peer asked; NULL = it sent none */
+    uint32_t crc;
+    struct chunk_version peer_version;
+    bool is_stray; /* the peer is no member */
+    uint32_t repaired, accepted, lost;
+    bool lacks_reply;    /* a peer that may have the block gave no usable reply */
+    bool has_witnesses;  /* witnesses are present: a silent peer must be waited for */
+    bool is_last_chance; /* the caller will make a loss final, so each target must reply */
+    bool known;          /* `block` was lost before */
+    bool is_new;         /* this repair has recorded a new loss */
+    struct work work;
+    uint32_t targets[]; /* the peers, in the order in which they are asked */
+};
+
+static void repair_free(struct driver_action *take_action)
+{
+    struct repair *r = CONTAINER_OF(take_action, struct repair, action);
+    r->cs->mend->repair_count -= r->kind == REPAIR_SUSPECT;
+    buf_unref(r->data);
+    free(r);
+}
+
+/* True if a later attempt may succeed: a peer was silent, or the chunk was busy or has changed. */
+static bool is_put_off(int status)
+{
+    return status == -ERR_UNREACHABLE || status == -ERR_UNAVAILABLE || status == -ERR_BUSY;
+}
+
+static void repair_log(const struct repair *r, int status)
+{
+    char chunk[CHUNK_ID_TEXT_SIZE];
+    bool is_absent = r->kind == REPAIR_SUSPECT && status == -ERR_LOST_CHUNK; /* a false report */
+    chunk_id_format(&r->id, chunk);
+    if (r->is_new && r->lost > 0) {
+        metric_add(&r->cs->metrics.blocks_unrepaired, r->lost);
+        log_error("chunk.lost", "chunk=%s shard=%u-%x blocks=%u: no server has them", chunk,
+                  r->shard.copies, r->shard.shard, r->lost);
+    } else if (r->lost > 0 || is_put_off(status) || is_absent) {
+        log_debug("repair.none", "chunk=%s lost=%u error=%s", chunk, r->lost, err_name(status));
+    } else if (status != 0) {
+        metric_add(&r->cs->metrics.blocks_unrepaired, 1);
+        log_error("repair.failed", "chunk=%s shard=%u-%x block=%u error=%s", chunk, r->shard.copies,
+                  r->shard.shard, r->block, err_name(status));
+    } else if (r->repaired || r->accepted)
+        log_warn("repair.done", "chunk=%s shard=%u-%x blocks_repaired=%u blocks_accepted=%u", chunk,
+                 r->shard.copies, r->shard.shard, r->repaired, r->accepted);
+    else
+        log_debug("repair.none", "chunk=%s", chunk);
+}
+
+static void answer(struct repair *r, int status)
+{
+    struct chunkserver *cs = r->cs;
+    if (cs->closing) {
+        rpc_request_drop(r->rpc);
+    } else if (status != 0) {
+        rpc_reply_error(r->rpc, status, NULL, NULL);
+    } else {
+        struct msg_done_r m = {0};
+        bytes_clear(&cs->body);
+        encode_done_r(&cs->body, &m);
+        rpc_reply(r->rpc, MSG_done_r, bytes_slice(&cs->body), NULL, 0);
+    }
+}
+
+/* Gives the result to the core, the client or the callback. `r` must not be used afterwards. */
+static void repair_end(struct repair *r, int status)
+{
+    struct chunkserver *cs = r->cs;
+    store_status_note(cs, status);
+    if (!cs->closing)
+        repair_log(r, status);
+    if (r->kind != REPAIR_SUSPECT) {
+        r->action.done.status = status;
+        r->action.done.lost = r->lost > 0;
+        driver_done(cs, &r->action);
+        return;
+    }
+    if (r->rpc)
+        answer(r, status);
+    if (r->done)
+        r->done(r->arg, status, r->repaired, r->lost);
+    repair_free(&r->action);
+}
+
+/* ---- on a worker, in the chunk's strand: no client's change runs meanwhile ---- */
+
+static int finish_resolve(struct repair *r)
+{
+    int status = store_set_version(r->cs->store, &r->id, r->version);
+    if (status == 0)
+        status = store_sync(r->cs->store, &r->id);
+    return status == 0 ? store_clear_suspect(r->cs->store, &r->id) : status;
+}
+
+/* Stops the scan at a bad block. But skips one that is known to be lost if no peer is left to ask:
+ * a chunk can have thousands of these. */
+static int bad_block(struct repair *r, uint32_t block)
+{
+    int status = store_lost_block(r->cs->store, &r->id, block, &r->known);
+    bool may_ask = r->target_count > 0 || (r->lacks_reply && r->kind != REPAIR_RESOLVE);
+    if (status == 0 && r->known && !may_ask) {
+        r->lost++;
+        r->at = (block + 1) * BLOCK_SIZE;
+        return 0;
+    }
+    r->found = true;
+    r->block = block;
+    return status;
+}
+
+/* Looks for the next bad block below `end`. */
+static int scan_blocks(struct repair *r, uint32_t end)
+{
+    struct store_fault fault = {0};
+    struct store_read read;
+    struct buf *page = buf_create(SCAN_SIZE);
+    uint32_t crcs[SCAN_SIZE / BLOCK_SIZE];
+    int status = 0;
+    r->found = false;
+    while (status == 0 && !r->found && r->at < end) {
+        /* Bad blocks come in groups, so read singly after the first. */
+        uint32_t size = r->lost + r->repaired > 0 ? BLOCK_SIZE
+                        : end - r->at < SCAN_SIZE ? end - r->at
+                                                  : SCAN_SIZE;
+        status = store_read(r->cs->store, &r->id, r->at, size, STORE_READ_VERIFY, page->data, crcs,
+                            &read, &fault);
+        if (status == 0)
+            r->at += size;
+        else if (status == -ERR_CORRUPT && !fault.header)
+            status = bad_block(r, fault.block);
+    }
+    buf_unref(page);
+    return status;
+}
+
+/* Finds the next bad block and sets r->found, or completes the repair at the end of the range. A
+ * resolve first replaces a damaged chunk with one in which all blocks are lost. */
+static int scan(struct repair *r)
+{
+    struct store_entry e;
+    int status = store_stat(r->cs->store, &r->id, &e);
+    if (status == 0 && e.copies != r->shard.copies) /* another table's chunk (S29) */
+        return -ERR_LOST_CHUNK;
+    if (status == 0 && (e.flags & STORE_ENTRY_DAMAGED) && r->kind == REPAIR_RESOLVE) {
+        status = store_give_up(r->cs->store, &r->id, &r->is_new);
+        /* Without a version no peer's block can be proved right, so ask no peer. */
+        if (status == 0 && r->is_new && e.version.epoch == 0)
+            r->target_count = 0;
+        if (status == 0)
+            status = store_stat(r->cs->store, &r->id, &e);
+    }
+    if (status != 0)
+        return status;
+    if (e.flags & STORE_ENTRY_DAMAGED)
+        return -ERR_CORRUPT;
+    uint32_t length = (e.length + BLOCK_SIZE - 1) / BLOCK_SIZE * BLOCK_SIZE;
+    status = scan_blocks(r, r->end < length ? r->end : length);
+    if (status == 0 && !r->found && r->kind == REPAIR_RESOLVE)
+        status = finish_resolve(r);
+    else if (status == 0 && !r->found && r->repaired > 0)
+        status = store_sync(r->cs->store, &r->id); /* their source may be deleted next */
+    return status;
+}
+
+/* What the local store knows of the bad block and its chunk. */
+struct own {
+    uint32_t crc;
+    struct chunk_version version;
+    bool lost;
+    struct chunk_version lost_version;
+};
+
+static int own_state(struct repair *r, struct own *ret_own)
+{
+    int status = store_block_crc(r->cs->store, &r->id, r->block, &ret_own->crc, &ret_own->version);
+    if (status == 0)
+        status = store_lost_block(r->cs->store, &r->id, r->block, &ret_own->lost);
+    if (status == 0)
+        status = store_lost_version(r->cs->store, &r->id, &ret_own->lost_version);
+    return status;
+}
+
+static bool has_what_was_lost(const struct repair *r, const struct own *own)
+{
+    return own->crc == (uint32_t)CRC_LOST &&
+           chunk_version_compare(&r->peer_version, &own->lost_version) == 0;
+}
+
+/* True if the peer's block may replace the bad one. Any of these proves it:
+ *   - it matches the CRC that is stored here;
+ *   - that CRC is lost, and the peer has this chunk's version, or the version in which the block
+ *     was lost. Another version may hold bytes that were overwritten since (D2);
+ *   - in a resolve, the block is not lost, and the peer is a member that is not behind. The local
+ *     block may be torn between two contents. A stray does not count: it may have writes that the
+ *     shard never acknowledged. */
+static bool peer_is_right(const struct repair *r, const struct own *own)
+{
+    if (!r->data)
+        return false;
+    if (own->crc == r->crc)
+        return true;
+    if (r->peer_version.epoch == 0)
+        return false; /* mid-resync: the peer's blocks are of mixed versions */
+    int order = chunk_version_compare(&r->peer_version, &own->version);
+    if (own->crc == (uint32_t)CRC_LOST && order == 0)
+        return true;
+    if (own->lost)
+        return has_what_was_lost(r, own);
+    return r->kind == REPAIR_RESOLVE && order >= 0 && !r->is_stray;
+}
+
+/* No peer has supplied the block. A resolve accepts it if it may be torn. Otherwise it is recorded
+ * as lost.
+ *
+ * If a peer was silent, the repair fails instead, to be tried again. A resolve does so only while
+ * witnesses are present, because the only in-sync member cannot wait for ever. A peer that returns
+ * can still restore a lost block. */
+static int nobody_has_it(struct repair *r)
+{
+    uint32_t new_count = 0;
+    int status = -ERR_REFUSED;
+    if (r->lacks_reply && r->has_witnesses && !r->known)
+        return -ERR_UNAVAILABLE;
+    if (r->kind == REPAIR_RESOLVE)
+        status = store_accept_block(r->cs->store, &r->id, r->block,
+                                    r->cs->heartbeat.client_level < LEVEL_YOUNG);
+    r->accepted += status == 0;
+    if (status != -ERR_REFUSED)
+        return status;
+    if (r->lacks_reply && r->kind != REPAIR_RESOLVE)
+        return -ERR_UNREACHABLE;
+    status = store_lose_blocks(r->cs->store, &r->id, r->block, 1, NULL, &new_count);
+    r->lost += status == 0;
+    r->is_new = r->is_new || new_count > 0;
+    return status;
+}
+
+static int take_over(struct repair *r, const struct own *own)
+{
+    const struct store_seen seen = {own->version, &own->crc};
+    return store_repair_blocks(r->cs->store, &r->id, r->block, 1, r->data->data, &r->crc, &seen);
+}
+
+/* Stores the peer's block if it is right. Rereads the local block first, since a write may have
+ * replaced it. -ERR_CORRUPT: ask the next peer. */
+static int put(struct repair *r)
+{
+    uint8_t page[BLOCK_SIZE];
+    uint32_t crc;
+    struct store_read read;
+    struct own own;
+    int status = store_read(r->cs->store, &r->id, r->block * BLOCK_SIZE, BLOCK_SIZE,
+                            STORE_READ_VERIFY, page, &crc, &read, NULL);
+    if (status == -ERR_CORRUPT) {
+        status = own_state(r, &own);
+        if (status == 0 && peer_is_right(r, &own)) {
+            status = take_over(r, &own);
+            r->repaired += status == 0;
+        } else if (status == 0) {
+            status = r->target_next < r->target_count ? -ERR_CORRUPT : nobody_has_it(r);
+        }
+    }
+    return status;
+}
+
+/* ---- on the loop ---- */
+
+static void scan_done(struct work *work);
+static void ask(struct repair *r);
+
+static void submit(struct repair *r, void (*run)(struct work *), void (*done)(struct work *))
+{
+    r->work = (struct work){.run = run, .done = done};
+    if (work_submit_ordered(r->cs->pool, chunk_strand(&r->id), &r->work) != 0)
+        repair_end(r, -ERR_BUSY);
+}
+
+static void scan_run(struct work *work)
+{
+    work->status = scan(CONTAINER_OF(work, struct repair, work));
+}
+
+static void put_run(struct work *work)
+{
+    work->status = put(CONTAINER_OF(work, struct repair, work));
+}
+
+/* Removes the last peer asked from this repair's list. */
+static void drop_target(struct repair *r)
+{
+    r->target_count--;
+    r->target_next--;
+    for (unsigned i = r->target_next; i < r->target_count; i++)
+        r->targets[i] = r->targets[i + 1];
+}
+
+static void put_done(struct work *work)
+{
+    struct repair *r = CONTAINER_OF(work, struct repair, work);
+    buf_unref(r->data);
+    r->data = NULL;
+    if (r->cs->closing)
+        repair_end(r, -ERR_CLOSED);
+    else if (work->status == -ERR_CORRUPT && r->target_next < r->target_count)
+        ask(r);
+    else if (work->status != 0)
+        repair_end(r, work->status);
+    else {
+        r->at = (r->block + 1) * BLOCK_SIZE;
+        submit(r, scan_run, scan_done);
+    }
+}
+
+/* Handles a peer's error. Only a peer with -ERR_CORRUPT is asked for further blocks. A peer that is
+ * silent, or whose disk is (-ERR_IO), may still have the block: its reply counts as missing. */
+static void pass_by(struct repair *r, const struct rpc_reply *reply)
+{
+    bool answered =
+        reply->is_remote && (reply->status == -ERR_CORRUPT || reply->status == -ERR_LOST_CHUNK);
+    bool refuses = r->is_stray && reply->is_remote && reply->status == -ERR_STALE; /* downgraded */
+    refuses = refuses && !r->is_last_chance;
+    r->lacks_reply = r->lacks_reply || (!answered && !refuses);
+    if (!answered || reply->status == -ERR_LOST_CHUNK)
+        drop_target(r);
+}
+
+/* Takes the block from a peer's reply. A block beyond the end of the peer's copy is a hole. */
+static void take_block(struct repair *r, struct rpc_reply *reply)
+{
+    struct msg_chunk_read_r m;
+    if (reply->code != MSG_chunk_read_r || decode_chunk_read_r(reply->body, &m) != 0)
+        return;
+    if (m.crcs.size == sizeof r->crc && reply->payload && reply->payload_size == BLOCK_SIZE) {
+        r->crc = load_u32(m.crcs.data);
+        r->data = reply->payload;
+        reply->payload = NULL;
+    } else if (reply->payload_size == 0 && m.chunk_length <= r->block * BLOCK_SIZE) {
+        r->crc = 0;
+        r->data = buf_create(BLOCK_SIZE);
+    }
+    r->peer_version = (struct chunk_version){m.version_epoch, m.version_seq};
+}
+
+static void on_blocks(void *arg, struct rpc_reply *reply)
+{
+    struct repair *r = arg;
+    if (r->cs->closing) {
+        repair_end(r, -ERR_CLOSED);
+        return;
+    }
+    if (reply->status == 0)
+        take_block(r, reply);
+    if (reply->status != 0)
+        pass_by(r, reply);
+    submit(r, put_run, put_done);
+}
+
+/* Asks the next peer for the block. If none is left, `put` decides without one. */
+static void ask(struct repair *r)
+{
+    while (r->target_next < r->target_count) {
+        uint32_t target = r->targets[r->target_next++];
+        const struct shard *s = shard_table_shard(&r->cs->table, r->shard.copies, r->shard.shard);
+        enum slot_state state;
+        r->is_stray = !s || !shard_has_member(s, r->shard.copies, target, &state);
+        if (peers_repair_read(r->cs, target, &r->id, &r->shard, r->block * BLOCK_SIZE, BLOCK_SIZE,
+                              on_blocks, r))
+            return;
+    }
+    submit(r, put_run, put_done);
+}
+
+static void scan_done(struct work *work)
+{
+    struct repair *r = CONTAINER_OF(work, struct repair, work);
+    if (r->cs->closing || work->status != 0 || !r->found) {
+        bool is_bad = r->lost > 0 && r->kind != REPAIR_RESOLVE;
+        repair_end(r, work->status == 0 && is_bad ? -ERR_CORRUPT : work->status);
+        return;
+    }
+    char chunk[CHUNK_ID_TEXT_SIZE];
+    chunk_id_format(&r->id, chunk);
+    if (!r->known)
+        log_warn("chunk.corrupt", "chunk=%s block=%u", chunk, r->block);
+    r->cs->rot.found += !r->known && r->kind != REPAIR_RESOLVE; /* a torn block is no rot */
+    r->target_next = 0;
+    ask(r);
+}
+
+static void targets_add(struct repair *r, uint32_t target)
+{
+    for (unsigned i = 0; i < r->target_count; i++)
+        if (r->targets[i] == target)
+            return;
+    if (target != 0 && target != r->cs->target)
+        r->targets[r->target_count++] = target;
+}
+
+/* Creates a repair with its list of peers. Skips holders that are down: they offer again later. */
+static struct repair *repair_create(struct chunkserver *cs, enum repair_kind kind,
+                                    const struct chunk_id *id, const struct wire_shardref *shard)
+{
+    size_t targets_max = CHAIN_VIEW_MAX + 1 + cs->table.target_count;
+    struct repair *r = xcalloc(1, sizeof *r + targets_max * sizeof *r->targets);
+    list_init(&r->action.node);
+    r->action.release = repair_free;
+    r->cs = cs;
+    r->kind = kind;
+    r->id = *id;
+    r->shard = *shard;
+    const struct shard *s = shard_table_shard(&cs->table, shard->copies, shard->shard);
+    r->has_witnesses = s && shard_proof(s).present > 0;
+    struct chain_view chain = shard_table_chain(&cs->table, shard->copies, shard->shard);
+    for (unsigned i = 0; i < chain.member_count; i++) /* syncing members may have the block, too */
+        targets_add(r, chain.member[i]);
+    struct holders holders = losses_holders(cs, shard->copies, shard->shard);
+    for (unsigned i = 0; i < HOLDERS_MAX; i++) { /* a stray may be the last good copy (D31) */
+        const struct target *holder = shard_table_target(&cs->table, holders.targets[i]);
+        if (holder && holder->state == TARGET_UP)
+            targets_add(r, holder->id);
+    }
+    return r;
+}
+
+void repair_start(struct chunkserver *cs, const struct chain_work *item)
+{
+    struct wire_shardref shard = {item->copies, item->shard, item->epoch};
+    bool resolve = item->kind == CHAIN_WORK_STORE_RESOLVE;
+    struct repair *r =
+        repair_create(cs, resolve ? REPAIR_RESOLVE : REPAIR_RANGE, &item->chunk, &shard);
+    r->action.done.id = item->id;
+    r->version = item->version;
+    r->at = resolve ? 0 : item->offset;
+    r->end = resolve ? CHUNK_SIZE : item->offset + item->length;
+    targets_add(r, item->target);
+    submit(r, scan_run, scan_done);
+}
+
+static void suspect(struct chunkserver *cs, const struct chunk_id *id,
+                    const struct wire_shardref *shard, uint32_t block,
+                    struct rpc_request *take_request)
+{
+    struct repair *r = repair_create(cs, REPAIR_SUSPECT, id, shard);
+    cs->mend->repair_count++;
+    r->rpc = take_request;
+    r->at = block * BLOCK_SIZE;
+    r->end = r->at + BLOCK_SIZE;
+    submit(r, scan_run, scan_done);
+}
+
+/* A syncing member must not repair: it takes blocks only from the source of its resync. */
+static bool is_in_sync(const struct chunkserver *cs, const struct wire_shardref *shard)
+{
+    const struct shard *s = shard_table_shard(&cs->table, shard->copies, shard->shard);
+    return s && shard_has_in_sync(s, shard->copies, cs->target);
+}
+
+void repair_suspect(struct chunkserver *cs, struct rpc_request *take_request)
+{
+    struct msg_chunk_suspect m;
+    int status = decode_chunk_suspect(take_request->body, &m);
+    if (status == 0 && m.block >= CHUNK_BLOCK_COUNT)
+        status = -ERR_INVALID;
+    if (status == 0 && !is_in_sync(cs, &m.shard))
+        status = -ERR_NOT_SYNCED;
+    if (status == 0 &&
+        cs->mend->repair_count >= SUSPECTS_MAX / 2) /* the rest is for local findings */
+        status = -ERR_BUSY;
+    if (status != 0) {
+        rpc_reply_error(take_request, status, NULL, NULL);
+        return;
+    }
+    suspect(cs, &m.id, &m.shard, m.block, take_request);
+}
+
+void repair_block(struct chunkserver *cs, const struct chunk_id *id,
+                  const struct wire_shardref *shard, uint32_t block)
+{
+    if (cs->mend->repair_count < SUSPECTS_MAX)
+        suspect(cs, id, shard, block, NULL);
+}
+
+/* A holder is up some time before it has offered its strays. */
+static void add_all_targets(struct repair *r)
+{
+    const struct shard_table *t = &r->cs->table;
+    for (unsigned i = 0; i < t->target_count; i++)
+        if (t->targets[i].state == TARGET_UP)
+            targets_add(r, t->targets[i].id);
+        else
+            r->lacks_reply = true;
+}
+
+void repair_range(struct chunkserver *cs, const struct chunk_id *id,
+                  const struct wire_shardref *shard, uint32_t offset, uint32_t size,
+                  enum repair_reach reach, repair_fn *done, void *arg)
+{
+    struct repair *r = repair_create(cs, REPAIR_SUSPECT, id, shard);
+    cs->mend->repair_count++;
+    r->done = done;
+    r->arg = arg;
+    r->at = offset;
+    r->end = offset + size;
+    r->is_last_chance = reach == REPAIR_FROM_ALL;
+    if (r->is_last_chance)
+        add_all_targets(r);
+    submit(r, scan_run, scan_done);
+}

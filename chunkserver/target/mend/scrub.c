@@ -1,0 +1,399 @@
+/* The scrub: this target reads all its blocks from the disk, round after round, and checks them.
+ * It changes nothing itself. The core deals with an unusable copy, and repair.c with a bad block,
+ * as when a client meets them (docs/internals/scrub.md). */
+#include <stdlib.h>
+#include <time.h>
+
+#include "chunkserver/target/mend/mend.h"
+#include "common/base/xalloc.h"
+#include "common/base/banned.h"
+
+enum {
+    PIECE_SIZE = 1 << 20, /* a writer of the chunk waits for one such read at most */
+    ROWS_MAX = 256,
+    SAVE_EVERY_MS = 60000, /* a restart repeats at most this much work */
+    RETRY_MS = 100,
+    PATIENCE_MS = 60000, /* then the round goes on without the chunk */
+    LATE_SPEED = 4,      /* times the usual pace, while the round is late */
+};
+#define ROUND_SHARE 0.9 /* of scrub_every; the rest is for restarts and repairs */
+
+/* The worker owns it during a step, and the loop between two steps. */
+struct walk {
+    struct store_scrub place; /* its cursor is the last chunk that is done */
+    struct store_entry rows[ROWS_MAX];
+    uint32_t row_count, row_next;
+    uint32_t at;      /* bytes of rows[row_next] that are done */
+    uint64_t counted; /* that chunk's part of place.bytes */
+    uint64_t budget, spent, now_s;
+    bool saves, has_peeked, is_at_end;
+    bool is_faulty; /* the step's error is about rows[row_next] */
+    struct store_fault fault;
+    uint8_t data[PIECE_SIZE];
+    uint32_t crcs[PIECE_SIZE / BLOCK_SIZE];
+};
+
+struct scrub {
+    struct chunkserver *cs;
+    struct work work;
+    struct walk walk;
+    bool is_busy;             /* with a step or a repair */
+    enum scrub_action wanted; /* by a tool; it takes effect between two steps */
+    struct store_scrub shown; /* walk.place after the last step */
+    struct msg_scrub_r found; /* since a tool began a round */
+    uint64_t every_ms, held_bytes;
+    double credit_bytes;
+    uint64_t credit_ms, due_ms, save_ms;
+    uint64_t give_up_ms; /* for the present fault; 0 = there is none */
+    uint64_t hopeless;   /* the last shard that exceeded PATIENCE_MS, or 0; it gets no retries */
+};
+
+static uint64_t wall_s(void)
+{
+    return (uint64_t)time(NULL);
+}
+
+/* ---- the walk ---- */
+
+static void next_chunk(struct walk *w)
+{
+    const struct store_entry *e = &w->rows[w->row_next++];
+    w->place.cursor = (struct store_cursor){e->id, e->shard, e->copies, true};
+    w->at = 0;
+    w->counted = 0;
+}
+
+/* Holes cost nothing, and a header costs a block: the unit is that of the figure chunk_bytes. */
+static void next_piece(struct walk *w, uint32_t length)
+{
+    uint64_t all = (uint64_t)w->rows[w->row_next].blocks * BLOCK_SIZE;
+    w->at += PIECE_SIZE;
+    uint64_t share = w->at < length ? all * w->at / length : all;
+    uint64_t more = share > w->counted ? share - w->counted : 0;
+    w->counted += more;
+    w->place.bytes += more;
+    w->spent += more;
+    if (w->at >= length)
+        next_chunk(w);
+}
+
+static void begin_round(struct walk *w, bool is_hurried)
+{
+    w->place = (struct store_scrub){
+        .began_s = w->now_s, .ended_s = w->place.ended_s, .is_hurried = is_hurried};
+    w->row_count = w->row_next = w->at = 0;
+    w->counted = 0;
+    w->saves = true;
+}
+
+/* ---- on a worker ---- */
+
+static int list_more(struct store *store, struct walk *w)
+{
+    struct store_cursor cursor = w->place.cursor;
+    struct store_shard at = {.copies = cursor.copies, .shard = cursor.shard};
+    int status = 0;
+    w->row_count = w->row_next = 0;
+    w->has_peeked = false;
+    if (cursor.started)
+        status = store_list(store, at.copies, at.shard, &cursor, w->rows, ROWS_MAX, &w->row_count);
+    while (status == 0 && w->row_count == 0 && store_next_shard(store, &at)) {
+        cursor = (struct store_cursor){.started = false};
+        status = store_list(store, at.copies, at.shard, &cursor, w->rows, ROWS_MAX, &w->row_count);
+    }
+    w->is_at_end = status == 0 && w->row_count == 0;
+    return status;
+}
+
+/* Checks the headers of the next chunks, because damaged chunks come in groups. The coming resync
+ * then replaces them all: it only sees damage that the store knows of. */
+static void peek_at_headers(struct store *store, struct walk *w)
+{
+    struct store_read read;
+    for (uint32_t i = w->row_next + 1; !w->has_peeked && i < w->row_count; i++) {
+        store_forget(store, &w->rows[i]);
+        (void)store_read(store, &w->rows[i].id, 0, 0, 0, NULL, NULL, &read, NULL);
+    }
+    w->has_peeked = true;
+}
+
+static int read_piece(struct store *store, struct walk *w)
+{
+    const struct store_entry *e = &w->rows[w->row_next];
+    struct store_read read;
+    w->fault = (struct store_fault){0};
+    if (w->at == 0)
+        store_forget(store, e); /* the cache would hide rot on the disk */
+    int status = store_read(store, &e->id, w->at, PIECE_SIZE, STORE_READ_VERIFY, w->data, w->crcs,
+                            &read, &w->fault);
+    if (status == -ERR_LOST_CHUNK && !w->fault.header) { /* deleted since the listing */
+        next_chunk(w);
+        return 0;
+    }
+    if (w->fault.header)
+        peek_at_headers(store, w);
+    w->is_faulty = status != 0;
+    if (status != 0)
+        return status;
+    next_piece(w, read.length);
+    if (w->at == 0)
+        store_forget(store, e); /* leave the cache to the clients */
+    return 0;
+}
+
+static void step_run(struct work *work)
+{
+    struct scrub *s = CONTAINER_OF(work, struct scrub, work);
+    struct store *store = s->cs->store;
+    struct walk *w = &s->walk;
+    int status = 0;
+    while (status == 0 && !w->is_at_end && w->spent < w->budget)
+        status = w->row_next < w->row_count ? read_piece(store, w) : list_more(store, w);
+    if (w->is_at_end) {
+        w->place.ended_s = w->now_s;
+        begin_round(w, false);
+    }
+    int saved = w->saves ? store_set_scrub(store, &w->place) : 0;
+    work->status = saved ? saved : status;
+}
+
+/* ---- a fault ---- */
+
+static const struct store_entry *faulty(const struct scrub *s)
+{
+    return &s->walk.rows[s->walk.row_next];
+}
+
+static void go_on(struct scrub *s)
+{
+    s->give_up_ms = 0;
+    s->is_busy = false;
+    scrub_tick(s->cs);
+}
+
+/* The next step reads the same piece again. A shard that does not heal must not stop the round. */
+static void try_later(struct scrub *s, int status)
+{
+    const struct store_entry *e = faulty(s);
+    uint64_t now_ms = loop_now_ms(), shard = (uint64_t)e->copies << 32 | e->shard;
+    char chunk[CHUNK_ID_TEXT_SIZE];
+    s->is_busy = false;
+    if (s->give_up_ms == 0)
+        s->give_up_ms = now_ms + PATIENCE_MS;
+    if (now_ms < s->give_up_ms && shard != s->hopeless) {
+        s->due_ms = now_ms + RETRY_MS;
+        return;
+    }
+    chunk_id_format(&e->id, chunk);
+    log_error("scrub.left", "name=%s chunk=%s shard=%u-%x error=%s: it could not be repaired",
+              s->cs->config.name, chunk, e->copies, e->shard, err_name(status));
+    s->hopeless = shard;
+    s->give_up_ms = 0;
+    s->found.chunks_left++;
+    /* Health must show each new fault, whatever the error. */
+    s->cs->rot.found += !s->walk.fault.suspect && !s->walk.fault.was_lost;
+    next_chunk(&s->walk);
+}
+
+static void on_repaired(void *arg, int status, uint32_t repaired, uint32_t lost)
+{
+    struct scrub *s = arg;
+    if (s->cs->closing)
+        return;
+    s->found.blocks_repaired += repaired;
+    if (status != 0 && !(status == -ERR_CORRUPT && lost > 0)) {
+        try_later(s, status);
+        return;
+    }
+    s->found.blocks_lost += lost;
+    next_piece(&s->walk, faulty(s)->length);
+    go_on(s);
+}
+
+static struct wire_shardref shard_of(const struct scrub *s)
+{
+    const struct store_entry *e = faulty(s);
+    return (struct wire_shardref){e->copies, e->shard,
+                                  shard_table_chain(&s->cs->table, e->copies, e->shard).epoch};
+}
+
+static void on_looked(void *arg, int status, const struct store_action *result)
+{
+    struct scrub *s = arg;
+    (void)result;
+    if (s->cs->closing)
+        return;
+    struct wire_shardref shard = shard_of(s);
+    if (status != 0 || s->walk.fault.header)
+        try_later(s, status ? status : -ERR_CORRUPT);
+    else
+        repair_range(s->cs, &faulty(s)->id, &shard, s->walk.at, PIECE_SIZE, REPAIR_FROM_PEERS,
+                     on_repaired, s);
+}
+
+/* The core sees the chunk first. It refuses a copy that is not in sync, takes a better one after a
+ * cold start, and resolves a suspect, whose torn blocks repair.c would take for lost. */
+static void mend(struct scrub *s, int status)
+{
+    const struct store_entry *e = faulty(s);
+    const struct store_fault *fault = &s->walk.fault;
+    const struct shard *shard = shard_table_shard(&s->cs->table, e->copies, e->shard);
+    struct wire_shardref ref = shard_of(s);
+    enum slot_state state;
+    if (!shard || !shard_has_member(shard, e->copies, s->cs->target, &state)) { /* a stray */
+        next_chunk(&s->walk);
+        go_on(s);
+        return;
+    }
+    if (fault->header && s->give_up_ms == 0) {
+        s->found.chunks_unusable++;
+        s->cs->rot.found += !fault->suspect;
+    }
+    if (fault->header || status == -ERR_CORRUPT)
+        pending_look(s->cs, &e->id, &ref, on_looked, s);
+    else
+        try_later(s, status);
+}
+
+/* ---- the pace ---- */
+
+static void step_done(struct work *work)
+{
+    struct scrub *s = CONTAINER_OF(work, struct scrub, work);
+    struct walk *w = &s->walk;
+    if (s->cs->closing)
+        return;
+    store_status_note(s->cs, work->status);
+    if (w->is_at_end) {
+        log_info("scrub.done", "name=%s", s->cs->config.name);
+        s->hopeless = 0;
+    }
+    if (!s->shown.is_hurried)
+        s->credit_bytes -= (double)w->spent + (w->is_at_end ? (double)w->budget : 0);
+    s->shown = w->place;
+    w->saves = false;
+    if (w->spent > 0)
+        s->give_up_ms = 0;
+    if (w->is_faulty) {
+        mend(s, work->status);
+        return;
+    }
+    if (work->status != 0)
+        s->due_ms = loop_now_ms() + RETRY_MS;
+    go_on(s);
+}
+
+/* A small disk takes small steps, or its round would be a single one. */
+static uint64_t step_bytes(const struct scrub *s)
+{
+    uint64_t part = s->held_bytes / 64 + 1;
+    return part < PIECE_SIZE ? part : PIECE_SIZE;
+}
+
+/* The wall clock only chooses between two paces, so a wrong one does no harm. */
+static void earn_credit(struct scrub *s, uint64_t now_ms)
+{
+    double round_ms = (double)s->every_ms * ROUND_SHARE, held = (double)s->held_bytes;
+    double age_ms = ((double)wall_s() - (double)s->shown.began_s) * 1000;
+    bool is_late = s->shown.began_s != 0 &&
+                   age_ms > ((double)s->shown.bytes / (held + 1) + 0.05) * round_ms + 1000;
+    double per_ms = held / round_ms * (is_late ? LATE_SPEED : 1);
+    double most = (double)step_bytes(s) + per_ms * 1000;
+    s->credit_bytes += per_ms * (double)(now_ms - s->credit_ms);
+    s->credit_bytes = s->credit_bytes < most ? s->credit_bytes : most;
+    s->credit_bytes = s->credit_bytes > -held ? s->credit_bytes : -held; /* after a drain */
+    s->credit_ms = now_ms;
+}
+
+static void take_wish(struct scrub *s)
+{
+    struct walk *w = &s->walk;
+    if (s->wanted == SCRUB_START) {
+        begin_round(w, true);
+        s->found = (struct msg_scrub_r){0};
+        s->give_up_ms = s->hopeless = 0;
+    } else if (s->wanted == SCRUB_SLOW) {
+        w->place.is_hurried = false;
+        w->saves = true;
+    }
+    if (w->place.began_s == 0)
+        w->place.began_s = w->now_s;
+    s->wanted = SCRUB_ASK;
+    s->shown = w->place;
+}
+
+void scrub_tick(struct chunkserver *cs)
+{
+    struct scrub *s = cs->mend->scrub;
+    struct walk *w = &s->walk;
+    uint64_t now_ms = loop_now_ms();
+    if (s->is_busy || now_ms < s->due_ms || s->every_ms == 0 || cs->life != LIFE_SERVING ||
+        !target_has_lease(cs))
+        return;
+    earn_credit(s, now_ms);
+    bool is_urgent = s->wanted != SCRUB_ASK || w->place.is_hurried || s->give_up_ms != 0;
+    if (!is_urgent && s->credit_bytes < (double)step_bytes(s))
+        return;
+    w->now_s = wall_s();
+    take_wish(s);
+    if (now_ms >= s->save_ms) {
+        w->saves = true;
+        s->save_ms = now_ms + SAVE_EVERY_MS;
+    }
+    w->budget = w->place.is_hurried ? 4 * PIECE_SIZE : step_bytes(s);
+    w->spent = 0;
+    w->is_at_end = w->is_faulty = false;
+    s->work = (struct work){.run = step_run, .done = step_done};
+    s->is_busy = work_submit(cs->behind, &s->work) == 0;
+}
+
+/* ---- the leader and the tools ---- */
+
+void scrub_tell(struct chunkserver *cs, struct wire_figures *figures)
+{
+    struct scrub *s = cs->mend->scrub;
+    s->held_bytes = figures->chunk_bytes + figures->stray_bytes;
+    figures->scrub_bytes = s->shown.bytes < s->held_bytes ? s->shown.bytes : s->held_bytes;
+    figures->scrub_ended_s = s->shown.ended_s;
+}
+
+void scrub_set_every(struct chunkserver *cs, uint64_t every_ms)
+{
+    cs->mend->scrub->every_ms = every_ms;
+}
+
+/* Carries out the message `scrub`, and appends its reply. */
+static int answer(struct chunkserver *cs, struct slice body, struct bytes *out)
+{
+    struct scrub *s = cs->mend->scrub;
+    struct msg_scrub m;
+    int status = decode_scrub(body, &m);
+    if (status != 0 || m.action > SCRUB_SLOW)
+        return status ? status : -ERR_INVALID;
+    if (m.action != SCRUB_ASK)
+        s->wanted = (enum scrub_action)m.action;
+    struct msg_scrub_r r = s->found;
+    r.incarnation = cs->info.incarnation;
+    r.is_hurried = s->wanted == SCRUB_START || s->shown.is_hurried;
+    r.bytes_done = s->wanted == SCRUB_START ? 0 : s->shown.bytes;
+    encode_scrub_r(out, &r);
+    return 0;
+}
+
+void scrub_on_request(struct chunkserver *cs, struct rpc_request *take_request)
+{
+    bytes_clear(&cs->body);
+    int status = answer(cs, take_request->body, &cs->body);
+    if (status != 0)
+        rpc_reply_error(take_request, status, NULL, NULL);
+    else
+        rpc_reply(take_request, MSG_scrub_r, bytes_slice(&cs->body), NULL, 0);
+}
+
+void scrub_start(struct chunkserver *cs)
+{
+    struct scrub *s = cs->mend->scrub = xcalloc(1, sizeof *s);
+    s->cs = cs;
+    s->shown = s->walk.place = cs->info.scrub;
+    s->credit_ms = loop_now_ms();
+}

@@ -1,0 +1,268 @@
+/* Strays: the chunks of shards that this target has left. Counts them, and moves them to trash/, a
+ * batch at a time on a worker.
+ *
+ * A shard's files go only when all of these hold (docs/internals/placement.md, "What is left
+ * behind"):
+ *   - a leader that may give leases, with a position not behind the highest this disk has seen
+ *     (D4), has said so in a table as new as its own, and holds no deletes;
+ *   - the table on this disk says so too, and a restore would not look for the shard here;
+ *   - all copies of the shard are in sync and up, and no slot of it moves; or its table is gone;
+ *   - each of these copies has just said that it has lost no chunk which is here (D31);
+ *   - it has been gone for a while, unless space is short.
+ * When the shard comes back, the new table waits until the removal has stopped: what a resync finds
+ * here must not vanish afterwards. */
+#include <stdlib.h>
+
+#include "chunkserver/target/mend/mend.h"
+#include "common/base/xalloc.h"
+#include "common/base/banned.h"
+
+enum {
+    LOOK_EVERY_MS = 1000,
+    BATCH_CHUNKS = 16, /* in BATCH_EVERY_MS: more would hold up clients' flushes */
+    BATCH_EVERY_MS = 100,
+    HURRIED_BATCH_CHUNKS = 256,
+    GRACE_DEFAULT_MS = 60000,
+    RETRY_MS = 10000,     /* after an error of the disk */
+    SPARE_FOR_MS = 10000, /* then the members are asked again before a batch */
+    ASKED_AHEAD_MAX = 16, /* shards, so that no batch waits for their answer */
+};
+
+/* A shard that the table has not formed yet is no stray: it may still belong to this target. */
+bool stray_is(const struct chunkserver *cs, unsigned copies, uint32_t shard)
+{
+    const struct shard *s = shard_table_shard(&cs->table, copies, shard);
+    enum slot_state state;
+    if (!s)
+        return shard_table_is_gone(&cs->table, copies);
+    return s->epoch != 0 && !shard_has_member(s, copies, cs->target, &state);
+}
+
+static bool is_head(const struct chunkserver *cs, const struct store_shard *at)
+{
+    struct chain_view chain = shard_table_chain(&cs->table, at->copies, at->shard);
+    return chain.insync_count > 0 && chain.member[0] == cs->target;
+}
+
+static enum stray_worth worth_of(const struct chunkserver *cs, const struct store_shard *at)
+{
+    const struct stray_shard *ls =
+        map_get(&cs->mend->stray.shards, shard_key(at->copies, at->shard));
+    if (shard_table_is_gone(&cs->table, at->copies))
+        return STRAYS_SPARE;
+    return ls ? ls->worth : STRAYS_UNASKED;
+}
+
+struct held stray_held(const struct chunkserver *cs)
+{
+    struct held held = {0};
+    struct store_shard at = {.copies = 0};
+    while (store_next_shard(cs->store, &at)) {
+        struct store_size *of = stray_is(cs, at.copies, at.shard) ? &held.stray : &held.ours;
+        of->chunks += at.size.chunks;
+        of->bytes += at.size.bytes;
+        of->lost += at.size.lost > 0 && is_head(cs, &at) ? at.size.lost : 0;
+        enum stray_worth worth = of == &held.stray ? worth_of(cs, &at) : STRAYS_SPARE;
+        held.worth = worth > held.worth ? worth : held.worth;
+    }
+    return held;
+}
+
+/* ---- the rules ---- */
+
+void stray_heard(struct chunkserver *cs, const struct msg_heartbeat_r *m)
+{
+    cs->mend->stray.heard = (struct store_position){.term = m->term, .index = m->index};
+    cs->mend->stray.heard_table = m->table_version;
+    cs->may_delete = !m->holds_deletes;
+}
+
+bool stray_position_is_good(const struct chunkserver *cs, struct store_position heard)
+{
+    struct store_position seen = store_position(cs->store);
+    return heard.term == cs->heartbeat.term && heard.term >= seen.term && heard.index >= seen.index;
+}
+
+/* True if the table is as new as the leader's, and the leader is not behind this disk. Restored
+ * metadata must not cause deletes (D4). */
+static bool table_is_current(const struct chunkserver *cs)
+{
+    const struct stray *l = &cs->mend->stray;
+    return target_has_lease(cs) && l->heard.term != 0 && cs->table.version >= l->heard_table &&
+           stray_position_is_good(cs, l->heard);
+}
+
+static bool may_remove(const struct chunkserver *cs, const struct stray_shard *ls)
+{
+    const struct shard *s = shard_table_shard(&cs->table, ls->copies, ls->shard);
+    bool is_kept = cs->mend->kept_table.version >= (s ? s->changed_version : cs->table.version);
+    bool is_spare = !s || (ls->spare_ms != 0 && ls->offer_epoch == s->epoch && !ls->offer);
+    return is_kept && is_spare && stray_is(cs, ls->copies, ls->shard) &&
+           (!s || table_shard_is_whole(cs, s, ls->copies)); /* NULL: its table is gone */
+}
+
+static uint32_t grace_ms(const struct chunkserver *cs)
+{
+    return cs->config.stray_grace_ms ? cs->config.stray_grace_ms : GRACE_DEFAULT_MS;
+}
+
+static bool is_hurried(const struct chunkserver *cs)
+{
+    return housekeeping_is_crowded(cs) && grace_ms(cs) != CHUNKSERVER_GRACE_ENDLESS;
+}
+
+/* ---- one batch ---- */
+
+static struct chunkserver *server_of(struct stray *l)
+{
+    return CONTAINER_OF(l, struct mend, stray)->cs;
+}
+
+/* Makes the leader's log position durable first, so that this disk never obeys an older leader. */
+static void batch_run(struct work *work)
+{
+    struct stray *l = CONTAINER_OF(work, struct stray, work);
+    struct store *store = server_of(l)->store;
+    work->status = store_see_position(store, l->position);
+    if (work->status == 0)
+        work->status =
+            store_remove_some(store, l->copies, l->shard, l->count_max, &l->stop, &l->count);
+}
+
+static void batch_done(struct work *work)
+{
+    struct stray *l = CONTAINER_OF(work, struct stray, work);
+    struct chunkserver *cs = server_of(l);
+    l->running = false;
+    if (cs->closing)
+        return;
+    store_status_note(cs, work->status);
+    struct stray_shard *ls = map_get(&l->shards, shard_key(l->copies, l->shard));
+    if (ls) {
+        ls->removed += l->count;
+        if (work->status != 0)
+            ls->retry_ms = loop_now_ms() + RETRY_MS;
+    }
+    if (work->status != 0)
+        log_warn("shard.not_removed", "shard=%u-%x error=%s", l->copies, l->shard,
+                 err_name(work->status));
+    if (l->table_waits) {
+        l->table_waits = false;
+        table_refresh(cs);
+    }
+}
+
+static void batch_start(struct chunkserver *cs, const struct stray_shard *ls)
+{
+    struct stray *l = &cs->mend->stray;
+    if (ls->removed == 0)
+        log_info("shard.remove", "shard=%u-%x chunks=%llu", ls->copies, ls->shard,
+                 (unsigned long long)store_shard_size(cs->store, ls->copies, ls->shard).chunks);
+    l->copies = ls->copies;
+    l->shard = ls->shard;
+    l->position = l->heard;
+    l->count = 0;
+    l->batch_due_ms = loop_now_ms() + BATCH_EVERY_MS;
+    l->count_max = is_hurried(cs) ? HURRIED_BATCH_CHUNKS : BATCH_CHUNKS;
+    atomic_store(&l->stop, false);
+    l->work = (struct work){.run = batch_run, .done = batch_done};
+    l->running = work_submit(cs->pool, &l->work) == 0;
+}
+
+bool stray_holds_table(struct chunkserver *cs, const struct msg_shard_table_r *m)
+{
+    struct stray *l = &cs->mend->stray;
+    struct rec_shard_slots row;
+    struct slice at = m->shards.raw;
+    if (!l->running)
+        return false;
+    for (uint32_t i = 0; i < m->shards.count && rec_shard_slots_next(&at, &row); i++) {
+        if (row.copies != l->copies || row.shard != l->shard)
+            continue;
+        atomic_store(&l->stop, true);
+        l->table_waits = true;
+        return true;
+    }
+    return false;
+}
+
+/* ---- what is to be done ---- */
+
+/* Records new stray shards, and forgets those that are empty or belong to this target again. */
+static void look(struct chunkserver *cs)
+{
+    struct stray *l = &cs->mend->stray;
+    struct store_shard at = {.copies = 0};
+    uint64_t now_ms = loop_now_ms();
+    while (store_next_shard(cs->store, &at)) {
+        uint64_t key = shard_key(at.copies, at.shard);
+        if (!stray_is(cs, at.copies, at.shard) || map_get(&l->shards, key))
+            continue;
+        struct stray_shard *ls = xcalloc(1, sizeof *ls);
+        *ls = (struct stray_shard){.copies = at.copies,
+                                   .shard = at.shard,
+                                   .due_ms = now_ms + grace_ms(cs),
+                                   .worth = STRAYS_UNASKED};
+        (void)map_put(&l->shards, key, ls);
+    }
+    MAP_EACH(e, &l->shards) {
+        struct stray_shard *ls = e->value;
+        bool is_empty = store_shard_size(cs->store, ls->copies, ls->shard).chunks == 0;
+        if (!is_empty && stray_is(cs, ls->copies, ls->shard))
+            continue;
+        if (is_empty && ls->removed > 0)
+            log_info("shard.removed", "shard=%u-%x chunks=%llu", ls->copies, ls->shard,
+                     (unsigned long long)ls->removed);
+        (void)map_remove(&l->shards, shard_key(ls->copies, ls->shard));
+        free(ls);
+    }
+}
+
+static const struct stray_shard *next_due(struct chunkserver *cs)
+{
+    bool hurry = is_hurried(cs);
+    uint64_t now_ms = loop_now_ms();
+    size_t cursor = 0;
+    unsigned asked = 0;
+    for (struct map_entry *e;
+         asked < ASKED_AHEAD_MAX && (e = map_next(&cs->mend->stray.shards, &cursor));) {
+        struct stray_shard *ls = e->value;
+        if ((!hurry && now_ms < ls->due_ms) || now_ms < ls->retry_ms || !may_remove(cs, ls) ||
+            store_shard_size(cs->store, ls->copies, ls->shard).chunks == 0)
+            continue;
+        if (now_ms < ls->spare_ms + SPARE_FOR_MS || shard_table_is_gone(&cs->table, ls->copies))
+            return ls;
+        ls->offer_due_ms = 0;
+        asked++;
+    }
+    return NULL;
+}
+
+void stray_tick(struct chunkserver *cs)
+{
+    struct stray *l = &cs->mend->stray;
+    if (cs->life != LIFE_SERVING || l->running)
+        return;
+    if (loop_now_ms() >= l->look_due_ms) {
+        l->look_due_ms = loop_now_ms() + LOOK_EVERY_MS;
+        look(cs);
+    }
+    if (table_is_current(cs))
+        stray_offer_tick(cs);
+    bool waits = loop_now_ms() < l->batch_due_ms && !is_hurried(cs);
+    if (l->shards.count == 0 || waits || !cs->may_delete || !table_is_current(cs))
+        return;
+    const struct stray_shard *ls = next_due(cs);
+    if (ls)
+        batch_start(cs, ls);
+}
+
+void stray_stop(struct chunkserver *cs)
+{
+    atomic_store(&cs->mend->stray.stop, true);
+}
+
+void stray_release(struct chunkserver *cs)
+{
+    map_release_and_free(&cs->mend->stray.shards);
+}

@@ -1,0 +1,202 @@
+/* Serves an operator's tools: lists chunks, and checks one copy. Also serves a
+ * repairing member's reads from a stray. */
+#include <stdlib.h>
+
+#include "chunkserver/target/mend/mend.h"
+#include "common/base/check.h"
+#include "common/base/xalloc.h"
+#include "common/base/banned.h"
+
+enum {
+    LIST_MAX = 4096,    /* rows of one answer */
+    VERIFY_BLOCKS = 256 /* a writer of the chunk waits for so many at most */
+};
+
+/* A request on a worker. */
+struct survey {
+    struct work work;
+    struct pending *pending;
+    struct store *store;
+    struct msg_chunk_list list;
+    struct msg_chunk_check check;
+    struct msg_chunk_check_r checked;
+    struct msg_repair_read read;
+    uint16_t code;
+    struct bytes answer;
+    struct net_slice payload;
+};
+
+static void survey_done(struct work *work)
+{
+    struct survey *v = CONTAINER_OF(work, struct survey, work);
+    struct pending *p = v->pending;
+    if (!p->cs->closing) {
+        if (work->status != 0)
+            rpc_reply_error(p->rpc, work->status, NULL, NULL);
+        else
+            rpc_reply(p->rpc, v->code, bytes_slice(&v->answer), &v->payload,
+                      v->payload.size ? 1 : 0);
+        p->rpc = NULL;
+    }
+    pending_drop(p);
+    bytes_release(&v->answer);
+    buf_unref(v->payload.buf);
+    free(v);
+}
+
+static void survey_submit(struct survey *take_survey, struct pending *take_pending,
+                          void (*run)(struct work *))
+{
+    struct survey *v = take_survey;
+    v->pending = take_pending;
+    v->store = take_pending->cs->store;
+    v->work = (struct work){.run = run, .done = survey_done, .status = -ERR_BUSY};
+    if (work_submit(take_pending->cs->behind, &v->work) != 0)
+        survey_done(&v->work);
+}
+
+/* ---- the chunks of a shard, by the index ---- */
+
+static void list_run(struct work *work)
+{
+    struct survey *v = CONTAINER_OF(work, struct survey, work);
+    const struct msg_chunk_list *m = &v->list;
+    struct store_cursor cursor = {m->after, m->shard, m->copies, m->after.inode != 0};
+    struct store_entry *rows = xmalloc(LIST_MAX * sizeof *rows);
+    struct bytes list = {0};
+    uint32_t count = 0;
+    work->status = store_list(v->store, m->copies, m->shard, &cursor, rows, LIST_MAX, &count);
+    for (uint32_t i = 0; i < count; i++)
+        put_rec_chunk_inventory(
+            &list, &(struct rec_chunk_inventory){.id = rows[i].id,
+                                                 .version_epoch = rows[i].version.epoch,
+                                                 .version_seq = rows[i].version.seq,
+                                                 .length = rows[i].length,
+                                                 .suspect = rows[i].flags != 0});
+    v->code = MSG_resync_inventory_r;
+    encode_resync_inventory_r(
+        &v->answer, &(struct msg_resync_inventory_r){
+                        .chunks = {.count = count, .raw = bytes_slice(&list)}, .end = count == 0});
+    bytes_release(&list);
+    free(rows);
+}
+
+void survey_on_list(struct chunkserver *cs, struct rpc_request *take_request)
+{
+    struct msg_chunk_list m;
+    int status = decode_chunk_list(take_request->body, &m);
+    if (status != 0) {
+        rpc_reply_error(take_request, status, NULL, NULL);
+        return;
+    }
+    struct survey *v = xcalloc(1, sizeof *v);
+    v->list = m;
+    survey_submit(v, pending_create(cs, take_request), list_run);
+}
+
+/* ---- one copy, as a reader would find it ---- */
+
+static int find_bad_blocks(struct store *store, const struct chunk_id *id,
+                           struct block_map *ret_bad)
+{
+    uint32_t crcs[VERIFY_BLOCKS];
+    uint8_t states[VERIFY_BLOCKS];
+    struct store_copy copy;
+    struct store_blocks blocks = {.count = VERIFY_BLOCKS,
+                                  .data = xmalloc((size_t)VERIFY_BLOCKS * BLOCK_SIZE),
+                                  .crcs = crcs,
+                                  .states = states};
+    int status = 0;
+    for (; status == 0 && blocks.count == VERIFY_BLOCKS; blocks.first += VERIFY_BLOCKS) {
+        status = store_export(store, id, &blocks, &copy);
+        for (uint32_t i = 0; status == 0 && i < blocks.count; i++)
+            block_map_set(ret_bad, blocks.first + i, blocks.first + i + 1,
+                          states[i] != STORE_BLOCK_GOOD);
+    }
+    free(blocks.data);
+    return status;
+}
+
+static void check_run(struct work *work)
+{
+    struct survey *v = CONTAINER_OF(work, struct survey, work);
+    struct block_map bad = {0};
+    struct store_entry e = {0};
+    bool is_present = v->checked.state == COPY_PRESENT;
+    work->status = is_present ? store_stat(v->store, &v->check.id, &e) : 0;
+    if (work->status == 0 && is_present && v->check.verify)
+        work->status = find_bad_blocks(v->store, &v->check.id, &bad);
+    v->checked.has_lost = (e.flags & STORE_ENTRY_LOST) != 0;
+    v->checked.bad = slice_of(&bad, block_map_is_empty(&bad) ? 0 : sizeof bad);
+    v->code = MSG_chunk_check_r;
+    encode_chunk_check_r(&v->answer, &v->checked);
+}
+
+static void on_looked(void *arg, int status, const struct store_action *result)
+{
+    struct pending *p = arg;
+    if (p->cs->closing)
+        return; /* the closing target drops all pending requests */
+    if (status != 0 && status != -ERR_LOST_CHUNK && status != -ERR_CORRUPT) {
+        pending_reply(p, status, (struct chunk_version){0}, NULL);
+        return;
+    }
+    struct survey *v = xcalloc(1, sizeof *v);
+    CHECK(decode_chunk_check(p->rpc->body, &v->check) == 0);
+    bool is_absent = status == -ERR_LOST_CHUNK && !(result && result->fault.header);
+    v->checked.state = status == 0 ? COPY_PRESENT : is_absent ? COPY_ABSENT : COPY_UNUSABLE;
+    if (status == 0) {
+        v->checked.version_epoch = result->read.version.epoch;
+        v->checked.version_seq = result->read.version.seq;
+        v->checked.length = result->read.length;
+    }
+    survey_submit(v, p, check_run);
+}
+
+void survey_on_check(struct chunkserver *cs, struct rpc_request *take_request)
+{
+    struct msg_chunk_check m;
+    int status = decode_chunk_check(take_request->body, &m);
+    if (status != 0)
+        rpc_reply_error(take_request, status, NULL, NULL);
+    else
+        pending_look(cs, &m.id, &m.shard, on_looked, pending_create(cs, take_request));
+}
+
+/* ---- blocks of a stray ---- */
+
+/* Sends version 0 if the header may be newer than the blocks. Then only their CRCs can prove
+ * them. */
+static void stray_run(struct work *work)
+{
+    struct survey *v = CONTAINER_OF(work, struct survey, work);
+    const struct msg_repair_read *m = &v->read;
+    uint32_t crcs[READ_SIZE_MAX / BLOCK_SIZE];
+    struct store_fault fault = {0};
+    struct store_read read = {0};
+    struct store_entry e = {0};
+    v->payload.buf = buf_create(m->length);
+    work->status = store_stat(v->store, &m->id, &e);
+    if (work->status == 0)
+        work->status = store_read(v->store, &m->id, m->offset, m->length, STORE_READ_VERIFY,
+                                  v->payload.buf->data, crcs, &read, &fault);
+    if (fault.header)
+        work->status = -ERR_LOST_CHUNK;
+    if (!store_version_holds(v->store, &e))
+        read.version = (struct chunk_version){0};
+    v->payload.size = read.size;
+    v->code = MSG_chunk_read_r;
+    encode_chunk_read_r(
+        &v->answer,
+        &(struct msg_chunk_read_r){.version_epoch = read.version.epoch,
+                                   .version_seq = read.version.seq,
+                                   .chunk_length = read.length,
+                                   .crcs = slice_of(crcs, read.size / BLOCK_SIZE * sizeof *crcs)});
+}
+
+void survey_read_stray(struct pending *take_pending, const struct msg_repair_read *m)
+{
+    struct survey *v = xcalloc(1, sizeof *v);
+    v->read = *m;
+    survey_submit(v, take_pending, stray_run);
+}

@@ -1,0 +1,137 @@
+/* The way of each request into a target: finds its row in requests.tbl, admits the sender, and
+ * calls its handler. */
+#include "chunkserver/target/private.h"
+#include "common/base/check.h"
+#include "common/base/banned.h"
+
+/* ---- requests for the core ---- */
+
+static bool are_blocks(uint32_t offset, uint32_t length)
+{
+    return length <= READ_SIZE_MAX && length % BLOCK_SIZE == 0 && offset % BLOCK_SIZE == 0;
+}
+
+/* Limits of this daemon; what concerns chunks and chains is checked by the core. */
+static int limits_check(const struct chunkserver *cs, const struct chain_event *e)
+{
+    if (e->kind == CHAIN_EVENT_READ && e->u.read->length > READ_SIZE_MAX &&
+        !(e->u.read->flags & CHUNK_READ_CRCS))
+        return -ERR_INVALID;
+    if ((e->kind == CHAIN_EVENT_REPAIR_READ &&
+         !are_blocks(e->u.repair_read->offset, e->u.repair_read->length)) ||
+        (e->kind == CHAIN_EVENT_WITNESS_READ &&
+         !are_blocks(e->u.witness_read->offset, e->u.witness_read->length)))
+        return -ERR_INVALID;
+    bool client = e->kind == CHAIN_EVENT_WRITE || e->kind == CHAIN_EVENT_CHANGE ||
+                  e->kind == CHAIN_EVENT_READ;
+    if (client && work_pool_pending(cs->pool) > WORKS_CLIENT_MAX)
+        return -ERR_BUSY;
+    return 0;
+}
+
+static void start_read(struct pending *p, struct chain_event *e)
+{
+    uint32_t length = e->u.read->length; /* a read of CRCs alone may name a longer range */
+    rpc_request_expect(p->rpc, length < READ_SIZE_MAX ? length : READ_SIZE_MAX);
+    pending_submit(p, e);
+}
+
+static void start_repair_read(struct pending *p, struct chain_event *e)
+{
+    const struct msg_repair_read *m = e->u.repair_read;
+    if (stray_is(p->cs, m->shard.copies, m->shard.shard))
+        survey_read_stray(p, m);
+    else
+        pending_submit(p, e);
+}
+
+/* `status` is that of the decoding. NULL: the request is refused. */
+static struct pending *begin(struct chunkserver *cs, struct rpc_request *take_request, int status,
+                             const struct chain_event *e, pending_reply_fn *reply)
+{
+    if (status == 0)
+        status = limits_check(cs, e);
+    if (status != 0) {
+        rpc_reply_error(take_request, status, NULL, NULL);
+        return NULL;
+    }
+    struct pending *p = pending_create(cs, take_request);
+    p->reply = reply;
+    return p;
+}
+
+/* ---- the table ---- */
+
+struct request_row {
+    enum { STATE_ANY, STATE_OPEN, STATE_REGISTERED } state;
+    enum { KEY_ANY, KEY_SERVER } key;
+    void (*handler)(struct chunkserver *cs, struct rpc_request *take_request);
+};
+
+#define REQUEST(name, state, key, handler) \
+    static const struct request_row row_##name = {STATE_##state, KEY_##key, handler};
+#define CHAIN(name, event, member, start, reply)                                 \
+    static void on_##name(struct chunkserver *cs, struct rpc_request *q)         \
+    {                                                                            \
+        struct msg_##name m;                                                     \
+        struct chain_event e = {.kind = CHAIN_EVENT_##event, .u.member = &m};    \
+        struct pending *p = begin(cs, q, decode_##name(q->body, &m), &e, reply); \
+        if (p)                                                                   \
+            start(p, &e);                                                        \
+    }                                                                            \
+    REQUEST(name, REGISTERED, ANY, on_##name)
+#include "chunkserver/target/requests.tbl"
+
+/* NULL: no target serves it. */
+static const struct request_row *row_of(uint16_t code)
+{
+    switch (code) {
+#define CASE_CHUNK(name) \
+    case MSG_##name:     \
+        return &row_##name;
+#define CASE_ANY(name)
+#define CASE_META(name)
+#define CASE_RAFT(name)
+#define CASE_REPLY(name)
+#define CASE_LOG(name)
+#define MSG(code, name, served_by, ...) CASE_##served_by(name)
+#define RECORD(...)
+#define FIELD(...)
+#define LIST(...)
+#define END(...)
+#include "common/wire/messages.tbl"
+    default:
+        return NULL;
+    }
+}
+
+/* ---- dispatch ---- */
+
+/* False: the request was refused, or waits and comes again. */
+static bool admit(struct chunkserver *cs, const struct request_row *row, struct rpc_request *q)
+{
+    bool is_open = cs->life != LIFE_ENDED;
+    if (row->state == STATE_ANY || (row->state == STATE_OPEN && is_open))
+        return true;
+    if (q->table_version > cs->table.version)
+        table_refresh(cs);
+    if (!cs->driver.chain || !is_open) {
+        rpc_reply_error(q, -ERR_NO_LEASE, "not registered", NULL);
+        return false;
+    }
+    return strangers_admit(cs, q) && wishes_admit(cs, q);
+}
+
+void requests_dispatch(void *arg, struct rpc_request *take_request)
+{
+    struct chunkserver *cs = arg;
+    struct rpc_request *q = take_request;
+    const struct request_row *row = row_of(q->code);
+    CHECK_OBJ(cs, CHUNKSERVER_MAGIC);
+    if (!row)
+        rpc_reply_error(q, -ERR_NOT_SUPPORTED, "not a request for a chunkserver", NULL);
+    else if (row->key == KEY_SERVER && q->remote->has_client_key)
+        rpc_reply_error(q, -ERR_REFUSED, "this needs a server's key: run it on a server", NULL);
+    else if (admit(cs, row, q))
+        row->handler(cs, q);
+}

@@ -1,0 +1,51 @@
+/* What a target checks before it serves a client: the session, the write permit, and the limit of
+ * the export. Part of state.h; on the target's loop. */
+#ifndef CAIRN_CHUNKSERVER_TARGET_SERVE_ADMISSION_H
+#define CAIRN_CHUNKSERVER_TARGET_SERVE_ADMISSION_H
+
+#include "chunkserver/chain/permits.h"
+#include "common/base/list.h"
+#include "common/net/rpc_server.h"
+
+struct chunkserver;
+
+/* The changes that wait for a write permit (wishes.c). */
+struct wishes {
+    struct permits permits;
+    struct list waiting; /* the oldest first */
+    struct rec_permit_wish asked[PERMIT_WISHES_MAX];
+    uint32_t asked_count;
+    bool is_asking;
+    uint64_t logged_ms; /* of the last refusal */
+};
+
+/* ---- strangers.c ---- */
+
+/* True if the request may be served. False: it was refused, or waits for a newer allowlist. */
+bool strangers_admit(struct chunkserver *cs, struct rpc_request *q);
+/* Serves or refuses the waiting requests, after a heartbeat has ended or the lease has run out. */
+void strangers_look_again(struct chunkserver *cs);
+void strangers_drop(struct chunkserver *cs); /* without an answer */
+/* As rpc_server_options.knows: the client has a session. `arg` is the chunkserver. */
+bool strangers_know(void *arg, const struct uuid *client);
+/* True if the ring puts this chunk into another shard. Any thread. */
+bool strangers_is_misplaced(const struct chunkserver *cs, uint32_t shard_count,
+                            const struct chunk_id *id, uint32_t shard);
+
+/* ---- wishes.c ---- */
+
+/* True if the request may be served. False: it was refused, or waits for its write permit, and then
+ * comes to requests_dispatch again. */
+bool wishes_admit(struct chunkserver *cs, struct rpc_request *q);
+void wishes_release(struct chunkserver *cs); /* without answers */
+
+/* ---- ceilings.c: the limits of exports ---- */
+
+/* Fills in m->exports, which borrows from `list`. */
+void ceilings_report(struct chunkserver *cs, struct bytes *list, struct msg_heartbeat *m);
+void ceilings_take(struct chunkserver *cs, const struct msg_heartbeat_r *m);
+/* May chunks of this inode grow? -ERR_NO_SPACE: its export is full. -ERR_BUSY: that has used up
+ * this target's share, until the next heartbeat. */
+int ceilings_check(const struct chunkserver *cs, uint64_t inode);
+
+#endif

@@ -1,0 +1,220 @@
+/* Feeds the replication core with events and carries out its work list, in order. */
+#include <stdlib.h>
+#include <time.h>
+
+#include "chunkserver/target/serve/serve.h"
+#include "chunkserver/target/serve/write_batch.h"
+#include "common/base/check.h"
+#include "common/base/banned.h"
+
+/* Many shards are small or empty, so many jobs; few chunks each, so at most 64 MiB of blocks in
+ * memory: jobs x chunks x 4 runs of 256 KiB, or a whole one of 1 MiB. */
+enum { RESYNC_JOBS_MAX = 16, RESYNC_CHUNKS_MAX = 4 };
+
+int64_t clock_now_ms(void)
+{
+    struct timespec now;
+    CHECK(clock_gettime(CLOCK_BOOTTIME, &now) == 0);
+    return (int64_t)now.tv_sec * 1000 + now.tv_nsec / 1000000;
+}
+
+bool target_has_lease(const struct chunkserver *cs)
+{
+    return clock_now_ms() < cs->heartbeat.lease.expires_ms;
+}
+
+static void on_rested(void *arg)
+{
+    struct chunkserver *cs = arg;
+    struct chain_event event = {.kind = CHAIN_EVENT_RESTED};
+    if (!cs->closing)
+        driver_event(cs, &event);
+}
+
+void driver_start(struct chunkserver *cs, uint32_t target)
+{
+    struct driver *d = &cs->driver;
+    struct chain_options options;
+    CHECK(!d->chain);
+    chain_options_defaults(&options);
+    options.target = target;
+    options.incarnation = cs->info.incarnation;
+    options.allowlist = &cs->allowlist;
+    options.permits = &cs->wishes.permits;
+    options.has_suspects = cs->has_suspects;
+    options.resync_jobs_max = RESYNC_JOBS_MAX;
+    options.resync_chunks_max = RESYNC_CHUNKS_MAX;
+    d->chain = chain_create(&options);
+    loop_timer_init(&d->rest, cs->loop, on_rested, cs);
+}
+
+static void report(struct chunkserver *cs, const struct chain_work *w)
+{
+    struct rec_shard_report m = {.copies = w->copies,
+                                 .shard = w->shard,
+                                 .epoch = w->epoch,
+                                 .target = w->target,
+                                 .kind = (uint8_t)w->report,
+                                 .reporter = cs->target};
+    if (w->report == REPORT_SYNCED) {
+        struct store_size size = store_shard_size(cs->store, w->copies, w->shard);
+        m.chunks = size.chunks;
+        m.bytes = size.bytes;
+        log_debug("resync.finish", "shard=%u-%x target=%u epoch=%llu", w->copies, w->shard,
+                  w->target, (unsigned long long)w->epoch);
+    } else if (w->report == REPORT_LEFT)
+        log_debug("shard.left", "shard=%u-%x epoch=%llu", w->copies, w->shard,
+                  (unsigned long long)w->epoch);
+    else if (w->report == REPORT_WRITES || w->report == REPORT_COMPARED)
+        log_debug(w->report == REPORT_WRITES ? "shard.writes" : "shard.compared",
+                  "shard=%u-%x epoch=%llu", w->copies, w->shard, (unsigned long long)w->epoch);
+    else if (w->report == REPORT_SILENT)
+        log_info("member.silent", "shard=%u-%x target=%u epoch=%llu", w->copies, w->shard,
+                 w->target, (unsigned long long)w->epoch);
+    else
+        log_info("member.out_of_sync", "shard=%u-%x target=%u epoch=%llu error=%s", w->copies,
+                 w->shard, w->target, (unsigned long long)w->epoch, err_name(w->status));
+    report_send(cs, &m);
+}
+
+static void reply(struct chunkserver *cs, const struct chain_work *w)
+{
+    struct pending *p = (struct pending *)(uintptr_t)w->request;
+    struct driver_action *result = w->result ? map_remove(&cs->driver.kept, w->result) : NULL;
+    const struct store_action *a =
+        result ? CONTAINER_OF(result, struct store_action, action) : NULL;
+    p->data_blocks = w->blocks;
+    p->reserved = w->reserved;
+    pending_reply(p, w->status, w->version, a);
+    if (result)
+        result->release(result);
+}
+
+static void carry_out(struct chunkserver *cs, const struct chain_work *w)
+{
+    switch (w->kind) {
+    case CHAIN_WORK_REPLY:
+        reply(cs, w);
+        break;
+    case CHAIN_WORK_REPORT:
+        report(cs, w);
+        break;
+    case CHAIN_WORK_REFRESH:
+        table_refresh(cs);
+        break;
+    case CHAIN_WORK_LACKING:
+        lacking_note(cs, w->target, &w->chunk);
+        break;
+    case CHAIN_WORK_STORE_ADOPT:
+        adopt_start(cs, w);
+        break;
+    case CHAIN_WORK_STORE_RESOLVE:
+    case CHAIN_WORK_STORE_REPAIR:
+        repair_start(cs, w);
+        break;
+    case CHAIN_WORK_FORWARD:
+    case CHAIN_WORK_RESYNC_INVENTORY:
+    case CHAIN_WORK_RESYNC_CRCS:
+    case CHAIN_WORK_RESYNC_FINISH:
+    case CHAIN_WORK_RESYNC_SEAL:
+        peers_start(cs, w);
+        break;
+    case CHAIN_WORK_JOINED:
+        break; /* started with the write before it */
+    default:
+        CHECK(store_action_is_ours(w->kind));
+        if (w->joined > 0)
+            write_batch_start(cs, w);
+        else
+            store_action_start(cs, w);
+    }
+}
+
+static void step(struct chunkserver *cs, struct chain_event *event)
+{
+    struct driver *d = &cs->driver;
+    event->now_ms = clock_now_ms();
+    chain_step(d->chain, event, &d->work);
+    for (size_t i = 0; i < d->work.count; i++)
+        carry_out(cs, &d->work.items[i]);
+    d->work.count = 0;
+    int64_t rests_ms = chain_rests_until_ms(d->chain) - event->now_ms;
+    if (rests_ms > 0)
+        loop_timer_start_ms(&d->rest, (uint64_t)rests_ms);
+}
+
+/* Gives the core the actions that have ended meanwhile. A read from memory ends at once. */
+static void drain(struct chunkserver *cs)
+{
+    struct driver *d = &cs->driver;
+    while (!list_empty(&d->done)) {
+        struct driver_action *a = CONTAINER_OF(d->done.next, struct driver_action, node);
+        struct chain_event event = {.kind = CHAIN_EVENT_DONE, .u.done = a->done};
+        bool keep = a->keep; /* the REPLY may release it within the step */
+        list_remove(&a->node);
+        if (keep)
+            (void)map_put(&d->kept, a->done.id, a);
+        step(cs, &event);
+        if (!keep)
+            a->release(a);
+    }
+}
+
+void driver_event(struct chunkserver *cs, struct chain_event *event)
+{
+    struct driver *d = &cs->driver;
+    CHECK(!d->running);
+    if (!d->chain)
+        return;
+    d->running = true;
+    step(cs, event);
+    drain(cs);
+    d->running = false;
+}
+
+void driver_set_pace(struct chunkserver *cs, uint64_t rate, bool hurry)
+{
+    struct chain_event e = {.kind = CHAIN_EVENT_PACE, .u.pace = {rate, hurry}};
+    if (rate == cs->driver.rate && hurry == cs->driver.hurry)
+        return;
+    cs->driver.rate = rate;
+    cs->driver.hurry = hurry;
+    log_info("resync.rate", "bytes_per_s=%llu clients_first=%d", (unsigned long long)rate, !hurry);
+    driver_event(cs, &e);
+}
+
+void driver_done(struct chunkserver *cs, struct driver_action *take_action)
+{
+    struct driver *d = &cs->driver;
+    if (cs->closing) {
+        take_action->release(take_action);
+        return;
+    }
+    list_append(&d->done, &take_action->node);
+    if (d->running)
+        return;
+    d->running = true;
+    drain(cs);
+    d->running = false;
+}
+
+void driver_release(struct chunkserver *cs)
+{
+    struct driver *d = &cs->driver;
+    if (d->chain)
+        loop_timer_stop(&d->rest);
+    chain_destroy(d->chain);
+    d->chain = NULL;
+    while (!list_empty(&d->done)) {
+        struct driver_action *a = CONTAINER_OF(d->done.next, struct driver_action, node);
+        list_remove(&a->node);
+        a->release(a);
+    }
+    MAP_EACH(e, &d->kept) {
+        struct driver_action *a = e->value;
+        a->release(a);
+    }
+    map_release(&d->kept);
+    map_release(&d->checked);
+    chain_work_list_release(&d->work);
+}

@@ -1,0 +1,202 @@
+/* Checks a client's write or change before the core sees it: its CRCs, the room for it, and that it
+ * hides no loss. */
+#include <stdlib.h>
+
+#include "chunkserver/target/serve/serve.h"
+#include "common/base/check.h"
+#include "common/base/xalloc.h"
+#include "common/base/banned.h"
+
+/* D8: the copy has lost its end, and the write would turn that into a hole. */
+static bool hides_loss(const struct msg_chunk_write *m, uint32_t length)
+{
+    return m->length > 0 && length < m->known_length && length < m->offset;
+}
+
+/* 0 when the store cannot say. */
+static uint32_t stored_length(struct store *store, const struct chunk_id *id, unsigned flags)
+{
+    struct store_read read = {0};
+    (void)store_read(store, id, 0, 0, flags, NULL, NULL, &read, NULL);
+    return read.length;
+}
+
+static int pending_check(struct pending *p)
+{
+    struct msg_chunk_write m;
+    int status = decode_chunk_write(p->rpc->body, &m);
+    if (status != 0)
+        return status;
+    uint32_t count = (uint32_t)(m.crcs.size / CRC_SIZE);
+    if (m.crcs.size % CRC_SIZE != 0 || m.length != p->payload_size)
+        return -ERR_INVALID;
+    uint32_t *crcs = xmalloc(m.crcs.size + CRC_SIZE);
+    if (m.crcs.size)
+        memcpy(crcs, m.crcs.data, m.crcs.size);
+    struct slice data = slice_of(p->payload ? p->payload->data : NULL, p->payload_size);
+    status = write_crcs_check(&m.id, m.offset, data, crcs, count);
+    free(crcs);
+    if (status == 0 && p->meets_loss)
+        status = store_merge_check(p->cs->store, &m.id, m.offset, m.length);
+    if (status == 0 && p->may_hide_loss)
+        p->may_hide_loss = hides_loss(&m, stored_length(p->cs->store, &m.id, 0));
+    bool is_growth =
+        (m.flags & CHUNK_WRITE_CLONE) || (p->over_limit && (m.flags & CHUNK_WRITE_RESERVE));
+    if (status == 0 && p->lacks_room && !is_growth)
+        p->lacks_room = !store_has_place(p->cs->store, &m.id, m.offset, m.length);
+    if (status == 0 && p->counts_inodes && !p->lacks_room)
+        p->lacks_room = !store_has_inode(p->cs->store, &m.id);
+    return status;
+}
+
+/* True if this target is the head, and the shard has lost blocks. No member can store a write or a
+ * change that covers part of a lost block. So the head must refuse it, or the members would leave
+ * the chain one after the other. */
+static bool may_meet_loss(const struct chunkserver *cs, const struct wire_shardref *shard)
+{
+    if (shard->copies > COPIES_MAX ||
+        store_shard_size(cs->store, shard->copies, shard->shard).lost == 0)
+        return false;
+    struct chain_view chain = shard_table_chain(&cs->table, shard->copies, shard->shard);
+    return chain.epoch == shard->epoch && chain.insync_count > 0 && chain.member[0] == cs->target &&
+           target_has_lease(cs);
+}
+
+/* One line a second, or a client could fill the log's disk. */
+static void note_damaged(struct chunkserver *cs, const struct rpc_request *q)
+{
+    metric_add(&cs->metrics.damaged_requests, 1);
+    if (loop_now_ms() < cs->damaged_write_ms + 1000)
+        return;
+    cs->damaged_write_ms = loop_now_ms();
+    log_warn("write.damaged", "from=%s", q->remote->address);
+}
+
+/* Ends the checks of a client's write or change: refuses it with `status`, or gives it to the core.
+ */
+static void checked(struct pending *p, int status)
+{
+    struct chunkserver *cs = p->cs;
+    struct msg_chunk_write write;
+    struct msg_chunk_change change;
+    struct chain_event e = {.kind = CHAIN_EVENT_WRITE, .u.write = &write};
+    if (status == 0 && p->rpc->code == MSG_chunk_write) {
+        status = decode_chunk_write(p->rpc->body, &write);
+    } else if (status == 0) {
+        e = (struct chain_event){.kind = CHAIN_EVENT_CHANGE, .u.change = &change};
+        status = decode_chunk_change(p->rpc->body, &change);
+    }
+    if (status != 0) {
+        if (status == -ERR_CORRUPT)
+            note_damaged(cs, p->rpc);
+        pending_reply(p, status, (struct chunk_version){0}, NULL);
+        return;
+    }
+    if (p->payload)
+        (void)map_put(&cs->driver.checked, (uint64_t)(uintptr_t)p->payload, p->payload);
+    pending_submit(p, &e);
+}
+
+static void on_length(void *arg, int status, const struct store_action *result)
+{
+    struct pending *p = arg;
+    struct msg_chunk_write m;
+    if (p->cs->closing)
+        return; /* the closing target drops all pending requests */
+    CHECK(decode_chunk_write(p->rpc->body, &m) == 0);
+    if (status == 0 && hides_loss(&m, result->read.length))
+        status = -ERR_LOST_CHUNK;
+    else if (status == -ERR_LOST_CHUNK && result && result->fault.header)
+        status =
+            -ERR_CORRUPT; /* only this copy is gone: the read has told the core, so try again */
+    if (status != 0) {
+        pending_reply(p, status, (struct chunk_version){0}, NULL);
+        return;
+    }
+    p->may_hide_loss = false;
+    if (work_submit(p->cs->pool, &p->check) != 0) /* not from inside a step of the core */
+        pending_reply(p, -ERR_BUSY, (struct chunk_version){0}, NULL);
+}
+
+/* Reads the chunk's length through the core. The store's length proves nothing: the local copy may
+ * be out of sync, or a witness may have a better one. */
+static void ask_length(struct pending *p)
+{
+    struct msg_chunk_write m;
+    CHECK(decode_chunk_write(p->rpc->body, &m) == 0);
+    pending_look(p->cs, &m.id, &m.shard, on_length, p);
+}
+
+static void check_run(struct work *work)
+{
+    work->status = pending_check(CONTAINER_OF(work, struct pending, check));
+}
+
+static void check_done(struct work *work)
+{
+    struct pending *p = CONTAINER_OF(work, struct pending, check);
+    if (p->cs->closing)
+        pending_drop(p);
+    else if (work->status == 0 && p->may_hide_loss)
+        ask_length(p);
+    else
+        checked(p, work->status);
+}
+
+static void check_start(struct pending *p, void (*run)(struct work *))
+{
+    p->check = (struct work){.run = run, .done = check_done};
+    if (work_submit(p->cs->pool, &p->check) != 0)
+        pending_reply(p, -ERR_BUSY, (struct chunk_version){0}, NULL);
+}
+
+void checks_start_write(struct pending *p, struct chain_event *e)
+{
+    enum { INODES_FEW = 16384 }; /* more than are used between two space measurements */
+    const struct msg_chunk_write *m = e->u.write;
+    const struct store_space *space = &p->cs->housekeeping.space;
+    p->may_hide_loss =
+        hides_loss(m, 0) && hides_loss(m, stored_length(p->cs->store, &m->id, STORE_READ_NOWAIT));
+    p->meets_loss = may_meet_loss(p->cs, &m->shard);
+    p->counts_inodes = space->inodes_total > 0 && space->inodes_free < INODES_FEW;
+    /* This write is among the pending bytes already. */
+    p->lacks_room = space->bytes_free <= p->cs->space_bytes_pending;
+    p->over_limit = ceilings_check(p->cs, m->id.inode);
+    p->lacks_room = p->lacks_room || p->over_limit != 0;
+    if (p->payload_size <= CHECK_INLINE_MAX && !p->meets_loss && !p->lacks_room &&
+        !p->may_hide_loss && !p->counts_inodes) {
+        checked(p, pending_check(p));
+        return;
+    }
+    check_start(p, check_run);
+}
+
+static void clear_check_run(struct work *work)
+{
+    struct pending *p = CONTAINER_OF(work, struct pending, check);
+    struct msg_chunk_change m;
+    CHECK(decode_chunk_change(p->rpc->body, &m) == 0);
+    uint32_t offset = m.kind == CHANGE_ZERO ? m.offset : m.length;
+    uint32_t size = m.kind == CHANGE_ZERO ? m.length : CHUNK_SIZE - m.length;
+    work->status = p->meets_loss ? store_clear_check(p->cs->store, &m.id, offset, size) : 0;
+    if (work->status == 0 && !store_has_room_to_clear(p->cs->store, &m.id, offset, size))
+        work->status = -ERR_NO_SPACE;
+}
+
+/* True if the change may cover part of a lost block, or of a shared one on a full disk. */
+static bool needs_clear_check(struct pending *p, const struct msg_chunk_change *m)
+{
+    const struct store_space *space = &p->cs->housekeeping.space;
+    if (m->kind != CHANGE_ZERO && m->kind != CHANGE_TRUNCATE)
+        return false;
+    p->meets_loss = may_meet_loss(p->cs, &m->shard);
+    return p->meets_loss || (space->shares_blocks && space->bytes_free == 0);
+}
+
+void checks_start_change(struct pending *p, struct chain_event *e)
+{
+    if (needs_clear_check(p, e->u.change))
+        check_start(p, clear_check_run);
+    else
+        pending_submit(p, e);
+}

@@ -1,0 +1,61 @@
+/* Lets the new chunks of a bulk copy share flushes. A worker that writes and flushes in one go
+ * keeps the writes behind it out of that flush. So when many wait, the flush goes to the end of the
+ * queue. The action ends only after it, and until then the core starts no other change of the
+ * chunk. */
+#include "chunkserver/target/serve/serve.h"
+#include "common/base/banned.h"
+
+enum { CROWD = 8 }; /* works; with fewer, a second hand-over to a worker costs more than it saves */
+
+/* Late flushes from which on one syncfs serves all. It delays every other flush of the disk, so a
+ * few programs that call fsync must not cause it. */
+enum { SHARED_FROM = 32 };
+
+static void flush_by(struct work *work, int (*sync)(struct store *, const struct chunk_id *))
+{
+    struct store_action *a = CONTAINER_OF(work, struct store_action, work);
+    uint64_t began_us = loop_now_us();
+    work->status = sync(a->cs->store, &a->item.chunk);
+    housekeeping_worked(a->cs, began_us);
+}
+
+static void flush_alone(struct work *work)
+{
+    flush_by(work, store_sync);
+}
+
+static void flush_shared(struct work *work)
+{
+    flush_by(work, store_sync_shared);
+}
+
+static void on_flushed(struct work *work)
+{
+    struct store_action *a = CONTAINER_OF(work, struct store_action, work);
+    a->cs->late_flushes--;
+    a->flushed(work);
+}
+
+static void on_written(struct work *work)
+{
+    struct store_action *a = CONTAINER_OF(work, struct store_action, work);
+    work->run = a->cs->late_flushes >= SHARED_FROM ? flush_shared : flush_alone;
+    work->done = on_flushed;
+    if (work->status == 0 && !a->cs->closing && work_submit(a->cs->pool, work) == 0)
+        return;
+    if (work->status == 0)
+        work->status = -ERR_BUSY;
+    on_flushed(work);
+}
+
+void late_flush_arrange(struct store_action *a)
+{
+    struct chain_work *w = &a->item;
+    if (w->kind != CHAIN_WORK_STORE_WRITE || !w->sync || !w->create ||
+        work_pool_pending(a->cs->pool) < CROWD)
+        return;
+    w->sync = false;
+    a->cs->late_flushes++;
+    a->flushed = a->work.done;
+    a->work.done = on_written;
+}

@@ -1,0 +1,183 @@
+/* Requests that are under way in a target, and their replies. */
+#include <stdlib.h>
+
+#include "chunkserver/target/serve/serve.h"
+#include "common/base/check.h"
+#include "common/base/xalloc.h"
+#include "common/base/banned.h"
+
+enum { PENDING_MAGIC = 0x70656e64 };
+
+struct pending *pending_create(struct chunkserver *cs, struct rpc_request *take_request)
+{
+    struct pending *p = xcalloc(1, sizeof *p);
+    p->magic = PENDING_MAGIC;
+    p->cs = cs;
+    p->rpc = take_request;
+    p->reply = reply_done;
+    list_append(&cs->pendings, &p->node);
+    if (take_request && take_request->payload) {
+        p->payload = buf_ref(take_request->payload);
+        p->payload_size = p->space_bytes = take_request->payload_size;
+        cs->space_bytes_pending += p->space_bytes;
+    }
+    return p;
+}
+
+static void pending_free(struct pending *p)
+{
+    CHECK_OBJ(p, PENDING_MAGIC);
+    p->magic = 0;
+    p->cs->space_bytes_pending -= p->space_bytes;
+    if (p->payload)
+        (void)map_remove(&p->cs->driver.checked, (uint64_t)(uintptr_t)p->payload);
+    buf_unref(p->payload);
+    list_remove(&p->node);
+    free(p);
+}
+
+void pending_drop(struct pending *take_pending)
+{
+    CHECK_OBJ(take_pending, PENDING_MAGIC);
+    if (take_pending->rpc)
+        rpc_request_drop(take_pending->rpc);
+    pending_free(take_pending);
+}
+
+void pending_submit(struct pending *p, struct chain_event *e)
+{
+    struct chunkserver *cs = p->cs;
+    e->request = (uint64_t)(uintptr_t)p;
+    e->payload = p->payload;
+    e->payload_size = p->payload_size;
+    e->space_ok = !p->lacks_room;
+    driver_event(cs, e);
+}
+
+void pending_look(struct chunkserver *cs, const struct chunk_id *id,
+                  const struct wire_shardref *shard, pending_fn *done, void *arg)
+{
+    struct msg_chunk_read read = {
+        .id = *id, .shard = *shard, .length = BLOCK_SIZE, .flags = CHUNK_READ_CRCS};
+    struct pending *own = pending_create(cs, NULL);
+    own->done = done;
+    own->arg = arg;
+    pending_submit(own, &(struct chain_event){.kind = CHAIN_EVENT_READ, .u.read = &read});
+}
+
+/* ---- replies ---- */
+
+void reply_read(struct pending *p, struct chunk_version version, const struct store_action *a)
+{
+    (void)version;
+    struct chunkserver *cs = p->cs;
+    const struct store_read *r = &a->read;
+    struct msg_chunk_read_r m = {
+        .version_epoch = r->version.epoch,
+        .version_seq = r->version.seq,
+        .chunk_length = r->length,
+        .crcs = slice_of(a->read_crcs, (size_t)r->size / BLOCK_SIZE * CRC_SIZE)};
+    struct net_slice part = {a->data, 0, a->data ? r->size : 0};
+    bytes_clear(&cs->body);
+    encode_chunk_read_r(&cs->body, &m);
+    if (p->rpc->code == MSG_chunk_read)
+        metric_add(&cs->metrics.read_bytes, part.size);
+    rpc_reply(p->rpc, MSG_chunk_read_r, bytes_slice(&cs->body), &part, part.size ? 1 : 0);
+}
+
+void reply_witness(struct pending *p, struct chunk_version version, const struct store_action *a)
+{
+    (void)version;
+    size_t count = a->read.size / BLOCK_SIZE;
+    struct msg_witness_read_r m = {.version_epoch = a->copy.version.epoch,
+                                   .version_seq = a->copy.version.seq,
+                                   .chunk_length = a->copy.length,
+                                   .reserved =
+                                       slice_of(a->reserved, a->reserved ? sizeof *a->reserved : 0),
+                                   .suspect = a->copy.suspect,
+                                   .damaged = a->copy.damaged,
+                                   .has_lost = a->copy.has_lost,
+                                   .crcs = slice_of(a->read_crcs, count * CRC_SIZE),
+                                   .states = slice_of(a->states, count)};
+    struct net_slice part = {a->data, 0, a->read.size};
+    bytes_clear(&p->cs->body);
+    encode_witness_read_r(&p->cs->body, &m);
+    rpc_reply(p->rpc, MSG_witness_read_r, bytes_slice(&p->cs->body), &part, part.size ? 1 : 0);
+}
+
+void reply_inventory(struct pending *p, struct chunk_version version, const struct store_action *a)
+{
+    (void)version;
+    uint32_t count = a->action.done.entry_count;
+    struct rec_chunk_inventory *rows = xcalloc(count + 1, sizeof *rows);
+    for (uint32_t i = 0; i < count; i++)
+        rows[i] = (struct rec_chunk_inventory){.id = a->entries[i].id,
+                                               .version_epoch = a->entries[i].version.epoch,
+                                               .version_seq = a->entries[i].version.seq,
+                                               .length = a->entries[i].length,
+                                               .suspect = a->entries[i].suspect};
+    struct msg_resync_inventory_r m = {.chunks = {.count = count, .items = rows},
+                                       .end = a->action.done.end};
+    bytes_clear(&p->cs->body);
+    encode_resync_inventory_r(&p->cs->body, &m);
+    rpc_reply(p->rpc, MSG_resync_inventory_r, bytes_slice(&p->cs->body), NULL, 0);
+    free(rows);
+}
+
+void reply_crcs(struct pending *p, struct chunk_version version, const struct store_action *a)
+{
+    (void)version;
+    const struct chain_done *d = &a->action.done;
+    struct msg_resync_crcs_r m = {.version_epoch = d->version.epoch,
+                                  .version_seq = d->version.seq,
+                                  .length = a->read.length,
+                                  .crcs = slice_of(d->crcs, (size_t)d->crc_count * CRC_SIZE)};
+    bytes_clear(&p->cs->body);
+    encode_resync_crcs_r(&p->cs->body, &m);
+    rpc_reply(p->rpc, MSG_resync_crcs_r, bytes_slice(&p->cs->body), NULL, 0);
+}
+
+void reply_write(struct pending *p, struct chunk_version version, const struct store_action *a)
+{
+    (void)a;
+    struct msg_chunk_write_r m = {.version_epoch = version.epoch,
+                                  .version_seq = version.seq,
+                                  .blocks = p->data_blocks,
+                                  .reserved = p->reserved,
+                                  .frees_space = p->cs->heartbeat.frees_space};
+    metric_add(&p->cs->metrics.write_bytes, p->payload_size);
+    bytes_clear(&p->cs->body);
+    encode_chunk_write_r(&p->cs->body, &m);
+    rpc_reply(p->rpc, MSG_chunk_write_r, bytes_slice(&p->cs->body), NULL, 0);
+}
+
+void reply_done(struct pending *p, struct chunk_version version, const struct store_action *a)
+{
+    (void)version;
+    (void)a;
+    struct msg_done_r m = {.is_strained = chain_is_strained(p->cs->driver.chain)};
+    bytes_clear(&p->cs->body);
+    encode_done_r(&p->cs->body, &m);
+    rpc_reply(p->rpc, MSG_done_r, bytes_slice(&p->cs->body), NULL, 0);
+}
+
+void pending_reply(struct pending *take_pending, int status, struct chunk_version version,
+                   const struct store_action *result)
+{
+    struct pending *p = take_pending;
+    CHECK_OBJ(p, PENDING_MAGIC);
+    if (status == -ERR_NO_SPACE && p->over_limit != 0) {
+        status = p->over_limit; /* it must not cost the others their trash */
+    } else if (status == -ERR_NO_SPACE && p->rpc && p->rpc->code == MSG_chunk_write) {
+        p->cs->heartbeat.lacks_space = true;
+        if (p->cs->heartbeat.frees_space)
+            status = -ERR_BUSY; /* T9: the client tries again while the leader purges the trash */
+    }
+    if (!p->rpc)
+        p->done(p->arg, status, result);
+    else if (status != 0)
+        rpc_reply_error(p->rpc, status, NULL, NULL);
+    else
+        p->reply(p, version, result);
+    pending_free(p);
+}

@@ -1,0 +1,137 @@
+/* How a target serves: requests under way, the core and its actions, calls to peers, and the shard
+ * table. On the target's loop, unless a comment says otherwise. */
+#ifndef CAIRN_CHUNKSERVER_TARGET_SERVE_SERVE_H
+#define CAIRN_CHUNKSERVER_TARGET_SERVE_SERVE_H
+
+#include "chunkserver/target/serve/state.h"
+#include "chunkserver/target/serve/upcalls.h"
+
+/* ---- pending.c: requests under way ---- */
+
+/* Its reply is done_r, until the caller sets another. */
+struct pending *pending_create(struct chunkserver *cs, struct rpc_request *take_request);
+/* Gives the request to the core, as this event. */
+void pending_submit(struct pending *p, struct chain_event *e);
+/* Answers and frees. `result` (may be NULL) is the store action whose result is asked for. */
+void pending_reply(struct pending *take_pending, int status, struct chunk_version version,
+                   const struct store_action *result);
+void pending_drop(struct pending *take_pending);
+/* Reads the first CRC of a chunk through the core, as a client would. `done` may be called at once,
+ * and is not called for a request that is under way when the server closes. */
+void pending_look(struct chunkserver *cs, const struct chunk_id *id,
+                  const struct wire_shardref *shard, pending_fn *done, void *arg);
+pending_reply_fn reply_done, reply_write, reply_read, reply_witness, reply_inventory, reply_crcs;
+
+/* ---- checks.c ---- */
+
+/* Checks a client's write or change, on a worker if that may take long. Then refuses it, or gives
+ * it to the core. */
+void checks_start_write(struct pending *p, struct chain_event *e);
+void checks_start_change(struct pending *p, struct chain_event *e);
+
+/* ---- chain_driver.c ---- */
+
+/* The clock of leases and of the core: goes on while the machine sleeps. */
+int64_t clock_now_ms(void);
+bool target_has_lease(const struct chunkserver *cs);
+void driver_start(struct chunkserver *cs, uint32_t target);
+void driver_release(struct chunkserver *cs);
+/* Steps the core and carries out its work; now_ms is filled in. Nothing before driver_start. */
+void driver_event(struct chunkserver *cs, struct chain_event *event);
+/* Bytes a second that resyncs may send from here, 0 = no limit; `hurry`: none waits for clients. */
+void driver_set_pace(struct chunkserver *cs, uint64_t rate, bool hurry);
+/* Reports the end of an action to the core: now, or after the current step. */
+void driver_done(struct chunkserver *cs, struct driver_action *take_action);
+
+/* ---- store_actions.c ---- */
+
+bool store_action_is_ours(enum chain_work_kind kind);
+/* Runs a store action on a worker, or at once if memory can answer it. */
+void store_action_start(struct chunkserver *cs, const struct chain_work *item);
+/* Without a start: the caller runs its `work`, or releases its `action`. */
+struct store_action *store_action_create(struct chunkserver *cs, const struct chain_work *item);
+/* late_flush.c: may split a new action, a write with SYNC, into two works. It still ends once. */
+void late_flush_arrange(struct store_action *a);
+/* Compares the bytes of a write with its CRCs as they travel. -ERR_CORRUPT, -ERR_INVALID. */
+int write_crcs_check(const struct chunk_id *id, uint32_t offset, struct slice data,
+                     const uint32_t *crcs, uint32_t crc_count);
+uint64_t chunk_strand(const struct chunk_id *id);
+
+/* ---- store_work.c ---- */
+
+/* Carries the action out. May wait for the disk. */
+int store_work_run(struct store_action *a);
+/* Carries a read out if the page cache can answer it; else -ERR_BUSY. Any thread. */
+int store_work_try_read(struct store_action *a);
+
+/* ---- adopt.c ---- */
+
+/* CHAIN_WORK_STORE_ADOPT. */
+void adopt_start(struct chunkserver *cs, const struct chain_work *item);
+/* CHAIN_WORK_STORE_EXPORT, on a worker. */
+int adopt_export(struct store_action *a);
+void lacking_note(struct chunkserver *cs, uint32_t target, const struct chunk_id *id);
+/* lacking_note for an unusable copy on this disk, unless an unclean stop explains it. */
+void lacking_note_own(struct chunkserver *cs, const struct chain_work *w, bool is_suspect);
+/* Drops the rows that the leader has received. `end` is first + count as of that heartbeat. */
+void lacking_told(struct chunkserver *cs, uint64_t end);
+
+/* ---- peers.c ---- */
+
+/* A call by the core (FORWARD, RESYNC_*). */
+void peers_start(struct chunkserver *cs, const struct chain_work *item);
+/* Sends resync_write for blocks that a worker has read. */
+void peers_send_blocks(struct store_action *take_action);
+/* Sends the request in cs->body, with a time limit of REPAIR_MS. False: unknown target. */
+bool peers_call(struct chunkserver *cs, uint32_t target, uint16_t code,
+                const struct net_slice *payload, rpc_reply_fn *fn, void *arg);
+/* Asks `target` for verified blocks; fn as rpc_reply_fn. False: no such target now. */
+bool peers_repair_read(struct chunkserver *cs, uint32_t target, const struct chunk_id *id,
+                       const struct wire_shardref *shard, uint32_t offset, uint32_t length,
+                       rpc_reply_fn *fn, void *arg);
+/* Offers strays. No time limit: the member repairs before it replies. False: it is not up. */
+bool peers_offer(struct chunkserver *cs, uint32_t target, const struct msg_stray_offer *m,
+                 rpc_reply_fn *fn, void *arg);
+/* Closes the connections to targets that are gone, down, or at a new address. */
+void peers_table_changed(struct chunkserver *cs);
+void peers_release(struct chunkserver *cs);
+/* A target has connected. If `from` is not its host, it may be relayed: tests the route back. */
+void peers_doubt(struct chunkserver *cs, uint32_t target, const char *from);
+int peers_find(void *arg, uint32_t node, char ret_address[SOCK_TEXT_SIZE]);
+
+/* ---- deletes.c ---- */
+
+void deletes_take(struct chunkserver *cs, const struct msg_heartbeat_r *m);
+
+/* ---- table.c ---- */
+
+void table_refresh(struct chunkserver *cs);
+void table_start(struct chunkserver *cs);
+void table_stop(struct chunkserver *cs);
+/* Applies a shard table reply, and gives the new views to the core. Exposed for tests. */
+int table_take(struct chunkserver *cs, const struct msg_shard_table_r *m);
+/* A line for the changes since the last one, once a second. */
+void table_log(struct chunkserver *cs);
+/* True if all slots are in sync and up, none moves, and no disk of the shard went back. */
+bool table_shard_is_whole(const struct chunkserver *cs, const struct shard *s, unsigned copies);
+
+/* ---- reports.c ---- */
+
+void reports_start(struct chunkserver *cs);
+void reports_stop(struct chunkserver *cs);
+void report_send(struct chunkserver *cs, const struct rec_shard_report *report);
+
+/* ---- housekeeping.c ---- */
+
+int housekeeping_start(struct chunkserver *cs);
+void housekeeping_tick(struct chunkserver *cs);
+/* Records the latency of a disk operation that began at `since_us`. Any thread. */
+void housekeeping_worked(struct chunkserver *cs, uint64_t since_us);
+void housekeeping_hear(struct chunkserver *cs, const struct msg_heartbeat_r *m);
+/* Fills in disk_latency and disk_ms. */
+void housekeeping_tell_work(struct chunkserver *cs, struct msg_heartbeat *m);
+/* For how long the disk has not answered; 0 = it does. */
+uint64_t housekeeping_silent_ms(const struct chunkserver *cs);
+bool housekeeping_is_crowded(const struct chunkserver *cs); /* less than a tenth is free */
+
+#endif

@@ -1,0 +1,278 @@
+/* The state of one target that all its rooms share. "The core" is chain.h. All of it belongs to the
+ * target's loop, unless a comment says otherwise. */
+#ifndef CAIRN_CHUNKSERVER_TARGET_SERVE_STATE_H
+#define CAIRN_CHUNKSERVER_TARGET_SERVE_STATE_H
+
+#include <pthread.h>
+#include <stdatomic.h>
+
+#include "chunkserver/chain/chain.h"
+#include "chunkserver/chain/allowlist.h"
+#include "chunkserver/chain/lease.h"
+#include "chunkserver/store/store.h"
+#include "chunkserver/target/serve/admission.h"
+#include "chunkserver/target/serve/config.h"
+#include "chunkserver/target/serve/device.h"
+#include "common/base/bucket.h"
+#include "common/base/bytes.h"
+#include "common/base/list.h"
+#include "common/base/log.h"
+#include "common/base/map.h"
+#include "common/base/metrics.h"
+#include "common/net/rpc_client.h"
+#include "common/net/rpc_leader.h"
+#include "common/net/rpc_server.h"
+#include "common/net/work.h"
+#include "common/ring/shard_table.h"
+
+enum {
+    CHUNKSERVER_MAGIC = 0x63687364,
+    TICK_MS = 50,
+    HEARTBEAT_MS = 500,
+    HANG_MS = 60000, /* chunkserver_config.hang_ms */
+    HEARTBEAT_DEADLINE_MS = 1500,
+    LEASE_DEFAULT_MS = 3000, /* until the leader has told its own */
+    LEASE_MARGIN_MS = 500,
+    REPAIR_MS = 10000,           /* then another server is asked for a good block */
+    READ_SIZE_MAX = 4 << 20,     /* a frame's payload */
+    NOWAIT_SIZE_MAX = 256 << 10, /* larger reads are copied on a worker: they would hold the loop */
+    CHECK_INLINE_MAX = 128 << 10, /* likewise the CRCs of larger writes */
+    CRC_SIZE = 4,
+    WORKS_MAX = 1 << 20,     /* never reached: the core's own limits are below */
+    WORKS_CLIENT_MAX = 8192, /* above: requests of clients are refused with -ERR_BUSY */
+};
+
+/* ---- actions of the core: whatever ends with a CHAIN_EVENT_DONE ---- */
+
+struct driver_action {
+    struct list node; /* driver.done or driver.kept */
+    struct chain_done done;
+    bool keep;
+    void (*release)(struct driver_action *take_action);
+};
+
+struct store_action {
+    struct driver_action action;
+    bool lacks_space; /* for a reservation, which does not fail the action */
+    struct work work;
+    struct chunkserver *cs;
+    struct chain_work item; /* payload referenced, crcs not valid: see crcs */
+    uint32_t *crcs;         /* given with the item */
+    uint32_t crc_count;
+    uint32_t shard_count; /* of the table, which a worker cannot read */
+    bool checked;         /* crcs were compared with the payload at arrival */
+    struct store_fault fault;
+    /* results */
+    struct buf *data;
+    struct store_read read;
+    uint32_t *read_crcs;
+    struct chain_inventory *entries;
+    struct store_copy copy; /* STORE_EXPORT, with `states`; version zero: none */
+    uint8_t *states;
+    struct block_map *reserved;     /* NULL = none */
+    bool was_damaged;               /* an unusable copy was replaced by the source's */
+    bool was_suspect;               /* the index said so of that copy */
+    bool put_away;                  /* a copy of another version was replaced by a loss */
+    void (*flushed)(struct work *); /* late_flush.c: its first work.done */
+};
+
+/* A call to another chunkserver that is an action of the core. */
+struct call {
+    struct driver_action action;
+    struct chunkserver *cs;
+    uint32_t target;
+    uint16_t code;
+    struct chain_inventory *entries;
+    uint32_t *crcs;
+};
+
+/* ---- requests ---- */
+
+/* Callback of a request that this target has made to its own core. It runs inside a step of the
+ * core, so it must not send an event. `result` is borrowed; NULL except after a read. */
+typedef void pending_fn(void *arg, int status, const struct store_action *result);
+
+struct pending;
+/* Sends the reply to a request that has succeeded. `result` is borrowed; NULL except after a read.
+ */
+typedef void pending_reply_fn(struct pending *p, struct chunk_version version,
+                              const struct store_action *result);
+
+/* One request until its REPLY. Its address is the core's `request`. */
+struct pending {
+    uint32_t magic;
+    struct list node; /* chunkserver.pendings */
+    struct chunkserver *cs;
+    struct rpc_request *rpc; /* NULL: our own, which ends with `done` */
+    pending_reply_fn *reply; /* to `rpc` */
+    pending_fn *done;
+    void *arg;
+    struct buf *payload;
+    uint32_t payload_size;
+    uint32_t space_bytes; /* counted in space_bytes_pending */
+    uint32_t data_blocks; /* of the chunk, for the answer */
+    bool reserved;        /* likewise */
+    bool meets_loss;      /* a write into a shard with lost blocks, of which we are the head */
+    bool counts_inodes;   /* a write while the disk has few free inodes */
+    bool lacks_room;      /* a write that needs space or an inode on a full disk */
+    int over_limit;       /* not 0: the error if the write needs space, as of ceilings_check */
+    bool may_hide_loss;   /* a write that could turn a lost end of the chunk into a hole */
+    struct work check;
+};
+
+/* ---- parts ---- */
+
+struct driver {
+    struct chain *chain; /* NULL before the first registration */
+    struct chain_work_list work;
+    struct list done;   /* struct driver_action, to be told to the core */
+    struct map kept;    /* action id -> struct driver_action, until its REPLY */
+    struct map checked; /* buf address -> itself: payloads whose CRCs are known to be right */
+    struct loop_timer rest;
+    bool running;
+    uint64_t rate; /* with `hurry`: as last given to the core */
+    bool hurry;
+};
+
+struct peers {
+    struct map by_target; /* struct peer */
+};
+
+struct heartbeat {
+    struct loop_timer timer;
+    bool registered, registering;
+    unsigned outstanding;
+    struct lease lease;
+    uint32_t lease_ms;
+    bool has_lease; /* as last logged */
+    uint64_t term;  /* highest that is durable in the store */
+    uint64_t term_wanted, index_wanted;
+    uint16_t level, level_wanted;   /* durable in the label; on its way there */
+    uint64_t term_told, index_told; /* the log position in the last heartbeat reply */
+    uint64_t first_version;         /* of the table, at the first lease since it registered */
+    bool is_disk_right;    /* a table since first_version has no went-back mark for this target */
+    uint64_t beat_ms;      /* when the last heartbeat was sent */
+    uint16_t client_level; /* of the last reply */
+    bool seeing, failing;
+    struct work see_work, number_work;
+    bool lacks_space; /* for the next heartbeat */
+    bool frees_space; /* of the last reply */
+    bool silent;      /* because the disk hangs */
+    char address[SOCK_TEXT_SIZE];
+};
+
+struct deletes {
+    uint64_t batch_done, batch;
+    uint32_t outstanding, failed_count;
+};
+
+/* What waits for the next message (reports.c). Beyond SHARD_REPORTS_MAX reports are dropped: the
+ * core repeats them. */
+struct reports {
+    struct bytes rows; /* struct rec_shard_report */
+    bool is_sending, is_urgent;
+    uint64_t sent_ms;
+    struct loop_timer timer;
+};
+
+struct table_fetch {
+    bool fetching, again;
+    uint32_t changed; /* shards, since the last log line */
+    struct loop_timer again_timer;
+};
+
+/* Chunks that we or a witness came back without (adopt.c). When it is full, more are dropped: one
+ * is enough to name a disk. */
+enum { LACKING_MAX = 256 };
+struct lacking {
+    struct rec_chunk_lacking rows[LACKING_MAX];
+    uint32_t count;
+    uint64_t first; /* the number of rows that the leader has acknowledged */
+};
+
+/* Counts blocks and headers that went bad on this disk: found, and acknowledged by the leader. */
+struct rot {
+    uint64_t found, told;
+};
+
+struct housekeeping {
+    struct work sync_work, space_work;
+    bool sync_running, space_running, is_awaited; /* the last: by a snapshot */
+    uint64_t sync_due_ms, space_due_ms, purge_due_ms, log_due_ms;
+    bool purge, crowded;          /* what the sync work is to do besides */
+    bool purge_more;              /* the purge has hit its limit, and must continue */
+    _Atomic uint64_t moved_bytes; /* in trash/, after the last purge */
+    struct store_space space, space_new;
+    uint64_t resync_bytes_logged;
+    struct work probe_work;
+    uint64_t probe_due_ms;
+    atomic_uint_fast64_t asked_ms;     /* start of the running probe; 0 = none runs */
+    bool probe_running, is_unanswered; /* the second: the last probe got -ERR_IO */
+    bool is_aside;                     /* put aside as slow: only probes measure the disk then */
+    /* Disk latency of client work (B5): the totals, and their values at the last heartbeat. */
+    metric work_counts[LATENCY_BUCKETS], work_us;
+    struct wire_latency work_told;
+};
+
+#define CHUNKSERVER_METRICS(C)                                  \
+    C(read_bytes, "bytes sent to readers")                      \
+    C(write_bytes, "bytes written by clients and predecessors") \
+    C(damaged_requests, "writes that came with a wrong CRC")    \
+    C(blocks_unrepaired, "bad blocks for which no good copy was found")
+
+struct chunkserver_metrics {
+    CHUNKSERVER_METRICS(METRIC_FIELD)
+};
+
+enum life { LIFE_SERVING, LIFE_DRAINING, LIFE_LEAVING, LIFE_ENDED };
+
+struct chunkserver {
+    uint32_t magic;
+    struct loop *loop;
+    struct chunkserver_config config;
+    char *strings[6 + CHUNKSERVER_METASERVERS_MAX];
+    unsigned string_count;
+    struct passage *passage; /* chunkserver.c */
+    enum life life;
+    bool closing; /* callbacks only give memory back */
+    uint64_t drain_until_ms;
+    struct store *store;
+    struct store_info info;
+    bool has_suspects;
+    int data_fd;
+    char device[DEVICE_TEXT_SIZE];
+    struct rpc_identity identity;
+    struct work_pool *pool;
+    struct work_pool *behind; /* background work, apart so that clients never queue behind it */
+    unsigned late_flushes;    /* under way (late_flush.c) */
+    struct rpc_server *server;
+    struct rpc_leader *leader;
+    struct shard_table table;
+    struct loop_timer tick;
+    struct list pendings;
+    struct allowlist allowlist;
+    struct wishes wishes;
+    uint64_t damaged_write_ms;     /* when one was logged last */
+    struct rpc_request *strangers; /* wait for a newer allowlist; linked by `user` */
+    uint64_t space_bytes_pending;
+    uint32_t target;
+    struct bytes body; /* scratch for encoding on the loop */
+    struct driver driver;
+    struct peers peers;
+    struct heartbeat heartbeat;
+    struct map ceilings; /* export -> 1 + its bytes here at which it must wait; 1 = full */
+    struct deletes deletes;
+    bool may_delete; /* a leader has said that it holds no deletes: for strays and trash/ */
+    struct table_fetch table_fetch;
+    struct reports reports;
+    struct lacking lacking;
+    struct rot rot;
+    struct housekeeping housekeeping;
+    struct chunk_id damaged; /* the last that was logged, and in which epoch of its shard */
+    uint64_t damaged_epoch;
+    struct chunkserver_metrics metrics;
+    struct mend *mend;       /* the state of mend/ */
+    struct copying *copying; /* the state of copy/ */
+};
+
+#endif

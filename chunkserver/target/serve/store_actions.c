@@ -1,0 +1,199 @@
+/* The core's store actions, each carried out on a worker, or at once when memory has the answer. */
+#include <stdlib.h>
+#include <string.h>
+
+#include "chunkserver/target/serve/serve.h"
+#include "common/base/check.h"
+#include "common/base/xalloc.h"
+#include "common/wire/prim.h"
+#include "common/base/banned.h"
+
+uint64_t chunk_strand(const struct chunk_id *id)
+{
+    uint64_t h = id->inode * 0x9e3779b97f4a7c15ull + id->index;
+    return (h ^ h >> 29) * 0xbf58476d1ce4e5b9ull + id->generation;
+}
+
+bool store_action_is_ours(enum chain_work_kind kind)
+{
+    return kind >= CHAIN_WORK_STORE_WRITE && kind <= CHAIN_WORK_RESYNC_COPY &&
+           kind != CHAIN_WORK_STORE_RESOLVE && kind != CHAIN_WORK_STORE_REPAIR &&
+           kind != CHAIN_WORK_STORE_ADOPT && kind != CHAIN_WORK_FORWARD &&
+           kind != CHAIN_WORK_RESYNC_INVENTORY && kind != CHAIN_WORK_RESYNC_CRCS;
+}
+
+static void action_free(struct driver_action *take_action)
+{
+    struct store_action *a = CONTAINER_OF(take_action, struct store_action, action);
+    buf_unref(a->item.payload);
+    buf_unref(a->data);
+    free(a->crcs);
+    free(a->read_crcs);
+    free(a->entries);
+    free(a->states);
+    free(a->reserved);
+    free(a);
+}
+
+/* The core keeps asking for an unusable copy to be rebuilt. This logs it once. */
+static void log_damaged(struct chunkserver *cs, const struct store_action *a)
+{
+    const struct chain_work *w = &a->item;
+    char chunk[CHUNK_ID_TEXT_SIZE];
+    if (cs->damaged_epoch == w->epoch && chunk_id_equal(&cs->damaged, &w->chunk))
+        return;
+    cs->damaged_epoch = w->epoch;
+    cs->damaged = w->chunk;
+    lacking_note_own(cs, w, a->was_suspect || a->action.done.suspect);
+    chunk_id_format(&w->chunk, chunk);
+    log_warn("chunk.damaged", "chunk=%s shard=%u-%x: its file or header is gone here", chunk,
+             w->copies, w->shard);
+}
+
+static bool changes_chunk(enum chain_work_kind kind)
+{
+    return kind == CHAIN_WORK_STORE_WRITE || kind == CHAIN_WORK_STORE_TRUNCATE ||
+           kind == CHAIN_WORK_STORE_ZERO || kind == CHAIN_WORK_STORE_DELETE;
+}
+
+/* True for a failed change or sync that needs a log line. A full or failed disk has its own. */
+static bool is_odd_failure(enum chain_work_kind kind, int status)
+{
+    return (changes_chunk(kind) || kind == CHAIN_WORK_STORE_SYNC) && status != 0 &&
+           status != -ERR_NO_SPACE && status != -ERR_TARGET_FAILED;
+}
+
+static void log_fault(struct chunkserver *cs, const struct store_action *a, int status)
+{
+    char chunk[CHUNK_ID_TEXT_SIZE];
+    chunk_id_format(&a->item.chunk, chunk);
+    if (a->action.done.damaged || a->was_damaged)
+        log_damaged(cs, a);
+    else if (a->put_away)
+        log_warn("chunk.put_away",
+                 "chunk=%s shard=%u-%x: another copy of what is lost stays in trash/ as kept.*",
+                 chunk, a->item.copies, a->item.shard);
+    else if (status == -ERR_STALE_HANDLE)
+        log_warn("chunk.refused", "chunk=%s shard=%u-%x: a chunk of another table has this id",
+                 chunk, a->item.copies, a->item.shard);
+    else if (status == -ERR_CORRUPT && a->item.kind != CHAIN_WORK_RESYNC_COPY && !a->item.verify)
+        log_warn("chunk.corrupt", "chunk=%s block=%u suspect=%d header=%d", chunk, a->fault.block,
+                 a->fault.suspect, a->fault.header);
+    else if (is_odd_failure(a->item.kind, status))
+        log_warn("chunk.not_stored", "chunk=%s shard=%u-%x error=%s", chunk, a->item.copies,
+                 a->item.shard, err_name(status));
+}
+
+/* A change has failed because it covers part of a bad block. The only in-sync member starts a
+ * repair, so that the retry meets a good or a lost block. Any other member reports itself and is
+ * resynced: its peers may have the change already, and so no longer have the missing block. */
+static void repair_in_the_way(struct chunkserver *cs, const struct store_action *a, int status)
+{
+    const struct chain_work *w = &a->item;
+    struct wire_shardref shard = {w->copies, w->shard, w->epoch};
+    if (status != -ERR_CORRUPT || !changes_chunk(w->kind) || a->fault.header)
+        return;
+    struct chain_view chain = shard_table_chain(&cs->table, w->copies, w->shard);
+    if (chain.insync_count == 1 && chain.member[0] == cs->target)
+        repair_block(cs, &w->chunk, &shard, a->fault.block);
+}
+
+static void finished(struct store_action *a, int status)
+{
+    struct chunkserver *cs = a->cs;
+    a->action.done.status = status;
+    store_status_note(cs, status);
+    if (cs->closing) {
+        action_free(&a->action);
+        return;
+    }
+    if (a->item.kind == CHAIN_WORK_STORE_READ && status != 0)
+        a->action.done.damaged = a->fault.header;
+    if (a->lacks_space)
+        cs->heartbeat.lacks_space = true;
+    log_fault(cs, a, status);
+    repair_in_the_way(cs, a, status);
+    if (a->item.kind == CHAIN_WORK_RESYNC_COPY && status == 0)
+        peers_send_blocks(a);
+    else
+        driver_done(cs, &a->action);
+}
+
+/* Work of a resync, at its source and at its target. The core lets none of it run beside a change
+ * of the same chunk, so the two pools need no common order. */
+static bool is_behind(enum chain_work_kind kind)
+{
+    return kind == CHAIN_WORK_RESYNC_COPY || kind == CHAIN_WORK_STORE_LIST ||
+           kind == CHAIN_WORK_STORE_CRCS || kind == CHAIN_WORK_STORE_RESYNC_WRITE ||
+           kind == CHAIN_WORK_STORE_RESYNC_FINISH || kind == CHAIN_WORK_STORE_SYNC_SHARD;
+}
+
+static void on_worker(struct work *work)
+{
+    struct store_action *a = CONTAINER_OF(work, struct store_action, work);
+    uint64_t began_us = loop_now_us();
+    work->status = store_work_run(a);
+    if (!is_behind(a->item.kind))
+        housekeeping_worked(a->cs, began_us);
+    if (work->status == 0 && changes_chunk(a->item.kind))
+        a->action.done.blocks = store_placed_blocks(a->cs->store, &a->item.chunk);
+}
+
+static void on_loop(struct work *work)
+{
+    finished(CONTAINER_OF(work, struct store_action, work), work->status);
+}
+
+struct store_action *store_action_create(struct chunkserver *cs, const struct chain_work *item)
+{
+    struct store_action *a = xcalloc(1, sizeof *a);
+    list_init(&a->action.node);
+    a->cs = cs;
+    a->item = *item;
+    a->shard_count = cs->table.shard_count;
+    a->item.payload = item->payload ? buf_ref(item->payload) : NULL;
+    a->item.crcs = (struct slice){0};
+    a->crc_count = (uint32_t)(item->crcs.size / sizeof *a->crcs);
+    if (a->crc_count) {
+        a->crcs = xmalloc(a->crc_count * sizeof *a->crcs);
+        memcpy(a->crcs, item->crcs.data, a->crc_count * sizeof *a->crcs);
+    }
+    if (item->kind == CHAIN_WORK_STORE_WRITE && item->payload)
+        a->checked = map_get(&cs->driver.checked, (uint64_t)(uintptr_t)item->payload) != NULL;
+    a->action.done.id = item->id;
+    a->action.keep = item->keep;
+    a->action.release = action_free;
+    a->work = (struct work){.run = on_worker, .done = on_loop};
+    late_flush_arrange(a);
+    return a;
+}
+
+static int submit(struct chunkserver *cs, struct store_action *a)
+{
+    const struct chain_work *item = &a->item;
+    if (is_behind(item->kind))
+        return work_submit(cs->behind, &a->work);
+    return changes_chunk(item->kind)
+               ? work_submit_ordered(cs->pool, chunk_strand(&item->chunk), &a->work)
+               : work_submit(cs->pool, &a->work);
+}
+
+void store_action_start(struct chunkserver *cs, const struct chain_work *item)
+{
+    struct store_action *a = store_action_create(cs, item);
+    bool is_short = item->length <= NOWAIT_SIZE_MAX || item->crcs_only;
+    if (item->kind == CHAIN_WORK_STORE_READ && !item->verify && is_short) {
+        int status = store_work_try_read(a);
+        if (status != -ERR_BUSY) {
+            finished(a, status);
+            return;
+        }
+    }
+    /* The index entry is probably in memory. A worker would take ten times as long. */
+    if (item->kind == CHAIN_WORK_STORE_LOAD && item->listed)
+        finished(a, store_work_run(a));
+    else if (item->kind == CHAIN_WORK_STORE_LOAD && store_is_new(cs->store, &item->chunk))
+        finished(a, 0);
+    else if (submit(cs, a) != 0)
+        finished(a, -ERR_BUSY);
+}

@@ -1,0 +1,415 @@
+/* What each store action does to the store. Runs on a worker; store_actions.c has the rest. */
+#include <stdlib.h>
+#include <string.h>
+
+#include "chunkserver/target/serve/serve.h"
+#include "common/base/check.h"
+#include "common/base/xalloc.h"
+#include "common/wire/prim.h"
+#include "common/base/banned.h"
+
+/* GENTLE_FROM: bytes of a run. Shorter ones stay in the page cache: hundreds may come under the
+ * source's lock, which would not last for a seek each. */
+enum { LIST_MAX = 1024, GENTLE_FROM = 64 << 10 };
+
+/* An action without bytes has a map of blocks in the place of their CRCs, or none. */
+static const struct block_map *map_of(const struct store_action *a)
+{
+    bool has_map = a->crc_count * sizeof *a->crcs == sizeof(struct block_map);
+    return has_map ? (const struct block_map *)a->crcs : NULL;
+}
+
+static int run_write(struct store_action *a)
+{
+    const struct chain_work *w = &a->item;
+    struct slice data = slice_of(w->payload ? w->payload->data : NULL, w->length);
+    int status =
+        a->checked ? 0 : write_crcs_check(&w->chunk, w->offset, data, a->crcs, a->crc_count);
+    if (status != 0)
+        return status;
+    const struct chunk_clone *clone = w->flags & CHUNK_WRITE_CLONE ? (void *)a->crcs : NULL;
+    if (clone && clone->is_commit)
+        return store_commit_clone(a->cs->store, &w->chunk, w->version, clone,
+                                  &a->action.done.reserved);
+    uint32_t first = w->offset / BLOCK_SIZE;
+    uint32_t whole_first = (w->offset + BLOCK_SIZE - 1) / BLOCK_SIZE;
+    struct store_write write = {
+        .id = w->chunk,
+        .shard = w->shard,
+        .copies = w->copies,
+        .flags = STORE_WRITE_CRCS_CHECKED | (w->create ? STORE_WRITE_CREATE : 0u) |
+                 (w->sync ? STORE_WRITE_SYNC : 0u),
+        .version = w->version,
+        .offset = w->offset,
+        .data = data,
+        .crcs = a->crcs ? a->crcs + (whole_first - first) : NULL,
+    };
+    status = store_write(a->cs->store, &write, &a->fault);
+    if (status != 0 || !(w->flags & (CHUNK_WRITE_RESERVE | CHUNK_WRITE_CLONE)) || w->length > 0)
+        return status;
+    status = clone ? store_clone(a->cs->store, &w->chunk, clone)
+                   : store_reserve(a->cs->store, &w->chunk, map_of(a));
+    a->action.done.reserved = status == 0;
+    a->lacks_space = status == -ERR_NO_SPACE;
+    return status == -ERR_TARGET_FAILED ? status : 0;
+}
+
+/* The store knows a chunk by its id alone. One in another shard or table is not this one (S29). */
+static int stat_here(const struct store_action *a, struct store_entry *ret_entry)
+{
+    const struct chain_work *w = &a->item;
+    int status = store_stat(a->cs->store, &w->chunk, ret_entry);
+    bool is_elsewhere =
+        status == 0 && (ret_entry->copies != w->copies || ret_entry->shard != w->shard);
+    return is_elsewhere ? -ERR_LOST_CHUNK : status;
+}
+
+static int run_load(struct store_action *a)
+{
+    struct store_entry e = {.copies = a->item.copies};
+    int status = stat_here(a, &e);
+    a->action.done.is_taken = status == -ERR_LOST_CHUNK && e.copies != a->item.copies;
+    if (status == -ERR_LOST_CHUNK)
+        return 0;
+    if (status != 0)
+        return status;
+    a->action.done.damaged = (e.flags & STORE_ENTRY_DAMAGED) != 0;
+    a->action.done.lost = (e.flags & STORE_ENTRY_LOST) != 0;
+    a->action.done.exists = true;
+    a->action.done.suspect = (e.flags & STORE_ENTRY_SUSPECT) != 0;
+    a->action.done.version = e.version;
+    return 0;
+}
+
+static int run_read(struct store_action *a, unsigned flags)
+{
+    const struct chain_work *w = &a->item;
+    if (!a->read_crcs) {
+        a->data = w->crcs_only ? NULL : buf_create(w->length);
+        a->read_crcs = xmalloc((w->length / BLOCK_SIZE + 1) * sizeof *a->read_crcs);
+    }
+    int status = store_read(a->cs->store, &w->chunk, w->offset, w->length, flags,
+                            a->data ? a->data->data : NULL, a->read_crcs, &a->read, &a->fault);
+    a->action.done.version = a->read.version;
+    return status;
+}
+
+/* Reads for a client, or with verification for a repairing member. That member gets -ERR_LOST_CHUNK
+ * for a damaged chunk, so that it asks for no further blocks. */
+static int run_serve(struct store_action *a)
+{
+    int status = run_read(a, a->item.verify ? STORE_READ_VERIFY : 0);
+    return a->item.verify && a->fault.header ? -ERR_LOST_CHUNK : status;
+}
+
+/* A lost block is sent as zeros with its old CRC. */
+static void clear_bad_blocks(struct store_action *a)
+{
+    for (uint32_t i = 0; i < a->read.size / BLOCK_SIZE; i++) {
+        uint8_t *data = a->data->data + (size_t)i * BLOCK_SIZE;
+        uint32_t block = a->item.offset / BLOCK_SIZE + i;
+        if (a->read_crcs[i] != 0 && chunk_block_crc(&a->item.chunk, block, data) != a->read_crcs[i])
+            memset(data, 0, BLOCK_SIZE);
+    }
+}
+
+/* A short chunk that goes in one piece. */
+static bool is_whole(const struct chain_work *w)
+{
+    return w->version.epoch != 0;
+}
+
+static int trim(struct store_action *a)
+{
+    struct chain_work *w = &a->item;
+    if (a->read.length > w->length)
+        return -ERR_LIMIT;
+    if (store_reserved(a->cs->store, &w->chunk, NULL))
+        return -ERR_LIMIT; /* only resync_finish carries reservations */
+    if (chunk_version_compare(&a->read.version, &w->version) != 0)
+        return -ERR_BUSY;
+    w->chunk_length = a->read.length;
+    w->length = (a->read.length + BLOCK_SIZE - 1) / BLOCK_SIZE * BLOCK_SIZE;
+    return 0;
+}
+
+/* Reads blocks for a resync. Those beyond the chunk's end are sent as holes. */
+static int run_copy_read(struct store_action *a)
+{
+    int status = run_read(a, a->item.lost ? 0 : STORE_READ_VERIFY);
+    if (status != 0)
+        return status;
+    CHECK(a->data != NULL); /* a copy never asks for the CRCs alone */
+    if (a->item.lost)
+        clear_bad_blocks(a);
+    if (is_whole(&a->item))
+        return trim(a); /* nothing lies behind its end */
+    for (uint32_t block = a->read.size / BLOCK_SIZE; block < a->item.length / BLOCK_SIZE; block++)
+        a->read_crcs[block] = 0;
+    memset(a->data->data + a->read.size, 0, a->item.length - a->read.size);
+    return 0;
+}
+
+static int run_list(struct store_action *a)
+{
+    const struct chain_work *w = &a->item;
+    uint32_t max = w->count_max < LIST_MAX ? w->count_max : LIST_MAX, filled = 0, count = 1;
+    struct store_cursor cursor = {
+        .last = w->after, .shard = w->shard, .copies = w->copies, .started = true};
+    if (w->after.inode == 0 && w->after.index == 0 && w->after.generation == 0)
+        cursor = (struct store_cursor){0};
+    struct store_entry *rows = xcalloc(max + 1, sizeof *rows);
+    int status = 0;
+    while (status == 0 && filled < max && count > 0) {
+        status = store_list(a->cs->store, w->copies, w->shard, &cursor, rows + filled, max - filled,
+                            &count);
+        /* A resync skips chunks that a client put into the wrong shard under an earlier release
+         * (S28). */
+        for (uint32_t i = filled, end = filled + count; status == 0 && i < end; i++)
+            if (!strangers_is_misplaced(a->cs, a->shard_count, &rows[i].id, w->shard))
+                rows[filled++] = rows[i];
+    }
+    a->entries = xcalloc(filled + 1, sizeof *a->entries); /* thousands may wait for the loop */
+    for (uint32_t i = 0; i < filled; i++) {
+        a->entries[i] = (struct chain_inventory){.id = rows[i].id,
+                                                 .version = rows[i].version,
+                                                 .suspect = rows[i].flags != 0,
+                                                 .length = rows[i].length};
+    }
+    free(rows);
+    a->action.done.entries = a->entries;
+    a->action.done.entry_count = filled;
+    a->action.done.end = count == 0;
+    return status;
+}
+
+/* Gives a suspect's bad blocks CHAIN_CRC_BAD. An unclean stop may leave new CRCs over old bytes,
+ * and such a torn copy would compare equal. Each read stops at the first bad block. */
+static int mark_bad_blocks(struct store_action *a, uint32_t count)
+{
+    enum { AT_A_TIME = 64 };
+    uint8_t data[AT_A_TIME * BLOCK_SIZE];
+    uint32_t crcs[AT_A_TIME];
+    struct store_read read;
+    struct store_fault fault = {0};
+    for (uint32_t block = 0, size; block < count; block += size) {
+        size = count - block < AT_A_TIME ? count - block : AT_A_TIME;
+        int status = store_read(a->cs->store, &a->item.chunk, block * BLOCK_SIZE, size * BLOCK_SIZE,
+                                STORE_READ_VERIFY, data, crcs, &read, &fault);
+        if (status == -ERR_CORRUPT && !fault.header) {
+            a->read_crcs[fault.block] = CHAIN_CRC_BAD;
+            size = fault.block + 1 - block;
+        } else if (status != 0)
+            return status;
+    }
+    return 0;
+}
+
+static int run_crcs(struct store_action *a)
+{
+    const struct chain_work *w = &a->item;
+    struct store_entry e;
+    int status = stat_here(a, &e);
+    if (status == 0 && (e.flags & STORE_ENTRY_DAMAGED) && w->keep) {
+        /* The resync source asks. Drop the damaged copy, so that the source sends it again. */
+        a->was_damaged = true;
+        a->was_suspect = (e.flags & STORE_ENTRY_SUSPECT) != 0;
+        status = store_delete(a->cs->store, &w->chunk, true);
+        return status == -ERR_LOST_CHUNK ? 0 : status;
+    }
+    if (status == -ERR_LOST_CHUNK)
+        return 0;
+    if (status != 0)
+        return status;
+    uint32_t count = 0;
+    a->read_crcs = xmalloc(CHUNK_BLOCK_COUNT * sizeof *a->read_crcs);
+    status = store_crcs(a->cs->store, &w->chunk, a->read_crcs, &count, &a->action.done.version);
+    if ((status == -ERR_LOST_CHUNK || status == -ERR_CORRUPT) && w->keep) {
+        a->was_damaged = true;
+        status = store_delete(a->cs->store, &w->chunk, true);
+        return status == -ERR_LOST_CHUNK ? 0 : status;
+    }
+    /* The index has it, the disk has not: that is a loss, not an empty chunk (D8). */
+    if (status == -ERR_LOST_CHUNK)
+        status = -ERR_CORRUPT;
+    if (status == 0 && (e.flags & STORE_ENTRY_SUSPECT))
+        status = mark_bad_blocks(a, count);
+    if (status != 0)
+        return status;
+    a->read.length = e.length;
+    a->action.done.exists = true;
+    a->action.done.crcs = a->read_crcs;
+    a->action.done.crc_count = count;
+    return 0;
+}
+
+static int run_delete(struct store_action *a)
+{
+    /* Deletes of a resync or an inventory go to trash/, since they may rest on old metadata (D4).
+     * Other deletes are final. */
+    struct store_entry e;
+    int status = stat_here(a, &e);
+    if (status == 0)
+        status = store_delete(a->cs->store, &a->item.chunk, a->item.absent);
+    return status == -ERR_LOST_CHUNK ? 0 : status;
+}
+
+enum run_kind { RUN_DATA, RUN_HOLE, RUN_LOST };
+
+static enum run_kind kind_of(const struct store_action *a, uint32_t i)
+{
+    static const uint8_t zeros[BLOCK_SIZE];
+    const struct chain_work *w = &a->item;
+    const uint8_t *data = w->payload->data + (size_t)i * BLOCK_SIZE;
+    if (a->crcs[i] == 0)
+        return RUN_HOLE;
+    bool lost = w->lost && memcmp(data, zeros, BLOCK_SIZE) == 0 &&
+                chunk_block_crc(&w->chunk, w->offset / BLOCK_SIZE + i, data) != a->crcs[i];
+    return lost ? RUN_LOST : RUN_DATA;
+}
+
+static int write_run(struct store_action *a, enum run_kind kind, uint32_t first, uint32_t count)
+{
+    const struct chain_work *w = &a->item;
+    struct store *store = a->cs->store;
+    uint32_t offset = w->offset + first * BLOCK_SIZE, size = count * BLOCK_SIZE, new_count;
+    uint32_t gently = w->gently && size >= GENTLE_FROM ? STORE_WRITE_GENTLY : 0u;
+    struct store_write write = {.id = w->chunk,
+                                .shard = w->shard,
+                                .copies = w->copies,
+                                .flags = STORE_WRITE_CREATE | gently,
+                                .offset = offset,
+                                .data =
+                                    slice_of(w->payload->data + (size_t)first * BLOCK_SIZE, size),
+                                .crcs = a->crcs + first};
+    if (kind == RUN_HOLE)
+        return store_zero(store, &w->chunk, (struct chunk_version){0}, offset, size, &a->fault);
+    if (kind == RUN_DATA)
+        return store_write(store, &write, &a->fault);
+    int status = store_lose_blocks(store, &w->chunk, offset / BLOCK_SIZE, count, a->crcs + first,
+                                   &new_count);
+    if (status != -ERR_REFUSED)
+        return status;
+    /* The local blocks are of another version, and must not be read as this one (D2). But they may
+     * be all that is left, so keep them in trash/. The source then starts again. */
+    status = store_put_away(store, &w->chunk);
+    a->put_away = status == 0;
+    return status == 0 ? -ERR_BUSY : status;
+}
+
+/* Sets length and version of a resynced chunk. Flushes it now, so that the seal has little to
+ * do. */
+static int finish_copy(struct store_action *a, uint32_t length)
+{
+    const struct chain_work *w = &a->item;
+    struct store_write create = {
+        .id = w->chunk, .shard = w->shard, .copies = w->copies, .flags = STORE_WRITE_CREATE};
+    struct store_entry e;
+    int status = stat_here(a, &e);
+    if (status == -ERR_LOST_CHUNK)
+        status = store_write(a->cs->store, &create, &a->fault);
+    if (status == 0)
+        status = store_end_copy(a->cs->store, &w->chunk, length, w->lost_version, &a->fault);
+    /* Without free space, a copy that lacks the reservation is better than none. */
+    if (status == 0 && map_of(a) &&
+        store_reserve(a->cs->store, &w->chunk, map_of(a)) == -ERR_TARGET_FAILED)
+        status = -ERR_TARGET_FAILED;
+    if (status == 0)
+        status = store_set_version(a->cs->store, &w->chunk, w->version);
+    if (status == 0)
+        status = store_sync(a->cs->store, &w->chunk);
+    if (status == 0)
+        status = store_clear_suspect(a->cs->store, &w->chunk);
+    return status;
+}
+
+/* Stores a new chunk without holes in one write; the seal flushes it. Checks the CRCs first: the
+ * store computes its own for a partial last block, and would hide damage there (D23). */
+static int write_whole(struct store_action *a)
+{
+    const struct chain_work *w = &a->item;
+    struct store_write write = {.id = w->chunk,
+                                .shard = w->shard,
+                                .copies = w->copies,
+                                .flags = STORE_WRITE_CREATE | STORE_WRITE_CRCS_CHECKED |
+                                         (w->gently ? STORE_WRITE_GENTLY : 0u),
+                                .version = w->version,
+                                .data = slice_of(w->payload->data, w->chunk_length),
+                                .crcs = a->crcs};
+    int status = write_crcs_check(&w->chunk, 0, write.data, a->crcs, a->crc_count);
+    return status == 0 ? store_write(a->cs->store, &write, &a->fault) : status;
+}
+
+static bool is_new_and_solid(const struct store_action *a)
+{
+    struct store_entry e;
+    for (uint32_t i = 0; i < a->crc_count; i++)
+        if (kind_of(a, i) != RUN_DATA)
+            return false;
+    return a->crc_count > 0 && store_stat(a->cs->store, &a->item.chunk, &e) == -ERR_LOST_CHUNK;
+}
+
+/* Runs of blocks, of holes and of losses, without a version: the chunk is incomplete until it is
+ * finished. */
+static int run_resync_write(struct store_action *a)
+{
+    const struct chain_work *w = &a->item;
+    struct store_write create = {
+        .id = w->chunk, .shard = w->shard, .copies = w->copies, .flags = STORE_WRITE_CREATE};
+    if (a->crc_count != w->length / BLOCK_SIZE || w->payload_size != w->length)
+        return -ERR_INVALID;
+    if (is_whole(w) && is_new_and_solid(a))
+        return write_whole(a);
+    int status = store_write(a->cs->store, &create, &a->fault);
+    for (uint32_t i = 0, next; i < a->crc_count && status == 0; i = next) {
+        enum run_kind kind = kind_of(a, i);
+        for (next = i + 1; next < a->crc_count && kind_of(a, next) == kind;)
+            next++;
+        status = write_run(a, kind, i, next - i);
+    }
+    return status == 0 && is_whole(w) ? finish_copy(a, w->chunk_length) : status;
+}
+
+int store_work_run(struct store_action *a)
+{
+    const struct chain_work *w = &a->item;
+    switch (w->kind) {
+    case CHAIN_WORK_STORE_WRITE:
+        return run_write(a);
+    case CHAIN_WORK_STORE_TRUNCATE:
+        return store_truncate(a->cs->store, &w->chunk, w->version, w->length, &a->fault);
+    case CHAIN_WORK_STORE_ZERO:
+        if (w->flags & CHAIN_ZERO_LOSES)
+            return store_lose_range(a->cs->store, &w->chunk, w->version, w->offset, w->length);
+        return store_zero(a->cs->store, &w->chunk, w->version, w->offset, w->length, &a->fault);
+    case CHAIN_WORK_STORE_SYNC:
+        return store_sync(a->cs->store, &w->chunk);
+    case CHAIN_WORK_STORE_DELETE:
+        return run_delete(a);
+    case CHAIN_WORK_STORE_LOAD:
+        return run_load(a);
+    case CHAIN_WORK_STORE_READ:
+        return run_serve(a);
+    case CHAIN_WORK_STORE_EXPORT:
+        return adopt_export(a);
+    case CHAIN_WORK_STORE_LIST:
+        return run_list(a);
+    case CHAIN_WORK_STORE_CRCS:
+        return run_crcs(a);
+    case CHAIN_WORK_STORE_SYNC_SHARD:
+        return store_sync_shard(a->cs->store, w->copies, w->shard);
+    case CHAIN_WORK_STORE_RESYNC_WRITE:
+        return run_resync_write(a);
+    case CHAIN_WORK_STORE_RESYNC_FINISH:
+        return finish_copy(a, w->length);
+    case CHAIN_WORK_RESYNC_COPY:
+        return run_copy_read(a);
+    default:
+        UNREACHABLE("store action %d", (int)w->kind);
+    }
+}
+
+int store_work_try_read(struct store_action *a)
+{
+    return run_read(a, STORE_READ_NOWAIT);
+}

@@ -1,0 +1,124 @@
+/* Admits client requests by the allowlist. A *stranger* is a request whose session is newer than
+ * the list. It waits for the next list, which an early heartbeat fetches (S12). A request must also
+ * name its chunk's true shard: a misplaced chunk could force a member out of its chain (S28). */
+#include "chunkserver/target/serve/serve.h"
+#include "common/ring/ring.h"
+#include "common/base/banned.h"
+
+/* What each request of a client names. */
+struct named {
+    uint64_t session;
+    struct chunk_id id;
+    uint32_t shard;
+    bool writes;
+};
+
+static int read_named(const struct rpc_request *q, struct named *ret)
+{
+#define CASE(message, is_change)                                              \
+    case MSG_##message: {                                                     \
+        struct msg_##message m;                                               \
+        int status = decode_##message(q->body, &m);                           \
+        if (status == 0)                                                      \
+            *ret = (struct named){m.session, m.id, m.shard.shard, is_change}; \
+        return status;                                                        \
+    }
+    switch (q->code) {
+        CASE(chunk_write, true)
+        CASE(chunk_change, true)
+        CASE(chunk_thaw, true)
+        CASE(chunk_read, false)
+        CASE(chunk_suspect, false)
+    default:
+        return -ERR_NOT_SUPPORTED;
+    }
+#undef CASE
+}
+
+bool strangers_is_misplaced(const struct chunkserver *cs, uint32_t shard_count,
+                            const struct chunk_id *id, uint32_t shard)
+{
+    return !cs->config.takes_any_shard &&
+           shard != ring_shard_of_chunk(id->inode, id->index, shard_count);
+}
+
+/* Only a copier may mark blocks as lost. A client's partial write could race with its own mark, and
+ * no member could store that write. */
+static bool marks_loss(const struct rpc_request *q)
+{
+    struct msg_chunk_change m;
+    return q->code == MSG_chunk_change && decode_chunk_change(q->body, &m) == 0 &&
+           m.kind == CHANGE_LOSE;
+}
+
+/* Only a cloner may clone. A commit without its pieces would put members out of sync (F29). */
+static bool clones(const struct rpc_request *q)
+{
+    struct msg_chunk_write m;
+    return q->code == MSG_chunk_write && decode_chunk_write(q->body, &m) == 0 &&
+           (m.flags & CHUNK_WRITE_CLONE);
+}
+
+static int check(const struct chunkserver *cs, const struct rpc_request *q)
+{
+    struct named n;
+    int status = marks_loss(q) || clones(q) ? -ERR_INVALID : read_named(q, &n);
+    if (status == 0)
+        status = allowlist_check(&cs->allowlist, n.session, &q->remote->identity.client, n.id.inode,
+                                 n.writes);
+    if (status == 0 && cs->table.shard_count == 0)
+        return -ERR_STALE;
+    if (status == 0 && strangers_is_misplaced(cs, cs->table.shard_count, &n.id, n.shard))
+        return -ERR_INVALID;
+    return status;
+}
+
+bool strangers_know(void *arg, const struct uuid *client)
+{
+    const struct chunkserver *cs = arg;
+    return allowlist_has_client(&cs->allowlist, client);
+}
+
+static void refuse(struct rpc_request *take_request, int status)
+{
+    rpc_reply_error(
+        take_request, status,
+        status == -ERR_NO_SESSION ? "this session has ended, or is another client's" : NULL, NULL);
+}
+
+bool strangers_admit(struct chunkserver *cs, struct rpc_request *q)
+{
+    int status = q->remote->identity.role == ROLE_CLIENT ? check(cs, q) : 0;
+    if (status == -ERR_BUSY && target_has_lease(cs)) {
+        rpc_request_expect(q, READ_SIZE_MAX); /* count its reply now: all waiters run at once */
+        q->user = cs->strangers;
+        cs->strangers = q;
+        heartbeat_soon(cs);
+    } else if (status != 0)
+        refuse(q, status == -ERR_BUSY ? -ERR_NO_LEASE : status);
+    return status == 0;
+}
+
+void strangers_look_again(struct chunkserver *cs)
+{
+    struct rpc_request *next, *q = cs->strangers;
+    cs->strangers = NULL;
+    for (; q; q = next) {
+        next = q->user;
+        q->user = NULL;
+        int status = check(cs, q);
+        if (status == 0)
+            requests_dispatch(cs, q);
+        else
+            refuse(q, status);
+    }
+}
+
+void strangers_drop(struct chunkserver *cs)
+{
+    for (struct rpc_request *next, *q = cs->strangers; q; q = next) {
+        next = q->user;
+        rpc_request_drop(q);
+    }
+    cs->strangers = NULL;
+}

@@ -1,0 +1,164 @@
+/* Lets a change of a chunk wait until the leader has permitted it (chain/permits.h). One request to
+ * the leader is under way at a time, for the oldest changes that wait. The changes of a chunk go on
+ * in the order in which they came. */
+#include <stdlib.h>
+
+#include "chunkserver/target/serve/serve.h"
+#include "common/base/xalloc.h"
+#include "common/base/banned.h"
+
+enum { DEADLINE_MS = LEASE_DEFAULT_MS };
+
+struct waiter {
+    struct list node; /* wishes.waiting */
+    struct rpc_request *rpc;
+    struct rec_permit_wish wish;
+    uint32_t asked; /* 1 + its place in the request that is under way; 0 = it is not in that */
+};
+
+/* False for a request that changes no chunk. */
+static bool read_wish(const struct rpc_request *q, struct rec_permit_wish *ret)
+{
+    struct msg_chunk_write w;
+    struct msg_chunk_change c;
+    if (q->code == MSG_chunk_write && decode_chunk_write(q->body, &w) == 0)
+        *ret = (struct rec_permit_wish){.id = w.id, .copies = w.shard.copies, .session = w.session};
+    else if (q->code == MSG_chunk_change && decode_chunk_change(q->body, &c) == 0 &&
+             c.kind != CHANGE_SYNC)
+        *ret = (struct rec_permit_wish){.id = c.id, .copies = c.shard.copies, .session = c.session};
+    else
+        return false;
+    return true;
+}
+
+static bool are_equal(const struct rec_permit_wish *a, const struct rec_permit_wish *b)
+{
+    return chunk_id_equal(&a->id, &b->id) && a->copies == b->copies && a->session == b->session;
+}
+
+static rpc_reply_fn on_answer;
+
+static void ask(struct chunkserver *cs)
+{
+    struct wishes *all = &cs->wishes;
+    uint32_t count = 0;
+    if (all->is_asking || list_empty(&all->waiting))
+        return;
+    LIST_EACH_OF(struct waiter, w, &all->waiting, node) {
+        if (count == 0 || !are_equal(&all->asked[count - 1], &w->wish)) {
+            if (count == PERMIT_WISHES_MAX)
+                break;
+            all->asked[count++] = w->wish;
+        }
+        w->asked = count;
+    }
+    all->asked_count = count;
+    all->is_asking = true;
+    bytes_clear(&cs->body);
+    encode_permit_get(&cs->body,
+                      &(struct msg_permit_get){.wishes = {.count = count, .items = all->asked}});
+    struct rpc_call_options options = {.code = MSG_permit_get,
+                                       .body = bytes_slice(&cs->body),
+                                       .deadline_ms = loop_now_ms() + DEADLINE_MS};
+    (void)rpc_leader_call(cs->leader, &options, on_answer, cs);
+}
+
+/* One line a second, or a client could fill the log's disk. */
+static void note_refusal(struct chunkserver *cs, const struct waiter *w)
+{
+    char chunk[CHUNK_ID_TEXT_SIZE];
+    if (loop_now_ms() < cs->wishes.logged_ms + 1000)
+        return;
+    cs->wishes.logged_ms = loop_now_ms();
+    chunk_id_format(&w->wish.id, chunk);
+    log_warn("write.refused", "chunk=%s session=%llu from=%s: a snapshot or a clone has it", chunk,
+             (unsigned long long)w->wish.session, w->rpc->remote->address);
+}
+
+/* A try of an earlier epoch may come after its client has written elsewhere, and after a snapshot.
+ * That is no attack. */
+static bool is_late(const struct chunkserver *cs, const struct rpc_request *q)
+{
+    struct msg_chunk_write w = {0};
+    struct msg_chunk_change c = {0};
+    int status = q->code == MSG_chunk_write ? decode_chunk_write(q->body, &w)
+                                            : decode_chunk_change(q->body, &c);
+    const struct wire_shardref *ref = q->code == MSG_chunk_write ? &w.shard : &c.shard;
+    const struct shard *s = shard_table_shard(&cs->table, ref->copies, ref->shard);
+    return status == 0 && s && ref->epoch < s->epoch;
+}
+
+static void end_wait(struct chunkserver *cs, struct waiter *take_waiter, int status)
+{
+    list_remove(&take_waiter->node);
+    if (status == -ERR_READ_ONLY && is_late(cs, take_waiter->rpc))
+        status = -ERR_STALE;
+    if (status == -ERR_READ_ONLY)
+        note_refusal(cs, take_waiter);
+    if (status != 0)
+        rpc_reply_error(take_waiter->rpc, status, NULL, NULL);
+    else
+        requests_dispatch(cs, take_waiter->rpc);
+    free(take_waiter);
+}
+
+/* Returns the log index of the permits; 0 = the leader has given none. */
+static uint64_t read_permits(const struct wishes *all, const struct rpc_reply *reply,
+                             struct rec_permit ret[PERMIT_WISHES_MAX])
+{
+    struct msg_permit_get_r r;
+    if (reply->status != 0 || decode_permit_get_r(reply->body, &r) != 0 ||
+        r.permits.count != all->asked_count)
+        return 0;
+    for (uint32_t i = 0; i < all->asked_count; i++)
+        (void)rec_permit_next(&r.permits.raw, &ret[i]);
+    return r.index;
+}
+
+/* Each permit goes into the cache just before its change, so that no other of the reply evicts it.
+ */
+static void on_answer(void *arg, struct rpc_reply *reply)
+{
+    struct chunkserver *cs = arg;
+    struct wishes *all = &cs->wishes;
+    struct rec_permit permits[PERMIT_WISHES_MAX];
+    struct list round;
+    if (cs->closing)
+        return;
+    uint64_t index = read_permits(all, reply, permits);
+    list_take_all(&round, &all->waiting);
+    LIST_EACH_OF(struct waiter, w, &round, node) {
+        const struct rec_permit *permit = w->asked && index != 0 ? &permits[w->asked - 1] : NULL;
+        if (permit)
+            permits_take(&all->permits, index, &w->wish, permit);
+        end_wait(cs, w, index == 0 ? -ERR_NO_LEASE : permit ? -(int)permit->error : 0);
+    }
+    all->is_asking = false;
+    ask(cs);
+}
+
+bool wishes_admit(struct chunkserver *cs, struct rpc_request *q)
+{
+    struct rec_permit_wish wish;
+    if (!read_wish(q, &wish) || permits_allow(&cs->wishes.permits, &wish))
+        return true;
+    if (!target_has_lease(cs)) {
+        rpc_reply_error(q, -ERR_NO_LEASE, NULL, NULL);
+        return false;
+    }
+    struct waiter *w = xmalloc(sizeof *w);
+    *w = (struct waiter){.rpc = q, .wish = wish};
+    list_append(&cs->wishes.waiting, &w->node);
+    ask(cs);
+    return false;
+}
+
+void wishes_release(struct chunkserver *cs)
+{
+    LIST_EACH_OF(struct waiter, w, &cs->wishes.waiting, node) {
+        rpc_request_drop(w->rpc);
+        list_remove(&w->node);
+        free(w);
+    }
+    permits_release(&cs->wishes.permits);
+}

@@ -1,0 +1,13 @@
+/* Small writes of one chunk that go to a worker together, as one action of the core. A hand-over
+ * costs more than such a write. On the loop. */
+#ifndef CAIRN_CHUNKSERVER_TARGET_SERVE_WRITE_BATCH_H
+#define CAIRN_CHUNKSERVER_TARGET_SERVE_WRITE_BATCH_H
+
+#include "chunkserver/chain/chain.h"
+
+struct chunkserver;
+
+/* `items`: a CHAIN_WORK_STORE_WRITE, and its `joined` writes behind it. They are borrowed. */
+void write_batch_start(struct chunkserver *cs, const struct chain_work *items);
+
+#endif
