@@ -208,7 +208,7 @@ static void resume_file(void *arg, const struct ledger_record *record)
     struct client *c = r->c;
     struct client_file *f = file_find(c, record->key);
     /* Only under WRITE does the return end each call that has locked a page. */
-    struct kept_deleg deleg = {.hold = DELEG_MODE_WRITE, .was_lost = true};
+    struct kept_deleg deleg = {.mode = DELEG_MODE_WRITE, .was_lost = true};
     struct kept_inode kept;
     bool is_unsynced = record->tail.size > 0 || loss_bits_is_doubted(c, f->inode);
     ledger_head(record, &kept, sizeof kept);
@@ -227,7 +227,7 @@ static void resume_file(void *arg, const struct ledger_record *record)
     if (!list_empty(&f->handles)) {
         CHECK(file_map_install(f, &(struct msg_meta_open_r){.attr = f->attr}) == 0);
         /* Else the next grant brings the map. But a clone syncs its source without one (F3). */
-        if (deleg.hold != DELEG_MODE_NONE || is_unsynced)
+        if (deleg.mode != DELEG_MODE_NONE || is_unsynced)
             gate_await_map(f);
     }
     file_drop(f);
@@ -266,5 +266,5 @@ void client_restore(struct client *c, client_adopt_fn *adopt, void *arg)
     MAP_EACH(e, &r.handles)
         adopt(arg, e->key, e->value);
     map_release(&r.handles);
-    client_inodes_check(c);
+    client_inodes_assert(c);
 }

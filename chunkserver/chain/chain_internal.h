@@ -259,7 +259,7 @@ void own_store_end(struct chain *c, const struct chain_action *a);
 void own_store_wake(struct chain *c); /* at each tick, before the shards' */
 /* True if nothing of `watch` has completed for successor_ms times `members`. */
 bool own_store_hangs(const struct chain *c, const struct store_watch *watch, unsigned members);
-void own_store_check(struct chain *c, struct chain_shard *s);
+void own_store_tick(struct chain *c, struct chain_shard *s);
 
 /* op.c */
 struct chain_op *op_create(struct chain *c, uint8_t kind, const struct chain_event *event);
@@ -281,7 +281,7 @@ struct chain_chunk *chunk_find(const struct chain *c, uint8_t copies, const stru
 struct chain_chunk *chain_chunk_get(struct chain *c, struct chain_shard *s,
                                     const struct chunk_id *id);
 /* Puts the chunk on the list of evictable chunks if it is idle, and takes it off otherwise. */
-void chunk_idle_check(struct chain *c, struct chain_chunk *k);
+void chunk_note_idle(struct chain *c, struct chain_chunk *k);
 bool chunk_is_idle(const struct chain_chunk *k);
 void chunk_free(struct chain *c, struct chain_chunk *k);
 /* The chunk's last CHAIN_OP_MEMORY operation ids, by which the head recognizes a retry. */

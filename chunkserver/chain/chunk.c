@@ -36,7 +36,7 @@ void chunk_free(struct chain *c, struct chain_chunk *k)
     free(k);
 }
 
-void chunk_idle_check(struct chain *c, struct chain_chunk *k)
+void chunk_note_idle(struct chain *c, struct chain_chunk *k)
 {
     list_remove(&k->lru_node);
     if (chunk_is_idle(k))

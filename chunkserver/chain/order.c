@@ -409,7 +409,7 @@ void chunk_run(struct chain *c, struct chain_chunk *k)
     load_if_needed(c, k);
     k->pins--;
     k->running = false;
-    chunk_idle_check(c, k);
+    chunk_note_idle(c, k);
 }
 
 /* An operation has failed here, but syncing members may have stored it. Their resyncs must examine

@@ -73,7 +73,7 @@ int64_t chain_store_stalled_ms(const struct chain *c)
 /* If the store completes nothing at all, this target reports itself in all shards. Otherwise a
  * client of each shard would first wait for the full time. A leaving member has reported
  * already. */
-void own_store_check(struct chain *c, struct chain_shard *s)
+void own_store_tick(struct chain *c, struct chain_shard *s)
 {
     if (s->insync_count < 2 || shard_is_leaving(s))
         return;

@@ -111,7 +111,7 @@ void copy_destroy(struct chain *c, struct chunk_copy *copy)
     free(copy->own_crcs);
     free(copy->peer_crcs);
     free(copy);
-    chunk_idle_check(c, k);
+    chunk_note_idle(c, k);
     list_remove(&k->rerun_node);
     list_append(&c->rerun, &k->rerun_node);
 }

@@ -206,7 +206,7 @@ static void on_successor_error(struct chain *c, const struct chain_action *a, in
     if (a->attempt != m->attempt || status == -ERR_CANCELLED)
         return;
     /* ERR_LIMIT: the send queue is full, or the member lacks a resource for a moment. If the
-     * trouble lasts, progress_check reports the member. */
+     * trouble lasts, progress_tick reports the member. */
     if (is_link_trouble(status) || status == -ERR_LIMIT) {
         if (status == -ERR_STALE)
             work_refresh(c);
@@ -269,7 +269,7 @@ static bool has_unacked(const struct chain_shard *s, unsigned member)
 /* Reports a member that has owed an ack for too long. The limit grows with the rest of the chain,
  * so that the member nearest the fault reports first. Time does not count while the chain holds
  * back its acks on purpose. */
-static void progress_check(struct chain *c, struct chain_shard *s, unsigned member)
+static void progress_tick(struct chain *c, struct chain_shard *s, unsigned member)
 {
     struct chain_peer *m = &s->members[member];
     if (s->fenced || s->proof.has_complete || s->pending_count == 0) {
@@ -305,13 +305,13 @@ void members_tick(struct chain *c, struct chain_shard *s)
         if (!shard_is_insync(s))
             continue;
         if ((int)i == s->self) {
-            own_store_check(c, s);
+            own_store_tick(c, s);
             continue;
         }
         if (m->held_off && c->now_ms >= m->retry_at_ms)
             hold_off_lift(c, s, i);
         if (waits_for(s, i))
-            progress_check(c, s, i);
+            progress_tick(c, s, i);
     }
 }
 

@@ -118,7 +118,7 @@ void shard_lose_place(struct chain *c, struct chain_shard *s)
         reads_fail(c, k, -ERR_NOT_SYNCED);
         memory_forget(k);
         k->mirrored = 0;
-        chunk_idle_check(c, k);
+        chunk_note_idle(c, k);
     }
 }
 

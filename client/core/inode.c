@@ -122,7 +122,7 @@ static void check_inode(const struct client_inode *inode)
         CHECK(!list_empty(&f->node));
         CHECK(chunk_map_is_loaded(map) || (list_empty(&f->handles) && !f->dirty));
     }
-    chunk_map_check(map);
+    chunk_map_assert(map);
     CHECK(map->state != CHUNK_MAP_LOADED || f);
     CHECK(map->state != CHUNK_MAP_PARKED || inode->deleg);
     CHECK(!inode->tail || inode->deleg);
@@ -132,7 +132,7 @@ static void check_inode(const struct client_inode *inode)
         CHECK(inode->writes->owner == inode);
         CHECK(is_aging(inode) == !has_data);
         CHECK(has_data || inode->writes->chunks.count > 0);
-        chunk_states_check(&inode->writes->chunks, !has_data);
+        chunk_states_assert(&inode->writes->chunks, !has_data);
     }
 }
 
@@ -144,7 +144,7 @@ static size_t length_of(const struct list *list)
     return length;
 }
 
-void client_inodes_check(const struct client *c)
+void client_inodes_assert(const struct client *c)
 {
     const struct client_inodes *all = &c->inodes;
     size_t files = 0, delegs = 0, aging = 0, errors = 0;

@@ -24,7 +24,7 @@ struct inode_writes {
     bool was_young;
 };
 
-/* The invariants hold between two events of the loop, and client_inodes_check checks them:
+/* The invariants hold between two events of the loop, and client_inodes_assert checks them:
  *   - An inode has a file, a delegation, writes or an error. Else it is freed.
  *   - The file has a reference, points back to the inode, and is in inodes.files.
  *   - A loaded map needs the file. A file with a handle or dirty data needs a loaded map.
@@ -49,7 +49,7 @@ void client_inodes_init(struct client *c);
 /* Only errors may be left. */
 void client_inodes_release(struct client *c);
 /* Ends the process if an invariant is broken. For tests: it visits every inode. */
-void client_inodes_check(const struct client *c);
+void client_inodes_assert(const struct client *c);
 
 /* NULL if there is none. */
 struct client_inode *client_inode_find(const struct client *c, uint64_t number);

@@ -76,7 +76,7 @@ struct kept_handover {
 
 /* Key: the inode; only for a handover. */
 struct kept_deleg {
-    uint8_t hold, is_unclean, was_lost;
+    uint8_t mode, is_unclean, was_lost;
 };
 
 _Static_assert(sizeof(struct kept_session) == 104 && sizeof(struct kept_inode) == 64 &&

@@ -41,7 +41,7 @@ struct queued {
 /* The leader's reply to a batch. */
 struct many_answer {
     int status;
-    uint8_t hold;
+    uint8_t deleg_mode;
     uint64_t index;
     uint64_t made; /* number of the first file among them */
 };
@@ -105,7 +105,8 @@ static void end_item(struct client *c, struct queued *item, struct many_answer *
         queue_directory_lost(c, item->inodes.directories[i]);
     }
     /* The leader has another lease number for this client, and has not recorded the delegation. */
-    if (item->code == MSG_meta_create && answer->status == 0 && answer->hold != DELEG_MODE_WRITE)
+    if (item->code == MSG_meta_create && answer->status == 0 &&
+        answer->deleg_mode != DELEG_MODE_WRITE)
         delegs_recalled(c, item->inodes.files[0]);
     if (item->done)
         item->done(item->arg, answer->status, answer->index);
@@ -156,7 +157,7 @@ static void finish_many(struct meta_op *op, int status, struct rpc_reply *reply)
     CHECK(count != 0);
     c->behind.is_unleased = c->behind.is_unleased || op->leased_at == 0;
     q->under_way = 0;
-    end_items(c, count, (struct many_answer){.hold = reply->hold, .index = done.index});
+    end_items(c, count, (struct many_answer){.deleg_mode = reply->deleg_mode, .index = done.index});
     wake(c, 0);
     send(c);
 }

@@ -84,7 +84,7 @@ static void on_idle(void *arg)
     } else {
         fd->push = true;
         write_send(fd);
-        flush_check(fd);
+        flush_resume(fd);
         if (f->data && !list_empty(&fd->windows_unsent))
             loop_timer_start_ms(&fd->idle_timer, IDLE_SEND_MS);
     }
@@ -219,7 +219,7 @@ void file_data_abandon(struct client_file *f, int status)
     }
     if (!f->c->closing)
         write_send_others(f->c->data); /* the buffer has space for other writers */
-    delegs_check(f->c, f->inode); /* the return of the delegation may have waited for this data */
+    delegs_resume(f->c, f->inode); /* the return of the delegation may have waited for this data */
     file_drop(f);
 }
 

@@ -274,7 +274,7 @@ void unsynced_release(struct client *c);
 /* ---- flush.c ---- */
 
 /* Something ended: flushes whose data is acknowledged go on. */
-void flush_check(struct file_data *fd);
+void flush_resume(struct file_data *fd);
 /* What was written from that offset on is lost. No flush commits it, and an append goes there. */
 void flush_end_file(struct file_data *fd, uint64_t end);
 void flush_abandon(struct file_data *fd, int status);
@@ -349,10 +349,10 @@ void gate_open(struct file_data *fd);
  * an error, the call of this inode fails with it. */
 void gate_retry_all(struct client *c, uint64_t inode, int status);
 /* The data stage of a flush ended: writes that waited go on. */
-void gate_check(struct file_data *fd);
-/* Runs the waiting calls that the mode `hold` (enum deleg_mode) allows, although the delegation is
+void gate_resume(struct file_data *fd);
+/* Runs the waiting calls that the mode `mode` (enum deleg_mode) allows, although the delegation is
  * being returned. */
-void gate_run(struct file_data *fd, uint8_t hold);
+void gate_run(struct file_data *fd, uint8_t mode);
 /* Fails the calls that wait for a delegation which was not granted. If the error is temporary,
  * calls with time left wait for the next request, at most until it ends. */
 void gate_fail(struct file_data *fd, int status);

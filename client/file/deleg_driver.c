@@ -34,7 +34,7 @@ struct file_deleg {
     bool is_told;         /* under this delegation */
     uint64_t read_end;    /* of the highest page that the kernel has read without is_told; or 0 */
     bool is_shared;       /* it was requested or returned: other mounts use the file, too */
-    uint8_t hold_loading; /* the granted mode, while the chunk map is loading */
+    uint8_t mode_loading; /* the granted mode, while the chunk map is loading */
     bool is_wanted;       /* recalled meanwhile */
     bool was_silent;      /* other mounts may have had the file meanwhile */
     bool was_lost;        /* with the session: its writes must not go out in the next one */
@@ -152,7 +152,7 @@ bool delegs_may_run(const struct data_call *call)
     bool is_writeback = asked.kind == DELEG_WRITEBACK; /* WRITE lasts until the session ends */
     /* The return of the delegation has waited for this call's precondition. The call runs now,
      * because another mount could undo that precondition. */
-    if (call->progress.step && t && t->deleg.hold == DELEG_MODE_WRITE)
+    if (call->progress.step && t && t->deleg.mode == DELEG_MODE_WRITE)
         return true;
     return t && (is_writeback || (!t->was_silent && delegs_are_sure(c))) &&
            deleg_may_run(&t->deleg, &asked);
@@ -212,21 +212,21 @@ static uint8_t needs(const struct client_file *f)
     if (!f || !f->data)
         return DELEG_MODE_NONE;
     LIST_EACH_OF(const struct data_call, call, &f->data->waiting, node) {
-        uint8_t hold = needs_none(call) ? DELEG_MODE_NONE : deleg_call_of(call).needs;
-        most = hold > most ? hold : most;
+        uint8_t mode = needs_none(call) ? DELEG_MODE_NONE : deleg_call_of(call).needs;
+        most = mode > most ? mode : most;
     }
     return most == DELEG_MODE_READ && file_has_writer(f) ? DELEG_MODE_WRITE : most;
 }
 
 /* ---- the leader ---- */
 
-static void granted(struct file_deleg *t, uint8_t hold)
+static void granted(struct file_deleg *t, uint8_t mode)
 {
     bool is_wanted = t->is_wanted;
     t->was_silent = t->was_lost = t->is_wanted = t->is_told = false;
-    t->hold_loading = DELEG_MODE_NONE;
+    t->mode_loading = DELEG_MODE_NONE;
     t->read_end = 0;
-    deleg_granted(&t->deleg, hold, loop_now_ms());
+    deleg_granted(&t->deleg, mode, loop_now_ms());
     if (is_wanted)
         deleg_recalled(&t->deleg);
     deleg_pump(t);
@@ -248,19 +248,19 @@ static void on_map_loaded(void *arg, int status)
     if (t->c->closing)
         return;
     if (status == 0)
-        granted(t, t->hold_loading);
+        granted(t, t->mode_loading);
     else
         refused(t, status);
 }
 
-static void ask(struct file_deleg *t, uint8_t hold, enum meta_call_kind kind,
+static void ask(struct file_deleg *t, uint8_t mode, enum meta_call_kind kind,
                 meta_finish_fn *finish)
 {
     struct meta_op *op = meta_op_new(t->c, finish, t);
     op->flags = file_find(t->c, t->inode) != NULL;
     encode_meta_claim(
         &op->call.body,
-        &(struct msg_meta_claim){.inode = t->inode, .hold = hold, .is_open = op->flags != 0});
+        &(struct msg_meta_claim){.inode = t->inode, .deleg_mode = mode, .is_open = op->flags != 0});
     meta_op_start(op, kind, MSG_meta_claim);
 }
 
@@ -311,18 +311,18 @@ static void finish_claim(struct meta_op *op, int status, struct rpc_reply *reply
         refused(t, status);
         return;
     }
-    uint8_t hold = reply->hold;
+    uint8_t mode = reply->deleg_mode;
     t->is_unclean = r.is_unclean != 0;
-    t->is_shared = t->is_shared || hold != DELEG_MODE_NONE || f;
+    t->is_shared = t->is_shared || mode != DELEG_MODE_NONE || f;
     /* No recall will come for an unlinked file. */
-    t->is_wanted = t->is_wanted || (!f && hold != DELEG_MODE_NONE && r.attr.nlink == 0);
+    t->is_wanted = t->is_wanted || (!f && mode != DELEG_MODE_NONE && r.attr.nlink == 0);
     if (f)
         file_absorb(c, &r.attr, op->leased_at);
-    if (hold == DELEG_MODE_NONE || !f) {
-        granted(t, hold);
+    if (mode == DELEG_MODE_NONE || !f) {
+        granted(t, mode);
         return;
     }
-    t->hold_loading = hold;
+    t->mode_loading = mode;
     file_note_writable(f, r.writable_epoch);
     if (r.chunk_total <= r.chunks.count)
         on_map_loaded(t, file_map_install(f, &r));
@@ -342,19 +342,19 @@ static void claim(struct file_deleg *t)
 {
     struct client *c = t->c;
     struct client_file *f = file_find(c, t->inode);
-    uint8_t hold = t->deleg.mode_requested;
+    uint8_t mode = t->deleg.mode_requested;
     drop_cached(c, client_inode_find(c, t->inode));
     if (f) {
         file_data_forget_read(f);
         file_data_forget_made(f); /* what could not be committed is lost, and was told */
     }
-    if (hold == DELEG_MODE_NONE && c->session.is_returning) {
+    if (mode == DELEG_MODE_NONE && c->session.is_returning) {
         t->is_counted = f != NULL;
         granted(t, DELEG_MODE_NONE); /* the next keep-alive returns all files at once */
-    } else if (hold == DELEG_MODE_NONE)
-        ask(t, hold, META_READ, finish_claim);
+    } else if (mode == DELEG_MODE_NONE)
+        ask(t, mode, META_READ, finish_claim);
     else if (has_room(c))
-        ask(t, hold, META_DELEG, finish_claim);
+        ask(t, mode, META_DELEG, finish_claim);
     else
         queue(t);
 }
@@ -451,7 +451,7 @@ static void carry_out(struct file_deleg *t, enum deleg_duty duty)
     else if (duty == DELEG_INVAL)
         inval(t);
     else if (duty == DELEG_RUN && f && f->data)
-        gate_run(f->data, t->deleg.hold);
+        gate_run(f->data, t->deleg.mode);
     else if (duty == DELEG_WRITE_OUT)
         write_out(t);
 }
@@ -466,7 +466,7 @@ static void deleg_pump(struct file_deleg *t)
     for (enum deleg_duty duty = DELEG_RUN; duty != DELEG_NOTHING;) {
         struct client_file *f = file_find(c, t->inode);
         if (f && f->data)
-            gate_check(f->data);
+            gate_resume(f->data);
         if (t->deleg.phase == DELEG_WRITING && !t->deleg.has_ended)
             write_out(t);
         needed = needs(file_find(c, t->inode));
@@ -477,7 +477,7 @@ static void deleg_pump(struct file_deleg *t)
     uint64_t wake_ms = deleg_wake_ms(&t->deleg, needed), now_ms = loop_now_ms();
     if (wake_ms != 0)
         loop_timer_start_ms(&t->timer, wake_ms > now_ms ? wake_ms - now_ms : 0);
-    if (t->deleg.phase != DELEG_STEADY || t->deleg.hold != DELEG_MODE_NONE)
+    if (t->deleg.phase != DELEG_STEADY || t->deleg.mode != DELEG_MODE_NONE)
         return;
     bool is_open = file_find(c, t->inode) != NULL;
     if (is_open != t->is_counted) {
@@ -488,7 +488,7 @@ static void deleg_pump(struct file_deleg *t)
     }
 }
 
-void delegs_check(struct client *c, uint64_t inode)
+void delegs_resume(struct client *c, uint64_t inode)
 {
     if (client_is_mount(c) && !c->closing)
         deleg_pump(deleg_get(c, inode));
@@ -498,7 +498,7 @@ void delegs_check(struct client *c, uint64_t inode)
 
 static void ask_back(struct file_deleg *t)
 {
-    t->is_wanted = t->is_wanted || t->hold_loading != DELEG_MODE_NONE;
+    t->is_wanted = t->is_wanted || t->mode_loading != DELEG_MODE_NONE;
     deleg_recalled(&t->deleg);
 }
 
@@ -519,7 +519,7 @@ void delegs_recall_all(struct client *c, bool was_silent)
         t->was_silent = t->was_silent || was_silent;
         t->was_lost = t->was_lost || c->session.id == 0;
         ask_back(t);
-        t->hold_loading = DELEG_MODE_NONE; /* void */
+        t->mode_loading = DELEG_MODE_NONE; /* void */
         loop_timer_start_ms(&t->timer, 0);
     }
 }
@@ -530,7 +530,7 @@ void delegs_return_idle(struct client *c, uint64_t idle_ms)
     uint64_t now_ms = loop_now_ms();
     LIST_EACH_OF(struct file_deleg, t, &c->delegs.used, node) {
         const struct client_file *f = file_find(c, t->inode);
-        if (t->deleg.hold != DELEG_MODE_WRITE || now_ms < t->deleg.served_ms + idle_ms ||
+        if (t->deleg.mode != DELEG_MODE_WRITE || now_ms < t->deleg.served_ms + idle_ms ||
             (f && file_size(f) > CHUNK_SIZE))
             continue;
         ask_back(t);
@@ -543,7 +543,7 @@ void delegs_return_idle(struct client *c, uint64_t idle_ms)
 bool delegs_hold_nothing(const struct client *c)
 {
     LIST_EACH_OF(const struct file_deleg, t, &c->delegs.used, node)
-        if (t->deleg.hold != DELEG_MODE_NONE)
+        if (t->deleg.mode != DELEG_MODE_NONE)
             return false;
     return true;
 }
@@ -578,7 +578,7 @@ void delegs_release(struct client *c)
 void delegs_hand_over(const struct client *c)
 {
     LIST_EACH_OF(const struct file_deleg, t, &c->delegs.used, node) {
-        const struct kept_deleg kept = {t->deleg.hold, t->is_unclean, t->was_lost};
+        const struct kept_deleg kept = {t->deleg.mode, t->is_unclean, t->was_lost};
         LEDGER_PUT(c->ledger, KEPT_DELEG, t->inode, &kept);
     }
 }
@@ -590,8 +590,8 @@ void delegs_inherit(struct client *c, uint64_t inode, const struct kept_deleg *k
     t->is_unclean = kept->is_unclean;
     t->was_lost = kept->was_lost;
     t->was_silent = t->is_shared = t->is_counted = true;
-    deleg_opened(&t->deleg, kept->hold);
-    if (kept->hold != DELEG_MODE_NONE)
+    deleg_opened(&t->deleg, kept->mode);
+    if (kept->mode != DELEG_MODE_NONE)
         deleg_ran(&t->deleg, &all, 0);
     deleg_recalled(&t->deleg);
     loop_timer_start_ms(&t->timer, 0);
@@ -601,15 +601,15 @@ void delegs_inherit(struct client *c, uint64_t inode, const struct kept_deleg *k
 
 /* A mount with a writer needs WRITE, also to read. Writing back a dirty mapped page needs WRITE,
  * and under READ that page would block all invalidations. */
-void delegs_opened(struct client *c, uint64_t inode, uint8_t hold, bool is_counted)
+void delegs_opened(struct client *c, uint64_t inode, uint8_t mode, bool is_counted)
 {
     const struct client_file *f = file_find(c, inode);
     if (!client_is_mount(c))
         return;
     struct file_deleg *t = deleg_get(c, inode);
     t->is_counted = is_counted;
-    if (hold != DELEG_MODE_READ || !f || !file_has_writer(f)) /* else requested when needed */
-        deleg_opened(&t->deleg, hold);
+    if (mode != DELEG_MODE_READ || !f || !file_has_writer(f)) /* else requested when needed */
+        deleg_opened(&t->deleg, mode);
     if (!is_counted)
         deleg_pump(t);
 }
@@ -620,7 +620,7 @@ bool delegs_reopen(struct client_file *f)
     struct client *c = f->c;
     struct file_deleg *t = deleg_find(c, f->inode);
     uint8_t needs = file_has_writer(f) ? DELEG_MODE_WRITE : DELEG_MODE_READ;
-    if (!t || t->deleg.hold < needs || t->deleg.phase != DELEG_STEADY || t->deleg.is_recalled ||
+    if (!t || t->deleg.mode < needs || t->deleg.phase != DELEG_STEADY || t->deleg.is_recalled ||
         t->was_silent || !delegs_are_sure(c) || client_is_squashed(c))
         return false;
     const struct wire_attr *attr = client_known_attr(c, f->inode);
@@ -660,27 +660,27 @@ void delegs_removed(struct client *c, uint64_t inode, bool is_said)
 bool client_has_deleg(const struct client *c, uint64_t inode)
 {
     const struct file_deleg *t = deleg_find(c, inode);
-    return t && t->deleg.hold != DELEG_MODE_NONE;
+    return t && t->deleg.mode != DELEG_MODE_NONE;
 }
 
 bool delegs_is_alone(const struct client *c, uint64_t inode)
 {
     const struct file_deleg *t = deleg_find(c, inode);
-    return t && t->deleg.hold == DELEG_MODE_WRITE && t->deleg.phase == DELEG_STEADY &&
+    return t && t->deleg.mode == DELEG_MODE_WRITE && t->deleg.phase == DELEG_STEADY &&
            !t->deleg.is_recalled;
 }
 
 bool delegs_bar_writers(const struct client *c, uint64_t inode)
 {
     const struct file_deleg *t = deleg_find(c, inode);
-    return t && (t->deleg.hold == DELEG_MODE_READ || (t->deleg.phase == DELEG_REQUESTING &&
+    return t && (t->deleg.mode == DELEG_MODE_READ || (t->deleg.phase == DELEG_REQUESTING &&
                                                       t->deleg.mode_requested == DELEG_MODE_READ));
 }
 
 bool delegs_is_doubtful(const struct client *c, uint64_t inode)
 {
     const struct file_deleg *t = deleg_find(c, inode);
-    return t && t->deleg.hold != DELEG_MODE_NONE && (t->was_silent || !delegs_are_sure(c));
+    return t && t->deleg.mode != DELEG_MODE_NONE && (t->was_silent || !delegs_are_sure(c));
 }
 
 /* For an open file the kernel must have the right size, or query it. */
@@ -689,7 +689,7 @@ bool delegs_may_show(const struct client *c, uint64_t inode)
     struct file_deleg *t = deleg_find(c, inode);
     if (!client_is_mount(c) || !file_find(c, inode))
         return true;
-    bool is_ours = t && t->deleg.hold != DELEG_MODE_NONE &&
+    bool is_ours = t && t->deleg.mode != DELEG_MODE_NONE &&
                    (t->deleg.phase == DELEG_STEADY || t->deleg.phase == DELEG_LINGERING);
     if (is_ours)
         t->deleg.is_told = true;
@@ -737,7 +737,7 @@ bool client_size_is_news(struct client *c, uint64_t inode, uint64_t *ret_size)
     struct file_deleg *t = deleg_find(c, inode);
     const struct client_file *f = file_find(c, inode);
     uint64_t size = f ? file_size(f) : 0;
-    if (!f || !t || t->deleg.hold == DELEG_MODE_NONE || !t->is_shared ||
+    if (!f || !t || t->deleg.mode == DELEG_MODE_NONE || !t->is_shared ||
         (t->is_told && size == t->told_size))
         return false;
     if (size < t->told_size) {
@@ -757,7 +757,7 @@ bool client_size_is_news(struct client *c, uint64_t inode, uint64_t *ret_size)
 bool client_size_precedes_pages(struct client *c, uint64_t inode, uint64_t *ret_size)
 {
     const struct file_deleg *t = deleg_find(c, inode);
-    return t && t->deleg.hold == DELEG_MODE_WRITE && !t->is_told &&
+    return t && t->deleg.mode == DELEG_MODE_WRITE && !t->is_told &&
            client_size_is_news(c, inode, ret_size);
 }
 

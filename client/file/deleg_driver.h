@@ -28,16 +28,16 @@ bool delegs_fills_pages(const struct data_call *call);
  * zeros. Also true for a read-ahead that lies wholly beyond the end. */
 bool delegs_must_read_again(const struct data_call *call);
 /* Calls wait, or something has ended: goes on with what there is to do. May run calls. */
-void delegs_check(struct client *c, uint64_t inode);
+void delegs_resume(struct client *c, uint64_t inode);
 
 /* ---- for opens and writes ---- */
 
 /* True if the file may be opened without an rpc: no other client has changed it since it was open
  * here, and the leader still counts it as open. Its attributes and chunks are then known. */
 bool delegs_reopen(struct client_file *f);
-/* `hold`: the mode in the reply to an open or create. `is_counted`: the leader still knows that the
+/* `mode`: the mode in the reply to an open or create. `is_counted`: the leader still knows that the
  * file is open here. */
-void delegs_opened(struct client *c, uint64_t inode, uint8_t hold, bool is_counted);
+void delegs_opened(struct client *c, uint64_t inode, uint8_t mode, bool is_counted);
 /* This mount no longer uses the file, which has left its inode. Tells the leader if no recall would
  * come. */
 void delegs_closed(const struct client_file *f);

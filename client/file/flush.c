@@ -345,7 +345,7 @@ static void advance(struct file_data *fd)
         commit(first);
 }
 
-void flush_check(struct file_data *fd)
+void flush_resume(struct file_data *fd)
 {
     if (fd->piece_count != 0 || fd->flushes_of_data == 0)
         return;
@@ -373,7 +373,7 @@ void flush_check(struct file_data *fd)
     struct client_file *f = file_hold(fd->f);
     advance(fd);
     if (f->data)
-        gate_check(f->data);
+        gate_resume(f->data);
     file_drop(f);
 }
 
@@ -410,7 +410,7 @@ static void on_late(void *arg)
         fd->flushes_of_data--;
     flush_end(flush, -ERR_TIMEOUT);
     if (f->data)
-        gate_check(f->data);
+        gate_resume(f->data);
     file_drop(f);
 }
 
@@ -456,7 +456,7 @@ void flush_start(struct file_data *fd, enum flush_kind kind, uint64_t deadline_m
         fd->sync_next = syncs_data && write_buf_is_one_run(fd);
         write_send(fd);
     }
-    flush_check(fd);
+    flush_resume(fd);
 }
 
 void flush_abandon(struct file_data *fd, int status)

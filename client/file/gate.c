@@ -392,8 +392,8 @@ static void on_call_late(void *arg)
     struct client_file *f = file_hold(call->f);
     list_remove(&call->node);
     gate_end_call(call, -ERR_TIMEOUT);
-    gate_check(f->data);
-    delegs_check(f->c, f->inode);
+    gate_resume(f->data);
+    delegs_resume(f->c, f->inode);
     file_drop(f);
 }
 
@@ -425,7 +425,7 @@ void gate_submit(struct data_call *call)
         loop_timer_init(&copy->timer, c->loop, on_call_late, copy);
         loop_timer_start_at_ms(&copy->timer, copy->deadline_ms + OVER_MS);
     }
-    delegs_check(c, inode);
+    delegs_resume(c, inode);
 }
 
 static void run_waiting(struct data_call *call)
@@ -456,7 +456,7 @@ static struct data_call *next_call(const struct file_data *fd)
     return NULL;
 }
 
-void gate_check(struct file_data *fd)
+void gate_resume(struct file_data *fd)
 {
     struct client_file *f = file_hold(fd->f);
     for (struct data_call *call; (call = next_call(fd)) != NULL;)
@@ -464,7 +464,7 @@ void gate_check(struct file_data *fd)
     file_drop(f);
 }
 
-void gate_run(struct file_data *fd, uint8_t hold)
+void gate_run(struct file_data *fd, uint8_t mode)
 {
     struct client_file *f = file_hold(fd->f);
     struct list all;
@@ -472,7 +472,7 @@ void gate_run(struct file_data *fd, uint8_t hold)
     while (!list_empty(&all)) {
         struct data_call *call = CONTAINER_OF(all.next, struct data_call, node);
         bool writes = call->kind != CALL_READ && call->kind != CALL_SIZE;
-        if (is_held_up(fd, call) || (writes && hold != DELEG_MODE_WRITE)) {
+        if (is_held_up(fd, call) || (writes && mode != DELEG_MODE_WRITE)) {
             list_remove(&call->node);
             list_append(&fd->waiting, &call->node);
         } else {
@@ -486,8 +486,8 @@ void gate_open(struct file_data *fd)
 {
     struct client_file *f = file_hold(fd->f);
     fd->gate_closed = false;
-    gate_check(fd);
-    delegs_check(f->c, f->inode);
+    gate_resume(fd);
+    delegs_resume(f->c, f->inode);
     file_drop(f);
 }
 

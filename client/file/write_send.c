@@ -182,7 +182,7 @@ static void request_end(struct write_request *r, int status)
     free_request(r);
     window_tidy(w);
     write_send(fd);
-    flush_check(fd);
+    flush_resume(fd);
     file_drop(f);
     write_send_others(data);
 }

@@ -109,7 +109,7 @@ static void on_map_loaded(void *arg, int status)
 /* The delegation in the reply is useless without the chunk map. A call that needs it requests
  * both. */
 static void opened(struct opening *o, const struct msg_meta_open_r *r, uint64_t leased_at,
-                   uint8_t hold)
+                   uint8_t deleg_mode)
 {
     o->file->is_opened = true;
     o->opened.created = r->created != 0;
@@ -119,7 +119,7 @@ static void opened(struct opening *o, const struct msg_meta_open_r *r, uint64_t 
     int status = is_whole ? file_map_install(o->file, r) : 0;
     if (r->is_unclean)
         delegs_set_unclean(o->c, r->attr.inode, true);
-    delegs_opened(o->c, r->attr.inode, is_whole && status == 0 ? hold : DELEG_MODE_NONE,
+    delegs_opened(o->c, r->attr.inode, is_whole && status == 0 ? deleg_mode : DELEG_MODE_NONE,
                   o->is_counted);
     if (is_whole)
         opening_end(o, status);
@@ -150,7 +150,7 @@ static void finish_open(struct meta_op *op, int status, struct rpc_reply *reply)
     if (status == 0 && file_is_superseded(o->file, &r.attr))
         status = -ERR_STALE_HANDLE;
     if (status == 0) {
-        opened(o, &r, op->leased_at, reply->hold);
+        opened(o, &r, op->leased_at, reply->deleg_mode);
         return;
     }
     opening_end(o, status);
@@ -226,7 +226,7 @@ static void finish_nameless(struct meta_op *op, int status, struct rpc_reply *re
     }
     o->file = file_get(c, r.attr.inode);
     o->file->writes_pending += o->may_write;
-    opened(o, &r, op->leased_at, reply->hold);
+    opened(o, &r, op->leased_at, reply->deleg_mode);
 }
 
 static void finish_create(struct meta_op *op, int status, struct rpc_reply *reply)
@@ -248,7 +248,7 @@ static void finish_create(struct meta_op *op, int status, struct rpc_reply *repl
     if (r.created)
         o->file->owner->directory = op->parent;
     o->truncate = !r.created && (o->flags & OPEN_TRUNCATE) != 0;
-    opened(o, &r, meta_leased_at(op, r.leased & LEASED_INODE), reply->hold);
+    opened(o, &r, meta_leased_at(op, r.leased & LEASED_INODE), reply->deleg_mode);
 }
 
 void client_create_file(struct client *c, const struct client_caller *who, uint64_t parent,

@@ -58,7 +58,7 @@ void chunk_map_release(struct chunk_map *map)
     *map = (struct chunk_map){0};
 }
 
-void chunk_map_check(const struct chunk_map *map)
+void chunk_map_assert(const struct chunk_map *map)
 {
     CHECK(map->count <= map->capacity);
     for (uint32_t i = 0; i < map->count; i++) {

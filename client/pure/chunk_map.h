@@ -27,7 +27,7 @@ enum chunk_map_state {
     CHUNK_MAP_PARKED, /* the file was closed; no call may use the map before chunk_map_resume */
 };
 
-/* The invariants, which chunk_map_check checks:
+/* The invariants, which chunk_map_assert checks:
  *   - The slots are sorted by index, and no index occurs twice.
  *   - Each index is below FILE_CHUNKS_MAX, and each length at most CHUNK_SIZE.
  *   - Only a loaded map has slots that are not committed.
@@ -53,7 +53,7 @@ struct chunk_map {
 /* Frees the slots. The map is unknown again. */
 void chunk_map_release(struct chunk_map *map);
 /* Ends the process if an invariant is broken. */
-void chunk_map_check(const struct chunk_map *map);
+void chunk_map_assert(const struct chunk_map *map);
 
 static inline bool chunk_map_is_loaded(const struct chunk_map *map)
 {

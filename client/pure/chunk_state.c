@@ -67,7 +67,7 @@ void chunk_states_release(struct chunk_states *states)
     *states = (struct chunk_states){0};
 }
 
-void chunk_states_check(const struct chunk_states *states, bool is_closed)
+void chunk_states_assert(const struct chunk_states *states, bool is_closed)
 {
     CHECK(states->count <= states->capacity);
     for (uint32_t i = 0; i < states->count; i++) {

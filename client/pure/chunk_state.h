@@ -53,6 +53,6 @@ void chunk_state_unsynced(struct chunk_state *state, uint8_t copies, uint64_t ep
 void chunk_states_close(struct chunk_states *states);
 void chunk_states_release(struct chunk_states *states);
 /* Ends the process if the order is broken, or if closed states have more than a sync needs. */
-void chunk_states_check(const struct chunk_states *states, bool is_closed);
+void chunk_states_assert(const struct chunk_states *states, bool is_closed);
 
 #endif

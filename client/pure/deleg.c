@@ -17,7 +17,7 @@ static void enter(struct deleg *t, enum deleg_phase phase, uint64_t now_ms)
 bool deleg_may_run(const struct deleg *t, const struct deleg_call *call)
 {
     bool holds_up_nobody = call->kind == DELEG_WRITEBACK || call->kind == DELEG_SIZE;
-    if (t->hold < call->needs)
+    if (t->mode < call->needs)
         return false;
     return holds_up_nobody || t->phase == DELEG_STEADY || t->phase == DELEG_LINGERING;
 }
@@ -85,10 +85,10 @@ void deleg_ran(struct deleg *t, const struct deleg_call *call, uint64_t now_ms)
 
 /* ---- events ---- */
 
-void deleg_granted(struct deleg *t, uint8_t hold, uint64_t now_ms)
+void deleg_granted(struct deleg *t, uint8_t mode, uint64_t now_ms)
 {
     CHECK(t->phase == DELEG_REQUESTING);
-    t->hold = hold;
+    t->mode = mode;
     t->served_ms = now_ms;
     enter(t, DELEG_STEADY, now_ms);
 }
@@ -98,11 +98,11 @@ void deleg_shortened(struct deleg *t, uint64_t now_ms)
     t->truncated_ms = now_ms;
 }
 
-void deleg_opened(struct deleg *t, uint8_t hold)
+void deleg_opened(struct deleg *t, uint8_t mode)
 {
     bool is_ours = t->phase == DELEG_STEADY || t->phase == DELEG_LINGERING;
-    if (is_ours && hold > t->hold)
-        t->hold = hold;
+    if (is_ours && mode > t->mode)
+        t->mode = mode;
 }
 
 /* L3: a recall that arrives during a request is about the previous delegation. */
@@ -152,9 +152,9 @@ static uint64_t pause_end(const struct deleg *t)
 static enum deleg_duty claim(struct deleg *t, uint8_t needs, uint64_t now_ms)
 {
     CHECK(t->phase == DELEG_STEADY
-              ? t->hold == DELEG_MODE_NONE
+              ? t->mode == DELEG_MODE_NONE
               : t->phase == DELEG_WRITING && t->has_ended && t->cached_count == 0);
-    t->hold = DELEG_MODE_NONE;
+    t->mode = DELEG_MODE_NONE;
     t->mode_requested = needs;
     t->is_recalled = false;
     enter(t, DELEG_REQUESTING, now_ms);
@@ -163,10 +163,10 @@ static enum deleg_duty claim(struct deleg *t, uint8_t needs, uint64_t now_ms)
 
 static enum deleg_duty steady(struct deleg *t, uint8_t needs, uint64_t now_ms)
 {
-    if (t->hold == DELEG_MODE_NONE && (needs != DELEG_MODE_NONE || t->is_recalled))
+    if (t->mode == DELEG_MODE_NONE && (needs != DELEG_MODE_NONE || t->is_recalled))
         return claim(t, needs, now_ms);
     t->asked_ms = now_ms;
-    if (needs > t->hold) /* without WRITE, no write has locked a page */
+    if (needs > t->mode) /* without WRITE, no write has locked a page */
         enter(t, DELEG_PAUSING, now_ms);
     else if (t->is_recalled)
         enter(t, DELEG_LINGERING, now_ms);
@@ -199,7 +199,7 @@ static enum deleg_duty invalidating(struct deleg *t, uint64_t now_ms)
 enum deleg_duty deleg_next(struct deleg *t, uint8_t needs, uint64_t now_ms)
 {
     CHECK(needs <= DELEG_MODE_WRITE);
-    CHECK(t->phase != DELEG_REQUESTING || t->hold == DELEG_MODE_NONE);
+    CHECK(t->phase != DELEG_REQUESTING || t->mode == DELEG_MODE_NONE);
     switch (t->phase) {
     case DELEG_STEADY:
         return steady(t, needs, now_ms);

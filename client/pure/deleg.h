@@ -45,12 +45,12 @@ enum deleg_duty {
     DELEG_NOTHING,
     DELEG_REQUEST,   /* request `mode_requested`; DELEG_MODE_NONE only returns the delegation */
     DELEG_INVAL,     /* invalidate deleg_ranges, then call deleg_invalidated */
-    DELEG_RUN,       /* run all waiting calls that the mode `hold` allows */
+    DELEG_RUN,       /* run all waiting calls that the mode `mode` allows */
     DELEG_WRITE_OUT, /* write all dirty data, then call deleg_written */
 };
 
 struct deleg {
-    uint8_t hold, mode_requested; /* enum deleg_mode: the current and the requested one */
+    uint8_t mode, mode_requested; /* enum deleg_mode: the current and the requested one */
     uint8_t phase;
     bool is_recalled, has_ended;
     bool is_told;          /* the kernel has cached the attributes; the driver sets it */
@@ -97,15 +97,15 @@ void deleg_cleared(struct deleg *t);
 /* Records that the call runs. */
 void deleg_ran(struct deleg *t, const struct deleg_call *call, uint64_t now_ms);
 
-/* Records the leader's reply to the request. `hold` is the granted mode. */
-void deleg_granted(struct deleg *t, uint8_t hold, uint64_t now_ms);
+/* Records the leader's reply to the request. `mode` is the granted mode. */
+void deleg_granted(struct deleg *t, uint8_t mode, uint64_t now_ms);
 /* Records that the kernel is told of another mount's truncate. The kernel discards the new size if
  * an invalidation begins before the program has it, and may have to ask again. So calls continue
  * for DELEG_TRUNCATE_MS. */
 void deleg_shortened(struct deleg *t, uint64_t now_ms);
 /* Records the mode that the reply to an open has granted. Ignored during a request, and from step 2
  * of a return on. */
-void deleg_opened(struct deleg *t, uint8_t hold);
+void deleg_opened(struct deleg *t, uint8_t mode);
 /* Starts the return: another mount waits, or the client can no longer know whether one does. */
 void deleg_recalled(struct deleg *t);
 void deleg_invalidated(struct deleg *t);

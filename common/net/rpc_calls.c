@@ -230,7 +230,7 @@ void calls_read_error(const struct conn_message *message, struct rpc_reply *repl
                            .code = message->header.code,
                            .table_version = message->header.table_version,
                            .is_leased = message->header.is_leased,
-                           .hold = message->header.hold,
+                           .deleg_mode = message->header.deleg_mode,
                            .detail = detail[0] ? detail : err_text((int)message->header.status),
                            .leader = leader};
 }
@@ -254,7 +254,7 @@ void calls_on_reply(struct rpc_peer *peer, struct conn_message *message)
                                .payload_size = message->header.payload_size,
                                .table_version = message->header.table_version,
                                .is_leased = message->header.is_leased,
-                               .hold = message->header.hold,
+                               .deleg_mode = message->header.deleg_mode,
                                .detail = "",
                                .leader = ""};
     message->payload = NULL;

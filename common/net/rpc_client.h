@@ -35,7 +35,7 @@ struct rpc_reply {
     uint32_t payload_size;
     uint64_t table_version; /* of the server's shard table, 0 = none or no answer */
     bool is_leased;         /* the reply carries a metadata lease (docs/internals/coherence.md) */
-    uint8_t hold;           /* enum deleg_mode: this client's delegation on the file now */
+    uint8_t deleg_mode;     /* enum deleg_mode: this client's delegation on the file now */
     const char *detail;     /* text for a person when status != 0, never NULL */
     const char *leader;     /* with -ERR_NOT_LEADER: "host:port" or ""; never NULL */
 };

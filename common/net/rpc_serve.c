@@ -559,7 +559,7 @@ static struct frame_header header_of(const struct rpc_request_memory *request)
 {
     return (struct frame_header){.request_id = request->request_id,
                                  .is_leased = request->public.is_leased,
-                                 .hold = request->public.hold};
+                                 .deleg_mode = request->public.deleg_mode};
 }
 
 void rpc_reply(struct rpc_request *take_request, uint16_t code, struct slice body,

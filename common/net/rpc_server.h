@@ -39,7 +39,7 @@ struct rpc_remote {
 
 /* One request. Belongs to the handler until it is given to rpc_reply, rpc_reply_error or
  * rpc_request_drop, now or later, on the loop; each request to exactly one of them. Fields are
- * read-only for the handler except `payload`, `user`, `is_leased` and `hold`. */
+ * read-only for the handler except `payload`, `user`, `is_leased` and `deleg_mode`. */
 struct rpc_request {
     uint16_t code;
     bool is_oneway;         /* no answer is wanted; replying is harmless and sends nothing */
@@ -52,7 +52,7 @@ struct rpc_request {
     const struct rpc_remote *remote; /* valid as long as the request, even if its connection died */
     void *user;                      /* the handler's own, NULL at first */
     bool is_leased;                  /* set by the handler: the reply carries a metadata lease */
-    uint8_t hold; /* set by the handler: the client's enum deleg_mode on the file now */
+    uint8_t deleg_mode; /* set by the handler: the client's enum deleg_mode on the file now */
 };
 
 /* Called once per request, on the loop; take_request is the handler's now (see above). */

@@ -14,7 +14,7 @@ void frame_pack(const struct frame_header *h, uint8_t b[FRAME_HEADER_SIZE])
     memcpy(b, magic, sizeof magic);
     b[4] = FRAME_FORMAT;
     /* What a reply grants: a metadata lease, and the mode of a delegation. */
-    b[5] = (uint8_t)((h->is_leased ? 1 : 0) | h->hold << 1);
+    b[5] = (uint8_t)((h->is_leased ? 1 : 0) | h->deleg_mode << 1);
     store_u16(b + 6, h->code);
     store_u64(b + 8, h->request_id);
     store_u32(b + 16, h->body_size);
@@ -32,7 +32,7 @@ int frame_unpack(const uint8_t b[FRAME_HEADER_SIZE], struct frame_header *ret_he
         return -ERR_PROTOCOL;
     struct frame_header h = {
         .is_leased = (b[5] & 1) != 0,
-        .hold = b[5] >> 1,
+        .deleg_mode = b[5] >> 1,
         .code = load_u16(b + 6),
         .request_id = load_u64(b + 8),
         .body_size = load_u32(b + 16),
@@ -41,7 +41,7 @@ int frame_unpack(const uint8_t b[FRAME_HEADER_SIZE], struct frame_header *ret_he
         .table_version = load_u64(b + 32),
         .body_crc = load_u32(b + 40),
     };
-    if (b[4] != FRAME_FORMAT || h.hold > DELEG_MODE_WRITE ||
+    if (b[4] != FRAME_FORMAT || h.deleg_mode > DELEG_MODE_WRITE ||
         memcmp(b + 26, zeros, sizeof zeros) != 0)
         return -ERR_PROTOCOL;
     if (h.body_size > FRAME_BODY_MAX || h.payload_size > FRAME_PAYLOAD_MAX)

@@ -34,7 +34,7 @@ struct frame_header {
     uint32_t body_size, payload_size;
     uint16_t status;
     bool is_leased;
-    uint8_t hold; /* enum deleg_mode */
+    uint8_t deleg_mode; /* enum deleg_mode */
     uint64_t table_version;
     uint32_t body_crc;
 };

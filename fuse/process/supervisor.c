@@ -18,7 +18,8 @@
 
 #include "common/base/banned.h"
 
-#define TITLE "cairn-watcher"
+#define TITLE     "cairn-supervise" /* the kernel keeps 15 bytes of a name */
+#define OLD_TITLE "cairn-watcher"
 
 /* So many early failures in a row have a cause that a new process does not cure. Calls then fail,
  * instead of waiting for ever. */
@@ -113,14 +114,14 @@ enum {
 /* A supervisor of release 0.4.0 has no lock. */
 static bool is_parent_supervisor(void)
 {
-    char path[64], title[sizeof TITLE] = "";
+    char path[64], title[sizeof OLD_TITLE] = "";
     (void)snprintf(path, sizeof path, "/proc/%d/cmdline", (int)getppid());
     int fd = open(path, O_RDONLY | O_CLOEXEC);
     if (fd < 0)
         return false;
     (void)!read(fd, title, sizeof title - 1);
     close(fd);
-    return strcmp(title, TITLE) == 0;
+    return strcmp(title, OLD_TITLE) == 0;
 }
 
 static bool is_absent(const struct estate *estate)

@@ -1,5 +1,9 @@
 /* The supervisor: a process that starts a successor when the mount's process has died. `ps` shows
- * it as cairn-watcher. The mount in turn replaces a supervisor that has died. */
+ * it as cairn-supervise. The mount in turn replaces a supervisor that has died.
+ *
+ * The *anchor* (anchor.h) is a socket pair that both processes share. While it is *full*, it keeps
+ * /dev/fuse open, so the kernel queues requests for the successor. A mount that ends on purpose
+ * empties it first. That is how the supervisor tells a crash from an unmount. */
 #ifndef CAIRN_FUSE_PROCESS_SUPERVISOR_H
 #define CAIRN_FUSE_PROCESS_SUPERVISOR_H
 

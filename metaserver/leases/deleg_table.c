@@ -554,7 +554,7 @@ void deleg_table_forget(struct deleg_table *c, uint64_t inode)
     tidy(c, f);
 }
 
-void deleg_table_check(const struct deleg_table *c)
+void deleg_table_assert(const struct deleg_table *c)
 {
     size_t holds = 0;
     CHECK_OBJ(c, DELEG_TABLE_MAGIC);

@@ -30,7 +30,7 @@ void deleg_table_destroy(struct deleg_table *c);
 /* Aborts unless these invariants hold. A file has one write delegation, or only read
  * delegations. A file is in the table only while it is open, delegated or wanted. Each
  * session's count is right. For tests: it reads everything. */
-void deleg_table_check(const struct deleg_table *c);
+void deleg_table_assert(const struct deleg_table *c);
 
 /* The session may hold delegations of the last leader. Until deleg_table_drop, no other session
  * gets one that could conflict: of a file in its export, or of any if `export_id` is 0. A session

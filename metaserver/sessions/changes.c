@@ -108,7 +108,7 @@ static void on_applied(void *arg, int status, uint64_t index)
                             fs_has_caller(p->request->code) ? load_u64(p->request->body.data) : 0,
                             loop_now_ms());
     if (status == 0 && meta_is_repeated(m, index))
-        p->request->hold = DELEG_MODE_NONE; /* others may have written to the file since */
+        p->request->deleg_mode = DELEG_MODE_NONE; /* others may have written to the file since */
     if (status == -ERR_NOT_LEADER)
         meta_refuse(m, p->request);
     else

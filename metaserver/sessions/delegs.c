@@ -33,7 +33,7 @@ static bool may_claim(const struct metaserver *m, const struct rpc_request *requ
                       const struct msg_meta_claim *ask)
 {
     return is_in_order(m, request, ask->caller.session) ||
-           (ask->hold == DELEG_MODE_NONE && sessions_is_tool(m, ask->caller.session));
+           (ask->deleg_mode == DELEG_MODE_NONE && sessions_is_tool(m, ask->caller.session));
 }
 
 bool delegs_may_exist(struct metaserver *m, uint64_t inode)
@@ -48,11 +48,11 @@ void delegs_on_claim(struct metaserver *m, struct rpc_request *take_request)
     struct msg_meta_claim ask;
     struct err_text why = {""};
     int status = decode_meta_claim(take_request->body, &ask);
-    if (status == 0 && (ask.is_open || ask.hold != DELEG_MODE_NONE))
+    if (status == 0 && (ask.is_open || ask.deleg_mode != DELEG_MODE_NONE))
         status = sessions_check_open(m, ask.caller.session, ask.inode, &why);
     if (status == 0 && !sessions_exists(m, ask.caller.session))
         status = -ERR_NO_SESSION;
-    else if (status == 0 && ask.hold > DELEG_MODE_WRITE)
+    else if (status == 0 && ask.deleg_mode > DELEG_MODE_WRITE)
         status = -ERR_INVALID;
     else if (status == 0 && !may_claim(m, take_request, &ask))
         status = -ERR_BUSY;
@@ -69,7 +69,7 @@ void delegs_on_claim(struct metaserver *m, struct rpc_request *take_request)
     w->request = take_request;
     w->claim = (struct deleg_claim){.session = ask.caller.session,
                                     .inode = ask.inode,
-                                    .mode = ask.hold,
+                                    .mode = ask.deleg_mode,
                                     .is_open = ask.is_open != 0};
     list_append(&m->sessions->waiting_claims, &w->node);
     deleg_table_add(m->sessions->deleg_table, &w->claim, loop_now_ms());
@@ -90,8 +90,8 @@ static void answer(struct metaserver *m, struct waiting_claim *take_claim)
     uint16_t code = 0;
     struct msg_meta_claim ask;
     bool is_refused = decode_meta_claim(request->body, &ask) != 0 ||
-                      ask.hold != take_claim->claim.mode || !may_claim(m, request, &ask);
-    request->hold = take_claim->claim.mode;
+                      ask.deleg_mode != take_claim->claim.mode || !may_claim(m, request, &ask);
+    request->deleg_mode = take_claim->claim.mode;
     uint64_t inode = take_claim->claim.inode;
     list_remove(&take_claim->node);
     free(take_claim);
@@ -101,7 +101,7 @@ static void answer(struct metaserver *m, struct waiting_claim *take_claim)
                      : fs_query(m->fs, meta_view(m), request->code, request->body, &code, &out);
     if (status == -ERR_STALE_HANDLE && !delegs_may_exist(m, inode)) {
         deleg_table_forget(m->sessions->deleg_table, inode);
-        request->hold = DELEG_MODE_NONE;
+        request->deleg_mode = DELEG_MODE_NONE;
     }
     fs_described(&(struct fs_exchange){request->code, request->body, status, bytes_slice(&out)},
                  &described);
@@ -122,8 +122,8 @@ void delegs_on_open(struct metaserver *m, struct rpc_request *request, uint64_t 
     if (!sessions_exists(m, session))
         return;
     if (is_in_order(m, request, session))
-        request->hold = deleg_table_take(m->sessions->deleg_table, session, inode,
-                                         may_write ? DELEG_MODE_WRITE : DELEG_MODE_READ);
+        request->deleg_mode = deleg_table_take(m->sessions->deleg_table, session, inode,
+                                               may_write ? DELEG_MODE_WRITE : DELEG_MODE_READ);
     else
         deleg_table_opened(m->sessions->deleg_table, session, inode, writes);
     if (writes)
@@ -150,13 +150,13 @@ void delegs_on_create(struct metaserver *m, struct rpc_request *take_request)
 void delegs_on_made(struct metaserver *m, struct rpc_request *request, uint64_t inode)
 {
     uint64_t session = load_u64(request->body.data);
-    uint8_t hold = DELEG_MODE_NONE;
+    uint8_t deleg_mode = DELEG_MODE_NONE;
     if (private_is_of(m, session, inode))
-        hold = deleg_table_made(m->sessions->deleg_table, session, inode);
+        deleg_mode = deleg_table_made(m->sessions->deleg_table, session, inode);
     if (!is_in_order(m, request, session))
-        hold = DELEG_MODE_NONE;
-    if (hold < request->hold)
-        request->hold = hold;
+        deleg_mode = DELEG_MODE_NONE;
+    if (deleg_mode < request->deleg_mode)
+        request->deleg_mode = deleg_mode;
 }
 
 void delegs_recall_file(struct metaserver *m, uint64_t inode)

@@ -15,12 +15,12 @@ struct session_state;
 void delegs_on_create(struct metaserver *m, struct rpc_request *take_request);
 void delegs_on_claim(struct metaserver *m, struct rpc_request *take_request);
 /* Records that the session has the inode open. Call it just before the reply to an open or create.
- * Sets request->hold to the session's delegation mode. */
+ * Sets request->deleg_mode to the session's delegation mode. */
 void delegs_on_open(struct metaserver *m, struct rpc_request *request, uint64_t inode,
                     bool may_write);
 /* Records a file that the request has created under one of its session's reserved numbers. The
- * session has held the write delegation since. Lowers request->hold to the weakest mode that the
- * session has on any of these files. */
+ * session has held the write delegation since. Lowers request->deleg_mode to the weakest mode that
+ * the session has on any of these files. */
 void delegs_on_made(struct metaserver *m, struct rpc_request *request, uint64_t inode);
 /* False if the inode is gone or was never made. A private one may be on its way. */
 bool delegs_may_exist(struct metaserver *m, uint64_t inode);

@@ -332,7 +332,7 @@ static void on_batch_applied(struct metaserver *m, struct rpc_request *request, 
     uint64_t session = load_u64(request->body.data);
     struct slice changes = msg_changes(request->code, request->body);
     struct rec_change change;
-    request->hold = DELEG_MODE_WRITE;
+    request->deleg_mode = DELEG_MODE_WRITE;
     while (rec_change_next(&changes, &change)) {
         struct touches t = fs_touches(change.code, change.body);
         if (t.entries[0].kind == ENTRY_OPENED)

@@ -19,7 +19,7 @@ void sessions_start(struct metaserver *m);
 /* The term has ended, or none has begun. Refuses all requests that wait, so it needs m->driver. */
 void sessions_stop(struct metaserver *m);
 /* Aborts if an invariant of struct sessions does not hold. For tests: it reads everything. */
-void sessions_check(const struct metaserver *m);
+void sessions_assert(const struct metaserver *m);
 /* Expires sessions, releases orphans, and answers keep-alives that were held long enough. */
 void sessions_tick(struct metaserver *m);
 size_t sessions_count(const struct metaserver *m);

@@ -38,13 +38,13 @@ struct session_state {
     struct session_figures figures;
 };
 
-/* Exists while this node is a ready leader. sessions_check verifies these invariants:
+/* Exists while this node is a ready leader. sessions_assert verifies these invariants:
  *   - `privates` has exactly the blocks of the live sessions. A session's `from` is 0 or in its
  * block.
  *   - The participants of the pause are live sessions that may write, and only while it runs.
  *   - A pause runs only for a request.
  *   - Only a mount that has not listed its open files may hold delegations of the last leader.
- *   - Those of the table of delegations (deleg_table_check). */
+ *   - Those of the table of delegations (deleg_table_assert). */
 /* The last search for open files of removed snapshots (freezing.c). */
 struct stale_readers {
     uint64_t looked_ms, since_ms; /* since: it has found some from then on */

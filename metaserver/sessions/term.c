@@ -117,7 +117,7 @@ void sessions_stop(struct metaserver *m)
     free(ended);
 }
 
-void sessions_check(const struct metaserver *m)
+void sessions_assert(const struct metaserver *m)
 {
     const struct sessions *all = m->sessions;
     size_t blocks = 0, writers = 0;
@@ -141,5 +141,5 @@ void sessions_check(const struct metaserver *m)
     CHECK(all->privates.count == blocks);
     CHECK(pause->participants.count == writers && pause->missing <= writers);
     CHECK(pause->phase == PAUSE_NONE ? writers == 0 : all->pausing.done != NULL);
-    deleg_table_check(all->deleg_table);
+    deleg_table_assert(all->deleg_table);
 }

@@ -89,7 +89,7 @@ for directory, _, names in os.walk(sys.argv[1]):
 P
 }
 # unsupervise MOUNT: when its process is killed, no successor comes, as on a host that has died.
-unsupervise() { pkill -TERM -f "^cairn-watcher $1\$"; }
+unsupervise() { pkill -TERM -f "^cairn-(supervise|watcher) $1\$"; }
 # A new mount has empty caches.
 remount() {
     timeout 30 "$cairn" umount "$M" && cluster_up

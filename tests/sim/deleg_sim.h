@@ -72,7 +72,8 @@ void leader_stop(void);
 void leader_forget(int mount); /* its process has died */
 /* Messages of clients; `session` is the client's number, `leased` what it said last. */
 void leader_on_alive(int mount, uint64_t session, uint64_t leased, uint64_t sent_us);
-void leader_on_claim(int mount, uint64_t session, uint64_t leased, uint8_t hold, uint64_t call);
+void leader_on_claim(int mount, uint64_t session, uint64_t leased, uint8_t deleg_mode,
+                     uint64_t call);
 void leader_on_open(int mount, uint64_t session, uint64_t leased, int thread);
 extern uint64_t sessions_ended;
 
@@ -97,8 +98,8 @@ struct heard {
     uint64_t session, leased, sent_us;
 };
 void client_heard(int mount, struct heard *take_heard);
-void client_granted(int mount, uint8_t hold, uint64_t call);
-void client_opened(int mount, int thread, uint8_t hold);
+void client_granted(int mount, uint8_t deleg_mode, uint64_t call);
+void client_opened(int mount, int thread, uint8_t deleg_mode);
 void client_recalled(int mount);
 void client_invalidated(int mount);
 /* Its kernel may show pages that nobody takes from it (L19). */

@@ -207,8 +207,8 @@ static uint8_t needs(int mount)
 {
     uint8_t most = DELEG_MODE_NONE;
     LIST_EACH_OF(const struct request, r, &clients[mount].waiting, node) {
-        uint8_t hold = kernel_is_writer(mount) ? DELEG_MODE_WRITE : r->call.needs;
-        most = hold > most ? hold : most;
+        uint8_t deleg_mode = kernel_is_writer(mount) ? DELEG_MODE_WRITE : r->call.needs;
+        most = deleg_mode > most ? deleg_mode : most;
     }
     return most;
 }
@@ -250,7 +250,7 @@ static void claim(struct client *c)
 static void run_all(struct client *c)
 {
     LIST_EACH_OF(struct request, r, &c->waiting, node) {
-        if (r->call.needs > c->deleg.hold)
+        if (r->call.needs > c->deleg.mode)
             continue;
         list_remove(&r->node);
         run(c, r);
@@ -284,7 +284,7 @@ static void pump(int mount)
         duty = deleg_next(&c->deleg, needs(mount), now_us / 1000);
         if (duty != DELEG_NOTHING)
             trace("mount %d: duty %d, phase %d, holds %d", mount, duty, c->deleg.phase,
-                  c->deleg.hold);
+                  c->deleg.mode);
         if (duty == DELEG_REQUEST)
             claim(c);
         else if (duty == DELEG_INVAL)
@@ -388,9 +388,9 @@ static void on_granted(void *arg, uint64_t call_and_hold)
     pump((int)(c - clients));
 }
 
-void client_granted(int mount, uint8_t hold, uint64_t call)
+void client_granted(int mount, uint8_t deleg_mode, uint64_t call)
 {
-    deliver(mount, on_granted, &clients[mount], call << 8 | hold);
+    deliver(mount, on_granted, &clients[mount], call << 8 | deleg_mode);
 }
 
 static void on_recalled(void *arg, uint64_t number)
@@ -428,7 +428,7 @@ static void on_opened(void *arg, uint64_t number)
     c->is_opening[thread] = false;
     if (!c->is_void)
         deleg_opened(&c->deleg, (uint8_t)(number / THREADS));
-    bool reads = c->deleg.hold == DELEG_MODE_READ ||
+    bool reads = c->deleg.mode == DELEG_MODE_READ ||
                  (c->deleg.phase == DELEG_REQUESTING && c->deleg.mode_requested == DELEG_MODE_READ);
     if (reads) { /* no page may be locked by a write while this is given back */
         struct request *r = alloc(sizeof *r);
@@ -442,9 +442,9 @@ static void on_opened(void *arg, uint64_t number)
     pump(mount);
 }
 
-void client_opened(int mount, int thread, uint8_t hold)
+void client_opened(int mount, int thread, uint8_t deleg_mode)
 {
-    deliver(mount, on_opened, &clients[mount], (uint64_t)hold * THREADS + (uint64_t)thread);
+    deliver(mount, on_opened, &clients[mount], (uint64_t)deleg_mode * THREADS + (uint64_t)thread);
 }
 
 /* ---- life ---- */

@@ -28,7 +28,7 @@ uint64_t sessions_ended;
 struct message {
     uint64_t term, session, leased, sent_us, call;
     int mount, thread;
-    uint8_t hold;
+    uint8_t deleg_mode;
     void (*on)(const struct message *m);
 };
 
@@ -61,7 +61,7 @@ static void to_heard(const struct message *m)
 
 static void to_granted(const struct message *m)
 {
-    client_granted(m->mount, m->hold, m->call);
+    client_granted(m->mount, m->deleg_mode, m->call);
 }
 
 static void to_recalled(const struct message *m)
@@ -71,7 +71,7 @@ static void to_recalled(const struct message *m)
 
 static void to_opened(const struct message *m)
 {
-    client_opened(m->mount, m->thread, m->hold);
+    client_opened(m->mount, m->thread, m->deleg_mode);
 }
 
 /* ---- what follows ---- */
@@ -88,14 +88,14 @@ static void go_on(void)
 {
     struct deleg_claim *claim;
     uint64_t session, inode;
-    deleg_table_check(claims);
+    deleg_table_assert(claims);
     while ((claim = deleg_table_next_answer(claims))) {
         int mount = mount_of(claim->session);
         uint64_t call = CONTAINER_OF(claim, struct called_claim, claim)->call;
         if (mount >= 0)
             post(
                 (struct message){
-                    .mount = mount, .hold = claim->mode, .call = call, .on = to_granted},
+                    .mount = mount, .deleg_mode = claim->mode, .call = call, .on = to_granted},
                 true);
     }
     while (deleg_table_next_recall(claims, &session, &inode))
@@ -185,17 +185,18 @@ static void on_claim(const struct message *m)
     called->call = m->call;
     claim->session = m->session;
     claim->inode = INODE;
-    claim->mode = m->hold;
+    claim->mode = m->deleg_mode;
     deleg_table_add(claims, claim, now_us / 1000);
     go_on();
 }
 
-void leader_on_claim(int mount, uint64_t session, uint64_t leased, uint8_t hold, uint64_t call)
+void leader_on_claim(int mount, uint64_t session, uint64_t leased, uint8_t deleg_mode,
+                     uint64_t call)
 {
     post((struct message){.mount = mount,
                           .session = session,
                           .leased = leased,
-                          .hold = hold,
+                          .deleg_mode = deleg_mode,
                           .call = call,
                           .on = on_claim},
          false);
@@ -203,11 +204,13 @@ void leader_on_claim(int mount, uint64_t session, uint64_t leased, uint8_t hold,
 
 static void on_open(const struct message *m)
 {
-    uint8_t hold = DELEG_MODE_NONE;
+    uint8_t deleg_mode = DELEG_MODE_NONE;
     if (is_in_order(m))
-        hold = deleg_table_take(claims, m->session, INODE, DELEG_MODE_WRITE);
-    post((struct message){.mount = m->mount, .thread = m->thread, .hold = hold, .on = to_opened},
-         true);
+        deleg_mode = deleg_table_take(claims, m->session, INODE, DELEG_MODE_WRITE);
+    post(
+        (struct message){
+            .mount = m->mount, .thread = m->thread, .deleg_mode = deleg_mode, .on = to_opened},
+        true);
 }
 
 void leader_on_open(int mount, uint64_t session, uint64_t leased, int thread)

@@ -50,32 +50,32 @@ struct copy_counts {
 /* A source directory and its counterpart at the target. */
 struct pair {
     struct pair *parent;
-    struct dir *from;       /* NULL: all that is in `to` is removed, and then the directory */
-    struct dir *to;         /* NULL: a dry run, and nothing is there */
-    struct entry like, now; /* attributes of the source; current ones of the target */
-    size_t pending;         /* unfinished names in it, plus 1 while it is listed */
-    char *path;             /* below the top, for patterns; NULL when there are none */
-    char *mark;             /* a file in it that says it is not complete; NULL = none */
-    struct copy_job *then;  /* begins when the directory is removed: something takes its place */
+    struct dir *from;            /* NULL: all that is in `to` is removed, and then the directory */
+    struct dir *to;              /* NULL: a dry run, and nothing is there */
+    struct entry like, now;      /* attributes of the source; current ones of the target */
+    size_t pending;              /* unfinished names in it, plus 1 while it is listed */
+    char *path;                  /* below the top, for patterns; NULL when there are none */
+    char *mark;                  /* a file in it that says it is not complete; NULL = none */
+    struct copy_job *successor;  /* of a removal: the job that takes the name afterwards */
     struct quota_budget *budget; /* over_quota.c; NULL = not known */
     bool is_top;                 /* no directory of the copy itself: only holds its names */
     bool is_new, has_failed, is_changed;
-    bool is_void;      /* it could not be opened: nothing is to be done at its end */
+    bool is_unopened;  /* opening it has failed, so it gets no attributes at its end */
     bool has_excluded; /* patterns leave out some of what is in it, so it stays */
 };
 
 /* The work on one name: to copy, update or remove it. */
 struct copy_job {
     struct list node;
-    struct pair *in;       /* counts it as pending */
-    struct entry from, to; /* mode 0: there is none */
-    struct copy_job *then; /* of a removal: the job that then takes the name */
-    char *mark;            /* of a directory: passed on to its pair */
-    bool was_full;         /* there was no space for it once */
-    bool is_last_try;      /* if a quota refuses it again, it fails */
-    bool has_arrived;      /* the target has its contents already */
-    bool is_unread;        /* it failed because of the source */
-    char *target;          /* the name at the target; usually equal to `name` */
+    struct pair *in;            /* counts it as pending */
+    struct entry from, to;      /* mode 0: there is none */
+    struct copy_job *successor; /* of a removal: the job that takes the name afterwards */
+    char *mark;                 /* of a directory: passed on to its pair */
+    bool was_full;              /* there was no space for it once */
+    bool is_last_try;           /* if a quota refuses it again, it fails */
+    bool has_arrived;           /* the target has its contents already */
+    bool is_unread;             /* it failed because of the source */
+    char *target;               /* the name at the target; usually equal to `name` */
     char name[];
 };
 
@@ -121,7 +121,9 @@ struct bulk_copy {
     uint64_t target_count; /* names seen at the target */
     bool is_counting;
     uint64_t victim_count;
-    uint64_t harmless;  /* of counts.failed: no old name can be the only copy because of these */
+    /* A failed copy stops the removals: after a rename, the old name may have the only copy at the
+     * target. This counts the failures that leave no contents behind, and so do not stop them. */
+    uint64_t harmless_failures;
     bool source_failed; /* what could not be read is not missing */
 
     uint64_t paced_us; /* when the rate limit allows the next bytes */
@@ -177,8 +179,8 @@ struct copy_job *job_new(struct pair *in, const char *name, const char *target,
 /* Queues the job, and starts another task if the limit allows. */
 void job_add(struct bulk_copy *c, struct copy_job *take_job);
 /* After a removal: queues the job that takes the name, or fails it with `status`. Accepts NULL. */
-void job_follow(struct bulk_copy *c, struct copy_job *take_then, int status);
-/* Frees the job, and records its failure if `status` is not 0. Its `then` follows. That may
+void job_follow(struct bulk_copy *c, struct copy_job *take_successor, int status);
+/* Frees the job, and records its failure if `status` is not 0. Its `successor` follows. That may
  * complete its directory. */
 void job_end(struct bulk_copy *c, struct copy_job *take_job, int status);
 /* Lowers p->pending. At 0 it finishes the directory, frees the pair, and leaves its parent. */
@@ -263,7 +265,7 @@ int copy_attributes(struct bulk_copy *c, const struct node *from, struct node *t
 void settle_add(struct bulk_copy *c, struct copy_job *take_job, struct side_file *take_file,
                 const char *temporary, const struct entry *made);
 /* Starts to sync the queue if it is full, if it has waited a second, or if no job runs. */
-void settle_check(struct bulk_copy *c);
+void settle_resume(struct bulk_copy *c);
 /* Records that the directory has new names. settle_end makes them durable. */
 void settle_names_later(struct bulk_copy *c, struct dir *d);
 int settle_end(struct bulk_copy *c);
@@ -296,9 +298,10 @@ void over_quota_again(struct bulk_copy *c, bool has_more_room);
 void over_quota_release(struct bulk_copy *c);
 
 /* ---- remove.c ---- */
-/* Records a victim: a target name to remove at the end. `take_then`, or NULL, takes its place. */
+/* Records a victim: a target name to remove at the end. `take_successor`, or NULL, takes its place.
+ */
 void remove_later(struct bulk_copy *c, struct pair *in, const struct listed *name,
-                  struct copy_job *take_then);
+                  struct copy_job *take_successor);
 /* Removes the victims, unless a copy has failed. -ERR_REFUSED: they are too many. */
 int remove_all(struct bulk_copy *c);
 /* Removes one name that is not a directory. */

@@ -337,17 +337,17 @@ void copy_dir(struct bulk_copy *c, struct copy_job *take_job)
     int status = open_both(c, j, p);
     if (status == -ERR_QUOTA && j->to.mode == 0 && over_quota_add(c, j)) {
         p->parent = NULL;
-        p->is_void = true;
+        p->is_unopened = true;
         pair_leave(c, p);
         return;
     }
     j->in->pending++; /* the pair's; the job ends here */
     p->mark = j->mark;
     j->mark = NULL;
-    p->is_void = status != 0;
-    if (!p->is_void) { /* else `then` fails with the job */
-        p->then = j->then;
-        j->then = NULL;
+    p->is_unopened = status != 0;
+    if (!p->is_unopened) { /* else `successor` fails with the job */
+        p->successor = j->successor;
+        j->successor = NULL;
         go_through(c, p);
     }
     job_end(c, j, status == -ERR_CANCELLED ? 0 : status);
@@ -375,7 +375,7 @@ void copy_dir_end(struct bulk_copy *c, struct pair *p)
         status = copy_attributes(c, &from, &to);
     if (status != 0) {
         p->has_failed = true;
-        c->harmless += !c->over;
+        c->harmless_failures += !c->over;
         copy_fail(c, p->to, NULL, status);
     }
 }

@@ -71,7 +71,7 @@ void copy_name_end(struct bulk_copy *c, struct copy_job *take_job, const struct 
         status = 0;
     if (status != 0 && j->is_unread) /* if it was renamed, its old name has the only copy */
         c->source_failed = true;
-    c->harmless += status != 0 && !c->over && is_harmless(j, status);
+    c->harmless_failures += status != 0 && !c->over && is_harmless(j, status);
     job_end(c, j, status);
 }
 

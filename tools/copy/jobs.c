@@ -75,10 +75,10 @@ static void work(void *arg)
         } else {
             copy_name(c, file);
         }
-        settle_check(c);
+        settle_resume(c);
     }
     c->running--;
-    settle_check(c);
+    settle_resume(c);
     if (c->running == 0 && c->main)
         task_wake(c->main);
 }
@@ -106,7 +106,7 @@ void jobs_wait_room(struct bulk_copy *c)
 void jobs_wait(struct bulk_copy *c)
 {
     while (c->running > 0 || c->finished_count > 0 || c->is_settling) {
-        settle_check(c);
+        settle_resume(c);
         task_wait(c->tasks);
     }
 }
@@ -128,7 +128,7 @@ void pair_leave(struct bulk_copy *c, struct pair *p)
 {
     while (p && --p->pending == 0) { /* no recursion: a tree may be deep */
         struct pair *parent = p->parent;
-        if (p->is_top || p->is_void || !p->to)
+        if (p->is_top || p->is_unopened || !p->to)
             ; /* nothing was done to it */
         else if (p->from)
             copy_dir_end(c, p);
@@ -141,19 +141,19 @@ void pair_leave(struct bulk_copy *c, struct pair *p)
     }
 }
 
-void job_follow(struct bulk_copy *c, struct copy_job *take_then, int status)
+void job_follow(struct bulk_copy *c, struct copy_job *take_successor, int status)
 {
-    if (take_then && status == 0)
-        job_add(c, take_then);
-    else if (take_then)
-        job_end(c, take_then, status);
+    if (take_successor && status == 0)
+        job_add(c, take_successor);
+    else if (take_successor)
+        job_end(c, take_successor, status);
 }
 
 void job_end(struct bulk_copy *c, struct copy_job *take_job, int status)
 {
     struct pair *in = take_job->in;
     bool is_source = take_job->from.mode != 0;
-    job_follow(c, take_job->then, status);
+    job_follow(c, take_job->successor, status);
     if (is_source && !is_dir(take_job))
         c->counts.files_done++;
     if (status != 0) {

@@ -104,9 +104,9 @@ void over_quota_look(struct bulk_copy *c)
     if (!list_empty(&c->over_quota))
         find_budgets(c, &c->victims);
     LIST_EACH_OF(const struct copy_job, j, &c->victims, node) {
-        if (!j->then || !j->in->budget)
+        if (!j->successor || !j->in->budget)
             continue;
-        j->in->budget->untried.bytes += j->then->from.size;
+        j->in->budget->untried.bytes += j->successor->from.size;
         j->in->budget->untried.files++;
     }
     LIST_EACH_OF(const struct copy_job, j, &c->over_quota, node) {

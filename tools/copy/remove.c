@@ -11,11 +11,11 @@
 #include "common/base/banned.h"
 
 void remove_later(struct bulk_copy *c, struct pair *in, const struct listed *name,
-                  struct copy_job *take_then)
+                  struct copy_job *take_successor)
 {
     static const struct entry nothing;
     struct copy_job *j = job_new(in, name->name, name->name, &nothing, &name->entry);
-    j->then = take_then;
+    j->successor = take_successor;
     list_append(&c->victims, &j->node);
 }
 
@@ -64,7 +64,7 @@ void remove_dir_end(struct bulk_copy *c, struct pair *p)
         p->parent->has_excluded = true;
     else if (status != 0)
         p->has_failed = true;
-    job_follow(c, p->then, status);
+    job_follow(c, p->successor, status);
 }
 
 /* How many names would go, with all that is in directories. */
@@ -102,7 +102,7 @@ static int judge(struct bulk_copy *c, uint64_t count, uint64_t tops)
                               "read\n");
         return -ERR_CANCELLED;
     }
-    if (c->counts.failed > c->harmless)
+    if (c->counts.failed > c->harmless_failures)
         return keep_all();
     if (c->options.max_delete == COPY_HALF ? count <= all / 2 : count <= c->options.max_delete)
         return 0;
@@ -121,15 +121,15 @@ static void remove_some(struct bulk_copy *c, bool are_replaced, int status)
     for (struct list *node = c->victims.next; node != &c->victims; node = next) {
         struct copy_job *j = CONTAINER_OF(node, struct copy_job, node);
         next = node->next;
-        if ((j->then != NULL) != are_replaced)
+        if ((j->successor != NULL) != are_replaced)
             continue;
         list_remove(node);
         if (status == 0 && !c->options.dry_run) {
             job_add(c, j);
             continue;
         }
-        job_follow(c, j->then, status); /* a dry run, too, says what would be copied */
-        j->then = NULL;
+        job_follow(c, j->successor, status); /* a dry run, too, says what would be copied */
+        j->successor = NULL;
         job_end(c, j, 0);
     }
     jobs_wait(c);
@@ -153,7 +153,7 @@ int remove_all(struct bulk_copy *c)
     remove_some(c, true, status);
     if (!makes_room)
         over_quota_again(c, false);
-    if (status == 0 && c->counts.failed > c->harmless && !list_empty(&c->victims))
+    if (status == 0 && c->counts.failed > c->harmless_failures && !list_empty(&c->victims))
         status = keep_all();
     remove_some(c, false, status);
     return status == -ERR_REFUSED ? status : 0;

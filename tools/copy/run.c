@@ -87,7 +87,7 @@ static void on_tick(void *arg)
     c->counts.is_listing = !list_empty(&c->dirs) || c->dirs_running > 0;
     report_sample(&r->rate, &c->counts, now_ms);
     show(r, now_ms);
-    settle_check(c);
+    settle_resume(c);
     loop_timer_start_ms(&r->tick, TICK_MS);
 }
 

@@ -90,7 +90,7 @@ static void settle(void *arg)
         task_wake(c->main);
 }
 
-void settle_check(struct bulk_copy *c)
+void settle_resume(struct bulk_copy *c)
 {
     if (c->finished_count == 0 || c->is_settling)
         return;
@@ -108,7 +108,7 @@ void settle_add(struct bulk_copy *c, struct copy_job *take_job, struct side_file
     *f = (struct finished){.job = take_job, .file = take_file, .made = *made};
     memcpy(f->temporary, temporary, TEMPORARY_SIZE);
     while (c->finished_count >= c->finished_max) { /* each has a descriptor */
-        settle_check(c);
+        settle_resume(c);
         task_line_wait(c->tasks, &c->settled);
     }
     if (c->finished_count++ == 0)

@@ -32,7 +32,7 @@ def kill():
         return read(f'{mount}.log').count(b'mount.continued')
 
     before = starts()
-    os.kill(int(read(f'/proc/{watcher}/task/{watcher}/children')), signal.SIGKILL)
+    os.kill(int(read(f'/proc/{supervisor}/task/{supervisor}/children')), signal.SIGKILL)
     assert wait_for(30, lambda: starts() > before, 0.01), 'no successor'
 
 
@@ -308,7 +308,7 @@ def no_loss_is_untold_under_kills():
 if len(sys.argv) == 1:
     sys.exit(print(*CASES))
 name, mount, volume, other, cairn, cluster = sys.argv[1:]
-watcher = int(run('pgrep', '-f', f'^cairn-watcher {mount}$'))
+supervisor = int(run('pgrep', '-f', f'^cairn-supervise {mount}$'))
 run('tar', 'cf', f'{mount}.tar', '-C', f'{os.path.dirname(__file__)}/../../lib', '.')
 other, direct = f'{other}/{name}', f'{mount}/app/{name}'
 os.mkdir(other), os.chdir(f'{volume}/{name}')

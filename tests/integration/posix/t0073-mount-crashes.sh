@@ -14,14 +14,14 @@ install_it() { install "${1:-$build/fuse/cairn-mount}" "$program.new" && mv "$pr
 mount_it() { "$program" "$D" "$at" -o log="$log${1:-}"; }
 replace=("$build/fuse/cairn-mount" --replace)
 server() { pgrep -of "^$program $D $at "; }
-is_alone() { ! server && ! pgrep -f "^cairn-watcher $at"; }
+is_alone() { ! server && ! pgrep -f "^cairn-supervise $at"; }
 starts() { grep -c mount.continued "$log"; }
 crash() { local before; before=$(starts); kill -"${1:-ABRT}" "$(server)" && wait_for 20 eval '[ "$(starts)" -gt $before ] || is_alone'; }
 is_installed_one() { [ "/proc/$(server)/exe" -ef "$program" ]; }
 
 install_it
 check "it is mounted, with a volume" eval 'mount_it && mount --bind "$at/app" "$volume"'
-kill -HUP "$(pgrep -f "^cairn-watcher $at")" # it must live through that
+kill -HUP "$(pgrep -f "^cairn-supervise $at")" # it must live through that
 for case in ${CASES:-$(python3 "$here/succession.py")}; do
     check "${case//_/ }" timeout 800 python3 "$here/succession.py" "$case" "$at" "$volume" "$M/app" "$cairn" "$D"
     grep '^# ' "$work/step.out"
@@ -32,9 +32,9 @@ check "only SIGKILL has ended a process" eval '! grep -E "$broken" "$log"'
 install_it
 check "an upgrade brings the new program" eval '! is_installed_one && "${replace[@]}" "$at" && is_installed_one'
 check "which also follows a crash" eval 'crash && is_installed_one && grep -x kept "$volume/file"'
-watcher() { pgrep -f "^cairn-watcher $at"; }
-kill_watcher() { local old; old=$(watcher) && kill -KILL "$old" && wait_for 10 eval 'watcher | grep -vx "$old"'; }
-check "a killed supervisor is replaced, and so is that one" eval 'kill_watcher && kill_watcher'
+supervisor() { pgrep -f "^cairn-supervise $at"; }
+kill_supervisor() { local old; old=$(supervisor) && kill -KILL "$old" && wait_for 10 eval 'supervisor | grep -vx "$old"'; }
+check "a killed supervisor is replaced, and so is that one" eval 'kill_supervisor && kill_supervisor'
 check "the new one outlives a handover, and follows crashes" eval '"${replace[@]}" "$at" && crash KILL && crash KILL && grep -x kept "$volume/file"'
 check "a service that mounts again then finds it done" eval 'mount_it && [ "$(grep -c " $at " /proc/self/mounts)" = 1 ]'
 refuse "but not with other options" 1 "mount already" "$program" "$D" "$at" -o ro

@@ -411,7 +411,7 @@ class Faults(threading.Thread):
         call(self.cairn, "dev", "start", "--dir", self.cluster, "all")
 
     def kill(self, mount):
-        subprocess.run(["pkill", "-15", "-f", f"^cairn-watcher {mount.path}$"])  # the whole host dies; `dev up` mounts without a watcher
+        subprocess.run(["pkill", "-15", "-f", f"^cairn-supervise {mount.path}$"])  # the whole host dies; `dev up` mounts without a watcher
         self.lose(mount, pid_of(mount), True, signal.SIGKILL)
         time.sleep(self.chance.random())
         call("umount", "-l", mount.path)

@@ -245,7 +245,7 @@ class History:
         return int(subprocess.check_output(["pgrep", "-f", f"^cairn-mount .*{self.mounts[mount]}$"]).split()[0])
 
     def kill_mount(self, mount):
-        subprocess.run(["pkill", "-15", "-f", f"^cairn-watcher {self.mounts[mount]}$"])  # the whole host dies; `dev up` mounts without a watcher
+        subprocess.run(["pkill", "-15", "-f", f"^cairn-supervise {self.mounts[mount]}$"])  # the whole host dies; `dev up` mounts without a watcher
         os.kill(self.process_of(mount), signal.SIGKILL)
         self.forget(mount)
         self.check_doubtful(mount)

@@ -166,7 +166,7 @@ def check_limits():
 
 def kill_mount(at):
     kills[at] += 1
-    subprocess.run(['pkill', '-15', '-f', f'^cairn-watcher {mounts[at]}$'])  # the whole host dies; `dev up` mounts without a watcher
+    subprocess.run(['pkill', '-15', '-f', f'^cairn-supervise {mounts[at]}$'])  # the whole host dies; `dev up` mounts without a watcher
     os.kill(int(subprocess.check_output(['pgrep', '-f', f'^cairn-mount .*{mounts[at]}$'])), 9)
     subprocess.run(['umount', '-l', mounts[at]], check=True)
     tool('mount', cluster, mounts[at])

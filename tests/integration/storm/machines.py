@@ -214,8 +214,8 @@ class Client(Host):
 
     def end(self, program, number=signal.SIGKILL):
         """Without a successor."""
-        if watcher := self.titled('cairn-watcher'):
-            os.kill(watcher, signal.SIGTERM)
+        if supervisor := self.titled('cairn-supervise'):
+            os.kill(supervisor, signal.SIGTERM)
         super().end(program, number)
 
     def is_mounted(self):

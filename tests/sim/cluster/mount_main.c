@@ -173,7 +173,7 @@ static void start(void *arg)
     struct slice name = slice_str(call->name ? call->name : "");
     if (is_ending)
         return; /* the end of the process fails the call */
-    client_inodes_check(c);
+    client_inodes_assert(c);
     switch (call->kind) {
     case CALL_lookup:
         return client_lookup(c, &who, call->inode, name, on_attr, call);

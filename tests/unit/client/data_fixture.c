@@ -34,7 +34,7 @@ static void on_late(void *arg)
 static void check_client(void)
 {
     if (df.client)
-        client_inodes_check(df.client);
+        client_inodes_assert(df.client);
 }
 
 static void run_loop(void)

@@ -183,7 +183,7 @@ static void on_held(void *arg)
 {
     struct held *h = arg;
     struct fake_cluster *k = h->target->cluster;
-    if (k->hold && h->is_change) {
+    if (k->deleg_mode && h->is_change) {
         loop_timer_start_ms(&h->timer, 5);
         return;
     }

@@ -48,14 +48,14 @@ static void on_claim(struct fake_cluster *k, struct rpc_request *req)
 {
     DECODE(meta_claim, req);
     struct bytes body = {0};
-    bool in_parts = k->recalls_early && r.hold != DELEG_MODE_NONE;
-    if (k->refuses_claims && r.hold != DELEG_MODE_NONE) {
+    bool in_parts = k->recalls_early && r.deleg_mode != DELEG_MODE_NONE;
+    if (k->refuses_claims && r.deleg_mode != DELEG_MODE_NONE) {
         k->refused++;
         rpc_reply_error(req, -ERR_BUSY, NULL, NULL);
         return;
     }
     k->claims++;
-    k->claimed = r.hold;
+    k->claimed = r.deleg_mode;
     k->is_open = r.is_open != 0;
     encode_meta_open_r(
         &body, &(struct msg_meta_open_r){.attr = k->files[r.inode],
@@ -63,7 +63,7 @@ static void on_claim(struct fake_cluster *k, struct rpc_request *req)
                                          .chunks = {.count = in_parts ? 0 : k->slot_count[r.inode],
                                                     .items = k->slots[r.inode]},
                                          .index = k->index});
-    req->hold = r.hold;
+    req->deleg_mode = r.deleg_mode;
     reply(req, MSG_meta_open_r, &body);
     if (!in_parts)
         return;

@@ -267,9 +267,9 @@ void delegs_release(struct client *c)
     loop_timer_stop(&c->delegs.silence);
 }
 
-void delegs_opened(struct client *c, uint64_t inode, uint8_t hold, bool is_counted)
+void delegs_opened(struct client *c, uint64_t inode, uint8_t deleg_mode, bool is_counted)
 {
-    (void)c, (void)inode, (void)hold, (void)is_counted;
+    (void)c, (void)inode, (void)deleg_mode, (void)is_counted;
 }
 
 void delegs_set_unclean(struct client *c, uint64_t inode, bool is_unclean)

@@ -197,7 +197,7 @@ static void on_alive(struct fake_meta *m, struct rpc_request *req)
 static void on_claim(struct fake_meta *m, struct rpc_request *req)
 {
     DECODE(meta_claim, req);
-    CHECK(r.hold == DELEG_MODE_NONE && !r.is_open);
+    CHECK(r.deleg_mode == DELEG_MODE_NONE && !r.is_open);
     m->inodes[r.inode].opens = 0;
     rpc_reply(req, MSG_done_r, slice_of("\0\0\0\0\0\0\0\0", 8), NULL, 0);
 }

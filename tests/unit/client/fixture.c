@@ -22,7 +22,7 @@ static void on_late(void *arg)
 static void check_client(void)
 {
     if (fx.client)
-        client_inodes_check(fx.client);
+        client_inodes_assert(fx.client);
 }
 
 int fx_wait(void)

@@ -21,7 +21,7 @@ static int add(struct chunk_map *map, uint32_t index, uint32_t length)
     CU_ASSERT_EQUAL(decode_meta_chunks_r(bytes_slice(&body), &reply), 0);
     int status = chunk_map_add(map, &reply.chunks);
     bytes_release(&body);
-    chunk_map_check(map);
+    chunk_map_assert(map);
     return status;
 }
 
@@ -32,7 +32,7 @@ static void load(struct chunk_map *map, uint32_t count, bool is_dirty)
     for (uint32_t i = count; i > 0; i--)
         CU_ASSERT_EQUAL(add(&whole, i - 1, 100), 0);
     chunk_map_replace(map, &whole, &attr, is_dirty);
-    chunk_map_check(map);
+    chunk_map_assert(map);
 }
 
 /* In the model, generation 0 is a hole. */
@@ -84,7 +84,7 @@ static void slots_match_the_model(void)
     load(&map, 0, false);
     for (unsigned step = 0; step < STEPS && matches(&map, model); step++) {
         change(&map, model, &p);
-        chunk_map_check(&map);
+        chunk_map_assert(&map);
     }
     CU_ASSERT(matches(&map, model));
     chunk_map_release(&map);
@@ -118,7 +118,7 @@ static void a_reload_keeps_own_work(void)
 static bool outlives_close(struct chunk_map *map, const struct wire_attr *at_open)
 {
     chunk_map_park(map, &attr);
-    chunk_map_check(map);
+    chunk_map_assert(map);
     return chunk_map_resume(map, at_open);
 }
 

@@ -169,7 +169,7 @@ static void each_sync_tells_its_loss(void)
 {
     int first = 1, second = 1;
     write_one();
-    df.cluster->hold = true;
+    df.cluster->deleg_mode = true;
     CU_ASSERT_EQUAL(data_write(0, 4096, 9), 0);
     data_begin();
     client_fsync(df.handle, on_one, &first);
@@ -179,7 +179,7 @@ static void each_sync_tells_its_loss(void)
     session_lost(df.client, df.client->session.id);
     data_wait();
     CU_ASSERT(first == -ERR_IO && second == -ERR_IO);
-    df.cluster->hold = false;
+    df.cluster->deleg_mode = false;
     data_sleep_ms(50);
     CU_ASSERT_EQUAL(data_fsync(), 0);
     client_release(df.handle);
@@ -252,7 +252,7 @@ static void appends_follow_each_other(void)
 {
     struct client_append appends[3] = {{0}};
     write_one();
-    df.cluster->hold = true;
+    df.cluster->deleg_mode = true;
     append_one(&appends[0], 2);
     CU_ASSERT_TRUE(appends[0].is_placed);
     data_begin();
@@ -260,7 +260,7 @@ static void appends_follow_each_other(void)
     append_one(&appends[1], 3);
     append_one(&appends[2], 4);
     CU_ASSERT_FALSE(appends[1].is_placed);
-    df.cluster->hold = false;
+    df.cluster->deleg_mode = false;
     CU_ASSERT_EQUAL(data_wait(), 0);
     for (unsigned i = 0; i < 3; i++)
         CU_ASSERT_TRUE(appends[i].is_placed && appends[i].offset == 4096 * (i + 1));
@@ -278,14 +278,14 @@ static void unwanted_appends_are_not_done(void)
     struct client_append append = {0};
     int status = 1;
     write_one();
-    df.cluster->hold = true;
+    df.cluster->deleg_mode = true;
     CU_ASSERT_EQUAL(data_write(0, 4096, 2), 0);
     data_begin();
     client_flush(df.handle, data_on_done, NULL);
     data_begin();
     client_append(df.handle, &append, data_pattern(4096, 3), 0, 4096, on_one, &status);
     append.is_unwanted = true;
-    df.cluster->hold = false;
+    df.cluster->deleg_mode = false;
     (void)data_wait();
     CU_ASSERT_EQUAL(status, -ERR_CANCELLED);
     CU_ASSERT_EQUAL(data_fsync(), 0);

@@ -34,14 +34,14 @@ static enum deleg_duty next(uint8_t needs)
     return DELEG_NOTHING;
 }
 
-static void begin(uint8_t hold)
+static void begin(uint8_t mode)
 {
-    t = (struct deleg){.hold = DELEG_MODE_NONE};
+    t = (struct deleg){.mode = DELEG_MODE_NONE};
     now_ms = 1000;
     CU_ASSERT_FALSE(call(DELEG_READ, 0, 1));
-    CU_ASSERT_EQUAL(next(hold), DELEG_REQUEST);
-    CU_ASSERT_EQUAL(t.mode_requested, hold);
-    deleg_granted(&t, hold, now_ms);
+    CU_ASSERT_EQUAL(next(mode), DELEG_REQUEST);
+    CU_ASSERT_EQUAL(t.mode_requested, mode);
+    deleg_granted(&t, mode, now_ms);
     CU_ASSERT_EQUAL(next(DELEG_MODE_NONE), DELEG_NOTHING);
 }
 
@@ -68,7 +68,7 @@ static void is_returning(void)
     CU_ASSERT_EQUAL(next(DELEG_MODE_READ), DELEG_NOTHING);
     deleg_written(&t);
     CU_ASSERT_EQUAL(next(DELEG_MODE_READ), DELEG_REQUEST);
-    CU_ASSERT_EQUAL(t.hold, DELEG_MODE_NONE);
+    CU_ASSERT_EQUAL(t.mode, DELEG_MODE_NONE);
     CU_ASSERT_EQUAL(t.mode_requested, DELEG_MODE_READ);
     deleg_recalled(&t); /* L3: about what was given back with the claim */
     deleg_granted(&t, DELEG_MODE_READ, now_ms);
@@ -137,7 +137,7 @@ static void from_reading_to_writing(void)
     deleg_opened(&t, DELEG_MODE_WRITE); /* too late */
     deleg_written(&t);
     CU_ASSERT_EQUAL(next(DELEG_MODE_WRITE), DELEG_REQUEST);
-    CU_ASSERT_EQUAL(t.hold, DELEG_MODE_NONE);
+    CU_ASSERT_EQUAL(t.mode, DELEG_MODE_NONE);
 }
 
 /* An append goes past the kernel's pages. Others may have read the one where the file ended. */

@@ -241,7 +241,7 @@ static void on_reply(void *arg, struct rpc_reply *reply)
     a->status = reply->status;
     a->code = reply->code;
     a->is_leased = reply->is_leased;
-    a->hold = reply->hold;
+    a->deleg_mode = reply->deleg_mode;
     (void)snprintf(a->detail, sizeof a->detail, "%s", reply->detail);
     bytes_clear(&a->body);
     if (reply->status == 0)

@@ -58,7 +58,7 @@ struct answer {
     struct bytes body; /* of the last call; belongs to the fixture */
     char detail[240];  /* for a person, when status != 0 */
     bool is_leased, is_done;
-    uint8_t hold; /* the delegation that came with it; 0 = none */
+    uint8_t deleg_mode; /* the delegation that came with it; 0 = none */
 };
 /* Sends `body` (released) to the leader and waits: as a client, or as a tool what only tools may
  * ask; as the same client on another connection; as another client; as a chunkserver. */

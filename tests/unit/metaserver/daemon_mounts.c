@@ -140,7 +140,7 @@ int tell_one(struct mount *m, uint16_t code, struct bytes *take_body)
     tell_async(m, code, take_body, &told);
     wait_answer(&told);
     bytes_release(&told.body);
-    m->hold = told.hold;
+    m->deleg_mode = told.deleg_mode;
     return told.status;
 }
 

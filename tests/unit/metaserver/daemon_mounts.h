@@ -12,7 +12,7 @@ struct mount {
     uint64_t from, said; /* smaller ones are everybody's */
     uint64_t leased;
     uint32_t recalls_done, leases_recalled;
-    uint8_t hold;         /* that the answer to its last batch gave */
+    uint8_t deleg_mode;   /* that the answer to its last batch gave */
     bool is_up, is_asked; /* for what is its own */
     bool is_slow;         /* it cannot say yet that it holds no contents */
     struct answer alive;

@@ -363,7 +363,7 @@ static bool keeper_gets_delegation(void)
     struct bytes body = {0};
     ENCODE(meta_create, &body, .caller = caller_of(&keeper, true), .parent = ROOT_INODE,
            .name = slice_str("delegated"), .mode = 0644, .flags = OPEN_READ | OPEN_WRITE);
-    return ask(MSG_meta_create, &body)->hold != 0;
+    return ask(MSG_meta_create, &body)->deleg_mode != 0;
 }
 
 /* L25: a mount closes a file and tells nobody, for it still holds it. When another one removes the
@@ -460,7 +460,7 @@ static void leads_while_busy(void)
         for (; !made.is_done; questions++) {
             struct bytes body = {0};
             ENCODE(meta_claim, &body, .caller = caller_of(&keeper, false), .inode = inode,
-                   .hold = DELEG_MODE_READ);
+                   .deleg_mode = DELEG_MODE_READ);
             ask_async(MSG_meta_claim, &body, &claimed);
             wait_answer(&claimed);
             good += claimed.status == 0;

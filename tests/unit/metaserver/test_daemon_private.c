@@ -111,7 +111,7 @@ static bool claim(struct mount *m, uint64_t inode, struct answer *answer, unsign
     do {
         struct bytes body = {0};
         ENCODE(meta_claim, &body, .caller = caller_of(&m->s, false), .inode = inode,
-               .hold = DELEG_MODE_READ, .is_open = 1);
+               .deleg_mode = DELEG_MODE_READ, .is_open = 1);
         ask_async(MSG_meta_claim, &body, answer);
         while (!answer->is_done && loop_now_ms() < end)
             pause_ms(1);
@@ -135,7 +135,7 @@ static void at_work(void)
     resume(&two);
     pause_ms(1000);
     CU_ASSERT_EQUAL(tell_create(&one, one.first, "f", OPEN_EXCLUSIVE, file), 0);
-    CU_ASSERT_EQUAL(one.hold, DELEG_MODE_NONE);
+    CU_ASSERT_EQUAL(one.deleg_mode, DELEG_MODE_NONE);
     list_async(&list);
     CU_ASSERT_TRUE(is_asked(&one));
     give_up(&one, file + 1);
@@ -167,9 +167,9 @@ static void claimed_before(void)
     ENCODE(meta_many, &body, .caller = caller_of(&one.s, true),
            .changes = {.count = 2, .items = changes});
     const struct answer *a = ask(MSG_meta_many, &body);
-    CU_ASSERT_TRUE(a->status == 0 && a->hold == DELEG_MODE_NONE);
+    CU_ASSERT_TRUE(a->status == 0 && a->deleg_mode == DELEG_MODE_NONE);
     CU_ASSERT_EQUAL(tell_create(&one, one.first, "c", OPEN_EXCLUSIVE, one.first + 3), 0);
-    CU_ASSERT_EQUAL(one.hold, DELEG_MODE_WRITE);
+    CU_ASSERT_EQUAL(one.deleg_mode, DELEG_MODE_WRITE);
     bytes_release(&bodies[0]);
     bytes_release(&bodies[1]);
     bytes_release(&taken.body);

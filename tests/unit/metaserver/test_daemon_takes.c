@@ -187,7 +187,7 @@ static void claims_wait(void)
     struct bytes body = {0};
     CU_ASSERT_EQUAL(take(&one, old), 2);
     ENCODE(meta_claim, &body, .caller = caller_of(&two.s, false), .inode = old.file,
-           .hold = DELEG_MODE_WRITE);
+           .deleg_mode = DELEG_MODE_WRITE);
     ask_async(MSG_meta_claim, &body, &claimed);
     expect_recall(&one, &claimed);
 }
