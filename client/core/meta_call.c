@@ -1,6 +1,7 @@
 /* Drives the operations of client/pure/op.c over rpc_leader. */
 #include "client/core/meta_call.h"
 
+#include <limits.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -29,37 +30,71 @@ static bool session_is_up(const struct client *c)
     return c->session.state == SESSION_UP;
 }
 
-/* Queued changes and commits depend on the state of their session, so they never move to the next
- * one. */
-static bool is_void(const struct meta_call *call)
+/* ---- what differs between the changes ---- */
+
+enum trait {
+    /* It depends on the state of its session, so it never moves to the next one. */
+    OF_SESSION = 1 << 0,
+    /* It is no change that a program has asked for under a lock, so a lost lock does not stop it.
+     */
+    NEEDS_NO_LOCK = 1 << 1,
+    /* It does not wait for the write-behind queue. */
+    PASSES_QUEUE = 1 << 2,
+    /* It does not depend on the changes before it, so their loss does not fail it. */
+    STANDS_ALONE = 1 << 3,
+};
+
+/* A request without a row has no trait, and no spare place. */
+static const struct request_row {
+    uint16_t code;
+    unsigned traits;
+    /* It may start with so many calls above the limit of its kind. Changes that wait for other
+     * clients must not block what those clients wait for (L24). */
+    unsigned spare;
+} rows[] = {
+    {MSG_meta_many, OF_SESSION | NEEDS_NO_LOCK | PASSES_QUEUE, INT_MAX},
+    {MSG_meta_commit, OF_SESSION | NEEDS_NO_LOCK | STANDS_ALONE, 0},
+    {MSG_meta_lock, NEEDS_NO_LOCK | STANDS_ALONE, 0},
+    {MSG_meta_lock_take, NEEDS_NO_LOCK | STANDS_ALONE, 0},
+    {MSG_meta_lock_return, NEEDS_NO_LOCK | STANDS_ALONE | PASSES_QUEUE, CLIENT_RETURNS_MAX},
+    {MSG_meta_credit, NEEDS_NO_LOCK, 0},
+    {MSG_meta_numbers, NEEDS_NO_LOCK, 0},
+};
+
+static struct request_row row_of(const struct meta_call *call)
 {
-    return (call->code == MSG_meta_many || call->code == MSG_meta_commit ||
-            call->ends_with_session) &&
-           call->asked_in != 0 && call->asked_in != call->c->session.id;
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++)
+        if (rows[i].code == call->code)
+            return rows[i];
+    return (struct request_row){.code = call->code};
 }
 
-static bool is_about_locks(const struct meta_call *call)
+static bool has(const struct meta_call *call, enum trait trait)
 {
-    return call->code == MSG_meta_lock || call->code == MSG_meta_lock_take ||
-           call->code == MSG_meta_lock_return;
+    return (row_of(call).traits & trait) != 0;
+}
+
+static bool has_lost_its_session(const struct meta_call *call)
+{
+    return call->asked_in != 0 && call->asked_in != call->c->session.id &&
+           (has(call, OF_SESSION) || call->ends_with_session);
 }
 
 /* L39: a program's change that is about to be sent in a session for the first time. The program may
  * have lost a lock since it asked. */
 static bool must_ask_again(const struct meta_call *call)
 {
-    bool is_own = call->code == MSG_meta_many || call->code == MSG_meta_commit ||
-                  is_about_locks(call) || call->code == MSG_meta_credit ||
-                  call->code == MSG_meta_numbers;
-    return call->kind == META_CHANGE && !is_own && call->session != call->c->session.id &&
-           call->lock_losses != call->c->lock_losses;
+    return call->kind == META_CHANGE && call->session != call->c->session.id &&
+           call->lock_losses != call->c->lock_losses && !has(call, NEEDS_NO_LOCK);
 }
+
+/* ---- one try ---- */
 
 static struct op_event event_of(const struct meta_call *call, enum op_event_kind kind)
 {
     return (struct op_event){
-        .kind = kind != OP_EV_REPLY && is_void(call) ? OP_EV_CANCEL : kind,
-        .status = is_void(call) ? -ERR_IO : -ERR_CANCELLED, /* of a CANCEL */
+        .kind = kind != OP_EV_REPLY && has_lost_its_session(call) ? OP_EV_CANCEL : kind,
+        .status = has_lost_its_session(call) ? -ERR_IO : -ERR_CANCELLED, /* of a CANCEL */
         .now_ms = loop_now_ms(),
         .session_up = call->kind == META_PLAIN || session_is_up(call->c),
     };
@@ -242,27 +277,27 @@ static bool is_told(void *arg, uint64_t *inode)
 static uint64_t after_of(const struct meta_call *call)
 {
     struct client *c = call->c;
-    bool is_behind = c->queue.added != c->queue.answered && call->code != MSG_meta_many &&
-                     call->code != MSG_meta_lock_return && call->kind != META_PLAIN;
+    bool is_behind =
+        c->queue.added != c->queue.answered && !has(call, PASSES_QUEUE) && call->kind != META_PLAIN;
     if (is_behind && call->kind != META_CHANGE)
         is_behind =
             msg_each_inode(call->code, bytes_slice(&call->body), is_told, c, NULL) == -ERR_REFUSED;
     return is_behind ? c->queue.added : c->queue.answered;
 }
 
-static bool has_room(const struct client *c, enum meta_call_kind kind)
+static bool has_room(const struct client *c, enum meta_call_kind kind, unsigned spare)
 {
     static const unsigned most[CALL_KINDS] = {[META_READ] = CLIENT_READS_MAX,
                                               [META_DELEG] = CLIENT_DELEGS_MAX,
                                               [META_CHANGE] = CLIENT_CHANGES_MAX,
                                               [META_WAIT] = CLIENT_WAITS_MAX,
                                               [META_PLAIN] = CLIENT_PLAIN_MAX};
-    return c->calls.count[kind] < most[kind];
+    return c->calls.count[kind] < most[kind] + spare;
 }
 
 static bool start_next(struct client *c, enum meta_call_kind kind)
 {
-    if (c->closing || !has_room(c, kind))
+    if (c->closing || !has_room(c, kind, 0))
         return false;
     LIST_EACH_OF(struct meta_call, call, &c->calls.queued[kind], node) {
         if (call->after > c->queue.answered)
@@ -281,12 +316,10 @@ void meta_calls_go_on(struct client *c)
             ;
 }
 
-/* Locks and commits do not depend on the changes before them. */
 void meta_calls_stop_behind(struct client *c)
 {
     LIST_EACH_OF(struct meta_call, call, &c->calls.queued[META_CHANGE], node) {
-        bool is_alone = is_about_locks(call) || call->code == MSG_meta_commit;
-        if (is_alone || call->after <= c->queue.answered)
+        if (has(call, STANDS_ALONE) || call->after <= c->queue.answered)
             continue;
         call->after = AFTER_LOSS;
         loop_timer_start_ms(&call->timer, 0); /* outside the caller's stack frames */
@@ -315,10 +348,7 @@ void meta_call_start(struct meta_call *call, struct client *c, enum meta_call_ki
     op_init(&call->op, kind == META_CHANGE, call->deadline_ms);
     call->after = after_of(call);
     bool is_behind = call->after > c->queue.answered;
-    bool has_spare = code == MSG_meta_lock_return &&
-                     c->calls.count[kind] < CLIENT_CHANGES_MAX + CLIENT_RETURNS_MAX;
-    if (code == MSG_meta_many || has_spare || (has_room(c, kind) && !is_behind)) {
-        /* L24: changes that wait for other clients must not block what those clients wait for. */
+    if (!is_behind && has_room(c, kind, row_of(call).spare)) {
         begin(call);
         return;
     }
