@@ -136,17 +136,17 @@ struct client_calls {
 
 /* ---- core/queue.c ---- */
 struct client_queue {
-    struct list items;        /* struct queued, in order */
-    uint64_t added, answered; /* changes queued so far; those with a reply */
+    struct list entries;      /* struct queued, in order */
+    uint64_t added, answered; /* entries appended so far; those that have ended */
     uint64_t awaited;         /* a caller waits until `answered` reaches this */
     uint64_t moment;          /* all cache changes up to this moment have a reply */
-    unsigned under_way;       /* of the first items */
-    struct meta_op *sent;     /* the message with them */
+    struct meta_op *batch;    /* in flight, or NULL */
+    unsigned batch_size;      /* it has so many of the first entries */
     uint64_t losses;          /* losses of queued changes so far */
     uint64_t losses_told;     /* those that were reported */
     struct list waiters;
-    struct loop_timer timer; /* ends places that are not filled */
-    struct loop_timer pause; /* runs for a moment after each message */
+    struct loop_timer place_timer; /* expires places */
+    struct loop_timer pause;       /* runs for a moment after each batch */
 };
 
 /* ---- ops/write_behind.c ---- */

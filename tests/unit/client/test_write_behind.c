@@ -119,10 +119,10 @@ static void changes_gather(void)
     uint64_t d = begin("d");
     pause_queue();
     for (unsigned i = 0; i < MANY_MAX; i++) {
-        CU_ASSERT_PTR_NULL(fx.client->queue.sent);
+        CU_ASSERT_PTR_NULL(fx.client->queue.batch);
         CU_ASSERT_EQUAL(set_mode(d, 0700), 0);
     }
-    CU_ASSERT_PTR_NOT_NULL(fx.client->queue.sent);
+    CU_ASSERT_PTR_NOT_NULL(fx.client->queue.batch);
     sync_all();
     CU_ASSERT_EQUAL(fx.meta->calls[MSG_meta_many], 1);
     pause_queue();
