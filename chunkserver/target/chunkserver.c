@@ -390,6 +390,13 @@ void chunkserver_abandon(struct chunkserver *cs)
     (void)release(cs, true);
 }
 
+void chunkserver_assert(const struct chunkserver *cs)
+{
+    pendings_assert(cs);
+    losses_assert(cs);
+    copy_tasks_assert(cs);
+}
+
 const char *chunkserver_metaserver(const struct chunkserver *cs, unsigned index)
 {
     return cs->leader ? rpc_leader_listed(cs->leader, index) : NULL;

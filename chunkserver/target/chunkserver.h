@@ -56,6 +56,10 @@ int chunkserver_destroy(struct chunkserver *cs);
 /* For tests: as kill -9; only the memory is given back. */
 void chunkserver_abandon(struct chunkserver *cs);
 
+/* Aborts if an invariant of the target does not hold; those of its core are chain_check's. For
+ * tests, between two callbacks of the loop. */
+void chunkserver_assert(const struct chunkserver *cs);
+
 const char *chunkserver_address(const struct chunkserver *cs);
 uint32_t chunkserver_target(const struct chunkserver *cs); /* 0 until registered */
 bool chunkserver_has_lease(const struct chunkserver *cs);

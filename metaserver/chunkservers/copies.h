@@ -75,6 +75,11 @@ void copies_on_set(struct metaserver *m, struct rpc_request *take_request);
 /* -ERR_REFUSED if a job gives some of these files other replicas. The two would undo each other. */
 int copies_check_jobs(struct metaserver *m, const struct job_copies *wanted, struct err_text *why);
 
+/* ---- copies_assert.c ---- */
+
+/* Aborts if an invariant of the replica jobs does not hold. For tests: it reads everything. */
+void copies_assert(const struct metaserver *m);
+
 /* ---- copies.c ---- */
 
 struct copies *copies_create(struct metaserver *m);

@@ -1,30 +1,22 @@
 # metaserver/chunkservers: the leader's side of the chunkservers, and jobs.
 noinst_LIBRARIES += %D%/libchunkservers.a
 %C%_libchunkservers_a_SOURCES = \
-    %D%/allowlist.c \
-    %D%/allowlist.h \
-    %D%/copies.c \
-    %D%/copies.h \
+    %D%/allowlist.c %D%/allowlist.h \
+    %D%/copies.c %D%/copies.h \
+    %D%/copies_assert.c \
     %D%/copies_file.c \
     %D%/copies_private.h \
     %D%/copies_set.c \
     %D%/copy_tasks.c \
     %D%/dead_chunks.c \
-    %D%/expiry.c \
-    %D%/expiry.h \
+    %D%/expiry.c %D%/expiry.h \
     %D%/exports.c %D%/exports.h \
-    %D%/garbage.c \
-    %D%/garbage.h \
+    %D%/garbage.c %D%/garbage.h \
     %D%/job_rates.c \
-    %D%/jobs.c \
-    %D%/jobs.h \
+    %D%/jobs.c %D%/jobs.h \
     %D%/jobs_text.c \
-    %D%/returns.c \
-    %D%/returns.h \
+    %D%/returns.c %D%/returns.h \
     %D%/shard_reports.c \
-    %D%/slow.c \
-    %D%/slow.h \
-    %D%/targets.c \
-    %D%/targets.h \
-    %D%/young_ends.c \
-    %D%/young_ends.h
+    %D%/slow.c %D%/slow.h \
+    %D%/targets.c %D%/targets.h \
+    %D%/young_ends.c %D%/young_ends.h

@@ -40,6 +40,7 @@ void copy_tasks_take(struct chunkserver *cs, const struct msg_heartbeat_r *m);
 uint32_t copy_tasks_report(struct chunkserver *cs,
                            struct rec_copy_result list[COPY_TASKS_LISTED_MAX]);
 void copy_tasks_tick(struct chunkserver *cs);
+void copy_tasks_assert(const struct chunkserver *cs); /* part of chunkserver_assert */
 void copy_tasks_release(struct chunkserver *cs);
 
 /* ---- thaws.c ---- */

@@ -9,6 +9,7 @@
 
 #include "chunkserver/target/copy/copier.h"
 #include "chunkserver/target/copy/copy.h"
+#include "common/base/check.h"
 #include "common/base/xalloc.h"
 #include "common/wire/prim.h"
 #include "common/base/banned.h"
@@ -173,4 +174,12 @@ void copy_tasks_release(struct chunkserver *cs)
 {
     LIST_EACH(node, &cs->copying->tasks.tasks)
         copy_free(CONTAINER_OF(node, struct taken_task, node));
+}
+
+void copy_tasks_assert(const struct chunkserver *cs)
+{
+    unsigned running = 0;
+    LIST_EACH_OF(const struct taken_task, c, &cs->copying->tasks.tasks, node)
+        running += c->copier != NULL;
+    CHECK(running == cs->copying->tasks.running);
 }

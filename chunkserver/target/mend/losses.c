@@ -252,3 +252,11 @@ void losses_release(struct chunkserver *cs)
         walk_free(CONTAINER_OF(node, struct loss_walk, node));
     }
 }
+
+void losses_assert(const struct chunkserver *cs)
+{
+    unsigned walks = 0;
+    LIST_EACH(node, &cs->mend->losses.walks)
+        walks++;
+    CHECK(walks == cs->mend->losses.walk_count);
+}

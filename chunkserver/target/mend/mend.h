@@ -118,7 +118,8 @@ void repair_range(struct chunkserver *cs, const struct chunk_id *id,
 struct holders losses_holders(const struct chunkserver *cs, uint8_t copies, uint32_t shard);
 void losses_on_offer(struct chunkserver *cs, struct rpc_request *take_request);
 void losses_tick(struct chunkserver *cs);
-void losses_release(struct chunkserver *cs); /* after the workers have ended */
+void losses_assert(const struct chunkserver *cs); /* part of chunkserver_assert */
+void losses_release(struct chunkserver *cs);      /* after the workers have ended */
 
 /* ---- scrub.c ---- */
 

@@ -65,6 +65,19 @@ void pending_look(struct chunkserver *cs, const struct chunk_id *id,
     pending_submit(own, &(struct chain_event){.kind = CHAIN_EVENT_READ, .u.read = &read});
 }
 
+void pendings_assert(const struct chunkserver *cs)
+{
+    uint64_t bytes = 0;
+    size_t checked = 0;
+    LIST_EACH_OF(const struct pending, p, &cs->pendings, node) {
+        bytes += p->space_bytes;
+        checked += p->payload && map_get(&cs->driver.checked, (uint64_t)(uintptr_t)p->payload);
+    }
+    CHECK(bytes == cs->space_bytes_pending);
+    /* Else a later payload at the same address would be stored without a check of its CRCs. */
+    CHECK(checked == cs->driver.checked.count);
+}
+
 /* ---- replies ---- */
 
 void reply_read(struct pending *p, struct chunk_version version, const struct store_action *a)

@@ -20,6 +20,7 @@ void pending_drop(struct pending *take_pending);
  * and is not called for a request that is under way when the server closes. */
 void pending_look(struct chunkserver *cs, const struct chunk_id *id,
                   const struct wire_shardref *shard, pending_fn *done, void *arg);
+void pendings_assert(const struct chunkserver *cs); /* part of chunkserver_assert */
 pending_reply_fn reply_done, reply_write, reply_read, reply_witness, reply_inventory, reply_crcs;
 
 /* ---- checks.c ---- */

@@ -1,8 +1,20 @@
-/* In the image of the metaserver: shows each applied entry to watch.c. */
+/* In the image of the metaserver: shows each applied entry to watch.c, and asserts the leader's
+ * invariants at each tick. */
+#include "metaserver/chunkservers/copies.h"
+#include "metaserver/chunkservers/targets.h"
 #include "metaserver/fs/fs.h"
+#include "metaserver/sessions/sessions.h"
 #include "tests/sim/cluster/probe.h"
 
 __typeof__(fs_apply) __real_fs_apply, __wrap_fs_apply;
+__typeof__(targets_tick) __real_targets_tick, __wrap_targets_tick;
+
+void __wrap_targets_tick(struct metaserver *m)
+{
+    sessions_assert(m);
+    copies_assert(m);
+    __real_targets_tick(m);
+}
 
 int __wrap_fs_apply(struct fs *fs, uint64_t index, uint64_t term, struct slice envelope,
                     struct fs_result *ret)

@@ -131,6 +131,7 @@ void server_start(unsigned i)
 
 void server_kill(unsigned i)
 {
+    chunkserver_assert(f.servers[i]);
     chunkserver_abandon(f.servers[i]);
     f.servers[i] = NULL;
 }
