@@ -165,7 +165,7 @@ static void restore_inode(void *arg, const struct ledger_record *record)
         client_inode_keep_error(r->c, f->inode, kept.unreported);
     for (size_t i = 0; i < record->tail.size / sizeof *chunks; i++) {
         struct chunk_state *state = chunk_state_get(file_data_get(f)->chunks, chunks[i].index);
-        chunk_state_unsynced(state, (uint8_t)chunks[i].copies, chunks[i].epoch);
+        chunk_state_unsynced(state, (uint8_t)chunks[i].layout, chunks[i].epoch);
         state->is_forgotten = chunks[i].is_forgotten;
     }
     if (f->owner->writes) {

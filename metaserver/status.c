@@ -136,13 +136,13 @@ static uint32_t count_no_room(const struct metaserver *m)
     return slots;
 }
 
-static uint8_t copies_unformed(const struct metaserver *m)
+static uint8_t layout_unformed(const struct metaserver *m)
 {
-    unsigned wanted = fs_copies_wanted(m->fs) & ~fs_copies_unused(m->fs);
-    for (unsigned copies = 1; copies <= COPIES_MAX; copies++)
-        if (wanted & 1u << copies && !fs_shard_table(m->fs)->shards[copies] &&
-            targets_suffice(m, copies, NULL) != 0)
-            return (uint8_t)copies;
+    struct layout_set wanted = fs_layouts_wanted(m->fs), unused = fs_layouts_unused(m->fs);
+    LAYOUT_EACH(layout)
+        if (layout_set_has(wanted, layout) && !layout_set_has(unused, layout) &&
+            !fs_shard_table(m->fs)->shards[layout] && targets_suffice(m, layout, NULL) != 0)
+            return layout;
     return 0;
 }
 
@@ -192,16 +192,16 @@ static void fill_quotas(struct metaserver *m, bool tells_path, struct fs_quota *
 
 /* Of new files there. Without an inode it is the cluster's default, by which a mount of 0.4.0
  * scales the room. */
-static unsigned copies_at(struct metaserver *m, const struct fs_status *counts, uint64_t inode)
+static unsigned layout_at(struct metaserver *m, const struct fs_status *counts, uint64_t inode)
 {
     struct wire_attr attr;
     if (inode != 0 && !inode_is_snapped(inode) && fs_get_attr(meta_view(m), inode, &attr) == 0 &&
-        attr.copies != 0)
-        return attr.copies;
-    return counts->copies ? counts->copies : 1;
+        attr.layout != 0)
+        return attr.layout;
+    return counts->layout ? counts->layout : 1;
 }
 
-static struct room find_room(struct metaserver *m, const struct fs_status *counts, unsigned copies)
+static struct room find_room(struct metaserver *m, const struct fs_status *counts, unsigned layout)
 {
     struct leader_view look;
     struct room_trash trash = {0};
@@ -209,16 +209,16 @@ static struct room find_room(struct metaserver *m, const struct fs_status *count
         trash = (struct room_trash){counts->trash_bytes - counts->trash_shared_bytes,
                                     counts->trash_files};
     targets_look(m, &look);
-    struct room room = room_of(&look.view, copies, trash);
+    struct room room = room_of(&look.view, layout, trash);
     targets_look_end(&look);
     return room;
 }
 
 static void fill_room(struct metaserver *m, const struct fs_status *counts, struct msg_status_r *r)
 {
-    r->room_copies = (uint8_t)copies_at(m, counts, ROOT_INODE);
-    struct room room = find_room(m, counts, r->room_copies);
-    r->room_free = room.bytes[r->room_copies];
+    r->room_layout = (uint8_t)layout_at(m, counts, ROOT_INODE);
+    struct room room = find_room(m, counts, r->room_layout);
+    r->room_free = room.bytes[layout_copies(r->room_layout)];
     r->room_total = room.used_bytes + r->room_free;
     r->unusable_bytes = room.unusable_bytes;
     r->largest_target = room.largest;
@@ -233,7 +233,7 @@ static void answer_with_servers(struct metaserver *m, struct rpc_request *take_r
     struct rec_meta_status metas[RAFT_MEMBERS_MAX];
     struct rec_target_status *targets = xcalloc(t->target_count + 1, sizeof *targets);
     struct fs_place *places = xcalloc(t->target_count + 1, sizeof *places);
-    struct slot_counts *slots = cluster_count_slots(t, fs_copies_unused(m->fs));
+    struct slot_counts *slots = cluster_count_slots(t, fs_layouts_unused(m->fs));
     struct msg_status_r r = *figures;
     r.metas =
         (struct wire_list){.count = status_fill_metas(m, metas, &r.commit_index), .items = metas};
@@ -251,7 +251,7 @@ static void answer_with_servers(struct metaserver *m, struct rpc_request *take_r
 void status_answer(struct metaserver *m, struct rpc_request *take_request)
 {
     const struct shard_table *t = fs_shard_table(m->fs);
-    struct cluster_summary summary = cluster_summarize(t, fs_copies_unused(m->fs));
+    struct cluster_summary summary = cluster_summarize(t, fs_layouts_unused(m->fs));
     struct bytes notes = {0};
     struct checkpoint_figures checkpoint;
     struct fs_quota fullest;
@@ -272,7 +272,7 @@ void status_answer(struct metaserver *m, struct rpc_request *take_request)
         .directory_count = counts.directory_count,
         .metadata_bytes = counts.store_bytes,
         .session_count = counts.session_count,
-        .copies = counts.copies,
+        .copies = layout_copies(counts.layout),
         .shard_count = t->shard_count,
         .shards_full = summary.full,
         .shards_under = summary.under,
@@ -280,7 +280,7 @@ void status_answer(struct metaserver *m, struct rpc_request *take_request)
         .shards_unavailable = summary.unavailable,
         .shards_waiting = summary.waiting,
         .shards_too_near = m->plan->too_near,
-        .copies_unformed = copies_unformed(m),
+        .layout_unformed = layout_unformed(m),
         .deletes_pending = counts.garbage_count,
         .space_level = (uint8_t)space_of_cluster(m),
         .slots_no_room = count_no_room(m),
@@ -346,11 +346,11 @@ static void answer_statfs(struct metaserver *m, struct rpc_request *take_request
     if (decode_meta_statfs(take_request->body, &ask) != 0)
         ask.inode = 0;
     fs_get_status(m->fs, &counts);
-    unsigned copies = copies_at(m, &counts, ask.inode);
-    struct room room = find_room(m, &counts, copies);
+    unsigned layout = layout_at(m, &counts, ask.inode);
+    struct room room = find_room(m, &counts, layout);
     for (unsigned n = 1; n <= COPIES_MAX; n++)
         put_u64(&rooms, room.bytes[n]);
-    uint64_t bytes_free = room.bytes[copies];
+    uint64_t bytes_free = room.bytes[layout_copies(layout)];
     struct msg_meta_statfs_r r = {.bytes_total = room.used_bytes + bytes_free,
                                   .bytes_free = bytes_free,
                                   .file_count = counts.file_count + counts.directory_count,

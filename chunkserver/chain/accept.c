@@ -36,15 +36,18 @@ static void attach(struct chain *c, struct chain_op *op, struct chain_op *again)
  * forwarded, or the successors would keep a chunk that this member lacks. */
 static bool takes_id(struct chain *c, const struct chain_chunk *k)
 {
-    struct chain_chunk *others[COPIES_MAX + 1] = {NULL};
-    for (unsigned copies = 1; copies <= COPIES_MAX; copies++) {
-        others[copies] = copies == k->shard->copies ? NULL : chunk_find(c, (uint8_t)copies, &k->id);
-        if (k->is_taken || (others[copies] && others[copies]->exists))
+    struct chain_chunk *others[COPIES_MAX];
+    unsigned count = 0;
+    LAYOUT_EACH_OF(layout_class(k->shard->layout), layout) { /* a target is in one class */
+        struct chain_chunk *other =
+            layout == k->shard->layout ? NULL : chunk_find(c, layout, &k->id);
+        if (k->is_taken || (other && other->exists))
             return false;
+        if (other)
+            others[count++] = other;
     }
-    for (unsigned copies = 1; copies <= COPIES_MAX; copies++)
-        if (others[copies])
-            others[copies]->is_taken = true;
+    while (count > 0)
+        others[--count]->is_taken = true;
     return true;
 }
 
@@ -58,7 +61,7 @@ static void enqueue(struct chain *c, struct chain_chunk *k, struct chain_op *op)
     k->latest = op->version;
     k->exists = op->kind != CHAIN_DELETE;
     if (op->kind == CHAIN_DELETE)
-        tombstone_add(c, k->shard->copies, &k->id);
+        tombstone_add(c, k->shard->layout, &k->id);
     list_append(&k->pending, &op->node);
     k->pending_count++;
     if (k->shard->pending_count++ == 0)
@@ -112,7 +115,7 @@ static int client_error(struct chain *c, struct chain_chunk *k, const struct cha
     if (c->options.permits && op->kind != CHAIN_SYNC &&
         !permits_allow(
             c->options.permits,
-            &(struct rec_permit_wish){.id = op->id, .copies = op->copies, .session = op->session}))
+            &(struct rec_permit_wish){.id = op->id, .layout = op->layout, .session = op->session}))
         return -ERR_BUSY;
     if (op->kind == CHAIN_DELETE)
         return 0;

@@ -102,7 +102,7 @@ struct chain_work *work_add(struct chain *c, enum chain_work_kind kind, const st
     struct chain_work *w = &list->items[list->count++];
     *w = (struct chain_work){.kind = kind};
     if (s) {
-        w->copies = s->copies;
+        w->layout = s->layout;
         w->shard = s->number;
         w->epoch = s->epoch;
     }

@@ -134,7 +134,7 @@ struct chain_member {
 
 /* One shard's chain as the table has it. Only shards in which our target is or was a member. */
 struct chain_shard_view {
-    uint8_t copies;
+    uint8_t layout;
     uint32_t shard;
     uint64_t epoch;
     uint64_t incarnation; /* of our target in the table this comes from; others are ignored */
@@ -225,7 +225,7 @@ struct chain_event {
         } pace;
         struct {
             struct chunk_id id;
-            uint8_t copies;
+            uint8_t layout;
             uint32_t shard;
             bool quarantine; /* the STORE_DELETE is marked `absent`, like those of a resync */
         } delete;
@@ -316,7 +316,7 @@ struct chain_work {
     uint64_t result;  /* REPLY: id of the action whose result is sent or dropped */
     int status;       /* REPLY; REPORT: why a member is out of sync */
     uint32_t target;
-    uint8_t copies;
+    uint8_t layout;
     uint32_t shard;
     uint64_t epoch;
     uint64_t job; /* resync calls: the receiver obeys only the latest job that asked for a list */

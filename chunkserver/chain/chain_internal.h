@@ -30,7 +30,7 @@ struct chain_op {
     bool crcs_only; /* OP_READ */
     uint32_t sender;
     uint64_t job; /* of the resync that it belongs to */
-    uint8_t copies;
+    uint8_t layout;
     uint32_t shard;
     uint64_t epoch; /* as the sender knows it */
     int64_t held_until_ms;
@@ -60,7 +60,7 @@ struct op_id {
  * one, that must not get in the way of the chunk in the right one (S29). */
 struct table_id {
     struct chunk_id id;
-    uint64_t copies;
+    uint64_t layout;
 };
 
 /* CHUNK_UNKNOWN -> LOADING -> (RESOLVING ->) READY; back to UNKNOWN when what is in memory may
@@ -124,7 +124,7 @@ struct store_watch {
 };
 
 struct chain_shard {
-    uint8_t copies;
+    uint8_t layout;
     uint32_t number;
     uint64_t epoch;
     int self; /* index in members, -1: not a member */
@@ -276,7 +276,7 @@ void work_set_op(struct chain_work *w, const struct chain_op *op);
 void graveyard_empty(struct chain *c);
 
 /* chunk.c */
-struct chain_chunk *chunk_find(const struct chain *c, uint8_t copies, const struct chunk_id *id);
+struct chain_chunk *chunk_find(const struct chain *c, uint8_t layout, const struct chunk_id *id);
 /* NULL when all chunks in memory are busy. */
 struct chain_chunk *chain_chunk_get(struct chain *c, struct chain_shard *s,
                                     const struct chunk_id *id);
@@ -289,13 +289,13 @@ const struct op_id *memory_find(const struct chain_chunk *k, uint64_t session, u
 void memory_add(struct chain_chunk *k, const struct chain_op *op);
 void memory_forget(struct chain_chunk *k);
 /* A tombstone makes late operations on a deleted chunk fail. */
-void tombstone_add(struct chain *c, uint8_t copies, const struct chunk_id *id);
+void tombstone_add(struct chain *c, uint8_t layout, const struct chunk_id *id);
 bool tombstone_has(struct chain *c, const struct chain_chunk *k);
 void tombstones_expire(struct chain *c);
 void tombstones_release(struct chain *c);
 
 /* shard.c: views */
-struct chain_shard *shard_find(struct chain *c, uint8_t copies, uint32_t number); /* and wakes it */
+struct chain_shard *shard_find(struct chain *c, uint8_t layout, uint32_t number); /* and wakes it */
 /* Before anything is done with a shard: it gets ticks until one finds it quiet. */
 void shard_wake(struct chain *c, struct chain_shard *s);
 bool shard_is_quiet(

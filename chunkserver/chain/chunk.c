@@ -12,9 +12,9 @@ static struct slice key_of(const struct table_id *id)
     return slice_of(id, sizeof *id);
 }
 
-struct chain_chunk *chunk_find(const struct chain *c, uint8_t copies, const struct chunk_id *id)
+struct chain_chunk *chunk_find(const struct chain *c, uint8_t layout, const struct chunk_id *id)
 {
-    return map_get_bytes(&c->chunks, key_of(&(struct table_id){*id, copies}));
+    return map_get_bytes(&c->chunks, key_of(&(struct table_id){*id, layout}));
 }
 
 bool chunk_is_idle(const struct chain_chunk *k)
@@ -27,7 +27,7 @@ bool chunk_is_idle(const struct chain_chunk *k)
 void chunk_free(struct chain *c, struct chain_chunk *k)
 {
     CHECK_OBJ(k, CHUNK_MAGIC);
-    (void)map_remove_bytes(&c->chunks, key_of(&(struct table_id){k->id, k->shard->copies}));
+    (void)map_remove_bytes(&c->chunks, key_of(&(struct table_id){k->id, k->shard->layout}));
     list_remove(&k->shard_node);
     list_remove(&k->lru_node);
     list_remove(&k->rerun_node);
@@ -46,7 +46,7 @@ void chunk_note_idle(struct chain *c, struct chain_chunk *k)
 struct chain_chunk *chain_chunk_get(struct chain *c, struct chain_shard *s,
                                     const struct chunk_id *id)
 {
-    struct chain_chunk *k = chunk_find(c, s->copies, id);
+    struct chain_chunk *k = chunk_find(c, s->layout, id);
     if (k && (k->shard == s || !chunk_is_idle(k)))
         return k->shard == s ? k : NULL;
     if (k) /* one of the two is misplaced (S28) */
@@ -72,7 +72,7 @@ struct chain_chunk *chain_chunk_get(struct chain *c, struct chain_shard *s,
     for (unsigned i = 0; i < s->member_count; i++)
         if (s->members[i].job && resync_covers(s->members[i].job, id))
             k->mirrored |= member_bit(i);
-    (void)map_put_bytes(&c->chunks, key_of(&(struct table_id){*id, s->copies}), k);
+    (void)map_put_bytes(&c->chunks, key_of(&(struct table_id){*id, s->layout}), k);
     return k;
 }
 
@@ -108,9 +108,9 @@ static void tombstone_drop(struct chain *c, struct tombstone *t)
     free(t);
 }
 
-void tombstone_add(struct chain *c, uint8_t copies, const struct chunk_id *id)
+void tombstone_add(struct chain *c, uint8_t layout, const struct chunk_id *id)
 {
-    const struct table_id key = {*id, copies};
+    const struct table_id key = {*id, layout};
     struct tombstone *t = map_get_bytes(&c->tombstones, key_of(&key));
     if (t)
         tombstone_drop(c, t);
@@ -125,7 +125,7 @@ void tombstone_add(struct chain *c, uint8_t copies, const struct chunk_id *id)
 
 bool tombstone_has(struct chain *c, const struct chain_chunk *k)
 {
-    return map_get_bytes(&c->tombstones, key_of(&(struct table_id){k->id, k->shard->copies})) !=
+    return map_get_bytes(&c->tombstones, key_of(&(struct table_id){k->id, k->shard->layout})) !=
            NULL;
 }
 

@@ -121,13 +121,13 @@ void entry_delete(struct chain *c, const struct chain_event *event)
     struct chain_op *op = op_create(c, OP_DELETE_LOCAL, event);
     op->id = event->u.delete.id;
     op->absent = event->u.delete.quarantine;
-    struct chain_shard *s = shard_find(c, event->u.delete.copies, event->u.delete.shard);
-    struct chain_chunk *k = chunk_find(c, event->u.delete.copies, &op->id);
+    struct chain_shard *s = shard_find(c, event->u.delete.layout, event->u.delete.shard);
+    struct chain_chunk *k = chunk_find(c, event->u.delete.layout, &op->id);
     if (k && s && k->shard != s) {
         op_refuse(c, op, 0); /* the chunk with this id is in another shard, and stays */
         return;
     }
-    tombstone_add(c, event->u.delete.copies, &op->id);
+    tombstone_add(c, event->u.delete.layout, &op->id);
     k = s ? chain_chunk_get(c, s, &op->id) : NULL;
     if (!k) {
         op_refuse(c, op, s ? -ERR_BUSY : -ERR_STALE);
@@ -169,7 +169,7 @@ static int peer_check(const struct chain_shard *s, const struct chain_op *op)
 void entry_op(struct chain *c, struct chain_op *take_op)
 {
     struct chain_op *op = take_op;
-    struct chain_shard *s = shard_find(c, op->copies, op->shard);
+    struct chain_shard *s = shard_find(c, op->layout, op->shard);
     if (!s || op->epoch > s->epoch) {
         op_hold(c, s, op);
         return;

@@ -24,7 +24,7 @@ struct chain_op *op_create(struct chain *c, uint8_t kind, const struct chain_eve
 
 void op_set_shard(struct chain_op *op, const struct wire_shardref *ref)
 {
-    op->copies = ref->copies;
+    op->layout = ref->layout;
     op->shard = ref->shard;
     op->epoch = ref->epoch;
 }

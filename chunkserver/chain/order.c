@@ -73,7 +73,7 @@ void chunk_bury(struct chain *c, struct chain_chunk *k)
     struct chain_op *op = op_create(c, OP_DELETE_LOCAL, &none);
     op->id = k->id;
     op->absent = true;
-    tombstone_add(c, k->shard->copies, &k->id);
+    tombstone_add(c, k->shard->layout, &k->id);
     chunk_delete_local(c, k, op);
 }
 

@@ -13,7 +13,7 @@ struct permit_cache {
     struct chunk_permit {
         uint64_t index; /* of the log; 0 = unused */
         struct chunk_id id;
-        uint8_t copies;
+        uint8_t layout;
     } chunks[1 << CHUNK_BITS];
     struct block_permit {
         uint64_t index, session, first;
@@ -58,7 +58,7 @@ void permits_take(struct permits *p, uint64_t index, const struct rec_permit_wis
     if (!p->cache)
         p->cache = xcalloc(1, sizeof *p->cache);
     if (permit->error == 0)
-        *chunk_place(p, &wish->id) = (struct chunk_permit){index, wish->id, wish->copies};
+        *chunk_place(p, &wish->id) = (struct chunk_permit){index, wish->id, wish->layout};
     if (permit->unused != 0)
         *block_place(p, wish) =
             (struct block_permit){index, wish->session, permit->unused, permit->generation};
@@ -78,7 +78,7 @@ bool permits_allow(const struct permits *p, const struct rec_permit_wish *wish)
         return p->from == 0;
     const struct chunk_permit *c = chunk_place(p, &wish->id);
     const struct block_permit *b = block_place(p, wish);
-    return (c->index >= p->from && c->copies == wish->copies &&
+    return (c->index >= p->from && c->layout == wish->layout &&
             chunk_id_equal(&c->id, &wish->id)) ||
            (b->index >= p->from && block_allows(b, wish));
 }

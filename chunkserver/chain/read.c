@@ -70,7 +70,7 @@ void chain_read_start(struct chain *c, struct chain_shard *s, struct chain_op *t
     int error = serve_check(c, s);
     if (!error && c->read_count >= c->options.reads_max)
         error = -ERR_BUSY;
-    struct chain_chunk *k = chunk_find(c, s->copies, &take_op->id);
+    struct chain_chunk *k = chunk_find(c, s->layout, &take_op->id);
     bool loads = c->options.has_suspects || proof_asks(s) || (k && k->load == CHUNK_RESOLVING);
     if (!error && loads) {
         k = chain_chunk_get(c, s, &take_op->id);
@@ -110,7 +110,7 @@ static bool is_acknowledged(const struct chain_chunk *k, struct chunk_version ve
 
 void read_done(struct chain *c, const struct chain_action *a, const struct chain_done *done)
 {
-    struct chain_chunk *k = a->chunk ? a->chunk : chunk_find(c, a->shard->copies, &a->chunk_id);
+    struct chain_chunk *k = a->chunk ? a->chunk : chunk_find(c, a->shard->layout, &a->chunk_id);
     int status = done->status;
     if (status && done->damaged && shard_is_insync(a->shard)) {
         k = k ? k : chain_chunk_get(c, a->shard, &a->chunk_id);

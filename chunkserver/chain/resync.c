@@ -125,7 +125,7 @@ void resync_redo(struct chain *c, struct resync *job, const struct chunk_id *id,
 {
     if (!resync_is_active(job))
         return;
-    struct chain_chunk *k = chunk_find(c, job->shard->copies, id);
+    struct chain_chunk *k = chunk_find(c, job->shard->layout, id);
     if (job->state == RESYNC_REPORTED) {
         member_accuse(c, job->shard, job->member, -ERR_STALE);
         return;

@@ -59,7 +59,7 @@ static bool store_answers(const struct chain *c)
 static void on_inventory(struct chain *c, const struct chain_event *event)
 {
     const struct msg_resync_inventory *m = event->u.inventory;
-    struct chain_shard *s = shard_find(c, m->shard.copies, m->shard.shard);
+    struct chain_shard *s = shard_find(c, m->shard.layout, m->shard.shard);
     int error = source_check(c, s, &m->shard, m->sender);
     if (!error && m->job < s->source_job)
         error = -ERR_STALE;
@@ -78,7 +78,7 @@ static void on_inventory(struct chain *c, const struct chain_event *event)
 static void on_seal(struct chain *c, const struct chain_event *event)
 {
     const struct msg_resync_seal *m = event->u.seal;
-    struct chain_shard *s = shard_find(c, m->shard.copies, m->shard.shard);
+    struct chain_shard *s = shard_find(c, m->shard.layout, m->shard.shard);
     int error = source_check(c, s, &m->shard, m->sender);
     if (!error)
         error = job_check(s, m->job);
@@ -94,7 +94,7 @@ static void on_seal(struct chain *c, const struct chain_event *event)
 static void on_repair_read(struct chain *c, const struct chain_event *event)
 {
     const struct msg_repair_read *m = event->u.repair_read;
-    struct chain_shard *s = shard_find(c, m->shard.copies, m->shard.shard);
+    struct chain_shard *s = shard_find(c, m->shard.layout, m->shard.shard);
     bool member = false;
     for (unsigned i = 0; s && i < s->member_count; i++)
         member = member || s->members[i].target == m->sender;
@@ -113,8 +113,8 @@ static void on_repair_read(struct chain *c, const struct chain_event *event)
 static void on_witness_read(struct chain *c, const struct chain_event *event)
 {
     const struct msg_witness_read *m = event->u.witness_read;
-    struct chain_shard *s = shard_find(c, m->shard.copies, m->shard.shard);
-    const struct chain_chunk *k = chunk_find(c, m->shard.copies, &m->id);
+    struct chain_shard *s = shard_find(c, m->shard.layout, m->shard.shard);
+    const struct chain_chunk *k = chunk_find(c, m->shard.layout, &m->id);
     int error = source_check(c, s, &m->shard, m->sender);
     if (!error && k && !chunk_store_is_idle(k))
         error = -ERR_BUSY;
@@ -184,8 +184,8 @@ static bool change_is_sane(const struct chain *c, const struct chain_op *op)
 static void on_change(struct chain *c, const struct chain_event *event)
 {
     struct chain_op *op = change_op(c, event);
-    struct chain_shard *s = shard_find(c, op->copies, op->shard);
-    struct wire_shardref ref = {op->copies, op->shard, op->epoch};
+    struct chain_shard *s = shard_find(c, op->layout, op->shard);
+    struct wire_shardref ref = {op->layout, op->shard, op->epoch};
     int error = source_check(c, s, &ref, op->sender);
     if (!error)
         error = job_check(s, op->job);

@@ -7,9 +7,9 @@
 
 #include "common/base/banned.h"
 
-static uint64_t shard_key(uint8_t copies, uint32_t number)
+static uint64_t shard_key(uint8_t layout, uint32_t number)
 {
-    return (uint64_t)copies << 32 | number;
+    return (uint64_t)layout << 32 | number;
 }
 
 void shard_wake(struct chain *c, struct chain_shard *s)
@@ -32,9 +32,9 @@ bool shard_is_quiet(const struct chain_shard *s)
            s->pending_count == 0 && s->watch.count == 0;
 }
 
-struct chain_shard *shard_find(struct chain *c, uint8_t copies, uint32_t number)
+struct chain_shard *shard_find(struct chain *c, uint8_t layout, uint32_t number)
 {
-    struct chain_shard *s = map_get(&c->shards, shard_key(copies, number));
+    struct chain_shard *s = map_get(&c->shards, shard_key(layout, number));
     if (s)
         shard_wake(c, s);
     return s;
@@ -62,7 +62,7 @@ bool shard_is_syncing(const struct chain_shard *s)
 
 bool shard_lacks_copies(const struct chain_shard *s)
 {
-    return s->insync_count < s->copies;
+    return s->insync_count < layout_copies(s->layout);
 }
 
 uint32_t shard_predecessor(const struct chain_shard *s)
@@ -96,14 +96,14 @@ void shard_free(struct chain *c, struct chain_shard *s)
 static struct chain_shard *shard_create(struct chain *c, const struct chain_shard_view *view)
 {
     struct chain_shard *s = xcalloc(1, sizeof *s);
-    s->copies = view->copies;
+    s->layout = view->layout;
     s->number = view->shard;
     s->self = -1;
     s->first_epoch = view->epoch;
     list_init(&s->chunks);
     list_init(&s->held);
     list_append(&c->awake, &s->awake_node);
-    (void)map_put(&c->shards, shard_key(view->copies, view->shard), s);
+    (void)map_put(&c->shards, shard_key(view->layout, view->shard), s);
     return s;
 }
 
@@ -194,7 +194,7 @@ static void held_replay(struct chain *c, struct chain_shard *s)
 
 void shard_set_view(struct chain *c, const struct chain_shard_view *view)
 {
-    struct chain_shard *s = shard_find(c, view->copies, view->shard);
+    struct chain_shard *s = shard_find(c, view->layout, view->shard);
     if (view->incarnation != c->options.incarnation || !view_is_sane(view))
         return;
     if (s && view->epoch <= s->epoch)

@@ -11,15 +11,15 @@ static uint64_t incarnation_of(const struct shard_table *table, uint32_t target)
     return t ? t->incarnation : 0;
 }
 
-void view_remember(const struct shard_table *table, uint8_t copies, uint32_t number,
+void view_remember(const struct shard_table *table, uint8_t layout, uint32_t number,
                    struct view_before *ret_before)
 {
-    const struct shard *s = shard_table_shard(table, copies, number);
-    *ret_before = (struct view_before){.copies = copies, .number = number};
+    const struct shard *s = shard_table_shard(table, layout, number);
+    *ret_before = (struct view_before){.layout = layout, .number = number};
     if (!s)
         return;
     ret_before->shard = *s;
-    for (unsigned i = 0; i < copies && s->epoch != 0; i++)
+    for (unsigned i = 0; i < layout_copies(layout) && s->epoch != 0; i++)
         ret_before->incarnation[i] = incarnation_of(table, s->slot[i].target);
     ret_before->incarnation[COPIES_MAX] = incarnation_of(table, s->move.incoming);
 }
@@ -28,8 +28,8 @@ void view_remember(const struct shard_table *table, uint8_t copies, uint32_t num
 static bool may_still_read(const struct shard_table *table, const struct shard *now,
                            const struct view_before *before, uint32_t target, uint64_t incarnation)
 {
-    if (!shard_has_in_sync(&before->shard, before->copies, target) ||
-        shard_has_in_sync(now, before->copies, target) ||
+    if (!shard_has_in_sync(&before->shard, before->layout, target) ||
+        shard_has_in_sync(now, before->layout, target) ||
         (now->move.incoming == 0 && now->move.outgoing == target))
         return false;
     const struct target *t = shard_table_target(table, target);
@@ -40,7 +40,7 @@ static bool needs_fence(const struct shard_table *table, const struct shard *now
                         const struct view_before *before, uint32_t self)
 {
     const struct shard *then = &before->shard;
-    for (unsigned i = 0; i < before->copies && then->epoch != 0; i++)
+    for (unsigned i = 0; i < layout_copies(before->layout) && then->epoch != 0; i++)
         if (then->slot[i].target != self &&
             may_still_read(table, now, before, then->slot[i].target, before->incarnation[i]))
             return true;
@@ -63,9 +63,9 @@ static bool view_of_nobody(const struct target *self, const struct view_before *
 {
     enum slot_state state;
     if (!self || before->shard.epoch == 0 ||
-        !shard_has_member(&before->shard, before->copies, self->id, &state))
+        !shard_has_member(&before->shard, before->layout, self->id, &state))
         return false;
-    *ret_view = (struct chain_shard_view){.copies = before->copies,
+    *ret_view = (struct chain_shard_view){.layout = before->layout,
                                           .shard = before->number,
                                           .epoch = before->shard.epoch + 1,
                                           .incarnation = self->incarnation};
@@ -75,18 +75,18 @@ static bool view_of_nobody(const struct target *self, const struct view_before *
 bool view_make(const struct shard_table *table, uint32_t target, const struct view_before *before,
                uint32_t fence_ms, struct chain_shard_view *ret_view)
 {
-    const struct shard *s = shard_table_shard(table, before->copies, before->number);
+    const struct shard *s = shard_table_shard(table, before->layout, before->number);
     const struct target *self = shard_table_target(table, target);
     enum slot_state state;
-    if (shard_table_is_gone(table, before->copies))
+    if (shard_table_is_gone(table, before->layout))
         return view_of_nobody(self, before, ret_view);
     if (!s || s->epoch == 0 || !self ||
-        (!shard_has_member(s, before->copies, target, &state) &&
-         !shard_has_member(&before->shard, before->copies, target, &state)))
+        (!shard_has_member(s, before->layout, target, &state) &&
+         !shard_has_member(&before->shard, before->layout, target, &state)))
         return false;
-    struct chain_view chain = shard_table_chain(table, before->copies, before->number);
+    struct chain_view chain = shard_table_chain(table, before->layout, before->number);
     struct chain_shard_view view = {
-        .copies = before->copies,
+        .layout = before->layout,
         .shard = before->number,
         .epoch = s->epoch,
         .incarnation = self->incarnation,

@@ -9,13 +9,13 @@
 
 /* A shard before a table change, with the incarnations its in-sync targets had then. */
 struct view_before {
-    uint8_t copies;
+    uint8_t layout;
     uint32_t number;
     struct shard shard;                   /* epoch 0: there was none */
     uint64_t incarnation[COPIES_MAX + 1]; /* by slot; the last one is the incoming target's */
 };
 
-void view_remember(const struct shard_table *table, uint8_t copies, uint32_t number,
+void view_remember(const struct shard_table *table, uint8_t layout, uint32_t number,
                    struct view_before *ret_before);
 
 /* Makes the view of `target` after a table change. It has no members if the table is gone. False if

@@ -66,8 +66,27 @@ void store_file_name(const struct store_entry *e, char ret_name[FILE_NAME_SIZE])
 {
     char id[CHUNK_ID_TEXT_SIZE];
     chunk_id_format(&e->id, id);
-    (void)snprintf(ret_name, FILE_NAME_SIZE, "%x-%04x/%s", e->copies & 0xfu, e->shard & 0xffffu,
-                   id);
+    (void)snprintf(ret_name, FILE_NAME_SIZE, "%u-%04x/%s", e->layout, e->shard & 0xffffu, id);
+}
+
+const char *store_split_name(const char *name, char ret_dir[DIR_NAME_SIZE])
+{
+    size_t size = strcspn(name, "/~");
+    (void)snprintf(ret_dir, DIR_NAME_SIZE, "%.*s", (int)size, name);
+    return name + size + (name[size] != '\0');
+}
+
+bool store_parse_dir(const char *name, const char *suffix, struct store_entry *ret_place)
+{
+    size_t digits = strspn(name, "0123456789");
+    const char *shard = name + digits + 1;
+    if (digits == 0 || digits > 3 || name[0] == '0' || name[digits] != '-' ||
+        strspn(shard, "0123456789abcdef") != 4 || strcmp(shard + 4, suffix) != 0)
+        return false;
+    unsigned long layout = strtoul(name, NULL, 10);
+    ret_place->layout = (uint8_t)layout;
+    ret_place->shard = (uint32_t)strtoul(shard, NULL, 16);
+    return layout < LAYOUT_END;
 }
 
 /* ---- space ---- */
@@ -475,12 +494,12 @@ struct store_counters store_counters(struct store *s)
     return counters;
 }
 
-int store_list(struct store *s, uint8_t copies, uint32_t shard, struct store_cursor *cursor,
+int store_list(struct store *s, uint8_t layout, uint32_t shard, struct store_cursor *cursor,
                struct store_entry *ret_entries, uint32_t capacity, uint32_t *ret_count)
 {
-    if (shard > STORE_SHARD_MAX || copies == 0 || copies > STORE_COPIES_MAX || capacity == 0)
+    if (shard > STORE_SHARD_MAX || layout == 0 || capacity == 0)
         return -ERR_INVALID;
-    return changes_list(s, cursor, copies, shard, ret_entries, capacity, ret_count);
+    return changes_list(s, cursor, layout, shard, ret_entries, capacity, ret_count);
 }
 
 /* These listings are rare, so they simply commit all changes to the index first. */

@@ -21,9 +21,9 @@
  *   - ERR_LOST_CHUNK: this target holds no such chunk. Never answered as zeros (hazard D8).
  *   - ERR_CORRUPT: the chunk's header, or a block that the call needs, fails its check or cannot be
  *     read.
- *   - ERR_INVALID: range outside the chunk, misaligned, or copies or shard out of bounds.
+ *   - ERR_INVALID: range outside the chunk, misaligned, or layout or shard out of bounds.
  *
- * Limits: STORE_COPIES_MAX copies, STORE_SHARD_MAX shards, CHUNK_SIZE bytes a chunk. */
+ * Limits: STORE_SHARD_MAX shards, CHUNK_SIZE bytes a chunk. */
 #ifndef CAIRN_CHUNKSERVER_STORE_STORE_H
 #define CAIRN_CHUNKSERVER_STORE_STORE_H
 
@@ -37,7 +37,7 @@
 #include "common/base/err.h"
 #include "common/base/slice.h"
 
-enum { STORE_COPIES_MAX = 15, STORE_SHARD_MAX = 65535 };
+enum { STORE_SHARD_MAX = 65535 };
 
 struct store;
 
@@ -66,7 +66,7 @@ enum store_start {
 struct store_cursor {
     struct chunk_id last;
     uint32_t shard;
-    uint8_t copies;
+    uint8_t layout;
     bool started;
 };
 
@@ -175,7 +175,7 @@ enum store_write_flags {
 struct store_write {
     struct chunk_id id;
     uint32_t shard; /* both name the directory of a chunk that is created; otherwise ignored */
-    uint8_t copies; /* the n of the shard's table, 1..STORE_COPIES_MAX */
+    uint8_t layout; /* the number of the shard's table; any but 0 */
     unsigned flags; /* enum store_write_flags */
     struct chunk_version version; /* stored with the data; the caller orders versions */
     uint32_t offset;              /* any byte */
@@ -262,7 +262,7 @@ int store_put_away(struct store *s, const struct chunk_id *id);
  * becomes true: then no more is touched than the one under way. What cannot be removed is passed
  * by, and the first such error returned; `ret_count` is written in any case. Not durable by itself,
  * and not flushed for: after a power cut chunks may be back, to be removed again. */
-int store_remove_some(struct store *s, uint8_t copies, uint32_t shard, uint32_t count_max,
+int store_remove_some(struct store *s, uint8_t layout, uint32_t shard, uint32_t count_max,
                       const atomic_bool *stop, uint32_t *ret_count);
 
 /* Removes files that entered trash/ before `before_s` (CLOCK_REALTIME seconds), at most
@@ -281,7 +281,7 @@ int store_sync(struct store *s, const struct chunk_id *id);
 int store_sync_shared(struct store *s, const struct chunk_id *id);
 
 /* The same for all chunks of a shard that this process has written to. */
-int store_sync_shard(struct store *s, uint8_t copies, uint32_t shard);
+int store_sync_shard(struct store *s, uint8_t layout, uint32_t shard);
 
 /* One round of housekeeping, to be called from a worker about once a second, never by two threads
  * at a time for one store: flushes chunks written more than 5 s ago, brings the index up to date,
@@ -311,7 +311,7 @@ struct store_entry {
     uint32_t length;
     uint32_t shard;
     uint16_t blocks; /* that its file takes on the disk: with header and CRCs, without holes */
-    uint8_t copies;
+    uint8_t layout;
     uint8_t flags; /* enum store_entry_flags */
 };
 
@@ -326,7 +326,7 @@ bool store_is_new(struct store *s, const struct chunk_id *id);
 void store_forget(struct store *s, const struct store_entry *entry);
 
 /* Up to `capacity` chunks of one shard, in the order of their ids; a count of 0 means the end. */
-int store_list(struct store *s, uint8_t copies, uint32_t shard, struct store_cursor *cursor,
+int store_list(struct store *s, uint8_t layout, uint32_t shard, struct store_cursor *cursor,
                struct store_entry *ret_entries, uint32_t capacity, uint32_t *ret_count);
 
 /* The same for all shards. */
@@ -339,12 +339,12 @@ struct store_size {
     uint64_t chunks, bytes;
     uint64_t lost; /* of the chunks: those with lost blocks */
 };
-struct store_size store_shard_size(struct store *s, uint8_t copies, uint32_t shard);
+struct store_size store_shard_size(struct store *s, uint8_t layout, uint32_t shard);
 
-/* NON-BLOCKING. Goes on to the next shard of which something is here, in the order of copies and
+/* NON-BLOCKING. Goes on to the next shard of which something is here, in the order of layout and
  * number; false at the end. Begin with a zeroed one. */
 struct store_shard {
-    uint8_t copies; /* 0 = before the first */
+    uint8_t layout; /* 0 = before the first */
     uint32_t shard;
     struct store_size size;
 };
@@ -411,7 +411,7 @@ struct store_copy {
     struct chunk_version version;
     uint32_t length; /* bytes */
     uint32_t shard;
-    uint8_t copies;
+    uint8_t layout;
     bool damaged, suspect, has_lost; /* enum store_entry_flags */
 };
 

@@ -214,7 +214,7 @@ static struct store_entry entry_of(const struct chunk *c)
                             .length = c->header.length,
                             .shard = c->header.shard,
                             .blocks = blocks_of(c),
-                            .copies = c->header.copies};
+                            .layout = c->header.layout};
     if (c->header.flags & HEADER_SUSPECT)
         e.flags |= STORE_ENTRY_SUSPECT;
     if (c->state != CHUNK_PRESENT)
@@ -302,7 +302,7 @@ static int load(struct store *s, struct chunk *c, bool will_read)
         c->header = (struct chunk_header){.id = e.id,
                                           .version = e.version,
                                           .shard = e.shard,
-                                          .copies = e.copies,
+                                          .layout = e.layout,
                                           .length = e.length};
         c->placed_blocks = e.blocks > 0 ? e.blocks - 1u : 0;
         if (e.flags & STORE_ENTRY_SUSPECT)
@@ -433,7 +433,7 @@ int chunk_usable(const struct chunk *c, struct store_fault *ret_fault)
 static bool is_same_entry(const struct store_entry *a, const struct store_entry *b)
 {
     return chunk_version_compare(&a->version, &b->version) == 0 && a->length == b->length &&
-           a->shard == b->shard && a->copies == b->copies && a->blocks == b->blocks &&
+           a->shard == b->shard && a->layout == b->layout && a->blocks == b->blocks &&
            a->flags == b->flags;
 }
 

@@ -46,16 +46,16 @@ static struct slice key_of(const struct chunk_id *id)
     return slice_of(id, sizeof *id);
 }
 
-static uint64_t shard_key(uint8_t copies, uint32_t shard)
+static uint64_t shard_key(uint8_t layout, uint32_t shard)
 {
-    return (uint64_t)copies << 32 | shard;
+    return (uint64_t)layout << 32 | shard;
 }
 
 /* ---- all of these under cache.lock ---- */
 
 static void join_shard(struct store_changes *m, struct change *c)
 {
-    uint64_t key = shard_key(c->it.entry.copies, c->it.entry.shard);
+    uint64_t key = shard_key(c->it.entry.layout, c->it.entry.shard);
     struct shard_changes *of = map_get(&m->by_shard, key);
     if (!of) {
         of = xcalloc(1, sizeof *of);
@@ -68,7 +68,7 @@ static void join_shard(struct store_changes *m, struct change *c)
 
 static void leave_shard(struct store_changes *m, struct change *c)
 {
-    uint64_t key = shard_key(c->it.entry.copies, c->it.entry.shard);
+    uint64_t key = shard_key(c->it.entry.layout, c->it.entry.shard);
     struct shard_changes *of = map_get(&m->by_shard, key);
     CHECK(of != NULL && of->count > 0);
     list_remove(&c->of_shard);
@@ -79,7 +79,7 @@ static void leave_shard(struct store_changes *m, struct change *c)
 void store_changes_note(struct store_changes *m, const struct store_entry *e, bool present)
 {
     struct change *c = map_get_bytes(&m->by_id, key_of(&e->id));
-    bool stays = c && c->it.entry.shard == e->shard && c->it.entry.copies == e->copies;
+    bool stays = c && c->it.entry.shard == e->shard && c->it.entry.layout == e->layout;
     if (c && !stays) {
         leave_shard(m, c);
     } else if (!c) {
@@ -110,7 +110,7 @@ void changes_assert_invariants(const struct store_changes *m, bool is_thorough)
         const struct shard_changes *of = e->value;
         uint32_t count = 0;
         LIST_EACH_OF(const struct change, c, &of->all, of_shard) {
-            CHECK(e->key == shard_key(c->it.entry.copies, c->it.entry.shard));
+            CHECK(e->key == shard_key(c->it.entry.layout, c->it.entry.shard));
             CHECK(changes_find(m, &c->it.entry.id) == &c->it);
             CHECK(c->it.number <= m->number);
             count++;
@@ -182,22 +182,22 @@ uint32_t changes_count(struct store *s)
 
 /* ---- listing a shard: the index, merged with the pending changes ---- */
 
-static uint32_t changes_of(struct store *s, uint8_t copies, uint32_t shard)
+static uint32_t changes_of(struct store *s, uint8_t layout, uint32_t shard)
 {
     lock_mutex(&s->cache.lock);
-    const struct shard_changes *of = map_get(&s->cache.changes.by_shard, shard_key(copies, shard));
+    const struct shard_changes *of = map_get(&s->cache.changes.by_shard, shard_key(layout, shard));
     uint32_t count = of ? of->count : 0;
     unlock_mutex(&s->cache.lock);
     return count;
 }
 
 /* Copies the shard's changed chunks that exist, sorted, above `after` unless that is NULL. */
-static struct index_change *copy_shard(struct store *s, uint8_t copies, uint32_t shard,
+static struct index_change *copy_shard(struct store *s, uint8_t layout, uint32_t shard,
                                        const struct chunk_id *after, uint32_t *ret_count)
 {
     uint32_t count = 0;
     lock_mutex(&s->cache.lock);
-    struct shard_changes *of = map_get(&s->cache.changes.by_shard, shard_key(copies, shard));
+    struct shard_changes *of = map_get(&s->cache.changes.by_shard, shard_key(layout, shard));
     struct index_change *some = xcalloc((of ? of->count : 0) + 1, sizeof *some);
     if (of)
         LIST_EACH_OF(const struct change, c, &of->all, of_shard) {
@@ -222,13 +222,13 @@ static uint32_t drop_changed(struct store *s, struct store_entry *entries, uint3
 }
 
 /* Under index.lock, so that nothing goes from the changes to the index meanwhile. */
-static int list_unchanged(struct store *s, struct store_cursor at, uint8_t copies, uint32_t shard,
+static int list_unchanged(struct store *s, struct store_cursor at, uint8_t layout, uint32_t shard,
                           struct store_entry *ret_entries, uint32_t capacity, uint32_t *ret_count)
 {
     uint32_t filled = 0, found = 1;
     int status = 0;
     while (status == 0 && found > 0 && filled < capacity) {
-        status = index_list(s, false, &at, shard, copies, ret_entries + filled, capacity - filled,
+        status = index_list(s, false, &at, shard, layout, ret_entries + filled, capacity - filled,
                             &found);
         if (status == 0)
             filled += drop_changed(s, ret_entries + filled, found);
@@ -257,18 +257,18 @@ static uint32_t merge(struct store_entry *entries, uint32_t count, uint32_t capa
     return total;
 }
 
-int changes_list(struct store *s, struct store_cursor *cursor, uint8_t copies, uint32_t shard,
+int changes_list(struct store *s, struct store_cursor *cursor, uint8_t layout, uint32_t shard,
                  struct store_entry *ret_entries, uint32_t capacity, uint32_t *ret_count)
 {
     uint32_t count, changed_count;
-    int status = changes_of(s, copies, shard) > LISTING_CHANGES_MAX ? index_commit(s) : 0;
+    int status = changes_of(s, layout, shard) > LISTING_CHANGES_MAX ? index_commit(s) : 0;
     if (status != 0 && status != -ERR_NO_SPACE)
         return status;
     lock_mutex(&s->index.lock);
-    status = list_unchanged(s, *cursor, copies, shard, ret_entries, capacity, &count);
+    status = list_unchanged(s, *cursor, layout, shard, ret_entries, capacity, &count);
     /* Read the changes second, or a chunk that changes meanwhile could be in neither list. */
     struct index_change *changed =
-        copy_shard(s, copies, shard, cursor->started ? &cursor->last : NULL, &changed_count);
+        copy_shard(s, layout, shard, cursor->started ? &cursor->last : NULL, &changed_count);
     unlock_mutex(&s->index.lock);
     if (status == 0 && changed_count > 0)
         count = merge(ret_entries, count, capacity, changed, changed_count);
@@ -276,7 +276,7 @@ int changes_list(struct store *s, struct store_cursor *cursor, uint8_t copies, u
     if (status != 0)
         return status;
     if (count > 0)
-        *cursor = (struct store_cursor){ret_entries[count - 1].id, shard, copies, true};
+        *cursor = (struct store_cursor){ret_entries[count - 1].id, shard, layout, true};
     *ret_count = count;
     return 0;
 }

@@ -106,11 +106,11 @@ static void check_chunk(struct checker *k, const struct store_entry *e, uint8_t 
 static void check_size(struct checker *k, const struct store_entry *e)
 {
     if (k->listed.chunks > 0 &&
-        (!e || e->copies != k->place.copies || e->shard != k->place.shard)) {
-        struct store_size known = store_shard_size(k->store, k->place.copies, k->place.shard);
+        (!e || e->layout != k->place.layout || e->shard != k->place.shard)) {
+        struct store_size known = store_shard_size(k->store, k->place.layout, k->place.shard);
         if (known.chunks != k->listed.chunks || known.bytes != k->listed.bytes)
             fault(k, NULL, "shard %u-%x: %llu chunks and %llu bytes are counted, not %llu and %llu",
-                  k->place.copies, k->place.shard, (unsigned long long)known.chunks,
+                  k->place.layout, k->place.shard, (unsigned long long)known.chunks,
                   (unsigned long long)known.bytes, (unsigned long long)k->listed.chunks,
                   (unsigned long long)k->listed.bytes);
         k->listed = (struct store_size){0};
@@ -130,7 +130,7 @@ static int visit_file(void *context, const struct store_entry *found)
     int status = store_stat(k->store, &found->id, &e);
     if (status == -ERR_LOST_CHUNK)
         fault(k, &found->id, "a file that the index does not know");
-    else if (status == 0 && (e.shard != found->shard || e.copies != found->copies))
+    else if (status == 0 && (e.shard != found->shard || e.layout != found->layout))
         fault(k, &found->id, "the file is in another directory than the index says");
     return status == -ERR_LOST_CHUNK ? 0 : status;
 }

@@ -188,7 +188,7 @@ static int take_runs(struct cloning *k)
 static bool is_fit(const struct chunk *from, const struct chunk *to, const struct chunk_clone *ask)
 {
     const struct chunk_header *h = &from->header;
-    if (from->state != CHUNK_PRESENT || h->copies != to->header.copies ||
+    if (from->state != CHUNK_PRESENT || h->layout != to->header.layout ||
         h->shard != to->header.shard)
         return false;
     if ((h->flags & HEADER_SUSPECT) || header_has_losses(h))

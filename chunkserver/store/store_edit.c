@@ -351,8 +351,10 @@ int store_repair_blocks(struct store *s, const struct chunk_id *id, uint32_t fir
 
 void store_trash_name(const char *prefix, const char *name, char ret_name[TRASH_NAME_SIZE])
 {
-    (void)snprintf(ret_name, TRASH_NAME_SIZE, "%.8s%llu.%.6s.%s", prefix,
-                   (unsigned long long)time(NULL), name, name + 7);
+    char dir[DIR_NAME_SIZE];
+    const char *file = store_split_name(name, dir);
+    (void)snprintf(ret_name, TRASH_NAME_SIZE, "%.8s%llu.%s.%s", prefix,
+                   (unsigned long long)time(NULL), dir, file);
 }
 
 static int move_to_trash(struct store *s, const char *prefix, const char *name)
@@ -377,7 +379,7 @@ enum removal { REMOVAL_FINAL, REMOVAL_QUARANTINE, REMOVAL_KEPT };
 
 static int remove_file(struct store *s, const struct chunk *c, enum removal how)
 {
-    struct store_entry e = {.id = c->id, .shard = c->header.shard, .copies = c->header.copies};
+    struct store_entry e = {.id = c->id, .shard = c->header.shard, .layout = c->header.layout};
     char name[FILE_NAME_SIZE];
     store_file_name(&e, name);
     int status = how == REMOVAL_FINAL
@@ -391,7 +393,7 @@ static int remove_file(struct store *s, const struct chunk *c, enum removal how)
 
 static bool is_elsewhere(const struct chunk *c, const struct store_entry *place)
 {
-    return place && (c->header.copies != place->copies || c->header.shard != place->shard);
+    return place && (c->header.layout != place->layout || c->header.shard != place->shard);
 }
 
 /* `place`: only if it is there; NULL = wherever it is. */
@@ -430,7 +432,7 @@ int store_put_away(struct store *s, const struct chunk_id *id)
     return delete_chunk(s, id, NULL, REMOVAL_KEPT);
 }
 
-int store_remove_some(struct store *s, uint8_t copies, uint32_t shard, uint32_t count_max,
+int store_remove_some(struct store *s, uint8_t layout, uint32_t shard, uint32_t count_max,
                       const atomic_bool *stop, uint32_t *ret_count)
 {
     struct store_cursor cursor = {.started = false};
@@ -439,7 +441,7 @@ int store_remove_some(struct store *s, uint8_t copies, uint32_t shard, uint32_t 
     int first_error = 0, status = 0;
     while (status == 0 && found > 0 && removed < count_max && !atomic_load(stop)) {
         uint32_t wanted = count_max - removed < REMOVE_BATCH ? count_max - removed : REMOVE_BATCH;
-        status = store_list(s, copies, shard, &cursor, batch, wanted, &found);
+        status = store_list(s, layout, shard, &cursor, batch, wanted, &found);
         for (uint32_t i = 0; status == 0 && i < found && !atomic_load(stop); i++) {
             int error = delete_chunk(s, &batch[i].id, &batch[i], REMOVAL_QUARANTINE);
             removed += error == 0;

@@ -113,9 +113,8 @@ static int make_plan(struct store *s, struct chunk *c, struct plan *p,
 
 int store_make_dir(struct store *s, const char *name)
 {
-    char dir[FILE_NAME_SIZE];
-    memcpy(dir, name, 6);
-    dir[6] = '\0';
+    char dir[DIR_NAME_SIZE];
+    (void)store_split_name(name, dir);
     if (mkdirat(s->root, dir, 0700) != 0 && errno != EEXIST)
         return store_write_error(s, "mkdir of a shard", errno);
     return fsync(s->root) == 0 ? 0 : store_fail(s, "flush of the target's directory", errno);
@@ -141,9 +140,9 @@ static int open_new(struct store *s, const char *name, int *ret_fd)
 /* From absent to an empty chunk in memory and an empty file; the header is not written yet. */
 static int create_chunk(struct store *s, struct chunk *c, const struct store_write *w)
 {
-    struct store_entry e = {.id = w->id, .shard = w->shard, .copies = w->copies};
+    struct store_entry e = {.id = w->id, .shard = w->shard, .layout = w->layout};
     char name[FILE_NAME_SIZE];
-    c->header = (struct chunk_header){.id = w->id, .shard = w->shard, .copies = w->copies};
+    c->header = (struct chunk_header){.id = w->id, .shard = w->shard, .layout = w->layout};
     int status = store_take_space(s, 2 * (uint64_t)HEADER_SIZE);
     if (status == 0)
         status = intent_cover(s, c, false);
@@ -166,7 +165,7 @@ static int create_chunk(struct store *s, struct chunk *c, const struct store_wri
 
 static void undo_create(struct store *s, struct chunk *c)
 {
-    struct store_entry e = {.id = c->id, .shard = c->header.shard, .copies = c->header.copies};
+    struct store_entry e = {.id = c->id, .shard = c->header.shard, .layout = c->header.layout};
     char name[FILE_NAME_SIZE];
     store_file_name(&e, name);
     (void)names_remove(s, name);
@@ -244,12 +243,12 @@ static int write_plan(struct store *s, struct chunk *c, const struct plan *p, bo
 /* A chunk is in one shard for ever: what lies in another one's directory is not it (D14). */
 static int put_away_stray(struct store *s, struct chunk *c, const struct store_write *w)
 {
-    struct store_entry e = {.id = c->id, .shard = c->header.shard, .copies = c->header.copies};
+    struct store_entry e = {.id = c->id, .shard = c->header.shard, .layout = c->header.layout};
     char name[FILE_NAME_SIZE];
     if (c->state == CHUNK_ABSENT || !(w->flags & STORE_WRITE_CREATE) ||
-        (e.shard == w->shard && e.copies == w->copies))
+        (e.shard == w->shard && e.layout == w->layout))
         return 0;
-    if (e.copies != w->copies) /* S29: nothing here says which of the two is the file's */
+    if (e.layout != w->layout) /* S29: nothing here says which of the two is the file's */
         return -ERR_STALE_HANDLE;
     int status = intent_cover(s, c, false);
     store_file_name(&e, name);
@@ -332,8 +331,8 @@ int store_write(struct store *s, const struct store_write *w, struct store_fault
     struct chunk *c;
     bool changed = false;
     CHECK_OBJ(s, STORE_MAGIC);
-    if (w->offset > CHUNK_SIZE || w->data.size > CHUNK_SIZE - w->offset || w->copies == 0 ||
-        w->copies > STORE_COPIES_MAX || w->shard > STORE_SHARD_MAX)
+    if (w->offset > CHUNK_SIZE || w->data.size > CHUNK_SIZE - w->offset || w->layout == 0 ||
+        w->shard > STORE_SHARD_MAX)
         return -ERR_INVALID;
     int status = store_intent_room(s);
     if (status == 0)

@@ -40,7 +40,7 @@ void header_pack(const struct chunk_header *h, uint8_t *page)
     put_u32(page + 24, h->id.index);
     put_u32(page + 28, h->id.generation);
     put_u32(page + 32, h->shard);
-    put_u32(page + 36, h->copies);
+    put_u32(page + 36, h->layout);
     put_u64(page + 40, h->version.epoch);
     put_u64(page + 48, h->version.seq);
     put_u32(page + 56, h->length);
@@ -73,7 +73,7 @@ int header_unpack(const uint8_t page[HEADER_SIZE], struct chunk_header *ret_head
         .id = {get_u64(page + 16), get_u32(page + 24), get_u32(page + 28)},
         .version = {get_u64(page + 40), get_u64(page + 48)},
         .shard = get_u32(page + 32),
-        .copies = page[36],
+        .layout = page[36],
         .flags = get_u32(page + 12),
         .length = get_u32(page + 56),
         .tail_pages = get_u32(page + 60),

@@ -39,7 +39,7 @@ struct chunk_header {
     struct chunk_id id;
     struct chunk_version version;
     uint32_t shard;
-    uint8_t copies;
+    uint8_t layout;
     uint32_t flags;      /* enum header_flags */
     uint32_t length;     /* end of the highest byte written */
     uint32_t tail_pages; /* bit p: page p of the tail table has been written */

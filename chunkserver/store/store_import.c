@@ -67,7 +67,7 @@ int store_export(struct store *s, const struct chunk_id *id, struct store_blocks
         *ret_copy = (struct store_copy){.version = h->version,
                                         .length = h->length,
                                         .shard = h->shard,
-                                        .copies = h->copies,
+                                        .layout = h->layout,
                                         .damaged = c->state != CHUNK_PRESENT,
                                         .suspect = (h->flags & HEADER_SUSPECT) != 0,
                                         .has_lost = header_has_losses(h)};
@@ -80,9 +80,8 @@ int store_export(struct store *s, const struct chunk_id *id, struct store_blocks
 int store_import_begin(struct store *s, const struct chunk_id *id, const struct store_copy *copy,
                        struct store_import **ret_import)
 {
-    struct store_entry e = {.id = *id, .shard = copy->shard, .copies = copy->copies};
-    if (copy->length > CHUNK_SIZE || copy->copies == 0 || copy->copies > STORE_COPIES_MAX ||
-        copy->shard > STORE_SHARD_MAX)
+    struct store_entry e = {.id = *id, .shard = copy->shard, .layout = copy->layout};
+    if (copy->length > CHUNK_SIZE || copy->layout == 0 || copy->shard > STORE_SHARD_MAX)
         return -ERR_INVALID;
     struct store_import *im = xcalloc(1, sizeof *im);
     struct chunk *c = &im->chunk;
@@ -97,7 +96,7 @@ int store_import_begin(struct store *s, const struct chunk_id *id, const struct 
     c->header = (struct chunk_header){.id = *id,
                                       .version = copy->version,
                                       .shard = copy->shard,
-                                      .copies = copy->copies,
+                                      .layout = copy->layout,
                                       .flags = copy->suspect ? HEADER_SUSPECT : 0u,
                                       .length = copy->length};
     if (!copy->suspect && !copy->has_lost)
@@ -167,7 +166,7 @@ static int take_place(struct store *s, struct chunk *c, struct store_import *im)
     struct chunk *made = &im->chunk;
     if (c->state == CHUNK_ABSENT) /* the intent names its directory */
         c->header = (struct chunk_header){
-            .id = c->id, .shard = made->header.shard, .copies = made->header.copies};
+            .id = c->id, .shard = made->header.shard, .layout = made->header.layout};
     c->intent_generation = 0;
     int status = intent_cover(s, c, true);
     if (status == 0)
@@ -198,7 +197,7 @@ int store_import_end(struct store_import *take_import)
     int status = store_intent_room(s);
     /* What lies in another shard's directory is not this chunk (D14). */
     if (status == 0 && store_stat(s, &h->id, &e) == 0 &&
-        (e.shard != h->shard || e.copies != h->copies))
+        (e.shard != h->shard || e.layout != h->layout))
         status = store_delete(s, &h->id, true);
     if (status == 0)
         status = chunk_acquire(s, &h->id, CHUNK_WRITE, &c);

@@ -204,7 +204,7 @@ static bool unpack_place(const struct store_index *x, MDB_txn *txn, const MDB_va
     MDB_val id = {ID_KEY_SIZE, (uint8_t *)place->mv_data + SHARD_KEY_SIZE - ID_KEY_SIZE};
     if (mdb_get(txn, x->chunks, &id, &value) != 0 || !unpack_record(&id, &value, ret_entry))
         return false;
-    pack_shard_key(ret_entry->copies, ret_entry->shard, &ret_entry->id, right);
+    pack_shard_key(ret_entry->layout, ret_entry->shard, &ret_entry->id, right);
     return memcmp(place->mv_data, right, sizeof right) == 0;
 }
 
@@ -298,8 +298,8 @@ static int put_one(struct store_index *x, MDB_txn *txn, const struct store_entry
     bool known = error == 0;
     if (error != 0 && error != MDB_NOTFOUND)
         return error;
-    if (known && (!present || old.copies != e->copies || old.shard != e->shard)) {
-        pack_shard_key(old.copies, old.shard, &e->id, place);
+    if (known && (!present || old.layout != e->layout || old.shard != e->shard)) {
+        pack_shard_key(old.layout, old.shard, &e->id, place);
         if ((error = remove_key(txn, x->shards, &place_key)) != 0 ||
             (error = remove_key(txn, x->suspects, &place_key)) != 0)
             return error;
@@ -307,7 +307,7 @@ static int put_one(struct store_index *x, MDB_txn *txn, const struct store_entry
     }
     if (!present)
         return remove_key(txn, x->chunks, &id_key);
-    pack_shard_key(e->copies, e->shard, &e->id, place);
+    pack_shard_key(e->layout, e->shard, &e->id, place);
     pack_record(e, id, record);
     if ((error = mdb_put(txn, x->chunks, &id_key, &value, 0)) != 0)
         return error;
@@ -350,7 +350,7 @@ int index_put_batch(struct store *s, const struct index_change *changes, uint32_
 /* ---- listing ---- */
 
 static int list_some(const struct store_index *x, MDB_cursor *at, const struct store_cursor *cursor,
-                     int64_t only_shard, uint8_t only_copies, struct store_entry *ret_entries,
+                     int64_t only_shard, uint8_t only_layout, struct store_entry *ret_entries,
                      uint32_t capacity, uint32_t *ret_count)
 {
     uint8_t start[SHARD_KEY_SIZE];
@@ -358,9 +358,9 @@ static int list_some(const struct store_index *x, MDB_cursor *at, const struct s
     MDB_txn *txn = mdb_cursor_txn(at);
     struct chunk_id zero = {0, 0, 0};
     if (cursor->started)
-        pack_shard_key(cursor->copies, cursor->shard, &cursor->last, start);
+        pack_shard_key(cursor->layout, cursor->shard, &cursor->last, start);
     else
-        pack_shard_key(only_copies, only_shard < 0 ? 0 : (uint32_t)only_shard, &zero, start);
+        pack_shard_key(only_layout, only_shard < 0 ? 0 : (uint32_t)only_shard, &zero, start);
     if (!is_search_right(x, txn, mdb_cursor_dbi(at), &key))
         return MDB_CORRUPTED;
     int error = mdb_cursor_get(at, &key, &nothing, MDB_SET_RANGE);
@@ -368,7 +368,7 @@ static int list_some(const struct store_index *x, MDB_cursor *at, const struct s
         struct store_entry *e = &ret_entries[*ret_count];
         if (!unpack_place(x, txn, &key, e))
             return MDB_CORRUPTED;
-        if (only_shard >= 0 && (e->copies != only_copies || e->shard != only_shard))
+        if (only_shard >= 0 && (e->layout != only_layout || e->shard != only_shard))
             break;
         bool seen = cursor->started && memcmp(key.mv_data, start, sizeof start) == 0;
         *ret_count += !seen;
@@ -378,7 +378,7 @@ static int list_some(const struct store_index *x, MDB_cursor *at, const struct s
 }
 
 int index_list(struct store *s, bool suspects, struct store_cursor *cursor, int64_t only_shard,
-               uint8_t only_copies, struct store_entry *ret_entries, uint32_t capacity,
+               uint8_t only_layout, struct store_entry *ret_entries, uint32_t capacity,
                uint32_t *ret_count)
 {
     MDB_txn *txn;
@@ -391,7 +391,7 @@ int index_list(struct store *s, bool suspects, struct store_cursor *cursor, int6
         return -ERR_IO;
     }
     int error =
-        list_some(&s->index, at, cursor, only_shard, only_copies, ret_entries, capacity, &count);
+        list_some(&s->index, at, cursor, only_shard, only_layout, ret_entries, capacity, &count);
     mdb_cursor_close(at);
     mdb_txn_abort(txn);
     int status = status_of(error);
@@ -399,7 +399,7 @@ int index_list(struct store *s, bool suspects, struct store_cursor *cursor, int6
         return status;
     if (count > 0) {
         const struct store_entry *last = &ret_entries[count - 1];
-        *cursor = (struct store_cursor){last->id, last->shard, last->copies, true};
+        *cursor = (struct store_cursor){last->id, last->shard, last->layout, true};
     }
     *ret_count = count;
     return 0;
@@ -473,7 +473,7 @@ static bool sum_chunk(void *context, const MDB_val *key, const MDB_val *value)
     uint8_t place[SHARD_KEY_SIZE];
     if (!unpack_record(key, value, &e))
         return false;
-    pack_shard_key(e.copies, e.shard, &e.id, place);
+    pack_shard_key(e.layout, e.shard, &e.id, place);
     sums->all += weight(place);
     if (e.flags & STORE_ENTRY_SUSPECT)
         sums->suspects += weight(place);

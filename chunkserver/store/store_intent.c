@@ -27,7 +27,7 @@ enum {
     INFLIGHT_AT = 2 * AREA_SIZE - INFLIGHT_SIZE,
     INTENT_CRC_AT = INTENT_SIZE - 4,
     SHARD_BITS = 16,
-    COPIES_BITS = 4,
+    LAYOUT_BITS = 8,
     BLOCK_BITS = 16,
     LOG_SEED = 0x494e544c,       /* a zeroed entry is not a valid one */
     OVERWRITE_SEED = 0x4f564552, /* to release 0.3.0 such an entry is not a valid one */
@@ -41,7 +41,7 @@ static void pack(const struct intent *e, uint32_t seed, uint8_t at[INTENT_SIZE])
     put_u32(at + 12, e->id.generation);
     put_u64(at + 16, e->generation);
     put_u32(at + 24, e->is_overwrite ? e->blocks.first | e->blocks.last << BLOCK_BITS
-                                     : e->shard | (uint32_t)e->copies << SHARD_BITS);
+                                     : e->shard | (uint32_t)e->layout << SHARD_BITS);
     put_u32(at + INTENT_CRC_AT, checksum_crc32(seed, at, INTENT_CRC_AT));
 }
 
@@ -52,9 +52,9 @@ static bool unpack(const uint8_t at[INTENT_SIZE], uint32_t overwrite_seed,
     struct intent e = {.id = {get_u64(at), get_u32(at + 8), get_u32(at + 12)},
                        .generation = get_u64(at + 16)};
     if (crc == checksum_crc32(LOG_SEED, at, INTENT_CRC_AT) &&
-        place >> (SHARD_BITS + COPIES_BITS) == 0) {
+        place >> (SHARD_BITS + LAYOUT_BITS) == 0) {
         e.shard = place & ((1u << SHARD_BITS) - 1);
-        e.copies = (uint8_t)(place >> SHARD_BITS);
+        e.layout = (uint8_t)(place >> SHARD_BITS);
     } else if (e.generation != 0 && crc == checksum_crc32(overwrite_seed, at, INTENT_CRC_AT)) {
         e.is_overwrite = true;
         e.blocks = (struct block_range){place & ((1u << BLOCK_BITS) - 1), place >> BLOCK_BITS};
@@ -187,7 +187,7 @@ static int cover(struct store *s, struct chunk *c, struct intent *overwrite, boo
     struct intent change = {.id = c->id,
                             .generation = generation,
                             .shard = c->header.shard,
-                            .copies = c->header.copies};
+                            .layout = c->header.layout};
     int status = c->intent_generation == generation ? 0 : append(s, &change);
     if (status == 0 && overwrite) {
         overwrite->generation = generation;

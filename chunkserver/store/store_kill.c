@@ -135,7 +135,7 @@ enum kill_verdict kill_judge(struct store *s, const struct intent *intents, uint
         char name[FILE_NAME_SIZE];
         if (i->is_overwrite)
             continue;
-        store_file_name(&(struct store_entry){.id = i->id, .shard = i->shard, .copies = i->copies},
+        store_file_name(&(struct store_entry){.id = i->id, .shard = i->shard, .layout = i->layout},
                         name);
         verdict = worse(verdict, ask_file(s, name, was_in_syncfs));
         if (verdict == KILL_LOST_WRITES)

@@ -43,7 +43,7 @@ static void pack_scrub(const struct store_scrub *scrub, uint8_t *at)
     put_u32(at + 8, scrub->cursor.last.index);
     put_u32(at + 12, scrub->cursor.last.generation);
     put_u32(at + 16, scrub->cursor.shard);
-    at[20] = scrub->cursor.copies;
+    at[20] = scrub->cursor.layout;
     at[21] = scrub->is_hurried;
     put_u64(at + 24, scrub->bytes);
     put_u64(at + 32, scrub->began_s);
@@ -54,7 +54,7 @@ static struct store_scrub unpack_scrub(const uint8_t *at)
 {
     return (struct store_scrub){.cursor = {.last = {get_u64(at), get_u32(at + 8), get_u32(at + 12)},
                                            .shard = get_u32(at + 16),
-                                           .copies = at[20],
+                                           .layout = at[20],
                                            .started = at[20] != 0},
                                 .is_hurried = at[21] != 0,
                                 .bytes = get_u64(at + 24),

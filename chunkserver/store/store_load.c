@@ -58,7 +58,7 @@ int load_header(struct store *s, const struct store_entry *entry, bool will_read
     if (status == 0)
         status = size == HEADER_SIZE ? header_unpack(page, &h) : -ERR_CORRUPT;
     if (status == 0 && (!chunk_id_equal(&h.id, &entry->id) || h.shard != entry->shard ||
-                        h.copies != entry->copies))
+                        h.layout != entry->layout))
         status = -ERR_CORRUPT;
     if (status == 0)
         status = load_tail(s, fd, &h, &tail);

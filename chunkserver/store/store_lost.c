@@ -248,7 +248,7 @@ int store_take_name(struct store *s, int fd, const char *made, const char *name,
 
 static int make_lost(struct store *s, struct chunk *c)
 {
-    struct store_entry e = {.id = c->id, .shard = c->header.shard, .copies = c->header.copies};
+    struct store_entry e = {.id = c->id, .shard = c->header.shard, .layout = c->header.layout};
     char name[FILE_NAME_SIZE], made[TRASH_NAME_SIZE];
     struct chunk_header was = c->header;
     enum chunk_state state = c->state;
@@ -263,7 +263,7 @@ static int make_lost(struct store *s, struct chunk *c)
     c->header = (struct chunk_header){.id = c->id,
                                       .version = was.version,
                                       .shard = was.shard,
-                                      .copies = was.copies,
+                                      .layout = was.layout,
                                       .length = known ? was.length : CHUNK_SIZE};
     struct block_range all = {0, (c->header.length + BLOCK_SIZE - 1) / BLOCK_SIZE};
     all.last -= all.last > 0;

@@ -21,9 +21,9 @@
 #include "common/base/banned.h"
 
 enum {
-    DIR_SIZE = 6,
+
     MARK_SIZE = 1,
-    ASIDE_NAME_SIZE = DIR_SIZE + 2,
+    ASIDE_NAME_SIZE = DIR_NAME_SIZE + 1,
     MOVE_FILES = 64,      /* free inodes that a move needs, for the directory and marks */
     MOVE_BYTES = 2 << 20, /* beside the directory's own size */
 };
@@ -110,9 +110,8 @@ static int put_aside(struct store *s, const char *aside, const char *gone)
  * trash/. */
 static int finish_move(struct store *s, const char *aside, const char *name, const char *wanted)
 {
-    char dir[DIR_SIZE + 1], gone[TRASH_NAME_SIZE];
-    memcpy(dir, aside, DIR_SIZE);
-    dir[DIR_SIZE] = '\0';
+    char dir[DIR_NAME_SIZE], gone[TRASH_NAME_SIZE];
+    (void)store_split_name(aside, dir);
     store_trash_name("bad.", name, gone);
     if (mkdirat(s->root, dir, 0700) != 0 && errno != EEXIST)
         return errno;
@@ -154,11 +153,10 @@ static bool is_moved(struct store *s, const char *name)
  * leaves a mark there. Returns 0 then, and an errno otherwise. */
 static int free_name(struct store *s, const char *name, bool marked, int error)
 {
-    char dir[DIR_SIZE + 1], aside[ASIDE_NAME_SIZE];
+    char dir[DIR_NAME_SIZE], aside[ASIDE_NAME_SIZE];
     if (!names_is_bad_inode(s, error))
         return error;
-    memcpy(dir, name, DIR_SIZE);
-    dir[DIR_SIZE] = '\0';
+    const char *file = store_split_name(name, dir);
     (void)snprintf(aside, sizeof aside, "%s~", dir);
     CHECK(pthread_rwlock_wrlock(&s->names) == 0);
     if (is_moved(s, name)) {
@@ -166,7 +164,7 @@ static int free_name(struct store *s, const char *name, bool marked, int error)
     } else if (!has_room(s, dir)) {
         error = ENOSPC;
     } else if (renameat(s->root, dir, s->root, aside) == 0) {
-        error = finish_move(s, aside, name, marked ? "" : name + DIR_SIZE + 1);
+        error = finish_move(s, aside, name, marked ? "" : file);
         if (error != 0) /* half of the shard is out of reach: the next start goes on */
             (void)store_fail(s, "moving chunks away from a bad inode", error);
     }
@@ -175,13 +173,6 @@ static int free_name(struct store *s, const char *name, bool marked, int error)
 }
 
 /* Matches "2-03ff~", but not an operator's "backup~". */
-static bool is_aside(const char *name)
-{
-    static const char digits[] = "0123456789abcdef";
-    return strlen(name) == DIR_SIZE + 1 && name[1] == '-' && name[DIR_SIZE] == '~' &&
-           strspn(name, digits) == 1 && strspn(name + 2, digits) == DIR_SIZE - 2;
-}
-
 int names_resume(struct store *s)
 {
     int fd = openat(s->root, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC), error = 0;
@@ -193,9 +184,10 @@ int names_resume(struct store *s)
         return error;
     }
     for (struct dirent *d; error == 0 && (errno = 0, d = readdir(root)) != NULL;)
-        if (is_aside(d->d_name)) {
-            char name[ASIDE_NAME_SIZE + 8];
-            (void)snprintf(name, sizeof name, "%.6s/unknown", d->d_name);
+        if (store_parse_dir(d->d_name, "~", &(struct store_entry){0})) {
+            char dir[DIR_NAME_SIZE], name[FILE_NAME_SIZE];
+            (void)store_split_name(d->d_name, dir);
+            (void)snprintf(name, sizeof name, "%s/unknown", dir);
             error = finish_move(s, d->d_name, name, "");
         }
     if (error == 0)

@@ -13,6 +13,7 @@
 #include <lmdb.h>
 
 #include "chunkserver/store/store.h"
+#include "common/base/layout.h"
 #include "chunkserver/store/store_header.h"
 #include "common/base/check.h"
 #include "common/base/list.h"
@@ -25,7 +26,8 @@ enum {
     FLUSH_AGE_MS = 5000,
     CHECKPOINT_AGE_MS = 60000,
     SYNCFS_FROM = 32, /* one syncfs costs less than this many fdatasyncs of small new files */
-    FILE_NAME_SIZE = 8 + CHUNK_ID_TEXT_SIZE, /* "2-03ff/inode.index.generation" */
+    DIR_NAME_SIZE = sizeof "255-ffff",                   /* layout and shard */
+    FILE_NAME_SIZE = DIR_NAME_SIZE + CHUNK_ID_TEXT_SIZE, /* "2-03ff/inode.index.generation" */
     TRASH_NAME_SIZE = FILE_NAME_SIZE + 32,
 };
 
@@ -96,8 +98,8 @@ struct intent {
     struct chunk_id id;
     uint64_t generation;
     bool is_overwrite;
-    uint32_t shard; /* with `copies`: not of an overwrite */
-    uint8_t copies;
+    uint32_t shard; /* with `layout`: not of an overwrite */
+    uint8_t layout;
     struct block_range blocks; /* of an overwrite */
 };
 
@@ -256,11 +258,11 @@ enum { NEWEST_BITS = 16 };
 struct store_sizes {
     /* By a hash of the inode: the highest low half of one that had a chunk here. Numbers rise. */
     atomic_uint newest[1 << NEWEST_BITS];
-    _Atomic(struct shard_size *) by_copies[STORE_COPIES_MAX + 1]; /* STORE_SHARD_MAX + 1 each */
-    atomic_uint end[STORE_COPIES_MAX + 1];       /* no shard from here on was ever seen */
-    atomic_uint_fast64_t chunks, bytes;          /* of all shards */
-    atomic_uint_fast64_t by_export[EXPORTS_END]; /* as store_export_bytes */
-    atomic_uint export_end;                      /* no export from here on was ever seen */
+    _Atomic(struct shard_size *) by_layout[LAYOUT_END]; /* STORE_SHARD_MAX + 1 each */
+    atomic_uint end[LAYOUT_END];                        /* no shard from here on was ever seen */
+    atomic_uint_fast64_t chunks, bytes;                 /* of all shards */
+    atomic_uint_fast64_t by_export[EXPORTS_END];        /* as store_export_bytes */
+    atomic_uint export_end;                             /* no export from here on was ever seen */
 };
 
 struct atomic_counters {
@@ -318,6 +320,10 @@ int store_write_error(struct store *s, const char *what, int errno_value);
 bool store_lacks_descriptor(int errno_value);
 int store_take_space(struct store *s, uint64_t bytes);
 void store_file_name(const struct store_entry *e, char ret_name[FILE_NAME_SIZE]);
+/* Copies the directory of such a name, and returns the rest. */
+const char *store_split_name(const char *name, char ret_dir[DIR_NAME_SIZE]);
+/* True for the name of a shard's directory, followed by `suffix`. Sets layout and shard. */
+bool store_parse_dir(const char *name, const char *suffix, struct store_entry *ret_place);
 /* Makes the directory that a chunk file is to lie in; its name is durable. */
 int store_make_dir(struct store *s, const char *name);
 /* What a file is called in trash/; "2-03ff/..." is its name here. Without `prefix` it is purged. */
@@ -443,7 +449,7 @@ int index_get(struct store *s, const struct chunk_id *id, struct store_entry *re
 int index_put_batch(struct store *s, const struct index_change *changes, uint32_t count);
 /* What the index knows, in order; a shard is listed with store_changes.c. */
 int index_list(struct store *s, bool suspects, struct store_cursor *cursor, int64_t only_shard,
-               uint8_t only_copies, struct store_entry *ret_entries, uint32_t capacity,
+               uint8_t only_layout, struct store_entry *ret_entries, uint32_t capacity,
                uint32_t *ret_count);
 /* Calls `visit` for each entry of the index, once at start. */
 typedef void index_visit(struct store *s, const struct store_entry *entry);
@@ -459,7 +465,7 @@ uint32_t changes_count(struct store *s);
 /* All changes so far are in the index on return. -ERR_NO_SPACE: they stay here. */
 int index_commit(struct store *s);
 /* store_list */
-int changes_list(struct store *s, struct store_cursor *cursor, uint8_t copies, uint32_t shard,
+int changes_list(struct store *s, struct store_cursor *cursor, uint8_t layout, uint32_t shard,
                  struct store_entry *ret_entries, uint32_t capacity, uint32_t *ret_count);
 
 /* store_sizes.c: an entry comes or goes */

@@ -26,10 +26,10 @@ void pack_id(const struct chunk_id *id, uint8_t key[ID_KEY_SIZE])
     put_big_endian(key + 12, id->generation, 4);
 }
 
-void pack_shard_key(uint8_t copies, uint32_t shard, const struct chunk_id *id,
+void pack_shard_key(uint8_t layout, uint32_t shard, const struct chunk_id *id,
                     uint8_t key[SHARD_KEY_SIZE])
 {
-    key[0] = copies;
+    key[0] = layout;
     put_big_endian(key + 1, shard, 2);
     pack_id(id, key + 3);
 }
@@ -47,7 +47,7 @@ void pack_record(const struct store_entry *e, const uint8_t id[ID_KEY_SIZE],
     put_u32(record + 16, e->length);
     record[20] = (uint8_t)e->shard;
     record[21] = (uint8_t)(e->shard >> 8);
-    record[22] = e->copies;
+    record[22] = e->layout;
     record[23] = e->flags;
     record[24] = (uint8_t)e->blocks;
     record[25] = (uint8_t)(e->blocks >> 8);
@@ -68,7 +68,7 @@ bool unpack_record(const MDB_val *key, const MDB_val *value, struct store_entry 
         .length = get_u32(r + 16),
         .shard = (uint32_t)r[20] | (uint32_t)r[21] << 8,
         .blocks = (uint16_t)(r[24] | r[25] << 8),
-        .copies = r[22],
+        .layout = r[22],
         .flags = r[23],
     };
     return true;

@@ -14,7 +14,7 @@ enum {
 };
 
 void pack_id(const struct chunk_id *id, uint8_t key[ID_KEY_SIZE]);
-void pack_shard_key(uint8_t copies, uint32_t shard, const struct chunk_id *id,
+void pack_shard_key(uint8_t layout, uint32_t shard, const struct chunk_id *id,
                     uint8_t key[SHARD_KEY_SIZE]);
 void pack_record(const struct store_entry *e, const uint8_t id[ID_KEY_SIZE],
                  uint8_t record[RECORD_SIZE]);

@@ -16,7 +16,7 @@
 #include "common/base/xalloc.h"
 #include "common/base/banned.h"
 
-enum { BATCH = 256, DIR_NAME_SIZE = 6 };
+enum { BATCH = 256 };
 
 struct recovery {
     struct store *store;
@@ -31,29 +31,6 @@ struct recovery {
     struct index_change changes[BATCH];
     uint32_t count;
 };
-
-static int hex_value(char ch)
-{
-    if (ch >= '0' && ch <= '9')
-        return ch - '0';
-    return ch >= 'a' && ch <= 'f' ? ch - 'a' + 10 : -1;
-}
-
-/* "2-03ff"; anything else in the target's directory is not a shard. */
-static bool parse_dir(const char *name, struct store_entry *e)
-{
-    if (strlen(name) != DIR_NAME_SIZE || name[1] != '-' || hex_value(name[0]) <= 0)
-        return false;
-    e->copies = (uint8_t)hex_value(name[0]);
-    e->shard = 0;
-    for (unsigned i = 2; i < DIR_NAME_SIZE; i++) {
-        int digit = hex_value(name[i]);
-        if (digit < 0)
-            return false;
-        e->shard = e->shard << 4 | (uint32_t)digit;
-    }
-    return true;
-}
 
 static int unreadable(const char *name, int errno_value, struct err_text *why)
 {
@@ -100,7 +77,7 @@ int store_walk(struct store *s, store_visit *visit, void *context, struct err_te
         return unreadable(".", errno, why);
     while (status == 0 && (errno = 0, d = readdir(root)) != NULL) {
         struct store_entry e = {.length = 0};
-        if (parse_dir(d->d_name, &e))
+        if (store_parse_dir(d->d_name, "", &e))
             status = walk_dir(s, d->d_name, &e, visit, context, why);
     }
     if (status == 0 && errno != 0)
@@ -157,7 +134,7 @@ static bool is_misplaced(int fd, const struct store_entry *e)
     size_t size;
     return io_read(fd, page, sizeof page, 0, &size) == 0 && size == sizeof page &&
            header_unpack(page, &h) == 0 && chunk_id_equal(&h.id, &e->id) &&
-           (h.shard != e->shard || h.copies != e->copies);
+           (h.shard != e->shard || h.layout != e->layout);
 }
 
 /* Estimates the file's blocks from fstat. An exact count would cost a second read, of the CRCs at
@@ -256,7 +233,7 @@ static int judge(struct recovery *r, int fd, struct store_entry *e)
     if (io_read(fd, page, sizeof page, 0, &size) != 0)
         size = 0;
     bool good = size == sizeof page && header_unpack(page, &h) == 0 &&
-                chunk_id_equal(&h.id, &e->id) && h.shard == e->shard && h.copies == e->copies;
+                chunk_id_equal(&h.id, &e->id) && h.shard == e->shard && h.layout == e->layout;
     e->blocks = blocks_on_disk(fd);
     if (!good) {
         e->flags = STORE_ENTRY_DAMAGED;
@@ -308,7 +285,7 @@ static bool is_unborn(const struct recovery *r, int fd, const struct chunk_id *i
 static int visit_file(void *context, const struct store_entry *found)
 {
     struct recovery *r = context;
-    struct store_entry e = {.id = found->id, .shard = found->shard, .copies = found->copies};
+    struct store_entry e = {.id = found->id, .shard = found->shard, .layout = found->layout};
     char name[FILE_NAME_SIZE];
     store_file_name(&e, name);
     int fd, error = names_open(r->store, name, O_RDWR, &fd);
@@ -357,7 +334,7 @@ static int repair_index(struct recovery *r, const struct intent *intents, uint32
     int status = 0;
     for (uint32_t i = 0; i < count && status == 0; i++) {
         struct store_entry e = {
-            .id = intents[i].id, .shard = intents[i].shard, .copies = intents[i].copies};
+            .id = intents[i].id, .shard = intents[i].shard, .layout = intents[i].layout};
         status = intents[i].is_overwrite ? 0 : visit_file(r, &e);
     }
     return status;

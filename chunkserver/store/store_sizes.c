@@ -8,9 +8,9 @@
 
 static struct shard_size *size_of(const struct store *s, const struct store_entry *e)
 {
-    if (e->copies > STORE_COPIES_MAX || e->shard > STORE_SHARD_MAX)
+    if (e->shard > STORE_SHARD_MAX)
         return NULL; /* an index that is damaged, but can be read */
-    struct shard_size *table = atomic_load(&s->sizes.by_copies[e->copies]);
+    struct shard_size *table = atomic_load(&s->sizes.by_layout[e->layout]);
     return table ? &table[e->shard] : NULL;
 }
 
@@ -56,15 +56,15 @@ void sizes_add(struct store *s, const struct store_entry *e)
     (void)atomic_fetch_add(&s->sizes.bytes, entry_bytes(e));
     if ((uint32_t)e->id.inode > atomic_load(newest_of(s, &e->id)))
         atomic_store(newest_of(s, &e->id), (uint32_t)e->id.inode);
-    if (e->copies <= STORE_COPIES_MAX && !atomic_load(&s->sizes.by_copies[e->copies])) {
+    if (!atomic_load(&s->sizes.by_layout[e->layout])) {
         struct shard_size *table = xcalloc(STORE_SHARD_MAX + 1, sizeof *table);
-        atomic_store(&s->sizes.by_copies[e->copies], table);
+        atomic_store(&s->sizes.by_layout[e->layout], table);
     }
     struct shard_size *size = size_of(s, e);
     if (!size)
         return;
-    if (atomic_load(&s->sizes.end[e->copies]) <= e->shard)
-        atomic_store(&s->sizes.end[e->copies], e->shard + 1);
+    if (atomic_load(&s->sizes.end[e->layout]) <= e->shard)
+        atomic_store(&s->sizes.end[e->layout], e->shard + 1);
     (void)atomic_fetch_add(&s->sizes.chunks, 1);
     (void)atomic_fetch_add(&size->chunks, 1);
     (void)atomic_fetch_add(&size->bytes, entry_bytes(e));
@@ -109,13 +109,13 @@ void sizes_replace(struct store *s, const struct store_entry *before,
 
 void sizes_release(struct store *s)
 {
-    for (unsigned copies = 0; copies <= STORE_COPIES_MAX; copies++)
-        free(atomic_load(&s->sizes.by_copies[copies]));
+    for (unsigned layout = 0; layout < LAYOUT_END; layout++)
+        free(atomic_load(&s->sizes.by_layout[layout]));
 }
 
-struct store_size store_shard_size(struct store *s, uint8_t copies, uint32_t shard)
+struct store_size store_shard_size(struct store *s, uint8_t layout, uint32_t shard)
 {
-    struct store_entry of = {.copies = copies, .shard = shard};
+    struct store_entry of = {.layout = layout, .shard = shard};
     const struct shard_size *size = size_of(s, &of);
     if (!size)
         return (struct store_size){0};
@@ -125,13 +125,13 @@ struct store_size store_shard_size(struct store *s, uint8_t copies, uint32_t sha
 
 bool store_next_shard(struct store *s, struct store_shard *at)
 {
-    uint32_t shard = at->copies ? at->shard + 1 : 0;
-    for (unsigned copies = at->copies ? at->copies : 1; copies <= STORE_COPIES_MAX; copies++) {
-        for (uint32_t end = atomic_load(&s->sizes.end[copies]); shard < end; shard++) {
-            struct store_size size = store_shard_size(s, (uint8_t)copies, shard);
+    uint32_t shard = at->layout ? at->shard + 1 : 0;
+    for (unsigned layout = at->layout ? at->layout : 1; layout < LAYOUT_END; layout++) {
+        for (uint32_t end = atomic_load(&s->sizes.end[layout]); shard < end; shard++) {
+            struct store_size size = store_shard_size(s, (uint8_t)layout, shard);
             if (size.chunks == 0)
                 continue;
-            *at = (struct store_shard){(uint8_t)copies, shard, size};
+            *at = (struct store_shard){(uint8_t)layout, shard, size};
             return true;
         }
         shard = 0;
@@ -142,9 +142,9 @@ bool store_next_shard(struct store *s, struct store_shard *at)
 void sizes_assert_invariants(const struct store_sizes *sizes)
 {
     uint64_t total = 0;
-    for (unsigned copies = 0; copies <= STORE_COPIES_MAX; copies++) {
-        const struct shard_size *table = atomic_load(&sizes->by_copies[copies]);
-        uint32_t end = atomic_load(&sizes->end[copies]);
+    for (unsigned layout = 0; layout < LAYOUT_END; layout++) {
+        const struct shard_size *table = atomic_load(&sizes->by_layout[layout]);
+        uint32_t end = atomic_load(&sizes->end[layout]);
         CHECK(end == 0 || (table && end <= STORE_SHARD_MAX + 1));
         for (uint32_t shard = 0; shard < end; shard++) {
             uint64_t chunks = atomic_load(&table[shard].chunks);

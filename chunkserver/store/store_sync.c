@@ -13,7 +13,7 @@
 struct flush_goal {
     uint64_t write_count, log_index;
     bool dirty, name_dirty;
-    uint8_t copies; /* this and the shard: the directory of a name that is dirty */
+    uint8_t layout; /* this and the shard: the directory of a name that is dirty */
     uint32_t shard;
 };
 
@@ -52,7 +52,7 @@ static int flush_data(struct store *s, struct chunk *c, struct flush_goal *ret_g
         return -ERR_TARGET_FAILED;
     CHECK(pthread_rwlock_rdlock(&c->lock) == 0);
     *ret_goal = goal_of(s, c);
-    ret_goal->copies = c->header.copies;
+    ret_goal->layout = c->header.layout;
     ret_goal->shard = c->header.shard;
     bool wanted = c->state == CHUNK_PRESENT && (ret_goal->dirty || ret_goal->name_dirty);
     int fd = wanted ? fcntl(c->fd, F_DUPFD_CLOEXEC, 0) : -1;
@@ -71,10 +71,10 @@ static int flush_data(struct store *s, struct chunk *c, struct flush_goal *ret_g
 
 static int sync_dir(struct store *s, const struct flush_goal *goal)
 {
-    struct store_entry e = {.shard = goal->shard, .copies = goal->copies};
+    struct store_entry e = {.shard = goal->shard, .layout = goal->layout};
     char name[FILE_NAME_SIZE];
     store_file_name(&e, name);
-    name[6] = '\0'; /* "2-03ff" */
+    name[strcspn(name, "/")] = '\0';
     int fd, error = names_open(s, name, O_RDONLY | O_DIRECTORY, &fd);
     if (store_lacks_descriptor(error))
         return -ERR_LIMIT;
@@ -115,7 +115,7 @@ static int flush_each(struct store *s, struct chunk **chunks, struct flush_goal 
             continue;
         status = sync_dir(s, &goals[i]);
         for (uint32_t j = count; j-- > i;)
-            if (goals[j].shard == goals[i].shard && goals[j].copies == goals[i].copies)
+            if (goals[j].shard == goals[i].shard && goals[j].layout == goals[i].layout)
                 goals[j].name_dirty = false;
     }
     for (uint32_t i = 0; i < count && status == 0; i++)
@@ -263,7 +263,7 @@ int store_sync_shared(struct store *s, const struct chunk_id *id)
 }
 
 /* What is not in the cache was flushed, or written by an earlier process. */
-int store_sync_shard(struct store *s, uint8_t copies, uint32_t shard)
+int store_sync_shard(struct store *s, uint8_t layout, uint32_t shard)
 {
     uint32_t count, due = 0;
     CHECK_OBJ(s, STORE_MAGIC);
@@ -272,7 +272,7 @@ int store_sync_shard(struct store *s, uint8_t copies, uint32_t shard)
     struct chunk **dirty = cache_all(s, true, &count);
     for (uint32_t i = 0; i < count; i++) {
         lock_mutex(&s->cache.lock);
-        bool belongs = dirty[i]->entry.copies == copies && dirty[i]->entry.shard == shard;
+        bool belongs = dirty[i]->entry.layout == layout && dirty[i]->entry.shard == shard;
         unlock_mutex(&s->cache.lock);
         if (belongs) {
             struct chunk *swapped = dirty[due];

@@ -39,7 +39,7 @@ static void start_read(struct pending *p, struct chain_event *e)
 static void start_repair_read(struct pending *p, struct chain_event *e)
 {
     const struct msg_repair_read *m = e->u.repair_read;
-    if (stray_is(p->cs, m->shard.copies, m->shard.shard))
+    if (stray_is(p->cs, m->shard.layout, m->shard.shard))
         survey_read_stray(p, m);
     else
         pending_submit(p, e);

@@ -219,7 +219,7 @@ struct client_put {
     struct slice name;
     uint32_t mode, uid, gid;
     int64_t atime_ns, mtime_ns;
-    uint8_t copies;   /* those of the directory */
+    uint8_t layout;   /* that of the directory */
     uint32_t size;    /* bytes, at most PUT_BYTES_MAX */
     struct buf *data; /* NULL: it is empty, or one hole */
 };
@@ -227,7 +227,7 @@ struct client_put {
 bool client_may_put(const struct client *c);
 /* Makes the file, durably and at once. It replaces a name as client_rename does, and inherits no
  * ACL. Borrows `file` and all in it until `done`, which must not start another put itself.
- * -ERR_STALE_HANDLE: the directory's copies have changed. -ERR_IO: the session has ended, and the
+ * -ERR_STALE_HANDLE: the directory's layout has changed. -ERR_IO: the session has ended, and the
  * file may exist. */
 void client_put(struct client *c, const struct client_put *file, client_attr_fn *done, void *arg);
 
@@ -268,7 +268,7 @@ void client_readdir(struct client *c, const struct client_caller *who, uint64_t 
                     uint64_t cookie, uint32_t bytes_max, client_readdir_fn *done, void *arg);
 
 struct client_statfs {
-    uint64_t bytes_total, bytes_free; /* for files with the copies of the inode */
+    uint64_t bytes_total, bytes_free; /* for files with the layout of the inode */
     uint64_t room[COPIES_MAX + 1];    /* bytes_free by the number of copies, without quotas */
     uint64_t file_count, files_free;
     uint32_t age_ms; /* the leader has heard from each disk within this time */
@@ -485,7 +485,7 @@ void client_change_copies(struct client *c, const struct client_caller *who, uin
 
 enum { CLIENT_PLACES_MAX = 64, CLIENT_PLACE_SIZE = 64 };
 struct client_places {
-    uint8_t copies;       /* the wanted number */
+    uint8_t layout;       /* the wanted one */
     uint8_t copies_now;   /* the fewest in-sync copies of any chunk, on servers that are up */
     uint32_t chunk_count; /* if 0, copies_now is meaningless */
     unsigned server_count;

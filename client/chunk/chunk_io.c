@@ -146,11 +146,11 @@ static int take_read(struct chunk_io *io, struct rpc_reply *reply)
         struct chunk_peer *peer = chunk_peer_find(io->c, io->target);
         const struct shard_table *table = client_shard_table(io->c);
         uint32_t shard = shard_of(io);
-        struct chain_view chain = shard_table_chain(table, io->copies, shard);
+        struct chain_view chain = shard_table_chain(table, io->layout, shard);
         encode_chunk_suspect(
             &body, &(struct msg_chunk_suspect){
                        .id = io->id,
-                       .shard = {.copies = io->copies, .shard = shard, .epoch = chain.epoch},
+                       .shard = {.layout = io->layout, .shard = shard, .epoch = chain.epoch},
                        .block = bad_block,
                        .session = io->session});
         /* The replica's scrub would find it too: this only hastens the repair. */
@@ -358,7 +358,7 @@ static bool has_moved_away(const struct chunk_io *io)
 {
     const struct client_table *t = &io->c->table;
     return io->kind == CHUNK_IO_READ && t->heard <= t->version &&
-           shard_table_is_gone(t->table, io->copies);
+           shard_table_is_gone(t->table, io->layout);
 }
 
 static void attempt(struct chunk_io *io)
@@ -384,11 +384,11 @@ static void attempt(struct chunk_io *io)
         return;
     }
     const struct shard_table *table = client_shard_table(c);
-    struct wire_shardref shard = {.copies = io->copies};
+    struct wire_shardref shard = {.layout = io->layout};
     struct chain_view chain = {0};
     if (table->version != 0) {
         shard.shard = shard_of(io);
-        chain = shard_table_chain(table, io->copies, shard.shard);
+        chain = shard_table_chain(table, io->layout, shard.shard);
         shard.epoch = chain.epoch;
         io->forgot_epoch = chain.forgot_epoch;
         io->first_epoch = io->first_epoch != 0 ? io->first_epoch : chain.epoch;
@@ -455,7 +455,7 @@ static bool may_answer(const struct chunk_io *io, uint64_t unused)
 {
     (void)unused;
     const struct shard_table *table = client_shard_table(io->c);
-    struct chain_view chain = shard_table_chain(table, io->copies, shard_of(io));
+    struct chain_view chain = shard_table_chain(table, io->layout, shard_of(io));
     const struct target *target = shard_table_target(table, io->target);
     if (!target || target->state != TARGET_UP)
         return false;
@@ -526,7 +526,7 @@ void chunk_io_look(void *arg)
     loop_timer_start_ms(&c->peers->timer, LOOK_MS);
     const struct chunk_io *oldest = CONTAINER_OF(calling->next, struct chunk_io, node);
     if (now_ms >= oldest->called_ms + LOOK_MS)
-        client_tell_late(c, oldest->copies, shard_of(oldest));
+        client_tell_late(c, oldest->layout, shard_of(oldest));
     look_through(c, is_in_time, now_ms - READ_LATE_MS);
 }
 

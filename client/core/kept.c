@@ -94,7 +94,7 @@ void kept_key(const struct ledger *ledger, struct client_cluster *cluster)
 static void list_unsynced(const struct chunk_states *chunks, struct bytes *out)
 {
     CHUNK_STATES_EACH(state, chunks) {
-        struct kept_chunk kept = {state->unsynced_epoch, state->index, state->unsynced_copies,
+        struct kept_chunk kept = {state->unsynced_epoch, state->index, state->unsynced_layout,
                                   state->is_forgotten};
         if (state->unsynced)
             bytes_append(out, &kept, sizeof kept);

@@ -36,13 +36,13 @@ struct kept_inode {
 struct kept_chunk {
     uint64_t epoch;
     uint32_t index;
-    uint16_t copies, is_forgotten;
+    uint16_t layout, is_forgotten;
 };
 
 /* Key: the inode / 64. */
 struct kept_loss_bits {
     uint64_t lost, doubted; /* a bit for each inode */
-    uint64_t tables;        /* of the doubted writes: a bit for each number of copies */
+    uint64_t tables;        /* of the doubted writes: a bit for each layout */
     uint64_t forgot_sum;    /* of these tables, at the first doubt in each */
 };
 

@@ -96,20 +96,26 @@ bool loss_bits_take(struct client *c, uint64_t inode)
 
 /* ---- doubts ---- */
 
+/* In kept_bits.tables. A predecessor of 0.5.0 has left the bits 1 to 5. */
+static uint64_t bit_of_table(uint8_t layout)
+{
+    return UINT64_C(2) << layout_index(layout);
+}
+
 static uint64_t forgot_sum_of(const struct client *c, uint64_t tables)
 {
     uint64_t sum = 0;
-    for (unsigned copies = 1; copies <= COPIES_MAX; copies++)
-        if (tables >> copies & 1)
-            sum += c->table.forgot_sums[copies];
+    LAYOUT_EACH(layout)
+        if (tables & bit_of_table(layout))
+            sum += c->table.forgot_sums[layout];
     return sum;
 }
 
 /* Only the new table's share is added, so a loss that is not yet settled still shows. */
-void loss_bits_doubt(struct client *c, uint64_t inode, uint8_t copies, uint64_t round)
+void loss_bits_doubt(struct client *c, uint64_t inode, uint8_t layout, uint64_t round)
 {
     struct group *g = get_group(c, key_of(inode));
-    uint64_t table = UINT64_C(1) << copies;
+    uint64_t table = bit_of_table(layout);
     c->inodes.doubted_count += g->bits.doubted == 0;
     g->bits.doubted |= bit_of(inode);
     g->bits.forgot_sum += forgot_sum_of(c, table & ~g->bits.tables);
@@ -124,10 +130,10 @@ bool loss_bits_is_doubted(const struct client *c, uint64_t inode)
     return g && (g->bits.doubted & bit_of(inode));
 }
 
-bool loss_bits_may_have_moved(const struct client *c, uint64_t inode, uint8_t copies)
+bool loss_bits_may_have_moved(const struct client *c, uint64_t inode, uint8_t layout)
 {
     const struct group *g = map_get(&c->inodes.loss_bits, key_of(inode));
-    return g && (g->bits.tables & ~(UINT64_C(1) << copies));
+    return g && (g->bits.tables & ~(bit_of_table(layout)));
 }
 
 void loss_bits_end_doubt(struct client *c, uint64_t inode)

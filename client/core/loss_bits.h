@@ -18,12 +18,12 @@ bool loss_bits_is_lost(const struct client *c, uint64_t inode);
 /* The same, and forgets that loss. */
 bool loss_bits_take(struct client *c, uint64_t inode);
 
-/* The inode has unsynced writes in the shard table for `copies`. Their shard is no longer known,
+/* The inode has unsynced writes in the shard table for `layout`. Their shard is no longer known,
  * so a loss in any shard of that table counts as theirs. */
-void loss_bits_doubt(struct client *c, uint64_t inode, uint8_t copies, uint64_t round);
+void loss_bits_doubt(struct client *c, uint64_t inode, uint8_t layout, uint64_t round);
 bool loss_bits_is_doubted(const struct client *c, uint64_t inode);
-/* True if the inode or a neighbour has a doubt in another table than that for `copies`. */
-bool loss_bits_may_have_moved(const struct client *c, uint64_t inode, uint8_t copies);
+/* True if the inode or a neighbour has a doubt in another table than that for `layout`. */
+bool loss_bits_may_have_moved(const struct client *c, uint64_t inode, uint8_t layout);
 /* A sync of the file has succeeded, or it is empty. */
 void loss_bits_end_doubt(struct client *c, uint64_t inode);
 /* Turns each doubt into a loss if its shard table has lost writes since. Ends the others of rounds

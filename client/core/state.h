@@ -111,9 +111,9 @@ struct client_table {
     uint64_t heard;            /* the newest version seen in any frame */
     bool fetching;
     struct list waiters;
-    struct loop_timer timer;              /* a fetch that failed is repeated */
-    uint64_t forgot_sum;                  /* of its forgot_epochs; unsynced_table_changed sets it */
-    uint64_t forgot_sums[COPIES_MAX + 1]; /* the same, for each number of copies */
+    struct loop_timer timer;          /* a fetch that failed is repeated */
+    uint64_t forgot_sum;              /* of its forgot_epochs; unsynced_table_changed sets it */
+    uint64_t forgot_sums[LAYOUT_END]; /* the same, for each layout */
 };
 
 /* ---- core/meta_call.c ---- */

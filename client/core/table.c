@@ -147,10 +147,10 @@ static void on_late_told(void *arg, struct rpc_reply *reply)
     client_heard_table(arg, reply->table_version);
 }
 
-void client_tell_late(struct client *c, unsigned copies, uint32_t shard)
+void client_tell_late(struct client *c, unsigned layout, uint32_t shard)
 {
     struct rpc_peer *leader = rpc_leader_peer(c->leader);
-    struct msg_late late = {.copies = (uint8_t)copies, .shard = shard};
+    struct msg_late late = {.layout = (uint8_t)layout, .shard = shard};
     struct bytes body = {0};
     if (!leader || c->table.fetching)
         return;

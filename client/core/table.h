@@ -15,7 +15,7 @@ const struct shard_table *client_shard_table(const struct client *c);
 void client_heard_table(struct client *c, uint64_t version);
 /* Reports that a reply from this chain is late. The leader checks whether a server is slow, and
  * replies with its table version. Does nothing if no leader is known. */
-void client_tell_late(struct client *c, unsigned copies, uint32_t shard);
+void client_tell_late(struct client *c, unsigned layout, uint32_t shard);
 /* `done` runs when a table newer than `than_version` has arrived, or with -ERR_TIMEOUT at
  * deadline_ms (by loop_now_ms). After a STALE reply, pass the version that was used. */
 void client_newer_table(struct client *c, uint64_t than_version, uint64_t deadline_ms,

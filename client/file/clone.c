@@ -126,7 +126,7 @@ static bool may_work(const struct client_file *from, const struct client_file *t
     uint64_t end = file_size(from);
     return end >= CLONE_BYTES_MIN && end > offset && (size >= CHUNK_SIZE || size >= end - offset) &&
            offset % CHUNK_SIZE == 0 && offset == file_size(to) &&
-           from->attr.copies == to->attr.copies &&
+           from->attr.layout == to->attr.layout &&
            (inode_is_snapped(from->inode) || export_of(from->inode) == export_of(to->inode));
 }
 

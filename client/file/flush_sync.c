@@ -19,7 +19,7 @@ static void put_back(const struct chunk_sync *sync)
 {
     const struct client_file *f = sync->flush->f;
     struct chunk_state *state = chunk_state_get(sync->flush->fd->chunks, sync->was.index);
-    chunk_state_unsynced(state, sync->io.copies, sync->io.since_epoch);
+    chunk_state_unsynced(state, sync->io.layout, sync->io.since_epoch);
     state->is_forgotten = state->is_forgotten || unsynced_is_forgotten(f->c, f->inode, &sync->was);
 }
 
@@ -85,8 +85,8 @@ void flush_sync_chunk(struct flush *flush, uint32_t index)
         .change = CHANGE_SYNC,
         .inode = f->inode,
         .id = place.id,
-        .copies = place.copies,
-        .since_epoch = state->unsynced_copies == place.copies ? state->unsynced_epoch : UINT64_MAX,
+        .layout = place.layout,
+        .since_epoch = state->unsynced_layout == place.layout ? state->unsynced_epoch : UINT64_MAX,
         .deadline_ms = flush->deadline_ms,
         .done = on_synced,
     };

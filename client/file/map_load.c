@@ -111,15 +111,15 @@ static void finish_piece(struct meta_op *op, int status, struct rpc_reply *reply
         status = -ERR_PROTOCOL;
     if (status == 0)
         status = decode_meta_chunks_r(reply->body, &r);
-    if (status == 0 && (r.copies == 0 || r.copies > COPIES_MAX))
+    if (status == 0 && (!layout_is_valid(r.layout)))
         status = -ERR_PROTOCOL;
     if (status == 0 && load->next == 0) {
-        load->as_of.copies = r.copies;
+        load->as_of.layout = r.layout;
         load->as_of.chunk_generation = r.generation;
         load->ends = (struct ends){r.is_young != 0, r.cut_generation, r.forgot_epoch};
     }
     /* It has moved in between, or this client has thawed or cloned chunks since the first piece. */
-    if (status == 0 && (load->as_of.copies != r.copies ||
+    if (status == 0 && (load->as_of.layout != r.layout ||
                         chunk_map_is_newer(file_map(load->file), load->as_of.chunk_generation))) {
         chunk_map_release(&load->map);
         load->next = 0;

@@ -70,7 +70,7 @@ static void on_reserved(struct chunk_io *io, int status)
     struct chunk_state *state = chunk_state_get(r->fd->chunks, io->id.index);
     bool is_unsure = status == 0 && !io->reserved;
     if (status == 0) {
-        chunk_state_unsynced(state, io->copies, io->version_epoch);
+        chunk_state_unsynced(state, io->layout, io->version_epoch);
         state->generation = io->id.generation;
         state->blocks = io->blocks;
         state->blocks_new = true;
@@ -138,7 +138,8 @@ static void on_room(void *arg, int status, const struct client_statfs *statfs)
         return;
     }
     uint64_t wanted = r->reserve_end - r->reserve_from;
-    uint64_t room = statfs->room[file_map(r->f)->copies] + r->f->attr.blocks * BLOCK_SIZE;
+    uint64_t room =
+        statfs->room[layout_copies(file_map(r->f)->layout)] + r->f->attr.blocks * BLOCK_SIZE;
     bool fits = wanted <= room;
     if (!(fits && is_room_sure(r, statfs, room - wanted)) &&
         r->room_asked_ms < r->room_first_ms + ROOM_WAIT_MS) {

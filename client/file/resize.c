@@ -80,7 +80,7 @@ struct chunk_change *chunk_change_new(struct resize *r, struct chunk_place place
         .c = r->f->c,
         .inode = r->f->inode,
         .id = place.id,
-        .copies = place.copies,
+        .layout = place.layout,
         .deadline_ms = r->deadline_ms,
         .done = done,
     };
@@ -259,7 +259,7 @@ static void on_gap_synced(struct chunk_io *io, int status)
  * back what a truncate has removed. */
 static void sync_gap(struct resize *r, const struct chunk_io *zero)
 {
-    struct chunk_place place = {.id = zero->id, .copies = zero->copies};
+    struct chunk_place place = {.id = zero->id, .layout = zero->layout};
     struct chunk_io *io = &chunk_change_new(r, place, on_gap_synced)->io;
     io->kind = CHUNK_IO_CHANGE;
     io->change = CHANGE_SYNC;
@@ -277,7 +277,7 @@ static void on_zeroed(struct chunk_io *io, int status)
         r->status = status;
     if (status == 0) {
         struct chunk_state *state = chunk_state_get(r->fd->chunks, io->id.index);
-        chunk_state_unsynced(state, io->copies, io->version_epoch);
+        chunk_state_unsynced(state, io->layout, io->version_epoch);
         state->generation = io->id.generation;
         state->blocks = io->blocks;
         state->blocks_new = true;

@@ -113,7 +113,7 @@ static void ask_chunk(struct seek *seek)
         .flags = CHUNK_READ_CRCS,
         .inode = f->inode,
         .id = place.id,
-        .copies = place.copies,
+        .layout = place.layout,
         .offset = place.offset,
         .length = place.length < seek->span ? place.length : seek->span,
         .deadline_ms = seek->deadline_ms,

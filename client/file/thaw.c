@@ -80,7 +80,7 @@ static void on_copied(struct chunk_io *io, int status)
     struct resize *r = change->resize;
     bool is_damaged = status == -ERR_LOST_CHUNK || status == -ERR_CORRUPT;
     bool is_final = err_retry(status) == RETRY_NEVER && status != -ERR_IO;
-    bool must_rest = ++r->thaw.tries > io->copies;
+    bool must_rest = ++r->thaw.tries > layout_copies(io->layout);
     if (status == 0)
         note_progress(r, io->length);
     else if (is_final || loop_now_ms() >= r->deadline_ms)
@@ -102,7 +102,7 @@ static void copy(struct resize *r, struct chunk_place place)
     io->length = (uint32_t)(offset_clamp(r->f->attr.size, start, start + CHUNK_SIZE) - start);
     io->new_generation = r->thaw.generation = file_map(r->f)->updated_generation;
     io->turn = r->thaw.index + r->thaw.tries;
-    io->keeps_damage = r->thaw.damaged >= place.copies;
+    io->keeps_damage = r->thaw.damaged >= layout_copies(place.layout);
     chunk_io_start(io);
 }
 

@@ -44,15 +44,15 @@ static void forget(struct client *c, struct inode_writes *w)
 }
 
 static struct chain_view chain_of(const struct shard_table *table, uint64_t inode, uint32_t index,
-                                  uint8_t copies)
+                                  uint8_t layout)
 {
-    return shard_table_chain(table, copies, ring_shard_of_chunk(inode, index, table->shard_count));
+    return shard_table_chain(table, layout, ring_shard_of_chunk(inode, index, table->shard_count));
 }
 
 bool unsynced_is_forgotten(const struct client *c, uint64_t inode, const struct chunk_state *state)
 {
     struct chain_view chain =
-        chain_of(client_shard_table(c), inode, state->index, state->unsynced_copies);
+        chain_of(client_shard_table(c), inode, state->index, state->unsynced_layout);
     return state->is_forgotten ||
            (state->unsynced_epoch != 0 && state->unsynced_epoch < chain.forgot_epoch);
 }
@@ -74,11 +74,11 @@ void unsynced_table_changed(struct client *c)
 {
     const struct shard_table *table = client_shard_table(c);
     uint64_t sum = 0;
-    for (unsigned copies = 1; copies <= COPIES_MAX; copies++) {
-        c->table.forgot_sums[copies] = 0;
-        for (uint32_t i = 0; table->shards[copies] && i < table->shard_count; i++)
-            c->table.forgot_sums[copies] += table->shards[copies][i].forgot_epoch;
-        sum += c->table.forgot_sums[copies];
+    LAYOUT_EACH(layout) {
+        c->table.forgot_sums[layout] = 0;
+        for (uint32_t i = 0; table->shards[layout] && i < table->shard_count; i++)
+            c->table.forgot_sums[layout] += table->shards[layout][i].forgot_epoch;
+        sum += c->table.forgot_sums[layout];
     }
     if (sum == c->table.forgot_sum)
         return;
@@ -103,7 +103,7 @@ static void remember_map(struct inode_writes *w)
 static bool is_left_behind(const struct client_file *f, const struct chunk_state *state,
                            uint64_t forgot_epoch)
 {
-    return state->unsynced_copies != file_map(f)->copies && state->unsynced_epoch < forgot_epoch;
+    return state->unsynced_layout != file_map(f)->layout && state->unsynced_epoch < forgot_epoch;
 }
 
 /* The file may have grown into that chunk again. */
@@ -121,7 +121,7 @@ void unsynced_see_map(struct client_file *f, uint64_t forgot_epoch, uint32_t cut
     struct inode_writes *w = f->owner->writes;
     bool is_table_old = f->c->table.heard > f->c->table.version;
     bool has_left_a_loss =
-        forgot_epoch != 0 && loss_bits_may_have_moved(f->c, f->inode, file_map(f)->copies);
+        forgot_epoch != 0 && loss_bits_may_have_moved(f->c, f->inode, file_map(f)->layout);
     if (loss_bits_is_doubted(f->c, f->inode) &&
         (has_left_a_loss || (cut_generation != 0 && is_table_old)))
         loss_bits_lose(f->c, f->inode);
@@ -152,14 +152,14 @@ static bool has_outlived(const struct shard_table *table, const struct inode_wri
         return true;
     CHUNK_STATES_EACH(state, &w->chunks) {
         struct chain_view chain =
-            chain_of(table, w->owner->number, state->index, state->unsynced_copies);
+            chain_of(table, w->owner->number, state->index, state->unsynced_layout);
         if (state->is_forgotten)
             return false;
         if (chain.insync_count == 0) /* its table is gone: the file was copied, and synced */
             continue;
         uint32_t shard = ring_shard_of_chunk(w->owner->number, state->index, table->shard_count);
         if (state->unsynced_epoch < chain.forgot_epoch ||
-            shard_table_shard(table, state->unsynced_copies, shard)->changed_version >
+            shard_table_shard(table, state->unsynced_layout, shard)->changed_version >
                 table_version ||
             shard_table_target(table, chain.member[0])->state != TARGET_UP)
             return false;
@@ -171,9 +171,10 @@ static bool has_outlived(const struct shard_table *table, const struct inode_wri
 static bool was_quiet(const struct client *c, const struct flush_round *round)
 {
     const struct shard_table *table = client_shard_table(c);
-    for (uint8_t copies = 1; c->inodes.doubted_count != 0 && copies <= COPIES_MAX; copies++)
-        for (uint32_t i = 0; table->shards[copies] && i < table->shard_count; i++) {
-            struct chain_view chain = shard_table_chain(table, copies, i);
+    LAYOUT_EACH(layout)
+        for (uint32_t i = 0;
+             c->inodes.doubted_count != 0 && table->shards[layout] && i < table->shard_count; i++) {
+            struct chain_view chain = shard_table_chain(table, layout, i);
             if (chain.insync_count != 0 &&
                 shard_table_target(table, chain.member[0])->state != TARGET_UP)
                 return false;
@@ -249,7 +250,7 @@ static void evict(struct client *c, struct inode_writes *w)
         if (unsynced_is_forgotten(c, inode, state) || may_be_cut(c, w))
             loss_bits_lose(c, inode);
         else
-            loss_bits_doubt(c, inode, state->unsynced_copies, c->data->flush_round.number);
+            loss_bits_doubt(c, inode, state->unsynced_layout, c->data->flush_round.number);
     forget(c, w);
 }
 
@@ -294,7 +295,7 @@ void unsynced_of_others(struct file_data *fd)
     for (uint32_t i = 0; is_for_all && i < map->count; i++) {
         struct chunk_state *state = chunk_state_get(fd->chunks, map->slots[i].index);
         if (!state->unsynced)
-            chunk_state_unsynced(state, map->copies, UINT64_MAX);
+            chunk_state_unsynced(state, map->layout, UINT64_MAX);
     }
     map->may_be_unsynced = false;
 }

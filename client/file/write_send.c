@@ -140,7 +140,7 @@ static void written(struct write_request *r)
     state->blocks_new = true;
     state->generation = r->io.id.generation;
     if ((r->io.flags & CHUNK_WRITE_SYNC) == 0) {
-        chunk_state_unsynced(state, r->io.copies, r->io.version_epoch);
+        chunk_state_unsynced(state, r->io.layout, r->io.version_epoch);
         growth_note(fd, state, &r->io);
     }
     if (r->io.flags & CHUNK_WRITE_CREATE) {
@@ -233,7 +233,7 @@ static void start_request(struct write_request *r)
         .kind = CHUNK_IO_WRITE,
         .inode = f->inode,
         .id = place.id,
-        .copies = place.copies,
+        .layout = place.layout,
         .offset = place.offset,
         .length = (uint32_t)(last->offset + last->size - first->offset),
         .deadline_ms = f->is_promised ? queue_deadline() : 0,

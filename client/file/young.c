@@ -69,7 +69,7 @@ bool young_is_lost(const struct file_data *fd, uint64_t offset, uint64_t end)
             offset >= start + length_of(fd, state))
             continue;
         uint32_t shard = ring_shard_of_chunk(f->inode, state->index, table->shard_count);
-        if (state->young_epoch < shard_table_chain(table, file_map(f)->copies, shard).forgot_epoch)
+        if (state->young_epoch < shard_table_chain(table, file_map(f)->layout, shard).forgot_epoch)
             return true;
     }
     return false;

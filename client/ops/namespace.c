@@ -477,7 +477,7 @@ void meta_send_put(struct client *c, const struct client_put *file, uint64_t num
                                                            .atime_ns = file->atime_ns,
                                                            .mtime_ns = file->mtime_ns,
                                                            .size = file->size,
-                                                           .copies = file->copies,
+                                                           .layout = file->layout,
                                                            .epoch = epoch,
                                                            .closed = op->inode,
                                                            .removal = by->id,

@@ -66,7 +66,7 @@ static void begin(struct put *p)
         .kind = CHUNK_IO_WRITE,
         .id = {.inode = (uint64_t)export_of(dir) << EXPORT_SHIFT | c->puts.next++,
                .generation = c->puts.generation},
-        .copies = file->copies,
+        .layout = file->layout,
         .length = file->size,
         .flags = CHUNK_WRITE_CREATE | CHUNK_WRITE_SYNC,
         .slices = {{.buf = file->data, .size = file->size}},

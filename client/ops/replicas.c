@@ -230,7 +230,7 @@ static unsigned count_chunk(const struct client_file *f, uint32_t index, struct 
     const struct shard_table *table = client_shard_table(f->c);
     struct chunk_place place = file_locate(f, (uint64_t)index * CHUNK_SIZE);
     uint32_t shard = ring_shard_of_chunk(place.id.inode, place.id.index, table->shard_count);
-    struct chain_view chain = shard_table_chain(table, place.copies, shard);
+    struct chain_view chain = shard_table_chain(table, place.layout, shard);
     unsigned good = 0;
     for (unsigned i = 0; i < chain.insync_count; i++) {
         const struct target *t = shard_table_target(table, chain.member[i]);
@@ -247,7 +247,7 @@ void client_places(const struct client_handle *h, struct client_places *ret_plac
     const struct client_file *f = h->file;
     const struct chunk_map *map = file_map(f);
     struct client_places p = {
-        .copies = map->copies, .copies_now = map->copies, .chunk_count = map->count};
+        .layout = map->layout, .copies_now = layout_copies(map->layout), .chunk_count = map->count};
     for (uint32_t i = 0; i < map->count; i++) {
         unsigned good = count_chunk(f, map->slots[i].index, &p);
         if (good < p.copies_now)

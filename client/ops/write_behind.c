@@ -179,7 +179,7 @@ static struct wire_attr make(struct client *c, const struct client_caller *who,
         .ctime_ns = now_ns,
         .version = dir->version,
         .chunk_generation = S_ISREG(mode) ? c->behind.generation : 0,
-        .copies = dir->copies,
+        .layout = dir->layout,
         .quota_epoch = dir->quota_epoch,
         .quota = dir->quota,
     };

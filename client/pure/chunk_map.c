@@ -83,7 +83,7 @@ struct chunk_place chunk_map_locate(const struct chunk_map *map, uint64_t inode,
         .id = {.inode = slot && slot->origin != 0 ? slot->origin : inode,
                .index = index,
                .generation = slot ? slot->generation : 0},
-        .copies = map->copies,
+        .layout = map->layout,
         .offset = within,
         .length = CHUNK_SIZE - within,
     };
@@ -204,7 +204,7 @@ void chunk_map_replace(struct chunk_map *map, struct chunk_map *take_whole,
     *map = *take_whole;
     map->data_version = as_of->data_version;
     map->generation = as_of->chunk_generation;
-    map->copies = as_of->copies;
+    map->layout = as_of->layout;
     map->state = CHUNK_MAP_LOADED;
 }
 
@@ -212,7 +212,7 @@ void chunk_map_replace(struct chunk_map *map, struct chunk_map *take_whole,
 
 static bool is_certain(const struct chunk_map *map, const struct wire_attr *attr)
 {
-    return !map->is_doubtful && map->copies == attr->copies;
+    return !map->is_doubtful && map->layout == attr->layout;
 }
 
 void chunk_map_park(struct chunk_map *map, const struct wire_attr *attr)

@@ -41,7 +41,7 @@ struct chunk_map {
     uint32_t parked_generation;  /* and when it was parked */
     uint32_t updated_generation; /* and at the last chunk_map_update */
     /* Names the shard table of these chunks. The file's attributes may know of a later move. */
-    uint8_t copies;
+    uint8_t layout;
     uint8_t state;        /* enum chunk_map_state */
     bool is_doubtful;     /* a truncate has failed, and may have taken effect */
     bool may_be_unsynced; /* another client may have written shortly before the map was loaded */
@@ -67,7 +67,7 @@ struct chunk_place {
     bool exists; /* false: a hole. A writer that creates the chunk sets id.generation */
     bool has_origin;
     struct chunk_id id;
-    uint8_t copies;
+    uint8_t layout;
     uint32_t offset, length; /* in the chunk: where the range begins, and how long it can be */
 };
 /* Says which chunk to ask for the bytes from `offset` on. The map must be loaded. */

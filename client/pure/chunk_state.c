@@ -33,11 +33,11 @@ struct chunk_state *chunk_state_get(struct chunk_states *states, uint32_t index)
     return *at;
 }
 
-void chunk_state_unsynced(struct chunk_state *state, uint8_t copies, uint64_t epoch)
+void chunk_state_unsynced(struct chunk_state *state, uint8_t layout, uint64_t epoch)
 {
-    if (!state->unsynced || copies != state->unsynced_copies || epoch < state->unsynced_epoch)
+    if (!state->unsynced || layout != state->unsynced_layout || epoch < state->unsynced_epoch)
         state->unsynced_epoch = epoch;
-    state->unsynced_copies = copies;
+    state->unsynced_layout = layout;
     state->is_forgotten = state->unsynced && state->is_forgotten;
     state->unsynced = true;
 }
@@ -51,7 +51,7 @@ void chunk_states_close(struct chunk_states *states)
             continue;
         }
         struct chunk_state rest = {.index = state->index};
-        chunk_state_unsynced(&rest, state->unsynced_copies, state->unsynced_epoch);
+        chunk_state_unsynced(&rest, state->unsynced_layout, state->unsynced_epoch);
         rest.is_forgotten = state->is_forgotten;
         *state = rest;
         states->items[count++] = state;

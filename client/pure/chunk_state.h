@@ -17,7 +17,7 @@ struct chunk_state {
     bool made;         /* it exists, the metadata does not know yet: until a commit succeeds */
     bool unsynced;     /* written since its last sync */
     uint64_t unsynced_epoch; /* unsynced: the shard's epoch of the oldest such write */
-    uint8_t unsynced_copies; /* and whose table that epoch is of */
+    uint8_t unsynced_layout; /* and whose table that epoch is of */
     bool is_forgotten;   /* unsynced: a power cut has taken such a write. This outlasts the table */
     uint32_t blocks;     /* that have data, as its server said last */
     bool blocks_new;     /* the metadata does not know: until a commit succeeds */
@@ -48,7 +48,7 @@ struct chunk_states {
 struct chunk_state *chunk_state_get(struct chunk_states *states, uint32_t index);
 /* A change awaits a sync. It took effect in that epoch of the chunk's shard, in the table of so
  * many copies. */
-void chunk_state_unsynced(struct chunk_state *state, uint8_t copies, uint64_t epoch);
+void chunk_state_unsynced(struct chunk_state *state, uint8_t layout, uint64_t epoch);
 /* The file is closed. Keeps only what a later sync needs: another mount may change all else. */
 void chunk_states_close(struct chunk_states *states);
 void chunk_states_release(struct chunk_states *states);

@@ -6,13 +6,14 @@ noinst_LIBRARIES += %D%/libbase.a
     %D%/buf.c %D%/buf.h \
     %D%/bytes.c %D%/bytes.h \
     %D%/check.c %D%/check.h \
-    %D%/chunk.c %D%/chunk.h \
     %D%/checksum.c %D%/checksum.h \
+    %D%/chunk.c %D%/chunk.h \
     %D%/conf.c %D%/conf.h \
     %D%/descriptors.c %D%/descriptors.h \
-    %D%/err.c %D%/err.h %D%/err.tbl \
     %D%/dir.c %D%/dir.h \
+    %D%/err.c %D%/err.h %D%/err.tbl \
     %D%/escape.c %D%/escape.h \
+    %D%/layout.h \
     %D%/ledger.c %D%/ledger.h \
     %D%/level.c %D%/level.h \
     %D%/list.h \

@@ -48,9 +48,9 @@ void target_changed(struct shard_table *t, struct target *target, uint64_t versi
 
 /* Renumbers the current epoch to at least `epoch`, if `member` is in the shard. Call it before the
  * change, so that a target that falls out of sync gets the new number as its held_epoch. */
-static void epoch_at_least(struct shard *s, unsigned copies, uint32_t member, uint64_t epoch)
+static void epoch_at_least(struct shard *s, unsigned layout, uint32_t member, uint64_t epoch)
 {
-    if (s->epoch < epoch && (s->move.incoming == member || shard_slot_of(s, copies, member)))
+    if (s->epoch < epoch && (s->move.incoming == member || shard_slot_of(s, layout, member)))
         s->epoch = epoch;
 }
 
@@ -106,12 +106,12 @@ bool target_may_receive(const struct shard_table *t, uint32_t id)
 }
 
 enum target_rank shard_best_other(const struct shard_table *t, const struct shard *s,
-                                  unsigned copies, uint32_t target)
+                                  unsigned layout, uint32_t target)
 {
     enum target_rank best = RANK_DOWN;
     if (s->move.incoming && s->move.incoming != target && s->move.state == SLOT_INSYNC)
         best = target_rank(t, s->move.incoming);
-    for (unsigned i = 0; i < copies; i++) {
+    for (unsigned i = 0; i < layout_copies(layout); i++) {
         enum target_rank rank = target_rank(t, s->slot[i].target);
         if (s->slot[i].target != target && slot_is_good(&s->slot[i]) && rank > best)
             best = rank;
@@ -119,19 +119,19 @@ enum target_rank shard_best_other(const struct shard_table *t, const struct shar
     return best;
 }
 
-struct slot *shard_slot_of(struct shard *s, unsigned copies, uint32_t target)
+struct slot *shard_slot_of(struct shard *s, unsigned layout, uint32_t target)
 {
-    for (unsigned i = 0; i < copies; i++)
+    for (unsigned i = 0; i < layout_copies(layout); i++)
         if (s->slot[i].target == target)
             return &s->slot[i];
     return NULL;
 }
 
-void shard_move_behind(struct shard *s, unsigned copies, struct slot *joined)
+void shard_move_behind(struct shard *s, unsigned layout, struct slot *joined)
 {
     struct slot moved = *joined;
     unsigned from = (unsigned)(joined - s->slot), to = from;
-    for (unsigned i = from + 1; i < copies; i++)
+    for (unsigned i = from + 1; i < layout_copies(layout); i++)
         if (slot_is_good(&s->slot[i]))
             to = i;
     for (unsigned i = from; i < to; i++)
@@ -141,11 +141,11 @@ void shard_move_behind(struct shard *s, unsigned copies, struct slot *joined)
 
 /* An in-sync slot goes OFFLINE if another in-sync target has a higher rank. If all are down, all
  * stay in sync: they are the last good copies. */
-bool shard_settle(const struct shard_table *t, struct shard *s, unsigned copies)
+bool shard_settle(const struct shard_table *t, struct shard *s, unsigned layout)
 {
-    bool changed = move_settle_in_sync(t, s, copies);
-    enum target_rank best = shard_best_other(t, s, copies, 0);
-    for (unsigned i = 0; i < copies; i++) {
+    bool changed = move_settle_in_sync(t, s, layout);
+    enum target_rank best = shard_best_other(t, s, layout, 0);
+    for (unsigned i = 0; i < layout_copies(layout); i++) {
         struct slot *slot = &s->slot[i];
         bool is_witness = (slot->marks & SLOT_WITNESS) != 0; /* is asked even if put aside */
         enum target_rank needed = slot_is_good(slot) ? best : is_witness ? RANK_ASIDE : RANK_UP;
@@ -155,25 +155,25 @@ bool shard_settle(const struct shard_table *t, struct shard *s, unsigned copies)
         slot_set(s, slot, is_there ? SLOT_SYNCING : SLOT_OFFLINE);
         changed = true;
     }
-    changed = move_settle_short(t, s, copies) || changed;
-    return move_settle_filling(t, s, copies) || changed;
+    changed = move_settle_short(t, s, layout) || changed;
+    return move_settle_filling(t, s, layout) || changed;
 }
 
 /* ---- register ---- */
 
 /* `id`, in sync while no other in-sync target is up, becomes the authority. The others are down
  * and would only stall the chain. */
-static bool others_go_offline(struct shard *s, unsigned copies, uint32_t id)
+static bool others_go_offline(struct shard *s, unsigned layout, uint32_t id)
 {
     bool changed = false;
     if (s->move.incoming && s->move.state == SLOT_INSYNC) {
         if (s->move.incoming == id)
-            move_finish(s, copies);
+            move_finish(s, layout);
         else
-            move_revert(s, copies, false);
+            move_revert(s, layout, false);
         changed = true;
     }
-    for (unsigned i = 0; i < copies; i++) {
+    for (unsigned i = 0; i < layout_copies(layout); i++) {
         if (s->slot[i].target == id || s->slot[i].state != SLOT_INSYNC)
             continue;
         slot_set(s, &s->slot[i], SLOT_OFFLINE);
@@ -184,51 +184,51 @@ static bool others_go_offline(struct shard *s, unsigned copies, uint32_t id)
 
 /* An in-sync target has a new process, while another in-sync target is up. It may have lost writes,
  * so it is no longer in sync. */
-static void process_replaced(struct shard *s, unsigned copies, struct slot *slot)
+static void process_replaced(struct shard *s, unsigned layout, struct slot *slot)
 {
     if (slot->state == SLOT_LEAVING)
-        move_finish(s, copies);
+        move_finish(s, layout);
     else if (slot->state == SLOT_INSYNC)
         slot_set(s, slot, SLOT_SYNCING);
 }
 
 /* Makes the returning target the authority: it is in sync, and no other in-sync target is up. */
-static bool become_authority(const struct shard_table *t, struct shard *s, unsigned copies,
+static bool become_authority(const struct shard_table *t, struct shard *s, unsigned layout,
                              const struct comeback *c)
 {
-    bool changed = others_go_offline(s, copies, c->target);
+    bool changed = others_go_offline(s, layout, c->target);
     /* Unsynced writes may have gone with the page cache. A client's later fsync must learn that
      * (P1). */
     if (c->has_forgotten)
         s->forgot_epoch = s->epoch + 1;
-    changed = shard_settle(t, s, copies) || changed;
-    return (c->was_away && proof_begin(t, s, copies, c)) || changed;
+    changed = shard_settle(t, s, layout) || changed;
+    return (c->was_away && proof_begin(t, s, layout, c)) || changed;
 }
 
 /* Updates one shard for a target that has come up. A new process raises the epoch even if no slot
  * changes. Reports by or about the old process must not count any more. And the target may have
  * lost writes, whose versions it would otherwise issue again. */
-static bool shard_register(struct shard_table *t, struct shard *s, unsigned copies,
+static bool shard_register(struct shard_table *t, struct shard *s, unsigned layout,
                            const struct comeback *c)
 {
     uint32_t id = c->target;
     bool changed = c->is_new_process;
-    struct slot *slot = shard_slot_of(s, copies, id);
+    struct slot *slot = shard_slot_of(s, layout, id);
     if (!slot && s->move.incoming != id)
-        return marks_register(s, copies, c);
-    if (shard_has_in_sync(s, copies, id) && shard_best_other(t, s, copies, id) == RANK_DOWN) {
-        changed = become_authority(t, s, copies, c) || changed;
+        return marks_register(s, layout, c);
+    if (shard_has_in_sync(s, layout, id) && shard_best_other(t, s, layout, id) == RANK_DOWN) {
+        changed = become_authority(t, s, layout, c) || changed;
     } else if (!slot) { /* on its way into the shard */
         if (s->move.state == SLOT_INSYNC && c->is_new_process)
-            move_revert(s, copies, true);
+            move_revert(s, layout, true);
     } else if (slot->state == SLOT_OFFLINE && target_is_up(t, id)) {
         slot_set(s, slot, SLOT_SYNCING);
         changed = true;
     } else if (c->is_new_process) {
-        process_replaced(s, copies, slot);
+        process_replaced(s, layout, slot);
     }
-    changed = marks_register(s, copies, c) || changed;
-    return shard_settle(t, s, copies) || changed;
+    changed = marks_register(s, layout, c) || changed;
+    return shard_settle(t, s, layout) || changed;
 }
 
 static int copy_text(char ret[TARGET_TEXT_MAX], struct slice text)
@@ -299,12 +299,12 @@ int shard_table_register(struct shard_table *t, uint64_t version,
     known.maintenance_version = target->maintenance_version;
     *target = known;
     target_changed(t, target, version);
-    for (unsigned copies = 1; copies <= COPIES_MAX; copies++)
-        for (uint32_t i = 0; t->shards[copies] && i < t->shard_count; i++) {
-            struct shard *s = &t->shards[copies][i];
+    LAYOUT_EACH(layout)
+        for (uint32_t i = 0; t->shards[layout] && i < t->shard_count; i++) {
+            struct shard *s = &t->shards[layout][i];
             if (c.is_new_process)
-                epoch_at_least(s, copies, known.id, r->epoch_min);
-            if (shard_register(t, s, copies, &c))
+                epoch_at_least(s, layout, known.id, r->epoch_min);
+            if (shard_register(t, s, layout, &c))
                 shard_changed(t, s, version);
         }
     *ret_target = known.id;
@@ -315,10 +315,10 @@ int shard_table_register(struct shard_table *t, uint64_t version,
 
 static bool apply_offline(struct shard_table *t, uint64_t version)
 {
-    for (unsigned copies = 1; copies <= COPIES_MAX; copies++)
-        for (uint32_t i = 0; t->shards[copies] && i < t->shard_count; i++)
-            if (shard_settle(t, &t->shards[copies][i], copies))
-                shard_changed(t, &t->shards[copies][i], version);
+    LAYOUT_EACH(layout)
+        for (uint32_t i = 0; t->shards[layout] && i < t->shard_count; i++)
+            if (shard_settle(t, &t->shards[layout][i], layout))
+                shard_changed(t, &t->shards[layout][i], version);
     return true;
 }
 
@@ -361,16 +361,16 @@ bool shard_table_set_aside(struct shard_table *t, uint64_t version, const uint32
     }
     if (!any || aside)
         return any && apply_offline(t, version);
-    for (unsigned copies = 1; copies <= COPIES_MAX; copies++)
-        for (uint32_t i = 0; t->shards[copies] && i < t->shard_count; i++) {
+    LAYOUT_EACH(layout)
+        for (uint32_t i = 0; t->shards[layout] && i < t->shard_count; i++) {
             bool changed = false;
             for (unsigned k = 0; k < count; k++)
                 changed = (target_is_up(t, targets[k]) &&
-                           shard_register(t, &t->shards[copies][i], copies,
+                           shard_register(t, &t->shards[layout][i], layout,
                                           &(struct comeback){.target = targets[k]})) ||
                           changed;
             if (changed)
-                shard_changed(t, &t->shards[copies][i], version);
+                shard_changed(t, &t->shards[layout][i], version);
         }
     return true;
 }
@@ -383,11 +383,11 @@ static void settle_moves_of(struct shard_table *t, uint64_t version, const struc
     bool drained = target->admin == TARGET_DRAINING, shall_drain = admin == TARGET_DRAINING;
     if (drained == shall_drain)
         return;
-    for (unsigned copies = 1; copies <= COPIES_MAX; copies++)
-        for (uint32_t i = 0; t->shards[copies] && i < t->shard_count; i++) {
-            struct shard *s = &t->shards[copies][i];
+    LAYOUT_EACH(layout)
+        for (uint32_t i = 0; t->shards[layout] && i < t->shard_count; i++) {
+            struct shard *s = &t->shards[layout][i];
             if ((shall_drain ? s->move.incoming : s->move.outgoing) == target->id)
-                (void)shard_table_move_cancel(t, version, copies, i, s->epoch);
+                (void)shard_table_move_cancel(t, version, layout, i, s->epoch);
         }
 }
 
@@ -437,16 +437,16 @@ bool shard_table_set_weight(struct shard_table *t, uint64_t version,
 
 /* ---- reports and replacement ---- */
 
-struct shard *shard_at_epoch(struct shard_table *t, unsigned copies, uint32_t shard, uint64_t epoch)
+struct shard *shard_at_epoch(struct shard_table *t, unsigned layout, uint32_t shard, uint64_t epoch)
 {
-    const struct shard *s = shard_table_shard(t, copies, shard);
-    return s && s->epoch == epoch && epoch > 0 ? &t->shards[copies][shard] : NULL;
+    const struct shard *s = shard_table_shard(t, layout, shard);
+    return s && s->epoch == epoch && epoch > 0 ? &t->shards[layout][shard] : NULL;
 }
 
 static bool synced(const struct shard_table *t, struct shard *s, struct slot *slot,
                    const struct rec_shard_report *report)
 {
-    struct chain_view chain = shard_table_chain(t, report->copies, report->shard);
+    struct chain_view chain = shard_table_chain(t, report->layout, report->shard);
     CHECK(chain.insync_count > 0);
     bool by_source = chain.member[chain.insync_count - 1] == report->reporter;
     if (slot->state != SLOT_SYNCING || !by_source ||
@@ -460,7 +460,7 @@ static bool synced(const struct shard_table *t, struct shard *s, struct slot *sl
     if (slot->instead_of)
         shard_left(s, slot->instead_of, report->chunks, report->bytes);
     slot->instead_of = 0;
-    shard_move_behind(s, report->copies, slot);
+    shard_move_behind(s, report->layout, slot);
     return true;
 }
 
@@ -468,7 +468,7 @@ static bool out_of_sync(const struct shard_table *t, struct shard *s, struct slo
                         const struct rec_shard_report *report)
 {
     if (slot->state != SLOT_INSYNC ||
-        shard_best_other(t, s, report->copies, report->target) == RANK_DOWN)
+        shard_best_other(t, s, report->layout, report->target) == RANK_DOWN)
         return false;
     slot_set(s, slot, target_is_up(t, slot->target) ? SLOT_SYNCING : SLOT_OFFLINE);
     return true;
@@ -477,9 +477,9 @@ static bool out_of_sync(const struct shard_table *t, struct shard *s, struct slo
 bool shard_table_report(struct shard_table *t, uint64_t version,
                         const struct rec_shard_report *report)
 {
-    struct shard *s = shard_at_epoch(t, report->copies, report->shard, report->epoch);
-    struct slot *slot = s ? shard_slot_of(s, report->copies, report->target) : NULL;
-    if (!s || !shard_has_in_sync(s, report->copies, report->reporter))
+    struct shard *s = shard_at_epoch(t, report->layout, report->shard, report->epoch);
+    struct slot *slot = s ? shard_slot_of(s, report->layout, report->target) : NULL;
+    if (!s || !shard_has_in_sync(s, report->layout, report->reporter))
         return false;
     struct shard_proof proof = shard_proof(s);
     bool changed;
@@ -496,21 +496,21 @@ bool shard_table_report(struct shard_table *t, uint64_t version,
         changed = move_report(t, s, report);
     if (!changed)
         return false;
-    (void)shard_settle(t, s, report->copies);
+    (void)shard_settle(t, s, report->layout);
     shard_changed(t, s, version);
     if (report->kind == REPORT_LEFT)
         s->move.outgoing = report->target; /* it serves no reads, so the others need no fence */
     return true;
 }
 
-bool shard_table_replace(struct shard_table *t, uint64_t version, unsigned copies, uint32_t shard,
+bool shard_table_replace(struct shard_table *t, uint64_t version, unsigned layout, uint32_t shard,
                          uint64_t epoch, uint32_t old_target, uint32_t new_target)
 {
-    struct shard *s = shard_at_epoch(t, copies, shard, epoch);
-    struct slot *slot = s ? shard_slot_of(s, copies, old_target) : NULL;
-    if (!slot || slot_is_good(slot) || shard_slot_of(s, copies, new_target) ||
+    struct shard *s = shard_at_epoch(t, layout, shard, epoch);
+    struct slot *slot = s ? shard_slot_of(s, layout, old_target) : NULL;
+    if (!slot || slot_is_good(slot) || shard_slot_of(s, layout, new_target) ||
         s->move.incoming == new_target || !target_may_receive(t, new_target) ||
-        shard_best_other(t, s, copies, 0) == RANK_DOWN)
+        shard_best_other(t, s, layout, 0) == RANK_DOWN)
         return false;
     if (shard_proof(s).waits || ((slot->marks & SLOT_WITNESS) && slot->state == SLOT_SYNCING))
         return false;

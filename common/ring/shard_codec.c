@@ -22,10 +22,10 @@ enum {
 };
 _Static_assert((int)ANSWER_MAX <= (int)FRAME_BODY_MAX, "the shard table must fit a frame");
 
-size_t shard_pack_slots(const struct shard *s, unsigned copies, uint8_t ret_bytes[SLOTS_PACKED_MAX])
+size_t shard_pack_slots(const struct shard *s, unsigned layout, uint8_t ret_bytes[SLOTS_PACKED_MAX])
 {
     uint8_t *at = ret_bytes;
-    for (unsigned i = 0; i < copies; i++, at += SLOT_PACKED_SIZE) {
+    for (unsigned i = 0; i < layout_copies(layout); i++, at += SLOT_PACKED_SIZE) {
         store_u32(at, s->slot[i].target);
         at[4] = (uint8_t)(s->slot[i].state | s->slot[i].marks);
     }
@@ -50,15 +50,15 @@ static bool has_parts(size_t size, bool *ret_move, bool *ret_forgot)
     return size == 0 || *ret_move || *ret_forgot;
 }
 
-int shard_unpack_slots(struct slice bytes, unsigned copies, struct shard *ret_shard)
+int shard_unpack_slots(struct slice bytes, unsigned layout, struct shard *ret_shard)
 {
-    size_t slots_size = (size_t)copies * SLOT_PACKED_SIZE;
+    size_t slots_size = (size_t)layout_copies(layout) * SLOT_PACKED_SIZE;
     bool has_move, has_forgot;
-    if (copies < 1 || copies > COPIES_MAX || bytes.size < slots_size ||
+    if (!layout_is_valid(layout) || bytes.size < slots_size ||
         !has_parts(bytes.size - slots_size, &has_move, &has_forgot))
         return -ERR_PROTOCOL;
     struct shard s = *ret_shard;
-    for (unsigned i = 0; i < copies; i++) {
+    for (unsigned i = 0; i < layout_copies(layout); i++) {
         uint8_t marks = bytes.data[i * SLOT_PACKED_SIZE + 4] & SLOT_MARKS;
         uint8_t state = bytes.data[i * SLOT_PACKED_SIZE + 4] ^ marks;
         if (state > SLOT_LEAVING)
@@ -81,38 +81,38 @@ int shard_unpack_slots(struct slice bytes, unsigned copies, struct shard *ret_sh
     return 0;
 }
 
-static size_t past_size(unsigned copies)
+static size_t past_size(unsigned layout)
 {
-    return MOVE_SIZES_SIZE + (size_t)copies * SLOT_PAST_SIZE;
+    return MOVE_SIZES_SIZE + (size_t)layout_copies(layout) * SLOT_PAST_SIZE;
 }
 
-size_t shard_pack_row(const struct shard *s, unsigned copies, uint8_t ret_bytes[SHARD_ROW_MAX])
+size_t shard_pack_row(const struct shard *s, unsigned layout, uint8_t ret_bytes[SHARD_ROW_MAX])
 {
-    size_t size = shard_pack_slots(s, copies, ret_bytes);
+    size_t size = shard_pack_slots(s, layout, ret_bytes);
     uint8_t *at = ret_bytes + size;
     bool any = s->move.chunks || s->move.bytes;
     store_u64(at, s->move.chunks);
     store_u64(at + 8, s->move.bytes);
     at += MOVE_SIZES_SIZE;
-    for (unsigned i = 0; i < copies; i++, at += SLOT_PAST_SIZE) {
+    for (unsigned i = 0; i < layout_copies(layout); i++, at += SLOT_PAST_SIZE) {
         const struct slot *slot = &s->slot[i];
         store_u32(at, slot->instead_of);
         store_u64(at + 4, slot->instead_of ? slot->left_epoch : slot->held_epoch);
         any = any || slot->instead_of || slot->held_epoch;
     }
-    return any ? size + past_size(copies) : size;
+    return any ? size + past_size(layout) : size;
 }
 
 /* Each combination of the optional parts has another size, so the size says which are present. */
-int shard_unpack_row(struct slice bytes, unsigned copies, struct shard *ret_shard)
+int shard_unpack_row(struct slice bytes, unsigned layout, struct shard *ret_shard)
 {
-    size_t slots_size = (size_t)copies * SLOT_PACKED_SIZE, past = past_size(copies);
+    size_t slots_size = (size_t)layout_copies(layout) * SLOT_PACKED_SIZE, past = past_size(layout);
     bool has_move, has_forgot,
         has_past = bytes.size >= slots_size + past &&
                    has_parts(bytes.size - slots_size - past, &has_move, &has_forgot);
     struct slice slots = slice_of(bytes.data, has_past ? bytes.size - past : bytes.size);
     struct shard s = *ret_shard;
-    int status = shard_unpack_slots(slots, copies, &s);
+    int status = shard_unpack_slots(slots, layout, &s);
     if (status)
         return status;
     const uint8_t *at = bytes.data + slots.size;
@@ -121,7 +121,7 @@ int shard_unpack_row(struct slice bytes, unsigned copies, struct shard *ret_shar
         s.move.bytes = load_u64(at + 8);
         at += MOVE_SIZES_SIZE;
     }
-    for (unsigned i = 0; has_past && i < copies; i++, at += SLOT_PAST_SIZE) {
+    for (unsigned i = 0; has_past && i < layout_copies(layout); i++, at += SLOT_PAST_SIZE) {
         struct slot *slot = &s.slot[i];
         slot->instead_of = load_u32(at);
         *(slot->instead_of ? &slot->left_epoch : &slot->held_epoch) = load_u64(at + 4);
@@ -138,8 +138,8 @@ static struct slice text_slice(const char *text)
 void shard_table_encode(const struct shard_table *t, uint64_t since, struct bytes *out)
 {
     size_t shard_total = 0;
-    for (unsigned copies = 1; copies <= COPIES_MAX; copies++)
-        shard_total += t->shards[copies] ? t->shard_count : 0;
+    LAYOUT_EACH(layout)
+        shard_total += t->shards[layout] ? t->shard_count : 0;
     struct rec_target_info *targets = calloc(t->target_count + 1, sizeof *targets);
     struct rec_shard_slots *shards = calloc(shard_total + 1, sizeof *shards);
     uint8_t(*packed)[SLOTS_PACKED_MAX] = calloc(shard_total + 1, sizeof *packed);
@@ -165,15 +165,16 @@ void shard_table_encode(const struct shard_table *t, uint64_t since, struct byte
     }
     uint32_t count = 0;
     uint8_t gone = 0;
-    for (unsigned copies = 1; copies <= COPIES_MAX; copies++) {
-        gone |= (uint8_t)(shard_table_is_gone(t, copies) << copies);
-        for (uint32_t i = 0; t->shards[copies] && i < t->shard_count; i++) {
-            const struct shard *s = &t->shards[copies][i];
+    LAYOUT_EACH(layout) {
+        if (shard_table_is_gone(t, layout))
+            gone |= (uint8_t)(1u << layout);
+        for (uint32_t i = 0; t->shards[layout] && i < t->shard_count; i++) {
+            const struct shard *s = &t->shards[layout][i];
             if (s->epoch == 0 || s->changed_version <= since)
                 continue;
-            size_t size = shard_pack_slots(s, copies, packed[count]);
+            size_t size = shard_pack_slots(s, layout, packed[count]);
             shards[count] = (struct rec_shard_slots){
-                .copies = (uint8_t)copies,
+                .layout = (uint8_t)layout,
                 .shard = i,
                 .epoch = s->epoch,
                 .slots = slice_of(packed[count], size),
@@ -216,15 +217,15 @@ int shard_table_put_target(struct shard_table *t, const struct target *target)
     return 0;
 }
 
-int shard_table_put_shard(struct shard_table *t, unsigned copies, uint32_t shard,
+int shard_table_put_shard(struct shard_table *t, unsigned layout, uint32_t shard,
                           const struct shard *s)
 {
-    if (copies < 1 || copies > COPIES_MAX || shard >= t->shard_count)
+    if (!layout_is_valid(layout) || shard >= t->shard_count)
         return -ERR_PROTOCOL;
-    if (!t->shards[copies]) {
-        t->shards[copies] = xcalloc(t->shard_count, sizeof **t->shards);
+    if (!t->shards[layout]) {
+        t->shards[layout] = xcalloc(t->shard_count, sizeof **t->shards);
     }
-    t->shards[copies][shard] = *s;
+    t->shards[layout][shard] = *s;
     return 0;
 }
 
@@ -254,13 +255,13 @@ static int take_target(struct shard_table *t, const struct rec_target_info *info
     return shard_table_put_target(t, &target);
 }
 
-static bool move_is_sane(const struct shard_table *t, const struct shard *s, unsigned copies,
+static bool move_is_sane(const struct shard_table *t, const struct shard *s, unsigned layout,
                          unsigned leaving)
 {
     bool has_slot = false;
     if (s->move.incoming == 0)
         return leaving == 0;
-    for (unsigned i = 0; i < copies; i++) {
+    for (unsigned i = 0; i < layout_copies(layout); i++) {
         if (s->slot[i].target == s->move.incoming)
             return false;
         has_slot = has_slot || s->slot[i].target == s->move.outgoing;
@@ -275,10 +276,10 @@ static int read_shard(const struct shard_table *t, const struct rec_shard_slots 
                       struct shard *ret_shard)
 {
     unsigned in_sync = 0, leaving = 0;
-    int status = shard_unpack_slots(row->slots, row->copies, ret_shard);
+    int status = shard_unpack_slots(row->slots, row->layout, ret_shard);
     if (status != 0 || row->epoch == 0 || row->shard >= t->shard_count)
         return -ERR_PROTOCOL;
-    for (unsigned i = 0; i < row->copies; i++) {
+    for (unsigned i = 0; i < layout_copies(row->layout); i++) {
         if (!shard_table_target(t, ret_shard->slot[i].target))
             return -ERR_PROTOCOL;
         for (unsigned j = 0; j < i; j++)
@@ -287,7 +288,7 @@ static int read_shard(const struct shard_table *t, const struct rec_shard_slots 
         in_sync += ret_shard->slot[i].state == SLOT_INSYNC;
         leaving += ret_shard->slot[i].state == SLOT_LEAVING;
     }
-    return in_sync + leaving > 0 && move_is_sane(t, ret_shard, row->copies, leaving)
+    return in_sync + leaving > 0 && move_is_sane(t, ret_shard, row->layout, leaving)
                ? 0
                : -ERR_PROTOCOL;
 }
@@ -295,11 +296,11 @@ static int read_shard(const struct shard_table *t, const struct rec_shard_slots 
 static int take_shard(struct shard_table *t, const struct rec_shard_slots *row, uint64_t version)
 {
     struct shard s = {.epoch = row->epoch, .changed_version = version};
-    const struct shard *old = shard_table_shard(t, row->copies, row->shard);
+    const struct shard *old = shard_table_shard(t, row->layout, row->shard);
     int status = read_shard(t, row, &s);
     if (status != 0 || (old && old->epoch >= row->epoch))
         return status;
-    return shard_table_put_shard(t, row->copies, row->shard, &s);
+    return shard_table_put_shard(t, row->layout, row->shard, &s);
 }
 
 /* Builds a table without shards, which has the targets of `t`, updated by those of the reply. */
@@ -331,14 +332,19 @@ static void drop_removed(struct shard_table *t, const struct msg_shard_table_r *
     }
 }
 
+bool shard_table_says_gone(const struct msg_shard_table_r *m, uint8_t layout)
+{
+    return layout <= COPIES_MAX && (m->gone & 1u << layout);
+}
+
 static void drop_gone(struct shard_table *t, const struct msg_shard_table_r *m)
 {
-    for (unsigned copies = 1; copies <= COPIES_MAX; copies++) {
-        if (!(m->gone & 1u << copies))
+    LAYOUT_EACH(layout) {
+        if (!shard_table_says_gone(m, layout))
             continue;
-        free(t->shards[copies]);
-        t->shards[copies] = NULL;
-        t->unformed[copies] = m->version;
+        free(t->shards[layout]);
+        t->shards[layout] = NULL;
+        t->unformed[layout] = m->version;
     }
 }
 
@@ -359,9 +365,11 @@ int shard_table_update(struct shard_table *t, const struct msg_shard_table_r *m)
         shard_table_release(&next);
         return status;
     }
-    for (unsigned copies = 1; copies <= COPIES_MAX && t->shard_count == m->shard_count; copies++) {
-        next.shards[copies] = t->shards[copies];
-        t->shards[copies] = NULL;
+    LAYOUT_EACH(layout) {
+        if (t->shard_count != m->shard_count)
+            break;
+        next.shards[layout] = t->shards[layout];
+        t->shards[layout] = NULL;
     }
     shard_table_release(t);
     *t = next;

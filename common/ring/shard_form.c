@@ -42,14 +42,15 @@ struct ring *shard_table_ring(const struct shard_table *t, const uint32_t *weigh
 
 /* Assigns all slots by a placement plan. The result must never change, because metaservers replay
  * it from their logs (test-common-ring, plan_form_never_changes). */
-static int assign(const struct shard_table *t, unsigned copies, uint32_t *ids)
+static int assign(const struct shard_table *t, unsigned layout, uint32_t *ids)
 {
     uint32_t *weights = xcalloc(t->target_count + 1, sizeof *weights);
     for (unsigned i = 0; i < t->target_count; i++)
         if (target_is_up(t, t->targets[i].id))
             weights[i] = target_ring_weight(&t->targets[i]);
     struct ring *ring = shard_table_ring(t, weights);
-    struct placement p = {.ring = ring, .shard_count = t->shard_count, .copies = copies};
+    struct placement p = {
+        .ring = ring, .shard_count = t->shard_count, .copies = layout_copies(layout)};
     int status = placement_plan(&p, ids, NULL);
     ring_destroy(ring);
     free(weights);
@@ -57,11 +58,11 @@ static int assign(const struct shard_table *t, unsigned copies, uint32_t *ids)
 }
 
 /* Marks the targets that took no part in the new table, so that they get their share later. */
-static void note_shares(struct shard_table *t, unsigned copies)
+static void note_shares(struct shard_table *t, unsigned layout)
 {
     bool is_first = true;
-    for (unsigned other = 1; other <= COPIES_MAX; other++)
-        is_first = is_first && (other == copies || !t->shards[other]);
+    LAYOUT_EACH_OF(layout_class(layout), other)
+        is_first = is_first && (other == layout || !t->shards[other]);
     for (unsigned i = 0; i < t->target_count; i++) {
         struct target *target = &t->targets[i];
         bool took_part = target_is_up(t, target->id) && target_ring_weight(target) > 0;
@@ -69,43 +70,43 @@ static void note_shares(struct shard_table *t, unsigned copies)
     }
 }
 
-int shard_table_form(struct shard_table *t, uint64_t version, unsigned copies)
+int shard_table_form(struct shard_table *t, uint64_t version, unsigned layout)
 {
-    if (copies < 1 || copies > COPIES_MAX || t->shard_count == 0)
+    if (!layout_is_valid(layout) || t->shard_count == 0)
         return -ERR_INVALID;
-    if (t->shards[copies])
+    if (t->shards[layout])
         return -ERR_EXISTS;
-    uint32_t *ids = xcalloc((size_t)t->shard_count * copies, sizeof *ids);
-    int status = assign(t, copies, ids);
+    uint32_t *ids = xcalloc((size_t)t->shard_count * layout_copies(layout), sizeof *ids);
+    int status = assign(t, layout, ids);
     if (status == 0) {
-        t->shards[copies] = xcalloc(t->shard_count, sizeof **t->shards);
+        t->shards[layout] = xcalloc(t->shard_count, sizeof **t->shards);
         for (uint32_t i = 0; i < t->shard_count; i++) {
-            for (unsigned slot = 0; slot < copies; slot++)
-                t->shards[copies][i].slot[slot] =
-                    (struct slot){.target = ids[(size_t)i * copies + slot], .state = SLOT_INSYNC};
+            for (unsigned slot = 0; slot < layout_copies(layout); slot++)
+                t->shards[layout][i].slot[slot] = (struct slot){
+                    .target = ids[(size_t)i * layout_copies(layout) + slot], .state = SLOT_INSYNC};
             /* Above all epochs of an earlier table, or targets would take the new ones for old. */
-            t->shards[copies][i].epoch = t->unformed[copies];
-            shard_changed(t, &t->shards[copies][i], version);
+            t->shards[layout][i].epoch = t->unformed[layout];
+            shard_changed(t, &t->shards[layout][i], version);
         }
-        note_shares(t, copies);
+        note_shares(t, layout);
     }
     free(ids);
     return status;
 }
 
-bool shard_table_unform(struct shard_table *t, uint64_t version, unsigned copies)
+bool shard_table_unform(struct shard_table *t, uint64_t version, unsigned layout)
 {
-    if (copies < 1 || copies > COPIES_MAX || !t->shards[copies])
+    if (!layout_is_valid(layout) || !t->shards[layout])
         return false;
     /* The floor of a later table's epochs. It is never 0, which would mean "never given up". */
     uint64_t above = version;
     for (uint32_t i = 0; i < t->shard_count; i++) {
-        uint64_t last = t->shards[copies][i].epoch + 1; /* the epoch in which its members leave */
+        uint64_t last = t->shards[layout][i].epoch + 1; /* the epoch in which its members leave */
         above = last > above ? last : above;
     }
-    free(t->shards[copies]);
-    t->shards[copies] = NULL;
-    t->unformed[copies] = above;
+    free(t->shards[layout]);
+    t->shards[layout] = NULL;
+    t->unformed[layout] = above;
     t->version = version;
     return true;
 }

@@ -5,13 +5,13 @@
 #include "common/ring/shard_private.h"
 #include "common/base/banned.h"
 
-bool shard_table_move(struct shard_table *t, uint64_t version, unsigned copies, uint32_t shard,
+bool shard_table_move(struct shard_table *t, uint64_t version, unsigned layout, uint32_t shard,
                       uint64_t epoch, uint32_t outgoing, uint32_t incoming)
 {
-    struct shard *s = shard_at_epoch(t, copies, shard, epoch);
-    struct slot *slot = s ? shard_slot_of(s, copies, outgoing) : NULL;
+    struct shard *s = shard_at_epoch(t, layout, shard, epoch);
+    struct slot *slot = s ? shard_slot_of(s, layout, outgoing) : NULL;
     if (!slot || slot->state != SLOT_INSYNC || s->move.incoming ||
-        shard_slot_of(s, copies, incoming) || !target_may_receive(t, incoming) ||
+        shard_slot_of(s, layout, incoming) || !target_may_receive(t, incoming) ||
         target_rank(t, outgoing) == RANK_DOWN)
         return false;
     shard_changed(t, s, version);
@@ -20,10 +20,10 @@ bool shard_table_move(struct shard_table *t, uint64_t version, unsigned copies, 
     return true;
 }
 
-bool shard_table_move_cancel(struct shard_table *t, uint64_t version, unsigned copies,
+bool shard_table_move_cancel(struct shard_table *t, uint64_t version, unsigned layout,
                              uint32_t shard, uint64_t epoch)
 {
-    struct shard *s = shard_at_epoch(t, copies, shard, epoch);
+    struct shard *s = shard_at_epoch(t, layout, shard, epoch);
     if (!s || !s->move.incoming || s->move.state != SLOT_SYNCING)
         return false;
     s->move = (struct shard_move){0};
@@ -34,68 +34,68 @@ bool shard_table_move_cancel(struct shard_table *t, uint64_t version, unsigned c
 bool shard_table_change(struct shard_table *t, uint64_t version, const struct rec_slot_change *c)
 {
     if (c->new_target == 0)
-        return shard_table_move_cancel(t, version, c->copies, c->shard, c->epoch);
-    return shard_table_replace(t, version, c->copies, c->shard, c->epoch, c->old_target,
+        return shard_table_move_cancel(t, version, c->layout, c->shard, c->epoch);
+    return shard_table_replace(t, version, c->layout, c->shard, c->epoch, c->old_target,
                                c->new_target) ||
-           shard_table_move(t, version, c->copies, c->shard, c->epoch, c->old_target,
+           shard_table_move(t, version, c->layout, c->shard, c->epoch, c->old_target,
                             c->new_target);
 }
 
-static struct slot *outgoing_slot(struct shard *s, unsigned copies)
+static struct slot *outgoing_slot(struct shard *s, unsigned layout)
 {
-    struct slot *slot = shard_slot_of(s, copies, s->move.outgoing);
+    struct slot *slot = shard_slot_of(s, layout, s->move.outgoing);
     CHECK(slot != NULL);
     return slot;
 }
 
-void move_finish(struct shard *s, unsigned copies)
+void move_finish(struct shard *s, unsigned layout)
 {
-    struct slot *slot = outgoing_slot(s, copies);
+    struct slot *slot = outgoing_slot(s, layout);
     CHECK(slot->state == SLOT_LEAVING && s->move.state == SLOT_INSYNC);
     shard_left(s, slot->target, s->move.chunks, s->move.bytes);
     slot->target = s->move.incoming;
     slot_set(s, slot, SLOT_INSYNC);
-    shard_move_behind(s, copies, slot);
+    shard_move_behind(s, layout, slot);
     s->move = (struct shard_move){0};
 }
 
-void move_revert(struct shard *s, unsigned copies, bool again)
+void move_revert(struct shard *s, unsigned layout, bool again)
 {
-    slot_set(s, outgoing_slot(s, copies), SLOT_INSYNC);
+    slot_set(s, outgoing_slot(s, layout), SLOT_INSYNC);
     s->move.state = SLOT_SYNCING;
     s->move.chunks = s->move.bytes = 0; /* the next REPORT_SYNCED counts them again */
     if (!again)
         s->move = (struct shard_move){0};
 }
 
-bool move_settle_in_sync(const struct shard_table *t, struct shard *s, unsigned copies)
+bool move_settle_in_sync(const struct shard_table *t, struct shard *s, unsigned layout)
 {
-    enum target_rank best = shard_best_other(t, s, copies, 0);
+    enum target_rank best = shard_best_other(t, s, layout, 0);
     if (!s->move.incoming || s->move.state != SLOT_INSYNC)
         return false;
     if (target_rank(t, s->move.incoming) < best)
-        move_revert(s, copies, false);
+        move_revert(s, layout, false);
     else if (target_rank(t, s->move.outgoing) < best)
-        move_finish(s, copies);
+        move_finish(s, layout);
     else
         return false;
     return true;
 }
 
-static struct slot *slot_without_copy(struct shard *s, unsigned copies)
+static struct slot *slot_without_copy(struct shard *s, unsigned layout)
 {
     struct slot *found = NULL;
-    for (unsigned i = 0; i < copies; i++)
+    for (unsigned i = 0; i < layout_copies(layout); i++)
         if (s->slot[i].state == SLOT_OFFLINE || (s->slot[i].state == SLOT_SYNCING && !found))
             found = &s->slot[i];
     return found;
 }
 
-bool move_settle_short(const struct shard_table *t, struct shard *s, unsigned copies)
+bool move_settle_short(const struct shard_table *t, struct shard *s, unsigned layout)
 {
-    struct slot *slot = slot_without_copy(s, copies);
+    struct slot *slot = slot_without_copy(s, layout);
     if (!s->move.incoming || s->move.state != SLOT_INSYNC || !slot ||
-        shard_best_other(t, s, copies, 0) == RANK_DOWN)
+        shard_best_other(t, s, layout, 0) == RANK_DOWN)
         return false;
     struct shard_move next = {0};
     if (slot->state == SLOT_OFFLINE)
@@ -103,22 +103,22 @@ bool move_settle_short(const struct shard_table *t, struct shard *s, unsigned co
     else if (target_may_receive(t, slot->target))
         next = (struct shard_move){
             .incoming = slot->target, .outgoing = s->move.outgoing, .state = SLOT_SYNCING};
-    slot_set(s, outgoing_slot(s, copies), SLOT_INSYNC);
+    slot_set(s, outgoing_slot(s, layout), SLOT_INSYNC);
     shard_left(s, slot->instead_of ? slot->instead_of : slot->target, s->move.chunks,
                s->move.bytes);
     slot->target = s->move.incoming;
     slot->instead_of = 0;
     slot_set(s, slot, SLOT_INSYNC);
-    shard_move_behind(s, copies, slot);
+    shard_move_behind(s, layout, slot);
     s->move = next;
     return true;
 }
 
-bool move_settle_filling(const struct shard_table *t, struct shard *s, unsigned copies)
+bool move_settle_filling(const struct shard_table *t, struct shard *s, unsigned layout)
 {
     if (!s->move.incoming || s->move.state != SLOT_SYNCING)
         return false;
-    struct slot *slot = outgoing_slot(s, copies);
+    struct slot *slot = outgoing_slot(s, layout);
     if (target_is_up(t, s->move.incoming)) {
         if (slot->state == SLOT_INSYNC)
             return false;
@@ -134,11 +134,11 @@ bool move_report(const struct shard_table *t, struct shard *s,
     bool is_incoming = s->move.incoming && s->move.incoming == report->target;
     bool is_leaving =
         s->move.incoming && s->move.state == SLOT_INSYNC && s->move.outgoing == report->target;
-    bool others = shard_best_other(t, s, report->copies, report->target) != RANK_DOWN;
+    bool others = shard_best_other(t, s, report->layout, report->target) != RANK_DOWN;
     struct chain_view chain;
     switch (report->kind) {
     case REPORT_SYNCED:
-        chain = shard_table_chain(t, report->copies, report->shard);
+        chain = shard_table_chain(t, report->layout, report->shard);
         CHECK(chain.insync_count > 0);
         if (!is_incoming || s->move.state != SLOT_SYNCING ||
             chain.member[chain.insync_count - 1] != report->reporter ||
@@ -147,23 +147,23 @@ bool move_report(const struct shard_table *t, struct shard *s,
         s->move.state = SLOT_INSYNC;
         s->move.chunks = report->chunks;
         s->move.bytes = report->bytes;
-        slot_set(s, outgoing_slot(s, report->copies), SLOT_LEAVING);
+        slot_set(s, outgoing_slot(s, report->layout), SLOT_LEAVING);
         return true;
     case REPORT_OUT_OF_SYNC:
     case REPORT_SILENT:
         if (!others || (!is_leaving && !(is_incoming && s->move.state == SLOT_INSYNC)))
             return false;
         if (is_incoming)
-            move_revert(s, report->copies, true);
+            move_revert(s, report->layout, true);
         else if (target_is_up(t, s->move.incoming))
-            move_finish(s, report->copies);
+            move_finish(s, report->layout);
         else
             return false;
         return true;
     case REPORT_LEFT:
         if (!is_leaving || report->reporter != report->target || !target_is_up(t, s->move.incoming))
             return false;
-        move_finish(s, report->copies);
+        move_finish(s, report->layout);
         return true;
     default:
         return false;

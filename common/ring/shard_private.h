@@ -33,19 +33,19 @@ bool target_is_up(const struct shard_table *t, uint32_t id); /* RANK_UP */
 /* The highest rank among the in-sync members other than `target`, the incoming one included.
  * RANK_DOWN: none of them is up. */
 enum target_rank shard_best_other(const struct shard_table *t, const struct shard *s,
-                                  unsigned copies, uint32_t target);
+                                  unsigned layout, uint32_t target);
 /* As shard_table_target, but not const. */
 struct target *shard_target_of(struct shard_table *t, uint32_t id);
 /* The target's slot in the shard, or NULL. */
-struct slot *shard_slot_of(struct shard *s, unsigned copies, uint32_t target);
+struct slot *shard_slot_of(struct shard *s, unsigned layout, uint32_t target);
 /* Makes the states of the slots fit those of their targets; true when something changed. */
-bool shard_settle(const struct shard_table *t, struct shard *s, unsigned copies);
+bool shard_settle(const struct shard_table *t, struct shard *s, unsigned layout);
 /* The shard, if it is formed and has this epoch; else NULL. */
-struct shard *shard_at_epoch(struct shard_table *t, unsigned copies, uint32_t shard,
+struct shard *shard_at_epoch(struct shard_table *t, unsigned layout, uint32_t shard,
                              uint64_t epoch);
 /* A slot that became in sync goes behind the other in-sync ones: its predecessors may hold
  * operations that it has not seen, the reverse may not happen. */
-void shard_move_behind(struct shard *s, unsigned copies, struct slot *joined);
+void shard_move_behind(struct shard *s, unsigned layout, struct slot *joined);
 
 /* ---- returns (shard_return.c); each true when something changed ---- */
 
@@ -63,14 +63,14 @@ struct comeback {
 void disk_register(const struct shard_table *t, struct target *target, uint64_t version,
                    uint64_t flushed_index, struct comeback *c);
 /* The target has just become the authority. Makes the complete members its witnesses. */
-bool proof_begin(const struct shard_table *t, struct shard *s, unsigned copies,
+bool proof_begin(const struct shard_table *t, struct shard *s, unsigned layout,
                  const struct comeback *c);
 /* REPORT_WRITES or REPORT_COMPARED, of an in-sync member in the present epoch. */
 bool proof_report(struct shard *s, enum shard_report_kind kind);
 /* Updates the marks of the slots in which the returning target was last in sync, and is not now. */
-bool marks_register(struct shard *s, unsigned copies, const struct comeback *c);
+bool marks_register(struct shard *s, unsigned layout, const struct comeback *c);
 /* Clears the marks of removed targets, so that the shard does not wait for them. */
-bool marks_remove(const struct shard_table *t, struct shard *s, unsigned copies);
+bool marks_remove(const struct shard_table *t, struct shard *s, unsigned layout);
 /* Clears marks that no longer apply, and raises forgot_epoch for a witness that has lost its page
  * cache. Part of each change. */
 void marks_settle(struct shard *s);
@@ -78,21 +78,21 @@ void marks_settle(struct shard *s);
 /* ---- moves (shard_move.c); each true when something changed ---- */
 
 /* The incoming target, in sync, takes the slot. */
-void move_finish(struct shard *s, unsigned copies);
+void move_finish(struct shard *s, unsigned layout);
 /* The outgoing target keeps its slot, in sync. `again`: the incoming one is filled again. */
-void move_revert(struct shard *s, unsigned copies, bool again);
+void move_revert(struct shard *s, unsigned layout, bool again);
 /* Ends a move whose incoming target is in sync, if either target ranks below the best in-sync
  * member: reverts it for the incoming target, finishes it for the outgoing one. Call it before the
  * slots are settled. */
-bool move_settle_in_sync(const struct shard_table *t, struct shard *s, unsigned copies);
+bool move_settle_in_sync(const struct shard_table *t, struct shard *s, unsigned layout);
 /* If a slot lacks its copy while a target is about to leave, the incoming target takes that slot,
  * and the outgoing target stays. A target that was being filled in that slot becomes the incoming
  * one. Call it after the slots are settled. */
-bool move_settle_short(const struct shard_table *t, struct shard *s, unsigned copies);
+bool move_settle_short(const struct shard_table *t, struct shard *s, unsigned layout);
 /* Slots or targets have changed: an incoming target that is being filled takes the slot at once
  * when that is not in sync any more, and is dropped when it is down itself. Call it after the slots
  * are settled. */
-bool move_settle_filling(const struct shard_table *t, struct shard *s, unsigned copies);
+bool move_settle_filling(const struct shard_table *t, struct shard *s, unsigned layout);
 /* A report about the incoming target, or about a leaving one. */
 bool move_report(const struct shard_table *t, struct shard *s,
                  const struct rec_shard_report *report);

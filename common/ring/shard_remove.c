@@ -32,10 +32,10 @@ static bool has_heir(const struct shard_table *t, const struct shard_removal *r)
     return false;
 }
 
-static bool loses_all(const struct shard_table *t, const struct shard *s, unsigned copies,
+static bool loses_all(const struct shard_table *t, const struct shard *s, unsigned layout,
                       const struct shard_removal *r)
 {
-    for (unsigned i = 0; i < copies; i++)
+    for (unsigned i = 0; i < layout_copies(layout); i++)
         if (!is_listed(r, s->slot[i].target) && !is_out(t, s->slot[i].target))
             return false;
     return s->epoch > 0 && (!s->move.incoming || is_listed(r, s->move.incoming));
@@ -52,9 +52,9 @@ int shard_table_check_removal(const struct shard_table *t, const struct shard_re
             (target->state == TARGET_UP || !r->data_loss))
             return -ERR_REFUSED;
     }
-    for (unsigned copies = 1; copies <= COPIES_MAX && !has_heir(t, r); copies++)
-        for (uint32_t i = 0; t->shards[copies] && i < t->shard_count; i++)
-            if (loses_all(t, &t->shards[copies][i], copies, r))
+    LAYOUT_EACH(layout)
+        for (uint32_t i = 0; t->shards[layout] && i < t->shard_count && !has_heir(t, r); i++)
+            if (loses_all(t, &t->shards[layout][i], layout, r))
                 return -ERR_NO_SPACE;
     return 0;
 }
@@ -82,12 +82,12 @@ static void prefer(const struct shard_table *t, struct candidate *best, uint32_t
  * in sync is only partial. A target whose slot was given away counts while that slot is not filled,
  * because it keeps its strays until the shard is whole; but not if its disk has failed. */
 static struct candidate best_copy(const struct shard_table *t, const struct shard *s,
-                                  unsigned copies)
+                                  unsigned layout)
 {
     struct candidate best = {0};
-    for (unsigned i = 0; i < copies; i++)
+    for (unsigned i = 0; i < layout_copies(layout); i++)
         prefer(t, &best, s->slot[i].target, s->slot[i].held_epoch);
-    for (unsigned i = 0; i < copies; i++) {
+    for (unsigned i = 0; i < layout_copies(layout); i++) {
         const struct slot *slot = &s->slot[i];
         const struct target *left = shard_table_target(t, slot->instead_of);
         if (slot->left_epoch != 0 && left && left->state != TARGET_FAILED)
@@ -98,13 +98,13 @@ static struct candidate best_copy(const struct shard_table *t, const struct shar
 
 /* The slot for the new authority: its own, else preferably that of a removed target, so that a
  * target that is being filled stays a member. */
-static struct slot *slot_for(const struct shard_table *t, struct shard *s, unsigned copies,
+static struct slot *slot_for(const struct shard_table *t, struct shard *s, unsigned layout,
                              uint32_t id)
 {
-    struct slot *found = shard_slot_of(s, copies, id);
+    struct slot *found = shard_slot_of(s, layout, id);
     if (found)
         return found;
-    for (unsigned i = 0; i < copies; i++) {
+    for (unsigned i = 0; i < layout_copies(layout); i++) {
         struct slot *slot = &s->slot[i];
         bool was_its = slot->instead_of == id;
         if (is_out(t, slot->target) || (was_its && !found))
@@ -140,12 +140,12 @@ static bool has_slot(const struct shard *s, unsigned count, uint32_t id)
  * starts at another target for each shard, to spread the load. Only the first slot is in sync: any
  * old chunks that its target has become the shard's contents. If targets are too few, the remaining
  * slots are left to the planner. The choice is replayed from logs: it must never change. */
-static void begin_anew(const struct shard_table *t, struct shard *s, unsigned copies,
+static void begin_anew(const struct shard_table *t, struct shard *s, unsigned layout,
                        uint32_t number)
 {
     unsigned filled = 0;
     for (unsigned pass = 0; pass < 2; pass++)
-        for (unsigned i = 0; i < t->target_count && filled < copies; i++) {
+        for (unsigned i = 0; i < t->target_count && filled < layout_copies(layout); i++) {
             const struct target *target = &t->targets[(number + i) % t->target_count];
             if (!target_may_receive(t, target->id) || has_slot(s, filled, target->id) ||
                 (pass == 0 && shares_host(t, s, filled, target)))
@@ -159,32 +159,32 @@ static void begin_anew(const struct shard_table *t, struct shard *s, unsigned co
 
 /* ---- removal ---- */
 
-static void replace_authority(const struct shard_table *t, struct shard *s, unsigned copies,
+static void replace_authority(const struct shard_table *t, struct shard *s, unsigned layout,
                               uint32_t number)
 {
-    struct candidate best = best_copy(t, s, copies);
+    struct candidate best = best_copy(t, s, layout);
     s->forgot_epoch = s->epoch + 1;
     if (best.target)
-        *slot_for(t, s, copies, best.target) =
+        *slot_for(t, s, layout, best.target) =
             (struct slot){.target = best.target, .state = SLOT_INSYNC};
     else
-        begin_anew(t, s, copies, number);
+        begin_anew(t, s, layout, number);
 }
 
-static bool remove_from(const struct shard_table *t, struct shard *s, unsigned copies,
+static bool remove_from(const struct shard_table *t, struct shard *s, unsigned layout,
                         uint32_t number)
 {
     bool changed = false, authority = false;
     if (s->move.incoming && s->move.state == SLOT_INSYNC) {
         changed = true;
         if (is_out(t, s->move.incoming))
-            move_revert(s, copies, false);
+            move_revert(s, layout, false);
         else if (is_out(t, s->move.outgoing))
-            move_finish(s, copies);
+            move_finish(s, layout);
         else
             changed = false;
     }
-    for (unsigned i = 0; i < copies; i++) {
+    for (unsigned i = 0; i < layout_copies(layout); i++) {
         struct slot *slot = &s->slot[i];
         if (slot_is_good(slot) && !is_out(t, slot->target)) {
             authority = true;
@@ -193,10 +193,10 @@ static bool remove_from(const struct shard_table *t, struct shard *s, unsigned c
             changed = true;
         }
     }
-    changed = move_settle_filling(t, s, copies) || changed;
-    changed = marks_remove(t, s, copies) || changed;
+    changed = move_settle_filling(t, s, layout) || changed;
+    changed = marks_remove(t, s, layout) || changed;
     if (!authority)
-        replace_authority(t, s, copies, number);
+        replace_authority(t, s, layout, number);
     return changed;
 }
 
@@ -207,10 +207,10 @@ void shard_table_remove(struct shard_table *t, uint64_t version, const struct sh
             t->targets[i].state = TARGET_OUT;
             target_changed(t, &t->targets[i], version);
         }
-    for (unsigned copies = 1; copies <= COPIES_MAX; copies++)
-        for (uint32_t i = 0; t->shards[copies] && i < t->shard_count; i++) {
-            struct shard *s = &t->shards[copies][i];
-            if (s->epoch > 0 && remove_from(t, s, copies, i))
+    LAYOUT_EACH(layout)
+        for (uint32_t i = 0; t->shards[layout] && i < t->shard_count; i++) {
+            struct shard *s = &t->shards[layout][i];
+            if (s->epoch > 0 && remove_from(t, s, layout, i))
                 shard_changed(t, s, version);
         }
     t->version = version;

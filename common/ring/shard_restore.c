@@ -36,15 +36,15 @@ static void restore_target(const struct shard_table *t, const struct shard_table
     target->faults = shard_table_has_went_back(t, target->id) ? DISK_WENT_BACK : 0;
 }
 
-static void restore_shard(struct shard_table *t, struct shard *s, unsigned copies, uint64_t version,
+static void restore_shard(struct shard_table *t, struct shard *s, unsigned layout, uint64_t version,
                           uint64_t epoch_min)
 {
-    for (unsigned i = 0; i < copies; i++)
+    for (unsigned i = 0; i < layout_copies(layout); i++)
         if (s->slot[i].marks & SLOT_COMPLETE)
             s->slot[i].held_epoch = s->epoch;
     if (s->epoch < epoch_min)
         s->epoch = epoch_min;
-    (void)shard_settle(t, s, copies);
+    (void)shard_settle(t, s, layout);
     s->forgot_epoch = s->epoch + 1;
     shard_changed(t, s, version);
 }
@@ -56,10 +56,10 @@ void shard_table_restore(struct shard_table *t, const struct shard_table *backup
     t->target_next = first_unused_id(backup);
     for (unsigned i = 0; i < t->target_count; i++)
         restore_target(t, backup, &t->targets[i]);
-    for (unsigned copies = 1; copies <= COPIES_MAX; copies++) {
-        bool was_formed = t->unformed[copies] || backup->unformed[copies] || backup->shards[copies];
-        t->unformed[copies] = was_formed && !t->shards[copies] ? epoch_min : 0;
-        for (uint32_t i = 0; t->shards[copies] && i < t->shard_count; i++)
-            restore_shard(t, &t->shards[copies][i], copies, version, epoch_min);
+    LAYOUT_EACH(layout) {
+        bool was_formed = t->unformed[layout] || backup->unformed[layout] || backup->shards[layout];
+        t->unformed[layout] = was_formed && !t->shards[layout] ? epoch_min : 0;
+        for (uint32_t i = 0; t->shards[layout] && i < t->shard_count; i++)
+            restore_shard(t, &t->shards[layout][i], layout, version, epoch_min);
     }
 }

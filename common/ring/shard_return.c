@@ -74,10 +74,10 @@ void marks_settle(struct shard *s)
     }
 }
 
-bool marks_register(struct shard *s, unsigned copies, const struct comeback *c)
+bool marks_register(struct shard *s, unsigned layout, const struct comeback *c)
 {
     bool changed = false;
-    for (unsigned i = 0; i < copies; i++) {
+    for (unsigned i = 0; i < layout_copies(layout); i++) {
         struct slot *slot = &s->slot[i];
         uint8_t before = slot->marks;
         if (slot_is_good(slot) || last_holder(slot) != c->target)
@@ -91,10 +91,10 @@ bool marks_register(struct shard *s, unsigned copies, const struct comeback *c)
     return changed;
 }
 
-bool marks_remove(const struct shard_table *t, struct shard *s, unsigned copies)
+bool marks_remove(const struct shard_table *t, struct shard *s, unsigned layout)
 {
     bool changed = false;
-    for (unsigned i = 0; i < copies; i++) {
+    for (unsigned i = 0; i < layout_copies(layout); i++) {
         if (!may_return(t, last_holder(&s->slot[i])))
             changed = unmark(&s->slot[i], SLOT_MARKS) || changed;
     }
@@ -128,12 +128,12 @@ void disk_register(const struct shard_table *t, struct target *target, uint64_t 
 
 /* H5: a complete target whose slot was given away still has its copy, since no chunkserver removes
  * a shard before it is whole again. It gets its slot back, so that it can be asked. */
-static bool give_one_back(const struct shard_table *t, struct shard *s, unsigned copies)
+static bool give_one_back(const struct shard_table *t, struct shard *s, unsigned layout)
 {
-    for (unsigned i = 0; i < copies; i++) {
+    for (unsigned i = 0; i < layout_copies(layout); i++) {
         struct slot *slot = &s->slot[i];
         uint32_t holder = slot->instead_of;
-        struct slot *other = shard_slot_of(s, copies, holder);
+        struct slot *other = shard_slot_of(s, layout, holder);
         if (!(slot->marks & SLOT_COMPLETE) || !may_return(t, holder) ||
             (other && !other->instead_of))
             continue; /* in a slot of its own it has marks of its own */
@@ -147,19 +147,19 @@ static bool give_one_back(const struct shard_table *t, struct shard *s, unsigned
     return false;
 }
 
-bool proof_begin(const struct shard_table *t, struct shard *s, unsigned copies,
+bool proof_begin(const struct shard_table *t, struct shard *s, unsigned layout,
                  const struct comeback *c)
 {
-    struct slot *authority = shard_slot_of(s, copies, c->target);
+    struct slot *authority = shard_slot_of(s, layout, c->target);
     bool changed = c->went_back;
     CHECK(authority != NULL && slot_is_good(authority));
-    while (give_one_back(t, s, copies))
+    while (give_one_back(t, s, layout))
         changed = true;
     /* The authority's previous process may have written chunks that this one does not find. Its
      * witnesses may hold old copies of them, so only complete members are asked (H3). */
     if (c->is_new_process)
         (void)unmark_all(s, SLOT_WITNESS);
-    for (unsigned i = 0; i < copies; i++) {
+    for (unsigned i = 0; i < layout_copies(layout); i++) {
         struct slot *slot = &s->slot[i];
         if (!(slot->marks & SLOT_COMPLETE) || slot->instead_of || !may_return(t, slot->target))
             continue;
@@ -196,15 +196,15 @@ static bool change_marked(struct shard_table *t, uint64_t version, uint32_t targ
                           void (*change)(const struct shard_table *, struct shard *))
 {
     bool any = false;
-    for (unsigned copies = 1; copies <= COPIES_MAX; copies++)
-        for (uint32_t i = 0; t->shards[copies] && i < t->shard_count; i++) {
-            struct shard *s = &t->shards[copies][i];
-            struct slot *slot = shard_slot_of(s, copies, target);
+    LAYOUT_EACH(layout)
+        for (uint32_t i = 0; t->shards[layout] && i < t->shard_count; i++) {
+            struct shard *s = &t->shards[layout][i];
+            struct slot *slot = shard_slot_of(s, layout, target);
             if (!slot || !unmark(slot, mark))
                 continue;
             if (change)
                 change(t, s);
-            (void)shard_settle(t, s, copies);
+            (void)shard_settle(t, s, layout);
             shard_changed(t, s, version);
             any = true;
         }
@@ -234,10 +234,10 @@ static void take_what_is_left(const struct shard_table *t, struct shard *s)
 
 bool shard_table_has_went_back(const struct shard_table *t, uint32_t target)
 {
-    for (unsigned copies = 1; copies <= COPIES_MAX; copies++)
-        for (uint32_t i = 0; t->shards[copies] && i < t->shard_count; i++)
-            for (unsigned k = 0; k < copies; k++) {
-                const struct slot *slot = &t->shards[copies][i].slot[k];
+    LAYOUT_EACH(layout)
+        for (uint32_t i = 0; t->shards[layout] && i < t->shard_count; i++)
+            for (unsigned k = 0; k < layout_copies(layout); k++) {
+                const struct slot *slot = &t->shards[layout][i].slot[k];
                 if (slot->target == target && (slot->marks & SLOT_WENT_BACK))
                     return true;
             }

@@ -14,8 +14,8 @@ void shard_table_init(struct shard_table *t, uint32_t shard_count)
 
 void shard_table_release(struct shard_table *t)
 {
-    for (unsigned copies = 0; copies <= COPIES_MAX; copies++)
-        free(t->shards[copies]);
+    LAYOUT_EACH(layout)
+        free(t->shards[layout]);
     free(t->targets);
     *t = (struct shard_table){.shard_count = t->shard_count};
 }
@@ -50,16 +50,16 @@ const struct target *shard_table_target_by_uuid(const struct shard_table *t,
     return NULL;
 }
 
-const struct shard *shard_table_shard(const struct shard_table *t, unsigned copies, uint32_t shard)
+const struct shard *shard_table_shard(const struct shard_table *t, unsigned layout, uint32_t shard)
 {
-    if (copies < 1 || copies > COPIES_MAX || shard >= t->shard_count || !t->shards[copies])
+    if (!layout_is_valid(layout) || shard >= t->shard_count || !t->shards[layout])
         return NULL;
-    return &t->shards[copies][shard];
+    return &t->shards[layout][shard];
 }
 
-bool shard_table_is_gone(const struct shard_table *t, unsigned copies)
+bool shard_table_is_gone(const struct shard_table *t, unsigned layout)
 {
-    return copies >= 1 && copies <= COPIES_MAX && !t->shards[copies] && t->unformed[copies] != 0;
+    return layout_is_valid(layout) && !t->shards[layout] && t->unformed[layout] != 0;
 }
 
 bool target_is_same_place(const struct target *a, const struct target *b)
@@ -86,15 +86,15 @@ unsigned shard_table_others(const struct shard_table *t, uint32_t target, uint32
     return count;
 }
 
-struct chain_view shard_table_chain(const struct shard_table *t, unsigned copies, uint32_t shard)
+struct chain_view shard_table_chain(const struct shard_table *t, unsigned layout, uint32_t shard)
 {
     struct chain_view view = {0};
-    const struct shard *s = shard_table_shard(t, copies, shard);
+    const struct shard *s = shard_table_shard(t, layout, shard);
     if (!s || s->epoch == 0)
         return view;
     view.epoch = s->epoch;
     view.forgot_epoch = s->forgot_epoch;
-    for (unsigned i = 0; i < copies; i++) {
+    for (unsigned i = 0; i < layout_copies(layout); i++) {
         if (s->slot[i].state == SLOT_LEAVING)
             view.leaving = s->slot[i].target;
         if (s->slot[i].state == SLOT_INSYNC || s->slot[i].state == SLOT_LEAVING)
@@ -106,7 +106,7 @@ struct chain_view shard_table_chain(const struct shard_table *t, unsigned copies
     for (unsigned i = 0; i < view.insync_count; i++)
         if (view.member[i] != view.leaving)
             view.reader[view.reader_count++] = view.member[i];
-    for (unsigned i = 0; i < copies; i++)
+    for (unsigned i = 0; i < layout_copies(layout); i++)
         if (s->slot[i].state == SLOT_SYNCING)
             view.member[view.member_count++] = s->slot[i].target;
     if (s->move.incoming && s->move.state == SLOT_SYNCING)
@@ -114,7 +114,7 @@ struct chain_view shard_table_chain(const struct shard_table *t, unsigned copies
     return view;
 }
 
-bool shard_has_member(const struct shard *s, unsigned copies, uint32_t target,
+bool shard_has_member(const struct shard *s, unsigned layout, uint32_t target,
                       enum slot_state *ret_state)
 {
     if (s->epoch == 0 || target == 0)
@@ -123,7 +123,7 @@ bool shard_has_member(const struct shard *s, unsigned copies, uint32_t target,
         *ret_state = s->move.state;
         return true;
     }
-    for (unsigned i = 0; i < copies; i++)
+    for (unsigned i = 0; i < layout_copies(layout); i++)
         if (s->slot[i].target == target) {
             *ret_state = s->slot[i].state;
             return true;
@@ -146,18 +146,18 @@ static bool has(const uint32_t *targets, unsigned count, uint32_t id)
     return false;
 }
 
-static bool holds(const struct shard *s, unsigned copies, const uint32_t *targets, unsigned count)
+static bool holds(const struct shard *s, unsigned layout, const uint32_t *targets, unsigned count)
 {
     bool any = has(targets, count, s->move.incoming);
-    for (unsigned i = 0; i < copies; i++)
+    for (unsigned i = 0; i < layout_copies(layout); i++)
         any = any || has(targets, count, s->slot[i].target);
     return any;
 }
 
-static bool owes(const struct shard *s, unsigned copies, const uint32_t *targets, unsigned count)
+static bool owes(const struct shard *s, unsigned layout, const uint32_t *targets, unsigned count)
 {
     bool any = false;
-    for (unsigned i = 0; i < copies; i++)
+    for (unsigned i = 0; i < layout_copies(layout); i++)
         any = any || has(targets, count, s->slot[i].instead_of);
     return any;
 }
@@ -165,9 +165,9 @@ static bool owes(const struct shard *s, unsigned copies, const uint32_t *targets
 static bool any_shard(const struct shard_table *t, const uint32_t *targets, unsigned count,
                       bool (*is)(const struct shard *, unsigned, const uint32_t *, unsigned))
 {
-    for (unsigned copies = 1; copies <= COPIES_MAX; copies++)
-        for (uint32_t i = 0; t->shards[copies] && i < t->shard_count; i++)
-            if (is(&t->shards[copies][i], copies, targets, count))
+    LAYOUT_EACH(layout)
+        for (uint32_t i = 0; t->shards[layout] && i < t->shard_count; i++)
+            if (is(&t->shards[layout][i], layout, targets, count))
                 return true;
     return false;
 }
@@ -182,97 +182,97 @@ bool shard_table_owes(const struct shard_table *t, const uint32_t *targets, unsi
     return any_shard(t, targets, count, owes);
 }
 
-bool shard_has_in_sync(const struct shard *s, unsigned copies, uint32_t target)
+bool shard_has_in_sync(const struct shard *s, unsigned layout, uint32_t target)
 {
     enum slot_state state;
-    return shard_has_member(s, copies, target, &state) &&
+    return shard_has_member(s, layout, target, &state) &&
            (state == SLOT_INSYNC || state == SLOT_LEAVING);
 }
 
-static int check_move(const struct shard_table *t, unsigned copies, uint32_t number,
+static int check_move(const struct shard_table *t, unsigned layout, uint32_t number,
                       struct err_text *why)
 {
-    const struct shard *s = &t->shards[copies][number];
+    const struct shard *s = &t->shards[layout][number];
     enum slot_state wanted = s->move.state == SLOT_INSYNC ? SLOT_LEAVING : SLOT_INSYNC;
     bool has_slot = false, leaving = false;
-    for (unsigned i = 0; i < copies; i++) {
+    for (unsigned i = 0; i < layout_copies(layout); i++) {
         leaving = leaving || s->slot[i].state == SLOT_LEAVING;
         if (s->move.incoming && s->slot[i].target == s->move.incoming)
-            return err_set(ERR_CORRUPT, why, "shard %u-%x: target %u twice", copies, number,
+            return err_set(ERR_CORRUPT, why, "shard %u-%x: target %u twice", layout, number,
                            s->move.incoming);
         has_slot =
             has_slot || (s->slot[i].target == s->move.outgoing && s->slot[i].state == wanted);
     }
     if (s->move.incoming == 0)
         return leaving ? err_set(ERR_CORRUPT, why,
-                                 "shard %u-%x: a slot leaves without a replacement", copies, number)
+                                 "shard %u-%x: a slot leaves without a replacement", layout, number)
                        : 0;
     if (!has_slot || s->move.state == SLOT_OFFLINE || !shard_table_target(t, s->move.incoming))
-        return err_set(ERR_CORRUPT, why, "shard %u-%x: its move fits no slot", copies, number);
+        return err_set(ERR_CORRUPT, why, "shard %u-%x: its move fits no slot", layout, number);
     if (s->move.state == SLOT_SYNCING && !target_is_up(t, s->move.incoming))
-        return err_set(ERR_CORRUPT, why, "shard %u-%x: moves to a target that is down", copies,
+        return err_set(ERR_CORRUPT, why, "shard %u-%x: moves to a target that is down", layout,
                        number);
     return 0;
 }
 
-static int check_slots(const struct shard_table *t, unsigned copies, uint32_t number,
+static int check_slots(const struct shard_table *t, unsigned layout, uint32_t number,
                        struct err_text *why)
 {
-    const struct shard *s = &t->shards[copies][number];
-    for (unsigned i = 0; i < copies; i++) {
+    const struct shard *s = &t->shards[layout][number];
+    for (unsigned i = 0; i < layout_copies(layout); i++) {
         const struct target *target = shard_table_target(t, s->slot[i].target);
         if (!target)
-            return err_set(ERR_CORRUPT, why, "shard %u-%x: slot %u has no target", copies, number,
+            return err_set(ERR_CORRUPT, why, "shard %u-%x: slot %u has no target", layout, number,
                            i);
         for (unsigned j = 0; j < i; j++)
             if (s->slot[i].target == s->slot[j].target)
-                return err_set(ERR_CORRUPT, why, "shard %u-%x: target %u twice", copies, number,
+                return err_set(ERR_CORRUPT, why, "shard %u-%x: target %u twice", layout, number,
                                s->slot[i].target);
         bool up =
             target_rank(t, target->id) >= (s->slot[i].marks & SLOT_WITNESS ? RANK_ASIDE : RANK_UP);
         if (slot_is_good(&s->slot[i]) && (s->slot[i].instead_of || s->slot[i].held_epoch))
-            return err_set(ERR_CORRUPT, why, "shard %u-%x: slot %u is in sync and waits", copies,
+            return err_set(ERR_CORRUPT, why, "shard %u-%x: slot %u is in sync and waits", layout,
                            number, i);
         unsigned allowed = slot_is_good(&s->slot[i]) ? SLOT_EARLY | SLOT_WENT_BACK
                            : s->slot[i].instead_of   ? SLOT_COMPLETE | SLOT_FORGOT
                                                      : SLOT_COMPLETE | SLOT_FORGOT | SLOT_WITNESS;
         if (s->slot[i].marks & ~allowed)
             return err_set(ERR_CORRUPT, why, "shard %u-%x: slot %u has marks that do not fit it",
-                           copies, number, i);
+                           layout, number, i);
         if (slot_is_good(&s->slot[i]) && target->state == TARGET_OUT)
             return err_set(ERR_CORRUPT, why, "shard %u-%x: in sync on target %u, which was removed",
-                           copies, number, target->id);
+                           layout, number, target->id);
         if (s->slot[i].held_epoch >= s->epoch || s->slot[i].left_epoch >= s->epoch ||
             s->slot[i].instead_of == s->slot[i].target)
-            return err_set(ERR_CORRUPT, why, "shard %u-%x: slot %u has no such past", copies,
+            return err_set(ERR_CORRUPT, why, "shard %u-%x: slot %u has no such past", layout,
                            number, i);
         if (!slot_is_good(&s->slot[i]) && up != (s->slot[i].state == SLOT_SYNCING))
-            return err_set(ERR_CORRUPT, why, "shard %u-%x: slot %u does not fit its target", copies,
+            return err_set(ERR_CORRUPT, why, "shard %u-%x: slot %u does not fit its target", layout,
                            number, i);
     }
     return 0;
 }
 
-static int check_shard(const struct shard_table *t, unsigned copies, uint32_t number,
+static int check_shard(const struct shard_table *t, unsigned layout, uint32_t number,
                        struct err_text *why)
 {
-    const struct shard *s = &t->shards[copies][number];
+    const struct shard *s = &t->shards[layout][number];
     if (s->epoch == 0)
         return 0;
-    int status = check_slots(t, copies, number, why);
+    int status = check_slots(t, layout, number, why);
     if (status == 0)
-        status = check_move(t, copies, number, why);
+        status = check_move(t, layout, number, why);
     if (status != 0)
         return status;
-    struct chain_view chain = shard_table_chain(t, copies, number);
+    struct chain_view chain = shard_table_chain(t, layout, number);
     for (unsigned i = 0; i < chain.insync_count; i++)
-        if (target_rank(t, chain.member[i]) != shard_best_other(t, s, copies, 0))
+        if (target_rank(t, chain.member[i]) != shard_best_other(t, s, layout, 0))
             return err_set(ERR_CORRUPT, why, "shard %u-%x: waits for target %u, which is down",
-                           copies, number, chain.member[i]);
+                           layout, number, chain.member[i]);
     if (chain.insync_count == 0)
-        return err_set(ERR_CORRUPT, why, "shard %u-%x: no slot in sync", copies, number);
+        return err_set(ERR_CORRUPT, why, "shard %u-%x: no slot in sync", layout, number);
     if (s->changed_version > t->version)
-        return err_set(ERR_CORRUPT, why, "shard %u-%x: newer than its table", copies, number);
+        return err_set(ERR_CORRUPT, why, "shard %u-%x: newer than its table", layout, number);
     return 0;
 }
 
@@ -281,9 +281,9 @@ int shard_table_check(const struct shard_table *t, struct err_text *why)
     for (unsigned i = 1; i < t->target_count; i++)
         if (t->targets[i - 1].id >= t->targets[i].id)
             return err_set(ERR_CORRUPT, why, "targets are not in order");
-    for (unsigned copies = 1; copies <= COPIES_MAX; copies++) {
-        for (uint32_t shard = 0; t->shards[copies] && shard < t->shard_count; shard++) {
-            int status = check_shard(t, copies, shard, why);
+    LAYOUT_EACH(layout) {
+        for (uint32_t shard = 0; t->shards[layout] && shard < t->shard_count; shard++) {
+            int status = check_shard(t, layout, shard, why);
             if (status != 0)
                 return status;
         }

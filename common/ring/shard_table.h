@@ -129,12 +129,12 @@ struct shard_table {
     uint32_t shard_count;
     uint32_t target_next; /* the first id that was never given out; 0 = the last one's successor */
     unsigned target_count, target_capacity;
-    struct target *targets;               /* ascending ids */
-    struct shard *shards[COPIES_MAX + 1]; /* by copies: shard_count each, or NULL when not formed */
-    /* By copies; 0 = that table was never given up. Else its old epochs are at most this number,
+    struct target *targets;           /* ascending ids */
+    struct shard *shards[LAYOUT_END]; /* by layout: shard_count each, or NULL when not formed */
+    /* By layout; 0 = that table was never given up. Else its old epochs are at most this number,
      * and its future epochs are above it. Outside the state machine it only says that the table is
      * gone. */
-    uint64_t unformed[COPIES_MAX + 1];
+    uint64_t unformed[LAYOUT_END];
     bool is_level_3; /* the changes must give the results of release 0.4.0; only the state machine
                         sets it */
 };
@@ -164,10 +164,10 @@ const struct target *shard_table_target_by_uuid(const struct shard_table *t,
  * The caller destroys the ring. */
 struct ring *shard_table_ring(const struct shard_table *t, const uint32_t *weights);
 /* NULL when that table is not formed or the number is out of range. */
-const struct shard *shard_table_shard(const struct shard_table *t, unsigned copies, uint32_t shard);
-/* True if the table for `copies` was given up, so that its remaining chunks belong to no file.
+const struct shard *shard_table_shard(const struct shard_table *t, unsigned layout, uint32_t shard);
+/* True if the table for `layout` was given up, so that its remaining chunks belong to no file.
  * False if it was never formed: then nothing is known about such chunks. */
-bool shard_table_is_gone(const struct shard_table *t, unsigned copies);
+bool shard_table_is_gone(const struct shard_table *t, unsigned layout);
 
 /* One chain in write order. */
 struct chain_view {
@@ -181,9 +181,9 @@ struct chain_view {
 };
 /* member[0] is the head, member[insync_count - 1] the last in-sync one and the source of resyncs.
  */
-struct chain_view shard_table_chain(const struct shard_table *t, unsigned copies, uint32_t shard);
+struct chain_view shard_table_chain(const struct shard_table *t, unsigned layout, uint32_t shard);
 /* Whether the target has a slot of the shard, or is on its way into one, and its state there. */
-bool shard_has_member(const struct shard *s, unsigned copies, uint32_t target,
+bool shard_has_member(const struct shard *s, unsigned layout, uint32_t target,
                       enum slot_state *ret_state);
 /* True if any shard has one of these targets (ascending ids) in a slot, or as its incoming
  * target. */
@@ -192,7 +192,7 @@ bool shard_table_holds(const struct shard_table *t, const uint32_t *targets, uns
  * target. */
 bool shard_table_owes(const struct shard_table *t, const uint32_t *targets, unsigned count);
 /* INSYNC or LEAVING: it has every acknowledged write. */
-bool shard_has_in_sync(const struct shard *s, unsigned copies, uint32_t target);
+bool shard_has_in_sync(const struct shard *s, unsigned layout, uint32_t target);
 
 /* Summarises the marks of the shard's slots. */
 struct shard_proof shard_proof(const struct shard *s);
@@ -252,12 +252,12 @@ bool shard_table_set_weight(struct shard_table *t, uint64_t version,
  * no end. Returns 0 or -ERR_NO_ENTRY. */
 int shard_table_set_maintenance(struct shard_table *t, uint64_t version, uint32_t target,
                                 uint64_t for_ms);
-/* Assigns the slots of a table with `copies` copies among the targets that are up; all in sync,
+/* Assigns the slots of the table for `layout` among the targets that are up; all in sync,
  * because all are empty. -ERR_EXISTS when formed already, -ERR_NO_SPACE when too few are up. */
-int shard_table_form(struct shard_table *t, uint64_t version, unsigned copies);
-/* Gives up the unused table for `copies`. If it is formed again it gets higher epochs, so that no
+int shard_table_form(struct shard_table *t, uint64_t version, unsigned layout);
+/* Gives up the unused table for `layout`. If it is formed again it gets higher epochs, so that no
  * late message about the old table applies. False if it is not formed. */
-bool shard_table_unform(struct shard_table *t, uint64_t version, unsigned copies);
+bool shard_table_unform(struct shard_table *t, uint64_t version, unsigned layout);
 /* Applies a member's report, if it names the current epoch. REPORT_SYNCED comes from the resync's
  * source, REPORT_LEFT from the leaving target, and REPORT_COMPARED from the authority. Any in-sync
  * member may send REPORT_OUT_OF_SYNC, REPORT_SILENT and REPORT_WRITES. */
@@ -266,19 +266,19 @@ bool shard_table_report(struct shard_table *t, uint64_t version,
 /* Starts to move an in-sync slot to `incoming`. Both targets must be up, and `incoming` must have
  * no slot of the shard. The slot stays in sync while `incoming` is filled. No fence is needed: the
  * outgoing target gets every write until it reports that it serves no more reads. */
-bool shard_table_move(struct shard_table *t, uint64_t version, unsigned copies, uint32_t shard,
+bool shard_table_move(struct shard_table *t, uint64_t version, unsigned layout, uint32_t shard,
                       uint64_t epoch, uint32_t outgoing, uint32_t incoming);
 /* Applies the planner's decision for one slot: replaces its target if it is not in sync, else
  * starts a move. new_target 0 cancels the move. */
 bool shard_table_change(struct shard_table *t, uint64_t version, const struct rec_slot_change *c);
 /* Cancels a move whose incoming target is not in sync yet. */
-bool shard_table_move_cancel(struct shard_table *t, uint64_t version, unsigned copies,
+bool shard_table_move_cancel(struct shard_table *t, uint64_t version, unsigned layout,
                              uint32_t shard, uint64_t epoch);
 /* An OFFLINE slot, or a SYNCING one whose target has no space for it, gets another target, which
  * starts SYNCING. Refused while no in-sync target is up: there is nothing to copy from, and the
  * OFFLINE copy may turn out to be the best that is left. Likewise while the shard waits, and for a
  * witness that is there. */
-bool shard_table_replace(struct shard_table *t, uint64_t version, unsigned copies, uint32_t shard,
+bool shard_table_replace(struct shard_table *t, uint64_t version, unsigned layout, uint32_t shard,
                          uint64_t epoch, uint32_t old_target, uint32_t new_target);
 
 /* ---- removal ----
@@ -322,18 +322,20 @@ void shard_table_encode(const struct shard_table *t, uint64_t since, struct byte
 /* Takes over a decoded answer: -ERR_PROTOCOL for contents that break the rules; an answer older
  * than what is held is ignored. A table of another shard_count replaces this one. */
 int shard_table_update(struct shard_table *t, const struct msg_shard_table_r *m);
+/* True if the answer says that the table of this layout was given up. */
+bool shard_table_says_gone(const struct msg_shard_table_r *m, uint8_t layout);
 /* Converts a shard to and from rec_shard_slots.slots. Pack returns the size; unpack 0 or
  * -ERR_PROTOCOL. */
-size_t shard_pack_slots(const struct shard *s, unsigned copies,
+size_t shard_pack_slots(const struct shard *s, unsigned layout,
                         uint8_t ret_bytes[SLOTS_PACKED_MAX]);
-int shard_unpack_slots(struct slice bytes, unsigned copies, struct shard *ret_shard);
+int shard_unpack_slots(struct slice bytes, unsigned layout, struct shard *ret_shard);
 /* The same for a row of the database, which adds the fields that only the state machine knows. */
-size_t shard_pack_row(const struct shard *s, unsigned copies, uint8_t ret_bytes[SHARD_ROW_MAX]);
-int shard_unpack_row(struct slice bytes, unsigned copies, struct shard *ret_shard);
+size_t shard_pack_row(const struct shard *s, unsigned layout, uint8_t ret_bytes[SHARD_ROW_MAX]);
+int shard_unpack_row(struct slice bytes, unsigned layout, struct shard *ret_shard);
 /* Insert or replace a target or a shard without checking the rules, as when the database is
  * loaded. */
 int shard_table_put_target(struct shard_table *t, const struct target *target);
-int shard_table_put_shard(struct shard_table *t, unsigned copies, uint32_t shard,
+int shard_table_put_shard(struct shard_table *t, unsigned layout, uint32_t shard,
                           const struct shard *s);
 
 /* ---- invariants ---- */

@@ -30,7 +30,7 @@ enum { TAIL_IS_LONG = 255 }; /* in place of its size: a u32 follows */
     X(u64, version, 1)          \
     X(u64, data_version, 1)     \
     X(u32, chunk_generation, 1) \
-    X(u8, copies, 1)            \
+    X(u8, layout, 1)            \
     X(u8, extras, 1)            \
     X(u64, blocks, 1)           \
     X(u32, restores, 2)         \
@@ -128,7 +128,7 @@ void put_attr(struct bytes *out, struct wire_attr v)
 
 void put_shardref(struct bytes *out, struct wire_shardref v)
 {
-    put_u8(out, v.copies);
+    put_u8(out, v.layout);
     put_u32(out, v.shard);
     put_u64(out, v.epoch);
 }
@@ -324,7 +324,7 @@ bool get_attr(struct wire_in *in, struct wire_attr *ret)
 
 bool get_shardref(struct wire_in *in, struct wire_shardref *ret)
 {
-    return get_u8(in, &ret->copies) && get_u32(in, &ret->shard) && get_u64(in, &ret->epoch);
+    return get_u8(in, &ret->layout) && get_u32(in, &ret->shard) && get_u64(in, &ret->epoch);
 }
 
 bool get_figures(struct wire_in *in, struct wire_figures *ret)

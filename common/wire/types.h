@@ -6,6 +6,7 @@
 
 #include "common/base/checksum.h"
 #include "common/base/chunk.h"
+#include "common/base/layout.h"
 #include "common/base/slice.h"
 
 enum wire_role { ROLE_CLIENT = 1, ROLE_ADMIN, ROLE_META, ROLE_CHUNK };
@@ -78,7 +79,7 @@ struct wire_attr {
     uint64_t data_version;     /* raft index of the last change of contents: kernel pages stay valid
                                   while equal */
     uint32_t chunk_generation; /* the generation of new chunks */
-    uint8_t copies;
+    uint8_t layout;
     uint8_t extras;    /* enum attr_extras */
     uint32_t restores; /* how often it has come back from the trash when no client held it */
     /* `quota` is the directory of the nearest quota, 0 = none. It is valid for `quota_epoch`, the
@@ -122,7 +123,7 @@ struct pause_word {
 
 /* A shard, and its epoch in the sender's shard table. */
 struct wire_shardref {
-    uint8_t copies;
+    uint8_t layout;
     uint32_t shard;
     uint64_t epoch;
 };
@@ -413,7 +414,6 @@ enum chain_kind { CHAIN_WRITE = 1, CHAIN_TRUNCATE, CHAIN_ZERO, CHAIN_SYNC, CHAIN
 enum {
     NAME_LENGTH_MAX = 255,
     LINK_TARGET_MAX = 4095,
-    COPIES_MAX = 5,
     GROUPS_MAX = 65536, /* the kernel's NGROUPS_MAX */
     ROOT_INODE = 1,
     XATTR_NAME_LENGTH_MAX = 255, /* this and the next two are the kernel's */

@@ -35,7 +35,7 @@ static void on_replicas(void *arg, int status, const struct wire_attr *attr)
         fuse_reply_err(req, err_errno(status));
         return;
     }
-    char digit = (char)('0' + attr->copies);
+    char digit = (char)('0' + layout_copies(attr->layout));
     reply_value(req, &digit, 1, size);
 }
 

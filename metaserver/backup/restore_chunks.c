@@ -48,9 +48,9 @@ static struct rpc_peer *peer_of(const struct listing *l, const struct target *ta
 static const struct target *next_member(struct lane *lane)
 {
     const struct listing *l = lane->listing;
-    if (!shard_table_shard(l->table, lane->ask.copies, lane->ask.shard))
+    if (!shard_table_shard(l->table, lane->ask.layout, lane->ask.shard))
         return NULL;
-    struct chain_view chain = shard_table_chain(l->table, lane->ask.copies, lane->ask.shard);
+    struct chain_view chain = shard_table_chain(l->table, lane->ask.layout, lane->ask.shard);
     while (lane->member_next < chain.insync_count) {
         const struct target *target =
             shard_table_target(l->table, chain.member[lane->member_next++]);
@@ -62,7 +62,7 @@ static const struct target *next_member(struct lane *lane)
 
 static int by_chunk(const struct copy *a, const struct copy *b)
 {
-    return a->chunk.copies != b->chunk.copies ? a->chunk.copies - b->chunk.copies
+    return a->chunk.layout != b->chunk.layout ? a->chunk.layout - b->chunk.layout
                                               : chunk_id_compare(&a->chunk.id, &b->chunk.id);
 }
 
@@ -100,13 +100,13 @@ static bool advance(struct lane *lane)
     struct listing *l = lane->listing;
     lane->ask.after = (struct chunk_id){0};
     while (!(lane->target = next_member(lane))) {
-        if (lane->ask.copies == COPIES_MAX) {
+        if (layout_next(lane->ask.layout) == 0) {
             end_shard(lane);
             if (l->shard_next == l->table->shard_count)
                 return false;
             lane->ask = (struct msg_chunk_list){.shard = l->shard_next++};
         }
-        lane->ask.copies++;
+        lane->ask.layout = layout_next(lane->ask.layout);
         lane->member_next = 0;
     }
     return true;
@@ -120,7 +120,7 @@ static struct copy copy_of(const struct lane *lane, const struct rec_chunk_inven
     bool is_bad = row->version_epoch == 0;
     return (struct copy){{.id = row->id,
                           .length = is_bad ? CHUNK_SIZE : row->length,
-                          .copies = lane->ask.copies,
+                          .layout = lane->ask.layout,
                           .is_newer = row->version_seq > l->seq_of_backup,
                           .is_after_restore = row->version_seq > l->seq_of_restore,
                           .is_draft = !is_bad && chunk_seq_is_draft(row->version_seq)},
@@ -175,7 +175,9 @@ int restore_list_chunks(struct metaserver *m, const struct shard_table *table,
                         .why = why};
     struct lane lanes[LANES];
     for (unsigned i = 0; i < LANES; i++) {
-        lanes[i] = (struct lane){.listing = &l, .ask.copies = COPIES_MAX, .member_next = UINT_MAX};
+        lanes[i] = (struct lane){.listing = &l,
+                                 .ask.layout = layout_of(CLASS_COUNT - 1, COPIES_MAX),
+                                 .member_next = UINT_MAX};
         if (advance(&lanes[i]))
             ask(&lanes[i]);
     }

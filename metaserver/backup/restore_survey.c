@@ -244,21 +244,21 @@ static int judge(const struct survey *s, struct err_text *why)
 }
 
 /* Returns fs_seen.silent. `peers` has NULL for each target that has not replied. */
-static uint8_t *silent_shards(const struct shard_table *t, struct rpc_peer *const *peers)
+static struct layout_set *silent_shards(const struct shard_table *t, struct rpc_peer *const *peers)
 {
-    uint8_t *silent = NULL;
-    for (unsigned copies = 1; copies <= COPIES_MAX; copies++)
-        for (uint32_t n = 0; t->shards[copies] && n < t->shard_count; n++)
-            for (unsigned k = 0; k <= copies; k++) {
-                const struct shard *shard = shard_table_shard(t, copies, n);
-                uint32_t id = !shard       ? 0
-                              : k < copies ? shard->slot[k].target
-                                           : shard->move.incoming;
+    struct layout_set *silent = NULL;
+    LAYOUT_EACH(layout)
+        for (uint32_t n = 0; t->shards[layout] && n < t->shard_count; n++)
+            for (unsigned k = 0; k <= layout_copies(layout); k++) {
+                const struct shard *shard = shard_table_shard(t, layout, n);
+                uint32_t id = !shard                      ? 0
+                              : k < layout_copies(layout) ? shard->slot[k].target
+                                                          : shard->move.incoming;
                 const struct target *member = id != 0 ? shard_table_target(t, id) : NULL;
                 if (!member || member->state == TARGET_OUT || peers[member - t->targets])
                     continue;
-                silent = silent ? silent : xcalloc(t->shard_count, 1);
-                silent[n] |= (uint8_t)(1u << copies);
+                silent = silent ? silent : xcalloc(t->shard_count, sizeof *silent);
+                layout_set_add(&silent[n], layout);
             }
     return silent;
 }

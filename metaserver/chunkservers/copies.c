@@ -148,7 +148,7 @@ static void try_again(struct metaserver *m, struct moving *f)
     if (!run->is_running || !has_room(c, run))
         return;
     int status = copies_look(meta_view(m), f->inode, &item);
-    if (status == 0 && item.attr.copies == run->walk.wanted.copies)
+    if (status == 0 && item.attr.layout == run->walk.wanted.copies)
         moving_drop(m, f);
     else if (status == 0)
         take_item(m, run, f, &item);
@@ -453,7 +453,7 @@ unsigned copies_blocked(const struct metaserver *m, uint32_t job, struct rec_job
         files[JOB_OTHER_JOB] = run->others;
     /* A new table, a new epoch or a timeout also keeps a file waiting, with no server down. */
     if (files[JOB_NO_SOURCE] > 0 &&
-        cluster_summarize(fs_shard_table(m->fs), fs_copies_unused(m->fs)).unavailable == 0) {
+        cluster_summarize(fs_shard_table(m->fs), fs_layouts_unused(m->fs)).unavailable == 0) {
         files[JOB_NO_REPLY] = files[JOB_NO_SOURCE];
         files[JOB_NO_SOURCE] = 0;
     }

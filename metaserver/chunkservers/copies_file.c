@@ -52,7 +52,7 @@ static void forget_chunks(struct metaserver *m, struct moving *f)
     f->given = 0;
     changes_propose(m,
                     MESSAGE(copies_drop, .inode = f->inode, .generation = f->generation,
-                            .copies = m->copies->runs[f->run].walk.wanted.copies,
+                            .layout = m->copies->runs[f->run].walk.wanted.copies,
                             .end = f->next_index),
                     NULL, NULL);
 }
@@ -264,8 +264,8 @@ static void give_chunks(struct metaserver *m, struct moving *f)
         if (status != 0)
             break;
         struct copy_task task = {.ask = {.id = id,
-                                         .copies = f->item.attr.copies,
-                                         .new_copies = run->walk.wanted.copies,
+                                         .layout = f->item.attr.layout,
+                                         .new_layout = run->walk.wanted.copies,
                                          .new_inode = id.inode != f->inode ? f->inode : 0,
                                          .new_generation = f->generation,
                                          .length = length_in_file(f->item.attr.size, id.index)},

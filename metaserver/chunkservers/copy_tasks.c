@@ -53,8 +53,8 @@ static int choose(const struct copy_tasks *t, const struct shard_table *table,
 {
     const struct rec_copy_task *ask = &task->ask;
     uint32_t shard = ring_shard_of_chunk(ask->id.inode, ask->id.index, table->shard_count);
-    struct chain_view from = shard_table_chain(table, ask->copies, shard);
-    struct chain_view to = shard_table_chain(table, ask->new_copies, shard);
+    struct chain_view from = shard_table_chain(table, ask->layout, shard);
+    struct chain_view to = shard_table_chain(table, ask->new_layout, shard);
     uint64_t least = UINT64_MAX;
     bool is_any_up = false;
     if (to.insync_count == 0)

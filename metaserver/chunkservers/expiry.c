@@ -163,15 +163,15 @@ static void add_costs(struct metaserver *m, const struct fs_trashed *file)
     if (file->chunk_count > PLACED_CHUNKS_MAX) {
         for (unsigned i = 0; i < t->target_count; i++)
             add_cost(m->expiry, file, t->targets[i].id,
-                     (double)file->chunk_count * file->copies / t->target_count);
+                     (double)file->chunk_count * layout_copies(file->layout) / t->target_count);
         return;
     }
     for (uint32_t n = 0, from = 0;
          n < file->chunk_count && fs_next_chunk(meta_view(m), file->inode, from, &id) == 0;
          n++, from = id.index + 1) {
         const struct shard *s = shard_table_shard(
-            t, file->copies, ring_shard_of_chunk(id.inode, id.index, t->shard_count));
-        for (unsigned i = 0; s && i < file->copies; i++)
+            t, file->layout, ring_shard_of_chunk(id.inode, id.index, t->shard_count));
+        for (unsigned i = 0; s && i < layout_copies(file->layout); i++)
             add_cost(m->expiry, file, s->slot[i].target, 1);
     }
 }

@@ -34,7 +34,7 @@ struct garbage {
     struct rec_garbage_ref rows[WINDOW_ROWS];
     struct {
         uint32_t shard;
-        uint8_t copies;
+        uint8_t layout;
         uint64_t epoch;
     } places[WINDOW_ROWS];
     uint64_t scanned; /* the last row looked at; 0 = from the start */
@@ -85,11 +85,11 @@ static void add_chunk(struct garbage *c, uint32_t target, const struct rec_chunk
     p->chunks[p->count++] = *chunk;
 }
 
-static bool is_settled(const struct shard_table *t, const struct shard *s, unsigned copies)
+static bool is_settled(const struct shard_table *t, const struct shard *s, unsigned layout)
 {
     if (s->move.incoming) /* the incoming target would miss the delete */
         return false;
-    for (unsigned slot = 0; slot < copies; slot++) {
+    for (unsigned slot = 0; slot < layout_copies(layout); slot++) {
         const struct target *target = shard_table_target(t, s->slot[slot].target);
         bool is_up = target && target->state == TARGET_UP;
         if (s->slot[slot].state == SLOT_SYNCING || (s->slot[slot].state == SLOT_INSYNC && !is_up))
@@ -101,12 +101,12 @@ static bool is_settled(const struct shard_table *t, const struct shard *s, unsig
 static void add_row(struct garbage *c, const struct fs_garbage *g, uint32_t shard,
                     const struct shard *s)
 {
-    struct rec_chunk_ref chunk = {.id = g->id, .copies = g->copies, .shard = shard};
-    for (unsigned slot = 0; slot < g->copies; slot++)
+    struct rec_chunk_ref chunk = {.id = g->id, .layout = g->layout, .shard = shard};
+    for (unsigned slot = 0; slot < layout_copies(g->layout); slot++)
         add_chunk(c, s->slot[slot].target, &chunk);
     c->rows[c->row_count] = (struct rec_garbage_ref){.seq = g->seq};
     c->places[c->row_count].shard = shard;
-    c->places[c->row_count].copies = g->copies;
+    c->places[c->row_count].layout = g->layout;
     c->places[c->row_count].epoch = s->epoch;
     c->row_count++;
 }
@@ -120,8 +120,8 @@ static void open_window(struct metaserver *m, struct garbage *c)
            fs_next_garbage(meta_view(m), g.seq, &g) == 0) {
         looked_at++;
         uint32_t shard = ring_shard_of_chunk(g.id.inode, g.id.index, t->shard_count);
-        const struct shard *s = shard_table_shard(t, g.copies, shard);
-        if (s && is_settled(t, s, g.copies))
+        const struct shard *s = shard_table_shard(t, g.layout, shard);
+        if (s && is_settled(t, s, g.layout))
             add_row(c, &g, shard, s);
     }
     c->scanned = looked_at == SCAN_ROWS ? g.seq : 0; /* resume after rows that must wait */
@@ -135,8 +135,8 @@ static bool is_void(const struct metaserver *m, const struct garbage *c)
 {
     const struct shard_table *t = fs_shard_table(m->fs);
     for (unsigned i = 0; i < c->row_count; i++) {
-        const struct shard *s = shard_table_shard(t, c->places[i].copies, c->places[i].shard);
-        if (!s || s->epoch != c->places[i].epoch || !is_settled(t, s, c->places[i].copies))
+        const struct shard *s = shard_table_shard(t, c->places[i].layout, c->places[i].shard);
+        if (!s || s->epoch != c->places[i].epoch || !is_settled(t, s, c->places[i].layout))
             return true;
     }
     return false;

@@ -105,11 +105,11 @@ static void make_sources(struct pace *p, const struct shard_table *t)
     p->source_count = t->target_count;
 }
 
-static void count_sends(struct pace *p, const struct fs *fs, unsigned copies, uint32_t number)
+static void count_sends(struct pace *p, const struct fs *fs, unsigned layout, uint32_t number)
 {
     const struct shard_table *t = fs_shard_table(fs);
-    const struct shard *s = &t->shards[copies][number];
-    struct chain_view chain = shard_table_chain(t, copies, number);
+    const struct shard *s = &t->shards[layout][number];
+    struct chain_view chain = shard_table_chain(t, layout, number);
     if (chain.insync_count == 0 || chain.member_count == chain.insync_count)
         return;
     struct pace_source *source = source_of(p, chain.member[chain.insync_count - 1]);
@@ -132,9 +132,9 @@ static void look_at_table(struct pace *p, const struct fs *fs)
 {
     const struct shard_table *t = fs_shard_table(fs);
     make_sources(p, t);
-    for (unsigned copies = 1; copies <= COPIES_MAX; copies++)
-        for (uint32_t n = 0; t->shards[copies] && n < t->shard_count; n++)
-            count_sends(p, fs, copies, n);
+    LAYOUT_EACH(layout)
+        for (uint32_t n = 0; t->shards[layout] && n < t->shard_count; n++)
+            count_sends(p, fs, layout, n);
     for (unsigned r = 0; r < JOBS_RUNNING_MAX; r++) {
         p->runs[r].sources = 0;
         for (unsigned i = 0; i < p->source_count; i++)

@@ -275,7 +275,7 @@ static void make_plan(struct metaserver *m, const struct asked *asked, struct dr
     struct leader_view look;
     fs_get_status(m->fs, &counts);
     targets_look(m, &look);
-    drain_plan_make(&look.view, asked->targets, asked->count, counts.copies, ret_plan);
+    drain_plan_make(&look.view, asked->targets, asked->count, counts.layout, ret_plan);
     targets_look_end(&look);
 }
 

@@ -103,10 +103,10 @@ void jobs_explain(const struct shard_table *table, const struct drain_plan *plan
     }
 }
 
-static bool is_only_copy(const struct shard *s, unsigned copies, uint32_t target)
+static bool is_only_copy(const struct shard *s, unsigned layout, uint32_t target)
 {
     bool here = false;
-    for (unsigned i = 0; i < copies; i++) {
+    for (unsigned i = 0; i < layout_copies(layout); i++) {
         if (s->slot[i].state != SLOT_INSYNC && s->slot[i].state != SLOT_LEAVING)
             continue;
         if (s->slot[i].target != target)
@@ -124,13 +124,13 @@ int jobs_may_remove(const struct shard_table *table, uint32_t target, bool data_
     enum slot_state state;
     if (!t || t->state == TARGET_OUT)
         return 0;
-    for (unsigned copies = 1; copies <= COPIES_MAX; copies++)
-        for (uint32_t n = 0; table->shards[copies] && n < table->shard_count; n++) {
-            const struct shard *s = &table->shards[copies][n];
-            if (s->epoch == 0 || !shard_has_member(s, copies, target, &state))
+    LAYOUT_EACH(layout)
+        for (uint32_t n = 0; table->shards[layout] && n < table->shard_count; n++) {
+            const struct shard *s = &table->shards[layout][n];
+            if (s->epoch == 0 || !shard_has_member(s, layout, target, &state))
                 continue;
             slots++;
-            only += is_only_copy(s, copies, target);
+            only += is_only_copy(s, layout, target);
         }
     ret_why->text[0] = 0;
     if (slots == 0 && shard_table_owes(table, &target, 1) && !data_loss)

@@ -136,7 +136,7 @@ static void end_waits(struct metaserver *m)
         struct target_report *h = map_get(&m->target_reports, t->id);
         if (!h || h->has_waited || t->state != TARGET_UP || !has_waited(m, h))
             continue;
-        counts = counts ? counts : cluster_count_slots(table, 0);
+        counts = counts ? counts : cluster_count_slots(table, (struct layout_set){0});
         h->has_waited = counts[i].early == 0;
         if (h->has_waited)
             continue;

@@ -22,7 +22,7 @@ static void on_reports_done(struct metaserver *m, void *take_request, int status
 /* False if the report is of another epoch, or is an accusation that no probe supports yet. */
 static bool may_count(struct metaserver *m, const struct rec_shard_report *report)
 {
-    const struct shard *s = shard_table_shard(fs_shard_table(m->fs), report->copies, report->shard);
+    const struct shard *s = shard_table_shard(fs_shard_table(m->fs), report->layout, report->shard);
     return s && s->epoch == report->epoch &&
            (report->kind != REPORT_SILENT || slow_may_accuse(m, report->reporter, report->target));
 }

@@ -263,7 +263,7 @@ void slow_on_late(struct metaserver *m, struct rpc_request *take_request)
         rpc_reply_error(take_request, status, NULL, NULL);
         return;
     }
-    struct chain_view chain = shard_table_chain(fs_shard_table(m->fs), late.copies, late.shard);
+    struct chain_view chain = shard_table_chain(fs_shard_table(m->fs), late.layout, late.shard);
     rpc_answer(take_request, MESSAGE_OF(done_r, &done));
     if (!m->trial && chain.insync_count > 0 && loop_now_ms() >= m->tried_ms + PAUSE_MS)
         trial_begin(m, chain.member, chain.insync_count);

@@ -48,7 +48,7 @@ bool targets_may_have_losses(const struct metaserver *m)
         if (table->targets[i].state == TARGET_UP && h && h->figures.lost_chunks > 0)
             return true;
     }
-    return cluster_summarize(table, fs_copies_unused(m->fs)).unavailable > 0;
+    return cluster_summarize(table, fs_layouts_unused(m->fs)).unavailable > 0;
 }
 
 bool targets_may_have_lost(const struct metaserver *m, const struct target *t)
@@ -314,7 +314,7 @@ static struct plan_options plan_options_of(const struct metaserver *m)
     o.receptions_max = (uint32_t)fs_config(m->fs, CONFIG_receptions_max);
     o.sends_max = (uint32_t)fs_config(m->fs, CONFIG_sends_max);
     o.initial_targets = counts.initial_targets;
-    o.copies_wanted = fs_copies_wanted(m->fs);
+    o.layouts_wanted = fs_layouts_wanted(m->fs);
     return o;
 }
 
@@ -405,15 +405,15 @@ static void carry_out(struct metaserver *m, struct plan *plan, uint64_t seen)
             log_weight(m, &plan->weights[i]);
         command(m, MESSAGE_OF(target_weights, &weights));
     }
-    if (plan->unform_copies) {
-        struct msg_shards_unform unform = {.copies = (uint8_t)plan->unform_copies, .index = seen};
+    if (plan->unform_layout) {
+        struct msg_shards_unform unform = {.layout = (uint8_t)plan->unform_layout, .index = seen};
         log_info("shards.unform", "replicas=%u: no file or directory uses this number any more",
-                 plan->unform_copies);
+                 plan->unform_layout);
         command(m, MESSAGE_OF(shards_unform, &unform));
     }
-    if (plan->form_copies) {
-        struct msg_shards_form form = {.copies = (uint8_t)plan->form_copies};
-        log_info("shards.form", "replicas=%u", plan->form_copies);
+    if (plan->form_layout) {
+        struct msg_shards_form form = {.layout = (uint8_t)plan->form_layout};
+        log_info("shards.form", "replicas=%u", plan->form_layout);
         command(m, MESSAGE_OF(shards_form, &form));
     }
     if (plan->replacement_count) {
@@ -474,8 +474,8 @@ void targets_look(const struct metaserver *m, struct leader_view *ret_look)
                                      .view = {.table = fs_shard_table(m->fs),
                                               .targets = views,
                                               .target_count = count,
-                                              .unused = fs_copies_unused(m->fs),
-                                              .wanted = fs_copies_wanted(m->fs),
+                                              .unused = fs_layouts_unused(m->fs),
+                                              .wanted = fs_layouts_wanted(m->fs),
                                               .now_ms = loop_now_ms(),
                                               .leader_since_ms = m->leader_ready_ms}};
     look_at_drains(m, ret_look);
@@ -550,17 +550,18 @@ void targets_tick(struct metaserver *m)
     carry_out(m, m->plan, seen);
 }
 
-int targets_suffice(const struct metaserver *m, unsigned copies, struct err_text *why)
+int targets_suffice(const struct metaserver *m, unsigned layout, struct err_text *why)
 {
     const struct shard_table *t = fs_shard_table(m->fs);
     unsigned count = 0;
-    if (copies < 1 || copies > COPIES_MAX || t->shards[copies])
+    if (!layout_is_valid(layout) || t->shards[layout])
         return 0;
     for (unsigned i = 0; i < t->target_count; i++)
         count += targets_is_heard(m, &t->targets[i]) && target_ring_weight(&t->targets[i]) > 0;
-    return count >= copies ? 0
-                           : err_set(ERR_REFUSED, why,
-                                     "%u replicas need as many chunkservers that are up and stay; "
-                                     "there are %u",
-                                     copies, count);
+    return count >= layout_copies(layout)
+               ? 0
+               : err_set(ERR_REFUSED, why,
+                         "%u replicas need as many chunkservers that are up and stay; "
+                         "there are %u",
+                         layout_copies(layout), count);
 }

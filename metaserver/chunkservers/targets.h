@@ -73,6 +73,6 @@ void targets_look(const struct metaserver *m, struct leader_view *ret_look);
 void targets_look_end(struct leader_view *look);
 /* -ERR_REFUSED if too few targets are up to form a shard table for this number of copies. An
  * existing table may be used although targets are down. */
-int targets_suffice(const struct metaserver *m, unsigned copies, struct err_text *why);
+int targets_suffice(const struct metaserver *m, unsigned layout, struct err_text *why);
 
 #endif

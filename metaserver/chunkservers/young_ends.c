@@ -29,10 +29,10 @@ static uint64_t target_clean_index(const struct metaserver *m, const struct targ
 
 /* The log index up to which all in-sync members have flushed the shard. A table that is gone has
  * nothing to lose. */
-static uint64_t clean_index(const struct metaserver *m, unsigned copies, uint32_t shard)
+static uint64_t clean_index(const struct metaserver *m, unsigned layout, uint32_t shard)
 {
     const struct shard_table *table = fs_shard_table(m->fs);
-    struct chain_view chain = shard_table_chain(table, copies, shard);
+    struct chain_view chain = shard_table_chain(table, layout, shard);
     uint64_t least = UINT64_MAX;
     for (unsigned i = 0; i < chain.insync_count; i++) {
         uint64_t index = target_clean_index(m, shard_table_target(table, chain.member[i]));
@@ -41,9 +41,9 @@ static uint64_t clean_index(const struct metaserver *m, unsigned copies, uint32_
     return least;
 }
 
-static bool is_down(const struct shard_table *table, unsigned copies, uint32_t shard)
+static bool is_down(const struct shard_table *table, unsigned layout, uint32_t shard)
 {
-    struct chain_view chain = shard_table_chain(table, copies, shard);
+    struct chain_view chain = shard_table_chain(table, layout, shard);
     return chain.insync_count > 0 && shard_table_target(table, chain.member[0])->state != TARGET_UP;
 }
 
@@ -51,9 +51,9 @@ static uint64_t least_of_shards(const struct metaserver *m)
 {
     const struct shard_table *table = fs_shard_table(m->fs);
     uint64_t least = meta_applied(m);
-    for (unsigned copies = 1; copies <= COPIES_MAX; copies++)
-        for (uint32_t n = 0; table->shards[copies] && n < table->shard_count && least > 0; n++) {
-            uint64_t index = clean_index(m, copies, n);
+    LAYOUT_EACH(layout)
+        for (uint32_t n = 0; table->shards[layout] && n < table->shard_count && least > 0; n++) {
+            uint64_t index = clean_index(m, layout, n);
             least = index < least ? index : least;
         }
     return least;
@@ -82,14 +82,14 @@ static enum shards_state state_of(const struct metaserver *m, uint64_t index,
                                   const struct shard_walk *only)
 {
     const struct shard_table *table = fs_shard_table(m->fs);
-    unsigned unused = fs_copies_unused(m->fs);
+    struct layout_set unused = fs_layouts_unused(m->fs);
     enum shards_state state = SHARDS_CLEAN;
-    for (unsigned copies = 1; copies <= COPIES_MAX; copies++)
-        for (uint32_t n = 0; table->shards[copies] && n < table->shard_count; n++) {
-            if ((unused & 1u << copies) || (only && !shard_walk_has(only, copies, n)) ||
-                clean_index(m, copies, n) >= index)
+    LAYOUT_EACH(layout)
+        for (uint32_t n = 0; table->shards[layout] && n < table->shard_count; n++) {
+            if (layout_set_has(unused, layout) || (only && !shard_walk_has(only, layout, n)) ||
+                clean_index(m, layout, n) >= index)
                 continue;
-            if (is_down(table, copies, n))
+            if (is_down(table, layout, n))
                 return SHARDS_DOWN;
             state = SHARDS_FLUSHING;
         }
@@ -207,11 +207,11 @@ static void step(struct metaserver *m)
     unsigned count = 0, rows = 0;
     for (; rows < STEP_ROWS && fs_next_young(meta_view(m), &m->young.last, &y) == 0; rows++) {
         m->young.last = y.ref;
-        if (young_is_lost(&y, shard_table_shard(fs_shard_table(m->fs), y.copies, y.shard))) {
+        if (young_is_lost(&y, shard_table_shard(fs_shard_table(m->fs), y.layout, y.shard))) {
             cut = add_to_cut(m, cut, &y.ref);
             if (y.ref.index < m->young.snapshot) /* it may show this end */
                 m->young.snapshot = 0;
-        } else if (clean_index(m, y.copies, y.shard) >= y.ref.index) {
+        } else if (clean_index(m, y.layout, y.shard) >= y.ref.index) {
             flushed = flushed ? flushed : xcalloc(STEP_ROWS, sizeof *flushed);
             flushed[count++] = y.ref;
         } else if (y.ref.index <= m->young.next_clean_index) {

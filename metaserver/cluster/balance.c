@@ -366,7 +366,7 @@ static void start_move(const struct planning *p, unsigned copies, uint32_t shard
     source->sends++;
     standing_of(p, move->incoming)->receptions++;
     p->plan->replacements[p->plan->replacement_count++] =
-        (struct rec_slot_change){.copies = (uint8_t)copies,
+        (struct rec_slot_change){.layout = (uint8_t)copies,
                                  .shard = shard,
                                  .epoch = s->epoch,
                                  .old_target = move->outgoing,

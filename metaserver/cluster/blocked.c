@@ -37,21 +37,21 @@ bool plan_is_there(const struct planning *p, uint32_t target)
 
 /* The target of another slot that is not in sync, or 0. That repair comes first, or the drain could
  * take away the last good copy (D18). */
-static uint32_t missing_copy(const struct shard *s, unsigned copies, unsigned drained)
+static uint32_t missing_copy(const struct shard *s, unsigned layout, unsigned drained)
 {
-    for (unsigned i = 0; i < copies; i++)
+    for (unsigned i = 0; i < layout_copies(layout); i++)
         if (i != drained && !is_in_sync(&s->slot[i]))
             return s->slot[i].target;
     return 0;
 }
 
-enum job_reason plan_reason_of(const struct planning *p, const struct shard *s, unsigned copies,
+enum job_reason plan_reason_of(const struct planning *p, const struct shard *s, unsigned layout,
                                unsigned slot, uint32_t *ret_waits_for)
 {
     const struct slot *drained = &s->slot[slot];
     bool any_source = false;
     uint32_t source = 0;
-    for (unsigned i = 0; i < copies; i++) {
+    for (unsigned i = 0; i < layout_copies(layout); i++) {
         if (!is_in_sync(&s->slot[i]))
             continue;
         any_source = any_source || plan_is_there(p, s->slot[i].target);
@@ -62,7 +62,7 @@ enum job_reason plan_reason_of(const struct planning *p, const struct shard *s, 
         return JOB_NO_SOURCE;
     if (s->move.incoming && s->move.outgoing == drained->target)
         return 0;
-    *ret_waits_for = missing_copy(s, copies, slot);
+    *ret_waits_for = missing_copy(s, layout, slot);
     if (*ret_waits_for)
         return JOB_REPAIR;
     *ret_waits_for = drained->target;

@@ -171,8 +171,8 @@ void plan_weights(struct planning *p)
                          .ratios = calloc(size, sizeof *w.ratios)};
     bool is_formed = false;
     CHECK(w.capacities != NULL && w.wanted != NULL && w.target != NULL && w.ratios != NULL);
-    for (unsigned copies = 1; copies <= COPIES_MAX; copies++)
-        is_formed = is_formed || table->shards[copies];
+    LAYOUT_EACH(layout)
+        is_formed = is_formed || table->shards[layout];
     weigh(p, &w, is_formed);
     if (w.count > 0)
         propose(p, &w, typical_ratio(&w));

@@ -35,19 +35,19 @@ void plan_update_ring(const struct planning *p)
     p->planner->ring_digest = digest;
 }
 
-uint64_t plan_nearness(const struct planning *p, const struct shard *s, unsigned copies,
+uint64_t plan_nearness(const struct planning *p, const struct shard *s, unsigned layout,
                        uint32_t outgoing, uint32_t incoming)
 {
     uint32_t ids[COPIES_MAX] = {0};
-    for (unsigned i = 0; i < copies; i++)
+    for (unsigned i = 0; i < layout_copies(layout); i++)
         ids[i] = s->slot[i].target == outgoing ? incoming : s->slot[i].target;
-    return placement_nearness(p->planner->ring, ids, copies);
+    return placement_nearness(p->planner->ring, ids, layout_copies(layout));
 }
 
-bool plan_brings_nearer(const struct planning *p, const struct shard *s, unsigned copies,
+bool plan_brings_nearer(const struct planning *p, const struct shard *s, unsigned layout,
                         uint32_t outgoing, uint32_t incoming)
 {
-    return plan_nearness(p, s, copies, outgoing, incoming) > plan_nearness(p, s, copies, 0, 0);
+    return plan_nearness(p, s, layout, outgoing, incoming) > plan_nearness(p, s, layout, 0, 0);
 }
 
 static uint32_t open_if_up(const void *arg, uint32_t id)
@@ -56,23 +56,23 @@ static uint32_t open_if_up(const void *arg, uint32_t id)
 }
 
 /* The best that the targets which are up allow; UINT64_MAX if they are too few. */
-static uint64_t least_nearness(const struct planning *p, unsigned copies)
+static uint64_t least_nearness(const struct planning *p, unsigned layout)
 {
     uint32_t ids[COPIES_MAX] = {0};
-    for (unsigned i = 0; i < copies; i++)
+    for (unsigned i = 0; i < layout_copies(layout); i++)
         if (ring_replacement(p->planner->ring, 0, ids, i, open_if_up, p, &ids[i]) != 0)
             return UINT64_MAX;
-    return placement_nearness(p->planner->ring, ids, copies);
+    return placement_nearness(p->planner->ring, ids, layout_copies(layout));
 }
 
 void plan_count_too_near(const struct planning *p)
 {
     const struct shard_table *table = p->view->table;
-    for (unsigned copies = 2; copies <= COPIES_MAX; copies++) {
-        if (!plan_counts_table(p->view, copies))
+    LAYOUT_EACH(layout) {
+        if (layout_copies(layout) == 1 || !plan_counts_table(p->view, layout))
             continue;
-        uint64_t least = least_nearness(p, copies);
+        uint64_t least = least_nearness(p, layout);
         for (uint32_t i = 0; i < table->shard_count; i++)
-            p->plan->too_near += plan_nearness(p, &table->shards[copies][i], copies, 0, 0) > least;
+            p->plan->too_near += plan_nearness(p, &table->shards[layout][i], layout, 0, 0) > least;
     }
 }

@@ -57,10 +57,10 @@ static struct place *place_known(const struct drain *d, uint32_t target)
 
 static void count_slots(const struct drain *d, struct drain_load *load)
 {
-    for (unsigned copies = 1; copies <= COPIES_MAX; copies++)
-        for (uint32_t n = 0; plan_counts_table(d->view, copies) && n < d->table->shard_count; n++) {
-            const struct shard *s = &d->table->shards[copies][n];
-            for (unsigned i = 0; s->epoch > 0 && i < copies; i++) {
+    LAYOUT_EACH(layout)
+        for (uint32_t n = 0; plan_counts_table(d->view, layout) && n < d->table->shard_count; n++) {
+            const struct shard *s = &d->table->shards[layout][n];
+            for (unsigned i = 0; s->epoch > 0 && i < layout_copies(layout); i++) {
                 struct place *p = place_of(d, s->slot[i].target);
                 CHECK(p != NULL);
                 p->slots++;
@@ -133,10 +133,10 @@ static void drain_release(struct drain *d)
 /* Slots that were given away because their target was gone, and whose data is not there yet. */
 static void count_owed(const struct drain *d, struct drain_load *load)
 {
-    for (unsigned copies = 1; copies <= COPIES_MAX; copies++)
-        for (uint32_t n = 0; plan_counts_table(d->view, copies) && n < d->table->shard_count; n++)
-            for (unsigned i = 0; i < copies; i++) {
-                const struct slot *slot = &d->table->shards[copies][n].slot[i];
+    LAYOUT_EACH(layout)
+        for (uint32_t n = 0; plan_counts_table(d->view, layout) && n < d->table->shard_count; n++)
+            for (unsigned i = 0; i < layout_copies(layout); i++) {
+                const struct slot *slot = &d->table->shards[layout][n].slot[i];
                 const struct place *of = slot->instead_of ? place_of(d, slot->instead_of) : NULL;
                 if (!of || !of->leaves)
                     continue;
@@ -189,12 +189,12 @@ static uint32_t pending_of(const void *arg, uint32_t id)
 }
 
 /* Lists the targets that have or will get a slot of the shard, except that of `leaving_slot`. */
-static unsigned list_taken(const struct shard *s, unsigned copies, unsigned leaving_slot,
+static unsigned list_taken(const struct shard *s, unsigned layout, unsigned leaving_slot,
                            const uint32_t *given, unsigned given_count,
                            uint32_t ret_taken[2 * CHAIN_VIEW_MAX])
 {
     unsigned count = 0;
-    for (unsigned i = 0; i < copies; i++)
+    for (unsigned i = 0; i < layout_copies(layout); i++)
         if (i != leaving_slot)
             ret_taken[count++] = s->slot[i].target;
     if (s->move.incoming)
@@ -205,16 +205,16 @@ static unsigned list_taken(const struct shard *s, unsigned copies, unsigned leav
 }
 
 /* Slots of the same shard leave one after the other; what the first one took is taken. */
-static void place_shard(struct drain *d, unsigned copies, uint32_t number, bool others)
+static void place_shard(struct drain *d, unsigned layout, uint32_t number, bool others)
 {
-    const struct shard *s = &d->table->shards[copies][number];
+    const struct shard *s = &d->table->shards[layout][number];
     uint32_t given[COPIES_MAX], taken[2 * CHAIN_VIEW_MAX], target;
     unsigned given_count = 0;
-    for (unsigned i = 0; s->epoch > 0 && i < copies; i++) {
+    for (unsigned i = 0; s->epoch > 0 && i < layout_copies(layout); i++) {
         const struct place *from = place_known(d, s->slot[i].target);
         if (others ? !from->leaves_too : !from->leaves)
             continue;
-        unsigned count = list_taken(s, copies, i, given, given_count, taken);
+        unsigned count = list_taken(s, layout, i, given, given_count, taken);
         d->moving_bytes = from->slot_bytes;
         if (s->move.incoming && s->move.outgoing == s->slot[i].target &&
             place_known(d, s->move.incoming)->receives) {
@@ -239,9 +239,9 @@ static void place_shard(struct drain *d, unsigned copies, uint32_t number, bool 
 static void place_all(struct drain *d, bool others)
 {
     d->no_room_bytes = d->no_target_bytes = 0;
-    for (unsigned copies = 1; copies <= COPIES_MAX; copies++)
-        for (uint32_t n = 0; plan_counts_table(d->view, copies) && n < d->table->shard_count; n++)
-            place_shard(d, copies, n, others);
+    LAYOUT_EACH(layout)
+        for (uint32_t n = 0; plan_counts_table(d->view, layout) && n < d->table->shard_count; n++)
+            place_shard(d, layout, n, others);
 }
 
 /* ---- the checks ---- */
@@ -278,20 +278,20 @@ static unsigned count_hosts(const struct drain *d, bool afterwards)
 
 /* The failure domains that stay: hosts, or targets if the cluster has fewer hosts than copies
  * anyway. */
-static unsigned servers_for(const struct drain *d, unsigned copies)
+static unsigned servers_for(const struct drain *d, unsigned layout)
 {
     unsigned targets = 0;
     for (unsigned i = 0; i < d->table->target_count; i++)
         targets += d->places[i].stays;
-    return count_hosts(d, false) >= copies ? count_hosts(d, true) : targets;
+    return count_hosts(d, false) >= layout_copies(layout) ? count_hosts(d, true) : targets;
 }
 
 /* True if the table for so many copies is in use. One that is wanted and not formed yet counts,
  * because writers wait for it; unless its last file has gone again (`unused`). */
-static bool needs_servers(const struct drain *d, unsigned copies)
+static bool needs_servers(const struct drain *d, unsigned layout)
 {
-    return plan_counts_table(d->view, copies) ||
-           (d->view->wanted & ~d->view->unused & 1u << copies) != 0;
+    return plan_counts_table(d->view, layout) ||
+           (layout_set_has(d->view->wanted, layout) && !layout_set_has(d->view->unused, layout));
 }
 
 /* A target in maintenance, which could take slots when it is back; 0 = none. */
@@ -311,8 +311,9 @@ static void check_space(struct drain *d, struct drain_plan *plan)
     for (unsigned i = 0; i < d->table->target_count; i++)
         have += d->places[i].receives ? free_bytes(d, &d->places[i]) : 0;
     place_all(d, false);
-    for (unsigned copies = 1; copies <= COPIES_MAX; copies++)
-        are_enough = are_enough && (!needs_servers(d, copies) || servers_for(d, copies) >= copies);
+    LAYOUT_EACH(layout)
+        are_enough = are_enough &&
+                     (!needs_servers(d, layout) || servers_for(d, layout) >= layout_copies(layout));
     /* A lack of servers is reported by the checks SERVERS and COPIES, not here again. */
     uint64_t unplaced = d->no_room_bytes + (are_enough ? d->no_target_bytes : 0);
     if (unplaced > 0 && have >= need)
@@ -321,12 +322,14 @@ static void check_space(struct drain *d, struct drain_plan *plan)
     c->target = c->is_good ? 0 : find_maintained(d);
 }
 
-static void check_servers(const struct drain *d, unsigned copies_of_new, struct drain_plan *plan)
+static void check_servers(const struct drain *d, unsigned layout_of_new, struct drain_plan *plan)
 {
-    (void)check(plan, JOB_CHECK_SERVERS, copies_of_new, servers_for(d, copies_of_new));
-    for (unsigned copies = 1; copies <= COPIES_MAX; copies++)
-        if (needs_servers(d, copies))
-            check(plan, JOB_CHECK_COPIES, copies, servers_for(d, copies))->copies = (uint8_t)copies;
+    (void)check(plan, JOB_CHECK_SERVERS, layout_copies(layout_of_new),
+                servers_for(d, layout_of_new));
+    LAYOUT_EACH(layout)
+        if (needs_servers(d, layout))
+            check(plan, JOB_CHECK_COPIES, layout_copies(layout), servers_for(d, layout))->layout =
+                (uint8_t)layout;
 }
 
 static unsigned count_zones(const struct drain *d, bool afterwards)
@@ -343,12 +346,12 @@ static unsigned count_zones(const struct drain *d, bool afterwards)
 }
 
 /* Copies of one shard can be in so many zones as there are copies at most. */
-static void check_zones(const struct drain *d, unsigned copies_of_new, struct drain_plan *plan)
+static void check_zones(const struct drain *d, unsigned layout_of_new, struct drain_plan *plan)
 {
-    unsigned before = count_zones(d, false), most = copies_of_new;
-    for (unsigned copies = 1; copies <= COPIES_MAX; copies++)
-        if (plan_counts_table(d->view, copies) && copies > most)
-            most = copies;
+    unsigned before = count_zones(d, false), most = layout_copies(layout_of_new);
+    LAYOUT_EACH(layout)
+        if (plan_counts_table(d->view, layout) && layout_copies(layout) > most)
+            most = layout_copies(layout);
     if (before > 0)
         (void)check(plan, JOB_CHECK_ZONES, before < most ? before : most, count_zones(d, true));
 }
@@ -384,10 +387,10 @@ static void check_fullest(const struct drain *d, struct drain_plan *plan)
         fullest ? fullest->target->id : 0;
 }
 
-static bool is_last_copy_lost(const struct drain *d, const struct shard *s, unsigned copies)
+static bool is_last_copy_lost(const struct drain *d, const struct shard *s, unsigned layout)
 {
     bool leaves = false, went_back = shard_proof(s).went_back;
-    for (unsigned i = 0; s->epoch > 0 && i < copies; i++) {
+    for (unsigned i = 0; s->epoch > 0 && i < layout_copies(layout); i++) {
         const struct slot *slot = &s->slot[i];
         const struct place *p = place_of(d, slot->target);
         /* An authority whose disk was rolled back counts as in sync, but its witnesses have the
@@ -405,22 +408,22 @@ static bool is_last_copy_lost(const struct drain *d, const struct shard *s, unsi
 static void check_last_copy(const struct drain *d, struct drain_plan *plan)
 {
     uint64_t count = 0;
-    for (unsigned copies = 1; copies <= COPIES_MAX; copies++)
-        for (uint32_t n = 0; plan_counts_table(d->view, copies) && n < d->table->shard_count; n++)
-            count += is_last_copy_lost(d, &d->table->shards[copies][n], copies);
+    LAYOUT_EACH(layout)
+        for (uint32_t n = 0; plan_counts_table(d->view, layout) && n < d->table->shard_count; n++)
+            count += is_last_copy_lost(d, &d->table->shards[layout][n], layout);
     (void)check(plan, JOB_CHECK_LAST_COPY, count, 0);
 }
 
 void drain_plan_make(const struct cluster_view *view, const uint32_t *targets,
-                     unsigned target_count, unsigned copies, struct drain_plan *ret_plan)
+                     unsigned target_count, unsigned layout, struct drain_plan *ret_plan)
 {
     struct drain d;
     *ret_plan = (struct drain_plan){.is_good = true};
     drain_init(&d, view, targets, target_count, &ret_plan->load);
     d.ring = cluster_ring_create(view->table, targets, target_count);
     check_space(&d, ret_plan);
-    check_servers(&d, copies, ret_plan);
-    check_zones(&d, copies, ret_plan);
+    check_servers(&d, layout, ret_plan);
+    check_zones(&d, layout, ret_plan);
     check_fullest(&d, ret_plan);
     check_last_copy(&d, ret_plan);
     drain_release(&d);

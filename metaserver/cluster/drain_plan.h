@@ -28,7 +28,7 @@ struct drain_plan {
     struct rec_job_check checks[DRAIN_CHECKS_MAX];
 };
 
-/* `copies`: of new files. Every check is good exactly when need <= have:
+/* `layout`: of new files. Every check is good exactly when need <= have:
  *
  * SPACE      bytes that move; bytes free on those that can receive, above the reserve and what
  *            other drains will bring. Where one has no space for what placement must give it, less:
@@ -46,6 +46,6 @@ struct drain_plan {
  * Where slots go is worked out as the planner would choose, one after the other, so it is close to
  * what will be, not the same. Takes tens of ms for 1,000 targets. */
 void drain_plan_make(const struct cluster_view *view, const uint32_t *targets,
-                     unsigned target_count, unsigned copies, struct drain_plan *ret_plan);
+                     unsigned target_count, unsigned layout, struct drain_plan *ret_plan);
 
 #endif

@@ -43,10 +43,10 @@ struct stranded {
     const struct target *other; /* one that has a slot of the rest */
 };
 
-static void check_shard(const struct check *c, unsigned copies, uint32_t number,
+static void check_shard(const struct check *c, unsigned layout, uint32_t number,
                         struct stranded *sum)
 {
-    struct chain_view chain = shard_table_chain(c->table, copies, number);
+    struct chain_view chain = shard_table_chain(c->table, layout, number);
     const struct target *other = NULL;
     bool loses = false;
     for (unsigned i = 0; i < chain.insync_count; i++) {
@@ -57,8 +57,8 @@ static void check_shard(const struct check *c, unsigned copies, uint32_t number,
     }
     if (!loses)
         return;
-    for (unsigned i = 0; i < copies; i++) {
-        size_t at = index_of(c, c->table->shards[copies][number].slot[i].target);
+    for (unsigned i = 0; i < layout_copies(layout); i++) {
+        size_t at = index_of(c, c->table->shards[layout][number].slot[i].target);
         other = c->is_named[at] ? other : &c->table->targets[at];
     }
     sum->shards++;
@@ -69,10 +69,11 @@ static void check_shard(const struct check *c, unsigned copies, uint32_t number,
 static int check_shards(const struct check *c, struct err_text *why)
 {
     struct stranded sum = {0};
-    for (unsigned copies = 1; copies <= COPIES_MAX; copies++) {
-        bool is_used = c->table->shards[copies] && !(c->request->view->unused & 1u << copies);
+    LAYOUT_EACH(layout) {
+        bool is_used =
+            c->table->shards[layout] && !layout_set_has(c->request->view->unused, layout);
         for (uint32_t n = 0; is_used && n < c->table->shard_count; n++)
-            check_shard(c, copies, n, &sum);
+            check_shard(c, layout, n, &sum);
     }
     if (sum.always > 0)
         return err_set(ERR_REFUSED, why,

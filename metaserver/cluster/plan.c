@@ -26,7 +26,7 @@ struct plan_options plan_options_default(void)
         .settle_ms = 10000,
         .stuck_ms = 20000,
         .initial_targets = 1,
-        .copies_wanted = 1u << 2,
+        .layouts_wanted = {{1u << 2}},
         .unused_ms = 300000, /* it shall not come and go with each file */
     };
 }
@@ -143,13 +143,13 @@ static void assign_drains(const struct planning *p)
     }
 }
 
-static void count_transfers(const struct planning *p, unsigned copies, uint32_t shard,
+static void count_transfers(const struct planning *p, unsigned layout, uint32_t shard,
                             uint32_t *syncing)
 {
     const struct shard_table *table = p->view->table;
-    struct chain_view chain = shard_table_chain(table, copies, shard);
-    const struct shard *s = shard_table_shard(table, copies, shard);
-    for (unsigned i = 0; i < copies && chain.epoch > 0; i++)
+    struct chain_view chain = shard_table_chain(table, layout, shard);
+    const struct shard *s = shard_table_shard(table, layout, shard);
+    for (unsigned i = 0; i < layout_copies(layout) && chain.epoch > 0; i++)
         standing_of(p, s->slot[i].target)->slots++;
     if (s->move.incoming && s->move.state == SLOT_SYNCING) {
         const struct standing_of *from = standing_of(p, s->move.outgoing);
@@ -175,9 +175,9 @@ static void judge_all(const struct planning *p)
     for (unsigned i = 0; i < table->target_count; i++)
         judge(p, &table->targets[i], &p->standings[i]);
     assign_drains(p);
-    for (unsigned copies = 1; copies <= COPIES_MAX; copies++)
-        for (uint32_t shard = 0; table->shards[copies] && shard < table->shard_count; shard++)
-            count_transfers(p, copies, shard, syncing);
+    LAYOUT_EACH(layout)
+        for (uint32_t shard = 0; table->shards[layout] && shard < table->shard_count; shard++)
+            count_transfers(p, layout, shard, syncing);
     for (unsigned i = 0; i < table->target_count; i++)
         if (p->standings[i].receptions < syncing[i] && !plan_is_stuck(p, p->standings[i].target))
             p->standings[i].receptions = syncing[i];
@@ -190,9 +190,9 @@ static void judge_all(const struct planning *p)
 /* Delays declaring an expired target dead while the shard's other in-sync targets are silent, too.
  * If they are declared dead together, all stay in sync. One after the other, the first would count
  * as stale although it lacks nothing. */
-static void wait_for_suspects(const struct planning *p, unsigned copies, uint32_t shard)
+static void wait_for_suspects(const struct planning *p, unsigned layout, uint32_t shard)
 {
-    struct chain_view chain = shard_table_chain(p->view->table, copies, shard);
+    struct chain_view chain = shard_table_chain(p->view->table, layout, shard);
     bool suspect = false;
     for (unsigned i = 0; i < chain.insync_count; i++) {
         enum standing standing = standing_of(p, chain.member[i])->standing;
@@ -213,9 +213,10 @@ static void plan_offline(const struct planning *p)
     bool any = false;
     for (unsigned i = 0; i < table->target_count; i++)
         any = any || p->standings[i].standing == STANDING_EXPIRED;
-    for (unsigned copies = 1; any && copies <= COPIES_MAX; copies++)
-        for (uint32_t shard = 0; table->shards[copies] && shard < table->shard_count; shard++)
-            wait_for_suspects(p, copies, shard);
+    LAYOUT_EACH(layout)
+        for (uint32_t shard = 0; any && table->shards[layout] && shard < table->shard_count;
+             shard++)
+            wait_for_suspects(p, layout, shard);
     for (unsigned i = 0; i < table->target_count; i++) {
         const struct standing_of *s = &p->standings[i];
         uint64_t end_ms = lease_end_ms(p, s);
@@ -245,16 +246,16 @@ static void plan_unform(const struct planning *p)
     bool any_drained = false;
     for (unsigned i = 0; i < p->view->table->target_count; i++)
         any_drained = any_drained || (p->standings[i].is_drained && p->standings[i].slots > 0);
-    for (unsigned copies = 1; copies <= COPIES_MAX; copies++) {
-        uint64_t *since_ms = &p->planner->unused_since_ms[copies];
-        if (!(p->view->unused & 1u << copies)) {
+    LAYOUT_EACH(layout) {
+        uint64_t *since_ms = &p->planner->unused_since_ms[layout];
+        if (!layout_set_has(p->view->unused, layout)) {
             *since_ms = 0;
             continue;
         }
         if (*since_ms == 0 || *since_ms < p->view->leader_since_ms)
             *since_ms = p->view->now_ms;
         if (any_drained || p->view->now_ms >= *since_ms + p->options->unused_ms)
-            p->plan->unform_copies = copies; /* one after the other */
+            p->plan->unform_layout = layout; /* one after the other */
     }
 }
 
@@ -263,18 +264,18 @@ static void plan_form(const struct planning *p)
     const struct shard_table *table = p->view->table;
     unsigned well = 0;
     bool is_first = true; /* later ones need not wait for a cluster that is being set up */
-    if (p->plan->weight_count > 0 || p->plan->unform_copies)
+    if (p->plan->weight_count > 0 || p->plan->unform_layout)
         return; /* not by weights that are about to change */
     for (unsigned i = 0; i < table->target_count; i++)
         well +=
             p->standings[i].standing == STANDING_WELL && target_ring_weight(&table->targets[i]) > 0;
-    for (unsigned copies = 1; copies <= COPIES_MAX; copies++)
-        is_first = is_first && !table->shards[copies];
-    for (unsigned copies = 1; copies <= COPIES_MAX; copies++) {
-        if (!(p->options->copies_wanted & 1u << copies) || table->shards[copies] || well < copies ||
-            (is_first && well < p->options->initial_targets))
+    LAYOUT_EACH(layout)
+        is_first = is_first && !table->shards[layout];
+    LAYOUT_EACH(layout) {
+        if (!layout_set_has(p->options->layouts_wanted, layout) || table->shards[layout] ||
+            well < layout_copies(layout) || (is_first && well < p->options->initial_targets))
             continue;
-        p->plan->form_copies = copies;
+        p->plan->form_layout = layout;
         return; /* one after the other: each is a command of its own */
     }
 }
@@ -316,7 +317,7 @@ static void look_for_a_storm(const struct planning *p)
 static void plan_clear(struct plan *plan)
 {
     plan->failed_count = plan->offline_count = plan->replacement_count = plan->blocked_count = 0;
-    plan->unform_copies = plan->form_copies = plan->vanished = plan->aside_count = 0;
+    plan->unform_layout = plan->form_layout = plan->vanished = plan->aside_count = 0;
     plan->weight_count = plan->waiting = plan->balance_left = plan->too_near = 0;
     plan->storm = false;
     plan->wake_at_ms = UINT64_MAX;
@@ -350,7 +351,7 @@ void planner_run(struct planner *planner, const struct cluster_view *view,
     uint64_t settled_ms = view->leader_since_ms + options->lease_ms + options->margin_ms;
     /* Targets that leave by this plan give their shards new epochs: replace in the next run. */
     bool steady = ret_plan->offline_count == 0 && ret_plan->failed_count == 0 &&
-                  ret_plan->aside_count == 0 && ret_plan->unform_copies == 0;
+                  ret_plan->aside_count == 0 && ret_plan->unform_layout == 0;
     if (may_replace && steady && view->now_ms >= settled_ms)
         plan_replacements(&p);
     if (!may_replace)

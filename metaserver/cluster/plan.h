@@ -42,9 +42,8 @@ struct cluster_view {
     unsigned target_count;
     const struct drain_view *drains; /* ascending targets */
     unsigned drain_count;
-    unsigned unused; /* bit n: nothing needs the table of n copies, and it may go */
-    unsigned wanted; /* bit n: files or directories have so many copies, or had; perhaps not formed
-                        yet */
+    struct layout_set unused; /* nothing needs these tables, and they may go */
+    struct layout_set wanted; /* files or directories have them, or had; perhaps not formed yet */
     uint64_t now_ms;
     uint64_t leader_since_ms; /* when this leader had applied all entries of earlier terms */
 };
@@ -61,10 +60,10 @@ struct plan_options {
     uint32_t replacements_max; /* started by one plan; at most PLAN_REPLACEMENTS_MAX */
     uint32_t settle_ms;        /* a target that joined is filled after it was up for this long */
     uint32_t stuck_ms; /* copies for a full disk go elsewhere after this long without progress */
-    uint32_t initial_targets; /* the first table is formed when so many are up */
-    unsigned copies_wanted;   /* bit n: a table with n copies is wanted */
-    uint32_t unused_ms;       /* a table goes that was not used for this long */
-    bool ignore_storm;        /* an operator says that those that vanished will not return */
+    uint32_t initial_targets;         /* the first table is formed when so many are up */
+    struct layout_set layouts_wanted; /* their tables shall be formed */
+    uint32_t unused_ms;               /* a table goes that was not used for this long */
+    bool ignore_storm; /* an operator says that those that vanished will not return */
 };
 
 enum { PLAN_REPLACEMENTS_MAX = 1024, PLAN_BLOCKED_MAX = 1024 };
@@ -96,8 +95,8 @@ struct plan {
     uint32_t aside[TARGET_COUNT_MAX];
     unsigned weight_count; /* one target_weights */
     struct rec_target_weight weights[TARGET_COUNT_MAX];
-    unsigned unform_copies;     /* shards_unform; 0 = nothing to give up */
-    unsigned form_copies;       /* shards_form, with so many copies; 0 = nothing to form */
+    unsigned unform_layout;     /* shards_unform; 0 = nothing to give up */
+    unsigned form_layout;       /* shards_form; 0 = nothing to form */
     unsigned replacement_count; /* one shard_change */
     struct rec_slot_change replacements[PLAN_REPLACEMENTS_MAX];
     unsigned blocked_count; /* nothing to propose */

@@ -70,8 +70,8 @@ struct filling {
 struct planner {
     struct ring *ring; /* of all targets */
     uint64_t ring_digest;
-    struct balance *balance;                  /* NULL while no target needs balancing */
-    uint64_t unused_since_ms[COPIES_MAX + 1]; /* 0 = it is used */
+    struct balance *balance;              /* NULL while no target needs balancing */
+    uint64_t unused_since_ms[LAYOUT_END]; /* 0 = it is used */
     struct filling *fillings;
     unsigned filling_count;
 };
@@ -84,9 +84,9 @@ __attribute__((returns_nonnull)) struct standing_of *standing_of(const struct pl
 /* NULL when nothing is known of it. */
 const struct target_view *plan_view_of(const struct cluster_view *view, uint32_t target);
 /* True if a drain must move the slots of this table. An unused table is removed instead. */
-static inline bool plan_counts_table(const struct cluster_view *view, unsigned copies)
+static inline bool plan_counts_table(const struct cluster_view *view, unsigned layout)
 {
-    return view->table->shards[copies] && !(view->unused & 1u << copies);
+    return view->table->shards[layout] && !layout_set_has(view->unused, layout);
 }
 /* Chooses new targets for slots whose own are gone. */
 void plan_replacements(struct planning *p);
@@ -101,16 +101,16 @@ void plan_note_blocked(const struct planning *p, uint32_t target, enum job_reaso
 void plan_block_drains(const struct planning *p, enum job_reason reason);
 /* Why the slot of a drained target cannot begin to move, the target being well or not: 0 when it
  * can, or has begun. */
-enum job_reason plan_reason_of(const struct planning *p, const struct shard *s, unsigned copies,
+enum job_reason plan_reason_of(const struct planning *p, const struct shard *s, unsigned layout,
                                unsigned slot, uint32_t *ret_waits_for);
 
 /* ---- distance.c ---- */
 /* Makes planner->ring fit the table. Call it before the others. */
 void plan_update_ring(const struct planning *p);
 /* placement_nearness of the shard's slots, with `incoming` in place of `outgoing` (0 = as is). */
-uint64_t plan_nearness(const struct planning *p, const struct shard *s, unsigned copies,
+uint64_t plan_nearness(const struct planning *p, const struct shard *s, unsigned layout,
                        uint32_t outgoing, uint32_t incoming);
-bool plan_brings_nearer(const struct planning *p, const struct shard *s, unsigned copies,
+bool plan_brings_nearer(const struct planning *p, const struct shard *s, unsigned layout,
                         uint32_t outgoing, uint32_t incoming);
 /* Sets plan->too_near. */
 void plan_count_too_near(const struct planning *p);

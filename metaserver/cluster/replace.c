@@ -16,7 +16,7 @@ enum { PERCENT_SPARED = 25 };
 
 struct lost_slot {
     uint32_t shard, target;
-    uint8_t copies, good; /* in-sync copies that are up */
+    uint8_t layout, good; /* in-sync copies that are up */
     bool is_drained;      /* nothing is lost; its target shall be empty */
 };
 
@@ -25,10 +25,10 @@ struct lost_slots {
     size_t count, capacity;
 };
 
-static unsigned good_copies(const struct planning *p, const struct shard *s, unsigned copies)
+static unsigned good_copies(const struct planning *p, const struct shard *s, unsigned layout)
 {
     unsigned good = 0;
-    for (unsigned i = 0; i < copies; i++)
+    for (unsigned i = 0; i < layout_copies(layout); i++)
         good += (s->slot[i].state == SLOT_INSYNC || s->slot[i].state == SLOT_LEAVING) &&
                 plan_is_there(p, s->slot[i].target);
     return good;
@@ -43,19 +43,20 @@ static bool is_out_of_time(const struct planning *p, const struct standing_of *s
  * There is no wait for a failed or drained disk, nor if one good copy of three or more is left.
  * With two copies the wait applies, or every restart would start a repair
  * (docs/internals/placement.md). */
-static bool is_lost(const struct planning *p, const struct standing_of *s, unsigned copies,
+static bool is_lost(const struct planning *p, const struct standing_of *s, unsigned layout,
                     unsigned good)
 {
     bool is_leaving = s->is_drained && !(s->drain && s->drain->is_paused);
     if (s->standing == STANDING_FAILED || (s->standing == STANDING_DOWN && is_leaving))
         return true;
     if (s->is_maintained) /* it said that it comes back */
-        return s->standing == STANDING_DOWN && copies >= 3 && good == 1;
-    return s->standing == STANDING_DOWN && ((copies >= 3 && good == 1) || is_out_of_time(p, s));
+        return s->standing == STANDING_DOWN && layout_copies(layout) >= 3 && good == 1;
+    return s->standing == STANDING_DOWN &&
+           ((layout_copies(layout) >= 3 && good == 1) || is_out_of_time(p, s));
 }
 
 /* Gone for good, or on its way to a disk that is full. */
-static bool needs_another(const struct planning *p, const struct slot *slot, unsigned copies,
+static bool needs_another(const struct planning *p, const struct slot *slot, unsigned layout,
                           unsigned good)
 {
     const struct standing_of *s = standing_of(p, slot->target);
@@ -65,7 +66,7 @@ static bool needs_another(const struct planning *p, const struct slot *slot, uns
         return slot->state == SLOT_OFFLINE &&
                (s->standing == STANDING_FAILED || (!s->is_maintained && is_out_of_time(p, s)));
     return slot->state == SLOT_OFFLINE
-               ? is_lost(p, s, copies, good)
+               ? is_lost(p, s, layout, good)
                : slot->state == SLOT_SYNCING && plan_is_stuck(p, slot->target);
 }
 
@@ -79,16 +80,16 @@ static void add(struct lost_slots *lost, struct lost_slot slot)
 }
 
 /* The slot of a drained target that may begin to move; counts those that may not. */
-static uint32_t find_drained(const struct planning *p, const struct shard *s, unsigned copies,
+static uint32_t find_drained(const struct planning *p, const struct shard *s, unsigned layout,
                              uint32_t lost)
 {
     uint32_t found = 0, waits_for;
-    for (unsigned i = 0; i < copies; i++) {
+    for (unsigned i = 0; i < layout_copies(layout); i++) {
         const struct standing_of *holder = standing_of(p, s->slot[i].target);
         if (!holder->is_drained || holder->target == lost ||
             (holder->drain && holder->drain->is_paused))
             continue;
-        enum job_reason reason = plan_reason_of(p, s, copies, i, &waits_for);
+        enum job_reason reason = plan_reason_of(p, s, layout, i, &waits_for);
         if (reason)
             plan_note_blocked(p, holder->target, reason, waits_for, 1);
         else if (!found && !s->move.incoming && s->slot[i].state == SLOT_INSYNC &&
@@ -100,23 +101,23 @@ static uint32_t find_drained(const struct planning *p, const struct shard *s, un
 
 /* True if a move that is being filled must be given up. Its disk has become full. Or it would take
  * the slot of a copy that has gone meanwhile, and so stand nearer to the others (D41). */
-static bool is_in_vain(const struct planning *p, const struct shard *s, unsigned copies)
+static bool is_in_vain(const struct planning *p, const struct shard *s, unsigned layout)
 {
     if (!s->move.incoming || s->move.state != SLOT_SYNCING)
         return false;
-    for (unsigned i = 0; i < copies; i++)
+    for (unsigned i = 0; i < layout_copies(layout); i++)
         if (s->slot[i].state == SLOT_OFFLINE &&
-            plan_brings_nearer(p, s, copies, s->slot[i].target, s->move.incoming))
+            plan_brings_nearer(p, s, layout, s->slot[i].target, s->move.incoming))
             return true;
     return plan_is_stuck(p, s->move.incoming);
 }
 
-static void cancel_move(const struct planning *p, const struct shard *s, unsigned copies,
+static void cancel_move(const struct planning *p, const struct shard *s, unsigned layout,
                         uint32_t shard)
 {
     if (p->plan->replacement_count < PLAN_REPLACEMENTS_MAX)
         p->plan->replacements[p->plan->replacement_count++] = (struct rec_slot_change){
-            .copies = (uint8_t)copies,
+            .layout = (uint8_t)layout,
             .shard = shard,
             .epoch = s->epoch,
             .old_target = s->move.outgoing,
@@ -124,26 +125,26 @@ static void cancel_move(const struct planning *p, const struct shard *s, unsigne
 }
 
 /* At most one slot of a shard: the second would name an epoch that the first has ended. */
-static void find_lost(const struct planning *p, unsigned copies, uint32_t shard,
+static void find_lost(const struct planning *p, unsigned layout, uint32_t shard,
                       struct lost_slots *lost)
 {
-    const struct shard *s = shard_table_shard(p->view->table, copies, shard);
+    const struct shard *s = shard_table_shard(p->view->table, layout, shard);
     if (s->epoch == 0)
         return;
-    if (is_in_vain(p, s, copies)) {
-        cancel_move(p, s, copies, shard);
+    if (is_in_vain(p, s, layout)) {
+        cancel_move(p, s, layout, shard);
         return;
     }
-    unsigned good = shard_proof(s).waits ? 0 : good_copies(p, s, copies);
+    unsigned good = shard_proof(s).waits ? 0 : good_copies(p, s, layout);
     uint32_t gone = 0;
-    for (unsigned i = 0; good > 0 && i < copies && !gone; i++)
-        if (needs_another(p, &s->slot[i], copies, good))
+    for (unsigned i = 0; good > 0 && i < layout_copies(layout) && !gone; i++)
+        if (needs_another(p, &s->slot[i], layout, good))
             gone = s->slot[i].target;
-    uint32_t drained = find_drained(p, s, copies, gone);
+    uint32_t drained = find_drained(p, s, layout, gone);
     if (gone)
-        add(lost, (struct lost_slot){shard, gone, (uint8_t)copies, (uint8_t)good, false});
+        add(lost, (struct lost_slot){shard, gone, (uint8_t)layout, (uint8_t)good, false});
     else if (drained)
-        add(lost, (struct lost_slot){shard, drained, (uint8_t)copies, (uint8_t)good, true});
+        add(lost, (struct lost_slot){shard, drained, (uint8_t)layout, (uint8_t)good, true});
 }
 
 static int compare_lost(const void *a, const void *b)
@@ -155,7 +156,7 @@ static int compare_lost(const void *a, const void *b)
         return x->good < y->good ? -1 : 1;
     if (x->shard != y->shard)
         return x->shard < y->shard ? -1 : 1;
-    return x->copies < y->copies ? -1 : x->copies > y->copies;
+    return x->layout < y->layout ? -1 : x->layout > y->layout;
 }
 
 /* ---- choosing ---- */
@@ -223,7 +224,7 @@ static int choose(const struct planning *p, const struct lost_slot *lost, const 
                             .taken = taken,
                             .taken_count = may_return ? taken_count : 0};
     uint32_t wish =
-        lost->is_drained ? balance_wish(p, lost->copies, lost->shard, lost->target) : RING_CLOSED;
+        lost->is_drained ? balance_wish(p, lost->layout, lost->shard, lost->target) : RING_CLOSED;
     if (wish == RING_BUSY)
         return -ERR_BUSY;
     if (wish != RING_CLOSED) {
@@ -271,15 +272,15 @@ static uint32_t open_if_expected(const void *arg, uint32_t id)
 static uint32_t farther_later(const struct planning *p, const struct lost_slot *lost,
                               const uint32_t *taken, unsigned taken_count, uint32_t chosen)
 {
-    const struct shard *s = shard_table_shard(p->view->table, lost->copies, lost->shard);
+    const struct shard *s = shard_table_shard(p->view->table, lost->layout, lost->shard);
     struct expecting e = {p, lost->is_drained};
     uint32_t later;
-    if (!plan_brings_nearer(p, s, lost->copies, lost->target, chosen) ||
+    if (!plan_brings_nearer(p, s, lost->layout, lost->target, chosen) ||
         ring_replacement(p->planner->ring, lost->shard, taken, taken_count, open_if_expected, &e,
                          &later) != 0)
         return 0;
-    return plan_nearness(p, s, lost->copies, lost->target, later) <
-                   plan_nearness(p, s, lost->copies, lost->target, chosen)
+    return plan_nearness(p, s, lost->layout, lost->target, later) <
+                   plan_nearness(p, s, lost->layout, lost->target, chosen)
                ? later
                : 0;
 }
@@ -304,7 +305,7 @@ static unsigned list_taken(const struct shard *s, const struct lost_slot *lost,
                            uint32_t ret_taken[CHAIN_VIEW_MAX])
 {
     unsigned count = 0;
-    for (unsigned i = 0; i < lost->copies; i++)
+    for (unsigned i = 0; i < layout_copies(lost->layout); i++)
         if (s->slot[i].target != lost->target)
             ret_taken[count++] = s->slot[i].target;
     if (s->move.incoming)
@@ -317,17 +318,17 @@ static bool spoils_move(const struct planning *p, const struct shard *s,
                         const struct lost_slot *lost, uint32_t target)
 {
     struct shard repaired = *s;
-    for (unsigned i = 0; i < lost->copies; i++)
+    for (unsigned i = 0; i < layout_copies(lost->layout); i++)
         if (s->slot[i].target == lost->target)
             repaired.slot[i].target = target;
     return s->move.incoming && s->move.state == SLOT_SYNCING &&
-           plan_brings_nearer(p, &repaired, lost->copies, s->move.outgoing, s->move.incoming);
+           plan_brings_nearer(p, &repaired, lost->layout, s->move.outgoing, s->move.incoming);
 }
 
 static void replace_slot(const struct planning *p, const struct lost_slot *lost)
 {
-    struct chain_view chain = shard_table_chain(p->view->table, lost->copies, lost->shard);
-    const struct shard *s = shard_table_shard(p->view->table, lost->copies, lost->shard);
+    struct chain_view chain = shard_table_chain(p->view->table, lost->layout, lost->shard);
+    const struct shard *s = shard_table_shard(p->view->table, lost->layout, lost->shard);
     struct standing_of *source = standing_of(p, chain.member[chain.insync_count - 1]);
     struct drain_of *drain = lost->is_drained ? standing_of(p, lost->target)->drain : NULL;
     uint32_t taken[CHAIN_VIEW_MAX], target;
@@ -362,7 +363,7 @@ static void replace_slot(const struct planning *p, const struct lost_slot *lost)
     if (status != 0)
         return;
     if (spoils_move(p, s, lost, target)) {
-        cancel_move(p, s, lost->copies, lost->shard);
+        cancel_move(p, s, lost->layout, lost->shard);
         return;
     }
     source->sends++;
@@ -370,7 +371,7 @@ static void replace_slot(const struct planning *p, const struct lost_slot *lost)
     if (drain)
         drain->moves++;
     p->plan->replacements[p->plan->replacement_count++] = (struct rec_slot_change){
-        .copies = lost->copies,
+        .layout = lost->layout,
         .shard = lost->shard,
         .epoch = s->epoch,
         .old_target = lost->target,
@@ -396,9 +397,10 @@ void plan_replacements(struct planning *p)
     bool any = false;
     for (unsigned i = 0; i < table->target_count; i++)
         any = any || needs_a_look(p, &p->standings[i]);
-    for (unsigned copies = 1; any && copies <= COPIES_MAX; copies++)
-        for (uint32_t shard = 0; table->shards[copies] && shard < table->shard_count; shard++)
-            find_lost(p, copies, shard, &lost);
+    LAYOUT_EACH(layout)
+        for (uint32_t shard = 0; any && table->shards[layout] && shard < table->shard_count;
+             shard++)
+            find_lost(p, layout, shard, &lost);
     plan_balance(p);
     if (lost.count > 0) {
         qsort(lost.slots, lost.count, sizeof *lost.slots, compare_lost);

@@ -13,10 +13,10 @@ static bool is_good(enum slot_state state)
 }
 
 /* How many copies are in sync and up. */
-static unsigned good_copies(const struct shard_table *table, unsigned copies, const struct shard *s)
+static unsigned good_copies(const struct shard_table *table, unsigned layout, const struct shard *s)
 {
     unsigned good = 0;
-    for (unsigned i = 0; i < copies; i++) {
+    for (unsigned i = 0; i < layout_copies(layout); i++) {
         const struct target *t = shard_table_target(table, s->slot[i].target);
         CHECK(t != NULL);
         good += is_good(s->slot[i].state) && t->state == TARGET_UP;
@@ -24,40 +24,41 @@ static unsigned good_copies(const struct shard_table *table, unsigned copies, co
     return good;
 }
 
-static void count_shard(const struct shard_table *table, unsigned copies, const struct shard *s,
+static void count_shard(const struct shard_table *table, unsigned layout, const struct shard *s,
                         struct cluster_summary *summary)
 {
     if (s->epoch == 0)
         return;
-    unsigned good = good_copies(table, copies, s);
+    unsigned good = good_copies(table, layout, s);
     summary->shards++;
     if (good > 0 && shard_proof(s).waits) {
         summary->waiting++;
         good = 0;
     }
-    summary->full += good == copies;
-    summary->under += good > 0 && good < copies;
-    summary->last_copy += good == 1 && copies > 1 && !shard_proof(s).went_back;
+    summary->full += good == layout_copies(layout);
+    summary->under += good > 0 && good < layout_copies(layout);
+    summary->last_copy += good == 1 && layout_copies(layout) > 1 && !shard_proof(s).went_back;
     summary->unavailable += good == 0;
 }
 
-struct cluster_summary cluster_summarize(const struct shard_table *table, unsigned unused)
+struct cluster_summary cluster_summarize(const struct shard_table *table, struct layout_set unused)
 {
     struct cluster_summary summary = {0};
-    for (unsigned copies = 1; copies <= COPIES_MAX; copies++)
+    LAYOUT_EACH(layout)
         for (uint32_t i = 0;
-             table->shards[copies] && !(unused & 1u << copies) && i < table->shard_count; i++)
-            count_shard(table, copies, &table->shards[copies][i], &summary);
+             table->shards[layout] && !layout_set_has(unused, layout) && i < table->shard_count;
+             i++)
+            count_shard(table, layout, &table->shards[layout][i], &summary);
     return summary;
 }
 
-static void count_slots(const struct shard_table *table, unsigned copies, const struct shard *s,
+static void count_slots(const struct shard_table *table, unsigned layout, const struct shard *s,
                         bool is_used, struct slot_counts *counts)
 {
     bool waits = is_used && shard_proof(s).waits;
-    bool is_last = is_used && !waits && !shard_proof(s).went_back && copies > 1 &&
-                   good_copies(table, copies, s) == 1;
-    for (unsigned i = 0; i < copies; i++) {
+    bool is_last = is_used && !waits && !shard_proof(s).went_back && layout_copies(layout) > 1 &&
+                   good_copies(table, layout, s) == 1;
+    for (unsigned i = 0; i < layout_copies(layout); i++) {
         const struct slot *slot = &s->slot[i];
         const struct target *t = shard_table_target(table, slot->target);
         const struct target *before = shard_table_target(table, slot->instead_of);
@@ -80,13 +81,13 @@ static void count_slots(const struct shard_table *table, unsigned copies, const 
     }
 }
 
-struct slot_counts *cluster_count_slots(const struct shard_table *table, unsigned unused)
+struct slot_counts *cluster_count_slots(const struct shard_table *table, struct layout_set unused)
 {
     struct slot_counts *counts = xcalloc(table->target_count + 1, sizeof *counts);
-    for (unsigned copies = 1; copies <= COPIES_MAX; copies++)
-        for (uint32_t i = 0; table->shards[copies] && i < table->shard_count; i++)
-            if (table->shards[copies][i].epoch != 0)
-                count_slots(table, copies, &table->shards[copies][i], !(unused & 1u << copies),
-                            counts);
+    LAYOUT_EACH(layout)
+        for (uint32_t i = 0; table->shards[layout] && i < table->shard_count; i++)
+            if (table->shards[layout][i].epoch != 0)
+                count_slots(table, layout, &table->shards[layout][i],
+                            !layout_set_has(unused, layout), counts);
     return counts;
 }

@@ -15,8 +15,8 @@ struct cluster_summary {
     uint32_t waiting;     /* of these: its authority is up, and waits (struct shard_proof) */
 };
 
-/* `unused`: tables that do not count, bit n for that of n copies. */
-struct cluster_summary cluster_summarize(const struct shard_table *table, unsigned unused);
+/* `unused`: tables that do not count. */
+struct cluster_summary cluster_summarize(const struct shard_table *table, struct layout_set unused);
 
 struct slot_counts {
     uint32_t slots;
@@ -30,6 +30,6 @@ struct slot_counts {
 
 /* What each target of the table has, in the table's order; a slot on its way to it counts. The
  * caller frees it. */
-struct slot_counts *cluster_count_slots(const struct shard_table *table, unsigned unused);
+struct slot_counts *cluster_count_slots(const struct shard_table *table, struct layout_set unused);
 
 #endif

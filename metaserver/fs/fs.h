@@ -63,7 +63,7 @@ struct fs_status {
     uint64_t applied_index, applied_term; /* of the last fs_commit_batch or the open batch */
     struct uuid cluster;
     bool formed; /* cluster_init was applied */
-    uint8_t copies;
+    uint8_t layout;
     uint32_t shard_count, initial_targets;
     uint64_t file_count;      /* every inode that is not a directory, orphans too; */
     uint64_t directory_count; /* both without those that are only in the trash */
@@ -296,7 +296,7 @@ struct fs_trashed {
     uint64_t blocks;
     uint32_t chunk_count;
     uint32_t names; /* so many entries keep the file */
-    uint8_t copies;
+    uint8_t layout;
 };
 /* The first entry with row > after; -ERR_NO_ENTRY. */
 int fs_next_trashed(struct fs_view *view, uint64_t after, struct fs_trashed *ret);
@@ -326,7 +326,7 @@ bool fs_locks_conflict(const struct fs_lock *wanted, const struct fs_lock *other
 struct fs_garbage {
     uint64_t seq;
     struct chunk_id id;
-    uint8_t copies;
+    uint8_t layout;
 };
 /* The first deleted chunk with seq > after; -ERR_NO_ENTRY. */
 int fs_next_garbage(struct fs_view *view, uint64_t after, struct fs_garbage *ret);
@@ -371,10 +371,10 @@ const struct shard_table *fs_shard_table(const struct fs *fs);
 
 /* Bit n: the shard table for n replicas is wanted. That is the cluster's default, and each number
  * that was put to use since its table was last removed. */
-unsigned fs_copies_wanted(const struct fs *fs);
+struct layout_set fs_layouts_wanted(const struct fs *fs);
 /* The wanted tables that can be removed: no file, directory, deleted chunk or running job uses
  * them. Never the cluster's default, and none while deletes are held. */
-unsigned fs_copies_unused(const struct fs *fs);
+struct layout_set fs_layouts_unused(const struct fs *fs);
 
 /* ---- the stream of a checkpoint: (index, term), rows, the driver's config ---- */
 

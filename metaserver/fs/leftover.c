@@ -20,7 +20,7 @@ int fence_unpack(struct slice value, struct fence *ret)
     if (value.size != FENCE_SIZE)
         return -ERR_CORRUPT;
     struct fence f = {load_u32(value.data), value.data[4], load_u64(value.data + 5)};
-    if (f.first == 0 || f.copies == 0 || f.copies > COPIES_MAX)
+    if (f.first == 0 || !layout_is_valid(f.layout))
         return -ERR_CORRUPT;
     *ret = f;
     return 0;
@@ -49,13 +49,13 @@ static void fence_set(struct fs *fs, const struct inode *i, const struct fence *
 {
     uint8_t value[FENCE_SIZE];
     int before = fence_index(&fs->writer, i->number) != UINT32_MAX;
-    copies_count_garbage(fs, i->copies, (f != NULL) - before);
+    layout_count_garbage(fs, i->layout, (f != NULL) - before);
     if (!f && before)
         row_remove(fs, key_of_u64('d', i->number));
     if (!f)
         return;
     store_u32(value, f->first);
-    value[4] = f->copies;
+    value[4] = f->layout;
     store_u64(value + 5, f->blocks);
     row_put(fs, key_of_u64('d', i->number), slice_of(value, sizeof value));
 }
@@ -85,7 +85,7 @@ static uint32_t advance(struct op *o, struct inode *i, struct fence f, uint32_t 
 bool fence_drop(struct op *o, struct inode *i, uint32_t first)
 {
     struct rec_chunk_slot slot;
-    struct fence f = {.first = UINT32_MAX, .copies = i->copies};
+    struct fence f = {.first = UINT32_MAX, .layout = i->layout};
     if (i->chunk_total == 0 || slot_seek(o->view, i->number, first, &slot) != 0)
         return false;
     (void)fence_get(o->view, i->number, &f);
@@ -117,7 +117,7 @@ static int sweep_file(struct op *o, uint64_t number)
     int status = fence_get(o->view, number, &f);
     if (status != 0)
         return status;
-    struct inode i = {.number = number, .copies = f.copies};
+    struct inode i = {.number = number, .layout = f.layout};
     bool is_alive = inode_get(o->view, number, &i) == 0;
     (void)advance(o, &i, f, UINT32_MAX, LEFTOVER_ROWS);
     if (is_alive)

@@ -24,7 +24,7 @@ bool leftover_spend(struct op *o, uint32_t rows_max);
 
 struct fence {
     uint32_t first; /* the index of the first dropped row; never 0 */
-    uint8_t copies; /* of the file, whose inode may be gone */
+    uint8_t layout; /* of the file, whose inode may be gone */
     /* Of the dropped rows, and already taken off the inode's count. The inode counts their other
      * blocks, and the rows themselves, until they are removed. */
     uint64_t blocks;

@@ -14,7 +14,7 @@
  *   D parent cookie        u64 inode, u8 type, name
  *   E inode                extended attributes: records xattr, one behind the other
  *   F inode session        what the session has locked in the file: records lock, at least one
- *   G seq                  a deleted chunk: u64 inode, u32 index, u32 generation, u8 copies
+ *   G seq                  a deleted chunk: u64 inode, u32 index, u32 generation, u8 layout
  *   H session inode        the session holds this orphan; empty, or u8 1: it may give it a name
  *   I inode session        the session has this orphan open, so a quota is charged; empty
  *   J number               struct job
@@ -22,11 +22,11 @@
  *                          with data, u32 length; then perhaps u64 origin. Chunk 0 is in the inode
  *   L inode                the target of a symbolic link
  *   M                      struct fs_state
- *   N copies               the shard table for this number of replicas is wanted; empty
+ *   N layout               the shard table of this layout is wanted; empty
  *   O inode session        reverse index of H; empty
  *   P uuid                 struct fs_client: a host with a key of its own
  *   Q session inode        reverse index of F; empty
- *   R copies shard         u64 epoch, u64 changed_version, slots
+ *   R layout shard         u64 epoch, u64 changed_version, slots
  *   S session              uuid, uuid owner, str name, str mount, u8 rights, u8 keeps, u64 root
  *   T target               a target of the shard table
  *   U uuid                 u64 session
@@ -67,8 +67,8 @@ struct fs_hash {
     uint64_t index, hash;
 };
 
-/* The use of one number of replicas; part of row M. */
-struct copies_state {
+/* The use of one layout; part of row M. */
+struct layout_state {
     uint64_t count;        /* files, directories and deleted chunks that have it */
     uint64_t wanted_index; /* of the last command that wanted its table */
     uint64_t unformed;     /* saved from struct shard_table */
@@ -88,7 +88,8 @@ struct fs_state {
     uint16_t level; /* of the cluster; operations write nothing of a later level */
     uint64_t applied_index, applied_term;
     struct uuid cluster;
-    uint8_t copies; /* default replicas; 0 = cluster_init was not applied yet */
+    uint8_t layout; /* the cluster's own, whose table always stays; 0 = cluster_init was not applied
+                       yet */
     uint32_t shard_count, initial_targets;
     uint64_t table_version;
     uint64_t inode_next;  /* the next inode number, without the export prefix */
@@ -100,11 +101,11 @@ struct fs_state {
     uint64_t hash;
     struct fs_hash hashes[FS_HASHES_KEPT]; /* newest at hash_count - 1, modulo FS_HASHES_KEPT */
     uint64_t hash_count;
-    uint32_t target_next; /* saved from struct shard_table */
-    struct copies_state by_copies[COPIES_MAX + 1];
+    uint32_t target_next;                        /* saved from struct shard_table */
+    struct layout_state by_layout[LAYOUT_COUNT]; /* by layout_index */
     struct trash_state trash;
     struct history_state history;
-    uint8_t copies_used; /* not in M: bit n for each row N */
+    struct layout_set layouts_used; /* not in M: the rows N */
 };
 
 /* The mirror of the rows J: their copy in memory. */
@@ -174,7 +175,7 @@ struct query {
 /* ---- row M (rows.c) ---- */
 
 int state_read(struct fs_view *v, struct fs_state *ret);    /* -ERR_NO_ENTRY in an empty store */
-int state_unpack(struct slice value, struct fs_state *ret); /* without copies_used */
+int state_unpack(struct slice value, struct fs_state *ret); /* without layouts_used */
 void state_write(struct fs *fs);
 
 /* ---- inodes (inode.c, inode_row.c) ---- */
@@ -193,7 +194,7 @@ struct inode_trash {
 struct inode {
     uint64_t number;
     uint32_t mode;
-    uint8_t copies;
+    uint8_t layout;
     uint32_t nlink, uid, gid;
     uint64_t size;
     int64_t atime_ns, mtime_ns, ctime_ns;
@@ -207,9 +208,9 @@ struct inode {
     uint32_t moved_generation; /* chunk_generation after the last change of replicas, or 0 */
     uint32_t cut_generation;   /* the same after the last cut of a lost end (young.h) */
     uint64_t forgot_epoch;     /* as in meta_open_r */
-    /* The number of replicas that a job is moving the file to (op_copies_job.c). 0 = no move, or a
+    /* The layout that a job is moving the file to (op_copies_job.c). 0 = no move, or a
      * write has cancelled it. */
-    uint8_t moving_copies;
+    uint8_t moving_layout;
     uint8_t extras; /* enum attr_extras: 0 = there is no row E */
     struct inode_trash trash;
     struct inode_history history;
@@ -366,9 +367,9 @@ int chunks_list(struct fs_view *v, const struct inode *i, uint32_t first, uint32
 void file_resize(struct op *o, struct inode *i, uint64_t size);
 
 /* Queues the new chunks of an abandoned move for deletion: for each slot below `end`, the chunk of
- * `generation` in the table `copies`, unless the slot uses that generation. It may stop after
+ * `generation` in the table `layout`, unless the slot uses that generation. It may stop after
  * LEFTOVER_COMMIT_ROWS; the targets' inventories find the rest. */
-void chunks_forget(struct op *o, const struct inode *i, uint32_t end, uint8_t copies,
+void chunks_forget(struct op *o, const struct inode *i, uint32_t end, uint8_t layout,
                    uint32_t generation);
 /* All slots get `generation`; the chunks they named become garbage. Updates i->forgot_epoch. */
 void chunks_replace(struct op *o, struct inode *i, uint32_t generation);
@@ -376,20 +377,22 @@ void chunks_replace(struct op *o, struct inode *i, uint32_t generation);
 /* ---- numbers of replicas (op_copies.c) ---- */
 
 /* Marks the shard table for this number as wanted, so that the planner forms it. */
-void copies_use(struct fs *fs, uint8_t copies);
-/* Reads the rows N into a mask like fs_state.copies_used. */
-int copies_read(struct fs_view *v, uint8_t *ret_used);
+void layout_use(struct fs *fs, uint8_t layout);
+/* Reads the rows N as in fs_state.layouts_used. */
+int layouts_read(struct fs_view *v, struct layout_set *ret_used);
+/* Those, and the cluster's own layout. */
+struct layout_set layouts_wanted(const struct fs_state *s);
 /* Sets the replicas of a directory, or of a file without chunks, and stores the inode. */
-void copies_change(struct op *o, struct inode *i, uint8_t copies);
+void copies_change(struct op *o, struct inode *i, uint8_t layout);
 
 /* ---- the users of each shard table (copies_count.c) ---- */
 
 bool inode_needs_table(uint32_t mode);
 /* `by` is 1 for a new inode or deleted chunk, and -1 for one that goes. */
-void copies_count_inode(struct fs *fs, const struct inode *i, int by);
-void copies_count_garbage(struct fs *fs, uint8_t copies, int by);
-/* Sets i->copies of a counted inode, moves its count, and marks the new table as wanted. */
-void copies_set(struct fs *fs, struct inode *i, uint8_t copies);
+void layout_count_inode(struct fs *fs, const struct inode *i, int by);
+void layout_count_garbage(struct fs *fs, uint8_t layout, int by);
+/* Sets i->layout of a counted inode, moves its count, and marks the new table as wanted. */
+void inode_set_layout(struct fs *fs, struct inode *i, uint8_t layout);
 
 /* ---- extended attributes (xattr.c) ---- */
 
@@ -513,7 +516,7 @@ int export_get(struct op *o, uint64_t parent, struct slice name, uint64_t *ret_i
 /* Replaces `table` by what the rows say; it may be all zero. */
 int table_load(struct shard_table *table, const struct fs_state *s, struct fs_view *v);
 /* Reads a shard's row, without epoch and changed_version. -ERR_NO_ENTRY. */
-int shard_get(struct fs_view *v, unsigned copies, uint32_t number, struct shard *ret);
+int shard_get(struct fs_view *v, unsigned layout, uint32_t number, struct shard *ret);
 int target_unpack(struct slice value, struct target *ret);
 /* The lowest new shard epoch for this term. It is above every epoch of earlier terms. */
 uint64_t epoch_min(uint64_t term);
@@ -522,7 +525,7 @@ const struct target *target_known(const struct fs *fs, uint32_t id);
 /* Writes this command's changes of fs->table to the rows, and counts the progress of drains. */
 void table_save(struct op *o);
 /* Drops the rows of a table that the mirror has given up, and saves the rest. */
-void table_forget(struct op *o, unsigned copies);
+void table_forget(struct op *o, unsigned layout);
 /* -ERR_REFUSED if this incarnation of the target, or a later one, was removed. After a restart the
  * same disk may register as a new target. */
 int removed_check(struct fs_view *v, const struct uuid *uuid, uint64_t incarnation);

@@ -18,7 +18,7 @@ static void repair_crc(uint8_t *page)
 void fuzz_target(struct slice in)
 {
     static uint8_t page[HEADER_SIZE], again[HEADER_SIZE], last[HEADER_SIZE], tail[TAIL_SIZE];
-    struct chunk_header h = {.id = {2, 0, 1}, .copies = 1, .length = BLOCK_SIZE};
+    struct chunk_header h = {.id = {2, 0, 1}, .layout = 1, .length = BLOCK_SIZE};
     memset(page, 0, sizeof page);
     header_pack(&h, page);
     header_seal(&h.id, page, NULL, 0, HEADER_CRC_COUNT - 1);

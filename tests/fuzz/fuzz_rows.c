@@ -44,7 +44,7 @@ static void make_cluster(struct machine *m)
         MUST(target_register, .uuid = {{i}}, .incarnation = 1, .name = name, .address = S("a:1"),
              .host = name);
     }
-    (void)APPLY(m, shards_form, .copies = 2);
+    (void)APPLY(m, shards_form, .layout = 2);
     MUST(job_start, .kind = JOB_DRAIN, .by = S("alice"),
          .targets = {.count = 1, .items = &(struct rec_target_ref){1}});
     MUST(config_set, S("sends_max"), S("3"));

@@ -95,7 +95,7 @@ void client_send(struct world *w, unsigned i)
     e->attempt = c->attempt;
     e->work = (struct chain_work){.op_kind = (enum chain_kind)c->kind,
                                   .shard = w->leader.row[c->shard],
-                                  .copies = w->leader.copies[c->shard],
+                                  .layout = w->leader.copies[c->shard],
                                   .epoch = c->seen[c->shard].epoch,
                                   .chunk = sim_chunk_id(c->shard, c->chunk),
                                   .session = i + 1,

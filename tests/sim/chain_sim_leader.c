@@ -143,7 +143,7 @@ bool leader_serves_table(const struct world *w, const struct sim_event *e)
 
 void leader_report(struct world *w, const struct chain_work *report, unsigned from)
 {
-    struct rec_shard_report m = {.copies = report->copies,
+    struct rec_shard_report m = {.layout = report->layout,
                                  .shard = report->shard,
                                  .epoch = report->epoch,
                                  .target = report->target,

@@ -110,7 +110,7 @@ void oracle_changed(struct world *w, unsigned server, const struct chain_work *w
 void oracle_refused(struct world *w, unsigned server, const struct chain_work *work)
 {
     struct chain_view chain =
-        shard_table_chain(&w->servers[server].table, work->copies, work->shard);
+        shard_table_chain(&w->servers[server].table, work->layout, work->shard);
     struct history *h = history_of(w, sim_shard_of(&work->chunk), sim_chunk_number(&work->chunk));
     if (chain.insync_count != 1 || chain.member[0] != server + 1)
         return;

@@ -278,7 +278,7 @@ static void carry_out(struct world *w, unsigned i, const struct chain_work *work
         break;
     case CHAIN_WORK_REPORT:
         if (work->report == REPORT_LEFT)
-            s->left_epoch[sim_shard_at(w, work->copies, work->shard)] = work->epoch;
+            s->left_epoch[sim_shard_at(w, work->layout, work->shard)] = work->epoch;
         if (w->cut[i][SERVERS_MAX])
             break;
         e = sim_schedule(w, sim_delay(w, 2), SIM_REPORT_AT);
@@ -401,7 +401,7 @@ void server_message(struct world *w, struct sim_event *e)
         return;
     *heard = e->connection;
     const struct chain_work *m = &e->work;
-    struct wire_shardref ref = {m->copies, m->shard, m->epoch};
+    struct wire_shardref ref = {m->layout, m->shard, m->epoch};
     struct chain_event event = {.kind = CHAIN_EVENT_CHAIN_OP};
     struct msg_chain_op op = {.id = m->chunk,
                               .shard = ref,
@@ -454,7 +454,7 @@ void server_client_request(struct world *w, struct sim_event *e)
                                     [CHAIN_SYNC] = CHANGE_SYNC,
                                     [CHAIN_DELETE] = CHANGE_DELETE};
     const struct chain_work *m = &e->work;
-    struct wire_shardref ref = {m->copies, m->shard, m->epoch};
+    struct wire_shardref ref = {m->layout, m->shard, m->epoch};
     struct msg_chunk_write write = {.id = m->chunk,
                                     .shard = ref,
                                     .session = m->session,

@@ -140,7 +140,7 @@ static int find_lost(struct world *w, unsigned server, const struct chain_work *
 {
     struct stored *s = stored_of(w, server, work);
     struct chain_view chain =
-        shard_table_chain(&w->servers[server].table, work->copies, work->shard);
+        shard_table_chain(&w->servers[server].table, work->layout, work->shard);
     bool unheard = false;
     for (unsigned k = 0; k < chain.member_count; k++) {
         unsigned from = chain.member[k] - 1;
@@ -273,7 +273,7 @@ static int changes_finish(struct world *w, unsigned server, const struct chain_w
 static void list_chunks(struct world *w, unsigned server, const struct chain_work *work,
                         struct result *ret_result)
 {
-    unsigned shard = sim_shard_at(w, work->copies, work->shard);
+    unsigned shard = sim_shard_at(w, work->layout, work->shard);
     for (unsigned i = 0; i < CHUNKS; i++) {
         struct stored *s = &w->servers[server].store[shard][i];
         struct chunk_id id = sim_chunk_id(shard, i);
@@ -335,7 +335,7 @@ static int adopt(struct world *w, unsigned server, const struct chain_work *work
         const struct stored *peer = stored_of(w, from, work);
         if (!server_serves(w, from) || w->cut[server][from] || w->cut[from][server] ||
             peer->writing ||
-            shard_table_chain(&w->servers[from].table, work->copies, work->shard).epoch !=
+            shard_table_chain(&w->servers[from].table, work->layout, work->shard).epoch !=
                 work->epoch)
             return -ERR_UNREACHABLE;
         struct chain_copy theirs = copy_of(peer), ours = copy_of(best);
@@ -355,7 +355,7 @@ static void look_at(struct world *w, unsigned server, const struct chain_work *w
 {
     unsigned shard = sim_shard_of(&work->chunk);
     const struct shard *seen =
-        shard_table_shard(&w->servers[server].table, work->copies, work->shard);
+        shard_table_shard(&w->servers[server].table, work->layout, work->shard);
     if (stored_of(w, server, work)->spoilt && leader_is_insync(w, shard, server) &&
         (work->kind == CHAIN_WORK_STORE_ADOPT || !shard_proof(seen).waits))
         oracle_proven(w, server, shard, sim_chunk_number(&work->chunk));
@@ -405,7 +405,7 @@ int store_finish(struct world *w, unsigned server, const struct chain_work *work
     case CHAIN_WORK_RESYNC_COPY: /* store_is_bad */
         return is_longer(s, work) ? -ERR_LIMIT : -ERR_CORRUPT;
     case CHAIN_WORK_STORE_SYNC_SHARD:
-        sync_shard(w, server, sim_shard_at(w, work->copies, work->shard));
+        sync_shard(w, server, sim_shard_at(w, work->layout, work->shard));
         break;
     default:
         sim_fail(w, "unexpected store action %d", work->kind);

@@ -29,7 +29,7 @@ static void form_tables(struct world *w, uint32_t rows, unsigned tables)
         if (!(tables & 1u << copies) || w->shard_count + rows > SHARDS_MAX)
             continue;
         CHECK(shard_table_form(&l->table, ++l->version, copies) == 0);
-        w->planned->options.copies_wanted |= 1u << copies;
+        layout_set_add(&w->planned->options.layouts_wanted, (uint8_t)copies);
         for (uint32_t row = 0; row < rows; row++) {
             l->copies[w->shard_count] = (uint8_t)copies;
             l->row[w->shard_count++] = (uint8_t)row;

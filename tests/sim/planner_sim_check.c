@@ -47,7 +47,7 @@ static void check_promotions(struct world *w, const struct command *c, const str
 {
     struct chain_view chain = leader_chain(w, shard);
     bool is_report = c->kind == COMMAND_REPORT && c->report.kind == REPORT_SYNCED &&
-                     sim_shard_at(w, c->report.copies, c->report.shard) == shard;
+                     sim_shard_at(w, c->report.layout, c->report.shard) == shard;
     if (chain.insync_count == 0)
         sim_fail(w, "shard %u has no copy left", shard);
     for (unsigned k = 0; k < chain.insync_count; k++)
@@ -160,7 +160,7 @@ static bool is_given_up(const struct world *w, uint32_t target, unsigned copies,
 static void check_change(struct world *w, struct traffic *t, const struct rec_slot_change *c)
 {
     const struct plan_options *o = &w->planned->options;
-    unsigned shard = sim_shard_at(w, c->copies, c->shard), up = 0;
+    unsigned shard = sim_shard_at(w, c->layout, c->shard), up = 0;
     enum slot_state state;
     struct chain_view chain = leader_chain(w, shard);
     if (c->new_target == 0)
@@ -168,18 +168,18 @@ static void check_change(struct world *w, struct traffic *t, const struct rec_sl
     const struct target *to = leader_target(w, c->new_target - 1);
     unsigned source = chain.member[chain.insync_count - 1] - 1;
     const struct shard *s = leader_shard(w, shard);
-    bool is_move = shard_has_in_sync(s, c->copies, c->old_target);
+    bool is_move = shard_has_in_sync(s, c->layout, c->old_target);
     for (unsigned k = 0; k < chain.insync_count; k++)
         up += may_live(w, chain.member[k] - 1);
     if (!to || to->state != TARGET_UP || to->admin != TARGET_ACTIVE || to->aside)
         sim_fail(w, "shard %u is given to server %u, which is down or shall be empty", shard,
                  c->new_target - 1);
-    for (unsigned k = 0; is_move && k < c->copies; k++)
-        if (!shard_has_in_sync(s, c->copies, s->slot[k].target))
+    for (unsigned k = 0; is_move && k < c->layout; k++)
+        if (!shard_has_in_sync(s, c->layout, s->slot[k].target))
             sim_fail(w, "shard %u lacks a copy, and one of those left is to move", shard);
-    bool is_full = shard_has_member(s, c->copies, c->old_target, &state) && state == SLOT_SYNCING &&
+    bool is_full = shard_has_member(s, c->layout, c->old_target, &state) && state == SLOT_SYNCING &&
                    leader_thinks_full(w, c->old_target - 1);
-    if (!is_move && !is_full && !is_given_up(w, c->old_target, c->copies, up))
+    if (!is_move && !is_full && !is_given_up(w, c->old_target, c->layout, up))
         sim_fail(w, "shard %u: the slot of server %u is given away before its time", shard,
                  c->old_target - 1);
     if (++t->receives[c->new_target - 1] > o->receptions_max)

@@ -29,7 +29,7 @@ void leader_start(struct world *w)
     p->options.small_max = 0;
     p->options.settle_ms = SETTLE_MS;
     p->options.stuck_ms = (uint32_t)prng_between(&w->prng, 0, 1000);
-    p->options.copies_wanted = 0;
+    p->options.layouts_wanted = (struct layout_set){{0}};
     for (unsigned i = 0; i < SERVERS_MAX; i++)
         p->capacity[i] = prng_chance(&w->prng, 300) ? 2000000 : 1000000;
     p->leads = true;
@@ -111,14 +111,14 @@ bool leader_serves_table(const struct world *w, const struct sim_event *e)
 void leader_report(struct world *w, const struct chain_work *report, unsigned from)
 {
     struct command c = {.kind = COMMAND_REPORT,
-                        .report = {.copies = report->copies,
+                        .report = {.layout = report->layout,
                                    .shard = report->shard,
                                    .epoch = report->epoch,
                                    .target = report->target,
                                    .kind = (uint8_t)report->report,
                                    .reporter = from + 1}};
     sim_trace(w, "leader: %u reports %u of shard %u: %d", from, report->target - 1,
-              sim_shard_at(w, report->copies, report->shard), report->report);
+              sim_shard_at(w, report->layout, report->shard), report->report);
     log_propose(w, &c);
 }
 

@@ -47,7 +47,7 @@ static size_t compare_row(struct shard_walk *w, size_t at, const struct rec_chun
 
 static int compare_copy(struct disks *d, struct shard_walk *w, uint32_t target, bool is_first)
 {
-    struct msg_chunk_list m = {.copies = w->chunks->copies, .shard = w->chunks->shard};
+    struct msg_chunk_list m = {.layout = w->chunks->layout, .shard = w->chunks->shard};
     struct msg_resync_inventory_r r = {.end = 0};
     struct rec_chunk_inventory row;
     struct bytes answer = {0};
@@ -73,7 +73,7 @@ static int compare_shard(struct disks *d, void *arg)
     struct shard_walk *w = arg;
     struct chain_view chain;
     int status = 0;
-    w->is_down = !disks_chain(d, w->chunks->copies, w->chunks->shard, &chain);
+    w->is_down = !disks_chain(d, w->chunks->layout, w->chunks->shard, &chain);
     for (unsigned i = 0; status == 0 && !w->is_down && i < chain.reader_count; i++)
         status = compare_copy(d, w, chain.reader[i], i == 0);
     return status;
@@ -83,7 +83,7 @@ static int compare_shards(struct disks *d, const struct spool *s, struct map *do
 {
     int status = disks_refresh(d);
     for (size_t first = 0, end = 0; status == 0 && first < s->chunk_count; first = end) {
-        while (end < s->chunk_count && s->chunks[end].copies == s->chunks[first].copies &&
+        while (end < s->chunk_count && s->chunks[end].layout == s->chunks[first].layout &&
                s->chunks[end].shard == s->chunks[first].shard)
             end++;
         struct shard_walk w = {.chunks = s->chunks + first,

@@ -167,19 +167,19 @@ int disks_persist(struct disks *d, disks_attempt_fn *attempt, void *arg)
 
 /* ---- the table ---- */
 
-bool disks_chain(const struct disks *d, uint8_t copies, uint32_t shard,
+bool disks_chain(const struct disks *d, uint8_t layout, uint32_t shard,
                  struct chain_view *ret_chain)
 {
-    *ret_chain = shard_table_chain(&d->table, copies, shard);
+    *ret_chain = shard_table_chain(&d->table, layout, shard);
     const struct target *first =
         ret_chain->reader_count > 0 ? shard_table_target(&d->table, ret_chain->reader[0]) : NULL;
     return first && first->state == TARGET_UP; /* all in-sync targets are up, or none */
 }
 
-bool disks_is_whole(const struct disks *d, uint8_t copies, uint32_t shard)
+bool disks_is_whole(const struct disks *d, uint8_t layout, uint32_t shard)
 {
     struct chain_view chain;
-    return disks_chain(d, copies, shard, &chain) && chain.reader_count >= copies;
+    return disks_chain(d, layout, shard, &chain) && chain.reader_count >= layout_copies(layout);
 }
 
 const char *disks_name(const struct disks *d, uint32_t target)

@@ -40,10 +40,10 @@ typedef int disks_attempt_fn(struct disks *d, void *arg);
 int disks_persist(struct disks *d, disks_attempt_fn *attempt, void *arg);
 
 /* The in-sync targets that serve reads. False: none is up. */
-bool disks_chain(const struct disks *d, uint8_t copies, uint32_t shard,
+bool disks_chain(const struct disks *d, uint8_t layout, uint32_t shard,
                  struct chain_view *ret_chain);
 /* All copies are in sync and up, so no server can return with more. */
-bool disks_is_whole(const struct disks *d, uint8_t copies, uint32_t shard);
+bool disks_is_whole(const struct disks *d, uint8_t layout, uint32_t shard);
 const char *disks_name(const struct disks *d, uint32_t target);
 
 #endif

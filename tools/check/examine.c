@@ -69,7 +69,7 @@ static bool is_final(const struct disks *d, const struct chunk_report *c)
     for (unsigned i = 0; i < c->copy_count; i++)
         if (c->copy[i].presence == COPY_UNUSABLE)
             return false;
-    return disks_is_whole(d, c->copies, c->shard);
+    return disks_is_whole(d, c->layout, c->shard);
 }
 
 void file_report_add(struct file_report *f, const struct chunk_report *c, bool is_settled)
@@ -131,7 +131,7 @@ static int ask_copies(struct disks *d, const struct chain_view *chain, bool veri
                       struct chunk_report *c)
 {
     struct msg_chunk_check m = {
-        .id = c->id, .shard = {c->copies, c->shard, chain->epoch}, .verify = verify};
+        .id = c->id, .shard = {c->layout, c->shard, chain->epoch}, .verify = verify};
     int status = 0;
     for (unsigned i = 0; status == 0 && i < chain->reader_count; i++) {
         c->copy[i].target = chain->reader[i];
@@ -170,7 +170,7 @@ static int check_chunk(struct disks *d, void *arg)
     struct chain_view chain;
     c->copy_count = 0;
     c->differs = false;
-    if (!disks_chain(d, c->copies, c->shard, &chain))
+    if (!disks_chain(d, c->layout, c->shard, &chain))
         return chain.reader_count > 0 ? 0 : -ERR_UNAVAILABLE; /* our shard table may be stale */
     int status = ask_copies(d, &chain, false, c);
     if (status != 0 || (is_flawless(c) && do_agree(c)))
@@ -182,7 +182,7 @@ static int check_chunk(struct disks *d, void *arg)
     c->differs = !do_agree(c);
     for (unsigned i = 0; i < c->copy_count; i++)
         c->differs = c->differs && is_same(&before.copy[i], &c->copy[i]);
-    bool may_settle = chain.member_count >= c->copies; /* no target is away */
+    bool may_settle = chain.member_count >= layout_copies(c->layout); /* no target is away */
     return check->waits && may_settle && loss_of(c).bytes > 0 && !is_final(d, c) ? -ERR_UNAVAILABLE
                                                                                  : 0;
 }
@@ -221,7 +221,7 @@ static int examine_slots(struct disks *d, const struct msg_meta_chunks_r *r, str
         uint64_t left = x->report.size > begin ? x->report.size - begin : 0;
         struct chunk_check check = {
             .report = {.id = id,
-                       .copies = r->copies,
+                       .layout = r->layout,
                        .shard = ring_shard_of_chunk(id.inode, id.index, d->table.shard_count),
                        .length = slot.length,
                        .part = left < CHUNK_SIZE ? (uint32_t)left : CHUNK_SIZE},
@@ -270,7 +270,7 @@ static int examine_once(struct disks *d, uint64_t inode, struct examination *x)
         return status == -ERR_STALE_HANDLE ? -ERR_NO_ENTRY : status;
     status = fetch_attr(d, inode, &after);
     if (status == 0 &&
-        (after.chunk_generation != before.chunk_generation || after.copies != before.copies))
+        (after.chunk_generation != before.chunk_generation || after.layout != before.layout))
         return -ERR_STALE;
     return status;
 }

@@ -16,7 +16,7 @@ struct copy_report {
 
 struct chunk_report {
     struct chunk_id id;
-    uint8_t copies;
+    uint8_t layout;
     uint32_t shard;
     uint32_t length;     /* as the metadata has it */
     uint32_t part;       /* bytes of the file in this chunk */

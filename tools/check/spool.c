@@ -59,7 +59,7 @@ static FILE *temporary_file(void)
 
 /* ---- fetching; ferror tells at the end whether all was written ---- */
 
-static void add_chunk(struct fetch *f, uint8_t copies, const struct rec_dump_chunk *r)
+static void add_chunk(struct fetch *f, uint8_t layout, const struct rec_dump_chunk *r)
 {
     struct chunk_id id = {r->origin ? r->origin : r->inode, r->index, r->generation};
     struct named_chunk c;
@@ -68,7 +68,7 @@ static void add_chunk(struct fetch *f, uint8_t copies, const struct rec_dump_chu
     c.file = r->inode;
     c.length = r->length;
     c.shard = (uint16_t)ring_shard_of_chunk(id.inode, id.index, f->shard_count);
-    c.copies = copies;
+    c.layout = layout;
     (void)fwrite(&c, sizeof c, 1, f->chunks);
     f->spool->chunk_count++;
 }
@@ -91,14 +91,14 @@ static int add_inode(struct fetch *f, const struct rec_dump_inode *i)
         return 0;
     f->spool->file_count++;
     if (i->first_generation != 0)
-        add_chunk(f, i->copies,
+        add_chunk(f, i->layout,
                   &(struct rec_dump_chunk){.inode = i->number,
                                            .generation = i->first_generation,
                                            .length = i->first_length,
                                            .origin = i->first_origin});
     for (; f->next.inode != 0 && f->next.inode <= i->number; read_further(f))
         if (f->next.inode == i->number)
-            add_chunk(f, i->copies, &f->next);
+            add_chunk(f, i->layout, &f->next);
     return 0;
 }
 
@@ -115,8 +115,8 @@ static int add_piece(void *arg, const struct msg_meta_dump_r *r, struct err_text
         (void)fwrite(name.name.data, 1, name.name.size, f->spool->names);
     }
     for (struct slice at = r->chunks.raw; rec_dump_chunk_next(&at, &chunk);)
-        if (chunk.saved_copies != 0)
-            add_chunk(f, chunk.saved_copies, &chunk);
+        if (chunk.saved_layout != 0)
+            add_chunk(f, chunk.saved_layout, &chunk);
         else
             (void)fwrite(&chunk, sizeof chunk, 1, f->further);
     for (struct slice at = r->inodes.raw; rec_dump_inode_next(&at, &inode);)
@@ -129,7 +129,7 @@ static int add_piece(void *arg, const struct msg_meta_dump_r *r, struct err_text
 static int compare_chunks(const void *a, const void *b)
 {
     const struct named_chunk *x = a, *y = b;
-    int order = x->copies != y->copies ? x->copies - y->copies : x->shard - y->shard;
+    int order = x->layout != y->layout ? x->layout - y->layout : x->shard - y->shard;
     return order != 0 ? order : chunk_id_compare(&x->id, &y->id);
 }
 

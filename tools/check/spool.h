@@ -13,7 +13,7 @@ struct named_chunk {
     uint64_t file;
     uint32_t length;
     uint16_t shard;
-    uint8_t copies;
+    uint8_t layout;
 };
 
 struct spool {

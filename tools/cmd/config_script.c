@@ -19,7 +19,7 @@ struct directory {
     uint64_t inode, parent; /* parent 0: the root, or one without a name */
     char *name;             /* owned, as the next one is */
     char *path;             /* only of those that have a setting */
-    uint8_t copies, trash_setting;
+    uint8_t layout, trash_setting;
     bool is_named; /* by a client, a quota or a schedule */
 };
 
@@ -67,7 +67,7 @@ static int take_piece(void *arg, const struct msg_meta_dump_r *piece, struct err
     for (struct slice at = piece->inodes.raw; rec_dump_inode_next(&at, &inode);)
         if (S_ISDIR(inode.mode)) {
             struct directory *d = directory_of(arg, inode.number);
-            d->copies = inode.copies;
+            d->layout = inode.layout;
             d->trash_setting = inode.trash_setting;
         }
     return 0;
@@ -115,7 +115,7 @@ static void find_path(struct settings *s, struct directory *d)
 static bool has_own_copies(const struct settings *s, const struct directory *d)
 {
     const struct directory *parent = map_get(&s->directories, d->parent);
-    return d->copies != 0 && (!parent || parent->copies != d->copies);
+    return d->layout != 0 && (!parent || parent->layout != d->layout);
 }
 
 static int compare_paths(const void *a, const void *b)
@@ -216,7 +216,7 @@ static void print_directory(const struct settings *s, const struct directory *d)
         if (c.root == d->inode)
             print_client(&c, path);
     if (has_own_copies(s, d)) {
-        (void)snprintf(words, sizeof words, "replicas set %u", d->copies);
+        (void)snprintf(words, sizeof words, "replicas set %u", d->layout);
         print_command(words, path);
         (void)putchar('\n');
     }

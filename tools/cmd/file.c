@@ -129,7 +129,7 @@ static json_t *attr_json(const char *path, const struct wire_attr *t)
                      "inode", (json_int_t)t->inode, "mode", (int)t->mode, "nlink", (int)t->nlink,
                      "uid", (int)t->uid, "gid", (int)t->gid, "size", (json_int_t)t->size,
                      "mtime_ns", (json_int_t)t->mtime_ns, "ctime_ns", (json_int_t)t->ctime_ns,
-                     "replicas", (int)t->copies);
+                     "replicas", (int)layout_copies(t->layout));
 }
 
 struct listing {
@@ -281,8 +281,8 @@ static int stat_one(struct blocking_client *b, const struct arguments *a, const 
     text_print_line(stdout, "  File: %s", path);
     (void)printf("  Size: %llu   Inode: %llu   Links: %u   Replicas: %u\nAccess: "
                  "(%04o/%s)   Uid: %u   Gid: %u\nModify: %s\n",
-                 (unsigned long long)t.size, (unsigned long long)t.inode, t.nlink, t.copies,
-                 t.mode & 07777, mode, t.uid, t.gid, when);
+                 (unsigned long long)t.size, (unsigned long long)t.inode, t.nlink,
+                 layout_copies(t.layout), t.mode & 07777, mode, t.uid, t.gid, when);
     return EXIT_GOOD;
 }
 

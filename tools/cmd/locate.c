@@ -22,7 +22,7 @@ static void add_row(struct listing *l, const struct chunk_report *c, uint32_t ta
     char chunk[CHUNK_ID_TEXT_SIZE], shard[TEXT_SIZE], version[2 * TEXT_SIZE];
     bool is_present = copy && copy->presence == COPY_PRESENT;
     chunk_id_format(&c->id, chunk);
-    (void)snprintf(shard, sizeof shard, "%u-%04x", c->copies, c->shard);
+    (void)snprintf(shard, sizeof shard, "%u-%04x", c->layout, c->shard);
     if (is_present)
         (void)snprintf(version, sizeof version, "%llu.%llu",
                        (unsigned long long)copy->version.epoch,
@@ -44,8 +44,8 @@ static void add_chunk(void *arg, const struct chunk_report *c)
     }
     for (unsigned i = 0; i < c->copy_count; i++)
         add_row(l, c, c->copy[i].target, &c->copy[i], copy_condition(c, &c->copy[i]));
-    const struct shard *s = shard_table_shard(&l->disks->table, c->copies, c->shard);
-    for (unsigned k = 0; s && k < c->copies; k++) {
+    const struct shard *s = shard_table_shard(&l->disks->table, c->layout, c->shard);
+    for (unsigned k = 0; s && k < layout_copies(c->layout); k++) {
         bool is_shown = false;
         for (unsigned i = 0; i < c->copy_count; i++)
             is_shown = is_shown || c->copy[i].target == s->slot[k].target;

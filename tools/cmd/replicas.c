@@ -31,7 +31,7 @@ struct change {
 
 static void say_set(const char *path, const struct wire_attr *before, uint8_t copies)
 {
-    text_print_line(stdout, "%s: replicas %u -> %u%s", path, before->copies, copies,
+    text_print_line(stdout, "%s: replicas %u -> %u%s", path, before->layout, copies,
                     S_ISDIR(before->mode) ? " for new files" : "");
 }
 
@@ -97,12 +97,12 @@ static void tell_room(struct blocking_client *b, const char *path, const struct 
     struct client_usage usage;
     struct msg_meta_statfs_r r;
     char a[TEXT_SIZE], c[TEXT_SIZE];
-    if (copies > attr->copies && blocking_usage(b, caller_self(), attr->inode, &usage) == 0 &&
+    if (copies > attr->layout && blocking_usage(b, caller_self(), attr->inode, &usage) == 0 &&
         admin_ask(b, MESSAGE(meta_statfs, .inode = 0), MSG_meta_statfs_r, &out, &why) == 0 &&
         decode_meta_statfs_r(bytes_slice(&out), &r) == 0 &&
         r.rooms.size >= copies * sizeof(uint64_t)) {
         uint64_t room = load_u64(r.rooms.data + (copies - 1) * sizeof(uint64_t));
-        uint64_t fits = room / (copies - attr->copies) * copies;
+        uint64_t fits = room / (copies - attr->layout) * copies;
         if (usage.bytes > fits)
             text_print_line(stderr,
                             "cairn: %s has %s, and there is room to give %u replicas to about %s. "
@@ -199,9 +199,9 @@ struct view {
 static int find_origin(struct blocking_client *b, const char *path, uint8_t copies,
                        char ret_origin[PATH_MAX])
 {
-    struct wire_attr attr = {.copies = 0};
+    struct wire_attr attr = {.layout = 0};
     int status = blocking_getattr(b, caller_self(), ROOT_INODE, &attr);
-    size_t at = 0, origin = attr.copies == copies ? 0 : SIZE_MAX;
+    size_t at = 0, origin = attr.layout == copies ? 0 : SIZE_MAX;
     while (status == 0) {
         at += strspn(path + at, "/");
         size_t size = strcspn(path + at, "/");
@@ -209,7 +209,7 @@ static int find_origin(struct blocking_client *b, const char *path, uint8_t copi
             break;
         status = blocking_lookup(b, caller_self(), attr.inode, slice_of(path + at, size), &attr);
         at += size;
-        if (attr.copies != copies)
+        if (attr.layout != copies)
             origin = SIZE_MAX;
         else if (origin == SIZE_MAX)
             origin = at;
@@ -224,7 +224,7 @@ static int get_places(struct blocking_client *b, const struct wire_attr *attr,
                       struct client_places *ret)
 {
     struct client_opened opened;
-    *ret = (struct client_places){.copies = attr->copies};
+    *ret = (struct client_places){.layout = attr->layout};
     if (!S_ISREG(attr->mode))
         return 0;
     int status = blocking_open(b, caller_self(), attr->inode, OPEN_READ, &opened);
@@ -240,9 +240,9 @@ static void add_table(struct view *v, const char *path, const char *origin,
 {
     char copies[TEXT_SIZE], now[TEXT_SIZE] = "-", servers[TABLE_CELL_MAX] = "-";
     size_t used = 0;
-    (void)snprintf(copies, sizeof copies, "%u", p->copies);
+    (void)snprintf(copies, sizeof copies, "%u", p->layout);
     if (p->chunk_count > 0)
-        (void)snprintf(now, sizeof now, "%u of %u", p->copies_now, p->copies);
+        (void)snprintf(now, sizeof now, "%u of %u", p->copies_now, p->layout);
     for (unsigned i = 0; i < p->server_count && used < sizeof servers; i++)
         used += (size_t)snprintf(servers + used, sizeof servers - used, "%s%s", i ? " " : "",
                                  p->servers[i]);
@@ -256,7 +256,7 @@ static void add_json(struct view *v, const char *path, const char *origin,
     for (unsigned i = 0; i < p->server_count; i++)
         (void)json_array_append_new(servers, json_of_text(p->servers[i]));
     json_t *row = json_pack("{s:o s:i s:o s:o s:i s:o}", "path", json_of_text(path), "replicas",
-                            (int)p->copies, "from", json_of_text(origin), "replicas_now",
+                            (int)p->layout, "from", json_of_text(origin), "replicas_now",
                             p->chunk_count ? json_integer(p->copies_now) : json_null(), "chunks",
                             (int)p->chunk_count, "servers", servers);
     (void)json_array_append_new(v->list, row);
@@ -272,7 +272,7 @@ static int get_each(void *arg, struct blocking_client *b, const char *path)
     if (status == 0)
         status = get_places(b, &attr, p);
     if (status == 0)
-        status = find_origin(b, path, attr.copies, origin);
+        status = find_origin(b, path, attr.layout, origin);
     if (status == 0 && v->list)
         add_json(v, path, origin, p);
     else if (status == 0)
@@ -303,20 +303,20 @@ static int get_in_mount(struct view *v, const char *word)
 {
     char origin[PATH_MAX];
     struct client_places *p = xcalloc(1, sizeof *p);
-    p->copies = realpath(word, origin) ? copies_in_mount(origin) : 0;
-    int code = p->copies ? EXIT_GOOD : complain(err_from_errno(errno), "%s", word);
-    for (char *slash; p->copies && (slash = strrchr(origin, '/'));) {
+    p->layout = realpath(word, origin) ? copies_in_mount(origin) : 0;
+    int code = p->layout ? EXIT_GOOD : complain(err_from_errno(errno), "%s", word);
+    for (char *slash; p->layout && (slash = strrchr(origin, '/'));) {
         *slash = '\0';
-        if (copies_in_mount(origin) != p->copies) {
+        if (copies_in_mount(origin) != p->layout) {
             *slash = '/';
             break;
         }
     }
-    if (p->copies && v->list)
+    if (p->layout && v->list)
         (void)json_array_append_new(v->list, json_pack("{s:o s:i s:o}", "path", json_of_text(word),
-                                                       "replicas", (int)p->copies, "from",
+                                                       "replicas", (int)p->layout, "from",
                                                        json_of_text(origin)));
-    else if (p->copies)
+    else if (p->layout)
         add_table(v, word, origin, p);
     free(p);
     return code;

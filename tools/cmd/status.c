@@ -166,8 +166,8 @@ static void print_status(struct blocking_client *client, const struct msg_status
                  text_bytes(f->bytes_used > ours ? f->bytes_used - ours : 0, c));
     if (s->room_total > 0)
         (void)printf("room     %s free of %s, for files with %u %s\n", text_bytes(s->room_free, a),
-                     text_bytes(s->room_total, b), s->room_copies,
-                     text_plural(s->room_copies, "replica", "replicas"));
+                     text_bytes(s->room_total, b), layout_copies(s->room_layout),
+                     text_plural(layout_copies(s->room_layout), "replica", "replicas"));
     (void)printf("replicas %u   shards: full %u  degraded %u  last-copy %u  unavailable %u  "
                  "lost chunks %llu\n",
                  s->copies, s->shards_full, s->shards_under, s->shards_last_copy,

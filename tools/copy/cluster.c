@@ -83,7 +83,7 @@ static void entry_of(const struct wire_attr *attr, struct entry *ret_entry)
         .atime_ns = attr->atime_ns,
         .mtime_ns = attr->mtime_ns,
         .ctime_ns = attr->ctime_ns,
-        .copies = attr->copies,
+        .layout = attr->layout,
         .may_have_xattrs = attr->extras != 0,
     };
 }
@@ -345,7 +345,7 @@ static int cluster_create(struct dir *d, const char *name, uint8_t copies,
     int status = wait_for(side, &a);
     if (status != 0)
         return status;
-    if (copies != 0 && copies != a.opened.attr.copies &&
+    if (copies != 0 && copies != layout_copies(a.opened.attr.layout) &&
         (status = set_copies(d, copies, &a.opened)) != 0) {
         (void)cluster_remove(d, name, false);
         return status;
@@ -364,7 +364,7 @@ static int cluster_put(struct dir *d, const char *name, const struct entry *old,
     int status = wait_for(side, &dir);
     if (status != 0)
         return status;
-    if (S_ISREG(old->mode) && old->copies != dir.attr.copies)
+    if (S_ISREG(old->mode) && layout_copies(old->layout) != layout_copies(dir.attr.layout))
         return -ERR_NOT_SUPPORTED;
     struct entry created = {.uid = side->who->uid,
                             .gid = dir.attr.mode & S_ISGID ? dir.attr.gid : side->who->gid};
@@ -373,7 +373,7 @@ static int cluster_put(struct dir *d, const char *name, const struct entry *old,
                               .name = slice_str(name),
                               .atime_ns = like->atime_ns,
                               .mtime_ns = like->mtime_ns,
-                              .copies = dir.attr.copies,
+                              .layout = dir.attr.layout,
                               .size = (uint32_t)like->size,
                               .data = data};
     entry_owner(like, &created, side->who, &file.uid, &file.gid);

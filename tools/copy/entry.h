@@ -14,7 +14,7 @@ struct entry {
     uint64_t device, inode, size;
     uint64_t stored; /* bytes that take space; less than the size: there may be holes */
     int64_t atime_ns, mtime_ns, ctime_ns;
-    uint8_t copies;          /* in the cluster; 0 elsewhere */
+    uint8_t layout;          /* in the cluster; 0 elsewhere */
     uint8_t may_have_xattrs; /* false: there surely are none */
 };
 

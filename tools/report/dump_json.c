@@ -130,7 +130,7 @@ static void print_inode(FILE *out, const struct rec_dump_inode *r)
     json_object_set_new(line, "atime_ns", json_integer(r->atime_ns));
     json_object_set_new(line, "mtime_ns", json_integer(r->mtime_ns));
     json_object_set_new(line, "ctime_ns", json_integer(r->ctime_ns));
-    set(line, "replicas", r->copies);
+    set(line, "replicas", layout_copies(r->layout));
     if (r->parent)
         set(line, "parent", r->parent);
     if (r->rdev)

@@ -356,13 +356,15 @@ static struct slice server_of(const struct msg_status_r *s, uint32_t target)
 static void judge_unusable(const struct msg_status_r *s, struct health_report *r)
 {
     char size[TEXT_SIZE], largest[TARGET_NAME_MAX], smallest[TARGET_NAME_MAX];
-    if (r->targets_up < r->targets || s->unusable_bytes <= s->room_total * s->room_copies / 10)
+    if (r->targets_up < r->targets ||
+        s->unusable_bytes <= s->room_total * layout_copies(s->room_layout) / 10)
         return;
     add(r, HEALTH_OK,
         "UNEVEN  %s of the disks cannot be used: %.60s has too large a part of all, and the %u "
         "copies of a file must stand apart; add a disk to %.60s, or add a server",
         text_bytes(s->unusable_bytes, size),
-        escape_text(server_of(s, s->largest_target), largest, sizeof largest), s->room_copies,
+        escape_text(server_of(s, s->largest_target), largest, sizeof largest),
+        layout_copies(s->room_layout),
         escape_text(server_of(s, s->smallest_target), smallest, sizeof smallest));
 }
 
@@ -403,11 +405,11 @@ void health_judge(const struct msg_status_r *s, struct health_report *ret_report
             "it "
             "wait, and then fail; start its server, or mount it again",
             health_share(s, s->shards_unavailable - s->shards_waiting, count));
-    if (s->copies_unformed && s->shards_full + s->shards_under > 0)
+    if (s->layout_unformed && s->shards_full + s->shards_under > 0)
         add(r, HEALTH_ERR,
             "TOO_FEW_SERVERS  files with %u %s cannot be written; start or add "
             "chunkservers, or set fewer: cairn replicas set",
-            s->copies_unformed, text_plural(s->copies_unformed, "replica", "replicas"));
+            s->layout_unformed, text_plural(s->layout_unformed, "replica", "replicas"));
     if (s->slots_no_room)
         add(r, HEALTH_WARN,
             "NO_ROOM  %s %s missing, and no server that could take %s has free space; delete "

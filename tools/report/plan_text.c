@@ -173,7 +173,7 @@ static json_t *check_json(const struct msg_status_r *s, const struct rec_job_che
     json_t *row = json_pack("{s:s s:b s:o s:o}", "check", check_name(c->check), "good", c->is_good,
                             "need", json_of_number(c->need), "have", json_of_number(c->have));
     if (c->check == JOB_CHECK_COPIES)
-        json_object_set_new(row, "replicas", json_integer(c->copies));
+        json_object_set_new(row, "replicas", json_integer(layout_copies(c->layout)));
     if (c->target)
         json_object_set_new(row, "target", json_of_text(target_name(s, c->target, name)));
     return row;

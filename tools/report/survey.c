@@ -130,7 +130,7 @@ static json_t *trash_json(const struct msg_status_r *s)
 
 static json_t *room_json(const struct msg_status_r *s)
 {
-    return json_pack("{s:i s:o s:o s:o}", "replicas", s->room_copies, "total_bytes",
+    return json_pack("{s:i s:o s:o s:o}", "replicas", layout_copies(s->room_layout), "total_bytes",
                      json_of_number(s->room_total), "free_bytes", json_of_number(s->room_free),
                      "unusable_bytes", json_of_number(s->unusable_bytes));
 }

@@ -166,18 +166,18 @@ struct cloner *cloner_create(struct chunkserver *cs, const struct copier_order *
 {
     const struct chunk_id *id = &order->id;
     uint32_t number = ring_shard_of_chunk(id->inode, id->index, cs->table.shard_count);
-    const struct shard *s = shard_table_shard(&cs->table, order->copies, number);
+    const struct shard *s = shard_table_shard(&cs->table, order->layout, number);
     if (cs->heartbeat.level < LEVEL_YOUNG)
         return NULL;
     if (order->new_id.inode != id->inode || order->length == 0 || order->keeps_damage)
         return NULL;
-    if (!s || !table_shard_is_whole(cs, s, order->copies))
+    if (!s || !table_shard_is_whole(cs, s, order->layout))
         return NULL;
-    struct chain_view chain = shard_table_chain(&cs->table, order->copies, number);
+    struct chain_view chain = shard_table_chain(&cs->table, order->layout, number);
     struct cloner *c = xcalloc(1, sizeof *c);
     c->cs = cs;
     c->ask = *order;
-    c->shard = (struct wire_shardref){order->copies, number, chain.epoch};
+    c->shard = (struct wire_shardref){order->layout, number, chain.epoch};
     c->head = chain.member[0];
     loop_timer_init(&c->timer, cs->loop, on_timer, c);
     next_step(c, CLONE_LOOK);

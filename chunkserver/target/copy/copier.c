@@ -107,20 +107,20 @@ static void go_on(struct copier *c);
 static void next_run(struct copier *c);
 
 static struct wire_shardref shard_of(const struct shard_table *t, const struct chunk_id *id,
-                                     uint8_t copies)
+                                     uint8_t layout)
 {
     uint32_t shard = ring_shard_of_chunk(id->inode, id->index, t->shard_count);
-    return (struct wire_shardref){copies, shard, shard_table_chain(t, copies, shard).epoch};
+    return (struct wire_shardref){layout, shard, shard_table_chain(t, layout, shard).epoch};
 }
 
 static struct wire_shardref old_shard(const struct copier *c)
 {
-    return shard_of(&c->cs->table, &c->ask.id, c->ask.copies);
+    return shard_of(&c->cs->table, &c->ask.id, c->ask.layout);
 }
 
 static struct wire_shardref new_shard(const struct copier *c)
 {
-    return shard_of(&c->cs->table, &c->ask.new_id, c->ask.new_copies);
+    return shard_of(&c->cs->table, &c->ask.new_id, c->ask.new_layout);
 }
 
 static uint32_t block_end(uint32_t size)
@@ -134,11 +134,11 @@ static uint32_t block_end(uint32_t size)
 static bool are_all_present(const struct copier *c)
 {
     const struct shard_table *t = &c->cs->table;
-    const struct shard *s = shard_table_shard(t, c->ask.copies, old_shard(c).shard);
+    const struct shard *s = shard_table_shard(t, c->ask.layout, old_shard(c).shard);
     for (unsigned i = 0; i < t->target_count; i++)
         if (t->targets[i].state != TARGET_UP)
             return false;
-    return s && table_shard_is_whole(c->cs, s, c->ask.copies);
+    return s && table_shard_is_whole(c->cs, s, c->ask.layout);
 }
 
 /* A repair has asked all targets for the piece's lost blocks. The mark alone proves too little: it
@@ -180,7 +180,7 @@ static void on_member_length(void *arg, struct rpc_reply *reply)
 static bool prove_longest(struct copier *c)
 {
     struct wire_shardref shard = old_shard(c);
-    struct chain_view chain = shard_table_chain(&c->cs->table, shard.copies, shard.shard);
+    struct chain_view chain = shard_table_chain(&c->cs->table, shard.layout, shard.shard);
     if (c->asked_epoch != shard.epoch)
         c->asked_count = 0;
     c->asked_epoch = shard.epoch;
@@ -441,7 +441,7 @@ static void on_written(void *arg, struct rpc_reply *reply)
 static void send(struct copier *c, uint16_t code, const struct net_slice *payload)
 {
     struct chain_view chain =
-        shard_table_chain(&c->cs->table, c->ask.new_copies, new_shard(c).shard);
+        shard_table_chain(&c->cs->table, c->ask.new_layout, new_shard(c).shard);
     c->is_busy =
         chain.insync_count > 0 && peers_call(c->cs, chain.member[0], code, payload, on_written, c);
     if (c->is_busy)

@@ -15,7 +15,7 @@ typedef void copier_done_fn(void *arg, int status, uint64_t bytes);
 
 struct copier_order {
     struct chunk_id id, new_id;
-    uint8_t copies, new_copies; /* their tables */
+    uint8_t layout, new_layout; /* their tables */
     uint32_t length;            /* at most so many bytes are copied; up to CHUNK_SIZE */
     uint32_t known_length;      /* a shorter copy has lost its end; up to `length` */
     bool keeps_damage;          /* losses are copied, if no server can undo them */

@@ -49,7 +49,7 @@ static void end(struct taken_task *c, int status)
     chunk_id_format(&c->ask.id, chunk);
     if (status != 0)
         log_info("copy.failed", "chunk=%s replicas=%u error=%s: the leader starts the copy again",
-                 chunk, c->ask.new_copies, err_name(status));
+                 chunk, c->ask.new_layout, err_name(status));
     loop_timer_start_ms(&c->cs->tick, 1);
 }
 
@@ -71,8 +71,8 @@ static void start(struct taken_task *c)
     struct copier_order order = {.id = c->ask.id,
                                  .new_id = {c->ask.new_inode ? c->ask.new_inode : c->ask.id.inode,
                                             c->ask.id.index, c->ask.new_generation},
-                                 .copies = c->ask.copies,
-                                 .new_copies = c->ask.new_copies,
+                                 .layout = c->ask.layout,
+                                 .new_layout = c->ask.new_layout,
                                  .length = c->ask.length,
                                  .bucket = &c->cs->copying->tasks.bucket,
                                  .done = on_copied,
@@ -122,8 +122,8 @@ static void add(struct chunkserver *cs, const struct rec_copy_task *ask)
     bool is_old = ask->task <= all->last;
     if (is_old)
         end(c, -ERR_CANCELLED);
-    else if (ask->length > CHUNK_SIZE || ask->copies < 1 || ask->copies > COPIES_MAX ||
-             ask->new_copies < 1 || ask->new_copies > COPIES_MAX)
+    else if (ask->length > CHUNK_SIZE || !layout_is_valid(ask->layout) ||
+             !layout_is_valid(ask->new_layout))
         end(c, -ERR_INVALID);
     all->last = ask->task > all->last ? ask->task : all->last;
 }

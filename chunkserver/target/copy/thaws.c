@@ -80,8 +80,8 @@ static void start(struct thaw *t, bool may_clone)
     const struct msg_chunk_thaw *m = &t->ask;
     struct copier_order order = {.id = m->id,
                                  .new_id = {m->new_inode, m->id.index, m->new_generation},
-                                 .copies = m->shard.copies,
-                                 .new_copies = m->shard.copies,
+                                 .layout = m->shard.layout,
+                                 .new_layout = m->shard.layout,
                                  .length = m->length,
                                  .known_length =
                                      m->known_length < m->length ? m->known_length : m->length,
@@ -134,7 +134,7 @@ static int check(const struct chunkserver *cs, const struct msg_chunk_thaw *m,
     bool is_same = m->new_inode == m->id.inode && m->new_generation == m->id.generation;
     if (is_same || inode_is_snapped(m->new_inode) || m->length > CHUNK_SIZE)
         return -ERR_INVALID;
-    if (shard_table_chain(&cs->table, m->shard.copies, m->shard.shard).epoch == 0)
+    if (shard_table_chain(&cs->table, m->shard.layout, m->shard.shard).epoch == 0)
         return -ERR_STALE;
     if (cs->heartbeat.level < LEVEL_FROZEN)
         return -ERR_BUSY; /* an honest client has only heard of the level first */

@@ -34,12 +34,12 @@ static uint64_t every_ms(const struct chunkserver *cs)
 }
 
 /* True if this target is in sync in the shard, and the shard is whole. */
-static bool is_settled(const struct chunkserver *cs, uint8_t copies, uint32_t shard)
+static bool is_settled(const struct chunkserver *cs, uint8_t layout, uint32_t shard)
 {
-    const struct shard *s = shard_table_shard(&cs->table, copies, shard);
+    const struct shard *s = shard_table_shard(&cs->table, layout, shard);
     enum slot_state state;
-    return s && s->epoch != 0 && shard_has_member(s, copies, cs->target, &state) &&
-           state == SLOT_INSYNC && table_shard_is_whole(cs, s, copies);
+    return s && s->epoch != 0 && shard_has_member(s, layout, cs->target, &state) &&
+           state == SLOT_INSYNC && table_shard_is_whole(cs, s, layout);
 }
 
 static struct slice id_key(const struct chunk_id *id)
@@ -58,7 +58,7 @@ static void doubt_drop(struct dead_chunks *v, struct doubt *d)
 static void delete_chunk(struct chunkserver *cs, const struct rec_chunk_ref *row)
 {
     struct chain_event e = {.kind = CHAIN_EVENT_DELETE,
-                            .u.delete = {row->id, row->copies, row->shard, true}};
+                            .u.delete = {row->id, row->layout, row->shard, true}};
     driver_event(cs, &e);
 }
 
@@ -74,9 +74,9 @@ static void on_told(void *arg, struct rpc_reply *reply)
 static void tell_members(struct chunkserver *cs, const struct rec_chunk_ref *row,
                          const struct msg_inventory_check_r *verdict)
 {
-    struct chain_view chain = shard_table_chain(&cs->table, row->copies, row->shard);
+    struct chain_view chain = shard_table_chain(&cs->table, row->layout, row->shard);
     struct msg_chunk_dead m = {.id = row->id,
-                               .copies = row->copies,
+                               .layout = row->layout,
                                .shard = row->shard,
                                .term = verdict->term,
                                .index = verdict->index};
@@ -97,13 +97,13 @@ void dead_chunks_on_told(struct chunkserver *cs, struct rpc_request *take_reques
 {
     struct msg_chunk_dead m;
     int status = decode_chunk_dead(take_request->body, &m);
-    if (status == 0 && !(is_believed(cs, m.term, m.index) && is_settled(cs, m.copies, m.shard)))
+    if (status == 0 && !(is_believed(cs, m.term, m.index) && is_settled(cs, m.layout, m.shard)))
         status = -ERR_STALE;
     if (status != 0) {
         rpc_reply_error(take_request, status, NULL, NULL);
         return;
     }
-    delete_chunk(cs, &(struct rec_chunk_ref){.id = m.id, .copies = m.copies, .shard = m.shard});
+    delete_chunk(cs, &(struct rec_chunk_ref){.id = m.id, .layout = m.layout, .shard = m.shard});
     bytes_clear(&cs->body);
     encode_done_r(&cs->body, &(struct msg_done_r){0});
     rpc_reply(take_request, MSG_done_r, bytes_slice(&cs->body), NULL, 0);
@@ -146,7 +146,7 @@ static void take_answer(struct chunkserver *cs, const struct msg_inventory_check
             more = rec_chunk_ref_next(&at, &dead);
         if (!is_dead && d)
             doubt_drop(v, d); /* the leader no longer calls it dead */
-        if (!is_dead || !is_settled(cs, row->copies, row->shard))
+        if (!is_dead || !is_settled(cs, row->layout, row->shard))
             continue;
         said++;
         if (!doubt_again(cs, row))
@@ -231,9 +231,9 @@ static void list_done(struct work *work)
     v->asked_count = 0;
     for (uint32_t i = 0; i < v->row_count; i++) {
         const struct store_entry *e = &v->rows[i];
-        if (is_settled(cs, e->copies, e->shard))
+        if (is_settled(cs, e->layout, e->shard))
             v->asked[v->asked_count++] =
-                (struct rec_chunk_ref){.id = e->id, .copies = e->copies, .shard = e->shard};
+                (struct rec_chunk_ref){.id = e->id, .layout = e->layout, .shard = e->shard};
     }
     if (v->row_count < BATCH_MAX)
         round_end(cs);

@@ -22,7 +22,7 @@ struct loss_walk {
     struct list node; /* losses.walks */
     struct chunkserver *cs;
     struct pending *pending; /* the offer to answer; NULL: none */
-    uint8_t copies;
+    uint8_t layout;
     uint32_t shard;
     bool repairs;
     struct work work;
@@ -36,18 +36,18 @@ struct loss_walk {
 
 /* ---- holders ---- */
 
-struct holders losses_holders(const struct chunkserver *cs, uint8_t copies, uint32_t shard)
+struct holders losses_holders(const struct chunkserver *cs, uint8_t layout, uint32_t shard)
 {
-    const struct holders *h = map_get(&cs->mend->losses.holders, shard_key(copies, shard));
+    const struct holders *h = map_get(&cs->mend->losses.holders, shard_key(layout, shard));
     return h ? *h : (struct holders){{0}};
 }
 
 static void holder_note(struct chunkserver *cs, const struct msg_stray_offer *m)
 {
-    struct holders *h = map_get(&cs->mend->losses.holders, shard_key(m->copies, m->shard));
+    struct holders *h = map_get(&cs->mend->losses.holders, shard_key(m->layout, m->shard));
     if (!h) {
         h = xcalloc(1, sizeof *h);
-        (void)map_put(&cs->mend->losses.holders, shard_key(m->copies, m->shard), h);
+        (void)map_put(&cs->mend->losses.holders, shard_key(m->layout, m->shard), h);
     }
     unsigned at = 0;
     while (at < HOLDERS_MAX - 1 && h->targets[at] != m->sender)
@@ -104,8 +104,8 @@ static void stays_lost(struct loss_walk *w, const struct store_entry *e)
 
 static struct wire_shardref shard_of(const struct loss_walk *w)
 {
-    return (struct wire_shardref){w->copies, w->shard,
-                                  shard_table_chain(&w->cs->table, w->copies, w->shard).epoch};
+    return (struct wire_shardref){w->layout, w->shard,
+                                  shard_table_chain(&w->cs->table, w->layout, w->shard).epoch};
 }
 
 static void go_on(struct loss_walk *w);
@@ -146,7 +146,7 @@ static void list_run(struct work *work)
     struct loss_walk *w = CONTAINER_OF(work, struct loss_walk, work);
     w->row_next = 0;
     work->status =
-        store_list(w->cs->store, w->copies, w->shard, &w->cursor, w->rows, ROWS_MAX, &w->row_count);
+        store_list(w->cs->store, w->layout, w->shard, &w->cursor, w->rows, ROWS_MAX, &w->row_count);
 }
 
 static void list_done(struct work *work)
@@ -178,13 +178,13 @@ static void go_on(struct loss_walk *w)
         walk_end(w, -ERR_BUSY);
 }
 
-static void walk_start(struct chunkserver *cs, uint8_t copies, uint32_t shard, bool repairs,
+static void walk_start(struct chunkserver *cs, uint8_t layout, uint32_t shard, bool repairs,
                        struct pending *take_pending)
 {
     struct loss_walk *w = xcalloc(1, sizeof *w);
     w->cs = cs;
     w->pending = take_pending;
-    w->copies = copies;
+    w->layout = layout;
     w->shard = shard;
     w->repairs = repairs;
     list_append(&cs->mend->losses.walks, &w->node);
@@ -194,18 +194,18 @@ static void walk_start(struct chunkserver *cs, uint8_t copies, uint32_t shard, b
 
 /* ---- what starts a walk ---- */
 
-static const struct shard *shard_in_sync(const struct chunkserver *cs, uint8_t copies,
+static const struct shard *shard_in_sync(const struct chunkserver *cs, uint8_t layout,
                                          uint32_t shard)
 {
-    const struct shard *s = shard_table_shard(&cs->table, copies, shard);
-    return s && shard_has_in_sync(s, copies, cs->target) ? s : NULL;
+    const struct shard *s = shard_table_shard(&cs->table, layout, shard);
+    return s && shard_has_in_sync(s, layout, cs->target) ? s : NULL;
 }
 
 void losses_on_offer(struct chunkserver *cs, struct rpc_request *take_request)
 {
     struct msg_stray_offer m;
     int status = decode_stray_offer(take_request->body, &m);
-    if (status == 0 && !shard_in_sync(cs, m.copies, m.shard))
+    if (status == 0 && !shard_in_sync(cs, m.layout, m.shard))
         status = -ERR_NOT_SYNCED;
     if (status != 0) {
         rpc_reply_error(take_request, status, NULL, NULL);
@@ -213,14 +213,14 @@ void losses_on_offer(struct chunkserver *cs, struct rpc_request *take_request)
     }
     const struct target *holder = shard_table_target(&cs->table, m.sender);
     holder_note(cs, &m);
-    if (store_shard_size(cs->store, m.copies, m.shard).lost == 0)
+    if (store_shard_size(cs->store, m.layout, m.shard).lost == 0)
         answer(cs, take_request, &(struct msg_resync_inventory_r){.end = 1});
     else if (!holder || holder->state != TARGET_UP) /* the table is old; repairs would skip it */
         rpc_reply_error(take_request, -ERR_UNAVAILABLE, NULL, NULL);
     else if (cs->mend->losses.walk_count >= WALKS_MAX)
         rpc_reply_error(take_request, -ERR_BUSY, NULL, NULL);
     else
-        walk_start(cs, m.copies, m.shard, m.repairs != 0, pending_create(cs, take_request));
+        walk_start(cs, m.layout, m.shard, m.repairs != 0, pending_create(cs, take_request));
 }
 
 /* One shard at a time. What a walk fails to repair is left to readers and to the scrub. */
@@ -230,18 +230,18 @@ void losses_tick(struct chunkserver *cs)
     if (cs->life != LIFE_SERVING || l->walk_count > 0 || !target_has_lease(cs) ||
         l->walked_version == cs->table.version)
         return;
-    if (l->at.copies == 0)
+    if (l->at.layout == 0)
         l->walking_version = cs->table.version;
     while (store_next_shard(cs->store, &l->at)) {
         const struct store_shard *at = &l->at;
-        const struct shard *s = at->size.lost ? shard_in_sync(cs, at->copies, at->shard) : NULL;
-        if (s && s->changed_version > l->walked_version && at->copies > 1 &&
-            table_shard_is_whole(cs, s, at->copies)) {
-            walk_start(cs, at->copies, at->shard, true, NULL);
+        const struct shard *s = at->size.lost ? shard_in_sync(cs, at->layout, at->shard) : NULL;
+        if (s && s->changed_version > l->walked_version && layout_copies(at->layout) > 1 &&
+            table_shard_is_whole(cs, s, at->layout)) {
+            walk_start(cs, at->layout, at->shard, true, NULL);
             return;
         }
     }
-    l->at = (struct store_shard){.copies = 0};
+    l->at = (struct store_shard){.layout = 0};
     l->walked_version = l->walking_version;
 }
 

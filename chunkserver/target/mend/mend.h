@@ -14,13 +14,13 @@ struct kept_table {
     uint64_t due_ms;
 };
 
-static inline uint64_t shard_key(uint8_t copies, uint32_t shard)
+static inline uint64_t shard_key(uint8_t layout, uint32_t shard)
 {
-    return (uint64_t)copies << 32 | shard;
+    return (uint64_t)layout << 32 | shard;
 }
 
 struct stray_shard {
-    uint8_t copies;
+    uint8_t layout;
     uint32_t shard;
     uint64_t due_ms;   /* not removed before, unless space is short */
     uint64_t retry_ms; /* not tried again before */
@@ -47,7 +47,7 @@ struct stray {
     struct work work;
     bool running, table_waits;
     atomic_bool stop;
-    uint8_t copies;
+    uint8_t layout;
     uint32_t shard, count, count_max;
     struct store_position position;
 };
@@ -115,7 +115,7 @@ void repair_range(struct chunkserver *cs, const struct chunk_id *id,
 
 /* ---- losses.c ---- */
 
-struct holders losses_holders(const struct chunkserver *cs, uint8_t copies, uint32_t shard);
+struct holders losses_holders(const struct chunkserver *cs, uint8_t layout, uint32_t shard);
 void losses_on_offer(struct chunkserver *cs, struct rpc_request *take_request);
 void losses_tick(struct chunkserver *cs);
 void losses_assert(const struct chunkserver *cs); /* part of chunkserver_assert */
@@ -140,7 +140,7 @@ struct held {
     struct store_size ours, stray;
     enum stray_worth worth;
 };
-bool stray_is(const struct chunkserver *cs, unsigned copies, uint32_t shard);
+bool stray_is(const struct chunkserver *cs, unsigned layout, uint32_t shard);
 struct held stray_held(const struct chunkserver *cs);
 /* Records a heartbeat reply. The leader's term must be durable here. */
 void stray_heard(struct chunkserver *cs, const struct msg_heartbeat_r *m);

@@ -74,16 +74,16 @@ static void repair_log(const struct repair *r, int status)
     if (r->is_new && r->lost > 0) {
         metric_add(&r->cs->metrics.blocks_unrepaired, r->lost);
         log_error("chunk.lost", "chunk=%s shard=%u-%x blocks=%u: no server has them", chunk,
-                  r->shard.copies, r->shard.shard, r->lost);
+                  r->shard.layout, r->shard.shard, r->lost);
     } else if (r->lost > 0 || is_put_off(status) || is_absent) {
         log_debug("repair.none", "chunk=%s lost=%u error=%s", chunk, r->lost, err_name(status));
     } else if (status != 0) {
         metric_add(&r->cs->metrics.blocks_unrepaired, 1);
-        log_error("repair.failed", "chunk=%s shard=%u-%x block=%u error=%s", chunk, r->shard.copies,
+        log_error("repair.failed", "chunk=%s shard=%u-%x block=%u error=%s", chunk, r->shard.layout,
                   r->shard.shard, r->block, err_name(status));
     } else if (r->repaired || r->accepted)
         log_warn("repair.done", "chunk=%s shard=%u-%x blocks_repaired=%u blocks_accepted=%u", chunk,
-                 r->shard.copies, r->shard.shard, r->repaired, r->accepted);
+                 r->shard.layout, r->shard.shard, r->repaired, r->accepted);
     else
         log_debug("repair.none", "chunk=%s", chunk);
 }
@@ -180,7 +180,7 @@ static int scan(struct repair *r)
 {
     struct store_entry e;
     int status = store_stat(r->cs->store, &r->id, &e);
-    if (status == 0 && e.copies != r->shard.copies) /* another table's chunk (S29) */
+    if (status == 0 && e.layout != r->shard.layout) /* another table's chunk (S29) */
         return -ERR_LOST_CHUNK;
     if (status == 0 && (e.flags & STORE_ENTRY_DAMAGED) && r->kind == REPAIR_RESOLVE) {
         status = store_give_up(r->cs->store, &r->id, &r->is_new);
@@ -401,9 +401,9 @@ static void ask(struct repair *r)
 {
     while (r->target_next < r->target_count) {
         uint32_t target = r->targets[r->target_next++];
-        const struct shard *s = shard_table_shard(&r->cs->table, r->shard.copies, r->shard.shard);
+        const struct shard *s = shard_table_shard(&r->cs->table, r->shard.layout, r->shard.shard);
         enum slot_state state;
-        r->is_stray = !s || !shard_has_member(s, r->shard.copies, target, &state);
+        r->is_stray = !s || !shard_has_member(s, r->shard.layout, target, &state);
         if (peers_repair_read(r->cs, target, &r->id, &r->shard, r->block * BLOCK_SIZE, BLOCK_SIZE,
                               on_blocks, r))
             return;
@@ -449,12 +449,12 @@ static struct repair *repair_create(struct chunkserver *cs, enum repair_kind kin
     r->kind = kind;
     r->id = *id;
     r->shard = *shard;
-    const struct shard *s = shard_table_shard(&cs->table, shard->copies, shard->shard);
+    const struct shard *s = shard_table_shard(&cs->table, shard->layout, shard->shard);
     r->has_witnesses = s && shard_proof(s).present > 0;
-    struct chain_view chain = shard_table_chain(&cs->table, shard->copies, shard->shard);
+    struct chain_view chain = shard_table_chain(&cs->table, shard->layout, shard->shard);
     for (unsigned i = 0; i < chain.member_count; i++) /* syncing members may have the block, too */
         targets_add(r, chain.member[i]);
-    struct holders holders = losses_holders(cs, shard->copies, shard->shard);
+    struct holders holders = losses_holders(cs, shard->layout, shard->shard);
     for (unsigned i = 0; i < HOLDERS_MAX; i++) { /* a stray may be the last good copy (D31) */
         const struct target *holder = shard_table_target(&cs->table, holders.targets[i]);
         if (holder && holder->state == TARGET_UP)
@@ -465,7 +465,7 @@ static struct repair *repair_create(struct chunkserver *cs, enum repair_kind kin
 
 void repair_start(struct chunkserver *cs, const struct chain_work *item)
 {
-    struct wire_shardref shard = {item->copies, item->shard, item->epoch};
+    struct wire_shardref shard = {item->layout, item->shard, item->epoch};
     bool resolve = item->kind == CHAIN_WORK_STORE_RESOLVE;
     struct repair *r =
         repair_create(cs, resolve ? REPAIR_RESOLVE : REPAIR_RANGE, &item->chunk, &shard);
@@ -492,8 +492,8 @@ static void suspect(struct chunkserver *cs, const struct chunk_id *id,
 /* A syncing member must not repair: it takes blocks only from the source of its resync. */
 static bool is_in_sync(const struct chunkserver *cs, const struct wire_shardref *shard)
 {
-    const struct shard *s = shard_table_shard(&cs->table, shard->copies, shard->shard);
-    return s && shard_has_in_sync(s, shard->copies, cs->target);
+    const struct shard *s = shard_table_shard(&cs->table, shard->layout, shard->shard);
+    return s && shard_has_in_sync(s, shard->layout, cs->target);
 }
 
 void repair_suspect(struct chunkserver *cs, struct rpc_request *take_request)

@@ -58,7 +58,7 @@ static uint64_t wall_s(void)
 static void next_chunk(struct walk *w)
 {
     const struct store_entry *e = &w->rows[w->row_next++];
-    w->place.cursor = (struct store_cursor){e->id, e->shard, e->copies, true};
+    w->place.cursor = (struct store_cursor){e->id, e->shard, e->layout, true};
     w->at = 0;
     w->counted = 0;
 }
@@ -91,15 +91,15 @@ static void begin_round(struct walk *w, bool is_hurried)
 static int list_more(struct store *store, struct walk *w)
 {
     struct store_cursor cursor = w->place.cursor;
-    struct store_shard at = {.copies = cursor.copies, .shard = cursor.shard};
+    struct store_shard at = {.layout = cursor.layout, .shard = cursor.shard};
     int status = 0;
     w->row_count = w->row_next = 0;
     w->has_peeked = false;
     if (cursor.started)
-        status = store_list(store, at.copies, at.shard, &cursor, w->rows, ROWS_MAX, &w->row_count);
+        status = store_list(store, at.layout, at.shard, &cursor, w->rows, ROWS_MAX, &w->row_count);
     while (status == 0 && w->row_count == 0 && store_next_shard(store, &at)) {
         cursor = (struct store_cursor){.started = false};
-        status = store_list(store, at.copies, at.shard, &cursor, w->rows, ROWS_MAX, &w->row_count);
+        status = store_list(store, at.layout, at.shard, &cursor, w->rows, ROWS_MAX, &w->row_count);
     }
     w->is_at_end = status == 0 && w->row_count == 0;
     return status;
@@ -175,7 +175,7 @@ static void go_on(struct scrub *s)
 static void try_later(struct scrub *s, int status)
 {
     const struct store_entry *e = faulty(s);
-    uint64_t now_ms = loop_now_ms(), shard = (uint64_t)e->copies << 32 | e->shard;
+    uint64_t now_ms = loop_now_ms(), shard = (uint64_t)e->layout << 32 | e->shard;
     char chunk[CHUNK_ID_TEXT_SIZE];
     s->is_busy = false;
     if (s->give_up_ms == 0)
@@ -186,7 +186,7 @@ static void try_later(struct scrub *s, int status)
     }
     chunk_id_format(&e->id, chunk);
     log_error("scrub.left", "name=%s chunk=%s shard=%u-%x error=%s: it could not be repaired",
-              s->cs->config.name, chunk, e->copies, e->shard, err_name(status));
+              s->cs->config.name, chunk, e->layout, e->shard, err_name(status));
     s->hopeless = shard;
     s->give_up_ms = 0;
     s->found.chunks_left++;
@@ -213,8 +213,8 @@ static void on_repaired(void *arg, int status, uint32_t repaired, uint32_t lost)
 static struct wire_shardref shard_of(const struct scrub *s)
 {
     const struct store_entry *e = faulty(s);
-    return (struct wire_shardref){e->copies, e->shard,
-                                  shard_table_chain(&s->cs->table, e->copies, e->shard).epoch};
+    return (struct wire_shardref){e->layout, e->shard,
+                                  shard_table_chain(&s->cs->table, e->layout, e->shard).epoch};
 }
 
 static void on_looked(void *arg, int status, const struct store_action *result)
@@ -237,10 +237,10 @@ static void mend(struct scrub *s, int status)
 {
     const struct store_entry *e = faulty(s);
     const struct store_fault *fault = &s->walk.fault;
-    const struct shard *shard = shard_table_shard(&s->cs->table, e->copies, e->shard);
+    const struct shard *shard = shard_table_shard(&s->cs->table, e->layout, e->shard);
     struct wire_shardref ref = shard_of(s);
     enum slot_state state;
-    if (!shard || !shard_has_member(shard, e->copies, s->cs->target, &state)) { /* a stray */
+    if (!shard || !shard_has_member(shard, e->layout, s->cs->target, &state)) { /* a stray */
         next_chunk(&s->walk);
         go_on(s);
         return;

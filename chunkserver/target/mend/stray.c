@@ -29,26 +29,26 @@ enum {
 };
 
 /* A shard that the table has not formed yet is no stray: it may still belong to this target. */
-bool stray_is(const struct chunkserver *cs, unsigned copies, uint32_t shard)
+bool stray_is(const struct chunkserver *cs, unsigned layout, uint32_t shard)
 {
-    const struct shard *s = shard_table_shard(&cs->table, copies, shard);
+    const struct shard *s = shard_table_shard(&cs->table, layout, shard);
     enum slot_state state;
     if (!s)
-        return shard_table_is_gone(&cs->table, copies);
-    return s->epoch != 0 && !shard_has_member(s, copies, cs->target, &state);
+        return shard_table_is_gone(&cs->table, layout);
+    return s->epoch != 0 && !shard_has_member(s, layout, cs->target, &state);
 }
 
 static bool is_head(const struct chunkserver *cs, const struct store_shard *at)
 {
-    struct chain_view chain = shard_table_chain(&cs->table, at->copies, at->shard);
+    struct chain_view chain = shard_table_chain(&cs->table, at->layout, at->shard);
     return chain.insync_count > 0 && chain.member[0] == cs->target;
 }
 
 static enum stray_worth worth_of(const struct chunkserver *cs, const struct store_shard *at)
 {
     const struct stray_shard *ls =
-        map_get(&cs->mend->stray.shards, shard_key(at->copies, at->shard));
-    if (shard_table_is_gone(&cs->table, at->copies))
+        map_get(&cs->mend->stray.shards, shard_key(at->layout, at->shard));
+    if (shard_table_is_gone(&cs->table, at->layout))
         return STRAYS_SPARE;
     return ls ? ls->worth : STRAYS_UNASKED;
 }
@@ -56,9 +56,9 @@ static enum stray_worth worth_of(const struct chunkserver *cs, const struct stor
 struct held stray_held(const struct chunkserver *cs)
 {
     struct held held = {0};
-    struct store_shard at = {.copies = 0};
+    struct store_shard at = {.layout = 0};
     while (store_next_shard(cs->store, &at)) {
-        struct store_size *of = stray_is(cs, at.copies, at.shard) ? &held.stray : &held.ours;
+        struct store_size *of = stray_is(cs, at.layout, at.shard) ? &held.stray : &held.ours;
         of->chunks += at.size.chunks;
         of->bytes += at.size.bytes;
         of->lost += at.size.lost > 0 && is_head(cs, &at) ? at.size.lost : 0;
@@ -94,11 +94,11 @@ static bool table_is_current(const struct chunkserver *cs)
 
 static bool may_remove(const struct chunkserver *cs, const struct stray_shard *ls)
 {
-    const struct shard *s = shard_table_shard(&cs->table, ls->copies, ls->shard);
+    const struct shard *s = shard_table_shard(&cs->table, ls->layout, ls->shard);
     bool is_kept = cs->mend->kept_table.version >= (s ? s->changed_version : cs->table.version);
     bool is_spare = !s || (ls->spare_ms != 0 && ls->offer_epoch == s->epoch && !ls->offer);
-    return is_kept && is_spare && stray_is(cs, ls->copies, ls->shard) &&
-           (!s || table_shard_is_whole(cs, s, ls->copies)); /* NULL: its table is gone */
+    return is_kept && is_spare && stray_is(cs, ls->layout, ls->shard) &&
+           (!s || table_shard_is_whole(cs, s, ls->layout)); /* NULL: its table is gone */
 }
 
 static uint32_t grace_ms(const struct chunkserver *cs)
@@ -126,7 +126,7 @@ static void batch_run(struct work *work)
     work->status = store_see_position(store, l->position);
     if (work->status == 0)
         work->status =
-            store_remove_some(store, l->copies, l->shard, l->count_max, &l->stop, &l->count);
+            store_remove_some(store, l->layout, l->shard, l->count_max, &l->stop, &l->count);
 }
 
 static void batch_done(struct work *work)
@@ -137,14 +137,14 @@ static void batch_done(struct work *work)
     if (cs->closing)
         return;
     store_status_note(cs, work->status);
-    struct stray_shard *ls = map_get(&l->shards, shard_key(l->copies, l->shard));
+    struct stray_shard *ls = map_get(&l->shards, shard_key(l->layout, l->shard));
     if (ls) {
         ls->removed += l->count;
         if (work->status != 0)
             ls->retry_ms = loop_now_ms() + RETRY_MS;
     }
     if (work->status != 0)
-        log_warn("shard.not_removed", "shard=%u-%x error=%s", l->copies, l->shard,
+        log_warn("shard.not_removed", "shard=%u-%x error=%s", l->layout, l->shard,
                  err_name(work->status));
     if (l->table_waits) {
         l->table_waits = false;
@@ -156,9 +156,9 @@ static void batch_start(struct chunkserver *cs, const struct stray_shard *ls)
 {
     struct stray *l = &cs->mend->stray;
     if (ls->removed == 0)
-        log_info("shard.remove", "shard=%u-%x chunks=%llu", ls->copies, ls->shard,
-                 (unsigned long long)store_shard_size(cs->store, ls->copies, ls->shard).chunks);
-    l->copies = ls->copies;
+        log_info("shard.remove", "shard=%u-%x chunks=%llu", ls->layout, ls->shard,
+                 (unsigned long long)store_shard_size(cs->store, ls->layout, ls->shard).chunks);
+    l->layout = ls->layout;
     l->shard = ls->shard;
     l->position = l->heard;
     l->count = 0;
@@ -177,7 +177,7 @@ bool stray_holds_table(struct chunkserver *cs, const struct msg_shard_table_r *m
     if (!l->running)
         return false;
     for (uint32_t i = 0; i < m->shards.count && rec_shard_slots_next(&at, &row); i++) {
-        if (row.copies != l->copies || row.shard != l->shard)
+        if (row.layout != l->layout || row.shard != l->shard)
             continue;
         atomic_store(&l->stop, true);
         l->table_waits = true;
@@ -192,14 +192,14 @@ bool stray_holds_table(struct chunkserver *cs, const struct msg_shard_table_r *m
 static void look(struct chunkserver *cs)
 {
     struct stray *l = &cs->mend->stray;
-    struct store_shard at = {.copies = 0};
+    struct store_shard at = {.layout = 0};
     uint64_t now_ms = loop_now_ms();
     while (store_next_shard(cs->store, &at)) {
-        uint64_t key = shard_key(at.copies, at.shard);
-        if (!stray_is(cs, at.copies, at.shard) || map_get(&l->shards, key))
+        uint64_t key = shard_key(at.layout, at.shard);
+        if (!stray_is(cs, at.layout, at.shard) || map_get(&l->shards, key))
             continue;
         struct stray_shard *ls = xcalloc(1, sizeof *ls);
-        *ls = (struct stray_shard){.copies = at.copies,
+        *ls = (struct stray_shard){.layout = at.layout,
                                    .shard = at.shard,
                                    .due_ms = now_ms + grace_ms(cs),
                                    .worth = STRAYS_UNASKED};
@@ -207,13 +207,13 @@ static void look(struct chunkserver *cs)
     }
     MAP_EACH(e, &l->shards) {
         struct stray_shard *ls = e->value;
-        bool is_empty = store_shard_size(cs->store, ls->copies, ls->shard).chunks == 0;
-        if (!is_empty && stray_is(cs, ls->copies, ls->shard))
+        bool is_empty = store_shard_size(cs->store, ls->layout, ls->shard).chunks == 0;
+        if (!is_empty && stray_is(cs, ls->layout, ls->shard))
             continue;
         if (is_empty && ls->removed > 0)
-            log_info("shard.removed", "shard=%u-%x chunks=%llu", ls->copies, ls->shard,
+            log_info("shard.removed", "shard=%u-%x chunks=%llu", ls->layout, ls->shard,
                      (unsigned long long)ls->removed);
-        (void)map_remove(&l->shards, shard_key(ls->copies, ls->shard));
+        (void)map_remove(&l->shards, shard_key(ls->layout, ls->shard));
         free(ls);
     }
 }
@@ -228,9 +228,9 @@ static const struct stray_shard *next_due(struct chunkserver *cs)
          asked < ASKED_AHEAD_MAX && (e = map_next(&cs->mend->stray.shards, &cursor));) {
         struct stray_shard *ls = e->value;
         if ((!hurry && now_ms < ls->due_ms) || now_ms < ls->retry_ms || !may_remove(cs, ls) ||
-            store_shard_size(cs->store, ls->copies, ls->shard).chunks == 0)
+            store_shard_size(cs->store, ls->layout, ls->shard).chunks == 0)
             continue;
-        if (now_ms < ls->spare_ms + SPARE_FOR_MS || shard_table_is_gone(&cs->table, ls->copies))
+        if (now_ms < ls->spare_ms + SPARE_FOR_MS || shard_table_is_gone(&cs->table, ls->layout))
             return ls;
         ls->offer_due_ms = 0;
         asked++;

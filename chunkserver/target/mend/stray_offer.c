@@ -34,7 +34,7 @@ static void offer_end(struct offer *o, int status)
 {
     struct chunkserver *cs = o->cs;
     struct stray_shard *ls =
-        map_get(&cs->mend->stray.shards, shard_key(o->ask.copies, o->ask.shard));
+        map_get(&cs->mend->stray.shards, shard_key(o->ask.layout, o->ask.shard));
     cs->mend->stray.offer_count--;
     if (ls && ls->offer == o) {
         ls->offer = NULL;
@@ -43,7 +43,7 @@ static void offer_end(struct offer *o, int status)
         bool is_final = status == 0 ? ls->rounds == REPAIR_ROUNDS : ls->pause_ms == PAUSE_MAX_MS;
         if (ls->spare_ms == 0 && is_final && ls->worth != STRAYS_NEEDED && status == 0)
             log_warn("shard.kept", "shard=%u-%x: its copies have lost blocks, so its strays stay",
-                     ls->copies, ls->shard);
+                     ls->layout, ls->shard);
         ls->worth = ls->spare_ms ? STRAYS_SPARE : is_final ? STRAYS_NEEDED : ls->worth;
         ls->offer_due_ms = ls->spare_ms ? UINT64_MAX : loop_now_ms() + ls->pause_ms;
         ls->pause_ms = ls->pause_ms < PAUSE_MAX_MS / 2 ? 2 * ls->pause_ms : PAUSE_MAX_MS;
@@ -119,11 +119,11 @@ static void offer_start(struct chunkserver *cs, struct stray_shard *ls)
     struct offer *o = ls->offer = xcalloc(1, sizeof *o);
     cs->mend->stray.offer_count++;
     o->cs = cs;
-    o->ask = (struct msg_stray_offer){.copies = ls->copies,
+    o->ask = (struct msg_stray_offer){.layout = ls->layout,
                                       .shard = ls->shard,
                                       .sender = cs->target,
                                       .repairs = ls->rounds < REPAIR_ROUNDS};
-    o->chain = shard_table_chain(&cs->table, ls->copies, ls->shard);
+    o->chain = shard_table_chain(&cs->table, ls->layout, ls->shard);
     ask_next(o);
 }
 
@@ -136,7 +136,7 @@ static void start_due(struct chunkserver *cs)
     l->is_offering = true;
     while (l->offer_count < OFFERS_MAX && (e = map_next(&l->shards, &l->offer_cursor))) {
         struct stray_shard *ls = e->value;
-        const struct shard *s = shard_table_shard(&cs->table, ls->copies, ls->shard);
+        const struct shard *s = shard_table_shard(&cs->table, ls->layout, ls->shard);
         if (!s || ls->offer)
             continue;
         if (s->epoch != ls->offer_epoch) {

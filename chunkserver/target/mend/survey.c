@@ -61,11 +61,11 @@ static void list_run(struct work *work)
 {
     struct survey *v = CONTAINER_OF(work, struct survey, work);
     const struct msg_chunk_list *m = &v->list;
-    struct store_cursor cursor = {m->after, m->shard, m->copies, m->after.inode != 0};
+    struct store_cursor cursor = {m->after, m->shard, m->layout, m->after.inode != 0};
     struct store_entry *rows = xmalloc(LIST_MAX * sizeof *rows);
     struct bytes list = {0};
     uint32_t count = 0;
-    work->status = store_list(v->store, m->copies, m->shard, &cursor, rows, LIST_MAX, &count);
+    work->status = store_list(v->store, m->layout, m->shard, &cursor, rows, LIST_MAX, &count);
     for (uint32_t i = 0; i < count; i++)
         put_rec_chunk_inventory(
             &list, &(struct rec_chunk_inventory){.id = rows[i].id,

@@ -45,8 +45,8 @@ void lacking_note(struct chunkserver *cs, uint32_t target, const struct chunk_id
  * header, however old the chunk is. That is no fault of the disk. */
 void lacking_note_own(struct chunkserver *cs, const struct chain_work *w, bool is_suspect)
 {
-    const struct shard *s = shard_table_shard(&cs->table, w->copies, w->shard);
-    if (!is_suspect || (s && shard_has_in_sync(s, w->copies, cs->target)))
+    const struct shard *s = shard_table_shard(&cs->table, w->layout, w->shard);
+    if (!is_suspect || (s && shard_has_in_sync(s, w->layout, cs->target)))
         lacking_note(cs, cs->target, &w->chunk);
 }
 
@@ -75,7 +75,7 @@ int adopt_export(struct store_action *a)
     struct store_blocks blocks = {w->offset / BLOCK_SIZE, w->length / BLOCK_SIZE, a->data->data,
                                   a->read_crcs, a->states};
     int status = store_export(a->cs->store, &w->chunk, &blocks, &copy);
-    if (status == 0 && copy.copies == w->copies && copy.shard == w->shard) {
+    if (status == 0 && copy.layout == w->layout && copy.shard == w->shard) {
         a->copy = copy;
         a->read.size = blocks.count * BLOCK_SIZE;
     }
@@ -102,7 +102,7 @@ static int look(struct adoption *a, struct chain_copy *ret_copy)
 {
     struct store_copy copy;
     int status = store_export(a->cs->store, &a->id, &(struct store_blocks){0}, &copy);
-    bool exists = status == 0 && copy.copies == a->shard.copies && copy.shard == a->shard.shard;
+    bool exists = status == 0 && copy.layout == a->shard.layout && copy.shard == a->shard.shard;
     *ret_copy = exists ? copy_of(&copy) : (struct chain_copy){0};
     return status == -ERR_LOST_CHUNK ? 0 : status;
 }
@@ -192,7 +192,7 @@ static void tell(struct adoption *a, int status)
     if (status != 0)
         return;
     log_info("chunk.adopted", "chunk=%s shard=%u-%x from=%u version=%llu/%llu had=%llu/%llu", chunk,
-             a->shard.copies, a->shard.shard, a->winner, (unsigned long long)theirs.version.epoch,
+             a->shard.layout, a->shard.shard, a->winner, (unsigned long long)theirs.version.epoch,
              (unsigned long long)theirs.version.seq, (unsigned long long)a->own.version.epoch,
              (unsigned long long)a->own.version.seq);
     if (chain_copy_is_lacking(&theirs, &a->own))
@@ -253,7 +253,7 @@ static int read_answer(const struct adoption *a, const struct rpc_reply *reply,
     *ret_copy = (struct store_copy){.version = {ret_m->version_epoch, ret_m->version_seq},
                                     .length = ret_m->chunk_length,
                                     .shard = a->shard.shard,
-                                    .copies = a->shard.copies,
+                                    .layout = a->shard.layout,
                                     .damaged = ret_m->damaged != 0,
                                     .suspect = ret_m->suspect != 0,
                                     .has_lost = ret_m->has_lost != 0};
@@ -366,7 +366,7 @@ void adopt_start(struct chunkserver *cs, const struct chain_work *item)
     a->cs = cs;
     a->is_doubted = item->went_back;
     a->id = item->chunk;
-    a->shard = (struct wire_shardref){item->copies, item->shard, item->epoch};
+    a->shard = (struct wire_shardref){item->layout, item->shard, item->epoch};
     a->blocks = (struct store_blocks){.crcs = a->crcs, .states = a->states};
     memcpy(a->witnesses, item->witnesses, sizeof a->witnesses);
     submit(a, look_run, look_done);

@@ -50,29 +50,29 @@ void driver_start(struct chunkserver *cs, uint32_t target)
 
 static void report(struct chunkserver *cs, const struct chain_work *w)
 {
-    struct rec_shard_report m = {.copies = w->copies,
+    struct rec_shard_report m = {.layout = w->layout,
                                  .shard = w->shard,
                                  .epoch = w->epoch,
                                  .target = w->target,
                                  .kind = (uint8_t)w->report,
                                  .reporter = cs->target};
     if (w->report == REPORT_SYNCED) {
-        struct store_size size = store_shard_size(cs->store, w->copies, w->shard);
+        struct store_size size = store_shard_size(cs->store, w->layout, w->shard);
         m.chunks = size.chunks;
         m.bytes = size.bytes;
-        log_debug("resync.finish", "shard=%u-%x target=%u epoch=%llu", w->copies, w->shard,
+        log_debug("resync.finish", "shard=%u-%x target=%u epoch=%llu", w->layout, w->shard,
                   w->target, (unsigned long long)w->epoch);
     } else if (w->report == REPORT_LEFT)
-        log_debug("shard.left", "shard=%u-%x epoch=%llu", w->copies, w->shard,
+        log_debug("shard.left", "shard=%u-%x epoch=%llu", w->layout, w->shard,
                   (unsigned long long)w->epoch);
     else if (w->report == REPORT_WRITES || w->report == REPORT_COMPARED)
         log_debug(w->report == REPORT_WRITES ? "shard.writes" : "shard.compared",
-                  "shard=%u-%x epoch=%llu", w->copies, w->shard, (unsigned long long)w->epoch);
+                  "shard=%u-%x epoch=%llu", w->layout, w->shard, (unsigned long long)w->epoch);
     else if (w->report == REPORT_SILENT)
-        log_info("member.silent", "shard=%u-%x target=%u epoch=%llu", w->copies, w->shard,
+        log_info("member.silent", "shard=%u-%x target=%u epoch=%llu", w->layout, w->shard,
                  w->target, (unsigned long long)w->epoch);
     else
-        log_info("member.out_of_sync", "shard=%u-%x target=%u epoch=%llu error=%s", w->copies,
+        log_info("member.out_of_sync", "shard=%u-%x target=%u epoch=%llu error=%s", w->layout,
                  w->shard, w->target, (unsigned long long)w->epoch, err_name(w->status));
     report_send(cs, &m);
 }

@@ -54,10 +54,9 @@ static int pending_check(struct pending *p)
  * the chain one after the other. */
 static bool may_meet_loss(const struct chunkserver *cs, const struct wire_shardref *shard)
 {
-    if (shard->copies > COPIES_MAX ||
-        store_shard_size(cs->store, shard->copies, shard->shard).lost == 0)
+    if (store_shard_size(cs->store, shard->layout, shard->shard).lost == 0)
         return false;
-    struct chain_view chain = shard_table_chain(&cs->table, shard->copies, shard->shard);
+    struct chain_view chain = shard_table_chain(&cs->table, shard->layout, shard->shard);
     return chain.epoch == shard->epoch && chain.insync_count > 0 && chain.member[0] == cs->target &&
            target_has_lease(cs);
 }

@@ -39,10 +39,10 @@ static void deletes_done(void *arg, int status, const struct store_action *resul
 static bool is_elsewhere(const struct chunkserver *cs, const struct msg_heartbeat_r *m,
                          const struct rec_chunk_ref *row)
 {
-    const struct shard *s = shard_table_shard(&cs->table, row->copies, row->shard);
+    const struct shard *s = shard_table_shard(&cs->table, row->layout, row->shard);
     enum slot_state state;
     return cs->table.version >= m->table_version && s &&
-           !shard_has_member(s, row->copies, cs->target, &state);
+           !shard_has_member(s, row->layout, cs->target, &state);
 }
 
 void deletes_take(struct chunkserver *cs, const struct msg_heartbeat_r *m)
@@ -57,7 +57,7 @@ void deletes_take(struct chunkserver *cs, const struct msg_heartbeat_r *m)
     d->outstanding = 1; /* held until all are given to the core */
     struct slice at = m->deletes.raw;
     while (rec_chunk_ref_next(&at, &row)) {
-        if (row.copies < 1 || row.copies > COPIES_MAX || is_elsewhere(cs, m, &row))
+        if (!layout_is_valid(row.layout) || is_elsewhere(cs, m, &row))
             continue;
         struct pending *p = pending_create(cs, NULL);
         p->done = deletes_done;
@@ -65,7 +65,7 @@ void deletes_take(struct chunkserver *cs, const struct msg_heartbeat_r *m)
         struct chain_event e = {
             .kind = CHAIN_EVENT_DELETE,
             .request = (uint64_t)(uintptr_t)p,
-            .u.delete = {.id = row.id, .copies = row.copies, .shard = row.shard}};
+            .u.delete = {.id = row.id, .layout = row.layout, .shard = row.shard}};
         d->outstanding++;
         driver_event(cs, &e);
     }

@@ -258,7 +258,7 @@ static void call_send(struct chunkserver *cs, const struct chain_work *w, uint16
 
 static struct wire_shardref shard_of(const struct chain_work *w)
 {
-    return (struct wire_shardref){.copies = w->copies, .shard = w->shard, .epoch = w->epoch};
+    return (struct wire_shardref){.layout = w->layout, .shard = w->shard, .epoch = w->epoch};
 }
 
 static void forward(struct chunkserver *cs, const struct chain_work *w)

@@ -114,7 +114,7 @@ int table_take(struct chunkserver *cs, const struct msg_shard_table_r *m);
 /* A line for the changes since the last one, once a second. */
 void table_log(struct chunkserver *cs);
 /* True if all slots are in sync and up, none moves, and no disk of the shard went back. */
-bool table_shard_is_whole(const struct chunkserver *cs, const struct shard *s, unsigned copies);
+bool table_shard_is_whole(const struct chunkserver *cs, const struct shard *s, unsigned layout);
 
 /* ---- reports.c ---- */
 

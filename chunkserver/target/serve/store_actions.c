@@ -47,7 +47,7 @@ static void log_damaged(struct chunkserver *cs, const struct store_action *a)
     lacking_note_own(cs, w, a->was_suspect || a->action.done.suspect);
     chunk_id_format(&w->chunk, chunk);
     log_warn("chunk.damaged", "chunk=%s shard=%u-%x: its file or header is gone here", chunk,
-             w->copies, w->shard);
+             w->layout, w->shard);
 }
 
 static bool changes_chunk(enum chain_work_kind kind)
@@ -72,15 +72,15 @@ static void log_fault(struct chunkserver *cs, const struct store_action *a, int 
     else if (a->put_away)
         log_warn("chunk.put_away",
                  "chunk=%s shard=%u-%x: another copy of what is lost stays in trash/ as kept.*",
-                 chunk, a->item.copies, a->item.shard);
+                 chunk, a->item.layout, a->item.shard);
     else if (status == -ERR_STALE_HANDLE)
         log_warn("chunk.refused", "chunk=%s shard=%u-%x: a chunk of another table has this id",
-                 chunk, a->item.copies, a->item.shard);
+                 chunk, a->item.layout, a->item.shard);
     else if (status == -ERR_CORRUPT && a->item.kind != CHAIN_WORK_RESYNC_COPY && !a->item.verify)
         log_warn("chunk.corrupt", "chunk=%s block=%u suspect=%d header=%d", chunk, a->fault.block,
                  a->fault.suspect, a->fault.header);
     else if (is_odd_failure(a->item.kind, status))
-        log_warn("chunk.not_stored", "chunk=%s shard=%u-%x error=%s", chunk, a->item.copies,
+        log_warn("chunk.not_stored", "chunk=%s shard=%u-%x error=%s", chunk, a->item.layout,
                  a->item.shard, err_name(status));
 }
 
@@ -90,10 +90,10 @@ static void log_fault(struct chunkserver *cs, const struct store_action *a, int 
 static void repair_in_the_way(struct chunkserver *cs, const struct store_action *a, int status)
 {
     const struct chain_work *w = &a->item;
-    struct wire_shardref shard = {w->copies, w->shard, w->epoch};
+    struct wire_shardref shard = {w->layout, w->shard, w->epoch};
     if (status != -ERR_CORRUPT || !changes_chunk(w->kind) || a->fault.header)
         return;
-    struct chain_view chain = shard_table_chain(&cs->table, w->copies, w->shard);
+    struct chain_view chain = shard_table_chain(&cs->table, w->layout, w->shard);
     if (chain.insync_count == 1 && chain.member[0] == cs->target)
         repair_block(cs, &w->chunk, &shard, a->fault.block);
 }

@@ -36,7 +36,7 @@ static int run_write(struct store_action *a)
     struct store_write write = {
         .id = w->chunk,
         .shard = w->shard,
-        .copies = w->copies,
+        .layout = w->layout,
         .flags = STORE_WRITE_CRCS_CHECKED | (w->create ? STORE_WRITE_CREATE : 0u) |
                  (w->sync ? STORE_WRITE_SYNC : 0u),
         .version = w->version,
@@ -60,15 +60,15 @@ static int stat_here(const struct store_action *a, struct store_entry *ret_entry
     const struct chain_work *w = &a->item;
     int status = store_stat(a->cs->store, &w->chunk, ret_entry);
     bool is_elsewhere =
-        status == 0 && (ret_entry->copies != w->copies || ret_entry->shard != w->shard);
+        status == 0 && (ret_entry->layout != w->layout || ret_entry->shard != w->shard);
     return is_elsewhere ? -ERR_LOST_CHUNK : status;
 }
 
 static int run_load(struct store_action *a)
 {
-    struct store_entry e = {.copies = a->item.copies};
+    struct store_entry e = {.layout = a->item.layout};
     int status = stat_here(a, &e);
-    a->action.done.is_taken = status == -ERR_LOST_CHUNK && e.copies != a->item.copies;
+    a->action.done.is_taken = status == -ERR_LOST_CHUNK && e.layout != a->item.layout;
     if (status == -ERR_LOST_CHUNK)
         return 0;
     if (status != 0)
@@ -155,13 +155,13 @@ static int run_list(struct store_action *a)
     const struct chain_work *w = &a->item;
     uint32_t max = w->count_max < LIST_MAX ? w->count_max : LIST_MAX, filled = 0, count = 1;
     struct store_cursor cursor = {
-        .last = w->after, .shard = w->shard, .copies = w->copies, .started = true};
+        .last = w->after, .shard = w->shard, .layout = w->layout, .started = true};
     if (w->after.inode == 0 && w->after.index == 0 && w->after.generation == 0)
         cursor = (struct store_cursor){0};
     struct store_entry *rows = xcalloc(max + 1, sizeof *rows);
     int status = 0;
     while (status == 0 && filled < max && count > 0) {
-        status = store_list(a->cs->store, w->copies, w->shard, &cursor, rows + filled, max - filled,
+        status = store_list(a->cs->store, w->layout, w->shard, &cursor, rows + filled, max - filled,
                             &count);
         /* A resync skips chunks that a client put into the wrong shard under an earlier release
          * (S28). */
@@ -276,7 +276,7 @@ static int write_run(struct store_action *a, enum run_kind kind, uint32_t first,
     uint32_t gently = w->gently && size >= GENTLE_FROM ? STORE_WRITE_GENTLY : 0u;
     struct store_write write = {.id = w->chunk,
                                 .shard = w->shard,
-                                .copies = w->copies,
+                                .layout = w->layout,
                                 .flags = STORE_WRITE_CREATE | gently,
                                 .offset = offset,
                                 .data =
@@ -303,7 +303,7 @@ static int finish_copy(struct store_action *a, uint32_t length)
 {
     const struct chain_work *w = &a->item;
     struct store_write create = {
-        .id = w->chunk, .shard = w->shard, .copies = w->copies, .flags = STORE_WRITE_CREATE};
+        .id = w->chunk, .shard = w->shard, .layout = w->layout, .flags = STORE_WRITE_CREATE};
     struct store_entry e;
     int status = stat_here(a, &e);
     if (status == -ERR_LOST_CHUNK)
@@ -330,7 +330,7 @@ static int write_whole(struct store_action *a)
     const struct chain_work *w = &a->item;
     struct store_write write = {.id = w->chunk,
                                 .shard = w->shard,
-                                .copies = w->copies,
+                                .layout = w->layout,
                                 .flags = STORE_WRITE_CREATE | STORE_WRITE_CRCS_CHECKED |
                                          (w->gently ? STORE_WRITE_GENTLY : 0u),
                                 .version = w->version,
@@ -355,7 +355,7 @@ static int run_resync_write(struct store_action *a)
 {
     const struct chain_work *w = &a->item;
     struct store_write create = {
-        .id = w->chunk, .shard = w->shard, .copies = w->copies, .flags = STORE_WRITE_CREATE};
+        .id = w->chunk, .shard = w->shard, .layout = w->layout, .flags = STORE_WRITE_CREATE};
     if (a->crc_count != w->length / BLOCK_SIZE || w->payload_size != w->length)
         return -ERR_INVALID;
     if (is_whole(w) && is_new_and_solid(a))
@@ -397,7 +397,7 @@ int store_work_run(struct store_action *a)
     case CHAIN_WORK_STORE_CRCS:
         return run_crcs(a);
     case CHAIN_WORK_STORE_SYNC_SHARD:
-        return store_sync_shard(a->cs->store, w->copies, w->shard);
+        return store_sync_shard(a->cs->store, w->layout, w->shard);
     case CHAIN_WORK_STORE_RESYNC_WRITE:
         return run_resync_write(a);
     case CHAIN_WORK_STORE_RESYNC_FINISH:

@@ -9,11 +9,11 @@
 
 enum { FETCH_DEADLINE_MS = 2000, FETCH_GAP_MS = 20 };
 
-bool table_shard_is_whole(const struct chunkserver *cs, const struct shard *s, unsigned copies)
+bool table_shard_is_whole(const struct chunkserver *cs, const struct shard *s, unsigned layout)
 {
     if (s->move.incoming != 0 || shard_proof(s).went_back)
         return false;
-    for (unsigned i = 0; i < copies; i++) {
+    for (unsigned i = 0; i < layout_copies(layout); i++) {
         const struct target *target = shard_table_target(&cs->table, s->slot[i].target);
         if (s->slot[i].state != SLOT_INSYNC || !target || target->state != TARGET_UP)
             return false;
@@ -26,10 +26,10 @@ void table_log(struct chunkserver *cs)
     if (cs->table_fetch.changed == 0)
         return;
     unsigned count[SLOT_LEAVING + 1] = {0};
-    for (unsigned copies = 1; copies <= COPIES_MAX; copies++) {
-        for (uint32_t n = 0; cs->table.shards[copies] && n < cs->table.shard_count; n++) {
+    LAYOUT_EACH(layout) {
+        for (uint32_t n = 0; cs->table.shards[layout] && n < cs->table.shard_count; n++) {
             enum slot_state state;
-            if (shard_has_member(&cs->table.shards[copies][n], copies, cs->target, &state))
+            if (shard_has_member(&cs->table.shards[layout][n], layout, cs->target, &state))
                 count[state]++;
         }
     }
@@ -50,10 +50,10 @@ static void view_tell(struct chunkserver *cs, const struct view_before *before)
     for (unsigned i = 1; i < v->member_count; i++)
         if (v->members[i].state == SLOT_SYNCING && v->members[i - 1].state != SLOT_SYNCING &&
             v->members[i - 1].target == cs->target)
-            log_debug("resync.start", "shard=%u-%x target=%u epoch=%llu", v->copies, v->shard,
+            log_debug("resync.start", "shard=%u-%x target=%u epoch=%llu", v->layout, v->shard,
                       v->members[i].target, (unsigned long long)v->epoch);
     if (v->fence_ms)
-        log_info("shard.fence", "shard=%u-%x epoch=%llu ms=%u", v->copies, v->shard,
+        log_info("shard.fence", "shard=%u-%x epoch=%llu ms=%u", v->layout, v->shard,
                  (unsigned long long)v->epoch, v->fence_ms);
     driver_event(cs, &e);
 }
@@ -62,18 +62,21 @@ static void view_tell(struct chunkserver *cs, const struct view_before *before)
 static uint32_t count_going(const struct chunkserver *cs, const struct msg_shard_table_r *m)
 {
     uint32_t count = 0;
-    for (unsigned copies = 1; copies <= COPIES_MAX; copies++)
-        count += m->gone & 1u << copies && cs->table.shards[copies] ? cs->table.shard_count : 0;
+    LAYOUT_EACH(layout)
+        count += shard_table_says_gone(m, layout) && cs->table.shards[layout]
+                     ? cs->table.shard_count
+                     : 0;
     return count;
 }
 
 static void remember_going(const struct chunkserver *cs, const struct msg_shard_table_r *m,
                            struct view_before *ret_before)
 {
-    for (unsigned copies = 1; copies <= COPIES_MAX; copies++)
-        for (uint32_t n = 0;
-             m->gone & 1u << copies && cs->table.shards[copies] && n < cs->table.shard_count; n++)
-            view_remember(&cs->table, (uint8_t)copies, n, ret_before++);
+    LAYOUT_EACH(layout)
+        for (uint32_t n = 0; shard_table_says_gone(m, layout) && cs->table.shards[layout] &&
+                             n < cs->table.shard_count;
+             n++)
+            view_remember(&cs->table, (uint8_t)layout, n, ret_before++);
 }
 
 int table_take(struct chunkserver *cs, const struct msg_shard_table_r *m)
@@ -86,7 +89,7 @@ int table_take(struct chunkserver *cs, const struct msg_shard_table_r *m)
     uint32_t going = count_going(cs, m);
     struct view_before *before = xcalloc((size_t)m->shards.count + going + 1, sizeof *before);
     while (count < m->shards.count && rec_shard_slots_next(&at, &row))
-        view_remember(&cs->table, row.copies, row.shard, &before[count++]);
+        view_remember(&cs->table, row.layout, row.shard, &before[count++]);
     remember_going(cs, m, &before[count]);
     count += going;
     int status = shard_table_update(&cs->table, m);
@@ -94,7 +97,7 @@ int table_take(struct chunkserver *cs, const struct msg_shard_table_r *m)
         peers_table_changed(cs);
         for (uint32_t i = 0; i < count; i++) {
             const struct shard *s =
-                shard_table_shard(&cs->table, before[i].copies, before[i].number);
+                shard_table_shard(&cs->table, before[i].layout, before[i].number);
             if ((s ? s->epoch : 0) == before[i].shard.epoch)
                 continue;
             changed++;

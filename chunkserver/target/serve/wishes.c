@@ -22,10 +22,10 @@ static bool read_wish(const struct rpc_request *q, struct rec_permit_wish *ret)
     struct msg_chunk_write w;
     struct msg_chunk_change c;
     if (q->code == MSG_chunk_write && decode_chunk_write(q->body, &w) == 0)
-        *ret = (struct rec_permit_wish){.id = w.id, .copies = w.shard.copies, .session = w.session};
+        *ret = (struct rec_permit_wish){.id = w.id, .layout = w.shard.layout, .session = w.session};
     else if (q->code == MSG_chunk_change && decode_chunk_change(q->body, &c) == 0 &&
              c.kind != CHANGE_SYNC)
-        *ret = (struct rec_permit_wish){.id = c.id, .copies = c.shard.copies, .session = c.session};
+        *ret = (struct rec_permit_wish){.id = c.id, .layout = c.shard.layout, .session = c.session};
     else
         return false;
     return true;
@@ -33,7 +33,7 @@ static bool read_wish(const struct rpc_request *q, struct rec_permit_wish *ret)
 
 static bool are_equal(const struct rec_permit_wish *a, const struct rec_permit_wish *b)
 {
-    return chunk_id_equal(&a->id, &b->id) && a->copies == b->copies && a->session == b->session;
+    return chunk_id_equal(&a->id, &b->id) && a->layout == b->layout && a->session == b->session;
 }
 
 static rpc_reply_fn on_answer;
@@ -84,7 +84,7 @@ static bool is_late(const struct chunkserver *cs, const struct rpc_request *q)
     int status = q->code == MSG_chunk_write ? decode_chunk_write(q->body, &w)
                                             : decode_chunk_change(q->body, &c);
     const struct wire_shardref *ref = q->code == MSG_chunk_write ? &w.shard : &c.shard;
-    const struct shard *s = shard_table_shard(&cs->table, ref->copies, ref->shard);
+    const struct shard *s = shard_table_shard(&cs->table, ref->layout, ref->shard);
     return status == 0 && s && ref->epoch < s->epoch;
 }
 

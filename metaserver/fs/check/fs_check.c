@@ -82,11 +82,11 @@ static int compare_counts(struct walk *w)
                      (unsigned long long)a->file_bytes, (unsigned long long)b->file_bytes,
                      (unsigned long long)a->garbage_count, (unsigned long long)b->garbage,
                      (unsigned long long)a->orphan_count, (unsigned long long)w->orphans);
-    for (unsigned copies = 0; copies <= COPIES_MAX; copies++)
-        if (a->by_copies[copies].count != w->by_copies[copies])
+    LAYOUT_EACH(layout)
+        if (a->by_layout[layout_index(layout)].count != w->by_layout[layout])
             return WRONG(w, "counters: %llu/%llu with %u replicas",
-                         (unsigned long long)a->by_copies[copies].count,
-                         (unsigned long long)w->by_copies[copies], copies);
+                         (unsigned long long)a->by_layout[layout_index(layout)].count,
+                         (unsigned long long)w->by_layout[layout], layout);
     return 0;
 }
 
@@ -99,9 +99,9 @@ static int check_table(struct walk *w)
     if (status)
         return status;
     w->counts->targets = w->table.target_count;
-    for (unsigned copies = 1; copies <= COPIES_MAX; copies++)
-        w->counts->shards += w->table.shards[copies] ? w->table.shard_count : 0;
-    if (w->state.copies && shard_table_check(&w->table, &why) != 0)
+    LAYOUT_EACH(layout)
+        w->counts->shards += w->table.shards[layout] ? w->table.shard_count : 0;
+    if (w->state.layout && shard_table_check(&w->table, &why) != 0)
         return WRONG(w, "shard table: %s", why.text);
     return 0;
 }
@@ -187,14 +187,14 @@ static bool equal_target(const struct target *a, const struct target *b)
            equal_text(a->address, b->address) && equal_text(a->host, b->host);
 }
 
-static bool equal_shard(const struct shard *a, const struct shard *b, unsigned copies)
+static bool equal_shard(const struct shard *a, const struct shard *b, unsigned layout)
 {
     uint8_t left[SHARD_ROW_MAX], right[SHARD_ROW_MAX];
     if (!a || !b)
         return a == b;
-    size_t size = shard_pack_row(a, copies, left);
+    size_t size = shard_pack_row(a, layout, left);
     return a->epoch == b->epoch && a->changed_version == b->changed_version &&
-           size == shard_pack_row(b, copies, right) && memcmp(left, right, size) == 0;
+           size == shard_pack_row(b, layout, right) && memcmp(left, right, size) == 0;
 }
 
 static int compare_mirror(const struct shard_table *rows, const struct shard_table *mirror,
@@ -207,12 +207,12 @@ static int compare_mirror(const struct shard_table *rows, const struct shard_tab
         if (!equal_target(&rows->targets[i], shard_table_target(mirror, rows->targets[i].id)))
             return err_set(ERR_CORRUPT, why, "target %u: row and mirror differ",
                            rows->targets[i].id);
-    for (unsigned copies = 1; copies <= COPIES_MAX; copies++)
+    LAYOUT_EACH(layout)
         for (uint32_t n = 0; n < rows->shard_count; n++)
-            if (!equal_shard(shard_table_shard(rows, copies, n),
-                             shard_table_shard(mirror, copies, n), copies))
+            if (!equal_shard(shard_table_shard(rows, layout, n),
+                             shard_table_shard(mirror, layout, n), layout))
                 return err_set(ERR_CORRUPT, why, "shard %u of %u replicas: row and mirror differ",
-                               n, copies);
+                               n, layout);
     return 0;
 }
 

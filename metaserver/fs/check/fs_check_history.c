@@ -33,7 +33,7 @@ static int see_shared(struct walk *w, struct slice key, struct slice value)
         return WRONG(w, "shared chunk of %llu: unreadable", (unsigned long long)id.inode);
     w->reference_marks -=
         z.slots * mark_of_reference(id, false) + z.saved * mark_of_reference(id, true);
-    w->by_copies[z.copies]++;
+    w->by_layout[z.layout]++;
     w->history.held_bytes += shared_held_bytes(&z);
     if (z.slots == 0 && snapshot_get(w->view, z.holder, &holder) == 0)
         w->held_marks += shared_held_bytes(&z) * mark_of(z.holder);

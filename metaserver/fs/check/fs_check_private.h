@@ -44,7 +44,7 @@ struct walk {
     uint64_t trash_file_bytes; /* sizes of the files that are only there */
     int64_t client_sessions;   /* of hosts with a key of their own; those that their rows count are
                                   taken off */
-    uint64_t by_copies[COPIES_MAX + 1]; /* files, directories and deleted chunks */
+    uint64_t by_layout[LAYOUT_END]; /* files, directories and deleted chunks */
 };
 
 /* Sums of these compare two multisets of numbers in constant memory. */

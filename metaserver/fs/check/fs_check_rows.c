@@ -152,12 +152,12 @@ int walk_sessions(struct walk *w)
 static int see_garbage(struct walk *w, struct slice key, struct slice value)
 {
     w->counts->garbage++;
-    if (key.size != 9 || value.size != GARBAGE_SIZE || value.data[GARBAGE_SIZE - 1] > COPIES_MAX ||
-        key_u64(key, 1) >= w->state.garbage_next)
+    if (key.size != 9 || value.size != GARBAGE_SIZE ||
+        !layout_is_valid(value.data[GARBAGE_SIZE - 1]) || key_u64(key, 1) >= w->state.garbage_next)
         return WRONG(w, "garbage row %llu", (unsigned long long)key_u64(key, 1));
     struct chunk_id id = {load_u64(value.data), load_u32(value.data + 8),
                           load_u32(value.data + 12)};
-    w->by_copies[value.data[GARBAGE_SIZE - 1]]++;
+    w->by_layout[value.data[GARBAGE_SIZE - 1]]++;
     if (fs_find_chunk(w->view, &id) == 0)
         return WRONG(w, "garbage row %llu names a living chunk",
                      (unsigned long long)key_u64(key, 1));

@@ -53,8 +53,8 @@ static void count_inode(struct walk *w, const struct inode *i)
         c->file_bytes += trash_is_only_name(i) ? 0 : i->size;
         c->chunks += i->first.generation ? 1 : 0;
     }
-    if (inode_needs_table(i->mode) && i->copies <= COPIES_MAX)
-        w->by_copies[i->copies]++;
+    if (inode_needs_table(i->mode))
+        w->by_layout[i->layout]++;
 }
 
 static int see_inode(struct walk *w, struct slice key, struct slice value)
@@ -89,13 +89,13 @@ static int see_inode(struct walk *w, struct slice key, struct slice value)
         (i.chunk_generation == 0 || i.history.frozen_below > i.chunk_generation ||
          (i.first.origin == 0 && i.first.generation > i.chunk_generation)))
         return WRONG(w, "inode %llu: generation", (unsigned long long)number);
-    if (i.moved_generation > i.chunk_generation || (i.moving_copies && !S_ISREG(i.mode)))
+    if (i.moved_generation > i.chunk_generation || (i.moving_layout && !S_ISREG(i.mode)))
         return WRONG(w, "inode %llu: move", (unsigned long long)number);
-    unsigned wanted = 1u << w->state.copies | w->state.copies_used;
-    if (i.copies == 0 || i.copies > COPIES_MAX ||
-        (inode_needs_table(i.mode) && !(wanted & 1u << i.copies)))
+    struct layout_set wanted = layouts_wanted(&w->state);
+    if (!layout_is_valid(i.layout) ||
+        (inode_needs_table(i.mode) && !layout_set_has(wanted, i.layout)))
         return WRONG(w, "inode %llu: no shard table is being formed for %u replicas",
-                     (unsigned long long)number, i.copies);
+                     (unsigned long long)number, i.layout);
     return i.first.generation ? walk_reference(w, number, &i.first, false) : 0;
 }
 
@@ -224,10 +224,10 @@ static int see_fence(struct walk *w, struct slice key, struct slice value)
     struct inode i;
     if (key.size != 9 || fence_unpack(value, &f) != 0 ||
         row_get(w->view, key_of_chunk(number, f.first), &value) != 0 ||
-        (s && (inode_get(w->view, number, &i) != 0 || i.copies != f.copies)))
+        (s && (inode_get(w->view, number, &i) != 0 || i.layout != f.layout)))
         return WRONG(w, "fence of %llu: unreadable, or not at a chunk of that file",
                      (unsigned long long)number);
-    w->by_copies[f.copies]++;
+    w->by_layout[f.layout]++;
     if (s)
         s->blocks += f.blocks;
     return 0;

@@ -187,7 +187,7 @@ static void slot_release(struct op *o, const struct inode *i, const struct rec_c
     struct row_key key =
         slot->index == 0 ? key_of_u64('i', i->number) : key_of_chunk(i->number, slot->index);
     history_keep(o->fs, &key);
-    shared_drop(o->fs, slot_chunk(i->number, slot), i->copies, i->number);
+    shared_drop(o->fs, slot_chunk(i->number, slot), i->layout, i->number);
 }
 
 void slot_replace(struct op *o, struct inode *i, struct rec_chunk_slot *slot, uint32_t generation)
@@ -255,7 +255,7 @@ static void keep_forgot_epoch(const struct op *o, struct inode *i,
 {
     uint32_t number = ring_shard_of_chunk(slot_chunk(i->number, slot).inode, slot->index,
                                           o->fs->state.shard_count);
-    const struct shard *s = shard_table_shard(&o->fs->table, i->copies, number);
+    const struct shard *s = shard_table_shard(&o->fs->table, i->layout, number);
     if (s && s->forgot_epoch > i->forgot_epoch && fs_level(o->fs) >= LEVEL_YOUNG)
         i->forgot_epoch = s->forgot_epoch;
 }
@@ -270,7 +270,7 @@ void chunks_replace(struct op *o, struct inode *i, uint32_t generation)
     }
 }
 
-void chunks_forget(struct op *o, const struct inode *i, uint32_t end, uint8_t copies,
+void chunks_forget(struct op *o, const struct inode *i, uint32_t end, uint8_t layout,
                    uint32_t generation)
 {
     struct slot_walk walk = {.view = o->view, .inode = i, .changes_rows = true};
@@ -278,7 +278,7 @@ void chunks_forget(struct op *o, const struct inode *i, uint32_t end, uint8_t co
     while (slot_walk_next(&walk, &slot) == 0 && slot.index < end &&
            leftover_spend(o, LEFTOVER_COMMIT_ROWS))
         if (slot.generation != generation)
-            garbage_add(o->fs, (struct chunk_id){i->number, slot.index, generation}, copies);
+            garbage_add(o->fs, (struct chunk_id){i->number, slot.index, generation}, layout);
 }
 
 int chunks_list(struct fs_view *v, const struct inode *i, uint32_t first, uint32_t count_max,
@@ -289,7 +289,7 @@ int chunks_list(struct fs_view *v, const struct inode *i, uint32_t first, uint32
     uint32_t holes = 0, fence = has_slot_rows(i) ? fence_index(v, i->number) : UINT32_MAX;
     int status;
     *ret = (struct msg_meta_chunks_r){
-        .end = true, .copies = i->copies, .generation = i->chunk_generation};
+        .end = true, .layout = i->layout, .generation = i->chunk_generation};
     while ((status = slot_walk_next(&walk, &slot)) == 0) {
         if (slot.index >= fence)
             break;

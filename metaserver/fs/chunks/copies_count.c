@@ -1,4 +1,4 @@
-/* Counts the users of each number of replicas, and removes a shard table that has none
+/* Counts the users of each layout, and removes a shard table that has none
  * (docs/internals/replicas.md, "Tables"). */
 #include "metaserver/fs/state.h"
 
@@ -10,52 +10,52 @@ bool inode_needs_table(uint32_t mode)
     return S_ISREG(mode) || S_ISDIR(mode);
 }
 
-static void count(struct fs *fs, unsigned copies, int by)
+static void count(struct fs *fs, unsigned layout, int by)
 {
-    fs->state.by_copies[copies].count += (uint64_t)(int64_t)by;
+    fs->state.by_layout[layout_index(layout)].count += (uint64_t)(int64_t)by;
 }
 
-void copies_count_inode(struct fs *fs, const struct inode *i, int by)
+void layout_count_inode(struct fs *fs, const struct inode *i, int by)
 {
     if (inode_needs_table(i->mode))
-        count(fs, i->copies, by);
+        count(fs, i->layout, by);
 }
 
-void copies_count_garbage(struct fs *fs, uint8_t copies, int by)
+void layout_count_garbage(struct fs *fs, uint8_t layout, int by)
 {
-    count(fs, copies, by);
+    count(fs, layout, by);
 }
 
-void copies_set(struct fs *fs, struct inode *i, uint8_t copies)
+void inode_set_layout(struct fs *fs, struct inode *i, uint8_t layout)
 {
-    copies_use(fs, copies);
-    copies_count_inode(fs, i, -1);
-    i->copies = copies;
-    copies_count_inode(fs, i, 1);
+    layout_use(fs, layout);
+    layout_count_inode(fs, i, -1);
+    i->layout = layout;
+    layout_count_inode(fs, i, 1);
 }
 
 /* A job uses the table before any inode does: a file gets the number only after its chunks were
  * copied there. */
-static bool is_wanted_by_a_job(const struct fs *fs, unsigned copies)
+static bool is_wanted_by_a_job(const struct fs *fs, unsigned layout)
 {
     for (unsigned i = 0; i < fs->jobs.count; i++) {
         const struct job *j = &fs->jobs.list[i];
-        if (j->kind == JOB_COPIES && job_is_running(j) && j->of_copies.copies == copies)
+        if (j->kind == JOB_COPIES && job_is_running(j) && j->of_copies.copies == layout)
             return true;
     }
     return false;
 }
 
-unsigned fs_copies_unused(const struct fs *fs)
+struct layout_set fs_layouts_unused(const struct fs *fs)
 {
     const struct fs_state *s = &fs->state;
-    unsigned unused = 0;
+    struct layout_set unused = {0};
     if (fs_config(fs, CONFIG_hold_deletes))
-        return 0; /* a newer backup may have files in such a table */
-    for (unsigned copies = 1; copies <= COPIES_MAX; copies++)
-        if (s->copies_used & 1u << copies && s->by_copies[copies].count == 0 &&
-            !is_wanted_by_a_job(fs, copies))
-            unused |= 1u << copies;
+        return unused; /* a newer backup may have files in such a table */
+    LAYOUT_EACH(layout)
+        if (layout_set_has(s->layouts_used, layout) &&
+            s->by_layout[layout_index(layout)].count == 0 && !is_wanted_by_a_job(fs, layout))
+            layout_set_add(&unused, layout);
     return unused;
 }
 
@@ -64,18 +64,18 @@ unsigned fs_copies_unused(const struct fs *fs)
 int op_shards_unform(struct op *o, const struct msg_shards_unform *m)
 {
     struct fs_state *s = &o->fs->state;
-    if (m->copies < 1 || m->copies > COPIES_MAX || m->copies == s->copies)
+    if (!layout_is_valid(m->layout) || m->layout == s->layout)
         return -ERR_INVALID;
-    if (!(s->copies_used & 1u << m->copies))
+    if (!layout_set_has(s->layouts_used, m->layout))
         return reply_done(o); /* a repeat */
-    uint64_t wanted_index = s->by_copies[m->copies].wanted_index;
-    if (!(fs_copies_unused(o->fs) & 1u << m->copies) || wanted_index > m->index)
+    uint64_t wanted_index = s->by_layout[layout_index(m->layout)].wanted_index;
+    if (!layout_set_has(fs_layouts_unused(o->fs), m->layout) || wanted_index > m->index)
         return -ERR_REFUSED;
     if (o->check_only)
         return 0;
-    s->copies_used &= (uint8_t) ~(1u << m->copies);
-    row_remove(o->fs, key_of_copies(m->copies));
-    if (shard_table_unform(&o->fs->table, o->index, m->copies))
-        table_forget(o, m->copies);
+    layout_set_remove(&s->layouts_used, m->layout);
+    row_remove(o->fs, key_of_layout(m->layout));
+    if (shard_table_unform(&o->fs->table, o->index, m->layout))
+        table_forget(o, m->layout);
     return reply_done(o);
 }

@@ -43,7 +43,7 @@ int fs_chunk_is_dead(struct fs_view *v, const struct chunk_id *id, uint64_t sess
     }
     if (status != 0)
         return status;
-    if (!S_ISREG(i.mode) || id->generation + (i.moving_copies ? 1ull : 0) >= i.chunk_generation) {
+    if (!S_ISREG(i.mode) || id->generation + (i.moving_layout ? 1ull : 0) >= i.chunk_generation) {
         *ret_dead = false;
         return 0;
     }
@@ -57,7 +57,7 @@ int fs_chunk_is_dead(struct fs_view *v, const struct chunk_id *id, uint64_t sess
 /* A move's chunks are in no slot either. */
 static bool is_within_reach(const struct inode *i, uint32_t generation)
 {
-    return S_ISREG(i->mode) && !i->moving_copies && generation >= i->chunk_generation &&
+    return S_ISREG(i->mode) && !i->moving_layout && generation >= i->chunk_generation &&
            generation - i->chunk_generation <= PERMIT_GENERATIONS;
 }
 

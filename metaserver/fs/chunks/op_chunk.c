@@ -212,7 +212,7 @@ int op_garbage_done(struct op *o, const struct msg_garbage_done *m)
     while (rec_garbage_ref_next(&cursor, &row)) {
         struct row_key key = key_of_u64('G', row.seq);
         if (row_get(o->view, key, &value) == 0 && value.size == GARBAGE_SIZE) {
-            copies_count_garbage(o->fs, value.data[GARBAGE_SIZE - 1], -1);
+            layout_count_garbage(o->fs, value.data[GARBAGE_SIZE - 1], -1);
             row_remove(o->fs, key);
             o->fs->state.garbage_count--;
         }
@@ -233,7 +233,7 @@ int fs_next_garbage(struct fs_view *v, uint64_t after, struct fs_garbage *ret)
     *ret = (struct fs_garbage){
         .seq = key_u64(key, 1),
         .id = {load_u64(value.data), load_u32(value.data + 8), load_u32(value.data + 12)},
-        .copies = value.data[16],
+        .layout = value.data[16],
     };
     return 0;
 }
@@ -250,7 +250,7 @@ int fs_find_chunk(struct fs_view *v, const struct chunk_id *id)
     if (status)
         return status;
     /* The new chunks of a move are in no slot yet, but are not garbage. */
-    if (i.moving_copies && id->generation == i.chunk_generation - 1)
+    if (i.moving_layout && id->generation == i.chunk_generation - 1)
         return 0;
     status = chunk_get(v, &i, id->index, &slot);
     if (status)

@@ -6,26 +6,26 @@
 
 /* ---- which tables are wanted ---- */
 
-void copies_use(struct fs *fs, uint8_t copies)
+void layout_use(struct fs *fs, uint8_t layout)
 {
     struct fs_state *s = &fs->state;
-    s->by_copies[copies].wanted_index = s->applied_index;
-    if (copies == s->copies || s->copies_used & 1u << copies)
+    s->by_layout[layout_index(layout)].wanted_index = s->applied_index;
+    if (layout == s->layout || layout_set_has(s->layouts_used, layout))
         return;
-    s->copies_used |= (uint8_t)(1u << copies);
-    row_put(fs, key_of_copies(copies), slice_of("", 0));
+    layout_set_add(&s->layouts_used, layout);
+    row_put(fs, key_of_layout(layout), slice_of("", 0));
 }
 
-int copies_read(struct fs_view *v, uint8_t *ret_used)
+int layouts_read(struct fs_view *v, struct layout_set *ret_used)
 {
     struct slice key, value;
     struct row_key from = key_of_table('N');
-    uint8_t used = 0;
+    struct layout_set used = {0};
     int status = row_seek(v, from, 1, &key, &value);
     for (; status == 0; status = row_next(v, from, 1, &key, &value)) {
-        if (key.size != 2 || key.data[1] < 1 || key.data[1] > COPIES_MAX)
+        if (key.size != 2 || !layout_is_valid(key.data[1]))
             return -ERR_CORRUPT;
-        used |= (uint8_t)(1u << key.data[1]);
+        layout_set_add(&used, key.data[1]);
     }
     if (status != -ERR_NO_ENTRY)
         return status;
@@ -33,10 +33,17 @@ int copies_read(struct fs_view *v, uint8_t *ret_used)
     return 0;
 }
 
-unsigned fs_copies_wanted(const struct fs *fs)
+struct layout_set layouts_wanted(const struct fs_state *s)
 {
-    const struct fs_state *s = &fs->state;
-    return s->copies ? 1u << s->copies | s->copies_used : 0;
+    struct layout_set wanted = s->layouts_used;
+    if (s->layout != 0)
+        layout_set_add(&wanted, s->layout);
+    return wanted;
+}
+
+struct layout_set fs_layouts_wanted(const struct fs *fs)
+{
+    return layouts_wanted(&fs->state);
 }
 
 /* ---- set ---- */
@@ -53,9 +60,9 @@ static int owned_get(struct fs_view *v, uint64_t number, const struct wire_calle
     return c->uid == 0 || c->uid == ret->uid ? 0 : -ERR_PERMISSION;
 }
 
-void copies_change(struct op *o, struct inode *i, uint8_t copies)
+void copies_change(struct op *o, struct inode *i, uint8_t layout)
 {
-    copies_set(o->fs, i, copies);
+    inode_set_layout(o->fs, i, layout);
     /* A writer's uncommitted chunks are in the old table, so their commit must fail. */
     if (S_ISREG(i->mode))
         inode_relocated(o, i);
@@ -72,7 +79,7 @@ int op_meta_set_copies(struct op *o, const struct msg_meta_set_copies *m)
     int status = owned_get(o->view, m->inode, &m->caller, &i);
     if (status)
         return status;
-    bool changes = i.copies != m->copies;
+    bool changes = i.layout != m->copies;
     if (changes && i.chunk_total > 0)
         return -ERR_NOT_EMPTY_STATE; /* its chunks have to be copied: JOB_COPIES */
     if (o->check_only)

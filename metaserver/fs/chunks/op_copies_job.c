@@ -41,8 +41,8 @@ int job_read_copies(struct op *o, const struct msg_job_start *m, struct job *ret
 void job_begin_copies(struct op *o, const struct job_copies *c)
 {
     struct inode i;
-    copies_use(o->fs, c->copies); /* fs_copies_unused keeps the table while the job runs */
-    if (inode_get(o->view, c->inode, &i) == 0 && S_ISDIR(i.mode) && i.copies != c->copies)
+    layout_use(o->fs, c->copies); /* fs_layouts_unused keeps the table while the job runs */
+    if (inode_get(o->view, c->inode, &i) == 0 && S_ISDIR(i.mode) && i.layout != c->copies)
         copies_change(o, &i, c->copies);
 }
 
@@ -75,7 +75,7 @@ static struct job *job_and_file(struct op *o, uint32_t number, uint64_t inode,
     if (!j)
         return NULL;
     *ret_status = inode_for(o, j, inode, ret_inode);
-    if (*ret_status == 0 && (!S_ISREG(ret_inode->mode) || ret_inode->copies == j->of_copies.copies))
+    if (*ret_status == 0 && (!S_ISREG(ret_inode->mode) || ret_inode->layout == j->of_copies.copies))
         *ret_status = -ERR_INVALID;
     if (*ret_status == 0 && ret_inode->chunk_total > SHARED_CHUNKS_MAX &&
         chunks_may_be_shared(o->view, &o->fs->state.history, ret_inode))
@@ -96,7 +96,7 @@ int op_copies_change(struct op *o, const struct msg_copies_change *m)
     if (!j)
         return status;
     while (!o->check_only && rec_inode_ref_next(&cursor, &ref)) {
-        if (inode_for(o, j, ref.inode, &i) != 0 || i.copies == j->of_copies.copies ||
+        if (inode_for(o, j, ref.inode, &i) != 0 || i.layout == j->of_copies.copies ||
             i.chunk_total > 0)
             continue;
         copies_change(o, &i, j->of_copies.copies);
@@ -111,11 +111,11 @@ int op_copies_change(struct op *o, const struct msg_copies_change *m)
 
 /* Queues the new chunks of an abandoned move for deletion. If their table was removed meanwhile,
  * they have gone with it. */
-static void forget_made(struct op *o, const struct inode *i, uint32_t end, uint8_t copies,
+static void forget_made(struct op *o, const struct inode *i, uint32_t end, uint8_t layout,
                         uint32_t generation)
 {
-    if (fs_copies_wanted(o->fs) & 1u << copies)
-        chunks_forget(o, i, end, copies, generation);
+    if (layout_set_has(fs_layouts_wanted(o->fs), layout))
+        chunks_forget(o, i, end, layout, generation);
 }
 
 /* Begins a move. -ERR_FILE_OPEN: the file has changed since the leader read it, or has leftovers.
@@ -143,12 +143,12 @@ int op_copies_begin(struct op *o, const struct msg_copies_begin *m)
     if (o->check_only)
         return 0;
     /* An earlier leader, or another job, has left a move unfinished. */
-    if (i.moving_copies)
-        forget_made(o, &i, UINT32_MAX, i.moving_copies, i.chunk_generation - 1);
+    if (i.moving_layout)
+        forget_made(o, &i, UINT32_MAX, i.moving_layout, i.chunk_generation - 1);
     /* Writers use the new generation, and the move uses the one below it. So they never create the
      * same chunk id. */
     generation_raise(&i, FS_MOVE_STEP);
-    i.moving_copies = j->of_copies.copies;
+    i.moving_layout = j->of_copies.copies;
     i.version = o->index; /* so that no late answer brings the old generation back to a client */
     inode_put(o->fs, &i);
     return reply_done(o);
@@ -160,15 +160,15 @@ int op_copies_drop(struct op *o, const struct msg_copies_drop *m)
 {
     struct inode i;
     int status = inode_get(o->view, m->inode, &i);
-    if (status || !S_ISREG(i.mode) || m->copies < 1 || m->copies > COPIES_MAX)
+    if (status || !S_ISREG(i.mode) || !layout_is_valid(m->layout))
         return status ? status : -ERR_INVALID;
     if (m->generation >= i.chunk_generation)
         return -ERR_INVALID;
     if (o->check_only)
         return 0;
-    forget_made(o, &i, m->end, m->copies, m->generation);
-    if (i.moving_copies && m->generation + 1 == i.chunk_generation) {
-        i.moving_copies = 0;
+    forget_made(o, &i, m->end, m->layout, m->generation);
+    if (i.moving_layout && m->generation + 1 == i.chunk_generation) {
+        i.moving_layout = 0;
         inode_put(o->fs, &i);
     }
     return reply_done(o);
@@ -189,13 +189,13 @@ int op_copies_end(struct op *o, const struct msg_copies_end *m)
     struct job *j = job_and_file(o, m->job, m->inode, &i, &status);
     if (!j)
         return status;
-    if (!i.moving_copies || m->generation != i.chunk_generation - 1 ||
+    if (!i.moving_layout || m->generation != i.chunk_generation - 1 ||
         m->data_version != i.data_version || m->chunk_total != i.chunk_total)
         return -ERR_FILE_OPEN;
     if (o->check_only)
         return 0;
-    chunks_replace(o, &i, m->generation); /* before copies_set: garbage of the old table */
-    copies_set(o->fs, &i, j->of_copies.copies);
+    chunks_replace(o, &i, m->generation); /* before inode_set_layout: garbage of the old table */
+    inode_set_layout(o->fs, &i, j->of_copies.copies);
     generation_raise(&i, FS_MOVE_STEP - 1); /* inode_relocated adds the last one */
     inode_relocated(o, &i);
     inode_put(o->fs, &i);

@@ -30,7 +30,7 @@ static int judge_slot(const struct judge *j, const struct inode *i,
     const struct history_state *h = &j->state.history;
     if (slot_is_frozen(i, slot) || (h->is_guarded && inode_is_surely_due(j->view, h, i)))
         return -ERR_READ_ONLY;
-    return j->wish.copies == i->copies ? 0 : -ERR_STALE_HANDLE;
+    return j->wish.layout == i->layout ? 0 : -ERR_STALE_HANDLE;
 }
 
 static int judge_chunk(const struct judge *j)

@@ -38,7 +38,7 @@ int young_unpack(struct slice key, struct slice value, struct fs_young *ret)
         .ref = {.inode = key_u64(key, 1),
                 .chunk = (uint32_t)key_u64(key, 9),
                 .index = key_u64(key, 17)},
-        .copies = p[0],
+        .layout = p[0],
         .shard = load_u32(p + 1),
         .epoch = load_u64(p + 5),
         .size = load_u64(p + 13),
@@ -46,8 +46,7 @@ int young_unpack(struct slice key, struct slice value, struct fs_young *ret)
         .was_hole = (p[25] & WAS_HOLE) != 0,
         .extends = (p[25] & EXTENDS) != 0,
     };
-    return ret->copies < 1 || ret->copies > COPIES_MAX || ret->length > CHUNK_SIZE ? -ERR_CORRUPT
-                                                                                   : 0;
+    return !layout_is_valid(ret->layout) || ret->length > CHUNK_SIZE ? -ERR_CORRUPT : 0;
 }
 
 static int get(struct fs_view *v, const struct rec_young_ref *ref, struct fs_young *ret)
@@ -66,7 +65,7 @@ static void put(struct op *o, struct fs_young y)
     struct fs_young first;
     if (o->block == 0 || get(o->view, &y.ref, &first) != 0)
         first = y;
-    row[0] = y.copies;
+    row[0] = y.layout;
     store_u32(row + 1, y.shard);
     store_u64(row + 5, first.epoch);
     store_u64(row + 13, first.size < y.size ? first.size : y.size);
@@ -99,7 +98,7 @@ static bool find_oldest(struct fs_view *v, uint64_t inode, uint64_t chunk, struc
 static bool is_lost(struct fs_view *v, const struct fs_young *y)
 {
     struct shard s;
-    return shard_get(v, y->copies, y->shard, &s) == 0 && young_is_lost(y, &s);
+    return shard_get(v, y->layout, y->shard, &s) == 0 && young_is_lost(y, &s);
 }
 
 enum young_state young_state_of(struct fs_view *v, uint64_t inode)
@@ -119,7 +118,7 @@ enum young_state young_state_of(struct fs_view *v, uint64_t inode)
 static struct fs_young end_of(const struct op *o, const struct inode *i, const struct rec_growth *g)
 {
     return (struct fs_young){.ref = {.inode = i->number, .chunk = g->index, .index = o->index},
-                             .copies = i->copies,
+                             .layout = i->layout,
                              .shard =
                                  ring_shard_of_chunk(i->number, g->index, o->fs->state.shard_count),
                              .epoch = g->epoch};
@@ -182,7 +181,7 @@ static void add(struct op *o, const struct inode *i, uint64_t size,
     y.extends = slot->length > y.length && (uint64_t)slot->index * CHUNK_SIZE + slot->length > size;
     put(o, y);
     o->result->has_lost_ends |=
-        young_is_lost(&y, shard_table_shard(&o->fs->table, y.copies, y.shard));
+        young_is_lost(&y, shard_table_shard(&o->fs->table, y.layout, y.shard));
 }
 
 /* The fsync of a client below LEVEL_YOUNG would leave the rows, so there must be none. */

@@ -19,7 +19,7 @@ enum { TABLE_YOUNG = '7' };
 
 struct fs_young {
     struct rec_young_ref ref;
-    uint8_t copies; /* this and the next name the chunk's shard */
+    uint8_t layout; /* this and the next name the chunk's shard */
     uint32_t shard;
     uint64_t epoch; /* of the shard, at the oldest write */
     /* What a cut leaves: of the file at least `size`, of the chunk `length` bytes. */

@@ -111,7 +111,7 @@ static int answer_open(struct op *o, uint64_t session, const struct fs_client *c
     const struct fs_state *s = &o->fs->state;
     struct msg_session_open_r reply = {.session = session,
                                        .timeout_ms = FS_SESSION_TIMEOUT_MS,
-                                       .copies = s->copies,
+                                       .copies = layout_copies(s->layout),
                                        .shard_count = s->shard_count,
                                        .time_ns = o->now_ns,
                                        .rights = client->rights,
@@ -128,7 +128,7 @@ int op_session_open(struct op *o, const struct msg_session_open *m)
     struct fs_state *s = &o->fs->state;
     struct fs_client client;
     struct slice value;
-    if (s->copies == 0)
+    if (s->layout == 0)
         return -ERR_UNAVAILABLE;
     if (m->name.size > SESSION_NAME_MAX || m->mount.size > LINK_TARGET_MAX)
         return -ERR_NAME_TOO_LONG;

@@ -69,18 +69,18 @@ struct row_key key_of_uuid(char table, const struct uuid *uuid)
     return k;
 }
 
-struct row_key key_of_shard(unsigned copies, uint32_t shard)
+struct row_key key_of_shard(unsigned layout, uint32_t shard)
 {
     struct row_key k = key_of_table('R');
-    k.bytes[k.size++] = (uint8_t)copies;
+    k.bytes[k.size++] = (uint8_t)layout;
     key_add_u32(&k, shard);
     return k;
 }
 
-struct row_key key_of_copies(unsigned copies)
+struct row_key key_of_layout(unsigned layout)
 {
     struct row_key k = key_of_table('N');
-    k.bytes[k.size++] = (uint8_t)copies;
+    k.bytes[k.size++] = (uint8_t)layout;
     return k;
 }
 
@@ -211,8 +211,8 @@ static bool get_hashes(struct wire_in *in, struct fs_state *s)
 
 static bool get_copies(struct wire_in *in, struct fs_state *s)
 {
-    for (unsigned copies = 1; copies <= COPIES_MAX; copies++) {
-        struct copies_state *c = &s->by_copies[copies];
+    LAYOUT_EACH_OF(CLASS_DEFAULT, layout) {
+        struct layout_state *c = &s->by_layout[layout_index(layout)];
         if (!get_u64(in, &c->count) || !get_u64(in, &c->wanted_index) || !get_u64(in, &c->unformed))
             return false;
     }
@@ -262,7 +262,7 @@ static void put_history(struct bytes *out, const struct fs_state *s)
 static bool get_state(struct wire_in *in, struct fs_state *s)
 {
     return get_u64(in, &s->applied_index) && get_u64(in, &s->applied_term) &&
-           get_uuid(in, &s->cluster) && get_u8(in, &s->copies) && get_u32(in, &s->shard_count) &&
+           get_uuid(in, &s->cluster) && get_u8(in, &s->layout) && get_u32(in, &s->shard_count) &&
            get_u32(in, &s->initial_targets) && get_u64(in, &s->table_version) &&
            get_u64(in, &s->inode_next) && get_u32(in, &s->export_next) &&
            get_u64(in, &s->session_next) && get_u64(in, &s->garbage_next) &&
@@ -285,7 +285,7 @@ int state_unpack(struct slice value, struct fs_state *ret)
         return -ERR_VERSION;
     if (!get_state(&in, &s) || s.session_next == 0) /* a page may have lost its end to zeros */
         return -ERR_CORRUPT;
-    if (s.copies > COPIES_MAX)
+    if (s.layout != 0 && !layout_is_valid(s.layout))
         return -ERR_CORRUPT;
     *ret = s;
     return 0;
@@ -317,7 +317,7 @@ int state_read(struct fs_view *v, struct fs_state *ret)
     int status = row_get(v, key_of_table('M'), &value);
     if (status == 0)
         status = state_unpack(value, ret);
-    return status ? status : copies_read(v, &ret->copies_used);
+    return status ? status : layouts_read(v, &ret->layouts_used);
 }
 
 void state_write(struct fs *fs)
@@ -329,7 +329,7 @@ void state_write(struct fs *fs)
     put_u64(&out, s->applied_index);
     put_u64(&out, s->applied_term);
     put_uuid(&out, s->cluster);
-    put_u8(&out, s->copies);
+    put_u8(&out, s->layout);
     put_u32(&out, s->shard_count);
     put_u32(&out, s->initial_targets);
     put_u64(&out, s->table_version);
@@ -351,10 +351,10 @@ void state_write(struct fs *fs)
     }
     put_u64(&out, s->hash_count);
     put_u32(&out, s->target_next);
-    for (unsigned copies = 1; copies <= COPIES_MAX; copies++) {
-        put_u64(&out, s->by_copies[copies].count);
-        put_u64(&out, s->by_copies[copies].wanted_index);
-        put_u64(&out, s->by_copies[copies].unformed);
+    LAYOUT_EACH_OF(CLASS_DEFAULT, layout) {
+        put_u64(&out, s->by_layout[layout_index(layout)].count);
+        put_u64(&out, s->by_layout[layout_index(layout)].wanted_index);
+        put_u64(&out, s->by_layout[layout_index(layout)].unformed);
     }
     if (s->level != 0) { /* before cluster_init the row ends here */
         put_trash(&out, &s->trash);

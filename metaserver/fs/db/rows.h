@@ -17,8 +17,8 @@ struct row_key key_of_u64(char table, uint64_t a);
 struct row_key key_of_pair(char table, uint64_t a, uint64_t b);
 struct row_key key_of_chunk(uint64_t inode, uint32_t index);
 struct row_key key_of_uuid(char table, const struct uuid *uuid);
-struct row_key key_of_shard(unsigned copies, uint32_t shard);
-struct row_key key_of_copies(unsigned copies);
+struct row_key key_of_shard(unsigned layout, uint32_t shard);
+struct row_key key_of_layout(unsigned layout);
 uint64_t key_u64(struct slice key, size_t at);   /* 0 when the key is too short */
 struct row_key key_of_slice(struct slice bytes); /* at most ROW_KEY_MAX, also with the next two */
 void key_add(struct row_key *k, struct slice bytes);

@@ -52,7 +52,7 @@ struct wire_attr inode_attr(const struct inode *i)
         .version = i->version,
         .data_version = i->data_version,
         .chunk_generation = i->chunk_generation,
-        .copies = i->copies,
+        .layout = i->layout,
         .extras = i->extras,
         .restores = i->trash.restores,
         .frozen_below = i->history.frozen_below,
@@ -80,12 +80,12 @@ static bool is_full(const struct shard_table *t, uint32_t target)
     return known && known->full;
 }
 
-static bool meets_full_disk(const struct shard_table *t, uint8_t copies, uint64_t number,
+static bool meets_full_disk(const struct shard_table *t, uint8_t layout, uint64_t number,
                             uint32_t index)
 {
     const struct shard *s =
-        shard_table_shard(t, copies, ring_shard_of_chunk(number, index, t->shard_count));
-    for (unsigned i = 0; s && i < copies; i++)
+        shard_table_shard(t, layout, ring_shard_of_chunk(number, index, t->shard_count));
+    for (unsigned i = 0; s && i < layout_copies(layout); i++)
         if (is_full(t, s->slot[i].target))
             return true;
     return s && is_full(t, s->move.incoming);
@@ -103,7 +103,7 @@ static uint64_t take_number(struct op *o, const struct inode *parent, uint32_t m
     for (unsigned i = 0; S_ISREG(mode) && i < NUMBERS_TRIED && most < CHUNKS_AHEAD; i++) {
         uint32_t chunks = 0;
         while (chunks < CHUNKS_AHEAD &&
-               !meets_full_disk(&o->fs->table, parent->copies, first + i, chunks))
+               !meets_full_disk(&o->fs->table, parent->layout, first + i, chunks))
             chunks++;
         if (chunks > most) {
             most = chunks;
@@ -127,7 +127,7 @@ struct inode inode_make(struct op *o, const struct inode *parent, uint32_t mode,
     struct inode i = {
         .number = o->number ? o->number : take_number(o, parent, mode),
         .mode = mode,
-        .copies = parent->copies,
+        .layout = parent->layout,
         .nlink = S_ISDIR(mode) ? 2 : 1,
         .uid = caller->uid,
         .gid = caller->gid,
@@ -156,7 +156,7 @@ struct inode inode_make(struct op *o, const struct inode *parent, uint32_t mode,
         s->directory_count++;
     else
         s->file_count++;
-    copies_count_inode(o->fs, &i, 1);
+    layout_count_inode(o->fs, &i, 1);
     return i;
 }
 
@@ -176,12 +176,12 @@ void inode_relocated(struct op *o, struct inode *i)
     inode_changed(o, i);
     i->data_version = o->index; /* clients refetch their cached chunk maps */
     i->moved_generation = generation_raise(i, 1);
-    i->moving_copies = 0;
+    i->moving_layout = 0;
 }
 
 void inode_contents_changed(struct op *o, struct inode *i)
 {
-    i->moving_copies = 0; /* cancels a move: its copies are stale */
+    i->moving_layout = 0; /* cancels a move: its copies are stale */
     inode_changed(o, i);
     i->mtime_ns = i->ctime_ns;
     i->data_version = o->index;
@@ -215,7 +215,7 @@ void inode_free(struct op *o, struct inode *i)
         s->directory_count--;
     else
         s->file_count--;
-    copies_count_inode(o->fs, i, -1);
+    layout_count_inode(o->fs, i, -1);
     row_remove(o->fs, key_of_u64('i', i->number));
     o->result->freed_count++;
     o->result->freed_inode = i->number;

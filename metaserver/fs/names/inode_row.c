@@ -297,8 +297,8 @@ int inode_unpack(uint64_t number, struct slice value, struct inode *ret)
     struct inode i = {
         .number = number,
         .mode = load_u16(p),
-        .copies = p[2] & 0xf,
-        .moving_copies = p[2] >> 4,
+        .layout = p[2] & 0xf,
+        .moving_layout = p[2] >> 4,
         .nlink = load_u32(p + 3),
         .uid = load_u32(p + 7),
         .gid = load_u32(p + 11),
@@ -311,7 +311,7 @@ int inode_unpack(uint64_t number, struct slice value, struct inode *ret)
         .extras = p[FLAGS_AT] & (uint8_t)~ROW_FLAGS,
     };
     size_t parts_at = SHARED_SIZE + fields_size(i.mode);
-    if (inode_type(i.mode) == 0 || i.moving_copies > COPIES_MAX || value.size < parts_at)
+    if (inode_type(i.mode) == 0 || i.moving_layout > COPIES_MAX || value.size < parts_at)
         return -ERR_CORRUPT;
     fields_unpack(&i, p + SHARED_SIZE);
     struct slice parts = slice_of(p + parts_at, value.size - parts_at);
@@ -346,7 +346,7 @@ void inode_put_unsaved(struct fs *fs, const struct inode *i)
 {
     uint8_t b[ROW_SIZE_MAX];
     store_u16(b, (uint16_t)i->mode);
-    b[2] = (uint8_t)(i->copies | i->moving_copies << 4);
+    b[2] = (uint8_t)(i->layout | i->moving_layout << 4);
     store_u32(b + 3, i->nlink);
     store_u32(b + 7, i->uid);
     store_u32(b + 11, i->gid);

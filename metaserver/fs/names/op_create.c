@@ -84,8 +84,8 @@ static int existing_check(struct fs_view *v, const struct msg_meta_create *m, st
 /* With OPEN_TRUNCATE the client truncates it next, once it has the write delegation. */
 static int open_existing(struct op *o, const struct msg_meta_create *m, struct inode *i)
 {
-    if ((m->flags & OPEN_WRITE) && i->moving_copies) {
-        i->moving_copies = 0; /* cancels the move, which would miss the coming writes */
+    if ((m->flags & OPEN_WRITE) && i->moving_layout) {
+        i->moving_layout = 0; /* cancels the move, which would miss the coming writes */
         inode_put(o->fs, i);
     }
     if (o->block != 0) /* a batch drops the reply, and must not wait for a cut */
@@ -233,7 +233,7 @@ int export_get(struct op *o, uint64_t parent, struct slice name, uint64_t *ret_i
         i.mode = old.mode;
         i.uid = old.uid;
         i.gid = old.gid;
-        copies_set(o->fs, &i, old.copies);
+        inode_set_layout(o->fs, &i, old.layout);
         i.trash.setting = old.trash.setting;
         sums_name_removed(o, &old, parent);
         quota_dir_restored(o, old.number, i.number);

@@ -54,9 +54,9 @@ static int chunk_check(const struct op *o, const struct msg_meta_put *m, const s
 {
     if (m->size > PUT_BYTES_MAX || (m->size == 0 && m->epoch != 0))
         return -ERR_INVALID;
-    if (m->copies != dir->copies)
+    if (m->layout != dir->layout)
         return -ERR_STALE_HANDLE;
-    return m->epoch != 0 && m->epoch < o->fs->table.unformed[dir->copies] ? -ERR_STALE_HANDLE : 0;
+    return m->epoch != 0 && m->epoch < o->fs->table.unformed[dir->layout] ? -ERR_STALE_HANDLE : 0;
 }
 
 /* A copy has the permissions of its source, so it inherits no ACL. */

@@ -38,7 +38,7 @@ static void fill_head(const struct fs_state *s, struct fs_dump_head *ret)
                                  .index = s->applied_index,
                                  .term = s->applied_term,
                                  .inode_next = s->inode_next,
-                                 .copies = s->copies};
+                                 .copies = layout_copies(s->layout)};
 }
 
 int fs_dump_get_head(struct fs_view *view, struct fs_dump_head *ret)
@@ -89,7 +89,7 @@ static int add_xattrs(struct slice key, struct slice value, struct fs_dump_rows 
     return 1;
 }
 
-static int add_slot(uint64_t inode, const struct rec_chunk_slot *slot, uint8_t saved_copies,
+static int add_slot(uint64_t inode, const struct rec_chunk_slot *slot, uint8_t saved_layout,
                     struct fs_dump_rows *rows)
 {
     struct rec_dump_chunk r = {.inode = inode,
@@ -98,7 +98,7 @@ static int add_slot(uint64_t inode, const struct rec_chunk_slot *slot, uint8_t s
                                .blocks = slot->blocks,
                                .length = slot->length,
                                .origin = slot->origin,
-                               .saved_copies = saved_copies};
+                               .saved_layout = saved_layout};
     put_rec_dump_chunk(&rows->chunks, &r);
     rows->chunk_count++;
     return 1;
@@ -118,7 +118,7 @@ static int add_saved(struct slice key, struct slice value, struct fs_dump_rows *
     struct saved s;
     if (saved_unpack(key, value, &s) != 0)
         return -ERR_CORRUPT;
-    return saved_slot(key, &s, &slot) ? add_slot(saved_inode(key), &slot, s.copies, rows) : 0;
+    return saved_slot(key, &s, &slot) ? add_slot(saved_inode(key), &slot, s.layout, rows) : 0;
 }
 
 static int add_link(struct slice key, struct slice value, struct fs_dump_rows *rows)
@@ -145,7 +145,7 @@ static int add_inode(struct slice key, struct slice value, struct fs_dump_rows *
         return 0;
     struct rec_dump_inode r = {.number = i.number,
                                .mode = i.mode,
-                               .copies = i.copies,
+                               .layout = i.layout,
                                .nlink = i.nlink,
                                .uid = i.uid,
                                .gid = i.gid,

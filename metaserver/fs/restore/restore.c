@@ -33,9 +33,9 @@ static void remove_rows(struct fs *fs, const struct shard_table *t)
 {
     for (unsigned i = 0; i < t->target_count; i++)
         row_remove(fs, key_of_u64('T', t->targets[i].id));
-    for (unsigned copies = 1; copies <= COPIES_MAX; copies++)
-        for (uint32_t n = 0; t->shards[copies] && n < t->shard_count; n++)
-            row_remove(fs, key_of_shard(copies, n));
+    LAYOUT_EACH(layout)
+        for (uint32_t n = 0; t->shards[layout] && n < t->shard_count; n++)
+            row_remove(fs, key_of_shard(layout, n));
 }
 
 static void replace_table(struct op *o, struct shard_table *take_newest)
@@ -55,9 +55,9 @@ static void replace_table(struct op *o, struct shard_table *take_newest)
         if (t->targets[i].state != TARGET_OUT)
             removed_forget(fs, &t->targets[i].uuid);
     /* Keep all tables. Those that the backup does not use are removed after hold_deletes ends. */
-    for (unsigned copies = 1; copies <= COPIES_MAX; copies++)
-        if (t->shards[copies])
-            copies_use(fs, (uint8_t)copies);
+    LAYOUT_EACH(layout)
+        if (t->shards[layout])
+            layout_use(fs, (uint8_t)layout);
     table_save(o);
 }
 
@@ -125,7 +125,7 @@ static int raise_generations(struct fs *fs, uint32_t generation, uint64_t *next,
         if (!S_ISREG(i.mode))
             continue;
         i.chunk_generation = raised(i.chunk_generation, generation);
-        i.moving_copies = 0;
+        i.moving_layout = 0;
         if (i.chunk_total > 0 && fs->state.history.client_level >= LEVEL_FROZEN) {
             i.history.frozen_below = i.chunk_generation;
             i.history.frozen_at = fs->state.applied_index;
@@ -191,14 +191,15 @@ static int follow_files(struct op *o, struct fs_found *chunks, size_t count,
 
 /* ---- silent disks ---- */
 
-static bool is_silent(const struct fs *fs, const uint8_t *silent, const struct inode *i,
+static bool is_silent(const struct fs *fs, const struct layout_set *silent, const struct inode *i,
                       const struct rec_chunk_slot *slot)
 {
     struct chunk_id id = slot_chunk(i->number, slot);
-    return silent[ring_shard_of_chunk(id.inode, id.index, fs->table.shard_count)] >> i->copies & 1;
+    return layout_set_has(silent[ring_shard_of_chunk(id.inode, id.index, fs->table.shard_count)],
+                          i->layout);
 }
 
-static bool is_doubtful(struct op *o, const uint8_t *silent, const struct inode *i)
+static bool is_doubtful(struct op *o, const struct layout_set *silent, const struct inode *i)
 {
     if (!S_ISREG(i->mode) || i->chunk_total == 0)
         return false;
@@ -213,7 +214,7 @@ static bool is_doubtful(struct op *o, const uint8_t *silent, const struct inode 
 }
 
 /* 1: the batch is full, and *next is where to go on. */
-static int mark_some(struct op *o, const uint8_t *silent, uint64_t *next,
+static int mark_some(struct op *o, const struct layout_set *silent, uint64_t *next,
                      struct fs_restored *restored)
 {
     struct slice key, value;
@@ -238,7 +239,8 @@ static int mark_some(struct op *o, const uint8_t *silent, uint64_t *next,
 }
 
 /* P4: the members that have replied may be stale, and only the silent one would know. */
-static int mark_doubtful(struct op *o, const uint8_t *silent, struct fs_restored *restored)
+static int mark_doubtful(struct op *o, const struct layout_set *silent,
+                         struct fs_restored *restored)
 {
     uint64_t next = ROOT_INODE;
     for (int more = 1; more == 1;) {

@@ -13,7 +13,7 @@
 struct fs_found {
     struct chunk_id id;
     uint32_t length;
-    uint8_t copies;            /* of its table */
+    uint8_t layout;            /* of its table */
     bool is_newer : 1;         /* it was written after the backup */
     bool is_after_restore : 1; /* it was written after another restore, since the backup */
     bool is_draft : 1;         /* a copy that was never finished; it may be torn */
@@ -34,8 +34,8 @@ int fs_keep_newer(struct fs_view *view, struct fs_found *chunks, size_t *count);
 struct fs_seen {
     struct fs_found *newer; /* all that fs_keep_newer has kept; fs_restore sorts them */
     size_t newer_count;
-    /* For each shard number, bit `copies` is set if that shard has a silent member. Or NULL. */
-    uint8_t *silent;
+    /* For each shard number, the layouts whose shard has a silent member. Or NULL. */
+    struct layout_set *silent;
     uint64_t term, index;
     uint64_t inode_number; /* without the number of its export */
     uint16_t export_id;

@@ -34,7 +34,7 @@ static int by_move(const void *left, const void *right)
     if (a->id.inode != b->id.inode)
         return ORDER(a->id.inode, b->id.inode);
     return a->id.generation != b->id.generation ? ORDER(b->id.generation, a->id.generation)
-                                                : ORDER(a->copies, b->copies);
+                                                : ORDER(a->layout, b->layout);
 }
 
 static int by_chunk(const void *left, const void *right)
@@ -59,7 +59,7 @@ static bool is_of_a_move(const struct inode *i, uint32_t generation)
 {
     uint64_t begun = generation + 1ull; /* the file's generation while it moved */
     if (begun == i->chunk_generation)
-        return i->moving_copies != 0;
+        return i->moving_layout != 0;
     return begun > i->chunk_generation && (begun - i->chunk_generation) % FS_MOVE_STEP == 0;
 }
 
@@ -67,20 +67,20 @@ static bool is_of_a_move(const struct inode *i, uint32_t generation)
 static bool may_be_moved(const struct fs_found *chunk, const struct inode *i)
 {
     return is_of_a_move(i, chunk->id.generation) ||
-           (chunk->copies != i->copies && chunk->id.generation > i->chunk_generation);
+           (chunk->layout != i->layout && chunk->id.generation > i->chunk_generation);
 }
 
 static bool is_slot_chunk(const struct fs_found *chunk, const struct inode *i,
                           const struct rec_chunk_slot *slot)
 {
     struct chunk_id id = slot_chunk(i->number, slot);
-    return chunk_id_equal(&chunk->id, &id) && chunk->copies == i->copies;
+    return chunk_id_equal(&chunk->id, &id) && chunk->layout == i->layout;
 }
 
 /* F7: a thaw looks like a truncate and a rewrite. */
 static bool may_be_thawed(const struct fs_found *chunk, const struct inode *i)
 {
-    return !chunk->is_in_backup && chunk->copies == i->copies &&
+    return !chunk->is_in_backup && chunk->layout == i->layout &&
            chunk->id.generation >= i->chunk_generation;
 }
 
@@ -166,7 +166,7 @@ size_t restore_sort_newer(struct fs_view *v, struct fs_found *chunks, size_t cou
     for (size_t n = 0; n < count; n++) {
         if (view_fail(v, slot_in_backup(v, &chunks[n].id, &i, &slot)) != 0 || slot.origin == 0)
             continue;
-        struct fs_found old = {.id = slot_chunk(i.number, &slot), .copies = i.copies};
+        struct fs_found old = {.id = slot_chunk(i.number, &slot), .layout = i.layout};
         chunks[n].has_old = bsearch(&old, chunks, count, sizeof *chunks, by_chunk) != NULL;
     }
     for (size_t n = 0; n < count; n++)
@@ -184,7 +184,7 @@ static bool follow_move(struct op *o, struct inode *i, const struct fs_found *ch
         if (first->is_in_backup || !may_be_moved(first, i) || !replaces(i, first, n))
             continue;
         chunks_replace(o, i, first->id.generation);
-        copies_set(o->fs, i, first->copies);
+        inode_set_layout(o->fs, i, first->layout);
         i->chunk_generation = first->id.generation + 1;
         i->data_version = o->index;
         inode_changed(o, i); /* nothing proves that it was not written, too */
@@ -198,22 +198,23 @@ static bool follow_move(struct op *o, struct inode *i, const struct fs_found *ch
 static uint8_t present_table(const struct inode *i, const struct fs_found *chunks, size_t count)
 {
     struct fs_found *its = xcalloc(count + 1, sizeof *its);
-    uint8_t found = i->copies;
-    unsigned tried = 1u << i->copies;
-    for (const struct fs_found *next = chunks; next < chunks + count && found == i->copies;
+    uint8_t found = i->layout;
+    struct layout_set tried = {0};
+    layout_set_add(&tried, i->layout);
+    for (const struct fs_found *next = chunks; next < chunks + count && found == i->layout;
          next++) {
         size_t total = 0, slots = 0;
-        if ((tried & 1u << next->copies) || is_of_a_move(i, next->id.generation))
+        if (layout_set_has(tried, next->layout) || is_of_a_move(i, next->id.generation))
             continue;
-        tried |= 1u << next->copies;
+        layout_set_add(&tried, next->layout);
         for (size_t n = 0; n < count; n++)
-            if (chunks[n].copies == next->copies)
+            if (chunks[n].layout == next->layout)
                 its[total++] = chunks[n];
         qsort(its, total, sizeof *its, by_slot);
         for (size_t n = 0; n < total; n += run_length(its + n, total - n, by_slot))
             its[slots++] = its[n];
         if (replaces(i, its, slots))
-            found = next->copies;
+            found = next->layout;
     }
     free(its);
     return found;
@@ -234,12 +235,12 @@ static bool is_intact(const struct inode *i, const struct fs_found *chunks, size
 static bool follow_thaws(struct op *o, struct inode *i, const struct fs_found *chunks, size_t count)
 {
     uint32_t highest = 0;
-    uint8_t copies = present_table(i, chunks, count);
+    uint8_t layout = present_table(i, chunks, count);
     struct rec_chunk_slot slot;
-    if (copies == i->copies && is_intact(i, chunks, count))
+    if (layout == i->layout && is_intact(i, chunks, count))
         return false;
     for (const struct fs_found *chunk = chunks; chunk < chunks + count; chunk++) {
-        bool is_copy = copies == i->copies ? may_be_thawed(chunk, i) : chunk->copies == copies;
+        bool is_copy = layout == i->layout ? may_be_thawed(chunk, i) : chunk->layout == layout;
         if (!is_copy || chunk_get(o->view, i, chunk->id.index, &slot) != 0 ||
             (slot.origin == 0 && slot.generation >= chunk->id.generation))
             continue;
@@ -248,7 +249,7 @@ static bool follow_thaws(struct op *o, struct inode *i, const struct fs_found *c
     }
     if (highest == 0)
         return false;
-    copies_set(o->fs, i, copies);
+    inode_set_layout(o->fs, i, layout);
     i->chunk_generation = highest;
     return true;
 }

@@ -7,7 +7,7 @@
 int op_cluster_init(struct op *o, const struct msg_cluster_init *m)
 {
     struct fs_state *s = &o->fs->state;
-    if (s->copies != 0)
+    if (s->layout != 0)
         return -ERR_EXISTS;
     if (m->copies < 1 || m->copies > COPIES_MAX || m->shard_count == 0 ||
         m->shard_count > SHARD_COUNT_MAX || (m->shard_count & (m->shard_count - 1)) ||
@@ -18,7 +18,7 @@ int op_cluster_init(struct op *o, const struct msg_cluster_init *m)
     s->level = m->level ? m->level : 1; /* fs_apply refuses an old one */
     s->history.client_level = (uint16_t)level_for_clients(s->level);
     s->cluster = m->cluster;
-    s->copies = m->copies;
+    s->layout = m->copies;
     s->shard_count = m->shard_count;
     s->initial_targets = m->initial_targets;
     shard_table_release(&o->fs->table);
@@ -28,7 +28,7 @@ int op_cluster_init(struct op *o, const struct msg_cluster_init *m)
     struct inode root = {
         .number = ROOT_INODE,
         .mode = S_IFDIR | 0755,
-        .copies = m->copies,
+        .layout = m->copies,
         .nlink = 2,
         .atime_ns = o->now_ns,
         .mtime_ns = o->now_ns,
@@ -38,7 +38,7 @@ int op_cluster_init(struct op *o, const struct msg_cluster_init *m)
         .parent = ROOT_INODE,
     };
     s->directory_count = 1;
-    copies_count_inode(o->fs, &root, 1);
+    layout_count_inode(o->fs, &root, 1);
     inode_put(o->fs, &root);
     sums_state_put(o->fs, &(struct sums_state){.next_dir = SUMS_COMPLETE});
     note_put(o->fs, &(struct rec_note){.kind = NOTE_FOUNDED, .time_ns = o->now_ns});

@@ -83,34 +83,34 @@ int target_unpack(struct slice value, struct target *ret)
     return 0;
 }
 
-static void put_shard(struct fs *fs, unsigned copies, uint32_t number, const struct shard *s)
+static void put_shard(struct fs *fs, unsigned layout, uint32_t number, const struct shard *s)
 {
     uint8_t row[SHARD_FIXED_SIZE + SHARD_ROW_MAX];
     store_u64(row, s->epoch);
     store_u64(row + 8, s->changed_version);
-    size_t size = SHARD_FIXED_SIZE + shard_pack_row(s, copies, row + SHARD_FIXED_SIZE);
-    row_put(fs, key_of_shard(copies, number), slice_of(row, size));
+    size_t size = SHARD_FIXED_SIZE + shard_pack_row(s, layout, row + SHARD_FIXED_SIZE);
+    row_put(fs, key_of_shard(layout, number), slice_of(row, size));
 }
 
-int shard_get(struct fs_view *v, unsigned copies, uint32_t number, struct shard *ret)
+int shard_get(struct fs_view *v, unsigned layout, uint32_t number, struct shard *ret)
 {
     struct slice row;
-    int status = row_get(v, key_of_shard(copies, number), &row);
+    int status = row_get(v, key_of_shard(layout, number), &row);
     if (status == 0 &&
         (row.size < SHARD_FIXED_SIZE ||
          shard_unpack_row(slice_of(row.data + SHARD_FIXED_SIZE, row.size - SHARD_FIXED_SIZE),
-                          copies, ret) != 0))
+                          layout, ret) != 0))
         return -ERR_CORRUPT;
     return status;
 }
 
 /* Acts if the shard's forgot_epoch has changed. Call it before the shard's row is replaced. After
  * a power cut the leader mends all by itself (P11). Else health asks for a check of all files. */
-static void note_forgetting(struct op *o, unsigned copies, uint32_t number, const struct shard *s)
+static void note_forgetting(struct op *o, unsigned layout, uint32_t number, const struct shard *s)
 {
     struct shard was = {0};
     if (s->forgot_epoch == 0 ||
-        (shard_get(o->view, copies, number, &was) == 0 && was.forgot_epoch == s->forgot_epoch))
+        (shard_get(o->view, layout, number, &was) == 0 && was.forgot_epoch == s->forgot_epoch))
         return;
     o->result->has_lost_ends = true;
     if (o->is_return)
@@ -126,25 +126,25 @@ void table_save(struct op *o)
     removed_drop(o->fs);
     for (unsigned i = 0; i < t->target_count; i++)
         put_target(o->fs, &t->targets[i]);
-    for (unsigned copies = 1; copies <= COPIES_MAX; copies++)
-        for (uint32_t n = 0; t->shards[copies] && n < t->shard_count; n++)
-            if (t->shards[copies][n].changed_version == o->index) {
-                note_forgetting(o, copies, n, &t->shards[copies][n]);
-                put_shard(o->fs, copies, n, &t->shards[copies][n]);
-                jobs_count_left(o->fs, &t->shards[copies][n]);
+    LAYOUT_EACH(layout)
+        for (uint32_t n = 0; t->shards[layout] && n < t->shard_count; n++)
+            if (t->shards[layout][n].changed_version == o->index) {
+                note_forgetting(o, layout, n, &t->shards[layout][n]);
+                put_shard(o->fs, layout, n, &t->shards[layout][n]);
+                jobs_count_left(o->fs, &t->shards[layout][n]);
             }
     o->fs->state.table_version = t->version;
     o->fs->state.target_next = t->target_next;
-    for (unsigned copies = 1; copies <= COPIES_MAX; copies++)
-        o->fs->state.by_copies[copies].unformed = t->unformed[copies];
+    LAYOUT_EACH(layout)
+        o->fs->state.by_layout[layout_index(layout)].unformed = t->unformed[layout];
     o->fs->mirrors_touched = true;
     o->result->table_changed = true;
 }
 
-void table_forget(struct op *o, unsigned copies)
+void table_forget(struct op *o, unsigned layout)
 {
     for (uint32_t n = 0; n < o->fs->table.shard_count; n++)
-        row_remove(o->fs, key_of_shard(copies, n));
+        row_remove(o->fs, key_of_shard(layout, n));
     table_save(o);
 }
 
@@ -198,8 +198,8 @@ int table_load(struct shard_table *table, const struct fs_state *s, struct fs_vi
     table->version = table->known_since = s->table_version;
     table->target_next = s->target_next;
     table->is_level_3 = s->level < LEVEL_YOUNG;
-    for (unsigned copies = 1; copies <= COPIES_MAX; copies++)
-        table->unformed[copies] = s->by_copies[copies].unformed;
+    LAYOUT_EACH(layout)
+        table->unformed[layout] = s->by_layout[layout_index(layout)].unformed;
     return status;
 }
 
@@ -235,7 +235,7 @@ static bool is_of_other_history(const struct shard_table *t, const struct msg_ta
 
 int op_target_register(struct op *o, const struct msg_target_register *m)
 {
-    if (o->fs->state.copies == 0)
+    if (o->fs->state.layout == 0)
         return -ERR_UNAVAILABLE;
     if (m->name.size >= TARGET_TEXT_MAX || m->address.size >= TARGET_TEXT_MAX ||
         m->host.size >= TARGET_TEXT_MAX)
@@ -383,13 +383,13 @@ int op_shard_reports(struct op *o, const struct msg_shard_reports *m)
 
 int op_shards_form(struct op *o, const struct msg_shards_form *m)
 {
-    if (m->copies < 1 || m->copies > COPIES_MAX)
+    if (!layout_is_valid(m->layout))
         return -ERR_INVALID;
-    if (o->fs->state.copies == 0)
+    if (o->fs->state.layout == 0)
         return -ERR_UNAVAILABLE;
     if (o->check_only)
         return 0;
-    int status = shard_table_form(&o->fs->table, o->index, m->copies);
+    int status = shard_table_form(&o->fs->table, o->index, m->layout);
     return status ? status : table_done(o, true);
 }
 

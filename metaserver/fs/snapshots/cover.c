@@ -137,7 +137,7 @@ void inode_freeze(struct op *o, struct inode *i)
     i->history.frozen_below = generation_raise(i, 1);
     i->history.frozen_at = o->index;
     i->version = o->index;
-    i->moving_copies = 0;
+    i->moving_layout = 0;
 }
 
 void inode_renew(struct op *o, struct inode *i)
@@ -149,5 +149,5 @@ void inode_renew(struct op *o, struct inode *i)
     i->version = i->data_version = o->index;
     /* A move owns the generation below the file's. That is now the dead writer's, whose
      * uncommitted chunks would pass for the move's, and stay on the disks. */
-    i->moving_copies = 0;
+    i->moving_layout = 0;
 }

@@ -66,10 +66,10 @@ int saved_unpack(struct slice key, struct slice value, struct saved *ret)
 {
     const uint8_t *p = value.data;
     if (key.size <= 1 + INDEX_SIZE || key.size != 1 + key_size_of(key.data[1]) + INDEX_SIZE ||
-        value.size < SAVED_HEAD_SIZE || p[24] == 0 || p[24] > COPIES_MAX)
+        value.size < SAVED_HEAD_SIZE || !layout_is_valid(p[24]))
         return -ERR_CORRUPT;
     *ret = (struct saved){.cover = {load_u64(p), load_u64(p + 8), load_u64(p + 16)},
-                          .copies = p[24],
+                          .layout = p[24],
                           .value = slice_of(p + SAVED_HEAD_SIZE, value.size - SAVED_HEAD_SIZE)};
     return 0;
 }
@@ -117,7 +117,7 @@ static void describe_freed(struct fs_view *v, uint64_t inode, struct saved *head
     struct fence f;
     if (fence_get(v, inode, &f) != 0)
         return;
-    head->copies = f.copies;
+    head->layout = f.layout;
     for (uint64_t at = 0; (at = find_saved(v, key_slice(&key), at, &s)) != 0;)
         cover_add(&head->cover, s.cover);
 }
@@ -131,7 +131,7 @@ static struct saved head_for(struct fs *fs, struct fs_view *v, uint64_t inode)
     if (fs->head_inode == inode)
         return fs->head;
     if (view_fail(v, inode_get(v, inode, &i)) == 0)
-        head = (struct saved){.cover = cover_of(v, h, &i), .copies = i.copies};
+        head = (struct saved){.cover = cover_of(v, h, &i), .layout = i.layout};
     else
         describe_freed(v, inode, &head);
     head.cover.newest = cover_reader(v, h, head.cover);
@@ -150,12 +150,12 @@ static void save(struct fs *fs, const struct row_key *key, struct saved s)
     put_u64(&row, s.cover.lanes);
     put_u64(&row, s.cover.newest);
     put_u64(&row, s.cover.since);
-    put_u8(&row, s.copies);
+    put_u8(&row, s.layout);
     bytes_append(&row, s.value.data, s.value.size);
     row_put(fs, saved_key, bytes_slice(&row));
     bytes_release(&row);
     if (has_slot)
-        shared_add(fs, slot_chunk(key_u64(key_slice(key), 1), &slot), s.copies, slot.blocks,
+        shared_add(fs, slot_chunk(key_u64(key_slice(key), 1), &slot), s.layout, slot.blocks,
                    s.cover.newest);
 }
 
@@ -283,7 +283,7 @@ static void sweep_row(struct fs *fs, struct row_key row, const struct saved *s)
     if (has_slot && is_read)
         shared_pass_on(fs, id, reader);
     else if (has_slot)
-        shared_drop(fs, id, s->copies, 0);
+        shared_drop(fs, id, s->layout, 0);
 }
 
 void history_sweep(struct op *o)

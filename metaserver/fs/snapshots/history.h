@@ -50,7 +50,7 @@ struct inode_history {
 /* A row of TABLE_SAVED. */
 struct saved {
     struct cover cover; /* of the row's inode, when it was saved */
-    uint8_t copies;     /* of that inode */
+    uint8_t layout;     /* of that inode */
     struct slice value; /* empty: the row was absent. No table with a history has empty rows */
 };
 

@@ -61,7 +61,7 @@ int op_meta_thaw(struct op *o, const struct msg_meta_thaw *m)
     if (is_thawed)
         slot_replace(o, &i, &slot, m->generation);
     else if (m->generation != 0 && fs_find_chunk(o->view, &copy) == -ERR_NO_ENTRY)
-        garbage_add(o->fs, copy, i.copies);
+        garbage_add(o->fs, copy, i.layout);
     inode_renew(o, &i);
     /* A snapshot during the thaw has the old chunk, so the new one need not be frozen. But a
      * hostile client could unfreeze its other chunks that way (F22). */
@@ -140,7 +140,7 @@ static int clone_check(struct op *o, const struct msg_meta_clone *m, struct inod
         status = -ERR_STALE_HANDLE;
     if (status != 0)
         return status;
-    if (c->end <= m->offset || c->source.copies != i->copies ||
+    if (c->end <= m->offset || c->source.layout != i->layout ||
         export_of(c->source.number) != export_of(i->number) ||
         is_young(o, c->source.number, snapshot))
         return -ERR_NOT_SUPPORTED;
@@ -162,7 +162,7 @@ int op_meta_clone(struct op *o, const struct msg_meta_clone *m)
     inode_renew(o, &i);
     inode_set_size(o, &i, c.end);
     for (const struct rec_chunk_slot *slot = c.slots; slot < c.slots + c.count; slot++) {
-        shared_add(o->fs, slot_chunk(i.number, slot), i.copies, slot->blocks, 0);
+        shared_add(o->fs, slot_chunk(i.number, slot), i.layout, slot->blocks, 0);
         slot_add(o, &i, slot);
     }
     inode_contents_changed(o, &i);

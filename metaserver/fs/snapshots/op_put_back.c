@@ -82,7 +82,7 @@ static bool is_part(struct op *o, const struct put_back *p)
 {
     const struct inode *i = &p->victim;
     return i->mode == S_IFREG && i->uid == 0 && i->size == p->source.size &&
-           S_ISREG(p->source.mode) && i->copies == p->source.copies &&
+           S_ISREG(p->source.mode) && i->layout == p->source.layout &&
            fence_index(o->view, i->number) == UINT32_MAX;
 }
 
@@ -126,8 +126,8 @@ static void take_attributes(struct op *o, const struct put_back *p, struct inode
 {
     const struct inode *s = &p->source;
     xattrs_put(o->fs, i, bytes_slice(&p->xattrs));
-    if (i->copies != s->copies && inode_needs_table(i->mode))
-        copies_set(o->fs, i, s->copies);
+    if (i->layout != s->layout && inode_needs_table(i->mode))
+        inode_set_layout(o->fs, i, s->layout);
     inode_changed(o, i);
     i->mode = p->next ? S_IFREG : s->mode;
     i->uid = p->next ? 0 : s->uid;
@@ -146,10 +146,10 @@ static uint64_t fill(struct op *o, const struct put_back *p, struct inode *i)
     for (const struct rec_chunk_slot *slot = p->slots; slot < p->slots + p->count; slot++) {
         if (chunk_get(o->view, i, slot->index, &there) == 0)
             continue;
-        shared_add(o->fs, slot_chunk(i->number, slot), i->copies, slot->blocks, 0);
+        shared_add(o->fs, slot_chunk(i->number, slot), i->layout, slot->blocks, 0);
         slot_add(o, i, slot);
         i->data_version = o->index;
-        i->moving_copies = 0;
+        i->moving_layout = 0;
     }
     inode_put(o->fs, i);
     return i->number;

@@ -31,7 +31,7 @@ static bool has_same_attributes(struct diff *d, const struct inode *old, const s
 {
     return old->mode == live->mode && old->uid == live->uid && old->gid == live->gid &&
            old->rdev == live->rdev && old->trash.setting == live->trash.setting &&
-           (old->copies == live->copies || !inode_needs_table(old->mode)) &&
+           (old->layout == live->layout || !inode_needs_table(old->mode)) &&
            old->extras == live->extras && (!old->extras || has_same_row(d, 'E', old, live));
 }
 

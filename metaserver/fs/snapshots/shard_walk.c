@@ -18,9 +18,9 @@ void shard_walk_release(struct shard_walk *w)
     *w = (struct shard_walk){.oldest = 0};
 }
 
-bool shard_walk_has(const struct shard_walk *w, unsigned copies, uint32_t shard)
+bool shard_walk_has(const struct shard_walk *w, unsigned layout, uint32_t shard)
 {
-    return map_get(&w->shards, (uint64_t)copies << 32 | shard) != NULL;
+    return map_get(&w->shards, (uint64_t)layout << 32 | shard) != NULL;
 }
 
 static void push(struct shard_walk *w, uint64_t inode, uint64_t next)
@@ -52,7 +52,7 @@ static int next_chunk(struct shard_walk *w, const struct fs *fs, struct fs_view 
     uint32_t shard =
         ring_shard_of_chunk(slot_chunk(i->number, &slot).inode, slot.index, fs->state.shard_count);
     if (slot.generation != 0)
-        (void)map_put(&w->shards, (uint64_t)i->copies << 32 | shard, w);
+        (void)map_put(&w->shards, (uint64_t)i->layout << 32 | shard, w);
     if (i->size > (slot.index + UINT64_C(1)) * CHUNK_SIZE)
         push(w, i->number, slot.index + 1);
     return 0;

@@ -17,6 +17,6 @@ void shard_walk_release(struct shard_walk *w); /* it can be used again */
 /* Reads about so many rows. True if all young snapshots are done. An unreadable row becomes the
  * view's failure, and the walk begins again. */
 bool shard_walk_on(struct shard_walk *w, const struct fs *fs, struct fs_view *v, unsigned rows);
-bool shard_walk_has(const struct shard_walk *w, unsigned copies, uint32_t shard);
+bool shard_walk_has(const struct shard_walk *w, unsigned layout, uint32_t shard);
 
 #endif

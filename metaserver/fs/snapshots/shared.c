@@ -15,14 +15,14 @@ static struct row_key key_of_shared(struct chunk_id id)
 int shared_unpack(struct slice value, struct shared *ret)
 {
     const uint8_t *p = value.data;
-    if (value.size != SHARED_SIZE || p[36] == 0 || p[36] > COPIES_MAX)
+    if (value.size != SHARED_SIZE || !layout_is_valid(p[36]))
         return -ERR_CORRUPT;
     *ret = (struct shared){.slots = load_u64(p),
                            .saved = load_u64(p + 8),
                            .since = load_u64(p + 16),
                            .holder = load_u64(p + 24),
                            .blocks = load_u32(p + 32),
-                           .copies = p[36]};
+                           .layout = p[36]};
     return 0;
 }
 
@@ -54,13 +54,13 @@ bool shared_or_fenced(struct fs_view *v, struct chunk_id id)
 
 uint64_t shared_held_bytes(const struct shared *z)
 {
-    return z->slots == 0 ? (uint64_t)z->blocks * BLOCK_SIZE * z->copies : 0;
+    return z->slots == 0 ? (uint64_t)z->blocks * BLOCK_SIZE * layout_copies(z->layout) : 0;
 }
 
 /* F5: a row Z keeps its shard table. */
 static void count(struct fs *fs, const struct shared *z, int by)
 {
-    copies_count_garbage(fs, z->copies, by);
+    layout_count_garbage(fs, z->layout, by);
     int64_t held = (int64_t)shared_held_bytes(z);
     snapshot_count_held(fs, z->holder, by * held);
 }
@@ -82,7 +82,7 @@ static void put(struct fs *fs, struct chunk_id id, const struct shared *z)
     store_u64(row + 16, z->since);
     store_u64(row + 24, z->holder);
     store_u32(row + 32, z->blocks);
-    row[36] = z->copies;
+    row[36] = z->layout;
     row_put(fs, key_of_shared(id), slice_of(row, sizeof row));
     count(fs, z, 1);
 }
@@ -93,10 +93,10 @@ bool shared_any_of(struct fs_view *v, uint64_t inode)
     return row_seek(v, key_of_u64('Z', inode), 9, &key, &value) != -ERR_NO_ENTRY;
 }
 
-void shared_add(struct fs *fs, struct chunk_id id, uint8_t copies, uint32_t blocks, uint64_t holder)
+void shared_add(struct fs *fs, struct chunk_id id, uint8_t layout, uint32_t blocks, uint64_t holder)
 {
     struct shared z = {
-        .slots = 1, .since = fs->state.applied_index, .blocks = blocks, .copies = copies};
+        .slots = 1, .since = fs->state.applied_index, .blocks = blocks, .layout = layout};
     (void)take(fs, id, &z);
     z.slots += holder == 0;
     z.saved += holder != 0;
@@ -112,11 +112,11 @@ static bool is_in_own_slot(struct fs_view *v, struct chunk_id id)
            slot.origin == 0 && slot.generation == id.generation;
 }
 
-void shared_drop(struct fs *fs, struct chunk_id id, uint8_t copies, uint64_t inode)
+void shared_drop(struct fs *fs, struct chunk_id id, uint8_t layout, uint64_t inode)
 {
     struct shared z;
     if (!take(fs, id, &z)) {
-        garbage_add(fs, id, copies);
+        garbage_add(fs, id, layout);
         return;
     }
     z.slots -= inode != 0;
@@ -129,7 +129,7 @@ void shared_drop(struct fs *fs, struct chunk_id id, uint8_t copies, uint64_t ino
     }
     row_remove(fs, key_of_shared(id));
     if (z.slots == 0)
-        garbage_add(fs, id, z.copies);
+        garbage_add(fs, id, z.layout);
 }
 
 void shared_pass_on(struct fs *fs, struct chunk_id id, uint64_t snapshot)
@@ -144,7 +144,7 @@ void shared_pass_on(struct fs *fs, struct chunk_id id, uint64_t snapshot)
     put(fs, id, &z);
 }
 
-void garbage_add(struct fs *fs, struct chunk_id id, uint8_t copies)
+void garbage_add(struct fs *fs, struct chunk_id id, uint8_t layout)
 {
     uint8_t value[GARBAGE_SIZE];
     if (shared_exists(&fs->writer, id))
@@ -152,8 +152,8 @@ void garbage_add(struct fs *fs, struct chunk_id id, uint8_t copies)
     store_u64(value, id.inode);
     store_u32(value + 8, id.index);
     store_u32(value + 12, id.generation);
-    value[16] = copies;
+    value[16] = layout;
     row_put(fs, key_of_u64('G', fs->state.garbage_next++), slice_of(value, sizeof value));
     fs->state.garbage_count++;
-    copies_count_garbage(fs, copies, 1);
+    layout_count_garbage(fs, layout, 1);
 }

@@ -12,7 +12,7 @@ struct shared {
     uint64_t since;  /* a log index after its last write */
     uint64_t holder; /* the newest snapshot that reads one of the saved rows */
     uint32_t blocks;
-    uint8_t copies;
+    uint8_t layout;
 };
 
 int shared_unpack(struct slice value, struct shared *ret); /* -ERR_CORRUPT */
@@ -28,15 +28,15 @@ uint64_t shared_held_bytes(const struct shared *z);
 
 /* Adds a reference to a chunk that has one already: a saved row that the snapshot `holder` reads,
  * or with 0 a slot. */
-void shared_add(struct fs *fs, struct chunk_id id, uint8_t copies, uint32_t blocks,
+void shared_add(struct fs *fs, struct chunk_id id, uint8_t layout, uint32_t blocks,
                 uint64_t holder);
 /* Drops the reference of a slot of `inode`, or with 0 that of a saved row. After the last one the
  * chunk is garbage. */
-void shared_drop(struct fs *fs, struct chunk_id id, uint8_t copies, uint64_t inode);
+void shared_drop(struct fs *fs, struct chunk_id id, uint8_t layout, uint64_t inode);
 /* This snapshot reads the chunk. It becomes the holder, unless a newer one is. */
 void shared_pass_on(struct fs *fs, struct chunk_id id, uint64_t snapshot);
 
 /* Queues a chunk for deletion. Does nothing while it has a row Z. */
-void garbage_add(struct fs *fs, struct chunk_id id, uint8_t copies);
+void garbage_add(struct fs *fs, struct chunk_id id, uint8_t layout);
 
 #endif

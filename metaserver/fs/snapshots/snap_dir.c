@@ -76,7 +76,7 @@ static int make_up(struct fs_view *v, uint64_t dir, struct inode *ret)
                        .mode = S_IFDIR | (OPEN_MODE & ~w.nearest.history.closed),
                        .gid = w.nearest.history.closed_gid,
                        .size = w.nearest.number == dir,
-                       .copies = s.copies,
+                       .layout = s.layout,
                        .nlink = 1,
                        .atime_ns = w.changed_ns,
                        .mtime_ns = w.changed_ns,

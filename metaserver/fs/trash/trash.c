@@ -118,7 +118,7 @@ int fs_next_trashed(struct fs_view *v, uint64_t after, struct fs_trashed *ret)
                                .blocks = i.blocks,
                                .chunk_count = i.chunk_total,
                                .names = i.trash.names,
-                               .copies = i.copies};
+                               .layout = i.layout};
     return 0;
 }
 
@@ -191,7 +191,7 @@ void trash_count(struct fs *fs, struct inode *i)
 {
     if (!trash_is_only_name(i))
         return;
-    i->trash.bytes = i->blocks * BLOCK_SIZE * i->copies;
+    i->trash.bytes = i->blocks * BLOCK_SIZE * layout_copies(i->layout);
     fs->state.trash.bytes += i->trash.bytes;
     i->trash.is_shared = chunks_may_be_shared(&fs->writer, &fs->state.history, i);
     fs->state.trash.shared_bytes += i->trash.is_shared ? i->trash.bytes : 0;

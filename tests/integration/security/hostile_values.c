@@ -164,9 +164,9 @@ static uint64_t pick_number(struct actor *a, const char *field)
         a->number += a->number != 0 ? 2 : 0;
         return (a->root >> EXPORT_SHIFT << EXPORT_SHIFT) | (a->number - 1 - below(4));
     }
-    if (is_put && is(field, "copies") && chance(800))
+    if (is_put && is(field, "layout") && chance(800))
         return 1 + below(3);
-    if (is(field, "kind") || is(field, "count_max") || is(field, "copies"))
+    if (is(field, "kind") || is(field, "count_max") || is(field, "copies") || is(field, "layout"))
         return 1 + below(4);
     if (is(field, "bytes_max"))
         return below(20000);
@@ -318,7 +318,7 @@ static struct chunk_id pick_chunk(struct actor *a, const char *field)
 static struct wire_shardref pick_shardref(struct actor *a, const char *field)
 {
     (void)field;
-    return (struct wire_shardref){(uint8_t)pick_number(a, "copies"),
+    return (struct wire_shardref){(uint8_t)pick_number(a, "layout"),
                                   (uint32_t)pick_number(a, "shard"), pick_number(a, "epoch")};
 }
 

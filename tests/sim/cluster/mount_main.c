@@ -120,7 +120,7 @@ static void forge(struct call *call, const struct client_file *file)
                           .change = call->flags,
                           .inode = place.id.inode,
                           .id = place.id,
-                          .copies = place.copies,
+                          .layout = place.layout,
                           .length = call->flags == 0 || call->flags == CHANGE_ZERO ? BLOCK_SIZE : 0,
                           .slices = {{block, 0, BLOCK_SIZE}},
                           .slice_count = call->flags == 0,

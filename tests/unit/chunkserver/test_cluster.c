@@ -172,7 +172,7 @@ static void damaged_copy_is_refused(void)
     struct buf *payload = buf_create(2 * BLOCK_SIZE);
     struct chain_work w = {.kind = CHAIN_WORK_STORE_RESYNC_WRITE,
                            .id = UINT64_MAX, /* of no action that the core knows */
-                           .copies = 1,
+                           .layout = 1,
                            .chunk = {6, 0, 1},
                            .version = {1, 1},
                            .length = 2 * BLOCK_SIZE,

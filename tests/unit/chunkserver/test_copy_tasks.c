@@ -47,15 +47,15 @@ static void give(uint64_t task, const struct chunk_id *id, uint32_t length)
 {
     f.leader.copy_tasks[f.leader.copy_count++] = (struct rec_copy_task){.task = task,
                                                                         .id = *id,
-                                                                        .copies = OLD,
-                                                                        .new_copies = wanted,
+                                                                        .layout = OLD,
+                                                                        .new_layout = wanted,
                                                                         .new_generation = 2,
                                                                         .length = length};
 }
 
 static bool all_have_ended(void)
 {
-    return f.leader.copy_count == 0 && list_empty(&f.servers[source]->copy_tasks.tasks);
+    return f.leader.copy_count == 0 && list_empty(&f.servers[source]->copying->tasks.tasks);
 }
 
 /* How the last one ended; negated. */
@@ -222,7 +222,7 @@ static void given_up(void)
     CU_ASSERT_TRUE(run_until(all_have_ended, 10000));
     CU_ASSERT_EQUAL(f.leader.copied_count, 0);
     CU_ASSERT_TRUE(length_at(source) < SIZE);
-    CU_ASSERT_EQUAL(f.servers[source]->copy_tasks.running, 0);
+    CU_ASSERT_EQUAL(f.servers[source]->copying->tasks.running, 0);
 }
 
 static bool is_repaired(void)

@@ -120,7 +120,7 @@ static void old_leader_is_refused(void)
     server_stop(0);
     f.leader.term = 8;
     f.leader.delete_batch = 3;
-    f.leader.deletes[0] = (struct rec_chunk_ref){.id = id, .copies = 1, .shard = 0};
+    f.leader.deletes[0] = (struct rec_chunk_ref){.id = id, .layout = 1, .shard = 0};
     f.leader.delete_count = 1;
     server_start(0);
     run_ms(1200);
@@ -142,9 +142,9 @@ static void deletes_are_acknowledged(void)
     for (uint32_t i = 0; i < 8; i++) {
         struct chunk_id one = {100, i, 1};
         CU_ASSERT_EQUAL(client_write(0, &one, i % SHARDS, 0, "abc", 3, CHUNK_WRITE_CREATE), 0);
-        f.leader.deletes[i] = (struct rec_chunk_ref){.id = one, .copies = 1, .shard = i % SHARDS};
+        f.leader.deletes[i] = (struct rec_chunk_ref){.id = one, .layout = 1, .shard = i % SHARDS};
     }
-    f.leader.deletes[8] = (struct rec_chunk_ref){.id = {7777, 0, 1}, .copies = 1, .shard = 3};
+    f.leader.deletes[8] = (struct rec_chunk_ref){.id = {7777, 0, 1}, .layout = 1, .shard = 3};
     f.leader.delete_count = 9;
     for (f.leader.delete_batch = 1; f.leader.delete_batch < 4; f.leader.delete_batch++) {
         CU_ASSERT_TRUE(run_until(batch_is_acknowledged, 2000));

@@ -128,7 +128,7 @@ static void thaw_copies_to_another_shard(void)
     begin(LEVEL_FROZEN);
     f.leader.copier = chunkserver_target(f.servers[source]);
     f.leader.copy_rate = 1;
-    bucket_set(&f.servers[source]->copy_tasks.bucket, 1, (int64_t)loop_now_ms());
+    bucket_set(&f.servers[source]->copying->tasks.bucket, 1, (int64_t)loop_now_ms());
     CU_ASSERT_EQUAL(thaw(), 0);
     expect_copies(SIZE, 0);
 }
@@ -264,11 +264,11 @@ static void thaw_asks_a_silent_holder(void)
     begin(LEVEL_FROZEN);
     lose(9);
     struct chunkserver *holder = f.servers[3 - source - member_at(old_shard, 0)];
-    holder->stray.is_offering = true; /* so no offer starts */
+    holder->mend->stray.is_offering = true; /* so no offer starts */
     chunk_block_crcs(&old_id, 9, data + 9 * BLOCK_SIZE, 1, &crc);
     struct store_write stray = {.id = old_id,
                                 .shard = old_shard,
-                                .copies = COPIES,
+                                .layout = COPIES,
                                 .flags = STORE_WRITE_CREATE,
                                 .version = {1, 1},
                                 .offset = 9 * BLOCK_SIZE,
@@ -451,8 +451,8 @@ static void odd_thaws_are_refused(void)
     EXPECT_REFUSED(ERR_INVALID, ask.new_inode = old_id.inode, ask.new_generation = 0);
     EXPECT_REFUSED(ERR_INVALID, ask.new_inode = inode_with_prefix(5, PREFIX_SNAPSHOTS));
     EXPECT_REFUSED(ERR_INVALID, ask.length = CHUNK_SIZE + 1);
-    EXPECT_REFUSED(ERR_STALE, ask.shard.copies = 3);
-    EXPECT_REFUSED(ERR_STALE, ask.shard.copies = 200);
+    EXPECT_REFUSED(ERR_STALE, ask.shard.layout = 3);
+    EXPECT_REFUSED(ERR_STALE, ask.shard.layout = 200);
     f.servers[source]->config.takes_any_shard = false;
     EXPECT_REFUSED(ERR_INVALID, ask.shard.shard = new_shard);
     CU_ASSERT_EQUAL(thaw(), 0);

@@ -36,7 +36,7 @@ static uint32_t member(unsigned copies, unsigned at)
 /* The first view has the table's members in write order and no fence. */
 static void first_view(void)
 {
-    struct view_before before = {.copies = 3, .number = 0};
+    struct view_before before = {.layout = 3, .number = 0};
     struct chain_shard_view v;
     make(3);
     CU_ASSERT_TRUE(view_make(&table, 2, &before, 700, &v));
@@ -57,7 +57,7 @@ static void fence_only_for_the_living(void)
     make(3);
     uint32_t head = member(3, 0), second = member(3, 1), last = member(3, 2);
     view_remember(&table, 3, 0, &before);
-    struct rec_shard_report report = {.copies = 3,
+    struct rec_shard_report report = {.layout = 3,
                                       .epoch = before.shard.epoch,
                                       .target = second,
                                       .kind = REPORT_OUT_OF_SYNC,
@@ -101,7 +101,7 @@ static void no_fence_for_a_new_process(void)
 /* Shards of others give no view; one that we left gives a last one without us. */
 static void others_give_none(void)
 {
-    struct view_before before, none = {.copies = 2, .number = 0};
+    struct view_before before, none = {.layout = 2, .number = 0};
     struct chain_shard_view v;
     make(2);
     uint32_t second = member(2, 1), stranger = 6 - member(2, 0) - second;
@@ -117,7 +117,7 @@ static void others_give_none(void)
 
 static bool reported(uint8_t kind, uint32_t target, uint32_t reporter)
 {
-    struct rec_shard_report report = {.copies = 2,
+    struct rec_shard_report report = {.layout = 2,
                                       .epoch = shard_table_shard(&table, 2, 0)->epoch,
                                       .target = target,
                                       .kind = kind,

@@ -70,7 +70,7 @@ void fake_cluster_write(struct fake_cluster *k, uint64_t inode, uint64_t offset,
         *slot = (struct rec_chunk_slot){.index = index, .generation = attr->chunk_generation};
     }
     struct chunk_id id = {inode, index, slot->generation};
-    struct fake_chunk *c = find(k, &id, attr->copies, true);
+    struct fake_chunk *c = find(k, &id, attr->layout, true);
     memset(c->data + at, byte, size);
     memset(c->written + at / BLOCK_SIZE, 1, (at % BLOCK_SIZE + size - 1) / BLOCK_SIZE + 1);
     c->length = at + size > c->length ? at + size : c->length;
@@ -89,9 +89,9 @@ void fake_cluster_move(struct fake_cluster *k, uint64_t inode, uint8_t copies)
     for (unsigned i = 0; i < k->slot_count[inode]; i++) {
         struct rec_chunk_slot *slot = &k->slots[inode][i];
         struct chunk_id id = {inode, slot->index, slot->generation};
-        struct fake_chunk *from = find(k, &id, attr->copies, false);
+        struct fake_chunk *from = find(k, &id, attr->layout, false);
         k->forgot_epoch[inode] =
-            shard_table_chain(&k->table, attr->copies,
+            shard_table_chain(&k->table, attr->layout,
                               ring_shard_of_chunk(inode, slot->index, k->table.shard_count))
                 .forgot_epoch;
         CHECK(from);
@@ -106,7 +106,7 @@ void fake_cluster_move(struct fake_cluster *k, uint64_t inode, uint8_t copies)
         if (!k->keep_garbage)
             from->id.generation = UINT32_MAX;
     }
-    attr->copies = copies;
+    attr->layout = copies;
     attr->chunk_generation += 3;
     attr->version = attr->data_version = ++k->index;
     k->moved_generation[inode] = attr->chunk_generation;
@@ -153,7 +153,7 @@ static bool is_repeat(struct fake_cluster *k, uint64_t session, uint64_t op)
 static struct chain_view chain_of(struct fake_cluster *k, uint64_t inode, uint32_t index)
 {
     uint8_t copies =
-        inode < FAKE_FILES && k->files[inode].copies ? k->files[inode].copies : FAKE_COPIES;
+        inode < FAKE_FILES && k->files[inode].layout ? k->files[inode].layout : FAKE_COPIES;
     return shard_table_chain(&k->table, copies, ring_shard_of_chunk(inode, index, 4));
 }
 
@@ -161,7 +161,7 @@ static struct chain_view chain_of(struct fake_cluster *k, uint64_t inode, uint32
 static bool is_stale(const struct fake_cluster *k, struct rpc_request *req,
                      const struct wire_shardref *shard)
 {
-    const struct shard *s = shard_table_shard(&k->table, shard->copies, shard->shard);
+    const struct shard *s = shard_table_shard(&k->table, shard->layout, shard->shard);
     if (s && s->epoch == shard->epoch)
         return false;
     rpc_reply_error(req, -ERR_STALE, "", NULL);
@@ -183,7 +183,7 @@ static void on_held(void *arg)
 {
     struct held *h = arg;
     struct fake_cluster *k = h->target->cluster;
-    if (k->deleg_mode && h->is_change) {
+    if (k->hold && h->is_change) {
         loop_timer_start_ms(&h->timer, 5);
         return;
     }
@@ -238,7 +238,7 @@ static void on_write(struct fake_target *t, struct rpc_request *req)
     if (is_stale(k, req, &m.shard))
         return;
     k->writes++;
-    struct fake_chunk *c = find(k, &m.id, m.shard.copies, (m.flags & CHUNK_WRITE_CREATE) != 0);
+    struct fake_chunk *c = find(k, &m.id, m.shard.layout, (m.flags & CHUNK_WRITE_CREATE) != 0);
     if (!c || (m.length > 0 && c->length < m.known_length && c->length < m.offset)) {
         rpc_reply_error(req, -ERR_LOST_CHUNK, "", NULL);
         return;
@@ -274,7 +274,7 @@ static void on_change(struct fake_target *t, struct rpc_request *req)
         return;
     }
     k->changes++;
-    struct fake_chunk *c = find(k, &m.id, m.shard.copies, false);
+    struct fake_chunk *c = find(k, &m.id, m.shard.layout, false);
     if (!c) {
         rpc_reply_error(req, -ERR_LOST_CHUNK, "", NULL);
         return;
@@ -301,7 +301,7 @@ static void on_read(struct fake_target *t, struct rpc_request *req)
     CHECK(decode_chunk_read(req->body, &m) == 0);
     k->reads++;
     t->reads++;
-    struct fake_chunk *c = find(k, &m.id, m.shard.copies, false);
+    struct fake_chunk *c = find(k, &m.id, m.shard.layout, false);
     CHECK(m.offset % BLOCK_SIZE == 0 && m.length % BLOCK_SIZE == 0);
     if (!c || t->lost) {
         rpc_reply_error(req, -ERR_LOST_CHUNK, "", NULL);

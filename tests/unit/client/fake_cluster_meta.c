@@ -204,7 +204,7 @@ static void on_set_copies(struct fake_cluster *k, struct rpc_request *req)
         rpc_reply_error(req, -ERR_NOT_EMPTY_STATE, "", NULL);
         return;
     }
-    k->files[r.inode].copies = r.copies;
+    k->files[r.inode].layout = r.copies;
     k->files[r.inode].chunk_generation++;
     changed(k, r.inode);
     reply_entry(req, &k->files[r.inode]);
@@ -249,7 +249,7 @@ static void on_create(struct fake_cluster *k, struct rpc_request *req)
                                          .mode = S_IFREG | 0644,
                                          .nlink = 1,
                                          .chunk_generation = 1,
-                                         .copies = FAKE_COPIES};
+                                         .layout = FAKE_COPIES};
     changed(k, inode);
     reply_open(k, req, inode, true);
 }
@@ -321,7 +321,7 @@ static void on_file(struct fake_cluster *k, struct rpc_request *req)
             &body, &(struct msg_meta_chunks_r){
                        .chunks = {.count = k->slot_count[r.inode], .items = k->slots[r.inode]},
                        .end = 1,
-                       .copies = k->files[r.inode].copies,
+                       .layout = k->files[r.inode].layout,
                        .generation = k->files[r.inode].chunk_generation});
         reply(req, MSG_meta_chunks_r, &body);
     }

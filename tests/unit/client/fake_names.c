@@ -78,7 +78,7 @@ struct fake_inode *fake_inode_make(struct fake_meta *m, uint32_t mode, uint32_t 
                                       .uid = uid,
                                       .gid = gid,
                                       .chunk_generation = 1,
-                                      .copies = 1,
+                                      .layout = 1,
                                       .quota = m->quota}};
     changed(m, i, true);
     i->attr.atime_ns = i->attr.mtime_ns;
@@ -300,7 +300,7 @@ static void do_chunks(struct fake_meta *m, struct fake_reply *a, const struct ms
     encode_meta_chunks_r(&a->body,
                          &(struct msg_meta_chunks_r){.chunks = {.count = count, .items = slots},
                                                      .end = !i || n >= i->chunk_count,
-                                                     .copies = 1});
+                                                     .layout = 1});
 }
 
 /* ---- requests ---- */
@@ -505,7 +505,7 @@ void fake_execute(struct fake_meta *m, struct fake_reply *a, const struct rpc_re
         DECODE(meta_set_copies, req);
         struct fake_inode *i = inode_of(m, r.inode);
         CHECK(i != NULL);
-        i->attr.copies = r.copies;
+        i->attr.layout = r.copies;
         changed(m, i, false);
         answer_entry(a, i);
         return;

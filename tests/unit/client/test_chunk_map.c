@@ -10,7 +10,7 @@
 
 enum { INODE = 7, CHUNKS = 24, STEPS = 5000 };
 
-static const struct wire_attr attr = {.data_version = 5, .chunk_generation = 1, .copies = 2};
+static const struct wire_attr attr = {.data_version = 5, .chunk_generation = 1, .layout = 2};
 
 static int add(struct chunk_map *map, uint32_t index, uint32_t length)
 {
@@ -67,7 +67,7 @@ static bool matches(const struct chunk_map *map, const struct chunk_slot *model)
     for (uint32_t i = 0; i < CHUNKS; i++) {
         struct chunk_place p = chunk_map_locate(map, INODE, (uint64_t)i * CHUNK_SIZE + 9);
         if (p.exists != (model[i].generation != 0) || p.id.generation != model[i].generation ||
-            p.id.inode != INODE || p.id.index != i || p.copies != attr.copies || p.offset != 9 ||
+            p.id.inode != INODE || p.id.index != i || p.layout != attr.layout || p.offset != 9 ||
             p.length != CHUNK_SIZE - 9 ||
             chunk_map_length(map, i, p.id.generation) != model[i].length)
             return false;
@@ -128,7 +128,7 @@ static void a_parked_map_needs_the_same_file(void)
     struct wire_attr changed[] = {attr, attr, attr};
     changed[0].data_version++;
     changed[1].chunk_generation++;
-    changed[2].copies++;
+    changed[2].layout++;
     for (unsigned i = 0; i < 3; i++) {
         load(&map, 1, false);
         CU_ASSERT_FALSE(outlives_close(&map, &changed[i]));

@@ -15,7 +15,7 @@ static void on_copies(void *arg, int status, const struct wire_attr *attr, const
 {
     CU_ASSERT_PTR_NOT_NULL(detail);
     CU_ASSERT_EQUAL(attr != NULL, status == 0);
-    copies_told = attr ? attr->copies : 0;
+    copies_told = attr ? attr->layout : 0;
     data_on_done(arg, status);
 }
 
@@ -66,7 +66,7 @@ static void moves_are_read_through(void)
     CU_ASSERT_EQUAL(df.cluster->moves, 4);
     struct client_places places;
     client_places(df.handle, &places);
-    CU_ASSERT(places.copies == 2 && places.copies_now == 2 && places.chunk_count == 3);
+    CU_ASSERT(places.layout == 2 && places.copies_now == 2 && places.chunk_count == 3);
     CU_ASSERT(places.server_count >= 2 && places.server_count <= 3);
     CU_ASSERT_EQUAL(data_write(0, 4096, 9), 0); /* a writer of afterwards */
     CU_ASSERT_EQUAL(data_flush(), 0);
@@ -88,7 +88,7 @@ static void tables_go_behind_a_reader(void)
         struct client_file *f = df.handle->file;
         CU_ASSERT_EQUAL(data_read(0, 4096), 0); /* it has the chunk map */
         CU_ASSERT_EQUAL(set_copies(2, copies), 0);
-        file_map(f)->copies = 5 - copies; /* as another client, which nobody has told */
+        file_map(f)->layout = 5 - copies; /* as another client, which nobody has told */
         CU_ASSERT_TRUE(shard_table_unform(&df.cluster->table, ++df.cluster->index, 5 - copies));
         client_heard_table(df.client, df.cluster->table.version);
         data_sleep_ms(100);
@@ -111,7 +111,7 @@ static void blocked_jobs_are_cancelled(void)
     df.cluster->is_blocked = true;
     CU_ASSERT_EQUAL(set_copies(2, 3), -ERR_FILE_OPEN);
     CU_ASSERT_EQUAL(df.cluster->job_state, JOB_CANCELLED);
-    CU_ASSERT_EQUAL(df.cluster->files[2].copies, 2);
+    CU_ASSERT_EQUAL(df.cluster->files[2].layout, 2);
     df.cluster->is_blocked = false;
     expect_parts();
     CU_ASSERT_EQUAL(set_copies(2, 3), 0);

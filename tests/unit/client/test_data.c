@@ -168,7 +168,7 @@ static void budget_holds_writers_back(void)
 {
     data_teardown();
     data_setup_with(4 << 20, 8000);
-    df.cluster->deleg_mode = true;
+    df.cluster->hold = true;
     data_create("a");
     for (unsigned i = 0; i < 8; i++) {
         data_begin();
@@ -176,7 +176,7 @@ static void budget_holds_writers_back(void)
                      data_on_done, NULL);
     }
     CU_ASSERT_EQUAL(df.pending, 4);
-    df.cluster->deleg_mode = false;
+    df.cluster->hold = false;
     CU_ASSERT_EQUAL(data_wait(), 0);
     CU_ASSERT_EQUAL(data_flush(), 0);
     CU_ASSERT_EQUAL(data_read(0, 4 << 20), 0);
@@ -190,14 +190,14 @@ static void budget_holds_writers_back(void)
 static void scattered_writers_are_held_back(void)
 {
     enum { MORE = 10, STEP = 500, SIZE = 5 };
-    df.cluster->deleg_mode = true;
+    df.cluster->hold = true;
     data_create("a");
     for (unsigned i = 0; i < PIECES_MAX + MORE; i++) {
         data_begin();
         client_write(df.handle, i * STEP, data_pattern(SIZE, i), 0, SIZE, data_on_done, NULL);
     }
     CU_ASSERT_EQUAL(df.pending, MORE);
-    df.cluster->deleg_mode = false;
+    df.cluster->hold = false;
     CU_ASSERT_EQUAL(data_wait(), 0);
     CU_ASSERT_EQUAL(data_flush(), 0);
     CU_ASSERT_EQUAL(df.cluster->overlaps, 0);
@@ -212,13 +212,13 @@ static void one_chunk_has_few_requests(void)
 {
     enum { COUNT = 4 * CHUNK_FLYING_MAX, STEP = 5 * BLOCK_SIZE };
     data_create("a");
-    df.cluster->deleg_mode = true;
+    df.cluster->hold = true;
     for (unsigned i = 0; i < COUNT; i++)
         CU_ASSERT_EQUAL(data_write(i * STEP, BLOCK_SIZE, i), 0);
     CU_ASSERT_EQUAL(data_write(CHUNK_SIZE, BLOCK_SIZE, 0), 0);
     data_sleep_ms(IDLE_SEND_MS + 300);
     CU_ASSERT_EQUAL(df.cluster->writes, CHUNK_FLYING_MAX + 1);
-    df.cluster->deleg_mode = false;
+    df.cluster->hold = false;
     CU_ASSERT_EQUAL(data_fsync(), 0);
     CU_ASSERT_EQUAL(df.cluster->writes, COUNT + 1);
     CU_ASSERT_EQUAL(df.cluster->commit_early, 0);
@@ -236,12 +236,12 @@ static void scattered_writes_fail_together(void)
     data_teardown();
     data_setup_with(0, DEADLINE_MS);
     data_create("a");
-    df.cluster->deleg_mode = true;
+    df.cluster->hold = true;
     for (unsigned i = 0; i < 10 * CHUNK_FLYING_MAX; i++)
         CU_ASSERT_EQUAL(data_write(i * 2 * BLOCK_SIZE, BLOCK_SIZE, i), 0);
     data_sleep_ms(IDLE_SEND_MS + 2 * DEADLINE_MS + 500);
     CU_ASSERT_EQUAL(df.client->data->piece_count, 0);
-    df.cluster->deleg_mode = false;
+    df.cluster->hold = false;
     CU_ASSERT_NOT_EQUAL(data_fsync(), 0);
     client_release(df.handle);
 }
@@ -253,7 +253,7 @@ static void one_file_buffers_little(void)
     data_create("b");
     struct client_handle *other = df.handle;
     data_create("a");
-    df.cluster->deleg_mode = true;
+    df.cluster->hold = true;
     for (unsigned i = 0; i < FILE_BUFFERED_MAX / SIZE + MORE; i++) {
         data_begin();
         client_write(df.handle, i * SIZE, data_pattern(SIZE, i), 0, SIZE, data_on_done, NULL);
@@ -261,7 +261,7 @@ static void one_file_buffers_little(void)
     data_begin();
     client_write(other, 0, data_pattern(SIZE, 0), 0, SIZE, data_on_done, NULL);
     CU_ASSERT_EQUAL(df.pending, MORE);
-    df.cluster->deleg_mode = false;
+    df.cluster->hold = false;
     CU_ASSERT_EQUAL(data_wait(), 0);
     CU_ASSERT_EQUAL(data_flush(), 0);
     client_release(df.handle);

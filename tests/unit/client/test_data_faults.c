@@ -156,14 +156,14 @@ static void next_sync_waits_for_the_rest(void)
     data_teardown();
     data_setup_with(0, 1500);
     data_create("a");
-    df.cluster->deleg_mode = true;
+    df.cluster->hold = true;
     for (unsigned i = 0; i < 12; i++)
         CU_ASSERT_EQUAL(data_write((uint64_t)i << 20, 1 << 20, i), 0);
     uint64_t begin = loop_now_ms();
     CU_ASSERT_NOT_EQUAL(data_fsync(), 0);
     CU_ASSERT(loop_now_ms() - begin < 2800);
     CU_ASSERT(client_handle_dirty(df.handle));
-    df.cluster->deleg_mode = false;
+    df.cluster->hold = false;
     CU_ASSERT_EQUAL(data_fsync(), 0);
     CU_ASSERT_EQUAL(df.cluster->files[2].size, 0);
     CU_ASSERT_EQUAL(data_write(0, 1 << 20, 11), 0);
@@ -231,14 +231,14 @@ static void release_during_a_flush(void)
 static void lost_session_drops_data(void)
 {
     write_one();
-    df.cluster->deleg_mode = true;
+    df.cluster->hold = true;
     CU_ASSERT_EQUAL(data_write(0, 4096, 9), 0);
     data_begin();
     client_fsync(df.handle, data_on_done, NULL);
     data_sleep_ms(20);
     session_lost(df.client, df.client->session.id);
     CU_ASSERT_EQUAL(data_wait(), -ERR_IO);
-    df.cluster->deleg_mode = false;
+    df.cluster->hold = false;
     data_sleep_ms(50);
     CU_ASSERT_EQUAL(data_write(0, 4096, 10), 0);
     CU_ASSERT_EQUAL(data_flush(), 0);
@@ -252,10 +252,10 @@ static void lost_session_drops_data(void)
 static void close_leaves_the_error(void)
 {
     write_one();
-    df.cluster->deleg_mode = true;
+    df.cluster->hold = true;
     CU_ASSERT_EQUAL(data_write(8192, 1000, 2), 0);
     session_lost(df.client, df.client->session.id);
-    df.cluster->deleg_mode = false;
+    df.cluster->hold = false;
     CU_ASSERT_EQUAL(data_flush(), -ERR_IO);
     CU_ASSERT_EQUAL(data_write(9192, 1000, 3), -ERR_IO);
     CU_ASSERT_EQUAL(data_flush(), -ERR_IO);

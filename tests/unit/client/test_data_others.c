@@ -87,7 +87,7 @@ static void append_behind_a_loss(void)
     data_open(2);
     CU_ASSERT_EQUAL(data_write(CHUNK_SIZE, 4096, 2), 0);
     CU_ASSERT_EQUAL(data_flush(), 0);
-    struct shard *s = &table->shards[df.cluster->files[2].copies][shard];
+    struct shard *s = &table->shards[df.cluster->files[2].layout][shard];
     s->forgot_epoch = ++s->epoch;
     s->changed_version = table->version = ++df.cluster->index;
     client_heard_table(df.client, table->version);
@@ -169,7 +169,7 @@ static void each_sync_tells_its_loss(void)
 {
     int first = 1, second = 1;
     write_one();
-    df.cluster->deleg_mode = true;
+    df.cluster->hold = true;
     CU_ASSERT_EQUAL(data_write(0, 4096, 9), 0);
     data_begin();
     client_fsync(df.handle, on_one, &first);
@@ -179,7 +179,7 @@ static void each_sync_tells_its_loss(void)
     session_lost(df.client, df.client->session.id);
     data_wait();
     CU_ASSERT(first == -ERR_IO && second == -ERR_IO);
-    df.cluster->deleg_mode = false;
+    df.cluster->hold = false;
     data_sleep_ms(50);
     CU_ASSERT_EQUAL(data_fsync(), 0);
     client_release(df.handle);
@@ -252,7 +252,7 @@ static void appends_follow_each_other(void)
 {
     struct client_append appends[3] = {{0}};
     write_one();
-    df.cluster->deleg_mode = true;
+    df.cluster->hold = true;
     append_one(&appends[0], 2);
     CU_ASSERT_TRUE(appends[0].is_placed);
     data_begin();
@@ -260,7 +260,7 @@ static void appends_follow_each_other(void)
     append_one(&appends[1], 3);
     append_one(&appends[2], 4);
     CU_ASSERT_FALSE(appends[1].is_placed);
-    df.cluster->deleg_mode = false;
+    df.cluster->hold = false;
     CU_ASSERT_EQUAL(data_wait(), 0);
     for (unsigned i = 0; i < 3; i++)
         CU_ASSERT_TRUE(appends[i].is_placed && appends[i].offset == 4096 * (i + 1));
@@ -278,14 +278,14 @@ static void unwanted_appends_are_not_done(void)
     struct client_append append = {0};
     int status = 1;
     write_one();
-    df.cluster->deleg_mode = true;
+    df.cluster->hold = true;
     CU_ASSERT_EQUAL(data_write(0, 4096, 2), 0);
     data_begin();
     client_flush(df.handle, data_on_done, NULL);
     data_begin();
     client_append(df.handle, &append, data_pattern(4096, 3), 0, 4096, on_one, &status);
     append.is_unwanted = true;
-    df.cluster->deleg_mode = false;
+    df.cluster->hold = false;
     (void)data_wait();
     CU_ASSERT_EQUAL(status, -ERR_CANCELLED);
     CU_ASSERT_EQUAL(data_fsync(), 0);
@@ -301,7 +301,7 @@ static void crowd_out(void)
     for (unsigned i = 0; i < INODES_AGING_MAX; i++) {
         struct client_file *f = file_get(df.client, ++inode);
         chunk_state_unsynced(chunk_state_get(file_data_get(f)->chunks, 0),
-                             df.cluster->files[2].copies, table->version);
+                             df.cluster->files[2].layout, table->version);
         file_drop(f);
     }
 }

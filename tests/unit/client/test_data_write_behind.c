@@ -79,11 +79,11 @@ static void set_mode_of_root(void)
 static void names_wait_for_contents(void)
 {
     close_one(20000, 0, 0);
-    df.cluster->deleg_mode = true;
+    df.cluster->hold = true;
     set_mode_of_root();
     data_sleep_ms(1500);
     CU_ASSERT_EQUAL(df.cluster->setattrs + df.cluster->commits, 0);
-    df.cluster->deleg_mode = false;
+    df.cluster->hold = false;
     (void)data_wait();
     CU_ASSERT(df.cluster->setattrs == 1 && df.cluster->commits == 1);
     client_release(df.handle);

@@ -110,7 +110,7 @@ static void beat_all(void)
 static void report(uint32_t n, uint32_t target, enum shard_report_kind kind, uint32_t reporter)
 {
     struct bytes body = {0};
-    struct rec_shard_report row = {.copies = 2,
+    struct rec_shard_report row = {.layout = 2,
                                    .shard = n,
                                    .epoch = table.shards[2][n].epoch,
                                    .target = target,

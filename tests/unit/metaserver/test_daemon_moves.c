@@ -85,7 +85,7 @@ static int set_copies(uint64_t inode, uint8_t copies)
 
 static uint8_t copies_of(uint64_t inode)
 {
-    return file_attr(&two, inode).copies;
+    return file_attr(&two, inode).layout;
 }
 
 static int start_job(uint64_t inode, uint8_t copies, bool recursive, uint32_t *ret_job)
@@ -241,8 +241,8 @@ static void move(void)
     is_idle = true;
     CU_ASSERT_EQUAL(open_as(&one, file, OPEN_READ), 0);
     struct rec_copy_task first = task_given();
-    CU_ASSERT_TRUE(first.id.inode == file && first.id.generation == made && first.copies == 1);
-    CU_ASSERT_TRUE(first.new_copies == 2 && first.new_generation == made + FS_MOVE_STEP - 1 &&
+    CU_ASSERT_TRUE(first.id.inode == file && first.id.generation == made && first.layout == 1);
+    CU_ASSERT_TRUE(first.new_layout == 2 && first.new_generation == made + FS_MOVE_STEP - 1 &&
                    first.length == 5);
     CU_ASSERT_EQUAL(open_as(&two, file, OPEN_WRITE), 0); /* has written, for all we know */
     CU_ASSERT_TRUE(waits_for(job, JOB_FILE_OPEN));

@@ -202,7 +202,7 @@ static void who_accuses_is_not_believed(void)
     struct slice cursor = table.shards.raw;
     CU_ASSERT_TRUE_FATAL(rec_shard_slots_next(&cursor, &shard));
     body = (struct bytes){0};
-    struct rec_shard_report row = {.copies = shard.copies,
+    struct rec_shard_report row = {.layout = shard.layout,
                                    .shard = shard.shard,
                                    .epoch = shard.epoch,
                                    .target = b.id,
@@ -304,10 +304,10 @@ static void inventory_names_the_dead(void)
     CU_ASSERT_EQUAL_FATAL(file_create(&user, "gone", &gone), 0);
     uint32_t first = file_attr(&user, gone).chunk_generation;
     uint32_t second = file_attr(&user, inode).chunk_generation;
-    struct rec_chunk_ref chunks[] = {{.id = {gone, 3, first}, .copies = 2},
-                                     {.id = {inode, 0, second}, .copies = 2},
-                                     {.id = {gone, 0, first}, .copies = 2},
-                                     {.id = {gone + 1000, 0, first}, .copies = 2}};
+    struct rec_chunk_ref chunks[] = {{.id = {gone, 3, first}, .layout = 2},
+                                     {.id = {inode, 0, second}, .layout = 2},
+                                     {.id = {gone, 0, first}, .layout = 2},
+                                     {.id = {gone + 1000, 0, first}, .layout = 2}};
     CU_ASSERT_EQUAL(inventory(&a, 11, chunks, 4, dead, &count), 0);
     CU_ASSERT_EQUAL(count, 0);
     CU_ASSERT_EQUAL(file_release(&user, gone), 0);
@@ -335,7 +335,7 @@ static void hold_deletes(const char *value)
 /* D4: while deletes are held, a chunkserver hears of no deleted and of no dead chunk. */
 static void deletes_can_be_held(void)
 {
-    struct rec_chunk_ref chunk = {.id = {ROOT_INODE + 1, 99, 1}, .copies = 2}, dead[2];
+    struct rec_chunk_ref chunk = {.id = {ROOT_INODE + 1, 99, 1}, .layout = 2}, dead[2];
     uint32_t dead_count = 0;
     unsigned count = 0;
     hold_deletes("1");

@@ -35,7 +35,7 @@ static void start(void)
                   .address = i < 5 ? slice_str(name) : S("both"), .host = slice_str(name)),
             0);
     }
-    CU_ASSERT_EQUAL(APPLY(&m, shards_form, .copies = COPIES), 0);
+    CU_ASSERT_EQUAL(APPLY(&m, shards_form, .layout = COPIES), 0);
     pace = (struct pace){.sources = NULL};
 }
 
@@ -283,8 +283,8 @@ static struct copy_tasks tasks;
 static uint32_t give(uint64_t file, uint32_t index, uint32_t length, uint64_t rate, int *ret)
 {
     struct copy_task task = {.ask = {.id = {file, index, 1},
-                                     .copies = COPIES,
-                                     .new_copies = 3,
+                                     .layout = COPIES,
+                                     .new_layout = 3,
                                      .new_generation = 2,
                                      .length = length},
                              .run = (unsigned)(file % 2),
@@ -312,7 +312,7 @@ static void copying_is_shared(void)
     copy_tasks_begin(&tasks, 7);
     CU_ASSERT_EQUAL(give(1, 0, 100, 0, &status), 0);
     CU_ASSERT_EQUAL(status, -ERR_UNAVAILABLE); /* there is no table with three yet */
-    CU_ASSERT_EQUAL(APPLY(&m, shards_form, .copies = 3), 0);
+    CU_ASSERT_EQUAL(APPLY(&m, shards_form, .layout = 3), 0);
     for (uint32_t i = 0; i < 100; i++) {
         uint32_t target = give(1, i, 100, 0, &status);
         CU_ASSERT_TRUE(target != 0 && is_held_by(target, 1, i));
@@ -342,7 +342,7 @@ static void copying_is_paced(void)
     uint64_t rates[JOBS_RUNNING_MAX] = {1000, 0};
     unsigned given = 0;
     start();
-    CU_ASSERT_EQUAL(APPLY(&m, shards_form, .copies = 3), 0);
+    CU_ASSERT_EQUAL(APPLY(&m, shards_form, .layout = 3), 0);
     copy_tasks_begin(&tasks, 1);
     uint32_t a = give(2, 0, CHUNK_SIZE, 1000, &status), b = give(2, 0, CHUNK_SIZE, 1000, &status);
     CU_ASSERT_TRUE(a != 0 && b != 0 && a != b);
@@ -387,7 +387,7 @@ static void lost_copiers_are_found(void)
     int status;
     struct copy_task task;
     start();
-    CU_ASSERT_EQUAL(APPLY(&m, shards_form, .copies = 3), 0);
+    CU_ASSERT_EQUAL(APPLY(&m, shards_form, .layout = 3), 0);
     copy_tasks_begin(&tasks, 1);
     uint32_t target = give(5, 0, 100, 0, &status);
     CU_ASSERT_EQUAL(copy_tasks_find_lost(&tasks, fs_shard_table(m.fs)), 0);
@@ -413,9 +413,9 @@ static void retries_read_each_copy(void)
 {
     start();
     for (uint8_t copies = COPIES + 1; copies <= COPIES_MAX; copies++)
-        CU_ASSERT_EQUAL(APPLY(&m, shards_form, .copies = copies), 0);
+        CU_ASSERT_EQUAL(APPLY(&m, shards_form, .layout = copies), 0);
     for (uint8_t copies = COPIES; copies <= COPIES_MAX; copies++) {
-        struct copy_task task = {.ask = {.id = {1, 0, 1}, .copies = copies, .new_copies = COPIES}};
+        struct copy_task task = {.ask = {.id = {1, 0, 1}, .layout = copies, .new_layout = COPIES}};
         unsigned sources = 0;
         for (unsigned tries = 0; tries < copies; tries++) {
             copy_tasks_begin(&tasks, 7);

@@ -70,7 +70,7 @@ static void few_shards_are_told(void)
 static void unusable_space_is_told(void)
 {
     healthy();
-    status.room_copies = 2;
+    status.room_layout = 2;
     status.room_total = 300 << 20;
     status.unusable_bytes = 50 << 20;
     status.largest_target = targets[0].target;

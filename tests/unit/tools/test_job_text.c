@@ -299,7 +299,7 @@ static void plan_shows_its_arithmetic(void)
     static const struct rec_job_check checks[] = {
         {.check = JOB_CHECK_SPACE, .is_good = 1, .need = 1800ull << 30, .have = 8500ull << 30},
         {.check = JOB_CHECK_SERVERS, .is_good = 1, .need = 3, .have = 4},
-        {.check = JOB_CHECK_COPIES, .is_good = 0, .need = 5, .have = 4, .copies = 5},
+        {.check = JOB_CHECK_COPIES, .is_good = 0, .need = 5, .have = 4, .layout = 5},
         {.check = JOB_CHECK_ZONES, .is_good = 0, .need = 2, .have = 1},
         {.check = JOB_CHECK_FULLEST, .is_good = 1, .need = 583, .have = 950, .target = 5},
         {.check = JOB_CHECK_LAST_COPY, .is_good = 1, .need = 0, .have = 0},

@@ -64,7 +64,7 @@ void lease(int64_t ms)
 void view_fenced(uint64_t epoch, unsigned insync, const uint32_t *targets, uint32_t fence_ms)
 {
     struct chain_event event = {.kind = CHAIN_EVENT_VIEW,
-                                .u.view = {.copies = COPIES,
+                                .u.view = {.layout = COPIES,
                                            .shard = SHARD,
                                            .epoch = epoch,
                                            .incarnation = 5,

@@ -74,7 +74,7 @@ static void epochs_are_compared(void)
 static void view_of_an_earlier_process_is_ignored(void)
 {
     struct chain_event event = {.kind = CHAIN_EVENT_VIEW,
-                                .u.view = {.copies = COPIES,
+                                .u.view = {.layout = COPIES,
                                            .shard = SHARD,
                                            .epoch = 1,
                                            .incarnation = 4,
@@ -382,7 +382,7 @@ static void leader_deletes_locally(void)
     head_with_write(10, 1, &forward, &store);
     struct chain_event event = {.kind = CHAIN_EVENT_DELETE, .request = 11};
     event.u.delete.id = chunk_a;
-    event.u.delete.copies = COPIES;
+    event.u.delete.layout = COPIES;
     event.u.delete.shard = SHARD;
     step(&event);
     CU_ASSERT_EQUAL(reply_of(10), -ERR_STALE_HANDLE);
@@ -399,7 +399,7 @@ static void deletes_elsewhere_are_done(void)
 {
     struct chain_work forward, store;
     struct chain_event other = {.kind = CHAIN_EVENT_VIEW,
-                                .u.view = {.copies = COPIES,
+                                .u.view = {.layout = COPIES,
                                            .shard = SHARD + 1,
                                            .epoch = 1,
                                            .incarnation = 5,
@@ -410,7 +410,7 @@ static void deletes_elsewhere_are_done(void)
     head_with_write(10, 1, &forward, &store);
     struct chain_event event = {.kind = CHAIN_EVENT_DELETE, .request = 11};
     event.u.delete.id = chunk_a;
-    event.u.delete.copies = COPIES;
+    event.u.delete.layout = COPIES;
     event.u.delete.shard = SHARD + 1;
     step(&event);
     CU_ASSERT_EQUAL(reply_of(11), 0);

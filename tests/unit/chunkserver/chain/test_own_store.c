@@ -47,7 +47,7 @@ static void view_other_shard(void)
 {
     struct chain_event event = {
         .kind = CHAIN_EVENT_VIEW,
-        .u.view = {.copies = COPIES,
+        .u.view = {.layout = COPIES,
                    .shard = OTHER_SHARD,
                    .epoch = 1,
                    .incarnation = 5,

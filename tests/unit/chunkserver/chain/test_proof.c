@@ -8,7 +8,7 @@
 static struct chain_work sync_without_witness(void)
 {
     struct chain_event event = {.kind = CHAIN_EVENT_VIEW,
-                                .u.view = {.copies = COPIES,
+                                .u.view = {.layout = COPIES,
                                            .shard = SHARD,
                                            .epoch = 5,
                                            .incarnation = 5,

@@ -141,7 +141,7 @@ static int put_flags(uint64_t inode, uint32_t offset, const void *data, size_t s
 {
     struct store_write w = {.id = id_of(inode),
                             .shard = SHARD,
-                            .copies = COPIES,
+                            .layout = COPIES,
                             .flags = STORE_WRITE_CREATE | flags,
                             .version = {1, seq},
                             .offset = offset,

@@ -23,7 +23,7 @@ static int write_one(uint64_t inode, uint32_t length)
 {
     struct store_write w = {.id = id_of(inode),
                             .shard = shard_of(inode),
-                            .copies = COPIES,
+                            .layout = COPIES,
                             .flags = STORE_WRITE_CREATE,
                             .version = {1, 1},
                             .data = slice_of(data, length)};
@@ -51,7 +51,7 @@ static bool listing_is_right(struct prng *p)
     uint64_t next = prng_below(p, CHUNKS);
     uint32_t shard = shard_of(next), count = 1;
     struct store_cursor cursor = {
-        .last = id_of(next), .shard = shard, .copies = COPIES, .started = true};
+        .last = id_of(next), .shard = shard, .layout = COPIES, .started = true};
     next += SHARDS;
     while (count > 0) {
         CHECK(store_list(f.store, COPIES, shard, &cursor, entries, (uint32_t)prng_between(p, 1, 64),

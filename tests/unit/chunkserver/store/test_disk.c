@@ -401,7 +401,7 @@ static int put_clone(uint32_t number, uint32_t offset, uint32_t size)
 {
     struct store_write w = {.id = clone_id(number),
                             .shard = SHARD,
-                            .copies = COPIES,
+                            .layout = COPIES,
                             .flags = STORE_WRITE_CREATE,
                             .version = {1, 1},
                             .offset = offset,

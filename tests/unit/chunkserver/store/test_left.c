@@ -14,7 +14,7 @@ static int put_in(uint32_t shard, uint64_t inode, uint32_t size)
 {
     struct store_write w = {.id = id_of(inode),
                             .shard = shard,
-                            .copies = COPIES,
+                            .layout = COPIES,
                             .flags = STORE_WRITE_CREATE,
                             .version = {1, 1},
                             .data = slice_of(data, size)};
@@ -59,11 +59,11 @@ static void sizes_follow_every_change(void)
         else
             reopen_scanned();
     }
-    struct store_shard at = {.copies = 0};
+    struct store_shard at = {.layout = 0};
     CU_ASSERT_TRUE(store_next_shard(f.store, &at));
-    CU_ASSERT_TRUE(at.copies == COPIES && at.shard == SHARD && at.size.chunks == CHUNKS / 2);
+    CU_ASSERT_TRUE(at.layout == COPIES && at.shard == SHARD && at.size.chunks == CHUNKS / 2);
     CU_ASSERT_TRUE(store_next_shard(f.store, &at));
-    CU_ASSERT_TRUE(at.copies == COPIES && at.shard == SHARD + 1);
+    CU_ASSERT_TRUE(at.layout == COPIES && at.shard == SHARD + 1);
     CU_ASSERT_FALSE(store_next_shard(f.store, &at));
     CU_ASSERT_EQUAL(store_delete(f.store, &second, false), 0);
     CU_ASSERT_TRUE(holds(SHARD, CHUNKS / 2 - 1, CHUNKS / 2 - 1));
@@ -77,7 +77,7 @@ static void holes_are_not_counted(void)
 {
     struct store_write far = {.id = id_of(1),
                               .shard = SHARD,
-                              .copies = COPIES,
+                              .layout = COPIES,
                               .flags = STORE_WRITE_CREATE,
                               .version = {1, 1},
                               .offset = CHUNK_SIZE - sizeof data,

@@ -41,7 +41,7 @@ static void given_crcs_are_checked_and_stored(void)
     struct store_fault fault;
     struct store_write w = {.id = id_of(1),
                             .shard = SHARD,
-                            .copies = COPIES,
+                            .layout = COPIES,
                             .flags = STORE_WRITE_CREATE,
                             .version = {1, 1},
                             .crcs = crcs,
@@ -186,7 +186,7 @@ static void listings(void)
         CU_ASSERT_EQUAL(put(i, 0, "z", 1, i), 0);
     struct store_write w = {.id = id_of(1000),
                             .shard = SHARD + 1,
-                            .copies = COPIES,
+                            .layout = COPIES,
                             .flags = STORE_WRITE_CREATE,
                             .version = {1, 1}};
     CU_ASSERT_EQUAL(store_write(f.store, &w, NULL), 0);
@@ -205,7 +205,7 @@ static void listings(void)
     struct chunk_id id = id_of(50);
     CU_ASSERT_EQUAL(store_set_version(f.store, &id, (struct chunk_version){2, 1}), 0);
     cursor =
-        (struct store_cursor){.last = id_of(49), .shard = SHARD, .copies = COPIES, .started = true};
+        (struct store_cursor){.last = id_of(49), .shard = SHARD, .layout = COPIES, .started = true};
     CU_ASSERT_EQUAL(store_list_all(f.store, &cursor, e, 1, &count), 0);
     CU_ASSERT(count == 1 && e[0].id.inode == 50 && e[0].version.epoch == 2);
 }
@@ -388,7 +388,7 @@ static void put_in_shard(uint64_t inode, uint32_t shard, unsigned flags)
 {
     struct store_write w = {.id = id_of(inode),
                             .shard = shard,
-                            .copies = COPIES,
+                            .layout = COPIES,
                             .flags = STORE_WRITE_CREATE | flags,
                             .version = {1, 1},
                             .data = slice_of(data, 5000)};
@@ -438,7 +438,7 @@ static void gentle_write_waits_for_the_disk(void)
     put_in_shard(2, 5, STORE_WRITE_GENTLY);
     CU_ASSERT_EQUAL(disk_write_outs_awaited(), before + 1);
     struct store_write w = {
-        .id = id_of(2), .shard = 5, .copies = COPIES, .flags = STORE_WRITE_GENTLY};
+        .id = id_of(2), .shard = 5, .layout = COPIES, .flags = STORE_WRITE_GENTLY};
     disk_fail_write_out();
     CU_ASSERT_EQUAL(store_write(f.store, &w, NULL), -ERR_TARGET_FAILED);
 }

@@ -144,7 +144,7 @@ static void a_chunk_is_in_one_shard(void)
 {
     struct store_write w = {.id = id_of(1),
                             .shard = SHARD + 1,
-                            .copies = COPIES,
+                            .layout = COPIES,
                             .flags = STORE_WRITE_CREATE,
                             .version = {1, 1},
                             .data = slice_of(old_bytes, SIZE)};
@@ -168,7 +168,7 @@ static void one_id_in_two_tables(void)
 {
     struct store_write w = {.id = id_of(1),
                             .shard = SHARD,
-                            .copies = COPIES + 1,
+                            .layout = COPIES + 1,
                             .flags = STORE_WRITE_CREATE,
                             .version = {1, 2},
                             .data = slice_of(new_bytes, SIZE)};

@@ -83,7 +83,7 @@ bool fixture_report(struct fixture *f, unsigned copies, uint32_t shard, uint64_t
                     uint32_t target, enum shard_report_kind kind, uint32_t reporter)
 {
     struct rec_shard_report report = {
-        .copies = (uint8_t)copies,
+        .layout = (uint8_t)copies,
         .shard = shard,
         .epoch = epoch,
         .target = target,

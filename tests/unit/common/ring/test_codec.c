@@ -180,8 +180,8 @@ static void bad_rows_change_nothing(void)
     fixture_init(&held, 3, 8, 2);
     for (size_t i = 0; i < sizeof bad / sizeof *bad; i++) {
         struct rec_shard_slots rows[2] = {
-            {.copies = 2, .shard = 1, .epoch = 7, .slots = slice_of(bad[0].slots, 10)},
-            {.copies = bad[i].copies,
+            {.layout = 2, .shard = 1, .epoch = 7, .slots = slice_of(bad[0].slots, 10)},
+            {.layout = bad[i].copies,
              .shard = bad[i].shard,
              .epoch = bad[i].epoch,
              .slots = slice_of(bad[i].slots, bad[i].size)},

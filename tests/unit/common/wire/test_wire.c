@@ -83,7 +83,7 @@ static struct wire_attr make_attr(void)
 {
     struct wire_attr a = {.inode = make_u64(), .mode = make_u32(), .size = make_u64()};
     a.mtime_ns = make_i64();
-    a.copies = make_u8();
+    a.layout = make_u8();
     a.restores = make_u32();
     a.quota = make_u64();
     return a;

@@ -20,7 +20,7 @@ void world_start(unsigned targets, uint32_t shards, unsigned copies)
 {
     memset(&world, 0, sizeof world);
     leader_init(&world.l, targets, shards, copies);
-    world.l.options.copies_wanted = 1u << copies;
+    world.l.options.layouts_wanted = (struct layout_set){{1u << copies}};
     world.copies = copies;
     world.ends_per_mille = 1000;
     prng_init(&world.random, 1);
@@ -53,8 +53,8 @@ static void count_plan(void)
     for (unsigned i = 0; i < world.l.plan->replacement_count; i++) {
         const struct rec_slot_change *c = &world.l.plan->replacements[i];
         enum slot_state state = SLOT_OFFLINE;
-        const struct shard *s = shard_table_shard(&world.l.f.table, c->copies, c->shard);
-        CU_ASSERT_TRUE(shard_has_member(s, c->copies, c->old_target, &state));
+        const struct shard *s = shard_table_shard(&world.l.f.table, c->layout, c->shard);
+        CU_ASSERT_TRUE(shard_has_member(s, c->layout, c->old_target, &state));
         world.moves += state == SLOT_INSYNC;
         world.repairs += state == SLOT_OFFLINE;
         world.bytes_moved += world.bytes[c->shard];
@@ -86,7 +86,8 @@ static void step(const uint32_t *silent, unsigned number)
     for (uint32_t shard = 0; shard < world.l.f.table.shard_count; shard++)
         if (prng_chance(&world.random, world.ends_per_mille) && !waits_for_room(shard))
             leader_finish(&world.l, world.copies, shard);
-    world.not_full += cluster_summarize(&world.l.f.table, 0).full < world.l.f.table.shard_count;
+    world.not_full += cluster_summarize(&world.l.f.table, (struct layout_set){0}).full <
+                      world.l.f.table.shard_count;
     if (world.leaders_every && number % world.leaders_every == world.leaders_every - 1)
         world_change_leader();
 }
@@ -105,7 +106,8 @@ bool world_is_still(void)
 {
     return world.l.plan->replacement_count == 0 && world.l.plan->weight_count == 0 &&
            world_marks() == 0 && world.l.plan->waiting == 0 &&
-           cluster_summarize(&world.l.f.table, 0).full == world.l.f.table.shard_count;
+           cluster_summarize(&world.l.f.table, (struct layout_set){0}).full ==
+               world.l.f.table.shard_count;
 }
 
 void world_pass(unsigned steps, const uint32_t *silent)

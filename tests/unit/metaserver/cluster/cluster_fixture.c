@@ -54,7 +54,7 @@ void leader_plan(struct leader *l)
         .target_count = LEADER_TARGETS_MAX,
         .drains = l->drains,
         .drain_count = l->drain_count,
-        .unused = l->unused,
+        .unused = {{l->unused}},
         .now_ms = l->now_ms,
         .leader_since_ms = l->since_ms,
     };
@@ -78,13 +78,13 @@ void leader_apply(struct leader *l)
     if (plan->aside_count)
         CU_ASSERT_TRUE(shard_table_set_aside(table, ++l->f.version, plan->aside, plan->aside_count,
                                              !plan->aside_is_over));
-    if (plan->unform_copies) {
-        (void)shard_table_unform(table, ++l->f.version, plan->unform_copies);
-        l->unused &= ~(1u << plan->unform_copies);
-        l->options.copies_wanted &= ~(1u << plan->unform_copies);
+    if (plan->unform_layout) {
+        (void)shard_table_unform(table, ++l->f.version, plan->unform_layout);
+        l->unused &= ~(1u << plan->unform_layout);
+        layout_set_remove(&l->options.layouts_wanted, (uint8_t)plan->unform_layout);
     }
-    if (plan->form_copies)
-        CU_ASSERT_EQUAL(shard_table_form(table, ++l->f.version, plan->form_copies), 0);
+    if (plan->form_layout)
+        CU_ASSERT_EQUAL(shard_table_form(table, ++l->f.version, plan->form_layout), 0);
     for (unsigned i = 0; i < plan->weight_count; i++)
         CU_ASSERT_TRUE(shard_table_set_weight(table, ++l->f.version, &plan->weights[i]));
     for (unsigned i = 0; i < plan->replacement_count; i++)
@@ -138,7 +138,8 @@ uint32_t leader_blocked(const struct leader *l, uint32_t target, enum job_reason
 
 struct slot_counts slots_of(const struct shard_table *table, uint32_t target)
 {
-    struct slot_counts *counts = cluster_count_slots(table, 0), its = {.slots = 0};
+    struct slot_counts *counts = cluster_count_slots(table, (struct layout_set){0}),
+                       its = {.slots = 0};
     const struct target *t = shard_table_target(table, target);
     if (t)
         its = counts[t - table->targets];

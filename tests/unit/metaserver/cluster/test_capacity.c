@@ -43,7 +43,7 @@ static void weights_follow_capacities(void)
 static void forms_by_capacities(void)
 {
     world_start(4, 64, 0);
-    world.l.options.copies_wanted = 1u << 1;
+    world.l.options.layouts_wanted = (struct layout_set){{1u << 1}};
     world.copies = 1;
     world_set_space(1, 1000, 5);
     world_set_space(2, 1000, 5);
@@ -59,7 +59,7 @@ static void forms_by_capacities(void)
 static void one_disk_is_very_large(void)
 {
     world_start(3, 64, 0);
-    world.l.options.copies_wanted = 1u << 2;
+    world.l.options.layouts_wanted = (struct layout_set){{1u << 2}};
     world.copies = 2;
     world_set_space(1, 16, 5);
     world_set_space(2, 16, 5);
@@ -276,7 +276,7 @@ static void a_full_disk_holds_nobody_up(void)
     world.full = 3;
     CU_ASSERT_TRUE(drop_out(3) > 8);
     world_pass(100, NULL);
-    CU_ASSERT_EQUAL(cluster_summarize(&world.l.f.table, 0).full, 64);
+    CU_ASSERT_EQUAL(cluster_summarize(&world.l.f.table, (struct layout_set){0}).full, 64);
     world_set_admin(1, TARGET_DRAINING);
     world_pass(200, NULL);
     CU_ASSERT_EQUAL(slots_of(&world.l.f.table, 1).slots, 0);
@@ -299,7 +299,7 @@ static void a_full_disk_may_return(void)
     CU_ASSERT_EQUAL(slots_of(&world.l.f.table, 3).slots, before);
     world.full = 0;
     world_pass(20, NULL);
-    CU_ASSERT_EQUAL(cluster_summarize(&world.l.f.table, 0).full, 64);
+    CU_ASSERT_EQUAL(cluster_summarize(&world.l.f.table, (struct layout_set){0}).full, 64);
     world_finish();
 }
 
@@ -318,7 +318,7 @@ static void a_disk_fills_up_meanwhile(void)
     world.ends_per_mille = 1000;
     world_pass(200, NULL);
     CU_ASSERT_EQUAL(slots_of(&world.l.f.table, 1).slots, 0);
-    CU_ASSERT_EQUAL(cluster_summarize(&world.l.f.table, 0).full, 64);
+    CU_ASSERT_EQUAL(cluster_summarize(&world.l.f.table, (struct layout_set){0}).full, 64);
     world_finish();
 }
 

@@ -23,7 +23,7 @@ static void start(unsigned targets, unsigned copies)
 {
     world_start(0, SHARDS, 0);
     world.copies = copies;
-    world.l.options.copies_wanted = 1u << copies;
+    world.l.options.layouts_wanted = (struct layout_set){{1u << copies}};
     for (uint32_t id = 1; id <= targets; id++)
         join(id);
     world_settle(NULL);

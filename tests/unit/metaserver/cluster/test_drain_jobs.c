@@ -14,7 +14,7 @@ static void finish(void)
 static void start_large(unsigned targets, uint32_t shards, unsigned copies)
 {
     leader_init(&l, targets, shards, copies);
-    l.options.copies_wanted = 1u << copies;
+    l.options.layouts_wanted = (struct layout_set){{1u << copies}};
     leader_set_admin(&l, 2, TARGET_DRAINING);
     l.drains[0] = (struct drain_view){.target = 2, .job = 1};
     l.drain_count = 1;
@@ -173,7 +173,7 @@ static void missing_copy_comes_first(void)
                                l.f.table.shards[2][n].slot[1].state >= SLOT_INSYNC);
     }
     CU_ASSERT_EQUAL(counts_of(2).slots, 0);
-    CU_ASSERT_EQUAL(cluster_summarize(&l.f.table, 0).full, 16);
+    CU_ASSERT_EQUAL(cluster_summarize(&l.f.table, (struct layout_set){0}).full, 16);
     CU_ASSERT_EQUAL(l.plan->blocked_count, 0);
     finish();
 }
@@ -274,7 +274,7 @@ static void pace(void)
     } cases[] = {{0, 16}, {1 << 20, 16}, {8 << 20, 8}, {64 << 20, 2}, {1ull << 40, 2}};
     for (unsigned c = 0; c < sizeof cases / sizeof *cases; c++) {
         leader_init(&l, 2, 64, 1); /* all of one go to the other, from one source */
-        l.options.copies_wanted = 1u << 1;
+        l.options.layouts_wanted = (struct layout_set){{1u << 1}};
         set_sizes(cases[c].slot_bytes, 0, 0);
         leader_settle(&l, 1);
         leader_set_admin(&l, 2, TARGET_DRAINING);

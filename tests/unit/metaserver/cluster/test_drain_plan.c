@@ -37,7 +37,7 @@ static struct cluster_view view(void)
     return (struct cluster_view){.table = &l.f.table,
                                  .targets = l.views,
                                  .target_count = LEADER_TARGETS_MAX,
-                                 .unused = l.unused,
+                                 .unused = {{l.unused}},
                                  .now_ms = l.now_ms,
                                  .leader_since_ms = l.since_ms};
 }
@@ -55,7 +55,7 @@ static const struct rec_job_check *check_of(enum job_check_kind kind, unsigned c
 {
     static const struct rec_job_check none = {.need = 111, .have = 222};
     for (unsigned i = 0; i < plan.check_count; i++)
-        if (plan.checks[i].check == kind && (copies == 0 || plan.checks[i].copies == copies))
+        if (plan.checks[i].check == kind && (copies == 0 || plan.checks[i].layout == copies))
             return &plan.checks[i];
     return &none;
 }
@@ -221,7 +221,7 @@ static void unused_table(void)
     CU_ASSERT_EQUAL(plan.load.slots, slots);
     EXPECT(COPIES, 5, 111, 222, 0); /* no such line */
     leader_set_admin(&l, 5, TARGET_DRAINING);
-    l.options.copies_wanted = 1u << 2 | 1u << 5;
+    l.options.layouts_wanted = (struct layout_set){{1u << 2 | 1u << 5}};
     leader_settle(&l, 2);
     for (unsigned i = 0; i < 100 && slots_of(&l.f.table, 5).slots > 0; i++)
         leader_step(&l, NULL, 2, SHARDS);

@@ -99,7 +99,7 @@ static const char *step(struct life *w)
 
 static bool is_whole(const struct life *w)
 {
-    return cluster_summarize(&w->l.f.table, 0).full == SHARDS;
+    return cluster_summarize(&w->l.f.table, (struct layout_set){0}).full == SHARDS;
 }
 
 static const char *run(uint64_t seed)
@@ -111,7 +111,7 @@ static const char *run(uint64_t seed)
     w.targets = (unsigned)prng_between(&w.random, w.copies + 2, 10);
     leader_init(&w.l, w.targets, SHARDS, w.copies);
     w.l.options.down_out_ms = 20000;
-    w.l.options.copies_wanted = 1u << w.copies;
+    w.l.options.layouts_wanted = (struct layout_set){{1u << w.copies}};
     for (uint32_t id = 1; id <= w.targets; id++) {
         w.alive[id] = true;
         w.incarnation[id] = 1;

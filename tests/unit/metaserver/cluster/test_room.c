@@ -10,7 +10,7 @@ static void start(const char *const *hosts, const uint64_t *gibibytes)
 {
     world_start(0, WORLD_SHARDS, 0);
     world.copies = 2;
-    world.l.options.copies_wanted = 1u << 2;
+    world.l.options.layouts_wanted = (struct layout_set){{1u << 2}};
     for (uint32_t id = 1; hosts[id - 1]; id++) {
         world_stand_in(id, hosts[id - 1]);
         world_set_space(id, gibibytes[id - 1], 0);

@@ -18,7 +18,7 @@ void form(unsigned copies)
     for (uint32_t i = 1; i <= TARGETS; i++)
         CU_ASSERT_EQUAL(enlist(i, 1), 0);
     if (copies)
-        CU_ASSERT_EQUAL(APPLY(&m, shards_form, .copies = (uint8_t)copies), 0);
+        CU_ASSERT_EQUAL(APPLY(&m, shards_form, .layout = (uint8_t)copies), 0);
 }
 
 int drain(uint32_t a, uint32_t b)
@@ -54,7 +54,7 @@ int change(uint32_t shard, uint32_t from, uint32_t to)
 int report_at(uint32_t shard, uint64_t epoch, uint32_t target, enum shard_report_kind kind,
               uint32_t reporter, uint64_t chunks)
 {
-    struct rec_shard_report row = {.copies = COPIES,
+    struct rec_shard_report row = {.layout = COPIES,
                                    .shard = shard,
                                    .epoch = epoch,
                                    .target = target,

@@ -127,7 +127,7 @@ static void unwanted_copies(void)
 {
     struct inode i;
     CHECK(inode_get(m.view, 3, &i) == 0);
-    i.copies = 4;
+    i.layout = 4;
     inode_put(m.fs, &i);
 }
 

@@ -99,24 +99,24 @@ static int move_to(uint64_t inode, uint8_t copies)
 static void directories_are_inherited(void)
 {
     begin();
-    CU_ASSERT_EQUAL(fs_copies_wanted(m.fs), 1u << 1);
+    CU_ASSERT_EQUAL(fs_layouts_wanted(m.fs).bits[0], 1u << 1);
     uint64_t dir = make(ROOT, ROOT_INODE, "d", S_IFDIR | 0777);
     uint64_t old = make(USER, dir, "old", S_IFREG | 0644);
     CU_ASSERT_EQUAL(set(USER, dir, 3), -ERR_PERMISSION);
     CU_ASSERT_EQUAL(set(ROOT, dir, 0), -ERR_INVALID);
     CU_ASSERT_EQUAL(set(ROOT, dir, COPIES_MAX + 1), -ERR_INVALID);
     CU_ASSERT_EQUAL(set(ROOT, 4711, 3), -ERR_STALE_HANDLE);
-    CU_ASSERT_EQUAL(fs_copies_wanted(m.fs), 1u << 1);
+    CU_ASSERT_EQUAL(fs_layouts_wanted(m.fs).bits[0], 1u << 1);
     CU_ASSERT_EQUAL(set(ROOT, dir, 3), 0);
-    CU_ASSERT_EQUAL(entry().copies, 3);
-    CU_ASSERT_EQUAL(fs_copies_wanted(m.fs), 1u << 1 | 1u << 3);
-    CU_ASSERT_EQUAL(attr_of(old).copies, 1);
-    CU_ASSERT_EQUAL(attr_of(make(USER, dir, "new", S_IFREG | 0644)).copies, 3);
+    CU_ASSERT_EQUAL(entry().layout, 3);
+    CU_ASSERT_EQUAL(fs_layouts_wanted(m.fs).bits[0], 1u << 1 | 1u << 3);
+    CU_ASSERT_EQUAL(attr_of(old).layout, 1);
+    CU_ASSERT_EQUAL(attr_of(make(USER, dir, "new", S_IFREG | 0644)).layout, 3);
     uint64_t sub = make(USER, dir, "sub", S_IFDIR | 0755);
-    CU_ASSERT_EQUAL(attr_of(make(USER, sub, "deep", S_IFREG | 0644)).copies, 3);
+    CU_ASSERT_EQUAL(attr_of(make(USER, sub, "deep", S_IFREG | 0644)).layout, 3);
     CU_ASSERT_EQUAL(set(USER, sub, 2), 0);
-    CU_ASSERT_EQUAL(attr_of(make(USER, sub, "deeper", S_IFREG | 0644)).copies, 2);
-    CU_ASSERT_EQUAL(attr_of(dir).copies, 3);
+    CU_ASSERT_EQUAL(attr_of(make(USER, sub, "deeper", S_IFREG | 0644)).layout, 2);
+    CU_ASSERT_EQUAL(attr_of(dir).layout, 3);
     CU_ASSERT_EQUAL(APPLY(&m, meta_symlink, ROOT, dir, S("link"), S("old")), 0);
     CU_ASSERT_EQUAL(set(ROOT, entry().inode, 2), -ERR_INVALID);
     end();
@@ -137,15 +137,15 @@ static void wanted_tables_are_kept(void)
     fs_command_encode(&c, &m.envelope);
     CU_ASSERT_EQUAL(fs_begin_batch(m.fs), 0);
     CU_ASSERT_EQUAL(fs_apply(m.fs, m.index + 1, 1, bytes_slice(&m.envelope), &m.result), 0);
-    CU_ASSERT_EQUAL(fs_copies_wanted(m.fs), 1u << 1 | 1u << 4 | 1u << 5);
+    CU_ASSERT_EQUAL(fs_layouts_wanted(m.fs).bits[0], 1u << 1 | 1u << 4 | 1u << 5);
     fs_abort_batch(m.fs);
-    CU_ASSERT_EQUAL(fs_copies_wanted(m.fs), 1u << 1 | 1u << 5);
+    CU_ASSERT_EQUAL(fs_layouts_wanted(m.fs).bits[0], 1u << 1 | 1u << 5);
     machine_check(&m);
     machine_stop(&m);
     struct kv *again;
     CU_ASSERT_EQUAL_FATAL(kv_lmdb_open(dir, 64 << 20, &again), 0);
     machine_start(&m, again);
-    CU_ASSERT_EQUAL(fs_copies_wanted(m.fs), 1u << 1 | 1u << 5);
+    CU_ASSERT_EQUAL(fs_layouts_wanted(m.fs).bits[0], 1u << 1 | 1u << 5);
     end();
     remove_dir(dir);
 }
@@ -155,7 +155,7 @@ static unsigned garbage_of(uint8_t copies, uint32_t generation)
     struct fs_garbage g = {0};
     unsigned count = 0;
     while (fs_next_garbage(m.view, g.seq, &g) == 0)
-        count += g.copies == copies && g.id.generation == generation;
+        count += g.layout == copies && g.id.generation == generation;
     return count;
 }
 
@@ -176,7 +176,8 @@ static void moves_switch_all_chunks(void)
     CU_ASSERT_EQUAL(move_begin(f, 3, &b), 0);
     CU_ASSERT(b.generation == FS_MOVE_STEP && b.item.chunk_total == 3 &&
               attr_of(f).chunk_generation == FS_MOVE_STEP + 1);
-    CU_ASSERT_EQUAL(fs_copies_wanted(m.fs), 1u << 1 | 1u << 3); /* formed before the first write */
+    CU_ASSERT_EQUAL(fs_layouts_wanted(m.fs).bits[0],
+                    1u << 1 | 1u << 3); /* formed before the first write */
     struct chunk_id old = {f, 2, 1}, made = {f, 2, b.generation}, next;
     CU_ASSERT(fs_find_chunk(m.view, &old) == 0 && fs_find_chunk(m.view, &made) == 0);
     CU_ASSERT(fs_next_chunk(m.view, f, 3, &next) == 0 && next.index == 300);
@@ -184,7 +185,7 @@ static void moves_switch_all_chunks(void)
     machine_check(&m);
     CU_ASSERT_EQUAL(move_end(&b), 0);
     struct wire_attr after = attr_of(f);
-    CU_ASSERT(after.copies == 3 && after.size == before.size && after.mtime_ns == before.mtime_ns);
+    CU_ASSERT(after.layout == 3 && after.size == before.size && after.mtime_ns == before.mtime_ns);
     CU_ASSERT(after.data_version > before.data_version &&
               after.chunk_generation == 1 + 2 * FS_MOVE_STEP);
     CU_ASSERT(fs_find_chunk(m.view, &old) == -ERR_NO_ENTRY && fs_find_chunk(m.view, &made) == 0);
@@ -196,7 +197,7 @@ static void moves_switch_all_chunks(void)
     CU_ASSERT_EQUAL(ASK(&m, meta_chunks, .inode = f, .count_max = 10), 0);
     struct msg_meta_chunks_r r;
     CU_ASSERT_EQUAL(decode_meta_chunks_r(bytes_slice(&m.out), &r), 0);
-    CU_ASSERT(r.copies == 3 && r.generation == after.chunk_generation && r.chunks.count == 3 &&
+    CU_ASSERT(r.layout == 3 && r.generation == after.chunk_generation && r.chunks.count == 3 &&
               r.end);
     CU_ASSERT_EQUAL(APPLY(&m, meta_unlink, ROOT, ROOT_INODE, S("f")), 0);
     struct fs_status s;
@@ -236,7 +237,7 @@ static void moves_end_only_undisturbed(void)
     CU_ASSERT_EQUAL(APPLY(&m, meta_rename, ROOT, ROOT_INODE, S("f"), ROOT_INODE, S("g"), 0), 0);
     CU_ASSERT_EQUAL(APPLY(&m, meta_setattr, ROOT, f, .valid = SETATTR_MODE, .mode = 0600), 0);
     CU_ASSERT_EQUAL(move_end(&other), 0);
-    CU_ASSERT_EQUAL(attr_of(f).copies, 2);
+    CU_ASSERT_EQUAL(attr_of(f).layout, 2);
     cancel(&other);
     CU_ASSERT_EQUAL(move_begin(f, 3, &b), 0);
     cancel(&b);
@@ -338,7 +339,7 @@ static void jobs_do_not_undo_each_other(void)
     CU_ASSERT_EQUAL(start(4711, 3, true, 0), -ERR_STALE_HANDLE);
     CU_ASSERT_EQUAL(start(sub, 3, true, 100), 0);
     CU_ASSERT(started().job == 1 && started().is_new);
-    CU_ASSERT(attr_of(sub).copies == 3 && attr_of(file).copies == 1); /* new ones are right */
+    CU_ASSERT(attr_of(sub).layout == 3 && attr_of(file).layout == 1); /* new ones are right */
     CU_ASSERT_EQUAL(start(sub, 3, true, 100), 0);
     CU_ASSERT(started().job == 1 && !started().is_new);
     CU_ASSERT_EQUAL(start(sub, 2, false, 0), -ERR_REFUSED);
@@ -416,8 +417,8 @@ static void changes_without_copying(void)
     struct rec_inode_ref refs[] = {{.inode = dir},   {.inode = 4711},  {.inode = full},
                                    {.inode = other}, {.inode = empty}, {.inode = empty}};
     CU_ASSERT_EQUAL(APPLY(&m, copies_change, 1, {.count = 6, .items = refs}), 0);
-    CU_ASSERT(attr_of(dir).copies == 3 && attr_of(empty).copies == 3);
-    CU_ASSERT(attr_of(full).copies == 1 && attr_of(other).copies == 1);
+    CU_ASSERT(attr_of(dir).layout == 3 && attr_of(empty).layout == 3);
+    CU_ASSERT(attr_of(full).layout == 1 && attr_of(other).layout == 1);
     CU_ASSERT_EQUAL(fs_job(m.fs, 1)->slots_done, 1);
     CU_ASSERT_EQUAL(commit(empty, 0, 1, 1), -ERR_STALE_HANDLE); /* D12 */
     CU_ASSERT_EQUAL(APPLY(&m, copies_begin, 1, other, 1, attr_of(other).data_version),
@@ -444,13 +445,13 @@ static void a_table_that_nobody_uses_goes(void)
     const struct shard_table *t = fs_shard_table(m.fs);
     uint64_t dir = make(ROOT, ROOT_INODE, "d", S_IFDIR | 0755);
     CU_ASSERT_EQUAL(set(ROOT, dir, 5), 0);
-    CU_ASSERT_EQUAL(APPLY(&m, shards_form, .copies = 1), 0);
-    CU_ASSERT_EQUAL(APPLY(&m, shards_form, .copies = 5), 0);
+    CU_ASSERT_EQUAL(APPLY(&m, shards_form, .layout = 1), 0);
+    CU_ASSERT_EQUAL(APPLY(&m, shards_form, .layout = 5), 0);
     CU_ASSERT_EQUAL(unform(5), -ERR_REFUSED);
     uint64_t f = make(ROOT, dir, "f", S_IFREG | 0644);
     CU_ASSERT_EQUAL(APPLY(&m, meta_symlink, ROOT, dir, S("link"), S("f")), 0); /* needs none */
     CU_ASSERT_EQUAL(set(ROOT, dir, 1), 0);
-    CU_ASSERT(fs_copies_unused(m.fs) == 0 && unform(5) == -ERR_REFUSED); /* f */
+    CU_ASSERT(fs_layouts_unused(m.fs).bits[0] == 0 && unform(5) == -ERR_REFUSED); /* f */
     CU_ASSERT_EQUAL(commit(f, 0, 1, 1), 0);
     CU_ASSERT_EQUAL(APPLY(&m, meta_unlink, ROOT, dir, S("f")), 0);
     CU_ASSERT_EQUAL(unform(5), -ERR_REFUSED); /* its chunk has to be deleted */
@@ -458,12 +459,13 @@ static void a_table_that_nobody_uses_goes(void)
     CU_ASSERT_EQUAL(fs_next_garbage(m.view, 0, &g), 0);
     struct rec_garbage_ref row = {.seq = g.seq};
     CU_ASSERT_EQUAL(APPLY(&m, garbage_done, {.count = 1, .items = &row}), 0);
-    CU_ASSERT_EQUAL(fs_copies_unused(m.fs), 1u << 5);
+    CU_ASSERT_EQUAL(fs_layouts_unused(m.fs).bits[0], 1u << 5);
     f = make(ROOT, dir, "g", S_IFREG | 0644);
     CU_ASSERT_EQUAL(commit(f, 0, 1, 1), 0);
     uint64_t looked = m.index;
     CU_ASSERT_EQUAL(move_begin(f, 5, &b), 0);
-    CU_ASSERT(fs_copies_unused(m.fs) == 0 && unform(5) == -ERR_REFUSED); /* it is copied there */
+    CU_ASSERT(fs_layouts_unused(m.fs).bits[0] == 0 &&
+              unform(5) == -ERR_REFUSED); /* it is copied there */
     CU_ASSERT_EQUAL(APPLY(&m, job_set, b.job, JOB_PAUSE), 0);
     CU_ASSERT_EQUAL(unform(5), -ERR_REFUSED);
     cancel(&b);
@@ -471,7 +473,7 @@ static void a_table_that_nobody_uses_goes(void)
     CU_ASSERT(unform(1) == -ERR_INVALID && unform(0) == -ERR_INVALID && unform(6) == -ERR_INVALID);
     CU_ASSERT(t->shards[5] != NULL);
     CU_ASSERT_EQUAL(unform(5), 0);
-    CU_ASSERT(!t->shards[5] && t->shards[1] && fs_copies_wanted(m.fs) == 1u << 1);
+    CU_ASSERT(!t->shards[5] && t->shards[1] && fs_layouts_wanted(m.fs).bits[0] == 1u << 1);
     CU_ASSERT_EQUAL(unform(5), 0); /* a repeat */
     CU_ASSERT_EQUAL(APPLY(&m, copies_drop, f, b.generation, 5, 1), 0);
     CU_ASSERT_EQUAL(garbage_of(5, b.generation), 0); /* nobody could delete it */
@@ -488,7 +490,7 @@ static void epochs_never_come_again(void)
     uint64_t last = 0, session = m.session;
     for (unsigned life = 0; life < 4; life++) {
         CU_ASSERT_EQUAL(set(ROOT, ROOT_INODE, 3), 0);
-        CU_ASSERT_EQUAL(APPLY(&m, shards_form, .copies = 3), 0);
+        CU_ASSERT_EQUAL(APPLY(&m, shards_form, .layout = 3), 0);
         for (uint32_t n = 0; n < 8; n++)
             CU_ASSERT(shard_table_shard(fs_shard_table(m.fs), 3, n)->epoch > last);
         struct rec_target_life one = {.target = 1, .incarnation = life + 1};

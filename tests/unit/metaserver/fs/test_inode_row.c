@@ -31,7 +31,7 @@ static struct inode sample(uint32_t mode, unsigned parts)
 {
     struct inode i = {.number = NUMBER,
                       .mode = mode,
-                      .copies = 2,
+                      .layout = 2,
                       .nlink = 1,
                       .uid = 2,
                       .gid = 3,

@@ -469,12 +469,12 @@ static void shard_table_rows_follow(void)
                           .address = S("h:2"), .host = S("h2")),
                     0);
     machine_check(&m);
-    CU_ASSERT_EQUAL(APPLY(&m, shards_form, .copies = 2), 0);
-    CU_ASSERT_EQUAL(APPLY(&m, shards_form, .copies = 2), -ERR_EXISTS);
-    CU_ASSERT_EQUAL(APPLY(&m, shards_form, .copies = 5), -ERR_NO_SPACE);
+    CU_ASSERT_EQUAL(APPLY(&m, shards_form, .layout = 2), 0);
+    CU_ASSERT_EQUAL(APPLY(&m, shards_form, .layout = 2), -ERR_EXISTS);
+    CU_ASSERT_EQUAL(APPLY(&m, shards_form, .layout = 5), -ERR_NO_SPACE);
     machine_check(&m);
-    CU_ASSERT_EQUAL(APPLY(&m, shards_form, .copies = 1), 0);
-    CU_ASSERT_EQUAL(APPLY(&m, shards_form, .copies = COPIES_MAX + 1), -ERR_INVALID);
+    CU_ASSERT_EQUAL(APPLY(&m, shards_form, .layout = 1), 0);
+    CU_ASSERT_EQUAL(APPLY(&m, shards_form, .layout = COPIES_MAX + 1), -ERR_INVALID);
     struct rec_target_weight weight = {.target = 2, .weight = 1500, .rebalance = 1};
     CU_ASSERT_EQUAL(APPLY(&m, target_weights, {.count = 1, .items = &weight}), 0);
     const struct target *heavier = shard_table_target(fs_shard_table(m.fs), 2);
@@ -513,7 +513,7 @@ static void epochs_do_not_come_again(void)
     for (uint64_t life = 1; life <= 3; life++) {
         CU_ASSERT_EQUAL(APPLY(&m, target_register, .uuid = {{1}}, .incarnation = life), 0);
         if (life == 1)
-            CU_ASSERT_EQUAL(APPLY(&m, shards_form, .copies = 1), 0);
+            CU_ASSERT_EQUAL(APPLY(&m, shards_form, .layout = 1), 0);
     }
     uint64_t before = shard_table_chain(fs_shard_table(m.fs), 1, 0).epoch;
     CU_ASSERT_EQUAL(before, (1u << 20) + 2);

@@ -8,7 +8,7 @@ static uint64_t dir, first;
 static struct msg_meta_rename_r made;
 #define ROOT                caller_of(&m, 0, 0)
 #define USER                caller_of(&m, 7, 8)
-#define PUT(who, name, ...) keep(APPLY(&m, meta_put, who, dir, S(name), __VA_ARGS__, .copies = 1))
+#define PUT(who, name, ...) keep(APPLY(&m, meta_put, who, dir, S(name), __VA_ARGS__, .layout = 1))
 
 static int keep(int status)
 {
@@ -93,7 +93,7 @@ static void keeps_to_quota(void)
 static void needs_its_table(void)
 {
     begin(0755);
-    CU_ASSERT_EQUAL(APPLY(&m, meta_put, ROOT, dir, S("f"), first, .copies = 2), -ERR_STALE_HANDLE);
+    CU_ASSERT_EQUAL(APPLY(&m, meta_put, ROOT, dir, S("f"), first, .layout = 2), -ERR_STALE_HANDLE);
     m.fs->table.unformed[1] = 50;
     CU_ASSERT_EQUAL(PUT(ROOT, "f", first, .size = 1, .epoch = 49), -ERR_STALE_HANDLE);
     CU_ASSERT_EQUAL(PUT(ROOT, "f", first, .size = 1, .epoch = 51), 0);

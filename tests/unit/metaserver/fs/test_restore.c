@@ -69,7 +69,7 @@ static struct shard_table live_on(uint32_t *ret_dead)
     machine_start(&m, kv_mem_create());
     form(COPIES);
     CU_ASSERT_EQUAL(enlist(TARGETS + 1, 1), 0);
-    CU_ASSERT_EQUAL(APPLY(&m, shards_form, .copies = 3), 0);
+    CU_ASSERT_EQUAL(APPLY(&m, shards_form, .layout = 3), 0);
     *ret_dead = chain_of(0).member[0];
     CU_ASSERT_EQUAL(offline(*ret_dead), 0);
     CU_ASSERT_EQUAL(change(0, chain_of(0).member[0], TARGETS + 1), 0);
@@ -99,9 +99,9 @@ static void the_newest_table_starts_cold(void)
     CU_ASSERT_EQUAL(shard_of(0)->move.incoming, 0);
     CU_ASSERT_EQUAL(enlist(chain_of(0).member[0], 1), 0); /* the process that ran before */
     CU_ASSERT_TRUE(shard_proof(shard_of(0)).waits);       /* for the complete one */
-    CU_ASSERT_EQUAL(fs_copies_unused(m.fs), 0);
+    CU_ASSERT_EQUAL(fs_layouts_unused(m.fs).bits[0], 0);
     CU_ASSERT_EQUAL(APPLY(&m, config_set, S("hold_deletes")), 0);
-    CU_ASSERT_EQUAL(fs_copies_unused(m.fs), 1u << COPIES | 1u << 3);
+    CU_ASSERT_EQUAL(fs_layouts_unused(m.fs).bits[0], 1u << COPIES | 1u << 3);
     machine_check(&m);
     machine_stop(&m);
 }
@@ -137,7 +137,7 @@ static uint32_t generation_after(const struct fs_found *on_disks, size_t count)
 
 #define FOUND(index, generation, size, count, newer) \
     ((struct fs_found){                              \
-        .id = {0, index, generation}, .length = (size), .copies = (count), .is_newer = (newer)})
+        .id = {0, index, generation}, .length = (size), .layout = (count), .is_newer = (newer)})
 #define OLD(index, length)             FOUND(index, 1, length, 1, false)
 #define WRITTEN(index, length)         FOUND(index, 1, length, 1, true)
 #define NEW(index, generation, length) FOUND(index, generation, length, COPIES, true)
@@ -181,7 +181,7 @@ static void thawed_chunks_are_found(void)
     CU_ASSERT_EQUAL(AFTER(NEW(0, UINT32_MAX, 4096), NEW(1, UINT32_MAX, 10)), 1);
     /* It was moved, and then thawed. The chunks of one slot make no move. */
     CU_ASSERT_EQUAL(AFTER(NEW(0, FIRST, 4096), NEW(1, FIRST + 3, 10)), FIRST + 3);
-    CU_ASSERT(restored.written_count == 1 && after.copies == COPIES);
+    CU_ASSERT(restored.written_count == 1 && after.layout == COPIES);
     CU_ASSERT_EQUAL(AFTER(NEW(1, FIRST, 10), NEW(1, FIRST + 3, 10)), 1);
     /* It was frozen, and then moved. */
     CU_ASSERT_EQUAL(AFTER(NEW(0, FIRST + 1, 4096), NEW(1, FIRST + 1, 10)), FIRST + 1);
@@ -295,10 +295,10 @@ static void files_of_silent_shards_are_listed(void)
                         0);
         CHECK(fs_view_renew(m.view) == 0 && fs_get_attr(m.view, file, &before) == 0);
         struct shard_table table = kept_table();
-        uint8_t *silent = xcalloc(table.shard_count, 1);
+        struct layout_set *silent = xcalloc(table.shard_count, sizeof *silent);
         bool is_listed = round < 2;
-        silent[ring_shard_of_chunk(file, round % 2, table.shard_count)] =
-            (uint8_t)(1u << (is_listed ? before.copies : before.copies + 1));
+        layout_set_add(&silent[ring_shard_of_chunk(file, round % 2, table.shard_count)],
+                       is_listed ? before.layout : layout_next(before.layout));
         m.now_ns = before.ctime_ns + 1000;
         restore(&table, &(struct fs_seen){.silent = silent});
         free(silent);

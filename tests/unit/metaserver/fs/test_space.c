@@ -130,7 +130,7 @@ static void tell_story(struct machine *m)
     good.session = session.session;
     BOTH(target_register, .uuid = {{9}}, .name = S("c1"), .address = S("127.0.0.1:1"),
          .host = S("h"), .incarnation = 1);
-    BOTH(shards_form, .copies = 1);
+    BOTH(shards_form, .layout = 1);
     BOTH(meta_mkdir, caller_of(&good, 0, 0), ROOT_INODE, S("a"), 0755);
     BOTH(meta_mknod, caller_of(&good, 0, 0), ROOT_INODE, S("f"), S_IFREG | 0644, 0);
     CU_ASSERT_EQUAL_FATAL(decode_meta_entry_r(good.result.body, &entry), 0);

@@ -227,7 +227,7 @@ static bool is_used(uint8_t copies)
         if (model->nodes[i].nlink > 0 && model->nodes[i].copies == copies)
             return true;
     while (fs_next_garbage(m.view, g.seq, &g) == 0)
-        if (g.copies == copies)
+        if (g.layout == copies)
             return true;
     return false;
 }
@@ -243,7 +243,7 @@ static void step_tables(struct prng *p)
     for (; count < 64 && fs_next_garbage(m.view, g.seq, &g) == 0; count++)
         rows[count].seq = g.seq;
     CU_ASSERT_EQUAL_FATAL(APPLY(&m, garbage_done, {.count = count, .items = rows}), 0);
-    bool is_wanted = fs_copies_wanted(m.fs) & 1u << copies;
+    bool is_wanted = fs_layouts_wanted(m.fs).bits[0] & 1u << copies;
     if (is_wanted && !t->shards[copies] && prng_chance(p, 700)) {
         CU_ASSERT_EQUAL_FATAL(APPLY(&m, shards_form, copies), 0);
         return;
@@ -251,7 +251,7 @@ static void step_tables(struct prng *p)
     int expected = copies == 1 ? -ERR_INVALID : is_wanted && is_used(copies) ? -ERR_REFUSED : 0;
     CU_ASSERT_EQUAL_FATAL(APPLY(&m, shards_unform, copies, m.index), expected);
     if (expected == 0)
-        CU_ASSERT(!t->shards[copies] && !(fs_copies_wanted(m.fs) & 1u << copies));
+        CU_ASSERT(!t->shards[copies] && !(fs_layouts_wanted(m.fs).bits[0] & 1u << copies));
 }
 
 static void step_xattr(struct prng *p)
@@ -351,7 +351,7 @@ static void compare_with_model(void)
             fs_find_name(m.view, model->nodes[n->parent].inode, text_of(n->name), &inode), 0);
         CU_ASSERT_EQUAL_FATAL(inode, node->inode);
         CU_ASSERT_EQUAL_FATAL(fs_get_attr(m.view, inode, &a), 0);
-        CU_ASSERT_EQUAL(a.copies, node->copies);
+        CU_ASSERT_EQUAL(a.layout, node->copies);
         compare_xattrs(node);
         CU_ASSERT(node->directory ? S_ISDIR(a.mode)
                                   : a.nlink == node->nlink && a.size == node->size);

@@ -15,7 +15,7 @@ static void begin(uint16_t level)
     machine_start(&m, kv_mem_create());
     machine_init_at_level(&m, level);
     CU_ASSERT_EQUAL(enlist(1, incarnation = 1), 0);
-    CU_ASSERT_EQUAL(APPLY(&m, shards_form, .copies = 1), 0);
+    CU_ASSERT_EQUAL(APPLY(&m, shards_form, .layout = 1), 0);
     file = machine_make(&m, ROOT, ROOT_INODE, "f", S_IFREG | 0644);
 }
 

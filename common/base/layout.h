@@ -1,0 +1,84 @@
+/* A *layout* says how a file is stored: its number of replicas, and its class of disks. Each layout
+ * in use has one shard table, and the layout is that table's number (docs/internals/replicas.md).
+ * Pure; any thread.
+ *
+ * It is one byte, class << 6 | replicas. So the layouts of the default class are 1 to 5, and a
+ * number means the same in every cluster. Bits 4 and 5 are kept for parts of parity. 0 = none. */
+#ifndef CAIRN_BASE_LAYOUT_H
+#define CAIRN_BASE_LAYOUT_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+/* These numbers are on disk. */
+enum disk_class { CLASS_DEFAULT, CLASS_SSD, CLASS_HDD, CLASS_NVME, CLASS_COUNT };
+
+enum {
+    COPIES_MAX = 5,
+    LAYOUT_CLASS_SHIFT = 6,
+    LAYOUT_END = 256,                        /* the size of an array by layout */
+    LAYOUT_COUNT = CLASS_COUNT * COPIES_MAX, /* of valid ones */
+};
+
+static inline uint8_t layout_of(unsigned disk_class, unsigned copies)
+{
+    return (uint8_t)(disk_class << LAYOUT_CLASS_SHIFT | copies);
+}
+
+/* The number of slots of a shard. */
+static inline uint8_t layout_copies(unsigned layout)
+{
+    return layout & ((1u << LAYOUT_CLASS_SHIFT) - 1);
+}
+
+static inline uint8_t layout_class(unsigned layout)
+{
+    return (uint8_t)(layout >> LAYOUT_CLASS_SHIFT);
+}
+
+static inline bool layout_is_valid(unsigned layout)
+{
+    return layout < LAYOUT_END && layout_copies(layout) >= 1 && layout_copies(layout) <= COPIES_MAX;
+}
+
+/* Numbers the valid layouts from 0 to LAYOUT_COUNT - 1, for arrays that must be small. */
+static inline unsigned layout_index(unsigned layout)
+{
+    return layout_class(layout) * COPIES_MAX + layout_copies(layout) - 1u;
+}
+
+/* The next higher valid layout: the first after 0, and 0 after the last. */
+static inline uint8_t layout_next(unsigned layout)
+{
+    if (layout_copies(layout) < COPIES_MAX)
+        return (uint8_t)(layout + 1);
+    return layout_class(layout) + 1 < CLASS_COUNT ? layout_of(layout_class(layout) + 1u, 1) : 0;
+}
+
+/* Declare `layout`, and run through the valid layouts: all, or those of one class. */
+#define LAYOUT_EACH(layout) for (uint8_t layout = 1; layout != 0; layout = layout_next(layout))
+#define LAYOUT_EACH_OF(disk_class, layout) \
+    for (uint8_t layout = layout_of(disk_class, 1); layout_copies(layout) <= COPIES_MAX; layout++)
+
+/* ---- sets of layouts; all zero = empty ---- */
+
+struct layout_set {
+    uint64_t bits[LAYOUT_END / 64];
+};
+
+static inline bool layout_set_has(struct layout_set set, unsigned layout)
+{
+    return layout < LAYOUT_END && (set.bits[layout / 64] >> layout % 64 & 1);
+}
+
+static inline void layout_set_add(struct layout_set *set, uint8_t layout)
+{
+    set->bits[layout / 64] |= UINT64_C(1) << layout % 64;
+}
+
+static inline void layout_set_remove(struct layout_set *set, uint8_t layout)
+{
+    set->bits[layout / 64] &= ~(UINT64_C(1) << layout % 64);
+}
+
+#endif
