@@ -223,6 +223,8 @@ static int check(struct options *o, struct err_text *why)
         return err_set(ERR_CONFIG, why, "name is not set: give this server a name in [node]");
     if (!net_encrypt_parse(v->encrypt, &c->encrypt))
         return err_set(ERR_CONFIG, why, "encrypt '%.60s' is none of yes, no, always", v->encrypt);
+    if (!disk_class_parse(v->class, &c->disk_class))
+        return err_set(ERR_CONFIG, why, "class '%.60s' is none of " DISK_CLASS_NAMES, v->class);
     if (key_read_server(v->key_file, &o->key, why) != 0)
         return -ERR_CONFIG;
     c->cluster = o->key.cluster;

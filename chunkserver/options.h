@@ -16,6 +16,8 @@
     X(node, host, TEXT, "", 0, 0, "failure domain as zone/rack/host (default: the server's name)") \
     X(node, init, NUMBER, "0", 0, DAEMON_NUMBER_MAX,                                               \
       "initialize the directory of the target with this number, and exit")                         \
+    X(node, class, TEXT, "default", 0, 0,                                                          \
+      "class of the targets that it initializes: " DISK_CLASS_NAMES)                               \
     X(targets, target, LIST, "", 0, 0, "NUMBER=DIRECTORY of a disk; repeat for each disk")         \
     X(net, listen, TEXT, "127.0.0.1:7101", 0, 0, "host:port to listen on")                         \
     X(net, address, TEXT, "", 0, 0,                                                                \

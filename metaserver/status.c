@@ -92,6 +92,7 @@ static void fill_target(struct metaserver *m, const struct target *t,
     }
     ret->host = slice_str(t->host);
     ret->weight = t->weight;
+    ret->disk_class = t->disk_class;
     ret->admin_left_ms = jobs_maintenance_left_ms(m, t->id);
     ret->may_have_lost =
         t->admin == TARGET_DRAINING && targets_may_have_lost(m, t) && targets_may_have_losses(m);
@@ -206,8 +207,8 @@ static struct room find_room(struct metaserver *m, const struct fs_status *count
     struct leader_view look;
     struct room_trash trash = {0};
     if (!fs_config(m->fs, CONFIG_hold_deletes)) /* F15 */
-        trash = (struct room_trash){counts->trash_bytes - counts->trash_shared_bytes,
-                                    counts->trash_files};
+        trash =
+            (struct room_trash){counts->trash_freeable[layout_class(layout)], counts->trash_files};
     targets_look(m, &look);
     struct room room = room_of(&look.view, layout, trash);
     targets_look_end(&look);
@@ -223,6 +224,32 @@ static void fill_room(struct metaserver *m, const struct fs_status *counts, stru
     r->unusable_bytes = room.unusable_bytes;
     r->largest_target = room.largest;
     r->smallest_target = room.smallest;
+}
+
+/* The highest class that has a target. */
+static unsigned last_class(const struct metaserver *m)
+{
+    unsigned last = CLASS_COUNT - 1;
+    while (last != CLASS_DEFAULT && !shard_table_has_class(fs_shard_table(m->fs), last))
+        last--;
+    return last;
+}
+
+/* `r` borrows from `rows`. */
+static void fill_classes(struct metaserver *m, const struct fs_status *counts,
+                         struct rec_class_room rows[CLASS_COUNT], struct msg_status_r *r)
+{
+    unsigned copies = layout_copies(r->room_layout);
+    r->classes = (struct wire_list){.items = rows};
+    for (unsigned i = 0; last_class(m) != CLASS_DEFAULT && i < CLASS_COUNT; i++) {
+        if (!shard_table_has_class(fs_shard_table(m->fs), i))
+            continue;
+        struct room room = find_room(m, counts, layout_of(i, copies));
+        rows[r->classes.count++] =
+            (struct rec_class_room){.layout = layout_of(i, copies),
+                                    .total = room.used_bytes + room.bytes[copies],
+                                    .free = room.bytes[copies]};
+    }
 }
 
 /* Adds the lists of metaservers and targets, and replies. */
@@ -298,7 +325,9 @@ void status_answer(struct metaserver *m, struct rpc_request *take_request)
         .snapshot_count = counts.snapshot_count,
         .snapshot_bytes = counts.snapshot_bytes,
     };
+    struct rec_class_room classes[CLASS_COUNT];
     fill_room(m, &counts, &r);
+    fill_classes(m, &counts, classes, &r);
     sessions_report_worst(m, &r);
     (void)fs_trash_oldest(meta_view(m), &r.trash_oldest_ns);
     bool tells_paths = may_see_paths(m, take_request->remote);
@@ -348,8 +377,11 @@ static void answer_statfs(struct metaserver *m, struct rpc_request *take_request
     fs_get_status(m->fs, &counts);
     unsigned layout = layout_at(m, &counts, ask.inode);
     struct room room = find_room(m, &counts, layout);
-    for (unsigned n = 1; n <= COPIES_MAX; n++)
-        put_u64(&rooms, room.bytes[n]);
+    for (unsigned i = 0, last = last_class(m); i <= last; i++) {
+        struct room its = i == layout_class(layout) ? room : find_room(m, &counts, layout_of(i, 1));
+        for (unsigned n = 1; n <= COPIES_MAX; n++)
+            put_u64(&rooms, its.bytes[n]);
+    }
     uint64_t bytes_free = room.bytes[layout_copies(layout)];
     struct msg_meta_statfs_r r = {.bytes_total = room.used_bytes + bytes_free,
                                   .bytes_free = bytes_free,

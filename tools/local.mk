@@ -56,13 +56,13 @@ noinst_LIBRARIES += %D%/libtools.a
     %D%/cmd/offsite.c \
     %D%/cmd/quota.c \
     %D%/cmd/remove.c \
-    %D%/cmd/replicas.c \
     %D%/cmd/retire.c \
     %D%/cmd/scrub.c \
     %D%/cmd/server.c \
     %D%/cmd/snapshot.c %D%/cmd/snapshot.h \
     %D%/cmd/snapshot_restore.c \
     %D%/cmd/status.c \
+    %D%/cmd/storage.c \
     %D%/cmd/top.c \
     %D%/cmd/trash.c \
     %D%/cmd/upgrade.c \
@@ -96,6 +96,7 @@ noinst_LIBRARIES += %D%/libtools.a
     %D%/host/dev_cluster.c %D%/host/dev_cluster.h \
     %D%/host/dev_process.c \
     %D%/host/host.c %D%/host/host.h \
+    %D%/host/host_class.c %D%/host/host_class.h \
     %D%/host/host_disks.c %D%/host/host_disks.h \
     %D%/host/host_place.c %D%/host/host_place.h \
     %D%/host/host_enter.c %D%/host/host_enter.h \

@@ -48,7 +48,13 @@ static const struct command *const meta_commands[] = {
 
 static const struct command *const replicas_commands[] = {
     &command_replicas_set,
-    &command_replicas_get,
+    &command_storage_get,
+    NULL,
+};
+
+static const struct command *const storage_commands[] = {
+    &command_storage_set,
+    &command_storage_get,
     NULL,
 };
 
@@ -161,9 +167,15 @@ static const struct command meta_group = {
     .subcommands = meta_commands,
 };
 
+static const struct command storage_group = {
+    .name = "storage",
+    .summary = "show and set the replicas and the disks of files and directories",
+    .subcommands = storage_commands,
+};
+
 static const struct command replicas_group = {
     .name = "replicas",
-    .summary = "show and set the replicas of files and directories",
+    .summary = "short for cairn storage, with replicas only",
     .subcommands = replicas_commands,
 };
 
@@ -210,25 +222,14 @@ static const struct command alert_group = {
 };
 
 static const struct command *const commands[] = {
-    &dev_group,       &cluster_group,
-    &command_token,   &command_join,
-    &client_group,    &key_group,
-    &command_status,  &command_health,
-    &alert_group,     &command_top,
-    &command_web,     &server_group,
-    &target_group,    &job_group,
-    &config_group,    &meta_group,
-    &command_upgrade, &command_fsck,
-    &command_scrub,   &damage_group,
-    &file_group,      &command_mount,
-    &command_umount,  &command_ls,
-    &command_stat,    &command_du,
-    &command_cat,     &command_mkdir,
-    &command_rm,      &command_mv,
-    &trash_group,     &snapshot_group,
-    &quota_group,     &replicas_group,
-    &command_cp,      &command_sync,
-    &offsite_group,   NULL,
+    &dev_group,   &cluster_group,   &command_token,  &command_join,  &client_group,
+    &key_group,   &command_status,  &command_health, &alert_group,   &command_top,
+    &command_web, &server_group,    &target_group,   &job_group,     &config_group,
+    &meta_group,  &command_upgrade, &command_fsck,   &command_scrub, &damage_group,
+    &file_group,  &command_mount,   &command_umount, &command_ls,    &command_stat,
+    &command_du,  &command_cat,     &command_mkdir,  &command_rm,    &command_mv,
+    &trash_group, &snapshot_group,  &quota_group,    &storage_group, &replicas_group,
+    &command_cp,  &command_sync,    &offsite_group,  NULL,
 };
 
 int main(int argc, char **argv)

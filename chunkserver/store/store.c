@@ -199,6 +199,7 @@ static int make_target(struct store *s, const char *path, const struct store_opt
         return status;
     s->label = (struct label){.cluster = o->cluster,
                               .target = o->target ? *o->target : uuid_make(),
+                              .disk_class = o->disk_class,
                               .clean = true,
                               .index_good = false};
     int error = intent_create(s->root);
@@ -383,6 +384,7 @@ int store_open(const char *path, const struct store_options *options, struct sto
                                         .incarnation = s->label.incarnation,
                                         .memory_since = s->label.memory_since,
                                         .number = s->label.number,
+                                        .disk_class = s->label.disk_class,
                                         .scrub = s->label.scrub,
                                         .start = how,
                                         .can_prove_kill = s->note.fd >= 0};

@@ -46,8 +46,9 @@ struct store;
 struct store_options {
     struct uuid cluster; /* the directory must belong to it */
     const struct uuid
-        *target; /* the directory must have this uuid; NULL: any (a new one at init) */
-    bool init;   /* make a new target; refused when there already is one */
+        *target;        /* the directory must have this uuid; NULL: any (a new one at init) */
+    bool init;          /* make a new target; refused when there already is one */
+    uint8_t disk_class; /* for the label of a new target */
     uint32_t reserve_per_mille; /* kept free: writes that allocate are refused below; default 50 */
     const char *boot_id;        /* text that changes with each boot of the machine */
     uint32_t open_chunks_max;   /* bound of cached headers and open files; 0 = 1024 */
@@ -84,6 +85,7 @@ struct store_info {
     uint64_t memory_since; /* the first incarnation after the last power cut, failure or unproven
                               kill: none since has lost what was only in the page cache */
     uint32_t number;       /* in the cluster, as store_set_number left it; 0 = none yet */
+    uint8_t disk_class;    /* as it was made */
     enum store_start start;
     bool can_prove_kill;      /* false without /dev/shm: a kill then counts as a power cut (D47) */
     struct store_scrub scrub; /* as store_set_scrub left it */

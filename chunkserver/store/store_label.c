@@ -21,6 +21,7 @@ enum {
     SLOT_SIZE = 512,
     SLOT_CRC_AT = SLOT_SIZE - 4,
     SCRUB_AT = 128,
+    CLASS_AT = 176,
     FLAG_CLEAN = 1,
     FLAG_INDEX_GOOD = 4,      /* formerly 2, without CRCs; an old release rebuilds the index */
     FLAG_LOGS_OVERWRITES = 8, /* a program that does not know it clears it */
@@ -82,6 +83,7 @@ static void pack(const struct label *l, uint8_t slot[SLOT_SIZE])
     put_u32(slot + 120, l->number);
     put_u32(slot + 124, l->level);
     pack_scrub(&l->scrub, slot + SCRUB_AT);
+    slot[CLASS_AT] = l->disk_class;
     put_u32(slot + SLOT_CRC_AT, checksum_crc32(0, slot, SLOT_CRC_AT));
 }
 
@@ -102,6 +104,7 @@ static int unpack(const uint8_t slot[SLOT_SIZE], struct label *ret_label)
         .number = get_u32(slot + 120),
         .level = (uint16_t)get_u32(slot + 124),
         .scrub = unpack_scrub(slot + SCRUB_AT),
+        .disk_class = slot[CLASS_AT],
         .clean = (get_u32(slot + 12) & FLAG_CLEAN) != 0,
         .index_good = (get_u32(slot + 12) & FLAG_INDEX_GOOD) != 0,
         .logs_overwrites = (get_u32(slot + 12) & FLAG_LOGS_OVERWRITES) != 0,

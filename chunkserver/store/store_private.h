@@ -44,6 +44,7 @@ struct label {
     uint64_t flushed_index; /* see store_hear_index */
     uint32_t number;
     uint16_t level; /* see store_raise_level; 0 = none was heard */
+    uint8_t disk_class;
     struct store_scrub scrub;
     uint64_t generation_clean;       /* intents up to this generation need no look */
     uint8_t instance[INSTANCE_SIZE]; /* of machine boot and mount that wrote it */

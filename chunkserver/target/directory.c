@@ -112,6 +112,7 @@ static int dir_open(const struct chunkserver_config *config, struct store **ret_
     boot_id_read(boot_id);
     struct store_options options = {.cluster = config->cluster,
                                     .init = init,
+                                    .disk_class = config->disk_class,
                                     .reserve_per_mille = config->reserve_per_mille,
                                     .boot_id = boot_id,
                                     .open_chunks_max = config->open_chunks_max};

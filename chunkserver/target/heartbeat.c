@@ -189,7 +189,8 @@ static void register_send(struct chunkserver *cs)
                                     .bytes_used = space->bytes_used,
                                     .bytes_reserve = space->bytes_reserve,
                                     .flushed_index = store_flushed_index(cs->store),
-                                    .target = space->chunk_count > 0 ? number : 0};
+                                    .target = space->chunk_count > 0 ? number : 0,
+                                    .disk_class = cs->info.disk_class};
     bytes_clear(&cs->body);
     encode_target_register(&cs->body, &m);
     struct rpc_call_options options = {.code = MSG_target_register,

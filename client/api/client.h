@@ -269,7 +269,7 @@ void client_readdir(struct client *c, const struct client_caller *who, uint64_t 
 
 struct client_statfs {
     uint64_t bytes_total, bytes_free; /* for files with the layout of the inode */
-    uint64_t room[COPIES_MAX + 1];    /* bytes_free by the number of copies, without quotas */
+    uint64_t room[LAYOUT_COUNT];      /* bytes_free by layout_index, without quotas */
     uint64_t file_count, files_free;
     uint32_t age_ms; /* the leader has heard from each disk within this time */
 };
@@ -471,17 +471,18 @@ bool client_handle_is_lost(const struct client_handle *h);
 /* `attr` is NULL unless `status` is 0. `detail` is a message for the user, or "". */
 typedef void client_copies_fn(void *arg, int status, const struct wire_attr *attr,
                               const char *detail);
-/* Sets the number of copies of a file, or the number that new entries of a directory inherit.
+/* Changes the layout of a file, or the one that new entries of a directory inherit. Only root may
+ * name a class, with the key of an admin.
  *   -ERR_NOT_EMPTY_STATE  the file has data, which a job must copy (job_start)
  *   -ERR_FILE_OPEN        a client has the file open for writing
  *   -ERR_REFUSED          there are too few chunkservers */
 void client_set_copies(struct client *c, const struct client_caller *who, uint64_t inode,
-                       uint8_t copies, client_copies_fn *done, void *arg);
+                       struct layout_wish wish, client_copies_fn *done, void *arg);
 /* Like client_set_copies, but for a file with data it starts the job and waits for it, without a
  * deadline. If the job is blocked, as with -ERR_FILE_OPEN, the client cancels it and nothing has
  * changed. */
 void client_change_copies(struct client *c, const struct client_caller *who, uint64_t inode,
-                          uint8_t copies, client_copies_fn *done, void *arg);
+                          struct layout_wish wish, client_copies_fn *done, void *arg);
 
 enum { CLIENT_PLACES_MAX = 64, CLIENT_PLACE_SIZE = 64 };
 struct client_places {

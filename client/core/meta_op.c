@@ -201,9 +201,11 @@ static void finish_statfs(struct meta_op *op, int status, struct rpc_reply *repl
         .age_ms = r.age_ms,
     };
     struct wire_in rooms = wire_in_of(r.rooms);
-    for (unsigned copies = 1; copies <= COPIES_MAX; copies++)
-        if (!get_u64(&rooms, &answer.room[copies])) /* a leader of 0.4.0 */
-            answer.room[copies] = r.bytes_free * op->c->copies / copies;
+    LAYOUT_EACH(layout)
+        if (!get_u64(&rooms, &answer.room[layout_index(layout)]) &&
+            r.rooms.size == 0) /* a leader of 0.4.0 */
+            answer.room[layout_index(layout)] =
+                r.bytes_free * op->c->copies / layout_copies(layout);
     op->fn.statfs(op->arg, status, status == 0 ? &answer : NULL);
 }
 

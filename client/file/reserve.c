@@ -139,7 +139,7 @@ static void on_room(void *arg, int status, const struct client_statfs *statfs)
     }
     uint64_t wanted = r->reserve_end - r->reserve_from;
     uint64_t room =
-        statfs->room[layout_copies(file_map(r->f)->layout)] + r->f->attr.blocks * BLOCK_SIZE;
+        statfs->room[layout_index(file_map(r->f)->layout)] + r->f->attr.blocks * BLOCK_SIZE;
     bool fits = wanted <= room;
     if (!(fits && is_room_sure(r, statfs, room - wanted)) &&
         r->room_asked_ms < r->room_first_ms + ROOM_WAIT_MS) {

@@ -1,4 +1,4 @@
-/* Numbers of copies: set at once, or for a file with data by a job of the service, which copies the
+/* Layouts: set at once, or for a file with data by a job of the service, which copies the
  * data without us (docs/internals/replicas.md). */
 #include <stdio.h>
 #include <stdlib.h>
@@ -25,7 +25,7 @@ struct client_change {
     struct client *c;
     struct client_caller who; /* without groups: the owner may, and root */
     uint64_t inode;
-    uint8_t copies;
+    struct layout_wish wish;
     bool may_copy;
     uint32_t job;
     unsigned blocked; /* looks in a row at which the job could not go on */
@@ -158,7 +158,8 @@ static void start_job(struct client_change *ch)
     encode_job_start(&body, &(struct msg_job_start){.kind = JOB_COPIES,
                                                     .by = slice_str(by),
                                                     .inode = ch->inode,
-                                                    .copies = ch->copies,
+                                                    .copies = ch->wish.copies,
+                                                    .disks = ch->wish.disks,
                                                     .uid = ch->who.uid});
     client_leader_call(ch->c, MSG_job_start, bytes_slice(&body), on_started, ch);
     bytes_release(&body);
@@ -180,14 +181,14 @@ static void finish_set(struct meta_op *op, int status, struct rpc_reply *reply)
     finish(ch, status, status == 0 ? &entry.attr : NULL, reply ? reply->detail : "");
 }
 
-static void set(struct client *c, const struct client_caller *who, uint64_t inode, uint8_t copies,
-                bool may_copy, client_copies_fn *done, void *arg)
+static void set(struct client *c, const struct client_caller *who, uint64_t inode,
+                struct layout_wish wish, bool may_copy, client_copies_fn *done, void *arg)
 {
     struct client_change *ch = xcalloc(1, sizeof *ch);
     *ch = (struct client_change){.c = c,
                                  .who = {.uid = who->uid, .gid = who->gid},
                                  .inode = inode,
-                                 .copies = copies,
+                                 .wish = wish,
                                  .may_copy = may_copy,
                                  .done = done,
                                  .arg = arg};
@@ -197,20 +198,21 @@ static void set(struct client *c, const struct client_caller *who, uint64_t inod
     op->inode = inode;
     encode_meta_set_copies(&op->call.body, &(struct msg_meta_set_copies){.caller = meta_caller(who),
                                                                          .inode = inode,
-                                                                         .copies = copies});
+                                                                         .copies = wish.copies,
+                                                                         .disks = wish.disks});
     meta_op_start(op, META_CHANGE, MSG_meta_set_copies);
 }
 
 void client_set_copies(struct client *c, const struct client_caller *who, uint64_t inode,
-                       uint8_t copies, client_copies_fn *done, void *arg)
+                       struct layout_wish wish, client_copies_fn *done, void *arg)
 {
-    set(c, who, inode, copies, false, done, arg);
+    set(c, who, inode, wish, false, done, arg);
 }
 
 void client_change_copies(struct client *c, const struct client_caller *who, uint64_t inode,
-                          uint8_t copies, client_copies_fn *done, void *arg)
+                          struct layout_wish wish, client_copies_fn *done, void *arg)
 {
-    set(c, who, inode, copies, true, done, arg);
+    set(c, who, inode, wish, true, done, arg);
 }
 
 /* ---- where the copies of an open file are, by the shard table ---- */

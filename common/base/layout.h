@@ -60,6 +60,50 @@ static inline uint8_t layout_next(unsigned layout)
 #define LAYOUT_EACH_OF(disk_class, layout) \
     for (uint8_t layout = layout_of(disk_class, 1); layout_copies(layout) <= COPIES_MAX; layout++)
 
+/* ---- wishes ---- */
+
+/* A change of layouts, as a command asks for it. What it does not name stays as each inode has it.
+ */
+struct layout_wish {
+    uint8_t copies; /* 0 = not named */
+    uint8_t disks;  /* 1 + enum disk_class; 0 = not named */
+};
+
+static inline bool layout_wish_is_valid(struct layout_wish wish)
+{
+    return wish.copies <= COPIES_MAX && wish.disks <= CLASS_COUNT && (wish.copies || wish.disks);
+}
+
+static inline uint8_t layout_wish_apply(struct layout_wish wish, unsigned layout)
+{
+    return layout_of(wish.disks ? wish.disks - 1u : layout_class(layout),
+                     wish.copies ? wish.copies : layout_copies(layout));
+}
+
+static inline bool layout_wish_is_met(struct layout_wish wish, unsigned layout)
+{
+    return layout_wish_apply(wish, layout) == layout;
+}
+
+/* ---- texts ---- */
+
+#define DISK_CLASS_NAMES "default, ssd, hdd or nvme"
+
+/* "default", "ssd", "hdd" or "nvme"; "?" for another number. */
+const char *disk_class_name(unsigned disk_class);
+/* False if the text names no class. */
+bool disk_class_parse(const char *text, uint8_t *ret_class);
+
+struct layout_text {
+    char text[40];
+};
+/* "2 replicas on ssd". The default class is not named: "2 replicas". */
+struct layout_text layout_text(unsigned layout);
+/* The same for what the wish names: also "2 replicas on default", and "the class ssd". */
+struct layout_text layout_wish_text(struct layout_wish wish);
+/* " of class ssd", or "" for the default class. It follows a word such as "disk". */
+struct layout_text disk_class_suffix(unsigned disk_class);
+
 /* ---- sets of layouts; all zero = empty ---- */
 
 struct layout_set {

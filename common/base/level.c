@@ -5,7 +5,7 @@
 
 #include "common/base/banned.h"
 
-const struct program_info this_program = {PACKAGE_VERSION, .level_min = 3, .level_max = 4};
+const struct program_info this_program = {PACKAGE_VERSION, .level_min = 3, .level_max = 5};
 
 /* The release that brings a cluster from any older level to this one. */
 static const char *release_that_reaches(unsigned level)

@@ -21,12 +21,15 @@ enum {
      * (docs/internals/power-cuts.md). Also write permits, the restore of a snapshot, and thaws by
      * clone. */
     LEVEL_YOUNG = 4,
+    /* Brought classes of disks. Their shard tables need that client level too
+     * (docs/internals/replicas.md). */
+    LEVEL_CLASSES = 5,
 };
 
 /* The client level that turns on all that a cluster's level has brought. */
 static inline unsigned level_for_clients(unsigned level)
 {
-    return level < LEVEL_YOUNG ? level : LEVEL_YOUNG;
+    return level < LEVEL_CLASSES ? level : LEVEL_CLASSES;
 }
 
 struct program_info {

@@ -100,9 +100,11 @@ bool target_is_up(const struct shard_table *t, uint32_t id)
     return target_rank(t, id) == RANK_UP;
 }
 
-bool target_may_receive(const struct shard_table *t, uint32_t id)
+bool target_may_receive(const struct shard_table *t, unsigned layout, uint32_t id)
 {
-    return target_is_up(t, id) && shard_table_target(t, id)->admin != TARGET_DRAINING;
+    const struct target *target = shard_table_target(t, id);
+    return target && target_is_up(t, id) && target->admin != TARGET_DRAINING &&
+           target->disk_class == layout_class(layout);
 }
 
 enum target_rank shard_best_other(const struct shard_table *t, const struct shard *s,
@@ -291,6 +293,7 @@ int shard_table_register(struct shard_table *t, uint64_t version,
     known.state = TARGET_UP;
     known.incarnation = r->incarnation;
     known.weight = found ? target->weight : r->weight;
+    known.disk_class = found ? target->disk_class : r->disk_class;
     known.admin = target->admin;
     known.aside = target->aside;
     /* A target that has moved to another failure domain may spoil the spread of its shards. */
@@ -509,7 +512,7 @@ bool shard_table_replace(struct shard_table *t, uint64_t version, unsigned layou
     struct shard *s = shard_at_epoch(t, layout, shard, epoch);
     struct slot *slot = s ? shard_slot_of(s, layout, old_target) : NULL;
     if (!slot || slot_is_good(slot) || shard_slot_of(s, layout, new_target) ||
-        s->move.incoming == new_target || !target_may_receive(t, new_target) ||
+        s->move.incoming == new_target || !target_may_receive(t, layout, new_target) ||
         shard_best_other(t, s, layout, 0) == RANK_DOWN)
         return false;
     if (shard_proof(s).waits || ((slot->marks & SLOT_WITNESS) && slot->state == SLOT_SYNCING))

@@ -12,15 +12,24 @@
 /* The whole table must fit into one reply. These are the largest sizes of its records in
  * messages.tbl. */
 enum {
-    TARGET_ROW = 4 + 16 + 3 * (2 + TARGET_TEXT_MAX) + 1 + 8 + 4 + 1 + 1 + 1,
+    TARGET_ROW = 4 + 16 + 3 * (2 + TARGET_TEXT_MAX) + 1 + 8 + 4 + 1 + 1 + 1 + 1,
     SHARD_ROW = 1 + 4 + 8 + 4 + MOVE_PACKED_SIZE + FORGOT_PACKED_SIZE + 1, /* and its slots */
     SLOTS_OF_ALL = COPIES_MAX * (COPIES_MAX + 1) / 2,
-    ANSWER_REST = 64,
+    ANSWER_REST = 64 + LAYOUT_COUNT,
     ANSWER_MAX = TARGET_COUNT_MAX * TARGET_ROW +
                  SHARD_COUNT_MAX * (COPIES_MAX * SHARD_ROW + SLOTS_OF_ALL * SLOT_PACKED_SIZE) +
                  ANSWER_REST,
 };
-_Static_assert((int)ANSWER_MAX <= (int)FRAME_BODY_MAX, "the shard table must fit a frame");
+_Static_assert((int)ANSWER_MAX <= (int)FRAME_BODY_MAX, "the tables of one class must fit a frame");
+
+bool shard_table_fits(const struct shard_table *t, struct layout_set layouts)
+{
+    size_t size = TARGET_COUNT_MAX * TARGET_ROW + ANSWER_REST;
+    LAYOUT_EACH(layout)
+        if (layout_set_has(layouts, layout))
+            size += (size_t)t->shard_count * (SHARD_ROW + layout_copies(layout) * SLOT_PACKED_SIZE);
+    return size <= ANSWER_MAX;
+}
 
 size_t shard_pack_slots(const struct shard *s, unsigned layout, uint8_t ret_bytes[SLOTS_PACKED_MAX])
 {
@@ -161,13 +170,17 @@ void shard_table_encode(const struct shard_table *t, uint64_t since, struct byte
             .weight = target->weight,
             .admin = (uint8_t)target->admin,
             .aside = target->aside,
+            .disk_class = target->disk_class,
         };
     }
     uint32_t count = 0;
-    uint8_t gone = 0;
+    uint8_t gone = 0, gone_layouts[LAYOUT_COUNT];
+    size_t gone_count = 0;
     LAYOUT_EACH(layout) {
-        if (shard_table_is_gone(t, layout))
+        if (shard_table_is_gone(t, layout) && layout_class(layout) == CLASS_DEFAULT)
             gone |= (uint8_t)(1u << layout);
+        else if (shard_table_is_gone(t, layout))
+            gone_layouts[gone_count++] = layout;
         for (uint32_t i = 0; t->shards[layout] && i < t->shard_count; i++) {
             const struct shard *s = &t->shards[layout][i];
             if (s->epoch == 0 || s->changed_version <= since)
@@ -188,6 +201,7 @@ void shard_table_encode(const struct shard_table *t, uint64_t since, struct byte
         .targets = {.count = target_count, .items = targets},
         .shards = {.count = count, .items = shards},
         .gone = gone,
+        .gone_layouts = slice_of(gone_layouts, gone_count),
         .is_partial = is_partial,
     };
     encode_shard_table_r(out, &m);
@@ -246,10 +260,12 @@ static int take_target(struct shard_table *t, const struct rec_target_info *info
                             .incarnation = info->incarnation,
                             .weight = info->weight,
                             .admin = (enum target_admin)info->admin,
-                            .aside = info->aside != 0};
-    if (info->target == 0 || info->admin > TARGET_MAINTENANCE || info->state < TARGET_UP ||
-        info->state > TARGET_FAILED || take_text(target.name, info->name) != 0 ||
-        take_text(target.address, info->address) != 0 || take_text(target.host, info->host) != 0)
+                            .aside = info->aside != 0,
+                            .disk_class = info->disk_class};
+    if (info->target == 0 || info->disk_class >= CLASS_COUNT || info->admin > TARGET_MAINTENANCE ||
+        info->state < TARGET_UP || info->state > TARGET_FAILED ||
+        take_text(target.name, info->name) != 0 || take_text(target.address, info->address) != 0 ||
+        take_text(target.host, info->host) != 0)
         return -ERR_PROTOCOL;
     target.state = (enum target_state)info->state;
     return shard_table_put_target(t, &target);
@@ -334,7 +350,9 @@ static void drop_removed(struct shard_table *t, const struct msg_shard_table_r *
 
 bool shard_table_says_gone(const struct msg_shard_table_r *m, uint8_t layout)
 {
-    return layout <= COPIES_MAX && (m->gone & 1u << layout);
+    if (layout_class(layout) == CLASS_DEFAULT)
+        return layout <= COPIES_MAX && (m->gone & 1u << layout);
+    return m->gone_layouts.size > 0 && memchr(m->gone_layouts.data, layout, m->gone_layouts.size);
 }
 
 static void drop_gone(struct shard_table *t, const struct msg_shard_table_r *m)

@@ -19,20 +19,24 @@ static struct placement_domain domain_of(const char *text)
     return domain;
 }
 
-struct ring *shard_table_ring(const struct shard_table *t, const uint32_t *weights)
+struct ring *shard_table_ring(const struct shard_table *t, unsigned disk_class,
+                              const uint32_t *weights)
 {
+    unsigned count = 0;
     struct ring_target *targets = xcalloc(t->target_count + 1, sizeof *targets);
     struct placement_domain *domains = xcalloc(t->target_count + 1, sizeof *domains);
     for (unsigned i = 0; i < t->target_count; i++) {
+        if (t->targets[i].disk_class != disk_class)
+            continue;
         domains[i] = domain_of(t->targets[i].host);
-        targets[i] = (struct ring_target){.id = t->targets[i].id,
-                                          .uuid = t->targets[i].uuid,
-                                          .host = domains[i].host,
-                                          .rack = domains[i].rack,
-                                          .zone = domains[i].zone,
-                                          .weight = weights[i]};
+        targets[count++] = (struct ring_target){.id = t->targets[i].id,
+                                                .uuid = t->targets[i].uuid,
+                                                .host = domains[i].host,
+                                                .rack = domains[i].rack,
+                                                .zone = domains[i].zone,
+                                                .weight = weights[i]};
     }
-    struct ring *ring = ring_create(targets, t->target_count);
+    struct ring *ring = ring_create(targets, count);
     free(targets);
     free(domains);
     return ring;
@@ -48,7 +52,7 @@ static int assign(const struct shard_table *t, unsigned layout, uint32_t *ids)
     for (unsigned i = 0; i < t->target_count; i++)
         if (target_is_up(t, t->targets[i].id))
             weights[i] = target_ring_weight(&t->targets[i]);
-    struct ring *ring = shard_table_ring(t, weights);
+    struct ring *ring = shard_table_ring(t, layout_class(layout), weights);
     struct placement p = {
         .ring = ring, .shard_count = t->shard_count, .copies = layout_copies(layout)};
     int status = placement_plan(&p, ids, NULL);
@@ -57,7 +61,8 @@ static int assign(const struct shard_table *t, unsigned layout, uint32_t *ids)
     return status;
 }
 
-/* Marks the targets that took no part in the new table, so that they get their share later. */
+/* Marks the targets of its class that took no part in the new table, so that they get their share
+ * later. */
 static void note_shares(struct shard_table *t, unsigned layout)
 {
     bool is_first = true;
@@ -66,7 +71,8 @@ static void note_shares(struct shard_table *t, unsigned layout)
     for (unsigned i = 0; i < t->target_count; i++) {
         struct target *target = &t->targets[i];
         bool took_part = target_is_up(t, target->id) && target_ring_weight(target) > 0;
-        target->rebalance = !took_part || (target->rebalance && !is_first);
+        if (target->disk_class == layout_class(layout))
+            target->rebalance = !took_part || (target->rebalance && !is_first);
     }
 }
 

@@ -11,7 +11,7 @@ bool shard_table_move(struct shard_table *t, uint64_t version, unsigned layout, 
     struct shard *s = shard_at_epoch(t, layout, shard, epoch);
     struct slot *slot = s ? shard_slot_of(s, layout, outgoing) : NULL;
     if (!slot || slot->state != SLOT_INSYNC || s->move.incoming ||
-        shard_slot_of(s, layout, incoming) || !target_may_receive(t, incoming) ||
+        shard_slot_of(s, layout, incoming) || !target_may_receive(t, layout, incoming) ||
         target_rank(t, outgoing) == RANK_DOWN)
         return false;
     shard_changed(t, s, version);
@@ -100,7 +100,7 @@ bool move_settle_short(const struct shard_table *t, struct shard *s, unsigned la
     struct shard_move next = {0};
     if (slot->state == SLOT_OFFLINE)
         slot_set(s, slot, SLOT_SYNCING);
-    else if (target_may_receive(t, slot->target))
+    else if (target_may_receive(t, layout, slot->target))
         next = (struct shard_move){
             .incoming = slot->target, .outgoing = s->move.outgoing, .state = SLOT_SYNCING};
     slot_set(s, outgoing_slot(s, layout), SLOT_INSYNC);

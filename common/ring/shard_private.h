@@ -22,9 +22,9 @@ void shard_left(struct shard *s, uint32_t target, uint64_t chunks, uint64_t byte
 void shard_changed(struct shard_table *t, struct shard *s, uint64_t version);
 /* Call it after each change of a field of rec_target_info. Else partial replies omit the target. */
 void target_changed(struct shard_table *t, struct target *target, uint64_t version);
-/* True if the target is up and not draining. A plan that is older than a drain must not fill the
- * target again (D18). */
-bool target_may_receive(const struct shard_table *t, uint32_t id);
+/* True if the target is up, not draining, and of the layout's class. A plan that is older than a
+ * drain must not fill the target again (D18). */
+bool target_may_receive(const struct shard_table *t, unsigned layout, uint32_t id);
 /* Only the in-sync members with the highest rank stay in sync. So a slow target keeps serving where
  * it has the last good copy (B4). */
 enum target_rank { RANK_DOWN, RANK_ASIDE, RANK_UP };

@@ -24,10 +24,10 @@ static bool is_listed(const struct shard_removal *r, uint32_t id)
 
 /* ---- checks ---- */
 
-static bool has_heir(const struct shard_table *t, const struct shard_removal *r)
+static bool has_heir(const struct shard_table *t, unsigned layout, const struct shard_removal *r)
 {
     for (unsigned i = 0; i < t->target_count; i++)
-        if (target_may_receive(t, t->targets[i].id) && !is_listed(r, t->targets[i].id))
+        if (target_may_receive(t, layout, t->targets[i].id) && !is_listed(r, t->targets[i].id))
             return true;
     return false;
 }
@@ -53,8 +53,8 @@ int shard_table_check_removal(const struct shard_table *t, const struct shard_re
             return -ERR_REFUSED;
     }
     LAYOUT_EACH(layout)
-        for (uint32_t i = 0; t->shards[layout] && i < t->shard_count && !has_heir(t, r); i++)
-            if (loses_all(t, &t->shards[layout][i], layout, r))
+        for (uint32_t i = 0; t->shards[layout] && i < t->shard_count; i++)
+            if (loses_all(t, &t->shards[layout][i], layout, r) && !has_heir(t, layout, r))
                 return -ERR_NO_SPACE;
     return 0;
 }
@@ -147,7 +147,7 @@ static void begin_anew(const struct shard_table *t, struct shard *s, unsigned la
     for (unsigned pass = 0; pass < 2; pass++)
         for (unsigned i = 0; i < t->target_count && filled < layout_copies(layout); i++) {
             const struct target *target = &t->targets[(number + i) % t->target_count];
-            if (!target_may_receive(t, target->id) || has_slot(s, filled, target->id) ||
+            if (!target_may_receive(t, layout, target->id) || has_slot(s, filled, target->id) ||
                 (pass == 0 && shares_host(t, s, filled, target)))
                 continue;
             s->slot[filled] =

@@ -50,6 +50,14 @@ const struct target *shard_table_target_by_uuid(const struct shard_table *t,
     return NULL;
 }
 
+bool shard_table_has_class(const struct shard_table *t, unsigned disk_class)
+{
+    for (unsigned i = 0; i < t->target_count; i++)
+        if (t->targets[i].disk_class == disk_class)
+            return true;
+    return false;
+}
+
 const struct shard *shard_table_shard(const struct shard_table *t, unsigned layout, uint32_t shard)
 {
     if (!layout_is_valid(layout) || shard >= t->shard_count || !t->shards[layout])
@@ -221,9 +229,9 @@ static int check_slots(const struct shard_table *t, unsigned layout, uint32_t nu
     const struct shard *s = &t->shards[layout][number];
     for (unsigned i = 0; i < layout_copies(layout); i++) {
         const struct target *target = shard_table_target(t, s->slot[i].target);
-        if (!target)
-            return err_set(ERR_CORRUPT, why, "shard %u-%x: slot %u has no target", layout, number,
-                           i);
+        if (!target || target->disk_class != layout_class(layout))
+            return err_set(ERR_CORRUPT, why, "shard %u-%x: slot %u has no target of its class",
+                           layout, number, i);
         for (unsigned j = 0; j < i; j++)
             if (s->slot[i].target == s->slot[j].target)
                 return err_set(ERR_CORRUPT, why, "shard %u-%x: target %u twice", layout, number,

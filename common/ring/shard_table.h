@@ -51,8 +51,9 @@ struct target {
     /* Its load does not fit its weight yet: it has joined, lost slots while it was down, or got
      * another weight. */
     bool rebalance;
-    bool aside; /* much slower than the others (B3 to B5) */
-    bool full;  /* new files begin elsewhere, where they can; only the state machine knows it */
+    uint8_t disk_class; /* it has slots only in tables of this class; never changes */
+    bool aside;         /* much slower than the others (B3 to B5) */
+    bool full; /* new files begin elsewhere, where they can; only the state machine knows it */
     /* For TARGET_MAINTENANCE, else 0: the duration (0 = no end), and the version of the command
      * that began it. Only the state machine knows them. */
     uint64_t maintenance_ms, maintenance_version;
@@ -159,10 +160,16 @@ uint32_t target_ring_weight(const struct target *target);
 /* NULL if the uuid is unknown, or its target was removed. */
 const struct target *shard_table_target_by_uuid(const struct shard_table *t,
                                                 const struct uuid *uuid);
-/* Builds the hash ring of the table's targets. Zones, racks and hosts come from their `host`; a
- * text that placement_domain_parse refuses is a host name. `weights` has the order of t->targets.
- * The caller destroys the ring. */
-struct ring *shard_table_ring(const struct shard_table *t, const uint32_t *weights);
+/* Builds the hash ring of one class of the table's targets. Zones, racks and hosts come from their
+ * `host`; a text that placement_domain_parse refuses is a host name. `weights` has the order of
+ * t->targets. The caller destroys the ring. */
+struct ring *shard_table_ring(const struct shard_table *t, unsigned disk_class,
+                              const uint32_t *weights);
+/* True if a target of this class is in the table. */
+bool shard_table_has_class(const struct shard_table *t, unsigned disk_class);
+/* True if the tables of these layouts together are no larger than those of one class can be. So
+ * they fit into a reply. */
+bool shard_table_fits(const struct shard_table *t, struct layout_set layouts);
 /* NULL when that table is not formed or the number is out of range. */
 const struct shard *shard_table_shard(const struct shard_table *t, unsigned layout, uint32_t shard);
 /* True if the table for `layout` was given up, so that its remaining chunks belong to no file.
@@ -212,6 +219,7 @@ struct target_registration {
     uint64_t flushed_index;           /* of its label */
     struct slice name, address, host; /* longer than TARGET_TEXT_MAX - 1: -ERR_NAME_TOO_LONG */
     uint32_t weight;                  /* of a target that is new; a known one keeps its own */
+    uint8_t disk_class;               /* likewise */
     uint64_t epoch_min; /* of a new process: the epochs that its shards get are above this */
 };
 
@@ -252,8 +260,9 @@ bool shard_table_set_weight(struct shard_table *t, uint64_t version,
  * no end. Returns 0 or -ERR_NO_ENTRY. */
 int shard_table_set_maintenance(struct shard_table *t, uint64_t version, uint32_t target,
                                 uint64_t for_ms);
-/* Assigns the slots of the table for `layout` among the targets that are up; all in sync,
- * because all are empty. -ERR_EXISTS when formed already, -ERR_NO_SPACE when too few are up. */
+/* Assigns the slots of the table for `layout` among the targets of its class that are up; all in
+ * sync, because all are empty. -ERR_EXISTS when formed already, -ERR_NO_SPACE when too few are up.
+ */
 int shard_table_form(struct shard_table *t, uint64_t version, unsigned layout);
 /* Gives up the unused table for `layout`. If it is formed again it gets higher epochs, so that no
  * late message about the old table applies. False if it is not formed. */
@@ -340,9 +349,9 @@ int shard_table_put_shard(struct shard_table *t, unsigned layout, uint32_t shard
 
 /* ---- invariants ---- */
 
-/* 0, or -ERR_CORRUPT with what is wrong. Of a formed shard: targets known and distinct, at least
- * one slot in sync, either all in-sync targets up or none, SYNCING targets up, OFFLINE ones not; a
- * move as struct shard_move says. */
+/* 0, or -ERR_CORRUPT with what is wrong. Of a formed shard: targets known, distinct and of its
+ * class, at least one slot in sync, either all in-sync targets up or none, SYNCING targets up,
+ * OFFLINE ones not; a move as struct shard_move says. */
 int shard_table_check(const struct shard_table *t, struct err_text *why);
 
 #endif

@@ -1,7 +1,8 @@
-/* Extended attributes: those of the files, and two virtual ones.
+/* Extended attributes: those of the files, and three virtual ones.
  *   user.cairn.cluster   by which `cairn` finds the cluster of a path; read only
+ *   user.cairn.disks     the class of disks; read only
  *   user.cairn.replicas  the number of copies; to set it on a file with data copies the data
- * Neither is listed: `cp -a` would try to copy them. */
+ * None is listed: `cp -a` would try to copy them. */
 #include "fuse/ops/ops.h"
 
 #include <string.h>
@@ -13,7 +14,8 @@
 
 #include "common/base/banned.h"
 
-static const char cluster_name[] = "user.cairn.cluster", replicas_name[] = "user.cairn.replicas";
+static const char cluster_name[] = "user.cairn.cluster", replicas_name[] = "user.cairn.replicas",
+                  disks_name[] = "user.cairn.disks";
 
 static void reply_value(fuse_req_t req, const char *value, size_t length, size_t size)
 {
@@ -25,18 +27,25 @@ static void reply_value(fuse_req_t req, const char *value, size_t length, size_t
         fuse_reply_buf(req, value, length);
 }
 
+static void reply_layout(struct request *r, int status, const char *text)
+{
+    size_t size = r->size;
+    fuse_req_t req = request_end(r);
+    if (req && status != 0)
+        fuse_reply_err(req, err_errno(status));
+    else if (req)
+        reply_value(req, text, strlen(text), size);
+}
+
 static void on_replicas(void *arg, int status, const struct wire_attr *attr)
 {
-    size_t size = ((struct request *)arg)->size;
-    fuse_req_t req = request_end(arg);
-    if (!req)
-        return;
-    if (status != 0) {
-        fuse_reply_err(req, err_errno(status));
-        return;
-    }
-    char digit = (char)('0' + layout_copies(attr->layout));
-    reply_value(req, &digit, 1, size);
+    char digit[2] = {(char)(status == 0 ? '0' + layout_copies(attr->layout) : 0)};
+    reply_layout(arg, status, digit);
+}
+
+static void on_disks(void *arg, int status, const struct wire_attr *attr)
+{
+    reply_layout(arg, status, status == 0 ? disk_class_name(layout_class(attr->layout)) : "");
 }
 
 /* The kernel refuses the values of these attributes to unprivileged callers, but lists all their
@@ -148,11 +157,12 @@ void ops_getxattr(fuse_req_t req, fuse_ino_t inode, const char *name, size_t siz
     if (strcmp(name, cluster_name) == 0) {
         const char *cluster = client_cluster_text(m->client);
         reply_value(req, cluster, strlen(cluster), size);
-    } else if (strcmp(name, replicas_name) == 0) {
+    } else if (strcmp(name, replicas_name) == 0 || strcmp(name, disks_name) == 0) {
         struct client_caller who = request_caller(req);
         struct request *r = request_new(req);
         r->size = size;
-        client_getattr(m->client, &who, inode, on_replicas, r);
+        client_getattr(m->client, &who, inode,
+                       strcmp(name, disks_name) == 0 ? on_disks : on_replicas, r);
     } else {
         get_stored(req, inode, name, size);
     }
@@ -169,7 +179,8 @@ static void on_set(void *arg, int status, const struct wire_attr *attr, const ch
 static void set_replicas(fuse_req_t req, fuse_ino_t inode, uint8_t copies)
 {
     struct client_caller who = request_caller(req);
-    client_change_copies(request_mount(req)->client, &who, inode, copies, on_set, request_new(req));
+    client_change_copies(request_mount(req)->client, &who, inode,
+                         (struct layout_wish){.copies = copies}, on_set, request_new(req));
 }
 
 static uint32_t convert_flags(int flags)

@@ -12,6 +12,7 @@
  * whole walk has found nothing to do. */
 #include "common/base/xalloc.h"
 #include "metaserver/chunkservers/copies_private.h"
+#include "metaserver/chunkservers/targets.h"
 #include "metaserver/sessions/changes.h"
 #include "metaserver/sessions/delegs.h"
 #include "metaserver/sessions/sessions.h"
@@ -115,7 +116,12 @@ static void take_item(struct metaserver *m, struct copies_run *run, struct movin
 {
     struct copies *c = m->copies;
     bool copies_chunks = item->chunk_total > 0;
-    int status = S_ISREG(item->attr.mode) ? delegs_pin(m, item->attr.inode) : 0;
+    /* An inode deep in the tree may need another table than the top, with more disks than there
+     * are. */
+    int status =
+        targets_suffice(m, layout_wish_apply(run->walk.wanted.wish, item->attr.layout), NULL);
+    if (status == 0 && S_ISREG(item->attr.mode))
+        status = delegs_pin(m, item->attr.inode);
     if (!copies_chunks && status == 0) {
         if (f)
             moving_drop(m, f);
@@ -148,7 +154,7 @@ static void try_again(struct metaserver *m, struct moving *f)
     if (!run->is_running || !has_room(c, run))
         return;
     int status = copies_look(meta_view(m), f->inode, &item);
-    if (status == 0 && item.attr.layout == run->walk.wanted.copies)
+    if (status == 0 && layout_wish_is_met(run->walk.wanted.wish, item.attr.layout))
         moving_drop(m, f);
     else if (status == 0)
         take_item(m, run, f, &item);

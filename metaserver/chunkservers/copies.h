@@ -1,6 +1,6 @@
-/* The leader's side of replica jobs, which change the number of copies of files
+/* The leader's side of replica jobs, which change the layout of files
  * (docs/internals/replicas.md). The leader walks the tree, has chunkservers copy each file's chunks
- * into the shard table of the new number, and then switches the file to them with one log entry.
+ * into the shard table of the new layout, and then switches the file to them with one log entry.
  *
  *   copies.c       starts and ends jobs, and walks their trees
  *   copies_file.c  takes one file from copies_begin to copies_end
@@ -72,7 +72,10 @@ uint64_t copy_tasks_rate(const struct copy_tasks *t, uint32_t target,
 
 /* Handles meta_set_copies. */
 void copies_on_set(struct metaserver *m, struct rpc_request *take_request);
-/* -ERR_REFUSED if a job gives some of these files other replicas. The two would undo each other. */
+/* -ERR_REFUSED if the table that the wish gives this inode cannot be formed. */
+int copies_check_wish(struct metaserver *m, uint64_t inode, struct layout_wish wish,
+                      struct err_text *why);
+/* -ERR_REFUSED if a job gives some of these files another layout. The two would undo each other. */
 int copies_check_jobs(struct metaserver *m, const struct job_copies *wanted, struct err_text *why);
 
 /* ---- copies_assert.c ---- */

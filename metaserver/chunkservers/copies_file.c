@@ -52,8 +52,7 @@ static void forget_chunks(struct metaserver *m, struct moving *f)
     f->given = 0;
     changes_propose(m,
                     MESSAGE(copies_drop, .inode = f->inode, .generation = f->generation,
-                            .layout = m->copies->runs[f->run].walk.wanted.copies,
-                            .end = f->next_index),
+                            .layout = f->layout, .end = f->next_index),
                     NULL, NULL);
 }
 
@@ -83,6 +82,8 @@ static uint8_t reason_of(int status)
         return JOB_FILE_OPEN;
     case ERR_NO_SPACE:
         return JOB_NO_ROOM;
+    case ERR_REFUSED:
+        return JOB_NO_TARGET;
     case ERR_LOST_CHUNK:
         return JOB_LOST;
     default:
@@ -199,6 +200,7 @@ void moving_begin(struct metaserver *m, struct moving *f, const struct copies_it
 {
     delegs_keep_pin(m, f->inode);
     f->item = *item;
+    f->layout = layout_wish_apply(m->copies->runs[f->run].walk.wanted.wish, item->attr.layout);
     f->generation = item->attr.chunk_generation + FS_MOVE_STEP - 1;
     f->next_index = f->given = f->copied = 0;
     f->begun_ms = loop_now_ms();
@@ -265,7 +267,7 @@ static void give_chunks(struct metaserver *m, struct moving *f)
             break;
         struct copy_task task = {.ask = {.id = id,
                                          .layout = f->item.attr.layout,
-                                         .new_layout = run->walk.wanted.copies,
+                                         .new_layout = f->layout,
                                          .new_inode = id.inode != f->inode ? f->inode : 0,
                                          .new_generation = f->generation,
                                          .length = length_in_file(f->item.attr.size, id.index)},

@@ -37,6 +37,7 @@ struct moving {
     uint64_t due_ms, pause_ms, begun_ms;
     struct copies_item item;
     uint32_t generation; /* of its new chunks */
+    uint8_t layout;      /* likewise */
     uint32_t next_index; /* chunks from this index on have no task yet */
     uint32_t given, copied;
     unsigned lost_tries;      /* tries that have failed with -ERR_LOST_CHUNK */

@@ -2,7 +2,10 @@
  *
  * Old entries are purged. When disks are short of space, or the trash has too many names, a round
  * walks the trash twice (metaserver/cluster/trash_round.h). The first walk adds up what each user's
- * account takes. The second chooses entries of the largest accounts, until it has enough. */
+ * account takes. The second chooses entries of the largest accounts, until it has enough.
+ *
+ * Each class of disks has rounds of its own: one that is full must neither cost the others their
+ * trash, nor end their writers' waiting. The default class's rounds also limit the names. */
 #include "metaserver/chunkservers/expiry.h"
 
 #include <stdlib.h>
@@ -22,16 +25,21 @@ enum {
     PLACED_CHUNKS_MAX = 1024, /* a larger file counts as spread evenly over all targets */
 };
 
-struct expiry {
+struct rounds {
     struct trash_plan plan;
-    uint64_t term; /* of the plan */
-    bool is_proposing;
-    bool has_walked; /* in the last step: expiry and a walk take turns */
     uint64_t row,
-        last_row; /* of a walk: the last that it has seen, and its end; 0 = it has not begun */
-    struct bytes disks, costs; /* arrays of struct trash_disk and struct trash_cost */
+        last_row;      /* of a walk: the last that it has seen, and its end; 0 = it has not begun */
     struct map linked; /* chosen files -> how many of their entries the walk has not reached */
-    struct loop_timer again; /* much is to go: the next command does not wait for the tick */
+};
+
+struct expiry {
+    struct rounds of_class[CLASS_COUNT];
+    uint64_t term; /* of the plans */
+    bool is_proposing;
+    bool has_walked;           /* in the last step: expiry and a walk take turns */
+    unsigned walker;           /* the class that walked last: they take turns, too */
+    struct bytes disks, costs; /* arrays of struct trash_disk and struct trash_cost */
+    struct loop_timer again;   /* much is to go: the next command does not wait for the tick */
 };
 
 static void on_again(void *arg)
@@ -52,10 +60,12 @@ void expiry_destroy(struct expiry *e)
     if (!e)
         return;
     loop_timer_stop(&e->again);
-    trash_round_release(&e->plan.round);
+    for (struct rounds *r = e->of_class; r < e->of_class + CLASS_COUNT; r++) {
+        trash_round_release(&r->plan.round);
+        map_release(&r->linked);
+    }
     bytes_release(&e->disks);
     bytes_release(&e->costs);
-    map_release(&e->linked);
     free(e);
 }
 
@@ -64,34 +74,59 @@ static bool is_held_back(const struct metaserver *m)
     return fs_config(m->fs, CONFIG_hold_deletes) != 0; /* a purge would free nothing */
 }
 
-bool expiry_frees_space(const struct metaserver *m)
+/* Bytes that clones or snapshots may share are not counted by class, so each class may have them.
+ */
+static uint64_t bytes_of(const struct fs_status *counts, unsigned disk_class)
+{
+    uint64_t bytes = counts->trash_bytes;
+    for (unsigned i = 0; i < CLASS_COUNT; i++)
+        bytes -= i != disk_class ? counts->trash_freeable[i] : 0;
+    return bytes;
+}
+
+bool expiry_frees_space(const struct metaserver *m, unsigned disk_class)
 {
     struct fs_status counts;
     if (is_held_back(m))
         return false;
     if (m->expiry->term == m->leader_term)
-        return m->expiry->plan.frees_space;
+        return m->expiry->of_class[disk_class].plan.frees_space;
     fs_get_status(m->fs, &counts); /* a heartbeat has come before the first tick */
-    return counts.trash_bytes > 0;
+    return bytes_of(&counts, disk_class) > 0;
 }
 
-static struct trash_sight look(struct metaserver *m, const struct fs_status *counts)
+static bool is_blocked(const struct metaserver *m, unsigned disk_class)
+{
+    for (const struct plan_blocked *b = m->plan->blocked;
+         b < m->plan->blocked + m->plan->blocked_count; b++) {
+        const struct target *t = shard_table_target(fs_shard_table(m->fs), b->target);
+        if (b->reason == JOB_NO_ROOM && t && t->disk_class == disk_class)
+            return true;
+    }
+    return false;
+}
+
+static struct trash_sight look(struct metaserver *m, const struct fs_status *counts,
+                               unsigned disk_class)
 {
     const struct shard_table *t = fs_shard_table(m->fs);
+    bool has_names = disk_class == CLASS_DEFAULT;
     uint64_t in_checkpoints = 2 * counts->trash_names * TRASH_NAME_BYTES; /* the next two */
     struct trash_sight s = {.now_ms = loop_now_ms(),
-                            .names = counts->trash_names,
-                            .bytes = counts->trash_bytes,
+                            .names = has_names ? counts->trash_names : 0,
+                            .bytes = bytes_of(counts, disk_class),
                             .garbage_made = counts->garbage_made,
                             .garbage_done = counts->garbage_made - counts->garbage_count,
                             .has_leftovers = fs_has_leftovers(meta_view(m)),
-                            .is_meta_tight = space_is_tight(m, in_checkpoints),
+                            .is_blocked = is_blocked(m, disk_class),
+                            .is_meta_tight = has_names && space_is_tight(m, in_checkpoints),
                             .meta_bytes = counts->store_bytes};
     uint64_t meta_wanted = space_wanted_bytes(m);
     bytes_clear(&m->expiry->disks);
     for (unsigned i = 0; i < t->target_count; i++) {
         const struct target_report *h = targets_report(m, t->targets[i].id);
-        if (!h || !h->has_figures || t->targets[i].state != TARGET_UP)
+        if (!h || !h->has_figures || t->targets[i].state != TARGET_UP ||
+            t->targets[i].disk_class != disk_class)
             continue;
         struct trash_disk disk = {t->targets[i].id, h->figures, h->lacks_space};
         trash_disk_spare_meta(&disk, meta_wanted);
@@ -99,8 +134,6 @@ static struct trash_sight look(struct metaserver *m, const struct fs_status *cou
         s.disk_count++;
     }
     s.disks = (const void *)m->expiry->disks.data;
-    for (unsigned i = 0; i < m->plan->blocked_count; i++)
-        s.is_blocked = s.is_blocked || m->plan->blocked[i].reason == JOB_NO_ROOM;
     return s;
 }
 
@@ -133,7 +166,8 @@ static void propose(struct metaserver *m, struct wire_message message)
 static bool expire(struct metaserver *m, const struct fs_status *counts)
 {
     struct msg_trash_expire command = {.before_ns = old_before_ns(m),
-                                       .names_max = m->expiry->plan.names_max,
+                                       .names_max =
+                                           m->expiry->of_class[CLASS_DEFAULT].plan.names_max,
                                        .bytes_max = UINT64_MAX};
     int64_t oldest_ns;
     if (fs_trash_oldest(meta_view(m), &oldest_ns) != 0)
@@ -151,7 +185,7 @@ static void add_cost(struct expiry *e, const struct fs_trashed *file, uint32_t t
                      double chunks)
 {
     double chunk_bytes = ((double)file->blocks / file->chunk_count + 1) * BLOCK_SIZE;
-    chunks /= e->plan.phase == TRASH_TALLYING ? file->names : 1;
+    chunks /= e->of_class[e->walker].plan.phase == TRASH_TALLYING ? file->names : 1;
     struct trash_cost cost = {target, chunks * chunk_bytes, chunks};
     bytes_append(&e->costs, &cost, sizeof cost);
 }
@@ -161,9 +195,13 @@ static void add_costs(struct metaserver *m, const struct fs_trashed *file)
     const struct shard_table *t = fs_shard_table(m->fs);
     struct chunk_id id;
     if (file->chunk_count > PLACED_CHUNKS_MAX) {
+        unsigned count = 0;
         for (unsigned i = 0; i < t->target_count; i++)
-            add_cost(m->expiry, file, t->targets[i].id,
-                     (double)file->chunk_count * layout_copies(file->layout) / t->target_count);
+            count += t->targets[i].disk_class == layout_class(file->layout);
+        for (unsigned i = 0; i < t->target_count; i++)
+            if (t->targets[i].disk_class == layout_class(file->layout))
+                add_cost(m->expiry, file, t->targets[i].id,
+                         (double)file->chunk_count * layout_copies(file->layout) / count);
         return;
     }
     for (uint32_t n = 0, from = 0;
@@ -181,7 +219,7 @@ static struct trash_candidate candidate_of(struct metaserver *m, const struct fs
 {
     struct bytes *costs = &m->expiry->costs;
     bytes_clear(costs);
-    if (!m->expiry->plan.round.is_for_names)
+    if (!m->expiry->of_class[m->expiry->walker].plan.round.is_for_names)
         add_costs(m, file);
     return (struct trash_candidate){file->account, (const void *)costs->data,
                                     costs->size / sizeof(struct trash_cost)};
@@ -193,41 +231,41 @@ struct chosen {
 };
 
 /* A file frees nothing before its last entry goes. So its later entries follow the first. */
-static bool is_chosen(struct expiry *e, const struct fs_trashed *file,
+static bool is_chosen(struct rounds *r, const struct fs_trashed *file,
                       const struct trash_candidate *entry)
 {
-    uintptr_t left = (uintptr_t)map_remove(&e->linked, file->inode);
-    if (left == 0 && !trash_round_choose(&e->plan.round, entry))
+    uintptr_t left = (uintptr_t)map_remove(&r->linked, file->inode);
+    if (left == 0 && !trash_round_choose(&r->plan.round, entry))
         return false;
     left = left != 0 ? left : file->names;
-    if (left > 1 && !e->plan.round.is_for_names)
-        (void)map_put(&e->linked, file->inode, (void *)(left - 1));
+    if (left > 1 && !r->plan.round.is_for_names)
+        (void)map_put(&r->linked, file->inode, (void *)(left - 1));
     return true;
 }
 
-static void end_walk(struct expiry *e)
+static void end_walk(struct rounds *r, uint64_t term)
 {
-    e->row = e->last_row = 0;
-    map_release(&e->linked);
-    map_init(&e->linked, e->term);
+    r->row = r->last_row = 0;
+    map_release(&r->linked);
+    map_init(&r->linked, term);
 }
 
 /* Shows the next entries to the round. False: the walk is over. */
 static bool walk_on(struct metaserver *m, struct chosen *chosen)
 {
-    struct expiry *e = m->expiry;
-    struct trash_round *round = &e->plan.round;
+    struct rounds *r = &m->expiry->of_class[m->expiry->walker];
+    struct trash_round *round = &r->plan.round;
     struct fs_trashed file;
     for (size_t reads = 0; reads < STEP_READS && chosen->count < FS_EVICTIONS_MAX;) {
-        if ((trash_round_has_enough(round) && e->linked.count == 0) ||
-            fs_next_trashed(meta_view(m), e->row, &file) != 0 || file.row > e->last_row)
+        if ((trash_round_has_enough(round) && r->linked.count == 0) ||
+            fs_next_trashed(meta_view(m), r->row, &file) != 0 || file.row > r->last_row)
             return false;
         struct trash_candidate entry = candidate_of(m, &file);
-        e->row = file.row;
+        r->row = file.row;
         reads += 1 + entry.cost_count / 2;
-        if (e->plan.phase == TRASH_TALLYING) {
+        if (r->plan.phase == TRASH_TALLYING) {
             trash_round_tally(round, &entry);
-        } else if (is_chosen(e, &file, &entry)) {
+        } else if (is_chosen(r, &file, &entry)) {
             chosen->rows[chosen->count++] = (struct rec_trash_ref){.row = file.row};
         }
     }
@@ -236,48 +274,72 @@ static bool walk_on(struct metaserver *m, struct chosen *chosen)
 
 static void walk(struct metaserver *m, const struct fs_status *counts)
 {
-    struct expiry *e = m->expiry;
+    struct rounds *r = &m->expiry->of_class[m->expiry->walker];
     struct chosen chosen = {.count = 0};
-    if (e->last_row == 0)
-        e->last_row = counts->trash_last_row;
+    if (r->last_row == 0)
+        r->last_row = counts->trash_last_row;
     bool goes_on = walk_on(m, &chosen);
     if (chosen.count > 0)
         propose(m, MESSAGE(trash_evict, .rows = {.count = chosen.count, .items = chosen.rows},
-                           .purges = e->plan.round.is_for_names));
-    loop_timer_start_ms(&e->again, 1);
+                           .purges = r->plan.round.is_for_names));
+    loop_timer_start_ms(&m->expiry->again, 1);
     if (goes_on)
         return;
-    end_walk(e);
-    trash_plan_walked(&e->plan, loop_now_ms());
-    if (e->plan.phase == TRASH_CHOOSING)
+    end_walk(r, m->expiry->term);
+    trash_plan_walked(&r->plan, loop_now_ms());
+    if (r->plan.phase == TRASH_CHOOSING)
         log_warn("trash.short", "names=%llu mib=%llu: space is short, removed files go early",
                  (unsigned long long)counts->trash_names,
                  (unsigned long long)counts->trash_bytes >> 20);
+}
+
+static void step(struct metaserver *m, const struct fs_status *counts, unsigned disk_class)
+{
+    struct trash_plan *plan = &m->expiry->of_class[disk_class].plan;
+    struct trash_sight sight = look(m, counts, disk_class);
+    bool was_capped = plan->is_capped;
+    trash_plan_step(plan, &sight);
+    if (!was_capped && plan->is_capped && sight.names > 0)
+        log_warn("trash.short",
+                 "names=%llu: the metaservers have little space, the oldest names go early",
+                 (unsigned long long)sight.names);
+}
+
+/* The next class that must walk; CLASS_COUNT = none. */
+static unsigned next_walker(const struct expiry *e)
+{
+    for (unsigned i = 1; i <= CLASS_COUNT; i++) {
+        unsigned disk_class = (e->walker + i) % CLASS_COUNT;
+        const struct trash_plan *plan = &e->of_class[disk_class].plan;
+        if (plan->phase == TRASH_TALLYING || plan->phase == TRASH_CHOOSING)
+            return disk_class;
+    }
+    return CLASS_COUNT;
 }
 
 void expiry_tick(struct metaserver *m)
 {
     struct expiry *e = m->expiry;
     struct fs_status counts;
-    if (e->term != m->leader_term || is_held_back(m)) {
-        trash_round_release(&e->plan.round);
-        e->plan = (struct trash_plan){.phase = TRASH_IDLE};
-        end_walk(e);
+    bool starts_over = e->term != m->leader_term || is_held_back(m);
+    for (struct rounds *r = e->of_class; starts_over && r < e->of_class + CLASS_COUNT; r++) {
+        trash_round_release(&r->plan.round);
+        r->plan = (struct trash_plan){.phase = TRASH_IDLE};
+        end_walk(r, e->term);
     }
     e->term = m->leader_term;
     if (e->is_proposing || is_held_back(m))
         return;
     fs_get_status(m->fs, &counts);
-    struct trash_sight sight = look(m, &counts);
-    bool was_capped = e->plan.is_capped;
-    trash_plan_step(&e->plan, &sight);
-    if (!was_capped && e->plan.is_capped && sight.names > 0)
-        log_warn("trash.short",
-                 "names=%llu: the metaservers have little space, the oldest names go early",
-                 (unsigned long long)sight.names);
-    bool must_walk = e->plan.phase == TRASH_TALLYING || e->plan.phase == TRASH_CHOOSING;
+    for (unsigned i = 0; i < CLASS_COUNT; i++)
+        if (i == CLASS_DEFAULT || shard_table_has_class(fs_shard_table(m->fs), i))
+            step(m, &counts, i);
+    unsigned walker = next_walker(e);
+    bool must_walk = walker < CLASS_COUNT;
     bool has_expired = (e->has_walked || !must_walk) && expire(m, &counts);
     e->has_walked = must_walk && !has_expired;
-    if (e->has_walked)
-        walk(m, &counts);
+    if (!e->has_walked)
+        return;
+    e->walker = walker;
+    walk(m, &counts);
 }

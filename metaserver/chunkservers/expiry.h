@@ -8,7 +8,7 @@
 struct expiry *expiry_create(struct metaserver *m);
 void expiry_destroy(struct expiry *e);  /* NULL is allowed */
 void expiry_tick(struct metaserver *m); /* of a leader that is ready */
-/* True while a write that finds no space shall wait for a purge. */
-bool expiry_frees_space(const struct metaserver *m);
+/* True while a write that finds no space in this class of disks shall wait for a purge. */
+bool expiry_frees_space(const struct metaserver *m, unsigned disk_class);
 
 #endif

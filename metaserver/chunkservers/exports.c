@@ -53,24 +53,31 @@ static void *value_of(struct map *map, uint64_t key, size_t size)
 }
 
 struct disks {
-    uint64_t count, bytes_free;
+    uint64_t count;
+    uint64_t bytes_free; /* in the class that has least: a hostile client writes into any */
 };
 
 static struct disks add_reports(struct metaserver *m)
 {
     const struct shard_table *t = fs_shard_table(m->fs);
     struct disks up = {0};
+    struct disks of_class[CLASS_COUNT] = {{0}};
     struct rec_export_bytes sum;
     for (const struct target *one = t->targets; one < t->targets + t->target_count; one++) {
         const struct target_report *h = targets_report(m, one->id);
         const struct bytes *list = map_get(&m->exports->reports, one->id);
         if (one->state != TARGET_UP || !h || !h->has_figures || !list)
             continue;
-        up.count++;
-        up.bytes_free += h->figures.bytes_total - h->figures.bytes_used;
+        of_class[one->disk_class].count++;
+        of_class[one->disk_class].bytes_free += h->figures.bytes_total - h->figures.bytes_used;
         for (struct slice at = bytes_slice(list); rec_export_bytes_next(&at, &sum);)
             ((struct export *)value_of(&m->exports->by_id, sum.export_id, sizeof(struct export)))
                 ->used += sum.bytes;
+    }
+    for (const struct disks *d = of_class; d < of_class + CLASS_COUNT; d++) {
+        if (d->count > 0 && (up.count == 0 || d->bytes_free < up.bytes_free))
+            up.bytes_free = d->bytes_free;
+        up.count += d->count;
     }
     return up;
 }

@@ -342,11 +342,11 @@ static int may_start_copies(struct metaserver *m, const struct msg_job_start *as
                             struct err_text *why)
 {
     struct job_copies wanted = {.inode = ask->inode,
-                                .copies = ask->copies,
+                                .wish = {ask->copies, ask->disks},
                                 .is_recursive = ask->recursive != 0,
                                 .uid = ask->uid};
     int status = copies_check_jobs(m, &wanted, why);
-    return status == 0 ? targets_suffice(m, ask->copies, why) : status;
+    return status == 0 ? copies_check_wish(m, ask->inode, wanted.wish, why) : status;
 }
 
 void jobs_on_start(struct metaserver *m, struct rpc_request *take_request)
@@ -364,6 +364,30 @@ void jobs_on_start(struct metaserver *m, struct rpc_request *take_request)
 }
 
 /* ---- target_remove ---- */
+
+/* A table needs a disk of its class, even if all its data is lost. */
+static int check_heirs(const struct metaserver *m, const struct msg_target_remove *ask,
+                       struct err_text *why)
+{
+    const struct shard_table *table = fs_shard_table(m->fs);
+    uint32_t targets[JOB_TARGETS_MAX];
+    struct rec_target_ref ref;
+    for (unsigned i = 0; i < CLASS_COUNT; i++) {
+        struct shard_removal r = {.targets = targets, .data_loss = ask->data_loss != 0};
+        for (struct slice at = ask->targets.raw;
+             r.count < JOB_TARGETS_MAX && rec_target_ref_next(&at, &ref);) {
+            const struct target *t = shard_table_target(table, ref.target);
+            if (t && t->state != TARGET_OUT && t->disk_class == i)
+                targets[r.count++] = t->id;
+        }
+        if (r.count > 0 && shard_table_check_removal(table, &r) == -ERR_NO_SPACE)
+            return err_set(
+                ERR_REFUSED, why,
+                "no other disk%s is up to take the place: add one first, with cairn target add",
+                disk_class_suffix(i).text);
+    }
+    return 0;
+}
 
 void jobs_on_remove(struct metaserver *m, struct rpc_request *take_request)
 {
@@ -387,6 +411,8 @@ void jobs_on_remove(struct metaserver *m, struct rpc_request *take_request)
                              "cairn damage ls lists no file, or forget it with --data-loss",
                              t->name);
     }
+    if (status == 0)
+        status = check_heirs(m, &ask, &why);
     if (status != 0)
         rpc_reply_error(take_request, status, why.text, NULL);
     else
@@ -422,7 +448,8 @@ static void fill_job(const struct metaserver *m, const struct cluster_view *view
         .slots_done = j->slots_done,
         .chunks_done = j->chunks_done,
         .bytes_done = j->bytes_done,
-        .copies = j->of_copies.copies,
+        .copies = j->of_copies.wish.copies,
+        .disks = j->of_copies.wish.disks,
         .path = slice_str(j->of_copies.path),
         .refused = j->of_copies.refused,
         .lost = j->of_copies.lost,

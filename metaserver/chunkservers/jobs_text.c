@@ -84,7 +84,8 @@ static bool is_said(const struct drain_plan *plan, const struct rec_job_check *c
 {
     const struct rec_job_check *first = plan->checks;
     for (; c->check == JOB_CHECK_COPIES && first < c; first++)
-        if (first->check == JOB_CHECK_SERVERS && !first->is_good && first->need == c->need)
+        if (first->check == JOB_CHECK_SERVERS && !first->is_good && first->need == c->need &&
+            first->disk_class == c->disk_class)
             return true;
     return false;
 }
@@ -99,6 +100,8 @@ void jobs_explain(const struct shard_table *table, const struct drain_plan *plan
             continue;
         if (ret_why->text[0])
             add(ret_why, "; ");
+        if (c->disk_class != CLASS_DEFAULT)
+            add(ret_why, "class %s: ", disk_class_name(c->disk_class));
         explain(table, c, ret_why);
     }
 }

@@ -285,8 +285,8 @@ bool slow_may_accuse(struct metaserver *m, uint32_t reporter, uint32_t target)
     return false;
 }
 
-/* The median latency of the disks that have work; 0 = too few to compare. */
-static uint32_t typical_disk_ms(const struct metaserver *m)
+/* The median latency of the class's disks that have work; 0 = too few to compare. */
+static uint32_t typical_disk_ms(const struct metaserver *m, unsigned disk_class)
 {
     const struct shard_table *t = fs_shard_table(m->fs);
     uint32_t *took = calloc(t->target_count + 1, sizeof *took);
@@ -294,7 +294,7 @@ static uint32_t typical_disk_ms(const struct metaserver *m)
     CHECK(took != NULL);
     for (unsigned i = 0; i < t->target_count; i++) {
         const struct target_report *h = targets_report(m, t->targets[i].id);
-        if (h && h->disk_ms && !t->targets[i].aside)
+        if (h && h->disk_ms && !t->targets[i].aside && t->targets[i].disk_class == disk_class)
             took[count++] = h->disk_ms;
     }
     qsort(took, count, sizeof *took, compare);
@@ -355,7 +355,9 @@ static void judge_silence(struct metaserver *m, struct target_report *h, const s
 
 void slow_tick(struct metaserver *m)
 {
-    uint32_t typical_ms = typical_disk_ms(m);
+    uint32_t typical_ms[CLASS_COUNT];
+    for (unsigned i = 0; i < CLASS_COUNT; i++)
+        typical_ms[i] = typical_disk_ms(m, i);
     bool is_alone = !do_several_stall(m);
     const struct shard_table *t = fs_shard_table(m->fs);
     uint64_t now_ms = loop_now_ms();
@@ -365,7 +367,7 @@ void slow_tick(struct metaserver *m)
             continue;
         bool is_aside = t->targets[i].aside;
         judge_silence(m, h, &t->targets[i], is_alone);
-        judge_disk(m, h, &t->targets[i], typical_ms);
+        judge_disk(m, h, &t->targets[i], typical_ms[t->targets[i].disk_class]);
         if (is_aside != (h->aside_ms != 0))
             h->aside_ms = is_aside ? now_ms : 0;
         if (is_aside && h->pace == PACE_UNKNOWN) { /* aside since before this leader */

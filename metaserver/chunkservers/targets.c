@@ -287,7 +287,7 @@ void targets_on_heartbeat(struct metaserver *m, struct rpc_request *take_request
             garbage_fill(m, h, &r);
             copies_fill(m, &ask, &r, tasks);
             jobs_fill_rates(m, ask.target, &r);
-            r.frees_space = expiry_frees_space(m);
+            r.frees_space = expiry_frees_space(m, target->disk_class);
             r.beat_ms = next_beat(m);
             r.scrub_every_ms = fs_config(m->fs, CONFIG_scrub_every);
         }
@@ -407,13 +407,15 @@ static void carry_out(struct metaserver *m, struct plan *plan, uint64_t seen)
     }
     if (plan->unform_layout) {
         struct msg_shards_unform unform = {.layout = (uint8_t)plan->unform_layout, .index = seen};
-        log_info("shards.unform", "replicas=%u: no file or directory uses this number any more",
-                 plan->unform_layout);
+        log_info(
+            "shards.unform", "replicas=%u class=%s: no file or directory uses this layout any more",
+            layout_copies(plan->unform_layout), disk_class_name(layout_class(plan->unform_layout)));
         command(m, MESSAGE_OF(shards_unform, &unform));
     }
     if (plan->form_layout) {
         struct msg_shards_form form = {.layout = (uint8_t)plan->form_layout};
-        log_info("shards.form", "replicas=%u", plan->form_layout);
+        log_info("shards.form", "replicas=%u class=%s", layout_copies(plan->form_layout),
+                 disk_class_name(layout_class(plan->form_layout)));
         command(m, MESSAGE_OF(shards_form, &form));
     }
     if (plan->replacement_count) {
@@ -553,15 +555,23 @@ void targets_tick(struct metaserver *m)
 int targets_suffice(const struct metaserver *m, unsigned layout, struct err_text *why)
 {
     const struct shard_table *t = fs_shard_table(m->fs);
+    struct layout_set wanted = fs_layouts_wanted(m->fs);
     unsigned count = 0;
     if (!layout_is_valid(layout) || t->shards[layout])
         return 0;
-    for (unsigned i = 0; i < t->target_count; i++)
-        count += targets_is_heard(m, &t->targets[i]) && target_ring_weight(&t->targets[i]) > 0;
-    return count >= layout_copies(layout)
-               ? 0
-               : err_set(ERR_REFUSED, why,
-                         "%u replicas need as many chunkservers that are up and stay; "
-                         "there are %u",
-                         layout_copies(layout), count);
+    layout_set_add(&wanted, (uint8_t)layout);
+    if (!shard_table_fits(t, wanted))
+        return err_set(ERR_REFUSED, why,
+                       "too many combinations of replicas and disks are in use for %u shards; "
+                       "choose one of those",
+                       t->shard_count);
+    for (const struct target *x = t->targets; x < t->targets + t->target_count; x++)
+        count += x->disk_class == layout_class(layout) && targets_is_heard(m, x) &&
+                 target_ring_weight(x) > 0;
+    if (count >= layout_copies(layout))
+        return 0;
+    return err_set(ERR_REFUSED, why,
+                   "%u replicas need as many %s%s that are up and stay; there are %u",
+                   layout_copies(layout), layout_class(layout) ? "disks" : "chunkservers",
+                   disk_class_suffix(layout_class(layout)).text, count);
 }

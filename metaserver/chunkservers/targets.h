@@ -71,7 +71,7 @@ struct leader_view {
 };
 void targets_look(const struct metaserver *m, struct leader_view *ret_look);
 void targets_look_end(struct leader_view *look);
-/* -ERR_REFUSED if too few targets are up to form a shard table for this number of copies. An
+/* -ERR_REFUSED if too few targets are up to form a shard table for this layout. An
  * existing table may be used although targets are down. */
 int targets_suffice(const struct metaserver *m, unsigned layout, struct err_text *why);
 

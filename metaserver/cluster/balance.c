@@ -1,4 +1,5 @@
-/* The planner: slots move until the load of each target fits its weight. */
+/* The planner: slots move until the load of each target fits its weight. Each class of disks has a
+ * balance of its own. */
 #include "metaserver/cluster/balance.h"
 
 #include <stdlib.h>
@@ -12,6 +13,7 @@
 enum { GIVES_PART = 10 /* of its slots that an overfull target gives away at a time */ };
 
 struct balance {
+    uint8_t disk_class;
     uint64_t digest; /* of what the plan was made from, besides the slots */
     uint32_t shard_count, planned;
     bool is_usable;                                      /* in this run: every slot is well */
@@ -34,7 +36,7 @@ static void clear(struct balance *b)
         free(b->from[copies]);
         free(b->to[copies]);
     }
-    memset(b, 0, sizeof *b);
+    *b = (struct balance){.disk_class = b->disk_class};
 }
 
 void balance_destroy(struct balance *b)
@@ -46,6 +48,13 @@ void balance_destroy(struct balance *b)
 }
 
 /* ---- the present ---- */
+
+/* NULL: that table is not formed. */
+static const struct shard *shards_of(const struct shard_table *table, const struct balance *b,
+                                     unsigned copies)
+{
+    return table->shards[layout_of(b->disk_class, copies)];
+}
 
 /* The target of a slot when its move has ended. */
 static uint32_t holder(const struct shard *s, unsigned slot)
@@ -71,13 +80,13 @@ static bool is_listed(const uint32_t *row, unsigned copies, uint32_t target)
 }
 
 /* Repairs come before balancing, except those that lack space: balancing may free it. */
-static bool is_every_slot_well(const struct planning *p)
+static bool is_every_slot_well(const struct planning *p, const struct balance *b)
 {
     const struct shard_table *table = p->view->table;
     for (unsigned copies = 1; copies <= COPIES_MAX; copies++)
-        for (uint32_t shard = 0; table->shards[copies] && shard < table->shard_count; shard++)
+        for (uint32_t shard = 0; shards_of(table, b, copies) && shard < table->shard_count; shard++)
             for (unsigned i = 0; i < copies; i++) {
-                const struct slot *slot = &table->shards[copies][shard].slot[i];
+                const struct slot *slot = &shards_of(table, b, copies)[shard].slot[i];
                 if (slot->state == SLOT_OFFLINE ||
                     (slot->state == SLOT_SYNCING && !plan_is_stuck(p, slot->target)))
                     return false;
@@ -87,13 +96,14 @@ static bool is_every_slot_well(const struct planning *p)
 
 /* ---- the targets that take part ---- */
 
-static void count_loads(const struct planning *p, uint32_t *loads)
+static void count_loads(const struct planning *p, const struct balance *b, uint32_t *loads)
 {
     const struct shard_table *table = p->view->table;
     for (unsigned copies = 1; copies <= COPIES_MAX; copies++)
-        for (uint32_t shard = 0; table->shards[copies] && shard < table->shard_count; shard++)
+        for (uint32_t shard = 0; shards_of(table, b, copies) && shard < table->shard_count; shard++)
             for (unsigned i = 0; i < copies; i++)
-                loads[standing_of(p, holder(&table->shards[copies][shard], i)) - p->standings]++;
+                loads[standing_of(p, holder(&shards_of(table, b, copies)[shard], i)) -
+                      p->standings]++;
 }
 
 /* FNV-1a. */
@@ -131,7 +141,7 @@ static void note_target(const struct planning *p, unsigned i, struct inputs *in)
     in->digest = add_text(in->digest, t->host);
 }
 
-static void gather(const struct planning *p, struct inputs *in)
+static void gather(const struct planning *p, const struct balance *b, struct inputs *in)
 {
     unsigned count = p->view->table->target_count;
     *in = (struct inputs){.loads = calloc(count + 1, sizeof *in->loads),
@@ -141,9 +151,10 @@ static void gather(const struct planning *p, struct inputs *in)
                           .digest = 0xcbf29ce484222325u};
     CHECK(in->loads != NULL && in->weights != NULL && in->is_changed != NULL &&
           in->is_closed != NULL);
-    count_loads(p, in->loads);
+    count_loads(p, b, in->loads);
     for (unsigned i = 0; i < count; i++)
-        note_target(p, i, in);
+        if (p->view->table->targets[i].disk_class == b->disk_class)
+            note_target(p, i, in);
 }
 
 static void release(const struct inputs *in)
@@ -178,11 +189,12 @@ static void lower_overfull(const struct planning *p, const struct inputs *in)
 
 /* ---- the plan ---- */
 
-static void read_slots(const struct shard_table *table, unsigned copies, uint32_t *ids)
+static void read_slots(const struct shard_table *table, const struct balance *b, unsigned copies,
+                       uint32_t *ids)
 {
     for (uint32_t shard = 0; shard < table->shard_count; shard++)
         for (unsigned i = 0; i < copies; i++)
-            ids[(size_t)shard * copies + i] = holder(&table->shards[copies][shard], i);
+            ids[(size_t)shard * copies + i] = holder(&shards_of(table, b, copies)[shard], i);
 }
 
 static void make(const struct planning *p, const struct inputs *in, struct balance *b)
@@ -201,17 +213,19 @@ static void make(const struct planning *p, const struct inputs *in, struct balan
         if (in->is_closed[i])
             closed[placement.closed_count++] = table->targets[i].id;
     }
-    struct ring *ring = shard_table_ring(table, in->weights);
+    struct ring *ring = shard_table_ring(table, b->disk_class, in->weights);
     placement.ring = ring;
-    *b = (struct balance){
-        .digest = in->digest, .shard_count = table->shard_count, .is_possible = true};
+    *b = (struct balance){.disk_class = b->disk_class,
+                          .digest = in->digest,
+                          .shard_count = table->shard_count,
+                          .is_possible = true};
     for (unsigned copies = 1; copies <= COPIES_MAX; copies++) {
         size_t count = (size_t)table->shard_count * copies;
-        if (!table->shards[copies])
+        if (!shards_of(table, b, copies))
             continue;
         b->from[copies] = xcalloc(count + 1, sizeof **b->from);
         b->to[copies] = xcalloc(count + 1, sizeof **b->to);
-        read_slots(table, copies, b->from[copies]);
+        read_slots(table, b, copies, b->from[copies]);
         memcpy(b->to[copies], b->from[copies], count * sizeof **b->to);
         placement.copies = copies;
         b->is_possible &= placement_plan(&placement, b->to[copies], &report) == 0;
@@ -243,35 +257,43 @@ static bool fits(const struct balance *b, const struct shard_table *table)
     if (b->shard_count != table->shard_count)
         return false;
     for (unsigned copies = 1; copies <= COPIES_MAX; copies++) {
-        if ((b->from[copies] != NULL) != (table->shards[copies] != NULL))
+        if ((b->from[copies] != NULL) != (shards_of(table, b, copies) != NULL))
             return false;
         for (uint32_t shard = 0; b->from[copies] && shard < table->shard_count; shard++)
-            if (!fits_shard(b, &table->shards[copies][shard], copies, shard))
+            if (!fits_shard(b, &shards_of(table, b, copies)[shard], copies, shard))
                 return false;
     }
     return true;
 }
 
-void plan_balance(struct planning *p)
+static void balance_class(struct planning *p, uint8_t disk_class)
 {
+    struct balance **kept = &p->planner->balances[disk_class], none = {.disk_class = disk_class};
     struct inputs in;
-    gather(p, &in);
-    if (in.changed_count == 0 && p->plan->too_near == 0) {
-        balance_destroy(p->planner->balance);
-        p->planner->balance = NULL;
+    gather(p, &none, &in);
+    if (in.changed_count == 0 && p->too_near[disk_class] == 0) {
+        balance_destroy(*kept);
+        *kept = NULL;
         release(&in);
         return;
     }
-    if (!p->planner->balance) {
-        p->planner->balance = xcalloc(1, sizeof *p->planner->balance);
+    if (!*kept) {
+        *kept = xmalloc(sizeof **kept);
+        **kept = none;
     }
-    struct balance *b = p->planner->balance;
-    b->is_usable = is_every_slot_well(p);
+    struct balance *b = *kept;
+    b->is_usable = is_every_slot_well(p, b);
     if (b->is_usable && (b->digest != in.digest || !fits(b, p->view->table))) {
         make(p, &in, b);
         b->is_usable = true;
     }
     release(&in);
+}
+
+void plan_balance(struct planning *p)
+{
+    for (uint8_t i = 0; i < CLASS_COUNT; i++)
+        balance_class(p, i);
 }
 
 /* ---- its moves ---- */
@@ -280,13 +302,14 @@ static bool may_receive(const struct planning *p, uint32_t target)
 {
     const struct standing_of *s = standing_of(p, target);
     return s->standing == STANDING_WELL && !s->is_maintained && !s->is_drained &&
-           s->receptions < p->moves_max.receptions && plan_has_room(p, s);
+           s->receptions < s->pace->moves_max.receptions && plan_has_room(p, s);
 }
 
-uint32_t balance_wish(const struct planning *p, unsigned copies, uint32_t shard, uint32_t target)
+uint32_t balance_wish(const struct planning *p, unsigned layout, uint32_t shard, uint32_t target)
 {
-    const struct balance *b = p->planner->balance;
-    const struct shard *s = shard_table_shard(p->view->table, copies, shard);
+    const struct balance *b = p->planner->balances[layout_class(layout)];
+    const struct shard *s = shard_table_shard(p->view->table, layout, shard);
+    unsigned copies = layout_copies(layout);
     uint32_t wish = RING_CLOSED;
     if (!b || !b->is_usable || !b->is_possible || !s || !holds(s, copies, target))
         return RING_CLOSED;
@@ -297,7 +320,7 @@ uint32_t balance_wish(const struct planning *p, unsigned copies, uint32_t shard,
         const struct standing_of *in = standing_of(p, row[i]);
         if (holds(s, copies, row[i]) || in->standing != STANDING_WELL || in->is_maintained ||
             in->is_drained || !plan_has_room(p, in) ||
-            plan_brings_nearer(p, s, copies, target, row[i]))
+            plan_brings_nearer(p, s, layout, target, row[i]))
             continue;
         if (may_receive(p, row[i]))
             return row[i];
@@ -315,14 +338,15 @@ struct wanted_move {
 
 /* D41: only the plan's end keeps the copies apart. So a step must be a pair of targets that brings
  * them no nearer. Sets the pair in `move` if both can begin now. False: there is no such pair. */
-static bool pair_up(const struct planning *p, const struct shard *s, unsigned copies,
+static bool pair_up(const struct planning *p, const struct shard *s, unsigned layout,
                     const uint32_t *row, struct wanted_move *move)
 {
+    unsigned copies = layout_copies(layout);
     bool has_pair = false;
     for (unsigned i = 0; i < copies; i++) {
         uint32_t out = s->slot[i].target;
         for (unsigned k = 0; !is_listed(row, copies, out) && k < copies; k++) {
-            if (holds(s, copies, row[k]) || plan_brings_nearer(p, s, copies, out, row[k]))
+            if (holds(s, copies, row[k]) || plan_brings_nearer(p, s, layout, out, row[k]))
                 continue;
             const struct standing_of *from = standing_of(p, out);
             has_pair = true;
@@ -338,7 +362,8 @@ static bool pair_up(const struct planning *p, const struct shard *s, unsigned co
 static struct wanted_move wanted_move(const struct planning *p, const struct balance *b,
                                       unsigned copies, uint32_t shard)
 {
-    const struct shard *s = shard_table_shard(p->view->table, copies, shard);
+    const struct shard *s =
+        shard_table_shard(p->view->table, layout_of(b->disk_class, copies), shard);
     const uint32_t *row = b->to[copies] + (size_t)shard * copies;
     struct wanted_move move = {0, 0, 0, false};
     unsigned leave = 0, enter = 0;
@@ -347,26 +372,26 @@ static struct wanted_move wanted_move(const struct planning *p, const struct bal
         leave += !is_listed(row, copies, out) && !standing_of(p, out)->is_drained;
         enter += !holds(s, copies, row[i]);
     }
-    if (!s->move.incoming && !pair_up(p, s, copies, row, &move))
+    if (!s->move.incoming && !pair_up(p, s, layout_of(b->disk_class, copies), row, &move))
         enter = 0; /* distance outranks load */
     move.count = leave < enter ? leave : enter;
     move.is_complete = enter == 0 && s->move.incoming == 0;
     return move;
 }
 
-static void start_move(const struct planning *p, unsigned copies, uint32_t shard,
+static void start_move(const struct planning *p, uint8_t layout, uint32_t shard,
                        const struct wanted_move *move)
 {
-    const struct shard *s = shard_table_shard(p->view->table, copies, shard);
-    struct chain_view chain = shard_table_chain(p->view->table, copies, shard);
+    const struct shard *s = shard_table_shard(p->view->table, layout, shard);
+    struct chain_view chain = shard_table_chain(p->view->table, layout, shard);
     struct standing_of *source = standing_of(p, chain.member[chain.insync_count - 1]);
     if (move->incoming == 0 || source->standing != STANDING_WELL ||
-        source->sends >= p->moves_max.sends)
+        source->sends >= source->pace->moves_max.sends)
         return;
     source->sends++;
     standing_of(p, move->incoming)->receptions++;
     p->plan->replacements[p->plan->replacement_count++] =
-        (struct rec_slot_change){.layout = (uint8_t)copies,
+        (struct rec_slot_change){.layout = layout,
                                  .shard = shard,
                                  .epoch = s->epoch,
                                  .old_target = move->outgoing,
@@ -375,37 +400,43 @@ static void start_move(const struct planning *p, unsigned copies, uint32_t shard
 
 /* Ends a balance: clears the mark of each target that has its share now. An overfull target is
  * judged again in the next run. */
-static void end(struct planning *p)
+static void end(struct planning *p, struct balance *b)
 {
     const struct shard_table *table = p->view->table;
     struct inputs in;
-    gather(p, &in);
+    gather(p, b, &in);
     for (unsigned i = 0; i < table->target_count; i++) {
         const struct target *t = &table->targets[i];
         if (t->rebalance && in.is_changed[i] && !in.is_closed[i])
             plan_weight_of(p, t)->rebalance = 0;
     }
     release(&in);
-    if (p->planner->balance->planned > 0)
-        clear(p->planner->balance);
+    if (b->planned > 0)
+        clear(b);
 }
 
-void plan_balance_moves(struct planning *p, unsigned limit)
+static void move_class(struct planning *p, struct balance *b, bool has_turn, unsigned limit)
 {
     const struct shard_table *table = p->view->table;
-    const struct balance *b = p->planner->balance;
-    bool has_turn = p->plan->waiting == 0 && p->plan->replacement_count == 0;
     bool is_complete = true;
     if (!b || !b->is_usable || !b->is_possible)
         return;
     for (unsigned copies = 1; copies <= COPIES_MAX; copies++)
-        for (uint32_t shard = 0; table->shards[copies] && shard < table->shard_count; shard++) {
+        for (uint32_t shard = 0; shards_of(table, b, copies) && shard < table->shard_count;
+             shard++) {
             struct wanted_move move = wanted_move(p, b, copies, shard);
             p->plan->balance_left += move.count;
             is_complete = is_complete && move.is_complete;
             if (move.count > 0 && has_turn && p->plan->replacement_count < limit)
-                start_move(p, copies, shard, &move);
+                start_move(p, layout_of(b->disk_class, copies), shard, &move);
         }
     if (is_complete && p->plan->weight_count == 0)
-        end(p);
+        end(p, b);
+}
+
+void plan_balance_moves(struct planning *p, unsigned limit)
+{
+    bool has_turn = p->plan->waiting == 0 && p->plan->replacement_count == 0;
+    for (unsigned i = 0; i < CLASS_COUNT; i++)
+        move_class(p, p->planner->balances[i], has_turn, limit);
 }

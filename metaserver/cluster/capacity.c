@@ -40,7 +40,7 @@ bool capacity_is_full(const struct planning *p, uint32_t target)
 {
     const struct target_view *v = plan_view_of(p->view, target);
     return v && (is_fuller(&v->figures, PERCENT_FULL) ||
-                 standing_of(p, target)->bytes_free < p->room_bytes);
+                 standing_of(p, target)->bytes_free < standing_of(p, target)->pace->room_bytes);
 }
 
 bool capacity_is_overfull(const struct planning *p, uint32_t target)
@@ -77,13 +77,18 @@ static uint32_t clamp(uint64_t weight)
                                  : (uint32_t)(weight > WEIGHT_MOST ? WEIGHT_MOST : weight);
 }
 
-static void weigh(const struct planning *p, struct weighing *w, bool is_formed)
+/* Weights compare the disks of one class. */
+static void weigh(const struct planning *p, unsigned disk_class, struct weighing *w)
 {
     const struct shard_table *table = p->view->table;
+    bool is_formed = false;
+    LAYOUT_EACH_OF(disk_class, layout)
+        is_formed = is_formed || table->shards[layout];
+    w->count = 0;
     for (unsigned i = 0; i < table->target_count; i++) {
         const struct target *t = &table->targets[i];
         const struct target_view *v = plan_view_of(p->view, t->id);
-        if (p->standings[i].standing != STANDING_WELL || !v ||
+        if (t->disk_class != disk_class || p->standings[i].standing != STANDING_WELL || !v ||
             v->figures.bytes_total <= v->figures.bytes_reserve || t->weight == 0 ||
             (is_formed && !capacity_is_settled(p, t->id)))
             continue;
@@ -169,13 +174,12 @@ void plan_weights(struct planning *p)
                          .wanted = calloc(size, sizeof *w.wanted),
                          .target = calloc(size, sizeof *w.target),
                          .ratios = calloc(size, sizeof *w.ratios)};
-    bool is_formed = false;
     CHECK(w.capacities != NULL && w.wanted != NULL && w.target != NULL && w.ratios != NULL);
-    LAYOUT_EACH(layout)
-        is_formed = is_formed || table->shards[layout];
-    weigh(p, &w, is_formed);
-    if (w.count > 0)
-        propose(p, &w, typical_ratio(&w));
+    for (unsigned i = 0; i < CLASS_COUNT; i++) {
+        weigh(p, i, &w);
+        if (w.count > 0)
+            propose(p, &w, typical_ratio(&w));
+    }
     mark_full(p);
     free(w.capacities);
     free(w.wanted);

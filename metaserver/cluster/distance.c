@@ -28,10 +28,12 @@ void plan_update_ring(const struct planning *p)
 {
     const struct shard_table *table = p->view->table;
     uint64_t digest = digest_targets(table);
-    if (p->planner->ring && p->planner->ring_digest == digest)
+    if (p->planner->rings[0] && p->planner->ring_digest == digest)
         return;
-    ring_destroy(p->planner->ring);
-    p->planner->ring = cluster_ring_create(table, NULL, 0);
+    for (unsigned i = 0; i < CLASS_COUNT; i++) {
+        ring_destroy(p->planner->rings[i]);
+        p->planner->rings[i] = cluster_ring_create(table, i, NULL, 0);
+    }
     p->planner->ring_digest = digest;
 }
 
@@ -41,7 +43,7 @@ uint64_t plan_nearness(const struct planning *p, const struct shard *s, unsigned
     uint32_t ids[COPIES_MAX] = {0};
     for (unsigned i = 0; i < layout_copies(layout); i++)
         ids[i] = s->slot[i].target == outgoing ? incoming : s->slot[i].target;
-    return placement_nearness(p->planner->ring, ids, layout_copies(layout));
+    return placement_nearness(plan_ring(p, layout), ids, layout_copies(layout));
 }
 
 bool plan_brings_nearer(const struct planning *p, const struct shard *s, unsigned layout,
@@ -60,12 +62,12 @@ static uint64_t least_nearness(const struct planning *p, unsigned layout)
 {
     uint32_t ids[COPIES_MAX] = {0};
     for (unsigned i = 0; i < layout_copies(layout); i++)
-        if (ring_replacement(p->planner->ring, 0, ids, i, open_if_up, p, &ids[i]) != 0)
+        if (ring_replacement(plan_ring(p, layout), 0, ids, i, open_if_up, p, &ids[i]) != 0)
             return UINT64_MAX;
-    return placement_nearness(p->planner->ring, ids, layout_copies(layout));
+    return placement_nearness(plan_ring(p, layout), ids, layout_copies(layout));
 }
 
-void plan_count_too_near(const struct planning *p)
+void plan_count_too_near(struct planning *p)
 {
     const struct shard_table *table = p->view->table;
     LAYOUT_EACH(layout) {
@@ -73,6 +75,9 @@ void plan_count_too_near(const struct planning *p)
             continue;
         uint64_t least = least_nearness(p, layout);
         for (uint32_t i = 0; i < table->shard_count; i++)
-            p->plan->too_near += plan_nearness(p, &table->shards[layout][i], layout, 0, 0) > least;
+            if (plan_nearness(p, &table->shards[layout][i], layout, 0, 0) > least) {
+                p->plan->too_near++;
+                p->too_near[layout_class(layout)]++;
+            }
     }
 }

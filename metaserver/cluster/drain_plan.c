@@ -26,7 +26,9 @@ struct place {
     uint32_t added_slots;
 };
 
+/* The part of a drain in one class of disks. The targets of other classes have empty places. */
 struct drain {
+    uint8_t disk_class;
     const struct cluster_view *view;
     const struct shard_table *table;
     struct place *places;
@@ -57,7 +59,7 @@ static struct place *place_known(const struct drain *d, uint32_t target)
 
 static void count_slots(const struct drain *d, struct drain_load *load)
 {
-    LAYOUT_EACH(layout)
+    LAYOUT_EACH_OF(d->disk_class, layout)
         for (uint32_t n = 0; plan_counts_table(d->view, layout) && n < d->table->shard_count; n++) {
             const struct shard *s = &d->table->shards[layout][n];
             for (unsigned i = 0; s->epoch > 0 && i < layout_copies(layout); i++) {
@@ -112,14 +114,26 @@ static void describe(const struct drain *d, const struct target *t, const uint32
     ret->stays = !ret->leaves && has_weight && (is_up || returns);
 }
 
-static void drain_init(struct drain *d, const struct cluster_view *view, const uint32_t *targets,
-                       unsigned target_count, struct drain_load *load)
+static bool has_class(const struct shard_table *table, const uint32_t *targets, unsigned count,
+                      unsigned disk_class)
 {
-    *d = (struct drain){.view = view, .table = view->table};
-    *load = (struct drain_load){0};
+    for (unsigned i = 0; i < count; i++) {
+        const struct target *t = shard_table_target(table, targets[i]);
+        if ((t ? t->disk_class : CLASS_DEFAULT) == disk_class)
+            return true;
+    }
+    return false;
+}
+
+/* Adds to `load`. */
+static void drain_init(struct drain *d, const struct cluster_view *view, uint8_t disk_class,
+                       const uint32_t *targets, unsigned target_count, struct drain_load *load)
+{
+    *d = (struct drain){.disk_class = disk_class, .view = view, .table = view->table};
     d->places = xcalloc(view->table->target_count + 1, sizeof *d->places);
     for (unsigned i = 0; i < view->table->target_count; i++)
-        describe(d, &view->table->targets[i], targets, target_count, &d->places[i]);
+        if (view->table->targets[i].disk_class == disk_class)
+            describe(d, &view->table->targets[i], targets, target_count, &d->places[i]);
     count_slots(d, load);
     size_slots(d, load);
 }
@@ -133,7 +147,7 @@ static void drain_release(struct drain *d)
 /* Slots that were given away because their target was gone, and whose data is not there yet. */
 static void count_owed(const struct drain *d, struct drain_load *load)
 {
-    LAYOUT_EACH(layout)
+    LAYOUT_EACH_OF(d->disk_class, layout)
         for (uint32_t n = 0; plan_counts_table(d->view, layout) && n < d->table->shard_count; n++)
             for (unsigned i = 0; i < layout_copies(layout); i++) {
                 const struct slot *slot = &d->table->shards[layout][n].slot[i];
@@ -150,10 +164,15 @@ static void count_owed(const struct drain *d, struct drain_load *load)
 void drain_load(const struct cluster_view *view, const uint32_t *targets, unsigned target_count,
                 struct drain_load *ret_load)
 {
-    struct drain d;
-    drain_init(&d, view, targets, target_count, ret_load);
-    count_owed(&d, ret_load);
-    drain_release(&d);
+    *ret_load = (struct drain_load){0};
+    for (uint8_t i = 0; i < CLASS_COUNT; i++) {
+        struct drain d;
+        if (!has_class(view->table, targets, target_count, i))
+            continue;
+        drain_init(&d, view, i, targets, target_count, ret_load);
+        count_owed(&d, ret_load);
+        drain_release(&d);
+    }
 }
 
 /* ---- where it would go ---- */
@@ -239,7 +258,7 @@ static void place_shard(struct drain *d, unsigned layout, uint32_t number, bool 
 static void place_all(struct drain *d, bool others)
 {
     d->no_room_bytes = d->no_target_bytes = 0;
-    LAYOUT_EACH(layout)
+    LAYOUT_EACH_OF(d->disk_class, layout)
         for (uint32_t n = 0; plan_counts_table(d->view, layout) && n < d->table->shard_count; n++)
             place_shard(d, layout, n, others);
 }
@@ -303,15 +322,15 @@ static uint32_t find_maintained(const struct drain *d)
     return 0;
 }
 
-static void check_space(struct drain *d, struct drain_plan *plan)
+static void check_space(struct drain *d, uint64_t need, struct drain_plan *plan)
 {
-    uint64_t have = 0, need = plan->load.bytes;
+    uint64_t have = 0;
     bool are_enough = true;
     place_all(d, true);
     for (unsigned i = 0; i < d->table->target_count; i++)
         have += d->places[i].receives ? free_bytes(d, &d->places[i]) : 0;
     place_all(d, false);
-    LAYOUT_EACH(layout)
+    LAYOUT_EACH_OF(d->disk_class, layout)
         are_enough = are_enough &&
                      (!needs_servers(d, layout) || servers_for(d, layout) >= layout_copies(layout));
     /* A lack of servers is reported by the checks SERVERS and COPIES, not here again. */
@@ -324,9 +343,10 @@ static void check_space(struct drain *d, struct drain_plan *plan)
 
 static void check_servers(const struct drain *d, unsigned layout_of_new, struct drain_plan *plan)
 {
-    (void)check(plan, JOB_CHECK_SERVERS, layout_copies(layout_of_new),
-                servers_for(d, layout_of_new));
-    LAYOUT_EACH(layout)
+    if (layout_class(layout_of_new) == d->disk_class)
+        (void)check(plan, JOB_CHECK_SERVERS, layout_copies(layout_of_new),
+                    servers_for(d, layout_of_new));
+    LAYOUT_EACH_OF(d->disk_class, layout)
         if (needs_servers(d, layout))
             check(plan, JOB_CHECK_COPIES, layout_copies(layout), servers_for(d, layout))->layout =
                 (uint8_t)layout;
@@ -348,8 +368,9 @@ static unsigned count_zones(const struct drain *d, bool afterwards)
 /* Copies of one shard can be in so many zones as there are copies at most. */
 static void check_zones(const struct drain *d, unsigned layout_of_new, struct drain_plan *plan)
 {
-    unsigned before = count_zones(d, false), most = layout_copies(layout_of_new);
-    LAYOUT_EACH(layout)
+    unsigned before = count_zones(d, false),
+             most = layout_class(layout_of_new) == d->disk_class ? layout_copies(layout_of_new) : 0;
+    LAYOUT_EACH_OF(d->disk_class, layout)
         if (plan_counts_table(d->view, layout) && layout_copies(layout) > most)
             most = layout_copies(layout);
     if (before > 0)
@@ -408,7 +429,7 @@ static bool is_last_copy_lost(const struct drain *d, const struct shard *s, unsi
 static void check_last_copy(const struct drain *d, struct drain_plan *plan)
 {
     uint64_t count = 0;
-    LAYOUT_EACH(layout)
+    LAYOUT_EACH_OF(d->disk_class, layout)
         for (uint32_t n = 0; plan_counts_table(d->view, layout) && n < d->table->shard_count; n++)
             count += is_last_copy_lost(d, &d->table->shards[layout][n], layout);
     (void)check(plan, JOB_CHECK_LAST_COPY, count, 0);
@@ -417,14 +438,22 @@ static void check_last_copy(const struct drain *d, struct drain_plan *plan)
 void drain_plan_make(const struct cluster_view *view, const uint32_t *targets,
                      unsigned target_count, unsigned layout, struct drain_plan *ret_plan)
 {
-    struct drain d;
     *ret_plan = (struct drain_plan){.is_good = true};
-    drain_init(&d, view, targets, target_count, &ret_plan->load);
-    d.ring = cluster_ring_create(view->table, targets, target_count);
-    check_space(&d, ret_plan);
-    check_servers(&d, layout, ret_plan);
-    check_zones(&d, layout, ret_plan);
-    check_fullest(&d, ret_plan);
-    check_last_copy(&d, ret_plan);
-    drain_release(&d);
+    for (uint8_t i = 0; i < CLASS_COUNT; i++) {
+        struct drain d;
+        uint64_t bytes_before = ret_plan->load.bytes;
+        unsigned first = ret_plan->check_count;
+        if (!has_class(view->table, targets, target_count, i))
+            continue;
+        drain_init(&d, view, i, targets, target_count, &ret_plan->load);
+        d.ring = cluster_ring_create(view->table, i, targets, target_count);
+        check_space(&d, ret_plan->load.bytes - bytes_before, ret_plan);
+        check_servers(&d, layout, ret_plan);
+        check_zones(&d, layout, ret_plan);
+        check_fullest(&d, ret_plan);
+        check_last_copy(&d, ret_plan);
+        drain_release(&d);
+        while (first < ret_plan->check_count)
+            ret_plan->checks[first++].disk_class = i;
+    }
 }

@@ -6,7 +6,7 @@
 
 #include "metaserver/cluster/plan.h"
 
-enum { DRAIN_CHECKS_MAX = COPIES_MAX + 5 };
+enum { DRAIN_CHECKS_MAX = CLASS_COUNT * (COPIES_MAX + 5) };
 
 /* The data that has yet to leave the drained targets. A moving slot counts until it is gone. A slot
  * that was reassigned because its target died counts until the new target has its data. */
@@ -28,14 +28,15 @@ struct drain_plan {
     struct rec_job_check checks[DRAIN_CHECKS_MAX];
 };
 
-/* `layout`: of new files. Every check is good exactly when need <= have:
+/* `layout`: of new files. Each class that loses a target gets its own checks, which count only its
+ * targets. Every check is good exactly when need <= have:
  *
  * SPACE      bytes that move; bytes free on those that can receive, above the reserve and what
  *            other drains will bring. Where one has no space for what placement must give it, less:
  *            what of `need` can be placed. `target`: when it is not good, one in maintenance, which
  *            could take more when it is back.
- * SERVERS    copies of new files; servers that stay. Hosts; targets where hosts are too few for the
- *            copies already today.
+ * SERVERS    only in the class of new files: their copies; servers that stay. Hosts; targets where
+ *            hosts are too few for the copies already today.
  * COPIES     the same for each table that is formed and used, which all have to be moved.
  * ZONES      only when zones are told: zones over which copies spread today, and afterwards.
  * FULLEST    thousandths used of the fullest receiver (or of the fullest that stays) afterwards;

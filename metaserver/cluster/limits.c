@@ -16,48 +16,53 @@ enum {
     REPAIR_FACTOR = 2,
 };
 
-/* Raises the limit `most` in proportion as slots are smaller than `slot_bytes`, up to small_max. */
-static uint32_t at_a_time(const struct planning *p, uint32_t most, uint64_t slot_bytes)
+/* Raises the limit `most` in proportion as slots are smaller than `small_bytes`, up to small_max.
+ */
+static uint32_t at_a_time(const struct planning *p, uint32_t most, uint64_t small_bytes,
+                          uint64_t slot_bytes)
 {
     uint64_t slots = p->options->small_max;
-    if (p->slot_bytes == UINT64_MAX)
+    if (slot_bytes == UINT64_MAX)
         return most;
-    if (p->slot_bytes > 0)
-        slots = most * slot_bytes / p->slot_bytes;
+    if (slot_bytes > 0)
+        slots = most * small_bytes / slot_bytes;
     if (slots > p->options->small_max)
         slots = p->options->small_max;
     return slots > most ? (uint32_t)slots : most;
 }
 
-static struct resync_limits limits_for(const struct planning *p, uint64_t slot_bytes)
+static struct resync_limits limits_for(const struct planning *p, uint64_t small_bytes,
+                                       uint64_t slot_bytes)
 {
-    return (struct resync_limits){at_a_time(p, p->options->receptions_max, slot_bytes),
-                                  at_a_time(p, p->options->sends_max, slot_bytes)};
+    return (struct resync_limits){at_a_time(p, p->options->receptions_max, small_bytes, slot_bytes),
+                                  at_a_time(p, p->options->sends_max, small_bytes, slot_bytes)};
 }
 
 /* Targets tell one sum for all tables. At worst everything is in the one with the fewest slots. */
-static uint64_t most_of_a_slot(const struct planning *p)
+static uint64_t most_of_a_slot(const struct planning *p, unsigned disk_class, uint64_t slot_bytes)
 {
     uint64_t copies_total = 0, copies_least = 0;
     for (unsigned copies = COPIES_MAX; copies >= 1; copies--)
-        if (p->view->table->shards[copies]) {
+        if (p->view->table->shards[layout_of(disk_class, copies)]) {
             copies_total += copies;
             copies_least = copies;
         }
-    if (p->slot_bytes == UINT64_MAX || p->slot_bytes == 0 || copies_least == 0)
+    if (slot_bytes == UINT64_MAX || slot_bytes == 0 || copies_least == 0)
         return 1;
-    return p->slot_bytes * copies_total / copies_least;
+    return slot_bytes * copies_total / copies_least;
 }
 
 bool plan_has_room(const struct planning *p, const struct standing_of *s)
 {
-    return !plan_is_full(p, s->target) && s->bytes_free / p->room_bytes > s->receptions;
+    return !plan_is_full(p, s->target) && s->bytes_free / s->pace->room_bytes > s->receptions;
 }
 
 void plan_set_pace(struct planning *p)
 {
-    uint64_t bytes = 0, slots = 0;
-    for (unsigned i = 0; i < p->view->table->target_count; i++) {
+    const struct shard_table *table = p->view->table;
+    uint64_t bytes[CLASS_COUNT] = {0}, slots[CLASS_COUNT] = {0},
+             small_bytes = p->options->slot_bytes;
+    for (unsigned i = 0; i < table->target_count; i++) {
         struct standing_of *s = &p->standings[i];
         const struct target_view *seen = plan_view_of(p->view, s->target);
         s->bytes_free = UINT64_MAX;
@@ -65,20 +70,26 @@ void plan_set_pace(struct planning *p)
             s->bytes_free = target_view_free(seen);
         if (!seen || !seen->has_figures || s->slots == 0)
             continue;
-        bytes += seen->figures.chunk_bytes;
-        slots += s->slots;
+        bytes[table->targets[i].disk_class] += seen->figures.chunk_bytes;
+        slots[table->targets[i].disk_class] += s->slots;
     }
-    p->slot_bytes = slots ? bytes / slots : UINT64_MAX;
-    p->room_bytes = most_of_a_slot(p);
-    p->moves_max = limits_for(p, p->options->slot_bytes);
-    p->repairs_max = limits_for(p, REPAIR_FACTOR * p->options->slot_bytes);
+    for (unsigned i = 0; i < CLASS_COUNT; i++) {
+        uint64_t slot_bytes = slots[i] ? bytes[i] / slots[i] : UINT64_MAX;
+        p->paces[i] = (struct slot_pace){
+            .slot_bytes = slot_bytes,
+            .room_bytes = most_of_a_slot(p, i, slot_bytes),
+            .moves_max = limits_for(p, small_bytes, slot_bytes),
+            .repairs_max = limits_for(p, REPAIR_FACTOR * small_bytes, slot_bytes)};
+    }
 }
 
-bool plan_may_drain(const struct planning *p, const struct drain_of *drain)
+bool plan_may_drain(const struct planning *p, const struct standing_of *drained)
 {
+    const struct drain_of *drain = drained->drain;
     if (!drain || drain->rate_max == 0 || drain->moves == 0)
         return true;
-    uint64_t slot = p->slot_bytes == UINT64_MAX ? p->options->slot_bytes : p->slot_bytes;
+    uint64_t slot = drained->pace->slot_bytes == UINT64_MAX ? p->options->slot_bytes
+                                                            : drained->pace->slot_bytes;
     return slot == 0 || drain->moves < drain->rate_max / slot * RATE_WINDOW_S +
                                            drain->rate_max % slot * RATE_WINDOW_S / slot;
 }

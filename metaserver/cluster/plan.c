@@ -51,8 +51,10 @@ void planner_destroy(struct planner *p)
 {
     if (!p)
         return;
-    ring_destroy(p->ring);
-    balance_destroy(p->balance);
+    for (unsigned i = 0; i < CLASS_COUNT; i++) {
+        ring_destroy(p->rings[i]);
+        balance_destroy(p->balances[i]);
+    }
     free(p->fillings);
     free(p);
 }
@@ -102,6 +104,7 @@ static void judge(const struct planning *p, const struct target *t, struct stand
     uint64_t now = p->view->now_ms, since = p->view->leader_since_ms;
     bool heard = seen && seen->heard;
     s->target = t->id;
+    s->pace = &p->paces[t->disk_class];
     s->is_drained = t->admin == TARGET_DRAINING;
     s->is_maintained = t->admin == TARGET_MAINTENANCE;
     s->silent_since_ms = heard && seen->heard_ms > since ? seen->heard_ms : since;
@@ -262,18 +265,29 @@ static void plan_unform(const struct planning *p)
 static void plan_form(const struct planning *p)
 {
     const struct shard_table *table = p->view->table;
-    unsigned well = 0;
+    unsigned well[CLASS_COUNT] = {0}, all_well = 0;
+    struct layout_set formed = {0};
     bool is_first = true; /* later ones need not wait for a cluster that is being set up */
     if (p->plan->weight_count > 0 || p->plan->unform_layout)
         return; /* not by weights that are about to change */
     for (unsigned i = 0; i < table->target_count; i++)
-        well +=
-            p->standings[i].standing == STANDING_WELL && target_ring_weight(&table->targets[i]) > 0;
+        if (p->standings[i].standing == STANDING_WELL &&
+            target_ring_weight(&table->targets[i]) > 0) {
+            well[table->targets[i].disk_class]++;
+            all_well++;
+        }
     LAYOUT_EACH(layout)
-        is_first = is_first && !table->shards[layout];
+        if (table->shards[layout]) {
+            layout_set_add(&formed, layout);
+            is_first = false;
+        }
     LAYOUT_EACH(layout) {
+        struct layout_set with_it = formed;
+        layout_set_add(&with_it, layout);
         if (!layout_set_has(p->options->layouts_wanted, layout) || table->shards[layout] ||
-            well < layout_copies(layout) || (is_first && well < p->options->initial_targets))
+            well[layout_class(layout)] < layout_copies(layout) ||
+            (is_first && all_well < p->options->initial_targets) ||
+            !shard_table_fits(table, with_it))
             continue;
         p->plan->form_layout = layout;
         return; /* one after the other: each is a command of its own */

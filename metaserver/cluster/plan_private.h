@@ -21,16 +21,17 @@ struct standing_of {
     uint32_t target;
     enum standing standing;
     uint64_t silent_since_ms;
-    uint32_t receptions;    /* resyncs under way, as the table or the target itself tells */
-    uint32_t sends;         /* resyncs it is the source of */
-    bool is_drained;        /* by an operator: its slots shall go */
-    bool is_aside;          /* slow: DOWN, but for the shards whose last good copy it has */
-    bool is_maintained;     /* it will be back: its slots stay, and none is added */
-    struct drain_of *drain; /* the job that drains it; NULL */
-    uint32_t slots;         /* that it has */
-    uint32_t in_sync;       /* of these, and of those on their way to it */
-    uint64_t bytes_free;    /* above the reserve; UINT64_MAX = not known */
-    bool wait;              /* expired, but better declared dead together with a suspect */
+    uint32_t receptions;          /* resyncs under way, as the table or the target itself tells */
+    uint32_t sends;               /* resyncs it is the source of */
+    bool is_drained;              /* by an operator: its slots shall go */
+    bool is_aside;                /* slow: DOWN, but for the shards whose last good copy it has */
+    bool is_maintained;           /* it will be back: its slots stay, and none is added */
+    struct drain_of *drain;       /* the job that drains it; NULL */
+    const struct slot_pace *pace; /* of its class */
+    uint32_t slots;               /* that it has */
+    uint32_t in_sync;             /* of these, and of those on their way to it */
+    uint64_t bytes_free;          /* above the reserve; UINT64_MAX = not known */
+    bool wait;                    /* expired, but better declared dead together with a suspect */
 };
 
 /* One running drain. */
@@ -47,6 +48,13 @@ struct resync_limits {
     uint32_t receptions, sends;
 };
 
+/* What follows from the size of a slot, which differs between the classes of disks. */
+struct slot_pace {
+    uint64_t slot_bytes; /* a slot holds so much on average; UINT64_MAX = not known */
+    uint64_t room_bytes; /* the space that receiving one slot may need; not 0 */
+    struct resync_limits moves_max, repairs_max;
+};
+
 struct planning {
     const struct cluster_view *view;
     const struct plan_options *options;
@@ -54,9 +62,8 @@ struct planning {
     struct planner *planner;
     struct plan *plan;
     struct drain_of *drains;
-    uint64_t slot_bytes; /* a slot holds so much on average; UINT64_MAX = not known */
-    uint64_t room_bytes; /* the space that receiving one slot may need; not 0 */
-    struct resync_limits moves_max, repairs_max; /* for slots of this size */
+    struct slot_pace paces[CLASS_COUNT];
+    unsigned too_near[CLASS_COUNT]; /* their sum is plan.too_near */
 };
 
 struct balance;
@@ -68,10 +75,10 @@ struct filling {
 };
 
 struct planner {
-    struct ring *ring; /* of all targets */
+    struct ring *rings[CLASS_COUNT];
     uint64_t ring_digest;
-    struct balance *balance;              /* NULL while no target needs balancing */
-    uint64_t unused_since_ms[LAYOUT_END]; /* 0 = it is used */
+    struct balance *balances[CLASS_COUNT]; /* NULL while no target of the class needs one */
+    uint64_t unused_since_ms[LAYOUT_END];  /* 0 = it is used */
     struct filling *fillings;
     unsigned filling_count;
 };
@@ -105,23 +112,27 @@ enum job_reason plan_reason_of(const struct planning *p, const struct shard *s, 
                                unsigned slot, uint32_t *ret_waits_for);
 
 /* ---- distance.c ---- */
-/* Makes planner->ring fit the table. Call it before the others. */
+/* Makes planner->rings fit the table. Call it before the others. */
 void plan_update_ring(const struct planning *p);
+static inline const struct ring *plan_ring(const struct planning *p, unsigned layout)
+{
+    return p->planner->rings[layout_class(layout)];
+}
 /* placement_nearness of the shard's slots, with `incoming` in place of `outgoing` (0 = as is). */
 uint64_t plan_nearness(const struct planning *p, const struct shard *s, unsigned layout,
                        uint32_t outgoing, uint32_t incoming);
 bool plan_brings_nearer(const struct planning *p, const struct shard *s, unsigned layout,
                         uint32_t outgoing, uint32_t incoming);
 /* Sets plan->too_near. */
-void plan_count_too_near(const struct planning *p);
+void plan_count_too_near(struct planning *p);
 
 /* ---- limits.c ---- */
 /* Sets the limits on concurrent resyncs: higher for small slots, and higher for repairs. */
 void plan_set_pace(struct planning *p);
 /* Whether the target keeps the reserve free with one slot more than it is receiving (D21). */
 bool plan_has_room(const struct planning *p, const struct standing_of *s);
-/* Whether a move of this drain may begin now, at its rate. */
-bool plan_may_drain(const struct planning *p, const struct drain_of *drain);
+/* Whether a move from this target may begin now, at its drain's rate. */
+bool plan_may_drain(const struct planning *p, const struct standing_of *drained);
 
 /* ---- full_disk.c ---- */
 /* True if the target is well, and has almost no space above its reserve. */

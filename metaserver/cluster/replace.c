@@ -172,7 +172,8 @@ struct asking {
 
 static const struct resync_limits *limits_of(const struct planning *p, const struct lost_slot *lost)
 {
-    return lost->is_drained ? &p->moves_max : &p->repairs_max;
+    const struct slot_pace *pace = &p->paces[layout_class(lost->layout)];
+    return lost->is_drained ? &pace->moves_max : &pace->repairs_max;
 }
 
 /* With as many servers as copies, the copies of a dead server can only go beside the others. They
@@ -214,7 +215,7 @@ static uint32_t pending_of(const void *arg, uint32_t id)
 static int choose(const struct planning *p, const struct lost_slot *lost, const uint32_t *taken,
                   unsigned taken_count, uint32_t *ret_target)
 {
-    const struct ring *ring = p->planner->ring;
+    const struct ring *ring = plan_ring(p, lost->layout);
     const struct standing_of *old = standing_of(p, lost->target);
     bool may_return = old->standing == STANDING_DOWN && !old->is_drained;
     struct asking asking = {.p = p,
@@ -276,8 +277,8 @@ static uint32_t farther_later(const struct planning *p, const struct lost_slot *
     struct expecting e = {p, lost->is_drained};
     uint32_t later;
     if (!plan_brings_nearer(p, s, lost->layout, lost->target, chosen) ||
-        ring_replacement(p->planner->ring, lost->shard, taken, taken_count, open_if_expected, &e,
-                         &later) != 0)
+        ring_replacement(plan_ring(p, lost->layout), lost->shard, taken, taken_count,
+                         open_if_expected, &e, &later) != 0)
         return 0;
     return plan_nearness(p, s, lost->layout, lost->target, later) <
                    plan_nearness(p, s, lost->layout, lost->target, chosen)
@@ -287,11 +288,13 @@ static uint32_t farther_later(const struct planning *p, const struct lost_slot *
 
 /* For a slot that no target can take: a target that could, if it were up and not in maintenance. 0
  * = none. */
-static uint32_t awaited(const struct planning *p, const uint32_t *taken, unsigned taken_count)
+static uint32_t awaited(const struct planning *p, unsigned layout, const uint32_t *taken,
+                        unsigned taken_count)
 {
     for (unsigned i = 0; i < p->view->table->target_count; i++) {
         const struct standing_of *s = &p->standings[i];
-        bool is_taken = s->is_drained || s->standing == STANDING_FAILED ||
+        bool is_taken = p->view->table->targets[i].disk_class != layout_class(layout) ||
+                        s->is_drained || s->standing == STANDING_FAILED ||
                         (s->standing == STANDING_WELL && !s->is_maintained);
         for (unsigned j = 0; j < taken_count; j++)
             is_taken = is_taken || taken[j] == s->target;
@@ -345,7 +348,7 @@ static void replace_slot(const struct planning *p, const struct lost_slot *lost)
         p->plan->waiting++;
         return;
     }
-    if (!plan_may_drain(p, drain))
+    if (drain && !plan_may_drain(p, standing_of(p, lost->target)))
         return;
     int status = choose(p, lost, taken, taken_count, &target);
     uint32_t later = status == 0 ? farther_later(p, lost, taken, taken_count, target) : 0;
@@ -357,7 +360,8 @@ static void replace_slot(const struct planning *p, const struct lost_slot *lost)
         status = -ERR_BUSY;
     p->plan->waiting += status == -ERR_BUSY;
     if (status == -ERR_NO_ENTRY)
-        plan_note_blocked(p, lost->target, JOB_NO_TARGET, awaited(p, taken, taken_count), 1);
+        plan_note_blocked(p, lost->target, JOB_NO_TARGET,
+                          awaited(p, lost->layout, taken, taken_count), 1);
     if (status == -ERR_NO_SPACE)
         plan_note_blocked(p, lost->target, JOB_NO_ROOM, 0, 1);
     if (status != 0)

@@ -12,9 +12,10 @@
 #define SUM_MAX ((uint64_t)1 << 58) /* half of what placement_room takes: the trash is added */
 enum { ONE_POINT = RING_WEIGHT_MEAN / RING_POINTS_PER_WEIGHT + 1 };
 
-/* The targets that take new data. */
+/* The targets of one class that take new data. */
 struct takers {
     const struct shard_table *table;
+    unsigned disk_class;
     unsigned *by_id; /* index + 1; 0 = it takes nothing */
     uint32_t id_end;
     struct ring *ring;
@@ -36,13 +37,14 @@ static uint64_t kept_by(const struct takers *all, const struct target_view *v)
     return least(v->figures.chunk_bytes + v->figures.stray_bytes, all->bytes_max);
 }
 
-static void takers_init(struct takers *all, const struct cluster_view *view)
+static void takers_init(struct takers *all, const struct cluster_view *view, unsigned disk_class)
 {
     const struct shard_table *table = view->table;
     size_t size = table->target_count + 1;
     uint32_t *weights = xcalloc(size, sizeof *weights);
     uint32_t id_end = size > 1 ? table->targets[size - 2].id + 1 : 1;
     *all = (struct takers){.table = table,
+                           .disk_class = disk_class,
                            .bytes_max = SUM_MAX / size,
                            .by_id = xcalloc(id_end, sizeof *all->by_id),
                            .id_end = id_end,
@@ -52,7 +54,8 @@ static void takers_init(struct takers *all, const struct cluster_view *view)
     for (unsigned i = 0; i < table->target_count; i++) {
         const struct target *t = &table->targets[i];
         const struct target_view *v = plan_view_of(view, t->id);
-        if (t->state != TARGET_UP || !v || v->figures.bytes_total == 0)
+        if (t->disk_class != disk_class || t->state != TARGET_UP || !v ||
+            v->figures.bytes_total == 0)
             continue;
         all->kept += kept_by(all, v);
         if (target_ring_weight(t) == 0) {
@@ -65,7 +68,7 @@ static void takers_init(struct takers *all, const struct cluster_view *view)
         all->disks[all->count++].id = t->id;
         all->by_id[t->id] = all->count;
     }
-    all->ring = shard_table_ring(table, weights);
+    all->ring = shard_table_ring(table, disk_class, weights);
     free(weights);
 }
 
@@ -107,7 +110,7 @@ static void set_free(const struct takers *all, uint64_t trash_bytes, unsigned pe
 /* Until the first disk is full, if no slot moves. No bound if the table is not formed. */
 static uint64_t fit_in_slots(const struct takers *all, unsigned copies)
 {
-    const struct shard *shards = all->table->shards[copies];
+    const struct shard *shards = all->table->shards[layout_of(all->disk_class, copies)];
     uint32_t *slots = xcalloc(all->count + 1, sizeof *slots);
     uint64_t bytes = 2 * SUM_MAX;
     for (uint32_t n = 0; shards && n < all->table->shard_count; n++)
@@ -166,11 +169,12 @@ static void find_unusable(const struct takers *all, unsigned copies, struct room
     }
 }
 
-struct room room_of(const struct cluster_view *view, unsigned copies, struct room_trash trash)
+struct room room_of(const struct cluster_view *view, unsigned layout, struct room_trash trash)
 {
+    unsigned copies = layout_copies(layout);
     struct takers all;
     struct room room = {.files = 0};
-    takers_init(&all, view);
+    takers_init(&all, view, layout_class(layout));
     trash.bytes = least(trash.bytes, all.kept);
     room.used_bytes = (all.kept - trash.bytes) / copies;
     for (unsigned n = 1; n <= COPIES_MAX; n++)

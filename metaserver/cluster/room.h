@@ -13,7 +13,7 @@ struct room_trash {
 
 struct room {
     uint64_t bytes[COPIES_MAX + 1]; /* of files with so many copies */
-    /* The rest is for the `copies` of the call. */
+    /* The rest is for the `layout` of the call. */
     uint64_t files;      /* with contents; each copy needs an inode */
     uint64_t used_bytes; /* by chunks, for one copy */
     /* Raw bytes that no file can ever use, because their server, rack or zone has too large a part
@@ -23,8 +23,8 @@ struct room {
     uint32_t smallest; /* a target of the smallest server on which a further disk would help */
 };
 
-/* Counts the targets that are up and have reported. What a drained one still has must fit, too.
- * Builds a ring, and reads all slots. */
-struct room room_of(const struct cluster_view *view, unsigned copies, struct room_trash trash);
+/* Counts the targets of the layout's class that are up and have reported. What a drained one still
+ * has must fit, too. Builds a ring, and reads all slots. */
+struct room room_of(const struct cluster_view *view, unsigned layout, struct room_trash trash);
 
 #endif

@@ -282,7 +282,6 @@ void fs_get_status(const struct fs *fs, struct fs_status *ret)
         .trash_last_row = s->trash.last_row,
         .trash_files = s->trash.files,
         .trash_bytes = s->trash.bytes,
-        .trash_shared_bytes = s->trash.shared_bytes,
         .snapshot_count = s->history.snapshot_count,
         .snapshot_epoch = s->history.epoch,
         .snapshot_bytes = s->history.held_bytes,
@@ -291,6 +290,11 @@ void fs_get_status(const struct fs *fs, struct fs_status *ret)
         .state_hash = s->hash,
         .store_bytes = fs->kv->ops->bytes_used(fs->kv),
     };
+    ret->trash_freeable[CLASS_DEFAULT] = s->trash.bytes - s->trash.shared_bytes;
+    for (unsigned i = CLASS_DEFAULT + 1; i < CLASS_COUNT; i++) {
+        ret->trash_freeable[i] = s->trash.class_bytes[i];
+        ret->trash_freeable[CLASS_DEFAULT] -= s->trash.class_bytes[i];
+    }
 }
 
 const struct shard_table *fs_shard_table(const struct fs *fs)

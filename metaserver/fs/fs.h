@@ -73,8 +73,9 @@ struct fs_status {
     uint64_t trash_names;
     uint64_t trash_last_row;           /* the number of the newest entry that it ever had */
     uint64_t trash_files, trash_bytes; /* of what is only there; bytes with all copies */
-    int64_t trash_early_ns;      /* when a name last left the trash before its time; 0 = never */
-    uint64_t trash_shared_bytes; /* of trash_bytes: clones or snapshots may keep them */
+    int64_t trash_early_ns; /* when a name last left the trash before its time; 0 = never */
+    uint64_t
+        trash_freeable[CLASS_COUNT]; /* of trash_bytes: no clone or snapshot keeps them (F15) */
     uint64_t snapshot_epoch, snapshot_bytes; /* as in session_alive_r and status_r */
     uint32_t snapshot_count;
     uint32_t session_count;

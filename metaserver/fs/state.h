@@ -81,6 +81,8 @@ struct trash_state {
     uint64_t files, directories, bytes; /* of the inodes that have no other name */
     int64_t early_ns;
     uint64_t shared_bytes; /* of `bytes`: a purge may not free them (F15) */
+    /* The rest of `bytes`, by class. The default class has what the others lack, and 0 here. */
+    uint64_t class_bytes[CLASS_COUNT];
 };
 
 /* Row M, the global counters. It is read at open, and written with each batch. */
@@ -384,6 +386,11 @@ int layouts_read(struct fs_view *v, struct layout_set *ret_used);
 struct layout_set layouts_wanted(const struct fs_state *s);
 /* Sets the replicas of a directory, or of a file without chunks, and stores the inode. */
 void copies_change(struct op *o, struct inode *i, uint8_t layout);
+/* -ERR_INVALID. For a class: -ERR_PERMISSION unless `uid` is root's, and -ERR_NOT_SUPPORTED while
+ * clients may run that cannot read its tables. */
+int layout_wish_check(const struct fs *fs, struct layout_wish wish, uint32_t uid);
+/* Raises the level and the client level, where they are lower (op_cluster.c). */
+void levels_raise(struct fs *fs, uint16_t level, uint16_t client_level);
 
 /* ---- the users of each shard table (copies_count.c) ---- */
 

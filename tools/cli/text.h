@@ -9,7 +9,7 @@
 
 #include "common/base/slice.h"
 
-enum { TEXT_SIZE = 40, TABLE_COLUMNS_MAX = 18, TABLE_CELL_MAX = 64 };
+enum { TEXT_SIZE = 40, TABLE_COLUMNS_MAX = 19, TABLE_CELL_MAX = 64 };
 
 /* "0 B", "512 B", "1.5 KiB", "64.0 MiB"; three to four digits, rounded down. */
 const char *text_bytes(uint64_t bytes, char ret_text[TEXT_SIZE]);

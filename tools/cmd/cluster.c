@@ -41,6 +41,10 @@ static int find_host(const struct arguments *a, const char *toward, struct disks
     int status = host_find(option_text(a, "address"), toward, ret_host, &why);
     if (status != 0)
         return complain_text((enum exit_code)exit_of(status), "%s", why.text);
+    if (class_choose(a, &ret_host->choice) != EXIT_GOOD)
+        return EXIT_USAGE;
+    if (ret_host->choice.is_named && a->repeated_count == 0)
+        return complain_text(EXIT_USAGE, "--class is for the disks that --disk names");
     for (unsigned i = 0; i < a->repeated_count; i++) {
         const char *word = a->repeated[i].value;
         struct host_place *place = &disks->places[i];
@@ -116,6 +120,7 @@ static int refuse_member(const struct key *key)
 #define HOST_OPTIONS                                                                            \
     {"disk", 0, OPTION_LIST, "DIRECTORY",                                                       \
      "mount point of a disk for file data; repeat for each disk"},                              \
+        OPTION_CLASS,                                                                           \
     {                                                                                           \
         "address", 0, OPTION_VALUE, "HOST", "address at which other servers reach this machine" \
     }
@@ -150,10 +155,12 @@ static int run_cluster_init(const struct arguments *a)
     if (status != 0)
         return complain_text((enum exit_code)exit_of(status), "%s", why.text);
     code = enter_metadata(&h, &key);
-    if (code == EXIT_GOOD && (status = host_write_chunk(&h, &why)) != 0)
-        code = complain_text((enum exit_code)exit_of(status), "%s", why.text);
     if (code == EXIT_GOOD)
         code = enter_chunks(&h, &key);
+    if (code == EXIT_GOOD && h.choice.disk_class != CLASS_DEFAULT)
+        enter_say("files",
+                  "need disks of class default, until: sudo cairn storage set cairn:/ --disks %s",
+                  disk_class_name(h.choice.disk_class));
     if (code == EXIT_GOOD)
         code = fetch_list(&cluster, &why) == 0 ? join_line_print(&cluster, NULL, NULL)
                                                : complain_text(EXIT_NO_LEADER, "%s", why.text);
@@ -163,7 +170,7 @@ static int run_cluster_init(const struct arguments *a)
 const struct command command_cluster_init = {
     .name = "init",
     .run = run_cluster_init,
-    .usage = "[--disk DIRECTORY]... [--address HOST] [--shards N]",
+    .usage = "[--disk DIRECTORY]... [--class CLASS] [--address HOST] [--shards N]",
     .summary = "make this machine the first server of a new cluster; print how others join",
     .examples = "sudo cairn cluster init --disk /mnt/d1 --disk /mnt/d2\n",
     .options = {HOST_OPTIONS,
@@ -426,8 +433,6 @@ static int enter(struct host *h, const struct key *key, bool is_metadata_only)
     int status = fetch_list(&cluster, &why);
     if (status == 0)
         status = host_write_list(h, &cluster, &why);
-    if (status == 0 && !h->is_metadata_only)
-        status = host_write_chunk(h, &why);
     if (status != 0)
         return complain_text((enum exit_code)exit_of(status), "%s", why.text);
     return h->is_metadata_only ? enter_no_chunks(h) : enter_chunks(h, key);
@@ -470,7 +475,8 @@ static int run_join(const struct arguments *a)
 const struct command command_join = {
     .name = "join",
     .run = run_join,
-    .usage = "LINE|- [DIRECTORY] [--disk DIRECTORY]... [--metadata-only] [--address HOST]",
+    .usage = "LINE|- [DIRECTORY] [--disk DIRECTORY]... [--class CLASS] [--metadata-only] "
+             "[--address HOST]",
     .summary = "join a cluster with a line from cairn token (server) or cairn client add (client)",
     .examples = "sudo cairn join - --disk /mnt/d1\nsudo cairn join - --metadata-only\nsudo cairn "
                 "join - /mnt/cairn\n",

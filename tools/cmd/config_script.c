@@ -112,7 +112,7 @@ static void find_path(struct settings *s, struct directory *d)
     d->path = copy_of(at < sizeof path ? slice_of(path + at, sizeof path - at) : slice_str("/"));
 }
 
-static bool has_own_copies(const struct settings *s, const struct directory *d)
+static bool has_own_layout(const struct settings *s, const struct directory *d)
 {
     const struct directory *parent = map_get(&s->directories, d->parent);
     return d->layout != 0 && (!parent || parent->layout != d->layout);
@@ -140,7 +140,7 @@ static struct directory **choose(struct settings *s, size_t *ret_count)
     struct directory **chosen = xcalloc(s->directories.count + 1, sizeof(struct directory *));
     MAP_EACH(e, &s->directories) {
         struct directory *d = e->value;
-        if (d->is_named || d->trash_setting != TRASH_INHERIT || has_own_copies(s, d))
+        if (d->is_named || d->trash_setting != TRASH_INHERIT || has_own_layout(s, d))
             find_path(s, d);
         if (d->path)
             chosen[count++] = d;
@@ -209,14 +209,20 @@ static void print_directory(const struct settings *s, const struct directory *d)
 {
     struct rec_client_info c;
     struct slice path = slice_str(d->path);
-    char words[32];
+    char words[64];
     print_command("mkdir -p", path);
     (void)putchar('\n');
     for (struct slice at = s->known.clients.raw; d->is_named && rec_client_info_next(&at, &c);)
         if (c.root == d->inode)
             print_client(&c, path);
-    if (has_own_copies(s, d)) {
-        (void)snprintf(words, sizeof words, "replicas set %u", d->layout);
+    if (has_own_layout(s, d)) {
+        const struct directory *parent = map_get(&s->directories, d->parent);
+        if (layout_class(d->layout) ==
+            (parent && parent != d ? layout_class(parent->layout) : CLASS_DEFAULT))
+            (void)snprintf(words, sizeof words, "replicas set %u", layout_copies(d->layout));
+        else
+            (void)snprintf(words, sizeof words, "storage set --replicas %u --disks %s",
+                           layout_copies(d->layout), disk_class_name(layout_class(d->layout)));
         print_command(words, path);
         (void)putchar('\n');
     }

@@ -29,6 +29,7 @@ struct change {
     uint32_t target;          /* the new one, once it is served */
     struct target_set old;    /* empty for `add` */
     bool is_old_up;
+    struct class_choice choice;
 };
 
 static int fail(int status, const struct err_text *why)
@@ -132,6 +133,11 @@ static int check_old(struct change *c, const char *name)
         return complain_text(EXIT_USAGE, "%s is a path; name the old disk as %s", name, line->name);
     if (status == -ERR_NO_ENTRY && line) { /* only its line is left */
         (void)snprintf(c->old.text, sizeof c->old.text, "%s", name);
+        if (c->status.classes.count > 0 && !c->choice.is_named)
+            return complain_text(EXIT_REFUSED,
+                                 "refused: %s is removed, so its class is not known\n  add --class "
+                                 "with " DISK_CLASS_NAMES,
+                                 name);
         return EXIT_GOOD;
     }
     if (status != 0)
@@ -144,6 +150,10 @@ static int check_old(struct change *c, const char *name)
                              "refused: this machine is %s\n  run the command on the server of %s",
                              c->disks.server, name);
     c->is_old_up = state_of(c, name) == TARGET_UP;
+    struct rec_target_status old;
+    if (!c->choice.is_named && c->old.count > 0 &&
+        target_find(&c->status, c->old.refs[0].target, &old))
+        c->choice = (struct class_choice){.is_named = true, .disk_class = old.disk_class};
     status = admin_last_copies(c->client, &c->old, &last, &why);
     if (status != 0 || last == 0)
         return fail(status, &why);
@@ -223,7 +233,7 @@ static int serve_new(struct change *c)
     bool is_empty = host_place_is_blank(c->path);
     if (is_empty) {
         clear_failed_init(c->path);
-        status = host_init_disk(line->number, &why);
+        status = host_init_disk(line->number, c->choice.disk_class, &why);
     }
     if (status == 0) {
         enter_say("disk", "%s%s", c->path, is_empty ? "" : "   keeps its existing data");
@@ -233,6 +243,20 @@ static int serve_new(struct change *c)
                       : enter_disk(c->client, &c->host, &c->key, line->name, &c->target);
     if (code != EXIT_GOOD && is_new)
         withdraw(c);
+    return code;
+}
+
+/* A disk that was a target before has kept its class. */
+static int check_class(struct change *c)
+{
+    struct bytes bytes = {0};
+    struct msg_status_r now;
+    struct rec_target_status t;
+    bool is_known = c->choice.is_named &&
+                    status_fetch(c->client, &bytes, &now, &(struct err_text){""}) == 0 &&
+                    target_find(&now, c->target, &t);
+    int code = is_known ? class_check_served(c->choice, &t) : EXIT_GOOD;
+    bytes_release(&bytes);
     return code;
 }
 
@@ -265,9 +289,10 @@ static int finish_replacement(struct change *c)
     return code;
 }
 
-static int change_disk(const char *old, const char *word)
+static int change_disk(const char *old, const char *word, struct class_choice choice)
 {
     struct change *c = xcalloc(1, sizeof *c);
+    c->choice = choice;
     int lock = host_disks_lock(), code = look(c);
     if (code == EXIT_GOOD && old)
         code = check_old(c, old);
@@ -275,8 +300,12 @@ static int change_disk(const char *old, const char *word)
         code = check_place(c, word);
     if (code == EXIT_GOOD)
         code = check_line(c, word);
+    if (code == EXIT_GOOD && host_place_is_blank(c->path))
+        code = class_check_new(c->choice, &word, 1, &c->status);
     if (code == EXIT_GOOD)
         code = serve_new(c);
+    if (code == EXIT_GOOD)
+        code = check_class(c);
     if (lock >= 0)
         (void)close(lock);
     if (code == EXIT_GOOD && old)
@@ -292,30 +321,36 @@ static int change_disk(const char *old, const char *word)
 
 static int run_target_add(const struct arguments *a)
 {
-    return change_disk(NULL, a->words[0]);
+    struct class_choice choice;
+    int code = class_choose(a, &choice);
+    return code == EXIT_GOOD ? change_disk(NULL, a->words[0], choice) : code;
 }
 
 const struct command command_target_add = {
     .name = "add",
     .run = run_target_add,
-    .usage = "DIRECTORY",
+    .usage = "DIRECTORY [--class CLASS]",
     .summary = "give this server the disk that is mounted there",
-    .examples = "sudo cairn target add /mnt/d4\n",
+    .examples = "sudo cairn target add /mnt/d4\nsudo cairn target add /mnt/nvme1 --class ssd\n",
     .words_min = 1,
     .words_max = 1,
+    .options = {OPTION_CLASS},
 };
 
 static int run_target_replace(const struct arguments *a)
 {
-    return change_disk(a->words[0], a->words[1]);
+    struct class_choice choice;
+    int code = class_choose(a, &choice);
+    return code == EXIT_GOOD ? change_disk(a->words[0], a->words[1], choice) : code;
 }
 
 const struct command command_target_replace = {
     .name = "replace",
     .run = run_target_replace,
-    .usage = "NAME DIRECTORY",
+    .usage = "NAME DIRECTORY [--class CLASS]",
     .summary = "add a disk to this server, and remove an old one once its data is elsewhere",
     .examples = "sudo cairn target replace n3.2 /mnt/d2\n",
     .words_min = 2,
     .words_max = 2,
+    .options = {OPTION_CLASS},
 };

@@ -125,11 +125,12 @@ static void time_text(int64_t ns, char ret[32])
 
 static json_t *attr_json(const char *path, const struct wire_attr *t)
 {
-    return json_pack("{s:o s:I s:i s:i s:i s:i s:I s:I s:I s:i}", "path", json_of_text(path),
+    return json_pack("{s:o s:I s:i s:i s:i s:i s:I s:I s:I s:i s:s}", "path", json_of_text(path),
                      "inode", (json_int_t)t->inode, "mode", (int)t->mode, "nlink", (int)t->nlink,
                      "uid", (int)t->uid, "gid", (int)t->gid, "size", (json_int_t)t->size,
                      "mtime_ns", (json_int_t)t->mtime_ns, "ctime_ns", (json_int_t)t->ctime_ns,
-                     "replicas", (int)layout_copies(t->layout));
+                     "replicas", layout_copies(t->layout), "disks",
+                     disk_class_name(layout_class(t->layout)));
 }
 
 struct listing {
@@ -279,10 +280,11 @@ static int stat_one(struct blocking_client *b, const struct arguments *a, const 
     mode_text(t.mode, mode);
     time_text(t.mtime_ns, when);
     text_print_line(stdout, "  File: %s", path);
-    (void)printf("  Size: %llu   Inode: %llu   Links: %u   Replicas: %u\nAccess: "
+    (void)printf("  Size: %llu   Inode: %llu   Links: %u   Replicas: %u%s\nAccess: "
                  "(%04o/%s)   Uid: %u   Gid: %u\nModify: %s\n",
                  (unsigned long long)t.size, (unsigned long long)t.inode, t.nlink,
-                 layout_copies(t.layout), t.mode & 07777, mode, t.uid, t.gid, when);
+                 layout_copies(t.layout), disk_class_suffix(layout_class(t.layout)).text,
+                 t.mode & 07777, mode, t.uid, t.gid, when);
     return EXIT_GOOD;
 }
 

@@ -140,11 +140,11 @@ static void say_cancelled(struct listing *l, const struct rec_job_info *job, con
     char text[TEXT_SIZE], targets[CANCELLED_TEXT_MAX];
     struct err_text why = {""};
     if (job->kind == JOB_COPIES) {
-        (void)printf("cancelled %s: %s %s %u %s already; new files "
+        (void)printf("cancelled %s: %s %s %s already; new files "
                      "get what their directory says\n",
                      name, text_count(job->slots_done, text),
-                     text_plural(job->slots_done, "file has", "files have"), job->copies,
-                     text_plural(job->copies, "replica", "replicas"));
+                     text_plural(job->slots_done, "file has", "files have"),
+                     layout_wish_text((struct layout_wish){job->copies, job->disks}).text);
         return;
     }
     bytes_clear(&l->status_bytes);

@@ -139,6 +139,21 @@ static void print_releases(const struct msg_status_r *s)
                  is_unfinished ? "   an upgrade is not finished; see: cairn upgrade" : "");
 }
 
+static void print_room(const struct msg_status_r *s)
+{
+    char a[TEXT_SIZE], b[TEXT_SIZE];
+    const char *head = "room";
+    struct rec_class_room c;
+    if (s->classes.count == 0 && s->room_total > 0)
+        (void)printf("room     %s free of %s, for files with %s\n", text_bytes(s->room_free, a),
+                     text_bytes(s->room_total, b), layout_text(s->room_layout).text);
+    for (struct slice at = s->classes.raw; rec_class_room_next(&at, &c); head = "") {
+        struct layout_wish wish = {layout_copies(c.layout), (uint8_t)(1 + layout_class(c.layout))};
+        (void)printf("%-8s %s free of %s, for files with %s\n", head, text_bytes(c.free, a),
+                     text_bytes(c.total, b), layout_wish_text(wish).text);
+    }
+}
+
 static void print_status(struct blocking_client *client, const struct msg_status_r *s,
                          const struct health_report *r)
 {
@@ -164,10 +179,7 @@ static void print_status(struct blocking_client *client, const struct msg_status
                  text_bytes(f->bytes_total - f->bytes_used, a), text_bytes(f->bytes_total, b),
                  text_bytes(f->moved_bytes, d),
                  text_bytes(f->bytes_used > ours ? f->bytes_used - ours : 0, c));
-    if (s->room_total > 0)
-        (void)printf("room     %s free of %s, for files with %u %s\n", text_bytes(s->room_free, a),
-                     text_bytes(s->room_total, b), layout_copies(s->room_layout),
-                     text_plural(layout_copies(s->room_layout), "replica", "replicas"));
+    print_room(s);
     (void)printf("replicas %u   shards: full %u  degraded %u  last-copy %u  unavailable %u  "
                  "lost chunks %llu\n",
                  s->copies, s->shards_full, s->shards_under, s->shards_last_copy,

@@ -211,8 +211,9 @@ static json_t *clients_json(const struct survey *s)
 /* What the cluster does without, below the client level that it could have. */
 static const char *what_is_off(unsigned client_level)
 {
-    return client_level < LEVEL_FROZEN ? "there are no clones and no snapshots"
-                                       : "a power cut can leave the ends of files unreadable";
+    return client_level < LEVEL_FROZEN  ? "there are no clones and no snapshots"
+           : client_level < LEVEL_YOUNG ? "a power cut can leave the ends of files unreadable"
+                                        : "no directory can choose a class of disks";
 }
 
 static void print_survey(const struct survey *s)

@@ -328,7 +328,8 @@ static int set_copies(struct dir *d, uint8_t copies, struct client_opened *opene
     const struct side *side = d->side;
     struct answer a = ask(side);
     client_release(opened->handle);
-    client_set_copies(side->client, side->who, opened->attr.inode, copies, on_copies, &a);
+    client_set_copies(side->client, side->who, opened->attr.inode,
+                      (struct layout_wish){.copies = copies}, on_copies, &a);
     int status = wait_for(side, &a);
     return status == 0 ? open_inode(side, opened->attr.inode, OPEN_READ | OPEN_WRITE, opened)
                        : status;

@@ -277,7 +277,7 @@ int host_write_meta(const struct host *h, unsigned number, bool joins, struct er
 }
 
 /* A directory below the mount point: when the disk is not mounted, it is missing. */
-static void chunk_dir(const struct host *h, unsigned index, char ret_path[HOST_PATH_MAX])
+void host_disk_path(const struct host *h, unsigned index, char ret_path[HOST_PATH_MAX])
 {
     const char *disk = h->disk_count ? h->disks[index] : "";
     size_t size = strlen(disk);
@@ -308,19 +308,21 @@ static int find_disks(const struct host *h, bool *ret_named, struct err_text *wh
     read_config(DEV_CHUNK, text);
     *ret_named = *text != '\0';
     for (unsigned i = 0; i < h->disk_count; i++) {
-        chunk_dir(h, i, path);
+        host_disk_path(h, i, path);
         (void)snprintf(line, sizeof line, " = %s\n", path);
         *ret_named = *ret_named && strstr(text, line);
     }
-    for (const char *at = text; !*ret_named && (at = strstr(at, " = /")); at += 3) {
+    for (const char *at = text; (at = strstr(at, " = /")); at += 3) {
         (void)snprintf(line, sizeof line, "%.*s/label", (int)strcspn(at + 3, "\n"), at + 3);
         is_used = is_used || access(line, F_OK) == 0;
     }
-    return is_used ? err_set(ERR_REFUSED, why,
-                             "this server has other disks already; they are in %s\n  to add one: "
-                             "sudo cairn target add DIRECTORY",
-                             configs[DEV_CHUNK])
-                   : 0;
+    *ret_named = *ret_named && (is_used || !h->choice.is_named); /* it may name another class */
+    return is_used && !*ret_named
+               ? err_set(ERR_REFUSED, why,
+                         "this server has other disks already; they are in %s\n  to add one: "
+                         "sudo cairn target add DIRECTORY",
+                         configs[DEV_CHUNK])
+               : 0;
 }
 
 int host_write_chunk(const struct host *h, struct err_text *why)
@@ -341,8 +343,11 @@ int host_write_chunk(const struct host *h, struct err_text *why)
                                  "; see cairn-chunkserver --help\n[net]\nlisten = %s\nmetaservers "
                                  "= " LIST "\n[node]\nname = %s\n",
                                  listen, h->name);
+    if (h->choice.disk_class != CLASS_DEFAULT)
+        at += (size_t)snprintf(text + at, sizeof text - at, "class = %s\n",
+                               disk_class_name(h->choice.disk_class));
     for (unsigned i = 0; status == 0 && i < (h->disk_count ? h->disk_count : 1); i++) {
-        chunk_dir(h, i, path);
+        host_disk_path(h, i, path);
         status = make_dir(h, path, 0750, why);
         if (h->disk_count < 2)
             at += (size_t)snprintf(text + at, sizeof text - at, "data = %s\n", path);
@@ -358,7 +363,7 @@ int host_write_chunk(const struct host *h, struct err_text *why)
 bool host_has_chunks(const struct host *h)
 {
     char path[HOST_PATH_MAX], label[HOST_PATH_MAX + 8];
-    chunk_dir(h, 0, path);
+    host_disk_path(h, 0, path);
     (void)snprintf(label, sizeof label, "%s/label", path);
     return access(label, F_OK) == 0;
 }
@@ -474,10 +479,11 @@ int host_reload_chunk(const struct host *h, struct err_text *why)
     return err_set(ERR_IO, why, "cairn-chunkserver cannot be told to reload; see its log");
 }
 
-int host_init_disk(unsigned number, struct err_text *why)
+int host_init_disk(unsigned number, unsigned disk_class, struct err_text *why)
 {
     char program[DEV_PATH_MAX + 64], word[16];
-    const char *const argv[] = {program, "--config", configs[DEV_CHUNK], "--init", word, NULL};
+    const char *const argv[] = {program, "--config", configs[DEV_CHUNK],          "--init",
+                                word,    "--class",  disk_class_name(disk_class), NULL};
     dev_program_path(DEV_CHUNK, program);
     (void)snprintf(word, sizeof word, "%u", number);
     launch_forget_environment();
@@ -511,7 +517,7 @@ int host_set_aside(const struct host *h, const char *ending, struct err_text *wh
     if (status == 0)
         status = host_stop(h, DEV_META, why);
     for (unsigned i = 0; status == 0 && i < h->disk_count; i++) {
-        chunk_dir(h, i, path);
+        host_disk_path(h, i, path);
         status = set_aside(path, ending, why);
     }
     for (unsigned i = 0; status == 0 && i < sizeof names / sizeof names[0]; i++)

@@ -5,6 +5,7 @@
 
 #include "client/api/client.h"
 #include "tools/host/dev_cluster.h"
+#include "tools/host/host_class.h"
 
 enum {
     HOST_ADDRESS_SIZE = 80,
@@ -22,9 +23,10 @@ struct host {
     bool is_named;                   /* given by --address: listen only there */
     const char *const *disks;        /* mount points; none: a directory below /var/lib/cairn */
     unsigned disk_count;
-    bool is_metadata_only; /* it gets no chunkserver */
-    unsigned shard_count;  /* of the cluster that it founds; else 0 */
-    uid_t user;            /* of the daemons: "cairn" if that user exists, else root */
+    struct class_choice choice; /* for those that are new */
+    bool is_metadata_only;      /* it gets no chunkserver */
+    unsigned shard_count;       /* of the cluster that it founds; else 0 */
+    uid_t user;                 /* of the daemons: "cairn" if that user exists, else root */
     gid_t group;
 };
 
@@ -76,7 +78,9 @@ int host_switch_alerts(bool is_on, bool *ret_at_boot, struct err_text *why);
 /* Makes the chunkserver serve the disks of its configuration, and starts it if need be. */
 int host_reload_chunk(const struct host *h, struct err_text *why);
 /* Makes a target of the missing or empty directory that has this number in the configuration. */
-int host_init_disk(unsigned number, struct err_text *why);
+int host_init_disk(unsigned number, unsigned disk_class, struct err_text *why);
+/* The directory of the target on h->disks[index], or on the system disk if there are none. */
+void host_disk_path(const struct host *h, unsigned index, char ret_path[HOST_PATH_MAX]);
 /* Stops the chunkserver, if there is one, and gives its configuration the ending `.before`. */
 int host_end_chunkserver(const struct host *h, struct err_text *why);
 /* Stops both and gives all files and directories the ending `.ending`. Nothing is removed. */

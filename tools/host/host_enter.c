@@ -3,15 +3,18 @@
 
 #include <stdarg.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
+#include "common/base/xalloc.h"
 #include "common/net/loop.h"
 #include "tools/cli/text.h"
 #include "tools/cluster/connect.h"
 #include "tools/cluster/member.h"
 #include "tools/cluster/meta_change.h"
 #include "tools/cluster/targets.h"
+#include "tools/host/host_place.h"
 
 enum { META_WANTED = 3, ENTER_MS = 30000, VOTE_S = 60, POLL_US = 100000 };
 enum { FILL_S = 3600 }; /* an old cluster may have many gigabytes of metadata */
@@ -332,6 +335,35 @@ static void say_targets(const struct survey *s, bool goes_on)
     }
 }
 
+static int check_new_disks(const struct host *h, const struct msg_status_r *s)
+{
+    char path[HOST_PATH_MAX];
+    const char **blank = xcalloc(h->disk_count, sizeof *blank);
+    unsigned count = 0;
+    for (unsigned i = 0; i < h->disk_count; i++) {
+        host_disk_path(h, i, path);
+        if (host_place_is_blank(path))
+            blank[count++] = h->disks[i];
+    }
+    int code = class_check_new(h->choice, blank, count, s);
+    free(blank);
+    return code;
+}
+
+/* Only the disks that the command has named: the machine may have others. */
+static int check_classes(const struct host *h, const struct survey *s)
+{
+    char path[HOST_PATH_MAX];
+    int code = EXIT_GOOD;
+    for (unsigned i = 0; i < h->disk_count; i++) {
+        host_disk_path(h, i, path);
+        for (unsigned k = 0; code == EXIT_GOOD && k < s->up; k++)
+            if (slice_equal(s->own[k].directory, slice_str(path)))
+                code = class_check_served(h->choice, &s->own[k]);
+    }
+    return code;
+}
+
 int enter_chunks(const struct host *h, const struct key *key)
 {
     struct blocking_client *client;
@@ -339,10 +371,15 @@ int enter_chunks(const struct host *h, const struct key *key)
     struct err_text why = {""};
     unsigned wanted = h->disk_count ? h->disk_count : 1;
     bool goes_on = host_has_chunks(h);
-    int status = host_start(h, DEV_CHUNK, &why);
+    int code = h->disk_count > 0 ? with_status(h, check_new_disks) : EXIT_GOOD;
+    if (code != EXIT_GOOD)
+        return code;
+    int status = host_write_chunk(h, &why);
+    if (status == 0)
+        status = host_start(h, DEV_CHUNK, &why);
     if (status != 0)
         return complain_text((enum exit_code)exit_of(status), "%s", why.text);
-    int code = connect_admin(CLIENT_DIR_DEFAULT, &client);
+    code = connect_admin(CLIENT_DIR_DEFAULT, &client);
     if (code != EXIT_GOOD)
         return code;
     uint64_t end = loop_now_ms() + ENTER_MS;
@@ -363,6 +400,8 @@ int enter_chunks(const struct host *h, const struct key *key)
         say_targets(&s, goes_on);
     else
         (void)host_stop(h, DEV_CHUNK, &why); /* it must not get data that clients cannot read */
+    if (code == EXIT_GOOD)
+        code = check_classes(h, &s);
     bytes_release(&s.bytes);
     (void)blocking_stop(client);
     return code;

@@ -20,7 +20,7 @@ int enter_voter(const struct host *h, const struct key *key);
 int enter_check(const struct host *h);
 /* The last step of a metadata-only machine. */
 int enter_no_chunks(const struct host *h);
-/* Starts the chunkserver, whose configuration must exist, and waits until its targets are up. */
+/* Configures and starts the chunkserver, and waits until its targets are up. */
 int enter_chunks(const struct host *h, const struct key *key);
 /* Waits until the running chunkserver serves the target of this name. *target becomes its id or 0,
  * also on a failure. */

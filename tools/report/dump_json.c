@@ -131,6 +131,8 @@ static void print_inode(FILE *out, const struct rec_dump_inode *r)
     json_object_set_new(line, "mtime_ns", json_integer(r->mtime_ns));
     json_object_set_new(line, "ctime_ns", json_integer(r->ctime_ns));
     set(line, "replicas", layout_copies(r->layout));
+    if (layout_class(r->layout) != CLASS_DEFAULT)
+        json_object_set_new(line, "disks", json_string(disk_class_name(layout_class(r->layout))));
     if (r->parent)
         set(line, "parent", r->parent);
     if (r->rdev)

@@ -165,12 +165,20 @@ bool health_is_full(const struct wire_figures *f)
     return lacks_bytes(f) || is_at_reserve(f) || figures_inodes_percent(f) >= 90;
 }
 
+/* " of class ssd"; "" in a cluster without classes. */
+static const char *class_of(const struct msg_status_r *s, unsigned disk_class,
+                            char ret_text[TEXT_SIZE])
+{
+    (void)snprintf(ret_text, TEXT_SIZE, " of class %s", disk_class_name(disk_class));
+    return s->classes.count > 0 ? ret_text : "";
+}
+
 static void judge_targets(const struct msg_status_r *s, struct health_report *r)
 {
     struct slice cursor = s->targets.raw;
     struct rec_target_status t;
     while (rec_target_status_next(&cursor, &t)) {
-        char name[TARGET_NAME_MAX];
+        char name[TARGET_NAME_MAX], of_class[TEXT_SIZE];
         (void)snprintf(name, sizeof name, "%.*s", (int)t.name.size, (const char *)t.name.data);
         health_judge_absence(s, &t, r);
         judge_faults(s, &t, r);
@@ -180,19 +188,19 @@ static void judge_targets(const struct msg_status_r *s, struct health_report *r)
         if (t.admin != TARGET_DRAINING && lacks_bytes(&t.figures))
             add_single(r, name, HEALTH_WARN,
                        "NEARLY_FULL  %s is over 90 %% full, and writes to it will fail when only "
-                       "its reserve is left; delete files, or add a disk",
-                       name);
+                       "its reserve is left; delete files, or add a disk%s",
+                       name, class_of(s, t.disk_class, of_class));
         else if (t.admin != TARGET_DRAINING && is_at_reserve(&t.figures))
             add_single(
                 r, name, HEALTH_WARN,
                 "NEARLY_FULL  %s has little more than its reserve left, and then takes nothing "
-                "new; delete files, or add a disk",
-                name);
+                "new; delete files, or add a disk%s",
+                name, class_of(s, t.disk_class, of_class));
         else if (t.admin != TARGET_DRAINING && health_is_full(&t.figures))
             add_single(r, name, HEALTH_WARN,
                        "NEARLY_FULL  %s has less than 10 %% of its inodes free, and each chunk "
-                       "needs one; delete files, or add a disk",
-                       name);
+                       "needs one; delete files, or add a disk%s",
+                       name, class_of(s, t.disk_class, of_class));
     }
 }
 
@@ -368,6 +376,22 @@ static void judge_unusable(const struct msg_status_r *s, struct health_report *r
         escape_text(server_of(s, s->smallest_target), smallest, sizeof smallest));
 }
 
+static void judge_unformed(const struct msg_status_r *s, struct health_report *r)
+{
+    char of_class[TEXT_SIZE];
+    if (s->layout_unformed && s->classes.count > 0)
+        add(r, HEALTH_ERR,
+            "TOO_FEW_SERVERS  files with %s cannot be written; start or add disks%s, or choose "
+            "other disks or fewer replicas: cairn storage set",
+            layout_text(s->layout_unformed).text,
+            class_of(s, layout_class(s->layout_unformed), of_class));
+    else if (s->layout_unformed && s->shards_full + s->shards_under > 0)
+        add(r, HEALTH_ERR,
+            "TOO_FEW_SERVERS  files with %s cannot be written; start or add chunkservers, or set "
+            "fewer: cairn replicas set",
+            layout_text(s->layout_unformed).text);
+}
+
 void health_judge(const struct msg_status_r *s, struct health_report *ret_report)
 {
     struct health_report *r = ret_report;
@@ -405,11 +429,7 @@ void health_judge(const struct msg_status_r *s, struct health_report *ret_report
             "it "
             "wait, and then fail; start its server, or mount it again",
             health_share(s, s->shards_unavailable - s->shards_waiting, count));
-    if (s->layout_unformed && s->shards_full + s->shards_under > 0)
-        add(r, HEALTH_ERR,
-            "TOO_FEW_SERVERS  files with %u %s cannot be written; start or add "
-            "chunkservers, or set fewer: cairn replicas set",
-            s->layout_unformed, text_plural(s->layout_unformed, "replica", "replicas"));
+    judge_unformed(s, r);
     if (s->slots_no_room)
         add(r, HEALTH_WARN,
             "NO_ROOM  %s %s missing, and no server that could take %s has free space; delete "

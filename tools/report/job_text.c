@@ -54,8 +54,13 @@ const char *job_what(const struct msg_status_r *s, const struct rec_job_info *jo
 {
     char targets[TARGETS_TEXT_MAX];
     if (job->kind == JOB_COPIES) {
-        (void)snprintf(ret_text, TARGETS_TEXT_MAX + 16, "replicas %u %s", job->copies,
-                       escape_text(job->path, targets, sizeof targets));
+        char copies[TEXT_SIZE] = "", disks[TEXT_SIZE] = "";
+        if (job->copies)
+            (void)snprintf(copies, sizeof copies, "replicas %u ", job->copies);
+        if (job->disks)
+            (void)snprintf(disks, sizeof disks, "disks %s ", disk_class_name(job->disks - 1u));
+        (void)snprintf(ret_text, TARGETS_TEXT_MAX + 16, "%.13s%.14s%.*s", copies, disks,
+                       TARGETS_TEXT_MAX - 12, escape_text(job->path, targets, sizeof targets));
         return ret_text;
     }
     targets_text(s, job->targets, targets);

@@ -160,10 +160,9 @@ static void show_found(struct shown *shown, const struct job_wait *w)
 static int say_copied(const struct job_wait *w, const struct rec_job_info *job)
 {
     char files[TEXT_SIZE], bytes[TEXT_SIZE], left[TEXT_SIZE];
-    text_print_line(stdout, "%s: %s existing %s got %u %s, %s copied", w->path,
+    text_print_line(stdout, "%s: %s existing %s got %s, %s copied", w->path,
                     text_count(job->slots_done, files),
-                    text_plural(job->slots_done, "file", "files"), w->copies,
-                    text_plural(w->copies, "replica", "replicas"),
+                    text_plural(job->slots_done, "file", "files"), layout_wish_text(w->wish).text,
                     text_bytes(job->bytes_done, bytes));
     if (job->lost > 0)
         (void)complain_text(EXIT_PARTIAL,
@@ -183,8 +182,8 @@ static int say_copied(const struct job_wait *w, const struct rec_job_info *job)
 /* Prints that the job continues in the background. `v` is NULL if the leader did not report it. */
 static int say_goes_on(const struct job_view *v, const char *name, const struct job_wait *w)
 {
-    text_print_line(stdout, "%s: existing files get %u %s by job %s, which runs in the background",
-                    w->path, w->copies, text_plural(w->copies, "replica", "replicas"), name);
+    text_print_line(stdout, "%s: existing files get %s by job %s, which runs in the background",
+                    w->path, layout_wish_text(w->wish).text, name);
     if (v)
         blocked_print(stdout, v);
     (void)printf("follow it: cairn job show %s     or: cairn job ls -w\n"
@@ -340,10 +339,10 @@ static int say_cancelled(const struct job_wait *w, const struct rec_job_info *jo
         return EXIT_CANCELLED;
     }
     if (w->kind == JOB_COPIES)
-        return complain_text(EXIT_CANCELLED, "%s was cancelled: %s %s %u %s already", name,
+        return complain_text(EXIT_CANCELLED, "%s was cancelled: %s %s %s already", name,
                              text_count(job->slots_done, chunks),
-                             text_plural(job->slots_done, "file has", "files have"), w->copies,
-                             text_plural(w->copies, "replica", "replicas"));
+                             text_plural(job->slots_done, "file has", "files have"),
+                             layout_wish_text(w->wish).text);
     if (status_fetch(w->client, &bytes, &now, &why) != 0)
         now = (struct msg_status_r){0};
     (void)complain_text(EXIT_CANCELLED, "%s was cancelled: %s%s %s (nothing is lost)", name,

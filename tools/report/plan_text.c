@@ -103,6 +103,15 @@ static void print_fix(FILE *out, const struct msg_status_r *s, const struct rec_
     }
 }
 
+static void print_class(FILE *out, const struct msg_status_r *s, const struct rec_job_check *c)
+{
+    if (s->classes.count > 0 && c->check != JOB_CHECK_LAST_COPY)
+        (void)fprintf(out,
+                      "        only disks of class %s help; or move its files: cairn storage set "
+                      "PATH --disks CLASS -r\n",
+                      disk_class_name(c->disk_class));
+}
+
 /* df counts the trash as free, and `cairn replicas set` does not reach it. A drain does not purge
  * it unasked: the operator may rather add a server. */
 static void print_trash(FILE *out, const struct msg_status_r *s, const struct rec_job_check *c)
@@ -157,10 +166,13 @@ void plan_print(FILE *out, const struct msg_status_r *s, const struct target_set
     while (rec_job_check_next(&cursor, &c)) {
         (void)fprintf(out, " %s %-10s ", c.is_good ? "\xe2\x9c\x93" : "\xe2\x9c\x97",
                       check_name(c.check));
+        if (c.disk_class != CLASS_DEFAULT)
+            (void)fprintf(out, "class %s: ", disk_class_name(c.disk_class));
         print_check(out, s, &c);
         if (c.is_good)
             continue;
         print_fix(out, s, &c);
+        print_class(out, s, &c);
         print_trash(out, s, &c);
         print_snapshots(out, s, &c);
     }
@@ -174,6 +186,8 @@ static json_t *check_json(const struct msg_status_r *s, const struct rec_job_che
                             "need", json_of_number(c->need), "have", json_of_number(c->have));
     if (c->check == JOB_CHECK_COPIES)
         json_object_set_new(row, "replicas", json_integer(layout_copies(c->layout)));
+    if (c->disk_class != CLASS_DEFAULT)
+        json_object_set_new(row, "class", json_string(disk_class_name(c->disk_class)));
     if (c->target)
         json_object_set_new(row, "target", json_of_text(target_name(s, c->target, name)));
     return row;

@@ -139,14 +139,14 @@ void servers_print(const struct msg_status_r *s)
 
 void targets_print(const struct msg_status_r *s)
 {
-    static const char *const head[] = {"ID",        "HOST",    "STATE",    "SHARDS",     "IN-SYNC",
-                                       "MOVING",    "BLOCKED", "CHUNKS",   "BYTES",      "FREE",
-                                       "FULL",      "WEIGHT",  "RESYNC",   "CRC-ERRORS", "REPAIRED",
-                                       "LAST-SEEN", "DEVICE",  "DIRECTORY"};
+    static const char *const head[] = {
+        "ID",       "HOST",      "STATE",  "SHARDS",    "IN-SYNC", "MOVING", "BLOCKED",
+        "CHUNKS",   "BYTES",     "FREE",   "FULL",      "WEIGHT",  "RESYNC", "CRC-ERRORS",
+        "REPAIRED", "LAST-SEEN", "DEVICE", "DIRECTORY", "CLASS"};
     struct text_table table;
     struct slice cursor = s->targets.raw;
     struct rec_target_status t;
-    text_table_init(&table, sizeof head / sizeof head[0]);
+    text_table_init(&table, sizeof head / sizeof head[0] - (s->classes.count == 0));
     table.spare =
         "WEIGHT RESYNC REPAIRED CHUNKS HOST SHARDS MOVING CRC-ERRORS FREE BLOCKED DEVICE DIRECTORY";
     text_table_row(&table, head);
@@ -170,6 +170,7 @@ void targets_print(const struct msg_status_r *s)
         heard_text(&t, cell[15]);
         slice_text(t.device.size ? t.device : slice_str("-"), cell[16]);
         slice_text(t.directory.size ? t.directory : slice_str("-"), cell[17]);
+        slice_text(slice_str(disk_class_name(t.disk_class)), cell[18]);
         add_cells(&table, cell);
     }
     text_table_print(&table);
@@ -240,6 +241,7 @@ json_t *targets_json(const struct msg_status_r *s)
         json_object_set_new(json, "flushed_index", json_of_number(t.flushed_index));
         json_object_set_new(json, "directory",
                             t.directory.size ? json_of_slice(t.directory) : json_null());
+        json_object_set_new(json, "class", json_string(disk_class_name(t.disk_class)));
         json_object_set_new(json, "device", t.device.size ? json_of_slice(t.device) : json_null());
         json_array_append_new(list, json);
     }

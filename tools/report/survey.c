@@ -128,11 +128,25 @@ static json_t *trash_json(const struct msg_status_r *s)
         s->trash_keep_ms == UINT64_MAX ? json_null() : json_of_number(s->trash_keep_ms));
 }
 
+static json_t *classes_json(const struct msg_status_r *s)
+{
+    json_t *list = json_array();
+    struct rec_class_room c;
+    for (struct slice at = s->classes.raw; rec_class_room_next(&at, &c);)
+        json_array_append_new(list, json_pack("{s:s s:o s:o}", "class",
+                                              disk_class_name(layout_class(c.layout)),
+                                              "total_bytes", json_of_number(c.total), "free_bytes",
+                                              json_of_number(c.free)));
+    return list;
+}
+
 static json_t *room_json(const struct msg_status_r *s)
 {
-    return json_pack("{s:i s:o s:o s:o}", "replicas", layout_copies(s->room_layout), "total_bytes",
-                     json_of_number(s->room_total), "free_bytes", json_of_number(s->room_free),
-                     "unusable_bytes", json_of_number(s->unusable_bytes));
+    return json_pack("{s:i s:o s:o s:o s:s s:o}", "replicas", layout_copies(s->room_layout),
+                     "total_bytes", json_of_number(s->room_total), "free_bytes",
+                     json_of_number(s->room_free), "unusable_bytes",
+                     json_of_number(s->unusable_bytes), "class",
+                     disk_class_name(layout_class(s->room_layout)), "classes", classes_json(s));
 }
 
 static json_t *backups_json(const struct msg_status_r *s)

@@ -195,6 +195,20 @@ static void write_cluster(struct exposition *e, const struct msg_status_r *s)
     single(e, "damaged_files", "gauge", "Files that it found damaged.", (double)checked.count);
 }
 
+static void write_classes(struct exposition *e, const struct msg_status_r *s)
+{
+    struct rec_class_room c;
+    if (s->classes.count == 0)
+        return;
+    expose_family(e, "class_room_bytes", "gauge",
+                  "What fits into a class of disks, as df shows it.");
+    for (struct slice at = s->classes.raw; rec_class_room_next(&at, &c);)
+        labelled(e, "class", disk_class_name(layout_class(c.layout)), (double)c.total);
+    expose_family(e, "class_room_free_bytes", "gauge", "What is free of that.");
+    for (struct slice at = s->classes.raw; rec_class_room_next(&at, &c);)
+        labelled(e, "class", disk_class_name(layout_class(c.layout)), (double)c.free);
+}
+
 static void write_metas(struct exposition *e, const struct msg_status_r *s)
 {
     struct rec_meta_status m;
@@ -225,6 +239,8 @@ static struct bytes *label_disks(const struct look *l, const struct server_row *
         label_add(&labels[i], "server", slice_str(server->name));
         label_add(&labels[i], "disk", l->disks[i].name);
         label_add(&labels[i], "id", slice_str(number));
+        if (l->survey.status.classes.count > 0)
+            label_add(&labels[i], "class", slice_str(disk_class_name(l->disks[i].disk_class)));
     }
     return labels;
 }
@@ -340,6 +356,7 @@ void metrics_write(const struct watch *w, struct bytes *out)
     if (!look)
         return;
     write_cluster(&e, &look->survey.status);
+    write_classes(&e, &look->survey.status);
     write_metas(&e, &look->survey.status);
     write_disks(&e, look);
     write_clients(&e, &look->session_list.total);

@@ -200,11 +200,13 @@ function capacity({status, servers, growth}) {
   const total = sum(disks, 'bytes_total'), parts = disks.map(partsOf);
   const shown = PARTS.filter(([key]) => sum(parts, key) > 0);
   const replicas = status.room.replicas || 1, room = status.room.free_bytes;
+  const onClass = status.room.classes.length > 0 ? ` on ${status.room.class}` : '';
   const row = (kind, name, value) => h('div', h(`dt.${kind}`, name), h('dd', value));
   return card('capacity', 'Capacity', `${bytes(total)} of disks are up`,
-    h('p.large', bytes(room), note(` free at ${plural(replicas, 'replica')}`)),
+    h('p.large', bytes(room), note(` free at ${plural(replicas, 'replica')}${onClass}`)),
     bar(...shown.map(([key, kind]) => [kind, sum(parts, key) / total])),
     h('dl.rows', shown.map(([key, kind, name]) => row(`swatch.${kind}`, name, bytes(sum(parts, key)))),
+      status.room.classes.map(c => row('', `Free on ${c.class}`, `${bytes(c.free_bytes)} of ${bytes(c.total_bytes)}`)),
       status.room.unusable_bytes > 0 && row('', 'Cannot be used', bytes(status.room.unusable_bytes)),
       row('', 'In the trash', `${bytes(status.trash.bytes)}, ${plural(status.trash.names, 'file')}`),
       status.snapshots.count > 0 && row('', 'Held by snapshots', bytes(status.snapshots.held_bytes)),

@@ -49,7 +49,7 @@ static void end(struct taken_task *c, int status)
     chunk_id_format(&c->ask.id, chunk);
     if (status != 0)
         log_info("copy.failed", "chunk=%s replicas=%u error=%s: the leader starts the copy again",
-                 chunk, c->ask.new_layout, err_name(status));
+                 chunk, layout_copies(c->ask.new_layout), err_name(status));
     loop_timer_start_ms(&c->cs->tick, 1);
 }
 

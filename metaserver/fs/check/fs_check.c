@@ -66,7 +66,8 @@ static int compare_counts(struct walk *w)
     const struct trash_state *t = &w->trash;
     if (a->trash.names != b->trash_names || a->trash.files != t->files ||
         a->trash.directories != t->directories || a->trash.bytes != t->bytes ||
-        a->trash.shared_bytes != t->shared_bytes)
+        a->trash.shared_bytes != t->shared_bytes ||
+        memcmp(a->trash.class_bytes, t->class_bytes, sizeof t->class_bytes) != 0)
         return WRONG(w, "counters of the trash: names %llu/%llu files %llu/%llu bytes %llu/%llu",
                      (unsigned long long)a->trash.names, (unsigned long long)b->trash_names,
                      (unsigned long long)a->trash.files, (unsigned long long)t->files,

@@ -1,6 +1,7 @@
 /* Counts the users of each layout, and removes a shard table that has none
  * (docs/internals/replicas.md, "Tables"). */
 #include "metaserver/fs/state.h"
+#include "metaserver/fs/trash/trash.h"
 
 #include "common/base/banned.h"
 
@@ -26,12 +27,31 @@ void layout_count_garbage(struct fs *fs, uint8_t layout, int by)
     count(fs, layout, by);
 }
 
+/* The cluster's own table always stays. It follows the root into another class, or the disks of the
+ * first could never be drained. */
+static void follow_root(struct fs *fs, uint8_t layout)
+{
+    struct fs_state *s = &fs->state;
+    uint8_t before = s->layout;
+    layout_set_remove(&s->layouts_used, layout);
+    row_remove(fs, key_of_layout(layout));
+    s->layout = layout;
+    layout_use(fs, before);
+}
+
 void inode_set_layout(struct fs *fs, struct inode *i, uint8_t layout)
 {
+    bool is_other_class = layout_class(layout) != layout_class(i->layout);
     layout_use(fs, layout);
+    if (is_other_class && i->number == ROOT_INODE)
+        follow_root(fs, layout);
+    if (is_other_class) /* it may have been removed while it moved */
+        trash_uncount(fs, i);
     layout_count_inode(fs, i, -1);
     i->layout = layout;
     layout_count_inode(fs, i, 1);
+    if (is_other_class)
+        trash_count(fs, i);
 }
 
 /* A job uses the table before any inode does: a file gets the number only after its chunks were
@@ -40,7 +60,8 @@ static bool is_wanted_by_a_job(const struct fs *fs, unsigned layout)
 {
     for (unsigned i = 0; i < fs->jobs.count; i++) {
         const struct job *j = &fs->jobs.list[i];
-        if (j->kind == JOB_COPIES && job_is_running(j) && j->of_copies.copies == layout)
+        if (j->kind == JOB_COPIES && job_is_running(j) &&
+            layout_wish_is_met(j->of_copies.wish, layout))
             return true;
     }
     return false;

@@ -48,7 +48,7 @@ int copies_look(struct fs_view *view, uint64_t inode, struct copies_item *ret)
  * unless it is another user's. */
 static bool look_at(struct copies_walk *w, const struct inode *i, struct copies_item *ret)
 {
-    bool is_right = i->layout == w->wanted.copies, is_directory = S_ISDIR(i->mode);
+    bool is_right = layout_wish_is_met(w->wanted.wish, i->layout), is_directory = S_ISDIR(i->mode);
     if (!is_directory && !S_ISREG(i->mode))
         return false;
     if (w->wanted.uid != 0 && w->wanted.uid != i->uid) {

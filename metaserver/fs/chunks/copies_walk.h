@@ -1,5 +1,5 @@
-/* The leader's cursor for a job that changes replicas. It finds the inodes of a tree whose number
- * of replicas is not yet the wanted one. The cursor is in memory only: a new leader walks again,
+/* The leader's cursor for a job that changes layouts. It finds the inodes of a tree whose layout is
+ * not yet the wanted one. The cursor is in memory only: a new leader walks again,
  * and skips what is done.
  *
  * The walk is depth first, and keeps its position in each directory on the current path. One

@@ -1,4 +1,4 @@
-/* Numbers of replicas: records which shard tables are wanted, and changes inodes that have no
+/* Layouts: records which shard tables are wanted, and changes inodes that have no
  * chunks to copy. op_copies_job.c handles the others (docs/internals/replicas.md). */
 #include "metaserver/fs/state.h"
 
@@ -48,6 +48,15 @@ struct layout_set fs_layouts_wanted(const struct fs *fs)
 
 /* ---- set ---- */
 
+int layout_wish_check(const struct fs *fs, struct layout_wish wish, uint32_t uid)
+{
+    if (!layout_wish_is_valid(wish))
+        return -ERR_INVALID;
+    if (wish.disks != 0 && uid != 0)
+        return -ERR_PERMISSION;
+    return wish.disks != 0 && fs_client_level(fs) < LEVEL_CLASSES ? -ERR_NOT_SUPPORTED : 0;
+}
+
 /* A file or directory of the caller's own. */
 static int owned_get(struct fs_view *v, uint64_t number, const struct wire_caller *c,
                      struct inode *ret)
@@ -74,17 +83,18 @@ void copies_change(struct op *o, struct inode *i, uint8_t layout)
 int op_meta_set_copies(struct op *o, const struct msg_meta_set_copies *m)
 {
     struct inode i;
-    if (m->copies < 1 || m->copies > COPIES_MAX)
-        return -ERR_INVALID;
-    int status = owned_get(o->view, m->inode, &m->caller, &i);
+    struct layout_wish wish = {m->copies, m->disks};
+    int status = layout_wish_check(o->fs, wish, m->caller.uid);
+    if (status == 0)
+        status = owned_get(o->view, m->inode, &m->caller, &i);
     if (status)
         return status;
-    bool changes = i.layout != m->copies;
+    bool changes = !layout_wish_is_met(wish, i.layout);
     if (changes && i.chunk_total > 0)
         return -ERR_NOT_EMPTY_STATE; /* its chunks have to be copied: JOB_COPIES */
     if (o->check_only)
         return 0;
     if (changes)
-        copies_change(o, &i, m->copies);
+        copies_change(o, &i, layout_wish_apply(wish, i.layout));
     return reply_entry(o, &i);
 }

@@ -1,4 +1,4 @@
-/* The commands of a job that changes the replicas of a file or tree (docs/internals/replicas.md).
+/* The commands of a job that changes the layout of a file or tree (docs/internals/replicas.md).
  *
  * Inodes without chunks change at once (copies_change). A file with chunks *moves* to another shard
  * table: copies_begin reserves a generation, chunkservers copy the chunks under it, and copies_end
@@ -17,13 +17,15 @@ int job_read_copies(struct op *o, const struct msg_job_start *m, struct job *ret
 {
     struct inode i;
     struct job_copies *c = &ret->of_copies;
-    if (m->targets.count > 0 || m->copies < 1 || m->copies > COPIES_MAX)
-        return -ERR_INVALID;
+    struct layout_wish wish = {m->copies, m->disks};
+    int status = m->targets.count > 0 ? -ERR_INVALID : layout_wish_check(o->fs, wish, m->uid);
+    if (status)
+        return status;
     if (m->path.size >= JOB_PATH_MAX)
         return -ERR_NAME_TOO_LONG;
     if (memchr(m->path.data, 0, m->path.size))
         return -ERR_INVALID;
-    int status = inode_get(o->view, m->inode, &i);
+    status = inode_get(o->view, m->inode, &i);
     if (status)
         return status == -ERR_NO_ENTRY ? -ERR_STALE_HANDLE : status;
     if (!S_ISREG(i.mode) && !S_ISDIR(i.mode))
@@ -31,7 +33,7 @@ int job_read_copies(struct op *o, const struct msg_job_start *m, struct job *ret
     if (m->uid != 0 && m->uid != i.uid)
         return -ERR_PERMISSION;
     *c = (struct job_copies){.inode = m->inode,
-                             .copies = m->copies,
+                             .wish = wish,
                              .is_recursive = m->recursive && S_ISDIR(i.mode),
                              .uid = m->uid};
     memcpy(c->path, m->path.data, m->path.size);
@@ -41,9 +43,12 @@ int job_read_copies(struct op *o, const struct msg_job_start *m, struct job *ret
 void job_begin_copies(struct op *o, const struct job_copies *c)
 {
     struct inode i;
-    layout_use(o->fs, c->copies); /* fs_layouts_unused keeps the table while the job runs */
-    if (inode_get(o->view, c->inode, &i) == 0 && S_ISDIR(i.mode) && i.layout != c->copies)
-        copies_change(o, &i, c->copies);
+    if (inode_get(o->view, c->inode, &i) != 0)
+        return;
+    uint8_t layout = layout_wish_apply(c->wish, i.layout);
+    layout_use(o->fs, layout); /* fs_layouts_unused keeps the table while the job runs */
+    if (S_ISDIR(i.mode) && i.layout != layout)
+        copies_change(o, &i, layout);
 }
 
 /* Returns the running or paused JOB_COPIES with this number. Else NULL, and the error is in
@@ -75,7 +80,8 @@ static struct job *job_and_file(struct op *o, uint32_t number, uint64_t inode,
     if (!j)
         return NULL;
     *ret_status = inode_for(o, j, inode, ret_inode);
-    if (*ret_status == 0 && (!S_ISREG(ret_inode->mode) || ret_inode->layout == j->of_copies.copies))
+    if (*ret_status == 0 &&
+        (!S_ISREG(ret_inode->mode) || layout_wish_is_met(j->of_copies.wish, ret_inode->layout)))
         *ret_status = -ERR_INVALID;
     if (*ret_status == 0 && ret_inode->chunk_total > SHARED_CHUNKS_MAX &&
         chunks_may_be_shared(o->view, &o->fs->state.history, ret_inode))
@@ -96,10 +102,10 @@ int op_copies_change(struct op *o, const struct msg_copies_change *m)
     if (!j)
         return status;
     while (!o->check_only && rec_inode_ref_next(&cursor, &ref)) {
-        if (inode_for(o, j, ref.inode, &i) != 0 || i.layout == j->of_copies.copies ||
-            i.chunk_total > 0)
+        if (inode_for(o, j, ref.inode, &i) != 0 ||
+            layout_wish_is_met(j->of_copies.wish, i.layout) || i.chunk_total > 0)
             continue;
-        copies_change(o, &i, j->of_copies.copies);
+        copies_change(o, &i, layout_wish_apply(j->of_copies.wish, i.layout));
         files += S_ISREG(i.mode);
     }
     if (files > 0) {
@@ -148,7 +154,10 @@ int op_copies_begin(struct op *o, const struct msg_copies_begin *m)
     /* Writers use the new generation, and the move uses the one below it. So they never create the
      * same chunk id. */
     generation_raise(&i, FS_MOVE_STEP);
-    i.moving_layout = j->of_copies.copies;
+    i.moving_layout = layout_wish_apply(j->of_copies.wish, i.layout);
+    if (!layout_set_has(fs_layouts_wanted(o->fs),
+                        i.moving_layout)) /* the tree has several layouts */
+        layout_use(o->fs, i.moving_layout);
     i.version = o->index; /* so that no late answer brings the old generation back to a client */
     inode_put(o->fs, &i);
     return reply_done(o);
@@ -180,7 +189,7 @@ uint64_t fs_copied_bytes(uint64_t size, uint32_t chunk_total)
     return size < most ? size : most;
 }
 
-/* Completes a move: points all slots to the new chunks, and sets the number of replicas.
+/* Completes a move: points all slots to the new chunks, and sets its layout.
  * -ERR_FILE_OPEN: the move was cancelled or the file has changed, so the copies may be stale. */
 int op_copies_end(struct op *o, const struct msg_copies_end *m)
 {
@@ -195,7 +204,7 @@ int op_copies_end(struct op *o, const struct msg_copies_end *m)
     if (o->check_only)
         return 0;
     chunks_replace(o, &i, m->generation); /* before inode_set_layout: garbage of the old table */
-    inode_set_layout(o->fs, &i, j->of_copies.copies);
+    inode_set_layout(o->fs, &i, layout_wish_apply(j->of_copies.wish, i.layout));
     generation_raise(&i, FS_MOVE_STEP - 1); /* inode_relocated adds the last one */
     inode_relocated(o, &i);
     inode_put(o->fs, &i);

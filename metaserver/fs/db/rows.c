@@ -209,13 +209,23 @@ static bool get_hashes(struct wire_in *in, struct fs_state *s)
     return get_u64(in, &s->hash_count);
 }
 
-static bool get_copies(struct wire_in *in, struct fs_state *s)
+static bool get_layout_state(struct wire_in *in, struct layout_state *c)
 {
-    LAYOUT_EACH_OF(CLASS_DEFAULT, layout) {
-        struct layout_state *c = &s->by_layout[layout_index(layout)];
-        if (!get_u64(in, &c->count) || !get_u64(in, &c->wanted_index) || !get_u64(in, &c->unformed))
+    return get_u64(in, &c->count) && get_u64(in, &c->wanted_index) && get_u64(in, &c->unformed);
+}
+
+static void put_layout_state(struct bytes *out, const struct layout_state *c)
+{
+    put_u64(out, c->count);
+    put_u64(out, c->wanted_index);
+    put_u64(out, c->unformed);
+}
+
+static bool get_default_class(struct wire_in *in, struct fs_state *s)
+{
+    LAYOUT_EACH_OF(CLASS_DEFAULT, layout)
+        if (!get_layout_state(in, &s->by_layout[layout_index(layout)]))
             return false;
-    }
     return true;
 }
 
@@ -259,6 +269,34 @@ static void put_history(struct bytes *out, const struct fs_state *s)
     put_u8(out, s->history.is_guarded);
 }
 
+/* The end of the row, from LEVEL_CLASSES on. It is left out until another class is used. */
+static bool get_classes(struct wire_in *in, struct fs_state *s)
+{
+    for (unsigned i = CLASS_DEFAULT + 1; in->at != in->end && i < CLASS_COUNT; i++)
+        if (!get_u64(in, &s->trash.class_bytes[i]))
+            return false;
+    for (uint8_t layout; in->at != in->end;)
+        if (!get_u8(in, &layout) || !layout_is_valid(layout) ||
+            !get_layout_state(in, &s->by_layout[layout_index(layout)]))
+            return false;
+    return true;
+}
+
+static void put_classes(struct bytes *out, const struct fs_state *s)
+{
+    bool is_first = true;
+    LAYOUT_EACH(layout) {
+        const struct layout_state *c = &s->by_layout[layout_index(layout)];
+        if (layout_class(layout) == CLASS_DEFAULT || !(c->count || c->wanted_index || c->unformed))
+            continue;
+        for (unsigned i = CLASS_DEFAULT + 1; is_first && i < CLASS_COUNT; i++)
+            put_u64(out, s->trash.class_bytes[i]);
+        is_first = false;
+        put_u8(out, layout);
+        put_layout_state(out, c);
+    }
+}
+
 static bool get_state(struct wire_in *in, struct fs_state *s)
 {
     return get_u64(in, &s->applied_index) && get_u64(in, &s->applied_term) &&
@@ -270,8 +308,9 @@ static bool get_state(struct wire_in *in, struct fs_state *s)
            get_u64(in, &s->file_bytes) && get_u64(in, &s->garbage_count) &&
            get_u64(in, &s->orphan_count) && get_u32(in, &s->session_count) &&
            get_u64(in, &s->expired_index) && get_u64(in, &s->hash) && get_hashes(in, s) &&
-           get_u32(in, &s->target_next) && get_copies(in, s) &&
-           (s->level == 0 || (get_trash(in, &s->trash) && get_history(in, s))) && in->at == in->end;
+           get_u32(in, &s->target_next) && get_default_class(in, s) &&
+           (s->level == 0 || (get_trash(in, &s->trash) && get_history(in, s))) &&
+           (s->level < LEVEL_CLASSES || get_classes(in, s)) && in->at == in->end;
 }
 
 int state_unpack(struct slice value, struct fs_state *ret)
@@ -351,14 +390,12 @@ void state_write(struct fs *fs)
     }
     put_u64(&out, s->hash_count);
     put_u32(&out, s->target_next);
-    LAYOUT_EACH_OF(CLASS_DEFAULT, layout) {
-        put_u64(&out, s->by_layout[layout_index(layout)].count);
-        put_u64(&out, s->by_layout[layout_index(layout)].wanted_index);
-        put_u64(&out, s->by_layout[layout_index(layout)].unformed);
-    }
+    LAYOUT_EACH_OF(CLASS_DEFAULT, layout)
+        put_layout_state(&out, &s->by_layout[layout_index(layout)]);
     if (s->level != 0) { /* before cluster_init the row ends here */
         put_trash(&out, &s->trash);
         put_history(&out, s);
+        put_classes(&out, s);
     }
     /* Not through row_put: the hash must not depend on where a replica's batches end. */
     struct row_key key = key_of_table('M');

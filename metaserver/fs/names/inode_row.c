@@ -1,4 +1,4 @@
-/* Row i: packs and unpacks a struct inode. No other file knows this layout.
+/* Row i: packs and unpacks a struct inode. No other file knows this format.
  *
  * A row has 64 bytes that all inodes share, then the fields of its type, then optional parts.
  * Each part is a u8 tag, a u8 length and a value, by rising tag.
@@ -40,10 +40,11 @@ enum part_tag {
     PART_CUT,
     PART_FORGOT,
     PART_ENTERED,
-    PART_CLOSED
+    PART_CLOSED,
+    PART_CLASS
 };
 enum {
-    PART_LAST = PART_CLOSED,
+    PART_LAST = PART_CLASS,
     ROW_SIZE_MAX = SHARED_SIZE + FILE_FIELDS_SIZE + PART_LAST * (PART_HEAD_SIZE + UINT8_MAX),
 };
 
@@ -118,6 +119,8 @@ static size_t part_size(enum part_tag tag, uint32_t mode)
         return S_ISREG(mode) ? 21 : 0;
     case PART_FORGOT:
         return S_ISREG(mode) ? 8 : 0;
+    case PART_CLASS:
+        return 1;
     case PART_CLOSED:
         return S_ISDIR(mode) ? 6 : 0;
     }
@@ -173,6 +176,9 @@ static bool part_pack(enum part_tag tag, const struct inode *i, uint8_t *p)
         store_u64(p, i->history.entered);
         store_u64(p + 8, i->history.stamp.since);
         return i->history.entered || i->history.stamp.since;
+    case PART_CLASS:
+        p[0] = (uint8_t)(layout_class(i->layout) | layout_class(i->moving_layout) << 4);
+        return p[0] != 0;
     case PART_CLOSED:
         store_u16(p, i->history.closed);
         store_u32(p + 2, i->history.closed_gid);
@@ -234,6 +240,10 @@ static bool part_unpack(enum part_tag tag, struct inode *i, struct slice *rest)
     case PART_ENTERED:
         i->history.entered = load_u64(p);
         i->history.stamp.since = load_u64(p + 8);
+        break;
+    case PART_CLASS:
+        i->layout = layout_of(p[0] & 0xfu, i->layout);
+        i->moving_layout = layout_of(p[0] >> 4, i->moving_layout);
         break;
     case PART_CLOSED:
         i->history.closed = load_u16(p);
@@ -346,7 +356,7 @@ void inode_put_unsaved(struct fs *fs, const struct inode *i)
 {
     uint8_t b[ROW_SIZE_MAX];
     store_u16(b, (uint16_t)i->mode);
-    b[2] = (uint8_t)(i->layout | i->moving_layout << 4);
+    b[2] = (uint8_t)(layout_copies(i->layout) | layout_copies(i->moving_layout) << 4);
     store_u32(b + 3, i->nlink);
     store_u32(b + 7, i->uid);
     store_u32(b + 11, i->gid);

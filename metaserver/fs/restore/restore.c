@@ -38,10 +38,23 @@ static void remove_rows(struct fs *fs, const struct shard_table *t)
             row_remove(fs, key_of_shard(layout, n));
 }
 
+/* D55: the backup may be from before the level that has brought the disks' classes. */
+static void follow_classes(struct fs *fs, const struct shard_table *newest)
+{
+    for (unsigned i = CLASS_DEFAULT + 1; i < CLASS_COUNT; i++)
+        if (shard_table_has_class(newest, i))
+            levels_raise(fs, LEVEL_CLASSES, 0);
+    LAYOUT_EACH(layout)
+        if (layout_class(layout) != CLASS_DEFAULT &&
+            (newest->shards[layout] || newest->unformed[layout]))
+            levels_raise(fs, LEVEL_CLASSES, LEVEL_CLASSES);
+}
+
 static void replace_table(struct op *o, struct shard_table *take_newest)
 {
     struct fs *fs = o->fs;
     struct shard_table *t = &fs->table;
+    follow_classes(fs, take_newest);
     shard_table_restore(take_newest, t, o->index, epoch_min(fs->state.applied_term));
     remove_rows(fs, t);
     for (unsigned i = 0; i < t->target_count; i++)

@@ -1,7 +1,7 @@
 /* Jobs and the policy of the cluster: what operators asked for, in the replicated state, so that a
  * change of the leader neither loses nor miscounts it.
  *
- * A job of copies gives a file, or a directory and all in it, another number of copies. The leader
+ * A job of copies gives a file, or a directory and all in it, another layout. The leader
  * walks the tree (copies_walk.h), has chunks copied and proposes what changes the files, each
  * checked where it is applied (op_copies_job.c).
  *
@@ -43,7 +43,7 @@ struct job {
     uint64_t chunks_done, bytes_done;
     struct job_copies { /* of JOB_COPIES */
         uint64_t inode;
-        uint8_t copies;
+        struct layout_wish wish;
         bool is_recursive;
         uint32_t uid;     /* the job changes only this user's inodes; 0 = all */
         uint64_t refused; /* other users' inodes skipped; set at the end, like `lost` */

@@ -56,6 +56,19 @@ int op_state_hash(struct op *o, const struct msg_state_hash *m)
     return reply_done(o);
 }
 
+void levels_raise(struct fs *fs, uint16_t level, uint16_t client_level)
+{
+    struct fs_state *s = &fs->state;
+    if (s->level < LEVEL_YOUNG && level >= LEVEL_YOUNG)
+        s->history.flushed = s->history.epoch;
+    if (level > s->level)
+        s->level = level;
+    fs->table.is_level_3 = s->level < LEVEL_YOUNG;
+    fs->mirrors_touched = true;
+    if (client_level > s->history.client_level)
+        s->history.client_level = client_level;
+}
+
 /* fs_apply stops a program that cannot run at the new level. */
 int op_level_raise(struct op *o, const struct msg_level_raise *m)
 {
@@ -64,12 +77,6 @@ int op_level_raise(struct op *o, const struct msg_level_raise *m)
         return -ERR_INVALID;
     if (o->check_only)
         return 0;
-    if (s->level < LEVEL_YOUNG && m->level >= LEVEL_YOUNG)
-        s->history.flushed = s->history.epoch;
-    s->level = m->level;
-    o->fs->table.is_level_3 = s->level < LEVEL_YOUNG;
-    o->fs->mirrors_touched = true;
-    if (m->client_level > s->history.client_level)
-        s->history.client_level = m->client_level;
+    levels_raise(o->fs, m->level, m->client_level);
     return reply_done(o);
 }

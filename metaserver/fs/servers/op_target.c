@@ -13,7 +13,9 @@ enum {
     ROW_REBALANCE = 0x80,
     ROW_FULL = 0x40,
     ROW_ASIDE = 0x20,
-    ROW_MARKS = ROW_REBALANCE | ROW_FULL | ROW_ASIDE,
+    ROW_CLASS_SHIFT = 2,
+    ROW_CLASS = (CLASS_COUNT - 1) << ROW_CLASS_SHIFT,
+    ROW_MARKS = ROW_REBALANCE | ROW_FULL | ROW_ASIDE | ROW_CLASS,
 };
 
 /* ---- rows ---- */
@@ -39,8 +41,9 @@ static void put_target(struct fs *fs, const struct target *t)
     put_u64(&row, t->right_from);
     put_u64(&row, t->right_before);
     put_u8(&row, t->faults);
-    uint8_t admin = (uint8_t)(t->admin | (t->rebalance ? ROW_REBALANCE : 0) |
-                              (t->full ? ROW_FULL : 0) | (t->aside ? ROW_ASIDE : 0));
+    uint8_t admin =
+        (uint8_t)(t->admin | (t->rebalance ? ROW_REBALANCE : 0) | (t->full ? ROW_FULL : 0) |
+                  (t->aside ? ROW_ASIDE : 0) | t->disk_class << ROW_CLASS_SHIFT);
     if (admin != 0)
         put_u8(&row, admin);
     if (t->admin == TARGET_MAINTENANCE) {
@@ -79,6 +82,7 @@ int target_unpack(struct slice value, struct target *ret)
     ret->rebalance = (admin & ROW_REBALANCE) != 0;
     ret->full = (admin & ROW_FULL) != 0;
     ret->aside = (admin & ROW_ASIDE) != 0;
+    ret->disk_class = (admin & ROW_CLASS) >> ROW_CLASS_SHIFT;
     ret->admin = admin & ~ROW_MARKS;
     return 0;
 }
@@ -241,7 +245,7 @@ int op_target_register(struct op *o, const struct msg_target_register *m)
         m->host.size >= TARGET_TEXT_MAX)
         return -ERR_NAME_TOO_LONG;
     if (memchr(m->name.data, 0, m->name.size) || memchr(m->address.data, 0, m->address.size) ||
-        memchr(m->host.data, 0, m->host.size))
+        memchr(m->host.data, 0, m->host.size) || m->disk_class >= CLASS_COUNT)
         return -ERR_INVALID; /* the row could not be read back */
     if (is_of_other_history(&o->fs->table, m))
         return -ERR_OTHER_HISTORY;
@@ -256,6 +260,7 @@ int op_target_register(struct op *o, const struct msg_target_register *m)
                                     .address = m->address,
                                     .host = m->host,
                                     .weight = RING_WEIGHT_MEAN,
+                                    .disk_class = m->disk_class,
                                     .epoch_min = epoch_min(o->fs->state.applied_term)};
     uint64_t before = o->fs->table.version;
     uint32_t target;

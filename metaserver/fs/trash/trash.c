@@ -186,6 +186,11 @@ static uint64_t *counter_of(struct fs *fs, const struct inode *i)
     return S_ISDIR(i->mode) ? &fs->state.trash.directories : &fs->state.trash.files;
 }
 
+uint64_t trash_class_bytes(const struct inode *i)
+{
+    return layout_class(i->layout) == CLASS_DEFAULT || i->trash.is_shared ? 0 : i->trash.bytes;
+}
+
 /* The inode remembers its share, so the sum stays right whatever changes the file meanwhile. */
 void trash_count(struct fs *fs, struct inode *i)
 {
@@ -195,6 +200,7 @@ void trash_count(struct fs *fs, struct inode *i)
     fs->state.trash.bytes += i->trash.bytes;
     i->trash.is_shared = chunks_may_be_shared(&fs->writer, &fs->state.history, i);
     fs->state.trash.shared_bytes += i->trash.is_shared ? i->trash.bytes : 0;
+    fs->state.trash.class_bytes[layout_class(i->layout)] += trash_class_bytes(i);
     ++*counter_of(fs, i);
 }
 
@@ -204,6 +210,7 @@ void trash_uncount(struct fs *fs, struct inode *i)
         return;
     fs->state.trash.bytes -= i->trash.bytes;
     fs->state.trash.shared_bytes -= i->trash.is_shared ? i->trash.bytes : 0;
+    fs->state.trash.class_bytes[layout_class(i->layout)] -= trash_class_bytes(i);
     i->trash.is_shared = false;
     i->trash.bytes = 0;
     --*counter_of(fs, i);

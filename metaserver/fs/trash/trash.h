@@ -48,6 +48,8 @@ static inline bool trash_is_only_name(const struct inode *i)
  * caller puts it. */
 void trash_count(struct fs *fs, struct inode *i);
 void trash_uncount(struct fs *fs, struct inode *i);
+/* What a counted inode adds to trash_state.class_bytes. */
+uint64_t trash_class_bytes(const struct inode *i);
 
 /* ---- who may see what ---- */
 

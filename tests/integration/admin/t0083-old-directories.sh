@@ -61,3 +61,16 @@ for archive in "$top"/tests/golden/releases/*.tar.xz; do
     rm -r "$D"
     cluster_up --chunk 3
 done
+
+# These were raised by release 0.4.0. That has left rows of level 1 in the database, and older checkpoints beside it.
+unpack "$top/tests/golden/0.2.0-raised-by-0.4.0.tar.xz"
+truncate -s 0 "$D"/m?/log
+has_checkpointed() { [ "$(grep -l checkpoint.done "$D"/m?/log | wc -l)" = 3 ]; }
+cluster_up
+check "the oldest rows are read" shows . "$D/listing"
+check "R29: it writes checkpoints of its own at once" wait_for 30 has_checkpointed
+cluster_down
+rm -r "$D"/m?/data/database*
+cluster_up
+check "so it can rebuild its databases" shows . "$D/listing"
+check "the metadata is sound" "$cairn" fsck

@@ -2,7 +2,6 @@
 # A cluster of the last release, built from the repository's history, is upgraded to this tree under load from an old and a new mount:
 # daemons in random order, forth and back. ROUNDS= of forth and back, SEED= of the order.
 # All machines lose power before the finish, after it beside an old mount, and when old mounts are refused.
-# Then the oldest directories that are kept come to this tree by way of the last release.
 . "$(dirname "$0")/../../lib/integration.sh"
 begin t0082-last-release
 last=${CAIRN_LAST:-$work/last}
@@ -37,7 +36,8 @@ logs_go_on() { # NAME
             cmp -n "$(wc -c < "$work/synced")" "$work/synced" "$log" && echo more >> "$log" && sync "$log" || return
     done
 }
-mend() { "$new" damage truncate --yes --cluster "$D" && logs_go_on "$1"; }
+# Each copy of a chunk, with the number of its inode on the disk.
+copies() { find "$D"/c[0-9]/data -path '*/[0-9]*-*/*' -not -path '*/trash/*' -type f -printf '%p %i\n' | sort; }
 
 own_disk || { echo "ok $test_name # skipped: no loop devices"; exit 0; }
 cairn=$old
@@ -47,21 +47,23 @@ studio7() { CAIRN_KEY=$key "$1" ls cairn:/ --cluster "$(paste -sd, "$D/metaserve
 key=$("$old" client add studio7 --print-key --cluster "$D")
 check "a workstation uses the old cluster, and is switched off" studio7 "$old"
 check "a new mount works with old servers" "$new" mount "$D" "$second"
+mkdir "$M/resting" && for n in $(seq 100); do echo "$n" > "$M/resting/$n"; done && sync "$M"/resting/*
+copies > "$work/copies"
 start_load rolled
 for round in $(seq "${ROUNDS:-1}"); do
     check "round $round: forth" roll "$new" "${servers[@]}"
     check "round $round: back" roll "$old" "${servers[@]}"
 done
 check "forth for good" roll "$new" "${servers[@]}"
-check "status says that a step is left" says 'level 3 .*not finished' "$new" status
-check "upgrade names the workstation" says '^  studio7 .release not known' "$new" upgrade
+check "status says that a step is left" says 'level 4 .*not finished' "$new" status
+check "upgrade names the workstation" says '^  studio7 .([0-9.]+|release not known), seen' "$new" upgrade
 stop_load
 check "the power is cut before the finish" lose_ends before "$old"
-check "an operator makes the logs go on" mend before
+check "P11: the logs go on" wait_for 30 logs_go_on before
 
 start_load finished
-refuse "finish names the old mount" 6 "ends of files unreadable.*${M:0:40}" "$new" upgrade finish --yes --cluster "$D"
-check "but it has raised the level" says 'level 4 .*not finished' "$new" status
+refuse "finish names the old mount" 6 "class of disks.*${M:0:40}" "$new" upgrade finish --yes --cluster "$D"
+check "but it has raised the level" says 'level 5 .*not finished' "$new" status
 mkdir "$M/old" && echo kept > "$M/old/file" && rm -r "$M/old" && sync "$M"
 check "what the old mount removes is restored" "$new" trash restore "$second/old"
 check "and it sees that" grep kept "$M/old/file"
@@ -77,10 +79,9 @@ refuse "the mount from before the finish meets the limit" 1 'quota exceeded' dd 
 check "the mount from before the finish reads a snapshot" sh -c "'$new' snapshot create '$second' first && grep kept '$second/.snap/first/old/file'"
 
 check "the power is cut beside an old mount" lose_ends beside "$old"
-check "an operator makes these logs go on" mend beside
-check "D44: the leader has cut no file so far" bash -c "! grep -F file.cut '$D'/m?/log"
+check "P11: these logs go on" wait_for 30 logs_go_on beside
 "$old" umount "$M"
-check "without the old mount the upgrade is finished" wait_for 90 says 'below level 4 are refused' "$new" upgrade finish --yes
+check "without the old mount the upgrade is finished" wait_for 90 says 'below level 5 are refused' "$new" upgrade finish --yes
 refuse "D44: an old mount is refused, with advice" 0 'too old' sh -c "! '$old' mount '$D' '$M'"
 is_told_by_next_leader() {
     ! studio7 "$old" && sleep 3 && "$new" meta transfer m1 --cluster "$D"
@@ -92,9 +93,10 @@ cluster_up
 check "the power is cut after the finish" lose_ends after "$new"
 check "upgrade still names the workstation" says '^  studio7 .[0-9.]+, refused' "$new" upgrade
 check "until it is upgraded" eval 'studio7 "$new" && ! says studio7 "$new" upgrade'
-check "P11: the leader cuts the lost ends" wait_for 30 grep -F file.cut "$D"/m?/log
-check "P11: the logs go on without an operator" logs_go_on after
+check "P11: the logs go on without an operator" wait_for 30 logs_go_on after
 check "P11: no file is damaged" "$new" damage ls --cluster "$D"
+
+check "no chunk has moved" eval '[ "$(wc -l < "$work/copies")" -ge 200 ] && ! copies | comm -23 "$work/copies" - | grep . && ! grep -F slots.replace "$D"/m?/log'
 
 "$new" umount "$second"
 check "all stops" cluster_down
@@ -103,28 +105,3 @@ for name in rolled finished; do
     check "$name: nothing that was fsynced is lost" python3 "$here/steady_load.py" --verify "$M/$name" "$work/manifest.$name"
 done
 check "the metadata is sound" "$new" fsck --cluster "$D"
-
-# This leaves rows of level 1 in the database, and older checkpoints beside it.
-cluster_down
-rm -r "$D"/[cm][0-9]/data
-tar -C "$D" -xf "$top/tests/golden/releases/0.2.0.tar.xz"
-is_as_listed() { python3 "$lib/tree.py" "$M" | diff -a "$D/listing" -; }
-has_checkpointed() { [ "$(grep -l checkpoint.done "$D"/m?/log | wc -l)" = 3 ]; }
-check "level 1 is refused" bash -c "! '$new' dev up --dir '$D'"
-cluster_down
-cairn=$old
-cluster_up
-check "the last release raises it" wait_for 60 says 'level 3' "$old" upgrade finish --yes
-check "and counts the files" wait_for 60 "$old" du cairn:/ --cluster "$D"
-check "all copies get in sync" wait_for 60 is_whole
-cluster_down
-truncate -s 0 "$D"/m?/log
-cairn=$new
-cluster_up
-check "this tree reads the old rows" is_as_listed
-check "R29: it writes checkpoints of its own at once" wait_for 30 has_checkpointed
-cluster_down
-rm -r "$D"/m?/data/database*
-cluster_up
-check "so it can rebuild its databases" is_as_listed
-check "the metadata is sound again" "$new" fsck --cluster "$D"

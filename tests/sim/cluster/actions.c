@@ -52,7 +52,7 @@ static bool retire_disk(void)
     struct machine *server = any_server();
     struct drive *drive = any_drive(server);
     char name[TEXT_SIZE];
-    if (drive_count(server) < 2 || !watch_knows(drive))
+    if (drive_is_last(drive) || !watch_knows(drive))
         return false;
     (void)snprintf(name, sizeof name, "%s.%u", server->host->name, drive->number);
     if (!attempt(GOOD, "target drain %s --yes --wait", name)) {
@@ -166,6 +166,20 @@ static bool set_replicas(void)
     return true;
 }
 
+/* Now and then the root, which takes the cluster's own table along. */
+static bool set_disks(void)
+{
+    const char *name = disk_class_name(world_one_in(3) ? CLASS_DEFAULT : site.second_class);
+    if (site.second_class == CLASS_DEFAULT)
+        return false;
+    if (world_one_in(8))
+        (void)attempt(GOOD_OR_REFUSED, "storage set cairn:/ --disks %s", name);
+    else
+        (void)attempt(GOOD_OR_REFUSED, "storage set cairn:/%s/%s --disks %s -r", era.name,
+                      world_one_in(2) ? "" : any_directory(), name);
+    return true;
+}
+
 static uint64_t bytes_below(const char *directory)
 {
     for (uint64_t begun_us = world_now_us();; be_patient(begun_us, "du keeps failing")) {
@@ -270,6 +284,7 @@ const struct row actions[] = {
     ROW(fsck, 1, 0),
     ROW(backup, 2, CLAIM_BACKUP),
     ROW(set_replicas, 3, CLAIM_LAYOUT),
+    ROW(set_disks, 6, CLAIM_LAYOUT),
     ROW(evict, 1, 0),
     ROW(quota, 2, CLAIM_QUOTA),
     ROW(ample_quota, 1, 0),

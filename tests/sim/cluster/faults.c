@@ -397,8 +397,9 @@ static bool disk_dies(void)
     expect_exits(server, AFTERMATH_US + ROWS_HOLD_US_MAX);
     drive->is_dead = true;
     rows_hold();
+    bool was_last = drive_is_last(drive);
     site_drop_drive(drive);
-    if (drive_count(server) == 0 || world_one_in(2))
+    if (was_last || world_one_in(2))
         (void)site_add_drive(server);
     bury("target", name);
     return true;

@@ -60,6 +60,19 @@ unsigned drive_count(const struct machine *server)
     return count;
 }
 
+static unsigned class_count(const struct machine *server, unsigned disk_class)
+{
+    unsigned count = 0;
+    for (const struct drive *d = server->drives; d < server->drives + DRIVES_MAX; d++)
+        count += d->disk && d->disk_class == disk_class;
+    return count;
+}
+
+bool drive_is_last(const struct drive *drive)
+{
+    return class_count(drive->machine, drive->disk_class) < 2;
+}
+
 /* The system disk, while the only other is being replaced. */
 struct drive *any_drive(struct machine *server)
 {
@@ -152,6 +165,14 @@ static void attach(struct drive *drive, struct machine *m, struct disk *disk, un
     disk->flush_us = world_one_in(4) ? 20 * MS : world_between(200, 4 * MS);
 }
 
+static uint8_t next_class(const struct machine *server)
+{
+    if (site.second_class == CLASS_DEFAULT || class_count(server, CLASS_DEFAULT) == 0)
+        return CLASS_DEFAULT;
+    return class_count(server, site.second_class) == 0 || world_one_in(3) ? site.second_class
+                                                                          : CLASS_DEFAULT;
+}
+
 static struct drive *mount_drive(struct machine *server)
 {
     char path[TEXT_SIZE];
@@ -161,7 +182,9 @@ static struct drive *mount_drive(struct machine *server)
         disk_create(site.has_small_disks ? world_between(24, 96) * MIB : world_between(2, 8) * GIB);
     while (drive->disk)
         CHECK(++drive < server->drives + DRIVES_MAX);
+    uint8_t disk_class = next_class(server);
     attach(drive, server, disk, ++server->last_drive_number);
+    drive->disk_class = disk_class;
     disk->clones = disk->number % 3 != 0;
     if (site.is_nearly_full)
         disk->foreign_bytes =
@@ -183,9 +206,10 @@ static void make_target(struct machine *server, struct drive *drive)
     for (uint64_t begun_us = world_now_us();; be_patient(begun_us, "a new disk gets no target")) {
         if (!server->host->is_on)
             continue;
-        int status = run_on(server->host, MINUTE, "chunkserver --config /tmp/new.conf --init %u",
-                            drive->number)
-                         .status;
+        int status =
+            run_on(server->host, MINUTE, "chunkserver --config /tmp/new.conf --init %u --class %s",
+                   drive->number, disk_class_name(drive->disk_class))
+                .status;
         if (status == 0)
             break;
         files_remove(server->host, path);
@@ -262,7 +286,7 @@ static struct machine *make_server(unsigned count)
     static unsigned last_number;
     struct machine *server = make_machine('s', ++last_number);
     attach(&server->system, server, server->host->system, 0);
-    while (count-- > 0)
+    while (drive_count(server) < count || class_count(server, site.second_class) == 0)
         (void)mount_drive(server);
     return server;
 }
@@ -283,7 +307,7 @@ struct machine *site_add_server(unsigned count)
     struct machine *server = make_server(count);
     site.servers[site.server_count++] = server;
     site_write_metaservers();
-    for (struct drive *d = server->drives; d < server->drives + count; d++)
+    for (struct drive *d = server->drives; d < server->drives + drive_count(server); d++)
         make_target(server, d);
     daemon_start(&server->daemons[CHUNKSERVER]);
     return server;
@@ -321,13 +345,16 @@ static void draw(bool is_small)
     drawn.shards = site.has_small_disks ? 256 : 8u << world_below(4);
     drawn.down_out_s = down_outs_s[world_below(sizeof down_outs_s / sizeof down_outs_s[0])];
     drawn.checkpoint_s = (unsigned)world_between(10, 300);
+    if (!is_small && !site.has_small_disks && world_one_in(2))
+        site.second_class = (uint8_t)world_between(CLASS_DEFAULT + 1, CLASS_COUNT - 1);
     site.admin = make_host("adm");
     for (unsigned i = 0; i < servers; i++) {
         struct machine *server = make_server((unsigned)world_between(1, drives_max));
         site.servers[site.server_count++] = server;
         drawn.initial_targets += drive_count(server);
         for (struct drive *d = server->drives; d < server->drives + DRIVES_MAX; d++)
-            d->is_listed = true; /* the first start makes their targets */
+            d->is_listed =
+                site.second_class == CLASS_DEFAULT; /* the first start makes their targets */
         write_chunkserver(server, CHUNKSERVER_CONF, NULL);
         server->founds = i < site.meta_count;
         server->meta_id = server->founds ? ++site.last_meta_id : 0;
@@ -340,11 +367,17 @@ static void draw(bool is_small)
 void site_found(bool is_small)
 {
     draw(is_small);
-    world_note("%u servers, %u disks%s, %u metaservers, %u replicas, %u shards, down_out %u s",
-               site.server_count, drawn.initial_targets, site.is_nearly_full ? " nearly full" : "",
-               site.meta_count, site.replicas, drawn.shards, drawn.down_out_s);
+    world_note(
+        "%u servers, %u disks%s, %u metaservers, %u replicas, %u shards, down_out %u s, class %s",
+        site.server_count, drawn.initial_targets, site.is_nearly_full ? " nearly full" : "",
+        site.meta_count, site.replicas, drawn.shards, drawn.down_out_s,
+        disk_class_name(site.second_class));
     site_write_metaservers();
     for (unsigned i = 0; i < site.server_count; i++) {
+        for (struct drive *d = site.servers[i]->drives; d < site.servers[i]->drives + DRIVES_MAX;
+             d++)
+            if (d->disk && !d->is_listed)
+                make_target(site.servers[i], d);
         daemon_start(&site.servers[i]->daemons[CHUNKSERVER]);
         if (site.servers[i]->meta_id != 0)
             daemon_start(&site.servers[i]->daemons[METASERVER]);

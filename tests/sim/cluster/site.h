@@ -3,6 +3,7 @@
 #ifndef CAIRN_TESTS_SIM_CLUSTER_SITE_H
 #define CAIRN_TESTS_SIM_CLUSTER_SITE_H
 
+#include "common/base/layout.h"
 #include "tests/world/process.h"
 
 #define MIB              ((uint64_t)1 << 20)
@@ -42,6 +43,7 @@ struct drive {
     struct machine *machine;
     struct disk *disk; /* NULL: this bay is empty */
     unsigned number;   /* of its target; 0 for the system disk */
+    uint8_t disk_class;
     struct trouble trouble;
     bool is_listed; /* in the chunkserver's configuration */
     bool is_dead;
@@ -67,6 +69,7 @@ extern struct site {
     struct host *admin;    /* the operator's; no fault stops it */
     unsigned replicas;     /* of the cluster */
     unsigned replicas_max; /* that a directory was ever given */
+    uint8_t second_class;  /* each server has a disk of this class, too; CLASS_DEFAULT = none */
     unsigned meta_count;   /* that the operator wants */
     unsigned last_meta_id;
     bool is_nearly_full, has_rotted, has_lost_headers, has_lost_disks;
@@ -93,6 +96,8 @@ struct machine *any_client(void);
 struct machine *any_metaserver(void);
 struct drive *any_drive(struct machine *server); /* not its system disk */
 unsigned drive_count(const struct machine *server);
+/* True if its server has no other disk of its class. */
+bool drive_is_last(const struct drive *drive);
 unsigned metaserver_count(void);
 
 /* ---- daemons and power ---- */
@@ -113,11 +118,13 @@ void machine_return_power(struct machine *m);
 unsigned site_servers_needed(void);
 /* True if there is room for a new server, after so many have gone. */
 bool site_may_add_server(unsigned leaving);
-/* Installs a server with so many disks, and starts its chunkserver. */
+/* Installs a server with so many disks, but one of each class at least, and starts its chunkserver.
+ */
 struct machine *site_add_server(unsigned drive_count);
 /* Switches it off for ever. */
 void site_drop_server(struct machine *server);
-/* Mounts a disk in a free bay, makes its target, and has the chunkserver reload. */
+/* Mounts a disk in a free bay, makes its target, and has the chunkserver reload. It gets a class
+ * that the server lacks, or else one by lot. */
 struct drive *site_add_drive(struct machine *server);
 /* Takes the disk out for ever. */
 void site_drop_drive(struct drive *drive);

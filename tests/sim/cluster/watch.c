@@ -84,10 +84,11 @@ const struct shard *watch_shard_of(const char *path, unsigned *ret_copies)
 {
     const char *below = strstr(path, "/cairn/");
     char *rest = NULL;
-    *ret_copies = below ? (unsigned)strtoul(below + strlen("/cairn/"), &rest, 10) : 0;
-    if (*ret_copies == 0 || *rest != '-')
+    unsigned layout = below ? (unsigned)strtoul(below + strlen("/cairn/"), &rest, 10) : 0;
+    *ret_copies = layout_copies(layout);
+    if (layout == 0 || *rest != '-')
         return NULL;
-    return shard_table_shard(&watch.table, *ret_copies, (uint32_t)strtoul(rest + 1, NULL, 16));
+    return shard_table_shard(&watch.table, layout, (uint32_t)strtoul(rest + 1, NULL, 16));
 }
 
 bool watch_is_being_filled(const struct shard *s, unsigned copies, const struct drive *drive)
@@ -122,10 +123,10 @@ static bool has_copy_outside(const struct shard *s, unsigned copies, const struc
 /* A target that is going to take over a slot has no past: a move must not end on the victim. */
 bool watch_can_spare(const struct machine *server, const struct drive *drive)
 {
-    for (unsigned copies = 1; copies <= COPIES_MAX; copies++)
-        for (uint32_t i = 0; watch.table.shards[copies] && i < watch.table.shard_count; i++) {
-            const struct shard *s = &watch.table.shards[copies][i];
-            if (s->move.incoming != 0 || !has_copy_outside(s, copies, server, drive))
+    LAYOUT_EACH(layout)
+        for (uint32_t i = 0; watch.table.shards[layout] && i < watch.table.shard_count; i++) {
+            const struct shard *s = &watch.table.shards[layout][i];
+            if (s->move.incoming != 0 || !has_copy_outside(s, layout_copies(layout), server, drive))
                 return false;
         }
     return true;
@@ -186,7 +187,8 @@ static const struct target *better_target(const struct shard_table *t, const str
     uint64_t now_us = world_now_us();
     for (const struct target *x = t->targets; x < t->targets + t->target_count; x++) {
         const struct drive *drive = watch_drive_of(x);
-        if (x->state == TARGET_UP && x->admin == TARGET_ACTIVE && !x->aside &&
+        if (x->disk_class == shard_table_target(t, s->slot[0].target)->disk_class &&
+            x->state == TARGET_UP && x->admin == TARGET_ACTIVE && !x->aside &&
             changed_us[x->id] + STEADY_US < now_us && site.short_us < now_us - STEADY_US && drive &&
             is_surely_heard(drive) && disk_free_bytes(drive->disk) > AMPLE_BYTES &&
             !has_host(t, s, copies, x->host))
@@ -278,20 +280,22 @@ static void see_table(const struct shard_table *t, bool follows)
     for (const struct target *x = t->targets; x < t->targets + t->target_count; x++)
         if (x->changed_version == t->version)
             changed_us[x->id] = world_now_us();
-    for (unsigned copies = 1; follows && copies <= COPIES_MAX; copies++)
-        for (uint32_t i = 0; t->shards[copies] && i < t->shard_count; i++) {
-            const struct shard *before = shard_table_shard(&watch.table, copies, i);
-            judge_nearness(t, copies, i, before, &t->shards[copies][i]);
+    LAYOUT_EACH(layout)
+        for (uint32_t i = 0; follows && t->shards[layout] && i < t->shard_count; i++) {
+            const struct shard *before = shard_table_shard(&watch.table, layout, i);
+            judge_nearness(t, layout_copies(layout), i, before, &t->shards[layout][i]);
             if (before)
-                see_shard(i, before, &t->shards[copies][i], copies);
+                see_shard(i, before, &t->shards[layout][i], layout_copies(layout));
+            else if (i == 0 && layout_class(layout) != CLASS_DEFAULT)
+                count(EVENT_class_table_formed);
         }
     count(EVENT_table_checked);
     shard_table_release(&watch.table);
     watch.table = *t;
     watch.table.targets = duplicate(t->targets, t->target_count * sizeof *t->targets);
-    for (unsigned copies = 1; copies <= COPIES_MAX; copies++)
-        watch.table.shards[copies] =
-            duplicate(t->shards[copies], t->shard_count * sizeof(struct shard));
+    LAYOUT_EACH(layout)
+        watch.table.shards[layout] =
+            duplicate(t->shards[layout], t->shard_count * sizeof(struct shard));
 }
 
 static void see_command(const struct fs_command *command, const struct fs_result *result)

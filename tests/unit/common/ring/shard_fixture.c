@@ -28,6 +28,7 @@ static int register_since(struct fixture *f, uint32_t number, uint64_t incarnati
         .address = slice_str(address),
         .host = slice_str(name),
         .weight = RING_WEIGHT_MEAN,
+        .disk_class = f->disk_class,
         .flushed_index = f->flushed_index,
         .epoch_min = f->epoch_min,
     };

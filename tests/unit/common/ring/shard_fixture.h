@@ -10,6 +10,7 @@ extern CU_SuiteInfo suite_ring, suite_placement, suite_rules, suite_codec, suite
 
 struct fixture {
     struct shard_table table;
+    uint8_t disk_class;                /* of the targets that register */
     uint64_t version;                  /* of the last command */
     uint64_t epoch_min, flushed_index; /* what the next registrations bring */
 };

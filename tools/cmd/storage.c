@@ -1,5 +1,6 @@
-/* cairn replicas: how many copies directories and files have, and changing it. A job of the leader
- * changes existing files, and continues without this process. */
+/* cairn storage: the replicas and the class of disks of directories and files. A job of the leader
+ * changes existing files, and continues without this process. `cairn replicas` is its short form.
+ */
 #include <jansson.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -16,22 +17,27 @@
 #include "tools/report/job_text.h"
 #include "tools/report/job_wait.h"
 
-enum {
-    COPIES_MOST = 5,
-    MOMENT_MS = 3000, /* the wait without --wait; enough for small files */
-};
+enum { MOMENT_MS = 3000 }; /* the wait without --wait; enough for small files */
 
 /* ---- set ---- */
 
 struct change {
-    uint8_t copies;
+    struct layout_wish wish;
     bool is_recursive, is_waiting;
     uint64_t rate;
 };
 
-static void say_set(const char *path, const struct wire_attr *before, uint8_t copies)
+static void say_set(const char *path, const struct wire_attr *before, struct layout_wish wish)
 {
-    text_print_line(stdout, "%s: replicas %u -> %u%s", path, before->layout, copies,
+    char copies[TEXT_SIZE] = "", disks[TEXT_SIZE] = "";
+    if (wish.copies)
+        (void)snprintf(copies, sizeof copies, "replicas %u -> %u%s", layout_copies(before->layout),
+                       wish.copies, wish.disks ? ", " : "");
+    if (wish.disks)
+        (void)snprintf(disks, sizeof disks, "disks %s -> %s",
+                       disk_class_name(layout_class(before->layout)),
+                       disk_class_name(wish.disks - 1u));
+    text_print_line(stdout, "%s: %s%s%s", path, copies, disks,
                     S_ISDIR(before->mode) ? " for new files" : "");
 }
 
@@ -47,8 +53,9 @@ static int start_job(struct blocking_client *b, const struct change *c, const ch
     int status =
         admin_ask(b,
                   MESSAGE(job_start, .kind = JOB_COPIES, .rate_max = c->rate, .by = slice_str(user),
-                          .inode = attr->inode, .copies = c->copies, .recursive = c->is_recursive,
-                          .uid = caller_self()->uid, .path = slice_str(path + cut)),
+                          .inode = attr->inode, .copies = c->wish.copies, .disks = c->wish.disks,
+                          .recursive = c->is_recursive, .uid = caller_self()->uid,
+                          .path = slice_str(path + cut)),
                   MSG_job_start_r, &out, &why);
     if (status == 0)
         status = decode_job_start_r(bytes_slice(&out), &reply);
@@ -63,8 +70,10 @@ static int start_job(struct blocking_client *b, const struct change *c, const ch
 }
 
 /* A job gives each file new chunks, and whatever shares the old ones keeps them. */
-static void tell_sharing(struct blocking_client *b, const char *path, const struct wire_attr *attr)
+static void tell_sharing(struct blocking_client *b, const char *path, const struct wire_attr *attr,
+                         struct layout_wish wish)
 {
+    const char *what = wish.disks ? "disks" : "replicas";
     struct bytes body = {0}, reply = {0};
     struct msg_meta_usage_r r;
     encode_meta_usage(&body, &(struct msg_meta_usage){.with_sharing = 1});
@@ -74,40 +83,48 @@ static void tell_sharing(struct blocking_client *b, const char *path, const stru
         r = (struct msg_meta_usage_r){0};
     if (r.snapshots > 0)
         text_print_line(stderr,
-                        "cairn: %s: %u %s the old replicas. They are no safer than before, and "
+                        "cairn: %s: %u %s the old %s. They are no %s than before, and "
                         "hold their space beside the new copies until they are removed",
                         path, r.snapshots,
-                        text_plural(r.snapshots, "snapshot keeps", "snapshots keep"));
+                        text_plural(r.snapshots, "snapshot keeps", "snapshots keep"), what,
+                        wish.disks ? "safer or faster" : "safer");
     else if (r.has_clones)
         text_print_line(stderr,
                         "cairn: %s: %s copies of its own, and no longer shares space; the other "
-                        "clones keep the old replicas",
-                        path, S_ISDIR(attr->mode) ? "each clone in it gets" : "this clone gets");
+                        "clones keep the old %s",
+                        path, S_ISDIR(attr->mode) ? "each clone in it gets" : "this clone gets",
+                        what);
     bytes_release(&body);
     bytes_release(&reply);
 }
 
-/* The old copies of each file make room for the next. All files are taken to have the replicas of
- * the path. */
+/* Within a class, the old copies of each file make room for the next. All files are taken to have
+ * the layout of the path. */
 static void tell_room(struct blocking_client *b, const char *path, const struct wire_attr *attr,
-                      uint8_t copies)
+                      struct layout_wish wish)
 {
     struct bytes out = {0};
     struct err_text why = {""};
     struct client_usage usage;
     struct msg_meta_statfs_r r;
     char a[TEXT_SIZE], c[TEXT_SIZE];
-    if (copies > attr->layout && blocking_usage(b, caller_self(), attr->inode, &usage) == 0 &&
+    uint8_t layout = layout_wish_apply(wish, attr->layout);
+    unsigned copies = layout_copies(layout),
+             freed = layout_class(layout) == layout_class(attr->layout)
+                         ? layout_copies(attr->layout)
+                         : 0;
+    if (copies > freed && blocking_usage(b, caller_self(), attr->inode, &usage) == 0 &&
         admin_ask(b, MESSAGE(meta_statfs, .inode = 0), MSG_meta_statfs_r, &out, &why) == 0 &&
         decode_meta_statfs_r(bytes_slice(&out), &r) == 0 &&
-        r.rooms.size >= copies * sizeof(uint64_t)) {
-        uint64_t room = load_u64(r.rooms.data + (copies - 1) * sizeof(uint64_t));
-        uint64_t fits = room / (copies - attr->layout) * copies;
+        r.rooms.size / sizeof(uint64_t) > layout_index(layout)) {
+        uint64_t room = load_u64(r.rooms.data + layout_index(layout) * sizeof(uint64_t));
+        uint64_t fits = room / (copies - freed) * copies;
         if (usage.bytes > fits)
             text_print_line(stderr,
-                            "cairn: %s has %s, and there is room to give %u replicas to about %s. "
-                            "The job may fill the cluster, and then waits for a new disk",
-                            path, text_bytes(usage.bytes, a), copies, text_bytes(fits, c));
+                            "cairn: %s has %s, and there is room to give %s to about %s. "
+                            "The job may fill the %s, and then waits for a new disk",
+                            path, text_bytes(usage.bytes, a), layout_text(layout).text,
+                            text_bytes(fits, c), wish.disks ? "class" : "cluster");
     }
     bytes_release(&out);
 }
@@ -126,19 +143,19 @@ static int set_path(struct blocking_client *b, const struct change *c, const cha
         return place_refuse_snapped(path);
     bool needs_job = S_ISDIR(attr.mode) && c->is_recursive;
     if (!needs_job)
-        status = blocking_set_copies(b, caller_self(), attr.inode, c->copies, &why);
+        status = blocking_set_copies(b, caller_self(), attr.inode, c->wish, &why);
     needs_job = needs_job || status == -ERR_NOT_EMPTY_STATE || status == -ERR_FILE_OPEN;
     if (status != 0 && !needs_job)
         return why.text[0]
                    ? complain_text((enum exit_code)exit_of(status), "%s: %s", path, why.text)
                    : complain(status, "%s", path);
     if (needs_job) {
-        tell_sharing(b, path, &attr);
-        tell_room(b, path, &attr, c->copies);
+        tell_sharing(b, path, &attr, c->wish);
+        tell_room(b, path, &attr, c->wish);
     }
     int code = needs_job ? start_job(b, c, path, &attr, &job) : EXIT_GOOD;
     if (code == EXIT_GOOD && (S_ISDIR(attr.mode) || !needs_job))
-        say_set(path, &attr, c->copies);
+        say_set(path, &attr, c->wish);
     if (code != EXIT_GOOD || !needs_job)
         return code;
     (void)fflush(stdout);
@@ -146,7 +163,7 @@ static int set_path(struct blocking_client *b, const struct change *c, const cha
                             .job = job,
                             .kind = JOB_COPIES,
                             .path = path,
-                            .copies = c->copies,
+                            .wish = c->wish,
                             .patience_ms = c->is_waiting ? 0 : MOMENT_MS};
     return job_wait(&wait);
 }
@@ -156,35 +173,73 @@ static int set_each(void *arg, struct blocking_client *b, const char *path)
     return set_path(b, arg, path);
 }
 
-static int run_replicas_set(const struct arguments *a)
+/* `replicas` and `disks` may be NULL. The paths begin at the word `first`. */
+static int set(const struct arguments *a, const char *replicas, const char *disks, unsigned first)
 {
     struct change c = {.is_recursive = option_given(a, "recursive"),
                        .is_waiting = option_given(a, "wait")};
     struct err_text why = {""};
-    const char *number = a->words[0], *rate = option_text(a, "bwlimit");
-    if (number[0] < '1' || number[0] > '0' + COPIES_MOST || number[1] != 0)
-        return complain_text(EXIT_USAGE, "%s is no number of replicas: 1 to %d", number,
-                             COPIES_MOST);
-    c.copies = (uint8_t)(number[0] - '0');
+    const char *rate = option_text(a, "bwlimit");
+    uint8_t disk_class = CLASS_DEFAULT;
+    if (!replicas && !disks)
+        return complain_text(EXIT_USAGE, "nothing to set: give --replicas, --disks or both");
+    if (replicas && (replicas[0] < '1' || replicas[0] > '0' + COPIES_MAX || replicas[1] != 0))
+        return complain_text(EXIT_USAGE, "%s is no number of replicas: 1 to %d", replicas,
+                             COPIES_MAX);
+    if (disks && !disk_class_parse(disks, &disk_class))
+        return complain_text(EXIT_USAGE, "%s is no class of disks: " DISK_CLASS_NAMES, disks);
+    if (disks && caller_self()->uid != 0)
+        return complain_text(EXIT_NOT_ALLOWED, "only root chooses disks: sudo cairn ...");
+    c.wish = (struct layout_wish){(uint8_t)(replicas ? replicas[0] - '0' : 0),
+                                  (uint8_t)(disks ? 1 + disk_class : 0)};
     if (rate && rate_parse(rate, &c.rate, &why) != 0)
         return complain_text(EXIT_USAGE, "--bwlimit: %s", why.text);
-    return places_each(a, 1, set_each, &c);
+    return places_each(a, first, set_each, &c);
+}
+
+#define SET_OPTIONS                                                                   \
+    OPTION_CLUSTER,                                                                   \
+        {"recursive", 'r', OPTION_SWITCH, NULL,                                       \
+         "also change everything that is in the directory"},                          \
+        {"bwlimit", 0, OPTION_VALUE, "RATE", "limit in bytes per second, e.g. 150M"}, \
+    {                                                                                 \
+        "wait", 0, OPTION_SWITCH, NULL, "show progress until the job is done"         \
+    }
+
+static int run_storage_set(const struct arguments *a)
+{
+    return set(a, option_text(a, "replicas"), option_text(a, "disks"), 0);
+}
+
+const struct command command_storage_set = {
+    .name = "set",
+    .run = run_storage_set,
+    .usage = "PATH... [--replicas N] [--disks CLASS] [-r] [--bwlimit RATE] [--wait]",
+    .summary = "set the replicas or the disks of a file, or of new files in a directory",
+    .examples = "sudo cairn storage set /mnt/cairn/db --disks ssd -r --wait\n"
+                "cairn storage set /mnt/cairn/db --replicas 3 -r\n",
+    .words_min = 1,
+    .words_max = 64,
+    .options = {{"replicas", 0, OPTION_VALUE, "N", "the number of copies, 1 to 5"},
+                {"disks", 0, OPTION_VALUE, "CLASS", "the class of disks: " DISK_CLASS_NAMES},
+                SET_OPTIONS},
+};
+
+static int run_replicas_set(const struct arguments *a)
+{
+    return set(a, a->words[0], NULL, 1);
 }
 
 const struct command command_replicas_set = {
     .name = "set",
     .run = run_replicas_set,
     .usage = "N PATH... [-r] [--bwlimit RATE] [--wait]",
-    .summary = "set the replicas of a file, or of new files in a directory",
+    .summary = "short for: cairn storage set PATH... --replicas N",
     .examples = "cairn replicas set 3 /mnt/cairn/db -r --wait\n"
                 "cairn replicas set 1 cairn:/scratch --cluster ~/cairn-dev\n",
     .words_min = 2,
     .words_max = 64,
-    .options = {OPTION_CLUSTER,
-                {"recursive", 'r', OPTION_SWITCH, NULL,
-                 "also change everything that is in the directory"},
-                {"bwlimit", 0, OPTION_VALUE, "RATE", "limit in bytes per second, e.g. 150M"},
-                {"wait", 0, OPTION_SWITCH, NULL, "show progress until the job is done"}},
+    .options = {SET_OPTIONS},
 };
 
 /* ---- get ---- */
@@ -194,14 +249,14 @@ struct view {
     json_t *list; /* NULL: the table */
 };
 
-/* Finds the highest ancestor from which the replicas can be inherited: all names from it down to
- * `path` have the same number. */
-static int find_origin(struct blocking_client *b, const char *path, uint8_t copies,
+/* Finds the highest ancestor from which the layout can be inherited: all names from it down to
+ * `path` have the same one. */
+static int find_origin(struct blocking_client *b, const char *path, uint8_t layout,
                        char ret_origin[PATH_MAX])
 {
     struct wire_attr attr = {.layout = 0};
     int status = blocking_getattr(b, caller_self(), ROOT_INODE, &attr);
-    size_t at = 0, origin = attr.layout == copies ? 0 : SIZE_MAX;
+    size_t at = 0, origin = attr.layout == layout ? 0 : SIZE_MAX;
     while (status == 0) {
         at += strspn(path + at, "/");
         size_t size = strcspn(path + at, "/");
@@ -209,7 +264,7 @@ static int find_origin(struct blocking_client *b, const char *path, uint8_t copi
             break;
         status = blocking_lookup(b, caller_self(), attr.inode, slice_of(path + at, size), &attr);
         at += size;
-        if (attr.layout != copies)
+        if (attr.layout != layout)
             origin = SIZE_MAX;
         else if (origin == SIZE_MAX)
             origin = at;
@@ -240,9 +295,11 @@ static void add_table(struct view *v, const char *path, const char *origin,
 {
     char copies[TEXT_SIZE], now[TEXT_SIZE] = "-", servers[TABLE_CELL_MAX] = "-";
     size_t used = 0;
-    (void)snprintf(copies, sizeof copies, "%u", p->layout);
+    uint8_t disk_class = layout_class(p->layout);
+    (void)snprintf(copies, sizeof copies, "%u%s%s", layout_copies(p->layout),
+                   disk_class ? " on " : "", disk_class ? disk_class_name(disk_class) : "");
     if (p->chunk_count > 0)
-        (void)snprintf(now, sizeof now, "%u of %u", p->copies_now, p->layout);
+        (void)snprintf(now, sizeof now, "%u of %u", p->copies_now, layout_copies(p->layout));
     for (unsigned i = 0; i < p->server_count && used < sizeof servers; i++)
         used += (size_t)snprintf(servers + used, sizeof servers - used, "%s%s", i ? " " : "",
                                  p->servers[i]);
@@ -255,10 +312,12 @@ static void add_json(struct view *v, const char *path, const char *origin,
     json_t *servers = json_array();
     for (unsigned i = 0; i < p->server_count; i++)
         (void)json_array_append_new(servers, json_of_text(p->servers[i]));
-    json_t *row = json_pack("{s:o s:i s:o s:o s:i s:o}", "path", json_of_text(path), "replicas",
-                            (int)p->layout, "from", json_of_text(origin), "replicas_now",
-                            p->chunk_count ? json_integer(p->copies_now) : json_null(), "chunks",
-                            (int)p->chunk_count, "servers", servers);
+    json_t *row =
+        json_pack("{s:o s:i s:s s:o s:o s:i s:o}", "path", json_of_text(path), "replicas",
+                  layout_copies(p->layout), "disks", disk_class_name(layout_class(p->layout)),
+                  "from", json_of_text(origin), "replicas_now",
+                  p->chunk_count ? json_integer(p->copies_now) : json_null(), "chunks",
+                  (int)p->chunk_count, "servers", servers);
     (void)json_array_append_new(v->list, row);
 }
 
@@ -281,14 +340,18 @@ static int get_each(void *arg, struct blocking_client *b, const char *path)
     return status == 0 ? EXIT_GOOD : complain(status, "%s", path);
 }
 
-/* ---- get through a mount, which tells only the number ---- */
+/* ---- get through a mount, which tells only the layout ---- */
 
 /* 0: the path is in no mount of Cairn, or cannot be read. */
-static uint8_t copies_in_mount(const char *path)
+static uint8_t layout_in_mount(const char *path)
 {
-    char text[4];
-    return getxattr(path, "user.cairn.replicas", text, sizeof text) == 1 ? (uint8_t)(text[0] - '0')
-                                                                         : 0;
+    char copies[4], disks[16] = "";
+    uint8_t disk_class = CLASS_DEFAULT; /* a mount of 0.5.0 names none */
+    if (getxattr(path, "user.cairn.replicas", copies, sizeof copies) != 1)
+        return 0;
+    if (getxattr(path, "user.cairn.disks", disks, sizeof disks - 1) > 0)
+        (void)disk_class_parse(disks, &disk_class);
+    return layout_of(disk_class, (unsigned)(copies[0] - '0'));
 }
 
 static bool lacks_key(const struct arguments *a)
@@ -303,26 +366,28 @@ static int get_in_mount(struct view *v, const char *word)
 {
     char origin[PATH_MAX];
     struct client_places *p = xcalloc(1, sizeof *p);
-    p->layout = realpath(word, origin) ? copies_in_mount(origin) : 0;
+    p->layout = realpath(word, origin) ? layout_in_mount(origin) : 0;
     int code = p->layout ? EXIT_GOOD : complain(err_from_errno(errno), "%s", word);
     for (char *slash; p->layout && (slash = strrchr(origin, '/'));) {
         *slash = '\0';
-        if (copies_in_mount(origin) != p->layout) {
+        if (layout_in_mount(origin) != p->layout) {
             *slash = '/';
             break;
         }
     }
     if (p->layout && v->list)
-        (void)json_array_append_new(v->list, json_pack("{s:o s:i s:o}", "path", json_of_text(word),
-                                                       "replicas", (int)p->layout, "from",
-                                                       json_of_text(origin)));
+        (void)json_array_append_new(v->list,
+                                    json_pack("{s:o s:i s:s s:o}", "path", json_of_text(word),
+                                              "replicas", layout_copies(p->layout), "disks",
+                                              disk_class_name(layout_class(p->layout)), "from",
+                                              json_of_text(origin)));
     else if (p->layout)
         add_table(v, word, origin, p);
     free(p);
     return code;
 }
 
-static int run_replicas_get(const struct arguments *a)
+static int run_storage_get(const struct arguments *a)
 {
     struct view v = {.list = NULL};
     bool json = a->is_json;
@@ -347,12 +412,12 @@ static int run_replicas_get(const struct arguments *a)
     return code;
 }
 
-const struct command command_replicas_get = {
+const struct command command_storage_get = {
     .name = "get",
-    .run = run_replicas_get,
+    .run = run_storage_get,
     .usage = "PATH... [-o json]",
-    .summary = "show the replicas of a path, how many are in sync, and on which servers",
-    .examples = "cairn replicas get /mnt/cairn/db/a.bin\n"
+    .summary = "show the replicas and disks of a path, and where its copies are",
+    .examples = "cairn storage get /mnt/cairn/db/a.bin\n"
                 "cairn file locate /mnt/cairn/db/a.bin    # also finds lost blocks\n",
     .words_min = 1,
     .words_max = 64,

@@ -1,0 +1,52 @@
+/* The names of classes and layouts. */
+#include "common/base/layout.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#include "common/base/banned.h"
+
+static const char *const names[CLASS_COUNT] = {
+    [CLASS_DEFAULT] = "default", [CLASS_SSD] = "ssd", [CLASS_HDD] = "hdd", [CLASS_NVME] = "nvme"};
+
+const char *disk_class_name(unsigned disk_class)
+{
+    return disk_class < CLASS_COUNT ? names[disk_class] : "?";
+}
+
+bool disk_class_parse(const char *text, uint8_t *ret_class)
+{
+    for (uint8_t i = 0; i < CLASS_COUNT; i++)
+        if (strcmp(text, names[i]) == 0) {
+            *ret_class = i;
+            return true;
+        }
+    return false;
+}
+
+struct layout_text layout_wish_text(struct layout_wish wish)
+{
+    struct layout_text t;
+    const char *name = wish.disks ? disk_class_name(wish.disks - 1u) : "";
+    if (wish.copies == 0)
+        (void)snprintf(t.text, sizeof t.text, "the class %s", name);
+    else
+        (void)snprintf(t.text, sizeof t.text, "%u %s%s%s", wish.copies,
+                       wish.copies == 1 ? "replica" : "replicas", wish.disks ? " on " : "", name);
+    return t;
+}
+
+struct layout_text layout_text(unsigned layout)
+{
+    uint8_t disk_class = layout_class(layout);
+    return layout_wish_text((struct layout_wish){
+        layout_copies(layout), (uint8_t)(disk_class == CLASS_DEFAULT ? 0 : 1 + disk_class)});
+}
+
+struct layout_text disk_class_suffix(unsigned disk_class)
+{
+    struct layout_text t = {""};
+    if (disk_class != CLASS_DEFAULT)
+        (void)snprintf(t.text, sizeof t.text, " of class %s", disk_class_name(disk_class));
+    return t;
+}

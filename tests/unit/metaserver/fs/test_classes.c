@@ -1,0 +1,170 @@
+/* Classes of disks in the state machine (docs/internals/replicas.md, "Classes of disks"). */
+#include "common/base/level.h"
+#include "metaserver/fs/chunks/copies_walk.h"
+#include "metaserver/fs/restore/restore.h"
+#include "tests/unit/metaserver/fs/cluster.h"
+
+#define ROOT        caller_of(&m, 0, 0)
+#define USER        caller_of(&m, 100, 100)
+#define SSD(copies) layout_of(CLASS_SSD, copies)
+
+enum { WISH_DEFAULT = 1 + CLASS_DEFAULT, WISH_SSD = 1 + CLASS_SSD, FIRST_SSD = TARGETS + 1 };
+
+static int enlist_in(uint32_t number, uint64_t incarnation, uint8_t disk_class)
+{
+    char name[16];
+    CHECK(snprintf(name, sizeof name, "c%u", number) > 0);
+    return APPLY(&m, target_register, .uuid = {{(uint8_t)number}}, .incarnation = incarnation,
+                 .name = slice_str(name), .address = S("a:1"), .host = slice_str(name),
+                 .disk_class = disk_class);
+}
+
+/* Six disks of the default class, and two SSDs. */
+static void begin(void)
+{
+    machine_start(&m, kv_mem_create());
+    form(1);
+    for (uint32_t i = FIRST_SSD; i < FIRST_SSD + 2; i++)
+        CU_ASSERT_EQUAL(enlist_in(i, 1, CLASS_SSD), 0);
+}
+
+static void end(void)
+{
+    machine_check(&m);
+    machine_stop(&m);
+}
+
+static int set(struct wire_caller c, uint64_t inode, uint8_t copies, uint8_t disks)
+{
+    return APPLY(&m, meta_set_copies, c, inode, copies, disks);
+}
+
+static uint8_t layout_at(uint64_t inode)
+{
+    struct wire_attr a = {0};
+    CU_ASSERT_EQUAL(fs_get_attr(m.view, inode, &a), 0);
+    return a.layout;
+}
+
+static uint64_t file_with_a_chunk(uint64_t parent, const char *name)
+{
+    struct rec_chunk_slot slot = {.generation = 1, .blocks = 1, .length = 10};
+    uint64_t file = machine_make(&m, ROOT, parent, name, S_IFREG | 0644);
+    CU_ASSERT_EQUAL(APPLY(&m, meta_commit, ROOT, file, 10, INT64_MIN, {.count = 1, .items = &slot}),
+                    0);
+    return file;
+}
+
+static uint64_t freeable(unsigned disk_class)
+{
+    struct fs_status status;
+    fs_get_status(m.fs, &status);
+    return status.trash_freeable[disk_class];
+}
+
+static void a_wish_changes_what_it_names(void)
+{
+    begin();
+    uint64_t dir = machine_make(&m, ROOT, ROOT_INODE, "d", S_IFDIR | 0777);
+    CU_ASSERT_EQUAL(set(ROOT, dir, 0, WISH_SSD), 0);
+    uint64_t own = machine_make(&m, USER, dir, "own", S_IFDIR | 0755);
+    CU_ASSERT_EQUAL(layout_at(own), SSD(1));
+    CU_ASSERT_EQUAL(set(USER, own, 0, WISH_DEFAULT), -ERR_PERMISSION);
+    CU_ASSERT_EQUAL(set(ROOT, own, 0, 1 + CLASS_COUNT), -ERR_INVALID);
+    CU_ASSERT_EQUAL(set(USER, own, 2, 0), 0);
+    CU_ASSERT_EQUAL(layout_at(own), SSD(2));
+    CU_ASSERT_TRUE(layout_set_has(fs_layouts_wanted(m.fs), SSD(2)));
+    CU_ASSERT_EQUAL(set(ROOT, own, 0, WISH_DEFAULT), 0);
+    CU_ASSERT_EQUAL(layout_at(own), 2);
+    CU_ASSERT_TRUE(layout_set_has(fs_layouts_unused(m.fs), SSD(2)));
+    end();
+}
+
+static void a_disk_keeps_its_class(void)
+{
+    begin();
+    CU_ASSERT_EQUAL(enlist_in(FIRST_SSD + 2, 1, CLASS_COUNT), -ERR_INVALID);
+    CU_ASSERT_EQUAL(enlist_in(FIRST_SSD, 2, CLASS_HDD), 0);
+    CU_ASSERT_EQUAL(shard_table_target(fs_shard_table(m.fs), FIRST_SSD)->disk_class, CLASS_SSD);
+    end();
+}
+
+/* An older mount could not read the table. */
+static void older_clients_keep_classes_off(void)
+{
+    machine_start(&m, kv_mem_create());
+    machine_init_at_level(&m, LEVEL_YOUNG);
+    CU_ASSERT_EQUAL(APPLY(&m, level_raise, LEVEL_CLASSES, LEVEL_YOUNG), 0);
+    CU_ASSERT_EQUAL(set(ROOT, ROOT_INODE, 0, WISH_SSD), -ERR_NOT_SUPPORTED);
+    CU_ASSERT_EQUAL(APPLY(&m, level_raise, LEVEL_CLASSES, LEVEL_CLASSES), 0);
+    CU_ASSERT_EQUAL(set(ROOT, ROOT_INODE, 0, WISH_SSD), 0);
+    end();
+}
+
+static void the_root_frees_its_first_class(void)
+{
+    begin();
+    CU_ASSERT_EQUAL(set(ROOT, ROOT_INODE, 0, WISH_SSD), 0);
+    CU_ASSERT_EQUAL(APPLY(&m, shards_unform, .layout = SSD(1), .index = m.index), -ERR_INVALID);
+    CU_ASSERT_EQUAL(APPLY(&m, shards_unform, .layout = 1, .index = m.index), 0);
+    CU_ASSERT_PTR_NULL(fs_shard_table(m.fs)->shards[1]);
+    end();
+}
+
+static void a_moved_file_is_trash_of_its_new_class(void)
+{
+    struct copies_item item;
+    begin();
+    CU_ASSERT_EQUAL(APPLY(&m, config_set, S("trash_keep"), S("1h")), 0);
+    uint64_t file = file_with_a_chunk(ROOT_INODE, "f");
+    CU_ASSERT_EQUAL(APPLY(&m, job_start, .kind = JOB_COPIES, .inode = file, .disks = WISH_SSD), 0);
+    uint32_t job = started().job;
+    CU_ASSERT_EQUAL(copies_look(m.view, file, &item), 0);
+    CU_ASSERT_EQUAL(
+        APPLY(&m, copies_begin, job, file, item.attr.chunk_generation, item.attr.data_version), 0);
+    machine_check(&m);
+    CU_ASSERT_EQUAL(APPLY(&m, copies_end, job, file, item.attr.chunk_generation + FS_MOVE_STEP - 1,
+                          1, item.attr.data_version),
+                    0);
+    CU_ASSERT_EQUAL(layout_at(file), SSD(1));
+    CU_ASSERT_EQUAL(APPLY(&m, meta_unlink, ROOT, ROOT_INODE, S("f")), 0);
+    CU_ASSERT_TRUE(freeable(CLASS_SSD) > 0 && freeable(CLASS_DEFAULT) == 0);
+    end();
+}
+
+static void a_backup_from_before_classes_is_restored(void)
+{
+    struct bytes body = {0};
+    struct msg_shard_table_r r;
+    struct shard_table kept;
+    struct fs_restored restored;
+    begin();
+    CU_ASSERT_EQUAL(APPLY(&m, shards_form, .layout = SSD(2)), 0);
+    shard_table_init(&kept, 0);
+    shard_table_encode(fs_shard_table(m.fs), 0, &body);
+    CHECK(decode_shard_table_r(bytes_slice(&body), &r) == 0 && shard_table_update(&kept, &r) == 0);
+    bytes_release(&body);
+    machine_stop(&m);
+    machine_start(&m, kv_mem_create());
+    machine_init_at_level(&m, LEVEL_YOUNG);
+    CU_ASSERT_EQUAL_FATAL(
+        fs_restore(m.fs, &kept, &(struct fs_seen){.term = 9, .index = 99}, m.now_ns, &restored), 0);
+    CHECK(fs_view_renew(m.view) == 0);
+    CU_ASSERT_TRUE(fs_level(m.fs) == LEVEL_CLASSES && fs_client_level(m.fs) == LEVEL_CLASSES);
+    CU_ASSERT_PTR_NOT_NULL(fs_shard_table(m.fs)->shards[SSD(2)]);
+    end();
+}
+
+#define TESTS(T)                              \
+    T(a_wish_changes_what_it_names)           \
+    T(a_disk_keeps_its_class)                 \
+    T(older_clients_keep_classes_off)         \
+    T(the_root_frees_its_first_class)         \
+    T(a_moved_file_is_trash_of_its_new_class) \
+    T(a_backup_from_before_classes_is_restored)
+
+CU_TestInfo class_tests[] = {
+#define T(name) {#name, name},
+    TESTS(T)
+#undef T
+        CU_TEST_INFO_NULL};
