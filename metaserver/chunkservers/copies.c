@@ -2,7 +2,7 @@
  *
  * The leader pins a file that has chunks (metaserver/sessions/delegs.h). A writer waits only while
  * a log entry about the file is under way. During the copy the writer wins: the pin ends, and the
- * move is given up.
+ * move is given up. Only for a small file that never rests are writers barred (moving_insist).
  *
  * The log entry copies_begin reserves a generation for the new chunks, chunkservers copy them
  * (copy_tasks.c), and copies_end switches the file to all of them at once. After any failure the
@@ -154,12 +154,14 @@ static void try_again(struct metaserver *m, struct moving *f)
     if (!run->is_running || !has_room(c, run))
         return;
     int status = copies_look(meta_view(m), f->inode, &item);
-    if (status == 0 && layout_wish_is_met(run->walk.wanted.wish, item.attr.layout))
-        moving_drop(m, f);
-    else if (status == 0)
-        take_item(m, run, f, &item);
-    else
+    if (status != 0) {
         moving_put_off(m, f, status);
+    } else if (layout_wish_is_met(run->walk.wanted.wish, item.attr.layout)) {
+        moving_drop(m, f);
+    } else {
+        moving_insist(m, f, &item);
+        take_item(m, run, f, &item);
+    }
 }
 
 /* Advances the files in hand: puts off those that have lost a copier or their pin, retries those

@@ -14,7 +14,14 @@ enum {
     WAIT_DISTURBED_MAX_MS = 600000,
     WAIT_LOST_MS = 1000, /* between tries of a file with lost bytes */
     WAIT_GIVEN_UP_MS = 600000,
-    WAIT_SOURCE_MS = 10000 /* a begun file is put off if it gets no task for this long */
+    WAIT_SOURCE_MS = 10000, /* a begun file is put off if it gets no task for this long */
+    BAR_AFTER_MS = 5000,    /* of a busy file */
+    BAR_MS = 2000,
+    BAR_AGAIN_MS = 30000, /* then twice as long each time */
+    BAR_AGAIN_MAX_MS = 3600000,
+    BAR_BYTES_MAX =
+        256 << 20, /* of all files that are barred at a time: more would hardly be copied */
+    BAR_FILE_BYTES = 8 << 20, /* a file counts so much at least, so that few are barred at a time */
 };
 
 /* ---- files in hand ---- */
@@ -56,11 +63,40 @@ static void forget_chunks(struct metaserver *m, struct moving *f)
                     NULL, NULL);
 }
 
+void moving_insist(struct metaserver *m, struct moving *f, const struct copies_item *item)
+{
+    struct copies *c = m->copies;
+    const struct job *job = fs_job(m->fs, c->runs[f->run].job);
+    uint64_t now = loop_now_ms(), bytes = item->attr.blocks * BLOCK_SIZE;
+    if (f->bar_at_ms == 0 || now < f->bar_at_ms || !job ||
+        (job->rate_max != 0 && bytes * 1000 / BAR_MS > job->rate_max))
+        return;
+    bytes = bytes > BAR_FILE_BYTES ? bytes : BAR_FILE_BYTES;
+    if (now >= c->barred_until_ms)
+        c->barred_bytes = 0;
+    if (c->barred_bytes + bytes > BAR_BYTES_MAX)
+        return;
+    c->barred_bytes += bytes;
+    f->bar_pause_ms = f->bar_pause_ms == 0 ? BAR_AGAIN_MS : 2 * f->bar_pause_ms;
+    f->bar_pause_ms = f->bar_pause_ms < BAR_AGAIN_MAX_MS ? f->bar_pause_ms : BAR_AGAIN_MAX_MS;
+    f->bar_at_ms = now + f->bar_pause_ms;
+    c->barred_until_ms = f->bar_until_ms = now + BAR_MS;
+    delegs_bar_writers(m, f->inode, f->bar_until_ms);
+}
+
+static void unbar(struct metaserver *m, struct moving *f)
+{
+    if (f->bar_until_ms != 0)
+        delegs_unbar_writers(m, f->inode);
+    f->bar_until_ms = 0;
+}
+
 void moving_drop(struct metaserver *m, struct moving *f)
 {
     struct copies *c = m->copies;
     forget_chunks(m, f);
     delegs_drop_pin(m, f->inode);
+    unbar(m, f);
     set_state(c, f, MOVING_WAITING);
     copy_tasks_drop(&c->tasks, f->inode);
     list_remove(&f->node);
@@ -133,11 +169,13 @@ void moving_put_off(struct metaserver *m, struct moving *f, int status)
     delegs_drop_pin(m, f->inode);
     set_state(c, f, MOVING_WAITING);
     f->reason = reason_of(status);
-    f->was_asked = status == -ERR_BUSY && took_ms == 0 && !f->was_asked;
-    if (f->was_asked) { /* an idle mount returns its delegation */
+    f->was_asked = status == -ERR_BUSY && took_ms == 0 && (!f->was_asked || now < f->bar_until_ms);
+    if (f->was_asked) { /* an idle mount returns its delegation, and a barred one gets no new one */
         f->due_ms = now + WAIT_ASKED_MS;
         return;
     }
+    unbar(m, f);
+    f->bar_at_ms = !is_disturbed ? 0 : f->bar_at_ms != 0 ? f->bar_at_ms : now + BAR_AFTER_MS;
     if (is_disturbed) {
         uint64_t more_ms = WAIT_TIMES * took_ms;
         f->due_ms = now + WAIT_OPEN_MS +

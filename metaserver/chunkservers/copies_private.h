@@ -35,6 +35,9 @@ struct moving {
     bool was_asked;   /* the last try has recalled a delegation; the next comes soon */
     uint8_t reason;   /* enum job_reason: why it is blocked; 0 = none */
     uint64_t due_ms, pause_ms, begun_ms;
+    uint64_t bar_at_ms;    /* a try from then on bars the writers; 0 = none has disturbed a try */
+    uint64_t bar_until_ms; /* 0 = they are not barred */
+    uint64_t bar_pause_ms; /* since the last bar */
     struct copies_item item;
     uint32_t generation; /* of its new chunks */
     uint8_t layout;      /* likewise */
@@ -92,8 +95,9 @@ struct copies {
     struct map by_inode; /* inode -> struct moving */
     struct list files[MOVING_LISTS];
     uint64_t look_at_lost_ms;
-    unsigned waiting; /* files in MOVING_WAITING */
-    unsigned lost;    /* files in hand that are given up */
+    uint64_t barred_bytes, barred_until_ms; /* of the files whose writers may be barred now */
+    unsigned waiting;                       /* files in MOVING_WAITING */
+    unsigned lost;                          /* files in hand that are given up */
     struct inode_changes changes;
     unsigned running; /* jobs that are not paused */
     unsigned turn;    /* rotates the run that goes first, so that none starves */
@@ -110,6 +114,8 @@ void moving_drop(struct metaserver *m, struct moving *f);
  * Drops `f` instead if the file is removed, or the error says that the job no longer applies to
  * it. */
 void moving_put_off(struct metaserver *m, struct moving *f, int status);
+/* Call it before a try. Bars the writers of a small file that they have kept busy for a while. */
+void moving_insist(struct metaserver *m, struct moving *f, const struct copies_item *item);
 /* Proposes copies_begin. The caller has taken the file's pin, and `f` owns it from now on. */
 void moving_begin(struct metaserver *m, struct moving *f, const struct copies_item *item);
 /* Proposes copies_end, which switches the file to its new chunks. Call it when all tasks are done.

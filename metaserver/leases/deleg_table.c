@@ -1,52 +1,13 @@
 /* Open files, their delegations, and the requests that wait. */
-#include "metaserver/leases/deleg_table.h"
+#include "metaserver/leases/deleg_table_private.h"
 
 #include <stdlib.h>
 
 #include "common/base/check.h"
 #include "common/base/err.h"
-#include "common/base/map.h"
 #include "common/base/xalloc.h"
 
 #include "common/base/banned.h"
-
-enum { DELEG_TABLE_MAGIC = 0x636c6169, LEADER = 0 /* no client has this session number */ };
-
-struct deleg_table {
-    uint32_t magic;
-    struct map unknown;  /* session -> struct unknown */
-    struct map files;    /* inode -> struct held_file */
-    struct map sessions; /* session -> struct holder, until deleg_table_drop */
-    struct list answers; /* struct deleg_claim */
-    struct list waiting; /* all that are not answered */
-    struct list recalls; /* struct hold */
-};
-
-struct unknown {
-    uint16_t export_id;
-    bool only_reads;
-};
-
-/* Exists while a session has the file open, holds a delegation on it or waits for one. */
-struct held_file {
-    uint64_t inode;
-    struct list holds, waiting; /* struct hold; struct deleg_claim, in order */
-};
-
-struct holder {
-    struct list holds;
-    uint32_t count;
-};
-
-struct hold {
-    struct list of_file, of_session, recall;
-    struct held_file *file;
-    struct holder *holder;
-    uint64_t session;
-    uint64_t asked_ms; /* when it was recalled; 0 = not since its last request */
-    uint8_t mode;      /* DELEG_MODE_NONE: it only has the file open */
-    bool writes;       /* it writes without a delegation */
-};
 
 struct deleg_table *deleg_table_create(uint64_t seed)
 {
@@ -55,6 +16,7 @@ struct deleg_table *deleg_table_create(uint64_t seed)
     map_init(&c->unknown, seed);
     map_init(&c->files, seed);
     map_init(&c->sessions, seed);
+    map_init(&c->barred, seed);
     list_init(&c->answers);
     list_init(&c->waiting);
     list_init(&c->recalls);
@@ -75,6 +37,7 @@ void deleg_table_destroy(struct deleg_table *c)
     MAP_EACH(e, &c->sessions)
         free(e->value);
     map_release_and_free(&c->unknown);
+    map_release_and_free(&c->barred);
     map_release(&c->files);
     map_release(&c->sessions);
     c->magic = 0;
@@ -202,6 +165,11 @@ static bool may_grant(const struct deleg_table *c, uint64_t session, uint64_t in
     return true;
 }
 
+static bool is_barred(const struct deleg_table *c, uint64_t inode, uint8_t mode)
+{
+    return c->barred.count > 0 && mode == DELEG_MODE_WRITE && map_get(&c->barred, inode);
+}
+
 /* L36: the mount has ignored a recall that came while its request waited. So it gets another. */
 static void grant(struct deleg_table *c, struct held_file *f, struct deleg_claim *claim,
                   uint64_t now_ms)
@@ -221,6 +189,8 @@ static void go_on(struct deleg_table *c, struct held_file *f, uint64_t now_ms)
 {
     while (!list_empty(&f->waiting)) {
         struct deleg_claim *claim = CONTAINER_OF(f->waiting.next, struct deleg_claim, node);
+        if (is_barred(c, f->inode, claim->mode))
+            return;
         if (!is_free(f, claim->session, claim->mode))
             ask_back(c, f, claim->session, claim->mode, now_ms);
         if (!is_free(f, claim->session, claim->mode) ||
@@ -308,7 +278,8 @@ static uint8_t take(struct deleg_table *c, uint64_t session, uint64_t inode, uin
 
 uint8_t deleg_table_take(struct deleg_table *c, uint64_t session, uint64_t inode, uint8_t mode)
 {
-    return take(c, session, inode, mode, may_grant(c, session, inode, mode));
+    return take(c, session, inode, mode,
+                may_grant(c, session, inode, mode) && !is_barred(c, inode, mode));
 }
 
 uint8_t deleg_table_made(struct deleg_table *c, uint64_t session, uint64_t inode)
@@ -406,7 +377,8 @@ int deleg_table_pin(struct deleg_table *c, uint64_t inode, uint64_t now_ms)
     if (status == -ERR_BUSY)
         ask_back(c, f, LEADER, DELEG_MODE_READ, now_ms);
     else if (status == 0 && !find(f, LEADER) &&
-             (!may_grant(c, LEADER, inode, DELEG_MODE_READ) || !list_empty(&f->waiting)))
+             (!may_grant(c, LEADER, inode, DELEG_MODE_READ) ||
+              (!list_empty(&f->waiting) && !is_barred(c, inode, DELEG_MODE_WRITE))))
         status = -ERR_BUSY;
     if (status == 0)
         get(c, f, LEADER)->mode = DELEG_MODE_READ;
@@ -421,6 +393,28 @@ void deleg_table_unpin(struct deleg_table *c, uint64_t inode, uint64_t now_ms)
     if (own)
         take_back(own);
     go_on(c, f, now_ms);
+}
+
+void deleg_table_bar(struct deleg_table *c, uint64_t inode, uint64_t until_ms)
+{
+    uint64_t *until = xmalloc(sizeof *until);
+    *until = until_ms;
+    free(map_put(&c->barred, inode, until));
+}
+
+void deleg_table_unbar(struct deleg_table *c, uint64_t inode, uint64_t now_ms)
+{
+    if (!map_get(&c->barred, inode))
+        return;
+    free(map_remove(&c->barred, inode));
+    go_on(c, file_of(c, inode), now_ms);
+}
+
+void deleg_table_end_bars(struct deleg_table *c, uint64_t now_ms)
+{
+    MAP_EACH(e, &c->barred)
+        if (now_ms >= *(uint64_t *)e->value)
+            deleg_table_unbar(c, e->key, now_ms);
 }
 
 /* ---- sessions ---- */
@@ -552,33 +546,4 @@ void deleg_table_forget(struct deleg_table *c, uint64_t inode)
     LIST_EACH(node, &f->holds)
         take_back(CONTAINER_OF(node, struct hold, of_file));
     tidy(c, f);
-}
-
-void deleg_table_assert(const struct deleg_table *c)
-{
-    size_t holds = 0;
-    CHECK_OBJ(c, DELEG_TABLE_MAGIC);
-    MAP_EACH(e, &c->files) {
-        const struct held_file *f = e->value;
-        unsigned delegations = 0, writers = 0;
-        CHECK(f->inode == e->key && !(list_empty(&f->holds) && list_empty(&f->waiting)));
-        LIST_EACH_OF(const struct hold, h, &f->holds, of_file) {
-            CHECK(h->file == f && find(f, h->session) == h);
-            CHECK(h->holder == map_get(&c->sessions, h->session));
-            CHECK(list_empty(&h->recall) || h->asked_ms != 0);
-            delegations += h->mode != DELEG_MODE_NONE;
-            writers += h->mode == DELEG_MODE_WRITE;
-            holds++;
-        }
-        CHECK(writers == 0 || delegations == 1);
-    }
-    MAP_EACH(e, &c->sessions) {
-        const struct holder *own = e->value;
-        uint32_t count = 0;
-        LIST_EACH(node, &own->holds)
-            count++;
-        CHECK(count == own->count);
-        holds -= count;
-    }
-    CHECK(holds == 0);
 }

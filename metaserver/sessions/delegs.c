@@ -235,6 +235,9 @@ void delegs_tick(struct metaserver *m)
         free(e);
         delegs_dropped(m, session);
     }
+    deleg_table_end_bars(m->sessions->deleg_table, loop_now_ms());
+    if (deleg_table_has_news(m->sessions->deleg_table))
+        sessions_go_on(m);
 }
 
 /* ---- pins ---- */
@@ -314,6 +317,20 @@ void delegs_recall_pin(struct metaserver *m, uint64_t inode)
     pin->is_wanted = true;
     if (pin->commands == 0)
         give_back(m, inode);
+}
+
+void delegs_bar_writers(struct metaserver *m, uint64_t inode, uint64_t until_ms)
+{
+    if (m->sessions)
+        deleg_table_bar(m->sessions->deleg_table, inode, until_ms);
+}
+
+void delegs_unbar_writers(struct metaserver *m, uint64_t inode)
+{
+    if (!m->sessions)
+        return;
+    deleg_table_unbar(m->sessions->deleg_table, inode, loop_now_ms());
+    sessions_go_on(m);
 }
 
 bool delegs_is_pin_kept(const struct metaserver *m, uint64_t inode)

@@ -48,7 +48,7 @@ void delegs_go_on(struct metaserver *m);
  * No client may write to a file while a change of replicas copies its chunks, or while a restore
  * counts it for a quota. The log does not show uncommitted writes, so the leader pins the file. A
  * client that wants to write ends the pin, and the copy is discarded. That client waits only while
- * a command about the file is on its way through the log. */
+ * a command about the file is on its way through the log, or while writers are barred. */
 
 /* True if the file has no pin and no known writer, and is not private. */
 bool delegs_is_unused(const struct metaserver *m, uint64_t inode);
@@ -61,6 +61,10 @@ void delegs_unpin(struct metaserver *m, uint64_t inode);
  * delegs_drop_pin, or until a client wants to write. */
 void delegs_keep_pin(struct metaserver *m, uint64_t inode);
 void delegs_drop_pin(struct metaserver *m, uint64_t inode);
+/* Mounts that ask to write the file wait, until `until_ms` at most, and so do requests behind
+ * theirs. So a file that is written all the time can be pinned, and stays so. */
+void delegs_bar_writers(struct metaserver *m, uint64_t inode, uint64_t until_ms);
+void delegs_unbar_writers(struct metaserver *m, uint64_t inode);
 /* True if the pin is kept, and no client has wanted to write since it was taken. */
 bool delegs_is_pin_kept(const struct metaserver *m, uint64_t inode);
 /* True between delegs_pin and delegs_unpin. */

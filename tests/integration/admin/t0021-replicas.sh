@@ -106,9 +106,8 @@ check "and has three" is 3 told "$M/tree/written/held" replicas
 echo second >&9; exec 9>&-
 while [ ! -e "$work/calm" ]; do echo busy; done > "$M/tree/written/busy" & busy=$!
 check "one that is written all the time waits" bash -c "'$cairn' replicas set 3 '$M/tree/written/busy' | grep 'being written'"
-check "and has its copies still" is 2 told "$M/tree/written/busy" replicas
+check "D57: then its writer waits, and it changes" wait_for 90 job_is done
 touch "$work/calm"; wait $busy
-check "then it changes" wait_for 20 job_is done
 check "and has three, too" is 3 told "$M/tree/written/busy" replicas
 check "its contents" is "first second" bash -c "tr '\n' ' ' < '$M/tree/written/held' | sed 's/ $//'"
 equal() { diff -r -x written "$work/tree" "$M/tree"; }

@@ -303,6 +303,26 @@ static void reserved(void)
     stop();
 }
 
+/* A mount that writes all the time asks again as it returns its delegation. */
+static void barred(void)
+{
+    struct deleg_claim a;
+    start();
+    CU_ASSERT_EQUAL(deleg_table_take(c, A, FILE_1, DELEG_MODE_WRITE), DELEG_MODE_WRITE);
+    deleg_table_bar(c, FILE_1, now_ms + 10);
+    CU_ASSERT_EQUAL(deleg_table_pin(c, FILE_1, now_ms), -ERR_BUSY);
+    asked_back(A);
+    ask(&a, A, FILE_1, DELEG_MODE_WRITE);
+    CU_ASSERT_EQUAL(deleg_table_pin(c, FILE_1, now_ms), 0);
+    deleg_table_end_bars(c, now_ms + 9);
+    CU_ASSERT_FALSE(deleg_table_has_news(c));
+    deleg_table_end_bars(c, now_ms + 10);
+    asked_back(0);
+    deleg_table_unpin(c, FILE_1, now_ms);
+    answered(&a, DELEG_MODE_WRITE);
+    stop();
+}
+
 /* L36: a mount ignores a recall while its request waits. */
 static void asked_while_it_waits(void)
 {
@@ -335,4 +355,5 @@ CU_TestInfo tests_claims[] = {
     {"who_has_it_open", who_has_it_open},
     {"asked_while_it_waits", asked_while_it_waits},
     {"reserved", reserved},
+    {"barred", barred},
     CU_TEST_INFO_NULL};
