@@ -58,6 +58,28 @@ bool shard_table_has_class(const struct shard_table *t, unsigned disk_class)
     return false;
 }
 
+/* Counts up to COPIES_MAX. CLASS_COUNT stands for all classes. */
+static unsigned count_hosts(const struct shard_table *t, unsigned disk_class)
+{
+    const char *hosts[COPIES_MAX];
+    unsigned count = 0;
+    for (const struct target *x = t->targets; x < t->targets + t->target_count; x++) {
+        bool is_new = count < COPIES_MAX && x->state == TARGET_UP && target_ring_weight(x) > 0 &&
+                      (disk_class == CLASS_COUNT || x->disk_class == disk_class);
+        for (unsigned i = 0; is_new && i < count; i++)
+            is_new = strcmp(hosts[i], x->host) != 0;
+        if (is_new)
+            hosts[count++] = x->host;
+    }
+    return count;
+}
+
+bool shard_table_class_lacks_hosts(const struct shard_table *t, unsigned layout)
+{
+    return count_hosts(t, layout_class(layout)) < layout_copies(layout) &&
+           count_hosts(t, CLASS_COUNT) >= layout_copies(layout);
+}
+
 const struct shard *shard_table_shard(const struct shard_table *t, unsigned layout, uint32_t shard)
 {
     if (!layout_is_valid(layout) || shard >= t->shard_count || !t->shards[layout])

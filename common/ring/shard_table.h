@@ -167,6 +167,9 @@ struct ring *shard_table_ring(const struct shard_table *t, unsigned disk_class,
                               const uint32_t *weights);
 /* True if a target of this class is in the table. */
 bool shard_table_has_class(const struct shard_table *t, unsigned disk_class);
+/* True if the cluster has a host for each copy of the layout, and its class has not. Counts the
+ * targets that are up and stay. */
+bool shard_table_class_lacks_hosts(const struct shard_table *t, unsigned layout);
 /* True if the tables of these layouts together are no larger than those of one class can be. So
  * they fit into a reply. */
 bool shard_table_fits(const struct shard_table *t, struct layout_set layouts);

@@ -98,16 +98,17 @@ static bool is_settled(const struct shard_table *t, const struct shard *s, unsig
     return true;
 }
 
+/* `s` is NULL if the table is gone, as after a restore. The row then has nothing to delete. */
 static void add_row(struct garbage *c, const struct fs_garbage *g, uint32_t shard,
                     const struct shard *s)
 {
     struct rec_chunk_ref chunk = {.id = g->id, .layout = g->layout, .shard = shard};
-    for (unsigned slot = 0; slot < layout_copies(g->layout); slot++)
+    for (unsigned slot = 0; s && slot < layout_copies(g->layout); slot++)
         add_chunk(c, s->slot[slot].target, &chunk);
     c->rows[c->row_count] = (struct rec_garbage_ref){.seq = g->seq};
     c->places[c->row_count].shard = shard;
     c->places[c->row_count].layout = g->layout;
-    c->places[c->row_count].epoch = s->epoch;
+    c->places[c->row_count].epoch = s ? s->epoch : 0;
     c->row_count++;
 }
 
@@ -121,7 +122,7 @@ static void open_window(struct metaserver *m, struct garbage *c)
         looked_at++;
         uint32_t shard = ring_shard_of_chunk(g.id.inode, g.id.index, t->shard_count);
         const struct shard *s = shard_table_shard(t, g.layout, shard);
-        if (s && is_settled(t, s, g.layout))
+        if (!s || is_settled(t, s, g.layout))
             add_row(c, &g, shard, s);
     }
     c->scanned = looked_at == SCAN_ROWS ? g.seq : 0; /* resume after rows that must wait */
@@ -136,7 +137,8 @@ static bool is_void(const struct metaserver *m, const struct garbage *c)
     const struct shard_table *t = fs_shard_table(m->fs);
     for (unsigned i = 0; i < c->row_count; i++) {
         const struct shard *s = shard_table_shard(t, c->places[i].layout, c->places[i].shard);
-        if (!s || s->epoch != c->places[i].epoch || !is_settled(t, s, c->places[i].layout))
+        if ((s ? s->epoch : 0) != c->places[i].epoch ||
+            (s && !is_settled(t, s, c->places[i].layout)))
             return true;
     }
     return false;

@@ -103,6 +103,8 @@ void jobs_explain(const struct shard_table *table, const struct drain_plan *plan
         if (c->disk_class != CLASS_DEFAULT)
             add(ret_why, "class %s: ", disk_class_name(c->disk_class));
         explain(table, c, ret_why);
+        if (c->disk_class != CLASS_DEFAULT && c->check != JOB_CHECK_LAST_COPY)
+            add(ret_why, " (it needs a disk of that class)");
     }
 }
 

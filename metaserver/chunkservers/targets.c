@@ -568,6 +568,11 @@ int targets_suffice(const struct metaserver *m, unsigned layout, struct err_text
     for (const struct target *x = t->targets; x < t->targets + t->target_count; x++)
         count += x->disk_class == layout_class(layout) && targets_is_heard(m, x) &&
                  target_ring_weight(x) > 0;
+    if (shard_table_class_lacks_hosts(t, layout))
+        return err_set(
+            ERR_REFUSED, why,
+            "%u replicas need disks of class %s on as many servers, which are up and stay",
+            layout_copies(layout), disk_class_name(layout_class(layout)));
     if (count >= layout_copies(layout))
         return 0;
     return err_set(ERR_REFUSED, why,

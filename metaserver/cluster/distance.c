@@ -67,6 +67,16 @@ static uint64_t least_nearness(const struct planning *p, unsigned layout)
     return placement_nearness(plan_ring(p, layout), ids, layout_copies(layout));
 }
 
+static bool shares_a_host(const struct shard_table *table, const struct shard *s, unsigned layout)
+{
+    for (unsigned i = 1; i < layout_copies(layout); i++)
+        for (unsigned k = 0; k < i; k++)
+            if (strcmp(shard_table_target(table, s->slot[i].target)->host,
+                       shard_table_target(table, s->slot[k].target)->host) == 0)
+                return true;
+    return false;
+}
+
 void plan_count_too_near(struct planning *p)
 {
     const struct shard_table *table = p->view->table;
@@ -74,10 +84,13 @@ void plan_count_too_near(struct planning *p)
         if (layout_copies(layout) == 1 || !plan_counts_table(p->view, layout))
             continue;
         uint64_t least = least_nearness(p, layout);
+        bool lacks_hosts = shard_table_class_lacks_hosts(table, layout); /* D58: no balance helps */
         for (uint32_t i = 0; i < table->shard_count; i++)
             if (plan_nearness(p, &table->shards[layout][i], layout, 0, 0) > least) {
                 p->plan->too_near++;
                 p->too_near[layout_class(layout)]++;
+            } else if (lacks_hosts) {
+                p->plan->too_near += shares_a_host(table, &table->shards[layout][i], layout);
             }
     }
 }

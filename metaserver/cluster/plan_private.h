@@ -63,7 +63,7 @@ struct planning {
     struct plan *plan;
     struct drain_of *drains;
     struct slot_pace paces[CLASS_COUNT];
-    unsigned too_near[CLASS_COUNT]; /* their sum is plan.too_near */
+    unsigned too_near[CLASS_COUNT]; /* of plan.too_near: those that a balance can part */
 };
 
 struct balance;

@@ -149,11 +149,11 @@ static int set_path(struct blocking_client *b, const struct change *c, const cha
         return why.text[0]
                    ? complain_text((enum exit_code)exit_of(status), "%s: %s", path, why.text)
                    : complain(status, "%s", path);
-    if (needs_job) {
+    if (needs_job) /* the job soon ends the sharing */
         tell_sharing(b, path, &attr, c->wish);
-        tell_room(b, path, &attr, c->wish);
-    }
     int code = needs_job ? start_job(b, c, path, &attr, &job) : EXIT_GOOD;
+    if (needs_job && code == EXIT_GOOD)
+        tell_room(b, path, &attr, c->wish);
     if (code == EXIT_GOOD && (S_ISDIR(attr.mode) || !needs_job))
         say_set(path, &attr, c->wish);
     if (code != EXIT_GOOD || !needs_job)

@@ -321,21 +321,34 @@ static void on_copies(void *arg, int status, const struct wire_attr *attr, const
     answered(arg, status);
 }
 
-/* Sets the replicas of a new file. That takes effect at once only on an empty file that is not
- * open, so this closes and reopens it. */
-static int set_copies(struct dir *d, uint8_t copies, struct client_opened *opened)
+static int set_wish(const struct side *side, uint64_t inode, struct layout_wish wish)
+{
+    struct answer a = ask(side);
+    client_set_copies(side->client, side->who, inode, wish, on_copies, &a);
+    return wait_for(side, &a);
+}
+
+/* Sets the layout of a new file. That takes effect at once only on an empty file that is not
+ * open, so this closes and reopens it. A caller that may not choose a class gets the directory's.
+ */
+static int set_layout(struct dir *d, uint8_t layout, struct client_opened *opened)
 {
     const struct side *side = d->side;
-    struct answer a = ask(side);
+    struct layout_wish wish = {.copies = layout_copies(layout)};
+    bool has_other_class = layout_class(layout) != layout_class(opened->attr.layout);
     client_release(opened->handle);
-    client_set_copies(side->client, side->who, opened->attr.inode,
-                      (struct layout_wish){.copies = copies}, on_copies, &a);
-    int status = wait_for(side, &a);
+    int status =
+        has_other_class
+            ? set_wish(side, opened->attr.inode,
+                       (struct layout_wish){wish.copies, (uint8_t)(1 + layout_class(layout))})
+            : 0;
+    if (!has_other_class || status == -ERR_PERMISSION || status == -ERR_REFUSED)
+        status = set_wish(side, opened->attr.inode, wish);
     return status == 0 ? open_inode(side, opened->attr.inode, OPEN_READ | OPEN_WRITE, opened)
                        : status;
 }
 
-static int cluster_create(struct dir *d, const char *name, uint8_t copies,
+static int cluster_create(struct dir *d, const char *name, uint8_t layout,
                           struct side_file **ret_file, struct entry *ret_made)
 {
     const struct side *side = d->side;
@@ -346,8 +359,8 @@ static int cluster_create(struct dir *d, const char *name, uint8_t copies,
     int status = wait_for(side, &a);
     if (status != 0)
         return status;
-    if (copies != 0 && copies != layout_copies(a.opened.attr.layout) &&
-        (status = set_copies(d, copies, &a.opened)) != 0) {
+    if (layout != 0 && layout != a.opened.attr.layout &&
+        (status = set_layout(d, layout, &a.opened)) != 0) {
         (void)cluster_remove(d, name, false);
         return status;
     }
@@ -365,7 +378,7 @@ static int cluster_put(struct dir *d, const char *name, const struct entry *old,
     int status = wait_for(side, &dir);
     if (status != 0)
         return status;
-    if (S_ISREG(old->mode) && layout_copies(old->layout) != layout_copies(dir.attr.layout))
+    if (S_ISREG(old->mode) && old->layout != dir.attr.layout)
         return -ERR_NOT_SUPPORTED;
     struct entry created = {.uid = side->who->uid,
                             .gid = dir.attr.mode & S_ISGID ? dir.attr.gid : side->who->gid};

@@ -154,8 +154,8 @@ int new_file_begin(struct bulk_copy *c, struct dir *to, const struct entry *old,
     *n = (struct new_file){.to = to, .replaces = !c->options.ignore_existing};
     if (!is_nameless)
         copy_temporary(c, n->temporary);
-    int status = to->side->ops->create(
-        to, n->temporary, S_ISREG(old->mode) ? layout_copies(old->layout) : 0, &n->file, &n->made);
+    int status = to->side->ops->create(to, n->temporary, S_ISREG(old->mode) ? old->layout : 0,
+                                       &n->file, &n->made);
     if (status == -ERR_IO && !is_nameless) /* a lost session: the file may exist */
         copy_discard(to, n->temporary, status);
     return status;

@@ -14,7 +14,7 @@ void local_entry(const struct stat *st, struct entry *ret_entry);
 /* ---- local_file.c: members of struct side_ops ---- */
 int local_open(struct dir *d, const char *name, const struct entry *entry,
                struct side_file **ret_file, struct entry *ret_now);
-int local_create(struct dir *d, const char *name, uint8_t copies, struct side_file **ret_file,
+int local_create(struct dir *d, const char *name, uint8_t layout, struct side_file **ret_file,
                  struct entry *ret_made);
 int local_look_again(struct side_file *f, struct entry *ret_now);
 int local_read(struct side_file *f, uint64_t offset, size_t size, struct buf *into,

@@ -41,10 +41,10 @@ int local_open(struct dir *d, const char *name, const struct entry *entry,
     return -ERR_INVALID;
 }
 
-int local_create(struct dir *d, const char *name, uint8_t copies, struct side_file **ret_file,
+int local_create(struct dir *d, const char *name, uint8_t layout, struct side_file **ret_file,
                  struct entry *ret_made)
 {
-    (void)copies;
+    (void)layout;
     int at = local_fd(d);
     int fd =
         at < 0 ? at : openat(at, name, O_RDWR | O_CREAT | O_EXCL | O_NOFOLLOW | O_CLOEXEC, 0600);

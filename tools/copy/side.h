@@ -116,9 +116,9 @@ struct side_ops {
     int (*open)(struct dir *d, const char *name, const struct entry *entry,
                 struct side_file **ret_file, struct entry *ret_now);
     /* In a cluster "" makes a file that has no name until it is linked (with `of_dir` NULL), and
-     * ends when it is closed before that. `copies`: how many a cluster shall keep; 0 = as the
+     * ends when it is closed before that. `layout`: how a cluster shall keep it; 0 = as the
      * directory says. */
-    int (*create)(struct dir *d, const char *name, uint8_t copies, struct side_file **ret_file,
+    int (*create)(struct dir *d, const char *name, uint8_t layout, struct side_file **ret_file,
                   struct entry *ret_made);
     /* Only in a cluster: makes a durable file with the size and attributes of `like` (client_put).
      * It replaces `old`. -ERR_NOT_SUPPORTED: it could not keep the replicas of `old`. */

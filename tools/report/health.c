@@ -170,7 +170,7 @@ static const char *class_of(const struct msg_status_r *s, unsigned disk_class,
                             char ret_text[TEXT_SIZE])
 {
     (void)snprintf(ret_text, TEXT_SIZE, " of class %s", disk_class_name(disk_class));
-    return s->classes.count > 0 ? ret_text : "";
+    return s->classes.count > 0 || disk_class != CLASS_DEFAULT ? ret_text : "";
 }
 
 static void judge_targets(const struct msg_status_r *s, struct health_report *r)
@@ -379,12 +379,11 @@ static void judge_unusable(const struct msg_status_r *s, struct health_report *r
 static void judge_unformed(const struct msg_status_r *s, struct health_report *r)
 {
     char of_class[TEXT_SIZE];
-    if (s->layout_unformed && s->classes.count > 0)
+    if (s->layout_unformed && *class_of(s, layout_class(s->layout_unformed), of_class))
         add(r, HEALTH_ERR,
             "TOO_FEW_SERVERS  files with %s cannot be written; start or add disks%s, or choose "
             "other disks or fewer replicas: cairn storage set",
-            layout_text(s->layout_unformed).text,
-            class_of(s, layout_class(s->layout_unformed), of_class));
+            layout_text(s->layout_unformed).text, of_class);
     else if (s->layout_unformed && s->shards_full + s->shards_under > 0)
         add(r, HEALTH_ERR,
             "TOO_FEW_SERVERS  files with %s cannot be written; start or add chunkservers, or set "
@@ -440,9 +439,9 @@ void health_judge(const struct msg_status_r *s, struct health_report *ret_report
     if (s->shards_too_near)
         add(r, HEALTH_WARN,
             "TOO_NEAR  %s has copies on one server, or in one rack or zone, so one failure can "
-            "take "
-            "them all; the leader moves them apart if the other servers have free space",
-            health_share(s, s->shards_too_near, count));
+            "take them all; the leader moves them apart if the other servers have free space%s",
+            health_share(s, s->shards_too_near, count),
+            s->classes.count > 0 ? " in that class of disks" : "");
     if (s->shards_full + s->shards_under + s->shards_unavailable == 0)
         add(r, HEALTH_WARN,
             "NOT_FORMED  no file can be written until enough chunkservers have joined; start them, "

@@ -29,12 +29,13 @@ void layout_count_garbage(struct fs *fs, uint8_t layout, int by)
 
 /* The cluster's own table always stays. It follows the root into another class, or the disks of the
  * first could never be drained. */
-static void follow_root(struct fs *fs, uint8_t layout)
+static void follow_root(struct fs *fs, uint8_t disk_class)
 {
     struct fs_state *s = &fs->state;
-    uint8_t before = s->layout;
+    uint8_t before = s->layout, layout = layout_of(disk_class, layout_copies(before));
+    if (layout_set_has(s->layouts_used, layout))
+        row_remove(fs, key_of_layout(layout));
     layout_set_remove(&s->layouts_used, layout);
-    row_remove(fs, key_of_layout(layout));
     s->layout = layout;
     layout_use(fs, before);
 }
@@ -44,7 +45,7 @@ void inode_set_layout(struct fs *fs, struct inode *i, uint8_t layout)
     bool is_other_class = layout_class(layout) != layout_class(i->layout);
     layout_use(fs, layout);
     if (is_other_class && i->number == ROOT_INODE)
-        follow_root(fs, layout);
+        follow_root(fs, layout_class(layout));
     if (is_other_class) /* it may have been removed while it moved */
         trash_uncount(fs, i);
     layout_count_inode(fs, i, -1);

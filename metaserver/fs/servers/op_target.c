@@ -82,7 +82,7 @@ int target_unpack(struct slice value, struct target *ret)
     ret->rebalance = (admin & ROW_REBALANCE) != 0;
     ret->full = (admin & ROW_FULL) != 0;
     ret->aside = (admin & ROW_ASIDE) != 0;
-    ret->disk_class = (admin & ROW_CLASS) >> ROW_CLASS_SHIFT;
+    ret->disk_class = (uint8_t)((admin & ROW_CLASS) >> ROW_CLASS_SHIFT);
     ret->admin = admin & ~ROW_MARKS;
     return 0;
 }

@@ -25,7 +25,7 @@ check "each disk has its share" wait_for 90 has_shares # a later move would leav
 mkdir "$M/fast" "$M/slow"
 refuse "an unknown class" 2 "default, ssd, hdd or nvme" "$cairn" storage set "$M/fast" --disks tape
 check "one fast disk" add_fast n1
-refuse "is too few" 7 "disks of class ssd .* there are 1" "$cairn" storage set "$M/fast" --disks ssd
+refuse "is too few" 7 "disks of class ssd on as many servers" "$cairn" storage set "$M/fast" --disks ssd
 check "two more" eval 'add_fast n2 && add_fast n3'
 refuse "a disk keeps its class" 6 "keeps the class ssd" on n3 cairn target add /mnt/fast/n3 --class hdd
 check "a directory gets the class" says 'disks default -> ssd' storage set cairn:/fast --disks ssd
@@ -75,7 +75,8 @@ check "the files are whole" is_whole "$M/fast"
 "$cairn" snapshot create "$M/fast" kept > /dev/null
 check "a copy into another class lies there" eval 'cp "$M/fast/1" "$M/slow/copy" && sync "$M/slow/copy" && ! says ssd storage get cairn:/slow/copy && ! has_none slow'
 check "a move tells of the snapshot" eval '"$cairn" storage set "$M/fast/2" --disks default --wait 2>&1 | grep "keeps the old disks"'
-check "which is whole" is_whole "$M/fast/.snap/kept"
+check "cairn cp over a file keeps its class" eval '"$cairn" cp "$work/data" cairn:/fast/2 && ! says ssd storage get cairn:/fast/2'
+check "the snapshot is whole" is_whole "$M/fast/.snap/kept"
 "$cairn" snapshot rm "$M/fast" kept --yes > /dev/null
 
 write() { mkdir -p "$1" && for n in $(seq "$2"); do dd if=/dev/zero of="$1/$n" bs=1M count=4 conv=fsync status=none || return; done; }

@@ -110,6 +110,17 @@ static void the_last_necessary_disk_stays(void)
     finish();
 }
 
+static void a_class_on_one_host_is_too_near(void)
+{
+    start(2);
+    CU_ASSERT_FALSE(shard_table_class_lacks_hosts(&l.f.table, FAST));
+    memcpy(l.f.table.targets[PLAIN].host, l.f.table.targets[PLAIN + 1].host, TARGET_TEXT_MAX);
+    pass(2, NULL);
+    CU_ASSERT_TRUE(shard_table_class_lacks_hosts(&l.f.table, FAST));
+    CU_ASSERT_EQUAL(l.plan->too_near, SHARDS);
+    finish();
+}
+
 static void each_class_has_its_room(void)
 {
     start(2);
@@ -133,12 +144,13 @@ static void tables_fit_into_a_reply(void)
         shard_table_fits(&(struct shard_table){.shard_count = SHARD_COUNT_MAX / CLASS_COUNT}, all));
 }
 
-#define TESTS(T)                     \
-    T(a_table_waits_for_its_class)   \
-    T(a_new_disk_relieves_its_class) \
-    T(a_repair_waits_for_its_class)  \
-    T(the_last_necessary_disk_stays) \
-    T(each_class_has_its_room)       \
+#define TESTS(T)                       \
+    T(a_table_waits_for_its_class)     \
+    T(a_new_disk_relieves_its_class)   \
+    T(a_repair_waits_for_its_class)    \
+    T(the_last_necessary_disk_stays)   \
+    T(a_class_on_one_host_is_too_near) \
+    T(each_class_has_its_room)         \
     T(tables_fit_into_a_reply)
 static CU_TestInfo tests[] = {
 #define T(name) {#name, name},

@@ -104,7 +104,9 @@ static void older_clients_keep_classes_off(void)
 static void the_root_frees_its_first_class(void)
 {
     begin();
-    CU_ASSERT_EQUAL(set(ROOT, ROOT_INODE, 0, WISH_SSD), 0);
+    CU_ASSERT_EQUAL(set(ROOT, ROOT_INODE, 2, WISH_SSD), 0);
+    CU_ASSERT_EQUAL(set(ROOT, ROOT_INODE, 1, 0), 0);
+    CU_ASSERT_TRUE(layout_set_has(fs_layouts_unused(m.fs), SSD(2)));
     CU_ASSERT_EQUAL(APPLY(&m, shards_unform, .layout = SSD(1), .index = m.index), -ERR_INVALID);
     CU_ASSERT_EQUAL(APPLY(&m, shards_unform, .layout = 1, .index = m.index), 0);
     CU_ASSERT_PTR_NULL(fs_shard_table(m.fs)->shards[1]);
