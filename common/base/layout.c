@@ -16,7 +16,7 @@ const char *disk_class_name(unsigned disk_class)
 
 bool disk_class_parse(const char *text, uint8_t *ret_class)
 {
-    for (uint8_t i = 0; i < CLASS_COUNT; i++)
+    for (uint8_t i = 0; i < CLASS_COUNT; i++) // NOLINT(bugprone-too-small-loop-variable)
         if (strcmp(text, names[i]) == 0) {
             *ret_class = i;
             return true;

@@ -292,7 +292,7 @@ static void balance_class(struct planning *p, uint8_t disk_class)
 
 void plan_balance(struct planning *p)
 {
-    for (uint8_t i = 0; i < CLASS_COUNT; i++)
+    for (uint8_t i = 0; i < CLASS_COUNT; i++) // NOLINT(bugprone-too-small-loop-variable)
         balance_class(p, i);
 }
 

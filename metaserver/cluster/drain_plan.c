@@ -165,7 +165,7 @@ void drain_load(const struct cluster_view *view, const uint32_t *targets, unsign
                 struct drain_load *ret_load)
 {
     *ret_load = (struct drain_load){0};
-    for (uint8_t i = 0; i < CLASS_COUNT; i++) {
+    for (uint8_t i = 0; i < CLASS_COUNT; i++) { // NOLINT(bugprone-too-small-loop-variable)
         struct drain d;
         if (!has_class(view->table, targets, target_count, i))
             continue;
@@ -439,7 +439,7 @@ void drain_plan_make(const struct cluster_view *view, const uint32_t *targets,
                      unsigned target_count, unsigned layout, struct drain_plan *ret_plan)
 {
     *ret_plan = (struct drain_plan){.is_good = true};
-    for (uint8_t i = 0; i < CLASS_COUNT; i++) {
+    for (uint8_t i = 0; i < CLASS_COUNT; i++) { // NOLINT(bugprone-too-small-loop-variable)
         struct drain d;
         uint64_t bytes_before = ret_plan->load.bytes;
         unsigned first = ret_plan->check_count;
