@@ -55,7 +55,7 @@ def add_level(source):
     change(wire / 'prim.c', r'^void put_(caller|attr)\(.*\n{', r'\g<0> v.of_next_level = heard_level >= NEW_LEVEL ? 7 : 0;')
     change(wire / 'prim.c', r'^void put_figures\(.*\n{', r'\g<0> v.of_next_level = 7;')
     change(wire / 'prim.c', r'^static uint8_t \*grow', r'_Atomic unsigned heard_level;\n\g<0>')
-    change(source / 'metaserver/fs/servers/op_cluster.c', r's->level = m->level', r'heard_level = \g<0>')
+    change(source / 'metaserver/fs/servers/op_cluster.c', r's->level = level', r'heard_level = \g<0>')
     change(source / 'metaserver/fs/fs.c', r'^    fs->committed = fs->state;', r'\g<0> heard_level = fs->state.level;')
     change(source / 'chunkserver/target/heartbeat.c', r'^    h->term_told = ', r'    heard_level = m->level;\n\g<0>')
     change(source / 'client/session.c', r'^static void hear_leases.*\n{', r'\g<0> heard_level = r->level;')
