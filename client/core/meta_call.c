@@ -196,7 +196,7 @@ static void send(struct meta_call *call)
 static void on_timer(void *arg)
 {
     struct meta_call *call = arg;
-    if (!call->started) { /* the queue did not become empty in time, or lost something */
+    if (!call->started) { /* it has not got its turn in time, or the queue has lost something */
         call->op.status = call->after == AFTER_LOSS ? -ERR_IO : -ERR_TIMEOUT;
         finish(call, NULL);
         return;
@@ -353,10 +353,9 @@ void meta_call_start(struct meta_call *call, struct client *c, enum meta_call_ki
         return;
     }
     list_append(&c->calls.queued[kind], &call->node);
-    if (is_behind) {
-        loop_timer_start_at_ms(&call->timer, call->deadline_ms);
+    loop_timer_start_at_ms(&call->timer, call->deadline_ms); /* L62: it may never get a place */
+    if (is_behind)
         queue_hurry(c);
-    }
 }
 
 struct client_caller caller_keep(const struct client_caller *who)

@@ -94,6 +94,28 @@ static void busy_and_mute(void)
     fx.meta->mute = false;
 }
 
+static void ask_again(void *arg, int status, const struct wire_attr *attr)
+{
+    (void)status, (void)attr;
+    if (fx.meta->mute)
+        client_getattr(fx.client, &root, FAKE_INODES - 1, ask_again, arg);
+    else
+        --*(unsigned *)arg;
+}
+
+/* L62: returns of delegations ask again like this, and so keep their places. */
+static void a_call_without_a_place_times_out(void)
+{
+    unsigned asking = CLIENT_READS_MAX;
+    fx.meta->mute = true;
+    for (unsigned i = 0; i < CLIENT_READS_MAX; i++)
+        ask_again(&asking, 0, NULL);
+    CU_ASSERT_EQUAL(fx_lookup(ROOT_INODE, "late"), -ERR_TIMEOUT);
+    fx.meta->mute = false;
+    while (asking > 0)
+        fx_sleep_ms(100);
+}
+
 /* create is one rpc that opens; writes are seen at once; flush commits the size; release is told.
  */
 static void create_write_flush_release(void)
@@ -404,6 +426,7 @@ static void reads_are_noted(void)
     T(lost_answers_run_once)              \
     T(window_moves)                       \
     T(busy_and_mute)                      \
+    T(a_call_without_a_place_times_out)   \
     T(create_write_flush_release)         \
     T(long_chunk_maps)                    \
     T(unlinked_open_files)                \
