@@ -164,6 +164,7 @@ void verdict_heals(bool is_restored)
 {
     insist(GOOD, "config set background_bandwidth 0");
     await_health(is_restored);
+    world_sleep_us(2 * SECOND); /* until its next try, a mount is as stuck as during the fault */
     await_mounts();
     site.is_calm = true;
 }
