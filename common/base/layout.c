@@ -16,9 +16,9 @@ const char *disk_class_name(unsigned disk_class)
 
 bool disk_class_parse(const char *text, uint8_t *ret_class)
 {
-    for (uint8_t i = 0; i < CLASS_COUNT; i++) // NOLINT(bugprone-too-small-loop-variable)
+    for (unsigned i = 0; i < CLASS_COUNT; i++)
         if (strcmp(text, names[i]) == 0) {
-            *ret_class = i;
+            *ret_class = (uint8_t)i;
             return true;
         }
     return false;

@@ -292,8 +292,8 @@ static void balance_class(struct planning *p, uint8_t disk_class)
 
 void plan_balance(struct planning *p)
 {
-    for (uint8_t i = 0; i < CLASS_COUNT; i++) // NOLINT(bugprone-too-small-loop-variable)
-        balance_class(p, i);
+    for (unsigned i = 0; i < CLASS_COUNT; i++)
+        balance_class(p, (uint8_t)i);
 }
 
 /* ---- its moves ---- */

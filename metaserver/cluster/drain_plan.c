@@ -165,11 +165,11 @@ void drain_load(const struct cluster_view *view, const uint32_t *targets, unsign
                 struct drain_load *ret_load)
 {
     *ret_load = (struct drain_load){0};
-    for (uint8_t i = 0; i < CLASS_COUNT; i++) { // NOLINT(bugprone-too-small-loop-variable)
+    for (unsigned i = 0; i < CLASS_COUNT; i++) {
         struct drain d;
         if (!has_class(view->table, targets, target_count, i))
             continue;
-        drain_init(&d, view, i, targets, target_count, ret_load);
+        drain_init(&d, view, (uint8_t)i, targets, target_count, ret_load);
         count_owed(&d, ret_load);
         drain_release(&d);
     }
@@ -439,13 +439,13 @@ void drain_plan_make(const struct cluster_view *view, const uint32_t *targets,
                      unsigned target_count, unsigned layout, struct drain_plan *ret_plan)
 {
     *ret_plan = (struct drain_plan){.is_good = true};
-    for (uint8_t i = 0; i < CLASS_COUNT; i++) { // NOLINT(bugprone-too-small-loop-variable)
+    for (unsigned i = 0; i < CLASS_COUNT; i++) {
         struct drain d;
         uint64_t bytes_before = ret_plan->load.bytes;
         unsigned first = ret_plan->check_count;
         if (!has_class(view->table, targets, target_count, i))
             continue;
-        drain_init(&d, view, i, targets, target_count, &ret_plan->load);
+        drain_init(&d, view, (uint8_t)i, targets, target_count, &ret_plan->load);
         d.ring = cluster_ring_create(view->table, i, targets, target_count);
         check_space(&d, ret_plan->load.bytes - bytes_before, ret_plan);
         check_servers(&d, layout, ret_plan);
@@ -454,6 +454,6 @@ void drain_plan_make(const struct cluster_view *view, const uint32_t *targets,
         check_last_copy(&d, ret_plan);
         drain_release(&d);
         while (first < ret_plan->check_count)
-            ret_plan->checks[first++].disk_class = i;
+            ret_plan->checks[first++].disk_class = (uint8_t)i;
     }
 }
