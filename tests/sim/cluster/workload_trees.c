@@ -274,7 +274,9 @@ static bool read_filled(struct step *step, const struct tree *t, const struct wa
     if (f == t->filled + t->filled_count)
         return true;
     struct deed *write = &f->content->changes[0].deed;
-    if (f->closed < kept && f->closed < t->count - 1 &&
+    bool may_be_under_way = world_now_us() >= write->ended_us + CLOSE_HOLDS_US &&
+                            !mount_has_lost_since(t->client, write->begun_us);
+    if (f->closed < kept && f->closed < t->count - 1 && !may_be_under_way &&
         !mount_has_lost_since(t->client, write->ended_us + CLOSE_HOLDS_US))
         write->committed_us = write->ended_us;
     struct naming certain = {.content = f->content};
