@@ -42,6 +42,7 @@ include metaserver/backup/local.mk
 include metaserver/local.mk
 include chunkserver/store/local.mk
 include chunkserver/chain/local.mk
+include chunkserver/code/local.mk
 include chunkserver/target/local.mk
 include chunkserver/local.mk
 include fuse/local.mk
@@ -69,6 +70,7 @@ include tests/unit/metaserver/leases/local.mk
 include tests/unit/metaserver/local.mk
 include tests/unit/chunkserver/store/local.mk
 include tests/unit/chunkserver/chain/local.mk
+include tests/unit/chunkserver/code/local.mk
 include tests/unit/chunkserver/local.mk
 include tests/unit/fuse/local.mk
 include tests/unit/tools/local.mk

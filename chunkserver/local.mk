@@ -7,7 +7,7 @@ noinst_LIBRARIES += %D%/libchunkserver.a
     %D%/options.h
 
 CHUNKSERVER_LIBS = %D%/libchunkserver.a chunkserver/target/libtarget.a chunkserver/chain/libchain.a \
-    chunkserver/store/libstore.a common/net/libnet.a $(RING_LIBS) $(EVENT_LIBS) $(LMDB_LIBS)
+    chunkserver/code/libcode.a chunkserver/store/libstore.a common/net/libnet.a $(RING_LIBS) $(EVENT_LIBS) $(LMDB_LIBS)
 
 sbin_PROGRAMS += %D%/cairn-chunkserver
 %C%_cairn_chunkserver_SOURCES = %D%/main.c

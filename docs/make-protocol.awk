@@ -38,6 +38,7 @@ BEGIN {
     print "| blob | u32 size, then the bytes |"
     print "| chunk | u64 inode, u32 index, u32 generation |"
     print "| shardref | u8 copies, u32 shard, u64 epoch |"
+    print "| cold | u8 layout; unless that is 0: u8 warm layout, u32 length, u32 digest, u64 seq |"
     print "| latency | 12 x u64 count, u64 sum_us; `common/wire/load.h` has the limits |"
     print "| load | u64 read_bytes, u64 write_bytes, u64 errors, latency |"
     print "| figures | u64 bytes_total, bytes_used, bytes_reserve, inodes_total, inodes_free, chunks, chunk_bytes, lost_chunks, stray_chunks, stray_bytes, read_bytes, write_bytes, resync_bytes, resync_chunks, crc_errors, blocks_repaired |"

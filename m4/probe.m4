@@ -39,11 +39,7 @@ If this system has only an older one, use the bundle: docs/guide/install.md])
   AC_CHECK_HEADER([CUnit/Basic.h], [],
     [AC_MSG_NOTICE([only "make check" needs CUnit; on Debian: apt-get install libcunit1-dev])])
   AC_SUBST([CUNIT_LIBS], [-lcunit])
-  AC_ARG_WITH([isal], [AS_HELP_STRING([--without-isal], [use zlib for CRC-32 even where ISA-L is present])])
-  AS_IF([test "x$with_isal" != xno], [
-    AC_CHECK_HEADER([isa-l/crc.h],
-      [AC_CHECK_LIB([isal], [crc32_gzip_refl],
-        [ISAL_LIBS="-lisal"
-         AC_DEFINE([HAVE_ISAL], [1], [CRC-32 through ISA-L])])])])
+  AC_CHECK_HEADER([isa-l/erasure_code.h], [AC_CHECK_LIB([isal], [ec_encode_data], [ISAL_LIBS="-lisal"])])
+  AS_IF([test -z "$ISAL_LIBS"], [AC_MSG_ERROR([ISA-L is missing; on Debian: apt-get install libisal-dev])])
   AC_SUBST([ISAL_LIBS])
 ])

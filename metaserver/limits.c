@@ -40,6 +40,8 @@ static int check_commit(struct metaserver *m, bool is_confined, struct slice bod
         return 0;
     if (is_confined && adds_beyond(&commit, (uint64_t)CONFINED_CHUNKS * CHUNK_SIZE))
         return err_set(ERR_FILE_TOO_BIG, why, "a client in an export cannot write beyond 16 TiB");
+    if (adds_beyond(&commit, (uint64_t)FILE_CHUNKS_MAX * CHUNK_SIZE)) /* E17: the id of a part */
+        return err_set(ERR_FILE_TOO_BIG, why, "a file has at most %d chunks", FILE_CHUNKS_MAX);
     if (!adds_beyond(&commit, commit.size_min))
         return 0;
     (void)fs_get_extent(meta_view(m), commit.inode, &file);

@@ -6,6 +6,7 @@ noinst_LIBRARIES += %D%/libtools.a
     %D%/alert/problems.c %D%/alert/problems.h \
     %D%/alert/sender.c %D%/alert/sender.h \
     %D%/alert/settings.c %D%/alert/settings.h \
+    %D%/check/cold.c %D%/check/cold.h \
     %D%/check/damage.c %D%/check/damage.h \
     %D%/check/disks.c %D%/check/disks.h \
     %D%/check/examine.c %D%/check/examine.h \
@@ -62,7 +63,8 @@ noinst_LIBRARIES += %D%/libtools.a
     %D%/cmd/snapshot.c %D%/cmd/snapshot.h \
     %D%/cmd/snapshot_restore.c \
     %D%/cmd/status.c \
-    %D%/cmd/storage.c \
+    %D%/cmd/storage.c %D%/cmd/storage.h \
+    %D%/cmd/storage_cold.c \
     %D%/cmd/top.c \
     %D%/cmd/trash.c \
     %D%/cmd/upgrade.c \

@@ -55,6 +55,7 @@ static const struct command *const replicas_commands[] = {
 static const struct command *const storage_commands[] = {
     &command_storage_set,
     &command_storage_get,
+    &command_storage_warm,
     NULL,
 };
 

@@ -441,6 +441,8 @@ int store_import_begin(struct store *s, const struct chunk_id *id, const struct 
 int store_import_put(struct store_import *im, const struct store_blocks *blocks);
 int store_import_end(struct store_import *take_import);
 void store_import_abort(struct store_import *take_import);
+/* The same when the store may be closed. The draft stays in trash/. */
+void store_import_drop(struct store_import *take_import);
 
 /* ---- losses: blocks that no target has any more ---- */
 

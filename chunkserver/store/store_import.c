@@ -153,9 +153,15 @@ int store_import_put(struct store_import *im, const struct store_blocks *blocks)
 
 void store_import_abort(struct store_import *take_import)
 {
+    if (take_import)
+        (void)unlinkat(take_import->store->trash, take_import->made, 0);
+    store_import_drop(take_import);
+}
+
+void store_import_drop(struct store_import *take_import)
+{
     if (!take_import)
         return;
-    (void)unlinkat(take_import->store->trash, take_import->made, 0);
     chunk_forget_file(&take_import->chunk);
     free(take_import);
 }

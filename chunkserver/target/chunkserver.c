@@ -6,6 +6,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "chunkserver/target/cold/cold.h"
 #include "chunkserver/target/private.h"
 #include "common/base/check.h"
 #include "common/base/xalloc.h"
@@ -62,6 +63,7 @@ static void on_tick(void *arg)
     heartbeat_tick(cs);
     housekeeping_tick(cs);
     mend_tick(cs);
+    fills_tick(cs);
     copy_tasks_tick(cs);
     if (cs->life == LIFE_DRAINING)
         drain_tick(cs);
@@ -119,6 +121,7 @@ static struct chunkserver *allocate(struct loop *loop, const struct chunkserver_
     map_init(&cs->driver.checked, random_u64());
     map_init(&cs->peers.by_target, random_u64());
     mend_create(cs);
+    parts_create(cs);
     copying_create(cs);
     shard_table_init(&cs->table, 0);
     return cs;
@@ -216,6 +219,7 @@ static int release(struct chunkserver *cs, bool abandon)
     if (cs->pool)
         work_pool_destroy(cs->pool);
     copying_destroy(cs);
+    parts_destroy(cs);
     mend_destroy(cs);
     driver_release(cs);
     strangers_drop(cs);

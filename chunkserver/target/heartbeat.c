@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "chunkserver/target/cold/cold.h"
 #include "chunkserver/target/private.h"
 #include "common/base/check.h"
 #include "common/base/wall.h"
@@ -275,6 +276,7 @@ static void answered(struct chunkserver *cs, const struct beat *b, const struct 
     if (m->table_version > cs->table.version)
         table_refresh(cs);
     driver_set_pace(cs, m->background_rate, m->hurry != 0);
+    fills_set_rate(cs, m->background_rate);
     if (m->term == h->term) { /* durable here: an older leader cannot take it back */
         stray_heard(cs, m);
         deletes_take(cs, m);
@@ -336,41 +338,42 @@ static void beat_send(struct chunkserver *cs, bool failed)
     struct rec_copy_result copied[COPY_TASKS_LISTED_MAX];
     char relays[RELAYS_MAX];
     rpc_server_relays(cs->server, relays, sizeof relays);
-    struct msg_heartbeat m = {.target = cs->target,
-                              .incarnation = cs->info.incarnation,
-                              .table_version = cs->table.version,
-                              .figures = {.bytes_total = space->bytes_total,
-                                          .bytes_used = space->bytes_used,
-                                          .bytes_reserve = space->bytes_reserve,
-                                          .inodes_total = space->inodes_total,
-                                          .inodes_free = space->inodes_free,
-                                          .chunks = held.ours.chunks,
-                                          .chunk_bytes = held.ours.bytes,
-                                          .lost_chunks = held.ours.lost,
-                                          .stray_chunks = held.stray.chunks,
-                                          .stray_bytes = held.stray.bytes,
-                                          .read_bytes = metric_get(&cs->metrics.read_bytes),
-                                          .write_bytes = metric_get(&cs->metrics.write_bytes),
-                                          .resync_bytes = chain.resync_bytes,
-                                          .resync_chunks = chain.resync_chunks,
-                                          .crc_errors = store.crc_errors,
-                                          .blocks_repaired = store.blocks_repaired},
-                              .deleted_batch = cs->deletes.batch_done,
-                              .failed = failed,
-                              .copied = {.count = copy_tasks_report(cs, copied), .items = copied},
-                              .term_seen = h->term_told,
-                              .index_seen = h->index_told,
-                              .wall_ns = wall_now_ns(),
-                              .silent_ms = disk_silent_ms(cs),
-                              .relays = slice_str(relays),
-                              .directory = slice_str(cs->config.data),
-                              .device = slice_str(cs->device),
-                              .flushed_index = store_flushed_index(cs->store),
-                              .clean_index = clean_index(cs),
-                              .lacks_space = h->lacks_space,
-                              .stray_worth = (uint8_t)held.worth,
-                              .rotted = cs->rot.found > cs->rot.told,
-                              .lacking = {.count = cs->lacking.count, .items = cs->lacking.rows}};
+    struct msg_heartbeat m = {
+        .target = cs->target,
+        .incarnation = cs->info.incarnation,
+        .table_version = cs->table.version,
+        .figures = {.bytes_total = space->bytes_total,
+                    .bytes_used = space->bytes_used,
+                    .bytes_reserve = space->bytes_reserve,
+                    .inodes_total = space->inodes_total,
+                    .inodes_free = space->inodes_free,
+                    .chunks = held.ours.chunks,
+                    .chunk_bytes = held.ours.bytes,
+                    .lost_chunks = held.ours.lost,
+                    .stray_chunks = held.stray.chunks,
+                    .stray_bytes = held.stray.bytes,
+                    .read_bytes = metric_get(&cs->metrics.read_bytes),
+                    .write_bytes = metric_get(&cs->metrics.write_bytes),
+                    .resync_bytes = chain.resync_bytes + cs->parts->filled_bytes,
+                    .resync_chunks = chain.resync_chunks + cs->parts->filled_count,
+                    .crc_errors = store.crc_errors,
+                    .blocks_repaired = store.blocks_repaired},
+        .deleted_batch = cs->deletes.batch_done,
+        .failed = failed,
+        .copied = {.count = copy_tasks_report(cs, copied), .items = copied},
+        .term_seen = h->term_told,
+        .index_seen = h->index_told,
+        .wall_ns = wall_now_ns(),
+        .silent_ms = disk_silent_ms(cs),
+        .relays = slice_str(relays),
+        .directory = slice_str(cs->config.data),
+        .device = slice_str(cs->device),
+        .flushed_index = store_flushed_index(cs->store),
+        .clean_index = clean_index(cs),
+        .lacks_space = h->lacks_space,
+        .stray_worth = (uint8_t)held.worth,
+        .rotted = cs->rot.found > cs->rot.told,
+        .lacking = {.count = cs->lacking.count, .items = cs->lacking.rows}};
     struct beat *b = xmalloc(sizeof *b);
     scrub_tell(cs, &m.figures);
     housekeeping_tell_work(cs, &m);

@@ -6,6 +6,12 @@ noinst_LIBRARIES += %D%/libtarget.a
     %D%/heartbeat.c \
     %D%/private.h \
     %D%/requests.c %D%/requests.tbl \
+    %D%/cold/cold.h \
+    %D%/cold/fetch.c \
+    %D%/cold/fill.c \
+    %D%/cold/load.c \
+    %D%/cold/maker.c \
+    %D%/cold/read.c \
     %D%/copy/cloner.c %D%/copy/cloner.h \
     %D%/copy/copier.c %D%/copy/copier.h \
     %D%/copy/copy.c %D%/copy/copy.h \

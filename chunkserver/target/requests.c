@@ -1,5 +1,6 @@
 /* The way of each request into a target: finds its row in requests.tbl, admits the sender, and
  * calls its handler. */
+#include "chunkserver/target/cold/cold.h"
 #include "chunkserver/target/private.h"
 #include "common/base/check.h"
 #include "common/base/banned.h"

@@ -489,6 +489,9 @@ struct client_places {
     uint8_t layout;       /* the wanted one */
     uint8_t copies_now;   /* the fewest in-sync copies of any chunk, on servers that are up */
     uint32_t chunk_count; /* if 0, copies_now is meaningless */
+    uint32_t cold_count;  /* of these; copies_now is of the others */
+    uint8_t cold_layout;  /* of the last one */
+    int cold_spare;       /* the fewest parts in sync that one has beyond k */
     unsigned server_count;
     char servers[CLIENT_PLACES_MAX][CLIENT_PLACE_SIZE]; /* those with such a copy of any chunk */
 };

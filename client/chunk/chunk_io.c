@@ -35,6 +35,39 @@ static uint32_t shard_of(const struct chunk_io *io)
     return ring_shard_of_chunk(io->id.inode, io->id.index, client_shard_table(io->c)->shard_count);
 }
 
+static uint8_t table_of(const struct chunk_io *io)
+{
+    return io->cold.layout != 0 ? io->cold.layout : io->layout;
+}
+
+/* Any member of a cold shard can read its chunks. The first reader is the one that has the bytes,
+ * and needs no other; a few more follow. */
+static struct chain_view readers_of_cold(const struct chunk_io *io)
+{
+    const struct shard_table *table = client_shard_table(io->c);
+    const struct shard *s = shard_table_shard(table, io->cold.layout, shard_of(io));
+    unsigned count = layout_copies(io->cold.layout);
+    uint32_t part = io->offset / BLOCK_SIZE / cold_piece_blocks(&io->cold) % count;
+    unsigned holder = stripe_slot_of(&io->id, io->cold.layout, part), turn = io->offset >> 20;
+    struct chain_view view = {.epoch = s ? s->epoch : 0};
+    for (unsigned i = 0; view.epoch != 0 && i < count && view.reader_count < COPIES_MAX; i++) {
+        const struct slot *slot =
+            &s->slot[i == 0 ? holder : (holder + 1 + (i + turn) % (count - 1)) % count];
+        const struct target *target = shard_table_target(table, slot->target);
+        if (target && target->state == TARGET_UP && !(target->aside && i == 0))
+            view.reader[view.reader_count++] = slot->target;
+    }
+    view.insync_count = view.reader_count;
+    return view;
+}
+
+static struct chain_view chain_of(const struct chunk_io *io)
+{
+    return io->cold.layout != 0
+               ? readers_of_cold(io)
+               : shard_table_chain(client_shard_table(io->c), io->layout, shard_of(io));
+}
+
 static bool goes_to_reader(const struct chunk_io *io)
 {
     return io->kind == CHUNK_IO_READ || io->kind == CHUNK_IO_THAW;
@@ -140,8 +173,8 @@ static int take_read(struct chunk_io *io, struct rpc_reply *reply)
     if (reply->payload)
         status = chunk_crc_check(&io->id, first_block, reply->payload->data, reply->payload_size,
                                  r.crcs, &bad_block);
-    if (status == -ERR_CORRUPT) {
-        io->c->counters.crc_errors++;
+    io->c->counters.crc_errors += status == -ERR_CORRUPT;
+    if (status == -ERR_CORRUPT && io->cold.layout == 0) {
         struct bytes body = {0};
         struct chunk_peer *peer = chunk_peer_find(io->c, io->target);
         const struct shard_table *table = client_shard_table(io->c);
@@ -279,6 +312,18 @@ static void encode(struct chunk_io *io, struct wire_shardref shard, struct bytes
                                                            .known_length = io->known_length});
         return;
     case CHUNK_IO_READ:
+        if (io->cold.layout != 0) {
+            options->code = MSG_cold_read;
+            shard.layout = io->cold.layout;
+            encode_cold_read(body, &(struct msg_cold_read){.id = io->id,
+                                                           .shard = shard,
+                                                           .cold = io->cold,
+                                                           .offset = io->offset,
+                                                           .length = io->length,
+                                                           .flags = (uint8_t)io->flags,
+                                                           .session = io->session});
+            return;
+        }
         options->code = MSG_chunk_read;
         encode_chunk_read(body, &(struct msg_chunk_read){.id = io->id,
                                                          .shard = shard,
@@ -308,7 +353,8 @@ static void encode(struct chunk_io *io, struct wire_shardref shard, struct bytes
                                                          .new_generation = io->new_generation,
                                                          .length = io->length,
                                                          .known_length = io->known_length,
-                                                         .keeps_damage = io->keeps_damage});
+                                                         .keeps_damage = io->keeps_damage,
+                                                         .cold = io->cold});
         return;
     }
     UNREACHABLE("chunk io %d", io->kind);
@@ -348,7 +394,8 @@ static bool nowhere(const struct chunk_io *io, const struct chain_view *chain)
             found = found || io->lost[k] == chain->reader[i];
         useless += found;
     }
-    return useless == chain->reader_count;
+    return useless == chain->reader_count ||
+           (io->cold.layout != 0 && useless >= 2); /* each has asked all parts */
 }
 
 /* True if the file has moved and no file has its old number of copies any more. An earlier open
@@ -358,7 +405,7 @@ static bool has_moved_away(const struct chunk_io *io)
 {
     const struct client_table *t = &io->c->table;
     return io->kind == CHUNK_IO_READ && t->heard <= t->version &&
-           shard_table_is_gone(t->table, io->layout);
+           shard_table_is_gone(t->table, table_of(io));
 }
 
 static void attempt(struct chunk_io *io)
@@ -388,7 +435,7 @@ static void attempt(struct chunk_io *io)
     struct chain_view chain = {0};
     if (table->version != 0) {
         shard.shard = shard_of(io);
-        chain = shard_table_chain(table, io->layout, shard.shard);
+        chain = chain_of(io);
         shard.epoch = chain.epoch;
         io->forgot_epoch = chain.forgot_epoch;
         io->first_epoch = io->first_epoch != 0 ? io->first_epoch : chain.epoch;
@@ -455,7 +502,7 @@ static bool may_answer(const struct chunk_io *io, uint64_t unused)
 {
     (void)unused;
     const struct shard_table *table = client_shard_table(io->c);
-    struct chain_view chain = shard_table_chain(table, io->layout, shard_of(io));
+    struct chain_view chain = chain_of(io);
     const struct target *target = shard_table_target(table, io->target);
     if (!target || target->state != TARGET_UP)
         return false;
@@ -526,7 +573,7 @@ void chunk_io_look(void *arg)
     loop_timer_start_ms(&c->peers->timer, LOOK_MS);
     const struct chunk_io *oldest = CONTAINER_OF(calling->next, struct chunk_io, node);
     if (now_ms >= oldest->called_ms + LOOK_MS)
-        client_tell_late(c, oldest->layout, shard_of(oldest));
+        client_tell_late(c, table_of(oldest), shard_of(oldest));
     look_through(c, is_in_time, now_ms - READ_LATE_MS);
 }
 

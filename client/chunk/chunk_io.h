@@ -35,6 +35,7 @@ struct chunk_io {
     uint64_t inode; /* of the file; the chunk of a clone or a snapshot has another one */
     struct chunk_id id;
     uint8_t layout;
+    struct cold cold;        /* READ, THAW: of a cold chunk */
     uint32_t offset, length; /* READ: whole blocks */
     uint32_t unwanted;       /* READ: bytes at the end of the last block that the caller ignores */
     uint32_t flags;          /* WRITE: enum chunk_write_flags; READ: enum chunk_read_flags */

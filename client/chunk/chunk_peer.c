@@ -13,6 +13,7 @@
 
 /* A replica with so much more to do than another one loses the reads it would get by rule. */
 #define LOAD_SLACK_BYTES ((uint64_t)4 << 20)
+#define AVOIDED_LOAD     ((uint64_t)1 << 40)
 
 static void on_state(void *arg, struct rpc_peer *rpc, bool is_up, const char *why)
 {
@@ -133,7 +134,7 @@ static uint64_t load_of(struct client *c, uint32_t target, uint64_t now_ms)
     const struct chunk_peer *peer = chunk_peer_find(c, target);
     if (!peer)
         return 0;
-    return peer->flying_bytes + (peer->avoid_until_ms > now_ms ? UINT64_C(1) << 40 : 0);
+    return peer->flying_bytes + (peer->avoid_until_ms > now_ms ? AVOIDED_LOAD : 0);
 }
 
 uint32_t chunk_peer_choose(struct client *c, const uint32_t *members, unsigned count,
@@ -142,7 +143,9 @@ uint32_t chunk_peer_choose(struct client *c, const uint32_t *members, unsigned c
     uint64_t now_ms = loop_now_ms(), least = UINT64_MAX, preferred_load = UINT64_MAX;
     uint32_t best = 0, preferred = 0;
     uint64_t range = (io->id.inode * 31 + io->id.index) * 67 + (io->offset >> 20);
-    unsigned first = count ? (unsigned)(range * UINT64_C(0x9e3779b97f4a7c15) >> 33) % count : 0;
+    bool is_cold = io->cold.layout != 0; /* each reader but the first must decode */
+    unsigned first =
+        count && !is_cold ? (unsigned)(range * UINT64_C(0x9e3779b97f4a7c15) >> 33) % count : 0;
     for (unsigned i = 0; i < count; i++) {
         uint32_t target = members[(first + i) % count];
         if (is_in(io->bad, io->bad_count, target) || is_in(io->lost, io->lost_count, target))
@@ -157,5 +160,6 @@ uint32_t chunk_peer_choose(struct client *c, const uint32_t *members, unsigned c
             best = target;
         }
     }
-    return preferred_load <= least || preferred_load - least < LOAD_SLACK_BYTES ? preferred : best;
+    uint64_t slack = is_cold ? AVOIDED_LOAD / 2 : LOAD_SLACK_BYTES;
+    return preferred_load <= least || preferred_load - least < slack ? preferred : best;
 }

@@ -2,13 +2,15 @@
 #include <stdlib.h>
 
 #include "client/file/flush.h"
+#include "client/file/map_load.h"
 #include "common/base/xalloc.h"
 
 #include "common/base/banned.h"
 
 struct chunk_sync {
-    struct list node; /* flush->syncs */
-    struct flush *flush;
+    struct list node;    /* flush->syncs */
+    struct flush *flush; /* NULL: cancelled during a refresh, whose callback frees it */
+    bool is_refreshing;
     struct chunk_state was; /* before the sync, like the next */
     uint32_t length;
     struct chunk_io io;
@@ -46,9 +48,9 @@ static void sync_failed(const struct chunk_sync *sync, int status)
     }
 }
 
-static void on_synced(struct chunk_io *io, int status)
+static void sync_end(struct chunk_sync *sync, int status)
 {
-    struct chunk_sync *sync = CONTAINER_OF(io, struct chunk_sync, io);
+    struct chunk_io *io = &sync->io;
     struct flush *flush = sync->flush;
     /* A deleted chunk was truncated away, or copied to other servers and is stable there. But a
      * copy does not know what its source had lost (D42). */
@@ -65,6 +67,33 @@ static void on_synced(struct chunk_io *io, int status)
     flush_sync_more(flush);
 }
 
+/* E5: only a chunk that was flushed becomes cold. Then its replicas go, like those of a move. */
+static void on_refreshed(void *arg, int status)
+{
+    struct chunk_sync *sync = arg;
+    if (!sync->flush) {
+        free(sync);
+        return;
+    }
+    const struct client_file *f = sync->flush->f;
+    if (status == 0)
+        status = file_locate(f, (uint64_t)sync->io.id.index * CHUNK_SIZE).cold.layout != 0
+                     ? -ERR_STALE_HANDLE
+                     : -ERR_LOST_CHUNK;
+    sync_end(sync, status);
+}
+
+static void on_synced(struct chunk_io *io, int status)
+{
+    struct chunk_sync *sync = CONTAINER_OF(io, struct chunk_sync, io);
+    struct client_file *f = sync->flush->f;
+    sync->is_refreshing = status == -ERR_LOST_CHUNK && f->c->session.level >= LEVEL_CLASSES;
+    if (sync->is_refreshing)
+        file_refresh(f, io->deadline_ms, on_refreshed, sync);
+    else
+        sync_end(sync, status);
+}
+
 void flush_sync_chunk(struct flush *flush, uint32_t index)
 {
     struct client_file *f = flush->f;
@@ -75,6 +104,10 @@ void flush_sync_chunk(struct flush *flush, uint32_t index)
         file_fail(f, -ERR_FORGOTTEN); /* the leader has cut it off */
     if (!place.exists)
         return;
+    if (place.cold.layout != 0 && !unsynced_is_forgotten(f->c, f->inode, state)) { /* E5 */
+        young_synced(flush->fd, state, chunk_map_length(file_map(f), index, place.id.generation));
+        return;
+    }
     struct chunk_sync *sync = xcalloc(1, sizeof *sync);
     sync->flush = flush;
     sync->was = *state;
@@ -103,6 +136,8 @@ void flush_cancel_syncs(struct flush *flush)
         put_back(sync);
         list_remove(&sync->node);
         flush->sync_count--;
-        free(sync);
+        sync->flush = NULL;
+        if (!sync->is_refreshing)
+            free(sync);
     }
 }

@@ -38,11 +38,11 @@ struct read {
     bool is_retry;
     bool is_short; /* the file ends before all that was asked for */
     struct loop_timer timer;
-    bool is_map_old;        /* a hole, in a map from before the last change that was heard of */
-    uint64_t tried_version; /* the map's data_version before the last refresh */
-    uint64_t forgot_sum;    /* of the shard table when it began */
-    bool began_at_loss;     /* its end was lost by then, or may have been */
-    uint64_t abandons;      /* of the file, before its flush */
+    bool is_map_old;     /* a hole, in a map from before the last change that was heard of */
+    uint64_t tried_news; /* chunk_map_news before the last refresh */
+    uint64_t forgot_sum; /* of the shard table when it began */
+    bool began_at_loss;  /* its end was lost by then, or may have been */
+    uint64_t abandons;   /* of the file, before its flush */
     uint64_t deadline_ms;
     client_read_fn *done;
     void *arg;
@@ -244,7 +244,7 @@ static bool may_have_met_cut(const struct read *r)
 
 static void finish(struct read *r)
 {
-    bool is_again = r->refreshed && file_map(r->f)->data_version == r->tried_version;
+    bool is_again = r->refreshed && chunk_map_news(file_map(r->f)) == r->tried_news;
     bool is_lost = young_is_lost(r->f->data, r->offset, r->end);
     if (is_lost && !r->has_flushed && list_empty(&r->f->data->resizes)) {
         /* P11: a flush cuts the lost end off, and the rest can be read. */
@@ -261,7 +261,7 @@ static void finish(struct read *r)
         /* The chunks may have moved to another table, perhaps once more since. Or the leader has
          * cut a lost end. If not, it stays an error: never zeros. */
         r->refreshed = r->refreshing = true;
-        r->tried_version = file_map(r->f)->data_version;
+        r->tried_news = chunk_map_news(file_map(r->f));
         drop_segments(r);
         file_refresh(r->f, r->deadline_ms, on_refreshed, r);
         return;

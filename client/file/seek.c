@@ -21,7 +21,7 @@ struct seek {
     uint32_t span;
     uint64_t abandons; /* of the file's data, at the start */
     bool refreshed, refreshing, abandoned;
-    uint64_t tried_version; /* the map's data_version before the last refresh */
+    uint64_t tried_news; /* chunk_map_news before the last refresh */
     uint64_t deadline_ms;
     struct chunk_io io;
     client_seek_fn *done;
@@ -60,7 +60,7 @@ static void on_refreshed(void *arg, int status)
 static void refresh(struct seek *seek)
 {
     seek->refreshed = seek->refreshing = true;
-    seek->tried_version = file_map(seek->f)->data_version;
+    seek->tried_news = chunk_map_news(file_map(seek->f));
     file_refresh(seek->f, seek->deadline_ms, on_refreshed, seek);
 }
 
@@ -83,7 +83,7 @@ static void on_crcs(struct chunk_io *io, int status)
 {
     struct seek *seek = CONTAINER_OF(io, struct seek, io);
     uint64_t from = (uint64_t)io->id.index * CHUNK_SIZE + io->offset;
-    bool is_again = seek->refreshed && file_map(seek->f)->data_version == seek->tried_version;
+    bool is_again = seek->refreshed && chunk_map_news(file_map(seek->f)) == seek->tried_news;
     if (status == -ERR_LOST_CHUNK && !is_again) {
         refresh(seek);
         return;
@@ -114,6 +114,7 @@ static void ask_chunk(struct seek *seek)
         .inode = f->inode,
         .id = place.id,
         .layout = place.layout,
+        .cold = place.cold,
         .offset = place.offset,
         .length = place.length < seek->span ? place.length : seek->span,
         .deadline_ms = seek->deadline_ms,

@@ -54,7 +54,7 @@ static void ask_leader(struct resize *r, bool is_copied)
         slots_request(r,
                       MESSAGE(meta_thaw, .inode = r->f->inode, .index = r->thaw.index,
                               .generation = r->thaw.generation, .is_copied = is_copied,
-                              .in_place = r->thaw.is_in_place),
+                              .was_cold = r->thaw.was_cold, .in_place = r->thaw.is_in_place),
                       on_reply);
 }
 
@@ -101,6 +101,10 @@ static void copy(struct resize *r, struct chunk_place place)
     io->kind = CHUNK_IO_THAW;
     io->length = (uint32_t)(offset_clamp(r->f->attr.size, start, start + CHUNK_SIZE) - start);
     io->new_generation = r->thaw.generation = file_map(r->f)->updated_generation;
+    if (r->thaw.was_cold != (place.cold.layout != 0)) /* E3: deleted replicas are no damage */
+        r->thaw.damaged = 0;
+    r->thaw.was_cold = place.cold.layout != 0;
+    io->cold = place.cold;
     io->turn = r->thaw.index + r->thaw.tries;
     io->keeps_damage = r->thaw.damaged >= layout_copies(place.layout);
     chunk_io_start(io);

@@ -244,6 +244,21 @@ static unsigned count_chunk(const struct client_file *f, uint32_t index, struct 
     return good;
 }
 
+static void count_cold(const struct client_file *f, struct chunk_place place,
+                       struct client_places *p)
+{
+    const struct shard_table *table = client_shard_table(f->c);
+    uint8_t layout = place.cold.layout;
+    const struct shard *s = shard_table_shard(
+        table, layout, ring_shard_of_chunk(place.id.inode, place.id.index, table->shard_count));
+    int spare = (s ? (int)shard_cold_in_sync(s, layout) : 0) - layout_needed(layout);
+    for (unsigned i = 0; s && i < layout_copies(layout); i++)
+        if (s->slot[i].state == SLOT_INSYNC)
+            add_name(p, shard_table_target(table, s->slot[i].target));
+    p->cold_spare = p->cold_count++ == 0 || spare < p->cold_spare ? spare : p->cold_spare;
+    p->cold_layout = layout;
+}
+
 void client_places(const struct client_handle *h, struct client_places *ret_places)
 {
     const struct client_file *f = h->file;
@@ -251,6 +266,10 @@ void client_places(const struct client_handle *h, struct client_places *ret_plac
     struct client_places p = {
         .layout = map->layout, .copies_now = layout_copies(map->layout), .chunk_count = map->count};
     for (uint32_t i = 0; i < map->count; i++) {
+        if (map->slots[i].cold.layout != 0) {
+            count_cold(f, file_locate(f, (uint64_t)map->slots[i].index * CHUNK_SIZE), &p);
+            continue;
+        }
         unsigned good = count_chunk(f, map->slots[i].index, &p);
         if (good < p.copies_now)
             p.copies_now = (uint8_t)good;

@@ -84,9 +84,18 @@ struct chunk_place chunk_map_locate(const struct chunk_map *map, uint64_t inode,
                .index = index,
                .generation = slot ? slot->generation : 0},
         .layout = map->layout,
+        .cold = slot ? slot->cold : (struct cold){0},
         .offset = within,
         .length = CHUNK_SIZE - within,
     };
+}
+
+uint64_t chunk_map_news(const struct chunk_map *map)
+{
+    uint64_t news = map->data_version * FILE_CHUNKS_MAX;
+    for (uint32_t i = 0; i < map->count; i++)
+        news += map->slots[i].cold.layout != 0;
+    return news;
 }
 
 uint32_t chunk_map_length(const struct chunk_map *map, uint32_t index, uint32_t generation)
@@ -101,7 +110,8 @@ bool chunk_map_find_frozen(const struct chunk_map *map, uint32_t frozen_below, u
     for (uint32_t at = position_of(map, (uint32_t)(from / CHUNK_SIZE));
          from < end && at < map->count && (uint64_t)map->slots[at].index * CHUNK_SIZE < end; at++) {
         *ret_index = map->slots[at].index;
-        if (map->slots[at].origin != 0 || map->slots[at].generation < frozen_below)
+        if (map->slots[at].origin != 0 || map->slots[at].cold.layout != 0 ||
+            map->slots[at].generation < frozen_below)
             return true;
     }
     return false;
@@ -162,12 +172,13 @@ static int put_all(struct chunk_map *map, const struct wire_list *slots)
 
     for (unsigned i = 0; i < slots->count; i++) {
         if (!rec_chunk_slot_next(&cursor, &r) || r.index >= FILE_CHUNKS_MAX ||
-            r.length > CHUNK_SIZE)
+            r.length > CHUNK_SIZE || (r.cold.layout != 0 && !cold_is_valid(&r.cold)))
             return -ERR_PROTOCOL;
         put(map, (struct chunk_slot){.index = r.index,
                                      .generation = r.generation,
                                      .length = r.length,
-                                     .origin = r.origin});
+                                     .origin = r.origin,
+                                     .cold = r.cold});
     }
     return 0;
 }

@@ -12,13 +12,14 @@
 #include "common/base/chunk.h"
 #include "common/wire/codec.h"
 
-enum { CHUNK_MAP_PARKED_MAX = 64 }; /* slots, 1.5 KiB; a longer map is dropped at close */
+enum { CHUNK_MAP_PARKED_MAX = 64 }; /* slots, 3 KiB; a longer map is dropped at close */
 
 struct chunk_slot {
     uint32_t index, generation;
     uint32_t length; /* the end of the last acknowledged write; a shorter copy has lost bytes */
     bool is_made;    /* by this client, and the leader does not know it yet */
     uint64_t origin; /* as in rec_chunk_slot */
+    struct cold cold;
 };
 
 enum chunk_map_state {
@@ -68,10 +69,15 @@ struct chunk_place {
     bool has_origin;
     struct chunk_id id;
     uint8_t layout;
+    struct cold cold;        /* readers go there if it is not zero */
     uint32_t offset, length; /* in the chunk: where the range begins, and how long it can be */
 };
 /* Says which chunk to ask for the bytes from `offset` on. The map must be loaded. */
 struct chunk_place chunk_map_locate(const struct chunk_map *map, uint64_t inode, uint64_t offset);
+/* Differs after a refresh of the map that has brought news for a reader: other chunks, or further
+ * cold ones. Cooling leaves the data_version (E4). */
+uint64_t chunk_map_news(const struct chunk_map *map);
+
 /* How long each copy of the chunk must be. 0 for a chunk that the map does not have. */
 uint32_t chunk_map_length(const struct chunk_map *map, uint32_t index, uint32_t generation);
 

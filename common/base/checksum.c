@@ -1,25 +1,20 @@
-/* CRC-32 by ISA-L or zlib, SHA-1 by OpenSSL, uuids. */
-#include "config.h"
+/* CRC-32 by ISA-L, SHA-1 by OpenSSL, uuids. */
 #include "common/base/checksum.h"
 
+#include <isa-l/crc.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/random.h>
-#include <zlib.h>
 /* SHA1_Init and friends are 1.5 times as fast for 40 bytes as EVP with a fetched digest (measured:
  * 76-83 ns against 119 ns), and OpenSSL 3 only discourages them. */
 #define OPENSSL_SUPPRESS_DEPRECATED
 #include <openssl/sha.h>
-#ifdef HAVE_ISAL
-#include <isa-l/crc.h>
-#endif
 
 #include "common/base/check.h"
 #include "common/base/err.h"
 
 uint32_t checksum_crc32(uint32_t seed, const void *data, size_t size)
 {
-#ifdef HAVE_ISAL
     const uint8_t *at = data;
     while (size > UINT32_MAX / 2) {
         seed = crc32_gzip_refl(seed, at, UINT32_MAX / 2);
@@ -27,9 +22,6 @@ uint32_t checksum_crc32(uint32_t seed, const void *data, size_t size)
         size -= UINT32_MAX / 2;
     }
     return crc32_gzip_refl(seed, at, size);
-#else
-    return (uint32_t)crc32_z(seed, data, size);
-#endif
 }
 
 void checksum_sha1(const void *data, size_t size, uint8_t ret_digest[SHA1_SIZE])

@@ -1,4 +1,4 @@
-/* CRC-32 (the polynomial of zlib and gzip; by ISA-L where present), SHA-1, uuids and the system's
+/* CRC-32 (the polynomial of zlib and gzip; by ISA-L), SHA-1, uuids and the system's
  * random numbers. Any thread. */
 #ifndef CAIRN_BASE_CHECKSUM_H
 #define CAIRN_BASE_CHECKSUM_H

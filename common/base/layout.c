@@ -39,6 +39,13 @@ struct layout_text layout_wish_text(struct layout_wish wish)
 struct layout_text layout_text(unsigned layout)
 {
     uint8_t disk_class = layout_class(layout);
+    if (layout_parity(layout) != 0) {
+        struct layout_text t;
+        (void)snprintf(t.text, sizeof t.text, "%u+%u%s%s", layout_needed(layout),
+                       layout_parity(layout), disk_class ? " on " : "",
+                       disk_class ? disk_class_name(disk_class) : "");
+        return t;
+    }
     return layout_wish_text((struct layout_wish){
         layout_copies(layout), (uint8_t)(disk_class == CLASS_DEFAULT ? 0 : 1 + disk_class)});
 }

@@ -21,8 +21,8 @@ enum {
      * (docs/internals/power-cuts.md). Also write permits, the restore of a snapshot, and thaws by
      * clone. */
     LEVEL_YOUNG = 4,
-    /* Brought classes of disks. Their shard tables need that client level too
-     * (docs/internals/replicas.md). */
+    /* Brought classes of disks, and cold chunks. Their shard tables need that client level too
+     * (docs/internals/replicas.md, docs/internals/cold.md). */
     LEVEL_CLASSES = 5,
 };
 

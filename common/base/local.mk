@@ -24,6 +24,7 @@ noinst_LIBRARIES += %D%/libbase.a
     %D%/prng.c %D%/prng.h \
     %D%/retention.c %D%/retention.h \
     %D%/slice.h \
+    %D%/stripe.c %D%/stripe.h \
     %D%/wall.c %D%/wall.h \
     %D%/write_out.c %D%/write_out.h \
     %D%/xalloc.h

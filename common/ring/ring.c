@@ -7,6 +7,7 @@
 
 #include "common/base/check.h"
 #include "common/base/err.h"
+#include "common/base/layout.h"
 #include "common/base/xalloc.h"
 #include "common/ring/ring_private.h"
 #include "common/base/banned.h"
@@ -164,14 +165,23 @@ struct ring *ring_create(const struct ring_target *targets, unsigned target_coun
     return r;
 }
 
+struct ring *ring_view(const struct ring *r, unsigned layout)
+{
+    struct ring *view = xmalloc(sizeof *view);
+    *view = *r;
+    view->is_view = true;
+    view->host_spare = layout_is_cold(layout) ? layout_parity(layout) - 1u : 0;
+    return view;
+}
+
 void ring_destroy(struct ring *r)
 {
-    if (!r)
-        return;
-    free(r->members);
-    free(r->by_id);
-    free(r->points);
-    free(r->buckets);
+    if (r && !r->is_view) {
+        free(r->members);
+        free(r->by_id);
+        free(r->points);
+        free(r->buckets);
+    }
     free(r);
 }
 

@@ -29,6 +29,10 @@ struct ring;
 struct ring *ring_create(const struct ring_target *targets, unsigned target_count);
 void ring_destroy(struct ring *r);
 
+/* The ring as the shards of this layout see it: for a cold one, m slots on a host are not near each
+ * other. It borrows from `r`, and the caller destroys it first. */
+struct ring *ring_view(const struct ring *r, unsigned layout);
+
 /* Special results of the callback `pending` below. Any other is the number of slots that the target
  * is receiving. */
 enum {

@@ -31,6 +31,8 @@ struct ring {
     uint32_t point_count;
     uint32_t *buckets; /* first point at or behind bucket << shift */
     unsigned bucket_shift;
+    unsigned host_spare; /* so many other slots on its host do not make a slot near */
+    bool is_view;        /* another ring owns the arrays */
 };
 
 /* Members are named by their index from here on. */
@@ -43,10 +45,9 @@ bool ring_is_among(uint32_t member, const uint32_t *members, unsigned count);
 
 /* ---- spread.c: how near two copies stand ---- */
 
-/* 0 = no common failure domain that could be avoided. One common host outweighs all common zones, a
- * zone all racks. A sum over pairs is least when the copies are spread evenly. */
-uint64_t ring_nearness(const struct ring *r, uint32_t a, uint32_t b);
-/* Of `member` to all of `others`. */
+/* Of `member` to all of `others`. 0 = no common failure domain that could be avoided. One common
+ * host outweighs all common zones, a zone all racks. The sum over a shard is least when its copies
+ * are spread evenly. */
 uint64_t ring_nearness_to(const struct ring *r, uint32_t member, const uint32_t *others,
                           unsigned count);
 /* The sum over the pairs of a shard that is spread as well as possible; UINT64_MAX when there are

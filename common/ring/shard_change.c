@@ -145,6 +145,8 @@ void shard_move_behind(struct shard *s, unsigned layout, struct slot *joined)
  * stay in sync: they are the last good copies. */
 bool shard_settle(const struct shard_table *t, struct shard *s, unsigned layout)
 {
+    if (layout_is_cold(layout))
+        return cold_settle(t, s, layout);
     bool changed = move_settle_in_sync(t, s, layout);
     enum target_rank best = shard_best_other(t, s, layout, 0);
     for (unsigned i = 0; i < layout_copies(layout); i++) {
@@ -216,6 +218,8 @@ static bool shard_register(struct shard_table *t, struct shard *s, unsigned layo
     uint32_t id = c->target;
     bool changed = c->is_new_process;
     struct slot *slot = shard_slot_of(s, layout, id);
+    if (layout_is_cold(layout))
+        return cold_register(t, s, layout, c);
     if (!slot && s->move.incoming != id)
         return marks_register(s, layout, c);
     if (shard_has_in_sync(s, layout, id) && shard_best_other(t, s, layout, id) == RANK_DOWN) {
@@ -302,7 +306,7 @@ int shard_table_register(struct shard_table *t, uint64_t version,
     known.maintenance_version = target->maintenance_version;
     *target = known;
     target_changed(t, target, version);
-    LAYOUT_EACH(layout)
+    TABLE_EACH(layout)
         for (uint32_t i = 0; t->shards[layout] && i < t->shard_count; i++) {
             struct shard *s = &t->shards[layout][i];
             if (c.is_new_process)
@@ -318,7 +322,7 @@ int shard_table_register(struct shard_table *t, uint64_t version,
 
 static bool apply_offline(struct shard_table *t, uint64_t version)
 {
-    LAYOUT_EACH(layout)
+    TABLE_EACH(layout)
         for (uint32_t i = 0; t->shards[layout] && i < t->shard_count; i++)
             if (shard_settle(t, &t->shards[layout][i], layout))
                 shard_changed(t, &t->shards[layout][i], version);
@@ -364,7 +368,7 @@ bool shard_table_set_aside(struct shard_table *t, uint64_t version, const uint32
     }
     if (!any || aside)
         return any && apply_offline(t, version);
-    LAYOUT_EACH(layout)
+    TABLE_EACH(layout)
         for (uint32_t i = 0; t->shards[layout] && i < t->shard_count; i++) {
             bool changed = false;
             for (unsigned k = 0; k < count; k++)
@@ -386,7 +390,7 @@ static void settle_moves_of(struct shard_table *t, uint64_t version, const struc
     bool drained = target->admin == TARGET_DRAINING, shall_drain = admin == TARGET_DRAINING;
     if (drained == shall_drain)
         return;
-    LAYOUT_EACH(layout)
+    TABLE_EACH(layout)
         for (uint32_t i = 0; t->shards[layout] && i < t->shard_count; i++) {
             struct shard *s = &t->shards[layout][i];
             if ((shall_drain ? s->move.incoming : s->move.outgoing) == target->id)
@@ -482,6 +486,8 @@ bool shard_table_report(struct shard_table *t, uint64_t version,
 {
     struct shard *s = shard_at_epoch(t, report->layout, report->shard, report->epoch);
     struct slot *slot = s ? shard_slot_of(s, report->layout, report->target) : NULL;
+    if (s && layout_is_cold(report->layout))
+        return cold_report(t, version, s, report);
     if (!s || !shard_has_in_sync(s, report->layout, report->reporter))
         return false;
     struct shard_proof proof = shard_proof(s);

@@ -15,7 +15,7 @@ enum {
     TARGET_ROW = 4 + 16 + 3 * (2 + TARGET_TEXT_MAX) + 1 + 8 + 4 + 1 + 1 + 1 + 1,
     SHARD_ROW = 1 + 4 + 8 + 4 + MOVE_PACKED_SIZE + FORGOT_PACKED_SIZE + 1, /* and its slots */
     SLOTS_OF_ALL = COPIES_MAX * (COPIES_MAX + 1) / 2,
-    ANSWER_REST = 64 + LAYOUT_COUNT,
+    ANSWER_REST = 64 + TABLE_COUNT,
     ANSWER_MAX = TARGET_COUNT_MAX * TARGET_ROW +
                  SHARD_COUNT_MAX * (COPIES_MAX * SHARD_ROW + SLOTS_OF_ALL * SLOT_PACKED_SIZE) +
                  ANSWER_REST,
@@ -25,7 +25,7 @@ _Static_assert((int)ANSWER_MAX <= (int)FRAME_BODY_MAX, "the tables of one class 
 bool shard_table_fits(const struct shard_table *t, struct layout_set layouts)
 {
     size_t size = TARGET_COUNT_MAX * TARGET_ROW + ANSWER_REST;
-    LAYOUT_EACH(layout)
+    TABLE_EACH(layout)
         if (layout_set_has(layouts, layout))
             size += (size_t)t->shard_count * (SHARD_ROW + layout_copies(layout) * SLOT_PACKED_SIZE);
     return size <= ANSWER_MAX;
@@ -63,7 +63,7 @@ int shard_unpack_slots(struct slice bytes, unsigned layout, struct shard *ret_sh
 {
     size_t slots_size = (size_t)layout_copies(layout) * SLOT_PACKED_SIZE;
     bool has_move, has_forgot;
-    if (!layout_is_valid(layout) || bytes.size < slots_size ||
+    if (!layout_is_table(layout) || bytes.size < slots_size ||
         !has_parts(bytes.size - slots_size, &has_move, &has_forgot))
         return -ERR_PROTOCOL;
     struct shard s = *ret_shard;
@@ -147,7 +147,7 @@ static struct slice text_slice(const char *text)
 void shard_table_encode(const struct shard_table *t, uint64_t since, struct bytes *out)
 {
     size_t shard_total = 0;
-    LAYOUT_EACH(layout)
+    TABLE_EACH(layout)
         shard_total += t->shards[layout] ? t->shard_count : 0;
     struct rec_target_info *targets = calloc(t->target_count + 1, sizeof *targets);
     struct rec_shard_slots *shards = calloc(shard_total + 1, sizeof *shards);
@@ -174,10 +174,10 @@ void shard_table_encode(const struct shard_table *t, uint64_t since, struct byte
         };
     }
     uint32_t count = 0;
-    uint8_t gone = 0, gone_layouts[LAYOUT_COUNT];
+    uint8_t gone = 0, gone_layouts[TABLE_COUNT];
     size_t gone_count = 0;
-    LAYOUT_EACH(layout) {
-        if (shard_table_is_gone(t, layout) && layout_class(layout) == CLASS_DEFAULT)
+    TABLE_EACH(layout) {
+        if (shard_table_is_gone(t, layout) && layout <= COPIES_MAX)
             gone |= (uint8_t)(1u << layout);
         else if (shard_table_is_gone(t, layout))
             gone_layouts[gone_count++] = layout;
@@ -234,7 +234,7 @@ int shard_table_put_target(struct shard_table *t, const struct target *target)
 int shard_table_put_shard(struct shard_table *t, unsigned layout, uint32_t shard,
                           const struct shard *s)
 {
-    if (!layout_is_valid(layout) || shard >= t->shard_count)
+    if (!layout_is_table(layout) || shard >= t->shard_count)
         return -ERR_PROTOCOL;
     if (!t->shards[layout]) {
         t->shards[layout] = xcalloc(t->shard_count, sizeof **t->shards);
@@ -304,9 +304,8 @@ static int read_shard(const struct shard_table *t, const struct rec_shard_slots 
         in_sync += ret_shard->slot[i].state == SLOT_INSYNC;
         leaving += ret_shard->slot[i].state == SLOT_LEAVING;
     }
-    return in_sync + leaving > 0 && move_is_sane(t, ret_shard, row->layout, leaving)
-               ? 0
-               : -ERR_PROTOCOL;
+    bool has_source = in_sync + leaving > 0 || layout_is_cold(row->layout);
+    return has_source && move_is_sane(t, ret_shard, row->layout, leaving) ? 0 : -ERR_PROTOCOL;
 }
 
 static int take_shard(struct shard_table *t, const struct rec_shard_slots *row, uint64_t version)
@@ -314,7 +313,8 @@ static int take_shard(struct shard_table *t, const struct rec_shard_slots *row, 
     struct shard s = {.epoch = row->epoch, .changed_version = version};
     const struct shard *old = shard_table_shard(t, row->layout, row->shard);
     int status = read_shard(t, row, &s);
-    if (status != 0 || (old && old->epoch >= row->epoch))
+    /* A cold shard changes within an epoch, too. */
+    if (status != 0 || (old && old->epoch >= row->epoch + layout_is_cold(row->layout)))
         return status;
     return shard_table_put_shard(t, row->layout, row->shard, &s);
 }
@@ -350,14 +350,14 @@ static void drop_removed(struct shard_table *t, const struct msg_shard_table_r *
 
 bool shard_table_says_gone(const struct msg_shard_table_r *m, uint8_t layout)
 {
-    if (layout_class(layout) == CLASS_DEFAULT)
-        return layout <= COPIES_MAX && (m->gone & 1u << layout);
+    if (layout <= COPIES_MAX)
+        return (m->gone & 1u << layout) != 0;
     return m->gone_layouts.size > 0 && memchr(m->gone_layouts.data, layout, m->gone_layouts.size);
 }
 
 static void drop_gone(struct shard_table *t, const struct msg_shard_table_r *m)
 {
-    LAYOUT_EACH(layout) {
+    TABLE_EACH(layout) {
         if (!shard_table_says_gone(m, layout))
             continue;
         free(t->shards[layout]);
@@ -383,7 +383,7 @@ int shard_table_update(struct shard_table *t, const struct msg_shard_table_r *m)
         shard_table_release(&next);
         return status;
     }
-    LAYOUT_EACH(layout) {
+    TABLE_EACH(layout) {
         if (t->shard_count != m->shard_count)
             break;
         next.shards[layout] = t->shards[layout];

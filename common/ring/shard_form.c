@@ -53,9 +53,11 @@ static int assign(const struct shard_table *t, unsigned layout, uint32_t *ids)
         if (target_is_up(t, t->targets[i].id))
             weights[i] = target_ring_weight(&t->targets[i]);
     struct ring *ring = shard_table_ring(t, layout_class(layout), weights);
+    struct ring *view = ring_view(ring, layout);
     struct placement p = {
-        .ring = ring, .shard_count = t->shard_count, .copies = layout_copies(layout)};
+        .ring = view, .shard_count = t->shard_count, .copies = layout_copies(layout)};
     int status = placement_plan(&p, ids, NULL);
+    ring_destroy(view);
     ring_destroy(ring);
     free(weights);
     return status;
@@ -66,7 +68,7 @@ static int assign(const struct shard_table *t, unsigned layout, uint32_t *ids)
 static void note_shares(struct shard_table *t, unsigned layout)
 {
     bool is_first = true;
-    LAYOUT_EACH_OF(layout_class(layout), other)
+    TABLE_EACH_OF(layout_class(layout), other)
         is_first = is_first && (other == layout || !t->shards[other]);
     for (unsigned i = 0; i < t->target_count; i++) {
         struct target *target = &t->targets[i];
@@ -78,7 +80,7 @@ static void note_shares(struct shard_table *t, unsigned layout)
 
 int shard_table_form(struct shard_table *t, uint64_t version, unsigned layout)
 {
-    if (!layout_is_valid(layout) || t->shard_count == 0)
+    if (!layout_is_table(layout) || t->shard_count == 0)
         return -ERR_INVALID;
     if (t->shards[layout])
         return -ERR_EXISTS;
@@ -102,7 +104,7 @@ int shard_table_form(struct shard_table *t, uint64_t version, unsigned layout)
 
 bool shard_table_unform(struct shard_table *t, uint64_t version, unsigned layout)
 {
-    if (!layout_is_valid(layout) || !t->shards[layout])
+    if (!layout_is_table(layout) || !t->shards[layout])
         return false;
     /* The floor of a later table's epochs. It is never 0, which would mean "never given up". */
     uint64_t above = version;

@@ -35,6 +35,8 @@ bool shard_table_change(struct shard_table *t, uint64_t version, const struct re
 {
     if (c->new_target == 0)
         return shard_table_move_cancel(t, version, c->layout, c->shard, c->epoch);
+    if (layout_is_cold(c->layout))
+        return cold_change(t, version, c);
     return shard_table_replace(t, version, c->layout, c->shard, c->epoch, c->old_target,
                                c->new_target) ||
            shard_table_move(t, version, c->layout, c->shard, c->epoch, c->old_target,

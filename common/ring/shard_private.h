@@ -75,6 +75,17 @@ bool marks_remove(const struct shard_table *t, struct shard *s, unsigned layout)
  * cache. Part of each change. */
 void marks_settle(struct shard *s);
 
+/* ---- cold shards (shard_cold.c): as the functions of the same names for warm ones ---- */
+
+bool cold_settle(const struct shard_table *t, struct shard *s, unsigned layout);
+bool cold_register(const struct shard_table *t, struct shard *s, unsigned layout,
+                   const struct comeback *c);
+/* These two complete the change. */
+bool cold_report(struct shard_table *t, uint64_t version, struct shard *s,
+                 const struct rec_shard_report *report);
+bool cold_change(struct shard_table *t, uint64_t version, const struct rec_slot_change *c);
+int cold_check(const struct shard_table *t, unsigned layout, uint32_t number, struct err_text *why);
+
 /* ---- moves (shard_move.c); each true when something changed ---- */
 
 /* The incoming target, in sync, takes the slot. */

@@ -52,7 +52,7 @@ int shard_table_check_removal(const struct shard_table *t, const struct shard_re
             (target->state == TARGET_UP || !r->data_loss))
             return -ERR_REFUSED;
     }
-    LAYOUT_EACH(layout)
+    TABLE_EACH(layout)
         for (uint32_t i = 0; t->shards[layout] && i < t->shard_count; i++)
             if (loses_all(t, &t->shards[layout][i], layout, r) && !has_heir(t, layout, r))
                 return -ERR_NO_SPACE;
@@ -175,6 +175,8 @@ static bool remove_from(const struct shard_table *t, struct shard *s, unsigned l
                         uint32_t number)
 {
     bool changed = false, authority = false;
+    if (layout_is_cold(layout))
+        return cold_settle(t, s, layout);
     if (s->move.incoming && s->move.state == SLOT_INSYNC) {
         changed = true;
         if (is_out(t, s->move.incoming))
@@ -207,7 +209,7 @@ void shard_table_remove(struct shard_table *t, uint64_t version, const struct sh
             t->targets[i].state = TARGET_OUT;
             target_changed(t, &t->targets[i], version);
         }
-    LAYOUT_EACH(layout)
+    TABLE_EACH(layout)
         for (uint32_t i = 0; t->shards[layout] && i < t->shard_count; i++) {
             struct shard *s = &t->shards[layout][i];
             if (s->epoch > 0 && remove_from(t, s, layout, i))

@@ -45,7 +45,7 @@ static void restore_shard(struct shard_table *t, struct shard *s, unsigned layou
     if (s->epoch < epoch_min)
         s->epoch = epoch_min;
     (void)shard_settle(t, s, layout);
-    s->forgot_epoch = s->epoch + 1;
+    s->forgot_epoch = layout_is_cold(layout) ? 0 : s->epoch + 1; /* parts are always flushed */
     shard_changed(t, s, version);
 }
 
@@ -56,7 +56,7 @@ void shard_table_restore(struct shard_table *t, const struct shard_table *backup
     t->target_next = first_unused_id(backup);
     for (unsigned i = 0; i < t->target_count; i++)
         restore_target(t, backup, &t->targets[i]);
-    LAYOUT_EACH(layout) {
+    TABLE_EACH(layout) {
         bool was_formed = t->unformed[layout] || backup->unformed[layout] || backup->shards[layout];
         t->unformed[layout] = was_formed && !t->shards[layout] ? epoch_min : 0;
         for (uint32_t i = 0; t->shards[layout] && i < t->shard_count; i++)

@@ -14,7 +14,7 @@ void shard_table_init(struct shard_table *t, uint32_t shard_count)
 
 void shard_table_release(struct shard_table *t)
 {
-    LAYOUT_EACH(layout)
+    TABLE_EACH(layout)
         free(t->shards[layout]);
     free(t->targets);
     *t = (struct shard_table){.shard_count = t->shard_count};
@@ -76,20 +76,21 @@ static unsigned count_hosts(const struct shard_table *t, unsigned disk_class)
 
 bool shard_table_class_lacks_hosts(const struct shard_table *t, unsigned layout)
 {
-    return count_hosts(t, layout_class(layout)) < layout_copies(layout) &&
+    return !layout_is_cold(layout) &&
+           count_hosts(t, layout_class(layout)) < layout_copies(layout) &&
            count_hosts(t, CLASS_COUNT) >= layout_copies(layout);
 }
 
 const struct shard *shard_table_shard(const struct shard_table *t, unsigned layout, uint32_t shard)
 {
-    if (!layout_is_valid(layout) || shard >= t->shard_count || !t->shards[layout])
+    if (!layout_is_table(layout) || shard >= t->shard_count || !t->shards[layout])
         return NULL;
     return &t->shards[layout][shard];
 }
 
 bool shard_table_is_gone(const struct shard_table *t, unsigned layout)
 {
-    return layout_is_valid(layout) && !t->shards[layout] && t->unformed[layout] != 0;
+    return layout_is_table(layout) && !t->shards[layout] && t->unformed[layout] != 0;
 }
 
 bool target_is_same_place(const struct target *a, const struct target *b)
@@ -120,7 +121,7 @@ struct chain_view shard_table_chain(const struct shard_table *t, unsigned layout
 {
     struct chain_view view = {0};
     const struct shard *s = shard_table_shard(t, layout, shard);
-    if (!s || s->epoch == 0)
+    if (!s || s->epoch == 0 || layout_is_cold(layout))
         return view;
     view.epoch = s->epoch;
     view.forgot_epoch = s->forgot_epoch;
@@ -195,7 +196,7 @@ static bool owes(const struct shard *s, unsigned layout, const uint32_t *targets
 static bool any_shard(const struct shard_table *t, const uint32_t *targets, unsigned count,
                       bool (*is)(const struct shard *, unsigned, const uint32_t *, unsigned))
 {
-    LAYOUT_EACH(layout)
+    TABLE_EACH(layout)
         for (uint32_t i = 0; t->shards[layout] && i < t->shard_count; i++)
             if (is(&t->shards[layout][i], layout, targets, count))
                 return true;
@@ -289,6 +290,8 @@ static int check_shard(const struct shard_table *t, unsigned layout, uint32_t nu
     const struct shard *s = &t->shards[layout][number];
     if (s->epoch == 0)
         return 0;
+    if (layout_is_cold(layout))
+        return cold_check(t, layout, number, why);
     int status = check_slots(t, layout, number, why);
     if (status == 0)
         status = check_move(t, layout, number, why);
@@ -311,7 +314,7 @@ int shard_table_check(const struct shard_table *t, struct err_text *why)
     for (unsigned i = 1; i < t->target_count; i++)
         if (t->targets[i - 1].id >= t->targets[i].id)
             return err_set(ERR_CORRUPT, why, "targets are not in order");
-    LAYOUT_EACH(layout) {
+    TABLE_EACH(layout) {
         for (uint32_t shard = 0; t->shards[layout] && shard < t->shard_count; shard++) {
             int status = check_shard(t, layout, shard, why);
             if (status != 0)

@@ -9,7 +9,7 @@
  * docs/internals/placement.md): a formed shard always has an in-sync slot; an in-sync slot has
  * every acknowledged write; a slot leaves INSYNC only while another in-sync slot's target is up, so
  * that the last good copy is never given away; it comes back only through a resync that its source
- * reports. */
+ * reports. A cold shard has simpler rules, in shard_cold.c. */
 #ifndef CAIRN_RING_SHARD_TABLE_H
 #define CAIRN_RING_SHARD_TABLE_H
 
@@ -30,11 +30,11 @@ enum {
     SLOT_PACKED_SIZE = 5,     /* u32 target, u8 state and marks, in rec_shard_slots.slots */
     MOVE_PACKED_SIZE = 9, /* u32 incoming, u32 outgoing, u8 state, behind them when there is one */
     FORGOT_PACKED_SIZE = 8, /* u64 forgot_epoch, last, when it is not 0 */
-    SLOTS_PACKED_MAX = COPIES_MAX * SLOT_PACKED_SIZE + MOVE_PACKED_SIZE + FORGOT_PACKED_SIZE,
+    SLOTS_PACKED_MAX = SLOTS_MAX * SLOT_PACKED_SIZE + MOVE_PACKED_SIZE + FORGOT_PACKED_SIZE,
     SLOT_PAST_SIZE = 12, /* in a row of the database: u32 instead_of, u64 left_epoch if it has one,
                           * else held_epoch */
     MOVE_SIZES_SIZE = 16,
-    SHARD_ROW_MAX = SLOTS_PACKED_MAX + MOVE_SIZES_SIZE + COPIES_MAX * SLOT_PAST_SIZE,
+    SHARD_ROW_MAX = SLOTS_PACKED_MAX + MOVE_SIZES_SIZE + SLOTS_MAX * SLOT_PAST_SIZE,
     CHAIN_VIEW_MAX = COPIES_MAX + 1,
 };
 
@@ -117,9 +117,9 @@ struct shard {
      * were acknowledged and not synced: its machine had lost power, or the operator accepted a
      * loss. 0 = never. */
     uint64_t forgot_epoch;
-    struct slot slot[COPIES_MAX];
     struct shard_move move;
     struct shard_left left; /* for the caller that applied the change; not stored */
+    struct slot slot[SLOTS_MAX];
 };
 
 struct shard_table {
@@ -190,7 +190,7 @@ struct chain_view {
     uint32_t reader[CHAIN_VIEW_MAX];
 };
 /* member[0] is the head, member[insync_count - 1] the last in-sync one and the source of resyncs.
- */
+ * A cold shard has no chain: its view is empty. */
 struct chain_view shard_table_chain(const struct shard_table *t, unsigned layout, uint32_t shard);
 /* Whether the target has a slot of the shard, or is on its way into one, and its state there. */
 bool shard_has_member(const struct shard *s, unsigned layout, uint32_t target,
@@ -208,6 +208,21 @@ bool shard_has_in_sync(const struct shard *s, unsigned layout, uint32_t target);
 struct shard_proof shard_proof(const struct shard *s);
 /* Whether a slot of the target has SLOT_WENT_BACK: nothing has vouched for that shard yet. */
 bool shard_table_has_went_back(const struct shard_table *t, uint32_t target);
+
+/* ---- cold shards ---- */
+
+unsigned shard_cold_in_sync(const struct shard *s, unsigned layout);
+/* True if all slots are in sync, and none moves. `s` may be NULL. */
+bool shard_cold_is_whole(const struct shard *s, unsigned layout);
+/* The slot that the target has, or is on its way into; -1 = none. */
+int shard_cold_slot(const struct shard *s, unsigned layout, uint32_t target);
+/* E15: false if `incoming`, in place of `outgoing`, would put more than m parts on its host. A
+ * shard that has more on some host may have as many on others. */
+bool shard_cold_admits(const struct shard_table *t, const struct shard *s, unsigned layout,
+                       uint32_t outgoing, uint32_t incoming);
+/* How many parts of a stripe these targets can hold, with at most m on a host; up to k + m.
+ * `counts` has the order of t->targets. */
+unsigned shard_table_cold_places(const struct shard_table *t, unsigned layout, const bool *counts);
 
 /* ---- changes: each true when something changed ----
  *

@@ -83,11 +83,12 @@ static void allot_kind(const struct tree *t, unsigned copies, uint32_t from, uin
                        enum kind kind, bool one)
 {
     for (uint32_t i = from; i < end; i++)
-        t->nodes[i].copies = one ? 1 : most_copies(t->ring, copies, kind, i - from);
+        t->nodes[i].copies = one ? 1 + (kind == KIND_HOST ? t->ring->host_spare : 0)
+                                 : most_copies(t->ring, copies, kind, i - from);
 }
 
 /* Where copies can stand without any nearness each domain that counts holds one of them; that is
- * the usual case, and quick. */
+ * the usual case, and quick. A host holds m parts. */
 static void allot_copies(const struct tree *t, unsigned copies)
 {
     const struct ring *r = t->ring;

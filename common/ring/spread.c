@@ -10,26 +10,19 @@
 /* More pairs than COPIES_LIMIT copies have: so a sum of one kind never reaches the next. */
 enum { PAIRS = 128 };
 
-uint64_t ring_nearness(const struct ring *r, uint32_t a, uint32_t b)
-{
-    const struct ring_member *x = &r->members[a], *y = &r->members[b];
-    uint64_t nearness = 0;
-    if (x->host == y->host)
-        nearness += (uint64_t)PAIRS * PAIRS;
-    if (r->zone_count > 1 && x->zone == y->zone)
-        nearness += PAIRS;
-    if (r->rack_count > r->zone_count && x->rack == y->rack)
-        nearness += 1;
-    return nearness;
-}
-
 uint64_t ring_nearness_to(const struct ring *r, uint32_t member, const uint32_t *others,
                           unsigned count)
 {
-    uint64_t sum = 0;
-    for (unsigned i = 0; i < count; i++)
-        sum += ring_nearness(r, member, others[i]);
-    return sum;
+    const struct ring_member *x = &r->members[member];
+    uint64_t hosts = 0, zones = 0, racks = 0;
+    for (unsigned i = 0; i < count; i++) {
+        const struct ring_member *y = &r->members[others[i]];
+        hosts += x->host == y->host;
+        zones += r->zone_count > 1 && x->zone == y->zone;
+        racks += r->rack_count > r->zone_count && x->rack == y->rack;
+    }
+    hosts -= hosts < r->host_spare ? hosts : r->host_spare;
+    return (hosts * PAIRS + zones) * PAIRS + racks;
 }
 
 /* Greedy is best here: the sum is separable and convex over a tree of domains. */
@@ -96,9 +89,10 @@ static void count_shard(const struct ring *r, const uint32_t *members, unsigned 
     uint64_t nearness = 0;
     for (unsigned i = 0; i < count; i++) {
         const struct ring_member *x = &r->members[members[i]];
+        nearness += ring_nearness_to(r, members[i], members, i);
         for (unsigned j = 0; j < i; j++) {
             const struct ring_member *y = &r->members[members[j]];
-            nearness += ring_nearness(r, members[i], members[j]);
+
             host = host || x->host == y->host;
             rack = rack || x->rack == y->rack;
             zone = zone || x->zone == y->zone;

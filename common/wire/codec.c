@@ -187,6 +187,7 @@ enum {
     NAMES_attr = 0,
     NAMES_chunk = 0,
     NAMES_shardref = 0,
+    NAMES_cold = 0,
     NAMES_figures = 0,
     NAMES_latency = 0,
     NAMES_load = 0,
@@ -222,6 +223,7 @@ enum {
 #define EACH_attr(field)
 #define EACH_chunk(field)
 #define EACH_shardref(field)
+#define EACH_cold(field)
 #define EACH_figures(field)
 #define EACH_latency(field)
 #define EACH_load(field)

@@ -133,6 +133,17 @@ void put_shardref(struct bytes *out, struct wire_shardref v)
     put_u64(out, v.epoch);
 }
 
+void put_cold(struct bytes *out, struct cold v)
+{
+    put_u8(out, v.layout);
+    if (v.layout == 0)
+        return;
+    put_u8(out, v.warm_layout);
+    put_u32(out, v.length);
+    put_u32(out, v.digest);
+    put_u64(out, v.seq);
+}
+
 void put_figures(struct bytes *out, struct wire_figures v)
 {
     struct tail_out tail = {0};
@@ -325,6 +336,14 @@ bool get_attr(struct wire_in *in, struct wire_attr *ret)
 bool get_shardref(struct wire_in *in, struct wire_shardref *ret)
 {
     return get_u8(in, &ret->layout) && get_u32(in, &ret->shard) && get_u64(in, &ret->epoch);
+}
+
+bool get_cold(struct wire_in *in, struct cold *ret)
+{
+    *ret = (struct cold){0};
+    return get_u8(in, &ret->layout) &&
+           (ret->layout == 0 || (get_u8(in, &ret->warm_layout) && get_u32(in, &ret->length) &&
+                                 get_u32(in, &ret->digest) && get_u64(in, &ret->seq)));
 }
 
 bool get_figures(struct wire_in *in, struct wire_figures *ret)

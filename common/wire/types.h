@@ -8,6 +8,7 @@
 #include "common/base/chunk.h"
 #include "common/base/layout.h"
 #include "common/base/slice.h"
+#include "common/base/stripe.h"
 
 enum wire_role { ROLE_CLIENT = 1, ROLE_ADMIN, ROLE_META, ROLE_CHUNK };
 
@@ -22,6 +23,7 @@ typedef uint64_t wire_session;  /* the session that a request is made in: it mus
 typedef struct slice wire_str;  /* at most 65,535 bytes, no terminator; borrows the frame's body */
 typedef struct slice wire_blob; /* at most 16 MiB; borrows the frame's body */
 typedef struct chunk_id wire_chunk;
+typedef struct cold wire_cold;
 
 /* What the mount's kernel has checked. Unlike the leader, it knows the caller's capabilities and
  * user namespace. */
@@ -303,13 +305,16 @@ enum member_role { MEMBER_FOLLOWER = 1, MEMBER_CANDIDATE, MEMBER_LEADER };
  * MAINTENANCE: it may be away for a while, its slots are not given to others meanwhile. */
 enum target_admin { TARGET_ACTIVE = 0, TARGET_DRAINING = 1, TARGET_MAINTENANCE = 2 };
 enum job_kind { JOB_DRAIN = 1, JOB_COPIES };
+/* What a JOB_COPIES is for. WARM: cold chunks get replicas again. COOL: it sets the cold rule of a
+ * directory, and applies it. COOL_ALL: it applies all rules. */
+enum job_goal { GOAL_LAYOUT, GOAL_WARM, GOAL_COOL, GOAL_COOL_ALL };
 enum job_state { JOB_RUNNING = 1, JOB_PAUSED, JOB_DONE, JOB_CANCELLED };
 enum job_action { JOB_RATE = 1, JOB_PAUSE, JOB_RESUME, JOB_CANCEL };
 /* Why a slot cannot move now. NO_TARGET: no other target may take it. NO_ROOM: those that may are
  * full. NO_SOURCE: no in-sync copy is up. REPAIR: another copy of its shard is being made first.
  * STORM: too many servers are away. FILE_OPEN: a file is open for writing. LOST: it has bytes that
  * no server has any more. OTHER_JOB: another job changes the file. NO_REPLY: a copy of the file has
- * failed although all shards serve, and is tried again. */
+ * failed although all shards serve, and is tried again. HELD: the policy hold_deletes. */
 enum job_reason {
     JOB_NO_TARGET = 1,
     JOB_NO_ROOM,
@@ -320,6 +325,7 @@ enum job_reason {
     JOB_LOST,
     JOB_OTHER_JOB,
     JOB_NO_REPLY,
+    JOB_HELD,
     JOB_REASONS_END
 };
 /* The checks before a job, with the meaning of `need` and `have`. SPACE: bytes to move, bytes free
@@ -425,6 +431,7 @@ enum {
 
 /* The largest file that a client writes or opens: 64 TiB. So its chunk map fits into one list. */
 enum { FILE_CHUNKS_MAX = 1 << 20 };
+_Static_assert(FILE_CHUNKS_MAX == 1 << PART_SHIFT, "no chunk of a file may have the id of a part");
 
 /* Limits for one log entry, so that it does not delay the others. */
 enum {

@@ -30,12 +30,12 @@ int meta_begin_history(struct metaserver *m, const struct raft_config *metaserve
 int meta_write_checkpoint(struct metaserver *m, const struct raft_config *config,
                           struct err_text *why);
 /* Asks the disks for the newest shard table, beginning with those of the backup in m->fs. Runs the
- * loop until they have replied. The caller releases the table, and frees ret_seen->newer.
+ * loop until they have replied. The caller releases the table, and frees the lists of ret_seen.
  * -ERR_REFUSED: some disks are silent, or a metaserver runs. */
 int restore_survey(struct metaserver *m, const struct raft_config *metaservers,
                    struct shard_table *ret_newest, struct fs_seen *ret_seen, struct err_text *why);
-/* The survey's last step: sets seen->newer. `peers` has one entry for each target of the table, in
- * its order; NULL for a silent one. Errors are those of a call that fails. */
+/* The survey's last step: sets the lists of `seen`. `peers` has one entry for each target of the
+ * table, in its order; NULL for a silent one. Errors are those of a call that fails. */
 int restore_list_chunks(struct metaserver *m, const struct shard_table *table,
                         struct rpc_peer *const *peers, struct fs_seen *seen, struct err_text *why);
 

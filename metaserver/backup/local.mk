@@ -7,4 +7,5 @@ noinst_LIBRARIES += %D%/libbackup.a
     %D%/recover.c \
     %D%/restore.c \
     %D%/restore_chunks.c \
+    %D%/restore_parts.c %D%/restore_parts.h \
     %D%/restore_survey.c

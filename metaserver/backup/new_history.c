@@ -37,6 +37,7 @@ static int change_state(struct history *h, const struct raft_config *metaservers
     h->now_ns = meta_time_ns(m);
     status = fs_restore(m->fs, &newest, &seen, h->now_ns, &h->restored);
     free(seen.newer);
+    free(seen.cold);
     free(seen.silent);
     if (status == 0)
         status = fs_view_renew(m->view);

@@ -7,6 +7,8 @@
 #include "common/base/xalloc.h"
 #include "common/net/rpc_client.h"
 #include "metaserver/backup/backup.h"
+#include "metaserver/backup/restore_parts.h"
+#include "metaserver/fs/cold/cold.h"
 
 enum { LANES = 32, LIST_MS = 60000 };
 
@@ -23,6 +25,7 @@ struct lane {
     const struct target *target;
     unsigned member_next; /* in the chain of `ask` */
     struct bytes found;   /* struct copy */
+    struct bytes parts;   /* struct found_part */
 };
 
 struct listing {
@@ -30,6 +33,7 @@ struct listing {
     const struct shard_table *table;
     struct rpc_peer *const *peers;
     struct bytes newer; /* struct fs_found */
+    struct bytes cold;  /* struct fs_found_cold */
     uint64_t seq_of_backup;
     uint64_t seq_of_restore; /* the least that a restore since would stamp */
     uint32_t shard_next;
@@ -43,21 +47,42 @@ static struct rpc_peer *peer_of(const struct listing *l, const struct target *ta
     return l->peers[target - l->table->targets];
 }
 
-/* The next member that is in sync, and has replied. The last one stays in sync when it dies. NULL:
- * there is no such table, or no further member. */
+/* Lists the members that may have the shard's chunks. Of a warm one those that are in sync: the
+ * last stays so when it dies. */
+static unsigned list_members(const struct listing *l, uint8_t layout, uint32_t shard,
+                             uint32_t ret[SLOTS_MAX + 1])
+{
+    const struct shard *s = shard_table_shard(l->table, layout, shard);
+    unsigned count = 0;
+    for (unsigned i = 0; s && i <= layout_copies(layout); i++) {
+        uint32_t id = i < layout_copies(layout) ? s->slot[i].target : s->move.incoming;
+        if (id != 0 && (layout_is_cold(layout) || shard_has_in_sync(s, layout, id)))
+            ret[count++] = id;
+    }
+    return count;
+}
+
+/* The next member that has replied. NULL: there is no such table, or no further member. */
 static const struct target *next_member(struct lane *lane)
 {
     const struct listing *l = lane->listing;
-    if (!shard_table_shard(l->table, lane->ask.layout, lane->ask.shard))
-        return NULL;
-    struct chain_view chain = shard_table_chain(l->table, lane->ask.layout, lane->ask.shard);
-    while (lane->member_next < chain.insync_count) {
-        const struct target *target =
-            shard_table_target(l->table, chain.member[lane->member_next++]);
+    uint32_t members[SLOTS_MAX + 1];
+    unsigned count = list_members(l, lane->ask.layout, lane->ask.shard, members);
+    while (lane->member_next < count) {
+        const struct target *target = shard_table_target(l->table, members[lane->member_next++]);
         if (target && peer_of(l, target))
             return target;
     }
     return NULL;
+}
+
+static bool have_all_replied(const struct listing *l, uint8_t layout, uint32_t shard)
+{
+    uint32_t members[SLOTS_MAX + 1];
+    for (unsigned i = list_members(l, layout, shard, members); i-- > 0;)
+        if (!peer_of(l, shard_table_target(l->table, members[i])))
+            return false;
+    return true;
 }
 
 static int by_chunk(const struct copy *a, const struct copy *b)
@@ -72,10 +97,65 @@ static int newest_first(const void *left, const void *right)
     return by_chunk(a, b) != 0 ? by_chunk(a, b) : chunk_version_compare(&b->version, &a->version);
 }
 
+static struct copy copy_of(const struct listing *l, uint8_t layout,
+                           const struct rec_chunk_inventory *row);
+
+static int compare_chunks(const void *left, const void *right)
+{
+    return by_chunk(left, right);
+}
+
+/* The highest seq of the chunk's replicas, which are sorted. False: it has none. */
+static bool find_replica(const struct copy *replicas, size_t count, const struct copy *of,
+                         uint64_t *ret_seq)
+{
+    const struct copy *found =
+        count ? bsearch(of, replicas, count, sizeof *replicas, compare_chunks) : NULL;
+    while (found && found > replicas && by_chunk(found - 1, of) == 0)
+        found--;
+    *ret_seq = found ? found->version.seq : 0;
+    return found != NULL;
+}
+
+/* Adds a copy for each chunk that is cold. It is if k parts have its newest bytes, or if there is
+ * any part and surely no replica. */
+static void fold_parts(struct lane *lane)
+{
+    struct listing *l = lane->listing;
+    struct found_part *parts = (void *)lane->parts.data;
+    size_t count = lane->parts.size / sizeof *parts,
+           replica_count = lane->found.size / sizeof(struct copy);
+    parts_sort(parts, count);
+    if (count > 0 && replica_count > 0)
+        qsort(lane->found.data, replica_count, sizeof(struct copy), newest_first);
+    for (size_t at = 0, used; at < count; at += used) {
+        struct folded best;
+        uint64_t seq;
+        used = parts_fold(parts + at, count - at, &best);
+        struct rec_chunk_inventory row = {.id = parts[at].chunk,
+                                          .version_epoch = UINT64_MAX,
+                                          .version_seq = best.cold.seq,
+                                          .length = best.cold.length};
+        struct copy one = copy_of(l, best.cold.warm_layout, &row);
+        bool has_replica = find_replica((void *)lane->found.data, replica_count, &one, &seq);
+        bool is_cold = best.is_whole
+                           ? best.cold.seq >= seq
+                           : !has_replica && have_all_replied(l, one.chunk.layout, lane->ask.shard);
+        struct fs_found_cold found = {row.id, is_cold ? best.cold : (struct cold){0}};
+        one.chunk.is_partial = !best.is_whole;
+        if (is_cold)
+            bytes_append(&lane->found, &one, sizeof one);
+        if (!l->table->shards[fs_chunk_cold(l->m->view, &row.id).layout])
+            bytes_append(&l->cold, &found, sizeof found);
+    }
+    bytes_clear(&lane->parts);
+}
+
 /* The newest copy stands for its chunk. Any one member may have lost its own (F7). */
 static void end_shard(struct lane *lane)
 {
     struct listing *l = lane->listing;
+    fold_parts(lane);
     struct copy *all = (void *)lane->found.data;
     size_t total = lane->found.size / sizeof *all, count = 0;
     if (total == 0)
@@ -100,13 +180,13 @@ static bool advance(struct lane *lane)
     struct listing *l = lane->listing;
     lane->ask.after = (struct chunk_id){0};
     while (!(lane->target = next_member(lane))) {
-        if (layout_next(lane->ask.layout) == 0) {
+        if (table_next(lane->ask.layout) == 0) {
             end_shard(lane);
             if (l->shard_next == l->table->shard_count)
                 return false;
             lane->ask = (struct msg_chunk_list){.shard = l->shard_next++};
         }
-        lane->ask.layout = layout_next(lane->ask.layout);
+        lane->ask.layout = table_next(lane->ask.layout);
         lane->member_next = 0;
     }
     return true;
@@ -114,17 +194,31 @@ static bool advance(struct lane *lane)
 
 /* A copy with a bad header has no version and no length. It counts as whole, as it does once its
  * server has given it up. So its file reads an error there, and not an older chunk. */
-static struct copy copy_of(const struct lane *lane, const struct rec_chunk_inventory *row)
+static struct copy copy_of(const struct listing *l, uint8_t layout,
+                           const struct rec_chunk_inventory *row)
 {
-    const struct listing *l = lane->listing;
     bool is_bad = row->version_epoch == 0;
     return (struct copy){{.id = row->id,
                           .length = is_bad ? CHUNK_SIZE : row->length,
-                          .layout = lane->ask.layout,
+                          .layout = layout,
                           .is_newer = row->version_seq > l->seq_of_backup,
                           .is_after_restore = row->version_seq > l->seq_of_restore,
                           .is_draft = !is_bad && chunk_seq_is_draft(row->version_seq)},
                          {row->version_epoch, row->version_seq}};
+}
+
+/* A part without a header says nothing. */
+static void note_row(struct lane *lane, const struct rec_chunk_inventory *row)
+{
+    struct copy one = copy_of(lane->listing, lane->ask.layout, row);
+    struct found_part part = {.chunk = part_chunk(&row->id),
+                              .cold = cold_of_version(lane->ask.layout, one.version),
+                              .number = (uint8_t)part_number(&row->id),
+                              .is_flawed = row->suspect != 0};
+    if (!layout_is_cold(lane->ask.layout))
+        bytes_append(&lane->found, &one, sizeof one);
+    else if (cold_is_valid(&part.cold))
+        bytes_append(&lane->parts, &part, sizeof part);
 }
 
 static void ask(struct lane *lane);
@@ -137,8 +231,7 @@ static void on_list(void *arg, struct rpc_reply *reply)
     struct rec_chunk_inventory row;
     int status = reply->status ? reply->status : decode_resync_inventory_r(reply->body, &r);
     while (status == 0 && rec_chunk_inventory_next(&r.chunks.raw, &row)) {
-        struct copy one = copy_of(lane, &row);
-        bytes_append(&lane->found, &one, sizeof one);
+        note_row(lane, &row);
         lane->ask.after = row.id;
     }
     if (status != 0)
@@ -175,9 +268,10 @@ int restore_list_chunks(struct metaserver *m, const struct shard_table *table,
                         .why = why};
     struct lane lanes[LANES];
     for (unsigned i = 0; i < LANES; i++) {
-        lanes[i] = (struct lane){.listing = &l,
-                                 .ask.layout = layout_of(CLASS_COUNT - 1, COPIES_MAX),
-                                 .member_next = UINT_MAX};
+        lanes[i] =
+            (struct lane){.listing = &l,
+                          .ask.layout = layout_of_code(CLASS_COUNT - 1, DATA_PARTS_MAX, PARITY_MAX),
+                          .member_next = UINT_MAX};
         if (advance(&lanes[i]))
             ask(&lanes[i]);
     }
@@ -185,10 +279,16 @@ int restore_list_chunks(struct metaserver *m, const struct shard_table *table,
         loop_run(m->loop);
     if (l.under_way > 0) /* a signal */
         exit(1);
-    for (unsigned i = 0; i < LANES; i++)
+    for (unsigned i = 0; i < LANES; i++) {
         bytes_release(&lanes[i].found);
-    if (l.status != 0)
+        bytes_release(&lanes[i].parts);
+    }
+    if (l.status != 0) {
         bytes_release(&l.newer);
+        bytes_release(&l.cold);
+    }
+    seen->cold = (void *)l.cold.data;
+    seen->cold_count = l.cold.size / sizeof *seen->cold;
     seen->newer = (void *)l.newer.data;
     seen->newer_count = l.newer.size / sizeof *seen->newer;
     return l.status;

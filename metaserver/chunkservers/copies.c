@@ -33,6 +33,7 @@ struct copies *copies_create(struct metaserver *m)
 {
     struct copies *c = xcalloc(1, sizeof *c);
     map_init(&c->by_inode, random_u64());
+    map_init(&c->stripes, 0);
     map_init(&c->tasks.copiers, random_u64());
     for (unsigned i = 0; i < MOVING_LISTS; i++)
         list_init(&c->files[i]);
@@ -156,7 +157,7 @@ static void try_again(struct metaserver *m, struct moving *f)
     int status = copies_look(meta_view(m), f->inode, &item);
     if (status != 0) {
         moving_put_off(m, f, status);
-    } else if (layout_wish_is_met(run->walk.wanted.wish, item.attr.layout)) {
+    } else if (!copies_is_needed(meta_view(m), &run->walk.wanted, f->inode, item.attr.layout)) {
         moving_drop(m, f);
     } else {
         moving_insist(m, f, &item);
@@ -171,7 +172,11 @@ static void tend_files(struct metaserver *m)
     struct copies *c = m->copies;
     uint64_t now = loop_now_ms(), lost;
     while ((lost = copy_tasks_find_lost(&c->tasks, fs_shard_table(m->fs))) != 0)
-        moving_put_off(m, map_get(&c->by_inode, lost), -ERR_UNAVAILABLE);
+        if (!cooling_on_lost_task(m, lost))
+            moving_put_off(m, map_get(&c->by_inode, lost), -ERR_UNAVAILABLE);
+    for (unsigned i = 0; i < JOBS_RUNNING_MAX; i++)
+        if (c->runs[i].cooling)
+            cooling_tend(m, c->runs[i].cooling);
     LIST_EACH_OF(struct moving, f, &c->files[MOVING_HUNGRY], node) {
         if (!delegs_is_pin_kept(m, f->inode))
             moving_put_off(m, f, -ERR_FILE_OPEN);
@@ -278,16 +283,23 @@ static void on_job_ended(struct metaserver *m, void *arg, int status)
     run->is_ending = false;
 }
 
-static void end_job(struct metaserver *m, struct copies_run *run)
+static void end_job(struct metaserver *m, struct copies_run *run, const struct msg_job_end *end)
 {
     const struct job *j = fs_job(m->fs, run->job);
-    log_info("job.end", "job=%u files=%u bytes=%llu refused=%llu lost=%u: nothing is left to do",
+    if (run->is_ending)
+        return;
+    log_info("job.end", "job=%u files=%u bytes=%llu refused=%llu lost=%llu: nothing is left to do",
              run->job, j->slots_done, (unsigned long long)j->bytes_done,
-             (unsigned long long)run->walk.refused, run->lost_seen);
+             (unsigned long long)end->refused, (unsigned long long)end->lost);
     run->is_ending = true;
-    changes_propose(
-        m, MESSAGE(job_end, .job = run->job, .refused = run->walk.refused, .lost = run->lost_seen),
-        on_job_ended, run);
+    changes_propose(m, MESSAGE_OF(job_end, end), on_job_ended, run);
+}
+
+static void cool_on(struct metaserver *m, struct copies_run *run, unsigned looks)
+{
+    struct msg_job_end end = {.job = run->job};
+    if (cooling_go_on(m, run->cooling, looks, &end) && run->is_running)
+        end_job(m, run, &end);
 }
 
 static void go_on(struct metaserver *m, struct copies_run *run, unsigned looks)
@@ -301,8 +313,10 @@ static void go_on(struct metaserver *m, struct copies_run *run, unsigned looks)
         return;
     if (run->has_found || run->walk.is_disturbed)
         begin_walk(run);
-    else if (!run->is_ending)
-        end_job(m, run);
+    else
+        end_job(m, run,
+                &(struct msg_job_end){
+                    .job = run->job, .refused = run->walk.refused, .lost = run->lost_seen});
 }
 
 /* ---- jobs ---- */
@@ -319,6 +333,7 @@ static void end_run(struct metaserver *m, struct copies_run *run)
         }
     if (c->changes.run == run && !c->changes.is_proposed)
         clear(m, &c->changes);
+    cooling_destroy(m, run->cooling);
     copies_walk_release(&run->walk);
     copies_walk_release(&run->count);
     *run = (struct copies_run){.job = 0, .is_ending = run->is_ending};
@@ -340,7 +355,10 @@ static void begin_run(struct copies *c, const struct job *j)
             continue;
         run->job = j->number;
         run->walk.wanted = j->of_copies;
-        begin_walk(run);
+        if (job_cools(j))
+            run->cooling = cooling_create(run, j);
+        else
+            begin_walk(run);
         return;
     }
 }
@@ -398,10 +416,13 @@ void copies_tick(struct metaserver *m)
     if (!may_begin(m))
         return;
     tend_files(m);
+    cooling_start_daily(m);
     c->turn++;
     for (unsigned i = 0; i < JOBS_RUNNING_MAX; i++) {
         struct copies_run *run = &c->runs[(c->turn + i) % JOBS_RUNNING_MAX];
-        if (run->job && run->is_running)
+        if (run->cooling)
+            cool_on(m, run, LOOKS_MAX / (c->running + 1) + 1);
+        else if (run->job && run->is_running)
             go_on(m, run, LOOKS_MAX / c->running + 1);
         else if (run->job) /* paused: the operator still wants to see what is left */
             count(m, run, LOOKS_MAX / JOBS_RUNNING_MAX);
@@ -428,6 +449,7 @@ void copies_destroy(struct metaserver *m)
     loop_timer_stop(&c->soon);
     copy_tasks_release(&c->tasks);
     map_release(&c->by_inode);
+    map_release(&c->stripes);
     free(c);
 }
 
@@ -442,6 +464,8 @@ void copies_info(const struct metaserver *m, uint32_t job, struct rec_job_info *
     ret->slots_left = run->left.files < UINT32_MAX ? (uint32_t)run->left.files : UINT32_MAX;
     ret->chunks_left = run->left.chunks;
     ret->bytes_left = run->left.bytes;
+    if (run->cooling)
+        ret->slots_moving = cooling_count(m, run->cooling, (uint32_t[JOB_REASONS_END]){0});
     for (unsigned i = 0; i < MOVING_LISTS; i++)
         LIST_EACH_OF(const struct moving, f, &m->copies->files[i], node) {
             ret->slots_moving += f->run == run - m->copies->runs && f->state != MOVING_WAITING;
@@ -459,6 +483,8 @@ unsigned copies_blocked(const struct metaserver *m, uint32_t job, struct rec_job
         }
     if (run)
         files[JOB_OTHER_JOB] = run->others;
+    if (run && run->cooling)
+        (void)cooling_count(m, run->cooling, files);
     /* A new table, a new epoch or a timeout also keeps a file waiting, with no server down. */
     if (files[JOB_NO_SOURCE] > 0 &&
         cluster_summarize(fs_shard_table(m->fs), fs_layouts_unused(m->fs)).unavailable == 0) {

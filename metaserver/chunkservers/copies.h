@@ -4,6 +4,7 @@
  *
  *   copies.c       starts and ends jobs, and walks their trees
  *   copies_file.c  takes one file from copies_begin to copies_end
+ *   cooling.c      takes the chunks of a job that cools from cold_seal to cold_commit
  *   copy_tasks.c   assigns each chunk to a target that copies it
  *
  * This state is not replicated: the next leader begins a new walk. Runs on the loop. */
@@ -53,6 +54,11 @@ void copy_tasks_release(struct copy_tasks *t);
  * enough work. -ERR_UNAVAILABLE: none is up, or the new chunk's shard has no in-sync target. */
 int copy_tasks_give(struct copy_tasks *t, const struct shard_table *table, struct copy_task *task,
                     uint64_t rate);
+/* Gives each member of the chunk's cold shard the task to make its part. `turn` chooses the replica
+ * that they read. Errors as above, and -ERR_NOT_SYNCED: that shard is not whole. */
+int copy_tasks_give_parts(struct copy_tasks *t, const struct shard_table *table,
+                          const struct copy_task *task, unsigned turn, uint64_t rate);
+
 /* Removes a finished task, and returns it. False if this process of the target has no such task. */
 bool copy_tasks_take(struct copy_tasks *t, uint32_t target, uint64_t incarnation, uint64_t number,
                      struct copy_task *ret_task);

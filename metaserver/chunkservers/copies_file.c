@@ -2,6 +2,7 @@
  * the results, and proposes copies_end. After a failure it schedules another try. */
 #include "common/base/xalloc.h"
 #include "metaserver/chunkservers/copies_private.h"
+#include "metaserver/fs/cold/cold.h"
 #include "metaserver/sessions/changes.h"
 #include "metaserver/sessions/delegs.h"
 
@@ -305,6 +306,7 @@ static void give_chunks(struct metaserver *m, struct moving *f)
             break;
         struct copy_task task = {.ask = {.id = id,
                                          .layout = f->item.attr.layout,
+                                         .cold = fs_chunk_cold(meta_view(m), &id),
                                          .new_layout = f->layout,
                                          .new_inode = id.inode != f->inode ? f->inode : 0,
                                          .new_generation = f->generation,
@@ -354,6 +356,8 @@ void copies_on_heartbeat(struct metaserver *m, const struct msg_heartbeat *ask)
     while (rec_copy_result_next(&cursor, &result)) {
         if (!copy_tasks_take(&c->tasks, ask->target, ask->incarnation, result.task, &task))
             continue; /* a repeated result, or the file was put off */
+        if (cooling_on_result(m, &task, &result))
+            continue;
         struct moving *f = map_get(&c->by_inode, task.file);
         CHECK(f != NULL && f->state == MOVING_COPYING);
         jobs_copied(m, c->runs[f->run].job, result.bytes);

@@ -74,6 +74,7 @@ struct copies_left {
 struct copies_run {
     uint32_t job; /* 0 = free */
     bool is_running, is_ending;
+    struct cooling *cooling; /* of a job that cools, which uses no walk and has no files in hand */
     struct copies_walk walk;
     struct copies_walk count; /* a second walk, ahead of the first, that counts the work */
     bool has_found;           /* this walk has found work, so another must follow */
@@ -93,6 +94,8 @@ struct copies {
     struct copies_run runs[JOBS_RUNNING_MAX];
     struct copy_tasks tasks;
     struct map by_inode; /* inode -> struct moving */
+    struct map stripes;  /* of cooling.c, by the key that their tasks have as `file` */
+    uint64_t last_stripe, look_at_rules_ms;
     struct list files[MOVING_LISTS];
     uint64_t look_at_lost_ms;
     uint64_t barred_bytes, barred_until_ms; /* of the files whose writers may be barred now */
@@ -123,6 +126,26 @@ void moving_begin(struct metaserver *m, struct moving *f, const struct copies_it
 void moving_end(struct metaserver *m, struct moving *f);
 /* Issues tasks for the hungry files, as far as targets have room. */
 void moving_feed(struct metaserver *m);
+/* ---- cooling.c ---- */
+
+struct cooling *cooling_create(struct copies_run *run, const struct job *job);
+void cooling_destroy(struct metaserver *m, struct cooling *take_cooling); /* NULL is allowed */
+/* Counts the work, and takes further chunks in hand. True if nothing is left; `end` has the counts.
+ */
+bool cooling_go_on(struct metaserver *m, struct cooling *c, unsigned looks,
+                   struct msg_job_end *end);
+/* Advances the chunks in hand. */
+void cooling_tend(struct metaserver *m, struct cooling *c);
+/* A task has ended, or its target is gone. False: the task is of a moving file. */
+bool cooling_on_result(struct metaserver *m, const struct copy_task *task,
+                       const struct rec_copy_result *result);
+bool cooling_on_lost_task(struct metaserver *m, uint64_t key);
+/* Adds the chunks in hand to `blocked`, by their reason. Returns how many are being made. */
+uint32_t cooling_count(const struct metaserver *m, const struct cooling *c,
+                       uint32_t blocked[JOB_REASONS_END]);
+/* Starts the job for all rules, once a day. */
+void cooling_start_daily(struct metaserver *m);
+
 /* copies.c. Advances the files in hand within a few ms, without waiting for the next tick. */
 void copies_hurry(struct copies *c);
 bool copies_is_of_this_term(const struct metaserver *m, uint64_t term);

@@ -46,6 +46,18 @@ static bool has_room(const struct copier *c, uint32_t length, uint64_t rate)
     return !c || c->count == 0 || (c->count < COPY_TASKS_MAX && c->bytes + length <= most);
 }
 
+/* The targets that can read the chunk. Any member can read a cold one. */
+static unsigned list_readers(const struct shard_table *table, const struct rec_copy_task *ask,
+                             uint32_t shard, uint32_t ret[SLOTS_MAX])
+{
+    struct chain_view chain = shard_table_chain(table, ask->layout, shard);
+    const struct shard *cold = shard_table_shard(table, ask->cold.layout, shard);
+    unsigned count = cold ? layout_copies(ask->cold.layout) : chain.reader_count;
+    for (unsigned i = 0; i < count; i++)
+        ret[i] = cold ? cold->slot[i].target : chain.reader[i];
+    return count;
+}
+
 /* Chooses the source with the least work. Each retry raises the generation by FS_MOVE_STEP, and so
  * breaks a tie differently. Otherwise it would read the same bad copy again. */
 static int choose(const struct copy_tasks *t, const struct shard_table *table,
@@ -53,14 +65,15 @@ static int choose(const struct copy_tasks *t, const struct shard_table *table,
 {
     const struct rec_copy_task *ask = &task->ask;
     uint32_t shard = ring_shard_of_chunk(ask->id.inode, ask->id.index, table->shard_count);
-    struct chain_view from = shard_table_chain(table, ask->layout, shard);
+    uint32_t readers[SLOTS_MAX];
+    unsigned count = list_readers(table, ask, shard, readers);
     struct chain_view to = shard_table_chain(table, ask->new_layout, shard);
     uint64_t least = UINT64_MAX;
     bool is_any_up = false;
     if (to.insync_count == 0)
         return -ERR_UNAVAILABLE;
-    for (unsigned i = 0; i < from.reader_count; i++) {
-        uint32_t id = from.reader[(i + ask->new_generation / FS_MOVE_STEP) % from.reader_count];
+    for (unsigned i = 0; i < count; i++) {
+        uint32_t id = readers[(i + ask->new_generation / FS_MOVE_STEP) % count];
         const struct target *target = shard_table_target(table, id);
         const struct copier *c = map_get(&t->copiers, id);
         if (!target || target->state != TARGET_UP)
@@ -75,13 +88,15 @@ static int choose(const struct copy_tasks *t, const struct shard_table *table,
     return least != UINT64_MAX ? 0 : is_any_up ? -ERR_BUSY : -ERR_UNAVAILABLE;
 }
 
-int copy_tasks_give(struct copy_tasks *t, const struct shard_table *table, struct copy_task *task,
-                    uint64_t rate)
+/* True if the target has restarted. Its old tasks must be dropped first. */
+static bool has_old_tasks(const struct copy_tasks *t, const struct target *target)
 {
-    const struct target *target = NULL;
-    int status = choose(t, table, task, rate, &target);
-    if (status != 0)
-        return status;
+    const struct copier *c = map_get(&t->copiers, target->id);
+    return c && c->incarnation != target->incarnation;
+}
+
+static void assign(struct copy_tasks *t, const struct target *target, struct copy_task *task)
+{
     struct copier *c = map_get(&t->copiers, target->id);
     if (!c) {
         c = xcalloc(1, sizeof *c);
@@ -89,12 +104,46 @@ int copy_tasks_give(struct copy_tasks *t, const struct shard_table *table, struc
         c->incarnation = target->incarnation;
         (void)map_put(&t->copiers, target->id, c);
     }
-    if (c->incarnation != target->incarnation)
-        return -ERR_BUSY; /* it has restarted; its old tasks must be dropped first */
     task->ask.task = ++t->last;
     c->tasks[c->count++] = *task;
     c->bytes += task->ask.length;
     t->copiers_of[task->run] += c->by_run[task->run]++ == 0;
+}
+
+int copy_tasks_give(struct copy_tasks *t, const struct shard_table *table, struct copy_task *task,
+                    uint64_t rate)
+{
+    const struct target *target = NULL;
+    int status = choose(t, table, task, rate, &target);
+    if (status != 0 || has_old_tasks(t, target))
+        return status != 0 ? status : -ERR_BUSY;
+    assign(t, target, task);
+    return 0;
+}
+
+int copy_tasks_give_parts(struct copy_tasks *t, const struct shard_table *table,
+                          const struct copy_task *task, unsigned turn, uint64_t rate)
+{
+    struct copy_task one = *task;
+    const struct rec_copy_task *ask = &task->ask;
+    uint32_t shard = ring_shard_of_chunk(ask->id.inode, ask->id.index, table->shard_count);
+    struct chain_view from = shard_table_chain(table, ask->layout, shard);
+    const struct shard *to = shard_table_shard(table, ask->new_layout, shard);
+    if (!shard_cold_is_whole(to, ask->new_layout))
+        return -ERR_NOT_SYNCED;
+    if (from.reader_count == 0 || shard_table_target(table, from.reader[0])->state != TARGET_UP)
+        return -ERR_UNAVAILABLE;
+    for (unsigned i = 0; i < layout_copies(ask->new_layout); i++) {
+        const struct target *target = shard_table_target(table, to->slot[i].target);
+        if (has_old_tasks(t, target) ||
+            !has_room(map_get(&t->copiers, target->id), ask->length, rate))
+            return -ERR_BUSY;
+    }
+    one.ask.replica = from.reader[(turn + ask->id.index) % from.reader_count];
+    for (unsigned i = 0; i < layout_copies(ask->new_layout); i++) {
+        one.ask.part = (uint8_t)stripe_part_at(&ask->id, ask->new_layout, i);
+        assign(t, shard_table_target(table, to->slot[i].target), &one);
+    }
     return 0;
 }
 

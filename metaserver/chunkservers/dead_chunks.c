@@ -5,6 +5,7 @@
 
 #include "common/base/log.h"
 #include "common/base/xalloc.h"
+#include "metaserver/fs/cold/cold.h"
 #include "metaserver/sessions/changes.h"
 #include "metaserver/sessions/delegs.h"
 #include "metaserver/sessions/private_inodes.h"
@@ -31,6 +32,44 @@ static int asker_check(const struct metaserver *m, const struct msg_inventory_ch
     return ask->chunks.count <= CHUNKS_MAX ? 0 : -ERR_INVALID;
 }
 
+/* True if each member of the cold shard is in sync, and has lost nothing. */
+static bool are_parts_good(const struct metaserver *m, uint8_t layout, uint32_t shard)
+{
+    const struct shard_table *t = fs_shard_table(m->fs);
+    const struct shard *s = shard_table_shard(t, layout, shard);
+    bool are_good = shard_cold_is_whole(s, layout);
+    for (unsigned i = 0; are_good && i < layout_copies(layout); i++) {
+        const struct target_report *h = targets_report(m, s->slot[i].target);
+        are_good = h && h->has_figures && h->table_version >= s->changed_version &&
+                   h->figures.lost_chunks == 0;
+    }
+    return are_good;
+}
+
+/* The target had another slot of this shard before. */
+static bool is_of_other_slot(const struct metaserver *m, uint32_t target,
+                             const struct rec_chunk_ref *part)
+{
+    struct chunk_id id = part_chunk(&part->id);
+    const struct shard *s = shard_table_shard(fs_shard_table(m->fs), part->layout, part->shard);
+    int slot = s ? shard_cold_slot(s, part->layout, target) : -1;
+    return slot >= 0 && stripe_part_at(&id, part->layout, (unsigned)slot) != part_number(&part->id);
+}
+
+/* E9: the parts of a warm chunk may be those of a try under way, so they live as long as it does.
+ */
+static int is_dead_row(struct metaserver *m, uint32_t target, const struct rec_chunk_ref *row,
+                       bool *ret_dead)
+{
+    struct chunk_id id = layout_is_cold(row->layout) ? part_chunk(&row->id) : row->id;
+    struct cold cold = fs_chunk_cold(meta_view(m), &id);
+    if (cold.layout == 0)
+        return fs_chunk_is_dead(meta_view(m), &id, private_session(m, id.inode), ret_dead);
+    *ret_dead = (cold.layout != row->layout || is_of_other_slot(m, target, row)) &&
+                are_parts_good(m, cold.layout, row->shard);
+    return 0;
+}
+
 static int find_dead(struct metaserver *m, const struct msg_inventory_check *ask,
                      struct rec_chunk_ref *dead, uint32_t *ret_count)
 {
@@ -40,8 +79,7 @@ static int find_dead(struct metaserver *m, const struct msg_inventory_check *ask
     int status = 0;
     while (status == 0 && rec_chunk_ref_next(&at, &row)) {
         bool is_dead = false;
-        status =
-            fs_chunk_is_dead(meta_view(m), &row.id, private_session(m, row.id.inode), &is_dead);
+        status = is_dead_row(m, ask->target, &row, &is_dead);
         if (status == 0 && is_dead)
             dead[count++] = row;
     }

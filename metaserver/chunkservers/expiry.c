@@ -16,6 +16,7 @@
 #include "metaserver/chunkservers/targets.h"
 #include "metaserver/cluster/trash_plan.h"
 #include "metaserver/fs/servers/job.h"
+#include "metaserver/fs/cold/cold.h"
 #include "metaserver/sessions/changes.h"
 
 #include "common/base/banned.h"
@@ -207,10 +208,11 @@ static void add_costs(struct metaserver *m, const struct fs_trashed *file)
     for (uint32_t n = 0, from = 0;
          n < file->chunk_count && fs_next_chunk(meta_view(m), file->inode, from, &id) == 0;
          n++, from = id.index + 1) {
-        const struct shard *s = shard_table_shard(
-            t, file->layout, ring_shard_of_chunk(id.inode, id.index, t->shard_count));
-        for (unsigned i = 0; s && i < layout_copies(file->layout); i++)
-            add_cost(m->expiry, file, s->slot[i].target, 1);
+        uint8_t cold = fs_chunk_cold(meta_view(m), &id).layout, layout = cold ? cold : file->layout;
+        const struct shard *s =
+            shard_table_shard(t, layout, ring_shard_of_chunk(id.inode, id.index, t->shard_count));
+        for (unsigned i = 0; s && i < layout_copies(layout); i++)
+            add_cost(m->expiry, file, s->slot[i].target, 1.0 / layout_needed(layout));
     }
 }
 

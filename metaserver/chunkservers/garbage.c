@@ -87,6 +87,8 @@ static void add_chunk(struct garbage *c, uint32_t target, const struct rec_chunk
 
 static bool is_settled(const struct shard_table *t, const struct shard *s, unsigned layout)
 {
+    if (layout_is_cold(layout)) /* a member that misses a delete learns it from its inventory */
+        return true;
     if (s->move.incoming) /* the incoming target would miss the delete */
         return false;
     for (unsigned slot = 0; slot < layout_copies(layout); slot++) {

@@ -105,22 +105,19 @@ static void make_sources(struct pace *p, const struct shard_table *t)
     p->source_count = t->target_count;
 }
 
-static void count_sends(struct pace *p, const struct fs *fs, unsigned layout, uint32_t number)
+/* `sender` fills `count` members of the shard; `is_moving`: one is its incoming target. */
+static void add_sends(struct pace *p, const struct fs *fs, const struct shard *s, uint32_t sender,
+                      unsigned count, bool is_moving)
 {
-    const struct shard_table *t = fs_shard_table(fs);
-    const struct shard *s = &t->shards[layout][number];
-    struct chain_view chain = shard_table_chain(t, layout, number);
-    if (chain.insync_count == 0 || chain.member_count == chain.insync_count)
-        return;
-    struct pace_source *source = source_of(p, chain.member[chain.insync_count - 1]);
+    struct pace_source *source = source_of(p, sender);
     CHECK(source != NULL);
     if (source->sends == 0) {
         source->shares = 0;
         memset(source->moves, 0, sizeof source->moves);
     }
-    source->sends += chain.member_count - chain.insync_count;
+    source->sends += count;
     source->shares = source->sends;
-    if (!s->move.incoming || s->move.state != SLOT_SYNCING)
+    if (!is_moving)
         return;
     const struct job *j = fs_job_draining(fs, s->move.outgoing);
     const struct pace_run *run = j ? run_of(p, j->number) : NULL;
@@ -128,11 +125,28 @@ static void count_sends(struct pace *p, const struct fs *fs, unsigned layout, ui
         source->moves[run - p->runs]++;
 }
 
+/* A member of a cold shard fills itself, so the limits are its own. */
+static void count_sends(struct pace *p, const struct fs *fs, unsigned layout, uint32_t number)
+{
+    const struct shard_table *t = fs_shard_table(fs);
+    const struct shard *s = &t->shards[layout][number];
+    struct chain_view chain = shard_table_chain(t, layout, number);
+    bool is_moving = s->move.incoming && s->move.state == SLOT_SYNCING;
+    if (chain.insync_count > 0 && chain.member_count > chain.insync_count)
+        add_sends(p, fs, s, chain.member[chain.insync_count - 1],
+                  chain.member_count - chain.insync_count, is_moving);
+    if (layout_is_cold(layout) && is_moving)
+        add_sends(p, fs, s, s->move.incoming, 1, true);
+    for (unsigned i = 0; layout_is_cold(layout) && i < layout_copies(layout); i++)
+        if (s->slot[i].state == SLOT_SYNCING)
+            add_sends(p, fs, s, s->slot[i].target, 1, false);
+}
+
 static void look_at_table(struct pace *p, const struct fs *fs)
 {
     const struct shard_table *t = fs_shard_table(fs);
     make_sources(p, t);
-    LAYOUT_EACH(layout)
+    TABLE_EACH(layout)
         for (uint32_t n = 0; t->shards[layout] && n < t->shard_count; n++)
             count_sends(p, fs, layout, n);
     for (unsigned r = 0; r < JOBS_RUNNING_MAX; r++) {

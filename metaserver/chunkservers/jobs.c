@@ -10,6 +10,7 @@
 #include "common/base/log.h"
 #include "common/base/xalloc.h"
 #include "metaserver/chunkservers/targets.h"
+#include "metaserver/cluster/code_plan.h"
 #include "metaserver/sessions/changes.h"
 
 enum {
@@ -338,6 +339,50 @@ static int may_start(struct metaserver *m, const struct msg_job_start *ask, stru
     return -ERR_REFUSED;
 }
 
+static struct msg_code_plan_r plan_code(struct metaserver *m, uint8_t layout, unsigned copies)
+{
+    struct leader_view look;
+    targets_look(m, &look);
+    struct msg_code_plan_r plan = code_plan_make(&look.view, layout, copies);
+    targets_look_end(&look);
+    return plan;
+}
+
+void jobs_on_code_plan(struct metaserver *m, struct rpc_request *take_request)
+{
+    struct msg_code_plan ask;
+    struct err_text why = {""};
+    int status = decode_code_plan(take_request->body, &ask);
+    if (status == 0)
+        status = layout_is_cold(ask.layout) && ask.copies >= 1 && ask.copies <= COPIES_MAX
+                     ? may_reckon(m, &why)
+                     : -ERR_INVALID;
+    if (status != 0) {
+        rpc_reply_error(take_request, status, why.text, NULL);
+        return;
+    }
+    struct msg_code_plan_r plan = plan_code(m, ask.layout, ask.copies);
+    rpc_answer(take_request, MESSAGE_OF(code_plan_r, &plan));
+}
+
+static int may_start_cold(struct metaserver *m, const struct msg_job_start *ask,
+                          struct err_text *why)
+{
+    if (fs_client_level(m->fs) < LEVEL_CLASSES)
+        return err_set(ERR_REFUSED, why,
+                       "cold chunks need all servers and clients at level %d; see: cairn upgrade",
+                       LEVEL_CLASSES);
+    if (!layout_is_cold(ask->cold_layout))
+        return 0;
+    int status = may_reckon(m, why);
+    if (status == 0)
+        status = targets_suffice(m, ask->cold_layout, why);
+    if (status != 0 || ask->force || plan_code(m, ask->cold_layout, 1).survives_server)
+        return status;
+    return err_set(ERR_REFUSED, why, "%s would not survive the loss of a server",
+                   layout_text(ask->cold_layout).text);
+}
+
 static int may_start_copies(struct metaserver *m, const struct msg_job_start *ask,
                             struct err_text *why)
 {
@@ -345,6 +390,8 @@ static int may_start_copies(struct metaserver *m, const struct msg_job_start *as
                                 .wish = {ask->copies, ask->disks},
                                 .is_recursive = ask->recursive != 0,
                                 .uid = ask->uid};
+    if (ask->goal != GOAL_LAYOUT)
+        return may_start_cold(m, ask, why);
     int status = copies_check_jobs(m, &wanted, why);
     return status == 0 ? copies_check_wish(m, ask->inode, wanted.wish, why) : status;
 }
@@ -450,6 +497,7 @@ static void fill_job(const struct metaserver *m, const struct cluster_view *view
         .bytes_done = j->bytes_done,
         .copies = j->of_copies.wish.copies,
         .disks = j->of_copies.wish.disks,
+        .goal = j->of_copies.goal,
         .path = slice_str(j->of_copies.path),
         .refused = j->of_copies.refused,
         .lost = j->of_copies.lost,

@@ -81,6 +81,7 @@ void jobs_tick(struct metaserver *m);
 /* The handlers of job_plan, job_list, job_start and target_remove. */
 void jobs_on_plan(struct metaserver *m, struct rpc_request *take_request);
 void jobs_on_list(struct metaserver *m, struct rpc_request *take_request);
+void jobs_on_code_plan(struct metaserver *m, struct rpc_request *take_request);
 void jobs_on_start(struct metaserver *m, struct rpc_request *take_request);
 void jobs_on_remove(struct metaserver *m, struct rpc_request *take_request);
 /* Record bytes that a heartbeat reports, as pace_sent and pace_copied do. */

@@ -61,8 +61,15 @@ static void explain(const struct shard_table *table, const struct rec_job_check 
             need, have);
         break;
     case JOB_CHECK_COPIES:
-        add(why, "files with %llu replicas need as many servers and %llu would stay: add a server",
-            need, have);
+        if (layout_is_cold(c->layout))
+            add(why,
+                "%s needs %llu disks, at most %u on a server, and %llu would stay: add a server, "
+                "or run cairn storage warm",
+                layout_text(c->layout).text, need, layout_parity(c->layout), have);
+        else
+            add(why,
+                "files with %llu replicas need as many servers and %llu would stay: add a server",
+                need, have);
         break;
     case JOB_CHECK_ZONES:
         add(why, "copies stand in %llu zones and %llu would stay: add a server in another zone",
@@ -83,7 +90,7 @@ static void explain(const struct shard_table *table, const struct rec_job_check 
 static bool is_said(const struct drain_plan *plan, const struct rec_job_check *c)
 {
     const struct rec_job_check *first = plan->checks;
-    for (; c->check == JOB_CHECK_COPIES && first < c; first++)
+    for (; c->check == JOB_CHECK_COPIES && !layout_is_cold(c->layout) && first < c; first++)
         if (first->check == JOB_CHECK_SERVERS && !first->is_good && first->need == c->need &&
             first->disk_class == c->disk_class)
             return true;
@@ -111,6 +118,9 @@ void jobs_explain(const struct shard_table *table, const struct drain_plan *plan
 static bool is_only_copy(const struct shard *s, unsigned layout, uint32_t target)
 {
     bool here = false;
+    if (layout_is_cold(layout))
+        return shard_cold_in_sync(s, layout) - shard_has_in_sync(s, layout, target) <
+               layout_needed(layout);
     for (unsigned i = 0; i < layout_copies(layout); i++) {
         if (s->slot[i].state != SLOT_INSYNC && s->slot[i].state != SLOT_LEAVING)
             continue;
@@ -129,7 +139,7 @@ int jobs_may_remove(const struct shard_table *table, uint32_t target, bool data_
     enum slot_state state;
     if (!t || t->state == TARGET_OUT)
         return 0;
-    LAYOUT_EACH(layout)
+    TABLE_EACH(layout)
         for (uint32_t n = 0; table->shards[layout] && n < table->shard_count; n++) {
             const struct shard *s = &table->shards[layout][n];
             if (s->epoch == 0 || !shard_has_member(s, layout, target, &state))

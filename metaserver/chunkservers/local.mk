@@ -2,6 +2,7 @@
 noinst_LIBRARIES += %D%/libchunkservers.a
 %C%_libchunkservers_a_SOURCES = \
     %D%/allowlist.c %D%/allowlist.h \
+    %D%/cooling.c \
     %D%/copies.c %D%/copies.h \
     %D%/copies_assert.c \
     %D%/copies_file.c \

@@ -472,14 +472,16 @@ void targets_look(const struct metaserver *m, struct leader_view *ret_look)
     MAP_EACH(e, &m->target_reports)
         views[count++] = view_of(e->value);
     qsort(views, count, sizeof *views, compare_views);
-    *ret_look = (struct leader_view){.targets = views,
-                                     .view = {.table = fs_shard_table(m->fs),
-                                              .targets = views,
-                                              .target_count = count,
-                                              .unused = fs_layouts_unused(m->fs),
-                                              .wanted = fs_layouts_wanted(m->fs),
-                                              .now_ms = loop_now_ms(),
-                                              .leader_since_ms = m->leader_ready_ms}};
+    *ret_look =
+        (struct leader_view){.targets = views,
+                             .view = {.table = fs_shard_table(m->fs),
+                                      .targets = views,
+                                      .target_count = count,
+                                      .unused = fs_layouts_unused(m->fs),
+                                      .wanted = fs_layouts_wanted(m->fs),
+                                      .holds_deletes = fs_config(m->fs, CONFIG_hold_deletes) != 0,
+                                      .now_ms = loop_now_ms(),
+                                      .leader_since_ms = m->leader_ready_ms}};
     look_at_drains(m, ret_look);
 }
 
@@ -557,7 +559,7 @@ int targets_suffice(const struct metaserver *m, unsigned layout, struct err_text
     const struct shard_table *t = fs_shard_table(m->fs);
     struct layout_set wanted = fs_layouts_wanted(m->fs);
     unsigned count = 0;
-    if (!layout_is_valid(layout) || t->shards[layout])
+    if (!layout_is_table(layout) || t->shards[layout])
         return 0;
     layout_set_add(&wanted, (uint8_t)layout);
     if (!shard_table_fits(t, wanted))
@@ -575,6 +577,9 @@ int targets_suffice(const struct metaserver *m, unsigned layout, struct err_text
             layout_copies(layout), disk_class_name(layout_class(layout)));
     if (count >= layout_copies(layout))
         return 0;
+    if (layout_is_cold(layout))
+        return err_set(ERR_REFUSED, why, "%s needs %u disks that are up and stay; there are %u",
+                       layout_text(layout).text, layout_copies(layout), count);
     return err_set(ERR_REFUSED, why,
                    "%u replicas need as many %s%s that are up and stay; there are %u",
                    layout_copies(layout), layout_class(layout) ? "disks" : "chunkservers",

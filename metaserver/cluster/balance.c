@@ -16,9 +16,9 @@ struct balance {
     uint8_t disk_class;
     uint64_t digest; /* of what the plan was made from, besides the slots */
     uint32_t shard_count, planned;
-    bool is_usable;                                      /* in this run: every slot is well */
-    bool is_possible;                                    /* there are enough targets */
-    uint32_t *from[COPIES_MAX + 1], *to[COPIES_MAX + 1]; /* [shard * copies + slot] */
+    bool is_usable;                              /* in this run: every slot is well */
+    bool is_possible;                            /* there are enough targets */
+    uint32_t *from[LAYOUT_END], *to[LAYOUT_END]; /* by layout, then [shard * copies + slot] */
 };
 
 /* What a plan is made from. */
@@ -32,9 +32,9 @@ struct inputs {
 
 static void clear(struct balance *b)
 {
-    for (unsigned copies = 1; copies <= COPIES_MAX; copies++) {
-        free(b->from[copies]);
-        free(b->to[copies]);
+    TABLE_EACH_OF(b->disk_class, layout) {
+        free(b->from[layout]);
+        free(b->to[layout]);
     }
     *b = (struct balance){.disk_class = b->disk_class};
 }
@@ -48,13 +48,6 @@ void balance_destroy(struct balance *b)
 }
 
 /* ---- the present ---- */
-
-/* NULL: that table is not formed. */
-static const struct shard *shards_of(const struct shard_table *table, const struct balance *b,
-                                     unsigned copies)
-{
-    return table->shards[layout_of(b->disk_class, copies)];
-}
 
 /* The target of a slot when its move has ended. */
 static uint32_t holder(const struct shard *s, unsigned slot)
@@ -83,10 +76,10 @@ static bool is_listed(const uint32_t *row, unsigned copies, uint32_t target)
 static bool is_every_slot_well(const struct planning *p, const struct balance *b)
 {
     const struct shard_table *table = p->view->table;
-    for (unsigned copies = 1; copies <= COPIES_MAX; copies++)
-        for (uint32_t shard = 0; shards_of(table, b, copies) && shard < table->shard_count; shard++)
-            for (unsigned i = 0; i < copies; i++) {
-                const struct slot *slot = &shards_of(table, b, copies)[shard].slot[i];
+    TABLE_EACH_OF(b->disk_class, layout)
+        for (uint32_t shard = 0; table->shards[layout] && shard < table->shard_count; shard++)
+            for (unsigned i = 0; i < layout_copies(layout); i++) {
+                const struct slot *slot = &table->shards[layout][shard].slot[i];
                 if (slot->state == SLOT_OFFLINE ||
                     (slot->state == SLOT_SYNCING && !plan_is_stuck(p, slot->target)))
                     return false;
@@ -99,11 +92,10 @@ static bool is_every_slot_well(const struct planning *p, const struct balance *b
 static void count_loads(const struct planning *p, const struct balance *b, uint32_t *loads)
 {
     const struct shard_table *table = p->view->table;
-    for (unsigned copies = 1; copies <= COPIES_MAX; copies++)
-        for (uint32_t shard = 0; shards_of(table, b, copies) && shard < table->shard_count; shard++)
-            for (unsigned i = 0; i < copies; i++)
-                loads[standing_of(p, holder(&shards_of(table, b, copies)[shard], i)) -
-                      p->standings]++;
+    TABLE_EACH_OF(b->disk_class, layout)
+        for (uint32_t shard = 0; table->shards[layout] && shard < table->shard_count; shard++)
+            for (unsigned i = 0; i < layout_copies(layout); i++)
+                loads[standing_of(p, holder(&table->shards[layout][shard], i)) - p->standings]++;
 }
 
 /* FNV-1a. */
@@ -189,12 +181,12 @@ static void lower_overfull(const struct planning *p, const struct inputs *in)
 
 /* ---- the plan ---- */
 
-static void read_slots(const struct shard_table *table, const struct balance *b, unsigned copies,
-                       uint32_t *ids)
+static void read_slots(const struct shard_table *table, unsigned layout, uint32_t *ids)
 {
+    unsigned copies = layout_copies(layout);
     for (uint32_t shard = 0; shard < table->shard_count; shard++)
         for (unsigned i = 0; i < copies; i++)
-            ids[(size_t)shard * copies + i] = holder(&shards_of(table, b, copies)[shard], i);
+            ids[(size_t)shard * copies + i] = holder(&table->shards[layout][shard], i);
 }
 
 static void make(const struct planning *p, const struct inputs *in, struct balance *b)
@@ -214,22 +206,25 @@ static void make(const struct planning *p, const struct inputs *in, struct balan
             closed[placement.closed_count++] = table->targets[i].id;
     }
     struct ring *ring = shard_table_ring(table, b->disk_class, in->weights);
-    placement.ring = ring;
+
     *b = (struct balance){.disk_class = b->disk_class,
                           .digest = in->digest,
                           .shard_count = table->shard_count,
                           .is_possible = true};
-    for (unsigned copies = 1; copies <= COPIES_MAX; copies++) {
-        size_t count = (size_t)table->shard_count * copies;
-        if (!shards_of(table, b, copies))
+    TABLE_EACH_OF(b->disk_class, layout) {
+        size_t count = (size_t)table->shard_count * layout_copies(layout);
+        if (!table->shards[layout])
             continue;
-        b->from[copies] = xcalloc(count + 1, sizeof **b->from);
-        b->to[copies] = xcalloc(count + 1, sizeof **b->to);
-        read_slots(table, b, copies, b->from[copies]);
-        memcpy(b->to[copies], b->from[copies], count * sizeof **b->to);
-        placement.copies = copies;
-        b->is_possible &= placement_plan(&placement, b->to[copies], &report) == 0;
+        b->from[layout] = xcalloc(count + 1, sizeof **b->from);
+        b->to[layout] = xcalloc(count + 1, sizeof **b->to);
+        read_slots(table, layout, b->from[layout]);
+        memcpy(b->to[layout], b->from[layout], count * sizeof **b->to);
+        struct ring *view = ring_view(ring, layout);
+        placement.ring = view;
+        placement.copies = layout_copies(layout);
+        b->is_possible &= placement_plan(&placement, b->to[layout], &report) == 0;
         b->planned += report.moved;
+        ring_destroy(view);
     }
     ring_destroy(ring);
     free(changed);
@@ -237,11 +232,12 @@ static void make(const struct planning *p, const struct inputs *in, struct balan
 
 /* Whether the shard's slots are those that the plan began with, or wants; what it keeps must be
  * there: a move that was under way when it was made may have failed. */
-static bool fits_shard(const struct balance *b, const struct shard *s, unsigned copies,
+static bool fits_shard(const struct balance *b, const struct shard *s, unsigned layout,
                        uint32_t shard)
 {
-    const uint32_t *from = b->from[copies] + (size_t)shard * copies;
-    const uint32_t *to = b->to[copies] + (size_t)shard * copies;
+    unsigned copies = layout_copies(layout);
+    const uint32_t *from = b->from[layout] + (size_t)shard * copies;
+    const uint32_t *to = b->to[layout] + (size_t)shard * copies;
     for (unsigned i = 0; i < copies; i++) {
         uint32_t target = holder(s, i);
         if (!is_listed(from, copies, target) && !is_listed(to, copies, target))
@@ -256,11 +252,11 @@ static bool fits(const struct balance *b, const struct shard_table *table)
 {
     if (b->shard_count != table->shard_count)
         return false;
-    for (unsigned copies = 1; copies <= COPIES_MAX; copies++) {
-        if ((b->from[copies] != NULL) != (shards_of(table, b, copies) != NULL))
+    TABLE_EACH_OF(b->disk_class, layout) {
+        if ((b->from[layout] != NULL) != (table->shards[layout] != NULL))
             return false;
-        for (uint32_t shard = 0; b->from[copies] && shard < table->shard_count; shard++)
-            if (!fits_shard(b, &shards_of(table, b, copies)[shard], copies, shard))
+        for (uint32_t shard = 0; b->from[layout] && shard < table->shard_count; shard++)
+            if (!fits_shard(b, &table->shards[layout][shard], layout, shard))
                 return false;
     }
     return true;
@@ -313,7 +309,7 @@ uint32_t balance_wish(const struct planning *p, unsigned layout, uint32_t shard,
     uint32_t wish = RING_CLOSED;
     if (!b || !b->is_usable || !b->is_possible || !s || !holds(s, copies, target))
         return RING_CLOSED;
-    const uint32_t *row = b->to[copies] + (size_t)shard * copies;
+    const uint32_t *row = b->to[layout] + (size_t)shard * copies;
     if (is_listed(row, copies, target))
         return RING_CLOSED;
     for (unsigned i = 0; i < copies; i++) {
@@ -360,11 +356,11 @@ static bool pair_up(const struct planning *p, const struct shard *s, unsigned la
 }
 
 static struct wanted_move wanted_move(const struct planning *p, const struct balance *b,
-                                      unsigned copies, uint32_t shard)
+                                      unsigned layout, uint32_t shard)
 {
-    const struct shard *s =
-        shard_table_shard(p->view->table, layout_of(b->disk_class, copies), shard);
-    const uint32_t *row = b->to[copies] + (size_t)shard * copies;
+    unsigned copies = layout_copies(layout);
+    const struct shard *s = shard_table_shard(p->view->table, layout, shard);
+    const uint32_t *row = b->to[layout] + (size_t)shard * copies;
     struct wanted_move move = {0, 0, 0, false};
     unsigned leave = 0, enter = 0;
     for (unsigned i = 0; i < copies; i++) {
@@ -372,7 +368,7 @@ static struct wanted_move wanted_move(const struct planning *p, const struct bal
         leave += !is_listed(row, copies, out) && !standing_of(p, out)->is_drained;
         enter += !holds(s, copies, row[i]);
     }
-    if (!s->move.incoming && !pair_up(p, s, layout_of(b->disk_class, copies), row, &move))
+    if (!s->move.incoming && !pair_up(p, s, layout, row, &move))
         enter = 0; /* distance outranks load */
     move.count = leave < enter ? leave : enter;
     move.is_complete = enter == 0 && s->move.incoming == 0;
@@ -383,12 +379,14 @@ static void start_move(const struct planning *p, uint8_t layout, uint32_t shard,
                        const struct wanted_move *move)
 {
     const struct shard *s = shard_table_shard(p->view->table, layout, shard);
-    struct chain_view chain = shard_table_chain(p->view->table, layout, shard);
-    struct standing_of *source = standing_of(p, chain.member[chain.insync_count - 1]);
-    if (move->incoming == 0 || source->standing != STANDING_WELL ||
-        source->sends >= source->pace->moves_max.sends)
+    struct standing_of *source = plan_source(p, layout, shard);
+    if (move->incoming == 0 || (!source && p->view->holds_deletes))
         return;
-    source->sends++;
+    if (source &&
+        (source->standing != STANDING_WELL || source->sends >= source->pace->moves_max.sends))
+        return;
+    if (source)
+        source->sends++;
     standing_of(p, move->incoming)->receptions++;
     p->plan->replacements[p->plan->replacement_count++] =
         (struct rec_slot_change){.layout = layout,
@@ -421,14 +419,13 @@ static void move_class(struct planning *p, struct balance *b, bool has_turn, uns
     bool is_complete = true;
     if (!b || !b->is_usable || !b->is_possible)
         return;
-    for (unsigned copies = 1; copies <= COPIES_MAX; copies++)
-        for (uint32_t shard = 0; shards_of(table, b, copies) && shard < table->shard_count;
-             shard++) {
-            struct wanted_move move = wanted_move(p, b, copies, shard);
+    TABLE_EACH_OF(b->disk_class, layout)
+        for (uint32_t shard = 0; table->shards[layout] && shard < table->shard_count; shard++) {
+            struct wanted_move move = wanted_move(p, b, layout, shard);
             p->plan->balance_left += move.count;
             is_complete = is_complete && move.is_complete;
             if (move.count > 0 && has_turn && p->plan->replacement_count < limit)
-                start_move(p, layout_of(b->disk_class, copies), shard, &move);
+                start_move(p, layout, shard, &move);
         }
     if (is_complete && p->plan->weight_count == 0)
         end(p, b);

@@ -57,9 +57,15 @@ enum job_reason plan_reason_of(const struct planning *p, const struct shard *s, 
         any_source = any_source || plan_is_there(p, s->slot[i].target);
         source = source ? source : s->slot[i].target;
     }
+    if (layout_is_cold(layout))
+        any_source = true; /* missing_copy names what it waits for */
     *ret_waits_for = source;
     if (!any_source)
         return JOB_NO_SOURCE;
+    if (layout_is_cold(layout) && p->view->holds_deletes && !s->move.incoming) {
+        *ret_waits_for = 0;
+        return JOB_HELD;
+    }
     if (s->move.incoming && s->move.outgoing == drained->target)
         return 0;
     *ret_waits_for = missing_copy(s, layout, slot);

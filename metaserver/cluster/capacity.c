@@ -82,7 +82,7 @@ static void weigh(const struct planning *p, unsigned disk_class, struct weighing
 {
     const struct shard_table *table = p->view->table;
     bool is_formed = false;
-    LAYOUT_EACH_OF(disk_class, layout)
+    TABLE_EACH_OF(disk_class, layout)
         is_formed = is_formed || table->shards[layout];
     w->count = 0;
     for (unsigned i = 0; i < table->target_count; i++) {

@@ -24,15 +24,27 @@ static uint64_t digest_targets(const struct shard_table *table)
     return digest;
 }
 
+void plan_release_rings(struct planner *planner)
+{
+    for (unsigned i = 0; i < CLASS_COUNT; i++) {
+        for (unsigned m = 0; m <= PARITY_MAX; m++)
+            ring_destroy(planner->views[i][m]);
+        ring_destroy(planner->rings[i]);
+    }
+}
+
 void plan_update_ring(const struct planning *p)
 {
     const struct shard_table *table = p->view->table;
     uint64_t digest = digest_targets(table);
     if (p->planner->rings[0] && p->planner->ring_digest == digest)
         return;
+    plan_release_rings(p->planner);
     for (unsigned i = 0; i < CLASS_COUNT; i++) {
-        ring_destroy(p->planner->rings[i]);
         p->planner->rings[i] = cluster_ring_create(table, i, NULL, 0);
+        for (unsigned m = 0; m <= PARITY_MAX; m++)
+            p->planner->views[i][m] =
+                ring_view(p->planner->rings[i], layout_of_code(i, DATA_PARTS_MIN, m));
     }
     p->planner->ring_digest = digest;
 }
@@ -40,7 +52,7 @@ void plan_update_ring(const struct planning *p)
 uint64_t plan_nearness(const struct planning *p, const struct shard *s, unsigned layout,
                        uint32_t outgoing, uint32_t incoming)
 {
-    uint32_t ids[COPIES_MAX] = {0};
+    uint32_t ids[SLOTS_MAX] = {0};
     for (unsigned i = 0; i < layout_copies(layout); i++)
         ids[i] = s->slot[i].target == outgoing ? incoming : s->slot[i].target;
     return placement_nearness(plan_ring(p, layout), ids, layout_copies(layout));
@@ -52,6 +64,13 @@ bool plan_brings_nearer(const struct planning *p, const struct shard *s, unsigne
     return plan_nearness(p, s, layout, outgoing, incoming) > plan_nearness(p, s, layout, 0, 0);
 }
 
+bool plan_admits(const struct planning *p, const struct shard *s, unsigned layout,
+                 uint32_t outgoing, uint32_t incoming)
+{
+    return !layout_is_cold(layout) ||
+           shard_cold_admits(p->view->table, s, layout, outgoing, incoming);
+}
+
 static uint32_t open_if_up(const void *arg, uint32_t id)
 {
     return standing_of(arg, id)->standing < STANDING_DOWN ? 0 : RING_CLOSED;
@@ -60,7 +79,7 @@ static uint32_t open_if_up(const void *arg, uint32_t id)
 /* The best that the targets which are up allow; UINT64_MAX if they are too few. */
 static uint64_t least_nearness(const struct planning *p, unsigned layout)
 {
-    uint32_t ids[COPIES_MAX] = {0};
+    uint32_t ids[SLOTS_MAX] = {0};
     for (unsigned i = 0; i < layout_copies(layout); i++)
         if (ring_replacement(plan_ring(p, layout), 0, ids, i, open_if_up, p, &ids[i]) != 0)
             return UINT64_MAX;
@@ -80,7 +99,7 @@ static bool shares_a_host(const struct shard_table *table, const struct shard *s
 void plan_count_too_near(struct planning *p)
 {
     const struct shard_table *table = p->view->table;
-    LAYOUT_EACH(layout) {
+    TABLE_EACH(layout) {
         if (layout_copies(layout) == 1 || !plan_counts_table(p->view, layout))
             continue;
         uint64_t least = least_nearness(p, layout);

@@ -32,11 +32,11 @@ struct drain {
     const struct cluster_view *view;
     const struct shard_table *table;
     struct place *places;
-    uint64_t mean_bytes, mean_chunks; /* of a slot */
-    uint64_t chunk_bytes;             /* of a chunk, on average */
-    struct ring *ring;
-    uint64_t no_room_bytes;   /* of slots whose possible receivers are all full */
-    uint64_t no_target_bytes; /* of slots that no target may take now */
+    uint64_t mean_bytes, mean_chunks;  /* of a slot */
+    uint64_t chunk_bytes;              /* of a chunk, on average */
+    struct ring *ring, *ring_of_table; /* the second: a view, while its slots are placed */
+    uint64_t no_room_bytes;            /* of slots whose possible receivers are all full */
+    uint64_t no_target_bytes;          /* of slots that no target may take now */
     bool heed_room;
     uint64_t moving_bytes; /* of the slot that is being placed */
 };
@@ -59,7 +59,7 @@ static struct place *place_known(const struct drain *d, uint32_t target)
 
 static void count_slots(const struct drain *d, struct drain_load *load)
 {
-    LAYOUT_EACH_OF(d->disk_class, layout)
+    TABLE_EACH_OF(d->disk_class, layout)
         for (uint32_t n = 0; plan_counts_table(d->view, layout) && n < d->table->shard_count; n++) {
             const struct shard *s = &d->table->shards[layout][n];
             for (unsigned i = 0; s->epoch > 0 && i < layout_copies(layout); i++) {
@@ -147,7 +147,7 @@ static void drain_release(struct drain *d)
 /* Slots that were given away because their target was gone, and whose data is not there yet. */
 static void count_owed(const struct drain *d, struct drain_load *load)
 {
-    LAYOUT_EACH_OF(d->disk_class, layout)
+    TABLE_EACH_OF(d->disk_class, layout)
         for (uint32_t n = 0; plan_counts_table(d->view, layout) && n < d->table->shard_count; n++)
             for (unsigned i = 0; i < layout_copies(layout); i++) {
                 const struct slot *slot = &d->table->shards[layout][n].slot[i];
@@ -210,7 +210,7 @@ static uint32_t pending_of(const void *arg, uint32_t id)
 /* Lists the targets that have or will get a slot of the shard, except that of `leaving_slot`. */
 static unsigned list_taken(const struct shard *s, unsigned layout, unsigned leaving_slot,
                            const uint32_t *given, unsigned given_count,
-                           uint32_t ret_taken[2 * CHAIN_VIEW_MAX])
+                           uint32_t ret_taken[2 * SLOTS_MAX])
 {
     unsigned count = 0;
     for (unsigned i = 0; i < layout_copies(layout); i++)
@@ -227,7 +227,7 @@ static unsigned list_taken(const struct shard *s, unsigned layout, unsigned leav
 static void place_shard(struct drain *d, unsigned layout, uint32_t number, bool others)
 {
     const struct shard *s = &d->table->shards[layout][number];
-    uint32_t given[COPIES_MAX], taken[2 * CHAIN_VIEW_MAX], target;
+    uint32_t given[SLOTS_MAX], taken[2 * SLOTS_MAX], target;
     unsigned given_count = 0;
     for (unsigned i = 0; s->epoch > 0 && i < layout_copies(layout); i++) {
         const struct place *from = place_known(d, s->slot[i].target);
@@ -240,10 +240,12 @@ static void place_shard(struct drain *d, unsigned layout, uint32_t number, bool 
             target = s->move.incoming; /* it is on its way */
         } else {
             d->heed_room = true;
-            int status = ring_replacement(d->ring, number, taken, count, pending_of, d, &target);
+            int status =
+                ring_replacement(d->ring_of_table, number, taken, count, pending_of, d, &target);
             if (status != 0) {
                 d->heed_room = false;
-                status = ring_replacement(d->ring, number, taken, count, pending_of, d, &target);
+                status = ring_replacement(d->ring_of_table, number, taken, count, pending_of, d,
+                                          &target);
                 *(status == 0 ? &d->no_room_bytes : &d->no_target_bytes) += from->slot_bytes;
             }
             if (status != 0)
@@ -258,9 +260,12 @@ static void place_shard(struct drain *d, unsigned layout, uint32_t number, bool 
 static void place_all(struct drain *d, bool others)
 {
     d->no_room_bytes = d->no_target_bytes = 0;
-    LAYOUT_EACH_OF(d->disk_class, layout)
+    TABLE_EACH_OF(d->disk_class, layout) {
+        d->ring_of_table = ring_view(d->ring, layout);
         for (uint32_t n = 0; plan_counts_table(d->view, layout) && n < d->table->shard_count; n++)
             place_shard(d, layout, n, others);
+        ring_destroy(d->ring_of_table);
+    }
 }
 
 /* ---- the checks ---- */
@@ -295,6 +300,17 @@ static unsigned count_hosts(const struct drain *d, bool afterwards)
     return count;
 }
 
+/* The parts that the targets can hold with at most m on a host. */
+static unsigned count_places(const struct drain *d, unsigned layout, bool afterwards)
+{
+    bool *is_counted = xcalloc(d->table->target_count + 1, sizeof *is_counted);
+    for (unsigned i = 0; i < d->table->target_count; i++)
+        is_counted[i] = counts(&d->places[i], afterwards);
+    unsigned places = shard_table_cold_places(d->table, layout, is_counted);
+    free(is_counted);
+    return places;
+}
+
 /* The failure domains that stay: hosts, or targets if the cluster has fewer hosts than copies
  * anyway. */
 static unsigned servers_for(const struct drain *d, unsigned layout)
@@ -302,6 +318,10 @@ static unsigned servers_for(const struct drain *d, unsigned layout)
     unsigned targets = 0;
     for (unsigned i = 0; i < d->table->target_count; i++)
         targets += d->places[i].stays;
+    if (layout_is_cold(layout)) /* E14 */
+        return count_places(d, layout, false) == layout_copies(layout)
+                   ? count_places(d, layout, true)
+                   : targets;
     return count_hosts(d, false) >= layout_copies(layout) ? count_hosts(d, true) : targets;
 }
 
@@ -330,7 +350,7 @@ static void check_space(struct drain *d, uint64_t need, struct drain_plan *plan)
     for (unsigned i = 0; i < d->table->target_count; i++)
         have += d->places[i].receives ? free_bytes(d, &d->places[i]) : 0;
     place_all(d, false);
-    LAYOUT_EACH_OF(d->disk_class, layout)
+    TABLE_EACH_OF(d->disk_class, layout)
         are_enough = are_enough &&
                      (!needs_servers(d, layout) || servers_for(d, layout) >= layout_copies(layout));
     /* A lack of servers is reported by the checks SERVERS and COPIES, not here again. */
@@ -346,7 +366,7 @@ static void check_servers(const struct drain *d, unsigned layout_of_new, struct 
     if (layout_class(layout_of_new) == d->disk_class)
         (void)check(plan, JOB_CHECK_SERVERS, layout_copies(layout_of_new),
                     servers_for(d, layout_of_new));
-    LAYOUT_EACH_OF(d->disk_class, layout)
+    TABLE_EACH_OF(d->disk_class, layout)
         if (needs_servers(d, layout))
             check(plan, JOB_CHECK_COPIES, layout_copies(layout), servers_for(d, layout))->layout =
                 (uint8_t)layout;
@@ -408,6 +428,15 @@ static void check_fullest(const struct drain *d, struct drain_plan *plan)
         fullest ? fullest->target->id : 0;
 }
 
+/* True if fewer than k parts are in sync, and a target that leaves is away with a further one. */
+static bool is_needed_part_lost(const struct drain *d, const struct shard *s, unsigned layout)
+{
+    bool is_away = false;
+    for (unsigned i = 0; i < layout_copies(layout); i++)
+        is_away |= s->slot[i].state == SLOT_OFFLINE && place_known(d, s->slot[i].target)->leaves;
+    return is_away && shard_cold_in_sync(s, layout) < layout_needed(layout);
+}
+
 static bool is_last_copy_lost(const struct drain *d, const struct shard *s, unsigned layout)
 {
     bool leaves = false, went_back = shard_proof(s).went_back;
@@ -429,9 +458,10 @@ static bool is_last_copy_lost(const struct drain *d, const struct shard *s, unsi
 static void check_last_copy(const struct drain *d, struct drain_plan *plan)
 {
     uint64_t count = 0;
-    LAYOUT_EACH_OF(d->disk_class, layout)
+    TABLE_EACH_OF(d->disk_class, layout)
         for (uint32_t n = 0; plan_counts_table(d->view, layout) && n < d->table->shard_count; n++)
-            count += is_last_copy_lost(d, &d->table->shards[layout][n], layout);
+            count += (layout_is_cold(layout) ? is_needed_part_lost : is_last_copy_lost)(
+                d, &d->table->shards[layout][n], layout);
     (void)check(plan, JOB_CHECK_LAST_COPY, count, 0);
 }
 

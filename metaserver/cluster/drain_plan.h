@@ -6,7 +6,7 @@
 
 #include "metaserver/cluster/plan.h"
 
-enum { DRAIN_CHECKS_MAX = CLASS_COUNT * (COPIES_MAX + 5) };
+enum { DRAIN_CHECKS_MAX = CLASS_COUNT * (COPIES_MAX + CODE_COUNT + 5) };
 
 /* The data that has yet to leave the drained targets. A moving slot counts until it is gone. A slot
  * that was reassigned because its target died counts until the new target has its data. */

@@ -42,10 +42,11 @@ static struct resync_limits limits_for(const struct planning *p, uint64_t small_
 static uint64_t most_of_a_slot(const struct planning *p, unsigned disk_class, uint64_t slot_bytes)
 {
     uint64_t copies_total = 0, copies_least = 0;
-    for (unsigned copies = COPIES_MAX; copies >= 1; copies--)
-        if (p->view->table->shards[layout_of(disk_class, copies)]) {
+    TABLE_EACH_OF(disk_class, layout)
+        if (p->view->table->shards[layout]) {
+            unsigned copies = layout_copies(layout);
             copies_total += copies;
-            copies_least = copies;
+            copies_least = copies_least == 0 || copies < copies_least ? copies : copies_least;
         }
     if (slot_bytes == UINT64_MAX || slot_bytes == 0 || copies_least == 0)
         return 1;

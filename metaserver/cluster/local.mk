@@ -6,6 +6,7 @@ noinst_LIBRARIES += %D%/libcluster.a
     %D%/blocked.c \
     %D%/capacity.c \
     %D%/cluster_ring.c %D%/cluster_ring.h \
+    %D%/code_plan.c %D%/code_plan.h \
     %D%/distance.c \
     %D%/drain_plan.c %D%/drain_plan.h \
     %D%/full_disk.c \

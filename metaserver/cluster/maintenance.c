@@ -39,37 +39,42 @@ static bool stays(const struct check *c, size_t at)
 
 struct stranded {
     uint32_t shards;
-    uint32_t always;            /* of these: all their slots are on the named targets */
+    uint32_t always;            /* of these: too few of their slots are on other targets */
     const struct target *other; /* one that has a slot of the rest */
 };
 
 static void check_shard(const struct check *c, unsigned layout, uint32_t number,
                         struct stranded *sum)
 {
-    struct chain_view chain = shard_table_chain(c->table, layout, number);
+    const struct shard *s = &c->table->shards[layout][number];
     const struct target *other = NULL;
+    unsigned staying = 0, unnamed = 0;
     bool loses = false;
-    for (unsigned i = 0; i < chain.insync_count; i++) {
-        size_t at = index_of(c, chain.member[i]);
-        if (stays(c, at))
-            return;
+    for (unsigned i = 0; s->epoch > 0 && i <= layout_copies(layout); i++) {
+        uint32_t member = i < layout_copies(layout) ? s->slot[i].target : s->move.incoming;
+        if (!shard_has_in_sync(s, layout, member))
+            continue;
+        size_t at = index_of(c, member);
+        staying += stays(c, at);
         loses = loses || (c->is_named[at] && c->table->targets[at].state == TARGET_UP);
     }
-    if (!loses)
+    if (!loses || staying >= layout_needed(layout)) /* E14 */
         return;
     for (unsigned i = 0; i < layout_copies(layout); i++) {
-        size_t at = index_of(c, c->table->shards[layout][number].slot[i].target);
-        other = c->is_named[at] ? other : &c->table->targets[at];
+        size_t at = index_of(c, s->slot[i].target);
+        bool is_there = stays(c, at) && s->slot[i].state == SLOT_INSYNC;
+        unnamed += !c->is_named[at];
+        other = c->is_named[at] || is_there ? other : &c->table->targets[at];
     }
     sum->shards++;
-    sum->always += other == NULL;
+    sum->always += unnamed < layout_needed(layout);
     sum->other = other ? other : sum->other;
 }
 
 static int check_shards(const struct check *c, struct err_text *why)
 {
     struct stranded sum = {0};
-    LAYOUT_EACH(layout) {
+    TABLE_EACH(layout) {
         bool is_used =
             c->table->shards[layout] && !layout_set_has(c->request->view->unused, layout);
         for (uint32_t n = 0; is_used && n < c->table->shard_count; n++)

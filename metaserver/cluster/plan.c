@@ -51,10 +51,9 @@ void planner_destroy(struct planner *p)
 {
     if (!p)
         return;
-    for (unsigned i = 0; i < CLASS_COUNT; i++) {
-        ring_destroy(p->rings[i]);
+    plan_release_rings(p);
+    for (unsigned i = 0; i < CLASS_COUNT; i++)
         balance_destroy(p->balances[i]);
-    }
     free(p->fillings);
     free(p);
 }
@@ -64,6 +63,12 @@ struct standing_of *standing_of(const struct planning *p, uint32_t target)
     const struct target *t = shard_table_target(p->view->table, target);
     CHECK(t != NULL);
     return &p->standings[t - p->view->table->targets];
+}
+
+struct standing_of *plan_source(const struct planning *p, unsigned layout, uint32_t shard)
+{
+    struct chain_view chain = shard_table_chain(p->view->table, layout, shard);
+    return chain.insync_count > 0 ? standing_of(p, chain.member[chain.insync_count - 1]) : NULL;
 }
 
 /* ---- the standing of each target ---- */
@@ -146,19 +151,35 @@ static void assign_drains(const struct planning *p)
     }
 }
 
+/* E16: with fewer than k in sync, a fill may wait for long. It then holds up no other. */
+static void count_fills(const struct planning *p, const struct shard *s, unsigned layout,
+                        uint32_t *syncing)
+{
+    bool has_sources = shard_cold_in_sync(s, layout) >= layout_needed(layout);
+    for (unsigned i = 0; i < layout_copies(layout); i++) {
+        struct standing_of *its = standing_of(p, s->slot[i].target);
+        its->in_sync += s->slot[i].state == SLOT_INSYNC;
+        syncing[its - p->standings] += has_sources && s->slot[i].state == SLOT_SYNCING;
+    }
+    if (s->move.incoming && has_sources)
+        syncing[standing_of(p, s->move.incoming) - p->standings]++;
+}
+
 static void count_transfers(const struct planning *p, unsigned layout, uint32_t shard,
                             uint32_t *syncing)
 {
     const struct shard_table *table = p->view->table;
     struct chain_view chain = shard_table_chain(table, layout, shard);
     const struct shard *s = shard_table_shard(table, layout, shard);
-    for (unsigned i = 0; i < layout_copies(layout) && chain.epoch > 0; i++)
+    for (unsigned i = 0; i < layout_copies(layout) && s->epoch > 0; i++)
         standing_of(p, s->slot[i].target)->slots++;
     if (s->move.incoming && s->move.state == SLOT_SYNCING) {
         const struct standing_of *from = standing_of(p, s->move.outgoing);
         if (from->drain)
             from->drain->moves++;
     }
+    if (layout_is_cold(layout) && s->epoch > 0)
+        count_fills(p, s, layout, syncing);
     for (unsigned i = 0; i < chain.insync_count; i++)
         standing_of(p, chain.member[i])->in_sync++;
     if (shard_proof(s).waits)
@@ -178,7 +199,7 @@ static void judge_all(const struct planning *p)
     for (unsigned i = 0; i < table->target_count; i++)
         judge(p, &table->targets[i], &p->standings[i]);
     assign_drains(p);
-    LAYOUT_EACH(layout)
+    TABLE_EACH(layout)
         for (uint32_t shard = 0; table->shards[layout] && shard < table->shard_count; shard++)
             count_transfers(p, layout, shard, syncing);
     for (unsigned i = 0; i < table->target_count; i++)
@@ -249,7 +270,7 @@ static void plan_unform(const struct planning *p)
     bool any_drained = false;
     for (unsigned i = 0; i < p->view->table->target_count; i++)
         any_drained = any_drained || (p->standings[i].is_drained && p->standings[i].slots > 0);
-    LAYOUT_EACH(layout) {
+    TABLE_EACH(layout) {
         uint64_t *since_ms = &p->planner->unused_since_ms[layout];
         if (!layout_set_has(p->view->unused, layout)) {
             *since_ms = 0;
@@ -260,6 +281,24 @@ static void plan_unform(const struct planning *p)
         if (any_drained || p->view->now_ms >= *since_ms + p->options->unused_ms)
             p->plan->unform_layout = layout; /* one after the other */
     }
+}
+
+/* A cold table is formed with more than m parts on a host only if no further target may return. */
+static bool may_form_cold(const struct planning *p, unsigned layout)
+{
+    const struct shard_table *table = p->view->table;
+    bool *is_well = xcalloc(table->target_count + 1, sizeof *is_well), are_all_well = true;
+    for (unsigned i = 0; i < table->target_count; i++) {
+        const struct target *t = &table->targets[i];
+        if (t->disk_class != layout_class(layout) || target_ring_weight(t) == 0 ||
+            t->state == TARGET_FAILED)
+            continue;
+        is_well[i] = p->standings[i].standing == STANDING_WELL;
+        are_all_well = are_all_well && is_well[i];
+    }
+    bool is_apart = shard_table_cold_places(table, layout, is_well) == layout_copies(layout);
+    free(is_well);
+    return is_apart || are_all_well;
 }
 
 static void plan_form(const struct planning *p)
@@ -276,18 +315,19 @@ static void plan_form(const struct planning *p)
             well[table->targets[i].disk_class]++;
             all_well++;
         }
-    LAYOUT_EACH(layout)
+    TABLE_EACH(layout)
         if (table->shards[layout]) {
             layout_set_add(&formed, layout);
             is_first = false;
         }
-    LAYOUT_EACH(layout) {
+    TABLE_EACH(layout) {
         struct layout_set with_it = formed;
         layout_set_add(&with_it, layout);
         if (!layout_set_has(p->options->layouts_wanted, layout) || table->shards[layout] ||
             well[layout_class(layout)] < layout_copies(layout) ||
             (is_first && all_well < p->options->initial_targets) ||
-            !shard_table_fits(table, with_it))
+            !shard_table_fits(table, with_it) ||
+            (layout_is_cold(layout) && !may_form_cold(p, layout)))
             continue;
         p->plan->form_layout = layout;
         return; /* one after the other: each is a command of its own */

@@ -76,6 +76,7 @@ struct filling {
 
 struct planner {
     struct ring *rings[CLASS_COUNT];
+    struct ring *views[CLASS_COUNT][PARITY_MAX + 1]; /* of these, by layout_parity */
     uint64_t ring_digest;
     struct balance *balances[CLASS_COUNT]; /* NULL while no target of the class needs one */
     uint64_t unused_since_ms[LAYOUT_END];  /* 0 = it is used */
@@ -85,6 +86,9 @@ struct planner {
 
 /* True if the target can be the source of a resync. */
 bool plan_is_there(const struct planning *p, uint32_t target);
+/* The target that fills the shard's new members. NULL for a cold shard, where each fills itself. */
+struct standing_of *plan_source(const struct planning *p, unsigned layout, uint32_t shard);
+
 /* The target is one of the table's. Valid for the length of the run. */
 __attribute__((returns_nonnull)) struct standing_of *standing_of(const struct planning *p,
                                                                  uint32_t target);
@@ -112,17 +116,21 @@ enum job_reason plan_reason_of(const struct planning *p, const struct shard *s, 
                                unsigned slot, uint32_t *ret_waits_for);
 
 /* ---- distance.c ---- */
+void plan_release_rings(struct planner *planner);
 /* Makes planner->rings fit the table. Call it before the others. */
 void plan_update_ring(const struct planning *p);
 static inline const struct ring *plan_ring(const struct planning *p, unsigned layout)
 {
-    return p->planner->rings[layout_class(layout)];
+    return p->planner->views[layout_class(layout)][layout_parity(layout)];
 }
 /* placement_nearness of the shard's slots, with `incoming` in place of `outgoing` (0 = as is). */
 uint64_t plan_nearness(const struct planning *p, const struct shard *s, unsigned layout,
                        uint32_t outgoing, uint32_t incoming);
 bool plan_brings_nearer(const struct planning *p, const struct shard *s, unsigned layout,
                         uint32_t outgoing, uint32_t incoming);
+/* False if the shard table would refuse this change of a cold shard (E15). */
+bool plan_admits(const struct planning *p, const struct shard *s, unsigned layout,
+                 uint32_t outgoing, uint32_t incoming);
 /* Sets plan->too_near. */
 void plan_count_too_near(struct planning *p);
 

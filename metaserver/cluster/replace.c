@@ -16,7 +16,7 @@ enum { PERCENT_SPARED = 25 };
 
 struct lost_slot {
     uint32_t shard, target;
-    uint8_t layout, good; /* in-sync copies that are up */
+    uint8_t layout, good; /* good_copies */
     bool is_drained;      /* nothing is lost; its target shall be empty */
 };
 
@@ -25,13 +25,14 @@ struct lost_slots {
     size_t count, capacity;
 };
 
+/* How many more failures make the shard unreadable. */
 static unsigned good_copies(const struct planning *p, const struct shard *s, unsigned layout)
 {
     unsigned good = 0;
     for (unsigned i = 0; i < layout_copies(layout); i++)
         good += (s->slot[i].state == SLOT_INSYNC || s->slot[i].state == SLOT_LEAVING) &&
                 plan_is_there(p, s->slot[i].target);
-    return good;
+    return good < layout_needed(layout) ? 0 : good - layout_needed(layout) + 1;
 }
 
 static bool is_out_of_time(const struct planning *p, const struct standing_of *s)
@@ -42,17 +43,17 @@ static bool is_out_of_time(const struct planning *p, const struct standing_of *s
 /* True if the target's slot must be replaced now. A target that is down gets down_out to return.
  * There is no wait for a failed or drained disk, nor if one good copy of three or more is left.
  * With two copies the wait applies, or every restart would start a repair
- * (docs/internals/placement.md). */
+ * (docs/internals/placement.md). So it does with parts, since a restart may leave only k. */
 static bool is_lost(const struct planning *p, const struct standing_of *s, unsigned layout,
                     unsigned good)
 {
     bool is_leaving = s->is_drained && !(s->drain && s->drain->is_paused);
+    bool is_urgent = !layout_is_cold(layout) && layout_copies(layout) >= 3 && good == 1;
     if (s->standing == STANDING_FAILED || (s->standing == STANDING_DOWN && is_leaving))
         return true;
     if (s->is_maintained) /* it said that it comes back */
-        return s->standing == STANDING_DOWN && layout_copies(layout) >= 3 && good == 1;
-    return s->standing == STANDING_DOWN &&
-           ((layout_copies(layout) >= 3 && good == 1) || is_out_of_time(p, s));
+        return s->standing == STANDING_DOWN && is_urgent;
+    return s->standing == STANDING_DOWN && (is_urgent || is_out_of_time(p, s));
 }
 
 /* Gone for good, or on its way to a disk that is full. */
@@ -68,6 +69,17 @@ static bool needs_another(const struct planning *p, const struct slot *slot, uns
     return slot->state == SLOT_OFFLINE
                ? is_lost(p, s, layout, good)
                : slot->state == SLOT_SYNCING && plan_is_stuck(p, slot->target);
+}
+
+/* False for a cold slot that an incoming target is about to take. Without sources only the slot of
+ * a removed target may go, and a cold one. */
+static bool may_be_replaced(const struct planning *p, const struct shard *s, unsigned layout,
+                            uint32_t target, unsigned good)
+{
+    if (!layout_is_cold(layout))
+        return good > 0;
+    return s->move.outgoing != target &&
+           (good > 0 || shard_table_target(p->view->table, target)->state == TARGET_OUT);
 }
 
 static void add(struct lost_slots *lost, struct lost_slot slot)
@@ -106,7 +118,7 @@ static bool is_in_vain(const struct planning *p, const struct shard *s, unsigned
     if (!s->move.incoming || s->move.state != SLOT_SYNCING)
         return false;
     for (unsigned i = 0; i < layout_copies(layout); i++)
-        if (s->slot[i].state == SLOT_OFFLINE &&
+        if (s->slot[i].state == SLOT_OFFLINE && !layout_is_cold(layout) &&
             plan_brings_nearer(p, s, layout, s->slot[i].target, s->move.incoming))
             return true;
     return plan_is_stuck(p, s->move.incoming);
@@ -124,7 +136,7 @@ static void cancel_move(const struct planning *p, const struct shard *s, unsigne
         };
 }
 
-/* At most one slot of a shard: the second would name an epoch that the first has ended. */
+/* One slot of a warm shard. Of a cold one all, since E15 may leave some without a place. */
 static void find_lost(const struct planning *p, unsigned layout, uint32_t shard,
                       struct lost_slots *lost)
 {
@@ -137,13 +149,14 @@ static void find_lost(const struct planning *p, unsigned layout, uint32_t shard,
     }
     unsigned good = shard_proof(s).waits ? 0 : good_copies(p, s, layout);
     uint32_t gone = 0;
-    for (unsigned i = 0; good > 0 && i < layout_copies(layout) && !gone; i++)
-        if (needs_another(p, &s->slot[i], layout, good))
+    for (unsigned i = 0; i < layout_copies(layout) && (!gone || layout_is_cold(layout)); i++)
+        if (may_be_replaced(p, s, layout, s->slot[i].target, good) &&
+            needs_another(p, &s->slot[i], layout, good)) {
             gone = s->slot[i].target;
+            add(lost, (struct lost_slot){shard, gone, (uint8_t)layout, (uint8_t)good, false});
+        }
     uint32_t drained = find_drained(p, s, layout, gone);
-    if (gone)
-        add(lost, (struct lost_slot){shard, gone, (uint8_t)layout, (uint8_t)good, false});
-    else if (drained)
+    if (!gone && drained)
         add(lost, (struct lost_slot){shard, drained, (uint8_t)layout, (uint8_t)good, true});
 }
 
@@ -156,13 +169,16 @@ static int compare_lost(const void *a, const void *b)
         return x->good < y->good ? -1 : 1;
     if (x->shard != y->shard)
         return x->shard < y->shard ? -1 : 1;
-    return x->layout < y->layout ? -1 : x->layout > y->layout;
+    if (x->layout != y->layout)
+        return x->layout < y->layout ? -1 : 1;
+    return x->target < y->target ? -1 : x->target > y->target;
 }
 
 /* ---- choosing ---- */
 
 struct asking {
     const struct planning *p;
+    const struct lost_slot *lost;
     uint32_t receptions_max;
     uint32_t full; /* what a target without space is: RING_CLOSED, RING_BUSY, or 0 as good as any */
     bool now;      /* limits of what goes on at a time count */
@@ -201,6 +217,10 @@ static uint32_t pending_of(const void *arg, uint32_t id)
     /* A target in maintenance may go down at any moment, and its new copy would be stale. */
     if (s->standing != STANDING_WELL || s->is_maintained)
         return RING_CLOSED;
+    const struct lost_slot *lost = asking->lost;
+    if (!plan_admits(p, shard_table_shard(p->view->table, lost->layout, lost->shard), lost->layout,
+                     lost->target, id))
+        return RING_CLOSED;
     if (asking->taken_count > 0 && is_spared(asking, s))
         return RING_CLOSED;
     if (asking->full && !plan_has_room(p, s))
@@ -217,8 +237,10 @@ static int choose(const struct planning *p, const struct lost_slot *lost, const 
 {
     const struct ring *ring = plan_ring(p, lost->layout);
     const struct standing_of *old = standing_of(p, lost->target);
-    bool may_return = old->standing == STANDING_DOWN && !old->is_drained;
+    bool may_return =
+        old->standing == STANDING_DOWN && !old->is_drained && !layout_is_cold(lost->layout);
     struct asking asking = {.p = p,
+                            .lost = lost,
                             .receptions_max = limits_of(p, lost)->receptions,
                             .full = lost->is_drained ? RING_BUSY : RING_CLOSED,
                             .now = true,
@@ -305,7 +327,7 @@ static uint32_t awaited(const struct planning *p, unsigned layout, const uint32_
 }
 
 static unsigned list_taken(const struct shard *s, const struct lost_slot *lost,
-                           uint32_t ret_taken[CHAIN_VIEW_MAX])
+                           uint32_t ret_taken[SLOTS_MAX + 1])
 {
     unsigned count = 0;
     for (unsigned i = 0; i < layout_copies(lost->layout); i++)
@@ -330,15 +352,16 @@ static bool spoils_move(const struct planning *p, const struct shard *s,
 
 static void replace_slot(const struct planning *p, const struct lost_slot *lost)
 {
-    struct chain_view chain = shard_table_chain(p->view->table, lost->layout, lost->shard);
+
     const struct shard *s = shard_table_shard(p->view->table, lost->layout, lost->shard);
-    struct standing_of *source = standing_of(p, chain.member[chain.insync_count - 1]);
+    struct standing_of *source = plan_source(p, lost->layout, lost->shard);
     struct drain_of *drain = lost->is_drained ? standing_of(p, lost->target)->drain : NULL;
-    uint32_t taken[CHAIN_VIEW_MAX], target;
+    uint32_t taken[SLOTS_MAX + 1], target;
     unsigned taken_count = list_taken(s, lost, taken);
     /* The last good copy does not queue behind resyncs of shards that have more; its source takes
      * it first, and receptions stay bounded. */
-    if ((lost->good > 1 || lost->is_drained) && source->sends >= limits_of(p, lost)->sends) {
+    if (source && (lost->good > 1 || lost->is_drained) &&
+        source->sends >= limits_of(p, lost)->sends) {
         p->plan->waiting++;
         if (drain && source->drain == drain)
             drain->held_back++;
@@ -351,6 +374,8 @@ static void replace_slot(const struct planning *p, const struct lost_slot *lost)
     if (drain && !plan_may_drain(p, standing_of(p, lost->target)))
         return;
     int status = choose(p, lost, taken, taken_count, &target);
+    if (status == 0 && !plan_admits(p, s, lost->layout, lost->target, target))
+        status = -ERR_NO_ENTRY;
     uint32_t later = status == 0 ? farther_later(p, lost, taken, taken_count, target) : 0;
     if (later && standing_of(p, later)->standing != STANDING_SUSPECT) {
         plan_note_blocked(p, lost->target, JOB_NO_TARGET, later, 1);
@@ -370,7 +395,8 @@ static void replace_slot(const struct planning *p, const struct lost_slot *lost)
         cancel_move(p, s, lost->layout, lost->shard);
         return;
     }
-    source->sends++;
+    if (source)
+        source->sends++;
     standing_of(p, target)->receptions++;
     if (drain)
         drain->moves++;
@@ -381,6 +407,14 @@ static void replace_slot(const struct planning *p, const struct lost_slot *lost)
         .old_target = lost->target,
         .new_target = target,
     };
+}
+
+/* A second change would name an epoch that the first has ended. A shard's slots come in a row. */
+static bool has_just_changed(const struct plan *plan, const struct lost_slot *lost)
+{
+    unsigned count = plan->replacement_count;
+    return count > 0 && plan->replacements[count - 1].layout == lost->layout &&
+           plan->replacements[count - 1].shard == lost->shard;
 }
 
 /* False for all targets of a healthy cluster, which saves the walk over all shards. A stuck target
@@ -401,7 +435,7 @@ void plan_replacements(struct planning *p)
     bool any = false;
     for (unsigned i = 0; i < table->target_count; i++)
         any = any || needs_a_look(p, &p->standings[i]);
-    LAYOUT_EACH(layout)
+    TABLE_EACH(layout)
         for (uint32_t shard = 0; any && table->shards[layout] && shard < table->shard_count;
              shard++)
             find_lost(p, layout, shard, &lost);
@@ -409,7 +443,8 @@ void plan_replacements(struct planning *p)
     if (lost.count > 0) {
         qsort(lost.slots, lost.count, sizeof *lost.slots, compare_lost);
         for (size_t i = 0; i < lost.count && p->plan->replacement_count < limit; i++)
-            replace_slot(p, &lost.slots[i]);
+            if (!has_just_changed(p->plan, &lost.slots[i]))
+                replace_slot(p, &lost.slots[i]);
     }
     free(lost.slots);
     if (p->plan->replacement_count < limit)

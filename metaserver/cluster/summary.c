@@ -12,14 +12,15 @@ static bool is_good(enum slot_state state)
     return state == SLOT_INSYNC || state == SLOT_LEAVING;
 }
 
-/* How many copies are in sync and up. */
+/* How many copies are in sync and up. A target that has just returned still has its parts. */
 static unsigned good_copies(const struct shard_table *table, unsigned layout, const struct shard *s)
 {
     unsigned good = 0;
     for (unsigned i = 0; i < layout_copies(layout); i++) {
         const struct target *t = shard_table_target(table, s->slot[i].target);
         CHECK(t != NULL);
-        good += is_good(s->slot[i].state) && t->state == TARGET_UP;
+        bool has_parts = layout_is_cold(layout) && s->slot[i].held_epoch != 0;
+        good += (has_parts || is_good(s->slot[i].state)) && t->state == TARGET_UP;
     }
     return good;
 }
@@ -35,16 +36,21 @@ static void count_shard(const struct shard_table *table, unsigned layout, const 
         summary->waiting++;
         good = 0;
     }
-    summary->full += good == layout_copies(layout);
-    summary->under += good > 0 && good < layout_copies(layout);
-    summary->last_copy += good == 1 && layout_copies(layout) > 1 && !shard_proof(s).went_back;
-    summary->unavailable += good == 0;
+    unsigned needed = layout_needed(layout);
+    bool is_full = layout_is_cold(layout) ? shard_cold_in_sync(s, layout) == layout_copies(layout)
+                                          : good == layout_copies(layout);
+    summary->full += is_full;
+    summary->under += good >= needed && !is_full;
+    summary->last_copy += good == needed && layout_copies(layout) > 1 && !shard_proof(s).went_back;
+    summary->unavailable += good < needed;
+    if (layout_is_cold(layout) && (int)(good - needed) < summary->cold_spare)
+        summary->cold_spare = (int)(good - needed);
 }
 
 struct cluster_summary cluster_summarize(const struct shard_table *table, struct layout_set unused)
 {
-    struct cluster_summary summary = {0};
-    LAYOUT_EACH(layout)
+    struct cluster_summary summary = {.cold_spare = PARITY_MAX};
+    TABLE_EACH(layout)
         for (uint32_t i = 0;
              table->shards[layout] && !layout_set_has(unused, layout) && i < table->shard_count;
              i++)
@@ -57,7 +63,7 @@ static void count_slots(const struct shard_table *table, unsigned layout, const 
 {
     bool waits = is_used && shard_proof(s).waits;
     bool is_last = is_used && !waits && !shard_proof(s).went_back && layout_copies(layout) > 1 &&
-                   good_copies(table, layout, s) == 1;
+                   good_copies(table, layout, s) == layout_needed(layout);
     for (unsigned i = 0; i < layout_copies(layout); i++) {
         const struct slot *slot = &s->slot[i];
         const struct target *t = shard_table_target(table, slot->target);
@@ -84,7 +90,7 @@ static void count_slots(const struct shard_table *table, unsigned layout, const 
 struct slot_counts *cluster_count_slots(const struct shard_table *table, struct layout_set unused)
 {
     struct slot_counts *counts = xcalloc(table->target_count + 1, sizeof *counts);
-    LAYOUT_EACH(layout)
+    TABLE_EACH(layout)
         for (uint32_t i = 0; table->shards[layout] && i < table->shard_count; i++)
             if (table->shards[layout][i].epoch != 0)
                 count_slots(table, layout, &table->shards[layout][i],

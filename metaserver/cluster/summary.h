@@ -10,9 +10,11 @@ struct cluster_summary {
     uint32_t shards;
     uint32_t full;        /* all slots in sync and up */
     uint32_t under;       /* some, not all */
-    uint32_t last_copy;   /* of these: one, while more are wanted */
+    uint32_t last_copy;   /* of these: one, while more are wanted; or k parts */
     uint32_t unavailable; /* none: its in-sync targets are down, or it waits */
     uint32_t waiting;     /* of these: its authority is up, and waits (struct shard_proof) */
+    int cold_spare; /* failures of disks that the weakest cold shard survives; below 0: it lacks
+                       parts */
 };
 
 /* `unused`: tables that do not count. */

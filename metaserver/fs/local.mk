@@ -8,6 +8,7 @@ noinst_LIBRARIES += %D%/libfs.a
     %D%/state.h \
     %D%/touches.c %D%/touches.h %D%/touches.tbl \
     %D%/check/fs_check.c %D%/check/fs_check.h \
+    %D%/check/fs_check_cold.c \
     %D%/check/fs_check_history.c \
     %D%/check/fs_check_private.h \
     %D%/check/fs_check_rows.c \
@@ -25,6 +26,11 @@ noinst_LIBRARIES += %D%/libfs.a
     %D%/clients/op_client.c \
     %D%/clients/op_lock.c \
     %D%/clients/session.c \
+    %D%/cold/cold.h \
+    %D%/cold/cold_rows.c \
+    %D%/cold/cold_rules.c \
+    %D%/cold/cool_walk.c %D%/cold/cool_walk.h \
+    %D%/cold/op_cold.c \
     %D%/db/kv.h \
     %D%/db/kv_lmdb.c \
     %D%/db/kv_lmdb_pair.c %D%/db/kv_lmdb_pair.h \
@@ -50,7 +56,7 @@ noinst_LIBRARIES += %D%/libfs.a
     %D%/quotas/sums.c %D%/quotas/sums.h \
     %D%/restore/dump.c %D%/restore/dump.h \
     %D%/restore/restore.c %D%/restore/restore.h \
-    %D%/restore/restore_newer.c \
+    %D%/restore/restore_newer.c %D%/restore/restore_newer.h \
     %D%/servers/config.c %D%/servers/config.tbl \
     %D%/servers/job.c %D%/servers/job.h \
     %D%/servers/note.c \

@@ -7,6 +7,7 @@
  *   7                      young ends (young.h)
  *   8 session inode        the session has taken it (op_many.c): u64 private_from, u64 log index
  *   9 target               struct fs_place: str directory, str device
+ *   : to =                 cold chunks and their rules (cold.h)
  *   A session sequence     the stored answer: u16 status, u16 code, body
  *   B removal uid          struct removal (removal.h)
  *   B 0 slot               a removal that has lost its last name: u64 removal, u32 uid, u64 gone
@@ -53,6 +54,7 @@
 #define CAIRN_METASERVER_FS_STATE_H
 
 #include "common/wire/prim.h"
+#include "metaserver/fs/cold/cold.h"
 #include "metaserver/fs/fs.h"
 #include "metaserver/fs/snapshots/history.h"
 #include "metaserver/fs/servers/job.h"
@@ -63,13 +65,16 @@
 
 enum { FS_MAGIC = 0x46535354, GARBAGE_SIZE = 17, TABLE_MACHINES = '0', TABLE_PLACES = '9' };
 
+/* A job leaves a file with a higher generation alone. The rest is for truncates. */
+#define GENERATION_OF_JOBS_MAX (UINT32_MAX - 4096 * FS_MOVE_STEP)
+
 struct fs_hash {
     uint64_t index, hash;
 };
 
 /* The use of one layout; part of row M. */
 struct layout_state {
-    uint64_t count;        /* files, directories and deleted chunks that have it */
+    uint64_t count;        /* files, directories, and deleted or cold chunks that have it */
     uint64_t wanted_index; /* of the last command that wanted its table */
     uint64_t unformed;     /* saved from struct shard_table */
 };
@@ -103,8 +108,8 @@ struct fs_state {
     uint64_t hash;
     struct fs_hash hashes[FS_HASHES_KEPT]; /* newest at hash_count - 1, modulo FS_HASHES_KEPT */
     uint64_t hash_count;
-    uint32_t target_next;                        /* saved from struct shard_table */
-    struct layout_state by_layout[LAYOUT_COUNT]; /* by layout_index */
+    uint32_t target_next;                       /* saved from struct shard_table */
+    struct layout_state by_layout[TABLE_COUNT]; /* by table_index */
     struct trash_state trash;
     struct history_state history;
     struct layout_set layouts_used; /* not in M: the rows N */
@@ -314,17 +319,6 @@ void taken_drop(struct op *o, uint64_t session, uint64_t inode); /* removes its 
 /* Runs one command, without looking up or storing its reply in the session. */
 int op_run(struct op *o, uint16_t code, struct slice body);
 
-/* ---- files with chunks that are newer than a backup (restore_newer.c) ---- */
-
-struct fs_found;
-struct fs_restored;
-/* Sorts them, and uses up those with `is_origin`. Returns how many are left. */
-size_t restore_sort_newer(struct fs_view *v, struct fs_found *chunks, size_t count);
-/* Updates the file of chunks[0] to match its newer chunks, and counts it in `restored`. `chunks` is
- * sorted and not empty. Returns how many of them belong to that file, and uses these up. */
-size_t restore_follow_file(struct op *o, struct fs_found *chunks, size_t count,
-                           struct fs_restored *restored);
-
 /* ---- chunk slots (chunk_map.c) ---- */
 
 /* Reads the slot of one chunk. -ERR_NO_ENTRY: it is a hole. */
@@ -352,6 +346,8 @@ void slot_shorten(struct op *o, struct inode *i, struct rec_chunk_slot *slot, ui
                   uint32_t blocks_max);
 /* True if a clone or a snapshot may have some of the file's chunks. Looks at the first ones. */
 bool chunks_may_be_shared(struct fs_view *v, const struct history_state *h, const struct inode *i);
+/* The same, or some are cold: so its removal may free less than its replicas. */
+bool chunks_may_free_less(struct fs_view *v, const struct history_state *h, const struct inode *i);
 /* Records the length and block count that a writer reports for a chunk. Adds a missing slot only
  * with `may_add`. Ignores a chunk of another generation. */
 void chunk_commit_slot(struct op *o, struct inode *i, const struct rec_chunk_slot *slot,
@@ -563,6 +559,8 @@ void job_finish(struct fs *fs, struct job *j, enum job_state state, int64_t now_
 
 /* Validates a job_start of JOB_COPIES, and fills ret->of_copies (op_copies_job.c). */
 int job_read_copies(struct op *o, const struct msg_job_start *m, struct job *ret);
+/* Sets the cold rule that a valid job_start has, if any. A job that warms ends the cooling. */
+void job_set_rule(struct op *o, const struct msg_job_start *m);
 /* Marks the job's table as wanted, and changes its top directory, so that new files inherit the new
  * number. */
 void job_begin_copies(struct op *o, const struct job_copies *c);

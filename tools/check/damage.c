@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "common/base/xalloc.h"
+#include "tools/check/cold.h"
 #include "tools/check/snapped.h"
 #include "tools/check/spool.h"
 #include "tools/cluster/admin.h"
@@ -20,11 +21,13 @@ struct shard_walk {
     struct chunk_version *versions; /* at the first copy */
     struct map *doubtful;           /* inode -> anything but NULL */
     bool is_down;
+    struct map sound; /* ids of cold chunks, which need no replicas */
 };
 
 static void doubt(struct shard_walk *w, size_t at)
 {
-    (void)map_put(w->doubtful, w->chunks[at].file, w->doubtful);
+    if (!map_get_bytes(&w->sound, slice_of(&w->chunks[at].id, sizeof w->chunks[at].id)))
+        (void)map_put(w->doubtful, w->chunks[at].file, w->doubtful);
 }
 
 /* Both lists are in the order of their ids. Returns how many named chunks are done. */
@@ -72,7 +75,7 @@ static int compare_shard(struct disks *d, void *arg)
 {
     struct shard_walk *w = arg;
     struct chain_view chain;
-    int status = 0;
+    int status = cold_find_sound(d, w->chunks->shard, &w->sound);
     w->is_down = !disks_chain(d, w->chunks->layout, w->chunks->shard, &chain);
     for (unsigned i = 0; status == 0 && !w->is_down && i < chain.reader_count; i++)
         status = compare_copy(d, w, chain.reader[i], i == 0);
@@ -95,6 +98,7 @@ static int compare_shards(struct disks *d, const struct spool *s, struct map *do
             doubt(&w, at);
         status = status == -ERR_UNAVAILABLE ? 0 : status;
         free(w.versions);
+        map_release(&w.sound);
     }
     return status;
 }

@@ -179,6 +179,8 @@ bool disks_chain(const struct disks *d, uint8_t layout, uint32_t shard,
 bool disks_is_whole(const struct disks *d, uint8_t layout, uint32_t shard)
 {
     struct chain_view chain;
+    if (layout_is_cold(layout))
+        return shard_cold_is_whole(shard_table_shard(&d->table, layout, shard), layout);
     return disks_chain(d, layout, shard, &chain) && chain.reader_count >= layout_copies(layout);
 }
 

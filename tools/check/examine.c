@@ -3,6 +3,7 @@
 
 #include <string.h>
 
+#include "tools/check/cold.h"
 #include "tools/cluster/admin.h"
 #include "tools/cluster/path.h"
 
@@ -105,7 +106,7 @@ const char *file_cut_obstacle(const struct file_report *f)
 
 /* ---- the copies of one chunk ---- */
 
-static int ask_copy(struct disks *d, const struct msg_chunk_check *m, struct copy_report *copy)
+int copy_ask(struct disks *d, const struct msg_chunk_check *m, struct copy_report *copy)
 {
     struct bytes answer = {0};
     struct msg_chunk_check_r r;
@@ -135,7 +136,7 @@ static int ask_copies(struct disks *d, const struct chain_view *chain, bool veri
     int status = 0;
     for (unsigned i = 0; status == 0 && i < chain->reader_count; i++) {
         c->copy[i].target = chain->reader[i];
-        status = ask_copy(d, &m, &c->copy[i]);
+        status = copy_ask(d, &m, &c->copy[i]);
     }
     c->copy_count = status == 0 ? chain->reader_count : 0;
     return status;
@@ -170,6 +171,8 @@ static int check_chunk(struct disks *d, void *arg)
     struct chain_view chain;
     c->copy_count = 0;
     c->differs = false;
+    if (c->cold.layout != 0)
+        return cold_examine(d, c);
     if (!disks_chain(d, c->layout, c->shard, &chain))
         return chain.reader_count > 0 ? 0 : -ERR_UNAVAILABLE; /* our shard table may be stale */
     int status = ask_copies(d, &chain, false, c);
@@ -208,6 +211,7 @@ static int fetch_slots(struct disks *d, uint64_t inode, uint32_t first, uint32_t
 struct examination {
     const struct examine_options *options;
     struct file_report report;
+    uint32_t cold_count; /* of the chunks so far */
 };
 
 static int examine_slots(struct disks *d, const struct msg_meta_chunks_r *r, struct examination *x,
@@ -221,7 +225,8 @@ static int examine_slots(struct disks *d, const struct msg_meta_chunks_r *r, str
         uint64_t left = x->report.size > begin ? x->report.size - begin : 0;
         struct chunk_check check = {
             .report = {.id = id,
-                       .layout = r->layout,
+                       .cold = slot.cold,
+                       .layout = slot.cold.layout != 0 ? slot.cold.layout : r->layout,
                        .shard = ring_shard_of_chunk(id.inode, id.index, d->table.shard_count),
                        .length = slot.length,
                        .part = left < CHUNK_SIZE ? (uint32_t)left : CHUNK_SIZE},
@@ -230,6 +235,7 @@ static int examine_slots(struct disks *d, const struct msg_meta_chunks_r *r, str
         if (status != 0 && status != -ERR_UNAVAILABLE)
             return status;
 
+        x->cold_count += slot.cold.layout != 0;
         file_report_add(&x->report, &check.report, is_final(d, &check.report));
         if (x->options->each)
             x->options->each(x->options->arg, &check.report);
@@ -246,14 +252,33 @@ static int fetch_attr(struct disks *d, uint64_t inode, struct wire_attr *ret_att
     return status ? err_set((enum err) - status, &d->why, "%s", err_text(status)) : 0;
 }
 
-/* A chunk goes or shrinks only after the file's generation has risen. If that is the same before
- * and after, the copies should have had all that the slots name. -ERR_STALE: it is not. */
+/* -ERR_STALE if the file has another number of cold chunks now. */
+static int check_cold_count(struct disks *d, uint64_t inode, uint32_t count)
+{
+    struct bytes answer = {0};
+    struct msg_meta_chunks_r r = {.end = 0};
+    struct rec_chunk_slot slot;
+    int status = 0;
+    for (uint32_t next = 0; status == 0 && !r.end; next = r.resume != 0 ? r.resume : next) {
+        status = fetch_slots(d, inode, next, SLOTS_AT_A_TIME, &answer, &r);
+        for (; status == 0 && rec_chunk_slot_next(&r.chunks.raw, &slot); next = slot.index + 1)
+            count -= slot.cold.layout != 0;
+    }
+    bytes_release(&answer);
+    return status == -ERR_STALE_HANDLE ? -ERR_NO_ENTRY
+           : status == 0 && count != 0 ? -ERR_STALE
+                                       : status;
+}
+
+/* A chunk goes or shrinks only after the file's generation has risen, or when it cools. If neither
+ * has happened, the copies should have had all that the slots name. Else -ERR_STALE. */
 static int examine_once(struct disks *d, uint64_t inode, struct examination *x)
 {
     struct bytes answer = {0};
     struct msg_meta_chunks_r r = {.end = 0};
     struct wire_attr before = {0}, after;
     int status = fetch_attr(d, inode, &before);
+    x->cold_count = 0;
     x->report = (struct file_report){.inode = inode,
                                      .size = before.size,
                                      .mtime_ns = before.mtime_ns,
@@ -272,7 +297,7 @@ static int examine_once(struct disks *d, uint64_t inode, struct examination *x)
     if (status == 0 &&
         (after.chunk_generation != before.chunk_generation || after.layout != before.layout))
         return -ERR_STALE;
-    return status;
+    return status != 0 ? status : check_cold_count(d, inode, x->cold_count);
 }
 
 int examine_file(struct disks *d, uint64_t inode, const struct examine_options *options,

@@ -16,6 +16,8 @@ struct copy_report {
 
 struct chunk_report {
     struct chunk_id id;
+    struct cold cold;             /* if it is; `layout` is then that of its parts */
+    const char *parts[SLOTS_MAX]; /* their conditions, by slot */
     uint8_t layout;
     uint32_t shard;
     uint32_t length;     /* as the metadata has it */
@@ -57,6 +59,8 @@ void file_report_add(struct file_report *f, const struct chunk_report *c, bool i
  * they are lost for good. */
 const char *file_cut_obstacle(const struct file_report *f);
 
+/* Sends chunk_check to copy->target, and fills in the rest. Errors are those of disks_ask. */
+int copy_ask(struct disks *d, const struct msg_chunk_check *m, struct copy_report *copy);
 /* "good", "missing", "unusable", "short" or "bad blocks". */
 const char *copy_condition(const struct chunk_report *chunk, const struct copy_report *copy);
 

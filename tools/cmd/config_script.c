@@ -20,7 +20,8 @@ struct directory {
     char *name;             /* owned, as the next one is */
     char *path;             /* only of those that have a setting */
     uint8_t layout, trash_setting;
-    bool is_named; /* by a client, a quota or a schedule */
+    struct rec_cold_rule_info cold; /* dir 0: it has no rule */
+    bool is_named;                  /* by a client, a quota or a schedule */
 };
 
 /* The lists point into the bytes. */
@@ -73,6 +74,24 @@ static int take_piece(void *arg, const struct msg_meta_dump_r *piece, struct err
     return 0;
 }
 
+static int fetch_cold_rules(struct blocking_client *b, struct settings *s, struct err_text *why)
+{
+    struct bytes out = {0};
+    struct msg_cold_rules_r r = {.rules.count = 1};
+    struct rec_cold_rule_info rule = {.dir = 0};
+    int status = 0;
+    while (status == 0 && r.rules.count > 0) {
+        bytes_clear(&out);
+        status = admin_ask(b, MESSAGE(cold_rules, .after = rule.dir), MSG_cold_rules_r, &out, why);
+        if (status == 0)
+            status = decode_cold_rules_r(bytes_slice(&out), &r);
+        while (status == 0 && rec_cold_rule_info_next(&r.rules.raw, &rule))
+            directory_of(s, rule.dir)->cold = rule;
+    }
+    bytes_release(&out);
+    return status == -ERR_NOT_SUPPORTED ? 0 : status; /* a leader of 0.5.0 has no rules */
+}
+
 static int fetch(struct blocking_client *b, struct settings *s, struct err_text *why)
 {
     int status = admin_ask(b, MESSAGE(config_get), MSG_config_get_r, &s->policy_bytes, why);
@@ -86,6 +105,8 @@ static int fetch(struct blocking_client *b, struct settings *s, struct err_text 
         status = quotas_fetch(b, &s->quotas, why);
     if (status == 0)
         status = snapshots_fetch(b, &s->snapshot_bytes, &s->snapshots, why);
+    if (status == 0)
+        status = fetch_cold_rules(b, s, why);
     return status ? status : admin_dump(b, false, take_piece, s, why);
 }
 
@@ -140,7 +161,8 @@ static struct directory **choose(struct settings *s, size_t *ret_count)
     struct directory **chosen = xcalloc(s->directories.count + 1, sizeof(struct directory *));
     MAP_EACH(e, &s->directories) {
         struct directory *d = e->value;
-        if (d->is_named || d->trash_setting != TRASH_INHERIT || has_own_layout(s, d))
+        if (d->is_named || d->cold.dir != 0 || d->trash_setting != TRASH_INHERIT ||
+            has_own_layout(s, d))
             find_path(s, d);
         if (d->path)
             chosen[count++] = d;
@@ -204,6 +226,18 @@ static void print_client(const struct rec_client_info *c, struct slice only)
                  c->rights & CLIENT_NAMES ? " --names" : "");
 }
 
+/* Not with --force: the new cluster may have other servers. */
+static void print_cold_rule(const struct rec_cold_rule_info *rule, struct slice path)
+{
+    print_command("storage set", path);
+    if (rule->layout == 0)
+        (void)printf(" --cold none\n");
+    else
+        (void)printf(" --cold %u+%u --cold-disks %s --after %us%s\n", layout_needed(rule->layout),
+                     layout_parity(rule->layout), disk_class_name(layout_class(rule->layout)),
+                     rule->after_s, rule->compresses ? " --compress" : "");
+}
+
 /* Without -r, so that the script changes no file. A new directory inherits from its parent. */
 static void print_directory(const struct settings *s, const struct directory *d)
 {
@@ -226,6 +260,8 @@ static void print_directory(const struct settings *s, const struct directory *d)
         print_command(words, path);
         (void)putchar('\n');
     }
+    if (d->cold.dir != 0)
+        print_cold_rule(&d->cold, path);
     if (d->trash_setting != TRASH_INHERIT) {
         print_command(d->trash_setting == TRASH_ON ? "trash on" : "trash off", path);
         (void)putchar('\n');

@@ -140,11 +140,10 @@ static void say_cancelled(struct listing *l, const struct rec_job_info *job, con
     char text[TEXT_SIZE], targets[CANCELLED_TEXT_MAX];
     struct err_text why = {""};
     if (job->kind == JOB_COPIES) {
-        (void)printf("cancelled %s: %s %s %s already; new files "
-                     "get what their directory says\n",
-                     name, text_count(job->slots_done, text),
-                     text_plural(job->slots_done, "file has", "files have"),
-                     layout_wish_text((struct layout_wish){job->copies, job->disks}).text);
+        char done[JOB_DONE_TEXT_SIZE];
+        (void)printf("cancelled %s: %s already; %s\n", name, job_done_text(job, done),
+                     job->goal >= GOAL_COOL ? "the rule stays, and tomorrow's job goes on"
+                                            : "new files get what their directory says");
         return;
     }
     bytes_clear(&l->status_bytes);

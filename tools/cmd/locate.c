@@ -35,11 +35,28 @@ static void add_row(struct listing *l, const struct chunk_report *c, uint32_t ta
                            is_present ? json_integer(copy->length) : json_null(), "state", state));
 }
 
+static void add_parts(struct listing *l, const struct chunk_report *c)
+{
+    const struct shard *s = shard_table_shard(&l->disks->table, c->layout, c->shard);
+    for (unsigned i = 0; s && i < layout_copies(c->layout); i++) {
+        char state[64];
+        unsigned part = stripe_part_at(&c->id, c->layout, i), k = layout_needed(c->layout);
+        (void)snprintf(state, sizeof state, "%s %u of %u+%u: %s", part < k ? "data" : "parity",
+                       part < k ? part + 1 : part - k + 1, k, layout_parity(c->layout),
+                       c->parts[i] ? c->parts[i] : "not checked");
+        add_row(l, c, s->slot[i].target, NULL, state);
+    }
+}
+
 static void add_chunk(void *arg, const struct chunk_report *c)
 {
     struct listing *l = arg;
     if (!c) {
         (void)json_array_clear(l->rows);
+        return;
+    }
+    if (c->cold.layout != 0) {
+        add_parts(l, c);
         return;
     }
     for (unsigned i = 0; i < c->copy_count; i++)

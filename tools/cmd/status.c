@@ -28,6 +28,22 @@ static void print_checked(const struct msg_status_r *s, const struct health_repo
         (void)printf("   files: not yet\n");
 }
 
+static void print_cold(const struct msg_status_r *s)
+{
+    char a[TEXT_SIZE], b[TEXT_SIZE], c[TEXT_SIZE];
+    if (s->cold_bytes == 0)
+        return;
+    (void)printf("cold     %s of files in at most %s; as replicas they took %s\n",
+                 text_bytes(s->cold_bytes, a), text_bytes(s->cold_part_bytes, b),
+                 text_bytes(s->cold_replica_bytes, c));
+    if (s->cold_spare < 0)
+        (void)printf("         the weakest stripe cannot be read\n");
+    else
+        (void)printf("         the weakest stripe survives the loss of %lld more %s\n",
+                     (long long)s->cold_spare,
+                     text_plural((uint64_t)s->cold_spare, "disk", "disks"));
+}
+
 static void print_trash(const struct msg_status_r *s)
 {
     char count[TEXT_SIZE], bytes[TEXT_SIZE], time[TEXT_SIZE];
@@ -189,6 +205,7 @@ static void print_status(struct blocking_client *client, const struct msg_status
                  text_plural(f->resync_chunks, "chunk", "chunks"), text_count(f->crc_errors, c),
                  text_count(f->blocks_repaired, d));
     print_checked(s, r);
+    print_cold(s);
     print_trash(s);
     print_snapshots(client, s);
     print_backups(s);

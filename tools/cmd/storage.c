@@ -14,18 +14,13 @@
 #include "tools/cluster/admin.h"
 #include "tools/cluster/path.h"
 #include "tools/cmd/commands.h"
+#include "tools/cmd/storage.h"
 #include "tools/report/job_text.h"
 #include "tools/report/job_wait.h"
 
 enum { MOMENT_MS = 3000 }; /* the wait without --wait; enough for small files */
 
 /* ---- set ---- */
-
-struct change {
-    struct layout_wish wish;
-    bool is_recursive, is_waiting;
-    uint64_t rate;
-};
 
 static void say_set(const char *path, const struct wire_attr *before, struct layout_wish wish)
 {
@@ -41,8 +36,8 @@ static void say_set(const char *path, const struct wire_attr *before, struct lay
                     S_ISDIR(before->mode) ? " for new files" : "");
 }
 
-static int start_job(struct blocking_client *b, const struct change *c, const char *path,
-                     const struct wire_attr *attr, uint32_t *ret_job)
+int storage_start_job(struct blocking_client *b, const struct storage_change *c, const char *path,
+                      const struct wire_attr *attr, struct msg_job_start *start, uint32_t *ret_job)
 {
     char user[40];
     struct bytes out = {0};
@@ -50,13 +45,14 @@ static int start_job(struct blocking_client *b, const struct change *c, const ch
     struct err_text why = {""};
     size_t size = strlen(path), cut = size > JOB_WAIT_PATH_MAX ? size - JOB_WAIT_PATH_MAX : 0;
     admin_user(user, sizeof user);
-    int status =
-        admin_ask(b,
-                  MESSAGE(job_start, .kind = JOB_COPIES, .rate_max = c->rate, .by = slice_str(user),
-                          .inode = attr->inode, .copies = c->wish.copies, .disks = c->wish.disks,
-                          .recursive = c->is_recursive, .uid = caller_self()->uid,
-                          .path = slice_str(path + cut)),
-                  MSG_job_start_r, &out, &why);
+    start->kind = JOB_COPIES;
+    start->rate_max = c->rate;
+    start->by = slice_str(user);
+    start->inode = attr->inode;
+    start->uid = caller_self()->uid;
+    start->path = slice_str(path + cut);
+    int status = admin_ask(b, MESSAGE_OF(job_start, start), MSG_job_start_r, &out, &why);
+    start->by = slice_of(NULL, 0);
     if (status == 0)
         status = decode_job_start_r(bytes_slice(&out), &reply);
     if (status == 0)
@@ -67,6 +63,31 @@ static int start_job(struct blocking_client *b, const struct change *c, const ch
                              path, caller_self()->uid ? " of yours, or of all users," : "");
     return status == 0 ? EXIT_GOOD
                        : complain_text((enum exit_code)exit_of(status), "%s: %s", path, why.text);
+}
+
+int storage_await_job(struct blocking_client *b, const struct storage_change *c, const char *path,
+                      uint32_t job, enum job_goal goal)
+{
+    struct job_wait wait = {.client = b,
+                            .job = job,
+                            .kind = JOB_COPIES,
+                            .path = path,
+                            .wish = c->wish,
+                            .goal = (uint8_t)goal,
+                            .patience_ms = c->is_waiting ? 0 : MOMENT_MS};
+    (void)fflush(stdout);
+    return job_wait(&wait);
+}
+
+static struct msg_cold_rule_r fetch_rule(struct blocking_client *b, uint64_t inode)
+{
+    struct bytes out = {0};
+    struct msg_cold_rule_r rule = {0};
+    if (admin_ask(b, MESSAGE(cold_rule, .inode = inode), MSG_cold_rule_r, &out,
+                  &(struct err_text){""}) == 0)
+        (void)decode_cold_rule_r(bytes_slice(&out), &rule);
+    bytes_release(&out);
+    return rule;
 }
 
 /* A job gives each file new chunks, and whatever shares the old ones keeps them. */
@@ -98,103 +119,124 @@ static void tell_sharing(struct blocking_client *b, const char *path, const stru
     bytes_release(&reply);
 }
 
+/* Bytes of files with this layout that still fit; UINT64_MAX if the leader does not say. */
+static uint64_t room_for(struct blocking_client *b, uint8_t layout)
+{
+    struct bytes out = {0};
+    struct msg_meta_statfs_r r;
+    uint64_t room = UINT64_MAX;
+    if (admin_ask(b, MESSAGE(meta_statfs, .inode = 0), MSG_meta_statfs_r, &out,
+                  &(struct err_text){""}) == 0 &&
+        decode_meta_statfs_r(bytes_slice(&out), &r) == 0 &&
+        r.rooms.size / sizeof(uint64_t) > layout_index(layout))
+        room = load_u64(r.rooms.data + layout_index(layout) * sizeof(uint64_t));
+    bytes_release(&out);
+    return room;
+}
+
 /* Within a class, the old copies of each file make room for the next. All files are taken to have
  * the layout of the path. */
 static void tell_room(struct blocking_client *b, const char *path, const struct wire_attr *attr,
                       struct layout_wish wish)
 {
-    struct bytes out = {0};
-    struct err_text why = {""};
     struct client_usage usage;
-    struct msg_meta_statfs_r r;
     char a[TEXT_SIZE], c[TEXT_SIZE];
     uint8_t layout = layout_wish_apply(wish, attr->layout);
     unsigned copies = layout_copies(layout),
              freed = layout_class(layout) == layout_class(attr->layout)
                          ? layout_copies(attr->layout)
                          : 0;
-    if (copies > freed && blocking_usage(b, caller_self(), attr->inode, &usage) == 0 &&
-        admin_ask(b, MESSAGE(meta_statfs, .inode = 0), MSG_meta_statfs_r, &out, &why) == 0 &&
-        decode_meta_statfs_r(bytes_slice(&out), &r) == 0 &&
-        r.rooms.size / sizeof(uint64_t) > layout_index(layout)) {
-        uint64_t room = load_u64(r.rooms.data + layout_index(layout) * sizeof(uint64_t));
-        uint64_t fits = room / (copies - freed) * copies;
-        if (usage.bytes > fits)
-            text_print_line(stderr,
-                            "cairn: %s has %s, and there is room to give %s to about %s. "
-                            "The job may fill the %s, and then waits for a new disk",
-                            path, text_bytes(usage.bytes, a), layout_text(layout).text,
-                            text_bytes(fits, c), wish.disks ? "class" : "cluster");
-    }
-    bytes_release(&out);
+    if (copies <= freed || blocking_usage(b, caller_self(), attr->inode, &usage) != 0)
+        return;
+    uint64_t room = room_for(b, layout), fits = room / (copies - freed) * copies;
+    if (room != UINT64_MAX && usage.bytes > fits)
+        text_print_line(stderr,
+                        "cairn: %s has %s, and there is room to give %s to about %s. "
+                        "The job may fill the %s, and then waits for a new disk",
+                        path, text_bytes(usage.bytes, a), layout_text(layout).text,
+                        text_bytes(fits, c), wish.disks ? "class" : "cluster");
 }
 
 /* A file that has data or is being written needs a job, and so does -r. All else changes at
  * once. */
-static int set_path(struct blocking_client *b, const struct change *c, const char *path)
+static int set_layout(struct blocking_client *b, const struct storage_change *c, const char *path,
+                      const struct wire_attr *attr)
 {
-    struct wire_attr attr;
     struct err_text why = {""};
+    struct msg_job_start start = {
+        .copies = c->wish.copies, .disks = c->wish.disks, .recursive = c->is_recursive};
     uint32_t job = 0;
-    int status = blocking_resolve(b, caller_self(), path, &attr);
-    if (status != 0)
-        return complain(status, "%s", path);
-    if (inode_is_snapped(attr.inode))
-        return place_refuse_snapped(path);
-    bool needs_job = S_ISDIR(attr.mode) && c->is_recursive;
-    if (!needs_job)
-        status = blocking_set_copies(b, caller_self(), attr.inode, c->wish, &why);
+    bool needs_job = S_ISDIR(attr->mode) && c->is_recursive;
+    int status = needs_job ? 0 : blocking_set_copies(b, caller_self(), attr->inode, c->wish, &why);
     needs_job = needs_job || status == -ERR_NOT_EMPTY_STATE || status == -ERR_FILE_OPEN;
     if (status != 0 && !needs_job)
         return why.text[0]
                    ? complain_text((enum exit_code)exit_of(status), "%s: %s", path, why.text)
                    : complain(status, "%s", path);
     if (needs_job) /* the job soon ends the sharing */
-        tell_sharing(b, path, &attr, c->wish);
-    int code = needs_job ? start_job(b, c, path, &attr, &job) : EXIT_GOOD;
+        tell_sharing(b, path, attr, c->wish);
+    if (needs_job && fetch_rule(b, attr->inode).layout != 0)
+        text_print_line(
+            stderr, "cairn: %s: cold chunks get replicas again, until their rule cools them anew",
+            path);
+    int code = needs_job ? storage_start_job(b, c, path, attr, &start, &job) : EXIT_GOOD;
     if (needs_job && code == EXIT_GOOD)
-        tell_room(b, path, &attr, c->wish);
-    if (code == EXIT_GOOD && (S_ISDIR(attr.mode) || !needs_job))
-        say_set(path, &attr, c->wish);
-    if (code != EXIT_GOOD || !needs_job)
-        return code;
-    (void)fflush(stdout);
-    struct job_wait wait = {.client = b,
-                            .job = job,
-                            .kind = JOB_COPIES,
-                            .path = path,
-                            .wish = c->wish,
-                            .patience_ms = c->is_waiting ? 0 : MOMENT_MS};
-    return job_wait(&wait);
+        tell_room(b, path, attr, c->wish);
+    if (code == EXIT_GOOD && (S_ISDIR(attr->mode) || !needs_job))
+        say_set(path, attr, c->wish);
+    return code != EXIT_GOOD || !needs_job ? code : storage_await_job(b, c, path, job, GOAL_LAYOUT);
+}
+
+static int resolve(struct blocking_client *b, const char *path, struct wire_attr *ret_attr)
+{
+    int status = blocking_resolve(b, caller_self(), path, ret_attr);
+    if (status != 0)
+        return complain(status, "%s", path);
+    return inode_is_snapped(ret_attr->inode) ? place_refuse_snapped(path) : EXIT_GOOD;
 }
 
 static int set_each(void *arg, struct blocking_client *b, const char *path)
 {
-    return set_path(b, arg, path);
+    const struct storage_change *c = arg;
+    struct wire_attr attr;
+    int code = resolve(b, path, &attr);
+    if (code == EXIT_GOOD && (c->wish.copies || c->wish.disks))
+        code = set_layout(b, c, path, &attr);
+    return code == EXIT_GOOD && c->cold.is_given ? cold_set(b, c, path, &attr) : code;
+}
+
+static int parse_job_options(const struct arguments *a, struct storage_change *c)
+{
+    struct err_text why = {""};
+    const char *rate = option_text(a, "bwlimit");
+    c->is_waiting = option_given(a, "wait");
+    return rate && rate_parse(rate, &c->rate, &why) != 0
+               ? complain_text(EXIT_USAGE, "--bwlimit: %s", why.text)
+               : EXIT_GOOD;
 }
 
 /* `replicas` and `disks` may be NULL. The paths begin at the word `first`. */
-static int set(const struct arguments *a, const char *replicas, const char *disks, unsigned first)
+static int set(const struct arguments *a, const char *replicas, const char *disks,
+               struct cold_wish cold, unsigned first)
 {
-    struct change c = {.is_recursive = option_given(a, "recursive"),
-                       .is_waiting = option_given(a, "wait")};
-    struct err_text why = {""};
-    const char *rate = option_text(a, "bwlimit");
+    struct storage_change c = {.is_recursive = option_given(a, "recursive"), .cold = cold};
     uint8_t disk_class = CLASS_DEFAULT;
-    if (!replicas && !disks)
-        return complain_text(EXIT_USAGE, "nothing to set: give --replicas, --disks or both");
+    if (!replicas && !disks && !cold.is_given)
+        return complain_text(EXIT_USAGE, "nothing to set: give --replicas, --disks or --cold");
+    if (cold.is_given && (replicas || disks) && c.is_recursive)
+        return complain_text(EXIT_USAGE,
+                             "with -r, first change the replicas or disks, and then set --cold");
     if (replicas && (replicas[0] < '1' || replicas[0] > '0' + COPIES_MAX || replicas[1] != 0))
         return complain_text(EXIT_USAGE, "%s is no number of replicas: 1 to %d", replicas,
                              COPIES_MAX);
     if (disks && !disk_class_parse(disks, &disk_class))
         return complain_text(EXIT_USAGE, "%s is no class of disks: " DISK_CLASS_NAMES, disks);
-    if (disks && caller_self()->uid != 0)
-        return complain_text(EXIT_NOT_ALLOWED, "only root chooses disks: sudo cairn ...");
+    if ((disks || cold.is_given) && caller_self()->uid != 0)
+        return complain_text(EXIT_NOT_ALLOWED, "only root chooses disks and codes: sudo cairn ...");
     c.wish = (struct layout_wish){(uint8_t)(replicas ? replicas[0] - '0' : 0),
                                   (uint8_t)(disks ? 1 + disk_class : 0)};
-    if (rate && rate_parse(rate, &c.rate, &why) != 0)
-        return complain_text(EXIT_USAGE, "--bwlimit: %s", why.text);
-    return places_each(a, first, set_each, &c);
+    int code = parse_job_options(a, &c);
+    return code != EXIT_GOOD ? code : places_each(a, first, set_each, &c);
 }
 
 #define SET_OPTIONS                                                                   \
@@ -208,26 +250,36 @@ static int set(const struct arguments *a, const char *replicas, const char *disk
 
 static int run_storage_set(const struct arguments *a)
 {
-    return set(a, option_text(a, "replicas"), option_text(a, "disks"), 0);
+    struct cold_wish cold;
+    int code = cold_wish_parse(a, &cold);
+    return code != EXIT_GOOD ? code
+                             : set(a, option_text(a, "replicas"), option_text(a, "disks"), cold, 0);
 }
 
 const struct command command_storage_set = {
     .name = "set",
     .run = run_storage_set,
-    .usage = "PATH... [--replicas N] [--disks CLASS] [-r] [--bwlimit RATE] [--wait]",
+    .usage = "PATH... [--replicas N] [--disks CLASS] [--cold K+M] [-r] [--bwlimit RATE] [--wait]",
     .summary = "set the replicas or the disks of a file, or of new files in a directory",
     .examples = "sudo cairn storage set /mnt/cairn/db --disks ssd -r --wait\n"
-                "cairn storage set /mnt/cairn/db --replicas 3 -r\n",
+                "cairn storage set /mnt/cairn/db --replicas 3 -r\n"
+                "sudo cairn storage set /mnt/cairn/archive --cold 4+2 --after 7d --compress\n",
     .words_min = 1,
     .words_max = 64,
     .options = {{"replicas", 0, OPTION_VALUE, "N", "the number of copies, 1 to 5"},
                 {"disks", 0, OPTION_VALUE, "CLASS", "the class of disks: " DISK_CLASS_NAMES},
+                {"cold", 0, OPTION_VALUE, "K+M", "files at rest get this erasure code; or none"},
+                {"cold-disks", 0, OPTION_VALUE, "CLASS",
+                 "their class; default: that of the directory"},
+                {"after", 0, OPTION_VALUE, "TIME", "since a file's last change; default 30d"},
+                {"compress", 0, OPTION_SWITCH, NULL, "also compress them"},
+                {"force", 0, OPTION_SWITCH, NULL, "set a code that suits these servers badly"},
                 SET_OPTIONS},
 };
 
 static int run_replicas_set(const struct arguments *a)
 {
-    return set(a, a->words[0], NULL, 1);
+    return set(a, a->words[0], NULL, (struct cold_wish){0}, 1);
 }
 
 const struct command command_replicas_set = {
@@ -242,11 +294,75 @@ const struct command command_replicas_set = {
     .options = {SET_OPTIONS},
 };
 
+/* ---- warm ---- */
+
+/* All files are taken to have the layout of the path, and to be cold. */
+static int check_room(struct blocking_client *b, const char *path, const struct wire_attr *attr)
+{
+    struct bytes out = {0};
+    struct err_text why = {""};
+    struct client_usage usage;
+    struct msg_status_r s;
+    char a[TEXT_SIZE], c[TEXT_SIZE];
+    uint64_t room = room_for(b, attr->layout), cold = 0;
+    if (status_fetch(b, &out, &s, &why) == 0 &&
+        blocking_usage(b, caller_self(), attr->inode, &usage) == 0)
+        cold = usage.bytes < s.cold_bytes ? usage.bytes : s.cold_bytes;
+    bytes_release(&out);
+    return cold <= room
+               ? EXIT_GOOD
+               : complain_text(
+                     EXIT_REFUSED,
+                     "%s: up to %s are cold, and %s fit with %s\n  to begin anyway: --force", path,
+                     text_bytes(cold, a), text_bytes(room, c), layout_text(attr->layout).text);
+}
+
+static int warm_each(void *arg, struct blocking_client *b, const char *path)
+{
+    const struct storage_change *c = arg;
+    struct msg_job_start start = {.goal = GOAL_WARM, .recursive = 1};
+    struct wire_attr attr;
+    uint32_t job = 0;
+    int code = resolve(b, path, &attr);
+    if (code == EXIT_GOOD && !c->cold.is_forced)
+        code = check_room(b, path, &attr);
+    if (code == EXIT_GOOD)
+        code = storage_start_job(b, c, path, &attr, &start, &job);
+    if (code == EXIT_GOOD && S_ISDIR(attr.mode))
+        text_print_line(stdout, "%s: cold rule none; directories in it that have their own keep it",
+                        path);
+    return code != EXIT_GOOD ? code : storage_await_job(b, c, path, job, GOAL_WARM);
+}
+
+static int run_storage_warm(const struct arguments *a)
+{
+    struct storage_change c = {.cold.is_forced = option_given(a, "force")};
+    if (caller_self()->uid != 0)
+        return complain_text(EXIT_NOT_ALLOWED, "only root chooses disks and codes: sudo cairn ...");
+    int code = parse_job_options(a, &c);
+    return code != EXIT_GOOD ? code : places_each(a, 0, warm_each, &c);
+}
+
+const struct command command_storage_warm = {
+    .name = "warm",
+    .run = run_storage_warm,
+    .usage = "PATH... [--force] [--bwlimit RATE] [--wait]",
+    .summary = "give cold files their replicas again, and end the cold rule",
+    .examples = "sudo cairn storage warm /mnt/cairn/archive/film --wait\n",
+    .words_min = 1,
+    .words_max = 64,
+    .options = {OPTION_CLUSTER,
+                {"force", 0, OPTION_SWITCH, NULL, "begin although the replicas may not fit"},
+                {"bwlimit", 0, OPTION_VALUE, "RATE", "limit in bytes per second, e.g. 150M"},
+                {"wait", 0, OPTION_SWITCH, NULL, "show progress until the job is done"}},
+};
+
 /* ---- get ---- */
 
 struct view {
     struct text_table table;
-    json_t *list; /* NULL: the table */
+    json_t *list;       /* NULL: the table */
+    struct bytes notes; /* lines about what is cold, for below the table */
 };
 
 /* Finds the highest ancestor from which the layout can be inherited: all names from it down to
@@ -298,7 +414,7 @@ static void add_table(struct view *v, const char *path, const char *origin,
     uint8_t disk_class = layout_class(p->layout);
     (void)snprintf(copies, sizeof copies, "%u%s%s", layout_copies(p->layout),
                    disk_class ? " on " : "", disk_class ? disk_class_name(disk_class) : "");
-    if (p->chunk_count > 0)
+    if (p->chunk_count > p->cold_count)
         (void)snprintf(now, sizeof now, "%u of %u", p->copies_now, layout_copies(p->layout));
     for (unsigned i = 0; i < p->server_count && used < sizeof servers; i++)
         used += (size_t)snprintf(servers + used, sizeof servers - used, "%s%s", i ? " " : "",
@@ -316,9 +432,32 @@ static void add_json(struct view *v, const char *path, const char *origin,
         json_pack("{s:o s:i s:s s:o s:o s:i s:o}", "path", json_of_text(path), "replicas",
                   layout_copies(p->layout), "disks", disk_class_name(layout_class(p->layout)),
                   "from", json_of_text(origin), "replicas_now",
-                  p->chunk_count ? json_integer(p->copies_now) : json_null(), "chunks",
-                  (int)p->chunk_count, "servers", servers);
+                  p->chunk_count > p->cold_count ? json_integer(p->copies_now) : json_null(),
+                  "chunks", (int)p->chunk_count, "servers", servers);
     (void)json_array_append_new(v->list, row);
+}
+
+/* Call it after add_json or add_table. */
+static void add_cold(struct view *v, const char *path, const struct msg_cold_rule_r *rule,
+                     const struct client_places *p)
+{
+    char text[COLD_RULE_TEXT_SIZE], cold[128] = "", line[PATH_MAX + 256];
+    json_t *row = v->list ? json_array_get(v->list, json_array_size(v->list) - 1) : NULL;
+    if (rule->layout == 0 && p->cold_count == 0)
+        return;
+    if (row) {
+        (void)json_object_set_new(row, "cold_rule", json_string(cold_rule_text(rule, text)));
+        (void)json_object_set_new(row, "cold_chunks", json_integer(p->cold_count));
+        (void)json_object_set_new(row, "cold_spare",
+                                  p->cold_count ? json_integer(p->cold_spare) : json_null());
+        return;
+    }
+    if (p->cold_count > 0)
+        (void)snprintf(cold, sizeof cold, "%u of %u chunks are cold, %s, with %d parts to spare; ",
+                       p->cold_count, p->chunk_count, layout_text(p->cold_layout).text,
+                       p->cold_spare);
+    (void)snprintf(line, sizeof line, "%s: %scold rule %s", path, cold, cold_rule_text(rule, text));
+    bytes_append(&v->notes, line, strlen(line) + 1);
 }
 
 static int get_each(void *arg, struct blocking_client *b, const char *path)
@@ -336,6 +475,10 @@ static int get_each(void *arg, struct blocking_client *b, const char *path)
         add_json(v, path, origin, p);
     else if (status == 0)
         add_table(v, path, origin, p);
+    if (status == 0) {
+        struct msg_cold_rule_r rule = fetch_rule(b, attr.inode);
+        add_cold(v, path, &rule, p);
+    }
     free(p);
     return status == 0 ? EXIT_GOOD : complain(status, "%s", path);
 }
@@ -408,6 +551,9 @@ static int run_storage_get(const struct arguments *a)
     } else if (v.table.rows > 1) {
         text_table_print(&v.table);
     }
+    for (size_t at = 0; at < v.notes.size; at += strlen((char *)v.notes.data + at) + 1)
+        text_print_line(stdout, "%s", (char *)v.notes.data + at);
+    bytes_release(&v.notes);
     text_table_release(&v.table);
     return code;
 }

@@ -25,15 +25,17 @@ static const struct {
     char letter;
     const char *name;
 } tables[] = {
-    {'i', "inodes"},  {'D', "names"},    {'K', "chunks"},   {'L', "links"},    {'S', "sessions"},
-    {'8', "taken"},   {'U', "clients"},  {'W', "windows"},  {'A', "answers"},  {'H', "holds"},
-    {'O', "orphans"}, {'G', "deleted"},  {'T', "targets"},  {'R', "shards"},   {'M', "counters"},
-    {'J', "jobs"},    {'C', "policy"},   {'X', "removed"},  {'Y', "notes"},    {'V', "trash"},
-    {'f', "sums"},    {'g', "quotas"},   {'B', "removals"}, {'Z', "shared"},   {'1', "snapshots"},
-    {'5', "saved"},   {'2', "lanes"},    {'3', "order"},    {'4', "prefixes"}, {'6', "sweep"},
-    {'9', "places"},  {'0', "machines"},
+    {'i', "inodes"},    {'D', "names"},   {'K', "chunks"},     {'L', "links"},
+    {'S', "sessions"},  {'8', "taken"},   {'U', "clients"},    {'W', "windows"},
+    {'A', "answers"},   {'H', "holds"},   {'O', "orphans"},    {'G', "deleted"},
+    {'T', "targets"},   {'R', "shards"},  {'M', "counters"},   {'J', "jobs"},
+    {'C', "policy"},    {'X', "removed"}, {'Y', "notes"},      {'V', "trash"},
+    {'f', "sums"},      {'g', "quotas"},  {'B', "removals"},   {'Z', "shared"},
+    {'1', "snapshots"}, {'5', "saved"},   {'2', "lanes"},      {'3', "order"},
+    {'4', "prefixes"},  {'6', "sweep"},   {'9', "places"},     {'0', "machines"},
+    {':', "sealed"},    {';', "cold"},    {'<', "cold_rules"}, {'=', "cold_totals"},
 };
-enum { TABLE_COUNT = sizeof tables / sizeof tables[0] };
+enum { TABLES = sizeof tables / sizeof tables[0] };
 
 struct row_counts {
     uint64_t rows, by_letter[LETTERS];
@@ -51,7 +53,7 @@ static int count_row(void *arg, struct slice key, struct slice value)
 static json_t *rows_json(const struct row_counts *c)
 {
     json_t *rows = json_object();
-    for (unsigned i = 0; i < TABLE_COUNT; i++)
+    for (unsigned i = 0; i < TABLES; i++)
         json_object_set_new(rows, tables[i].name,
                             json_of_number(c->by_letter[(uint8_t)tables[i].letter]));
     return rows;
@@ -62,7 +64,7 @@ static void print_rows(const struct row_counts *c)
     char text[TEXT_SIZE];
     uint64_t known = 0;
     (void)printf("rows     %s:", text_count(c->rows, text));
-    for (unsigned i = 0; i < TABLE_COUNT; i++) {
+    for (unsigned i = 0; i < TABLES; i++) {
         uint64_t count = c->by_letter[(uint8_t)tables[i].letter];
         known += count;
         if (count)

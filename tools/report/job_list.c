@@ -113,6 +113,8 @@ json_t *job_json(const struct msg_status_r *s, const struct msg_job_list_r *jobs
         json_object_set_new(row, "replicas", job->copies ? json_integer(job->copies) : json_null());
         if (job->disks)
             json_object_set_new(row, "disks", json_string(disk_class_name(job->disks - 1u)));
+        if (job->goal != GOAL_LAYOUT)
+            json_object_set_new(row, "goal", json_string(job->goal == GOAL_WARM ? "warm" : "cool"));
         json_object_set_new(row, "path", json_of_slice(job->path));
         json_object_set_new(row, "refused", json_of_number(job->refused));
         json_object_set_new(row, "lost", json_of_number(job->lost));

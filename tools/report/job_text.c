@@ -43,10 +43,12 @@ const char *job_state_name(uint8_t state)
 }
 
 /* What `slots` counts. */
-static const char *unit_of(uint8_t kind, uint32_t count)
+static const char *unit_of(const struct rec_job_info *job, uint32_t count)
 {
-    return kind == JOB_COPIES ? text_plural(count, "file", "files")
-                              : text_plural(count, "shard", "shards");
+    if (job->goal >= GOAL_COOL)
+        return text_plural(count, "chunk", "chunks");
+    return job->kind == JOB_COPIES ? text_plural(count, "file", "files")
+                                   : text_plural(count, "shard", "shards");
 }
 
 const char *job_what(const struct msg_status_r *s, const struct rec_job_info *job,
@@ -55,6 +57,8 @@ const char *job_what(const struct msg_status_r *s, const struct rec_job_info *jo
     char targets[TARGETS_TEXT_MAX];
     if (job->kind == JOB_COPIES) {
         char copies[TEXT_SIZE] = "", disks[TEXT_SIZE] = "";
+        if (job->goal != GOAL_LAYOUT)
+            (void)snprintf(copies, sizeof copies, "%s ", job->goal == GOAL_WARM ? "warm" : "cool");
         if (job->copies)
             (void)snprintf(copies, sizeof copies, "replicas %u ", job->copies);
         if (job->disks)
@@ -66,6 +70,20 @@ const char *job_what(const struct msg_status_r *s, const struct rec_job_info *jo
     targets_text(s, job->targets, targets);
     (void)snprintf(ret_text, TARGETS_TEXT_MAX + 16, "%s%s%s", kind_name(job->kind),
                    targets[0] ? " " : "", targets);
+    return ret_text;
+}
+
+const char *job_done_text(const struct rec_job_info *job, char ret_text[JOB_DONE_TEXT_SIZE])
+{
+    char count[TEXT_SIZE];
+    uint32_t done = job->slots_done;
+    (void)snprintf(ret_text, JOB_DONE_TEXT_SIZE, "%s %s %s", text_count(done, count),
+                   job->goal >= GOAL_COOL ? text_plural(done, "chunk is", "chunks are")
+                                          : text_plural(done, "file has", "files have"),
+                   job->goal >= GOAL_COOL ? "cold"
+                   : job->goal == GOAL_WARM
+                       ? "replicas"
+                       : layout_wish_text((struct layout_wish){job->copies, job->disks}).text);
     return ret_text;
 }
 
@@ -100,6 +118,7 @@ static const struct {
                        "they continue when it is done with them; see: cairn job ls"},
     [JOB_NO_REPLY] = {"no_reply", "their servers are not ready yet",
                       "they continue automatically; if not, see: cairn health"},
+    [JOB_HELD] = {"held", "deletes are held after a restore", "what to do: cairn health"},
 };
 
 static unsigned reason_index(uint8_t reason)
@@ -162,7 +181,7 @@ static void blocked_text(const struct job_view *v, const struct rec_job_blocked 
                          size_t size)
 {
     char name[TARGET_NAME_MAX];
-    (void)snprintf(ret_text, size, "%u %s: %s%s%s", b->slots, unit_of(v->job->kind, b->slots),
+    (void)snprintf(ret_text, size, "%u %s: %s%s%s", b->slots, unit_of(v->job, b->slots),
                    reasons[reason_index(b->reason)].text, b->target ? ", waiting for " : "",
                    b->target ? target_name(v->status, b->target, name) : "");
 }
@@ -259,7 +278,7 @@ static void flight_text(const struct job_view *v, char *ret_text, size_t size)
     if (p->is_known)
         (void)snprintf(left, sizeof left, "%u", p->slots_left);
     (void)snprintf(ret_text, size, "in flight %u   %s left %s   blocked %u%s", p->slots_moving,
-                   unit_of(v->job->kind, 0), left, p->slots_blocked,
+                   unit_of(v->job, 0), left, p->slots_blocked,
                    p->state == JOB_PAUSED ? "   PAUSED" : "");
 }
 

@@ -70,4 +70,8 @@ json_t *jobs_json(const struct msg_status_r *s, const struct msg_job_list_r *job
 /* "d-17 drain c3  43%  412.0 MiB/s  ETA 43m31s", one line per job that has not ended. */
 void jobs_print_running(const struct msg_status_r *s, const struct msg_job_list_r *jobs);
 
+/* What a JOB_COPIES has done so far: "3 files have 2 replicas", or "3 chunks are cold". */
+enum { JOB_DONE_TEXT_SIZE = 96 };
+const char *job_done_text(const struct rec_job_info *job, char ret_text[JOB_DONE_TEXT_SIZE]);
+
 #endif

@@ -157,12 +157,39 @@ static void show_found(struct shown *shown, const struct job_wait *w)
 
 /* ---- the end ---- */
 
+static struct layout_text result_text(const struct job_wait *w)
+{
+    if (w->goal == GOAL_LAYOUT)
+        return layout_wish_text(w->wish);
+    return w->goal == GOAL_WARM ? (struct layout_text){"replicas again"}
+                                : (struct layout_text){"their code"};
+}
+
+static int say_cooled(const struct job_wait *w, const struct rec_job_info *job)
+{
+    char count[TEXT_SIZE], bytes[TEXT_SIZE];
+    text_print_line(
+        stdout, "%s: %s %s with %s became cold", w->path, text_count(job->slots_done, count),
+        text_plural(job->slots_done, "chunk", "chunks"), text_bytes(job->bytes_done, bytes));
+    if (job->lost > 0)
+        (void)complain_text(
+            EXIT_PARTIAL,
+            "%s: %s stayed warm: no server has all their bytes\n  what to do: cairn health",
+            w->path, text_count(job->lost, count));
+    if (job->refused > 0)
+        (void)complain_text(EXIT_PARTIAL,
+                            "%s: %s stayed warm: they were being written, or found no place. The "
+                            "daily job tries again",
+                            w->path, text_count(job->refused, count));
+    return job->lost > 0 || job->refused > 0 ? EXIT_PARTIAL : EXIT_GOOD;
+}
+
 static int say_copied(const struct job_wait *w, const struct rec_job_info *job)
 {
     char files[TEXT_SIZE], bytes[TEXT_SIZE], left[TEXT_SIZE];
     text_print_line(stdout, "%s: %s existing %s got %s, %s copied", w->path,
                     text_count(job->slots_done, files),
-                    text_plural(job->slots_done, "file", "files"), layout_wish_text(w->wish).text,
+                    text_plural(job->slots_done, "file", "files"), result_text(w).text,
                     text_bytes(job->bytes_done, bytes));
     if (job->lost > 0)
         (void)complain_text(EXIT_PARTIAL,
@@ -183,7 +210,7 @@ static int say_copied(const struct job_wait *w, const struct rec_job_info *job)
 static int say_goes_on(const struct job_view *v, const char *name, const struct job_wait *w)
 {
     text_print_line(stdout, "%s: existing files get %s by job %s, which runs in the background",
-                    w->path, layout_wish_text(w->wish).text, name);
+                    w->path, result_text(w).text, name);
     if (v)
         blocked_print(stdout, v);
     (void)printf("follow it: cairn job show %s     or: cairn job ls -w\n"
@@ -339,10 +366,8 @@ static int say_cancelled(const struct job_wait *w, const struct rec_job_info *jo
         return EXIT_CANCELLED;
     }
     if (w->kind == JOB_COPIES)
-        return complain_text(EXIT_CANCELLED, "%s was cancelled: %s %s %s already", name,
-                             text_count(job->slots_done, chunks),
-                             text_plural(job->slots_done, "file has", "files have"),
-                             layout_wish_text(w->wish).text);
+        return complain_text(EXIT_CANCELLED, "%s was cancelled: %s already", name,
+                             job_done_text(job, (char[JOB_DONE_TEXT_SIZE]){0}));
     if (status_fetch(w->client, &bytes, &now, &why) != 0)
         now = (struct msg_status_r){0};
     (void)complain_text(EXIT_CANCELLED, "%s was cancelled: %s%s %s (nothing is lost)", name,
@@ -399,7 +424,9 @@ int job_wait(const struct job_wait *w)
             if (w->patience_ms == 0 && job.state != JOB_CANCELLED) /* nothing is left of it */
                 show(&shown, w, &view);
             if (job.state == JOB_DONE)
-                code = w->kind == JOB_COPIES ? say_copied(w, &job) : end_drain(&shown, w, &job);
+                code = w->goal == GOAL_COOL    ? say_cooled(w, &job)
+                       : w->kind == JOB_COPIES ? say_copied(w, &job)
+                                               : end_drain(&shown, w, &job);
             else if (job.state == JOB_CANCELLED)
                 code = say_cancelled(w, &job);
         }

@@ -22,7 +22,12 @@ static void print_copies(FILE *out, const struct rec_job_check *c)
 {
     unsigned long long need = c->need, have = c->have;
     const char *whose = c->check == JOB_CHECK_COPIES ? "files with" : "new files have";
-    if (c->is_good)
+    if (layout_is_cold(c->layout))
+        (void)fprintf(out,
+                      "cold files with %s need %llu disks, at most %u in a server; %llu such %s\n",
+                      layout_text(c->layout).text, need, layout_parity(c->layout), have,
+                      text_plural(have, "stays", "stay"));
+    else if (c->is_good)
         (void)fprintf(out, "%s %llu %s, %llu %s\n", whose, need,
                       text_plural(need, "replica", "replicas"), have,
                       text_plural(have, "server stays", "servers stay"));
@@ -84,8 +89,11 @@ static void print_fix(FILE *out, const struct msg_status_r *s, const struct rec_
         return;
     case JOB_CHECK_SERVERS:
     case JOB_CHECK_COPIES:
-        (void)fprintf(out, "add %llu %s first, or name fewer\n", lacking,
-                      text_plural(lacking, "server", "servers"));
+        if (layout_is_cold(c->layout))
+            (void)fprintf(out, "add a server first, or end the code: cairn storage warm PATH\n");
+        else
+            (void)fprintf(out, "add %llu %s first, or name fewer\n", lacking,
+                          text_plural(lacking, "server", "servers"));
         return;
     case JOB_CHECK_ZONES:
         (void)fprintf(out, "add a server in the zone that would be empty, or --accept-degraded: "
@@ -184,7 +192,9 @@ static json_t *check_json(const struct msg_status_r *s, const struct rec_job_che
     char name[TARGET_NAME_MAX];
     json_t *row = json_pack("{s:s s:b s:o s:o}", "check", check_name(c->check), "good", c->is_good,
                             "need", json_of_number(c->need), "have", json_of_number(c->have));
-    if (c->check == JOB_CHECK_COPIES)
+    if (c->check == JOB_CHECK_COPIES && layout_is_cold(c->layout))
+        json_object_set_new(row, "code", json_string(layout_text(c->layout).text));
+    else if (c->check == JOB_CHECK_COPIES)
         json_object_set_new(row, "replicas", json_integer(layout_copies(c->layout)));
     if (c->disk_class != CLASS_DEFAULT)
         json_object_set_new(row, "class", json_string(disk_class_name(c->disk_class)));

@@ -128,6 +128,14 @@ static json_t *trash_json(const struct msg_status_r *s)
         s->trash_keep_ms == UINT64_MAX ? json_null() : json_of_number(s->trash_keep_ms));
 }
 
+static json_t *cold_json(const struct msg_status_r *s)
+{
+    return json_pack("{s:o s:o s:o s:o}", "bytes", json_of_number(s->cold_bytes), "part_bytes",
+                     json_of_number(s->cold_part_bytes), "replica_bytes",
+                     json_of_number(s->cold_replica_bytes), "spare_disks",
+                     s->cold_bytes ? json_integer(s->cold_spare) : json_null());
+}
+
 static json_t *classes_json(const struct msg_status_r *s)
 {
     json_t *list = json_array();
@@ -203,6 +211,7 @@ json_t *survey_json(const struct survey *s)
     json_object_set_new(all, "jobs", jobs_json(&s->status, &s->jobs));
     json_object_set_new(all, "checked", checked_json(&s->status, &s->report));
     json_object_set_new(all, "room", room_json(&s->status));
+    json_object_set_new(all, "cold", cold_json(&s->status));
     json_object_set_new(all, "trash", trash_json(&s->status));
     json_object_set_new(all, "snapshots", snapshot_sums_json(&s->status));
     json_object_set_new(all, "backups", backups_json(&s->status));

@@ -162,6 +162,14 @@ static void write_cluster(struct exposition *e, const struct msg_status_r *s)
            (double)s->trash_bytes);
     single(e, "trash_oldest_age_seconds", "gauge", "How far back the trash reaches.",
            (double)trash_age_ms(s) / 1000);
+    if (s->cold_bytes > 0) {
+        single(e, "cold_bytes", "gauge", "Bytes of files that have an erasure code.",
+               (double)s->cold_bytes);
+        single(e, "cold_part_bytes", "gauge", "Space of their parts, before compression.",
+               (double)s->cold_part_bytes);
+        single(e, "cold_spare_disks", "gauge", "Disks that the weakest stripe may still lose.",
+               (double)s->cold_spare);
+    }
     single(e, "snapshots", "gauge", "Snapshots of all directories.", s->snapshot_count);
     single(e, "snapshot_held_bytes", "gauge", "Space that only snapshots use, with all copies.",
            (double)s->snapshot_bytes);

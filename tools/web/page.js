@@ -208,6 +208,8 @@ function capacity({status, servers, growth}) {
     h('dl.rows', shown.map(([key, kind, name]) => row(`swatch.${kind}`, name, bytes(sum(parts, key)))),
       status.room.classes.map(c => row('', `Free on ${c.class}`, `${bytes(c.free_bytes)} of ${bytes(c.total_bytes)}`)),
       status.room.unusable_bytes > 0 && row('', 'Cannot be used', bytes(status.room.unusable_bytes)),
+      status.cold.bytes > 0 && row('', 'Cold', `${bytes(status.cold.bytes)}; saves ${
+        bytes(Math.max(0, status.cold.replica_bytes - status.cold.part_bytes))}`),
       row('', 'In the trash', `${bytes(status.trash.bytes)}, ${plural(status.trash.names, 'file')}`),
       status.snapshots.count > 0 && row('', 'Held by snapshots', bytes(status.snapshots.held_bytes)),
       row('', 'Files', count(status.meta.files)),
@@ -471,6 +473,11 @@ function alerts({alert_senders: senders}) {
                                        'sudo cairn alert set --mail ADDRESS']])]];
 }
 
+function stripe(spare) {
+  if (spare < 0) return ['bad', 'Cannot be read'];
+  return [spare > 0 ? 'good' : 'warn', `May lose ${plural(spare, 'more disk')}`];
+}
+
 function safety({status, servers, snapshots: dirs}) {
   const ages = dirs.filter(one => one.count).map(one => one.newest_age_ms);
   const {scrub_percent, scrub_age_ms} = status.checked;
@@ -480,6 +487,7 @@ function safety({status, servers, snapshots: dirs}) {
   const releases = new Set([...servers, ...status.metaservers].map(one => one.release));
   return card('safety', 'Data safety', null, h('dl.rows',
     row('Redundancy', ...redundancy(status.replicas)),
+    status.cold.bytes > 0 && row('Weakest stripe', ...stripe(status.cold.spare_disks)),
     row('Replicas by default', '', status.replicas.wanted),
     row('Check of disks', '', `${scrub_percent}\u00a0% of this round`,
         scrub_age_ms != null && `; last ${ago(scrub_age_ms)}`),

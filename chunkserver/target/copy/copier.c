@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "chunkserver/target/cold/cold.h"
 #include "chunkserver/target/mend/mend.h"
 #include "common/base/xalloc.h"
 #include "common/ring/ring.h"
@@ -106,21 +107,19 @@ static void next_step(struct copier *c, enum step step)
 static void go_on(struct copier *c);
 static void next_run(struct copier *c);
 
-static struct wire_shardref shard_of(const struct shard_table *t, const struct chunk_id *id,
-                                     uint8_t layout)
+static bool is_cold(const struct copier *c)
 {
-    uint32_t shard = ring_shard_of_chunk(id->inode, id->index, t->shard_count);
-    return (struct wire_shardref){layout, shard, shard_table_chain(t, layout, shard).epoch};
+    return c->ask.cold.layout != 0;
 }
 
 static struct wire_shardref old_shard(const struct copier *c)
 {
-    return shard_of(&c->cs->table, &c->ask.id, c->ask.layout);
+    return table_shard_of_chunk(c->cs, &c->ask.id, is_cold(c) ? c->ask.cold.layout : c->ask.layout);
 }
 
 static struct wire_shardref new_shard(const struct copier *c)
 {
-    return shard_of(&c->cs->table, &c->ask.new_id, c->ask.new_layout);
+    return table_shard_of_chunk(c->cs, &c->ask.new_id, c->ask.new_layout);
 }
 
 static uint32_t block_end(uint32_t size)
@@ -134,11 +133,12 @@ static uint32_t block_end(uint32_t size)
 static bool are_all_present(const struct copier *c)
 {
     const struct shard_table *t = &c->cs->table;
-    const struct shard *s = shard_table_shard(t, c->ask.layout, old_shard(c).shard);
+    struct wire_shardref old = old_shard(c);
+    const struct shard *s = shard_table_shard(t, old.layout, old.shard);
     for (unsigned i = 0; i < t->target_count; i++)
         if (t->targets[i].state != TARGET_UP)
             return false;
-    return s && table_shard_is_whole(c->cs, s, c->ask.layout);
+    return s && table_shard_is_whole(c->cs, s, old.layout);
 }
 
 /* A repair has asked all targets for the piece's lost blocks. The mark alone proves too little: it
@@ -214,9 +214,9 @@ static bool take_lost_run(struct copier *c)
 /* On a worker: a block has failed its check. Returns 0 if the new chunk is to lose it, too. */
 static int note_bad_block(struct copier *c, uint32_t block)
 {
-    bool is_lost = false;
+    bool is_lost = is_cold(c); /* its read has asked all parts */
     c->bad_block = block;
-    int status = store_lost_block(c->cs->store, &c->ask.id, block, &is_lost);
+    int status = is_lost ? 0 : store_lost_block(c->cs->store, &c->ask.id, block, &is_lost);
     if (status != 0)
         return status;
     if (!is_lost || !c->ask.keeps_damage)
@@ -294,10 +294,12 @@ static void check_done(struct work *work)
         return;
     struct wire_shardref shard = old_shard(c);
     c->run_at = c->run_size = 0;
-    if (work->status != 0) {
+    if (is_cold(c) && (work->status != 0 || (c->lost_count > 0 && !are_all_present(c)))) {
+        end(c, work->status != 0 ? work->status : -ERR_UNAVAILABLE);
+    } else if (work->status != 0) {
         repair_block(c->cs, &c->ask.id, &shard, c->bad_block);
         end(c, work->status);
-    } else if (c->lost_count > 0) {
+    } else if (c->lost_count > 0 && !is_cold(c)) {
         c->is_busy = true;
         repair_range(c->cs, &c->ask.id, &shard, c->at, block_end(c->size), REPAIR_FROM_ALL,
                      on_repaired, c);
@@ -334,12 +336,12 @@ static void on_read(void *arg, int status, const struct store_action *result)
     struct copier *c = arg;
     if (!is_back(c))
         return;
-    if (status != 0) {
+    if (status != 0 && !(is_cold(c) && result && c->ask.keeps_damage)) {
         read_failed(c, status, result);
         return;
     }
     c->own_length = result->read.length;
-    c->is_short = c->own_length < c->ask.known_length;
+    c->is_short = c->own_length < c->ask.known_length && !is_cold(c); /* or it had stayed warm */
     if (c->is_short && !c->ask.keeps_damage) {
         end(c, -ERR_LOST_CHUNK);
         return;
@@ -368,16 +370,17 @@ static void read_piece(struct copier *c)
     uint32_t size = left < PIECE_SIZE ? block_end(left) : PIECE_SIZE;
     struct msg_chunk_read m = {
         .id = c->ask.id, .shard = old_shard(c), .offset = c->at, .length = size};
-    struct pending *p = pending_create(c->cs, NULL);
-    p->done = on_read;
-    p->arg = c;
-    struct chain_event e = {
-        .kind = CHAIN_EVENT_READ, .request = (uint64_t)(uintptr_t)p, .u.read = &m};
     c->is_busy = true;
     c->paid = size; /* piece_done refunds the bytes that were not written */
     if (c->ask.bucket)
         bucket_take(c->ask.bucket, size);
-    driver_event(c->cs, &e);
+    if (is_cold(c))
+        cold_read_start(c->cs,
+                        &(struct msg_cold_read){
+                            .id = m.id, .cold = c->ask.cold, .offset = m.offset, .length = size},
+                        c->ask.keeps_damage ? COLD_ALL_DISKS : COLD_MEMBERS, on_read, c);
+    else
+        pending_read(c->cs, &m, on_read, c);
 }
 
 /* ---- writing ---- */

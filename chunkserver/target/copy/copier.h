@@ -16,6 +16,7 @@ typedef void copier_done_fn(void *arg, int status, uint64_t bytes);
 struct copier_order {
     struct chunk_id id, new_id;
     uint8_t layout, new_layout; /* their tables */
+    struct cold cold;           /* if the old chunk is cold: any target can copy it then */
     uint32_t length;            /* at most so many bytes are copied; up to CHUNK_SIZE */
     uint32_t known_length;      /* a shorter copy has lost its end; up to `length` */
     bool keeps_damage;          /* losses are copied, if no server can undo them */

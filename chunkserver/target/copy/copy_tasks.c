@@ -1,5 +1,6 @@
 /* Copy tasks: this target's part in a change of a file's replicas (docs/internals/replicas.md). A
- * task copies one chunk, which is in sync here, into the table of the new number of replicas.
+ * task copies one chunk, which is in sync here, into the table of the new number of replicas. Or it
+ * makes one part of a chunk that cools.
  *
  * Each heartbeat reply lists all of this target's tasks whose result the leader lacks. A process
  * starts a task only once. When a late reply arrives, the file may already use the new chunk, and a
@@ -7,6 +8,7 @@
  * with -ERR_CANCELLED. */
 #include <stdlib.h>
 
+#include "chunkserver/target/cold/cold.h"
 #include "chunkserver/target/copy/copier.h"
 #include "chunkserver/target/copy/copy.h"
 #include "common/base/check.h"
@@ -24,7 +26,9 @@ struct taken_task {
     struct list node;
     struct chunkserver *cs;
     struct rec_copy_task ask;
-    struct copier *copier; /* NULL: the task waits, or has ended */
+    struct copier *copier; /* a running task has one of these two */
+    struct maker *maker;
+    struct cold cold; /* of the part that was made */
     bool has_ended;
     bool is_unasked; /* the leader no longer lists it; freed when its copier has ended */
     int status;
@@ -34,6 +38,7 @@ struct taken_task {
 static void copy_free(struct taken_task *c)
 {
     copier_destroy(c->copier);
+    maker_destroy(c->maker);
     list_remove(&c->node);
     free(c);
 }
@@ -48,8 +53,8 @@ static void end(struct taken_task *c, int status)
     all->has_news = true;
     chunk_id_format(&c->ask.id, chunk);
     if (status != 0)
-        log_info("copy.failed", "chunk=%s replicas=%u error=%s: the leader starts the copy again",
-                 chunk, layout_copies(c->ask.new_layout), err_name(status));
+        log_info("copy.failed", "chunk=%s to=\"%s\" error=%s: the leader starts the copy again",
+                 chunk, layout_text(c->ask.new_layout).text, err_name(status));
     loop_timer_start_ms(&c->cs->tick, 1);
 }
 
@@ -58,12 +63,40 @@ static void on_copied(void *arg, int status, uint64_t bytes)
     struct taken_task *c = arg;
     c->cs->copying->tasks.running--;
     copier_destroy(c->copier);
+    maker_destroy(c->maker);
     c->copier = NULL;
+    c->maker = NULL;
     c->bytes = bytes;
     if (c->is_unasked)
         copy_free(c);
     else
         end(c, status);
+}
+
+static void on_made(void *arg, int status, const struct made *made)
+{
+    struct taken_task *c = arg;
+    c->cold = made->cold;
+    on_copied(c, status, made->bytes);
+}
+
+static struct cold cold_of(const struct rec_copy_task *ask)
+{
+    return (struct cold){
+        .layout = ask->new_layout, .warm_layout = ask->layout, .length = ask->length};
+}
+
+static void start_part(struct taken_task *c)
+{
+    c->cs->copying->tasks.running++;
+    c->maker = maker_create(c->cs, &(struct maker_order){.id = c->ask.id,
+                                                         .cold = cold_of(&c->ask),
+                                                         .part = c->ask.part,
+                                                         .replica = c->ask.replica,
+                                                         .compresses = c->ask.compresses != 0,
+                                                         .bucket = &c->cs->copying->tasks.bucket,
+                                                         .done = on_made,
+                                                         .arg = c});
 }
 
 static void start(struct taken_task *c)
@@ -73,6 +106,7 @@ static void start(struct taken_task *c)
                                             c->ask.id.index, c->ask.new_generation},
                                  .layout = c->ask.layout,
                                  .new_layout = c->ask.new_layout,
+                                 .cold = c->ask.cold,
                                  .length = c->ask.length,
                                  .bucket = &c->cs->copying->tasks.bucket,
                                  .done = on_copied,
@@ -91,8 +125,10 @@ void copy_tasks_tick(struct chunkserver *cs)
     LIST_EACH_OF(struct taken_task, c, &all->tasks, node) {
         if (c->copier)
             copier_resume(c->copier);
+        else if (c->maker)
+            maker_resume(c->maker);
         else if (!c->has_ended && all->running < RUNNING_MAX)
-            start(c);
+            (c->ask.replica != 0 ? start_part : start)(c);
     }
     if (all->has_news && (all->running == 0 || now >= all->reported_ms + REPORT_EVERY_MS)) {
         all->has_news = false;
@@ -112,6 +148,17 @@ static struct taken_task *find(const struct target_copy_tasks *all, uint64_t tas
     return NULL;
 }
 
+static bool is_valid(const struct rec_copy_task *ask)
+{
+    struct cold cold = cold_of(ask);
+    if (chunk_id_is_part(&ask->id))
+        return false;
+    if (ask->replica != 0)
+        return cold_is_valid(&cold) && ask->part < layout_copies(cold.layout);
+    return ask->length <= CHUNK_SIZE && layout_is_valid(ask->layout) &&
+           layout_is_valid(ask->new_layout) && (ask->cold.layout == 0 || cold_is_valid(&ask->cold));
+}
+
 static void add(struct chunkserver *cs, const struct rec_copy_task *ask)
 {
     struct target_copy_tasks *all = &cs->copying->tasks;
@@ -122,8 +169,7 @@ static void add(struct chunkserver *cs, const struct rec_copy_task *ask)
     bool is_old = ask->task <= all->last;
     if (is_old)
         end(c, -ERR_CANCELLED);
-    else if (ask->length > CHUNK_SIZE || !layout_is_valid(ask->layout) ||
-             !layout_is_valid(ask->new_layout))
+    else if (!is_valid(ask))
         end(c, -ERR_INVALID);
     all->last = ask->task > all->last ? ask->task : all->last;
 }
@@ -151,6 +197,8 @@ void copy_tasks_take(struct chunkserver *cs, const struct msg_heartbeat_r *m)
     LIST_EACH_OF(struct taken_task, c, &all->tasks, node) {
         if (c->is_unasked && c->copier)
             copier_cancel(c->copier, -ERR_CANCELLED);
+        else if (c->is_unasked && c->maker)
+            maker_cancel(c->maker, -ERR_CANCELLED);
         else if (c->is_unasked)
             copy_free(c);
     }
@@ -164,8 +212,10 @@ uint32_t copy_tasks_report(struct chunkserver *cs,
     uint32_t count = 0;
     LIST_EACH_OF(const struct taken_task, c, &cs->copying->tasks.tasks, node) {
         if (c->has_ended && count < COPY_TASKS_LISTED_MAX)
-            list[count++] = (struct rec_copy_result){
-                .task = c->ask.task, .error = (uint32_t)-c->status, .bytes = c->bytes};
+            list[count++] = (struct rec_copy_result){.task = c->ask.task,
+                                                     .error = (uint32_t)-c->status,
+                                                     .bytes = c->bytes,
+                                                     .cold = c->cold};
     }
     return count;
 }
@@ -180,6 +230,6 @@ void copy_tasks_assert(const struct chunkserver *cs)
 {
     unsigned running = 0;
     LIST_EACH_OF(const struct taken_task, c, &cs->copying->tasks.tasks, node)
-        running += c->copier != NULL;
+        running += c->copier || c->maker;
     CHECK(running == cs->copying->tasks.running);
 }

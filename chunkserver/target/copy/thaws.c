@@ -82,6 +82,7 @@ static void start(struct thaw *t, bool may_clone)
                                  .new_id = {m->new_inode, m->id.index, m->new_generation},
                                  .layout = m->shard.layout,
                                  .new_layout = m->shard.layout,
+                                 .cold = m->cold,
                                  .length = m->length,
                                  .known_length =
                                      m->known_length < m->length ? m->known_length : m->length,
@@ -90,7 +91,7 @@ static void start(struct thaw *t, bool may_clone)
                                  .done = on_copied,
                                  .arg = t};
     cloner_destroy(t->cloner);
-    t->cloner = may_clone ? cloner_create(t->cs, &order) : NULL;
+    t->cloner = may_clone && m->cold.layout == 0 ? cloner_create(t->cs, &order) : NULL;
     if (!t->cloner)
         t->copier = copier_create(t->cs, &order);
 }
@@ -132,7 +133,8 @@ static int check(const struct chunkserver *cs, const struct msg_chunk_thaw *m,
     if (status != 0)
         return status;
     bool is_same = m->new_inode == m->id.inode && m->new_generation == m->id.generation;
-    if (is_same || inode_is_snapped(m->new_inode) || m->length > CHUNK_SIZE)
+    if (is_same || inode_is_snapped(m->new_inode) || m->length > CHUNK_SIZE ||
+        (m->cold.layout != 0 && !cold_is_valid(&m->cold)))
         return -ERR_INVALID;
     if (shard_table_chain(&cs->table, m->shard.layout, m->shard.shard).epoch == 0)
         return -ERR_STALE;

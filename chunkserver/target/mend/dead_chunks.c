@@ -8,6 +8,7 @@
  * no resync brings the chunk back. First verdicts ("doubts") are kept only in memory. */
 #include <stdlib.h>
 
+#include "chunkserver/target/cold/cold.h"
 #include "chunkserver/target/mend/mend.h"
 #include "common/base/xalloc.h"
 #include "common/base/banned.h"
@@ -55,11 +56,20 @@ static void doubt_drop(struct dead_chunks *v, struct doubt *d)
 
 /* ---- an answer ---- */
 
+/* Since the verdict, this target may have got the part's slot. */
+static void on_part_deleted(struct chunkserver *cs, const struct rec_chunk_ref *part)
+{
+    fills_tell(cs, part->layout, &part->id, PART_MISSED);
+}
+
 static void delete_chunk(struct chunkserver *cs, const struct rec_chunk_ref *row)
 {
     struct chain_event e = {.kind = CHAIN_EVENT_DELETE,
                             .u.delete = {row->id, row->layout, row->shard, true}};
-    driver_event(cs, &e);
+    if (layout_is_cold(row->layout))
+        deletes_dead_part(cs, row, on_part_deleted);
+    else
+        driver_event(cs, &e);
 }
 
 /* Errors do not matter: the member then finds the chunk in its own round. */

@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "chunkserver/target/cold/cold.h"
 #include "chunkserver/target/mend/mend.h"
 #include "common/base/check.h"
 #include "common/base/xalloc.h"
@@ -205,6 +206,10 @@ void losses_on_offer(struct chunkserver *cs, struct rpc_request *take_request)
 {
     struct msg_stray_offer m;
     int status = decode_stray_offer(take_request->body, &m);
+    if (status == 0 && layout_is_cold(m.layout)) {
+        fills_on_offer(cs, take_request, &m);
+        return;
+    }
     if (status == 0 && !shard_in_sync(cs, m.layout, m.shard))
         status = -ERR_NOT_SYNCED;
     if (status != 0) {
@@ -236,7 +241,7 @@ void losses_tick(struct chunkserver *cs)
         const struct store_shard *at = &l->at;
         const struct shard *s = at->size.lost ? shard_in_sync(cs, at->layout, at->shard) : NULL;
         if (s && s->changed_version > l->walked_version && layout_copies(at->layout) > 1 &&
-            table_shard_is_whole(cs, s, at->layout)) {
+            !layout_is_cold(at->layout) && table_shard_is_whole(cs, s, at->layout)) {
             walk_start(cs, at->layout, at->shard, true, NULL);
             return;
         }

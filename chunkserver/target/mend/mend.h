@@ -135,7 +135,7 @@ void scrub_on_request(struct chunkserver *cs, struct rpc_request *take_request);
 
 /* What the disk holds of shards that this target is a member of, and of those it has left. What the
  * table does not tell about counts as ours. `ours.lost` is of the shards that we are the head of,
- * so that the sum over all targets counts each chunk once. */
+ * so that the sum over all targets counts each chunk once. Of a cold one it counts each part. */
 struct held {
     struct store_size ours, stray;
     enum stray_worth worth;

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <time.h>
 
+#include "chunkserver/target/cold/cold.h"
 #include "chunkserver/target/mend/mend.h"
 #include "common/base/xalloc.h"
 #include "common/base/banned.h"
@@ -240,7 +241,12 @@ static void mend(struct scrub *s, int status)
     const struct shard *shard = shard_table_shard(&s->cs->table, e->layout, e->shard);
     struct wire_shardref ref = shard_of(s);
     enum slot_state state;
-    if (!shard || !shard_has_member(shard, e->layout, s->cs->target, &state)) { /* a stray */
+    bool is_stray = !shard || !shard_has_member(shard, e->layout, s->cs->target, &state);
+    if (!is_stray && layout_is_cold(e->layout)) { /* its fill reads all of it, and makes it again */
+        fills_tell(s->cs, e->layout, &e->id, PART_DOUBTED);
+        s->found.chunks_unusable += !fault->was_lost;
+    }
+    if (is_stray || layout_is_cold(e->layout)) {
         next_chunk(&s->walk);
         go_on(s);
         return;

@@ -41,7 +41,7 @@ bool stray_is(const struct chunkserver *cs, unsigned layout, uint32_t shard)
 static bool is_head(const struct chunkserver *cs, const struct store_shard *at)
 {
     struct chain_view chain = shard_table_chain(&cs->table, at->layout, at->shard);
-    return chain.insync_count > 0 && chain.member[0] == cs->target;
+    return layout_is_cold(at->layout) || (chain.insync_count > 0 && chain.member[0] == cs->target);
 }
 
 static enum stray_worth worth_of(const struct chunkserver *cs, const struct store_shard *at)

@@ -21,8 +21,8 @@ enum {
 struct offer {
     struct chunkserver *cs;
     struct msg_stray_offer ask;
-    struct chain_view chain;
-    unsigned next;
+    uint32_t members[SLOTS_MAX];
+    unsigned member_count, next;
     struct bytes lost; /* struct rec_chunk_inventory, of all members */
     bool is_needed;
     struct work work;
@@ -98,12 +98,12 @@ static void on_answer(void *arg, struct rpc_reply *reply)
 }
 
 /* No offer succeeds without a reply: a formed shard always has an in-sync member, also while all
- * are down (shard_table.h). */
+ * are down (shard_table.h). Of a cold shard all slots are asked (E16). */
 static void ask_next(struct offer *o)
 {
     struct chunkserver *cs = o->cs;
-    if (o->next < o->chain.insync_count) {
-        if (!peers_offer(cs, o->chain.member[o->next++], &o->ask, on_answer, o))
+    if (o->next < o->member_count) {
+        if (!peers_offer(cs, o->members[o->next++], &o->ask, on_answer, o))
             offer_end(o, -ERR_UNREACHABLE);
     } else if (o->lost.size == 0) {
         offer_end(o, 0);
@@ -123,7 +123,12 @@ static void offer_start(struct chunkserver *cs, struct stray_shard *ls)
                                       .shard = ls->shard,
                                       .sender = cs->target,
                                       .repairs = ls->rounds < REPAIR_ROUNDS};
-    o->chain = shard_table_chain(&cs->table, ls->layout, ls->shard);
+    struct chain_view chain = shard_table_chain(&cs->table, ls->layout, ls->shard);
+    bool is_cold = layout_is_cold(ls->layout);
+    o->member_count = is_cold ? layout_copies(ls->layout) : chain.insync_count;
+    for (unsigned i = 0; i < o->member_count; i++)
+        o->members[i] =
+            is_cold ? cs->table.shards[ls->layout][ls->shard].slot[i].target : chain.member[i];
     ask_next(o);
 }
 

@@ -2,6 +2,7 @@
  * repairing member's reads from a stray. */
 #include <stdlib.h>
 
+#include "chunkserver/target/cold/cold.h"
 #include "chunkserver/target/mend/mend.h"
 #include "common/base/check.h"
 #include "common/base/xalloc.h"
@@ -159,6 +160,8 @@ void survey_on_check(struct chunkserver *cs, struct rpc_request *take_request)
     int status = decode_chunk_check(take_request->body, &m);
     if (status != 0)
         rpc_reply_error(take_request, status, NULL, NULL);
+    else if (m.cold.layout != 0)
+        cold_on_check(pending_create(cs, take_request), &m);
     else
         pending_look(cs, &m.id, &m.shard, on_looked, pending_create(cs, take_request));
 }

@@ -174,7 +174,7 @@ static void abort_run(struct work *work)
 static void adoption_free(struct driver_action *take_action)
 {
     struct adoption *a = CONTAINER_OF(take_action, struct adoption, action);
-    store_import_abort(a->import);
+    store_import_drop(a->import);
     buf_unref(a->data);
     free(a);
 }

@@ -1,8 +1,11 @@
 /* Delete batches of the leader: each chunk is given to the core, the batch is acknowledged in a
  * heartbeat when all are gone. */
+#include <stdlib.h>
+
 #include "chunkserver/target/serve/serve.h"
 #include "common/base/check.h"
 #include "common/base/banned.h"
+#include "common/base/xalloc.h"
 
 /* The core keeps a chunk's state for each delete under way. */
 enum { BATCH_MAX = 65536 };
@@ -34,6 +37,58 @@ static void deletes_done(void *arg, int status, const struct store_action *resul
         batch_end(cs);
 }
 
+/* ---- parts, which the core does not know ---- */
+
+struct part_delete {
+    struct work work;
+    struct chunkserver *cs;
+    struct rec_chunk_ref row;
+    part_deleted_fn *done; /* NULL: `row` is a chunk of a batch, and all its parts go */
+};
+
+static void part_delete_run(struct work *work)
+{
+    const struct part_delete *d = CONTAINER_OF(work, struct part_delete, work);
+    unsigned count = !d->done ? layout_copies(d->row.layout) : 1;
+    work->status = 0;
+    for (unsigned part = 0; work->status == 0 && part < count; part++) {
+        struct chunk_id id = !d->done ? part_id(&d->row.id, d->row.layout, part) : d->row.id;
+        struct store_entry e;
+        int status = store_stat(d->cs->store, &id, &e);
+        if (status == 0)
+            status = store_delete(d->cs->store, &id, d->done != NULL);
+        work->status = status == -ERR_LOST_CHUNK ? 0 : status;
+    }
+}
+
+static void part_delete_done(struct work *work)
+{
+    struct part_delete *d = CONTAINER_OF(work, struct part_delete, work);
+    if (!d->cs->closing)
+        store_status_note(d->cs, work->status);
+    if (!d->cs->closing && d->done)
+        d->done(d->cs, &d->row);
+    else if (!d->cs->closing)
+        deletes_done(d->cs, work->status, NULL);
+    free(d);
+}
+
+static void delete_parts(struct chunkserver *cs, const struct rec_chunk_ref *row,
+                         part_deleted_fn *done)
+{
+    struct part_delete *d = xmalloc(sizeof *d);
+    *d = (struct part_delete){{.run = part_delete_run, .done = part_delete_done}, cs, *row, done};
+    CHECK(work_submit(cs->behind, &d->work) == 0);
+}
+
+void deletes_dead_part(struct chunkserver *cs, const struct rec_chunk_ref *part,
+                       part_deleted_fn *done)
+{
+    delete_parts(cs, part, done);
+}
+
+/* ---- batches ---- */
+
 /* True if this target is no member of the chunk's shard, so that it can skip the delete. Only a
  * table as new as the leader's can tell. */
 static bool is_elsewhere(const struct chunkserver *cs, const struct msg_heartbeat_r *m,
@@ -57,8 +112,15 @@ void deletes_take(struct chunkserver *cs, const struct msg_heartbeat_r *m)
     d->outstanding = 1; /* held until all are given to the core */
     struct slice at = m->deletes.raw;
     while (rec_chunk_ref_next(&at, &row)) {
-        if (!layout_is_valid(row.layout) || is_elsewhere(cs, m, &row))
+        /* E17: the store knows a file by its id alone, and a forged slot may have that of a part.
+         */
+        if (!layout_is_table(row.layout) || chunk_id_is_part(&row.id) || is_elsewhere(cs, m, &row))
             continue;
+        d->outstanding++;
+        if (layout_is_cold(row.layout)) {
+            delete_parts(cs, &row, NULL);
+            continue;
+        }
         struct pending *p = pending_create(cs, NULL);
         p->done = deletes_done;
         p->arg = cs;
@@ -66,7 +128,6 @@ void deletes_take(struct chunkserver *cs, const struct msg_heartbeat_r *m)
             .kind = CHAIN_EVENT_DELETE,
             .request = (uint64_t)(uintptr_t)p,
             .u.delete = {.id = row.id, .layout = row.layout, .shard = row.shard}};
-        d->outstanding++;
         driver_event(cs, &e);
     }
     deletes_done(cs, 0, NULL);

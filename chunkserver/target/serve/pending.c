@@ -54,15 +54,21 @@ void pending_submit(struct pending *p, struct chain_event *e)
     driver_event(cs, e);
 }
 
+void pending_read(struct chunkserver *cs, const struct msg_chunk_read *read, pending_fn *done,
+                  void *arg)
+{
+    struct pending *own = pending_create(cs, NULL);
+    own->done = done;
+    own->arg = arg;
+    pending_submit(own, &(struct chain_event){.kind = CHAIN_EVENT_READ, .u.read = read});
+}
+
 void pending_look(struct chunkserver *cs, const struct chunk_id *id,
                   const struct wire_shardref *shard, pending_fn *done, void *arg)
 {
     struct msg_chunk_read read = {
         .id = *id, .shard = *shard, .length = BLOCK_SIZE, .flags = CHUNK_READ_CRCS};
-    struct pending *own = pending_create(cs, NULL);
-    own->done = done;
-    own->arg = arg;
-    pending_submit(own, &(struct chain_event){.kind = CHAIN_EVENT_READ, .u.read = &read});
+    pending_read(cs, &read, done, arg);
 }
 
 void pendings_assert(const struct chunkserver *cs)
@@ -93,7 +99,7 @@ void reply_read(struct pending *p, struct chunk_version version, const struct st
     struct net_slice part = {a->data, 0, a->data ? r->size : 0};
     bytes_clear(&cs->body);
     encode_chunk_read_r(&cs->body, &m);
-    if (p->rpc->code == MSG_chunk_read)
+    if (p->rpc->code == MSG_chunk_read || p->rpc->code == MSG_cold_read)
         metric_add(&cs->metrics.read_bytes, part.size);
     rpc_reply(p->rpc, MSG_chunk_read_r, bytes_slice(&cs->body), &part, part.size ? 1 : 0);
 }

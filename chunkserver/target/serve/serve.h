@@ -16,8 +16,11 @@ void pending_submit(struct pending *p, struct chain_event *e);
 void pending_reply(struct pending *take_pending, int status, struct chunk_version version,
                    const struct store_action *result);
 void pending_drop(struct pending *take_pending);
-/* Reads the first CRC of a chunk through the core, as a client would. `done` may be called at once,
- * and is not called for a request that is under way when the server closes. */
+/* Reads through the core, as a client would. `done` may be called at once, and is not called for a
+ * request that is under way when the server closes. */
+void pending_read(struct chunkserver *cs, const struct msg_chunk_read *read, pending_fn *done,
+                  void *arg);
+/* The same for the first CRC of a chunk. */
 void pending_look(struct chunkserver *cs, const struct chunk_id *id,
                   const struct wire_shardref *shard, pending_fn *done, void *arg);
 void pendings_assert(const struct chunkserver *cs); /* part of chunkserver_assert */
@@ -103,6 +106,10 @@ int peers_find(void *arg, uint32_t node, char ret_address[SOCK_TEXT_SIZE]);
 /* ---- deletes.c ---- */
 
 void deletes_take(struct chunkserver *cs, const struct msg_heartbeat_r *m);
+/* Moves a part to trash/. Then calls `done`, unless the target closes. */
+typedef void part_deleted_fn(struct chunkserver *cs, const struct rec_chunk_ref *part);
+void deletes_dead_part(struct chunkserver *cs, const struct rec_chunk_ref *part,
+                       part_deleted_fn *done);
 
 /* ---- table.c ---- */
 
@@ -115,6 +122,9 @@ int table_take(struct chunkserver *cs, const struct msg_shard_table_r *m);
 void table_log(struct chunkserver *cs);
 /* True if all slots are in sync and up, none moves, and no disk of the shard went back. */
 bool table_shard_is_whole(const struct chunkserver *cs, const struct shard *s, unsigned layout);
+/* With the epoch of its chain. The target must have a table. */
+struct wire_shardref table_shard_of_chunk(const struct chunkserver *cs, const struct chunk_id *id,
+                                          uint8_t layout);
 
 /* ---- reports.c ---- */
 

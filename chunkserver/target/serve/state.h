@@ -273,6 +273,7 @@ struct chunkserver {
     struct chunkserver_metrics metrics;
     struct mend *mend;       /* the state of mend/ */
     struct copying *copying; /* the state of copy/ */
+    struct parts *parts;     /* the state of cold/ */
 };
 
 #endif

@@ -28,6 +28,7 @@ static int read_named(const struct rpc_request *q, struct named *ret)
         CASE(chunk_change, true)
         CASE(chunk_thaw, true)
         CASE(chunk_read, false)
+        CASE(cold_read, false)
         CASE(chunk_suspect, false)
     default:
         return -ERR_NOT_SUPPORTED;
@@ -68,7 +69,8 @@ static int check(const struct chunkserver *cs, const struct rpc_request *q)
                                  n.writes);
     if (status == 0 && cs->table.shard_count == 0)
         return -ERR_STALE;
-    if (status == 0 && strangers_is_misplaced(cs, cs->table.shard_count, &n.id, n.shard))
+    if (status == 0 && (chunk_id_is_part(&n.id) /* E17 */ ||
+                        strangers_is_misplaced(cs, cs->table.shard_count, &n.id, n.shard)))
         return -ERR_INVALID;
     return status;
 }

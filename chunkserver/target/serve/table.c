@@ -6,8 +6,17 @@
 #include "chunkserver/chain/views.h"
 #include "common/base/xalloc.h"
 #include "common/base/banned.h"
+#include "common/ring/ring.h"
 
 enum { FETCH_DEADLINE_MS = 2000, FETCH_GAP_MS = 20 };
+
+struct wire_shardref table_shard_of_chunk(const struct chunkserver *cs, const struct chunk_id *id,
+                                          uint8_t layout)
+{
+    uint32_t shard = ring_shard_of_chunk(id->inode, id->index, cs->table.shard_count);
+    return (struct wire_shardref){layout, shard,
+                                  shard_table_chain(&cs->table, layout, shard).epoch};
+}
 
 bool table_shard_is_whole(const struct chunkserver *cs, const struct shard *s, unsigned layout)
 {
@@ -26,7 +35,7 @@ void table_log(struct chunkserver *cs)
     if (cs->table_fetch.changed == 0)
         return;
     unsigned count[SLOT_LEAVING + 1] = {0};
-    LAYOUT_EACH(layout) {
+    TABLE_EACH(layout) {
         for (uint32_t n = 0; cs->table.shards[layout] && n < cs->table.shard_count; n++) {
             enum slot_state state;
             if (shard_has_member(&cs->table.shards[layout][n], layout, cs->target, &state))
@@ -89,7 +98,8 @@ int table_take(struct chunkserver *cs, const struct msg_shard_table_r *m)
     uint32_t going = count_going(cs, m);
     struct view_before *before = xcalloc((size_t)m->shards.count + going + 1, sizeof *before);
     while (count < m->shards.count && rec_shard_slots_next(&at, &row))
-        view_remember(&cs->table, row.layout, row.shard, &before[count++]);
+        if (!layout_is_cold(row.layout)) /* the core knows no parts */
+            view_remember(&cs->table, row.layout, row.shard, &before[count++]);
     remember_going(cs, m, &before[count]);
     count += going;
     int status = shard_table_update(&cs->table, m);

@@ -83,10 +83,10 @@ static int compare_counts(struct walk *w)
                      (unsigned long long)a->file_bytes, (unsigned long long)b->file_bytes,
                      (unsigned long long)a->garbage_count, (unsigned long long)b->garbage,
                      (unsigned long long)a->orphan_count, (unsigned long long)w->orphans);
-    LAYOUT_EACH(layout)
-        if (a->by_layout[layout_index(layout)].count != w->by_layout[layout])
+    TABLE_EACH(layout)
+        if (a->by_layout[table_index(layout)].count != w->by_layout[layout])
             return WRONG(w, "counters: %llu/%llu with %u replicas",
-                         (unsigned long long)a->by_layout[layout_index(layout)].count,
+                         (unsigned long long)a->by_layout[table_index(layout)].count,
                          (unsigned long long)w->by_layout[layout], layout);
     return 0;
 }
@@ -100,7 +100,7 @@ static int check_table(struct walk *w)
     if (status)
         return status;
     w->counts->targets = w->table.target_count;
-    LAYOUT_EACH(layout)
+    TABLE_EACH(layout)
         w->counts->shards += w->table.shards[layout] ? w->table.shard_count : 0;
     if (w->state.layout && shard_table_check(&w->table, &why) != 0)
         return WRONG(w, "shard table: %s", why.text);
@@ -138,6 +138,8 @@ static int walk_all(struct walk *w)
         status = walk_garbage(w);
     if (status == 0)
         status = walk_young(w);
+    if (status == 0)
+        status = walk_cold(w);
     if (status == 0)
         status = compare_counts(w);
     if (status == 0)
@@ -208,7 +210,7 @@ static int compare_mirror(const struct shard_table *rows, const struct shard_tab
         if (!equal_target(&rows->targets[i], shard_table_target(mirror, rows->targets[i].id)))
             return err_set(ERR_CORRUPT, why, "target %u: row and mirror differ",
                            rows->targets[i].id);
-    LAYOUT_EACH(layout)
+    TABLE_EACH(layout)
         for (uint32_t n = 0; n < rows->shard_count; n++)
             if (!equal_shard(shard_table_shard(rows, layout, n),
                              shard_table_shard(mirror, layout, n), layout))

@@ -45,6 +45,8 @@ struct walk {
     int64_t client_sessions;   /* of hosts with a key of their own; those that their rows count are
                                   taken off */
     uint64_t by_layout[LAYOUT_END]; /* files, directories and deleted chunks */
+    struct fs_cold_totals cold;
+    uint64_t cold_listed;
 };
 
 /* Sums of these compare two multisets of numbers in constant memory. */
@@ -81,6 +83,7 @@ int walk_sessions(struct walk *w);
 bool walk_knows_session(struct walk *w, uint64_t session); /* it lives, or has left rows */
 int walk_garbage(struct walk *w);
 int walk_young(struct walk *w);
+int walk_cold(struct walk *w); /* fs_check_cold.c */
 int walk_jobs(struct walk *w); /* and the policy; w->table is loaded */
 
 #endif

@@ -153,12 +153,14 @@ static int see_garbage(struct walk *w, struct slice key, struct slice value)
 {
     w->counts->garbage++;
     if (key.size != 9 || value.size != GARBAGE_SIZE ||
-        !layout_is_valid(value.data[GARBAGE_SIZE - 1]) || key_u64(key, 1) >= w->state.garbage_next)
+        !layout_is_table(value.data[GARBAGE_SIZE - 1]) || key_u64(key, 1) >= w->state.garbage_next)
         return WRONG(w, "garbage row %llu", (unsigned long long)key_u64(key, 1));
     struct chunk_id id = {load_u64(value.data), load_u32(value.data + 8),
                           load_u32(value.data + 12)};
     w->by_layout[value.data[GARBAGE_SIZE - 1]]++;
-    if (fs_find_chunk(w->view, &id) == 0)
+    bool is_replica_of_cold =
+        fs_chunk_cold(w->view, &id).warm_layout == value.data[GARBAGE_SIZE - 1];
+    if (fs_find_chunk(w->view, &id) == 0 && !is_replica_of_cold)
         return WRONG(w, "garbage row %llu names a living chunk",
                      (unsigned long long)key_u64(key, 1));
     return 0;

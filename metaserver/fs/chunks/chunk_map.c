@@ -198,7 +198,8 @@ void slot_replace(struct op *o, struct inode *i, struct rec_chunk_slot *slot, ui
     chunk_put(o, i, slot);
 }
 
-bool chunks_may_be_shared(struct fs_view *v, const struct history_state *h, const struct inode *i)
+static bool may_be_kept(struct fs_view *v, const struct history_state *h, const struct inode *i,
+                        bool counts_cold)
 {
 
     struct slot_walk walk = {.view = v, .inode = i};
@@ -206,11 +207,25 @@ bool chunks_may_be_shared(struct fs_view *v, const struct history_state *h, cons
     struct shared z;
     if (i->chunk_total == 0 || h->client_level < LEVEL_FROZEN)
         return false;
-    for (unsigned n = 0; n < FS_OPEN_CHUNKS_MAX && slot_walk_next(&walk, &slot) == 0; n++)
-        if (slot_is_frozen(i, &slot) && shared_get(v, slot_chunk(i->number, &slot), &z) &&
-            z.slots + z.saved > 1)
+    for (unsigned n = 0; n < FS_OPEN_CHUNKS_MAX && slot_walk_next(&walk, &slot) == 0; n++) {
+        if (counts_cold)
+            slot_find_cold(v, i, &slot);
+        if ((counts_cold && slot.cold.layout != 0) ||
+            (slot_is_frozen(i, &slot) && shared_get(v, slot_chunk(i->number, &slot), &z) &&
+             z.slots + z.saved > 1))
             return true;
+    }
     return cover_reader(v, h, cover_of(v, h, i)) != 0;
+}
+
+bool chunks_may_be_shared(struct fs_view *v, const struct history_state *h, const struct inode *i)
+{
+    return may_be_kept(v, h, i, false);
+}
+
+bool chunks_may_free_less(struct fs_view *v, const struct history_state *h, const struct inode *i)
+{
+    return may_be_kept(v, h, i, true);
 }
 
 void slot_discard(struct op *o, const struct inode *i, const struct rec_chunk_slot *slot)
@@ -305,11 +320,12 @@ int chunks_list(struct fs_view *v, const struct inode *i, uint32_t first, uint32
             continue;
         if (v->as_of != 0)
             slot.origin = slot_chunk(i->number, &slot).inode;
+        slot_find_cold(v, i, &slot);
         put_rec_chunk_slot(list, &slot);
         ret->chunks.count++;
     }
     ret->chunks.raw = bytes_slice(list);
-    return status == -ERR_NO_ENTRY ? 0 : status;
+    return status == -ERR_NO_ENTRY || status == 0 ? v->failure : status;
 }
 
 int fs_get_extent(struct fs_view *view, uint64_t inode, struct fs_extent *ret)

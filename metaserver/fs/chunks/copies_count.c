@@ -13,7 +13,7 @@ bool inode_needs_table(uint32_t mode)
 
 static void count(struct fs *fs, unsigned layout, int by)
 {
-    fs->state.by_layout[layout_index(layout)].count += (uint64_t)(int64_t)by;
+    fs->state.by_layout[table_index(layout)].count += (uint64_t)(int64_t)by;
 }
 
 void layout_count_inode(struct fs *fs, const struct inode *i, int by)
@@ -61,8 +61,10 @@ static bool is_wanted_by_a_job(const struct fs *fs, unsigned layout)
 {
     for (unsigned i = 0; i < fs->jobs.count; i++) {
         const struct job *j = &fs->jobs.list[i];
-        if (j->kind == JOB_COPIES && job_is_running(j) &&
-            layout_wish_is_met(j->of_copies.wish, layout))
+        bool is_its = layout_is_cold(layout)
+                          ? job_cools(j)
+                          : !job_cools(j) && layout_wish_is_met(j->of_copies.wish, layout);
+        if (j->kind == JOB_COPIES && job_is_running(j) && is_its)
             return true;
     }
     return false;
@@ -74,9 +76,9 @@ struct layout_set fs_layouts_unused(const struct fs *fs)
     struct layout_set unused = {0};
     if (fs_config(fs, CONFIG_hold_deletes))
         return unused; /* a newer backup may have files in such a table */
-    LAYOUT_EACH(layout)
+    TABLE_EACH(layout)
         if (layout_set_has(s->layouts_used, layout) &&
-            s->by_layout[layout_index(layout)].count == 0 && !is_wanted_by_a_job(fs, layout))
+            s->by_layout[table_index(layout)].count == 0 && !is_wanted_by_a_job(fs, layout))
             layout_set_add(&unused, layout);
     return unused;
 }
@@ -86,11 +88,11 @@ struct layout_set fs_layouts_unused(const struct fs *fs)
 int op_shards_unform(struct op *o, const struct msg_shards_unform *m)
 {
     struct fs_state *s = &o->fs->state;
-    if (!layout_is_valid(m->layout) || m->layout == s->layout)
+    if (!layout_is_table(m->layout) || m->layout == s->layout)
         return -ERR_INVALID;
     if (!layout_set_has(s->layouts_used, m->layout))
         return reply_done(o); /* a repeat */
-    uint64_t wanted_index = s->by_layout[layout_index(m->layout)].wanted_index;
+    uint64_t wanted_index = s->by_layout[table_index(m->layout)].wanted_index;
     if (!layout_set_has(fs_layouts_unused(o->fs), m->layout) || wanted_index > m->index)
         return -ERR_REFUSED;
     if (o->check_only)

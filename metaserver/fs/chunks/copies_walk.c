@@ -44,13 +44,27 @@ int copies_look(struct fs_view *view, uint64_t inode, struct copies_item *ret)
     return status;
 }
 
+bool copies_is_needed(struct fs_view *view, const struct job_copies *wanted, uint64_t inode,
+                      uint8_t layout)
+{
+    return wanted->goal == GOAL_WARM ? fs_has_cold(view, inode)
+                                     : !layout_wish_is_met(wanted->wish, layout);
+}
+
 /* True if the inode needs the change. A recursive job also enters a directory that needs none,
  * unless it is another user's. */
-static bool look_at(struct copies_walk *w, const struct inode *i, struct copies_item *ret)
+static bool look_at(struct copies_walk *w, struct fs_view *view, const struct inode *i,
+                    struct copies_item *ret)
 {
-    bool is_right = layout_wish_is_met(w->wanted.wish, i->layout), is_directory = S_ISDIR(i->mode);
+    bool is_directory = S_ISDIR(i->mode);
     if (!is_directory && !S_ISREG(i->mode))
         return false;
+    if (is_directory && w->wanted.goal != GOAL_LAYOUT && w->depth > 0 &&
+        fs_has_cold_rule(view, i->number))
+        return false;
+    bool is_right = w->wanted.goal == GOAL_COOL
+                        ? is_directory || i->size < COLD_BYTES_MIN
+                        : !copies_is_needed(view, &w->wanted, i->number, i->layout);
     if (w->wanted.uid != 0 && w->wanted.uid != i->uid) {
         w->refused += is_directory || !is_right;
         return false;
@@ -97,7 +111,7 @@ static int begin(struct copies_walk *w, struct fs_view *view, struct copies_item
         return status == -ERR_NO_ENTRY ? 0 : status; /* it was removed: nothing is left to do */
     if (root.nlink == 0)
         return 0; /* an orphan, or in the trash */
-    return look_at(w, &root, ret);
+    return look_at(w, view, &root, ret);
 }
 
 int copies_walk_next(struct copies_walk *w, struct fs_view *view, unsigned *looks,
@@ -120,7 +134,9 @@ int copies_walk_next(struct copies_walk *w, struct fs_view *view, unsigned *look
             w->depth--;
             status = 0;
         } else if (status == 0) {
-            status = look_at(w, &i, ret);
+            status = look_at(w, view, &i, ret);
+            if (w->wanted.goal == GOAL_WARM && S_ISREG(i.mode)) /* it has read the slots */
+                *looks -= i.chunk_total < *looks ? i.chunk_total : *looks;
         }
     }
     w->is_over = w->depth == 0;

@@ -2,6 +2,9 @@
  * not yet the wanted one. The cursor is in memory only: a new leader walks again,
  * and skips what is done.
  *
+ * A job that warms or cools stays out of the directories that have a cold rule of their own. For
+ * GOAL_COOL the walk yields all files that are large enough.
+ *
  * The walk is depth first, and keeps its position in each directory on the current path. One
  * thread. */
 #ifndef CAIRN_METASERVER_FS_CHUNKS_COPIES_WALK_H
@@ -33,6 +36,10 @@ void copies_walk_release(struct copies_walk *w);
  * comes before its entries, so that new files in it inherit the wanted number. */
 int copies_walk_next(struct copies_walk *w, struct fs_view *view, unsigned *looks,
                      struct copies_item *ret);
+
+/* True if the job has to change this inode. For GOAL_WARM that reads all its slots. */
+bool copies_is_needed(struct fs_view *view, const struct job_copies *wanted, uint64_t inode,
+                      uint8_t layout);
 
 /* Reads the current state of one inode; -ERR_NO_ENTRY. */
 int copies_look(struct fs_view *view, uint64_t inode, struct copies_item *ret);

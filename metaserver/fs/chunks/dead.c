@@ -85,6 +85,8 @@ int fs_chunk_written_at(struct fs_view *v, const struct chunk_id *id, uint64_t *
     struct inode i;
     struct rec_chunk_slot slot;
     struct shared z;
+    if (fs_chunk_cold(v, id).layout != 0) /* E10: its replicas were deleted */
+        return -ERR_NO_ENTRY;
     if (shared_get(v, *id, &z)) {
         *ret_index = z.since;
         return 0;

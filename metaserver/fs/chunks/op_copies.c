@@ -9,7 +9,7 @@
 void layout_use(struct fs *fs, uint8_t layout)
 {
     struct fs_state *s = &fs->state;
-    s->by_layout[layout_index(layout)].wanted_index = s->applied_index;
+    s->by_layout[table_index(layout)].wanted_index = s->applied_index;
     if (layout == s->layout || layout_set_has(s->layouts_used, layout))
         return;
     layout_set_add(&s->layouts_used, layout);
@@ -23,7 +23,7 @@ int layouts_read(struct fs_view *v, struct layout_set *ret_used)
     struct layout_set used = {0};
     int status = row_seek(v, from, 1, &key, &value);
     for (; status == 0; status = row_next(v, from, 1, &key, &value)) {
-        if (key.size != 2 || !layout_is_valid(key.data[1]))
+        if (key.size != 2 || !layout_is_table(key.data[1]))
             return -ERR_CORRUPT;
         layout_set_add(&used, key.data[1]);
     }

@@ -6,6 +6,7 @@
  *
  * The leader proposes these commands (metaserver/chunkservers/copies.c). The file may change before
  * they are applied, so each checks its conditions again. */
+#include "metaserver/fs/chunks/copies_walk.h"
 #include "metaserver/fs/leftover.h"
 
 #include "common/base/banned.h"
@@ -13,12 +14,24 @@
 /* S35: copies_end writes five rows for each slot that a snapshot has. This is 8 TiB. */
 enum { SHARED_CHUNKS_MAX = 131072 };
 
+static int check_goal(const struct op *o, const struct msg_job_start *m)
+{
+    if (m->goal == GOAL_LAYOUT)
+        return layout_wish_check(o->fs, (struct layout_wish){m->copies, m->disks}, m->uid);
+    if (m->goal > GOAL_COOL_ALL || m->copies || m->disks ||
+        (m->cold_layout != 0 && (m->goal != GOAL_COOL || !layout_is_cold(m->cold_layout))))
+        return -ERR_INVALID;
+    if (m->uid != 0)
+        return -ERR_PERMISSION;
+    return fs_client_level(o->fs) < LEVEL_CLASSES ? -ERR_NOT_SUPPORTED : 0;
+}
+
 int job_read_copies(struct op *o, const struct msg_job_start *m, struct job *ret)
 {
     struct inode i;
     struct job_copies *c = &ret->of_copies;
     struct layout_wish wish = {m->copies, m->disks};
-    int status = m->targets.count > 0 ? -ERR_INVALID : layout_wish_check(o->fs, wish, m->uid);
+    int status = m->targets.count > 0 ? -ERR_INVALID : check_goal(o, m);
     if (status)
         return status;
     if (m->path.size >= JOB_PATH_MAX)
@@ -30,14 +43,31 @@ int job_read_copies(struct op *o, const struct msg_job_start *m, struct job *ret
         return status == -ERR_NO_ENTRY ? -ERR_STALE_HANDLE : status;
     if (!S_ISREG(i.mode) && !S_ISDIR(i.mode))
         return -ERR_INVALID;
+    if (m->goal >= GOAL_COOL && !S_ISDIR(i.mode))
+        return -ERR_NOT_DIR;
     if (m->uid != 0 && m->uid != i.uid)
         return -ERR_PERMISSION;
     *c = (struct job_copies){.inode = m->inode,
                              .wish = wish,
+                             .goal = m->goal,
                              .is_recursive = m->recursive && S_ISDIR(i.mode),
                              .uid = m->uid};
     memcpy(c->path, m->path.data, m->path.size);
     return 0;
+}
+
+void job_set_rule(struct op *o, const struct msg_job_start *m)
+{
+    struct inode i;
+    if (m->kind != JOB_COPIES || (m->goal != GOAL_COOL && m->goal != GOAL_WARM) ||
+        inode_get(o->view, m->inode, &i) != 0 || !S_ISDIR(i.mode))
+        return;
+    cold_rule_put(o->fs, &(struct fs_cold_rule){.dir = m->inode,
+                                                .layout = m->cold_layout,
+                                                .compresses = m->compresses != 0,
+                                                .is_forced = m->force != 0,
+                                                .after_s = m->after_s,
+                                                .set_ns = o->now_ns});
 }
 
 void job_begin_copies(struct op *o, const struct job_copies *c)
@@ -80,8 +110,8 @@ static struct job *job_and_file(struct op *o, uint32_t number, uint64_t inode,
     if (!j)
         return NULL;
     *ret_status = inode_for(o, j, inode, ret_inode);
-    if (*ret_status == 0 &&
-        (!S_ISREG(ret_inode->mode) || layout_wish_is_met(j->of_copies.wish, ret_inode->layout)))
+    if (*ret_status == 0 && (!S_ISREG(ret_inode->mode) || job_cools(j) ||
+                             !copies_is_needed(o->view, &j->of_copies, inode, ret_inode->layout)))
         *ret_status = -ERR_INVALID;
     if (*ret_status == 0 && ret_inode->chunk_total > SHARED_CHUNKS_MAX &&
         chunks_may_be_shared(o->view, &o->fs->state.history, ret_inode))
@@ -135,7 +165,7 @@ int op_copies_begin(struct op *o, const struct msg_copies_begin *m)
         return status;
     if (i.chunk_total == 0)
         return -ERR_INVALID;
-    if (i.chunk_generation > UINT32_MAX - 4096 * FS_MOVE_STEP) /* the rest is for truncates */
+    if (i.chunk_generation > GENERATION_OF_JOBS_MAX)
         return -ERR_FILE_TOO_BIG;
     if (m->generation != i.chunk_generation || m->data_version != i.data_version)
         return -ERR_FILE_OPEN;

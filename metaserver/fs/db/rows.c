@@ -224,7 +224,7 @@ static void put_layout_state(struct bytes *out, const struct layout_state *c)
 static bool get_default_class(struct wire_in *in, struct fs_state *s)
 {
     LAYOUT_EACH_OF(CLASS_DEFAULT, layout)
-        if (!get_layout_state(in, &s->by_layout[layout_index(layout)]))
+        if (!get_layout_state(in, &s->by_layout[table_index(layout)]))
             return false;
     return true;
 }
@@ -269,15 +269,15 @@ static void put_history(struct bytes *out, const struct fs_state *s)
     put_u8(out, s->history.is_guarded);
 }
 
-/* The end of the row, from LEVEL_CLASSES on. It is left out until another class is used. */
+/* The end of the row, from LEVEL_CLASSES on. It is left out until a further table is used. */
 static bool get_classes(struct wire_in *in, struct fs_state *s)
 {
     for (unsigned i = CLASS_DEFAULT + 1; in->at != in->end && i < CLASS_COUNT; i++)
         if (!get_u64(in, &s->trash.class_bytes[i]))
             return false;
     for (uint8_t layout; in->at != in->end;)
-        if (!get_u8(in, &layout) || !layout_is_valid(layout) ||
-            !get_layout_state(in, &s->by_layout[layout_index(layout)]))
+        if (!get_u8(in, &layout) || !layout_is_table(layout) ||
+            !get_layout_state(in, &s->by_layout[table_index(layout)]))
             return false;
     return true;
 }
@@ -285,9 +285,9 @@ static bool get_classes(struct wire_in *in, struct fs_state *s)
 static void put_classes(struct bytes *out, const struct fs_state *s)
 {
     bool is_first = true;
-    LAYOUT_EACH(layout) {
-        const struct layout_state *c = &s->by_layout[layout_index(layout)];
-        if (layout_class(layout) == CLASS_DEFAULT || !(c->count || c->wanted_index || c->unformed))
+    TABLE_EACH(layout) {
+        const struct layout_state *c = &s->by_layout[table_index(layout)];
+        if (layout <= COPIES_MAX || !(c->count || c->wanted_index || c->unformed))
             continue;
         for (unsigned i = CLASS_DEFAULT + 1; is_first && i < CLASS_COUNT; i++)
             put_u64(out, s->trash.class_bytes[i]);
@@ -391,7 +391,7 @@ void state_write(struct fs *fs)
     put_u64(&out, s->hash_count);
     put_u32(&out, s->target_next);
     LAYOUT_EACH_OF(CLASS_DEFAULT, layout)
-        put_layout_state(&out, &s->by_layout[layout_index(layout)]);
+        put_layout_state(&out, &s->by_layout[table_index(layout)]);
     if (s->level != 0) { /* before cluster_init the row ends here */
         put_trash(&out, &s->trash);
         put_history(&out, s);

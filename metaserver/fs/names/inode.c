@@ -209,12 +209,13 @@ void inode_free(struct op *o, struct inode *i)
         row_remove(o->fs, key_of_u64('L', i->number));
     if (i->extras)
         row_remove(o->fs, key_of_u64('E', i->number));
-    if (S_ISDIR(i->mode))
+    if (S_ISDIR(i->mode)) {
         quota_dir_freed(o, i->number);
-    if (S_ISDIR(i->mode))
+        cold_rule_remove(o->fs, i->number);
         s->directory_count--;
-    else
+    } else {
         s->file_count--;
+    }
     layout_count_inode(o->fs, i, -1);
     row_remove(o->fs, key_of_u64('i', i->number));
     o->result->freed_count++;

@@ -3,6 +3,7 @@
 #include "metaserver/fs/restore/restore.h"
 
 #include "common/ring/ring.h"
+#include "metaserver/fs/restore/restore_newer.h"
 #include "metaserver/fs/state.h"
 #include "metaserver/fs/chunks/young.h"
 #include "metaserver/fs/quotas/sums.h"
@@ -33,20 +34,19 @@ static void remove_rows(struct fs *fs, const struct shard_table *t)
 {
     for (unsigned i = 0; i < t->target_count; i++)
         row_remove(fs, key_of_u64('T', t->targets[i].id));
-    LAYOUT_EACH(layout)
+    TABLE_EACH(layout)
         for (uint32_t n = 0; t->shards[layout] && n < t->shard_count; n++)
             row_remove(fs, key_of_shard(layout, n));
 }
 
-/* D55: the backup may be from before the level that has brought the disks' classes. */
+/* D55: the backup may be from before the level that has brought classes and cold chunks (E12). */
 static void follow_classes(struct fs *fs, const struct shard_table *newest)
 {
     for (unsigned i = CLASS_DEFAULT + 1; i < CLASS_COUNT; i++)
         if (shard_table_has_class(newest, i))
             levels_raise(fs, LEVEL_CLASSES, 0);
-    LAYOUT_EACH(layout)
-        if (layout_class(layout) != CLASS_DEFAULT &&
-            (newest->shards[layout] || newest->unformed[layout]))
+    TABLE_EACH(layout)
+        if (layout > COPIES_MAX && (newest->shards[layout] || newest->unformed[layout]))
             levels_raise(fs, LEVEL_CLASSES, LEVEL_CLASSES);
 }
 
@@ -68,7 +68,7 @@ static void replace_table(struct op *o, struct shard_table *take_newest)
         if (t->targets[i].state != TARGET_OUT)
             removed_forget(fs, &t->targets[i].uuid);
     /* Keep all tables. Those that the backup does not use are removed after hold_deletes ends. */
-    LAYOUT_EACH(layout)
+    TABLE_EACH(layout)
         if (t->shards[layout])
             layout_use(fs, (uint8_t)layout);
     table_save(o);
@@ -202,6 +202,31 @@ static int follow_files(struct op *o, struct fs_found *chunks, size_t count,
     return status;
 }
 
+/* E11: each chunk that the state names is cold if the disks have it so. renew_files has frozen it.
+ * Its replicas are left to the inventories. */
+static int follow_cold(struct op *o, const struct fs_found_cold *found, size_t count)
+{
+    int status = 0;
+    for (size_t at = 0; status == 0 && at < count;) {
+        status = fs_begin_batch(o->fs);
+        if (status != 0)
+            return status;
+        for (size_t end = at + BATCH_INODES; at < count && at < end; at++) {
+            if (fs_find_chunk(o->view, &found[at].id) != 0)
+                continue;
+            if (found[at].cold.layout != 0) {
+                (void)chunk_forget_cold(o->fs, &found[at].id);
+                chunk_make_cold(
+                    o->fs, &(struct rec_cold_chunk){.id = found[at].id, .cold = found[at].cold});
+            } else if (!chunk_is_sealed(o->view, &found[at].id)) {
+                chunk_seal(o->fs, &found[at].id);
+            }
+        }
+        status = fs_commit_batch(o->fs);
+    }
+    return status;
+}
+
 /* ---- silent disks ---- */
 
 static bool is_silent(const struct fs *fs, const struct layout_set *silent, const struct inode *i,
@@ -307,5 +332,7 @@ int fs_restore(struct fs *fs, struct shard_table *take_newest, const struct fs_s
         status = follow_files(&o, seen->newer, seen->newer_count, ret);
     if (status == 0 && seen->silent)
         status = mark_doubtful(&o, seen->silent, ret);
-    return status != 0 ? status : renew_files(fs, (uint32_t)generation, &ret->changed_ns);
+    if (status == 0)
+        status = renew_files(fs, (uint32_t)generation, &ret->changed_ns);
+    return status != 0 ? status : follow_cold(&o, seen->cold, seen->cold_count);
 }

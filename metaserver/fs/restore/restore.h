@@ -17,6 +17,7 @@ struct fs_found {
     bool is_newer : 1;         /* it was written after the backup */
     bool is_after_restore : 1; /* it was written after another restore, since the backup */
     bool is_draft : 1;         /* a copy that was never finished; it may be torn */
+    bool is_partial : 1;       /* it is cold, and fewer than k flawless parts are there */
     /* fs_keep_newer sets the rest. */
     bool is_in_backup : 1;  /* the backup names it */
     bool has_old : 1;       /* the chunk that the backup names in its place is there, too */
@@ -30,10 +31,20 @@ struct fs_found {
  * shared ones. Lowers *count. Errors are those of the store. */
 int fs_keep_newer(struct fs_view *view, struct fs_found *chunks, size_t *count);
 
+/* A chunk of which the disks hold parts. With layout 0 its replicas count, and it is only sealed.
+ */
+struct fs_found_cold {
+    struct chunk_id id;
+    struct cold cold;
+};
+
 /* What the disks know. Each number is the highest that any of them has seen. */
 struct fs_seen {
     struct fs_found *newer; /* all that fs_keep_newer has kept; fs_restore sorts them */
     size_t newer_count;
+    struct fs_found_cold
+        *cold; /* without those that the backup has as cold in a table that exists */
+    size_t cold_count;
     /* For each shard number, the layouts whose shard has a silent member. Or NULL. */
     struct layout_set *silent;
     uint64_t term, index;

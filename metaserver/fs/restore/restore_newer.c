@@ -5,6 +5,7 @@
 
 #include "common/base/xalloc.h"
 #include "metaserver/fs/restore/restore.h"
+#include "metaserver/fs/restore/restore_newer.h"
 #include "metaserver/fs/snapshots/shared.h"
 
 #include "common/base/banned.h"
@@ -110,16 +111,21 @@ static int sift_slot(struct fs_view *v, const struct fs_found *chunks, size_t co
     struct rec_chunk_slot slot;
     int status = slot_in_backup(v, &chunks->id, &i, &slot);
     bool has_old = false, has_successor = false;
+    uint32_t whole = 0; /* the newest successor that can be read */
     for (size_t n = 0; n < count; n++) {
-        has_old |= is_slot_chunk(&chunks[n], &i, &slot);
+        has_old |= is_slot_chunk(&chunks[n], &i, &slot) && !chunks[n].is_partial; /* E11 */
         has_successor |= !chunks[n].is_after_restore && is_successor(&chunks[n], &i, &slot);
+        if (!chunks[n].is_partial && is_successor(&chunks[n], &i, &slot) &&
+            chunks[n].id.generation > whole)
+            whole = chunks[n].id.generation;
     }
     for (size_t n = 0; status == 0 && n < count; n++) {
         struct fs_found one = chunks[n];
         one.has_old = has_old;
         one.has_successor = has_successor;
         one.is_in_backup = is_slot_chunk(&one, &i, &slot);
-        bool is_news = slot.generation != 0 &&
+        bool is_leftover = one.is_partial && one.id.generation < whole;
+        bool is_news = slot.generation != 0 && !is_leftover &&
                        (one.is_in_backup ? one.is_newer : is_successor(&one, &i, &slot));
         one.is_origin = !is_news && shared_exists(v, one.id);
         one.is_trace = !is_news && !one.is_origin && one.is_newer && S_ISREG(i.mode);
@@ -167,7 +173,8 @@ size_t restore_sort_newer(struct fs_view *v, struct fs_found *chunks, size_t cou
         if (view_fail(v, slot_in_backup(v, &chunks[n].id, &i, &slot)) != 0 || slot.origin == 0)
             continue;
         struct fs_found old = {.id = slot_chunk(i.number, &slot), .layout = i.layout};
-        chunks[n].has_old = bsearch(&old, chunks, count, sizeof *chunks, by_chunk) != NULL;
+        const struct fs_found *found = bsearch(&old, chunks, count, sizeof *chunks, by_chunk);
+        chunks[n].has_old = found && !found->is_partial;
     }
     for (size_t n = 0; n < count; n++)
         if (!chunks[n].is_origin)
@@ -241,7 +248,9 @@ static bool follow_thaws(struct op *o, struct inode *i, const struct fs_found *c
         return false;
     for (const struct fs_found *chunk = chunks; chunk < chunks + count; chunk++) {
         bool is_copy = layout == i->layout ? may_be_thawed(chunk, i) : chunk->layout == layout;
-        if (!is_copy || chunk_get(o->view, i, chunk->id.index, &slot) != 0 ||
+        bool is_abandoned =
+            layout == i->layout && chunk->has_old && is_of_a_move(i, chunk->id.generation);
+        if (!is_copy || is_abandoned || chunk_get(o->view, i, chunk->id.index, &slot) != 0 ||
             (slot.origin == 0 && slot.generation >= chunk->id.generation))
             continue;
         slot_replace(o, i, &slot, chunk->id.generation);

@@ -66,7 +66,7 @@ static void pack(const struct job *j, struct bytes *out)
         return;
     put_u64(out, j->of_copies.inode);
     put_u8(out, (uint8_t)(j->of_copies.wish.copies | j->of_copies.wish.disks << 4));
-    put_u8(out, j->of_copies.is_recursive);
+    put_u8(out, (uint8_t)(j->of_copies.is_recursive | j->of_copies.goal << 1));
     put_u32(out, j->of_copies.uid);
     put_u64(out, j->of_copies.refused);
     put_u64(out, j->of_copies.lost);
@@ -98,16 +98,17 @@ static bool get_targets(struct wire_in *in, struct job *j)
 static bool get_copies(struct wire_in *in, struct job_copies *c)
 {
     struct slice path;
-    uint8_t wish, is_recursive;
-    if (!get_u64(in, &c->inode) || !get_u8(in, &wish) || !get_u8(in, &is_recursive) ||
+    uint8_t wish, kind;
+    if (!get_u64(in, &c->inode) || !get_u8(in, &wish) || !get_u8(in, &kind) ||
         !get_u32(in, &c->uid) || !get_u64(in, &c->refused) || !get_u64(in, &c->lost) ||
         !get_str(in, &path) || path.size >= JOB_PATH_MAX || memchr(path.data, 0, path.size) ||
-        c->inode == 0 || is_recursive > 1)
+        c->inode == 0 || kind >> 1 > GOAL_COOL_ALL)
         return false;
     c->wish = (struct layout_wish){wish & 0xf, wish >> 4};
-    c->is_recursive = is_recursive != 0;
+    c->is_recursive = kind & 1;
+    c->goal = kind >> 1;
     memcpy(c->path, path.data, path.size);
-    return layout_wish_is_valid(c->wish);
+    return c->goal == GOAL_LAYOUT ? layout_wish_is_valid(c->wish) : wish == 0;
 }
 
 int job_unpack(struct slice key, struct slice value, struct job *ret)

@@ -44,6 +44,7 @@ struct job {
     struct job_copies { /* of JOB_COPIES */
         uint64_t inode;
         struct layout_wish wish;
+        uint8_t goal; /* enum job_goal */
         bool is_recursive;
         uint32_t uid;     /* the job changes only this user's inodes; 0 = all */
         uint64_t refused; /* other users' inodes skipped; set at the end, like `lost` */
@@ -56,6 +57,11 @@ struct job {
 static inline bool job_is_running(const struct job *j)
 {
     return j->state == JOB_RUNNING || j->state == JOB_PAUSED;
+}
+
+static inline bool job_cools(const struct job *j)
+{
+    return j->of_copies.goal == GOAL_COOL || j->of_copies.goal == GOAL_COOL_ALL;
 }
 
 /* The jobs as of the last applied entry, ascending numbers; held in memory like the shard table.

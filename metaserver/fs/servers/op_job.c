@@ -85,7 +85,7 @@ static bool are_same(const struct job *a, const struct job *b)
     const struct job_copies *x = &a->of_copies, *y = &b->of_copies;
     return a->kind == b->kind && same_targets(a, b) && x->inode == y->inode &&
            x->wish.copies == y->wish.copies && x->wish.disks == y->wish.disks &&
-           x->is_recursive == y->is_recursive && x->uid == y->uid;
+           x->goal == y->goal && x->is_recursive == y->is_recursive && x->uid == y->uid;
 }
 
 /* True if another job may start. Root has a limit of its own, so users cannot block it. A user must
@@ -144,6 +144,8 @@ int op_job_start(struct op *o, const struct msg_job_start *m)
         m->kind == JOB_COPIES ? job_read_copies(o, m, &wanted) : read_targets(o, m, &wanted);
     if (status == 0)
         status = check_running(o->fs, o->view, &wanted, &number);
+    if ((status == 0 || status == -ERR_EXISTS) && !o->check_only)
+        job_set_rule(o, m);
     if (status == -ERR_EXISTS)
         return o->check_only ? 0 : reply_start(o, number, false);
     if (status || o->check_only)

@@ -130,7 +130,7 @@ void table_save(struct op *o)
     removed_drop(o->fs);
     for (unsigned i = 0; i < t->target_count; i++)
         put_target(o->fs, &t->targets[i]);
-    LAYOUT_EACH(layout)
+    TABLE_EACH(layout)
         for (uint32_t n = 0; t->shards[layout] && n < t->shard_count; n++)
             if (t->shards[layout][n].changed_version == o->index) {
                 note_forgetting(o, layout, n, &t->shards[layout][n]);
@@ -139,8 +139,8 @@ void table_save(struct op *o)
             }
     o->fs->state.table_version = t->version;
     o->fs->state.target_next = t->target_next;
-    LAYOUT_EACH(layout)
-        o->fs->state.by_layout[layout_index(layout)].unformed = t->unformed[layout];
+    TABLE_EACH(layout)
+        o->fs->state.by_layout[table_index(layout)].unformed = t->unformed[layout];
     o->fs->mirrors_touched = true;
     o->result->table_changed = true;
 }
@@ -202,8 +202,8 @@ int table_load(struct shard_table *table, const struct fs_state *s, struct fs_vi
     table->version = table->known_since = s->table_version;
     table->target_next = s->target_next;
     table->is_level_3 = s->level < LEVEL_YOUNG;
-    LAYOUT_EACH(layout)
-        table->unformed[layout] = s->by_layout[layout_index(layout)].unformed;
+    TABLE_EACH(layout)
+        table->unformed[layout] = s->by_layout[table_index(layout)].unformed;
     return status;
 }
 
@@ -388,7 +388,7 @@ int op_shard_reports(struct op *o, const struct msg_shard_reports *m)
 
 int op_shards_form(struct op *o, const struct msg_shards_form *m)
 {
-    if (!layout_is_valid(m->layout))
+    if (!layout_is_table(m->layout))
         return -ERR_INVALID;
     if (o->fs->state.layout == 0)
         return -ERR_UNAVAILABLE;

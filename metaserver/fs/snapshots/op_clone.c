@@ -17,10 +17,12 @@ static int file_get(struct op *o, uint64_t number, struct inode *ret)
     return o->fs->state.history.client_level < LEVEL_FROZEN ? -ERR_NOT_SUPPORTED : 0;
 }
 
-static int put_and_reply(struct op *o, const struct inode *i, const struct rec_chunk_slot *slots,
+static int put_and_reply(struct op *o, const struct inode *i, struct rec_chunk_slot *slots,
                          uint32_t count)
 {
     inode_put(o->fs, i);
+    for (uint32_t n = 0; n < count; n++)
+        slot_find_cold(o->view, i, &slots[n]);
     encode_meta_open_r(o->reply,
                        &(struct msg_meta_open_r){.attr = quota_attr(o->view, i),
                                                  .chunk_total = i->chunk_total,
@@ -37,7 +39,8 @@ static bool is_alone(struct op *o, const struct inode *i)
 {
     const struct history_state *h = &o->fs->state.history;
     return h->client_level >= LEVEL_YOUNG && !fs_config(o->fs, CONFIG_hold_deletes) &&
-           !shared_any_of(o->view, i->number) && fence_index(o->view, i->number) == UINT32_MAX &&
+           !shared_any_of(o->view, i->number) && !sealed_any_of(o->view, i->number) &&
+           fence_index(o->view, i->number) == UINT32_MAX &&
            cover_reader(o->view, h, cover_of(o->view, h, i)) == 0;
 }
 
@@ -57,7 +60,10 @@ int op_meta_thaw(struct op *o, const struct msg_meta_thaw *m)
         return status;
     bool has_slot = view_fail(o->view, chunk_get(o->view, &i, m->index, &slot)) == 0;
     bool is_current = m->generation == i.chunk_generation;
-    bool is_thawed = has_slot && slot_is_frozen(&i, &slot) && m->is_copied && is_current;
+    slot_find_cold(o->view, &i, &slot);
+    /* E3: the copier may have found the replicas deleted, and taken that for damage. */
+    bool is_copied = m->is_copied && (slot.cold.layout == 0 || m->was_cold);
+    bool is_thawed = has_slot && slot_is_frozen(&i, &slot) && is_copied && is_current;
     if (is_thawed)
         slot_replace(o, &i, &slot, m->generation);
     else if (m->generation != 0 && fs_find_chunk(o->view, &copy) == -ERR_NO_ENTRY)

@@ -146,9 +146,15 @@ void shared_pass_on(struct fs *fs, struct chunk_id id, uint64_t snapshot)
 
 void garbage_add(struct fs *fs, struct chunk_id id, uint8_t layout)
 {
-    uint8_t value[GARBAGE_SIZE];
     if (shared_exists(&fs->writer, id))
         return;
+    uint8_t cold_layout = chunk_forget_cold(fs, &id);
+    garbage_put(fs, id, cold_layout != 0 ? cold_layout : layout);
+}
+
+void garbage_put(struct fs *fs, struct chunk_id id, uint8_t layout)
+{
+    uint8_t value[GARBAGE_SIZE];
     store_u64(value, id.inode);
     store_u32(value + 8, id.index);
     store_u32(value + 12, id.generation);

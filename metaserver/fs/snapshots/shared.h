@@ -36,7 +36,9 @@ void shared_drop(struct fs *fs, struct chunk_id id, uint8_t layout, uint64_t ino
 /* This snapshot reads the chunk. It becomes the holder, unless a newer one is. */
 void shared_pass_on(struct fs *fs, struct chunk_id id, uint64_t snapshot);
 
-/* Queues a chunk for deletion. Does nothing while it has a row Z. */
+/* Queues a chunk for deletion, in the table where it is now. Does nothing while it has a row Z. */
 void garbage_add(struct fs *fs, struct chunk_id id, uint8_t layout);
+/* Queues what this table has of the chunk, whatever refers to it. */
+void garbage_put(struct fs *fs, struct chunk_id id, uint8_t layout);
 
 #endif

@@ -198,7 +198,7 @@ void trash_count(struct fs *fs, struct inode *i)
         return;
     i->trash.bytes = i->blocks * BLOCK_SIZE * layout_copies(i->layout);
     fs->state.trash.bytes += i->trash.bytes;
-    i->trash.is_shared = chunks_may_be_shared(&fs->writer, &fs->state.history, i);
+    i->trash.is_shared = chunks_may_free_less(&fs->writer, &fs->state.history, i);
     fs->state.trash.shared_bytes += i->trash.is_shared ? i->trash.bytes : 0;
     fs->state.trash.class_bytes[layout_class(i->layout)] += trash_class_bytes(i);
     ++*counter_of(fs, i);

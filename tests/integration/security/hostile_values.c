@@ -105,6 +105,7 @@ static void learn_attr(struct actor *a, const char *field, const wire_attr *v)
 #define learn_caller               LEARN_NOTHING
 #define learn_chunk                LEARN_NOTHING
 #define learn_shardref             LEARN_NOTHING
+#define learn_cold                 LEARN_NOTHING
 #define learn_figures              LEARN_NOTHING
 #define learn_latency              LEARN_NOTHING
 #define learn_load                 LEARN_NOTHING
@@ -320,6 +321,18 @@ static struct wire_shardref pick_shardref(struct actor *a, const char *field)
     (void)field;
     return (struct wire_shardref){(uint8_t)pick_number(a, "layout"),
                                   (uint32_t)pick_number(a, "shard"), pick_number(a, "epoch")};
+}
+
+/* Mostly a warm chunk, and else mostly a valid cold one. */
+static struct cold pick_cold(struct actor *a, const char *field)
+{
+    (void)field;
+    if (below(4) != 0)
+        return (struct cold){0};
+    return (struct cold){layout_of_code(CLASS_DEFAULT, 2, 1 + (unsigned)below(3)),
+                         (uint8_t)below(4),
+                         below(2) ? COLD_BYTES_MIN : (uint32_t)pick_number(a, "length"),
+                         (uint32_t)below(4), pick_number(a, "seq")};
 }
 
 #define pick_u8(a, field)  (uint8_t) pick_number(a, field)

@@ -22,18 +22,9 @@ static struct slice some_bytes(size_t max)
     return slice_of(pool, prng_below(&chance, max + 1));
 }
 
-static uint8_t make_u8(void)
-{
-    return (uint8_t)prng_next(&chance);
-}
-static uint16_t make_u16(void)
-{
-    return (uint16_t)prng_next(&chance);
-}
-static uint32_t make_u32(void)
-{
-    return (uint32_t)prng_next(&chance);
-}
+#define make_u8()  (uint8_t) prng_next(&chance)
+#define make_u16() (uint16_t) prng_next(&chance)
+#define make_u32() (uint32_t) prng_next(&chance)
 static uint64_t make_u64(void)
 {
     return prng_next(&chance);
@@ -88,6 +79,13 @@ static struct wire_attr make_attr(void)
     a.quota = make_u64();
     return a;
 }
+static struct cold make_cold(void)
+{
+    uint8_t layout = make_u8();
+    return layout ? (struct cold){layout, make_u8(), make_u32(), make_u32(), make_u64()}
+                  : (struct cold){0};
+}
+
 static struct wire_shardref make_shardref(void)
 {
     return (struct wire_shardref){make_u8(), make_u32(), make_u64()};

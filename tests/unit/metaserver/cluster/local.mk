@@ -7,7 +7,7 @@ check_PROGRAMS += %D%/test-metaserver-cluster
     %D%/test_aside.c \
     %D%/test_balance.c \
     %D%/test_capacity.c \
-    %D%/test_classes.c \
+    %D%/test_classes.c %D%/test_cold.c \
     %D%/test_distance.c \
     %D%/test_plan.c \
     %D%/test_drain.c \

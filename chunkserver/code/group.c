@@ -1,0 +1,112 @@
+/* Packs and unpacks the groups of a part. */
+#include "chunkserver/code/group.h"
+
+#include <stdlib.h>
+#include <string.h>
+#include <zlib.h>
+
+#include "common/base/xalloc.h"
+
+enum { LEVEL = 3 }; /* of zlib; above it text shrinks little more, and costs twice the time */
+
+static const uint8_t zeros[BLOCK_SIZE];
+
+static uint8_t *block_at(const struct part_blocks *b, uint32_t i)
+{
+    return b->data + (size_t)i * BLOCK_SIZE;
+}
+
+static uint32_t crc_at(const struct part_blocks *b, uint32_t i)
+{
+    return chunk_block_crc(&b->id, b->first + i, block_at(b, i));
+}
+
+uint32_t blocks_verify(const struct part_blocks *b)
+{
+    uint32_t bad = 0;
+    for (uint32_t i = 0; i < b->count; i++) {
+        if (b->crcs[i] == 0)
+            memset(block_at(b, i), 0, BLOCK_SIZE);
+        b->good[i] = b->crcs[i] == 0 || crc_at(b, i) == b->crcs[i];
+        bad += !b->good[i];
+    }
+    return bad;
+}
+
+void blocks_seal(const struct part_blocks *b)
+{
+    for (uint32_t i = 0; i < b->count; i++) {
+        if (!b->good[i]) {
+            memset(block_at(b, i), 0, BLOCK_SIZE);
+            b->crcs[i] = crc_at(b, i) == 2 ? 3 : 2;
+        } else {
+            b->crcs[i] = memcmp(block_at(b, i), zeros, BLOCK_SIZE) == 0 ? 0 : crc_at(b, i);
+        }
+    }
+}
+
+/* The store gives all ones for a CRC that is lost. */
+enum group_form group_form_of(const uint32_t *crcs, uint32_t count)
+{
+    if (crcs[count - 1] == UINT32_MAX)
+        return GROUP_UNKNOWN;
+    return crcs[count - 1] == 0 && crcs[0] != 0 ? GROUP_PACKED : GROUP_PLAIN;
+}
+
+/* False if a sample of the bytes is as even as noise. So a video costs no deflate. The measure is
+ * the chance that two bytes are equal (Friedman's index of coincidence). */
+static bool looks_compressible(const uint8_t *data, size_t size)
+{
+    enum { SAMPLES = 4096 };
+    uint32_t counts[256] = {0};
+    uint64_t pairs = 0;
+    size_t step = (size / SAMPLES - 1) | 1, taken = 0;
+    for (size_t at = 0; at < size && taken < SAMPLES; at += step, taken++)
+        pairs += counts[data[at]]++;
+    return pairs * 256 * 2 * 4 > (uint64_t)taken * taken * 5;
+}
+
+static uint32_t count_stored(const struct part_blocks *b)
+{
+    uint32_t count = 0;
+    for (uint32_t i = 0; i < b->count; i++)
+        count += b->crcs[i] != 0;
+    return count;
+}
+
+static bool deflate_group(const struct part_blocks *g, uint32_t blocks_max)
+{
+    size_t size = (size_t)g->count * BLOCK_SIZE;
+    uLongf packed_size = (uLongf)blocks_max * BLOCK_SIZE;
+    uint8_t *packed = xcalloc(1, size);
+    bool fits = compress2(packed, &packed_size, g->data, size, LEVEL) == Z_OK;
+    if (fits)
+        memcpy(g->data, packed, size);
+    free(packed);
+    return fits;
+}
+
+void group_pack(const struct part_blocks *g, bool compresses)
+{
+    blocks_seal(g);
+    uint32_t stored = count_stored(g), last = g->count - 1;
+    if (compresses && stored > 1 && !memchr(g->good, false, g->count) &&
+        looks_compressible(g->data, (size_t)g->count * BLOCK_SIZE) && deflate_group(g, stored - 1))
+        blocks_seal(g);
+    else if (stored > 0 && g->crcs[last] == 0)
+        g->crcs[last] = crc_at(g, last);
+}
+
+void group_unpack(const struct part_blocks *g)
+{
+    size_t size = (size_t)g->count * BLOCK_SIZE;
+    uLongf plain_size = size;
+    uint8_t *plain = xmalloc(size);
+    bool is_good = blocks_verify(g) == 0 && uncompress(plain, &plain_size, g->data, size) == Z_OK &&
+                   plain_size == size;
+    if (is_good)
+        memcpy(g->data, plain, size);
+    memset(g->good, is_good, g->count);
+    blocks_seal(g);
+    free(plain);
+}

@@ -1,0 +1,140 @@
+/* How a target keeps and serves the parts of cold chunks (docs/internals/cold.md). The core never
+ * sees them: a part is written once, whole, and is on the disk before it has a name. On the
+ * target's loop, unless a comment says otherwise. */
+#ifndef CAIRN_CHUNKSERVER_TARGET_COLD_COLD_H
+#define CAIRN_CHUNKSERVER_TARGET_COLD_COLD_H
+
+#include "chunkserver/code/code.h"
+#include "chunkserver/code/group.h"
+#include "chunkserver/target/serve/serve.h"
+#include "common/base/bucket.h"
+
+struct parts {
+    struct map fills;        /* layout, shard -> struct fill */
+    uint64_t table_version;  /* that the fills were last compared with */
+    unsigned passes, makers; /* of the fills, under way */
+    struct bucket bucket;    /* limits the fills */
+    struct map making;       /* part id -> struct maker */
+    uint64_t making_bytes;
+    uint64_t filled_bytes, filled_count; /* since the start */
+};
+
+static inline uint32_t cold_shard_number(const struct chunkserver *cs, const struct chunk_id *id)
+{
+    return ring_shard_of_chunk(id->inode, id->index, cs->table.shard_count);
+}
+
+/* ---- load.c: the parts on this disk ---- */
+
+/* Reads and verifies blocks of a part, uncompressed. They are all in its head, or all behind it.
+ * -ERR_LOST_CHUNK: it is not here in this version, or has no header. Blocks on the disk. */
+int part_load(struct store *store, const struct cold *cold, const struct part_blocks *into);
+/* What the result of part_load calls for. A reader may name any version, so its miss proves no
+ * damage (E17). A known loss calls for nothing. Blocks on the disk. */
+enum part_need { PART_FINE, PART_MISSED, PART_DOUBTED };
+enum part_need part_need_of(struct store *store, const struct cold *cold,
+                            const struct part_blocks *loaded, int status);
+/* Serves part_read. */
+void parts_on_read(struct chunkserver *cs, struct rpc_request *take_request);
+
+/* ---- fetch.c: a window of one part, from wherever it can be had ---- */
+
+struct fetched {
+    struct buf *data; /* borrowed; a bad block has any bytes */
+    bool good[WINDOW_BLOCKS];
+    uint32_t bad_count;
+    uint32_t gained;  /* good blocks that this disk has not got */
+    bool has_any;     /* some target has a part of the chunk */
+    bool has_silent;  /* a member that is up has not answered */
+    unsigned lacking; /* members in sync that have no part of it */
+};
+
+/* Called once, never from fetch_start. An error is -ERR_CLOSED, or that of window_solve. */
+typedef void fetch_fn(void *arg, int status, struct fetched *result);
+
+struct fetch_order {
+    struct chunk_id id;
+    struct cold cold;
+    unsigned part;
+    uint32_t first, count; /* blocks of the part, as for part_load */
+    /* Not 0: the only source is the replica on this target, in this version. Not for the head. */
+    uint32_t replica;
+    struct chunk_version version;
+    bool avoids_holder; /* the part's own member is asked last */
+    bool needs_all;     /* of a repair: also a silent disk that is no member sets has_silent */
+    bool is_repair;     /* background work; after the members it asks all disks, for strays (E8) */
+    fetch_fn *done;
+    void *arg;
+};
+
+void fetch_start(struct chunkserver *cs, const struct fetch_order *order);
+
+/* ---- read.c: a cold chunk as a reader sees it ---- */
+
+enum cold_reach {
+    COLD_MEMBERS,
+    COLD_HOLDER_LAST, /* the member that has the first block has just failed */
+    COLD_ALL_DISKS,   /* E8: strays too, since the caller will make a loss final */
+};
+/* Reads as the core reads a replica; m->shard and m->session are ignored. `done` is called once,
+ * never from this call, and also while the target closes. -ERR_UNAVAILABLE: an absent member may
+ * have what is missing. With -ERR_CORRUPT and -ERR_LOST_CHUNK there is a result, too: its lost
+ * blocks do not match their CRCs. */
+void cold_read_start(struct chunkserver *cs, const struct msg_cold_read *m, enum cold_reach reach,
+                     pending_fn *done, void *arg);
+/* Serve cold_read, and a chunk_check of a cold chunk. */
+void cold_on_read(struct chunkserver *cs, struct rpc_request *take_request);
+void cold_on_check(struct pending *take_pending, const struct msg_chunk_check *m);
+
+/* ---- maker.c: makes one part on this disk ---- */
+
+struct maker;
+
+struct made {
+    struct cold cold;
+    bool has_lost;  /* it lacks blocks that no disk has */
+    uint64_t bytes; /* written; 0 if the part was there and good */
+};
+
+/* Status 0: the part is on the disk. It is called once, from a timer, unless the target closes
+ * first. It must destroy the maker. */
+typedef void maker_done_fn(void *arg, int status, const struct made *made);
+
+struct maker_order {
+    struct chunk_id id;
+    struct cold cold;
+    unsigned part;
+    /* Not 0: the part is made from the replica on this target. `cold` then has only its layouts,
+     * and the length that the replica must have. */
+    uint32_t replica;
+    bool compresses;
+    bool keeps_losses;     /* blocks that no disk has are stored as lost */
+    struct bucket *bucket; /* limits the rate; borrowed until the end */
+    maker_done_fn *done;
+    void *arg;
+};
+
+/* Errors: -ERR_LOST_CHUNK, the sources lack bytes; -ERR_UNAVAILABLE, one has not answered;
+ * -ERR_BUSY, another maker has this part; -ERR_NO_SPACE; and those of the store. These four
+ * functions are used like those of copier.h. */
+struct maker *maker_create(struct chunkserver *cs, const struct maker_order *order);
+void maker_destroy(struct maker *take_maker);
+void maker_cancel(struct maker *k, int status);
+void maker_resume(struct maker *k);
+
+/* ---- fill.c: this target has a good part of each chunk of its cold shards ---- */
+
+void parts_create(struct chunkserver *cs); /* sets cs->parts */
+void parts_destroy(
+    struct chunkserver *cs); /* after the workers, and all other makers, have ended */
+void fills_tick(struct chunkserver *cs);
+/* Bytes a second that the fills may write; 0 = no limit. */
+void fills_set_rate(struct chunkserver *cs, uint64_t rate);
+/* Has the part made soon, if this target shall have it. One that is doubted is read first. */
+void fills_tell(struct chunkserver *cs, uint8_t layout, const struct chunk_id *part,
+                enum part_need need);
+/* Serves a stray_offer for a cold shard. */
+void fills_on_offer(struct chunkserver *cs, struct rpc_request *take_request,
+                    const struct msg_stray_offer *m);
+
+#endif

@@ -1,0 +1,413 @@
+/* A *fill* gives this target a good part of each cold chunk of one shard. One *pass* asks the
+ * leader for these chunks, and makes each part that is missing, of another version, or doubted. It
+ * deletes nothing. A target that is SYNCING then reports the shard (docs/internals/cold.md,
+ * "Repair"). */
+#include <stdlib.h>
+#include <string.h>
+
+#include "chunkserver/target/cold/cold.h"
+#include "common/base/log.h"
+#include "common/base/xalloc.h"
+
+enum {
+    PASSES_MAX =
+        64, /* more than the planner starts: a pass that finds all must not queue behind them */
+    MAKERS_MAX = 4,
+    DOUBTS_MAX = 1024, /* of one shard; readers and the scrub repeat the others */
+    LIST_MS = 10000,
+    REPORT_EVERY_MS = 1000,
+    PAUSE_FIRST_MS = 250, /* between two passes over one shard; it doubles while they find work */
+    PAUSE_MAX_MS = 16000,
+};
+
+struct pass {
+    struct fill *fill;
+    uint64_t epoch; /* of the shard at its start */
+    unsigned slot;
+    struct rec_cold_chunk *rows; /* of the last reply; then those whose part is to be made */
+    uint32_t row_count, row_next;
+    struct chunk_id after;
+    bool is_last, has_failed, waits_for_maker;
+    struct map doubts, hopeless; /* those of the fill, at its start */
+    struct work work;
+    struct maker *maker;
+};
+
+struct fill {
+    struct chunkserver *cs;
+    uint8_t layout;
+    uint32_t shard;
+    bool is_due;
+    uint64_t due_ms, pause_ms, report_ms;
+    uint64_t filled_epoch; /* of the last pass without a failure */
+    struct map doubts;     /* chunk id -> the fill: its part must be read, not only found */
+    /* The same: its sources have lacked bytes. They may have been deleted, so it is stored as lost
+     * only if a later list still has it. */
+    struct map hopeless;
+    struct pass *pass; /* under way */
+};
+
+static void pass_on(struct fill *f);
+
+static struct slice id_key(const struct chunk_id *id)
+{
+    return slice_of(id, sizeof *id);
+}
+
+static uint64_t key_of(uint8_t layout, uint32_t shard)
+{
+    return (uint64_t)layout << 32 | shard;
+}
+
+/* NULL if this target is no member. */
+static const struct shard *own_shard(const struct chunkserver *cs, uint8_t layout, uint32_t number)
+{
+    const struct shard *s = shard_table_shard(&cs->table, layout, number);
+    return s && s->epoch != 0 && shard_cold_slot(s, layout, cs->target) >= 0 ? s : NULL;
+}
+
+static bool is_syncing(const struct chunkserver *cs, const struct shard *s, uint8_t layout)
+{
+    enum slot_state state;
+    return s && shard_has_member(s, layout, cs->target, &state) && state == SLOT_SYNCING;
+}
+
+static struct fill *fill_get(struct chunkserver *cs, uint8_t layout, uint32_t shard)
+{
+    struct fill *f = map_get(&cs->parts->fills, key_of(layout, shard));
+    if (!f) {
+        f = xmalloc(sizeof *f);
+        *f = (struct fill){.cs = cs, .layout = layout, .shard = shard, .pause_ms = PAUSE_FIRST_MS};
+        (void)map_put(&cs->parts->fills, key_of(layout, shard), f);
+    }
+    return f;
+}
+
+/* ---- one pass ---- */
+
+static void pass_free(struct fill *f)
+{
+    struct pass *p = f->pass;
+    maker_destroy(p->maker);
+    map_release(&p->doubts);
+    map_release(&p->hopeless);
+    free(p->rows);
+    free(p);
+    f->pass = NULL;
+    f->cs->parts->passes--;
+}
+
+static void pass_end(struct fill *f, bool has_failed)
+{
+    f->is_due = f->is_due || has_failed;
+    f->filled_epoch = has_failed ? f->filled_epoch : f->pass->epoch;
+    f->due_ms = loop_now_ms() + f->pause_ms;
+    if (f->is_due)
+        f->pause_ms = f->pause_ms * 2 < PAUSE_MAX_MS ? f->pause_ms * 2 : PAUSE_MAX_MS;
+    f->report_ms = 0;
+    pass_free(f);
+}
+
+/* The pass has not looked at all chunks, so the next one inherits what it knew. */
+static void pass_break_off(struct fill *f)
+{
+    MAP_EACH(e, &f->pass->doubts)
+        (void)map_put_bytes(&f->doubts, slice_of(e->bytes, e->key), f);
+    MAP_EACH(e, &f->pass->hopeless)
+        (void)map_put_bytes(&f->hopeless, slice_of(e->bytes, e->key), f);
+    pass_end(f, true);
+}
+
+static void sift_run(struct work *work)
+{
+    struct pass *p = CONTAINER_OF(work, struct pass, work);
+    const struct fill *f = p->fill;
+    uint32_t kept = 0;
+    work->status = 0;
+    for (uint32_t i = 0; work->status == 0 && i < p->row_count; i++) {
+        const struct rec_cold_chunk *row = &p->rows[i];
+        struct chunk_id id =
+            part_id(&row->id, f->layout, stripe_part_at(&row->id, f->layout, p->slot));
+        struct chunk_version version = cold_version(&row->cold);
+        struct store_entry e;
+        int status = store_stat(f->cs->store, &id, &e);
+        if (status != 0 || e.flags != 0 || e.layout != f->layout ||
+            chunk_version_compare(&e.version, &version) != 0 ||
+            map_get_bytes(&p->doubts, id_key(&row->id)))
+            p->rows[kept++] = *row;
+        work->status = status == -ERR_LOST_CHUNK ? 0 : status;
+    }
+    p->row_count = kept;
+}
+
+static void sift_done(struct work *work)
+{
+    struct fill *f = CONTAINER_OF(work, struct pass, work)->fill;
+    if (f->cs->closing)
+        return;
+    store_status_note(f->cs, work->status);
+    if (work->status != 0)
+        pass_break_off(f);
+    else
+        pass_on(f);
+}
+
+static int take_rows(struct fill *f, const struct rpc_reply *reply)
+{
+    struct pass *p = f->pass;
+    struct msg_cold_list_r r;
+    int status = reply->status != 0 ? reply->status : decode_cold_list_r(reply->body, &r);
+    if (status != 0)
+        return status;
+    p->rows = xrealloc(p->rows, (r.chunks.count + 1) * sizeof *p->rows);
+    p->row_count = p->row_next = 0;
+    p->is_last = r.end != 0;
+    for (; rec_cold_chunk_next(&r.chunks.raw, &p->rows[p->row_count]); p->row_count++) {
+        const struct rec_cold_chunk *row = &p->rows[p->row_count];
+        if (!cold_is_valid(&row->cold) || row->cold.layout != f->layout)
+            return -ERR_PROTOCOL;
+        p->after = row->id;
+    }
+    return 0;
+}
+
+static void on_rows(void *arg, struct rpc_reply *reply)
+{
+    struct fill *f = arg;
+    if (f->cs->closing)
+        return;
+    if (take_rows(f, reply) != 0) {
+        pass_break_off(f);
+        return;
+    }
+    f->pass->work = (struct work){.run = sift_run, .done = sift_done};
+    CHECK(work_submit(f->cs->behind, &f->pass->work) == 0);
+}
+
+static void ask_rows(struct fill *f)
+{
+    struct bytes body = {0};
+    encode_cold_list(&body, &(struct msg_cold_list){
+                                .layout = f->layout, .shard = f->shard, .after = f->pass->after});
+    struct rpc_call_options options = {
+        .code = MSG_cold_list, .body = bytes_slice(&body), .deadline_ms = loop_now_ms() + LIST_MS};
+    (void)rpc_leader_call(f->cs->leader, &options, on_rows, f);
+    bytes_release(&body);
+}
+
+static void on_made(void *arg, int status, const struct made *made)
+{
+    struct fill *f = arg;
+    struct pass *p = f->pass;
+    struct parts *all = f->cs->parts;
+    const struct chunk_id *id = &p->rows[p->row_next++].id;
+    all->makers--;
+    all->filled_bytes += made->bytes;
+    all->filled_count += made->bytes > 0;
+    if (status != 0) {
+        char chunk[CHUNK_ID_TEXT_SIZE];
+        chunk_id_format(id, chunk);
+        log_debug("part.not_made", "chunk=%s shard=%u-%x error=%s", chunk, f->layout, f->shard,
+                  err_name(status));
+        p->has_failed = true;
+        (void)map_put_bytes(&f->doubts, id_key(id), f);
+    }
+    if (status == -ERR_LOST_CHUNK ||
+        (status == 0 ? made->has_lost : map_get_bytes(&p->hopeless, id_key(id)) != NULL))
+        (void)map_put_bytes(&f->hopeless, id_key(id), f);
+    maker_destroy(p->maker);
+    p->maker = NULL;
+    pass_on(f);
+}
+
+/* With fewer than k in sync, a member that is away is worth the wait. With k it is not: what they
+ * lack is rot, and the shard must become whole for all its other chunks. */
+static bool may_keep_losses(const struct chunkserver *cs, const struct shard *s, uint8_t layout)
+{
+    bool is_any_away = false;
+    for (unsigned i = 0; i < layout_copies(layout); i++) {
+        enum target_state state = shard_table_target(&cs->table, s->slot[i].target)->state;
+        is_any_away = is_any_away || (state != TARGET_UP && state != TARGET_OUT);
+    }
+    return !is_any_away || shard_cold_in_sync(s, layout) >= layout_needed(layout);
+}
+
+static void make_next(struct fill *f, const struct shard *s)
+{
+    struct pass *p = f->pass;
+    const struct rec_cold_chunk *row = &p->rows[p->row_next];
+    p->waits_for_maker = f->cs->parts->makers == MAKERS_MAX;
+    if (p->waits_for_maker)
+        return;
+    f->cs->parts->makers++;
+    p->maker = maker_create(
+        f->cs,
+        &(struct maker_order){.id = row->id,
+                              .cold = row->cold,
+                              .part = stripe_part_at(&row->id, f->layout, p->slot),
+                              .compresses = row->compresses != 0,
+                              .keeps_losses = map_get_bytes(&p->hopeless, id_key(&row->id)) &&
+                                              may_keep_losses(f->cs, s, f->layout),
+                              .bucket = &f->cs->parts->bucket,
+                              .done = on_made,
+                              .arg = f});
+}
+
+static void pass_on(struct fill *f)
+{
+    struct pass *p = f->pass;
+    const struct shard *s = own_shard(f->cs, f->layout, f->shard);
+    if (!s || shard_cold_slot(s, f->layout, f->cs->target) != (int)p->slot ||
+        f->cs->life != LIFE_SERVING)
+        pass_break_off(f);
+    else if (p->row_next < p->row_count)
+        make_next(f, s);
+    else if (!p->is_last)
+        ask_rows(f);
+    else
+        pass_end(f, p->has_failed);
+}
+
+static void pass_start(struct fill *f, const struct shard *s)
+{
+    f->pass = xmalloc(sizeof *f->pass);
+    *f->pass = (struct pass){.fill = f,
+                             .epoch = s->epoch,
+                             .slot = (unsigned)shard_cold_slot(s, f->layout, f->cs->target),
+                             .doubts = f->doubts,
+                             .hopeless = f->hopeless};
+    map_init(&f->doubts, 0);
+    map_init(&f->hopeless, 0);
+    f->is_due = false;
+    f->cs->parts->passes++;
+    ask_rows(f);
+}
+
+/* ---- all fills ---- */
+
+static void fill_free(struct fill *f)
+{
+    if (f->pass)
+        pass_free(f);
+    (void)map_remove(&f->cs->parts->fills, key_of(f->layout, f->shard));
+    map_release(&f->doubts);
+    map_release(&f->hopeless);
+    free(f);
+}
+
+static void report(struct fill *f)
+{
+    struct chunkserver *cs = f->cs;
+    struct store_size size = store_shard_size(cs->store, f->layout, f->shard);
+    f->report_ms = loop_now_ms() + REPORT_EVERY_MS;
+    report_send(cs, &(struct rec_shard_report){.layout = f->layout,
+                                               .shard = f->shard,
+                                               .epoch = f->filled_epoch,
+                                               .target = cs->target,
+                                               .kind = REPORT_SYNCED,
+                                               .reporter = cs->target,
+                                               .chunks = size.chunks,
+                                               .bytes = size.bytes});
+}
+
+/* A fill is kept until its pause is over, so that readers of a lost block start few passes. */
+static void fill_tick(struct fill *f, uint64_t now_ms)
+{
+    const struct shard *s = own_shard(f->cs, f->layout, f->shard);
+    bool is_new = is_syncing(f->cs, s, f->layout);
+    if (f->pass) {
+        if (f->pass->maker)
+            maker_resume(f->pass->maker);
+        else if (f->pass->waits_for_maker)
+            pass_on(f);
+    } else if (!s || (!is_new && !f->is_due && now_ms >= f->due_ms + PAUSE_MAX_MS)) {
+        fill_free(f);
+    } else if (is_new && f->filled_epoch == s->epoch) {
+        if (now_ms >= f->report_ms)
+            report(f);
+    } else if ((f->is_due ? now_ms >= f->due_ms : is_new) && f->cs->parts->passes < PASSES_MAX) {
+        pass_start(f, s);
+    }
+}
+
+/* A part with losses is tried again when its shard changes: a member may have returned. */
+static void follow_table(struct chunkserver *cs)
+{
+    TABLE_EACH(layout)
+        for (uint32_t n = 0;
+             layout_is_cold(layout) && cs->table.shards[layout] && n < cs->table.shard_count; n++) {
+            const struct shard *s = &cs->table.shards[layout][n];
+            if (s->changed_version <= cs->parts->table_version || !own_shard(cs, layout, n))
+                continue;
+            if (is_syncing(cs, s, layout))
+                fill_get(cs, layout, n)->due_ms = 0;
+            else if (store_shard_size(cs->store, layout, n).lost > 0)
+                fill_get(cs, layout, n)->is_due = true;
+        }
+    cs->parts->table_version = cs->table.version;
+}
+
+void fills_tick(struct chunkserver *cs)
+{
+    if (cs->life != LIFE_SERVING || !target_has_lease(cs))
+        return;
+    if (cs->parts->table_version != cs->table.version)
+        follow_table(cs);
+    if (cs->parts->fills.count == 0)
+        return;
+    uint64_t now_ms = loop_now_ms();
+    bucket_refill(&cs->parts->bucket, (int64_t)now_ms);
+    MAP_EACH(e, &cs->parts->fills)
+        fill_tick(e->value, now_ms);
+}
+
+void fills_set_rate(struct chunkserver *cs, uint64_t rate)
+{
+    if (rate != cs->parts->bucket.rate)
+        bucket_set(&cs->parts->bucket, rate, (int64_t)loop_now_ms());
+}
+
+void fills_tell(struct chunkserver *cs, uint8_t layout, const struct chunk_id *part,
+                enum part_need need)
+{
+    struct chunk_id id = part_chunk(part);
+    if (need == PART_FINE || cs->table.shard_count == 0 ||
+        !own_shard(cs, layout, cold_shard_number(cs, &id)))
+        return;
+    struct fill *f = fill_get(cs, layout, cold_shard_number(cs, &id));
+    f->is_due = true;
+    if (need == PART_DOUBTED && f->doubts.count < DOUBTS_MAX)
+        (void)map_put_bytes(&f->doubts, id_key(&id), f);
+}
+
+/* E8: any part of a stray may help. So the strays are needed while anything is lost or doubted. */
+void fills_on_offer(struct chunkserver *cs, struct rpc_request *take_request,
+                    const struct msg_stray_offer *m)
+{
+    const struct shard *s = own_shard(cs, m->layout, m->shard);
+    const struct fill *f = map_get(&cs->parts->fills, key_of(m->layout, m->shard));
+    bool has_lost = s && store_shard_size(cs->store, m->layout, m->shard).lost > 0;
+    if (!s || !shard_has_in_sync(s, m->layout, cs->target) ||
+        (!has_lost && f && (f->pass || f->is_due))) {
+        rpc_reply_error(take_request, -ERR_NOT_SYNCED, NULL, NULL);
+        return;
+    }
+    if (has_lost && m->repairs)
+        fill_get(cs, m->layout, m->shard)->is_due = true;
+    rpc_answer(take_request, MESSAGE(resync_inventory_r, .end = !has_lost));
+}
+
+void parts_create(struct chunkserver *cs)
+{
+    cs->parts = xcalloc(1, sizeof *cs->parts);
+    cs->parts->bucket.burst = (uint64_t)WINDOW_BLOCKS * BLOCK_SIZE;
+}
+
+void parts_destroy(struct chunkserver *cs)
+{
+    MAP_EACH(e, &cs->parts->fills)
+        fill_free(e->value);
+    map_release(&cs->parts->fills);
+    map_release(&cs->parts->making);
+    free(cs->parts);
+}

@@ -1,0 +1,222 @@
+/* Reads the parts that this disk has, for this target and for its peers. */
+#include <stdlib.h>
+#include <string.h>
+
+#include "chunkserver/target/cold/cold.h"
+#include "common/base/xalloc.h"
+
+/* ---- on a worker ---- */
+
+/* Without b->data it reads only the CRCs. */
+static int read_stored(struct store *store, const struct cold *cold, const struct part_blocks *b)
+{
+    struct chunk_version version = cold_version(cold);
+    struct store_read read;
+    int status = store_read(store, &b->id, b->first * BLOCK_SIZE, b->count * BLOCK_SIZE, 0, b->data,
+                            b->crcs, &read, NULL);
+    if (status == -ERR_CORRUPT || (status == 0 && (read.size != b->count * BLOCK_SIZE ||
+                                                   chunk_version_compare(&read.version, &version))))
+        return -ERR_LOST_CHUNK;
+    return status;
+}
+
+static int load_plain(struct store *store, const struct cold *cold, const struct part_blocks *b)
+{
+    int status = read_stored(store, cold, b);
+    if (status == 0)
+        (void)blocks_verify(b);
+    return status;
+}
+
+static int load_packed(struct store *store, const struct cold *cold, struct part_blocks group,
+                       const struct part_blocks *into)
+{
+    uint32_t skipped = into->first - group.first;
+    group.data = xmalloc((size_t)group.count * BLOCK_SIZE);
+    int status = read_stored(store, cold, &group);
+    if (status == 0) {
+        group_unpack(&group);
+        memcpy(into->data, group.data + (size_t)skipped * BLOCK_SIZE,
+               (size_t)into->count * BLOCK_SIZE);
+        memcpy(into->crcs, group.crcs + skipped, into->count * sizeof *into->crcs);
+        memcpy(into->good, group.good + skipped, into->count);
+    }
+    free(group.data);
+    return status;
+}
+
+/* One block in 2^32 has the CRC that stands for a lost one. */
+static bool ends_well(struct store *store, const struct cold *cold, const struct part_blocks *group)
+{
+    uint8_t data[BLOCK_SIZE];
+    struct part_blocks last = {group->id,  group->first + group->count - 1, 1, data, group->crcs,
+                               group->good};
+    return load_plain(store, cold, &last) == 0 && last.good[0];
+}
+
+/* `into` lies within `group`. A maker may replace the file meanwhile, and pack the group in another
+ * way. So its CRCs must be the same afterwards. */
+static int load_in_group(struct store *store, const struct cold *cold, struct part_blocks group,
+                         const struct part_blocks *into)
+{
+    uint32_t before[GROUP_BLOCKS], crcs[GROUP_BLOCKS];
+    bool good[GROUP_BLOCKS];
+    group.crcs = before;
+    int status = read_stored(store, cold, &group);
+    if (status != 0)
+        return status;
+    enum group_form form = group_form_of(before, group.count);
+    group.crcs = crcs;
+    group.good = good;
+    if (form == GROUP_UNKNOWN && !ends_well(store, cold, &group)) {
+        memset(into->good, false, into->count);
+        blocks_seal(into);
+        return 0;
+    }
+    status = form == GROUP_PACKED ? load_packed(store, cold, group, into)
+                                  : load_plain(store, cold, into);
+    if (status == 0)
+        status = read_stored(store, cold, &group);
+    return status == 0 && memcmp(before, crcs, group.count * sizeof *crcs) != 0 ? -ERR_BUSY
+                                                                                : status;
+}
+
+int part_load(struct store *store, const struct cold *cold, const struct part_blocks *into)
+{
+    uint32_t head = cold_head_blocks(cold), end = head + cold_piece_blocks(cold);
+    int status = 0;
+    if (into->first < head)
+        return load_plain(store, cold, into);
+    for (uint32_t done = 0; status == 0 && done < into->count;) {
+        uint32_t at = into->first + done, first = at - (at - head) % GROUP_BLOCKS;
+        uint32_t count = end - first < GROUP_BLOCKS ? end - first : GROUP_BLOCKS;
+        uint32_t left = into->count - done, rest = first + count - at;
+        struct part_blocks some = {into->id,
+                                   at,
+                                   left < rest ? left : rest,
+                                   into->data + (size_t)done * BLOCK_SIZE,
+                                   into->crcs + done,
+                                   into->good + done};
+        status = load_in_group(store, cold,
+                               (struct part_blocks){.id = into->id, .first = first, .count = count},
+                               &some);
+        done += some.count;
+    }
+    return status;
+}
+
+enum part_need part_need_of(struct store *store, const struct cold *cold,
+                            const struct part_blocks *loaded, int status)
+{
+    struct chunk_version version = cold_version(cold);
+    struct store_entry e;
+    if (status == -ERR_LOST_CHUNK)
+        return store_stat(store, &loaded->id, &e) == 0 &&
+                       chunk_version_compare(&e.version, &version) == 0
+                   ? PART_DOUBTED
+                   : PART_MISSED;
+    bool is_known = true;
+    for (uint32_t i = 0; status == 0 && is_known && i < loaded->count; i++)
+        if (!loaded->good[i] &&
+            store_lost_block(store, &loaded->id, loaded->first + i, &is_known) != 0)
+            is_known = false;
+    return is_known ? PART_FINE : PART_DOUBTED;
+}
+
+/* ---- part_read ---- */
+
+struct serving {
+    struct work work;
+    struct pending *pending;
+    struct store *store;
+    struct msg_part_read ask;
+    enum part_need need;
+    struct buf *data;
+    struct part_blocks blocks;
+    uint32_t crcs[WINDOW_BLOCKS];
+    bool good[WINDOW_BLOCKS];
+};
+
+static bool is_window(const struct msg_part_read *m)
+{
+    if (!cold_is_valid(&m->cold) || chunk_id_is_part(&m->id) || m->parts == 0 ||
+        m->parts >> layout_copies(m->cold.layout) != 0 || m->count == 0 || m->count > WINDOW_BLOCKS)
+        return false;
+    uint32_t head = cold_head_blocks(&m->cold);
+    uint32_t end = m->first < head ? head : head + cold_piece_blocks(&m->cold);
+    return m->first < end && m->count <= end - m->first;
+}
+
+static int serve_part(struct serving *s, unsigned part)
+{
+    const struct msg_part_read *m = &s->ask;
+    s->blocks = (struct part_blocks){
+        part_id(&m->id, m->cold.layout, part), m->first, m->count, s->data->data, s->crcs, s->good};
+    return part_load(s->store, &m->cold, &s->blocks);
+}
+
+/* Of several parts, one without bad blocks is preferred. */
+static void serve_run(struct work *work)
+{
+    struct serving *s = CONTAINER_OF(work, struct serving, work);
+    bool is_one = __builtin_popcount(s->ask.parts) == 1, is_done = false;
+    unsigned flawed = SLOTS_MAX;
+    work->status = -ERR_LOST_CHUNK;
+    for (unsigned part = 0; !is_done && part < SLOTS_MAX; part++) {
+        if (!(s->ask.parts >> part & 1))
+            continue;
+        work->status = serve_part(s, part);
+        flawed = work->status == 0 && memchr(s->good, false, s->ask.count) ? part : flawed;
+        is_done = is_one || (work->status != -ERR_LOST_CHUNK && flawed != part);
+    }
+    if (!is_done && flawed != SLOTS_MAX)
+        work->status = serve_part(s, flawed);
+    if (is_one || work->status == 0)
+        s->need = part_need_of(s->store, &s->ask.cold, &s->blocks, work->status);
+}
+
+static void reply_part(struct pending *p, struct chunk_version version,
+                       const struct store_action *a)
+{
+    (void)version, (void)a;
+    const struct serving *s = p->arg;
+    struct net_slice blocks = {s->data, 0, s->blocks.count * BLOCK_SIZE};
+    bytes_clear(&p->cs->body);
+    encode_part_read_r(
+        &p->cs->body,
+        &(struct msg_part_read_r){.part = (uint8_t)part_number(&s->blocks.id),
+                                  .crcs = slice_of(s->crcs, s->blocks.count * sizeof *s->crcs)});
+    rpc_reply(p->rpc, MSG_part_read_r, bytes_slice(&p->cs->body), &blocks, 1);
+}
+
+static void serve_done(struct work *work)
+{
+    struct serving *s = CONTAINER_OF(work, struct serving, work);
+    struct chunkserver *cs = s->pending->cs;
+
+    if (!cs->closing) { /* a closing target drops all pending requests */
+        store_status_note(cs, work->status);
+        fills_tell(cs, s->ask.cold.layout, &s->blocks.id, s->need);
+        pending_reply(s->pending, work->status, (struct chunk_version){0}, NULL);
+    }
+    buf_unref(s->data);
+    free(s);
+}
+
+void parts_on_read(struct chunkserver *cs, struct rpc_request *take_request)
+{
+    struct msg_part_read m;
+    if (decode_part_read(take_request->body, &m) != 0 || !is_window(&m)) {
+        rpc_reply_error(take_request, -ERR_INVALID, NULL, NULL);
+        return;
+    }
+    struct serving *s = xcalloc(1, sizeof *s);
+    s->ask = m;
+    s->store = cs->store;
+    s->data = buf_create((size_t)m.count * BLOCK_SIZE);
+    s->pending = pending_create(cs, take_request);
+    s->pending->reply = reply_part;
+    s->pending->arg = s;
+    s->work = (struct work){.run = serve_run, .done = serve_done};
+    CHECK(work_submit(cs->pool, &s->work) == 0);
+}

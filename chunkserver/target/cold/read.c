@@ -1,0 +1,313 @@
+/* Reads a cold chunk. Any target can: it fetches the CRCs from a head, and the blocks from the
+ * pieces. The reader checks the blocks against these CRCs, which their writer has computed. */
+#include <stdlib.h>
+#include <string.h>
+
+#include "chunkserver/target/cold/cold.h"
+#include "common/base/xalloc.h"
+
+enum { CRCS_IN_BLOCK = BLOCK_SIZE / CRC_SIZE };
+
+struct reading {
+    struct chunkserver *cs;
+    struct msg_cold_read ask;
+    enum cold_reach reach;
+    pending_fn *done;
+    void *arg;
+    uint32_t first, count; /* blocks of the chunk, up to its end */
+    uint32_t got;          /* of these */
+    uint32_t *crcs;
+    struct buf *data;
+    int loss; /* the error, if a block is bad */
+};
+
+static const struct shard *shard_of(const struct chunkserver *cs, const struct chunk_id *id,
+                                    uint8_t layout)
+{
+    return shard_table_shard(&cs->table, layout, cold_shard_number(cs, id));
+}
+
+/* The part that this target shall have; -1 = none. */
+static int own_part(const struct chunkserver *cs, const struct chunk_id *id, uint8_t layout)
+{
+    const struct shard *s = shard_of(cs, id, layout);
+    int slot = s ? shard_cold_slot(s, layout, cs->target) : -1;
+    return slot < 0 ? -1 : (int)stripe_part_at(id, layout, (unsigned)slot);
+}
+
+static void end(struct reading *r, int status)
+{
+    struct store_action result = {.data = r->data,
+                                  .read = {.version = cold_version(&r->ask.cold),
+                                           .length = r->ask.cold.length,
+                                           .size = r->count * BLOCK_SIZE},
+                                  .read_crcs = r->crcs};
+    r->done(r->arg, status != 0 ? status : r->loss, status != 0 ? NULL : &result);
+    buf_unref(r->data);
+    free(r->crcs);
+    free(r);
+}
+
+/* A block that no source has is lost only if no member can return with it. But a chunk that was
+ * deleted must say so also then: its reader has an old chunk map (E4). */
+static int judge(const struct reading *r, const struct fetched *f)
+{
+    uint8_t layout = r->ask.cold.layout;
+    const struct shard *s = shard_of(r->cs, &r->ask.id, layout);
+    if (f->lacking > layout_parity(layout) || (f->lacking > 0 && !f->has_any))
+        return -ERR_LOST_CHUNK;
+    bool are_all_in_sync = s && shard_cold_in_sync(s, layout) == layout_copies(layout);
+    return are_all_in_sync && !f->has_silent ? -ERR_CORRUPT : -ERR_UNAVAILABLE;
+}
+
+/* False: the reading has ended. A thaw may keep the damage, so a loss that a silent member may undo
+ * comes without a result. */
+static bool note_loss(struct reading *r, const struct fetched *f)
+{
+    r->loss = judge(r, f);
+    if (r->loss != -ERR_UNAVAILABLE && !f->has_silent)
+        return true;
+    end(r, r->loss);
+    return false;
+}
+
+static fetch_fn on_piece;
+
+static void read_on(struct reading *r)
+{
+    const struct cold *cold = &r->ask.cold;
+    uint32_t block = r->first + r->got, piece = cold_piece_blocks(cold);
+    uint32_t left = r->count - r->got, rest = piece - block % piece;
+    if (left == 0 || (r->ask.flags & CHUNK_READ_CRCS))
+        end(r, 0);
+    else
+        fetch_start(r->cs, &(struct fetch_order){.id = r->ask.id,
+                                                 .cold = *cold,
+                                                 .part = block / piece,
+                                                 .first = cold_head_blocks(cold) + block % piece,
+                                                 .count = left < rest ? left : rest,
+                                                 .avoids_holder =
+                                                     r->reach == COLD_HOLDER_LAST && r->got == 0,
+                                                 .is_repair = r->reach == COLD_ALL_DISKS,
+                                                 .needs_all = r->reach == COLD_ALL_DISKS,
+                                                 .done = on_piece,
+                                                 .arg = r});
+}
+
+static void on_piece(void *arg, int status, struct fetched *f)
+{
+    struct reading *r = arg;
+    uint32_t piece = cold_piece_blocks(&r->ask.cold), left = r->count - r->got;
+    uint32_t rest = piece - (r->first + r->got) % piece, count = left < rest ? left : rest;
+    if (status != 0) {
+        end(r, -ERR_UNAVAILABLE);
+        return;
+    }
+    for (uint32_t i = 0; i < count; i++) {
+        if (f->good[i])
+            continue;
+        memset(f->data->data + (size_t)i * BLOCK_SIZE, 0, BLOCK_SIZE);
+        if (r->crcs[r->got + i] != 0 && !note_loss(r, f)) /* a hole needs no bytes */
+            return;
+    }
+    if (count == r->count) {
+        r->data = buf_ref(f->data);
+    } else {
+        r->data = r->data ? r->data : buf_create((size_t)r->count * BLOCK_SIZE);
+        memcpy(r->data->data + (size_t)r->got * BLOCK_SIZE, f->data->data,
+               (size_t)count * BLOCK_SIZE);
+    }
+    r->got += count;
+    read_on(r);
+}
+
+static void on_head(void *arg, int status, struct fetched *f)
+{
+    struct reading *r = arg;
+    if (status != 0) {
+        end(r, -ERR_UNAVAILABLE);
+        return;
+    }
+    if (f->bad_count > 0 && !note_loss(r, f))
+        return;
+    for (uint32_t i = 0, at = r->first % CRCS_IN_BLOCK; i < r->count; i++, at++)
+        r->crcs[i] = f->good[at / CRCS_IN_BLOCK] ? load_u32(f->data->data + (size_t)at * CRC_SIZE)
+                                                 : UINT32_MAX;
+    read_on(r);
+}
+
+void cold_read_start(struct chunkserver *cs, const struct msg_cold_read *m, enum cold_reach reach,
+                     pending_fn *done, void *arg)
+{
+    struct reading *r = xmalloc(sizeof *r);
+    uint32_t blocks = cold_blocks(&m->cold), first = m->offset / BLOCK_SIZE;
+    uint32_t left = first < blocks ? blocks - first : 0, asked = m->length / BLOCK_SIZE;
+    uint32_t count = asked < left ? asked : left;
+    int part = own_part(cs, &m->id, m->cold.layout);
+    *r = (struct reading){.cs = cs,
+                          .ask = *m,
+                          .reach = reach,
+                          .done = done,
+                          .arg = arg,
+                          .first = count > 0 ? first : 0,
+                          .count = count,
+                          .crcs = xcalloc(count + 1, sizeof *r->crcs)};
+    uint32_t head = r->first / CRCS_IN_BLOCK;
+    fetch_start(cs, &(struct fetch_order){
+                        .id = m->id,
+                        .cold = m->cold,
+                        .part = part < 0 ? 0 : (unsigned)part,
+                        .first = head,
+                        .count = count > 0 ? (first + count - 1) / CRCS_IN_BLOCK - head + 1 : 1,
+                        .is_repair = reach == COLD_ALL_DISKS,
+                        .needs_all = reach == COLD_ALL_DISKS,
+                        .done = on_head,
+                        .arg = r});
+}
+
+/* ---- cold_read ---- */
+
+static void on_read(void *arg, int status, const struct store_action *result)
+{
+    struct pending *p = arg;
+    if (!p->cs->closing) /* a closing target drops all pending requests */
+        pending_reply(p, status, (struct chunk_version){0}, result);
+}
+
+/* A reader's table may be newer or older; only ours must not lack a member that it knows. */
+static int check_shard(const struct chunkserver *cs, const struct chunk_id *id,
+                       const struct cold *cold, uint64_t epoch)
+{
+    if (!cold_is_valid(cold) || chunk_id_is_part(id))
+        return -ERR_INVALID;
+    if (!target_has_lease(cs))
+        return -ERR_NO_LEASE;
+    const struct shard *s = shard_of(cs, id, cold->layout);
+    return s && s->epoch >= epoch ? 0 : -ERR_STALE;
+}
+
+static int check_read(const struct chunkserver *cs, const struct msg_cold_read *m)
+{
+    uint32_t most = m->flags & CHUNK_READ_CRCS ? CHUNK_SIZE : WINDOW_BLOCKS * BLOCK_SIZE;
+    if (m->offset % BLOCK_SIZE != 0 || m->length % BLOCK_SIZE != 0 || m->length > most)
+        return -ERR_INVALID;
+    if (work_pool_pending(cs->pool) > WORKS_CLIENT_MAX)
+        return -ERR_BUSY;
+    return check_shard(cs, &m->id, &m->cold, m->shard.epoch);
+}
+
+/* A client asks the member that has the bytes. So if that is another one, it has failed. */
+void cold_on_read(struct chunkserver *cs, struct rpc_request *take_request)
+{
+    struct msg_cold_read m;
+    int status = decode_cold_read(take_request->body, &m);
+    if (status == 0)
+        status = check_read(cs, &m);
+    if (status != 0) {
+        rpc_reply_error(take_request, status, NULL, NULL);
+        return;
+    }
+    int part = (int)(m.offset / BLOCK_SIZE / cold_piece_blocks(&m.cold));
+    bool decodes = part != own_part(cs, &m.id, m.cold.layout);
+    uint32_t bytes = m.flags & CHUNK_READ_CRCS ? HEAD_BLOCKS_MAX * BLOCK_SIZE : m.length;
+    rpc_request_expect(take_request,
+                       bytes * (decodes ? layout_needed(m.cold.layout) : 1u)); /* E17 */
+    struct pending *p = pending_create(cs, take_request);
+    p->reply = reply_read;
+    cold_read_start(cs, &m, decodes ? COLD_HOLDER_LAST : COLD_MEMBERS, on_read, p);
+}
+
+/* ---- chunk_check ---- */
+
+struct check {
+    struct pending *pending;
+    struct store *store;
+    struct msg_cold_read ask; /* the next piece */
+    struct chunk_id part;
+    struct msg_chunk_check_r reply;
+    struct block_map bad;
+    struct work work;
+};
+
+static void reply_check(struct pending *p, struct chunk_version version,
+                        const struct store_action *a)
+{
+    (void)version, (void)a;
+    struct check *c = p->arg;
+    c->reply.bad = slice_of(&c->bad, block_map_is_empty(&c->bad) ? 0 : sizeof c->bad);
+    rpc_answer(p->rpc, MESSAGE_OF(chunk_check_r, &c->reply));
+}
+
+static void check_end(struct check *c, int status)
+{
+    on_read(c->pending, status, NULL);
+    free(c);
+}
+
+static void on_checked(void *arg, int status, const struct store_action *result)
+{
+    struct check *c = arg;
+    if (!result || c->pending->cs->closing) {
+        check_end(c, -ERR_UNAVAILABLE);
+        return;
+    }
+    for (uint32_t i = 0, block = c->ask.offset / BLOCK_SIZE; i < result->read.size / BLOCK_SIZE;
+         i++, block++) {
+        const uint8_t *data = result->data->data + (size_t)i * BLOCK_SIZE;
+        uint32_t crc = result->read_crcs[i];
+        block_map_set(&c->bad, block, block + 1,
+                      crc != 0 && crc != chunk_block_crc(&c->ask.id, block, data));
+    }
+    c->reply.has_lost |= status != 0;
+    c->ask.offset += c->ask.length;
+    if (c->ask.offset < c->ask.cold.length)
+        cold_read_start(c->pending->cs, &c->ask, COLD_MEMBERS, on_checked, c);
+    else
+        check_end(c, 0);
+}
+
+static void stat_run(struct work *work)
+{
+    struct check *c = CONTAINER_OF(work, struct check, work);
+    struct chunk_version version = cold_version(&c->ask.cold);
+    struct store_copy copy;
+    int status = store_export(c->store, &c->part, &(struct store_blocks){0}, &copy);
+    work->status = status == -ERR_LOST_CHUNK ? 0 : status;
+    if (status != 0 || copy.damaged || chunk_version_compare(&copy.version, &version) != 0)
+        c->reply.state = status == 0 ? COPY_UNUSABLE : COPY_ABSENT;
+    else
+        c->reply.has_lost = copy.has_lost;
+}
+
+static void stat_done(struct work *work)
+{
+    struct check *c = CONTAINER_OF(work, struct check, work);
+    if (!c->pending->cs->closing && c->reply.state != COPY_PRESENT)
+        fills_tell(c->pending->cs, c->ask.cold.layout, &c->part, PART_MISSED);
+    check_end(c, work->status);
+}
+
+void cold_on_check(struct pending *take_pending, const struct msg_chunk_check *m)
+{
+    struct chunkserver *cs = take_pending->cs;
+    struct check *c = xcalloc(1, sizeof *c);
+    int status = check_shard(cs, &m->id, &m->cold, m->shard.epoch);
+    int part = status == 0 ? own_part(cs, &m->id, m->cold.layout) : -1;
+    c->pending = take_pending;
+    c->pending->reply = reply_check;
+    c->pending->arg = c;
+    c->store = cs->store;
+    c->ask =
+        (struct msg_cold_read){.id = m->id, .cold = m->cold, .length = WINDOW_BLOCKS * BLOCK_SIZE};
+    c->reply = (struct msg_chunk_check_r){
+        .state = COPY_PRESENT, .version_seq = m->cold.seq, .length = m->cold.length};
+    if (part < 0) {
+        check_end(c, status != 0 ? status : -ERR_STALE);
+    } else if (m->verify) {
+        cold_read_start(cs, &c->ask, COLD_MEMBERS, on_checked, c);
+    } else {
+        c->part = part_id(&m->id, m->cold.layout, (unsigned)part);
+        c->work = (struct work){.run = stat_run, .done = stat_done};
+        CHECK(work_submit(cs->behind, &c->work) == 0);
+    }
+}

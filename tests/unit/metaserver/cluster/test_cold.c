@@ -1,0 +1,129 @@
+/* The planner with a table of 4+2 on three hosts. */
+#include <stdio.h>
+
+#include "metaserver/cluster/drain_plan.h"
+#include "tests/unit/metaserver/cluster/cluster_fixture.h"
+
+#define CODE layout_of_code(CLASS_DEFAULT, 4, 2)
+
+enum { SHARDS = 16, HOSTS = 3, PARTS = 6, AN_HOUR = 120 };
+
+static struct leader l;
+
+static unsigned host_of(uint32_t target)
+{
+    return (target - 1) % HOSTS;
+}
+
+static unsigned cold_slots(uint32_t target)
+{
+    unsigned count = 0;
+    for (uint32_t i = 0; i < SHARDS; i++)
+        count += shard_cold_slot(&l.f.table.shards[CODE][i], CODE, target) >= 0;
+    return count;
+}
+
+/* Each step takes 30 s, and each fill ends in it. */
+static void pass(unsigned steps, const uint32_t *silent)
+{
+    while (steps-- > 0) {
+        leader_pass(&l, 30000, silent);
+        leader_plan(&l);
+        leader_apply(&l);
+        for (uint32_t i = 0; l.f.table.shards[CODE] && i < SHARDS; i++) {
+            const struct shard *s = &l.f.table.shards[CODE][i];
+            for (unsigned k = 0; k <= PARTS; k++) {
+                uint32_t target = k < PARTS ? s->slot[k].target : s->move.incoming;
+                (void)(target &&
+                       fixture_report(&l.f, CODE, i, s->epoch, target, REPORT_SYNCED, target));
+            }
+        }
+    }
+}
+
+static void start(unsigned targets)
+{
+    leader_init(&l, targets, SHARDS, 0);
+    for (uint32_t id = 1; id <= targets; id++) {
+        (void)snprintf(l.f.table.targets[id - 1].host, TARGET_TEXT_MAX, "h%u", host_of(id));
+        l.views[id - 1].figures = (struct wire_figures){.bytes_total = 100ull << 30};
+    }
+    layout_set_add(&l.options.layouts_wanted, CODE);
+    pass(10, NULL);
+    CU_ASSERT_PTR_NOT_NULL_FATAL(l.f.table.shards[CODE]);
+}
+
+/* Each host has two slots of each shard. */
+static void finish(void)
+{
+    for (uint32_t i = 0; i < SHARDS; i++) {
+        unsigned on_host[HOSTS] = {0};
+        for (unsigned k = 0; k < PARTS; k++)
+            on_host[host_of(l.f.table.shards[CODE][i].slot[k].target)]++;
+        CU_ASSERT_TRUE(on_host[0] == 2 && on_host[1] == 2);
+    }
+    CU_ASSERT_TRUE(fixture_sound(&l.f));
+    leader_release(&l);
+}
+
+static void a_dead_host_keeps_its_slots(void)
+{
+    start(9);
+    pass(AN_HOUR, (uint32_t[]){1, 4, 7, 0});
+    CU_ASSERT_TRUE(leader_blocked(&l, 1, JOB_NO_TARGET, NULL) > 0);
+    finish();
+}
+
+/* The third host has no spare disk, and the first has. */
+static void a_slot_without_a_place_stops_no_repair(void)
+{
+    start(8);
+    pass(AN_HOUR, (uint32_t[]){3, 1, 0});
+    CU_ASSERT_EQUAL(cold_slots(1), 0);
+    CU_ASSERT_EQUAL(cold_slots(3), SHARDS);
+    finish();
+}
+
+/* The absent disks have what the others need. */
+static void below_k_no_slot_is_given_away(void)
+{
+    start(15);
+    const struct shard before = l.f.table.shards[CODE][0];
+    pass(AN_HOUR,
+         (uint32_t[]){before.slot[0].target, before.slot[1].target, before.slot[2].target, 0});
+    for (unsigned k = 0; k < 3; k++)
+        CU_ASSERT_EQUAL(l.f.table.shards[CODE][0].slot[k].target, before.slot[k].target);
+    finish();
+}
+
+static void a_drain_keeps_the_limit(void)
+{
+    static struct drain_plan plan;
+    const uint32_t of_a_host[] = {1, 4};
+    start(9);
+    struct cluster_view v = {.table = &l.f.table,
+                             .targets = l.views,
+                             .target_count = LEADER_TARGETS_MAX,
+                             .now_ms = l.now_ms,
+                             .leader_since_ms = l.since_ms};
+    drain_plan_make(&v, of_a_host, 2, 2, &plan);
+    CU_ASSERT_FALSE(plan.is_good);
+    drain_plan_make(&v, of_a_host, 1, 2, &plan);
+    CU_ASSERT_TRUE(plan.is_good);
+    leader_set_admin(&l, 1, TARGET_DRAINING);
+    pass(AN_HOUR, NULL);
+    CU_ASSERT_EQUAL(cold_slots(1), 0);
+    finish();
+}
+
+#define TESTS(T)                              \
+    T(a_dead_host_keeps_its_slots)            \
+    T(a_slot_without_a_place_stops_no_repair) \
+    T(below_k_no_slot_is_given_away)          \
+    T(a_drain_keeps_the_limit)
+static CU_TestInfo tests[] = {
+#define T(name) {#name, name},
+    TESTS(T)
+#undef T
+        CU_TEST_INFO_NULL};
+CU_SuiteInfo suite_cold = {"cluster/cold", NULL, NULL, NULL, NULL, tests};

@@ -1,0 +1,180 @@
+/* Cold chunks in the state machine (docs/internals/cold.md). */
+#include "metaserver/fs/cold/cold.h"
+#include "metaserver/fs/restore/restore.h"
+#include "metaserver/fs/state.h"
+#include "tests/unit/metaserver/fs/cluster.h"
+
+#define ROOT caller_of(&m, 0, 0)
+#define CODE layout_of_code(CLASS_DEFAULT, 2, 2)
+
+enum { LENGTH = 2 << 20 };
+
+static uint32_t job;
+static uint64_t file;
+static struct chunk_id id;
+
+static struct inode inode(void)
+{
+    struct inode i = {0};
+    CU_ASSERT_EQUAL(inode_get(m.view, file, &i), 0);
+    return i;
+}
+
+static struct cold cold(void)
+{
+    return (struct cold){CODE, 1, LENGTH, 77, 5};
+}
+
+static uint32_t shard_number(void)
+{
+    return ring_shard_of_chunk(id.inode, id.index, SHARDS);
+}
+
+static const struct shard *shard(void)
+{
+    return shard_table_shard(fs_shard_table(m.fs), CODE, shard_number());
+}
+
+static int seal(uint64_t data_version)
+{
+    return APPLY(&m, cold_seal, job, file, 0, data_version, CODE);
+}
+
+static int commit(uint64_t epoch)
+{
+    return APPLY(&m, cold_commit, job, id, cold(), 0, epoch);
+}
+
+static void report_filled(uint32_t target)
+{
+    struct rec_shard_report r = {.layout = CODE,
+                                 .shard = shard_number(),
+                                 .epoch = shard()->epoch,
+                                 .target = target,
+                                 .kind = REPORT_SYNCED,
+                                 .reporter = target};
+    CU_ASSERT_EQUAL(APPLY(&m, shard_reports, .reports = {.count = 1, .items = &r}), 0);
+}
+
+static uint64_t garbage_count(void)
+{
+    struct fs_status status;
+    fs_get_status(m.fs, &status);
+    return status.garbage_count;
+}
+
+/* A file of one chunk, and a job that cools it. */
+static void begin(void)
+{
+    struct rec_chunk_slot slot = {.generation = 1, .blocks = LENGTH / BLOCK_SIZE, .length = LENGTH};
+    machine_start(&m, kv_mem_create());
+    form(1);
+    file = machine_make(&m, ROOT, ROOT_INODE, "f", S_IFREG | 0644);
+    id = (struct chunk_id){file, 0, 1};
+    CU_ASSERT_EQUAL(
+        APPLY(&m, meta_commit, ROOT, file, LENGTH, INT64_MIN, {.count = 1, .items = &slot}), 0);
+    CU_ASSERT_EQUAL(APPLY(&m, job_start, .kind = JOB_COPIES, .goal = GOAL_COOL, .inode = ROOT_INODE,
+                          .recursive = 1, .cold_layout = CODE, .by = S("root"), .path = S("/")),
+                    0);
+    job = started().job;
+    CU_ASSERT_EQUAL(APPLY(&m, shards_form, .layout = CODE), 0);
+}
+
+static void begin_cold(void)
+{
+    begin();
+    CU_ASSERT_EQUAL_FATAL(seal(inode().data_version), 0);
+    CU_ASSERT_EQUAL_FATAL(commit(shard()->epoch), 0);
+}
+
+static void end(void)
+{
+    machine_check(&m);
+    machine_stop(&m);
+}
+
+static void only_unchanged_bytes_are_sealed(void)
+{
+    begin();
+    CU_ASSERT_EQUAL(commit(shard()->epoch), -ERR_NO_ENTRY);
+    CU_ASSERT_EQUAL(seal(inode().data_version - 1), -ERR_FILE_OPEN);
+    CU_ASSERT_EQUAL(seal(inode().data_version), 0);
+    CU_ASSERT_EQUAL(APPLY(&m, meta_thaw, ROOT, file, .in_place = 1), -ERR_NO_SPACE);
+    end();
+}
+
+static void a_commit_needs_the_makers_in_sync(void)
+{
+    begin();
+    uint64_t issued = shard()->epoch;
+    uint32_t member = shard()->slot[1].target;
+    CU_ASSERT_EQUAL(seal(inode().data_version), 0);
+    CU_ASSERT_EQUAL(enlist(member, 2), 0);
+    CU_ASSERT_EQUAL(commit(shard()->epoch), -ERR_STALE);
+    report_filled(member);
+    CU_ASSERT_EQUAL(commit(issued), -ERR_STALE);
+    CU_ASSERT_EQUAL(garbage_count(), 0);
+    CU_ASSERT_EQUAL(commit(shard()->epoch), 0);
+    CU_ASSERT_EQUAL(garbage_count(), 1);
+    CU_ASSERT_EQUAL(commit(shard()->epoch), -ERR_NO_ENTRY);
+    end();
+}
+
+static void a_copy_of_deleted_replicas_does_not_count(void)
+{
+    begin_cold();
+    for (unsigned was_cold = 0; was_cold < 2; was_cold++) {
+        CU_ASSERT_EQUAL(APPLY(&m, meta_thaw, ROOT, file), 0);
+        uint32_t copy = inode().chunk_generation;
+        CU_ASSERT_EQUAL(APPLY(&m, meta_thaw, ROOT, file, 0, copy, 1, 0, (uint8_t)was_cold), 0);
+        CU_ASSERT_EQUAL(inode().first.generation, was_cold ? copy : id.generation);
+        CU_ASSERT_EQUAL(fs_cold_totals(m.view).chunks, !was_cold);
+    }
+    end();
+}
+
+static void nothing_cools_while_deletes_are_held(void)
+{
+    begin();
+    CU_ASSERT_EQUAL(seal(inode().data_version), 0);
+    CU_ASSERT_EQUAL(APPLY(&m, config_set, .name = S("hold_deletes"), .value = S("1")), 0);
+    CU_ASSERT_EQUAL(commit(shard()->epoch), -ERR_REFUSED);
+    end();
+}
+
+static void a_cold_chunk_keeps_its_table(void)
+{
+    begin_cold();
+    CU_ASSERT_EQUAL(APPLY(&m, job_end, job), 0);
+    CU_ASSERT_NOT_EQUAL(APPLY(&m, shards_unform, .layout = CODE), 0);
+    CU_ASSERT_PTR_NOT_NULL(shard());
+    end();
+}
+
+/* The file has moved to two replicas, has cooled, and was thawed. One part has missed its delete.
+ */
+static void a_leftover_part_is_no_successor(void)
+{
+    begin();
+    uint32_t moved = inode().chunk_generation + FS_MOVE_STEP - 1;
+    struct fs_found found[] = {
+        {.id = {file, 0, moved}, .length = LENGTH, .layout = 2, .is_partial = true},
+        {.id = {file, 0, moved + 9}, .length = LENGTH, .layout = 2}};
+    size_t count = 2;
+    CU_ASSERT_EQUAL(fs_keep_newer(m.view, found, &count), 0);
+    CU_ASSERT_TRUE(count == 1 && !found[0].is_partial);
+    end();
+}
+
+#define TESTS(T)                                 \
+    T(only_unchanged_bytes_are_sealed)           \
+    T(a_commit_needs_the_makers_in_sync)         \
+    T(a_copy_of_deleted_replicas_does_not_count) \
+    T(nothing_cools_while_deletes_are_held)      \
+    T(a_cold_chunk_keeps_its_table)              \
+    T(a_leftover_part_is_no_successor)
+CU_TestInfo cold_tests[] = {
+#define T(name) {#name, name},
+    TESTS(T)
+#undef T
+        CU_TEST_INFO_NULL};
