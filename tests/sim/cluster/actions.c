@@ -180,6 +180,28 @@ static bool set_disks(void)
     return true;
 }
 
+/* Mostly it cools all at once, beside the writers. */
+static bool cool(void)
+{
+    uint8_t code = site.codes[site.codes[1] && world_one_in(2)];
+    if (code == 0)
+        return false;
+    (void)attempt(GOOD_OR_REFUSED,
+                  "storage set cairn:/%s/%s --cold %u+%u --cold-disks %s --after %s --force%s",
+                  era.name, world_one_in(4) ? any_directory() : "", layout_needed(code),
+                  layout_parity(code), disk_class_name(layout_class(code)),
+                  world_one_in(6) ? "1m" : "0", world_one_in(2) ? " --compress" : "");
+    return true;
+}
+
+static bool warm(void)
+{
+    if (site.codes[0] != 0)
+        (void)attempt(GOOD_OR_REFUSED, "storage warm cairn:/%s/%s", era.name,
+                      world_one_in(2) ? "" : any_directory());
+    return site.codes[0] != 0;
+}
+
 static uint64_t bytes_below(const char *directory)
 {
     for (uint64_t begun_us = world_now_us();; be_patient(begun_us, "du keeps failing")) {
@@ -285,6 +307,8 @@ const struct row actions[] = {
     ROW(backup, 2, CLAIM_BACKUP),
     ROW(set_replicas, 3, CLAIM_LAYOUT),
     ROW(set_disks, 6, CLAIM_LAYOUT),
+    ROW(cool, 12, CLAIM_LAYOUT),
+    ROW(warm, 1, CLAIM_LAYOUT),
     ROW(evict, 1, 0),
     ROW(quota, 2, CLAIM_QUOTA),
     ROW(ample_quota, 1, 0),

@@ -397,9 +397,12 @@ static bool disk_dies(void)
     expect_exits(server, AFTERMATH_US + ROWS_HOLD_US_MAX);
     drive->is_dead = true;
     rows_hold();
-    bool was_last = drive_is_last(drive);
+    bool is_needed = drive_is_last(drive) || !watch_has_places_without(server, drive);
+    uint8_t disk_class = drive->disk_class;
     site_drop_drive(drive);
-    if (was_last || world_one_in(2))
+    if (is_needed)
+        (void)site_add_drive_of(server, disk_class);
+    else if (world_one_in(2))
         (void)site_add_drive(server);
     bury("target", name);
     return true;
@@ -414,7 +417,9 @@ static bool server_dies(void)
     world_note("%s dies", server->host->name);
     site_drop_server(server);
     rows_hold();
-    if (site.server_count < site_servers_needed() || world_one_in(2))
+    if (!watch_has_places_without(server, NULL))
+        site_replace_server(server);
+    else if (site.server_count < site_servers_needed() || world_one_in(2))
         (void)site_add_server((unsigned)world_between(1, DRIVES_MAX));
     if (server->meta_id != 0)
         remove_metaserver(server);
@@ -466,6 +471,7 @@ const struct row faults[] = {
     ROW(disk_fills, 2, 0),
     ROW(system_disks_fill, 2, 0),
     ROW(rot, 2, CLAIM_REDUNDANCY),
+    ROW(rot_part, 4, CLAIM_REDUNDANCY),
     ROW(rot_alone, 4, CLAIM_REDUNDANCY | CLAIM_LAYOUT),
     ROW(rot_and_kill, 1, CLAIM_REDUNDANCY | CLAIM_LAYOUT),
     ROW(disk_dies, 1, CLAIM_REDUNDANCY | CLAIM_LAYOUT),

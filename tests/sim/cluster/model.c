@@ -98,7 +98,7 @@ struct content *content_create(void)
     return c;
 }
 
-bool content_is_cold(const struct content *c)
+bool content_is_archived(const struct content *c)
 {
     return c->count == 1 && !c->changes->deed.client;
 }

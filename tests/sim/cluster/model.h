@@ -88,7 +88,7 @@ void change_synced(const struct content *c, struct change *change);
 /* The newest content with this inode, or NULL. */
 const struct content *content_with(uint64_t inode);
 /* True if `cairn cp` has put it, and no program has changed it. */
-bool content_is_cold(const struct content *c);
+bool content_is_archived(const struct content *c);
 /* The bytes of a write, from `offset` on. */
 void change_fill(const struct change *change, uint64_t offset, uint8_t *into, size_t size);
 /* The lengths that the content may have. */

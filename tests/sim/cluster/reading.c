@@ -55,6 +55,10 @@ int read_content(struct step *step, struct handle handle, const struct content *
     for (unsigned i = 0; i < window_count(c) && status == 0; i++)
         status =
             read_range(step, handle, c, sizes, bytes, window_start(i), WINDOW_BYTES + 1, where);
+    if (status == 0 && c->count > 0 && c->changes[0].kind == DID_WRITE && c->changes[0].from == 0 &&
+        c->changes[0].to >= MIB) /* any piece of a cold chunk */
+        status = read_range(step, handle, c, sizes, bytes, world_below(c->changes[0].to),
+                            WINDOW_BYTES, where);
     return status;
 }
 

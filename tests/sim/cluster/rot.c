@@ -44,20 +44,20 @@ static void note_spoilt_header(const char *path)
 static void consider(void *arg, const char *path)
 {
     struct victim *v = arg;
-    const char *below = strstr(path, "/cairn/") + strlen("/cairn/");
+    uint8_t layout = watch_layout_of(path);
     int64_t size = files_size(v->host, path);
-    if (below[0] >= '2' && below[0] <= '5' && size > CHUNK_HEADER_BYTES && size < ROT_BYTES_MAX &&
-        !files_is_dirty(v->host, path) && world_one_in(++v->seen))
+    if (!layout_is_cold(layout) && layout_copies(layout) >= 2 && size > CHUNK_HEADER_BYTES &&
+        size < ROT_BYTES_MAX && !files_is_dirty(v->host, path) && world_one_in(++v->seen))
         (void)snprintf(v->path, sizeof v->path, "%s", path);
 }
 
 bool is_old_chunk(const char *path)
 {
     const struct content *c = content_with(inode_of(path));
-    return c && content_is_cold(c) && c->changes->deed.begun_us + INTENT_US < world_now_us();
+    return c && content_is_archived(c) && c->changes->deed.begun_us + INTENT_US < world_now_us();
 }
 
-static void consider_cold(void *arg, const char *path)
+static void consider_old(void *arg, const char *path)
 {
     if (is_old_chunk(path))
         consider(arg, path);
@@ -133,10 +133,40 @@ bool rot(void)
     return choose_byte(&v, consider, false) && flip(&v) && await_repair(&v);
 }
 
+static void consider_part(void *arg, const char *path)
+{
+    struct victim *v = arg;
+    if (layout_is_cold(watch_layout_of(path)) && files_size(v->host, path) > CHUNK_HEADER_BYTES &&
+        !files_is_dirty(v->host, path) && world_one_in(++v->seen))
+        (void)snprintf(v->path, sizeof v->path, "%s", path);
+}
+
+/* Any byte, also of the header. The shard is whole, and no other part rots before this is mended.
+ */
+bool rot_part(void)
+{
+    struct victim v = {.host = any_server()->host};
+    unsigned parts;
+    files_walk(v.host, "/mnt", consider_part, &v);
+    if (v.seen == 0 ||
+        !shard_cold_is_whole(watch_shard_of(v.path, &parts), watch_layout_of(v.path)))
+        return false;
+    uint64_t size = (uint64_t)files_size(v.host, v.path);
+    v.at = world_one_in(4)
+               ? world_below(CHUNK_SECTOR_BYTES)
+               : size - 1 - world_below(world_one_in(4) ? BLOCK_SIZE : size - CHUNK_HEADER_BYTES);
+    if (!files_flip(v.host, v.path, v.at, 1))
+        return false;
+    world_note("flips byte %llu of %s on %s", (unsigned long long)v.at, v.path, v.host->name);
+    site.has_rotted = true;
+    (void)files_read(v.host, v.path, v.at, &v.bad, 1);
+    return await_repair(&v);
+}
+
 static void consider_new(void *arg, const char *path)
 {
     const struct content *c = content_with(inode_of(path));
-    if (c && content_is_cold(c) && !is_old_chunk(path))
+    if (c && content_is_archived(c) && !is_old_chunk(path))
         consider(arg, path);
 }
 
@@ -229,7 +259,7 @@ bool rot_alone(void)
             return false;
         server = any_server();
         v = (struct victim){.host = server->host};
-    } while (!choose_byte(&v, consider_cold, hits_header));
+    } while (!choose_byte(&v, consider_old, hits_header));
     (void)watch_shard_of(v.path, &copies);
     for (unsigned i = 0; i < site.server_count; i++)
         if (site.servers[i] != server && has_copy(site.servers[i], &v))

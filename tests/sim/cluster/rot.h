@@ -6,6 +6,8 @@
 
 /* A row of the faults: one block rots. Returns when it is repaired. */
 bool rot(void);
+/* The same in a part of a cold chunk. */
+bool rot_part(void);
 /* A row of the faults. The servers of the other copies are away, so a block or a whole chunk is
  * lost until they return (D31, D34). Meanwhile the operator makes room, and drains them and the
  * disk that rots. */

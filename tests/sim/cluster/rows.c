@@ -7,6 +7,7 @@
 
 #include "common/base/map.h"
 #include "tests/sim/cluster/counts.h"
+#include "tests/sim/cluster/site.h"
 #include "tests/sim/cluster/workload.h"
 
 enum { LANES = 2, TRIES_MAX = 8 }; /* so many faults, and so many actions, may overlap */
@@ -73,7 +74,8 @@ void rows_draw(void)
     map_init(&rows.on, 0);
     for (size_t t = 0; t < sizeof tables / sizeof tables[0]; t++)
         for (const struct row *row = tables[t]; row->name; row++)
-            if (rows_draw_is_on(row->name, tables[t] == disasters ? 2 : one_in))
+            if (rows_draw_is_on(row->name, tables[t] == disasters ? 2 : one_in) ||
+                (strcmp(row->name, "cool") == 0 && site.codes[0]))
                 (void)map_put(&rows.on, (uintptr_t)row, &rows);
     rows.gap_us = world_between(10, 60) * SECOND;
 }

@@ -9,6 +9,7 @@
 
 #include "common/base/xalloc.h"
 #include "tests/sim/cluster/operator.h"
+#include "tests/sim/cluster/rows.h"
 #include "tests/sim/cluster/watch.h"
 #include "tests/world/files.h"
 
@@ -173,7 +174,7 @@ static uint8_t next_class(const struct machine *server)
                                                                           : CLASS_DEFAULT;
 }
 
-static struct drive *mount_drive(struct machine *server)
+static struct drive *mount_drive(struct machine *server, uint8_t disk_class)
 {
     char path[TEXT_SIZE];
     struct drive *drive = server->drives;
@@ -182,7 +183,6 @@ static struct drive *mount_drive(struct machine *server)
         disk_create(site.has_small_disks ? world_between(24, 96) * MIB : world_between(2, 8) * GIB);
     while (drive->disk)
         CHECK(++drive < server->drives + DRIVES_MAX);
-    uint8_t disk_class = next_class(server);
     attach(drive, server, disk, ++server->last_drive_number);
     drive->disk_class = disk_class;
     disk->clones = disk->number % 3 != 0;
@@ -230,7 +230,12 @@ static void reload(struct machine *server)
 
 struct drive *site_add_drive(struct machine *server)
 {
-    struct drive *drive = mount_drive(server);
+    return site_add_drive_of(server, next_class(server));
+}
+
+struct drive *site_add_drive_of(struct machine *server, uint8_t disk_class)
+{
+    struct drive *drive = mount_drive(server, disk_class);
     make_target(server, drive);
     reload(server);
     return drive;
@@ -281,13 +286,17 @@ static struct machine *make_machine(char kind, unsigned number)
     return m;
 }
 
-static struct machine *make_server(unsigned count)
+/* `like` is a server whose classes it has, or NULL. */
+static struct machine *make_server(unsigned count, const struct machine *like)
 {
     static unsigned last_number;
     struct machine *server = make_machine('s', ++last_number);
     attach(&server->system, server, server->host->system, 0);
+    for (unsigned i = 0; like && i < DRIVES_MAX; i++)
+        if (like->drives[i].disk)
+            (void)mount_drive(server, like->drives[i].disk_class);
     while (drive_count(server) < count || class_count(server, site.second_class) == 0)
-        (void)mount_drive(server);
+        (void)mount_drive(server, next_class(server));
     return server;
 }
 
@@ -302,15 +311,24 @@ bool site_may_add_server(unsigned leaving)
     return site.server_count - leaving < SERVERS_MAX && !host_at(HOSTS_MAX - 1);
 }
 
-struct machine *site_add_server(unsigned count)
+static struct machine *install(struct machine *server)
 {
-    struct machine *server = make_server(count);
     site.servers[site.server_count++] = server;
     site_write_metaservers();
     for (struct drive *d = server->drives; d < server->drives + drive_count(server); d++)
         make_target(server, d);
     daemon_start(&server->daemons[CHUNKSERVER]);
     return server;
+}
+
+struct machine *site_add_server(unsigned count)
+{
+    return install(make_server(count, NULL));
+}
+
+void site_replace_server(const struct machine *gone)
+{
+    (void)install(make_server(1, gone));
 }
 
 void site_drop_server(struct machine *server)
@@ -331,6 +349,30 @@ static unsigned draw_between(unsigned low, unsigned high)
     return (unsigned)world_between(low, world_between(low, high));
 }
 
+/* Any code for which a class has enough disks; 0 if there is none. Mostly it survives a server. */
+static uint8_t draw_code(void)
+{
+    uint8_t disk_class = world_one_in(2) ? CLASS_DEFAULT : site.second_class;
+    unsigned m = (unsigned)world_between(1, PARITY_MAX), places = 0;
+    unsigned most = world_one_in(5) ? DRIVES_MAX : m;
+    for (unsigned i = 0; i < site.server_count; i++) {
+        unsigned count = class_count(site.servers[i], disk_class);
+        places += count < most ? count : most;
+    }
+    if (places < DATA_PARTS_MIN + m)
+        return 0;
+    unsigned k_max = places - m < DATA_PARTS_MAX ? places - m : DATA_PARTS_MAX;
+    return layout_of_code(disk_class, (unsigned)world_between(DATA_PARTS_MIN, k_max), m);
+}
+
+static void draw_codes(void)
+{
+    bool cools = rows_draw_is_on("cool", 2) && !site.has_small_disks;
+    for (unsigned tries = 0; cools && tries < 4 && site.codes[0] == 0; tries++)
+        site.codes[0] = draw_code();
+    site.codes[1] = site.codes[0] != 0 && world_one_in(3) ? draw_code() : 0;
+}
+
 static void draw(bool is_small)
 {
     static const unsigned replicas[] = {1, 2, 2, 2, 2, 3, 3}, down_outs_s[] = {15, 40, 120, 600};
@@ -349,7 +391,7 @@ static void draw(bool is_small)
         site.second_class = (uint8_t)world_between(CLASS_DEFAULT + 1, CLASS_COUNT - 1);
     site.admin = make_host("adm");
     for (unsigned i = 0; i < servers; i++) {
-        struct machine *server = make_server((unsigned)world_between(1, drives_max));
+        struct machine *server = make_server((unsigned)world_between(1, drives_max), NULL);
         site.servers[site.server_count++] = server;
         drawn.initial_targets += drive_count(server);
         for (struct drive *d = server->drives; d < server->drives + DRIVES_MAX; d++)
@@ -359,6 +401,7 @@ static void draw(bool is_small)
         server->founds = i < site.meta_count;
         server->meta_id = server->founds ? ++site.last_meta_id : 0;
     }
+    draw_codes();
     for (uint64_t count = world_between(2, CLIENTS_MAX); site.client_count < count;
          site.client_count++)
         site.clients[site.client_count] = make_machine('u', site.client_count + 1);
@@ -372,6 +415,8 @@ void site_found(bool is_small)
         site.server_count, drawn.initial_targets, site.is_nearly_full ? " nearly full" : "",
         site.meta_count, site.replicas, drawn.shards, drawn.down_out_s,
         disk_class_name(site.second_class));
+    for (unsigned i = 0; i < 2 && site.codes[i]; i++)
+        world_note("cools to %s", layout_text(site.codes[i]).text);
     site_write_metaservers();
     for (unsigned i = 0; i < site.server_count; i++) {
         for (struct drive *d = site.servers[i]->drives; d < site.servers[i]->drives + DRIVES_MAX;

@@ -70,6 +70,7 @@ extern struct site {
     unsigned replicas;     /* of the cluster */
     unsigned replicas_max; /* that a directory was ever given */
     uint8_t second_class;  /* each server has a disk of this class, too; CLASS_DEFAULT = none */
+    uint8_t codes[2];      /* the cold layouts that its operator uses; 0 = nothing cools */
     unsigned meta_count;   /* that the operator wants */
     unsigned last_meta_id;
     bool is_nearly_full, has_rotted, has_lost_headers, has_lost_disks;
@@ -126,6 +127,10 @@ void site_drop_server(struct machine *server);
 /* Mounts a disk in a free bay, makes its target, and has the chunkserver reload. It gets a class
  * that the server lacks, or else one by lot. */
 struct drive *site_add_drive(struct machine *server);
+/* Adds a disk of this class to a free bay. */
+struct drive *site_add_drive_of(struct machine *server, uint8_t disk_class);
+/* Installs a server with the disks of one that has gone, so that all parts find a place. */
+void site_replace_server(const struct machine *gone);
 /* Takes the disk out for ever. */
 void site_drop_drive(struct drive *drive);
 /* Writes the configuration of the server's metaserver, and the list of all on each host. */

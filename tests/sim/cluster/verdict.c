@@ -89,7 +89,7 @@ void verdict_on_blame(const char *line)
 {
     const struct content *c =
         content_with(strtoull(strstr(line, "chunk=") + strlen("chunk="), NULL, 16));
-    if (c && content_is_cold(c) && !site.has_lost_headers)
+    if (c && content_is_archived(c) && !site.has_lost_headers)
         world_fail("a good disk is blamed: %s", line);
 }
 
@@ -291,8 +291,7 @@ void verdict_clear_era(void)
 
 static void note_chunk(void *ret_path, const char *path)
 {
-    const char *below = strstr(path, "/cairn/") + strlen("/cairn/");
-    if (below[0] >= '1' && below[0] <= '5')
+    if (watch_layout_of(path) != 0)
         (void)snprintf(ret_path, TEXT_SIZE, "%s", path);
 }
 

@@ -80,15 +80,22 @@ static bool is_drive_of(const struct drive *drive, uint32_t target)
     return watch_drive_of(shard_table_target(&watch.table, target)) == drive;
 }
 
-const struct shard *watch_shard_of(const char *path, unsigned *ret_copies)
+uint8_t watch_layout_of(const char *path)
 {
     const char *below = strstr(path, "/cairn/");
     char *rest = NULL;
     unsigned layout = below ? (unsigned)strtoul(below + strlen("/cairn/"), &rest, 10) : 0;
+    return layout != 0 && *rest == '-' ? (uint8_t)layout : 0;
+}
+
+const struct shard *watch_shard_of(const char *path, unsigned *ret_copies)
+{
+    uint8_t layout = watch_layout_of(path);
     *ret_copies = layout_copies(layout);
-    if (layout == 0 || *rest != '-')
+    if (layout == 0)
         return NULL;
-    return shard_table_shard(&watch.table, layout, (uint32_t)strtoul(rest + 1, NULL, 16));
+    const char *number = strchr(strstr(path, "/cairn/"), '-') + 1;
+    return shard_table_shard(&watch.table, layout, (uint32_t)strtoul(number, NULL, 16));
 }
 
 bool watch_is_being_filled(const struct shard *s, unsigned copies, const struct drive *drive)
@@ -107,28 +114,48 @@ static bool has_kept_its_cache(const struct drive *drive)
     return daemon_runs(d) && d->started_us + 10 * SECOND < world_now_us();
 }
 
-static bool has_copy_outside(const struct shard *s, unsigned copies, const struct machine *server,
-                             const struct drive *drive)
+static unsigned count_outside(const struct shard *s, unsigned copies, const struct machine *server,
+                              const struct drive *drive)
 {
+    unsigned count = 0;
     for (const struct slot *slot = s->slot; slot < s->slot + copies; slot++) {
         const struct target *t = shard_table_target(&watch.table, slot->target);
         const struct drive *its = watch_drive_of(t);
         if (slot->state == SLOT_INSYNC && slot->marks == 0 && t->state == TARGET_UP && its &&
             has_kept_its_cache(its) && (drive ? its != drive : its->machine != server))
-            return true;
+            count++;
     }
-    return false;
+    return count;
 }
 
 /* A target that is going to take over a slot has no past: a move must not end on the victim. */
 bool watch_can_spare(const struct machine *server, const struct drive *drive)
 {
-    LAYOUT_EACH(layout)
+    TABLE_EACH(layout)
         for (uint32_t i = 0; watch.table.shards[layout] && i < watch.table.shard_count; i++) {
             const struct shard *s = &watch.table.shards[layout][i];
-            if (s->move.incoming != 0 || !has_copy_outside(s, layout_copies(layout), server, drive))
+            if (s->move.incoming != 0 ||
+                count_outside(s, layout_copies(layout), server, drive) < layout_needed(layout))
                 return false;
         }
+    return true;
+}
+
+bool watch_has_places_without(const struct machine *server, const struct drive *drive)
+{
+    for (const uint8_t *code = site.codes; code < site.codes + 2 && *code; code++) {
+        unsigned places = 0;
+        for (unsigned i = 0; i < site.server_count; i++) {
+            const struct machine *m = site.servers[i];
+            unsigned count = 0;
+            for (const struct drive *d = m->drives; d < m->drives + DRIVES_MAX; d++)
+                count += d->disk && d->disk_class == layout_class(*code) &&
+                         (drive ? d != drive : m != server);
+            places += count < layout_parity(*code) ? count : layout_parity(*code);
+        }
+        if (places < layout_copies(*code))
+            return false;
+    }
     return true;
 }
 
@@ -248,6 +275,32 @@ static void judge_nearness(const struct shard_table *t, unsigned copies, uint32_
            better ? better->name : "no other");
 }
 
+/* The most parts that one host has, or will have. */
+static unsigned most_on_a_host(const struct shard_table *t, const struct shard *s, unsigned parts)
+{
+    unsigned most = 0;
+    for (unsigned i = 0; i < 2 * parts; i++) {
+        const char *host = host_of(t, i < parts ? s->slot[i].target : destination(s, i - parts));
+        unsigned count = 0;
+        for (unsigned j = 0; j < parts; j++)
+            count += strcmp(host_of(t, s->slot[j].target), host) == 0 ||
+                     strcmp(host_of(t, destination(s, j)), host) == 0;
+        most = count > most ? count : most;
+    }
+    return most;
+}
+
+/* E15: no change gives a host more than m parts, or more than one had before. */
+static void judge_stripe(const struct shard_table *t, uint8_t layout, uint32_t number,
+                         const struct shard *before)
+{
+    unsigned parts = layout_copies(layout),
+             most = most_on_a_host(t, &t->shards[layout][number], parts);
+    if (before && most > layout_parity(layout) &&
+        most > most_on_a_host(&watch.table, before, parts))
+        world_fail("%u parts of shard %u-%x come onto one host", most, layout, number);
+}
+
 /* ---- changes of the table ---- */
 
 static void see_shard(uint32_t number, const struct shard *before, const struct shard *s,
@@ -280,10 +333,13 @@ static void see_table(const struct shard_table *t, bool follows)
     for (const struct target *x = t->targets; x < t->targets + t->target_count; x++)
         if (x->changed_version == t->version)
             changed_us[x->id] = world_now_us();
-    LAYOUT_EACH(layout)
+    TABLE_EACH(layout)
         for (uint32_t i = 0; follows && t->shards[layout] && i < t->shard_count; i++) {
             const struct shard *before = shard_table_shard(&watch.table, layout, i);
-            judge_nearness(t, layout_copies(layout), i, before, &t->shards[layout][i]);
+            if (layout_is_cold(layout))
+                judge_stripe(t, layout, i, before);
+            else
+                judge_nearness(t, layout_copies(layout), i, before, &t->shards[layout][i]);
             if (before)
                 see_shard(i, before, &t->shards[layout][i], layout_copies(layout));
             else if (i == 0 && layout_class(layout) != CLASS_DEFAULT)
@@ -293,7 +349,7 @@ static void see_table(const struct shard_table *t, bool follows)
     shard_table_release(&watch.table);
     watch.table = *t;
     watch.table.targets = duplicate(t->targets, t->target_count * sizeof *t->targets);
-    LAYOUT_EACH(layout)
+    TABLE_EACH(layout)
         watch.table.shards[layout] =
             duplicate(t->shards[layout], t->shard_count * sizeof(struct shard));
 }
@@ -308,6 +364,8 @@ static void see_command(const struct fs_command *command, const struct fs_result
     }
     if (result->status != 0)
         return;
+    if (command->code == MSG_cold_commit)
+        count(EVENT_chunk_cooled);
     if (command->code == MSG_meta_take)
         count(EVENT_take);
     if (command->code == MSG_copies_end && decode_copies_end(command->body, &end) == 0) {

@@ -24,12 +24,17 @@ uint64_t watch_moved_us(uint64_t inode);
 struct drive *watch_drive_of(const struct target *target);
 /* True if the drive has registered. */
 bool watch_knows(const struct drive *drive);
-/* The shard of a chunk's file, /mnt/dN/cairn/COPIES-SHARD/CHUNK. NULL for any other path. */
+/* The table and the shard of a chunk's file, /mnt/dN/cairn/LAYOUT-SHARD/CHUNK. 0 and NULL for any
+ * other path. */
+uint8_t watch_layout_of(const char *path);
 const struct shard *watch_shard_of(const char *path, unsigned *ret_copies);
 /* True if a resync or a move copies this shard to the drive. */
 bool watch_is_being_filled(const struct shard *s, unsigned copies, const struct drive *drive);
-/* True if each shard has an in-sync copy that is up, outside the server. With `drive`: outside
- * that drive of it. */
+/* True if each code of the site finds its places without the server; with `drive`: without that
+ * drive of it. */
+bool watch_has_places_without(const struct machine *server, const struct drive *drive);
+/* True if each shard has an in-sync copy, or k parts, up and outside the server. With `drive`:
+ * outside that drive of it. */
 bool watch_can_spare(const struct machine *server, const struct drive *drive);
 
 #endif

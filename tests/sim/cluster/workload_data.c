@@ -39,6 +39,12 @@ static struct slot *take_slot(struct shelf *shelf, unsigned count)
     return slot;
 }
 
+/* Only such a file cools. It costs time, so most are small. */
+static bool draw_is_dense(void)
+{
+    return site.codes[0] != 0 && world_one_in(3);
+}
+
 /* A name is given only once, unless its removal is committed. */
 static bool open_or_create(struct writer *w, struct slot *slot, bool is_log)
 {
@@ -50,7 +56,7 @@ static bool open_or_create(struct writer *w, struct slot *slot, bool is_log)
     c->is_log = is_log;
     c->is_sparse = !is_log && world_one_in(3);
     c->is_wide = c->is_sparse || (!is_log && world_one_in(WIDE_ONE_IN));
-    return writer_create(w, c);
+    return writer_create(w, c) && (is_log || !draw_is_dense() || writer_fill(w));
 }
 
 /* Nothing goes before it was read: that would destroy the evidence of a loss. */
@@ -263,10 +269,12 @@ static void step_copies(struct shelf *shelf)
         return;
     }
     struct content *c = content_create();
-    struct change *write = content_add(c, (struct change){.deed = deed_begin(NULL),
-                                                          .to = world_between(1, WINDOW_BYTES),
-                                                          .style = (enum style)world_below(STYLES),
-                                                          .seed = world_below(UINT64_MAX)});
+    struct change *write =
+        content_add(c, (struct change){.deed = deed_begin(NULL),
+                                       .to = draw_is_dense() ? world_between(MIB, 3 * MIB)
+                                                             : world_between(1, WINDOW_BYTES),
+                                       .style = (enum style)world_below(STYLES),
+                                       .seed = world_below(UINT64_MAX)});
     uint8_t *data = xmalloc(write->to);
     change_fill(write, 0, data, write->to);
     deed_end(&write->deed, true); /* the file has its name only when it has all its bytes */

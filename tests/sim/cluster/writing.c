@@ -2,6 +2,7 @@
 #include "tests/sim/cluster/writing.h"
 
 #include "common/base/chunk.h"
+#include "common/base/stripe.h"
 #include "common/base/xalloc.h"
 #include "tests/sim/cluster/operator.h"
 #include "tests/sim/cluster/reading.h"
@@ -135,14 +136,23 @@ static uint8_t *bytes_of(const struct change *change)
     return data;
 }
 
-bool writer_overwrite(struct writer *w)
+static bool write_out(struct writer *w, struct change change)
 {
-    struct change change = draw_change(w);
     struct call *write = CALL(write, .offset = change.from, .size = change.to - change.from,
                               .data = bytes_of(&change));
     bool is_done = carry_out(w, change, write);
     free(write->data);
     return is_done;
+}
+
+bool writer_overwrite(struct writer *w)
+{
+    return write_out(w, draw_change(w));
+}
+
+bool writer_fill(struct writer *w)
+{
+    return write_out(w, draw_write(w, 0, COLD_BYTES_MIN + world_below(WINDOW_BYTES / 2)));
 }
 
 /* Cairn refuses a reservation beyond the end of a file below a quota. */

@@ -23,6 +23,8 @@ bool writer_close(struct writer *w);
 /* Writes, punches, reserves or truncates somewhere in the file's windows, by lot. */
 bool writer_change(struct writer *w);
 bool writer_overwrite(struct writer *w);
+/* Writes so much to an empty file that it may cool. */
+bool writer_fill(struct writer *w);
 bool writer_truncate(struct writer *w, uint64_t size);
 bool writer_append(struct writer *w);
 /* Makes the empty file a clone of a synced one. */
