@@ -1,0 +1,113 @@
+#!/bin/bash
+# Erasure coding on real daemons: three servers with two disks each, and later six. FSX= names a program fsx, and FSX_OPS its operations.
+. "$(dirname "$0")/../../lib/integration.sh"
+begin t0197-cold
+broken=${broken/other_history|/}
+export CAIRN_CLUSTER=$D CAIRN_DEV=$D
+few_shards 32 --meta 1 --chunk 3 --targets 2
+sed -i '/^\[store\]/a stray_grace = 1ms\ninventory_every = 1s' "$D"/c?/chunkserver.conf
+cluster_up
+
+# Text, bytes like a video's, a sparse image of two chunks, and a file that is too small to cool.
+mkdir "$work/files" && cd "$work/files" || exit
+cat "$top"/{client,common,metaserver}/*/*.[ch] > text && head -c 9000001 /dev/urandom > video && head -c 5000 video > small &&
+    for at in 0 3 64 66; do dd if=video of=image bs=1M count=2 seek=$at conv=notrunc status=none; done
+cd /
+put() { mkdir "$M/$1" && cp "${@:2}" "$M/$1" && sync "$M/$1"/*; }
+put_all() { put "$1" "$work"/files/*; }
+cool() { timeout 120 "$cairn" storage set "$M/$1" --cold "$2" --after 0 --wait "${@:3}"; }
+is_whole() { drop_pages "$M/$1" && for f in "$M/$1"/*; do timeout 100 cmp "$work/files/${f##*/}" "$f" || return; done; }
+says() { "$cairn" "${@:2}" | grep -E "$1"; }
+is_cold() { says "1 of 1 chunks are cold, $2" storage get "$M/$1/video"; }
+files_of() { find "$D"/c*/data*/[0-9]*-* -type f -name "$(printf %x "$(stat -c %i "$1")").*" "${@:2}"; }
+has_files() { [ "$(files_of "$1" | wc -l)" = "$2" ]; }
+takes_at_most() { echo "$(files_of "$1" -printf '%b\n' | paste -sd+ | sed 's/.*/(&) * 512 * 100/' | bc) <= $(stat -c %s "$1") * $2" | bc | grep 1; }
+has_spare() { [ "$(status_value cold.spare_disks)" = "$1" ]; }
+backup() { "$cairn" meta backup "$work/$1"; }
+
+put_all a && put_all b
+refuse "the code is on trial" 7 CAIRN_TRY_COLD "$cairn" storage set "$M/a" --cold 4+2
+export CAIRN_TRY_COLD=1
+refuse "too few disks" 7 'needs 11 disks, and 6' "$cairn" storage set "$M/a" --cold 8+3
+refuse "a code that survives no server" 7 'does not survive the loss of a server' "$cairn" storage set "$M/a" --cold 4+1
+check "a backup before" backup before
+check "4+2 says what it gives" eval 'cool a 4+2 --compress | grep "any 2 disks, or of 1 of your 3 servers"'
+check "the replicas go" wait_for 30 has_files "$M/a/video" 6
+check "a video takes 1.55 times its size" takes_at_most "$M/a/video" 155
+check "text about half of that" wait_for 30 takes_at_most "$M/a/text" 85
+check "all reads back" is_whole a
+check "status shows it" says 'survives the loss of 2 more disks' status
+check "so do the settings" says "storage set 'cairn:/a' --cold 4\+2 .*--compress" config script
+refuse "E14: no server can be spared" 7 'cold files with 4\+2 need 6 disks' "$cairn" server drain c1 --yes
+
+# A disk goes as an operator takes it out. Its chunkserver goes on with the other.
+edit_disks() { for disk in "${@:2}"; do sed -i "/^#\?${disk#*.} = /$1" "$D/${disk%.*}/chunkserver.conf" && kill -HUP "$(cat "$D/${disk%.*}/pid")"; done; }
+is_heard() { says "/[0-9]+ servers up +$1/" status; }
+without() { # DISK DISK
+    local away=(edit_disks 's/^/#/' "$@") back=(edit_disks 's/^#//' "$@") status
+    [ "${1%.*}" != "${2%.*}" ] || away=("$cairn" dev kill "${1%.*}") back=("$cairn" dev start "${1%.*}")
+    "${away[@]}" && is_whole a
+    status=$?
+    "${back[@]}" && wait_for 30 has_spare 2 && wait_for 30 all_copies && return $status
+}
+rm "$M"/a/small # its two replicas do not survive two disks
+disks=(c{1,2,3}.{1,2})
+for ((i = 0; i < 6; i++)); do for ((j = i + 1; j < 6; j++)); do
+    check "without ${disks[i]} and ${disks[j]}" without "${disks[i]}" "${disks[j]}"
+done; done
+"$cairn" dev kill c1 > /dev/null && edit_disks 's/^/#/' c2.1
+check "with three away, health knows" wait_for 30 has_spare -1
+drop_pages "$M/a"
+timeout 3 cat "$M/a/video" > "$work/part"
+check "the read does not end, and gives no wrong byte" eval '! cmp "$work/part" "$work/files/video" 2> "$work/cmp.err" && grep EOF "$work/cmp.err"'
+edit_disks 's/^#//' c2.1 && "$cairn" dev start c1 > /dev/null
+check "all is well when they return" eval 'wait_for 30 has_spare 2 && is_whole a'
+
+spoil() { dd if=/dev/urandom of="$1" bs=16 count=1 seek=$((($(stat -c %s "$1") - $2 * 4096 - 100) / 16)) conv=notrunc,fsync status=none; }
+n=0 && for part in $(files_of "$M/a/video"); do spoil "$part" $((n += 3)); done
+check "E7: each part has a bad block, and all reads back" is_whole a
+is_mended() { "$cairn" scrub --wait; [ "$(cat "$D"/c?/log | grep -c part.repaired)" = 6 ]; }
+check "the scrub mends the rest" wait_for 60 is_mended
+
+check "2+1" eval 'cool b 2+1 && is_cold b 2.1 && is_whole b'
+"$cairn" snapshot create "$M/b" kept > /dev/null
+check "a write into a cold chunk" eval 'cp "$work/files/video" "$work/changed" && for f in "$work/changed" "$M/b/video"; do echo new | dd of="$f" bs=1 seek=77777 conv=notrunc,fsync; done && drop_pages "$M/b" && cmp "$work/changed" "$M/b/video"'
+check "leaves the snapshot" is_whole b/.snap/kept
+cp "$work/files/video" "$M/b/video"
+check "storage warm" eval 'timeout 60 "$cairn" storage warm "$M/b" --wait && ! says cold storage get "$M/b/text" && is_whole b && is_whole b/.snap/kept'
+"$cairn" snapshot rm "$M/b" kept --yes > /dev/null
+check "E20: its parts go" wait_for 60 has_files "$M/b/text" 2
+
+# Programs read and write while servers come and go.
+keep_busy() { while [ ! -e "$work/stop" ]; do is_whole a && cp "$work/files/video" "$M/b/video" && sync "$M/b/video" && sleep 0.5 || return; done; }
+keep_busy > "$work/busy.out" 2>&1 & busy=$!
+check "four servers join" eval 'for n in 4 5 6 7; do "$cairn" dev add-chunk || break; done && wait_for 30 is_heard 14'
+put_all c
+cool c 8+3 > "$work/cool.out" 2>&1 & cooling=$!
+wait_for 30 says 'cool /c' job ls
+check "a backup during a cooling" backup during
+check "8+3" eval 'wait $cooling && is_cold c 8.3 && is_whole c'
+check "a server is retired" eval 'timeout 200 "$cairn" server drain c1 --wait --yes && "$cairn" server remove c1 && "$cairn" dev remove-chunk c1'
+edit_disks 's/^/#/' c2.2
+check "a dead disk is replaced" eval 'wait_for 30 is_heard 11 && timeout 200 "$cairn" target drain c2.2 --wait --yes && "$cairn" target remove c2.2'
+touch "$work/stop"
+check "no call has failed" wait $busy
+check "the stripes are whole" eval 'wait_for 60 has_spare 2 && wait_for 60 all_copies && is_whole a && is_whole c'
+
+if [ -n "${FSX:-}" ]; then
+    mkdir "$M/fsx" "$work/second" && "$cairn" mount "$D" "$work/second" > /dev/null
+    check "fsx on two mounts, with clones and snapshots, beside coolings" python3 "$here/cold_fsx.py" "$cairn" "$FSX" "${FSX_OPS:-5000}" "$M" "$work/second" "$work"
+    sed 's/^/# /' "$work/step.out"
+    "$cairn" umount "$work/second"
+fi
+
+check "a backup after" backup after
+restore() {
+    "$cairn" dev kill m1 && rm -rf "$D/m1/data" && wait_for 30 "$cairn" meta restore "$work/$1"/*.backup --allow-silent &&
+        wait_for 60 timeout 10 ls "$M/a" && wait_for 100 all_copies
+}
+has_all() { drop_pages "$M" && for f; do cmp "$work/files/${f##*/}" "$M/$f" || return; done; }
+check "E11: the restore from before" eval 'restore before && has_all {a,b}/text a/video'
+check "from during" eval 'restore during && is_whole a && is_whole c'
+check "from after" eval 'restore after && is_whole a && is_whole b && is_whole c'
+check "the metadata is sound" "$cairn" fsck
