@@ -341,9 +341,12 @@ void moving_feed(struct metaserver *m)
     }
 }
 
-/* The status for a task's error. All but two count as transient. */
-static int error_of(uint32_t error)
+/* The status for a task's error. Most count as transient. A bad block of a cold chunk is lost,
+ * since its reader has asked all parts. */
+static int error_of(const struct copy_task *task, uint32_t error)
 {
+    if (error == ERR_CORRUPT && task->ask.cold.layout != 0)
+        return -ERR_LOST_CHUNK;
     return error == ERR_NO_SPACE || error == ERR_LOST_CHUNK ? -(int)error : -ERR_UNAVAILABLE;
 }
 
@@ -364,7 +367,7 @@ void copies_on_heartbeat(struct metaserver *m, const struct msg_heartbeat *ask)
         if (result.error == 0)
             f->copied++;
         else
-            moving_put_off(m, f, error_of(result.error));
+            moving_put_off(m, f, error_of(&task, result.error));
     }
     if (ask->copied.count > 0) {
         moving_feed(m);

@@ -61,10 +61,22 @@ static const char *metas_phrase(const struct msg_status_r *s, const struct rec_t
     return ret_text;
 }
 
+/* An absent disk may then have the only good bytes, as a stray (E8). */
+static bool is_anything_lost(const struct msg_status_r *s)
+{
+    struct rec_target_status t;
+    for (struct slice at = s->targets.raw; rec_target_status_next(&at, &t);)
+        if (t.state == TARGET_UP && t.figures.lost_chunks > 0)
+            return true;
+    return false;
+}
+
 static const char *rebuild_phrase(const struct msg_status_r *s, const struct rec_target_status *t,
                                   char ret_text[PHRASE_SIZE])
 {
     char time[TEXT_SIZE];
+    if (t->slots == 0 && is_anything_lost(s))
+        return "it may have what is lost";
     if (t->slots == 0 && s->shards_under == 0)
         return "other disks have all its copies";
     if (s->vanished)
@@ -133,13 +145,14 @@ static void judge_server(const struct msg_status_r *s, const struct rec_target_s
     if (sum.heard_ms != UINT32_MAX)
         (void)snprintf(seen, sizeof seen, "it was last seen %s ago; ",
                        text_duration(sum.heard_ms, time));
+    bool is_needed = sum.slots > 0 || is_anything_lost(s);
     if (t->admin == TARGET_MAINTENANCE)
         judge_maintenance(t, name, with, r);
     else
         add(r, name, HEALTH_WARN, true,
             "SERVER_DOWN  %s (%.*s) is down%s; %s%s; start the server%s%s", name, (int)place.size,
             (const char *)place.data, with, seen, rebuild_phrase(s, &sum, rebuild),
-            sum.slots ? "" : ", or run: sudo cairn server retire ", sum.slots ? "" : name);
+            is_needed ? "" : ", or run: sudo cairn server retire ", is_needed ? "" : name);
 }
 
 static void judge_disk(const struct msg_status_r *s, const struct rec_target_status *t,

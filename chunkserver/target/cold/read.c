@@ -56,8 +56,11 @@ static int judge(const struct reading *r, const struct fetched *f)
     const struct shard *s = shard_of(r->cs, &r->ask.id, layout);
     if (f->lacking > layout_parity(layout) || (f->lacking > 0 && !f->has_any))
         return -ERR_LOST_CHUNK;
-    bool are_all_in_sync = s && shard_cold_in_sync(s, layout) == layout_copies(layout);
-    return are_all_in_sync && !f->has_silent ? -ERR_CORRUPT : -ERR_UNAVAILABLE;
+    bool may_return = !s || f->has_silent;
+    for (unsigned i = 0; !may_return && i < layout_copies(layout); i++)
+        may_return = s->slot[i].state != SLOT_INSYNC &&
+                     shard_table_target(&r->cs->table, s->slot[i].target)->state != TARGET_OUT;
+    return !may_return ? -ERR_CORRUPT : -ERR_UNAVAILABLE;
 }
 
 /* False: the reading has ended. A thaw may keep the damage, so a loss that a silent member may undo

@@ -1,6 +1,6 @@
 """usage: cold_fsx.py CAIRN FSX OPERATIONS MOUNT MOUNT WORK
 
-One fsx on each mount, beside jobs that cool everything at once. A file that is written without a pause never cools, so
+FSX is the one of Apple's fstools. One runs on each mount, beside jobs that cool everything at once. A file that is written without a pause never cools, so
 now and then an fsx stands still. Its file is then cooled, cloned and snapshot, and all of that is read on the other mount."""
 import json
 import pathlib
@@ -33,7 +33,7 @@ def look(n, turn):
     return cooled, other / f'.snap/s{turn}/f{n}', before
 
 
-programs = [subprocess.Popen([fsx, '-q', '-N', str(int(operations) // 2), '-l', str(4 << 20), '-o', str(512 << 10), '-S', str(n + 1), '-P', work,
+programs = [subprocess.Popen([fsx, '-q', '-N', str(int(operations) // 2), '-F', str(4 << 20), '-o', str(256 << 10), '-S', str(n + 1), '-P', work,
                               f'f{n}'], cwd=f'{mount}/fsx', stdout=open(f'{work}/fsx{n}.out', 'w'), stderr=subprocess.STDOUT)
             for n, mount in enumerate(mounts)]
 turn = cooled_count = 0

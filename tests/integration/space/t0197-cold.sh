@@ -69,6 +69,17 @@ check "E7: each part has a bad block, and all reads back" is_whole a
 is_mended() { "$cairn" scrub --wait; [ "$(cat "$D"/c?/log | grep -c part.repaired)" = 6 ]; }
 check "the scrub mends the rest" wait_for 60 is_mended
 
+put lost "$work/files/video" && cool lost 4+2 > /dev/null 2>&1 && wait_for 30 has_files "$M/lost/video" 6
+for part in $(files_of "$M/lost/video" -name '*.24[012]?????.*'); do spoil "$part" 100; done
+block_of() { dd if="$1" bs=4096 skip="$2" count=1 iflag=direct status=none; }
+check "a block that three parts have lost is an error" eval 'drop_pages "$M/lost" && ! block_of "$M/lost/video" 449'
+check "its neighbour is not" cmp <(block_of "$M/lost/video" 448) <(block_of "$work/files/video" 448)
+check "health says so" wait_for 60 says '^LOST' health
+check "damage ls names the file" says lost/video damage ls
+refuse "storage warm ends" 6 . "$cairn" storage warm "$M/lost" --wait
+rm "$M/lost/video" && purge_trash
+check "the loss goes with the file" wait_for 60 eval '! says ^LOST health'
+
 check "2+1" eval 'cool b 2+1 && is_cold b 2.1 && is_whole b'
 "$cairn" snapshot create "$M/b" kept > /dev/null
 check "a write into a cold chunk" eval 'cp "$work/files/video" "$work/changed" && for f in "$work/changed" "$M/b/video"; do echo new | dd of="$f" bs=1 seek=77777 conv=notrunc,fsync; done && drop_pages "$M/b" && cmp "$work/changed" "$M/b/video"'
