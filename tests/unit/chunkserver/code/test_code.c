@@ -23,7 +23,7 @@ static bool solves(uint8_t layout, unsigned wanted, const uint16_t good[ROWS])
     for (unsigned part = 0; part < SLOTS_MAX; part++) {
         w.data[part] = memcpy(found[part], parts[part], SIZE);
         for (size_t row = 0; row < ROWS; row++)
-            found[part][row * BLOCK_SIZE] ^= !(good[row] >> part & 1);
+            found[part][row * BLOCK_SIZE] ^= (uint8_t)(1 - (good[row] >> part & 1));
     }
     memcpy(w.good, good, ROWS * sizeof *good);
     bool is_possible = window_lacks(&w) == 0;
