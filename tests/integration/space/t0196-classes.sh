@@ -80,11 +80,11 @@ check "the snapshot is whole" is_whole "$M/fast/.snap/kept"
 "$cairn" snapshot rm "$M/fast" kept --yes > /dev/null
 
 write() { mkdir -p "$1" && for n in $(seq "$2"); do dd if=/dev/zero of="$1/$n" bs=1M count=4 conv=fsync status=none || return; done; }
-for disk in /mnt/slow/*; do mount -o remount,size=100m "$disk"; done
-check "trash on the slow class" eval 'write "$M/slow/old" 45 && rm -r "$M/slow/old"'
+check "trash on the slow class" eval 'write "$M/slow/old" 35 && rm -r "$M/slow/old"'
 check "a full class says so" eval '! write "$M/fast/full" 100 2> "$work/full.err" && grep "No space left" "$work/full.err"'
 check "health names it" wait_for 30 says 'NEARLY_FULL.*add a disk of class ssd' health
-check "the other class has kept its trash" test "$(on n1 cairn trash ls --names cairn:/slow/old | grep -c MiB)" -ge 45
+check "the other class has kept its trash" test "$(on n1 cairn trash ls --names cairn:/slow/old | grep -c MiB)" -ge 35
+for disk in /mnt/slow/*; do mount -o remount,size=100m "$disk"; done # not earlier: one of them could be short by itself
 while [ ! -e "$work/enough" ]; do write "$M/fast/more" 20 2> /dev/null; done & refused=$!
 check "T20: and takes files, for which its trash gives way" write "$M/slow/new" 35
 touch "$work/enough" && wait $refused

@@ -10,7 +10,8 @@ check "one has two disks" on n4 cairn target add /mnt/second-disk
 on n1 cairn web 2> "$work/web.log" &
 mkdir "$work/ann" && for n in $(seq 100); do head -c 1M /dev/zero | tr '\0' x > "$work/ann/$n"; done
 check "a full quota" on n1 sh -c "cairn mkdir cairn:/home && cairn cp -r '$work/ann' cairn:/home/ann && cairn quota set cairn:/home/ann --size 100M"
-check "n3 and n5 have data" wait_for 90 eval 'has_chunks n3 && has_chunks n5'
+chunks_of() { find "/mnt/$1" -path '*/cairn/[0-9]*-*/*' -type f | wc -l; } # with few, the drain would end before the page is read
+check "n3 and n5 have data" wait_for 90 eval 'has_chunks n3 && [ "$(chunks_of n5)" -ge 8 ]'
 check "a drain" on n1 cairn server drain n5 --bwlimit 100K
 power_off n3
 check "the page" /usr/bin/python3 "$here/bad_day.py" "$(on n1 cairn web --print-url)" "${PICTURES:-}"
