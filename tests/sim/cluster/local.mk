@@ -1,15 +1,15 @@
 # sim-cluster: the whole cluster in the world (docs/internals/world.md).
 EXTRA_PROGRAMS += %D%/metaserver.img
-%C%_metaserver_img_SOURCES = $(metaserver_cairn_metaserver_SOURCES) %D%/metaserver_probe.c %D%/probe.h
+%C%_metaserver_img_SOURCES = $(metaserver_cairn_metaserver_SOURCES) %D%/metaserver_probe.c %D%/net_probe.c %D%/probe.h
 %C%_metaserver_img_LDADD = $(metaserver_cairn_metaserver_LDADD)
-%C%_metaserver_img_LINK = $(IMAGE_LINK) --wrap=fs_apply --wrap=targets_tick
+%C%_metaserver_img_LINK = $(IMAGE_LINK) --wrap=fs_apply --wrap=targets_tick --wrap=rpc_server_create
 EXTRA_%C%_metaserver_img_DEPENDENCIES = $(IMAGE_TOOLS)
 
 EXTRA_PROGRAMS += %D%/chunkserver.img
-%C%_chunkserver_img_SOURCES = $(chunkserver_cairn_chunkserver_SOURCES) %D%/chunkserver_probe.c %D%/store_probe.c
+%C%_chunkserver_img_SOURCES = $(chunkserver_cairn_chunkserver_SOURCES) %D%/chunkserver_probe.c %D%/net_probe.c %D%/store_probe.c
 %C%_chunkserver_img_LDADD = $(chunkserver_cairn_chunkserver_LDADD)
 %C%_chunkserver_img_LINK = $(IMAGE_LINK) --wrap=rpc_reply_error --wrap=survey_read_stray \
-    --wrap=store_give_up --wrap=store_version_holds --wrap=store_clone --wrap=heartbeat_tick
+    --wrap=store_give_up --wrap=store_version_holds --wrap=store_clone --wrap=heartbeat_tick --wrap=rpc_server_create
 EXTRA_%C%_chunkserver_img_DEPENDENCIES = $(IMAGE_TOOLS)
 
 EXTRA_PROGRAMS += %D%/cairn.img

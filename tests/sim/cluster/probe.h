@@ -15,6 +15,10 @@ struct shard_table;
 
 void probe_count(enum count event);
 
+/* ---- from net_probe.c to site.c ---- */
+
+bool probe_encrypts(void);
+
 /* ---- from store_probe.c to rot.c ---- */
 
 /* All blocks of a chunk of this file are lost now. */

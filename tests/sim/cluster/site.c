@@ -9,6 +9,7 @@
 
 #include "common/base/xalloc.h"
 #include "tests/sim/cluster/operator.h"
+#include "tests/sim/cluster/probe.h"
 #include "tests/sim/cluster/rows.h"
 #include "tests/sim/cluster/watch.h"
 #include "tests/world/files.h"
@@ -138,6 +139,12 @@ void site_write_metaservers(void)
             write_metaserver(site.servers[i], peers);
     for (unsigned i = 0; host_at(i); i++)
         files_write(host_at(i), "/etc/cairn/metaservers", slice_str(list));
+}
+
+/* At one site in seven. */
+bool probe_encrypts(void)
+{
+    return drawn.checkpoint_s % 7 == 0;
 }
 
 /* ---- disks ---- */
