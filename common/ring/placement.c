@@ -46,6 +46,8 @@ static void init(struct plan_state *s, const uint32_t *ids)
     uint64_t *shares = xcalloc(r->member_count + 1, sizeof *shares);
     s->slots = xcalloc(s->slot_count + 1, sizeof *s->slots);
     s->standing = xcalloc(r->member_count + 1, sizeof *s->standing);
+    s->tally = xcalloc(r->member_count + 1, sizeof *s->tally);
+    s->starts = xcalloc(s->in->shard_count, sizeof *s->starts);
     ring_shares(r, s->in->shard_count, s->copies, shares);
     for (uint32_t i = 0; i < r->member_count; i++) {
         s->standing[i].share = shares[i];
@@ -64,7 +66,8 @@ static void fill_slot(struct plan_state *s, uint32_t shard, unsigned slot)
     uint32_t others[COPIES_LIMIT], member = 0;
     unsigned count = plan_others(s, shard, slot, others);
     uint64_t least = plan_least_nearness(s, others, count, DEMAND_NONE);
-    for (int demand = DEMAND_WANTS; least != UINT64_MAX && demand <= DEMAND_NONE; demand++) {
+    int first = s->in->changed_count > 0 ? DEMAND_WANTS : DEMAND_ROOM;
+    for (int demand = first; least != UINT64_MAX && demand <= DEMAND_NONE; demand++) {
         if (plan_choose(s, shard, others, count, (enum demand)demand, least, &member)) {
             plan_put(s, shard, slot, member);
             return;
@@ -203,5 +206,7 @@ int placement_plan(const struct placement *p, uint32_t *ids, struct placement_re
     finish(&s, ids, ret_report);
     free(s.slots);
     free(s.standing);
+    free(s.tally);
+    free(s.starts);
     return 0;
 }

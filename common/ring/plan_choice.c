@@ -31,25 +31,40 @@ static bool may_receive(const struct plan_state *s, uint32_t member, enum demand
     return demand != DEMAND_WANTS || plan_wants(s, member);
 }
 
+/* E21: a wide code has many slots, and each meets many members. So the others are counted once. */
+static void tally_others(const struct plan_state *s, const uint32_t *others, unsigned count, int by)
+{
+    for (unsigned i = 0; i < count; i++) {
+        const struct ring_member *m = &s->ring->members[others[i]];
+        s->tally[m->host].in.hosts += (unsigned)by;
+        s->tally[m->zone].in.zones += (unsigned)by;
+        s->tally[m->rack].in.racks += (unsigned)by;
+        s->tally[others[i]].is_taken = by > 0;
+    }
+}
+
+/* To the tallied others. UINT64_MAX if it is one of them, or does not meet the demand. */
+static uint64_t nearness_of(const struct plan_state *s, uint32_t member, enum demand demand)
+{
+    const struct ring_member *m = &s->ring->members[member];
+    if (s->tally[member].is_taken || !may_receive(s, member, demand))
+        return UINT64_MAX;
+    return ring_nearness_of(s->ring, (struct neighbours){s->tally[m->host].in.hosts,
+                                                         s->tally[m->zone].in.zones,
+                                                         s->tally[m->rack].in.racks});
+}
+
 uint64_t plan_least_nearness(const struct plan_state *s, const uint32_t *others, unsigned count,
                              enum demand demand)
 {
     uint64_t least = UINT64_MAX;
+    tally_others(s, others, count, 1);
     for (uint32_t i = 0; i < s->ring->member_count && least > 0; i++) {
-        if (!may_receive(s, i, demand))
-            continue;
-        uint64_t nearness = ring_nearness_to(s->ring, i, others, count);
-        if (nearness < least && !ring_is_among(i, others, count))
-            least = nearness;
+        uint64_t nearness = nearness_of(s, i, demand);
+        least = nearness < least ? nearness : least;
     }
+    tally_others(s, others, count, -1);
     return least;
-}
-
-static bool suits(const struct plan_state *s, uint32_t member, const uint32_t *others,
-                  unsigned count, enum demand demand, uint64_t nearness)
-{
-    return may_receive(s, member, demand) && !ring_is_among(member, others, count) &&
-           ring_nearness_to(s->ring, member, others, count) == nearness;
 }
 
 /* a / share_a < b / share_b, without a division; below 2^60, because slots are below 2^20. */
@@ -71,16 +86,18 @@ bool plan_choose(const struct plan_state *s, uint32_t shard, const uint32_t *oth
     uint32_t seen[REPLACEMENT_CANDIDATES];
     unsigned seen_count = 0, wanted = 0;
     const struct standing *best = NULL;
-    for (uint32_t i = 0; i < r->member_count && wanted < REPLACEMENT_CANDIDATES; i++)
-        wanted += suits(s, i, others, count, demand, nearness);
-    if (wanted == 0)
+    if (nearness == UINT64_MAX)
         return false;
-    for (uint32_t at = ring_shard_start(r, shard); seen_count < wanted;
+    tally_others(s, others, count, 1);
+    for (uint32_t i = 0; i < r->member_count && wanted < REPLACEMENT_CANDIDATES; i++)
+        wanted += nearness_of(s, i, demand) == nearness;
+    if (wanted > 0 && s->starts[shard] == 0)
+        s->starts[shard] = ring_shard_start(r, shard) + 1;
+    for (uint32_t at = s->starts[shard] - 1; seen_count < wanted;
          at = at + 1 == r->point_count ? 0 : at + 1) {
         uint32_t member = r->points[at].target;
         const struct standing *m = &s->standing[member];
-        if (!suits(s, member, others, count, demand, nearness) ||
-            ring_is_among(member, seen, seen_count))
+        if (nearness_of(s, member, demand) != nearness || ring_is_among(member, seen, seen_count))
             continue;
         seen[seen_count++] = member;
         /* If all targets are at their limit, choose by load, not by slots received. */
@@ -91,7 +108,8 @@ bool plan_choose(const struct plan_state *s, uint32_t shard, const uint32_t *oth
             *ret_member = member;
         }
     }
-    return true;
+    tally_others(s, others, count, -1);
+    return wanted > 0;
 }
 
 void plan_put(struct plan_state *s, uint32_t shard, unsigned slot, uint32_t member)

@@ -13,6 +13,12 @@ struct standing {
     bool changed, closed;
 };
 
+/* How many of a shard's other slots are in the domains of this number, or are this member. */
+struct tally {
+    struct neighbours in;
+    bool is_taken;
+};
+
 struct plan_state {
     const struct placement *in;
     const struct ring *ring;
@@ -20,6 +26,8 @@ struct plan_state {
     uint64_t slot_count;
     uint32_t *slots;           /* members; NOBODY = to be filled */
     struct standing *standing; /* by member */
+    struct tally *tally;       /* by member or domain; all zero outside of plan_choice.c */
+    uint32_t *starts;          /* by shard: ring_shard_start + 1; 0 = not computed yet */
     uint64_t moves;            /* so far */
 };
 

@@ -50,6 +50,11 @@ bool ring_is_among(uint32_t member, const uint32_t *members, unsigned count);
  * are spread evenly. */
 uint64_t ring_nearness_to(const struct ring *r, uint32_t member, const uint32_t *others,
                           unsigned count);
+/* The same, from how many of the others share the member's host, zone and rack. */
+struct neighbours {
+    unsigned hosts, zones, racks;
+};
+uint64_t ring_nearness_of(const struct ring *r, struct neighbours n);
 /* The sum over the pairs of a shard that is spread as well as possible; UINT64_MAX when there are
  * fewer targets with weight than copies. */
 uint64_t ring_least_nearness(const struct ring *r, unsigned copies);

@@ -10,19 +10,25 @@
 /* More pairs than COPIES_LIMIT copies have: so a sum of one kind never reaches the next. */
 enum { PAIRS = 128 };
 
+uint64_t ring_nearness_of(const struct ring *r, struct neighbours n)
+{
+    uint64_t hosts = n.hosts > r->host_spare ? n.hosts - r->host_spare : 0;
+    uint64_t zones = r->zone_count > 1 ? n.zones : 0;
+    return (hosts * PAIRS + zones) * PAIRS + (r->rack_count > r->zone_count ? n.racks : 0);
+}
+
 uint64_t ring_nearness_to(const struct ring *r, uint32_t member, const uint32_t *others,
                           unsigned count)
 {
     const struct ring_member *x = &r->members[member];
-    uint64_t hosts = 0, zones = 0, racks = 0;
+    struct neighbours n = {0};
     for (unsigned i = 0; i < count; i++) {
         const struct ring_member *y = &r->members[others[i]];
-        hosts += x->host == y->host;
-        zones += r->zone_count > 1 && x->zone == y->zone;
-        racks += r->rack_count > r->zone_count && x->rack == y->rack;
+        n.hosts += x->host == y->host;
+        n.zones += x->zone == y->zone;
+        n.racks += x->rack == y->rack;
     }
-    hosts -= hosts < r->host_spare ? hosts : r->host_spare;
-    return (hosts * PAIRS + zones) * PAIRS + racks;
+    return ring_nearness_of(r, n);
 }
 
 /* Greedy is best here: the sum is separable and convex over a tree of domains. */

@@ -1,6 +1,7 @@
 /* Forming by a placement plan, and the mark of targets whose load does not fit their weight. */
 #include <stdio.h>
 #include <string.h>
+#include <time.h>
 
 #include "common/ring/placement.h"
 #include "common/wire/prim.h"
@@ -60,6 +61,8 @@ static const struct golden goldens[] = {
     {12, 2, 3, 3, 1024, 500, "481a0db891a9bc2508b319230c4941f9a81bc2e9"},
     {100, 4, 5, 3, 2048, 300, "8553e5438477704d710cbb8617b1ba1e48fcbb52"},
     {3, 1, 1, 3, 64, 0, "2e67c3273c85e353c26445117197ec642b13af85"},
+    {9, 1, 1, 0x24, 256, 500, "ac8f2e084d55c9c20eaa122cf2ee2d05bb13ea31"},   /* 4+2 */
+    {100, 2, 3, 0x38, 512, 300, "cfcf2f669b9f5bba03ac0b2d68ee9eec7d760ed3"}, /* 8+3 */
 };
 
 static void digest_of(unsigned copies, char ret_digest[2 * SHA1_SIZE + 1])
@@ -68,7 +71,7 @@ static void digest_of(unsigned copies, char ret_digest[2 * SHA1_SIZE + 1])
     uint8_t digest[SHA1_SIZE];
     size_t size = 0;
     for (uint32_t shard = 0; shard < f.table.shard_count; shard++)
-        for (unsigned i = 0; i < copies; i++, size += 4)
+        for (unsigned i = 0; i < layout_copies(copies); i++, size += 4)
             store_u32(bytes + size, f.table.shards[copies][shard].slot[i].target);
     checksum_sha1(bytes, size, digest);
     for (unsigned i = 0; i < SHA1_SIZE; i++)
@@ -88,6 +91,35 @@ static void plan_form_never_changes(void)
         CU_ASSERT_STRING_EQUAL(digest, g->digest);
         stop();
     }
+}
+
+/* E21: each metaserver forms a table on its loop, and half a second there causes an election. The
+ * measure is one look at the result, so that the machine's speed does not matter. */
+static void a_wide_code_forms_quickly(void)
+{
+    enum { TARGETS = 100, SHARDS = 4096, LOOKS_MAX = 22 };
+    const uint8_t code = layout_of_code(CLASS_DEFAULT, 8, 3);
+    static uint32_t ids[SHARDS * SLOTS_MAX], weights[TARGETS];
+    struct placement_spread spread;
+    start(TARGETS, 1, 1, SHARDS, 0);
+    for (unsigned i = 0; i < TARGETS; i++)
+        weights[i] = RING_WEIGHT_MEAN;
+    struct ring *ring = shard_table_ring(&f.table, CLASS_DEFAULT, weights),
+                *view = ring_view(ring, code);
+    clock_t begun = clock();
+    CU_ASSERT_EQUAL(
+        placement_plan(
+            &(struct placement){.ring = view, .shard_count = SHARDS, .copies = SLOTS_MAX}, ids,
+            NULL),
+        0);
+    clock_t formed = clock();
+    placement_spread(view, SHARDS, SLOTS_MAX, ids, &spread);
+    double looks = (double)(formed - begun) / (double)(clock() - formed);
+    printf("# forming takes as long as %.0f looks\n", looks);
+    CU_ASSERT_TRUE(looks < LOOKS_MAX);
+    ring_destroy(view);
+    ring_destroy(ring);
+    stop();
 }
 
 /* The zones of a shard's copies differ. */
@@ -181,6 +213,7 @@ static void admin_gives_up_moves(void)
 
 #define TESTS(T)                                \
     T(plan_form_never_changes)                  \
+    T(a_wide_code_forms_quickly)                \
     T(zones_are_heeded)                         \
     T(who_is_marked)                            \
     T(a_target_that_stands_elsewhere_is_marked) \
