@@ -40,31 +40,10 @@ static uint8_t table_of(const struct chunk_io *io)
     return io->cold.layout != 0 ? io->cold.layout : io->layout;
 }
 
-/* Any member of a cold shard can read its chunks. The first reader is the one that has the bytes,
- * and needs no other; a few more follow. */
-static struct chain_view readers_of_cold(const struct chunk_io *io)
-{
-    const struct shard_table *table = client_shard_table(io->c);
-    const struct shard *s = shard_table_shard(table, io->cold.layout, shard_of(io));
-    unsigned count = layout_copies(io->cold.layout);
-    uint32_t part = io->offset / BLOCK_SIZE / cold_piece_blocks(&io->cold) % count;
-    unsigned holder = stripe_slot_of(&io->id, io->cold.layout, part), turn = io->offset >> 20;
-    struct chain_view view = {.epoch = s ? s->epoch : 0};
-    for (unsigned i = 0; view.epoch != 0 && i < count && view.reader_count < COPIES_MAX; i++) {
-        const struct slot *slot =
-            &s->slot[i == 0 ? holder : (holder + 1 + (i + turn) % (count - 1)) % count];
-        const struct target *target = shard_table_target(table, slot->target);
-        if (target && target->state == TARGET_UP && !(target->aside && i == 0))
-            view.reader[view.reader_count++] = slot->target;
-    }
-    view.insync_count = view.reader_count;
-    return view;
-}
-
 static struct chain_view chain_of(const struct chunk_io *io)
 {
     return io->cold.layout != 0
-               ? readers_of_cold(io)
+               ? chunk_peer_cold_readers(io, shard_of(io))
                : shard_table_chain(client_shard_table(io->c), io->layout, shard_of(io));
 }
 
@@ -408,6 +387,21 @@ static bool has_moved_away(const struct chunk_io *io)
            shard_table_is_gone(t->table, table_of(io));
 }
 
+/* E4: the replicas are out of reach, and a newer chunk map may name parts. */
+static bool may_have_cooled(const struct chunk_io *io, const struct chain_view *chain)
+{
+    const struct shard_table *t = client_shard_table(io->c);
+    if (!io->doubts_map || io->cold.layout != 0)
+        return false;
+    if (chain->reader_count > 0 && shard_table_target(t, chain->reader[0])->state == TARGET_UP &&
+        !shard_proof(shard_table_shard(t, io->layout, shard_of(io))).waits)
+        return false;
+    TABLE_EACH(layout)
+        if (layout_is_cold(layout) && t->shards[layout])
+            return true;
+    return false;
+}
+
 static void attempt(struct chunk_io *io)
 {
     struct client *c = io->c;
@@ -440,7 +434,8 @@ static void attempt(struct chunk_io *io)
         io->forgot_epoch = chain.forgot_epoch;
         io->first_epoch = io->first_epoch != 0 ? io->first_epoch : chain.epoch;
     }
-    if (io->state == CHUNK_IO_WAITING && has_moved_away(io)) { /* never from chunk_io_start */
+    /* Never from chunk_io_start. */
+    if (io->state == CHUNK_IO_WAITING && (has_moved_away(io) || may_have_cooled(io, &chain))) {
         end(io, -ERR_LOST_CHUNK);
         return;
     }

@@ -39,6 +39,8 @@ struct chunk_io {
     uint32_t offset, length; /* READ: whole blocks */
     uint32_t unwanted;       /* READ: bytes at the end of the last block that the caller ignores */
     uint32_t flags;          /* WRITE: enum chunk_write_flags; READ: enum chunk_read_flags */
+    bool doubts_map;         /* READ: if the chunk may have cooled, a shard that is down gives
+                                -ERR_LOST_CHUNK */
     struct net_slice slices[NET_SLICES_MAX];
     uint32_t reserve_first, reserve_end; /* blocks, with CHUNK_WRITE_RESERVE; none = release */
     unsigned slice_count;    /* WRITE: the bytes; references are the caller's until the end */
@@ -126,6 +128,9 @@ void chunk_peers_destroy(struct client *c);
 struct chunk_peer *chunk_peer_get(struct client *c, uint32_t target);
 /* NULL when there is no connection object for it. */
 struct chunk_peer *chunk_peer_find(struct client *c, uint32_t target);
+/* Any member of a cold shard can read its chunks. The first reader is the one that has the bytes,
+ * and needs no other; a few more follow. */
+struct chain_view chunk_peer_cold_readers(const struct chunk_io *io, uint32_t shard);
 /* A member to read from that is none of the excluded ones; 0 = none is left. The choice is stable
  * per MiB of a file, for the servers' page caches, unless the load differs by several requests. */
 uint32_t chunk_peer_choose(struct client *c, const uint32_t *members, unsigned count,

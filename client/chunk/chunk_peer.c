@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "client/chunk/chunk_io.h"
+#include "common/base/stripe.h"
 #include "common/base/xalloc.h"
 #include "common/ring/shard_table.h"
 
@@ -119,6 +120,25 @@ struct chunk_peer *chunk_peer_get(struct client *c, uint32_t target)
     rpc_peer_destroy(old);
     free(old_address);
     return peer;
+}
+
+struct chain_view chunk_peer_cold_readers(const struct chunk_io *io, uint32_t shard)
+{
+    const struct shard_table *table = client_shard_table(io->c);
+    const struct shard *s = shard_table_shard(table, io->cold.layout, shard);
+    unsigned count = layout_copies(io->cold.layout);
+    uint32_t part = io->offset / BLOCK_SIZE / cold_piece_blocks(&io->cold) % count;
+    unsigned holder = stripe_slot_of(&io->id, io->cold.layout, part), turn = io->offset >> 20;
+    struct chain_view view = {.epoch = s ? s->epoch : 0};
+    for (unsigned i = 0; view.epoch != 0 && i < count && view.reader_count < COPIES_MAX; i++) {
+        const struct slot *slot =
+            &s->slot[i == 0 ? holder : (holder + 1 + (i + turn) % (count - 1)) % count];
+        const struct target *target = shard_table_target(table, slot->target);
+        if (target && target->state == TARGET_UP && !(target->aside && i == 0))
+            view.reader[view.reader_count++] = slot->target;
+    }
+    view.insync_count = view.reader_count;
+    return view;
 }
 
 static bool is_in(const uint32_t *ids, unsigned count, uint32_t id)

@@ -74,6 +74,7 @@ struct map_load {
     struct client_file *file; /* a reference */
     struct chunk_map map;
     uint32_t next;
+    uint32_t made_commits;  /* of the file's map, when the first piece was asked for */
     struct ends ends;       /* of the first piece */
     struct wire_attr as_of; /* data_version: when it began, what came later is found by the next
                                open; copies and chunk_generation: of the first piece */
@@ -118,8 +119,10 @@ static void finish_piece(struct meta_op *op, int status, struct rpc_reply *reply
         load->as_of.chunk_generation = r.generation;
         load->ends = (struct ends){r.is_young != 0, r.cut_generation, r.forgot_epoch};
     }
-    /* It has moved in between, or this client has thawed or cloned chunks since the first piece. */
+    /* It has moved in between, or this client has thawed, cloned or committed chunks since the
+     * first piece. */
     if (status == 0 && (load->as_of.layout != r.layout ||
+                        load->made_commits != file_map(load->file)->made_commits ||
                         chunk_map_is_newer(file_map(load->file), load->as_of.chunk_generation))) {
         chunk_map_release(&load->map);
         load->next = 0;
@@ -143,6 +146,8 @@ static void finish_piece(struct meta_op *op, int status, struct rpc_reply *reply
 static void load_piece(struct map_load *load)
 {
     struct meta_op *op = meta_op_new(load->file->c, finish_piece, load);
+    if (load->next == 0)
+        load->made_commits = file_map(load->file)->made_commits;
     encode_meta_chunks(&op->call.body, &(struct msg_meta_chunks){.inode = load->file->inode,
                                                                  .first_index = load->next,
                                                                  .count_max = PAGE_SLOTS});

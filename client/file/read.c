@@ -36,7 +36,8 @@ struct read {
     bool refreshed, refreshing, has_flushed, abandoned;
     bool is_for_pages; /* of the kernel */
     bool is_retry;
-    bool is_short; /* the file ends before all that was asked for */
+    bool may_be_beside; /* a bad block has failed a fetch that had more than this read needs */
+    bool is_short;      /* the file ends before all that was asked for */
     struct loop_timer timer;
     bool is_map_old;     /* a hole, in a map from before the last change that was heard of */
     uint64_t tried_news; /* chunk_map_news before the last refresh */
@@ -256,10 +257,11 @@ static void finish(struct read *r)
     }
     if (is_lost) {
         r->status = -ERR_FORGOTTEN;
-    } else if ((r->status == -ERR_LOST_CHUNK && !is_again) || may_have_met_cut(r) ||
-               (r->status == 0 && r->is_map_old && !r->refreshed)) {
+    } else if ((r->status == -ERR_LOST_CHUNK && !is_again) || (r->may_be_beside && !r->refreshed) ||
+               may_have_met_cut(r) || (r->status == 0 && r->is_map_old && !r->refreshed)) {
         /* The chunks may have moved to another table, perhaps once more since. Or the leader has
-         * cut a lost end. If not, it stays an error: never zeros. */
+         * cut a lost end. Or only what was fetched ahead is bad. If not, it stays an error: never
+         * zeros. */
         r->refreshed = r->refreshing = true;
         r->tried_news = chunk_map_news(file_map(r->f));
         drop_segments(r);
@@ -283,6 +285,8 @@ void read_segment_ready(struct segment *s, int status)
     list_remove(&s->waiter);
     if (status != 0)
         r->status = status;
+    uint64_t blocks = (s->offset + s->size - 1) / BLOCK_SIZE - s->offset / BLOCK_SIZE + 1;
+    r->may_be_beside |= status == -ERR_CORRUPT && s->fetch->size > blocks * BLOCK_SIZE;
     if (--r->pending == 0)
         finish(r);
 }
@@ -317,6 +321,7 @@ static void add_stored(struct read *r, uint64_t offset, uint64_t end, uint64_t g
         uint64_t stop = fetch->offset + fetch->size < end ? fetch->offset + fetch->size : end;
         struct segment *s = segment_new(r, offset, stop - offset);
         s->fetch = fetch;
+        fetch->io.doubts_map = fetch->io.doubts_map && !r->refreshed;
         if (!fetch->ready) {
             list_append(&fetch->waiters, &s->waiter);
             r->pending++;

@@ -117,6 +117,7 @@ static void ask_chunk(struct seek *seek)
         .cold = place.cold,
         .offset = place.offset,
         .length = place.length < seek->span ? place.length : seek->span,
+        .doubts_map = !seek->refreshed,
         .deadline_ms = seek->deadline_ms,
         .done = on_crcs,
     };

@@ -137,8 +137,10 @@ void chunk_map_unmake(struct chunk_map *map, uint32_t index)
 void chunk_map_commit(struct chunk_map *map, uint32_t index, uint32_t generation)
 {
     struct chunk_slot *slot = find(map, index);
-    if (slot && slot->generation == generation)
-        slot->is_made = false;
+    if (!slot || slot->generation != generation)
+        return;
+    map->made_commits += slot->is_made;
+    slot->is_made = false;
 }
 
 void chunk_map_extend(struct chunk_map *map, uint32_t index, uint32_t generation, uint32_t length)
@@ -210,6 +212,7 @@ void chunk_map_replace(struct chunk_map *map, struct chunk_map *take_whole,
     }
     take_whole->may_be_unsynced = map->may_be_unsynced;
     take_whole->young_news = map->young_news;
+    take_whole->made_commits = map->made_commits;
     take_whole->updated_generation = map->updated_generation;
     chunk_map_release(map);
     *map = *take_whole;

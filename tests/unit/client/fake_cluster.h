@@ -72,6 +72,9 @@ struct fake_cluster {
     bool keep_garbage;        /* the old chunks of a moved file stay */
     bool hold;                /* chunk writes are not answered until it is false */
     bool defers_syncs;        /* they get -ERR_BUSY */
+    bool holds_map;           /* the next reply to meta_chunks waits for fake_cluster_send_map */
+    struct rpc_request *map_request;
+    struct bytes map_reply;
     bool has_remains; /* a power cut has taken the headers, so all blocks of a chunk count */
 
     /* what was seen */
@@ -93,6 +96,7 @@ struct fake_cluster {
 
 struct fake_cluster *fake_cluster_create(struct loop *loop, uint64_t seed);
 void fake_cluster_destroy(struct fake_cluster *k);
+void fake_cluster_send_map(struct fake_cluster *k);
 /* Another client writes there, and closes the file. Within one chunk. */
 void fake_cluster_write(struct fake_cluster *k, uint64_t inode, uint64_t offset, uint32_t size,
                         uint8_t byte);

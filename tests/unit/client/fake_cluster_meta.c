@@ -323,8 +323,17 @@ static void on_file(struct fake_cluster *k, struct rpc_request *req)
                        .end = 1,
                        .layout = k->files[r.inode].layout,
                        .generation = k->files[r.inode].chunk_generation});
-        reply(req, MSG_meta_chunks_r, &body);
+        k->map_request = req;
+        k->map_reply = body;
+        if (!k->holds_map)
+            fake_cluster_send_map(k);
+        k->holds_map = false;
     }
+}
+
+void fake_cluster_send_map(struct fake_cluster *k)
+{
+    reply(k->map_request, MSG_meta_chunks_r, &k->map_reply);
 }
 
 static void answer_alive(void *arg)

@@ -1,6 +1,7 @@
 /* The data path with servers that fail: who is asked again, and what becomes an error. */
 #include "client/core/table.h"
 #include "client/file/data.h"
+#include "client/file/file.h"
 #include "tests/unit/client/data_fixture.h"
 
 static void write_one(void)
@@ -48,6 +49,30 @@ static void lost_chunk_is_an_error(void)
     fake_cluster_cut(df.cluster, 2);
     CU_ASSERT_EQUAL(data_read(0, 4096), 0);
     CU_ASSERT_EQUAL(df.read_size, 0);
+    client_release(df.handle);
+}
+
+static void on_late_map(void *arg, int status)
+{
+    (void)arg;
+    CU_ASSERT_EQUAL(status, 0);
+}
+
+/* The leader answers a refresh before a commit adds a chunk, and its reply comes after the
+ * commit's. */
+static void late_map_drops_no_chunk(void)
+{
+    data_be_mount();
+    write_one();
+    df.cluster->holds_map = true;
+    file_refresh(file_find(df.client, 2), loop_now_ms() + 10000, on_late_map, NULL);
+    data_sleep_ms(20);
+    CU_ASSERT_EQUAL(data_write(CHUNK_SIZE, 4096, 2), 0);
+    CU_ASSERT_EQUAL(data_fsync(), 0);
+    fake_cluster_send_map(df.cluster);
+    data_sleep_ms(20);
+    CU_ASSERT_EQUAL(data_read(CHUNK_SIZE, 4096), 0);
+    CU_ASSERT(data_is_pattern(0, 4096, 2));
     client_release(df.handle);
 }
 
@@ -353,6 +378,7 @@ static void lost_session_fails_a_read(void)
 
 #define TESTS(T)                    \
     T(bad_block_is_read_elsewhere)  \
+    T(late_map_drops_no_chunk)      \
     T(lost_chunk_is_an_error)       \
     T(dropped_growth_is_no_zeros)   \
     T(full_store_is_told_once)      \
