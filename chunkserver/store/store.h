@@ -331,7 +331,10 @@ void store_forget(struct store *s, const struct store_entry *entry);
 int store_list(struct store *s, uint8_t layout, uint32_t shard, struct store_cursor *cursor,
                struct store_entry *ret_entries, uint32_t capacity, uint32_t *ret_count);
 
-/* The same for all shards. */
+/* Compares the shard's directory with the index. A chunk whose file is gone becomes damaged, as at
+ * its next use. `ret_count` says how many did. It opens only those files. */
+int store_find_missing(struct store *s, uint8_t layout, uint32_t shard, uint32_t *ret_count);
+/* As store_list, for all shards. */
 int store_list_all(struct store *s, struct store_cursor *cursor, struct store_entry *ret_entries,
                    uint32_t capacity, uint32_t *ret_count);
 

@@ -163,6 +163,39 @@ int store_check(struct store *s, bool blocks, store_check_fault *on_fault, void 
     return status;
 }
 
+static int note_name(void *names, const struct store_entry *found)
+{
+    (void)map_put_bytes(names, slice_of(&found->id, sizeof found->id), names);
+    return 0;
+}
+
+/* The directory may change meanwhile, or be unreadable. So only the attempt to open decides. */
+int store_find_missing(struct store *s, uint8_t layout, uint32_t shard, uint32_t *ret_count)
+{
+    struct store_cursor cursor = {.started = false};
+    struct store_entry batch[LIST_BATCH];
+    struct map names = {0};
+    uint32_t count = 0, missing = 0;
+    int status;
+    (void)store_walk_shard(s, layout, shard, note_name, &names);
+    while ((status = store_list(s, layout, shard, &cursor, batch, LIST_BATCH, &count)) == 0 &&
+           count > 0)
+        for (const struct store_entry *e = batch; e < batch + count; e++) {
+            struct store_fault fault = {0};
+            struct store_read read;
+            if ((e->flags & STORE_ENTRY_DAMAGED) ||
+                map_get_bytes(&names, slice_of(&e->id, sizeof e->id)))
+                continue;
+            store_forget(s, e); /* its descriptor may still be open */
+            (void)store_read(s, &e->id, 0, 0, 0, NULL, NULL, &read, &fault);
+            missing += fault.header;
+        }
+    map_release(&names);
+    if (status == 0)
+        *ret_count = missing;
+    return status;
+}
+
 void store_assert_invariants(struct store *s, const struct chunk_id *id)
 {
     CHECK_OBJ(s, STORE_MAGIC);

@@ -511,5 +511,8 @@ void store_recover_release(struct store *s);
 /* Calls `visit` for each chunk file; entry has id, shard, copies. Stops at its first error. */
 typedef int store_visit(void *context, const struct store_entry *entry);
 int store_walk(struct store *s, store_visit *visit, void *context, struct err_text *why);
+/* The same for one shard. It is an error if its directory is missing. */
+int store_walk_shard(struct store *s, uint8_t layout, uint32_t shard, store_visit *visit,
+                     void *context);
 
 #endif

@@ -68,6 +68,16 @@ static int walk_dir(struct store *s, const char *name, struct store_entry *e, st
     return status;
 }
 
+int store_walk_shard(struct store *s, uint8_t layout, uint32_t shard, store_visit *visit,
+                     void *context)
+{
+    struct store_entry e = {.layout = layout, .shard = shard};
+    char name[FILE_NAME_SIZE], dir[DIR_NAME_SIZE];
+    store_file_name(&e, name);
+    (void)store_split_name(name, dir);
+    return walk_dir(s, dir, &e, visit, context, NULL);
+}
+
 int store_walk(struct store *s, store_visit *visit, void *context, struct err_text *why)
 {
     struct dirent *d;

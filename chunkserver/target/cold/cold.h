@@ -133,8 +133,9 @@ void fills_set_rate(struct chunkserver *cs, uint64_t rate);
 /* Has the part made soon, if this target shall have it. One that is doubted is read first. */
 void fills_tell(struct chunkserver *cs, uint8_t layout, const struct chunk_id *part,
                 enum part_need need);
-/* Serves a stray_offer for a cold shard. */
-void fills_on_offer(struct chunkserver *cs, struct rpc_request *take_request,
-                    const struct msg_stray_offer *m);
+/* Says whether this target needs the strays of a cold shard. `has_missed`: the store has just found
+ * parts of it missing. -ERR_NOT_SYNCED: it does not know yet. */
+int fills_judge_offer(struct chunkserver *cs, const struct msg_stray_offer *m, bool has_missed,
+                      bool *ret_is_needed);
 
 #endif

@@ -27,7 +27,7 @@ struct pass {
     struct rec_cold_chunk *rows; /* of the last reply; then those whose part is to be made */
     uint32_t row_count, row_next;
     struct chunk_id after;
-    bool is_last, has_failed, waits_for_maker;
+    bool is_last, has_failed, waits_for_maker, has_seen_files;
     struct map doubts, hopeless; /* those of the fill, at its start */
     struct work work;
     struct maker *maker;
@@ -122,8 +122,11 @@ static void sift_run(struct work *work)
 {
     struct pass *p = CONTAINER_OF(work, struct pass, work);
     const struct fill *f = p->fill;
-    uint32_t kept = 0;
-    work->status = 0;
+    uint32_t kept = 0, missing;
+    work->status = p->has_seen_files || p->row_count == 0
+                       ? 0
+                       : store_find_missing(f->cs->store, f->layout, f->shard, &missing);
+    p->has_seen_files = true;
     for (uint32_t i = 0; work->status == 0 && i < p->row_count; i++) {
         const struct rec_cold_chunk *row = &p->rows[i];
         struct chunk_id id =
@@ -381,20 +384,21 @@ void fills_tell(struct chunkserver *cs, uint8_t layout, const struct chunk_id *p
 }
 
 /* E8: any part of a stray may help. So the strays are needed while anything is lost or doubted. */
-void fills_on_offer(struct chunkserver *cs, struct rpc_request *take_request,
-                    const struct msg_stray_offer *m)
+int fills_judge_offer(struct chunkserver *cs, const struct msg_stray_offer *m, bool has_missed,
+                      bool *ret_is_needed)
 {
+    if (has_missed)
+        fill_get(cs, m->layout, m->shard)->is_due = true;
     const struct shard *s = own_shard(cs, m->layout, m->shard);
     const struct fill *f = map_get(&cs->parts->fills, key_of(m->layout, m->shard));
-    bool has_lost = s && store_shard_size(cs->store, m->layout, m->shard).lost > 0;
+    bool has_lost = store_shard_size(cs->store, m->layout, m->shard).lost > 0;
     if (!s || !shard_has_in_sync(s, m->layout, cs->target) ||
-        (!has_lost && f && (f->pass || f->is_due))) {
-        rpc_reply_error(take_request, -ERR_NOT_SYNCED, NULL, NULL);
-        return;
-    }
+        (!has_lost && f && (f->pass || f->is_due)))
+        return -ERR_NOT_SYNCED;
     if (has_lost && m->repairs)
         fill_get(cs, m->layout, m->shard)->is_due = true;
-    rpc_answer(take_request, MESSAGE(resync_inventory_r, .end = !has_lost));
+    *ret_is_needed = has_lost;
+    return 0;
 }
 
 void parts_create(struct chunkserver *cs)

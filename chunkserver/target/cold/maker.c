@@ -23,6 +23,7 @@ struct maker {
     bool is_listed, is_throttled;
     uint32_t reserved_bytes;
     int status;
+    unsigned asked_count; /* readers of the warm shard that have told their length */
     struct chunk_version replica_version;
     uint32_t *table; /* the head: the CRCs of the chunk */
     bool table_good[HEAD_BLOCKS_MAX];
@@ -270,17 +271,37 @@ static void on_name(void *arg, struct rpc_reply *reply)
     loop_timer_start_ms(&k->timer, 0);
 }
 
+static void on_other_length(void *arg, struct rpc_reply *reply)
+{
+    struct maker *k = arg;
+    struct msg_chunk_read_r r = {0};
+    if (k->cs->closing)
+        return;
+    int status = reply->status != 0 ? reply->status : decode_chunk_read_r(reply->body, &r);
+    if (status != 0 && status != -ERR_LOST_CHUNK && status != -ERR_CORRUPT)
+        k->status = k->status != 0 ? k->status : -ERR_UNAVAILABLE;
+    else if (r.chunk_length > k->ask.cold.length && r.chunk_length <= CHUNK_SIZE)
+        k->ask.cold.length = r.chunk_length;
+    loop_timer_start_ms(&k->timer, 0);
+}
+
+/* E24: a file that shares the chunk may need more of it than the slot that cools. So the maker of
+ * the first part asks the other replicas first: the source must be as long as each. */
 static void ask_name(struct maker *k)
 {
-
-    struct msg_chunk_read m = {.id = k->ask.id,
-                               .shard =
-                                   table_shard_of_chunk(k->cs, &k->ask.id, k->ask.cold.warm_layout),
-                               .length = CHUNK_SIZE,
-                               .flags = CHUNK_READ_CRCS};
+    struct wire_shardref shard = table_shard_of_chunk(k->cs, &k->ask.id, k->ask.cold.warm_layout);
+    struct chain_view chain = shard_table_chain(&k->cs->table, shard.layout, shard.shard);
+    uint32_t target = k->ask.replica;
+    while (k->ask.part == 0 && target == k->ask.replica && k->asked_count < chain.reader_count)
+        target = chain.reader[k->asked_count++];
+    bool is_source = target == k->ask.replica;
     bytes_clear(&k->cs->body);
-    encode_chunk_read(&k->cs->body, &m);
-    if (!peers_call(k->cs, k->ask.replica, MSG_chunk_read, NULL, on_name, k))
+    encode_chunk_read(&k->cs->body,
+                      &(struct msg_chunk_read){.id = k->ask.id,
+                                               .shard = shard,
+                                               .length = is_source ? CHUNK_SIZE : BLOCK_SIZE,
+                                               .flags = CHUNK_READ_CRCS});
+    if (!peers_call(k->cs, target, MSG_chunk_read, NULL, is_source ? on_name : on_other_length, k))
         fail(k, -ERR_UNAVAILABLE);
 }
 
@@ -396,6 +417,9 @@ void maker_destroy(struct maker *take_maker)
     if (k->is_listed)
         (void)map_remove_bytes(&k->cs->parts->making, key_of(k));
     k->cs->parts->making_bytes -= k->reserved_bytes;
+    uint64_t *free_bytes = &k->cs->housekeeping.space.bytes_free; /* until it is measured again */
+    if (k->old.layout == 0)
+        *free_bytes -= k->bytes < *free_bytes ? k->bytes : *free_bytes;
     store_import_drop(k->import); /* only a closing target has one here */
     free(k->table);
     free(k);

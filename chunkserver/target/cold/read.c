@@ -64,11 +64,12 @@ static int judge(const struct reading *r, const struct fetched *f)
 }
 
 /* False: the reading has ended. A thaw may keep the damage, so a loss that a silent member may undo
- * comes without a result. */
+ * comes without a result. So does that of a chunk of which no disk knows: a client may have made it
+ * up (E17). */
 static bool note_loss(struct reading *r, const struct fetched *f)
 {
     r->loss = judge(r, f);
-    if (r->loss != -ERR_UNAVAILABLE && !f->has_silent)
+    if (r->loss != -ERR_UNAVAILABLE && !f->has_silent && (f->has_any || r->reach != COLD_ALL_DISKS))
         return true;
     end(r, r->loss);
     return false;

@@ -129,16 +129,9 @@ static uint32_t block_end(uint32_t size)
 
 /* ---- losses (F6). The old chunk may be deleted next, so a loss that is copied is final ---- */
 
-/* True if no absent server can have bytes of the old chunk. Any target may hold a stray (D31). */
 static bool are_all_present(const struct copier *c)
 {
-    const struct shard_table *t = &c->cs->table;
-    struct wire_shardref old = old_shard(c);
-    const struct shard *s = shard_table_shard(t, old.layout, old.shard);
-    for (unsigned i = 0; i < t->target_count; i++)
-        if (t->targets[i].state != TARGET_UP)
-            return false;
-    return s && table_shard_is_whole(c->cs, s, old.layout);
+    return table_lacks_no_source(c->cs, old_shard(c));
 }
 
 /* A repair has asked all targets for the piece's lost blocks. The mark alone proves too little: it

@@ -2,7 +2,8 @@
  * which repair.c asks besides the members.
  *
  * A *walk* repairs each chunk of one shard that has lost blocks, and lists those that stay lost. It
- * starts when a holder offers its strays. It also starts when a shard is whole again after a
+ * starts when a holder offers its strays, and then first looks for files that are gone: the index
+ * alone is no proof that a stray is spare (E23). It also starts when a shard is whole again after a
  * change: a returning member may have given the blocks only to the source of its resync. */
 #include <stdlib.h>
 #include <string.h>
@@ -26,6 +27,7 @@ struct loss_walk {
     uint8_t layout;
     uint32_t shard;
     bool repairs;
+    uint32_t missing_count; /* files that it has found gone */
     struct work work;
     struct store_cursor cursor;
     struct store_entry rows[ROWS_MAX];
@@ -145,9 +147,14 @@ static void on_looked(void *arg, int status, const struct store_action *result)
 static void list_run(struct work *work)
 {
     struct loss_walk *w = CONTAINER_OF(work, struct loss_walk, work);
+    struct store *store = w->cs->store;
     w->row_next = 0;
-    work->status =
-        store_list(w->cs->store, w->layout, w->shard, &w->cursor, w->rows, ROWS_MAX, &w->row_count);
+    work->status = w->pending && !w->cursor.started
+                       ? store_find_missing(store, w->layout, w->shard, &w->missing_count)
+                       : 0;
+    if (work->status == 0 && !layout_is_cold(w->layout))
+        work->status =
+            store_list(store, w->layout, w->shard, &w->cursor, w->rows, ROWS_MAX, &w->row_count);
 }
 
 static void list_done(struct work *work)
@@ -155,7 +162,10 @@ static void list_done(struct work *work)
     struct loss_walk *w = CONTAINER_OF(work, struct loss_walk, work);
     if (w->cs->closing)
         return;
-    if (work->status != 0 || w->row_count == 0)
+    struct msg_stray_offer offer = {.layout = w->layout, .shard = w->shard, .repairs = w->repairs};
+    if (work->status == 0 && layout_is_cold(w->layout)) /* its fill does the repairs */
+        walk_end(w, fills_judge_offer(w->cs, &offer, w->missing_count > 0, &w->has_more));
+    else if (work->status != 0 || w->row_count == 0)
         walk_end(w, work->status);
     else
         go_on(w);
@@ -165,9 +175,9 @@ static void go_on(struct loss_walk *w)
 {
     for (; w->row_next < w->row_count; w->row_next++) {
         const struct store_entry *e = &w->rows[w->row_next];
-        if (!(e->flags & STORE_ENTRY_LOST))
+        if (!(e->flags & (STORE_ENTRY_LOST | STORE_ENTRY_DAMAGED)))
             continue;
-        if (w->repairs) {
+        if (w->repairs || (e->flags & STORE_ENTRY_DAMAGED)) {
             struct wire_shardref shard = shard_of(w);
             pending_look(w->cs, &e->id, &shard, on_looked, w);
             return;
@@ -206,10 +216,6 @@ void losses_on_offer(struct chunkserver *cs, struct rpc_request *take_request)
 {
     struct msg_stray_offer m;
     int status = decode_stray_offer(take_request->body, &m);
-    if (status == 0 && layout_is_cold(m.layout)) {
-        fills_on_offer(cs, take_request, &m);
-        return;
-    }
     if (status == 0 && !shard_in_sync(cs, m.layout, m.shard))
         status = -ERR_NOT_SYNCED;
     if (status != 0) {
@@ -217,10 +223,12 @@ void losses_on_offer(struct chunkserver *cs, struct rpc_request *take_request)
         return;
     }
     const struct target *holder = shard_table_target(&cs->table, m.sender);
+    struct store_size size = store_shard_size(cs->store, m.layout, m.shard);
     holder_note(cs, &m);
-    if (store_shard_size(cs->store, m.layout, m.shard).lost == 0)
+    if (size.chunks == 0 && !layout_is_cold(m.layout))
         answer(cs, take_request, &(struct msg_resync_inventory_r){.end = 1});
-    else if (!holder || holder->state != TARGET_UP) /* the table is old; repairs would skip it */
+    else if (size.lost > 0 &&
+             (!holder || holder->state != TARGET_UP)) /* the table is old; repairs would skip it */
         rpc_reply_error(take_request, -ERR_UNAVAILABLE, NULL, NULL);
     else if (cs->mend->losses.walk_count >= WALKS_MAX)
         rpc_reply_error(take_request, -ERR_BUSY, NULL, NULL);
@@ -228,11 +236,19 @@ void losses_on_offer(struct chunkserver *cs, struct rpc_request *take_request)
         walk_start(cs, m.layout, m.shard, m.repairs != 0, pending_create(cs, take_request));
 }
 
+static bool has_own_walk(const struct losses *l)
+{
+    LIST_EACH_OF(const struct loss_walk, w, &l->walks, node)
+        if (!w->pending)
+            return true;
+    return false;
+}
+
 /* One shard at a time. What a walk fails to repair is left to readers and to the scrub. */
 void losses_tick(struct chunkserver *cs)
 {
     struct losses *l = &cs->mend->losses;
-    if (cs->life != LIFE_SERVING || l->walk_count > 0 || !target_has_lease(cs) ||
+    if (cs->life != LIFE_SERVING || has_own_walk(l) || !target_has_lease(cs) ||
         l->walked_version == cs->table.version)
         return;
     if (l->at.layout == 0)

@@ -528,7 +528,7 @@ static void add_all_targets(struct repair *r)
     for (unsigned i = 0; i < t->target_count; i++)
         if (t->targets[i].state == TARGET_UP)
             targets_add(r, t->targets[i].id);
-        else
+        else if (t->targets[i].state != TARGET_OUT)
             r->lacks_reply = true;
 }
 

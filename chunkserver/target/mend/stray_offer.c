@@ -40,7 +40,8 @@ static void offer_end(struct offer *o, int status)
         ls->offer = NULL;
         ls->rounds += status == 0 && ls->rounds < REPAIR_ROUNDS;
         ls->spare_ms = status == 0 && !o->is_needed ? loop_now_ms() : 0;
-        bool is_final = status == 0 ? ls->rounds == REPAIR_ROUNDS : ls->pause_ms == PAUSE_MAX_MS;
+        bool is_final = status == 0 ? ls->rounds == REPAIR_ROUNDS
+                                    : ls->pause_ms == PAUSE_MAX_MS && status != -ERR_BUSY;
         if (ls->spare_ms == 0 && is_final && ls->worth != STRAYS_NEEDED && status == 0)
             log_warn("shard.kept", "shard=%u-%x: its copies have lost blocks, so its strays stay",
                      ls->layout, ls->shard);

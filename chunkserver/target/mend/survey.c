@@ -66,6 +66,8 @@ static void list_run(struct work *work)
     struct store_entry *rows = xmalloc(LIST_MAX * sizeof *rows);
     struct bytes list = {0};
     uint32_t count = 0;
+    /* No stop can tear a part: it is on the disk before it has a name. */
+    unsigned harmless = layout_is_cold(m->layout) ? STORE_ENTRY_SUSPECT : 0;
     work->status = store_list(v->store, m->layout, m->shard, &cursor, rows, LIST_MAX, &count);
     for (uint32_t i = 0; i < count; i++)
         put_rec_chunk_inventory(
@@ -73,7 +75,7 @@ static void list_run(struct work *work)
                                                  .version_epoch = rows[i].version.epoch,
                                                  .version_seq = rows[i].version.seq,
                                                  .length = rows[i].length,
-                                                 .suspect = rows[i].flags != 0});
+                                                 .suspect = (rows[i].flags & ~harmless) != 0});
     v->code = MSG_resync_inventory_r;
     encode_resync_inventory_r(
         &v->answer, &(struct msg_resync_inventory_r){

@@ -122,6 +122,8 @@ int table_take(struct chunkserver *cs, const struct msg_shard_table_r *m);
 void table_log(struct chunkserver *cs);
 /* True if all slots are in sync and up, none moves, and no disk of the shard went back. */
 bool table_shard_is_whole(const struct chunkserver *cs, const struct shard *s, unsigned layout);
+/* True if no absent server can have bytes of the shard. Any target may hold a stray (D31). */
+bool table_lacks_no_source(const struct chunkserver *cs, struct wire_shardref shard);
 /* With the epoch of its chain. The target must have a table. */
 struct wire_shardref table_shard_of_chunk(const struct chunkserver *cs, const struct chunk_id *id,
                                           uint8_t layout);

@@ -30,6 +30,21 @@ bool table_shard_is_whole(const struct chunkserver *cs, const struct shard *s, u
     return true;
 }
 
+/* A target that was given up never returns, but keeps its slots until there is a place for them. */
+bool table_lacks_no_source(const struct chunkserver *cs, struct wire_shardref shard)
+{
+    const struct shard_table *t = &cs->table;
+    const struct shard *s = shard_table_shard(t, shard.layout, shard.shard);
+    for (unsigned i = 0; i < t->target_count; i++)
+        if (t->targets[i].state != TARGET_UP && t->targets[i].state != TARGET_OUT)
+            return false;
+    for (unsigned i = 0; s && i < layout_copies(shard.layout); i++)
+        if (s->slot[i].state != SLOT_INSYNC &&
+            shard_table_target(t, s->slot[i].target)->state != TARGET_OUT)
+            return false;
+    return s && s->move.incoming == 0 && !shard_proof(s).went_back;
+}
+
 void table_log(struct chunkserver *cs)
 {
     if (cs->table_fetch.changed == 0)

@@ -345,6 +345,22 @@ static void rate_is_kept(void)
     expect_copies(SIZE);
 }
 
+/* E24: the slot that cools is short, and so is the source. A snapshot may need the rest. */
+static void parts_come_from_a_longest_copy(void)
+{
+    struct store_entry e;
+    begin();
+    wanted = layout_of_code(CLASS_DEFAULT, 2, 1);
+    struct store *store = chunkserver_store(f.servers[source]);
+    CHECK(store_stat(store, &old_id, &e) == 0 &&
+          store_truncate(store, &old_id, e.version, MIB, NULL) == 0);
+    for (unsigned at = 0; at < OLD; at++) {
+        give(1 + at, &old_id, MIB);
+        f.leader.copy_tasks[0].replica = chunkserver_target(f.servers[member_at(shard, at)]);
+        CU_ASSERT_EQUAL(ended(), member_at(shard, at) == source ? -ERR_LOST_CHUNK : 0);
+    }
+}
+
 CU_TestInfo copy_task_tests[] = {
     {"copied_to_every_server", copied_to_every_server},
     {"length_is_copied", length_is_copied},
@@ -360,5 +376,6 @@ CU_TestInfo copy_task_tests[] = {
     {"lost_chunk_is_told", lost_chunk_is_told},
     {"dead_head_is_waited_for", dead_head_is_waited_for},
     {"unsynced_is_written_again", unsynced_is_written_again},
+    {"parts_come_from_a_longest_copy", parts_come_from_a_longest_copy},
     {"rate_is_kept", rate_is_kept},
     CU_TEST_INFO_NULL};

@@ -4,7 +4,9 @@
 #include <string.h>
 
 #include "chunkserver/target/private.h"
+#include "common/base/check.h"
 #include "common/base/prng.h"
+#include "common/base/stripe.h"
 #include "common/ring/ring.h"
 #include "tests/unit/chunkserver/faults.h"
 #include "tests/unit/chunkserver/hold.h"
@@ -474,6 +476,42 @@ static void clients_mark_no_loss(void)
     bytes_release(&body);
 }
 
+/* E17. The made-up chunk is on no disk, and its thaw must not store it as lost. */
+static void clients_forge_nothing_cold(void)
+{
+    const uint8_t code = layout_of_code(CLASS_DEFAULT, 2, 1);
+    const struct chunk_id part = part_id(&old_id, code, 0), other = {old_id.inode, 0, 99};
+    struct bytes body = {0};
+    struct answer a;
+    begin(LEVEL_CLASSES);
+    CHECK(shard_table_form(&f.leader.table, f.leader.table.version + 1, code) == 0);
+    run_ms(3000);
+    CU_ASSERT_EQUAL(client_write(member_at(old_shard, 0), &part, old_shard, 0, data, BLOCK_SIZE,
+                                 CHUNK_WRITE_CREATE),
+                    -ERR_INVALID);
+    encode_chunk_write(&body,
+                       &(struct msg_chunk_write){
+                           .id = other,
+                           .shard = {code, old_shard, f.leader.table.shards[code][old_shard].epoch},
+                           .session = HONEST,
+                           .op = 1,
+                           .flags = CHUNK_WRITE_CREATE});
+    for (unsigned i = 0; i < 3; i++) {
+        client_call(i, MSG_chunk_write, &body, NULL, 0, &a);
+        CU_ASSERT_NOT_EQUAL(a.status, 0);
+    }
+    bytes_release(&body);
+    ask.cold = (struct cold){code, COPIES, SIZE, 1, 1};
+    ask.keeps_damage = true;
+    CU_ASSERT_EQUAL(thaw(), -ERR_LOST_CHUNK);
+    for (unsigned i = 0; i < 3; i++) {
+        CU_ASSERT_EQUAL(store_shard_size(chunkserver_store(f.servers[i]), COPIES, new_shard).chunks,
+                        0);
+        CU_ASSERT_EQUAL(store_shard_size(chunkserver_store(f.servers[i]), code, old_shard).chunks,
+                        0);
+    }
+}
+
 static void clients_send_no_clone(void)
 {
     const struct chunk_clone piece = {.generation = old_id.generation, .end = SIZE};
@@ -507,6 +545,7 @@ CU_TestInfo thaw_tests[] = {
     {"thaw_copies_if_a_member_cannot_clone", thaw_copies_if_a_member_cannot_clone},
     {"failed_clone_leaves_equal_copies", failed_clone_leaves_equal_copies},
     {"clone_needs_one_whole_epoch", clone_needs_one_whole_epoch},
+    {"clients_forge_nothing_cold", clients_forge_nothing_cold},
     {"clients_send_no_clone", clients_send_no_clone},
     {"odd_thaws_are_refused", odd_thaws_are_refused},
     {"clients_mark_no_loss", clients_mark_no_loss},
