@@ -105,20 +105,39 @@ static int compare_chunks(const void *left, const void *right)
     return by_chunk(left, right);
 }
 
-/* The highest seq of the chunk's replicas, which are sorted. False: it has none. */
-static bool find_replica(const struct copy *replicas, size_t count, const struct copy *of,
-                         uint64_t *ret_seq)
+/* The chunk's newest replicas, in a sorted list. */
+struct replicas {
+    unsigned count;
+    uint64_t seq;
+};
+
+static struct replicas find_replicas(const struct copy *all, size_t count, const struct copy *of)
 {
-    const struct copy *found =
-        count ? bsearch(of, replicas, count, sizeof *replicas, compare_chunks) : NULL;
-    while (found && found > replicas && by_chunk(found - 1, of) == 0)
-        found--;
-    *ret_seq = found ? found->version.seq : 0;
-    return found != NULL;
+    const struct copy *at = count ? bsearch(of, all, count, sizeof *all, compare_chunks) : NULL;
+    while (at && at > all && by_chunk(at - 1, of) == 0)
+        at--;
+    struct replicas r = {0, at ? at->version.seq : 0};
+    for (; at && at < all + count && by_chunk(at, of) == 0 && at->version.seq == r.seq; at++)
+        r.count++;
+    return r;
 }
 
-/* Adds a copy for each chunk that is cold. It is if k parts have its newest bytes, or if there is
- * any part and surely no replica. */
+/* E11. With k parts or more, the chunk may have cooled. But if parts are missing and no replica is,
+ * they are rather those of a failed try, which no fill has looked after. */
+static bool is_cold(const struct listing *l, uint32_t shard, const struct folded *parts,
+                    struct replicas r)
+{
+    uint32_t members[SLOTS_MAX + 1];
+    uint8_t warm = parts->cold.warm_layout;
+    if (r.count == 0)
+        return parts->missing <= layout_parity(parts->cold.layout) ||
+               have_all_replied(l, warm, shard);
+    if (!parts->is_whole || parts->cold.seq != r.seq)
+        return parts->is_whole && parts->cold.seq > r.seq;
+    return parts->missing == 0 || r.count < list_members(l, warm, shard, members);
+}
+
+/* Adds a copy for each chunk that is cold. */
 static void fold_parts(struct lane *lane)
 {
     struct listing *l = lane->listing;
@@ -130,20 +149,17 @@ static void fold_parts(struct lane *lane)
         qsort(lane->found.data, replica_count, sizeof(struct copy), newest_first);
     for (size_t at = 0, used; at < count; at += used) {
         struct folded best;
-        uint64_t seq;
         used = parts_fold(parts + at, count - at, &best);
         struct rec_chunk_inventory row = {.id = parts[at].chunk,
                                           .version_epoch = UINT64_MAX,
                                           .version_seq = best.cold.seq,
                                           .length = best.cold.length};
         struct copy one = copy_of(l, best.cold.warm_layout, &row);
-        bool has_replica = find_replica((void *)lane->found.data, replica_count, &one, &seq);
-        bool is_cold = best.is_whole
-                           ? best.cold.seq >= seq
-                           : !has_replica && have_all_replied(l, one.chunk.layout, lane->ask.shard);
-        struct fs_found_cold found = {row.id, is_cold ? best.cold : (struct cold){0}};
+        bool has_cooled = is_cold(l, lane->ask.shard, &best,
+                                  find_replicas((void *)lane->found.data, replica_count, &one));
+        struct fs_found_cold found = {row.id, has_cooled ? best.cold : (struct cold){0}};
         one.chunk.is_partial = !best.is_whole;
-        if (is_cold)
+        if (has_cooled)
             bytes_append(&lane->found, &one, sizeof one);
         if (!l->table->shards[fs_chunk_cold(l->m->view, &row.id).layout])
             bytes_append(&l->cold, &found, sizeof found);
@@ -207,7 +223,8 @@ static struct copy copy_of(const struct listing *l, uint8_t layout,
                          {row->version_epoch, row->version_seq}};
 }
 
-/* A part without a header says nothing. */
+/* A part without a header says nothing. Nor does a replica of a chunk that the backup has cold: no
+ * reader would ask it, and its delete may be queued (E11). */
 static void note_row(struct lane *lane, const struct rec_chunk_inventory *row)
 {
     struct copy one = copy_of(lane->listing, lane->ask.layout, row);
@@ -215,9 +232,10 @@ static void note_row(struct lane *lane, const struct rec_chunk_inventory *row)
                               .cold = cold_of_version(lane->ask.layout, one.version),
                               .number = (uint8_t)part_number(&row->id),
                               .is_flawed = row->suspect != 0};
-    if (!layout_is_cold(lane->ask.layout))
+    bool is_part = layout_is_cold(lane->ask.layout);
+    if (!is_part && fs_chunk_cold(lane->listing->m->view, &row->id).layout == 0)
         bytes_append(&lane->found, &one, sizeof one);
-    else if (cold_is_valid(&part.cold))
+    else if (is_part && cold_is_valid(&part.cold))
         bytes_append(&lane->parts, &part, sizeof part);
 }
 

@@ -51,7 +51,8 @@ struct cooling {
     struct cool_walk walk, count;
     struct list stripes;
     unsigned stripe_count;
-    uint64_t busy, lost; /* chunks that stay warm */
+    uint64_t busy, lost;            /* chunks that stay warm */
+    uint64_t given_ms, given_bytes; /* the parts of the last try */
 };
 
 /* ---- stripes in hand ---- */
@@ -199,6 +200,12 @@ static bool is_being_made(const struct metaserver *m, const struct chunk_id *id)
     return false;
 }
 
+/* The targets keep the rate only within a part: each task begins with a full bucket. */
+static bool is_too_early(const struct cooling *c, uint64_t rate)
+{
+    return rate != 0 && loop_now_ms() - c->given_ms < c->given_bytes * 1000 / rate;
+}
+
 static void make(struct metaserver *m, struct stripe *s)
 {
     const struct shard *shard = shard_of(m, s);
@@ -215,8 +222,10 @@ static void make(struct metaserver *m, struct stripe *s)
         drop(m, s);
         return;
     }
-    if (is_being_made(m, &s->chunk.id))
+    if (is_too_early(s->of, job->rate_max) || is_being_made(m, &s->chunk.id)) {
+        s->reason = s->tries == 0 ? 0 : s->reason; /* it only waits for its turn */
         return;
+    }
     int status = copy_tasks_give_parts(&m->copies->tasks, fs_shard_table(m->fs), &task, s->tries,
                                        job->rate_max);
     s->reason = status == -ERR_UNAVAILABLE  ? JOB_NO_SOURCE
@@ -229,12 +238,16 @@ static void make(struct metaserver *m, struct stripe *s)
     s->epoch = shard->epoch;
     s->made = 0;
     s->tries++;
+    s->of->given_ms = loop_now_ms();
+    s->of->given_bytes =
+        (uint64_t)s->chunk.length * layout_copies(s->rule.layout) / layout_needed(s->rule.layout);
 }
 
 /* Each try reads another replica. So the chunk stays warm only if all have lost bytes. */
 static void try_failed(struct metaserver *m, struct stripe *s, uint32_t error)
 {
     bool is_damaged = error == ERR_LOST_CHUNK || error == ERR_CORRUPT;
+    s->of->given_bytes = 0; /* or one stripe that keeps failing could take all turns */
     put_off(m, s, STRIPE_SEALED,
             is_damaged              ? JOB_LOST
             : error == ERR_NO_SPACE ? JOB_NO_ROOM

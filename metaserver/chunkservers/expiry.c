@@ -191,24 +191,35 @@ static void add_cost(struct expiry *e, const struct fs_trashed *file, uint32_t t
     bytes_append(&e->costs, &cost, sizeof cost);
 }
 
+/* E18: a cold chunk frees the disks of its parts. */
+static uint8_t layout_of_chunk(struct metaserver *m, const struct fs_trashed *file,
+                               const struct chunk_id *id)
+{
+    uint8_t cold = fs_chunk_cold(meta_view(m), id).layout;
+    return cold != 0 ? cold : file->layout;
+}
+
 static void add_costs(struct metaserver *m, const struct fs_trashed *file)
 {
     const struct shard_table *t = fs_shard_table(m->fs);
     struct chunk_id id;
-    if (file->chunk_count > PLACED_CHUNKS_MAX) {
+    if (file->chunk_count > PLACED_CHUNKS_MAX &&
+        fs_next_chunk(meta_view(m), file->inode, 0, &id) == 0) {
+        uint8_t layout = layout_of_chunk(m, file, &id); /* the first stands for all */
         unsigned count = 0;
         for (unsigned i = 0; i < t->target_count; i++)
-            count += t->targets[i].disk_class == layout_class(file->layout);
+            count += t->targets[i].disk_class == layout_class(layout);
         for (unsigned i = 0; i < t->target_count; i++)
-            if (t->targets[i].disk_class == layout_class(file->layout))
+            if (t->targets[i].disk_class == layout_class(layout))
                 add_cost(m->expiry, file, t->targets[i].id,
-                         (double)file->chunk_count * layout_copies(file->layout) / count);
+                         (double)file->chunk_count * layout_copies(layout) / layout_needed(layout) /
+                             count);
         return;
     }
     for (uint32_t n = 0, from = 0;
          n < file->chunk_count && fs_next_chunk(meta_view(m), file->inode, from, &id) == 0;
          n++, from = id.index + 1) {
-        uint8_t cold = fs_chunk_cold(meta_view(m), &id).layout, layout = cold ? cold : file->layout;
+        uint8_t layout = layout_of_chunk(m, file, &id);
         const struct shard *s =
             shard_table_shard(t, layout, ring_shard_of_chunk(id.inode, id.index, t->shard_count));
         for (unsigned i = 0; s && i < layout_copies(layout); i++)

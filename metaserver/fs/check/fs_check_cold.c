@@ -2,6 +2,7 @@
 #include <string.h>
 
 #include "metaserver/fs/check/fs_check_private.h"
+#include "metaserver/fs/snapshots/history.h"
 
 static int see_sealed(struct walk *w, struct slice key, struct slice value)
 {
@@ -12,7 +13,8 @@ static int see_sealed(struct walk *w, struct slice key, struct slice value)
     if (cold_unpack(key, value, &c) != 0 || fs_find_chunk(w->view, &c.id) != 0)
         return WRONG(w, "sealed chunk of inode %llu: unreadable, or of no file", inode);
     if (inode_get(w->view, c.id.inode, &i) == 0 && chunk_get(w->view, &i, c.id.index, &slot) == 0 &&
-        slot.generation == c.id.generation && !slot_is_frozen(&i, &slot))
+        slot.generation == c.id.generation && !slot_is_frozen(&i, &slot) &&
+        !inode_is_due(w->view, &w->state.history, &i))
         return WRONG(w, "sealed chunk of inode %llu is not frozen", inode);
     if (c.cold.layout == 0)
         return 0;

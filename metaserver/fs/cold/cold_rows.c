@@ -74,12 +74,12 @@ bool sealed_any_of(struct fs_view *v, uint64_t inode)
     return row_seek(v, key_of_u64(TABLE_SEALED, inode), 9, &key, &value) != -ERR_NO_ENTRY;
 }
 
-/* A snapshot's inode is older than the freeze. */
+/* Also a slot that is not frozen may be cold: its file is due, and a clone of its snapshot has
+ * cooled. */
 void slot_find_cold(struct fs_view *v, const struct inode *i, struct rec_chunk_slot *slot)
 {
     struct chunk_id id = slot_chunk(i->number, slot);
-    bool may_be_cold = slot->generation != 0 && (v->as_of != 0 || slot_is_frozen(i, slot));
-    slot->cold = may_be_cold ? fs_chunk_cold(v, &id) : (struct cold){0};
+    slot->cold = slot->generation != 0 ? fs_chunk_cold(v, &id) : (struct cold){0};
 }
 
 bool fs_has_cold(struct fs_view *v, uint64_t inode)

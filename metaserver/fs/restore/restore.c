@@ -229,12 +229,17 @@ static int follow_cold(struct op *o, const struct fs_found_cold *found, size_t c
 
 /* ---- silent disks ---- */
 
+/* The chunk may have cooled since the backup, into any table. */
 static bool is_silent(const struct fs *fs, const struct layout_set *silent, const struct inode *i,
                       const struct rec_chunk_slot *slot)
 {
     struct chunk_id id = slot_chunk(i->number, slot);
-    return layout_set_has(silent[ring_shard_of_chunk(id.inode, id.index, fs->table.shard_count)],
-                          i->layout);
+    struct layout_set its = silent[ring_shard_of_chunk(id.inode, id.index, fs->table.shard_count)];
+    TABLE_EACH(layout)
+        if (layout_set_has(its, layout) &&
+            (layout == i->layout || (layout_is_cold(layout) && slot->length >= COLD_BYTES_MIN)))
+            return true;
+    return false;
 }
 
 static bool is_doubtful(struct op *o, const struct layout_set *silent, const struct inode *i)

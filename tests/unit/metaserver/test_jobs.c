@@ -408,6 +408,25 @@ static void lost_copiers_are_found(void)
     stop();
 }
 
+/* E22: the member that is away may have newer bytes. */
+static void no_parts_beside_a_witness(void)
+{
+    const uint8_t code = layout_of_code(CLASS_DEFAULT, 2, 1);
+    struct copy_task task = {.ask = {.id = {1, 0, 1}, .layout = COPIES, .new_layout = code}};
+    start();
+    CU_ASSERT_EQUAL(APPLY(&m, shards_form, .layout = code), 0);
+    const struct shard_table *t = fs_shard_table(m.fs);
+    struct slot *late = &t->shards[COPIES][ring_shard_of_chunk(1, 0, SHARDS)].slot[1], was = *late;
+    copy_tasks_begin(&tasks, 7);
+    late->state = SLOT_OFFLINE;
+    CU_ASSERT_EQUAL(copy_tasks_give_parts(&tasks, t, &task, 0, 0), 0);
+    late->marks = SLOT_WITNESS;
+    CU_ASSERT_EQUAL(copy_tasks_give_parts(&tasks, t, &task, 0, 0), -ERR_UNAVAILABLE);
+    *late = was;
+    copy_tasks_release(&tasks);
+    stop();
+}
+
 /* Each try of a file has a generation that is FS_MOVE_STEP higher. */
 static void retries_read_each_copy(void)
 {
@@ -441,6 +460,7 @@ int main(int argc, char **argv)
                            {"copying_is_shared", copying_is_shared},
                            {"copying_is_paced", copying_is_paced},
                            {"retries_read_each_copy", retries_read_each_copy},
+                           {"no_parts_beside_a_witness", no_parts_beside_a_witness},
                            {"limit_is_halved", limit_is_halved},
                            {"lost_copiers_are_found", lost_copiers_are_found},
                            CU_TEST_INFO_NULL};

@@ -96,6 +96,30 @@ static void below_k_no_slot_is_given_away(void)
     finish();
 }
 
+/* E16: all stripes have three parts in sync, and their fills wait. A warm shard still gets its
+ * copy. */
+static void waiting_fills_stop_no_repair(void)
+{
+    start(9);
+    layout_set_add(&l.options.layouts_wanted, 2);
+    pass(1, NULL);
+    for (uint32_t i = 0; i < SHARDS; i++)
+        for (unsigned k = 0; k < 3; k++)
+            l.f.table.shards[CODE][i].slot[k].state = SLOT_SYNCING;
+    for (unsigned i = 0; i < 9; i++) /* many small slots would move at a time */
+        l.views[i].figures.chunk_bytes = 30ull << 30;
+    const struct shard *warm = &l.f.table.shards[2][0];
+    const uint32_t dead[] = {warm->slot[0].target, 0};
+    unsigned step = 0;
+    for (; step < AN_HOUR && shard_has_member(warm, 2, dead[0], &(enum slot_state){0}); step++) {
+        leader_pass(&l, 30000, dead);
+        leader_plan(&l);
+        leader_apply(&l);
+    }
+    CU_ASSERT_TRUE(step * 30000 <= l.options.down_out_ms);
+    leader_release(&l);
+}
+
 static void a_drain_keeps_the_limit(void)
 {
     static struct drain_plan plan;
@@ -120,6 +144,7 @@ static void a_drain_keeps_the_limit(void)
     T(a_dead_host_keeps_its_slots)            \
     T(a_slot_without_a_place_stops_no_repair) \
     T(below_k_no_slot_is_given_away)          \
+    T(waiting_fills_stop_no_repair)           \
     T(a_drain_keeps_the_limit)
 static CU_TestInfo tests[] = {
 #define T(name) {#name, name},

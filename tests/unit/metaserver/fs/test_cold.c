@@ -166,12 +166,28 @@ static void a_leftover_part_is_no_successor(void)
     end();
 }
 
+/* E17: a code is no table for a file, and a slot with the index of a part never cools. */
+static void clients_name_no_part(void)
+{
+    begin();
+    CU_ASSERT_EQUAL(APPLY(&m, job_end, job), 0);
+    CU_ASSERT_NOT_EQUAL(APPLY(&m, job_start, .kind = JOB_COPIES, .inode = file, .copies = CODE,
+                              .by = S("root"), .path = S("/")),
+                        0);
+    struct rec_chunk_slot slot = {.generation = 1, .length = LENGTH, .blocks = LENGTH / BLOCK_SIZE};
+    CU_ASSERT_TRUE(slot_may_cool(&slot));
+    slot.index = part_id(&(struct chunk_id){file, 0, 1}, CODE, 1).index;
+    CU_ASSERT_FALSE(slot_may_cool(&slot));
+    end();
+}
+
 #define TESTS(T)                                 \
     T(only_unchanged_bytes_are_sealed)           \
     T(a_commit_needs_the_makers_in_sync)         \
     T(a_copy_of_deleted_replicas_does_not_count) \
     T(nothing_cools_while_deletes_are_held)      \
     T(a_cold_chunk_keeps_its_table)              \
+    T(clients_name_no_part)                      \
     T(a_leftover_part_is_no_successor)
 CU_TestInfo cold_tests[] = {
 #define T(name) {#name, name},
