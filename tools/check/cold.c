@@ -65,7 +65,7 @@ static int count_parts(struct disks *d, uint32_t target, uint8_t layout, uint32_
     return status;
 }
 
-static int find_sound_in(struct disks *d, uint8_t layout, uint32_t shard, struct map *sound)
+static int measure_in(struct disks *d, uint8_t layout, uint32_t shard, struct map *good_ends)
 {
     const struct shard *s = shard_table_shard(&d->table, layout, shard);
     struct map counts = {0};
@@ -75,19 +75,20 @@ static int find_sound_in(struct disks *d, uint8_t layout, uint32_t shard, struct
             status = count_parts(d, s->slot[i].target, layout, shard, &counts);
     MAP_EACH(e, &counts) {
         const struct stripe_count *count = e->value;
-        if (__builtin_popcount(count->parts) >= layout_needed(layout))
-            (void)map_put_bytes(sound, slice_of(e->bytes, e->key), sound);
+        uintptr_t end =
+            __builtin_popcount(count->parts) >= layout_needed(layout) ? count->cold.length : 0;
+        (void)map_put_bytes(good_ends, slice_of(e->bytes, e->key), (void *)(end + 1));
     }
     map_release_and_free(&counts);
     return status;
 }
 
-int cold_find_sound(struct disks *d, uint32_t shard, struct map *sound)
+int cold_measure_shard(struct disks *d, uint32_t shard, struct map *good_ends)
 {
     int status = 0;
     TABLE_EACH(layout)
         if (status == 0 && layout_is_cold(layout) && d->table.shards[layout])
-            status = find_sound_in(d, layout, shard, sound);
+            status = measure_in(d, layout, shard, good_ends);
     return status;
 }
 

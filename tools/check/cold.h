@@ -7,9 +7,10 @@
 
 struct chunk_report;
 
-/* Adds to `sound`, by their ids, the cold chunks of this shard number that have k parts without a
- * flaw, as the disks' indexes tell. Errors are those of disks_ask. */
-int cold_find_sound(struct disks *d, uint32_t shard, struct map *sound);
+/* Maps the id of each cold chunk of this shard number to 1 + the bytes that it surely has: its
+ * length if it has k parts without a flaw, as the disks' indexes tell, and else none. Errors are
+ * those of disks_ask. */
+int cold_measure_shard(struct disks *d, uint32_t shard, struct map *good_ends);
 
 /* Fills in the report of a cold chunk: each part, and as its one copy what a reader gets. With
  * fewer than k flawless parts a member reads all of it. Errors are those of disks_ask. */

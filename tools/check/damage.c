@@ -21,12 +21,18 @@ struct shard_walk {
     struct chunk_version *versions; /* at the first copy */
     struct map *doubtful;           /* inode -> anything but NULL */
     bool is_down;
-    struct map sound; /* ids of cold chunks, which need no replicas */
+    struct map cold; /* of cold_measure_shard. The replicas of these prove nothing */
 };
+
+/* 0 if the chunk is warm. After a restore, a cold one may be shorter than its slot. */
+static uintptr_t cold_end_of(const struct shard_walk *w, size_t at)
+{
+    return (uintptr_t)map_get_bytes(&w->cold, slice_of(&w->chunks[at].id, sizeof w->chunks[at].id));
+}
 
 static void doubt(struct shard_walk *w, size_t at)
 {
-    if (!map_get_bytes(&w->sound, slice_of(&w->chunks[at].id, sizeof w->chunks[at].id)))
+    if (cold_end_of(w, at) <= w->chunks[at].length)
         (void)map_put(w->doubtful, w->chunks[at].file, w->doubtful);
 }
 
@@ -75,7 +81,7 @@ static int compare_shard(struct disks *d, void *arg)
 {
     struct shard_walk *w = arg;
     struct chain_view chain;
-    int status = cold_find_sound(d, w->chunks->shard, &w->sound);
+    int status = cold_measure_shard(d, w->chunks->shard, &w->cold);
     w->is_down = !disks_chain(d, w->chunks->layout, w->chunks->shard, &chain);
     for (unsigned i = 0; status == 0 && !w->is_down && i < chain.reader_count; i++)
         status = compare_copy(d, w, chain.reader[i], i == 0);
@@ -94,11 +100,12 @@ static int compare_shards(struct disks *d, const struct spool *s, struct map *do
                                .versions = xcalloc(end - first, sizeof *w.versions),
                                .doubtful = doubtful};
         status = disks_persist(d, compare_shard, &w);
-        for (size_t at = 0; (status == -ERR_UNAVAILABLE || w.is_down) && at < w.count; at++)
-            doubt(&w, at);
+        for (size_t at = 0; at < w.count; at++)
+            if (status == -ERR_UNAVAILABLE || w.is_down || cold_end_of(&w, at) != 0)
+                doubt(&w, at);
         status = status == -ERR_UNAVAILABLE ? 0 : status;
         free(w.versions);
-        map_release(&w.sound);
+        map_release(&w.cold);
     }
     return status;
 }

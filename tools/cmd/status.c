@@ -28,7 +28,7 @@ static void print_checked(const struct msg_status_r *s, const struct health_repo
         (void)printf("   files: not yet\n");
 }
 
-static void print_cold(const struct msg_status_r *s)
+static void print_cold(const struct msg_status_r *s, const struct health_report *r)
 {
     char a[TEXT_SIZE], b[TEXT_SIZE], c[TEXT_SIZE];
     if (s->cold_bytes == 0)
@@ -39,9 +39,10 @@ static void print_cold(const struct msg_status_r *s)
     if (s->cold_spare < 0)
         (void)printf("         the weakest stripe cannot be read\n");
     else
-        (void)printf("         the weakest stripe survives the loss of %lld more %s\n",
+        (void)printf("         the weakest stripe survives the loss of %lld more %s%s\n",
                      (long long)s->cold_spare,
-                     text_plural((uint64_t)s->cold_spare, "disk", "disks"));
+                     text_plural((uint64_t)s->cold_spare, "disk", "disks"),
+                     r->figures.lost_chunks > 0 ? ", but for what is lost" : "");
 }
 
 static void print_trash(const struct msg_status_r *s)
@@ -205,7 +206,7 @@ static void print_status(struct blocking_client *client, const struct msg_status
                  text_plural(f->resync_chunks, "chunk", "chunks"), text_count(f->crc_errors, c),
                  text_count(f->blocks_repaired, d));
     print_checked(s, r);
-    print_cold(s);
+    print_cold(s, r);
     print_trash(s);
     print_snapshots(client, s);
     print_backups(s);

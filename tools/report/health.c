@@ -231,7 +231,9 @@ void health_judge_jobs(const struct msg_status_r *s, const struct msg_job_list_r
                 "JOB_BLOCKED  %s (%.80s): %s %s cannot proceed; why: cairn job show %s --blocked",
                 job_name(job.kind, job.job, name),
                 /* Users choose paths, and one could pass for advice. */
-                job.kind == JOB_COPIES ? "replicas" : job_what(s, &job, what),
+                job.kind != JOB_COPIES                               ? job_what(s, &job, what)
+                : job.goal == GOAL_COOL || job.goal == GOAL_COOL_ALL ? "cooling"
+                                                                     : "replicas",
                 text_count(blocked, count), job.kind == JOB_COPIES ? "files" : "shards", name);
     }
 }
@@ -254,6 +256,26 @@ static void judge_waiting(const struct msg_status_r *s, struct health_report *r)
             health_share(s, s->shards_waiting, count),
             targets_text(s, bytes_slice(&awaited), names));
     bytes_release(&awaited);
+}
+
+/* A disk that was given up keeps its cold slots until there is a place for them. */
+static void judge_unavailable(const struct msg_status_r *s, struct health_report *r)
+{
+    struct rec_target_status t;
+    char share[TEXT_SIZE];
+    bool may_return = false, is_given_up = false;
+    for (struct slice cursor = s->targets.raw; rec_target_status_next(&cursor, &t);) {
+        is_given_up = is_given_up || (t.slots > 0 && t.state == TARGET_OUT);
+        may_return = may_return || (t.slots > 0 && t.state != TARGET_OUT && t.state != TARGET_UP);
+    }
+    if (s->shards_unavailable > s->shards_waiting)
+        add(r, HEALTH_ERR, "UNAVAILABLE  %s %s",
+            health_share(s, s->shards_unavailable - s->shards_waiting, share),
+            is_given_up && !may_return
+                ? "has too few parts, since their disks were forgotten; add disks; which files: "
+                  "cairn damage ls"
+                : "has its last good copy on a disk that is away, so programs that need it wait, "
+                  "and then fail; start its server, or mount it again");
 }
 
 /* One weekly check may fail before that is an alarm. */
@@ -414,7 +436,9 @@ void health_judge(const struct msg_status_r *s, struct health_report *ret_report
     if (r->figures.lost_chunks)
         add(r, HEALTH_ERR, "LOST  %s %s bytes that no server %s; which files: cairn damage ls",
             text_count(r->figures.lost_chunks, count),
-            text_plural(r->figures.lost_chunks, "chunk has", "chunks have"),
+            s->cold_bytes > 0
+                ? text_plural(r->figures.lost_chunks, "chunk or part has", "chunks or parts have")
+                : text_plural(r->figures.lost_chunks, "chunk has", "chunks have"),
             s->shards_under + s->shards_unavailable > 0
                 ? "in sync has, reading them is an error; start all servers first, one may have "
                   "them"
@@ -422,12 +446,7 @@ void health_judge(const struct msg_status_r *s, struct health_report *ret_report
                   "them, also with cairn trash purge");
     judge_files(s, r);
     judge_waiting(s, r);
-    if (s->shards_unavailable > s->shards_waiting)
-        add(r, HEALTH_ERR,
-            "UNAVAILABLE  %s has its last good copy on a disk that is away, so programs that need "
-            "it "
-            "wait, and then fail; start its server, or mount it again",
-            health_share(s, s->shards_unavailable - s->shards_waiting, count));
+    judge_unavailable(s, r);
     judge_unformed(s, r);
     if (s->slots_no_room)
         add(r, HEALTH_WARN,

@@ -165,6 +165,10 @@ static void judge_disk(const struct msg_status_r *s, const struct rec_target_sta
         place = slice_str("DIRECTORY");
     if (!has_failed && t->admin == TARGET_MAINTENANCE)
         judge_maintenance(t, name, "", r);
+    else if (!has_failed && is_anything_lost(s))
+        add(r, name, HEALTH_WARN, true,
+            "DISK_DOWN  %s is away, but its server is up; %s; mount it again", disk_phrase(t, disk),
+            rebuild_phrase(s, t, rebuild));
     else
         add(r, name, HEALTH_WARN, true,
             "%s  %s %s; %s; mount %sa new disk, and run on its server: sudo cairn target replace "
