@@ -1,6 +1,8 @@
 /* The loss of the metadata, and what docs/internals/backup.md promises of its return. A disaster
  * strikes when the other rows have ended and the workloads still run. It ends the era. */
 #include "config.h"
+#include "tests/sim/cluster/disasters.h"
+
 #include <inttypes.h>
 #include <signal.h>
 #include <stdio.h>
@@ -335,6 +337,12 @@ static struct past restore_backup(const struct backup *b)
     server->meta_id = ++site.last_meta_id;
     revive(server, b, true, &past);
     return past;
+}
+
+void disaster_restore(const struct backup *b)
+{
+    site.is_calm = false;
+    (void)restore_backup(b);
 }
 
 /* All metaservers are lost. The operator takes any backup. */

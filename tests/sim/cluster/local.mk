@@ -30,7 +30,10 @@ tests_sim_sim_cluster_SOURCES = \
     %D%/actions_snapshots.c %D%/actions_snapshots.h \
     %D%/counts.c %D%/counts.h %D%/counts.tbl \
     %D%/daemon.c \
-    %D%/disasters.c \
+    %D%/disasters.c %D%/disasters.h \
+    %D%/drill.c %D%/drill.h \
+    %D%/drills_cold.c \
+    %D%/drills_loss.c \
     %D%/faults.c %D%/faults.h \
     %D%/fill.c \
     %D%/main.c \

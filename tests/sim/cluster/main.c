@@ -37,7 +37,8 @@ static double cpu_s(int whose)
 
 static void print_failure(const char *why)
 {
-    static const char *const variables[] = {"LENGTH", "AIM", "ONLY", "OFF", "STRICT", "FILL"};
+    static const char *const variables[] = {"LENGTH", "AIM",  "ONLY", "OFF",
+                                            "STRICT", "FILL", "DRILL"};
     (void)printf("not ok sim/cluster seed=%" PRIu64 ": ", story.seed);
     if (!has_crashed)
         (void)printf("at %.3f s: ", (double)world_now_us() / SECOND);
@@ -96,6 +97,7 @@ static void run_seed(void)
     bool was_cut = story.cut != 0;
     world_run(story.seed,
               getenv("FILL")     ? story_fill
+              : story.drill      ? story_drill
               : story.stride > 0 ? story_aim
                                  : story_storm,
               &story);
@@ -147,7 +149,8 @@ int main(int argc, char **argv)
     story = (struct story){.seed = first,
                            .length_us = setting("LENGTH", LENGTH_S, 1) * SECOND,
                            .cut = (unsigned)setting("CUT", 0, 0),
-                           .stride = stride};
+                           .stride = stride,
+                           .drill = getenv("DRILL")};
     if (stride > SCENE_CALLS || story.cut > (stride > 0 ? SCENE_CALLS : 0)) {
         (void)fprintf(stderr, "AIM and CUT are at most %d, and CUT needs AIM\n", SCENE_CALLS);
         return 2;

@@ -175,6 +175,8 @@ static void attach(struct drive *drive, struct machine *m, struct disk *disk, un
 
 static uint8_t next_class(const struct machine *server)
 {
+    if (site.shape.drives != 0)
+        return drive_count(server) + 1 == site.shape.drives ? site.second_class : CLASS_DEFAULT;
     if (site.second_class == CLASS_DEFAULT || class_count(server, CLASS_DEFAULT) == 0)
         return CLASS_DEFAULT;
     return class_count(server, site.second_class) == 0 || world_one_in(3) ? site.second_class
@@ -186,8 +188,9 @@ static struct drive *mount_drive(struct machine *server, uint8_t disk_class)
     char path[TEXT_SIZE];
     struct drive *drive = server->drives;
     /* Less than 2 GiB ends write-behind. */
-    struct disk *disk =
-        disk_create(site.has_small_disks ? world_between(24, 96) * MIB : world_between(2, 8) * GIB);
+    struct disk *disk = disk_create(site.has_small_disks     ? world_between(24, 96) * MIB
+                                    : site.shape.drives != 0 ? 4 * GIB
+                                                             : world_between(2, 8) * GIB);
     while (drive->disk)
         CHECK(++drive < server->drives + DRIVES_MAX);
     attach(drive, server, disk, ++server->last_drive_number);
@@ -380,6 +383,19 @@ static void draw_codes(void)
     site.codes[1] = site.codes[0] != 0 && world_one_in(3) ? draw_code() : 0;
 }
 
+/* Returns the number of servers. */
+static unsigned take_shape(void)
+{
+    site.replicas = site.replicas_max = site.shape.replicas;
+    site.second_class = site.shape.second_class;
+    site.meta_count = 1;
+    site.is_nearly_full = false;
+    site.short_us = 0;
+    drawn.shards = 8;
+    drawn.down_out_s = 40;
+    return site.shape.servers;
+}
+
 static void draw(bool is_small)
 {
     static const unsigned replicas[] = {1, 2, 2, 2, 2, 3, 3}, down_outs_s[] = {15, 40, 120, 600};
@@ -396,9 +412,12 @@ static void draw(bool is_small)
     drawn.checkpoint_s = (unsigned)world_between(10, 300);
     if (!is_small && !site.has_small_disks && world_one_in(2))
         site.second_class = (uint8_t)world_between(CLASS_DEFAULT + 1, CLASS_COUNT - 1);
+    if (site.shape.servers != 0)
+        servers = take_shape();
     site.admin = make_host("adm");
     for (unsigned i = 0; i < servers; i++) {
-        struct machine *server = make_server((unsigned)world_between(1, drives_max), NULL);
+        struct machine *server = make_server(
+            site.shape.drives ? site.shape.drives : (unsigned)world_between(1, drives_max), NULL);
         site.servers[site.server_count++] = server;
         drawn.initial_targets += drive_count(server);
         for (struct drive *d = server->drives; d < server->drives + DRIVES_MAX; d++)

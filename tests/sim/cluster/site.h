@@ -63,7 +63,14 @@ struct machine {
     uint64_t silenced_us;     /* when such a fault last ended */
 };
 
+/* A site with equal servers and disks, and with few shards. */
+struct shape {
+    unsigned servers, drives, replicas;
+    uint8_t second_class; /* of the last disk of each server */
+};
+
 extern struct site {
+    struct shape shape; /* set before site_found; zero = by lot */
     struct machine *servers[SERVERS_MAX], *clients[CLIENTS_MAX];
     unsigned server_count, client_count;
     struct host *admin;    /* the operator's; no fault stops it */

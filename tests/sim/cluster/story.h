@@ -10,6 +10,7 @@ enum { SCENE_CALLS = 150 }; /* of story_aim, to the disks of all servers */
 struct story {
     uint64_t seed;
     uint64_t length_us; /* of the faults of story_storm */
+    const char *drill;  /* for story_drill: a name, or "all" */
     /* For story_aim. Calls to the disks are numbered from 1. */
     unsigned cut;    /* the one call at which the power is cut; 0 = see `stride` */
     unsigned stride; /* a cut at one of so many calls, each in a forked process */
@@ -21,6 +22,9 @@ void story_storm(void *story);
 void story_aim(void *story);
 /* Fills a cluster of small, unequal disks, and compares what fits with what df has promised. */
 void story_fill(void *story);
+
+/* Stages one hazard (drill.h). */
+void story_drill(void *story);
 
 /* Of main.c: forks. The child gets false, and runs to the end of its story. The parent gets true
  * when the child has succeeded; else it ends, too. */

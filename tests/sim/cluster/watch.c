@@ -17,6 +17,7 @@ struct watch watch;
 static struct map lost_sessions, moved_files;
 static struct bytes forgot_us[SHARD_COUNT_MAX]; /* by shard, of all tables: the times */
 static uint64_t changed_us[TARGET_COUNT_MAX];   /* by target id */
+static uint64_t activated_us[TARGET_COUNT_MAX]; /* the same: when its last drain has ended */
 
 bool watch_is_session_lost(uint64_t session)
 {
@@ -265,8 +266,10 @@ static void judge_nearness(const struct shard_table *t, unsigned copies, uint32_
     note_shard(t, "before", before, copies);
     note_shard(t, "after", s, copies);
     const struct target *better = better_target(t, s, copies);
+    /* A plan for a drain may land just behind its cancel. */
     bool is_balance = before && before->move.incoming == 0 && s->move.incoming != 0 &&
-                      shard_table_target(t, s->move.outgoing)->admin != TARGET_DRAINING;
+                      shard_table_target(t, s->move.outgoing)->admin != TARGET_DRAINING &&
+                      activated_us[s->move.outgoing] + SECOND < world_now_us();
     excuse(before && has_kept_both_ends(before, s, copies) ? EXCUSE_nearer_for_a_copy
            : before && has_given_back(before, s, copies)   ? EXCUSE_nearer_for_a_witness
            : better || is_balance                          ? NO_DOUBT
@@ -330,9 +333,13 @@ static void see_table(const struct shard_table *t, bool follows)
     struct err_text why = {""};
     if (shard_table_check(t, &why) != 0)
         world_fail("the shard table is broken: %s", why.text);
-    for (const struct target *x = t->targets; x < t->targets + t->target_count; x++)
+    for (const struct target *x = t->targets; x < t->targets + t->target_count; x++) {
+        const struct target *was = shard_table_target(&watch.table, x->id);
         if (x->changed_version == t->version)
             changed_us[x->id] = world_now_us();
+        if (was && was->admin == TARGET_DRAINING && x->admin != TARGET_DRAINING)
+            activated_us[x->id] = world_now_us();
+    }
     TABLE_EACH(layout)
         for (uint32_t i = 0; follows && t->shards[layout] && i < t->shard_count; i++) {
             const struct shard *before = shard_table_shard(&watch.table, layout, i);

@@ -1,0 +1,259 @@
+#include "config.h"
+#include "tests/sim/cluster/drill.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/base/stripe.h"
+#include "common/base/xalloc.h"
+#include "tests/sim/cluster/story.h"
+#include "tests/sim/cluster/verdict.h"
+#include "tests/sim/cluster/watch.h"
+#include "tests/world/files.h"
+
+enum { PIECE_BYTES = 1 << 20 };
+
+/* ---- samples ---- */
+
+static void must_call(struct call *call)
+{
+    if (mount_call(site.clients[0], call) != 0)
+        world_fail("%s %s fails with %s", mount_call_name(call), call->name ? call->name : "",
+                   err_name(call->status));
+}
+
+/* Follows the path but for its last name, which it returns. */
+static const char *find_parent(char *path, uint64_t *ret_dir)
+{
+    *ret_dir = ROOT_INODE;
+    while (strchr(path, '/')) {
+        struct call *lookup = CALL(lookup, .inode = *ret_dir, .name = strsep(&path, "/"));
+        must_call(lookup);
+        *ret_dir = lookup->attr.inode;
+    }
+    return path;
+}
+
+static void draw_bytes(uint8_t *into, uint64_t size)
+{
+    change_fill(&(struct change){.to = size, .seed = world_below(UINT64_MAX)}, 0, into, size);
+}
+
+struct sample sample_at(const struct sample *of, const char *path)
+{
+    char names[TEXT_SIZE];
+    struct sample s = {.size = of->size, .data = memcpy(xmalloc(of->size), of->data, of->size)};
+    (void)snprintf(s.path, sizeof s.path, "%s", path);
+    (void)snprintf(names, sizeof names, "%s/", path);
+    (void)find_parent(names, &s.inode);
+    return s;
+}
+
+struct sample sample_put(const char *path, uint64_t size)
+{
+    struct sample s = {.size = size, .data = xmalloc(size)};
+    draw_bytes(s.data, size);
+    files_write(site.admin, "/tmp/source", slice_of(s.data, size));
+    insist(GOOD, "cp /tmp/source cairn:/%s", path);
+    struct sample put = sample_at(&s, path);
+    free(s.data);
+    return put;
+}
+
+struct sample sample_clone(const struct sample *of, const char *path)
+{
+    char names[TEXT_SIZE];
+    struct call *create = CALL(create, .flags = OPEN_WRITE | OPEN_EXCLUSIVE);
+    (void)snprintf(names, sizeof names, "%s", path);
+    create->name = find_parent(names, &create->inode);
+    must_call(create);
+    struct handle source = sample_open(of, OPEN_READ);
+    must_call(CALL(clone, .handle = create->handle, .source = source, .size = of->size));
+    EXPECT(sample_sync(create->handle) == 0);
+    sample_close(source);
+    sample_close(create->handle);
+    return sample_at(of, path);
+}
+
+struct handle sample_open(const struct sample *s, uint32_t flags)
+{
+    struct call *open = CALL(open, .inode = s->inode, .flags = flags);
+    must_call(open);
+    return open->handle;
+}
+
+void sample_close(struct handle handle)
+{
+    (void)mount_call(site.clients[0], CALL(flush, .handle = handle));
+    must_call(CALL(release, .handle = handle));
+}
+
+int sample_write(struct sample *s, struct handle handle, uint64_t offset, uint64_t size)
+{
+    draw_bytes(s->data + offset, size);
+    return mount_call(site.clients[0], CALL(write, .handle = handle, .offset = offset, .size = size,
+                                            .data = s->data + offset));
+}
+
+int sample_sync(struct handle handle)
+{
+    return mount_call(site.clients[0], CALL(fsync, .handle = handle));
+}
+
+int sample_read(const struct sample *s, struct handle handle, uint64_t offset, uint64_t size)
+{
+    struct call *read = CALL(read, .inode = s->inode, .handle = handle, .offset = offset,
+                             .size = size, .data = xmalloc(size));
+    if (mount_call(site.clients[0], read) == 0 &&
+        (read->size != size || memcmp(read->data, s->data + offset, size) != 0))
+        world_fail("%s has wrong bytes behind %" PRIu64, s->path, offset);
+    free(read->data);
+    return read->status;
+}
+
+void sample_check(const struct sample *s)
+{
+    struct handle handle = sample_open(s, OPEN_READ);
+    for (uint64_t at = 0; at < s->size; at += PIECE_BYTES) {
+        int status =
+            sample_read(s, handle, at, s->size - at < PIECE_BYTES ? s->size - at : PIECE_BYTES);
+        if (status != 0)
+            world_fail("%s cannot be read at %" PRIu64 ": %s", s->path, at, err_name(status));
+    }
+    sample_close(handle);
+}
+
+/* ---- places ---- */
+
+struct search {
+    uint64_t inode;
+    bool is_cold;
+    struct drive *drive;
+    struct places found;
+};
+
+static void note_place(void *arg, const char *path)
+{
+    struct search *s = arg;
+    struct chunk_id id;
+    uint8_t layout = watch_layout_of(path);
+    if (layout == 0 || layout_is_cold(layout) != s->is_cold ||
+        chunk_id_parse(strrchr(path, '/') + 1, &id) != 0 ||
+        (s->inode != 0 && id.inode != s->inode) || s->found.count++ >= PLACES_MAX)
+        return;
+    struct place *p = &s->found.at[s->found.count - 1];
+    for (; p > s->found.at && p[-1].part > part_number(&id); p--)
+        *p = p[-1];
+    *p = (struct place){.drive = s->drive, .part = part_number(&id)};
+    (void)snprintf(p->path, sizeof p->path, "%s", path);
+}
+
+static struct places find_places(uint64_t inode, bool is_cold)
+{
+    char top[TEXT_SIZE];
+    struct search s = {.inode = inode, .is_cold = is_cold};
+    for (unsigned i = 0; i < site.server_count * DRIVES_MAX; i++) {
+        s.drive = &site.servers[i / DRIVES_MAX]->drives[i % DRIVES_MAX];
+        (void)snprintf(top, sizeof top, "/mnt/d%u", s.drive->number);
+        if (s.drive->disk)
+            files_walk(s.drive->machine->host, top, note_place, &s);
+    }
+    return s.found;
+}
+
+struct places parts_of(uint64_t inode)
+{
+    return find_places(inode, true);
+}
+
+struct places replicas_of(uint64_t inode)
+{
+    return find_places(inode, false);
+}
+
+void spoil_block(const struct place *p, uint64_t block)
+{
+    struct host *host = p->drive->machine->host;
+    uint64_t at = (block + 1) * BLOCK_SIZE;
+    if (layout_is_cold(watch_layout_of(p->path)))
+        at = (uint64_t)files_size(host, p->path) - at;
+    EXPECT(files_flip(host, p->path, at + world_below(BLOCK_SIZE), 1));
+    site.has_rotted = true;
+}
+
+/* ---- hands ---- */
+
+void cool_all(void)
+{
+    EXPECT(
+        run_on(
+            site.admin, 30 * MINUTE,
+            "cairn storage set cairn:/d --cold 4+2 --cold-disks default --after 0 --force --wait")
+            .status == EXIT_GOOD);
+    world_sleep_us(10 * SECOND);
+}
+
+void server_leaves(struct machine *server)
+{
+    server->daemons[CHUNKSERVER].kills++;
+    daemon_settle(&server->daemons[CHUNKSERVER]);
+}
+
+void server_returns(struct machine *server)
+{
+    server->daemons[CHUNKSERVER].kills--;
+    daemon_settle(&server->daemons[CHUNKSERVER]);
+}
+
+void lose_drive(struct drive *drive)
+{
+    site_drop_drive(drive);
+    insist(GOOD, "target forget %s.%u --data-loss --yes", drive->machine->host->name,
+           drive->number);
+}
+
+bool health_says(const char *text)
+{
+    return strstr(run_on(site.admin, MINUTE, "cairn health").text, text) != NULL;
+}
+
+void expect_sound(void)
+{
+    verdict_heals(site.has_gone_back);
+    insist(GOOD, "scrub --wait");
+    EXPECT(check_metadata() && !health_says("LOST"));
+}
+
+/* ---- the story ---- */
+
+/* "all": the seeds take turns. */
+static const struct drill *choose(const char *name, uint64_t seed)
+{
+    const struct drill *all[64];
+    unsigned count = 0;
+    for (const struct drill *const *table =
+             (const struct drill *[]){cold_drills, loss_drills, NULL};
+         *table; table++)
+        for (const struct drill *d = *table; d->name; d++)
+            if (strcmp(name, "all") == 0 || strcmp(name, d->name) == 0)
+                all[count++] = d;
+    if (count == 0)
+        world_fail("there is no drill %s", name);
+    return all[seed % count];
+}
+
+void story_drill(void *arg)
+{
+    const struct story *story = arg;
+    const struct drill *d = choose(story->drill, story->seed);
+    world_note("DRILL %s", d->name);
+    site.shape = d->shape;
+    site_found(false);
+    AWAIT(mount_is_up(site.clients[0]));
+    must_call(CALL(mkdir, .inode = ROOT_INODE, .name = "d"));
+    must_call(CALL(sync, .inode = ROOT_INODE));
+    d->play();
+    count_row(d->name);
+}

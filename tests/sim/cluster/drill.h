@@ -1,0 +1,92 @@
+/* Drills: each stages one hazard that the lottery meets too seldom, on a site of a fixed shape. The
+ * seed still draws all timing, and the oracles of the daemons and of the table stay on. Each
+ * function here fails the seed, or returns. */
+#ifndef CAIRN_TESTS_SIM_CLUSTER_DRILL_H
+#define CAIRN_TESTS_SIM_CLUSTER_DRILL_H
+
+#include "tests/sim/cluster/operator.h"
+#include "tests/sim/cluster/workload.h"
+
+struct drill {
+    const char *name;
+    void (*play)(void);
+    struct shape shape;
+};
+/* The numbers are servers, disks of each, and replicas. */
+#define DRILL(name, s, d, r)       \
+    {                              \
+#name, name,               \
+        {                          \
+            s, d, r, CLASS_DEFAULT \
+        }                          \
+    }
+/* Each table ends with a zeroed row. */
+extern const struct drill cold_drills[], loss_drills[];
+
+#define EXPECT(condition)                                                    \
+    do {                                                                     \
+        if (!(condition))                                                    \
+            world_fail("%s:%d: not so: %s", __FILE__, __LINE__, #condition); \
+    } while (0)
+/* With the operator's patience. */
+#define AWAIT(condition)                                    \
+    for (uint64_t since_us = world_now_us(); !(condition);) \
+    be_patient(since_us, "%s:%d: never so: %s", __FILE__, __LINE__, #condition)
+
+/* ---- samples: files of random bytes in cairn:/d, which exists ---- */
+
+struct sample {
+    char path[NAME_SIZE]; /* from the root */
+    uint64_t inode, size;
+    uint8_t *data; /* never freed */
+};
+
+/* With `cairn cp`, so it is synced. */
+struct sample sample_put(const char *path, uint64_t size);
+/* The same bytes under another path, which exists. */
+struct sample sample_at(const struct sample *of, const char *path);
+/* Makes a new file that shares the chunks. */
+struct sample sample_clone(const struct sample *of, const char *path);
+/* On the first client. */
+struct handle sample_open(const struct sample *s, uint32_t flags);
+void sample_close(struct handle handle);
+/* Writes new bytes there, also into s->data. Returns the status. */
+int sample_write(struct sample *s, struct handle handle, uint64_t offset, uint64_t size);
+int sample_sync(struct handle handle);
+/* Returns the status of the read. A wrong byte fails the seed. */
+int sample_read(const struct sample *s, struct handle handle, uint64_t offset, uint64_t size);
+/* Opens it, and reads all of it without an error. */
+void sample_check(const struct sample *s);
+
+/* ---- the files of a chunk on the disks ---- */
+
+enum { PLACES_MAX = 32 };
+struct places {
+    unsigned count;
+    struct place {
+        struct drive *drive;
+        char path[TEXT_SIZE];
+        unsigned part;
+    } at[PLACES_MAX]; /* by part */
+};
+/* With strays. Inode 0: of all files, and then only the count is whole. */
+struct places parts_of(uint64_t inode);
+struct places replicas_of(uint64_t inode);
+/* Spoils the block that is so many blocks from the end of a part, or from the start of a replica.
+ */
+void spoil_block(const struct place *p, uint64_t block);
+
+/* ---- hands ---- */
+
+/* Cools cairn:/d to 4+2, and waits for the end of the job and of its deletes. */
+void cool_all(void);
+/* Kills its chunkserver, until server_returns. */
+void server_leaves(struct machine *server);
+void server_returns(struct machine *server);
+/* Pulls the disk, and forgets it with --data-loss. */
+void lose_drive(struct drive *drive);
+bool health_says(const char *text);
+/* Health is good but for what the drill has done, no file is damaged, and fsck finds nothing. */
+void expect_sound(void);
+
+#endif

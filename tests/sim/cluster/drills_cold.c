@@ -1,0 +1,150 @@
+/* The drills in which cold chunks meet the other mechanisms (docs/internals/hazards.md, "Cold
+ * chunks"). All use 4+2. */
+#include "config.h"
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "tests/sim/cluster/drill.h"
+#include "tests/sim/cluster/verdict.h"
+#include "tests/sim/cluster/watch.h"
+
+enum { PARTS = 6 };
+
+static void make_directory(const char *name)
+{
+    EXPECT(mount_call(site.clients[0], CALL(mkdir, .inode = ROOT_INODE, .name = name)) == 0);
+    EXPECT(mount_call(site.clients[0], CALL(sync, .inode = ROOT_INODE)) == 0);
+}
+
+static struct sample put_numbered(const char *directory, unsigned number, uint64_t size)
+{
+    char path[NAME_SIZE];
+    (void)snprintf(path, sizeof path, "%s/f%u", directory, number);
+    return sample_put(path, size);
+}
+
+/* E4: the file has stayed open, and its only replica's server is down. */
+static void old_map_of_a_down_shard(void)
+{
+    struct sample s = sample_put("d/f", 2 * MIB);
+    struct machine *server = replicas_of(s.inode).at[0].drive->machine;
+    insist(GOOD, "snapshot create cairn:/d s");
+    (void)sample_clone(&s, "d/frozen");
+    struct handle handle = sample_open(&s, OPEN_READ);
+    EXPECT(sample_read(&s, handle, 0, BLOCK_SIZE) == 0);
+    cool_all();
+    server_leaves(server);
+    EXPECT(sample_read(&s, handle, MIB, BLOCK_SIZE) == 0);
+}
+
+/* E10: a file, its snapshot, and a clone of that share a chunk. Only the clone has a rule. */
+static void shared_chunks_cool(void)
+{
+    make_directory("e");
+    struct sample file = sample_put("e/f", 2 * MIB);
+    insist(GOOD, "snapshot create cairn:/e s");
+    world_sleep_us(10 * SECOND);
+    struct sample snapped = sample_at(&file, "e/.snap/s/f"), clone = sample_clone(&snapped, "d/f");
+    cool_all();
+    EXPECT(replicas_of(0).count == 0 && parts_of(0).count == PARTS);
+    sample_check(&file);
+    sample_check(&snapped);
+    expect_sound();
+
+    server_leaves(site.servers[1]); /* a disk that returns must not be blamed for the replicas */
+    world_sleep_us(5 * SECOND);
+    server_returns(site.servers[1]);
+    insist(GOOD, "snapshot rm cairn:/e s --yes");
+    expect_sound();
+    struct handle handle = sample_open(&file, OPEN_WRITE);
+    EXPECT(sample_write(&file, handle, 1, BLOCK_SIZE) == 0 && sample_sync(handle) == 0);
+    sample_close(handle);
+    sample_check(&file);
+    sample_check(&clone);
+
+    insist(GOOD, "rm -r cairn:/d cairn:/e");
+    insist(GOOD, "trash purge cairn:/ --yes");
+    world_sleep_us(MINUTE);
+    EXPECT(replicas_of(0).count == 0 && parts_of(0).count == 0 && check_metadata());
+}
+
+/* Another program takes all of the class but the reserve, and so many bytes of each disk. */
+static void crowd(uint8_t disk_class, uint64_t left)
+{
+    for (unsigned i = 0; i < site.server_count; i++)
+        for (struct drive *d = site.servers[i]->drives; d < site.servers[i]->drives + DRIVES_MAX;
+             d++)
+            if (d->disk && d->disk_class == disk_class) {
+                d->disk->foreign_bytes = 0;
+                d->disk->foreign_bytes = disk_free_bytes(d->disk) - d->disk->bytes / 20 - left;
+            }
+}
+
+/* E18: a removed cold file gives way when the disks of its parts are full, not those of its
+ * replicas. */
+static void trash_of_two_classes(void)
+{
+    insist(GOOD, "storage set cairn:/d --disks %s", disk_class_name(site.second_class));
+    struct sample s = sample_put("d/f", 8 * MIB);
+    cool_all();
+    insist(GOOD, "rm cairn:/d/f");
+    crowd(site.second_class, 0);
+    world_sleep_us(10 * SECOND);
+    EXPECT(CAIRN("cp /tmp/source cairn:/d/g") != EXIT_GOOD);
+    EXPECT(parts_of(s.inode).count == PARTS);
+    crowd(CLASS_DEFAULT, 0);
+    world_sleep_us(10 * SECOND);
+    (void)sample_put("g", MIB / 2);
+    EXPECT(parts_of(s.inode).count == 0);
+}
+
+static void check_reserve(struct drive *drive, const struct disk_call *call)
+{
+    EXPECT(drive->number == 0 || disk_free_bytes(call->disk) + MIB / 2 >= call->disk->bytes / 20);
+}
+
+/* E19: the disks have room for few parts, so the job must wait for its own deletes. */
+static void cooling_when_nearly_full(void)
+{
+    enum { FILES = 24 };
+    struct sample s[FILES];
+    for (unsigned i = 0; i < FILES; i++)
+        s[i] = put_numbered("d", i, 2 * MIB);
+    crowd(CLASS_DEFAULT, 7 * MIB); /* for 13 chunks */
+    world_sleep_us(10 * SECOND);
+    site.on_disk_call = check_reserve;
+    insist(GOOD, "storage set cairn:/d --cold 4+2 --after 0 --force");
+    world_sleep_us(5 * MINUTE);
+    EXPECT(replicas_of(0).count <
+           2 * (FILES - 14)); /* a disk with few replicas may stop it later */
+    site_make_room();
+    world_sleep_us(MINUTE);
+    EXPECT(replicas_of(0).count == 0);
+    for (unsigned i = 0; i < FILES; i++)
+        sample_check(&s[i]);
+}
+
+/* Each chunk is smaller than a target's burst. */
+static void small_chunks_keep_the_rate(void)
+{
+    enum { FILES = 20, RATE_KIB = 200 };
+    for (unsigned i = 0; i < FILES; i++)
+        (void)put_numbered("d", i, 2 * MIB);
+    uint64_t begun_us = world_now_us();
+    EXPECT(run_on(site.admin, HOUR,
+                  "cairn storage set cairn:/d --cold 4+2 --after 0 --force --wait --bwlimit %uKiB",
+                  RATE_KIB)
+               .status == EXIT_GOOD);
+    uint64_t rate_kib = FILES * 3 * 1024 * SECOND / (world_now_us() - begun_us); /* of parts */
+    if (rate_kib > RATE_KIB * 3 / 2 || rate_kib < RATE_KIB / 2)
+        world_fail("the job has written %" PRIu64 " KiB a second", rate_kib);
+}
+
+const struct drill cold_drills[] = {
+    DRILL(old_map_of_a_down_shard, 3, 2, 1),
+    DRILL(shared_chunks_cool, 3, 2, 2),
+    {"trash_of_two_classes", trash_of_two_classes, {3, 3, 2, CLASS_DEFAULT + 1}},
+    DRILL(cooling_when_nearly_full, 3, 2, 2),
+    DRILL(small_chunks_keep_the_rate, 3, 2, 2),
+    {NULL, NULL, {0}},
+};

@@ -1,0 +1,439 @@
+/* The drills about ways to lose cold data (docs/internals/hazards.md, "Cold chunks"). All use 4+2.
+ */
+#include "config.h"
+#include <stdio.h>
+#include <string.h>
+
+#include "tests/sim/cluster/disasters.h"
+#include "tests/sim/cluster/drill.h"
+#include "tests/sim/cluster/verdict.h"
+#include "tests/sim/cluster/watch.h"
+#include "tests/world/files.h"
+
+#define COOL_SOON "storage set cairn:/d --cold 4+2 --after 0 --force"
+enum { PARTS = 6, PARITY = 2 };
+
+static bool is_cold(const struct sample *s)
+{
+    return parts_of(s->inode).count == PARTS && replicas_of(s->inode).count == 0;
+}
+
+/* ---- E3 ---- */
+
+/* The last maker waits before its flush, until the thaw writes its first bytes. Then that waits. */
+static struct {
+    unsigned flushes;
+    bool is_thawing;
+} race;
+
+static void order_calls(struct drive *drive, const struct disk_call *call)
+{
+    uint8_t layout = watch_layout_of(call->path);
+    if (drive->number != 0 && call->kind == DISK_FLUSH && strstr(call->path, "/trash/") &&
+        call->path[strlen(call->path) - 1] != '/' && ++race.flushes == PARTS)
+        while (!race.is_thawing)
+            world_sleep_us(10 * MS);
+    if (layout != 0 && !layout_is_cold(layout) && call->kind == DISK_WRITE &&
+        call->size > MIB / 4 && !race.is_thawing) {
+        race.is_thawing = true;
+        world_sleep_us(3 * SECOND);
+    }
+}
+
+/* The replicas rot when the parts are made. A write begins to copy them with their loss, and then
+ * the chunk becomes cold. */
+static void thaw_beside_commit(void)
+{
+    struct sample s = sample_put("d/f", 4 * MIB);
+    world_sleep_us(3 * MINUTE); /* so that rot does not pass for a torn write */
+    site.on_disk_call = order_calls;
+    insist(GOOD, COOL_SOON);
+    AWAIT(race.flushes == PARTS);
+    struct places replicas = replicas_of(s.inode);
+    for (unsigned i = 0; i < replicas.count; i++)
+        spoil_block(&replicas.at[i], 0);
+    struct handle handle = sample_open(&s, OPEN_WRITE);
+    EXPECT(sample_write(&s, handle, 3 * MIB, BLOCK_SIZE) == 0 && sample_sync(handle) == 0);
+    EXPECT(race.is_thawing);
+    sample_close(handle);
+    sample_check(&s);
+}
+
+/* ---- E5 ---- */
+
+static void overwrite_and_close(struct sample *s)
+{
+    struct handle handle = sample_open(s, OPEN_WRITE);
+    EXPECT(sample_write(s, handle, 0, MIB) == 0);
+    sample_close(handle);
+}
+
+/* One file is closed before a blackout, and one after it. Both cool, and then get their fsync. */
+static void fsync_after_cooling(void)
+{
+    struct sample cut = sample_put("d/cut", 2 * MIB), kept = sample_put("d/kept", 2 * MIB);
+    overwrite_and_close(&cut);
+    for (unsigned i = 0; i < site.server_count; i++)
+        machine_cut_power(site.servers[i]);
+    for (unsigned i = 0; i < site.server_count; i++)
+        machine_return_power(site.servers[i]);
+    verdict_heals(false);
+    overwrite_and_close(&kept);
+    cool_all();
+    EXPECT(is_cold(&cut) && is_cold(&kept));
+    EXPECT(sample_sync(sample_open(&kept, OPEN_WRITE)) == 0);
+    sample_check(&kept);
+    if (sample_sync(sample_open(&cut, OPEN_WRITE)) == 0)
+        sample_check(&cut);
+}
+
+/* ---- E6, E7 ---- */
+
+/* Each row may lose m blocks. One that loses more gives an error, and takes no other row along. */
+static void rot_in_all_parts(void)
+{
+    struct sample s = sample_put("d/f", 2 * MIB), lost = sample_put("d/lost", 2 * MIB);
+    cool_all();
+    struct places parts = parts_of(s.inode);
+    for (unsigned i = 0; i < PARTS * PARITY; i++)
+        spoil_block(&parts.at[i % PARTS], i / PARITY);
+    sample_check(&s);
+    expect_sound();
+
+    parts = parts_of(lost.inode);
+    for (unsigned i = 0; i <= PARITY; i++)
+        spoil_block(&parts.at[i], 0);
+    struct handle handle = sample_open(&lost, OPEN_READ);
+    for (uint64_t end = MIB / 2; end <= lost.size; end += MIB / 2) {
+        EXPECT((sample_read(&lost, handle, end - BLOCK_SIZE, BLOCK_SIZE) == 0) ==
+               (end == lost.size));
+        EXPECT(sample_read(&lost, handle, end - MIB / 2, MIB / 2 - BLOCK_SIZE) == 0);
+    }
+    AWAIT(health_says("LOST"));
+    EXPECT(is_damaged(ask("damage ls"), lost.inode));
+}
+
+/* ---- E8, E23 ---- */
+
+static bool is_whole(const struct place *p)
+{
+    unsigned parts;
+    return shard_cold_is_whole(watch_shard_of(p->path, &parts), watch_layout_of(p->path));
+}
+
+/* The server of the first part leaves, and others make its parts. Returns the members' parts. */
+static struct places replace_server(const struct sample *s, struct machine **ret_server)
+{
+    struct places all = parts_of(s->inode), members = {0};
+    server_leaves(*ret_server = all.at[0].drive->machine);
+    world_sleep_us(10 * SECOND);
+    AWAIT(is_whole(&all.at[0]));
+    all = parts_of(s->inode);
+    for (unsigned i = 0; i < all.count; i++)
+        if (all.at[i].drive->machine != *ret_server)
+            members.at[members.count++] = all.at[i];
+    EXPECT(members.count == PARTS);
+    return members;
+}
+
+/* It is drained, so it gets no slot back. */
+static void return_with_strays(const struct sample *s, struct machine *server)
+{
+    insist(GOOD, "server drain %s --yes --accept-degraded", server->host->name);
+    server_returns(server);
+    world_sleep_us(5 * MINUTE);
+    EXPECT(parts_of(s->inode).count == PARTS);
+    sample_check(s);
+}
+
+/* A server is replaced, m + 1 more disks die, and the server returns. */
+static void strays_heal_dead_disks(void)
+{
+    struct machine *server;
+    struct sample s = sample_put("d/f", 2 * MIB);
+    cool_all();
+    struct places members = replace_server(&s, &server);
+    for (unsigned i = 0; i <= PARITY; i++)
+        lose_drive(members.at[i].drive);
+    for (unsigned i = 0; i <= PARITY; i++)
+        (void)site_add_drive(members.at[i].drive->machine);
+    AWAIT(is_whole(&members.at[0]) && health_says("LOST"));
+    return_with_strays(&s, server);
+    expect_sound();
+}
+
+/* The same, but the parts are deleted behind their servers, which notice nothing. */
+static void strays_heal_deleted_parts(void)
+{
+    struct machine *server;
+    struct sample s = sample_put("d/f", 2 * MIB);
+    cool_all();
+    struct places members = replace_server(&s, &server);
+    for (unsigned i = 0; i <= PARITY; i++)
+        files_remove(members.at[i].drive->machine->host, members.at[i].path);
+    site.has_rotted = true;
+    return_with_strays(&s, server);
+}
+
+/* The same for all replicas of a warm chunk. */
+static void strays_heal_deleted_replicas(void)
+{
+    struct sample s = sample_put("d/f", MIB);
+    struct machine *server = replicas_of(s.inode).at[0].drive->machine;
+    world_sleep_us(2 * MINUTE);
+    server_leaves(server);
+    world_sleep_us(2 * MINUTE);
+    struct places all = replicas_of(s.inode);
+    EXPECT(all.count == site.replicas + 1);
+    for (const struct place *p = all.at; p < all.at + all.count; p++)
+        if (p->drive->machine != server)
+            files_remove(p->drive->machine->host, p->path);
+    insist(GOOD, "server drain %s --yes", server->host->name);
+    server_returns(server);
+    world_sleep_us(5 * MINUTE);
+    EXPECT(replicas_of(s.inode).count == site.replicas);
+    sample_check(&s);
+}
+
+/* No read meets a part of parity. */
+static void part_deleted_while_stopped(void)
+{
+    struct sample s = sample_put("d/f", 2 * MIB);
+    cool_all();
+    struct place p = parts_of(s.inode).at[PARTS - 1];
+    daemon_stop(&p.drive->machine->daemons[CHUNKSERVER]);
+    files_remove(p.drive->machine->host, p.path);
+    daemon_start(&p.drive->machine->daemons[CHUNKSERVER]);
+    world_sleep_us(30 * SECOND);
+    EXPECT(parts_of(s.inode).count == PARTS && health_says("ROTTING"));
+}
+
+/* ---- E9 ---- */
+
+/* So many disks are full, and the others make their parts. Then the job is cancelled. */
+static void fail_try(const struct sample *s, unsigned full_count)
+{
+    for (unsigned i = 0; i < full_count; i++) {
+        struct disk *disk = site.servers[i]->drives[0].disk;
+        disk->foreign_bytes = disk_free_bytes(disk) - disk->bytes / 25;
+    }
+    world_sleep_us(10 * SECOND);
+    insist(GOOD, COOL_SOON);
+    AWAIT(parts_of(s->inode).count == PARTS - full_count);
+    insist(GOOD, "job cancel r-1");
+    site_make_room();
+    world_sleep_us(10 * SECOND);
+}
+
+/* The second try needs only one part, but outlasts two inventories. */
+static void inventories_during_a_try(void)
+{
+    struct sample s = sample_put("d/f", 16 * MIB);
+    fail_try(&s, 1);
+    insist(GOOD, COOL_SOON " --bwlimit 2KiB");
+    world_sleep_us(13 * MINUTE);
+    EXPECT(replicas_of(s.inode).count > 0);
+    AWAIT(replicas_of(s.inode).count == 0);
+    sample_check(&s);
+}
+
+/* Cools the sample. Then its replicas are back, as if they had missed their delete. */
+static void cool_and_keep_replicas(const struct sample *s)
+{
+    char path[TEXT_SIZE];
+    struct places all = replicas_of(s->inode);
+    files_copy(all.at[0].drive->machine->host, all.at[0].path, site.admin, "/tmp/replica");
+    cool_all();
+    for (const struct place *p = all.at; p < all.at + all.count; p++) {
+        struct machine *server = p->drive->machine;
+        daemon_stop(&server->daemons[CHUNKSERVER]);
+        files_copy(site.admin, "/tmp/replica", server->host, p->path);
+        (void)snprintf(path, sizeof path, "/mnt/d%u/cairn/index", p->drive->number);
+        files_remove(server->host, path);
+    }
+    for (const struct place *p = all.at; p < all.at + all.count; p++)
+        daemon_start(&p->drive->machine->daemons[CHUNKSERVER]);
+    world_sleep_us(10 * SECOND);
+    EXPECT(replicas_of(s->inode).count == all.count);
+}
+
+static void inventories_after_a_job(void)
+{
+    struct sample s = sample_put("d/f", 2 * MIB);
+    cool_and_keep_replicas(&s);
+    AWAIT(is_cold(&s));
+    sample_check(&s);
+}
+
+/* ---- E11 ---- */
+
+/* The backup has the chunk cold. A write has deleted its parts since, but not its old replicas. */
+static void restore_beside_old_replicas(void)
+{
+    struct sample s = sample_put("d/f", 2 * MIB);
+    cool_and_keep_replicas(&s);
+    EXPECT(take_backup());
+    struct handle handle = sample_open(&s, OPEN_WRITE);
+    EXPECT(sample_write(&s, handle, 0, BLOCK_SIZE) == 0 && sample_sync(handle) == 0);
+    sample_close(handle);
+    AWAIT(parts_of(s.inode).count == 0);
+    world_sleep_us(10 * SECOND);
+    disaster_restore(era.backups);
+    verdict_heals(true);
+    EXPECT(sample_read(&s, sample_open(&s, OPEN_READ), MIB, MIB) == 0); /* of either age */
+}
+
+/* The backup knows more of the chunk than has cooled. */
+static void restore_of_a_longer_file(void)
+{
+    struct sample s = sample_put("d/f", 3 * MIB);
+    EXPECT(take_backup());
+    struct handle handle = sample_open(&s, OPEN_WRITE);
+    EXPECT(mount_call(site.clients[0], CALL(truncate, .handle = handle, .offset = 2 * MIB)) == 0);
+    EXPECT(sample_sync(handle) == 0);
+    sample_close(handle);
+    cool_all();
+    disaster_restore(era.backups);
+    verdict_heals(true);
+    handle = sample_open(&s, OPEN_READ);
+    EXPECT(sample_read(&s, handle, 0, 2 * MIB) == 0 && sample_read(&s, handle, 2 * MIB, MIB) != 0);
+    EXPECT(is_damaged(ask("damage ls"), s.inode));
+}
+
+/* Exactly k parts are left of a try, and one has rotted. All replicas are there. */
+static void restore_beside_a_failed_try(void)
+{
+    struct sample s = sample_put("d/f", 2 * MIB);
+    EXPECT(take_backup());
+    fail_try(&s, PARITY);
+    spoil_block(&parts_of(s.inode).at[0], 0);
+    disaster_restore(era.backups);
+    verdict_heals(true);
+    sample_check(&s);
+}
+
+/* The chunk has cooled since the backup. A server is gone for ever, with a member of its warm
+ * shard, and one of the last k parts has lost a block. */
+static void restore_with_a_silent_server(void)
+{
+    struct sample s = sample_put("d/f", 2 * MIB);
+    struct places replicas = replicas_of(s.inode);
+    struct machine *gone = replicas.at[replicas.at[0].drive->machine->meta_id != 0].drive->machine;
+    EXPECT(take_backup());
+    cool_all();
+    struct places parts = parts_of(s.inode);
+    for (unsigned i = 0; i <= PARITY; i++)
+        spoil_block(&parts.at[i], 0);
+    insist(GOOD, "scrub");
+    AWAIT(health_says("LOST"));
+    site_drop_server(gone);
+    disaster_restore(era.backups);
+    (void)CAIRN("server forget %s --data-loss --yes", gone->host->name);
+    world_sleep_us(MINUTE);
+    EXPECT(sample_read(&s, sample_open(&s, OPEN_READ), 0, BLOCK_SIZE) == 0);
+}
+
+/* ---- E13 ---- */
+
+/* The operator restores an old backup, and pulls each disk whose drain ends. Then a newer backup
+ * turns up, with a cold file that the old one does not know. */
+static void drains_between_two_restores(void)
+{
+    (void)sample_put("d/old", 2 * MIB);
+    cool_all();
+    EXPECT(take_backup());
+    struct sample s = sample_put("d/new", 2 * MIB);
+    cool_all();
+    EXPECT(take_backup());
+    disaster_restore(era.backups->older);
+    verdict_heals(true);
+    struct places parts = parts_of(s.inode);
+    for (const struct place *p = parts.at; p <= parts.at + PARITY; p++) {
+        const char *name = p->drive->machine->host->name;
+        if (CAIRN("target drain %s.%u --yes --wait", name, p->drive->number) == EXIT_GOOD) {
+            site_drop_drive(p->drive);
+            (void)CAIRN("target remove %s.%u", name, p->drive->number);
+        } else {
+            activate_server(name);
+        }
+    }
+    disaster_restore(era.backups);
+    verdict_heals(true);
+    sample_check(&s);
+}
+
+/* ---- E14, E15 ---- */
+
+/* The operator stops each server whose maintenance is granted. Three replicas would allow two. */
+static void maintenance_of_all(void)
+{
+    struct sample s = sample_put("d/f", 2 * MIB);
+    unsigned stopped = 0;
+    cool_all();
+    for (unsigned i = site.server_count; i-- > 1;)
+        if (CAIRN("server maintenance %s --for 1h", site.servers[i]->host->name) == EXIT_GOOD) {
+            daemon_stop(&site.servers[i]->daemons[CHUNKSERVER]);
+            stopped++;
+            sample_check(&s);
+        }
+    EXPECT(stopped == 1);
+}
+
+/* Its parts must not go to the other two, though they have free disks. */
+static void one_of_three_is_away(void)
+{
+    struct sample s = sample_put("d/f", 2 * MIB);
+    cool_all();
+    EXPECT(CAIRN("server drain s3 --yes") == EXIT_REFUSED);
+    server_leaves(site.servers[2]);
+    world_sleep_us(10 * MINUTE);
+    server_returns(site.servers[2]);
+    for (unsigned i = 0; i < site.server_count; i++) {
+        world_sleep_us(10 * SECOND);
+        server_leaves(site.servers[i]);
+        sample_check(&s);
+        server_returns(site.servers[i]);
+    }
+}
+
+/* No disk is left for the forgotten slots. Damage is named, and a write makes it final. */
+static void three_disks_are_forgotten(void)
+{
+    struct sample s = sample_put("d/f", 2 * MIB);
+    cool_all();
+    struct places parts = parts_of(s.inode);
+    struct drive *lost[] = {&site.servers[0]->drives[0], &site.servers[1]->drives[0],
+                            &site.servers[2]->drives[0]};
+    for (unsigned i = 0; i <= PARITY; i++)
+        lose_drive(lost[i]);
+    AWAIT(health_says("were forgotten"));
+    EXPECT(is_damaged(ask("damage ls"), s.inode));
+    struct handle handle = sample_open(&s, OPEN_READ | OPEN_WRITE);
+    EXPECT(sample_write(&s, handle, 0, BLOCK_SIZE) == 0 && sample_sync(handle) == 0);
+    for (unsigned i = 0; i < PARTS - PARITY; i++)
+        EXPECT((sample_read(&s, handle, i * MIB / 2 + BLOCK_SIZE, BLOCK_SIZE) == 0) ==
+               (parts.at[i].drive->disk != NULL));
+    insist(GOOD, "snapshot create cairn:/d s"); /* the warm chunk thaws with its losses, too */
+    EXPECT(sample_write(&s, handle, 0, BLOCK_SIZE) == 0 && sample_sync(handle) == 0);
+}
+
+const struct drill loss_drills[] = {
+    DRILL(thaw_beside_commit, 3, 2, 2),
+    DRILL(fsync_after_cooling, 3, 2, 2),
+    DRILL(rot_in_all_parts, 3, 2, 2),
+    DRILL(strays_heal_dead_disks, 4, 2, 2),
+    DRILL(strays_heal_deleted_parts, 4, 2, 2),
+    DRILL(strays_heal_deleted_replicas, 4, 1, 2),
+    DRILL(part_deleted_while_stopped, 3, 2, 2),
+    DRILL(inventories_during_a_try, 3, 2, 2),
+    DRILL(inventories_after_a_job, 3, 2, 2),
+    DRILL(restore_beside_old_replicas, 3, 2, 2),
+    DRILL(restore_of_a_longer_file, 3, 2, 2),
+    DRILL(restore_beside_a_failed_try, 3, 2, 2),
+    DRILL(restore_with_a_silent_server, 3, 2, 2),
+    DRILL(drains_between_two_restores, 5, 3, 2),
+    DRILL(maintenance_of_all, 3, 2, 3),
+    DRILL(one_of_three_is_away, 3, 3, 2),
+    DRILL(three_disks_are_forgotten, 3, 2, 2),
+    {NULL, NULL, {0}},
+};
