@@ -103,6 +103,12 @@ class Chunk:
             f.write(self.bytes)
 
 
+def copies_of(directory):
+    """Of each file in a shard's directory. A part of a cold chunk has one."""
+    layout = int(directory.split('-')[0])
+    return 1 if layout & 0x30 else layout & 0xf
+
+
 def compare(cluster, inodes, copies=None):
     """The disks shall hold so many whole and equal copies of each chunk of these files, and nothing else: (chunks, what is wrong).
     Without `copies`: as many as its shard has."""
@@ -114,7 +120,7 @@ def compare(cluster, inodes, copies=None):
             wrong.append(f'{directory}/{name} on {servers}: no file has it')
             continue
         chunks += 1
-        if len(found) != (copies or int(directory[0])):
+        if len(found) != (copies or copies_of(directory)):
             wrong.append(f'{directory}/{name}: {len(found)} copies on {servers}')
         for c in found:
             if c.faults():

@@ -14,6 +14,10 @@ advice='too new for level [12]; use Cairn 0.4.0 until .cairn upgrade finish'
 is_refused() { : > "$D/$1/log"; ! "$cairn" dev start "$1" && grep "$advice" "$D/$1/log"; }
 # A metaserver's database is derived, and each release rebuilds it.
 contents() { find "$D"/[cm][0-9]/data -name 'database*' -prune -o -type f -print0 | sort -z | xargs -0 cksum; }
+cool_old_files() {
+    "$cairn" damage ls && "$cairn" meta restore --finish && wait_for 30 "$cairn" upgrade finish --yes &&
+        CAIRN_TRY_COLD=1 timeout 60 "$cairn" storage set "$M/kept" --cold 2+1 --after 0 --force --wait && sleep 2
+}
 expect_refusals() {
     contents > "$work/before"
     for server in m1 c1; do check "$release: $server is refused" is_refused $server; done
@@ -57,6 +61,13 @@ for archive in "$top"/tests/golden/releases/*.tar.xz; do
     check "$release: its backup is restored" wait_for 30 "$cairn" meta restore "$D"/backup/*.backup
     cluster_up
     check "$release: with all files" is_as_listed
+    check "$release: they cool" cool_old_files
+    cluster_down
+    rm -r "$D"/m?/data
+    "$cairn" dev start c1 c2 c3 > /dev/null
+    check "$release: E12: the backup is restored again" wait_for 30 "$cairn" meta restore "$D"/backup/*.backup
+    cluster_up
+    check "$release: with all files, from their parts" eval 'is_as_listed && "$cairn" storage get "$M/kept/clone" | grep "1 of 1 chunks are cold"'
     cluster_down
     rm -r "$D"
     cluster_up --chunk 3

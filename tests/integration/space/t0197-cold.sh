@@ -1,5 +1,6 @@
 #!/bin/bash
 # Erasure coding on real daemons: three servers with two disks each, and later six. FSX= names a program fsx, and FSX_OPS its operations.
+# FILM= adds a real video.
 . "$(dirname "$0")/../../lib/integration.sh"
 begin t0197-cold
 broken=${broken/other_history|/}
@@ -8,15 +9,16 @@ few_shards 32 --meta 1 --chunk 3 --targets 2
 sed -i '/^\[store\]/a stray_grace = 1ms\ninventory_every = 1s' "$D"/c?/chunkserver.conf
 cluster_up
 
-# Text, bytes like a video's, a sparse image of two chunks, and a file that is too small to cool.
-mkdir "$work/files" && cd "$work/files" || exit
-cat "$top"/{client,common,metaserver}/*/*.[ch] > text && head -c 9000001 /dev/urandom > video && head -c 5000 video > small &&
-    for at in 0 3 64 66; do dd if=video of=image bs=1M count=2 seek=$at conv=notrunc status=none; done
+# A tree of sources, whose files are too small to cool; an archive of more; a sparse image of ext4 with two chunks; bytes like a video's.
+mkdir "$work"/{files,in_image} && cd "$work/files" || exit
+cp -r "$top/common/ring" tree && tar -cf text -C "$top" client common metaserver && head -c 9000001 /dev/urandom > video &&
+    cp -r video "$top/docs" "$work/in_image" && mkfs.ext4 -q -d "$work/in_image" image 18M > /dev/null &&
+    dd if=video of=image bs=1M count=2 seek=64 conv=notrunc status=none && { [ -z "${FILM:-}" ] || cp "$FILM" film; } || exit
 cd /
-put() { mkdir "$M/$1" && cp "${@:2}" "$M/$1" && sync "$M/$1"/*; }
+put() { mkdir "$M/$1" && cp -r "${@:2}" "$M/$1" && find "$M/$1" -type f -exec sync {} +; }
 put_all() { put "$1" "$work"/files/*; }
 cool() { timeout 120 "$cairn" storage set "$M/$1" --cold "$2" --after 0 --wait "${@:3}"; }
-is_whole() { drop_pages "$M/$1" && for f in "$M/$1"/*; do timeout 100 cmp "$work/files/${f##*/}" "$f" || return; done; }
+is_whole() { drop_pages "$M/$1" && timeout 100 diff -r "$work/files" "$M/$1"; }
 says() { "$cairn" "${@:2}" | grep -E "$1"; }
 is_cold() { says "1 of 1 chunks are cold, $2" storage get "$M/$1/video"; }
 files_of() { find "$D"/c*/data*/[0-9]*-* -type f -name "$(printf %x "$(stat -c %i "$1")").*" "${@:2}"; }
@@ -34,6 +36,7 @@ check "a backup before" backup before
 check "4+2 says what it gives" eval 'cool a 4+2 --compress | grep "any 2 disks, or of 1 of your 3 servers"'
 check "the replicas go" wait_for 30 has_files "$M/a/video" 6
 check "a video takes 1.55 times its size" takes_at_most "$M/a/video" 155
+[ -z "${FILM:-}" ] || check "so does a real one" wait_for 30 takes_at_most "$M/a/film" 155
 check "text about half of that" wait_for 30 takes_at_most "$M/a/text" 85
 check "all reads back" is_whole a
 check "status shows it" says 'survives the loss of 2 more disks' status
@@ -50,18 +53,19 @@ without() { # DISK DISK
     status=$?
     "${back[@]}" && wait_for 30 has_spare 2 && wait_for 30 all_copies && return $status
 }
-rm "$M"/a/small # its two replicas do not survive two disks
+check "small files need three replicas to survive two disks" "$cairn" replicas set 3 -r --wait "$M/a/tree"
 disks=(c{1,2,3}.{1,2})
 for ((i = 0; i < 6; i++)); do for ((j = i + 1; j < 6; j++)); do
     check "without ${disks[i]} and ${disks[j]}" without "${disks[i]}" "${disks[j]}"
 done; done
+mkdir "$work/hasty" && "$cairn" mount "$D" "$work/hasty" -o timeout=2 > /dev/null
 "$cairn" dev kill c1 > /dev/null && edit_disks 's/^/#/' c2.1
 check "with three away, health knows" wait_for 30 has_spare -1
-drop_pages "$M/a"
-timeout 3 cat "$M/a/video" > "$work/part"
-check "the read does not end, and gives no wrong byte" eval '! cmp "$work/part" "$work/files/video" 2> "$work/cmp.err" && grep EOF "$work/cmp.err"'
+refuse "a read fails" 1 'Input/output error' sh -c "timeout 60 cat '$work/hasty/a/video' > '$work/part'"
+check "and has given no wrong byte" cmp -n "$(wc -c < "$work/part")" "$work/part" "$work/files/video"
 edit_disks 's/^#//' c2.1 && "$cairn" dev start c1 > /dev/null
-check "all is well when they return" eval 'wait_for 30 has_spare 2 && is_whole a'
+check "all is well when they return" eval 'wait_for 30 has_spare 2 && is_whole a && cmp "$work"/{files,hasty/a}/video'
+"$cairn" umount "$work/hasty"
 
 spoil() { dd if=/dev/urandom of="$1" bs=16 count=1 seek=$((($(stat -c %s "$1") - $2 * 4096 - 100) / 16)) conv=notrunc,fsync status=none; }
 n=0 && for part in $(files_of "$M/a/video"); do spoil "$part" $((n += 3)); done
@@ -98,7 +102,7 @@ cool c 8+3 > "$work/cool.out" 2>&1 & cooling=$!
 wait_for 30 says 'cool /c' job ls
 check "a backup during a cooling" backup during
 check "8+3" eval 'wait $cooling && is_cold c 8.3 && is_whole c'
-check "a server is retired" eval 'timeout 200 "$cairn" server drain c1 --wait --yes && "$cairn" server remove c1 && "$cairn" dev remove-chunk c1'
+check "a server is retired" eval 'timeout 200 "$cairn" server retire c1 --yes && "$cairn" dev remove-chunk c1'
 edit_disks 's/^/#/' c2.2
 check "a dead disk is replaced" eval 'wait_for 30 is_heard 11 && timeout 200 "$cairn" target drain c2.2 --wait --yes && "$cairn" target remove c2.2'
 touch "$work/stop"
@@ -117,8 +121,7 @@ restore() {
     "$cairn" dev kill m1 && rm -rf "$D/m1/data" && wait_for 30 "$cairn" meta restore "$work/$1"/*.backup --allow-silent &&
         wait_for 60 timeout 10 ls "$M/a" && wait_for 100 all_copies
 }
-has_all() { drop_pages "$M" && for f; do cmp "$work/files/${f##*/}" "$M/$f" || return; done; }
-check "E11: the restore from before" eval 'restore before && has_all {a,b}/text a/video'
+check "E11: the restore from before" eval 'restore before && is_whole a && is_whole b'
 check "from during" eval 'restore during && is_whole a && is_whole c'
 check "from after" eval 'restore after && is_whole a && is_whole b && is_whole c'
 check "the metadata is sound" "$cairn" fsck

@@ -185,6 +185,15 @@ def set_replicas(e):
     command(e, 'replicas', 'set', e.stage.replicas + e.chance.randrange(2), f'cairn:/{e.chance.choice(DIRECTORIES)}', '-r')
 
 
+def cool(e):
+    """2+2 leaves one of the five servers free. Mostly all files that are large enough cool at once, beside their writers."""
+    directory = e.chance.choice(['', '', 'clones', 'snapshots'])
+    if e.chance.randrange(6) == 0:
+        command(e, 'storage', 'warm', f'cairn:/{directory}')
+    else:
+        command(e, 'storage', 'set', f'cairn:/{directory}', '--cold', '2+2', '--after', 0, '--force', *['--compress'] * e.chance.randrange(2))
+
+
 def transfer(e):
     command(e, 'meta', 'transfer', f'm{e.chance.choice(e.site.metas()).meta_number}')
 
@@ -249,6 +258,7 @@ ACTIONS = [
     Row(change_key),
     Row(replace_mount, 3, is_gentle=True),
     Row(set_replicas, 3),
+    Row(cool, 8),
     Row(transfer, 2),
     Row(scrub),
     Row(backup),

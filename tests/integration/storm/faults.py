@@ -191,7 +191,7 @@ def rot(e):
     for (shard, name), places in chunks:
         twins = dict(places)
         path = twins.pop(server.name, None)
-        if count < ROT_MAX and path and len(twins) + 1 == int(shard[0]) and name not in e.stage.rotted and flip_a_bit(e, path, twins.values()):
+        if count < ROT_MAX and path and len(twins) + 1 == chunk_files.copies_of(shard) > 1 and name not in e.stage.rotted and flip_a_bit(e, path, twins.values()):
             e.stage.rotted[name] = server
             journal.note('rots on', server, f'{shard}/{name}')
             count += 1
