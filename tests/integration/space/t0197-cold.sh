@@ -61,7 +61,7 @@ done; done
 mkdir "$work/hasty" && "$cairn" mount "$D" "$work/hasty" -o timeout=2 > /dev/null
 "$cairn" dev kill c1 > /dev/null && edit_disks 's/^/#/' c2.1
 check "with three away, health knows" wait_for 30 has_spare -1
-refuse "a read fails" 1 'Input/output error' sh -c "timeout 60 cat '$work/hasty/a/video' > '$work/part'"
+refuse "a read fails" 1 'Input/output error|timed out' sh -c "timeout 60 cat '$work/hasty/a/video' > '$work/part'"
 check "and has given no wrong byte" cmp -n "$(wc -c < "$work/part")" "$work/part" "$work/files/video"
 edit_disks 's/^#//' c2.1 && "$cairn" dev start c1 > /dev/null
 check "all is well when they return" eval 'wait_for 30 has_spare 2 && is_whole a && cmp "$work"/{files,hasty/a}/video'

@@ -23,6 +23,7 @@ EXCUSES = {
     'uncommitted_chunk': Excuse('the copies of a chunk beyond the end of its file are not whole or equal'),
     'garbage_revived': Excuse('a chunk stays that was garbage before, and a power cut may have undone its delete'),
     'garbage_of_puts': Excuse('a chunk stays that has the size of a put, which the quota may have refused', True),
+    'garbage_of_tries': Excuse('a part stays of a try to cool that has failed; the inventory takes ten minutes', True),
     'garbage_of_sessions': Excuse('a chunk stays that an expired session may have left uncommitted', True),
     'session_isolated': Excuse('a mount has lost its session during a fault of its own', True),
     'session_replaced': Excuse('the session of a killed mount has expired after its successor began', True),

@@ -14,6 +14,7 @@ UNCOMMITTED_MAX = 10  # chunks of a lost session; the inventory takes ten minute
 REFUSED_MAX = 40     # the same for puts that the quota has refused: one run of the tool has so many under way
 RECONNECT_S = 10     # after a fault of its own, a mount may be silent for so long
 DELETES_S = 5        # for the last deletes after a purge
+PART_INDEX = 1 << 20  # the least index in the id of a part
 DAMAGED = 1          # the tool's exit code
 NEVER = r'|meta\.differs|fsck\.findings'
 
@@ -217,19 +218,30 @@ def nameless_puts(s):
     return found
 
 
+def parts_of_tries(s):
+    """The parts of chunks that have not become cold: those with replicas, with a successor, or without a file."""
+    inodes = {status.st_ino for status in files_below(s, '')[0]} | {entry['inode'] for entry in trash.entries(s.site)}
+    ids = {chunk: [int(part, 16) for part in chunk[1].split('.')] for chunk in chunk_files.everything(s.site.work)}
+    newest = {(inode, index % PART_INDEX): generation for inode, index, generation in sorted(ids.values(), key=lambda id: id[2])}
+    return {chunk for chunk, (inode, index, generation) in ids.items() if index >= PART_INDEX and
+            (inode not in inodes or generation < newest[inode, index % PART_INDEX] or [inode, index % PART_INDEX, generation] in ids.values())}
+
+
 def space_returns(s):
     """removing everything gives the space back, and health is OK"""
     def is_back():
         nonlocal left
-        chunks = set(chunk_files.everything(s.site.work))
+        found = set(chunk_files.everything(s.site.work))
+        chunks = found - tried
         refused = chunks & puts - revived if len(chunks & puts - revived) <= REFUSED_MAX else set()
-        left = {'garbage_revived': chunks & revived, 'garbage_of_puts': refused, 'garbage_of_sessions': chunks - revived - refused}
+        left = {'garbage_of_tries': found & tried, 'garbage_revived': chunks & revived,
+                'garbage_of_puts': refused, 'garbage_of_sessions': chunks - revived - refused}
         return len(left['garbage_of_sessions']) <= uncommitted_max
 
     left = {}
     # Deletes are not flushed. A power cut brings the last ones back, and the inventory takes ten minutes to remove them.
     revived = garbage(s) if may_have_lost_unsynced(s) else set()
-    puts = nameless_puts(s)
+    puts, tried = nameless_puts(s), parts_of_tries(s)
     mount = s.site.admin.mount
     if subprocess.run(['rm', '-r', *glob.glob(f'{mount}/*')]).returncode != 0 or subprocess.run(['sync', mount]).returncode != 0:
         journal.finding('rm -r has failed')
