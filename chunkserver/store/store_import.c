@@ -116,26 +116,42 @@ static bool take_own(struct store_import *im, uint32_t block, uint32_t crc, uint
     return status == 0 && own == crc;
 }
 
-static int put_block(struct store_import *im, const struct store_blocks *b, uint32_t i)
+/* One write for all of them. */
+static int put_good_run(struct store_import *im, const struct store_blocks *b, uint32_t from,
+                        uint32_t end)
+{
+    struct chunk *c = &im->chunk;
+    uint32_t first = b->first + from;
+    for (uint32_t i = from; i < end; i++)
+        if (chunk_block_crc(&c->id, b->first + i, b->data + (size_t)i * BLOCK_SIZE) != b->crcs[i])
+            return -ERR_CORRUPT;
+    int status = chunk_want_tail(im->store, c, (struct block_range){first, b->first + end - 1});
+    if (status != 0)
+        return status;
+    chunk_set_crcs(c, first, end - from, &b->crcs[from]);
+    int error = io_write(c->fd, b->data + (size_t)from * BLOCK_SIZE,
+                         (size_t)(end - from) * BLOCK_SIZE, DATA_AT + (uint64_t)first * BLOCK_SIZE);
+    return error == 0 ? 0 : store_write_error(im->store, "write of a chunk", error);
+}
+
+static int put_flawed_block(struct store_import *im, const struct store_blocks *b, uint32_t i)
 {
     struct chunk *c = &im->chunk;
     static const uint8_t zeros[BLOCK_SIZE];
     uint8_t own[BLOCK_SIZE];
     uint32_t block = b->first + i;
     const uint8_t *data = b->data + (size_t)i * BLOCK_SIZE;
-    if (b->states[i] == STORE_BLOCK_GOOD && chunk_block_crc(&c->id, block, data) != b->crcs[i])
-        return -ERR_CORRUPT;
     int status = chunk_want_tail(im->store, c, (struct block_range){block, block});
     if (status != 0)
         return status;
     chunk_set_crcs(c, block, 1, &b->crcs[i]);
-    if (b->states[i] != STORE_BLOCK_GOOD && take_own(im, block, b->crcs[i], own)) {
+    if (take_own(im, block, b->crcs[i], own)) {
         data = own;
-    } else if (b->states[i] != STORE_BLOCK_GOOD && b->states[i] != STORE_BLOCK_TORN) {
+    } else if (b->states[i] != STORE_BLOCK_TORN) {
         header_set_lost(&c->header, block, true);
         return 0;
     }
-    if (data != own && b->states[i] == STORE_BLOCK_TORN && memcmp(data, zeros, BLOCK_SIZE) == 0)
+    if (data != own && memcmp(data, zeros, BLOCK_SIZE) == 0)
         return 0; /* store_accept_block looks whether it was ever written */
     int error = io_write(c->fd, data, BLOCK_SIZE, DATA_AT + (uint64_t)block * BLOCK_SIZE);
     return error == 0 ? 0 : store_write_error(im->store, "write of a chunk", error);
@@ -145,9 +161,15 @@ int store_import_put(struct store_import *im, const struct store_blocks *blocks)
 {
     uint32_t end = blocks_of(im->chunk.header.length);
     int status = blocks->first <= end && blocks->count <= end - blocks->first ? 0 : -ERR_INVALID;
-    for (uint32_t i = 0; status == 0 && i < blocks->count; i++)
-        if (blocks->crcs[i] != 0)
-            status = put_block(im, blocks, i);
+    for (uint32_t i = 0, next; status == 0 && i<blocks->count; i = next> i ? next : i + 1) {
+        for (next = i; next < blocks->count && blocks->crcs[next] != 0 &&
+                       blocks->states[next] == STORE_BLOCK_GOOD;)
+            next++;
+        if (next > i)
+            status = put_good_run(im, blocks, i, next);
+        else if (blocks->crcs[i] != 0)
+            status = put_flawed_block(im, blocks, i);
+    }
     return status;
 }
 
