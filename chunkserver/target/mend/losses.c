@@ -212,6 +212,15 @@ static const struct shard *shard_in_sync(const struct chunkserver *cs, uint8_t l
     return s && shard_has_in_sync(s, layout, cs->target) ? s : NULL;
 }
 
+/* Only the walk that finds a part missing tells the fill, so no second one may overtake it. */
+static bool must_wait(const struct losses *l, const struct msg_stray_offer *m)
+{
+    LIST_EACH_OF(const struct loss_walk, w, &l->walks, node)
+        if (layout_is_cold(m->layout) && w->layout == m->layout && w->shard == m->shard)
+            return true;
+    return l->walk_count >= WALKS_MAX;
+}
+
 void losses_on_offer(struct chunkserver *cs, struct rpc_request *take_request)
 {
     struct msg_stray_offer m;
@@ -230,7 +239,7 @@ void losses_on_offer(struct chunkserver *cs, struct rpc_request *take_request)
     else if (size.lost > 0 &&
              (!holder || holder->state != TARGET_UP)) /* the table is old; repairs would skip it */
         rpc_reply_error(take_request, -ERR_UNAVAILABLE, NULL, NULL);
-    else if (cs->mend->losses.walk_count >= WALKS_MAX)
+    else if (must_wait(&cs->mend->losses, &m))
         rpc_reply_error(take_request, -ERR_BUSY, NULL, NULL);
     else
         walk_start(cs, m.layout, m.shard, m.repairs != 0, pending_create(cs, take_request));
