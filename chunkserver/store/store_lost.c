@@ -243,6 +243,8 @@ int store_take_name(struct store *s, int fd, const char *made, const char *name,
             return status;
         error = names_from_trash(s, made, name);
     }
+    if (error == ENOENT) /* a purge of trash/ has taken the draft; the disk is good */
+        return -ERR_BUSY;
     return error == 0 ? 0 : store_write_error(s, "rename from trash", error);
 }
 

@@ -152,6 +152,13 @@ static void import_checks_its_blocks(void)
     second.data[7] ^= 1;
     CU_ASSERT_EQUAL(store_import_put(im, &second), -ERR_CORRUPT);
     store_import_abort(im);
+
+    /* A draft that was purged meanwhile fails its import, and not the target. */
+    uint32_t purged;
+    im = import(1);
+    CU_ASSERT_EQUAL(store_trash_purge(f.store, UINT64_MAX, &purged), 0);
+    CU_ASSERT_EQUAL(store_import_end(im), -ERR_BUSY);
+    CU_ASSERT_EQUAL(store_failed(f.store, NULL), 0);
 }
 
 /* H2: a version is not written before its blocks are on the disk. */
