@@ -116,6 +116,15 @@ static bool take_own(struct store_import *im, uint32_t block, uint32_t crc, uint
     return status == 0 && own == crc;
 }
 
+/* The good blocks from `from` on, up to the next hole or flaw. */
+static uint32_t count_good(const struct store_blocks *b, uint32_t from)
+{
+    uint32_t end = from;
+    while (end < b->count && b->crcs[end] != 0 && b->states[end] == STORE_BLOCK_GOOD)
+        end++;
+    return end - from;
+}
+
 /* One write for all of them. */
 static int put_good_run(struct store_import *im, const struct store_blocks *b, uint32_t from,
                         uint32_t end)
@@ -161,14 +170,13 @@ int store_import_put(struct store_import *im, const struct store_blocks *blocks)
 {
     uint32_t end = blocks_of(im->chunk.header.length);
     int status = blocks->first <= end && blocks->count <= end - blocks->first ? 0 : -ERR_INVALID;
-    for (uint32_t i = 0, next; status == 0 && i<blocks->count; i = next> i ? next : i + 1) {
-        for (next = i; next < blocks->count && blocks->crcs[next] != 0 &&
-                       blocks->states[next] == STORE_BLOCK_GOOD;)
-            next++;
-        if (next > i)
-            status = put_good_run(im, blocks, i, next);
-        else if (blocks->crcs[i] != 0)
-            status = put_flawed_block(im, blocks, i);
+    for (uint32_t at = 0; status == 0 && at < blocks->count;) {
+        uint32_t good_count = count_good(blocks, at);
+        if (good_count > 0)
+            status = put_good_run(im, blocks, at, at + good_count);
+        else if (blocks->crcs[at] != 0)
+            status = put_flawed_block(im, blocks, at);
+        at += good_count > 0 ? good_count : 1;
     }
     return status;
 }
