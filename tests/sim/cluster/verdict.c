@@ -33,10 +33,11 @@ static bool may_stay(const char *line, bool is_restored)
         {"DELETES_HELD", is_restored},
         {"SNAPSHOT_LATE", is_restored},
         {"QUOTA", is_restored},
-        {"ROTTING", site.has_rotted},           /* until the operator accepts the disk */
-        {"DISK_LACKED", site.has_lost_headers}, /* the same */
-        {"TRASH_SHORT", site.short_us != 0},    /* for an hour */
-        {"BROKEN_PATH", true},                  /* for an hour */
+        {"TOO_NEAR", is_restored && site.codes[0] != 0}, /* E13 */
+        {"ROTTING", site.has_rotted},                    /* until the operator accepts the disk */
+        {"DISK_LACKED", site.has_lost_headers},          /* the same */
+        {"TRASH_SHORT", site.short_us != 0},             /* for an hour */
+        {"BROKEN_PATH", true},                           /* for an hour */
         {"BACKUP_OLD", site.wall_jump_us != 0},
         {"FEW_SHARDS", true},
         {"UNEVEN", true},
