@@ -7,7 +7,11 @@ begin release
 export CAIRN_CLUSTER=$D CAIRN_DEV=$D
 version=$("$cairn" --version | grep -oE '[0-9]+\.[0-9]+\.[0-9]+' | head -1)
 
-few_shards 16 --chunk 3
+cool() { timeout 60 "$cairn" storage set "$M/cold/$1" --cold 2+1 --after 0 --force --wait "${@:2}"; } # DIRECTORY OPTION...
+has_only_parts() { [ "$(find "$D"/c?/data/[0-9]*-* -name "$(printf %x "$(stat -c %i "$1")").*" | wc -l)" = 3 ]; }
+
+few_shards 16 --chunk 5
+sed -i '/^\[node\]/a class = ssd' "$D"/c[45]/chunkserver.conf
 cluster_up
 check "everything that a file system can hold" env LEVELS=20 python3 "$lib/everything.py" "$M/tree" 30
 mkdir "$M/three"
@@ -32,12 +36,23 @@ check "a snapshot" "$cairn" snapshot create "$M/kept" first
 check "a schedule" "$cairn" snapshot schedule "$M/scheduled" --weekly 2 --monthly 3
 check "a hold" "$cairn" snapshot hold "$M/kept"
 check "a thaw, and saved rows" sh -c "cd '$M/kept' && echo more >> thawed && rm removed && sync thawed ."
+mkdir -p "$M/fast" "$M/cold"/{plain/exempt,packed}
+echo moved > "$M/fast/moved"
+check "a class of disks, by a job" "$cairn" storage set "$M/fast" --disks ssd -r --wait
+for name in plain/{file,thawed,exempt/file} packed/file; do yes "$name is at rest" | head -c 1500001 > "$M/cold/$name"; done
+sync "$M"/cold/*/file "$M"/cold/plain/{thawed,exempt/file}
+check "a directory that does not cool" "$cairn" storage set "$M/cold/plain/exempt" --cold none
+check "a cold rule, and its parts" cool plain
 for node in m1 m2 m3; do check "a checkpoint of $node" "$cairn" meta checkpoint --node $node; done
 # These are in the log only.
 check "another snapshot" "$cairn" snapshot create "$M/kept" second
 check "a put, a clone and a thaw" sh -c "cd '$M/kept' && '$cairn' cp '$D/snapshot' cairn:/kept/put && cp source late && echo more >> source && sync source"
 check "a file is put back" "$cairn" snapshot restore "$M/kept/removed" first --yes
 check "a sweep" "$cairn" snapshot rm "$M/kept" second --yes
+check "compressed parts" cool packed --compress
+check "a clone and a thaw of cold chunks" sh -c "cd '$M/cold/plain' && '$cairn' cp cairn:/cold/plain/file cairn:/cold/clone && echo more >> thawed && sync thawed"
+for name in plain packed; do check "the replicas of $name are gone" wait_for 60 has_only_parts "$M/cold/$name/file"; done
+echo new > "$M/fast/new"
 check "a new mount" sh -c "'$cairn' umount '$M' && '$cairn' mount '$D' '$M'"
 check "takes an old directory" sh -c "cd '$M/three' && for n in \$(seq 50); do echo \$n > new\$n; done"
 mv "$M/three/file" "$M/three/renamed"
@@ -49,7 +64,7 @@ sync "$M"
 python3 "$lib/tree.py" "$M" > "$D/listing"
 "$cairn" umount "$M"
 check "all stops" cluster_down
-tar -C "$D" -cSf "$work/all.tar" key listing snapshot m{1,2,3}/data c{1,2,3}/data
+tar -C "$D" -cSf "$work/all.tar" key listing snapshot m{1,2,3}/data c{1..5}/data
 cluster_up
 check "a backup" "$cairn" meta backup "$work/backup"
 tar -C "$work" -rf "$work/all.tar" backup

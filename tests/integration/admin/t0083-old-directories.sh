@@ -7,6 +7,12 @@ export CAIRN_CLUSTER=$D CAIRN_DEV=$D
 shows() { python3 "$lib/tree.py" "$M/$1" | diff -a "$2" -; } # DIRECTORY LISTING
 is_as_listed() { shows . "$D/listing" && shows kept/.snap/first "$D/snapshot"; }
 unpack() { cluster_down; rm -rf "$D"/[cm][0-9]/data "$D/backup"; tar -C "$D" -xf "$1"; }
+make_cluster_for() { # ARCHIVE: with its chunkservers, whose names are then in $chunkservers
+    mapfile -t chunkservers < <(tar -tf "$1" | grep -oP '^c[0-9](?=/data/label)')
+    [ ! -e "$D/cluster.ini" ] || cluster_down
+    rm -rf "$D"
+    cluster_up --chunk ${#chunkservers[@]}
+}
 . "$lib/wrong_clock.sh"
 # The servers start at the archive's time. A day later its trash would expire.
 up_as_then() { skewed $(($(stat -c %Y "$D/listing") + 60 - EPOCHSECONDS)) dev up --dir "$D" --mount "$M"; }
@@ -26,9 +32,20 @@ expect_refusals() {
     refuse "$release: its backup is refused" 7 "$advice" "$cairn" meta restore "$D"/backup/*.backup
 }
 
-cluster_up --chunk 3
+is_read_without() { # SERVER
+    "$cairn" dev kill "$1" && drop_pages "$M/cold" && is_as_listed && "$cairn" dev start "$1" && wait_for 60 is_healthy
+}
+is_healthy() { all_copies && [ "$(status_value cold.spare_disks)" = 1 ]; }
+expect_classes_and_parts() {
+    "$cairn" config script > "$work/settings"
+    check "$release: its class of disks is kept" eval '"$cairn" storage get "$M/fast/new" | grep "2 on ssd"'
+    check "$release: so are its cold rules" eval 'grep "packed. --cold 2+1 .*--compress" "$work/settings" && grep "exempt. --cold none" "$work/settings"'
+    for server in c1 c2 c3; do check "$release: its parts are decoded without $server" is_read_without $server; done
+}
+
 for archive in "$top"/tests/golden/releases/*.tar.xz; do
     release=$(basename "$archive" .tar.xz)
+    make_cluster_for "$archive"
     unpack "$archive"
     if [[ $release = 0.[23].* ]]; then expect_refusals; continue; fi
     rm -r "$D"/m3/data/database* # it replays its log; the members compare their hashes
@@ -37,6 +54,7 @@ for archive in "$top"/tests/golden/releases/*.tar.xz; do
     check "$release: so are the clients" sh -c "'$cairn' client ls | grep 'web.*/export'"
     check "$release: and the policy" sh -c "'$cairn' config show | grep 'scrub_every *7d'"
     check "$release: all copies get in sync" wait_for 60 all_copies
+    [[ $release = 0.[45].* ]] || expect_classes_and_parts
     check "$release: a copy works" sh -c "'$cairn' cp -r '$lib' cairn:/lib && diff -r '$lib' '$M/lib' && rm -r '$M/lib'"
     check "$release: the upgrade is finished" wait_for 30 "$cairn" upgrade finish --yes
     check "$release: a tree is removed and restored" sh -c "rm -r '$M/tree' && '$cairn' trash restore '$M/tree'"
@@ -57,24 +75,23 @@ for archive in "$top"/tests/golden/releases/*.tar.xz; do
 
     unpack "$archive"
     rm -r "$D"/m?/data
-    "$cairn" dev start c1 c2 c3 > /dev/null
+    "$cairn" dev start "${chunkservers[@]}" > /dev/null
     check "$release: its backup is restored" wait_for 30 "$cairn" meta restore "$D"/backup/*.backup
     cluster_up
     check "$release: with all files" is_as_listed
     check "$release: they cool" cool_old_files
     cluster_down
     rm -r "$D"/m?/data
-    "$cairn" dev start c1 c2 c3 > /dev/null
+    "$cairn" dev start "${chunkservers[@]}" > /dev/null
     check "$release: E12: the backup is restored again" wait_for 30 "$cairn" meta restore "$D"/backup/*.backup
     cluster_up
     check "$release: with all files, from their parts" eval 'is_as_listed && "$cairn" storage get "$M/kept/clone" | grep "1 of 1 chunks are cold"'
-    cluster_down
-    rm -r "$D"
-    cluster_up --chunk 3
 done
 
 # These were raised by release 0.4.0. That has left rows of level 1 in the database, and older checkpoints beside it.
-unpack "$top/tests/golden/0.2.0-raised-by-0.4.0.tar.xz"
+archive=$top/tests/golden/0.2.0-raised-by-0.4.0.tar.xz
+make_cluster_for "$archive"
+unpack "$archive"
 truncate -s 0 "$D"/m?/log
 has_checkpointed() { [ "$(grep -l checkpoint.done "$D"/m?/log | wc -l)" = 3 ]; }
 cluster_up
