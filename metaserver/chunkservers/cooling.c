@@ -218,7 +218,7 @@ static void make(struct metaserver *m, struct stripe *s)
                              .run = (unsigned)(s->of->run - m->copies->runs),
                              .file = s->key};
     if (!chunk_is_sealed(meta_view(m), &s->chunk.id) ||
-        fs_chunk_cold(meta_view(m), &s->chunk.id).layout != 0 || !job) {
+        fs_chunk_cold(meta_view(m), &s->chunk.id).layout != 0 || !job || !is_wanted(m, s)) {
         drop(m, s);
         return;
     }
@@ -402,7 +402,7 @@ bool cooling_go_on(struct metaserver *m, struct cooling *c, unsigned looks, stru
     while (c->run->is_running && c->stripe_count < STRIPES_MAX &&
            cool_walk_next(&c->walk, meta_view(m), &looks, &chunk))
         add(m, c, &chunk);
-    end->refused = c->busy;
+    end->refused = c->busy + c->walk.in_other_code;
     end->lost = c->lost;
     return c->walk.is_over && c->stripe_count == 0;
 }

@@ -83,7 +83,7 @@ static int check_shards(const struct check *c, struct err_text *why)
     if (sum.always > 0)
         return err_set(ERR_REFUSED, why,
                        "no other disk has a copy of %u of its shards; name fewer servers, or give "
-                       "the files more replicas",
+                       "the files more replicas (cold ones by: cairn storage warm)",
                        sum.always);
     if (!sum.other)
         return 0;

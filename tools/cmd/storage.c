@@ -79,7 +79,7 @@ int storage_await_job(struct blocking_client *b, const struct storage_change *c,
     return job_wait(&wait);
 }
 
-static struct msg_cold_rule_r fetch_rule(struct blocking_client *b, uint64_t inode)
+struct msg_cold_rule_r storage_rule_of(struct blocking_client *b, uint64_t inode)
 {
     struct bytes out = {0};
     struct msg_cold_rule_r rule = {0};
@@ -175,7 +175,7 @@ static int set_layout(struct blocking_client *b, const struct storage_change *c,
                    : complain(status, "%s", path);
     if (needs_job) /* the job soon ends the sharing */
         tell_sharing(b, path, attr, c->wish);
-    if (needs_job && fetch_rule(b, attr->inode).layout != 0)
+    if (needs_job && storage_rule_of(b, attr->inode).layout != 0)
         text_print_line(
             stderr, "cairn: %s: cold chunks get replicas again, until their rule cools them anew",
             path);
@@ -329,8 +329,12 @@ static int warm_each(void *arg, struct blocking_client *b, const char *path)
     if (code == EXIT_GOOD)
         code = storage_start_job(b, c, path, &attr, &start, &job);
     if (code == EXIT_GOOD && S_ISDIR(attr.mode))
-        text_print_line(stdout, "%s: cold rule none; directories in it that have their own keep it",
-                        path);
+        text_print_line(
+            stdout,
+            "%s: cold rule none; directories in it that have their own keep it, and stay cold",
+            path);
+    else if (code == EXIT_GOOD && storage_rule_of(b, attr.inode).layout != 0)
+        text_print_line(stderr, "cairn: %s: the rule of its directory will cool it again", path);
     return code != EXIT_GOOD ? code : storage_await_job(b, c, path, job, GOAL_WARM);
 }
 
@@ -441,7 +445,7 @@ static void add_json(struct view *v, const char *path, const char *origin,
 static void add_cold(struct view *v, const char *path, const struct msg_cold_rule_r *rule,
                      const struct client_places *p)
 {
-    char text[COLD_RULE_TEXT_SIZE], cold[128] = "", line[PATH_MAX + 256];
+    char text[COLD_RULE_TEXT_SIZE], cold[160] = "", line[PATH_MAX + 256];
     json_t *row = v->list ? json_array_get(v->list, json_array_size(v->list) - 1) : NULL;
     if (rule->layout == 0 && p->cold_count == 0)
         return;
@@ -452,10 +456,13 @@ static void add_cold(struct view *v, const char *path, const struct msg_cold_rul
                                   p->cold_count ? json_integer(p->cold_spare) : json_null());
         return;
     }
+    char spare[48] = "but too few of their disks are up";
+    if (p->cold_spare >= 0)
+        (void)snprintf(spare, sizeof spare, "with %d %s to spare", p->cold_spare,
+                       text_plural(p->cold_spare, "disk", "disks"));
     if (p->cold_count > 0)
-        (void)snprintf(cold, sizeof cold, "%u of %u chunks are cold, %s, with %d parts to spare; ",
-                       p->cold_count, p->chunk_count, layout_text(p->cold_layout).text,
-                       p->cold_spare);
+        (void)snprintf(cold, sizeof cold, "%u of %u chunks are cold, %s, %s; ", p->cold_count,
+                       p->chunk_count, layout_text(p->cold_layout).text, spare);
     (void)snprintf(line, sizeof line, "%s: %scold rule %s", path, cold, cold_rule_text(rule, text));
     bytes_append(&v->notes, line, strlen(line) + 1);
 }
@@ -476,7 +483,7 @@ static int get_each(void *arg, struct blocking_client *b, const char *path)
     else if (status == 0)
         add_table(v, path, origin, p);
     if (status == 0) {
-        struct msg_cold_rule_r rule = fetch_rule(b, attr.inode);
+        struct msg_cold_rule_r rule = storage_rule_of(b, attr.inode);
         add_cold(v, path, &rule, p);
     }
     free(p);

@@ -85,6 +85,18 @@ static void tell_plan(uint8_t layout, unsigned copies, const struct msg_code_pla
                         layout_text(p->better_layout).text, text_bytes(p->better_capacity, with));
 }
 
+/* NULL if the code has none on these servers. */
+static const char *flaw_of(uint8_t layout, unsigned copies, const struct msg_code_plan_r *p)
+{
+    if (p->capacity < p->replica_capacity - p->replica_capacity / 100)
+        return "holds less than the replicas do";
+    if (!p->survives_server)
+        return "does not survive the loss of a server";
+    return layout_parity(layout) + 1u < copies
+               ? "survives the loss of fewer disks than the replicas do"
+               : NULL;
+}
+
 static int check_code(struct blocking_client *b, const char *path, uint8_t layout, unsigned copies,
                       bool is_forced)
 {
@@ -105,13 +117,12 @@ static int check_code(struct blocking_client *b, const char *path, uint8_t layou
                              plan.better_layout ? layout_text(plan.better_layout).text : "");
     tell_plan(layout, copies, &plan);
     (void)fflush(stdout);
-    bool holds_less = plan.capacity < plan.replica_capacity - plan.replica_capacity / 100;
-    if (is_forced || (plan.survives_server && !holds_less))
+    const char *flaw = flaw_of(layout, copies, &plan);
+    if (is_forced || !flaw)
         return EXIT_GOOD;
-    return complain_text(
-        EXIT_REFUSED, "%s: %s %s; nothing was changed\n  to set it anyway: --force", path,
-        layout_text(layout).text,
-        holds_less ? "holds less than the replicas do" : "does not survive the loss of a server");
+    return complain_text(EXIT_REFUSED,
+                         "%s: %s %s; nothing was changed\n  to set it anyway: --force", path,
+                         layout_text(layout).text, flaw);
 }
 
 /* ---- the rule ---- */
@@ -146,6 +157,7 @@ int cold_set(struct blocking_client *b, const struct storage_change *c, const ch
     if (!S_ISDIR(attr->mode))
         return complain_text(EXIT_USAGE, "%s: only a directory can have a cold rule", path);
     int code = layout ? check_code(b, path, layout, layout_copies(warm), w->is_forced) : EXIT_GOOD;
+    uint8_t before = storage_rule_of(b, attr->inode).layout;
     if (code == EXIT_GOOD)
         code = storage_start_job(b, c, path, attr, &start, &job);
     if (code != EXIT_GOOD)
@@ -155,5 +167,8 @@ int cold_set(struct blocking_client *b, const struct storage_change *c, const ch
     text_print_line(stdout, "%s: cold rule %s%s", path, cold_rule_text(&rule, text),
                     layout ? "; it is applied now, and then once a day"
                            : "; what is cold stays so, until: cairn storage warm");
+    if (layout && before && before != layout)
+        text_print_line(stdout, "What is cold keeps %s. To change that, first: cairn storage warm",
+                        layout_text(before).text);
     return layout ? storage_await_job(b, c, path, job, GOAL_COOL) : EXIT_GOOD;
 }

@@ -231,10 +231,15 @@ void health_judge_jobs(const struct msg_status_r *s, const struct msg_job_list_r
                 "JOB_BLOCKED  %s (%.80s): %s %s cannot proceed; why: cairn job show %s --blocked",
                 job_name(job.kind, job.job, name),
                 /* Users choose paths, and one could pass for advice. */
-                job.kind != JOB_COPIES                               ? job_what(s, &job, what)
-                : job.goal == GOAL_COOL || job.goal == GOAL_COOL_ALL ? "cooling"
-                                                                     : "replicas",
-                text_count(blocked, count), job.kind == JOB_COPIES ? "files" : "shards", name);
+                job.kind != JOB_COPIES  ? job_what(s, &job, what)
+                : job.goal >= GOAL_COOL ? "cooling"
+                : job.goal == GOAL_WARM ? "warming"
+                                        : "replicas",
+                text_count(blocked, count),
+                job.kind != JOB_COPIES  ? "shards"
+                : job.goal >= GOAL_COOL ? "chunks"
+                                        : "files",
+                name);
     }
 }
 

@@ -177,10 +177,12 @@ static int say_cooled(const struct job_wait *w, const struct rec_job_info *job)
             "%s: %s stayed warm: no server has all their bytes\n  what to do: cairn health",
             w->path, text_count(job->lost, count));
     if (job->refused > 0)
-        (void)complain_text(EXIT_PARTIAL,
-                            "%s: %s stayed warm: they were being written, or found no place. The "
-                            "daily job tries again",
-                            w->path, text_count(job->refused, count));
+        (void)complain_text(
+            EXIT_PARTIAL,
+            "%s: %s did not get this code\n"
+            "  what is cold keeps its code and disks; to change them, first: cairn storage warm\n"
+            "  what was being written, or found no place, is left to the daily job",
+            w->path, text_count(job->refused, count));
     return job->lost > 0 || job->refused > 0 ? EXIT_PARTIAL : EXIT_GOOD;
 }
 
@@ -198,7 +200,15 @@ static int say_copied(const struct job_wait *w, const struct rec_job_info *job)
                             w->path, text_count(job->lost, left),
                             text_plural(job->lost, "file was", "files were"),
                             text_plural(job->lost, "its", "their"));
-    if (job->refused > 0)
+    if (job->refused > 0 && w->goal == GOAL_WARM)
+        (void)complain_text(
+            EXIT_PARTIAL,
+            "%s: %s %s cold, by a rule of %s own\n"
+            "  name %s, too; to list the rules: cairn config script | grep -e --cold",
+            w->path, text_count(job->refused, left),
+            text_plural(job->refused, "directory in it stays", "directories in it stay"),
+            text_plural(job->refused, "its", "their"), text_plural(job->refused, "it", "them"));
+    else if (job->refused > 0)
         (void)complain_text(
             EXIT_PARTIAL, "%s: %s %s", w->path, text_count(job->refused, left),
             text_plural(job->refused, "file or directory of another user was left as it is",

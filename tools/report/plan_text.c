@@ -114,10 +114,11 @@ static void print_fix(FILE *out, const struct msg_status_r *s, const struct rec_
 static void print_class(FILE *out, const struct msg_status_r *s, const struct rec_job_check *c)
 {
     if (s->classes.count > 0 && c->check != JOB_CHECK_LAST_COPY)
-        (void)fprintf(out,
-                      "        only disks of class %s help; or move its files: cairn storage set "
-                      "PATH --disks CLASS -r\n",
-                      disk_class_name(c->disk_class));
+        (void)fprintf(out, "        only disks of class %s help%s\n",
+                      disk_class_name(c->disk_class),
+                      layout_is_cold(c->layout)
+                          ? ""
+                          : "; or move its files: cairn storage set PATH --disks CLASS -r");
 }
 
 /* df counts the trash as free, and `cairn replicas set` does not reach it. A drain does not purge

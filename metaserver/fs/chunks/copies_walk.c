@@ -51,6 +51,18 @@ bool copies_is_needed(struct fs_view *view, const struct job_copies *wanted, uin
                                      : !layout_wish_is_met(wanted->wish, layout);
 }
 
+/* A directory with a cold rule cools by its own walk, and would cool again what a job has warmed.
+ */
+static bool stays_out(struct copies_walk *w, struct fs_view *view, uint64_t directory)
+{
+    if (w->wanted.goal == GOAL_LAYOUT || !fs_has_cold_rule(view, directory))
+        return false;
+    if (w->wanted.goal == GOAL_WARM && fs_cold_rule_of(view, directory).layout == 0)
+        return false;
+    w->refused++;
+    return true;
+}
+
 /* True if the inode needs the change. A recursive job also enters a directory that needs none,
  * unless it is another user's. */
 static bool look_at(struct copies_walk *w, struct fs_view *view, const struct inode *i,
@@ -59,8 +71,7 @@ static bool look_at(struct copies_walk *w, struct fs_view *view, const struct in
     bool is_directory = S_ISDIR(i->mode);
     if (!is_directory && !S_ISREG(i->mode))
         return false;
-    if (is_directory && w->wanted.goal != GOAL_LAYOUT && w->depth > 0 &&
-        fs_has_cold_rule(view, i->number))
+    if (is_directory && w->depth > 0 && stays_out(w, view, i->number))
         return false;
     bool is_right = w->wanted.goal == GOAL_COOL
                         ? is_directory || i->size < COLD_BYTES_MIN

@@ -2,8 +2,9 @@
  * not yet the wanted one. The cursor is in memory only: a new leader walks again,
  * and skips what is done.
  *
- * A job that warms or cools stays out of the directories that have a cold rule of their own. For
- * GOAL_COOL the walk yields all files that are large enough.
+ * A job that warms or cools stays out of the directories that have a cold rule of their own, but
+ * one that warms enters those with the rule "none". For GOAL_COOL the walk yields all files that
+ * are large enough.
  *
  * The walk is depth first, and keeps its position in each directory on the current path. One
  * thread. */
@@ -26,7 +27,7 @@ struct copies_walk {
     unsigned depth, capacity;
     bool is_begun, is_over;
     bool is_disturbed; /* inodes may have been missed: a directory moved, or a read failed */
-    uint64_t refused;  /* other users' files and directories; these are not looked into */
+    uint64_t refused;  /* not looked into: other users' inodes, and directories with a rule */
 };
 
 void copies_walk_begin(struct copies_walk *w, const struct job_copies *wanted);

@@ -74,7 +74,9 @@ static bool next_chunk(struct cool_walk *w, struct fs_view *view, struct coolabl
         return false;
     }
     w->index_next = id.index + 1;
-    return cool_look(view, w->file, id.index, ret);
+    uint8_t layout = fs_chunk_cold(view, &id).layout;
+    w->in_other_code += layout != 0 && layout != w->rule.layout;
+    return layout == 0 && cool_look(view, w->file, id.index, ret);
 }
 
 void cool_walk_skip_rule(struct cool_walk *w)

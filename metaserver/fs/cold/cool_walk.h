@@ -21,7 +21,8 @@ struct cool_walk {
     struct copies_walk tree;
     uint64_t file; /* 0 = between two files */
     uint32_t index_next;
-    int64_t now_ns; /* ages count up to here */
+    int64_t now_ns;         /* ages count up to here */
+    uint64_t in_other_code; /* chunks that it has passed, which are cold but not by their rule */
     bool is_over;
 };
 

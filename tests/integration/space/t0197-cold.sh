@@ -85,6 +85,14 @@ rm "$M/lost/video" && purge_trash
 check "the loss goes with the file" wait_for 60 eval '! says ^LOST health'
 
 check "2+1" eval 'cool b 2+1 && is_cold b 2.1 && is_whole b'
+refuse "what is cold keeps its code, and the command says so" 6 'did not get this code' "$cairn" storage set "$M/b" --cold 4+2 --after 0 --wait
+mkdir -p "$M"/own/{none,ruled} && for name in none ruled; do cp "$work/files/video" "$M/own/$name"; done && sync "$M"/own/*/video
+check "directories with rules of their own" eval 'cool own/ruled 4+2 && cool own 4+2 && "$cairn" storage set "$M/own/none" --cold none'
+refuse "warm leaves one that would cool again" 6 '1 directory in it stays cold' "$cairn" storage warm "$M/own" --wait
+check "but no other" eval 'is_cold own/ruled 4.2 && ! says cold storage get "$M/own/none/video"'
+"$cairn" replicas set 3 "$M/own" > /dev/null
+refuse "a code that survives less than the replicas" 7 'fewer disks than the replicas' "$cairn" storage set "$M/own" --cold 2+1
+rm -r "$M/own" && purge_trash
 "$cairn" snapshot create "$M/b" kept > /dev/null
 check "a write into a cold chunk" eval 'cp "$work/files/video" "$work/changed" && for f in "$work/changed" "$M/b/video"; do echo new | dd of="$f" bs=1 seek=77777 conv=notrunc,fsync; done && drop_pages "$M/b" && cmp "$work/changed" "$M/b/video"'
 check "leaves the snapshot" is_whole b/.snap/kept

@@ -180,13 +180,13 @@ static bool set_disks(void)
     return true;
 }
 
-/* Mostly it cools all at once, beside the writers. */
+/* Mostly it cools all at once, beside the writers. What is cold in the other code stays so. */
 static bool cool(void)
 {
     uint8_t code = site.codes[site.codes[1] && world_one_in(2)];
     if (code == 0)
         return false;
-    (void)attempt(GOOD_OR_REFUSED,
+    (void)attempt(GOOD_OR_REFUSED | EXITS(EXIT_PARTIAL),
                   "storage set cairn:/%s/%s --cold %u+%u --cold-disks %s --after %s --force%s",
                   era.name, world_one_in(4) ? any_directory() : "", layout_needed(code),
                   layout_parity(code), disk_class_name(layout_class(code)),
@@ -197,7 +197,7 @@ static bool cool(void)
 static bool warm(void)
 {
     if (site.codes[0] != 0)
-        (void)attempt(GOOD_OR_REFUSED, "storage warm cairn:/%s/%s", era.name,
+        (void)attempt(GOOD_OR_REFUSED | EXITS(EXIT_PARTIAL), "storage warm cairn:/%s/%s", era.name,
                       world_one_in(2) ? "" : any_directory());
     return site.codes[0] != 0;
 }
