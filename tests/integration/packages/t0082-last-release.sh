@@ -1,6 +1,6 @@
 #!/bin/bash
 # A cluster of the last release, built from the repository's history, is upgraded to this tree under load from an old and a new mount:
-# daemons in random order, forth and back. ROUNDS= of forth and back, SEED= of the order.
+# daemons in random order, forth and back. ROUNDS= of forth and back, SEED= of the order, RELEASE= for an older one.
 # All machines lose power before the finish, after it beside an old mount, and when old mounts are refused.
 . "$(dirname "$0")/../../lib/integration.sh"
 begin t0082-last-release
@@ -36,6 +36,8 @@ logs_go_on() { # NAME
             cmp -n "$(wc -c < "$work/synced")" "$work/synced" "$log" && echo more >> "$log" && sync "$log" || return
     done
 }
+# A mount of level 3 reports no fsync, so the leader cuts nothing while one may connect (D44).
+logs_go_on_beside_old() { [ "$old_level" != 3 ] || "$new" damage truncate --yes --cluster "$D"; logs_go_on "$1"; } # NAME
 # Each copy of a chunk, with the number of its inode on the disk.
 copies() { find "$D"/c[0-9]/data -path '*/[0-9]*-*/*' -not -path '*/trash/*' -type f -printf '%p %i\n' | sort; }
 
@@ -43,6 +45,7 @@ own_disk || { echo "ok $test_name # skipped: no loop devices"; exit 0; }
 cairn=$old
 few_shards 64 --chunk 3
 cluster_up
+old_level=$("$old" upgrade --cluster "$D" | grep -oP 'is at level \K[0-9]+')
 studio7() { CAIRN_KEY=$key "$1" ls cairn:/ --cluster "$(paste -sd, "$D/metaservers")"; } # TOOL
 key=$("$old" client add studio7 --print-key --cluster "$D")
 check "a workstation uses the old cluster, and is switched off" studio7 "$old"
@@ -55,14 +58,14 @@ for round in $(seq "${ROUNDS:-1}"); do
     check "round $round: back" roll "$old" "${servers[@]}"
 done
 check "forth for good" roll "$new" "${servers[@]}"
-check "status says that a step is left" says 'level 4 .*not finished' "$new" status
+check "status says that a step is left" says "level $old_level .*not finished" "$new" status
 check "upgrade names the workstation" says '^  studio7 .([0-9.]+|release not known), seen' "$new" upgrade
 stop_load
 check "the power is cut before the finish" lose_ends before "$old"
-check "P11: the logs go on" wait_for 30 logs_go_on before
+check "P11: the logs go on" wait_for 30 logs_go_on_beside_old before
 
 start_load finished
-refuse "finish names the old mount" 6 "class of disks.*${M:0:40}" "$new" upgrade finish --yes --cluster "$D"
+refuse "finish names the old mount" 6 "(class of disks|ends of files unreadable).*${M:0:40}" "$new" upgrade finish --yes --cluster "$D"
 check "but it has raised the level" says 'level 5 .*not finished' "$new" status
 mkdir "$M/old" && echo kept > "$M/old/file" && rm -r "$M/old" && sync "$M"
 check "what the old mount removes is restored" "$new" trash restore "$second/old"
@@ -79,7 +82,7 @@ refuse "the mount from before the finish meets the limit" 1 'quota exceeded' dd 
 check "the mount from before the finish reads a snapshot" sh -c "'$new' snapshot create '$second' first && grep kept '$second/.snap/first/old/file'"
 
 check "the power is cut beside an old mount" lose_ends beside "$old"
-check "P11: these logs go on" wait_for 30 logs_go_on beside
+check "P11: these logs go on" wait_for 30 logs_go_on_beside_old beside
 "$old" umount "$M"
 check "without the old mount the upgrade is finished" wait_for 90 says 'below level 5 are refused' "$new" upgrade finish --yes
 refuse "D44: an old mount is refused, with advice" 0 'too old' sh -c "! '$old' mount '$D' '$M'"
