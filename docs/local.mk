@@ -14,7 +14,8 @@ nobase_dist_doc_DATA = \
     %D%/guide/deploy.md %D%/guide/disasters.md %D%/guide/disks.md %D%/guide/failures.md %D%/guide/faq.md \
     %D%/guide/gateways.md %D%/guide/health.md %D%/guide/install.md %D%/guide/monitoring.md %D%/guide/moving-in.md \
     %D%/guide/offsite.md %D%/guide/one-machine.md %D%/guide/performance.md %D%/guide/planning.md \
-    %D%/guide/classes.md %D%/guide/quotas.md %D%/guide/replicas.md %D%/guide/security.md %D%/guide/semantics.md %D%/guide/servers.md \
+    %D%/guide/classes.md %D%/guide/cold.md \
+    %D%/guide/quotas.md %D%/guide/replicas.md %D%/guide/security.md %D%/guide/semantics.md %D%/guide/servers.md \
     %D%/guide/snapshots.md %D%/guide/trash.md %D%/guide/troubleshooting.md %D%/guide/tutorial.md \
     %D%/guide/upgrades.md %D%/guide/users.md %D%/guide/virtual-machines.md %D%/reference/by-hand.md \
     %D%/reference/disk-formats.md %D%/reference/jobs.md %D%/reference/log-events.md %D%/reference/protocol.md \
@@ -27,7 +28,7 @@ nobase_dist_doc_DATA = \
     %D%/internals/placement.md %D%/internals/raft.md %D%/internals/replicas.md \
     %D%/internals/quotas.md %D%/internals/known-issues.md \
     %D%/internals/scrub.md %D%/internals/testing.md %D%/internals/trash.md %D%/internals/world.md \
-    %D%/internals/upgrades.md
+    %D%/internals/cold.md %D%/internals/upgrades.md
 
 protocol:
 	$(AWK) -f $(srcdir)/docs/make-protocol.awk $(srcdir)/common/wire/messages.tbl > $(srcdir)/docs/reference/protocol.md

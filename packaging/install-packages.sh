@@ -14,17 +14,17 @@ elif [ "$purpose" != build ]; then
     if [ "$purpose" = deb ]; then echo "the packages need Debian; docs/guide/install.md has other ways"; else echo "the checks need Debian 12; on this system run: make check"; fi >&2
     exit 1
 elif has dnf; then
-    wanted="gcc make diffutils gawk pkgconf-pkg-config fuse3-devel fuse3 libevent-devel lmdb-devel jansson-devel inih-devel openssl-devel zlib-devel"
+    wanted="gcc make diffutils gawk pkgconf-pkg-config fuse3-devel fuse3 libevent-devel lmdb-devel jansson-devel inih-devel isa-l-devel openssl-devel zlib-devel"
     is_installed() { rpm -q --whatprovides "$1"; }
     install() { as_root dnf install -y "$@"; }
 elif has pacman; then
-    wanted="gcc make diffutils pkgconf fuse3 libevent lmdb jansson libinih openssl zlib"
+    wanted="gcc make diffutils pkgconf fuse3 libevent lmdb jansson libinih isa-l openssl zlib"
     is_installed() { pacman -T "$1"; }
     install() { as_root pacman -S --needed --noconfirm "$@"; }
 else
     echo "This system has no apt, dnf or pacman, so nothing is installed. configure will say what is missing of these:"
     echo "  a C compiler, make, pkg-config; in a clone also autoconf and automake"
-    echo "  with their headers: libfuse 3.13, OpenSSL 3, libevent 2.1, LMDB, Jansson, inih, zlib"
+    echo "  with their headers: libfuse 3.13, OpenSSL 3, libevent 2.1, LMDB, Jansson, inih, ISA-L, zlib"
     exit 0
 fi
 
@@ -33,7 +33,7 @@ case $purpose in
 build) [ -e "$(dirname "$0")/../MANIFEST" ] || wanted="$wanted autoconf automake" ;; # the archive has its configure
 deb) wanted="$wanted autoconf automake build-essential debhelper dpkg-dev"; [ ! -e "$(dirname "$0")/../.git" ] || wanted="$wanted git" ;;
 check) wanted="$wanted $check" ;;
-full) wanted="$wanted $check clang-14 libclang-rt-14-dev clang-tidy-14 cppcheck debhelper debootstrap dpkg-dev patchelf rpm rsync sqlite3 xfsprogs
+full) wanted="$wanted $check bc clang-14 libclang-rt-14-dev clang-tidy-14 cppcheck debhelper debootstrap dpkg-dev patchelf rpm rsync sqlite3 xfsprogs
     postgresql chromium chromium-driver curl openapi-specification prometheus python3-jsonschema python3-selenium" ;;
 *) echo "usage: install-packages.sh build|deb|check|full" >&2; exit 2 ;;
 esac
