@@ -49,6 +49,7 @@ struct stripe {
 struct cooling {
     struct copies_run *run;
     struct cool_walk walk, count;
+    struct fs_cold_rule rule; /* of the job's directory, when the walks began */
     struct list stripes;
     unsigned stripe_count;
     uint64_t busy, lost;            /* chunks that stay warm */
@@ -313,13 +314,28 @@ static void commit(struct metaserver *m, struct stripe *s)
 
 /* ---- the job ---- */
 
+static void begin_walks(struct cooling *c, const struct job *job)
+{
+    cool_walk_begin(&c->walk, job);
+    cool_walk_begin(&c->count, job);
+    c->run->counted = (struct copies_left){0, 0, 0};
+    c->busy = c->lost = 0;
+}
+
+static void end_walks(struct metaserver *m, struct cooling *c)
+{
+    LIST_EACH_OF(struct stripe, s, &c->stripes, node)
+        drop(m, s);
+    cool_walk_release(&c->walk);
+    cool_walk_release(&c->count);
+}
+
 struct cooling *cooling_create(struct copies_run *run, const struct job *job)
 {
     struct cooling *c = xcalloc(1, sizeof *c);
     c->run = run;
     list_init(&c->stripes);
-    cool_walk_begin(&c->walk, job);
-    cool_walk_begin(&c->count, job);
+    begin_walks(c, job);
     return c;
 }
 
@@ -327,10 +343,7 @@ void cooling_destroy(struct metaserver *m, struct cooling *take_cooling)
 {
     if (!take_cooling)
         return;
-    LIST_EACH_OF(struct stripe, s, &take_cooling->stripes, node)
-        drop(m, s);
-    cool_walk_release(&take_cooling->walk);
-    cool_walk_release(&take_cooling->count);
+    end_walks(m, take_cooling);
     free(take_cooling);
 }
 
@@ -395,9 +408,24 @@ static void add(struct metaserver *m, struct cooling *c, const struct coolable *
     c->stripe_count++;
 }
 
+/* A command that changes the rule joins the running job. So that job walks again. */
+static void follow_rule(struct metaserver *m, struct cooling *c)
+{
+    const struct job *job = fs_job(m->fs, c->run->job);
+    if (!job || job->of_copies.goal != GOAL_COOL)
+        return;
+    struct fs_cold_rule now = fs_cold_rule_of(meta_view(m), job->of_copies.inode);
+    if (now.layout == c->rule.layout && now.after_s == c->rule.after_s)
+        return;
+    c->rule = now;
+    end_walks(m, c);
+    begin_walks(c, job);
+}
+
 bool cooling_go_on(struct metaserver *m, struct cooling *c, unsigned looks, struct msg_job_end *end)
 {
     struct coolable chunk;
+    follow_rule(m, c);
     count(m, c, looks);
     while (c->run->is_running && c->stripe_count < STRIPES_MAX &&
            cool_walk_next(&c->walk, meta_view(m), &looks, &chunk))

@@ -79,7 +79,7 @@ int storage_await_job(struct blocking_client *b, const struct storage_change *c,
     return job_wait(&wait);
 }
 
-struct msg_cold_rule_r storage_rule_of(struct blocking_client *b, uint64_t inode)
+static struct msg_cold_rule_r fetch_rule(struct blocking_client *b, uint64_t inode)
 {
     struct bytes out = {0};
     struct msg_cold_rule_r rule = {0};
@@ -175,7 +175,7 @@ static int set_layout(struct blocking_client *b, const struct storage_change *c,
                    : complain(status, "%s", path);
     if (needs_job) /* the job soon ends the sharing */
         tell_sharing(b, path, attr, c->wish);
-    if (needs_job && storage_rule_of(b, attr->inode).layout != 0)
+    if (needs_job && fetch_rule(b, attr->inode).layout != 0)
         text_print_line(
             stderr, "cairn: %s: cold chunks get replicas again, until their rule cools them anew",
             path);
@@ -333,7 +333,7 @@ static int warm_each(void *arg, struct blocking_client *b, const char *path)
             stdout,
             "%s: cold rule none; directories in it that have their own keep it, and stay cold",
             path);
-    else if (code == EXIT_GOOD && storage_rule_of(b, attr.inode).layout != 0)
+    else if (code == EXIT_GOOD && fetch_rule(b, attr.inode).layout != 0)
         text_print_line(stderr, "cairn: %s: the rule of its directory will cool it again", path);
     return code != EXIT_GOOD ? code : storage_await_job(b, c, path, job, GOAL_WARM);
 }
@@ -483,7 +483,7 @@ static int get_each(void *arg, struct blocking_client *b, const char *path)
     else if (status == 0)
         add_table(v, path, origin, p);
     if (status == 0) {
-        struct msg_cold_rule_r rule = storage_rule_of(b, attr.inode);
+        struct msg_cold_rule_r rule = fetch_rule(b, attr.inode);
         add_cold(v, path, &rule, p);
     }
     free(p);

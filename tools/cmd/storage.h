@@ -32,9 +32,6 @@ int storage_start_job(struct blocking_client *b, const struct storage_change *c,
 /* With --wait to its end; else for a moment. */
 int storage_await_job(struct blocking_client *b, const struct storage_change *c, const char *path,
                       uint32_t job, enum job_goal goal);
-/* The cold rule that holds there. Its layout is 0 also if the leader does not say. */
-struct msg_cold_rule_r storage_rule_of(struct blocking_client *b, uint64_t inode);
-
 /* ---- storage_cold.c ---- */
 
 int cold_wish_parse(const struct arguments *a, struct cold_wish *ret_wish);

@@ -85,6 +85,11 @@ static void tell_plan(uint8_t layout, unsigned copies, const struct msg_code_pla
                         layout_text(p->better_layout).text, text_bytes(p->better_capacity, with));
 }
 
+static bool is_less_safe(uint8_t layout, unsigned copies)
+{
+    return layout_parity(layout) + 1u < copies;
+}
+
 /* NULL if the code has none on these servers. */
 static const char *flaw_of(uint8_t layout, unsigned copies, const struct msg_code_plan_r *p)
 {
@@ -92,9 +97,8 @@ static const char *flaw_of(uint8_t layout, unsigned copies, const struct msg_cod
         return "holds less than the replicas do";
     if (!p->survives_server)
         return "does not survive the loss of a server";
-    return layout_parity(layout) + 1u < copies
-               ? "survives the loss of fewer disks than the replicas do"
-               : NULL;
+    return is_less_safe(layout, copies) ? "survives the loss of fewer disks than the replicas do"
+                                        : NULL;
 }
 
 static int check_code(struct blocking_client *b, const char *path, uint8_t layout, unsigned copies,
@@ -110,6 +114,8 @@ static int check_code(struct blocking_client *b, const char *path, uint8_t layou
     bytes_release(&out);
     if (status != 0)
         return complain_text((enum exit_code)exit_of(status), "%s: %s", path, why.text);
+    if (is_less_safe(plan.better_layout, copies))
+        plan.better_layout = 0;
     if (plan.capacity == 0)
         return complain_text(EXIT_REFUSED, "%s: %s needs %u disks, and %u are up and stay%s%s",
                              path, layout_text(layout).text, layout_copies(layout), plan.disks,
@@ -121,7 +127,7 @@ static int check_code(struct blocking_client *b, const char *path, uint8_t layou
     if (is_forced || !flaw)
         return EXIT_GOOD;
     return complain_text(EXIT_REFUSED,
-                         "%s: %s %s; nothing was changed\n  to set it anyway: --force", path,
+                         "%s: %s %s; the rule is not set\n  to set it anyway: --force", path,
                          layout_text(layout).text, flaw);
 }
 
@@ -157,7 +163,7 @@ int cold_set(struct blocking_client *b, const struct storage_change *c, const ch
     if (!S_ISDIR(attr->mode))
         return complain_text(EXIT_USAGE, "%s: only a directory can have a cold rule", path);
     int code = layout ? check_code(b, path, layout, layout_copies(warm), w->is_forced) : EXIT_GOOD;
-    uint8_t before = storage_rule_of(b, attr->inode).layout;
+
     if (code == EXIT_GOOD)
         code = storage_start_job(b, c, path, attr, &start, &job);
     if (code != EXIT_GOOD)
@@ -165,10 +171,7 @@ int cold_set(struct blocking_client *b, const struct storage_change *c, const ch
     struct msg_cold_rule_r rule = {
         .layout = layout, .compresses = w->compresses, .after_s = w->after_s};
     text_print_line(stdout, "%s: cold rule %s%s", path, cold_rule_text(&rule, text),
-                    layout ? "; it is applied now, and then once a day"
+                    layout ? "; applied now and daily, to what is not cold yet"
                            : "; what is cold stays so, until: cairn storage warm");
-    if (layout && before && before != layout)
-        text_print_line(stdout, "What is cold keeps %s. To change that, first: cairn storage warm",
-                        layout_text(before).text);
     return layout ? storage_await_job(b, c, path, job, GOAL_COOL) : EXIT_GOOD;
 }

@@ -466,7 +466,9 @@ void health_judge(const struct msg_status_r *s, struct health_report *ret_report
             "take them all; the leader moves them apart if the other servers have free space%s%s",
             health_share(s, s->shards_too_near, count),
             s->classes.count > 0 ? " in that class of disks" : "",
-            s->holds_deletes ? "; cold files wait for: cairn meta restore --finish" : "");
+            s->holds_deletes && s->cold_bytes > 0
+                ? "; cold files wait for: cairn meta restore --finish"
+                : "");
     if (s->shards_full + s->shards_under + s->shards_unavailable == 0)
         add(r, HEALTH_WARN,
             "NOT_FORMED  no file can be written until enough chunkservers have joined; start them, "

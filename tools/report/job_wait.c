@@ -177,12 +177,12 @@ static int say_cooled(const struct job_wait *w, const struct rec_job_info *job)
             "%s: %s stayed warm: no server has all their bytes\n  what to do: cairn health",
             w->path, text_count(job->lost, count));
     if (job->refused > 0)
-        (void)complain_text(
-            EXIT_PARTIAL,
-            "%s: %s did not get this code\n"
-            "  what is cold keeps its code and disks; to change them, first: cairn storage warm\n"
-            "  what was being written, or found no place, is left to the daily job",
-            w->path, text_count(job->refused, count));
+        (void)complain_text(EXIT_PARTIAL,
+                            "%s: %s did not get this code\n"
+                            "  what is cold keeps its code and disks; to change them, first: cairn "
+                            "storage warm --wait\n"
+                            "  what was being written, or found no place, is left to the daily job",
+                            w->path, text_count(job->refused, count));
     return job->lost > 0 || job->refused > 0 ? EXIT_PARTIAL : EXIT_GOOD;
 }
 
@@ -204,7 +204,7 @@ static int say_copied(const struct job_wait *w, const struct rec_job_info *job)
         (void)complain_text(
             EXIT_PARTIAL,
             "%s: %s %s cold, by a rule of %s own\n"
-            "  name %s, too; to list the rules: cairn config script | grep -e --cold",
+            "  warm %s first; to list the rules: cairn config script | grep -e --cold",
             w->path, text_count(job->refused, left),
             text_plural(job->refused, "directory in it stays", "directories in it stay"),
             text_plural(job->refused, "its", "their"), text_plural(job->refused, "it", "them"));

@@ -140,11 +140,29 @@ static void small_chunks_keep_the_rate(void)
         world_fail("the job has written %" PRIu64 " KiB a second", rate_kib);
 }
 
+/* The second command joins the job of the first, which has all chunks in hand by then. */
+static void new_code_during_a_job(void)
+{
+    enum { FILES = 8 };
+    struct sample s[FILES];
+    for (unsigned i = 0; i < FILES; i++)
+        s[i] = put_numbered("d", i, 2 * MIB);
+    insist(GOOD, "storage set cairn:/d --cold 4+2 --after 0 --force --bwlimit 100KiB");
+    AWAIT(replicas_of(0).count < 2 * FILES);
+    EXPECT(
+        run_on(site.admin, HOUR, "cairn storage set cairn:/d --cold 2+2 --after 0 --force --wait")
+            .status == EXIT_PARTIAL);
+    AWAIT(replicas_of(0).count == 0);
+    for (unsigned i = 0; i < FILES; i++)
+        sample_check(&s[i]);
+}
+
 const struct drill cold_drills[] = {
     DRILL(old_map_of_a_down_shard, 3, 2, 1),
     DRILL(shared_chunks_cool, 3, 2, 2),
     {"trash_of_two_classes", trash_of_two_classes, {3, 3, 2, CLASS_DEFAULT + 1}},
     DRILL(cooling_when_nearly_full, 3, 2, 2),
     DRILL(small_chunks_keep_the_rate, 3, 2, 2),
+    DRILL(new_code_during_a_job, 3, 2, 2),
     {NULL, NULL, {0}},
 };

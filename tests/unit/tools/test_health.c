@@ -417,9 +417,11 @@ static void old_backups_warn(void)
     status.shards_too_near = 2;
     expect_one(HEALTH_WARN, "TOO_NEAR  25 % of the data has copies on one server");
     status.holds_deletes = 1;
+    status.cold_bytes = 1;
     CU_ASSERT_PTR_NOT_NULL(
         strstr(judge().lines[0].text, "cold files wait for: cairn meta restore"));
     status.holds_deletes = 0;
+    status.cold_bytes = 0;
     status.shards_too_near = 0;
     status.trash_early_ns = status.time_ns - day_ns / 25;
     expect_one(HEALTH_WARN, "TRASH_SHORT  ");
