@@ -98,6 +98,15 @@ static void read_on(struct reading *r)
                                                  .arg = r});
 }
 
+/* Fills a hole or a lost block. A lost one must not match its CRC, even if that is the CRC of
+ * zeros: other bytes have it, too. */
+static void blank(const struct reading *r, uint32_t i, uint8_t block[BLOCK_SIZE])
+{
+    memset(block, 0, BLOCK_SIZE);
+    if (r->crcs[i] != 0 && r->crcs[i] == chunk_block_crc(&r->ask.id, r->first + i, block))
+        block[0] = 1;
+}
+
 static void on_piece(void *arg, int status, struct fetched *f)
 {
     struct reading *r = arg;
@@ -110,7 +119,7 @@ static void on_piece(void *arg, int status, struct fetched *f)
     for (uint32_t i = 0; i < count; i++) {
         if (f->good[i])
             continue;
-        memset(f->data->data + (size_t)i * BLOCK_SIZE, 0, BLOCK_SIZE);
+        blank(r, r->got + i, f->data->data + (size_t)i * BLOCK_SIZE);
         if (r->crcs[r->got + i] != 0 && !note_loss(r, f)) /* a hole needs no bytes */
             return;
     }

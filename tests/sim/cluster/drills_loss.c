@@ -113,6 +113,30 @@ static void rot_in_all_parts(void)
     EXPECT(is_damaged(ask("damage ls"), lost.inode));
 }
 
+/* Only written zeros are lost. The reader, `damage ls` and a thaw must all call that a loss. */
+static void rot_in_zeros(void)
+{
+    struct sample s = sample_put("d/f", 2 * MIB);
+    struct handle handle = sample_open(&s, OPEN_WRITE);
+    uint64_t last = MIB / 2 - BLOCK_SIZE; /* of the first piece */
+    memset(s.data + last, 0, BLOCK_SIZE);
+    EXPECT(mount_call(site.clients[0], CALL(write, .handle = handle, .offset = last,
+                                            .size = BLOCK_SIZE, .data = s.data + last)) == 0);
+    EXPECT(sample_sync(handle) == 0);
+    sample_close(handle);
+    cool_all();
+    struct places parts = parts_of(s.inode);
+    spoil_block(&parts.at[0], 0);
+    for (unsigned i = PARTS - PARITY; i < PARTS; i++)
+        spoil_block(&parts.at[i], 0);
+    handle = sample_open(&s, OPEN_READ | OPEN_WRITE);
+    EXPECT(sample_read(&s, handle, last, BLOCK_SIZE) != 0);
+    AWAIT(health_says("LOST"));
+    EXPECT(is_damaged(ask("damage ls"), s.inode));
+    EXPECT(sample_write(&s, handle, MIB, BLOCK_SIZE) == 0 && sample_sync(handle) == 0);
+    EXPECT(sample_read(&s, handle, last, BLOCK_SIZE) != 0);
+}
+
 /* ---- E8, E23 ---- */
 
 static bool is_whole(const struct place *p)
@@ -421,6 +445,7 @@ const struct drill loss_drills[] = {
     DRILL(thaw_beside_commit, 3, 2, 2),
     DRILL(fsync_after_cooling, 3, 2, 2),
     DRILL(rot_in_all_parts, 3, 2, 2),
+    DRILL(rot_in_zeros, 3, 2, 2),
     DRILL(strays_heal_dead_disks, 4, 2, 2),
     DRILL(strays_heal_deleted_parts, 4, 2, 2),
     DRILL(strays_heal_deleted_replicas, 4, 1, 2),
