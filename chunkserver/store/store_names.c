@@ -150,7 +150,8 @@ static bool is_moved(struct store *s, const char *name)
 }
 
 /* A call on `name` has failed with `error`. If its inode is bad, frees the name; or with `marked`,
- * leaves a mark there. Returns 0 then, and an errno otherwise. */
+ * leaves a mark there. Returns 0 then, and an errno otherwise. After 0 the caller repeats its call:
+ * if the error has passed, the file has moved with the others. */
 static int free_name(struct store *s, const char *name, bool marked, int error)
 {
     char dir[DIR_NAME_SIZE], aside[ASIDE_NAME_SIZE];
@@ -240,7 +241,15 @@ int names_to_trash(struct store *s, const char *name, const char *kept)
         return 0;
     if (names_is_bad_trash(s, name, error))
         return ENOSPC;
-    return free_name(s, name, false, error);
+    error = free_name(s, name, false, error);
+    if (error != 0)
+        return error;
+    error = rename_once(s, s->root, name, s->trash, kept);
+    lock_shared(s);
+    if (error == ENOENT || (error != 0 && is_moved(s, name))) /* a bad trash/ hides ENOENT */
+        error = 0;
+    unlock(s);
+    return error;
 }
 
 int names_from_trash(struct store *s, const char *kept, const char *name)
@@ -257,12 +266,21 @@ int names_from_trash(struct store *s, const char *kept, const char *name)
     return names_is_bad_inode(s, error) ? ENOSPC : error; /* now only trash/ can be bad */
 }
 
-int names_remove(struct store *s, const char *name)
+static int remove_once(struct store *s, const char *name)
 {
     lock_shared(s);
     int error = unlinkat(s->root, name, 0) == 0 || errno == ENOENT ? 0 : errno;
     if (error == EISDIR && unlinkat(s->root, name, AT_REMOVEDIR) == 0)
         error = 0;
     unlock(s);
-    return error == 0 ? 0 : free_name(s, name, false, error);
+    return error;
+}
+
+int names_remove(struct store *s, const char *name)
+{
+    int error = remove_once(s, name);
+    if (error == 0)
+        return 0;
+    error = free_name(s, name, false, error);
+    return error == 0 ? remove_once(s, name) : error;
 }

@@ -24,7 +24,7 @@ static char held_part[PART_SIZE], bad_part[PART_SIZE];
 static uint64_t bad_from, bad_end;
 static atomic_bool holding, spoilt, killed, sealed;
 static _Atomic ino_t bad_inodes[INODES_MAX];
-static atomic_uint bad_inode_count;
+static atomic_uint bad_inode_count, refusals_left;
 static atomic_bool full, fails_write_out, lacks_shm;
 static atomic_uint held_count, flushes_to_fail, flushes_to_pass;
 
@@ -95,6 +95,7 @@ void disk_mend(void)
     atomic_store(&full, false);
     atomic_store(&lacks_shm, false);
     atomic_store(&bad_inode_count, 0);
+    atomic_store(&refusals_left, 0);
 }
 
 static void wait_while(const atomic_bool *held, int fd)
@@ -224,6 +225,11 @@ bool disk_lose_inode(const char *path)
     return true;
 }
 
+void disk_find_inodes_after(unsigned refusals)
+{
+    atomic_store(&refusals_left, refusals);
+}
+
 static bool is_lost(int dir, const char *name)
 {
     struct stat st;
@@ -232,6 +238,8 @@ static bool is_lost(int dir, const char *name)
         return false;
     while (i < count && atomic_load(&bad_inodes[i]) != st.st_ino)
         i++;
+    if (i < count && atomic_load(&refusals_left) > 0 && atomic_fetch_sub(&refusals_left, 1) == 1)
+        atomic_store(&bad_inode_count, 0);
     errno = EIO;
     return i < count;
 }

@@ -25,6 +25,8 @@ void disk_kill(const char *part);
 /* The file there can be neither opened nor renamed nor removed any more. False: there is none, or
  * there are four already. */
 bool disk_lose_inode(const char *path);
+/* Those files are well again after so many calls have failed. */
+void disk_find_inodes_after(unsigned refusals);
 /* A directory there takes no names and gives none away (EIO); its files are well. */
 void disk_seal(const char *part);
 void disk_hide_shm(void); /* openat(2) finds no /dev/shm */

@@ -62,6 +62,28 @@ static void deleted(void)
     disk_mend();
 }
 
+/* The error passes, so the file moves with the others. No index would lead to it there. */
+static void deleted_after_a_passing_error(void)
+{
+    struct chunk_id id = id_of(BAD);
+    struct store_read r;
+    uint8_t page[BLOCK_SIZE];
+    char path[400];
+    for (unsigned quarantine = 0; quarantine < 2; quarantine++) {
+        make_chunks();
+        CU_ASSERT_EQUAL(get(BAD, 0, BLOCK_SIZE, page, &r, NULL), 0); /* so that it is open */
+        file_of(BAD, path);
+        CU_ASSERT_TRUE_FATAL(disk_lose_inode(path));
+        disk_find_inodes_after(1 + quarantine); /* names_is_bad_trash tries it, too */
+        CU_ASSERT_EQUAL(store_delete(f.store, &id, quarantine), 0);
+        CU_ASSERT_NOT_EQUAL(access(path, F_OK), 0);
+        expect_others();
+        disk_mend();
+        fixture_teardown();
+        fixture_setup();
+    }
+}
+
 /* Damaged as one with a bad header: put away, and filled again. */
 static void made_anew(void)
 {
@@ -279,19 +301,20 @@ static void bad_trash_at_a_start(void)
     disk_mend();
 }
 
-#define TESTS(T)                   \
-    T(deleted)                     \
-    T(made_anew)                   \
-    T(given_up)                    \
-    T(neighbour_is_not_forgotten)  \
-    T(two_at_once)                 \
-    T(full_disk)                   \
-    T(found_at_a_start)            \
-    T(killed_before_they_move)     \
-    T(killed_while_they_move)      \
-    T(killed_when_they_have_moved) \
-    T(bad_trash)                   \
-    T(bad_trash_and_inode)         \
+#define TESTS(T)                     \
+    T(deleted)                       \
+    T(deleted_after_a_passing_error) \
+    T(made_anew)                     \
+    T(given_up)                      \
+    T(neighbour_is_not_forgotten)    \
+    T(two_at_once)                   \
+    T(full_disk)                     \
+    T(found_at_a_start)              \
+    T(killed_before_they_move)       \
+    T(killed_while_they_move)        \
+    T(killed_when_they_have_moved)   \
+    T(bad_trash)                     \
+    T(bad_trash_and_inode)           \
     T(bad_trash_at_a_start)
 CU_TestInfo store_name_tests[] = {
 #define T(name) {#name, name},
