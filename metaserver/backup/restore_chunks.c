@@ -35,7 +35,9 @@ struct listing {
     struct bytes newer; /* struct fs_found */
     struct bytes cold;  /* struct fs_found_cold */
     uint64_t seq_of_backup;
-    uint64_t seq_of_restore; /* the least that a restore since would stamp */
+    /* Below all that a restore since would stamp. That steps from what the disks have recorded,
+     * which may lie before this backup. */
+    uint64_t seq_of_restore;
     uint32_t shard_next;
     unsigned under_way;
     int status;
@@ -282,7 +284,7 @@ int restore_list_chunks(struct metaserver *m, const struct shard_table *table,
                         .table = table,
                         .peers = peers,
                         .seq_of_backup = chunk_seq_at(backup.applied_index),
-                        .seq_of_restore = chunk_seq_at(backup.applied_index + FS_RESTORE_STEP),
+                        .seq_of_restore = chunk_seq_at(backup.applied_index + FS_RESTORE_STEP / 2),
                         .why = why};
     struct lane lanes[LANES];
     for (unsigned i = 0; i < LANES; i++) {
