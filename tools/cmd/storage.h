@@ -32,6 +32,7 @@ int storage_start_job(struct blocking_client *b, const struct storage_change *c,
 /* With --wait to its end; else for a moment. */
 int storage_await_job(struct blocking_client *b, const struct storage_change *c, const char *path,
                       uint32_t job, enum job_goal goal);
+
 /* ---- storage_cold.c ---- */
 
 int cold_wish_parse(const struct arguments *a, struct cold_wish *ret_wish);

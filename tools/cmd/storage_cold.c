@@ -163,7 +163,6 @@ int cold_set(struct blocking_client *b, const struct storage_change *c, const ch
     if (!S_ISDIR(attr->mode))
         return complain_text(EXIT_USAGE, "%s: only a directory can have a cold rule", path);
     int code = layout ? check_code(b, path, layout, layout_copies(warm), w->is_forced) : EXIT_GOOD;
-
     if (code == EXIT_GOOD)
         code = storage_start_job(b, c, path, attr, &start, &job);
     if (code != EXIT_GOOD)
