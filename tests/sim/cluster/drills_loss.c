@@ -291,15 +291,20 @@ static void inventories_after_a_job(void)
 
 /* ---- E11 ---- */
 
+static void write_block(struct sample *s, uint64_t offset)
+{
+    struct handle handle = sample_open(s, OPEN_WRITE);
+    EXPECT(sample_write(s, handle, offset, BLOCK_SIZE) == 0 && sample_sync(handle) == 0);
+    sample_close(handle);
+}
+
 /* The backup has the chunk cold. A write has deleted its parts since, but not its old replicas. */
 static void restore_beside_old_replicas(void)
 {
     struct sample s = sample_put("d/f", 2 * MIB);
     cool_and_keep_replicas(&s);
     EXPECT(take_backup());
-    struct handle handle = sample_open(&s, OPEN_WRITE);
-    EXPECT(sample_write(&s, handle, 0, BLOCK_SIZE) == 0 && sample_sync(handle) == 0);
-    sample_close(handle);
+    write_block(&s, 0);
     AWAIT(parts_of(s.inode).count == 0);
     world_sleep_us(10 * SECOND);
     disaster_restore(era.backups);
@@ -386,6 +391,29 @@ static void drains_between_two_restores(void)
     sample_check(&s);
 }
 
+/* ---- F8 ---- */
+
+/* The disks record the log's index only in a new term. So the first restore steps from below the
+ * newer backup. A thaw then copies the older bytes. */
+static void thaw_between_two_restores(void)
+{
+    struct sample s = sample_put("d/f", 2 * MIB);
+    insist(GOOD, "snapshot create cairn:/d s");
+    EXPECT(take_backup());
+    write_block(&s, 0);
+    for (unsigned i = 0; i < 500; i++) /* more entries than the first restore's leader will add */
+        insist(GOOD, "config set background_bandwidth 0");
+    EXPECT(take_backup());
+    world_sleep_us(10 * SECOND);
+    write_block(&s, MIB); /* the file is not intact */
+    disaster_restore(era.backups->older);
+    verdict_heals(true);
+    write_block(&s, MIB);
+    disaster_restore(era.backups);
+    verdict_heals(true);
+    EXPECT(sample_read(&s, sample_open(&s, OPEN_READ), 0, MIB) == 0);
+}
+
 /* ---- E14, E15 ---- */
 
 /* The operator stops each server whose maintenance is granted. Three replicas would allow two. */
@@ -457,6 +485,7 @@ const struct drill loss_drills[] = {
     DRILL(restore_beside_a_failed_try, 3, 2, 2),
     DRILL(restore_with_a_silent_server, 3, 2, 2),
     DRILL(drains_between_two_restores, 5, 3, 2),
+    DRILL(thaw_between_two_restores, 3, 2, 2),
     DRILL(maintenance_of_all, 3, 2, 3),
     DRILL(one_of_three_is_away, 3, 3, 2),
     DRILL(three_disks_are_forgotten, 3, 2, 2),
