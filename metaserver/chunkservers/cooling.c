@@ -415,7 +415,8 @@ static void follow_rule(struct metaserver *m, struct cooling *c)
     if (!job || job->of_copies.goal != GOAL_COOL)
         return;
     struct fs_cold_rule now = fs_cold_rule_of(meta_view(m), job->of_copies.inode);
-    if (now.layout == c->rule.layout && now.after_s == c->rule.after_s)
+    if (now.layout == c->rule.layout && now.after_s == c->rule.after_s &&
+        now.compresses == c->rule.compresses && now.is_forced == c->rule.is_forced)
         return;
     c->rule = now;
     end_walks(m, c);
@@ -430,7 +431,7 @@ bool cooling_go_on(struct metaserver *m, struct cooling *c, unsigned looks, stru
     while (c->run->is_running && c->stripe_count < STRIPES_MAX &&
            cool_walk_next(&c->walk, meta_view(m), &looks, &chunk))
         add(m, c, &chunk);
-    end->refused = c->busy + c->walk.in_other_code;
+    end->refused = c->busy + c->walk.refused;
     end->lost = c->lost;
     return c->walk.is_over && c->stripe_count == 0;
 }

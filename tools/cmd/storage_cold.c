@@ -85,11 +85,6 @@ static void tell_plan(uint8_t layout, unsigned copies, const struct msg_code_pla
                         layout_text(p->better_layout).text, text_bytes(p->better_capacity, with));
 }
 
-static bool is_less_safe(uint8_t layout, unsigned copies)
-{
-    return layout_parity(layout) + 1u < copies;
-}
-
 /* NULL if the code has none on these servers. */
 static const char *flaw_of(uint8_t layout, unsigned copies, const struct msg_code_plan_r *p)
 {
@@ -97,8 +92,9 @@ static const char *flaw_of(uint8_t layout, unsigned copies, const struct msg_cod
         return "holds less than the replicas do";
     if (!p->survives_server)
         return "does not survive the loss of a server";
-    return is_less_safe(layout, copies) ? "survives the loss of fewer disks than the replicas do"
-                                        : NULL;
+    return layout_is_less_safe(layout, copies)
+               ? "survives the loss of fewer disks than the replicas do"
+               : NULL;
 }
 
 static int check_code(struct blocking_client *b, const char *path, uint8_t layout, unsigned copies,
@@ -114,7 +110,7 @@ static int check_code(struct blocking_client *b, const char *path, uint8_t layou
     bytes_release(&out);
     if (status != 0)
         return complain_text((enum exit_code)exit_of(status), "%s: %s", path, why.text);
-    if (is_less_safe(plan.better_layout, copies))
+    if (layout_is_less_safe(plan.better_layout, copies))
         plan.better_layout = 0;
     if (plan.capacity == 0)
         return complain_text(EXIT_REFUSED, "%s: %s needs %u disks, and %u are up and stay%s%s",

@@ -177,12 +177,14 @@ static int say_cooled(const struct job_wait *w, const struct rec_job_info *job)
             "%s: %s stayed warm: no server has all their bytes\n  what to do: cairn health",
             w->path, text_count(job->lost, count));
     if (job->refused > 0)
-        (void)complain_text(EXIT_PARTIAL,
-                            "%s: %s did not get this code\n"
-                            "  what is cold keeps its code and disks; to change them, first: cairn "
-                            "storage warm --wait\n"
-                            "  what was being written, or found no place, is left to the daily job",
-                            w->path, text_count(job->refused, count));
+        (void)complain_text(
+            EXIT_PARTIAL,
+            "%s: %s did not get this code\n"
+            "  what is cold keeps its code, disks and compression; to change them, first: cairn "
+            "storage warm --wait\n"
+            "  files whose replicas survive more than the code keep them, unless: --force\n"
+            "  what was being written, or found no place, is left to the daily job",
+            w->path, text_count(job->refused, count));
     return job->lost > 0 || job->refused > 0 ? EXIT_PARTIAL : EXIT_GOOD;
 }
 

@@ -23,6 +23,8 @@ enum { TABLE_SEALED = ':', TABLE_COLD = ';', TABLE_COLD_RULES = '<', TABLE_COLD_
 
 /* All zero if the chunk is warm. Leaves the view's cursor. */
 struct cold fs_chunk_cold(struct fs_view *v, const struct chunk_id *id);
+/* The same, and whether its parts are compressed. */
+struct rec_cold_chunk fs_cold_row(struct fs_view *v, const struct chunk_id *id);
 /* True if a slot of the file has a cold chunk. Reads them all. */
 bool fs_has_cold(struct fs_view *v, uint64_t inode);
 

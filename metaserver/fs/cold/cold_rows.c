@@ -56,10 +56,15 @@ static int sealed_get(struct fs_view *v, const struct chunk_id *id, struct rec_c
     return status != 0 ? status : view_fail(v, cold_unpack(key_slice(&key), value, ret));
 }
 
-struct cold fs_chunk_cold(struct fs_view *v, const struct chunk_id *id)
+struct rec_cold_chunk fs_cold_row(struct fs_view *v, const struct chunk_id *id)
 {
     struct rec_cold_chunk c;
-    return sealed_get(v, id, &c) == 0 ? c.cold : (struct cold){0};
+    return sealed_get(v, id, &c) == 0 ? c : (struct rec_cold_chunk){0};
+}
+
+struct cold fs_chunk_cold(struct fs_view *v, const struct chunk_id *id)
+{
+    return fs_cold_row(v, id).cold;
 }
 
 bool chunk_is_sealed(struct fs_view *v, const struct chunk_id *id)

@@ -9,7 +9,8 @@ void cool_walk_begin(struct cool_walk *w, const struct job *job)
     *w = (struct cool_walk){.rule_next = is_daily ? 0 : job->of_copies.inode,
                             .rule_last = is_daily ? UINT64_MAX : job->of_copies.inode,
                             .tree.is_over = true,
-                            .now_ns = job->started_ns};
+                            .now_ns = job->started_ns,
+                            .is_daily = is_daily};
 }
 
 void cool_walk_release(struct cool_walk *w)
@@ -62,7 +63,8 @@ static void next_file(struct cool_walk *w, struct fs_view *view, unsigned *looks
     if (copies_walk_next(&w->tree, view, looks, &item) != 1)
         return;
     int64_t after_ns = (int64_t)w->rule.after_s * 1000000000;
-    w->file = after_ns == 0 || item.attr.ctime_ns <= w->now_ns - after_ns ? item.attr.inode : 0;
+    w->is_file_young = after_ns != 0 && item.attr.ctime_ns > w->now_ns - after_ns;
+    w->file = w->is_file_young && w->is_daily ? 0 : item.attr.inode;
     w->index_next = 0;
 }
 
@@ -74,9 +76,18 @@ static bool next_chunk(struct cool_walk *w, struct fs_view *view, struct coolabl
         return false;
     }
     w->index_next = id.index + 1;
-    uint8_t layout = fs_chunk_cold(view, &id).layout;
-    w->in_other_code += layout != 0 && layout != w->rule.layout;
-    return layout == 0 && cool_look(view, w->file, id.index, ret);
+    struct rec_cold_chunk row = fs_cold_row(view, &id);
+    if (row.cold.layout != 0) {
+        w->refused +=
+            row.cold.layout != w->rule.layout || (row.compresses != 0) != w->rule.compresses;
+        return false;
+    }
+    if (w->is_file_young || !cool_look(view, w->file, id.index, ret))
+        return false;
+    bool is_refused =
+        !w->rule.is_forced && layout_is_less_safe(w->rule.layout, layout_copies(ret->layout));
+    w->refused += is_refused;
+    return !is_refused;
 }
 
 void cool_walk_skip_rule(struct cool_walk *w)

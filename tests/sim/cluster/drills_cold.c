@@ -1,5 +1,5 @@
 /* The drills in which cold chunks meet the other mechanisms (docs/internals/hazards.md, "Cold
- * chunks"). All use 4+2. */
+ * chunks"). Most use 4+2. */
 #include "config.h"
 #include <inttypes.h>
 #include <stdio.h>
@@ -157,6 +157,25 @@ static void new_code_during_a_job(void)
         sample_check(&s[i]);
 }
 
+static int rule_status(const char *options)
+{
+    return run_on(site.admin, HOUR, "cairn storage set cairn:/d --wait --cold %s", options).status;
+}
+
+/* A file has more replicas than its directory. Then rules come that its cold chunk does not follow.
+ */
+static void rules_that_leave_a_file(void)
+{
+    struct sample s = sample_put("d/f", 2 * MIB);
+    EXPECT(run_on(site.admin, HOUR, "cairn replicas set 3 cairn:/d/f --wait").status == EXIT_GOOD);
+    EXPECT(rule_status("2+1 --after 0") == EXIT_PARTIAL && parts_of(s.inode).count == 0);
+    EXPECT(rule_status("2+1 --after 0 --force") == EXIT_GOOD && parts_of(s.inode).count == 3);
+    EXPECT(rule_status("2+1 --after 1d") == EXIT_GOOD);
+    EXPECT(rule_status("2+1 --after 0 --compress") == EXIT_PARTIAL);
+    EXPECT(rule_status("4+2 --after 1d") == EXIT_PARTIAL);
+    sample_check(&s);
+}
+
 const struct drill cold_drills[] = {
     DRILL(old_map_of_a_down_shard, 3, 2, 1),
     DRILL(shared_chunks_cool, 3, 2, 2),
@@ -164,5 +183,6 @@ const struct drill cold_drills[] = {
     DRILL(cooling_when_nearly_full, 3, 2, 2),
     DRILL(small_chunks_keep_the_rate, 3, 2, 2),
     DRILL(new_code_during_a_job, 3, 2, 2),
+    DRILL(rules_that_leave_a_file, 3, 2, 2),
     {NULL, NULL, {0}},
 };
