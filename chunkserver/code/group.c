@@ -90,7 +90,7 @@ void group_pack(const struct part_blocks *g, bool compresses)
 {
     blocks_seal(g);
     uint32_t stored = count_stored(g), last = g->count - 1;
-    if (compresses && stored > 1 && !memchr(g->good, false, g->count) &&
+    if (compresses && stored > 1 && !memchr(g->good, 0, g->count) &&
         looks_compressible(g->data, (size_t)g->count * BLOCK_SIZE) && deflate_group(g, stored - 1))
         blocks_seal(g);
     else if (stored > 0 && g->crcs[last] == 0)

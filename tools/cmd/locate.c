@@ -21,18 +21,21 @@ static void add_row(struct listing *l, const struct chunk_report *c, uint32_t ta
 {
     char chunk[CHUNK_ID_TEXT_SIZE], shard[TEXT_SIZE], version[2 * TEXT_SIZE];
     bool is_present = copy && copy->presence == COPY_PRESENT;
+    json_t *length = json_null();
     chunk_id_format(&c->id, chunk);
     (void)snprintf(shard, sizeof shard, "%u-%04x", c->layout, c->shard);
-    if (is_present)
+    if (is_present) {
         (void)snprintf(version, sizeof version, "%llu.%llu",
                        (unsigned long long)copy->version.epoch,
                        (unsigned long long)copy->version.seq);
-    json_array_append_new(
-        l->rows, json_pack("{s:o s:s s:s s:o s:s? s:o s:s}", "offset",
-                           json_of_number((uint64_t)c->id.index * CHUNK_SIZE), "chunk", chunk,
-                           "shard", shard, "disk", json_of_text(disks_name(l->disks, target)),
-                           "version", is_present ? version : NULL, "length",
-                           is_present ? json_integer(copy->length) : json_null(), "state", state));
+        length = json_integer(copy->length);
+    }
+    json_array_append_new(l->rows,
+                          json_pack("{s:o s:s s:s s:o s:s? s:o s:s}", "offset",
+                                    json_of_number((uint64_t)c->id.index * CHUNK_SIZE), "chunk",
+                                    chunk, "shard", shard, "disk",
+                                    json_of_text(disks_name(l->disks, target)), "version",
+                                    is_present ? version : NULL, "length", length, "state", state));
 }
 
 static void add_parts(struct listing *l, const struct chunk_report *c)

@@ -161,8 +161,9 @@ static struct layout_text result_text(const struct job_wait *w)
 {
     if (w->goal == GOAL_LAYOUT)
         return layout_wish_text(w->wish);
-    return w->goal == GOAL_WARM ? (struct layout_text){"replicas again"}
-                                : (struct layout_text){"their code"};
+    if (w->goal == GOAL_WARM)
+        return (struct layout_text){"replicas again"};
+    return (struct layout_text){"their code"};
 }
 
 static int say_cooled(const struct job_wait *w, const struct rec_job_info *job)

@@ -166,7 +166,7 @@ static void serve_run(struct work *work)
         if (!(s->ask.parts >> part & 1))
             continue;
         work->status = serve_part(s, part);
-        flawed = work->status == 0 && memchr(s->good, false, s->ask.count) ? part : flawed;
+        flawed = work->status == 0 && memchr(s->good, 0, s->ask.count) ? part : flawed;
         is_done = is_one || (work->status != -ERR_LOST_CHUNK && flawed != part);
     }
     if (!is_done && flawed != SLOTS_MAX)

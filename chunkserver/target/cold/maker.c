@@ -82,7 +82,7 @@ static int verify_old(struct maker *k)
         b.first = k->at;
         b.count = window_count(k);
         status = part_load(k->cs->store, &k->ask.cold, &b);
-        k->is_old_good = status == 0 && !memchr(b.good, false, b.count);
+        k->is_old_good = status == 0 && !memchr(b.good, 0, b.count);
     }
     k->at = 0;
     free(b.data);
@@ -128,7 +128,7 @@ static int prepare_head(struct maker *k, const struct part_blocks *b)
     memcpy(k->table, b->data, (size_t)b->count * BLOCK_SIZE);
     memcpy(k->table_good, b->good, b->count);
     blocks_seal(b);
-    if (!memchr(b->good, false, b->count) && cold_digest(k->table, cold->length) != cold->digest)
+    if (!memchr(b->good, 0, b->count) && cold_digest(k->table, cold->length) != cold->digest)
         return -ERR_CORRUPT;
     struct store_copy copy = {.version = cold_version(cold),
                               .length = cold_part_bytes(cold),
