@@ -355,6 +355,7 @@ static void restore_with_a_silent_server(void)
         spoil_block(&parts.at[i], 0);
     insist(GOOD, "scrub");
     AWAIT(health_says("LOST"));
+    daemon_stop(&site.servers[0]->daemons[METASERVER]); /* so the member stays in sync */
     site_drop_server(gone);
     disaster_restore(era.backups);
     (void)CAIRN("server forget %s --data-loss --yes", gone->host->name);
