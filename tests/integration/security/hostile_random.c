@@ -140,6 +140,17 @@ static struct buf *fill_write(struct msg_chunk_write *m)
     return data;
 }
 
+/* Usually a stripe that could exist, in the one cold table that t0125 forms. */
+static void forge_stripe(struct msg_cold_read *m)
+{
+    if (chance(100))
+        return;
+    m->shard.epoch = 0;
+    m->cold.layout = layout_of_code(CLASS_DEFAULT, 2, 1);
+    m->cold.warm_layout = 2;
+    m->cold.length = (uint32_t)prng_between(&world.prng, 1, chance(500) ? CHUNK_SIZE : BLOCK_SIZE);
+}
+
 /* No lot gives a chunk its shard, or bytes their CRCs. Returns where the request goes. */
 static const char *mend(uint16_t code, struct bytes *body, struct net_slice *ret_payload)
 {
@@ -157,6 +168,7 @@ static const char *mend(uint16_t code, struct bytes *body, struct net_slice *ret
     switch (code) {
         CASE(chunk_write, ret_payload->buf = fill_write(&m); ret_payload->size = m.length)
         CASE(chunk_read, (void)0)
+        CASE(cold_read, forge_stripe(&m))
         CASE(chunk_change, (void)0)
         CASE(chunk_suspect, (void)0)
         CASE(chunk_thaw, m.new_inode = chance(900) ? m.id.inode + chance(500) : m.new_inode)

@@ -16,6 +16,8 @@ peak_mib() { for pid in $started; do awk '/^VmHWM/ { print int($2 / 1024) }' "/p
 attack() { "$build/tests/integration/security/hostile" "$D" "$@" > "$work/attack.out" 2>&1; }
 attack_ends() { check "$1" attack "${@:2}"; sed 's/^/# /' "$work/attack.out"; }
 
+mkdir "$M/cold" && head -c 2M /dev/urandom | dd of="$M/cold/file" conv=fsync status=none
+check "a cold table, for forged stripes" timeout 60 "$cairn" storage set "$M/cold" --cold 2+1 --after 0 --force --wait
 mkdir "$work/honest"
 key=$("$cairn" client add honest --only /honest --print-key 2> /dev/null)
 check "an honest mount" env CAIRN_KEY="$key" "$cairn" mount "${key%%/*}" "$work/honest"

@@ -130,6 +130,8 @@ static void encode(const struct who *who, uint16_t code, struct bytes *out)
         encode_chunk_write(out, &(struct msg_chunk_write){.session = who->session});
     else if (code == MSG_chunk_read)
         encode_chunk_read(out, &(struct msg_chunk_read){.session = who->session});
+    else if (code == MSG_cold_read)
+        encode_cold_read(out, &(struct msg_cold_read){.session = who->session});
     else if (code == MSG_chunk_change)
         encode_chunk_change(out, &(struct msg_chunk_change){.session = who->session});
     else if (code == MSG_chunk_suspect)
