@@ -79,6 +79,7 @@ def failures():
           figures='^The figures below are old')
     cairn('dev', 'start', 'all')
     is_well('the metaservers are back')
+    driver.execute_script('document.querySelector("#changes .more")?.click()')  # newer ones may follow it
     shows('the changes tell of it', SHOWN_S, changes=r'Resolved: m\d \(')
 
 
