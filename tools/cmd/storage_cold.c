@@ -1,7 +1,6 @@
 /* cairn storage set --cold: the rule by which the files of a directory get an erasure code. Before
  * it sets a rule, it says what the code gives on these servers. */
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 
@@ -25,11 +24,6 @@ static int parse_code(const char *text, struct cold_wish *wish)
                              "%s is no code: give K+M, such as 4+2, or none. K is %d to %d, and M "
                              "1 to %d. 2+2 takes the space of two copies",
                              text, DATA_PARTS_MIN, DATA_PARTS_MAX, PARITY_MAX);
-    /* docs/internals/known-issues.md, "Erasure coding is on trial" */
-    if (!getenv("CAIRN_TRY_COLD"))
-        return complain_text(EXIT_REFUSED,
-                             "erasure coding has not passed all its tests on loss yet\n  to try it "
-                             "on files that you can lose: CAIRN_TRY_COLD=1 cairn ...");
     wish->code = layout_of_code(CLASS_DEFAULT, k, m);
     return EXIT_GOOD;
 }

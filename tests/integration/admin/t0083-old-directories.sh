@@ -22,7 +22,7 @@ is_refused() { : > "$D/$1/log"; ! "$cairn" dev start "$1" && grep "$advice" "$D/
 contents() { find "$D"/[cm][0-9]/data -name 'database*' -prune -o -type f -print0 | sort -z | xargs -0 cksum; }
 cool_old_files() {
     "$cairn" damage ls && "$cairn" meta restore --finish && wait_for 30 "$cairn" upgrade finish --yes &&
-        CAIRN_TRY_COLD=1 timeout 60 "$cairn" storage set "$M/kept" --cold 2+1 --after 0 --force --wait && sleep 2
+        timeout 60 "$cairn" storage set "$M/kept" --cold 2+1 --after 0 --force --wait && sleep 2
 }
 expect_refusals() {
     contents > "$work/before"

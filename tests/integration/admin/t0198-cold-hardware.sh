@@ -2,7 +2,6 @@
 # `server retire` and `target replace` with cold files, under reads and writes. After the first, no disk is spare.
 . "$(dirname "$0")/../../lib/small_machines.sh"
 begin_machines t0198-cold-hardware
-export CAIRN_TRY_COLD=1
 check "four servers" servers_up n1 n2 n3 n4
 mkdir -p "$work/files" "$M" && for n in $(seq 20); do head -c 1500K /dev/urandom > "$work/files/$n"; done
 check "files cool" on n1 sh -c "cairn cp -r '$work/files' cairn:/a && cairn storage set cairn:/a --cold 2+1 --after 0 --force --wait"

@@ -28,8 +28,6 @@ has_spare() { [ "$(status_value cold.spare_disks)" = "$1" ]; }
 backup() { "$cairn" meta backup "$work/$1"; }
 
 put_all a && put_all b
-refuse "the code is on trial" 7 CAIRN_TRY_COLD "$cairn" storage set "$M/a" --cold 4+2
-export CAIRN_TRY_COLD=1
 refuse "too few disks" 7 'needs 11 disks, and 6' "$cairn" storage set "$M/a" --cold 8+3
 refuse "a code that survives no server" 7 'does not survive the loss of a server' "$cairn" storage set "$M/a" --cold 4+1
 check "a backup before" backup before

@@ -5,7 +5,6 @@ if [ $$ -ne 1 ] && unshare --pid --net --fork true 2> /dev/null; then
 fi
 . "$(dirname "$0")/../../lib/integration.sh"
 . "$lib/hosts.sh"
-export CAIRN_TRY_COLD=1
 unset CAIRN_ENCRYPT # as it is between real hosts
 export CAIRN_STRAY_GRACE=10s CAIRN_INVENTORY_EVERY=20s # so that chunkservers delete during the storm
 hosts="c1 c2 c3 c4 c5 u1 u2"

@@ -148,7 +148,7 @@ void machine_return_power(struct machine *m)
 
 static struct process *start_command(struct host *h, const char *line)
 {
-    static const char *const env[] = {"CAIRN_CLUSTER=/etc/cairn", "CAIRN_TRY_COLD=1", NULL};
+    static const char *const env[] = {"CAIRN_CLUSTER=/etc/cairn", NULL};
     const char *argv[WORDS_MAX + 1] = {NULL};
     char *words = xstrdup(line), *rest = words;
     for (unsigned count = 0; rest; count++) {
