@@ -58,7 +58,7 @@ struct fs_cold_rule {
     uint64_t dir;
     uint8_t layout; /* 0 = nothing cools here */
     bool compresses;
-    bool is_forced;   /* its table may form although it survives no server */
+    bool is_forced;   /* its code may survive no server, or less than a file's replicas */
     uint32_t after_s; /* since a file's ctime */
     int64_t set_ns;
 };
