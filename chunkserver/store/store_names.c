@@ -249,7 +249,7 @@ int names_to_trash(struct store *s, const char *name, const char *kept)
     if (error == ENOENT || (error != 0 && is_moved(s, name))) /* a bad trash/ hides ENOENT */
         error = 0;
     unlock(s);
-    return error;
+    return names_is_bad_trash(s, name, error) ? ENOSPC : error;
 }
 
 int names_from_trash(struct store *s, const char *kept, const char *name)

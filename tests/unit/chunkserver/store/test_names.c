@@ -241,12 +241,18 @@ static void bad_trash(void)
 {
     struct chunk_id id = id_of(BAD), damaged = id_of(BAD + 1);
     struct store_entry e;
+    struct stat before, after;
+    char dir[400];
     bool given_up = false;
     make_chunks();
+    file_of(BAD, dir);
+    *strrchr(dir, '/') = '\0';
+    CU_ASSERT_EQUAL_FATAL(stat(dir, &before), 0);
     damage(BAD + 1, 20, 1);
     disk_seal("/trash/");
     for (int round = 0; round < 3; round++) {
         CU_ASSERT_EQUAL(store_put_away(f.store, &id), -ERR_NO_SPACE);
+        CU_ASSERT(stat(dir, &after) == 0 && after.st_ino == before.st_ino); /* nothing has moved */
         CU_ASSERT_NOT_EQUAL(flags_of(BAD), 0xff);
         CU_ASSERT_EQUAL(store_give_up(f.store, &damaged, &given_up), -ERR_NO_SPACE);
         CU_ASSERT_TRUE(flags_of(BAD + 1) & STORE_ENTRY_DAMAGED);
@@ -272,6 +278,25 @@ static void bad_trash_and_inode(void)
     expect_others();
     reopen_scanned();
     CU_ASSERT_EQUAL(flags_of(BAD), 0xff);
+    expect_others();
+    disk_mend();
+}
+
+/* The passing error hides at first that trash/ is to blame. */
+static void bad_trash_and_passing_error(void)
+{
+    struct chunk_id id = id_of(BAD);
+    struct store_read r;
+    uint8_t page[BLOCK_SIZE];
+    char path[400];
+    make_chunks();
+    CU_ASSERT_EQUAL(get(BAD, 0, BLOCK_SIZE, page, &r, NULL), 0); /* so that it is open */
+    file_of(BAD, path);
+    CU_ASSERT_TRUE_FATAL(disk_lose_inode(path));
+    disk_seal("/trash/");
+    disk_find_inodes_after(2);
+    CU_ASSERT_EQUAL(store_put_away(f.store, &id), -ERR_NO_SPACE);
+    CU_ASSERT_EQUAL(store_failed(f.store, NULL), 0);
     expect_others();
     disk_mend();
 }
@@ -315,6 +340,7 @@ static void bad_trash_at_a_start(void)
     T(killed_when_they_have_moved)   \
     T(bad_trash)                     \
     T(bad_trash_and_inode)           \
+    T(bad_trash_and_passing_error)   \
     T(bad_trash_at_a_start)
 CU_TestInfo store_name_tests[] = {
 #define T(name) {#name, name},
