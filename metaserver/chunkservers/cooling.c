@@ -52,7 +52,7 @@ struct cooling {
     struct fs_cold_rule rule; /* of the job's directory, when the walks began */
     struct list stripes;
     unsigned stripe_count;
-    uint64_t busy, lost;            /* chunks that stay warm */
+    uint64_t refused, lost;         /* chunks that stay warm */
     uint64_t given_ms, given_bytes; /* the parts of the last try */
 };
 
@@ -121,10 +121,17 @@ static void on_sealed(struct metaserver *m, void *arg, int status)
         m->plan_at_ms = 0;
 }
 
-/* An operator may have changed the rule, or set another below it. */
-static bool is_wanted(struct metaserver *m, const struct stripe *s)
+/* Since the walk, an operator may have changed the rule, set another below it, or given the file
+ * more replicas. True: `s` is freed. */
+static bool drop_if_unwanted(struct metaserver *m, struct stripe *s)
 {
-    return fs_cold_rule_of(meta_view(m), s->chunk.inode).layout == s->rule.layout;
+    struct fs_cold_rule now = fs_cold_rule_of(meta_view(m), s->chunk.inode);
+    bool is_same_code = now.layout == s->rule.layout;
+    if (is_same_code && !cool_keeps_replicas(&now, &s->chunk))
+        return false;
+    s->of->refused += is_same_code;
+    drop(m, s);
+    return true;
 }
 
 /* E15: servers may have gone since the rule was set. */
@@ -148,10 +155,13 @@ static bool may_form(const struct metaserver *m, const struct fs_cold_rule *rule
 static void seal(struct metaserver *m, struct stripe *s)
 {
     struct coolable now;
-    if (!cool_look(meta_view(m), s->chunk.inode, s->chunk.id.index, &now) || !is_wanted(m, s)) {
+    if (!cool_look(meta_view(m), s->chunk.inode, s->chunk.id.index, &now)) {
         drop(m, s);
         return;
     }
+    s->chunk.layout = now.layout;
+    if (drop_if_unwanted(m, s))
+        return;
     if (!may_form(m, &s->rule)) {
         put_off(m, s, STRIPE_FOUND, JOB_NO_TARGET);
         return;
@@ -165,7 +175,7 @@ static void seal(struct metaserver *m, struct stripe *s)
         put_off(m, s, STRIPE_FOUND, is_flushing ? 0 : JOB_FILE_OPEN);
         if (is_flushing || loop_now_ms() < s->found_ms + BUSY_MS)
             return;
-        s->of->busy++;
+        s->of->refused++;
         drop(m, s);
         return;
     }
@@ -219,10 +229,12 @@ static void make(struct metaserver *m, struct stripe *s)
                              .run = (unsigned)(s->of->run - m->copies->runs),
                              .file = s->key};
     if (!chunk_is_sealed(meta_view(m), &s->chunk.id) ||
-        fs_chunk_cold(meta_view(m), &s->chunk.id).layout != 0 || !job || !is_wanted(m, s)) {
+        fs_chunk_cold(meta_view(m), &s->chunk.id).layout != 0 || !job) {
         drop(m, s);
         return;
     }
+    if (drop_if_unwanted(m, s))
+        return;
     if (is_too_early(s->of, job->rate_max) || is_being_made(m, &s->chunk.id)) {
         s->reason = s->tries == 0 ? 0 : s->reason; /* it only waits for its turn */
         return;
@@ -301,10 +313,8 @@ static void on_committed(struct metaserver *m, void *arg, int status)
 
 static void commit(struct metaserver *m, struct stripe *s)
 {
-    if (!is_wanted(m, s)) {
-        drop(m, s);
+    if (drop_if_unwanted(m, s))
         return;
-    }
     s->state = STRIPE_COMMITTING;
     changes_propose(m,
                     MESSAGE(cold_commit, .job = s->of->run->job, .id = s->chunk.id, .cold = s->cold,
@@ -319,7 +329,7 @@ static void begin_walks(struct cooling *c, const struct job *job)
     cool_walk_begin(&c->walk, job);
     cool_walk_begin(&c->count, job);
     c->run->counted = (struct copies_left){0, 0, 0};
-    c->busy = c->lost = 0;
+    c->refused = c->lost = 0;
 }
 
 static void end_walks(struct metaserver *m, struct cooling *c)
@@ -358,7 +368,7 @@ static bool gives_up(struct metaserver *m, struct stripe *s, uint64_t now_ms)
         return false;
     if (s->of->walk.rule.dir == s->rule.dir)
         cool_walk_skip_rule(&s->of->walk);
-    s->of->busy++;
+    s->of->refused++;
     drop(m, s);
     return true;
 }
@@ -431,7 +441,7 @@ bool cooling_go_on(struct metaserver *m, struct cooling *c, unsigned looks, stru
     while (c->run->is_running && c->stripe_count < STRIPES_MAX &&
            cool_walk_next(&c->walk, meta_view(m), &looks, &chunk))
         add(m, c, &chunk);
-    end->refused = c->busy + c->walk.refused;
+    end->refused = c->refused + c->walk.refused;
     end->lost = c->lost;
     return c->walk.is_over && c->stripe_count == 0;
 }

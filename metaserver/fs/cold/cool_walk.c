@@ -38,6 +38,11 @@ bool cool_look(struct fs_view *view, uint64_t inode, uint32_t index, struct cool
            chunk_get(view, &i, index, &slot) == 0 && describe(view, &i, &slot, ret);
 }
 
+bool cool_keeps_replicas(const struct fs_cold_rule *rule, const struct coolable *chunk)
+{
+    return !rule->is_forced && layout_is_less_safe(rule->layout, layout_copies(chunk->layout));
+}
+
 static void next_rule(struct cool_walk *w, struct fs_view *view)
 {
     w->is_over = fs_next_cold_rule(view, w->rule_next, &w->rule) != 0 || w->rule.dir > w->rule_last;
@@ -84,8 +89,7 @@ static bool next_chunk(struct cool_walk *w, struct fs_view *view, struct coolabl
     }
     if (w->is_file_young || !cool_look(view, w->file, id.index, ret))
         return false;
-    bool is_refused =
-        !w->rule.is_forced && layout_is_less_safe(w->rule.layout, layout_copies(ret->layout));
+    bool is_refused = cool_keeps_replicas(&w->rule, ret);
     w->refused += is_refused;
     return !is_refused;
 }

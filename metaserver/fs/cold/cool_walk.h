@@ -42,5 +42,7 @@ bool cool_walk_next(struct cool_walk *w, struct fs_view *view, unsigned *looks,
 void cool_walk_skip_rule(struct cool_walk *w);
 /* Reads the present state of one slot. False: it has no chunk that may cool, or a cold one. */
 bool cool_look(struct fs_view *view, uint64_t inode, uint32_t index, struct coolable *ret);
+/* True if the chunk's replicas survive more lost disks than the code of a rule without force. */
+bool cool_keeps_replicas(const struct fs_cold_rule *rule, const struct coolable *chunk);
 
 #endif

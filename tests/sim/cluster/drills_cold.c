@@ -176,6 +176,19 @@ static void rules_that_leave_a_file(void)
     sample_check(&s);
 }
 
+/* The job has the chunk in hand, with two replicas, and may not begin. */
+static void more_replicas_during_a_job(void)
+{
+    struct sample s = sample_put("d/f", 2 * MIB);
+    insist(GOOD, "config set hold_deletes 1");
+    insist(GOOD, "storage set cairn:/d --cold 2+1 --after 0");
+    EXPECT(run_on(site.admin, HOUR, "cairn replicas set 3 cairn:/d/f --wait").status == EXIT_GOOD);
+    world_sleep_us(5 * MINUTE); /* until the new replicas are flushed */
+    insist(GOOD, "config set hold_deletes 0");
+    EXPECT(rule_status("2+1 --after 0") == EXIT_PARTIAL && parts_of(s.inode).count == 0);
+    sample_check(&s);
+}
+
 const struct drill cold_drills[] = {
     DRILL(old_map_of_a_down_shard, 3, 2, 1),
     DRILL(shared_chunks_cool, 3, 2, 2),
@@ -184,5 +197,6 @@ const struct drill cold_drills[] = {
     DRILL(small_chunks_keep_the_rate, 3, 2, 2),
     DRILL(new_code_during_a_job, 3, 2, 2),
     DRILL(rules_that_leave_a_file, 3, 2, 2),
+    DRILL(more_replicas_during_a_job, 3, 2, 2),
     {NULL, NULL, {0}},
 };
