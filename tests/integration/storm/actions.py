@@ -217,7 +217,7 @@ def is_compared(e, taken):
 
 
 def remove_snapshot(e, directory, name):
-    if e.site.admin.cairn('snapshot', 'rm', f'cairn:/{directory}', name, '--yes').returncode not in (0, NOT_FOUND):
+    if e.chance.choice(e.site.servers).cairn('snapshot', 'rm', f'cairn:/{directory}', name, '--yes').returncode not in (0, NOT_FOUND):
         excuses.grant('snapshot_failed', 'rm', name)
 
 

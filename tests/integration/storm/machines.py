@@ -50,9 +50,11 @@ class Host:
                                        stdout=subprocess.PIPE)
         if not self.keeper.stdout.readline():
             raise RuntimeError(f'{self} cannot be switched on')
+        with open(f'{d}/keeper.pid', 'w') as file:  # for the workloads, which were forked before a reboot
+            file.write(str(self.keeper.pid))
 
     def enter(self):
-        return ['nsenter', '--target', str(self.keeper.pid), '--net', '--mount', '--uts']
+        return ['nsenter', '--target', read_text(f'{self.directory}/keeper.pid'), '--net', '--mount', '--uts']
 
     def cairn(self, *words, limit_s=120, is_quiet=False):
         """Runs the tool there. The result has both of its outputs in `stdout`."""
@@ -62,6 +64,8 @@ class Host:
             journal.note(f'{self}: cairn', *words, f'-> {done.returncode}', done.stdout[-400:])
         if re.search(self.site.broken, done.stdout) or done.returncode in (-signal.SIGSEGV, -signal.SIGABRT, 139, 134):
             journal.finding('the tool has crashed: cairn', *words, done.stdout[-900:], since=time.time() - limit_s)
+        if 'only a server can' in done.stdout:  # no fault excuses that
+            journal.finding(f'{self} lacks the key for: cairn', *words)
         return done
 
     # ---- processes ----

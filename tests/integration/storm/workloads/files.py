@@ -286,9 +286,9 @@ class Snapshots(Clones):
         super().__init__(*arguments)
         self.snapshots, self.number = [], 0
 
-    def tool(self, verb, *words):
+    def tool(self, host, verb, *words):
         """A fault may stop any pause. verdict.snapshots_go takes one without faults, and removes what failed commands have left."""
-        done = self.site.admin.cairn('snapshot', verb, f'cairn:/{self.directory}', *words)
+        done = host.cairn('snapshot', verb, f'cairn:/{self.directory}', *words)
         if done.returncode == 0:
             return
         if not excuses.has_event('', self.step_begun.value - excuses.AFTERMATH_S, time.time()):
@@ -306,11 +306,11 @@ class Snapshots(Clones):
             snapshot = self.chance.choice(self.snapshots[self.OLD_COUNT:])
             self.judge_whole(self.host, snapshot)
             self.snapshots.remove(snapshot)
-            self.tool('rm', snapshot.name, '--yes')
+            self.tool(self.chance.choice(self.site.servers), 'rm', snapshot.name, '--yes')
         else:
             self.number += 1
             begun = time.time()
-            self.tool('create', self.number)
+            self.tool(self.site.admin, 'create', self.number)
             self.snapshots.append(Snapshot(self.directory, self.number, begun, time.time()))
 
     def put_back(self, _):
