@@ -98,6 +98,24 @@ static void trash_of_two_classes(void)
     EXPECT(parts_of(s.inode).count == 0);
 }
 
+/* T20: the writes come before the leader knows that their class is short, so they must wait. */
+static void trash_beside_a_full_class(void)
+{
+    enum { REMOVED = 100, NEW = 25 }; /* each disk has more trash than it gets new bytes */
+    insist(GOOD, "storage set cairn:/d --disks %s", disk_class_name(site.second_class));
+    (void)sample_put("f", 2 * MIB);
+    for (unsigned i = 0; i < REMOVED; i++) {
+        insist(GOOD, "rm cairn:/f");
+        insist(GOOD, "cp /tmp/source cairn:/f");
+    }
+    crowd(site.second_class, 0);
+    world_sleep_us(10 * SECOND);
+    EXPECT(CAIRN("cp /tmp/source cairn:/d/g") != EXIT_GOOD);
+    crowd(CLASS_DEFAULT, 0);
+    for (unsigned i = 0; i < NEW; i++)
+        EXPECT(CAIRN("cp /tmp/source cairn:/g%u", i) == EXIT_GOOD);
+}
+
 static void check_reserve(struct drive *drive, const struct disk_call *call)
 {
     EXPECT(drive->number == 0 || disk_free_bytes(call->disk) + MIB / 2 >= call->disk->bytes / 20);
@@ -193,6 +211,7 @@ const struct drill cold_drills[] = {
     DRILL(old_map_of_a_down_shard, 3, 2, 1),
     DRILL(shared_chunks_cool, 3, 2, 2),
     {"trash_of_two_classes", trash_of_two_classes, {3, 3, 2, CLASS_DEFAULT + 1}},
+    {"trash_beside_a_full_class", trash_beside_a_full_class, {3, 3, 2, CLASS_SSD}},
     DRILL(cooling_when_nearly_full, 3, 2, 2),
     DRILL(small_chunks_keep_the_rate, 3, 2, 2),
     DRILL(new_code_during_a_job, 3, 2, 2),
