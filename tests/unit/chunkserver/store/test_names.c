@@ -29,6 +29,17 @@ static void begin(void)
     CU_ASSERT_TRUE_FATAL(disk_lose_inode(path));
 }
 
+/* The store has the file open, so only calls on its name fail. Gives its path. */
+static void begin_while_open(char *ret_path)
+{
+    struct store_read r;
+    uint8_t page[BLOCK_SIZE];
+    make_chunks();
+    CU_ASSERT_EQUAL(get(BAD, 0, BLOCK_SIZE, page, &r, NULL), 0);
+    file_of(BAD, ret_path);
+    CU_ASSERT_TRUE_FATAL(disk_lose_inode(ret_path));
+}
+
 static void expect_others(void)
 {
     struct store_read r;
@@ -66,14 +77,9 @@ static void deleted(void)
 static void deleted_after_a_passing_error(void)
 {
     struct chunk_id id = id_of(BAD);
-    struct store_read r;
-    uint8_t page[BLOCK_SIZE];
     char path[400];
     for (unsigned quarantine = 0; quarantine < 2; quarantine++) {
-        make_chunks();
-        CU_ASSERT_EQUAL(get(BAD, 0, BLOCK_SIZE, page, &r, NULL), 0); /* so that it is open */
-        file_of(BAD, path);
-        CU_ASSERT_TRUE_FATAL(disk_lose_inode(path));
+        begin_while_open(path);
         disk_find_inodes_after(1 + quarantine); /* names_is_bad_trash tries it, too */
         CU_ASSERT_EQUAL(store_delete(f.store, &id, quarantine), 0);
         CU_ASSERT_NOT_EQUAL(access(path, F_OK), 0);
@@ -286,13 +292,8 @@ static void bad_trash_and_inode(void)
 static void bad_trash_and_passing_error(void)
 {
     struct chunk_id id = id_of(BAD);
-    struct store_read r;
-    uint8_t page[BLOCK_SIZE];
     char path[400];
-    make_chunks();
-    CU_ASSERT_EQUAL(get(BAD, 0, BLOCK_SIZE, page, &r, NULL), 0); /* so that it is open */
-    file_of(BAD, path);
-    CU_ASSERT_TRUE_FATAL(disk_lose_inode(path));
+    begin_while_open(path);
     disk_seal("/trash/");
     disk_find_inodes_after(2);
     CU_ASSERT_EQUAL(store_put_away(f.store, &id), -ERR_NO_SPACE);
