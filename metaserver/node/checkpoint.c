@@ -173,15 +173,19 @@ static void done(struct work *work)
     answer_waiting(c, 0, "");
 }
 
-/* Finds size and age of the newest checkpoint of an earlier process. */
+/* Finds size and age of the newest checkpoint of an earlier process. The interval goes on from
+ * there, or a metaserver that restarts often would never write one. The first interval begins when
+ * the metaserver becomes a member. */
 static void find_written(struct checkpointer *c)
 {
+    const struct metaserver_options *o = &c->m->options;
     struct checkpoint_info infos[CHECKPOINT_LIST_MAX];
-    int count = checkpoint_store_list(c->m->checkpoints, infos);
-    int64_t age_s = count > 0 ? (int64_t)time(NULL) - infos[0].written_s : 0;
-    c->has_one = count > 0;
-    c->size_bytes = count > 0 ? infos[0].size_bytes : 0;
-    c->done_ms = (int64_t)loop_now_ms() - (age_s > 0 ? age_s * 1000 : 0);
+    c->has_one = checkpoint_store_list(c->m->checkpoints, infos) > 0;
+    c->size_bytes = c->has_one ? infos[0].size_bytes : 0;
+    int64_t since_s = c->has_one ? infos[0].written_s : member_file_written_s(o->data);
+    int64_t age_ms = ((int64_t)time(NULL) - since_s) * 1000;
+    c->done_ms = (int64_t)loop_now_ms() - (age_ms > 0 ? age_ms : 0);
+    c->next_ms = loop_now_ms() + checkpoint_due_left_ms(o->checkpoint_every, age_ms);
 }
 
 struct checkpointer *checkpointer_create(struct metaserver *m)
@@ -190,11 +194,11 @@ struct checkpointer *checkpointer_create(struct metaserver *m)
     c->m = m;
     c->pool = work_pool_create(m->loop, 1, 2);
     c->work = (struct work){.run = run, .done = done};
+    find_written(c);
     /* R29: the last release may have left a checkpoint that this one refuses. A power cut would
      * need it, so a start during an upgrade writes one at once. */
-    bool is_upgrading = m->fs && fs_level(m->fs) != 0 && fs_level(m->fs) < this_program.level_max;
-    c->next_ms = loop_now_ms() + (is_upgrading ? 0 : m->options.checkpoint_every);
-    find_written(c);
+    if (m->fs && fs_level(m->fs) != 0 && fs_level(m->fs) < this_program.level_max)
+        c->next_ms = loop_now_ms();
     return c;
 }
 
@@ -248,8 +252,7 @@ void checkpointer_tick(struct metaserver *m)
         return;
     bool is_new = meta_applied(m) > m->checkpoint.index ||
                   (c->is_forced && meta_applied(m) == m->checkpoint.index && meta_applied(m) > 0);
-    if (!is_new || status.installing) {
-        c->next_ms = loop_now_ms() + m->options.checkpoint_every;
+    if (!is_new || status.installing) { /* it stays due */
         answer_waiting(c, status.installing ? -ERR_BUSY : 0,
                        "it is being refilled from another metaserver: try again later");
         return;

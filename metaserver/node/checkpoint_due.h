@@ -25,4 +25,13 @@ static inline uint64_t checkpoint_due_ms(uint64_t option_ms, uint32_t took_ms)
     return least_ms > option_ms ? least_ms : option_ms;
 }
 
+/* What is left at a start of an interval that began `age_ms` ago by the wall clock. If that clock
+ * went back by a whole interval, the age is unknown, and nothing is left. */
+static inline uint64_t checkpoint_due_left_ms(uint64_t option_ms, int64_t age_ms)
+{
+    if (age_ms < 0)
+        return -(uint64_t)age_ms < option_ms ? option_ms : 0;
+    return (uint64_t)age_ms < option_ms ? option_ms - (uint64_t)age_ms : 0;
+}
+
 #endif

@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "common/base/check.h"
@@ -118,6 +119,17 @@ int member_file_load(const char *dir, const struct uuid *cluster, uint32_t node,
                    ": %s; nothing was changed. Move the directory away and "
                    "start again: the other metaservers refill it",
                    dir, err_text(status));
+}
+
+int64_t member_file_written_s(const char *dir)
+{
+    struct stat status;
+    int fd = open_dir(dir);
+    if (fd < 0)
+        return 0;
+    bool is_known = fstatat(fd, MEMBER_FILE_NAME, &status, 0) == 0;
+    (void)close(fd);
+    return is_known ? status.st_mtime : 0;
 }
 
 bool member_file_is_unfinished(const char *name)

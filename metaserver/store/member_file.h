@@ -3,8 +3,8 @@
  *
  * One small file, `member` (docs/reference/disk-formats.md), replaced whole and synced before
  * another node learns of the change. It outlives everything else in the directory: a wiped disk has
- * none, so it begins as NEW with another life. Pure except for member_file_load and
- * member_file_store, which block; any thread. */
+ * none, so it begins as NEW with another life. The functions that take a directory block;
+ * the others are pure. Any thread. */
 #ifndef CAIRN_METASERVER_STORE_MEMBER_FILE_H
 #define CAIRN_METASERVER_STORE_MEMBER_FILE_H
 
@@ -48,6 +48,8 @@ int member_file_unpack(struct slice bytes, const struct uuid *cluster, uint32_t 
 /* -ERR_NO_ENTRY when there is none, those of member_file_unpack, -ERR_IO. */
 int member_file_load(const char *dir, const struct uuid *cluster, uint32_t node,
                      struct member_file *ret_file, struct err_text *why);
+/* When it was last stored, in seconds since 1970; 0 if that cannot be read. */
+int64_t member_file_written_s(const char *dir);
 /* The name of what a member_file_store that was killed leaves behind. */
 bool member_file_is_unfinished(const char *name);
 /* Durable when it returns 0. */

@@ -51,6 +51,7 @@ EXTRA_PROGRAMS += %D%/test-metaserver-faults.img
 %C%_test_metaserver_faults_img_SOURCES = \
     %D%/calls.c %D%/daemon_fixture.c %D%/daemon_fixture.h \
     %D%/fs/spoil.c %D%/fs/spoil.h \
+    %D%/test_daemon_checkpoints.c \
     %D%/test_daemon_damage.c \
     %D%/test_daemon_faults.c \
     %D%/test_daemon_state.c

@@ -283,11 +283,21 @@ static void large_ones_are_rarer(void)
     CU_ASSERT_EQUAL(checkpoint_due_ms(600000, 120000), 2400000);
 }
 
-CU_TestInfo checkpoint_tests[] = {{"large_ones_are_rarer", large_ones_are_rarer},
-                                  {"round trips", round_trips},
-                                  {"damage", damage},
-                                  {"transfer", transfer},
-                                  {"foreign", foreign},
-                                  {"unlisted", unlisted},
-                                  {"unreadable", unreadable},
-                                  CU_TEST_INFO_NULL};
+static void a_start_goes_on_with_the_interval(void)
+{
+    CU_ASSERT_EQUAL(checkpoint_due_left_ms(600000, 200000), 400000);
+    CU_ASSERT_EQUAL(checkpoint_due_left_ms(600000, 700000), 0);
+    CU_ASSERT_EQUAL(checkpoint_due_left_ms(600000, -1000), 600000);
+    CU_ASSERT_EQUAL(checkpoint_due_left_ms(600000, -700000), 0);
+}
+
+CU_TestInfo checkpoint_tests[] = {
+    {"large_ones_are_rarer", large_ones_are_rarer},
+    {"a_start_goes_on_with_the_interval", a_start_goes_on_with_the_interval},
+    {"round trips", round_trips},
+    {"damage", damage},
+    {"transfer", transfer},
+    {"foreign", foreign},
+    {"unlisted", unlisted},
+    {"unreadable", unreadable},
+    CU_TEST_INFO_NULL};

@@ -309,6 +309,8 @@ int main(int argc, char **argv)
         {"metaserver/faults", daemons_setup, daemons_teardown, NULL, NULL, daemon_fault_tests},
         {"metaserver/state", daemons_setup, daemons_teardown, NULL, NULL, daemon_state_tests},
         {"metaserver/damage", daemons_setup, daemons_teardown, NULL, NULL, daemon_damage_tests},
+        {"metaserver/checkpoints", daemon_checkpoint_setup, daemons_teardown, NULL, NULL,
+         daemon_checkpoint_tests},
         CU_SUITE_INFO_NULL};
     return tap_run(suites, argc, argv);
 }

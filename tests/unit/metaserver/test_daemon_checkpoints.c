@@ -1,0 +1,86 @@
+/* When a metaserver writes a checkpoint that nobody has asked for. */
+#include <stdio.h>
+
+#include "tests/unit/metaserver/daemon_fixture.h"
+
+enum {
+    EVERY_MS = 600000, /* the default of checkpoint_every */
+    SOON_MS = 5000,
+    WITHIN_MS = 30000,
+};
+
+/* The tests use the one without others. The three would only cost CPU. */
+int daemon_checkpoint_setup(void)
+{
+    int status = daemons_setup();
+    for (unsigned i = 0; i < METAS; i++)
+        daemons_kill(i, SIGTERM);
+    return status;
+}
+
+static unsigned count_written(void)
+{
+    return alone_count_said("checkpoint.done");
+}
+
+static void make_change(void)
+{
+    static unsigned count;
+    char value[16];
+    (void)snprintf(value, sizeof value, "%us", ++count);
+    CU_ASSERT_EQUAL(daemons_set_policy("trash_keep", value), 0);
+}
+
+/* Runs a process with one change for this long. Returns how many checkpoints it has written. */
+static unsigned run_for(unsigned ms)
+{
+    alone_start();
+    make_change();
+    pause_ms(ms);
+    unsigned count = count_written();
+    CU_ASSERT_EQUAL(alone_end(SIGKILL, WITHIN_MS), PROCESS_SIGNALED + SIGKILL);
+    return count;
+}
+
+/* No process lives for a whole interval. A start alone causes no checkpoint, either. */
+static void restarts_put_off_no_checkpoint(void)
+{
+    CU_ASSERT_EQUAL(run_for(EVERY_MS * 3 / 5), 0);
+    CU_ASSERT_EQUAL(run_for(SOON_MS), 0);
+    CU_ASSERT_EQUAL(run_for(EVERY_MS * 3 / 5), 1); /* the first of this directory */
+    CU_ASSERT_EQUAL(run_for(EVERY_MS * 3 / 5), 0);
+    CU_ASSERT_EQUAL(run_for(EVERY_MS * 2 / 5), 1);
+}
+
+/* The interval seems to begin in the future, so its age is unknown. */
+static void a_clock_that_went_back_puts_off_none(void)
+{
+    struct host *host = process_host(process_self());
+    (void)run_for(SOON_MS);
+    host->wall_offset_us -= (int64_t)HOUR;
+    CU_ASSERT_EQUAL(run_for(SOON_MS), 1);
+    CU_ASSERT_EQUAL(run_for(SOON_MS), 0);
+    host->wall_offset_us += (int64_t)HOUR;
+}
+
+/* Or health would call the checkpoint old from that change on. */
+static void the_first_change_after_a_pause_gets_one(void)
+{
+    alone_start();
+    make_change();
+    pause_ms(SOON_MS);
+    CU_ASSERT_EQUAL(ask(MSG_meta_checkpoint, &(struct bytes){0})->status, 0);
+    unsigned before = count_written();
+    pause_ms(EVERY_MS + SOON_MS);
+    CU_ASSERT_EQUAL(count_written(), before);
+    make_change();
+    pause_ms(SOON_MS);
+    CU_ASSERT_EQUAL(count_written(), before + 1);
+    CU_ASSERT_EQUAL(alone_end(SIGTERM, WITHIN_MS), 0);
+}
+
+CU_TestInfo daemon_checkpoint_tests[] = {
+    {"restarts_put_off_no_checkpoint", restarts_put_off_no_checkpoint},
+    {"a_clock_that_went_back_puts_off_none", a_clock_that_went_back_puts_off_none},
+    {"the_first_change_after_a_pause_gets_one", the_first_change_after_a_pause_gets_one},
+    CU_TEST_INFO_NULL};
