@@ -174,8 +174,8 @@ static void done(struct work *work)
 }
 
 /* Finds size and age of the newest checkpoint of an earlier process. The interval goes on from
- * there, or a metaserver that restarts often would never write one. The first interval begins when
- * the metaserver becomes a member. */
+ * there, or a metaserver that restarts often would never write one. Without a checkpoint it goes on
+ * from the last write of the member file. */
 static void find_written(struct checkpointer *c)
 {
     const struct metaserver_options *o = &c->m->options;
@@ -195,6 +195,9 @@ struct checkpointer *checkpointer_create(struct metaserver *m)
     c->pool = work_pool_create(m->loop, 1, 2);
     c->work = (struct work){.run = run, .done = done};
     find_written(c);
+    /* The checkpoint may have ended the last process. At once it would end this one, too. */
+    if (m->follows_fault)
+        c->next_ms = loop_now_ms() + m->options.checkpoint_every;
     /* R29: the last release may have left a checkpoint that this one refuses. A power cut would
      * need it, so a start during an upgrade writes one at once. */
     if (m->fs && fs_level(m->fs) != 0 && fs_level(m->fs) < this_program.level_max)

@@ -161,6 +161,14 @@ static bool is_as_vouched(const struct metaserver *m, const char *mark)
     return false;
 }
 
+bool meta_has_mark(const struct metaserver *m)
+{
+    int fd = open_file(m, META_MARK_NAME, O_RDONLY);
+    if (fd >= 0)
+        (void)close(fd);
+    return fd >= 0;
+}
+
 bool meta_may_trust_database(const struct metaserver *m)
 {
     char found[MARK_SIZE] = "", same[MARK_SIZE];

@@ -69,6 +69,7 @@ struct metaserver {
     struct checkpoint_id checkpoint; /* the newest good one */
     struct raft_config config;       /* at the start: in force at `checkpoint` */
     bool is_built_anew; /* this process has rebuilt the database from checkpoint or log */
+    bool follows_fault; /* the start found no mark: see meta_has_mark */
     struct member_file member;
     struct fs *fs;
     struct fs_view *view; /* the state at the last commit; use meta_view */
@@ -198,6 +199,8 @@ void meta_await_sure(struct metaserver *m, struct rpc_request *take_request, met
 /* ---- database_mark.c ---- */
 /* A read-only descriptor, which the caller closes; or -1 with errno. Any thread. */
 int meta_open_database_file(const struct metaserver *m);
+/* False in a new directory, and after a crash or damage. A kill or a power cut leaves the mark. */
+bool meta_has_mark(const struct metaserver *m);
 /* True if the database holds what the last process wrote to it. May read the whole file. */
 bool meta_may_trust_database(const struct metaserver *m);
 /* Writes the mark; it is durable on success. `word` is "open" or "building". */

@@ -284,6 +284,7 @@ static int open_database(struct metaserver *m, struct err_text *why)
     struct checkpoint_info infos[CHECKPOINT_LIST_MAX];
     int status = -ERR_CORRUPT;
     bool trusted = meta_may_trust_database(m);
+    m->follows_fault = !meta_has_mark(m);
     m->config = m->member.first; /* without a checkpoint */
     if (trusted) {
         int count = list_checkpoints(m, infos, why);

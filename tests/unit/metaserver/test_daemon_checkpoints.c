@@ -2,6 +2,7 @@
 #include <stdio.h>
 
 #include "tests/unit/metaserver/daemon_fixture.h"
+#include "tests/world/files.h"
 
 enum {
     EVERY_MS = 600000, /* the default of checkpoint_every */
@@ -63,6 +64,20 @@ static void a_clock_that_went_back_puts_off_none(void)
     host->wall_offset_us += (int64_t)HOUR;
 }
 
+/* A crash removes the mark. If the checkpoint causes it, the next process must serve for a while. A
+ * power cut leaves the mark of another boot, and puts nothing off. */
+static void a_crash_begins_a_new_interval(void)
+{
+    struct host *host = process_host(process_self());
+    (void)run_for(SOON_MS);
+    host->wall_offset_us += (int64_t)HOUR;
+    files_remove(host, ALONE_DATA "/database.state");
+    CU_ASSERT_EQUAL(run_for(SOON_MS), 0);
+    files_write(host, ALONE_DATA "/database.state", slice_str("open boot=another\n"));
+    CU_ASSERT_EQUAL(run_for(SOON_MS), 1);
+    host->wall_offset_us -= (int64_t)HOUR;
+}
+
 /* Or health would call the checkpoint old from that change on. */
 static void the_first_change_after_a_pause_gets_one(void)
 {
@@ -82,5 +97,6 @@ static void the_first_change_after_a_pause_gets_one(void)
 CU_TestInfo daemon_checkpoint_tests[] = {
     {"restarts_put_off_no_checkpoint", restarts_put_off_no_checkpoint},
     {"a_clock_that_went_back_puts_off_none", a_clock_that_went_back_puts_off_none},
+    {"a_crash_begins_a_new_interval", a_crash_begins_a_new_interval},
     {"the_first_change_after_a_pause_gets_one", the_first_change_after_a_pause_gets_one},
     CU_TEST_INFO_NULL};
