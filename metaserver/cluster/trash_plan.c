@@ -8,7 +8,7 @@ enum {
      * last the disks are full of other things, and writers must hear it. */
     VAIN_ROUNDS_MAX = 3,
     QUIET_MS = 10000,     /* without a refusal for so long, their count begins anew */
-    NEW_BYTES = 16 << 20, /* so much more trash is worth another wait */
+    NEW_BYTES = 16 << 20, /* so much more trash, or less, is worth another wait */
     REST_FACTOR = 10,     /* walks that find nothing take a tenth of the leader's time at most */
 };
 
@@ -28,6 +28,13 @@ static bool add_disks(struct trash_round *r, const struct trash_sight *s)
     return is_short;
 }
 
+static void await_deletes(struct trash_plan *p)
+{
+    p->phase = TRASH_DELETING;
+    p->awaits_sweeps = true;
+    p->garbage_done = UINT64_MAX;
+}
+
 /* Names and disks take turns. A writer that waits goes first, and ends a rest. */
 static void look(struct trash_plan *p, const struct trash_sight *s)
 {
@@ -36,8 +43,18 @@ static void look(struct trash_plan *p, const struct trash_sight *s)
         return;
     p->was_for_names =
         !p->was_for_names && !p->is_for_writer && trash_round_add_names(&p->round, s->names);
-    if (!p->was_for_names && !add_disks(&p->round, s))
+    if (!p->was_for_names && !add_disks(&p->round, s)) {
+        p->has_awaited_purge = false;
         return;
+    }
+    /* T8: the deletes of a purge may end the shortage. Steady purges must not stop the rounds. */
+    p->has_awaited_purge =
+        !p->has_awaited_purge && !p->was_for_names && p->bytes_peak >= s->bytes + NEW_BYTES;
+    if (p->has_awaited_purge) {
+        trash_round_release(&p->round);
+        await_deletes(p);
+        return;
+    }
     p->phase = TRASH_TALLYING;
     p->begun_ms = s->now_ms;
     p->bytes_seen = s->bytes;
@@ -51,9 +68,7 @@ static void end_round(struct trash_plan *p, uint64_t now_ms)
         p->vain_rounds = p->round.suffices ? 0 : may_help ? p->vain_rounds + 1 : VAIN_ROUNDS_MAX;
     trash_round_release(&p->round);
     if (p->phase == TRASH_CHOOSING || (p->is_for_writer && p->vain_rounds < VAIN_ROUNDS_MAX)) {
-        p->phase = TRASH_DELETING;
-        p->awaits_sweeps = true;
-        p->garbage_done = UINT64_MAX;
+        await_deletes(p);
     } else {
         p->phase = TRASH_IDLE;
         p->until_ms = now_ms + TRASH_MEASURE_MS + REST_FACTOR * (now_ms - p->begun_ms);
@@ -76,6 +91,7 @@ static void go_on(struct trash_plan *p, const struct trash_sight *s)
 {
     if (p->phase == TRASH_DELETING && p->awaits_sweeps) {
         p->awaits_sweeps = s->has_leftovers;
+        p->bytes_peak = s->bytes;
         p->garbage_end = s->has_leftovers ? UINT64_MAX : s->garbage_made;
     }
     if (p->phase == TRASH_DELETING && s->garbage_done != p->garbage_done) {
@@ -112,6 +128,7 @@ void trash_plan_step(struct trash_plan *p, const struct trash_sight *s)
     if (has_refusal(s))
         p->refused_ms = s->now_ms;
     p->bytes_seen = s->bytes < p->bytes_seen ? s->bytes : p->bytes_seen;
+    p->bytes_peak = s->bytes > p->bytes_peak ? s->bytes : p->bytes_peak;
     if (s->now_ms >= p->refused_ms + QUIET_MS)
         p->vain_rounds = 0;
     if (p->vain_rounds >= VAIN_ROUNDS_MAX && s->bytes >= p->bytes_seen + NEW_BYTES)

@@ -44,6 +44,8 @@ struct trash_plan {
     bool was_for_names;              /* the last round */
     unsigned vain_rounds;            /* in a row, that gave a writer less than it needs */
     uint64_t refused_ms, bytes_seen;
+    uint64_t bytes_peak;    /* of the trash, since the deletes that were last awaited */
+    bool has_awaited_purge; /* in place of the last round */
 };
 /* The caller has carried out all that `round` has chosen so far. */
 void trash_plan_step(struct trash_plan *plan, const struct trash_sight *sight);

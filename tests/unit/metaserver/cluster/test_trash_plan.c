@@ -125,6 +125,43 @@ static void slow_sweeps_cost_no_more_trash(void)
     CU_ASSERT(w.deleting == 0 && w.sight.bytes >= 699 * GIB && w.sight.bytes <= 700 * GIB);
 }
 
+/* Not by a round: by an operator, or by age. */
+static void purge(uint64_t bytes)
+{
+    w.sight.bytes -= bytes;
+    w.sight.garbage_made += bytes;
+    w.deleting += bytes;
+}
+
+/* T8: the disk is full until the deletes of the purge are done. */
+static void a_purge_costs_no_other_trash(void)
+{
+    for (unsigned refuses = 0; refuses < 2; refuses++) {
+        begin(80 * GIB, 800 * GIB);
+        run(1);
+        w.live += 90 * GIB;
+        w.has_refused = refuses;
+        purge(300 * GIB);
+        run(5);
+        CU_ASSERT(w.plan.frees_space);
+        w.has_refused = false;
+        run(1000);
+        CU_ASSERT(w.deleting == 0 && w.sight.bytes == 500 * GIB);
+    }
+}
+
+static void steady_purges_do_not_stop_the_rounds(void)
+{
+    begin(80 * GIB, 800 * GIB);
+    run(1);
+    w.live += 90 * GIB;
+    for (unsigned i = 0; i < 10; i++) {
+        purge(GIB / 2);
+        run(1);
+    }
+    CU_ASSERT(w.sight.bytes < 710 * GIB);
+}
+
 static void stuck_deletes_do_not_stop_the_rounds(void)
 {
     begin(170 * GIB, 800 * GIB);
@@ -230,6 +267,8 @@ static void names_go_only_for_a_database_that_grows(void)
     T(the_largest_account_gives_way)             \
     T(slow_deletes_cost_no_more_trash)           \
     T(slow_sweeps_cost_no_more_trash)            \
+    T(a_purge_costs_no_other_trash)              \
+    T(steady_purges_do_not_stop_the_rounds)      \
     T(stuck_deletes_do_not_stop_the_rounds)      \
     T(a_refused_write_frees_space)               \
     T(writers_hear_when_the_trash_is_not_enough) \
