@@ -168,15 +168,15 @@ bool chain_copy_is_vouched(const struct chain_copy *theirs, const struct chain_c
  * unless the chunk was deleted, or written in its last minute. Any thread. */
 bool chain_copy_is_lacking(const struct chain_copy *theirs, const struct chain_copy *ours);
 
-/* In place of the CRC of a block whose bytes do not match it: equal to nothing. A block that has
- * this CRC by chance is copied once more than it needs. */
-#define CHAIN_CRC_BAD UINT32_C(0xfffffffe)
+/* What a resync lists in place of the CRC of a written block. A source of 0.6.0 skips blocks with
+ * equal CRCs, but never one with this value. */
+#define CHAIN_CRC_WRITTEN UINT32_C(0xfffffffe)
 
 /* How an action ended. Fields beside id and status belong to the actions named. */
 struct chain_done {
     uint64_t id;
     int status; /* 0 or -ERR_X */
-    /* STORE_LOAD: status 0 also for an absent chunk. STORE_READ, STORE_CRCS: version */
+    /* STORE_LOAD: status 0 also for an absent chunk. STORE_READ, both CRCS: version */
     bool exists, suspect;
     /* STORE_LOAD with status 0, STORE_READ with an error: there was a chunk, and nothing of it can
      * be used, its file or header is gone */
@@ -194,8 +194,8 @@ struct chain_done {
     const struct chain_inventory *entries;
     uint32_t entry_count;
     bool end;
-    /* STORE_CRCS, RESYNC_CRCS: of all blocks up to the length; absent chunk: count 0, status 0. Of
-     * a suspect chunk the bytes were read, too: CHAIN_CRC_BAD */
+    /* STORE_CRCS, RESYNC_CRCS: for all blocks up to the length; absent chunk: count 0, status 0.
+     * 0 is a hole, and any other value a written block */
     const uint32_t *crcs;
     uint32_t crc_count;
     bool is_taken;    /* STORE_LOAD: it is absent, and a chunk of another table has its id */

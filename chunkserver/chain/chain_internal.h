@@ -460,7 +460,7 @@ void resync_touch_deleted(struct chain *c, struct chain_chunk *k);
 enum copy_state {
     COPY_LOADING,
     COPY_HEALING,
-    COPY_COMPARING,
+    COPY_LISTING, /* waits for both lists of CRCs */
     COPY_RUNNING,
     COPY_FINISHING /* or sent in one piece */
 };
@@ -473,19 +473,21 @@ struct chunk_copy {
     enum copy_state state;
     bool locked;
     int64_t locked_at_ms;
+    int64_t relock_ms;     /* after a lock that took too long, the next waits until then; or 0 */
     struct list pace_node; /* in chain.pace.waiting */
     bool granted;          /* pace.c allows it one run, or the lock */
-    bool healed;           /* the peers were asked for this chunk's lost blocks */
+    bool healed;           /* the peers were asked for this chunk's bad blocks */
     bool own_known, peer_known;
     uint32_t *own_crcs, *peer_crcs;
     uint32_t own_count, peer_count;
+    struct chunk_version peer_version; /* as it came with its CRCs */
     uint32_t whole_blocks;    /* not 0: a new, short chunk of so many blocks, sent in one message */
     uint32_t truncated_block; /* the lowest truncation before both CRC lists were known */
     uint32_t grown_count;     /* the end, in blocks, of the writes during this copy */
     uint64_t written_blocks;  /* by the writes during this copy */
-    unsigned inflight, rounds; /* runs and FINISH in flight; locks released as too early */
-    unsigned giving_way;       /* of these, counted in chain.pace too */
-    uint32_t repaired_blocks;  /* blocks of the failed runs that were given to a repair */
+    unsigned inflight;        /* runs and FINISH in flight */
+    unsigned giving_way;      /* of these, counted in chain.pace too */
+    uint32_t repaired_blocks; /* blocks of the failed runs that were given to a repair */
     uint32_t dirty_count;
     uint64_t dirty[CHUNK_BLOCK_COUNT / 64];
     uint64_t sending[CHUNK_BLOCK_COUNT / 64]; /* in flight; two sends could swap their order */

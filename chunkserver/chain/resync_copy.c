@@ -1,6 +1,10 @@
-/* The source's side of a resync, for one chunk and one syncing member. Compares block CRCs, and
- * copies the differing blocks while writes continue. Then locks the chunk for a bounded time, and
- * copies the rest. */
+/* The source's side of a resync, for one chunk and one syncing member. Copies each block that is
+ * written on either side, while writes continue. Then locks the chunk for a bounded time, and
+ * copies the rest.
+ *
+ * Why the copy is equal at the end: a block is skipped only if it is a hole on both sides, and each
+ * write marks its blocks again. The CRC lists only tell holes from written blocks. Equal CRCs prove
+ * nothing, because a record that ends with its own CRC-32 never changes that of its block (D59). */
 #include "chunkserver/chain/chain_internal.h"
 #include "common/base/xalloc.h"
 
@@ -94,6 +98,12 @@ static void unlock(struct chunk_copy *copy)
     copy->locked = false;
 }
 
+static void rerun(struct chain *c, struct chain_chunk *k)
+{
+    list_remove(&k->rerun_node);
+    list_append(&c->rerun, &k->rerun_node);
+}
+
 void copy_destroy(struct chain *c, struct chunk_copy *copy)
 {
     struct resync *job = copy->job;
@@ -112,8 +122,7 @@ void copy_destroy(struct chain *c, struct chunk_copy *copy)
     free(copy->peer_crcs);
     free(copy);
     chunk_note_idle(c, k);
-    list_remove(&k->rerun_node);
-    list_append(&c->rerun, &k->rerun_node);
+    rerun(c, k);
 }
 
 void copy_abandon(struct chain *c, struct chunk_copy *copy, int64_t delay_ms)
@@ -246,7 +255,7 @@ static void lock(struct chain *c, struct chunk_copy *copy)
     copy->chunk->locked++;
 }
 
-/* Sends a new, short chunk in one message instead of three, without comparing CRCs. Most chunks of
+/* Sends a new, short chunk in one message instead of three, without listing CRCs. Most chunks of
  * a new replica go this way. */
 static void send_whole(struct chain *c, struct chunk_copy *copy)
 {
@@ -279,15 +288,16 @@ static void run_blocks(struct chain *c, struct chunk_copy *copy)
         memset(copy->dirty, 0, sizeof copy->dirty);
         copy->dirty_count = 0;
     }
-    if (!copy->locked && copy->inflight == 0 && copy->dirty_count <= lock_blocks &&
-        (copy->dirty_count == 0 || pace_grants(c, copy)))
+    if (!copy->locked && copy->dirty_count <= lock_blocks && copy->relock_ms == 0) {
+        /* No further run starts. A steady writer would otherwise always keep one in flight. */
+        if (copy->inflight > 0 || (copy->dirty_count > 0 && !pace_grants(c, copy)))
+            return;
         lock(c, copy);
+    }
     if (copy->locked && !chunk_store_is_idle(k))
         return;
-    if (copy->locked && copy->dirty_count > lock_blocks) {
+    if (copy->locked && copy->dirty_count > lock_blocks)
         unlock(copy);
-        copy->rounds++;
-    }
     /* Ask for a grant only when a run is due. A locked copy needs none, because writes wait for
      * it. */
     uint32_t first;
@@ -298,7 +308,7 @@ static void run_blocks(struct chain *c, struct chunk_copy *copy)
         finish(c, copy);
 }
 
-static void compare(struct chunk_copy *copy)
+static void mark_written(struct chunk_copy *copy)
 {
     /* What the peer has behind our end becomes a hole: a write under way may make the chunk longer
      * again before it is truncated. */
@@ -306,9 +316,7 @@ static void compare(struct chunk_copy *copy)
     for (uint32_t i = 0; i < count; i++) {
         uint32_t own = i < copy->own_count ? copy->own_crcs[i] : 0;
         uint32_t peer = i < copy->peer_count ? copy->peer_crcs[i] : 0;
-        bool equal = own == peer;
-        equal = equal && own != CHAIN_CRC_BAD;
-        if (!equal)
+        if (own != 0 || peer != 0)
             mark(copy, i, i + 1);
     }
     mark(copy, copy->truncated_block, blocks_known(copy));
@@ -317,9 +325,17 @@ static void compare(struct chunk_copy *copy)
     copy->own_crcs = copy->peer_crcs = NULL;
 }
 
-/* Tries to repair the local lost blocks from the target, before the resync overwrites its copy. The
- * target has sent its CRCs, so no earlier operation is under way there. Both sides are compared
- * again afterwards. */
+/* True if the target may have a block that is bad here, under a version that proves it. The first
+ * run erases that version, so the repair must come before it. */
+static bool must_heal(const struct chunk_copy *copy)
+{
+    const struct chain_chunk *k = copy->chunk;
+    return !copy->healed && (k->lost || version_compare(copy->peer_version, k->latest) >= 0);
+}
+
+/* Tries to repair the local bad blocks from the target, before the resync overwrites its copy. The
+ * target has sent its CRCs, so no earlier operation is under way there. Both sides are listed again
+ * afterwards. */
 static void heal(struct chain *c, struct chunk_copy *copy)
 {
     free(copy->own_crcs);
@@ -354,7 +370,7 @@ void resync_copy_run(struct chain *c, struct chunk_copy *copy)
         }
         unlock(copy);
         copy->whole_blocks = 0;
-        copy->state = COPY_COMPARING;
+        copy->state = COPY_LISTING;
         (void)copy_call(c, copy, CHAIN_WORK_STORE_CRCS, STEP_OWN_CRCS);
         (void)copy_call(c, copy, CHAIN_WORK_RESYNC_CRCS, STEP_PEER_CRCS);
         /* Accepted but not stored: the CRCs may or may not show it. */
@@ -362,14 +378,14 @@ void resync_copy_run(struct chain *c, struct chunk_copy *copy)
             copy_mark(copy, CONTAINER_OF(node, struct chain_op, node));
         }
         break;
-    case COPY_COMPARING:
+    case COPY_LISTING:
         if (!copy->own_known || !copy->peer_known)
             break;
-        if (k->lost && !copy->healed) {
+        if (must_heal(copy)) {
             heal(c, copy);
             break;
         }
-        compare(copy);
+        mark_written(copy);
         copy->state = COPY_RUNNING;
         run_blocks(c, copy);
         break;
@@ -404,6 +420,7 @@ static void crcs_take(struct chunk_copy *copy, bool own, const struct chain_done
     } else {
         copy->peer_crcs = crcs;
         copy->peer_count = count;
+        copy->peer_version = done->version;
         copy->peer_known = true;
     }
 }
@@ -419,9 +436,9 @@ static void copied(struct chain *c, struct chunk_copy *copy)
     resync_run(c, job);
 }
 
-/* Falls back from one message to comparing CRCs: the chunk has grown, has reservations, or is bad
+/* Falls back from one message to runs of blocks: the chunk has grown, has reservations, or is bad
  * on one side. */
-static void compare_instead(struct chunk_copy *copy)
+static void send_in_runs(struct chunk_copy *copy)
 {
     copy->whole_blocks = 0;
     copy->state = COPY_LOADING;
@@ -434,7 +451,7 @@ static void on_error(struct chain *c, struct chunk_copy *copy, const struct chai
     struct resync *job = copy->job;
     if (a->step == STEP_WHOLE &&
         (status == -ERR_LIMIT || status == -ERR_CORRUPT || status == -ERR_LOST_CHUNK)) {
-        compare_instead(copy);
+        send_in_runs(copy);
         return;
     }
     /* A local block is probably bad: repair it. The limit ends the loop if the fault is at the
@@ -522,23 +539,34 @@ void copy_done(struct chain *c, const struct chain_action *a, const struct chain
         c->counters.resync_bytes += copy->whole_blocks * BLOCK_SIZE;
         copied(c, copy);
         break;
-    default:
-        copied(c, copy);
+    default: /* after a release of the lock, the target lacks the writes that were let through */
+        if (copy->locked)
+            copied(c, copy);
+        else
+            copy->state = COPY_RUNNING;
     }
 }
 
-/* Abandons a copy whose lock has delayed requests for too long. The chunk is compared again later,
- * so it does not matter what the target has stored. */
+/* Releases a lock that has delayed requests for too long. The copy keeps its progress: a busy chunk
+ * would never finish if each attempt sent all of it. A copy of one message starts again. */
 void resync_copies_tick(struct chain *c, struct resync *job)
 {
     for (unsigned i = 0; i < job->copy_count; i++) {
         struct chunk_copy *copy = job->copies[i];
         struct chain_chunk *k = copy->chunk;
-        if (!copy->locked || c->now_ms - copy->locked_at_ms < c->options.resync_lock_ms)
+        if (copy->relock_ms != 0 && c->now_ms >= copy->relock_ms) {
+            copy->relock_ms = 0;
+            rerun(c, k);
+        }
+        if (!copy->locked || c->now_ms - copy->locked_at_ms < c->options.resync_lock_ms ||
+            list_empty(&k->arrivals))
             continue;
-        if (list_empty(&k->arrivals))
-            continue;
-        copy_abandon(c, copy, (int64_t)c->options.retry_ms);
-        return;
+        if (copy->whole_blocks || !k->exists) {
+            copy_abandon(c, copy, (int64_t)c->options.retry_ms);
+            return;
+        }
+        unlock(copy);
+        copy->relock_ms = c->now_ms + c->options.retry_ms;
+        rerun(c, k);
     }
 }

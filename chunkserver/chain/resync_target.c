@@ -90,7 +90,7 @@ static void on_seal(struct chain *c, const struct chain_event *event)
         (void)pass(c, s, event->request, CHAIN_WORK_STORE_SYNC_SHARD, false);
 }
 
-/* Verified blocks for a member whose own are bad; it checks them against its own CRCs. */
+/* Verified blocks for a member whose own are bad; it checks their version and CRCs. */
 static void on_repair_read(struct chain *c, const struct chain_event *event)
 {
     const struct msg_repair_read *m = event->u.repair_read;

@@ -300,8 +300,8 @@ uint64_t store_clean_index(struct store *s);
 
 enum store_entry_flags {
     STORE_ENTRY_SUSPECT = 1u << 0, /* its version proves nothing: after a power cut the header may
-                                    * be newer than the data. Resync compares block CRCs and
-                                    * verifies the data, even when versions are equal */
+                                    * be newer than the data. A resync copies it, even when
+                                    * versions are equal */
     STORE_ENTRY_DAMAGED = 1u << 1, /* header or file lost; version and length are what was known of
                                     * it last, 0 = unknown */
     STORE_ENTRY_LOST = 1u << 2     /* it has blocks whose bytes are lost for good */

@@ -165,8 +165,8 @@ int store_end_copy(struct store *s, const struct chunk_id *id, uint32_t length,
     c->header.lost_version = lost_version;
     if (c->header.length != length)
         status = resize(s, c, none, length, length, ret_fault);
-    /* The last block is lost, or has rotted here. It keeps the source's CRC, which proves a good
-     * copy to a later repair (D34). A new resync would not send it either. */
+    /* The last block is lost, or has rotted here. It keeps the source's CRC, which a later repair
+     * checks a good copy against (D34). */
     if (status == -ERR_CORRUPT)
         status = resize(s, c, none, length, block_end(length), ret_fault);
     return edit_end(s, c, status);

@@ -261,7 +261,6 @@ void store_vanish(struct world *w, unsigned server, unsigned shard, unsigned chu
 bool store_is_bad(const struct world *w, unsigned server, const struct chain_work *work);
 bool content_is_whole(const struct content *content);
 void store_crash(struct world *w, unsigned server, bool power);
-uint32_t block_crc(uint64_t stamp);
 void content_apply(struct content *content, const struct chain_work *work);
 bool content_equal(const struct content *a, const struct content *b);
 

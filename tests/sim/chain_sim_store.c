@@ -6,10 +6,10 @@
 #include "common/base/check.h"
 #include "common/base/banned.h"
 
-uint32_t block_crc(uint64_t stamp)
+/* All contents have the same CRC, as records with a CRC of their own do (D59). */
+static uint32_t block_crc(uint64_t stamp)
 {
-    uint64_t mixed = stamp * 0x9e3779b97f4a7c15ull;
-    return stamp == LOST_STAMP ? UINT32_MAX : stamp ? (uint32_t)(mixed >> 32) | 1u : 0;
+    return stamp != 0;
 }
 
 static bool blocks_equal(const struct content *a, const struct content *b)

@@ -183,28 +183,6 @@ static int run_list(struct store_action *a)
     return status;
 }
 
-/* Gives a suspect's bad blocks CHAIN_CRC_BAD. An unclean stop may leave new CRCs over old bytes,
- * and such a torn copy would compare equal. Each read stops at the first bad block. */
-static int mark_bad_blocks(struct store_action *a, uint32_t count)
-{
-    enum { AT_A_TIME = 64 };
-    uint8_t data[AT_A_TIME * BLOCK_SIZE];
-    uint32_t crcs[AT_A_TIME];
-    struct store_read read;
-    struct store_fault fault = {0};
-    for (uint32_t block = 0, size; block < count; block += size) {
-        size = count - block < AT_A_TIME ? count - block : AT_A_TIME;
-        int status = store_read(a->cs->store, &a->item.chunk, block * BLOCK_SIZE, size * BLOCK_SIZE,
-                                STORE_READ_VERIFY, data, crcs, &read, &fault);
-        if (status == -ERR_CORRUPT && !fault.header) {
-            a->read_crcs[fault.block] = CHAIN_CRC_BAD;
-            size = fault.block + 1 - block;
-        } else if (status != 0)
-            return status;
-    }
-    return 0;
-}
-
 static int run_crcs(struct store_action *a)
 {
     const struct chain_work *w = &a->item;
@@ -232,10 +210,10 @@ static int run_crcs(struct store_action *a)
     /* The index has it, the disk has not: that is a loss, not an empty chunk (D8). */
     if (status == -ERR_LOST_CHUNK)
         status = -ERR_CORRUPT;
-    if (status == 0 && (e.flags & STORE_ENTRY_SUSPECT))
-        status = mark_bad_blocks(a, count);
     if (status != 0)
         return status;
+    for (uint32_t i = 0; i < count; i++)
+        a->read_crcs[i] = a->read_crcs[i] != 0 ? CHAIN_CRC_WRITTEN : 0;
     a->read.length = e.length;
     a->action.done.exists = true;
     a->action.done.crcs = a->read_crcs;

@@ -13,10 +13,10 @@ static void begin(struct chain_work *ret_own, struct chain_work *ret_peer)
     CU_ASSERT_EQUAL(ret_peer->target, 3);
 }
 
-/* Chunk a differs in block 1 of 2 and is about to be copied. */
+/* Chunk a has a hole and a block, and is about to be copied. */
 static struct chain_work begin_copy(void)
 {
-    static const uint32_t own_crcs[] = {11, 12}, peer_crcs[] = {11, 99, 13};
+    static const uint32_t own_crcs[] = {0, 12}, peer_crcs[] = {0, 99, 13};
     struct chain_inventory mine = {chunk_a, {1, 4}, false, 0}, theirs = {chunk_a, {1, 2}, false, 0};
     struct chain_work own, peer;
     begin(&own, &peer);
@@ -91,8 +91,8 @@ static void new_short_chunks_go_as_a_whole(void)
     }
 }
 
-/* Only blocks that differ are copied, those behind our end included; then length and version. */
-static void differing_blocks_are_copied(void)
+/* Only written blocks are copied, those behind our end included; then length and version. */
+static void written_blocks_are_copied(void)
 {
     struct chain_work copy = begin_copy();
     CU_ASSERT_EQUAL(copy.offset, BLOCK_SIZE);
@@ -105,10 +105,10 @@ static void differing_blocks_are_copied(void)
     CU_ASSERT_EQUAL(work_at(CHAIN_WORK_REPORT, 0).report, REPORT_SYNCED);
 }
 
-/* A block whose bytes do not match its CRC at either end is not in sync. */
-static void bad_blocks_equal_nothing(void)
+/* D59: other bytes may have the same CRC. */
+static void equal_crcs_prove_nothing(void)
 {
-    static const uint32_t crcs[] = {11, CHAIN_CRC_BAD, 13};
+    static const uint32_t crcs[] = {11, 12, 13};
     struct chain_inventory mine = {chunk_a, {1, 4}, false, 0}, theirs = {chunk_a, {1, 4}, true, 0};
     struct chain_work own, peer;
     begin(&own, &peer);
@@ -120,8 +120,8 @@ static void bad_blocks_equal_nothing(void)
     crcs_known(own.id, crcs, 3);
     crcs_known(peer.id, crcs, 3);
     struct chain_work copy = work_at(CHAIN_WORK_RESYNC_COPY, 0);
-    CU_ASSERT_EQUAL(copy.offset, BLOCK_SIZE);
-    CU_ASSERT_EQUAL(copy.length, BLOCK_SIZE);
+    CU_ASSERT_EQUAL(copy.offset, 0);
+    CU_ASSERT_EQUAL(copy.length, 3 * BLOCK_SIZE);
 }
 
 /* What the source does not have goes. */
@@ -230,11 +230,50 @@ static void write_waits_for_the_lock_only(void)
     tick(150);
     CU_ASSERT_EQUAL(work_count(CHAIN_WORK_STORE_WRITE), 1);
     CU_ASSERT_EQUAL(work_count(CHAIN_WORK_FORWARD), 0);
+    struct chain_work rest = work_at(CHAIN_WORK_RESYNC_COPY, 0); /* only what was written */
     done(work_at(CHAIN_WORK_STORE_WRITE, 0).id, 0);
     CU_ASSERT_EQUAL(reply_of(10), 0);
-    done(copy.id, 0); /* late, of the copy given up */
+    done(copy.id, 0);
+    CU_ASSERT(rest.offset == 0 && rest.length == BLOCK_SIZE);
+    done(rest.id, 0);
+    done(work_at(CHAIN_WORK_RESYNC_COPY, 0).id, 0); /* it was read before the write was stored */
+    CU_ASSERT_EQUAL(work_count(CHAIN_WORK_RESYNC_FINISH), 0);
     tick(300);
-    CU_ASSERT_EQUAL(work_count(CHAIN_WORK_STORE_CRCS), 1);
+    CU_ASSERT_EQUAL(work_at(CHAIN_WORK_RESYNC_FINISH, 0).version.seq, 5);
+}
+
+/* A write has passed a slow finish. The target then has an old version, and is not done. */
+static void slow_finish_is_repeated(void)
+{
+    done(begin_copy().id, 0);
+    struct chain_work finish = work_at(CHAIN_WORK_RESYNC_FINISH, 0);
+    client_write(10, 1, 1, 0);
+    tick(150);
+    done(work_at(CHAIN_WORK_STORE_WRITE, 0).id, 0);
+    done(finish.id, 0);
+    CU_ASSERT_EQUAL(work_count(CHAIN_WORK_RESYNC_SEAL), 0);
+    done(work_at(CHAIN_WORK_RESYNC_COPY, 0).id, 0);
+    tick(300);
+    CU_ASSERT_EQUAL(work_at(CHAIN_WORK_RESYNC_FINISH, 0).version.seq, 5);
+}
+
+/* The target's version proves its blocks only until the first run arrives. */
+static void source_is_checked_while_the_version_proves(void)
+{
+    static const uint32_t crcs[] = {11};
+    struct chain_inventory mine = {chunk_a, {1, 4}, false, 0}, theirs = {chunk_a, {1, 4}, true, 0};
+    struct chain_work own, peer;
+    begin(&own, &peer);
+    listed(own.id, &mine, 1);
+    listed(peer.id, &theirs, 1);
+    loaded(work_at(CHAIN_WORK_STORE_LOAD, 0).id, true, 1, 4, false);
+    peer = work_at(CHAIN_WORK_RESYNC_CRCS, 0);
+    crcs_known(work_at(CHAIN_WORK_STORE_CRCS, 0).id, crcs, 1);
+    step(&(struct chain_event){
+        .kind = CHAIN_EVENT_DONE,
+        .u.done = {.id = peer.id, .version = {1, 4}, .crcs = crcs, .crc_count = 1}});
+    CU_ASSERT_EQUAL(work_count(CHAIN_WORK_RESYNC_COPY), 0);
+    CU_ASSERT_EQUAL(work_at(CHAIN_WORK_STORE_REPAIR, 0).length, CHUNK_SIZE);
 }
 
 /* From "complete" on its acks are waited for, until the next epoch decides. */
@@ -493,29 +532,31 @@ static void older_jobs_are_over(void)
     CU_ASSERT_EQUAL(reply_of(12), -ERR_STALE);
 }
 
-#define TESTS(T)                             \
-    T(moves_give_way_to_clients)             \
-    T(whole_chunk_asks_nothing)              \
-    T(whole_chunks_are_short_beside_clients) \
-    T(older_jobs_are_over)                   \
-    T(equal_chunks_are_skipped)              \
-    T(suspect_chunk_is_compared)             \
-    T(new_short_chunks_go_as_a_whole)        \
-    T(differing_blocks_are_copied)           \
-    T(bad_blocks_equal_nothing)              \
-    T(blocks_that_nobody_has_go_as_lost)     \
-    T(damaged_chunk_is_given_up)             \
-    T(reader_waits_for_a_repair)             \
-    T(damaged_copy_is_made_anew)             \
-    T(extra_chunk_is_deleted)                \
-    T(write_waits_for_the_lock_only)         \
-    T(complete_member_is_waited_for)         \
-    T(failing_target_delays_nobody)          \
-    T(own_bad_block_is_repaired)             \
-    T(authority_resolves_suspects)           \
-    T(idle_receiver_is_not_gentle)           \
-    T(target_obeys_its_source)               \
-    T(listing_waits_for_leftovers)           \
+#define TESTS(T)                                  \
+    T(moves_give_way_to_clients)                  \
+    T(whole_chunk_asks_nothing)                   \
+    T(whole_chunks_are_short_beside_clients)      \
+    T(older_jobs_are_over)                        \
+    T(equal_chunks_are_skipped)                   \
+    T(suspect_chunk_is_compared)                  \
+    T(new_short_chunks_go_as_a_whole)             \
+    T(written_blocks_are_copied)                  \
+    T(equal_crcs_prove_nothing)                   \
+    T(blocks_that_nobody_has_go_as_lost)          \
+    T(damaged_chunk_is_given_up)                  \
+    T(reader_waits_for_a_repair)                  \
+    T(damaged_copy_is_made_anew)                  \
+    T(extra_chunk_is_deleted)                     \
+    T(slow_finish_is_repeated)                    \
+    T(source_is_checked_while_the_version_proves) \
+    T(write_waits_for_the_lock_only)              \
+    T(complete_member_is_waited_for)              \
+    T(failing_target_delays_nobody)               \
+    T(own_bad_block_is_repaired)                  \
+    T(authority_resolves_suspects)                \
+    T(idle_receiver_is_not_gentle)                \
+    T(target_obeys_its_source)                    \
+    T(listing_waits_for_leftovers)                \
     T(first_listing_waits_for_writes)
 
 static CU_TestInfo tests[] = {
