@@ -208,14 +208,17 @@ struct store_read {
     struct chunk_version version;
     uint32_t length; /* of the chunk: end of the highest byte written */
     uint32_t size;   /* bytes filled in: a multiple of BLOCK_SIZE, 0 at or behind the end */
+    /* With STORE_READ_VERIFY: a block may be older than `version`, although it passes its check. A
+     * power cut has interrupted a write to it, and may have kept only the header. */
+    bool may_be_old;
 };
 
 /* Reads whole blocks: offset and size are multiples of BLOCK_SIZE, `into` holds size bytes and
  * `ret_crcs` size / BLOCK_SIZE entries. Stops behind the block that holds the chunk's last byte;
  * bytes of that block behind the length are zeros. A block never written is zeros with CRC 0; the
  * stored CRC of any other block is returned unchecked (the reader checks), unless VERIFY asks; one
- * that cannot be read is zeros under its CRC. The version, CRCs and bytes belong together: no write
- * comes between. Without `into` the CRCs alone. */
+ * that cannot be read is zeros that fail their CRC. The version, CRCs and bytes belong together: no
+ * write comes between. Without `into` the CRCs alone. */
 int store_read(struct store *s, const struct chunk_id *id, uint32_t offset, uint32_t size,
                unsigned flags, void *into, uint32_t *ret_crcs, struct store_read *ret_read,
                struct store_fault *ret_fault);
@@ -377,10 +380,6 @@ int store_suspects(struct store *s, struct store_cursor *cursor, struct store_en
                    uint32_t capacity, uint32_t *ret_count);
 int store_clear_suspect(struct store *s, const struct chunk_id *id);
 
-/* NON-BLOCKING. True if no good block of this copy is older than its version. For a suspect that is
- * known only if this start marked it after a kill: the kernel has then kept all writes. */
-bool store_version_holds(const struct store *s, const struct store_entry *entry);
-
 /* The state of the chunk from which the caller chose the repair. */
 struct store_seen {
     struct chunk_version version;
@@ -434,10 +433,10 @@ int store_export(struct store *s, const struct chunk_id *id, struct store_blocks
                  struct store_copy *ret_copy);
 
 /* Builds a chunk from another target's store_export. It is invisible until store_import_end durably
- * replaces the old copy, which goes to trash/. A bad or torn block is taken from the old copy if it
- * has that CRC there; else a bad one is lost. -ERR_CORRUPT: a good one does not match its CRC. The
- * reserve of the disk may be used up. One thread at a time for an import; no other call may change
- * the chunk meanwhile. Abort accepts NULL. */
+ * replaces the old copy, which goes to trash/. A bad or torn block is taken from the old copy if
+ * the version or the surviving bytes prove it (D59); else a bad one is lost. -ERR_CORRUPT: a good
+ * one does not match its CRC. The reserve of the disk may be used up. One thread at a time for an
+ * import; no other call may change the chunk meanwhile. Abort accepts NULL. */
 struct store_import;
 int store_import_begin(struct store *s, const struct chunk_id *id, const struct store_copy *copy,
                        struct store_import **ret_import);
@@ -451,8 +450,8 @@ void store_import_drop(struct store_import *take_import);
 
 /* Records blocks as lost. Without `crcs`: those of the range that fail their check here. With
  * `crcs`: the losses of another member. The chunk then gets these CRCs without bytes, and grows if
- * needed. A block that is here with the same CRC stays. -ERR_REFUSED: that would destroy good bytes
- * of other content; nothing was changed.
+ * needed. -ERR_REFUSED: that would destroy good bytes, which may be older than the lost ones even
+ * with the same CRC (D59); nothing was changed.
  *
  * A lost block reads as -ERR_CORRUPT, until a write, store_truncate, store_zero or
  * store_repair_blocks replaces all of it. `ret_new_count`: the new losses. Losses are recorded in

@@ -106,14 +106,19 @@ int store_import_begin(struct store *s, const struct chunk_id *id, const struct 
     return 0;
 }
 
-/* Takes a block that is bad at the source from the old local copy, if the CRC matches (H7). */
-static bool take_own(struct store_import *im, uint32_t block, uint32_t crc, uint8_t *into)
+/* Reads the old local copy of a block that is flawed at the source (H7). True if it is the same
+ * block: by its version, or by the bytes that the source still has (D59). */
+static bool take_own(struct store_import *im, uint32_t block, uint32_t crc, const uint8_t *flawed,
+                     uint8_t *into)
 {
     struct store_read read;
     uint32_t own = 0;
     int status = store_read(im->store, &im->chunk.id, block * BLOCK_SIZE, BLOCK_SIZE,
                             STORE_READ_VERIFY, into, &own, &read, NULL);
-    return status == 0 && own == crc;
+    if (status != 0 || own != crc)
+        return false;
+    bool has_version = chunk_version_compare(&read.version, &im->chunk.header.version) == 0;
+    return (has_version && !read.may_be_old) || chunk_block_corrects(into, flawed);
 }
 
 /* The good blocks from `from` on, up to the next hole or flaw. */
@@ -154,9 +159,11 @@ static int put_flawed_block(struct store_import *im, const struct store_blocks *
     if (status != 0)
         return status;
     chunk_set_crcs(c, block, 1, &b->crcs[i]);
-    if (take_own(im, block, b->crcs[i], own)) {
+    if (take_own(im, block, b->crcs[i], data, own)) {
         data = own;
     } else if (b->states[i] != STORE_BLOCK_TORN) {
+        uint32_t crc = chunk_block_crc_of_loss(&c->id, block, b->crcs[i]);
+        chunk_set_crcs(c, block, 1, &crc);
         header_set_lost(&c->header, block, true);
         return 0;
     }

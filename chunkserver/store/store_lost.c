@@ -89,13 +89,6 @@ int store_clear_check(struct store *s, const struct chunk_id *id, uint32_t offse
 
 /* ---- blocks ---- */
 
-/* True if the block holds good bytes with another CRC, which the loss would destroy. */
-static bool would_destroy(const struct chunk *c, uint32_t block, uint32_t crc)
-{
-    uint32_t own = chunk_crc(c, block);
-    return own != 0 && own != crc && is_good(c, block);
-}
-
 static int take_losses(struct store *s, struct chunk *c, uint32_t first, uint32_t count,
                        const uint32_t *crcs)
 {
@@ -103,11 +96,9 @@ static int take_losses(struct store *s, struct chunk *c, uint32_t first, uint32_
     for (uint32_t i = 0; status == 0 && i < count; i++)
         if (crcs[i] == 0)
             status = -ERR_INVALID;
-        else if (would_destroy(c, first + i, crcs[i]))
+        else if (chunk_crc(c, first + i) != 0 && is_good(c, first + i))
             status = -ERR_REFUSED;
     for (uint32_t i = 0; status == 0 && i < count; i++) {
-        if (chunk_crc(c, first + i) == crcs[i])
-            continue;
         blocks_punch(c, first + i, first + i);
         chunk_set_crcs(c, first + i, 1, &crcs[i]);
     }

@@ -377,6 +377,9 @@ void cache_assert_invariants(const struct cache *cache, const struct chunk_id *i
  * its check. Otherwise it has rotted. */
 bool chunk_may_be_torn(const struct store *s, const struct chunk *c, uint32_t block,
                        const uint8_t data[BLOCK_SIZE]);
+/* Whether this block, which passes its check, may be older than the chunk's version. */
+bool chunk_may_be_old(const struct store *s, const struct chunk *c, uint32_t block,
+                      const uint8_t data[BLOCK_SIZE]);
 
 /* store_load.c: reading a header from disk */
 int load_header(struct store *s, const struct store_entry *entry, bool will_read, int *ret_fd,

@@ -26,7 +26,7 @@ static int read_bytes(struct chunk *c, uint32_t offset, uint32_t size, bool nowa
 struct blocks {
     uint32_t first, count;
     uint8_t *data;
-    const uint32_t *crcs;
+    uint32_t *crcs;
 };
 
 static int verify(struct store *s, const struct chunk *c, const struct blocks *b,
@@ -59,6 +59,7 @@ static int read_singly(struct store *s, struct chunk *c, const struct blocks *b,
             status = verify(s, c, &before, ret_fault);
             return status == 0 ? chunk_bad_block(s, c, b->first + i, ret_fault) : status;
         }
+        b->crcs[i] = chunk_block_crc_of_loss(&c->id, b->first + i, b->crcs[i]);
     }
     return 0;
 }
@@ -89,10 +90,12 @@ static int read_locked(struct store *s, struct chunk *c, uint32_t offset, uint32
             memset(into + (size_t)i * BLOCK_SIZE, 0, BLOCK_SIZE);
     if (flags & STORE_READ_VERIFY)
         status = verify(s, c, &blocks, ret_fault);
-    if (status == 0)
-        *ret_read =
-            (struct store_read){.version = c->header.version, .length = length, .size = filled};
-    return status;
+    if (status != 0)
+        return status;
+    *ret_read = (struct store_read){.version = c->header.version, .length = length, .size = filled};
+    for (uint32_t i = 0; (flags & STORE_READ_VERIFY) && i < count; i++)
+        ret_read->may_be_old |= chunk_may_be_old(s, c, first + i, into + (size_t)i * BLOCK_SIZE);
+    return 0;
 }
 
 int store_read(struct store *s, const struct chunk_id *id, uint32_t offset, uint32_t size,

@@ -205,19 +205,13 @@ static const struct suspicion *suspicion_of(const struct store *s, const struct 
     return n && chunk_version_compare(&n->version, version) == 0 ? n : NULL;
 }
 
-bool store_version_holds(const struct store *s, const struct store_entry *e)
-{
-    const struct suspicion *n = suspicion_of(s, &e->id, &e->version);
-    return !(e->flags & STORE_ENTRY_SUSPECT) || (n && n->was_killed);
-}
-
 /* A write into a hole that the disk has missed leaves the hole, since a file system maps a new
  * block only once it is written. */
-bool chunk_may_be_torn(const struct store *s, const struct chunk *c, uint32_t block,
-                       const uint8_t data[BLOCK_SIZE])
+static bool may_lack_a_write(const struct store *s, const struct chunk *c, uint32_t block,
+                             const uint8_t data[BLOCK_SIZE])
 {
     static const uint8_t zeros[BLOCK_SIZE];
-    if (!(c->header.flags & HEADER_SUSPECT) || header_is_lost(&c->header, block))
+    if (!(c->header.flags & HEADER_SUSPECT))
         return false;
     const struct suspicion *n = suspicion_of(s, &c->id, &c->header.version);
     struct header_torn t = n ? n->torn : c->header.torn;
@@ -225,6 +219,22 @@ bool chunk_may_be_torn(const struct store *s, const struct chunk *c, uint32_t bl
         return true;
     return (block >= t.first && block <= t.last) ||
            (t.may_lack_blocks && memcmp(data, zeros, BLOCK_SIZE) == 0);
+}
+
+bool chunk_may_be_torn(const struct store *s, const struct chunk *c, uint32_t block,
+                       const uint8_t data[BLOCK_SIZE])
+{
+    return !header_is_lost(&c->header, block) && may_lack_a_write(s, c, block, data);
+}
+
+/* After a mere kill, the kernel has kept all writes. Only the first start after it knows that. */
+bool chunk_may_be_old(const struct store *s, const struct chunk *c, uint32_t block,
+                      const uint8_t data[BLOCK_SIZE])
+{
+    if (!may_lack_a_write(s, c, block, data))
+        return false;
+    const struct suspicion *n = suspicion_of(s, &c->id, &c->header.version);
+    return !n || !n->was_killed;
 }
 
 void store_recover_release(struct store *s)

@@ -76,6 +76,24 @@ void chunk_block_crcs(const struct chunk_id *id, uint32_t first_block, const voi
             block_crc(seed, first_block + i, (const uint8_t *)data + (size_t)i * BLOCK_SIZE);
 }
 
+uint32_t chunk_block_crc_of_loss(const struct chunk_id *id, uint32_t block, uint32_t crc)
+{
+    static const uint8_t zeros[BLOCK_SIZE];
+    if (crc != chunk_block_crc(id, block, zeros))
+        return crc;
+    return crc == 1 ? 2 : 1; /* any other, but not that of a hole */
+}
+
+bool chunk_block_corrects(const uint8_t good[BLOCK_SIZE], const uint8_t bad[BLOCK_SIZE])
+{
+    unsigned differing = 0, nonzero = 0;
+    for (size_t i = 0; i < BLOCK_SIZE; i++) {
+        differing += good[i] != bad[i];
+        nonzero += bad[i] != 0;
+    }
+    return differing == 1 && nonzero > 0;
+}
+
 void chunk_id_format(const struct chunk_id *id, char ret_text[CHUNK_ID_TEXT_SIZE])
 {
     (void)snprintf(ret_text, CHUNK_ID_TEXT_SIZE, "%" PRIx64 ".%" PRIx32 ".%" PRIx32, id->inode,

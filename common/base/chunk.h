@@ -64,6 +64,15 @@ uint32_t chunk_block_crc_padded(const struct chunk_id *id, uint32_t block, const
 void chunk_block_crcs(const struct chunk_id *id, uint32_t first_block, const void *data,
                       uint32_t count, uint32_t *ret_crcs);
 
+/* The CRC to keep with a block whose bytes are gone, and that reads as zeros: `crc`, unless zeros
+ * match that. Other bytes can have the CRC of zeros, and a reader must not accept those (D59). */
+uint32_t chunk_block_crc_of_loss(const struct chunk_id *id, uint32_t block, uint32_t crc);
+
+/* True if the block `bad`, which fails its CRC, differs in one byte from `good`, which matches that
+ * CRC. The surviving bytes then prove `good`, whatever its version. Zeros prove nothing, because
+ * they stand for a block that is unreadable or lost. */
+bool chunk_block_corrects(const uint8_t good[BLOCK_SIZE], const uint8_t bad[BLOCK_SIZE]);
+
 /* A set of blocks of one chunk: block b is bit b % 8 of byte b / 8. This is also its form on the
  * wire and on disk. */
 struct block_map {

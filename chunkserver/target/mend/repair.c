@@ -38,10 +38,11 @@ struct repair {
     uint32_t at, end; /* the byte range that is still to be scanned */
     bool found;       /* `block` is bad */
     uint32_t block;
+    struct chunk_version found_version; /* of the chunk then; no later write has covered `block` */
     struct buf *data; /* the block from the last peer asked; NULL = it sent none */
     uint32_t crc;
     struct chunk_version peer_version;
-    bool is_stray; /* the peer is no member */
+    bool is_stray, is_in_sync; /* the peer is no member; is an in-sync member */
     uint32_t repaired, accepted, lost;
     bool lacks_reply;    /* a peer that may have the block gave no usable reply */
     bool has_witnesses;  /* witnesses are present: a silent peer must be waited for */
@@ -146,7 +147,9 @@ static int bad_block(struct repair *r, uint32_t block)
     }
     r->found = true;
     r->block = block;
-    return status;
+    uint32_t crc;
+    return status != 0 ? status
+                       : store_block_crc(r->cs->store, &r->id, block, &crc, &r->found_version);
 }
 
 /* Looks for the next bad block below `end`. */
@@ -227,10 +230,29 @@ static bool has_what_was_lost(const struct repair *r, const struct own *own)
            chunk_version_compare(&r->peer_version, &own->lost_version) == 0;
 }
 
-/* True if the peer's block may replace the bad one. Any of these proves it:
- *   - it matches the CRC that is stored here;
- *   - that CRC is lost, and the peer has this chunk's version, or the version in which the block
- *     was lost. Another version may hold bytes that were overwritten since (D2);
+/* True if the peer has each write that the bad block had. Version 0 proves nothing: a copy has it
+ * in the middle of a resync, and a peer sends it for a block that may be old. */
+static bool peer_is_current(const struct repair *r)
+{
+    return r->peer_version.epoch != 0 && r->found_version.epoch != 0 &&
+           chunk_version_compare(&r->peer_version, &r->found_version) >= 0;
+}
+
+static bool peer_corrects_one_byte(const struct repair *r)
+{
+    uint8_t bad[BLOCK_SIZE];
+    uint32_t crc;
+    struct store_read read;
+    return store_read(r->cs->store, &r->id, r->block * BLOCK_SIZE, BLOCK_SIZE, 0, bad, &crc, &read,
+                      NULL) == 0 &&
+           read.size == BLOCK_SIZE && chunk_block_corrects(r->data->data, bad);
+}
+
+/* True if the peer's block may replace the bad one. An equal CRC alone is no proof, because an
+ * older block can have it (D59). Any of these is:
+ *   - the CRC is equal, and the peer is not behind, or the bad block differs in only one byte;
+ *   - the CRC or the block is lost here, and the peer has this chunk's version, or the version in
+ *     which the CRC was lost. Another version may hold bytes that were overwritten since (D2);
  *   - in a resolve, the block is not lost, and the peer is a member that is not behind. The local
  *     block may be torn between two contents. A stray does not count: it may have writes that the
  *     shard never acknowledged. */
@@ -238,12 +260,12 @@ static bool peer_is_right(const struct repair *r, const struct own *own)
 {
     if (!r->data)
         return false;
-    if (own->crc == r->crc)
+    if (own->crc == r->crc && (peer_is_current(r) || peer_corrects_one_byte(r)))
         return true;
     if (r->peer_version.epoch == 0)
-        return false; /* mid-resync: the peer's blocks are of mixed versions */
+        return false;
     int order = chunk_version_compare(&r->peer_version, &own->version);
-    if (own->crc == (uint32_t)CRC_LOST && order == 0)
+    if ((own->crc == (uint32_t)CRC_LOST || own->lost) && order == 0)
         return true;
     if (own->lost)
         return has_what_was_lost(r, own);
@@ -298,6 +320,8 @@ static int put(struct repair *r)
             status = take_over(r, &own);
             r->repaired += status == 0;
         } else if (status == 0) {
+            /* An in-sync member is behind only by writes in flight, so a later try will succeed. */
+            r->lacks_reply = r->lacks_reply || (r->data && r->is_in_sync && !peer_is_current(r));
             status = r->target_next < r->target_count ? -ERR_CORRUPT : nobody_has_it(r);
         }
     }
@@ -404,6 +428,7 @@ static void ask(struct repair *r)
         const struct shard *s = shard_table_shard(&r->cs->table, r->shard.layout, r->shard.shard);
         enum slot_state state;
         r->is_stray = !s || !shard_has_member(s, r->shard.layout, target, &state);
+        r->is_in_sync = s && shard_has_in_sync(s, r->shard.layout, target);
         if (peers_repair_read(r->cs, target, &r->id, &r->shard, r->block * BLOCK_SIZE, BLOCK_SIZE,
                               on_blocks, r))
             return;

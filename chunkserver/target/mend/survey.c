@@ -170,8 +170,7 @@ void survey_on_check(struct chunkserver *cs, struct rpc_request *take_request)
 
 /* ---- blocks of a stray ---- */
 
-/* Sends version 0 if the header may be newer than the blocks. Then only their CRCs can prove
- * them. */
+/* Sends version 0 if the header may be newer than the blocks. */
 static void stray_run(struct work *work)
 {
     struct survey *v = CONTAINER_OF(work, struct survey, work);
@@ -179,15 +178,12 @@ static void stray_run(struct work *work)
     uint32_t crcs[READ_SIZE_MAX / BLOCK_SIZE];
     struct store_fault fault = {0};
     struct store_read read = {0};
-    struct store_entry e = {0};
     v->payload.buf = buf_create(m->length);
-    work->status = store_stat(v->store, &m->id, &e);
-    if (work->status == 0)
-        work->status = store_read(v->store, &m->id, m->offset, m->length, STORE_READ_VERIFY,
-                                  v->payload.buf->data, crcs, &read, &fault);
+    work->status = store_read(v->store, &m->id, m->offset, m->length, STORE_READ_VERIFY,
+                              v->payload.buf->data, crcs, &read, &fault);
     if (fault.header)
         work->status = -ERR_LOST_CHUNK;
-    if (!store_version_holds(v->store, &e))
+    if (read.may_be_old)
         read.version = (struct chunk_version){0};
     v->payload.size = read.size;
     v->code = MSG_chunk_read_r;

@@ -59,8 +59,9 @@ struct store_action {
     struct chain_work item; /* payload referenced, crcs not valid: see crcs */
     uint32_t *crcs;         /* given with the item */
     uint32_t crc_count;
-    uint32_t shard_count; /* of the table, which a worker cannot read */
-    bool checked;         /* crcs were compared with the payload at arrival */
+    uint32_t shard_count;  /* of the table, which a worker cannot read */
+    uint64_t forgot_epoch; /* of the shard, likewise; only for a repair's read */
+    bool checked;          /* crcs were compared with the payload at arrival */
     struct store_fault fault;
     /* results */
     struct buf *data;

@@ -151,6 +151,9 @@ struct store_action *store_action_create(struct chunkserver *cs, const struct ch
     a->cs = cs;
     a->item = *item;
     a->shard_count = cs->table.shard_count;
+    const struct shard *s =
+        item->verify ? shard_table_shard(&cs->table, item->layout, item->shard) : NULL;
+    a->forgot_epoch = s ? s->forgot_epoch : 0;
     a->item.payload = item->payload ? buf_ref(item->payload) : NULL;
     a->item.crcs = (struct slice){0};
     a->crc_count = (uint32_t)(item->crcs.size / sizeof *a->crcs);

@@ -95,10 +95,13 @@ static int run_read(struct store_action *a, unsigned flags)
 }
 
 /* Reads for a client, or with verification for a repairing member. That member gets -ERR_LOST_CHUNK
- * for a damaged chunk, so that it asks for no further blocks. */
+ * for a damaged chunk, so that it asks for no further blocks. It gets version 0 for a block that
+ * may lack a write which the shard has kept. */
 static int run_serve(struct store_action *a)
 {
     int status = run_read(a, a->item.verify ? STORE_READ_VERIFY : 0);
+    if (status == 0 && a->read.may_be_old && a->read.version.epoch >= a->forgot_epoch)
+        a->read.version = (struct chunk_version){0};
     return a->item.verify && a->fault.header ? -ERR_LOST_CHUNK : status;
 }
 
@@ -108,8 +111,10 @@ static void clear_bad_blocks(struct store_action *a)
     for (uint32_t i = 0; i < a->read.size / BLOCK_SIZE; i++) {
         uint8_t *data = a->data->data + (size_t)i * BLOCK_SIZE;
         uint32_t block = a->item.offset / BLOCK_SIZE + i;
-        if (a->read_crcs[i] != 0 && chunk_block_crc(&a->item.chunk, block, data) != a->read_crcs[i])
-            memset(data, 0, BLOCK_SIZE);
+        if (a->read_crcs[i] == 0 || chunk_block_crc(&a->item.chunk, block, data) == a->read_crcs[i])
+            continue;
+        memset(data, 0, BLOCK_SIZE);
+        a->read_crcs[i] = chunk_block_crc_of_loss(&a->item.chunk, block, a->read_crcs[i]);
     }
 }
 
@@ -268,8 +273,8 @@ static int write_run(struct store_action *a, enum run_kind kind, uint32_t first,
                                    &new_count);
     if (status != -ERR_REFUSED)
         return status;
-    /* The local blocks are of another version, and must not be read as this one (D2). But they may
-     * be all that is left, so keep them in trash/. The source then starts again. */
+    /* The local blocks may be of another version, and must not be read as this one (D2). But they
+     * may be all that is left, so keep them in trash/. The source then starts again. */
     status = store_put_away(store, &w->chunk);
     a->put_away = status == 0;
     return status == 0 ? -ERR_BUSY : status;

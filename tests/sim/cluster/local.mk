@@ -9,7 +9,7 @@ EXTRA_PROGRAMS += %D%/chunkserver.img
 %C%_chunkserver_img_SOURCES = $(chunkserver_cairn_chunkserver_SOURCES) %D%/chunkserver_probe.c %D%/net_probe.c %D%/store_probe.c
 %C%_chunkserver_img_LDADD = $(chunkserver_cairn_chunkserver_LDADD)
 %C%_chunkserver_img_LINK = $(IMAGE_LINK) --wrap=rpc_reply_error --wrap=survey_read_stray \
-    --wrap=store_give_up --wrap=store_version_holds --wrap=store_clone --wrap=heartbeat_tick --wrap=rpc_server_create
+    --wrap=store_give_up --wrap=store_read --wrap=store_clone --wrap=heartbeat_tick --wrap=rpc_server_create
 EXTRA_%C%_chunkserver_img_DEPENDENCIES = $(IMAGE_TOOLS)
 
 EXTRA_PROGRAMS += %D%/cairn.img

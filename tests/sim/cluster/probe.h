@@ -23,7 +23,7 @@ bool probe_encrypts(void);
 
 /* All blocks of a chunk of this file are lost now. */
 void probe_given_up(uint64_t inode, bool knows_version);
-/* A stray has answered a repair without the version of its copy. */
+/* A copy was read whose version does not prove its block. */
 void probe_version_withheld(uint64_t inode);
 
 /* ---- from metaserver_probe.c to watch.c ---- */

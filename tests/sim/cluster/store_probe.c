@@ -4,7 +4,7 @@
 #include "tests/sim/cluster/probe.h"
 
 __typeof__(store_give_up) __real_store_give_up, __wrap_store_give_up;
-__typeof__(store_version_holds) __real_store_version_holds, __wrap_store_version_holds;
+__typeof__(store_read) __real_store_read, __wrap_store_read;
 __typeof__(store_clone) __real_store_clone, __wrap_store_clone;
 
 int __wrap_store_give_up(struct store *s, const struct chunk_id *id, bool *ret_given_up)
@@ -16,12 +16,14 @@ int __wrap_store_give_up(struct store *s, const struct chunk_id *id, bool *ret_g
     return status;
 }
 
-bool __wrap_store_version_holds(const struct store *s, const struct store_entry *e)
+int __wrap_store_read(struct store *s, const struct chunk_id *id, uint32_t offset, uint32_t size,
+                      unsigned flags, void *into, uint32_t *ret_crcs, struct store_read *ret_read,
+                      struct store_fault *ret_fault)
 {
-    bool holds = __real_store_version_holds(s, e);
-    if (!holds)
-        probe_version_withheld(e->id.inode);
-    return holds;
+    int status = __real_store_read(s, id, offset, size, flags, into, ret_crcs, ret_read, ret_fault);
+    if (status == 0 && ret_read->may_be_old)
+        probe_version_withheld(id->inode);
+    return status;
 }
 
 int __wrap_store_clone(struct store *s, const struct chunk_id *id, const struct chunk_clone *ask)

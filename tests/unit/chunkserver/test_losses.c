@@ -25,13 +25,31 @@ static struct store_size held_by(unsigned server)
     return store_shard_size(chunkserver_store(f.servers[server]), (uint8_t)f.leader.copies, SHARD);
 }
 
+static void send_block(uint32_t block)
+{
+    CU_ASSERT_EQUAL(client_write(member_at(SHARD, 0), &id, SHARD, block * BLOCK_SIZE,
+                                 data + (size_t)block * BLOCK_SIZE, BLOCK_SIZE,
+                                 CHUNK_WRITE_CREATE | CHUNK_WRITE_SYNC),
+                    0);
+}
+
 static void write_block(uint32_t block, uint8_t seed)
 {
+    memset(data + (size_t)block * BLOCK_SIZE, seed, BLOCK_SIZE);
+    send_block(block);
+}
+
+/* D59: adding the polynomial of CRC-32 anywhere in a block keeps its CRC. */
+static const uint8_t polynomial[] = {0x41, 0x06, 0x71, 0xdb, 0x01};
+
+static void rewrite_with_same_crc(uint32_t block)
+{
     uint8_t *at = data + (size_t)block * BLOCK_SIZE;
-    memset(at, seed, BLOCK_SIZE);
-    CU_ASSERT_EQUAL(client_write(member_at(SHARD, 0), &id, SHARD, block * BLOCK_SIZE, at,
-                                 BLOCK_SIZE, CHUNK_WRITE_CREATE | CHUNK_WRITE_SYNC),
-                    0);
+    uint32_t crc = chunk_block_crc(&id, block, at);
+    for (size_t i = 0; i < sizeof polynomial; i++)
+        at[100 + i] ^= polynomial[i];
+    CU_ASSERT_EQUAL_FATAL(chunk_block_crc(&id, block, at), crc);
+    send_block(block);
 }
 
 /* By the checksums, as a client judges it. What passes must be the last content. */
@@ -110,6 +128,13 @@ static void rot(uint32_t block)
     damage((long)(BLOCKS - block) * BLOCK_SIZE - 1);
 }
 
+/* So much that the other bytes prove no copy. */
+static void rot_badly(uint32_t block)
+{
+    rot(block);
+    damage((long)(BLOCKS - block) * BLOCK_SIZE - 2000);
+}
+
 static void slot_is_given_away(void)
 {
     struct shard_table *t = &f.leader.table;
@@ -152,7 +177,7 @@ static void stray_stays(void)
     CU_ASSERT_EQUAL(held_by(holder).chunks, 1);
 }
 
-/* The stray is of an older version, and a suspect. The CRC proves its block all the same. */
+/* The stray is of an older version, and a suspect. The surviving bytes prove its block. */
 static void stray_repairs_a_lost_block(void)
 {
     holder_leaves(server_kill);
@@ -245,7 +270,6 @@ static void only_the_taker_meets_the_holder(void)
 static void copy_of_a_loss_keeps_the_crc(void)
 {
     holder_leaves_a_chunk_of(SIZE - 100, server_stop);
-    write_block(0, 2);
     rot(BLOCKS - 1);
     only_the_taker_meets_the_holder();
 }
@@ -300,20 +324,87 @@ static void server_loses_power(unsigned server)
         struct store_entry e;
         CU_ASSERT_EQUAL_FATAL(store_open(path, &options, &store, NULL, NULL), 0);
         CU_ASSERT_EQUAL_FATAL(store_stat(store, &id, &e), 0);
-        CU_ASSERT_FALSE(store_version_holds(store, &e));
         CU_ASSERT_EQUAL(store_set_version(store, &id, e.version), 0); /* it is in the intent log */
         store_abandon(store);
     }
 }
 
-/* After a power cut its header may be newer than its blocks. */
+/* After a power cut its header may be newer than the blocks that were being written. */
 static void suspect_stray_proves_no_version(void)
 {
     holder_leaves(server_loses_power);
     damage(IN_HEADER);
     holder_returns_to_a_loss();
     stray_stays();
-    CU_ASSERT_TRUE(good_blocks(stayer) == 0 && good_blocks(taker) == 0);
+    CU_ASSERT_TRUE(good_blocks(stayer) < BLOCKS && good_blocks(taker) < BLOCKS);
+}
+
+static void holder_returns_in_time(void)
+{
+    server_start(holder);
+    CU_ASSERT_TRUE_FATAL(run_until(shard_is_whole, 20000));
+}
+
+static void resync_copies_a_block_with_the_same_crc(void)
+{
+    holder_leaves(server_stop);
+    rewrite_with_same_crc(1);
+    holder_returns_in_time();
+    CU_ASSERT_EQUAL(good_blocks(holder), BLOCKS);
+}
+
+static void older_stray_with_the_same_crc_is_not_taken(void)
+{
+    holder_leaves(server_stop);
+    rewrite_with_same_crc(1);
+    rot(1);
+    holder_returns_to_a_loss();
+    stray_stays();
+    CU_ASSERT_TRUE(good_blocks(stayer) == BLOCKS - 1 && good_blocks(taker) == BLOCKS - 1);
+}
+
+/* It neither gives its block nor keeps it. The operator finds it in trash/. */
+static void older_member_with_the_same_crc_is_put_away(void)
+{
+    holder_leaves(server_stop);
+    rewrite_with_same_crc(1);
+    rot(1);
+    holder_returns_in_time();
+    CU_ASSERT_TRUE(good_blocks(stayer) == BLOCKS - 1 && good_blocks(holder) == BLOCKS - 1);
+    CU_ASSERT_EQUAL(trash_count(holder), 1);
+}
+
+/* The resync must ask for the block before it erases the member's version. */
+static void killed_member_of_the_same_version_repairs(void)
+{
+    holder_leaves(server_kill);
+    rot_badly(BLOCKS - 1);
+    holder_returns_in_time();
+    CU_ASSERT_TRUE(good_blocks(stayer) == BLOCKS && good_blocks(holder) == BLOCKS);
+}
+
+/* The power cut has kept the new header, and the old bytes with the same CRC. */
+static void version_over_an_old_block_proves_nothing(void)
+{
+    char path[PATH_SIZE];
+    holder_leaves(server_loses_power);
+    CU_ASSERT_TRUE_FATAL(chunk_file_find(holder, &id, path));
+    for (size_t i = 0; i < sizeof polynomial; i++)
+        CU_ASSERT_TRUE(files_flip(fixture_host(), path, BLOCK_SIZE + 100 + i, polynomial[i]));
+    rot_badly(0);
+    holder_returns_in_time();
+    CU_ASSERT_TRUE(good_blocks(stayer) == BLOCKS - 1 && good_blocks(holder) == BLOCKS - 1);
+}
+
+/* A loss travels as zeros under the block's CRC. */
+static void loss_with_the_crc_of_zeros_stays_a_loss(void)
+{
+    holder_leaves(server_stop);
+    write_block(1, 0);
+    rewrite_with_same_crc(1);
+    rot(1);
+    slot_is_given_away();
+    CU_ASSERT_EQUAL(good_blocks(taker), BLOCKS - 1);
 }
 
 /* The offer can come before the table in which the holder is up. Until then repairs skip it. */
@@ -392,18 +483,24 @@ static void stray_is_needed_while_all_are_down(void)
     stray_stays();
 }
 
-#define TESTS(T)                          \
-    T(stray_repairs_a_lost_block)         \
-    T(offer_comes_before_the_table)       \
-    T(stray_repairs_a_lost_header)        \
-    T(copy_of_a_loss_keeps_the_crc)       \
-    T(copy_of_a_loss_keeps_the_version)   \
-    T(no_change_cuts_a_lost_block)        \
-    T(stale_stray_is_kept_and_not_taken)  \
-    T(killed_stray_repairs_a_lost_header) \
-    T(suspect_stray_proves_no_version)    \
-    T(stray_is_needed_while_all_are_down) \
-    T(repair_asks_the_stray)              \
+#define TESTS(T)                                  \
+    T(stray_repairs_a_lost_block)                 \
+    T(offer_comes_before_the_table)               \
+    T(stray_repairs_a_lost_header)                \
+    T(copy_of_a_loss_keeps_the_crc)               \
+    T(copy_of_a_loss_keeps_the_version)           \
+    T(no_change_cuts_a_lost_block)                \
+    T(stale_stray_is_kept_and_not_taken)          \
+    T(killed_stray_repairs_a_lost_header)         \
+    T(suspect_stray_proves_no_version)            \
+    T(stray_is_needed_while_all_are_down)         \
+    T(resync_copies_a_block_with_the_same_crc)    \
+    T(older_stray_with_the_same_crc_is_not_taken) \
+    T(older_member_with_the_same_crc_is_put_away) \
+    T(killed_member_of_the_same_version_repairs)  \
+    T(version_over_an_old_block_proves_nothing)   \
+    T(loss_with_the_crc_of_zeros_stays_a_loss)    \
+    T(repair_asks_the_stray)                      \
     T(all_members_get_what_one_brings)
 CU_TestInfo loss_tests[] = {
 #define T(name) {#name, name},

@@ -554,7 +554,13 @@ static void killed_suspect_keeps_its_version(void)
     CU_ASSERT_EQUAL(put(1, 0, "a", 1, 1), 0);
     reopen_killed();
     CU_ASSERT_EQUAL_FATAL(store_stat(f.store, &id, &e), 0);
-    CU_ASSERT((e.flags & STORE_ENTRY_SUSPECT) && store_version_holds(f.store, &e));
+    CU_ASSERT(e.flags & STORE_ENTRY_SUSPECT);
+    uint8_t block[BLOCK_SIZE];
+    uint32_t crc;
+    struct store_read read;
+    CU_ASSERT_EQUAL_FATAL(
+        store_read(f.store, &id, 0, BLOCK_SIZE, STORE_READ_VERIFY, block, &crc, &read, NULL), 0);
+    CU_ASSERT_FALSE(read.may_be_old);
 }
 
 #define TESTS(T)                          \

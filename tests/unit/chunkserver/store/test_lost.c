@@ -281,8 +281,9 @@ static void single_blocks(void)
 
     CU_ASSERT_EQUAL(put(8, 0, data, 2 * BLOCK_SIZE, 1), 0);
     chunk_block_crcs(&copy, 0, data, 4, crcs);
-    CU_ASSERT_EQUAL(store_lose_blocks(f.store, &copy, 1, 3, crcs + 1, &count), 0);
-    CU_ASSERT(is_block(8, 1, data + BLOCK_SIZE)); /* it had the one that the other lost */
+    CU_ASSERT_EQUAL(store_lose_blocks(f.store, &copy, 1, 3, crcs + 1, &count), -ERR_REFUSED);
+    CU_ASSERT(is_block(8, 1, data + BLOCK_SIZE)); /* an equal CRC does not make it the lost one */
+    CU_ASSERT_EQUAL(store_lose_blocks(f.store, &copy, 2, 2, crcs + 2, &count), 0);
     CU_ASSERT(is_lost(8, 2) && is_lost(8, 3));
     crcs[0] ^= 1;
     CU_ASSERT_EQUAL(store_lose_blocks(f.store, &copy, 0, 1, crcs, &count), -ERR_REFUSED);
