@@ -28,8 +28,8 @@ enum { RESERVE_INODES_MIN = 64 };
 
 int store_fail(struct store *s, const char *what, int errno_value)
 {
-    kill_note_remove(&s->note); /* the kernel will not tell the next process */
     lock_mutex(&s->told_lock);
+    kill_note_remove(&s->note); /* the kernel will not tell the next process */
     if (!atomic_load(&s->failed)) {
         (void)err_set(ERR_TARGET_FAILED, &s->failure, "%s: %s", what, strerror(errno_value));
         atomic_store(&s->failed, true);

@@ -58,6 +58,22 @@ void kill_note_close(struct kill_note *n)
     n->fd = -1;
 }
 
+/* An operator or a cleaner may empty /dev/shm. The locks keep out a syncfs, which the new note
+ * would not show, and store_fail, whose removal of the note must be final. */
+void kill_note_renew(struct store *s)
+{
+    if (access(s->note.path, F_OK) == 0)
+        return;
+    lock_mutex(&s->flushing);
+    lock_mutex(&s->told_lock);
+    if (!atomic_load(&s->failed)) {
+        kill_note_close(&s->note);
+        kill_note_create(&s->note, &s->label);
+    }
+    unlock_mutex(&s->told_lock);
+    unlock_mutex(&s->flushing);
+}
+
 static void note_syncfs(const struct kill_note *n, bool is_under_way)
 {
     if (n->fd >= 0 && ftruncate(n->fd, is_under_way) != 0)

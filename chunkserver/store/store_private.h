@@ -2,7 +2,7 @@
  *
  * Lock order: chores > (flushing | chunk.flushing) > chunk.lock > (label.lock | intent.lock |
  * index.lock) > cache.lock, told_lock. The last two are never held over a system call that may
- * wait.
+ * wait for a disk.
  *
  * store_assert_invariants checks what the comments of these structs promise. */
 #ifndef CAIRN_CHUNKSERVER_STORE_STORE_PRIVATE_H
@@ -150,6 +150,8 @@ bool kill_note_find(struct kill_note *n, const struct label *l);
 void kill_note_create(struct kill_note *n, const struct label *l);
 void kill_note_remove(const struct kill_note *n); /* any thread; it stays open */
 void kill_note_close(struct kill_note *n);
+/* Creates the note again if it is missing and the target has not failed. One call at a time. */
+void kill_note_renew(struct store *s);
 /* Flushes the whole file system, or fails the target. One call at a time. */
 int store_syncfs(struct store *s);
 
@@ -283,7 +285,7 @@ struct store {
         flushed_index; /* the second: the label's, once it is durable */
     atomic_uint_fast64_t log_index, clean_wanted, clean_index; /* see store_follow_log */
     atomic_bool has_deleted_dirty; /* a chunk with unflushed writes, since the last checkpoint */
-    struct kill_note note;         /* fixed once open */
+    struct kill_note note;         /* once open, it changes under `flushing` and `told_lock` */
     struct intent_log intents;
     struct store_index index;
     struct cache cache;

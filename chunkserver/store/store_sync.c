@@ -329,6 +329,7 @@ int store_sync_some(struct store *s, uint64_t now_ms)
         return -ERR_TARGET_FAILED;
     if (now_ms > atomic_load(&s->now_ms))
         atomic_store(&s->now_ms, now_ms);
+    kill_note_renew(s);
     int status = flush_due(s, now_ms);
     if (status != 0)
         return status;

@@ -178,14 +178,36 @@ static bool has_forgotten(void)
     return f.info.memory_since == f.info.incarnation;
 }
 
-/* D47: /dev/shm was emptied, and nothing says whether a flush has failed. */
-static void kill_without_note_is_doubted(void)
+static void empty_shm(void)
 {
     char target[UUID_TEXT_SIZE], note[128];
     uuid_format(&f.info.target, target);
     (void)snprintf(note, sizeof note, "/dev/shm/cairn-%s-%llu", target,
                    (unsigned long long)f.info.incarnation);
     CU_ASSERT_EQUAL(unlink(note), 0);
+}
+
+/* D47: the note returns with the next background flush. A later failure removes that one, too. */
+static void lost_note_is_renewed(void)
+{
+    empty_shm();
+    CU_ASSERT_EQUAL(store_sync_some(f.store, 1), 0);
+    reopen_killed();
+    CU_ASSERT(!has_forgotten());
+    empty_shm();
+    CU_ASSERT_EQUAL(store_sync_some(f.store, 1), 0);
+    disk_fail_flush_after(0);
+    CU_ASSERT_EQUAL(put_sync(1, 0, "abc", 3, 1), -ERR_TARGET_FAILED);
+    disk_mend();
+    CU_ASSERT_EQUAL(store_sync_some(f.store, 2), -ERR_TARGET_FAILED);
+    reopen_killed();
+    CU_ASSERT(has_forgotten());
+}
+
+/* D47: /dev/shm was emptied, and nothing says whether a flush has failed. */
+static void kill_without_note_is_doubted(void)
+{
+    empty_shm();
     reopen_killed();
     CU_ASSERT(has_forgotten());
     reopen_killed();
@@ -329,6 +351,7 @@ static void no_descriptor_is_no_fault(void)
     T(marks_are_flushed_by_the_next_start)   \
     T(failed_flush_is_judged_by_the_disk)    \
     T(kill_without_note_is_doubted)          \
+    T(lost_note_is_renewed)                  \
     T(kill_in_syncfs_needs_all_files)        \
     T(kill_in_both_flushes_is_doubted)       \
     T(failure_outlasts_a_kill)               \
