@@ -49,6 +49,7 @@ noinst_LIBRARIES += %D%/libclient.a
     %D%/file/reserve.c \
     %D%/file/resize.c \
     %D%/file/resize.h \
+    %D%/file/rewrite.c \
     %D%/file/clone.c \
     %D%/file/thaw.c \
     %D%/file/seek.c \

@@ -184,6 +184,8 @@ static void restore_handle(void *arg, const struct ledger_record *record)
     CHECK(f != NULL);
     struct client_handle *h = file_handle_create(
         f, &(struct client_caller){.uid = kept.uid, .gid = kept.gid}, (uint32_t)kept.flags);
+    if (h->flags & OPEN_WRITE)
+        f->is_rewritten = true; /* the ledger does not say, and a needless sync does no harm */
     h->number = record->key;
     h->errors_told = kept.errors_told;
     (void)map_put(&r->handles, h->number, h);

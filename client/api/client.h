@@ -371,8 +371,9 @@ void client_append(struct client_handle *h, struct client_append *append, struct
 
 /* close(2). Waits until all in-sync replicas have acknowledged the earlier writes, and size, mtime
  * and new chunks are committed. For a private inode it may finish before that
- * (docs/internals/coherence.md, "Metadata write-behind"). Reports the file's error, but leaves it
- * for client_fsync to clear (D11). On a read-only handle it succeeds at once. */
+ * (docs/internals/coherence.md, "Metadata write-behind"). It also syncs a file that was truncated
+ * to zero and written again (D60). Reports the file's error, but leaves it for client_fsync to
+ * clear (D11). On a read-only handle it succeeds at once. */
 void client_flush(struct client_handle *h, client_done_fn *done, void *arg);
 /* fsync(2). Waits until the earlier writes are on stable storage on all replicas, and for all that
  * client_sync waits for (P1). Reports each error of the file once per handle. */

@@ -311,6 +311,8 @@ struct client_file {
     bool may_lack_slots;     /* it may have changed unseen, as by a clone without a reply */
     bool is_left_out;        /* of the last vote in a pause, so its calls may go on */
     uint32_t writes_pending; /* opens for writing that have no handle yet */
+    /* Its first chunk generation, if it was created while this struct existed; else 0. */
+    uint32_t created_generation;
     /* What commits say: the map's generation at the oldest uncommitted write. */
     uint32_t dirty_generation;
     int error;            /* the last write-back error, sticky (D11, D28) */
@@ -340,6 +342,7 @@ struct client_file {
     uint32_t writer_uid, writer_gid; /* of the last handle that wrote: the caller of commits */
     struct queued *place;            /* in the queue, for the commit of what is being written out */
     bool is_promised;                /* a close has returned before all data was written */
+    bool is_rewritten;               /* its writers replace truncated contents: see rewrite_note */
     struct file_data *data;          /* data path, NULL until it needs it */
 };
 

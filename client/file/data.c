@@ -295,12 +295,13 @@ static void on_handle_flushed(void *arg, int status)
         end_handle_flush(hf, status);
 }
 
-static void flush_handle(struct client_handle *h, enum flush_kind kind, client_done_fn *done,
-                         void *arg)
+/* `is_sync`: the program has asked for a sync, so the file's error counts as reported. */
+static void flush_handle(struct client_handle *h, enum flush_kind kind, bool is_sync,
+                         client_done_fn *done, void *arg)
 {
     CHECK_OBJ(h, CLIENT_HANDLE_MAGIC);
     struct handle_flush *hf = xmalloc(sizeof *hf);
-    *hf = (struct handle_flush){.h = h, .sync = kind != FLUSH_CLOSE, .done = done, .arg = arg};
+    *hf = (struct handle_flush){.h = h, .sync = is_sync, .done = done, .arg = arg};
     file_handle_hold(h);
     file_data_flush(h->file, kind, client_deadline(h->file->c), on_handle_flushed, hf);
 }
@@ -358,21 +359,22 @@ static bool close_behind(struct client_handle *h)
 void client_flush(struct client_handle *h, client_done_fn *done, void *arg)
 {
     CHECK_OBJ(h, CLIENT_HANDLE_MAGIC);
-    if (!(h->flags & OPEN_WRITE) || close_behind(h)) {
+    bool syncs = rewrite_needs_sync(h->file);
+    if (!(h->flags & OPEN_WRITE) || (!syncs && close_behind(h))) {
         done(arg, 0);
         return;
     }
-    flush_handle(h, FLUSH_CLOSE, done, arg);
+    flush_handle(h, syncs ? FLUSH_FSYNC : FLUSH_CLOSE, false, done, arg);
 }
 
 void client_fsync(struct client_handle *h, client_done_fn *done, void *arg)
 {
-    flush_handle(h, FLUSH_FSYNC, done, arg);
+    flush_handle(h, FLUSH_FSYNC, true, done, arg);
 }
 
 void client_fdatasync(struct client_handle *h, client_done_fn *done, void *arg)
 {
-    flush_handle(h, FLUSH_FDATASYNC, done, arg);
+    flush_handle(h, FLUSH_FDATASYNC, true, done, arg);
 }
 
 void file_data_flush(struct client_file *f, enum flush_kind kind, uint64_t deadline_ms,

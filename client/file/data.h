@@ -12,6 +12,7 @@
  *   map_load.c    gets the chunk map from the leader
  *   growth.c      growth that is not stable yet: synced before its commit, or taken back
  *   young.c       growth that is committed before it is stable
+ *   rewrite.c     a file that is truncated and written again is synced when it is closed
  *   resize.c      truncate, fallocate
  *   reserve.c     disk space for fallocate
  *   thaw.c        a copy of a frozen chunk, before its first change
@@ -217,6 +218,15 @@ bool young_may_be_cut(const struct client_file *f);
  * syncs began: the leader refuses if it has cut the file since. */
 void young_tell_synced(struct client_file *f, uint64_t version, uint32_t generation,
                        uint64_t deadline_ms, client_done_fn *done, void *arg);
+
+/* ---- rewrite.c ---- */
+
+/* A write or resize has passed the gate. Notes whether it begins to fill a truncated file. */
+void rewrite_note(struct client_file *f);
+/* True if a close must sync the file. */
+bool rewrite_needs_sync(const struct client_file *f);
+/* A handle was released. The rewrite ends with the last writer. */
+void rewrite_release(struct client_file *f);
 
 /* ---- write_buf.c ---- */
 

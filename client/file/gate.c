@@ -347,6 +347,8 @@ static void run_call(struct data_call *call)
         refuse(call, status);
     if (status != 0)
         return;
+    if (call->kind == CALL_WRITE || call->kind == CALL_RESIZE)
+        rewrite_note(call->f);
     switch (call->kind) {
     case CALL_READ:
         if (delegs_must_read_again(call))

@@ -1,0 +1,198 @@
+/* What is on the disks although the program has called no fsync of the file: a file that is
+ * truncated and written again (D60). */
+#include "client/file/data.h"
+#include "tests/unit/client/data_fixture.h"
+
+enum { INODE = 2, SIZE = 8192 };
+
+static const struct client_caller root;
+
+static unsigned unsynced_chunks(void)
+{
+    unsigned count = 0;
+    for (unsigned i = 0; i < FAKE_CHUNKS; i++)
+        count += df.cluster->chunks[i].id.inode != 0 && df.cluster->chunks[i].unsynced;
+    return count;
+}
+
+static void write_and_close(uint64_t offset)
+{
+    CU_ASSERT_EQUAL(data_write(offset, SIZE, 1), 0);
+    CU_ASSERT_EQUAL(data_flush(), 0);
+    client_release(df.handle);
+}
+
+static void create_synced(void)
+{
+    data_be_mount();
+    data_create("a");
+    CU_ASSERT_EQUAL(data_write(0, SIZE, 1), 0);
+    CU_ASSERT_EQUAL(data_fsync(), 0);
+    client_release(df.handle);
+}
+
+/* ---- rewrites ---- */
+
+static void open_with_truncate(void)
+{
+    data_open_for(INODE, OPEN_WRITE | OPEN_TRUNCATE);
+}
+
+static void truncate_the_handle(void)
+{
+    data_open(INODE);
+    CU_ASSERT_EQUAL(data_truncate(0), 0);
+}
+
+static void truncate_by_name(void)
+{
+    data_begin();
+    client_setattr(df.client, &root, INODE, NULL, &(struct client_setattr){.valid = SETATTR_SIZE},
+                   data_on_attr, NULL);
+    CU_ASSERT_EQUAL(data_wait(), 0);
+    data_open(INODE);
+}
+
+/* A shell closes the descriptor that it has duplicated. */
+static void close_a_duplicate(void)
+{
+    open_with_truncate();
+    CU_ASSERT_EQUAL(data_flush(), 0);
+}
+
+static void close_and_open_again(void)
+{
+    close_a_duplicate();
+    client_release(df.handle);
+    data_sleep_ms(60000);
+    data_open(INODE);
+}
+
+/* The first of several children writes a part, and exits. */
+static void close_after_a_part(void)
+{
+    open_with_truncate();
+    CU_ASSERT_EQUAL(data_write(0, 100, 1), 0);
+    CU_ASSERT_EQUAL(data_flush(), 0);
+}
+
+static void set_the_size_first(void)
+{
+    open_with_truncate();
+    CU_ASSERT_EQUAL(data_truncate(SIZE), 0);
+}
+
+static void reserve_first(void)
+{
+    open_with_truncate();
+    data_begin();
+    client_fallocate(df.handle, &root, CLIENT_ALLOCATE, 0, SIZE, data_on_done, NULL);
+    CU_ASSERT_EQUAL(data_wait(), 0);
+}
+
+static void let_another_mount_truncate(void)
+{
+    fake_cluster_cut(df.cluster, INODE);
+    df.cluster->recalled = INODE;
+    data_recall_all();
+    data_sleep_ms(2000);
+    data_open(INODE);
+}
+
+static void close_syncs_each_rewrite(void)
+{
+    static void (*const ways[])(void) = {
+        open_with_truncate, truncate_the_handle,  truncate_by_name,
+        close_a_duplicate,  close_and_open_again, close_after_a_part,
+        set_the_size_first, reserve_first,        let_another_mount_truncate,
+    };
+    create_synced();
+    for (size_t i = 0; i < sizeof ways / sizeof ways[0]; i++) {
+        ways[i]();
+        write_and_close(0);
+        CU_ASSERT_EQUAL(unsynced_chunks(), 0);
+        CU_ASSERT_EQUAL(df.cluster->files[INODE].size, SIZE);
+    }
+}
+
+/* `cp -p` sets the time before it closes, which commits the data without a sync. */
+static void close_syncs_a_committed_rewrite(void)
+{
+    create_synced();
+    open_with_truncate();
+    CU_ASSERT_EQUAL(data_write(0, SIZE, 1), 0);
+    data_begin();
+    client_write_out(df.client, true, data_on_done, NULL);
+    CU_ASSERT(data_wait() == 0 && unsynced_chunks() == 1);
+    CU_ASSERT(data_flush() == 0 && unsynced_chunks() == 0);
+    client_release(df.handle);
+}
+
+static void release_syncs_a_mapped_rewrite(void)
+{
+    create_synced();
+    set_the_size_first();
+    CU_ASSERT_EQUAL(data_flush(), 0);
+    CU_ASSERT_EQUAL(data_write(0, SIZE, 1), 0);
+    client_release(df.handle);
+    data_sleep_ms(100);
+    CU_ASSERT(unsynced_chunks() == 0 && df.cluster->files[INODE].blocks > 0);
+}
+
+/* The truncate is at the leader, so the close must not return before the data is written. */
+static void close_waits_for_a_private_rewrite(void)
+{
+    df.client->behind = (struct client_write_behind){.from = INODE, .next = 100, .end = 1000};
+    data_sleep_ms(2000);
+    create_synced();
+    open_with_truncate();
+    write_and_close(0);
+    CU_ASSERT(unsynced_chunks() == 0 && df.cluster->files[INODE].size == SIZE);
+}
+
+/* New files and appends stay cheap, also while a reader keeps a rewritten file open. */
+static void other_closes_do_not_sync(void)
+{
+    data_be_mount();
+    data_create("a");
+    write_and_close(0);
+    CU_ASSERT_EQUAL(unsynced_chunks(), 1);
+    data_open_for(INODE, OPEN_READ);
+    struct client_handle *reader = df.handle;
+    fake_cluster_cut(df.cluster, INODE);
+    df.cluster->chunks[0].unsynced = false;
+    open_with_truncate();
+    write_and_close(0);
+    data_open(INODE);
+    write_and_close(SIZE);
+    data_sleep_ms(100);
+    CU_ASSERT_EQUAL(unsynced_chunks(), 1);
+    client_release(reader);
+}
+
+/* D11: the result of a close may be ignored, so the error stays for an fsync. */
+static void close_reports_a_lost_rewrite(void)
+{
+    create_synced();
+    open_with_truncate();
+    CU_ASSERT_EQUAL(data_write(0, WINDOW_SIZE, 1), 0);
+    data_sleep_ms(100);
+    fake_cluster_power_cut(df.cluster, true);
+    CU_ASSERT_EQUAL(data_flush(), -ERR_FORGOTTEN);
+    CU_ASSERT_EQUAL(data_fsync(), -ERR_FORGOTTEN);
+    client_release(df.handle);
+}
+
+#define TESTS(T)                         \
+    T(close_syncs_each_rewrite)          \
+    T(close_syncs_a_committed_rewrite)   \
+    T(release_syncs_a_mapped_rewrite)    \
+    T(close_waits_for_a_private_rewrite) \
+    T(other_closes_do_not_sync)          \
+    T(close_reports_a_lost_rewrite)
+
+CU_TestInfo tests_data_saves[] = {
+#define T(name) {#name, name},
+    TESTS(T)
+#undef T
+        CU_TEST_INFO_NULL};
