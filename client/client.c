@@ -24,7 +24,11 @@
 
 #include "common/base/banned.h"
 
-enum { WHY_SIZE = 2048, GOODBYE_MS = 2000 };
+enum {
+    WHY_SIZE = 2048,
+    GOODBYE_MS = 2000,
+    LAST_SYNC_MS = 10000, /* by then each chunkserver that runs has flushed by itself */
+};
 
 #define WRITE_BUFFER_BYTES ((uint64_t)256 << 20)
 #define READ_AHEAD_BYTES   ((uint64_t)64 << 20)
@@ -231,7 +235,7 @@ struct client_end {
     struct client *c;
     unsigned waiting; /* flushes under way, and one for the loop that starts them */
     int status;
-    bool said_goodbye;
+    bool is_syncing, said_goodbye;
     struct loop_timer timer;
     client_done_fn *done;
     void *arg;
@@ -342,6 +346,11 @@ static void say_goodbye(struct client_end *closing)
 static void on_end_timer(void *arg)
 {
     struct client_end *closing = arg;
+    if (closing->is_syncing && !closing->said_goodbye) {
+        closing->status = closing->status != 0 ? closing->status : -ERR_TIMEOUT;
+        say_goodbye(closing);
+        return;
+    }
     if (!closing->said_goodbye) {
         closing->status = -ERR_TIMEOUT; /* of the flushes */
         closing->said_goodbye = true;
@@ -354,8 +363,17 @@ static void on_last_flush(void *arg, int status)
     struct client_end *closing = arg;
     if (closing->status == 0)
         closing->status = status;
-    if (--closing->waiting == 0 && !closing->said_goodbye)
+    if (--closing->waiting > 0 || closing->said_goodbye)
+        return;
+    struct client *c = closing->c;
+    if (closing->is_syncing || !client_is_mount(c) || c->session.over) {
         say_goodbye(closing);
+        return;
+    }
+    closing->is_syncing = true; /* D61: not every unmount has waited for a sync */
+    closing->waiting++;
+    loop_timer_start_ms(&closing->timer, LAST_SYNC_MS);
+    client_sync_all(c, on_last_flush, closing);
 }
 
 static void flush_last(struct client_file *f, void *arg)

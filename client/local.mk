@@ -53,6 +53,7 @@ noinst_LIBRARIES += %D%/libclient.a
     %D%/file/clone.c \
     %D%/file/thaw.c \
     %D%/file/seek.c \
+    %D%/file/sync_all.c \
     %D%/file/unsynced.c \
     %D%/file/write.c \
     %D%/file/write_buf.c \

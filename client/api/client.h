@@ -98,8 +98,9 @@ void client_create(struct loop *loop, const struct client_options *options, clie
                    void *arg);
 
 /* Flushes all dirty files, sends all queued changes, closes the session, and frees the client with
- * its open handles. Takes at most deadline_ms. `done` runs after the client is freed. Its status is
- * the first error that has not been reported yet. */
+ * its open handles. Takes at most deadline_ms, and for a mount 10 s more for client_sync_all.
+ * `done` runs after the client is freed. Its status is the first error that has not been reported
+ * yet. */
 void client_close(struct client *c, client_done_fn *done, void *arg);
 
 /* The cluster text of the options, for error messages and the mount's virtual attribute. */
@@ -291,6 +292,10 @@ void client_sync(struct client *c, client_done_fn *done, void *arg);
 /* Like client_sync, but also writes and commits the data of closed files, so that the process may
  * exit. `with_open` includes open files. The status is the first error. */
 void client_write_out(struct client *c, bool with_open, client_done_fn *done, void *arg);
+/* syncfs(2). Like client_write_out with open files, and then fsyncs each file that this client has
+ * written and that may not be on the disks yet. The status is the first error. A loss is also kept
+ * for client_take_directory_loss of the root. */
+void client_sync_all(struct client *c, client_done_fn *done, void *arg);
 /* True if an acknowledged change was lost since the caller last asked. Updates `*told`. */
 bool client_has_lost(struct client *c, uint64_t *told);
 /* The initial `*told` for client_has_lost. With it, a new caller also learns of each loss that has

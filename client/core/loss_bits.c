@@ -130,6 +130,16 @@ bool loss_bits_is_doubted(const struct client *c, uint64_t inode)
     return g && (g->bits.doubted & bit_of(inode));
 }
 
+void loss_bits_each_doubt(const struct client *c, void (*each)(void *arg, uint64_t inode),
+                          void *arg)
+{
+    MAP_EACH(e, &c->inodes.loss_bits) {
+        const struct group *g = e->value;
+        for (uint64_t bits = g->bits.doubted; bits != 0; bits &= bits - 1)
+            each(arg, e->key * GROUP_SIZE + (unsigned)__builtin_ctzll(bits));
+    }
+}
+
 bool loss_bits_may_have_moved(const struct client *c, uint64_t inode, uint8_t layout)
 {
     const struct group *g = map_get(&c->inodes.loss_bits, key_of(inode));

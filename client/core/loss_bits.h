@@ -22,6 +22,9 @@ bool loss_bits_take(struct client *c, uint64_t inode);
  * so a loss in any shard of that table counts as theirs. */
 void loss_bits_doubt(struct client *c, uint64_t inode, uint8_t layout, uint64_t round);
 bool loss_bits_is_doubted(const struct client *c, uint64_t inode);
+/* `each` must not change the bits. */
+void loss_bits_each_doubt(const struct client *c, void (*each)(void *arg, uint64_t inode),
+                          void *arg);
 /* True if the inode or a neighbour has a doubt in another table than that for `layout`. */
 bool loss_bits_may_have_moved(const struct client *c, uint64_t inode, uint8_t layout);
 /* A sync of the file has succeeded, or it is empty. */

@@ -21,6 +21,7 @@
  *   read_ahead.c  fetches from chunkservers, sequential detection, the cache of fetched data
  *   seek.c        where data and holes are
  *   unsynced.c    chunks of closed files that are not stable yet
+ *   sync_all.c    syncs all files that have such chunks, as for an unmount
  *
  * client/chunk/chunk_io.h runs each operation on a chunk.
  *

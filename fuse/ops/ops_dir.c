@@ -210,18 +210,22 @@ static void on_synced(void *arg, int status)
     request_end_status(r, status);
 }
 
-/* The leader replies only when a change is durable, but write-behind acknowledges it earlier. */
+/* The leader replies only when a change is durable, but write-behind acknowledges it earlier. The
+ * root stands for the whole mount, because most kernels pass on neither syncfs nor an unmount. */
 void ops_fsyncdir(fuse_req_t req, fuse_ino_t inode, int datasync, struct fuse_file_info *fi)
 {
     struct request *r = request_new(req);
-    (void)inode, (void)datasync;
+    (void)datasync;
     r->directory = directory_of(req, fi);
-    client_write_out(r->m->client, false, on_synced, r);
+    if (inode == ROOT_INODE)
+        client_sync_all(r->m->client, on_synced, r);
+    else
+        client_write_out(r->m->client, false, on_synced, r);
 }
 
 /* The kernel may not pass an error on. So a loss stays for the fsync of a directory. */
 void ops_syncfs(fuse_req_t req, fuse_ino_t inode, int unused)
 {
     (void)inode, (void)unused;
-    client_write_out(request_mount(req)->client, true, request_on_done, request_new(req));
+    client_sync_all(request_mount(req)->client, request_on_done, request_new(req));
 }

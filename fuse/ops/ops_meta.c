@@ -439,8 +439,7 @@ static void on_written_for_umount(void *arg, int status)
 void ops_statfs(fuse_req_t req, fuse_ino_t inode)
 {
     if (caller_is_named(fuse_req_ctx(req)->pid, "umount"))
-        client_write_out(request_mount(req)->client, false, on_written_for_umount,
-                         request_new(req));
+        client_sync_all(request_mount(req)->client, on_written_for_umount, request_new(req));
     else
         client_statfs(request_mount(req)->client, inode, on_statfs, request_new(req));
 }

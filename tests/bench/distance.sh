@@ -28,7 +28,7 @@ wake_ups() { pgrep -f "$work" | sed 's|.*|/proc/&/task|' | xargs -I{} sh -c 'cat
 job() {
     local name=$1 count=$2 entries wake_ups begun ms; shift 2
     entries=$(entries) wake_ups=$(wake_ups) begun=$(date +%s%N)
-    "$@" > /dev/null && sync "$M" || exit 1
+    "$@" > /dev/null && sync "$at" || exit 1
     ms=$((($(date +%s%N) - begun) / 1000000))
     awk -v trip="$trip" -v name="$name" -v n="$count" -v ms="$ms" -v entries="$(($(entries) - entries))" -v wake_ups="$(($(wake_ups) - wake_ups))" 'BEGIN {
         printf "%4s ms  %-26s %6.1f s %7.0f a second   each: %5.2f log entries, %5.1f wake-ups%s\n", trip, name, ms / 1000, n * 1000 / ms, entries / n, wake_ups / n,

@@ -65,9 +65,9 @@ const struct command command_mount = {
                  "mount it at each boot too, by a line in /etc/fstab"}},
 };
 
-/* Waits until the mount has sent all changes. Its process may be killed as soon as the unmount has
- * returned, with its container (L29). fuse/umount.fuse.cairn does the same where this program is
- * not installed. */
+/* Waits until the mount has synced all changes (D61). Its process may be killed as soon as the
+ * unmount has returned, with its container (L29). fuse/umount.fuse.cairn does the same where this
+ * program is not installed. */
 static int write_out(const char *dir)
 {
     int fd = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);

@@ -15,7 +15,7 @@ pid_of() { pgrep -f "cairn-$1.*$D/"; }
 # entries_below COUNT COMMAND...: a change that waits is an entry by itself, and these commands make two or more for a name.
 entries_below() {
     local limit=$1 before; shift
-    sync "$M" && before=$(entries) && "$@" && sync "$M" || return
+    sync "$M" && before=$(entries) && "$@" && sync "$M/old" || return # the root would also sync each file
     echo "$(($(entries) - before)) entries" && [ $(($(entries) - before)) -lt "$limit" ]
 }
 entries() { status_json | sed -n 's/.*"commit_index": \([0-9]*\).*/\1/p'; }

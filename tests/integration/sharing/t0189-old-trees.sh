@@ -3,15 +3,16 @@
 . "$(dirname "$0")/../../lib/integration.sh"
 begin t0189-old-trees
 second=$work/second
+third=$work/third
 mkdir "$second"
-trap 'finish_code=$?; umount -l "$second" 2> /dev/null; (exit $finish_code); finish' EXIT
+trap 'finish_code=$?; umount -l "$second" "$third" 2> /dev/null; (exit $finish_code); finish' EXIT
 for d in 1 2 3; do mkdir -p "$work/t/$d" && for f in $(seq 100); do echo "$d $f" > "$work/t/$d/$f"; done; done
 tar cf "$work/t.tar" -C "$work" t
 
 # On a starved machine each 10 ms of a program cost an entry. So the limit is one for each name.
 takes_few_entries() {
     local before; before=$(status_value meta.commit_index)
-    "$@" && sync "$M" && echo "$(($(status_value meta.commit_index) - before)) entries" &&
+    "$@" && sync "$M/a" && echo "$(($(status_value meta.commit_index) - before)) entries" &&
         [ $(($(status_value meta.commit_index) - before)) -lt 300 ]
 }
 sessions_lost() { cat "$D"/m?/log | grep -c 'session.expired\|by=leader'; }
@@ -51,8 +52,10 @@ rename_waits() {
     pkill -CONT -f "cairn-chunkserver .*$D"
     wait $! && [ $waits = 0 ]
 }
-check "the second mount appends without a sync, and ends" eval 'echo more >> "$second/c/3/2" && "$cairn" umount "$second" &&
-    sleep 0.2 && rm "$M"/c/3/{6,7,8,9}'
+# An unmount of the writer would sync the file. So a third mount takes its delegation away, and ends.
+check "a third mount" eval 'mkdir "$third" && "$cairn" mount "$D" "$third"'
+check "the second mount appends without a sync" eval 'echo more >> "$second/c/3/2" && : >> "$third/c/3/2" &&
+    cat "$third/c/3/2" && "$cairn" umount "$third" && sleep 0.2 && rm "$M"/c/3/{6,7,8,9}'
 check "a rename of that over another file syncs it" rename_waits
 check "the metadata is in order" timeout 60 "$cairn" fsck --cluster "$D"
 check "cluster stops" cluster_down

@@ -1,5 +1,6 @@
 /* What is on the disks although the program has called no fsync of the file: a file that is
- * truncated and written again (D60). */
+ * truncated and written again (D60), and all files after an unmount (D61). */
+#include "client/core/loss_bits.h"
 #include "client/file/data.h"
 #include "tests/unit/client/data_fixture.h"
 
@@ -183,13 +184,110 @@ static void close_reports_a_lost_rewrite(void)
     client_release(df.handle);
 }
 
+/* ---- the whole mount ---- */
+
+static int sync_all(void)
+{
+    data_begin();
+    client_sync_all(df.client, data_on_done, NULL);
+    return data_wait();
+}
+
+static void set_servers_away(bool is_away)
+{
+    for (unsigned i = 0; i < FAKE_TARGETS; i++) {
+        df.cluster->target[i].fail_status = -ERR_NO_LEASE;
+        df.cluster->target[i].fail_count = is_away ? 100000 : 0;
+    }
+}
+
+/* As the mount does when it remembers too many (D52). */
+static void replace_writes_by_a_loss_bit(uint64_t inode)
+{
+    struct client_file *f = file_get(df.client, inode);
+    file_data_get(f)->chunks->items[0]->unsynced = false;
+    file_drop(f);
+    loss_bits_doubt(df.client, inode, FAKE_COPIES, UINT64_MAX);
+}
+
+static void write_files(unsigned count)
+{
+    data_be_mount();
+    for (unsigned i = 0; i < count; i++) {
+        data_create("a");
+        write_and_close(0);
+    }
+    CU_ASSERT_EQUAL(unsynced_chunks(), count);
+}
+
+/* A closed file, one without its delegation, one that only has a loss bit, and an open one. */
+static void sync_all_syncs_each_file(void)
+{
+    write_files(3);
+    df.cluster->recalled = INODE;
+    data_sleep_ms(2000);
+    replace_writes_by_a_loss_bit(INODE + 1);
+    data_create("open");
+    CU_ASSERT_EQUAL(data_write(0, SIZE, 1), 0);
+    CU_ASSERT_EQUAL(sync_all(), 0);
+    CU_ASSERT(unsynced_chunks() == 0 && df.cluster->files[INODE + 3].size == SIZE);
+    unsigned syncs = df.cluster->syncs;
+    CU_ASSERT(sync_all() == 0 && df.cluster->syncs == syncs);
+    client_release(df.handle);
+}
+
+/* P6: it fails in time while the chunkservers are away, and the next one makes up for it. */
+static void sync_all_fails_without_servers(void)
+{
+    write_files(2);
+    set_servers_away(true);
+    uint64_t begun_ms = loop_now_ms();
+    CU_ASSERT_NOT_EQUAL(sync_all(), 0);
+    CU_ASSERT(loop_now_ms() < begun_ms + df.client->deadline_ms + 2000);
+    CU_ASSERT_FALSE(client_take_directory_loss(df.client, ROOT_INODE));
+    set_servers_away(false);
+    CU_ASSERT(sync_all() == 0 && unsynced_chunks() == 0);
+}
+
+/* The root and the file keep the loss, because the caller may be unable to pass it on. */
+static void sync_all_reports_a_loss_once(void)
+{
+    write_files(1);
+    fake_cluster_power_cut(df.cluster, true);
+    CU_ASSERT_EQUAL(sync_all(), -ERR_FORGOTTEN);
+    CU_ASSERT_EQUAL(sync_all(), 0);
+    CU_ASSERT(client_take_directory_loss(df.client, ROOT_INODE));
+    data_open(INODE);
+    CU_ASSERT_EQUAL(data_fsync(), -ERR_FORGOTTEN);
+    client_release(df.handle);
+}
+
+static void end_of_a_mount_syncs(void)
+{
+    write_files(2);
+    CU_ASSERT(data_close() == 0 && unsynced_chunks() == 0);
+}
+
+static void end_of_a_mount_fails_without_servers(void)
+{
+    write_files(2);
+    set_servers_away(true);
+    df.client->deadline_ms = 60000; /* longer than data_wait waits */
+    CU_ASSERT(data_close() == -ERR_TIMEOUT && df.cluster->goodbyes == 1);
+}
+
 #define TESTS(T)                         \
     T(close_syncs_each_rewrite)          \
     T(close_syncs_a_committed_rewrite)   \
     T(release_syncs_a_mapped_rewrite)    \
     T(close_waits_for_a_private_rewrite) \
     T(other_closes_do_not_sync)          \
-    T(close_reports_a_lost_rewrite)
+    T(close_reports_a_lost_rewrite)      \
+    T(sync_all_syncs_each_file)          \
+    T(sync_all_fails_without_servers)    \
+    T(sync_all_reports_a_loss_once)      \
+    T(end_of_a_mount_syncs)              \
+    T(end_of_a_mount_fails_without_servers)
 
 CU_TestInfo tests_data_saves[] = {
 #define T(name) {#name, name},
