@@ -271,9 +271,10 @@ static void destroy(struct client *c)
     takes_release(c);
     client_locks_cancel(c);
     open_ahead_release(c);
-    table_release(c);
+    table_stop(c);
     files_each(c, release_file, NULL);
     client_data_destroy(c);
+    table_release(c); /* a sync that is cancelled reads it */
     CHECK(c->inodes.file_count == 0);
     rpc_leader_destroy(c->leader);
     tls_destroy(c->identity.tls);

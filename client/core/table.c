@@ -189,10 +189,14 @@ void table_init(struct client *c)
     loop_timer_init(&c->table.timer, c->loop, on_retry, c);
 }
 
-void table_release(struct client *c)
+void table_stop(struct client *c)
 {
     loop_timer_stop(&c->table.timer);
     wake(c, -ERR_CANCELLED);
+}
+
+void table_release(struct client *c)
+{
     shard_table_release(c->table.table);
     free(c->table.table);
     c->table.table = NULL;

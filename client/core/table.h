@@ -7,6 +7,7 @@
 
 void table_init(struct client *c);
 /* Waiters end with -ERR_CANCELLED. */
+void table_stop(struct client *c);
 void table_release(struct client *c);
 
 /* Version 0 while none is formed. Valid until the next callback. */

@@ -268,11 +268,14 @@ static void end_of_a_mount_syncs(void)
     CU_ASSERT(data_close() == 0 && unsynced_chunks() == 0);
 }
 
+/* Its syncs are still under way when the client is freed. */
 static void end_of_a_mount_fails_without_servers(void)
 {
     write_files(2);
     set_servers_away(true);
-    df.client->deadline_ms = 60000; /* longer than data_wait waits */
+    for (unsigned i = 0; i < FAKE_TARGETS; i++)
+        df.cluster->target[i].fail_status = 0; /* no answer */
+    df.client->deadline_ms = 60000;            /* longer than data_wait waits */
     CU_ASSERT(data_close() == -ERR_TIMEOUT && df.cluster->goodbyes == 1);
 }
 
