@@ -2,6 +2,7 @@
  * end. */
 #include "config.h"
 #include <inttypes.h>
+#include <signal.h>
 #include <stdio.h>
 
 #include "common/base/xalloc.h"
@@ -152,6 +153,31 @@ static bool evict(void)
     if (session != 0)
         insist(GOOD_OR_GONE, "client evict %" PRIu64 " --yes", session);
     return session != 0;
+}
+
+/* `sync MOUNTPOINT`, which is also what `umount` does first. */
+static bool sync_mount(void)
+{
+    struct step step = step_begin();
+    if (step_call(&step, CALL(sync, .inode = ROOT_INODE)))
+        era_synced(step.client, step.begun_us);
+    return true;
+}
+
+/* `umount -l`: nothing waits but the mount's process. Then the host mounts again. */
+static bool unmount(void)
+{
+    struct machine *client = any_client();
+    struct daemon *d = &client->daemons[MOUNT];
+    unsigned life = mount_life(client);
+    if (!mount_is_up(client) || d->may_exit)
+        return false;
+    d->may_exit = true;
+    process_signal(d->process, SIGTERM);
+    while (mount_life(client) == life)
+        world_sleep_us(100 * MS);
+    d->may_exit = false;
+    return true;
 }
 
 /* ---- directories ---- */
@@ -310,6 +336,8 @@ const struct row actions[] = {
     ROW(cool, 12, CLAIM_LAYOUT),
     ROW(warm, 1, CLAIM_LAYOUT),
     ROW(evict, 1, 0),
+    ROW(sync_mount, 4, 0),
+    ROW(unmount, 2, 0),
     ROW(quota, 2, CLAIM_QUOTA),
     ROW(ample_quota, 1, 0),
     ROW(scrub, 1, 0),

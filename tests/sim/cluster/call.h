@@ -18,7 +18,7 @@
     X(rmdir)    /* inode, name */                                                              \
     X(rename)   /* inode, name, other, other_name, flags */                                    \
     X(list)     /* inode, offset, each; gives offset and is_end */                             \
-    X(sync)     /* as fsync of a directory */                                                  \
+    X(sync)     /* inode; as fsync of a directory */                                           \
     X(statfs)   /* gives size: the free bytes */                                               \
     X(create)   /* inode, name, tag, flags; gives handle */                                    \
     X(open)     /* inode, flags; gives handle */                                               \

@@ -51,6 +51,7 @@ tests_sim_sim_cluster_SOURCES = \
     %D%/workload_bursts.c \
     %D%/workload_data.c \
     %D%/workload_names.c \
+    %D%/workload_saves.c \
     %D%/workload_trees.c \
     %D%/writing.c %D%/writing.h
 # Each image once for each process that may run at a time.

@@ -198,8 +198,18 @@ void file_synced(struct file *f, struct content *c, struct machine *client, uint
 void change_synced(const struct content *c, struct change *change)
 {
     struct view now = view_of_now();
-    if (doubt_of(&change->deed, c, &now) == NO_DOUBT)
-        change->deed.committed_us = change->deed.synced_us = world_now_us();
+    struct deed *d = &change->deed;
+    if (d->synced_us != NEVER || doubt_of(d, c, &now) != NO_DOUBT)
+        return;
+    d->synced_us = world_now_us();
+    d->committed_us = d->committed_us == NEVER ? d->synced_us : d->committed_us;
+}
+
+void content_synced(struct content *c, const struct machine *client, uint64_t since_us)
+{
+    EACH_CHANGE_BACKWARDS(change, c)
+        if (is_own(&change->deed, client) && change->deed.ended_us <= since_us)
+            change_synced(c, change);
 }
 
 /* ---- contents ---- */

@@ -82,6 +82,8 @@ void file_committed(struct file *f, struct machine *client, uint64_t since_us);
 void file_synced(struct file *f, struct content *c, struct machine *client, uint64_t since_us);
 /* Its mount has synced the change by itself. That ends no doubt, because it reports no loss. */
 void change_synced(const struct content *c, struct change *change);
+/* The same for all changes of the client that had ended at `since_us`. */
+void content_synced(struct content *c, const struct machine *client, uint64_t since_us);
 
 /* ---- asking ---- */
 

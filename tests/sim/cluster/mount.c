@@ -9,6 +9,7 @@
 #include "metaserver/leases/leases.h"
 #include "tests/sim/cluster/probe.h"
 #include "tests/sim/cluster/watch.h"
+#include "tests/sim/cluster/workload.h"
 
 /* P6. A call has a minute for each of its stages. A paused mount's time does not count. */
 #define HANG_US (200 * SECOND)
@@ -198,6 +199,13 @@ void probe_session(uint64_t session)
     if (m->session != 0 && session != m->session)
         m->lost_us = world_now_us();
     m->session = session;
+}
+
+void probe_unmounted(void)
+{
+    for (unsigned i = 0; i < site.client_count; i++)
+        if (mount_of(site.clients[i]->host) == own_mount())
+            era_synced(site.clients[i], world_now_us());
 }
 
 void probe_news(const struct client_news *news)

@@ -58,6 +58,8 @@ static void on_listed(void *arg, int status, const struct client_dirent *entries
 static void on_synced(void *arg, int status)
 {
     bool has_lost = !is_ending && client_has_lost(client, &losses_told);
+    if (!is_ending && ((struct call *)arg)->inode == ROOT_INODE)
+        has_lost |= client_take_directory_loss(client, ROOT_INODE);
     on_done(arg, status == 0 && has_lost ? -ERR_IO : status);
 }
 
@@ -197,7 +199,8 @@ static void start(void *arg)
     case CALL_list:
         return client_readdir(c, &who, call->inode, call->offset, LISTING_BYTES, on_listed, call);
     case CALL_sync:
-        return client_write_out(c, false, on_synced, call);
+        return call->inode == ROOT_INODE ? client_sync_all(c, on_synced, call)
+                                         : client_write_out(c, false, on_synced, call);
     case CALL_statfs:
         return client_statfs(c, call->inode, on_statfs, call);
     case CALL_create:
@@ -221,7 +224,9 @@ static void *receive_calls(void *arg)
 
 static void on_closed(void *arg, int status)
 {
-    (void)arg, (void)status;
+    (void)arg;
+    if (status == 0 && exit_status == 0)
+        probe_unmounted();
     loop_stop(loop);
 }
 
@@ -266,7 +271,8 @@ static void on_inval(void *arg, uint64_t inode, const struct deleg_range *ranges
 static void on_news(void *arg, const struct client_news *news)
 {
     (void)arg;
-    probe_news(news);
+    if (!client->session.is_leaving) /* else a late call has found the session closed */
+        probe_news(news);
 }
 
 static void on_ready(void *arg, int status, struct client *take_client, const char *why)

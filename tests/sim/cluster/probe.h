@@ -39,6 +39,7 @@ struct call *probe_next_call(void);
 void probe_call_done(struct call *call, int status);
 /* The client has this session now; 0 while it has none. */
 void probe_session(uint64_t session);
+void probe_unmounted(void); /* client_close has succeeded */
 void probe_news(const struct client_news *news);
 
 #endif

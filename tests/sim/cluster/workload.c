@@ -10,9 +10,19 @@
 #include "tests/sim/cluster/watch.h"
 
 const struct workload *const workloads[] = {
-    &workload_files,   &workload_logs,    &workload_images, &workload_copies,
-    &workload_readers, &workload_trees,   &workload_names,  &workload_locks,
-    &workload_bursts,  &workload_scratch, &workload_spool,  NULL,
+    &workload_files,
+    &workload_logs,
+    &workload_images,
+    &workload_copies,
+    &workload_readers,
+    &workload_trees,
+    &workload_names,
+    &workload_locks,
+    &workload_bursts,
+    &workload_scratch,
+    &workload_spool,
+    &workload_saves,
+    NULL,
 };
 
 struct era era;
@@ -99,6 +109,19 @@ struct file *shelf_add_file(struct shelf *shelf)
     (void)snprintf(f->name, sizeof f->name, "f%u", shelf->file_count);
     shelf->files = xrealloc(shelf->files, (shelf->file_count + 1) * sizeof(void *));
     return shelf->files[shelf->file_count++] = f;
+}
+
+/* The mount does not sync a file that has been removed. */
+void era_synced(struct machine *client, uint64_t since_us)
+{
+    for (struct shelf *shelf = era.shelves; shelf < era.shelves + era.shelf_count; shelf++)
+        for (unsigned i = 0; i < shelf->file_count; i++) {
+            struct file *f = shelf->files[i];
+            struct content *c = f->naming ? f->naming->content : NULL;
+            file_committed(f, client, since_us);
+            if (c && c->gone_us == NEVER)
+                content_synced(c, client, since_us);
+        }
 }
 
 static void ignore_entry(void *arg, const struct client_dirent *entry)

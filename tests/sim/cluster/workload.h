@@ -7,7 +7,11 @@
 #include "tests/sim/cluster/model.h"
 #include "tests/sim/cluster/mount.h"
 
-enum { SHELVES_MAX = 11 };
+enum {
+    SHELVES_MAX = 12,
+    SLOTS = 8,                /* files of a shelf that are in use */
+    CONTENT_CHANGES_MAX = 40, /* of one content; then its file is replaced */
+};
 
 /* The directory of a workload. */
 struct shelf {
@@ -30,7 +34,7 @@ struct workload {
 extern const struct workload *const workloads[];
 extern const struct workload workload_files, workload_logs, workload_images, workload_copies,
     workload_readers, workload_trees, workload_names, workload_locks, workload_bursts,
-    workload_scratch, workload_spool;
+    workload_scratch, workload_spool, workload_saves;
 
 struct snapshot {
     char name[NAME_SIZE];
@@ -66,6 +70,18 @@ bool workload_nap(uint64_t duration_us);
 
 /* Adds a file that does not exist yet. */
 struct file *shelf_add_file(struct shelf *shelf);
+
+/* The state of a shelf with files is SLOTS of these. */
+struct file_slot {
+    struct file *file;
+    bool is_taken;
+};
+/* Takes one of the first `count`, with a file whose name is certain. NULL if another thread has it.
+ */
+struct file_slot *shelf_take_slot(struct shelf *shelf, unsigned count);
+
+/* A sync or an unmount of the whole mount has succeeded. It began at `since_us`. */
+void era_synced(struct machine *client, uint64_t since_us);
 
 /* ---- one step: some calls of one program ---- */
 

@@ -9,28 +9,18 @@
 #include "tests/sim/cluster/writing.h"
 #include "tests/world/files.h"
 
-enum {
-    SLOTS = 8,        /* files of a shelf that are in use */
-    CHANGES_MAX = 40, /* of one content; then its file is replaced */
-    WIDE_ONE_IN = 16, /* a copy of a long chunk costs time, also where it is a hole */
-};
-
-struct slot {
-    struct file *file;
-    bool is_taken;
-};
+enum { WIDE_ONE_IN = 16 }; /* a copy of a long chunk costs time, also where it is a hole */
 
 static struct content *content_of(const struct file *f)
 {
     return f->naming ? f->naming->content : NULL;
 }
 
-/* NULL if another thread has it. */
-static struct slot *take_slot(struct shelf *shelf, unsigned count)
+struct file_slot *shelf_take_slot(struct shelf *shelf, unsigned count)
 {
     if (!shelf->state)
-        shelf->state = xcalloc(SLOTS, sizeof(struct slot));
-    struct slot *slot = (struct slot *)shelf->state + world_below(count);
+        shelf->state = xcalloc(SLOTS, sizeof(struct file_slot));
+    struct file_slot *slot = (struct file_slot *)shelf->state + world_below(count);
     if (slot->is_taken)
         return NULL;
     slot->is_taken = true;
@@ -46,7 +36,7 @@ static bool draw_is_dense(void)
 }
 
 /* A name is given only once, unless its removal is committed. */
-static bool open_or_create(struct writer *w, struct slot *slot, bool is_log)
+static bool open_or_create(struct writer *w, struct file_slot *slot, bool is_log)
 {
     if (content_of(w->file))
         return writer_open(w);
@@ -68,12 +58,12 @@ static bool read_and_remove(struct writer *w)
 
 static bool is_worn_out(const struct file *f)
 {
-    return content_of(f) && content_of(f)->count > CHANGES_MAX;
+    return content_of(f) && content_of(f)->count > CONTENT_CHANGES_MAX;
 }
 
 /* ---- files: whole files that come and go ---- */
 
-static void edit(struct writer *w, struct slot *slot)
+static void edit(struct writer *w, struct file_slot *slot)
 {
     bool is_good = open_or_create(w, slot, false);
     for (uint64_t n = world_between(1, 4); is_good && n > 0; n--)
@@ -86,7 +76,7 @@ static void edit(struct writer *w, struct slot *slot)
 /* As cp does. The source must be certain, or the copy's bytes would be in doubt twice. */
 static bool clone_from(struct writer *w)
 {
-    struct slot *slot = take_slot(w->shelf, SLOTS);
+    struct file_slot *slot = shelf_take_slot(w->shelf, SLOTS);
     struct writer source = {.step = w->step, .shelf = w->shelf, .file = slot ? slot->file : NULL};
     bool is_good = true;
     if (slot && content_of(source.file) && writer_open(&source) && writer_sync(&source)) {
@@ -126,7 +116,7 @@ static void replace(struct writer *old)
 
 static void step_files(struct shelf *shelf)
 {
-    struct slot *slot = take_slot(shelf, SLOTS);
+    struct file_slot *slot = shelf_take_slot(shelf, SLOTS);
     if (!slot)
         return;
     struct writer w = {.step = step_begin(), .shelf = shelf, .file = slot->file};
@@ -146,7 +136,7 @@ const struct workload workload_files = {"files", 2, 4 * SECOND, step_files, NULL
 
 static void step_logs(struct shelf *shelf)
 {
-    struct slot *slot = take_slot(shelf, SLOTS / 2);
+    struct file_slot *slot = shelf_take_slot(shelf, SLOTS / 2);
     if (!slot)
         return;
     struct writer w = {.step = step_begin(), .shelf = shelf, .file = slot->file};
@@ -177,7 +167,7 @@ const struct workload workload_logs = {"logs", 2, 3 * SECOND, step_logs, NULL};
 
 static void step_images(struct shelf *shelf)
 {
-    struct slot *slot = take_slot(shelf, SLOTS);
+    struct file_slot *slot = shelf_take_slot(shelf, SLOTS);
     if (!slot)
         return;
     struct writer w = {.step = step_begin(), .shelf = shelf, .file = slot->file};
@@ -211,7 +201,7 @@ static bool regrow(struct writer *w)
 
 static void step_spool(struct shelf *shelf)
 {
-    struct slot *slot = take_slot(shelf, SLOTS);
+    struct file_slot *slot = shelf_take_slot(shelf, SLOTS);
     if (!slot)
         return;
     struct writer w = {.step = step_begin(), .shelf = shelf, .file = slot->file};
@@ -260,9 +250,9 @@ const struct workload workload_scratch = {"scratch", 1, 5 * SECOND, step_scratch
 
 static void step_copies(struct shelf *shelf)
 {
-    struct slot *slot = take_slot(shelf, SLOTS);
+    struct file_slot *slot = shelf_take_slot(shelf, SLOTS);
     struct step step = step_begin();
-    bool is_archive = slot - (struct slot *)shelf->state >= SLOTS / 4;
+    bool is_archive = slot - (struct file_slot *)shelf->state >= SLOTS / 4;
     if (content_of(slot->file) &&
         (!read_file(&step, shelf->inode, slot->file, NULL) || is_archive)) {
         slot->is_taken = false;
@@ -299,7 +289,7 @@ static void step_readers(struct shelf *own)
     (void)own;
     if (shelf->file_count == 0)
         return;
-    const struct slot *slot = (struct slot *)shelf->state + world_below(SLOTS);
+    const struct file_slot *slot = (struct file_slot *)shelf->state + world_below(SLOTS);
     const struct file *any = shelf->files[world_below(shelf->file_count)];
     (void)read_file(&step, shelf->inode, slot->file && !world_one_in(4) ? slot->file : any, NULL);
 }

@@ -49,7 +49,12 @@ bool writer_open(struct writer *w)
 
 bool writer_flush(struct writer *w)
 {
-    return call_on_file(w, CALL(flush, .flags = 0));
+    uint64_t begun_us = world_now_us();
+    if (!call_on_file(w, CALL(flush, .flags = 0)))
+        return false;
+    if (w->is_rewriting)
+        content_synced(w->step.content, w->step.client, begun_us);
+    return true;
 }
 
 bool writer_sync(struct writer *w)
@@ -79,6 +84,7 @@ bool writer_close(struct writer *w)
     bool is_closed = w->handle.of_client && writer_flush(w);
     step_release(&w->step, w->handle);
     w->handle.of_client = NULL;
+    w->is_rewriting = false;
     return is_closed && (world_one_in(2) || file_commit(&w->step, w->shelf, w->file));
 }
 
@@ -167,11 +173,30 @@ static bool reserve(struct writer *w, struct call *call)
     return false;
 }
 
-bool writer_truncate(struct writer *w, uint64_t size)
+static bool truncate_with(struct writer *w, uint64_t size, struct call *call)
 {
     struct change change = {
         .deed = deed_begin(w->step.client), .kind = DID_TRUNCATE, .from = size, .to = UINT64_MAX};
-    return carry_out(w, change, CALL(truncate, .offset = size));
+    bool is_done = carry_out(w, change, call);
+    w->is_rewriting |= is_done && size == 0;
+    return is_done;
+}
+
+bool writer_truncate(struct writer *w, uint64_t size)
+{
+    return truncate_with(w, size, CALL(truncate, .offset = size));
+}
+
+bool writer_empty(struct writer *w, struct call *call)
+{
+    bool is_done = truncate_with(w, 0, call);
+    w->handle = call->handle;
+    return is_done;
+}
+
+bool writer_write(struct writer *w, uint64_t offset, uint64_t size)
+{
+    return write_out(w, draw_write(w, offset, size));
 }
 
 bool writer_change(struct writer *w)

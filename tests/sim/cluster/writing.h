@@ -11,6 +11,7 @@ struct writer {
     struct shelf *shelf;
     struct file *file;
     struct handle handle;
+    bool is_rewriting; /* the file was empty after a truncate, so each close syncs it (D60) */
 };
 
 /* Creates the file, which must certainly not exist, and opens it. */
@@ -26,6 +27,9 @@ bool writer_overwrite(struct writer *w);
 /* Writes so much to an empty file that it may cool. */
 bool writer_fill(struct writer *w);
 bool writer_truncate(struct writer *w, uint64_t size);
+/* Truncates the file to zero with this setattr, or with this open, which leaves the file open. */
+bool writer_empty(struct writer *w, struct call *call);
+bool writer_write(struct writer *w, uint64_t offset, uint64_t size);
 bool writer_append(struct writer *w);
 /* Makes the empty file a clone of a synced one. */
 bool writer_clone(struct writer *w, struct handle source, const struct content *of);
