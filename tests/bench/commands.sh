@@ -1,6 +1,6 @@
 #!/bin/bash
 # The commands that people type, each beside the one that it should keep up with (docs/internals/benchmarks.md, "Everyday commands").
-#   tests/bench/commands.sh [BUILD]      PARTS="copy watched sync stream"  TREE=/usr/include/linux  RUNS=3  SIZE_MIB=512
+#   tests/bench/commands.sh [BUILD]      PARTS="copy watched sync stream saves unmounts"  TREE=/usr/include/linux  RUNS=3  SIZE_MIB=512
 # The cluster is on a new ext4 with a journal. CPU is that of the whole machine. Jobs run by turns; the median counts. Needs root.
 bench=$(cd "$(dirname "$0")" && pwd)
 CAIRN_BUILD=$(cd "${1:-$bench/../../build/release}" && pwd)
@@ -64,13 +64,28 @@ stream() {
     rm "$work"/disk/[ab]
     job "a stream" eval 'write_to "$at/stream"'
 }
+echo_into() { for ((n = 0; n < $2; n++)); do echo x > "$1/$n" || return; done; }
+saves() {
+    job "1000 echo > new" eval 'echo_into "$at" 1000'
+    old=$at && sync "$M"
+    job "1000 echo > existing" echo_into "$old" 1000
+}
+unmounts() {
+    for count in 0 10 1000 10000; do
+        mkdir "$second/u$jobs" && echo_into "$second/u$jobs" "$count" && sync "$second/u$jobs" || exit 1
+        job "umount after $count files" "$cairn" umount "$second"
+        "$cairn" mount "$D" "$second" 2> /dev/null || exit 1
+    done
+}
 
 jobs=0
-for part in ${PARTS:-copy watched sync stream}; do
+for part in ${PARTS:-copy watched sync stream saves unmounts}; do
     case $part in
     copy) rounds copy && say "cp -r" "cp -a" "rsync -a" "cp -r, set-gid" ;;
     watched) rounds watched && say "tar x" "tar x, watch ls elsewhere" ;;
     sync) head -c 16M /dev/zero > "$M/pages" && rounds syncs && say "overwrite + fdatasync" "overwrite + fsync" ;;
     stream) rounds stream && say "two local streams" "a stream" ;;
+    saves) rounds saves && say "1000 echo > "{new,existing} ;;
+    unmounts) rounds unmounts && say "umount after "{0,10,1000,10000}" files" ;;
     esac
 done

@@ -1,6 +1,7 @@
 #!/bin/bash
 # P11: all servers lose power at a random moment, each with a disk of its own, under logs, `sed -i`, git and SQLite (programs.py).
 # They go on without an operator. In odd rounds the mount's host loses power, too; in even ones its programs run on.
+# One more cut, before the rounds, follows each way to write a file without an fsync (patterns.py).
 # ROUNDS=, SEED= of the moments, FS=xfs for the chunkservers' disks. LOCAL=1 runs the same on one such disk without Cairn, to compare.
 . "$(dirname "$0")/../../lib/integration.sh"
 begin t0187-programs-power-cut
@@ -20,12 +21,12 @@ has_load_ended() { ! kill -0 "$load"; }
 goes_on() { sleep 2 && touch "$notes/stop" && wait_for 120 has_load_ended && wait "$load"; }
 # All stands still first, so that nobody sees a disk fail.
 power_off() { # PID...
-    kill -STOP -- "$@"
+    [ $# = 0 ] || kill -STOP -- "$@"
     python3 -c "
 import fcntl, os, struct, sys
 for disk in sys.argv[1:]:
     fcntl.ioctl(os.open(disk, os.O_RDONLY), 0x8004587d, struct.pack('I', 2))  # EXT4_IOC_SHUTDOWN, XFS_IOC_GOINGDOWN" "${disks[@]}"
-    kill -9 -- "$@"
+    [ $# = 0 ] || kill -9 -- "$@"
 }
 mount_disks() { for image in "${!disks[@]}"; do wait_for 60 umount "${disks[$image]}" && mount -o loop "$image" "${disks[$image]}" || return; done; }
 server_pids() { for name in "${servers[@]}"; do cat "$D/$name"/*pid; echo; done; }
@@ -40,6 +41,22 @@ else
 fi
 [ "$(findmnt -no SOURCE | grep -c /dev/loop)" -ge ${#disks[@]} ] || { echo "ok $test_name # skipped: no loop devices"; exit 0; }
 [ -n "$LOCAL" ] || { cluster_up; "$cairn" config set down_out 10m --cluster "$D" > /dev/null; }
+patterns() { python3 "$here/patterns.py" "$1" "$M" > "$work/patterns"; }
+check "the patterns are set up" patterns setup
+check "the patterns are written" patterns write
+if [ -z "$LOCAL" ]; then
+    # shellcheck disable=SC2046 # a word for each process
+    power_off $(server_pids)
+    "$cairn" dev kill --dir "$D" mount > /dev/null
+    umount -l "$M"
+else
+    power_off
+fi 2> /dev/null
+mount_disks || { not_ok "the disks mount again"; exit 1; }
+[ -n "$LOCAL" ] || cluster_up
+check "each pattern has left what it may" patterns judge
+sed 's/^/# /' "$work/patterns"
+
 mkdir "$notes"
 check "the programs are set up" python3 "$here/programs.py" setup "$M" "$notes"
 
