@@ -264,6 +264,7 @@ static void destroy(struct client *c)
     queue_release(c);
     files_each(c, forget_lock_deleg, NULL);
     puts_abandon(c, -ERR_CANCELLED);
+    table_stop(c); /* a read that it ends may ask the leader for a new chunk map */
     /* A callback may start another call; each ends at once, so this comes to an end. */
     while (!meta_calls_cancel_all(c))
         ;
@@ -271,7 +272,6 @@ static void destroy(struct client *c)
     takes_release(c);
     client_locks_cancel(c);
     open_ahead_release(c);
-    table_stop(c);
     files_each(c, release_file, NULL);
     client_data_destroy(c);
     table_release(c); /* a sync that is cancelled reads it */
