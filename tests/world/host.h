@@ -14,15 +14,19 @@ struct host {
     char address[HOST_TEXT_SIZE]; /* 10.0.0.N */
     unsigned index;               /* from 0, in the order of creation */
     bool is_on;
-    struct disk *system; /* mounted at "/" */
+    struct disk *system;                 /* mounted at "/" */
+    uint64_t sent_bytes, received_bytes; /* that its link has carried */
 
     /* A test may change these at any time. */
     int64_t wall_offset_us; /* of the wall clock, which shows 2027-01-15 when the world begins */
     unsigned loss_percent;  /* of the packets from and to other hosts */
     uint64_t delay_us;      /* added to each of them */
+    /* Of its link, in each direction, and shared by its connections; 0 = no limit. */
+    unsigned link_mbit;
 
     /* The world's. */
     uint64_t boot_us;
+    uint64_t sends_until_us, receives_until_us; /* the link is taken until then */
     uint16_t last_port;
     struct disk *disks[HOST_DISKS_MAX];
     struct list processes, sockets;

@@ -8,6 +8,7 @@ enum {
     LATE_ONE_IN = 200, /* so that messages of different connections overtake each other */
     LATE_US_MAX = 20000,
     BYTES_PER_US = 1000,
+    SEGMENT_BYTES_PER_MBIT = 1600, /* 13 ms, and a record of TLS at 10 Mbit/s */
 };
 
 static unsigned cuts[HOSTS_MAX][HOSTS_MAX];
@@ -38,4 +39,30 @@ uint64_t net_delay_us(const struct host *from, const struct host *to, size_t siz
         return wire_us + world_between(1, DELAY_US_MIN);
     return wire_us + from->delay_us + to->delay_us +
            world_between(DELAY_US_MIN, world_one_in(LATE_ONE_IN) ? LATE_US_MAX : DELAY_US_MAX);
+}
+
+size_t net_segment_bytes(const struct host *from, const struct host *to)
+{
+    unsigned mbit = from->link_mbit;
+    if (mbit == 0 || (to->link_mbit != 0 && to->link_mbit < mbit))
+        mbit = to->link_mbit;
+    return from == to || mbit == 0 ? SIZE_MAX : (size_t)mbit * SEGMENT_BYTES_PER_MBIT;
+}
+
+static uint64_t occupy(uint64_t *until_us, unsigned mbit, size_t size)
+{
+    if (*until_us < world_now_us())
+        *until_us = world_now_us();
+    return *until_us += mbit != 0 ? size * 8 / mbit : 0;
+}
+
+uint64_t net_occupy(struct host *from, struct host *to, size_t size)
+{
+    if (from == to)
+        return world_now_us();
+    from->sent_bytes += size;
+    to->received_bytes += size;
+    uint64_t sent_us = occupy(&from->sends_until_us, from->link_mbit, size);
+    uint64_t received_us = occupy(&to->receives_until_us, to->link_mbit, size);
+    return sent_us > received_us ? sent_us : received_us;
 }

@@ -1,4 +1,6 @@
-/* A segment is one write. Its acknowledgement takes no time, but needs the path back. */
+/* A segment is one write, or one turn on a link with a bandwidth. After its delay it queues for the
+ * links. A connection has one segment in that queue, so connections share a link evenly. An
+ * acknowledgement takes no time, but needs the path back. */
 #include "config.h"
 #include "tests/world/tcp.h"
 
@@ -21,6 +23,7 @@ struct segment {
     struct list node;
     enum segment_kind kind;
     uint64_t due_us;
+    bool is_on_link;
     size_t size, used;
     uint8_t data[];
 };
@@ -102,6 +105,11 @@ static void deliver(struct tcp *s)
     struct segment *segment;
     while (has_reader(s) && (segment = first_of(&s->sending)) != NULL &&
            segment->due_us <= world_now_us()) {
+        if (!segment->is_on_link) {
+            segment->is_on_link = true;
+            segment->due_us = net_occupy(s->host, s->far_host, segment->size);
+            continue;
+        }
         struct tcp *peer = s->peer;
         enum segment_kind kind = segment->kind;
         list_remove(&segment->node);
@@ -308,11 +316,17 @@ static ssize_t tcp_write(struct description *d, const struct iovec *parts, int c
     if (!is_ready(d, true))
         return -EAGAIN;
     size_t wanted = parts_size(parts, count), size = wanted < window_of(s) ? wanted : window_of(s);
-    uint8_t *to = size > 0 ? enqueue(s, SEGMENT_DATA, size)->data : NULL;
-    for (size_t done = 0, piece; done < size; done += piece, parts++) {
-        piece = parts->iov_len < size - done ? parts->iov_len : size - done;
-        if (piece > 0)
-            memcpy(to + done, parts->iov_base, piece);
+    size_t most = net_segment_bytes(s->host, s->far_host), part_used = 0;
+    for (size_t left = size; left > 0;) {
+        struct segment *segment = enqueue(s, SEGMENT_DATA, left < most ? left : most);
+        for (size_t done = 0, piece; done < segment->size; done += piece, part_used += piece) {
+            for (; part_used == parts->iov_len; parts++)
+                part_used = 0;
+            piece = parts->iov_len - part_used;
+            piece = piece < segment->size - done ? piece : segment->size - done;
+            memcpy(segment->data + done, (const uint8_t *)parts->iov_base + part_used, piece);
+        }
+        left -= segment->size;
     }
     return (ssize_t)size;
 }

@@ -315,6 +315,8 @@ int sys_fchmod(int fd, mode_t mode)
 }
 
 SYS_DOES_NOTHING(fchown)
+SYS_DOES_NOTHING(futimens)
+SYS_DOES_NOTHING(utimensat)
 
 SYS(flock);
 int sys_flock(int fd, int operation)
