@@ -376,6 +376,9 @@ void chain_step(struct chain *c, const struct chain_event *event, struct chain_w
 int64_t chain_rests_until_ms(const struct chain *c);
 /* True while work for clients takes twice its usual time here. Replies to a resync carry it. */
 bool chain_is_strained(const struct chain *c);
+/* The call with this work id waits for a link that delivers (B21). Its member is then not silent.
+ */
+void chain_note_progress(struct chain *c, uint64_t id);
 /* True while a change is under way that this head has ordered under a permit which is void now. */
 bool chain_has_void_changes(const struct chain *c);
 

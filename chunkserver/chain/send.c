@@ -286,6 +286,13 @@ static void progress_tick(struct chain *c, struct chain_shard *s, unsigned membe
         m->progress_ms = c->now_ms;
 }
 
+void chain_note_progress(struct chain *c, uint64_t id)
+{
+    const struct chain_action *a = map_get(&c->actions, id);
+    if (a && a->kind == ACTION_FORWARD && a->epoch == a->shard->epoch)
+        a->shard->members[a->member].progress_ms = c->now_ms;
+}
+
 /* Ends a hold-off and resends. Errors of earlier forwards are ignored from now on. */
 static void hold_off_lift(struct chain *c, struct chain_shard *s, unsigned member)
 {

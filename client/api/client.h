@@ -10,8 +10,8 @@
  *     arguments are borrowed until it returns.
  *   - `status` is 0 or a negated enum err. err_errno() maps it for FUSE.
  *   - An operation ends within deadline_ms, with the status of its last try (-ERR_TIMEOUT,
- *     -ERR_UNAVAILABLE ...). Only lock waits, replica jobs and flushes that make progress take
- *     longer.
+ *     -ERR_UNAVAILABLE ...). Only lock waits, replica jobs, and reads and flushes that make
+ *     progress take longer.
  *   - A metadata change takes effect exactly once. If the session is lost between request and
  *     reply, the change ends with -ERR_IO and may or may not have happened (R23).
  *   - An acknowledged change can still be lost with the session or with this process. client_fsync

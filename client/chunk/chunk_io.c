@@ -20,7 +20,7 @@ enum {
     PAUSE_MAX_MS = 500,
     AVOID_MS = 2000,     /* a replica that failed is asked last for so long */
     LOOK_MS = 500,       /* a request is late after that: its server may be down in a newer table */
-    READ_LATE_MS = 5000, /* the server lives, but its disk may hang: another replica is asked */
+    READ_LATE_MS = 5000, /* without progress: the disk may hang, so another replica is asked */
 };
 
 /* A wait for a newer table. It cannot be cancelled, so it may outlive its operation. */
@@ -339,10 +339,32 @@ static void encode(struct chunk_io *io, struct wire_shardref shard, struct bytes
     UNREACHABLE("chunk io %d", io->kind);
 }
 
+/* B21: the time on the link does not count. Later tries get no more time, so that all end (P6). */
+static void on_progress(void *arg)
+{
+    struct chunk_io *io = arg;
+    uint64_t now_ms = loop_now_ms();
+    if (io->tries <= COPIES_MAX)
+        io->deadline_ms += now_ms - io->moved_ms;
+    io->moved_ms = now_ms;
+    if (io->progress)
+        io->progress(io);
+}
+
+/* A reader of a cold chunk may be fetching k parts, and the client sees none of that progress. */
+static uint64_t deadline_of_try(const struct chunk_io *io)
+{
+    uint64_t late_ms = loop_now_ms() + READ_LATE_MS * (io->cold.layout != 0 ? io->tries + 1ul : 1);
+    return io->kind == CHUNK_IO_READ && late_ms < io->deadline_ms ? late_ms : io->deadline_ms;
+}
+
 static void call(struct chunk_io *io, struct chunk_peer *peer, struct wire_shardref shard)
 {
     struct bytes body = {0};
-    struct rpc_call_options options = {.deadline_ms = io->deadline_ms};
+    struct rpc_call_options options = {.deadline_ms = deadline_of_try(io),
+                                       .is_patient = true,
+                                       .progress = on_progress,
+                                       .bulk_bytes = (uint32_t)load_bytes(io)};
     const struct client_file *f = file_find(io->c, io->inode);
     /* Read again for each try: more may have been acknowledged, and lost, since the last one. */
     io->known_length = f ? chunk_map_length(file_map(f), io->id.index, io->id.generation) : 0;
@@ -352,29 +374,14 @@ static void call(struct chunk_io *io, struct chunk_peer *peer, struct wire_shard
         io->c->counters.data_repeats++;
     io->state = CHUNK_IO_CALLING;
     io->target = peer->target;
+    io->epoch = shard.epoch;
     peer->flying_bytes += load_bytes(io);
     io->rpc_id = rpc_call(peer->rpc, &options, on_reply, io);
-    io->called_ms = loop_now_ms();
+    io->called_ms = io->moved_ms = loop_now_ms();
     list_append(&io->c->peers->calling, &io->node);
     if (!loop_timer_is_running(&io->c->peers->timer))
         loop_timer_start_ms(&io->c->peers->timer, LOOK_MS);
     bytes_release(&body);
-}
-
-/* True if all readable replicas were asked and none has good data. */
-static bool nowhere(const struct chunk_io *io, const struct chain_view *chain)
-{
-    unsigned useless = 0;
-    for (unsigned i = 0; i < chain->reader_count; i++) {
-        bool found = false;
-        for (unsigned k = 0; k < io->bad_count; k++)
-            found = found || io->bad[k] == chain->reader[i];
-        for (unsigned k = 0; k < io->lost_count; k++)
-            found = found || io->lost[k] == chain->reader[i];
-        useless += found;
-    }
-    return useless == chain->reader_count ||
-           (io->cold.layout != 0 && useless >= 2); /* each has asked all parts */
 }
 
 /* True if the file has moved and no file has its old number of copies any more. An earlier open
@@ -443,7 +450,7 @@ static void attempt(struct chunk_io *io)
         pause_io(io, -ERR_UNAVAILABLE);
         return;
     }
-    if (io->kind == CHUNK_IO_READ && nowhere(io, &chain)) {
+    if (io->kind == CHUNK_IO_READ && chunk_peer_is_none_left(io, &chain)) {
         end(io, io->bad_count ? -ERR_CORRUPT : -ERR_LOST_CHUNK);
         return;
     }
@@ -501,6 +508,9 @@ static bool may_answer(const struct chunk_io *io, uint64_t unused)
     const struct target *target = shard_table_target(table, io->target);
     if (!target || target->state != TARGET_UP)
         return false;
+    if (io->kind == CHUNK_IO_WRITE && io->epoch != chain.epoch &&
+        rpc_call_is_held(chunk_peer_find(io->c, io->target)->rpc, io->rpc_id))
+        return false; /* its data would travel only to be refused */
     if (!goes_to_reader(io))
         return chain.insync_count > 0 && chain.member[0] == io->target;
     for (unsigned i = 0; i < chain.reader_count; i++)
@@ -535,11 +545,6 @@ static void look_through(struct client *c, may_stay_fn *may_stay, uint64_t than)
     }
 }
 
-static bool is_in_time(const struct chunk_io *io, uint64_t since_ms)
-{
-    return io->kind != CHUNK_IO_READ || io->called_ms >= since_ms;
-}
-
 static bool is_elsewhere(const struct chunk_io *io, uint64_t target)
 {
     return !goes_to_reader(io) || io->target != target;
@@ -569,7 +574,6 @@ void chunk_io_look(void *arg)
     const struct chunk_io *oldest = CONTAINER_OF(calling->next, struct chunk_io, node);
     if (now_ms >= oldest->called_ms + LOOK_MS)
         client_tell_late(c, table_of(oldest), shard_of(oldest));
-    look_through(c, is_in_time, now_ms - READ_LATE_MS);
 }
 
 void chunk_io_cancel(struct chunk_io *io)

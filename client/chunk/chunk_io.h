@@ -8,8 +8,9 @@
  *                   head
  *   NEVER           final
  * A try has no time limit (B7). A write ends with its reply, the end of its connection, a newer
- * table or its deadline. A read goes to another member if its server is silent or late. A thaw goes
- * to one reader, once (F1). On the client's loop. */
+ * table or its deadline. A read goes to another member if its server is silent, or if it makes no
+ * progress for 5 s. Progress on a slow link postpones the deadline (B21). A thaw goes to one
+ * reader, once (F1). On the client's loop. */
 #ifndef CAIRN_CLIENT_CHUNK_CHUNK_IO_H
 #define CAIRN_CLIENT_CHUNK_CHUNK_IO_H
 
@@ -48,6 +49,7 @@ struct chunk_io {
     bool keeps_damage;
     unsigned turn; /* THAW: chooses the reader */
     chunk_io_fn *done;
+    void (*progress)(struct chunk_io *io); /* as rpc_progress_fn; may be NULL */
     uint64_t deadline_ms; /* of the enclosing call; 0 = the operation has its own */
     uint64_t since_epoch; /* of a sync: of the oldest write it is for. -ERR_FORGOTTEN when that may
                              have been lost since (P1) */
@@ -68,15 +70,16 @@ struct chunk_io {
     enum chunk_io_state state;
     struct list node;             /* in chunk_peers.calling */
     uint64_t began_us, called_ms; /* the operation; its present try */
+    uint64_t moved_ms;            /* when that try last made progress */
     struct bytes crcs;            /* WRITE */
     uint64_t session, op;
     uint64_t pause_ms;
     uint64_t rpc_id;
-    uint64_t table_version; /* that the present try is made with */
-    uint64_t forgot_epoch;  /* of the chain in that table */
-    uint64_t first_epoch;   /* of the chain at the first try */
-    uint32_t target;        /* asked now */
-    uint32_t known_length;  /* chunk_map_length when it was */
+    uint64_t table_version;       /* that the present try is made with */
+    uint64_t epoch, forgot_epoch; /* of the chain in that table */
+    uint64_t first_epoch;         /* of the chain at the first try */
+    uint32_t target;              /* asked now */
+    uint32_t known_length;        /* chunk_map_length when it was */
     struct table_wait *wait;
     int last_status;
     unsigned tries;
@@ -131,6 +134,8 @@ struct chunk_peer *chunk_peer_find(struct client *c, uint32_t target);
 /* Any member of a cold shard can read its chunks. The first reader is the one that has the bytes,
  * and needs no other; a few more follow. */
 struct chain_view chunk_peer_cold_readers(const struct chunk_io *io, uint32_t shard);
+/* True if all readable replicas were asked and none has good data. */
+bool chunk_peer_is_none_left(const struct chunk_io *io, const struct chain_view *chain);
 /* A member to read from that is none of the excluded ones; 0 = none is left. The choice is stable
  * per MiB of a file, for the servers' page caches, unless the load differs by several requests. */
 uint32_t chunk_peer_choose(struct client *c, const uint32_t *members, unsigned count,

@@ -149,6 +149,16 @@ static bool is_in(const uint32_t *ids, unsigned count, uint32_t id)
     return false;
 }
 
+bool chunk_peer_is_none_left(const struct chunk_io *io, const struct chain_view *chain)
+{
+    unsigned useless = 0;
+    for (unsigned i = 0; i < chain->reader_count; i++)
+        useless += is_in(io->bad, io->bad_count, chain->reader[i]) ||
+                   is_in(io->lost, io->lost_count, chain->reader[i]);
+    return useless == chain->reader_count ||
+           (io->cold.layout != 0 && useless >= 2); /* each has asked all parts */
+}
+
 static uint64_t load_of(struct client *c, uint32_t target, uint64_t now_ms)
 {
     const struct chunk_peer *peer = chunk_peer_find(c, target);

@@ -134,7 +134,7 @@ struct file_data {
     struct chunk_states *chunks; /* of the inode's `writes`, which outlive this struct */
     uint64_t fail_floor;         /* lowest offset of a write that failed; UINT64_MAX = none */
     uint64_t write_count;        /* writes accepted so far */
-    uint64_t moved_ms;           /* when one was acknowledged last */
+    uint64_t moved_ms;           /* when one last made progress */
     uint64_t stalled_ms;         /* since when unsent data waits for a session; 0 = it does not */
 
     /* flush.c */

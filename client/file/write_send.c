@@ -83,16 +83,25 @@ void write_room_wait(struct client_data *data, client_done_fn *done, void *arg,
     }
 }
 
+/* Files that wait for capacity take turns. If `has_moved`, they are all nearer to theirs (B21). */
+static void give_turns(struct client_data *data, bool has_moved)
+{
+    struct list round;
+    uint64_t now_ms = loop_now_ms();
+    list_take_all(&round, &data->senders);
+    while (!list_empty(&round)) {
+        struct file_data *fd = CONTAINER_OF(round.next, struct file_data, sender_node);
+        list_remove(&fd->sender_node);
+        if (has_moved)
+            fd->moved_ms = now_ms;
+        write_send(fd);
+    }
+}
+
 void write_send_others(struct client_data *data)
 {
     give_room(data);
-    struct list round;
-    list_take_all(&round, &data->senders);
-    while (!list_empty(&round)) {
-        struct list *node = round.next;
-        list_remove(node);
-        write_send(CONTAINER_OF(node, struct file_data, sender_node));
-    }
+    give_turns(data, false);
 }
 
 /* ---- the end of a request ---- */
@@ -181,6 +190,7 @@ static void request_end(struct write_request *r, int status)
     read_ahead_drop(fd, offset, offset + r->io.length);
     free_request(r);
     window_tidy(w);
+    give_turns(data, status == 0); /* first, or busy files would keep the capacity */
     write_send(fd);
     flush_resume(fd);
     file_drop(f);
@@ -200,6 +210,11 @@ static void on_written(struct chunk_io *io, int status)
     struct write_request *r = CONTAINER_OF(io, struct write_request, io);
     account(r, false);
     request_end(r, status == 0 && has_met_remains(r) ? -ERR_LOST_CHUNK : status);
+}
+
+static void on_progress(struct chunk_io *io)
+{
+    CONTAINER_OF(io, struct write_request, io)->window->fd->moved_ms = loop_now_ms();
 }
 
 /* ---- a new request ---- */
@@ -238,6 +253,7 @@ static void start_request(struct write_request *r)
         .length = (uint32_t)(last->offset + last->size - first->offset),
         .deadline_ms = f->is_promised ? queue_deadline() : 0,
         .done = on_written,
+        .progress = on_progress,
     };
     r->io.flags = place.exists ? 0 : CHUNK_WRITE_CREATE;
     if (fd->sync_next)

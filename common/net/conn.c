@@ -175,6 +175,7 @@ static bool write_some(struct conn *conn)
         if (size < 0)
             break;
         send_queue_advance(&conn->queue, (uint64_t)size);
+        conn->written_bytes += (uint64_t)size;
         conn->sent_ms = loop_tick_ms(conn->loop);
         if ((uint64_t)size < asked)
             break; /* the socket is full: the next try would only return EAGAIN */
@@ -223,6 +224,17 @@ const struct uuid *conn_client(const struct conn *conn)
 uint64_t conn_queued_bytes(const struct conn *conn)
 {
     return conn->queue.bytes;
+}
+
+uint64_t conn_total_bytes(const struct conn *conn)
+{
+    return conn->written_bytes + conn->queue.bytes;
+}
+
+uint64_t conn_taken_bytes(const struct conn *conn)
+{
+    uint64_t waiting = sock_unacked_bytes(conn_fd(conn)); /* with the overhead of TLS */
+    return conn->written_bytes > waiting ? conn->written_bytes - waiting : 0;
 }
 
 /* ---- time-outs: one lazy timer per connection, so the hot path only notes the time ---- */

@@ -80,6 +80,12 @@ void conn_settle(struct conn *conn, bool in_clear);
 /* The id of the client whose key the peer has proved; all zero for a server's key. */
 const struct uuid *conn_client(const struct conn *conn);
 uint64_t conn_queued_bytes(const struct conn *conn);
+/* Bytes of all frames that were ever queued. */
+uint64_t conn_total_bytes(const struct conn *conn);
+/* About how many of these the peer's kernel has acknowledged. Asks the kernel. */
+uint64_t conn_taken_bytes(const struct conn *conn);
+/* True if a frame's header is here, and its rest is not. Yields when its first bytes came. */
+bool conn_is_receiving(const struct conn *conn, uint64_t *ret_request_id, uint64_t *ret_began_ms);
 /* Bytes of a frame that was admitted and has not been handed out yet. */
 uint64_t conn_admitted(const struct conn *conn);
 /* True if the connection was closed because the other host timed out or was unreachable. */

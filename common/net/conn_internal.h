@@ -42,6 +42,7 @@ struct conn {
     uint64_t heard_ms, sent_ms;
 
     struct send_queue queue;
+    uint64_t written_bytes; /* that have left it */
     int close_status;
     char close_why[120];
 

@@ -35,6 +35,15 @@ bool conn_receive_partial(const struct conn *conn, uint64_t *ret_started_ms, uin
     return true;
 }
 
+bool conn_is_receiving(const struct conn *conn, uint64_t *ret_request_id, uint64_t *ret_began_ms)
+{
+    if (!conn->in.is_active)
+        return false;
+    *ret_request_id = conn->in.header.request_id;
+    *ret_began_ms = conn->frame_started_ms;
+    return true;
+}
+
 uint64_t conn_admitted(const struct conn *conn)
 {
     if (!conn->is_open)

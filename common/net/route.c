@@ -48,7 +48,7 @@ struct race {
 
 static bool is_waiting(const struct rpc_peer *peer)
 {
-    return peer->sent.count + peer->waiting.count > 0;
+    return peer->sent.count + peer->held.count + peer->waiting.count > 0;
 }
 
 static void tell(struct route *route, enum rpc_route_event event)
@@ -280,8 +280,10 @@ static void on_look(void *arg)
     if (now_ms >= route->looked_ms + LOOK_MS + ASK_MS)
         route->since_ms = now_ms;
     route->looked_ms = now_ms;
-    if (peer->state == PEER_UP)
+    if (peer->state == PEER_UP) {
         (void)look_at_socket(route, now_ms);
+        flow_look(peer, now_ms);
+    }
     uint64_t silent_ms = now_ms - last_sign_ms(route);
     if (silent_ms < ASK_MS)
         route->is_asked = route->is_told = false;

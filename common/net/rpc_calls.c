@@ -12,7 +12,8 @@
 
 enum {
     SLOTS_FIRST = 64,
-    SWEEP_MIN_MS = 4, /* a deadline is reported at most this much late; one sweep serves many */
+    SWEEP_MIN_MS = 4,    /* a deadline is reported at most this much late; one sweep serves many */
+    BULK_MIN = 64 << 10, /* 50 ms at 10 Mbit/s; a program usually waits for a smaller call */
 };
 
 /* ---- slots and queues: linked by index, for the array moves when it grows ---- */
@@ -74,6 +75,8 @@ static struct call_queue *queue_of(struct rpc_peer *peer, enum call_state state)
     switch (state) {
     case CALL_WAITING:
         return &peer->waiting;
+    case CALL_HELD:
+        return &peer->held;
     case CALL_SENT:
         return &peer->sent;
     case CALL_REFUSED:
@@ -84,7 +87,20 @@ static struct call_queue *queue_of(struct rpc_peer *peer, enum call_state state)
     UNREACHABLE("call slot in state %d", (int)state);
 }
 
-/* ---- frames that wait for the connection ---- */
+const struct call_slot *calls_find_sent(const struct rpc_peer *peer, uint64_t id)
+{
+    uint32_t index = slot_of(peer, id);
+    return index != NO_SLOT && peer->slots[index].state == CALL_SENT ? &peer->slots[index] : NULL;
+}
+
+static void move_to(struct rpc_peer *peer, uint32_t index, enum call_state state)
+{
+    queue_remove(peer, queue_of(peer, peer->slots[index].state), index);
+    peer->slots[index].state = state;
+    queue_add(peer, queue_of(peer, state), index);
+}
+
+/* ---- frames that wait for the connection, or for room ---- */
 
 static struct waiting_frame *frame_keep(struct rpc_peer *peer, const struct rpc_call_options *o)
 {
@@ -122,6 +138,10 @@ static void free_slot(struct rpc_peer *peer, uint32_t index)
 {
     struct call_slot *slot = &peer->slots[index];
     queue_remove(peer, queue_of(peer, slot->state), index);
+    if (slot->state == CALL_SENT)
+        peer->flow.flying_bytes -= slot->bulk_bytes;
+    if (peer->held.count > 0)
+        loop_defer_schedule(&peer->release);
     frame_free(peer, slot->frame);
     slot->frame = NULL;
     slot->state = CALL_FREE;
@@ -191,6 +211,9 @@ static void on_deadline(void *arg)
     char why[sizeof peer->problem + 64];
     peer_enter(peer);
     uint64_t next_ms = sweep(peer, &peer->sent, "did not answer in time", now_ms);
+    uint64_t held_ms = sweep(peer, &peer->held, "did not answer earlier calls in time", now_ms);
+    if (held_ms < next_ms)
+        next_ms = held_ms;
     (void)snprintf(why, sizeof why, "is not connected%s%s", peer->problem[0] ? ": " : "",
                    peer->problem);
     uint64_t waiting_ms = sweep(peer, &peer->waiting, why, now_ms);
@@ -240,6 +263,7 @@ void calls_on_reply(struct rpc_peer *peer, struct conn_message *message)
     uint32_t index = slot_of(peer, message->header.request_id);
     if (index == NO_SLOT || peer->slots[index].state != CALL_SENT)
         return; /* cancelled or timed out meanwhile */
+    flow_on_reply(&peer->flow, &peer->slots[index], message->header.status == 0);
     struct rpc_reply reply;
     if (message->header.status != 0) {
         char detail[240], leader[128];
@@ -267,22 +291,43 @@ void calls_on_reply(struct rpc_peer *peer, struct conn_message *message)
 
 /* ---- calls ---- */
 
+static bool must_hold(const struct rpc_peer *peer, const struct call_slot *slot)
+{
+    return slot->bulk_bytes > 0 && (peer->held.count > 0 || !flow_has_room(&peer->flow));
+}
+
+/* False if the connection is closed. */
+static bool send_kept(struct rpc_peer *peer, uint32_t index)
+{
+    struct call_slot *slot = &peer->slots[index];
+    struct waiting_frame *frame = slot->frame;
+    if (!peer_send_frame(peer, id_of(peer, index), frame->code,
+                         slice_of(frame->body->data, frame->body_size), frame->payload,
+                         frame->payload_count))
+        return false;
+    frame_free(peer, frame);
+    slot->frame = NULL;
+    move_to(peer, index, CALL_SENT);
+    flow_on_sent(peer, slot);
+    return true;
+}
+
 void calls_send_waiting(struct rpc_peer *peer)
 {
     while (peer->waiting.first != NO_SLOT) {
-        uint32_t index = peer->waiting.first;
-        struct call_slot *slot = &peer->slots[index];
-        struct waiting_frame *frame = slot->frame;
-        if (!peer_send_frame(peer, id_of(peer, index), frame->code,
-                             slice_of(frame->body->data, frame->body_size), frame->payload,
-                             frame->payload_count))
+        if (must_hold(peer, &peer->slots[peer->waiting.first]))
+            move_to(peer, peer->waiting.first, CALL_HELD);
+        else if (!send_kept(peer, peer->waiting.first))
             return;
-        frame_free(peer, frame);
-        slot->frame = NULL;
-        queue_remove(peer, &peer->waiting, index);
-        slot->state = CALL_SENT;
-        queue_add(peer, &peer->sent, index);
     }
+}
+
+static void on_release(void *arg)
+{
+    struct rpc_peer *peer = arg;
+    while (peer->held.first != NO_SLOT && flow_has_room(&peer->flow))
+        if (!send_kept(peer, peer->held.first))
+            return;
 }
 
 static bool is_full(const struct rpc_peer *peer, const struct rpc_call_options *o)
@@ -290,6 +335,11 @@ static bool is_full(const struct rpc_peer *peer, const struct rpc_call_options *
     uint64_t size =
         FRAME_HEADER_SIZE + o->body.size + net_slices_size(o->payload, o->payload_count);
     return rpc_peer_queued_bytes(peer) + size > peer->options.queued_bytes_max;
+}
+
+uint64_t rpc_call_patience_ms(const struct rpc_call_options *options, uint64_t now_ms)
+{
+    return options->is_patient && options->deadline_ms > now_ms ? options->deadline_ms - now_ms : 0;
 }
 
 uint64_t rpc_call(struct rpc_peer *peer, const struct rpc_call_options *options, rpc_reply_fn *fn,
@@ -305,16 +355,24 @@ uint64_t rpc_call(struct rpc_peer *peer, const struct rpc_call_options *options,
     peer->free_slot = slot->next;
     slot->fn = fn;
     slot->arg = arg;
+    slot->progress = options->progress;
+    slot->called_ms = loop_now_ms();
     slot->deadline_ms = options->deadline_ms;
+    slot->patience_ms = rpc_call_patience_ms(options, slot->called_ms);
+    slot->bulk_bytes = options->bulk_bytes >= BULK_MIN ? options->bulk_bytes : 0;
     uint64_t id = id_of(peer, index);
-    if (peer->sent.count + peer->waiting.count >= peer->options.calls_max ||
+    if (peer->sent.count + peer->held.count + peer->waiting.count >= peer->options.calls_max ||
         is_full(peer, options)) {
         slot->state = CALL_REFUSED;
         loop_defer_schedule(&peer->refuse);
+    } else if (peer->state == PEER_UP && must_hold(peer, slot)) {
+        slot->state = CALL_HELD;
+        slot->frame = frame_keep(peer, options);
     } else if (peer->state == PEER_UP &&
                peer_send_frame(peer, id, options->code, options->body, options->payload,
                                options->payload_count)) {
         slot->state = CALL_SENT;
+        flow_on_sent(peer, slot);
     } else {
         slot->state = CALL_WAITING;
         slot->frame = frame_keep(peer, options);
@@ -339,6 +397,12 @@ bool rpc_cancel(struct rpc_peer *peer, uint64_t call_id)
     return true;
 }
 
+bool rpc_call_is_held(const struct rpc_peer *peer, uint64_t call_id)
+{
+    uint32_t index = slot_of(peer, call_id);
+    return index != NO_SLOT && peer->slots[index].state == CALL_HELD;
+}
+
 int rpc_peer_send(struct rpc_peer *peer, const struct rpc_call_options *options)
 {
     CHECK_OBJ(peer, RPC_PEER_MAGIC);
@@ -359,7 +423,7 @@ int rpc_peer_send(struct rpc_peer *peer, const struct rpc_call_options *options)
 
 unsigned rpc_peer_call_count(const struct rpc_peer *peer)
 {
-    return peer->sent.count + peer->waiting.count + peer->refused.count;
+    return peer->sent.count + peer->held.count + peer->waiting.count + peer->refused.count;
 }
 
 uint64_t rpc_peer_queued_bytes(const struct rpc_peer *peer)
@@ -378,10 +442,11 @@ static void on_refuse(void *arg)
 void calls_init(struct rpc_peer *peer)
 {
     peer->free_slot = NO_SLOT;
-    peer->sent = peer->waiting = peer->refused =
+    peer->sent = peer->held = peer->waiting = peer->refused =
         (struct call_queue){.first = NO_SLOT, .last = NO_SLOT};
     loop_timer_init(&peer->deadline_timer, peer->loop, on_deadline, peer);
     loop_defer_init(&peer->refuse, peer->loop, on_refuse, peer);
+    loop_defer_init(&peer->release, peer->loop, on_release, peer);
 }
 
 void calls_release(struct rpc_peer *peer)
@@ -389,5 +454,6 @@ void calls_release(struct rpc_peer *peer)
     CHECK(rpc_peer_call_count(peer) == 0);
     loop_timer_stop(&peer->deadline_timer);
     loop_defer_cancel(&peer->refuse);
+    loop_defer_cancel(&peer->release);
     free(peer->slots);
 }

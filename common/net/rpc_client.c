@@ -114,12 +114,14 @@ void peer_down(struct rpc_peer *peer, int status, const char *why)
         peer->options.state(peer->options.arg, peer, false, text);
     /* Callers rely on this: after -ERR_CLOSED the request may have run, after the others it has
      * not. */
-    if (was_up)
+    if (was_up) {
         calls_fail(peer, &peer->sent, -ERR_CLOSED, text);
-    else if (status == -ERR_WRONG_CLUSTER || status == -ERR_CONFIG)
+        calls_fail(peer, &peer->held, -ERR_CLOSED, text);
+    } else if (status == -ERR_WRONG_CLUSTER || status == -ERR_CONFIG) {
         calls_fail(peer, &peer->waiting, status, text);
-    else
+    } else {
         calls_fail(peer, &peer->waiting, -ERR_UNREACHABLE, text);
+    }
     (void)peer_leave(peer);
 }
 
@@ -160,6 +162,7 @@ static void on_up(struct rpc_peer *peer, const struct msg_hello_r *hello)
     if (!peer->route.via[0]) /* a relay may have led to another address (B19) */
         peer->route.node = hello->node;
     peer->state = PEER_UP;
+    flow_init(&peer->flow);
     peer->failures = 0;
     peer->calls_second = false; /* next time the server may know the new key */
     if (peer->options.identity->tls)
@@ -444,6 +447,7 @@ void rpc_peer_destroy(struct rpc_peer *peer)
     route_release(&peer->route);
     clear_state(peer);
     calls_fail(peer, &peer->sent, -ERR_CANCELLED, "the connection is being shut down");
+    calls_fail(peer, &peer->held, -ERR_CANCELLED, "the connection is being shut down");
     calls_fail(peer, &peer->waiting, -ERR_CANCELLED, "the connection is being shut down");
     calls_fail(peer, &peer->refused, -ERR_LIMIT, "too much is waiting to be sent");
     (void)peer_leave(peer);

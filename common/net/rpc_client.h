@@ -2,7 +2,8 @@
  * needed and reconnects by itself. Everything happens on the loop's thread.
  *
  * Calls and one-way frames reach the server in the order they were made, as long as the connection
- * lives. When it breaks, every call sent on it ends with -ERR_CLOSED (the server may or may not
+ * lives. Only bulk calls may be overtaken: they wait for room on the link (flow.h).
+ * When it breaks, every call sent or held on it ends with -ERR_CLOSED (the server may or may not
  * have run it); calls made while there is no connection wait for the next attempt to connect and
  * end with -ERR_UNREACHABLE when it fails. Nothing is ever sent twice by itself: repeating is the
  * caller's business (rpc_leader.h does it for the metaservers).
@@ -123,21 +124,34 @@ struct rpc_peer *rpc_peer_try(struct loop *loop, const struct rpc_peer_options *
  * pace their attempts themselves. */
 void rpc_peer_hurry(struct rpc_peer *peer);
 
+/* Tells that a slow call makes progress (flow.h), several times a second. `arg` is that of the
+ * call. It may only note the time: it must not make or cancel calls. */
+typedef void rpc_progress_fn(void *arg);
+
 struct rpc_call_options {
     uint16_t code;
     struct slice body;               /* copied */
     const struct net_slice *payload; /* references are taken; may be NULL */
     unsigned payload_count;          /* up to NET_SLICES_MAX, FRAME_PAYLOAD_MAX bytes in all */
-    uint64_t deadline_ms; /* loop_now_ms() at which -ERR_TIMEOUT is due (up to 5 ms late);
-                             0 = none: the call ends with its connection */
+    uint64_t deadline_ms;      /* loop_now_ms() at which -ERR_TIMEOUT is due (up to 5 ms late);
+                                  0 = none: the call ends with its connection */
+    bool is_patient;           /* B21: each progress gives the call its whole time again */
+    rpc_progress_fn *progress; /* may be NULL */
+    /* The data that the request or its reply carries, if other calls may overtake this one; else 0.
+     * From 64 KiB on that makes it a bulk call (B20). */
+    uint32_t bulk_bytes;
 };
 
+/* The time that progress gives a call that is made now; 0 = none. */
+uint64_t rpc_call_patience_ms(const struct rpc_call_options *options, uint64_t now_ms);
 /* Returns the call's id, never 0. Every failure, -ERR_LIMIT too, comes through the callback. */
 uint64_t rpc_call(struct rpc_peer *peer, const struct rpc_call_options *options, rpc_reply_fn *fn,
                   void *arg);
 /* The callback of the call will not come any more. The request may have been or may still be sent;
  * its answer is ignored. False when there is no such call (answered, unknown). */
 bool rpc_cancel(struct rpc_peer *peer, uint64_t call_id);
+/* True while a bulk call waits for room. If it is cancelled now, it is never sent. */
+bool rpc_call_is_held(const struct rpc_peer *peer, uint64_t call_id);
 /* A one-way frame (options->deadline_ms is ignored). 0, -ERR_LIMIT when the queue is full, or
  * -ERR_CLOSED while there is no connection: then nothing is kept, and an attempt to connect is
  * started. 0 does not mean that it will arrive. */

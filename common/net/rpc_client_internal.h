@@ -1,9 +1,10 @@
-/* The inside of an rpc peer, shared by rpc_client.c, rpc_calls.c and route.c. */
+/* The inside of an rpc peer, shared by rpc_client.c, rpc_calls.c, flow.c and route.c. */
 #ifndef CAIRN_NET_RPC_CLIENT_INTERNAL_H
 #define CAIRN_NET_RPC_CLIENT_INTERNAL_H
 
 #include "common/base/prng.h"
 #include "common/net/conn.h"
+#include "common/net/flow.h"
 #include "common/net/rpc_client.h"
 #include "common/net/sock.h"
 #include "common/net/route.h"
@@ -13,6 +14,7 @@ enum { RPC_PEER_MAGIC = 0x72707072, NO_SLOT = UINT32_MAX };
 enum call_state {
     CALL_FREE,
     CALL_WAITING, /* for a connection; its frame is kept here */
+    CALL_HELD,    /* a bulk call that waits for room in the window; its frame is kept, too */
     CALL_SENT,
     CALL_REFUSED, /* over a limit; its callback comes at the end of the iteration */
 };
@@ -32,10 +34,15 @@ struct call_slot {
     uint32_t generation;
     uint32_t next,
         previous; /* in the queue of its state, in the order of the calls; or free list */
-    uint64_t deadline_ms;
+    uint64_t called_ms, deadline_ms;
+    uint64_t patience_ms; /* the time that progress gives it; 0 = none */
+    uint32_t bulk_bytes;  /* 0: it is no bulk call */
+    /* When it was sent: the time, conn_total_bytes with its frame, and flow.completed_bytes. */
+    uint64_t sent_ms, end_bytes, completed_bytes;
     rpc_reply_fn *fn;
+    rpc_progress_fn *progress;
     void *arg;
-    struct waiting_frame *frame; /* CALL_WAITING only */
+    struct waiting_frame *frame; /* CALL_WAITING and CALL_HELD only */
 };
 
 struct call_queue {
@@ -79,10 +86,12 @@ struct rpc_peer {
 
     struct call_slot *slots;
     uint32_t slot_count, free_slot;
-    struct call_queue sent, waiting, refused;
+    struct call_queue sent, held, waiting, refused;
     uint64_t waiting_bytes;
     struct loop_timer deadline_timer;
     struct loop_defer refuse;
+    struct flow flow;
+    struct loop_defer release; /* sends held calls */
 };
 
 /* Keeps the struct alive until peer_leave, even if a callback destroys the peer. */
@@ -105,6 +114,8 @@ bool peer_send_frame(struct rpc_peer *peer, uint64_t request_id, uint16_t code, 
 void calls_init(struct rpc_peer *peer);
 void calls_release(struct rpc_peer *peer);
 void calls_on_reply(struct rpc_peer *peer, struct conn_message *message);
+/* NULL unless the call with this id is in flight. */
+const struct call_slot *calls_find_sent(const struct rpc_peer *peer, uint64_t id);
 /* Sends what waited for the connection. */
 void calls_send_waiting(struct rpc_peer *peer);
 /* Ends all calls that are in this queue now. Calls made meanwhile stay. */

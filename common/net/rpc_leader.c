@@ -138,10 +138,18 @@ static void on_try_reply(void *arg, struct rpc_reply *reply)
     (void)leader_leave(leader);
 }
 
+static void on_try_progress(void *arg)
+{
+    struct leader_call *call = arg;
+    if (call->patience_ms != 0 && call->tries == 1) /* P6: the number of tries has no limit */
+        call->deadline_ms = loop_now_ms() + call->patience_ms;
+}
+
 void leader_send_try(struct leader_call *call, struct leader_server *server)
 {
     CHECK(call->try_id == 0);
-    struct rpc_call_options options = {.code = call->code, .body = bytes_slice(&call->body)};
+    struct rpc_call_options options = {
+        .code = call->code, .body = bytes_slice(&call->body), .progress = on_try_progress};
     call->server = server;
     call->tries++;
     rpc_peer_hurry(server->peer); /* leader_find.c paces the attempts */
@@ -228,6 +236,7 @@ uint64_t rpc_leader_call(struct rpc_leader *leader, const struct rpc_call_option
     call->server = NULL;
     call->tries = 0;
     call->deadline_ms = options->deadline_ms;
+    call->patience_ms = rpc_call_patience_ms(options, loop_now_ms());
     call->code = options->code;
     call->fn = fn;
     call->arg = arg;

@@ -54,11 +54,10 @@ struct rpc_leader *rpc_leader_create(struct loop *loop, const struct rpc_leader_
 /* Calls still unanswered end with -ERR_CANCELLED from inside this function. */
 void rpc_leader_destroy(struct rpc_leader *leader);
 
-/* As rpc_call; payloads are not supported (payload_count 0) and deadline_ms is required. The
- * callback gets status 0, the leader's own error (is_remote), -ERR_TIMEOUT with a detail that lists
- * every address and its last problem ("127.0.0.1:7001 connection refused; ..."),
- * -ERR_CLOSED for a call that may not be repeated and whose fate is unknown, -ERR_LIMIT, or
- * -ERR_CANCELLED. */
+/* As rpc_call; payloads, `progress` and bulk_bytes are not supported, and deadline_ms is required.
+ * The callback gets status 0, the leader's own error (is_remote), -ERR_TIMEOUT with a detail that
+ * lists every address and its last problem ("127.0.0.1:7001 connection refused; ..."), -ERR_CLOSED
+ * for a call that may not be repeated and whose fate is unknown, -ERR_LIMIT, or -ERR_CANCELLED. */
 uint64_t rpc_leader_call(struct rpc_leader *leader, const struct rpc_call_options *options,
                          rpc_reply_fn *fn, void *arg);
 /* As rpc_cancel. */

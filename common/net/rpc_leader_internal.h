@@ -28,7 +28,7 @@ struct leader_call {
     uint64_t try_id;              /* of the peer's call under way, 0 = waiting */
     struct leader_server *server; /* of that try */
     unsigned tries;               /* so far */
-    uint64_t deadline_ms;
+    uint64_t deadline_ms, patience_ms;
     uint16_t code;
     struct bytes body; /* its space is kept for the next call */
     rpc_reply_fn *fn;

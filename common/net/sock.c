@@ -306,11 +306,16 @@ int sock_toward(const char *there, struct sock_address *ret_here)
     return is_there ? 0 : -ERR_UNREACHABLE;
 }
 
-void sock_abort(int fd)
+uint64_t sock_unacked_bytes(int fd)
 {
     int waiting = 0;
+    return ioctl(fd, SIOCOUTQ, &waiting) == 0 && waiting > 0 ? (uint64_t)waiting : 0;
+}
+
+void sock_abort(int fd)
+{
     struct linger now = {.l_onoff = 1, .l_linger = 0};
-    if (ioctl(fd, SIOCOUTQ, &waiting) == 0 && waiting > 0)
+    if (sock_unacked_bytes(fd) > 0)
         (void)setsockopt(fd, SOL_SOCKET, SO_LINGER, &now, sizeof now);
 }
 

@@ -52,5 +52,7 @@ int sock_toward(const char *there, struct sock_address *ret_here);
 /* Call it before close: the kernel then discards the bytes that the peer has not acknowledged. Else
  * it keeps sending them, and an old request may arrive after a newer one. */
 void sock_abort(int fd);
+/* Bytes that were written, and that the peer has not acknowledged; 0 after an error. */
+uint64_t sock_unacked_bytes(int fd);
 
 #endif

@@ -13,7 +13,7 @@ enum {
     PROPOSALS_MAX = 16384,    /* waiting for their turn or for the commit; beyond: -ERR_BUSY */
     PROPOSAL_SIZE_MAX = FRAME_BODY_MAX / 4, /* heartbeats wait behind it */
     SNAPSHOT_PIECE_SIZE = 1 << 20,
-    SNAPSHOT_PIECE_MS = 5000, /* for one piece */
+    SNAPSHOT_PIECE_MS = 5000, /* for one piece, without progress */
     SERVED_MAX = 3,           /* checkpoints that others fetch at a time */
     STRANGERS_MAX = 8,
 };

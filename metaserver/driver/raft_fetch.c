@@ -199,7 +199,8 @@ static void ask_piece(void *arg)
     encode_snapshot_fetch(&body, &m);
     struct rpc_call_options call = {.code = MSG_snapshot_fetch,
                                     .body = bytes_slice(&body),
-                                    .deadline_ms = loop_now_ms() + SNAPSHOT_PIECE_MS};
+                                    .deadline_ms = loop_now_ms() + SNAPSHOT_PIECE_MS,
+                                    .is_patient = true};
     f->next_us += (uint64_t)m.length * 1000000 / rate;
     f->call = rpc_call(f->rpc, &call, on_piece, f);
     bytes_release(&body);
@@ -234,8 +235,7 @@ void raft_fetch_start(struct raft_driver *d, uint32_t from, uint64_t index, uint
                                        .node = from,
                                        .table_version = o->table_version,
                                        .arg = o->arg,
-                                       .connect_timeout_ms = 1000,
-                                       .stall_timeout_ms = 3000};
+                                       .connect_timeout_ms = 1000};
     f->rpc = rpc_peer_create(o->loop, &options);
     uint64_t now = loop_now_ms(), at = d->fetch_at_ms > now ? d->fetch_at_ms : now;
     f->begun_ms = f->progress_ms = at;

@@ -1,6 +1,7 @@
 /* Gets a window of one part. It asks those that should have the part itself, and then as many of
  * the others as the worst row needs. A source that is late does not count, so that a disk that
- * hangs delays a read only once, by HEDGE_MS. */
+ * hangs delays a read only once, by HEDGE_MS. One that makes progress on a slow link is not late:
+ * asking others would multiply the load (B21). */
 #include <stdlib.h>
 #include <string.h>
 
@@ -38,6 +39,7 @@ struct ask {
     struct source source;
     struct cold cold;
     bool is_own, is_late;
+    uint64_t moved_ms;   /* when it last made progress; 0 = never */
     enum part_need need; /* of an own part */
     int status;
     struct work work;
@@ -273,6 +275,19 @@ static void on_reply(void *arg, struct rpc_reply *reply)
     submit(a->fetch, &a->work);
 }
 
+static void on_progress(void *arg)
+{
+    struct ask *a = arg;
+    a->moved_ms = loop_now_ms();
+}
+
+static bool call_source(struct ask *a, uint16_t code)
+{
+    struct rpc_call_options options = {
+        .code = code, .progress = on_progress, .bulk_bytes = a->blocks.count * BLOCK_SIZE};
+    return peers_call_with(a->cs, a->source.target, options, on_reply, a);
+}
+
 static bool call_member(struct fetch *f, struct ask *a)
 {
     struct msg_part_read m = {
@@ -287,7 +302,7 @@ static bool call_member(struct fetch *f, struct ask *a)
         return false;
     bytes_clear(&f->cs->body);
     encode_part_read(&f->cs->body, &m);
-    return peers_call(f->cs, a->source.target, MSG_part_read, NULL, on_reply, a);
+    return call_source(a, MSG_part_read);
 }
 
 /* False if the window lies behind the chunk's end, or the target is unknown. */
@@ -314,7 +329,7 @@ static bool call_replica(struct fetch *f, struct ask *a)
                                .length = a->blocks.count * BLOCK_SIZE};
     bytes_clear(&f->cs->body);
     encode_chunk_read(&f->cs->body, &m);
-    return peers_call(f->cs, o->replica, MSG_chunk_read, NULL, on_reply, a);
+    return call_source(a, MSG_chunk_read);
 }
 
 static void ask_start(struct fetch *f, struct source source)
@@ -380,8 +395,11 @@ static void advance(struct fetch *f)
 static void on_hedge(void *arg)
 {
     struct fetch *f = arg;
-    LIST_EACH_OF(struct ask, a, &f->asks, node)
-        a->is_late = true;
+    LIST_EACH_OF(struct ask, a, &f->asks, node) {
+        a->is_late = a->is_late || loop_now_ms() >= a->moved_ms + HEDGE_MS;
+        if (!a->is_late)
+            loop_timer_start_ms(&f->hedge, HEDGE_MS);
+    }
     advance(f);
 }
 

@@ -192,8 +192,10 @@ static void ask_rows(struct fill *f)
     struct bytes body = {0};
     encode_cold_list(&body, &(struct msg_cold_list){
                                 .layout = f->layout, .shard = f->shard, .after = f->pass->after});
-    struct rpc_call_options options = {
-        .code = MSG_cold_list, .body = bytes_slice(&body), .deadline_ms = loop_now_ms() + LIST_MS};
+    struct rpc_call_options options = {.code = MSG_cold_list,
+                                       .body = bytes_slice(&body),
+                                       .deadline_ms = loop_now_ms() + LIST_MS,
+                                       .is_patient = true};
     (void)rpc_leader_call(f->cs->leader, &options, on_rows, f);
     bytes_release(&body);
 }

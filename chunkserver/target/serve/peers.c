@@ -230,7 +230,13 @@ static void on_reply(void *arg, struct rpc_reply *reply)
     driver_done(cs, &call->action);
 }
 
-/* cs->body holds the request. */
+static void on_progress(void *arg)
+{
+    const struct call *call = arg;
+    chain_note_progress(call->cs->driver.chain, call->action.done.id);
+}
+
+/* cs->body holds the request. Forwards keep their order, and overtake the blocks of resyncs. */
 static void call_send(struct chunkserver *cs, const struct chain_work *w, uint16_t code,
                       struct buf *payload, uint32_t payload_size)
 {
@@ -252,7 +258,9 @@ static void call_send(struct chunkserver *cs, const struct chain_work *w, uint16
     struct rpc_call_options options = {.code = code,
                                        .body = bytes_slice(&cs->body),
                                        .payload = &part,
-                                       .payload_count = payload && payload_size ? 1 : 0};
+                                       .payload_count = payload && payload_size ? 1 : 0,
+                                       .progress = on_progress,
+                                       .bulk_bytes = code == MSG_resync_write ? payload_size : 0};
     (void)rpc_call(peer->rpc, &options, on_reply, call);
 }
 
@@ -420,19 +428,27 @@ void peers_send_blocks(struct store_action *take_action)
     a->action.release(&a->action);
 }
 
-bool peers_call(struct chunkserver *cs, uint32_t target, uint16_t code,
-                const struct net_slice *payload, rpc_reply_fn *fn, void *arg)
+bool peers_call_with(struct chunkserver *cs, uint32_t target, struct rpc_call_options options,
+                     rpc_reply_fn *fn, void *arg)
 {
     struct peer *peer = peer_get(cs, target);
     if (!peer)
         return false;
-    struct rpc_call_options options = {.code = code,
-                                       .body = bytes_slice(&cs->body),
-                                       .payload = payload,
-                                       .payload_count = payload ? 1 : 0,
-                                       .deadline_ms = loop_now_ms() + REPAIR_MS};
+    options.body = bytes_slice(&cs->body);
+    options.deadline_ms = loop_now_ms() + REPAIR_MS;
+    options.is_patient = true;
     (void)rpc_call(peer->rpc, &options, fn, arg);
     return true;
+}
+
+bool peers_call(struct chunkserver *cs, uint32_t target, uint16_t code,
+                const struct net_slice *payload, rpc_reply_fn *fn, void *arg)
+{
+    struct rpc_call_options options = {.code = code,
+                                       .payload = payload,
+                                       .payload_count = payload ? 1 : 0,
+                                       .bulk_bytes = payload ? payload->size : 0};
+    return peers_call_with(cs, target, options, fn, arg);
 }
 
 bool peers_offer(struct chunkserver *cs, uint32_t target, const struct msg_stray_offer *m,

@@ -86,9 +86,13 @@ void lacking_told(struct chunkserver *cs, uint64_t end);
 void peers_start(struct chunkserver *cs, const struct chain_work *item);
 /* Sends resync_write for blocks that a worker has read. */
 void peers_send_blocks(struct store_action *take_action);
-/* Sends the request in cs->body, with a time limit of REPAIR_MS. False: unknown target. */
+/* Sends the request in cs->body, which fails after REPAIR_MS without progress. False: unknown
+ * target. */
 bool peers_call(struct chunkserver *cs, uint32_t target, uint16_t code,
                 const struct net_slice *payload, rpc_reply_fn *fn, void *arg);
+/* The same, with all options but the body and the deadline. */
+bool peers_call_with(struct chunkserver *cs, uint32_t target, struct rpc_call_options options,
+                     rpc_reply_fn *fn, void *arg);
 /* Asks `target` for verified blocks; fn as rpc_reply_fn. False: no such target now. */
 bool peers_repair_read(struct chunkserver *cs, uint32_t target, const struct chunk_id *id,
                        const struct wire_shardref *shard, uint32_t offset, uint32_t length,

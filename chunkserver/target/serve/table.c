@@ -167,7 +167,8 @@ void table_refresh(struct chunkserver *cs)
     encode_shard_table(&body, &m);
     struct rpc_call_options options = {.code = MSG_shard_table,
                                        .body = bytes_slice(&body),
-                                       .deadline_ms = loop_now_ms() + FETCH_DEADLINE_MS};
+                                       .deadline_ms = loop_now_ms() + FETCH_DEADLINE_MS,
+                                       .is_patient = true};
     f->fetching = true;
     (void)rpc_leader_call(cs->leader, &options, on_table, cs);
     bytes_release(&body);

@@ -1,6 +1,7 @@
 # Unit tests of common/net.
 %C%_test_common_net_files = \
     %D%/fixture.c %D%/fixture.h \
+    %D%/test_flow.c \
     %D%/test_hostile.c \
     %D%/test_key.c \
     %D%/test_leader.c \
