@@ -14,11 +14,13 @@
 
 enum {
     TRIED_MAX = 8,
-    QUICK_MS = 300,       /* a probe within this time is never slow */
-    TIMES = 10,           /* nor is one within this multiple of the median */
-    LIMIT_MAX_MS = 1000,  /* a higher limit means that all are slow, or the leader is */
-    PAUSE_MS = 2000,      /* between trials, which add load to a busy server (B9) */
-    FRESH_MS = 3000,      /* a result is valid this long; an accuser has waited 4 s */
+    TRIED_AGAIN_MAX = 3, /* for a slow server: so many probes are quick also at 10 Mbit/s */
+    QUICK_MS = 300,      /* a probe within this time is never slow */
+    TIMES = 10,          /* nor is one within this multiple of the median */
+    LIMIT_MAX_MS = 1000, /* a higher limit means that all are slow, or the leader is */
+    PAUSE_MS = 2000,     /* between trials, which add load to a busy server (B9) */
+    BLIND_MAX = 4,   /* trials without a verdict, each of which but the first doubles that pause */
+    FRESH_MS = 3000, /* a result is valid this long; an accuser has waited 4 s */
     AGAIN_MIN_MS = 60000, /* until a slow server is probed again; it doubles (B5) */
     AGAIN_MAX_MS = 3600000,
     DISK_MS = 100,               /* a disk is slow above this latency and TIMES the median, */
@@ -142,7 +144,7 @@ static void note(struct trial *trial, unsigned i, bool is_slow)
 
 static bool is_back(const struct trial *trial, unsigned i)
 {
-    return trial->tried[i].took_ms <= trial->limit_ms;
+    return trial->tried[i].took_ms <= (trial->limit_ms ? trial->limit_ms : QUICK_MS);
 }
 
 static int compare(const void *a, const void *b)
@@ -151,13 +153,25 @@ static int compare(const void *a, const void *b)
     return *x < *y ? -1 : *x > *y;
 }
 
-/* The time in ms above which a probe is slow. 0: none came back, or all are slow. */
+/* True if the probe does not cross the leader's link. */
+static bool is_local(const struct trial *trial, unsigned i)
+{
+    const struct target *t = target_of(trial, i);
+    const char *own = raft_driver_peer_address(trial->m->driver, (uint32_t)trial->m->options.id);
+    const char *end = strrchr(own, ':');
+    return t && end && strncmp(t->address, own, (size_t)(end - own) + 1) == 0;
+}
+
+/* The time in ms above which a probe is slow. 0: none came back, or all are slow. A server on the
+ * leader's machine is no measure: beside it, a slow link of the leader makes all others look slow
+ * (B22).
+ */
 static uint32_t limit_of(const struct trial *trial)
 {
     uint32_t took[TRIED_MAX];
     unsigned back = 0;
     for (unsigned i = 0; i < trial->count; i++)
-        if (trial->tried[i].took_ms != NOT_BACK)
+        if (trial->tried[i].took_ms != NOT_BACK && (trial->count == 1 || !is_local(trial, i)))
             took[back++] = trial->tried[i].took_ms;
     if (back == 0)
         return 0;
@@ -212,8 +226,10 @@ static void on_timer(void *arg)
         loop_timer_start_ms(&trial->timer, trial->limit_ms);
         return;
     }
+    unsigned *blind = &trial->m->blind_trials;
+    *blind = trial->limit_ms != 0 ? 0 : *blind + (*blind < BLIND_MAX);
     bool is_open = has_open_verdict(trial);
-    for (unsigned i = 0; trial->limit_ms && i < trial->count; i++)
+    for (unsigned i = 0; i < trial->count; i++)
         if (is_back(trial, i) || (trial->tried[i].leg_count > 1 && !is_open))
             note(trial, i, !is_back(trial, i));
     trial_end(trial);
@@ -233,8 +249,9 @@ static void add(struct trial *trial, const struct target *t)
         .trial = trial, .target = t->id, .took_ms = NOT_BACK, .incarnation = t->incarnation};
 }
 
-/* Probes these targets, and a varying choice of others for comparison. */
-static void trial_begin(struct metaserver *m, const uint32_t *targets, unsigned count)
+/* Probes these targets, and a varying choice of others for comparison, up to `most` in all. */
+static void trial_begin(struct metaserver *m, const uint32_t *targets, unsigned count,
+                        unsigned most)
 {
     const struct shard_table *t = fs_shard_table(m->fs);
     struct trial *trial = xcalloc(1, sizeof *trial);
@@ -246,7 +263,7 @@ static void trial_begin(struct metaserver *m, const uint32_t *targets, unsigned 
         add(trial, shard_table_target(t, targets[i]));
     for (unsigned i = 0; i < t->target_count; i++) {
         const struct target *other = &t->targets[(m->tried_ms + i) % t->target_count];
-        if (!other->aside)
+        if (!other->aside && trial->count < most)
             add(trial, other);
     }
     loop_timer_start_ms(&trial->timer, QUICK_MS);
@@ -265,8 +282,10 @@ void slow_on_late(struct metaserver *m, struct rpc_request *take_request)
     }
     struct chain_view chain = shard_table_chain(fs_shard_table(m->fs), late.layout, late.shard);
     rpc_answer(take_request, MESSAGE_OF(done_r, &done));
-    if (!m->trial && chain.insync_count > 0 && loop_now_ms() >= m->tried_ms + PAUSE_MS)
-        trial_begin(m, chain.member, chain.insync_count);
+    /* Where all links are slow, requests are always late, and trials would fill the leader's. */
+    uint64_t pause_ms = (uint64_t)PAUSE_MS << (m->blind_trials > 0 ? m->blind_trials - 1 : 0);
+    if (!m->trial && chain.insync_count > 0 && loop_now_ms() >= m->tried_ms + pause_ms)
+        trial_begin(m, chain.member, chain.insync_count, TRIED_MAX);
 }
 
 static bool is_quick(const struct metaserver *m, uint32_t target)
@@ -281,7 +300,7 @@ bool slow_may_accuse(struct metaserver *m, uint32_t reporter, uint32_t target)
     if (is_quick(m, reporter) && is_quick(m, target))
         return true;
     if (!m->trial && loop_now_ms() >= m->tried_ms + PAUSE_MS)
-        trial_begin(m, both, 2);
+        trial_begin(m, both, 2, TRIED_MAX);
     return false;
 }
 
@@ -376,7 +395,7 @@ void slow_tick(struct metaserver *m)
         }
         if (!m->trial && h->pace == PACE_SLOW && now_ms >= h->again_ms &&
             now_ms >= m->tried_ms + PAUSE_MS)
-            trial_begin(m, &t->targets[i].id, 1);
+            trial_begin(m, &t->targets[i].id, 1, TRIED_AGAIN_MAX);
     }
 }
 

@@ -125,6 +125,7 @@ struct metaserver {
     struct plan *plan;
     struct trial *trial; /* slow.c: the running probe, or NULL; and when the last one began */
     uint64_t tried_ms;
+    unsigned blind_trials; /* in a row, in which all servers were slow */
     struct jobs *jobs;
     struct copies *copies;
     unsigned commands_under_way; /* of the planner */
