@@ -33,9 +33,11 @@ tests_sim_sim_cluster_SOURCES = \
     %D%/disasters.c %D%/disasters.h \
     %D%/drill.c %D%/drill.h \
     %D%/drills_cold.c \
+    %D%/drills_links.c \
     %D%/drills_loss.c \
     %D%/faults.c %D%/faults.h \
     %D%/fill.c \
+    %D%/links.c %D%/links.h \
     %D%/main.c \
     %D%/model.c %D%/model.h \
     %D%/mount.c %D%/mount.h \

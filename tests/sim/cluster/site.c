@@ -8,6 +8,7 @@
 #include <stdio.h>
 
 #include "common/base/xalloc.h"
+#include "tests/sim/cluster/links.h"
 #include "tests/sim/cluster/operator.h"
 #include "tests/sim/cluster/probe.h"
 #include "tests/sim/cluster/rows.h"
@@ -280,6 +281,7 @@ static struct host *make_host(const char *name)
 {
     struct host *h = host_create(name, SYSTEM_BYTES);
     h->wall_offset_us = site.admin ? site.admin->wall_offset_us + (int64_t)world_below(SECOND) : 0;
+    h->link_mbit = links_draw_mbit(name[0] == 's');
     files_write(h, "/etc/cairn/key", slice_str(KEY));
     files_make_directory(h, "/var/lib/cairn");
     return h;

@@ -1,6 +1,7 @@
 #include "config.h"
 #include "tests/sim/cluster/story.h"
 
+#include "tests/sim/cluster/links.h"
 #include "tests/sim/cluster/rows.h"
 #include "tests/sim/cluster/verdict.h"
 #include "tests/sim/cluster/workload.h"
@@ -25,6 +26,7 @@ void story_storm(void *arg)
 {
     const struct story *story = arg;
     site_found(false);
+    links_saturate();
     rows_draw();
     uint64_t eras = world_one_in(2) && rows_has_any(disasters) ? world_between(2, 3) : 1;
     for (uint64_t n = 1; n <= eras; n++) {

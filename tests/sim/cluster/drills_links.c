@@ -1,0 +1,105 @@
+/* Drills on links of 10 Mbit/s (B20, B21): transfers that last longer than every time limit must
+ * succeed, and carry each byte once. */
+#include "config.h"
+
+#include <stdio.h>
+
+#include "tests/sim/cluster/drill.h"
+#include "tests/sim/cluster/links.h"
+#include "tests/sim/cluster/watch.h"
+
+enum { SLOW_MBIT = 10 };
+
+static void slow_servers(void)
+{
+    for (unsigned i = 0; i < site.server_count; i++)
+        site.servers[i]->host->link_mbit = SLOW_MBIT;
+}
+
+/* More than a client keeps in flight, and than the link carries within a deadline. */
+static void tool_on_a_slow_link(void)
+{
+    site.admin->link_mbit = SLOW_MBIT / 2; /* it shares its line */
+    links_copy_in(110, MIB);
+    links_copy_out(110, MIB);
+}
+
+static void mount_on_a_slow_link(void)
+{
+    struct sample s = sample_put("d/f", 20 * MIB);
+    site.clients[0]->host->link_mbit = SLOW_MBIT;
+    struct meter meter = meter_begin(site.clients[0]->host);
+    sample_check(&s);
+    struct handle handle = sample_open(&s, OPEN_WRITE);
+    for (uint64_t at = 0; at < s.size; at += MIB)
+        EXPECT(sample_write(&s, handle, at, MIB) == 0);
+    EXPECT(sample_sync(handle) == 0);
+    sample_close(handle);
+    meter_judge(&meter, 2 * s.size, "a read and a write");
+}
+
+/* A report of a silent successor would count as soon as the load ends. */
+static void chains_on_slow_links(void)
+{
+    world_sleep_us(5 * SECOND);
+    slow_servers();
+    uint64_t version = watch.table.version;
+    links_copy_in(40, MIB);
+    EXPECT(!health_says("SLOW"));
+    for (unsigned i = 0; i < site.server_count; i++)
+        site.servers[i]->host->link_mbit = 0;
+    world_sleep_us(MINUTE);
+    EXPECT(watch.table.version == version);
+}
+
+static struct sample put_numbered(unsigned number, uint64_t size)
+{
+    char path[NAME_SIZE];
+    (void)snprintf(path, sizeof path, "d/f%u", number);
+    return sample_put(path, size);
+}
+
+/* Writes to the shards that are in sync again share the link with the resync of the others. */
+static void resync_on_slow_links(void)
+{
+    enum { SMALL = 8, LARGE = 64 };
+    struct machine *away = site.servers[1];
+    struct sample small[SMALL];
+    for (unsigned i = 0; i < SMALL; i++)
+        small[i] = put_numbered(i, BLOCK_SIZE);
+    server_leaves(away);
+    world_sleep_us(10 * SECOND);
+    for (unsigned i = 0; i < LARGE; i++)
+        (void)put_numbered(SMALL + i, MIB);
+    slow_servers();
+    struct meter meter = meter_begin(away->host);
+    server_returns(away);
+    for (unsigned i = 0; !watch_can_spare(site.servers[0], NULL); i = (i + 1) % SMALL) {
+        uint64_t begun_us = world_now_us();
+        struct handle handle = sample_open(&small[i], OPEN_WRITE);
+        EXPECT(sample_write(&small[i], handle, 0, BLOCK_SIZE) == 0 && sample_sync(handle) == 0);
+        sample_close(handle);
+        EXPECT(world_now_us() - begun_us < 8 * SECOND && begun_us < meter.begun_us + 2 * MINUTE);
+        world_sleep_us(SECOND);
+    }
+    meter_judge(&meter, LARGE * MIB, "a resync");
+}
+
+static void cold_parts_on_slow_links(void)
+{
+    struct sample s = sample_put("d/f", 24 * MIB);
+    slow_servers();
+    cool_all();
+    EXPECT(parts_of(s.inode).count == 6);
+    server_leaves(site.servers[1]);
+    world_sleep_us(10 * SECOND);
+    struct meter meter = meter_begin(site.clients[0]->host);
+    sample_check(&s);
+    meter_judge(&meter, s.size, "a degraded read");
+}
+
+const struct drill link_drills[] = {
+    DRILL(tool_on_a_slow_link, 2, 1, 1),      DRILL(mount_on_a_slow_link, 2, 1, 2),
+    DRILL(chains_on_slow_links, 3, 2, 3),     DRILL(resync_on_slow_links, 2, 1, 2),
+    DRILL(cold_parts_on_slow_links, 3, 2, 2), {NULL, NULL, {0}},
+};
