@@ -62,7 +62,7 @@ static struct sample put_numbered(unsigned number, uint64_t size)
 /* Writes to the shards that are in sync again share the link with the resync of the others. */
 static void resync_on_slow_links(void)
 {
-    enum { SMALL = 8, LARGE = 64 };
+    enum { SMALL = 8, LARGE = 112 };
     struct machine *away = site.servers[1];
     struct sample small[SMALL];
     for (unsigned i = 0; i < SMALL; i++)
@@ -79,7 +79,7 @@ static void resync_on_slow_links(void)
         struct handle handle = sample_open(&small[i], OPEN_WRITE);
         EXPECT(sample_write(&small[i], handle, 0, BLOCK_SIZE) == 0 && sample_sync(handle) == 0);
         sample_close(handle);
-        EXPECT(world_now_us() - begun_us < 8 * SECOND && begun_us < meter.begun_us + 2 * MINUTE);
+        EXPECT(world_now_us() - begun_us < 8 * SECOND && begun_us < meter.begun_us + 3 * MINUTE);
         world_sleep_us(SECOND);
     }
     meter_judge(&meter, LARGE * MIB, "a resync");
