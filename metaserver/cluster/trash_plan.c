@@ -7,9 +7,10 @@ enum {
     /* The first of them keeps a small trash: deletes that are under way may be enough. After the
      * last the disks are full of other things, and writers must hear it. */
     VAIN_ROUNDS_MAX = 3,
-    QUIET_MS = 10000,     /* without a refusal for so long, their count begins anew */
-    NEW_BYTES = 16 << 20, /* so much more trash, or less, is worth another wait */
-    REST_FACTOR = 10,     /* walks that find nothing take a tenth of the leader's time at most */
+    QUIET_MS = 10000,        /* without a refusal for so long, their count begins anew */
+    NEW_BYTES = 16 << 20,    /* so much more trash, or less, is worth another wait */
+    LARGE_PURGE_PARTS = 100, /* of the disks: ten such waits free as much as a round would */
+    REST_FACTOR = 10,        /* walks that find nothing take a tenth of the leader's time at most */
 };
 
 static bool has_refusal(const struct trash_sight *s)
@@ -35,6 +36,41 @@ static void await_deletes(struct trash_plan *p)
     p->garbage_done = UINT64_MAX;
 }
 
+static struct trash_usage usage_of(const struct trash_sight *s)
+{
+    struct trash_usage u = {.trash = s->bytes, .is_urgent = s->is_blocked || has_refusal(s)};
+    for (unsigned i = 0; i < s->disk_count; i++) {
+        u.used += s->disks[i].figures.bytes_used;
+        u.total += s->disks[i].figures.bytes_total;
+    }
+    return u;
+}
+
+/* T8: the deletes of a purge may end the shortage. But steady purges must not stop the rounds, so
+ * each further wait needs a smaller trash, and progress. A writer or a repair needs much of it. */
+static bool is_purge_worth_a_wait(const struct trash_plan *p)
+{
+    const struct trash_usage *now = &p->usage, *then = &p->usage_awaited;
+    if (!p->has_awaited_purge)
+        return now->trash + NEW_BYTES <= p->bytes_peak;
+    if (now->trash + NEW_BYTES > then->trash)
+        return false;
+    bool is_large = then->trash - now->trash >= now->total / LARGE_PURGE_PARTS;
+    return is_large || (!now->is_urgent && now->used + NEW_BYTES <= then->used);
+}
+
+/* True if it has replaced the round by that wait. */
+static bool await_purge(struct trash_plan *p)
+{
+    if (p->was_for_names || !is_purge_worth_a_wait(p))
+        return false;
+    p->has_awaited_purge = true;
+    p->usage_awaited = p->usage;
+    trash_round_release(&p->round);
+    await_deletes(p);
+    return true;
+}
+
 /* Names and disks take turns. A writer that waits goes first, and ends a rest. */
 static void look(struct trash_plan *p, const struct trash_sight *s)
 {
@@ -47,14 +83,8 @@ static void look(struct trash_plan *p, const struct trash_sight *s)
         p->has_awaited_purge = false;
         return;
     }
-    /* T8: the deletes of a purge may end the shortage. Steady purges must not stop the rounds. */
-    p->has_awaited_purge =
-        !p->has_awaited_purge && !p->was_for_names && p->bytes_peak >= s->bytes + NEW_BYTES;
-    if (p->has_awaited_purge) {
-        trash_round_release(&p->round);
-        await_deletes(p);
+    if (await_purge(p))
         return;
-    }
     p->phase = TRASH_TALLYING;
     p->begun_ms = s->now_ms;
     p->bytes_seen = s->bytes;
@@ -64,6 +94,7 @@ static void look(struct trash_plan *p, const struct trash_sight *s)
 static void end_round(struct trash_plan *p, uint64_t now_ms)
 {
     bool may_help = p->round.helps || p->had_garbage;
+    p->has_awaited_purge = p->has_awaited_purge && p->was_for_names;
     if (p->is_for_writer)
         p->vain_rounds = p->round.suffices ? 0 : may_help ? p->vain_rounds + 1 : VAIN_ROUNDS_MAX;
     trash_round_release(&p->round);
@@ -77,6 +108,8 @@ static void end_round(struct trash_plan *p, uint64_t now_ms)
 
 void trash_plan_walked(struct trash_plan *p, uint64_t now_ms)
 {
+    if (p->phase == TRASH_TALLYING && await_purge(p)) /* one has begun during the walk */
+        return;
     enum trash_verdict verdict = p->phase == TRASH_TALLYING
                                      ? trash_round_decide(&p->round, p->vain_rounds > 0)
                                      : TRASH_KEEP_ALL;
@@ -127,6 +160,7 @@ void trash_plan_step(struct trash_plan *p, const struct trash_sight *s)
 {
     if (has_refusal(s))
         p->refused_ms = s->now_ms;
+    p->usage = usage_of(s);
     p->bytes_seen = s->bytes < p->bytes_seen ? s->bytes : p->bytes_seen;
     p->bytes_peak = s->bytes > p->bytes_peak ? s->bytes : p->bytes_peak;
     if (s->now_ms >= p->refused_ms + QUIET_MS)

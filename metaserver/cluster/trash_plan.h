@@ -27,6 +27,12 @@ struct trash_sight {
     unsigned disk_count;
 };
 
+/* A sight in short: bytes of the trash, and of all disks. */
+struct trash_usage {
+    uint64_t trash, used, total;
+    bool is_urgent; /* a writer or a repair waits for space */
+};
+
 /* Start with zeros, and end with trash_round_release of `round`. */
 struct trash_plan {
     /* The results of trash_plan_step. */
@@ -45,7 +51,8 @@ struct trash_plan {
     unsigned vain_rounds;            /* in a row, that gave a writer less than it needs */
     uint64_t refused_ms, bytes_seen;
     uint64_t bytes_peak;    /* of the trash, since the deletes that were last awaited */
-    bool has_awaited_purge; /* in place of the last round */
+    bool has_awaited_purge; /* since the last round for disks */
+    struct trash_usage usage, usage_awaited; /* at the last step; when that wait began */
 };
 /* The caller has carried out all that `round` has chosen so far. */
 void trash_plan_step(struct trash_plan *plan, const struct trash_sight *sight);

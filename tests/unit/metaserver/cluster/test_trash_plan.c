@@ -12,7 +12,8 @@ static struct world {
     uint64_t live, deleting, foreign, size; /* bytes */
     uint64_t delete_rate;                   /* a second */
     uint64_t meta_needs;                    /* free bytes, on the same disk */
-    bool has_refused;
+    uint64_t evicted;
+    bool has_refused, is_walk_slow;
 } w;
 
 static void begin(uint64_t live, uint64_t trash)
@@ -51,9 +52,10 @@ static void run(unsigned seconds)
         s.disks = &disk;
         s.disk_count = 1;
         trash_plan_step(&w.plan, &s);
-        uint64_t purged = walk();
+        uint64_t purged = w.is_walk_slow ? 0 : walk();
         uint64_t deleted = w.deleting < w.delete_rate ? w.deleting : w.delete_rate;
         w.deleting += purged - deleted;
+        w.evicted += purged;
         w.sight.bytes -= purged;
         w.sight.garbage_made += purged;
         w.sight.garbage_done += deleted;
@@ -150,16 +152,69 @@ static void a_purge_costs_no_other_trash(void)
     }
 }
 
+/* T8: the purge outlasts several waits. Its deletes fall behind, or it frees space slowly. */
+static void a_long_purge_costs_no_other_trash(void)
+{
+    for (unsigned refuses = 0; refuses < 2; refuses++) {
+        uint64_t step = refuses ? 5 * GIB : GIB / 2;
+        begin(80 * GIB, 800 * GIB);
+        run(1);
+        w.live += 90 * GIB;
+        w.has_refused = refuses;
+        while (w.sight.bytes > 500 * GIB) {
+            purge(step);
+            run(1);
+        }
+        w.has_refused = false;
+        run(1000);
+        CU_ASSERT(w.deleting == 0 && w.sight.bytes == 500 * GIB && w.evicted == 0);
+    }
+}
+
+static void a_purge_during_the_tally_costs_no_other_trash(void)
+{
+    begin(170 * GIB, 800 * GIB);
+    w.is_walk_slow = true;
+    run(1);
+    CU_ASSERT_EQUAL(w.plan.phase, TRASH_TALLYING);
+    purge(300 * GIB);
+    w.is_walk_slow = false;
+    run(1000);
+    CU_ASSERT(w.deleting == 0 && w.sight.bytes == 500 * GIB);
+}
+
+/* Writers take the space as fast as it is freed, or one of them waits for more. */
 static void steady_purges_do_not_stop_the_rounds(void)
+{
+    for (unsigned refuses = 0; refuses < 2; refuses++) {
+        begin(80 * GIB, 800 * GIB);
+        run(1);
+        w.live += 90 * GIB;
+        w.has_refused = refuses;
+        for (unsigned i = 0; i < 10; i++) {
+            purge(GIB / 2);
+            w.live += refuses ? 0 : GIB / 2;
+            run(1);
+        }
+        CU_ASSERT(w.evicted >= 90 * GIB);
+    }
+}
+
+/* A user who restores and removes a large file in turn frees nothing. */
+static void restores_do_not_stop_the_rounds(void)
 {
     begin(80 * GIB, 800 * GIB);
     run(1);
     w.live += 90 * GIB;
     for (unsigned i = 0; i < 10; i++) {
-        purge(GIB / 2);
+        w.sight.bytes -= 100 * GIB;
+        w.live += 100 * GIB;
+        run(1);
+        w.sight.bytes += 100 * GIB;
+        w.live -= 100 * GIB;
         run(1);
     }
-    CU_ASSERT(w.sight.bytes < 710 * GIB);
+    CU_ASSERT(w.evicted >= 90 * GIB);
 }
 
 static void stuck_deletes_do_not_stop_the_rounds(void)
@@ -261,19 +316,22 @@ static void names_go_only_for_a_database_that_grows(void)
     CU_ASSERT_EQUAL(names_max_after(60000, 4096), TRASH_NAMES_MAX);
 }
 
-#define TESTS(T)                                 \
-    T(trash_stays_while_there_is_room)           \
-    T(a_disk_that_others_fill_costs_no_trash)    \
-    T(the_largest_account_gives_way)             \
-    T(slow_deletes_cost_no_more_trash)           \
-    T(slow_sweeps_cost_no_more_trash)            \
-    T(a_purge_costs_no_other_trash)              \
-    T(steady_purges_do_not_stop_the_rounds)      \
-    T(stuck_deletes_do_not_stop_the_rounds)      \
-    T(a_refused_write_frees_space)               \
-    T(writers_hear_when_the_trash_is_not_enough) \
-    T(a_metaserver_on_the_disk_gets_its_room)    \
-    T(inodes_count_too)                          \
+#define TESTS(T)                                     \
+    T(trash_stays_while_there_is_room)               \
+    T(a_disk_that_others_fill_costs_no_trash)        \
+    T(the_largest_account_gives_way)                 \
+    T(slow_deletes_cost_no_more_trash)               \
+    T(slow_sweeps_cost_no_more_trash)                \
+    T(a_purge_costs_no_other_trash)                  \
+    T(a_long_purge_costs_no_other_trash)             \
+    T(a_purge_during_the_tally_costs_no_other_trash) \
+    T(restores_do_not_stop_the_rounds)               \
+    T(steady_purges_do_not_stop_the_rounds)          \
+    T(stuck_deletes_do_not_stop_the_rounds)          \
+    T(a_refused_write_frees_space)                   \
+    T(writers_hear_when_the_trash_is_not_enough)     \
+    T(a_metaserver_on_the_disk_gets_its_room)        \
+    T(inodes_count_too)                              \
     T(names_go_only_for_a_database_that_grows)
 #define T(name) {#name, name},
 static CU_TestInfo tests[] = {TESTS(T) CU_TEST_INFO_NULL};
