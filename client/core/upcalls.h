@@ -16,7 +16,7 @@ void session_end_for_good(struct client *c, int status, const char *why);
 
 /* ---- to ops/ ---- */
 
-/* A reply has come: opens that waited for the removal of their file continue. */
+/* A reply has come: opens that waited for the removal or the close of their file continue. */
 void opens_go_on(struct client *c);
 
 /* ---- to file/ ---- */

@@ -43,6 +43,7 @@ struct file_deleg {
     bool is_writing;
     int late;        /* the last write-out has run out of time, with this status */
     bool is_counted; /* the leader was told that it is open here */
+    bool is_closing; /* a request under way says that it is not */
 };
 
 /* Does what is due. May run calls, and may destroy it. */
@@ -258,6 +259,7 @@ static void ask(struct file_deleg *t, uint8_t mode, enum meta_call_kind kind,
 {
     struct meta_op *op = meta_op_new(t->c, finish, t);
     op->flags = file_find(t->c, t->inode) != NULL;
+    t->is_closing = op->flags == 0;
     encode_meta_claim(
         &op->call.body,
         &(struct msg_meta_claim){.inode = t->inode, .deleg_mode = mode, .is_open = op->flags != 0});
@@ -286,6 +288,7 @@ static void finish_giving_back(struct meta_op *op, int status, struct rpc_reply 
     (void)status, (void)reply; /* the request returns it, too */
     if (op->c->closing)
         return;
+    t->is_closing = false;
     list_append(&op->c->delegs.queued, &t->queued);
     claim_queued(op->c);
 }
@@ -298,6 +301,7 @@ static void finish_claim(struct meta_op *op, int status, struct rpc_reply *reply
     struct msg_meta_open_r r;
     if (c->closing && status != 0)
         return;
+    t->is_closing = false;
     /* The file may have been opened again since, or the leader has not got the request. */
     t->is_counted = op->flags != 0 || status == -ERR_TIMEOUT;
     claim_queued(c);
@@ -630,6 +634,12 @@ bool delegs_reopen(struct client_file *f)
         f->attr = *attr;
     (void)deleg_get(c, f->inode); /* it is used */
     return true;
+}
+
+bool delegs_is_closing(const struct client *c, uint64_t inode)
+{
+    const struct file_deleg *t = deleg_find(c, inode);
+    return t && t->is_closing && !c->closing;
 }
 
 void delegs_closed(const struct client_file *f)

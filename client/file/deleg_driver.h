@@ -38,6 +38,8 @@ bool delegs_reopen(struct client_file *f);
 /* `mode`: the mode in the reply to an open or create. `is_counted`: the leader still knows that the
  * file is open here. */
 void delegs_opened(struct client *c, uint64_t inode, uint8_t mode, bool is_counted);
+/* True while a request is under way that tells the leader that the file is closed here. */
+bool delegs_is_closing(const struct client *c, uint64_t inode);
 /* This mount no longer uses the file, which has left its inode. Tells the leader if no recall would
  * come. */
 void delegs_closed(const struct client_file *f);

@@ -158,12 +158,13 @@ static void finish_open(struct meta_op *op, int status, struct rpc_reply *reply)
     opening_end(o, status);
 }
 
-/* The leader takes a file that is removed here for closed, so an open must not overtake that. */
+/* The leader takes a file that is removed here for closed, so an open must not overtake that. Nor
+ * may it overtake the report of a close, which a reconnect can delay. */
 static void start_open(struct opening *o)
 {
     struct client *c = o->c;
     uint64_t inode = o->file->inode;
-    if (meta_is_removing(c, inode)) {
+    if (meta_is_removing(c, inode) || delegs_is_closing(c, inode)) {
         list_append(&c->opens_waiting, &o->node);
         return;
     }

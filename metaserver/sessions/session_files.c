@@ -169,14 +169,18 @@ int sessions_check_open(struct metaserver *m, uint64_t session, uint64_t inode,
 
 /* With its set of open files the client says that it holds no delegation. Under a new lease number
  * the leader therefore drops all that it knew. Else the set only adds, because the client may have
- * opened more files since it made the set. */
+ * opened more files since it made the set.
+ *
+ * Such opens may also have overtaken the set that drops. So the session counts as unlisted until it
+ * has sent another one, which it makes after the reply. */
 void session_take_set(struct metaserver *m, struct session_state *s,
                       const struct msg_session_alive *ask, uint64_t lease_number)
 {
     struct slice cursor = ask->open.raw;
     struct rec_inode_ref ref;
     unsigned proposed = 0;
-    if (s->may_hold || lease_number != s->lease_number) {
+    bool drops = s->may_hold || lease_number != s->lease_number;
+    if (drops) {
         s->may_hold = false;
         s->lease_number = lease_number;
         s->files_allowed = 0;
@@ -195,6 +199,6 @@ void session_take_set(struct metaserver *m, struct session_state *s,
         if (writes)
             delegs_recall_pin(m, ref.inode);
     }
-    s->reclaimed = true;
+    s->reclaimed = !drops;
     s->reconcile = true;
 }

@@ -80,7 +80,7 @@ struct fake_cluster {
     /* what was seen */
     unsigned writes, reads, changes, syncs, commits, setattrs, goodbyes, overlaps, crc_wrong,
         repeats;
-    bool refuses_claims; /* -ERR_BUSY */
+    bool refuses_claims, refuses_closes; /* -ERR_BUSY */
     unsigned claims, refused;
     uint8_t claimed;          /* enum deleg_mode, by the last claim */
     bool is_open;             /* the same */

@@ -49,7 +49,8 @@ static void on_claim(struct fake_cluster *k, struct rpc_request *req)
     DECODE(meta_claim, req);
     struct bytes body = {0};
     bool in_parts = k->recalls_early && r.deleg_mode != DELEG_MODE_NONE;
-    if (k->refuses_claims && r.deleg_mode != DELEG_MODE_NONE) {
+    if ((k->refuses_claims && r.deleg_mode != DELEG_MODE_NONE) ||
+        (k->refuses_closes && !r.is_open)) {
         k->refused++;
         rpc_reply_error(req, -ERR_BUSY, NULL, NULL);
         return;

@@ -289,6 +289,12 @@ bool delegs_reopen(struct client_file *f)
     return false;
 }
 
+bool delegs_is_closing(const struct client *c, uint64_t inode)
+{
+    (void)c, (void)inode;
+    return false;
+}
+
 void delegs_closed(const struct client_file *f)
 {
     (void)f;

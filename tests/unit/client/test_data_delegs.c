@@ -494,6 +494,33 @@ static void a_call_outwaits_no_full_leader(void)
     wait_behind_commit(-ERR_NO_SPACE, -ERR_TIMEOUT);
 }
 
+static void on_reopened(void *arg, int status, const struct client_opened *opened)
+{
+    if (status == 0)
+        df.handle = opened->handle;
+    data_on_done(arg, status);
+}
+
+/* During a reconnect the leader refuses the report of a close, and the mount sends it again. */
+static void an_open_overtakes_no_close(void)
+{
+    write_one();
+    uint64_t inode = client_handle_inode(df.handle);
+    client_release(df.handle);
+    df.cluster->refuses_closes = true;
+    df.cluster->recalled = inode;
+    for (unsigned waits = 0; df.cluster->refused == 0 && waits < WAITS_MAX; waits++)
+        data_sleep_ms(WAIT_MS);
+    data_begin();
+    client_open(df.client, &(struct client_caller){0}, inode, OPEN_READ, on_reopened, NULL);
+    data_sleep_ms(200);
+    CU_ASSERT_EQUAL(df.pending, 1);
+    df.cluster->refuses_closes = false;
+    CU_ASSERT_EQUAL(data_wait(), 0);
+    CU_ASSERT_EQUAL(data_read(0, 4096), 0);
+    client_release(df.handle);
+}
+
 #define TESTS(T)                               \
     T(a_tail_is_read_here_once)                \
     T(a_tail_is_never_stale)                   \
@@ -512,6 +539,7 @@ static void a_call_outwaits_no_full_leader(void)
     T(pages_end_with_the_file)                 \
     T(a_recall_before_the_chunks_counts)       \
     T(opens_again_without_asking)              \
+    T(an_open_overtakes_no_close)              \
     T(a_call_outwaits_no_endless_commit)       \
     T(a_call_outwaits_no_full_leader)          \
     T(a_waiting_read_ends_in_time)             \

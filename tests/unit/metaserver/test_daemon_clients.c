@@ -326,6 +326,8 @@ static void leased_and_recalled(void)
     CU_ASSERT_EQUAL(take_alive(&alive), 0);
     CU_ASSERT_FALSE(keeper_looks_up("nothing")->is_leased); /* it has not said its number */
     send_alive(&alive);
+    CU_ASSERT_EQUAL(take_alive(&alive), 0); /* the leader wants a second set */
+    send_alive(&alive);
     struct answer *a = keeper_looks_up("nothing");
     CU_ASSERT_TRUE(a->status == -ERR_NO_ENTRY && a->is_leased);
     CU_ASSERT_TRUE(keeper_looks_up("first")->is_leased);

@@ -1,4 +1,5 @@
-/* T7: a purge frees no file that a session has open, however the leader has learnt of that. */
+/* T7: a purge frees no file that a session has open, however the leader has learnt of that. Nor
+ * does a removal with the trash off. */
 #include "tests/unit/metaserver/daemon_fixture.h"
 
 static struct client_session user, remover;
@@ -65,6 +66,41 @@ static void told_after_the_removal(void)
     outlives_the_purge_until_it_is_closed(set.inode);
 }
 
+/* Sends a set that lists `inode`, or nothing for 0. Returns whether the leader wants another. */
+static bool tell_set(struct client_session *s, uint64_t inode, uint64_t *lease_number)
+{
+    struct bytes body = {0};
+    struct msg_session_alive_r r;
+    ENCODE(session_alive, &body, .session = s->id, .leased = *lease_number, .reclaim = 1,
+           .open = {.count = inode != 0, .items = &(struct rec_inode_ref){.inode = inode}});
+    CU_ASSERT_EQUAL_FATAL(DECODE(session_alive_r, ask(MSG_session_alive, &body), &r), 0);
+    *lease_number = r.leased;
+    return r.want_reclaim != 0;
+}
+
+/* The mount makes its set, and its create overtakes that. */
+static void opened_during_a_reconnect(void)
+{
+    struct client_session mount = {.keeps = 1};
+    uint64_t inode = 0, lease_number = 0;
+    CU_ASSERT_EQUAL(daemons_set_policy("trash_keep", "0s"), 0);
+    session_begin(&mount);
+    session_begin(&remover);
+    (void)tell_set(&mount, 0, &lease_number); /* it gets its first number */
+    (void)tell_set(&mount, 0, &lease_number);
+    CU_ASSERT_FALSE(tell_set(&mount, 0, &lease_number));
+    daemons_reconnect();
+    CU_ASSERT_TRUE(tell_set(&mount, 0, &lease_number)); /* it gets a new number */
+    CU_ASSERT_EQUAL(file_create(&mount, "file", &inode), 0);
+    CU_ASSERT_TRUE(tell_set(&mount, 0, &lease_number));
+    CU_ASSERT_EQUAL(file_unlink(&remover, "file"), 0);
+    CU_ASSERT_FALSE(tell_set(&mount, inode, &lease_number));
+    CU_ASSERT_FALSE(file_becomes(inode, false, 300));
+    CU_ASSERT_EQUAL(file_release(&mount, inode), 0);
+    CU_ASSERT_TRUE(file_becomes(inode, false, 3000));
+}
+
 CU_TestInfo daemon_trash_tests[] = {{"opened_after_the_removal", opened_after_the_removal},
                                     {"told_after_the_removal", told_after_the_removal},
+                                    {"opened_during_a_reconnect", opened_during_a_reconnect},
                                     CU_TEST_INFO_NULL};
