@@ -12,6 +12,7 @@ noinst_LIBRARIES += %D%/libchunkservers.a
     %D%/dead_chunks.c \
     %D%/expiry.c %D%/expiry.h \
     %D%/exports.c %D%/exports.h \
+    %D%/file_check.c %D%/file_check.h \
     %D%/garbage.c %D%/garbage.h \
     %D%/job_rates.c \
     %D%/jobs.c %D%/jobs.h \

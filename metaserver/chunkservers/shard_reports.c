@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "common/base/xalloc.h"
+#include "metaserver/chunkservers/file_check.h"
 #include "metaserver/chunkservers/slow.h"
 #include "metaserver/chunkservers/targets.h"
 #include "metaserver/sessions/changes.h"
@@ -40,6 +41,7 @@ void targets_on_reports(struct metaserver *m, struct rpc_request *take_request)
     uint32_t count = 0;
     while (rec_shard_report_next(&cursor, &kept[count]))
         count += may_count(m, &kept[count]);
+    file_check_on_reports(m, kept, count);
     if (count > 0)
         changes_propose(m, MESSAGE(shard_reports, .reports = {.count = count, .items = kept}),
                         on_reports_done, take_request);

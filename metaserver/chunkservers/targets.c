@@ -15,6 +15,7 @@
 #include "metaserver/node/metaserver.h"
 #include "metaserver/chunkservers/expiry.h"
 #include "metaserver/chunkservers/exports.h"
+#include "metaserver/chunkservers/file_check.h"
 #include "metaserver/chunkservers/garbage.h"
 #include "metaserver/chunkservers/returns.h"
 #include "metaserver/chunkservers/slow.h"
@@ -271,7 +272,7 @@ void targets_on_heartbeat(struct metaserver *m, struct rpc_request *take_request
     r.client_level = fs_client_level(m->fs);
     r.clean_wanted = fs_young_snapshot(m->fs);
     r.permits_from = permits_from(m);
-    r.holds_deletes = (uint8_t)fs_config(m->fs, CONFIG_hold_deletes);
+    r.holds_deletes = fs_config(m->fs, CONFIG_hold_deletes) != 0 || file_check_suspects_loss(m);
     if (target && target->incarnation == ask.incarnation) {
         struct target_report *h = report_of(m, ask.target);
         /* A lower flushed_index means that the machine was rolled back with its process. It gets no

@@ -21,7 +21,10 @@ static void print_checked(const struct msg_status_r *s, const struct health_repo
     (void)printf("checked  blocks: %u %% of this round", scrub.percent);
     if (scrub.age_ms != UINT64_MAX)
         (void)printf(", the last ended %s ago", text_duration(scrub.age_ms, age));
-    if (files.is_written)
+    if (files.is_written && files.table_version == 0)
+        (void)printf("   files: a check is due, %s damaged so far\n",
+                     text_count(files.count, count));
+    else if (files.is_written)
         (void)printf("   files: %s ago, %s damaged\n", text_duration(files.age_ms, age),
                      text_count(files.count, count));
     else

@@ -291,13 +291,20 @@ static void judge_files(const struct msg_status_r *s, struct health_report *r)
     if (checked.count > 0)
         add(r, HEALTH_ERR,
             "DAMAGED  %s %s lost bytes at the check of %s ago; list them, and again after "
-            "restoring or deleting them: cairn damage ls",
+            "restoring or deleting them: cairn damage ls; until then the disks keep old copies, "
+            "which take space",
             text_count(checked.count, count), text_plural(checked.count, "file had", "files had"),
             text_duration(checked.age_ms, age));
-    if (health_check_is_due(s, 2 * CHECK_EVERY_MS + 86400000))
-        add(r, HEALTH_WARN, "CHECK_DUE  %s; to find damaged files, run: cairn damage ls",
-            has_forgotten(s) ? "servers lost power or were given up, so data may be missing"
-                             : "no complete check of all files is recent");
+    if (health_check_is_due(s, UINT64_MAX))
+        add(r, HEALTH_WARN,
+            "CHECK_DUE  %s, so data may be missing, and the disks keep old copies, which take "
+            "space; to find damaged files, run: cairn damage ls",
+            has_forgotten(s) || checked.count == 0 ? "servers lost power or were given up"
+                                                   : "the last check is incomplete or outdated");
+    else if (health_check_is_due(s, 2 * CHECK_EVERY_MS + 86400000))
+        add(r, HEALTH_WARN,
+            "CHECK_DUE  no complete check of all files is recent; to find damaged files, run: "
+            "cairn damage ls");
 }
 
 /* A new leader cannot tell yet whether the targets that it has not heard are alive. */

@@ -378,6 +378,8 @@ static void checks_of_files_are_judged(void)
     expect_one(HEALTH_ERR, "DAMAGED  2 files");
     notes[2].table_version = 0;
     CU_ASSERT_EQUAL(judge().line_count, 2);
+    notes[2].count = 0;
+    expect_one(HEALTH_WARN, "CHECK_DUE  servers lost power");
     healthy();
     targets[1].faults = DISK_ROTTED;
     expect_one(HEALTH_WARN, "ROTTING  data went bad on c2");
