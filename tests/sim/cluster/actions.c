@@ -155,12 +155,18 @@ static bool evict(void)
     return session != 0;
 }
 
-/* `sync MOUNTPOINT`, which is also what `umount` does first. */
+/* `sync MOUNTPOINT`, which is also what `umount` does first. Like syncfs, it reports each loss
+ * since the last one that succeeded, so the faults of all that time can excuse its failure. */
 static bool sync_mount(void)
 {
+    static uint64_t synced_us[HOSTS_MAX];
     struct step step = step_begin();
-    if (step_call(&step, CALL(sync, .inode = ROOT_INODE)))
-        era_synced(step.client, step.begun_us);
+    uint64_t begun_us = step.begun_us, *last_us = &synced_us[step.client->host->index];
+    step.begun_us = *last_us != 0 ? *last_us : 1; /* 0 means never */
+    if (step_call(&step, CALL(sync, .inode = ROOT_INODE))) {
+        era_synced(step.client, begun_us);
+        *last_us = begun_us;
+    }
     return true;
 }
 
@@ -246,6 +252,7 @@ static bool quota(void)
 {
     const char *directory = any_directory();
     uint64_t limit = bytes_below(directory) + (1ull << world_between(12, 28));
+    site.quota_us = NEVER;
     bool is_set =
         attempt(GOOD, "quota set cairn:/%s/%s --size %" PRIu64, era.name, directory, limit);
     uint64_t before = bytes_below(directory);
@@ -256,6 +263,7 @@ static bool quota(void)
         world_fail("%s has grown from %" PRIu64 " to %" PRIu64 " bytes, past its quota of %" PRIu64,
                    directory, before, after, limit);
     insist(GOOD_OR_GONE | EXITS(EXIT_NOTHING), "quota rm cairn:/%s/%s", era.name, directory);
+    site.quota_us = world_now_us();
     return true;
 }
 

@@ -290,9 +290,9 @@ static void check_era(const struct past *past)
     json_decref(damage);
     for (const struct snapshot *s = era.snapshots; s; s = s->older) {
         struct step step = step_begin();
-        step.is_calm = s->removed_us == NEVER; /* else it may lack chunks, but has no other bytes */
+        step.meets_damage = s->removed_us != NEVER; /* it may lack chunks, but has no other bytes */
         if (s->view.to_us < past->view.from_us && s->removed_us > past->view.to_us)
-            CHECK(read_snapshot(&step, s) || !step.is_calm);
+            CHECK(read_snapshot(&step, s) || step.meets_damage);
     }
     insist(GOOD, "fsck");
 }
@@ -367,7 +367,7 @@ static void write_in_vain(struct shelf *shelf, struct file *f, const struct past
     struct call *open = CALL(open, .inode = c->inode, .flags = OPEN_READ | OPEN_WRITE);
     CHECK(step_call(&w.step, open));
     w.handle = open->handle;
-    w.step.is_calm = false; /* the file may be damaged in the older backup */
+    w.step.meets_damage = true; /* the file may be damaged in the older backup */
     (void)(writer_overwrite(&w) && writer_overwrite(&w) && writer_flush(&w));
     step_release(&w.step, w.handle);
 }

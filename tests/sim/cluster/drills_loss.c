@@ -259,6 +259,22 @@ static void part_deleted_while_stopped(void)
     EXPECT(parts_of(s.inode).count == PARTS && health_says("ROTTING"));
 }
 
+/* Its fill cannot make the part while the disk is full. copies.c judges each report of a fill. */
+static void part_deleted_from_a_full_disk(void)
+{
+    struct sample s = sample_put("d/f", 2 * MIB);
+    cool_all();
+    struct place p = parts_of(s.inode).at[PARTS - 1];
+    daemon_stop(&p.drive->machine->daemons[CHUNKSERVER]);
+    files_remove(p.drive->machine->host, p.path);
+    p.drive->disk->foreign_bytes = disk_free_bytes(p.drive->disk) - BLOCK_SIZE;
+    daemon_start(&p.drive->machine->daemons[CHUNKSERVER]);
+    world_sleep_us(30 * SECOND);
+    site_make_room();
+    AWAIT(parts_of(s.inode).count == PARTS);
+    sample_check(&s);
+}
+
 /* ---- E9 ---- */
 
 /* So many disks are full, and the others make their parts. Then the job is cancelled. */
@@ -507,6 +523,7 @@ const struct drill loss_drills[] = {
     DRILL(strays_heal_deleted_replicas, 4, 1, 2),
     DRILL(strays_outlive_a_forgotten_chunk, 4, 1, 2),
     DRILL(part_deleted_while_stopped, 3, 2, 2),
+    DRILL(part_deleted_from_a_full_disk, 3, 2, 2),
     DRILL(inventories_during_a_try, 3, 2, 2),
     DRILL(inventories_after_a_job, 3, 2, 2),
     DRILL(restore_beside_old_replicas, 3, 2, 2),

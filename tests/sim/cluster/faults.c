@@ -5,6 +5,7 @@
 #include <signal.h>
 #include <stdio.h>
 
+#include "tests/sim/cluster/blame.h"
 #include "tests/sim/cluster/counts.h"
 #include "tests/sim/cluster/operator.h"
 #include "tests/sim/cluster/rot.h"
@@ -88,10 +89,13 @@ static void each_path(uint64_t from, uint64_t to,
                 fn(host_at(a), host_at(b));
 }
 
-static void hold_bad_paths(uint64_t hosts)
+/* The fault lies with the hosts in `faulty`, and may silence those in `hosts`. */
+static void hold_bad_paths(uint64_t faulty, uint64_t hosts)
 {
     site.bad_path_count++;
+    blame_paths(faulty, 1);
     hold_silence(hosts);
+    blame_paths(faulty, -1);
     site.bad_path_count--;
 }
 
@@ -105,7 +109,7 @@ static bool cut(uint64_t from, uint64_t to, bool is_both_ways)
     world_note("cuts the hosts %llx from %llx", (unsigned long long)from, (unsigned long long)to);
     each_path(from, to, net_cut);
     each_path(to, is_both_ways ? from : 0, net_cut);
-    hold_bad_paths(from | to);
+    hold_bad_paths(from == existing ? to : to == existing ? from : from | to, from | to);
     each_path(from, to, net_mend);
     each_path(to, is_both_ways ? from : 0, net_mend);
     return true;
@@ -143,7 +147,7 @@ static bool bad_link(void)
     world_note("hits %s", h->name);
     h->loss_percent += loss_percent;
     h->delay_us += delay_us;
-    hold_bad_paths(ALL_HOSTS);
+    hold_bad_paths(1ull << h->index, ALL_HOSTS);
     h->loss_percent -= loss_percent;
     h->delay_us -= delay_us;
     return true;
@@ -341,6 +345,7 @@ static bool fill(struct drive *const *drives, unsigned count)
         uint64_t bytes = disk_free_bytes(disks[i] = drives[i]->disk);
         disks[i]->foreign_bytes += taken[i] = bytes > left ? bytes - left : 0;
         expect_exits(drives[i]->machine, AFTERMATH_US + ROWS_HOLD_US_MAX);
+        drives[i]->fillers++;
     }
     filling_count++;
     site.short_us = NEVER;
@@ -351,8 +356,10 @@ static bool fill(struct drive *const *drives, unsigned count)
     if (--filling_count == 0 && !site.is_nearly_full)
         site.short_us = world_now_us();
     world_sleep_us(world_between(SECOND, 10 * SECOND));
-    for (unsigned i = 0; i < count; i++)
+    for (unsigned i = 0; i < count; i++) {
         restart_chunkserver(drives[i]->machine);
+        drives[i]->fillers -= drives[i]->disk == disks[i]; /* the bay may hold another disk */
+    }
     return true;
 }
 

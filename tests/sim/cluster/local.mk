@@ -28,6 +28,9 @@ IN_WORLD += tests/sim/sim-cluster
 tests_sim_sim_cluster_SOURCES = \
     %D%/actions.c \
     %D%/actions_snapshots.c %D%/actions_snapshots.h \
+    %D%/blame.c %D%/blame.h \
+    %D%/chunk_file.c %D%/chunk_file.h \
+    %D%/copies.c %D%/copies.h \
     %D%/counts.c %D%/counts.h %D%/counts.tbl \
     %D%/daemon.c \
     %D%/disasters.c %D%/disasters.h \
@@ -37,6 +40,7 @@ tests_sim_sim_cluster_SOURCES = \
     %D%/drills_loss.c \
     %D%/faults.c %D%/faults.h \
     %D%/fill.c \
+    %D%/last_act.c %D%/last_act.h \
     %D%/links.c %D%/links.h \
     %D%/main.c \
     %D%/model.c %D%/model.h \
@@ -64,4 +68,4 @@ tests_sim_sim_cluster_LDADD = \
     $(three_chunkservers) $(three_chunkservers) $(three_chunkservers) \
     %D%/mount.img %D%/mount.img %D%/mount.img \
     %D%/cairn.img %D%/cairn.img %D%/cairn.img %D%/cairn.img \
-    $(HISTORY_LIBS) common/ring/libring.a common/wire/libwire.a $(WORLD_LIBS)
+    $(HISTORY_LIBS) chunkserver/store/libstore.a common/ring/libring.a common/wire/libwire.a $(WORLD_LIBS)

@@ -2,6 +2,7 @@
  * invariants at each tick. */
 #include "metaserver/chunkservers/copies.h"
 #include "metaserver/chunkservers/targets.h"
+#include "metaserver/fs/cold/cold.h"
 #include "metaserver/fs/fs.h"
 #include "metaserver/sessions/sessions.h"
 #include "tests/sim/cluster/probe.h"
@@ -9,8 +10,19 @@
 __typeof__(fs_apply) __real_fs_apply, __wrap_fs_apply;
 __typeof__(targets_tick) __real_targets_tick, __wrap_targets_tick;
 
+static bool is_live(void *m, const struct chunk_id *id)
+{
+    return fs_find_chunk(meta_view(m), id) == 0;
+}
+
+static struct cold cold_of(void *m, const struct chunk_id *id)
+{
+    return fs_chunk_cold(meta_view(m), id);
+}
+
 void __wrap_targets_tick(struct metaserver *m)
 {
+    probe_leader_tick(meta_applied(m), &(struct chunk_lookup){m, is_live, cold_of});
     sessions_assert(m);
     copies_assert(m);
     __real_targets_tick(m);

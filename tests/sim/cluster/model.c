@@ -2,7 +2,9 @@
 #include "tests/sim/cluster/model.h"
 
 #include <inttypes.h>
+#include <isa-l/crc.h>
 
+#include "common/base/checksum.h"
 #include "common/base/chunk.h"
 #include "common/base/xalloc.h"
 #include "tests/sim/cluster/mount.h"
@@ -94,6 +96,11 @@ struct content *content_create(void)
     static uint32_t last_tag;
     struct content *c = xmalloc(sizeof *c);
     *c = (struct content){.tag = ++last_tag, .gone_us = NEVER, .older = last_content};
+    if (world_one_in(2)) {
+        static const unsigned sizes[] = {64, 512, BLOCK_SIZE, RECORD_BYTES_MAX};
+        c->record_bytes = sizes[world_below(sizeof sizes / sizeof sizes[0])];
+        c->record_style = world_one_in(4) ? STYLE_CRC32C : STYLE_CRC32;
+    }
     last_content = c;
     return c;
 }
@@ -220,16 +227,57 @@ static uint64_t scramble(uint64_t x)
     return (x ^ x >> 29) * 0xbf58476d1ce4e5b9u;
 }
 
-/* A padded record has some bytes, and then zeros, as those of wtmp and tar have. */
+void change_draw_bytes(struct change *change, const struct content *c)
+{
+    static const enum style others[] = {STYLE_RANDOM, STYLE_RANDOM, STYLE_RANDOM,  STYLE_ZEROS,
+                                        STYLE_PADDED, STYLE_PADDED, STYLE_REPEATED};
+    change->record_bytes = c->record_bytes;
+    change->style =
+        c->record_bytes ? c->record_style : others[world_below(sizeof others / sizeof others[0])];
+    change->seed = world_below(change->style == STYLE_REPEATED ? 3 : UINT64_MAX) + 1;
+}
+
+/* Borrowed until the next call. The judge asks byte by byte, so the last ones are kept. */
+static const uint8_t *record_of(const struct change *change, uint64_t number)
+{
+    static struct {
+        uint64_t seed;
+        uint8_t bytes[RECORD_BYTES_MAX];
+    } cache[61];
+    uint64_t seed = change->seed + number * RECORD_BYTES_MAX;
+    uint8_t *bytes = cache[seed % 61].bytes;
+    unsigned size = change->record_bytes - (unsigned)sizeof(uint32_t);
+    if (cache[seed % 61].seed == seed)
+        return bytes;
+    cache[seed % 61].seed = seed;
+    change_fill(&(struct change){.seed = seed}, 0, bytes, size);
+    uint32_t crc = change->style == STYLE_CRC32 ? checksum_crc32(0, bytes, size)
+                                                : ~crc32_iscsi(bytes, (int)size, UINT32_MAX);
+    memcpy(bytes + size, &crc, sizeof crc);
+    return bytes;
+}
+
+static void fill_records(const struct change *change, uint64_t at, uint8_t *into, size_t size)
+{
+    for (size_t done = 0, piece; done < size; done += piece, at += piece) {
+        size_t skipped = at % change->record_bytes, rest = change->record_bytes - skipped;
+        piece = rest < size - done ? rest : size - done;
+        memcpy(into + done, record_of(change, at / change->record_bytes) + skipped, piece);
+    }
+}
+
 void change_fill(const struct change *change, uint64_t offset, uint8_t *into, size_t size)
 {
+    if (change->kind == DID_WRITE && change->style >= STYLE_CRC32)
+        return fill_records(change, offset - change->from, into, size);
+    uint64_t period = change->style == STYLE_REPEATED ? BLOCK_SIZE - 1 : UINT64_MAX;
     uint64_t filled = change->kind != DID_WRITE || change->style == STYLE_ZEROS ? 0
                       : change->style == STYLE_PADDED ? 1 + (change->to - change->from) / 8
                                                       : UINT64_MAX;
     uint64_t at = offset - change->from;
     size_t done = 0;
     while (done < size && at < filled) {
-        uint64_t word = scramble(change->seed + at / 8), piece = 8 - at % 8;
+        uint64_t word = scramble(change->seed + (at & period) / 8), piece = 8 - at % 8;
         piece = piece < size - done ? piece : size - done;
         piece = piece < filled - at ? piece : filled - at;
         memcpy(into + done, (uint8_t *)&word + at % 8, piece);

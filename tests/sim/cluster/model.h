@@ -23,7 +23,17 @@ struct deed {
 };
 
 enum change_kind { DID_WRITE, DID_PUNCH, DID_TRUNCATE };
-enum style { STYLE_RANDOM, STYLE_ZEROS, STYLE_PADDED, STYLES };
+enum style {
+    STYLE_RANDOM,
+    STYLE_ZEROS,
+    STYLE_PADDED,   /* some bytes, and then zeros, as the records of wtmp and tar have */
+    STYLE_REPEATED, /* all blocks are equal, and many writes have the same ones */
+    /* Records or pages that end with their own checksum, as those of databases do. */
+    STYLE_CRC32,
+    STYLE_CRC32C,
+    STYLES
+};
+enum { RECORD_BYTES_MAX = 8192 };
 
 struct change {
     struct deed deed;
@@ -31,16 +41,20 @@ struct change {
     uint64_t from, to; /* bytes; a truncate goes from the new size to UINT64_MAX */
     enum style style;  /* of a write, with `seed` */
     uint64_t seed;
+    unsigned record_bytes; /* of the styles with checksums; a power of two */
 };
 
 /* An inode. */
 struct content {
     uint32_t tag;
-    uint64_t inode;   /* 0 until it is known */
-    bool is_log;      /* it is only appended to */
-    bool is_wide;     /* it has data around the end of its first chunk */
-    bool is_sparse;   /* it is wide, but only behind that end: so both chunks are short */
-    uint64_t gone_us; /* when it first lost a name; or NEVER */
+    uint64_t inode;          /* 0 until it is known */
+    bool is_log;             /* it is only appended to */
+    bool is_wide;            /* it has data around the end of its first chunk */
+    bool is_sparse;          /* it is wide, but only behind that end: so both chunks are short */
+    unsigned record_bytes;   /* not 0: its writes are whole records of this size, */
+    enum style record_style; /* in this style */
+    const struct content *source; /* of a clone */
+    uint64_t gone_us;             /* when it first lost a name; or NEVER */
     struct change *changes;
     unsigned count;
     const struct content *older; /* the one that was created before it */
@@ -91,6 +105,8 @@ void content_synced(struct content *c, const struct machine *client, uint64_t si
 const struct content *content_with(uint64_t inode);
 /* True if `cairn cp` has put it, and no program has changed it. */
 bool content_is_archived(const struct content *c);
+/* Draws the style of a write to this content, and its seed. */
+void change_draw_bytes(struct change *change, const struct content *c);
 /* The bytes of a write, from `offset` on. */
 void change_fill(const struct change *change, uint64_t offset, uint8_t *into, size_t size);
 /* The lengths that the content may have. */

@@ -4,6 +4,7 @@
 #define CAIRN_TESTS_SIM_CLUSTER_PROBE_H
 
 #include "client/api/client.h"
+#include "common/base/stripe.h"
 #include "tests/sim/cluster/counts.h"
 
 struct call;
@@ -31,6 +32,17 @@ void probe_version_withheld(uint64_t inode);
 /* A metaserver has applied an entry. All arguments are borrowed. */
 void probe_applied(uint64_t index, const struct fs_command *command, const struct fs_result *result,
                    const struct shard_table *table);
+
+/* ---- from metaserver_probe.c to copies.c ---- */
+
+/* What the leader's metadata says of a chunk. */
+struct chunk_lookup {
+    void *arg;
+    bool (*is_live)(void *arg, const struct chunk_id *id);
+    struct cold (*cold_of)(void *arg, const struct chunk_id *id); /* all zero if it is warm */
+};
+/* The leader has applied the log up to `index`. `lookup` is borrowed. */
+void probe_leader_tick(uint64_t index, const struct chunk_lookup *lookup);
 
 /* ---- from mount_main.c to mount.c ---- */
 

@@ -113,8 +113,7 @@ static bool read_opened(struct step *step, struct handle handle, const struct co
 {
     int status = read_content(step, handle, c, past, past, where);
     if (status != 0)
-        excuse(step->is_calm ? NO_DOUBT : EXCUSE_failed_call,
-               "%s (inode %" PRIx64 ") cannot be read: %s", where, c->inode, err_name(status));
+        step_judge_read(step, c, status, where);
     return status == 0;
 }
 

@@ -28,6 +28,7 @@ struct victim {
 
 /* The inodes in which a header has rotted; a server has then given the chunk up. */
 static struct map spoilt_headers, given_up;
+static struct map rotten; /* the inodes in which any byte of a replica has rotted */
 
 /* A path is /mnt/dN/cairn/COPIES-SHARD/CHUNK. */
 static uint64_t inode_of(const char *path)
@@ -38,7 +39,13 @@ static uint64_t inode_of(const char *path)
 static void note_spoilt_header(const char *path)
 {
     (void)map_put(&spoilt_headers, inode_of(path), &spoilt_headers);
+    (void)map_put(&rotten, inode_of(path), &rotten);
     site.has_lost_headers = true;
+}
+
+bool rot_has_hit(const struct content *c)
+{
+    return c && (map_get(&rotten, c->inode) || rot_has_hit(c->source));
 }
 
 static void consider(void *arg, const char *path)
@@ -108,6 +115,7 @@ static bool flip(struct victim *v)
         return false;
     world_note("flips byte %llu of %s on %s", (unsigned long long)v->at, v->path, v->host->name);
     site.has_rotted = true;
+    (void)map_put(&rotten, inode_of(v->path), &rotten);
     if (v->at < CHUNK_HEADER_BYTES)
         note_spoilt_header(v->path);
     (void)files_read(v->host, v->path, v->at, &v->bad, 1);

@@ -21,4 +21,8 @@ void rot_headers(void);
 /* True for the file of a chunk that has been cold for some minutes. */
 bool is_old_chunk(const char *path);
 
+struct content;
+/* True if a replica of the file has rotted, or of a file that it is a clone of. */
+bool rot_has_hit(const struct content *c);
+
 #endif

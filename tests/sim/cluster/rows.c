@@ -6,12 +6,13 @@
 #include <string.h>
 
 #include "common/base/map.h"
+#include "tests/sim/cluster/blame.h"
 #include "tests/sim/cluster/counts.h"
 #include "tests/sim/cluster/site.h"
 #include "tests/sim/cluster/workload.h"
 
 enum { LANES = 2, TRIES_MAX = 8 }; /* so many faults, and so many actions, may overlap */
-enum { NARROW_ONE_IN = 6 };
+enum { NARROW_ONE_IN = 6, SERIAL_ONE_IN = 4 };
 
 static const struct row *const tables[] = {faults, actions, disasters};
 
@@ -19,6 +20,7 @@ static struct {
     struct map on; /* by the address of the row */
     unsigned claims, lane_count;
     bool is_storming;
+    bool is_serial; /* one fault at a time */
     uint64_t quiet_since_us;
     uint64_t gap_us; /* the longest pause of a lane */
     struct list sleepers, ended;
@@ -77,7 +79,8 @@ void rows_draw(void)
             if (rows_draw_is_on(row->name, tables[t] == disasters ? 2 : one_in) ||
                 (strcmp(row->name, "cool") == 0 && site.codes[0]))
                 (void)map_put(&rows.on, (uintptr_t)row, &rows);
-    rows.gap_us = world_between(10, 60) * SECOND;
+    rows.is_serial = world_one_in(SERIAL_ONE_IN);
+    rows.gap_us = world_between(10, rows.is_serial ? 20 : 60) * SECOND;
 }
 
 /* ---- the lottery ---- */
@@ -125,7 +128,8 @@ static void nap(uint64_t duration_us)
 static void run_lane(void *table)
 {
     while (nap(world_below(rows.gap_us)), rows.is_storming)
-        (void)rows_play_one(table);
+        if (table != faults || !rows.is_serial || blame_is_quiet())
+            (void)rows_play_one(table);
     rows.lane_count--;
     world_wake_all(&rows.ended);
 }
@@ -133,7 +137,10 @@ static void run_lane(void *table)
 void rows_begin(bool has_faults)
 {
     rows.is_storming = true;
-    for (unsigned i = 0; i < (has_faults ? 2 : 1) * LANES; i++, rows.lane_count++)
+    for (unsigned i = 0; i < LANES + (!has_faults      ? 0u
+                                      : rows.is_serial ? 1u
+                                                       : LANES);
+         i++, rows.lane_count++)
         world_spawn(run_lane, (void *)(uintptr_t)(i < LANES ? actions : faults));
 }
 

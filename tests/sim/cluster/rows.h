@@ -1,6 +1,8 @@
 /* The rows, and the lottery that plays them. Each seed switches on a random half of each table.
  * A *narrow* seed has far fewer faults and actions. They meet each other more often, and the
- * excuses of the others hide nothing. ONLY=name,name and OFF=name,name overrule that. */
+ * excuses of the others hide nothing. A *serial* seed begins a fault only when the cluster has
+ * recovered from the last, so few of its calls may fail. ONLY=name,name and OFF=name,name overrule
+ * that. */
 #ifndef CAIRN_TESTS_SIM_CLUSTER_ROWS_H
 #define CAIRN_TESTS_SIM_CLUSTER_ROWS_H
 

@@ -8,6 +8,7 @@
 #include <stdio.h>
 
 #include "common/base/xalloc.h"
+#include "tests/sim/cluster/blame.h"
 #include "tests/sim/cluster/links.h"
 #include "tests/sim/cluster/operator.h"
 #include "tests/sim/cluster/probe.h"
@@ -99,8 +100,13 @@ __attribute__((format(printf, 2, 3))) static void add(char text[CONFIG_SIZE], co
 static void write_chunkserver(struct machine *server, const char *path, const struct drive *new)
 {
     char text[CONFIG_SIZE] = "";
+    add(text, "[node]\nname = %s\nhost = ", server->host->name);
+    if (site.zone_count > 1)
+        add(text, "z%u/", server->zone);
+    if (site.rack_count > 1)
+        add(text, "r%u/", server->rack);
     add(text,
-        "[node]\nname = %s\n[net]\nlisten = %s:7101\nmetaservers = /etc/cairn/metaservers\n"
+        "%s\n[net]\nlisten = %s:7101\nmetaservers = /etc/cairn/metaservers\n"
         "[store]\ninventory_every = 1m\n[targets]\n",
         server->host->name, server->host->address);
     for (const struct drive *d = server->drives; d < server->drives + DRIVES_MAX; d++)
@@ -303,6 +309,8 @@ static struct machine *make_server(unsigned count, const struct machine *like)
 {
     static unsigned last_number;
     struct machine *server = make_machine('s', ++last_number);
+    server->rack = like ? like->rack : (unsigned)world_below(site.rack_count);
+    server->zone = server->rack % site.zone_count;
     attach(&server->system, server, server->host->system, 0);
     for (unsigned i = 0; like && i < DRIVES_MAX; i++)
         if (like->drives[i].disk)
@@ -414,6 +422,9 @@ static void draw(bool is_small)
     drawn.checkpoint_s = (unsigned)world_between(10, 300);
     if (!is_small && !site.has_small_disks && world_one_in(2))
         site.second_class = (uint8_t)world_between(CLASS_DEFAULT + 1, CLASS_COUNT - 1);
+    bool has_racks = !is_small && !site.has_small_disks && !site.shape.servers && world_one_in(2);
+    site.rack_count = has_racks ? (unsigned)world_between(2, 4) : 1;
+    site.zone_count = (unsigned)world_between(1, site.rack_count < 3 ? site.rack_count : 3);
     if (site.shape.servers != 0)
         servers = take_shape();
     site.admin = make_host("adm");
@@ -459,6 +470,7 @@ void site_found(bool is_small)
         be_patient(begun_us, "the cluster does not form");
     for (unsigned i = 0; i < site.client_count; i++)
         daemon_start(&site.clients[i]->daemons[MOUNT]);
+    blame_start();
 }
 
 void site_stop(void)

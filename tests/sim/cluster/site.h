@@ -47,6 +47,7 @@ struct drive {
     struct trouble trouble;
     bool is_listed; /* in the chunkserver's configuration */
     bool is_dead;
+    unsigned fillers; /* faults that keep it full */
 };
 
 struct machine {
@@ -54,6 +55,7 @@ struct machine {
     struct daemon daemons[PROGRAMS];
     struct drive system, drives[DRIVES_MAX];
     unsigned last_drive_number;
+    unsigned zone, rack;      /* each rack lies in one zone */
     unsigned meta_id;         /* 0: it has no metaserver */
     uint64_t meta_since_us;   /* when it got its metaserver */
     bool founds;              /* its metaserver is one of the first, or was restored */
@@ -79,6 +81,7 @@ extern struct site {
     uint8_t second_class;  /* each server has a disk of this class, too; CLASS_DEFAULT = none */
     uint8_t codes[2];      /* the cold layouts that its operator uses; 0 = nothing cools */
     unsigned meta_count;   /* that the operator wants */
+    unsigned zone_count, rack_count; /* 1: the servers do not name theirs */
     unsigned last_meta_id;
     bool is_nearly_full, has_rotted, has_lost_headers, has_lost_disks;
     bool has_small_disks;    /* of some MiB, so that a test can fill them; set before site_found */
@@ -86,6 +89,7 @@ extern struct site {
     bool has_gone_back;      /* the metadata was lost, and an older state came back */
     bool is_calm;            /* the faults are over and the cluster has healed: nothing may fail */
     uint64_t short_us;       /* when a disk was last nearly full; NEVER while one is */
+    uint64_t quota_us;       /* when a tight quota was last set; NEVER while one is */
     uint64_t wall_jump_us;   /* when a wall clock last jumped */
     unsigned bad_path_count; /* faults of the network that last */
     /* Hears of each call to a server's disk, before it has an effect; or NULL. It may sleep. */

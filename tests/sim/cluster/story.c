@@ -1,6 +1,7 @@
 #include "config.h"
 #include "tests/sim/cluster/story.h"
 
+#include "tests/sim/cluster/last_act.h"
 #include "tests/sim/cluster/links.h"
 #include "tests/sim/cluster/rows.h"
 #include "tests/sim/cluster/verdict.h"
@@ -34,6 +35,8 @@ void story_storm(void *arg)
         if (n < eras && rows_play_one(disasters))
             continue;
         verdict_on_era();
+        if (n == eras)
+            last_act();
         verdict_clear_era();
     }
     if (world_one_in(4))

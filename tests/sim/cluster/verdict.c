@@ -7,6 +7,7 @@
 #include <sys/stat.h>
 
 #include "common/base/xalloc.h"
+#include "tests/sim/cluster/copies.h"
 #include "tests/sim/cluster/operator.h"
 #include "tests/sim/cluster/reading.h"
 #include "tests/sim/cluster/watch.h"
@@ -181,7 +182,7 @@ static void mount_anew(void)
     await_mounts();
 }
 
-static void read_everything(void)
+void verdict_reads_everything(void)
 {
     for (struct shelf *shelf = era.shelves; shelf < era.shelves + era.shelf_count; shelf++) {
         struct step step = step_begin();
@@ -268,8 +269,9 @@ void verdict_on_era(void)
     workloads_stop();
     mount_anew();
     await_jobs();
-    read_everything();
+    verdict_reads_everything();
     judge_damage();
+    copies_judge();
     judge_sums();
     judge_metaservers();
 }

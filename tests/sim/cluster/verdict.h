@@ -11,6 +11,8 @@
 void verdict_heals(bool is_restored);
 /* It heals while the workloads run; they work; then they stop, and all that they know is there. */
 void verdict_on_era(void);
+/* Reads all files and snapshots of the era. */
+void verdict_reads_everything(void);
 /* Removes the era's directory with its snapshots, and empties the trash. */
 void verdict_clear_era(void);
 /* After that, the disks give all their space back. */

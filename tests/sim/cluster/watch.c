@@ -8,6 +8,7 @@
 #include "common/base/xalloc.h"
 #include "common/wire/prim.h"
 #include "metaserver/fs/fs.h"
+#include "tests/sim/cluster/copies.h"
 #include "tests/sim/cluster/probe.h"
 
 #define STEADY_US   (30 * SECOND) /* the leader knows a target's state and space after that time */
@@ -157,6 +158,18 @@ bool watch_has_places_without(const struct machine *server, const struct drive *
         if (places < layout_copies(*code))
             return false;
     }
+    return true;
+}
+
+bool watch_is_whole(void)
+{
+    TABLE_EACH(layout)
+        for (uint32_t i = 0; watch.table.shards[layout] && i < watch.table.shard_count; i++) {
+            const struct shard *s = &watch.table.shards[layout][i];
+            if (s->move.incoming != 0 ||
+                count_outside(s, layout_copies(layout), NULL, NULL) < layout_copies(layout))
+                return false;
+        }
     return true;
 }
 
@@ -323,6 +336,17 @@ static void see_shard(uint32_t number, const struct shard *before, const struct 
     }
 }
 
+static void see_fills(uint8_t layout, uint32_t number, const struct shard *before,
+                      const struct shard *s)
+{
+    for (const struct slot *slot = s->slot; slot < s->slot + layout_copies(layout); slot++)
+        if (slot->state == SLOT_INSYNC && !shard_has_in_sync(before, layout, slot->target))
+            copies_on_filled(layout, number, slot->target);
+    if (s->move.incoming != 0 && s->move.state == SLOT_INSYNC &&
+        !shard_has_in_sync(before, layout, s->move.incoming))
+        copies_on_filled(layout, number, s->move.incoming);
+}
+
 static void *duplicate(const void *data, size_t size)
 {
     return data ? memcpy(xmalloc(size + 1), data, size) : NULL;
@@ -347,6 +371,8 @@ static void see_table(const struct shard_table *t, bool follows)
                 judge_stripe(t, layout, i, before);
             else
                 judge_nearness(t, layout_copies(layout), i, before, &t->shards[layout][i]);
+            if (before && layout_is_cold(layout))
+                see_fills(layout, i, before, &t->shards[layout][i]);
             if (before)
                 see_shard(i, before, &t->shards[layout][i], layout_copies(layout));
             else if (i == 0 && layout_class(layout) != CLASS_DEFAULT)

@@ -36,5 +36,7 @@ bool watch_has_places_without(const struct machine *server, const struct drive *
 /* True if each shard has an in-sync copy, or k parts, up and outside the server. With `drive`:
  * outside that drive of it. */
 bool watch_can_spare(const struct machine *server, const struct drive *drive);
+/* True if each slot is in sync on a server that runs, and none moves. */
+bool watch_is_whole(void);
 
 #endif

@@ -2,10 +2,13 @@
 #include "config.h"
 #include "tests/sim/cluster/workload.h"
 
+#include <inttypes.h>
 #include <stdio.h>
 
 #include "common/base/xalloc.h"
+#include "tests/sim/cluster/blame.h"
 #include "tests/sim/cluster/operator.h"
+#include "tests/sim/cluster/rot.h"
 #include "tests/sim/cluster/rows.h"
 #include "tests/sim/cluster/watch.h"
 
@@ -54,14 +57,32 @@ static bool is_definite(int status)
     return false;
 }
 
+enum count step_blame(const struct step *step, int status)
+{
+    return step->meets_damage ? EXCUSE_damaged_by_restore
+           : step->is_calm    ? NO_DOUBT
+                              : blame_for(step->client, step->begun_us, status);
+}
+
+/* P4: no number of faults makes a read report damage while each block has a good copy. */
+void step_judge_read(struct step *step, const struct content *c, int status, const char *where)
+{
+    bool is_damage = !step->meets_damage && (status == -ERR_CORRUPT || status == -ERR_LOST_CHUNK);
+    excuse(!is_damage                         ? step_blame(step, status)
+           : !step->is_calm && rot_has_hit(c) ? EXCUSE_rot_while_alone
+                                              : NO_DOUBT,
+           "%s (inode %" PRIx64 ") cannot be read: %s", where, c->inode, err_name(status));
+}
+
 static enum count reason_for_error(const struct step *step, int status)
 {
     struct view now = {VIEW_LIVE, world_now_us(), NEVER};
     if (is_definite(status))
         return mount_has_lost_since(step->client, step->begun_us) ? EXCUSE_lost_with_session
                                                                   : NO_DOUBT;
-    if (!step->is_calm)
-        return EXCUSE_failed_call;
+    enum count fault = step_blame(step, status);
+    if (fault != NO_DOUBT)
+        return fault;
     /* A mount reports a power cut to the next fsync, although the write may have been flushed. */
     if (step->content && status == -ERR_FORGOTTEN && step->content->count > 0 &&
         watch.forgot_us >= step->content->changes[0].deed.begun_us)

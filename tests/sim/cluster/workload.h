@@ -89,15 +89,20 @@ struct step {
     struct machine *client;
     uint64_t begun_us;
     bool is_calm;            /* when it began */
+    bool meets_damage;       /* a restore may have brought back a file without its chunks */
     struct content *content; /* that it works on; or NULL */
 };
 /* On any client. */
 struct step step_begin(void);
-/* Makes the call, and returns whether it has succeeded. Else it judges the error: during the faults
- * most are excused. */
+/* Makes the call, and returns whether it has succeeded. Else it judges the error: blame.h says
+ * which are excused. */
 bool step_call(struct step *step, struct call *call);
 /* Judges the error of a call that was made with mount_call. */
 void step_judge(struct step *step, const struct call *call);
+/* The same for a read of this content. `where` is for the message. */
+void step_judge_read(struct step *step, const struct content *c, int status, const char *where);
+/* The fault that explains this error of the step; NO_DOUBT if none does. */
+enum count step_blame(const struct step *step, int status);
 void step_release(struct step *step, struct handle handle);
 /* Lists the whole directory. `each` must not wait. */
 bool step_list(struct step *step, uint64_t dir,

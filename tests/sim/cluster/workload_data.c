@@ -238,7 +238,7 @@ static void step_scratch(struct shelf *shelf)
         (void)workload_nap(world_below(MINUTE));
         int status = read_content(&w.step, w.handle, c, NULL, NULL, "a file without a name");
         if (status != 0)
-            step_judge(&w.step, CALL(read, .status = status));
+            step_judge_read(&w.step, c, status, "a file without a name");
     }
     step_release(&w.step, w.handle);
 }
@@ -262,9 +262,8 @@ static void step_copies(struct shelf *shelf)
     struct change *write =
         content_add(c, (struct change){.deed = deed_begin(NULL),
                                        .to = draw_is_dense() ? world_between(MIB, 3 * MIB)
-                                                             : world_between(1, WINDOW_BYTES),
-                                       .style = (enum style)world_below(STYLES),
-                                       .seed = world_below(UINT64_MAX)});
+                                                             : world_between(1, WINDOW_BYTES)});
+    change_draw_bytes(write, c);
     uint8_t *data = xmalloc(write->to);
     change_fill(write, 0, data, write->to);
     deed_end(&write->deed, true); /* the file has its name only when it has all its bytes */

@@ -85,7 +85,8 @@ static void run_client(void *arg)
         if (r->has_spells && i % SPELL_CALLS == 0)
             await_spell();
         struct history_op op = {.client = number, .invoke_ns = (int64_t)world_now_us() * 1000};
-        bool is_calm = site.is_calm;
+        struct step step = {
+            .client = site.clients[number], .begun_us = world_now_us(), .is_calm = site.is_calm};
         history_pick(&r->plan, &r->chance, world_one_in(3), &op);
         if (r->has_spells && op.kind == HISTORY_RENAME && world_one_in(2))
             op.flags = 0;
@@ -93,8 +94,8 @@ static void run_client(void *arg)
             continue;
         op.return_ns = history_is_definite(op.status) ? (int64_t)world_now_us() * 1000 : INT64_MAX;
         if (history_unknown(&op))
-            excuse(is_calm ? NO_DOUBT : EXCUSE_failed_call, "%s fails with %s",
-                   history_kind_name(op.kind), err_name(op.status));
+            excuse(step_blame(&step, op.status), "%s fails with %s", history_kind_name(op.kind),
+                   err_name(op.status));
         r->has_unknown |= history_unknown(&op) && world_one_in(2);
         history_learn(&r->plan, &r->chance, &op);
         history_add(&r->history, &op);

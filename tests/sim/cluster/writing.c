@@ -99,14 +99,10 @@ static uint64_t draw_size(uint64_t most)
 
 static struct change draw_write(struct writer *w, uint64_t from, uint64_t size)
 {
-    return (struct change){.deed = deed_begin(w->step.client),
-                           .kind = DID_WRITE,
-                           .from = from,
-                           .to = from + size,
-                           .style = world_one_in(2)   ? STYLE_RANDOM
-                                    : world_one_in(4) ? STYLE_ZEROS
-                                                      : STYLE_PADDED,
-                           .seed = world_below(UINT64_MAX)};
+    struct change change = {
+        .deed = deed_begin(w->step.client), .kind = DID_WRITE, .from = from, .to = from + size};
+    change_draw_bytes(&change, w->step.content);
+    return change;
 }
 
 /* Often at the end of the file, if that lies in a window. */
@@ -123,7 +119,13 @@ static struct change draw_change(struct writer *w)
         at -= at % BLOCK_SIZE;
     if (c->is_sparse && start + WINDOW_BYTES > CHUNK_SIZE && start + at < CHUNK_SIZE)
         at += WINDOW_BYTES / 2;
-    return draw_write(w, start + at, draw_size(WINDOW_BYTES - at));
+    uint64_t size = draw_size(WINDOW_BYTES - at), record = c->record_bytes;
+    if (record != 0) { /* the windows consist of whole records */
+        size += at % record;
+        at -= at % record;
+        size += -size % record;
+    }
+    return draw_write(w, start + at, size);
 }
 
 static bool carry_out(struct writer *w, struct change change, struct call *call)
@@ -240,6 +242,7 @@ bool writer_clone(struct writer *w, struct handle source, const struct content *
     struct view now = {VIEW_LIVE, world_now_us() + 1, NEVER};
     uint64_t size, done = 0;
     content_sizes(of, &now, &size, &size);
+    c->source = of;
     c->is_wide = of->is_wide;
     c->is_sparse = of->is_sparse;
     for (unsigned i = 0; i < of->count; i++)
@@ -267,7 +270,9 @@ bool file_commit(struct step *step, struct shelf *shelf, struct file *f)
     uint64_t begun_us = world_now_us();
     struct call *sync = CALL(sync, .inode = shelf->inode);
     if (mount_call(step->client, sync) != 0) {
-        excuse(step->is_calm ? EXCUSE_old_error : EXCUSE_failed_call, "a sync fails with %s",
+        enum count fault = step_blame(step, sync->status);
+        bool is_loss = sync->status != -ERR_TIMEOUT && sync->status != -ERR_UNAVAILABLE;
+        excuse(fault == NO_DOUBT && is_loss ? EXCUSE_old_error : fault, "a sync fails with %s",
                err_name(sync->status));
         if (step->is_calm && mount_call(step->client, sync) != 0)
             world_fail("a sync keeps failing with %s", err_name(sync->status));

@@ -1,0 +1,67 @@
+#include "config.h"
+#include "tests/sim/cluster/chunk_file.h"
+
+#include <string.h>
+
+#include "chunkserver/store/store_header.h"
+#include "tests/world/files.h"
+
+struct loaded {
+    const struct chunk_file *file;
+    struct chunk_header header;
+    uint8_t page[HEADER_SIZE], tail[TAIL_SIZE];
+};
+
+static void load_header(const struct chunk_file *f, uint8_t *page, struct chunk_header *ret)
+{
+    if (files_read(f->host, f->path, 0, page, HEADER_SIZE) != HEADER_SIZE ||
+        header_unpack(page, ret) != 0)
+        world_fail("%s on %s is missing, or has no header", f->path, f->host->name);
+}
+
+struct chunk_version chunk_file_version(const struct chunk_file *f)
+{
+    uint8_t page[HEADER_SIZE];
+    struct chunk_header header;
+    load_header(f, page, &header);
+    return header.version;
+}
+
+static void load(const struct chunk_file *f, struct loaded *ret)
+{
+    ret->file = f;
+    load_header(f, ret->page, &ret->header);
+    memset(ret->tail, 0, TAIL_SIZE);
+    (void)files_read(f->host, f->path, TAIL_AT, ret->tail, TAIL_SIZE);
+    (void)header_check_crcs(&ret->header, ret->page, ret->tail);
+}
+
+/* False for a hole, whatever bytes the file has under it. */
+static bool read_block(const struct loaded *l, uint32_t block, uint8_t into[BLOCK_SIZE])
+{
+    if (header_crc(l->page, l->tail, block) == 0)
+        return false;
+    size_t size = files_read(l->file->host, l->file->path, DATA_AT + (uint64_t)block * BLOCK_SIZE,
+                             into, BLOCK_SIZE);
+    memset(into + size, 0, BLOCK_SIZE - size);
+    return true;
+}
+
+void chunk_file_compare(const struct chunk_file *a, const struct chunk_file *b)
+{
+    static struct loaded first, second;
+    uint8_t ours[BLOCK_SIZE], theirs[BLOCK_SIZE];
+    load(a, &first);
+    load(b, &second);
+    if (first.header.length != second.header.length ||
+        chunk_version_compare(&first.header.version, &second.header.version) != 0)
+        world_fail("%s on %s has another version or length than on %s", a->path, a->host->name,
+                   b->host->name);
+    for (uint32_t block = 0; (uint64_t)block * BLOCK_SIZE < first.header.length; block++) {
+        bool is_written = read_block(&first, block, ours);
+        if (read_block(&second, block, theirs) != is_written ||
+            (is_written && memcmp(ours, theirs, BLOCK_SIZE) != 0))
+            world_fail("block %u of %s on %s differs from the replica on %s", block, a->path,
+                       a->host->name, b->host->name);
+    }
+}
