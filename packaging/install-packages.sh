@@ -34,7 +34,7 @@ build) [ -e "$(dirname "$0")/../MANIFEST" ] || wanted="$wanted autoconf automake
 deb) wanted="$wanted autoconf automake build-essential debhelper dpkg-dev"; [ ! -e "$(dirname "$0")/../.git" ] || wanted="$wanted git" ;;
 check) wanted="$wanted $check" ;;
 full) wanted="$wanted $check bc clang-14 libclang-rt-14-dev clang-tidy-14 cppcheck debhelper debootstrap dpkg-dev patchelf rpm rsync sqlite3 xfsprogs
-    postgresql chromium chromium-driver curl openapi-specification prometheus python3-jsonschema python3-selenium" ;;
+    mariadb-server postgresql chromium chromium-driver curl openapi-specification prometheus python3-jsonschema python3-selenium" ;;
 *) echo "usage: install-packages.sh build|deb|check|full" >&2; exit 2 ;;
 esac
 missing=
