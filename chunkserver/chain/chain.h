@@ -88,7 +88,7 @@ struct chain_options {
     uint32_t
         resync_lock_blocks;  /* [256] no more than this is copied while writes to the chunk
                               * wait; with more to copy another round without lock comes first */
-    uint32_t resync_lock_ms; /* [100] writes never wait longer than this for a resync */
+    uint32_t resync_lock_ms; /* [100] the longest wait of writes for a copy's first lock */
     /* [1 MiB] the burst of the rate limit (CHAIN_EVENT_PACE); see bucket.h */
     uint32_t resync_burst;
     uint32_t resync_redo_max; /* [8192] chunks to look at again; beyond: the job starts again */

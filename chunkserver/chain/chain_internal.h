@@ -473,10 +473,11 @@ struct chunk_copy {
     enum copy_state state;
     bool locked;
     int64_t locked_at_ms;
-    int64_t relock_ms;     /* after a lock that took too long, the next waits until then; or 0 */
-    struct list pace_node; /* in chain.pace.waiting */
-    bool granted;          /* pace.c allows it one run, or the lock */
-    bool healed;           /* the peers were asked for this chunk's bad blocks */
+    int64_t relock_ms;       /* after a lock that took too long, the next waits until then; or 0 */
+    unsigned lock_doublings; /* of resync_lock_ms, for its next lock */
+    struct list pace_node;   /* in chain.pace.waiting */
+    bool granted;            /* pace.c allows it one run, or the lock */
+    bool healed;             /* the peers were asked for this chunk's bad blocks */
     bool own_known, peer_known;
     uint32_t *own_crcs, *peer_crcs;
     uint32_t own_count, peer_count;

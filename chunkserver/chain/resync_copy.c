@@ -23,7 +23,10 @@ enum {
     STEP_WHOLE,
     STEP_FINISH
 };
-enum { FAILED_DELAY_MS = 1000 };
+enum {
+    FAILED_DELAY_MS = 1000,
+    LOCK_DOUBLINGS_MAX = 4, /* 1.6 s by default: a predecessor reports a member after 4 s */
+};
 
 static void mark(struct chunk_copy *copy, uint32_t first, uint32_t end)
 {
@@ -548,7 +551,9 @@ void copy_done(struct chain *c, const struct chain_action *a, const struct chain
 }
 
 /* Releases a lock that has delayed requests for too long. The copy keeps its progress: a busy chunk
- * would never finish if each attempt sent all of it. A copy of one message starts again. */
+ * would never finish if each attempt sent all of it. Each further lock may last twice as long,
+ * since a slow link or disk may never finish within the first limit. A copy of one message starts
+ * again. */
 void resync_copies_tick(struct chain *c, struct resync *job)
 {
     for (unsigned i = 0; i < job->copy_count; i++) {
@@ -558,8 +563,8 @@ void resync_copies_tick(struct chain *c, struct resync *job)
             copy->relock_ms = 0;
             rerun(c, k);
         }
-        if (!copy->locked || c->now_ms - copy->locked_at_ms < c->options.resync_lock_ms ||
-            list_empty(&k->arrivals))
+        int64_t limit_ms = (int64_t)c->options.resync_lock_ms << copy->lock_doublings;
+        if (!copy->locked || c->now_ms - copy->locked_at_ms < limit_ms || list_empty(&k->arrivals))
             continue;
         if (copy->whole_blocks || !k->exists) {
             copy_abandon(c, copy, (int64_t)c->options.retry_ms);
@@ -567,6 +572,7 @@ void resync_copies_tick(struct chain *c, struct resync *job)
         }
         unlock(copy);
         copy->relock_ms = c->now_ms + c->options.retry_ms;
+        copy->lock_doublings += copy->lock_doublings < LOCK_DOUBLINGS_MAX;
         rerun(c, k);
     }
 }

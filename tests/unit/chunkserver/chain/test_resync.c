@@ -254,7 +254,13 @@ static void slow_finish_is_repeated(void)
     CU_ASSERT_EQUAL(work_count(CHAIN_WORK_RESYNC_SEAL), 0);
     done(work_at(CHAIN_WORK_RESYNC_COPY, 0).id, 0);
     tick(300);
-    CU_ASSERT_EQUAL(work_at(CHAIN_WORK_RESYNC_FINISH, 0).version.seq, 5);
+    finish = work_at(CHAIN_WORK_RESYNC_FINISH, 0);
+    CU_ASSERT_EQUAL(finish.version.seq, 5);
+    client_write(11, 1, 2, 0); /* the second lock may last longer */
+    tick(150);
+    CU_ASSERT_EQUAL(work_count(CHAIN_WORK_STORE_WRITE), 0);
+    done(finish.id, 0);
+    CU_ASSERT_EQUAL(work_count(CHAIN_WORK_RESYNC_SEAL), 1);
 }
 
 /* The target's version proves its blocks only until the first run arrives. */
