@@ -1,6 +1,6 @@
 #!/bin/bash
 # A cluster of the last release, built from the repository's history, is upgraded to this tree under load from an old and a new mount:
-# daemons in random order, forth and back. ROUNDS= of forth and back, SEED= of the order, RELEASE= for an older one.
+# daemons in random order, forth and back. ROUNDS= of forth and back, SEED= of the order, RELEASE= for another one.
 # All machines lose power before the finish, after it beside an old mount, and when old mounts are refused.
 . "$(dirname "$0")/../../lib/integration.sh"
 begin t0082-last-release
@@ -38,6 +38,22 @@ logs_go_on() { # NAME
 }
 # A mount of level 3 reports no fsync, so the leader cuts nothing while one may connect (D44).
 logs_go_on_beside_old() { [ "$old_level" != 3 ] || "$new" damage truncate --yes --cluster "$D"; logs_go_on "$1"; } # NAME
+# A record that ends with its own CRC-32 keeps the CRC of its block. Each file has 64 of them.
+write_records() { # TEXT
+    python3 - "$M" "$1" << 'P'
+import os, sys, zlib
+record = sys.argv[2].encode().ljust(60)
+for number in range(20):
+    with open(os.open(f'{sys.argv[1]}/records.{number}', os.O_WRONLY | os.O_CREAT), 'wb') as file:
+        file.write((record + zlib.crc32(record).to_bytes(4, 'little')) * 64)
+        file.flush()
+        os.fsync(file.fileno())
+P
+}
+resyncs_records() { # TOOL-OF-THE-SOURCES TOOL-OF-THE-RETURNING-SERVER
+    roll "$1" c1 c2 && write_records "outdated" && stop c3 && write_records "current" &&
+        "$2" dev start --dir "$D" c3 && wait_for 60 is_whole && grep -rq "current" "$D"/c3/data/2-* && ! grep -r "outdated" "$D"/c?/data/2-*
+}
 # Each copy of a chunk, with the number of its inode on the disk.
 copies() { find "$D"/c[0-9]/data -path '*/[0-9]*-*/*' -not -path '*/trash/*' -type f -printf '%p %i\n' | sort; }
 
@@ -58,6 +74,15 @@ for round in $(seq "${ROUNDS:-1}"); do
     check "round $round: back" roll "$old" "${servers[@]}"
 done
 check "forth for good" roll "$new" "${servers[@]}"
+if [ "$old_level" = "$(grep -m1 -oP 'level_max = \K[0-9]+' "$top/common/base/level.c")" ]; then # nothing is left to finish
+    stop_load
+    check "the power is cut" lose_ends same "$old"
+    check "P11: the logs go on" wait_for 30 logs_go_on same
+    check "no file is damaged" "$new" damage ls --cluster "$D"
+    check "D59: an old source resyncs records to a new server" resyncs_records "$old" "$new"
+    check "D59: and a new source to an old server" resyncs_records "$new" "$old"
+    exit
+fi
 check "status says that a step is left" says "level $old_level .*not finished" "$new" status
 check "upgrade names the workstation" says '^  studio7 .([0-9.]+|release not known), seen' "$new" upgrade
 stop_load
