@@ -239,7 +239,7 @@ struct fs_session {
     struct uuid owner;          /* of session_open */
     uint8_t rights;             /* enum client_rights */
     uint64_t root;              /* the one export that it may use; 0 = all */
-    char name[256], mount[256]; /* for display; may be truncated */
+    char name[256], mount[256]; /* may be truncated. A tool has no mount point */
     bool keeps;                 /* the client caches under metadata leases */
 };
 /* The first session with id > after; -ERR_NO_ENTRY. */

@@ -187,7 +187,7 @@ void session_take_set(struct metaserver *m, struct session_state *s,
         delegs_dropped(m, s->id);
     }
     while (rec_inode_ref_next(&cursor, &ref)) {
-        bool writes = !s->keeps && ref.writers > 0;
+        bool writes = !s->is_mount && ref.writers > 0;
         if (!delegs_may_exist(m, ref.inode))
             continue;
         if (proposed == SET_HOLDS_MAX || !sessions_may_open_more(m, s->id)) {

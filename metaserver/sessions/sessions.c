@@ -33,6 +33,7 @@ struct session_state *session_add(struct metaserver *m, const struct fs_session 
     s->heard_ms = loop_now_ms();
     s->reclaimed = reclaimed;
     s->keeps = row->keeps;
+    s->is_mount = row->keeps && row->mount[0] != '\0';
     session_figures_init(&s->figures, row, reclaimed);
     (void)map_put(&m->sessions->by_id, row->id, s);
     s->may_hold = row->keeps && !reclaimed;

@@ -20,9 +20,10 @@ struct session_state {
     uint64_t blocked_ms;              /* when the leader last could not take its commits */
     uint64_t connection;              /* of its last keep-alive; 0 = none came to this leader */
     uint64_t closed_ms;               /* when the client closed that; 0 = it has not */
-    bool keeps;                       /* a mount: it gets metadata leases and delegations */
-    bool reclaimed;                   /* it has listed its open files to this leader */
-    bool reconcile;                   /* orphans that it does not have open are to be released */
+    bool keeps;                       /* it gets metadata leases and delegations */
+    bool is_mount;  /* it keeps, and writes only under a delegation. `cairn cp` only keeps */
+    bool reclaimed; /* it has listed its open files to this leader */
+    bool reconcile; /* orphans that it does not have open are to be released */
     bool expiring;
     bool is_ousted;               /* obstacles.c has ended it */
     bool is_abandoned;            /* the successor of its crashed process has said so */

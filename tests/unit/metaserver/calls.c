@@ -9,7 +9,7 @@ void session_begin(struct client_session *s)
     struct msg_session_open_r r;
     uint64_t bits[2] = {random_u64(), random_u64()};
     struct msg_session_open m = {.name = slice_str("test"),
-                                 .mount = slice_str("/mnt"),
+                                 .mount = slice_str(s->is_copier ? "" : "/mnt"),
                                  .owner = *daemons_client(),
                                  .keeps = s->keeps};
     memcpy(&m.client, bits, sizeof m.client);

@@ -86,7 +86,8 @@ extern void (*daemons_on_answer)(struct answer *answer);
 /* A client's session with its own numbering. */
 struct client_session {
     uint64_t id, sequence;
-    uint8_t keeps; /* said by session_begin */
+    uint8_t keeps;  /* said by session_begin */
+    bool is_copier; /* like `cairn cp`, it names no mount point */
     uint64_t term_seen, index_seen,
         clean_index; /* told by the last session_alive, and sent with the next */
 };

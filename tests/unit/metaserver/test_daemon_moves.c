@@ -474,14 +474,40 @@ static void new_leader_refuses_nobody(void)
     CU_ASSERT_EQUAL(set_copies(ROOT_INODE, 3), 0);
 }
 
-CU_TestInfo daemon_move_tests[] = {{"set", set},
-                                   {"move", move},
-                                   {"failed_tasks", failed_tasks},
-                                   {"lost_files_are_left", lost_files_are_left},
-                                   {"restored_is_tried_again", restored_is_tried_again},
-                                   {"each_job_tries_for_itself", each_job_tries_for_itself},
-                                   {"pause_and_cancel", pause_and_cancel},
-                                   {"job_over_leader_change", job_over_leader_change},
-                                   {"paused_is_counted", paused_is_counted},
-                                   {"new_leader_refuses_nobody", new_leader_refuses_nobody},
-                                   CU_TEST_INFO_NULL};
+static void close_session(const struct client_session *s)
+{
+    struct bytes body = {0};
+    ENCODE(session_close, &body, .session = s->id);
+    CU_ASSERT_EQUAL(ask(MSG_session_close, &body)->status, 0);
+}
+
+/* `cairn cp` caches metadata like a mount, but it writes without a delegation. */
+static void new_leader_knows_what_a_copy_writes(void)
+{
+    uint64_t file = 0;
+    struct client_session copier = {.keeps = 1, .is_copier = true};
+    close_session(&one);
+    close_session(&two);
+    session_begin(&copier);
+    CU_ASSERT_EQUAL_FATAL(file_create(&copier, "copied", &file), 0);
+    daemons_change_leader();
+    struct rec_inode_ref written = {.inode = file, .writers = 1};
+    for (unsigned sets = 0; sets < 2; sets++)
+        CU_ASSERT_EQUAL(session_alive(&copier, true, &written, 1, NULL), 0);
+    session_begin(&two);
+    CU_ASSERT_EQUAL(set_copies(file, 1), -ERR_FILE_OPEN);
+}
+
+CU_TestInfo daemon_move_tests[] = {
+    {"set", set},
+    {"move", move},
+    {"failed_tasks", failed_tasks},
+    {"lost_files_are_left", lost_files_are_left},
+    {"restored_is_tried_again", restored_is_tried_again},
+    {"each_job_tries_for_itself", each_job_tries_for_itself},
+    {"pause_and_cancel", pause_and_cancel},
+    {"job_over_leader_change", job_over_leader_change},
+    {"paused_is_counted", paused_is_counted},
+    {"new_leader_refuses_nobody", new_leader_refuses_nobody},
+    {"new_leader_knows_what_a_copy_writes", new_leader_knows_what_a_copy_writes},
+    CU_TEST_INFO_NULL};
