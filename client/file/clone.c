@@ -107,7 +107,8 @@ static void on_source_synced(void *arg, int status)
         end(arg, status);
 }
 
-/* F3: only this client would know that a power cut has taken these writes. And the leader
+/* F3: only this client would know that a power cut has taken its own writes. Those of another mount
+ * count, too: a close, a rename and an unmount take a clone for durable (D60, D61). And the leader
  * clones no file with a young end. */
 static bool has_unsynced_writes(const struct client_file *f)
 {
@@ -115,8 +116,8 @@ static bool has_unsynced_writes(const struct client_file *f)
         CHUNK_STATES_EACH(state, &f->owner->writes->chunks)
             if (state->unsynced)
                 return true;
-    return f->dirty || file_map(f)->young_news != 0 || loss_bits_is_doubted(f->c, f->inode) ||
-           loss_bits_is_lost(f->c, f->inode);
+    return f->dirty || file_map(f)->may_be_unsynced || file_map(f)->young_news != 0 ||
+           loss_bits_is_doubted(f->c, f->inode) || loss_bits_is_lost(f->c, f->inode);
 }
 
 /* Saves the leader a request that it would refuse. The rest of a large file may be short. */

@@ -71,9 +71,9 @@ struct sample sample_clone(const struct sample *of, const char *path)
     must_call(create);
     struct handle source = sample_open(of, OPEN_READ);
     must_call(CALL(clone, .handle = create->handle, .source = source, .size = of->size));
-    EXPECT(sample_sync(create->handle) == 0);
     sample_close(source);
     sample_close(create->handle);
+    must_call(CALL(sync, .inode = ROOT_INODE));
     return sample_at(of, path);
 }
 

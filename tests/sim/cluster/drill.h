@@ -45,7 +45,7 @@ struct sample {
 struct sample sample_put(const char *path, uint64_t size);
 /* The same bytes under another path, which exists. */
 struct sample sample_at(const struct sample *of, const char *path);
-/* Makes a new file that shares the chunks. */
+/* Makes a new file that shares the chunks, and then syncs the whole mount. */
 struct sample sample_clone(const struct sample *of, const char *path);
 /* On the first client. */
 struct handle sample_open(const struct sample *s, uint32_t flags);

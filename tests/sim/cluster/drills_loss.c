@@ -68,16 +68,21 @@ static void overwrite_and_close(struct sample *s)
     sample_close(handle);
 }
 
-/* One file is closed before a blackout, and one after it. Both cool, and then get their fsync. */
-static void fsync_after_cooling(void)
+static void cut_all_power(void)
 {
-    struct sample cut = sample_put("d/cut", 2 * MIB), kept = sample_put("d/kept", 2 * MIB);
-    overwrite_and_close(&cut);
     for (unsigned i = 0; i < site.server_count; i++)
         machine_cut_power(site.servers[i]);
     for (unsigned i = 0; i < site.server_count; i++)
         machine_return_power(site.servers[i]);
     verdict_heals(false);
+}
+
+/* One file is closed before a blackout, and one after it. Both cool, and then get their fsync. */
+static void fsync_after_cooling(void)
+{
+    struct sample cut = sample_put("d/cut", 2 * MIB), kept = sample_put("d/kept", 2 * MIB);
+    overwrite_and_close(&cut);
+    cut_all_power();
     overwrite_and_close(&kept);
     cool_all();
     EXPECT(is_cold(&cut) && is_cold(&kept));
@@ -85,6 +90,24 @@ static void fsync_after_cooling(void)
     sample_check(&kept);
     if (sample_sync(sample_open(&cut, OPEN_WRITE)) == 0)
         sample_check(&cut);
+}
+
+/* ---- F3 ---- */
+
+/* Another mount has overwritten the source, and closed it without a sync. */
+static void clone_of_unsynced_writes(void)
+{
+    struct sample s = sample_put("d/f", 2 * MIB);
+    struct machine *writer = site.clients[1];
+    struct call *open = CALL(open, .inode = s.inode, .flags = OPEN_WRITE);
+    memset(s.data, 'n', MIB);
+    EXPECT(mount_call(writer, open) == 0);
+    EXPECT(mount_call(writer, CALL(write, .handle = open->handle, .size = MIB, .data = s.data)) ==
+           0);
+    EXPECT(mount_call(writer, CALL(flush, .handle = open->handle)) == 0);
+    struct sample clone = sample_clone(&s, "d/clone");
+    cut_all_power();
+    sample_check(&clone);
 }
 
 /* ---- E6, E7 ---- */
@@ -516,6 +539,7 @@ static void three_disks_are_forgotten(void)
 const struct drill loss_drills[] = {
     DRILL(thaw_beside_commit, 3, 2, 2),
     DRILL(fsync_after_cooling, 3, 2, 2),
+    DRILL(clone_of_unsynced_writes, 3, 2, 2),
     DRILL(rot_in_all_parts, 3, 2, 2),
     DRILL(rot_in_zeros, 3, 2, 2),
     DRILL(strays_heal_dead_disks, 4, 2, 2),
