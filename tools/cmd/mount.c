@@ -71,11 +71,14 @@ const struct command command_mount = {
 static int write_out(const char *dir)
 {
     int fd = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    if (fd < 0) /* it is dead, or another user's */
+    /* The mount is dead, or another user's. Any other error comes from a mount that may hold data.
+     */
+    if (fd < 0 && (errno == ENOTCONN || errno == ECONNABORTED || errno == EACCES))
         return complain_text(EXIT_GOOD, "cannot wait for the last changes in %s: %s", dir,
                              strerror(errno));
-    int error = fsync(fd) == 0 ? 0 : errno;
-    (void)close(fd);
+    int error = fd >= 0 && fsync(fd) == 0 ? 0 : errno;
+    if (fd >= 0)
+        (void)close(fd);
     if (error == 0)
         return EXIT_GOOD;
     return complain_text(EXIT_ERROR,

@@ -8,8 +8,8 @@ job=$work/job
 mkdir "$job" "$work/sbin" "$work/results"
 cp "$top/fuse/umount.fuse.cairn" "$work/sbin"
 for n in 1 2 3; do head -c 50000 /dev/urandom > "$work/results/$n"; done
-chunkserver=$(cut -d' ' -f1 "$D/c1/pid")
-trap 'finish_code=$?; kill -CONT "$chunkserver"; umount -l "$job" 2> /dev/null; (exit $finish_code); finish' EXIT
+chunkserver=$(cut -d' ' -f1 "$D/c1/pid") metaserver=$(cut -d' ' -f1 "$D/m1/pid")
+trap 'finish_code=$?; kill -CONT "$chunkserver" "$metaserver"; umount -l "$job" 2> /dev/null; (exit $finish_code); finish' EXIT
 
 # Runs a command where the helper is installed. Then the unmount is repeated for this namespace.
 packaged() {
@@ -46,3 +46,17 @@ check "a mount loses its last changes" lose lost
 says_lost() { ! packaged umount "$job" 2> "$work/said" && grep "are lost" "$work/said" && mountpoint "$job"; }
 check "umount says so, and leaves it mounted" says_lost
 check "the next try unmounts" "$cairn" umount "$job"
+
+# D61: without a leader even the root cannot be opened. That does not mean that the mount is dead.
+cannot_open() { ! (exec < "$job") 2> /dev/null; }
+refuses() { ! "$@" 2> "$work/said" && grep "not written yet" "$work/said" && grep -q " $job " /proc/mounts; }
+check "another mount" "$cairn" mount "$D" "$job" -o timeout=1
+mount_pid=$(pgrep -f "^cairn-mount .*$job ")
+kill -STOP "$metaserver"
+check "it has no leader" wait_for 30 cannot_open
+check "cairn umount refuses" refuses "$cairn" umount "$job"
+check "the helper refuses" refuses "$work/sbin/umount.fuse.cairn" "$job"
+kill -CONT "$metaserver"
+unsupervise "$job"
+check "the mount is killed" kill -9 "$mount_pid"
+check "the helper unmounts a dead mount" wait_for 10 "$work/sbin/umount.fuse.cairn" "$job"
