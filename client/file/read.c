@@ -40,6 +40,7 @@ struct read {
     bool is_short;      /* the file ends before all that was asked for */
     struct loop_timer timer;
     bool is_map_old;     /* a hole, in a map from before the last change that was heard of */
+    bool was_chunk_lost; /* that was the reason for the last refresh */
     uint64_t tried_news; /* chunk_map_news before the last refresh */
     uint64_t forgot_sum; /* of the shard table when it began */
     bool began_at_loss;  /* its end was lost by then, or may have been */
@@ -245,7 +246,8 @@ static bool may_have_met_cut(const struct read *r)
 
 static void finish(struct read *r)
 {
-    bool is_again = r->refreshed && chunk_map_news(file_map(r->f)) == r->tried_news;
+    /* A refresh for another reason proves nothing: a truncate may have followed it. */
+    bool is_again = r->was_chunk_lost && chunk_map_news(file_map(r->f)) == r->tried_news;
     bool is_lost = young_is_lost(r->f->data, r->offset, r->end);
     if (is_lost && !r->has_flushed && list_empty(&r->f->data->resizes)) {
         /* P11: a flush cuts the lost end off, and the rest can be read. */
@@ -263,6 +265,7 @@ static void finish(struct read *r)
          * cut a lost end. Or only what was fetched ahead is bad. If not, it stays an error: never
          * zeros. */
         r->refreshed = r->refreshing = true;
+        r->was_chunk_lost = r->status == -ERR_LOST_CHUNK;
         r->tried_news = chunk_map_news(file_map(r->f));
         drop_segments(r);
         file_refresh(r->f, r->deadline_ms, on_refreshed, r);
