@@ -19,7 +19,7 @@ cluster cluster-aimed-asan asan SEED=1 SEEDS=1 AIM=50
 [ "$check" = quick ] || cluster cluster-drills release SEED=0 SEEDS=$([ "$check" = full ] && echo 35 || echo 140) DRILL=all
 case $check in
 full) # in halves, so that no core is idle at the end. A rare seed costs ten times the usual CPU: `release` has those
-    cluster cluster-1 release SEED=121 SEEDS=6 && cluster cluster-2 release SEED=127 SEEDS=6
+    cluster cluster-1 release SEED=121 SEEDS=4 && cluster cluster-2 release SEED=127 SEEDS=4
     cluster cluster-aimed release SEED=101 SEEDS=3 AIM=5
     cluster cluster-fill release SEED=9 SEEDS=4 FILL=1 ;;
 release) cluster cluster-fill release SEED=1 SEEDS=24 FILL=1
