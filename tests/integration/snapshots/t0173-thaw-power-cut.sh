@@ -37,6 +37,8 @@ for kind in copier cloner; do
     check "$kind: the messages were counted" test $number -gt 20
 done
 mapfile -t thawed < <(copies_of "cloner-$number")
-[ "$FS" != xfs ] || check "the cloner has shared the blocks" shares_blocks "${thawed[@]}"
+# The resync after the power cut has rewritten the other copy (D59).
+one_shares_blocks() { shares_blocks "${thawed[0]}" || shares_blocks "${thawed[1]}"; }
+[ "$FS" != xfs ] || check "the cloner has shared the blocks" one_shares_blocks
 check "no file is damaged" "$cairn" damage ls
 check "the metadata is sound" "$cairn" fsck
