@@ -471,8 +471,8 @@ int store_give_up(struct store *s, const struct chunk_id *id, bool *ret_given_up
 
 /* Whether a block that fails its check is known to be lost. */
 int store_lost_block(struct store *s, const struct chunk_id *id, uint32_t block, bool *ret_lost);
-/* The version whose bytes belong into the lost blocks that have no CRC (0xffffffff in store_crcs).
- * Zero when that is not known, or nothing is lost. */
+/* The version whose bytes belong into the lost blocks. Zero when that is not known, or nothing is
+ * lost. */
 int store_lost_version(struct store *s, const struct chunk_id *id,
                        struct chunk_version *ret_version);
 

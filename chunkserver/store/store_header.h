@@ -49,7 +49,7 @@ struct chunk_header {
     uint64_t tail_generation[TAIL_PAGE_COUNT];
     /* Groups with a block whose bytes no member had; see store_lose_blocks. */
     uint8_t lost[LOST_MAP_SIZE];
-    /* The version whose bytes belong in the lost blocks that have CRC_LOST. Zero = unknown. */
+    /* The version whose bytes belong in the lost blocks. Zero = unknown. */
     struct chunk_version lost_version;
     bool has_reserved; /* there is a map of reserved blocks at RESERVED_MAP_AT */
     /* Of a suspect, from level 4 on: what the stops since it was last whole may have torn. */

@@ -126,6 +126,8 @@ int store_lose_blocks(struct store *s, const struct chunk_id *id, uint32_t first
         header_set_lost(&c->header, i, true);
         new_count++;
     }
+    if (new_count > 0 && !crcs) /* a lost block stays as it is, whatever raises the version later */
+        c->header.lost_version = c->header.version;
     if (status == 0 && (crcs || new_count > 0))
         status = chunk_write_header(s, c, (struct block_range){first, first + count - 1});
     if (status == 0)

@@ -232,10 +232,15 @@ static bool has_what_was_lost(const struct repair *r, const struct own *own)
 
 /* True if the peer has each write that the bad block had. Version 0 proves nothing: a copy has it
  * in the middle of a resync, and a peer sends it for a block that may be old. */
+static bool peer_has_reached(const struct repair *r, const struct chunk_version *version)
+{
+    return r->peer_version.epoch != 0 && version->epoch != 0 &&
+           chunk_version_compare(&r->peer_version, version) >= 0;
+}
+
 static bool peer_is_current(const struct repair *r)
 {
-    return r->peer_version.epoch != 0 && r->found_version.epoch != 0 &&
-           chunk_version_compare(&r->peer_version, &r->found_version) >= 0;
+    return peer_has_reached(r, &r->found_version);
 }
 
 static bool peer_corrects_one_byte(const struct repair *r)
@@ -251,6 +256,7 @@ static bool peer_corrects_one_byte(const struct repair *r)
 /* True if the peer's block may replace the bad one. An equal CRC alone is no proof, because an
  * older block can have it (D59). Any of these is:
  *   - the CRC is equal, and the peer is not behind, or the bad block differs in only one byte;
+ *   - the CRC is equal, the block is lost, and the peer is not behind the version of that loss;
  *   - the CRC or the block is lost here, and the peer has this chunk's version, or the version in
  *     which the CRC was lost. Another version may hold bytes that were overwritten since (D2);
  *   - in a resolve, the block is not lost, and the peer is a member that is not behind. The local
@@ -261,6 +267,8 @@ static bool peer_is_right(const struct repair *r, const struct own *own)
     if (!r->data)
         return false;
     if (own->crc == r->crc && (peer_is_current(r) || peer_corrects_one_byte(r)))
+        return true;
+    if (own->crc == r->crc && own->lost && peer_has_reached(r, &own->lost_version))
         return true;
     if (r->peer_version.epoch == 0)
         return false;
