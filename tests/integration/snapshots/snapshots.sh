@@ -69,6 +69,7 @@ remove_all() {
 nothing_is_left() {
     check "the metadata is sound" "$cairn" fsck
     check "all snapshots and files are removed" remove_all
+    "$cairn" damage ls > /dev/null # after a restore, the disks keep their strays until this check
     wait_for 120 eval 'purge_trash && is_empty'
     check "no row and no chunk is left" is_empty
     check "the empty metadata is sound" "$cairn" fsck
