@@ -39,9 +39,8 @@ struct read {
     bool may_be_beside; /* a bad block has failed a fetch that had more than this read needs */
     bool is_short;      /* the file ends before all that was asked for */
     struct loop_timer timer;
+    struct chunk_misses misses;
     bool is_map_old;     /* a hole, in a map from before the last change that was heard of */
-    bool was_chunk_lost; /* that was the reason for the last refresh */
-    uint64_t tried_news; /* chunk_map_news before the last refresh */
     uint64_t forgot_sum; /* of the shard table when it began */
     bool began_at_loss;  /* its end was lost by then, or may have been */
     uint64_t abandons;   /* of the file, before its flush */
@@ -246,8 +245,6 @@ static bool may_have_met_cut(const struct read *r)
 
 static void finish(struct read *r)
 {
-    /* A refresh for another reason proves nothing: a truncate may have followed it. */
-    bool is_again = r->was_chunk_lost && chunk_map_news(file_map(r->f)) == r->tried_news;
     bool is_lost = young_is_lost(r->f->data, r->offset, r->end);
     if (is_lost && !r->has_flushed && list_empty(&r->f->data->resizes)) {
         /* P11: a flush cuts the lost end off, and the rest can be read. */
@@ -257,16 +254,16 @@ static void finish(struct read *r)
         flush_start(r->f->data, FLUSH_ORDERED, r->deadline_ms, on_flushed, r);
         return;
     }
+    bool may_have_moved =
+        r->status == -ERR_LOST_CHUNK && !(r->refreshed && chunk_misses_add(&r->misses));
     if (is_lost) {
         r->status = -ERR_FORGOTTEN;
-    } else if ((r->status == -ERR_LOST_CHUNK && !is_again) || (r->may_be_beside && !r->refreshed) ||
-               may_have_met_cut(r) || (r->status == 0 && r->is_map_old && !r->refreshed)) {
+    } else if (may_have_moved || (r->may_be_beside && !r->refreshed) || may_have_met_cut(r) ||
+               (r->status == 0 && r->is_map_old && !r->refreshed)) {
         /* The chunks may have moved to another table, perhaps once more since. Or the leader has
          * cut a lost end. Or only what was fetched ahead is bad. If not, it stays an error: never
          * zeros. */
         r->refreshed = r->refreshing = true;
-        r->was_chunk_lost = r->status == -ERR_LOST_CHUNK;
-        r->tried_news = chunk_map_news(file_map(r->f));
         drop_segments(r);
         file_refresh(r->f, r->deadline_ms, on_refreshed, r);
         return;
@@ -367,6 +364,8 @@ static void begin(struct read *r)
     r->forgot_sum = f->c->table.forgot_sum;
     r->began_at_loss = young_may_be_cut(f) || young_is_lost(fd, r->offset, r->end);
     r->pending = 1;
+    if (r->refreshed)
+        chunk_misses_try(&r->misses, file_map(f));
     if (r->refreshed) /* what is lost may lie behind it, in what is fetched ahead */
         read_ahead_drop(fd, r->offset, r->end);
     else if (r->end > r->offset)

@@ -21,7 +21,7 @@ struct seek {
     uint32_t span;
     uint64_t abandons; /* of the file's data, at the start */
     bool refreshed, refreshing, abandoned;
-    uint64_t tried_news; /* chunk_map_news before the last refresh */
+    struct chunk_misses misses;
     uint64_t deadline_ms;
     struct chunk_io io;
     client_seek_fn *done;
@@ -60,7 +60,6 @@ static void on_refreshed(void *arg, int status)
 static void refresh(struct seek *seek)
 {
     seek->refreshed = seek->refreshing = true;
-    seek->tried_news = chunk_map_news(file_map(seek->f));
     file_refresh(seek->f, seek->deadline_ms, on_refreshed, seek);
 }
 
@@ -83,8 +82,7 @@ static void on_crcs(struct chunk_io *io, int status)
 {
     struct seek *seek = CONTAINER_OF(io, struct seek, io);
     uint64_t from = (uint64_t)io->id.index * CHUNK_SIZE + io->offset;
-    bool is_again = seek->refreshed && chunk_map_news(file_map(seek->f)) == seek->tried_news;
-    if (status == -ERR_LOST_CHUNK && !is_again) {
+    if (status == -ERR_LOST_CHUNK && !(seek->refreshed && chunk_misses_add(&seek->misses))) {
         refresh(seek);
         return;
     }
@@ -121,6 +119,8 @@ static void ask_chunk(struct seek *seek)
         .deadline_ms = seek->deadline_ms,
         .done = on_crcs,
     };
+    if (seek->refreshed)
+        chunk_misses_try(&seek->misses, file_map(f));
     if (seek->span < CHUNK_SIZE)
         seek->span *= SPAN_GROWTH;
     chunk_io_start(&seek->io);

@@ -90,12 +90,25 @@ struct chunk_place chunk_map_locate(const struct chunk_map *map, uint64_t inode,
     };
 }
 
-uint64_t chunk_map_news(const struct chunk_map *map)
+/* Changes with the chunks, and with each further cold one. Cooling leaves the data_version. */
+static uint64_t news_of(const struct chunk_map *map)
 {
     uint64_t news = map->data_version * FILE_CHUNKS_MAX;
     for (uint32_t i = 0; i < map->count; i++)
         news += map->slots[i].cold.layout != 0;
     return news;
+}
+
+void chunk_misses_try(struct chunk_misses *misses, const struct chunk_map *map)
+{
+    uint64_t news = news_of(map);
+    if (news != misses->map_news)
+        *misses = (struct chunk_misses){.map_news = news};
+}
+
+bool chunk_misses_add(struct chunk_misses *misses)
+{
+    return ++misses->count > 1;
 }
 
 uint32_t chunk_map_length(const struct chunk_map *map, uint32_t index, uint32_t generation)

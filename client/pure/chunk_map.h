@@ -75,9 +75,17 @@ struct chunk_place {
 };
 /* Says which chunk to ask for the bytes from `offset` on. The map must be loaded. */
 struct chunk_place chunk_map_locate(const struct chunk_map *map, uint64_t inode, uint64_t offset);
-/* Differs after a refresh of the map that has brought news for a reader: other chunks, or further
- * cold ones. Cooling leaves the data_version (E4). */
-uint64_t chunk_map_news(const struct chunk_map *map);
+
+/* E4: tells a lost chunk from one that has moved since the map was fetched. A miss proves a loss
+ * only if a map that was fetched after it still names the same chunks. Zero it for each call. */
+struct chunk_misses {
+    uint64_t map_news; /* identifies the map of the last attempt */
+    unsigned count;    /* attempts with that map that have found no chunk */
+};
+/* An attempt begins with a freshly fetched map, and will not give up for a shard that is down. */
+void chunk_misses_try(struct chunk_misses *misses, const struct chunk_map *map);
+/* That attempt has found no chunk. True if the chunk is lost; else fetch the map, and try again. */
+bool chunk_misses_add(struct chunk_misses *misses);
 
 /* How long each copy of the chunk must be. 0 for a chunk that the map does not have. */
 uint32_t chunk_map_length(const struct chunk_map *map, uint32_t index, uint32_t generation);

@@ -7,6 +7,7 @@
 #include "tests/sim/cluster/drill.h"
 #include "tests/sim/cluster/verdict.h"
 #include "tests/sim/cluster/watch.h"
+#include "tests/world/net.h"
 
 enum { PARTS = 6 };
 
@@ -35,6 +36,43 @@ static void old_map_of_a_down_shard(void)
     cool_all();
     server_leaves(server);
     EXPECT(sample_read(&s, handle, MIB, BLOCK_SIZE) == 0);
+}
+
+struct waiting_read {
+    struct sample sample;
+    struct handle handle;
+    bool has_ended;
+};
+
+static void read_beside(void *arg)
+{
+    struct waiting_read *read = arg;
+    EXPECT(sample_read(&read->sample, read->handle, 0, BLOCK_SIZE) == 0);
+    read->has_ended = true;
+}
+
+/* E4: the read has fetched the map while its shard was down, and found no change. The chunk cools
+ * before the read reaches its server again. */
+static void cooling_while_a_read_waits(void)
+{
+    (void)sample_put("d/first", 2 * MIB);
+    cool_all(); /* now there is a cold table */
+    insist(GOOD, "config set hold_deletes 1");
+    struct waiting_read read = {.sample = sample_put("d/f", 2 * MIB)};
+    struct machine *server = replicas_of(read.sample.inode).at[0].drive->machine;
+    world_sleep_us(5 * MINUTE); /* until the replica is flushed */
+    read.handle = sample_open(&read.sample, OPEN_READ);
+    server_leaves(server);
+    net_cut(site.clients[0]->host, server->host);
+    world_sleep_us(10 * SECOND);
+    world_spawn(read_beside, &read);
+    world_sleep_us(2 * SECOND);
+    server_returns(server);
+    insist(GOOD, "config set hold_deletes 0");
+    cool_all();
+    EXPECT(replicas_of(read.sample.inode).count == 0);
+    net_mend(site.clients[0]->host, server->host);
+    AWAIT(read.has_ended);
 }
 
 /* E10: a file, its snapshot, and a clone of that share a chunk. Only the clone has a rule. */
@@ -209,6 +247,7 @@ static void more_replicas_during_a_job(void)
 
 const struct drill cold_drills[] = {
     DRILL(old_map_of_a_down_shard, 3, 2, 1),
+    DRILL(cooling_while_a_read_waits, 4, 2, 1),
     DRILL(shared_chunks_cool, 3, 2, 2),
     {"trash_of_two_classes", trash_of_two_classes, {3, 3, 2, CLASS_DEFAULT + 1}},
     {"trash_beside_a_full_class", trash_beside_a_full_class, {3, 3, 2, CLASS_SSD}},
