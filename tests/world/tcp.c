@@ -1,6 +1,6 @@
-/* A segment is one write, or one turn on a link with a bandwidth. After its delay it queues for the
- * links. A connection has one segment in that queue, so connections share a link evenly. An
- * acknowledgement takes no time, but needs the path back. */
+/* A segment is one write, or at most one turn on a link with a bandwidth. After its delay it queues
+ * for the links. A connection has the bytes of one turn in that queue, so connections share a link
+ * evenly. An acknowledgement takes no time, but needs the path back. */
 #include "config.h"
 #include "tests/world/tcp.h"
 
@@ -100,14 +100,28 @@ static bool has_reader(const struct tcp *s)
     return s->peer && !s->peer->is_closed;
 }
 
+/* Puts the first segment on the links, and small ones behind it. As in TCP, a connection's share of
+ * a busy link is counted in bytes, not in messages. */
+static void take_turn(struct tcp *s)
+{
+    size_t room = net_segment_bytes(s->host, s->far_host);
+    LIST_EACH_OF(struct segment, segment, &s->sending, node) {
+        bool is_first = segment == first_of(&s->sending);
+        if (!is_first && (segment->due_us > world_now_us() || segment->size > room))
+            break;
+        room -= segment->size < room ? segment->size : room;
+        segment->is_on_link = true;
+        segment->due_us = net_occupy(s->host, s->far_host, segment->size);
+    }
+}
+
 static void deliver(struct tcp *s)
 {
     struct segment *segment;
     while (has_reader(s) && (segment = first_of(&s->sending)) != NULL &&
            segment->due_us <= world_now_us()) {
         if (!segment->is_on_link) {
-            segment->is_on_link = true;
-            segment->due_us = net_occupy(s->host, s->far_host, segment->size);
+            take_turn(s);
             continue;
         }
         struct tcp *peer = s->peer;
