@@ -239,7 +239,10 @@ static void ask(struct adoption *a, uint32_t target, uint32_t block_count, rpc_r
                                  .length = block_count * BLOCK_SIZE};
     bytes_clear(&cs->body);
     encode_witness_read(&cs->body, &m);
-    if (!peers_call(cs, target, MSG_witness_read, NULL, fn, a))
+    uint32_t left = a->best.length - m.offset;
+    struct rpc_call_options options = {.code = MSG_witness_read,
+                                       .bulk_bytes = m.length < left ? m.length : left};
+    if (!peers_call_with(cs, target, options, fn, a))
         end(a, -ERR_UNREACHABLE);
 }
 

@@ -3,10 +3,12 @@
 #include "config.h"
 
 #include <stdio.h>
+#include <string.h>
 
 #include "tests/sim/cluster/drill.h"
 #include "tests/sim/cluster/links.h"
 #include "tests/sim/cluster/watch.h"
+#include "tests/world/files.h"
 
 enum { SLOW_MBIT = 10 };
 
@@ -85,6 +87,53 @@ static void resync_on_slow_links(void)
     meter_judge(&meter, LARGE * MIB, "a resync");
 }
 
+static bool are_in_one_shard(const struct sample *a, const struct sample *b)
+{
+    struct places one = replicas_of(a->inode), other = replicas_of(b->inode);
+    const char *path = one.at[0].path;
+    return strncmp(path, other.at[0].path, (size_t)(strrchr(path, '/') - path)) == 0;
+}
+
+static uint64_t timed_write_us(struct sample *s)
+{
+    uint64_t begun_us = world_now_us();
+    struct handle handle = sample_open(s, OPEN_WRITE);
+    EXPECT(sample_write(s, handle, 0, BLOCK_SIZE) == 0);
+    sample_close(handle);
+    return world_now_us() - begun_us;
+}
+
+/* The first server back has lost its large chunks, and adopts them from the second. Writes to a
+ * shard without such a chunk share that connection. */
+static void adoption_on_slow_links(void)
+{
+    enum { LARGE = 12 };
+    struct sample small = put_numbered(0, BLOCK_SIZE), large[LARGE];
+    for (unsigned i = 0, number = 1; i < LARGE; i += !are_in_one_shard(&small, &large[i]))
+        large[i] = put_numbered(number++, 6 * MIB);
+    world_sleep_us(3 * MINUTE);
+    for (unsigned i = 0; i < site.server_count; i++)
+        machine_cut_power(site.servers[i]);
+    for (unsigned i = 0; i < LARGE; i++) {
+        struct places replicas = replicas_of(large[i].inode);
+        for (unsigned k = 0; k < replicas.count; k++)
+            if (replicas.at[k].drive->machine == site.servers[0])
+                files_remove(site.servers[0]->host, replicas.at[k].path);
+    }
+    slow_servers();
+    for (unsigned i = 0; i < site.server_count; i++) {
+        machine_return_power(site.servers[i]);
+        world_sleep_us(8 * SECOND);
+    }
+    (void)timed_write_us(&small); /* waits for the comparison of its own shard */
+    while (replicas_of(0).count < 2 * (LARGE + 1)) {
+        EXPECT(timed_write_us(&small) < 3 * SECOND);
+        world_sleep_us(SECOND);
+    }
+    for (unsigned i = 0; i < LARGE; i++)
+        AWAIT(replicas_of(large[i].inode).count == 2);
+}
+
 static void cold_parts_on_slow_links(void)
 {
     struct sample s = sample_put("d/f", 24 * MIB);
@@ -99,7 +148,11 @@ static void cold_parts_on_slow_links(void)
 }
 
 const struct drill link_drills[] = {
-    DRILL(tool_on_a_slow_link, 2, 1, 1),      DRILL(mount_on_a_slow_link, 2, 1, 2),
-    DRILL(chains_on_slow_links, 3, 2, 3),     DRILL(resync_on_slow_links, 2, 1, 2),
-    DRILL(cold_parts_on_slow_links, 3, 2, 2), {NULL, NULL, {0}},
+    DRILL(tool_on_a_slow_link, 2, 1, 1),
+    DRILL(mount_on_a_slow_link, 2, 1, 2),
+    DRILL(chains_on_slow_links, 3, 2, 3),
+    DRILL(resync_on_slow_links, 2, 1, 2),
+    DRILL(adoption_on_slow_links, 2, 1, 2),
+    DRILL(cold_parts_on_slow_links, 3, 2, 2),
+    {NULL, NULL, {0}},
 };
