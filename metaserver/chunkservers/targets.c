@@ -55,8 +55,7 @@ bool targets_may_have_losses(const struct metaserver *m)
 bool targets_may_have_lost(const struct metaserver *m, const struct target *t)
 {
     const struct target_report *h = targets_report(m, t->id);
-    return !h || !h->has_figures || h->stray_worth != STRAYS_SPARE ||
-           (t->state != TARGET_UP && h->figures.chunks > 0);
+    return !h || !h->has_figures || h->stray_worth != STRAYS_SPARE || t->state != TARGET_UP;
 }
 
 static struct target_report *report_of(struct metaserver *m, uint32_t target)

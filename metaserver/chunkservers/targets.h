@@ -60,7 +60,7 @@ bool targets_is_heard(const struct metaserver *m, const struct target *t);
 bool targets_may_have_losses(const struct metaserver *m);
 /* While there are losses: true if the target's strays may have the lost bytes, so that removing it
  * would destroy the only good copy (D32). A target that is up reports this itself. For one that is
- * down it is assumed, unless it last reported no chunks. */
+ * down it is assumed, because it may have got chunks after its last heartbeat. */
 bool targets_may_have_lost(const struct metaserver *m, const struct target *t);
 /* The input of the planners in metaserver/cluster. targets_look fills it, and targets_look_end
  * releases it. It borrows the shard table. */

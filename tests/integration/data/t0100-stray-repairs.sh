@@ -11,8 +11,6 @@ says() { "$cairn" health | grep -E "$1"; }
 head -c 50000 /dev/urandom > "$work/data"
 for n in $(seq 60); do cp "$work/data" "$M/f$n"; done
 sync "$M"/f*
-all_have_chunks() { "$cairn" target ls -o json | python3 -c "import json, sys; sys.exit(not all(t['chunks'] for t in json.load(sys.stdin)))"; }
-check "the leader has heard of the chunks" wait_for 20 all_have_chunks
 "$cairn" dev kill c2 > /dev/null
 for file in "$D"/c1/data/2-*/*; do
     [ -e "${file/\/c1\//\/c2\/}" ] && printf ROT | dd of="$file" bs=1 seek=20000 conv=notrunc status=none
