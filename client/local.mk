@@ -58,7 +58,7 @@ noinst_LIBRARIES += %D%/libclient.a
     %D%/file/write.c \
     %D%/file/write_buf.c \
     %D%/file/write_send.c \
-    %D%/file/young.c \
+    %D%/file/unflushed.c \
     %D%/ops/lock.c \
     %D%/ops/lock_deleg.c %D%/ops/lock_deleg.h \
     %D%/ops/namespace.c \

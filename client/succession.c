@@ -171,7 +171,7 @@ static void restore_inode(void *arg, const struct ledger_record *record)
     if (f->owner->writes) {
         f->owner->writes->forgot_sum = kept.forgot_sum;
         f->owner->writes->generation = kept.generation;
-        f->owner->writes->was_young = kept.was_young != 0;
+        f->owner->writes->was_unflushed = kept.was_unflushed != 0;
     }
 }
 

@@ -21,7 +21,7 @@
 #include "metaserver/chunkservers/jobs.h"
 #include "metaserver/chunkservers/slow.h"
 #include "metaserver/chunkservers/targets.h"
-#include "metaserver/chunkservers/young_ends.h"
+#include "metaserver/chunkservers/unflushed_tails.h"
 #include "metaserver/daemon.h"
 #include "metaserver/node/fsck.h"
 #include "metaserver/node/metaserver.h"
@@ -143,7 +143,7 @@ static void on_tick(void *arg)
     schedules_tick(m);
     slow_tick(m);
     targets_tick(m);
-    young_ends_tick(m);
+    unflushed_tails_tick(m);
     jobs_tick(m);
     copies_tick(m);
     expiry_tick(m);
@@ -355,7 +355,7 @@ static void stop(struct metaserver *m, bool is_clean)
     expiry_destroy(m->expiry);
     free(m->schedules);
     exports_release(m);
-    shard_walk_release(&m->young.walk);
+    shard_walk_release(&m->unflushed.walk);
     planner_destroy(m->planner);
     jobs_destroy(m->jobs);
     copies_destroy(m);
@@ -458,7 +458,7 @@ int main(int argc, char **argv)
     (void)signal(SIGPIPE, SIG_IGN);
     map_init(&m.target_reports, random_u64());
     map_init(&m.visits.by_client, random_u64());
-    map_init(&m.young.cutting, 0); /* its keys are inode numbers */
+    map_init(&m.unflushed.cutting, 0); /* its keys are inode numbers */
     m.loop = loop_create();
     tls_keep_in(m.tls, m.loop, m.options.key_file);
     loop_watch_signals(m.loop, on_signal, &m);

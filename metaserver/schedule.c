@@ -10,7 +10,7 @@
 #include "metaserver/cluster/summary.h"
 #include "metaserver/daemon.h"
 #include "metaserver/fs/servers/job.h"
-#include "metaserver/fs/chunks/young.h"
+#include "metaserver/fs/chunks/unflushed.h"
 #include "metaserver/sessions/changes.h"
 #include "metaserver/sessions/freezing.h"
 #include "metaserver/sessions/obstacles.h"
@@ -103,7 +103,7 @@ static void on_removed(struct metaserver *m, void *arg, int status)
 static bool has_stuck_snapshot(struct metaserver *m)
 {
     struct fs_snapshot s;
-    return fs_oldest_young_snapshot(m->fs, meta_view(m), &s) == 0 &&
+    return fs_oldest_unflushed_snapshot(m->fs, meta_view(m), &s) == 0 &&
            meta_time_ns(m) - s.time_ns > (int64_t)AGAIN_MS * 1000000;
 }
 
@@ -160,14 +160,14 @@ static void list_kept(struct metaserver *m, unsigned lane, struct kept *k)
     }
 }
 
-/* The snapshot to remove now; 0 = none. A power cut would remove a young one, and a directory that
- * has moved may be an empty shell: neither replaces an older snapshot. */
+/* The snapshot to remove now; 0 = none. A power cut would remove an unflushed one, and a directory
+ * that has moved may be an empty shell: neither replaces an older snapshot. */
 static uint64_t surplus_of(struct metaserver *m, const struct fs_lane *l, const struct kept *k)
 {
     unsigned at = retention_surplus(RETENTION_OF(*l), k->times_ns, k->count);
     uint64_t number = at < k->count ? k->numbers[at] : k->old_undo;
     bool must_keep = number == 0 || l->is_held || k->is_restoring ||
-                     fs_young_snapshot(m->fs) != 0 ||
+                     fs_unflushed_snapshot(m->fs) != 0 ||
                      (lane_has_schedule(l) && fs_lane_has_moved(meta_view(m), l));
     return must_keep ? 0 : number;
 }
@@ -196,7 +196,7 @@ static void look(struct metaserver *m, unsigned lane, struct fs_lane *l)
     } else if (retention_is_due(RETENTION_OF(*l), kept.times_ns, kept.count, meta_time_ns(m))) {
         force_if_late(m, l, state);
         take(m, l, state);
-    } else if (fs_young_snapshot(m->fs) == 0) {
+    } else if (fs_unflushed_snapshot(m->fs) == 0) {
         if (state->is_forced)
             obstacles_forgive(m);
         *state = (struct lane_state){.look_ms = state->look_ms};

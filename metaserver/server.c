@@ -5,7 +5,7 @@
 #include "metaserver/chunkservers/copies.h"
 #include "metaserver/chunkservers/jobs.h"
 #include "metaserver/chunkservers/targets.h"
-#include "metaserver/chunkservers/young_ends.h"
+#include "metaserver/chunkservers/unflushed_tails.h"
 #include "metaserver/daemon.h"
 #include "metaserver/sessions/changes.h"
 #include "metaserver/sessions/sessions.h"
@@ -91,7 +91,7 @@ static void on_leader_ready(void *arg, int status)
     sessions_start(m);
     visits_start(m);
     targets_start(m);
-    young_ends_start(m);
+    unflushed_tails_start(m);
     jobs_begin(m);
     copies_start(m);
     log_info("leader.ready", "term=%llu applied=%llu", (unsigned long long)m->leader_term,

@@ -21,7 +21,7 @@ struct inode_writes {
     /* Of the last chunk map, which may be gone. */
     uint64_t forgot_sum;
     uint32_t generation;
-    bool was_young;
+    bool was_unflushed;
 };
 
 /* The invariants hold between two events of the loop, and client_inodes_assert checks them:

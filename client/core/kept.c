@@ -127,7 +127,7 @@ void keep_inode(const struct client *c, uint64_t number)
     kept.may_have_pages = f || inode->deleg;
     if (inode->writes) {
         kept.forgot_sum = inode->writes->forgot_sum;
-        kept.was_young = inode->writes->was_young;
+        kept.was_unflushed = inode->writes->was_unflushed;
         kept.generation = inode->writes->generation;
         list_unsynced(&inode->writes->chunks, &chunks);
     }

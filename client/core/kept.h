@@ -30,7 +30,7 @@ struct kept_inode {
     uint64_t snapshot_version; /* for file_is_superseded; 0 outside snapshots */
     uint64_t directory;
     uint64_t forgot_sum; /* this and the rest: of its inode_writes */
-    uint32_t generation, was_young;
+    uint32_t generation, was_unflushed;
 };
 
 struct kept_chunk {

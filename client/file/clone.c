@@ -109,14 +109,14 @@ static void on_source_synced(void *arg, int status)
 
 /* F3: only this client would know that a power cut has taken its own writes. Those of another mount
  * count, too: a close, a rename and an unmount take a clone for durable (D60, D61). And the leader
- * clones no file with a young end. */
+ * clones no file with an unflushed tail. */
 static bool has_unsynced_writes(const struct client_file *f)
 {
     if (f->owner->writes)
         CHUNK_STATES_EACH(state, &f->owner->writes->chunks)
             if (state->unsynced)
                 return true;
-    return f->dirty || file_map(f)->may_be_unsynced || file_map(f)->young_news != 0 ||
+    return f->dirty || file_map(f)->may_be_unsynced || file_map(f)->unflushed_news != 0 ||
            loss_bits_is_doubted(f->c, f->inode) || loss_bits_is_lost(f->c, f->inode);
 }
 

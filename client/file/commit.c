@@ -24,9 +24,11 @@ static void add_slot(const struct client_file *f, struct chunk_state *state, uns
         .blocks = state->blocks,
         .length = chunk_map_length(file_map(f), state->index, state->generation),
     };
-    if (state->is_young && f->c->session.level >= LEVEL_YOUNG)
-        slots->unsynced[slots->unsynced_count++] = (struct rec_growth){
-            .index = state->index, .synced_length = state->young_from, .epoch = state->young_epoch};
+    if (state->is_unflushed && f->c->session.level >= LEVEL_YOUNG)
+        slots->unsynced[slots->unsynced_count++] =
+            (struct rec_growth){.index = state->index,
+                                .synced_length = state->unflushed_from,
+                                .epoch = state->unflushed_epoch};
     state->blocks_new = false; /* so no chunk is in both parts */
 }
 
@@ -107,7 +109,7 @@ void file_commit(struct client_file *f, uint64_t size_min, int64_t mtime_ns,
     op->file = file_hold(f);
     op->inode = f->inode;
     if (slots->unsynced_count > 0)
-        young_note(file_map(f));
+        unflushed_note(file_map(f));
     encode_meta_commit(&op->call.body,
                        &(struct msg_meta_commit){
                            .caller = {.uid = f->writer_uid, .gid = f->writer_gid},

@@ -158,7 +158,7 @@ void file_data_clean(struct file_data *fd)
     fd->committed_count = fd->write_count;
     fd->is_sync_late = false;
     growth_committed(fd, UINT64_MAX);
-    young_forget(fd);
+    unflushed_forget(fd);
     file_cleaned(fd->f);
     if (fd->held) {
         fd->held = false;
@@ -331,7 +331,7 @@ static void promise(struct client_file *f)
  * A batch does not report the loss of an earlier commit, so the file must have had none. */
 static enum flush_kind kind_of_close(struct client_file *f)
 {
-    if (f->c->behind.synced_closes == 0 || f->attr.size != 0 || file_map(f)->young_news != 0)
+    if (f->c->behind.synced_closes == 0 || f->attr.size != 0 || file_map(f)->unflushed_news != 0)
         return FLUSH_CLOSE;
     f->c->behind.synced_closes--;
     return FLUSH_FDATASYNC;

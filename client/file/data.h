@@ -11,7 +11,7 @@
  *   commit.c      gives the leader size, time and new chunks
  *   map_load.c    gets the chunk map from the leader
  *   growth.c      growth that is not stable yet: synced before its commit, or taken back
- *   young.c       growth that is committed before it is stable
+ *   unflushed.c   growth that is committed before it is stable
  *   rewrite.c     a file that is truncated and written again is synced when it is closed
  *   resize.c      truncate, fallocate
  *   reserve.c     disk space for fallocate
@@ -199,26 +199,26 @@ void growth_committed(struct file_data *fd, uint64_t size);
  * committed, or removes it. Returns the offset at which the file must end; UINT64_MAX = any. */
 uint64_t growth_take_back(struct file_data *fd, struct chunk_state *state);
 
-/* ---- young.c ---- */
+/* ---- unflushed.c ---- */
 
 /* The chunk grows from `length` on, or is made, in that epoch of its shard and without a sync. */
-void young_begin(struct chunk_state *state, uint32_t length, uint64_t epoch);
+void unflushed_begin(struct chunk_state *state, uint32_t length, uint64_t epoch);
 /* A sync has succeeded that began when the chunk had that length. */
-void young_synced(const struct file_data *fd, struct chunk_state *state, uint32_t length);
+void unflushed_synced(const struct file_data *fd, struct chunk_state *state, uint32_t length);
 /* The leader has taken these slots. */
-void young_committed(const struct file_data *fd, const struct commit_slots *slots);
+void unflushed_committed(const struct file_data *fd, const struct commit_slots *slots);
 /* No growth is left to commit. */
-void young_forget(const struct file_data *fd);
+void unflushed_forget(const struct file_data *fd);
 /* True if a power cut has met growth in this range of the file before its commit. */
-bool young_is_lost(const struct file_data *fd, uint64_t offset, uint64_t end);
-/* The leader may have a new young end of the file. */
-void young_note(struct chunk_map *map);
+bool unflushed_is_lost(const struct file_data *fd, uint64_t offset, uint64_t end);
+/* The leader may have a new unflushed tail of the file. */
+void unflushed_note(struct chunk_map *map);
 /* True if the leader may have cut the file since its map was loaded, or is about to. */
-bool young_may_be_cut(const struct client_file *f);
+bool unflushed_may_be_cut(const struct client_file *f);
 /* Sends meta_synced for the commits up to this attr.version. `generation` is the map's when the
  * syncs began: the leader refuses if it has cut the file since. */
-void young_tell_synced(struct client_file *f, uint64_t version, uint32_t generation,
-                       uint64_t deadline_ms, client_done_fn *done, void *arg);
+void unflushed_tell_synced(struct client_file *f, uint64_t version, uint32_t generation,
+                           uint64_t deadline_ms, client_done_fn *done, void *arg);
 
 /* ---- rewrite.c ---- */
 

@@ -116,8 +116,8 @@ static void finish(struct flush *flush)
 
 static void leader_knows_sync(const struct flush *flush)
 {
-    if (file_map(flush->f)->young_news == flush->young_news)
-        file_map(flush->f)->young_news = 0;
+    if (file_map(flush->f)->unflushed_news == flush->unflushed_news)
+        file_map(flush->f)->unflushed_news = 0;
 }
 
 static void on_committed(void *arg, int status)
@@ -157,7 +157,7 @@ static void on_committed(void *arg, int status)
     if (status == 0) {
         flush->f->blocks_told = flush->blocks_written;
         flush->f->growth_told = flush->growth;
-        young_committed(fd, &flush->slots);
+        unflushed_committed(fd, &flush->slots);
     }
     if (status == 0 && flush->slots.is_synced)
         leader_knows_sync(flush);
@@ -199,13 +199,13 @@ static void on_told_synced(void *arg, int status)
 /* D44: the leader must hear of an fsync all the same, or it could cut what is synced. */
 static void finish_uncommitted(struct flush *flush)
 {
-    if (flush->young_news == 0 || !has_synced_all(flush)) {
+    if (flush->unflushed_news == 0 || !has_synced_all(flush)) {
         finish(flush);
         return;
     }
     flush->stage = FLUSH_COMMIT;
-    young_tell_synced(flush->f, flush->version, flush->generation, leader_deadline(flush),
-                      on_told_synced, flush);
+    unflushed_tell_synced(flush->f, flush->version, flush->generation, leader_deadline(flush),
+                          on_told_synced, flush);
 }
 
 /* P1: neither the file nor a chunk has grown, and all went well. The leader has what it takes to
@@ -261,8 +261,8 @@ static void commit(struct flush *flush)
         finish_uncommitted(flush);
         return;
     }
-    flush->slots.is_synced = has_synced_all(flush) &&
-                             (flush->young_news != 0 || flush->f->c->session.level >= LEVEL_YOUNG);
+    flush->slots.is_synced = has_synced_all(flush) && (flush->unflushed_news != 0 ||
+                                                       flush->f->c->session.level >= LEVEL_YOUNG);
     if (flush->f->place)
         fd->queued_count = flush->write_count;
     file_commit(flush->f, flush->size, flush->mtime_ns, &flush->slots, leader_deadline(flush),
@@ -284,7 +284,7 @@ void flush_end_file(struct file_data *fd, uint64_t end)
 static bool may_commit_early(const struct flush *flush)
 {
     return flush->kind == FLUSH_FSYNC && is_overwrite(flush) && growth_bytes(flush->fd) == 0 &&
-           flush->write_count != flush->fd->committed_count && flush->young_news == 0;
+           flush->write_count != flush->fd->committed_count && flush->unflushed_news == 0;
 }
 
 void flush_sync_more(struct flush *flush)
@@ -315,7 +315,7 @@ static void sync_all(struct flush *flush)
 {
     struct file_data *fd = flush->fd;
     flush->stage = FLUSH_SYNC;
-    flush->young_news = client_is_read_only(fd->f->c) ? 0 : file_map(fd->f)->young_news;
+    flush->unflushed_news = client_is_read_only(fd->f->c) ? 0 : file_map(fd->f)->unflushed_news;
     flush->generation = file_map(fd->f)->generation;
     flush->version = flush->f->attr.version;
     if (is_fsync(flush->kind))

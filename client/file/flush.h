@@ -24,7 +24,7 @@ struct flush {
     uint64_t write_count, blocks_written, growth, size;
     int64_t mtime_ns;
     /* Of the map, and the file's version, when the syncs of an fsync began. */
-    uint32_t young_news, generation;
+    uint32_t unflushed_news, generation;
     uint64_t version;
     struct list syncs;
     unsigned sync_count;

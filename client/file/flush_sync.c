@@ -57,8 +57,8 @@ static void sync_end(struct chunk_sync *sync, int status)
     if (status == 0 || status == -ERR_STALE_HANDLE)
         status = unsynced_is_forgotten(io->c, io->inode, &sync->was) ? -ERR_FORGOTTEN : 0;
     struct chunk_state *state = chunk_state_get(flush->fd->chunks, io->id.index);
-    if (status == 0 || (status == -ERR_FORGOTTEN && state->young_epoch >= io->forgot_epoch))
-        young_synced(flush->fd, state, sync->length);
+    if (status == 0 || (status == -ERR_FORGOTTEN && state->unflushed_epoch >= io->forgot_epoch))
+        unflushed_synced(flush->fd, state, sync->length);
     if (status != 0)
         sync_failed(sync, status);
     list_remove(&sync->node);
@@ -105,7 +105,8 @@ void flush_sync_chunk(struct flush *flush, uint32_t index)
     if (!place.exists)
         return;
     if (place.cold.layout != 0 && !unsynced_is_forgotten(f->c, f->inode, state)) { /* E5 */
-        young_synced(flush->fd, state, chunk_map_length(file_map(f), index, place.id.generation));
+        unflushed_synced(flush->fd, state,
+                         chunk_map_length(file_map(f), index, place.id.generation));
         return;
     }
     struct chunk_sync *sync = xcalloc(1, sizeof *sync);

@@ -28,7 +28,7 @@ void growth_note(struct file_data *fd, struct chunk_state *state, const struct c
     uint32_t length = length_of(fd, state);
     if (write->offset + write->length <= length)
         return;
-    young_begin(state, length, write->version_epoch);
+    unflushed_begin(state, length, write->version_epoch);
     if (state->is_growing)
         return;
     state->is_growing = true;
@@ -75,8 +75,8 @@ uint64_t growth_take_back(struct file_data *fd, struct chunk_state *state)
 {
     bool was_growing = state->is_growing;
     state->is_growing = false;
-    state->is_young =
-        state->is_young && !state->made && (!was_growing || state->young_from < state->grown_from);
+    state->is_unflushed = state->is_unflushed && !state->made &&
+                          (!was_growing || state->unflushed_from < state->grown_from);
     if (state->made || was_growing) /* the servers may still have bytes behind the new end */
         delegs_set_unclean(fd->f->c, fd->f->inode, true);
     if (state->made) {

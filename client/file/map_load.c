@@ -15,7 +15,7 @@ enum { PAGE_SLOTS = 65536 }; /* of one reply: 1 MiB */
 
 /* What a reply says about power cuts. */
 struct ends {
-    bool is_young;
+    bool is_unflushed;
     uint32_t cut_generation;
     uint64_t forgot_epoch;
 };
@@ -39,10 +39,11 @@ static void install(struct client_file *f, struct chunk_map *take_whole,
     chunk_map_replace(map, take_whole, as_of, f->dirty);
     map->forgot_sum = f->c->table.forgot_sum;
     /* A new file reads no clock here: its queued create has the last time that was read. */
-    if (map->count > 0 && (is_recent(f->c, as_of) || ends.is_young) && !client_is_read_only(f->c))
+    if (map->count > 0 && (is_recent(f->c, as_of) || ends.is_unflushed) &&
+        !client_is_read_only(f->c))
         map->may_be_unsynced = true;
-    if (ends.is_young)
-        young_note(map);
+    if (ends.is_unflushed)
+        unflushed_note(map);
     unsynced_see_map(f, ends.forgot_epoch, ends.cut_generation);
     if (was_cut)
         file_data_forget_read(f);
@@ -61,8 +62,9 @@ int file_map_install(struct client_file *f, const struct msg_meta_open_r *reply)
         return 0;
     int status = chunk_map_add(&whole, &reply->chunks);
     if (status == 0)
-        install(f, &whole, &reply->attr,
-                (struct ends){reply->is_young != 0, reply->cut_generation, reply->forgot_epoch});
+        install(
+            f, &whole, &reply->attr,
+            (struct ends){reply->is_unflushed != 0, reply->cut_generation, reply->forgot_epoch});
     else
         chunk_map_release(&whole);
     return status;
@@ -117,7 +119,7 @@ static void finish_piece(struct meta_op *op, int status, struct rpc_reply *reply
     if (status == 0 && load->next == 0) {
         load->as_of.layout = r.layout;
         load->as_of.chunk_generation = r.generation;
-        load->ends = (struct ends){r.is_young != 0, r.cut_generation, r.forgot_epoch};
+        load->ends = (struct ends){r.is_unflushed != 0, r.cut_generation, r.forgot_epoch};
     }
     /* It has moved in between, or this client has thawed, cloned or committed chunks since the
      * first piece. */

@@ -240,12 +240,12 @@ static void on_flushed(void *arg, int status)
 static bool may_have_met_cut(const struct read *r)
 {
     bool has_met_loss = r->began_at_loss || r->forgot_sum != r->f->c->table.forgot_sum;
-    return has_met_loss || young_may_be_cut(r->f);
+    return has_met_loss || unflushed_may_be_cut(r->f);
 }
 
 static void finish(struct read *r)
 {
-    bool is_lost = young_is_lost(r->f->data, r->offset, r->end);
+    bool is_lost = unflushed_is_lost(r->f->data, r->offset, r->end);
     if (is_lost && !r->has_flushed && list_empty(&r->f->data->resizes)) {
         /* P11: a flush cuts the lost end off, and the rest can be read. */
         r->has_flushed = r->refreshing = true;
@@ -362,7 +362,7 @@ static void begin(struct read *r)
     r->status = 0;
     r->is_map_old = false;
     r->forgot_sum = f->c->table.forgot_sum;
-    r->began_at_loss = young_may_be_cut(f) || young_is_lost(fd, r->offset, r->end);
+    r->began_at_loss = unflushed_may_be_cut(f) || unflushed_is_lost(fd, r->offset, r->end);
     r->pending = 1;
     if (r->refreshed)
         chunk_misses_try(&r->misses, file_map(f));

@@ -30,7 +30,7 @@ static void release(struct resize *r)
         if (!state->reserved_new)
             continue;
         state->reserved_new = state->made = state->unsynced = state->blocks_new = false;
-        state->is_young = false;
+        state->is_unflushed = false;
         chunk_map_unmake(file_map(r->f), state->index);
         struct chunk_place place = file_locate(r->f, (uint64_t)state->index * CHUNK_SIZE);
         place.id.generation = state->generation;
@@ -77,7 +77,7 @@ static void on_reserved(struct chunk_io *io, int status)
     }
     if (status == 0 && (io->flags & CHUNK_WRITE_CREATE) && !state->made) {
         state->made = state->reserved_new = true;
-        young_begin(state, 0, io->version_epoch);
+        unflushed_begin(state, 0, io->version_epoch);
         chunk_map_make(file_map(r->f), state->index, state->generation);
     }
     bool ask_again = is_unsure && !change->is_again; /* it may not have been known */

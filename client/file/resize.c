@@ -119,7 +119,7 @@ static void on_size_set(void *arg, int status, const struct wire_attr *attr)
         uint64_t cut = (attr->size + CHUNK_SIZE - 1) / CHUNK_SIZE;
         CHUNK_STATES_EACH(state, r->fd->chunks)
             if (state->index >= cut)
-                state->unsynced = state->made = state->is_young = false;
+                state->unsynced = state->made = state->is_unflushed = false;
     }
     if (status == 0 && attr->chunk_generation != r->attr.chunk_generation)
         delegs_set_unclean(r->f->c, r->f->inode, false);
@@ -149,7 +149,7 @@ static void on_committed(void *arg, int status)
     /* All was flushed before, and nothing was written since: the commit has named every new one. */
     if (status == 0 && r->reserve_end != 0)
         CHUNK_STATES_EACH(state, r->fd->chunks)
-            state->made = state->is_young = false;
+            state->made = state->is_unflushed = false;
     resize_finish(r, status, NULL);
 }
 

@@ -52,7 +52,7 @@ static void on_synced(void *arg, int status)
     struct client_file *f = sync->file;
     /* The chunks may be synced, but the leader can still cut them. The next try must find the file.
      */
-    if (is_late(status) && file_map(f)->young_news != 0 && !all->c->closing)
+    if (is_late(status) && file_map(f)->unflushed_news != 0 && !all->c->closing)
         loss_bits_doubt(all->c, f->inode, file_map(f)->layout, all->c->data->flush_round.number);
     file_drop(f);
     free(sync);

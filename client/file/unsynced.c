@@ -96,7 +96,7 @@ static void remember_map(struct inode_writes *w)
     const struct chunk_map *map = &w->owner->map;
     w->forgot_sum = map->forgot_sum;
     w->generation = map->generation;
-    w->was_young = map->young_news != 0;
+    w->was_unflushed = map->unflushed_news != 0;
 }
 
 /* A mount that has slept has not seen that table. Another chunk's shard may cause a false alarm. */
@@ -139,7 +139,7 @@ void unsynced_see_map(struct client_file *f, uint64_t forgot_epoch, uint32_t cut
  * next map tells whether it has. */
 static bool may_be_cut(const struct client *c, const struct inode_writes *w)
 {
-    return w->was_young && w->forgot_sum != c->table.forgot_sum &&
+    return w->was_unflushed && w->forgot_sum != c->table.forgot_sum &&
            w->chunks.items[w->chunks.count - 1]->index > 0;
 }
 
@@ -269,14 +269,14 @@ void unsynced_close(struct client_file *f)
 
 bool unsynced_known(const struct client_file *f)
 {
-    return file_map(f)->may_be_unsynced || file_map(f)->young_news != 0 || f->owner->writes ||
+    return file_map(f)->may_be_unsynced || file_map(f)->unflushed_news != 0 || f->owner->writes ||
            loss_bits_is_doubted(f->c, f->inode);
 }
 
 bool unsynced_has(const struct client *c, uint64_t inode)
 {
     const struct client_inode *owner = client_inode_find(c, inode);
-    if (loss_bits_is_doubted(c, inode) || (owner && owner->map.young_news != 0))
+    if (loss_bits_is_doubted(c, inode) || (owner && owner->map.unflushed_news != 0))
         return true;
     if (!owner || !owner->writes)
         return false;

@@ -15,7 +15,7 @@
 
 enum {
     SMALL_BYTES = 256 << 10, /* a larger file is a stream by itself */
-    YOUNG_S = 3,             /* its writer may go on, and would have to wait for us */
+    RECENT_S = 3,            /* its writer may go on, and would have to wait for us */
     NOTES_MAX = 8192,        /* P6: the oldest go */
     STREAK = 3,              /* so many opens in a row, */
     HOLD_MS = 1000,          /* each so soon after the last; and so long a file is kept open */
@@ -137,7 +137,7 @@ void open_ahead_listed(struct client *c, uint64_t directory, const struct client
     struct note *first = NULL;
     if (!client_is_mount(c) || client_is_squashed(c))
         return;
-    int64_t old_ns = client_time_ns(c) - (int64_t)YOUNG_S * 1000000000;
+    int64_t old_ns = client_time_ns(c) - (int64_t)RECENT_S * 1000000000;
     for (unsigned i = 0; i < count && i < NOTES_MAX; i++) {
         const struct wire_attr *attr = &entries[i].attr;
         if (!S_ISREG(attr->mode) || attr->size > SMALL_BYTES || attr->ctime_ns > old_ns)

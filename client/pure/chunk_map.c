@@ -224,7 +224,7 @@ void chunk_map_replace(struct chunk_map *map, struct chunk_map *take_whole,
             chunk_map_extend(take_whole, old->index, old->generation, old->length);
     }
     take_whole->may_be_unsynced = map->may_be_unsynced;
-    take_whole->young_news = map->young_news;
+    take_whole->unflushed_news = map->unflushed_news;
     take_whole->made_commits = map->made_commits;
     take_whole->updated_generation = map->updated_generation;
     chunk_map_release(map);

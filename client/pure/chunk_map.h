@@ -46,8 +46,8 @@ struct chunk_map {
     uint8_t state;        /* enum chunk_map_state */
     bool is_doubtful;     /* a truncate has failed, and may have taken effect */
     bool may_be_unsynced; /* another client may have written shortly before the map was loaded */
-    /* Not 0: the leader may have young ends of the file. It rises with each report of one. */
-    uint32_t young_news;
+    /* Not 0: the leader may have unflushed tails of the file. It rises with each report of one. */
+    uint32_t unflushed_news;
     uint64_t forgot_sum;   /* of the shard table, when the map was loaded */
     uint32_t made_commits; /* counts the new chunks that were committed; an older map lacks them */
 };

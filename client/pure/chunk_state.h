@@ -25,11 +25,11 @@ struct chunk_state {
     bool is_growing;     /* unsynced writes have made it longer, and no commit has said so */
     uint32_t grown_from; /* is_growing: its length before them */
     uint64_t grown_epoch; /* and the shard's epoch of the first */
-    /* The same three for what a commit must report as unsynced (client/file/young.c). They last
+    /* The same three for what a commit must report as unsynced (client/file/unflushed.c). They last
      * until a sync or the commit has succeeded. */
-    bool is_young;
-    uint32_t young_from;
-    uint64_t young_epoch;
+    bool is_unflushed;
+    uint32_t unflushed_from;
+    uint64_t unflushed_epoch;
 };
 
 /* Owns its states: at most one for each chunk, sorted by index. All zero is empty. */

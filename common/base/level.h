@@ -17,7 +17,7 @@ enum {
     /* Brought frozen chunks. Each cluster has it, but its client level may still be 0, and a target
      * may not have heard the level yet. */
     LEVEL_FROZEN = 3,
-    /* Brought young ends, which need that client level too, and young snapshots
+    /* Brought unflushed tails, which need that client level too, and unflushed snapshots
      * (docs/internals/power-cuts.md). Also write permits, the restore of a snapshot, and thaws by
      * clone. */
     LEVEL_YOUNG = 4,

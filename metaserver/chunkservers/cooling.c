@@ -168,9 +168,9 @@ static void seal(struct metaserver *m, struct stripe *s)
     }
     bool is_unwritten = now.data_version == s->chunk.data_version;
     s->chunk = now;
-    if (now.data_version > m->young.clean_index || map_get(&m->copies->by_inode, now.inode) ||
+    if (now.data_version > m->unflushed.clean_index || map_get(&m->copies->by_inode, now.inode) ||
         (!now.is_frozen && delegs_pin(m, now.inode) != 0)) {
-        bool is_flushing = is_unwritten && now.data_version > m->young.clean_index;
+        bool is_flushing = is_unwritten && now.data_version > m->unflushed.clean_index;
         s->pause_ms = PAUSE_FIRST_MS;
         put_off(m, s, STRIPE_FOUND, is_flushing ? 0 : JOB_FILE_OPEN);
         if (is_flushing || loop_now_ms() < s->found_ms + BUSY_MS)

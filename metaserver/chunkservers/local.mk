@@ -21,4 +21,4 @@ noinst_LIBRARIES += %D%/libchunkservers.a
     %D%/shard_reports.c \
     %D%/slow.c %D%/slow.h \
     %D%/targets.c %D%/targets.h \
-    %D%/young_ends.c %D%/young_ends.h
+    %D%/unflushed_tails.c %D%/unflushed_tails.h

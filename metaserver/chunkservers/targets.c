@@ -11,7 +11,7 @@
 #include "metaserver/chunkservers/copies.h"
 #include "metaserver/chunkservers/jobs.h"
 #include "metaserver/cluster/summary.h"
-#include "metaserver/fs/chunks/young.h"
+#include "metaserver/fs/chunks/unflushed.h"
 #include "metaserver/node/metaserver.h"
 #include "metaserver/chunkservers/expiry.h"
 #include "metaserver/chunkservers/exports.h"
@@ -269,7 +269,7 @@ void targets_on_heartbeat(struct metaserver *m, struct rpc_request *take_request
     r.table_version = t->version;
     r.level = fs_level(m->fs);
     r.client_level = fs_client_level(m->fs);
-    r.clean_wanted = fs_young_snapshot(m->fs);
+    r.clean_wanted = fs_unflushed_snapshot(m->fs);
     r.permits_from = permits_from(m);
     r.holds_deletes = fs_config(m->fs, CONFIG_hold_deletes) != 0 || file_check_suspects_loss(m);
     if (target && target->incarnation == ask.incarnation) {

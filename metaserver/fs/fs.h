@@ -123,7 +123,7 @@ struct fs_result {
     uint64_t sequence;
     bool repeated;      /* the stored answer of an earlier entry; nothing was done */
     bool table_changed; /* the shard table has a new version */
-    bool has_lost_ends; /* there may be young ends to cut (young.h) */
+    bool has_lost_ends; /* there may be unflushed tails to cut (unflushed.h) */
     bool diverged;      /* this replica's state hash differs: stop it (R28) */
     /* A meta_many has made directories below FS_DEPTH_MAX. They were acknowledged, so they stay.
      * The leader recalls the session's private inodes, and then refuses the next mkdir. */

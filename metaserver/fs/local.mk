@@ -22,7 +22,7 @@ noinst_LIBRARIES += %D%/libfs.a
     %D%/chunks/op_copies.c \
     %D%/chunks/op_copies_job.c \
     %D%/chunks/permit.c \
-    %D%/chunks/young.c %D%/chunks/young.h \
+    %D%/chunks/unflushed.c %D%/chunks/unflushed.h \
     %D%/clients/op_client.c \
     %D%/clients/op_lock.c \
     %D%/clients/session.c \

@@ -4,7 +4,7 @@
  * Keys begin with the letter of their table; numbers in keys are big-endian, so that they sort.
  *   0 node                 struct fs_machine: str address, str name, i64 maintenance_end_ns
  *   1 to 6                 snapshots and saved rows (history.h)
- *   7                      young ends (young.h)
+ *   7                      unflushed tails (unflushed.h)
  *   8 session inode        the session has taken it (op_many.c): u64 private_from, u64 log index
  *   9 target               struct fs_place: str directory, str device
  *   : to =                 cold chunks and their rules (cold.h)
@@ -213,7 +213,7 @@ struct inode {
     struct rec_chunk_slot first;            /* of chunk 0; generation 0 = a hole */
     uint64_t blocks;                        /* blocks with data in all chunks */
     uint32_t moved_generation; /* chunk_generation after the last change of replicas, or 0 */
-    uint32_t cut_generation;   /* the same after the last cut of a lost end (young.h) */
+    uint32_t cut_generation;   /* the same after the last cut of a lost end (unflushed.h) */
     uint64_t forgot_epoch;     /* as in meta_open_r */
     /* The layout that a job is moving the file to (op_copies_job.c). 0 = no move, or a
      * write has cancelled it. */

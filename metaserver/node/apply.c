@@ -92,7 +92,7 @@ static void after_apply(struct metaserver *m, uint64_t index, const struct fs_re
     if (result->table_changed)
         m->plan_at_ms = 0;
     if (result->has_lost_ends)
-        m->young.round_at_ms = 0;
+        m->unflushed.round_at_ms = 0;
     if (result->snapshots_lost > 0)
         log_warn("snapshot.lost",
                  "count=%u: servers lost power before the newest snapshots were on their disks",

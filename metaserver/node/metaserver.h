@@ -148,7 +148,8 @@ struct metaserver {
         bool is_logging;
     } machines;
     struct {
-        struct rec_young_ref last; /* that this round has seen; inode 0 = no round is under way */
+        struct rec_unflushed_ref
+            last;                  /* that this round has seen; inode 0 = no round is under way */
         uint64_t round_at_ms;      /* 0: at once, because ends are lost */
         uint64_t snapshot;         /* that this round will call flushed; 0 = none */
         uint64_t clean_index;      /* as in session_alive_r; an earlier round has proved it */
@@ -156,8 +157,8 @@ struct metaserver {
         struct map cutting;        /* inode -> its cut that is under way */
         bool is_proposing;
         struct shard_walk walk; /* runs only while shards are unavailable */
-        bool is_stuck;          /* the young snapshots have chunks in those */
-    } young;
+        bool is_stuck;          /* the unflushed snapshots have chunks in those */
+    } unflushed;
     uint64_t plan_at_ms, plan_rests_until_ms, moving_until_ms;
     struct garbage *garbage;
     struct expiry *expiry;

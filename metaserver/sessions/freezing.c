@@ -2,7 +2,7 @@
 #include "metaserver/sessions/freezing.h"
 
 #include "metaserver/fs/snapshots/snapshots.h"
-#include "metaserver/fs/chunks/young.h"
+#include "metaserver/fs/chunks/unflushed.h"
 #include "metaserver/sessions/changes.h"
 #include "metaserver/sessions/delegs.h"
 #include "metaserver/sessions/state.h"
@@ -169,8 +169,8 @@ static void reply(struct metaserver *m, void *take_request, const struct paused_
 {
     if (result->status == 0)
         rpc_answer(take_request, MESSAGE(paused_r, .waited_ms = result->waited_ms,
-                                         .is_young = fs_young_snapshot(m->fs) != 0,
-                                         .is_stuck = m->young.is_stuck));
+                                         .is_unflushed = fs_unflushed_snapshot(m->fs) != 0,
+                                         .is_stuck = m->unflushed.is_stuck));
     else
         pausing_reply(m, take_request, result);
 }

@@ -311,7 +311,7 @@ static void answer_alive(struct metaserver *m, struct session_state *s)
         .index = index,
         .want_reclaim = is_behind_with_set(m, s, request->remote->connection),
         .time_ns = meta_time_ns(m),
-        .clean_index = m->young.clean_index,
+        .clean_index = m->unflushed.clean_index,
         .is_ample = m->is_data_ample && !(s->rights & CLIENT_AS) &&
                     (s->root == 0 || !map_get(&m->tight_exports, export_of(s->root))) &&
                     space_is_for_all(m, sessions_count(m)),

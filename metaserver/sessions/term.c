@@ -28,7 +28,8 @@ static void on_applied(struct metaserver *m, const struct fs_result *result)
     if (result->is_too_deep && sessions_exists(m, result->session))
         private_recall(m, result->session);
     if (result->has_lost_ends && sessions_exists(m, result->session))
-        obstacles_blame(m, session_find(m, result->session)); /* the cut removes young snapshots */
+        obstacles_blame(m,
+                        session_find(m, result->session)); /* the cut removes unflushed snapshots */
     quotas_applied(m, result);
     freezing_applied(m, result);
     if (result->unlocked_inode)

@@ -148,19 +148,19 @@ static int ask_for(struct order *o, const struct msg_snapshot_create *m, struct 
 
 /* Repeats the request until the chunkservers have flushed. If a power cut removes the snapshot
  * meanwhile, that takes it again. */
-static int await_disks(struct order *o, const struct msg_snapshot_create *m, bool *is_young)
+static int await_disks(struct order *o, const struct msg_snapshot_create *m, bool *is_unflushed)
 {
     uint64_t begun_ms = loop_now_ms();
-    struct msg_paused_r r = {.is_young = *is_young};
+    struct msg_paused_r r = {.is_unflushed = *is_unflushed};
     int status = 0;
-    for (uint64_t ms = 0; status == 0 && r.is_young && ms < FLUSH_WAIT_MS;
+    for (uint64_t ms = 0; status == 0 && r.is_unflushed && ms < FLUSH_WAIT_MS;
          ms = loop_now_ms() - begun_ms) {
         if (ms >= FLUSH_USUAL_MS && r.is_stuck)
             break;
         (void)usleep((ms < FLUSH_USUAL_MS ? 50 : 500) * 1000);
         status = ask_for(o, m, &r);
     }
-    *is_young = r.is_young != 0;
+    *is_unflushed = r.is_unflushed != 0;
     return status;
 }
 
@@ -169,8 +169,8 @@ int order_take(struct order *o, const struct msg_snapshot_create *m, struct msg_
     int status = ask_for(o, m, ret);
     if (status != 0)
         return refused(o, status);
-    bool is_young = ret->is_young != 0;
-    if (await_disks(o, m, &is_young) != 0 || is_young)
+    bool is_unflushed = ret->is_unflushed != 0;
+    if (await_disks(o, m, &is_unflushed) != 0 || is_unflushed)
         return complain_text(
             EXIT_PARTIAL,
             "%s: the snapshot is not on the disks yet, because servers are down or slow\n  it goes "

@@ -137,7 +137,7 @@ static int walk_all(struct walk *w)
     if (status == 0)
         status = walk_garbage(w);
     if (status == 0)
-        status = walk_young(w);
+        status = walk_unflushed(w);
     if (status == 0)
         status = walk_cold(w);
     if (status == 0)

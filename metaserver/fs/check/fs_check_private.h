@@ -82,7 +82,7 @@ int walk_history(struct walk *w);
 int walk_sessions(struct walk *w);
 bool walk_knows_session(struct walk *w, uint64_t session); /* it lives, or has left rows */
 int walk_garbage(struct walk *w);
-int walk_young(struct walk *w);
+int walk_unflushed(struct walk *w);
 int walk_cold(struct walk *w); /* fs_check_cold.c */
 int walk_jobs(struct walk *w); /* and the policy; w->table is loaded */
 

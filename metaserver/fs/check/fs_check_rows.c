@@ -1,7 +1,7 @@
 /* The check of what is not the tree: sessions with their answers and holds, deleted chunks, jobs.
  */
 #include "metaserver/fs/check/fs_check_private.h"
-#include "metaserver/fs/chunks/young.h"
+#include "metaserver/fs/chunks/unflushed.h"
 
 #include <stdlib.h>
 
@@ -171,20 +171,20 @@ int walk_garbage(struct walk *w)
     return walk_rows(w, key_of_table('G'), UINT64_MAX, see_garbage);
 }
 
-/* ---- young ends ---- */
+/* ---- unflushed tails ---- */
 
-static int see_young(struct walk *w, struct slice key, struct slice value)
+static int see_unflushed(struct walk *w, struct slice key, struct slice value)
 {
-    struct fs_young y;
-    if (young_unpack(key, value, &y) != 0 || y.ref.index > w->state.applied_index ||
+    struct fs_unflushed y;
+    if (unflushed_unpack(key, value, &y) != 0 || y.ref.index > w->state.applied_index ||
         y.shard >= w->state.shard_count)
-        return WRONG(w, "young end of inode %llu", (unsigned long long)key_u64(key, 1));
+        return WRONG(w, "unflushed tail of inode %llu", (unsigned long long)key_u64(key, 1));
     return 0;
 }
 
-int walk_young(struct walk *w)
+int walk_unflushed(struct walk *w)
 {
-    return walk_rows(w, key_of_table(TABLE_YOUNG), UINT64_MAX, see_young);
+    return walk_rows(w, key_of_table(TABLE_UNFLUSHED), UINT64_MAX, see_unflushed);
 }
 
 /* ---- jobs and policy ---- */

@@ -2,7 +2,7 @@
 #include "metaserver/fs/leftover.h"
 #include "metaserver/fs/snapshots/shared.h"
 #include "metaserver/fs/snapshots/snapshots.h"
-#include "metaserver/fs/chunks/young.h"
+#include "metaserver/fs/chunks/unflushed.h"
 
 #include "common/base/banned.h"
 
@@ -39,7 +39,7 @@ static int commit_check(struct op *o, const struct msg_meta_commit *m, struct in
         return -ERR_STALE_HANDLE;
     if (m->size_min > FS_FILE_SIZE_MAX)
         return -ERR_FILE_TOO_BIG;
-    status = young_check_commit(o, i, m);
+    status = unflushed_check_commit(o, i, m);
     return status ? status : slots_check(o->view, i, m);
 }
 
@@ -79,7 +79,7 @@ int op_meta_commit(struct op *o, const struct msg_meta_commit *m)
     struct inode i;
     int status = commit_check(o, m, &i);
     if (status == 0 && !o->check_only && m->is_synced)
-        status = young_drop(o, i.number, UINT64_MAX);
+        status = unflushed_drop(o, i.number, UINT64_MAX);
     if (status == 0 && !o->check_only)
         status = make_room(o, &i, m);
     if (status || o->check_only)
@@ -89,7 +89,7 @@ int op_meta_commit(struct op *o, const struct msg_meta_commit *m)
         credit_pay(o, i.counted_in, (struct quota_amount){.bytes = m->size_min - i.size});
         inode_set_size(o, &i, m->size_min);
     }
-    young_add(o, &i, old_size, m);
+    unflushed_add(o, &i, old_size, m);
     take_slots(o, &i, m);
     inode_contents_changed(o, &i);
     if ((i.mode & (S_ISUID | S_ISGID)) && acts_as_one(o))
@@ -110,14 +110,14 @@ int reply_open(struct fs_view *v, const struct fs_state *s, const struct inode *
 {
     struct bytes list = {0};
     struct msg_meta_chunks_r first;
-    enum young_state young = created ? YOUNG_NONE : young_state_of(v, i->number);
-    if (young == YOUNG_LOST)
+    enum unflushed_state unflushed = created ? UNFLUSHED_NONE : unflushed_state_of(v, i->number);
+    if (unflushed == UNFLUSHED_LOST)
         return -ERR_BUSY;
     struct msg_meta_open_r reply = {.attr = quota_attr(v, i),
                                     .created = created,
                                     .chunk_total = i->chunk_total,
                                     .index = index,
-                                    .is_young = young == YOUNG_SOME,
+                                    .is_unflushed = unflushed == UNFLUSHED_SOME,
                                     .cut_generation = i->cut_generation,
                                     .forgot_epoch = i->forgot_epoch,
                                     .is_unclean = s->expired_index > i->data_version};
@@ -188,11 +188,11 @@ int query_meta_chunks(struct query *q, const struct msg_meta_chunks *m)
     if (!S_ISREG(i.mode) || m->count_max == 0)
         return -ERR_INVALID;
     uint32_t count_max = m->count_max < FS_CHUNKS_MAX ? m->count_max : FS_CHUNKS_MAX;
-    enum young_state young = young_state_of(q->view, i.number);
-    if (young == YOUNG_LOST)
+    enum unflushed_state unflushed = unflushed_state_of(q->view, i.number);
+    if (unflushed == UNFLUSHED_LOST)
         return -ERR_BUSY;
     status = chunks_list(q->view, &i, m->first_index, count_max, &list, &reply);
-    reply.is_young = young == YOUNG_SOME;
+    reply.is_unflushed = unflushed == UNFLUSHED_SOME;
     reply.cut_generation = i.cut_generation;
     reply.forgot_epoch = i.forgot_epoch;
     if (status == 0)

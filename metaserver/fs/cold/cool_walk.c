@@ -68,8 +68,8 @@ static void next_file(struct cool_walk *w, struct fs_view *view, unsigned *looks
     if (copies_walk_next(&w->tree, view, looks, &item) != 1)
         return;
     int64_t after_ns = (int64_t)w->rule.after_s * 1000000000;
-    w->is_file_young = after_ns != 0 && item.attr.ctime_ns > w->now_ns - after_ns;
-    w->file = w->is_file_young && w->is_daily ? 0 : item.attr.inode;
+    w->is_file_recent = after_ns != 0 && item.attr.ctime_ns > w->now_ns - after_ns;
+    w->file = w->is_file_recent && w->is_daily ? 0 : item.attr.inode;
     w->index_next = 0;
 }
 
@@ -87,7 +87,7 @@ static bool next_chunk(struct cool_walk *w, struct fs_view *view, struct coolabl
             row.cold.layout != w->rule.layout || (row.compresses != 0) != w->rule.compresses;
         return false;
     }
-    if (w->is_file_young || !cool_look(view, w->file, id.index, ret))
+    if (w->is_file_recent || !cool_look(view, w->file, id.index, ret))
         return false;
     bool is_refused = cool_keeps_replicas(&w->rule, ret);
     w->refused += is_refused;

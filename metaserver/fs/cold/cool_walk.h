@@ -19,14 +19,14 @@ struct cool_walk {
     uint64_t rule_next, rule_last; /* the directories whose rules are left */
     struct fs_cold_rule rule;      /* of the chunk that was found last */
     struct copies_walk tree;
-    uint64_t file;      /* 0 = between two files */
-    bool is_file_young; /* by its rule */
+    uint64_t file;       /* 0 = between two files */
+    bool is_file_recent; /* by its rule */
     uint32_t index_next;
     int64_t now_ns; /* ages count up to here */
     /* Chunks that it has passed: cold ones that differ from their rule, and warm ones whose
      * replicas are safer than the code of a rule that was not forced. */
     uint64_t refused;
-    bool is_daily; /* it does not look into young files */
+    bool is_daily; /* it does not look into recently changed files */
     bool is_over;
 };
 

@@ -1,7 +1,7 @@
 /* The two commands that cool a chunk. cold_seal makes it unchangeable. Then the members of its cold
  * shard make their parts, and cold_commit gives up the replicas. The leader proposes them
  * (metaserver/chunkservers/cooling.c), and each checks its conditions again. */
-#include "metaserver/fs/chunks/young.h"
+#include "metaserver/fs/chunks/unflushed.h"
 #include "metaserver/fs/cold/cold.h"
 #include "metaserver/fs/snapshots/shared.h"
 #include "metaserver/fs/state.h"
@@ -33,7 +33,8 @@ int op_cold_seal(struct op *o, const struct msg_cold_seal *m)
         status = S_ISREG(i.mode) ? chunk_get(o->view, &i, m->index, &slot) : -ERR_INVALID;
     if (status != 0)
         return status;
-    if (i.data_version != m->data_version || young_state_of(o->view, i.number) != YOUNG_NONE)
+    if (i.data_version != m->data_version ||
+        unflushed_state_of(o->view, i.number) != UNFLUSHED_NONE)
         return -ERR_FILE_OPEN;
     if (!slot_may_cool(&slot) || i.chunk_generation > GENERATION_OF_JOBS_MAX)
         return -ERR_INVALID;

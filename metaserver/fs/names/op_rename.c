@@ -1,7 +1,7 @@
 /* rename: move, replace, exchange. */
 #include "metaserver/fs/state.h"
 #include "metaserver/fs/trash/trash.h"
-#include "metaserver/fs/chunks/young.h"
+#include "metaserver/fs/chunks/unflushed.h"
 
 #include "common/base/banned.h"
 
@@ -205,8 +205,8 @@ static bool may_be_one_of_many(const struct op *o, const struct msg_meta_rename 
 /* D43: a power cut would leave the name with neither its old nor its new contents. */
 static int check_synced(struct op *o, const struct inode *i)
 {
-    enum young_state state = young_state_of(o->view, i->number);
-    return state == YOUNG_NONE ? 0 : state == YOUNG_LOST ? -ERR_FORGOTTEN : -ERR_UNSYNCED;
+    enum unflushed_state state = unflushed_state_of(o->view, i->number);
+    return state == UNFLUSHED_NONE ? 0 : state == UNFLUSHED_LOST ? -ERR_FORGOTTEN : -ERR_UNSYNCED;
 }
 
 int op_meta_rename(struct op *o, const struct msg_meta_rename *m)

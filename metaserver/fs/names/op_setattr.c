@@ -1,7 +1,7 @@
 /* setattr: chmod, chown, truncate, utimens; and times of reading. */
 #include "metaserver/fs/snapshots/snapshots.h"
 #include "metaserver/fs/state.h"
-#include "metaserver/fs/chunks/young.h"
+#include "metaserver/fs/chunks/unflushed.h"
 
 #include "common/base/banned.h"
 
@@ -91,7 +91,7 @@ int op_meta_setattr(struct op *o, const struct msg_meta_setattr *m)
         return snap_dir_setattr(o, m);
     int status = setattr_check(o->view, m, &i);
     if (status == 0 && (m->valid & SETATTR_SIZE) && o->block == 0 &&
-        young_state_of(o->view, i.number) == YOUNG_LOST)
+        unflushed_state_of(o->view, i.number) == UNFLUSHED_LOST)
         status = -ERR_BUSY; /* the cut comes first */
     if (status == 0 && (m->valid & SETATTR_SIZE) && m->size > i.size)
         status = quota_admit(o, i.counted_in, (struct quota_amount){.bytes = m->size - i.size});

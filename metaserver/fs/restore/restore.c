@@ -5,7 +5,7 @@
 #include "common/ring/ring.h"
 #include "metaserver/fs/restore/restore_newer.h"
 #include "metaserver/fs/state.h"
-#include "metaserver/fs/chunks/young.h"
+#include "metaserver/fs/chunks/unflushed.h"
 #include "metaserver/fs/quotas/sums.h"
 
 #include "common/base/banned.h"
@@ -322,7 +322,7 @@ int fs_restore(struct fs *fs, struct shard_table *take_newest, const struct fs_s
     }
     (void)fs_skip(fs, o.index, term);
     cancel_jobs(&o);
-    young_forget_all(&o); /* D45: they may have been synced after the backup */
+    unflushed_forget_all(&o); /* D45: they may have been synced after the backup */
     replace_table(&o, take_newest);
     end_sessions(&o);
     sums_flush(&o); /* their orphans leave the quotas */

@@ -118,7 +118,7 @@ static void note_forgetting(struct op *o, unsigned layout, uint32_t number, cons
         return;
     o->result->has_lost_ends = true;
     if (o->is_return)
-        snapshots_remove_young(o, NULL, 0);
+        snapshots_remove_unflushed(o, NULL, 0);
     if (!o->is_return || o->fs->state.history.client_level < LEVEL_YOUNG)
         note_put(o->fs, &(struct rec_note){
                             .kind = NOTE_FORGOT, .time_ns = o->now_ns, .table_version = o->index});

@@ -3,7 +3,7 @@
 #include "metaserver/fs/leftover.h"
 #include "metaserver/fs/snapshots/shared.h"
 #include "metaserver/fs/snapshots/snapshots.h"
-#include "metaserver/fs/chunks/young.h"
+#include "metaserver/fs/chunks/unflushed.h"
 
 #include "common/base/banned.h"
 
@@ -124,11 +124,11 @@ static bool ends_at(struct fs_view *v, const struct inode *i, uint64_t offset)
 }
 
 /* A power cut would cut the source, and leave the clone with a lost end. */
-static bool is_young(struct op *o, uint64_t source, uint64_t snapshot)
+static bool is_unflushed(struct op *o, uint64_t source, uint64_t snapshot)
 {
     if (snapshot != 0)
-        return snapshot_is_young(o->fs, snapshot);
-    return young_state_of(o->view, source) != YOUNG_NONE;
+        return snapshot_is_unflushed(o->fs, snapshot);
+    return unflushed_state_of(o->view, source) != UNFLUSHED_NONE;
 }
 
 static int clone_check(struct op *o, const struct msg_meta_clone *m, struct inode *i,
@@ -148,7 +148,7 @@ static int clone_check(struct op *o, const struct msg_meta_clone *m, struct inod
         return status;
     if (c->end <= m->offset || c->source.layout != i->layout ||
         export_of(c->source.number) != export_of(i->number) ||
-        is_young(o, c->source.number, snapshot))
+        is_unflushed(o, c->source.number, snapshot))
         return -ERR_NOT_SUPPORTED;
     return quota_admit(o, i->counted_in, (struct quota_amount){.bytes = c->end - m->offset});
 }

@@ -100,7 +100,7 @@ static int check(struct op *o, const struct msg_snapshot_put_back *m, struct put
     struct fs_snapshot s;
     if (snapshot_get(o->view, m->snapshot, &s) != 0)
         return -ERR_STALE_HANDLE;
-    if (snapshot_is_young(o->fs, s.number))
+    if (snapshot_is_unflushed(o->fs, s.number))
         return -ERR_BUSY;
     int status = export_of(m->parent) == export_of(s.dir)
                      ? directory_get(o->view, m->parent, &p->dir)

@@ -1,7 +1,7 @@
 /* The commands that take and remove a snapshot, and set a schedule. */
 #include "metaserver/fs/snapshots/snapshots.h"
 #include "metaserver/fs/state.h"
-#include "metaserver/fs/chunks/young.h"
+#include "metaserver/fs/chunks/unflushed.h"
 
 #include "common/base/banned.h"
 
@@ -195,16 +195,16 @@ int op_snapshot_remove(struct op *o, const struct msg_snapshot_remove *m)
     return status ? status : reply_done(o);
 }
 
-bool snapshot_is_young(const struct fs *fs, uint64_t number)
+bool snapshot_is_unflushed(const struct fs *fs, uint64_t number)
 {
-    return fs_young_snapshot(fs) != 0 && number > fs->state.history.flushed;
+    return fs_unflushed_snapshot(fs) != 0 && number > fs->state.history.flushed;
 }
 
-void snapshots_remove_young(struct op *o, const struct inode *file, uint64_t after)
+void snapshots_remove_unflushed(struct op *o, const struct inode *file, uint64_t after)
 {
     uint64_t lanes = file ? cover_of(o->view, &o->fs->state.history, file).lanes : UINT64_MAX;
     struct fs_snapshot s = {.number = o->fs->state.history.flushed};
-    while (fs_young_snapshot(o->fs) != 0 && fs_next_snapshot(o->view, s.number, &s) == 0)
+    while (fs_unflushed_snapshot(o->fs) != 0 && fs_next_snapshot(o->view, s.number, &s) == 0)
         if (s.number > after && (lanes >> s.lane & 1) &&
             (!file || export_of(s.dir) == export_of(file->number)))
             o->result->snapshots_lost += remove_one(o, &s) == 0;

@@ -1,8 +1,8 @@
-/* Walks the young snapshots depth first, and notes the shard of each chunk. */
+/* Walks the unflushed snapshots depth first, and notes the shard of each chunk. */
 #include "metaserver/fs/snapshots/shard_walk.h"
 
 #include "metaserver/fs/state.h"
-#include "metaserver/fs/chunks/young.h"
+#include "metaserver/fs/chunks/unflushed.h"
 
 #include "common/base/banned.h"
 
@@ -77,7 +77,7 @@ static int step(struct shard_walk *w, const struct fs *fs, struct fs_view *v)
 bool shard_walk_on(struct shard_walk *w, const struct fs *fs, struct fs_view *v, unsigned rows)
 {
     struct fs_snapshot s = {.number = 0};
-    int status = fs_oldest_young_snapshot(fs, v, &s);
+    int status = fs_oldest_unflushed_snapshot(fs, v, &s);
     if (s.number != w->oldest || (w->todo.size > 0 && snapshot_get(v, w->newest, &s) != 0))
         shard_walk_release(w);
     for (; status == 0 && rows > 0; rows--) {

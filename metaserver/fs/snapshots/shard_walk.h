@@ -1,5 +1,5 @@
-/* Finds the shards in which the young snapshots have chunks, some rows at a time. For the leader,
- * when it cannot ask all disks whether they have flushed. One thread. */
+/* Finds the shards in which the unflushed snapshots have chunks, some rows at a time. For the
+ * leader, when it cannot ask all disks whether they have flushed. One thread. */
 #ifndef CAIRN_METASERVER_FS_SNAPSHOTS_SHARD_WALK_H
 #define CAIRN_METASERVER_FS_SNAPSHOTS_SHARD_WALK_H
 
@@ -14,7 +14,7 @@ struct shard_walk {
 };
 void shard_walk_release(struct shard_walk *w); /* it can be used again */
 
-/* Reads about so many rows. True if all young snapshots are done. An unreadable row becomes the
+/* Reads about so many rows. True if all unflushed snapshots are done. An unreadable row becomes the
  * view's failure, and the walk begins again. */
 bool shard_walk_on(struct shard_walk *w, const struct fs *fs, struct fs_view *v, unsigned rows);
 bool shard_walk_has(const struct shard_walk *w, unsigned layout, uint32_t shard);

@@ -44,7 +44,7 @@ struct fake_cluster {
     uint32_t moved_generation[FAKE_FILES];
     uint64_t forgot_epoch[FAKE_FILES];   /* as in meta_open_r */
     uint32_t cut_generation[FAKE_FILES]; /* the same */
-    bool is_young[FAKE_FILES];           /* the same */
+    bool is_unflushed[FAKE_FILES];       /* the same */
     uint64_t index, session, inode_count;
     struct rpc_request *alive; /* a keep-alive that waits: all that is answered is leased */
     struct loop_timer alive_timer;

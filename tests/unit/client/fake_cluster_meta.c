@@ -33,7 +33,7 @@ static void reply_open(struct fake_cluster *k, struct rpc_request *req, uint64_t
                                                         .created = created,
                                                         .forgot_epoch = k->forgot_epoch[inode],
                                                         .cut_generation = k->cut_generation[inode],
-                                                        .is_young = k->is_young[inode],
+                                                        .is_unflushed = k->is_unflushed[inode],
                                                         .chunk_total = k->slot_count[inode],
                                                         .chunks = {.count = k->slot_count[inode],
                                                                    .items = k->slots[inode]},

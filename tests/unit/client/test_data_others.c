@@ -78,7 +78,8 @@ static void close_and_age(void)
     data_recall_all();
 }
 
-/* Appends in the second chunk. Then the shard of the other host's young end loses its caches. */
+/* Appends in the second chunk. Then the shard of the other host's unflushed tail loses its
+ * caches. */
 static void append_behind_a_loss(void)
 {
     struct shard_table *table = &df.cluster->table;
@@ -100,7 +101,7 @@ static void cut_takes_a_flushed_append(void)
     data_create("a");
     close_and_age();
     fake_cluster_write(df.cluster, 2, 0, 4096, 1);
-    df.cluster->is_young[2] = true;
+    df.cluster->is_unflushed[2] = true;
     append_behind_a_loss();
     fake_cluster_write(df.cluster, 2, 0, 4096, 1); /* the end was flushed: no cut */
     data_open(2);
@@ -109,7 +110,7 @@ static void cut_takes_a_flushed_append(void)
     append_behind_a_loss();
     fake_cluster_cut(df.cluster, 2);
     df.cluster->cut_generation[2] = ++df.cluster->files[2].chunk_generation;
-    df.cluster->is_young[2] = false;
+    df.cluster->is_unflushed[2] = false;
     fake_cluster_write(df.cluster, 2, CHUNK_SIZE, 4096, 3);
     data_open(2);
     close_and_age();

@@ -15,7 +15,7 @@ int main(int argc, char **argv)
                              {"fs/locks", NULL, NULL, NULL, NULL, lock_tests},
                              {"fs/many", NULL, NULL, NULL, NULL, many_tests},
                              {"fs/put", NULL, NULL, NULL, NULL, put_tests},
-                             {"fs/young", NULL, NULL, NULL, NULL, young_tests},
+                             {"fs/unflushed", NULL, NULL, NULL, NULL, unflushed_tests},
                              {"fs/snap_dir", NULL, NULL, NULL, NULL, snap_dir_tests},
                              {"fs/snapshots", NULL, NULL, NULL, NULL, snapshot_tests},
                              {"fs/operations", NULL, NULL, NULL, NULL, operation_tests},

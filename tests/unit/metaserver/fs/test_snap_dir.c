@@ -39,7 +39,7 @@ static uint64_t take(uint64_t dir, const char *name)
 {
     CU_ASSERT_EQUAL_FATAL(APPLY(&m, snapshot_take, dir, S(name), S("/"), 1, 1, m.session), 0);
     uint64_t number = m.result.snapshot_epoch;
-    CU_ASSERT_EQUAL(APPLY(&m, young_flushed, .snapshot = number), 0);
+    CU_ASSERT_EQUAL(APPLY(&m, unflushed_clear, .snapshot = number), 0);
     return number;
 }
 

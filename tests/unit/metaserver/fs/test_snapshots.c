@@ -207,7 +207,7 @@ static void take(uint64_t dir, struct kept *ret)
     CU_ASSERT_EQUAL_FATAL(APPLY(&m, snapshot_take, dir, S(name), S("/"), 1, 1, m.session), 0);
     ret->number = m.result.snapshot_epoch;
     if (fs_level(m.fs) >= LEVEL_YOUNG)
-        CU_ASSERT_EQUAL(APPLY(&m, young_flushed, .snapshot = ret->number), 0);
+        CU_ASSERT_EQUAL(APPLY(&m, unflushed_clear, .snapshot = ret->number), 0);
     ret->top = find(find(dir, SNAP_DIR).inode, name).inode;
 }
 

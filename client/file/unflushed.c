@@ -1,5 +1,5 @@
-/* The client's part of young ends: growth that is committed before it is synced. The leader cuts
- * it off if a power cut may have taken it (docs/internals/power-cuts.md).
+/* The client's part of unflushed tails: growth that is committed before it is synced. The leader
+ * cuts it off if a power cut may have taken it (docs/internals/power-cuts.md).
  *
  * So a commit reports such growth, and an fsync tells the leader when it has made it stable. To
  * miss the first leaves a lost end. To miss the second lets the leader cut synced bytes (D44). */
@@ -18,30 +18,31 @@ static uint32_t length_of(const struct file_data *fd, const struct chunk_state *
 
 /* ---- growth that the leader does not know ---- */
 
-void young_begin(struct chunk_state *state, uint32_t length, uint64_t epoch)
+void unflushed_begin(struct chunk_state *state, uint32_t length, uint64_t epoch)
 {
-    if (state->is_young)
+    if (state->is_unflushed)
         return;
-    state->is_young = true;
-    state->young_from = length;
-    state->young_epoch = epoch;
+    state->is_unflushed = true;
+    state->unflushed_from = length;
+    state->unflushed_epoch = epoch;
 }
 
 /* The chunk needs no report up to that length any more. */
 static void settle(const struct file_data *fd, struct chunk_state *state, uint32_t length)
 {
-    state->is_young = state->is_young && length_of(fd, state) > length;
-    state->young_from = length > state->young_from ? length : state->young_from;
+    state->is_unflushed = state->is_unflushed && length_of(fd, state) > length;
+    state->unflushed_from = length > state->unflushed_from ? length : state->unflushed_from;
 }
 
-void young_synced(const struct file_data *fd, struct chunk_state *state, uint32_t length)
+void unflushed_synced(const struct file_data *fd, struct chunk_state *state, uint32_t length)
 {
     settle(fd, state, length);
-    state->is_young = state->is_young && state->unsynced; /* else later writes had their own sync */
-    state->young_epoch = state->unsynced_epoch;
+    state->is_unflushed =
+        state->is_unflushed && state->unsynced; /* else later writes had their own sync */
+    state->unflushed_epoch = state->unsynced_epoch;
 }
 
-void young_committed(const struct file_data *fd, const struct commit_slots *slots)
+void unflushed_committed(const struct file_data *fd, const struct commit_slots *slots)
 {
     for (const struct rec_chunk_slot *slot = slots->items; slot < slots->items + slots->count;
          slot++) {
@@ -51,13 +52,13 @@ void young_committed(const struct file_data *fd, const struct commit_slots *slot
     }
 }
 
-void young_forget(const struct file_data *fd)
+void unflushed_forget(const struct file_data *fd)
 {
     CHUNK_STATES_EACH(state, fd->chunks)
-        state->is_young = false;
+        state->is_unflushed = false;
 }
 
-bool young_is_lost(const struct file_data *fd, uint64_t offset, uint64_t end)
+bool unflushed_is_lost(const struct file_data *fd, uint64_t offset, uint64_t end)
 {
     const struct client_file *f = fd->f;
     const struct shard_table *table = client_shard_table(f->c);
@@ -65,11 +66,12 @@ bool young_is_lost(const struct file_data *fd, uint64_t offset, uint64_t end)
         return false;
     CHUNK_STATES_EACH(state, fd->chunks) {
         uint64_t start = (uint64_t)state->index * CHUNK_SIZE;
-        if (!state->is_young || end <= start + state->young_from ||
+        if (!state->is_unflushed || end <= start + state->unflushed_from ||
             offset >= start + length_of(fd, state))
             continue;
         uint32_t shard = ring_shard_of_chunk(f->inode, state->index, table->shard_count);
-        if (state->young_epoch < shard_table_chain(table, file_map(f)->layout, shard).forgot_epoch)
+        if (state->unflushed_epoch <
+            shard_table_chain(table, file_map(f)->layout, shard).forgot_epoch)
             return true;
     }
     return false;
@@ -77,14 +79,14 @@ bool young_is_lost(const struct file_data *fd, uint64_t offset, uint64_t end)
 
 /* ---- what the leader has ---- */
 
-void young_note(struct chunk_map *map)
+void unflushed_note(struct chunk_map *map)
 {
-    map->young_news += map->young_news == UINT32_MAX ? 2 : 1;
+    map->unflushed_news += map->unflushed_news == UINT32_MAX ? 2 : 1;
 }
 
-bool young_may_be_cut(const struct client_file *f)
+bool unflushed_may_be_cut(const struct client_file *f)
 {
-    return file_map(f)->young_news != 0 && file_map(f)->forgot_sum != f->c->table.forgot_sum;
+    return file_map(f)->unflushed_news != 0 && file_map(f)->forgot_sum != f->c->table.forgot_sum;
 }
 
 static void finish_synced(struct meta_op *op, int status, struct rpc_reply *reply)
@@ -93,8 +95,8 @@ static void finish_synced(struct meta_op *op, int status, struct rpc_reply *repl
     op->fn.done(op->arg, status);
 }
 
-void young_tell_synced(struct client_file *f, uint64_t version, uint32_t generation,
-                       uint64_t deadline_ms, client_done_fn *done, void *arg)
+void unflushed_tell_synced(struct client_file *f, uint64_t version, uint32_t generation,
+                           uint64_t deadline_ms, client_done_fn *done, void *arg)
 {
     struct meta_op *op = meta_op_new(f->c, finish_synced, arg);
     op->fn.done = done;

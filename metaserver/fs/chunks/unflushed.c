@@ -1,5 +1,5 @@
-/* Makes, ends and cuts young ends; young.h says what they are. */
-#include "metaserver/fs/chunks/young.h"
+/* Makes, ends and cuts unflushed tails; unflushed.h says what they are. */
+#include "metaserver/fs/chunks/unflushed.h"
 
 #include "metaserver/fs/leftover.h"
 
@@ -19,22 +19,22 @@ enum row_flags { WAS_HOLE = 1, EXTENDS = 2 };
 
 static struct row_key key_of(uint64_t inode, uint64_t chunk, uint64_t index)
 {
-    struct row_key key = key_of_pair(TABLE_YOUNG, inode, chunk);
+    struct row_key key = key_of_pair(TABLE_UNFLUSHED, inode, chunk);
     key_add_u64(&key, index);
     return key;
 }
 
-static struct row_key key_of_ref(const struct rec_young_ref *ref)
+static struct row_key key_of_ref(const struct rec_unflushed_ref *ref)
 {
     return key_of(ref->inode, ref->chunk, ref->index);
 }
 
-int young_unpack(struct slice key, struct slice value, struct fs_young *ret)
+int unflushed_unpack(struct slice key, struct slice value, struct fs_unflushed *ret)
 {
     const uint8_t *p = value.data;
     if (key.size != KEY_SIZE || value.size != ROW_SIZE || key_u64(key, 9) >= FILE_CHUNKS_MAX)
         return -ERR_CORRUPT;
-    *ret = (struct fs_young){
+    *ret = (struct fs_unflushed){
         .ref = {.inode = key_u64(key, 1),
                 .chunk = (uint32_t)key_u64(key, 9),
                 .index = key_u64(key, 17)},
@@ -49,20 +49,20 @@ int young_unpack(struct slice key, struct slice value, struct fs_young *ret)
     return !layout_is_valid(ret->layout) || ret->length > CHUNK_SIZE ? -ERR_CORRUPT : 0;
 }
 
-static int get(struct fs_view *v, const struct rec_young_ref *ref, struct fs_young *ret)
+static int get(struct fs_view *v, const struct rec_unflushed_ref *ref, struct fs_unflushed *ret)
 {
     struct row_key key = key_of_ref(ref);
     struct slice value;
     int status = row_get(v, key, &value);
-    *ret = (struct fs_young){0};
-    return status ? status : view_fail(v, young_unpack(key_slice(&key), value, ret));
+    *ret = (struct fs_unflushed){0};
+    return status ? status : view_fail(v, unflushed_unpack(key_slice(&key), value, ret));
 }
 
 /* A batch may commit a chunk twice. One row then covers both. */
-static void put(struct op *o, struct fs_young y)
+static void put(struct op *o, struct fs_unflushed y)
 {
     uint8_t row[ROW_SIZE];
-    struct fs_young first;
+    struct fs_unflushed first;
     if (o->block == 0 || get(o->view, &y.ref, &first) != 0)
         first = y;
     row[0] = y.layout;
@@ -75,65 +75,68 @@ static void put(struct op *o, struct fs_young y)
     row_put(o->fs, key_of_ref(&y.ref), slice_of(row, sizeof row));
 }
 
-static int seek(struct fs_view *v, struct row_key from, size_t prefix_size, struct fs_young *ret)
+static int seek(struct fs_view *v, struct row_key from, size_t prefix_size,
+                struct fs_unflushed *ret)
 {
     struct slice key, value;
     int status = row_seek(v, from, prefix_size, &key, &value);
-    *ret = (struct fs_young){0};
-    return status ? status : view_fail(v, young_unpack(key, value, ret));
+    *ret = (struct fs_unflushed){0};
+    return status ? status : view_fail(v, unflushed_unpack(key, value, ret));
 }
 
-int fs_next_young(struct fs_view *v, const struct rec_young_ref *after, struct fs_young *ret)
+int fs_next_unflushed(struct fs_view *v, const struct rec_unflushed_ref *after,
+                      struct fs_unflushed *ret)
 {
     return seek(v, key_of(after->inode, after->chunk, after->index + 1), 1, ret);
 }
 
 /* The file's oldest row of the first chunk from this one on. */
-static bool find_oldest(struct fs_view *v, uint64_t inode, uint64_t chunk, struct fs_young *ret)
+static bool find_oldest(struct fs_view *v, uint64_t inode, uint64_t chunk, struct fs_unflushed *ret)
 {
     return seek(v, key_of(inode, chunk, 0), INODE_PREFIX, ret) == 0;
 }
 
 /* Reads the shard's row, because helper threads must not read the mirror. */
-static bool is_lost(struct fs_view *v, const struct fs_young *y)
+static bool is_lost(struct fs_view *v, const struct fs_unflushed *y)
 {
     struct shard s;
-    return shard_get(v, y->layout, y->shard, &s) == 0 && young_is_lost(y, &s);
+    return shard_get(v, y->layout, y->shard, &s) == 0 && unflushed_is_lost(y, &s);
 }
 
-enum young_state young_state_of(struct fs_view *v, uint64_t inode)
+enum unflushed_state unflushed_state_of(struct fs_view *v, uint64_t inode)
 {
-    struct fs_young y;
+    struct fs_unflushed y;
     unsigned count = 0;
     for (uint64_t chunk = 0;
          v->as_of == 0 && count < CHUNKS_MAX && find_oldest(v, inode, chunk, &y);
          chunk = y.ref.chunk + UINT64_C(1), count++)
         if (is_lost(v, &y))
-            return YOUNG_LOST;
-    return count > 0 ? YOUNG_SOME : YOUNG_NONE;
+            return UNFLUSHED_LOST;
+    return count > 0 ? UNFLUSHED_SOME : UNFLUSHED_NONE;
 }
 
 /* ---- commits ---- */
 
-static struct fs_young end_of(const struct op *o, const struct inode *i, const struct rec_growth *g)
+static struct fs_unflushed end_of(const struct op *o, const struct inode *i,
+                                  const struct rec_growth *g)
 {
-    return (struct fs_young){.ref = {.inode = i->number, .chunk = g->index, .index = o->index},
-                             .layout = i->layout,
-                             .shard =
-                                 ring_shard_of_chunk(i->number, g->index, o->fs->state.shard_count),
-                             .epoch = g->epoch};
+    return (struct fs_unflushed){
+        .ref = {.inode = i->number, .chunk = g->index, .index = o->index},
+        .layout = i->layout,
+        .shard = ring_shard_of_chunk(i->number, g->index, o->fs->state.shard_count),
+        .epoch = g->epoch};
 }
 
 /* `generation` is that of the client's chunk map; 0 = unknown. */
 static int check_file(struct op *o, const struct inode *i, uint32_t generation)
 {
     bool was_cut = generation != 0 && generation < i->cut_generation;
-    return was_cut || young_state_of(o->view, i->number) == YOUNG_LOST ? -ERR_FORGOTTEN : 0;
+    return was_cut || unflushed_state_of(o->view, i->number) == UNFLUSHED_LOST ? -ERR_FORGOTTEN : 0;
 }
 
 /* A batch must not fail (L8). It precedes the cut, which waits for its private inodes. Growth that
  * is lost on arrival is cut like any other, unless the commit calls it synced. */
-int young_check_commit(struct op *o, const struct inode *i, const struct msg_meta_commit *m)
+int unflushed_check_commit(struct op *o, const struct inode *i, const struct msg_meta_commit *m)
 {
     struct rec_growth g;
     if (m->unsynced.count > m->added.count + m->touched.count)
@@ -141,7 +144,7 @@ int young_check_commit(struct op *o, const struct inode *i, const struct msg_met
     if (o->block != 0)
         return 0;
     for (struct slice at = m->unsynced.raw; m->is_synced && rec_growth_next(&at, &g);) {
-        struct fs_young y = end_of(o, i, &g);
+        struct fs_unflushed y = end_of(o, i, &g);
         if (is_lost(o->view, &y))
             return -ERR_FORGOTTEN;
     }
@@ -151,7 +154,7 @@ int young_check_commit(struct op *o, const struct inode *i, const struct msg_met
 /* Removes the rows of a range of chunks up to this log index. */
 static int drop(struct op *o, uint64_t inode, uint64_t chunk, uint64_t last_chunk, uint64_t index)
 {
-    struct fs_young y;
+    struct fs_unflushed y;
     while (o->view->failure == 0 && find_oldest(o->view, inode, chunk, &y) &&
            y.ref.chunk <= last_chunk) {
         if (!leftover_spend(o, LEFTOVER_COMMIT_ROWS))
@@ -174,19 +177,19 @@ static void add(struct op *o, const struct inode *i, uint64_t size,
         (void)drop(o, i->number, slot->index, slot->index, UINT64_MAX);
     if (!g || slot->index >= FILE_CHUNKS_MAX || synced > CHUNK_SIZE)
         return;
-    struct fs_young y = end_of(o, i, g);
+    struct fs_unflushed y = end_of(o, i, g);
     y.was_hole = is_hole && synced == 0;
     y.length = synced > old.length ? synced : old.length;
     y.size = size;
     y.extends = slot->length > y.length && (uint64_t)slot->index * CHUNK_SIZE + slot->length > size;
     put(o, y);
     o->result->has_lost_ends |=
-        young_is_lost(&y, shard_table_shard(&o->fs->table, y.layout, y.shard));
+        unflushed_is_lost(&y, shard_table_shard(&o->fs->table, y.layout, y.shard));
 }
 
 /* The fsync of a client below LEVEL_YOUNG would leave the rows, so there must be none. */
-void young_add(struct op *o, const struct inode *i, uint64_t old_size,
-               const struct msg_meta_commit *m)
+void unflushed_add(struct op *o, const struct inode *i, uint64_t old_size,
+                   const struct msg_meta_commit *m)
 {
     struct rec_chunk_slot slot;
     struct rec_growth g;
@@ -196,17 +199,17 @@ void young_add(struct op *o, const struct inode *i, uint64_t old_size,
     if (o->fs->state.history.client_level < LEVEL_YOUNG || (m->is_synced && !has_growth))
         return;
     while (rec_chunk_slot_next(&added, &slot) || rec_chunk_slot_next(&touched, &slot)) {
-        bool is_young = has_growth && g.index == slot.index;
-        if (!is_young || rows++ < CHUNKS_MAX)
-            add(o, i, m->is_synced ? i->size : old_size, &slot, is_young ? &g : NULL);
-        if (is_young)
+        bool is_unflushed = has_growth && g.index == slot.index;
+        if (!is_unflushed || rows++ < CHUNKS_MAX)
+            add(o, i, m->is_synced ? i->size : old_size, &slot, is_unflushed ? &g : NULL);
+        if (is_unflushed)
             has_growth = rec_growth_next(&unsynced, &g);
     }
 }
 
 /* ---- the end of youth ---- */
 
-int young_drop(struct op *o, uint64_t inode, uint64_t index)
+int unflushed_drop(struct op *o, uint64_t inode, uint64_t index)
 {
     return drop(o, inode, 0, UINT32_MAX, index);
 }
@@ -220,40 +223,40 @@ int op_meta_synced(struct op *o, const struct msg_meta_synced *m)
     if (status == 0)
         status = check_file(o, &i, m->generation);
     if (status == 0 && !o->check_only)
-        status = young_drop(o, m->inode, m->version);
+        status = unflushed_drop(o, m->inode, m->version);
     return status ? status : reply_done(o);
 }
 
-int op_young_flushed(struct op *o, const struct msg_young_flushed *m)
+int op_unflushed_clear(struct op *o, const struct msg_unflushed_clear *m)
 {
     struct history_state *h = &o->fs->state.history;
-    struct rec_young_ref ref;
-    struct fs_young y;
+    struct rec_unflushed_ref ref;
+    struct fs_unflushed y;
     if (o->check_only)
         return 0;
-    for (struct slice at = m->ends.raw; rec_young_ref_next(&at, &ref);)
+    for (struct slice at = m->ends.raw; rec_unflushed_ref_next(&at, &ref);)
         if (get(o->view, &ref, &y) == 0)
             row_remove(o->fs, key_of_ref(&ref));
     h->flushed = m->snapshot > h->flushed ? m->snapshot : h->flushed;
     return reply_done(o);
 }
 
-uint64_t fs_young_snapshot(const struct fs *fs)
+uint64_t fs_unflushed_snapshot(const struct fs *fs)
 {
     const struct history_state *h = &fs->state.history;
     return fs->state.level >= LEVEL_YOUNG && h->epoch > h->flushed ? h->epoch : 0;
 }
 
-int fs_oldest_young_snapshot(const struct fs *fs, struct fs_view *v, struct fs_snapshot *ret)
+int fs_oldest_unflushed_snapshot(const struct fs *fs, struct fs_view *v, struct fs_snapshot *ret)
 {
-    return fs_young_snapshot(fs) != 0 ? fs_next_snapshot(v, fs->state.history.flushed, ret)
-                                      : -ERR_NO_ENTRY;
+    return fs_unflushed_snapshot(fs) != 0 ? fs_next_snapshot(v, fs->state.history.flushed, ret)
+                                          : -ERR_NO_ENTRY;
 }
 
-void young_forget_all(struct op *o)
+void unflushed_forget_all(struct op *o)
 {
-    struct fs_young y;
-    while (o->view->failure == 0 && seek(o->view, key_of_table(TABLE_YOUNG), 1, &y) == 0)
+    struct fs_unflushed y;
+    while (o->view->failure == 0 && seek(o->view, key_of_table(TABLE_UNFLUSHED), 1, &y) == 0)
         row_remove(o->fs, key_of_ref(&y.ref));
     o->fs->state.history.flushed = o->index;
 }
@@ -261,7 +264,7 @@ void young_forget_all(struct op *o)
 /* ---- the cut ---- */
 
 /* Returns whether the chunk has changed. Reserved blocks stay counted. */
-static bool cut_chunk(struct op *o, struct inode *i, const struct fs_young *y)
+static bool cut_chunk(struct op *o, struct inode *i, const struct fs_unflushed *y)
 {
     struct rec_chunk_slot slot;
     if (chunk_get(o->view, i, y->ref.chunk, &slot) != 0 ||
@@ -280,7 +283,7 @@ static bool cut_chunk(struct op *o, struct inode *i, const struct fs_young *y)
  * the old size has filled a hole, which returns. A cut inside the last chunk leaves the
  * reservations behind it. The mtime stays, or `rsync --update` would take the short file for the
  * newer one. Returns whether the file has changed. */
-static bool cut(struct op *o, struct inode *i, const struct fs_young *y)
+static bool cut(struct op *o, struct inode *i, const struct fs_unflushed *y)
 {
     uint64_t start = (uint64_t)y->ref.chunk * CHUNK_SIZE;
     uint64_t size = start + y->length > y->size ? start + y->length : y->size;
@@ -299,20 +302,20 @@ static bool cut(struct op *o, struct inode *i, const struct fs_young *y)
 }
 
 /* A snapshot that has come between the power cut and this entry shows the lost end. */
-int op_young_cut(struct op *o, const struct msg_young_cut *m)
+int op_unflushed_cut(struct op *o, const struct msg_unflushed_cut *m)
 {
-    struct rec_young_ref ref;
-    struct fs_young y;
+    struct rec_unflushed_ref ref;
+    struct fs_unflushed y;
     struct inode i;
     if (o->check_only)
         return 0;
-    for (struct slice at = m->ends.raw; rec_young_ref_next(&at, &ref);) {
+    for (struct slice at = m->ends.raw; rec_unflushed_ref_next(&at, &ref);) {
         if (get(o->view, &ref, &y) != 0 || !is_lost(o->view, &y))
             continue;
         row_remove(o->fs, key_of_ref(&ref));
         if (inode_get(o->view, ref.inode, &i) == 0 && cut(o, &i, &y) &&
-            ref.index < fs_young_snapshot(o->fs))
-            snapshots_remove_young(o, &i, ref.index);
+            ref.index < fs_unflushed_snapshot(o->fs))
+            snapshots_remove_unflushed(o, &i, ref.index);
     }
     return reply_done(o);
 }

@@ -1,12 +1,12 @@
-/* Goes through the young ends once a second, and proposes what has become of each. */
-#include "metaserver/chunkservers/young_ends.h"
+/* Goes through the unflushed tails once a second, and proposes what has become of each. */
+#include "metaserver/chunkservers/unflushed_tails.h"
 
 #include <stdlib.h>
 
 #include "common/base/log.h"
 #include "common/base/xalloc.h"
 #include "metaserver/chunkservers/targets.h"
-#include "metaserver/fs/chunks/young.h"
+#include "metaserver/fs/chunks/unflushed.h"
 #include "metaserver/sessions/changes.h"
 #include "metaserver/sessions/delegs.h"
 
@@ -102,12 +102,12 @@ static bool are_snapshots_clean(struct metaserver *m, uint64_t newest)
     enum shards_state state = newest != 0 ? state_of(m, newest, NULL) : SHARDS_FLUSHING;
     bool is_walked = false;
     if (state != SHARDS_DOWN)
-        shard_walk_release(&m->young.walk);
+        shard_walk_release(&m->unflushed.walk);
     else
-        is_walked = shard_walk_on(&m->young.walk, m->fs, meta_view(m), 8 * STEP_ROWS);
+        is_walked = shard_walk_on(&m->unflushed.walk, m->fs, meta_view(m), 8 * STEP_ROWS);
     if (is_walked)
-        state = state_of(m, newest, &m->young.walk);
-    m->young.is_stuck = is_walked && state == SHARDS_DOWN;
+        state = state_of(m, newest, &m->unflushed.walk);
+    m->unflushed.is_stuck = is_walked && state == SHARDS_DOWN;
     return state == SHARDS_CLEAN;
 }
 
@@ -116,7 +116,7 @@ static bool are_snapshots_clean(struct metaserver *m, uint64_t newest)
 struct cut {
     uint64_t term;
     unsigned count;
-    struct rec_young_ref ends[CUT_ROWS];
+    struct rec_unflushed_ref ends[CUT_ROWS];
     struct {
         uint64_t size, data_version;
     } files[CUT_ROWS]; /* before the cut */
@@ -128,10 +128,10 @@ static void on_cut(struct metaserver *m, void *take_cut, int status)
 {
     struct cut *c = take_cut;
     struct wire_attr attr;
-    m->young.round_at_ms = 0; /* its files may have more lost ends */
+    m->unflushed.round_at_ms = 0; /* its files may have more lost ends */
     for (unsigned i = 0; i < c->count; i++) {
         uint64_t inode = c->ends[i].inode;
-        if (!map_remove(&m->young.cutting, inode) || status != 0 ||
+        if (!map_remove(&m->unflushed.cutting, inode) || status != 0 ||
             fs_get_attr(meta_view(m), inode, &attr) != 0)
             continue;
         if (m->sessions && m->leader_term == c->term)
@@ -143,25 +143,26 @@ static void on_cut(struct metaserver *m, void *take_cut, int status)
                      (unsigned long long)inode, (unsigned long long)attr.size,
                      (unsigned long long)c->files[i].size);
     }
-    if (m->young.cutting.count == 0)
-        map_release(&m->young.cutting);
+    if (m->unflushed.cutting.count == 0)
+        map_release(&m->unflushed.cutting);
     free(c);
 }
 
 static void propose_cut(struct metaserver *m, struct cut *take_cut)
 {
 
-    changes_propose(m,
-                    MESSAGE(young_cut, .ends = {.count = take_cut->count, .items = take_cut->ends}),
-                    on_cut, take_cut);
+    changes_propose(
+        m, MESSAGE(unflushed_cut, .ends = {.count = take_cut->count, .items = take_cut->ends}),
+        on_cut, take_cut);
 }
 
 /* A cut waits for the mount whose private inodes it names. So each block of inode numbers gets its
  * own, and a dead mount holds up no other's files. Returns the cut that is being filled. */
-static struct cut *add_to_cut(struct metaserver *m, struct cut *c, const struct rec_young_ref *end)
+static struct cut *add_to_cut(struct metaserver *m, struct cut *c,
+                              const struct rec_unflushed_ref *end)
 {
     struct wire_attr attr = {0};
-    const struct cut *earlier = map_get(&m->young.cutting, end->inode);
+    const struct cut *earlier = map_get(&m->unflushed.cutting, end->inode);
     if (earlier && (earlier != c || c->count == CUT_ROWS))
         return c;
     if (c &&
@@ -177,7 +178,7 @@ static struct cut *add_to_cut(struct metaserver *m, struct cut *c, const struct 
     c->files[c->count].size = attr.size;
     c->files[c->count].data_version = attr.data_version;
     c->ends[c->count++] = *end;
-    (void)map_put(&m->young.cutting, end->inode, c);
+    (void)map_put(&m->unflushed.cutting, end->inode, c);
     return c;
 }
 
@@ -186,78 +187,80 @@ static struct cut *add_to_cut(struct metaserver *m, struct cut *c, const struct 
 static void on_flushed(struct metaserver *m, void *arg, int status)
 {
     (void)arg;
-    m->young.is_proposing = false;
+    m->unflushed.is_proposing = false;
     if (status == 0 && meta_is_ready(m)) /* else the next round tries again */
-        young_ends_tick(m);
+        unflushed_tails_tick(m);
     else
-        m->young.next_clean_index = 0;
+        m->unflushed.next_clean_index = 0;
 }
 
-static void propose_flushed(struct metaserver *m, const struct msg_young_flushed *flushed)
+static void propose_flushed(struct metaserver *m, const struct msg_unflushed_clear *flushed)
 {
-    m->young.is_proposing = true;
-    changes_propose(m, MESSAGE_OF(young_flushed, flushed), on_flushed, NULL);
+    m->unflushed.is_proposing = true;
+    changes_propose(m, MESSAGE_OF(unflushed_clear, flushed), on_flushed, NULL);
 }
 
 static void step(struct metaserver *m)
 {
-    struct rec_young_ref *flushed = NULL;
+    struct rec_unflushed_ref *flushed = NULL;
     struct cut *cut = NULL;
-    struct fs_young y;
+    struct fs_unflushed y;
     unsigned count = 0, rows = 0;
-    for (; rows < STEP_ROWS && fs_next_young(meta_view(m), &m->young.last, &y) == 0; rows++) {
-        m->young.last = y.ref;
-        if (young_is_lost(&y, shard_table_shard(fs_shard_table(m->fs), y.layout, y.shard))) {
+    for (; rows < STEP_ROWS && fs_next_unflushed(meta_view(m), &m->unflushed.last, &y) == 0;
+         rows++) {
+        m->unflushed.last = y.ref;
+        if (unflushed_is_lost(&y, shard_table_shard(fs_shard_table(m->fs), y.layout, y.shard))) {
             cut = add_to_cut(m, cut, &y.ref);
-            if (y.ref.index < m->young.snapshot) /* it may show this end */
-                m->young.snapshot = 0;
+            if (y.ref.index < m->unflushed.snapshot) /* it may show this end */
+                m->unflushed.snapshot = 0;
         } else if (clean_index(m, y.layout, y.shard) >= y.ref.index) {
             flushed = flushed ? flushed : xcalloc(STEP_ROWS, sizeof *flushed);
             flushed[count++] = y.ref;
-        } else if (y.ref.index <= m->young.next_clean_index) {
-            m->young.next_clean_index = y.ref.index - 1;
+        } else if (y.ref.index <= m->unflushed.next_clean_index) {
+            m->unflushed.next_clean_index = y.ref.index - 1;
         }
     }
-    uint64_t snapshot = rows < STEP_ROWS ? m->young.snapshot : 0;
+    uint64_t snapshot = rows < STEP_ROWS ? m->unflushed.snapshot : 0;
     if (rows < STEP_ROWS)
-        m->young.last = (struct rec_young_ref){0};
+        m->unflushed.last = (struct rec_unflushed_ref){0};
     if (cut)
         propose_cut(m, cut);
     if (count > 0 || snapshot != 0)
-        propose_flushed(m, &(struct msg_young_flushed){.ends = {.count = count, .items = flushed},
-                                                       .snapshot = snapshot});
+        propose_flushed(m, &(struct msg_unflushed_clear){.ends = {.count = count, .items = flushed},
+                                                         .snapshot = snapshot});
     free(flushed);
 }
 
-void young_ends_start(struct metaserver *m)
+void unflushed_tails_start(struct metaserver *m)
 {
-    m->young.last = (struct rec_young_ref){0};
-    m->young.round_at_ms = 0;
-    m->young.is_stuck = false;
-    m->young.clean_index = m->young.next_clean_index = 0;
-    shard_walk_release(&m->young.walk);
+    m->unflushed.last = (struct rec_unflushed_ref){0};
+    m->unflushed.round_at_ms = 0;
+    m->unflushed.is_stuck = false;
+    m->unflushed.clean_index = m->unflushed.next_clean_index = 0;
+    shard_walk_release(&m->unflushed.walk);
 }
 
 /* F20: a snapshot is called flushed at the end of a round. The ends that it shows are gone by then.
  */
 static void begin_round_if_due(struct metaserver *m)
 {
-    uint64_t snapshot = fs_young_snapshot(m->fs);
-    m->young.snapshot = are_snapshots_clean(m, snapshot) ? snapshot : 0;
-    if (m->young.snapshot == 0 && loop_now_ms() < m->young.round_at_ms)
+    uint64_t snapshot = fs_unflushed_snapshot(m->fs);
+    m->unflushed.snapshot = are_snapshots_clean(m, snapshot) ? snapshot : 0;
+    if (m->unflushed.snapshot == 0 && loop_now_ms() < m->unflushed.round_at_ms)
         return;
-    m->young.round_at_ms = loop_now_ms() + ROUND_MS;
-    if (m->young.next_clean_index > m->young.clean_index) /* D33: only now are its rows gone */
-        m->young.clean_index = m->young.next_clean_index;
-    m->young.next_clean_index = least_clean_index(m);
+    m->unflushed.round_at_ms = loop_now_ms() + ROUND_MS;
+    if (m->unflushed.next_clean_index >
+        m->unflushed.clean_index) /* D33: only now are its rows gone */
+        m->unflushed.clean_index = m->unflushed.next_clean_index;
+    m->unflushed.next_clean_index = least_clean_index(m);
     step(m);
 }
 
-void young_ends_tick(struct metaserver *m)
+void unflushed_tails_tick(struct metaserver *m)
 {
     uint64_t end_ms = loop_now_ms() + BUSY_MS;
-    if (!m->young.is_proposing && m->young.last.inode == 0)
+    if (!m->unflushed.is_proposing && m->unflushed.last.inode == 0)
         begin_round_if_due(m);
-    while (!m->young.is_proposing && m->young.last.inode != 0 && loop_now_ms() < end_ms)
+    while (!m->unflushed.is_proposing && m->unflushed.last.inode != 0 && loop_now_ms() < end_ms)
         step(m);
 }

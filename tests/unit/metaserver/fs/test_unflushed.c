@@ -1,7 +1,7 @@
-/* Young ends: what a power cut takes from a file, and what it must leave. P11, D44. */
+/* Unflushed tails: what a power cut takes from a file, and what it must leave. P11, D44. */
 #include "metaserver/fs/restore/restore.h"
 #include "metaserver/fs/state.h"
-#include "metaserver/fs/chunks/young.h"
+#include "metaserver/fs/chunks/unflushed.h"
 #include "tests/unit/metaserver/fs/cluster.h"
 
 #define ROOT caller_of(&m, 0, 0)
@@ -75,8 +75,8 @@ static void restart(bool has_lost_power)
 /* As the leader does. Returns the size of the file. */
 static uint64_t cut_all(void)
 {
-    for (struct fs_young y = {0}; fs_next_young(m.view, &y.ref, &y) == 0;)
-        CU_ASSERT_EQUAL(APPLY(&m, young_cut, {.count = 1, .items = &y.ref}), 0);
+    for (struct fs_unflushed y = {0}; fs_next_unflushed(m.view, &y.ref, &y) == 0;)
+        CU_ASSERT_EQUAL(APPLY(&m, unflushed_cut, {.count = 1, .items = &y.ref}), 0);
     return inode_now().size;
 }
 
@@ -115,7 +115,7 @@ static void cuts_what_is_not_synced(void)
 
 static void leaves_what_is_synced(void)
 {
-    struct fs_young y;
+    struct fs_unflushed y;
     begin(LEVEL_YOUNG);
     closed(100);
     fsynced(CHUNK_SIZE + 1);
@@ -126,8 +126,8 @@ static void leaves_what_is_synced(void)
     CU_ASSERT_EQUAL(APPLY(&m, meta_synced, ROOT, file, version), 0);
     CU_ASSERT_EQUAL(size_after_power_cut(), CHUNK_SIZE + 2);
     closed(CHUNK_SIZE + 4);
-    CU_ASSERT_EQUAL(fs_next_young(m.view, &(struct rec_young_ref){0}, &y), 0);
-    CU_ASSERT_EQUAL(APPLY(&m, young_flushed, {.count = 1, .items = &y.ref}), 0);
+    CU_ASSERT_EQUAL(fs_next_unflushed(m.view, &(struct rec_unflushed_ref){0}, &y), 0);
+    CU_ASSERT_EQUAL(APPLY(&m, unflushed_clear, {.count = 1, .items = &y.ref}), 0);
     CU_ASSERT_EQUAL(size_after_power_cut(), CHUNK_SIZE + 4);
     closed(CHUNK_SIZE + 5);
     CU_ASSERT_EQUAL(commit_in(CHUNK_SIZE + 6, 0, false), 0); /* an ordered commit */
@@ -206,7 +206,7 @@ static void an_old_client_stops_all_cuts(void)
     end();
 }
 
-static void nothing_builds_on_a_young_end(void)
+static void nothing_builds_on_an_unflushed_tail(void)
 {
     begin(LEVEL_YOUNG);
     uint64_t other = machine_make(&m, ROOT, ROOT_INODE, "g", S_IFREG | 0644);
@@ -236,8 +236,8 @@ static void a_snapshot_is_whole_or_gone(void)
 {
     begin(LEVEL_YOUNG);
     uint64_t first = snapshot("a");
-    CU_ASSERT_EQUAL(fs_young_snapshot(m.fs), first);
-    CU_ASSERT_EQUAL(APPLY(&m, young_flushed, .snapshot = first), 0);
+    CU_ASSERT_EQUAL(fs_unflushed_snapshot(m.fs), first);
+    CU_ASSERT_EQUAL(APPLY(&m, unflushed_clear, .snapshot = first), 0);
     closed(100);
     (void)snapshot("b");
     restart(true);
@@ -285,7 +285,7 @@ static void a_restore_cuts_nothing(void)
     end();
 }
 
-CU_TestInfo young_tests[] = {
+CU_TestInfo unflushed_tests[] = {
     {"a_move_keeps_the_loss", a_move_keeps_the_loss},
     {"a_restore_cuts_nothing", a_restore_cuts_nothing},
     {"cuts_what_is_not_synced", cuts_what_is_not_synced},
@@ -295,7 +295,7 @@ CU_TestInfo young_tests[] = {
     {"reservations_stay", reservations_stay},
     {"growth_can_be_lost_on_arrival", growth_can_be_lost_on_arrival},
     {"an_old_client_stops_all_cuts", an_old_client_stops_all_cuts},
-    {"nothing_builds_on_a_young_end", nothing_builds_on_a_young_end},
+    {"nothing_builds_on_an_unflushed_tail", nothing_builds_on_an_unflushed_tail},
     {"a_snapshot_is_whole_or_gone", a_snapshot_is_whole_or_gone},
     CU_TEST_INFO_NULL,
 };
