@@ -51,7 +51,7 @@ noinst_LIBRARIES += %D%/libclient.a
     %D%/file/resize.h \
     %D%/file/rewrite.c \
     %D%/file/clone.c \
-    %D%/file/thaw.c \
+    %D%/file/cow.c \
     %D%/file/seek.c \
     %D%/file/sync_all.c \
     %D%/file/unsynced.c \

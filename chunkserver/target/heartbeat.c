@@ -255,7 +255,7 @@ static void answered(struct chunkserver *cs, const struct beat *b, const struct 
     h->term_told = m->index_term;
     h->index_told = m->index;
     allowlist_take(&cs->allowlist, m); /* before the lease, or ended sessions could write */
-    thaws_look_again(cs);
+    cow_look_again(cs);
     if (m->lease_ms == 0) {
         /* The leader does not know this process as up. The lease we have runs out by itself. */
         h->registered = false;

@@ -16,7 +16,7 @@ noinst_LIBRARIES += %D%/libtarget.a
     %D%/copy/copier.c %D%/copy/copier.h \
     %D%/copy/copy.c %D%/copy/copy.h \
     %D%/copy/copy_tasks.c \
-    %D%/copy/thaws.c \
+    %D%/copy/cow.c \
     %D%/mend/dead_chunks.c \
     %D%/mend/kept_table.c \
     %D%/mend/losses.c \

@@ -49,7 +49,7 @@ static struct chain_view chain_of(const struct chunk_io *io)
 
 static bool goes_to_reader(const struct chunk_io *io)
 {
-    return io->kind == CHUNK_IO_READ || io->kind == CHUNK_IO_THAW;
+    return io->kind == CHUNK_IO_READ || io->kind == CHUNK_IO_COW;
 }
 
 static uint64_t load_bytes(const struct chunk_io *io)
@@ -245,7 +245,7 @@ static void on_reply(void *arg, struct rpc_reply *reply)
     if (reply->table_version != 0)
         client_heard_table(c, reply->table_version);
     bool answered = status == 0;
-    if (answered && io->kind != CHUNK_IO_THAW)
+    if (answered && io->kind != CHUNK_IO_COW)
         status = io->kind == CHUNK_IO_READ ? take_read(io, reply) : take_write(io, reply);
     if (reply->is_remote && status == -ERR_NO_SESSION) {
         /* The leader says whether the session has ended, and session_lost then fails the write. If
@@ -261,9 +261,8 @@ static void on_reply(void *arg, struct rpc_reply *reply)
         end(io, is_forgotten(io) ? -ERR_FORGOTTEN : 0);
     } else if (io->kind == CHUNK_IO_READ) {
         failed_read(io, status, reply->is_remote && !answered);
-    } else if (io->kind == CHUNK_IO_THAW ||
-               (reply->is_remote &&
-                (err_retry(status) == RETRY_NEVER || status == -ERR_LOST_CHUNK))) {
+    } else if (io->kind == CHUNK_IO_COW || (reply->is_remote && (err_retry(status) == RETRY_NEVER ||
+                                                                 status == -ERR_LOST_CHUNK))) {
         end(io, status);
     } else {
         pause_io(io, status);
@@ -323,17 +322,17 @@ static void encode(struct chunk_io *io, struct wire_shardref shard, struct bytes
                                                              .if_epoch = io->version.epoch,
                                                              .if_seq = io->version.seq});
         return;
-    case CHUNK_IO_THAW:
-        options->code = MSG_chunk_thaw;
-        encode_chunk_thaw(body, &(struct msg_chunk_thaw){.id = io->id,
-                                                         .shard = shard,
-                                                         .session = io->session,
-                                                         .new_inode = io->inode,
-                                                         .new_generation = io->new_generation,
-                                                         .length = io->length,
-                                                         .known_length = io->known_length,
-                                                         .keeps_damage = io->keeps_damage,
-                                                         .cold = io->cold});
+    case CHUNK_IO_COW:
+        options->code = MSG_chunk_cow;
+        encode_chunk_cow(body, &(struct msg_chunk_cow){.id = io->id,
+                                                       .shard = shard,
+                                                       .session = io->session,
+                                                       .new_inode = io->inode,
+                                                       .new_generation = io->new_generation,
+                                                       .length = io->length,
+                                                       .known_length = io->known_length,
+                                                       .keeps_damage = io->keeps_damage,
+                                                       .cold = io->cold});
         return;
     }
     UNREACHABLE("chunk io %d", io->kind);
@@ -413,7 +412,7 @@ static void attempt(struct chunk_io *io)
 {
     struct client *c = io->c;
     io->table_version = c->table.version;
-    if (io->kind == CHUNK_IO_THAW && io->tries > 0) {
+    if (io->kind == CHUNK_IO_COW && io->tries > 0) {
         end(io, -ERR_UNAVAILABLE);
         return;
     }
@@ -457,7 +456,7 @@ static void attempt(struct chunk_io *io)
     uint32_t target = chain.member[0];
     if (io->kind == CHUNK_IO_READ)
         target = chunk_peer_choose(c, chain.reader, chain.reader_count, io);
-    if (io->kind == CHUNK_IO_THAW && chain.reader_count > 0)
+    if (io->kind == CHUNK_IO_COW && chain.reader_count > 0)
         target = chain.reader[io->turn % chain.reader_count];
     struct chunk_peer *peer = chunk_peer_get(c, target);
     bool is_avoided = peer && peer->avoid_until_ms > loop_now_ms();

@@ -9,8 +9,8 @@
  *   NEVER           final
  * A try has no time limit (B7). A write ends with its reply, the end of its connection, a newer
  * table or its deadline. A read goes to another member if its server is silent, or if it makes no
- * progress for 5 s. Progress on a slow link postpones the deadline (B21). A thaw goes to one
- * reader, once (F1). On the client's loop. */
+ * progress for 5 s. Progress on a slow link postpones the deadline (B21). A copy-on-write goes to
+ * one reader, once (F1). On the client's loop. */
 #ifndef CAIRN_CLIENT_CHUNK_CHUNK_IO_H
 #define CAIRN_CLIENT_CHUNK_CHUNK_IO_H
 
@@ -20,7 +20,7 @@
 
 enum { CHUNK_IO_BYTES_MAX = 1 << 20 /* of one write or read */ };
 
-enum chunk_io_kind { CHUNK_IO_WRITE = 1, CHUNK_IO_READ, CHUNK_IO_CHANGE, CHUNK_IO_THAW };
+enum chunk_io_kind { CHUNK_IO_WRITE = 1, CHUNK_IO_READ, CHUNK_IO_CHANGE, CHUNK_IO_COW };
 enum chunk_io_state { CHUNK_IO_IDLE, CHUNK_IO_CALLING, CHUNK_IO_WAITING, CHUNK_IO_ENDED };
 
 struct chunk_io;
@@ -36,7 +36,7 @@ struct chunk_io {
     uint64_t inode; /* of the file; the chunk of a clone or a snapshot has another one */
     struct chunk_id id;
     uint8_t layout;
-    struct cold cold;        /* READ, THAW: of a cold chunk */
+    struct cold cold;        /* READ, COW: of a cold chunk */
     uint32_t offset, length; /* READ: whole blocks */
     uint32_t unwanted;       /* READ: bytes at the end of the last block that the caller ignores */
     uint32_t flags;          /* WRITE: enum chunk_write_flags; READ: enum chunk_read_flags */
@@ -45,9 +45,9 @@ struct chunk_io {
     struct net_slice slices[NET_SLICES_MAX];
     uint32_t reserve_first, reserve_end; /* blocks, with CHUNK_WRITE_RESERVE; none = release */
     unsigned slice_count;    /* WRITE: the bytes; references are the caller's until the end */
-    uint32_t new_generation; /* THAW: with the next, as in chunk_thaw */
+    uint32_t new_generation; /* COW: with the next, as in chunk_cow */
     bool keeps_damage;
-    unsigned turn; /* THAW: chooses the reader */
+    unsigned turn; /* COW: chooses the reader */
     chunk_io_fn *done;
     void (*progress)(struct chunk_io *io); /* as rpc_progress_fn; may be NULL */
     uint64_t deadline_ms; /* of the enclosing call; 0 = the operation has its own */

@@ -15,7 +15,7 @@
  *   rewrite.c     a file that is truncated and written again is synced when it is closed
  *   resize.c      truncate, fallocate
  *   reserve.c     disk space for fallocate
- *   thaw.c        a copy of a frozen chunk, before its first change
+ *   cow.c         a copy of a frozen chunk, before its first change
  *   clone.c       copies that move no data
  *   read.c        a read from buffered pieces, holes and fetches
  *   read_ahead.c  fetches from chunkservers, sequential detection, the cache of fetched data
@@ -383,7 +383,7 @@ enum resize_kind {
     RESIZE_ZERO,
     RESIZE_GAP,   /* a write is about to move the end to `size` */
     RESIZE_RENEW, /* an unclean file is about to change: it gets a new chunk generation */
-    RESIZE_THAW,  /* a frozen chunk is about to change */
+    RESIZE_COW,   /* a frozen chunk is about to change */
     RESIZE_CLONE,
     RESIZE_MAP, /* only loads the chunk map */
 };
@@ -397,7 +397,7 @@ struct resize {
     struct client_caller who;
     bool by_handle;
     bool commits;            /* ZERO: tells the leader that contents changed */
-    struct loop_timer timer; /* a thaw rests, or a reservation waits for newer figures */
+    struct loop_timer timer; /* a copy-on-write rests, or a reservation waits for newer figures */
     uint64_t room_first_ms, room_asked_ms; /* its first request for them, and its last */
     uint64_t epochs; /* the sum of those of the last pauses, at that first request */
     bool is_idle;    /* a reservation waits for these figures, or gives up: it changes no file */
@@ -411,7 +411,7 @@ struct resize {
         unsigned tries, damaged;    /* copies; and the last ones that have met damage */
         bool is_in_place;           /* the copy did not fit, and it has asked to do without */
         bool was_cold;              /* the chunk, at the last copy */
-    } thaw;
+    } cow;
     client_attr_fn *done; /* or done_plain */
     client_done_fn *done_plain;
     void *arg;

@@ -123,8 +123,8 @@ void file_absorb(struct client *c, const struct wire_attr *attr, uint64_t leased
     bool has_other_rights = attr->mode != f->attr.mode || attr->extras != f->attr.extras;
     struct wire_attr old = f->attr;
     f->attr = *attr;
-    /* A clone freezes its source without a recall, so write-behind may have built on older ones. A
-     * thaw in place raises data_version. */
+    /* A clone freezes its source without a recall, so write-behind may have built on older ones. An
+     * in-place unfreeze raises data_version. */
     if (attr->frozen_below < old.frozen_below && attr->data_version <= old.version) {
         f->attr.frozen_below = old.frozen_below;
         f->attr.chunk_generation = old.chunk_generation;

@@ -150,10 +150,10 @@ static int check_frozen(const struct data_call *call)
                                                                                       : 0;
 }
 
-static void thaw(const struct data_call *call)
+static void cow(const struct data_call *call)
 {
-    struct resize *r = resize_new(call->f->data, RESIZE_THAW, &(struct client_caller){0});
-    (void)meets_frozen(call, &r->thaw.index);
+    struct resize *r = resize_new(call->f->data, RESIZE_COW, &(struct client_caller){0});
+    (void)meets_frozen(call, &r->cow.index);
     start_resize_for(call, r);
 }
 
@@ -236,14 +236,14 @@ struct gate_step {
     bool prefers_loss; /* if the wait fails after a loss, the call reports that loss */
 };
 
-/* The generation decides which chunks are frozen or old, so it comes before thaw and gap. Credit is
- * last, because its check spends it. */
+/* The generation decides which chunks are frozen or old, so it comes before copy-on-write and gaps.
+ * Credit is last, because its check spends it. */
 static const struct gate_step steps[] = {
     {.check = check_snapshot, .prefers_loss = true},
     {.check = check_generation, .start = renew_generation, .is_once = true},
     {.check = check_epoch, .start = renew_generation},
     {.check = check_map, .start = load_map},
-    {.check = check_frozen, .start = thaw},
+    {.check = check_frozen, .start = cow},
     {.check = check_gap, .start = zero_gap, .is_once = true, .prefers_loss = true},
     {.check = check_loss},
     {.check = check_pause, .prefers_loss = true},

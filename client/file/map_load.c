@@ -121,8 +121,8 @@ static void finish_piece(struct meta_op *op, int status, struct rpc_reply *reply
         load->as_of.chunk_generation = r.generation;
         load->ends = (struct ends){r.is_unflushed != 0, r.cut_generation, r.forgot_epoch};
     }
-    /* It has moved in between, or this client has thawed, cloned or committed chunks since the
-     * first piece. */
+    /* It has moved in between, or this client has cloned, committed or copied on write some chunks
+     * since the first piece. */
     if (status == 0 && (load->as_of.layout != r.layout ||
                         load->made_commits != file_map(load->file)->made_commits ||
                         chunk_map_is_newer(file_map(load->file), load->as_of.chunk_generation))) {

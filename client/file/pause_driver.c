@@ -36,12 +36,13 @@ void pause_driver_hear(struct client *c, const struct msg_session_alive_r *r)
     }
 }
 
-/* F13: a thaw changes no byte, and may take longer than the pause. So may an idle reservation. */
+/* F13: a copy-on-write changes no byte, and may take longer than the pause. So may an idle
+ * reservation. */
 static bool is_changing(const struct client_file *f)
 {
     if (f->data)
         LIST_EACH_OF(const struct resize, r, &f->data->resizes, node)
-            if (r->kind != RESIZE_THAW && !r->is_idle)
+            if (r->kind != RESIZE_COW && !r->is_idle)
                 return true;
     return f->dirty;
 }

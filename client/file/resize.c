@@ -401,7 +401,7 @@ static void on_map_loaded(void *arg, int status)
 /* F3: a copy must not hide that a power cut has taken writes of the frozen chunk. */
 static bool must_sync(const struct resize *r)
 {
-    return r->kind == RESIZE_THAW && chunk_state_get(r->fd->chunks, r->thaw.index)->unsynced;
+    return r->kind == RESIZE_COW && chunk_state_get(r->fd->chunks, r->cow.index)->unsynced;
 }
 
 static void on_flushed(void *arg, int status)
@@ -418,11 +418,11 @@ static void on_flushed(void *arg, int status)
     if (r->fd->piece_count != 0 || shows_failed || awaits_commit) {
         r->status = status;
         resize_tell_leader(r);
-    } else if (r->kind == RESIZE_THAW || r->kind == RESIZE_CLONE) {
+    } else if (r->kind == RESIZE_COW || r->kind == RESIZE_CLONE) {
         if (must_sync(r) || r->f->dirty) /* the new generation would void a later commit */
             resize_finish(r, status != 0 ? status : -ERR_IO, NULL);
         else
-            (r->kind == RESIZE_THAW ? thaw_begin : clone_begin)(r);
+            (r->kind == RESIZE_COW ? cow_begin : clone_begin)(r);
     } else {
         zero_begin(r); /* an error is kept with the file */
     }
@@ -430,7 +430,7 @@ static void on_flushed(void *arg, int status)
 
 static enum flush_kind flush_before(const struct resize *r)
 {
-    if (r->kind != RESIZE_THAW)
+    if (r->kind != RESIZE_COW)
         return FLUSH_CLOSE;
     return must_sync(r) ? FLUSH_FSYNC : FLUSH_ORDERED;
 }

@@ -1,4 +1,4 @@
-/* What the kinds of a struct resize share: resize.c starts each one, and thaw.c and clone.c go on
+/* What the kinds of a struct resize share: resize.c starts each one, and cow.c and clone.c go on
  * with theirs when the file is flushed. On the client's loop. */
 #ifndef CAIRN_CLIENT_FILE_RESIZE_H
 #define CAIRN_CLIENT_FILE_RESIZE_H
@@ -24,11 +24,11 @@ bool resize_is_abandoned(struct resize *r);
 /* L40: the delegation has ended with its session, and other mounts may have written since. */
 bool resize_has_lost_deleg(const struct resize *r);
 
-/* ---- thaw.c, clone.c ---- */
+/* ---- cow.c, clone.c ---- */
 
-void thaw_begin(struct resize *r);
+void cow_begin(struct resize *r);
 void clone_begin(struct resize *r);
-/* Sends meta_thaw or meta_clone. op->arg of `finish` is `r`. */
+/* Sends meta_cow or meta_clone. op->arg of `finish` is `r`. */
 void slots_request(struct resize *r, struct wire_message message, meta_finish_fn *finish);
 /* Puts the attributes and slots of its reply into the file. Returns the request's status. */
 int slots_receive(const struct meta_op *op, int status, const struct rpc_reply *reply);

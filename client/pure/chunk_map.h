@@ -114,11 +114,11 @@ void chunk_map_cut(struct chunk_map *map, uint64_t size);
 /* Adds the slots of a reply to an unknown map. -ERR_PROTOCOL if one is malformed or out of range;
  * the caller then releases the map. */
 int chunk_map_add(struct chunk_map *map, const struct wire_list *slots);
-/* Takes the slots that a thaw or a clone has set, and the file's generation after it.
+/* Takes the slots that a copy-on-write or a clone has set, and the file's generation after it.
  * -ERR_PROTOCOL. */
 int chunk_map_update(struct chunk_map *map, const struct wire_list *slots, uint32_t generation);
-/* F2: true if slots that the leader has read at this generation may lack a thaw that the map has.
- */
+/* F2: true if slots that the leader has read at this generation may lack a copy-on-write that the
+ * map has. */
 static inline bool chunk_map_is_newer(const struct chunk_map *map, uint32_t generation)
 {
     return chunk_map_is_loaded(map) &&

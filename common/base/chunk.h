@@ -36,7 +36,7 @@ static inline uint64_t chunk_seq_at(uint64_t index)
 }
 
 /* True if no head has raised this seq to a log index. The chunk is a draft then: a copy that may
- * not be whole on disk (docs/internals/data-path.md, "A thaw"). */
+ * not be whole on disk (docs/internals/data-path.md, "Copy-on-write"). */
 static inline bool chunk_seq_is_draft(uint64_t seq)
 {
     return seq < chunk_seq_at(1);

@@ -18,8 +18,8 @@ enum {
      * may not have heard the level yet. */
     LEVEL_FROZEN = 3,
     /* Brought unflushed tails, which need that client level too, and unflushed snapshots
-     * (docs/internals/power-cuts.md). Also write permits, the restore of a snapshot, and thaws by
-     * clone. */
+     * (docs/internals/power-cuts.md). Also write permits, the restore of a snapshot, and
+     * copy-on-write by clone. */
     LEVEL_YOUNG = 4,
     /* Brought classes of disks, and cold chunks. Their shard tables need that client level too
      * (docs/internals/replicas.md, docs/internals/cold.md). */

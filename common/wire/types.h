@@ -467,9 +467,10 @@ static inline uint64_t block_of_inode(uint64_t inode)
 /* ---- clones and snapshots (docs/internals/snapshots.md) ---- */
 
 enum {
-    CLONE_BYTES_MIN = 1 << 20, /* less is copied: that is as fast, and no write waits for a thaw */
-    SNAPSHOT_LANES = 64,       /* directories with snapshots or a schedule */
-    SNAPSHOTS_MAX = 4096,      /* in the cluster */
+    CLONE_BYTES_MIN =
+        1 << 20, /* less is copied: that is as fast, and no write waits for a copy-on-write */
+    SNAPSHOT_LANES = 64,  /* directories with snapshots or a schedule */
+    SNAPSHOTS_MAX = 4096, /* in the cluster */
     SNAPSHOT_NAME_MAX = 64,
     SCHEDULE_KEPT_MAX = 1000,
     SNAPSHOT_UNDO = 2, /* the token of the snapshot that a restore takes first; others are odd */

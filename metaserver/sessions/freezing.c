@@ -37,7 +37,7 @@ void freezing_on_clone(struct metaserver *m, struct rpc_request *take_request)
         changes_submit(m, take_request, &steps);
 }
 
-/* ---- a thaw without a copy (F27) ---- */
+/* ---- an in-place unfreeze, without a copy (F27) ---- */
 
 static bool is_gone(void *view, uint64_t inode)
 {
@@ -75,20 +75,20 @@ static int check_in_place(struct metaserver *m, const struct rpc_request *reques
                           uint64_t *ret_pinned, struct err_text *why)
 {
     struct fs_result result;
-    struct msg_meta_thaw ask;
+    struct msg_meta_cow ask;
     (void)ret_pinned, (void)why;
-    if (decode_meta_thaw(request->body, &ask) != 0 ||
+    if (decode_meta_cow(request->body, &ask) != 0 ||
         (m->is_data_ample && !map_get(&m->tight_exports, export_of(ask.inode))))
         return -ERR_NO_SPACE; /* a client must not do that at will: see known-issues.md */
     (void)fs_check_request(m->fs, meta_view(m), request->code, request->body, &result);
     return result.status ? result.status : check_readers(m);
 }
 
-void freezing_on_thaw(struct metaserver *m, struct rpc_request *take_request)
+void freezing_on_cow(struct metaserver *m, struct rpc_request *take_request)
 {
     static const struct change_steps steps = {.check = check_in_place};
-    struct msg_meta_thaw ask;
-    if (decode_meta_thaw(take_request->body, &ask) == 0 && ask.in_place)
+    struct msg_meta_cow ask;
+    if (decode_meta_cow(take_request->body, &ask) == 0 && ask.in_place)
         changes_submit(m, take_request, &steps);
     else
         changes_on_request(m, take_request);

@@ -5,8 +5,8 @@
 
 #include "metaserver/sessions/pausing.h"
 
-/* These handle meta_thaw, meta_clone, snapshot_create and snapshot_schedule. */
-void freezing_on_thaw(struct metaserver *m, struct rpc_request *take_request);
+/* These handle meta_cow, meta_clone, snapshot_create and snapshot_schedule. */
+void freezing_on_cow(struct metaserver *m, struct rpc_request *take_request);
 void freezing_on_clone(struct metaserver *m, struct rpc_request *take_request);
 void freezing_on_snapshot(struct metaserver *m, struct rpc_request *take_request);
 void freezing_on_schedule(struct metaserver *m, struct rpc_request *take_request);

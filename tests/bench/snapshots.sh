@@ -2,7 +2,7 @@
 # What snapshots and clones cost (docs/internals/benchmarks.md). As root.
 #   tests/bench/snapshots.sh [BUILD]      FILES=1000000 (empty)  CLONE_GIB=100  SIZE_MIB=512  NF=4000  RUNS=3
 # PLAIN=1 measures only the lines without snapshots, so BUILD may be of an older release.
-# FS=xfs puts the cluster on a loop device with XFS. THAWS=1 measures only the first writes.
+# FS=xfs puts the cluster on a loop device with XFS. COW=1 measures only the first writes.
 # The cloned file has one block in each chunk: the time of a clone depends on the number of slots alone.
 bench=$(cd "$(dirname "$0")" && pwd)
 CAIRN_BUILD=$(cd "${1:-$bench/../../build/release}" && pwd)
@@ -15,7 +15,7 @@ set -eo pipefail
 export CAIRN_CLUSTER=$D
 runs=$(seq "${RUNS:-3}") size=${SIZE_MIB:-512} files=${FILES:-1000000}
 gcc -O2 -o "$work/mdbench" "$bench/mdbench.c" -lpthread
-mkdir "$work/second" "$M"/{plain,covered,thaw,tree}
+mkdir "$work/second" "$M"/{plain,covered,cow,tree}
 "$cairn" mount "$D" "$work/second"
 
 timed() { # NAME COMMAND...
@@ -56,18 +56,18 @@ lines() { # DIRECTORY
         deletes_end
     done
 }
-[ -n "${THAWS:-}" ] || lines plain
+[ -n "${COW:-}" ] || lines plain
 [ -z "${PLAIN:-}" ] || exit 0
-[ -n "${THAWS:-}" ] || lines covered
+[ -n "${COW:-}" ] || lines covered
 
-dd if=/dev/urandom of="$M/thaw/file" bs=1M count=64 conv=fsync status=none
+dd if=/dev/urandom of="$M/cow/file" bs=1M count=64 conv=fsync status=none
 for run in $runs; do
-    "$cairn" snapshot create "$M/thaw" "$run" > /dev/null
+    "$cairn" snapshot create "$M/cow" "$run" > /dev/null
     for which in first second; do
-        timed "$which write and fsync in a full chunk" dd if=/dev/zero of="$M/thaw/file" bs=4k count=1 conv=notrunc,fsync status=none
+        timed "$which write and fsync in a full chunk" dd if=/dev/zero of="$M/cow/file" bs=4k count=1 conv=notrunc,fsync status=none
     done
 done
-[ -z "${THAWS:-}" ] || exit 0
+[ -z "${COW:-}" ] || exit 0
 
 python3 - "$M" "${CLONE_GIB:-100}" << 'P'
 import os, sys, time

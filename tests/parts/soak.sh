@@ -58,8 +58,8 @@ t0128-queue-waits-for-room   AWAITED=630
 t0131-greedy-user            LENGTH=300
 t0172-model                  OPERATIONS=100000 MOUNTS=1
 t0172-model                  OPERATIONS=100000 MOUNTS=2
-t0173-thaw-power-cut         STRIDE=1
-t0173-thaw-power-cut         STRIDE=1 FS=ext4
+t0173-cow-power-cut          STRIDE=1
+t0173-cow-power-cut          STRIDE=1 FS=ext4
 t0180-full-disks             FS=ext4
 t0175-tree                   FILES=20000 LEVELS=1000 HOLES=1
 t0176-one-moment             SNAPSHOTS=200 CHUNK_KIB=8192

@@ -63,9 +63,9 @@ static int judge(const struct reading *r, const struct fetched *f)
     return !may_return ? -ERR_CORRUPT : -ERR_UNAVAILABLE;
 }
 
-/* False: the reading has ended. A thaw may keep the damage, so a loss that a silent member may undo
- * comes without a result. So does that of a chunk of which no disk knows: a client may have made it
- * up (E17). */
+/* False: the reading has ended. A copy-on-write may keep the damage, so a loss that a silent member
+ * may undo comes without a result. So does that of a chunk of which no disk knows: a client may
+ * have made it up (E17). */
 static bool note_loss(struct reading *r, const struct fetched *f)
 {
     r->loss = judge(r, f);

@@ -1,4 +1,5 @@
-/* Thaws a chunk by CHUNK_WRITE_CLONE (docs/internals/data-path.md, "A thaw by clone").
+/* Does the copy-on-write of a chunk by CHUNK_WRITE_CLONE (docs/internals/data-path.md,
+ * "Copy-on-write by clone").
  *
  * F29: the pieces change no content, so a member may decline one. It must not decline the commit.
  * So the shard must be whole, all requests name that one epoch, and none is repeated. */
@@ -41,7 +42,8 @@ static void end(struct cloner *c, int status)
     next_step(c, CLONE_ENDED);
 }
 
-/* Each callback calls this first. False: the thaw was cancelled, or the target is closing. */
+/* Each callback calls this first. False: the copy-on-write was cancelled, or the target is
+ * closing. */
 static bool is_back(struct cloner *c)
 {
     c->is_busy = false;

@@ -389,7 +389,7 @@ static void write_failed(struct copier *c, int status, bool is_remote)
 {
     bool may_come_late = !is_remote && status != -ERR_UNREACHABLE && c->step != COPY_SYNC;
     bool is_final = is_remote && (err_retry(status) == RETRY_NEVER || status == -ERR_LOST_CHUNK);
-    if (c->ask.is_thaw && status != -ERR_NO_SPACE)
+    if (c->ask.is_cow && status != -ERR_NO_SPACE)
         status = -ERR_UNAVAILABLE; /* the client must not blame the old chunk */
     if (is_final || may_come_late)
         end(c, status);

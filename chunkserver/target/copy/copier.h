@@ -1,5 +1,5 @@
 /* A copier copies one chunk, which is in sync here, into a new chunk. Replica changes
- * (copy_tasks.c) and thaws (thaws.c) use it. All calls are made on the loop. */
+ * (copy_tasks.c) and copy-on-write (cow.c) use it. All calls are made on the loop. */
 #ifndef CAIRN_CHUNKSERVER_TARGET_COPY_COPIER_H
 #define CAIRN_CHUNKSERVER_TARGET_COPY_COPIER_H
 
@@ -20,7 +20,7 @@ struct copier_order {
     uint32_t length;            /* at most so many bytes are copied; up to CHUNK_SIZE */
     uint32_t known_length;      /* a shorter copy has lost its end; up to `length` */
     bool keeps_damage;          /* losses are copied, if no server can undo them */
-    bool is_thaw;               /* a client gets the error */
+    bool is_cow;                /* a client gets the error */
     struct bucket *bucket;      /* limits the rate; borrowed until the end. NULL = no limit */
     copier_done_fn *done;
     void *arg;
@@ -30,7 +30,7 @@ struct copier_order {
  *   -ERR_LOST_CHUNK   the old chunk is missing or short here, or has a lost block. With
  *                     `keeps_damage`: another member has more of it
  *   -ERR_CORRUPT      it has a bad block or header here; the repair has started
- *   -ERR_UNAVAILABLE  an absent server may have what is lost; or a thaw's new chain has failed
+ *   -ERR_UNAVAILABLE  an absent server may have what is lost; or a copy-on-write's chain has failed
  * and those of a read or a write. */
 struct copier *copier_create(struct chunkserver *cs, const struct copier_order *order);
 /* Only from `done`, or after the workers of a closing target have ended. */

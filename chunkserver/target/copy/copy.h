@@ -1,5 +1,5 @@
-/* How a target copies a chunk into a new one: for a change of replicas, and for a thaw. On the
- * target's loop. */
+/* How a target copies a chunk into a new one: for a change of replicas, and for a copy-on-write. On
+ * the target's loop. */
 #ifndef CAIRN_CHUNKSERVER_TARGET_COPY_COPY_H
 #define CAIRN_CHUNKSERVER_TARGET_COPY_COPY_H
 
@@ -15,14 +15,14 @@ struct target_copy_tasks {
     struct bucket bucket;
 };
 
-/* The clients' requests to copy a frozen chunk (thaws.c). */
-struct thaws {
-    struct list running, waiting; /* struct thaw, the oldest first */
+/* The clients' requests to copy a frozen chunk (cow.c). */
+struct cow_queue {
+    struct list running, waiting; /* struct cow, the oldest first */
 };
 
 struct copying {
     struct target_copy_tasks tasks;
-    struct thaws thaws;
+    struct cow_queue cow_queue;
     uint64_t last_op; /* the last operation id of any copier */
 };
 
@@ -43,12 +43,12 @@ void copy_tasks_tick(struct chunkserver *cs);
 void copy_tasks_assert(const struct chunkserver *cs); /* part of chunkserver_assert */
 void copy_tasks_release(struct chunkserver *cs);
 
-/* ---- thaws.c ---- */
+/* ---- cow.c ---- */
 
-/* Serves an admitted chunk_thaw. Replies when the copy has ended. */
-void thaws_on_request(struct chunkserver *cs, struct rpc_request *take_request);
-/* Stops the thaws of sessions that have left the allowlist. */
-void thaws_look_again(struct chunkserver *cs);
-void thaws_release(struct chunkserver *cs); /* without replies; after the workers have ended */
+/* Serves an admitted chunk_cow. Replies when the copy has ended. */
+void cow_on_request(struct chunkserver *cs, struct rpc_request *take_request);
+/* Stops the copy-on-write operations of sessions that have left the allowlist. */
+void cow_look_again(struct chunkserver *cs);
+void cow_release(struct chunkserver *cs); /* without replies; after the workers have ended */
 
 #endif

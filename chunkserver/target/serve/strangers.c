@@ -26,7 +26,7 @@ static int read_named(const struct rpc_request *q, struct named *ret)
     switch (q->code) {
         CASE(chunk_write, true)
         CASE(chunk_change, true)
-        CASE(chunk_thaw, true)
+        CASE(chunk_cow, true)
         CASE(chunk_read, false)
         CASE(cold_read, false)
         CASE(chunk_suspect, false)

@@ -3,8 +3,8 @@
  *
  *   7 inode chunk index    struct fs_unflushed
  *
- * A row only ever allows a cut. So a row may outlive a truncate, a thaw, a move or its file, and
- * none of these looks at it. But each fsync must remove the rows before it (D44).
+ * A row only ever allows a cut. So a row may outlive a truncate, a copy-on-write, a move or its
+ * file, and none of these looks at it. But each fsync must remove the rows before it (D44).
  *
  * The functions that begin with fs_ are for the leader, the others for the state machine. Each may
  * move the view's cursor. An unreadable row becomes the view's failure. */

@@ -21,14 +21,14 @@ struct fs_found {
     /* fs_keep_newer sets the rest. */
     bool is_in_backup : 1;  /* the backup names it */
     bool has_old : 1;       /* the chunk that the backup names in its place is there, too */
-    bool has_successor : 1; /* a thaw or a move has copied that one, before any restore */
+    bool has_successor : 1; /* a copy-on-write or a move has copied that one, before any restore */
     bool is_origin : 1;     /* it is only listed to show that a shared chunk is there */
     bool is_trace : 1;      /* it fits no slot, and only shows that its file was written */
 };
 
 /* `chunks`: all with one shard number, of all tables, each once. Of the backup's files, keeps the
- * chunks that are newer than the backup, the whole ones that moves and thaws have made since, and
- * shared ones. Lowers *count. Errors are those of the store. */
+ * chunks that are newer than the backup, the whole ones that moves and copy-on-write operations
+ * have made since, and shared ones. Lowers *count. Errors are those of the store. */
 int fs_keep_newer(struct fs_view *view, struct fs_found *chunks, size_t *count);
 
 /* A chunk of which the disks hold parts. With layout 0 its replicas count, and it is only sealed.

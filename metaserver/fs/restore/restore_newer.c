@@ -1,6 +1,6 @@
 /* Files whose chunks are newer than the backup. Such a file was written in place, or it was moved
- * or thawed, and has its bytes under other chunk ids (docs/internals/backup.md, "Files with newer
- * chunks"). */
+ * or copied on write, and has its bytes under other chunk ids (docs/internals/backup.md, "Files
+ * with newer chunks"). */
 #include <stdlib.h>
 
 #include "common/base/xalloc.h"
@@ -64,7 +64,8 @@ static bool is_of_a_move(const struct inode *i, uint32_t generation)
     return begun > i->chunk_generation && (begun - i->chunk_generation) % FS_MOVE_STEP == 0;
 }
 
-/* Freezes and thaws before a move raise the generation, too. Then only the table shows it. */
+/* A freeze or a copy-on-write before a move raises the generation, too. Then only the table shows
+ * it. */
 static bool may_be_moved(const struct fs_found *chunk, const struct inode *i)
 {
     return is_of_a_move(i, chunk->id.generation) ||
@@ -78,8 +79,8 @@ static bool is_slot_chunk(const struct fs_found *chunk, const struct inode *i,
     return chunk_id_equal(&chunk->id, &id) && chunk->layout == i->layout;
 }
 
-/* F7: a thaw looks like a truncate and a rewrite. */
-static bool may_be_thawed(const struct fs_found *chunk, const struct inode *i)
+/* F7: a copy-on-write looks like a truncate and a rewrite. */
+static bool may_be_cow(const struct fs_found *chunk, const struct inode *i)
 {
     return !chunk->is_in_backup && chunk->layout == i->layout &&
            chunk->id.generation >= i->chunk_generation;
@@ -88,7 +89,7 @@ static bool may_be_thawed(const struct fs_found *chunk, const struct inode *i)
 static bool is_successor(const struct fs_found *chunk, const struct inode *i,
                          const struct rec_chunk_slot *slot)
 {
-    return (may_be_moved(chunk, i) || may_be_thawed(chunk, i)) && chunk->length >= slot->length &&
+    return (may_be_moved(chunk, i) || may_be_cow(chunk, i)) && chunk->length >= slot->length &&
            !chunk->is_draft && chunk->id.generation < FORGED_FROM;
 }
 
@@ -200,8 +201,8 @@ static bool follow_move(struct op *o, struct inode *i, const struct fs_found *ch
     return false;
 }
 
-/* The table that the file has now. Thaws after a move leave no whole generation there, but still a
- * chunk for each slot. */
+/* The table that the file has now. Copy-on-write operations after a move leave no whole generation
+ * there, but still a chunk for each slot. */
 static uint8_t present_table(const struct inode *i, const struct fs_found *chunks, size_t count)
 {
     struct fs_found *its = xcalloc(count + 1, sizeof *its);
@@ -228,18 +229,18 @@ static uint8_t present_table(const struct inode *i, const struct fs_found *chunk
 }
 
 /* True if the file can have the bytes of the backup: none of its chunks was written in place, or
- * deleted after a thaw. */
+ * deleted after a copy-on-write. */
 static bool is_intact(const struct inode *i, const struct fs_found *chunks, size_t count)
 {
     for (const struct fs_found *chunk = chunks; chunk < chunks + count; chunk++)
-        if (chunk->is_in_backup || (may_be_thawed(chunk, i) && !chunk->has_old))
+        if (chunk->is_in_backup || (may_be_cow(chunk, i) && !chunk->has_old))
             return false;
     return true;
 }
 
 /* Each slot takes the newest chunk that may be its copy, unless the file is intact. It does so also
  * if a snapshot has kept its old chunk, or the file would have two ages. True if any slot does. */
-static bool follow_thaws(struct op *o, struct inode *i, const struct fs_found *chunks, size_t count)
+static bool follow_cow(struct op *o, struct inode *i, const struct fs_found *chunks, size_t count)
 {
     uint32_t highest = 0;
     uint8_t layout = present_table(i, chunks, count);
@@ -247,7 +248,7 @@ static bool follow_thaws(struct op *o, struct inode *i, const struct fs_found *c
     if (layout == i->layout && is_intact(i, chunks, count))
         return false;
     for (const struct fs_found *chunk = chunks; chunk < chunks + count; chunk++) {
-        bool is_copy = layout == i->layout ? may_be_thawed(chunk, i) : chunk->layout == layout;
+        bool is_copy = layout == i->layout ? may_be_cow(chunk, i) : chunk->layout == layout;
         bool is_abandoned =
             layout == i->layout && chunk->has_old && is_of_a_move(i, chunk->id.generation);
         if (!is_copy || is_abandoned || chunk_get(o->view, i, chunk->id.index, &slot) != 0 ||
@@ -265,8 +266,8 @@ static bool follow_thaws(struct op *o, struct inode *i, const struct fs_found *c
 
 /* Moves the chunks that the file may take to the front, in order. Returns their number.
  *
- * F8: a thaw after another restore may have copied a chunk of an older backup. So the file takes
- * such chunks only if one of its slots has no other. */
+ * F8: a copy-on-write after another restore may have copied a chunk of an older backup. So the file
+ * takes such chunks only if one of its slots has no other. */
 static size_t keep_candidates(struct fs_found *chunks, size_t count)
 {
     size_t kept = 0;
@@ -308,7 +309,7 @@ size_t restore_follow_file(struct op *o, struct fs_found *chunks, size_t count,
     const struct inode before = i;
     bool has_moved = follow_move(o, &i, chunks, n);
     is_written |= has_moved && !is_of_a_move(&before, i.chunk_generation - 1);
-    is_written |= !has_moved && follow_thaws(o, &i, chunks, n);
+    is_written |= !has_moved && follow_cow(o, &i, chunks, n);
     if (is_written) { /* the writer is unknown, so set-id bits and capabilities go */
         inode_contents_changed(o, &i);
         i.mode &= ~set_id_rights(&i, &(struct wire_caller){.uid = 0});

@@ -1,5 +1,5 @@
-/* Clone and thaw: a file gets the frozen chunks of another one, or its own copy of a frozen chunk.
- */
+/* Clone and copy-on-write: a file gets the frozen chunks of another one, or its own copy of a
+ * frozen chunk. */
 #include "metaserver/fs/leftover.h"
 #include "metaserver/fs/snapshots/shared.h"
 #include "metaserver/fs/snapshots/snapshots.h"
@@ -32,7 +32,7 @@ static int put_and_reply(struct op *o, const struct inode *i, struct rec_chunk_s
     return 0;
 }
 
-/* ---- thaw ---- */
+/* ---- copy-on-write ---- */
 
 /* F27: nothing in the metadata has a chunk of the file. The leader has checked the open files. */
 static bool is_alone(struct op *o, const struct inode *i)
@@ -46,7 +46,7 @@ static bool is_alone(struct op *o, const struct inode *i)
 
 /* F1: each call ends the file's generation. So no two copiers share a chunk, and a late request
  * finds its copy out of date. */
-int op_meta_thaw(struct op *o, const struct msg_meta_thaw *m)
+int op_meta_cow(struct op *o, const struct msg_meta_cow *m)
 {
     struct inode i;
     struct rec_chunk_slot slot = {0};
@@ -63,15 +63,15 @@ int op_meta_thaw(struct op *o, const struct msg_meta_thaw *m)
     slot_find_cold(o->view, &i, &slot);
     /* E3: the copier may have found the replicas deleted, and taken that for damage. */
     bool is_copied = m->is_copied && (slot.cold.layout == 0 || m->was_cold);
-    bool is_thawed = has_slot && slot_is_frozen(&i, &slot) && is_copied && is_current;
-    if (is_thawed)
+    bool is_cow_done = has_slot && slot_is_frozen(&i, &slot) && is_copied && is_current;
+    if (is_cow_done)
         slot_replace(o, &i, &slot, m->generation);
     else if (m->generation != 0 && fs_find_chunk(o->view, &copy) == -ERR_NO_ENTRY)
         garbage_add(o->fs, copy, i.layout);
     inode_renew(o, &i);
-    /* A snapshot during the thaw has the old chunk, so the new one need not be frozen. But a
-     * hostile client could unfreeze its other chunks that way (F22). */
-    if (is_thawed && slot_is_frozen(&i, &slot) && fs_level(o->fs) < LEVEL_YOUNG)
+    /* A snapshot during the copy-on-write has the old chunk, so the new one need not be frozen. But
+     * a hostile client could unfreeze its other chunks that way (F22). */
+    if (is_cow_done && slot_is_frozen(&i, &slot) && fs_level(o->fs) < LEVEL_YOUNG)
         i.history.frozen_below = slot.generation;
     if (m->in_place)
         i.history.frozen_below = 0;

@@ -6,7 +6,7 @@ COUNT = int(os.environ.get('FILES', 120))
 names = [f'{"one" if i % 4 == 3 else "two"}/f{i}' for i in range(COUNT)]
 removed, appended, replaced = names[0:8], names[8:16], names[16:24]
 overwritten = names[25:29]
-shortened = replaced[:4]  # the others look as if they were thawed (F7)
+shortened = replaced[:4]  # the others look as if they were copied on write (F7)
 moved = [f'{top}/f{i}' for top in ('more', 'back') for i in range(6)]
 
 

@@ -171,7 +171,7 @@ static const char *mend(uint16_t code, struct bytes *body, struct net_slice *ret
         CASE(cold_read, forge_stripe(&m))
         CASE(chunk_change, (void)0)
         CASE(chunk_suspect, (void)0)
-        CASE(chunk_thaw, m.new_inode = chance(900) ? m.id.inode + chance(500) : m.new_inode)
+        CASE(chunk_cow, m.new_inode = chance(900) ? m.id.inode + chance(500) : m.new_inode)
     default:
         return any_chunkserver();
     }

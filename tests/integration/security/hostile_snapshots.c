@@ -79,7 +79,7 @@ static void change(struct actor *a, const struct tenant *of)
     EXPECT(false, a, meta_setattr, .inode = of->file, .valid = SETATTR_SIZE);
     EXPECT(false, a, meta_commit, .inode = of->file, .size_min = CHUNK_SIZE);
     EXPECT(false, a, meta_set_xattr, .inode = of->file, .name = slice_str("user.a"), .value = file);
-    EXPECT(false, a, meta_thaw, .inode = of->file);
+    EXPECT(false, a, meta_cow, .inode = of->file);
     EXPECT(false, a, meta_clone, .inode = of->file, .source = of->empty, .size = CLONE_BYTES_MIN);
     EXPECT(false, a, meta_link, .inode = of->file, .parent = a->root, .name = fresh);
     EXPECT(false, a, meta_create, .parent = of->top, .name = fresh, .mode = 0666);
@@ -92,7 +92,7 @@ static void change(struct actor *a, const struct tenant *of)
     EXPECT(false, a, meta_rmdir, .parent = of->snap_dir, .name = slice_str("s"));
 }
 
-static void thaw_across(struct actor *a, uint64_t from, uint64_t to)
+static void cow_across(struct actor *a, uint64_t from, uint64_t to)
 {
     struct chunk_id id = {from, 0, 1};
     struct wire_shardref shard;
@@ -100,10 +100,10 @@ static void thaw_across(struct actor *a, uint64_t from, uint64_t to)
     int status;
     CHECK(head != NULL);
     do /* until the target knows the session */
-        status = ASK(a, head, NULL, chunk_thaw, .id = id, .shard = shard, .session = a->session,
+        status = ASK(a, head, NULL, chunk_cow, .id = id, .shard = shard, .session = a->session,
                      .new_inode = to, .new_generation = 99, .length = CLONE_BYTES_MIN);
     while (status == -ERR_NO_LEASE || status == -ERR_BUSY);
-    expect("chunk_thaw", __LINE__, false, status);
+    expect("chunk_cow", __LINE__, false, status);
 }
 
 static int change_chunk(struct actor *a, struct chunk_id id, uint8_t kind)
@@ -159,8 +159,8 @@ bool attack_snapshots(uint64_t count)
     read_dir(a, inode_with_prefix(victim.top, export_of(intruder.top)), "file", false);
     read_file(&intruder, inode_with_prefix(victim.file, export_of(intruder.top)), false);
     read_file(&intruder, live, false);
-    thaw_across(a, live, intruder.empty);
-    thaw_across(a, intruder.empty, live);
+    cow_across(a, live, intruder.empty);
+    cow_across(a, intruder.empty, live);
     struct actor *all[] = {victim.actor, a, unbound};
     for (unsigned i = 0; i < 3; i++)
         CHECK(ASK(all[i], NULL, NULL, session_close, .session = all[i]->session) == 0);

@@ -136,8 +136,8 @@ static void encode(const struct who *who, uint16_t code, struct bytes *out)
         encode_chunk_change(out, &(struct msg_chunk_change){.session = who->session});
     else if (code == MSG_chunk_suspect)
         encode_chunk_suspect(out, &(struct msg_chunk_suspect){.session = who->session});
-    else if (code == MSG_chunk_thaw)
-        encode_chunk_thaw(out, &(struct msg_chunk_thaw){.session = who->session});
+    else if (code == MSG_chunk_cow)
+        encode_chunk_cow(out, &(struct msg_chunk_cow){.session = who->session});
     else if (msg_names_session(code)) {
         store_u64(session, who->session);
         bytes_append(out, session, sizeof session);

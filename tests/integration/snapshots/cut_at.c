@@ -2,7 +2,7 @@
  *
  *   LD_PRELOAD=cut-at.so CUT_AT=CONTROL CUT_DISK=DIRECTORY cairn dev up ...
  *
- * CONTROL is a file of `struct control`, shared with thaws.py. The cut shuts down the ext4 at
+ * CONTROL is a file of `struct control`, shared with cow.py. The cut shuts down the ext4 at
  * DIRECTORY without a flush. From then on, no process sends anything. */
 #define _GNU_SOURCE
 #include <dlfcn.h>

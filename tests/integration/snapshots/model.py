@@ -1,6 +1,6 @@
 """Random calls on three files against a model, as fsx makes them, with clones and snapshots. SEED= repeats a run.
 
-Data lies only near the borders of chunks, so that a thaw copies little."""
+Data lies only near the borders of chunks, so that copy-on-write has little to copy."""
 import collections, contextlib, mmap, os, random, zlib
 
 from chunk_files import HEADER
@@ -96,14 +96,14 @@ class Run:
 
     def write(self, fd, file, start, stop):
         index, data = start // CHUNK, self.chance.randbytes(stop - start)
-        must_thaw = self.is_frozen and any(file.read(index * CHUNK, (index + 1) * CHUNK))
-        before = copies_of(fd, index) if must_thaw else None
+        needs_cow = self.is_frozen and any(file.read(index * CHUNK, (index + 1) * CHUNK))
+        before = copies_of(fd, index) if needs_cow else None
         write(fd, data, start)
         file.write(start, data)
-        if must_thaw:
+        if needs_cow:
             os.fsync(fd)
             assert copies_of(fd, index) - before, 'a write to a frozen chunk has made no new one'
-            self.counts['thaws'] += 1
+            self.counts['cow_count'] += 1
 
     def read(self, fd, file, start, stop):
         assert os.pread(fd, stop - start, start) == file.read(start, stop)
@@ -214,7 +214,7 @@ class Run:
             for number in self.snapshots:
                 self.check_snapshot(mount, number)
         self.check_frozen()
-        assert self.counts['thaws'] and self.counts['snapshots'] and self.counts['clones'] > 10 * self.counts['refused clones']
+        assert self.counts['cow_count'] and self.counts['snapshots'] and self.counts['clones'] > 10 * self.counts['refused clones']
 
 
 def play(mount_count, operations):

@@ -6,13 +6,13 @@ begin t0171-shared-chunks
 start --chunk 2
 head -c 2M /dev/urandom > "$work/data"
 mkdir "$M/d" "$M/moving"
-for name in source dead d/{removed,thawed} moving/{1..8}; do put "$work/data" "$M/$name"; done
-all_hold() { local name; for name in clone twin d/.snap/s/{removed,thawed} "$@"; do holds "$work/data" "$name" || return; done; }
+for name in source dead d/{removed,copied} moving/{1..8}; do put "$work/data" "$M/$name"; done
+all_hold() { local name; for name in clone twin d/.snap/s/{removed,copied} "$@"; do holds "$work/data" "$name" || return; done; }
 has_two_rounds() { [ "$(grep -c inventory.dead "$D/$1/log")" -ge $(($2 + 2)) ]; }
 has_no_job() { equal "$(ask "sum(job['state'] in ('running', 'paused') for job in j)" job ls)" 0; }
 
 check "two clones" eval 'cp "$M/source" "$M/clone" && cp "$M/source" "$M/twin" && sync "$M"/{clone,twin} && ! copies_of clone && ! copies_of twin'
-check "a snapshot, and a thaw" eval 'take d s && mark 0 "$M/d/thawed"'
+check "a snapshot, and a copy-on-write" eval 'take d s && mark 0 "$M/d/copied"'
 
 # An inventory logs a line only if it finds a dead chunk. So one deleted chunk is put back.
 mapfile -t dead < <(copies_of dead)

@@ -46,8 +46,8 @@ check "health names no snapshot" wait_for 30 eval '! says SNAPSHOTS_HOLD_SPACE'
 if [ "$FS" = xfs ]; then
     rm "${disks[@]/%//ballast}"
     for n in 1 2 3 4 5 6; do check "snapshot $n, and a write" eval 'take d $n && cp "$work/data" "$work/old" && mark $n "$work/data" "$M/d/live"'; done
-    mapfile -t thawed < <(copies_of d/live | xargs ls -t | head -2)
-    check "the thaws have shared the blocks" shares_blocks "${thawed[@]}"
+    mapfile -t copied < <(copies_of d/live | xargs ls -t | head -2)
+    check "the copies have shared the blocks" shares_blocks "${copied[@]}"
     check "df counts each chunk whole" wait_for 30 eval '[ "$(free_mib "$M")" -lt $(($(free_mib "${disks[0]}") - 40)) ]'
     for disk in "${disks[@]}"; do sync -f "$disk" && { fallocate -l $(($(free_mib "$disk") - 3))M "$disk/ballast"; cat /dev/zero > "$disk/rest"; } 2> /dev/null; done
     check "the disks are full" wait_for 30 eval '[ "$(free_mib "$M")" = 0 ]'

@@ -23,8 +23,8 @@ behind_since=$SECONDS
 
 check "a file is overwritten" wait_for 30 is_written_later
 check "a file grows by a chunk" mark 16385 "$M/grown"
-check "the clone thaws, and grows" mark 600 "$M/clone"
-check "a file thaws under a snapshot, which is removed" eval 'take frozen s && mark 1 "$M/frozen/file" && drop frozen s'
+check "the clone is copied on write, and grows" mark 600 "$M/clone"
+check "a file is copied on write under a snapshot, which is removed" eval 'take frozen s && mark 1 "$M/frozen/file" && drop frozen s'
 check "a file is purged" eval 'rm "$M/purged" && purge_trash && wait_for 60 are_gone "${deleted[@]}"'
 "$cairn" umount "$M" > /dev/null
 "$cairn" dev kill m1 m2 c1 c2 c3 > /dev/null

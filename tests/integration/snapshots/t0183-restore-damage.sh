@@ -23,11 +23,11 @@ mark_both "$M"/{moved,one/{seen,unseen}}
 mapfile -t deleted < <(chunks)
 check "a backup" "$cairn" meta backup "$work/backup"
 
-check "files thaw" eval 'take "" s && mark 1 "$work/model" "$M"/two/* && mark_both "$M"/one/* && drop "" s'
+check "files are copied on write" eval 'take "" s && mark 1 "$work/model" "$M"/two/* && mark_both "$M"/one/* && drop "" s'
 check "one is moved" "$cairn" replicas set --wait 1 "$M/moved"
 check "the old chunks are deleted" wait_for 60 are_gone "${deleted[@]}"
 copies_of one/seen > "$work/kept" && copies_of one/unseen >> "$work/kept"
-check "two thaw again, and a snapshot keeps their chunks" eval 'take one s && mark_both "$M"/one/*'
+check "two are copied on write again, and a snapshot keeps their chunks" eval 'take one s && mark_both "$M"/one/*'
 early=("$(second_chunk moved)" "$(second_chunk one/seen)")
 late=("$(second_chunk one/unseen)" "$(copies_of two/c1 | grep /c1/data/)" "$(copies_of two/c2 | grep /c2/data/)")
 mapfile -t missing < <(for file in c{1,2}-{1..8}; do copies_of two/$file | grep "/${file%-*}/data/"; done)

@@ -222,7 +222,7 @@ def remove_snapshot(e, directory, name):
 
 
 def snapshot(e):
-    """It overlaps the writes of the workloads below it. They must thaw, and must not notice. Later they compare it with their histories."""
+    """It overlaps the writes of the workloads below it. They must copy on write, and must not notice. Later they compare it with their histories."""
     directory, name = e.chance.choice(['', e.chance.choice(DIRECTORIES)]), f'event-{next(snapshot_numbers)}'
     e.begin(name, f'of /{directory}')
     if e.site.admin.cairn('snapshot', 'create', f'cairn:/{directory}', name).returncode != 0:

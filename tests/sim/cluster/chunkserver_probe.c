@@ -24,8 +24,8 @@ void __wrap_heartbeat_tick(struct chunkserver *cs)
 void __wrap_rpc_reply_error(struct rpc_request *take_request, int status, const char *detail,
                             const char *leader_hint)
 {
-    if (take_request->code == MSG_chunk_thaw)
-        probe_count(EVENT_thaw_failed);
+    if (take_request->code == MSG_chunk_cow)
+        probe_count(EVENT_cow_failed);
     __real_rpc_reply_error(take_request, status, detail, leader_hint);
 }
 

@@ -20,10 +20,11 @@ static bool is_cold(const struct sample *s)
 
 /* ---- E3 ---- */
 
-/* The last maker waits before its flush, until the thaw writes its first bytes. Then that waits. */
+/* The last maker waits before its flush, until the copy-on-write writes its first bytes. Then that
+ * waits. */
 static struct {
     unsigned flushes;
-    bool is_thawing;
+    bool is_in_cow;
 } race;
 
 static void order_calls(struct drive *drive, const struct disk_call *call)
@@ -31,18 +32,18 @@ static void order_calls(struct drive *drive, const struct disk_call *call)
     uint8_t layout = watch_layout_of(call->path);
     if (drive->number != 0 && call->kind == DISK_FLUSH && strstr(call->path, "/trash/") &&
         call->path[strlen(call->path) - 1] != '/' && ++race.flushes == PARTS)
-        while (!race.is_thawing)
+        while (!race.is_in_cow)
             world_sleep_us(10 * MS);
     if (layout != 0 && !layout_is_cold(layout) && call->kind == DISK_WRITE &&
-        call->size > MIB / 4 && !race.is_thawing) {
-        race.is_thawing = true;
+        call->size > MIB / 4 && !race.is_in_cow) {
+        race.is_in_cow = true;
         world_sleep_us(3 * SECOND);
     }
 }
 
 /* The replicas rot when the parts are made. A write begins to copy them with their loss, and then
  * the chunk becomes cold. */
-static void thaw_beside_commit(void)
+static void cow_beside_commit(void)
 {
     struct sample s = sample_put("d/f", 4 * MIB);
     world_sleep_us(3 * MINUTE); /* so that rot does not pass for a torn write */
@@ -54,7 +55,7 @@ static void thaw_beside_commit(void)
         spoil_block(&replicas.at[i], 0);
     struct handle handle = sample_open(&s, OPEN_WRITE);
     EXPECT(sample_write(&s, handle, 3 * MIB, BLOCK_SIZE) == 0 && sample_sync(handle) == 0);
-    EXPECT(race.is_thawing);
+    EXPECT(race.is_in_cow);
     sample_close(handle);
     sample_check(&s);
 }
@@ -136,7 +137,8 @@ static void rot_in_all_parts(void)
     EXPECT(is_damaged(ask("damage ls"), lost.inode));
 }
 
-/* Only written zeros are lost. The reader, `damage ls` and a thaw must all call that a loss. */
+/* Only written zeros are lost. The reader, `damage ls` and a copy-on-write must all call that a
+ * loss. */
 static void rot_in_zeros(void)
 {
     struct sample s = sample_put("d/f", 2 * MIB);
@@ -461,8 +463,8 @@ static void drains_between_two_restores(void)
 /* ---- F8 ---- */
 
 /* The disks record the log's index only in a new term. So the first restore steps from below the
- * newer backup. A thaw then copies the older bytes. */
-static void thaw_between_two_restores(void)
+ * newer backup. A copy-on-write then copies the older bytes. */
+static void cow_between_two_restores(void)
 {
     struct sample s = sample_put("d/f", 2 * MIB);
     insist(GOOD, "snapshot create cairn:/d s");
@@ -532,12 +534,12 @@ static void three_disks_are_forgotten(void)
     for (unsigned i = 0; i < PARTS - PARITY; i++)
         EXPECT((sample_read(&s, handle, i * MIB / 2 + BLOCK_SIZE, BLOCK_SIZE) == 0) ==
                (parts.at[i].drive->disk != NULL));
-    insist(GOOD, "snapshot create cairn:/d s"); /* the warm chunk thaws with its losses, too */
+    insist(GOOD, "snapshot create cairn:/d s"); /* the warm chunk is copied with its losses, too */
     EXPECT(sample_write(&s, handle, 0, BLOCK_SIZE) == 0 && sample_sync(handle) == 0);
 }
 
 const struct drill loss_drills[] = {
-    DRILL(thaw_beside_commit, 3, 2, 2),
+    DRILL(cow_beside_commit, 3, 2, 2),
     DRILL(fsync_after_cooling, 3, 2, 2),
     DRILL(clone_of_unsynced_writes, 3, 2, 2),
     DRILL(rot_in_all_parts, 3, 2, 2),
@@ -555,7 +557,7 @@ const struct drill loss_drills[] = {
     DRILL(restore_beside_a_failed_try, 3, 2, 2),
     DRILL(restore_with_a_silent_server, 3, 2, 2),
     DRILL(drains_between_two_restores, 5, 3, 2),
-    DRILL(thaw_between_two_restores, 3, 2, 2),
+    DRILL(cow_between_two_restores, 3, 2, 2),
     DRILL(maintenance_of_all, 3, 2, 3),
     DRILL(one_of_three_is_away, 3, 3, 2),
     DRILL(three_disks_are_forgotten, 3, 2, 2),

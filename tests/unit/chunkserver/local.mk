@@ -24,7 +24,7 @@ EXTRA_PROGRAMS += %D%/test-chunkserver.img
     %D%/test_losses.c \
     %D%/test_options.c \
     %D%/test_returns.c \
-    %D%/test_thaws.c \
+    %D%/test_cow.c \
     %D%/test_views.c
 %C%_test_chunkserver_img_LDADD = $(TEST_LIBS) $(CHUNKSERVER_LIBS)
 %C%_test_chunkserver_img_LINK = $(IMAGE_LINK)

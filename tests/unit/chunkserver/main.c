@@ -25,7 +25,7 @@ int main(int argc, char **argv)
         {"chunkserver/losses", NULL, NULL, fixture_setup, fixture_teardown, loss_tests},
         {"chunkserver/dead_chunks", NULL, NULL, fixture_setup, fixture_teardown, dead_chunks_tests},
         {"chunkserver/copy_tasks", NULL, NULL, fixture_setup, fixture_teardown, copy_task_tests},
-        {"chunkserver/thaws", NULL, NULL, fixture_setup, fixture_teardown, thaw_tests},
+        {"chunkserver/cow", NULL, NULL, fixture_setup, fixture_teardown, cow_tests},
         {"chunkserver/load", NULL, NULL, fixture_setup, fixture_teardown, load_tests},
         CU_SUITE_INFO_NULL};
     (void)signal(SIGPIPE, SIG_IGN);

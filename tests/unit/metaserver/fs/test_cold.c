@@ -99,7 +99,7 @@ static void only_unchanged_bytes_are_sealed(void)
     CU_ASSERT_EQUAL(commit(shard()->epoch), -ERR_NO_ENTRY);
     CU_ASSERT_EQUAL(seal(inode().data_version - 1), -ERR_FILE_OPEN);
     CU_ASSERT_EQUAL(seal(inode().data_version), 0);
-    CU_ASSERT_EQUAL(APPLY(&m, meta_thaw, ROOT, file, .in_place = 1), -ERR_NO_SPACE);
+    CU_ASSERT_EQUAL(APPLY(&m, meta_cow, ROOT, file, .in_place = 1), -ERR_NO_SPACE);
     end();
 }
 
@@ -124,9 +124,9 @@ static void a_copy_of_deleted_replicas_does_not_count(void)
 {
     begin_cold();
     for (unsigned was_cold = 0; was_cold < 2; was_cold++) {
-        CU_ASSERT_EQUAL(APPLY(&m, meta_thaw, ROOT, file), 0);
+        CU_ASSERT_EQUAL(APPLY(&m, meta_cow, ROOT, file), 0);
         uint32_t copy = inode().chunk_generation;
-        CU_ASSERT_EQUAL(APPLY(&m, meta_thaw, ROOT, file, 0, copy, 1, 0, (uint8_t)was_cold), 0);
+        CU_ASSERT_EQUAL(APPLY(&m, meta_cow, ROOT, file, 0, copy, 1, 0, (uint8_t)was_cold), 0);
         CU_ASSERT_EQUAL(inode().first.generation, was_cold ? copy : id.generation);
         CU_ASSERT_EQUAL(fs_cold_totals(m.view).chunks, !was_cold);
     }
@@ -151,8 +151,8 @@ static void a_cold_chunk_keeps_its_table(void)
     end();
 }
 
-/* The file has moved to two replicas, has cooled, and was thawed. One part has missed its delete.
- */
+/* The file has moved to two replicas, has cooled, and was copied on write. One part has missed its
+ * delete. */
 static void a_leftover_part_is_no_successor(void)
 {
     begin();

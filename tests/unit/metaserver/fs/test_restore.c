@@ -167,19 +167,19 @@ static void other_chunks_are_not_taken(void)
     CU_ASSERT_EQUAL(AFTER(NEW(0, FIRST, 4096), NEW(1, SECOND, 10)), 1);
 }
 
-#define THAWED(index, generation, length) FOUND(index, generation, length, 1, true)
+#define COPIED(index, generation, length) FOUND(index, generation, length, 1, true)
 
 /* F7. A file that was truncated and written again looks the same, so each counts as written. */
-static void thawed_chunks_are_found(void)
+static void cow_chunks_are_found(void)
 {
-    CU_ASSERT_EQUAL(AFTER(OLD(0, 4096), THAWED(1, 3, 10), THAWED(1, 6, 10), THAWED(1, 9, 5)), 6);
+    CU_ASSERT_EQUAL(AFTER(OLD(0, 4096), COPIED(1, 3, 10), COPIED(1, 6, 10), COPIED(1, 9, 5)), 6);
     CU_ASSERT(restored.written_count == 1 && !(after.mode & S_ISUID));
-    CU_ASSERT_EQUAL(AFTER(OLD(0, 4096), OLD(1, 10), THAWED(1, 3, 10)), 1);
-    CU_ASSERT_EQUAL(AFTER(OLD(0, 4096), THAWED(1, 3, 9)), 1);
+    CU_ASSERT_EQUAL(AFTER(OLD(0, 4096), OLD(1, 10), COPIED(1, 3, 10)), 1);
+    CU_ASSERT_EQUAL(AFTER(OLD(0, 4096), COPIED(1, 3, 9)), 1);
     /* Forged. */
-    CU_ASSERT_EQUAL(AFTER(OLD(0, 4096), THAWED(1, UINT32_MAX, 10)), 1);
+    CU_ASSERT_EQUAL(AFTER(OLD(0, 4096), COPIED(1, UINT32_MAX, 10)), 1);
     CU_ASSERT_EQUAL(AFTER(NEW(0, UINT32_MAX, 4096), NEW(1, UINT32_MAX, 10)), 1);
-    /* It was moved, and then thawed. The chunks of one slot make no move. */
+    /* It was moved, and then copied on write. The chunks of one slot make no move. */
     CU_ASSERT_EQUAL(AFTER(NEW(0, FIRST, 4096), NEW(1, FIRST + 3, 10)), FIRST + 3);
     CU_ASSERT(restored.written_count == 1 && after.layout == COPIES);
     CU_ASSERT_EQUAL(AFTER(NEW(1, FIRST, 10), NEW(1, FIRST + 3, 10)), 1);
@@ -192,11 +192,11 @@ static void thawed_chunks_are_found(void)
  */
 static void a_file_has_one_age(void)
 {
-    CU_ASSERT_EQUAL(AFTER(WRITTEN(0, 4096), OLD(1, 10), THAWED(1, 3, 10)), 3);
-    CU_ASSERT_EQUAL(AFTER(THAWED(0, 5, 4096), OLD(1, 10), THAWED(1, 3, 10)), 3);
+    CU_ASSERT_EQUAL(AFTER(WRITTEN(0, 4096), OLD(1, 10), COPIED(1, 3, 10)), 3);
+    CU_ASSERT_EQUAL(AFTER(COPIED(0, 5, 4096), OLD(1, 10), COPIED(1, 3, 10)), 3);
     CU_ASSERT_EQUAL(restored.written_count, 1);
-    CU_ASSERT_EQUAL(AFTER(WRITTEN(0, 4096), OLD(1, 10), THAWED(1, 3, 9)), 1);
-    CU_ASSERT_EQUAL(AFTER(OLD(0, 4096), THAWED(0, 5, 4096), OLD(1, 10), THAWED(1, 3, 10)), 1);
+    CU_ASSERT_EQUAL(AFTER(WRITTEN(0, 4096), OLD(1, 10), COPIED(1, 3, 9)), 1);
+    CU_ASSERT_EQUAL(AFTER(OLD(0, 4096), COPIED(0, 5, 4096), OLD(1, 10), COPIED(1, 3, 10)), 1);
 }
 
 static struct fs_found draft(struct fs_found chunk)
@@ -209,13 +209,13 @@ static struct fs_found draft(struct fs_found chunk)
 /* F7: a power cut may have torn an unfinished copy, though it has its full length. */
 static void no_file_takes_a_draft(void)
 {
-    CU_ASSERT_EQUAL(AFTER(OLD(0, 4096), THAWED(1, 3, 10), draft(THAWED(1, 5, 10))), 3);
-    CU_ASSERT_EQUAL(AFTER(WRITTEN(0, 4096), OLD(1, 10), draft(THAWED(1, 3, 10))), 1);
-    CU_ASSERT_EQUAL(AFTER(OLD(0, 4096), THAWED(1, 3, 10), NEW(0, FIRST + 3, 4096),
+    CU_ASSERT_EQUAL(AFTER(OLD(0, 4096), COPIED(1, 3, 10), draft(COPIED(1, 5, 10))), 3);
+    CU_ASSERT_EQUAL(AFTER(WRITTEN(0, 4096), OLD(1, 10), draft(COPIED(1, 3, 10))), 1);
+    CU_ASSERT_EQUAL(AFTER(OLD(0, 4096), COPIED(1, 3, 10), NEW(0, FIRST + 3, 4096),
                           draft(NEW(1, FIRST + 3, 10))),
                     3);
     /* A chunkserver of 0.2.0 has stamped nothing. */
-    CU_ASSERT_EQUAL(AFTER(draft(OLD(0, 4096)), draft(OLD(1, 10)), THAWED(1, 3, 10)), 1);
+    CU_ASSERT_EQUAL(AFTER(draft(OLD(0, 4096)), draft(OLD(1, 10)), COPIED(1, 3, 10)), 1);
 }
 
 static struct fs_found later(struct fs_found chunk)
@@ -224,17 +224,17 @@ static struct fs_found later(struct fs_found chunk)
     return chunk;
 }
 
-/* F8: after the restore of an older backup, a thaw has copied bytes that are older than this one.
- */
+/* F8: after the restore of an older backup, a copy-on-write has copied bytes that are older than
+ * this one. */
 static void another_restore_is_the_last_resort(void)
 {
-    CU_ASSERT_EQUAL(AFTER(THAWED(0, 3, 4096), OLD(1, 10), later(THAWED(1, 5000, 10))), 1);
-    CU_ASSERT_EQUAL(AFTER(OLD(0, 4096), THAWED(1, 3, 10), later(THAWED(1, 5000, 10))), 3);
+    CU_ASSERT_EQUAL(AFTER(COPIED(0, 3, 4096), OLD(1, 10), later(COPIED(1, 5000, 10))), 1);
+    CU_ASSERT_EQUAL(AFTER(OLD(0, 4096), COPIED(1, 3, 10), later(COPIED(1, 5000, 10))), 3);
     /* That restore was finished, or has not frozen the file. */
-    CU_ASSERT_EQUAL(AFTER(OLD(0, 4096), later(THAWED(1, 5000, 10))), 5000);
-    CU_ASSERT_EQUAL(AFTER(later(THAWED(0, 4000, 4096)), OLD(1, 10), later(THAWED(1, 5000, 10))),
+    CU_ASSERT_EQUAL(AFTER(OLD(0, 4096), later(COPIED(1, 5000, 10))), 5000);
+    CU_ASSERT_EQUAL(AFTER(later(COPIED(0, 4000, 4096)), OLD(1, 10), later(COPIED(1, 5000, 10))),
                     5000);
-    CU_ASSERT_EQUAL(AFTER(later(WRITTEN(0, 4096)), OLD(1, 10), later(THAWED(1, 5000, 10))), 5000);
+    CU_ASSERT_EQUAL(AFTER(later(WRITTEN(0, 4096)), OLD(1, 10), later(COPIED(1, 5000, 10))), 5000);
 }
 
 static bool is_reverted(uint32_t generation)
@@ -244,13 +244,13 @@ static bool is_reverted(uint32_t generation)
            after.mode == before.mode;
 }
 
-/* F7: a thaw; a write into a hole; a shorter rewrite; a move. Snapshots have kept the old chunks.
- */
+/* F7: a copy-on-write; a write into a hole; a shorter rewrite; a move. Snapshots have kept the old
+ * chunks. */
 static void dropped_writes_are_listed(void)
 {
-    CU_ASSERT(is_reverted(AFTER(OLD(0, 4096), OLD(1, 10), THAWED(1, 3, 10))));
+    CU_ASSERT(is_reverted(AFTER(OLD(0, 4096), OLD(1, 10), COPIED(1, 3, 10))));
     CU_ASSERT(is_reverted(AFTER(OLD(0, 4096), OLD(1, 10), WRITTEN(2, 10))));
-    CU_ASSERT(is_reverted(AFTER(OLD(0, 4096), OLD(1, 10), THAWED(0, 3, 7))));
+    CU_ASSERT(is_reverted(AFTER(OLD(0, 4096), OLD(1, 10), COPIED(0, 3, 7))));
     CU_ASSERT(is_reverted(AFTER(OLD(0, 4096), OLD(1, 10), NEW(0, FIRST, 4096), NEW(1, FIRST, 10))));
 }
 
@@ -260,7 +260,7 @@ static void changed_snapshots_are_told(void)
     CU_ASSERT(AFTER(OLD(0, 4096), WRITTEN(1, 10)) == 1 && restored.shared_count == 0);
     has_snapshot = true;
     CU_ASSERT(AFTER(OLD(0, 4096), WRITTEN(1, 10)) == 1 && restored.shared_count == 1);
-    CU_ASSERT(AFTER(OLD(0, 4096), OLD(1, 10), THAWED(1, 3, 10)) == 1 && restored.shared_count == 0);
+    CU_ASSERT(AFTER(OLD(0, 4096), OLD(1, 10), COPIED(1, 3, 10)) == 1 && restored.shared_count == 0);
     has_snapshot = false;
 }
 
@@ -316,7 +316,7 @@ CU_TestInfo restore_tests[] = {
     {"changed_snapshots_are_told", changed_snapshots_are_told},
     {"moved_files_are_found", moved_files_are_found},
     {"other_chunks_are_not_taken", other_chunks_are_not_taken},
-    {"thawed_chunks_are_found", thawed_chunks_are_found},
+    {"cow_chunks_are_found", cow_chunks_are_found},
     {"a_file_has_one_age", a_file_has_one_age},
     {"no_file_takes_a_draft", no_file_takes_a_draft},
     {"dropped_writes_are_listed", dropped_writes_are_listed},

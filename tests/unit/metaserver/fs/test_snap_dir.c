@@ -1,4 +1,4 @@
-/* What users and operators do with a snapshot: SNAP_DIR, a restore, and a thaw in place. */
+/* What users and operators do with a snapshot: SNAP_DIR, a restore, and an in-place unfreeze. */
 #include "metaserver/fs/snapshots/snapshots.h"
 #include "metaserver/fs/state.h"
 #include "tests/unit/metaserver/fs/fixture.h"
@@ -135,9 +135,9 @@ static void dates_hide_no_change(void)
 {
     begin();
     uint64_t file = make_file("f", 2), snapshot = take(top, "s");
-    CU_ASSERT_EQUAL(APPLY(&m, meta_thaw, ROOT, file, 1), 0);
+    CU_ASSERT_EQUAL(APPLY(&m, meta_cow, ROOT, file, 1), 0);
     CU_ASSERT_EQUAL(difference_of(snapshot, "f"), 0);
-    CU_ASSERT_EQUAL(APPLY(&m, meta_thaw, ROOT, file, 1, inode_of(file).chunk_generation, 1), 0);
+    CU_ASSERT_EQUAL(APPLY(&m, meta_cow, ROOT, file, 1, inode_of(file).chunk_generation, 1), 0);
     CU_ASSERT_EQUAL(difference_of(snapshot, "f"), DIFFERS_INODE);
     CU_ASSERT_EQUAL(APPLY(&m, snapshot_put_back, snapshot, top, S("f"), file), -ERR_EXISTS);
     (void)take(top, "undo");
@@ -163,20 +163,20 @@ static void a_large_file_comes_back_in_steps(void)
 }
 
 /* F27 */
-static void only_a_lone_file_thaws_in_place(void)
+static void only_a_lone_file_is_unfrozen_in_place(void)
 {
     begin();
     uint64_t file = make_file("f", 2), snapshot = take(top, "s");
-    CU_ASSERT_EQUAL(APPLY(&m, meta_thaw, ROOT, file, .in_place = 1), -ERR_NO_SPACE);
-    CU_ASSERT_EQUAL(APPLY(&m, meta_thaw, ROOT, file), 0);
+    CU_ASSERT_EQUAL(APPLY(&m, meta_cow, ROOT, file, .in_place = 1), -ERR_NO_SPACE);
+    CU_ASSERT_EQUAL(APPLY(&m, meta_cow, ROOT, file), 0);
     CU_ASSERT_EQUAL(APPLY(&m, snapshot_remove, snapshot), 0);
     CU_ASSERT_EQUAL(APPLY(&m, sweep, 0), 0);
-    CU_ASSERT_EQUAL(APPLY(&m, meta_thaw, ROOT, file, .in_place = 1), 0);
+    CU_ASSERT_EQUAL(APPLY(&m, meta_cow, ROOT, file, .in_place = 1), 0);
     CU_ASSERT_EQUAL(inode_of(file).history.frozen_below, 0);
     uint64_t clone = make_file("clone", 0);
     CU_ASSERT_EQUAL(APPLY(&m, meta_clone, ROOT, clone, file, 0, UINT64_MAX), 0);
     CU_ASSERT(inode_of(file).history.frozen_below != 0);
-    CU_ASSERT_EQUAL(APPLY(&m, meta_thaw, ROOT, file, .in_place = 1), -ERR_NO_SPACE);
+    CU_ASSERT_EQUAL(APPLY(&m, meta_cow, ROOT, file, .in_place = 1), -ERR_NO_SPACE);
     end();
 }
 
@@ -186,6 +186,6 @@ CU_TestInfo snap_dir_tests[] = {
     {"root_closes_it_for_good", root_closes_it_for_good},
     {"dates_hide_no_change", dates_hide_no_change},
     {"a_large_file_comes_back_in_steps", a_large_file_comes_back_in_steps},
-    {"only_a_lone_file_thaws_in_place", only_a_lone_file_thaws_in_place},
+    {"only_a_lone_file_is_unfrozen_in_place", only_a_lone_file_is_unfrozen_in_place},
     CU_TEST_INFO_NULL,
 };

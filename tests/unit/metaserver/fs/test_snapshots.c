@@ -12,7 +12,7 @@ static struct machine m;
 static struct prng chance;
 static struct map contents; /* mark of a chunk's id -> the number of its last write, as a pointer */
 static uintptr_t writes;
-static unsigned thaws, clones, put_backs;
+static unsigned cow_count, clones, put_backs;
 static struct kept {
     uint64_t number, top, mark;
 } kept[KEPT];
@@ -150,14 +150,14 @@ static uint64_t mark_of_tree(uint64_t top)
 
 /* ---- what clients, the leader and chunkservers do ---- */
 
-static void thaw(uint64_t inode, uint32_t index)
+static void cow(uint64_t inode, uint32_t index)
 {
-    CU_ASSERT_EQUAL(APPLY(&m, meta_thaw, ROOT, inode, index), 0);
+    CU_ASSERT_EQUAL(APPLY(&m, meta_cow, ROOT, inode, index), 0);
     struct chunk_id copy = {inode, index, inode_of(inode).chunk_generation};
     CU_ASSERT_EQUAL(permit_of(copy).error, 0);
     (void)map_put(&contents, key_of(copy), (void *)++writes);
-    CU_ASSERT_EQUAL(APPLY(&m, meta_thaw, ROOT, inode, index, copy.generation, below(4) != 0), 0);
-    thaws++;
+    CU_ASSERT_EQUAL(APPLY(&m, meta_cow, ROOT, inode, index, copy.generation, below(4) != 0), 0);
+    cow_count++;
 }
 
 static void write_chunk(uint64_t inode, uint32_t index)
@@ -171,7 +171,7 @@ static void write_chunk(uint64_t inode, uint32_t index)
     struct inode i = inode_of(inode);
     for (; chunk_get(m.view, &i, index, &slot) == 0 && slot_is_frozen(&i, &slot);
          i = inode_of(inode))
-        thaw(inode, index);
+        cow(inode, index);
     if (chunk_get(m.view, &i, index, &slot) != 0)
         slot = (struct rec_chunk_slot){index, i.chunk_generation, 1, 100};
     CU_ASSERT_EQUAL(permit_of(slot_chunk(inode, &slot)).error, 0);
@@ -376,7 +376,7 @@ static void no_snapshot_changes(void)
     const char *text = getenv("SEEDS");
     for (uint64_t seed = 1; seed <= (text ? strtoull(text, NULL, 10) : tap_scaled(6)); seed++)
         run_seed(seed);
-    CU_ASSERT(thaws > tap_scaled(60) && clones > tap_scaled(20) && put_backs > 0);
+    CU_ASSERT(cow_count > tap_scaled(60) && clones > tap_scaled(20) && put_backs > 0);
 }
 
 /* ---- single rules ---- */
@@ -422,11 +422,11 @@ static void others_pay_nothing(void)
     uint64_t dir = machine_make(&m, ROOT, ROOT_INODE, "d", S_IFDIR | 0755);
     uint64_t outside = make_file(ROOT_INODE, "f", 2);
     take(dir, &kept[0]);
-    thaws = 0;
+    cow_count = 0;
     write_chunk(outside, 0);
     write_chunk(make_file(dir, "new", 2), 0);
     CU_ASSERT_EQUAL(APPLY(&m, meta_unlink, ROOT, dir, S("new")), 0);
-    CU_ASSERT_EQUAL(thaws, 0);
+    CU_ASSERT_EQUAL(cow_count, 0);
     CU_ASSERT(row_seek(m.view, key_of_table(TABLE_SAVED), 1, &key, &value) == 0 &&
               saved_inode(key) == dir);
     CU_ASSERT_EQUAL(row_next(m.view, key_of_table(TABLE_SAVED), 1, &key, &value), -ERR_NO_ENTRY);
@@ -484,24 +484,24 @@ static void permits_leave_no_junk(void)
     end();
 }
 
-/* F8; and F1: the end of a thaw that the client has given up comes late. */
+/* F8; and F1: the end of a copy-on-write that the client has given up comes late. */
 static void a_removal_unfreezes_nothing(void)
 {
     begin(2);
     uint64_t file = make_file(ROOT_INODE, "f", 1);
     take(ROOT_INODE, &kept[0]);
     drop(&kept[0]);
-    CU_ASSERT_EQUAL(APPLY(&m, meta_thaw, ROOT, file), 0);
+    CU_ASSERT_EQUAL(APPLY(&m, meta_cow, ROOT, file), 0);
     uint32_t given_up = inode_of(file).chunk_generation;
-    CU_ASSERT_EQUAL(APPLY(&m, meta_thaw, ROOT, file, 0, given_up), 0);
-    CU_ASSERT_EQUAL(APPLY(&m, meta_thaw, ROOT, file, 0, given_up, 1), 0);
+    CU_ASSERT_EQUAL(APPLY(&m, meta_cow, ROOT, file, 0, given_up), 0);
+    CU_ASSERT_EQUAL(APPLY(&m, meta_cow, ROOT, file, 0, given_up, 1), 0);
     struct inode i = inode_of(file);
     CU_ASSERT(slot_is_frozen(&i, &i.first));
     end();
 }
 
 /* F22 */
-static void no_thaw_unfreezes_others(void)
+static void no_cow_unfreezes_others(void)
 {
     begin(2);
     uint64_t file = make_file(ROOT_INODE, "f", 1);
@@ -509,7 +509,7 @@ static void no_thaw_unfreezes_others(void)
     write_chunk(file, 1);
     take(ROOT_INODE, &kept[1]);
     struct chunk_id other = {file, 1, inode_of(file).chunk_generation};
-    CU_ASSERT_EQUAL(APPLY(&m, meta_thaw, ROOT, file, 0, other.generation, 1), 0);
+    CU_ASSERT_EQUAL(APPLY(&m, meta_cow, ROOT, file, 0, other.generation, 1), 0);
     CU_ASSERT_EQUAL(permit_of(other).error, ERR_READ_ONLY);
     end();
 }
@@ -584,7 +584,7 @@ CU_TestInfo snapshot_tests[] = {
     {"no_snapshot_changes", no_snapshot_changes},
     {"leftovers_are_saved", leftovers_are_saved},
     {"others_pay_nothing", others_pay_nothing},
-    {"no_thaw_unfreezes_others", no_thaw_unfreezes_others},
+    {"no_cow_unfreezes_others", no_cow_unfreezes_others},
     {"permits_leave_no_junk", permits_leave_no_junk},
     {"what_moves_in_is_not_held", what_moves_in_is_not_held},
     {"a_removal_unfreezes_nothing", a_removal_unfreezes_nothing},

@@ -1,5 +1,6 @@
-/* A thaw gives each member of the new chain an exact copy of a frozen chunk. It copies a loss only
- * if no server can undo it (F6), leaves no write behind (F1), and obeys the client's limits. */
+/* A copy-on-write gives each member of the new chain an exact copy of a frozen chunk. It copies a
+ * loss only if no server can undo it (F6), leaves no write behind (F1), and obeys the client's
+ * limits. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -27,7 +28,7 @@ static const struct chunk_id old_id = {700, 0, 1};
 static uint8_t data[(LAST + 1) * BLOCK_SIZE];
 static uint32_t old_shard, new_shard;
 static unsigned source;
-static struct msg_chunk_thaw ask;
+static struct msg_chunk_cow ask;
 static struct uuid other_client;
 
 static struct chunk_id new_id(void)
@@ -67,31 +68,31 @@ static void begin(uint16_t level)
     CU_ASSERT_EQUAL_FATAL(client_write(member_at(old_shard, 0), &old_id, old_shard, BLOCK_SIZE,
                                        data + BLOCK_SIZE, SIZE - BLOCK_SIZE, CHUNK_WRITE_CREATE),
                           0);
-    ask = (struct msg_chunk_thaw){.id = old_id,
-                                  .shard = shardref(old_shard),
-                                  .session = HONEST,
-                                  .new_inode = old_id.inode,
-                                  .new_generation = 2,
-                                  .length = SIZE,
-                                  .known_length = SIZE};
+    ask = (struct msg_chunk_cow){.id = old_id,
+                                 .shard = shardref(old_shard),
+                                 .session = HONEST,
+                                 .new_inode = old_id.inode,
+                                 .new_generation = 2,
+                                 .length = SIZE,
+                                 .known_length = SIZE};
     while (new_shard == old_shard)
         new_shard = ring_shard_of_chunk(++ask.new_inode, 0, SHARDS);
 }
 
-static void send_thaw(struct answer *a)
+static void send_cow(struct answer *a)
 {
     struct bytes body = {0};
-    encode_chunk_thaw(&body, &ask);
-    client_call_begin(source, MSG_chunk_thaw, &body, NULL, 0, a);
+    encode_chunk_cow(&body, &ask);
+    client_call_begin(source, MSG_chunk_cow, &body, NULL, 0, a);
     bytes_release(&body);
 }
 
 /* With a new generation, as a client does it. */
-static int thaw(void)
+static int cow(void)
 {
     static struct answer a;
     ask.new_generation++;
-    send_thaw(&a);
+    send_cow(&a);
     client_await(&a);
     return a.status;
 }
@@ -125,13 +126,13 @@ static void expect_copies(uint32_t length, unsigned lost_count)
 }
 
 /* The rate of copy tasks does not count. */
-static void thaw_copies_to_another_shard(void)
+static void cow_copies_to_another_shard(void)
 {
     begin(LEVEL_FROZEN);
     f.leader.copier = chunkserver_target(f.servers[source]);
     f.leader.copy_rate = 1;
     bucket_set(&f.servers[source]->copying->tasks.bucket, 1, (int64_t)loop_now_ms());
-    CU_ASSERT_EQUAL(thaw(), 0);
+    CU_ASSERT_EQUAL(cow(), 0);
     expect_copies(SIZE, 0);
 }
 
@@ -149,7 +150,7 @@ static void unfinished_copy_is_a_draft(void)
     static struct answer a;
     begin(LEVEL_FROZEN);
     fault_slow("/", 50000);
-    send_thaw(&a);
+    send_cow(&a);
     CU_ASSERT_TRUE(run_until(has_first_copy, 10000));
     CU_ASSERT_TRUE(chunk_seq_is_draft(first_copy.version.seq));
     fault_let_go();
@@ -181,15 +182,15 @@ static int rewrite(uint32_t block, uint32_t size)
 }
 
 /* F6. Block 10 shares the mark of block 9, but the other member still has it. */
-static void thaw_keeps_lost_blocks(void)
+static void cow_keeps_lost_blocks(void)
 {
     begin(LEVEL_FROZEN);
     lose(9);
     lose(LAST);
     rot(source, 10);
-    CU_ASSERT_EQUAL(thaw(), -ERR_LOST_CHUNK);
+    CU_ASSERT_EQUAL(cow(), -ERR_LOST_CHUNK);
     ask.keeps_damage = 1;
-    CU_ASSERT_EQUAL(thaw(), 0);
+    CU_ASSERT_EQUAL(cow(), 0);
     expect_copies(SIZE, 2);
     CU_ASSERT_EQUAL(rewrite(8, 100), 0);
     CU_ASSERT_EQUAL(rewrite(9, 100), -ERR_LOST_CHUNK);
@@ -203,39 +204,39 @@ static bool is_repaired(void)
     return copies_equal(member_at(old_shard, 0), source, &old_id);
 }
 
-static void thaw_copies_no_rot(void)
+static void cow_copies_no_rot(void)
 {
     begin(LEVEL_FROZEN);
     rot(source, 9);
     ask.keeps_damage = 1;
-    CU_ASSERT_EQUAL(thaw(), -ERR_CORRUPT);
+    CU_ASSERT_EQUAL(cow(), -ERR_CORRUPT);
     CU_ASSERT_TRUE(run_until(is_repaired, 10000));
-    CU_ASSERT_EQUAL(thaw(), 0);
+    CU_ASSERT_EQUAL(cow(), 0);
     expect_copies(SIZE, 0);
 }
 
 /* D8 */
-static void thaw_keeps_a_lost_end(void)
+static void cow_keeps_a_lost_end(void)
 {
     begin(LEVEL_FROZEN);
     ask.length = ask.known_length = SIZE + 1;
-    CU_ASSERT_EQUAL(thaw(), -ERR_LOST_CHUNK);
+    CU_ASSERT_EQUAL(cow(), -ERR_LOST_CHUNK);
     ask.keeps_damage = 1;
-    CU_ASSERT_EQUAL(thaw(), 0);
+    CU_ASSERT_EQUAL(cow(), 0);
     expect_copies(SIZE, 0);
 }
 
-static void thaw_prefers_a_longer_copy(void)
+static void cow_prefers_a_longer_copy(void)
 {
     begin(LEVEL_FROZEN);
     CU_ASSERT_EQUAL(store_delete(store_at(old_shard, 1), &old_id, false), 0);
     ask.keeps_damage = 1;
-    CU_ASSERT_EQUAL(thaw(), -ERR_LOST_CHUNK);
+    CU_ASSERT_EQUAL(cow(), -ERR_LOST_CHUNK);
     CU_ASSERT_EQUAL(store_delete(store_at(old_shard, 0), &old_id, false), 0);
-    CU_ASSERT_EQUAL(thaw(), 0);
+    CU_ASSERT_EQUAL(cow(), 0);
     expect_copies(0, 0);
     ask.keeps_damage = 0;
-    CU_ASSERT_EQUAL(thaw(), -ERR_LOST_CHUNK);
+    CU_ASSERT_EQUAL(cow(), -ERR_LOST_CHUNK);
 }
 
 static bool source_knows_the_table(void)
@@ -244,7 +245,7 @@ static bool source_knows_the_table(void)
 }
 
 /* D31: the absent server is no member, but it may hold a stray. */
-static void thaw_waits_for_absent_servers(void)
+static void cow_waits_for_absent_servers(void)
 {
     begin(LEVEL_FROZEN);
     lose(9);
@@ -252,15 +253,15 @@ static void thaw_waits_for_absent_servers(void)
     CU_ASSERT_TRUE_FATAL(run_until(source_knows_the_table, 10000));
     ask.new_inode = old_id.inode;
     ask.keeps_damage = 1;
-    CU_ASSERT_EQUAL(thaw(), -ERR_UNAVAILABLE);
+    CU_ASSERT_EQUAL(cow(), -ERR_UNAVAILABLE);
     ask.length = 9 * BLOCK_SIZE;
-    CU_ASSERT_EQUAL(thaw(), 0);
+    CU_ASSERT_EQUAL(cow(), 0);
     ask.id.generation = 99; /* no member has it */
-    CU_ASSERT_EQUAL(thaw(), -ERR_UNAVAILABLE);
+    CU_ASSERT_EQUAL(cow(), -ERR_UNAVAILABLE);
 }
 
 /* D31: a server that has just returned is up before it has offered its strays. */
-static void thaw_asks_a_silent_holder(void)
+static void cow_asks_a_silent_holder(void)
 {
     uint32_t crc;
     begin(LEVEL_FROZEN);
@@ -278,11 +279,11 @@ static void thaw_asks_a_silent_holder(void)
                                 .crcs = &crc};
     CU_ASSERT_EQUAL_FATAL(store_write(holder->store, &stray, NULL), 0);
     ask.keeps_damage = 1;
-    CU_ASSERT_EQUAL(thaw(), 0);
+    CU_ASSERT_EQUAL(cow(), 0);
     expect_copies(SIZE, 0);
 }
 
-/* ---- thaws that the new head holds up ---- */
+/* ---- copy-on-write operations that the new head holds up ---- */
 
 static void *hold_new_chunk(void)
 {
@@ -291,19 +292,19 @@ static void *hold_new_chunk(void)
 }
 
 /* F1: the copier cannot know that the first write has arrived. */
-static void thaw_repeats_no_unanswered_write(void)
+static void cow_repeats_no_unanswered_write(void)
 {
     static struct answer a;
     begin(LEVEL_FROZEN);
     void *held = hold_new_chunk();
-    send_thaw(&a);
+    send_cow(&a);
     server_cut_writer(member_at(new_shard, 0));
     chunk_release(store_at(new_shard, 0), held);
     client_await(&a);
     CU_ASSERT_EQUAL(a.status, -ERR_UNAVAILABLE);
 }
 
-static int thaw_as_another_client(void)
+static int cow_as_another_client(void)
 {
     struct rpc_identity other = f.client;
     struct rpc_peer *own = f.peers[source];
@@ -312,7 +313,7 @@ static int thaw_as_another_client(void)
         f.loop, &(struct rpc_peer_options){.address = chunkserver_address(f.servers[source]),
                                            .identity = &other});
     ask.session = OTHER;
-    int status = thaw();
+    int status = cow();
     rpc_peer_destroy(f.peers[source]);
     f.peers[source] = own;
     return status;
@@ -324,7 +325,7 @@ static bool source_knows_the_list(void)
 }
 
 /* One client fills its share, and another is served. Then the first one's session ends (S12). */
-static void thaws_are_limited(void)
+static void cow_requests_are_limited(void)
 {
     enum { SHARE = 8 + 64 };
     static struct answer answers[SHARE + 1];
@@ -333,10 +334,10 @@ static void thaws_are_limited(void)
     ask.length = 2 * BLOCK_SIZE;
     void *held = hold_new_chunk();
     for (unsigned i = 0; i <= SHARE; i++)
-        send_thaw(&answers[i]);
+        send_cow(&answers[i]);
     client_await(&answers[SHARE]);
     CU_ASSERT_EQUAL(answers[SHARE].status, -ERR_BUSY);
-    CU_ASSERT_EQUAL(thaw_as_another_client(), 0);
+    CU_ASSERT_EQUAL(cow_as_another_client(), 0);
     l->allowed_count--;
     l->index_ahead += 10;
     l->allowlist_index = l->table.version + l->index_ahead;
@@ -348,7 +349,7 @@ static void thaws_are_limited(void)
     }
 }
 
-/* ---- thaws by clone ---- */
+/* ---- copy-on-write by clone ---- */
 
 static void begin_in_shard(uint16_t level)
 {
@@ -358,43 +359,43 @@ static void begin_in_shard(uint16_t level)
 }
 
 /* Expects success. True if bytes were sent to the head. */
-static bool thaw_sends_bytes(void)
+static bool cow_sends_bytes(void)
 {
     const struct chunkserver *head = f.servers[member_at(old_shard, 0)];
     uint64_t before = atomic_load(&head->metrics.write_bytes);
-    CU_ASSERT_EQUAL(thaw(), 0);
+    CU_ASSERT_EQUAL(cow(), 0);
     return atomic_load(&head->metrics.write_bytes) > before;
 }
 
-static void thaw_clones_from_level_4_on(void)
+static void cow_clones_from_level_4_on(void)
 {
     struct block_map wanted = {0}, got;
     begin_in_shard(LEVEL_FROZEN);
-    CU_ASSERT_TRUE(thaw_sends_bytes());
+    CU_ASSERT_TRUE(cow_sends_bytes());
     f.leader.level = LEVEL_YOUNG;
     CU_ASSERT_TRUE_FATAL(run_until(level_is_known, 10000));
     block_map_set(&wanted, 300, 310, true);
     CU_ASSERT_EQUAL(store_reserve(store_at(old_shard, 0), &old_id, &wanted), 0);
-    CU_ASSERT_FALSE(thaw_sends_bytes());
+    CU_ASSERT_FALSE(cow_sends_bytes());
     expect_copies(SIZE, 0);
     const struct chunk_id id = new_id();
     CU_ASSERT(store_reserved(store_at(old_shard, 0), &id, &got) && block_map_has(&got, 309));
     ask.length = 9 * BLOCK_SIZE;
-    CU_ASSERT_FALSE(thaw_sends_bytes());
+    CU_ASSERT_FALSE(cow_sends_bytes());
     expect_copies(9 * BLOCK_SIZE, 0);
     ask.length = ask.known_length = SIZE + 1;
-    CU_ASSERT_EQUAL(thaw(), -ERR_LOST_CHUNK); /* D8 */
+    CU_ASSERT_EQUAL(cow(), -ERR_LOST_CHUNK); /* D8 */
 }
 
 /* F28: the head's copy is of another version. */
-static void thaw_copies_if_a_member_cannot_clone(void)
+static void cow_copies_if_a_member_cannot_clone(void)
 {
     struct store_entry e;
     begin_in_shard(LEVEL_YOUNG);
     CU_ASSERT_EQUAL_FATAL(store_stat(store_at(old_shard, 0), &old_id, &e), 0);
     e.version.seq++;
     CU_ASSERT_EQUAL(store_zero(store_at(old_shard, 0), &old_id, e.version, 0, 9000, NULL), 0);
-    CU_ASSERT_TRUE(thaw_sends_bytes());
+    CU_ASSERT_TRUE(cow_sends_bytes());
     expect_copies(SIZE, 0);
     CU_ASSERT_TRUE(all_insync());
 }
@@ -404,7 +405,7 @@ static void failed_clone_leaves_equal_copies(void)
 {
     begin_in_shard(LEVEL_YOUNG);
     rot(source, 9);
-    CU_ASSERT_EQUAL(thaw(), -ERR_CORRUPT);
+    CU_ASSERT_EQUAL(cow(), -ERR_CORRUPT);
     const struct chunk_id id = new_id();
     CU_ASSERT_TRUE(copies_equal(member_at(old_shard, 0), source, &id));
 }
@@ -417,32 +418,32 @@ static void clone_needs_one_whole_epoch(void)
     unsigned other = source;
     source = member_at(old_shard, 0);
     void *held = hold_new_chunk();
-    send_thaw(&a);
+    send_cow(&a);
     run_ms(100);
     server_stop(other);
     CU_ASSERT_TRUE(run_until(source_knows_the_table, 10000));
     chunk_release(store_at(new_shard, 0), held);
     client_await(&a);
     CU_ASSERT_EQUAL(a.status, -ERR_UNAVAILABLE);
-    CU_ASSERT_TRUE(thaw_sends_bytes());
+    CU_ASSERT_TRUE(cow_sends_bytes());
 }
 
 /* ---- hostile requests ---- */
 
 /* The honest request, after these assignments. */
-#define EXPECT_REFUSED(error, ...)                \
-    do {                                          \
-        const struct msg_chunk_thaw honest = ask; \
-        __VA_ARGS__;                              \
-        CU_ASSERT_EQUAL(thaw(), -(error));        \
-        ask = honest;                             \
+#define EXPECT_REFUSED(error, ...)               \
+    do {                                         \
+        const struct msg_chunk_cow honest = ask; \
+        __VA_ARGS__;                             \
+        CU_ASSERT_EQUAL(cow(), -(error));        \
+        ask = honest;                            \
     } while (0)
 
-static void odd_thaws_are_refused(void)
+static void odd_cow_requests_are_refused(void)
 {
     const uint64_t exported = inode_with_prefix(old_id.inode, 1);
     begin(0);
-    CU_ASSERT_EQUAL(thaw(), -ERR_BUSY);
+    CU_ASSERT_EQUAL(cow(), -ERR_BUSY);
     f.leader.level = LEVEL_FROZEN;
     CU_ASSERT_TRUE_FATAL(run_until(level_is_known, 10000));
     EXPECT_REFUSED(ERR_READ_ONLY, ask.session = READER);
@@ -457,7 +458,7 @@ static void odd_thaws_are_refused(void)
     EXPECT_REFUSED(ERR_STALE, ask.shard.layout = 200);
     f.servers[source]->config.takes_any_shard = false;
     EXPECT_REFUSED(ERR_INVALID, ask.shard.shard = new_shard);
-    CU_ASSERT_EQUAL(thaw(), 0);
+    CU_ASSERT_EQUAL(cow(), 0);
 }
 
 static void clients_mark_no_loss(void)
@@ -476,7 +477,7 @@ static void clients_mark_no_loss(void)
     bytes_release(&body);
 }
 
-/* E17. The made-up chunk is on no disk, and its thaw must not store it as lost. */
+/* E17. The made-up chunk is on no disk, and its copy-on-write must not store it as lost. */
 static void clients_forge_nothing_cold(void)
 {
     const uint8_t code = layout_of_code(CLASS_DEFAULT, 2, 1);
@@ -503,7 +504,7 @@ static void clients_forge_nothing_cold(void)
     bytes_release(&body);
     ask.cold = (struct cold){code, COPIES, SIZE, 1, 1};
     ask.keeps_damage = true;
-    CU_ASSERT_EQUAL(thaw(), -ERR_LOST_CHUNK);
+    CU_ASSERT_EQUAL(cow(), -ERR_LOST_CHUNK);
     for (unsigned i = 0; i < 3; i++) {
         CU_ASSERT_EQUAL(store_shard_size(chunkserver_store(f.servers[i]), COPIES, new_shard).chunks,
                         0);
@@ -530,23 +531,23 @@ static void clients_send_no_clone(void)
     bytes_release(&body);
 }
 
-CU_TestInfo thaw_tests[] = {
-    {"thaw_copies_to_another_shard", thaw_copies_to_another_shard},
+CU_TestInfo cow_tests[] = {
+    {"cow_copies_to_another_shard", cow_copies_to_another_shard},
     {"unfinished_copy_is_a_draft", unfinished_copy_is_a_draft},
-    {"thaw_keeps_lost_blocks", thaw_keeps_lost_blocks},
-    {"thaw_copies_no_rot", thaw_copies_no_rot},
-    {"thaw_keeps_a_lost_end", thaw_keeps_a_lost_end},
-    {"thaw_prefers_a_longer_copy", thaw_prefers_a_longer_copy},
-    {"thaw_waits_for_absent_servers", thaw_waits_for_absent_servers},
-    {"thaw_asks_a_silent_holder", thaw_asks_a_silent_holder},
-    {"thaw_repeats_no_unanswered_write", thaw_repeats_no_unanswered_write},
-    {"thaws_are_limited", thaws_are_limited},
-    {"thaw_clones_from_level_4_on", thaw_clones_from_level_4_on},
-    {"thaw_copies_if_a_member_cannot_clone", thaw_copies_if_a_member_cannot_clone},
+    {"cow_keeps_lost_blocks", cow_keeps_lost_blocks},
+    {"cow_copies_no_rot", cow_copies_no_rot},
+    {"cow_keeps_a_lost_end", cow_keeps_a_lost_end},
+    {"cow_prefers_a_longer_copy", cow_prefers_a_longer_copy},
+    {"cow_waits_for_absent_servers", cow_waits_for_absent_servers},
+    {"cow_asks_a_silent_holder", cow_asks_a_silent_holder},
+    {"cow_repeats_no_unanswered_write", cow_repeats_no_unanswered_write},
+    {"cow_requests_are_limited", cow_requests_are_limited},
+    {"cow_clones_from_level_4_on", cow_clones_from_level_4_on},
+    {"cow_copies_if_a_member_cannot_clone", cow_copies_if_a_member_cannot_clone},
     {"failed_clone_leaves_equal_copies", failed_clone_leaves_equal_copies},
     {"clone_needs_one_whole_epoch", clone_needs_one_whole_epoch},
     {"clients_forge_nothing_cold", clients_forge_nothing_cold},
     {"clients_send_no_clone", clients_send_no_clone},
-    {"odd_thaws_are_refused", odd_thaws_are_refused},
+    {"odd_cow_requests_are_refused", odd_cow_requests_are_refused},
     {"clients_mark_no_loss", clients_mark_no_loss},
     CU_TEST_INFO_NULL};

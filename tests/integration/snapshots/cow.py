@@ -1,4 +1,4 @@
-"""Interrupts a thaw at a chosen moment. cut_at.c counts its messages. strace slows the chunkservers, and shows how far they are."""
+"""Interrupts a copy-on-write at a chosen moment. cut_at.c counts its messages. strace slows the chunkservers, and shows how far they are."""
 import contextlib, fcntl, glob, mmap, os, re, signal, struct, subprocess
 
 from chunk_files import HEADER, Chunk
@@ -6,10 +6,10 @@ from cluster import wait_for
 from frozen import (BLOCK, FIRST, MIB, SECOND, WORK, ask, chunk_pattern, clone, copies_of, drop, error_of, opened, patched, put, read, run_step,
                     stored, take, write)
 
-SIZE = int(os.environ.get('THAW_MIB', 8)) * MIB
-AT, NEW = SIZE - BLOCK, bytes(BLOCK)  # the write that thaws. A copier comes there last
+SIZE = int(os.environ.get('COW_MIB', 8)) * MIB
+AT, NEW = SIZE - BLOCK, bytes(BLOCK)  # the write that causes the copy. A copier comes there last
 DELAY_US = 100000
-COUNTED = 'meta_thaw|meta_commit|meta_open_r|meta_entry_r|chunk_thaw|chunk_write|chunk_change|chain_op|chunk_write_r|done_r'
+COUNTED = 'meta_cow|meta_commit|meta_open_r|meta_entry_r|chunk_cow|chunk_write|chunk_change|chain_op|chunk_write_r|done_r'
 EXT4_IOC_SHUTDOWN, WITHOUT_FLUSH = 0x8004587d, 2
 pids = {row['name']: row['pid'] for row in ask('dev', 'status')}
 servers = [name for name in pids if name[0] == 'c']
@@ -38,7 +38,7 @@ def trace(server):
     return read(f'{WORK}/{server}.trace').decode()
 
 
-class Thaw:
+class CopyOnWrite:
     """A program that writes to a frozen file, and syncs it."""
 
     def __init__(self, name):
@@ -78,7 +78,7 @@ def cut_power():
 
 
 def cut_after_message(moment):
-    """Of the thaw, the write and its fsync. The file MOMENT.synced tells that the program has ended well before."""
+    """Of the copy-on-write, the write and its fsync. The file MOMENT.synced tells that the program has ended well before."""
     table = read(f'{os.path.dirname(__file__)}/../../../common/wire/messages.tbl').decode()
     names = {int(code, 16): name for code, name in re.findall(rf'MSG\((\w+), ({COUNTED}),', table)}
     make_clone(moment)
@@ -88,7 +88,7 @@ def cut_after_message(moment):
 
         write(control, bytes(16) + bytes(code in names for code in range(1 << 16)))
         write(control, struct.pack('I', int(moment.split('-')[1])))
-        writer = Thaw(moment).writer
+        writer = CopyOnWrite(moment).writer
         until(lambda: state()['is_cut'] or writer.poll() is not None)
         if writer.poll() == 0:
             put(f'{WORK}/{moment}.synced', b'')
@@ -104,7 +104,7 @@ def cut_after_write(moment):
     make_clone(moment)
     fd = os.open(f'{FIRST}/{moment}', os.O_RDWR)
     write(fd, NEW, AT)
-    assert copies_of(fd), 'the write has not waited for its thaw'
+    assert copies_of(fd), 'the write has not waited for its copy-on-write'
     cut_power()
 
 
@@ -134,21 +134,21 @@ def stall_copier():
     new = patched(make_clone('stalled'), AT, NEW)
     source = os.path.basename(min(copies_of(f'{FIRST}/stalled.source')))
     with slow_disks():
-        thaw = Thaw('stalled')
-        half = thaw.reach(MIB)
+        cow = CopyOnWrite('stalled')
+        half = cow.reach(MIB)
         copier = max(servers, key=lambda server: trace(server).count(f'/{source}>'))
         assert f'/{source}>' in trace(copier)
         os.kill(pids[copier], signal.SIGSTOP)
         until(lambda: 'stopped by SIGSTOP' in trace(copier))  # or the signal could end with the tracer
     try:
-        assert thaw.writer.wait(timeout=200) == 0
+        assert cow.writer.wait(timeout=200) == 0
     finally:
         os.kill(pids[copier], signal.SIGCONT)
 
     def own_copies():
-        return [Chunk(path).bytes[HEADER:HEADER + SIZE] for path in thaw.copies() if os.path.basename(path) == newest]
+        return [Chunk(path).bytes[HEADER:HEADER + SIZE] for path in cow.copies() if os.path.basename(path) == newest]
 
-    newest = max(map(os.path.basename, thaw.copies()), key=lambda name: int(name.split('.')[2], 16))
+    newest = max(map(os.path.basename, cow.copies()), key=lambda name: int(name.split('.')[2], 16))
     assert newest != half, 'two copiers have had the same chunk'
     assert wait_for(120, lambda: ask('status')['replicas']['under'] == 0 and own_copies() == [new, new])
     assert stored('stalled') == new
@@ -201,15 +201,15 @@ def lose_page():
 def leave_torn(name):
     """Kills the mount and the chunkservers during the copy's flush. Then a block in its middle is lost, as a power cut may leave it."""
     with slow_disks(flush_us=2000000):
-        thaw = Thaw(name)
-        chunk = thaw.reach(SIZE)
-        until(lambda: [Chunk(path).length for path in thaw.copies()] == [SIZE, SIZE])
+        cow = CopyOnWrite(name)
+        chunk = cow.reach(SIZE)
+        until(lambda: [Chunk(path).length for path in cow.copies()] == [SIZE, SIZE])
         for process in 'mount', *servers:
             os.kill(pids[process], signal.SIGKILL)
     if any(re.search(rf'fdatasync\(.*/{chunk}>', trace(server)) for server in servers):
         print('# too late: the copy is on disk')
         return
-    for path in thaw.copies():
+    for path in cow.copies():
         subprocess.run(['fallocate', '--punch-hole', '--offset', str(HEADER + SIZE // 2), '--length', str(BLOCK), path], check=True)
 
 

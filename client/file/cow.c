@@ -1,6 +1,6 @@
-/* Gives a file its own copy of a frozen chunk (docs/internals/snapshots.md, "Thaw"). The gate is
- * closed, and the file is flushed. Requests to the leader and copies alternate, until the slot is
- * not frozen. */
+/* Gives a file its own copy of a frozen chunk (docs/internals/snapshots.md, "Copy-on-write"). The
+ * gate is closed, and the file is flushed. Requests to the leader and copies alternate, until the
+ * slot is not frozen. */
 #include "client/core/clock.h"
 #include "client/file/deleg_driver.h"
 #include "client/file/resize.h"
@@ -42,7 +42,7 @@ int slots_receive(const struct meta_op *op, int status, const struct rpc_reply *
     return status;
 }
 
-/* ---- the thaw ---- */
+/* ---- the copy-on-write ---- */
 
 static meta_finish_fn on_reply;
 
@@ -52,9 +52,9 @@ static void ask_leader(struct resize *r, bool is_copied)
         resize_finish(r, -ERR_ASK_AGAIN, NULL);
     else
         slots_request(r,
-                      MESSAGE(meta_thaw, .inode = r->f->inode, .index = r->thaw.index,
-                              .generation = r->thaw.generation, .is_copied = is_copied,
-                              .was_cold = r->thaw.was_cold, .in_place = r->thaw.is_in_place),
+                      MESSAGE(meta_cow, .inode = r->f->inode, .index = r->cow.index,
+                              .generation = r->cow.generation, .is_copied = is_copied,
+                              .was_cold = r->cow.was_cold, .in_place = r->cow.is_in_place),
                       on_reply);
 }
 
@@ -63,7 +63,8 @@ static void on_rested(void *arg)
     ask_leader(arg, false);
 }
 
-/* F13: a thaw counts as progress, for the leader's patience and for the calls behind it. */
+/* F13: a copy-on-write counts as progress, for the leader's patience and for the calls behind
+ * it. */
 static void note_progress(struct resize *r, uint32_t bytes)
 {
     struct client *c = r->f->c;
@@ -80,12 +81,12 @@ static void on_copied(struct chunk_io *io, int status)
     struct resize *r = change->resize;
     bool is_damaged = status == -ERR_LOST_CHUNK || status == -ERR_CORRUPT;
     bool is_final = err_retry(status) == RETRY_NEVER && status != -ERR_IO;
-    bool must_rest = ++r->thaw.tries > layout_copies(io->layout);
+    bool must_rest = ++r->cow.tries > layout_copies(io->layout);
     if (status == 0)
         note_progress(r, io->length);
     else if (is_final || loop_now_ms() >= r->deadline_ms)
         r->status = is_final || is_damaged ? status : -ERR_UNAVAILABLE;
-    r->thaw.damaged = is_damaged ? r->thaw.damaged + 1 : 0;
+    r->cow.damaged = is_damaged ? r->cow.damaged + 1 : 0;
     chunk_change_free(change);
     if (status != 0 && r->status == 0 && must_rest)
         loop_timer_start_ms(&r->timer, AGAIN_MS);
@@ -96,17 +97,17 @@ static void on_copied(struct chunk_io *io, int status)
 /* F6: the copy keeps damage only after each reader has reported some. */
 static void copy(struct resize *r, struct chunk_place place)
 {
-    uint64_t start = (uint64_t)r->thaw.index * CHUNK_SIZE;
+    uint64_t start = (uint64_t)r->cow.index * CHUNK_SIZE;
     struct chunk_io *io = &chunk_change_new(r, place, on_copied)->io;
-    io->kind = CHUNK_IO_THAW;
+    io->kind = CHUNK_IO_COW;
     io->length = (uint32_t)(offset_clamp(r->f->attr.size, start, start + CHUNK_SIZE) - start);
-    io->new_generation = r->thaw.generation = file_map(r->f)->updated_generation;
-    if (r->thaw.was_cold != (place.cold.layout != 0)) /* E3: deleted replicas are no damage */
-        r->thaw.damaged = 0;
-    r->thaw.was_cold = place.cold.layout != 0;
+    io->new_generation = r->cow.generation = file_map(r->f)->updated_generation;
+    if (r->cow.was_cold != (place.cold.layout != 0)) /* E3: deleted replicas are no damage */
+        r->cow.damaged = 0;
+    r->cow.was_cold = place.cold.layout != 0;
     io->cold = place.cold;
-    io->turn = r->thaw.index + r->thaw.tries;
-    io->keeps_damage = r->thaw.damaged >= layout_copies(place.layout);
+    io->turn = r->cow.index + r->cow.tries;
+    io->keeps_damage = r->cow.damaged >= layout_copies(place.layout);
     chunk_io_start(io);
 }
 
@@ -121,22 +122,22 @@ static void on_reply(struct meta_op *op, int status, struct rpc_reply *reply)
         status = -ERR_ASK_AGAIN;
     if (status == 0 && (decode_meta_open_r(reply->body, &told) != 0 || told.chunks.count == 0))
         status = -ERR_STALE_HANDLE; /* a tool has truncated the file */
-    struct chunk_place place = file_locate(r->f, (uint64_t)r->thaw.index * CHUNK_SIZE);
+    struct chunk_place place = file_locate(r->f, (uint64_t)r->cow.index * CHUNK_SIZE);
     bool is_frozen = status == 0 && file_is_frozen_at(r->f, place);
     if (is_frozen && r->status == 0) {
         copy(r, place);
-    } else if (is_frozen && r->status == -ERR_NO_SPACE && !r->thaw.is_in_place &&
+    } else if (is_frozen && r->status == -ERR_NO_SPACE && !r->cow.is_in_place &&
                r->f->c->session.level >= LEVEL_YOUNG) {
-        r->thaw.is_in_place = true;
-        r->thaw.generation = 0;
+        r->cow.is_in_place = true;
+        r->cow.generation = 0;
         ask_leader(r, false);
     } else {
-        bool has_failed = r->status != 0 && !(r->thaw.is_in_place && status == 0 && !is_frozen);
+        bool has_failed = r->status != 0 && !(r->cow.is_in_place && status == 0 && !is_frozen);
         resize_finish(r, has_failed ? r->status : status, NULL);
     }
 }
 
-void thaw_begin(struct resize *r)
+void cow_begin(struct resize *r)
 {
     r->deadline_ms = client_deadline(r->f->c);
     loop_timer_init(&r->timer, r->f->c->loop, on_rested, r);

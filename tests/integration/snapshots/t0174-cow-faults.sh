@@ -1,22 +1,22 @@
 #!/bin/bash
-# A late copier overwrites nothing (F1). A lost block stays lost in a thaw, and the rest of its chunk can be written (F6).
+# A late copier overwrites nothing (F1). A lost block stays lost in a copy-on-write, and the rest of its chunk can be written (F6).
 # `cairn damage ls` names each clone and snapshot of a damaged chunk (F17).
 . "$(dirname "$0")/../../lib/integration.sh"
-begin t0174-thaw-faults
+begin t0174-cow-faults
 traced=1
 . "$here/snapshots.sh"
 start --chunk 3
 "$cairn" config set down_out 10m > /dev/null
 if command -v strace > /dev/null; then
-    step "a write passes a stalled copier, and stays when that goes on" thaws stall_copier
+    step "a write passes a stalled copier, and stays when that goes on" cow stall_copier
 else
     skip "a stalled copier" "needs strace"
 fi
 
-step "a killed program clones nothing later" thaws kill_cloner
+step "a killed program clones nothing later" cow kill_cloner
 check "the servers are back" wait_for 60 all_copies
 mount_at "$second" "$D" -o timeout=5s
-step "a write-back that fails at the gate is told by the next fsync" thaws lose_page
+step "a write-back that fails at the gate is told by the next fsync" cow lose_page
 check "and by the log" grep dropped "$second.log"
 "$cairn" umount --force "$second" > /dev/null 2>&1
 check "all are in sync again" wait_for 60 all_copies

@@ -1,6 +1,6 @@
-/* Serves chunk_thaw: checks a client's request, and gives it a cloner or a copier in its turn
- * (docs/internals/data-path.md, "A thaw"). A program waits for it, so it has no rate limit, and
- * does not wait for copy tasks. */
+/* Serves chunk_cow: checks a client's request, and gives it a cloner or a copier in its turn
+ * (docs/internals/data-path.md, "Copy-on-write"). A program waits for it, so it has no rate limit,
+ * and does not wait for copy tasks. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -12,18 +12,18 @@
 
 /* A client is a key here, because one key can open many sessions. */
 enum {
-    RUNNING_MAX = 16, /* as many as there are workers; further thaws wait */
+    RUNNING_MAX = 16, /* as many as there are workers; further requests wait */
     CLIENT_RUNNING_MAX = RUNNING_MAX / 2,
     WAITING_MAX = 1024, /* beyond this or the next: -ERR_BUSY */
     CLIENT_WAITING_MAX = 64,
 };
 
-struct thaw {
-    struct list node; /* thaws.running or thaws.waiting */
+struct cow {
+    struct list node; /* cow_queue.running or cow_queue.waiting */
     struct chunkserver *cs;
     struct rpc_request *rpc;
-    struct msg_chunk_thaw ask;
-    struct cloner *cloner; /* a running thaw has one of these two */
+    struct msg_chunk_cow ask;
+    struct cloner *cloner; /* a running copy-on-write has one of these two */
     struct copier *copier;
 };
 
@@ -33,17 +33,17 @@ static const struct uuid *client_of(const struct rpc_request *q)
 }
 
 /* `client` NULL: of all clients. */
-static unsigned count_of(const struct list *thaws, const struct uuid *client)
+static unsigned count_of(const struct list *cow, const struct uuid *client)
 {
     unsigned count = 0;
-    LIST_EACH_OF(const struct thaw, t, thaws, node)
+    LIST_EACH_OF(const struct cow, t, cow, node)
         count += !client || memcmp(client_of(t->rpc), client, sizeof *client) == 0;
     return count;
 }
 
-static void thaw_end(struct thaw *take_thaw, int status)
+static void cow_end(struct cow *take_cow, int status)
 {
-    struct thaw *t = take_thaw;
+    struct cow *t = take_cow;
     if (t->cs->closing)
         rpc_request_drop(t->rpc);
     else if (status != 0)
@@ -56,14 +56,15 @@ static void thaw_end(struct thaw *take_thaw, int status)
     free(t);
 }
 
-/* The oldest waiting thaw of the clients that have the fewest running. NULL: none may start. */
-static struct thaw *next_in_turn(const struct thaws *all)
+/* The oldest waiting copy-on-write of the clients that have the fewest running. NULL: none may
+ * start. */
+static struct cow *next_in_turn(const struct cow_queue *all)
 {
-    struct thaw *best = NULL;
+    struct cow *best = NULL;
     unsigned fewest = CLIENT_RUNNING_MAX;
     if (count_of(&all->running, NULL) >= RUNNING_MAX)
         return NULL;
-    LIST_EACH_OF(struct thaw, t, &all->waiting, node) {
+    LIST_EACH_OF(struct cow, t, &all->waiting, node) {
         unsigned count = count_of(&all->running, client_of(t->rpc));
         if (count < fewest) {
             best = t;
@@ -75,9 +76,9 @@ static struct thaw *next_in_turn(const struct thaws *all)
 
 static void on_copied(void *arg, int status, uint64_t bytes);
 
-static void start(struct thaw *t, bool may_clone)
+static void start(struct cow *t, bool may_clone)
 {
-    const struct msg_chunk_thaw *m = &t->ask;
+    const struct msg_chunk_cow *m = &t->ask;
     struct copier_order order = {.id = m->id,
                                  .new_id = {m->new_inode, m->id.index, m->new_generation},
                                  .layout = m->shard.layout,
@@ -87,7 +88,7 @@ static void start(struct thaw *t, bool may_clone)
                                  .known_length =
                                      m->known_length < m->length ? m->known_length : m->length,
                                  .keeps_damage = m->keeps_damage != 0,
-                                 .is_thaw = true,
+                                 .is_cow = true,
                                  .done = on_copied,
                                  .arg = t};
     cloner_destroy(t->cloner);
@@ -96,20 +97,20 @@ static void start(struct thaw *t, bool may_clone)
         t->copier = copier_create(t->cs, &order);
 }
 
-/* Called whenever one thaw has come or ended, so at most one can start. */
+/* Called whenever one copy-on-write has come or ended, so at most one can start. */
 static void start_next(struct chunkserver *cs)
 {
-    struct thaw *t = next_in_turn(&cs->copying->thaws);
+    struct cow *t = next_in_turn(&cs->copying->cow_queue);
     if (!t)
         return;
     list_remove(&t->node);
-    list_append(&cs->copying->thaws.running, &t->node);
+    list_append(&cs->copying->cow_queue.running, &t->node);
     start(t, true);
 }
 
 static void on_copied(void *arg, int status, uint64_t bytes)
 {
-    struct thaw *t = arg;
+    struct cow *t = arg;
     struct chunkserver *cs = t->cs;
     char chunk[CHUNK_ID_TEXT_SIZE];
     if (status == CLONER_DECLINED && !allowlist_have(&cs->allowlist, t->ask.session))
@@ -119,14 +120,14 @@ static void on_copied(void *arg, int status, uint64_t bytes)
         return;
     }
     chunk_id_format(&t->ask.id, chunk);
-    log_debug("thaw.end", "chunk=%s by=%s bytes=%llu error=%s", chunk, t->cloner ? "clone" : "copy",
+    log_debug("cow.end", "chunk=%s by=%s bytes=%llu error=%s", chunk, t->cloner ? "clone" : "copy",
               (unsigned long long)bytes, status ? err_name(status) : "none");
-    thaw_end(t, status);
+    cow_end(t, status);
     start_next(cs);
 }
 
 /* strangers_admit has checked the old chunk's export and shard. */
-static int check(const struct chunkserver *cs, const struct msg_chunk_thaw *m,
+static int check(const struct chunkserver *cs, const struct msg_chunk_cow *m,
                  const struct uuid *client)
 {
     int status = allowlist_check(&cs->allowlist, m->session, client, m->new_inode, true);
@@ -140,34 +141,34 @@ static int check(const struct chunkserver *cs, const struct msg_chunk_thaw *m,
         return -ERR_STALE;
     if (cs->heartbeat.level < LEVEL_FROZEN)
         return -ERR_BUSY; /* an honest client has only heard of the level first */
-    bool is_full = count_of(&cs->copying->thaws.waiting, NULL) >= WAITING_MAX ||
-                   count_of(&cs->copying->thaws.waiting, client) >= CLIENT_WAITING_MAX;
+    bool is_full = count_of(&cs->copying->cow_queue.waiting, NULL) >= WAITING_MAX ||
+                   count_of(&cs->copying->cow_queue.waiting, client) >= CLIENT_WAITING_MAX;
     return is_full ? -ERR_BUSY : 0;
 }
 
-void thaws_on_request(struct chunkserver *cs, struct rpc_request *take_request)
+void cow_on_request(struct chunkserver *cs, struct rpc_request *take_request)
 {
-    struct msg_chunk_thaw m;
-    int status = decode_chunk_thaw(take_request->body, &m);
+    struct msg_chunk_cow m;
+    int status = decode_chunk_cow(take_request->body, &m);
     if (status == 0)
         status = check(cs, &m, client_of(take_request));
     if (status != 0) {
         rpc_reply_error(take_request, status, NULL, NULL);
         return;
     }
-    struct thaw *t = xmalloc(sizeof *t);
-    *t = (struct thaw){.cs = cs, .rpc = take_request, .ask = m};
-    list_append(&cs->copying->thaws.waiting, &t->node);
+    struct cow *t = xmalloc(sizeof *t);
+    *t = (struct cow){.cs = cs, .rpc = take_request, .ask = m};
+    list_append(&cs->copying->cow_queue.waiting, &t->node);
     start_next(cs);
 }
 
-void thaws_look_again(struct chunkserver *cs)
+void cow_look_again(struct chunkserver *cs)
 {
-    LIST_EACH_OF(struct thaw, t, &cs->copying->thaws.waiting, node) {
+    LIST_EACH_OF(struct cow, t, &cs->copying->cow_queue.waiting, node) {
         if (!allowlist_have(&cs->allowlist, t->ask.session))
-            thaw_end(t, -ERR_NO_SESSION);
+            cow_end(t, -ERR_NO_SESSION);
     }
-    LIST_EACH_OF(struct thaw, t, &cs->copying->thaws.running, node) {
+    LIST_EACH_OF(struct cow, t, &cs->copying->cow_queue.running, node) {
         if (allowlist_have(&cs->allowlist, t->ask.session))
             continue;
         if (t->cloner)
@@ -177,10 +178,10 @@ void thaws_look_again(struct chunkserver *cs)
     }
 }
 
-void thaws_release(struct chunkserver *cs)
+void cow_release(struct chunkserver *cs)
 {
-    LIST_EACH_OF(struct thaw, t, &cs->copying->thaws.waiting, node)
-        thaw_end(t, -ERR_CLOSED);
-    LIST_EACH_OF(struct thaw, t, &cs->copying->thaws.running, node)
-        thaw_end(t, -ERR_CLOSED);
+    LIST_EACH_OF(struct cow, t, &cs->copying->cow_queue.waiting, node)
+        cow_end(t, -ERR_CLOSED);
+    LIST_EACH_OF(struct cow, t, &cs->copying->cow_queue.running, node)
+        cow_end(t, -ERR_CLOSED);
 }
