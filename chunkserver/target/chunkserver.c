@@ -63,7 +63,7 @@ static void on_tick(void *arg)
     heartbeat_tick(cs);
     housekeeping_tick(cs);
     mend_tick(cs);
-    fills_tick(cs);
+    backfills_tick(cs);
     copy_tasks_tick(cs);
     if (cs->life == LIFE_DRAINING)
         drain_tick(cs);

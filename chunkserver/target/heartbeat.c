@@ -276,7 +276,7 @@ static void answered(struct chunkserver *cs, const struct beat *b, const struct 
     if (m->table_version > cs->table.version)
         table_refresh(cs);
     driver_set_pace(cs, m->background_rate, m->hurry != 0);
-    fills_set_rate(cs, m->background_rate);
+    backfills_set_rate(cs, m->background_rate);
     if (m->term == h->term) { /* durable here: an older leader cannot take it back */
         stray_heard(cs, m);
         deletes_take(cs, m);
@@ -354,8 +354,8 @@ static void beat_send(struct chunkserver *cs, bool failed)
                     .stray_bytes = held.stray.bytes,
                     .read_bytes = metric_get(&cs->metrics.read_bytes),
                     .write_bytes = metric_get(&cs->metrics.write_bytes),
-                    .resync_bytes = chain.resync_bytes + cs->parts->filled_bytes,
-                    .resync_chunks = chain.resync_chunks + cs->parts->filled_count,
+                    .resync_bytes = chain.resync_bytes + cs->parts->backfilled_bytes,
+                    .resync_chunks = chain.resync_chunks + cs->parts->backfilled_count,
                     .crc_errors = store.crc_errors,
                     .blocks_repaired = store.blocks_repaired},
         .deleted_batch = cs->deletes.batch_done,

@@ -8,9 +8,9 @@ noinst_LIBRARIES += %D%/libtarget.a
     %D%/requests.c %D%/requests.tbl \
     %D%/cold/cold.h \
     %D%/cold/fetch.c \
-    %D%/cold/fill.c \
+    %D%/cold/backfill.c \
     %D%/cold/load.c \
-    %D%/cold/maker.c \
+    %D%/cold/part_build.c \
     %D%/cold/read.c \
     %D%/copy/cloner.c %D%/copy/cloner.h \
     %D%/copy/copier.c %D%/copy/copier.h \

@@ -94,7 +94,7 @@ bool cold_settle(const struct shard_table *t, struct shard *s, unsigned layout)
     return changed;
 }
 
-/* A new process may have an older disk, or one that has lost files. Its fill finds out. */
+/* A new process may have an older disk, or one that has lost files. Its backfill finds out. */
 bool cold_register(const struct shard_table *t, struct shard *s, unsigned layout,
                    const struct comeback *c)
 {
@@ -106,7 +106,7 @@ bool cold_register(const struct shard_table *t, struct shard *s, unsigned layout
 }
 
 /* The report of a target that has merely returned leaves the epoch. So it voids no other target's
- * report, and a restart of all servers takes one round of fills. */
+ * report, and a restart of all servers takes one round of backfills. */
 bool cold_report(struct shard_table *t, uint64_t version, struct shard *s,
                  const struct rec_shard_report *report)
 {

@@ -125,7 +125,7 @@ static struct replicas find_replicas(const struct copy *all, size_t count, const
 }
 
 /* E11. With k parts or more, the chunk may have cooled. But if parts are missing and no replica is,
- * they are rather those of a failed try, which no fill has looked after. */
+ * they are rather those of a failed try, which no backfill has looked after. */
 static bool is_cold(const struct listing *l, uint32_t shard, const struct folded *parts,
                     struct replicas r)
 {

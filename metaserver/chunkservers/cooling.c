@@ -200,7 +200,8 @@ static const struct shard *shard_of(const struct metaserver *m, const struct str
         ring_shard_of_chunk(s->chunk.id.inode, s->chunk.id.index, t->shard_count));
 }
 
-/* Clones share chunks, and jobs may overlap. A second maker could replace committed parts. */
+/* Clones share chunks, and jobs may overlap. A second part builder could replace committed
+ * parts. */
 static bool is_being_made(const struct metaserver *m, const struct chunk_id *id)
 {
     MAP_EACH(e, &m->copies->stripes) {

@@ -125,7 +125,7 @@ static void add_sends(struct pace *p, const struct fs *fs, const struct shard *s
         source->moves[run - p->runs]++;
 }
 
-/* A member of a cold shard fills itself, so the limits are its own. */
+/* A member of a cold shard backfills itself, so the limits are its own. */
 static void count_sends(struct pace *p, const struct fs *fs, unsigned layout, uint32_t number)
 {
     const struct shard_table *t = fs_shard_table(fs);

@@ -151,9 +151,9 @@ static void assign_drains(const struct planning *p)
     }
 }
 
-/* E16: with fewer than k in sync, a fill may wait for long. It then holds up no other. */
-static void count_fills(const struct planning *p, const struct shard *s, unsigned layout,
-                        uint32_t *syncing)
+/* E16: with fewer than k in sync, a backfill may wait for long. It then holds up no other. */
+static void count_backfills(const struct planning *p, const struct shard *s, unsigned layout,
+                            uint32_t *syncing)
 {
     bool has_sources = shard_cold_in_sync(s, layout) >= layout_needed(layout);
     for (unsigned i = 0; i < layout_copies(layout); i++) {
@@ -179,7 +179,7 @@ static void count_transfers(const struct planning *p, unsigned layout, uint32_t 
             from->drain->moves++;
     }
     if (layout_is_cold(layout) && s->epoch > 0)
-        count_fills(p, s, layout, syncing);
+        count_backfills(p, s, layout, syncing);
     for (unsigned i = 0; i < chain.insync_count; i++)
         standing_of(p, chain.member[i])->in_sync++;
     if (shard_proof(s).waits)

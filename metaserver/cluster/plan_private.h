@@ -86,7 +86,8 @@ struct planner {
 
 /* True if the target can be the source of a resync. */
 bool plan_is_there(const struct planning *p, uint32_t target);
-/* The target that fills the shard's new members. NULL for a cold shard, where each fills itself. */
+/* The target that fills the shard's new members. NULL for a cold shard, where each backfills
+ * itself. */
 struct standing_of *plan_source(const struct planning *p, unsigned layout, uint32_t shard);
 
 /* The target is one of the table's. Valid for the length of the run. */

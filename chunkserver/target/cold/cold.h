@@ -10,13 +10,13 @@
 #include "common/base/bucket.h"
 
 struct parts {
-    struct map fills;        /* layout, shard -> struct fill */
-    uint64_t table_version;  /* that the fills were last compared with */
-    unsigned passes, makers; /* of the fills, under way */
-    struct bucket bucket;    /* limits the fills */
-    struct map making;       /* part id -> struct maker */
+    struct map backfills;         /* layout, shard -> struct backfill */
+    uint64_t table_version;       /* that the backfills were last compared with */
+    unsigned passes, part_builds; /* of the backfills, under way */
+    struct bucket bucket;         /* limits the backfills */
+    struct map making;            /* part id -> struct part_build */
     uint64_t making_bytes;
-    uint64_t filled_bytes, filled_count; /* since the start */
+    uint64_t backfilled_bytes, backfilled_count; /* since the start */
 };
 
 static inline uint32_t cold_shard_number(const struct chunkserver *cs, const struct chunk_id *id)
@@ -86,9 +86,9 @@ void cold_read_start(struct chunkserver *cs, const struct msg_cold_read *m, enum
 void cold_on_read(struct chunkserver *cs, struct rpc_request *take_request);
 void cold_on_check(struct pending *take_pending, const struct msg_chunk_check *m);
 
-/* ---- maker.c: makes one part on this disk ---- */
+/* ---- part_build.c: makes one part on this disk ---- */
 
-struct maker;
+struct part_build;
 
 struct made {
     struct cold cold;
@@ -97,10 +97,10 @@ struct made {
 };
 
 /* Status 0: the part is on the disk. It is called once, from a timer, unless the target closes
- * first. It must destroy the maker. */
-typedef void maker_done_fn(void *arg, int status, const struct made *made);
+ * first. It must destroy the part builder. */
+typedef void part_build_done_fn(void *arg, int status, const struct made *made);
 
-struct maker_order {
+struct part_build_order {
     struct chunk_id id;
     struct cold cold;
     unsigned part;
@@ -110,32 +110,32 @@ struct maker_order {
     bool compresses;
     bool keeps_losses;     /* blocks that no disk has are stored as lost */
     struct bucket *bucket; /* limits the rate; borrowed until the end */
-    maker_done_fn *done;
+    part_build_done_fn *done;
     void *arg;
 };
 
 /* Errors: -ERR_LOST_CHUNK, the sources lack bytes; -ERR_UNAVAILABLE, one has not answered;
- * -ERR_BUSY, another maker has this part; -ERR_NO_SPACE; and those of the store. These four
+ * -ERR_BUSY, another part builder has this part; -ERR_NO_SPACE; and those of the store. These four
  * functions are used like those of copier.h. */
-struct maker *maker_create(struct chunkserver *cs, const struct maker_order *order);
-void maker_destroy(struct maker *take_maker);
-void maker_cancel(struct maker *k, int status);
-void maker_resume(struct maker *k);
+struct part_build *part_build_create(struct chunkserver *cs, const struct part_build_order *order);
+void part_build_destroy(struct part_build *take_part_build);
+void part_build_cancel(struct part_build *k, int status);
+void part_build_resume(struct part_build *k);
 
-/* ---- fill.c: this target has a good part of each chunk of its cold shards ---- */
+/* ---- backfill.c: this target has a good part of each chunk of its cold shards ---- */
 
 void parts_create(struct chunkserver *cs); /* sets cs->parts */
 void parts_destroy(
-    struct chunkserver *cs); /* after the workers, and all other makers, have ended */
-void fills_tick(struct chunkserver *cs);
-/* Bytes a second that the fills may write; 0 = no limit. */
-void fills_set_rate(struct chunkserver *cs, uint64_t rate);
+    struct chunkserver *cs); /* after the workers, and all other part builders, have ended */
+void backfills_tick(struct chunkserver *cs);
+/* Bytes a second that the backfills may write; 0 = no limit. */
+void backfills_set_rate(struct chunkserver *cs, uint64_t rate);
 /* Has the part made soon, if this target shall have it. One that is doubted is read first. */
-void fills_tell(struct chunkserver *cs, uint8_t layout, const struct chunk_id *part,
-                enum part_need need);
+void backfills_tell(struct chunkserver *cs, uint8_t layout, const struct chunk_id *part,
+                    enum part_need need);
 /* Says whether this target needs the strays of a cold shard. `has_missed`: the store has just found
  * parts of it missing. -ERR_NOT_SYNCED: it does not know yet. */
-int fills_judge_offer(struct chunkserver *cs, const struct msg_stray_offer *m, bool has_missed,
-                      bool *ret_is_needed);
+int backfills_judge_offer(struct chunkserver *cs, const struct msg_stray_offer *m, bool has_missed,
+                          bool *ret_is_needed);
 
 #endif

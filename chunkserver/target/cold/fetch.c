@@ -194,7 +194,7 @@ static void ask_end(struct ask *a, int status)
 
         store_status_note(cs, status);
         if (a->source.is_in_sync)
-            fills_tell(cs, a->cold.layout, &a->blocks.id, a->need);
+            backfills_tell(cs, a->cold.layout, &a->blocks.id, a->need);
     }
     if (f) {
         list_remove(&a->node);

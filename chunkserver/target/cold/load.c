@@ -54,8 +54,8 @@ static bool ends_well(struct store *store, const struct cold *cold, const struct
     return load_plain(store, cold, &last) == 0 && last.good[0];
 }
 
-/* `into` lies within `group`. A maker may replace the file meanwhile, and pack the group in another
- * way. So its CRCs must be the same afterwards. */
+/* `into` lies within `group`. A part builder may replace the file meanwhile, and pack the group in
+ * another way. So its CRCs must be the same afterwards. */
 static int load_in_group(struct store *store, const struct cold *cold, struct part_blocks group,
                          const struct part_blocks *into)
 {
@@ -196,7 +196,7 @@ static void serve_done(struct work *work)
 
     if (!cs->closing) { /* a closing target drops all pending requests */
         store_status_note(cs, work->status);
-        fills_tell(cs, s->ask.cold.layout, &s->blocks.id, s->need);
+        backfills_tell(cs, s->ask.cold.layout, &s->blocks.id, s->need);
         pending_reply(s->pending, work->status, (struct chunk_version){0}, NULL);
     }
     buf_unref(s->data);

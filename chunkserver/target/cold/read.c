@@ -296,7 +296,7 @@ static void stat_done(struct work *work)
 {
     struct check *c = CONTAINER_OF(work, struct check, work);
     if (!c->pending->cs->closing && c->reply.state != COPY_PRESENT)
-        fills_tell(c->pending->cs, c->ask.cold.layout, &c->part, PART_MISSED);
+        backfills_tell(c->pending->cs, c->ask.cold.layout, &c->part, PART_MISSED);
     check_end(c, work->status);
 }
 

@@ -27,7 +27,7 @@ struct taken_task {
     struct chunkserver *cs;
     struct rec_copy_task ask;
     struct copier *copier; /* a running task has one of these two */
-    struct maker *maker;
+    struct part_build *part_build;
     struct cold cold; /* of the part that was made */
     bool has_ended;
     bool is_unasked; /* the leader no longer lists it; freed when its copier has ended */
@@ -38,7 +38,7 @@ struct taken_task {
 static void copy_free(struct taken_task *c)
 {
     copier_destroy(c->copier);
-    maker_destroy(c->maker);
+    part_build_destroy(c->part_build);
     list_remove(&c->node);
     free(c);
 }
@@ -63,9 +63,9 @@ static void on_copied(void *arg, int status, uint64_t bytes)
     struct taken_task *c = arg;
     c->cs->copying->tasks.running--;
     copier_destroy(c->copier);
-    maker_destroy(c->maker);
+    part_build_destroy(c->part_build);
     c->copier = NULL;
-    c->maker = NULL;
+    c->part_build = NULL;
     c->bytes = bytes;
     if (c->is_unasked)
         copy_free(c);
@@ -89,14 +89,15 @@ static struct cold cold_of(const struct rec_copy_task *ask)
 static void start_part(struct taken_task *c)
 {
     c->cs->copying->tasks.running++;
-    c->maker = maker_create(c->cs, &(struct maker_order){.id = c->ask.id,
-                                                         .cold = cold_of(&c->ask),
-                                                         .part = c->ask.part,
-                                                         .replica = c->ask.replica,
-                                                         .compresses = c->ask.compresses != 0,
-                                                         .bucket = &c->cs->copying->tasks.bucket,
-                                                         .done = on_made,
-                                                         .arg = c});
+    c->part_build =
+        part_build_create(c->cs, &(struct part_build_order){.id = c->ask.id,
+                                                            .cold = cold_of(&c->ask),
+                                                            .part = c->ask.part,
+                                                            .replica = c->ask.replica,
+                                                            .compresses = c->ask.compresses != 0,
+                                                            .bucket = &c->cs->copying->tasks.bucket,
+                                                            .done = on_made,
+                                                            .arg = c});
 }
 
 static void start(struct taken_task *c)
@@ -125,8 +126,8 @@ void copy_tasks_tick(struct chunkserver *cs)
     LIST_EACH_OF(struct taken_task, c, &all->tasks, node) {
         if (c->copier)
             copier_resume(c->copier);
-        else if (c->maker)
-            maker_resume(c->maker);
+        else if (c->part_build)
+            part_build_resume(c->part_build);
         else if (!c->has_ended && all->running < RUNNING_MAX)
             (c->ask.replica != 0 ? start_part : start)(c);
     }
@@ -197,8 +198,8 @@ void copy_tasks_take(struct chunkserver *cs, const struct msg_heartbeat_r *m)
     LIST_EACH_OF(struct taken_task, c, &all->tasks, node) {
         if (c->is_unasked && c->copier)
             copier_cancel(c->copier, -ERR_CANCELLED);
-        else if (c->is_unasked && c->maker)
-            maker_cancel(c->maker, -ERR_CANCELLED);
+        else if (c->is_unasked && c->part_build)
+            part_build_cancel(c->part_build, -ERR_CANCELLED);
         else if (c->is_unasked)
             copy_free(c);
     }
@@ -230,6 +231,6 @@ void copy_tasks_assert(const struct chunkserver *cs)
 {
     unsigned running = 0;
     LIST_EACH_OF(const struct taken_task, c, &cs->copying->tasks.tasks, node)
-        running += c->copier || c->maker;
+        running += c->copier || c->part_build;
     CHECK(running == cs->copying->tasks.running);
 }

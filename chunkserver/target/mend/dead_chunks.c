@@ -59,7 +59,7 @@ static void doubt_drop(struct dead_chunks *v, struct doubt *d)
 /* Since the verdict, this target may have got the part's slot. */
 static void on_part_deleted(struct chunkserver *cs, const struct rec_chunk_ref *part)
 {
-    fills_tell(cs, part->layout, &part->id, PART_MISSED);
+    backfills_tell(cs, part->layout, &part->id, PART_MISSED);
 }
 
 static void delete_chunk(struct chunkserver *cs, const struct rec_chunk_ref *row)

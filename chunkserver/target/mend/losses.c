@@ -163,8 +163,8 @@ static void list_done(struct work *work)
     if (w->cs->closing)
         return;
     struct msg_stray_offer offer = {.layout = w->layout, .shard = w->shard, .repairs = w->repairs};
-    if (work->status == 0 && layout_is_cold(w->layout)) /* its fill does the repairs */
-        walk_end(w, fills_judge_offer(w->cs, &offer, w->missing_count > 0, &w->has_more));
+    if (work->status == 0 && layout_is_cold(w->layout)) /* its backfill does the repairs */
+        walk_end(w, backfills_judge_offer(w->cs, &offer, w->missing_count > 0, &w->has_more));
     else if (work->status != 0 || w->row_count == 0)
         walk_end(w, work->status);
     else
@@ -212,7 +212,7 @@ static const struct shard *shard_in_sync(const struct chunkserver *cs, uint8_t l
     return s && shard_has_in_sync(s, layout, cs->target) ? s : NULL;
 }
 
-/* Only the walk that finds a part missing tells the fill, so no second one may overtake it. */
+/* Only the walk that finds a part missing tells the backfill, so no second one may overtake it. */
 static bool must_wait(const struct losses *l, const struct msg_stray_offer *m)
 {
     LIST_EACH_OF(const struct loss_walk, w, &l->walks, node)

@@ -242,8 +242,9 @@ static void mend(struct scrub *s, int status)
     struct wire_shardref ref = shard_of(s);
     enum slot_state state;
     bool is_stray = !shard || !shard_has_member(shard, e->layout, s->cs->target, &state);
-    if (!is_stray && layout_is_cold(e->layout)) { /* its fill reads all of it, and makes it again */
-        fills_tell(s->cs, e->layout, &e->id, PART_DOUBTED);
+    if (!is_stray &&
+        layout_is_cold(e->layout)) { /* its backfill reads all of it, and makes it again */
+        backfills_tell(s->cs, e->layout, &e->id, PART_DOUBTED);
         s->found.chunks_unusable += !fault->was_lost;
     }
     if (is_stray || layout_is_cold(e->layout)) {

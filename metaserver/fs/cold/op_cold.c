@@ -53,7 +53,7 @@ int op_cold_seal(struct op *o, const struct msg_cold_seal *m)
 }
 
 /* E2: in a whole shard of the tasks' epoch, exactly the targets that have made the parts are the
- * members. Each later member finds the row when it fills. -ERR_STALE: the shard has changed. */
+ * members. Each later member finds the row in its backfill. -ERR_STALE: the shard has changed. */
 int op_cold_commit(struct op *o, const struct msg_cold_commit *m)
 {
     const struct shard_table *t = &o->fs->table;

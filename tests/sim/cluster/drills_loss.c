@@ -20,8 +20,8 @@ static bool is_cold(const struct sample *s)
 
 /* ---- E3 ---- */
 
-/* The last maker waits before its flush, until the copy-on-write writes its first bytes. Then that
- * waits. */
+/* The last part builder waits before its flush, until the copy-on-write writes its first bytes.
+ * Then that waits. */
 static struct {
     unsigned flushes;
     bool is_in_cow;

@@ -23,7 +23,7 @@ static unsigned cold_slots(uint32_t target)
     return count;
 }
 
-/* Each step takes 30 s, and each fill ends in it. */
+/* Each step takes 30 s, and each backfill ends in it. */
 static void pass(unsigned steps, const uint32_t *silent)
 {
     while (steps-- > 0) {
@@ -96,9 +96,9 @@ static void below_k_no_slot_is_given_away(void)
     finish();
 }
 
-/* E16: all stripes have three parts in sync, and their fills wait. A warm shard still gets its
+/* E16: all stripes have three parts in sync, and their backfills wait. A warm shard still gets its
  * copy. */
-static void waiting_fills_stop_no_repair(void)
+static void waiting_backfills_stop_no_repair(void)
 {
     start(9);
     layout_set_add(&l.options.layouts_wanted, 2);
@@ -144,7 +144,7 @@ static void a_drain_keeps_the_limit(void)
     T(a_dead_host_keeps_its_slots)            \
     T(a_slot_without_a_place_stops_no_repair) \
     T(below_k_no_slot_is_given_away)          \
-    T(waiting_fills_stop_no_repair)           \
+    T(waiting_backfills_stop_no_repair)       \
     T(a_drain_keeps_the_limit)
 static CU_TestInfo tests[] = {
 #define T(name) {#name, name},

@@ -103,7 +103,7 @@ static void only_unchanged_bytes_are_sealed(void)
     end();
 }
 
-static void a_commit_needs_the_makers_in_sync(void)
+static void a_commit_needs_the_part_builders_in_sync(void)
 {
     begin();
     uint64_t issued = shard()->epoch;
@@ -183,7 +183,7 @@ static void clients_name_no_part(void)
 
 #define TESTS(T)                                 \
     T(only_unchanged_bytes_are_sealed)           \
-    T(a_commit_needs_the_makers_in_sync)         \
+    T(a_commit_needs_the_part_builders_in_sync)  \
     T(a_copy_of_deleted_replicas_does_not_count) \
     T(nothing_cools_while_deletes_are_held)      \
     T(a_cold_chunk_keeps_its_table)              \

@@ -12,9 +12,9 @@
  * here already. COPY fetches and stores a window. CLOSE completes or aborts the import. */
 enum step { MAKE_NAME, MAKE_LOOK, MAKE_COPY, MAKE_CLOSE, MAKE_ENDED };
 
-struct maker {
+struct part_build {
     struct chunkserver *cs;
-    struct maker_order ask;
+    struct part_build_order ask;
     struct chunk_id part;
     uint32_t shard;
     enum step step;
@@ -37,14 +37,14 @@ struct maker {
     uint64_t bytes;
 };
 
-static void go_on(struct maker *k);
+static void go_on(struct part_build *k);
 
-static uint32_t part_blocks(const struct maker *k)
+static uint32_t part_blocks(const struct part_build *k)
 {
     return cold_part_bytes(&k->ask.cold) / BLOCK_SIZE;
 }
 
-static uint32_t window_count(const struct maker *k)
+static uint32_t window_count(const struct part_build *k)
 {
     uint32_t left = part_blocks(k) - k->at;
     if (k->at == 0)
@@ -54,7 +54,7 @@ static uint32_t window_count(const struct maker *k)
 
 static void work_done(struct work *work)
 {
-    struct maker *k = CONTAINER_OF(work, struct maker, work);
+    struct part_build *k = CONTAINER_OF(work, struct part_build, work);
     buf_unref(k->window.data);
     k->window.data = NULL;
     if (k->cs->closing)
@@ -64,7 +64,7 @@ static void work_done(struct work *work)
     go_on(k);
 }
 
-static void submit(struct maker *k, void (*run)(struct work *))
+static void submit(struct part_build *k, void (*run)(struct work *))
 {
     k->work = (struct work){.run = run, .done = work_done};
     CHECK(work_submit(k->cs->behind, &k->work) == 0);
@@ -72,7 +72,7 @@ static void submit(struct maker *k, void (*run)(struct work *))
 
 /* ---- on a worker ---- */
 
-static int verify_old(struct maker *k)
+static int verify_old(struct part_build *k)
 {
     uint32_t crcs[WINDOW_BLOCKS];
     struct part_blocks b = {k->part,       0, 0, xmalloc((size_t)WINDOW_BLOCKS * BLOCK_SIZE), crcs,
@@ -91,7 +91,7 @@ static int verify_old(struct maker *k)
 
 static void look_run(struct work *work)
 {
-    struct maker *k = CONTAINER_OF(work, struct maker, work);
+    struct part_build *k = CONTAINER_OF(work, struct part_build, work);
     struct chunk_version version = cold_version(&k->ask.cold);
     int status = store_stat(k->cs->store, &k->part, &k->old);
     if (status != 0 || chunk_version_compare(&k->old.version, &version) != 0 ||
@@ -108,7 +108,7 @@ static void look_run(struct work *work)
 }
 
 /* E6: each block of data must match the CRC that its writer has computed. */
-static bool fits_table(const struct maker *k, uint32_t row, const uint8_t *data)
+static bool fits_table(const struct part_build *k, uint32_t row, const uint8_t *data)
 {
     static const uint8_t zeros[BLOCK_SIZE];
     const struct cold *cold = &k->ask.cold;
@@ -122,7 +122,7 @@ static bool fits_table(const struct maker *k, uint32_t row, const uint8_t *data)
     return chunk_block_crc(&k->ask.id, block, data) == k->table[block];
 }
 
-static int prepare_head(struct maker *k, const struct part_blocks *b)
+static int prepare_head(struct part_build *k, const struct part_blocks *b)
 {
     const struct cold *cold = &k->ask.cold;
     memcpy(k->table, b->data, (size_t)b->count * BLOCK_SIZE);
@@ -137,7 +137,7 @@ static int prepare_head(struct maker *k, const struct part_blocks *b)
     return store_import_begin(k->cs->store, &k->part, &copy, &k->import);
 }
 
-static int prepare_body(const struct maker *k, const struct part_blocks *b)
+static int prepare_body(const struct part_build *k, const struct part_blocks *b)
 {
     uint32_t row = b->first - cold_head_blocks(&k->ask.cold);
     for (uint32_t i = 0; i < b->count; i++)
@@ -154,7 +154,7 @@ static int prepare_body(const struct maker *k, const struct part_blocks *b)
 
 static void store_run(struct work *work)
 {
-    struct maker *k = CONTAINER_OF(work, struct maker, work);
+    struct part_build *k = CONTAINER_OF(work, struct part_build, work);
     uint32_t crcs[WINDOW_BLOCKS];
     uint8_t states[WINDOW_BLOCKS];
     struct part_blocks b = {k->part, k->at,         window_count(k), k->window.data->data,
@@ -173,14 +173,14 @@ static void store_run(struct work *work)
 
 static void end_run(struct work *work)
 {
-    struct maker *k = CONTAINER_OF(work, struct maker, work);
+    struct part_build *k = CONTAINER_OF(work, struct part_build, work);
     work->status = store_import_end(k->import);
     k->import = NULL;
 }
 
 static void abort_run(struct work *work)
 {
-    struct maker *k = CONTAINER_OF(work, struct maker, work);
+    struct part_build *k = CONTAINER_OF(work, struct part_build, work);
     store_import_abort(k->import);
     k->import = NULL;
     k->bytes = 0;
@@ -188,7 +188,7 @@ static void abort_run(struct work *work)
 
 /* ---- the sources ---- */
 
-static void fail(struct maker *k, int status)
+static void fail(struct part_build *k, int status)
 {
     k->status = k->status != 0 ? k->status : status;
     go_on(k);
@@ -196,7 +196,7 @@ static void fail(struct maker *k, int status)
 
 static void on_window(void *arg, int status, struct fetched *f)
 {
-    struct maker *k = arg;
+    struct part_build *k = arg;
     if (k->cs->closing)
         return;
     if (status == 0 && f->bad_count > 0 && (f->has_silent || !k->ask.keeps_losses))
@@ -213,7 +213,7 @@ static void on_window(void *arg, int status, struct fetched *f)
     submit(k, store_run);
 }
 
-static void copy_window(struct maker *k)
+static void copy_window(struct part_build *k)
 {
     uint32_t count = window_count(k);
     bool is_known = k->at == 0 && k->ask.replica != 0;
@@ -240,7 +240,7 @@ static void copy_window(struct maker *k)
 }
 
 /* A copy that is shorter than its slot has lost its end (D8). */
-static int take_name(struct maker *k, const struct rpc_reply *reply)
+static int take_name(struct part_build *k, const struct rpc_reply *reply)
 {
     struct cold *cold = &k->ask.cold;
     struct msg_chunk_read_r r;
@@ -263,7 +263,7 @@ static int take_name(struct maker *k, const struct rpc_reply *reply)
 
 static void on_name(void *arg, struct rpc_reply *reply)
 {
-    struct maker *k = arg;
+    struct part_build *k = arg;
     if (k->cs->closing)
         return;
     int status = take_name(k, reply);
@@ -273,7 +273,7 @@ static void on_name(void *arg, struct rpc_reply *reply)
 
 static void on_other_length(void *arg, struct rpc_reply *reply)
 {
-    struct maker *k = arg;
+    struct part_build *k = arg;
     struct msg_chunk_read_r r = {0};
     if (k->cs->closing)
         return;
@@ -285,9 +285,9 @@ static void on_other_length(void *arg, struct rpc_reply *reply)
     loop_timer_start_ms(&k->timer, 0);
 }
 
-/* E24: a file that shares the chunk may need more of it than the slot that cools. So the maker of
+/* E24: a file that shares the chunk may need more of it than the slot that cools. So the builder of
  * the first part asks the other replicas first: the source must be as long as each. */
-static void ask_name(struct maker *k)
+static void ask_name(struct part_build *k)
 {
     struct wire_shardref shard = table_shard_of_chunk(k->cs, &k->ask.id, k->ask.cold.warm_layout);
     struct chain_view chain = shard_table_chain(&k->cs->table, shard.layout, shard.shard);
@@ -308,7 +308,7 @@ static void ask_name(struct maker *k)
 /* ---- steps ---- */
 
 /* E19: a new part leaves the reserve free. The repair of one that is here may use it. */
-static int reserve(struct maker *k)
+static int reserve(struct part_build *k)
 {
     struct parts *all = k->cs->parts;
     const struct store_space *space = &k->cs->housekeeping.space;
@@ -323,7 +323,7 @@ static int reserve(struct maker *k)
     return 0;
 }
 
-static void tell(const struct maker *k)
+static void tell(const struct part_build *k)
 {
     char part[CHUNK_ID_TEXT_SIZE];
     bool was_flawless = k->old.layout != 0 && !(k->old.flags & STORE_ENTRY_LOST);
@@ -339,8 +339,8 @@ static void tell(const struct maker *k)
                  k->shard, k->gained);
 }
 
-/* Starts the next action. Nothing of the maker is under way. */
-static void go_on(struct maker *k)
+/* Starts the next action. Nothing of the part builder is under way. */
+static void go_on(struct part_build *k)
 {
     k->is_throttled = false;
     if (k->step == MAKE_COPY && k->status == 0 && k->reserved_bytes == 0)
@@ -373,7 +373,7 @@ static void go_on(struct maker *k)
 
 static void on_timer(void *arg)
 {
-    struct maker *k = arg;
+    struct part_build *k = arg;
     if (k->cs->closing)
         return;
     if (k->step != MAKE_ENDED) {
@@ -384,14 +384,14 @@ static void on_timer(void *arg)
     k->ask.done(k->ask.arg, k->status, &(struct made){k->ask.cold, k->lost > 0, k->bytes});
 }
 
-static struct slice key_of(const struct maker *k)
+static struct slice key_of(const struct part_build *k)
 {
     return slice_of(&k->part, sizeof k->part);
 }
 
-struct maker *maker_create(struct chunkserver *cs, const struct maker_order *order)
+struct part_build *part_build_create(struct chunkserver *cs, const struct part_build_order *order)
 {
-    struct maker *k = xcalloc(1, sizeof *k);
+    struct part_build *k = xcalloc(1, sizeof *k);
     k->cs = cs;
     k->ask = *order;
     k->part = part_id(&order->id, order->cold.layout, order->part);
@@ -408,9 +408,9 @@ struct maker *maker_create(struct chunkserver *cs, const struct maker_order *ord
     return k;
 }
 
-void maker_destroy(struct maker *take_maker)
+void part_build_destroy(struct part_build *take_part_build)
 {
-    struct maker *k = take_maker;
+    struct part_build *k = take_part_build;
     if (!k)
         return;
     loop_timer_stop(&k->timer);
@@ -425,13 +425,13 @@ void maker_destroy(struct maker *take_maker)
     free(k);
 }
 
-void maker_cancel(struct maker *k, int status)
+void part_build_cancel(struct part_build *k, int status)
 {
     k->status = k->status != 0 ? k->status : status;
-    maker_resume(k);
+    part_build_resume(k);
 }
 
-void maker_resume(struct maker *k)
+void part_build_resume(struct part_build *k)
 {
     if (k->is_throttled)
         go_on(k);

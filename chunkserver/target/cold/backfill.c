@@ -1,4 +1,4 @@
-/* A *fill* gives this target a good part of each cold chunk of one shard. One *pass* asks the
+/* A *backfill* gives this target a good part of each cold chunk of one shard. One *pass* asks the
  * leader for these chunks, and makes each part that is missing, of another version, or doubted. It
  * deletes nothing. A target that is SYNCING then reports the shard (docs/internals/cold.md,
  * "Repair"). */
@@ -12,7 +12,7 @@
 enum {
     PASSES_MAX =
         64, /* more than the planner starts: a pass that finds all must not queue behind them */
-    MAKERS_MAX = 4,
+    PART_BUILDS_MAX = 4,
     DOUBTS_MAX = 1024, /* of one shard; readers and the scrub repeat the others */
     LIST_MS = 10000,
     REPORT_EVERY_MS = 1000,
@@ -21,33 +21,33 @@ enum {
 };
 
 struct pass {
-    struct fill *fill;
+    struct backfill *backfill;
     uint64_t epoch; /* of the shard at its start */
     unsigned slot;
     struct rec_cold_chunk *rows; /* of the last reply; then those whose part is to be made */
     uint32_t row_count, row_next;
     struct chunk_id after;
-    bool is_last, has_failed, waits_for_maker, has_seen_files;
-    struct map doubts, hopeless; /* those of the fill, at its start */
+    bool is_last, has_failed, waits_for_part_build, has_seen_files;
+    struct map doubts, hopeless; /* those of the backfill, at its start */
     struct work work;
-    struct maker *maker;
+    struct part_build *part_build;
 };
 
-struct fill {
+struct backfill {
     struct chunkserver *cs;
     uint8_t layout;
     uint32_t shard;
     bool is_due;
     uint64_t due_ms, pause_ms, report_ms;
-    uint64_t filled_epoch; /* of the last pass without a failure */
-    struct map doubts;     /* chunk id -> the fill: its part must be read, not only found */
+    uint64_t backfilled_epoch; /* of the last pass without a failure */
+    struct map doubts;         /* chunk id -> the backfill: its part must be read, not only found */
     /* The same: its sources have lacked bytes. They may have been deleted, so it is stored as lost
      * only if a later list still has it. */
     struct map hopeless;
     struct pass *pass; /* under way */
 };
 
-static void pass_on(struct fill *f);
+static void pass_on(struct backfill *f);
 
 static struct slice id_key(const struct chunk_id *id)
 {
@@ -72,23 +72,24 @@ static bool is_syncing(const struct chunkserver *cs, const struct shard *s, uint
     return s && shard_has_member(s, layout, cs->target, &state) && state == SLOT_SYNCING;
 }
 
-static struct fill *fill_get(struct chunkserver *cs, uint8_t layout, uint32_t shard)
+static struct backfill *backfill_get(struct chunkserver *cs, uint8_t layout, uint32_t shard)
 {
-    struct fill *f = map_get(&cs->parts->fills, key_of(layout, shard));
+    struct backfill *f = map_get(&cs->parts->backfills, key_of(layout, shard));
     if (!f) {
         f = xmalloc(sizeof *f);
-        *f = (struct fill){.cs = cs, .layout = layout, .shard = shard, .pause_ms = PAUSE_FIRST_MS};
-        (void)map_put(&cs->parts->fills, key_of(layout, shard), f);
+        *f = (struct backfill){
+            .cs = cs, .layout = layout, .shard = shard, .pause_ms = PAUSE_FIRST_MS};
+        (void)map_put(&cs->parts->backfills, key_of(layout, shard), f);
     }
     return f;
 }
 
 /* ---- one pass ---- */
 
-static void pass_free(struct fill *f)
+static void pass_free(struct backfill *f)
 {
     struct pass *p = f->pass;
-    maker_destroy(p->maker);
+    part_build_destroy(p->part_build);
     map_release(&p->doubts);
     map_release(&p->hopeless);
     free(p->rows);
@@ -97,10 +98,10 @@ static void pass_free(struct fill *f)
     f->cs->parts->passes--;
 }
 
-static void pass_end(struct fill *f, bool has_failed)
+static void pass_end(struct backfill *f, bool has_failed)
 {
     f->is_due = f->is_due || has_failed;
-    f->filled_epoch = has_failed ? f->filled_epoch : f->pass->epoch;
+    f->backfilled_epoch = has_failed ? f->backfilled_epoch : f->pass->epoch;
     f->due_ms = loop_now_ms() + f->pause_ms;
     if (f->is_due)
         f->pause_ms = f->pause_ms * 2 < PAUSE_MAX_MS ? f->pause_ms * 2 : PAUSE_MAX_MS;
@@ -109,7 +110,7 @@ static void pass_end(struct fill *f, bool has_failed)
 }
 
 /* The pass has not looked at all chunks, so the next one inherits what it knew. */
-static void pass_break_off(struct fill *f)
+static void pass_break_off(struct backfill *f)
 {
     MAP_EACH(e, &f->pass->doubts)
         (void)map_put_bytes(&f->doubts, slice_of(e->bytes, e->key), f);
@@ -121,7 +122,7 @@ static void pass_break_off(struct fill *f)
 static void sift_run(struct work *work)
 {
     struct pass *p = CONTAINER_OF(work, struct pass, work);
-    const struct fill *f = p->fill;
+    const struct backfill *f = p->backfill;
     uint32_t kept = 0, missing;
     work->status = p->has_seen_files || p->row_count == 0
                        ? 0
@@ -145,7 +146,7 @@ static void sift_run(struct work *work)
 
 static void sift_done(struct work *work)
 {
-    struct fill *f = CONTAINER_OF(work, struct pass, work)->fill;
+    struct backfill *f = CONTAINER_OF(work, struct pass, work)->backfill;
     if (f->cs->closing)
         return;
     store_status_note(f->cs, work->status);
@@ -155,7 +156,7 @@ static void sift_done(struct work *work)
         pass_on(f);
 }
 
-static int take_rows(struct fill *f, const struct rpc_reply *reply)
+static int take_rows(struct backfill *f, const struct rpc_reply *reply)
 {
     struct pass *p = f->pass;
     struct msg_cold_list_r r;
@@ -176,7 +177,7 @@ static int take_rows(struct fill *f, const struct rpc_reply *reply)
 
 static void on_rows(void *arg, struct rpc_reply *reply)
 {
-    struct fill *f = arg;
+    struct backfill *f = arg;
     if (f->cs->closing)
         return;
     if (take_rows(f, reply) != 0) {
@@ -187,7 +188,7 @@ static void on_rows(void *arg, struct rpc_reply *reply)
     CHECK(work_submit(f->cs->behind, &f->pass->work) == 0);
 }
 
-static void ask_rows(struct fill *f)
+static void ask_rows(struct backfill *f)
 {
     struct bytes body = {0};
     encode_cold_list(&body, &(struct msg_cold_list){
@@ -202,13 +203,13 @@ static void ask_rows(struct fill *f)
 
 static void on_made(void *arg, int status, const struct made *made)
 {
-    struct fill *f = arg;
+    struct backfill *f = arg;
     struct pass *p = f->pass;
     struct parts *all = f->cs->parts;
     const struct chunk_id *id = &p->rows[p->row_next++].id;
-    all->makers--;
-    all->filled_bytes += made->bytes;
-    all->filled_count += made->bytes > 0;
+    all->part_builds--;
+    all->backfilled_bytes += made->bytes;
+    all->backfilled_count += made->bytes > 0;
     if (status != 0) {
         char chunk[CHUNK_ID_TEXT_SIZE];
         chunk_id_format(id, chunk);
@@ -220,8 +221,8 @@ static void on_made(void *arg, int status, const struct made *made)
     if (status == -ERR_LOST_CHUNK ||
         (status == 0 ? made->has_lost : map_get_bytes(&p->hopeless, id_key(id)) != NULL))
         (void)map_put_bytes(&f->hopeless, id_key(id), f);
-    maker_destroy(p->maker);
-    p->maker = NULL;
+    part_build_destroy(p->part_build);
+    p->part_build = NULL;
     pass_on(f);
 }
 
@@ -237,28 +238,28 @@ static bool may_keep_losses(const struct chunkserver *cs, const struct shard *s,
     return !is_any_away || shard_cold_in_sync(s, layout) >= layout_needed(layout);
 }
 
-static void make_next(struct fill *f, const struct shard *s)
+static void make_next(struct backfill *f, const struct shard *s)
 {
     struct pass *p = f->pass;
     const struct rec_cold_chunk *row = &p->rows[p->row_next];
-    p->waits_for_maker = f->cs->parts->makers == MAKERS_MAX;
-    if (p->waits_for_maker)
+    p->waits_for_part_build = f->cs->parts->part_builds == PART_BUILDS_MAX;
+    if (p->waits_for_part_build)
         return;
-    f->cs->parts->makers++;
-    p->maker = maker_create(
+    f->cs->parts->part_builds++;
+    p->part_build = part_build_create(
         f->cs,
-        &(struct maker_order){.id = row->id,
-                              .cold = row->cold,
-                              .part = stripe_part_at(&row->id, f->layout, p->slot),
-                              .compresses = row->compresses != 0,
-                              .keeps_losses = map_get_bytes(&p->hopeless, id_key(&row->id)) &&
-                                              may_keep_losses(f->cs, s, f->layout),
-                              .bucket = &f->cs->parts->bucket,
-                              .done = on_made,
-                              .arg = f});
+        &(struct part_build_order){.id = row->id,
+                                   .cold = row->cold,
+                                   .part = stripe_part_at(&row->id, f->layout, p->slot),
+                                   .compresses = row->compresses != 0,
+                                   .keeps_losses = map_get_bytes(&p->hopeless, id_key(&row->id)) &&
+                                                   may_keep_losses(f->cs, s, f->layout),
+                                   .bucket = &f->cs->parts->bucket,
+                                   .done = on_made,
+                                   .arg = f});
 }
 
-static void pass_on(struct fill *f)
+static void pass_on(struct backfill *f)
 {
     struct pass *p = f->pass;
     const struct shard *s = own_shard(f->cs, f->layout, f->shard);
@@ -273,10 +274,10 @@ static void pass_on(struct fill *f)
         pass_end(f, p->has_failed);
 }
 
-static void pass_start(struct fill *f, const struct shard *s)
+static void pass_start(struct backfill *f, const struct shard *s)
 {
     f->pass = xmalloc(sizeof *f->pass);
-    *f->pass = (struct pass){.fill = f,
+    *f->pass = (struct pass){.backfill = f,
                              .epoch = s->epoch,
                              .slot = (unsigned)shard_cold_slot(s, f->layout, f->cs->target),
                              .doubts = f->doubts,
@@ -288,26 +289,26 @@ static void pass_start(struct fill *f, const struct shard *s)
     ask_rows(f);
 }
 
-/* ---- all fills ---- */
+/* ---- all backfills ---- */
 
-static void fill_free(struct fill *f)
+static void backfill_free(struct backfill *f)
 {
     if (f->pass)
         pass_free(f);
-    (void)map_remove(&f->cs->parts->fills, key_of(f->layout, f->shard));
+    (void)map_remove(&f->cs->parts->backfills, key_of(f->layout, f->shard));
     map_release(&f->doubts);
     map_release(&f->hopeless);
     free(f);
 }
 
-static void report(struct fill *f)
+static void report(struct backfill *f)
 {
     struct chunkserver *cs = f->cs;
     struct store_size size = store_shard_size(cs->store, f->layout, f->shard);
     f->report_ms = loop_now_ms() + REPORT_EVERY_MS;
     report_send(cs, &(struct rec_shard_report){.layout = f->layout,
                                                .shard = f->shard,
-                                               .epoch = f->filled_epoch,
+                                               .epoch = f->backfilled_epoch,
                                                .target = cs->target,
                                                .kind = REPORT_SYNCED,
                                                .reporter = cs->target,
@@ -315,19 +316,19 @@ static void report(struct fill *f)
                                                .bytes = size.bytes});
 }
 
-/* A fill is kept until its pause is over, so that readers of a lost block start few passes. */
-static void fill_tick(struct fill *f, uint64_t now_ms)
+/* A backfill is kept until its pause is over, so that readers of a lost block start few passes. */
+static void backfill_tick(struct backfill *f, uint64_t now_ms)
 {
     const struct shard *s = own_shard(f->cs, f->layout, f->shard);
     bool is_new = is_syncing(f->cs, s, f->layout);
     if (f->pass) {
-        if (f->pass->maker)
-            maker_resume(f->pass->maker);
-        else if (f->pass->waits_for_maker)
+        if (f->pass->part_build)
+            part_build_resume(f->pass->part_build);
+        else if (f->pass->waits_for_part_build)
             pass_on(f);
     } else if (!s || (!is_new && !f->is_due && now_ms >= f->due_ms + PAUSE_MAX_MS)) {
-        fill_free(f);
-    } else if (is_new && f->filled_epoch == s->epoch) {
+        backfill_free(f);
+    } else if (is_new && f->backfilled_epoch == s->epoch) {
         if (now_ms >= f->report_ms)
             report(f);
     } else if ((f->is_due ? now_ms >= f->due_ms : is_new) && f->cs->parts->passes < PASSES_MAX) {
@@ -345,60 +346,60 @@ static void follow_table(struct chunkserver *cs)
             if (s->changed_version <= cs->parts->table_version || !own_shard(cs, layout, n))
                 continue;
             if (is_syncing(cs, s, layout))
-                fill_get(cs, layout, n)->due_ms = 0;
+                backfill_get(cs, layout, n)->due_ms = 0;
             else if (store_shard_size(cs->store, layout, n).lost > 0)
-                fill_get(cs, layout, n)->is_due = true;
+                backfill_get(cs, layout, n)->is_due = true;
         }
     cs->parts->table_version = cs->table.version;
 }
 
-void fills_tick(struct chunkserver *cs)
+void backfills_tick(struct chunkserver *cs)
 {
     if (cs->life != LIFE_SERVING || !target_has_lease(cs))
         return;
     if (cs->parts->table_version != cs->table.version)
         follow_table(cs);
-    if (cs->parts->fills.count == 0)
+    if (cs->parts->backfills.count == 0)
         return;
     uint64_t now_ms = loop_now_ms();
     bucket_refill(&cs->parts->bucket, (int64_t)now_ms);
-    MAP_EACH(e, &cs->parts->fills)
-        fill_tick(e->value, now_ms);
+    MAP_EACH(e, &cs->parts->backfills)
+        backfill_tick(e->value, now_ms);
 }
 
-void fills_set_rate(struct chunkserver *cs, uint64_t rate)
+void backfills_set_rate(struct chunkserver *cs, uint64_t rate)
 {
     if (rate != cs->parts->bucket.rate)
         bucket_set(&cs->parts->bucket, rate, (int64_t)loop_now_ms());
 }
 
-void fills_tell(struct chunkserver *cs, uint8_t layout, const struct chunk_id *part,
-                enum part_need need)
+void backfills_tell(struct chunkserver *cs, uint8_t layout, const struct chunk_id *part,
+                    enum part_need need)
 {
     struct chunk_id id = part_chunk(part);
     if (need == PART_FINE || cs->table.shard_count == 0 ||
         !own_shard(cs, layout, cold_shard_number(cs, &id)))
         return;
-    struct fill *f = fill_get(cs, layout, cold_shard_number(cs, &id));
+    struct backfill *f = backfill_get(cs, layout, cold_shard_number(cs, &id));
     f->is_due = true;
     if (need == PART_DOUBTED && f->doubts.count < DOUBTS_MAX)
         (void)map_put_bytes(&f->doubts, id_key(&id), f);
 }
 
 /* E8: any part of a stray may help. So the strays are needed while anything is lost or doubted. */
-int fills_judge_offer(struct chunkserver *cs, const struct msg_stray_offer *m, bool has_missed,
-                      bool *ret_is_needed)
+int backfills_judge_offer(struct chunkserver *cs, const struct msg_stray_offer *m, bool has_missed,
+                          bool *ret_is_needed)
 {
     if (has_missed)
-        fill_get(cs, m->layout, m->shard)->is_due = true;
+        backfill_get(cs, m->layout, m->shard)->is_due = true;
     const struct shard *s = own_shard(cs, m->layout, m->shard);
-    const struct fill *f = map_get(&cs->parts->fills, key_of(m->layout, m->shard));
+    const struct backfill *f = map_get(&cs->parts->backfills, key_of(m->layout, m->shard));
     bool has_lost = store_shard_size(cs->store, m->layout, m->shard).lost > 0;
     if (!s || !shard_has_in_sync(s, m->layout, cs->target) ||
         (!has_lost && f && (f->pass || f->is_due)))
         return -ERR_NOT_SYNCED;
     if (has_lost && m->repairs)
-        fill_get(cs, m->layout, m->shard)->is_due = true;
+        backfill_get(cs, m->layout, m->shard)->is_due = true;
     *ret_is_needed = has_lost;
     return 0;
 }
@@ -411,9 +412,9 @@ void parts_create(struct chunkserver *cs)
 
 void parts_destroy(struct chunkserver *cs)
 {
-    MAP_EACH(e, &cs->parts->fills)
-        fill_free(e->value);
-    map_release(&cs->parts->fills);
+    MAP_EACH(e, &cs->parts->backfills)
+        backfill_free(e->value);
+    map_release(&cs->parts->backfills);
     map_release(&cs->parts->making);
     free(cs->parts);
 }
