@@ -19,7 +19,7 @@
 #include "client/core/clock.h"
 #include "client/file/file.h"
 #include "client/ops/ops.h"
-#include "client/ops/take.h"
+#include "client/ops/dir_deleg.h"
 #include "client/session.h"
 
 #include "common/base/banned.h"
@@ -150,7 +150,7 @@ static struct client *make(struct loop *loop, const struct client_options *optio
     credits_init(c);
     open_ahead_init(c);
     queue_init(c);
-    takes_init(c);
+    dir_delegs_init(c);
     list_init(&c->puts.waiting);
     list_init(&c->puts.running);
     table_init(c);
@@ -269,7 +269,7 @@ static void destroy(struct client *c)
     while (!meta_calls_cancel_all(c))
         ;
     client_changes_cancel(c);
-    takes_release(c);
+    dir_delegs_release(c);
     client_locks_cancel(c);
     open_ahead_release(c);
     files_each(c, release_file, NULL);

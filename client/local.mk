@@ -70,7 +70,7 @@ noinst_LIBRARIES += %D%/libclient.a
     %D%/ops/rename.c \
     %D%/ops/replicas.c \
     %D%/ops/setattr.c \
-    %D%/ops/take.c %D%/ops/take.h \
+    %D%/ops/dir_deleg.c %D%/ops/dir_deleg.h \
     %D%/ops/trash.c \
     %D%/ops/write_behind.c %D%/ops/write_behind.h \
     %D%/ops/write_behind_attr.c %D%/ops/write_behind_private.h \

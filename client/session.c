@@ -279,18 +279,18 @@ static uint64_t pause_ms(struct client *c, bool is_answered)
  * one. With write delegations or other private inodes, it loses it to a snapshot (F11). */
 static void return_idle(struct client *c)
 {
-    enum { TAKEN_IDLE_MS = 2000, IDLE_MS = 60000, LOOK_MS = 5000 };
+    enum { DIR_DELEG_IDLE_MS = 2000, IDLE_MS = 60000, LOOK_MS = 5000 };
     struct client_session *s = &c->session;
     uint64_t now_ms = loop_now_ms(), changes = c->queue.added + c->behind.next;
     bool has_snapshots = c->pause.snapshot_epoch != 0,
-         has_taken = c->takes.asked_from == c->behind.from;
+         has_dir_deleg = c->dir_delegs.asked_from == c->behind.from;
     if (s->is_leaving)
         return;
     if (changes != s->changes_seen)
         s->changed_ms = now_ms;
     s->changes_seen = changes;
-    if (c->behind.from != c->behind.next && (has_taken || has_snapshots) &&
-        now_ms >= s->changed_ms + (has_taken ? TAKEN_IDLE_MS : IDLE_MS))
+    if (c->behind.from != c->behind.next && (has_dir_deleg || has_snapshots) &&
+        now_ms >= s->changed_ms + (has_dir_deleg ? DIR_DELEG_IDLE_MS : IDLE_MS))
         write_behind_recalled(c);
     if (!has_snapshots || now_ms < s->idle_look_ms)
         return;

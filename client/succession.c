@@ -100,7 +100,7 @@ static void continue_session(struct client *c, const struct ledger_record *recor
                                              .end = kept.private_end,
                                              .generation = (uint32_t)kept.generation,
                                              .is_unleased = true};
-    c->takes.asked_from =
+    c->dir_delegs.asked_from =
         kept.private_from; /* so it soon gives up what the predecessor has taken */
     c->newest_ns = kept.newest_ns;
     c->load.began_ms = kept.began_ms;

@@ -267,7 +267,7 @@ static bool is_told(void *arg, uint64_t *inode)
     const struct client *c = arg;
     return inode_is_made_here(c, *inode)
                ? attr_cache_is_whole_since(&c->cache, *inode, c->queue.moment)
-               : !inode_taken_changes_after(c, *inode, c->queue.answered);
+               : !dir_deleg_has_changes_after(c, *inode, c->queue.answered);
 }
 
 /* Returns how many queued changes the call must wait for; its reply includes them. A change always

@@ -61,12 +61,12 @@ bool inode_is_made_here(const struct client *c, uint64_t inode)
 bool inode_is_private(const struct client *c, uint64_t inode)
 {
     return inode_is_made_here(c, inode) ||
-           (c->takes.from == c->behind.from && map_get(&c->takes.inodes, inode));
+           (c->dir_delegs.from == c->behind.from && map_get(&c->dir_delegs.inodes, inode));
 }
 
-bool inode_taken_changes_after(const struct client *c, uint64_t inode, uint64_t count)
+bool dir_deleg_has_changes_after(const struct client *c, uint64_t inode, uint64_t count)
 {
-    return (uintptr_t)map_get(&c->takes.inodes, inode) > 1 + count;
+    return (uintptr_t)map_get(&c->dir_delegs.inodes, inode) > 1 + count;
 }
 
 struct client_file *file_find(const struct client *c, uint64_t inode)

@@ -163,14 +163,14 @@ struct client_write_behind {
     uint8_t synced_closes;  /* so many of the next files are likely to replace others (D43) */
 };
 
-/* ---- ops/take.c ---- */
-struct client_takes {
+/* ---- ops/dir_deleg.c ---- */
+struct client_dir_delegs {
     /* The taken inodes -> 1 + queue.added as of the last queued change of each, as a pointer. They
      * are private while behind.from is `from`. */
     struct map inodes;
     uint64_t from;
     uint64_t asked_from; /* behind.from at the last request: the leader may count more as taken */
-    struct map running;  /* directory -> struct take */
+    struct map running;  /* directory -> struct dir_deleg */
     struct map misses;   /* directory -> its changes that could not be queued, as a pointer */
     uint64_t counted_ms; /* since when `misses` counts */
     uint64_t missed_ms;  /* of the last such change */
@@ -264,7 +264,7 @@ struct client {
     struct client_delegs delegs;
     struct client_queue queue;
     struct client_write_behind behind;
-    struct client_takes takes;
+    struct client_dir_delegs dir_delegs;
     struct client_puts puts;
     struct client_quotas quotas;
     struct participant pause; /* file/pause_driver.c */
@@ -379,6 +379,6 @@ bool inode_is_private(const struct client *c, uint64_t inode);
 bool inode_is_made_here(const struct client *c, uint64_t inode);
 /* For an inode that is taken, or was until lately: true if a change of it follows the first `count`
  * of the queue. */
-bool inode_taken_changes_after(const struct client *c, uint64_t inode, uint64_t count);
+bool dir_deleg_has_changes_after(const struct client *c, uint64_t inode, uint64_t count);
 
 #endif

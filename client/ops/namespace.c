@@ -7,7 +7,7 @@
 #include <sys/stat.h>
 
 #include "client/file/deleg_driver.h"
-#include "client/ops/take.h"
+#include "client/ops/dir_deleg.h"
 #include "client/ops/write_behind.h"
 
 #include "client/core/clock.h"
@@ -200,7 +200,7 @@ void client_mkdir(struct client *c, const struct client_caller *who, uint64_t pa
                   struct slice name, uint32_t mode, client_attr_fn *done, void *arg)
 {
     if (refuse_name(name, done, arg) || write_behind_mkdir(c, who, parent, name, mode, done, arg) ||
-        take_first(
+        dir_deleg_first(
             c, who,
             &(struct change){MSG_meta_mkdir, parent, name, .mode = mode, .done = done, .arg = arg}))
         return;
@@ -225,9 +225,9 @@ void client_symlink(struct client *c, const struct client_caller *who, uint64_t 
         return;
     }
     if (write_behind_symlink(c, who, parent, name, link_target, done, arg) ||
-        take_first(c, who,
-                   &(struct change){MSG_meta_symlink, parent, name, .new_name = link_target,
-                                    .done = done, .arg = arg}))
+        dir_deleg_first(c, who,
+                        &(struct change){MSG_meta_symlink, parent, name, .new_name = link_target,
+                                         .done = done, .arg = arg}))
         return;
     struct meta_op *op = op_made(c, parent, name, done, arg);
     encode_meta_symlink(&op->call.body, &(struct msg_meta_symlink){.caller = meta_caller(who),
@@ -315,8 +315,8 @@ void client_unlink(struct client *c, const struct client_caller *who, uint64_t p
 {
     if (refuse_name(name, done, arg) ||
         write_behind_remove(c, who, parent, name, false, done, arg) ||
-        take_first(c, who,
-                   &(struct change){MSG_meta_unlink, parent, name, .done = done, .arg = arg}))
+        dir_deleg_first(c, who,
+                        &(struct change){MSG_meta_unlink, parent, name, .done = done, .arg = arg}))
         return;
     struct meta_op *op = op_made(c, parent, name, done, arg);
     op->finish = finish_gone;
@@ -410,10 +410,10 @@ void meta_rename(struct client *c, const struct client_caller *who, const struct
                                                 ask->new_name, done, arg)))
         return;
     if (ask->flags == 0 &&
-        take_first(c, who,
-                   &(struct change){MSG_meta_rename, ask->parent, ask->name, ask->new_parent,
-                                    ask->new_name, .if_synced = ask->if_synced, .done = done,
-                                    .arg = arg}))
+        dir_deleg_first(c, who,
+                        &(struct change){MSG_meta_rename, ask->parent, ask->name, ask->new_parent,
+                                         ask->new_name, .if_synced = ask->if_synced, .done = done,
+                                         .arg = arg}))
         return;
     struct meta_op *op = meta_op_new_named(c, finish_rename, arg, ask->name, ask->new_name);
     op->fn.attr = done;

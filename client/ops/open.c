@@ -10,7 +10,7 @@
 #include "client/file/data.h"
 #include "client/file/deleg_driver.h"
 #include "client/ops/open_ahead.h"
-#include "client/ops/take.h"
+#include "client/ops/dir_deleg.h"
 #include "client/ops/write_behind.h"
 
 #include "client/core/clock.h"
@@ -267,9 +267,9 @@ void client_create_file(struct client *c, const struct client_caller *who, uint6
         return;
     }
     if (write_behind_create(c, who, parent, name, mode, flags, done, arg) ||
-        take_first(c, who,
-                   &(struct change){MSG_meta_create, parent, name, .mode = mode, .flags = flags,
-                                    .opened = done, .arg = arg}))
+        dir_deleg_first(c, who,
+                        &(struct change){MSG_meta_create, parent, name, .mode = mode,
+                                         .flags = flags, .opened = done, .arg = arg}))
         return;
     struct opening *o = opening_new(c, who, flags, done, arg);
     bool is_nameless = flags & OPEN_NAMELESS;

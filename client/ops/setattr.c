@@ -4,7 +4,7 @@
 
 #include <stdlib.h>
 
-#include "client/ops/take.h"
+#include "client/ops/dir_deleg.h"
 #include "client/ops/write_behind.h"
 
 #include "client/core/clock.h"
@@ -99,9 +99,9 @@ void client_setattr(struct client *c, const struct client_caller *who, uint64_t 
     }
     if (write_behind_setattr(c, who, inode, set, done, arg))
         return;
-    if (!f && take_first(c, who,
-                         &(struct change){MSG_meta_setattr, .inode = inode, .set = *set,
-                                          .done = done, .arg = arg}))
+    if (!f && dir_deleg_first(c, who,
+                              &(struct change){MSG_meta_setattr, .inode = inode, .set = *set,
+                                               .done = done, .arg = arg}))
         return;
     if (f && f->dirty && (set->valid & (SETATTR_MTIME | SETATTR_MTIME_NOW)) != 0) {
         /* A later commit would put the time of the last write over the one asked for. */

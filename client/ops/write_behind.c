@@ -77,7 +77,7 @@ uint64_t write_behind_number(struct client *c, uint64_t parent)
 }
 
 /* A recall ends all that is private by raising `from` to `next`. So they must differ. */
-bool write_behind_prepare_take(struct client *c)
+bool write_behind_prepare_dir_deleg(struct client *c)
 {
     struct client_write_behind *behind = &c->behind;
     if (!queue_may_add(c) || write_behind_say_from(c) != behind->from ||
@@ -125,8 +125,8 @@ static uint64_t file_of(const struct wire_attr *attr)
 /* L58: a query about a taken inode waits for the change that is queued next. */
 static void note_change(struct client *c, uint64_t inode)
 {
-    if (map_get(&c->takes.inodes, inode))
-        (void)map_put(&c->takes.inodes, inode, (void *)(uintptr_t)(1 + c->queue.added + 1));
+    if (map_get(&c->dir_delegs.inodes, inode))
+        (void)map_put(&c->dir_delegs.inodes, inode, (void *)(uintptr_t)(1 + c->queue.added + 1));
 }
 
 void write_behind_know(struct client *c, const struct wire_attr *attr)
@@ -464,5 +464,5 @@ bool write_behind_is_newer(const struct meta_op *op, uint64_t inode)
     bool was_private = number >= op->private_from && number < op->private_next;
     bool has_changed = op->call.after != op->c->queue.added; /* queued since the request */
     return ((was_private || inode_is_made_here(op->c, inode)) && has_changed) ||
-           inode_taken_changes_after(op->c, inode, op->call.after);
+           dir_deleg_has_changes_after(op->c, inode, op->call.after);
 }

@@ -11,7 +11,7 @@
  * leader chooses. */
 uint64_t write_behind_number(struct client *c, uint64_t parent);
 /* True if the mount may take inodes now, under behind.from. */
-bool write_behind_prepare_take(struct client *c);
+bool write_behind_prepare_dir_deleg(struct client *c);
 /* True if write-behind could change the entries of this directory, were it private. */
 bool write_behind_suits(struct client *c, const struct client_caller *who, uint64_t dir);
 /* True if this client may have changed the inode since the op's request. The cache is then newer

@@ -435,10 +435,10 @@ _Static_assert(FILE_CHUNKS_MAX == 1 << PART_SHIFT, "no chunk of a file may have 
 
 /* Limits for one log entry, so that it does not delay the others. */
 enum {
-    MANY_MAX = 128,        /* changes in one meta_many */
-    TAKE_MAX = 4096,       /* inodes in one meta_take */
-    TAKEN_MAX = 16384,     /* inodes that a session has taken */
-    READ_TIMES_MAX = 1024, /* files in one meta_read_times */
+    MANY_MAX = 128,              /* changes in one meta_many */
+    DIR_DELEG_INODES_MAX = 4096, /* inodes in one meta_dir_deleg */
+    DIR_DELEG_HELD_MAX = 16384,  /* inodes that a session has taken */
+    READ_TIMES_MAX = 1024,       /* files in one meta_read_times */
 };
 
 enum {

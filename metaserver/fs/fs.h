@@ -273,15 +273,15 @@ int fs_next_client(struct fs_view *view, const struct uuid *after, struct fs_cli
 uint64_t fs_block_of(struct fs_view *view, uint64_t session);
 /* True if the session has not used this number of its block, and still may. */
 bool fs_number_may_come(struct fs_view *view, uint64_t session, uint64_t inode);
-/* True if a meta_take of this directory may name the inode: the directory, or a file in it. */
-bool fs_may_take(struct fs_view *view, uint64_t dir, uint64_t inode);
+/* True if a meta_dir_deleg of this directory may name the inode: the directory, or a file in it. */
+bool fs_may_delegate(struct fs_view *view, uint64_t dir, uint64_t inode);
 /* An inode that a session has taken. It may have given it up since, which is not logged. */
-struct fs_taken {
+struct fs_dir_deleg {
     uint64_t session, inode;
-    uint64_t private_from, index; /* of the meta_take */
+    uint64_t private_from, index; /* of the meta_dir_deleg */
 };
 /* Advances `*taken` to the next one; begin with all zero. -ERR_NO_ENTRY at the end. */
-int fs_next_taken(struct fs_view *view, struct fs_taken *taken);
+int fs_next_dir_deleg(struct fs_view *view, struct fs_dir_deleg *taken);
 /* The first orphan hold of `session` with inode > after; -ERR_NO_ENTRY. */
 int fs_next_hold(struct fs_view *view, uint64_t session, uint64_t after, uint64_t *ret_inode);
 

@@ -88,8 +88,8 @@ struct leases_change *leases_next_ready(struct leases *l); /* NULL = none */
 
 /* Records that a request waits because the inode is private to another session. */
 void leases_wanted(struct leases *l, uint64_t inode, uint64_t now_ms);
-/* True if the session must not take the inode (meta_take): a change of another session has begun
- * (L55), or it was wanted lately. May be true without a reason, but rarely. */
+/* True if the session must not take the inode (meta_dir_deleg): a change of another session has
+ * begun (L55), or it was wanted lately. May be true without a reason, but rarely. */
 bool leases_is_contended(const struct leases *l, uint64_t session, uint64_t inode, uint64_t now_ms);
 
 /* ---- granting ---- */

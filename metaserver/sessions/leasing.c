@@ -84,7 +84,7 @@ static uint64_t changer_of(struct metaserver *m, const struct leasing_change *c)
     const struct rpc_request *request = c->request;
     if (!request || c->touches.bypasses_caches)
         return 0;
-    return fs_has_caller(request->code) || request->code == MSG_meta_take
+    return fs_has_caller(request->code) || request->code == MSG_meta_dir_deleg
                ? session_of(request)
                : leases_session_at(m->sessions->leases, request->remote->connection);
 }

@@ -24,7 +24,8 @@ struct waiter {
     struct rpc_request *request; /* a query, or NULL */
     meta_request_fn *ask;
     struct leasing_change *change;
-    struct bytes takers; /* or it waits for these: a session and its `taken_from`, as u64 each */
+    struct bytes
+        holders; /* or it waits for these: a session and its `dir_deleg_from`, as u64 each */
 };
 
 uint64_t private_session(const struct metaserver *m, uint64_t inode)
@@ -44,24 +45,24 @@ bool private_is_of(const struct metaserver *m, uint64_t session, uint64_t inode)
 /* A session that has taken an inode has it later than the one that made it. */
 uint64_t private_owner(const struct metaserver *m, uint64_t inode)
 {
-    uint64_t taker = (uintptr_t)map_get(&m->sessions->taken, inode);
+    uint64_t holder = (uintptr_t)map_get(&m->sessions->taken, inode);
     uint64_t maker = private_session(m, inode);
-    return taker != 0 ? taker : private_is_of(m, maker, inode) ? maker : 0;
+    return holder != 0 ? holder : private_is_of(m, maker, inode) ? maker : 0;
 }
 
-static void add_taken(struct metaserver *m, uint64_t session, uint64_t from, uint64_t inode,
-                      bool may_be_dir)
+static void add_dir_deleg(struct metaserver *m, uint64_t session, uint64_t from, uint64_t inode,
+                          bool may_be_dir)
 {
     struct private_block *p = sessions_private(m, session);
-    p->taken_from = from;
+    p->dir_deleg_from = from;
     if (map_put(&m->sessions->taken, inode, session_as_arg(session)) == session_as_arg(session))
         return;
     put_u64(&p->taken, inode);
     if (may_be_dir)
-        put_u64(&p->taken_dirs, inode);
+        put_u64(&p->dir_deleg_dirs, inode);
 }
 
-static void drop_taken(struct metaserver *m, uint64_t session, struct private_block *p)
+static void drop_dir_deleg(struct metaserver *m, uint64_t session, struct private_block *p)
 {
     for (size_t at = 0; at < p->taken.size; at += sizeof(uint64_t)) {
         uint64_t inode = load_u64(p->taken.data + at);
@@ -69,7 +70,7 @@ static void drop_taken(struct metaserver *m, uint64_t session, struct private_bl
             (void)map_remove(&m->sessions->taken, inode);
     }
     bytes_release(&p->taken);
-    bytes_release(&p->taken_dirs);
+    bytes_release(&p->dir_deleg_dirs);
 }
 
 /* L57: of several sessions that have taken an inode, only the last may still have it. */
@@ -77,13 +78,13 @@ void private_start(struct metaserver *m)
 {
     struct map newest; /* inode -> log index, as a pointer */
     map_init(&newest, m->identity.instance);
-    for (struct fs_taken row = {0}; fs_next_taken(meta_view(m), &row) == 0;) {
+    for (struct fs_dir_deleg row = {0}; fs_next_dir_deleg(meta_view(m), &row) == 0;) {
         const struct private_block *p = sessions_private(m, row.session);
         if (!p || block_of_inode(row.private_from) != p->block ||
             row.index < (uintptr_t)map_get(&newest, row.inode))
             continue;
         (void)map_put(&newest, row.inode, (void *)(uintptr_t)row.index);
-        add_taken(m, row.session, row.private_from, row.inode, true);
+        add_dir_deleg(m, row.session, row.private_from, row.inode, true);
     }
     map_release(&newest);
 }
@@ -115,7 +116,7 @@ void private_ended(struct metaserver *m, uint64_t session, struct private_block 
 {
     if (p->block == 0)
         return;
-    drop_taken(m, session, p);
+    drop_dir_deleg(m, session, p);
     (void)map_remove(&m->sessions->privates, p->block);
     go_on(m);
 }
@@ -128,8 +129,8 @@ bool private_on_alive(struct metaserver *m, uint64_t session, uint64_t from)
     if (from > p->from && block_of_inode(from - 1) == p->block && !changes_has_batch(m, session)) {
         p->from = from;
         p->is_asked = false;
-        if (from > p->taken_from)
-            drop_taken(m, session, p);
+        if (from > p->dir_deleg_from)
+            drop_dir_deleg(m, session, p);
         go_on(m);
     }
     return p->is_asked && loop_now_ms() < p->asked_ms + PAUSE_MS;
@@ -258,24 +259,24 @@ bool private_holds_up_change(struct metaserver *m, struct leasing_change *c)
            wait(m, c->change.session, c->found, LEASES_NAMES, as);
 }
 
-static bool has_taken_below(struct metaserver *m, const struct private_block *p, uint64_t dir,
-                            uint64_t *reads)
+static bool has_dir_deleg_below(struct metaserver *m, const struct private_block *p, uint64_t dir,
+                                uint64_t *reads)
 {
-    for (size_t at = 0; at < p->taken_dirs.size; at += sizeof(uint64_t))
+    for (size_t at = 0; at < p->dir_deleg_dirs.size; at += sizeof(uint64_t))
         if (*reads >= BELOW_READS_MAX ||
-            fs_counts_below(meta_view(m), load_u64(p->taken_dirs.data + at), dir, reads))
+            fs_counts_below(meta_view(m), load_u64(p->dir_deleg_dirs.data + at), dir, reads))
             return true;
     return false;
 }
 
 /* Recalls those that still have what they had taken. */
-static bool awaits_takers(struct metaserver *m, struct slice takers)
+static bool awaits_holders(struct metaserver *m, struct slice holders)
 {
-    struct wire_in in = wire_in_of(takers);
+    struct wire_in in = wire_in_of(holders);
     bool waits = false;
     for (uint64_t session, from; get_u64(&in, &session) && get_u64(&in, &from);) {
         const struct private_block *p = sessions_private(m, session);
-        if (!p || p->taken.size == 0 || p->taken_from != from)
+        if (!p || p->taken.size == 0 || p->dir_deleg_from != from)
             continue;
         private_recall(m, session);
         waits = true;
@@ -291,12 +292,12 @@ void private_recall_below(struct metaserver *m, struct rpc_request *take_request
     uint64_t reads = 0;
     MAP_EACH(e, &m->sessions->by_id) {
         const struct private_block *p = sessions_private(m, e->key);
-        if (!has_taken_below(m, p, dir, &reads))
+        if (!has_dir_deleg_below(m, p, dir, &reads))
             continue;
-        put_u64(&as.takers, e->key);
-        put_u64(&as.takers, p->taken_from);
+        put_u64(&as.holders, e->key);
+        put_u64(&as.holders, p->dir_deleg_from);
     }
-    if (!awaits_takers(m, bytes_slice(&as.takers))) {
+    if (!awaits_holders(m, bytes_slice(&as.holders))) {
         then(m, take_request);
         return;
     }
@@ -309,10 +310,10 @@ void private_go_on(struct metaserver *m)
 {
     LIST_EACH_OF(struct waiter, w, &m->sessions->private_waiters, node) {
         if ((loop_now_ms() < w->until_ms && private_owner(m, w->inode) != 0) ||
-            awaits_takers(m, bytes_slice(&w->takers)))
+            awaits_holders(m, bytes_slice(&w->holders)))
             continue;
         list_remove(&w->node);
-        bytes_release(&w->takers);
+        bytes_release(&w->holders);
         if (w->request)
             w->ask(m, w->request);
         else
@@ -373,18 +374,19 @@ void private_on_batch(struct metaserver *m, struct rpc_request *take_request)
 /* ---- taking ---- */
 
 /* L55, L56: a batch recalls no lease, and keeps no removed file for another client. */
-static bool may_take(struct metaserver *m, uint64_t session, uint64_t dir, uint64_t inode)
+static bool may_delegate(struct metaserver *m, uint64_t session, uint64_t dir, uint64_t inode)
 {
     return !is_of_another(m, session, inode) &&
            !leases_is_contended(m->sessions->leases, session, inode, loop_now_ms()) &&
            (inode == dir || sessions_is_alone_with(m, session, inode)) &&
-           fs_may_take(meta_view(m), dir, inode);
+           fs_may_delegate(meta_view(m), dir, inode);
 }
 
 /* The inodes are private from now on, before the leases of others are recalled. So no other client
  * can begin to use one. The request loses those that it may not take. False: its directory is one
  * of them. */
-static bool take_inodes(struct metaserver *m, struct rpc_request *request, struct msg_meta_take ask)
+static bool delegate_inodes(struct metaserver *m, struct rpc_request *request,
+                            struct msg_meta_dir_deleg ask)
 {
     struct rec_inode_ref ref;
     struct bytes kept = {0};
@@ -393,8 +395,8 @@ static bool take_inodes(struct metaserver *m, struct rpc_request *request, struc
     struct slice at = ask.inodes.raw;
     for (const uint8_t *from = at.data; rec_inode_ref_next(&at, &ref); from = at.data) {
         dir = count == 0 ? ref.inode : dir;
-        if (may_take(m, ask.session, dir, ref.inode)) {
-            add_taken(m, ask.session, ask.private_from, ref.inode, count++ == 0);
+        if (may_delegate(m, ask.session, dir, ref.inode)) {
+            add_dir_deleg(m, ask.session, ask.private_from, ref.inode, count++ == 0);
             bytes_append(&kept, from, (size_t)(at.data - from));
         } else if (count == 0) {
             break;
@@ -406,17 +408,17 @@ static bool take_inodes(struct metaserver *m, struct rpc_request *request, struc
 }
 
 /* L57: the session may have given the inodes up during the recall, and another may have them. */
-static int check_take(struct metaserver *m, const struct rpc_request *request, uint64_t *ret_pinned,
-                      struct err_text *why)
+static int check_dir_deleg(struct metaserver *m, const struct rpc_request *request,
+                           uint64_t *ret_pinned, struct err_text *why)
 {
-    struct msg_meta_take ask;
+    struct msg_meta_dir_deleg ask;
     (void)ret_pinned, (void)why;
-    int status = decode_meta_take(request->body, &ask);
+    int status = decode_meta_dir_deleg(request->body, &ask);
     return status == 0 && private_from(m, ask.session) != ask.private_from ? -ERR_REFUSED : status;
 }
 
 static bool may_ask(struct metaserver *m, const struct rpc_request *request,
-                    const struct msg_meta_take *ask)
+                    const struct msg_meta_dir_deleg *ask)
 {
     const struct session_state *s = session_find(m, ask->session);
     if (!s || (s->rights & CLIENT_AS) || fs_level(m->fs) < LEVEL_YOUNG ||
@@ -425,18 +427,18 @@ static bool may_ask(struct metaserver *m, const struct rpc_request *request,
     (void)private_on_alive(m, s->id, ask->private_from);
     const struct private_block *p = &s->privates;
     return p->from != 0 && p->from == ask->private_from && block_of_inode(p->from) == p->block &&
-           ask->inodes.count <= TAKE_MAX &&
-           p->taken.size / sizeof(uint64_t) + ask->inodes.count <= TAKEN_MAX;
+           ask->inodes.count <= DIR_DELEG_INODES_MAX &&
+           p->taken.size / sizeof(uint64_t) + ask->inodes.count <= DIR_DELEG_HELD_MAX;
 }
 
-void private_on_take(struct metaserver *m, struct rpc_request *take_request)
+void private_on_dir_deleg(struct metaserver *m, struct rpc_request *take_request)
 {
-    static const struct change_steps steps = {.check = check_take};
-    struct msg_meta_take ask;
-    int status = decode_meta_take(take_request->body, &ask);
+    static const struct change_steps steps = {.check = check_dir_deleg};
+    struct msg_meta_dir_deleg ask;
+    int status = decode_meta_dir_deleg(take_request->body, &ask);
     if (status == 0 && ask.inodes.count == 0)
         status = -ERR_INVALID;
-    if (status == 0 && !(may_ask(m, take_request, &ask) && take_inodes(m, take_request, ask)))
+    if (status == 0 && !(may_ask(m, take_request, &ask) && delegate_inodes(m, take_request, ask)))
         status = -ERR_REFUSED;
     if (status != 0)
         rpc_reply_error(take_request, status, NULL, NULL);
@@ -463,14 +465,14 @@ void private_stop(struct metaserver *m, struct sessions *ended)
     MAP_EACH(e, &ended->by_id) {
         struct session_state *s = e->value;
         bytes_release(&s->privates.taken);
-        bytes_release(&s->privates.taken_dirs);
+        bytes_release(&s->privates.dir_deleg_dirs);
     }
     while (!list_empty(&ended->private_waiters)) {
         struct waiter *w = CONTAINER_OF(ended->private_waiters.next, struct waiter, node);
         list_remove(&w->node);
         if (w->request)
             meta_refuse(m, w->request);
-        bytes_release(&w->takers);
+        bytes_release(&w->holders);
         free(w);
     }
 }

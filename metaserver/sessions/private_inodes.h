@@ -19,8 +19,8 @@ struct private_block {
     uint64_t hurried_ms; /* the last recall for a number without an inode */
     bool is_asked;       /* recalled, and `from` has not advanced since */
     struct bytes taken;  /* inodes, as u64 each. They are private until `from` passes: */
-    uint64_t taken_from;
-    struct bytes taken_dirs; /* those of them that may be directories */
+    uint64_t dir_deleg_from;
+    struct bytes dir_deleg_dirs; /* those of them that may be directories */
 };
 
 /* Gives the session this block in place of its previous one. `from`: see struct private_block. */
@@ -64,8 +64,8 @@ void private_recall_below(struct metaserver *m, struct rpc_request *take_request
 
 /* Handles meta_many. */
 void private_on_batch(struct metaserver *m, struct rpc_request *take_request);
-/* Handles meta_take. */
-void private_on_take(struct metaserver *m, struct rpc_request *take_request);
+/* Handles meta_dir_deleg. */
+void private_on_dir_deleg(struct metaserver *m, struct rpc_request *take_request);
 /* Handles meta_put. A session that puts gives up all its private inodes. */
 void private_on_put(struct metaserver *m, struct rpc_request *take_request);
 void private_go_on(struct metaserver *m); /* See sessions_go_on */

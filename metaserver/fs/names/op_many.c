@@ -101,7 +101,7 @@ enum { TAKEN_SIZE = 16 };
 
 /* No root: each path of a client begins there. No deep directory: a batch does not check the depth
  * (S35). No file with another name: a create that opens it by that name would not wait (L56). */
-bool fs_may_take(struct fs_view *v, uint64_t dir, uint64_t inode)
+bool fs_may_delegate(struct fs_view *v, uint64_t dir, uint64_t inode)
 {
     struct inode i;
     uint64_t depth = 0;
@@ -113,15 +113,15 @@ bool fs_may_take(struct fs_view *v, uint64_t dir, uint64_t inode)
            fs_counts_below(v, dir, ROOT_INODE, &depth) && depth < FS_DEPTH_MAX / 2;
 }
 
-int fs_next_taken(struct fs_view *v, struct fs_taken *taken)
+int fs_next_dir_deleg(struct fs_view *v, struct fs_dir_deleg *taken)
 {
     struct slice key, value;
     int status = row_seek(v, key_of_pair('8', taken->session, taken->inode + 1), 1, &key, &value);
     if (status == 0 && value.size != TAKEN_SIZE)
         status = -ERR_CORRUPT;
     if (status == 0)
-        *taken = (struct fs_taken){key_u64(key, 1), key_u64(key, 9), load_u64(value.data),
-                                   load_u64(value.data + 8)};
+        *taken = (struct fs_dir_deleg){key_u64(key, 1), key_u64(key, 9), load_u64(value.data),
+                                       load_u64(value.data + 8)};
     return status;
 }
 
@@ -131,25 +131,27 @@ void taken_drop(struct op *o, uint64_t session, uint64_t inode)
 }
 
 /* The rows tell a new leader what may be private (L57). All rows of a session have one
- * `private_from`, so those of an older one go first. The leader keeps them below TAKEN_MAX. */
-int op_meta_take(struct op *o, const struct msg_meta_take *m)
+ * `private_from`, so those of an older one go first. The leader keeps them below
+ * DIR_DELEG_HELD_MAX. */
+int op_meta_dir_deleg(struct op *o, const struct msg_meta_dir_deleg *m)
 {
-    struct fs_taken old = {.session = m->session};
+    struct fs_dir_deleg old = {.session = m->session};
     struct rec_inode_ref ref;
     uint8_t row[TAKEN_SIZE];
     if (!session_exists(o->view, m->session))
         return -ERR_NO_SESSION;
     if (o->check_only)
         return 0;
-    while (fs_next_taken(o->view, &old) == 0 && old.session == m->session &&
+    while (fs_next_dir_deleg(o->view, &old) == 0 && old.session == m->session &&
            old.private_from != m->private_from)
         taken_drop(o, old.session, old.inode);
     store_u64(row, m->private_from);
     store_u64(row + 8, o->index);
     for (struct slice at = m->inodes.raw; rec_inode_ref_next(&at, &ref);)
         row_put(o->fs, key_of_pair('8', m->session, ref.inode), slice_of(row, sizeof row));
-    struct msg_meta_take_r reply = {.inodes = {.count = m->inodes.count, .raw = m->inodes.raw}};
-    encode_meta_take_r(o->reply, &reply);
+    struct msg_meta_dir_deleg_r reply = {
+        .inodes = {.count = m->inodes.count, .raw = m->inodes.raw}};
+    encode_meta_dir_deleg_r(o->reply, &reply);
     return 0;
 }
 

@@ -1,5 +1,5 @@
 #!/bin/bash
-# Write-behind in directories that exist (docs/internals/coherence.md, "Taking"), with real programs.
+# Write-behind in directories that exist (docs/internals/coherence.md, "Directory delegations"), with real programs.
 . "$(dirname "$0")/../../lib/integration.sh"
 begin t0189-old-trees
 second=$work/second

@@ -399,8 +399,8 @@ static void see_command(const struct fs_command *command, const struct fs_result
         return;
     if (command->code == MSG_cold_commit)
         count(EVENT_chunk_cooled);
-    if (command->code == MSG_meta_take)
-        count(EVENT_take);
+    if (command->code == MSG_meta_dir_deleg)
+        count(EVENT_dir_deleg);
     if (command->code == MSG_copies_end && decode_copies_end(command->body, &end) == 0) {
         (void)map_put(&moved_files, end.inode, (void *)(uintptr_t)world_now_us());
         count(EVENT_file_moved);

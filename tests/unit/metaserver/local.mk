@@ -34,7 +34,7 @@ EXTRA_PROGRAMS += %D%/test-metaserver.img
     %D%/test_daemon_moves.c \
     %D%/test_daemon_private.c \
     %D%/daemon_mounts.c %D%/daemon_mounts.h \
-    %D%/test_daemon_takes.c \
+    %D%/test_daemon_dir_delegs.c \
     %D%/test_daemon_quotas.c \
     %D%/test_daemon_space.c \
     %D%/test_daemon_targets.c \

@@ -1,5 +1,6 @@
-/* Takes: when to ask for one, its listing and its request, and the changes that wait for it. */
-#include "client/ops/take.h"
+/* Directory delegations: when to ask for one, its listing and its request, and the changes that
+ * wait for it. */
+#include "client/ops/dir_deleg.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -14,7 +15,7 @@
 
 enum {
     STREAK_MS = 1000, /* a change that comes alone takes nothing */
-    WAIT_MS = 1000, /* for a take: its recalls may concern a slow client that the change does not */
+    WAIT_MS = 1000,   /* for the grant, whose recalls may wait for an unrelated slow client */
     COUNT_MS = 10000, /* then the misses of all directories are forgotten */
     MISSES_MAX = 64,
     MISS_ENTRIES = 512, /* to list and take so many costs about as much as a miss */
@@ -22,7 +23,7 @@ enum {
     RUNNING_MAX = 16,
 };
 
-struct take {
+struct dir_deleg {
     struct client *c;
     uint64_t dir, from;
     bool has_files;
@@ -33,7 +34,7 @@ struct take {
 };
 
 struct waiter {
-    struct list node; /* take.waiters */
+    struct list node; /* dir_deleg.waiters */
     struct client_caller who;
     struct change change; /* its names are in `names` */
     uint64_t lock_losses;
@@ -42,7 +43,8 @@ struct waiter {
 
 /* ---- changes that wait ---- */
 
-static void wait_for(struct take *t, const struct client_caller *who, const struct change *change)
+static void wait_for(struct dir_deleg *t, const struct client_caller *who,
+                     const struct change *change)
 {
     struct waiter *w = xmalloc(sizeof *w + change->name.size + change->new_name.size);
     *w = (struct waiter){
@@ -79,19 +81,19 @@ static void resume(struct client *c, const struct waiter *w)
     int status = c->closing                         ? -ERR_CANCELLED
                  : w->lock_losses != c->lock_losses ? -ERR_ASK_AGAIN
                                                     : 0;
-    c->takes.is_resuming = true;
+    c->dir_delegs.is_resuming = true;
     if (status == 0)
         run(c, &w->who, x);
     else if (x->opened)
         x->opened(x->arg, status, NULL);
     else
         x->done(x->arg, status, NULL);
-    c->takes.is_resuming = false;
+    c->dir_delegs.is_resuming = false;
 }
 
 static void resume_all(void *arg)
 {
-    struct take *t = arg;
+    struct dir_deleg *t = arg;
     loop_timer_stop(&t->timer);
     while (!list_empty(&t->waiters)) {
         struct waiter *w = CONTAINER_OF(t->waiters.next, struct waiter, node);
@@ -102,26 +104,26 @@ static void resume_all(void *arg)
     }
 }
 
-/* ---- one take ---- */
+/* ---- one directory delegation ---- */
 
-static void end(struct take *take_t)
+static void end(struct dir_deleg *take_t)
 {
-    (void)map_remove(&take_t->c->takes.running, take_t->dir);
+    (void)map_remove(&take_t->c->dir_delegs.running, take_t->dir);
     resume_all(take_t);
     bytes_release(&take_t->inodes);
     free(take_t);
 }
 
 /* L58: replies to queries from before the last recall have come by now, so the mount may forget
- * what it had taken then. A recall since the request has ended this take, too. */
-static void finish_take(struct meta_op *op, int status, struct rpc_reply *reply)
+ * what it had taken then. A recall since the request has ended this delegation, too. */
+static void finish_dir_deleg(struct meta_op *op, int status, struct rpc_reply *reply)
 {
-    struct take *t = op->arg;
-    struct client_takes *all = &op->c->takes;
-    struct msg_meta_take_r r;
+    struct dir_deleg *t = op->arg;
+    struct client_dir_delegs *all = &op->c->dir_delegs;
+    struct msg_meta_dir_deleg_r r;
     struct rec_inode_ref ref;
-    if (status == 0 && reply->code == MSG_meta_take_r && decode_meta_take_r(reply->body, &r) == 0 &&
-        t->from == op->c->behind.from) {
+    if (status == 0 && reply->code == MSG_meta_dir_deleg_r &&
+        decode_meta_dir_deleg_r(reply->body, &r) == 0 && t->from == op->c->behind.from) {
         if (all->from != t->from) {
             map_release(&all->inodes);
             map_release(&all->misses);
@@ -134,35 +136,36 @@ static void finish_take(struct meta_op *op, int status, struct rpc_reply *reply)
     end(t);
 }
 
-static bool is_whole(struct take *t)
+static bool is_whole(struct dir_deleg *t)
 {
     return attr_cache_is_whole_since(&t->c->cache, t->dir, UINT64_MAX);
 }
 
 /* Without all names of the directory, each lookup would wait for the queue. */
-static void ask(struct take *t)
+static void ask(struct dir_deleg *t)
 {
     struct client *c = t->c;
     uint32_t count = (uint32_t)(t->inodes.size / sizeof(struct rec_inode_ref));
-    bool is_full = c->takes.from == c->behind.from && c->takes.inodes.count + count > TAKEN_MAX;
+    bool is_full = c->dir_delegs.from == c->behind.from &&
+                   c->dir_delegs.inodes.count + count > DIR_DELEG_HELD_MAX;
     if (is_full)
         write_behind_recalled(c);
     if (!is_whole(t) || (count == 1 && inode_is_private(c, t->dir)) ||
-        !write_behind_prepare_take(c)) {
+        !write_behind_prepare_dir_deleg(c)) {
         end(t);
         return;
     }
-    struct meta_op *op = meta_op_new(c, finish_take, t);
-    t->from = c->takes.asked_from = c->behind.from;
-    encode_meta_take(
-        &op->call.body,
-        &(struct msg_meta_take){.session = c->session.id,
-                                .private_from = t->from,
-                                .inodes = {.count = count, .items = (const void *)t->inodes.data}});
-    meta_op_start(op, META_PLAIN, MSG_meta_take);
+    struct meta_op *op = meta_op_new(c, finish_dir_deleg, t);
+    t->from = c->dir_delegs.asked_from = c->behind.from;
+    encode_meta_dir_deleg(&op->call.body,
+                          &(struct msg_meta_dir_deleg){
+                              .session = c->session.id,
+                              .private_from = t->from,
+                              .inodes = {.count = count, .items = (const void *)t->inodes.data}});
+    meta_op_start(op, META_PLAIN, MSG_meta_dir_deleg);
 }
 
-static void add(struct take *t, uint64_t inode)
+static void add(struct dir_deleg *t, uint64_t inode)
 {
     bytes_append(&t->inodes, &(struct rec_inode_ref){.inode = inode}, sizeof(struct rec_inode_ref));
 }
@@ -170,7 +173,7 @@ static void add(struct take *t, uint64_t inode)
 static void on_listed(void *arg, int status, const struct client_dirent *entries, unsigned count,
                       bool is_end)
 {
-    struct take *t = arg;
+    struct dir_deleg *t = arg;
     t->listed += count;
     if (status != 0 || t->listed >= t->listed_max || (count == 0 && !is_end)) {
         end(t);
@@ -186,19 +189,21 @@ static void on_listed(void *arg, int status, const struct client_dirent *entries
                            on_listed, t);
 }
 
-static struct take *take_new(struct client *c, uint64_t dir, bool has_files, uint32_t misses)
+static struct dir_deleg *dir_deleg_new(struct client *c, uint64_t dir, bool has_files,
+                                       uint32_t misses)
 {
-    struct take *t = xmalloc(sizeof *t);
+    struct dir_deleg *t = xmalloc(sizeof *t);
     uint32_t affordable = misses * MISS_ENTRIES;
-    *t = (struct take){.c = c,
-                       .dir = dir,
-                       .has_files = has_files,
-                       .listed_max = affordable < TAKE_MAX ? affordable : TAKE_MAX};
+    *t = (struct dir_deleg){.c = c,
+                            .dir = dir,
+                            .has_files = has_files,
+                            .listed_max = affordable < DIR_DELEG_INODES_MAX ? affordable
+                                                                            : DIR_DELEG_INODES_MAX};
     add(t, dir);
     list_init(&t->waiters);
     loop_timer_init(&t->timer, c->loop, resume_all, t);
     loop_timer_start_ms(&t->timer, WAIT_MS);
-    (void)map_put(&c->takes.running, dir, t);
+    (void)map_put(&c->dir_delegs.running, dir, t);
     return t;
 }
 
@@ -217,8 +222,8 @@ static bool has_public_file(struct client *c, uint64_t dir, struct slice name)
            is_public_file(c, inode);
 }
 
-/* Returns the directory whose take the change lacks; 0 = none. Files are taken only for a change
- * of one, because that recalls their leases from other mounts. */
+/* Returns the directory whose delegation the change lacks; 0 = none. Files are taken only for a
+ * change of one, because that recalls their leases from other mounts. */
 static uint64_t find_lack(struct client *c, const struct change *x, bool *ret_has_files)
 {
     bool is_rename = x->code == MSG_meta_rename;
@@ -236,7 +241,7 @@ static uint64_t find_lack(struct client *c, const struct change *x, bool *ret_ha
 }
 
 /* Counts a change in the directory that could not be queued, and returns the count. */
-static uint32_t count_miss(struct client_takes *all, uint64_t dir)
+static uint32_t count_miss(struct client_dir_delegs *all, uint64_t dir)
 {
     if (loop_now_ms() >= all->counted_ms + COUNT_MS) {
         map_release(&all->misses);
@@ -247,11 +252,11 @@ static uint32_t count_miss(struct client_takes *all, uint64_t dir)
     return (uint32_t)count;
 }
 
-/* Only the 1st, 2nd, 4th ... miss tries a take, each of a larger directory. So a directory that is
- * shared or huge costs at most about twice its misses. */
-bool take_first(struct client *c, const struct client_caller *who, const struct change *change)
+/* Only the 1st, 2nd, 4th ... miss tries a directory delegation, each of a larger directory. So a
+ * directory that is shared or huge costs at most about twice its misses. */
+bool dir_deleg_first(struct client *c, const struct client_caller *who, const struct change *change)
 {
-    struct client_takes *all = &c->takes;
+    struct client_dir_delegs *all = &c->dir_delegs;
     bool has_files, is_streak = all->missed_ms != 0 && loop_now_ms() < all->missed_ms + STREAK_MS;
     all->missed_ms = loop_now_ms();
     if (all->is_resuming || c->session.level < LEVEL_YOUNG || c->behind.next == 0)
@@ -259,19 +264,19 @@ bool take_first(struct client *c, const struct client_caller *who, const struct 
     uint64_t dir = find_lack(c, change, &has_files);
     if (dir == 0 || dir == ROOT_INODE || inode_is_snapped(dir) || !write_behind_suits(c, who, dir))
         return false;
-    struct take *t = map_get(&all->running, dir);
+    struct dir_deleg *t = map_get(&all->running, dir);
     if (t && loop_timer_is_running(&t->timer)) {
         wait_for(t, who, change);
         return true;
     }
-    bool has_taken = all->asked_from == c->behind.from;
-    if (t || !(is_streak || has_taken) || all->running.count >= RUNNING_MAX ||
+    bool has_dir_deleg = all->asked_from == c->behind.from;
+    if (t || !(is_streak || has_dir_deleg) || all->running.count >= RUNNING_MAX ||
         loop_now_ms() < c->behind.calm_ms)
         return false;
     uint32_t misses = count_miss(all, dir);
     if (misses > MISSES_MAX || (misses & (misses - 1)) != 0)
         return false;
-    t = take_new(c, dir, has_files, misses);
+    t = dir_deleg_new(c, dir, has_files, misses);
     wait_for(t, who, change);
     if (!has_files && is_whole(t))
         ask(t);
@@ -280,17 +285,17 @@ bool take_first(struct client *c, const struct client_caller *who, const struct 
     return true;
 }
 
-void takes_init(struct client *c)
+void dir_delegs_init(struct client *c)
 {
-    map_init(&c->takes.inodes, 0);
-    map_init(&c->takes.running, 0);
-    map_init(&c->takes.misses, 0);
+    map_init(&c->dir_delegs.inodes, 0);
+    map_init(&c->dir_delegs.running, 0);
+    map_init(&c->dir_delegs.misses, 0);
 }
 
-void takes_release(struct client *c)
+void dir_delegs_release(struct client *c)
 {
-    CHECK(c->takes.running.count == 0);
-    map_release(&c->takes.inodes);
-    map_release(&c->takes.running);
-    map_release(&c->takes.misses);
+    CHECK(c->dir_delegs.running.count == 0);
+    map_release(&c->dir_delegs.inodes);
+    map_release(&c->dir_delegs.running);
+    map_release(&c->dir_delegs.misses);
 }

@@ -1,4 +1,5 @@
-/* Mounts take old inodes (docs/internals/coherence.md, "Taking"), at a real leader. */
+/* Mounts take old inodes (docs/internals/coherence.md, "Directory delegations"), at a real
+ * leader. */
 #include <stdio.h>
 #include <sys/stat.h>
 
@@ -38,17 +39,17 @@ static void take_async(struct mount *m, struct old old, struct answer *answer)
 {
     struct bytes body = {0};
     struct rec_inode_ref refs[] = {{.inode = old.dir}, {.inode = old.file}};
-    ENCODE(meta_take, &body, .session = m->s.id, .private_from = m->from,
+    ENCODE(meta_dir_deleg, &body, .session = m->s.id, .private_from = m->from,
            .inodes = {.count = 2, .items = refs});
-    ask_async(MSG_meta_take, &body, answer);
+    ask_async(MSG_meta_dir_deleg, &body, answer);
 }
 
 /* Waits, and returns the number of inodes in the reply, or an error. */
 static int taken_by(struct answer *answer)
 {
-    struct msg_meta_take_r r = {0};
+    struct msg_meta_dir_deleg_r r = {0};
     wait_answer(answer);
-    int status = answer->status ? answer->status : DECODE(meta_take_r, answer, &r);
+    int status = answer->status ? answer->status : DECODE(meta_dir_deleg_r, answer, &r);
     bytes_release(&answer->body);
     return status ? status : (int)r.inodes.count;
 }
@@ -206,7 +207,7 @@ static void trash_above_waits(void)
 }
 
 /* The rows of `one` come first, and are newer. `two` then claims that it has given up nothing. */
-static void new_leader_knows_the_last_taker(void)
+static void new_leader_knows_the_last_holder(void)
 {
     struct old old = make_old();
     CU_ASSERT_EQUAL(take(&two, old), 2);
@@ -239,7 +240,7 @@ static void sleeper_has_a_stake(void)
     resume(&two);
 }
 
-CU_TestInfo daemon_take_tests[] = {
+CU_TestInfo daemon_dir_deleg_tests[] = {
     {"private until recalled", private_until_recalled},
     {"leaves what others use", leaves_what_others_use},
     {"recalls leases", recalls_leases},
@@ -248,7 +249,7 @@ CU_TestInfo daemon_take_tests[] = {
     {"given up during the recall", given_up_during_the_recall},
     {"claims wait", claims_wait},
     {"trash above waits", trash_above_waits},
-    {"new leader knows the last taker", new_leader_knows_the_last_taker},
+    {"new leader knows the last holder", new_leader_knows_the_last_holder},
     {"sleeper has a stake", sleeper_has_a_stake},
     CU_TEST_INFO_NULL,
 };
