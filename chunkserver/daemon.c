@@ -34,8 +34,8 @@ struct unit {
     struct daemon *d;
     struct daemon_target target; /* owns its `data` string */
     enum unit_state state;
-    struct chunkserver *cs;  /* not while UNLABELLED or DOWN */
-    struct loop_timer close; /* chunkserver_close must not be called from its callbacks */
+    struct disk_target *dt;  /* not while UNLABELLED or DOWN */
+    struct loop_timer close; /* disk_target_close must not be called from its callbacks */
     int status;              /* why it was not opened; 0 once it served */
     struct err_text why;     /* why it does not serve */
     bool failed, refused;    /* ended by itself; no retry */
@@ -159,9 +159,9 @@ static void unit_free(struct unit *u)
     free(u);
 }
 
-static chunkserver_opened_fn on_opened;
-static chunkserver_end_fn on_ended;
-static chunkserver_closed_fn on_closed;
+static disk_target_opened_fn on_opened;
+static disk_target_end_fn on_ended;
+static disk_target_closed_fn on_closed;
 
 /* Half of the descriptors of the process are for files of chunks. */
 static uint32_t open_chunks_of(unsigned target_count)
@@ -175,10 +175,10 @@ static uint32_t open_chunks_of(unsigned target_count)
                                                 : share);
 }
 
-static struct chunkserver_config config_of(const struct daemon_config *c,
+static struct disk_target_config config_of(const struct daemon_config *c,
                                            const struct daemon_target *t)
 {
-    struct chunkserver_config config = c->common;
+    struct disk_target_config config = c->common;
     uint64_t share = REQUEST_BYTES / c->target_count;
     config.name = t->name;
     config.data = t->data;
@@ -196,16 +196,16 @@ static void learn_metaservers(const struct unit *u)
     struct daemon *d = u->d;
     const char *address;
     for (unsigned i = 0;
-         i < CHUNKSERVER_METASERVERS_MAX && (address = chunkserver_metaserver(u->cs, i)); i++) {
+         i < CHUNKSERVER_METASERVERS_MAX && (address = disk_target_metaserver(u->dt, i)); i++) {
         (void)snprintf(d->learnt[i], sizeof d->learnt[i], "%s", address);
         d->learnt_count = i + 1;
     }
 }
 
-static void add_learnt(struct daemon *d, struct chunkserver_config *c)
+static void add_learnt(struct daemon *d, struct disk_target_config *c)
 {
     EACH_UNIT(d, u)
-    if (u->state == UNIT_SERVING && chunkserver_has_lease(u->cs))
+    if (u->state == UNIT_SERVING && disk_target_has_lease(u->dt))
         learn_metaservers(u);
     for (unsigned i = 0; i < d->learnt_count; i++) {
         unsigned at = 0;
@@ -218,12 +218,12 @@ static void add_learnt(struct daemon *d, struct chunkserver_config *c)
 
 static void unit_open(struct unit *u, bool make)
 {
-    struct chunkserver_config config = config_of(u->d->config, &u->target);
+    struct disk_target_config config = config_of(u->d->config, &u->target);
     add_learnt(u->d, &config);
     config.keep_out = !make;
     u->state = UNIT_OPENING;
     u->failed = u->refused = u->unclean = false;
-    u->cs = chunkserver_begin(u->d->loop, &config, on_opened, on_ended, u);
+    u->dt = disk_target_begin(u->d->loop, &config, on_opened, on_ended, u);
 }
 
 /* Records why the target is down. Logs only a new reason, not each retry. */
@@ -280,7 +280,7 @@ static const char *twin_of(const struct unit *u)
 {
     EACH_UNIT(u->d, other)
     if (other != u && other->state == UNIT_SERVING &&
-        memcmp(chunkserver_uuid(other->cs), chunkserver_uuid(u->cs), sizeof(struct uuid)) == 0)
+        memcmp(disk_target_uuid(other->dt), disk_target_uuid(u->dt), sizeof(struct uuid)) == 0)
         return other->target.name;
     return NULL;
 }
@@ -289,7 +289,7 @@ static void warn_of_shared_disk(const struct unit *u)
 {
     EACH_UNIT(u->d, other)
     if (other != u && other->state == UNIT_SERVING &&
-        chunkserver_device(other->cs) == chunkserver_device(u->cs)) {
+        disk_target_device(other->dt) == disk_target_device(u->dt)) {
         log_warn("target.shares_disk",
                  "name=%s with=%s: they share a file system, so its space counts twice and they "
                  "fail together",
@@ -322,7 +322,7 @@ static void on_opened(void *arg, int status, const struct err_text *why)
         if (d->serves)
             d->serves(d->arg);
         if (d->stopping || u->removed)
-            chunkserver_stop(u->cs);
+            disk_target_stop(u->dt);
     } else {
         if (status != -ERR_NO_ENTRY)
             unit_down(u, status, text.text);
@@ -334,13 +334,13 @@ static void on_opened(void *arg, int status, const struct err_text *why)
 
 /* ---- closing ---- */
 
-static void on_ended(void *arg, enum chunkserver_end how)
+static void on_ended(void *arg, enum disk_target_end how)
 {
     struct unit *u = arg;
     learn_metaservers(u);
-    u->failed = how == CHUNKSERVER_FAILED;
-    u->refused = how == CHUNKSERVER_REFUSED;
-    u->retired = how == CHUNKSERVER_REMOVED;
+    u->failed = how == DISK_TARGET_FAILED;
+    u->refused = how == DISK_TARGET_REFUSED;
+    u->retired = how == DISK_TARGET_REMOVED;
     unit_close_soon(u);
     if (u->failed)
         (void)err_set(ERR_TARGET_FAILED, &u->why, "the disk of %.150s has failed", u->target.data);
@@ -358,14 +358,14 @@ static void on_ended(void *arg, enum chunkserver_end how)
 static void on_close(void *arg)
 {
     struct unit *u = arg;
-    chunkserver_close(u->cs, on_closed);
+    disk_target_close(u->dt, on_closed);
 }
 
 static void on_closed(void *arg, int status)
 {
     struct unit *u = arg;
     struct daemon *d = u->d;
-    u->cs = NULL;
+    u->dt = NULL;
     u->state = UNIT_DOWN;
     if (status != 0 && u->status == 0) {
         u->unclean = true;
@@ -461,7 +461,7 @@ int daemon_reload(struct daemon *d, const struct daemon_config *config, struct e
     {
         u->removed = !target_in(config, &u->target);
         if (u->removed && u->state == UNIT_SERVING)
-            chunkserver_stop(u->cs);
+            disk_target_stop(u->dt);
         else if (u->removed && u->state == UNIT_DOWN)
             unit_free(u);
         else if (u->state == UNIT_DOWN && !u->failed && !u->retired)
@@ -481,7 +481,7 @@ void daemon_stop(struct daemon *d)
     d->stopping = true;
     EACH_UNIT(d, u)
     if (u->state == UNIT_SERVING)
-        chunkserver_stop(u->cs);
+        disk_target_stop(u->dt);
     unlabelled_decide(d);
     settle(d);
 }
@@ -493,7 +493,7 @@ void daemon_destroy(struct daemon *d)
     loop_timer_stop(&d->end);
     EACH_UNIT(d, u)
     {
-        CHECK(u->cs == NULL);
+        CHECK(u->dt == NULL);
         unit_free(u);
     }
     d->magic = 0;
@@ -510,11 +510,11 @@ unsigned daemon_busy(const struct daemon *d)
     return count_of(d, UNIT_OPENING) + count_of(d, UNIT_CLOSING);
 }
 
-struct chunkserver *daemon_target(struct daemon *d, unsigned number)
+struct disk_target *daemon_target(struct daemon *d, unsigned number)
 {
     EACH_UNIT(d, u)
     if (u->target.number == number && u->state == UNIT_SERVING)
-        return u->cs;
+        return u->dt;
     return NULL;
 }
 
@@ -533,8 +533,8 @@ int daemon_make_target(const struct daemon_config *config, unsigned number, stru
         const struct daemon_target *t = &config->targets[i];
         if (t->number != number && !(t->number == 0 && number == 1))
             continue;
-        struct chunkserver_config c = config_of(config, t);
-        return chunkserver_make_target(&c, ret_target, why);
+        struct disk_target_config c = config_of(config, t);
+        return disk_target_make(&c, ret_target, why);
     }
     return err_set(ERR_CONFIG, why, "there is no target %u in the configuration", number);
 }

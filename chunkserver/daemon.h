@@ -6,7 +6,7 @@
 #ifndef CAIRN_CHUNKSERVER_DAEMON_H
 #define CAIRN_CHUNKSERVER_DAEMON_H
 
-#include "chunkserver/target/chunkserver.h"
+#include "chunkserver/target/disk_target.h"
 #include "common/ring/shard_table.h"
 
 enum { DAEMON_TARGETS_MAX = 64, DAEMON_NUMBER_MAX = 999 };
@@ -22,7 +22,7 @@ struct daemon_target {
 };
 
 struct daemon_config {
-    struct chunkserver_config common; /* name, data and listen: of each target, below */
+    struct disk_target_config common; /* name, data and listen: of each target, below */
     const char *name, *listen;        /* of the server */
     uint32_t close_ms;                /* how long a disk is waited for at the end; 0 = 60 s */
     void (*serves)(void *arg);        /* a target serves now; NULL, or called with the same arg */
@@ -56,7 +56,7 @@ struct daemon *daemon_create(struct loop *loop, const struct daemon_config *conf
  * -ERR_CONFIG when the name, the cluster, the host or the address of the server changed: nothing is
  * done then, and the old `config` stays borrowed. */
 int daemon_reload(struct daemon *d, const struct daemon_config *config, struct err_text *why);
-/* As SIGTERM: chunkserver_stop of all. */
+/* As SIGTERM: disk_target_stop of all. */
 void daemon_stop(struct daemon *d);
 /* After `ended`, not from inside of it. */
 void daemon_destroy(struct daemon *d);
@@ -66,11 +66,11 @@ unsigned daemon_serving(const struct daemon *d);
 /* The number of targets that are being opened or closed. */
 unsigned daemon_busy(const struct daemon *d);
 /* The chunkserver of this target while it serves, otherwise NULL. For tests. */
-struct chunkserver *daemon_target(struct daemon *d, unsigned number);
+struct disk_target *daemon_target(struct daemon *d, unsigned number);
 /* Why the first target in trouble does not serve; "" if there is none. */
 const char *daemon_trouble(const struct daemon *d);
 
-/* Makes the directory of this target a new target, as chunkserver_make_target. -ERR_CONFIG when
+/* Makes the directory of this target a new target, as disk_target_make. -ERR_CONFIG when
  * there is no such target. Needs no daemon, and does not mind one that serves the others. Blocks.
  */
 int daemon_make_target(const struct daemon_config *config, unsigned number, struct uuid *ret_target,

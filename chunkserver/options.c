@@ -32,7 +32,7 @@ static int addresses_read(const char *path, char **ret_text, struct err_text *wh
 
 static int addresses_split(struct options *o, struct err_text *why)
 {
-    struct chunkserver_config *c = &o->config.common;
+    struct disk_target_config *c = &o->config.common;
     const char *value = o->values.metaservers;
     c->metaserver_file = value[0] == '/' ? value : NULL;
     if (!c->metaserver_file)
@@ -65,7 +65,7 @@ static int addresses_split(struct options *o, struct err_text *why)
  * local address that reaches the metaservers. To find that, one of them needs a numeric address. */
 static int address_check(const struct options *o, struct err_text *why)
 {
-    const struct chunkserver_config *c = &o->config.common;
+    const struct disk_target_config *c = &o->config.common;
     const char *told = o->values.address[0] ? o->values.address : o->values.listen;
     struct sock_address address;
     if (sock_parse_numeric(told, &address, NULL) != 0 || !sock_is_wildcard(&address))
@@ -214,7 +214,7 @@ static int targets_take(struct options *o, struct err_text *why)
 static int check(struct options *o, struct err_text *why)
 {
     const struct options_values *v = &o->values;
-    struct chunkserver_config *c = &o->config.common;
+    struct disk_target_config *c = &o->config.common;
     o->log_file = v->log_file[0] ? v->log_file : NULL;
     if (log_level_parse(v->log_level, &o->level) != 0)
         return err_set(ERR_CONFIG, why, "log_level '%.60s' is none of error, warn, info, debug",

@@ -55,7 +55,7 @@ static void boot_id_read(char ret_text[BOOT_ID_SIZE])
 }
 
 /* Adds advice for the operator to the store's error text. */
-static int store_refused(const struct chunkserver_config *config, int status, struct err_text *why)
+static int store_refused(const struct disk_target_config *config, int status, struct err_text *why)
 {
     const char *advice = "check the disk";
     struct err_text reason = *why;
@@ -97,7 +97,7 @@ static int owner_check(const char *data, const char *below, struct err_text *why
         path, user_name(st.st_uid, owner), user_name(geteuid(), self));
 }
 
-static int dir_open(const struct chunkserver_config *config, struct store **ret_store,
+static int dir_open(const struct disk_target_config *config, struct store **ret_store,
                     struct store_info *ret_info, struct err_text *why)
 {
     char boot_id[BOOT_ID_SIZE];
@@ -120,35 +120,35 @@ static int dir_open(const struct chunkserver_config *config, struct store **ret_
     return status == 0 ? 0 : store_refused(config, status, why);
 }
 
-int directory_open_store(struct chunkserver *cs, struct err_text *why)
+int directory_open_store(struct disk_target *dt, struct err_text *why)
 {
     static const char *const starts[] = {"new", "clean", "killed", "scanned"};
     struct store_entry entry;
     struct store_cursor cursor = {0};
     uint32_t count = 0;
-    int status = dir_open(&cs->config, &cs->store, &cs->info, why);
+    int status = dir_open(&dt->config, &dt->store, &dt->info, why);
     if (status != 0)
         return status;
-    cs->data_fd = open(cs->config.data, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    if (cs->data_fd < 0)
-        return err_set(ERR_IO, why, "data directory %.150s: %s", cs->config.data, strerror(errno));
-    device_describe(cs->data_fd, cs->device);
-    status = store_suspects(cs->store, &cursor, &entry, 1, &count);
-    cs->has_suspects = count > 0;
+    dt->data_fd = open(dt->config.data, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (dt->data_fd < 0)
+        return err_set(ERR_IO, why, "data directory %.150s: %s", dt->config.data, strerror(errno));
+    device_describe(dt->data_fd, dt->device);
+    status = store_suspects(dt->store, &cursor, &entry, 1, &count);
+    dt->has_suspects = count > 0;
     char target[UUID_TEXT_SIZE];
-    uuid_format(&cs->info.target, target);
+    uuid_format(&dt->info.target, target);
     log_info("store.open", "name=%s target=%s incarnation=%llu start=%s suspects=%s",
-             cs->config.name, target, (unsigned long long)cs->info.incarnation,
-             starts[cs->info.start], cs->has_suspects ? "yes" : "no");
-    if (!cs->info.can_prove_kill)
+             dt->config.name, target, (unsigned long long)dt->info.incarnation,
+             starts[dt->info.start], dt->has_suspects ? "yes" : "no");
+    if (!dt->info.can_prove_kill)
         log_warn("store.no_shm",
                  "name=%s: a crash will count as a power cut; make /dev/shm writable",
-                 cs->config.name);
-    return status == 0 ? housekeeping_start(cs) : status;
+                 dt->config.name);
+    return status == 0 ? housekeeping_start(dt) : status;
 }
 
-int chunkserver_make_target(const struct chunkserver_config *config, struct uuid *ret_target,
-                            struct err_text *why)
+int disk_target_make(const struct disk_target_config *config, struct uuid *ret_target,
+                     struct err_text *why)
 {
     struct store *store;
     struct store_info info;

@@ -15,7 +15,7 @@ enum { REGISTER_DEADLINE_MS = 3000, GOODBYE_MS = 1000 };
 enum { OUTSTANDING_MAX = 4, BEAT_MS_MIN = 20, BEAT_SOON_MS = 20, RELAYS_MAX = 256 };
 
 struct beat {
-    struct chunkserver *cs;
+    struct disk_target *dt;
     int64_t sent_ms;
     uint64_t lacking_end, rot_found;
     bool failed, has_strangers; /* the second: requests wait for the reply's allowlist */
@@ -26,32 +26,32 @@ struct beat {
 static void see_run(struct work *work)
 {
     struct heartbeat *h = CONTAINER_OF(work, struct heartbeat, see_work);
-    struct chunkserver *cs = CONTAINER_OF(h, struct chunkserver, heartbeat);
+    struct disk_target *dt = CONTAINER_OF(h, struct disk_target, heartbeat);
     work->status = store_see_position(
-        cs->store, (struct store_position){.term = h->term_wanted, .index = h->index_wanted});
+        dt->store, (struct store_position){.term = h->term_wanted, .index = h->index_wanted});
     if (work->status == 0)
-        work->status = store_raise_level(cs->store, h->level_wanted);
+        work->status = store_raise_level(dt->store, h->level_wanted);
 }
 
 static void see_done(struct work *work)
 {
     struct heartbeat *h = CONTAINER_OF(work, struct heartbeat, see_work);
-    struct chunkserver *cs = CONTAINER_OF(h, struct chunkserver, heartbeat);
+    struct disk_target *dt = CONTAINER_OF(h, struct disk_target, heartbeat);
     h->seeing = false;
-    if (cs->closing)
+    if (dt->closing)
         return;
-    store_status_note(cs, work->status);
+    store_status_note(dt, work->status);
     if (work->status != 0)
         return;
-    h->term = store_position(cs->store).term;
+    h->term = store_position(dt->store).term;
     h->level = h->level_wanted;
 }
 
 /* Starts to make a newer term or level durable. False: the term is older than one that this disk
  * has seen, and the caller must ignore the reply. */
-static bool term_take(struct chunkserver *cs, uint64_t term, uint64_t index, uint16_t level)
+static bool term_take(struct disk_target *dt, uint64_t term, uint64_t index, uint16_t level)
 {
-    struct heartbeat *h = &cs->heartbeat;
+    struct heartbeat *h = &dt->heartbeat;
     if (term < h->term) {
         log_error("metaserver.refused",
                   "term=%llu is lower than %llu, which this disk has seen: its state is old; its "
@@ -64,7 +64,7 @@ static bool term_take(struct chunkserver *cs, uint64_t term, uint64_t index, uin
         h->term_wanted = term;
         h->index_wanted = index;
         h->see_work = (struct work){.run = see_run, .done = see_done};
-        h->seeing = work_submit(cs->pool, &h->see_work) == 0;
+        h->seeing = work_submit(dt->pool, &h->see_work) == 0;
     }
     return true;
 }
@@ -73,18 +73,18 @@ static bool term_take(struct chunkserver *cs, uint64_t term, uint64_t index, uin
 
 /* The address to advertise; NULL if there is no route. With a wildcard listen address it is the
  * local address that reaches the metaservers, which may change with each boot. */
-static const char *own_address(struct chunkserver *cs)
+static const char *own_address(struct disk_target *dt)
 {
-    struct heartbeat *h = &cs->heartbeat;
-    const char *listen = rpc_server_address(cs->server);
+    struct heartbeat *h = &dt->heartbeat;
+    const char *listen = rpc_server_address(dt->server);
     struct sock_address here;
     char text[SOCK_TEXT_SIZE];
-    if (cs->config.address)
-        return cs->config.address;
+    if (dt->config.address)
+        return dt->config.address;
     if (sock_parse_numeric(listen, &here, NULL) != 0 || !sock_is_wildcard(&here))
         return listen;
-    for (unsigned i = 0; i < cs->config.metaserver_count; i++)
-        if (sock_toward(cs->config.metaservers[i], &here) == 0) {
+    for (unsigned i = 0; i < dt->config.metaserver_count; i++)
+        if (sock_toward(dt->config.metaservers[i], &here) == 0) {
             sock_format(&here, text);
             *strrchr(text, ':') = '\0';
             (void)snprintf(h->address, sizeof h->address, "%.250s%s", text, strrchr(listen, ':'));
@@ -95,40 +95,40 @@ static const char *own_address(struct chunkserver *cs)
 
 static void number_run(struct work *work)
 {
-    struct chunkserver *cs = CONTAINER_OF(work, struct chunkserver, heartbeat.number_work);
-    work->status = store_set_number(cs->store, cs->target);
+    struct disk_target *dt = CONTAINER_OF(work, struct disk_target, heartbeat.number_work);
+    work->status = store_set_number(dt->store, dt->target);
 }
 
 static void number_done(struct work *work)
 {
-    struct chunkserver *cs = CONTAINER_OF(work, struct chunkserver, heartbeat.number_work);
-    if (!cs->closing)
-        store_status_note(cs, work->status);
+    struct disk_target *dt = CONTAINER_OF(work, struct disk_target, heartbeat.number_work);
+    if (!dt->closing)
+        store_status_note(dt, work->status);
 }
 
-static void registered(struct chunkserver *cs, const struct msg_target_register_r *m)
+static void registered(struct disk_target *dt, const struct msg_target_register_r *m)
 {
-    struct heartbeat *h = &cs->heartbeat;
-    if (m->target == 0 || (cs->target != 0 && m->target != cs->target)) {
-        log_error("register.refused", "target=%u was=%u", m->target, cs->target);
-        chunkserver_end(cs, CHUNKSERVER_REFUSED);
+    struct heartbeat *h = &dt->heartbeat;
+    if (m->target == 0 || (dt->target != 0 && m->target != dt->target)) {
+        log_error("register.refused", "target=%u was=%u", m->target, dt->target);
+        disk_target_end(dt, DISK_TARGET_REFUSED);
         return;
     }
     h->registered = true;
     h->first_version = 0;
     h->is_disk_right = false;
-    store_hear_index(cs->store, 0);
+    store_hear_index(dt->store, 0);
     log_info("register.done", "target=%u incarnation=%llu term=%llu", m->target,
-             (unsigned long long)cs->info.incarnation, (unsigned long long)m->term);
-    if (cs->target == 0) {
-        cs->target = cs->identity.node = m->target;
-        driver_start(cs, m->target);
+             (unsigned long long)dt->info.incarnation, (unsigned long long)m->term);
+    if (dt->target == 0) {
+        dt->target = dt->identity.node = m->target;
+        driver_start(dt, m->target);
         h->number_work = (struct work){.run = number_run, .done = number_done};
-        if (cs->info.number != m->target)
-            (void)work_submit(cs->pool, &h->number_work);
+        if (dt->info.number != m->target)
+            (void)work_submit(dt->pool, &h->number_work);
     }
-    table_refresh(cs);
-    heartbeat_now(cs);
+    table_refresh(dt);
+    heartbeat_now(dt);
 }
 
 /* Each other refusal of a registration gives a reason. */
@@ -140,208 +140,208 @@ static bool says_removed(const struct rpc_reply *reply)
 
 static void on_register(void *arg, struct rpc_reply *reply)
 {
-    struct chunkserver *cs = arg;
+    struct disk_target *dt = arg;
     struct msg_target_register_r m;
-    cs->heartbeat.registering = false;
-    if (cs->closing || cs->life >= LIFE_LEAVING)
+    dt->heartbeat.registering = false;
+    if (dt->closing || dt->life >= LIFE_LEAVING)
         return;
     int status = reply->status;
     if (status == 0)
         status = decode_target_register_r(reply->body, &m);
-    if (status == 0 && term_take(cs, m.term, 0, 0)) {
-        registered(cs, &m);
+    if (status == 0 && term_take(dt, m.term, 0, 0)) {
+        registered(dt, &m);
     } else if (status == -ERR_OTHER_HISTORY) {
         log_error("register.refused",
                   "name=%s data=%s: this disk has chunks, and the metadata has never known it: the "
                   "metadata was wiped, or put back to an older state. Nothing was changed here. "
                   "Restore the metadata; or empty this directory to give its chunks up",
-                  cs->config.name, cs->config.data);
-        chunkserver_end(cs, CHUNKSERVER_REFUSED);
+                  dt->config.name, dt->config.data);
+        disk_target_end(dt, DISK_TARGET_REFUSED);
     } else if (says_removed(reply)) {
         log_warn("target.removed",
                  "name=%s data=%s: it was removed from the cluster, and stops. If the daemon "
                  "starts again with it, it joins as a new disk",
-                 cs->config.name, cs->config.data);
-        chunkserver_end(cs, CHUNKSERVER_REMOVED);
+                 dt->config.name, dt->config.data);
+        disk_target_end(dt, DISK_TARGET_REMOVED);
     } else if (status != 0) {
         log_warn("register.failed", "error=%s detail=\"%s\"", err_name(status), reply->detail);
     }
 }
 
-static void register_send(struct chunkserver *cs)
+static void register_send(struct disk_target *dt)
 {
-    struct heartbeat *h = &cs->heartbeat;
-    const struct store_space *space = &cs->housekeeping.space;
-    const char *address = own_address(cs);
+    struct heartbeat *h = &dt->heartbeat;
+    const struct store_space *space = &dt->housekeeping.space;
+    const char *address = own_address(dt);
     if (h->registering)
         return;
     if (!address) {
         log_warn("register.failed", "error=UNREACHABLE detail=\"no route to a metaserver\"");
         return;
     }
-    uint32_t number = cs->target ? cs->target : cs->info.number;
-    struct msg_target_register m = {.uuid = cs->info.target,
-                                    .incarnation = cs->info.incarnation,
-                                    .memory_since = cs->info.memory_since,
-                                    .name = slice_str(cs->config.name),
+    uint32_t number = dt->target ? dt->target : dt->info.number;
+    struct msg_target_register m = {.uuid = dt->info.target,
+                                    .incarnation = dt->info.incarnation,
+                                    .memory_since = dt->info.memory_since,
+                                    .name = slice_str(dt->config.name),
                                     .address = slice_str(address),
-                                    .host = slice_str(cs->config.host),
+                                    .host = slice_str(dt->config.host),
                                     .bytes_total = space->bytes_total,
                                     .bytes_used = space->bytes_used,
                                     .bytes_reserve = space->bytes_reserve,
-                                    .flushed_index = store_flushed_index(cs->store),
+                                    .flushed_index = store_flushed_index(dt->store),
                                     .target = space->chunk_count > 0 ? number : 0,
-                                    .disk_class = cs->info.disk_class};
-    bytes_clear(&cs->body);
-    encode_target_register(&cs->body, &m);
+                                    .disk_class = dt->info.disk_class};
+    bytes_clear(&dt->body);
+    encode_target_register(&dt->body, &m);
     struct rpc_call_options options = {.code = MSG_target_register,
-                                       .body = bytes_slice(&cs->body),
+                                       .body = bytes_slice(&dt->body),
                                        .deadline_ms = loop_now_ms() + REGISTER_DEADLINE_MS};
     h->registering = true;
-    (void)rpc_leader_call(cs->leader, &options, on_register, cs);
+    (void)rpc_leader_call(dt->leader, &options, on_register, dt);
 }
 
 /* ---- heartbeats ---- */
 
-static void lease_tell(struct chunkserver *cs)
+static void lease_tell(struct disk_target *dt)
 {
-    struct heartbeat *h = &cs->heartbeat;
+    struct heartbeat *h = &dt->heartbeat;
     int64_t expires_ms = h->lease.expires_ms;
     struct chain_event e = {.kind = CHAIN_EVENT_LEASE, .u.lease = {expires_ms, h->index_told}};
-    driver_event(cs, &e);
+    driver_event(dt, &e);
     bool has = clock_now_ms() < expires_ms;
     if (has && !h->has_lease)
-        log_info("lease.gained", "name=%s ms=%lld", cs->config.name,
+        log_info("lease.gained", "name=%s ms=%lld", dt->config.name,
                  (long long)(expires_ms - clock_now_ms()));
     h->has_lease = has;
 }
 
-void heartbeat_table_taken(struct chunkserver *cs)
+void heartbeat_table_taken(struct disk_target *dt)
 {
-    if (lease_table_taken(&cs->heartbeat.lease, cs->table.version))
-        lease_tell(cs);
+    if (lease_table_taken(&dt->heartbeat.lease, dt->table.version))
+        lease_tell(dt);
 }
 
 /* H9: while shards wait because this disk went back, its label keeps its old number. Else it would
  * overtake the right disk, and pass for it next time. Only a registration sets that mark. */
-static void label_hear(struct chunkserver *cs, const struct msg_heartbeat_r *m)
+static void label_hear(struct disk_target *dt, const struct msg_heartbeat_r *m)
 {
-    struct heartbeat *h = &cs->heartbeat;
+    struct heartbeat *h = &dt->heartbeat;
     if (h->first_version == 0)
         h->first_version = m->table_version;
-    if (!h->is_disk_right && cs->table.version >= h->first_version)
-        h->is_disk_right = !shard_table_has_went_back(&cs->table, cs->target);
+    if (!h->is_disk_right && dt->table.version >= h->first_version)
+        h->is_disk_right = !shard_table_has_went_back(&dt->table, dt->target);
     if (h->is_disk_right)
-        store_hear_index(cs->store, m->index);
+        store_hear_index(dt->store, m->index);
 }
 
-static void answered(struct chunkserver *cs, const struct beat *b, const struct msg_heartbeat_r *m)
+static void answered(struct disk_target *dt, const struct beat *b, const struct msg_heartbeat_r *m)
 {
-    struct heartbeat *h = &cs->heartbeat;
+    struct heartbeat *h = &dt->heartbeat;
     struct err_text why = {""};
     if (program_runs_at(&this_program, m->level, &why) != 0) {
-        log_error("register.refused", "name=%s: %s", cs->config.name, why.text);
-        chunkserver_end(cs, CHUNKSERVER_REFUSED);
+        log_error("register.refused", "name=%s: %s", dt->config.name, why.text);
+        disk_target_end(dt, DISK_TARGET_REFUSED);
         return;
     }
-    if (!term_take(cs, m->term, m->index, m->level))
+    if (!term_take(dt, m->term, m->index, m->level))
         return;
-    permits_hear(&cs->wishes.permits, m->permits_from);  /* before clean_index can rise (F21) */
+    permits_hear(&dt->wishes.permits, m->permits_from);  /* before clean_index can rise (F21) */
     if (m->lease_ms != 0 && m->index >= h->index_told) { /* answers may overtake each other */
-        label_hear(cs, m);
-        housekeeping_hear(cs, m);
+        label_hear(dt, m);
+        housekeeping_hear(dt, m);
         h->client_level = m->client_level;
     }
     h->term_told = m->index_term;
     h->index_told = m->index;
-    allowlist_take(&cs->allowlist, m); /* before the lease, or ended sessions could write */
-    cow_look_again(cs);
+    allowlist_take(&dt->allowlist, m); /* before the lease, or ended sessions could write */
+    cow_look_again(dt);
     if (m->lease_ms == 0) {
         /* The leader does not know this process as up. The lease we have runs out by itself. */
         h->registered = false;
-        register_send(cs);
+        register_send(dt);
         return;
     }
     h->lease_ms = m->lease_ms;
     h->frees_space = m->frees_space != 0;
-    ceilings_take(cs, m);
-    lacking_told(cs, b->lacking_end);
-    cs->rot.told = b->rot_found;
-    scrub_set_every(cs, m->scrub_every_ms);
+    ceilings_take(dt, m);
+    lacking_told(dt, b->lacking_end);
+    dt->rot.told = b->rot_found;
+    scrub_set_every(dt, m->scrub_every_ms);
     /* Counted from the moment of sending: the leader counts from the later one of receiving. */
     struct lease_offer offer = {.expires_ms = b->sent_ms + m->lease_ms,
                                 .version = m->table_version};
-    if (cs->life != LIFE_LEAVING && lease_offered(&h->lease, offer, cs->table.version))
-        lease_tell(cs);
-    if (m->table_version > cs->table.version)
-        table_refresh(cs);
-    driver_set_pace(cs, m->background_rate, m->hurry != 0);
-    backfills_set_rate(cs, m->background_rate);
+    if (dt->life != LIFE_LEAVING && lease_offered(&h->lease, offer, dt->table.version))
+        lease_tell(dt);
+    if (m->table_version > dt->table.version)
+        table_refresh(dt);
+    driver_set_pace(dt, m->background_rate, m->hurry != 0);
+    backfills_set_rate(dt, m->background_rate);
     if (m->term == h->term) { /* durable here: an older leader cannot take it back */
-        stray_heard(cs, m);
-        deletes_take(cs, m);
-        copy_tasks_take(cs, m);
+        stray_heard(dt, m);
+        deletes_take(dt, m);
+        copy_tasks_take(dt, m);
     }
-    if (m->beat_ms >= BEAT_MS_MIN && m->beat_ms < HEARTBEAT_MS && cs->life == LIFE_SERVING)
+    if (m->beat_ms >= BEAT_MS_MIN && m->beat_ms < HEARTBEAT_MS && dt->life == LIFE_SERVING)
         loop_timer_start_ms(&h->timer, m->beat_ms);
 }
 
 /* The metadata was restored to an older state (D4). The table and the core's state belong to a
  * history that is gone. The target stops, and the daemon reopens it. */
-static void begin_anew(struct chunkserver *cs)
+static void begin_anew(struct disk_target *dt)
 {
     log_warn("metaserver.other_history",
              "name=%s: the metadata was put back to an older state; the target starts over",
-             cs->config.name);
-    chunkserver_end(cs, CHUNKSERVER_STOPPED);
+             dt->config.name);
+    disk_target_end(dt, DISK_TARGET_STOPPED);
 }
 
 static void on_heartbeat(void *arg, struct rpc_reply *reply)
 {
     struct beat *b = arg;
-    struct chunkserver *cs = b->cs;
+    struct disk_target *dt = b->dt;
     struct msg_heartbeat_r m;
-    cs->heartbeat.outstanding--;
-    if (!cs->closing && b->failed)
-        chunkserver_end(cs, CHUNKSERVER_FAILED);
-    else if (!cs->closing && reply->status == -ERR_OTHER_HISTORY)
-        begin_anew(cs);
-    else if (!cs->closing) {
+    dt->heartbeat.outstanding--;
+    if (!dt->closing && b->failed)
+        disk_target_end(dt, DISK_TARGET_FAILED);
+    else if (!dt->closing && reply->status == -ERR_OTHER_HISTORY)
+        begin_anew(dt);
+    else if (!dt->closing) {
         if (reply->status == 0 && decode_heartbeat_r(reply->body, &m) == 0)
-            answered(cs, b, &m);
+            answered(dt, b, &m);
         if (b->has_strangers)
-            strangers_look_again(cs);
+            strangers_look_again(dt);
     }
     free(b);
 }
 
-static uint32_t disk_silent_ms(const struct chunkserver *cs)
+static uint32_t disk_silent_ms(const struct disk_target *dt)
 {
-    uint64_t chain_ms = (uint64_t)chain_store_stalled_ms(cs->driver.chain);
-    uint64_t other_ms = housekeeping_silent_ms(cs), ms = chain_ms > other_ms ? chain_ms : other_ms;
+    uint64_t chain_ms = (uint64_t)chain_store_stalled_ms(dt->driver.chain);
+    uint64_t other_ms = housekeeping_silent_ms(dt), ms = chain_ms > other_ms ? chain_ms : other_ms;
     return ms < UINT32_MAX ? (uint32_t)ms : UINT32_MAX;
 }
 
 /* F21: a snapshot is not taken while a write from before it may still land in its chunks. */
-static uint64_t clean_index(const struct chunkserver *cs)
+static uint64_t clean_index(const struct disk_target *dt)
 {
-    return chain_has_void_changes(cs->driver.chain) ? 0 : store_clean_index(cs->store);
+    return chain_has_void_changes(dt->driver.chain) ? 0 : store_clean_index(dt->store);
 }
 
-static void beat_send(struct chunkserver *cs, bool failed)
+static void beat_send(struct disk_target *dt, bool failed)
 {
-    struct heartbeat *h = &cs->heartbeat;
-    const struct store_space *space = &cs->housekeeping.space;
-    struct store_counters store = store_counters(cs->store);
-    struct held held = stray_held(cs);
-    struct chain_counters chain = chain_counters(cs->driver.chain);
+    struct heartbeat *h = &dt->heartbeat;
+    const struct store_space *space = &dt->housekeeping.space;
+    struct store_counters store = store_counters(dt->store);
+    struct held held = stray_held(dt);
+    struct chain_counters chain = chain_counters(dt->driver.chain);
     struct rec_copy_result copied[COPY_TASKS_LISTED_MAX];
     char relays[RELAYS_MAX];
-    rpc_server_relays(cs->server, relays, sizeof relays);
+    rpc_server_relays(dt->server, relays, sizeof relays);
     struct msg_heartbeat m = {
-        .target = cs->target,
-        .incarnation = cs->info.incarnation,
-        .table_version = cs->table.version,
+        .target = dt->target,
+        .incarnation = dt->info.incarnation,
+        .table_version = dt->table.version,
         .figures = {.bytes_total = space->bytes_total,
                     .bytes_used = space->bytes_used,
                     .bytes_reserve = space->bytes_reserve,
@@ -352,85 +352,85 @@ static void beat_send(struct chunkserver *cs, bool failed)
                     .lost_chunks = held.ours.lost,
                     .stray_chunks = held.stray.chunks,
                     .stray_bytes = held.stray.bytes,
-                    .read_bytes = metric_get(&cs->metrics.read_bytes),
-                    .write_bytes = metric_get(&cs->metrics.write_bytes),
-                    .resync_bytes = chain.resync_bytes + cs->parts->backfilled_bytes,
-                    .resync_chunks = chain.resync_chunks + cs->parts->backfilled_count,
+                    .read_bytes = metric_get(&dt->metrics.read_bytes),
+                    .write_bytes = metric_get(&dt->metrics.write_bytes),
+                    .resync_bytes = chain.resync_bytes + dt->parts->backfilled_bytes,
+                    .resync_chunks = chain.resync_chunks + dt->parts->backfilled_count,
                     .crc_errors = store.crc_errors,
                     .blocks_repaired = store.blocks_repaired},
-        .deleted_batch = cs->deletes.batch_done,
+        .deleted_batch = dt->deletes.batch_done,
         .failed = failed,
-        .copied = {.count = copy_tasks_report(cs, copied), .items = copied},
+        .copied = {.count = copy_tasks_report(dt, copied), .items = copied},
         .term_seen = h->term_told,
         .index_seen = h->index_told,
         .wall_ns = wall_now_ns(),
-        .silent_ms = disk_silent_ms(cs),
+        .silent_ms = disk_silent_ms(dt),
         .relays = slice_str(relays),
-        .directory = slice_str(cs->config.data),
-        .device = slice_str(cs->device),
-        .flushed_index = store_flushed_index(cs->store),
-        .clean_index = clean_index(cs),
+        .directory = slice_str(dt->config.data),
+        .device = slice_str(dt->device),
+        .flushed_index = store_flushed_index(dt->store),
+        .clean_index = clean_index(dt),
         .lacks_space = h->lacks_space,
         .stray_worth = (uint8_t)held.worth,
-        .rotted = cs->rot.found > cs->rot.told,
-        .lacking = {.count = cs->lacking.count, .items = cs->lacking.rows}};
+        .rotted = dt->rot.found > dt->rot.told,
+        .lacking = {.count = dt->lacking.count, .items = dt->lacking.rows}};
     struct beat *b = xmalloc(sizeof *b);
-    scrub_tell(cs, &m.figures);
-    housekeeping_tell_work(cs, &m);
+    scrub_tell(dt, &m.figures);
+    housekeeping_tell_work(dt, &m);
     struct bytes exports = {0};
-    ceilings_report(cs, &exports, &m);
-    bytes_clear(&cs->body);
-    encode_heartbeat(&cs->body, &m);
+    ceilings_report(dt, &exports, &m);
+    bytes_clear(&dt->body);
+    encode_heartbeat(&dt->body, &m);
     bytes_release(&exports);
-    *b = (struct beat){.cs = cs,
+    *b = (struct beat){.dt = dt,
                        .sent_ms = clock_now_ms(),
-                       .lacking_end = cs->lacking.first + cs->lacking.count,
-                       .rot_found = cs->rot.found,
+                       .lacking_end = dt->lacking.first + dt->lacking.count,
+                       .rot_found = dt->rot.found,
                        .failed = failed,
-                       .has_strangers = cs->strangers != NULL};
+                       .has_strangers = dt->strangers != NULL};
     h->beat_ms = loop_now_ms();
     h->lacks_space = false; /* if this one is lost, the writer's next try sets it again */
     struct rpc_call_options options = {.code = MSG_heartbeat,
-                                       .body = bytes_slice(&cs->body),
+                                       .body = bytes_slice(&dt->body),
                                        .deadline_ms = loop_now_ms() + HEARTBEAT_DEADLINE_MS};
     h->outstanding++;
-    (void)rpc_leader_call(cs->leader, &options, on_heartbeat, b);
+    (void)rpc_leader_call(dt->leader, &options, on_heartbeat, b);
 }
 
 /* D22: a disk that hangs returns no error. Its copies are rebuilt elsewhere only when the target
  * counts as dead, so heartbeats stop until the disk answers. */
-static bool is_silent(struct chunkserver *cs)
+static bool is_silent(struct disk_target *dt)
 {
-    struct heartbeat *h = &cs->heartbeat;
-    uint32_t hang_ms = cs->config.hang_ms ? cs->config.hang_ms : HANG_MS;
-    bool hangs = (cs->driver.chain && chain_store_silent_ms(cs->driver.chain) >= hang_ms) ||
-                 housekeeping_silent_ms(cs) >= hang_ms;
+    struct heartbeat *h = &dt->heartbeat;
+    uint32_t hang_ms = dt->config.hang_ms ? dt->config.hang_ms : HANG_MS;
+    bool hangs = (dt->driver.chain && chain_store_silent_ms(dt->driver.chain) >= hang_ms) ||
+                 housekeeping_silent_ms(dt) >= hang_ms;
     if (hangs && !h->silent)
         log_error("disk.hangs",
                   "name=%s data=%s: the disk does not respond; the target is down until it does",
-                  cs->config.name, cs->config.data);
+                  dt->config.name, dt->config.data);
     else if (!hangs && h->silent)
-        log_info("disk.answers", "name=%s", cs->config.name);
+        log_info("disk.answers", "name=%s", dt->config.name);
     h->silent = hangs;
     return hangs;
 }
 
-void heartbeat_now(struct chunkserver *cs)
+void heartbeat_now(struct disk_target *dt)
 {
-    struct heartbeat *h = &cs->heartbeat;
-    if (cs->life >= LIFE_LEAVING || h->failing)
+    struct heartbeat *h = &dt->heartbeat;
+    if (dt->life >= LIFE_LEAVING || h->failing)
         return;
-    bool speaks = !is_silent(cs);
+    bool speaks = !is_silent(dt);
     if (speaks && !h->registered)
-        register_send(cs);
+        register_send(dt);
     else if (speaks && h->outstanding < OUTSTANDING_MAX)
-        beat_send(cs, false);
+        beat_send(dt, false);
     loop_timer_start_ms(&h->timer, HEARTBEAT_MS);
 }
 
-void heartbeat_soon(struct chunkserver *cs)
+void heartbeat_soon(struct disk_target *dt)
 {
-    struct heartbeat *h = &cs->heartbeat;
+    struct heartbeat *h = &dt->heartbeat;
     uint64_t due_ms = h->beat_ms + BEAT_SOON_MS, now_ms = loop_now_ms();
     loop_timer_start_ms(&h->timer, due_ms > now_ms ? due_ms - now_ms : 0);
 }
@@ -440,83 +440,83 @@ static void on_timer(void *arg)
     heartbeat_now(arg);
 }
 
-void heartbeat_tick(struct chunkserver *cs)
+void heartbeat_tick(struct disk_target *dt)
 {
-    struct heartbeat *h = &cs->heartbeat;
+    struct heartbeat *h = &dt->heartbeat;
     if (h->has_lease && clock_now_ms() >= h->lease.expires_ms) {
         h->has_lease = false;
-        strangers_look_again(cs);
+        strangers_look_again(dt);
         log_warn("lease.lost",
                  "name=%s: no answer from a metadata leader: reads and writes are refused until "
                  "there is one",
-                 cs->config.name);
+                 dt->config.name);
     }
 }
 
-void heartbeat_fail(struct chunkserver *cs)
+void heartbeat_fail(struct disk_target *dt)
 {
-    struct heartbeat *h = &cs->heartbeat;
+    struct heartbeat *h = &dt->heartbeat;
     struct err_text why = {""};
-    if (h->failing || cs->life >= LIFE_LEAVING)
+    if (h->failing || dt->life >= LIFE_LEAVING)
         return;
     h->failing = true;
-    (void)store_failed(cs->store, &why);
-    log_error("target.failed", "name=%s why=\"%s\"", cs->config.name, why.text);
-    if (cs->driver.chain)
-        beat_send(cs, true);
+    (void)store_failed(dt->store, &why);
+    log_error("target.failed", "name=%s why=\"%s\"", dt->config.name, why.text);
+    if (dt->driver.chain)
+        beat_send(dt, true);
     else
-        chunkserver_end(cs, CHUNKSERVER_FAILED);
+        disk_target_end(dt, DISK_TARGET_FAILED);
 }
 
 /* ---- start and end ---- */
 
 static void on_goodbye(void *arg, struct rpc_reply *reply)
 {
-    struct chunkserver *cs = arg;
-    if (cs->closing)
+    struct disk_target *dt = arg;
+    if (dt->closing)
         return;
     if (reply->status != 0)
         log_warn("goodbye.failed", "error=%s: the leader waits for the lease to run out",
                  err_name(reply->status));
-    chunkserver_end(cs, CHUNKSERVER_STOPPED);
+    disk_target_end(dt, DISK_TARGET_STOPPED);
 }
 
-void heartbeat_goodbye(struct chunkserver *cs)
+void heartbeat_goodbye(struct disk_target *dt)
 {
-    struct heartbeat *h = &cs->heartbeat;
+    struct heartbeat *h = &dt->heartbeat;
     loop_timer_stop(&h->timer);
     if (!h->registered) {
-        chunkserver_end(cs, CHUNKSERVER_STOPPED);
+        disk_target_end(dt, DISK_TARGET_STOPPED);
         return;
     }
     /* Drop the lease first: after the goodbye the leader may reassign the slots at once. */
     h->lease = (struct lease){0};
-    lease_tell(cs);
-    struct msg_target_goodbye m = {.target = cs->target, .incarnation = cs->info.incarnation};
-    bytes_clear(&cs->body);
-    encode_target_goodbye(&cs->body, &m);
+    lease_tell(dt);
+    struct msg_target_goodbye m = {.target = dt->target, .incarnation = dt->info.incarnation};
+    bytes_clear(&dt->body);
+    encode_target_goodbye(&dt->body, &m);
     struct rpc_call_options options = {.code = MSG_target_goodbye,
-                                       .body = bytes_slice(&cs->body),
+                                       .body = bytes_slice(&dt->body),
                                        .deadline_ms = loop_now_ms() + GOODBYE_MS};
-    (void)rpc_leader_call(cs->leader, &options, on_goodbye, cs);
+    (void)rpc_leader_call(dt->leader, &options, on_goodbye, dt);
 }
 
-void heartbeat_start(struct chunkserver *cs)
+void heartbeat_start(struct disk_target *dt)
 {
-    struct heartbeat *h = &cs->heartbeat;
+    struct heartbeat *h = &dt->heartbeat;
     h->lease_ms = LEASE_DEFAULT_MS;
-    h->term = store_position(cs->store).term;
-    loop_timer_init(&h->timer, cs->loop, on_timer, cs);
-    heartbeat_now(cs);
+    h->term = store_position(dt->store).term;
+    loop_timer_init(&h->timer, dt->loop, on_timer, dt);
+    heartbeat_now(dt);
 }
 
-void heartbeat_stop(struct chunkserver *cs)
+void heartbeat_stop(struct disk_target *dt)
 {
-    loop_timer_stop(&cs->heartbeat.timer);
+    loop_timer_stop(&dt->heartbeat.timer);
 }
 
-void store_status_note(struct chunkserver *cs, int status)
+void store_status_note(struct disk_target *dt, int status)
 {
     if (status == -ERR_TARGET_FAILED)
-        heartbeat_fail(cs);
+        heartbeat_fail(dt);
 }

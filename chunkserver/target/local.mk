@@ -1,7 +1,7 @@
 # chunkserver/target: one disk, served.
 noinst_LIBRARIES += %D%/libtarget.a
 %C%_libtarget_a_SOURCES = \
-    %D%/chunkserver.c %D%/chunkserver.h \
+    %D%/disk_target.c %D%/disk_target.h \
     %D%/directory.c \
     %D%/heartbeat.c \
     %D%/private.h \

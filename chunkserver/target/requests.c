@@ -13,7 +13,7 @@ static bool are_blocks(uint32_t offset, uint32_t length)
 }
 
 /* Limits of this daemon; what concerns chunks and chains is checked by the core. */
-static int limits_check(const struct chunkserver *cs, const struct chain_event *e)
+static int limits_check(const struct disk_target *dt, const struct chain_event *e)
 {
     if (e->kind == CHAIN_EVENT_READ && e->u.read->length > READ_SIZE_MAX &&
         !(e->u.read->flags & CHUNK_READ_CRCS))
@@ -25,7 +25,7 @@ static int limits_check(const struct chunkserver *cs, const struct chain_event *
         return -ERR_INVALID;
     bool client = e->kind == CHAIN_EVENT_WRITE || e->kind == CHAIN_EVENT_CHANGE ||
                   e->kind == CHAIN_EVENT_READ;
-    if (client && work_pool_pending(cs->pool) > WORKS_CLIENT_MAX)
+    if (client && work_pool_pending(dt->pool) > WORKS_CLIENT_MAX)
         return -ERR_BUSY;
     return 0;
 }
@@ -40,23 +40,23 @@ static void start_read(struct pending *p, struct chain_event *e)
 static void start_repair_read(struct pending *p, struct chain_event *e)
 {
     const struct msg_repair_read *m = e->u.repair_read;
-    if (stray_is(p->cs, m->shard.layout, m->shard.shard))
+    if (stray_is(p->dt, m->shard.layout, m->shard.shard))
         survey_read_stray(p, m);
     else
         pending_submit(p, e);
 }
 
 /* `status` is that of the decoding. NULL: the request is refused. */
-static struct pending *begin(struct chunkserver *cs, struct rpc_request *take_request, int status,
+static struct pending *begin(struct disk_target *dt, struct rpc_request *take_request, int status,
                              const struct chain_event *e, pending_reply_fn *reply)
 {
     if (status == 0)
-        status = limits_check(cs, e);
+        status = limits_check(dt, e);
     if (status != 0) {
         rpc_reply_error(take_request, status, NULL, NULL);
         return NULL;
     }
-    struct pending *p = pending_create(cs, take_request);
+    struct pending *p = pending_create(dt, take_request);
     p->reply = reply;
     return p;
 }
@@ -66,17 +66,17 @@ static struct pending *begin(struct chunkserver *cs, struct rpc_request *take_re
 struct request_row {
     enum { STATE_ANY, STATE_OPEN, STATE_REGISTERED } state;
     enum { KEY_ANY, KEY_SERVER } key;
-    void (*handler)(struct chunkserver *cs, struct rpc_request *take_request);
+    void (*handler)(struct disk_target *dt, struct rpc_request *take_request);
 };
 
 #define REQUEST(name, state, key, handler) \
     static const struct request_row row_##name = {STATE_##state, KEY_##key, handler};
 #define CHAIN(name, event, member, start, reply)                                 \
-    static void on_##name(struct chunkserver *cs, struct rpc_request *q)         \
+    static void on_##name(struct disk_target *dt, struct rpc_request *q)         \
     {                                                                            \
         struct msg_##name m;                                                     \
         struct chain_event e = {.kind = CHAIN_EVENT_##event, .u.member = &m};    \
-        struct pending *p = begin(cs, q, decode_##name(q->body, &m), &e, reply); \
+        struct pending *p = begin(dt, q, decode_##name(q->body, &m), &e, reply); \
         if (p)                                                                   \
             start(p, &e);                                                        \
     }                                                                            \
@@ -109,30 +109,30 @@ static const struct request_row *row_of(uint16_t code)
 /* ---- dispatch ---- */
 
 /* False: the request was refused, or waits and comes again. */
-static bool admit(struct chunkserver *cs, const struct request_row *row, struct rpc_request *q)
+static bool admit(struct disk_target *dt, const struct request_row *row, struct rpc_request *q)
 {
-    bool is_open = cs->life != LIFE_ENDED;
+    bool is_open = dt->life != LIFE_ENDED;
     if (row->state == STATE_ANY || (row->state == STATE_OPEN && is_open))
         return true;
-    if (q->table_version > cs->table.version)
-        table_refresh(cs);
-    if (!cs->driver.chain || !is_open) {
+    if (q->table_version > dt->table.version)
+        table_refresh(dt);
+    if (!dt->driver.chain || !is_open) {
         rpc_reply_error(q, -ERR_NO_LEASE, "not registered", NULL);
         return false;
     }
-    return strangers_admit(cs, q) && wishes_admit(cs, q);
+    return strangers_admit(dt, q) && wishes_admit(dt, q);
 }
 
 void requests_dispatch(void *arg, struct rpc_request *take_request)
 {
-    struct chunkserver *cs = arg;
+    struct disk_target *dt = arg;
     struct rpc_request *q = take_request;
     const struct request_row *row = row_of(q->code);
-    CHECK_OBJ(cs, CHUNKSERVER_MAGIC);
+    CHECK_OBJ(dt, DISK_TARGET_MAGIC);
     if (!row)
         rpc_reply_error(q, -ERR_NOT_SUPPORTED, "not a request for a chunkserver", NULL);
     else if (row->key == KEY_SERVER && q->remote->has_client_key)
         rpc_reply_error(q, -ERR_REFUSED, "this needs a server's key: run it on a server", NULL);
-    else if (admit(cs, row, q))
-        row->handler(cs, q);
+    else if (admit(dt, row, q))
+        row->handler(dt, q);
 }

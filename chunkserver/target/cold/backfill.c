@@ -34,7 +34,7 @@ struct pass {
 };
 
 struct backfill {
-    struct chunkserver *cs;
+    struct disk_target *dt;
     uint8_t layout;
     uint32_t shard;
     bool is_due;
@@ -60,26 +60,26 @@ static uint64_t key_of(uint8_t layout, uint32_t shard)
 }
 
 /* NULL if this target is no member. */
-static const struct shard *own_shard(const struct chunkserver *cs, uint8_t layout, uint32_t number)
+static const struct shard *own_shard(const struct disk_target *dt, uint8_t layout, uint32_t number)
 {
-    const struct shard *s = shard_table_shard(&cs->table, layout, number);
-    return s && s->epoch != 0 && shard_cold_slot(s, layout, cs->target) >= 0 ? s : NULL;
+    const struct shard *s = shard_table_shard(&dt->table, layout, number);
+    return s && s->epoch != 0 && shard_cold_slot(s, layout, dt->target) >= 0 ? s : NULL;
 }
 
-static bool is_syncing(const struct chunkserver *cs, const struct shard *s, uint8_t layout)
+static bool is_syncing(const struct disk_target *dt, const struct shard *s, uint8_t layout)
 {
     enum slot_state state;
-    return s && shard_has_member(s, layout, cs->target, &state) && state == SLOT_SYNCING;
+    return s && shard_has_member(s, layout, dt->target, &state) && state == SLOT_SYNCING;
 }
 
-static struct backfill *backfill_get(struct chunkserver *cs, uint8_t layout, uint32_t shard)
+static struct backfill *backfill_get(struct disk_target *dt, uint8_t layout, uint32_t shard)
 {
-    struct backfill *f = map_get(&cs->parts->backfills, key_of(layout, shard));
+    struct backfill *f = map_get(&dt->parts->backfills, key_of(layout, shard));
     if (!f) {
         f = xmalloc(sizeof *f);
         *f = (struct backfill){
-            .cs = cs, .layout = layout, .shard = shard, .pause_ms = PAUSE_FIRST_MS};
-        (void)map_put(&cs->parts->backfills, key_of(layout, shard), f);
+            .dt = dt, .layout = layout, .shard = shard, .pause_ms = PAUSE_FIRST_MS};
+        (void)map_put(&dt->parts->backfills, key_of(layout, shard), f);
     }
     return f;
 }
@@ -95,7 +95,7 @@ static void pass_free(struct backfill *f)
     free(p->rows);
     free(p);
     f->pass = NULL;
-    f->cs->parts->passes--;
+    f->dt->parts->passes--;
 }
 
 static void pass_end(struct backfill *f, bool has_failed)
@@ -126,7 +126,7 @@ static void sift_run(struct work *work)
     uint32_t kept = 0, missing;
     work->status = p->has_seen_files || p->row_count == 0
                        ? 0
-                       : store_find_missing(f->cs->store, f->layout, f->shard, &missing);
+                       : store_find_missing(f->dt->store, f->layout, f->shard, &missing);
     p->has_seen_files = true;
     for (uint32_t i = 0; work->status == 0 && i < p->row_count; i++) {
         const struct rec_cold_chunk *row = &p->rows[i];
@@ -134,7 +134,7 @@ static void sift_run(struct work *work)
             part_id(&row->id, f->layout, stripe_part_at(&row->id, f->layout, p->slot));
         struct chunk_version version = cold_version(&row->cold);
         struct store_entry e;
-        int status = store_stat(f->cs->store, &id, &e);
+        int status = store_stat(f->dt->store, &id, &e);
         if (status != 0 || e.flags != 0 || e.layout != f->layout ||
             chunk_version_compare(&e.version, &version) != 0 ||
             map_get_bytes(&p->doubts, id_key(&row->id)))
@@ -147,9 +147,9 @@ static void sift_run(struct work *work)
 static void sift_done(struct work *work)
 {
     struct backfill *f = CONTAINER_OF(work, struct pass, work)->backfill;
-    if (f->cs->closing)
+    if (f->dt->closing)
         return;
-    store_status_note(f->cs, work->status);
+    store_status_note(f->dt, work->status);
     if (work->status != 0)
         pass_break_off(f);
     else
@@ -178,14 +178,14 @@ static int take_rows(struct backfill *f, const struct rpc_reply *reply)
 static void on_rows(void *arg, struct rpc_reply *reply)
 {
     struct backfill *f = arg;
-    if (f->cs->closing)
+    if (f->dt->closing)
         return;
     if (take_rows(f, reply) != 0) {
         pass_break_off(f);
         return;
     }
     f->pass->work = (struct work){.run = sift_run, .done = sift_done};
-    CHECK(work_submit(f->cs->behind, &f->pass->work) == 0);
+    CHECK(work_submit(f->dt->behind, &f->pass->work) == 0);
 }
 
 static void ask_rows(struct backfill *f)
@@ -197,7 +197,7 @@ static void ask_rows(struct backfill *f)
                                        .body = bytes_slice(&body),
                                        .deadline_ms = loop_now_ms() + LIST_MS,
                                        .is_patient = true};
-    (void)rpc_leader_call(f->cs->leader, &options, on_rows, f);
+    (void)rpc_leader_call(f->dt->leader, &options, on_rows, f);
     bytes_release(&body);
 }
 
@@ -205,7 +205,7 @@ static void on_made(void *arg, int status, const struct made *made)
 {
     struct backfill *f = arg;
     struct pass *p = f->pass;
-    struct parts *all = f->cs->parts;
+    struct parts *all = f->dt->parts;
     const struct chunk_id *id = &p->rows[p->row_next++].id;
     all->part_builds--;
     all->backfilled_bytes += made->bytes;
@@ -228,11 +228,11 @@ static void on_made(void *arg, int status, const struct made *made)
 
 /* With fewer than k in sync, a member that is away is worth the wait. With k it is not: what they
  * lack is rot, and the shard must become whole for all its other chunks. */
-static bool may_keep_losses(const struct chunkserver *cs, const struct shard *s, uint8_t layout)
+static bool may_keep_losses(const struct disk_target *dt, const struct shard *s, uint8_t layout)
 {
     bool is_any_away = false;
     for (unsigned i = 0; i < layout_copies(layout); i++) {
-        enum target_state state = shard_table_target(&cs->table, s->slot[i].target)->state;
+        enum target_state state = shard_table_target(&dt->table, s->slot[i].target)->state;
         is_any_away = is_any_away || (state != TARGET_UP && state != TARGET_OUT);
     }
     return !is_any_away || shard_cold_in_sync(s, layout) >= layout_needed(layout);
@@ -242,19 +242,19 @@ static void make_next(struct backfill *f, const struct shard *s)
 {
     struct pass *p = f->pass;
     const struct rec_cold_chunk *row = &p->rows[p->row_next];
-    p->waits_for_part_build = f->cs->parts->part_builds == PART_BUILDS_MAX;
+    p->waits_for_part_build = f->dt->parts->part_builds == PART_BUILDS_MAX;
     if (p->waits_for_part_build)
         return;
-    f->cs->parts->part_builds++;
+    f->dt->parts->part_builds++;
     p->part_build = part_build_create(
-        f->cs,
+        f->dt,
         &(struct part_build_order){.id = row->id,
                                    .cold = row->cold,
                                    .part = stripe_part_at(&row->id, f->layout, p->slot),
                                    .compresses = row->compresses != 0,
                                    .keeps_losses = map_get_bytes(&p->hopeless, id_key(&row->id)) &&
-                                                   may_keep_losses(f->cs, s, f->layout),
-                                   .bucket = &f->cs->parts->bucket,
+                                                   may_keep_losses(f->dt, s, f->layout),
+                                   .bucket = &f->dt->parts->bucket,
                                    .done = on_made,
                                    .arg = f});
 }
@@ -262,9 +262,9 @@ static void make_next(struct backfill *f, const struct shard *s)
 static void pass_on(struct backfill *f)
 {
     struct pass *p = f->pass;
-    const struct shard *s = own_shard(f->cs, f->layout, f->shard);
-    if (!s || shard_cold_slot(s, f->layout, f->cs->target) != (int)p->slot ||
-        f->cs->life != LIFE_SERVING)
+    const struct shard *s = own_shard(f->dt, f->layout, f->shard);
+    if (!s || shard_cold_slot(s, f->layout, f->dt->target) != (int)p->slot ||
+        f->dt->life != LIFE_SERVING)
         pass_break_off(f);
     else if (p->row_next < p->row_count)
         make_next(f, s);
@@ -279,13 +279,13 @@ static void pass_start(struct backfill *f, const struct shard *s)
     f->pass = xmalloc(sizeof *f->pass);
     *f->pass = (struct pass){.backfill = f,
                              .epoch = s->epoch,
-                             .slot = (unsigned)shard_cold_slot(s, f->layout, f->cs->target),
+                             .slot = (unsigned)shard_cold_slot(s, f->layout, f->dt->target),
                              .doubts = f->doubts,
                              .hopeless = f->hopeless};
     map_init(&f->doubts, 0);
     map_init(&f->hopeless, 0);
     f->is_due = false;
-    f->cs->parts->passes++;
+    f->dt->parts->passes++;
     ask_rows(f);
 }
 
@@ -295,7 +295,7 @@ static void backfill_free(struct backfill *f)
 {
     if (f->pass)
         pass_free(f);
-    (void)map_remove(&f->cs->parts->backfills, key_of(f->layout, f->shard));
+    (void)map_remove(&f->dt->parts->backfills, key_of(f->layout, f->shard));
     map_release(&f->doubts);
     map_release(&f->hopeless);
     free(f);
@@ -303,15 +303,15 @@ static void backfill_free(struct backfill *f)
 
 static void report(struct backfill *f)
 {
-    struct chunkserver *cs = f->cs;
-    struct store_size size = store_shard_size(cs->store, f->layout, f->shard);
+    struct disk_target *dt = f->dt;
+    struct store_size size = store_shard_size(dt->store, f->layout, f->shard);
     f->report_ms = loop_now_ms() + REPORT_EVERY_MS;
-    report_send(cs, &(struct rec_shard_report){.layout = f->layout,
+    report_send(dt, &(struct rec_shard_report){.layout = f->layout,
                                                .shard = f->shard,
                                                .epoch = f->backfilled_epoch,
-                                               .target = cs->target,
+                                               .target = dt->target,
                                                .kind = REPORT_SYNCED,
-                                               .reporter = cs->target,
+                                               .reporter = dt->target,
                                                .chunks = size.chunks,
                                                .bytes = size.bytes});
 }
@@ -319,8 +319,8 @@ static void report(struct backfill *f)
 /* A backfill is kept until its pause is over, so that readers of a lost block start few passes. */
 static void backfill_tick(struct backfill *f, uint64_t now_ms)
 {
-    const struct shard *s = own_shard(f->cs, f->layout, f->shard);
-    bool is_new = is_syncing(f->cs, s, f->layout);
+    const struct shard *s = own_shard(f->dt, f->layout, f->shard);
+    bool is_new = is_syncing(f->dt, s, f->layout);
     if (f->pass) {
         if (f->pass->part_build)
             part_build_resume(f->pass->part_build);
@@ -331,90 +331,90 @@ static void backfill_tick(struct backfill *f, uint64_t now_ms)
     } else if (is_new && f->backfilled_epoch == s->epoch) {
         if (now_ms >= f->report_ms)
             report(f);
-    } else if ((f->is_due ? now_ms >= f->due_ms : is_new) && f->cs->parts->passes < PASSES_MAX) {
+    } else if ((f->is_due ? now_ms >= f->due_ms : is_new) && f->dt->parts->passes < PASSES_MAX) {
         pass_start(f, s);
     }
 }
 
 /* A part with losses is tried again when its shard changes: a member may have returned. */
-static void follow_table(struct chunkserver *cs)
+static void follow_table(struct disk_target *dt)
 {
     TABLE_EACH(layout)
         for (uint32_t n = 0;
-             layout_is_cold(layout) && cs->table.shards[layout] && n < cs->table.shard_count; n++) {
-            const struct shard *s = &cs->table.shards[layout][n];
-            if (s->changed_version <= cs->parts->table_version || !own_shard(cs, layout, n))
+             layout_is_cold(layout) && dt->table.shards[layout] && n < dt->table.shard_count; n++) {
+            const struct shard *s = &dt->table.shards[layout][n];
+            if (s->changed_version <= dt->parts->table_version || !own_shard(dt, layout, n))
                 continue;
-            if (is_syncing(cs, s, layout))
-                backfill_get(cs, layout, n)->due_ms = 0;
-            else if (store_shard_size(cs->store, layout, n).lost > 0)
-                backfill_get(cs, layout, n)->is_due = true;
+            if (is_syncing(dt, s, layout))
+                backfill_get(dt, layout, n)->due_ms = 0;
+            else if (store_shard_size(dt->store, layout, n).lost > 0)
+                backfill_get(dt, layout, n)->is_due = true;
         }
-    cs->parts->table_version = cs->table.version;
+    dt->parts->table_version = dt->table.version;
 }
 
-void backfills_tick(struct chunkserver *cs)
+void backfills_tick(struct disk_target *dt)
 {
-    if (cs->life != LIFE_SERVING || !target_has_lease(cs))
+    if (dt->life != LIFE_SERVING || !target_has_lease(dt))
         return;
-    if (cs->parts->table_version != cs->table.version)
-        follow_table(cs);
-    if (cs->parts->backfills.count == 0)
+    if (dt->parts->table_version != dt->table.version)
+        follow_table(dt);
+    if (dt->parts->backfills.count == 0)
         return;
     uint64_t now_ms = loop_now_ms();
-    bucket_refill(&cs->parts->bucket, (int64_t)now_ms);
-    MAP_EACH(e, &cs->parts->backfills)
+    bucket_refill(&dt->parts->bucket, (int64_t)now_ms);
+    MAP_EACH(e, &dt->parts->backfills)
         backfill_tick(e->value, now_ms);
 }
 
-void backfills_set_rate(struct chunkserver *cs, uint64_t rate)
+void backfills_set_rate(struct disk_target *dt, uint64_t rate)
 {
-    if (rate != cs->parts->bucket.rate)
-        bucket_set(&cs->parts->bucket, rate, (int64_t)loop_now_ms());
+    if (rate != dt->parts->bucket.rate)
+        bucket_set(&dt->parts->bucket, rate, (int64_t)loop_now_ms());
 }
 
-void backfills_tell(struct chunkserver *cs, uint8_t layout, const struct chunk_id *part,
+void backfills_tell(struct disk_target *dt, uint8_t layout, const struct chunk_id *part,
                     enum part_need need)
 {
     struct chunk_id id = part_chunk(part);
-    if (need == PART_FINE || cs->table.shard_count == 0 ||
-        !own_shard(cs, layout, cold_shard_number(cs, &id)))
+    if (need == PART_FINE || dt->table.shard_count == 0 ||
+        !own_shard(dt, layout, cold_shard_number(dt, &id)))
         return;
-    struct backfill *f = backfill_get(cs, layout, cold_shard_number(cs, &id));
+    struct backfill *f = backfill_get(dt, layout, cold_shard_number(dt, &id));
     f->is_due = true;
     if (need == PART_DOUBTED && f->doubts.count < DOUBTS_MAX)
         (void)map_put_bytes(&f->doubts, id_key(&id), f);
 }
 
 /* E8: any part of a stray may help. So the strays are needed while anything is lost or doubted. */
-int backfills_judge_offer(struct chunkserver *cs, const struct msg_stray_offer *m, bool has_missed,
+int backfills_judge_offer(struct disk_target *dt, const struct msg_stray_offer *m, bool has_missed,
                           bool *ret_is_needed)
 {
     if (has_missed)
-        backfill_get(cs, m->layout, m->shard)->is_due = true;
-    const struct shard *s = own_shard(cs, m->layout, m->shard);
-    const struct backfill *f = map_get(&cs->parts->backfills, key_of(m->layout, m->shard));
-    bool has_lost = store_shard_size(cs->store, m->layout, m->shard).lost > 0;
-    if (!s || !shard_has_in_sync(s, m->layout, cs->target) ||
+        backfill_get(dt, m->layout, m->shard)->is_due = true;
+    const struct shard *s = own_shard(dt, m->layout, m->shard);
+    const struct backfill *f = map_get(&dt->parts->backfills, key_of(m->layout, m->shard));
+    bool has_lost = store_shard_size(dt->store, m->layout, m->shard).lost > 0;
+    if (!s || !shard_has_in_sync(s, m->layout, dt->target) ||
         (!has_lost && f && (f->pass || f->is_due)))
         return -ERR_NOT_SYNCED;
     if (has_lost && m->repairs)
-        backfill_get(cs, m->layout, m->shard)->is_due = true;
+        backfill_get(dt, m->layout, m->shard)->is_due = true;
     *ret_is_needed = has_lost;
     return 0;
 }
 
-void parts_create(struct chunkserver *cs)
+void parts_create(struct disk_target *dt)
 {
-    cs->parts = xcalloc(1, sizeof *cs->parts);
-    cs->parts->bucket.burst = (uint64_t)WINDOW_BLOCKS * BLOCK_SIZE;
+    dt->parts = xcalloc(1, sizeof *dt->parts);
+    dt->parts->bucket.burst = (uint64_t)WINDOW_BLOCKS * BLOCK_SIZE;
 }
 
-void parts_destroy(struct chunkserver *cs)
+void parts_destroy(struct disk_target *dt)
 {
-    MAP_EACH(e, &cs->parts->backfills)
+    MAP_EACH(e, &dt->parts->backfills)
         backfill_free(e->value);
-    map_release(&cs->parts->backfills);
-    map_release(&cs->parts->making);
-    free(cs->parts);
+    map_release(&dt->parts->backfills);
+    map_release(&dt->parts->making);
+    free(dt->parts);
 }

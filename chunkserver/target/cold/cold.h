@@ -19,9 +19,9 @@ struct parts {
     uint64_t backfilled_bytes, backfilled_count; /* since the start */
 };
 
-static inline uint32_t cold_shard_number(const struct chunkserver *cs, const struct chunk_id *id)
+static inline uint32_t cold_shard_number(const struct disk_target *dt, const struct chunk_id *id)
 {
-    return ring_shard_of_chunk(id->inode, id->index, cs->table.shard_count);
+    return ring_shard_of_chunk(id->inode, id->index, dt->table.shard_count);
 }
 
 /* ---- load.c: the parts on this disk ---- */
@@ -35,7 +35,7 @@ enum part_need { PART_FINE, PART_MISSED, PART_DOUBTED };
 enum part_need part_need_of(struct store *store, const struct cold *cold,
                             const struct part_blocks *loaded, int status);
 /* Serves part_read. */
-void parts_on_read(struct chunkserver *cs, struct rpc_request *take_request);
+void parts_on_read(struct disk_target *dt, struct rpc_request *take_request);
 
 /* ---- fetch.c: a window of one part, from wherever it can be had ---- */
 
@@ -67,7 +67,7 @@ struct fetch_order {
     void *arg;
 };
 
-void fetch_start(struct chunkserver *cs, const struct fetch_order *order);
+void fetch_start(struct disk_target *dt, const struct fetch_order *order);
 
 /* ---- read.c: a cold chunk as a reader sees it ---- */
 
@@ -80,10 +80,10 @@ enum cold_reach {
  * never from this call, and also while the target closes. -ERR_UNAVAILABLE: an absent member may
  * have what is missing. With -ERR_CORRUPT and -ERR_LOST_CHUNK there is a result, too: its lost
  * blocks do not match their CRCs. */
-void cold_read_start(struct chunkserver *cs, const struct msg_cold_read *m, enum cold_reach reach,
+void cold_read_start(struct disk_target *dt, const struct msg_cold_read *m, enum cold_reach reach,
                      pending_fn *done, void *arg);
 /* Serve cold_read, and a chunk_check of a cold chunk. */
-void cold_on_read(struct chunkserver *cs, struct rpc_request *take_request);
+void cold_on_read(struct disk_target *dt, struct rpc_request *take_request);
 void cold_on_check(struct pending *take_pending, const struct msg_chunk_check *m);
 
 /* ---- part_build.c: makes one part on this disk ---- */
@@ -117,25 +117,25 @@ struct part_build_order {
 /* Errors: -ERR_LOST_CHUNK, the sources lack bytes; -ERR_UNAVAILABLE, one has not answered;
  * -ERR_BUSY, another part builder has this part; -ERR_NO_SPACE; and those of the store. These four
  * functions are used like those of copier.h. */
-struct part_build *part_build_create(struct chunkserver *cs, const struct part_build_order *order);
+struct part_build *part_build_create(struct disk_target *dt, const struct part_build_order *order);
 void part_build_destroy(struct part_build *take_part_build);
 void part_build_cancel(struct part_build *k, int status);
 void part_build_resume(struct part_build *k);
 
 /* ---- backfill.c: this target has a good part of each chunk of its cold shards ---- */
 
-void parts_create(struct chunkserver *cs); /* sets cs->parts */
+void parts_create(struct disk_target *dt); /* sets dt->parts */
 void parts_destroy(
-    struct chunkserver *cs); /* after the workers, and all other part builders, have ended */
-void backfills_tick(struct chunkserver *cs);
+    struct disk_target *dt); /* after the workers, and all other part builders, have ended */
+void backfills_tick(struct disk_target *dt);
 /* Bytes a second that the backfills may write; 0 = no limit. */
-void backfills_set_rate(struct chunkserver *cs, uint64_t rate);
+void backfills_set_rate(struct disk_target *dt, uint64_t rate);
 /* Has the part made soon, if this target shall have it. One that is doubted is read first. */
-void backfills_tell(struct chunkserver *cs, uint8_t layout, const struct chunk_id *part,
+void backfills_tell(struct disk_target *dt, uint8_t layout, const struct chunk_id *part,
                     enum part_need need);
 /* Says whether this target needs the strays of a cold shard. `has_missed`: the store has just found
  * parts of it missing. -ERR_NOT_SYNCED: it does not know yet. */
-int backfills_judge_offer(struct chunkserver *cs, const struct msg_stray_offer *m, bool has_missed,
+int backfills_judge_offer(struct disk_target *dt, const struct msg_stray_offer *m, bool has_missed,
                           bool *ret_is_needed);
 
 #endif

@@ -17,7 +17,7 @@ struct source {
 };
 
 struct fetch {
-    struct chunkserver *cs;
+    struct disk_target *dt;
     struct fetch_order order;
     bool is_head;         /* all parts have the same blocks there */
     struct bytes sources; /* struct source, the best first */
@@ -35,7 +35,7 @@ struct fetch {
 struct ask {
     struct list node;
     struct fetch *fetch; /* NULL: no longer wanted */
-    struct chunkserver *cs;
+    struct disk_target *dt;
     struct source source;
     struct cold cold;
     bool is_own, is_late;
@@ -53,19 +53,19 @@ static void advance(struct fetch *f);
 
 static void submit(const struct fetch *f, struct work *work)
 {
-    CHECK(work_submit(f->order.is_repair ? f->cs->behind : f->cs->pool, work) == 0);
+    CHECK(work_submit(f->order.is_repair ? f->dt->behind : f->dt->pool, work) == 0);
 }
 
 /* ---- the sources ---- */
 
 static void add_source(struct fetch *f, uint32_t target, unsigned part, bool is_in_sync)
 {
-    const struct target *t = shard_table_target(&f->cs->table, target);
+    const struct target *t = shard_table_target(&f->dt->table, target);
     const struct source *all = (const void *)f->sources.data;
     for (size_t i = 0; part != ANY_PART && i < f->sources.size / sizeof *all; i++)
         if (all[i].target == target && all[i].part == part)
             return;
-    if (target == f->cs->target || (t && t->state == TARGET_UP))
+    if (target == f->dt->target || (t && t->state == TARGET_UP))
         bytes_append(&f->sources, &(struct source){target, (uint8_t)part, is_in_sync}, sizeof *all);
 }
 
@@ -82,7 +82,7 @@ static void add_others(struct fetch *f, const struct shard *s)
     for (unsigned rank = 0; rank < 3; rank++)
         for (unsigned part = 0; part < layout_copies(layout); part++) {
             const struct slot *slot = &s->slot[stripe_slot_of(&f->order.id, layout, part)];
-            unsigned its = slot->target == f->cs->target ? 0 : slot->state == SLOT_INSYNC ? 1 : 2;
+            unsigned its = slot->target == f->dt->target ? 0 : slot->state == SLOT_INSYNC ? 1 : 2;
             if (its == rank && part != f->order.part)
                 add_holder(f, s, part);
         }
@@ -91,8 +91,8 @@ static void add_others(struct fetch *f, const struct shard *s)
 static void list_sources(struct fetch *f)
 {
     const struct fetch_order *o = &f->order;
-    const struct shard_table *t = &f->cs->table;
-    const struct shard *s = shard_table_shard(t, o->cold.layout, cold_shard_number(f->cs, &o->id));
+    const struct shard_table *t = &f->dt->table;
+    const struct shard *s = shard_table_shard(t, o->cold.layout, cold_shard_number(f->dt, &o->id));
     if (o->replica != 0) {
         for (unsigned part = 0; part < layout_needed(o->cold.layout); part++)
             if (part == o->part || o->part >= layout_needed(o->cold.layout))
@@ -101,7 +101,7 @@ static void list_sources(struct fetch *f)
         return;
     }
     if (o->is_repair)
-        add_source(f, f->cs->target, o->part, false);
+        add_source(f, f->dt->target, o->part, false);
     if (s && !o->avoids_holder)
         add_holder(f, s, o->part);
     if (s) {
@@ -134,7 +134,7 @@ static void finish(struct fetch *f, int status)
     }
     r->gained = f->window.count - r->bad_count - f->own_count;
     r->data = f->bufs[f->order.part];
-    f->order.done(f->order.arg, f->cs->closing ? -ERR_CLOSED : status, r);
+    f->order.done(f->order.arg, f->dt->closing ? -ERR_CLOSED : status, r);
     for (unsigned part = 0; part < SLOTS_MAX; part++)
         buf_unref(f->bufs[part]);
     bytes_release(&f->sources);
@@ -189,12 +189,12 @@ static void take_blocks(struct fetch *f, struct ask *a)
 static void ask_end(struct ask *a, int status)
 {
     struct fetch *f = a->fetch;
-    struct chunkserver *cs = a->cs;
-    if (a->is_own && !cs->closing) {
+    struct disk_target *dt = a->dt;
+    if (a->is_own && !dt->closing) {
 
-        store_status_note(cs, status);
+        store_status_note(dt, status);
         if (a->source.is_in_sync)
-            backfills_tell(cs, a->cold.layout, &a->blocks.id, a->need);
+            backfills_tell(dt, a->cold.layout, &a->blocks.id, a->need);
     }
     if (f) {
         list_remove(&a->node);
@@ -215,8 +215,8 @@ static void ask_run(struct work *work)
 {
     struct ask *a = CONTAINER_OF(work, struct ask, work);
     if (a->is_own) {
-        a->status = part_load(a->cs->store, &a->cold, &a->blocks);
-        a->need = part_need_of(a->cs->store, &a->cold, &a->blocks, a->status);
+        a->status = part_load(a->dt->store, &a->cold, &a->blocks);
+        a->need = part_need_of(a->dt->store, &a->cold, &a->blocks, a->status);
     } else if (a->status == 0) {
         (void)blocks_verify(&a->blocks);
     }
@@ -267,7 +267,7 @@ static int take_reply(struct ask *a, struct rpc_reply *reply)
 static void on_reply(void *arg, struct rpc_reply *reply)
 {
     struct ask *a = arg;
-    if (!a->fetch || a->cs->closing) {
+    if (!a->fetch || a->dt->closing) {
         ask_end(a, -ERR_CLOSED);
         return;
     }
@@ -285,7 +285,7 @@ static bool call_source(struct ask *a, uint16_t code)
 {
     struct rpc_call_options options = {
         .code = code, .progress = on_progress, .bulk_bytes = a->blocks.count * BLOCK_SIZE};
-    return peers_call_with(a->cs, a->source.target, options, on_reply, a);
+    return peers_call_with(a->dt, a->source.target, options, on_reply, a);
 }
 
 static bool call_member(struct fetch *f, struct ask *a)
@@ -300,8 +300,8 @@ static bool call_member(struct fetch *f, struct ask *a)
                              : 1u << a->source.part);
     if (m.parts == 0)
         return false;
-    bytes_clear(&f->cs->body);
-    encode_part_read(&f->cs->body, &m);
+    bytes_clear(&f->dt->body);
+    encode_part_read(&f->dt->body, &m);
     return call_source(a, MSG_part_read);
 }
 
@@ -324,11 +324,11 @@ static bool call_replica(struct fetch *f, struct ask *a)
         return false;
     }
     struct msg_chunk_read m = {.id = o->id,
-                               .shard = table_shard_of_chunk(f->cs, &o->id, o->cold.warm_layout),
+                               .shard = table_shard_of_chunk(f->dt, &o->id, o->cold.warm_layout),
                                .offset = first * BLOCK_SIZE,
                                .length = a->blocks.count * BLOCK_SIZE};
-    bytes_clear(&f->cs->body);
-    encode_chunk_read(&f->cs->body, &m);
+    bytes_clear(&f->dt->body);
+    encode_chunk_read(&f->dt->body, &m);
     return call_source(a, MSG_chunk_read);
 }
 
@@ -337,10 +337,10 @@ static void ask_start(struct fetch *f, struct source source)
     const struct fetch_order *o = &f->order;
     struct ask *a = xcalloc(1, sizeof *a);
     a->fetch = f;
-    a->cs = f->cs;
+    a->dt = f->dt;
     a->source = source;
     a->cold = o->cold;
-    a->is_own = source.target == f->cs->target && source.part != ANY_PART && o->replica == 0;
+    a->is_own = source.target == f->dt->target && source.part != ANY_PART && o->replica == 0;
     a->blocks = (struct part_blocks){
         part_id(&o->id, o->cold.layout, source.part), o->first, o->count, NULL, a->crcs, a->good};
     a->work = (struct work){.run = ask_run, .done = ask_done};
@@ -382,7 +382,7 @@ static unsigned count_needed(const struct fetch *f)
 static void advance(struct fetch *f)
 {
     const struct source *sources = (const void *)f->sources.data;
-    if (f->cs->closing || is_complete(&f->window)) {
+    if (f->dt->closing || is_complete(&f->window)) {
         finish(f, 0);
         return;
     }
@@ -403,18 +403,18 @@ static void on_hedge(void *arg)
     advance(f);
 }
 
-void fetch_start(struct chunkserver *cs, const struct fetch_order *order)
+void fetch_start(struct disk_target *dt, const struct fetch_order *order)
 {
     struct fetch *f = xcalloc(1, sizeof *f);
-    CHECK(!cs->closing && order->count > 0 && order->count <= WINDOW_BLOCKS);
-    f->cs = cs;
+    CHECK(!dt->closing && order->count > 0 && order->count <= WINDOW_BLOCKS);
+    f->dt = dt;
     f->order = *order;
     f->is_head = order->first < cold_head_blocks(&order->cold);
     f->window.layout = order->cold.layout;
     f->window.wanted = order->part;
     f->window.count = order->count;
     list_init(&f->asks);
-    loop_timer_init(&f->hedge, cs->loop, on_hedge, f);
+    loop_timer_init(&f->hedge, dt->loop, on_hedge, f);
     list_sources(f);
     advance(f);
 }

@@ -181,29 +181,29 @@ static void reply_part(struct pending *p, struct chunk_version version,
     (void)version, (void)a;
     const struct serving *s = p->arg;
     struct net_slice blocks = {s->data, 0, s->blocks.count * BLOCK_SIZE};
-    bytes_clear(&p->cs->body);
+    bytes_clear(&p->dt->body);
     encode_part_read_r(
-        &p->cs->body,
+        &p->dt->body,
         &(struct msg_part_read_r){.part = (uint8_t)part_number(&s->blocks.id),
                                   .crcs = slice_of(s->crcs, s->blocks.count * sizeof *s->crcs)});
-    rpc_reply(p->rpc, MSG_part_read_r, bytes_slice(&p->cs->body), &blocks, 1);
+    rpc_reply(p->rpc, MSG_part_read_r, bytes_slice(&p->dt->body), &blocks, 1);
 }
 
 static void serve_done(struct work *work)
 {
     struct serving *s = CONTAINER_OF(work, struct serving, work);
-    struct chunkserver *cs = s->pending->cs;
+    struct disk_target *dt = s->pending->dt;
 
-    if (!cs->closing) { /* a closing target drops all pending requests */
-        store_status_note(cs, work->status);
-        backfills_tell(cs, s->ask.cold.layout, &s->blocks.id, s->need);
+    if (!dt->closing) { /* a closing target drops all pending requests */
+        store_status_note(dt, work->status);
+        backfills_tell(dt, s->ask.cold.layout, &s->blocks.id, s->need);
         pending_reply(s->pending, work->status, (struct chunk_version){0}, NULL);
     }
     buf_unref(s->data);
     free(s);
 }
 
-void parts_on_read(struct chunkserver *cs, struct rpc_request *take_request)
+void parts_on_read(struct disk_target *dt, struct rpc_request *take_request)
 {
     struct msg_part_read m;
     if (decode_part_read(take_request->body, &m) != 0 || !is_window(&m)) {
@@ -212,11 +212,11 @@ void parts_on_read(struct chunkserver *cs, struct rpc_request *take_request)
     }
     struct serving *s = xcalloc(1, sizeof *s);
     s->ask = m;
-    s->store = cs->store;
+    s->store = dt->store;
     s->data = buf_create((size_t)m.count * BLOCK_SIZE);
-    s->pending = pending_create(cs, take_request);
+    s->pending = pending_create(dt, take_request);
     s->pending->reply = reply_part;
     s->pending->arg = s;
     s->work = (struct work){.run = serve_run, .done = serve_done};
-    CHECK(work_submit(cs->pool, &s->work) == 0);
+    CHECK(work_submit(dt->pool, &s->work) == 0);
 }

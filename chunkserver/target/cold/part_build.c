@@ -13,7 +13,7 @@
 enum step { MAKE_NAME, MAKE_LOOK, MAKE_COPY, MAKE_CLOSE, MAKE_ENDED };
 
 struct part_build {
-    struct chunkserver *cs;
+    struct disk_target *dt;
     struct part_build_order ask;
     struct chunk_id part;
     uint32_t shard;
@@ -57,9 +57,9 @@ static void work_done(struct work *work)
     struct part_build *k = CONTAINER_OF(work, struct part_build, work);
     buf_unref(k->window.data);
     k->window.data = NULL;
-    if (k->cs->closing)
+    if (k->dt->closing)
         return;
-    store_status_note(k->cs, work->status);
+    store_status_note(k->dt, work->status);
     k->status = k->status != 0 ? k->status : work->status;
     go_on(k);
 }
@@ -67,7 +67,7 @@ static void work_done(struct work *work)
 static void submit(struct part_build *k, void (*run)(struct work *))
 {
     k->work = (struct work){.run = run, .done = work_done};
-    CHECK(work_submit(k->cs->behind, &k->work) == 0);
+    CHECK(work_submit(k->dt->behind, &k->work) == 0);
 }
 
 /* ---- on a worker ---- */
@@ -81,7 +81,7 @@ static int verify_old(struct part_build *k)
     for (k->is_old_good = true; k->is_old_good && k->at < part_blocks(k); k->at += b.count) {
         b.first = k->at;
         b.count = window_count(k);
-        status = part_load(k->cs->store, &k->ask.cold, &b);
+        status = part_load(k->dt->store, &k->ask.cold, &b);
         k->is_old_good = status == 0 && !memchr(b.good, 0, b.count);
     }
     k->at = 0;
@@ -93,16 +93,16 @@ static void look_run(struct work *work)
 {
     struct part_build *k = CONTAINER_OF(work, struct part_build, work);
     struct chunk_version version = cold_version(&k->ask.cold);
-    int status = store_stat(k->cs->store, &k->part, &k->old);
+    int status = store_stat(k->dt->store, &k->part, &k->old);
     if (status != 0 || chunk_version_compare(&k->old.version, &version) != 0 ||
         k->old.layout != k->ask.cold.layout) {
         k->old = (struct store_entry){0};
     } else {
-        store_forget(k->cs->store, &k->old); /* the cache would hide rot on the disk */
+        store_forget(k->dt->store, &k->old); /* the cache would hide rot on the disk */
         status = verify_old(k);
     }
     if (status == 0 && k->is_old_good && (k->old.flags & STORE_ENTRY_SUSPECT))
-        status = store_clear_suspect(k->cs->store, &k->part);
+        status = store_clear_suspect(k->dt->store, &k->part);
     work->status = status == -ERR_LOST_CHUNK ? 0 : status;
     k->step = k->is_old_good ? MAKE_ENDED : MAKE_COPY;
 }
@@ -134,7 +134,7 @@ static int prepare_head(struct part_build *k, const struct part_blocks *b)
                               .length = cold_part_bytes(cold),
                               .shard = k->shard,
                               .layout = cold->layout};
-    return store_import_begin(k->cs->store, &k->part, &copy, &k->import);
+    return store_import_begin(k->dt->store, &k->part, &copy, &k->import);
 }
 
 static int prepare_body(const struct part_build *k, const struct part_blocks *b)
@@ -197,7 +197,7 @@ static void fail(struct part_build *k, int status)
 static void on_window(void *arg, int status, struct fetched *f)
 {
     struct part_build *k = arg;
-    if (k->cs->closing)
+    if (k->dt->closing)
         return;
     if (status == 0 && f->bad_count > 0 && (f->has_silent || !k->ask.keeps_losses))
         status = f->has_silent ? -ERR_UNAVAILABLE : -ERR_LOST_CHUNK;
@@ -219,7 +219,7 @@ static void copy_window(struct part_build *k)
     bool is_known = k->at == 0 && k->ask.replica != 0;
     bucket_take(k->ask.bucket, (int64_t)count * BLOCK_SIZE);
     if (!is_known && !k->has_no_source) {
-        fetch_start(k->cs, &(struct fetch_order){.id = k->ask.id,
+        fetch_start(k->dt, &(struct fetch_order){.id = k->ask.id,
                                                  .cold = k->ask.cold,
                                                  .part = k->ask.part,
                                                  .first = k->at,
@@ -264,7 +264,7 @@ static int take_name(struct part_build *k, const struct rpc_reply *reply)
 static void on_name(void *arg, struct rpc_reply *reply)
 {
     struct part_build *k = arg;
-    if (k->cs->closing)
+    if (k->dt->closing)
         return;
     int status = take_name(k, reply);
     k->status = k->status != 0 ? k->status : status;
@@ -275,7 +275,7 @@ static void on_other_length(void *arg, struct rpc_reply *reply)
 {
     struct part_build *k = arg;
     struct msg_chunk_read_r r = {0};
-    if (k->cs->closing)
+    if (k->dt->closing)
         return;
     int status = reply->status != 0 ? reply->status : decode_chunk_read_r(reply->body, &r);
     if (status != 0 && status != -ERR_LOST_CHUNK && status != -ERR_CORRUPT)
@@ -289,19 +289,19 @@ static void on_other_length(void *arg, struct rpc_reply *reply)
  * the first part asks the other replicas first: the source must be as long as each. */
 static void ask_name(struct part_build *k)
 {
-    struct wire_shardref shard = table_shard_of_chunk(k->cs, &k->ask.id, k->ask.cold.warm_layout);
-    struct chain_view chain = shard_table_chain(&k->cs->table, shard.layout, shard.shard);
+    struct wire_shardref shard = table_shard_of_chunk(k->dt, &k->ask.id, k->ask.cold.warm_layout);
+    struct chain_view chain = shard_table_chain(&k->dt->table, shard.layout, shard.shard);
     uint32_t target = k->ask.replica;
     while (k->ask.part == 0 && target == k->ask.replica && k->asked_count < chain.reader_count)
         target = chain.reader[k->asked_count++];
     bool is_source = target == k->ask.replica;
-    bytes_clear(&k->cs->body);
-    encode_chunk_read(&k->cs->body,
+    bytes_clear(&k->dt->body);
+    encode_chunk_read(&k->dt->body,
                       &(struct msg_chunk_read){.id = k->ask.id,
                                                .shard = shard,
                                                .length = is_source ? CHUNK_SIZE : BLOCK_SIZE,
                                                .flags = CHUNK_READ_CRCS});
-    if (!peers_call(k->cs, target, MSG_chunk_read, NULL, is_source ? on_name : on_other_length, k))
+    if (!peers_call(k->dt, target, MSG_chunk_read, NULL, is_source ? on_name : on_other_length, k))
         fail(k, -ERR_UNAVAILABLE);
 }
 
@@ -310,12 +310,12 @@ static void ask_name(struct part_build *k)
 /* E19: a new part leaves the reserve free. The repair of one that is here may use it. */
 static int reserve(struct part_build *k)
 {
-    struct parts *all = k->cs->parts;
-    const struct store_space *space = &k->cs->housekeeping.space;
+    struct parts *all = k->dt->parts;
+    const struct store_space *space = &k->dt->housekeeping.space;
     uint32_t bytes = cold_part_bytes(&k->ask.cold);
     bool has_inode = space->inodes_total == 0 || space->inodes_free > 0;
     if (k->old.layout == 0 && (space->bytes_free < all->making_bytes + bytes || !has_inode)) {
-        k->cs->heartbeat.lacks_space = true;
+        k->dt->heartbeat.lacks_space = true;
         return -ERR_NO_SPACE;
     }
     k->reserved_bytes = bytes;
@@ -330,7 +330,7 @@ static void tell(const struct part_build *k)
     if (k->status != 0 || k->is_old_good)
         return;
     chunk_id_format(&k->part, part);
-    k->cs->rot.found += was_flawless;
+    k->dt->rot.found += was_flawless;
     if (k->lost > 0 && !(k->old.flags & STORE_ENTRY_LOST))
         log_error("part.lost", "part=%s shard=%u-%x: too few disks have its blocks", part,
                   k->ask.cold.layout, k->shard);
@@ -374,7 +374,7 @@ static void go_on(struct part_build *k)
 static void on_timer(void *arg)
 {
     struct part_build *k = arg;
-    if (k->cs->closing)
+    if (k->dt->closing)
         return;
     if (k->step != MAKE_ENDED) {
         go_on(k);
@@ -389,21 +389,21 @@ static struct slice key_of(const struct part_build *k)
     return slice_of(&k->part, sizeof k->part);
 }
 
-struct part_build *part_build_create(struct chunkserver *cs, const struct part_build_order *order)
+struct part_build *part_build_create(struct disk_target *dt, const struct part_build_order *order)
 {
     struct part_build *k = xcalloc(1, sizeof *k);
-    k->cs = cs;
+    k->dt = dt;
     k->ask = *order;
     k->part = part_id(&order->id, order->cold.layout, order->part);
-    k->shard = cold_shard_number(cs, &order->id);
+    k->shard = cold_shard_number(dt, &order->id);
     k->table = xcalloc(HEAD_BLOCKS_MAX, BLOCK_SIZE);
     k->step = order->replica != 0 ? MAKE_NAME : MAKE_LOOK;
-    k->is_listed = !map_get_bytes(&cs->parts->making, key_of(k));
+    k->is_listed = !map_get_bytes(&dt->parts->making, key_of(k));
     if (k->is_listed)
-        (void)map_put_bytes(&cs->parts->making, key_of(k), k);
+        (void)map_put_bytes(&dt->parts->making, key_of(k), k);
     else
         k->status = -ERR_BUSY;
-    loop_timer_init(&k->timer, cs->loop, on_timer, k);
+    loop_timer_init(&k->timer, dt->loop, on_timer, k);
     loop_timer_start_ms(&k->timer, 0);
     return k;
 }
@@ -415,9 +415,9 @@ void part_build_destroy(struct part_build *take_part_build)
         return;
     loop_timer_stop(&k->timer);
     if (k->is_listed)
-        (void)map_remove_bytes(&k->cs->parts->making, key_of(k));
-    k->cs->parts->making_bytes -= k->reserved_bytes;
-    uint64_t *free_bytes = &k->cs->housekeeping.space.bytes_free; /* until it is measured again */
+        (void)map_remove_bytes(&k->dt->parts->making, key_of(k));
+    k->dt->parts->making_bytes -= k->reserved_bytes;
+    uint64_t *free_bytes = &k->dt->housekeeping.space.bytes_free; /* until it is measured again */
     if (k->old.layout == 0)
         *free_bytes -= k->bytes < *free_bytes ? k->bytes : *free_bytes;
     store_import_drop(k->import); /* only a closing target has one here */

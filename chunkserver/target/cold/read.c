@@ -9,7 +9,7 @@
 enum { CRCS_IN_BLOCK = BLOCK_SIZE / CRC_SIZE };
 
 struct reading {
-    struct chunkserver *cs;
+    struct disk_target *dt;
     struct msg_cold_read ask;
     enum cold_reach reach;
     pending_fn *done;
@@ -21,17 +21,17 @@ struct reading {
     int loss; /* the error, if a block is bad */
 };
 
-static const struct shard *shard_of(const struct chunkserver *cs, const struct chunk_id *id,
+static const struct shard *shard_of(const struct disk_target *dt, const struct chunk_id *id,
                                     uint8_t layout)
 {
-    return shard_table_shard(&cs->table, layout, cold_shard_number(cs, id));
+    return shard_table_shard(&dt->table, layout, cold_shard_number(dt, id));
 }
 
 /* The part that this target shall have; -1 = none. */
-static int own_part(const struct chunkserver *cs, const struct chunk_id *id, uint8_t layout)
+static int own_part(const struct disk_target *dt, const struct chunk_id *id, uint8_t layout)
 {
-    const struct shard *s = shard_of(cs, id, layout);
-    int slot = s ? shard_cold_slot(s, layout, cs->target) : -1;
+    const struct shard *s = shard_of(dt, id, layout);
+    int slot = s ? shard_cold_slot(s, layout, dt->target) : -1;
     return slot < 0 ? -1 : (int)stripe_part_at(id, layout, (unsigned)slot);
 }
 
@@ -53,13 +53,13 @@ static void end(struct reading *r, int status)
 static int judge(const struct reading *r, const struct fetched *f)
 {
     uint8_t layout = r->ask.cold.layout;
-    const struct shard *s = shard_of(r->cs, &r->ask.id, layout);
+    const struct shard *s = shard_of(r->dt, &r->ask.id, layout);
     if (f->lacking > layout_parity(layout) || (f->lacking > 0 && !f->has_any))
         return -ERR_LOST_CHUNK;
     bool may_return = !s || f->has_silent;
     for (unsigned i = 0; !may_return && i < layout_copies(layout); i++)
         may_return = s->slot[i].state != SLOT_INSYNC &&
-                     shard_table_target(&r->cs->table, s->slot[i].target)->state != TARGET_OUT;
+                     shard_table_target(&r->dt->table, s->slot[i].target)->state != TARGET_OUT;
     return !may_return ? -ERR_CORRUPT : -ERR_UNAVAILABLE;
 }
 
@@ -85,7 +85,7 @@ static void read_on(struct reading *r)
     if (left == 0 || (r->ask.flags & CHUNK_READ_CRCS))
         end(r, 0);
     else
-        fetch_start(r->cs, &(struct fetch_order){.id = r->ask.id,
+        fetch_start(r->dt, &(struct fetch_order){.id = r->ask.id,
                                                  .cold = *cold,
                                                  .part = block / piece,
                                                  .first = cold_head_blocks(cold) + block % piece,
@@ -149,15 +149,15 @@ static void on_head(void *arg, int status, struct fetched *f)
     read_on(r);
 }
 
-void cold_read_start(struct chunkserver *cs, const struct msg_cold_read *m, enum cold_reach reach,
+void cold_read_start(struct disk_target *dt, const struct msg_cold_read *m, enum cold_reach reach,
                      pending_fn *done, void *arg)
 {
     struct reading *r = xmalloc(sizeof *r);
     uint32_t blocks = cold_blocks(&m->cold), first = m->offset / BLOCK_SIZE;
     uint32_t left = first < blocks ? blocks - first : 0, asked = m->length / BLOCK_SIZE;
     uint32_t count = asked < left ? asked : left;
-    int part = own_part(cs, &m->id, m->cold.layout);
-    *r = (struct reading){.cs = cs,
+    int part = own_part(dt, &m->id, m->cold.layout);
+    *r = (struct reading){.dt = dt,
                           .ask = *m,
                           .reach = reach,
                           .done = done,
@@ -166,7 +166,7 @@ void cold_read_start(struct chunkserver *cs, const struct msg_cold_read *m, enum
                           .count = count,
                           .crcs = xcalloc(count + 1, sizeof *r->crcs)};
     uint32_t head = r->first / CRCS_IN_BLOCK;
-    fetch_start(cs, &(struct fetch_order){
+    fetch_start(dt, &(struct fetch_order){
                         .id = m->id,
                         .cold = m->cold,
                         .part = part < 0 ? 0 : (unsigned)part,
@@ -183,51 +183,51 @@ void cold_read_start(struct chunkserver *cs, const struct msg_cold_read *m, enum
 static void on_read(void *arg, int status, const struct store_action *result)
 {
     struct pending *p = arg;
-    if (!p->cs->closing) /* a closing target drops all pending requests */
+    if (!p->dt->closing) /* a closing target drops all pending requests */
         pending_reply(p, status, (struct chunk_version){0}, result);
 }
 
 /* A reader's table may be newer or older; only ours must not lack a member that it knows. */
-static int check_shard(const struct chunkserver *cs, const struct chunk_id *id,
+static int check_shard(const struct disk_target *dt, const struct chunk_id *id,
                        const struct cold *cold, uint64_t epoch)
 {
     if (!cold_is_valid(cold) || chunk_id_is_part(id))
         return -ERR_INVALID;
-    if (!target_has_lease(cs))
+    if (!target_has_lease(dt))
         return -ERR_NO_LEASE;
-    const struct shard *s = shard_of(cs, id, cold->layout);
+    const struct shard *s = shard_of(dt, id, cold->layout);
     return s && s->epoch >= epoch ? 0 : -ERR_STALE;
 }
 
-static int check_read(const struct chunkserver *cs, const struct msg_cold_read *m)
+static int check_read(const struct disk_target *dt, const struct msg_cold_read *m)
 {
     uint32_t most = m->flags & CHUNK_READ_CRCS ? CHUNK_SIZE : WINDOW_BLOCKS * BLOCK_SIZE;
     if (m->offset % BLOCK_SIZE != 0 || m->length % BLOCK_SIZE != 0 || m->length > most)
         return -ERR_INVALID;
-    if (work_pool_pending(cs->pool) > WORKS_CLIENT_MAX)
+    if (work_pool_pending(dt->pool) > WORKS_CLIENT_MAX)
         return -ERR_BUSY;
-    return check_shard(cs, &m->id, &m->cold, m->shard.epoch);
+    return check_shard(dt, &m->id, &m->cold, m->shard.epoch);
 }
 
 /* A client asks the member that has the bytes. So if that is another one, it has failed. */
-void cold_on_read(struct chunkserver *cs, struct rpc_request *take_request)
+void cold_on_read(struct disk_target *dt, struct rpc_request *take_request)
 {
     struct msg_cold_read m;
     int status = decode_cold_read(take_request->body, &m);
     if (status == 0)
-        status = check_read(cs, &m);
+        status = check_read(dt, &m);
     if (status != 0) {
         rpc_reply_error(take_request, status, NULL, NULL);
         return;
     }
     int part = (int)(m.offset / BLOCK_SIZE / cold_piece_blocks(&m.cold));
-    bool decodes = part != own_part(cs, &m.id, m.cold.layout);
+    bool decodes = part != own_part(dt, &m.id, m.cold.layout);
     uint32_t bytes = m.flags & CHUNK_READ_CRCS ? HEAD_BLOCKS_MAX * BLOCK_SIZE : m.length;
     rpc_request_expect(take_request,
                        bytes * (decodes ? layout_needed(m.cold.layout) : 1u)); /* E17 */
-    struct pending *p = pending_create(cs, take_request);
+    struct pending *p = pending_create(dt, take_request);
     p->reply = reply_read;
-    cold_read_start(cs, &m, decodes ? COLD_HOLDER_LAST : COLD_MEMBERS, on_read, p);
+    cold_read_start(dt, &m, decodes ? COLD_HOLDER_LAST : COLD_MEMBERS, on_read, p);
 }
 
 /* ---- chunk_check ---- */
@@ -260,7 +260,7 @@ static void check_end(struct check *c, int status)
 static void on_checked(void *arg, int status, const struct store_action *result)
 {
     struct check *c = arg;
-    if (!result || c->pending->cs->closing) {
+    if (!result || c->pending->dt->closing) {
         check_end(c, -ERR_UNAVAILABLE);
         return;
     }
@@ -274,7 +274,7 @@ static void on_checked(void *arg, int status, const struct store_action *result)
     c->reply.has_lost |= status != 0;
     c->ask.offset += c->ask.length;
     if (c->ask.offset < c->ask.cold.length)
-        cold_read_start(c->pending->cs, &c->ask, COLD_MEMBERS, on_checked, c);
+        cold_read_start(c->pending->dt, &c->ask, COLD_MEMBERS, on_checked, c);
     else
         check_end(c, 0);
 }
@@ -295,21 +295,21 @@ static void stat_run(struct work *work)
 static void stat_done(struct work *work)
 {
     struct check *c = CONTAINER_OF(work, struct check, work);
-    if (!c->pending->cs->closing && c->reply.state != COPY_PRESENT)
-        backfills_tell(c->pending->cs, c->ask.cold.layout, &c->part, PART_MISSED);
+    if (!c->pending->dt->closing && c->reply.state != COPY_PRESENT)
+        backfills_tell(c->pending->dt, c->ask.cold.layout, &c->part, PART_MISSED);
     check_end(c, work->status);
 }
 
 void cold_on_check(struct pending *take_pending, const struct msg_chunk_check *m)
 {
-    struct chunkserver *cs = take_pending->cs;
+    struct disk_target *dt = take_pending->dt;
     struct check *c = xcalloc(1, sizeof *c);
-    int status = check_shard(cs, &m->id, &m->cold, m->shard.epoch);
-    int part = status == 0 ? own_part(cs, &m->id, m->cold.layout) : -1;
+    int status = check_shard(dt, &m->id, &m->cold, m->shard.epoch);
+    int part = status == 0 ? own_part(dt, &m->id, m->cold.layout) : -1;
     c->pending = take_pending;
     c->pending->reply = reply_check;
     c->pending->arg = c;
-    c->store = cs->store;
+    c->store = dt->store;
     c->ask =
         (struct msg_cold_read){.id = m->id, .cold = m->cold, .length = WINDOW_BLOCKS * BLOCK_SIZE};
     c->reply = (struct msg_chunk_check_r){
@@ -317,10 +317,10 @@ void cold_on_check(struct pending *take_pending, const struct msg_chunk_check *m
     if (part < 0) {
         check_end(c, status != 0 ? status : -ERR_STALE);
     } else if (m->verify) {
-        cold_read_start(cs, &c->ask, COLD_MEMBERS, on_checked, c);
+        cold_read_start(dt, &c->ask, COLD_MEMBERS, on_checked, c);
     } else {
         c->part = part_id(&m->id, m->cold.layout, (unsigned)part);
         c->work = (struct work){.run = stat_run, .done = stat_done};
-        CHECK(work_submit(cs->behind, &c->work) == 0);
+        CHECK(work_submit(dt->behind, &c->work) == 0);
     }
 }

@@ -18,7 +18,7 @@ enum { PIECE_SIZE = 8 << 20 };
 enum step { CLONE_LOOK, CLONE_PIECE, CLONE_SYNC, CLONE_SEAL, CLONE_ENDED };
 
 struct cloner {
-    struct chunkserver *cs;
+    struct disk_target *dt;
     struct copier_order ask;
     struct wire_shardref shard;
     uint32_t head;
@@ -47,9 +47,9 @@ static void end(struct cloner *c, int status)
 static bool is_back(struct cloner *c)
 {
     c->is_busy = false;
-    if (c->status != 0 && !c->cs->closing)
+    if (c->status != 0 && !c->dt->closing)
         end(c, c->status);
-    return c->status == 0 && !c->cs->closing;
+    return c->status == 0 && !c->dt->closing;
 }
 
 /* The commit follows the last piece. */
@@ -103,8 +103,8 @@ static void on_reply(void *arg, struct rpc_reply *reply)
     int status = reply->status;
     if (!is_back(c))
         return;
-    if (reply->table_version > c->cs->table.version)
-        table_refresh(c->cs);
+    if (reply->table_version > c->dt->table.version)
+        table_refresh(c->dt);
     bool is_unanswered = status != 0 && !reply->is_remote;
     if (is_unanswered && status == -ERR_UNREACHABLE)
         not_sent(c);
@@ -121,13 +121,13 @@ static void on_reply(void *arg, struct rpc_reply *reply)
 /* The chunk is a draft until the seal (F7). */
 static void send_step(struct cloner *c)
 {
-    struct chunkserver *cs = c->cs;
+    struct disk_target *dt = c->dt;
     bool is_piece = c->step == CLONE_PIECE, is_write = is_piece || c->step == CLONE_SEAL;
-    uint64_t session = (c->step == CLONE_SEAL ? ALLOWLIST_SERVERS : ALLOWLIST_DRAFTS) | cs->target;
+    uint64_t session = (c->step == CLONE_SEAL ? ALLOWLIST_SERVERS : ALLOWLIST_DRAFTS) | dt->target;
     struct msg_chunk_write write = {.id = c->ask.new_id,
                                     .shard = c->shard,
                                     .session = session,
-                                    .op = ++cs->copying->last_op,
+                                    .op = ++dt->copying->last_op,
                                     .flags = is_piece ? CHUNK_WRITE_CREATE | CHUNK_WRITE_CLONE
                                                       : CHUNK_WRITE_SYNC,
                                     .crcs = slice_of(&c->piece, is_piece ? sizeof c->piece : 0)};
@@ -136,13 +136,13 @@ static void send_step(struct cloner *c)
                                       .session = session,
                                       .op = write.op,
                                       .kind = CHANGE_SYNC};
-    bytes_clear(&cs->body);
+    bytes_clear(&dt->body);
     if (is_write)
-        encode_chunk_write(&cs->body, &write);
+        encode_chunk_write(&dt->body, &write);
     else
-        encode_chunk_change(&cs->body, &change);
+        encode_chunk_change(&dt->body, &change);
     c->is_busy =
-        peers_call(cs, c->head, is_write ? MSG_chunk_write : MSG_chunk_change, NULL, on_reply, c);
+        peers_call(dt, c->head, is_write ? MSG_chunk_write : MSG_chunk_change, NULL, on_reply, c);
     if (!c->is_busy)
         not_sent(c);
 }
@@ -150,38 +150,38 @@ static void send_step(struct cloner *c)
 static void on_timer(void *arg)
 {
     struct cloner *c = arg;
-    if (c->cs->closing)
+    if (c->dt->closing)
         return;
     if (c->step == CLONE_ENDED) {
         c->ask.done(c->ask.arg, c->status, 0);
-    } else if (c->cs->life != LIFE_SERVING) {
+    } else if (c->dt->life != LIFE_SERVING) {
         end(c, -ERR_UNAVAILABLE);
     } else if (c->step == CLONE_LOOK) {
         c->is_busy = true;
-        pending_look(c->cs, &c->ask.id, &c->shard, on_looked, c);
+        pending_look(c->dt, &c->ask.id, &c->shard, on_looked, c);
     } else {
         send_step(c);
     }
 }
 
-struct cloner *cloner_create(struct chunkserver *cs, const struct copier_order *order)
+struct cloner *cloner_create(struct disk_target *dt, const struct copier_order *order)
 {
     const struct chunk_id *id = &order->id;
-    uint32_t number = ring_shard_of_chunk(id->inode, id->index, cs->table.shard_count);
-    const struct shard *s = shard_table_shard(&cs->table, order->layout, number);
-    if (cs->heartbeat.level < LEVEL_YOUNG)
+    uint32_t number = ring_shard_of_chunk(id->inode, id->index, dt->table.shard_count);
+    const struct shard *s = shard_table_shard(&dt->table, order->layout, number);
+    if (dt->heartbeat.level < LEVEL_YOUNG)
         return NULL;
     if (order->new_id.inode != id->inode || order->length == 0 || order->keeps_damage)
         return NULL;
-    if (!s || !table_shard_is_whole(cs, s, order->layout))
+    if (!s || !table_shard_is_whole(dt, s, order->layout))
         return NULL;
-    struct chain_view chain = shard_table_chain(&cs->table, order->layout, number);
+    struct chain_view chain = shard_table_chain(&dt->table, order->layout, number);
     struct cloner *c = xcalloc(1, sizeof *c);
-    c->cs = cs;
+    c->dt = dt;
     c->ask = *order;
     c->shard = (struct wire_shardref){order->layout, number, chain.epoch};
     c->head = chain.member[0];
-    loop_timer_init(&c->timer, cs->loop, on_timer, c);
+    loop_timer_init(&c->timer, dt->loop, on_timer, c);
     next_step(c, CLONE_LOOK);
     return c;
 }

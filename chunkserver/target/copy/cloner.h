@@ -13,7 +13,7 @@ struct cloner;
 
 /* Starts a copy-on-write, or returns NULL if the order needs a copier. Ends as a copier does: with
  * 0, CLONER_DECLINED, -ERR_UNAVAILABLE, or the status of a cancel. */
-struct cloner *cloner_create(struct chunkserver *cs, const struct copier_order *order);
+struct cloner *cloner_create(struct disk_target *dt, const struct copier_order *order);
 /* These two are like the copier's. */
 void cloner_destroy(struct cloner *take_cloner);
 void cloner_cancel(struct cloner *c, int status);

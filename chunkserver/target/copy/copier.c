@@ -25,7 +25,7 @@ enum {
 enum step { COPY_READ, COPY_WRITE, COPY_LENGTH, COPY_LOSE, COPY_SYNC, COPY_SEAL, COPY_ENDED };
 
 struct copier {
-    struct chunkserver *cs;
+    struct disk_target *dt;
     struct copier_order ask;
     enum step step;
     struct loop_timer timer;   /* for the start, a retry or the end; never runs while it is busy */
@@ -79,9 +79,9 @@ static void end(struct copier *c, int status)
 static bool is_back(struct copier *c)
 {
     c->is_busy = false;
-    if (c->status != 0 && !c->cs->closing)
+    if (c->status != 0 && !c->dt->closing)
         end(c, c->status);
-    return c->status == 0 && !c->cs->closing;
+    return c->status == 0 && !c->dt->closing;
 }
 
 /* Schedules a retry of the current step, or ends the copy if the step has failed for too long. */
@@ -114,12 +114,12 @@ static bool is_cold(const struct copier *c)
 
 static struct wire_shardref old_shard(const struct copier *c)
 {
-    return table_shard_of_chunk(c->cs, &c->ask.id, is_cold(c) ? c->ask.cold.layout : c->ask.layout);
+    return table_shard_of_chunk(c->dt, &c->ask.id, is_cold(c) ? c->ask.cold.layout : c->ask.layout);
 }
 
 static struct wire_shardref new_shard(const struct copier *c)
 {
-    return table_shard_of_chunk(c->cs, &c->ask.new_id, c->ask.new_layout);
+    return table_shard_of_chunk(c->dt, &c->ask.new_id, c->ask.new_layout);
 }
 
 static uint32_t block_end(uint32_t size)
@@ -131,7 +131,7 @@ static uint32_t block_end(uint32_t size)
 
 static bool are_all_present(const struct copier *c)
 {
-    return table_lacks_no_source(c->cs, old_shard(c));
+    return table_lacks_no_source(c->dt, old_shard(c));
 }
 
 /* A repair has asked all targets for the piece's lost blocks. The mark alone proves too little: it
@@ -173,16 +173,16 @@ static void on_member_length(void *arg, struct rpc_reply *reply)
 static bool prove_longest(struct copier *c)
 {
     struct wire_shardref shard = old_shard(c);
-    struct chain_view chain = shard_table_chain(&c->cs->table, shard.layout, shard.shard);
+    struct chain_view chain = shard_table_chain(&c->dt->table, shard.layout, shard.shard);
     if (c->asked_epoch != shard.epoch)
         c->asked_count = 0;
     c->asked_epoch = shard.epoch;
-    if (c->asked_count < chain.member_count && chain.member[c->asked_count] == c->cs->target)
+    if (c->asked_count < chain.member_count && chain.member[c->asked_count] == c->dt->target)
         c->asked_count++;
     if (are_all_present(c)) {
         if (c->asked_count == chain.member_count)
             return true;
-        c->is_busy = peers_repair_read(c->cs, chain.member[c->asked_count], &c->ask.id, &shard, 0,
+        c->is_busy = peers_repair_read(c->dt, chain.member[c->asked_count], &c->ask.id, &shard, 0,
                                        0, on_member_length, c);
     }
     if (!c->is_busy)
@@ -209,7 +209,7 @@ static int note_bad_block(struct copier *c, uint32_t block)
 {
     bool is_lost = is_cold(c); /* its read has asked all parts */
     c->bad_block = block;
-    int status = is_lost ? 0 : store_lost_block(c->cs->store, &c->ask.id, block, &is_lost);
+    int status = is_lost ? 0 : store_lost_block(c->dt->store, &c->ask.id, block, &is_lost);
     if (status != 0)
         return status;
     if (!is_lost || !c->ask.keeps_damage)
@@ -226,7 +226,7 @@ static void check_run(struct work *work)
     struct copier *c = CONTAINER_OF(work, struct copier, work);
     const struct chunk_id id = c->ask.new_id;
     uint32_t first = c->at / BLOCK_SIZE;
-    (void)store_reserved(c->cs->store, &c->ask.id, &c->reserved);
+    (void)store_reserved(c->dt->store, &c->ask.id, &c->reserved);
     work->status = 0;
     c->lost_count = 0;
     block_map_set(&c->lost, first, CHUNK_BLOCK_COUNT, false); /* of an earlier read */
@@ -275,7 +275,7 @@ static void next_run(struct copier *c)
     c->paid -= behind - at;
     c->run_at = at;
     c->run_size = (behind < c->size ? behind : c->size) - at;
-    c->op = ++c->cs->copying->last_op;
+    c->op = ++c->dt->copying->last_op;
     next_step(c, COPY_WRITE);
     go_on(c);
 }
@@ -290,11 +290,11 @@ static void check_done(struct work *work)
     if (is_cold(c) && (work->status != 0 || (c->lost_count > 0 && !are_all_present(c)))) {
         end(c, work->status != 0 ? work->status : -ERR_UNAVAILABLE);
     } else if (work->status != 0) {
-        repair_block(c->cs, &c->ask.id, &shard, c->bad_block);
+        repair_block(c->dt, &c->ask.id, &shard, c->bad_block);
         end(c, work->status);
     } else if (c->lost_count > 0 && !is_cold(c)) {
         c->is_busy = true;
-        repair_range(c->cs, &c->ask.id, &shard, c->at, block_end(c->size), REPAIR_FROM_ALL,
+        repair_range(c->dt, &c->ask.id, &shard, c->at, block_end(c->size), REPAIR_FROM_ALL,
                      on_repaired, c);
     } else {
         next_run(c);
@@ -349,7 +349,7 @@ static void on_read(void *arg, int status, const struct store_action *result)
     c->crcs = xmalloc(got / BLOCK_SIZE * sizeof *c->crcs + 1);
     memcpy(c->crcs, result->read_crcs, got / BLOCK_SIZE * sizeof *c->crcs);
     c->work = (struct work){.run = check_run, .done = check_done};
-    if (work_submit(c->cs->pool, &c->work) == 0) {
+    if (work_submit(c->dt->pool, &c->work) == 0) {
         c->is_busy = true;
         return;
     }
@@ -368,19 +368,19 @@ static void read_piece(struct copier *c)
     if (c->ask.bucket)
         bucket_take(c->ask.bucket, size);
     if (is_cold(c))
-        cold_read_start(c->cs,
+        cold_read_start(c->dt,
                         &(struct msg_cold_read){
                             .id = m.id, .cold = c->ask.cold, .offset = m.offset, .length = size},
                         c->ask.keeps_damage ? COLD_ALL_DISKS : COLD_MEMBERS, on_read, c);
     else
-        pending_read(c->cs, &m, on_read, c);
+        pending_read(c->dt, &m, on_read, c);
 }
 
 /* ---- writing ---- */
 
 static uint64_t session_of(const struct copier *c)
 {
-    return (c->step == COPY_SEAL ? ALLOWLIST_SERVERS : ALLOWLIST_DRAFTS) | c->cs->target;
+    return (c->step == COPY_SEAL ? ALLOWLIST_SERVERS : ALLOWLIST_DRAFTS) | c->dt->target;
 }
 
 /* D12, F1: a change without a reply may still be on its way. If a retry completed the copy, that
@@ -404,8 +404,8 @@ static void on_written(void *arg, struct rpc_reply *reply)
     int status = reply->status;
     if (!is_back(c))
         return;
-    if (reply->table_version > c->cs->table.version)
-        table_refresh(c->cs);
+    if (reply->table_version > c->dt->table.version)
+        table_refresh(c->dt);
     if (status != 0) {
         write_failed(c, status, reply->is_remote);
         return;
@@ -418,7 +418,7 @@ static void on_written(void *arg, struct rpc_reply *reply)
     }
     if (c->step == COPY_SYNC) {
         c->size = c->run_at = c->run_size = 0;
-        c->op = ++c->cs->copying->last_op;
+        c->op = ++c->dt->copying->last_op;
         next_step(c, COPY_SEAL);
         go_on(c);
         return;
@@ -437,18 +437,18 @@ static void on_written(void *arg, struct rpc_reply *reply)
 static void send(struct copier *c, uint16_t code, const struct net_slice *payload)
 {
     struct chain_view chain =
-        shard_table_chain(&c->cs->table, c->ask.new_layout, new_shard(c).shard);
+        shard_table_chain(&c->dt->table, c->ask.new_layout, new_shard(c).shard);
     c->is_busy =
-        chain.insync_count > 0 && peers_call(c->cs, chain.member[0], code, payload, on_written, c);
+        chain.insync_count > 0 && peers_call(c->dt, chain.member[0], code, payload, on_written, c);
     if (c->is_busy)
         return;
-    table_refresh(c->cs);
+    table_refresh(c->dt);
     again(c, -ERR_UNAVAILABLE);
 }
 
 static void write_piece(struct copier *c)
 {
-    struct chunkserver *cs = c->cs;
+    struct disk_target *dt = c->dt;
     struct net_slice data = {.buf = c->data, .offset = c->run_at, .size = c->run_size};
     bool is_bare = c->size == 0;
     uint32_t crc_count = (c->run_size + BLOCK_SIZE - 1) / BLOCK_SIZE;
@@ -467,14 +467,14 @@ static void write_piece(struct copier *c)
         m.crcs = slice_of(NULL, 0);
     }
     c->sent_epoch = m.shard.epoch;
-    bytes_clear(&cs->body);
-    encode_chunk_write(&cs->body, &m);
+    bytes_clear(&dt->body);
+    encode_chunk_write(&dt->body, &m);
     send(c, MSG_chunk_write, is_bare ? NULL : &data);
 }
 
 static void change_chunk(struct copier *c, enum chunk_change_kind kind, uint64_t op)
 {
-    struct chunkserver *cs = c->cs;
+    struct disk_target *dt = c->dt;
     struct msg_chunk_change m = {.id = c->ask.new_id,
                                  .shard = new_shard(c),
                                  .session = session_of(c),
@@ -482,8 +482,8 @@ static void change_chunk(struct copier *c, enum chunk_change_kind kind, uint64_t
                                  .kind = (uint8_t)kind,
                                  .offset = kind == CHANGE_LOSE ? c->run_at : 0,
                                  .length = kind == CHANGE_LOSE ? c->run_size : c->hole_end};
-    bytes_clear(&cs->body);
-    encode_chunk_change(&cs->body, &m);
+    bytes_clear(&dt->body);
+    encode_chunk_change(&dt->body, &m);
     send(c, MSG_chunk_change, NULL);
 }
 
@@ -494,7 +494,7 @@ static void make_bare(struct copier *c)
 {
     c->size = c->run_at = c->run_size = 0;
     c->is_last = c->has_reserved = true;
-    c->op = ++c->cs->copying->last_op;
+    c->op = ++c->dt->copying->last_op;
 }
 
 /* ---- steps ---- */
@@ -525,11 +525,11 @@ static void go_on(struct copier *c)
         next_step(c, is_whole ? COPY_SYNC : COPY_WRITE);
     }
     if (c->step == COPY_SYNC && c->hole_end != 0) {
-        c->op = ++c->cs->copying->last_op;
+        c->op = ++c->dt->copying->last_op;
         next_step(c, COPY_LENGTH);
     }
     if (c->step == COPY_SYNC && take_lost_run(c)) {
-        c->op = ++c->cs->copying->last_op;
+        c->op = ++c->dt->copying->last_op;
         next_step(c, COPY_LOSE);
     }
     c->is_throttled = c->step == COPY_READ && c->ask.bucket && !bucket_allows(c->ask.bucket);
@@ -542,29 +542,29 @@ static void go_on(struct copier *c)
     else if (c->step == COPY_LOSE)
         change_chunk(c, CHANGE_LOSE, c->op);
     else if (c->step == COPY_SYNC)
-        change_chunk(c, CHANGE_SYNC, ++c->cs->copying->last_op);
+        change_chunk(c, CHANGE_SYNC, ++c->dt->copying->last_op);
 }
 
 static void on_timer(void *arg)
 {
     struct copier *c = arg;
-    if (c->cs->closing)
+    if (c->dt->closing)
         return;
     if (c->step == COPY_ENDED)
         c->ask.done(c->ask.arg, c->status, c->bytes);
-    else if (c->cs->life != LIFE_SERVING)
+    else if (c->dt->life != LIFE_SERVING)
         end(c, -ERR_UNAVAILABLE);
     else
         go_on(c);
 }
 
-struct copier *copier_create(struct chunkserver *cs, const struct copier_order *order)
+struct copier *copier_create(struct disk_target *dt, const struct copier_order *order)
 {
     struct copier *c = xcalloc(1, sizeof *c);
-    c->cs = cs;
+    c->dt = dt;
     c->ask = *order;
     next_step(c, COPY_READ);
-    loop_timer_init(&c->timer, cs->loop, on_timer, c);
+    loop_timer_init(&c->timer, dt->loop, on_timer, c);
     loop_timer_start_ms(&c->timer, 0);
     return c;
 }

@@ -32,7 +32,7 @@ struct copier_order {
  *   -ERR_CORRUPT      it has a bad block or header here; the repair has started
  *   -ERR_UNAVAILABLE  an absent server may have what is lost; or a copy-on-write's chain has failed
  * and those of a read or a write. */
-struct copier *copier_create(struct chunkserver *cs, const struct copier_order *order);
+struct copier *copier_create(struct disk_target *dt, const struct copier_order *order);
 /* Only from `done`, or after the workers of a closing target have ended. */
 void copier_destroy(struct copier *take_copier);
 /* The copier sends nothing more. It ends with the error `status`, unless it has ended already. */

@@ -6,17 +6,17 @@
 #include "common/base/xalloc.h"
 #include "common/base/banned.h"
 
-void copying_create(struct chunkserver *cs)
+void copying_create(struct disk_target *dt)
 {
-    struct copying *c = cs->copying = xcalloc(1, sizeof *c);
+    struct copying *c = dt->copying = xcalloc(1, sizeof *c);
     list_init(&c->tasks.tasks);
     list_init(&c->cow_queue.running);
     list_init(&c->cow_queue.waiting);
 }
 
-void copying_destroy(struct chunkserver *cs)
+void copying_destroy(struct disk_target *dt)
 {
-    copy_tasks_release(cs);
-    cow_release(cs);
-    free(cs->copying);
+    copy_tasks_release(dt);
+    cow_release(dt);
+    free(dt->copying);
 }

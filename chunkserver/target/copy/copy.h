@@ -28,27 +28,27 @@ struct copying {
 
 /* ---- copy.c ---- */
 
-void copying_create(struct chunkserver *cs);  /* sets cs->copying */
-void copying_destroy(struct chunkserver *cs); /* after the workers have ended */
+void copying_create(struct disk_target *dt);  /* sets dt->copying */
+void copying_destroy(struct disk_target *dt); /* after the workers have ended */
 
 /* ---- copy_tasks.c ---- */
 
 enum { COPY_TASKS_LISTED_MAX = 256 }; /* tasks that are taken from one answer */
 /* Takes the full task list from a heartbeat reply: adds new tasks, and drops unlisted ones. */
-void copy_tasks_take(struct chunkserver *cs, const struct msg_heartbeat_r *m);
+void copy_tasks_take(struct disk_target *dt, const struct msg_heartbeat_r *m);
 /* Lists the results of ended tasks for a heartbeat. Returns their number. */
-uint32_t copy_tasks_report(struct chunkserver *cs,
+uint32_t copy_tasks_report(struct disk_target *dt,
                            struct rec_copy_result list[COPY_TASKS_LISTED_MAX]);
-void copy_tasks_tick(struct chunkserver *cs);
-void copy_tasks_assert(const struct chunkserver *cs); /* part of chunkserver_assert */
-void copy_tasks_release(struct chunkserver *cs);
+void copy_tasks_tick(struct disk_target *dt);
+void copy_tasks_assert(const struct disk_target *dt); /* part of disk_target_assert */
+void copy_tasks_release(struct disk_target *dt);
 
 /* ---- cow.c ---- */
 
 /* Serves an admitted chunk_cow. Replies when the copy has ended. */
-void cow_on_request(struct chunkserver *cs, struct rpc_request *take_request);
+void cow_on_request(struct disk_target *dt, struct rpc_request *take_request);
 /* Stops the copy-on-write operations of sessions that have left the allowlist. */
-void cow_look_again(struct chunkserver *cs);
-void cow_release(struct chunkserver *cs); /* without replies; after the workers have ended */
+void cow_look_again(struct disk_target *dt);
+void cow_release(struct disk_target *dt); /* without replies; after the workers have ended */
 
 #endif

@@ -24,7 +24,7 @@ enum {
 /* One task: a chunk that the leader has asked this target to copy. */
 struct taken_task {
     struct list node;
-    struct chunkserver *cs;
+    struct disk_target *dt;
     struct rec_copy_task ask;
     struct copier *copier; /* a running task has one of these two */
     struct part_build *part_build;
@@ -46,7 +46,7 @@ static void copy_free(struct taken_task *c)
 /* The next tick, which comes at once, reports the result and starts other tasks. */
 static void end(struct taken_task *c, int status)
 {
-    struct target_copy_tasks *all = &c->cs->copying->tasks;
+    struct target_copy_tasks *all = &c->dt->copying->tasks;
     char chunk[CHUNK_ID_TEXT_SIZE];
     c->has_ended = true;
     c->status = status;
@@ -55,13 +55,13 @@ static void end(struct taken_task *c, int status)
     if (status != 0)
         log_info("copy.failed", "chunk=%s to=\"%s\" error=%s: the leader starts the copy again",
                  chunk, layout_text(c->ask.new_layout).text, err_name(status));
-    loop_timer_start_ms(&c->cs->tick, 1);
+    loop_timer_start_ms(&c->dt->tick, 1);
 }
 
 static void on_copied(void *arg, int status, uint64_t bytes)
 {
     struct taken_task *c = arg;
-    c->cs->copying->tasks.running--;
+    c->dt->copying->tasks.running--;
     copier_destroy(c->copier);
     part_build_destroy(c->part_build);
     c->copier = NULL;
@@ -88,14 +88,14 @@ static struct cold cold_of(const struct rec_copy_task *ask)
 
 static void start_part(struct taken_task *c)
 {
-    c->cs->copying->tasks.running++;
+    c->dt->copying->tasks.running++;
     c->part_build =
-        part_build_create(c->cs, &(struct part_build_order){.id = c->ask.id,
+        part_build_create(c->dt, &(struct part_build_order){.id = c->ask.id,
                                                             .cold = cold_of(&c->ask),
                                                             .part = c->ask.part,
                                                             .replica = c->ask.replica,
                                                             .compresses = c->ask.compresses != 0,
-                                                            .bucket = &c->cs->copying->tasks.bucket,
+                                                            .bucket = &c->dt->copying->tasks.bucket,
                                                             .done = on_made,
                                                             .arg = c});
 }
@@ -109,18 +109,18 @@ static void start(struct taken_task *c)
                                  .new_layout = c->ask.new_layout,
                                  .cold = c->ask.cold,
                                  .length = c->ask.length,
-                                 .bucket = &c->cs->copying->tasks.bucket,
+                                 .bucket = &c->dt->copying->tasks.bucket,
                                  .done = on_copied,
                                  .arg = c};
-    c->cs->copying->tasks.running++;
-    c->copier = copier_create(c->cs, &order);
+    c->dt->copying->tasks.running++;
+    c->copier = copier_create(c->dt, &order);
 }
 
-void copy_tasks_tick(struct chunkserver *cs)
+void copy_tasks_tick(struct disk_target *dt)
 {
-    struct target_copy_tasks *all = &cs->copying->tasks;
+    struct target_copy_tasks *all = &dt->copying->tasks;
     uint64_t now = loop_now_ms();
-    if (cs->life != LIFE_SERVING || list_empty(&all->tasks))
+    if (dt->life != LIFE_SERVING || list_empty(&all->tasks))
         return;
     bucket_refill(&all->bucket, (int64_t)loop_now_ms());
     LIST_EACH_OF(struct taken_task, c, &all->tasks, node) {
@@ -134,7 +134,7 @@ void copy_tasks_tick(struct chunkserver *cs)
     if (all->has_news && (all->running == 0 || now >= all->reported_ms + REPORT_EVERY_MS)) {
         all->has_news = false;
         all->reported_ms = now;
-        heartbeat_now(cs);
+        heartbeat_now(dt);
     }
 }
 
@@ -160,11 +160,11 @@ static bool is_valid(const struct rec_copy_task *ask)
            layout_is_valid(ask->new_layout) && (ask->cold.layout == 0 || cold_is_valid(&ask->cold));
 }
 
-static void add(struct chunkserver *cs, const struct rec_copy_task *ask)
+static void add(struct disk_target *dt, const struct rec_copy_task *ask)
 {
-    struct target_copy_tasks *all = &cs->copying->tasks;
+    struct target_copy_tasks *all = &dt->copying->tasks;
     struct taken_task *c = xcalloc(1, sizeof *c);
-    c->cs = cs;
+    c->dt = dt;
     c->ask = *ask;
     list_append(&all->tasks, &c->node);
     bool is_old = ask->task <= all->last;
@@ -175,9 +175,9 @@ static void add(struct chunkserver *cs, const struct rec_copy_task *ask)
     all->last = ask->task > all->last ? ask->task : all->last;
 }
 
-void copy_tasks_take(struct chunkserver *cs, const struct msg_heartbeat_r *m)
+void copy_tasks_take(struct disk_target *dt, const struct msg_heartbeat_r *m)
 {
-    struct target_copy_tasks *all = &cs->copying->tasks;
+    struct target_copy_tasks *all = &dt->copying->tasks;
     struct rec_copy_task ask;
     struct slice at = m->copies.raw;
     if (m->copies.count > COPY_TASKS_LISTED_MAX)
@@ -193,7 +193,7 @@ void copy_tasks_take(struct chunkserver *cs, const struct msg_heartbeat_r *m)
         if (c)
             c->is_unasked = false;
         else
-            add(cs, &ask);
+            add(dt, &ask);
     }
     LIST_EACH_OF(struct taken_task, c, &all->tasks, node) {
         if (c->is_unasked && c->copier)
@@ -204,14 +204,14 @@ void copy_tasks_take(struct chunkserver *cs, const struct msg_heartbeat_r *m)
             copy_free(c);
     }
     if (!list_empty(&all->tasks))
-        loop_timer_start_ms(&cs->tick, 1);
+        loop_timer_start_ms(&dt->tick, 1);
 }
 
-uint32_t copy_tasks_report(struct chunkserver *cs,
+uint32_t copy_tasks_report(struct disk_target *dt,
                            struct rec_copy_result list[COPY_TASKS_LISTED_MAX])
 {
     uint32_t count = 0;
-    LIST_EACH_OF(const struct taken_task, c, &cs->copying->tasks.tasks, node) {
+    LIST_EACH_OF(const struct taken_task, c, &dt->copying->tasks.tasks, node) {
         if (c->has_ended && count < COPY_TASKS_LISTED_MAX)
             list[count++] = (struct rec_copy_result){.task = c->ask.task,
                                                      .error = (uint32_t)-c->status,
@@ -221,16 +221,16 @@ uint32_t copy_tasks_report(struct chunkserver *cs,
     return count;
 }
 
-void copy_tasks_release(struct chunkserver *cs)
+void copy_tasks_release(struct disk_target *dt)
 {
-    LIST_EACH(node, &cs->copying->tasks.tasks)
+    LIST_EACH(node, &dt->copying->tasks.tasks)
         copy_free(CONTAINER_OF(node, struct taken_task, node));
 }
 
-void copy_tasks_assert(const struct chunkserver *cs)
+void copy_tasks_assert(const struct disk_target *dt)
 {
     unsigned running = 0;
-    LIST_EACH_OF(const struct taken_task, c, &cs->copying->tasks.tasks, node)
+    LIST_EACH_OF(const struct taken_task, c, &dt->copying->tasks.tasks, node)
         running += c->copier || c->part_build;
-    CHECK(running == cs->copying->tasks.running);
+    CHECK(running == dt->copying->tasks.running);
 }

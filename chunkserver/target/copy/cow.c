@@ -20,7 +20,7 @@ enum {
 
 struct cow {
     struct list node; /* cow_queue.running or cow_queue.waiting */
-    struct chunkserver *cs;
+    struct disk_target *dt;
     struct rpc_request *rpc;
     struct msg_chunk_cow ask;
     struct cloner *cloner; /* a running copy-on-write has one of these two */
@@ -44,7 +44,7 @@ static unsigned count_of(const struct list *cow, const struct uuid *client)
 static void cow_end(struct cow *take_cow, int status)
 {
     struct cow *t = take_cow;
-    if (t->cs->closing)
+    if (t->dt->closing)
         rpc_request_drop(t->rpc);
     else if (status != 0)
         rpc_reply_error(t->rpc, status, NULL, NULL);
@@ -92,28 +92,28 @@ static void start(struct cow *t, bool may_clone)
                                  .done = on_copied,
                                  .arg = t};
     cloner_destroy(t->cloner);
-    t->cloner = may_clone && m->cold.layout == 0 ? cloner_create(t->cs, &order) : NULL;
+    t->cloner = may_clone && m->cold.layout == 0 ? cloner_create(t->dt, &order) : NULL;
     if (!t->cloner)
-        t->copier = copier_create(t->cs, &order);
+        t->copier = copier_create(t->dt, &order);
 }
 
 /* Called whenever one copy-on-write has come or ended, so at most one can start. */
-static void start_next(struct chunkserver *cs)
+static void start_next(struct disk_target *dt)
 {
-    struct cow *t = next_in_turn(&cs->copying->cow_queue);
+    struct cow *t = next_in_turn(&dt->copying->cow_queue);
     if (!t)
         return;
     list_remove(&t->node);
-    list_append(&cs->copying->cow_queue.running, &t->node);
+    list_append(&dt->copying->cow_queue.running, &t->node);
     start(t, true);
 }
 
 static void on_copied(void *arg, int status, uint64_t bytes)
 {
     struct cow *t = arg;
-    struct chunkserver *cs = t->cs;
+    struct disk_target *dt = t->dt;
     char chunk[CHUNK_ID_TEXT_SIZE];
-    if (status == CLONER_DECLINED && !allowlist_have(&cs->allowlist, t->ask.session))
+    if (status == CLONER_DECLINED && !allowlist_have(&dt->allowlist, t->ask.session))
         status = -ERR_NO_SESSION;
     if (status == CLONER_DECLINED) {
         start(t, false);
@@ -123,53 +123,53 @@ static void on_copied(void *arg, int status, uint64_t bytes)
     log_debug("cow.end", "chunk=%s by=%s bytes=%llu error=%s", chunk, t->cloner ? "clone" : "copy",
               (unsigned long long)bytes, status ? err_name(status) : "none");
     cow_end(t, status);
-    start_next(cs);
+    start_next(dt);
 }
 
 /* strangers_admit has checked the old chunk's export and shard. */
-static int check(const struct chunkserver *cs, const struct msg_chunk_cow *m,
+static int check(const struct disk_target *dt, const struct msg_chunk_cow *m,
                  const struct uuid *client)
 {
-    int status = allowlist_check(&cs->allowlist, m->session, client, m->new_inode, true);
+    int status = allowlist_check(&dt->allowlist, m->session, client, m->new_inode, true);
     if (status != 0)
         return status;
     bool is_same = m->new_inode == m->id.inode && m->new_generation == m->id.generation;
     if (is_same || inode_is_snapped(m->new_inode) || m->length > CHUNK_SIZE ||
         (m->cold.layout != 0 && !cold_is_valid(&m->cold)))
         return -ERR_INVALID;
-    if (shard_table_chain(&cs->table, m->shard.layout, m->shard.shard).epoch == 0)
+    if (shard_table_chain(&dt->table, m->shard.layout, m->shard.shard).epoch == 0)
         return -ERR_STALE;
-    if (cs->heartbeat.level < LEVEL_FROZEN)
+    if (dt->heartbeat.level < LEVEL_FROZEN)
         return -ERR_BUSY; /* an honest client has only heard of the level first */
-    bool is_full = count_of(&cs->copying->cow_queue.waiting, NULL) >= WAITING_MAX ||
-                   count_of(&cs->copying->cow_queue.waiting, client) >= CLIENT_WAITING_MAX;
+    bool is_full = count_of(&dt->copying->cow_queue.waiting, NULL) >= WAITING_MAX ||
+                   count_of(&dt->copying->cow_queue.waiting, client) >= CLIENT_WAITING_MAX;
     return is_full ? -ERR_BUSY : 0;
 }
 
-void cow_on_request(struct chunkserver *cs, struct rpc_request *take_request)
+void cow_on_request(struct disk_target *dt, struct rpc_request *take_request)
 {
     struct msg_chunk_cow m;
     int status = decode_chunk_cow(take_request->body, &m);
     if (status == 0)
-        status = check(cs, &m, client_of(take_request));
+        status = check(dt, &m, client_of(take_request));
     if (status != 0) {
         rpc_reply_error(take_request, status, NULL, NULL);
         return;
     }
     struct cow *t = xmalloc(sizeof *t);
-    *t = (struct cow){.cs = cs, .rpc = take_request, .ask = m};
-    list_append(&cs->copying->cow_queue.waiting, &t->node);
-    start_next(cs);
+    *t = (struct cow){.dt = dt, .rpc = take_request, .ask = m};
+    list_append(&dt->copying->cow_queue.waiting, &t->node);
+    start_next(dt);
 }
 
-void cow_look_again(struct chunkserver *cs)
+void cow_look_again(struct disk_target *dt)
 {
-    LIST_EACH_OF(struct cow, t, &cs->copying->cow_queue.waiting, node) {
-        if (!allowlist_have(&cs->allowlist, t->ask.session))
+    LIST_EACH_OF(struct cow, t, &dt->copying->cow_queue.waiting, node) {
+        if (!allowlist_have(&dt->allowlist, t->ask.session))
             cow_end(t, -ERR_NO_SESSION);
     }
-    LIST_EACH_OF(struct cow, t, &cs->copying->cow_queue.running, node) {
-        if (allowlist_have(&cs->allowlist, t->ask.session))
+    LIST_EACH_OF(struct cow, t, &dt->copying->cow_queue.running, node) {
+        if (allowlist_have(&dt->allowlist, t->ask.session))
             continue;
         if (t->cloner)
             cloner_cancel(t->cloner, -ERR_NO_SESSION);
@@ -178,10 +178,10 @@ void cow_look_again(struct chunkserver *cs)
     }
 }
 
-void cow_release(struct chunkserver *cs)
+void cow_release(struct disk_target *dt)
 {
-    LIST_EACH_OF(struct cow, t, &cs->copying->cow_queue.waiting, node)
+    LIST_EACH_OF(struct cow, t, &dt->copying->cow_queue.waiting, node)
         cow_end(t, -ERR_CLOSED);
-    LIST_EACH_OF(struct cow, t, &cs->copying->cow_queue.running, node)
+    LIST_EACH_OF(struct cow, t, &dt->copying->cow_queue.running, node)
         cow_end(t, -ERR_CLOSED);
 }

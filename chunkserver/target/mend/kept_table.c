@@ -68,14 +68,14 @@ static void read_file(int dir, struct bytes *out)
 
 static void write_run(struct work *work)
 {
-    struct chunkserver *cs = CONTAINER_OF(work, struct mend, kept_table.work)->cs;
-    work->status = write_file(cs->data_fd, bytes_slice(&cs->mend->kept_table.encoded));
+    struct disk_target *dt = CONTAINER_OF(work, struct mend, kept_table.work)->dt;
+    work->status = write_file(dt->data_fd, bytes_slice(&dt->mend->kept_table.encoded));
 }
 
 static void write_done(struct work *work)
 {
-    struct chunkserver *cs = CONTAINER_OF(work, struct mend, kept_table.work)->cs;
-    struct kept_table *k = &cs->mend->kept_table;
+    struct disk_target *dt = CONTAINER_OF(work, struct mend, kept_table.work)->dt;
+    struct kept_table *k = &dt->mend->kept_table;
     bytes_release(&k->encoded);
     if (work->status == 0)
         k->version = k->version_writing;
@@ -83,22 +83,22 @@ static void write_done(struct work *work)
         log_warn("table.not_kept",
                  "name=%s error=%s: cannot write the file " NAME " in %s; shards that have left "
                  "this disk stay on it meanwhile",
-                 cs->config.name, err_name(work->status), cs->config.data);
+                 dt->config.name, err_name(work->status), dt->config.data);
     k->version_writing = 0;
     k->due_ms = loop_now_ms() + (work->status == 0 ? WRITE_EVERY_MS : RETRY_MS);
 }
 
 /* Without a lease the table may be that of a follower that lags, or of another history. */
-void kept_table_tick(struct chunkserver *cs)
+void kept_table_tick(struct disk_target *dt)
 {
-    struct kept_table *k = &cs->mend->kept_table;
-    if (k->version_writing != 0 || cs->table.version <= k->version || loop_now_ms() < k->due_ms ||
-        !target_has_lease(cs))
+    struct kept_table *k = &dt->mend->kept_table;
+    if (k->version_writing != 0 || dt->table.version <= k->version || loop_now_ms() < k->due_ms ||
+        !target_has_lease(dt))
         return;
-    shard_table_encode(&cs->table, 0, &k->encoded);
-    k->version_writing = cs->table.version;
+    shard_table_encode(&dt->table, 0, &k->encoded);
+    k->version_writing = dt->table.version;
     k->work = (struct work){.run = write_run, .done = write_done};
-    if (work_submit(cs->pool, &k->work) != 0) {
+    if (work_submit(dt->pool, &k->work) != 0) {
         k->work.status = -ERR_BUSY;
         write_done(&k->work);
     }
@@ -108,7 +108,7 @@ void kept_table_tick(struct chunkserver *cs)
 
 struct survey {
     struct work work;
-    struct chunkserver *cs;
+    struct disk_target *dt;
     struct rpc_request *request;
     uint64_t since;
     struct msg_restore_survey_r reply;
@@ -139,30 +139,30 @@ static int find_highest_ids(struct store *store, struct msg_restore_survey_r *r)
 static void survey_run(struct work *work)
 {
     struct survey *s = CONTAINER_OF(work, struct survey, work);
-    read_file(s->cs->data_fd, &s->table);
-    work->status = find_highest_ids(s->cs->store, &s->reply);
+    read_file(s->dt->data_fd, &s->table);
+    work->status = find_highest_ids(s->dt->store, &s->reply);
 }
 
 /* The table in memory is newer than the file when the metaservers died within a second. */
 static void survey_reply(struct survey *s)
 {
-    struct chunkserver *cs = s->cs;
+    struct disk_target *dt = s->dt;
     struct msg_restore_survey_r *r = &s->reply;
     struct msg_shard_table_r kept = {.version = 0};
-    struct store_position seen = store_position(cs->store);
+    struct store_position seen = store_position(dt->store);
     struct bytes body = {0};
     (void)decode_shard_table_r(bytes_slice(&s->table), &kept);
     uint64_t version = kept.version;
-    if (cs->target != 0 && cs->table.version > version) {
+    if (dt->target != 0 && dt->table.version > version) {
         bytes_clear(&s->table);
-        shard_table_encode(&cs->table, 0, &s->table);
-        version = cs->table.version;
+        shard_table_encode(&dt->table, 0, &s->table);
+        version = dt->table.version;
     }
-    r->uuid = cs->info.target;
-    r->has_lease = target_has_lease(cs);
+    r->uuid = dt->info.target;
+    r->has_lease = target_has_lease(dt);
     r->term = seen.term;
-    r->index = larger(larger(seen.index, store_flushed_index(cs->store)),
-                      larger(cs->heartbeat.index_told, version));
+    r->index = larger(larger(seen.index, store_flushed_index(dt->store)),
+                      larger(dt->heartbeat.index_told, version));
     if (version > s->since && s->table.size <= BLOB_SIZE_MAX)
         r->table = bytes_slice(&s->table);
     encode_restore_survey_r(&body, r);
@@ -176,7 +176,7 @@ static void survey_reply(struct survey *s)
 static void survey_done(struct work *work)
 {
     struct survey *s = CONTAINER_OF(work, struct survey, work);
-    if (s->cs->closing)
+    if (s->dt->closing)
         rpc_request_drop(s->request);
     else if (work->status != 0)
         rpc_reply_error(s->request, work->status, "it cannot list its chunks", NULL);
@@ -186,7 +186,7 @@ static void survey_done(struct work *work)
     free(s);
 }
 
-void kept_table_on_survey(struct chunkserver *cs, struct rpc_request *take_request)
+void kept_table_on_survey(struct disk_target *dt, struct rpc_request *take_request)
 {
     struct msg_restore_survey ask;
     int status = decode_restore_survey(take_request->body, &ask);
@@ -196,10 +196,10 @@ void kept_table_on_survey(struct chunkserver *cs, struct rpc_request *take_reque
     }
     struct survey *s = xcalloc(1, sizeof *s);
     *s = (struct survey){.work = {.run = survey_run, .done = survey_done},
-                         .cs = cs,
+                         .dt = dt,
                          .request = take_request,
                          .since = ask.since};
-    if (work_submit(cs->behind, &s->work) != 0) {
+    if (work_submit(dt->behind, &s->work) != 0) {
         rpc_reply_error(take_request, -ERR_BUSY, NULL, NULL);
         free(s);
     }

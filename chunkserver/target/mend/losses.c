@@ -22,7 +22,7 @@ enum {
 
 struct loss_walk {
     struct list node; /* losses.walks */
-    struct chunkserver *cs;
+    struct disk_target *dt;
     struct pending *pending; /* the offer to answer; NULL: none */
     uint8_t layout;
     uint32_t shard;
@@ -39,18 +39,18 @@ struct loss_walk {
 
 /* ---- holders ---- */
 
-struct holders losses_holders(const struct chunkserver *cs, uint8_t layout, uint32_t shard)
+struct holders losses_holders(const struct disk_target *dt, uint8_t layout, uint32_t shard)
 {
-    const struct holders *h = map_get(&cs->mend->losses.holders, shard_key(layout, shard));
+    const struct holders *h = map_get(&dt->mend->losses.holders, shard_key(layout, shard));
     return h ? *h : (struct holders){{0}};
 }
 
-static void holder_note(struct chunkserver *cs, const struct msg_stray_offer *m)
+static void holder_note(struct disk_target *dt, const struct msg_stray_offer *m)
 {
-    struct holders *h = map_get(&cs->mend->losses.holders, shard_key(m->layout, m->shard));
+    struct holders *h = map_get(&dt->mend->losses.holders, shard_key(m->layout, m->shard));
     if (!h) {
         h = xcalloc(1, sizeof *h);
-        (void)map_put(&cs->mend->losses.holders, shard_key(m->layout, m->shard), h);
+        (void)map_put(&dt->mend->losses.holders, shard_key(m->layout, m->shard), h);
     }
     unsigned at = 0;
     while (at < HOLDERS_MAX - 1 && h->targets[at] != m->sender)
@@ -61,17 +61,17 @@ static void holder_note(struct chunkserver *cs, const struct msg_stray_offer *m)
 
 /* ---- a walk ---- */
 
-static void answer(struct chunkserver *cs, struct rpc_request *take_request,
+static void answer(struct disk_target *dt, struct rpc_request *take_request,
                    const struct msg_resync_inventory_r *r)
 {
-    bytes_clear(&cs->body);
-    encode_resync_inventory_r(&cs->body, r);
-    rpc_reply(take_request, MSG_resync_inventory_r, bytes_slice(&cs->body), NULL, 0);
+    bytes_clear(&dt->body);
+    encode_resync_inventory_r(&dt->body, r);
+    rpc_reply(take_request, MSG_resync_inventory_r, bytes_slice(&dt->body), NULL, 0);
 }
 
 static void walk_free(struct loss_walk *w)
 {
-    w->cs->mend->losses.walk_count--;
+    w->dt->mend->losses.walk_count--;
     list_remove(&w->node);
     bytes_release(&w->lost);
     free(w);
@@ -84,7 +84,7 @@ static void walk_end(struct loss_walk *w, int status)
     if (w->pending && status != 0) {
         pending_reply(w->pending, status, (struct chunk_version){0}, NULL);
     } else if (w->pending) {
-        answer(w->cs, w->pending->rpc, &r);
+        answer(w->dt, w->pending->rpc, &r);
         w->pending->rpc = NULL;
         pending_drop(w->pending);
     }
@@ -108,7 +108,7 @@ static void stays_lost(struct loss_walk *w, const struct store_entry *e)
 static struct wire_shardref shard_of(const struct loss_walk *w)
 {
     return (struct wire_shardref){w->layout, w->shard,
-                                  shard_table_chain(&w->cs->table, w->layout, w->shard).epoch};
+                                  shard_table_chain(&w->dt->table, w->layout, w->shard).epoch};
 }
 
 static void go_on(struct loss_walk *w);
@@ -117,7 +117,7 @@ static void on_repaired(void *arg, int status, uint32_t repaired, uint32_t lost)
 {
     struct loss_walk *w = arg;
     (void)repaired;
-    if (w->cs->closing)
+    if (w->dt->closing)
         return;
     if (status != 0 && !(status == -ERR_CORRUPT && lost > 0)) {
         walk_end(w, status);
@@ -134,20 +134,20 @@ static void on_looked(void *arg, int status, const struct store_action *result)
 {
     struct loss_walk *w = arg;
     (void)result;
-    if (w->cs->closing)
+    if (w->dt->closing)
         return;
     struct wire_shardref shard = shard_of(w);
     if (status != 0)
         walk_end(w, status);
     else
-        repair_range(w->cs, &w->rows[w->row_next].id, &shard, 0, CHUNK_SIZE, REPAIR_FROM_PEERS,
+        repair_range(w->dt, &w->rows[w->row_next].id, &shard, 0, CHUNK_SIZE, REPAIR_FROM_PEERS,
                      on_repaired, w);
 }
 
 static void list_run(struct work *work)
 {
     struct loss_walk *w = CONTAINER_OF(work, struct loss_walk, work);
-    struct store *store = w->cs->store;
+    struct store *store = w->dt->store;
     w->row_next = 0;
     work->status = w->pending && !w->cursor.started
                        ? store_find_missing(store, w->layout, w->shard, &w->missing_count)
@@ -160,11 +160,11 @@ static void list_run(struct work *work)
 static void list_done(struct work *work)
 {
     struct loss_walk *w = CONTAINER_OF(work, struct loss_walk, work);
-    if (w->cs->closing)
+    if (w->dt->closing)
         return;
     struct msg_stray_offer offer = {.layout = w->layout, .shard = w->shard, .repairs = w->repairs};
     if (work->status == 0 && layout_is_cold(w->layout)) /* its backfill does the repairs */
-        walk_end(w, backfills_judge_offer(w->cs, &offer, w->missing_count > 0, &w->has_more));
+        walk_end(w, backfills_judge_offer(w->dt, &offer, w->missing_count > 0, &w->has_more));
     else if (work->status != 0 || w->row_count == 0)
         walk_end(w, work->status);
     else
@@ -179,37 +179,37 @@ static void go_on(struct loss_walk *w)
             continue;
         if (w->repairs || (e->flags & STORE_ENTRY_DAMAGED)) {
             struct wire_shardref shard = shard_of(w);
-            pending_look(w->cs, &e->id, &shard, on_looked, w);
+            pending_look(w->dt, &e->id, &shard, on_looked, w);
             return;
         }
         stays_lost(w, e);
     }
     w->work = (struct work){.run = list_run, .done = list_done};
-    if (work_submit(w->cs->behind, &w->work) != 0)
+    if (work_submit(w->dt->behind, &w->work) != 0)
         walk_end(w, -ERR_BUSY);
 }
 
-static void walk_start(struct chunkserver *cs, uint8_t layout, uint32_t shard, bool repairs,
+static void walk_start(struct disk_target *dt, uint8_t layout, uint32_t shard, bool repairs,
                        struct pending *take_pending)
 {
     struct loss_walk *w = xcalloc(1, sizeof *w);
-    w->cs = cs;
+    w->dt = dt;
     w->pending = take_pending;
     w->layout = layout;
     w->shard = shard;
     w->repairs = repairs;
-    list_append(&cs->mend->losses.walks, &w->node);
-    cs->mend->losses.walk_count++;
+    list_append(&dt->mend->losses.walks, &w->node);
+    dt->mend->losses.walk_count++;
     go_on(w);
 }
 
 /* ---- what starts a walk ---- */
 
-static const struct shard *shard_in_sync(const struct chunkserver *cs, uint8_t layout,
+static const struct shard *shard_in_sync(const struct disk_target *dt, uint8_t layout,
                                          uint32_t shard)
 {
-    const struct shard *s = shard_table_shard(&cs->table, layout, shard);
-    return s && shard_has_in_sync(s, layout, cs->target) ? s : NULL;
+    const struct shard *s = shard_table_shard(&dt->table, layout, shard);
+    return s && shard_has_in_sync(s, layout, dt->target) ? s : NULL;
 }
 
 /* Only the walk that finds a part missing tells the backfill, so no second one may overtake it. */
@@ -221,28 +221,28 @@ static bool must_wait(const struct losses *l, const struct msg_stray_offer *m)
     return l->walk_count >= WALKS_MAX;
 }
 
-void losses_on_offer(struct chunkserver *cs, struct rpc_request *take_request)
+void losses_on_offer(struct disk_target *dt, struct rpc_request *take_request)
 {
     struct msg_stray_offer m;
     int status = decode_stray_offer(take_request->body, &m);
-    if (status == 0 && !shard_in_sync(cs, m.layout, m.shard))
+    if (status == 0 && !shard_in_sync(dt, m.layout, m.shard))
         status = -ERR_NOT_SYNCED;
     if (status != 0) {
         rpc_reply_error(take_request, status, NULL, NULL);
         return;
     }
-    const struct target *holder = shard_table_target(&cs->table, m.sender);
-    struct store_size size = store_shard_size(cs->store, m.layout, m.shard);
-    holder_note(cs, &m);
+    const struct target *holder = shard_table_target(&dt->table, m.sender);
+    struct store_size size = store_shard_size(dt->store, m.layout, m.shard);
+    holder_note(dt, &m);
     if (size.chunks == 0 && !layout_is_cold(m.layout))
-        answer(cs, take_request, &(struct msg_resync_inventory_r){.end = 1});
+        answer(dt, take_request, &(struct msg_resync_inventory_r){.end = 1});
     else if (size.lost > 0 &&
              (!holder || holder->state != TARGET_UP)) /* the table is old; repairs would skip it */
         rpc_reply_error(take_request, -ERR_UNAVAILABLE, NULL, NULL);
-    else if (must_wait(&cs->mend->losses, &m))
+    else if (must_wait(&dt->mend->losses, &m))
         rpc_reply_error(take_request, -ERR_BUSY, NULL, NULL);
     else
-        walk_start(cs, m.layout, m.shard, m.repairs != 0, pending_create(cs, take_request));
+        walk_start(dt, m.layout, m.shard, m.repairs != 0, pending_create(dt, take_request));
 }
 
 static bool has_own_walk(const struct losses *l)
@@ -254,20 +254,20 @@ static bool has_own_walk(const struct losses *l)
 }
 
 /* One shard at a time. What a walk fails to repair is left to readers and to the scrub. */
-void losses_tick(struct chunkserver *cs)
+void losses_tick(struct disk_target *dt)
 {
-    struct losses *l = &cs->mend->losses;
-    if (cs->life != LIFE_SERVING || has_own_walk(l) || !target_has_lease(cs) ||
-        l->walked_version == cs->table.version)
+    struct losses *l = &dt->mend->losses;
+    if (dt->life != LIFE_SERVING || has_own_walk(l) || !target_has_lease(dt) ||
+        l->walked_version == dt->table.version)
         return;
     if (l->at.layout == 0)
-        l->walking_version = cs->table.version;
-    while (store_next_shard(cs->store, &l->at)) {
+        l->walking_version = dt->table.version;
+    while (store_next_shard(dt->store, &l->at)) {
         const struct store_shard *at = &l->at;
-        const struct shard *s = at->size.lost ? shard_in_sync(cs, at->layout, at->shard) : NULL;
+        const struct shard *s = at->size.lost ? shard_in_sync(dt, at->layout, at->shard) : NULL;
         if (s && s->changed_version > l->walked_version && layout_copies(at->layout) > 1 &&
-            !layout_is_cold(at->layout) && table_shard_is_whole(cs, s, at->layout)) {
-            walk_start(cs, at->layout, at->shard, true, NULL);
+            !layout_is_cold(at->layout) && table_shard_is_whole(dt, s, at->layout)) {
+            walk_start(dt, at->layout, at->shard, true, NULL);
             return;
         }
     }
@@ -275,18 +275,18 @@ void losses_tick(struct chunkserver *cs)
     l->walked_version = l->walking_version;
 }
 
-void losses_release(struct chunkserver *cs)
+void losses_release(struct disk_target *dt)
 {
-    map_release_and_free(&cs->mend->losses.holders);
-    LIST_EACH(node, &cs->mend->losses.walks) {
+    map_release_and_free(&dt->mend->losses.holders);
+    LIST_EACH(node, &dt->mend->losses.walks) {
         walk_free(CONTAINER_OF(node, struct loss_walk, node));
     }
 }
 
-void losses_assert(const struct chunkserver *cs)
+void losses_assert(const struct disk_target *dt)
 {
     unsigned walks = 0;
-    LIST_EACH(node, &cs->mend->losses.walks)
+    LIST_EACH(node, &dt->mend->losses.walks)
         walks++;
-    CHECK(walks == cs->mend->losses.walk_count);
+    CHECK(walks == dt->mend->losses.walk_count);
 }

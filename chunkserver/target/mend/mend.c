@@ -6,30 +6,30 @@
 #include "common/base/xalloc.h"
 #include "common/base/banned.h"
 
-void mend_create(struct chunkserver *cs)
+void mend_create(struct disk_target *dt)
 {
-    struct mend *m = cs->mend = xcalloc(1, sizeof *m);
-    m->cs = cs;
+    struct mend *m = dt->mend = xcalloc(1, sizeof *m);
+    m->dt = dt;
     map_init(&m->stray.shards, random_u64());
     map_init(&m->losses.holders, random_u64());
     list_init(&m->losses.walks);
     map_init(&m->dead_chunks.doubts, random_u64());
 }
 
-void mend_tick(struct chunkserver *cs)
+void mend_tick(struct disk_target *dt)
 {
-    kept_table_tick(cs);
-    stray_tick(cs);
-    losses_tick(cs);
-    dead_chunks_tick(cs);
-    scrub_tick(cs);
+    kept_table_tick(dt);
+    stray_tick(dt);
+    losses_tick(dt);
+    dead_chunks_tick(dt);
+    scrub_tick(dt);
 }
 
-void mend_destroy(struct chunkserver *cs)
+void mend_destroy(struct disk_target *dt)
 {
-    stray_release(cs);
-    losses_release(cs);
-    dead_chunks_release(cs);
-    free(cs->mend->scrub);
-    free(cs->mend);
+    stray_release(dt);
+    losses_release(dt);
+    dead_chunks_release(dt);
+    free(dt->mend->scrub);
+    free(dt->mend);
 }

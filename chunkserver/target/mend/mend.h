@@ -82,7 +82,7 @@ struct dead_chunks {
 };
 
 struct mend {
-    struct chunkserver *cs;
+    struct disk_target *dt;
     struct kept_table kept_table;
     struct scrub *scrub;
     struct stray stray;
@@ -93,14 +93,14 @@ struct mend {
 
 /* ---- mend.c ---- */
 
-void mend_create(struct chunkserver *cs); /* sets cs->mend */
-void mend_tick(struct chunkserver *cs);
-void mend_destroy(struct chunkserver *cs); /* after the workers have ended */
+void mend_create(struct disk_target *dt); /* sets dt->mend */
+void mend_tick(struct disk_target *dt);
+void mend_destroy(struct disk_target *dt); /* after the workers have ended */
 
 /* ---- repair.c ---- */
 
 /* Serves chunk_suspect: a client has read a bad block here. Replies after the repair. */
-void repair_suspect(struct chunkserver *cs, struct rpc_request *take_request);
+void repair_suspect(struct disk_target *dt, struct rpc_request *take_request);
 
 enum repair_reach {
     REPAIR_FROM_PEERS, /* the members, and the holders that have offered strays */
@@ -109,27 +109,27 @@ enum repair_reach {
 /* Repairs all bad blocks of a range; both numbers are multiples of BLOCK_SIZE. -ERR_CORRUPT with
  * `lost` > 0: so many blocks are lost, and the others are good now. */
 typedef void repair_fn(void *arg, int status, uint32_t repaired, uint32_t lost);
-void repair_range(struct chunkserver *cs, const struct chunk_id *id,
+void repair_range(struct disk_target *dt, const struct chunk_id *id,
                   const struct wire_shardref *shard, uint32_t offset, uint32_t size,
                   enum repair_reach reach, repair_fn *done, void *arg);
 
 /* ---- losses.c ---- */
 
-struct holders losses_holders(const struct chunkserver *cs, uint8_t layout, uint32_t shard);
-void losses_on_offer(struct chunkserver *cs, struct rpc_request *take_request);
-void losses_tick(struct chunkserver *cs);
-void losses_assert(const struct chunkserver *cs); /* part of chunkserver_assert */
-void losses_release(struct chunkserver *cs);      /* after the workers have ended */
+struct holders losses_holders(const struct disk_target *dt, uint8_t layout, uint32_t shard);
+void losses_on_offer(struct disk_target *dt, struct rpc_request *take_request);
+void losses_tick(struct disk_target *dt);
+void losses_assert(const struct disk_target *dt); /* part of disk_target_assert */
+void losses_release(struct disk_target *dt);      /* after the workers have ended */
 
 /* ---- scrub.c ---- */
 
-void scrub_start(struct chunkserver *cs);
-void scrub_tick(struct chunkserver *cs);
-void scrub_set_every(struct chunkserver *cs, uint64_t every_ms);
+void scrub_start(struct disk_target *dt);
+void scrub_tick(struct disk_target *dt);
+void scrub_set_every(struct disk_target *dt, uint64_t every_ms);
 /* Adds the scrub's progress to a heartbeat's figures, and reads the stored bytes from them. */
-void scrub_tell(struct chunkserver *cs, struct wire_figures *figures);
+void scrub_tell(struct disk_target *dt, struct wire_figures *figures);
 /* Serves the message `scrub`. */
-void scrub_on_request(struct chunkserver *cs, struct rpc_request *take_request);
+void scrub_on_request(struct disk_target *dt, struct rpc_request *take_request);
 
 /* ---- stray.c ---- */
 
@@ -140,39 +140,39 @@ struct held {
     struct store_size ours, stray;
     enum stray_worth worth;
 };
-bool stray_is(const struct chunkserver *cs, unsigned layout, uint32_t shard);
-struct held stray_held(const struct chunkserver *cs);
+bool stray_is(const struct disk_target *dt, unsigned layout, uint32_t shard);
+struct held stray_held(const struct disk_target *dt);
 /* Records a heartbeat reply. The leader's term must be durable here. */
-void stray_heard(struct chunkserver *cs, const struct msg_heartbeat_r *m);
+void stray_heard(struct disk_target *dt, const struct msg_heartbeat_r *m);
 /* True if `heard` has the durable term, and is not behind what this disk has seen (D4). */
-bool stray_position_is_good(const struct chunkserver *cs, struct store_position heard);
-void stray_tick(struct chunkserver *cs);
-void stray_stop(struct chunkserver *cs);    /* before the workers are waited for */
-void stray_release(struct chunkserver *cs); /* after */
+bool stray_position_is_good(const struct disk_target *dt, struct store_position heard);
+void stray_tick(struct disk_target *dt);
+void stray_stop(struct disk_target *dt);    /* before the workers are waited for */
+void stray_release(struct disk_target *dt); /* after */
 
 /* ---- stray_offer.c ---- */
 
-void stray_offer_tick(struct chunkserver *cs);
+void stray_offer_tick(struct disk_target *dt);
 
 /* ---- kept_table.c ---- */
 
 /* Writes a changed table to the disk, at most once a second. */
-void kept_table_tick(struct chunkserver *cs);
-void kept_table_on_survey(struct chunkserver *cs, struct rpc_request *take_request);
+void kept_table_tick(struct disk_target *dt);
+void kept_table_on_survey(struct disk_target *dt, struct rpc_request *take_request);
 
 /* ---- dead_chunks.c ---- */
 
-void dead_chunks_start(struct chunkserver *cs);
-void dead_chunks_tick(struct chunkserver *cs);
+void dead_chunks_start(struct disk_target *dt);
+void dead_chunks_tick(struct disk_target *dt);
 /* Serves chunk_dead from another member, with the same checks as for the leader's verdict. */
-void dead_chunks_on_told(struct chunkserver *cs, struct rpc_request *take_request);
-void dead_chunks_release(struct chunkserver *cs);
+void dead_chunks_on_told(struct disk_target *dt, struct rpc_request *take_request);
+void dead_chunks_release(struct disk_target *dt);
 
 /* ---- survey.c ---- */
 
 /* Serve chunk_list and chunk_check, for an operator's tool. */
-void survey_on_list(struct chunkserver *cs, struct rpc_request *take_request);
-void survey_on_check(struct chunkserver *cs, struct rpc_request *take_request);
+void survey_on_list(struct disk_target *dt, struct rpc_request *take_request);
+void survey_on_check(struct disk_target *dt, struct rpc_request *take_request);
 /* Answers a repair_read from a stray, which the core does not know. */
 void survey_read_stray(struct pending *take_pending, const struct msg_repair_read *m);
 

@@ -27,7 +27,7 @@ enum repair_kind { REPAIR_RESOLVE, REPAIR_RANGE, REPAIR_SUSPECT };
 struct repair {
     struct driver_action action; /* RESOLVE, RANGE */
     struct rpc_request *rpc;     /* SUSPECT: the client's request, or NULL */
-    struct chunkserver *cs;
+    struct disk_target *dt;
     repair_fn *done; /* SUSPECT: the callback of repair_range, or NULL */
     void *arg;
     enum repair_kind kind;
@@ -56,7 +56,7 @@ struct repair {
 static void repair_free(struct driver_action *take_action)
 {
     struct repair *r = CONTAINER_OF(take_action, struct repair, action);
-    r->cs->mend->repair_count -= r->kind == REPAIR_SUSPECT;
+    r->dt->mend->repair_count -= r->kind == REPAIR_SUSPECT;
     buf_unref(r->data);
     free(r);
 }
@@ -73,13 +73,13 @@ static void repair_log(const struct repair *r, int status)
     bool is_absent = r->kind == REPAIR_SUSPECT && status == -ERR_LOST_CHUNK; /* a false report */
     chunk_id_format(&r->id, chunk);
     if (r->is_new && r->lost > 0) {
-        metric_add(&r->cs->metrics.blocks_unrepaired, r->lost);
+        metric_add(&r->dt->metrics.blocks_unrepaired, r->lost);
         log_error("chunk.lost", "chunk=%s shard=%u-%x blocks=%u: no server has them", chunk,
                   r->shard.layout, r->shard.shard, r->lost);
     } else if (r->lost > 0 || is_put_off(status) || is_absent) {
         log_debug("repair.none", "chunk=%s lost=%u error=%s", chunk, r->lost, err_name(status));
     } else if (status != 0) {
-        metric_add(&r->cs->metrics.blocks_unrepaired, 1);
+        metric_add(&r->dt->metrics.blocks_unrepaired, 1);
         log_error("repair.failed", "chunk=%s shard=%u-%x block=%u error=%s", chunk, r->shard.layout,
                   r->shard.shard, r->block, err_name(status));
     } else if (r->repaired || r->accepted)
@@ -91,30 +91,30 @@ static void repair_log(const struct repair *r, int status)
 
 static void answer(struct repair *r, int status)
 {
-    struct chunkserver *cs = r->cs;
-    if (cs->closing) {
+    struct disk_target *dt = r->dt;
+    if (dt->closing) {
         rpc_request_drop(r->rpc);
     } else if (status != 0) {
         rpc_reply_error(r->rpc, status, NULL, NULL);
     } else {
         struct msg_done_r m = {0};
-        bytes_clear(&cs->body);
-        encode_done_r(&cs->body, &m);
-        rpc_reply(r->rpc, MSG_done_r, bytes_slice(&cs->body), NULL, 0);
+        bytes_clear(&dt->body);
+        encode_done_r(&dt->body, &m);
+        rpc_reply(r->rpc, MSG_done_r, bytes_slice(&dt->body), NULL, 0);
     }
 }
 
 /* Gives the result to the core, the client or the callback. `r` must not be used afterwards. */
 static void repair_end(struct repair *r, int status)
 {
-    struct chunkserver *cs = r->cs;
-    store_status_note(cs, status);
-    if (!cs->closing)
+    struct disk_target *dt = r->dt;
+    store_status_note(dt, status);
+    if (!dt->closing)
         repair_log(r, status);
     if (r->kind != REPAIR_SUSPECT) {
         r->action.done.status = status;
         r->action.done.lost = r->lost > 0;
-        driver_done(cs, &r->action);
+        driver_done(dt, &r->action);
         return;
     }
     if (r->rpc)
@@ -128,17 +128,17 @@ static void repair_end(struct repair *r, int status)
 
 static int finish_resolve(struct repair *r)
 {
-    int status = store_set_version(r->cs->store, &r->id, r->version);
+    int status = store_set_version(r->dt->store, &r->id, r->version);
     if (status == 0)
-        status = store_sync(r->cs->store, &r->id);
-    return status == 0 ? store_clear_suspect(r->cs->store, &r->id) : status;
+        status = store_sync(r->dt->store, &r->id);
+    return status == 0 ? store_clear_suspect(r->dt->store, &r->id) : status;
 }
 
 /* Stops the scan at a bad block. But skips one that is known to be lost if no peer is left to ask:
  * a chunk can have thousands of these. */
 static int bad_block(struct repair *r, uint32_t block)
 {
-    int status = store_lost_block(r->cs->store, &r->id, block, &r->known);
+    int status = store_lost_block(r->dt->store, &r->id, block, &r->known);
     bool may_ask = r->target_count > 0 || (r->lacks_reply && r->kind != REPAIR_RESOLVE);
     if (status == 0 && r->known && !may_ask) {
         r->lost++;
@@ -149,7 +149,7 @@ static int bad_block(struct repair *r, uint32_t block)
     r->block = block;
     uint32_t crc;
     return status != 0 ? status
-                       : store_block_crc(r->cs->store, &r->id, block, &crc, &r->found_version);
+                       : store_block_crc(r->dt->store, &r->id, block, &crc, &r->found_version);
 }
 
 /* Looks for the next bad block below `end`. */
@@ -166,7 +166,7 @@ static int scan_blocks(struct repair *r, uint32_t end)
         uint32_t size = r->lost + r->repaired > 0 ? BLOCK_SIZE
                         : end - r->at < SCAN_SIZE ? end - r->at
                                                   : SCAN_SIZE;
-        status = store_read(r->cs->store, &r->id, r->at, size, STORE_READ_VERIFY, page->data, crcs,
+        status = store_read(r->dt->store, &r->id, r->at, size, STORE_READ_VERIFY, page->data, crcs,
                             &read, &fault);
         if (status == 0)
             r->at += size;
@@ -182,16 +182,16 @@ static int scan_blocks(struct repair *r, uint32_t end)
 static int scan(struct repair *r)
 {
     struct store_entry e;
-    int status = store_stat(r->cs->store, &r->id, &e);
+    int status = store_stat(r->dt->store, &r->id, &e);
     if (status == 0 && e.layout != r->shard.layout) /* another table's chunk (S29) */
         return -ERR_LOST_CHUNK;
     if (status == 0 && (e.flags & STORE_ENTRY_DAMAGED) && r->kind == REPAIR_RESOLVE) {
-        status = store_give_up(r->cs->store, &r->id, &r->is_new);
+        status = store_give_up(r->dt->store, &r->id, &r->is_new);
         /* Without a version no peer's block can be proved right, so ask no peer. */
         if (status == 0 && r->is_new && e.version.epoch == 0)
             r->target_count = 0;
         if (status == 0)
-            status = store_stat(r->cs->store, &r->id, &e);
+            status = store_stat(r->dt->store, &r->id, &e);
     }
     if (status != 0)
         return status;
@@ -202,7 +202,7 @@ static int scan(struct repair *r)
     if (status == 0 && !r->found && r->kind == REPAIR_RESOLVE)
         status = finish_resolve(r);
     else if (status == 0 && !r->found && r->repaired > 0)
-        status = store_sync(r->cs->store, &r->id); /* their source may be deleted next */
+        status = store_sync(r->dt->store, &r->id); /* their source may be deleted next */
     return status;
 }
 
@@ -216,11 +216,11 @@ struct own {
 
 static int own_state(struct repair *r, struct own *ret_own)
 {
-    int status = store_block_crc(r->cs->store, &r->id, r->block, &ret_own->crc, &ret_own->version);
+    int status = store_block_crc(r->dt->store, &r->id, r->block, &ret_own->crc, &ret_own->version);
     if (status == 0)
-        status = store_lost_block(r->cs->store, &r->id, r->block, &ret_own->lost);
+        status = store_lost_block(r->dt->store, &r->id, r->block, &ret_own->lost);
     if (status == 0)
-        status = store_lost_version(r->cs->store, &r->id, &ret_own->lost_version);
+        status = store_lost_version(r->dt->store, &r->id, &ret_own->lost_version);
     return status;
 }
 
@@ -248,7 +248,7 @@ static bool peer_corrects_one_byte(const struct repair *r)
     uint8_t bad[BLOCK_SIZE];
     uint32_t crc;
     struct store_read read;
-    return store_read(r->cs->store, &r->id, r->block * BLOCK_SIZE, BLOCK_SIZE, 0, bad, &crc, &read,
+    return store_read(r->dt->store, &r->id, r->block * BLOCK_SIZE, BLOCK_SIZE, 0, bad, &crc, &read,
                       NULL) == 0 &&
            read.size == BLOCK_SIZE && chunk_block_corrects(r->data->data, bad);
 }
@@ -293,14 +293,14 @@ static int nobody_has_it(struct repair *r)
     if (r->lacks_reply && r->has_witnesses && !r->known)
         return -ERR_UNAVAILABLE;
     if (r->kind == REPAIR_RESOLVE)
-        status = store_accept_block(r->cs->store, &r->id, r->block,
-                                    r->cs->heartbeat.client_level < LEVEL_YOUNG);
+        status = store_accept_block(r->dt->store, &r->id, r->block,
+                                    r->dt->heartbeat.client_level < LEVEL_YOUNG);
     r->accepted += status == 0;
     if (status != -ERR_REFUSED)
         return status;
     if (r->lacks_reply && r->kind != REPAIR_RESOLVE)
         return -ERR_UNREACHABLE;
-    status = store_lose_blocks(r->cs->store, &r->id, r->block, 1, NULL, &new_count);
+    status = store_lose_blocks(r->dt->store, &r->id, r->block, 1, NULL, &new_count);
     r->lost += status == 0;
     r->is_new = r->is_new || new_count > 0;
     return status;
@@ -309,7 +309,7 @@ static int nobody_has_it(struct repair *r)
 static int take_over(struct repair *r, const struct own *own)
 {
     const struct store_seen seen = {own->version, &own->crc};
-    return store_repair_blocks(r->cs->store, &r->id, r->block, 1, r->data->data, &r->crc, &seen);
+    return store_repair_blocks(r->dt->store, &r->id, r->block, 1, r->data->data, &r->crc, &seen);
 }
 
 /* Stores the peer's block if it is right. Rereads the local block first, since a write may have
@@ -320,7 +320,7 @@ static int put(struct repair *r)
     uint32_t crc;
     struct store_read read;
     struct own own;
-    int status = store_read(r->cs->store, &r->id, r->block * BLOCK_SIZE, BLOCK_SIZE,
+    int status = store_read(r->dt->store, &r->id, r->block * BLOCK_SIZE, BLOCK_SIZE,
                             STORE_READ_VERIFY, page, &crc, &read, NULL);
     if (status == -ERR_CORRUPT) {
         status = own_state(r, &own);
@@ -344,7 +344,7 @@ static void ask(struct repair *r);
 static void submit(struct repair *r, void (*run)(struct work *), void (*done)(struct work *))
 {
     r->work = (struct work){.run = run, .done = done};
-    if (work_submit_ordered(r->cs->pool, chunk_strand(&r->id), &r->work) != 0)
+    if (work_submit_ordered(r->dt->pool, chunk_strand(&r->id), &r->work) != 0)
         repair_end(r, -ERR_BUSY);
 }
 
@@ -372,7 +372,7 @@ static void put_done(struct work *work)
     struct repair *r = CONTAINER_OF(work, struct repair, work);
     buf_unref(r->data);
     r->data = NULL;
-    if (r->cs->closing)
+    if (r->dt->closing)
         repair_end(r, -ERR_CLOSED);
     else if (work->status == -ERR_CORRUPT && r->target_next < r->target_count)
         ask(r);
@@ -417,7 +417,7 @@ static void take_block(struct repair *r, struct rpc_reply *reply)
 static void on_blocks(void *arg, struct rpc_reply *reply)
 {
     struct repair *r = arg;
-    if (r->cs->closing) {
+    if (r->dt->closing) {
         repair_end(r, -ERR_CLOSED);
         return;
     }
@@ -433,11 +433,11 @@ static void ask(struct repair *r)
 {
     while (r->target_next < r->target_count) {
         uint32_t target = r->targets[r->target_next++];
-        const struct shard *s = shard_table_shard(&r->cs->table, r->shard.layout, r->shard.shard);
+        const struct shard *s = shard_table_shard(&r->dt->table, r->shard.layout, r->shard.shard);
         enum slot_state state;
         r->is_stray = !s || !shard_has_member(s, r->shard.layout, target, &state);
         r->is_in_sync = s && shard_has_in_sync(s, r->shard.layout, target);
-        if (peers_repair_read(r->cs, target, &r->id, &r->shard, r->block * BLOCK_SIZE, BLOCK_SIZE,
+        if (peers_repair_read(r->dt, target, &r->id, &r->shard, r->block * BLOCK_SIZE, BLOCK_SIZE,
                               on_blocks, r))
             return;
     }
@@ -447,7 +447,7 @@ static void ask(struct repair *r)
 static void scan_done(struct work *work)
 {
     struct repair *r = CONTAINER_OF(work, struct repair, work);
-    if (r->cs->closing || work->status != 0 || !r->found) {
+    if (r->dt->closing || work->status != 0 || !r->found) {
         bool is_bad = r->lost > 0 && r->kind != REPAIR_RESOLVE;
         repair_end(r, work->status == 0 && is_bad ? -ERR_CORRUPT : work->status);
         return;
@@ -456,7 +456,7 @@ static void scan_done(struct work *work)
     chunk_id_format(&r->id, chunk);
     if (!r->known)
         log_warn("chunk.corrupt", "chunk=%s block=%u", chunk, r->block);
-    r->cs->rot.found += !r->known && r->kind != REPAIR_RESOLVE; /* a torn block is no rot */
+    r->dt->rot.found += !r->known && r->kind != REPAIR_RESOLVE; /* a torn block is no rot */
     r->target_next = 0;
     ask(r);
 }
@@ -466,42 +466,42 @@ static void targets_add(struct repair *r, uint32_t target)
     for (unsigned i = 0; i < r->target_count; i++)
         if (r->targets[i] == target)
             return;
-    if (target != 0 && target != r->cs->target)
+    if (target != 0 && target != r->dt->target)
         r->targets[r->target_count++] = target;
 }
 
 /* Creates a repair with its list of peers. Skips holders that are down: they offer again later. */
-static struct repair *repair_create(struct chunkserver *cs, enum repair_kind kind,
+static struct repair *repair_create(struct disk_target *dt, enum repair_kind kind,
                                     const struct chunk_id *id, const struct wire_shardref *shard)
 {
-    size_t targets_max = CHAIN_VIEW_MAX + 1 + cs->table.target_count;
+    size_t targets_max = CHAIN_VIEW_MAX + 1 + dt->table.target_count;
     struct repair *r = xcalloc(1, sizeof *r + targets_max * sizeof *r->targets);
     list_init(&r->action.node);
     r->action.release = repair_free;
-    r->cs = cs;
+    r->dt = dt;
     r->kind = kind;
     r->id = *id;
     r->shard = *shard;
-    const struct shard *s = shard_table_shard(&cs->table, shard->layout, shard->shard);
+    const struct shard *s = shard_table_shard(&dt->table, shard->layout, shard->shard);
     r->has_witnesses = s && shard_proof(s).present > 0;
-    struct chain_view chain = shard_table_chain(&cs->table, shard->layout, shard->shard);
+    struct chain_view chain = shard_table_chain(&dt->table, shard->layout, shard->shard);
     for (unsigned i = 0; i < chain.member_count; i++) /* syncing members may have the block, too */
         targets_add(r, chain.member[i]);
-    struct holders holders = losses_holders(cs, shard->layout, shard->shard);
+    struct holders holders = losses_holders(dt, shard->layout, shard->shard);
     for (unsigned i = 0; i < HOLDERS_MAX; i++) { /* a stray may be the last good copy (D31) */
-        const struct target *holder = shard_table_target(&cs->table, holders.targets[i]);
+        const struct target *holder = shard_table_target(&dt->table, holders.targets[i]);
         if (holder && holder->state == TARGET_UP)
             targets_add(r, holder->id);
     }
     return r;
 }
 
-void repair_start(struct chunkserver *cs, const struct chain_work *item)
+void repair_start(struct disk_target *dt, const struct chain_work *item)
 {
     struct wire_shardref shard = {item->layout, item->shard, item->epoch};
     bool resolve = item->kind == CHAIN_WORK_STORE_RESOLVE;
     struct repair *r =
-        repair_create(cs, resolve ? REPAIR_RESOLVE : REPAIR_RANGE, &item->chunk, &shard);
+        repair_create(dt, resolve ? REPAIR_RESOLVE : REPAIR_RANGE, &item->chunk, &shard);
     r->action.done.id = item->id;
     r->version = item->version;
     r->at = resolve ? 0 : item->offset;
@@ -510,12 +510,12 @@ void repair_start(struct chunkserver *cs, const struct chain_work *item)
     submit(r, scan_run, scan_done);
 }
 
-static void suspect(struct chunkserver *cs, const struct chunk_id *id,
+static void suspect(struct disk_target *dt, const struct chunk_id *id,
                     const struct wire_shardref *shard, uint32_t block,
                     struct rpc_request *take_request)
 {
-    struct repair *r = repair_create(cs, REPAIR_SUSPECT, id, shard);
-    cs->mend->repair_count++;
+    struct repair *r = repair_create(dt, REPAIR_SUSPECT, id, shard);
+    dt->mend->repair_count++;
     r->rpc = take_request;
     r->at = block * BLOCK_SIZE;
     r->end = r->at + BLOCK_SIZE;
@@ -523,41 +523,41 @@ static void suspect(struct chunkserver *cs, const struct chunk_id *id,
 }
 
 /* A syncing member must not repair: it takes blocks only from the source of its resync. */
-static bool is_in_sync(const struct chunkserver *cs, const struct wire_shardref *shard)
+static bool is_in_sync(const struct disk_target *dt, const struct wire_shardref *shard)
 {
-    const struct shard *s = shard_table_shard(&cs->table, shard->layout, shard->shard);
-    return s && shard_has_in_sync(s, shard->layout, cs->target);
+    const struct shard *s = shard_table_shard(&dt->table, shard->layout, shard->shard);
+    return s && shard_has_in_sync(s, shard->layout, dt->target);
 }
 
-void repair_suspect(struct chunkserver *cs, struct rpc_request *take_request)
+void repair_suspect(struct disk_target *dt, struct rpc_request *take_request)
 {
     struct msg_chunk_suspect m;
     int status = decode_chunk_suspect(take_request->body, &m);
     if (status == 0 && m.block >= CHUNK_BLOCK_COUNT)
         status = -ERR_INVALID;
-    if (status == 0 && !is_in_sync(cs, &m.shard))
+    if (status == 0 && !is_in_sync(dt, &m.shard))
         status = -ERR_NOT_SYNCED;
     if (status == 0 &&
-        cs->mend->repair_count >= SUSPECTS_MAX / 2) /* the rest is for local findings */
+        dt->mend->repair_count >= SUSPECTS_MAX / 2) /* the rest is for local findings */
         status = -ERR_BUSY;
     if (status != 0) {
         rpc_reply_error(take_request, status, NULL, NULL);
         return;
     }
-    suspect(cs, &m.id, &m.shard, m.block, take_request);
+    suspect(dt, &m.id, &m.shard, m.block, take_request);
 }
 
-void repair_block(struct chunkserver *cs, const struct chunk_id *id,
+void repair_block(struct disk_target *dt, const struct chunk_id *id,
                   const struct wire_shardref *shard, uint32_t block)
 {
-    if (cs->mend->repair_count < SUSPECTS_MAX)
-        suspect(cs, id, shard, block, NULL);
+    if (dt->mend->repair_count < SUSPECTS_MAX)
+        suspect(dt, id, shard, block, NULL);
 }
 
 /* A holder is up some time before it has offered its strays. */
 static void add_all_targets(struct repair *r)
 {
-    const struct shard_table *t = &r->cs->table;
+    const struct shard_table *t = &r->dt->table;
     for (unsigned i = 0; i < t->target_count; i++)
         if (t->targets[i].state == TARGET_UP)
             targets_add(r, t->targets[i].id);
@@ -565,12 +565,12 @@ static void add_all_targets(struct repair *r)
             r->lacks_reply = true;
 }
 
-void repair_range(struct chunkserver *cs, const struct chunk_id *id,
+void repair_range(struct disk_target *dt, const struct chunk_id *id,
                   const struct wire_shardref *shard, uint32_t offset, uint32_t size,
                   enum repair_reach reach, repair_fn *done, void *arg)
 {
-    struct repair *r = repair_create(cs, REPAIR_SUSPECT, id, shard);
-    cs->mend->repair_count++;
+    struct repair *r = repair_create(dt, REPAIR_SUSPECT, id, shard);
+    dt->mend->repair_count++;
     r->done = done;
     r->arg = arg;
     r->at = offset;

@@ -35,7 +35,7 @@ struct walk {
 };
 
 struct scrub {
-    struct chunkserver *cs;
+    struct disk_target *dt;
     struct work work;
     struct walk walk;
     bool is_busy;             /* with a step or a repair */
@@ -145,7 +145,7 @@ static int read_piece(struct store *store, struct walk *w)
 static void step_run(struct work *work)
 {
     struct scrub *s = CONTAINER_OF(work, struct scrub, work);
-    struct store *store = s->cs->store;
+    struct store *store = s->dt->store;
     struct walk *w = &s->walk;
     int status = 0;
     while (status == 0 && !w->is_at_end && w->spent < w->budget)
@@ -169,7 +169,7 @@ static void go_on(struct scrub *s)
 {
     s->give_up_ms = 0;
     s->is_busy = false;
-    scrub_tick(s->cs);
+    scrub_tick(s->dt);
 }
 
 /* The next step reads the same piece again. A shard that does not heal must not stop the round. */
@@ -187,19 +187,19 @@ static void try_later(struct scrub *s, int status)
     }
     chunk_id_format(&e->id, chunk);
     log_error("scrub.left", "name=%s chunk=%s shard=%u-%x error=%s: it could not be repaired",
-              s->cs->config.name, chunk, e->layout, e->shard, err_name(status));
+              s->dt->config.name, chunk, e->layout, e->shard, err_name(status));
     s->hopeless = shard;
     s->give_up_ms = 0;
     s->found.chunks_left++;
     /* Health must show each new fault, whatever the error. */
-    s->cs->rot.found += !s->walk.fault.suspect && !s->walk.fault.was_lost;
+    s->dt->rot.found += !s->walk.fault.suspect && !s->walk.fault.was_lost;
     next_chunk(&s->walk);
 }
 
 static void on_repaired(void *arg, int status, uint32_t repaired, uint32_t lost)
 {
     struct scrub *s = arg;
-    if (s->cs->closing)
+    if (s->dt->closing)
         return;
     s->found.blocks_repaired += repaired;
     if (status != 0 && !(status == -ERR_CORRUPT && lost > 0)) {
@@ -215,20 +215,20 @@ static struct wire_shardref shard_of(const struct scrub *s)
 {
     const struct store_entry *e = faulty(s);
     return (struct wire_shardref){e->layout, e->shard,
-                                  shard_table_chain(&s->cs->table, e->layout, e->shard).epoch};
+                                  shard_table_chain(&s->dt->table, e->layout, e->shard).epoch};
 }
 
 static void on_looked(void *arg, int status, const struct store_action *result)
 {
     struct scrub *s = arg;
     (void)result;
-    if (s->cs->closing)
+    if (s->dt->closing)
         return;
     struct wire_shardref shard = shard_of(s);
     if (status != 0 || s->walk.fault.header)
         try_later(s, status ? status : -ERR_CORRUPT);
     else
-        repair_range(s->cs, &faulty(s)->id, &shard, s->walk.at, PIECE_SIZE, REPAIR_FROM_PEERS,
+        repair_range(s->dt, &faulty(s)->id, &shard, s->walk.at, PIECE_SIZE, REPAIR_FROM_PEERS,
                      on_repaired, s);
 }
 
@@ -238,13 +238,13 @@ static void mend(struct scrub *s, int status)
 {
     const struct store_entry *e = faulty(s);
     const struct store_fault *fault = &s->walk.fault;
-    const struct shard *shard = shard_table_shard(&s->cs->table, e->layout, e->shard);
+    const struct shard *shard = shard_table_shard(&s->dt->table, e->layout, e->shard);
     struct wire_shardref ref = shard_of(s);
     enum slot_state state;
-    bool is_stray = !shard || !shard_has_member(shard, e->layout, s->cs->target, &state);
+    bool is_stray = !shard || !shard_has_member(shard, e->layout, s->dt->target, &state);
     if (!is_stray &&
         layout_is_cold(e->layout)) { /* its backfill reads all of it, and makes it again */
-        backfills_tell(s->cs, e->layout, &e->id, PART_DOUBTED);
+        backfills_tell(s->dt, e->layout, &e->id, PART_DOUBTED);
         s->found.chunks_unusable += !fault->was_lost;
     }
     if (is_stray || layout_is_cold(e->layout)) {
@@ -254,10 +254,10 @@ static void mend(struct scrub *s, int status)
     }
     if (fault->header && s->give_up_ms == 0) {
         s->found.chunks_unusable++;
-        s->cs->rot.found += !fault->suspect;
+        s->dt->rot.found += !fault->suspect;
     }
     if (fault->header || status == -ERR_CORRUPT)
-        pending_look(s->cs, &e->id, &ref, on_looked, s);
+        pending_look(s->dt, &e->id, &ref, on_looked, s);
     else
         try_later(s, status);
 }
@@ -268,11 +268,11 @@ static void step_done(struct work *work)
 {
     struct scrub *s = CONTAINER_OF(work, struct scrub, work);
     struct walk *w = &s->walk;
-    if (s->cs->closing)
+    if (s->dt->closing)
         return;
-    store_status_note(s->cs, work->status);
+    store_status_note(s->dt, work->status);
     if (w->is_at_end) {
-        log_info("scrub.done", "name=%s", s->cs->config.name);
+        log_info("scrub.done", "name=%s", s->dt->config.name);
         s->hopeless = 0;
     }
     if (!s->shown.is_hurried)
@@ -329,13 +329,13 @@ static void take_wish(struct scrub *s)
     s->shown = w->place;
 }
 
-void scrub_tick(struct chunkserver *cs)
+void scrub_tick(struct disk_target *dt)
 {
-    struct scrub *s = cs->mend->scrub;
+    struct scrub *s = dt->mend->scrub;
     struct walk *w = &s->walk;
     uint64_t now_ms = loop_now_ms();
-    if (s->is_busy || now_ms < s->due_ms || s->every_ms == 0 || cs->life != LIFE_SERVING ||
-        !target_has_lease(cs))
+    if (s->is_busy || now_ms < s->due_ms || s->every_ms == 0 || dt->life != LIFE_SERVING ||
+        !target_has_lease(dt))
         return;
     earn_credit(s, now_ms);
     bool is_urgent = s->wanted != SCRUB_ASK || w->place.is_hurried || s->give_up_ms != 0;
@@ -351,28 +351,28 @@ void scrub_tick(struct chunkserver *cs)
     w->spent = 0;
     w->is_at_end = w->is_faulty = false;
     s->work = (struct work){.run = step_run, .done = step_done};
-    s->is_busy = work_submit(cs->behind, &s->work) == 0;
+    s->is_busy = work_submit(dt->behind, &s->work) == 0;
 }
 
 /* ---- the leader and the tools ---- */
 
-void scrub_tell(struct chunkserver *cs, struct wire_figures *figures)
+void scrub_tell(struct disk_target *dt, struct wire_figures *figures)
 {
-    struct scrub *s = cs->mend->scrub;
+    struct scrub *s = dt->mend->scrub;
     s->held_bytes = figures->chunk_bytes + figures->stray_bytes;
     figures->scrub_bytes = s->shown.bytes < s->held_bytes ? s->shown.bytes : s->held_bytes;
     figures->scrub_ended_s = s->shown.ended_s;
 }
 
-void scrub_set_every(struct chunkserver *cs, uint64_t every_ms)
+void scrub_set_every(struct disk_target *dt, uint64_t every_ms)
 {
-    cs->mend->scrub->every_ms = every_ms;
+    dt->mend->scrub->every_ms = every_ms;
 }
 
 /* Carries out the message `scrub`, and appends its reply. */
-static int answer(struct chunkserver *cs, struct slice body, struct bytes *out)
+static int answer(struct disk_target *dt, struct slice body, struct bytes *out)
 {
-    struct scrub *s = cs->mend->scrub;
+    struct scrub *s = dt->mend->scrub;
     struct msg_scrub m;
     int status = decode_scrub(body, &m);
     if (status != 0 || m.action > SCRUB_SLOW)
@@ -380,27 +380,27 @@ static int answer(struct chunkserver *cs, struct slice body, struct bytes *out)
     if (m.action != SCRUB_ASK)
         s->wanted = (enum scrub_action)m.action;
     struct msg_scrub_r r = s->found;
-    r.incarnation = cs->info.incarnation;
+    r.incarnation = dt->info.incarnation;
     r.is_hurried = s->wanted == SCRUB_START || s->shown.is_hurried;
     r.bytes_done = s->wanted == SCRUB_START ? 0 : s->shown.bytes;
     encode_scrub_r(out, &r);
     return 0;
 }
 
-void scrub_on_request(struct chunkserver *cs, struct rpc_request *take_request)
+void scrub_on_request(struct disk_target *dt, struct rpc_request *take_request)
 {
-    bytes_clear(&cs->body);
-    int status = answer(cs, take_request->body, &cs->body);
+    bytes_clear(&dt->body);
+    int status = answer(dt, take_request->body, &dt->body);
     if (status != 0)
         rpc_reply_error(take_request, status, NULL, NULL);
     else
-        rpc_reply(take_request, MSG_scrub_r, bytes_slice(&cs->body), NULL, 0);
+        rpc_reply(take_request, MSG_scrub_r, bytes_slice(&dt->body), NULL, 0);
 }
 
-void scrub_start(struct chunkserver *cs)
+void scrub_start(struct disk_target *dt)
 {
-    struct scrub *s = cs->mend->scrub = xcalloc(1, sizeof *s);
-    s->cs = cs;
-    s->shown = s->walk.place = cs->info.scrub;
+    struct scrub *s = dt->mend->scrub = xcalloc(1, sizeof *s);
+    s->dt = dt;
+    s->shown = s->walk.place = dt->info.scrub;
     s->credit_ms = loop_now_ms();
 }

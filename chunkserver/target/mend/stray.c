@@ -29,40 +29,40 @@ enum {
 };
 
 /* A shard that the table has not formed yet is no stray: it may still belong to this target. */
-bool stray_is(const struct chunkserver *cs, unsigned layout, uint32_t shard)
+bool stray_is(const struct disk_target *dt, unsigned layout, uint32_t shard)
 {
-    const struct shard *s = shard_table_shard(&cs->table, layout, shard);
+    const struct shard *s = shard_table_shard(&dt->table, layout, shard);
     enum slot_state state;
     if (!s)
-        return shard_table_is_gone(&cs->table, layout);
-    return s->epoch != 0 && !shard_has_member(s, layout, cs->target, &state);
+        return shard_table_is_gone(&dt->table, layout);
+    return s->epoch != 0 && !shard_has_member(s, layout, dt->target, &state);
 }
 
-static bool is_head(const struct chunkserver *cs, const struct store_shard *at)
+static bool is_head(const struct disk_target *dt, const struct store_shard *at)
 {
-    struct chain_view chain = shard_table_chain(&cs->table, at->layout, at->shard);
-    return layout_is_cold(at->layout) || (chain.insync_count > 0 && chain.member[0] == cs->target);
+    struct chain_view chain = shard_table_chain(&dt->table, at->layout, at->shard);
+    return layout_is_cold(at->layout) || (chain.insync_count > 0 && chain.member[0] == dt->target);
 }
 
-static enum stray_worth worth_of(const struct chunkserver *cs, const struct store_shard *at)
+static enum stray_worth worth_of(const struct disk_target *dt, const struct store_shard *at)
 {
     const struct stray_shard *ls =
-        map_get(&cs->mend->stray.shards, shard_key(at->layout, at->shard));
-    if (shard_table_is_gone(&cs->table, at->layout))
+        map_get(&dt->mend->stray.shards, shard_key(at->layout, at->shard));
+    if (shard_table_is_gone(&dt->table, at->layout))
         return STRAYS_SPARE;
     return ls ? ls->worth : STRAYS_UNASKED;
 }
 
-struct held stray_held(const struct chunkserver *cs)
+struct held stray_held(const struct disk_target *dt)
 {
     struct held held = {0};
     struct store_shard at = {.layout = 0};
-    while (store_next_shard(cs->store, &at)) {
-        struct store_size *of = stray_is(cs, at.layout, at.shard) ? &held.stray : &held.ours;
+    while (store_next_shard(dt->store, &at)) {
+        struct store_size *of = stray_is(dt, at.layout, at.shard) ? &held.stray : &held.ours;
         of->chunks += at.size.chunks;
         of->bytes += at.size.bytes;
-        of->lost += at.size.lost > 0 && is_head(cs, &at) ? at.size.lost : 0;
-        enum stray_worth worth = of == &held.stray ? worth_of(cs, &at) : STRAYS_SPARE;
+        of->lost += at.size.lost > 0 && is_head(dt, &at) ? at.size.lost : 0;
+        enum stray_worth worth = of == &held.stray ? worth_of(dt, &at) : STRAYS_SPARE;
         held.worth = worth > held.worth ? worth : held.worth;
     }
     return held;
@@ -70,52 +70,52 @@ struct held stray_held(const struct chunkserver *cs)
 
 /* ---- the rules ---- */
 
-void stray_heard(struct chunkserver *cs, const struct msg_heartbeat_r *m)
+void stray_heard(struct disk_target *dt, const struct msg_heartbeat_r *m)
 {
-    cs->mend->stray.heard = (struct store_position){.term = m->term, .index = m->index};
-    cs->mend->stray.heard_table = m->table_version;
-    cs->may_delete = !m->holds_deletes;
+    dt->mend->stray.heard = (struct store_position){.term = m->term, .index = m->index};
+    dt->mend->stray.heard_table = m->table_version;
+    dt->may_delete = !m->holds_deletes;
 }
 
-bool stray_position_is_good(const struct chunkserver *cs, struct store_position heard)
+bool stray_position_is_good(const struct disk_target *dt, struct store_position heard)
 {
-    struct store_position seen = store_position(cs->store);
-    return heard.term == cs->heartbeat.term && heard.term >= seen.term && heard.index >= seen.index;
+    struct store_position seen = store_position(dt->store);
+    return heard.term == dt->heartbeat.term && heard.term >= seen.term && heard.index >= seen.index;
 }
 
 /* True if the table is as new as the leader's, and the leader is not behind this disk. Restored
  * metadata must not cause deletes (D4). */
-static bool table_is_current(const struct chunkserver *cs)
+static bool table_is_current(const struct disk_target *dt)
 {
-    const struct stray *l = &cs->mend->stray;
-    return target_has_lease(cs) && l->heard.term != 0 && cs->table.version >= l->heard_table &&
-           stray_position_is_good(cs, l->heard);
+    const struct stray *l = &dt->mend->stray;
+    return target_has_lease(dt) && l->heard.term != 0 && dt->table.version >= l->heard_table &&
+           stray_position_is_good(dt, l->heard);
 }
 
-static bool may_remove(const struct chunkserver *cs, const struct stray_shard *ls)
+static bool may_remove(const struct disk_target *dt, const struct stray_shard *ls)
 {
-    const struct shard *s = shard_table_shard(&cs->table, ls->layout, ls->shard);
-    bool is_kept = cs->mend->kept_table.version >= (s ? s->changed_version : cs->table.version);
+    const struct shard *s = shard_table_shard(&dt->table, ls->layout, ls->shard);
+    bool is_kept = dt->mend->kept_table.version >= (s ? s->changed_version : dt->table.version);
     bool is_spare = !s || (ls->spare_ms != 0 && ls->offer_epoch == s->epoch && !ls->offer);
-    return is_kept && is_spare && stray_is(cs, ls->layout, ls->shard) &&
-           (!s || table_shard_is_whole(cs, s, ls->layout)); /* NULL: its table is gone */
+    return is_kept && is_spare && stray_is(dt, ls->layout, ls->shard) &&
+           (!s || table_shard_is_whole(dt, s, ls->layout)); /* NULL: its table is gone */
 }
 
-static uint32_t grace_ms(const struct chunkserver *cs)
+static uint32_t grace_ms(const struct disk_target *dt)
 {
-    return cs->config.stray_grace_ms ? cs->config.stray_grace_ms : GRACE_DEFAULT_MS;
+    return dt->config.stray_grace_ms ? dt->config.stray_grace_ms : GRACE_DEFAULT_MS;
 }
 
-static bool is_hurried(const struct chunkserver *cs)
+static bool is_hurried(const struct disk_target *dt)
 {
-    return housekeeping_is_crowded(cs) && grace_ms(cs) != CHUNKSERVER_GRACE_ENDLESS;
+    return housekeeping_is_crowded(dt) && grace_ms(dt) != CHUNKSERVER_GRACE_ENDLESS;
 }
 
 /* ---- one batch ---- */
 
-static struct chunkserver *server_of(struct stray *l)
+static struct disk_target *server_of(struct stray *l)
 {
-    return CONTAINER_OF(l, struct mend, stray)->cs;
+    return CONTAINER_OF(l, struct mend, stray)->dt;
 }
 
 /* Makes the leader's log position durable first, so that this disk never obeys an older leader. */
@@ -132,11 +132,11 @@ static void batch_run(struct work *work)
 static void batch_done(struct work *work)
 {
     struct stray *l = CONTAINER_OF(work, struct stray, work);
-    struct chunkserver *cs = server_of(l);
+    struct disk_target *dt = server_of(l);
     l->running = false;
-    if (cs->closing)
+    if (dt->closing)
         return;
-    store_status_note(cs, work->status);
+    store_status_note(dt, work->status);
     struct stray_shard *ls = map_get(&l->shards, shard_key(l->layout, l->shard));
     if (ls) {
         ls->removed += l->count;
@@ -148,30 +148,30 @@ static void batch_done(struct work *work)
                  err_name(work->status));
     if (l->table_waits) {
         l->table_waits = false;
-        table_refresh(cs);
+        table_refresh(dt);
     }
 }
 
-static void batch_start(struct chunkserver *cs, const struct stray_shard *ls)
+static void batch_start(struct disk_target *dt, const struct stray_shard *ls)
 {
-    struct stray *l = &cs->mend->stray;
+    struct stray *l = &dt->mend->stray;
     if (ls->removed == 0)
         log_info("shard.remove", "shard=%u-%x chunks=%llu", ls->layout, ls->shard,
-                 (unsigned long long)store_shard_size(cs->store, ls->layout, ls->shard).chunks);
+                 (unsigned long long)store_shard_size(dt->store, ls->layout, ls->shard).chunks);
     l->layout = ls->layout;
     l->shard = ls->shard;
     l->position = l->heard;
     l->count = 0;
     l->batch_due_ms = loop_now_ms() + BATCH_EVERY_MS;
-    l->count_max = is_hurried(cs) ? HURRIED_BATCH_CHUNKS : BATCH_CHUNKS;
+    l->count_max = is_hurried(dt) ? HURRIED_BATCH_CHUNKS : BATCH_CHUNKS;
     atomic_store(&l->stop, false);
     l->work = (struct work){.run = batch_run, .done = batch_done};
-    l->running = work_submit(cs->pool, &l->work) == 0;
+    l->running = work_submit(dt->pool, &l->work) == 0;
 }
 
-bool stray_holds_table(struct chunkserver *cs, const struct msg_shard_table_r *m)
+bool stray_holds_table(struct disk_target *dt, const struct msg_shard_table_r *m)
 {
-    struct stray *l = &cs->mend->stray;
+    struct stray *l = &dt->mend->stray;
     struct rec_shard_slots row;
     struct slice at = m->shards.raw;
     if (!l->running)
@@ -189,26 +189,26 @@ bool stray_holds_table(struct chunkserver *cs, const struct msg_shard_table_r *m
 /* ---- what is to be done ---- */
 
 /* Records new stray shards, and forgets those that are empty or belong to this target again. */
-static void look(struct chunkserver *cs)
+static void look(struct disk_target *dt)
 {
-    struct stray *l = &cs->mend->stray;
+    struct stray *l = &dt->mend->stray;
     struct store_shard at = {.layout = 0};
     uint64_t now_ms = loop_now_ms();
-    while (store_next_shard(cs->store, &at)) {
+    while (store_next_shard(dt->store, &at)) {
         uint64_t key = shard_key(at.layout, at.shard);
-        if (!stray_is(cs, at.layout, at.shard) || map_get(&l->shards, key))
+        if (!stray_is(dt, at.layout, at.shard) || map_get(&l->shards, key))
             continue;
         struct stray_shard *ls = xcalloc(1, sizeof *ls);
         *ls = (struct stray_shard){.layout = at.layout,
                                    .shard = at.shard,
-                                   .due_ms = now_ms + grace_ms(cs),
+                                   .due_ms = now_ms + grace_ms(dt),
                                    .worth = STRAYS_UNASKED};
         (void)map_put(&l->shards, key, ls);
     }
     MAP_EACH(e, &l->shards) {
         struct stray_shard *ls = e->value;
-        bool is_empty = store_shard_size(cs->store, ls->layout, ls->shard).chunks == 0;
-        if (!is_empty && stray_is(cs, ls->layout, ls->shard))
+        bool is_empty = store_shard_size(dt->store, ls->layout, ls->shard).chunks == 0;
+        if (!is_empty && stray_is(dt, ls->layout, ls->shard))
             continue;
         if (is_empty && ls->removed > 0)
             log_info("shard.removed", "shard=%u-%x chunks=%llu", ls->layout, ls->shard,
@@ -218,19 +218,19 @@ static void look(struct chunkserver *cs)
     }
 }
 
-static const struct stray_shard *next_due(struct chunkserver *cs)
+static const struct stray_shard *next_due(struct disk_target *dt)
 {
-    bool hurry = is_hurried(cs);
+    bool hurry = is_hurried(dt);
     uint64_t now_ms = loop_now_ms();
     size_t cursor = 0;
     unsigned asked = 0;
     for (struct map_entry *e;
-         asked < ASKED_AHEAD_MAX && (e = map_next(&cs->mend->stray.shards, &cursor));) {
+         asked < ASKED_AHEAD_MAX && (e = map_next(&dt->mend->stray.shards, &cursor));) {
         struct stray_shard *ls = e->value;
-        if ((!hurry && now_ms < ls->due_ms) || now_ms < ls->retry_ms || !may_remove(cs, ls) ||
-            store_shard_size(cs->store, ls->layout, ls->shard).chunks == 0)
+        if ((!hurry && now_ms < ls->due_ms) || now_ms < ls->retry_ms || !may_remove(dt, ls) ||
+            store_shard_size(dt->store, ls->layout, ls->shard).chunks == 0)
             continue;
-        if (now_ms < ls->spare_ms + SPARE_FOR_MS || shard_table_is_gone(&cs->table, ls->layout))
+        if (now_ms < ls->spare_ms + SPARE_FOR_MS || shard_table_is_gone(&dt->table, ls->layout))
             return ls;
         ls->offer_due_ms = 0;
         asked++;
@@ -238,31 +238,31 @@ static const struct stray_shard *next_due(struct chunkserver *cs)
     return NULL;
 }
 
-void stray_tick(struct chunkserver *cs)
+void stray_tick(struct disk_target *dt)
 {
-    struct stray *l = &cs->mend->stray;
-    if (cs->life != LIFE_SERVING || l->running)
+    struct stray *l = &dt->mend->stray;
+    if (dt->life != LIFE_SERVING || l->running)
         return;
     if (loop_now_ms() >= l->look_due_ms) {
         l->look_due_ms = loop_now_ms() + LOOK_EVERY_MS;
-        look(cs);
+        look(dt);
     }
-    if (table_is_current(cs))
-        stray_offer_tick(cs);
-    bool waits = loop_now_ms() < l->batch_due_ms && !is_hurried(cs);
-    if (l->shards.count == 0 || waits || !cs->may_delete || !table_is_current(cs))
+    if (table_is_current(dt))
+        stray_offer_tick(dt);
+    bool waits = loop_now_ms() < l->batch_due_ms && !is_hurried(dt);
+    if (l->shards.count == 0 || waits || !dt->may_delete || !table_is_current(dt))
         return;
-    const struct stray_shard *ls = next_due(cs);
+    const struct stray_shard *ls = next_due(dt);
     if (ls)
-        batch_start(cs, ls);
+        batch_start(dt, ls);
 }
 
-void stray_stop(struct chunkserver *cs)
+void stray_stop(struct disk_target *dt)
 {
-    atomic_store(&cs->mend->stray.stop, true);
+    atomic_store(&dt->mend->stray.stop, true);
 }
 
-void stray_release(struct chunkserver *cs)
+void stray_release(struct disk_target *dt)
 {
-    map_release_and_free(&cs->mend->stray.shards);
+    map_release_and_free(&dt->mend->stray.shards);
 }

@@ -19,7 +19,7 @@ enum {
 
 /* One round: one member after the other. */
 struct offer {
-    struct chunkserver *cs;
+    struct disk_target *dt;
     struct msg_stray_offer ask;
     uint32_t members[SLOTS_MAX];
     unsigned member_count, next;
@@ -28,14 +28,14 @@ struct offer {
     struct work work;
 };
 
-static void start_due(struct chunkserver *cs);
+static void start_due(struct disk_target *dt);
 
 static void offer_end(struct offer *o, int status)
 {
-    struct chunkserver *cs = o->cs;
+    struct disk_target *dt = o->dt;
     struct stray_shard *ls =
-        map_get(&cs->mend->stray.shards, shard_key(o->ask.layout, o->ask.shard));
-    cs->mend->stray.offer_count--;
+        map_get(&dt->mend->stray.shards, shard_key(o->ask.layout, o->ask.shard));
+    dt->mend->stray.offer_count--;
     if (ls && ls->offer == o) {
         ls->offer = NULL;
         ls->rounds += status == 0 && ls->rounds < REPAIR_ROUNDS;
@@ -51,8 +51,8 @@ static void offer_end(struct offer *o, int status)
     }
     bytes_release(&o->lost);
     free(o);
-    if (!cs->closing)
-        start_due(cs);
+    if (!dt->closing)
+        start_due(dt);
 }
 
 /* False if the stray has the same version and losses of its own: the member has taken all it
@@ -70,7 +70,7 @@ static void compare_run(struct work *work)
     struct rec_chunk_inventory lost;
     struct store_entry own;
     while (!o->is_needed && rec_chunk_inventory_next(&at, &lost)) {
-        int status = store_stat(o->cs->store, &lost.id, &own);
+        int status = store_stat(o->dt->store, &lost.id, &own);
         o->is_needed = status == 0 ? may_have_more(&own, &lost) : status != -ERR_LOST_CHUNK;
     }
 }
@@ -86,7 +86,7 @@ static void on_answer(void *arg, struct rpc_reply *reply)
 {
     struct offer *o = arg;
     struct msg_resync_inventory_r r;
-    int status = o->cs->closing ? -ERR_CLOSED : reply->status;
+    int status = o->dt->closing ? -ERR_CLOSED : reply->status;
     if (status == 0)
         status = decode_resync_inventory_r(reply->body, &r);
     if (status != 0) {
@@ -102,47 +102,47 @@ static void on_answer(void *arg, struct rpc_reply *reply)
  * are down (shard_table.h). Of a cold shard all slots are asked (E16). */
 static void ask_next(struct offer *o)
 {
-    struct chunkserver *cs = o->cs;
+    struct disk_target *dt = o->dt;
     if (o->next < o->member_count) {
-        if (!peers_offer(cs, o->members[o->next++], &o->ask, on_answer, o))
+        if (!peers_offer(dt, o->members[o->next++], &o->ask, on_answer, o))
             offer_end(o, -ERR_UNREACHABLE);
     } else if (o->lost.size == 0) {
         offer_end(o, 0);
     } else {
         o->work = (struct work){.run = compare_run, .done = compare_done};
-        if (work_submit(cs->behind, &o->work) != 0)
+        if (work_submit(dt->behind, &o->work) != 0)
             offer_end(o, -ERR_BUSY);
     }
 }
 
-static void offer_start(struct chunkserver *cs, struct stray_shard *ls)
+static void offer_start(struct disk_target *dt, struct stray_shard *ls)
 {
     struct offer *o = ls->offer = xcalloc(1, sizeof *o);
-    cs->mend->stray.offer_count++;
-    o->cs = cs;
+    dt->mend->stray.offer_count++;
+    o->dt = dt;
     o->ask = (struct msg_stray_offer){.layout = ls->layout,
                                       .shard = ls->shard,
-                                      .sender = cs->target,
+                                      .sender = dt->target,
                                       .repairs = ls->rounds < REPAIR_ROUNDS};
-    struct chain_view chain = shard_table_chain(&cs->table, ls->layout, ls->shard);
+    struct chain_view chain = shard_table_chain(&dt->table, ls->layout, ls->shard);
     bool is_cold = layout_is_cold(ls->layout);
     o->member_count = is_cold ? layout_copies(ls->layout) : chain.insync_count;
     for (unsigned i = 0; i < o->member_count; i++)
         o->members[i] =
-            is_cold ? cs->table.shards[ls->layout][ls->shard].slot[i].target : chain.member[i];
+            is_cold ? dt->table.shards[ls->layout][ls->shard].slot[i].target : chain.member[i];
     ask_next(o);
 }
 
-static void start_due(struct chunkserver *cs)
+static void start_due(struct disk_target *dt)
 {
-    struct stray *l = &cs->mend->stray;
+    struct stray *l = &dt->mend->stray;
     struct map_entry *e;
     if (l->is_offering)
         return; /* an offer has ended at once */
     l->is_offering = true;
     while (l->offer_count < OFFERS_MAX && (e = map_next(&l->shards, &l->offer_cursor))) {
         struct stray_shard *ls = e->value;
-        const struct shard *s = shard_table_shard(&cs->table, ls->layout, ls->shard);
+        const struct shard *s = shard_table_shard(&dt->table, ls->layout, ls->shard);
         if (!s || ls->offer)
             continue;
         if (s->epoch != ls->offer_epoch) {
@@ -151,14 +151,14 @@ static void start_due(struct chunkserver *cs)
             ls->pause_ms = PAUSE_MIN_MS;
         }
         if (loop_now_ms() >= ls->offer_due_ms)
-            offer_start(cs, ls);
+            offer_start(dt, ls);
     }
     l->is_offering = false;
 }
 
-void stray_offer_tick(struct chunkserver *cs)
+void stray_offer_tick(struct disk_target *dt)
 {
-    if (cs->mend->stray.offer_count < OFFERS_MAX) /* so the last pass has reached the end */
-        cs->mend->stray.offer_cursor = 0;
-    start_due(cs);
+    if (dt->mend->stray.offer_count < OFFERS_MAX) /* so the last pass has reached the end */
+        dt->mend->stray.offer_cursor = 0;
+    start_due(dt);
 }

@@ -31,7 +31,7 @@ static void survey_done(struct work *work)
 {
     struct survey *v = CONTAINER_OF(work, struct survey, work);
     struct pending *p = v->pending;
-    if (!p->cs->closing) {
+    if (!p->dt->closing) {
         if (work->status != 0)
             rpc_reply_error(p->rpc, work->status, NULL, NULL);
         else
@@ -50,9 +50,9 @@ static void survey_submit(struct survey *take_survey, struct pending *take_pendi
 {
     struct survey *v = take_survey;
     v->pending = take_pending;
-    v->store = take_pending->cs->store;
+    v->store = take_pending->dt->store;
     v->work = (struct work){.run = run, .done = survey_done, .status = -ERR_BUSY};
-    if (work_submit(take_pending->cs->behind, &v->work) != 0)
+    if (work_submit(take_pending->dt->behind, &v->work) != 0)
         survey_done(&v->work);
 }
 
@@ -84,7 +84,7 @@ static void list_run(struct work *work)
     free(rows);
 }
 
-void survey_on_list(struct chunkserver *cs, struct rpc_request *take_request)
+void survey_on_list(struct disk_target *dt, struct rpc_request *take_request)
 {
     struct msg_chunk_list m;
     int status = decode_chunk_list(take_request->body, &m);
@@ -94,7 +94,7 @@ void survey_on_list(struct chunkserver *cs, struct rpc_request *take_request)
     }
     struct survey *v = xcalloc(1, sizeof *v);
     v->list = m;
-    survey_submit(v, pending_create(cs, take_request), list_run);
+    survey_submit(v, pending_create(dt, take_request), list_run);
 }
 
 /* ---- one copy, as a reader would find it ---- */
@@ -138,7 +138,7 @@ static void check_run(struct work *work)
 static void on_looked(void *arg, int status, const struct store_action *result)
 {
     struct pending *p = arg;
-    if (p->cs->closing)
+    if (p->dt->closing)
         return; /* the closing target drops all pending requests */
     if (status != 0 && status != -ERR_LOST_CHUNK && status != -ERR_CORRUPT) {
         pending_reply(p, status, (struct chunk_version){0}, NULL);
@@ -156,16 +156,16 @@ static void on_looked(void *arg, int status, const struct store_action *result)
     survey_submit(v, p, check_run);
 }
 
-void survey_on_check(struct chunkserver *cs, struct rpc_request *take_request)
+void survey_on_check(struct disk_target *dt, struct rpc_request *take_request)
 {
     struct msg_chunk_check m;
     int status = decode_chunk_check(take_request->body, &m);
     if (status != 0)
         rpc_reply_error(take_request, status, NULL, NULL);
     else if (m.cold.layout != 0)
-        cold_on_check(pending_create(cs, take_request), &m);
+        cold_on_check(pending_create(dt, take_request), &m);
     else
-        pending_look(cs, &m.id, &m.shard, on_looked, pending_create(cs, take_request));
+        pending_look(dt, &m.id, &m.shard, on_looked, pending_create(dt, take_request));
 }
 
 /* ---- blocks of a stray ---- */

@@ -7,7 +7,7 @@
 #include "common/base/list.h"
 #include "common/net/rpc_server.h"
 
-struct chunkserver;
+struct disk_target;
 
 /* The changes that wait for a write permit (wishes.c). */
 struct wishes {
@@ -22,30 +22,30 @@ struct wishes {
 /* ---- strangers.c ---- */
 
 /* True if the request may be served. False: it was refused, or waits for a newer allowlist. */
-bool strangers_admit(struct chunkserver *cs, struct rpc_request *q);
+bool strangers_admit(struct disk_target *dt, struct rpc_request *q);
 /* Serves or refuses the waiting requests, after a heartbeat has ended or the lease has run out. */
-void strangers_look_again(struct chunkserver *cs);
-void strangers_drop(struct chunkserver *cs); /* without an answer */
-/* As rpc_server_options.knows: the client has a session. `arg` is the chunkserver. */
+void strangers_look_again(struct disk_target *dt);
+void strangers_drop(struct disk_target *dt); /* without an answer */
+/* As rpc_server_options.knows: the client has a session. `arg` is the disk_target. */
 bool strangers_know(void *arg, const struct uuid *client);
 /* True if the ring puts this chunk into another shard. Any thread. */
-bool strangers_is_misplaced(const struct chunkserver *cs, uint32_t shard_count,
+bool strangers_is_misplaced(const struct disk_target *dt, uint32_t shard_count,
                             const struct chunk_id *id, uint32_t shard);
 
 /* ---- wishes.c ---- */
 
 /* True if the request may be served. False: it was refused, or waits for its write permit, and then
  * comes to requests_dispatch again. */
-bool wishes_admit(struct chunkserver *cs, struct rpc_request *q);
-void wishes_release(struct chunkserver *cs); /* without answers */
+bool wishes_admit(struct disk_target *dt, struct rpc_request *q);
+void wishes_release(struct disk_target *dt); /* without answers */
 
 /* ---- ceilings.c: the limits of exports ---- */
 
 /* Fills in m->exports, which borrows from `list`. */
-void ceilings_report(struct chunkserver *cs, struct bytes *list, struct msg_heartbeat *m);
-void ceilings_take(struct chunkserver *cs, const struct msg_heartbeat_r *m);
+void ceilings_report(struct disk_target *dt, struct bytes *list, struct msg_heartbeat *m);
+void ceilings_take(struct disk_target *dt, const struct msg_heartbeat_r *m);
 /* May chunks of this inode grow? -ERR_NO_SPACE: its export is full. -ERR_BUSY: that has used up
  * this target's share, until the next heartbeat. */
-int ceilings_check(const struct chunkserver *cs, uint64_t inode);
+int ceilings_check(const struct disk_target *dt, uint64_t inode);
 
 #endif

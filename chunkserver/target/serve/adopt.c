@@ -14,7 +14,7 @@ enum { PIECE_BLOCKS = 256 };
 struct adoption {
     struct driver_action action;
     struct work work;
-    struct chunkserver *cs;
+    struct disk_target *dt;
     struct chunk_id id;
     struct wire_shardref shard;
     uint32_t witnesses[COPIES_MAX];
@@ -34,25 +34,25 @@ struct adoption {
 
 /* ---- what the leader is told ---- */
 
-void lacking_note(struct chunkserver *cs, uint32_t target, const struct chunk_id *id)
+void lacking_note(struct disk_target *dt, uint32_t target, const struct chunk_id *id)
 {
-    struct lacking *l = &cs->lacking;
+    struct lacking *l = &dt->lacking;
     if (l->count < LACKING_MAX)
         l->rows[l->count++] = (struct rec_chunk_lacking){.target = target, .id = *id};
 }
 
 /* A resync flushes its copies at its end. So an unclean stop before that may leave one without a
  * header, however old the chunk is. That is no fault of the disk. */
-void lacking_note_own(struct chunkserver *cs, const struct chain_work *w, bool is_suspect)
+void lacking_note_own(struct disk_target *dt, const struct chain_work *w, bool is_suspect)
 {
-    const struct shard *s = shard_table_shard(&cs->table, w->layout, w->shard);
-    if (!is_suspect || (s && shard_has_in_sync(s, w->layout, cs->target)))
-        lacking_note(cs, cs->target, &w->chunk);
+    const struct shard *s = shard_table_shard(&dt->table, w->layout, w->shard);
+    if (!is_suspect || (s && shard_has_in_sync(s, w->layout, dt->target)))
+        lacking_note(dt, dt->target, &w->chunk);
 }
 
-void lacking_told(struct chunkserver *cs, uint64_t end)
+void lacking_told(struct disk_target *dt, uint64_t end)
 {
-    struct lacking *l = &cs->lacking;
+    struct lacking *l = &dt->lacking;
     if (end <= l->first)
         return;
     uint32_t count = (uint32_t)(end - l->first);
@@ -74,14 +74,14 @@ int adopt_export(struct store_action *a)
     a->states = xmalloc(w->length / BLOCK_SIZE + 1);
     struct store_blocks blocks = {w->offset / BLOCK_SIZE, w->length / BLOCK_SIZE, a->data->data,
                                   a->read_crcs, a->states};
-    int status = store_export(a->cs->store, &w->chunk, &blocks, &copy);
+    int status = store_export(a->dt->store, &w->chunk, &blocks, &copy);
     if (status == 0 && copy.layout == w->layout && copy.shard == w->shard) {
         a->copy = copy;
         a->read.size = blocks.count * BLOCK_SIZE;
     }
-    if (status == 0 && store_reserved(a->cs->store, &w->chunk, NULL)) {
+    if (status == 0 && store_reserved(a->dt->store, &w->chunk, NULL)) {
         a->reserved = xcalloc(1, sizeof *a->reserved);
-        (void)store_reserved(a->cs->store, &w->chunk, a->reserved);
+        (void)store_reserved(a->dt->store, &w->chunk, a->reserved);
     }
     return status == -ERR_LOST_CHUNK ? 0 : status;
 }
@@ -101,7 +101,7 @@ static struct chain_copy copy_of(const struct store_copy *copy)
 static int look(struct adoption *a, struct chain_copy *ret_copy)
 {
     struct store_copy copy;
-    int status = store_export(a->cs->store, &a->id, &(struct store_blocks){0}, &copy);
+    int status = store_export(a->dt->store, &a->id, &(struct store_blocks){0}, &copy);
     bool exists = status == 0 && copy.layout == a->shard.layout && copy.shard == a->shard.shard;
     *ret_copy = exists ? copy_of(&copy) : (struct chain_copy){0};
     return status == -ERR_LOST_CHUNK ? 0 : status;
@@ -125,7 +125,7 @@ static bool is_last_piece(const struct adoption *a)
 
 static int put_piece(struct adoption *a)
 {
-    struct store *store = a->cs->store;
+    struct store *store = a->dt->store;
     struct chain_copy now;
     int status = a->import ? 0 : store_import_begin(store, &a->id, &a->best, &a->import);
     if (status == 0)
@@ -159,7 +159,7 @@ static void put_run(struct work *work)
 static void drop_run(struct work *work)
 {
     struct adoption *a = CONTAINER_OF(work, struct adoption, work);
-    work->status = store_delete(a->cs->store, &a->id, true);
+    work->status = store_delete(a->dt->store, &a->id, true);
 }
 
 static void abort_run(struct work *work)
@@ -196,25 +196,25 @@ static void tell(struct adoption *a, int status)
              (unsigned long long)theirs.version.seq, (unsigned long long)a->own.version.epoch,
              (unsigned long long)a->own.version.seq);
     if (chain_copy_is_lacking(&theirs, &a->own))
-        lacking_note(a->cs, a->cs->target, &a->id);
+        lacking_note(a->dt, a->dt->target, &a->id);
 }
 
 static void abort_done(struct work *work)
 {
     struct adoption *a = CONTAINER_OF(work, struct adoption, work);
-    driver_done(a->cs, &a->action);
+    driver_done(a->dt, &a->action);
 }
 
 static void end(struct adoption *a, int status)
 {
-    if (!a->cs->closing)
-        store_status_note(a->cs, status);
-    if (!a->cs->closing && a->winner)
+    if (!a->dt->closing)
+        store_status_note(a->dt, status);
+    if (!a->dt->closing && a->winner)
         tell(a, status);
     a->action.done.status = status;
     a->work = (struct work){.run = abort_run, .done = abort_done};
-    if (!a->import || a->cs->closing || work_submit(a->cs->pool, &a->work) != 0)
-        driver_done(a->cs, &a->action);
+    if (!a->import || a->dt->closing || work_submit(a->dt->pool, &a->work) != 0)
+        driver_done(a->dt, &a->action);
 }
 
 static void drop_done(struct work *work)
@@ -225,32 +225,32 @@ static void drop_done(struct work *work)
 static void submit(struct adoption *a, void (*run)(struct work *), void (*done)(struct work *))
 {
     a->work = (struct work){.run = run, .done = done};
-    if (work_submit_ordered(a->cs->pool, chunk_strand(&a->id), &a->work) != 0)
+    if (work_submit_ordered(a->dt->pool, chunk_strand(&a->id), &a->work) != 0)
         end(a, -ERR_BUSY);
 }
 
 static void ask(struct adoption *a, uint32_t target, uint32_t block_count, rpc_reply_fn *fn)
 {
-    struct chunkserver *cs = a->cs;
+    struct disk_target *dt = a->dt;
     struct msg_witness_read m = {.id = a->id,
                                  .shard = a->shard,
-                                 .sender = cs->target,
+                                 .sender = dt->target,
                                  .offset = a->blocks.first * BLOCK_SIZE,
                                  .length = block_count * BLOCK_SIZE};
-    bytes_clear(&cs->body);
-    encode_witness_read(&cs->body, &m);
+    bytes_clear(&dt->body);
+    encode_witness_read(&dt->body, &m);
     uint32_t left = a->best.length - m.offset;
     struct rpc_call_options options = {.code = MSG_witness_read,
                                        .bulk_bytes = m.length < left ? m.length : left};
-    if (!peers_call_with(cs, target, options, fn, a))
+    if (!peers_call_with(dt, target, options, fn, a))
         end(a, -ERR_UNREACHABLE);
 }
 
 static int read_answer(const struct adoption *a, const struct rpc_reply *reply,
                        struct msg_witness_read_r *ret_m, struct store_copy *ret_copy)
 {
-    if (a->cs->closing || reply->status != 0)
-        return a->cs->closing ? -ERR_CLOSED : reply->status;
+    if (a->dt->closing || reply->status != 0)
+        return a->dt->closing ? -ERR_CLOSED : reply->status;
     if (reply->code != MSG_witness_read_r || decode_witness_read_r(reply->body, ret_m) != 0)
         return -ERR_PROTOCOL;
     *ret_copy = (struct store_copy){.version = {ret_m->version_epoch, ret_m->version_seq},
@@ -307,8 +307,8 @@ static void put_done(struct work *work)
     struct adoption *a = CONTAINER_OF(work, struct adoption, work);
     buf_unref(a->data);
     a->data = NULL;
-    if (a->cs->closing || work->status != 0 || is_last_piece(a)) {
-        end(a, a->cs->closing ? -ERR_CLOSED : work->status);
+    if (a->dt->closing || work->status != 0 || is_last_piece(a)) {
+        end(a, a->dt->closing ? -ERR_CLOSED : work->status);
         return;
     }
     a->blocks.first += a->blocks.count;
@@ -354,19 +354,19 @@ static void ask_next(struct adoption *a)
 static void look_done(struct work *work)
 {
     struct adoption *a = CONTAINER_OF(work, struct adoption, work);
-    if (a->cs->closing || work->status != 0)
-        end(a, a->cs->closing ? -ERR_CLOSED : work->status);
+    if (a->dt->closing || work->status != 0)
+        end(a, a->dt->closing ? -ERR_CLOSED : work->status);
     else
         ask_next(a);
 }
 
-void adopt_start(struct chunkserver *cs, const struct chain_work *item)
+void adopt_start(struct disk_target *dt, const struct chain_work *item)
 {
     struct adoption *a = xcalloc(1, sizeof *a);
     list_init(&a->action.node);
     a->action.done.id = item->id;
     a->action.release = adoption_free;
-    a->cs = cs;
+    a->dt = dt;
     a->is_doubted = item->went_back;
     a->id = item->chunk;
     a->shard = (struct wire_shardref){item->layout, item->shard, item->epoch};

@@ -18,46 +18,46 @@ int64_t clock_now_ms(void)
     return (int64_t)now.tv_sec * 1000 + now.tv_nsec / 1000000;
 }
 
-bool target_has_lease(const struct chunkserver *cs)
+bool target_has_lease(const struct disk_target *dt)
 {
-    return clock_now_ms() < cs->heartbeat.lease.expires_ms;
+    return clock_now_ms() < dt->heartbeat.lease.expires_ms;
 }
 
 static void on_rested(void *arg)
 {
-    struct chunkserver *cs = arg;
+    struct disk_target *dt = arg;
     struct chain_event event = {.kind = CHAIN_EVENT_RESTED};
-    if (!cs->closing)
-        driver_event(cs, &event);
+    if (!dt->closing)
+        driver_event(dt, &event);
 }
 
-void driver_start(struct chunkserver *cs, uint32_t target)
+void driver_start(struct disk_target *dt, uint32_t target)
 {
-    struct driver *d = &cs->driver;
+    struct driver *d = &dt->driver;
     struct chain_options options;
     CHECK(!d->chain);
     chain_options_defaults(&options);
     options.target = target;
-    options.incarnation = cs->info.incarnation;
-    options.allowlist = &cs->allowlist;
-    options.permits = &cs->wishes.permits;
-    options.has_suspects = cs->has_suspects;
+    options.incarnation = dt->info.incarnation;
+    options.allowlist = &dt->allowlist;
+    options.permits = &dt->wishes.permits;
+    options.has_suspects = dt->has_suspects;
     options.resync_jobs_max = RESYNC_JOBS_MAX;
     options.resync_chunks_max = RESYNC_CHUNKS_MAX;
     d->chain = chain_create(&options);
-    loop_timer_init(&d->rest, cs->loop, on_rested, cs);
+    loop_timer_init(&d->rest, dt->loop, on_rested, dt);
 }
 
-static void report(struct chunkserver *cs, const struct chain_work *w)
+static void report(struct disk_target *dt, const struct chain_work *w)
 {
     struct rec_shard_report m = {.layout = w->layout,
                                  .shard = w->shard,
                                  .epoch = w->epoch,
                                  .target = w->target,
                                  .kind = (uint8_t)w->report,
-                                 .reporter = cs->target};
+                                 .reporter = dt->target};
     if (w->report == REPORT_SYNCED) {
-        struct store_size size = store_shard_size(cs->store, w->layout, w->shard);
+        struct store_size size = store_shard_size(dt->store, w->layout, w->shard);
         m.chunks = size.chunks;
         m.bytes = size.bytes;
         log_debug("resync.finish", "shard=%u-%x target=%u epoch=%llu", w->layout, w->shard,
@@ -74,13 +74,13 @@ static void report(struct chunkserver *cs, const struct chain_work *w)
     else
         log_info("member.out_of_sync", "shard=%u-%x target=%u epoch=%llu error=%s", w->layout,
                  w->shard, w->target, (unsigned long long)w->epoch, err_name(w->status));
-    report_send(cs, &m);
+    report_send(dt, &m);
 }
 
-static void reply(struct chunkserver *cs, const struct chain_work *w)
+static void reply(struct disk_target *dt, const struct chain_work *w)
 {
     struct pending *p = (struct pending *)(uintptr_t)w->request;
-    struct driver_action *result = w->result ? map_remove(&cs->driver.kept, w->result) : NULL;
+    struct driver_action *result = w->result ? map_remove(&dt->driver.kept, w->result) : NULL;
     const struct store_action *a =
         result ? CONTAINER_OF(result, struct store_action, action) : NULL;
     p->data_blocks = w->blocks;
@@ -90,53 +90,53 @@ static void reply(struct chunkserver *cs, const struct chain_work *w)
         result->release(result);
 }
 
-static void carry_out(struct chunkserver *cs, const struct chain_work *w)
+static void carry_out(struct disk_target *dt, const struct chain_work *w)
 {
     switch (w->kind) {
     case CHAIN_WORK_REPLY:
-        reply(cs, w);
+        reply(dt, w);
         break;
     case CHAIN_WORK_REPORT:
-        report(cs, w);
+        report(dt, w);
         break;
     case CHAIN_WORK_REFRESH:
-        table_refresh(cs);
+        table_refresh(dt);
         break;
     case CHAIN_WORK_LACKING:
-        lacking_note(cs, w->target, &w->chunk);
+        lacking_note(dt, w->target, &w->chunk);
         break;
     case CHAIN_WORK_STORE_ADOPT:
-        adopt_start(cs, w);
+        adopt_start(dt, w);
         break;
     case CHAIN_WORK_STORE_RESOLVE:
     case CHAIN_WORK_STORE_REPAIR:
-        repair_start(cs, w);
+        repair_start(dt, w);
         break;
     case CHAIN_WORK_FORWARD:
     case CHAIN_WORK_RESYNC_INVENTORY:
     case CHAIN_WORK_RESYNC_CRCS:
     case CHAIN_WORK_RESYNC_FINISH:
     case CHAIN_WORK_RESYNC_SEAL:
-        peers_start(cs, w);
+        peers_start(dt, w);
         break;
     case CHAIN_WORK_JOINED:
         break; /* started with the write before it */
     default:
         CHECK(store_action_is_ours(w->kind));
         if (w->joined > 0)
-            write_batch_start(cs, w);
+            write_batch_start(dt, w);
         else
-            store_action_start(cs, w);
+            store_action_start(dt, w);
     }
 }
 
-static void step(struct chunkserver *cs, struct chain_event *event)
+static void step(struct disk_target *dt, struct chain_event *event)
 {
-    struct driver *d = &cs->driver;
+    struct driver *d = &dt->driver;
     event->now_ms = clock_now_ms();
     chain_step(d->chain, event, &d->work);
     for (size_t i = 0; i < d->work.count; i++)
-        carry_out(cs, &d->work.items[i]);
+        carry_out(dt, &d->work.items[i]);
     d->work.count = 0;
     int64_t rests_ms = chain_rests_until_ms(d->chain) - event->now_ms;
     if (rests_ms > 0)
@@ -144,9 +144,9 @@ static void step(struct chunkserver *cs, struct chain_event *event)
 }
 
 /* Gives the core the actions that have ended meanwhile. A read from memory ends at once. */
-static void drain(struct chunkserver *cs)
+static void drain(struct disk_target *dt)
 {
-    struct driver *d = &cs->driver;
+    struct driver *d = &dt->driver;
     while (!list_empty(&d->done)) {
         struct driver_action *a = CONTAINER_OF(d->done.next, struct driver_action, node);
         struct chain_event event = {.kind = CHAIN_EVENT_DONE, .u.done = a->done};
@@ -154,39 +154,39 @@ static void drain(struct chunkserver *cs)
         list_remove(&a->node);
         if (keep)
             (void)map_put(&d->kept, a->done.id, a);
-        step(cs, &event);
+        step(dt, &event);
         if (!keep)
             a->release(a);
     }
 }
 
-void driver_event(struct chunkserver *cs, struct chain_event *event)
+void driver_event(struct disk_target *dt, struct chain_event *event)
 {
-    struct driver *d = &cs->driver;
+    struct driver *d = &dt->driver;
     CHECK(!d->running);
     if (!d->chain)
         return;
     d->running = true;
-    step(cs, event);
-    drain(cs);
+    step(dt, event);
+    drain(dt);
     d->running = false;
 }
 
-void driver_set_pace(struct chunkserver *cs, uint64_t rate, bool hurry)
+void driver_set_pace(struct disk_target *dt, uint64_t rate, bool hurry)
 {
     struct chain_event e = {.kind = CHAIN_EVENT_PACE, .u.pace = {rate, hurry}};
-    if (rate == cs->driver.rate && hurry == cs->driver.hurry)
+    if (rate == dt->driver.rate && hurry == dt->driver.hurry)
         return;
-    cs->driver.rate = rate;
-    cs->driver.hurry = hurry;
+    dt->driver.rate = rate;
+    dt->driver.hurry = hurry;
     log_info("resync.rate", "bytes_per_s=%llu clients_first=%d", (unsigned long long)rate, !hurry);
-    driver_event(cs, &e);
+    driver_event(dt, &e);
 }
 
-void driver_done(struct chunkserver *cs, struct driver_action *take_action)
+void driver_done(struct disk_target *dt, struct driver_action *take_action)
 {
-    struct driver *d = &cs->driver;
-    if (cs->closing) {
+    struct driver *d = &dt->driver;
+    if (dt->closing) {
         take_action->release(take_action);
         return;
     }
@@ -194,13 +194,13 @@ void driver_done(struct chunkserver *cs, struct driver_action *take_action)
     if (d->running)
         return;
     d->running = true;
-    drain(cs);
+    drain(dt);
     d->running = false;
 }
 
-void driver_release(struct chunkserver *cs)
+void driver_release(struct disk_target *dt)
 {
-    struct driver *d = &cs->driver;
+    struct driver *d = &dt->driver;
     if (d->chain)
         loop_timer_stop(&d->rest);
     chain_destroy(d->chain);

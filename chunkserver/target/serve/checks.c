@@ -37,37 +37,37 @@ static int pending_check(struct pending *p)
     status = write_crcs_check(&m.id, m.offset, data, crcs, count);
     free(crcs);
     if (status == 0 && p->meets_loss)
-        status = store_merge_check(p->cs->store, &m.id, m.offset, m.length);
+        status = store_merge_check(p->dt->store, &m.id, m.offset, m.length);
     if (status == 0 && p->may_hide_loss)
-        p->may_hide_loss = hides_loss(&m, stored_length(p->cs->store, &m.id, 0));
+        p->may_hide_loss = hides_loss(&m, stored_length(p->dt->store, &m.id, 0));
     bool is_growth =
         (m.flags & CHUNK_WRITE_CLONE) || (p->over_limit && (m.flags & CHUNK_WRITE_RESERVE));
     if (status == 0 && p->lacks_room && !is_growth)
-        p->lacks_room = !store_has_place(p->cs->store, &m.id, m.offset, m.length);
+        p->lacks_room = !store_has_place(p->dt->store, &m.id, m.offset, m.length);
     if (status == 0 && p->counts_inodes && !p->lacks_room)
-        p->lacks_room = !store_has_inode(p->cs->store, &m.id);
+        p->lacks_room = !store_has_inode(p->dt->store, &m.id);
     return status;
 }
 
 /* True if this target is the head, and the shard has lost blocks. No member can store a write or a
  * change that covers part of a lost block. So the head must refuse it, or the members would leave
  * the chain one after the other. */
-static bool may_meet_loss(const struct chunkserver *cs, const struct wire_shardref *shard)
+static bool may_meet_loss(const struct disk_target *dt, const struct wire_shardref *shard)
 {
-    if (store_shard_size(cs->store, shard->layout, shard->shard).lost == 0)
+    if (store_shard_size(dt->store, shard->layout, shard->shard).lost == 0)
         return false;
-    struct chain_view chain = shard_table_chain(&cs->table, shard->layout, shard->shard);
-    return chain.epoch == shard->epoch && chain.insync_count > 0 && chain.member[0] == cs->target &&
-           target_has_lease(cs);
+    struct chain_view chain = shard_table_chain(&dt->table, shard->layout, shard->shard);
+    return chain.epoch == shard->epoch && chain.insync_count > 0 && chain.member[0] == dt->target &&
+           target_has_lease(dt);
 }
 
 /* One line a second, or a client could fill the log's disk. */
-static void note_damaged(struct chunkserver *cs, const struct rpc_request *q)
+static void note_damaged(struct disk_target *dt, const struct rpc_request *q)
 {
-    metric_add(&cs->metrics.damaged_requests, 1);
-    if (loop_now_ms() < cs->damaged_write_ms + 1000)
+    metric_add(&dt->metrics.damaged_requests, 1);
+    if (loop_now_ms() < dt->damaged_write_ms + 1000)
         return;
-    cs->damaged_write_ms = loop_now_ms();
+    dt->damaged_write_ms = loop_now_ms();
     log_warn("write.damaged", "from=%s", q->remote->address);
 }
 
@@ -75,7 +75,7 @@ static void note_damaged(struct chunkserver *cs, const struct rpc_request *q)
  */
 static void checked(struct pending *p, int status)
 {
-    struct chunkserver *cs = p->cs;
+    struct disk_target *dt = p->dt;
     struct msg_chunk_write write;
     struct msg_chunk_change change;
     struct chain_event e = {.kind = CHAIN_EVENT_WRITE, .u.write = &write};
@@ -87,12 +87,12 @@ static void checked(struct pending *p, int status)
     }
     if (status != 0) {
         if (status == -ERR_CORRUPT)
-            note_damaged(cs, p->rpc);
+            note_damaged(dt, p->rpc);
         pending_reply(p, status, (struct chunk_version){0}, NULL);
         return;
     }
     if (p->payload)
-        (void)map_put(&cs->driver.checked, (uint64_t)(uintptr_t)p->payload, p->payload);
+        (void)map_put(&dt->driver.checked, (uint64_t)(uintptr_t)p->payload, p->payload);
     pending_submit(p, &e);
 }
 
@@ -100,7 +100,7 @@ static void on_length(void *arg, int status, const struct store_action *result)
 {
     struct pending *p = arg;
     struct msg_chunk_write m;
-    if (p->cs->closing)
+    if (p->dt->closing)
         return; /* the closing target drops all pending requests */
     CHECK(decode_chunk_write(p->rpc->body, &m) == 0);
     if (status == 0 && hides_loss(&m, result->read.length))
@@ -113,7 +113,7 @@ static void on_length(void *arg, int status, const struct store_action *result)
         return;
     }
     p->may_hide_loss = false;
-    if (work_submit(p->cs->pool, &p->check) != 0) /* not from inside a step of the core */
+    if (work_submit(p->dt->pool, &p->check) != 0) /* not from inside a step of the core */
         pending_reply(p, -ERR_BUSY, (struct chunk_version){0}, NULL);
 }
 
@@ -123,7 +123,7 @@ static void ask_length(struct pending *p)
 {
     struct msg_chunk_write m;
     CHECK(decode_chunk_write(p->rpc->body, &m) == 0);
-    pending_look(p->cs, &m.id, &m.shard, on_length, p);
+    pending_look(p->dt, &m.id, &m.shard, on_length, p);
 }
 
 static void check_run(struct work *work)
@@ -134,7 +134,7 @@ static void check_run(struct work *work)
 static void check_done(struct work *work)
 {
     struct pending *p = CONTAINER_OF(work, struct pending, check);
-    if (p->cs->closing)
+    if (p->dt->closing)
         pending_drop(p);
     else if (work->status == 0 && p->may_hide_loss)
         ask_length(p);
@@ -145,7 +145,7 @@ static void check_done(struct work *work)
 static void check_start(struct pending *p, void (*run)(struct work *))
 {
     p->check = (struct work){.run = run, .done = check_done};
-    if (work_submit(p->cs->pool, &p->check) != 0)
+    if (work_submit(p->dt->pool, &p->check) != 0)
         pending_reply(p, -ERR_BUSY, (struct chunk_version){0}, NULL);
 }
 
@@ -153,14 +153,14 @@ void checks_start_write(struct pending *p, struct chain_event *e)
 {
     enum { INODES_FEW = 16384 }; /* more than are used between two space measurements */
     const struct msg_chunk_write *m = e->u.write;
-    const struct store_space *space = &p->cs->housekeeping.space;
+    const struct store_space *space = &p->dt->housekeeping.space;
     p->may_hide_loss =
-        hides_loss(m, 0) && hides_loss(m, stored_length(p->cs->store, &m->id, STORE_READ_NOWAIT));
-    p->meets_loss = may_meet_loss(p->cs, &m->shard);
+        hides_loss(m, 0) && hides_loss(m, stored_length(p->dt->store, &m->id, STORE_READ_NOWAIT));
+    p->meets_loss = may_meet_loss(p->dt, &m->shard);
     p->counts_inodes = space->inodes_total > 0 && space->inodes_free < INODES_FEW;
     /* This write is among the pending bytes already. */
-    p->lacks_room = space->bytes_free <= p->cs->space_bytes_pending;
-    p->over_limit = ceilings_check(p->cs, m->id.inode);
+    p->lacks_room = space->bytes_free <= p->dt->space_bytes_pending;
+    p->over_limit = ceilings_check(p->dt, m->id.inode);
     p->lacks_room = p->lacks_room || p->over_limit != 0;
     if (p->payload_size <= CHECK_INLINE_MAX && !p->meets_loss && !p->lacks_room &&
         !p->may_hide_loss && !p->counts_inodes) {
@@ -177,18 +177,18 @@ static void clear_check_run(struct work *work)
     CHECK(decode_chunk_change(p->rpc->body, &m) == 0);
     uint32_t offset = m.kind == CHANGE_ZERO ? m.offset : m.length;
     uint32_t size = m.kind == CHANGE_ZERO ? m.length : CHUNK_SIZE - m.length;
-    work->status = p->meets_loss ? store_clear_check(p->cs->store, &m.id, offset, size) : 0;
-    if (work->status == 0 && !store_has_room_to_clear(p->cs->store, &m.id, offset, size))
+    work->status = p->meets_loss ? store_clear_check(p->dt->store, &m.id, offset, size) : 0;
+    if (work->status == 0 && !store_has_room_to_clear(p->dt->store, &m.id, offset, size))
         work->status = -ERR_NO_SPACE;
 }
 
 /* True if the change may cover part of a lost block, or of a shared one on a full disk. */
 static bool needs_clear_check(struct pending *p, const struct msg_chunk_change *m)
 {
-    const struct store_space *space = &p->cs->housekeeping.space;
+    const struct store_space *space = &p->dt->housekeeping.space;
     if (m->kind != CHANGE_ZERO && m->kind != CHANGE_TRUNCATE)
         return false;
-    p->meets_loss = may_meet_loss(p->cs, &m->shard);
+    p->meets_loss = may_meet_loss(p->dt, &m->shard);
     return p->meets_loss || (space->shares_blocks && space->bytes_free == 0);
 }
 

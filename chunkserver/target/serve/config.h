@@ -9,14 +9,14 @@ enum { CHUNKSERVER_METASERVERS_MAX = 16 };
 #define CHUNKSERVER_GRACE_ENDLESS UINT32_MAX /* keep strays even when space is short */
 
 /* Strings are copied. */
-struct chunkserver_config {
+struct disk_target_config {
     const char *name; /* c1; for people */
     const char *host; /* failure domain: zone/rack/host */
     const char *data; /* directory of the store; made when absent or empty */
     const char *listen;
     const char *address; /* advertised to others; NULL = the listen address */
     struct uuid cluster;
-    struct tls *tls; /* of its key; borrowed for the chunkserver's life */
+    struct tls *tls; /* of its key; borrowed for the target's life */
     enum net_encrypt encrypt;
     const char *metaservers[CHUNKSERVER_METASERVERS_MAX];
     unsigned metaserver_count;

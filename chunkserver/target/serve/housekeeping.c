@@ -11,46 +11,46 @@ enum {
     SPACE_EVERY_MS = 200,
     PURGE_EVERY_MS = 60000,
     LOG_EVERY_MS = 1000,
-    PROBE_EVERY_MS = 30000, /* chunkserver_config.probe_ms */
+    PROBE_EVERY_MS = 30000, /* disk_target_config.probe_ms */
     TRASH_KEPT_S = 24 * 3600,
     TRASH_KEPT_CROWDED_S = 3600, /* while less than a tenth of the disk is free */
 };
 
-static struct chunkserver *server_of(struct housekeeping *k)
+static struct disk_target *server_of(struct housekeeping *k)
 {
-    return CONTAINER_OF(k, struct chunkserver, housekeeping);
+    return CONTAINER_OF(k, struct disk_target, housekeeping);
 }
 
-bool housekeeping_is_crowded(const struct chunkserver *cs)
+bool housekeeping_is_crowded(const struct disk_target *dt)
 {
-    const struct store_space *space = &cs->housekeeping.space;
+    const struct store_space *space = &dt->housekeeping.space;
     return space->bytes_free < space->bytes_total / 10 ||
            space->inodes_free < space->inodes_total / 10;
 }
 
 /* Purges old files from trash/. If there are too many for one call, the next round continues. */
-static int purge(struct chunkserver *cs)
+static int purge(struct disk_target *dt)
 {
-    uint64_t kept_s = cs->housekeeping.crowded ? TRASH_KEPT_CROWDED_S : TRASH_KEPT_S;
+    uint64_t kept_s = dt->housekeeping.crowded ? TRASH_KEPT_CROWDED_S : TRASH_KEPT_S;
     uint64_t now_s = (uint64_t)time(NULL);
     uint32_t count = 0;
-    int status = store_trash_purge(cs->store, now_s > kept_s ? now_s - kept_s : 0, &count);
-    cs->housekeeping.purge_more = count == STORE_PURGE_MAX;
-    if (!cs->housekeeping.purge_more)
-        atomic_store(&cs->housekeeping.moved_bytes, store_trash_bytes(cs->store));
+    int status = store_trash_purge(dt->store, now_s > kept_s ? now_s - kept_s : 0, &count);
+    dt->housekeeping.purge_more = count == STORE_PURGE_MAX;
+    if (!dt->housekeeping.purge_more)
+        atomic_store(&dt->housekeeping.moved_bytes, store_trash_bytes(dt->store));
     return status;
 }
 
-void housekeeping_worked(struct chunkserver *cs, uint64_t since_us)
+void housekeeping_worked(struct disk_target *dt, uint64_t since_us)
 {
     uint64_t took_us = loop_now_us() - since_us;
-    metric_add(&cs->housekeeping.work_us, took_us);
-    metric_add(&cs->housekeeping.work_counts[latency_bucket(took_us)], 1);
+    metric_add(&dt->housekeeping.work_us, took_us);
+    metric_add(&dt->housekeeping.work_counts[latency_bucket(took_us)], 1);
 }
 
-void housekeeping_tell_work(struct chunkserver *cs, struct msg_heartbeat *m)
+void housekeeping_tell_work(struct disk_target *dt, struct msg_heartbeat *m)
 {
-    struct housekeeping *h = &cs->housekeeping;
+    struct housekeeping *h = &dt->housekeeping;
     for (unsigned i = 0; i < LATENCY_BUCKETS; i++)
         m->disk_latency.counts[i] = metric_get(&h->work_counts[i]);
     m->disk_latency.sum_us = metric_get(&h->work_us);
@@ -63,29 +63,29 @@ void housekeeping_tell_work(struct chunkserver *cs, struct msg_heartbeat *m)
 
 static void sync_run(struct work *work)
 {
-    struct chunkserver *cs = server_of(CONTAINER_OF(work, struct housekeeping, sync_work));
+    struct disk_target *dt = server_of(CONTAINER_OF(work, struct housekeeping, sync_work));
     uint64_t began_us = loop_now_us();
-    if (cs->housekeeping.is_aside && store_probe(cs->store, false) == 0)
-        housekeeping_worked(cs, began_us);
-    work->status = store_sync_some(cs->store, loop_now_ms());
-    if (work->status == 0 && cs->housekeeping.purge)
-        (void)purge(cs);
+    if (dt->housekeeping.is_aside && store_probe(dt->store, false) == 0)
+        housekeeping_worked(dt, began_us);
+    work->status = store_sync_some(dt->store, loop_now_ms());
+    if (work->status == 0 && dt->housekeeping.purge)
+        (void)purge(dt);
     (void)buf_trim(loop_now_ms());
 }
 
 static void sync_done(struct work *work)
 {
-    struct chunkserver *cs = server_of(CONTAINER_OF(work, struct housekeeping, sync_work));
-    cs->housekeeping.sync_running = false;
-    if (cs->housekeeping.purge_more)
-        cs->housekeeping.purge_due_ms = loop_now_ms();
-    cs->housekeeping.purge_more = false;
-    if (cs->closing)
+    struct disk_target *dt = server_of(CONTAINER_OF(work, struct housekeeping, sync_work));
+    dt->housekeeping.sync_running = false;
+    if (dt->housekeeping.purge_more)
+        dt->housekeeping.purge_due_ms = loop_now_ms();
+    dt->housekeeping.purge_more = false;
+    if (dt->closing)
         return;
-    store_status_note(cs, work->status);
-    if (cs->housekeeping.is_awaited && work->status == 0)
-        heartbeat_soon(cs);
-    cs->housekeeping.is_awaited = false;
+    store_status_note(dt, work->status);
+    if (dt->housekeeping.is_awaited && work->status == 0)
+        heartbeat_soon(dt);
+    dt->housekeeping.is_awaited = false;
 }
 
 static void space_run(struct work *work)
@@ -113,45 +113,45 @@ static void probe_run(struct work *work)
 static void probe_done(struct work *work)
 {
     struct housekeeping *k = CONTAINER_OF(work, struct housekeeping, probe_work);
-    struct chunkserver *cs = server_of(k);
+    struct disk_target *dt = server_of(k);
     k->probe_running = false;
-    if (cs->closing)
+    if (dt->closing)
         return;
     if (work->status == -ERR_IO)
         log_warn("disk.silent", "name=%s data=%s: it cannot be read; checking again",
-                 cs->config.name, cs->config.data);
+                 dt->config.name, dt->config.data);
     k->is_unanswered = work->status == -ERR_IO;
-    store_status_note(cs, work->status);
+    store_status_note(dt, work->status);
 }
 
 /* Reads the label now and then. Otherwise an idle disk that is gone or hangs would go unnoticed
  * (heartbeat.c), and its copies would still count. */
-static void probe(struct chunkserver *cs, uint64_t now_ms)
+static void probe(struct disk_target *dt, uint64_t now_ms)
 {
-    struct housekeeping *k = &cs->housekeeping;
+    struct housekeeping *k = &dt->housekeeping;
     if (k->probe_running || now_ms < k->probe_due_ms)
         return;
-    k->probe_due_ms = now_ms + (cs->config.probe_ms ? cs->config.probe_ms : PROBE_EVERY_MS);
+    k->probe_due_ms = now_ms + (dt->config.probe_ms ? dt->config.probe_ms : PROBE_EVERY_MS);
     k->probe_work = (struct work){.run = probe_run, .done = probe_done};
-    k->probe_running = work_submit(cs->pool, &k->probe_work) == 0;
+    k->probe_running = work_submit(dt->pool, &k->probe_work) == 0;
 }
 
 /* A probe counts from its start on a worker, because a long queue is no hang. But if all workers
  * hang it never starts, so the pool's silence counts, too. */
-uint64_t housekeeping_silent_ms(const struct chunkserver *cs)
+uint64_t housekeeping_silent_ms(const struct disk_target *dt)
 {
-    uint64_t asked_ms = atomic_load(&cs->housekeeping.asked_ms), now_ms = loop_now_ms();
-    uint64_t all_ms = work_pool_silent_ms(cs->pool);
+    uint64_t asked_ms = atomic_load(&dt->housekeeping.asked_ms), now_ms = loop_now_ms();
+    uint64_t all_ms = work_pool_silent_ms(dt->pool);
     uint64_t probe_ms = asked_ms != 0 && now_ms > asked_ms ? now_ms - asked_ms : 0;
     return probe_ms > all_ms ? probe_ms : all_ms;
 }
 
-static void log_totals(struct chunkserver *cs)
+static void log_totals(struct disk_target *dt)
 {
-    struct housekeeping *k = &cs->housekeeping;
-    if (!cs->driver.chain)
+    struct housekeeping *k = &dt->housekeeping;
+    if (!dt->driver.chain)
         return;
-    struct chain_counters c = chain_counters(cs->driver.chain);
+    struct chain_counters c = chain_counters(dt->driver.chain);
     uint64_t sum = c.resync_bytes + c.resync_shards;
     if (sum == k->resync_bytes_logged)
         return;
@@ -162,45 +162,45 @@ static void log_totals(struct chunkserver *cs)
              (unsigned long long)c.resync_restarts);
 }
 
-void housekeeping_tick(struct chunkserver *cs)
+void housekeeping_tick(struct disk_target *dt)
 {
-    struct housekeeping *k = &cs->housekeeping;
+    struct housekeeping *k = &dt->housekeeping;
     uint64_t now_ms = loop_now_ms();
     if (!k->sync_running && now_ms >= k->sync_due_ms) {
-        k->purge = now_ms >= k->purge_due_ms && cs->may_delete && target_has_lease(cs);
-        k->crowded = housekeeping_is_crowded(cs);
+        k->purge = now_ms >= k->purge_due_ms && dt->may_delete && target_has_lease(dt);
+        k->crowded = housekeeping_is_crowded(dt);
         if (k->purge)
             k->purge_due_ms = now_ms + PURGE_EVERY_MS;
         k->sync_due_ms = now_ms + SYNC_EVERY_MS;
-        const struct target *self = shard_table_target(&cs->table, cs->target);
+        const struct target *self = shard_table_target(&dt->table, dt->target);
         k->is_aside = self && self->aside;
         k->sync_work = (struct work){.run = sync_run, .done = sync_done};
-        k->sync_running = work_submit(cs->pool, &k->sync_work) == 0;
+        k->sync_running = work_submit(dt->pool, &k->sync_work) == 0;
     }
     if (!k->space_running && now_ms >= k->space_due_ms) {
         k->space_due_ms = now_ms + SPACE_EVERY_MS;
         k->space_work = (struct work){.run = space_run, .done = space_done};
-        k->space_running = work_submit(cs->pool, &k->space_work) == 0;
+        k->space_running = work_submit(dt->pool, &k->space_work) == 0;
     }
-    probe(cs, now_ms);
+    probe(dt, now_ms);
     if (now_ms >= k->log_due_ms) {
         k->log_due_ms = now_ms + LOG_EVERY_MS;
-        table_log(cs);
-        log_totals(cs);
+        table_log(dt);
+        log_totals(dt);
     }
 }
 
-void housekeeping_hear(struct chunkserver *cs, const struct msg_heartbeat_r *m)
+void housekeeping_hear(struct disk_target *dt, const struct msg_heartbeat_r *m)
 {
-    store_follow_log(cs->store, m->index, m->clean_wanted);
-    if (m->clean_wanted <= store_clean_index(cs->store))
+    store_follow_log(dt->store, m->index, m->clean_wanted);
+    if (m->clean_wanted <= store_clean_index(dt->store))
         return;
-    cs->housekeeping.is_awaited = true;
-    cs->housekeeping.sync_due_ms = 0;
+    dt->housekeeping.is_awaited = true;
+    dt->housekeeping.sync_due_ms = 0;
 }
 
-int housekeeping_start(struct chunkserver *cs)
+int housekeeping_start(struct disk_target *dt)
 {
-    cs->housekeeping.purge_due_ms = loop_now_ms() + PURGE_EVERY_MS;
-    return store_space(cs->store, &cs->housekeeping.space);
+    dt->housekeeping.purge_due_ms = loop_now_ms() + PURGE_EVERY_MS;
+    return store_space(dt->store, &dt->housekeeping.space);
 }

@@ -15,8 +15,8 @@ static void flush_by(struct work *work, int (*sync)(struct store *, const struct
 {
     struct store_action *a = CONTAINER_OF(work, struct store_action, work);
     uint64_t began_us = loop_now_us();
-    work->status = sync(a->cs->store, &a->item.chunk);
-    housekeeping_worked(a->cs, began_us);
+    work->status = sync(a->dt->store, &a->item.chunk);
+    housekeeping_worked(a->dt, began_us);
 }
 
 static void flush_alone(struct work *work)
@@ -32,16 +32,16 @@ static void flush_shared(struct work *work)
 static void on_flushed(struct work *work)
 {
     struct store_action *a = CONTAINER_OF(work, struct store_action, work);
-    a->cs->late_flushes--;
+    a->dt->late_flushes--;
     a->flushed(work);
 }
 
 static void on_written(struct work *work)
 {
     struct store_action *a = CONTAINER_OF(work, struct store_action, work);
-    work->run = a->cs->late_flushes >= SHARED_FROM ? flush_shared : flush_alone;
+    work->run = a->dt->late_flushes >= SHARED_FROM ? flush_shared : flush_alone;
     work->done = on_flushed;
-    if (work->status == 0 && !a->cs->closing && work_submit(a->cs->pool, work) == 0)
+    if (work->status == 0 && !a->dt->closing && work_submit(a->dt->pool, work) == 0)
         return;
     if (work->status == 0)
         work->status = -ERR_BUSY;
@@ -52,10 +52,10 @@ void late_flush_arrange(struct store_action *a)
 {
     struct chain_work *w = &a->item;
     if (w->kind != CHAIN_WORK_STORE_WRITE || !w->sync || !w->create ||
-        work_pool_pending(a->cs->pool) < CROWD)
+        work_pool_pending(a->dt->pool) < CROWD)
         return;
     w->sync = false;
-    a->cs->late_flushes++;
+    a->dt->late_flushes++;
     a->flushed = a->work.done;
     a->work.done = on_written;
 }

@@ -11,7 +11,7 @@
 enum { INVENTORY_MAX = 1024 };
 
 struct peer {
-    struct chunkserver *cs;
+    struct disk_target *dt;
     uint32_t target;
     char address[TARGET_TEXT_MAX];
     struct rpc_peer *rpc;
@@ -20,17 +20,17 @@ struct peer {
 static void on_state(void *arg, struct rpc_peer *rpc, bool is_up, const char *why)
 {
     struct peer *peer = arg;
-    struct chunkserver *cs = peer->cs;
+    struct disk_target *dt = peer->dt;
     (void)rpc;
-    if (cs->closing)
+    if (dt->closing)
         return;
     log_debug(is_up ? "peer.up" : "peer.down", "target=%u address=%s why=\"%s\"", peer->target,
               peer->address, why ? why : "");
     if (!is_up) /* it may have said goodbye: do not wait for the next heartbeat to hear of it */
-        table_refresh(cs);
-    else if (!cs->driver.running) {
+        table_refresh(dt);
+    else if (!dt->driver.running) {
         struct chain_event e = {.kind = CHAIN_EVENT_LINK_UP, .u.target = peer->target};
-        driver_event(cs, &e);
+        driver_event(dt, &e);
     }
 }
 
@@ -39,7 +39,7 @@ static unsigned helpers(void *arg, struct rpc_peer *rpc,
 {
     const struct peer *peer = arg;
     const struct target *others[ROUTE_HELPERS_MAX];
-    unsigned count = shard_table_others(&peer->cs->table, peer->target, peer->cs->target, others,
+    unsigned count = shard_table_others(&peer->dt->table, peer->target, peer->dt->target, others,
                                         ROUTE_HELPERS_MAX);
     (void)rpc;
     for (unsigned i = 0; i < count; i++)
@@ -59,9 +59,9 @@ static void on_route(void *arg, struct rpc_peer *rpc, enum rpc_route_event event
                  peer->address);
 }
 
-void peers_doubt(struct chunkserver *cs, uint32_t target, const char *from)
+void peers_doubt(struct disk_target *dt, uint32_t target, const char *from)
 {
-    const struct peer *peer = map_get(&cs->peers.by_target, target);
+    const struct peer *peer = map_get(&dt->peers.by_target, target);
     const char *end = strrchr(from, ':');
     if (peer && end && strncmp(peer->address, from, (size_t)(end - from) + 1) != 0)
         rpc_peer_doubt(peer->rpc);
@@ -70,9 +70,9 @@ void peers_doubt(struct chunkserver *cs, uint32_t target, const char *from)
 /* The servers that connections may be relayed to. */
 int peers_find(void *arg, uint32_t node, char ret_address[SOCK_TEXT_SIZE])
 {
-    const struct chunkserver *cs = arg;
-    const struct target *t = shard_table_target(&cs->table, node);
-    if (!t || t->state != TARGET_UP || node == cs->target)
+    const struct disk_target *dt = arg;
+    const struct target *t = shard_table_target(&dt->table, node);
+    if (!t || t->state != TARGET_UP || node == dt->target)
         return -ERR_NO_ENTRY;
     (void)snprintf(ret_address, SOCK_TEXT_SIZE, "%s", t->address);
     return 0;
@@ -81,12 +81,12 @@ int peers_find(void *arg, uint32_t node, char ret_address[SOCK_TEXT_SIZE])
 static uint64_t table_version(void *arg)
 {
     const struct peer *peer = arg;
-    return peer->cs->table.version;
+    return peer->dt->table.version;
 }
 
 static void peer_destroy(struct peer *peer)
 {
-    (void)map_remove(&peer->cs->peers.by_target, peer->target);
+    (void)map_remove(&peer->dt->peers.by_target, peer->target);
     rpc_peer_destroy(peer->rpc);
     free(peer);
 }
@@ -94,25 +94,25 @@ static void peer_destroy(struct peer *peer)
 /* The limit of a peer's send queue, in bytes. After a reconnect all admitted requests, of clients
  * and of servers, may go to one peer at once. They are in memory anyway. One more share is for
  * resyncs. */
-static uint64_t queue_max(const struct chunkserver *cs)
+static uint64_t queue_max(const struct disk_target *dt)
 {
-    uint64_t admitted = cs->config.request_bytes_max;
+    uint64_t admitted = dt->config.request_bytes_max;
     return (COPIES_MAX + 1) * (admitted ? admitted : RPC_REQUEST_BYTES);
 }
 
 /* NULL when the table does not know the target. */
-static struct peer *peer_get(struct chunkserver *cs, uint32_t target)
+static struct peer *peer_get(struct disk_target *dt, uint32_t target)
 {
-    struct peer *peer = map_get(&cs->peers.by_target, target);
-    const struct target *t = shard_table_target(&cs->table, target);
+    struct peer *peer = map_get(&dt->peers.by_target, target);
+    const struct target *t = shard_table_target(&dt->table, target);
     if (peer || !t || t->address[0] == '\0')
         return peer;
     peer = xcalloc(1, sizeof *peer);
-    peer->cs = cs;
+    peer->dt = dt;
     peer->target = target;
     memcpy(peer->address, t->address, sizeof peer->address);
     struct rpc_peer_options options = {.address = peer->address,
-                                       .identity = &cs->identity,
+                                       .identity = &dt->identity,
                                        .role = ROLE_CHUNK,
                                        .node = target,
                                        .helpers = helpers,
@@ -120,17 +120,17 @@ static struct peer *peer_get(struct chunkserver *cs, uint32_t target)
                                        .state = on_state,
                                        .table_version = table_version,
                                        .arg = peer,
-                                       .queued_bytes_max = queue_max(cs)};
-    peer->rpc = rpc_peer_create(cs->loop, &options);
-    (void)map_put(&cs->peers.by_target, target, peer);
+                                       .queued_bytes_max = queue_max(dt)};
+    peer->rpc = rpc_peer_create(dt->loop, &options);
+    (void)map_put(&dt->peers.by_target, target, peer);
     return peer;
 }
 
-void peers_table_changed(struct chunkserver *cs)
+void peers_table_changed(struct disk_target *dt)
 {
-    MAP_EACH(e, &cs->peers.by_target) {
+    MAP_EACH(e, &dt->peers.by_target) {
         struct peer *peer = e->value;
-        const struct target *t = shard_table_target(&cs->table, peer->target);
+        const struct target *t = shard_table_target(&dt->table, peer->target);
         if (!t || strcmp(t->address, peer->address) != 0)
             peer_destroy(peer);
         else if (t->state != TARGET_UP) /* ends its calls, which may have no time limit */
@@ -138,11 +138,11 @@ void peers_table_changed(struct chunkserver *cs)
     }
 }
 
-void peers_release(struct chunkserver *cs)
+void peers_release(struct disk_target *dt)
 {
-    MAP_EACH(e, &cs->peers.by_target)
+    MAP_EACH(e, &dt->peers.by_target)
         peer_destroy(e->value);
-    map_release(&cs->peers.by_target);
+    map_release(&dt->peers.by_target);
 }
 
 /* ---- calls of the core ---- */
@@ -213,7 +213,7 @@ static int take_strain(struct call *call, const struct rpc_reply *reply)
 static void on_reply(void *arg, struct rpc_reply *reply)
 {
     struct call *call = arg;
-    struct chunkserver *cs = call->cs;
+    struct disk_target *dt = call->dt;
     /* The core knows of no cancelling: a peer whose address changed is a broken connection. */
     int status = reply->status == -ERR_CANCELLED && !reply->is_remote ? -ERR_CLOSED : reply->status;
     if (status == 0 && call->code == MSG_resync_inventory)
@@ -224,39 +224,39 @@ static void on_reply(void *arg, struct rpc_reply *reply)
         status = take_ack(call, reply);
     else if (status == 0)
         status = take_strain(call, reply);
-    if (reply->table_version > cs->table.version && !cs->closing)
-        table_refresh(cs);
+    if (reply->table_version > dt->table.version && !dt->closing)
+        table_refresh(dt);
     call->action.done.status = status;
-    driver_done(cs, &call->action);
+    driver_done(dt, &call->action);
 }
 
 static void on_progress(void *arg)
 {
     const struct call *call = arg;
-    chain_note_progress(call->cs->driver.chain, call->action.done.id);
+    chain_note_progress(call->dt->driver.chain, call->action.done.id);
 }
 
-/* cs->body holds the request. Forwards keep their order, and overtake the blocks of resyncs. */
-static void call_send(struct chunkserver *cs, const struct chain_work *w, uint16_t code,
+/* dt->body holds the request. Forwards keep their order, and overtake the blocks of resyncs. */
+static void call_send(struct disk_target *dt, const struct chain_work *w, uint16_t code,
                       struct buf *payload, uint32_t payload_size)
 {
     struct call *call = xcalloc(1, sizeof *call);
     list_init(&call->action.node);
     call->action.done.id = w->id;
     call->action.release = call_free;
-    call->cs = cs;
+    call->dt = dt;
     call->target = w->target;
     call->code = code;
-    struct peer *peer = peer_get(cs, w->target);
+    struct peer *peer = peer_get(dt, w->target);
     if (!peer) {
-        table_refresh(cs);
+        table_refresh(dt);
         call->action.done.status = -ERR_UNREACHABLE;
-        driver_done(cs, &call->action);
+        driver_done(dt, &call->action);
         return;
     }
     struct net_slice part = {payload, 0, payload_size};
     struct rpc_call_options options = {.code = code,
-                                       .body = bytes_slice(&cs->body),
+                                       .body = bytes_slice(&dt->body),
                                        .payload = &part,
                                        .payload_count = payload && payload_size ? 1 : 0,
                                        .progress = on_progress,
@@ -269,11 +269,11 @@ static struct wire_shardref shard_of(const struct chain_work *w)
     return (struct wire_shardref){.layout = w->layout, .shard = w->shard, .epoch = w->epoch};
 }
 
-static void forward(struct chunkserver *cs, const struct chain_work *w)
+static void forward(struct disk_target *dt, const struct chain_work *w)
 {
     struct msg_chain_op m = {.id = w->chunk,
                              .shard = shard_of(w),
-                             .sender = cs->target,
+                             .sender = dt->target,
                              .kind = (uint8_t)w->op_kind,
                              .session = w->session,
                              .op = w->op,
@@ -285,15 +285,15 @@ static void forward(struct chunkserver *cs, const struct chain_work *w)
                              .length = w->length,
                              .flags = w->flags,
                              .crcs = w->crcs};
-    bytes_clear(&cs->body);
-    encode_chain_op(&cs->body, &m);
-    call_send(cs, w, MSG_chain_op, w->payload, w->payload_size);
+    bytes_clear(&dt->body);
+    encode_chain_op(&dt->body, &m);
+    call_send(dt, w, MSG_chain_op, w->payload, w->payload_size);
 }
 
 /* The fields of resync_finish that only the store knows. A worker reads them. */
 struct finish {
     struct work work;
-    struct chunkserver *cs;
+    struct disk_target *dt;
     struct chain_work item;
     uint32_t length;
     struct chunk_version lost_version;
@@ -304,11 +304,11 @@ struct finish {
 static void finish_send(const struct finish *f)
 {
     const struct chain_work *w = &f->item;
-    struct chunkserver *cs = f->cs;
+    struct disk_target *dt = f->dt;
     struct msg_resync_finish m = {
         .id = w->chunk,
         .shard = shard_of(w),
-        .sender = cs->target,
+        .sender = dt->target,
         .job = w->job,
         .absent = w->absent,
         .length = f->length,
@@ -317,88 +317,88 @@ static void finish_send(const struct finish *f)
         .reserved = slice_of(&f->reserved, f->has_reserved ? sizeof f->reserved : 0),
         .lost_epoch = f->lost_version.epoch,
         .lost_seq = f->lost_version.seq};
-    bytes_clear(&cs->body);
-    encode_resync_finish(&cs->body, &m);
-    call_send(cs, w, MSG_resync_finish, NULL, 0);
+    bytes_clear(&dt->body);
+    encode_resync_finish(&dt->body, &m);
+    call_send(dt, w, MSG_resync_finish, NULL, 0);
 }
 
 static void finish_run(struct work *work)
 {
     struct finish *f = CONTAINER_OF(work, struct finish, work);
     struct store_entry e;
-    work->status = store_stat(f->cs->store, &f->item.chunk, &e);
+    work->status = store_stat(f->dt->store, &f->item.chunk, &e);
     f->length = work->status == 0 ? e.length : 0;
-    f->has_reserved = store_reserved(f->cs->store, &f->item.chunk, &f->reserved);
+    f->has_reserved = store_reserved(f->dt->store, &f->item.chunk, &f->reserved);
     if (work->status == 0)
-        work->status = store_lost_version(f->cs->store, &f->item.chunk, &f->lost_version);
+        work->status = store_lost_version(f->dt->store, &f->item.chunk, &f->lost_version);
 }
 
 static void finish_done(struct work *work)
 {
     struct finish *f = CONTAINER_OF(work, struct finish, work);
-    struct chunkserver *cs = f->cs;
-    if (!cs->closing && work->status == 0)
+    struct disk_target *dt = f->dt;
+    if (!dt->closing && work->status == 0)
         finish_send(f);
-    else if (!cs->closing) {
+    else if (!dt->closing) {
         struct call *call = xcalloc(1, sizeof *call);
         call->action.done = (struct chain_done){.id = f->item.id, .status = work->status};
         call->action.release = call_free;
-        driver_done(cs, &call->action);
+        driver_done(dt, &call->action);
     }
     free(f);
 }
 
 /* The chunk is locked by the core: its length stays. */
-static void finish(struct chunkserver *cs, const struct chain_work *w)
+static void finish(struct disk_target *dt, const struct chain_work *w)
 {
     if (w->absent) {
-        finish_send(&(struct finish){.cs = cs, .item = *w});
+        finish_send(&(struct finish){.dt = dt, .item = *w});
         return;
     }
     struct finish *f = xcalloc(1, sizeof *f);
-    f->cs = cs;
+    f->dt = dt;
     f->item = *w;
     f->item.payload = NULL;
     f->work = (struct work){.run = finish_run, .done = finish_done};
-    if (work_submit(cs->pool, &f->work) != 0) {
+    if (work_submit(dt->pool, &f->work) != 0) {
         f->work.status = -ERR_BUSY;
         finish_done(&f->work);
     }
 }
 
-void peers_start(struct chunkserver *cs, const struct chain_work *item)
+void peers_start(struct disk_target *dt, const struct chain_work *item)
 {
     const struct chain_work *w = item;
-    bytes_clear(&cs->body);
+    bytes_clear(&dt->body);
     switch (w->kind) {
     case CHAIN_WORK_FORWARD:
-        forward(cs, w);
+        forward(dt, w);
         break;
     case CHAIN_WORK_RESYNC_INVENTORY: {
         struct msg_resync_inventory m = {.shard = shard_of(w),
-                                         .sender = cs->target,
+                                         .sender = dt->target,
                                          .job = w->job,
                                          .after = w->after,
                                          .count_max = w->count_max};
-        encode_resync_inventory(&cs->body, &m);
-        call_send(cs, w, MSG_resync_inventory, NULL, 0);
+        encode_resync_inventory(&dt->body, &m);
+        call_send(dt, w, MSG_resync_inventory, NULL, 0);
         break;
     }
     case CHAIN_WORK_RESYNC_CRCS: {
         struct msg_resync_crcs m = {
-            .id = w->chunk, .shard = shard_of(w), .sender = cs->target, .job = w->job};
-        encode_resync_crcs(&cs->body, &m);
-        call_send(cs, w, MSG_resync_crcs, NULL, 0);
+            .id = w->chunk, .shard = shard_of(w), .sender = dt->target, .job = w->job};
+        encode_resync_crcs(&dt->body, &m);
+        call_send(dt, w, MSG_resync_crcs, NULL, 0);
         break;
     }
     case CHAIN_WORK_RESYNC_SEAL: {
-        struct msg_resync_seal m = {.shard = shard_of(w), .sender = cs->target, .job = w->job};
-        encode_resync_seal(&cs->body, &m);
-        call_send(cs, w, MSG_resync_seal, NULL, 0);
+        struct msg_resync_seal m = {.shard = shard_of(w), .sender = dt->target, .job = w->job};
+        encode_resync_seal(&dt->body, &m);
+        call_send(dt, w, MSG_resync_seal, NULL, 0);
         break;
     }
     case CHAIN_WORK_RESYNC_FINISH:
-        finish(cs, w);
+        finish(dt, w);
         break;
     default:
         UNREACHABLE("call %d", (int)w->kind);
@@ -408,12 +408,12 @@ void peers_start(struct chunkserver *cs, const struct chain_work *item)
 void peers_send_blocks(struct store_action *take_action)
 {
     struct store_action *a = take_action;
-    struct chunkserver *cs = a->cs;
+    struct disk_target *dt = a->dt;
     const struct chain_work *w = &a->item;
     struct msg_resync_write m = {
         .id = w->chunk,
         .shard = shard_of(w),
-        .sender = cs->target,
+        .sender = dt->target,
         .job = w->job,
         .offset = w->offset,
         .length = w->length,
@@ -422,56 +422,56 @@ void peers_send_blocks(struct store_action *take_action)
         .version_epoch = w->version.epoch,
         .version_seq = w->version.seq,
         .chunk_length = w->chunk_length};
-    bytes_clear(&cs->body);
-    encode_resync_write(&cs->body, &m);
-    call_send(cs, w, MSG_resync_write, a->data, w->length);
+    bytes_clear(&dt->body);
+    encode_resync_write(&dt->body, &m);
+    call_send(dt, w, MSG_resync_write, a->data, w->length);
     a->action.release(&a->action);
 }
 
-bool peers_call_with(struct chunkserver *cs, uint32_t target, struct rpc_call_options options,
+bool peers_call_with(struct disk_target *dt, uint32_t target, struct rpc_call_options options,
                      rpc_reply_fn *fn, void *arg)
 {
-    struct peer *peer = peer_get(cs, target);
+    struct peer *peer = peer_get(dt, target);
     if (!peer)
         return false;
-    options.body = bytes_slice(&cs->body);
+    options.body = bytes_slice(&dt->body);
     options.deadline_ms = loop_now_ms() + REPAIR_MS;
     options.is_patient = true;
     (void)rpc_call(peer->rpc, &options, fn, arg);
     return true;
 }
 
-bool peers_call(struct chunkserver *cs, uint32_t target, uint16_t code,
+bool peers_call(struct disk_target *dt, uint32_t target, uint16_t code,
                 const struct net_slice *payload, rpc_reply_fn *fn, void *arg)
 {
     struct rpc_call_options options = {.code = code,
                                        .payload = payload,
                                        .payload_count = payload ? 1 : 0,
                                        .bulk_bytes = payload ? payload->size : 0};
-    return peers_call_with(cs, target, options, fn, arg);
+    return peers_call_with(dt, target, options, fn, arg);
 }
 
-bool peers_offer(struct chunkserver *cs, uint32_t target, const struct msg_stray_offer *m,
+bool peers_offer(struct disk_target *dt, uint32_t target, const struct msg_stray_offer *m,
                  rpc_reply_fn *fn, void *arg)
 {
-    const struct target *t = shard_table_target(&cs->table, target);
-    struct peer *peer = t && t->state == TARGET_UP ? peer_get(cs, target) : NULL;
+    const struct target *t = shard_table_target(&dt->table, target);
+    struct peer *peer = t && t->state == TARGET_UP ? peer_get(dt, target) : NULL;
     if (!peer)
         return false;
-    bytes_clear(&cs->body);
-    encode_stray_offer(&cs->body, m);
-    struct rpc_call_options options = {.code = MSG_stray_offer, .body = bytes_slice(&cs->body)};
+    bytes_clear(&dt->body);
+    encode_stray_offer(&dt->body, m);
+    struct rpc_call_options options = {.code = MSG_stray_offer, .body = bytes_slice(&dt->body)};
     (void)rpc_call(peer->rpc, &options, fn, arg);
     return true;
 }
 
-bool peers_repair_read(struct chunkserver *cs, uint32_t target, const struct chunk_id *id,
+bool peers_repair_read(struct disk_target *dt, uint32_t target, const struct chunk_id *id,
                        const struct wire_shardref *shard, uint32_t offset, uint32_t length,
                        rpc_reply_fn *fn, void *arg)
 {
     struct msg_repair_read m = {
-        .id = *id, .shard = *shard, .sender = cs->target, .offset = offset, .length = length};
-    bytes_clear(&cs->body);
-    encode_repair_read(&cs->body, &m);
-    return peers_call(cs, target, MSG_repair_read, NULL, fn, arg);
+        .id = *id, .shard = *shard, .sender = dt->target, .offset = offset, .length = length};
+    bytes_clear(&dt->body);
+    encode_repair_read(&dt->body, &m);
+    return peers_call(dt, target, MSG_repair_read, NULL, fn, arg);
 }

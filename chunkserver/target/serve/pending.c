@@ -8,18 +8,18 @@
 
 enum { PENDING_MAGIC = 0x70656e64 };
 
-struct pending *pending_create(struct chunkserver *cs, struct rpc_request *take_request)
+struct pending *pending_create(struct disk_target *dt, struct rpc_request *take_request)
 {
     struct pending *p = xcalloc(1, sizeof *p);
     p->magic = PENDING_MAGIC;
-    p->cs = cs;
+    p->dt = dt;
     p->rpc = take_request;
     p->reply = reply_done;
-    list_append(&cs->pendings, &p->node);
+    list_append(&dt->pendings, &p->node);
     if (take_request && take_request->payload) {
         p->payload = buf_ref(take_request->payload);
         p->payload_size = p->space_bytes = take_request->payload_size;
-        cs->space_bytes_pending += p->space_bytes;
+        dt->space_bytes_pending += p->space_bytes;
     }
     return p;
 }
@@ -28,9 +28,9 @@ static void pending_free(struct pending *p)
 {
     CHECK_OBJ(p, PENDING_MAGIC);
     p->magic = 0;
-    p->cs->space_bytes_pending -= p->space_bytes;
+    p->dt->space_bytes_pending -= p->space_bytes;
     if (p->payload)
-        (void)map_remove(&p->cs->driver.checked, (uint64_t)(uintptr_t)p->payload);
+        (void)map_remove(&p->dt->driver.checked, (uint64_t)(uintptr_t)p->payload);
     buf_unref(p->payload);
     list_remove(&p->node);
     free(p);
@@ -46,42 +46,42 @@ void pending_drop(struct pending *take_pending)
 
 void pending_submit(struct pending *p, struct chain_event *e)
 {
-    struct chunkserver *cs = p->cs;
+    struct disk_target *dt = p->dt;
     e->request = (uint64_t)(uintptr_t)p;
     e->payload = p->payload;
     e->payload_size = p->payload_size;
     e->space_ok = !p->lacks_room;
-    driver_event(cs, e);
+    driver_event(dt, e);
 }
 
-void pending_read(struct chunkserver *cs, const struct msg_chunk_read *read, pending_fn *done,
+void pending_read(struct disk_target *dt, const struct msg_chunk_read *read, pending_fn *done,
                   void *arg)
 {
-    struct pending *own = pending_create(cs, NULL);
+    struct pending *own = pending_create(dt, NULL);
     own->done = done;
     own->arg = arg;
     pending_submit(own, &(struct chain_event){.kind = CHAIN_EVENT_READ, .u.read = read});
 }
 
-void pending_look(struct chunkserver *cs, const struct chunk_id *id,
+void pending_look(struct disk_target *dt, const struct chunk_id *id,
                   const struct wire_shardref *shard, pending_fn *done, void *arg)
 {
     struct msg_chunk_read read = {
         .id = *id, .shard = *shard, .length = BLOCK_SIZE, .flags = CHUNK_READ_CRCS};
-    pending_read(cs, &read, done, arg);
+    pending_read(dt, &read, done, arg);
 }
 
-void pendings_assert(const struct chunkserver *cs)
+void pendings_assert(const struct disk_target *dt)
 {
     uint64_t bytes = 0;
     size_t checked = 0;
-    LIST_EACH_OF(const struct pending, p, &cs->pendings, node) {
+    LIST_EACH_OF(const struct pending, p, &dt->pendings, node) {
         bytes += p->space_bytes;
-        checked += p->payload && map_get(&cs->driver.checked, (uint64_t)(uintptr_t)p->payload);
+        checked += p->payload && map_get(&dt->driver.checked, (uint64_t)(uintptr_t)p->payload);
     }
-    CHECK(bytes == cs->space_bytes_pending);
+    CHECK(bytes == dt->space_bytes_pending);
     /* Else a later payload at the same address would be stored without a check of its CRCs. */
-    CHECK(checked == cs->driver.checked.count);
+    CHECK(checked == dt->driver.checked.count);
 }
 
 /* ---- replies ---- */
@@ -89,7 +89,7 @@ void pendings_assert(const struct chunkserver *cs)
 void reply_read(struct pending *p, struct chunk_version version, const struct store_action *a)
 {
     (void)version;
-    struct chunkserver *cs = p->cs;
+    struct disk_target *dt = p->dt;
     const struct store_read *r = &a->read;
     struct msg_chunk_read_r m = {
         .version_epoch = r->version.epoch,
@@ -97,11 +97,11 @@ void reply_read(struct pending *p, struct chunk_version version, const struct st
         .chunk_length = r->length,
         .crcs = slice_of(a->read_crcs, (size_t)r->size / BLOCK_SIZE * CRC_SIZE)};
     struct net_slice part = {a->data, 0, a->data ? r->size : 0};
-    bytes_clear(&cs->body);
-    encode_chunk_read_r(&cs->body, &m);
+    bytes_clear(&dt->body);
+    encode_chunk_read_r(&dt->body, &m);
     if (p->rpc->code == MSG_chunk_read || p->rpc->code == MSG_cold_read)
-        metric_add(&cs->metrics.read_bytes, part.size);
-    rpc_reply(p->rpc, MSG_chunk_read_r, bytes_slice(&cs->body), &part, part.size ? 1 : 0);
+        metric_add(&dt->metrics.read_bytes, part.size);
+    rpc_reply(p->rpc, MSG_chunk_read_r, bytes_slice(&dt->body), &part, part.size ? 1 : 0);
 }
 
 void reply_witness(struct pending *p, struct chunk_version version, const struct store_action *a)
@@ -119,9 +119,9 @@ void reply_witness(struct pending *p, struct chunk_version version, const struct
                                    .crcs = slice_of(a->read_crcs, count * CRC_SIZE),
                                    .states = slice_of(a->states, count)};
     struct net_slice part = {a->data, 0, a->read.size};
-    bytes_clear(&p->cs->body);
-    encode_witness_read_r(&p->cs->body, &m);
-    rpc_reply(p->rpc, MSG_witness_read_r, bytes_slice(&p->cs->body), &part, part.size ? 1 : 0);
+    bytes_clear(&p->dt->body);
+    encode_witness_read_r(&p->dt->body, &m);
+    rpc_reply(p->rpc, MSG_witness_read_r, bytes_slice(&p->dt->body), &part, part.size ? 1 : 0);
 }
 
 void reply_inventory(struct pending *p, struct chunk_version version, const struct store_action *a)
@@ -137,9 +137,9 @@ void reply_inventory(struct pending *p, struct chunk_version version, const stru
                                                .suspect = a->entries[i].suspect};
     struct msg_resync_inventory_r m = {.chunks = {.count = count, .items = rows},
                                        .end = a->action.done.end};
-    bytes_clear(&p->cs->body);
-    encode_resync_inventory_r(&p->cs->body, &m);
-    rpc_reply(p->rpc, MSG_resync_inventory_r, bytes_slice(&p->cs->body), NULL, 0);
+    bytes_clear(&p->dt->body);
+    encode_resync_inventory_r(&p->dt->body, &m);
+    rpc_reply(p->rpc, MSG_resync_inventory_r, bytes_slice(&p->dt->body), NULL, 0);
     free(rows);
 }
 
@@ -151,9 +151,9 @@ void reply_crcs(struct pending *p, struct chunk_version version, const struct st
                                   .version_seq = d->version.seq,
                                   .length = a->read.length,
                                   .crcs = slice_of(d->crcs, (size_t)d->crc_count * CRC_SIZE)};
-    bytes_clear(&p->cs->body);
-    encode_resync_crcs_r(&p->cs->body, &m);
-    rpc_reply(p->rpc, MSG_resync_crcs_r, bytes_slice(&p->cs->body), NULL, 0);
+    bytes_clear(&p->dt->body);
+    encode_resync_crcs_r(&p->dt->body, &m);
+    rpc_reply(p->rpc, MSG_resync_crcs_r, bytes_slice(&p->dt->body), NULL, 0);
 }
 
 void reply_write(struct pending *p, struct chunk_version version, const struct store_action *a)
@@ -163,21 +163,21 @@ void reply_write(struct pending *p, struct chunk_version version, const struct s
                                   .version_seq = version.seq,
                                   .blocks = p->data_blocks,
                                   .reserved = p->reserved,
-                                  .frees_space = p->cs->heartbeat.frees_space};
-    metric_add(&p->cs->metrics.write_bytes, p->payload_size);
-    bytes_clear(&p->cs->body);
-    encode_chunk_write_r(&p->cs->body, &m);
-    rpc_reply(p->rpc, MSG_chunk_write_r, bytes_slice(&p->cs->body), NULL, 0);
+                                  .frees_space = p->dt->heartbeat.frees_space};
+    metric_add(&p->dt->metrics.write_bytes, p->payload_size);
+    bytes_clear(&p->dt->body);
+    encode_chunk_write_r(&p->dt->body, &m);
+    rpc_reply(p->rpc, MSG_chunk_write_r, bytes_slice(&p->dt->body), NULL, 0);
 }
 
 void reply_done(struct pending *p, struct chunk_version version, const struct store_action *a)
 {
     (void)version;
     (void)a;
-    struct msg_done_r m = {.is_strained = chain_is_strained(p->cs->driver.chain)};
-    bytes_clear(&p->cs->body);
-    encode_done_r(&p->cs->body, &m);
-    rpc_reply(p->rpc, MSG_done_r, bytes_slice(&p->cs->body), NULL, 0);
+    struct msg_done_r m = {.is_strained = chain_is_strained(p->dt->driver.chain)};
+    bytes_clear(&p->dt->body);
+    encode_done_r(&p->dt->body, &m);
+    rpc_reply(p->rpc, MSG_done_r, bytes_slice(&p->dt->body), NULL, 0);
 }
 
 void pending_reply(struct pending *take_pending, int status, struct chunk_version version,
@@ -188,8 +188,8 @@ void pending_reply(struct pending *take_pending, int status, struct chunk_versio
     if (status == -ERR_NO_SPACE && p->over_limit != 0) {
         status = p->over_limit; /* it must not cost the others their trash */
     } else if (status == -ERR_NO_SPACE && p->rpc && p->rpc->code == MSG_chunk_write) {
-        p->cs->heartbeat.lacks_space = true;
-        if (p->cs->heartbeat.frees_space)
+        p->dt->heartbeat.lacks_space = true;
+        if (p->dt->heartbeat.frees_space)
             status = -ERR_BUSY; /* T9: the client tries again while the leader purges the trash */
     }
     if (!p->rpc)

@@ -17,19 +17,19 @@ static void send_soon(struct reports *r)
 
 static void on_answer(void *arg, struct rpc_reply *reply)
 {
-    struct chunkserver *cs = arg;
-    cs->reports.is_sending = false;
-    if (cs->closing)
+    struct disk_target *dt = arg;
+    dt->reports.is_sending = false;
+    if (dt->closing)
         return;
     if (reply->status == 0)
-        table_refresh(cs);
-    send_soon(&cs->reports);
+        table_refresh(dt);
+    send_soon(&dt->reports);
 }
 
 static void on_timer(void *arg)
 {
-    struct chunkserver *cs = arg;
-    struct reports *r = &cs->reports;
+    struct disk_target *dt = arg;
+    struct reports *r = &dt->reports;
     struct bytes body = {0};
     struct msg_shard_reports m = {
         .reports = {.count = (uint32_t)(r->rows.size / sizeof(struct rec_shard_report)),
@@ -42,27 +42,27 @@ static void on_timer(void *arg)
     struct rpc_call_options options = {.code = MSG_shard_reports,
                                        .body = bytes_slice(&body),
                                        .deadline_ms = r->sent_ms + DEADLINE_MS};
-    (void)rpc_leader_call(cs->leader, &options, on_answer, cs);
+    (void)rpc_leader_call(dt->leader, &options, on_answer, dt);
     bytes_release(&body);
 }
 
-void report_send(struct chunkserver *cs, const struct rec_shard_report *report)
+void report_send(struct disk_target *dt, const struct rec_shard_report *report)
 {
-    struct reports *r = &cs->reports;
-    if (cs->closing || r->rows.size / sizeof *report == SHARD_REPORTS_MAX)
+    struct reports *r = &dt->reports;
+    if (dt->closing || r->rows.size / sizeof *report == SHARD_REPORTS_MAX)
         return;
     bytes_append(&r->rows, report, sizeof *report);
     r->is_urgent = r->is_urgent || (report->kind != REPORT_SYNCED && report->kind != REPORT_LEFT);
     send_soon(r);
 }
 
-void reports_start(struct chunkserver *cs)
+void reports_start(struct disk_target *dt)
 {
-    loop_timer_init(&cs->reports.timer, cs->loop, on_timer, cs);
+    loop_timer_init(&dt->reports.timer, dt->loop, on_timer, dt);
 }
 
-void reports_stop(struct chunkserver *cs)
+void reports_stop(struct disk_target *dt)
 {
-    loop_timer_stop(&cs->reports.timer);
-    bytes_release(&cs->reports.rows);
+    loop_timer_stop(&dt->reports.timer);
+    bytes_release(&dt->reports.rows);
 }

@@ -9,7 +9,7 @@
 /* ---- pending.c: requests under way ---- */
 
 /* Its reply is done_r, until the caller sets another. */
-struct pending *pending_create(struct chunkserver *cs, struct rpc_request *take_request);
+struct pending *pending_create(struct disk_target *dt, struct rpc_request *take_request);
 /* Gives the request to the core, as this event. */
 void pending_submit(struct pending *p, struct chain_event *e);
 /* Answers and frees. `result` (may be NULL) is the store action whose result is asked for. */
@@ -18,12 +18,12 @@ void pending_reply(struct pending *take_pending, int status, struct chunk_versio
 void pending_drop(struct pending *take_pending);
 /* Reads through the core, as a client would. `done` may be called at once, and is not called for a
  * request that is under way when the server closes. */
-void pending_read(struct chunkserver *cs, const struct msg_chunk_read *read, pending_fn *done,
+void pending_read(struct disk_target *dt, const struct msg_chunk_read *read, pending_fn *done,
                   void *arg);
 /* The same for the first CRC of a chunk. */
-void pending_look(struct chunkserver *cs, const struct chunk_id *id,
+void pending_look(struct disk_target *dt, const struct chunk_id *id,
                   const struct wire_shardref *shard, pending_fn *done, void *arg);
-void pendings_assert(const struct chunkserver *cs); /* part of chunkserver_assert */
+void pendings_assert(const struct disk_target *dt); /* part of disk_target_assert */
 pending_reply_fn reply_done, reply_write, reply_read, reply_witness, reply_inventory, reply_crcs;
 
 /* ---- checks.c ---- */
@@ -37,23 +37,23 @@ void checks_start_change(struct pending *p, struct chain_event *e);
 
 /* The clock of leases and of the core: goes on while the machine sleeps. */
 int64_t clock_now_ms(void);
-bool target_has_lease(const struct chunkserver *cs);
-void driver_start(struct chunkserver *cs, uint32_t target);
-void driver_release(struct chunkserver *cs);
+bool target_has_lease(const struct disk_target *dt);
+void driver_start(struct disk_target *dt, uint32_t target);
+void driver_release(struct disk_target *dt);
 /* Steps the core and carries out its work; now_ms is filled in. Nothing before driver_start. */
-void driver_event(struct chunkserver *cs, struct chain_event *event);
+void driver_event(struct disk_target *dt, struct chain_event *event);
 /* Bytes a second that resyncs may send from here, 0 = no limit; `hurry`: none waits for clients. */
-void driver_set_pace(struct chunkserver *cs, uint64_t rate, bool hurry);
+void driver_set_pace(struct disk_target *dt, uint64_t rate, bool hurry);
 /* Reports the end of an action to the core: now, or after the current step. */
-void driver_done(struct chunkserver *cs, struct driver_action *take_action);
+void driver_done(struct disk_target *dt, struct driver_action *take_action);
 
 /* ---- store_actions.c ---- */
 
 bool store_action_is_ours(enum chain_work_kind kind);
 /* Runs a store action on a worker, or at once if memory can answer it. */
-void store_action_start(struct chunkserver *cs, const struct chain_work *item);
+void store_action_start(struct disk_target *dt, const struct chain_work *item);
 /* Without a start: the caller runs its `work`, or releases its `action`. */
-struct store_action *store_action_create(struct chunkserver *cs, const struct chain_work *item);
+struct store_action *store_action_create(struct disk_target *dt, const struct chain_work *item);
 /* late_flush.c: may split a new action, a write with SYNC, into two works. It still ends once. */
 void late_flush_arrange(struct store_action *a);
 /* Compares the bytes of a write with its CRCs as they travel. -ERR_CORRUPT, -ERR_INVALID. */
@@ -71,84 +71,84 @@ int store_work_try_read(struct store_action *a);
 /* ---- adopt.c ---- */
 
 /* CHAIN_WORK_STORE_ADOPT. */
-void adopt_start(struct chunkserver *cs, const struct chain_work *item);
+void adopt_start(struct disk_target *dt, const struct chain_work *item);
 /* CHAIN_WORK_STORE_EXPORT, on a worker. */
 int adopt_export(struct store_action *a);
-void lacking_note(struct chunkserver *cs, uint32_t target, const struct chunk_id *id);
+void lacking_note(struct disk_target *dt, uint32_t target, const struct chunk_id *id);
 /* lacking_note for an unusable copy on this disk, unless an unclean stop explains it. */
-void lacking_note_own(struct chunkserver *cs, const struct chain_work *w, bool is_suspect);
+void lacking_note_own(struct disk_target *dt, const struct chain_work *w, bool is_suspect);
 /* Drops the rows that the leader has received. `end` is first + count as of that heartbeat. */
-void lacking_told(struct chunkserver *cs, uint64_t end);
+void lacking_told(struct disk_target *dt, uint64_t end);
 
 /* ---- peers.c ---- */
 
 /* A call by the core (FORWARD, RESYNC_*). */
-void peers_start(struct chunkserver *cs, const struct chain_work *item);
+void peers_start(struct disk_target *dt, const struct chain_work *item);
 /* Sends resync_write for blocks that a worker has read. */
 void peers_send_blocks(struct store_action *take_action);
-/* Sends the request in cs->body, which fails after REPAIR_MS without progress. False: unknown
+/* Sends the request in dt->body, which fails after REPAIR_MS without progress. False: unknown
  * target. */
-bool peers_call(struct chunkserver *cs, uint32_t target, uint16_t code,
+bool peers_call(struct disk_target *dt, uint32_t target, uint16_t code,
                 const struct net_slice *payload, rpc_reply_fn *fn, void *arg);
 /* The same, with all options but the body and the deadline. */
-bool peers_call_with(struct chunkserver *cs, uint32_t target, struct rpc_call_options options,
+bool peers_call_with(struct disk_target *dt, uint32_t target, struct rpc_call_options options,
                      rpc_reply_fn *fn, void *arg);
 /* Asks `target` for verified blocks; fn as rpc_reply_fn. False: no such target now. */
-bool peers_repair_read(struct chunkserver *cs, uint32_t target, const struct chunk_id *id,
+bool peers_repair_read(struct disk_target *dt, uint32_t target, const struct chunk_id *id,
                        const struct wire_shardref *shard, uint32_t offset, uint32_t length,
                        rpc_reply_fn *fn, void *arg);
 /* Offers strays. No time limit: the member repairs before it replies. False: it is not up. */
-bool peers_offer(struct chunkserver *cs, uint32_t target, const struct msg_stray_offer *m,
+bool peers_offer(struct disk_target *dt, uint32_t target, const struct msg_stray_offer *m,
                  rpc_reply_fn *fn, void *arg);
 /* Closes the connections to targets that are gone, down, or at a new address. */
-void peers_table_changed(struct chunkserver *cs);
-void peers_release(struct chunkserver *cs);
+void peers_table_changed(struct disk_target *dt);
+void peers_release(struct disk_target *dt);
 /* A target has connected. If `from` is not its host, it may be relayed: tests the route back. */
-void peers_doubt(struct chunkserver *cs, uint32_t target, const char *from);
+void peers_doubt(struct disk_target *dt, uint32_t target, const char *from);
 int peers_find(void *arg, uint32_t node, char ret_address[SOCK_TEXT_SIZE]);
 
 /* ---- deletes.c ---- */
 
-void deletes_take(struct chunkserver *cs, const struct msg_heartbeat_r *m);
+void deletes_take(struct disk_target *dt, const struct msg_heartbeat_r *m);
 /* Moves a part to trash/. Then calls `done`, unless the target closes. */
-typedef void part_deleted_fn(struct chunkserver *cs, const struct rec_chunk_ref *part);
-void deletes_dead_part(struct chunkserver *cs, const struct rec_chunk_ref *part,
+typedef void part_deleted_fn(struct disk_target *dt, const struct rec_chunk_ref *part);
+void deletes_dead_part(struct disk_target *dt, const struct rec_chunk_ref *part,
                        part_deleted_fn *done);
 
 /* ---- table.c ---- */
 
-void table_refresh(struct chunkserver *cs);
-void table_start(struct chunkserver *cs);
-void table_stop(struct chunkserver *cs);
+void table_refresh(struct disk_target *dt);
+void table_start(struct disk_target *dt);
+void table_stop(struct disk_target *dt);
 /* Applies a shard table reply, and gives the new views to the core. Exposed for tests. */
-int table_take(struct chunkserver *cs, const struct msg_shard_table_r *m);
+int table_take(struct disk_target *dt, const struct msg_shard_table_r *m);
 /* A line for the changes since the last one, once a second. */
-void table_log(struct chunkserver *cs);
+void table_log(struct disk_target *dt);
 /* True if all slots are in sync and up, none moves, and no disk of the shard went back. */
-bool table_shard_is_whole(const struct chunkserver *cs, const struct shard *s, unsigned layout);
+bool table_shard_is_whole(const struct disk_target *dt, const struct shard *s, unsigned layout);
 /* True if no absent server can have bytes of the shard. Any target may hold a stray (D31). */
-bool table_lacks_no_source(const struct chunkserver *cs, struct wire_shardref shard);
+bool table_lacks_no_source(const struct disk_target *dt, struct wire_shardref shard);
 /* With the epoch of its chain. The target must have a table. */
-struct wire_shardref table_shard_of_chunk(const struct chunkserver *cs, const struct chunk_id *id,
+struct wire_shardref table_shard_of_chunk(const struct disk_target *dt, const struct chunk_id *id,
                                           uint8_t layout);
 
 /* ---- reports.c ---- */
 
-void reports_start(struct chunkserver *cs);
-void reports_stop(struct chunkserver *cs);
-void report_send(struct chunkserver *cs, const struct rec_shard_report *report);
+void reports_start(struct disk_target *dt);
+void reports_stop(struct disk_target *dt);
+void report_send(struct disk_target *dt, const struct rec_shard_report *report);
 
 /* ---- housekeeping.c ---- */
 
-int housekeeping_start(struct chunkserver *cs);
-void housekeeping_tick(struct chunkserver *cs);
+int housekeeping_start(struct disk_target *dt);
+void housekeeping_tick(struct disk_target *dt);
 /* Records the latency of a disk operation that began at `since_us`. Any thread. */
-void housekeeping_worked(struct chunkserver *cs, uint64_t since_us);
-void housekeeping_hear(struct chunkserver *cs, const struct msg_heartbeat_r *m);
+void housekeeping_worked(struct disk_target *dt, uint64_t since_us);
+void housekeeping_hear(struct disk_target *dt, const struct msg_heartbeat_r *m);
 /* Fills in disk_latency and disk_ms. */
-void housekeeping_tell_work(struct chunkserver *cs, struct msg_heartbeat *m);
+void housekeeping_tell_work(struct disk_target *dt, struct msg_heartbeat *m);
 /* For how long the disk has not answered; 0 = it does. */
-uint64_t housekeeping_silent_ms(const struct chunkserver *cs);
-bool housekeeping_is_crowded(const struct chunkserver *cs); /* less than a tenth is free */
+uint64_t housekeeping_silent_ms(const struct disk_target *dt);
+bool housekeeping_is_crowded(const struct disk_target *dt); /* less than a tenth is free */
 
 #endif

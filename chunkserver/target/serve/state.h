@@ -26,10 +26,10 @@
 #include "common/ring/shard_table.h"
 
 enum {
-    CHUNKSERVER_MAGIC = 0x63687364,
+    DISK_TARGET_MAGIC = 0x63687364,
     TICK_MS = 50,
     HEARTBEAT_MS = 500,
-    HANG_MS = 60000, /* chunkserver_config.hang_ms */
+    HANG_MS = 60000, /* disk_target_config.hang_ms */
     HEARTBEAT_DEADLINE_MS = 1500,
     LEASE_DEFAULT_MS = 3000, /* until the leader has told its own */
     LEASE_MARGIN_MS = 500,
@@ -55,7 +55,7 @@ struct store_action {
     struct driver_action action;
     bool lacks_space; /* for a reservation, which does not fail the action */
     struct work work;
-    struct chunkserver *cs;
+    struct disk_target *dt;
     struct chain_work item; /* payload referenced, crcs not valid: see crcs */
     uint32_t *crcs;         /* given with the item */
     uint32_t crc_count;
@@ -80,7 +80,7 @@ struct store_action {
 /* A call to another chunkserver that is an action of the core. */
 struct call {
     struct driver_action action;
-    struct chunkserver *cs;
+    struct disk_target *dt;
     uint32_t target;
     uint16_t code;
     struct chain_inventory *entries;
@@ -102,8 +102,8 @@ typedef void pending_reply_fn(struct pending *p, struct chunk_version version,
 /* One request until its REPLY. Its address is the core's `request`. */
 struct pending {
     uint32_t magic;
-    struct list node; /* chunkserver.pendings */
-    struct chunkserver *cs;
+    struct list node; /* disk_target.pendings */
+    struct disk_target *dt;
     struct rpc_request *rpc; /* NULL: our own, which ends with `done` */
     pending_reply_fn *reply; /* to `rpc` */
     pending_fn *done;
@@ -221,19 +221,19 @@ struct housekeeping {
     C(damaged_requests, "writes that came with a wrong CRC")    \
     C(blocks_unrepaired, "bad blocks for which no good copy was found")
 
-struct chunkserver_metrics {
+struct disk_target_metrics {
     CHUNKSERVER_METRICS(METRIC_FIELD)
 };
 
 enum life { LIFE_SERVING, LIFE_DRAINING, LIFE_LEAVING, LIFE_ENDED };
 
-struct chunkserver {
+struct disk_target {
     uint32_t magic;
     struct loop *loop;
-    struct chunkserver_config config;
+    struct disk_target_config config;
     char *strings[6 + CHUNKSERVER_METASERVERS_MAX];
     unsigned string_count;
-    struct passage *passage; /* chunkserver.c */
+    struct passage *passage; /* disk_target.c */
     enum life life;
     bool closing; /* callbacks only give memory back */
     uint64_t drain_until_ms;
@@ -271,7 +271,7 @@ struct chunkserver {
     struct housekeeping housekeeping;
     struct chunk_id damaged; /* the last that was logged, and in which epoch of its shard */
     uint64_t damaged_epoch;
-    struct chunkserver_metrics metrics;
+    struct disk_target_metrics metrics;
     struct mend *mend;       /* the state of mend/ */
     struct copying *copying; /* the state of copy/ */
     struct parts *parts;     /* the state of cold/ */

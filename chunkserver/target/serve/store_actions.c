@@ -36,15 +36,15 @@ static void action_free(struct driver_action *take_action)
 }
 
 /* The core keeps asking for an unusable copy to be rebuilt. This logs it once. */
-static void log_damaged(struct chunkserver *cs, const struct store_action *a)
+static void log_damaged(struct disk_target *dt, const struct store_action *a)
 {
     const struct chain_work *w = &a->item;
     char chunk[CHUNK_ID_TEXT_SIZE];
-    if (cs->damaged_epoch == w->epoch && chunk_id_equal(&cs->damaged, &w->chunk))
+    if (dt->damaged_epoch == w->epoch && chunk_id_equal(&dt->damaged, &w->chunk))
         return;
-    cs->damaged_epoch = w->epoch;
-    cs->damaged = w->chunk;
-    lacking_note_own(cs, w, a->was_suspect || a->action.done.suspect);
+    dt->damaged_epoch = w->epoch;
+    dt->damaged = w->chunk;
+    lacking_note_own(dt, w, a->was_suspect || a->action.done.suspect);
     chunk_id_format(&w->chunk, chunk);
     log_warn("chunk.damaged", "chunk=%s shard=%u-%x: its file or header is gone here", chunk,
              w->layout, w->shard);
@@ -63,12 +63,12 @@ static bool is_odd_failure(enum chain_work_kind kind, int status)
            status != -ERR_NO_SPACE && status != -ERR_TARGET_FAILED;
 }
 
-static void log_fault(struct chunkserver *cs, const struct store_action *a, int status)
+static void log_fault(struct disk_target *dt, const struct store_action *a, int status)
 {
     char chunk[CHUNK_ID_TEXT_SIZE];
     chunk_id_format(&a->item.chunk, chunk);
     if (a->action.done.damaged || a->was_damaged)
-        log_damaged(cs, a);
+        log_damaged(dt, a);
     else if (a->put_away)
         log_warn("chunk.put_away",
                  "chunk=%s shard=%u-%x: another copy of what is lost stays in trash/ as kept.*",
@@ -87,36 +87,36 @@ static void log_fault(struct chunkserver *cs, const struct store_action *a, int 
 /* A change has failed because it covers part of a bad block. The only in-sync member starts a
  * repair, so that the retry meets a good or a lost block. Any other member reports itself and is
  * resynced: its peers may have the change already, and so no longer have the missing block. */
-static void repair_in_the_way(struct chunkserver *cs, const struct store_action *a, int status)
+static void repair_in_the_way(struct disk_target *dt, const struct store_action *a, int status)
 {
     const struct chain_work *w = &a->item;
     struct wire_shardref shard = {w->layout, w->shard, w->epoch};
     if (status != -ERR_CORRUPT || !changes_chunk(w->kind) || a->fault.header)
         return;
-    struct chain_view chain = shard_table_chain(&cs->table, w->layout, w->shard);
-    if (chain.insync_count == 1 && chain.member[0] == cs->target)
-        repair_block(cs, &w->chunk, &shard, a->fault.block);
+    struct chain_view chain = shard_table_chain(&dt->table, w->layout, w->shard);
+    if (chain.insync_count == 1 && chain.member[0] == dt->target)
+        repair_block(dt, &w->chunk, &shard, a->fault.block);
 }
 
 static void finished(struct store_action *a, int status)
 {
-    struct chunkserver *cs = a->cs;
+    struct disk_target *dt = a->dt;
     a->action.done.status = status;
-    store_status_note(cs, status);
-    if (cs->closing) {
+    store_status_note(dt, status);
+    if (dt->closing) {
         action_free(&a->action);
         return;
     }
     if (a->item.kind == CHAIN_WORK_STORE_READ && status != 0)
         a->action.done.damaged = a->fault.header;
     if (a->lacks_space)
-        cs->heartbeat.lacks_space = true;
-    log_fault(cs, a, status);
-    repair_in_the_way(cs, a, status);
+        dt->heartbeat.lacks_space = true;
+    log_fault(dt, a, status);
+    repair_in_the_way(dt, a, status);
     if (a->item.kind == CHAIN_WORK_RESYNC_COPY && status == 0)
         peers_send_blocks(a);
     else
-        driver_done(cs, &a->action);
+        driver_done(dt, &a->action);
 }
 
 /* Work of a resync, at its source and at its target. The core lets none of it run beside a change
@@ -134,9 +134,9 @@ static void on_worker(struct work *work)
     uint64_t began_us = loop_now_us();
     work->status = store_work_run(a);
     if (!is_behind(a->item.kind))
-        housekeeping_worked(a->cs, began_us);
+        housekeeping_worked(a->dt, began_us);
     if (work->status == 0 && changes_chunk(a->item.kind))
-        a->action.done.blocks = store_placed_blocks(a->cs->store, &a->item.chunk);
+        a->action.done.blocks = store_placed_blocks(a->dt->store, &a->item.chunk);
 }
 
 static void on_loop(struct work *work)
@@ -144,15 +144,15 @@ static void on_loop(struct work *work)
     finished(CONTAINER_OF(work, struct store_action, work), work->status);
 }
 
-struct store_action *store_action_create(struct chunkserver *cs, const struct chain_work *item)
+struct store_action *store_action_create(struct disk_target *dt, const struct chain_work *item)
 {
     struct store_action *a = xcalloc(1, sizeof *a);
     list_init(&a->action.node);
-    a->cs = cs;
+    a->dt = dt;
     a->item = *item;
-    a->shard_count = cs->table.shard_count;
+    a->shard_count = dt->table.shard_count;
     const struct shard *s =
-        item->verify ? shard_table_shard(&cs->table, item->layout, item->shard) : NULL;
+        item->verify ? shard_table_shard(&dt->table, item->layout, item->shard) : NULL;
     a->forgot_epoch = s ? s->forgot_epoch : 0;
     a->item.payload = item->payload ? buf_ref(item->payload) : NULL;
     a->item.crcs = (struct slice){0};
@@ -162,7 +162,7 @@ struct store_action *store_action_create(struct chunkserver *cs, const struct ch
         memcpy(a->crcs, item->crcs.data, a->crc_count * sizeof *a->crcs);
     }
     if (item->kind == CHAIN_WORK_STORE_WRITE && item->payload)
-        a->checked = map_get(&cs->driver.checked, (uint64_t)(uintptr_t)item->payload) != NULL;
+        a->checked = map_get(&dt->driver.checked, (uint64_t)(uintptr_t)item->payload) != NULL;
     a->action.done.id = item->id;
     a->action.keep = item->keep;
     a->action.release = action_free;
@@ -171,19 +171,19 @@ struct store_action *store_action_create(struct chunkserver *cs, const struct ch
     return a;
 }
 
-static int submit(struct chunkserver *cs, struct store_action *a)
+static int submit(struct disk_target *dt, struct store_action *a)
 {
     const struct chain_work *item = &a->item;
     if (is_behind(item->kind))
-        return work_submit(cs->behind, &a->work);
+        return work_submit(dt->behind, &a->work);
     return changes_chunk(item->kind)
-               ? work_submit_ordered(cs->pool, chunk_strand(&item->chunk), &a->work)
-               : work_submit(cs->pool, &a->work);
+               ? work_submit_ordered(dt->pool, chunk_strand(&item->chunk), &a->work)
+               : work_submit(dt->pool, &a->work);
 }
 
-void store_action_start(struct chunkserver *cs, const struct chain_work *item)
+void store_action_start(struct disk_target *dt, const struct chain_work *item)
 {
-    struct store_action *a = store_action_create(cs, item);
+    struct store_action *a = store_action_create(dt, item);
     bool is_short = item->length <= NOWAIT_SIZE_MAX || item->crcs_only;
     if (item->kind == CHAIN_WORK_STORE_READ && !item->verify && is_short) {
         int status = store_work_try_read(a);
@@ -195,8 +195,8 @@ void store_action_start(struct chunkserver *cs, const struct chain_work *item)
     /* The index entry is probably in memory. A worker would take ten times as long. */
     if (item->kind == CHAIN_WORK_STORE_LOAD && item->listed)
         finished(a, store_work_run(a));
-    else if (item->kind == CHAIN_WORK_STORE_LOAD && store_is_new(cs->store, &item->chunk))
+    else if (item->kind == CHAIN_WORK_STORE_LOAD && store_is_new(dt->store, &item->chunk))
         finished(a, 0);
-    else if (submit(cs, a) != 0)
+    else if (submit(dt, a) != 0)
         finished(a, -ERR_BUSY);
 }

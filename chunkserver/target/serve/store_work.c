@@ -29,7 +29,7 @@ static int run_write(struct store_action *a)
         return status;
     const struct chunk_clone *clone = w->flags & CHUNK_WRITE_CLONE ? (void *)a->crcs : NULL;
     if (clone && clone->is_commit)
-        return store_commit_clone(a->cs->store, &w->chunk, w->version, clone,
+        return store_commit_clone(a->dt->store, &w->chunk, w->version, clone,
                                   &a->action.done.reserved);
     uint32_t first = w->offset / BLOCK_SIZE;
     uint32_t whole_first = (w->offset + BLOCK_SIZE - 1) / BLOCK_SIZE;
@@ -44,11 +44,11 @@ static int run_write(struct store_action *a)
         .data = data,
         .crcs = a->crcs ? a->crcs + (whole_first - first) : NULL,
     };
-    status = store_write(a->cs->store, &write, &a->fault);
+    status = store_write(a->dt->store, &write, &a->fault);
     if (status != 0 || !(w->flags & (CHUNK_WRITE_RESERVE | CHUNK_WRITE_CLONE)) || w->length > 0)
         return status;
-    status = clone ? store_clone(a->cs->store, &w->chunk, clone)
-                   : store_reserve(a->cs->store, &w->chunk, map_of(a));
+    status = clone ? store_clone(a->dt->store, &w->chunk, clone)
+                   : store_reserve(a->dt->store, &w->chunk, map_of(a));
     a->action.done.reserved = status == 0;
     a->lacks_space = status == -ERR_NO_SPACE;
     return status == -ERR_TARGET_FAILED ? status : 0;
@@ -58,7 +58,7 @@ static int run_write(struct store_action *a)
 static int stat_here(const struct store_action *a, struct store_entry *ret_entry)
 {
     const struct chain_work *w = &a->item;
-    int status = store_stat(a->cs->store, &w->chunk, ret_entry);
+    int status = store_stat(a->dt->store, &w->chunk, ret_entry);
     bool is_elsewhere =
         status == 0 && (ret_entry->layout != w->layout || ret_entry->shard != w->shard);
     return is_elsewhere ? -ERR_LOST_CHUNK : status;
@@ -88,7 +88,7 @@ static int run_read(struct store_action *a, unsigned flags)
         a->data = w->crcs_only ? NULL : buf_create(w->length);
         a->read_crcs = xmalloc((w->length / BLOCK_SIZE + 1) * sizeof *a->read_crcs);
     }
-    int status = store_read(a->cs->store, &w->chunk, w->offset, w->length, flags,
+    int status = store_read(a->dt->store, &w->chunk, w->offset, w->length, flags,
                             a->data ? a->data->data : NULL, a->read_crcs, &a->read, &a->fault);
     a->action.done.version = a->read.version;
     return status;
@@ -129,7 +129,7 @@ static int trim(struct store_action *a)
     struct chain_work *w = &a->item;
     if (a->read.length > w->length)
         return -ERR_LIMIT;
-    if (store_reserved(a->cs->store, &w->chunk, NULL))
+    if (store_reserved(a->dt->store, &w->chunk, NULL))
         return -ERR_LIMIT; /* only resync_finish carries reservations */
     if (chunk_version_compare(&a->read.version, &w->version) != 0)
         return -ERR_BUSY;
@@ -166,12 +166,12 @@ static int run_list(struct store_action *a)
     struct store_entry *rows = xcalloc(max + 1, sizeof *rows);
     int status = 0;
     while (status == 0 && filled < max && count > 0) {
-        status = store_list(a->cs->store, w->layout, w->shard, &cursor, rows + filled, max - filled,
+        status = store_list(a->dt->store, w->layout, w->shard, &cursor, rows + filled, max - filled,
                             &count);
         /* A resync skips chunks that a client put into the wrong shard under an earlier release
          * (S28). */
         for (uint32_t i = filled, end = filled + count; status == 0 && i < end; i++)
-            if (!strangers_is_misplaced(a->cs, a->shard_count, &rows[i].id, w->shard))
+            if (!strangers_is_misplaced(a->dt, a->shard_count, &rows[i].id, w->shard))
                 rows[filled++] = rows[i];
     }
     a->entries = xcalloc(filled + 1, sizeof *a->entries); /* thousands may wait for the loop */
@@ -197,7 +197,7 @@ static int run_crcs(struct store_action *a)
         /* The resync source asks. Drop the damaged copy, so that the source sends it again. */
         a->was_damaged = true;
         a->was_suspect = (e.flags & STORE_ENTRY_SUSPECT) != 0;
-        status = store_delete(a->cs->store, &w->chunk, true);
+        status = store_delete(a->dt->store, &w->chunk, true);
         return status == -ERR_LOST_CHUNK ? 0 : status;
     }
     if (status == -ERR_LOST_CHUNK)
@@ -206,10 +206,10 @@ static int run_crcs(struct store_action *a)
         return status;
     uint32_t count = 0;
     a->read_crcs = xmalloc(CHUNK_BLOCK_COUNT * sizeof *a->read_crcs);
-    status = store_crcs(a->cs->store, &w->chunk, a->read_crcs, &count, &a->action.done.version);
+    status = store_crcs(a->dt->store, &w->chunk, a->read_crcs, &count, &a->action.done.version);
     if ((status == -ERR_LOST_CHUNK || status == -ERR_CORRUPT) && w->keep) {
         a->was_damaged = true;
-        status = store_delete(a->cs->store, &w->chunk, true);
+        status = store_delete(a->dt->store, &w->chunk, true);
         return status == -ERR_LOST_CHUNK ? 0 : status;
     }
     /* The index has it, the disk has not: that is a loss, not an empty chunk (D8). */
@@ -233,7 +233,7 @@ static int run_delete(struct store_action *a)
     struct store_entry e;
     int status = stat_here(a, &e);
     if (status == 0)
-        status = store_delete(a->cs->store, &a->item.chunk, a->item.absent);
+        status = store_delete(a->dt->store, &a->item.chunk, a->item.absent);
     return status == -ERR_LOST_CHUNK ? 0 : status;
 }
 
@@ -254,7 +254,7 @@ static enum run_kind kind_of(const struct store_action *a, uint32_t i)
 static int write_run(struct store_action *a, enum run_kind kind, uint32_t first, uint32_t count)
 {
     const struct chain_work *w = &a->item;
-    struct store *store = a->cs->store;
+    struct store *store = a->dt->store;
     uint32_t offset = w->offset + first * BLOCK_SIZE, size = count * BLOCK_SIZE, new_count;
     uint32_t gently = w->gently && size >= GENTLE_FROM ? STORE_WRITE_GENTLY : 0u;
     struct store_write write = {.id = w->chunk,
@@ -290,19 +290,19 @@ static int finish_copy(struct store_action *a, uint32_t length)
     struct store_entry e;
     int status = stat_here(a, &e);
     if (status == -ERR_LOST_CHUNK)
-        status = store_write(a->cs->store, &create, &a->fault);
+        status = store_write(a->dt->store, &create, &a->fault);
     if (status == 0)
-        status = store_end_copy(a->cs->store, &w->chunk, length, w->lost_version, &a->fault);
+        status = store_end_copy(a->dt->store, &w->chunk, length, w->lost_version, &a->fault);
     /* Without free space, a copy that lacks the reservation is better than none. */
     if (status == 0 && map_of(a) &&
-        store_reserve(a->cs->store, &w->chunk, map_of(a)) == -ERR_TARGET_FAILED)
+        store_reserve(a->dt->store, &w->chunk, map_of(a)) == -ERR_TARGET_FAILED)
         status = -ERR_TARGET_FAILED;
     if (status == 0)
-        status = store_set_version(a->cs->store, &w->chunk, w->version);
+        status = store_set_version(a->dt->store, &w->chunk, w->version);
     if (status == 0)
-        status = store_sync(a->cs->store, &w->chunk);
+        status = store_sync(a->dt->store, &w->chunk);
     if (status == 0)
-        status = store_clear_suspect(a->cs->store, &w->chunk);
+        status = store_clear_suspect(a->dt->store, &w->chunk);
     return status;
 }
 
@@ -320,7 +320,7 @@ static int write_whole(struct store_action *a)
                                 .data = slice_of(w->payload->data, w->chunk_length),
                                 .crcs = a->crcs};
     int status = write_crcs_check(&w->chunk, 0, write.data, a->crcs, a->crc_count);
-    return status == 0 ? store_write(a->cs->store, &write, &a->fault) : status;
+    return status == 0 ? store_write(a->dt->store, &write, &a->fault) : status;
 }
 
 static bool is_new_and_solid(const struct store_action *a)
@@ -329,7 +329,7 @@ static bool is_new_and_solid(const struct store_action *a)
     for (uint32_t i = 0; i < a->crc_count; i++)
         if (kind_of(a, i) != RUN_DATA)
             return false;
-    return a->crc_count > 0 && store_stat(a->cs->store, &a->item.chunk, &e) == -ERR_LOST_CHUNK;
+    return a->crc_count > 0 && store_stat(a->dt->store, &a->item.chunk, &e) == -ERR_LOST_CHUNK;
 }
 
 /* Runs of blocks, of holes and of losses, without a version: the chunk is incomplete until it is
@@ -343,7 +343,7 @@ static int run_resync_write(struct store_action *a)
         return -ERR_INVALID;
     if (is_whole(w) && is_new_and_solid(a))
         return write_whole(a);
-    int status = store_write(a->cs->store, &create, &a->fault);
+    int status = store_write(a->dt->store, &create, &a->fault);
     for (uint32_t i = 0, next; i < a->crc_count && status == 0; i = next) {
         enum run_kind kind = kind_of(a, i);
         for (next = i + 1; next < a->crc_count && kind_of(a, next) == kind;)
@@ -360,13 +360,13 @@ int store_work_run(struct store_action *a)
     case CHAIN_WORK_STORE_WRITE:
         return run_write(a);
     case CHAIN_WORK_STORE_TRUNCATE:
-        return store_truncate(a->cs->store, &w->chunk, w->version, w->length, &a->fault);
+        return store_truncate(a->dt->store, &w->chunk, w->version, w->length, &a->fault);
     case CHAIN_WORK_STORE_ZERO:
         if (w->flags & CHAIN_ZERO_LOSES)
-            return store_lose_range(a->cs->store, &w->chunk, w->version, w->offset, w->length);
-        return store_zero(a->cs->store, &w->chunk, w->version, w->offset, w->length, &a->fault);
+            return store_lose_range(a->dt->store, &w->chunk, w->version, w->offset, w->length);
+        return store_zero(a->dt->store, &w->chunk, w->version, w->offset, w->length, &a->fault);
     case CHAIN_WORK_STORE_SYNC:
-        return store_sync(a->cs->store, &w->chunk);
+        return store_sync(a->dt->store, &w->chunk);
     case CHAIN_WORK_STORE_DELETE:
         return run_delete(a);
     case CHAIN_WORK_STORE_LOAD:
@@ -380,7 +380,7 @@ int store_work_run(struct store_action *a)
     case CHAIN_WORK_STORE_CRCS:
         return run_crcs(a);
     case CHAIN_WORK_STORE_SYNC_SHARD:
-        return store_sync_shard(a->cs->store, w->layout, w->shard);
+        return store_sync_shard(a->dt->store, w->layout, w->shard);
     case CHAIN_WORK_STORE_RESYNC_WRITE:
         return run_resync_write(a);
     case CHAIN_WORK_STORE_RESYNC_FINISH:

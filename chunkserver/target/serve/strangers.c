@@ -36,10 +36,10 @@ static int read_named(const struct rpc_request *q, struct named *ret)
 #undef CASE
 }
 
-bool strangers_is_misplaced(const struct chunkserver *cs, uint32_t shard_count,
+bool strangers_is_misplaced(const struct disk_target *dt, uint32_t shard_count,
                             const struct chunk_id *id, uint32_t shard)
 {
-    return !cs->config.takes_any_shard &&
+    return !dt->config.takes_any_shard &&
            shard != ring_shard_of_chunk(id->inode, id->index, shard_count);
 }
 
@@ -60,25 +60,25 @@ static bool clones(const struct rpc_request *q)
            (m.flags & CHUNK_WRITE_CLONE);
 }
 
-static int check(const struct chunkserver *cs, const struct rpc_request *q)
+static int check(const struct disk_target *dt, const struct rpc_request *q)
 {
     struct named n;
     int status = marks_loss(q) || clones(q) ? -ERR_INVALID : read_named(q, &n);
     if (status == 0)
-        status = allowlist_check(&cs->allowlist, n.session, &q->remote->identity.client, n.id.inode,
+        status = allowlist_check(&dt->allowlist, n.session, &q->remote->identity.client, n.id.inode,
                                  n.writes);
-    if (status == 0 && cs->table.shard_count == 0)
+    if (status == 0 && dt->table.shard_count == 0)
         return -ERR_STALE;
     if (status == 0 && (chunk_id_is_part(&n.id) /* E17 */ ||
-                        strangers_is_misplaced(cs, cs->table.shard_count, &n.id, n.shard)))
+                        strangers_is_misplaced(dt, dt->table.shard_count, &n.id, n.shard)))
         return -ERR_INVALID;
     return status;
 }
 
 bool strangers_know(void *arg, const struct uuid *client)
 {
-    const struct chunkserver *cs = arg;
-    return allowlist_has_client(&cs->allowlist, client);
+    const struct disk_target *dt = arg;
+    return allowlist_has_client(&dt->allowlist, client);
 }
 
 static void refuse(struct rpc_request *take_request, int status)
@@ -88,39 +88,39 @@ static void refuse(struct rpc_request *take_request, int status)
         status == -ERR_NO_SESSION ? "this session has ended, or is another client's" : NULL, NULL);
 }
 
-bool strangers_admit(struct chunkserver *cs, struct rpc_request *q)
+bool strangers_admit(struct disk_target *dt, struct rpc_request *q)
 {
-    int status = q->remote->identity.role == ROLE_CLIENT ? check(cs, q) : 0;
-    if (status == -ERR_BUSY && target_has_lease(cs)) {
+    int status = q->remote->identity.role == ROLE_CLIENT ? check(dt, q) : 0;
+    if (status == -ERR_BUSY && target_has_lease(dt)) {
         rpc_request_expect(q, READ_SIZE_MAX); /* count its reply now: all waiters run at once */
-        q->user = cs->strangers;
-        cs->strangers = q;
-        heartbeat_soon(cs);
+        q->user = dt->strangers;
+        dt->strangers = q;
+        heartbeat_soon(dt);
     } else if (status != 0)
         refuse(q, status == -ERR_BUSY ? -ERR_NO_LEASE : status);
     return status == 0;
 }
 
-void strangers_look_again(struct chunkserver *cs)
+void strangers_look_again(struct disk_target *dt)
 {
-    struct rpc_request *next, *q = cs->strangers;
-    cs->strangers = NULL;
+    struct rpc_request *next, *q = dt->strangers;
+    dt->strangers = NULL;
     for (; q; q = next) {
         next = q->user;
         q->user = NULL;
-        int status = check(cs, q);
+        int status = check(dt, q);
         if (status == 0)
-            requests_dispatch(cs, q);
+            requests_dispatch(dt, q);
         else
             refuse(q, status);
     }
 }
 
-void strangers_drop(struct chunkserver *cs)
+void strangers_drop(struct disk_target *dt)
 {
-    for (struct rpc_request *next, *q = cs->strangers; q; q = next) {
+    for (struct rpc_request *next, *q = dt->strangers; q; q = next) {
         next = q->user;
         rpc_request_drop(q);
     }
-    cs->strangers = NULL;
+    dt->strangers = NULL;
 }

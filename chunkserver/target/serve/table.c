@@ -10,20 +10,20 @@
 
 enum { FETCH_DEADLINE_MS = 2000, FETCH_GAP_MS = 20 };
 
-struct wire_shardref table_shard_of_chunk(const struct chunkserver *cs, const struct chunk_id *id,
+struct wire_shardref table_shard_of_chunk(const struct disk_target *dt, const struct chunk_id *id,
                                           uint8_t layout)
 {
-    uint32_t shard = ring_shard_of_chunk(id->inode, id->index, cs->table.shard_count);
+    uint32_t shard = ring_shard_of_chunk(id->inode, id->index, dt->table.shard_count);
     return (struct wire_shardref){layout, shard,
-                                  shard_table_chain(&cs->table, layout, shard).epoch};
+                                  shard_table_chain(&dt->table, layout, shard).epoch};
 }
 
-bool table_shard_is_whole(const struct chunkserver *cs, const struct shard *s, unsigned layout)
+bool table_shard_is_whole(const struct disk_target *dt, const struct shard *s, unsigned layout)
 {
     if (s->move.incoming != 0 || shard_proof(s).went_back)
         return false;
     for (unsigned i = 0; i < layout_copies(layout); i++) {
-        const struct target *target = shard_table_target(&cs->table, s->slot[i].target);
+        const struct target *target = shard_table_target(&dt->table, s->slot[i].target);
         if (s->slot[i].state != SLOT_INSYNC || !target || target->state != TARGET_UP)
             return false;
     }
@@ -31,9 +31,9 @@ bool table_shard_is_whole(const struct chunkserver *cs, const struct shard *s, u
 }
 
 /* A target that was given up never returns, but keeps its slots until there is a place for them. */
-bool table_lacks_no_source(const struct chunkserver *cs, struct wire_shardref shard)
+bool table_lacks_no_source(const struct disk_target *dt, struct wire_shardref shard)
 {
-    const struct shard_table *t = &cs->table;
+    const struct shard_table *t = &dt->table;
     const struct shard *s = shard_table_shard(t, shard.layout, shard.shard);
     for (unsigned i = 0; i < t->target_count; i++)
         if (t->targets[i].state != TARGET_UP && t->targets[i].state != TARGET_OUT)
@@ -45,91 +45,91 @@ bool table_lacks_no_source(const struct chunkserver *cs, struct wire_shardref sh
     return s && s->move.incoming == 0 && !shard_proof(s).went_back;
 }
 
-void table_log(struct chunkserver *cs)
+void table_log(struct disk_target *dt)
 {
-    if (cs->table_fetch.changed == 0)
+    if (dt->table_fetch.changed == 0)
         return;
     unsigned count[SLOT_LEAVING + 1] = {0};
     TABLE_EACH(layout) {
-        for (uint32_t n = 0; cs->table.shards[layout] && n < cs->table.shard_count; n++) {
+        for (uint32_t n = 0; dt->table.shards[layout] && n < dt->table.shard_count; n++) {
             enum slot_state state;
-            if (shard_has_member(&cs->table.shards[layout][n], layout, cs->target, &state))
+            if (shard_has_member(&dt->table.shards[layout][n], layout, dt->target, &state))
                 count[state]++;
         }
     }
     log_info("table.update",
              "version=%llu shards_changed=%u insync=%u syncing=%u offline=%u leaving=%u",
-             (unsigned long long)cs->table.version, cs->table_fetch.changed, count[SLOT_INSYNC],
+             (unsigned long long)dt->table.version, dt->table_fetch.changed, count[SLOT_INSYNC],
              count[SLOT_SYNCING], count[SLOT_OFFLINE], count[SLOT_LEAVING]);
-    cs->table_fetch.changed = 0;
+    dt->table_fetch.changed = 0;
 }
 
-static void view_tell(struct chunkserver *cs, const struct view_before *before)
+static void view_tell(struct disk_target *dt, const struct view_before *before)
 {
     struct chain_event e = {.kind = CHAIN_EVENT_VIEW};
-    if (!view_make(&cs->table, cs->target, before, cs->heartbeat.lease_ms + LEASE_MARGIN_MS,
+    if (!view_make(&dt->table, dt->target, before, dt->heartbeat.lease_ms + LEASE_MARGIN_MS,
                    &e.u.view))
         return;
     const struct chain_shard_view *v = &e.u.view;
     for (unsigned i = 1; i < v->member_count; i++)
         if (v->members[i].state == SLOT_SYNCING && v->members[i - 1].state != SLOT_SYNCING &&
-            v->members[i - 1].target == cs->target)
+            v->members[i - 1].target == dt->target)
             log_debug("resync.start", "shard=%u-%x target=%u epoch=%llu", v->layout, v->shard,
                       v->members[i].target, (unsigned long long)v->epoch);
     if (v->fence_ms)
         log_info("shard.fence", "shard=%u-%x epoch=%llu ms=%u", v->layout, v->shard,
                  (unsigned long long)v->epoch, v->fence_ms);
-    driver_event(cs, &e);
+    driver_event(dt, &e);
 }
 
 /* The shards of tables that this answer says are gone. */
-static uint32_t count_going(const struct chunkserver *cs, const struct msg_shard_table_r *m)
+static uint32_t count_going(const struct disk_target *dt, const struct msg_shard_table_r *m)
 {
     uint32_t count = 0;
     LAYOUT_EACH(layout)
-        count += shard_table_says_gone(m, layout) && cs->table.shards[layout]
-                     ? cs->table.shard_count
+        count += shard_table_says_gone(m, layout) && dt->table.shards[layout]
+                     ? dt->table.shard_count
                      : 0;
     return count;
 }
 
-static void remember_going(const struct chunkserver *cs, const struct msg_shard_table_r *m,
+static void remember_going(const struct disk_target *dt, const struct msg_shard_table_r *m,
                            struct view_before *ret_before)
 {
     LAYOUT_EACH(layout)
-        for (uint32_t n = 0; shard_table_says_gone(m, layout) && cs->table.shards[layout] &&
-                             n < cs->table.shard_count;
+        for (uint32_t n = 0; shard_table_says_gone(m, layout) && dt->table.shards[layout] &&
+                             n < dt->table.shard_count;
              n++)
-            view_remember(&cs->table, (uint8_t)layout, n, ret_before++);
+            view_remember(&dt->table, (uint8_t)layout, n, ret_before++);
 }
 
-int table_take(struct chunkserver *cs, const struct msg_shard_table_r *m)
+int table_take(struct disk_target *dt, const struct msg_shard_table_r *m)
 {
     struct rec_shard_slots row;
     struct slice at = m->shards.raw;
     uint32_t count = 0, changed = 0;
-    if (m->version < cs->table.version || stray_holds_table(cs, m))
+    if (m->version < dt->table.version || stray_holds_table(dt, m))
         return 0;
-    uint32_t going = count_going(cs, m);
+    uint32_t going = count_going(dt, m);
     struct view_before *before = xcalloc((size_t)m->shards.count + going + 1, sizeof *before);
     while (count < m->shards.count && rec_shard_slots_next(&at, &row))
         if (!layout_is_cold(row.layout)) /* the core knows no parts */
-            view_remember(&cs->table, row.layout, row.shard, &before[count++]);
-    remember_going(cs, m, &before[count]);
+            view_remember(&dt->table, row.layout, row.shard, &before[count++]);
+    remember_going(dt, m, &before[count]);
     count += going;
-    int status = shard_table_update(&cs->table, m);
+    int status = shard_table_update(&dt->table, m);
     if (status == 0) {
-        peers_table_changed(cs);
+        peers_table_changed(dt);
         for (uint32_t i = 0; i < count; i++) {
             const struct shard *s =
-                shard_table_shard(&cs->table, before[i].layout, before[i].number);
+                shard_table_shard(&dt->table, before[i].layout, before[i].number);
             if ((s ? s->epoch : 0) == before[i].shard.epoch)
                 continue;
             changed++;
-            view_tell(cs, &before[i]);
+            view_tell(dt, &before[i]);
         }
-        cs->table_fetch.changed += changed;
-        heartbeat_table_taken(cs);
+        dt->table_fetch.changed += changed;
+        heartbeat_table_taken(dt);
     }
     free(before);
     return status;
@@ -137,17 +137,17 @@ int table_take(struct chunkserver *cs, const struct msg_shard_table_r *m)
 
 static void on_table(void *arg, struct rpc_reply *reply)
 {
-    struct chunkserver *cs = arg;
-    struct table_fetch *f = &cs->table_fetch;
+    struct disk_target *dt = arg;
+    struct table_fetch *f = &dt->table_fetch;
     struct msg_shard_table_r m;
     f->fetching = false;
-    if (cs->closing)
+    if (dt->closing)
         return;
     int status = reply->status;
     if (status == 0)
         status = decode_shard_table_r(reply->body, &m);
     if (status == 0)
-        status = table_take(cs, &m);
+        status = table_take(dt, &m);
     if (status != 0)
         log_warn("table.failed", "error=%s detail=\"%s\"", err_name(status), reply->detail);
     if (f->again || status != 0)
@@ -155,38 +155,38 @@ static void on_table(void *arg, struct rpc_reply *reply)
     f->again = false;
 }
 
-void table_refresh(struct chunkserver *cs)
+void table_refresh(struct disk_target *dt)
 {
-    struct table_fetch *f = &cs->table_fetch;
+    struct table_fetch *f = &dt->table_fetch;
     if (f->fetching || loop_timer_is_running(&f->again_timer)) {
         f->again = true;
         return;
     }
     struct bytes body = {0};
-    struct msg_shard_table m = {.since = cs->table.version};
+    struct msg_shard_table m = {.since = dt->table.version};
     encode_shard_table(&body, &m);
     struct rpc_call_options options = {.code = MSG_shard_table,
                                        .body = bytes_slice(&body),
                                        .deadline_ms = loop_now_ms() + FETCH_DEADLINE_MS,
                                        .is_patient = true};
     f->fetching = true;
-    (void)rpc_leader_call(cs->leader, &options, on_table, cs);
+    (void)rpc_leader_call(dt->leader, &options, on_table, dt);
     bytes_release(&body);
 }
 
 static void on_again(void *arg)
 {
-    struct chunkserver *cs = arg;
-    cs->table_fetch.again = false;
-    table_refresh(cs);
+    struct disk_target *dt = arg;
+    dt->table_fetch.again = false;
+    table_refresh(dt);
 }
 
-void table_start(struct chunkserver *cs)
+void table_start(struct disk_target *dt)
 {
-    loop_timer_init(&cs->table_fetch.again_timer, cs->loop, on_again, cs);
+    loop_timer_init(&dt->table_fetch.again_timer, dt->loop, on_again, dt);
 }
 
-void table_stop(struct chunkserver *cs)
+void table_stop(struct disk_target *dt)
 {
-    loop_timer_stop(&cs->table_fetch.again_timer);
+    loop_timer_stop(&dt->table_fetch.again_timer);
 }

@@ -9,21 +9,21 @@
 
 /* Serves a request; `arg` is the target. A request that has waited comes here again. */
 void requests_dispatch(void *arg, struct rpc_request *take_request);
-void heartbeat_now(struct chunkserver *cs);
-void heartbeat_soon(struct chunkserver *cs);        /* now, but not twice within some ms */
-void heartbeat_table_taken(struct chunkserver *cs); /* a lease may have waited for it */
+void heartbeat_now(struct disk_target *dt);
+void heartbeat_soon(struct disk_target *dt);        /* now, but not twice within some ms */
+void heartbeat_table_taken(struct disk_target *dt); /* a lease may have waited for it */
 /* Call it with the status of a store call. -ERR_TARGET_FAILED ends this target. */
-void store_status_note(struct chunkserver *cs, int status);
+void store_status_note(struct disk_target *dt, int status);
 
 /* ---- to mend/ ---- */
 
 /* CHAIN_WORK_STORE_RESOLVE and CHAIN_WORK_STORE_REPAIR. */
-void repair_start(struct chunkserver *cs, const struct chain_work *item);
+void repair_start(struct disk_target *dt, const struct chain_work *item);
 /* Repairs a bad block that this target has found. Does nothing if too many repairs are running. */
-void repair_block(struct chunkserver *cs, const struct chunk_id *id,
+void repair_block(struct disk_target *dt, const struct chunk_id *id,
                   const struct wire_shardref *shard, uint32_t block);
 /* True: a shard in this answer is being removed here. The removal is stopped, and the table fetched
  * again when it has. */
-bool stray_holds_table(struct chunkserver *cs, const struct msg_shard_table_r *m);
+bool stray_holds_table(struct disk_target *dt, const struct msg_shard_table_r *m);
 
 #endif

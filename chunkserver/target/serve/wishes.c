@@ -38,9 +38,9 @@ static bool are_equal(const struct rec_permit_wish *a, const struct rec_permit_w
 
 static rpc_reply_fn on_answer;
 
-static void ask(struct chunkserver *cs)
+static void ask(struct disk_target *dt)
 {
-    struct wishes *all = &cs->wishes;
+    struct wishes *all = &dt->wishes;
     uint32_t count = 0;
     if (all->is_asking || list_empty(&all->waiting))
         return;
@@ -54,22 +54,22 @@ static void ask(struct chunkserver *cs)
     }
     all->asked_count = count;
     all->is_asking = true;
-    bytes_clear(&cs->body);
-    encode_permit_get(&cs->body,
+    bytes_clear(&dt->body);
+    encode_permit_get(&dt->body,
                       &(struct msg_permit_get){.wishes = {.count = count, .items = all->asked}});
     struct rpc_call_options options = {.code = MSG_permit_get,
-                                       .body = bytes_slice(&cs->body),
+                                       .body = bytes_slice(&dt->body),
                                        .deadline_ms = loop_now_ms() + DEADLINE_MS};
-    (void)rpc_leader_call(cs->leader, &options, on_answer, cs);
+    (void)rpc_leader_call(dt->leader, &options, on_answer, dt);
 }
 
 /* One line a second, or a client could fill the log's disk. */
-static void note_refusal(struct chunkserver *cs, const struct waiter *w)
+static void note_refusal(struct disk_target *dt, const struct waiter *w)
 {
     char chunk[CHUNK_ID_TEXT_SIZE];
-    if (loop_now_ms() < cs->wishes.logged_ms + 1000)
+    if (loop_now_ms() < dt->wishes.logged_ms + 1000)
         return;
-    cs->wishes.logged_ms = loop_now_ms();
+    dt->wishes.logged_ms = loop_now_ms();
     chunk_id_format(&w->wish.id, chunk);
     log_warn("write.refused", "chunk=%s session=%llu from=%s: a snapshot or a clone has it", chunk,
              (unsigned long long)w->wish.session, w->rpc->remote->address);
@@ -77,28 +77,28 @@ static void note_refusal(struct chunkserver *cs, const struct waiter *w)
 
 /* A try of an earlier epoch may come after its client has written elsewhere, and after a snapshot.
  * That is no attack. */
-static bool is_late(const struct chunkserver *cs, const struct rpc_request *q)
+static bool is_late(const struct disk_target *dt, const struct rpc_request *q)
 {
     struct msg_chunk_write w = {0};
     struct msg_chunk_change c = {0};
     int status = q->code == MSG_chunk_write ? decode_chunk_write(q->body, &w)
                                             : decode_chunk_change(q->body, &c);
     const struct wire_shardref *ref = q->code == MSG_chunk_write ? &w.shard : &c.shard;
-    const struct shard *s = shard_table_shard(&cs->table, ref->layout, ref->shard);
+    const struct shard *s = shard_table_shard(&dt->table, ref->layout, ref->shard);
     return status == 0 && s && ref->epoch < s->epoch;
 }
 
-static void end_wait(struct chunkserver *cs, struct waiter *take_waiter, int status)
+static void end_wait(struct disk_target *dt, struct waiter *take_waiter, int status)
 {
     list_remove(&take_waiter->node);
-    if (status == -ERR_READ_ONLY && is_late(cs, take_waiter->rpc))
+    if (status == -ERR_READ_ONLY && is_late(dt, take_waiter->rpc))
         status = -ERR_STALE;
     if (status == -ERR_READ_ONLY)
-        note_refusal(cs, take_waiter);
+        note_refusal(dt, take_waiter);
     if (status != 0)
         rpc_reply_error(take_waiter->rpc, status, NULL, NULL);
     else
-        requests_dispatch(cs, take_waiter->rpc);
+        requests_dispatch(dt, take_waiter->rpc);
     free(take_waiter);
 }
 
@@ -119,11 +119,11 @@ static uint64_t read_permits(const struct wishes *all, const struct rpc_reply *r
  */
 static void on_answer(void *arg, struct rpc_reply *reply)
 {
-    struct chunkserver *cs = arg;
-    struct wishes *all = &cs->wishes;
+    struct disk_target *dt = arg;
+    struct wishes *all = &dt->wishes;
     struct rec_permit permits[PERMIT_WISHES_MAX];
     struct list round;
-    if (cs->closing)
+    if (dt->closing)
         return;
     uint64_t index = read_permits(all, reply, permits);
     list_take_all(&round, &all->waiting);
@@ -131,34 +131,34 @@ static void on_answer(void *arg, struct rpc_reply *reply)
         const struct rec_permit *permit = w->asked && index != 0 ? &permits[w->asked - 1] : NULL;
         if (permit)
             permits_take(&all->permits, index, &w->wish, permit);
-        end_wait(cs, w, index == 0 ? -ERR_NO_LEASE : permit ? -(int)permit->error : 0);
+        end_wait(dt, w, index == 0 ? -ERR_NO_LEASE : permit ? -(int)permit->error : 0);
     }
     all->is_asking = false;
-    ask(cs);
+    ask(dt);
 }
 
-bool wishes_admit(struct chunkserver *cs, struct rpc_request *q)
+bool wishes_admit(struct disk_target *dt, struct rpc_request *q)
 {
     struct rec_permit_wish wish;
-    if (!read_wish(q, &wish) || permits_allow(&cs->wishes.permits, &wish))
+    if (!read_wish(q, &wish) || permits_allow(&dt->wishes.permits, &wish))
         return true;
-    if (!target_has_lease(cs)) {
+    if (!target_has_lease(dt)) {
         rpc_reply_error(q, -ERR_NO_LEASE, NULL, NULL);
         return false;
     }
     struct waiter *w = xmalloc(sizeof *w);
     *w = (struct waiter){.rpc = q, .wish = wish};
-    list_append(&cs->wishes.waiting, &w->node);
-    ask(cs);
+    list_append(&dt->wishes.waiting, &w->node);
+    ask(dt);
     return false;
 }
 
-void wishes_release(struct chunkserver *cs)
+void wishes_release(struct disk_target *dt)
 {
-    LIST_EACH_OF(struct waiter, w, &cs->wishes.waiting, node) {
+    LIST_EACH_OF(struct waiter, w, &dt->wishes.waiting, node) {
         rpc_request_drop(w->rpc);
         list_remove(&w->node);
         free(w);
     }
-    permits_release(&cs->wishes.permits);
+    permits_release(&dt->wishes.permits);
 }

@@ -48,7 +48,7 @@ static void on_loop(struct work *work)
     last->work.done(&last->work);
 }
 
-void write_batch_start(struct chunkserver *cs, const struct chain_work *items)
+void write_batch_start(struct disk_target *dt, const struct chain_work *items)
 {
     uint32_t count = 1 + items->joined;
     struct write_batch *b = xcalloc(1, sizeof *b + count * sizeof(struct store_action *));
@@ -57,9 +57,9 @@ void write_batch_start(struct chunkserver *cs, const struct chain_work *items)
     for (uint32_t i = 0; i < count; i++) {
         struct chain_work write = items[i];
         write.kind = CHAIN_WORK_STORE_WRITE;
-        b->writes[i] = store_action_create(cs, &write);
+        b->writes[i] = store_action_create(dt, &write);
     }
-    if (work_submit_ordered(cs->pool, chunk_strand(&items->chunk), &b->work) == 0)
+    if (work_submit_ordered(dt->pool, chunk_strand(&items->chunk), &b->work) == 0)
         return;
     b->writes[0]->work.status = -ERR_BUSY;
     on_loop(&b->work);

@@ -5,9 +5,9 @@
 
 #include "chunkserver/chain/chain.h"
 
-struct chunkserver;
+struct disk_target;
 
 /* `items`: a CHAIN_WORK_STORE_WRITE, and its `joined` writes behind it. They are borrowed. */
-void write_batch_start(struct chunkserver *cs, const struct chain_work *items);
+void write_batch_start(struct disk_target *dt, const struct chain_work *items);
 
 #endif

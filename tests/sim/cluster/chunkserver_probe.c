@@ -8,17 +8,17 @@ __typeof__(rpc_reply_error) __real_rpc_reply_error, __wrap_rpc_reply_error;
 __typeof__(survey_read_stray) __real_survey_read_stray, __wrap_survey_read_stray;
 __typeof__(heartbeat_tick) __real_heartbeat_tick, __wrap_heartbeat_tick;
 
-void __wrap_heartbeat_tick(struct chunkserver *cs)
+void __wrap_heartbeat_tick(struct disk_target *dt)
 {
     enum { CORE_EVERY = 17 }; /* it reads all shards; a prime, so that each target has its turn */
     static unsigned ticks;
-    chunkserver_assert(cs);
+    disk_target_assert(dt);
     const char *broken =
-        ++ticks % CORE_EVERY == 0 && cs->driver.chain ? chain_check(cs->driver.chain) : NULL;
+        ++ticks % CORE_EVERY == 0 && dt->driver.chain ? chain_check(dt->driver.chain) : NULL;
     if (broken)
         log_error("chain.broken", "%s", broken);
     CHECK(!broken);
-    __real_heartbeat_tick(cs);
+    __real_heartbeat_tick(dt);
 }
 
 void __wrap_rpc_reply_error(struct rpc_request *take_request, int status, const char *detail,

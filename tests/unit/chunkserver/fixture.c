@@ -86,7 +86,7 @@ void run_ms(unsigned ms)
 
 /* ---- servers ---- */
 
-static void on_end(void *arg, enum chunkserver_end end)
+static void on_end(void *arg, enum disk_target_end end)
 {
     unsigned i = (unsigned)(uintptr_t)arg;
     f.ended[i] = true;
@@ -99,7 +99,7 @@ void server_start(unsigned i)
     struct err_text why = {""};
     (void)snprintf(name, sizeof name, "c%u", i + 1);
     (void)snprintf(data, sizeof data, "%s/%s", f.dir, name);
-    struct chunkserver_config config = {.name = name,
+    struct disk_target_config config = {.name = name,
                                         .host = name,
                                         .data = data,
                                         .listen = "127.0.0.1:0",
@@ -118,21 +118,21 @@ void server_start(unsigned i)
                                         .request_bytes_max = f.request_bytes_max};
     f.ended[i] = false;
     int status =
-        chunkserver_create(f.loop, &config, on_end, (void *)(uintptr_t)i, &f.servers[i], &why);
+        disk_target_create(f.loop, &config, on_end, (void *)(uintptr_t)i, &f.servers[i], &why);
     if (status != 0)
         (void)fprintf(stderr, "%s\n", why.text);
     CHECK(status == 0);
     if (f.peers[i])
         rpc_peer_destroy(f.peers[i]);
-    struct rpc_peer_options options = {.address = chunkserver_address(f.servers[i]),
+    struct rpc_peer_options options = {.address = disk_target_address(f.servers[i]),
                                        .identity = &f.client};
     f.peers[i] = rpc_peer_create(f.loop, &options);
 }
 
 void server_kill(unsigned i)
 {
-    chunkserver_assert(f.servers[i]);
-    chunkserver_abandon(f.servers[i]);
+    disk_target_assert(f.servers[i]);
+    disk_target_abandon(f.servers[i]);
     f.servers[i] = NULL;
 }
 
@@ -145,16 +145,16 @@ static bool has_ended(void)
 void server_stop(unsigned i)
 {
     stopping = i;
-    chunkserver_stop(f.servers[i]);
+    disk_target_stop(f.servers[i]);
     CU_ASSERT_TRUE(run_until(has_ended, 5000));
-    CU_ASSERT_EQUAL(chunkserver_destroy(f.servers[i]), 0);
+    CU_ASSERT_EQUAL(disk_target_destroy(f.servers[i]), 0);
     f.servers[i] = NULL;
 }
 
 bool all_have_lease(void)
 {
     for (unsigned i = 0; i < SERVERS_MAX; i++)
-        if (f.servers[i] && !chunkserver_has_lease(f.servers[i]))
+        if (f.servers[i] && !disk_target_has_lease(f.servers[i]))
             return false;
     return true;
 }
@@ -263,7 +263,7 @@ unsigned member_at(uint32_t shard, unsigned at)
     struct chain_view view = shard_table_chain(&f.leader.table, f.leader.copies, shard);
     CU_ASSERT_TRUE_FATAL(at < view.member_count);
     for (unsigned i = 0; i < SERVERS_MAX; i++)
-        if (f.servers[i] && chunkserver_target(f.servers[i]) == view.member[at])
+        if (f.servers[i] && disk_target_number(f.servers[i]) == view.member[at])
             return i;
     CU_FAIL_FATAL("no such server");
     return 0;
@@ -385,9 +385,9 @@ bool copies_equal(unsigned a, unsigned b, const struct chunk_id *id)
     uint32_t lc[PIECE / BLOCK_SIZE], rc[PIECE / BLOCK_SIZE];
     bool equal = true;
     for (uint32_t at = 0; equal && l.size && at < CHUNK_SIZE; at += PIECE) {
-        int ls = store_read(chunkserver_store(f.servers[a]), id, at, PIECE, STORE_READ_VERIFY, left,
+        int ls = store_read(disk_target_store(f.servers[a]), id, at, PIECE, STORE_READ_VERIFY, left,
                             lc, &l, NULL);
-        int rs = store_read(chunkserver_store(f.servers[b]), id, at, PIECE, STORE_READ_VERIFY,
+        int rs = store_read(disk_target_store(f.servers[b]), id, at, PIECE, STORE_READ_VERIFY,
                             right, rc, &r, NULL);
         equal = ls == 0 && rs == 0 && l.size == r.size && l.length == r.length &&
                 chunk_version_compare(&l.version, &r.version) == 0 &&
@@ -398,7 +398,7 @@ bool copies_equal(unsigned a, unsigned b, const struct chunk_id *id)
     return equal;
 }
 
-static struct chunkserver *cutting;
+static struct disk_target *cutting;
 
 static bool has_cut_writer(void)
 {

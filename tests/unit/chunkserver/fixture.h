@@ -2,7 +2,7 @@
 #ifndef CAIRN_TESTS_UNIT_CHUNKSERVER_FIXTURE_H
 #define CAIRN_TESTS_UNIT_CHUNKSERVER_FIXTURE_H
 
-#include "chunkserver/target/chunkserver.h"
+#include "chunkserver/target/disk_target.h"
 #include "common/net/rpc_client.h"
 #include "common/net/rpc_server.h"
 #include "common/ring/shard_table.h"
@@ -60,8 +60,8 @@ struct fixture {
     uint32_t inventory_ms, doubt_ms, hang_ms, return_ms, probe_ms;
     uint64_t request_bytes_max;
     struct leader leader;
-    struct chunkserver *servers[SERVERS_MAX];
-    enum chunkserver_end ends[SERVERS_MAX];
+    struct disk_target *servers[SERVERS_MAX];
+    enum disk_target_end ends[SERVERS_MAX];
     bool ended[SERVERS_MAX];
     struct rpc_peer *peers[SERVERS_MAX];
     struct rpc_identity client;

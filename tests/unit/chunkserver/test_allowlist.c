@@ -78,7 +78,7 @@ static void ended_sessions_are_refused(void)
 /* Without a leader there is no list and no lease: who waits is told so. */
 static bool has_no_lease(void)
 {
-    return !chunkserver_has_lease(f.servers[0]);
+    return !disk_target_has_lease(f.servers[0]);
 }
 
 static void nobody_waits_without_a_leader(void)

@@ -61,7 +61,7 @@ static void hanging_disk_is_down(void)
     cluster_start(3, 2);
     f.hang_ms = 0;
     unsigned head = member_at(SHARD, 0);
-    hanging = chunkserver_target(f.servers[head]);
+    hanging = disk_target_number(f.servers[head]);
     CU_ASSERT_EQUAL(client_write(head, &id, SHARD, 0, data, SIZE, CHUNK_WRITE_CREATE), 0);
     fault_hold(dir_of(head));
     CU_ASSERT_NOT_EQUAL(client_write(head, &id, SHARD, 0, "abc", 3, 0), 0);
@@ -73,7 +73,7 @@ static void hanging_disk_is_down(void)
 
 static bool one_has_failed(void)
 {
-    return f.ended[1] && f.ends[1] == CHUNKSERVER_FAILED;
+    return f.ended[1] && f.ends[1] == DISK_TARGET_FAILED;
 }
 
 /* D22: nobody writes, and a disk dies: its copies must not count for ever. */
@@ -117,7 +117,7 @@ static void hanging_disk_is_noticed_without_writes(void)
     f.probe_ms = 200;
     f.hang_ms = 1000;
     cluster_start(2, 2);
-    hanging = chunkserver_target(f.servers[1]);
+    hanging = disk_target_number(f.servers[1]);
     run_ms(1000);
     fault_hold_reads(dir_of(1));
     CU_ASSERT_TRUE(run_until(hanging_is_down, 20000));
@@ -134,7 +134,7 @@ static void slow_disk_does_not_hang(void)
     f.hang_ms = 1000;
     cluster_start(2, 2);
     unsigned head = member_at(SHARD, 0);
-    hanging = chunkserver_target(f.servers[head]);
+    hanging = disk_target_number(f.servers[head]);
     fault_slow(dir_of(head), SLOW_US);
     for (uint32_t i = 0; i < MANY; i++) {
         struct chunk_id other = {1000 + i, 0, 1};
@@ -175,10 +175,10 @@ static void failed_flush_at_the_end_is_told(void)
     CU_ASSERT_EQUAL(client_write(0, &id, SHARD, 0, data, SIZE, CHUNK_WRITE_CREATE), 0);
     fault_hold(dir_of(0));
     CU_ASSERT_TRUE(run_until(fault_holds_a_call, 10000));
-    chunkserver_stop(f.servers[0]);
+    disk_target_stop(f.servers[0]);
     CU_ASSERT_TRUE(run_until(stop_is_over, 5000));
-    CU_ASSERT_EQUAL(f.ends[0], CHUNKSERVER_STOPPED);
-    chunkserver_close(f.servers[0], on_closed);
+    CU_ASSERT_EQUAL(f.ends[0], DISK_TARGET_STOPPED);
+    disk_target_close(f.servers[0], on_closed);
     f.servers[0] = NULL;
     fault_kill(dir_of(0));
     fault_let_go();
@@ -222,7 +222,7 @@ static void bad_sector_at_a_source_is_repaired(void)
 {
     unsigned source = spoil_source(3);
     CU_ASSERT_TRUE(copies_equal(0, 1, &id) && copies_equal(1, 2, &id));
-    CU_ASSERT_EQUAL(store_counters(chunkserver_store(f.servers[source])).blocks_repaired, 1);
+    CU_ASSERT_EQUAL(store_counters(disk_target_store(f.servers[source])).blocks_repaired, 1);
 }
 
 /* D20, D23: when nobody else has it, the resync ends all the same: one block is lost. */
@@ -231,7 +231,7 @@ static void bad_sector_of_the_only_copy_is_lost(void)
     struct answer a;
     unsigned copy = 1 - spoil_source(2);
     for (unsigned i = 0; i < 2; i++)
-        CU_ASSERT_EQUAL(store_shard_size(chunkserver_store(f.servers[i]), 2, SHARD).lost, 1);
+        CU_ASSERT_EQUAL(store_shard_size(disk_target_store(f.servers[i]), 2, SHARD).lost, 1);
     CU_ASSERT_EQUAL(client_read(copy, &id, SHARD, 0, SIZE / BLOCK_SIZE * BLOCK_SIZE, &a), 0);
     for (uint32_t block = 0; block < a.crc_count; block++) {
         const uint8_t *bytes = a.bytes + (size_t)block * BLOCK_SIZE;
@@ -283,7 +283,7 @@ static void bad_inode_heals(void)
 
 static bool loss_is_known(void)
 {
-    return store_shard_size(chunkserver_store(f.servers[0]), 1, SHARD).lost == 1;
+    return store_shard_size(disk_target_store(f.servers[0]), 1, SHARD).lost == 1;
 }
 
 /* D23: a write into a part of a block that is bad in the only copy is not tried for ever: the block
@@ -393,7 +393,7 @@ static uint32_t reserved_at(unsigned server)
 {
     struct block_map map = {0};
     uint32_t first, end;
-    (void)store_reserved(chunkserver_store(f.servers[server]), &id, &map);
+    (void)store_reserved(disk_target_store(f.servers[server]), &id, &map);
     return block_map_next_run(&map, 0, &first, &end) ? end * BLOCK_SIZE : 0;
 }
 
@@ -444,7 +444,7 @@ static int trim(struct chunk_version version)
 static struct store_entry stored(void)
 {
     struct store_entry e = {0};
-    CU_ASSERT_EQUAL(store_stat(chunkserver_store(f.servers[member_at(SHARD, 1)]), &id, &e), 0);
+    CU_ASSERT_EQUAL(store_stat(disk_target_store(f.servers[member_at(SHARD, 1)]), &id, &e), 0);
     return e;
 }
 

@@ -234,7 +234,7 @@ static void killed_server_is_resynced(void)
                                      CHUNK_WRITE_CREATE),
                         0);
     }
-    dead = chunkserver_target(f.servers[1]);
+    dead = disk_target_number(f.servers[1]);
     server_kill(1);
     CU_ASSERT_TRUE(run_until(dead_is_offline_and_known, 5000));
     for (uint32_t i = 0; i < CHUNKS; i += 2) {
@@ -261,7 +261,7 @@ static void killed_server_is_resynced(void)
 static bool intents_are_retired(void)
 {
     for (unsigned i = 0; i < 2; i++)
-        if (store_counters(chunkserver_store(f.servers[i])).checkpoints == 0)
+        if (store_counters(disk_target_store(f.servers[i])).checkpoints == 0)
             return false;
     return true;
 }
@@ -281,7 +281,7 @@ static void torn_copy_is_made_good(void)
     CU_ASSERT_TRUE(run_until(intents_are_retired, 20000));
     CU_ASSERT_EQUAL(client_write(member_at(3, 0), &id, 3, 0, data, 300000, CHUNK_WRITE_CREATE), 0);
     unsigned server = member_at(3, 1), source = member_at(3, 0);
-    dead = chunkserver_target(f.servers[server]);
+    dead = disk_target_number(f.servers[server]);
     server_kill(server);
     CU_ASSERT_TRUE(run_until(dead_is_offline_and_known, 5000));
     for (unsigned i = 0; i < 3; i++)
@@ -311,7 +311,7 @@ static void rot_is_repaired(void)
     CU_ASSERT_EQUAL(client_suspect(server, &id, 4, last - 1), 0);
     CU_ASSERT_EQUAL(client_suspect(server, &id, 4, last), 0);
     CU_ASSERT_TRUE(read_equals(server, &id, 4, size));
-    CU_ASSERT_TRUE(store_counters(chunkserver_store(f.servers[server])).blocks_repaired >= 1);
+    CU_ASSERT_TRUE(store_counters(disk_target_store(f.servers[server])).blocks_repaired >= 1);
     CU_ASSERT_EQUAL_FATAL(chunk_file_flip(server, &id, 5000), 0);
     CU_ASSERT_EQUAL_FATAL(chunk_file_flip(other, &id, 5000), 0);
     int one = client_suspect(server, &id, 4, last - 1), two = client_suspect(server, &id, 4, last);
@@ -403,7 +403,7 @@ static void rolling_restart(void)
 {
     cluster_start(3, 3);
     for (unsigned i = 0; i < 3; i++) {
-        dead = chunkserver_target(f.servers[i]);
+        dead = disk_target_number(f.servers[i]);
         server_stop(i);
         CU_ASSERT_TRUE(run_until(dead_is_offline_and_known, 5000));
         CU_ASSERT_TRUE(written_by(i));

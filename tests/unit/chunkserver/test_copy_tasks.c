@@ -40,7 +40,7 @@ static void begin(void)
                     0);
     wanted = NEW;
     source = member_at(shard, 1);
-    l->copier = chunkserver_target(f.servers[source]);
+    l->copier = disk_target_number(f.servers[source]);
 }
 
 static void give(uint64_t task, const struct chunk_id *id, uint32_t length)
@@ -68,7 +68,7 @@ static int ended(void)
 static uint32_t length_at(unsigned server)
 {
     struct store_entry e;
-    return store_stat(chunkserver_store(f.servers[server]), &new_id, &e) == 0 ? e.length : 0;
+    return store_stat(disk_target_store(f.servers[server]), &new_id, &e) == 0 ? e.length : 0;
 }
 
 /* With the bytes up to `length`; holes are holes there, too. */
@@ -80,7 +80,7 @@ static void expect_copy(unsigned server, uint32_t length)
     CU_ASSERT_EQUAL(length_at(server), length);
     for (uint32_t at = 0; at < length; at += MIB) {
         uint32_t size = length - at < MIB ? length - at : MIB;
-        CU_ASSERT_EQUAL(store_read(chunkserver_store(f.servers[server]), &new_id, at, MIB,
+        CU_ASSERT_EQUAL(store_read(disk_target_store(f.servers[server]), &new_id, at, MIB,
                                    STORE_READ_VERIFY, got, crcs, &read, NULL),
                         0);
         CU_ASSERT_EQUAL(memcmp(got, data + at, size), 0);
@@ -139,8 +139,8 @@ static void small_holes_stay(void)
     CU_ASSERT_EQUAL(ended(), 0);
     expect_copies(SIZE);
     for (unsigned i = 0; i < 3; i++)
-        CU_ASSERT_EQUAL(store_placed_blocks(chunkserver_store(f.servers[i]), &new_id),
-                        store_placed_blocks(chunkserver_store(f.servers[source]), &old_id));
+        CU_ASSERT_EQUAL(store_placed_blocks(disk_target_store(f.servers[i]), &new_id),
+                        store_placed_blocks(disk_target_store(f.servers[source]), &old_id));
 }
 
 /* D8: one of which nothing belongs to the file exists all the same. */
@@ -151,7 +151,7 @@ static void empty_chunks_exist(void)
     CU_ASSERT_EQUAL(ended(), 0);
     for (unsigned i = 0; i < 3; i++) {
         struct store_entry e;
-        CU_ASSERT_EQUAL(store_stat(chunkserver_store(f.servers[i]), &new_id, &e), 0);
+        CU_ASSERT_EQUAL(store_stat(disk_target_store(f.servers[i]), &new_id, &e), 0);
         CU_ASSERT_EQUAL(e.length, 0);
     }
 }
@@ -164,13 +164,13 @@ static void reservations_are_copied(void)
     block_map_set(&map, 5000, 5003, true);
     block_map_set(&map, 9000, 9100, true);
     for (unsigned i = 0; i < 3; i++) /* at those that have it */
-        (void)store_reserve(chunkserver_store(f.servers[i]), &old_id, &map);
+        (void)store_reserve(disk_target_store(f.servers[i]), &old_id, &map);
     give(5, &old_id, SIZE);
     CU_ASSERT_EQUAL(ended(), 0);
     expect_copies(SIZE);
     for (unsigned i = 0; i < 3; i++) {
         struct block_map copied = {0};
-        CU_ASSERT_TRUE(store_reserved(chunkserver_store(f.servers[i]), &new_id, &copied));
+        CU_ASSERT_TRUE(store_reserved(disk_target_store(f.servers[i]), &new_id, &copied));
         CU_ASSERT(memcmp(&copied, &map, sizeof map) == 0);
     }
 }
@@ -199,10 +199,10 @@ static void task_repeats_no_unanswered_write(void)
     begin();
     f.leader.copies = NEW;
     unsigned head = member_at(shard, 0);
-    void *held = chunk_hold(chunkserver_store(f.servers[head]), &new_id);
+    void *held = chunk_hold(disk_target_store(f.servers[head]), &new_id);
     give(5, &old_id, SIZE);
     server_cut_writer(head);
-    chunk_release(chunkserver_store(f.servers[head]), held);
+    chunk_release(disk_target_store(f.servers[head]), held);
     CU_ASSERT_EQUAL(ended(), -ERR_CLOSED);
 }
 
@@ -245,7 +245,7 @@ static void rot_is_not_copied(void)
 
 static bool loss_is_known(void)
 {
-    return store_shard_size(chunkserver_store(f.servers[source]), OLD, shard).lost == 1;
+    return store_shard_size(disk_target_store(f.servers[source]), OLD, shard).lost == 1;
 }
 
 /* D18: what nobody has is told as that, or its job would wait for ever. */
@@ -298,10 +298,10 @@ static bool holder_has_acknowledged(void)
 /* It comes back at another port. That cancels a write to the old one, and so the task. */
 static bool source_knows_holder(void)
 {
-    const struct chunkserver *cs = f.servers[holder];
+    const struct disk_target *dt = f.servers[holder];
     return all_have_lease() &&
-           strcmp(shard_table_target(&f.servers[source]->table, cs->target)->address,
-                  chunkserver_address(cs)) == 0;
+           strcmp(shard_table_target(&f.servers[source]->table, dt->target)->address,
+                  disk_target_address(dt)) == 0;
 }
 
 /* P1: the only server of the new chain has a power cut in the middle, and comes back without what
@@ -315,11 +315,11 @@ static void unsynced_is_written_again(void)
     CU_ASSERT_TRUE_FATAL(run_until(all_insync, 10000));
     wanted = 1;
     uint32_t target = shard_table_chain(t, 1, shard).member[0];
-    for (holder = 0; chunkserver_target(f.servers[holder]) != target;)
+    for (holder = 0; disk_target_number(f.servers[holder]) != target;)
         holder++;
     if (holder == source)
         source = member_at(shard, 0);
-    f.leader.copier = chunkserver_target(f.servers[source]);
+    f.leader.copier = disk_target_number(f.servers[source]);
     f.leader.copy_rate = 1000;
     give(5, &old_id, SIZE);
     CU_ASSERT_TRUE_FATAL(run_until(holder_has_acknowledged, 10000));
@@ -351,12 +351,12 @@ static void parts_come_from_a_longest_copy(void)
     struct store_entry e;
     begin();
     wanted = layout_of_code(CLASS_DEFAULT, 2, 1);
-    struct store *store = chunkserver_store(f.servers[source]);
+    struct store *store = disk_target_store(f.servers[source]);
     CHECK(store_stat(store, &old_id, &e) == 0 &&
           store_truncate(store, &old_id, e.version, MIB, NULL) == 0);
     for (unsigned at = 0; at < OLD; at++) {
         give(1 + at, &old_id, MIB);
-        f.leader.copy_tasks[0].replica = chunkserver_target(f.servers[member_at(shard, at)]);
+        f.leader.copy_tasks[0].replica = disk_target_number(f.servers[member_at(shard, at)]);
         CU_ASSERT_EQUAL(ended(), member_at(shard, at) == source ? -ERR_LOST_CHUNK : 0);
     }
 }

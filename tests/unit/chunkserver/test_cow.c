@@ -38,7 +38,7 @@ static struct chunk_id new_id(void)
 
 static struct store *store_at(uint32_t shard, unsigned at)
 {
-    return chunkserver_store(f.servers[member_at(shard, at)]);
+    return disk_target_store(f.servers[member_at(shard, at)]);
 }
 
 static bool level_is_known(void)
@@ -129,7 +129,7 @@ static void expect_copies(uint32_t length, unsigned lost_count)
 static void cow_copies_to_another_shard(void)
 {
     begin(LEVEL_FROZEN);
-    f.leader.copier = chunkserver_target(f.servers[source]);
+    f.leader.copier = disk_target_number(f.servers[source]);
     f.leader.copy_rate = 1;
     bucket_set(&f.servers[source]->copying->tasks.bucket, 1, (int64_t)loop_now_ms());
     CU_ASSERT_EQUAL(cow(), 0);
@@ -266,7 +266,7 @@ static void cow_asks_a_silent_holder(void)
     uint32_t crc;
     begin(LEVEL_FROZEN);
     lose(9);
-    struct chunkserver *holder = f.servers[3 - source - member_at(old_shard, 0)];
+    struct disk_target *holder = f.servers[3 - source - member_at(old_shard, 0)];
     holder->mend->stray.is_offering = true; /* so no offer starts */
     chunk_block_crcs(&old_id, 9, data + 9 * BLOCK_SIZE, 1, &crc);
     struct store_write stray = {.id = old_id,
@@ -310,7 +310,7 @@ static int cow_as_another_client(void)
     struct rpc_peer *own = f.peers[source];
     other.client = other_client;
     f.peers[source] = rpc_peer_create(
-        f.loop, &(struct rpc_peer_options){.address = chunkserver_address(f.servers[source]),
+        f.loop, &(struct rpc_peer_options){.address = disk_target_address(f.servers[source]),
                                            .identity = &other});
     ask.session = OTHER;
     int status = cow();
@@ -361,7 +361,7 @@ static void begin_in_shard(uint16_t level)
 /* Expects success. True if bytes were sent to the head. */
 static bool cow_sends_bytes(void)
 {
-    const struct chunkserver *head = f.servers[member_at(old_shard, 0)];
+    const struct disk_target *head = f.servers[member_at(old_shard, 0)];
     uint64_t before = atomic_load(&head->metrics.write_bytes);
     CU_ASSERT_EQUAL(cow(), 0);
     return atomic_load(&head->metrics.write_bytes) > before;
@@ -506,9 +506,9 @@ static void clients_forge_nothing_cold(void)
     ask.keeps_damage = true;
     CU_ASSERT_EQUAL(cow(), -ERR_LOST_CHUNK);
     for (unsigned i = 0; i < 3; i++) {
-        CU_ASSERT_EQUAL(store_shard_size(chunkserver_store(f.servers[i]), COPIES, new_shard).chunks,
+        CU_ASSERT_EQUAL(store_shard_size(disk_target_store(f.servers[i]), COPIES, new_shard).chunks,
                         0);
-        CU_ASSERT_EQUAL(store_shard_size(chunkserver_store(f.servers[i]), code, old_shard).chunks,
+        CU_ASSERT_EQUAL(store_shard_size(disk_target_store(f.servers[i]), code, old_shard).chunks,
                         0);
     }
 }

@@ -34,7 +34,7 @@ static void config_make(unsigned count)
 {
     config = (struct daemon_config){.name = "c1", .listen = "127.0.0.1:0", .target_count = count};
     config.common =
-        (struct chunkserver_config){.host = "c1",
+        (struct disk_target_config){.host = "c1",
                                     .cluster = f.cluster,
                                     .tls = test_tls(),
                                     .metaservers = {rpc_server_address(f.leader.server)},
@@ -83,7 +83,7 @@ static bool so_many_have_leases(void)
     unsigned count = 0;
     for (unsigned i = 0; i < 4; i++) {
         f.servers[i] = daemon_target(d, i + 1);
-        count += f.servers[i] && chunkserver_has_lease(f.servers[i]);
+        count += f.servers[i] && disk_target_has_lease(f.servers[i]);
     }
     return count == wanted_serving && daemon_serving(d) == wanted_serving;
 }
@@ -97,8 +97,8 @@ static bool wait_serving(unsigned count)
 static bool no_old_one_serves(void)
 {
     for (unsigned i = 0; i < 2; i++) {
-        const struct chunkserver *cs = daemon_target(d, i + 1);
-        if (!cs || cs->info.incarnation <= f.leader.past_incarnation)
+        const struct disk_target *dt = daemon_target(d, i + 1);
+        if (!dt || dt->info.incarnation <= f.leader.past_incarnation)
             return false;
     }
     return true;
@@ -129,7 +129,7 @@ static int write_one(unsigned number, uint32_t shard)
 {
     static uint64_t inode = 1000;
     struct chunk_id id = {++inode, 0, 1};
-    struct rpc_peer_options options = {.address = chunkserver_address(f.servers[number - 1]),
+    struct rpc_peer_options options = {.address = disk_target_address(f.servers[number - 1]),
                                        .identity = &f.client};
     if (f.peers[number - 1])
         rpc_peer_destroy(f.peers[number - 1]);
@@ -170,9 +170,9 @@ static void each_target_serves(void)
         (void)snprintf(name, sizeof name, "c1.%u", i);
         const struct target *t = row_of(name);
         CHECK(t != NULL);
-        CU_ASSERT_EQUAL(t->id, chunkserver_target(daemon_target(d, i)));
+        CU_ASSERT_EQUAL(t->id, disk_target_number(daemon_target(d, i)));
         CU_ASSERT_STRING_EQUAL(t->host, "c1");
-        CU_ASSERT_STRING_EQUAL(t->address, chunkserver_address(daemon_target(d, i)));
+        CU_ASSERT_STRING_EQUAL(t->address, disk_target_address(daemon_target(d, i)));
         CU_ASSERT_EQUAL(write_one(i, shard_of(i)), 0);
     }
     CU_ASSERT_EQUAL(f.leader.table.target_count, 3);
@@ -359,7 +359,7 @@ static void later_disks_are_made_by_command(void)
     CU_ASSERT_EQUAL(daemon_make_target(&more, 3, &uuid, &why), -ERR_NOT_EMPTY_STATE);
     CU_ASSERT_EQUAL(daemon_reload(d, &more, &why), 0);
     CU_ASSERT_TRUE(wait_serving(3));
-    CU_ASSERT_EQUAL(memcmp(chunkserver_uuid(daemon_target(d, 3)), &uuid, sizeof uuid), 0);
+    CU_ASSERT_EQUAL(memcmp(disk_target_uuid(daemon_target(d, 3)), &uuid, sizeof uuid), 0);
     stop(DAEMON_GOOD);
 }
 

@@ -32,7 +32,7 @@ static void say_dead(void)
 
 static uint64_t held_by(unsigned server)
 {
-    return store_shard_size(chunkserver_store(f.servers[server]), 2, SHARD).chunks;
+    return store_shard_size(disk_target_store(f.servers[server]), 2, SHARD).chunks;
 }
 
 static unsigned wanted[2];
@@ -75,7 +75,7 @@ static void dead_twice_is_quarantined(void)
         struct chunk_id id = id_of(i);
         struct store_entry e;
         bool dead = i % 2 == 0 && i < 2 * DEAD;
-        CU_ASSERT_EQUAL(store_stat(chunkserver_store(f.servers[0]), &id, &e),
+        CU_ASSERT_EQUAL(store_stat(disk_target_store(f.servers[0]), &id, &e),
                         dead ? -ERR_LOST_CHUNK : 0);
     }
 }

@@ -12,18 +12,18 @@ static const struct chunk_id id = {42, 0, 1};
 static void lease_counts_from_sending(void)
 {
     cluster_start(1, 1);
-    struct chunkserver *cs = f.servers[0];
-    CU_ASSERT_EQUAL(chunkserver_target(cs), 1);
-    CU_ASSERT_EQUAL(f.leader.last[1].incarnation, cs->info.incarnation);
-    CU_ASSERT_TRUE(cs->heartbeat.lease.expires_ms <= clock_now_ms() + f.leader.lease_ms);
-    int64_t first = cs->heartbeat.lease.expires_ms;
+    struct disk_target *dt = f.servers[0];
+    CU_ASSERT_EQUAL(disk_target_number(dt), 1);
+    CU_ASSERT_EQUAL(f.leader.last[1].incarnation, dt->info.incarnation);
+    CU_ASSERT_TRUE(dt->heartbeat.lease.expires_ms <= clock_now_ms() + f.leader.lease_ms);
+    int64_t first = dt->heartbeat.lease.expires_ms;
     run_ms(700);
-    CU_ASSERT_TRUE(cs->heartbeat.lease.expires_ms >= first + HEARTBEAT_MS);
+    CU_ASSERT_TRUE(dt->heartbeat.lease.expires_ms >= first + HEARTBEAT_MS);
 }
 
 static bool has_lost_lease(void)
 {
-    return !chunkserver_has_lease(f.servers[0]);
+    return !disk_target_has_lease(f.servers[0]);
 }
 
 /* D2: without answers the lease runs out in its own time, reads are refused, and it comes back with
@@ -48,7 +48,7 @@ static void silence_ends_the_lease(void)
 
 static const struct target *first_target(void)
 {
-    return shard_table_target(&f.leader.table, chunkserver_target(f.servers[0]));
+    return shard_table_target(&f.leader.table, disk_target_number(f.servers[0]));
 }
 
 static bool is_given_up(void)
@@ -67,7 +67,7 @@ static void lease_waits_for_the_table(void)
 {
     struct answer a;
     cluster_start(2, 2);
-    f.leader.mute_target = chunkserver_target(f.servers[0]);
+    f.leader.mute_target = disk_target_number(f.servers[0]);
     CU_ASSERT_TRUE_FATAL(run_until(is_given_up, 5000));
     f.leader.table_mute = true;
     struct wire_shardref old = {2, 0, f.servers[0]->table.shards[2][0].epoch};
@@ -75,7 +75,7 @@ static void lease_waits_for_the_table(void)
     CU_ASSERT_TRUE_FATAL(run_until(is_up_again, 5000));
     run_ms(1200);
     CU_ASSERT_EQUAL(f.servers[0]->table.shards[2][0].epoch, old.epoch);
-    CU_ASSERT_FALSE(chunkserver_has_lease(f.servers[0]));
+    CU_ASSERT_FALSE(disk_target_has_lease(f.servers[0]));
     struct msg_chunk_read m = {.id = id, .shard = old, .length = BLOCK_SIZE, .session = 77};
     struct bytes body = {0};
     encode_chunk_read(&body, &m);
@@ -101,12 +101,12 @@ static void registers_again(void)
     CU_ASSERT_TRUE(run_until(has_registered_again, 3000));
     f.leader.lease_ms = 1000;
     CU_ASSERT_TRUE(run_until(all_have_lease, 3000));
-    CU_ASSERT_EQUAL(chunkserver_target(f.servers[0]), 1);
+    CU_ASSERT_EQUAL(disk_target_number(f.servers[0]), 1);
 }
 
 static bool term_is_durable(void)
 {
-    return store_position(chunkserver_store(f.servers[0])).term == f.leader.term;
+    return store_position(disk_target_store(f.servers[0])).term == f.leader.term;
 }
 
 /* D4: a leader whose term is lower than one this disk has seen gives no lease and deletes nothing,
@@ -125,8 +125,8 @@ static void old_leader_is_refused(void)
     server_start(0);
     run_ms(1200);
     struct store_entry e;
-    CU_ASSERT_FALSE(chunkserver_has_lease(f.servers[0]));
-    CU_ASSERT_EQUAL(store_stat(chunkserver_store(f.servers[0]), &id, &e), 0);
+    CU_ASSERT_FALSE(disk_target_has_lease(f.servers[0]));
+    CU_ASSERT_EQUAL(store_stat(disk_target_store(f.servers[0]), &id, &e), 0);
 }
 
 static bool batch_is_acknowledged(void)
@@ -151,7 +151,7 @@ static void deletes_are_acknowledged(void)
     }
     struct store_entry e;
     struct chunk_id one = {100, 3, 1};
-    CU_ASSERT_EQUAL(store_stat(chunkserver_store(f.servers[0]), &one, &e), -ERR_LOST_CHUNK);
+    CU_ASSERT_EQUAL(store_stat(disk_target_store(f.servers[0]), &one, &e), -ERR_LOST_CHUNK);
     CU_ASSERT_EQUAL(client_write(0, &one, 3, 0, "abc", 3, CHUNK_WRITE_CREATE), -ERR_STALE_HANDLE);
 }
 
@@ -160,7 +160,7 @@ static void stop_says_goodbye(void)
 {
     cluster_start(2, 2);
     server_stop(0);
-    CU_ASSERT_EQUAL(f.ends[0], CHUNKSERVER_STOPPED);
+    CU_ASSERT_EQUAL(f.ends[0], DISK_TARGET_STOPPED);
     CU_ASSERT_EQUAL(f.leader.goodbyes, 1);
     server_start(0);
     CU_ASSERT_EQUAL(f.servers[0]->info.start, STORE_START_CLEAN);
@@ -178,7 +178,7 @@ static void failed_disk_is_told(void)
     cluster_start(1, 1);
     heartbeat_fail(f.servers[0]);
     CU_ASSERT_TRUE(run_until(first_has_ended, 3000));
-    CU_ASSERT_EQUAL(f.ends[0], CHUNKSERVER_FAILED);
+    CU_ASSERT_EQUAL(f.ends[0], DISK_TARGET_FAILED);
     CU_ASSERT_EQUAL(f.leader.last[1].failed, 1);
 }
 

@@ -41,7 +41,7 @@ static unsigned head_of(uint32_t shard)
 {
     struct chain_view view = shard_table_chain(&f.leader.table, f.leader.copies, shard);
     for (unsigned i = 0; i < SERVERS_MAX; i++)
-        if (f.servers[i] && view.insync_count && chunkserver_target(f.servers[i]) == view.member[0])
+        if (f.servers[i] && view.insync_count && disk_target_number(f.servers[i]) == view.member[0])
             return i;
     return SERVERS_MAX;
 }

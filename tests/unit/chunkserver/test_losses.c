@@ -22,7 +22,7 @@ static const struct shard *the_shard(void)
 
 static struct store_size held_by(unsigned server)
 {
-    return store_shard_size(chunkserver_store(f.servers[server]), (uint8_t)f.leader.copies, SHARD);
+    return store_shard_size(disk_target_store(f.servers[server]), (uint8_t)f.leader.copies, SHARD);
 }
 
 static void send_block(uint32_t block)
@@ -104,7 +104,7 @@ static void holder_leaves_a_chunk_of(uint32_t size, void (*leave)(unsigned))
     stayer = member_at(SHARD, 0);
     holder = member_at(SHARD, 1);
     taker = 3 - stayer - holder;
-    holder_target = chunkserver_target(f.servers[holder]);
+    holder_target = disk_target_number(f.servers[holder]);
     leave(holder);
     CU_ASSERT_TRUE_FATAL(run_until(holder_is_out, 20000));
 }
@@ -116,7 +116,7 @@ static void holder_leaves(void (*leave)(unsigned))
 
 static void damage(long before_end)
 {
-    struct store *store = chunkserver_store(f.servers[stayer]);
+    struct store *store = disk_target_store(f.servers[stayer]);
     struct store_entry e;
     CU_ASSERT_EQUAL_FATAL(store_stat(store, &id, &e), 0);
     store_forget(store, &e);
@@ -139,7 +139,7 @@ static void slot_is_given_away(void)
 {
     struct shard_table *t = &f.leader.table;
     CU_ASSERT_TRUE_FATAL(shard_table_replace(t, t->version + 1, 2, SHARD, the_shard()->epoch,
-                                             holder_target, chunkserver_target(f.servers[taker])));
+                                             holder_target, disk_target_number(f.servers[taker])));
     CU_ASSERT_TRUE_FATAL(run_until(shard_is_whole, 20000));
 }
 
@@ -253,7 +253,7 @@ static void stray_repairs_a_lost_header(void)
 static void only_the_taker_meets_the_holder(void)
 {
     slot_is_given_away();
-    uint32_t stayer_target = chunkserver_target(f.servers[stayer]);
+    uint32_t stayer_target = disk_target_number(f.servers[stayer]);
     server_stop(stayer);
     stayer = taker;
     CU_ASSERT_TRUE_FATAL(run_until(taker_is_alone, 20000));
@@ -307,7 +307,7 @@ static void killed_stray_repairs_a_lost_header(void)
 
 static bool holder_has_checkpoint(void)
 {
-    return store_counters(chunkserver_store(f.servers[holder])).checkpoints > 0;
+    return store_counters(disk_target_store(f.servers[holder])).checkpoints > 0;
 }
 
 /* The first write brings a checkpoint. Only what is written after it is sure to be suspect. */
@@ -410,9 +410,9 @@ static void loss_with_the_crc_of_zeros_stays_a_loss(void)
 /* The offer can come before the table in which the holder is up. Until then repairs skip it. */
 static bool stray_is_offered(void)
 {
-    const struct chunkserver *cs = f.servers[stayer];
-    return losses_holders(cs, 2, SHARD).targets[0] == holder_target &&
-           shard_table_target(&cs->table, holder_target)->state == TARGET_UP;
+    const struct disk_target *dt = f.servers[stayer];
+    return losses_holders(dt, 2, SHARD).targets[0] == holder_target &&
+           shard_table_target(&dt->table, holder_target)->state == TARGET_UP;
 }
 
 /* Damage that is found while the stray is there is never a loss. */
@@ -442,14 +442,14 @@ static void all_members_get_what_one_brings(void)
     for (uint32_t block = 0; block < BLOCKS; block++)
         write_block(block, 1);
     holder = member_at(SHARD, 2);
-    holder_target = chunkserver_target(f.servers[holder]);
+    holder_target = disk_target_number(f.servers[holder]);
     server_stop(holder);
     CU_ASSERT_TRUE_FATAL(run_until(holder_is_out, 20000));
     for (unsigned i = 0; i < 2; i++) {
         stayer = member_at(SHARD, i);
         rot(2);
         CU_ASSERT_EQUAL(
-            store_lose_blocks(chunkserver_store(f.servers[stayer]), &id, 2, 1, NULL, &new_count),
+            store_lose_blocks(disk_target_store(f.servers[stayer]), &id, 2, 1, NULL, &new_count),
             0);
     }
     CU_ASSERT_EQUAL(held_by(member_at(SHARD, 0)).lost, 1);

@@ -99,7 +99,7 @@ static void all_go_down(void)
     unsigned count = 0;
     for (unsigned i = 0; i < SERVERS_MAX; i++)
         if (f.servers[i]) {
-            targets[count] = chunkserver_target(f.servers[i]);
+            targets[count] = disk_target_number(f.servers[i]);
             incarnations[count] = f.servers[i]->info.incarnation;
             f.leader.heard_ms[targets[count++]] = 0;
             server_kill(i);
@@ -142,9 +142,9 @@ static void good_copy_outlives_a_bad_header(void)
         CU_ASSERT_TRUE_FATAL(run_until(all_insync, 60000));
         CU_ASSERT_TRUE(is_readable(first) && is_readable(second));
         CU_ASSERT_TRUE(copies_equal(first, second, &id));
-        CU_ASSERT_EQUAL(store_shard_size(chunkserver_store(f.servers[first]), 2, SHARD).lost, 0);
+        CU_ASSERT_EQUAL(store_shard_size(disk_target_store(f.servers[first]), 2, SHARD).lost, 0);
         struct store_entry e = {0};
-        CU_ASSERT_EQUAL(store_stat(chunkserver_store(f.servers[first]), &id, &e), 0);
+        CU_ASSERT_EQUAL(store_stat(disk_target_store(f.servers[first]), &id, &e), 0);
         CU_ASSERT_EQUAL(e.length, SIZE);
     }
 }
@@ -199,7 +199,7 @@ static void others_are_waited_for(void)
         server_start(second);
         CU_ASSERT_TRUE_FATAL(run_until(all_insync, 60000));
         CU_ASSERT_TRUE(is_readable(first) && is_readable(second));
-        CU_ASSERT_EQUAL(store_counters(chunkserver_store(f.servers[first])).blocks_accepted, 0);
+        CU_ASSERT_EQUAL(store_counters(disk_target_store(f.servers[first])).blocks_accepted, 0);
     }
     f.return_ms = 0;
 }
@@ -222,7 +222,7 @@ static void older_copy_is_not_taken(void)
     cluster_start(2, 2);
     write_chunk(1);
     unsigned first = member_at(SHARD, 0), second = 1 - first;
-    away = chunkserver_target(f.servers[second]);
+    away = disk_target_number(f.servers[second]);
     server_kill(second);
     CU_ASSERT_TRUE_FATAL(run_until(one_has_left, 5000));
     write_chunk(2);

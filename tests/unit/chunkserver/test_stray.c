@@ -33,12 +33,12 @@ static uint64_t bytes_of(unsigned count)
 
 static struct store_size held_by(unsigned server, uint32_t shard)
 {
-    return store_shard_size(chunkserver_store(f.servers[server]), (uint8_t)f.leader.copies, shard);
+    return store_shard_size(disk_target_store(f.servers[server]), (uint8_t)f.leader.copies, shard);
 }
 
 static const struct msg_heartbeat *told_by(unsigned server)
 {
-    return &f.leader.last[chunkserver_target(f.servers[server])];
+    return &f.leader.last[disk_target_number(f.servers[server])];
 }
 
 static const struct shard *moved_shard(void)
@@ -50,7 +50,7 @@ static bool move(unsigned from, unsigned to)
 {
     struct leader *l = &f.leader;
     return shard_table_move(&l->table, l->table.version + 1, l->copies, MOVED, moved_shard()->epoch,
-                            chunkserver_target(f.servers[from]), chunkserver_target(f.servers[to]));
+                            disk_target_number(f.servers[from]), disk_target_number(f.servers[to]));
 }
 
 static bool has_moved(void)
@@ -140,7 +140,7 @@ static void what_has_left_is_removed(void)
     CU_ASSERT_TRUE(readable_at(taker));
     CU_ASSERT_EQUAL(held_by(member_at(other, 0), other).chunks, 3);
     struct store_report report;
-    CU_ASSERT_EQUAL(store_check(chunkserver_store(f.servers[giver]), true, NULL, NULL, &report), 0);
+    CU_ASSERT_EQUAL(store_check(disk_target_store(f.servers[giver]), true, NULL, NULL, &report), 0);
     CU_ASSERT_EQUAL(report.fault_count, 0);
 }
 
@@ -226,7 +226,7 @@ static bool giver_is_out(void)
 {
     enum slot_state state;
     return moved_shard()->move.incoming == 0 &&
-           !shard_has_member(moved_shard(), f.leader.copies, chunkserver_target(f.servers[giver]),
+           !shard_has_member(moved_shard(), f.leader.copies, disk_target_number(f.servers[giver]),
                              &state) &&
            f.servers[giver]->table.version == f.leader.table.version;
 }
@@ -241,7 +241,7 @@ static void nothing_goes_while_a_copy_is_missing(void)
     giver = member_at(MOVED, 0);
     away = member_at(MOVED, 1);
     taker = 3 - giver - away;
-    away_target = chunkserver_target(f.servers[away]);
+    away_target = disk_target_number(f.servers[away]);
     CU_ASSERT_TRUE_FATAL(move(giver, taker));
     CU_ASSERT_TRUE_FATAL(run_until(giver_is_out, 20000));
     server_kill(away);
@@ -256,7 +256,7 @@ static void nothing_goes_while_a_copy_is_missing(void)
 
 static bool position_is_ahead(void)
 {
-    struct store_position seen = store_position(chunkserver_store(f.servers[giver]));
+    struct store_position seen = store_position(disk_target_store(f.servers[giver]));
     return seen.term == f.leader.term && seen.index > f.leader.table.version;
 }
 
@@ -289,12 +289,12 @@ static void *held_up;
 static void hold_up(void)
 {
     struct chunk_id id = {50, REMOVED, 1};
-    held_up = chunk_hold(chunkserver_store(f.servers[giver]), &id);
+    held_up = chunk_hold(disk_target_store(f.servers[giver]), &id);
 }
 
 static void let_go(void)
 {
-    chunk_release(chunkserver_store(f.servers[giver]), held_up);
+    chunk_release(disk_target_store(f.servers[giver]), held_up);
 }
 
 static bool removal_is_held_up(void)
@@ -314,7 +314,7 @@ static void begin_removal(void)
 
 static bool is_syncing_back(void)
 {
-    return store_shard_size(chunkserver_store(f.servers[giver]), 1, MOVED).chunks == CHUNKS;
+    return store_shard_size(disk_target_store(f.servers[giver]), 1, MOVED).chunks == CHUNKS;
 }
 
 /* D14: the shard comes back in the middle of its removal: the new table waits until that has
