@@ -14,7 +14,7 @@
 #include "common/net/sock.h"
 #include "common/net/tls.h"
 #include "metaserver/backup/backup.h"
-#include "metaserver/chunkservers/copies.h"
+#include "metaserver/chunkservers/layout_job.h"
 #include "metaserver/chunkservers/expiry.h"
 #include "metaserver/chunkservers/exports.h"
 #include "metaserver/chunkservers/garbage.h"
@@ -145,7 +145,7 @@ static void on_tick(void *arg)
     targets_tick(m);
     unflushed_tails_tick(m);
     jobs_tick(m);
-    copies_tick(m);
+    layout_job_tick(m);
     expiry_tick(m);
     garbage_tick(m);
     machines_tick(m);
@@ -313,7 +313,7 @@ static int start(struct metaserver *m, struct err_text *why)
     exports_init(m);
     m->planner = planner_create();
     m->jobs = jobs_create();
-    m->copies = copies_create(m);
+    m->layout_jobs = layout_job_create(m);
     m->plan = xcalloc(1, sizeof *m->plan);
     status = start_queries(m, why);
     if (status != 0)
@@ -358,7 +358,7 @@ static void stop(struct metaserver *m, bool is_clean)
     shard_walk_release(&m->unflushed.walk);
     planner_destroy(m->planner);
     jobs_destroy(m->jobs);
-    copies_destroy(m);
+    layout_job_destroy(m);
     free(m->plan);
     meta_results_destroy(m->results);
     meta_close(m, writeback_destroy(m->writeback) && is_clean);

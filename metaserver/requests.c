@@ -3,7 +3,7 @@
 #include <sys/stat.h>
 
 #include "metaserver/backup/backup.h"
-#include "metaserver/chunkservers/copies.h"
+#include "metaserver/chunkservers/layout_job.h"
 #include "metaserver/chunkservers/garbage.h"
 #include "metaserver/chunkservers/jobs.h"
 #include "metaserver/chunkservers/slow.h"

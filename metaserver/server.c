@@ -2,7 +2,7 @@
 #include "common/base/log.h"
 
 #include <stdio.h>
-#include "metaserver/chunkservers/copies.h"
+#include "metaserver/chunkservers/layout_job.h"
 #include "metaserver/chunkservers/jobs.h"
 #include "metaserver/chunkservers/targets.h"
 #include "metaserver/chunkservers/unflushed_tails.h"
@@ -93,7 +93,7 @@ static void on_leader_ready(void *arg, int status)
     targets_start(m);
     unflushed_tails_start(m);
     jobs_begin(m);
-    copies_start(m);
+    layout_job_start(m);
     log_info("leader.ready", "term=%llu applied=%llu", (unsigned long long)m->leader_term,
              (unsigned long long)meta_applied(m));
 }

@@ -7,7 +7,7 @@
 #include "common/base/log.h"
 #include "common/base/wall.h"
 #include "common/base/xalloc.h"
-#include "metaserver/chunkservers/copies_private.h"
+#include "metaserver/chunkservers/layout_job_private.h"
 #include "metaserver/chunkservers/jobs.h"
 #include "metaserver/chunkservers/targets.h"
 #include "metaserver/fs/cold/cool_walk.h"
@@ -47,7 +47,7 @@ struct stripe {
 };
 
 struct cooling {
-    struct copies_run *run;
+    struct layout_job_run *run;
     struct cool_walk walk, count;
     struct fs_cold_rule rule; /* of the job's directory, when the walks began */
     struct list stripes;
@@ -65,9 +65,9 @@ static bool is_proposed(const struct stripe *s)
 
 static void drop(struct metaserver *m, struct stripe *s)
 {
-    copy_tasks_drop(&m->copies->tasks, s->key);
-    copies_less_left(s->of->run, &(struct copies_left){1, 1, s->chunk.length});
-    (void)map_remove(&m->copies->stripes, s->key);
+    copy_tasks_drop(&m->layout_jobs->tasks, s->key);
+    layout_job_less_left(s->of->run, &(struct layout_job_left){1, 1, s->chunk.length});
+    (void)map_remove(&m->layout_jobs->stripes, s->key);
     list_remove(&s->node);
     s->of->stripe_count--;
     s->of = NULL;
@@ -79,7 +79,7 @@ static void put_off(struct metaserver *m, struct stripe *s, enum stripe_state st
                     enum job_reason reason)
 {
     if (s->state == STRIPE_MAKING)
-        copy_tasks_drop(&m->copies->tasks, s->key);
+        copy_tasks_drop(&m->layout_jobs->tasks, s->key);
     s->state = state;
     s->reason = (uint8_t)reason;
     s->due_ms = loop_now_ms() + s->pause_ms;
@@ -89,7 +89,7 @@ static void put_off(struct metaserver *m, struct stripe *s, enum stripe_state st
 /* Call it first when the stripe's command has ended. False: `s` is freed, or the job is over. */
 static bool is_answered(struct metaserver *m, struct stripe *s, int status)
 {
-    if (s->is_pinned && copies_is_of_this_term(m, s->term))
+    if (s->is_pinned && layout_job_is_of_this_term(m, s->term))
         delegs_unpin(m, s->chunk.inode);
     s->is_pinned = false;
     s->state = STRIPE_FOUND;
@@ -97,7 +97,7 @@ static bool is_answered(struct metaserver *m, struct stripe *s, int status)
         free(s);
         return false;
     }
-    copies_hurry(m->copies);
+    layout_job_hurry(m->layout_jobs);
     if (status != -ERR_NO_ENTRY && status != -ERR_INVALID && status != -ERR_CANCELLED)
         return true;
     drop(m, s);
@@ -168,7 +168,8 @@ static void seal(struct metaserver *m, struct stripe *s)
     }
     bool is_unwritten = now.data_version == s->chunk.data_version;
     s->chunk = now;
-    if (now.data_version > m->unflushed.clean_index || map_get(&m->copies->by_inode, now.inode) ||
+    if (now.data_version > m->unflushed.clean_index ||
+        map_get(&m->layout_jobs->by_inode, now.inode) ||
         (!now.is_frozen && delegs_pin(m, now.inode) != 0)) {
         bool is_flushing = is_unwritten && now.data_version > m->unflushed.clean_index;
         s->pause_ms = PAUSE_FIRST_MS;
@@ -204,7 +205,7 @@ static const struct shard *shard_of(const struct metaserver *m, const struct str
  * parts. */
 static bool is_being_made(const struct metaserver *m, const struct chunk_id *id)
 {
-    MAP_EACH(e, &m->copies->stripes) {
+    MAP_EACH(e, &m->layout_jobs->stripes) {
         const struct stripe *s = e->value;
         if (s->state >= STRIPE_MAKING && chunk_id_equal(&s->chunk.id, id))
             return true;
@@ -227,7 +228,7 @@ static void make(struct metaserver *m, struct stripe *s)
                                      .new_layout = s->rule.layout,
                                      .length = s->chunk.length,
                                      .compresses = s->rule.compresses},
-                             .run = (unsigned)(s->of->run - m->copies->runs),
+                             .run = (unsigned)(s->of->run - m->layout_jobs->runs),
                              .file = s->key};
     if (!chunk_is_sealed(meta_view(m), &s->chunk.id) ||
         fs_chunk_cold(meta_view(m), &s->chunk.id).layout != 0 || !job) {
@@ -240,8 +241,8 @@ static void make(struct metaserver *m, struct stripe *s)
         s->reason = s->tries == 0 ? 0 : s->reason; /* it only waits for its turn */
         return;
     }
-    int status = copy_tasks_give_parts(&m->copies->tasks, fs_shard_table(m->fs), &task, s->tries,
-                                       job->rate_max);
+    int status = copy_tasks_give_parts(&m->layout_jobs->tasks, fs_shard_table(m->fs), &task,
+                                       s->tries, job->rate_max);
     s->reason = status == -ERR_UNAVAILABLE  ? JOB_NO_SOURCE
                 : status != -ERR_NOT_SYNCED ? 0
                 : shard                     ? JOB_REPAIR
@@ -275,7 +276,7 @@ static void try_failed(struct metaserver *m, struct stripe *s, uint32_t error)
 bool cooling_on_result(struct metaserver *m, const struct copy_task *task,
                        const struct rec_copy_result *result)
 {
-    struct stripe *s = map_get(&m->copies->stripes, task->file);
+    struct stripe *s = map_get(&m->layout_jobs->stripes, task->file);
     if (!s)
         return false;
     CHECK(s->state == STRIPE_MAKING);
@@ -293,7 +294,7 @@ bool cooling_on_result(struct metaserver *m, const struct copy_task *task,
 
 bool cooling_on_lost_task(struct metaserver *m, uint64_t key)
 {
-    struct stripe *s = map_get(&m->copies->stripes, key);
+    struct stripe *s = map_get(&m->layout_jobs->stripes, key);
     if (s)
         try_failed(m, s, ERR_UNAVAILABLE);
     return s != NULL;
@@ -329,7 +330,7 @@ static void begin_walks(struct cooling *c, const struct job *job)
 {
     cool_walk_begin(&c->walk, job);
     cool_walk_begin(&c->count, job);
-    c->run->counted = (struct copies_left){0, 0, 0};
+    c->run->counted = (struct layout_job_left){0, 0, 0};
     c->refused = c->lost = 0;
 }
 
@@ -341,7 +342,7 @@ static void end_walks(struct metaserver *m, struct cooling *c)
     cool_walk_release(&c->count);
 }
 
-struct cooling *cooling_create(struct copies_run *run, const struct job *job)
+struct cooling *cooling_create(struct layout_job_run *run, const struct job *job)
 {
     struct cooling *c = xcalloc(1, sizeof *c);
     c->run = run;
@@ -393,7 +394,7 @@ void cooling_tend(struct metaserver *m, struct cooling *c)
 
 static void count(struct metaserver *m, struct cooling *c, unsigned looks)
 {
-    struct copies_run *run = c->run;
+    struct layout_job_run *run = c->run;
     struct coolable chunk;
     while (cool_walk_next(&c->count, meta_view(m), &looks, &chunk)) {
         run->counted.files++;
@@ -408,14 +409,14 @@ static void add(struct metaserver *m, struct cooling *c, const struct coolable *
 {
     struct stripe *s = xcalloc(1, sizeof *s);
     *s = (struct stripe){.of = c,
-                         .key = STRIPE_KEY | ++m->copies->last_stripe,
+                         .key = STRIPE_KEY | ++m->layout_jobs->last_stripe,
                          .chunk = *chunk,
                          .rule = c->walk.rule,
                          .found_ms = loop_now_ms(),
                          .moved_ms = loop_now_ms(),
                          .pause_ms = PAUSE_FIRST_MS};
     list_append(&c->stripes, &s->node);
-    (void)map_put(&m->copies->stripes, s->key, s);
+    (void)map_put(&m->layout_jobs->stripes, s->key, s);
     c->stripe_count++;
 }
 
@@ -479,9 +480,9 @@ static bool is_daily_due(struct metaserver *m)
 void cooling_start_daily(struct metaserver *m)
 {
     enum { LOOK_EVERY_MS = 60000 };
-    if (loop_now_ms() < m->copies->look_at_rules_ms)
+    if (loop_now_ms() < m->layout_jobs->look_at_rules_ms)
         return;
-    m->copies->look_at_rules_ms = loop_now_ms() + LOOK_EVERY_MS;
+    m->layout_jobs->look_at_rules_ms = loop_now_ms() + LOOK_EVERY_MS;
     if (!is_daily_due(m))
         return;
     log_info("cooling.daily", "the job for all cold rules begins");

@@ -1,9 +1,9 @@
-/* Assigns the chunks of replica jobs to the targets that copy them (copies.h).
+/* Assigns the chunks of layout jobs to the targets that copy them (layout_job.h).
  *
  * A task is never reassigned or run twice. A target that was cut off could else write late, over
  * what clients have written to the new chunk since (D12). After a failure the file is copied again
  * under a new generation, so a late write hits a chunk that no file has. */
-#include "metaserver/chunkservers/copies.h"
+#include "metaserver/chunkservers/layout_job.h"
 
 #include <stdlib.h>
 #include <string.h>

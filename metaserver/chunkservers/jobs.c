@@ -1,6 +1,6 @@
 /* Jobs: requests of tools, and what the leader proposes for them. */
 #include "metaserver/chunkservers/jobs.h"
-#include "metaserver/chunkservers/copies.h"
+#include "metaserver/chunkservers/layout_job.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -392,8 +392,8 @@ static int may_start_copies(struct metaserver *m, const struct msg_job_start *as
                                 .uid = ask->uid};
     if (ask->goal != GOAL_LAYOUT)
         return may_start_cold(m, ask, why);
-    int status = copies_check_jobs(m, &wanted, why);
-    return status == 0 ? copies_check_wish(m, ask->inode, wanted.wish, why) : status;
+    int status = layout_job_check_jobs(m, &wanted, why);
+    return status == 0 ? layout_job_check_wish(m, ask->inode, wanted.wish, why) : status;
 }
 
 void jobs_on_start(struct metaserver *m, struct rpc_request *take_request)
@@ -506,7 +506,7 @@ static void fill_job(const struct metaserver *m, const struct cluster_view *view
         return;
     ret->rate = pace_rate(&m->jobs->pace, j->number, loop_now_ms());
     if (j->kind == JOB_COPIES) {
-        copies_info(m, j->number, ret);
+        layout_job_info(m, j->number, ret);
         return;
     }
     struct drain_load load;
@@ -559,7 +559,7 @@ void jobs_on_list(struct metaserver *m, struct rpc_request *take_request)
         const struct job *j = &jobs[count - 1 - i];
         fill_job(m, &look.view, j, &targets, &infos[i]);
         if (j->kind == JOB_COPIES)
-            blocked = copies_blocked(m, j->number, rows, blocked, &infos[i].slots_blocked);
+            blocked = layout_job_blocked(m, j->number, rows, blocked, &infos[i].slots_blocked);
         else
             blocked = fill_blocked(m, j, rows, blocked, &infos[i].slots_blocked);
     }

@@ -35,7 +35,7 @@ struct pace_source {
     uint32_t sends;                   /* running resyncs */
     uint32_t shares;                  /* the last value of `sends` that was not 0 */
     uint32_t moves[JOBS_RUNNING_MAX]; /* how many of `shares` belong to each run */
-    bool is_copying;                  /* it has tasks of replica jobs */
+    bool is_copying;                  /* it has tasks of layout jobs */
 };
 
 struct pace {
@@ -56,11 +56,11 @@ uint64_t pace_rate(const struct pace *p, uint32_t job, uint64_t now_ms);
  * equally. A source that also repairs has only the cluster's limit, so that a slow drain does not
  * delay the rebuilding of a missing copy. */
 uint64_t pace_allowed(const struct pace *p, const struct fs *fs, uint32_t target);
-/* The same for the target's tasks of replica jobs, whose own limit is `by_jobs`. A target that does
+/* The same for the target's tasks of layout jobs, whose own limit is `by_jobs`. A target that does
  * both has half of the cluster's limit for each. */
 uint64_t pace_allowed_copies(struct pace *p, const struct fs *fs, uint32_t target, bool is_copying,
                              uint64_t by_jobs);
-/* Credits copied bytes to a replica job. */
+/* Credits copied bytes to a layout job. */
 void pace_copied(struct pace *p, uint32_t job, uint64_t bytes);
 
 /* ---- jobs_text.c ---- */
@@ -87,7 +87,7 @@ void jobs_on_remove(struct metaserver *m, struct rpc_request *take_request);
 /* Record bytes that a heartbeat reports, as pace_sent and pace_copied do. */
 void jobs_sent(struct metaserver *m, uint32_t target, uint64_t bytes);
 void jobs_copied(struct metaserver *m, uint32_t job, uint64_t bytes);
-/* Sets both rate limits of a heartbeat reply. Call it after copies_fill, whose copy_rate it may
+/* Sets both rate limits of a heartbeat reply. Call it after layout_job_fill, whose copy_rate it may
  * lower. */
 void jobs_fill_rates(struct metaserver *m, uint32_t target, struct msg_heartbeat_r *r);
 /* The time until the target's maintenance expires. 0: it has none, or one without an end. */

@@ -3,11 +3,11 @@ noinst_LIBRARIES += %D%/libchunkservers.a
 %C%_libchunkservers_a_SOURCES = \
     %D%/allowlist.c %D%/allowlist.h \
     %D%/cooling.c \
-    %D%/copies.c %D%/copies.h \
-    %D%/copies_assert.c \
-    %D%/copies_file.c \
-    %D%/copies_private.h \
-    %D%/copies_set.c \
+    %D%/layout_job.c %D%/layout_job.h \
+    %D%/layout_job_assert.c \
+    %D%/layout_job_file.c \
+    %D%/layout_job_private.h \
+    %D%/layout_job_set.c \
     %D%/copy_tasks.c \
     %D%/dead_chunks.c \
     %D%/expiry.c %D%/expiry.h \

@@ -8,7 +8,7 @@
 #include "common/base/wall.h"
 #include "common/base/xalloc.h"
 #include "metaserver/chunkservers/allowlist.h"
-#include "metaserver/chunkservers/copies.h"
+#include "metaserver/chunkservers/layout_job.h"
 #include "metaserver/chunkservers/jobs.h"
 #include "metaserver/cluster/summary.h"
 #include "metaserver/fs/chunks/unflushed.h"
@@ -179,7 +179,7 @@ void targets_on_register(struct metaserver *m, struct rpc_request *take_request)
  * slot waits for two new tables to arrive, and a busy file must be copied between two writes. */
 static uint32_t next_beat(const struct metaserver *m)
 {
-    bool soon = copies_are_running(m) || loop_now_ms() < m->moving_until_ms;
+    bool soon = layout_job_any_running(m) || loop_now_ms() < m->moving_until_ms;
     return soon ? BEAT_SOON_MS + (uint32_t)m->target_reports.count : 0;
 }
 
@@ -283,9 +283,9 @@ void targets_on_heartbeat(struct metaserver *m, struct rpc_request *take_request
             take_figures(m, h, &ask);
             returns_on_heartbeat(m, &ask);
             exports_on_heartbeat(m, &ask, &r);
-            copies_on_heartbeat(m, &ask);
+            layout_job_on_heartbeat(m, &ask);
             garbage_fill(m, h, &r);
-            copies_fill(m, &ask, &r, tasks);
+            layout_job_fill(m, &ask, &r, tasks);
             jobs_fill_rates(m, ask.target, &r);
             r.frees_space = expiry_frees_space(m, target->disk_class);
             r.beat_ms = next_beat(m);

@@ -15,12 +15,12 @@ noinst_LIBRARIES += %D%/libfs.a
     %D%/check/fs_check_sums.c \
     %D%/check/fs_check_tree.c \
     %D%/chunks/chunk_map.c \
-    %D%/chunks/copies_count.c \
-    %D%/chunks/copies_walk.c %D%/chunks/copies_walk.h \
+    %D%/chunks/layout_count.c \
+    %D%/chunks/layout_job_walk.c %D%/chunks/layout_job_walk.h \
     %D%/chunks/dead.c \
     %D%/chunks/op_chunk.c \
     %D%/chunks/op_copies.c \
-    %D%/chunks/op_copies_job.c \
+    %D%/chunks/op_layout_job.c \
     %D%/chunks/permit.c \
     %D%/chunks/unflushed.c %D%/chunks/unflushed.h \
     %D%/clients/op_client.c \

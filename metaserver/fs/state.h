@@ -215,7 +215,7 @@ struct inode {
     uint32_t moved_generation; /* chunk_generation after the last change of replicas, or 0 */
     uint32_t cut_generation;   /* the same after the last cut of a lost end (unflushed.h) */
     uint64_t forgot_epoch;     /* as in meta_open_r */
-    /* The layout that a job is moving the file to (op_copies_job.c). 0 = no move, or a
+    /* The layout that a job is moving the file to (op_layout_job.c). 0 = no move, or a
      * write has cancelled it. */
     uint8_t moving_layout;
     uint8_t extras; /* enum attr_extras: 0 = there is no row E */
@@ -381,14 +381,14 @@ int layouts_read(struct fs_view *v, struct layout_set *ret_used);
 /* Those, and the cluster's own layout. */
 struct layout_set layouts_wanted(const struct fs_state *s);
 /* Sets the replicas of a directory, or of a file without chunks, and stores the inode. */
-void copies_change(struct op *o, struct inode *i, uint8_t layout);
+void inode_change_layout(struct op *o, struct inode *i, uint8_t layout);
 /* -ERR_INVALID. For a class: -ERR_PERMISSION unless `uid` is root's, and -ERR_NOT_SUPPORTED while
  * clients may run that cannot read its tables. */
 int layout_wish_check(const struct fs *fs, struct layout_wish wish, uint32_t uid);
 /* Raises the level and the client level, where they are lower (op_cluster.c). */
 void levels_raise(struct fs *fs, uint16_t level, uint16_t client_level);
 
-/* ---- the users of each shard table (copies_count.c) ---- */
+/* ---- the users of each shard table (layout_count.c) ---- */
 
 bool inode_needs_table(uint32_t mode);
 /* `by` is 1 for a new inode or deleted chunk, and -1 for one that goes. */
@@ -557,7 +557,7 @@ struct job *job_append(struct fs *fs);
 /* Ends a job. This may drop an old job and shift the list, so `j` is invalid afterwards. */
 void job_finish(struct fs *fs, struct job *j, enum job_state state, int64_t now_ns);
 
-/* Validates a job_start of JOB_COPIES, and fills ret->of_copies (op_copies_job.c). */
+/* Validates a job_start of JOB_COPIES, and fills ret->of_copies (op_layout_job.c). */
 int job_read_copies(struct op *o, const struct msg_job_start *m, struct job *ret);
 /* Sets the cold rule that a valid job_start has, if any. A job that warms ends the cooling. */
 void job_set_rule(struct op *o, const struct msg_job_start *m);

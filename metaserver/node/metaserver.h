@@ -53,7 +53,7 @@ struct writeback;
 struct dumper;
 struct bootstrap;
 struct jobs;
-struct copies;
+struct layout_jobs;
 
 struct metaserver {
     struct metaserver_options options;
@@ -127,7 +127,7 @@ struct metaserver {
     uint64_t tried_ms;
     unsigned blind_trials; /* in a row, in which all servers were slow */
     struct jobs *jobs;
-    struct copies *copies;
+    struct layout_jobs *layout_jobs;
     unsigned commands_under_way; /* of the planner */
     struct {
         uint64_t look_at_ms, news_at_ms;

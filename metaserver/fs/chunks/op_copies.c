@@ -1,5 +1,5 @@
 /* Layouts: records which shard tables are wanted, and changes inodes that have no
- * chunks to copy. op_copies_job.c handles the others (docs/internals/replicas.md). */
+ * chunks to copy. op_layout_job.c handles the others (docs/internals/replicas.md). */
 #include "metaserver/fs/state.h"
 
 #include "common/base/banned.h"
@@ -69,7 +69,7 @@ static int owned_get(struct fs_view *v, uint64_t number, const struct wire_calle
     return c->uid == 0 || c->uid == ret->uid ? 0 : -ERR_PERMISSION;
 }
 
-void copies_change(struct op *o, struct inode *i, uint8_t layout)
+void inode_change_layout(struct op *o, struct inode *i, uint8_t layout)
 {
     inode_set_layout(o->fs, i, layout);
     /* A writer's uncommitted chunks are in the old table, so their commit must fail. */
@@ -95,6 +95,6 @@ int op_meta_set_copies(struct op *o, const struct msg_meta_set_copies *m)
     if (o->check_only)
         return 0;
     if (changes)
-        copies_change(o, &i, layout_wish_apply(wish, i.layout));
+        inode_change_layout(o, &i, layout_wish_apply(wish, i.layout));
     return reply_entry(o, &i);
 }

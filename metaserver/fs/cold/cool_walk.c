@@ -15,7 +15,7 @@ void cool_walk_begin(struct cool_walk *w, const struct job *job)
 
 void cool_walk_release(struct cool_walk *w)
 {
-    copies_walk_release(&w->tree);
+    layout_job_walk_release(&w->tree);
 }
 
 static bool describe(struct fs_view *view, const struct inode *i, const struct rec_chunk_slot *slot,
@@ -50,14 +50,14 @@ static void next_rule(struct cool_walk *w, struct fs_view *view)
         return;
     w->rule_next = w->rule.dir + 1;
     if (w->rule.layout != 0)
-        copies_walk_begin(
+        layout_job_walk_begin(
             &w->tree,
             &(struct job_copies){.inode = w->rule.dir, .goal = GOAL_COOL, .is_recursive = true});
 }
 
 static void next_file(struct cool_walk *w, struct fs_view *view, unsigned *looks)
 {
-    struct copies_item item;
+    struct layout_job_item item;
     struct fs_cold_rule now;
     if (fs_next_cold_rule(view, w->rule.dir, &now) != 0 || now.dir != w->rule.dir ||
         now.layout == 0) {
@@ -65,7 +65,7 @@ static void next_file(struct cool_walk *w, struct fs_view *view, unsigned *looks
         return;
     }
     w->rule = now; /* an operator may have changed it */
-    if (copies_walk_next(&w->tree, view, looks, &item) != 1)
+    if (layout_job_walk_next(&w->tree, view, looks, &item) != 1)
         return;
     int64_t after_ns = (int64_t)w->rule.after_s * 1000000000;
     w->is_file_recent = after_ns != 0 && item.attr.ctime_ns > w->now_ns - after_ns;

@@ -1,9 +1,9 @@
 /* The leader's cursor for a job that cools: it finds the warm chunks that a rule wants cold. It is
- * in memory only, like the copies_walk that it is built on. One thread. */
+ * in memory only, like the layout_job_walk that it is built on. One thread. */
 #ifndef CAIRN_METASERVER_FS_COLD_COOL_WALK_H
 #define CAIRN_METASERVER_FS_COLD_COOL_WALK_H
 
-#include "metaserver/fs/chunks/copies_walk.h"
+#include "metaserver/fs/chunks/layout_job_walk.h"
 #include "metaserver/fs/cold/cold.h"
 
 /* One warm chunk, as its file names it. */
@@ -18,7 +18,7 @@ struct coolable {
 struct cool_walk {
     uint64_t rule_next, rule_last; /* the directories whose rules are left */
     struct fs_cold_rule rule;      /* of the chunk that was found last */
-    struct copies_walk tree;
+    struct layout_job_walk tree;
     uint64_t file;       /* 0 = between two files */
     bool is_file_recent; /* by its rule */
     uint32_t index_next;

@@ -2,8 +2,8 @@
  * change of the leader neither loses nor miscounts it.
  *
  * A job of copies gives a file, or a directory and all in it, another layout. The leader
- * walks the tree (copies_walk.h), has chunks copied and proposes what changes the files, each
- * checked where it is applied (op_copies_job.c).
+ * walks the tree (layout_job_walk.h), has chunks copied and proposes what changes the files, each
+ * checked where it is applied (op_layout_job.c).
  *
  * A drain makes its targets DRAINING; the planner moves their slots away; the state machine counts
  * what has left them, each slot once, in the command by which it left (op_job.c). The leader

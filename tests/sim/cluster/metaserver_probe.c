@@ -1,6 +1,6 @@
 /* In the image of the metaserver: shows each applied entry to watch.c, and asserts the leader's
  * invariants at each tick. */
-#include "metaserver/chunkservers/copies.h"
+#include "metaserver/chunkservers/layout_job.h"
 #include "metaserver/chunkservers/targets.h"
 #include "metaserver/fs/cold/cold.h"
 #include "metaserver/fs/fs.h"
@@ -24,7 +24,7 @@ void __wrap_targets_tick(struct metaserver *m)
 {
     probe_leader_tick(meta_applied(m), &(struct chunk_lookup){m, is_live, cold_of});
     sessions_assert(m);
-    copies_assert(m);
+    layout_job_assert(m);
     __real_targets_tick(m);
 }
 

@@ -389,7 +389,7 @@ static void see_table(const struct shard_table *t, bool follows)
 
 static void see_command(const struct fs_command *command, const struct fs_result *result)
 {
-    struct msg_copies_end end;
+    struct msg_layout_job_end end;
     struct msg_snapshot_take take;
     if (result->session_lost) {
         (void)map_put(&lost_sessions, result->session_ended, &watch);
@@ -401,7 +401,7 @@ static void see_command(const struct fs_command *command, const struct fs_result
         count(EVENT_chunk_cooled);
     if (command->code == MSG_meta_dir_deleg)
         count(EVENT_dir_deleg);
-    if (command->code == MSG_copies_end && decode_copies_end(command->body, &end) == 0) {
+    if (command->code == MSG_layout_job_end && decode_layout_job_end(command->body, &end) == 0) {
         (void)map_put(&moved_files, end.inode, (void *)(uintptr_t)world_now_us());
         count(EVENT_file_moved);
     }

@@ -3,7 +3,7 @@
 #include "metaserver/chunkservers/jobs.h"
 
 #include "common/ring/ring.h"
-#include "metaserver/chunkservers/copies.h"
+#include "metaserver/chunkservers/layout_job.h"
 #include "tests/unit/metaserver/fs/fixture.h"
 
 enum { TARGETS = 6, SHARDS = 8, COPIES = 2 };

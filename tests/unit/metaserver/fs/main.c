@@ -8,7 +8,7 @@ int main(int argc, char **argv)
                              {"fs/cold", NULL, NULL, NULL, NULL, cold_tests},
                              {"fs/clients", NULL, NULL, NULL, NULL, client_tests},
                              {"fs/copies", NULL, NULL, NULL, NULL, copies_tests},
-                             {"fs/copies_walk", NULL, NULL, NULL, NULL, copies_walk_tests},
+                             {"fs/layout_job_walk", NULL, NULL, NULL, NULL, layout_job_walk_tests},
                              {"fs/inode_row", NULL, NULL, NULL, NULL, inode_row_tests},
                              {"fs/leftover", NULL, NULL, NULL, NULL, leftover_tests},
                              {"fs/level", NULL, NULL, NULL, NULL, level_tests},

@@ -1,6 +1,6 @@
 /* Classes of disks in the state machine (docs/internals/replicas.md, "Classes of disks"). */
 #include "common/base/level.h"
-#include "metaserver/fs/chunks/copies_walk.h"
+#include "metaserver/fs/chunks/layout_job_walk.h"
 #include "metaserver/fs/restore/restore.h"
 #include "tests/unit/metaserver/fs/cluster.h"
 
@@ -115,18 +115,19 @@ static void the_root_frees_its_first_class(void)
 
 static void a_moved_file_is_trash_of_its_new_class(void)
 {
-    struct copies_item item;
+    struct layout_job_item item;
     begin();
     CU_ASSERT_EQUAL(APPLY(&m, config_set, S("trash_keep"), S("1h")), 0);
     uint64_t file = file_with_a_chunk(ROOT_INODE, "f");
     CU_ASSERT_EQUAL(APPLY(&m, job_start, .kind = JOB_COPIES, .inode = file, .disks = WISH_SSD), 0);
     uint32_t job = started().job;
-    CU_ASSERT_EQUAL(copies_look(m.view, file, &item), 0);
+    CU_ASSERT_EQUAL(layout_job_look(m.view, file, &item), 0);
     CU_ASSERT_EQUAL(
-        APPLY(&m, copies_begin, job, file, item.attr.chunk_generation, item.attr.data_version), 0);
+        APPLY(&m, layout_job_begin, job, file, item.attr.chunk_generation, item.attr.data_version),
+        0);
     machine_check(&m);
-    CU_ASSERT_EQUAL(APPLY(&m, copies_end, job, file, item.attr.chunk_generation + FS_MOVE_STEP - 1,
-                          1, item.attr.data_version),
+    CU_ASSERT_EQUAL(APPLY(&m, layout_job_end, job, file,
+                          item.attr.chunk_generation + FS_MOVE_STEP - 1, 1, item.attr.data_version),
                     0);
     CU_ASSERT_EQUAL(layout_at(file), SSD(1));
     CU_ASSERT_EQUAL(APPLY(&m, meta_unlink, ROOT, ROOT_INODE, S("f")), 0);

@@ -1,6 +1,6 @@
 /* Numbers of copies: who may set them, who inherits them, and moving a file into another table
  * (docs/internals/replicas.md). */
-#include "metaserver/fs/chunks/copies_walk.h"
+#include "metaserver/fs/chunks/layout_job_walk.h"
 #include "metaserver/fs/state.h"
 #include "tests/unit/metaserver/fs/fixture.h"
 
@@ -57,7 +57,7 @@ static int commit(uint64_t inode, uint32_t index, uint32_t generation, uint32_t 
 /* A file on its way into another table, as the leader has seen it at the begin. */
 struct move {
     uint32_t job, generation; /* of the new chunks */
-    struct copies_item item;
+    struct layout_job_item item;
 };
 
 static int move_begin(uint64_t inode, uint8_t copies, struct move *ret)
@@ -67,16 +67,16 @@ static int move_begin(uint64_t inode, uint8_t copies, struct move *ret)
     if (status != 0)
         return status;
     CU_ASSERT_EQUAL(decode_job_start_r(m.result.body, &started), 0);
-    CU_ASSERT_EQUAL(copies_look(m.view, inode, &ret->item), 0);
+    CU_ASSERT_EQUAL(layout_job_look(m.view, inode, &ret->item), 0);
     ret->job = started.job;
     ret->generation = ret->item.attr.chunk_generation + FS_MOVE_STEP - 1;
-    return APPLY(&m, copies_begin, started.job, inode, ret->item.attr.chunk_generation,
+    return APPLY(&m, layout_job_begin, started.job, inode, ret->item.attr.chunk_generation,
                  ret->item.attr.data_version);
 }
 
 static int move_end(const struct move *b)
 {
-    return APPLY(&m, copies_end, b->job, b->item.attr.inode, b->generation, b->item.chunk_total,
+    return APPLY(&m, layout_job_end, b->job, b->item.attr.inode, b->generation, b->item.chunk_total,
                  b->item.attr.data_version);
 }
 
@@ -216,9 +216,9 @@ static void moves_end_only_undisturbed(void)
     CU_ASSERT_EQUAL(move_begin(f, 2, &b), 0);
     CU_ASSERT_EQUAL(APPLY(&m, meta_commit, ROOT, f, 0, INT64_MIN), 0); /* written in place */
     CU_ASSERT_EQUAL(move_end(&b), -ERR_FILE_OPEN);
-    CU_ASSERT_EQUAL(
-        APPLY(&m, copies_begin, b.job, f, b.item.attr.chunk_generation, b.item.attr.data_version),
-        -ERR_FILE_OPEN); /* of what it was before */
+    CU_ASSERT_EQUAL(APPLY(&m, layout_job_begin, b.job, f, b.item.attr.chunk_generation,
+                          b.item.attr.data_version),
+                    -ERR_FILE_OPEN); /* of what it was before */
     CU_ASSERT_EQUAL(move_begin(f, 2, &b), 0);
     CU_ASSERT_EQUAL(APPLY(&m, meta_setattr, ROOT, f, .valid = SETATTR_SIZE, .size = 5), 0);
     CU_ASSERT_EQUAL(move_end(&b), -ERR_FILE_OPEN);
@@ -255,19 +255,21 @@ static void given_up_moves_leave_nothing(void)
     uint64_t f = make(ROOT, ROOT_INODE, "f", S_IFREG | 0644);
     CU_ASSERT(commit(f, 0, 1, 1) == 0 && commit(f, 1, 1, 1) == 0 && commit(f, 9, 1, 1) == 0);
     CU_ASSERT_EQUAL(move_begin(f, 2, &b), 0);
-    CU_ASSERT_EQUAL(APPLY(&m, copies_drop, f, b.generation, 2, 2), 0);
+    CU_ASSERT_EQUAL(APPLY(&m, layout_job_drop, f, b.generation, 2, 2), 0);
     CU_ASSERT_EQUAL(garbage_of(2, b.generation), 2); /* the third was not begun */
     CU_ASSERT_EQUAL(move_end(&b), -ERR_FILE_OPEN);
     CU_ASSERT_EQUAL(move_begin(f, 2, &b), 0);
-    CU_ASSERT_EQUAL(APPLY(&m, copies_drop, f, b.generation, 2, 0), 0); /* before the first one */
+    CU_ASSERT_EQUAL(APPLY(&m, layout_job_drop, f, b.generation, 2, 0),
+                    0); /* before the first one */
     struct move next;
     CU_ASSERT_EQUAL(move_begin(f, 2, &next), 0);
     CU_ASSERT_EQUAL(garbage_of(2, b.generation), 0);
     b = next;
     CU_ASSERT_EQUAL(move_end(&b), 0);
-    CU_ASSERT_EQUAL(APPLY(&m, copies_drop, f, b.generation, 2, 10), 0);
+    CU_ASSERT_EQUAL(APPLY(&m, layout_job_drop, f, b.generation, 2, 10), 0);
     CU_ASSERT_EQUAL(garbage_of(2, b.generation), 0);
-    CU_ASSERT_EQUAL(APPLY(&m, copies_drop, f, attr_of(f).chunk_generation, 2, 10), -ERR_INVALID);
+    CU_ASSERT_EQUAL(APPLY(&m, layout_job_drop, f, attr_of(f).chunk_generation, 2, 10),
+                    -ERR_INVALID);
     end();
 }
 
@@ -417,15 +419,15 @@ static void changes_without_copying(void)
     CU_ASSERT_EQUAL(start(dir, 3, true, 100), 0);
     struct rec_inode_ref refs[] = {{.inode = dir},   {.inode = 4711},  {.inode = full},
                                    {.inode = other}, {.inode = empty}, {.inode = empty}};
-    CU_ASSERT_EQUAL(APPLY(&m, copies_change, 1, {.count = 6, .items = refs}), 0);
+    CU_ASSERT_EQUAL(APPLY(&m, layout_job_change, 1, {.count = 6, .items = refs}), 0);
     CU_ASSERT(attr_of(dir).layout == 3 && attr_of(empty).layout == 3);
     CU_ASSERT(attr_of(full).layout == 1 && attr_of(other).layout == 1);
     CU_ASSERT_EQUAL(fs_job(m.fs, 1)->slots_done, 1);
     CU_ASSERT_EQUAL(commit(empty, 0, 1, 1), -ERR_STALE_HANDLE); /* D12 */
-    CU_ASSERT_EQUAL(APPLY(&m, copies_begin, 1, other, 1, attr_of(other).data_version),
+    CU_ASSERT_EQUAL(APPLY(&m, layout_job_begin, 1, other, 1, attr_of(other).data_version),
                     -ERR_PERMISSION);
     CU_ASSERT_EQUAL(APPLY(&m, job_set, 1, JOB_CANCEL), 0);
-    CU_ASSERT_EQUAL(APPLY(&m, copies_change, 1, {.count = 6, .items = refs}), -ERR_CANCELLED);
+    CU_ASSERT_EQUAL(APPLY(&m, layout_job_change, 1, {.count = 6, .items = refs}), -ERR_CANCELLED);
     end();
 }
 
@@ -476,7 +478,7 @@ static void a_table_that_nobody_uses_goes(void)
     CU_ASSERT_EQUAL(unform(5), 0);
     CU_ASSERT(!t->shards[5] && t->shards[1] && fs_layouts_wanted(m.fs).bits[0] == 1u << 1);
     CU_ASSERT_EQUAL(unform(5), 0); /* a repeat */
-    CU_ASSERT_EQUAL(APPLY(&m, copies_drop, f, b.generation, 5, 1), 0);
+    CU_ASSERT_EQUAL(APPLY(&m, layout_job_drop, f, b.generation, 5, 1), 0);
     CU_ASSERT_EQUAL(garbage_of(5, b.generation), 0); /* nobody could delete it */
     end();
 }
@@ -540,7 +542,7 @@ static void new_generation_ends_a_move(void)
     struct chunk_id uncommitted = {f, 1, attr_of(f).chunk_generation};
     CU_ASSERT_EQUAL(APPLY(&m, meta_setattr, ROOT, f, .valid = SETATTR_GENERATION), 0);
     CU_ASSERT_EQUAL(move_end(&b), -ERR_FILE_OPEN);
-    CU_ASSERT_EQUAL(APPLY(&m, copies_drop, f, b.generation, 2, 1), 0);
+    CU_ASSERT_EQUAL(APPLY(&m, layout_job_drop, f, b.generation, 2, 1), 0);
     CU_ASSERT_EQUAL(fs_chunk_is_dead(m.view, &uncommitted, 0, &is_dead), 0);
     CU_ASSERT_TRUE(is_dead);
     end();

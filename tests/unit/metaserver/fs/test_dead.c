@@ -63,11 +63,11 @@ static void dead_row_by_row(void)
     CU_ASSERT_EQUAL(APPLY(&m, job_start, .kind = JOB_COPIES, .inode = f, .copies = 2), 0);
     struct wire_attr a;
     CU_ASSERT_EQUAL(fs_get_attr(m.view, f, &a), 0);
-    CU_ASSERT_EQUAL(APPLY(&m, copies_begin, 1, f, 4, a.data_version), 0);
+    CU_ASSERT_EQUAL(APPLY(&m, layout_job_begin, 1, f, 4, a.data_version), 0);
     CU_ASSERT_FALSE(is_dead(f, 9, 3 + FS_MOVE_STEP)); /* the file is being filled with these */
     CU_ASSERT_TRUE(is_dead(f, 9, 4));
     CU_ASSERT_FALSE(is_dead(f, 9, 4 + FS_MOVE_STEP));
-    CU_ASSERT_EQUAL(APPLY(&m, copies_drop, f, 3 + FS_MOVE_STEP, 2, 1), 0);
+    CU_ASSERT_EQUAL(APPLY(&m, layout_job_drop, f, 3 + FS_MOVE_STEP, 2, 1), 0);
     CU_ASSERT_TRUE(is_dead(f, 9, 3 + FS_MOVE_STEP));
     CU_ASSERT_FALSE(is_dead(ROOT_INODE, 0, 1));
     uint8_t holders[8];

@@ -106,10 +106,10 @@ static void a_truncate_shows_at_once(void)
     CU_ASSERT_EQUAL(fs_next_chunk(m.view, file, 4999, &(struct chunk_id){0}), -ERR_NO_ENTRY);
     struct wire_attr a = attr_of(&m, file);
     CU_ASSERT_EQUAL(APPLY(&m, job_start, .kind = JOB_COPIES, .inode = file, .copies = 2), 0);
-    CU_ASSERT_EQUAL(APPLY(&m, copies_begin, 1, file, a.chunk_generation, a.data_version),
+    CU_ASSERT_EQUAL(APPLY(&m, layout_job_begin, 1, file, a.chunk_generation, a.data_version),
                     -ERR_FILE_OPEN);
     sweep_all();
-    CU_ASSERT_EQUAL(APPLY(&m, copies_begin, 1, file, a.chunk_generation, a.data_version), 0);
+    CU_ASSERT_EQUAL(APPLY(&m, layout_job_begin, 1, file, a.chunk_generation, a.data_version), 0);
     machine_stop(&m);
 }
 
@@ -123,7 +123,7 @@ static void a_forged_file_does_not_move(void)
     inode_put(m.fs, &i);
     CU_ASSERT_EQUAL_FATAL(fs_commit_batch(m.fs), 0);
     CU_ASSERT_EQUAL(APPLY(&m, job_start, .kind = JOB_COPIES, .inode = i.number, .copies = 2), 0);
-    CU_ASSERT_EQUAL(APPLY(&m, copies_begin, 1, i.number, i.chunk_generation, i.data_version),
+    CU_ASSERT_EQUAL(APPLY(&m, layout_job_begin, 1, i.number, i.chunk_generation, i.data_version),
                     -ERR_FILE_TOO_BIG);
     machine_stop(&m);
 }

@@ -1,6 +1,6 @@
 /* The state as a whole: a reference model, two stores, snapshots, replicas, garbage, restarts. */
 #include "common/base/prng.h"
-#include "metaserver/fs/chunks/copies_walk.h"
+#include "metaserver/fs/chunks/layout_job_walk.h"
 #include "tests/unit/metaserver/fs/fixture.h"
 
 enum { NODES_MAX = 4000, NAMES = 24, LIVE_MAX = 300 };
@@ -191,7 +191,7 @@ static void step_copies(struct prng *p)
     struct model_node *n = &model->nodes[node];
     uint8_t copies = (uint8_t)(1 + prng_below(p, COPIES_MAX));
     struct msg_job_start_r started;
-    struct copies_item item;
+    struct layout_job_item item;
     struct wire_caller c = caller_of(&m, 0, 0);
     int status = APPLY(&m, meta_set_copies, c, n->inode, copies);
     if (status == 0)
@@ -201,20 +201,22 @@ static void step_copies(struct prng *p)
     CU_ASSERT_EQUAL_FATAL(
         APPLY(&m, job_start, .kind = JOB_COPIES, .inode = n->inode, .copies = copies), 0);
     CU_ASSERT_EQUAL_FATAL(decode_job_start_r(m.result.body, &started), 0);
-    CU_ASSERT_EQUAL_FATAL(copies_look(m.view, n->inode, &item), 0);
+    CU_ASSERT_EQUAL_FATAL(layout_job_look(m.view, n->inode, &item), 0);
     const struct wire_attr *a = &item.attr;
     CU_ASSERT_EQUAL_FATAL(
-        APPLY(&m, copies_begin, started.job, n->inode, a->chunk_generation, a->data_version), 0);
+        APPLY(&m, layout_job_begin, started.job, n->inode, a->chunk_generation, a->data_version),
+        0);
     bool disturbed = prng_chance(p, 300);
     c = caller_of(&m, 0, 0);
     if (disturbed)
         CU_ASSERT_EQUAL_FATAL(APPLY(&m, meta_commit, c, n->inode, 0, INT64_MIN), 0);
-    status = APPLY(&m, copies_end, started.job, n->inode, a->chunk_generation + FS_MOVE_STEP - 1,
-                   item.chunk_total, a->data_version);
+    status = APPLY(&m, layout_job_end, started.job, n->inode,
+                   a->chunk_generation + FS_MOVE_STEP - 1, item.chunk_total, a->data_version);
     CU_ASSERT_EQUAL_FATAL(status, disturbed ? -ERR_FILE_OPEN : 0);
     if (disturbed && prng_chance(p, 500))
         CU_ASSERT_EQUAL_FATAL(
-            APPLY(&m, copies_drop, n->inode, a->chunk_generation + FS_MOVE_STEP - 1, copies, 6), 0);
+            APPLY(&m, layout_job_drop, n->inode, a->chunk_generation + FS_MOVE_STEP - 1, copies, 6),
+            0);
     CU_ASSERT_EQUAL_FATAL(APPLY(&m, job_end, started.job), 0);
     n->copies = disturbed ? n->copies : copies;
 }

@@ -258,10 +258,10 @@ static void a_move_keeps_the_loss(void)
     struct inode i = inode_now();
     CU_ASSERT_EQUAL(APPLY(&m, job_start, .kind = JOB_COPIES, .inode = file, .copies = 2), 0);
     uint32_t job = started().job;
-    CU_ASSERT_EQUAL(APPLY(&m, copies_begin, job, file, i.chunk_generation, i.data_version), 0);
-    CU_ASSERT_EQUAL(
-        APPLY(&m, copies_end, job, file, i.chunk_generation + FS_MOVE_STEP - 1, 1, i.data_version),
-        0);
+    CU_ASSERT_EQUAL(APPLY(&m, layout_job_begin, job, file, i.chunk_generation, i.data_version), 0);
+    CU_ASSERT_EQUAL(APPLY(&m, layout_job_end, job, file, i.chunk_generation + FS_MOVE_STEP - 1, 1,
+                          i.data_version),
+                    0);
     CU_ASSERT(inode_now().forgot_epoch > epoch);
     end();
 }

@@ -1,5 +1,5 @@
 /* The leader's cursor through a tree for a job of copies. */
-#include "metaserver/fs/chunks/copies_walk.h"
+#include "metaserver/fs/chunks/layout_job_walk.h"
 #include "tests/unit/metaserver/fs/fixture.h"
 
 static struct machine m;
@@ -32,15 +32,15 @@ static uint64_t make_users(const char *name, uint32_t mode)
     return inode;
 }
 
-static struct copies_walk walk;
+static struct layout_job_walk walk;
 
 /* Goes on until something is found; 0 = the walk is over. One name at a time. */
 static uint64_t next(void)
 {
-    struct copies_item item;
+    struct layout_job_item item;
     while (!walk.is_over) {
         unsigned looks = 1;
-        int status = copies_walk_next(&walk, m.view, &looks, &item);
+        int status = layout_job_walk_next(&walk, m.view, &looks, &item);
         CU_ASSERT_TRUE(status >= 0);
         if (status == 1)
             return item.attr.inode;
@@ -58,7 +58,7 @@ static unsigned count_all(void)
 
 static void walk_from(uint64_t inode, bool recursive, uint32_t uid)
 {
-    copies_walk_begin(
+    layout_job_walk_begin(
         &walk, &(struct job_copies){
                    .inode = inode, .wish = {.copies = 3}, .is_recursive = recursive, .uid = uid});
 }
@@ -98,7 +98,7 @@ static void walks_find_all(void)
     CU_ASSERT_EQUAL(next(), 0);
     walk_from(4711, true, 0);
     CU_ASSERT_EQUAL(next(), 0);
-    copies_walk_release(&walk);
+    layout_job_walk_release(&walk);
     end();
 }
 
@@ -116,10 +116,10 @@ static void walks_notice_renames(void)
     CU_ASSERT_EQUAL(APPLY(&m, meta_rename, ROOT, top, S("dir"), ROOT_INODE, S("away"), 0), 0);
     CU_ASSERT_EQUAL(next(), 0);
     CU_ASSERT_TRUE(walk.is_disturbed);
-    copies_walk_release(&walk);
+    layout_job_walk_release(&walk);
     end();
 }
 
-CU_TestInfo copies_walk_tests[] = {{"walks_find_all", walks_find_all},
-                                   {"walks_notice_renames", walks_notice_renames},
-                                   CU_TEST_INFO_NULL};
+CU_TestInfo layout_job_walk_tests[] = {{"walks_find_all", walks_find_all},
+                                       {"walks_notice_renames", walks_notice_renames},
+                                       CU_TEST_INFO_NULL};

@@ -1,5 +1,5 @@
-/* Walks a tree for a job that changes replicas; see copies_walk.h. */
-#include "metaserver/fs/chunks/copies_walk.h"
+/* Walks a tree for a job that changes replicas; see layout_job_walk.h. */
+#include "metaserver/fs/chunks/layout_job_walk.h"
 
 #include <stdlib.h>
 
@@ -8,34 +8,34 @@
 
 #include "common/base/banned.h"
 
-void copies_walk_begin(struct copies_walk *w, const struct job_copies *wanted)
+void layout_job_walk_begin(struct layout_job_walk *w, const struct job_copies *wanted)
 {
-    struct copies_level *levels = w->levels;
+    struct layout_job_level *levels = w->levels;
     unsigned capacity = w->capacity;
-    *w = (struct copies_walk){.wanted = *wanted, .levels = levels, .capacity = capacity};
+    *w = (struct layout_job_walk){.wanted = *wanted, .levels = levels, .capacity = capacity};
 }
 
-void copies_walk_release(struct copies_walk *w)
+void layout_job_walk_release(struct layout_job_walk *w)
 {
     free(w->levels);
-    *w = (struct copies_walk){.levels = NULL};
+    *w = (struct layout_job_walk){.levels = NULL};
 }
 
-static void push(struct copies_walk *w, uint64_t directory)
+static void push(struct layout_job_walk *w, uint64_t directory)
 {
     if (w->depth == w->capacity) {
         w->capacity = w->capacity ? 2 * w->capacity : 16;
         w->levels = xrealloc(w->levels, w->capacity * sizeof *w->levels);
     }
-    w->levels[w->depth++] = (struct copies_level){.inode = directory};
+    w->levels[w->depth++] = (struct layout_job_level){.inode = directory};
 }
 
-static struct copies_item item_of(const struct inode *i)
+static struct layout_job_item item_of(const struct inode *i)
 {
-    return (struct copies_item){.attr = inode_attr(i), .chunk_total = i->chunk_total};
+    return (struct layout_job_item){.attr = inode_attr(i), .chunk_total = i->chunk_total};
 }
 
-int copies_look(struct fs_view *view, uint64_t inode, struct copies_item *ret)
+int layout_job_look(struct fs_view *view, uint64_t inode, struct layout_job_item *ret)
 {
     struct inode i;
     int status = inode_get(view, inode, &i);
@@ -44,8 +44,8 @@ int copies_look(struct fs_view *view, uint64_t inode, struct copies_item *ret)
     return status;
 }
 
-bool copies_is_needed(struct fs_view *view, const struct job_copies *wanted, uint64_t inode,
-                      uint8_t layout)
+bool layout_job_is_needed(struct fs_view *view, const struct job_copies *wanted, uint64_t inode,
+                          uint8_t layout)
 {
     return wanted->goal == GOAL_WARM ? fs_has_cold(view, inode)
                                      : !layout_wish_is_met(wanted->wish, layout);
@@ -53,7 +53,7 @@ bool copies_is_needed(struct fs_view *view, const struct job_copies *wanted, uin
 
 /* A directory with a cold rule cools by its own walk, and would cool again what a job has warmed.
  */
-static bool stays_out(struct copies_walk *w, struct fs_view *view, uint64_t directory)
+static bool stays_out(struct layout_job_walk *w, struct fs_view *view, uint64_t directory)
 {
     if (w->wanted.goal == GOAL_LAYOUT || !fs_has_cold_rule(view, directory))
         return false;
@@ -65,8 +65,8 @@ static bool stays_out(struct copies_walk *w, struct fs_view *view, uint64_t dire
 
 /* True if the inode needs the change. A recursive job also enters a directory that needs none,
  * unless it is another user's. */
-static bool look_at(struct copies_walk *w, struct fs_view *view, const struct inode *i,
-                    struct copies_item *ret)
+static bool look_at(struct layout_job_walk *w, struct fs_view *view, const struct inode *i,
+                    struct layout_job_item *ret)
 {
     bool is_directory = S_ISDIR(i->mode);
     if (!is_directory && !S_ISREG(i->mode))
@@ -75,7 +75,7 @@ static bool look_at(struct copies_walk *w, struct fs_view *view, const struct in
         return false;
     bool is_right = w->wanted.goal == GOAL_COOL
                         ? is_directory || i->size < COLD_BYTES_MIN
-                        : !copies_is_needed(view, &w->wanted, i->number, i->layout);
+                        : !layout_job_is_needed(view, &w->wanted, i->number, i->layout);
     if (w->wanted.uid != 0 && w->wanted.uid != i->uid) {
         w->refused += is_directory || !is_right;
         return false;
@@ -87,17 +87,17 @@ static bool look_at(struct copies_walk *w, struct fs_view *view, const struct in
 }
 
 /* True if the current directory is still in the parent from which the walk entered it. */
-static bool is_in_place(const struct copies_walk *w, struct fs_view *view)
+static bool is_in_place(const struct layout_job_walk *w, struct fs_view *view)
 {
     struct inode i;
-    const struct copies_level *top = &w->levels[w->depth - 1];
+    const struct layout_job_level *top = &w->levels[w->depth - 1];
     if (inode_get(view, top->inode, &i) != 0 || !S_ISDIR(i.mode))
         return false;
     return w->depth == 1 || i.parent == top[-1].inode;
 }
 
 /* The entry behind the last one; -ERR_NO_ENTRY at the end. */
-static int next_entry(struct copies_level *top, struct fs_view *view, struct inode *ret)
+static int next_entry(struct layout_job_level *top, struct fs_view *view, struct inode *ret)
 {
     struct slice key, value;
     struct dentry d;
@@ -113,7 +113,7 @@ static int next_entry(struct copies_level *top, struct fs_view *view, struct ino
     return status == -ERR_NO_ENTRY ? -ERR_CORRUPT : status;
 }
 
-static int begin(struct copies_walk *w, struct fs_view *view, struct copies_item *ret)
+static int begin(struct layout_job_walk *w, struct fs_view *view, struct layout_job_item *ret)
 {
     struct inode root;
     int status = inode_get(view, w->wanted.inode, &root);
@@ -125,8 +125,8 @@ static int begin(struct copies_walk *w, struct fs_view *view, struct copies_item
     return look_at(w, view, &root, ret);
 }
 
-int copies_walk_next(struct copies_walk *w, struct fs_view *view, unsigned *looks,
-                     struct copies_item *ret)
+int layout_job_walk_next(struct layout_job_walk *w, struct fs_view *view, unsigned *looks,
+                         struct layout_job_item *ret)
 {
     struct inode i;
     int status = 0;

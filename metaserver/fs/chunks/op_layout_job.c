@@ -1,17 +1,17 @@
 /* The commands of a job that changes the layout of a file or tree (docs/internals/replicas.md).
  *
- * Inodes without chunks change at once (copies_change). A file with chunks *moves* to another shard
- * table: copies_begin reserves a generation, chunkservers copy the chunks under it, and copies_end
- * switches the file to them. copies_drop abandons a move.
+ * Inodes without chunks change at once (layout_job_change). A file with chunks *moves* to another
+ * shard table: layout_job_begin reserves a generation, chunkservers copy the chunks under it, and
+ * layout_job_end switches the file to them. layout_job_drop abandons a move.
  *
- * The leader proposes these commands (metaserver/chunkservers/copies.c). The file may change before
- * they are applied, so each checks its conditions again. */
-#include "metaserver/fs/chunks/copies_walk.h"
+ * The leader proposes these commands (metaserver/chunkservers/layout_job.c). The file may change
+ * before they are applied, so each checks its conditions again. */
+#include "metaserver/fs/chunks/layout_job_walk.h"
 #include "metaserver/fs/leftover.h"
 
 #include "common/base/banned.h"
 
-/* S35: copies_end writes five rows for each slot that a snapshot has. This is 8 TiB. */
+/* S35: layout_job_end writes five rows for each slot that a snapshot has. This is 8 TiB. */
 enum { SHARED_CHUNKS_MAX = 131072 };
 
 static int check_goal(const struct op *o, const struct msg_job_start *m)
@@ -78,7 +78,7 @@ void job_begin_copies(struct op *o, const struct job_copies *c)
     uint8_t layout = layout_wish_apply(c->wish, i.layout);
     layout_use(o->fs, layout); /* fs_layouts_unused keeps the table while the job runs */
     if (S_ISDIR(i.mode) && i.layout != layout)
-        copies_change(o, &i, layout);
+        inode_change_layout(o, &i, layout);
 }
 
 /* Returns the running or paused JOB_COPIES with this number. Else NULL, and the error is in
@@ -110,8 +110,9 @@ static struct job *job_and_file(struct op *o, uint32_t number, uint64_t inode,
     if (!j)
         return NULL;
     *ret_status = inode_for(o, j, inode, ret_inode);
-    if (*ret_status == 0 && (!S_ISREG(ret_inode->mode) || job_cools(j) ||
-                             !copies_is_needed(o->view, &j->of_copies, inode, ret_inode->layout)))
+    if (*ret_status == 0 &&
+        (!S_ISREG(ret_inode->mode) || job_cools(j) ||
+         !layout_job_is_needed(o->view, &j->of_copies, inode, ret_inode->layout)))
         *ret_status = -ERR_INVALID;
     if (*ret_status == 0 && ret_inode->chunk_total > SHARED_CHUNKS_MAX &&
         chunks_may_be_shared(o->view, &o->fs->state.history, ret_inode))
@@ -121,7 +122,7 @@ static struct job *job_and_file(struct op *o, uint32_t number, uint64_t inode,
 
 /* Changes directories and files without chunks. Skips an inode that no longer qualifies. If a file
  * has got chunks meanwhile, the next walk finds it. */
-int op_copies_change(struct op *o, const struct msg_copies_change *m)
+int op_layout_job_change(struct op *o, const struct msg_layout_job_change *m)
 {
     struct rec_inode_ref ref;
     struct slice cursor = m->inodes.raw;
@@ -135,7 +136,7 @@ int op_copies_change(struct op *o, const struct msg_copies_change *m)
         if (inode_for(o, j, ref.inode, &i) != 0 ||
             layout_wish_is_met(j->of_copies.wish, i.layout) || i.chunk_total > 0)
             continue;
-        copies_change(o, &i, layout_wish_apply(j->of_copies.wish, i.layout));
+        inode_change_layout(o, &i, layout_wish_apply(j->of_copies.wish, i.layout));
         files += S_ISREG(i.mode);
     }
     if (files > 0) {
@@ -156,7 +157,7 @@ static void forget_made(struct op *o, const struct inode *i, uint32_t end, uint8
 
 /* Begins a move. -ERR_FILE_OPEN: the file has changed since the leader read it, or has leftovers.
  * The leader tries again later. */
-int op_copies_begin(struct op *o, const struct msg_copies_begin *m)
+int op_layout_job_begin(struct op *o, const struct msg_layout_job_begin *m)
 {
     struct inode i;
     int status;
@@ -172,8 +173,8 @@ int op_copies_begin(struct op *o, const struct msg_copies_begin *m)
     /* A truncate is not swept yet (leftover.h), and its dropped chunks are in the old table. */
     if (fence_index(o->view, i.number) != UINT32_MAX)
         return -ERR_FILE_OPEN;
-    /* copies_end rewrites all slots in one entry, which must not outlast the watchdog (S35). Only a
-     * forged file has more chunks than this. */
+    /* layout_job_end rewrites all slots in one entry, which must not outlast the watchdog (S35).
+     * Only a forged file has more chunks than this. */
     if (i.chunk_total > FILE_CHUNKS_MAX)
         return -ERR_FILE_TOO_BIG;
     if (o->check_only)
@@ -195,7 +196,7 @@ int op_copies_begin(struct op *o, const struct msg_copies_begin *m)
 
 /* Abandons a move: queues its new chunks for deletion. If the move has completed meanwhile, or a
  * newer one has begun, that one is not affected. */
-int op_copies_drop(struct op *o, const struct msg_copies_drop *m)
+int op_layout_job_drop(struct op *o, const struct msg_layout_job_drop *m)
 {
     struct inode i;
     int status = inode_get(o->view, m->inode, &i);
@@ -221,7 +222,7 @@ uint64_t fs_copied_bytes(uint64_t size, uint32_t chunk_total)
 
 /* Completes a move: points all slots to the new chunks, and sets its layout.
  * -ERR_FILE_OPEN: the move was cancelled or the file has changed, so the copies may be stale. */
-int op_copies_end(struct op *o, const struct msg_copies_end *m)
+int op_layout_job_end(struct op *o, const struct msg_layout_job_end *m)
 {
     struct inode i;
     int status;

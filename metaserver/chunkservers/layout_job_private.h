@@ -1,20 +1,20 @@
-/* The state that copies.c and copies_file.c share. A *run* is one replica job at this leader. A run
- * has a file *in hand* while the file has a struct moving. */
-#ifndef CAIRN_METASERVER_CHUNKSERVERS_COPIES_PRIVATE_H
-#define CAIRN_METASERVER_CHUNKSERVERS_COPIES_PRIVATE_H
+/* The state that layout_job.c and layout_job_file.c share. A *run* is one layout job at this
+ * leader. A run has a file *in hand* while the file has a struct moving. */
+#ifndef CAIRN_METASERVER_CHUNKSERVERS_LAYOUT_JOB_PRIVATE_H
+#define CAIRN_METASERVER_CHUNKSERVERS_LAYOUT_JOB_PRIVATE_H
 
 #include <stdlib.h>
 #include <sys/stat.h>
 
 #include "common/base/check.h"
 #include "common/base/log.h"
-#include "metaserver/chunkservers/copies.h"
+#include "metaserver/chunkservers/layout_job.h"
 #include "metaserver/chunkservers/jobs.h"
 
 enum { COPIES_CHANGES_MAX = 1024 }; /* inodes in one log entry */
 
-/* A file waits until `due_ms`. Then copies_begin is proposed, its chunks are copied, and copies_end
- * is proposed. After a failure it waits again. */
+/* A file waits until `due_ms`. Then layout_job_begin is proposed, its chunks are copied, and
+ * layout_job_end is proposed. After a failure it waits again. */
 enum moving_state { MOVING_WAITING, MOVING_BEGINNING, MOVING_COPYING, MOVING_ENDING };
 
 /* The runs that have given up a file because it has lost bytes. Void once the file has another
@@ -26,11 +26,11 @@ struct given_up {
 
 /* A file in hand: its chunks are being copied, or it waits for another try. */
 struct moving {
-    struct list node; /* in copies.files */
+    struct list node; /* in layout_jobs.files */
     unsigned run;
     uint64_t inode, term;
     enum moving_state state;
-    bool is_proposed; /* its copies_begin or copies_end is pending */
+    bool is_proposed; /* its layout_job_begin or layout_job_end is pending */
     bool is_dropped;  /* that command's callback must free this struct */
     bool was_asked;   /* the last try has recalled a delegation; the next comes soon */
     uint8_t reason;   /* enum job_reason: why it is blocked; 0 = none */
@@ -38,7 +38,7 @@ struct moving {
     uint64_t bar_at_ms;    /* a try from then on bars the writers; 0 = none has disturbed a try */
     uint64_t bar_until_ms; /* 0 = they are not barred */
     uint64_t bar_pause_ms; /* since the last bar */
-    struct copies_item item;
+    struct layout_job_item item;
     uint32_t generation; /* of its new chunks */
     uint8_t layout;      /* likewise */
     uint32_t next_index; /* chunks from this index on have no task yet */
@@ -59,7 +59,7 @@ enum moving_list { MOVING_ALL_ELSE, MOVING_HUNGRY, MOVING_LOST, MOVING_LISTS };
 
 /* A batch of directories, and of files without chunks. One log entry changes them all. */
 struct inode_changes {
-    struct copies_run *run;
+    struct layout_job_run *run;
     uint64_t term;
     unsigned count, files;
     bool is_proposed;
@@ -67,31 +67,31 @@ struct inode_changes {
     bool is_pinned[COPIES_CHANGES_MAX]; /* true for files */
 };
 
-struct copies_left {
+struct layout_job_left {
     uint64_t files, chunks, bytes;
 };
 
-struct copies_run {
+struct layout_job_run {
     uint32_t job; /* 0 = free */
     bool is_running, is_ending;
     struct cooling *cooling; /* of a job that cools, which uses no walk and has no files in hand */
-    struct copies_walk walk;
-    struct copies_walk count; /* a second walk, ahead of the first, that counts the work */
-    bool has_found;           /* this walk has found work, so another must follow */
-    bool is_passed_over;      /* this walk skipped a file: too many wait, or another job has it */
+    struct layout_job_walk walk;
+    struct layout_job_walk count; /* a second walk, ahead of the first, that counts the work */
+    bool has_found;               /* this walk has found work, so another must follow */
+    bool is_passed_over; /* this walk skipped a file: too many wait, or another job has it */
     uint64_t again_ms;
-    struct copies_left counted; /* by the current count, or the last one */
-    struct copies_left left;    /* by the last complete count, less what is done */
-    bool is_counted;            /* a count was completed in this term */
-    unsigned in_hand, copying;  /* files in hand; those of them that do not wait */
-    unsigned lost;              /* files in hand that are given up */
-    unsigned others;            /* in this walk: files that another job has in hand */
-    unsigned lost_seen;         /* in this walk: files that it gave up */
+    struct layout_job_left counted; /* by the current count, or the last one */
+    struct layout_job_left left;    /* by the last complete count, less what is done */
+    bool is_counted;                /* a count was completed in this term */
+    unsigned in_hand, copying;      /* files in hand; those of them that do not wait */
+    unsigned lost;                  /* files in hand that are given up */
+    unsigned others;                /* in this walk: files that another job has in hand */
+    unsigned lost_seen;             /* in this walk: files that it gave up */
 };
 
-struct copies {
+struct layout_jobs {
     struct loop_timer soon;
-    struct copies_run runs[JOBS_RUNNING_MAX];
+    struct layout_job_run runs[JOBS_RUNNING_MAX];
     struct copy_tasks tasks;
     struct map by_inode; /* inode -> struct moving */
     struct map stripes;  /* of cooling.c, by the key that their tasks have as `file` */
@@ -106,10 +106,10 @@ struct copies {
     unsigned turn;    /* rotates the run that goes first, so that none starves */
 };
 
-/* ---- copies_file.c ---- */
+/* ---- layout_job_file.c ---- */
 
 /* Puts a file into the run's hand, in the state MOVING_WAITING. */
-struct moving *moving_add(struct copies *c, struct copies_run *run, uint64_t inode);
+struct moving *moving_add(struct layout_jobs *c, struct layout_job_run *run, uint64_t inode);
 /* Removes a file that is finished or no longer wanted, with its pin, tasks and unused new
  * chunks. The caller must not use `f` afterwards. */
 void moving_drop(struct metaserver *m, struct moving *f);
@@ -118,17 +118,17 @@ void moving_drop(struct metaserver *m, struct moving *f);
  * it. */
 void moving_put_off(struct metaserver *m, struct moving *f, int status);
 /* Call it before a try. Bars the writers of a small file that they have kept busy for a while. */
-void moving_insist(struct metaserver *m, struct moving *f, const struct copies_item *item);
-/* Proposes copies_begin. The caller has taken the file's pin, and `f` owns it from now on. */
-void moving_begin(struct metaserver *m, struct moving *f, const struct copies_item *item);
-/* Proposes copies_end, which switches the file to its new chunks. Call it when all tasks are done.
- * May put the file off instead. */
+void moving_insist(struct metaserver *m, struct moving *f, const struct layout_job_item *item);
+/* Proposes layout_job_begin. The caller has taken the file's pin, and `f` owns it from now on. */
+void moving_begin(struct metaserver *m, struct moving *f, const struct layout_job_item *item);
+/* Proposes layout_job_end, which switches the file to its new chunks. Call it when all tasks are
+ * done. May put the file off instead. */
 void moving_end(struct metaserver *m, struct moving *f);
 /* Issues tasks for the hungry files, as far as targets have room. */
 void moving_feed(struct metaserver *m);
 /* ---- cooling.c ---- */
 
-struct cooling *cooling_create(struct copies_run *run, const struct job *job);
+struct cooling *cooling_create(struct layout_job_run *run, const struct job *job);
 void cooling_destroy(struct metaserver *m, struct cooling *take_cooling); /* NULL is allowed */
 /* Counts the work, and takes further chunks in hand. True if nothing is left; `end` has the counts.
  */
@@ -146,10 +146,10 @@ uint32_t cooling_count(const struct metaserver *m, const struct cooling *c,
 /* Starts the job for all rules, once a day. */
 void cooling_start_daily(struct metaserver *m);
 
-/* copies.c. Advances the files in hand within a few ms, without waiting for the next tick. */
-void copies_hurry(struct copies *c);
-bool copies_is_of_this_term(const struct metaserver *m, uint64_t term);
-/* copies.c. Subtracts finished work from the run's counts. */
-void copies_less_left(struct copies_run *run, const struct copies_left *done);
+/* layout_job.c. Advances the files in hand within a few ms, without waiting for the next tick. */
+void layout_job_hurry(struct layout_jobs *c);
+bool layout_job_is_of_this_term(const struct metaserver *m, uint64_t term);
+/* layout_job.c. Subtracts finished work from the run's counts. */
+void layout_job_less_left(struct layout_job_run *run, const struct layout_job_left *done);
 
 #endif

@@ -8,20 +8,20 @@
  *
  * The walk is depth first, and keeps its position in each directory on the current path. One
  * thread. */
-#ifndef CAIRN_METASERVER_FS_CHUNKS_COPIES_WALK_H
-#define CAIRN_METASERVER_FS_CHUNKS_COPIES_WALK_H
+#ifndef CAIRN_METASERVER_FS_CHUNKS_LAYOUT_JOB_WALK_H
+#define CAIRN_METASERVER_FS_CHUNKS_LAYOUT_JOB_WALK_H
 
 #include "metaserver/fs/fs.h"
 #include "metaserver/fs/servers/job.h"
 
-struct copies_item {
+struct layout_job_item {
     struct wire_attr attr;
     uint32_t chunk_total; /* of a file; 0: it changes without copying anything */
 };
 
-struct copies_walk {
+struct layout_job_walk {
     struct job_copies wanted;
-    struct copies_level {
+    struct layout_job_level {
         uint64_t inode, cookie; /* a directory, and the last entry visited in it */
     } * levels;
     unsigned depth, capacity;
@@ -30,19 +30,19 @@ struct copies_walk {
     uint64_t refused;  /* not looked into: other users' inodes, and directories with a rule */
 };
 
-void copies_walk_begin(struct copies_walk *w, const struct job_copies *wanted);
-void copies_walk_release(struct copies_walk *w);
+void layout_job_walk_begin(struct layout_job_walk *w, const struct job_copies *wanted);
+void layout_job_walk_release(struct layout_job_walk *w);
 /* Continues the walk. Visits at most *looks entries, and subtracts them. Returns 1 if *ret needs
  * the change, 0 if the looks are used up or the walk is over, or an error of the store. A directory
  * comes before its entries, so that new files in it inherit the wanted number. */
-int copies_walk_next(struct copies_walk *w, struct fs_view *view, unsigned *looks,
-                     struct copies_item *ret);
+int layout_job_walk_next(struct layout_job_walk *w, struct fs_view *view, unsigned *looks,
+                         struct layout_job_item *ret);
 
 /* True if the job has to change this inode. For GOAL_WARM that reads all its slots. */
-bool copies_is_needed(struct fs_view *view, const struct job_copies *wanted, uint64_t inode,
-                      uint8_t layout);
+bool layout_job_is_needed(struct fs_view *view, const struct job_copies *wanted, uint64_t inode,
+                          uint8_t layout);
 
 /* Reads the current state of one inode; -ERR_NO_ENTRY. */
-int copies_look(struct fs_view *view, uint64_t inode, struct copies_item *ret);
+int layout_job_look(struct fs_view *view, uint64_t inode, struct layout_job_item *ret);
 
 #endif

@@ -1,7 +1,7 @@
-/* One file of a replica job (copies.h): proposes copies_begin, issues a task for each chunk, takes
- * the results, and proposes copies_end. After a failure it schedules another try. */
+/* One file of a layout job (layout_job.h): proposes layout_job_begin, issues a task for each chunk,
+ * takes the results, and proposes layout_job_end. After a failure it schedules another try. */
 #include "common/base/xalloc.h"
-#include "metaserver/chunkservers/copies_private.h"
+#include "metaserver/chunkservers/layout_job_private.h"
 #include "metaserver/fs/cold/cold.h"
 #include "metaserver/sessions/changes.h"
 #include "metaserver/sessions/delegs.h"
@@ -27,7 +27,7 @@ enum {
 
 /* ---- files in hand ---- */
 
-static void set_state(struct copies *c, struct moving *f, enum moving_state state)
+static void set_state(struct layout_jobs *c, struct moving *f, enum moving_state state)
 {
     c->waiting += (state == MOVING_WAITING) - (f->state == MOVING_WAITING);
     c->runs[f->run].copying += (state != MOVING_WAITING) - (f->state != MOVING_WAITING);
@@ -36,7 +36,7 @@ static void set_state(struct copies *c, struct moving *f, enum moving_state stat
     list_append(&c->files[state == MOVING_COPYING ? MOVING_HUNGRY : MOVING_ALL_ELSE], &f->node);
 }
 
-struct moving *moving_add(struct copies *c, struct copies_run *run, uint64_t inode)
+struct moving *moving_add(struct layout_jobs *c, struct layout_job_run *run, uint64_t inode)
 {
     struct moving *f = xcalloc(1, sizeof *f);
     f->run = (unsigned)(run - c->runs);
@@ -50,23 +50,23 @@ struct moving *moving_add(struct copies *c, struct copies_run *run, uint64_t ino
     return f;
 }
 
-/* Proposes copies_drop, which queues the new chunks of an abandoned try for deletion. It spares
+/* Proposes layout_job_drop, which queues the new chunks of an abandoned try for deletion. It spares
  * chunks that the file uses after all. A begun file needs it even without tasks: else the next
- * copies_begin would queue a delete for each of its slots. */
+ * layout_job_begin would queue a delete for each of its slots. */
 static void forget_chunks(struct metaserver *m, struct moving *f)
 {
     if ((f->given == 0 && f->state != MOVING_COPYING) || !meta_is_ready(m))
         return;
     f->given = 0;
     changes_propose(m,
-                    MESSAGE(copies_drop, .inode = f->inode, .generation = f->generation,
+                    MESSAGE(layout_job_drop, .inode = f->inode, .generation = f->generation,
                             .layout = f->layout, .end = f->next_index),
                     NULL, NULL);
 }
 
-void moving_insist(struct metaserver *m, struct moving *f, const struct copies_item *item)
+void moving_insist(struct metaserver *m, struct moving *f, const struct layout_job_item *item)
 {
-    struct copies *c = m->copies;
+    struct layout_jobs *c = m->layout_jobs;
     const struct job *job = fs_job(m->fs, c->runs[f->run].job);
     uint64_t now = loop_now_ms(), bytes = item->attr.blocks * BLOCK_SIZE;
     if (f->bar_at_ms == 0 || now < f->bar_at_ms || !job ||
@@ -94,7 +94,7 @@ static void unbar(struct metaserver *m, struct moving *f)
 
 void moving_drop(struct metaserver *m, struct moving *f)
 {
-    struct copies *c = m->copies;
+    struct layout_jobs *c = m->layout_jobs;
     forget_chunks(m, f);
     delegs_drop_pin(m, f->inode);
     unbar(m, f);
@@ -130,7 +130,7 @@ static uint8_t reason_of(int status)
 
 /* Counts a try that met lost bytes. Another member may still have them, so the run gives the file
  * up only after several tries. */
-static void count_lost_try(struct copies *c, struct moving *f)
+static void count_lost_try(struct layout_jobs *c, struct moving *f)
 {
     bool was_lost = moving_is_lost(f);
     f->lost_tries++;
@@ -148,20 +148,20 @@ static void count_lost_try(struct copies *c, struct moving *f)
 
 static bool is_removed(struct metaserver *m, uint64_t inode)
 {
-    struct copies_item item;
-    int status = copies_look(meta_view(m), inode, &item);
+    struct layout_job_item item;
+    int status = layout_job_look(meta_view(m), inode, &item);
     return status == -ERR_NO_ENTRY || (status == 0 && item.attr.nlink == 0);
 }
 
 void moving_put_off(struct metaserver *m, struct moving *f, int status)
 {
-    struct copies *c = m->copies;
+    struct layout_jobs *c = m->layout_jobs;
     if (is_removed(m, f->inode) || status == -ERR_NO_ENTRY || status == -ERR_INVALID ||
         status == -ERR_PERMISSION || status == -ERR_CANCELLED) {
         moving_drop(m, f); /* the next walk finds the file if it still needs the change */
         return;
     }
-    log_debug("copies.put_off", "job=%u inode=%llu error=%s", c->runs[f->run].job,
+    log_debug("layout_job.put_off", "job=%u inode=%llu error=%s", c->runs[f->run].job,
               (unsigned long long)f->inode, err_name(status));
     bool is_disturbed = status == -ERR_FILE_OPEN || status == -ERR_BUSY;
     uint64_t now = loop_now_ms(), took_ms = f->given > 0 ? now - f->begun_ms : 0;
@@ -193,7 +193,7 @@ void moving_put_off(struct metaserver *m, struct moving *f, int status)
 
 /* ---- begin and end of a file ---- */
 
-bool copies_is_of_this_term(const struct metaserver *m, uint64_t term)
+bool layout_job_is_of_this_term(const struct metaserver *m, uint64_t term)
 {
     return m->is_leader && m->leader_term == term;
 }
@@ -203,7 +203,7 @@ bool copies_is_of_this_term(const struct metaserver *m, uint64_t term)
 static bool is_answered(struct metaserver *m, struct moving *f)
 {
     f->is_proposed = false;
-    if (copies_is_of_this_term(m, f->term))
+    if (layout_job_is_of_this_term(m, f->term))
         delegs_unpin(m, f->inode);
     if (f->is_dropped)
         free(f);
@@ -215,7 +215,7 @@ static bool is_answered(struct metaserver *m, struct moving *f)
 static void propose_for(struct metaserver *m, struct moving *f, enum moving_state state,
                         struct wire_message message, meta_command_fn *done)
 {
-    set_state(m->copies, f, state);
+    set_state(m->layout_jobs, f, state);
     f->is_proposed = true;
     f->term = m->leader_term;
     changes_propose(m, message, done, f);
@@ -231,22 +231,22 @@ static void on_begun(struct metaserver *m, void *arg, int status)
         return;
     }
     m->plan_at_ms = 0; /* its table may have to be formed */
-    set_state(m->copies, f, MOVING_COPYING);
-    copies_hurry(m->copies);
+    set_state(m->layout_jobs, f, MOVING_COPYING);
+    layout_job_hurry(m->layout_jobs);
 }
 
-void moving_begin(struct metaserver *m, struct moving *f, const struct copies_item *item)
+void moving_begin(struct metaserver *m, struct moving *f, const struct layout_job_item *item)
 {
     delegs_keep_pin(m, f->inode);
     f->item = *item;
-    f->layout = layout_wish_apply(m->copies->runs[f->run].walk.wanted.wish, item->attr.layout);
+    f->layout = layout_wish_apply(m->layout_jobs->runs[f->run].walk.wanted.wish, item->attr.layout);
     f->generation = item->attr.chunk_generation + FS_MOVE_STEP - 1;
     f->next_index = f->given = f->copied = 0;
     f->begun_ms = loop_now_ms();
     f->reason = 0;
     propose_for(m, f, MOVING_BEGINNING,
-                MESSAGE(copies_begin, .job = m->copies->runs[f->run].job, .inode = f->inode,
-                        .generation = item->attr.chunk_generation,
+                MESSAGE(layout_job_begin, .job = m->layout_jobs->runs[f->run].job,
+                        .inode = f->inode, .generation = item->attr.chunk_generation,
                         .data_version = item->attr.data_version),
                 on_begun);
 }
@@ -254,16 +254,16 @@ void moving_begin(struct metaserver *m, struct moving *f, const struct copies_it
 static void on_ended(struct metaserver *m, void *arg, int status)
 {
     struct moving *f = arg;
-    struct copies_run *run = &m->copies->runs[f->run];
+    struct layout_job_run *run = &m->layout_jobs->runs[f->run];
     if (!is_answered(m, f))
         return;
     if (status != 0) {
         moving_put_off(m, f, status);
         return;
     }
-    struct copies_left done = {1, f->item.chunk_total,
-                               fs_copied_bytes(f->item.attr.size, f->item.chunk_total)};
-    copies_less_left(run, &done);
+    struct layout_job_left done = {1, f->item.chunk_total,
+                                   fs_copied_bytes(f->item.attr.size, f->item.chunk_total)};
+    layout_job_less_left(run, &done);
     f->given = 0;
     moving_drop(m, f);
 }
@@ -276,7 +276,7 @@ void moving_end(struct metaserver *m, struct moving *f)
         return;
     }
     propose_for(m, f, MOVING_ENDING,
-                MESSAGE(copies_end, .job = m->copies->runs[f->run].job, .inode = f->inode,
+                MESSAGE(layout_job_end, .job = m->layout_jobs->runs[f->run].job, .inode = f->inode,
                         .generation = f->generation, .chunk_total = f->item.chunk_total,
                         .data_version = f->item.attr.data_version),
                 on_ended);
@@ -292,11 +292,11 @@ static uint32_t length_in_file(uint64_t size, uint32_t index)
 }
 
 /* Issues tasks for the file's next chunks, as far as targets have room. If a client changes the
- * chunks meanwhile, copies_end is refused. */
+ * chunks meanwhile, layout_job_end is refused. */
 static void give_chunks(struct metaserver *m, struct moving *f)
 {
-    struct copies *c = m->copies;
-    const struct copies_run *run = &c->runs[f->run];
+    struct layout_jobs *c = m->layout_jobs;
+    const struct layout_job_run *run = &c->runs[f->run];
     const struct job *job = fs_job(m->fs, run->job);
     struct chunk_id id;
     int status = 0;
@@ -334,7 +334,7 @@ static void give_chunks(struct metaserver *m, struct moving *f)
 
 void moving_feed(struct metaserver *m)
 {
-    struct copies *c = m->copies;
+    struct layout_jobs *c = m->layout_jobs;
     LIST_EACH_OF(struct moving, f, &c->files[MOVING_HUNGRY], node) {
         if (c->runs[f->run].is_running)
             give_chunks(m, f);
@@ -350,9 +350,9 @@ static int error_of(const struct copy_task *task, uint32_t error)
     return error == ERR_NO_SPACE || error == ERR_LOST_CHUNK ? -(int)error : -ERR_UNAVAILABLE;
 }
 
-void copies_on_heartbeat(struct metaserver *m, const struct msg_heartbeat *ask)
+void layout_job_on_heartbeat(struct metaserver *m, const struct msg_heartbeat *ask)
 {
-    struct copies *c = m->copies;
+    struct layout_jobs *c = m->layout_jobs;
     struct slice cursor = ask->copied.raw;
     struct rec_copy_result result;
     struct copy_task task;
@@ -371,19 +371,20 @@ void copies_on_heartbeat(struct metaserver *m, const struct msg_heartbeat *ask)
     }
     if (ask->copied.count > 0) {
         moving_feed(m);
-        copies_hurry(c);
+        layout_job_hurry(c);
     }
 }
 
-bool copies_are_running(const struct metaserver *m)
+bool layout_job_any_running(const struct metaserver *m)
 {
-    return m->copies->running > 0;
+    return m->layout_jobs->running > 0;
 }
 
-void copies_fill(struct metaserver *m, const struct msg_heartbeat *ask, struct msg_heartbeat_r *r,
-                 struct rec_copy_task list[COPY_TASKS_MAX])
+void layout_job_fill(struct metaserver *m, const struct msg_heartbeat *ask,
+                     struct msg_heartbeat_r *r, struct rec_copy_task list[COPY_TASKS_MAX])
 {
-    const struct copier *copier = copy_tasks_of(&m->copies->tasks, ask->target, ask->incarnation);
+    const struct copier *copier =
+        copy_tasks_of(&m->layout_jobs->tasks, ask->target, ask->incarnation);
     uint64_t rates[JOBS_RUNNING_MAX] = {0};
     if (!copier)
         return;
@@ -391,8 +392,8 @@ void copies_fill(struct metaserver *m, const struct msg_heartbeat *ask, struct m
         list[i] = copier->tasks[i].ask;
     r->copies = (struct wire_list){.count = copier->count, .items = list};
     for (unsigned i = 0; i < JOBS_RUNNING_MAX; i++) {
-        const struct job *job = fs_job(m->fs, m->copies->runs[i].job);
+        const struct job *job = fs_job(m->fs, m->layout_jobs->runs[i].job);
         rates[i] = job ? job->rate_max : 0;
     }
-    r->copy_rate = copy_tasks_rate(&m->copies->tasks, ask->target, rates);
+    r->copy_rate = copy_tasks_rate(&m->layout_jobs->tasks, ask->target, rates);
 }

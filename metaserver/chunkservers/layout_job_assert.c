@@ -1,10 +1,10 @@
-/* The invariants of replica jobs at the leader. Their counters decide when a job may start a file,
+/* The invariants of layout jobs at the leader. Their counters decide when a job may start a file,
  * and when it is done, so a wrong one stops it or ends it early. */
-#include "metaserver/chunkservers/copies_private.h"
+#include "metaserver/chunkservers/layout_job_private.h"
 
 #include "common/base/banned.h"
 
-static void assert_files(const struct copies *c)
+static void assert_files(const struct layout_jobs *c)
 {
     unsigned in_hand[JOBS_RUNNING_MAX] = {0}, copying[JOBS_RUNNING_MAX] = {0}, waiting = 0;
     MAP_EACH(e, &c->by_inode) {
@@ -18,7 +18,7 @@ static void assert_files(const struct copies *c)
         CHECK(in_hand[i] == c->runs[i].in_hand && copying[i] == c->runs[i].copying);
 }
 
-static void assert_tasks(const struct copies *c)
+static void assert_tasks(const struct layout_jobs *c)
 {
     unsigned copiers[JOBS_RUNNING_MAX] = {0};
     MAP_EACH(e, &c->tasks.copiers) {
@@ -34,8 +34,8 @@ static void assert_tasks(const struct copies *c)
         CHECK(copiers[i] == c->tasks.copiers_of[i]);
 }
 
-void copies_assert(const struct metaserver *m)
+void layout_job_assert(const struct metaserver *m)
 {
-    assert_files(m->copies);
-    assert_tasks(m->copies);
+    assert_files(m->layout_jobs);
+    assert_tasks(m->layout_jobs);
 }

@@ -2,7 +2,7 @@
  * file that has no chunks yet. */
 #include <sys/stat.h>
 
-#include "metaserver/chunkservers/copies.h"
+#include "metaserver/chunkservers/layout_job.h"
 #include "metaserver/chunkservers/targets.h"
 #include "metaserver/sessions/changes.h"
 #include "metaserver/sessions/delegs.h"
@@ -24,10 +24,11 @@ static int check_jobs_for(struct metaserver *m, const struct msg_meta_set_copies
     struct wire_attr attr;
     if (fs_get_attr(meta_view(m), set->inode, &attr) == 0)
         wanted.uid = attr.uid;
-    return copies_check_jobs(m, &wanted, why);
+    return layout_job_check_jobs(m, &wanted, why);
 }
 
-int copies_check_jobs(struct metaserver *m, const struct job_copies *wanted, struct err_text *why)
+int layout_job_check_jobs(struct metaserver *m, const struct job_copies *wanted,
+                          struct err_text *why)
 {
     const struct job *other = fs_job_at_odds(m->fs, meta_view(m), wanted);
     return !other ? 0
@@ -36,8 +37,8 @@ int copies_check_jobs(struct metaserver *m, const struct job_copies *wanted, str
                             other->number, layout_wish_text(other->of_copies.wish).text);
 }
 
-int copies_check_wish(struct metaserver *m, uint64_t inode, struct layout_wish wish,
-                      struct err_text *why)
+int layout_job_check_wish(struct metaserver *m, uint64_t inode, struct layout_wish wish,
+                          struct err_text *why)
 {
     struct wire_attr attr;
     if (wish.disks != 0 && fs_client_level(m->fs) < LEVEL_CLASSES)
@@ -71,14 +72,14 @@ static void on_applied(struct metaserver *m, struct rpc_request *request, struct
     m->plan_at_ms = 0; /* its table may have to be formed */
 }
 
-void copies_on_set(struct metaserver *m, struct rpc_request *take_request)
+void layout_job_on_set(struct metaserver *m, struct rpc_request *take_request)
 {
     static const struct change_steps steps = {.check = check, .applied = on_applied};
     struct msg_meta_set_copies set;
     struct err_text why = {""};
     int status =
         decode_meta_set_copies(take_request->body, &set) == 0
-            ? copies_check_wish(m, set.inode, (struct layout_wish){set.copies, set.disks}, &why)
+            ? layout_job_check_wish(m, set.inode, (struct layout_wish){set.copies, set.disks}, &why)
             : 0;
     if (status != 0)
         changes_refuse(m, take_request, status, why.text);

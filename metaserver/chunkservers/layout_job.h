@@ -1,17 +1,17 @@
-/* The leader's side of replica jobs, which change the layout of files
+/* The leader's side of layout jobs, which change the layout of files
  * (docs/internals/replicas.md). The leader walks the tree, has chunkservers copy each file's chunks
  * into the shard table of the new layout, and then switches the file to them with one log entry.
  *
- *   copies.c       starts and ends jobs, and walks their trees
- *   copies_file.c  takes one file from copies_begin to copies_end
- *   cooling.c      takes the chunks of a job that cools from cold_seal to cold_commit
- *   copy_tasks.c   assigns each chunk to a target that copies it
+ *   layout_job.c       starts and ends jobs, and walks their trees
+ *   layout_job_file.c  takes one file from layout_job_begin to layout_job_end
+ *   cooling.c          takes the chunks of a job that cools from cold_seal to cold_commit
+ *   copy_tasks.c       assigns each chunk to a target that copies it
  *
  * This state is not replicated: the next leader begins a new walk. Runs on the loop. */
-#ifndef CAIRN_METASERVER_CHUNKSERVERS_COPIES_H
-#define CAIRN_METASERVER_CHUNKSERVERS_COPIES_H
+#ifndef CAIRN_METASERVER_CHUNKSERVERS_LAYOUT_JOB_H
+#define CAIRN_METASERVER_CHUNKSERVERS_LAYOUT_JOB_H
 
-#include "metaserver/fs/chunks/copies_walk.h"
+#include "metaserver/fs/chunks/layout_job_walk.h"
 #include "metaserver/fs/servers/job.h"
 #include "metaserver/node/metaserver.h"
 
@@ -26,7 +26,7 @@ enum {
 /* The order to copy one chunk of `file`. */
 struct copy_task {
     struct rec_copy_task ask;
-    unsigned run; /* the job's index in copies.runs */
+    unsigned run; /* the job's index in layout_jobs.runs */
     uint64_t file;
 };
 
@@ -74,40 +74,41 @@ const struct copier *copy_tasks_of(const struct copy_tasks *t, uint32_t target,
 uint64_t copy_tasks_rate(const struct copy_tasks *t, uint32_t target,
                          const uint64_t rates[JOBS_RUNNING_MAX]);
 
-/* ---- copies_set.c ---- */
+/* ---- layout_job_set.c ---- */
 
 /* Handles meta_set_copies. */
-void copies_on_set(struct metaserver *m, struct rpc_request *take_request);
+void layout_job_on_set(struct metaserver *m, struct rpc_request *take_request);
 /* -ERR_REFUSED if the table that the wish gives this inode cannot be formed. */
-int copies_check_wish(struct metaserver *m, uint64_t inode, struct layout_wish wish,
-                      struct err_text *why);
+int layout_job_check_wish(struct metaserver *m, uint64_t inode, struct layout_wish wish,
+                          struct err_text *why);
 /* -ERR_REFUSED if a job gives some of these files another layout. The two would undo each other. */
-int copies_check_jobs(struct metaserver *m, const struct job_copies *wanted, struct err_text *why);
+int layout_job_check_jobs(struct metaserver *m, const struct job_copies *wanted,
+                          struct err_text *why);
 
-/* ---- copies_assert.c ---- */
+/* ---- layout_job_assert.c ---- */
 
-/* Aborts if an invariant of the replica jobs does not hold. For tests: it reads everything. */
-void copies_assert(const struct metaserver *m);
+/* Aborts if an invariant of the layout jobs does not hold. For tests: it reads everything. */
+void layout_job_assert(const struct metaserver *m);
 
-/* ---- copies.c ---- */
+/* ---- layout_job.c ---- */
 
-struct copies *copies_create(struct metaserver *m);
-void copies_destroy(struct metaserver *m); /* no proposal may be pending */
-void copies_start(struct metaserver *m);   /* a new term as leader */
-void copies_tick(struct metaserver *m);
+struct layout_jobs *layout_job_create(struct metaserver *m);
+void layout_job_destroy(struct metaserver *m); /* no proposal may be pending */
+void layout_job_start(struct metaserver *m);   /* a new term as leader */
+void layout_job_tick(struct metaserver *m);
 /* Takes the results of tasks from the heartbeat of a target that is up. */
-void copies_on_heartbeat(struct metaserver *m, const struct msg_heartbeat *ask);
-/* True if a replica job runs, and is not paused. */
-bool copies_are_running(const struct metaserver *m);
+void layout_job_on_heartbeat(struct metaserver *m, const struct msg_heartbeat *ask);
+/* True if a layout job runs, and is not paused. */
+bool layout_job_any_running(const struct metaserver *m);
 /* Puts the target's unfinished tasks and their rate limit into a heartbeat reply. The reply points
  * into `list`. */
-void copies_fill(struct metaserver *m, const struct msg_heartbeat *ask, struct msg_heartbeat_r *r,
-                 struct rec_copy_task list[COPY_TASKS_MAX]);
+void layout_job_fill(struct metaserver *m, const struct msg_heartbeat *ask,
+                     struct msg_heartbeat_r *r, struct rec_copy_task list[COPY_TASKS_MAX]);
 /* Fills in the progress of a running job. Its "slots" are files. */
-void copies_info(const struct metaserver *m, uint32_t job, struct rec_job_info *ret);
+void layout_job_info(const struct metaserver *m, uint32_t job, struct rec_job_info *ret);
 /* Appends to the `count` rows one for each reason why files of the job wait, and adds these files
  * to *ret_files. Returns the new count. */
-unsigned copies_blocked(const struct metaserver *m, uint32_t job, struct rec_job_blocked *rows,
-                        unsigned count, uint32_t *ret_files);
+unsigned layout_job_blocked(const struct metaserver *m, uint32_t job, struct rec_job_blocked *rows,
+                            unsigned count, uint32_t *ret_files);
 
 #endif

@@ -1,17 +1,17 @@
-/* Replica jobs at the leader (copies.h): one walk of the tree for each job.
+/* Layout jobs at the leader (layout_job.h): one walk of the tree for each job.
  *
  * The leader pins a file that has chunks (metaserver/sessions/delegs.h). A writer waits only while
  * a log entry about the file is under way. During the copy the writer wins: the pin ends, and the
  * move is given up. Only for a small file that never rests are writers barred (moving_insist).
  *
- * The log entry copies_begin reserves a generation for the new chunks, chunkservers copy them
- * (copy_tasks.c), and copies_end switches the file to all of them at once. After any failure the
- * file keeps its old chunks, and is tried again later.
+ * The log entry layout_job_begin reserves a generation for the new chunks, chunkservers copy them
+ * (copy_tasks.c), and layout_job_end switches the file to all of them at once. After any failure
+ * the file keeps its old chunks, and is tried again later.
  *
  * Directories and files without chunks need no copy, so one entry changes many. A job ends when a
  * whole walk has found nothing to do. */
 #include "common/base/xalloc.h"
-#include "metaserver/chunkservers/copies_private.h"
+#include "metaserver/chunkservers/layout_job_private.h"
 #include "metaserver/chunkservers/targets.h"
 #include "metaserver/sessions/changes.h"
 #include "metaserver/sessions/delegs.h"
@@ -24,14 +24,14 @@ enum {
     WAITING_MAX = 4096, /* waiting files; more are left to a later walk */
     WALK_PAUSE_MS = 10000,
     LOST_PAUSE_MS = 30000,
-    SOON_MS = 5, /* the delay of copies_hurry */
+    SOON_MS = 5, /* the delay of layout_job_hurry */
 };
 
 static void on_soon(void *arg);
 
-struct copies *copies_create(struct metaserver *m)
+struct layout_jobs *layout_job_create(struct metaserver *m)
 {
-    struct copies *c = xcalloc(1, sizeof *c);
+    struct layout_jobs *c = xcalloc(1, sizeof *c);
     map_init(&c->by_inode, random_u64());
     map_init(&c->stripes, 0);
     map_init(&c->tasks.copiers, random_u64());
@@ -49,13 +49,13 @@ static uint64_t less(uint64_t a, uint64_t b)
     return a > b ? a - b : 0;
 }
 
-void copies_less_left(struct copies_run *run, const struct copies_left *done)
+void layout_job_less_left(struct layout_job_run *run, const struct layout_job_left *done)
 {
-    struct copies_left *counts[] = {&run->counted, &run->left};
+    struct layout_job_left *counts[] = {&run->counted, &run->left};
     for (unsigned i = 0; i < 2; i++)
-        *counts[i] = (struct copies_left){less(counts[i]->files, done->files),
-                                          less(counts[i]->chunks, done->chunks),
-                                          less(counts[i]->bytes, done->bytes)};
+        *counts[i] = (struct layout_job_left){less(counts[i]->files, done->files),
+                                              less(counts[i]->chunks, done->chunks),
+                                              less(counts[i]->bytes, done->bytes)};
 }
 
 /* ---- inodes that change without copying ---- */
@@ -63,7 +63,7 @@ void copies_less_left(struct copies_run *run, const struct copies_left *done)
 static void clear(struct metaserver *m, struct inode_changes *ch)
 {
     for (unsigned i = 0; i < ch->count; i++)
-        if (ch->is_pinned[i] && copies_is_of_this_term(m, ch->term))
+        if (ch->is_pinned[i] && layout_job_is_of_this_term(m, ch->term))
             delegs_unpin(m, ch->inodes[i].inode);
     ch->count = ch->files = 0;
 }
@@ -73,33 +73,34 @@ static void on_changed(struct metaserver *m, void *arg, int status)
     struct inode_changes *ch = arg;
     ch->is_proposed = false;
     if (status == 0)
-        copies_less_left(ch->run, &(struct copies_left){.files = ch->files});
+        layout_job_less_left(ch->run, &(struct layout_job_left){.files = ch->files});
     clear(m, ch);
 }
 
 static void propose_changes(struct metaserver *m)
 {
-    struct inode_changes *ch = &m->copies->changes;
+    struct inode_changes *ch = &m->layout_jobs->changes;
     if (ch->count == 0 || ch->is_proposed)
         return;
     ch->is_proposed = true;
     changes_propose(m,
-                    MESSAGE(copies_change, .job = ch->run->job,
+                    MESSAGE(layout_job_change, .job = ch->run->job,
                             .inodes = {.count = ch->count, .items = ch->inodes}),
                     on_changed, ch);
 }
 
 /* True if the run may add an inode to the batch. All runs share one batch, one run at a time. */
-static bool may_change(const struct copies *c, const struct copies_run *run)
+static bool may_change(const struct layout_jobs *c, const struct layout_job_run *run)
 {
     const struct inode_changes *ch = &c->changes;
     return !ch->is_proposed &&
            (ch->count == 0 || (ch->run == run && ch->count < COPIES_CHANGES_MAX));
 }
 
-static void add_change(struct metaserver *m, struct copies_run *run, const struct copies_item *item)
+static void add_change(struct metaserver *m, struct layout_job_run *run,
+                       const struct layout_job_item *item)
 {
-    struct inode_changes *ch = &m->copies->changes;
+    struct inode_changes *ch = &m->layout_jobs->changes;
     bool is_file = S_ISREG(item->attr.mode);
     ch->run = run;
     ch->term = m->leader_term;
@@ -112,10 +113,10 @@ static void add_change(struct metaserver *m, struct copies_run *run, const struc
 
 /* Starts on an inode that needs the change: adds it to the batch, begins its copy, or lets it wait
  * for its pin. `f` is NULL if the file is not in hand yet. */
-static void take_item(struct metaserver *m, struct copies_run *run, struct moving *f,
-                      const struct copies_item *item)
+static void take_item(struct metaserver *m, struct layout_job_run *run, struct moving *f,
+                      const struct layout_job_item *item)
 {
-    struct copies *c = m->copies;
+    struct layout_jobs *c = m->layout_jobs;
     bool copies_chunks = item->chunk_total > 0;
     /* An inode deep in the tree may need another table than the top, with more disks than there
      * are. */
@@ -141,7 +142,7 @@ static void take_item(struct metaserver *m, struct copies_run *run, struct movin
         moving_begin(m, f, item);
 }
 
-static bool has_room(const struct copies *c, const struct copies_run *run)
+static bool has_room(const struct layout_jobs *c, const struct layout_job_run *run)
 {
     return may_change(c, run) && run->copying < FILES_MAX;
 }
@@ -149,15 +150,15 @@ static bool has_room(const struct copies *c, const struct copies_run *run)
 /* Retries a waiting file whose time has come. */
 static void try_again(struct metaserver *m, struct moving *f)
 {
-    struct copies *c = m->copies;
-    struct copies_run *run = &c->runs[f->run];
-    struct copies_item item;
+    struct layout_jobs *c = m->layout_jobs;
+    struct layout_job_run *run = &c->runs[f->run];
+    struct layout_job_item item;
     if (!run->is_running || !has_room(c, run))
         return;
-    int status = copies_look(meta_view(m), f->inode, &item);
+    int status = layout_job_look(meta_view(m), f->inode, &item);
     if (status != 0) {
         moving_put_off(m, f, status);
-    } else if (!copies_is_needed(meta_view(m), &run->walk.wanted, f->inode, item.attr.layout)) {
+    } else if (!layout_job_is_needed(meta_view(m), &run->walk.wanted, f->inode, item.attr.layout)) {
         moving_drop(m, f);
     } else {
         moving_insist(m, f, &item);
@@ -169,7 +170,7 @@ static void try_again(struct metaserver *m, struct moving *f)
  * that are due, and ends those that are copied. */
 static void tend_files(struct metaserver *m)
 {
-    struct copies *c = m->copies;
+    struct layout_jobs *c = m->layout_jobs;
     uint64_t now = loop_now_ms(), lost;
     while ((lost = copy_tasks_find_lost(&c->tasks, fs_shard_table(m->fs))) != 0)
         if (!cooling_on_lost_task(m, lost))
@@ -198,13 +199,13 @@ static void tend_files(struct metaserver *m)
     }
 }
 
-static void count(struct metaserver *m, struct copies_run *run, unsigned looks)
+static void count(struct metaserver *m, struct layout_job_run *run, unsigned looks)
 {
-    struct copies_item item;
+    struct layout_job_item item;
     if (run->count.is_over)
         return;
     while (!run->count.is_over && looks > 0) {
-        if (copies_walk_next(&run->count, meta_view(m), &looks, &item) <= 0)
+        if (layout_job_walk_next(&run->count, meta_view(m), &looks, &item) <= 0)
             continue;
         run->counted.files += S_ISREG(item.attr.mode);
         run->counted.chunks += item.chunk_total;
@@ -218,8 +219,8 @@ static void count(struct metaserver *m, struct copies_run *run, unsigned looks)
 
 /* True if this run has given up this version of the file. Another run's failure does not count,
  * because a server may have returned with the lost bytes since. */
-static bool has_given_up(const struct copies *c, const struct copies_run *run,
-                         const struct moving *f, const struct copies_item *item)
+static bool has_given_up(const struct layout_jobs *c, const struct layout_job_run *run,
+                         const struct moving *f, const struct layout_job_item *item)
 {
     return f && f->given_up.data_version == item->attr.data_version &&
            (f->given_up.runs & UINT64_C(1) << (run - c->runs)) != 0;
@@ -228,33 +229,33 @@ static bool has_given_up(const struct copies *c, const struct copies_run *run,
 /* Starts afresh on a file that is already in hand: another run has given it up or is paused, or
  * this run gave it up and it was written since. `given_up` is kept, so that no run tries it
  * twice. */
-static void take_over(struct metaserver *m, struct copies_run *run, struct moving *f,
-                      const struct copies_item *item)
+static void take_over(struct metaserver *m, struct layout_job_run *run, struct moving *f,
+                      const struct layout_job_item *item)
 {
     struct given_up given_up = f->given_up;
     moving_drop(m, f);
     take_item(m, run, NULL, item);
-    f = map_get(&m->copies->by_inode, item->attr.inode);
+    f = map_get(&m->layout_jobs->by_inode, item->attr.inode);
     if (f)
         f->given_up = given_up;
 }
 
-static void walk(struct metaserver *m, struct copies_run *run, unsigned looks)
+static void walk(struct metaserver *m, struct layout_job_run *run, unsigned looks)
 {
-    struct copies_item item;
-    while (!run->walk.is_over && looks > 0 && has_room(m->copies, run)) {
-        if (copies_walk_next(&run->walk, meta_view(m), &looks, &item) <= 0)
+    struct layout_job_item item;
+    while (!run->walk.is_over && looks > 0 && has_room(m->layout_jobs, run)) {
+        if (layout_job_walk_next(&run->walk, meta_view(m), &looks, &item) <= 0)
             continue;
-        struct moving *f = map_get(&m->copies->by_inode, item.attr.inode);
-        bool is_ours = f && &m->copies->runs[f->run] == run;
-        if (has_given_up(m->copies, run, f, &item)) {
+        struct moving *f = map_get(&m->layout_jobs->by_inode, item.attr.inode);
+        bool is_ours = f && &m->layout_jobs->runs[f->run] == run;
+        if (has_given_up(m->layout_jobs, run, f, &item)) {
             run->lost_seen++;
             continue;
         }
         run->has_found = true;
         if (!f) {
             take_item(m, run, NULL, &item);
-        } else if (moving_is_lost(f) || (!is_ours && !m->copies->runs[f->run].is_running)) {
+        } else if (moving_is_lost(f) || (!is_ours && !m->layout_jobs->runs[f->run].is_running)) {
             take_over(m, run, f, &item);
         } else if (!is_ours) {
             run->others++;
@@ -263,14 +264,14 @@ static void walk(struct metaserver *m, struct copies_run *run, unsigned looks)
     }
 }
 
-static void begin_walk(struct copies_run *run)
+static void begin_walk(struct layout_job_run *run)
 {
     struct job_copies wanted = run->walk.wanted;
-    copies_walk_begin(&run->walk, &wanted);
-    copies_walk_begin(&run->count, &wanted);
+    layout_job_walk_begin(&run->walk, &wanted);
+    layout_job_walk_begin(&run->count, &wanted);
     run->has_found = run->is_passed_over = false;
     run->others = run->lost_seen = 0;
-    run->counted = (struct copies_left){0, 0, 0};
+    run->counted = (struct layout_job_left){0, 0, 0};
     run->again_ms = loop_now_ms() + WALK_PAUSE_MS;
 }
 
@@ -279,11 +280,11 @@ static void begin_walk(struct copies_run *run)
 static void on_job_ended(struct metaserver *m, void *arg, int status)
 {
     (void)m, (void)status; /* refused or lost: the next tick asks again */
-    struct copies_run *run = arg;
+    struct layout_job_run *run = arg;
     run->is_ending = false;
 }
 
-static void end_job(struct metaserver *m, struct copies_run *run, const struct msg_job_end *end)
+static void end_job(struct metaserver *m, struct layout_job_run *run, const struct msg_job_end *end)
 {
     const struct job *j = fs_job(m->fs, run->job);
     if (run->is_ending)
@@ -295,16 +296,16 @@ static void end_job(struct metaserver *m, struct copies_run *run, const struct m
     changes_propose(m, MESSAGE_OF(job_end, end), on_job_ended, run);
 }
 
-static void cool_on(struct metaserver *m, struct copies_run *run, unsigned looks)
+static void cool_on(struct metaserver *m, struct layout_job_run *run, unsigned looks)
 {
     struct msg_job_end end = {.job = run->job};
     if (cooling_go_on(m, run->cooling, looks, &end) && run->is_running)
         end_job(m, run, &end);
 }
 
-static void go_on(struct metaserver *m, struct copies_run *run, unsigned looks)
+static void go_on(struct metaserver *m, struct layout_job_run *run, unsigned looks)
 {
-    const struct copies *c = m->copies;
+    const struct layout_jobs *c = m->layout_jobs;
     count(m, run, looks); /* first, so that the count stays ahead of the walk */
     walk(m, run, looks);
     if (!run->walk.is_over || (c->changes.count > 0 && c->changes.run == run))
@@ -321,9 +322,9 @@ static void go_on(struct metaserver *m, struct copies_run *run, unsigned looks)
 
 /* ---- jobs ---- */
 
-static void end_run(struct metaserver *m, struct copies_run *run)
+static void end_run(struct metaserver *m, struct layout_job_run *run)
 {
-    struct copies *c = m->copies;
+    struct layout_jobs *c = m->layout_jobs;
     unsigned number = (unsigned)(run - c->runs);
     for (unsigned i = 0; i < MOVING_LISTS; i++)
         LIST_EACH_OF(struct moving, f, &c->files[i], node) {
@@ -334,23 +335,23 @@ static void end_run(struct metaserver *m, struct copies_run *run)
     if (c->changes.run == run && !c->changes.is_proposed)
         clear(m, &c->changes);
     cooling_destroy(m, run->cooling);
-    copies_walk_release(&run->walk);
-    copies_walk_release(&run->count);
-    *run = (struct copies_run){.job = 0, .is_ending = run->is_ending};
+    layout_job_walk_release(&run->walk);
+    layout_job_walk_release(&run->count);
+    *run = (struct layout_job_run){.job = 0, .is_ending = run->is_ending};
 }
 
-static struct copies_run *run_of(const struct copies *c, uint32_t job)
+static struct layout_job_run *run_of(const struct layout_jobs *c, uint32_t job)
 {
     for (unsigned i = 0; i < JOBS_RUNNING_MAX; i++)
         if (job != 0 && c->runs[i].job == job)
-            return (struct copies_run *)(uintptr_t)&c->runs[i];
+            return (struct layout_job_run *)(uintptr_t)&c->runs[i];
     return NULL;
 }
 
-static void begin_run(struct copies *c, const struct job *j)
+static void begin_run(struct layout_jobs *c, const struct job *j)
 {
     for (unsigned i = 0; i < JOBS_RUNNING_MAX; i++) {
-        struct copies_run *run = &c->runs[i];
+        struct layout_job_run *run = &c->runs[i];
         if (run->job != 0 || run->is_ending)
             continue;
         run->job = j->number;
@@ -365,7 +366,7 @@ static void begin_run(struct copies *c, const struct job *j)
 
 static void look_at_jobs(struct metaserver *m)
 {
-    struct copies *c = m->copies;
+    struct layout_jobs *c = m->layout_jobs;
     unsigned count;
     const struct job *jobs = fs_jobs(m->fs, &count);
     for (unsigned i = 0; i < JOBS_RUNNING_MAX; i++) {
@@ -379,7 +380,7 @@ static void look_at_jobs(struct metaserver *m)
             continue;
         if (!run_of(c, jobs[i].number))
             begin_run(c, &jobs[i]);
-        struct copies_run *run = run_of(c, jobs[i].number);
+        struct layout_job_run *run = run_of(c, jobs[i].number);
         if (run)
             run->is_running = jobs[i].state == JOB_RUNNING;
         c->running += jobs[i].state == JOB_RUNNING;
@@ -394,7 +395,7 @@ static bool may_begin(struct metaserver *m)
            !sessions_may_write_unreported(m, ROOT_INODE);
 }
 
-void copies_hurry(struct copies *c)
+void layout_job_hurry(struct layout_jobs *c)
 {
     loop_timer_start_ms(&c->soon, SOON_MS);
 }
@@ -409,9 +410,9 @@ static void on_soon(void *arg)
     moving_feed(m);
 }
 
-void copies_tick(struct metaserver *m)
+void layout_job_tick(struct metaserver *m)
 {
-    struct copies *c = m->copies;
+    struct layout_jobs *c = m->layout_jobs;
     look_at_jobs(m);
     if (!may_begin(m))
         return;
@@ -419,7 +420,7 @@ void copies_tick(struct metaserver *m)
     cooling_start_daily(m);
     c->turn++;
     for (unsigned i = 0; i < JOBS_RUNNING_MAX; i++) {
-        struct copies_run *run = &c->runs[(c->turn + i) % JOBS_RUNNING_MAX];
+        struct layout_job_run *run = &c->runs[(c->turn + i) % JOBS_RUNNING_MAX];
         if (run->cooling)
             cool_on(m, run, LOOKS_MAX / (c->running + 1) + 1);
         else if (run->job && run->is_running)
@@ -431,17 +432,17 @@ void copies_tick(struct metaserver *m)
     moving_feed(m);
 }
 
-void copies_start(struct metaserver *m)
+void layout_job_start(struct metaserver *m)
 {
-    struct copies *c = m->copies;
+    struct layout_jobs *c = m->layout_jobs;
     for (unsigned i = 0; i < JOBS_RUNNING_MAX; i++)
         end_run(m, &c->runs[i]);
     copy_tasks_begin(&c->tasks, m->leader_term);
 }
 
-void copies_destroy(struct metaserver *m)
+void layout_job_destroy(struct metaserver *m)
 {
-    struct copies *c = m->copies;
+    struct layout_jobs *c = m->layout_jobs;
     if (!c)
         return;
     for (unsigned i = 0; i < JOBS_RUNNING_MAX; i++)
@@ -455,9 +456,9 @@ void copies_destroy(struct metaserver *m)
 
 /* ---- progress reports ---- */
 
-void copies_info(const struct metaserver *m, uint32_t job, struct rec_job_info *ret)
+void layout_job_info(const struct metaserver *m, uint32_t job, struct rec_job_info *ret)
 {
-    const struct copies_run *run = run_of(m->copies, job);
+    const struct layout_job_run *run = run_of(m->layout_jobs, job);
     ret->is_counting = !run || !run->is_counted;
     if (!run)
         return;
@@ -467,19 +468,19 @@ void copies_info(const struct metaserver *m, uint32_t job, struct rec_job_info *
     if (run->cooling)
         ret->slots_moving = cooling_count(m, run->cooling, (uint32_t[JOB_REASONS_END]){0});
     for (unsigned i = 0; i < MOVING_LISTS; i++)
-        LIST_EACH_OF(const struct moving, f, &m->copies->files[i], node) {
-            ret->slots_moving += f->run == run - m->copies->runs && f->state != MOVING_WAITING;
+        LIST_EACH_OF(const struct moving, f, &m->layout_jobs->files[i], node) {
+            ret->slots_moving += f->run == run - m->layout_jobs->runs && f->state != MOVING_WAITING;
         }
 }
 
-unsigned copies_blocked(const struct metaserver *m, uint32_t job, struct rec_job_blocked *rows,
-                        unsigned count, uint32_t *ret_files)
+unsigned layout_job_blocked(const struct metaserver *m, uint32_t job, struct rec_job_blocked *rows,
+                            unsigned count, uint32_t *ret_files)
 {
-    const struct copies_run *run = run_of(m->copies, job);
+    const struct layout_job_run *run = run_of(m->layout_jobs, job);
     uint32_t files[JOB_REASONS_END] = {0};
     for (unsigned i = 0; run && i < MOVING_LISTS; i++)
-        LIST_EACH_OF(const struct moving, f, &m->copies->files[i], node) {
-            files[f->reason] += f->run == run - m->copies->runs;
+        LIST_EACH_OF(const struct moving, f, &m->layout_jobs->files[i], node) {
+            files[f->reason] += f->run == run - m->layout_jobs->runs;
         }
     if (run)
         files[JOB_OTHER_JOB] = run->others;
