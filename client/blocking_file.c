@@ -12,7 +12,7 @@ enum { DIRECTORY_BYTES = 256 << 10 };
 
 /* Arguments and results; each operation uses its own. */
 struct file_args {
-    struct layout_wish wish;
+    struct layout_request request;
     struct blocking_call *call;
     const struct client_caller *who;
     uint64_t inode, offset;
@@ -186,13 +186,13 @@ static void start_copies(struct blocking_call *call, struct client *c, void *arg
 {
     struct file_args *a = arg;
     a->call = call;
-    client_set_copies(c, a->who, a->inode, a->wish, on_copies, a);
+    client_set_copies(c, a->who, a->inode, a->request, on_copies, a);
 }
 
 int blocking_set_copies(struct blocking_client *b, const struct client_caller *who, uint64_t inode,
-                        struct layout_wish wish, struct err_text *why)
+                        struct layout_request request, struct err_text *why)
 {
-    struct file_args a = {.who = who, .inode = inode, .wish = wish, .why = why};
+    struct file_args a = {.who = who, .inode = inode, .request = request, .why = why};
     return blocking_run(b, start_copies, &a);
 }
 

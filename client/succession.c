@@ -212,7 +212,7 @@ static void resume_file(void *arg, const struct ledger_record *record)
     /* Only under WRITE does the return end each call that has locked a page. */
     struct kept_deleg deleg = {.mode = DELEG_MODE_WRITE, .was_lost = true};
     struct kept_inode kept;
-    bool is_unsynced = record->tail.size > 0 || loss_bits_is_doubted(c, f->inode);
+    bool is_unsynced = record->tail.size > 0 || loss_bits_is_maybe_lost(c, f->inode);
     ledger_head(record, &kept, sizeof kept);
     if (r->has_session)
         (void)ledger_get(c->ledger, KEPT_DELEG, f->inode, &deleg, sizeof deleg);

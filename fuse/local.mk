@@ -12,7 +12,7 @@ noinst_LIBRARIES += %D%/libfuseroom.a
     %D%/ops/caller.c %D%/ops/caller.h \
     %D%/ops/convert.c %D%/ops/convert.h \
     %D%/ops/directory.c %D%/ops/directory.h \
-    %D%/ops/fence.c %D%/ops/fence.h \
+    %D%/ops/lock_filter.c %D%/ops/lock_filter.h \
     %D%/ops/held_reads.c %D%/ops/held_reads.h \
     %D%/ops/holder.c %D%/ops/holder.h \
     %D%/ops/kept.h \

@@ -14,7 +14,7 @@
 #include "common/base/check.h"
 #include "common/base/xalloc.h"
 #include "fuse/ops/directory.h"
-#include "fuse/ops/fence.h"
+#include "fuse/ops/lock_filter.h"
 #include "fuse/kernel/moved.h"
 #include "fuse/kernel/invalidate.h"
 #include "fuse/ops/ops.h"
@@ -110,7 +110,7 @@ static ssize_t write_reply(int fd, struct iovec *iov, int count, void *arg)
             ledger_put(m->ledger, KEPT_INIT, 0, slice_of(m->device, sizeof m->device),
                        slice_of(m->request, m->request_size));
     }
-    if (fence_takes_reply(m->fence, iov))
+    if (lock_filter_takes_reply(m->lock_filter, iov))
         return 0;
     if (timing_end(&m->calls, iov, count, &call) && !m->ended) /* else the client may be gone */
         client_count_call(m->client, &call);
@@ -145,7 +145,7 @@ static void mount_process(struct mount *m, struct buf *block, const uint8_t *req
     m->request = NULL;
     m->request_size = 0;
     if (timing_is_running(&m->calls, request, size))
-        fence_keep(m->fence, m->is_block_taken ? block : NULL, request, size);
+        lock_filter_keep(m->lock_filter, m->is_block_taken ? block : NULL, request, size);
     if (m->is_block_taken && block == m->block) {
         buf_unref(m->block);
         m->block = NULL;
@@ -181,7 +181,7 @@ static void handle(struct mount *m, const uint8_t *request, size_t size)
     if ((pid_t)header.pid == m->watched)
         m->watched = 0;
     timing_begin(&m->calls, request, size);
-    if (fence_lets_pass(m->fence, request, size))
+    if (lock_filter_lets_pass(m->lock_filter, request, size))
         mount_process(m, m->block, request, size);
     if (m->init_done && !m->ready) {
         m->ready = true;
@@ -389,7 +389,7 @@ int mount_create(struct client *client, const struct mount_options *options,
     map_init(&m->handles, 0);
     map_init(&m->calls, 0);
     map_init(&m->names, 0);
-    m->fence = fence_create(m, mount_process, mount_refuse);
+    m->lock_filter = lock_filter_create(m, mount_process, mount_refuse);
     m->removers = removers_create(m->ledger);
     m->mount_point = options->mount_point;
     int fd = fuse_session_fd(m->session);
@@ -410,7 +410,7 @@ void mount_destroy(struct mount *m)
     invalidations_destroy(m->invalidations);
     unmount_own(m); /* never waits for us */
     fuse_session_destroy(m->session);
-    fence_destroy(m->fence);
+    lock_filter_destroy(m->lock_filter);
     removers_destroy(m->removers);
     LIST_EACH_OF(struct open_file, file, &m->files, node) {
         size_watch_destroy(file->watch);

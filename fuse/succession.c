@@ -10,7 +10,7 @@
 
 #include "common/base/xalloc.h"
 #include "fuse/kernel/moved.h"
-#include "fuse/ops/fence.h"
+#include "fuse/ops/lock_filter.h"
 #include "fuse/ops/ops.h"
 #include "fuse/ops/removers.h"
 
@@ -86,7 +86,7 @@ static void give_up(struct handover *h, int error, const char *why)
 static void hand_over(struct handover *h)
 {
     struct mount *m = h->m;
-    fence_hand_over(m->fence);
+    lock_filter_hand_over(m->lock_filter);
     MAP_EACH(e, &m->names) {
         const struct moved_name *n = e->value;
         ledger_put(m->ledger, KEPT_NAME, e->key, slice_of(&n->parent, sizeof n->parent),
@@ -121,7 +121,7 @@ static void look_for_rest(struct handover *h)
 {
     enum { STILL_MS = 3000, BREAK_MS = 500 };
     struct mount *m = h->m;
-    bool is_at_rest = client_come_to_rest(m->client) && fence_is_at_rest(m->fence);
+    bool is_at_rest = client_come_to_rest(m->client) && lock_filter_is_at_rest(m->lock_filter);
     bool is_invalidating = invalidations_are_pending(m->invalidations);
     if (is_at_rest && !is_invalidating && !h->is_reading) {
         hand_over(h);
@@ -235,7 +235,7 @@ static void on_unlocked(void *arg, int status)
     (void)arg, (void)status; /* the lock has ended with its session */
 }
 
-/* L48: the kernel never repeats a close. Its lock would stay lost, and fence its process for ever.
+/* L48: the kernel never repeats a close. Its lock would stay lost, and block its process for ever.
  */
 static void finish_close(struct mount *m)
 {

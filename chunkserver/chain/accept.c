@@ -113,9 +113,9 @@ static int client_error(struct chain *c, struct chain_chunk *k, const struct cha
         return -ERR_NO_SESSION;
     /* F21: and a snapshot may have come. The next try waits for a new permit. */
     if (c->options.permits && op->kind != CHAIN_SYNC &&
-        !permits_allow(
-            c->options.permits,
-            &(struct rec_permit_wish){.id = op->id, .layout = op->layout, .session = op->session}))
+        !permits_allow(c->options.permits, &(struct rec_permit_request){.id = op->id,
+                                                                        .layout = op->layout,
+                                                                        .session = op->session}))
         return -ERR_BUSY;
     if (op->kind == CHAIN_DELETE)
         return 0;

@@ -34,10 +34,11 @@ static struct chunk_permit *chunk_place(const struct permits *p, const struct ch
     return &p->cache->chunks[place_of(p, id->inode, rest, CHUNK_BITS)];
 }
 
-static struct block_permit *block_place(const struct permits *p, const struct rec_permit_wish *wish)
+static struct block_permit *block_place(const struct permits *p,
+                                        const struct rec_permit_request *request)
 {
-    return &p->cache
-                ->blocks[place_of(p, wish->session, wish->id.inode >> NUMBERS_SHIFT, BLOCK_BITS)];
+    return &p->cache->blocks[place_of(p, request->session, request->id.inode >> NUMBERS_SHIFT,
+                                      BLOCK_BITS)];
 }
 
 void permits_release(struct permits *p)
@@ -52,33 +53,33 @@ void permits_hear(struct permits *p, uint64_t from)
         p->from = from;
 }
 
-void permits_take(struct permits *p, uint64_t index, const struct rec_permit_wish *wish,
+void permits_take(struct permits *p, uint64_t index, const struct rec_permit_request *request,
                   const struct rec_permit *permit)
 {
     if (!p->cache)
         p->cache = xcalloc(1, sizeof *p->cache);
     if (permit->error == 0)
-        *chunk_place(p, &wish->id) = (struct chunk_permit){index, wish->id, wish->layout};
+        *chunk_place(p, &request->id) = (struct chunk_permit){index, request->id, request->layout};
     if (permit->unused != 0)
-        *block_place(p, wish) =
-            (struct block_permit){index, wish->session, permit->unused, permit->generation};
+        *block_place(p, request) =
+            (struct block_permit){index, request->session, permit->unused, permit->generation};
 }
 
-static bool block_allows(const struct block_permit *b, const struct rec_permit_wish *wish)
+static bool block_allows(const struct block_permit *b, const struct rec_permit_request *request)
 {
-    const struct chunk_id *id = &wish->id;
-    return b->session == wish->session && id->inode >= b->first &&
+    const struct chunk_id *id = &request->id;
+    return b->session == request->session && id->inode >= b->first &&
            id->inode >> NUMBERS_SHIFT == b->first >> NUMBERS_SHIFT &&
            id->generation <= (uint64_t)b->generation + PERMIT_GENERATIONS;
 }
 
-bool permits_allow(const struct permits *p, const struct rec_permit_wish *wish)
+bool permits_allow(const struct permits *p, const struct rec_permit_request *request)
 {
     if (p->from == 0 || !p->cache)
         return p->from == 0;
-    const struct chunk_permit *c = chunk_place(p, &wish->id);
-    const struct block_permit *b = block_place(p, wish);
-    return (c->index >= p->from && c->layout == wish->layout &&
-            chunk_id_equal(&c->id, &wish->id)) ||
-           (b->index >= p->from && block_allows(b, wish));
+    const struct chunk_permit *c = chunk_place(p, &request->id);
+    const struct block_permit *b = block_place(p, request);
+    return (c->index >= p->from && c->layout == request->layout &&
+            chunk_id_equal(&c->id, &request->id)) ||
+           (b->index >= p->from && block_allows(b, request));
 }

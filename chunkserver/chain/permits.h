@@ -17,10 +17,10 @@ void permits_release(struct permits *p);
 
 /* Takes `permits_from` of a heartbeat reply. It never falls. */
 void permits_hear(struct permits *p, uint64_t from);
-/* Keeps the leader's answer to a wish, given at this log index. */
-void permits_take(struct permits *p, uint64_t index, const struct rec_permit_wish *wish,
+/* Keeps the leader's answer to a permit request, given at this log index. */
+void permits_take(struct permits *p, uint64_t index, const struct rec_permit_request *request,
                   const struct rec_permit *permit);
 /* True if the change needs no permit, or has one that is not void. */
-bool permits_allow(const struct permits *p, const struct rec_permit_wish *wish);
+bool permits_allow(const struct permits *p, const struct rec_permit_request *request);
 
 #endif

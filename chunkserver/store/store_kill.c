@@ -123,14 +123,16 @@ static enum kill_verdict ask_file(struct store *s, const char *name, bool needs_
 {
     int fd = openat(s->root, name, O_RDONLY | O_NOFOLLOW | O_CLOEXEC);
     if (fd < 0)
-        return needs_mark && errno != ENOENT ? KILL_DOUBTED : KILL_KEPT_ALL;
+        return needs_mark && errno != ENOENT ? KILL_MAY_HAVE_LOST : KILL_KEPT_ALL;
     bool was_marked = is_marked(fd);
     set_hint(fd, 0);
     bool has_failed = sync_file_range(fd, 0, 0, SYNC_FILE_RANGE_WAIT_BEFORE) != 0;
     if (was_marked && !has_failed)
         mark_file(fd);
     (void)close(fd);
-    return has_failed ? KILL_LOST_WRITES : needs_mark && !was_marked ? KILL_DOUBTED : KILL_KEPT_ALL;
+    return has_failed                  ? KILL_LOST_WRITES
+           : needs_mark && !was_marked ? KILL_MAY_HAVE_LOST
+                                       : KILL_KEPT_ALL;
 }
 
 static enum kill_verdict worse(enum kill_verdict a, enum kill_verdict b)

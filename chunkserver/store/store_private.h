@@ -163,9 +163,9 @@ int wait_for_file(int fd, enum file_wait how);
 
 /* From the best to the worst. */
 enum kill_verdict {
-    KILL_KEPT_ALL,    /* if the next syncfs succeeds */
-    KILL_DOUBTED,     /* the record of a failed write-out may be gone */
-    KILL_LOST_WRITES, /* a write-out has failed */
+    KILL_KEPT_ALL,      /* if the next syncfs succeeds */
+    KILL_MAY_HAVE_LOST, /* the record of a failed write-out may be gone */
+    KILL_LOST_WRITES,   /* a write-out has failed */
 };
 /* Asks the files that the last process has written. `s->note` is that process's. */
 enum kill_verdict kill_judge(struct store *s, const struct intent *intents, uint32_t count);

@@ -438,11 +438,11 @@ int store_recover(struct store *s, bool *kept_all, bool log_whole, enum store_st
     }
     r->all_suspect = !log_whole;
     enum kill_verdict verdict =
-        status == 0 ? judge_stop(r, *kept_all, intents, count) : KILL_DOUBTED;
+        status == 0 ? judge_stop(r, *kept_all, intents, count) : KILL_MAY_HAVE_LOST;
     *kept_all = verdict == KILL_KEPT_ALL;
     bool index_trusted = s->label.index_good && *kept_all;
     r->kept_all = index_trusted;
-    /* A mere doubt excuses no rot (D35). */
+    /* A loss that is only possible excuses no rot (D35). */
     r->knows_inflight =
         s->label.index_good && verdict != KILL_LOST_WRITES && log_whole &&
         intent_read_inflight(&s->intents, s->label.incarnation, r->under_way, &r->under_way_count);

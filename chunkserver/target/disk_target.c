@@ -114,8 +114,8 @@ static struct disk_target *allocate(struct loop *loop, const struct disk_target_
     dt->passage->dt = dt;
     config_copy(dt, config);
     list_init(&dt->pendings);
-    list_init(&dt->wishes.waiting);
-    dt->wishes.permits.seed = random_u64();
+    list_init(&dt->permit_requests.waiting);
+    dt->permit_requests.permits.seed = random_u64();
     list_init(&dt->driver.done);
     map_init(&dt->driver.kept, random_u64());
     map_init(&dt->driver.checked, random_u64());
@@ -137,7 +137,7 @@ static void server_event(void *arg, enum rpc_server_event event, const struct rp
                          int status, const char *why)
 {
     if (event == RPC_SERVER_CONNECTED && remote->identity.role == ROLE_CHUNK)
-        peers_doubt(arg, remote->identity.node, remote->address);
+        peers_suspect_route(arg, remote->identity.node, remote->address);
     if (event == RPC_SERVER_REJECTED)
         log_warn("connection.rejected", "from=%s error=%s why=\"%s\"", remote->address,
                  err_name(status), why ? why : "");
@@ -223,7 +223,7 @@ static int release(struct disk_target *dt, bool abandon)
     mend_destroy(dt);
     driver_release(dt);
     strangers_drop(dt);
-    wishes_release(dt);
+    permit_requests_release(dt);
     map_release(&dt->ceilings);
     allowlist_release(&dt->allowlist);
     while (!list_empty(&dt->pendings))

@@ -246,7 +246,8 @@ static void answered(struct disk_target *dt, const struct beat *b, const struct 
     }
     if (!term_take(dt, m->term, m->index, m->level))
         return;
-    permits_hear(&dt->wishes.permits, m->permits_from);  /* before clean_index can rise (F21) */
+    permits_hear(&dt->permit_requests.permits,
+                 m->permits_from);                       /* before clean_index can rise (F21) */
     if (m->lease_ms != 0 && m->index >= h->index_told) { /* answers may overtake each other */
         label_hear(dt, m);
         housekeeping_hear(dt, m);

@@ -46,6 +46,6 @@ noinst_LIBRARIES += %D%/libtarget.a
     %D%/serve/strangers.c \
     %D%/serve/table.c \
     %D%/serve/upcalls.h \
-    %D%/serve/wishes.c \
+    %D%/serve/permit_requests.c \
     %D%/serve/write_batch.c %D%/serve/write_batch.h \
     %D%/serve/write_crcs.c

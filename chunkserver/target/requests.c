@@ -120,7 +120,7 @@ static bool admit(struct disk_target *dt, const struct request_row *row, struct 
         rpc_reply_error(q, -ERR_NO_LEASE, "not registered", NULL);
         return false;
     }
-    return strangers_admit(dt, q) && wishes_admit(dt, q);
+    return strangers_admit(dt, q) && permit_requests_admit(dt, q);
 }
 
 void requests_dispatch(void *arg, struct rpc_request *take_request)

@@ -67,7 +67,7 @@ int blocking_read(struct blocking_client *b, struct client_handle *h, uint64_t o
 
 /* Like client_set_copies. */
 int blocking_set_copies(struct blocking_client *b, const struct client_caller *who, uint64_t inode,
-                        struct layout_wish wish, struct err_text *why);
+                        struct layout_request request, struct err_text *why);
 int blocking_places(struct blocking_client *b, struct client_handle *h,
                     struct client_places *ret_places);
 

@@ -483,12 +483,12 @@ typedef void client_copies_fn(void *arg, int status, const struct wire_attr *att
  *   -ERR_FILE_OPEN        a client has the file open for writing
  *   -ERR_REFUSED          there are too few chunkservers */
 void client_set_copies(struct client *c, const struct client_caller *who, uint64_t inode,
-                       struct layout_wish wish, client_copies_fn *done, void *arg);
+                       struct layout_request request, client_copies_fn *done, void *arg);
 /* Like client_set_copies, but for a file with data it starts the job and waits for it, without a
  * deadline. If the job is blocked, as with -ERR_FILE_OPEN, the client cancels it and nothing has
  * changed. */
 void client_change_copies(struct client *c, const struct client_caller *who, uint64_t inode,
-                          struct layout_wish wish, client_copies_fn *done, void *arg);
+                          struct layout_request request, client_copies_fn *done, void *arg);
 
 enum { CLIENT_PLACES_MAX = 64, CLIENT_PLACE_SIZE = 64 };
 struct client_places {

@@ -397,7 +397,7 @@ static bool has_moved_away(const struct chunk_io *io)
 static bool may_have_cooled(const struct chunk_io *io, const struct chain_view *chain)
 {
     const struct shard_table *t = client_shard_table(io->c);
-    if (!io->doubts_map || io->cold.layout != 0)
+    if (!io->map_may_be_stale || io->cold.layout != 0)
         return false;
     if (chain->reader_count > 0 && shard_table_target(t, chain->reader[0])->state == TARGET_UP &&
         !shard_proof(shard_table_shard(t, io->layout, shard_of(io))).waits)

@@ -41,9 +41,9 @@ struct kept_chunk {
 
 /* Key: the inode / 64. */
 struct kept_loss_bits {
-    uint64_t lost, doubted; /* a bit for each inode */
-    uint64_t tables;        /* of the doubted writes: a bit for each layout */
-    uint64_t forgot_sum;    /* of these tables, at the first doubt in each */
+    uint64_t lost, maybe_lost; /* a bit for each inode */
+    uint64_t tables;           /* of the writes that may be lost: a bit for each layout */
+    uint64_t forgot_sum;       /* of these tables, at the first maybe-lost mark in each */
 };
 
 /* Key: the number of client_handle_keep. */

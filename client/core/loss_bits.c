@@ -12,7 +12,7 @@ enum { GROUP_SIZE = 64 };
 
 struct group {
     struct kept_loss_bits bits;
-    uint64_t round; /* of the newest doubt */
+    uint64_t round; /* of the newest maybe-lost mark */
 };
 
 static uint64_t key_of(uint64_t inode)
@@ -38,7 +38,7 @@ static struct group *get_group(struct client *c, uint64_t key)
 /* Frees an empty group. */
 static void keep_group(struct client *c, uint64_t key, struct group *g)
 {
-    if (g->bits.lost == 0 && g->bits.doubted == 0) {
+    if (g->bits.lost == 0 && g->bits.maybe_lost == 0) {
         free(map_remove(&c->inodes.loss_bits, key));
         keep_no_more(c, KEPT_LOSS_BITS, key);
     } else if (c->ledger) {
@@ -61,7 +61,7 @@ static void restore_group(void *arg, const struct ledger_record *record)
     struct client *c = arg;
     struct group *g = get_group(c, record->key);
     ledger_head(record, &g->bits, sizeof g->bits);
-    c->inodes.doubted_count += g->bits.doubted != 0;
+    c->inodes.maybe_lost_count += g->bits.maybe_lost != 0;
 }
 
 void loss_bits_restore(struct client *c)
@@ -94,7 +94,7 @@ bool loss_bits_take(struct client *c, uint64_t inode)
     return true;
 }
 
-/* ---- doubts ---- */
+/* ---- writes that may be lost ---- */
 
 /* In kept_bits.tables. A predecessor of 0.5.0 has left the bits 1 to 5. */
 static uint64_t bit_of_table(uint8_t layout)
@@ -112,30 +112,30 @@ static uint64_t forgot_sum_of(const struct client *c, uint64_t tables)
 }
 
 /* Only the new table's share is added, so a loss that is not yet settled still shows. */
-void loss_bits_doubt(struct client *c, uint64_t inode, uint8_t layout, uint64_t round)
+void loss_bits_set_maybe_lost(struct client *c, uint64_t inode, uint8_t layout, uint64_t round)
 {
     struct group *g = get_group(c, key_of(inode));
     uint64_t table = bit_of_table(layout);
-    c->inodes.doubted_count += g->bits.doubted == 0;
-    g->bits.doubted |= bit_of(inode);
+    c->inodes.maybe_lost_count += g->bits.maybe_lost == 0;
+    g->bits.maybe_lost |= bit_of(inode);
     g->bits.forgot_sum += forgot_sum_of(c, table & ~g->bits.tables);
     g->bits.tables |= table;
     g->round = round;
     keep_group(c, key_of(inode), g);
 }
 
-bool loss_bits_is_doubted(const struct client *c, uint64_t inode)
+bool loss_bits_is_maybe_lost(const struct client *c, uint64_t inode)
 {
     const struct group *g = map_get(&c->inodes.loss_bits, key_of(inode));
-    return g && (g->bits.doubted & bit_of(inode));
+    return g && (g->bits.maybe_lost & bit_of(inode));
 }
 
-void loss_bits_each_doubt(const struct client *c, void (*each)(void *arg, uint64_t inode),
-                          void *arg)
+void loss_bits_each_maybe_lost(const struct client *c, void (*each)(void *arg, uint64_t inode),
+                               void *arg)
 {
     MAP_EACH(e, &c->inodes.loss_bits) {
         const struct group *g = e->value;
-        for (uint64_t bits = g->bits.doubted; bits != 0; bits &= bits - 1)
+        for (uint64_t bits = g->bits.maybe_lost; bits != 0; bits &= bits - 1)
             each(arg, e->key * GROUP_SIZE + (unsigned)__builtin_ctzll(bits));
     }
 }
@@ -146,30 +146,31 @@ bool loss_bits_may_have_moved(const struct client *c, uint64_t inode, uint8_t la
     return g && (g->bits.tables & ~(bit_of_table(layout)));
 }
 
-void loss_bits_end_doubt(struct client *c, uint64_t inode)
+void loss_bits_clear_maybe_lost(struct client *c, uint64_t inode)
 {
-    if (!loss_bits_is_doubted(c, inode))
+    if (!loss_bits_is_maybe_lost(c, inode))
         return;
     struct group *g = get_group(c, key_of(inode));
-    g->bits.doubted &= ~bit_of(inode);
-    if (g->bits.doubted == 0) {
+    g->bits.maybe_lost &= ~bit_of(inode);
+    if (g->bits.maybe_lost == 0) {
         g->bits = (struct kept_loss_bits){.lost = g->bits.lost};
-        c->inodes.doubted_count--;
+        c->inodes.maybe_lost_count--;
     }
     keep_group(c, key_of(inode), g);
 }
 
 void loss_bits_settle(struct client *c, uint64_t flushed_round)
 {
-    if (c->inodes.doubted_count == 0)
+    if (c->inodes.maybe_lost_count == 0)
         return;
     MAP_EACH(e, &c->inodes.loss_bits) {
         struct group *g = e->value;
         bool is_lost = g->bits.forgot_sum != forgot_sum_of(c, g->bits.tables);
-        if (g->bits.doubted == 0 || (!is_lost && g->round >= flushed_round))
+        if (g->bits.maybe_lost == 0 || (!is_lost && g->round >= flushed_round))
             continue;
-        g->bits = (struct kept_loss_bits){.lost = g->bits.lost | (is_lost ? g->bits.doubted : 0)};
-        c->inodes.doubted_count--;
+        g->bits =
+            (struct kept_loss_bits){.lost = g->bits.lost | (is_lost ? g->bits.maybe_lost : 0)};
+        c->inodes.maybe_lost_count--;
         keep_group(c, e->key, g);
     }
 }

@@ -89,7 +89,7 @@ struct client_inodes {
     size_t tail_bytes;
     size_t file_count, deleg_count, aging_count, error_count; /* of inodes with such a part */
     struct map loss_bits;                                     /* core/loss_bits.c */
-    size_t doubted_count;                                     /* of its records with a doubt */
+    size_t maybe_lost_count; /* of its records with a maybe-lost mark */
 };
 
 /* ---- core/load.c ---- */

@@ -21,7 +21,7 @@ static void finish_setattr(struct meta_op *op, int status, struct rpc_reply *rep
     status = meta_entry(reply, status, &entry);
     if (status != 0) {
         if (op->file && (op->flags & SETATTR_SIZE) != 0)
-            file_map(op->file)->is_doubtful = true;
+            file_map(op->file)->may_be_stale = true;
         op->fn.attr(op->arg, status, NULL);
         return;
     }

@@ -117,7 +117,7 @@ static bool has_unsynced_writes(const struct client_file *f)
             if (state->unsynced)
                 return true;
     return f->dirty || file_map(f)->may_be_unsynced || file_map(f)->unflushed_news != 0 ||
-           loss_bits_is_doubted(f->c, f->inode) || loss_bits_is_lost(f->c, f->inode);
+           loss_bits_is_maybe_lost(f->c, f->inode) || loss_bits_is_lost(f->c, f->inode);
 }
 
 /* Saves the leader a request that it would refuse. The rest of a large file may be short. */

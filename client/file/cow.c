@@ -36,7 +36,7 @@ int slots_receive(const struct meta_op *op, int status, const struct rpc_reply *
         file_note_writable(f, r.writable_epoch);
     } else if (!reply || !reply->is_remote || err_retry(status) != RETRY_NEVER) {
         /* It may still take effect, and raise the generation. */
-        f->may_lack_slots = file_map(f)->is_doubtful = true;
+        f->may_lack_slots = file_map(f)->may_be_stale = true;
         delegs_set_unclean(f->c, f->inode, true);
     }
     return status;

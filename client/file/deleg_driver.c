@@ -188,8 +188,8 @@ static bool shows_cut(const struct data_call *call)
 bool delegs_must_read_again(const struct data_call *call)
 {
     bool is_empty = call->offset >= file_size(call->f); /* its reply would name a wrong end */
-    bool is_doubtful = (call->has_waited || is_empty) && call->size > page_size();
-    return (call->invalidated_size != 0 || is_doubtful) && shows_cut(call);
+    bool may_be_refused = (call->has_waited || is_empty) && call->size > page_size();
+    return (call->invalidated_size != 0 || may_be_refused) && shows_cut(call);
 }
 
 void delegs_ran(const struct data_call *call)
@@ -687,7 +687,7 @@ bool delegs_bar_writers(const struct client *c, uint64_t inode)
                                                       t->deleg.mode_requested == DELEG_MODE_READ));
 }
 
-bool delegs_is_doubtful(const struct client *c, uint64_t inode)
+bool delegs_may_be_revoked(const struct client *c, uint64_t inode)
 {
     const struct file_deleg *t = deleg_find(c, inode);
     return t && t->deleg.mode != DELEG_MODE_NONE && (t->was_silent || !delegs_are_sure(c));

@@ -52,7 +52,7 @@ bool delegs_is_alone(const struct client *c, uint64_t inode);
 bool delegs_bar_writers(const struct client *c, uint64_t inode);
 /* True if the leader may have revoked the delegation while the kernel still has pages. An open must
  * wait. */
-bool delegs_is_doubtful(const struct client *c, uint64_t inode);
+bool delegs_may_be_revoked(const struct client *c, uint64_t inode);
 /* True if the kernel may cache the file's attributes briefly. */
 bool delegs_may_show(const struct client *c, uint64_t inode);
 /* True if the delegation's session has ended. Pages that the kernel still writes back are older

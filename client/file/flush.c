@@ -107,7 +107,7 @@ static void finish(struct flush *flush)
     else if (!f->dirty)
         keep_inode(f->c, f->inode); /* its chunks are synced */
     if (is_fsync(flush->kind) && !failed && !flush->late)
-        loss_bits_end_doubt(f->c, f->inode);
+        loss_bits_clear_maybe_lost(f->c, f->inode);
     flush_end(flush, failed ? f->error : flush->late);
     if (f->data == fd && fd->abandons == abandons)
         advance(fd);

@@ -321,7 +321,7 @@ static void add_stored(struct read *r, uint64_t offset, uint64_t end, uint64_t g
         uint64_t stop = fetch->offset + fetch->size < end ? fetch->offset + fetch->size : end;
         struct segment *s = segment_new(r, offset, stop - offset);
         s->fetch = fetch;
-        fetch->io.doubts_map = fetch->io.doubts_map && !r->refreshed;
+        fetch->io.map_may_be_stale = fetch->io.map_may_be_stale && !r->refreshed;
         if (!fetch->ready) {
             list_append(&fetch->waiters, &s->waiter);
             r->pending++;

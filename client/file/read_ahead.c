@@ -146,7 +146,7 @@ static struct fetch *start(struct file_data *fd, uint64_t offset, uint64_t end, 
         .offset = place.offset,
         .length = fetch->size,
         .unwanted = (uint32_t)(stop - end),
-        .doubts_map = true,
+        .map_may_be_stale = true,
         .deadline_ms = deadline_ms,
         .done = on_fetched,
     };

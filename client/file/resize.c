@@ -124,7 +124,7 @@ static void on_size_set(void *arg, int status, const struct wire_attr *attr)
     if (status == 0 && attr->chunk_generation != r->attr.chunk_generation)
         delegs_set_unclean(r->f->c, r->f->inode, false);
     if (status == 0 && attr->size == 0) { /* a program that rewrites the file misses nothing */
-        loss_bits_end_doubt(r->f->c, r->f->inode);
+        loss_bits_clear_maybe_lost(r->f->c, r->f->inode);
         (void)client_inode_take_error(r->f);
     }
     if (status != 0 || !trim_begin(r, attr))

@@ -115,7 +115,7 @@ static void ask_chunk(struct seek *seek)
         .cold = place.cold,
         .offset = place.offset,
         .length = place.length < seek->span ? place.length : seek->span,
-        .doubts_map = !seek->refreshed,
+        .map_may_be_stale = !seek->refreshed,
         .deadline_ms = seek->deadline_ms,
         .done = on_crcs,
     };

@@ -53,7 +53,8 @@ static void on_synced(void *arg, int status)
     /* The chunks may be synced, but the leader can still cut them. The next try must find the file.
      */
     if (is_late(status) && file_map(f)->unflushed_news != 0 && !all->c->closing)
-        loss_bits_doubt(all->c, f->inode, file_map(f)->layout, all->c->data->flush_round.number);
+        loss_bits_set_maybe_lost(all->c, f->inode, file_map(f)->layout,
+                                 all->c->data->flush_round.number);
     file_drop(f);
     free(sync);
     all->running--;
@@ -116,7 +117,7 @@ static void on_written_out(void *arg, int status)
 {
     struct sync_all *all = arg;
     struct client *c = all->c;
-    loss_bits_each_doubt(c, add_inode, all);
+    loss_bits_each_maybe_lost(c, add_inode, all);
     LIST_EACH_OF(struct inode_writes, w, &c->inodes.aging, node)
         add_inode(all, w->owner->number);
     LIST_EACH_OF(struct client_file, f, &c->inodes.files, node)

@@ -122,7 +122,7 @@ void unsynced_see_map(struct client_file *f, uint64_t forgot_epoch, uint32_t cut
     bool is_table_old = f->c->table.heard > f->c->table.version;
     bool has_left_a_loss =
         forgot_epoch != 0 && loss_bits_may_have_moved(f->c, f->inode, file_map(f)->layout);
-    if (loss_bits_is_doubted(f->c, f->inode) &&
+    if (loss_bits_is_maybe_lost(f->c, f->inode) &&
         (has_left_a_loss || (cut_generation != 0 && is_table_old)))
         loss_bits_lose(f->c, f->inode);
     if (!w || file_map(f)->generation == 0) /* a successor begins with an empty map */
@@ -173,7 +173,8 @@ static bool was_quiet(const struct client *c, const struct flush_round *round)
     const struct shard_table *table = client_shard_table(c);
     LAYOUT_EACH(layout)
         for (uint32_t i = 0;
-             c->inodes.doubted_count != 0 && table->shards[layout] && i < table->shard_count; i++) {
+             c->inodes.maybe_lost_count != 0 && table->shards[layout] && i < table->shard_count;
+             i++) {
             struct chain_view chain = shard_table_chain(table, layout, i);
             if (chain.insync_count != 0 &&
                 shard_table_target(table, chain.member[0])->state != TARGET_UP)
@@ -218,7 +219,7 @@ void unsynced_heard(struct client *c, const struct msg_session_alive_r *r)
     }
     if (round->step == ROUND_FLUSHING && is_flushed(c, r))
         end_round(c, round);
-    if (round->step == ROUND_NONE && c->inodes.aging_count + c->inodes.doubted_count != 0) {
+    if (round->step == ROUND_NONE && c->inodes.aging_count + c->inodes.maybe_lost_count != 0) {
         round->number++;
         round->queued = c->queue.added;
         round->table_version = c->table.version;
@@ -250,7 +251,7 @@ static void evict(struct client *c, struct inode_writes *w)
         if (unsynced_is_forgotten(c, inode, state) || may_be_cut(c, w))
             loss_bits_lose(c, inode);
         else
-            loss_bits_doubt(c, inode, state->unsynced_layout, c->data->flush_round.number);
+            loss_bits_set_maybe_lost(c, inode, state->unsynced_layout, c->data->flush_round.number);
     forget(c, w);
 }
 
@@ -270,13 +271,13 @@ void unsynced_close(struct client_file *f)
 bool unsynced_known(const struct client_file *f)
 {
     return file_map(f)->may_be_unsynced || file_map(f)->unflushed_news != 0 || f->owner->writes ||
-           loss_bits_is_doubted(f->c, f->inode);
+           loss_bits_is_maybe_lost(f->c, f->inode);
 }
 
 bool unsynced_has(const struct client *c, uint64_t inode)
 {
     const struct client_inode *owner = client_inode_find(c, inode);
-    if (loss_bits_is_doubted(c, inode) || (owner && owner->map.unflushed_news != 0))
+    if (loss_bits_is_maybe_lost(c, inode) || (owner && owner->map.unflushed_news != 0))
         return true;
     if (!owner || !owner->writes)
         return false;
@@ -291,7 +292,7 @@ bool unsynced_has(const struct client *c, uint64_t inode)
 void unsynced_of_others(struct file_data *fd)
 {
     struct chunk_map *map = file_map(fd->f);
-    bool is_for_all = map->may_be_unsynced || loss_bits_is_doubted(fd->f->c, fd->f->inode);
+    bool is_for_all = map->may_be_unsynced || loss_bits_is_maybe_lost(fd->f->c, fd->f->inode);
     for (uint32_t i = 0; is_for_all && i < map->count; i++) {
         struct chunk_state *state = chunk_state_get(fd->chunks, map->slots[i].index);
         if (!state->unsynced)

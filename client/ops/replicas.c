@@ -25,7 +25,7 @@ struct client_change {
     struct client *c;
     struct client_caller who; /* without groups: the owner may, and root */
     uint64_t inode;
-    struct layout_wish wish;
+    struct layout_request request;
     bool may_copy;
     uint32_t job;
     unsigned blocked; /* looks in a row at which the job could not go on */
@@ -158,8 +158,8 @@ static void start_job(struct client_change *ch)
     encode_job_start(&body, &(struct msg_job_start){.kind = JOB_COPIES,
                                                     .by = slice_str(by),
                                                     .inode = ch->inode,
-                                                    .copies = ch->wish.copies,
-                                                    .disks = ch->wish.disks,
+                                                    .copies = ch->request.copies,
+                                                    .disks = ch->request.disks,
                                                     .uid = ch->who.uid});
     client_leader_call(ch->c, MSG_job_start, bytes_slice(&body), on_started, ch);
     bytes_release(&body);
@@ -182,13 +182,13 @@ static void finish_set(struct meta_op *op, int status, struct rpc_reply *reply)
 }
 
 static void set(struct client *c, const struct client_caller *who, uint64_t inode,
-                struct layout_wish wish, bool may_copy, client_copies_fn *done, void *arg)
+                struct layout_request request, bool may_copy, client_copies_fn *done, void *arg)
 {
     struct client_change *ch = xcalloc(1, sizeof *ch);
     *ch = (struct client_change){.c = c,
                                  .who = {.uid = who->uid, .gid = who->gid},
                                  .inode = inode,
-                                 .wish = wish,
+                                 .request = request,
                                  .may_copy = may_copy,
                                  .done = done,
                                  .arg = arg};
@@ -198,21 +198,21 @@ static void set(struct client *c, const struct client_caller *who, uint64_t inod
     op->inode = inode;
     encode_meta_set_copies(&op->call.body, &(struct msg_meta_set_copies){.caller = meta_caller(who),
                                                                          .inode = inode,
-                                                                         .copies = wish.copies,
-                                                                         .disks = wish.disks});
+                                                                         .copies = request.copies,
+                                                                         .disks = request.disks});
     meta_op_start(op, META_CHANGE, MSG_meta_set_copies);
 }
 
 void client_set_copies(struct client *c, const struct client_caller *who, uint64_t inode,
-                       struct layout_wish wish, client_copies_fn *done, void *arg)
+                       struct layout_request request, client_copies_fn *done, void *arg)
 {
-    set(c, who, inode, wish, false, done, arg);
+    set(c, who, inode, request, false, done, arg);
 }
 
 void client_change_copies(struct client *c, const struct client_caller *who, uint64_t inode,
-                          struct layout_wish wish, client_copies_fn *done, void *arg)
+                          struct layout_request request, client_copies_fn *done, void *arg)
 {
-    set(c, who, inode, wish, true, done, arg);
+    set(c, who, inode, request, true, done, arg);
 }
 
 /* ---- where the copies of an open file are, by the shard table ---- */

@@ -239,7 +239,7 @@ void chunk_map_replace(struct chunk_map *map, struct chunk_map *take_whole,
 
 static bool is_certain(const struct chunk_map *map, const struct wire_attr *attr)
 {
-    return !map->is_doubtful && map->layout == attr->layout;
+    return !map->may_be_stale && map->layout == attr->layout;
 }
 
 void chunk_map_park(struct chunk_map *map, const struct wire_attr *attr)

@@ -44,7 +44,7 @@ struct chunk_map {
     /* Names the shard table of these chunks. The file's attributes may know of a later move. */
     uint8_t layout;
     uint8_t state;        /* enum chunk_map_state */
-    bool is_doubtful;     /* a truncate has failed, and may have taken effect */
+    bool may_be_stale;    /* a truncate has failed, and may have taken effect */
     bool may_be_unsynced; /* another client may have written shortly before the map was loaded */
     /* Not 0: the leader may have unflushed tails of the file. It rises with each report of one. */
     uint32_t unflushed_news;

@@ -24,15 +24,16 @@ bool disk_class_parse(const char *text, uint8_t *ret_class)
     return false;
 }
 
-struct layout_text layout_wish_text(struct layout_wish wish)
+struct layout_text layout_request_text(struct layout_request request)
 {
     struct layout_text t;
-    const char *name = wish.disks ? disk_class_name(wish.disks - 1u) : "";
-    if (wish.copies == 0)
+    const char *name = request.disks ? disk_class_name(request.disks - 1u) : "";
+    if (request.copies == 0)
         (void)snprintf(t.text, sizeof t.text, "the class %s", name);
     else
-        (void)snprintf(t.text, sizeof t.text, "%u %s%s%s", wish.copies,
-                       wish.copies == 1 ? "replica" : "replicas", wish.disks ? " on " : "", name);
+        (void)snprintf(t.text, sizeof t.text, "%u %s%s%s", request.copies,
+                       request.copies == 1 ? "replica" : "replicas", request.disks ? " on " : "",
+                       name);
     return t;
 }
 
@@ -46,7 +47,7 @@ struct layout_text layout_text(unsigned layout)
                        disk_class ? disk_class_name(disk_class) : "");
         return t;
     }
-    return layout_wish_text((struct layout_wish){
+    return layout_request_text((struct layout_request){
         layout_copies(layout), (uint8_t)(disk_class == CLASS_DEFAULT ? 0 : 1 + disk_class)});
 }
 

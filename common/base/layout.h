@@ -128,29 +128,30 @@ static inline uint8_t table_next(unsigned layout)
     for (uint8_t layout = layout_of(disk_class, 1); \
          layout != 0 && layout_class(layout) == (disk_class); layout = table_next(layout))
 
-/* ---- wishes ---- */
+/* ---- layout requests ---- */
 
 /* A change of layouts, as a command asks for it. What it does not name stays as each inode has it.
  */
-struct layout_wish {
+struct layout_request {
     uint8_t copies; /* 0 = not named */
     uint8_t disks;  /* 1 + enum disk_class; 0 = not named */
 };
 
-static inline bool layout_wish_is_valid(struct layout_wish wish)
+static inline bool layout_request_is_valid(struct layout_request request)
 {
-    return wish.copies <= COPIES_MAX && wish.disks <= CLASS_COUNT && (wish.copies || wish.disks);
+    return request.copies <= COPIES_MAX && request.disks <= CLASS_COUNT &&
+           (request.copies || request.disks);
 }
 
-static inline uint8_t layout_wish_apply(struct layout_wish wish, unsigned layout)
+static inline uint8_t layout_request_apply(struct layout_request request, unsigned layout)
 {
-    return layout_of(wish.disks ? wish.disks - 1u : layout_class(layout),
-                     wish.copies ? wish.copies : layout_copies(layout));
+    return layout_of(request.disks ? request.disks - 1u : layout_class(layout),
+                     request.copies ? request.copies : layout_copies(layout));
 }
 
-static inline bool layout_wish_is_met(struct layout_wish wish, unsigned layout)
+static inline bool layout_request_is_met(struct layout_request request, unsigned layout)
 {
-    return layout_wish_apply(wish, layout) == layout;
+    return layout_request_apply(request, layout) == layout;
 }
 
 /* ---- texts ---- */
@@ -167,8 +168,8 @@ struct layout_text {
 };
 /* "2 replicas on ssd", or "4+2 on hdd". The default class is not named: "2 replicas". */
 struct layout_text layout_text(unsigned layout);
-/* The same for what the wish names: also "2 replicas on default", and "the class ssd". */
-struct layout_text layout_wish_text(struct layout_wish wish);
+/* The same for what the request names: also "2 replicas on default", and "the class ssd". */
+struct layout_text layout_request_text(struct layout_request request);
 /* " of class ssd", or "" for the default class. It follows a word such as "disk". */
 struct layout_text disk_class_suffix(unsigned disk_class);
 

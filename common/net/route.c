@@ -23,7 +23,7 @@ enum {
     RACE_SIZE = 64 << 10,
     QUICKER = 3,    /* a relay must be this many times faster, or routes would flap (B6) */
     AHEAD_MS = 50,  /* and be ahead by at least this */
-    SLOW_MS = 300,  /* or by this, in a race that rpc_peer_doubt started */
+    SLOW_MS = 300,  /* or by this, in a race that rpc_peer_suspect_route started */
     FRESH_MS = 500, /* a newer connection may lead to a new leader that is still catching up */
     DIRECT_MIN_MS = 10000,
     DIRECT_MAX_MS = 600000,
@@ -42,7 +42,7 @@ struct race {
     struct leg legs[LEGS_MAX]; /* the first one goes directly */
     unsigned count, running;
     uint64_t began_ms;
-    bool is_doubt; /* started by rpc_peer_doubt, not by silence */
+    bool is_route_suspect; /* started by rpc_peer_suspect_route, not by silence */
     struct loop_timer timer;
 };
 
@@ -140,12 +140,13 @@ static void decide(struct race *race)
     }
     if (best)
         (void)snprintf(via, sizeof via, "%s", best->rpc->route.via);
-    bool is_doubt = race->is_doubt;
+    bool is_route_suspect = race->is_route_suspect;
     uint64_t began_ms = race->began_ms;
     race_end(race);
     bool is_other = best && strcmp(route->via, via) != 0;
     bool goes_back = is_other && via[0] == '\0';
-    if (goes_back || (is_other && is_doubt) || (best && !is_doubt && !is_back(route, began_ms)))
+    if (goes_back || (is_other && is_route_suspect) ||
+        (best && !is_route_suspect && !is_back(route, began_ms)))
         change_to(route, via);
     else if (route->via[0]) /* stay with the relay, and retry the direct route later */
         route->direct_at_ms =
@@ -166,7 +167,7 @@ static void on_leg(void *arg, struct rpc_reply *reply)
     race->running--;
     leg->is_there = reply->status == 0;
     uint64_t took_ms = loop_now_ms() - race->began_ms;
-    uint64_t until_ms = took_ms + (race->is_doubt ? SLOW_MS : AHEAD_MS);
+    uint64_t until_ms = took_ms + (race->is_route_suspect ? SLOW_MS : AHEAD_MS);
     if (until_ms < took_ms * QUICKER)
         until_ms = took_ms * QUICKER;
     if (race->running == 0 || (leg == race->legs && leg->is_there))
@@ -301,7 +302,7 @@ static void on_look(void *arg)
     }
 }
 
-void rpc_peer_doubt(struct rpc_peer *peer)
+void rpc_peer_suspect_route(struct rpc_peer *peer)
 {
     struct route *route = &peer->route;
     CHECK_OBJ(peer, RPC_PEER_MAGIC);
@@ -309,7 +310,7 @@ void rpc_peer_doubt(struct rpc_peer *peer)
         loop_now_ms() < route->raced_ms + RACE_PAUSE_MS)
         return;
     race_begin(route, false);
-    route->race->is_doubt = true;
+    route->race->is_route_suspect = true;
 }
 
 void rpc_peer_not_leader(struct rpc_peer *peer)

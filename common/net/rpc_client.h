@@ -107,7 +107,7 @@ uint64_t rpc_peer_queued_bytes(const struct rpc_peer *peer);
 void rpc_peer_reset(struct rpc_peer *peer, const char *why);
 /* Starts a race of routes without waiting for silence. Call it when the server has needed a relay
  * to reach this process: the direct route may be broken in both directions. */
-void rpc_peer_doubt(struct rpc_peer *peer);
+void rpc_peer_suspect_route(struct rpc_peer *peer);
 /* Call it when the far end says that it does not lead. A peer that has never reached its metaserver
  * directly is relayed to the leader instead. Unless that connection is new, it then connects again,
  * and its sent calls fail with -ERR_CLOSED. Any other peer stays as it is. */

@@ -476,7 +476,7 @@ enum {
     SNAPSHOT_UNDO = 2, /* the token of the snapshot that a restore takes first; others are odd */
     UNDO_KEPT_DAYS = 7,
     PUT_BACK_SLOTS = 1024, /* that one snapshot_put_back shares */
-    PERMIT_WISHES_MAX = 256,
+    PERMIT_REQUESTS_MAX = 256,
     PERMIT_GENERATIONS = 64, /* a private file may be so many truncates ahead of the leader */
     /* Prefixes of inode numbers: those of exports, of snapshots, and of each lane's SNAP_DIR. */
     PREFIX_SNAPSHOTS = EXPORTS_END,

@@ -12,7 +12,7 @@
 #include "common/base/xalloc.h"
 #include "client/api/page_cache.h"
 #include "fuse/ops/convert.h"
-#include "fuse/ops/fence.h"
+#include "fuse/ops/lock_filter.h"
 #include "fuse/ops/held_reads.h"
 #include "fuse/kernel/invalidate.h"
 #include "fuse/kernel/protocol.h"
@@ -214,7 +214,8 @@ static void on_read(void *arg, int status, const struct slice *pieces, unsigned 
     if (is_wanted && client_handle_is_lost(r->file->handle))
         status = -ERR_NO_LOCKS;
     else if (is_wanted && status != 0 && r->lock_losses != client_lock_losses(r->m->client))
-        status = -ERR_ASK_AGAIN; /* the fence knows whether the reader has lost a lock elsewhere */
+        status =
+            -ERR_ASK_AGAIN; /* the lock filter knows whether the reader has lost a lock elsewhere */
     if (is_wanted && status == 0 && !r->is_direct && held_reads_take(arg, pieces, count, size))
         return;
     fuse_req_t req = request_end(arg);
@@ -484,7 +485,7 @@ void ops_write(fuse_req_t req, fuse_ino_t inode, const char *data, size_t size, 
         fail_write(r, -ERR_IO);
         return;
     }
-    if (r->is_writeback && fence_refuses_write_back(m->fence, r->file->handle)) {
+    if (r->is_writeback && lock_filter_refuses_write_back(m->lock_filter, r->file->handle)) {
         struct deleg_range written = {r->offset, r->offset + size};
         request_end_status(r, -ERR_IO); /* first, because the invalidation waits for it */
         invalidate_ranges(m->invalidations, inode, &written, 1, (struct invalidate_wait){0});

@@ -180,7 +180,7 @@ static void set_replicas(fuse_req_t req, fuse_ino_t inode, uint8_t copies)
 {
     struct client_caller who = request_caller(req);
     client_change_copies(request_mount(req)->client, &who, inode,
-                         (struct layout_wish){.copies = copies}, on_set, request_new(req));
+                         (struct layout_request){.copies = copies}, on_set, request_new(req));
 }
 
 static uint32_t convert_flags(int flags)

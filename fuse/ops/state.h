@@ -11,7 +11,7 @@
 #include "fuse/kernel/protocol.h"
 #include "fuse/ops/kept.h"
 
-struct fence;
+struct lock_filter;
 struct handover;
 struct invalidations;
 struct removers;
@@ -31,7 +31,7 @@ struct mount {
     struct buf *request_block; /* which contains it */
     bool is_block_taken;       /* it has a reference to that */
     bool is_refusing;          /* it is a WRITE that must fail */
-    struct fence *fence;
+    struct lock_filter *lock_filter;
     struct removers *removers;
     bool init_done, ready, ended;
     unsigned long flags;      /* MS_RDONLY and so on; a remount changes them */

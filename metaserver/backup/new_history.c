@@ -127,16 +127,16 @@ static void print_newer(const struct history *h)
             (unsigned long long)r->shared_count, h->source);
 }
 
-static void print_doubtful(const struct history *h)
+static void print_maybe_old(const struct history *h)
 {
     int64_t before_ns = h->now_ns - 2;
-    if (h->restored.doubtful_count == 0)
+    if (h->restored.maybe_old_count == 0)
         return;
     (void)printf("files that may have old bytes: %llu. These are all files in the shards of the "
                  "silent disks;\n  only those disks know which of them were written\n"
                  "  list them, with any from above: find MOUNT -type f -newerct '@%lld.%09lld'\n"
                  "  Check them, or copy them back. A disk that returns does not mend them\n",
-                 (unsigned long long)h->restored.doubtful_count,
+                 (unsigned long long)h->restored.maybe_old_count,
                  (long long)(before_ns / 1000000000), (long long)(before_ns % 1000000000));
 }
 
@@ -166,7 +166,7 @@ static void print_report(const struct history *h)
                  (unsigned long long)counts.file_count, (unsigned long long)counts.directory_count,
                  date);
     print_newer(h);
-    print_doubtful(h);
+    print_maybe_old(h);
     print_clients(h->m);
 }
 

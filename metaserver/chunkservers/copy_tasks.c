@@ -122,7 +122,7 @@ int copy_tasks_give(struct copy_tasks *t, const struct shard_table *table, struc
 }
 
 /* E22: a member that returns may still bring newer bytes than the readers have. */
-static bool is_in_doubt(const struct shard *s)
+static bool may_get_newer_bytes(const struct shard *s)
 {
     struct shard_proof proof = shard_proof(s);
     return proof.present > 0 || proof.away > 0 || proof.went_back;
@@ -139,7 +139,7 @@ int copy_tasks_give_parts(struct copy_tasks *t, const struct shard_table *table,
     if (!shard_cold_is_whole(to, ask->new_layout))
         return -ERR_NOT_SYNCED;
     if (from.reader_count == 0 || shard_table_target(table, from.reader[0])->state != TARGET_UP ||
-        is_in_doubt(shard_table_shard(table, ask->layout, shard)))
+        may_get_newer_bytes(shard_table_shard(table, ask->layout, shard)))
         return -ERR_UNAVAILABLE;
     for (unsigned i = 0; i < layout_copies(ask->new_layout); i++) {
         const struct target *target = shard_table_target(table, to->slot[i].target);

@@ -387,13 +387,13 @@ static int may_start_copies(struct metaserver *m, const struct msg_job_start *as
                             struct err_text *why)
 {
     struct job_copies wanted = {.inode = ask->inode,
-                                .wish = {ask->copies, ask->disks},
+                                .request = {ask->copies, ask->disks},
                                 .is_recursive = ask->recursive != 0,
                                 .uid = ask->uid};
     if (ask->goal != GOAL_LAYOUT)
         return may_start_cold(m, ask, why);
     int status = layout_job_check_jobs(m, &wanted, why);
-    return status == 0 ? layout_job_check_wish(m, ask->inode, wanted.wish, why) : status;
+    return status == 0 ? layout_job_check_request(m, ask->inode, wanted.request, why) : status;
 }
 
 void jobs_on_start(struct metaserver *m, struct rpc_request *take_request)
@@ -495,8 +495,8 @@ static void fill_job(const struct metaserver *m, const struct cluster_view *view
         .slots_done = j->slots_done,
         .chunks_done = j->chunks_done,
         .bytes_done = j->bytes_done,
-        .copies = j->of_copies.wish.copies,
-        .disks = j->of_copies.wish.disks,
+        .copies = j->of_copies.request.copies,
+        .disks = j->of_copies.request.disks,
         .goal = j->of_copies.goal,
         .path = slice_str(j->of_copies.path),
         .refused = j->of_copies.refused,

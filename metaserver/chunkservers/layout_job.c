@@ -121,7 +121,7 @@ static void take_item(struct metaserver *m, struct layout_job_run *run, struct m
     /* An inode deep in the tree may need another table than the top, with more disks than there
      * are. */
     int status =
-        targets_suffice(m, layout_wish_apply(run->walk.wanted.wish, item->attr.layout), NULL);
+        targets_suffice(m, layout_request_apply(run->walk.wanted.request, item->attr.layout), NULL);
     if (status == 0 && S_ISREG(item->attr.mode))
         status = delegs_pin(m, item->attr.inode);
     if (!copies_chunks && status == 0) {

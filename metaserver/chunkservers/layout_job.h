@@ -78,9 +78,9 @@ uint64_t copy_tasks_rate(const struct copy_tasks *t, uint32_t target,
 
 /* Handles meta_set_copies. */
 void layout_job_on_set(struct metaserver *m, struct rpc_request *take_request);
-/* -ERR_REFUSED if the table that the wish gives this inode cannot be formed. */
-int layout_job_check_wish(struct metaserver *m, uint64_t inode, struct layout_wish wish,
-                          struct err_text *why);
+/* -ERR_REFUSED if the table that the request gives this inode cannot be formed. */
+int layout_job_check_request(struct metaserver *m, uint64_t inode, struct layout_request request,
+                             struct err_text *why);
 /* -ERR_REFUSED if a job gives some of these files another layout. The two would undo each other. */
 int layout_job_check_jobs(struct metaserver *m, const struct job_copies *wanted,
                           struct err_text *why);

@@ -239,7 +239,8 @@ void moving_begin(struct metaserver *m, struct moving *f, const struct layout_jo
 {
     delegs_keep_pin(m, f->inode);
     f->item = *item;
-    f->layout = layout_wish_apply(m->layout_jobs->runs[f->run].walk.wanted.wish, item->attr.layout);
+    f->layout =
+        layout_request_apply(m->layout_jobs->runs[f->run].walk.wanted.request, item->attr.layout);
     f->generation = item->attr.chunk_generation + FS_MOVE_STEP - 1;
     f->next_index = f->given = f->copied = 0;
     f->begun_ms = loop_now_ms();

@@ -20,7 +20,7 @@ static bool is_file(struct metaserver *m, uint64_t inode)
 static int check_jobs_for(struct metaserver *m, const struct msg_meta_set_copies *set,
                           struct err_text *why)
 {
-    struct job_copies wanted = {.inode = set->inode, .wish = {set->copies, set->disks}};
+    struct job_copies wanted = {.inode = set->inode, .request = {set->copies, set->disks}};
     struct wire_attr attr;
     if (fs_get_attr(meta_view(m), set->inode, &attr) == 0)
         wanted.uid = attr.uid;
@@ -34,21 +34,21 @@ int layout_job_check_jobs(struct metaserver *m, const struct job_copies *wanted,
     return !other ? 0
                   : err_set(ERR_REFUSED, why,
                             "job %u gives some of these files %s: wait for it, or cancel it",
-                            other->number, layout_wish_text(other->of_copies.wish).text);
+                            other->number, layout_request_text(other->of_copies.request).text);
 }
 
-int layout_job_check_wish(struct metaserver *m, uint64_t inode, struct layout_wish wish,
-                          struct err_text *why)
+int layout_job_check_request(struct metaserver *m, uint64_t inode, struct layout_request request,
+                             struct err_text *why)
 {
     struct wire_attr attr;
-    if (wish.disks != 0 && fs_client_level(m->fs) < LEVEL_CLASSES)
+    if (request.disks != 0 && fs_client_level(m->fs) < LEVEL_CLASSES)
         return err_set(
             ERR_REFUSED, why,
             "classes of disks need all servers and clients at level %d; see: cairn upgrade",
             LEVEL_CLASSES);
-    if (!layout_wish_is_valid(wish) || fs_get_attr(meta_view(m), inode, &attr) != 0)
+    if (!layout_request_is_valid(request) || fs_get_attr(meta_view(m), inode, &attr) != 0)
         return 0; /* the command refuses it */
-    return targets_suffice(m, layout_wish_apply(wish, attr.layout), why);
+    return targets_suffice(m, layout_request_apply(request, attr.layout), why);
 }
 
 /* A mount may have written chunks that it has not committed yet. So the file is pinned. */
@@ -77,10 +77,10 @@ void layout_job_on_set(struct metaserver *m, struct rpc_request *take_request)
     static const struct change_steps steps = {.check = check, .applied = on_applied};
     struct msg_meta_set_copies set;
     struct err_text why = {""};
-    int status =
-        decode_meta_set_copies(take_request->body, &set) == 0
-            ? layout_job_check_wish(m, set.inode, (struct layout_wish){set.copies, set.disks}, &why)
-            : 0;
+    int status = decode_meta_set_copies(take_request->body, &set) == 0
+                     ? layout_job_check_request(
+                           m, set.inode, (struct layout_request){set.copies, set.disks}, &why)
+                     : 0;
     if (status != 0)
         changes_refuse(m, take_request, status, why.text);
     else

@@ -301,12 +301,13 @@ static bool may_receive(const struct planning *p, uint32_t target)
            s->receptions < s->pace->moves_max.receptions && plan_has_room(p, s);
 }
 
-uint32_t balance_wish(const struct planning *p, unsigned layout, uint32_t shard, uint32_t target)
+uint32_t balance_destination(const struct planning *p, unsigned layout, uint32_t shard,
+                             uint32_t target)
 {
     const struct balance *b = p->planner->balances[layout_class(layout)];
     const struct shard *s = shard_table_shard(p->view->table, layout, shard);
     unsigned copies = layout_copies(layout);
-    uint32_t wish = RING_CLOSED;
+    uint32_t destination = RING_CLOSED;
     if (!b || !b->is_usable || !b->is_possible || !s || !holds(s, copies, target))
         return RING_CLOSED;
     const uint32_t *row = b->to[layout] + (size_t)shard * copies;
@@ -320,9 +321,9 @@ uint32_t balance_wish(const struct planning *p, unsigned layout, uint32_t shard,
             continue;
         if (may_receive(p, row[i]))
             return row[i];
-        wish = RING_BUSY;
+        destination = RING_BUSY;
     }
-    return wish;
+    return destination;
 }
 
 /* One slot of a shard that the plan wants elsewhere; slots of drained targets go by the drain. */

@@ -21,7 +21,8 @@ void balance_destroy(struct balance *b);
 void plan_balance(struct planning *p);
 /* The target to which the plan sends this slot of a drained target, so that it need not move twice.
  * RING_BUSY: that target can receive no more now. RING_CLOSED: the plan names none. */
-uint32_t balance_wish(const struct planning *p, unsigned layout, uint32_t shard, uint32_t target);
+uint32_t balance_destination(const struct planning *p, unsigned layout, uint32_t shard,
+                             uint32_t target);
 /* After all replacements: starts moves up to the limits, and takes marks away. */
 void plan_balance_moves(struct planning *p, unsigned limit);
 

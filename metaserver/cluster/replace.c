@@ -246,12 +246,13 @@ static int choose(const struct planning *p, const struct lost_slot *lost, const 
                             .now = true,
                             .taken = taken,
                             .taken_count = may_return ? taken_count : 0};
-    uint32_t wish =
-        lost->is_drained ? balance_wish(p, lost->layout, lost->shard, lost->target) : RING_CLOSED;
-    if (wish == RING_BUSY)
+    uint32_t destination = lost->is_drained
+                               ? balance_destination(p, lost->layout, lost->shard, lost->target)
+                               : RING_CLOSED;
+    if (destination == RING_BUSY)
         return -ERR_BUSY;
-    if (wish != RING_CLOSED) {
-        *ret_target = wish;
+    if (destination != RING_CLOSED) {
+        *ret_target = destination;
         return 0;
     }
     int status =

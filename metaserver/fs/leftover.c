@@ -3,7 +3,7 @@
 
 #include "common/base/banned.h"
 
-enum { FENCE_SIZE = 13 };
+enum { CUTOFF_SIZE = 13 };
 
 bool leftover_spend(struct op *o, uint32_t rows_max)
 {
@@ -13,42 +13,42 @@ bool leftover_spend(struct op *o, uint32_t rows_max)
     return true;
 }
 
-/* ---- fences ---- */
+/* ---- cutoffs ---- */
 
-int fence_unpack(struct slice value, struct fence *ret)
+int cutoff_unpack(struct slice value, struct cutoff *ret)
 {
-    if (value.size != FENCE_SIZE)
+    if (value.size != CUTOFF_SIZE)
         return -ERR_CORRUPT;
-    struct fence f = {load_u32(value.data), value.data[4], load_u64(value.data + 5)};
+    struct cutoff f = {load_u32(value.data), value.data[4], load_u64(value.data + 5)};
     if (f.first == 0 || !layout_is_valid(f.layout))
         return -ERR_CORRUPT;
     *ret = f;
     return 0;
 }
 
-int fence_get(struct fs_view *v, uint64_t inode, struct fence *ret)
+int cutoff_get(struct fs_view *v, uint64_t inode, struct cutoff *ret)
 {
     struct slice value;
     int status = row_get(v, key_of_u64('d', inode), &value);
     if (status == 0)
-        status = fence_unpack(value, ret);
+        status = cutoff_unpack(value, ret);
     view_fail(v, status);
     return status;
 }
 
-uint32_t fence_index(struct fs_view *v, uint64_t inode)
+uint32_t cutoff_index(struct fs_view *v, uint64_t inode)
 {
-    struct fence f;
-    return fence_get(v, inode, &f) == 0 ? f.first : UINT32_MAX;
+    struct cutoff f;
+    return cutoff_get(v, inode, &f) == 0 ? f.first : UINT32_MAX;
 }
 
-/* NULL removes it. A fence counts like a deleted chunk, so that the shard table of its chunks
+/* NULL removes it. A cutoff counts like a deleted chunk, so that the shard table of its chunks
  * stays.
  */
-static void fence_set(struct fs *fs, const struct inode *i, const struct fence *f)
+static void cutoff_set(struct fs *fs, const struct inode *i, const struct cutoff *f)
 {
-    uint8_t value[FENCE_SIZE];
-    int before = fence_index(&fs->writer, i->number) != UINT32_MAX;
+    uint8_t value[CUTOFF_SIZE];
+    int before = cutoff_index(&fs->writer, i->number) != UINT32_MAX;
     layout_count_garbage(fs, i->layout, (f != NULL) - before);
     if (!f && before)
         row_remove(fs, key_of_u64('d', i->number));
@@ -62,14 +62,14 @@ static void fence_set(struct fs *fs, const struct inode *i, const struct fence *
 
 /* Turns dropped rows into garbage, the lowest first: a program that writes the file anew begins
  * there. Returns the index of the first row that is left, or UINT32_MAX. */
-static uint32_t advance(struct op *o, struct inode *i, struct fence f, uint32_t last,
+static uint32_t advance(struct op *o, struct inode *i, struct cutoff f, uint32_t last,
                         uint32_t rows_max)
 {
     struct rec_chunk_slot slot;
     while (slot_seek(o->view, i->number, f.first, &slot) == 0) {
         f.first = slot.index;
         if (slot.index > last || !leftover_spend(o, rows_max)) {
-            fence_set(o->fs, i, &f);
+            cutoff_set(o->fs, i, &f);
             return f.first;
         }
         uint64_t uncounted = slot.blocks < f.blocks ? slot.blocks : f.blocks;
@@ -78,17 +78,17 @@ static uint32_t advance(struct op *o, struct inode *i, struct fence f, uint32_t 
         i->blocks -= slot.blocks - uncounted;
         i->chunk_total--;
     }
-    fence_set(o->fs, i, NULL);
+    cutoff_set(o->fs, i, NULL);
     return UINT32_MAX;
 }
 
-bool fence_drop(struct op *o, struct inode *i, uint32_t first)
+bool cutoff_drop(struct op *o, struct inode *i, uint32_t first)
 {
     struct rec_chunk_slot slot;
-    struct fence f = {.first = UINT32_MAX, .layout = i->layout};
+    struct cutoff f = {.first = UINT32_MAX, .layout = i->layout};
     if (i->chunk_total == 0 || slot_seek(o->view, i->number, first, &slot) != 0)
         return false;
-    (void)fence_get(o->view, i->number, &f);
+    (void)cutoff_get(o->view, i->number, &f);
     if (slot.index >= f.first)
         return false;
     f.first = slot.index;
@@ -102,10 +102,10 @@ bool fence_drop(struct op *o, struct inode *i, uint32_t first)
     return true;
 }
 
-int fence_make_room(struct op *o, struct inode *i, uint32_t index)
+int cutoff_make_room(struct op *o, struct inode *i, uint32_t index)
 {
-    struct fence f;
-    if (fence_get(o->view, i->number, &f) != 0 || f.first > index)
+    struct cutoff f;
+    if (cutoff_get(o->view, i->number, &f) != 0 || f.first > index)
         return 0;
     uint32_t first = advance(o, i, f, index, LEFTOVER_COMMIT_ROWS);
     return first > index || first == UINT32_MAX ? 0 : -ERR_BUSY;
@@ -113,8 +113,8 @@ int fence_make_room(struct op *o, struct inode *i, uint32_t index)
 
 static int sweep_file(struct op *o, uint64_t number)
 {
-    struct fence f;
-    int status = fence_get(o->view, number, &f);
+    struct cutoff f;
+    int status = cutoff_get(o->view, number, &f);
     if (status != 0)
         return status;
     struct inode i = {.number = number, .layout = f.layout};

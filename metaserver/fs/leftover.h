@@ -2,7 +2,7 @@
  * (S35). The leader proposes `sweep` until none is left. docs/internals/leftovers.md has the
  * design.
  *
- *   d inode    a fence: the file's rows K from this index on are dropped slots
+ *   d inode    a cutoff: the file's rows K from this index on are dropped slots
  *   a session  the session has ended, and rows H, Q, A or 8 of it are left
  */
 #ifndef CAIRN_METASERVER_FS_LEFTOVER_H
@@ -22,22 +22,22 @@ bool leftover_spend(struct op *o, uint32_t rows_max);
 
 /* ---- of files ---- */
 
-struct fence {
+struct cutoff {
     uint32_t first; /* the index of the first dropped row; never 0 */
     uint8_t layout; /* of the file, whose inode may be gone */
     /* Of the dropped rows, and already taken off the inode's count. The inode counts their other
      * blocks, and the rows themselves, until they are removed. */
     uint64_t blocks;
 };
-int fence_unpack(struct slice value, struct fence *ret);             /* -ERR_CORRUPT */
-int fence_get(struct fs_view *v, uint64_t inode, struct fence *ret); /* -ERR_NO_ENTRY */
-/* The index from which the file's rows K are no slots; UINT32_MAX without a fence. */
-uint32_t fence_index(struct fs_view *v, uint64_t inode);
-/* Drops the rows K from `first` on: into the garbage table, or behind the fence. True if one of
- * them was a slot. After this and fence_make_room, the caller must call inode_put. */
-bool fence_drop(struct op *o, struct inode *i, uint32_t first);
-/* Moves the fence beyond `index`. -ERR_BUSY: it has moved, but not so far yet. */
-int fence_make_room(struct op *o, struct inode *i, uint32_t index);
+int cutoff_unpack(struct slice value, struct cutoff *ret);             /* -ERR_CORRUPT */
+int cutoff_get(struct fs_view *v, uint64_t inode, struct cutoff *ret); /* -ERR_NO_ENTRY */
+/* The index from which the file's rows K are no slots; UINT32_MAX without a cutoff. */
+uint32_t cutoff_index(struct fs_view *v, uint64_t inode);
+/* Drops the rows K from `first` on: into the garbage table, or behind the cutoff. True if one of
+ * them was a slot. After this and cutoff_make_room, the caller must call inode_put. */
+bool cutoff_drop(struct op *o, struct inode *i, uint32_t first);
+/* Moves the cutoff beyond `index`. -ERR_BUSY: it has moved, but not so far yet. */
+int cutoff_make_room(struct op *o, struct inode *i, uint32_t index);
 
 /* ---- of sessions ---- */
 

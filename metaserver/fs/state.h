@@ -40,7 +40,7 @@
  *   a session              an ended session with leftovers (leftover.h); empty
  *   b inode directory      u32 spare names: those there besides the one by which the inode counts
  *   c session directory    credit of that quota: u64 bytes, u64 files
- *   d inode                struct fence (leftover.h)
+ *   d inode                struct cutoff (leftover.h)
  *   e                      struct sums_state
  *   f directory            struct sums
  *   g directory            struct quota_row
@@ -328,7 +328,7 @@ uint32_t chunk_part(const struct inode *i, uint32_t index);
 int slot_unpack(struct slice value, struct rec_chunk_slot *ret); /* without the index */
 /* Writes a row K. Not for chunk 0, whose slot is in the inode. */
 void slot_put(struct fs *fs, uint64_t inode, const struct rec_chunk_slot *slot);
-/* The first row K with index >= from, also behind a fence; -ERR_NO_ENTRY. */
+/* The first row K with index >= from, also behind a cutoff; -ERR_NO_ENTRY. */
 int slot_seek(struct fs_view *v, uint64_t inode, uint32_t from, struct rec_chunk_slot *ret);
 /* The first slot from this index on that lies within the file's size, with its origin filled in. A
  * hole may be yielded too, with generation 0. -ERR_NO_ENTRY after the last. */
@@ -384,7 +384,7 @@ struct layout_set layouts_wanted(const struct fs_state *s);
 void inode_change_layout(struct op *o, struct inode *i, uint8_t layout);
 /* -ERR_INVALID. For a class: -ERR_PERMISSION unless `uid` is root's, and -ERR_NOT_SUPPORTED while
  * clients may run that cannot read its tables. */
-int layout_wish_check(const struct fs *fs, struct layout_wish wish, uint32_t uid);
+int layout_request_check(const struct fs *fs, struct layout_request request, uint32_t uid);
 /* Raises the level and the client level, where they are lower (op_cluster.c). */
 void levels_raise(struct fs *fs, uint16_t level, uint16_t client_level);
 

@@ -19,7 +19,7 @@ struct shard_walk {
     const struct named_chunk *chunks;
     size_t count;
     struct chunk_version *versions; /* at the first copy */
-    struct map *doubtful;           /* inode -> anything but NULL */
+    struct map *suspect_files;      /* inode -> anything but NULL */
     bool is_down;
     struct map cold; /* of cold_measure_shard. The replicas of these prove nothing */
 };
@@ -30,10 +30,10 @@ static uintptr_t cold_end_of(const struct shard_walk *w, size_t at)
     return (uintptr_t)map_get_bytes(&w->cold, slice_of(&w->chunks[at].id, sizeof w->chunks[at].id));
 }
 
-static void doubt(struct shard_walk *w, size_t at)
+static void suspect_file(struct shard_walk *w, size_t at)
 {
     if (cold_end_of(w, at) <= w->chunks[at].length)
-        (void)map_put(w->doubtful, w->chunks[at].file, w->doubtful);
+        (void)map_put(w->suspect_files, w->chunks[at].file, w->suspect_files);
 }
 
 /* Both lists are in the order of their ids. Returns how many named chunks are done. */
@@ -42,14 +42,14 @@ static size_t compare_row(struct shard_walk *w, size_t at, const struct rec_chun
 {
     struct chunk_version version = {row->version_epoch, row->version_seq};
     for (; at < w->count && chunk_id_compare(&w->chunks[at].id, &row->id) < 0; at++)
-        doubt(w, at);
+        suspect_file(w, at);
     /* None, if the chunk is dead or newer than the dump. Several, if it is shared (F17). */
     for (; at < w->count && chunk_id_equal(&w->chunks[at].id, &row->id); at++) {
         if (is_first)
             w->versions[at] = version;
         if (row->suspect || row->length < w->chunks[at].length ||
             chunk_version_compare(&version, &w->versions[at]) != 0)
-            doubt(w, at);
+            suspect_file(w, at);
     }
     return at;
 }
@@ -72,7 +72,7 @@ static int compare_copy(struct disks *d, struct shard_walk *w, uint32_t target, 
         }
     }
     for (; status == 0 && at < w->count; at++)
-        doubt(w, at);
+        suspect_file(w, at);
     bytes_release(&answer);
     return status;
 }
@@ -88,7 +88,7 @@ static int compare_shard(struct disks *d, void *arg)
     return status;
 }
 
-static int compare_shards(struct disks *d, const struct spool *s, struct map *doubtful)
+static int compare_shards(struct disks *d, const struct spool *s, struct map *suspect_files)
 {
     int status = disks_refresh(d);
     for (size_t first = 0, end = 0; status == 0 && first < s->chunk_count; first = end) {
@@ -98,11 +98,11 @@ static int compare_shards(struct disks *d, const struct spool *s, struct map *do
         struct shard_walk w = {.chunks = s->chunks + first,
                                .count = end - first,
                                .versions = xcalloc(end - first, sizeof *w.versions),
-                               .doubtful = doubtful};
+                               .suspect_files = suspect_files};
         status = disks_persist(d, compare_shard, &w);
         for (size_t at = 0; at < w.count; at++)
             if (status == -ERR_UNAVAILABLE || w.is_down || cold_end_of(&w, at) != 0)
-                doubt(&w, at);
+                suspect_file(&w, at);
         status = status == -ERR_UNAVAILABLE ? 0 : status;
         free(w.versions);
         map_release(&w.cold);
@@ -123,9 +123,9 @@ static void add_file(struct damage *found, const struct file_report *report)
     (void)map_put(&found->files, report->inode, kept);
 }
 
-static int examine_all(struct disks *d, const struct map *doubtful, struct damage *found)
+static int examine_all(struct disks *d, const struct map *suspect_files, struct damage *found)
 {
-    MAP_EACH(e, doubtful) {
+    MAP_EACH(e, suspect_files) {
         struct file_report report;
         int status = examine_file(d, e->key, &(struct examine_options){0}, &report);
         if (status == -ERR_NO_ENTRY)
@@ -166,23 +166,23 @@ static int compare_names(const void *a, const void *b)
 int damage_find(struct disks *d, struct damage *found)
 {
     struct spool spool;
-    struct map doubtful;
+    struct map suspect_files;
     *found = (struct damage){.table_version = d->table.version};
     map_init(&found->files, random_u64());
-    map_init(&doubtful, random_u64());
+    map_init(&suspect_files, random_u64());
     int status = spool_fetch(d, &spool);
     found->file_count = spool.file_count;
     if (status == 0)
-        status = compare_shards(d, &spool, &doubtful);
+        status = compare_shards(d, &spool, &suspect_files);
     if (status == 0)
-        status = examine_all(d, &doubtful, found);
+        status = examine_all(d, &suspect_files, found);
     if (status == 0 && found->files.count > 0)
         status = spool_paths(&spool, &found->files, add_name, found, &d->why);
-    if (status == 0 && doubtful.count > 0)
-        status = snapped_examine(d, &spool, &doubtful, add_snapped, found);
+    if (status == 0 && suspect_files.count > 0)
+        status = snapped_examine(d, &spool, &suspect_files, add_snapped, found);
     if (found->name_count > 0)
         qsort(found->names, found->name_count, sizeof *found->names, compare_names);
-    map_release(&doubtful);
+    map_release(&suspect_files);
     spool_release(&spool);
     return status;
 }

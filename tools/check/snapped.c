@@ -25,7 +25,7 @@ struct unlisted_dir {
 /* Its memory grows with the flawed files, and with the directories beside the way down. */
 struct walk {
     struct disks *disks;
-    const struct map *doubtful;
+    const struct map *suspect_files;
     snapped_name_fn *each;
     void *arg;
     struct map flawed; /* of one snapshot: inode -> struct flawed_file */
@@ -81,7 +81,7 @@ static int list_current(struct walk *w)
 
 static int find_flawed(struct walk *w, const struct rec_snapshot_info *s)
 {
-    MAP_EACH(e, w->doubtful) {
+    MAP_EACH(e, w->suspect_files) {
         struct file_report report;
         if (export_of(e->key) != export_of(s->dir))
             continue;
@@ -151,10 +151,10 @@ static int examine_listed(struct walk *w, struct spool *spool,
     return status;
 }
 
-int snapped_examine(struct disks *d, struct spool *spool, const struct map *doubtful,
+int snapped_examine(struct disks *d, struct spool *spool, const struct map *suspect_files,
                     snapped_name_fn *each, void *arg)
 {
-    struct walk w = {.disks = d, .doubtful = doubtful, .each = each, .arg = arg};
+    struct walk w = {.disks = d, .suspect_files = suspect_files, .each = each, .arg = arg};
     struct bytes reply = {0};
     struct msg_status_r s;
     struct msg_snapshot_list_r list;

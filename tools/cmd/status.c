@@ -168,9 +168,10 @@ static void print_room(const struct msg_status_r *s)
         (void)printf("room     %s free of %s, for files with %s\n", text_bytes(s->room_free, a),
                      text_bytes(s->room_total, b), layout_text(s->room_layout).text);
     for (struct slice at = s->classes.raw; rec_class_room_next(&at, &c); head = "") {
-        struct layout_wish wish = {layout_copies(c.layout), (uint8_t)(1 + layout_class(c.layout))};
+        struct layout_request request = {layout_copies(c.layout),
+                                         (uint8_t)(1 + layout_class(c.layout))};
         (void)printf("%-8s %s free of %s, for files with %s\n", head, text_bytes(c.free, a),
-                     text_bytes(c.total, b), layout_wish_text(wish).text);
+                     text_bytes(c.total, b), layout_request_text(request).text);
     }
 }
 

@@ -22,16 +22,16 @@ enum { MOMENT_MS = 3000 }; /* the wait without --wait; enough for small files */
 
 /* ---- set ---- */
 
-static void say_set(const char *path, const struct wire_attr *before, struct layout_wish wish)
+static void say_set(const char *path, const struct wire_attr *before, struct layout_request request)
 {
     char copies[TEXT_SIZE] = "", disks[TEXT_SIZE] = "";
-    if (wish.copies)
+    if (request.copies)
         (void)snprintf(copies, sizeof copies, "replicas %u -> %u%s", layout_copies(before->layout),
-                       wish.copies, wish.disks ? ", " : "");
-    if (wish.disks)
+                       request.copies, request.disks ? ", " : "");
+    if (request.disks)
         (void)snprintf(disks, sizeof disks, "disks %s -> %s",
                        disk_class_name(layout_class(before->layout)),
-                       disk_class_name(wish.disks - 1u));
+                       disk_class_name(request.disks - 1u));
     text_print_line(stdout, "%s: %s%s%s", path, copies, disks,
                     S_ISDIR(before->mode) ? " for new files" : "");
 }
@@ -72,7 +72,7 @@ int storage_await_job(struct blocking_client *b, const struct storage_change *c,
                             .job = job,
                             .kind = JOB_COPIES,
                             .path = path,
-                            .wish = c->wish,
+                            .request = c->request,
                             .goal = (uint8_t)goal,
                             .patience_ms = c->is_waiting ? 0 : MOMENT_MS};
     (void)fflush(stdout);
@@ -92,9 +92,9 @@ static struct msg_cold_rule_r fetch_rule(struct blocking_client *b, uint64_t ino
 
 /* A job gives each file new chunks, and whatever shares the old ones keeps them. */
 static void tell_sharing(struct blocking_client *b, const char *path, const struct wire_attr *attr,
-                         struct layout_wish wish)
+                         struct layout_request request)
 {
-    const char *what = wish.disks ? "disks" : "replicas";
+    const char *what = request.disks ? "disks" : "replicas";
     struct bytes body = {0}, reply = {0};
     struct msg_meta_usage_r r;
     encode_meta_usage(&body, &(struct msg_meta_usage){.with_sharing = 1});
@@ -108,7 +108,7 @@ static void tell_sharing(struct blocking_client *b, const char *path, const stru
                         "hold their space beside the new copies until they are removed",
                         path, r.snapshots,
                         text_plural(r.snapshots, "snapshot keeps", "snapshots keep"), what,
-                        wish.disks ? "safer or faster" : "safer");
+                        request.disks ? "safer or faster" : "safer");
     else if (r.has_clones)
         text_print_line(stderr,
                         "cairn: %s: %s copies of its own, and no longer shares space; the other "
@@ -137,11 +137,11 @@ static uint64_t room_for(struct blocking_client *b, uint8_t layout)
 /* Within a class, the old copies of each file make room for the next. All files are taken to have
  * the layout of the path. */
 static void tell_room(struct blocking_client *b, const char *path, const struct wire_attr *attr,
-                      struct layout_wish wish)
+                      struct layout_request request)
 {
     struct client_usage usage;
     char a[TEXT_SIZE], c[TEXT_SIZE];
-    uint8_t layout = layout_wish_apply(wish, attr->layout);
+    uint8_t layout = layout_request_apply(request, attr->layout);
     unsigned copies = layout_copies(layout),
              freed = layout_class(layout) == layout_class(attr->layout)
                          ? layout_copies(attr->layout)
@@ -154,7 +154,7 @@ static void tell_room(struct blocking_client *b, const char *path, const struct 
                         "cairn: %s has %s, and there is room to give %s to about %s. "
                         "The job may fill the %s, and then waits for a new disk",
                         path, text_bytes(usage.bytes, a), layout_text(layout).text,
-                        text_bytes(fits, c), wish.disks ? "class" : "cluster");
+                        text_bytes(fits, c), request.disks ? "class" : "cluster");
 }
 
 /* A file that has data or is being written needs a job, and so does -r. All else changes at
@@ -164,26 +164,27 @@ static int set_layout(struct blocking_client *b, const struct storage_change *c,
 {
     struct err_text why = {""};
     struct msg_job_start start = {
-        .copies = c->wish.copies, .disks = c->wish.disks, .recursive = c->is_recursive};
+        .copies = c->request.copies, .disks = c->request.disks, .recursive = c->is_recursive};
     uint32_t job = 0;
     bool needs_job = S_ISDIR(attr->mode) && c->is_recursive;
-    int status = needs_job ? 0 : blocking_set_copies(b, caller_self(), attr->inode, c->wish, &why);
+    int status =
+        needs_job ? 0 : blocking_set_copies(b, caller_self(), attr->inode, c->request, &why);
     needs_job = needs_job || status == -ERR_NOT_EMPTY_STATE || status == -ERR_FILE_OPEN;
     if (status != 0 && !needs_job)
         return why.text[0]
                    ? complain_text((enum exit_code)exit_of(status), "%s: %s", path, why.text)
                    : complain(status, "%s", path);
     if (needs_job) /* the job soon ends the sharing */
-        tell_sharing(b, path, attr, c->wish);
+        tell_sharing(b, path, attr, c->request);
     if (needs_job && fetch_rule(b, attr->inode).layout != 0)
         text_print_line(
             stderr, "cairn: %s: cold chunks get replicas again, until their rule cools them anew",
             path);
     int code = needs_job ? storage_start_job(b, c, path, attr, &start, &job) : EXIT_GOOD;
     if (needs_job && code == EXIT_GOOD)
-        tell_room(b, path, attr, c->wish);
+        tell_room(b, path, attr, c->request);
     if (code == EXIT_GOOD && (S_ISDIR(attr->mode) || !needs_job))
-        say_set(path, attr, c->wish);
+        say_set(path, attr, c->request);
     return code != EXIT_GOOD || !needs_job ? code : storage_await_job(b, c, path, job, GOAL_LAYOUT);
 }
 
@@ -200,7 +201,7 @@ static int set_each(void *arg, struct blocking_client *b, const char *path)
     const struct storage_change *c = arg;
     struct wire_attr attr;
     int code = resolve(b, path, &attr);
-    if (code == EXIT_GOOD && (c->wish.copies || c->wish.disks))
+    if (code == EXIT_GOOD && (c->request.copies || c->request.disks))
         code = set_layout(b, c, path, &attr);
     return code == EXIT_GOOD && c->cold.is_given ? cold_set(b, c, path, &attr) : code;
 }
@@ -217,7 +218,7 @@ static int parse_job_options(const struct arguments *a, struct storage_change *c
 
 /* `replicas` and `disks` may be NULL. The paths begin at the word `first`. */
 static int set(const struct arguments *a, const char *replicas, const char *disks,
-               struct cold_wish cold, unsigned first)
+               struct cold_request cold, unsigned first)
 {
     struct storage_change c = {.is_recursive = option_given(a, "recursive"), .cold = cold};
     uint8_t disk_class = CLASS_DEFAULT;
@@ -233,8 +234,8 @@ static int set(const struct arguments *a, const char *replicas, const char *disk
         return complain_text(EXIT_USAGE, "%s is no class of disks: " DISK_CLASS_NAMES, disks);
     if ((disks || cold.is_given) && caller_self()->uid != 0)
         return complain_text(EXIT_NOT_ALLOWED, "only root chooses disks and codes: sudo cairn ...");
-    c.wish = (struct layout_wish){(uint8_t)(replicas ? replicas[0] - '0' : 0),
-                                  (uint8_t)(disks ? 1 + disk_class : 0)};
+    c.request = (struct layout_request){(uint8_t)(replicas ? replicas[0] - '0' : 0),
+                                        (uint8_t)(disks ? 1 + disk_class : 0)};
     int code = parse_job_options(a, &c);
     return code != EXIT_GOOD ? code : places_each(a, first, set_each, &c);
 }
@@ -250,8 +251,8 @@ static int set(const struct arguments *a, const char *replicas, const char *disk
 
 static int run_storage_set(const struct arguments *a)
 {
-    struct cold_wish cold;
-    int code = cold_wish_parse(a, &cold);
+    struct cold_request cold;
+    int code = cold_request_parse(a, &cold);
     return code != EXIT_GOOD ? code
                              : set(a, option_text(a, "replicas"), option_text(a, "disks"), cold, 0);
 }
@@ -279,7 +280,7 @@ const struct command command_storage_set = {
 
 static int run_replicas_set(const struct arguments *a)
 {
-    return set(a, a->words[0], NULL, (struct cold_wish){0}, 1);
+    return set(a, a->words[0], NULL, (struct cold_request){0}, 1);
 }
 
 const struct command command_replicas_set = {

@@ -10,7 +10,7 @@
 enum { COLD_AFTER_DEFAULT_S = 30 * 86400, COLD_RULE_TEXT_SIZE = 96 };
 
 /* --cold and its options. */
-struct cold_wish {
+struct cold_request {
     bool is_given, compresses, is_forced;
     uint8_t code;  /* a cold layout of the default class; 0 = none */
     uint8_t disks; /* 1 + enum disk_class; 0 = that of the directory */
@@ -18,8 +18,8 @@ struct cold_wish {
 };
 
 struct storage_change {
-    struct layout_wish wish;
-    struct cold_wish cold;
+    struct layout_request request;
+    struct cold_request cold;
     bool is_recursive, is_waiting;
     uint64_t rate;
 };
@@ -35,7 +35,7 @@ int storage_await_job(struct blocking_client *b, const struct storage_change *c,
 
 /* ---- storage_cold.c ---- */
 
-int cold_wish_parse(const struct arguments *a, struct cold_wish *ret_wish);
+int cold_request_parse(const struct arguments *a, struct cold_request *ret_request);
 /* Says what the code gives, sets the rule, and starts its job. */
 int cold_set(struct blocking_client *b, const struct storage_change *c, const char *path,
              const struct wire_attr *attr);

@@ -14,7 +14,7 @@
 
 /* ---- options ---- */
 
-static int parse_code(const char *text, struct cold_wish *wish)
+static int parse_code(const char *text, struct cold_request *request)
 {
     if (strcmp(text, "none") == 0)
         return EXIT_GOOD;
@@ -24,17 +24,17 @@ static int parse_code(const char *text, struct cold_wish *wish)
                              "%s is no code: give K+M, such as 4+2, or none. K is %d to %d, and M "
                              "1 to %d. 2+2 takes the space of two copies",
                              text, DATA_PARTS_MIN, DATA_PARTS_MAX, PARITY_MAX);
-    wish->code = layout_of_code(CLASS_DEFAULT, k, m);
+    request->code = layout_of_code(CLASS_DEFAULT, k, m);
     return EXIT_GOOD;
 }
 
-int cold_wish_parse(const struct arguments *a, struct cold_wish *ret_wish)
+int cold_request_parse(const struct arguments *a, struct cold_request *ret_request)
 {
     const char *code = option_text(a, "cold"), *disks = option_text(a, "cold-disks");
     const char *after = option_text(a, "after");
-    struct cold_wish w = {.is_given = code != NULL,
-                          .compresses = option_given(a, "compress"),
-                          .is_forced = option_given(a, "force")};
+    struct cold_request w = {.is_given = code != NULL,
+                             .compresses = option_given(a, "compress"),
+                             .is_forced = option_given(a, "force")};
     struct err_text why = {""};
     uint8_t disk_class = CLASS_DEFAULT;
     uint64_t after_ms = COLD_AFTER_DEFAULT_S * UINT64_C(1000);
@@ -51,7 +51,7 @@ int cold_wish_parse(const struct arguments *a, struct cold_wish *ret_wish)
     w.disks = (uint8_t)(disks ? 1 + disk_class : 0);
     w.after_s = (uint32_t)(after_ms / 1000);
     int exit_code = code ? parse_code(code, &w) : EXIT_GOOD;
-    *ret_wish = w;
+    *ret_request = w;
     return exit_code;
 }
 
@@ -139,8 +139,8 @@ int cold_set(struct blocking_client *b, const struct storage_change *c, const ch
              const struct wire_attr *attr)
 {
     char text[COLD_RULE_TEXT_SIZE];
-    const struct cold_wish *w = &c->cold;
-    uint8_t warm = layout_wish_apply(c->wish, attr->layout);
+    const struct cold_request *w = &c->cold;
+    uint8_t warm = layout_request_apply(c->request, attr->layout);
     uint8_t layout =
         w->code ? layout_of(w->disks ? w->disks - 1u : layout_class(warm), w->code) : 0;
     struct msg_job_start start = {.goal = GOAL_COOL,

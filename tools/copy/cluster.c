@@ -321,10 +321,10 @@ static void on_copies(void *arg, int status, const struct wire_attr *attr, const
     answered(arg, status);
 }
 
-static int set_wish(const struct side *side, uint64_t inode, struct layout_wish wish)
+static int request_layout(const struct side *side, uint64_t inode, struct layout_request request)
 {
     struct answer a = ask(side);
-    client_set_copies(side->client, side->who, inode, wish, on_copies, &a);
+    client_set_copies(side->client, side->who, inode, request, on_copies, &a);
     return wait_for(side, &a);
 }
 
@@ -334,16 +334,16 @@ static int set_wish(const struct side *side, uint64_t inode, struct layout_wish 
 static int set_layout(struct dir *d, uint8_t layout, struct client_opened *opened)
 {
     const struct side *side = d->side;
-    struct layout_wish wish = {.copies = layout_copies(layout)};
+    struct layout_request request = {.copies = layout_copies(layout)};
     bool has_other_class = layout_class(layout) != layout_class(opened->attr.layout);
     client_release(opened->handle);
-    int status =
-        has_other_class
-            ? set_wish(side, opened->attr.inode,
-                       (struct layout_wish){wish.copies, (uint8_t)(1 + layout_class(layout))})
-            : 0;
+    int status = has_other_class
+                     ? request_layout(side, opened->attr.inode,
+                                      (struct layout_request){request.copies,
+                                                              (uint8_t)(1 + layout_class(layout))})
+                     : 0;
     if (!has_other_class || status == -ERR_PERMISSION || status == -ERR_REFUSED)
-        status = set_wish(side, opened->attr.inode, wish);
+        status = request_layout(side, opened->attr.inode, request);
     return status == 0 ? open_inode(side, opened->attr.inode, OPEN_READ | OPEN_WRITE, opened)
                        : status;
 }

@@ -17,7 +17,7 @@ struct dump {
     struct fs_dump_head head;
     bool has_head;
     struct map orphans; /* inodes without a name: open ones, and those in the trash */
-    struct map fences;  /* inode -> the index of its first dropped chunk, as a pointer */
+    struct map cutoffs; /* inode -> the index of its first dropped chunk, as a pointer */
     struct fs_dump_rows rows;
     struct dump_counts counts;
 };
@@ -31,9 +31,9 @@ static int first_pass(void *arg, struct slice key, struct slice value)
         return fs_dump_read_head(value, &d->head);
     }
     uint64_t inode;
-    uint32_t fence = fs_dump_fence(key, value, &inode);
-    if (fence != 0)
-        (void)map_put(&d->fences, inode, (void *)(uintptr_t)fence);
+    uint32_t cutoff = fs_dump_cutoff(key, value, &inode);
+    if (cutoff != 0)
+        (void)map_put(&d->cutoffs, inode, (void *)(uintptr_t)cutoff);
     if (key.size == 0 || key.data[0] != 'i')
         return 0;
     fs_dump_rows_clear(&d->rows);
@@ -47,8 +47,9 @@ static int second_pass(void *arg, struct slice key, struct slice value)
 {
     struct dump *d = arg;
     uint64_t owner = fs_dump_owner(key);
-    uintptr_t fence = owner ? (uintptr_t)map_get(&d->fences, owner) : 0;
-    if ((owner && map_get(&d->orphans, owner)) || (fence != 0 && fs_dump_chunk_index(key) >= fence))
+    uintptr_t cutoff = owner ? (uintptr_t)map_get(&d->cutoffs, owner) : 0;
+    if ((owner && map_get(&d->orphans, owner)) ||
+        (cutoff != 0 && fs_dump_chunk_index(key) >= cutoff))
         return 0;
     fs_dump_rows_clear(&d->rows);
     int added = fs_dump_add_row(key, value, &d->rows);
@@ -96,14 +97,14 @@ int command_dump(const struct arguments *a)
     if (fd < 0)
         return complain_text(EXIT_USAGE, "%s: %s", path, strerror(errno));
     map_init(&d.orphans, 1);
-    map_init(&d.fences, 1);
+    map_init(&d.cutoffs, 1);
     int status = dump_file(fd, &d, &why);
     if (status != 0)
         code = complain_text(EXIT_ERROR, "%s: the dump is not complete: %s", path, why.text);
     else if (fflush(stdout) != 0)
         code = complain_text(EXIT_ERROR, "cannot write: %s", strerror(errno));
     map_release(&d.orphans);
-    map_release(&d.fences);
+    map_release(&d.cutoffs);
     fs_dump_rows_release(&d.rows);
     (void)close(fd);
     return code;

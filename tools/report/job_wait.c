@@ -160,7 +160,7 @@ static void show_found(struct shown *shown, const struct job_wait *w)
 static struct layout_text result_text(const struct job_wait *w)
 {
     if (w->goal == GOAL_LAYOUT)
-        return layout_wish_text(w->wish);
+        return layout_request_text(w->request);
     if (w->goal == GOAL_WARM)
         return (struct layout_text){"replicas again"};
     return (struct layout_text){"their code"};

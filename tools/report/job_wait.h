@@ -16,7 +16,7 @@ struct job_wait {
     bool is_step; /* of a command that goes on after the drain, and gives the verdict itself */
     /* of JOB_COPIES; `status` and `set` are NULL then */
     const char *path;
-    struct layout_wish wish;
+    struct layout_request request;
     uint8_t goal;         /* enum job_goal */
     unsigned patience_ms; /* then it says how to go on, and returns EXIT_GOOD; 0 = to the end. The
                               request under way is waited for first: the client's deadline */

@@ -67,7 +67,7 @@ static bool is_scrap(const struct trash_item *item)
 /* T15: without the command's id, a journal that SQLite removed at its last commit looks like one
  * that went with the tree. The first would undo that commit, and the database needs the second. So
  * the user must decide. A stale write-ahead log only repeats what the database has. */
-static bool is_doubtful_journal(struct trash_listing *l, const struct trash_item *item)
+static bool is_ambiguous_journal(struct trash_listing *l, const struct trash_item *item)
 {
     return item->removal->id == 0 && S_ISREG(item->entry.mode) &&
            fnmatch("*-journal", (const char *)item->entry.name.data, 0) == 0 &&
@@ -100,7 +100,7 @@ void trash_removals_choose(struct trash_listing *l, struct trash_undo *undo)
             undo->others--;
         }
         item->is_chosen = item->is_chosen && r->is_wanted;
-        if (item->is_chosen && is_doubtful_journal(l, item)) {
+        if (item->is_chosen && is_ambiguous_journal(l, item)) {
             item->is_chosen = false;
             undo->journal = undo->journal ? undo->journal : item;
         }

@@ -1,6 +1,6 @@
 /* A *backfill* gives this target a good part of each cold chunk of one shard. One *pass* asks the
- * leader for these chunks, and makes each part that is missing, of another version, or doubted. It
- * deletes nothing. A target that is SYNCING then reports the shard (docs/internals/cold.md,
+ * leader for these chunks, and makes each part that is missing, of another version, or unverified.
+ * It deletes nothing. A target that is SYNCING then reports the shard (docs/internals/cold.md,
  * "Repair"). */
 #include <stdlib.h>
 #include <string.h>
@@ -13,7 +13,7 @@ enum {
     PASSES_MAX =
         64, /* more than the planner starts: a pass that finds all must not queue behind them */
     PART_BUILDS_MAX = 4,
-    DOUBTS_MAX = 1024, /* of one shard; readers and the scrub repeat the others */
+    UNVERIFIED_MAX = 1024, /* of one shard; readers and the scrub repeat the others */
     LIST_MS = 10000,
     REPORT_EVERY_MS = 1000,
     PAUSE_FIRST_MS = 250, /* between two passes over one shard; it doubles while they find work */
@@ -28,7 +28,7 @@ struct pass {
     uint32_t row_count, row_next;
     struct chunk_id after;
     bool is_last, has_failed, waits_for_part_build, has_seen_files;
-    struct map doubts, hopeless; /* those of the backfill, at its start */
+    struct map unverified, hopeless; /* those of the backfill, at its start */
     struct work work;
     struct part_build *part_build;
 };
@@ -40,7 +40,7 @@ struct backfill {
     bool is_due;
     uint64_t due_ms, pause_ms, report_ms;
     uint64_t backfilled_epoch; /* of the last pass without a failure */
-    struct map doubts;         /* chunk id -> the backfill: its part must be read, not only found */
+    struct map unverified;     /* chunk id -> the backfill: its part must be read, not only found */
     /* The same: its sources have lacked bytes. They may have been deleted, so it is stored as lost
      * only if a later list still has it. */
     struct map hopeless;
@@ -90,7 +90,7 @@ static void pass_free(struct backfill *f)
 {
     struct pass *p = f->pass;
     part_build_destroy(p->part_build);
-    map_release(&p->doubts);
+    map_release(&p->unverified);
     map_release(&p->hopeless);
     free(p->rows);
     free(p);
@@ -112,8 +112,8 @@ static void pass_end(struct backfill *f, bool has_failed)
 /* The pass has not looked at all chunks, so the next one inherits what it knew. */
 static void pass_break_off(struct backfill *f)
 {
-    MAP_EACH(e, &f->pass->doubts)
-        (void)map_put_bytes(&f->doubts, slice_of(e->bytes, e->key), f);
+    MAP_EACH(e, &f->pass->unverified)
+        (void)map_put_bytes(&f->unverified, slice_of(e->bytes, e->key), f);
     MAP_EACH(e, &f->pass->hopeless)
         (void)map_put_bytes(&f->hopeless, slice_of(e->bytes, e->key), f);
     pass_end(f, true);
@@ -137,7 +137,7 @@ static void sift_run(struct work *work)
         int status = store_stat(f->dt->store, &id, &e);
         if (status != 0 || e.flags != 0 || e.layout != f->layout ||
             chunk_version_compare(&e.version, &version) != 0 ||
-            map_get_bytes(&p->doubts, id_key(&row->id)))
+            map_get_bytes(&p->unverified, id_key(&row->id)))
             p->rows[kept++] = *row;
         work->status = status == -ERR_LOST_CHUNK ? 0 : status;
     }
@@ -216,7 +216,7 @@ static void on_made(void *arg, int status, const struct made *made)
         log_debug("part.not_made", "chunk=%s shard=%u-%x error=%s", chunk, f->layout, f->shard,
                   err_name(status));
         p->has_failed = true;
-        (void)map_put_bytes(&f->doubts, id_key(id), f);
+        (void)map_put_bytes(&f->unverified, id_key(id), f);
     }
     if (status == -ERR_LOST_CHUNK ||
         (status == 0 ? made->has_lost : map_get_bytes(&p->hopeless, id_key(id)) != NULL))
@@ -280,9 +280,9 @@ static void pass_start(struct backfill *f, const struct shard *s)
     *f->pass = (struct pass){.backfill = f,
                              .epoch = s->epoch,
                              .slot = (unsigned)shard_cold_slot(s, f->layout, f->dt->target),
-                             .doubts = f->doubts,
+                             .unverified = f->unverified,
                              .hopeless = f->hopeless};
-    map_init(&f->doubts, 0);
+    map_init(&f->unverified, 0);
     map_init(&f->hopeless, 0);
     f->is_due = false;
     f->dt->parts->passes++;
@@ -296,7 +296,7 @@ static void backfill_free(struct backfill *f)
     if (f->pass)
         pass_free(f);
     (void)map_remove(&f->dt->parts->backfills, key_of(f->layout, f->shard));
-    map_release(&f->doubts);
+    map_release(&f->unverified);
     map_release(&f->hopeless);
     free(f);
 }
@@ -382,11 +382,12 @@ void backfills_tell(struct disk_target *dt, uint8_t layout, const struct chunk_i
         return;
     struct backfill *f = backfill_get(dt, layout, cold_shard_number(dt, &id));
     f->is_due = true;
-    if (need == PART_DOUBTED && f->doubts.count < DOUBTS_MAX)
-        (void)map_put_bytes(&f->doubts, id_key(&id), f);
+    if (need == PART_UNVERIFIED && f->unverified.count < UNVERIFIED_MAX)
+        (void)map_put_bytes(&f->unverified, id_key(&id), f);
 }
 
-/* E8: any part of a stray may help. So the strays are needed while anything is lost or doubted. */
+/* E8: any part of a stray may help. So the strays are needed while anything is lost or
+ * unverified. */
 int backfills_judge_offer(struct disk_target *dt, const struct msg_stray_offer *m, bool has_missed,
                           bool *ret_is_needed)
 {

@@ -31,7 +31,7 @@ static inline uint32_t cold_shard_number(const struct disk_target *dt, const str
 int part_load(struct store *store, const struct cold *cold, const struct part_blocks *into);
 /* What the result of part_load calls for. A reader may name any version, so its miss proves no
  * damage (E17). A known loss calls for nothing. Blocks on the disk. */
-enum part_need { PART_FINE, PART_MISSED, PART_DOUBTED };
+enum part_need { PART_FINE, PART_MISSED, PART_UNVERIFIED };
 enum part_need part_need_of(struct store *store, const struct cold *cold,
                             const struct part_blocks *loaded, int status);
 /* Serves part_read. */
@@ -130,7 +130,7 @@ void parts_destroy(
 void backfills_tick(struct disk_target *dt);
 /* Bytes a second that the backfills may write; 0 = no limit. */
 void backfills_set_rate(struct disk_target *dt, uint64_t rate);
-/* Has the part made soon, if this target shall have it. One that is doubted is read first. */
+/* Has the part made soon, if this target shall have it. One that is unverified is read first. */
 void backfills_tell(struct disk_target *dt, uint8_t layout, const struct chunk_id *part,
                     enum part_need need);
 /* Says whether this target needs the strays of a cold shard. `has_missed`: the store has just found

@@ -113,14 +113,14 @@ enum part_need part_need_of(struct store *store, const struct cold *cold,
     if (status == -ERR_LOST_CHUNK)
         return store_stat(store, &loaded->id, &e) == 0 &&
                        chunk_version_compare(&e.version, &version) == 0
-                   ? PART_DOUBTED
+                   ? PART_UNVERIFIED
                    : PART_MISSED;
     bool is_known = true;
     for (uint32_t i = 0; status == 0 && is_known && i < loaded->count; i++)
         if (!loaded->good[i] &&
             store_lost_block(store, &loaded->id, loaded->first + i, &is_known) != 0)
             is_known = false;
-    return is_known ? PART_FINE : PART_DOUBTED;
+    return is_known ? PART_FINE : PART_UNVERIFIED;
 }
 
 /* ---- part_read ---- */

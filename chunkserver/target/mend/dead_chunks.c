@@ -5,7 +5,7 @@
  *
  * A verdict counts only while the target has a lease, and only from a leader that is not behind
  * this disk: restored metadata would call newer files dead (D4). The shard must be whole, so that
- * no resync brings the chunk back. First verdicts ("doubts") are kept only in memory. */
+ * no resync brings the chunk back. First verdicts are kept only in memory. */
 #include <stdlib.h>
 
 #include "chunkserver/target/cold/cold.h"
@@ -15,14 +15,14 @@
 
 enum {
     BATCH_MAX = 1024,
-    DOUBTS_MAX = 65536, /* more wait for the next round */
+    FIRST_VERDICTS_MAX = 65536, /* more wait for the next round */
     EVERY_DEFAULT_MS = 3600000,
-    DOUBT_DEFAULT_MS = 600000,
+    VERDICT_GAP_DEFAULT_MS = 600000,
     DEADLINE_MS = 10000,
     RETRY_MS = 5000,
 };
 
-struct doubt {
+struct first_verdict {
     struct chunk_id id;
     uint64_t since_ms;
     uint32_t round; /* of the latest verdict */
@@ -48,9 +48,9 @@ static struct slice id_key(const struct chunk_id *id)
     return slice_of(id, sizeof *id);
 }
 
-static void doubt_drop(struct dead_chunks *v, struct doubt *d)
+static void first_verdict_drop(struct dead_chunks *v, struct first_verdict *d)
 {
-    (void)map_remove_bytes(&v->doubts, id_key(&d->id));
+    (void)map_remove_bytes(&v->first_verdicts, id_key(&d->id));
     free(d);
 }
 
@@ -120,23 +120,24 @@ void dead_chunks_on_told(struct disk_target *dt, struct rpc_request *take_reques
 }
 
 /* Records a "dead" verdict. True if the chunk's first one came long enough ago. */
-static bool doubt_again(struct disk_target *dt, const struct rec_chunk_ref *row)
+static bool is_dead_again(struct disk_target *dt, const struct rec_chunk_ref *row)
 {
     struct dead_chunks *v = &dt->mend->dead_chunks;
-    uint64_t apart_ms = dt->config.doubt_ms ? dt->config.doubt_ms : DOUBT_DEFAULT_MS;
-    struct doubt *d = map_get_bytes(&v->doubts, id_key(&row->id));
-    if (!d && v->doubts.count >= DOUBTS_MAX)
+    uint64_t apart_ms =
+        dt->config.verdict_gap_ms ? dt->config.verdict_gap_ms : VERDICT_GAP_DEFAULT_MS;
+    struct first_verdict *d = map_get_bytes(&v->first_verdicts, id_key(&row->id));
+    if (!d && v->first_verdicts.count >= FIRST_VERDICTS_MAX)
         return false;
     if (!d) {
         d = xcalloc(1, sizeof *d);
         d->id = row->id;
         d->since_ms = loop_now_ms();
-        (void)map_put_bytes(&v->doubts, id_key(&row->id), d);
+        (void)map_put_bytes(&v->first_verdicts, id_key(&row->id), d);
     }
     d->round = v->round;
     if (loop_now_ms() - d->since_ms < apart_ms)
         return false;
-    doubt_drop(v, d);
+    first_verdict_drop(v, d);
     return true;
 }
 
@@ -150,16 +151,16 @@ static void take_answer(struct disk_target *dt, const struct msg_inventory_check
     uint32_t said = 0, deleted = 0;
     for (uint32_t i = 0; i < v->asked_count; i++) {
         const struct rec_chunk_ref *row = &v->asked[i];
-        struct doubt *d = map_get_bytes(&v->doubts, id_key(&row->id));
+        struct first_verdict *d = map_get_bytes(&v->first_verdicts, id_key(&row->id));
         bool is_dead = more && chunk_id_equal(&dead.id, &row->id);
         if (is_dead)
             more = rec_chunk_ref_next(&at, &dead);
         if (!is_dead && d)
-            doubt_drop(v, d); /* the leader no longer calls it dead */
+            first_verdict_drop(v, d); /* the leader no longer calls it dead */
         if (!is_dead || !is_settled(dt, row->layout, row->shard))
             continue;
         said++;
-        if (!doubt_again(dt, row))
+        if (!is_dead_again(dt, row))
             continue;
         deleted++;
         tell_members(dt, row, r);
@@ -214,15 +215,15 @@ static void list_run(struct work *work)
     work->status = store_list_all(dt->store, &v->cursor, v->rows, BATCH_MAX, &v->row_count);
 }
 
-/* Ends a round. Drops the doubts that this round has not confirmed. */
+/* Ends a round. Drops the first verdicts that this round has not confirmed. */
 static void round_end(struct disk_target *dt)
 {
     struct dead_chunks *v = &dt->mend->dead_chunks;
     size_t cursor = 0;
-    for (struct map_entry *e; (e = map_next(&v->doubts, &cursor));) {
-        struct doubt *d = e->value;
+    for (struct map_entry *e; (e = map_next(&v->first_verdicts, &cursor));) {
+        struct first_verdict *d = e->value;
         if (d->round != v->round)
-            doubt_drop(v, d);
+            first_verdict_drop(v, d);
     }
     v->cursor = (struct store_cursor){.started = false};
     v->round++;
@@ -280,7 +281,7 @@ void dead_chunks_start(struct disk_target *dt)
 void dead_chunks_release(struct disk_target *dt)
 {
     struct dead_chunks *v = &dt->mend->dead_chunks;
-    map_release_and_free(&v->doubts);
+    map_release_and_free(&v->first_verdicts);
     free(v->rows);
     free(v->asked);
 }

@@ -13,7 +13,7 @@ void mend_create(struct disk_target *dt)
     map_init(&m->stray.shards, random_u64());
     map_init(&m->losses.holders, random_u64());
     list_init(&m->losses.walks);
-    map_init(&m->dead_chunks.doubts, random_u64());
+    map_init(&m->dead_chunks.first_verdicts, random_u64());
 }
 
 void mend_tick(struct disk_target *dt)

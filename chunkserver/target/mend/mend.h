@@ -78,7 +78,7 @@ struct dead_chunks {
     struct store_entry *rows;
     struct rec_chunk_ref *asked; /* the rows sent to the leader, in order */
     uint32_t row_count, asked_count;
-    struct map doubts; /* chunk id -> struct doubt: said to be dead once */
+    struct map first_verdicts; /* chunk id -> struct first_verdict: said to be dead once */
 };
 
 struct mend {

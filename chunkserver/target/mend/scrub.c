@@ -244,7 +244,7 @@ static void mend(struct scrub *s, int status)
     bool is_stray = !shard || !shard_has_member(shard, e->layout, s->dt->target, &state);
     if (!is_stray &&
         layout_is_cold(e->layout)) { /* its backfill reads all of it, and makes it again */
-        backfills_tell(s->dt, e->layout, &e->id, PART_DOUBTED);
+        backfills_tell(s->dt, e->layout, &e->id, PART_UNVERIFIED);
         s->found.chunks_unusable += !fault->was_lost;
     }
     if (is_stray || layout_is_cold(e->layout)) {
@@ -312,7 +312,7 @@ static void earn_credit(struct scrub *s, uint64_t now_ms)
     s->credit_ms = now_ms;
 }
 
-static void take_wish(struct scrub *s)
+static void apply_request(struct scrub *s)
 {
     struct walk *w = &s->walk;
     if (s->wanted == SCRUB_START) {
@@ -342,7 +342,7 @@ void scrub_tick(struct disk_target *dt)
     if (!is_urgent && s->credit_bytes < (double)step_bytes(s))
         return;
     w->now_s = wall_s();
-    take_wish(s);
+    apply_request(s);
     if (now_ms >= s->save_ms) {
         w->saves = true;
         s->save_ms = now_ms + SAVE_EVERY_MS;

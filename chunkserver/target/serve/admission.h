@@ -9,11 +9,11 @@
 
 struct disk_target;
 
-/* The changes that wait for a write permit (wishes.c). */
-struct wishes {
+/* The changes that wait for a write permit (permit_requests.c). */
+struct permit_requests {
     struct permits permits;
     struct list waiting; /* the oldest first */
-    struct rec_permit_wish asked[PERMIT_WISHES_MAX];
+    struct rec_permit_request asked[PERMIT_REQUESTS_MAX];
     uint32_t asked_count;
     bool is_asking;
     uint64_t logged_ms; /* of the last refusal */
@@ -32,12 +32,12 @@ bool strangers_know(void *arg, const struct uuid *client);
 bool strangers_is_misplaced(const struct disk_target *dt, uint32_t shard_count,
                             const struct chunk_id *id, uint32_t shard);
 
-/* ---- wishes.c ---- */
+/* ---- permit_requests.c ---- */
 
 /* True if the request may be served. False: it was refused, or waits for its write permit, and then
  * comes to requests_dispatch again. */
-bool wishes_admit(struct disk_target *dt, struct rpc_request *q);
-void wishes_release(struct disk_target *dt); /* without answers */
+bool permit_requests_admit(struct disk_target *dt, struct rpc_request *q);
+void permit_requests_release(struct disk_target *dt); /* without answers */
 
 /* ---- ceilings.c: the limits of exports ---- */
 

@@ -20,8 +20,8 @@ struct adoption {
     uint32_t witnesses[COPIES_MAX];
     unsigned asked;
     struct chain_copy own;
-    bool is_doubted; /* our disk went back, and no witness has vouched for `own` yet */
-    uint32_t winner; /* 0 = our own copy is the best so far */
+    bool is_unvouched; /* our disk went back, and no witness has vouched for `own` yet */
+    uint32_t winner;   /* 0 = our own copy is the best so far */
     struct store_copy best;
     struct block_map reserved; /* at the winner */
     struct store_import *import;
@@ -332,7 +332,7 @@ static void on_version(void *arg, struct rpc_reply *reply)
         a->winner = a->witnesses[a->asked];
         a->best = copy;
     }
-    a->is_doubted = a->is_doubted && !chain_copy_is_vouched(&theirs, &a->own);
+    a->is_unvouched = a->is_unvouched && !chain_copy_is_vouched(&theirs, &a->own);
     a->asked++;
     ask_next(a);
 }
@@ -343,7 +343,7 @@ static void ask_next(struct adoption *a)
         ask(a, a->witnesses[a->asked], 0, on_version);
     } else if (a->winner) {
         ask(a, a->winner, PIECE_BLOCKS, on_piece);
-    } else if (a->is_doubted && a->own.exists) {
+    } else if (a->is_unvouched && a->own.exists) {
         submit(a, drop_run, drop_done);
     } else {
         set_loaded(a, &a->own);
@@ -367,7 +367,7 @@ void adopt_start(struct disk_target *dt, const struct chain_work *item)
     a->action.done.id = item->id;
     a->action.release = adoption_free;
     a->dt = dt;
-    a->is_doubted = item->went_back;
+    a->is_unvouched = item->went_back;
     a->id = item->chunk;
     a->shard = (struct wire_shardref){item->layout, item->shard, item->epoch};
     a->blocks = (struct store_blocks){.crcs = a->crcs, .states = a->states};

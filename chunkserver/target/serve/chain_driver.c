@@ -40,7 +40,7 @@ void driver_start(struct disk_target *dt, uint32_t target)
     options.target = target;
     options.incarnation = dt->info.incarnation;
     options.allowlist = &dt->allowlist;
-    options.permits = &dt->wishes.permits;
+    options.permits = &dt->permit_requests.permits;
     options.has_suspects = dt->has_suspects;
     options.resync_jobs_max = RESYNC_JOBS_MAX;
     options.resync_chunks_max = RESYNC_CHUNKS_MAX;

@@ -28,11 +28,11 @@ struct disk_target_config {
     uint64_t request_bytes_max; /* of requests in flight; 0 = the default of rpc_server.h */
     uint32_t open_chunks_max;   /* store_options; 0 = its default */
     uint32_t stray_grace_ms;    /* strays are kept at least this long; 0 = 60 s */
-    uint32_t hang_ms;      /* heartbeats stop when the disk is silent for this long; 0 = 60 s */
-    uint32_t probe_ms;     /* the disk is asked for its label once in this time; 0 = 30 s */
-    uint32_t inventory_ms; /* all chunks are offered to the leader once in this time; 0 = 1 h */
-    uint32_t doubt_ms;     /* least time between a chunk's two "dead" verdicts; 0 = 10 min */
-    bool takes_any_shard;  /* for tests: a chunk need not be in the shard that the ring gives it */
+    uint32_t hang_ms;        /* heartbeats stop when the disk is silent for this long; 0 = 60 s */
+    uint32_t probe_ms;       /* the disk is asked for its label once in this time; 0 = 30 s */
+    uint32_t inventory_ms;   /* all chunks are offered to the leader once in this time; 0 = 1 h */
+    uint32_t verdict_gap_ms; /* least time between a chunk's two "dead" verdicts; 0 = 10 min */
+    bool takes_any_shard; /* for tests: a chunk need not be in the shard that the ring gives it */
 };
 
 #endif

@@ -59,12 +59,12 @@ static void on_route(void *arg, struct rpc_peer *rpc, enum rpc_route_event event
                  peer->address);
 }
 
-void peers_doubt(struct disk_target *dt, uint32_t target, const char *from)
+void peers_suspect_route(struct disk_target *dt, uint32_t target, const char *from)
 {
     const struct peer *peer = map_get(&dt->peers.by_target, target);
     const char *end = strrchr(from, ':');
     if (peer && end && strncmp(peer->address, from, (size_t)(end - from) + 1) != 0)
-        rpc_peer_doubt(peer->rpc);
+        rpc_peer_suspect_route(peer->rpc);
 }
 
 /* The servers that connections may be relayed to. */

@@ -104,7 +104,7 @@ bool peers_offer(struct disk_target *dt, uint32_t target, const struct msg_stray
 void peers_table_changed(struct disk_target *dt);
 void peers_release(struct disk_target *dt);
 /* A target has connected. If `from` is not its host, it may be relayed: tests the route back. */
-void peers_doubt(struct disk_target *dt, uint32_t target, const char *from);
+void peers_suspect_route(struct disk_target *dt, uint32_t target, const char *from);
 int peers_find(void *arg, uint32_t node, char ret_address[SOCK_TEXT_SIZE]);
 
 /* ---- deletes.c ---- */

@@ -252,7 +252,7 @@ struct disk_target {
     struct loop_timer tick;
     struct list pendings;
     struct allowlist allowlist;
-    struct wishes wishes;
+    struct permit_requests permit_requests;
     uint64_t damaged_write_ms;     /* when one was logged last */
     struct rpc_request *strangers; /* wait for a newer allowlist; linked by `user` */
     uint64_t space_bytes_pending;

@@ -204,7 +204,7 @@ static int see_slot(struct walk *w, struct slice key, struct slice value)
     struct seen *s = walk_find(w, number);
     struct rec_chunk_slot slot = {.index = (uint32_t)key_u64(key, 5)};
     bool is_read = key.size == 13 && slot_unpack(value, &slot) == 0;
-    if (!s && is_read && slot.index >= fence_index(w->view, number))
+    if (!s && is_read && slot.index >= cutoff_index(w->view, number))
         return walk_reference(w, number, &slot, false); /* a leftover */
     w->counts->chunks++;
     if (!is_read || !s || !S_ISREG(s->mode))
@@ -217,16 +217,16 @@ static int see_slot(struct walk *w, struct slice key, struct slice value)
     return walk_reference(w, number, &slot, false);
 }
 
-static int see_fence(struct walk *w, struct slice key, struct slice value)
+static int see_cutoff(struct walk *w, struct slice key, struct slice value)
 {
     uint64_t number = key_u64(key, 1);
     struct seen *s = walk_find(w, number);
-    struct fence f;
+    struct cutoff f;
     struct inode i;
-    if (key.size != 9 || fence_unpack(value, &f) != 0 ||
+    if (key.size != 9 || cutoff_unpack(value, &f) != 0 ||
         row_get(w->view, key_of_chunk(number, f.first), &value) != 0 ||
         (s && (inode_get(w->view, number, &i) != 0 || i.layout != f.layout)))
-        return WRONG(w, "fence of %llu: unreadable, or not at a chunk of that file",
+        return WRONG(w, "cutoff of %llu: unreadable, or not at a chunk of that file",
                      (unsigned long long)number);
     w->by_layout[f.layout]++;
     if (s)
@@ -345,7 +345,7 @@ static int walk_range(struct walk *w)
     if (status == 0)
         status = walk_rows(w, key_of_u64('K', w->first), w->last, see_slot);
     if (status == 0)
-        status = walk_rows(w, key_of_u64('d', w->first), w->last, see_fence);
+        status = walk_rows(w, key_of_u64('d', w->first), w->last, see_cutoff);
     if (status == 0)
         status = walk_rows(w, key_of_u64('L', w->first), w->last, see_link_target);
     if (status == 0)

@@ -80,7 +80,7 @@ int chunk_get(struct fs_view *v, const struct inode *i, uint32_t index, struct r
     } else {
         status = row_get(v, key_of_chunk(i->number, index), &value);
         if (status == 0)
-            status = index < fence_index(v, i->number) ? slot_unpack(value, &slot) : -ERR_NO_ENTRY;
+            status = index < cutoff_index(v, i->number) ? slot_unpack(value, &slot) : -ERR_NO_ENTRY;
     }
     if (status == 0)
         *ret = slot;
@@ -95,7 +95,7 @@ static void chunk_put(struct op *o, struct inode *i, const struct rec_chunk_slot
         slot_put(o->fs, i->number, slot);
 }
 
-/* An iterator over a file's slots by rising index, also those behind its fence. It uses the view's
+/* An iterator over a file's slots by rising index, also those behind its cutoff. It uses the view's
  * cursor. */
 struct slot_walk {
     struct fs_view *view;
@@ -137,7 +137,7 @@ int slot_from(struct fs_view *v, const struct inode *i, uint32_t index, struct r
     struct slot_walk walk = {.view = v, .inode = i, .next = index, .changes_rows = true};
     int status = slot_walk_next(&walk, ret);
     if (status == 0 && (chunk_part(i, ret->index) == 0 ||
-                        (ret->index > 0 && ret->index >= fence_index(v, i->number))))
+                        (ret->index > 0 && ret->index >= cutoff_index(v, i->number))))
         return -ERR_NO_ENTRY;
     if (status == 0)
         ret->origin = slot_chunk(i->number, ret).inode;
@@ -261,7 +261,7 @@ bool chunks_drop(struct op *o, struct inode *i, uint32_t first)
     bool drops_first = first == 0 && i->first.generation;
     if (drops_first)
         slot_remove(o, i, &i->first);
-    return fence_drop(o, i, first) || drops_first;
+    return cutoff_drop(o, i, first) || drops_first;
 }
 
 /* D42: the copy has only what a power cut has left, and the shard that tells of it may go. */
@@ -301,12 +301,12 @@ int chunks_list(struct fs_view *v, const struct inode *i, uint32_t first, uint32
 {
     struct slot_walk walk = {.view = v, .inode = i, .next = first};
     struct rec_chunk_slot slot;
-    uint32_t holes = 0, fence = has_slot_rows(i) ? fence_index(v, i->number) : UINT32_MAX;
+    uint32_t holes = 0, cutoff = has_slot_rows(i) ? cutoff_index(v, i->number) : UINT32_MAX;
     int status;
     *ret = (struct msg_meta_chunks_r){
         .end = true, .layout = i->layout, .generation = i->chunk_generation};
     while ((status = slot_walk_next(&walk, &slot)) == 0) {
-        if (slot.index >= fence)
+        if (slot.index >= cutoff)
             break;
         if (v->as_of != 0 && chunk_part(i, slot.index) == 0)
             break;
@@ -333,7 +333,7 @@ int fs_get_extent(struct fs_view *view, uint64_t inode, struct fs_extent *ret)
     struct inode i;
     int status = inode_get(view, inode, &i);
     if (status == 0)
-        *ret = (struct fs_extent){i.size, i.chunk_total, fence_index(view, inode) != UINT32_MAX};
+        *ret = (struct fs_extent){i.size, i.chunk_total, cutoff_index(view, inode) != UINT32_MAX};
     return status;
 }
 
@@ -345,7 +345,7 @@ int fs_next_chunk(struct fs_view *view, uint64_t inode, uint32_t from, struct ch
     int status = inode_get(view, inode, &i);
     if (status == 0)
         status = slot_walk_next(&walk, &slot);
-    if (status == 0 && slot.index >= fence_index(view, inode))
+    if (status == 0 && slot.index >= cutoff_index(view, inode))
         status = -ERR_NO_ENTRY;
     if (status == 0)
         *ret = slot_chunk(inode, &slot);

@@ -23,7 +23,7 @@ int fs_chunk_is_dead(struct fs_view *v, const struct chunk_id *id, uint64_t sess
     struct session_window w;
     struct inode i;
     struct rec_chunk_slot slot;
-    if (shared_or_fenced(v, *id)) { /* F4: its own file may be gone */
+    if (shared_or_behind_cutoff(v, *id)) { /* F4: its own file may be gone */
         *ret_dead = false;
         return 0;
     }

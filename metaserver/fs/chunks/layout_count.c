@@ -63,7 +63,7 @@ static bool is_wanted_by_a_job(const struct fs *fs, unsigned layout)
         const struct job *j = &fs->jobs.list[i];
         bool is_its = layout_is_cold(layout)
                           ? job_cools(j)
-                          : !job_cools(j) && layout_wish_is_met(j->of_copies.wish, layout);
+                          : !job_cools(j) && layout_request_is_met(j->of_copies.request, layout);
         if (j->kind == JOB_COPIES && job_is_running(j) && is_its)
             return true;
     }

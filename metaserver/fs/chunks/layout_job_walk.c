@@ -48,7 +48,7 @@ bool layout_job_is_needed(struct fs_view *view, const struct job_copies *wanted,
                           uint8_t layout)
 {
     return wanted->goal == GOAL_WARM ? fs_has_cold(view, inode)
-                                     : !layout_wish_is_met(wanted->wish, layout);
+                                     : !layout_request_is_met(wanted->request, layout);
 }
 
 /* A directory with a cold rule cools by its own walk, and would cool again what a job has warmed.

@@ -43,15 +43,15 @@ static int commit_check(struct op *o, const struct msg_meta_commit *m, struct in
     return status ? status : slots_check(o->view, i, m);
 }
 
-/* S35: a slot behind the fence would count as dropped. The client repeats the commit after
- * -ERR_BUSY, and each try moves the fence. */
+/* S35: a slot behind the cutoff would count as dropped. The client repeats the commit after
+ * -ERR_BUSY, and each try moves the cutoff. */
 static int make_room(struct op *o, struct inode *i, const struct msg_meta_commit *m)
 {
     struct rec_chunk_slot slot;
     uint32_t last = 0;
     for (struct slice at = m->added.raw; rec_chunk_slot_next(&at, &slot);)
         last = slot.index > last ? slot.index : last;
-    int status = last > 0 ? fence_make_room(o, i, last) : 0;
+    int status = last > 0 ? cutoff_make_room(o, i, last) : 0;
     if (status != 0)
         inode_put(o->fs, i);
     return status;
@@ -242,7 +242,7 @@ int fs_find_chunk(struct fs_view *v, const struct chunk_id *id)
 {
     struct inode i;
     struct rec_chunk_slot slot;
-    if (shared_or_fenced(v, *id))
+    if (shared_or_behind_cutoff(v, *id))
         return 0;
     int status = inode_get(v, id->inode, &i);
     if (status == 0 && !S_ISREG(i.mode))

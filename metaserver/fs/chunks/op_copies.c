@@ -48,13 +48,13 @@ struct layout_set fs_layouts_wanted(const struct fs *fs)
 
 /* ---- set ---- */
 
-int layout_wish_check(const struct fs *fs, struct layout_wish wish, uint32_t uid)
+int layout_request_check(const struct fs *fs, struct layout_request request, uint32_t uid)
 {
-    if (!layout_wish_is_valid(wish))
+    if (!layout_request_is_valid(request))
         return -ERR_INVALID;
-    if (wish.disks != 0 && uid != 0)
+    if (request.disks != 0 && uid != 0)
         return -ERR_PERMISSION;
-    return wish.disks != 0 && fs_client_level(fs) < LEVEL_CLASSES ? -ERR_NOT_SUPPORTED : 0;
+    return request.disks != 0 && fs_client_level(fs) < LEVEL_CLASSES ? -ERR_NOT_SUPPORTED : 0;
 }
 
 /* A file or directory of the caller's own. */
@@ -83,18 +83,18 @@ void inode_change_layout(struct op *o, struct inode *i, uint8_t layout)
 int op_meta_set_copies(struct op *o, const struct msg_meta_set_copies *m)
 {
     struct inode i;
-    struct layout_wish wish = {m->copies, m->disks};
-    int status = layout_wish_check(o->fs, wish, m->caller.uid);
+    struct layout_request request = {m->copies, m->disks};
+    int status = layout_request_check(o->fs, request, m->caller.uid);
     if (status == 0)
         status = owned_get(o->view, m->inode, &m->caller, &i);
     if (status)
         return status;
-    bool changes = !layout_wish_is_met(wish, i.layout);
+    bool changes = !layout_request_is_met(request, i.layout);
     if (changes && i.chunk_total > 0)
         return -ERR_NOT_EMPTY_STATE; /* its chunks have to be copied: JOB_COPIES */
     if (o->check_only)
         return 0;
     if (changes)
-        inode_change_layout(o, &i, layout_wish_apply(wish, i.layout));
+        inode_change_layout(o, &i, layout_request_apply(request, i.layout));
     return reply_entry(o, &i);
 }

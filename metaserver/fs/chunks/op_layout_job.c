@@ -17,7 +17,7 @@ enum { SHARED_CHUNKS_MAX = 131072 };
 static int check_goal(const struct op *o, const struct msg_job_start *m)
 {
     if (m->goal == GOAL_LAYOUT)
-        return layout_wish_check(o->fs, (struct layout_wish){m->copies, m->disks}, m->uid);
+        return layout_request_check(o->fs, (struct layout_request){m->copies, m->disks}, m->uid);
     if (m->goal > GOAL_COOL_ALL || m->copies || m->disks ||
         (m->cold_layout != 0 && (m->goal != GOAL_COOL || !layout_is_cold(m->cold_layout))))
         return -ERR_INVALID;
@@ -30,7 +30,7 @@ int job_read_copies(struct op *o, const struct msg_job_start *m, struct job *ret
 {
     struct inode i;
     struct job_copies *c = &ret->of_copies;
-    struct layout_wish wish = {m->copies, m->disks};
+    struct layout_request request = {m->copies, m->disks};
     int status = m->targets.count > 0 ? -ERR_INVALID : check_goal(o, m);
     if (status)
         return status;
@@ -48,7 +48,7 @@ int job_read_copies(struct op *o, const struct msg_job_start *m, struct job *ret
     if (m->uid != 0 && m->uid != i.uid)
         return -ERR_PERMISSION;
     *c = (struct job_copies){.inode = m->inode,
-                             .wish = wish,
+                             .request = request,
                              .goal = m->goal,
                              .is_recursive = m->recursive && S_ISDIR(i.mode),
                              .uid = m->uid};
@@ -75,7 +75,7 @@ void job_begin_copies(struct op *o, const struct job_copies *c)
     struct inode i;
     if (inode_get(o->view, c->inode, &i) != 0)
         return;
-    uint8_t layout = layout_wish_apply(c->wish, i.layout);
+    uint8_t layout = layout_request_apply(c->request, i.layout);
     layout_use(o->fs, layout); /* fs_layouts_unused keeps the table while the job runs */
     if (S_ISDIR(i.mode) && i.layout != layout)
         inode_change_layout(o, &i, layout);
@@ -134,9 +134,9 @@ int op_layout_job_change(struct op *o, const struct msg_layout_job_change *m)
         return status;
     while (!o->check_only && rec_inode_ref_next(&cursor, &ref)) {
         if (inode_for(o, j, ref.inode, &i) != 0 ||
-            layout_wish_is_met(j->of_copies.wish, i.layout) || i.chunk_total > 0)
+            layout_request_is_met(j->of_copies.request, i.layout) || i.chunk_total > 0)
             continue;
-        inode_change_layout(o, &i, layout_wish_apply(j->of_copies.wish, i.layout));
+        inode_change_layout(o, &i, layout_request_apply(j->of_copies.request, i.layout));
         files += S_ISREG(i.mode);
     }
     if (files > 0) {
@@ -171,7 +171,7 @@ int op_layout_job_begin(struct op *o, const struct msg_layout_job_begin *m)
     if (m->generation != i.chunk_generation || m->data_version != i.data_version)
         return -ERR_FILE_OPEN;
     /* A truncate is not swept yet (leftover.h), and its dropped chunks are in the old table. */
-    if (fence_index(o->view, i.number) != UINT32_MAX)
+    if (cutoff_index(o->view, i.number) != UINT32_MAX)
         return -ERR_FILE_OPEN;
     /* layout_job_end rewrites all slots in one entry, which must not outlast the watchdog (S35).
      * Only a forged file has more chunks than this. */
@@ -185,7 +185,7 @@ int op_layout_job_begin(struct op *o, const struct msg_layout_job_begin *m)
     /* Writers use the new generation, and the move uses the one below it. So they never create the
      * same chunk id. */
     generation_raise(&i, FS_MOVE_STEP);
-    i.moving_layout = layout_wish_apply(j->of_copies.wish, i.layout);
+    i.moving_layout = layout_request_apply(j->of_copies.request, i.layout);
     if (!layout_set_has(fs_layouts_wanted(o->fs),
                         i.moving_layout)) /* the tree has several layouts */
         layout_use(o->fs, i.moving_layout);
@@ -235,7 +235,7 @@ int op_layout_job_end(struct op *o, const struct msg_layout_job_end *m)
     if (o->check_only)
         return 0;
     chunks_replace(o, &i, m->generation); /* before inode_set_layout: garbage of the old table */
-    inode_set_layout(o->fs, &i, layout_wish_apply(j->of_copies.wish, i.layout));
+    inode_set_layout(o->fs, &i, layout_request_apply(j->of_copies.request, i.layout));
     generation_raise(&i, FS_MOVE_STEP - 1); /* inode_relocated adds the last one */
     inode_relocated(o, &i);
     inode_put(o->fs, &i);

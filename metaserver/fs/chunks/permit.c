@@ -9,14 +9,14 @@
 struct judge {
     struct fs_view *view;
     struct fs_state state;
-    struct rec_permit_wish wish;
+    struct rec_permit_request request;
     struct session_window window; /* of the writer, if the file's number is in its block; else 0 */
 };
 
 /* The writer's queue may have truncates that the leader has not seen. Beyond those it waits. */
 static int judge_generation(const struct judge *j, uint32_t present)
 {
-    uint64_t generation = j->wish.id.generation;
+    uint64_t generation = j->request.id.generation;
     if (j->window.number == 0)
         return generation <= present ? 0 : -ERR_STALE_HANDLE;
     return generation <= (uint64_t)present + PERMIT_GENERATIONS ? 0 : -ERR_BUSY;
@@ -30,12 +30,12 @@ static int judge_slot(const struct judge *j, const struct inode *i,
     const struct history_state *h = &j->state.history;
     if (slot_is_frozen(i, slot) || (h->is_guarded && inode_is_surely_due(j->view, h, i)))
         return -ERR_READ_ONLY;
-    return j->wish.layout == i->layout ? 0 : -ERR_STALE_HANDLE;
+    return j->request.layout == i->layout ? 0 : -ERR_STALE_HANDLE;
 }
 
 static int judge_chunk(const struct judge *j)
 {
-    const struct chunk_id *id = &j->wish.id;
+    const struct chunk_id *id = &j->request.id;
     struct rec_chunk_slot slot;
     struct inode i;
     bool has_file = view_fail(j->view, inode_get(j->view, id->inode, &i)) == 0 && S_ISREG(i.mode);
@@ -44,7 +44,7 @@ static int judge_chunk(const struct judge *j)
     if (has_file && view_fail(j->view, chunk_get(j->view, &i, id->index, &slot)) == 0 &&
         slot.origin == 0 && slot.generation == id->generation)
         return judge_slot(j, &i, &slot);
-    if (shared_or_fenced(j->view, *id))
+    if (shared_or_behind_cutoff(j->view, *id))
         return -ERR_STALE_HANDLE;
     if (has_file)
         return judge_generation(j, i.chunk_generation);
@@ -55,9 +55,10 @@ static int judge_chunk(const struct judge *j)
 
 static struct rec_permit permit_for(struct judge *j)
 {
-    uint64_t inode = j->wish.id.inode;
+    uint64_t inode = j->request.id.inode;
     struct session_window *w = &j->window;
-    if (window_get(j->view, j->wish.session, w) != 0 || export_of(inode) >= j->state.export_next ||
+    if (window_get(j->view, j->request.session, w) != 0 ||
+        export_of(inode) >= j->state.export_next ||
         block_of_inode(w->number) != block_of_inode(inode))
         w->number = 0;
     struct rec_permit permit = {.error = (uint32_t)-judge_chunk(j), .generation = w->generation};
@@ -68,14 +69,14 @@ static struct rec_permit permit_for(struct judge *j)
 
 int query_permit_get(struct query *q, const struct msg_permit_get *m)
 {
-    struct rec_permit permits[PERMIT_WISHES_MAX];
+    struct rec_permit permits[PERMIT_REQUESTS_MAX];
     struct judge j = {.view = q->view};
     uint32_t count = 0;
     int status =
-        m->wishes.count <= PERMIT_WISHES_MAX ? state_read(q->view, &j.state) : -ERR_INVALID;
+        m->requests.count <= PERMIT_REQUESTS_MAX ? state_read(q->view, &j.state) : -ERR_INVALID;
     if (status != 0)
         return status;
-    for (struct slice at = m->wishes.raw; rec_permit_wish_next(&at, &j.wish);)
+    for (struct slice at = m->requests.raw; rec_permit_request_next(&at, &j.request);)
         permits[count++] = permit_for(&j);
     encode_permit_get_r(q->out,
                         &(struct msg_permit_get_r){.index = j.state.applied_index,

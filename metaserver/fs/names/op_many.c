@@ -192,7 +192,7 @@ static int run_one(struct op *o, const struct rec_change *c)
 }
 
 /* Runs the changes behind the first `*done`, and counts them there. -ERR_BUSY: the entry has no
- * time for the next one. It has then done a change, or moved a fence. */
+ * time for the next one. It has then done a change, or moved a cutoff. */
 static int run_rest(struct op *o, struct slice changes, uint8_t *done)
 {
     struct rec_change change;

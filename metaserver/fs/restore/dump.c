@@ -194,10 +194,10 @@ uint64_t fs_dump_owner(struct slice key)
     return table && strchr("EKLi", table) ? key_u64(key, 1) : 0;
 }
 
-uint32_t fs_dump_fence(struct slice key, struct slice value, uint64_t *ret_inode)
+uint32_t fs_dump_cutoff(struct slice key, struct slice value, uint64_t *ret_inode)
 {
-    struct fence f;
-    if (key.size != 9 || key.data[0] != 'd' || fence_unpack(value, &f) != 0)
+    struct cutoff f;
+    if (key.size != 9 || key.data[0] != 'd' || cutoff_unpack(value, &f) != 0)
         return 0;
     *ret_inode = key_u64(key, 1);
     return f.first;
@@ -223,7 +223,7 @@ static bool is_left_out(struct fs_view *v, struct slice key, const struct fs_dum
     uint64_t owner = fs_dump_owner(key);
     uint32_t index = fs_dump_chunk_index(key);
     return key.data[0] != 'i' && owner != 0 && owner != UINT64_MAX &&
-           (is_orphan(v, owner, rows) || (index != 0 && index >= fence_index(v, owner)));
+           (is_orphan(v, owner, rows) || (index != 0 && index >= cutoff_index(v, owner)));
 }
 
 /* An evicted name has inode 0. It counts all the same, so that a piece has an end. */

@@ -34,9 +34,9 @@ int fs_dump_add_row(struct slice key, struct slice value, struct fs_dump_rows *r
 /* The inode that the row belongs to, when it is one of attributes, a chunk, a link or an inode;
  * otherwise 0. */
 uint64_t fs_dump_owner(struct slice key);
-/* Of the row of a fence (leftover.h): the index from which the chunks of *ret_inode are dropped.
+/* Of the row of a cutoff (leftover.h): the index from which the chunks of *ret_inode are dropped.
  * The caller leaves them out. 0 for other rows. */
-uint32_t fs_dump_fence(struct slice key, struct slice value, uint64_t *ret_inode);
+uint32_t fs_dump_cutoff(struct slice key, struct slice value, uint64_t *ret_inode);
 uint32_t fs_dump_chunk_index(struct slice key); /* 0: the row is no chunk */
 
 /* The rows behind the key `after` (at first of size 0), at most some megabytes, and perhaps none.

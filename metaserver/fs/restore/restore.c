@@ -242,7 +242,7 @@ static bool is_silent(const struct fs *fs, const struct layout_set *silent, cons
     return false;
 }
 
-static bool is_doubtful(struct op *o, const struct layout_set *silent, const struct inode *i)
+static bool is_maybe_old(struct op *o, const struct layout_set *silent, const struct inode *i)
 {
     if (!S_ISREG(i->mode) || i->chunk_total == 0)
         return false;
@@ -269,21 +269,21 @@ static int mark_some(struct op *o, const struct layout_set *silent, uint64_t *ne
         if (status != 0)
             return status == -ERR_NO_ENTRY ? 0 : status;
         *next = i.number + 1;
-        if (!is_doubtful(o, silent, &i))
+        if (!is_maybe_old(o, silent, &i))
             continue;
         if (i.version < o->index && i.ctime_ns > restored->changed_ns)
             restored->changed_ns = i.ctime_ns;
         i.ctime_ns = i.ctime_ns < o->now_ns ? o->now_ns - 1 : i.ctime_ns;
         i.version = o->index;
         inode_put(o->fs, &i);
-        restored->doubtful_count++;
+        restored->maybe_old_count++;
     }
     return 1;
 }
 
 /* P4: the members that have replied may be stale, and only the silent one would know. */
-static int mark_doubtful(struct op *o, const struct layout_set *silent,
-                         struct fs_restored *restored)
+static int mark_maybe_old(struct op *o, const struct layout_set *silent,
+                          struct fs_restored *restored)
 {
     uint64_t next = ROOT_INODE;
     for (int more = 1; more == 1;) {
@@ -336,7 +336,7 @@ int fs_restore(struct fs *fs, struct shard_table *take_newest, const struct fs_s
     if (status == 0)
         status = follow_files(&o, seen->newer, seen->newer_count, ret);
     if (status == 0 && seen->silent)
-        status = mark_doubtful(&o, seen->silent, ret);
+        status = mark_maybe_old(&o, seen->silent, ret);
     if (status == 0)
         status = renew_files(fs, (uint32_t)generation, &ret->changed_ns);
     return status != 0 ? status : follow_cold(&o, seen->cold, seen->cold_count);

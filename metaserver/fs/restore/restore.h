@@ -61,7 +61,7 @@ struct fs_restored {
     uint64_t reverted_count; /* these have taken none of their newer chunks */
     /* Files with a chunk in a shard of fs_seen.silent. Their ctime is at most 1 ns before the
      * restore, so a search for the files above does not find them. */
-    uint64_t doubtful_count;
+    uint64_t maybe_old_count;
 };
 
 /* Outside a batch. `take_newest` is the newest shard table, as shard_table_update leaves it; the

@@ -65,7 +65,7 @@ static void pack(const struct job *j, struct bytes *out)
     if (j->kind != JOB_COPIES)
         return;
     put_u64(out, j->of_copies.inode);
-    put_u8(out, (uint8_t)(j->of_copies.wish.copies | j->of_copies.wish.disks << 4));
+    put_u8(out, (uint8_t)(j->of_copies.request.copies | j->of_copies.request.disks << 4));
     put_u8(out, (uint8_t)(j->of_copies.is_recursive | j->of_copies.goal << 1));
     put_u32(out, j->of_copies.uid);
     put_u64(out, j->of_copies.refused);
@@ -98,17 +98,17 @@ static bool get_targets(struct wire_in *in, struct job *j)
 static bool get_copies(struct wire_in *in, struct job_copies *c)
 {
     struct slice path;
-    uint8_t wish, kind;
-    if (!get_u64(in, &c->inode) || !get_u8(in, &wish) || !get_u8(in, &kind) ||
+    uint8_t request, kind;
+    if (!get_u64(in, &c->inode) || !get_u8(in, &request) || !get_u8(in, &kind) ||
         !get_u32(in, &c->uid) || !get_u64(in, &c->refused) || !get_u64(in, &c->lost) ||
         !get_str(in, &path) || path.size >= JOB_PATH_MAX || memchr(path.data, 0, path.size) ||
         c->inode == 0 || kind >> 1 > GOAL_COOL_ALL)
         return false;
-    c->wish = (struct layout_wish){wish & 0xf, wish >> 4};
+    c->request = (struct layout_request){request & 0xf, request >> 4};
     c->is_recursive = kind & 1;
     c->goal = kind >> 1;
     memcpy(c->path, path.data, path.size);
-    return c->goal == GOAL_LAYOUT ? layout_wish_is_valid(c->wish) : wish == 0;
+    return c->goal == GOAL_LAYOUT ? layout_request_is_valid(c->request) : request == 0;
 }
 
 int job_unpack(struct slice key, struct slice value, struct job *ret)

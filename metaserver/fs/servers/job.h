@@ -43,7 +43,7 @@ struct job {
     uint64_t chunks_done, bytes_done;
     struct job_copies { /* of JOB_COPIES */
         uint64_t inode;
-        struct layout_wish wish;
+        struct layout_request request;
         uint8_t goal; /* enum job_goal */
         bool is_recursive;
         uint32_t uid;     /* the job changes only this user's inodes; 0 = all */

@@ -55,7 +55,7 @@ static bool is_within(struct fs_view *v, uint64_t inode, uint64_t above)
     return true;
 }
 
-static bool contradict(struct layout_wish a, struct layout_wish b)
+static bool contradict(struct layout_request a, struct layout_request b)
 {
     return (a.copies && b.copies && a.copies != b.copies) ||
            (a.disks && b.disks && a.disks != b.disks);
@@ -63,7 +63,7 @@ static bool contradict(struct layout_wish a, struct layout_wish b)
 
 static bool are_at_odds(struct fs_view *v, const struct job_copies *a, const struct job_copies *b)
 {
-    if (!contradict(a->wish, b->wish) || (a->uid != 0 && b->uid != 0 && a->uid != b->uid))
+    if (!contradict(a->request, b->request) || (a->uid != 0 && b->uid != 0 && a->uid != b->uid))
         return false; /* jobs of different users change different inodes */
     return a->inode == b->inode || (a->is_recursive && is_within(v, b->inode, a->inode)) ||
            (b->is_recursive && is_within(v, a->inode, b->inode));
@@ -84,7 +84,7 @@ static bool are_same(const struct job *a, const struct job *b)
 {
     const struct job_copies *x = &a->of_copies, *y = &b->of_copies;
     return a->kind == b->kind && same_targets(a, b) && x->inode == y->inode &&
-           x->wish.copies == y->wish.copies && x->wish.disks == y->wish.disks &&
+           x->request.copies == y->request.copies && x->request.disks == y->request.disks &&
            x->goal == y->goal && x->is_recursive == y->is_recursive && x->uid == y->uid;
 }
 

@@ -114,8 +114,8 @@ static void describe_freed(struct fs_view *v, uint64_t inode, struct saved *head
 {
     struct row_key key = key_of_u64('i', inode);
     struct saved s;
-    struct fence f;
-    if (fence_get(v, inode, &f) != 0)
+    struct cutoff f;
+    if (cutoff_get(v, inode, &f) != 0)
         return;
     head->layout = f.layout;
     for (uint64_t at = 0; (at = find_saved(v, key_slice(&key), at, &s)) != 0;)

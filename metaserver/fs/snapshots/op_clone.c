@@ -40,7 +40,7 @@ static bool is_alone(struct op *o, const struct inode *i)
     const struct history_state *h = &o->fs->state.history;
     return h->client_level >= LEVEL_YOUNG && !fs_config(o->fs, CONFIG_hold_deletes) &&
            !shared_any_of(o->view, i->number) && !sealed_any_of(o->view, i->number) &&
-           fence_index(o->view, i->number) == UINT32_MAX &&
+           cutoff_index(o->view, i->number) == UINT32_MAX &&
            cover_reader(o->view, h, cover_of(o->view, h, i)) == 0;
 }
 
@@ -120,7 +120,7 @@ static bool ends_at(struct fs_view *v, const struct inode *i, uint64_t offset)
     return i->size == offset && offset % CHUNK_SIZE == 0 &&
            (offset > 0 || i->first.generation == 0) &&
            slot_seek(v, i->number, (uint32_t)(offset / CHUNK_SIZE), &slot) == -ERR_NO_ENTRY &&
-           fence_index(v, i->number) == UINT32_MAX;
+           cutoff_index(v, i->number) == UINT32_MAX;
 }
 
 /* A power cut would cut the source, and leave the clone with a lost end. */

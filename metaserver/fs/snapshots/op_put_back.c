@@ -83,7 +83,7 @@ static bool is_part(struct op *o, const struct put_back *p)
     const struct inode *i = &p->victim;
     return i->mode == S_IFREG && i->uid == 0 && i->size == p->source.size &&
            S_ISREG(p->source.mode) && i->layout == p->source.layout &&
-           fence_index(o->view, i->number) == UINT32_MAX;
+           cutoff_index(o->view, i->number) == UINT32_MAX;
 }
 
 /* The tool has taken a snapshot first. What is not in that must stay, also if this step has made

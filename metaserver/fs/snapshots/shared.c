@@ -43,7 +43,7 @@ bool shared_exists(struct fs_view *v, struct chunk_id id)
     return row_get(v, key_of_shared(id), &value) != -ERR_NO_ENTRY;
 }
 
-bool shared_or_fenced(struct fs_view *v, struct chunk_id id)
+bool shared_or_behind_cutoff(struct fs_view *v, struct chunk_id id)
 {
     struct rec_chunk_slot slot;
     struct slice value;

@@ -7,7 +7,7 @@
 #include "metaserver/fs/state.h"
 
 struct shared {
-    uint64_t slots;  /* of files, also behind a fence */
+    uint64_t slots;  /* of files, also behind a cutoff */
     uint64_t saved;  /* rows of the history */
     uint64_t since;  /* a log index after its last write */
     uint64_t holder; /* the newest snapshot that reads one of the saved rows */
@@ -20,9 +20,9 @@ bool shared_get(struct fs_view *v, struct chunk_id id, struct shared *ret);
 bool shared_exists(struct fs_view *v, struct chunk_id id);
 /* True if a chunk with this inode in its id has a row. Moves the cursor. */
 bool shared_any_of(struct fs_view *v, uint64_t inode);
-/* True also if a row K names the chunk. Behind a fence that row is no slot, but a snapshot may
+/* True also if a row K names the chunk. Behind a cutoff that row is no slot, but a snapshot may
  * still read it (F4). */
-bool shared_or_fenced(struct fs_view *v, struct chunk_id id);
+bool shared_or_behind_cutoff(struct fs_view *v, struct chunk_id id);
 /* With all copies; 0 while a file has the chunk. */
 uint64_t shared_held_bytes(const struct shared *z);
 

@@ -112,7 +112,7 @@ void server_start(unsigned i)
                                         .takes_any_shard = true,
                                         .stray_grace_ms = f.stray_grace_ms,
                                         .inventory_ms = f.inventory_ms,
-                                        .doubt_ms = f.doubt_ms,
+                                        .verdict_gap_ms = f.verdict_gap_ms,
                                         .hang_ms = f.hang_ms,
                                         .probe_ms = f.probe_ms,
                                         .request_bytes_max = f.request_bytes_max};

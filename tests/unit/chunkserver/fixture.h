@@ -57,7 +57,7 @@ struct fixture {
     char dir[64];
     struct uuid cluster;
     uint32_t stray_grace_ms; /* of servers that are started; endless */
-    uint32_t inventory_ms, doubt_ms, hang_ms, return_ms, probe_ms;
+    uint32_t inventory_ms, verdict_gap_ms, hang_ms, return_ms, probe_ms;
     uint64_t request_bytes_max;
     struct leader leader;
     struct disk_target *servers[SERVERS_MAX];

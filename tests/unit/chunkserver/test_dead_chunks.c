@@ -11,10 +11,10 @@ static struct chunk_id id_of(uint32_t i)
     return (struct chunk_id){900, i, 1};
 }
 
-static void begin(uint32_t doubt_ms)
+static void begin(uint32_t verdict_gap_ms)
 {
     f.inventory_ms = 100;
-    f.doubt_ms = doubt_ms;
+    f.verdict_gap_ms = verdict_gap_ms;
     cluster_start(2, 2);
     for (uint32_t i = 0; i < CHUNKS; i++) {
         struct chunk_id id = id_of(i);
@@ -90,7 +90,7 @@ static void all_members_go_together(void)
 }
 
 /* What was called dead and is not any more begins anew. */
-static void doubt_is_forgotten(void)
+static void first_verdict_is_forgotten(void)
 {
     begin(10000);
     for (unsigned i = 0; i < 4; i++) {
@@ -101,7 +101,7 @@ static void doubt_is_forgotten(void)
         run_ms(300);
     }
     CU_ASSERT_TRUE(held_by(0) == CHUNKS && held_by(1) == CHUNKS);
-    CU_ASSERT_EQUAL(f.servers[0]->mend->dead_chunks.doubts.count, 0);
+    CU_ASSERT_EQUAL(f.servers[0]->mend->dead_chunks.first_verdicts.count, 0);
 }
 
 static unsigned away;
@@ -146,7 +146,7 @@ static void leader_sets_the_pace(void)
 
 CU_TestInfo dead_chunks_tests[] = {{"dead_twice_is_quarantined", dead_twice_is_quarantined},
                                    {"all_members_go_together", all_members_go_together},
-                                   {"doubt_is_forgotten", doubt_is_forgotten},
+                                   {"first_verdict_is_forgotten", first_verdict_is_forgotten},
                                    {"leader_sets_the_pace", leader_sets_the_pace},
                                    {"only_when_all_is_well", only_when_all_is_well},
                                    CU_TEST_INFO_NULL};

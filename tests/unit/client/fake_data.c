@@ -322,7 +322,7 @@ void client_size_told(struct client *c, uint64_t inode, uint64_t size)
     (void)c, (void)inode, (void)size;
 }
 
-bool delegs_is_doubtful(const struct client *c, uint64_t inode)
+bool delegs_may_be_revoked(const struct client *c, uint64_t inode)
 {
     (void)c, (void)inode;
     return false;

@@ -142,7 +142,7 @@ static void a_parked_map_needs_the_same_file(void)
     chunk_map_make(&map, 0, 2);
     CU_ASSERT_FALSE(outlives_close(&map, &attr));
     load(&map, 1, false);
-    map.is_doubtful = true;
+    map.may_be_stale = true;
     CU_ASSERT_FALSE(outlives_close(&map, &attr));
 }
 

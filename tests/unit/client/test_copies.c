@@ -22,8 +22,8 @@ static void on_copies(void *arg, int status, const struct wire_attr *attr, const
 static int set_copies(uint64_t inode, uint8_t copies)
 {
     data_begin();
-    client_change_copies(df.client, &root, inode, (struct layout_wish){.copies = copies}, on_copies,
-                         NULL);
+    client_change_copies(df.client, &root, inode, (struct layout_request){.copies = copies},
+                         on_copies, NULL);
     return data_wait();
 }
 
@@ -107,7 +107,7 @@ static void blocked_jobs_are_cancelled(void)
 {
     write_parts();
     data_begin();
-    client_set_copies(df.client, &root, 2, (struct layout_wish){.copies = 3}, on_copies, NULL);
+    client_set_copies(df.client, &root, 2, (struct layout_request){.copies = 3}, on_copies, NULL);
     CU_ASSERT_EQUAL(data_wait(), -ERR_NOT_EMPTY_STATE);
     df.cluster->is_blocked = true;
     CU_ASSERT_EQUAL(set_copies(2, 3), -ERR_FILE_OPEN);
@@ -200,10 +200,10 @@ static void closing_ends_waiting(void)
     write_parts();
     calls = 0;
     df.cluster->is_blocked = true;
-    client_change_copies(df.client, &root, 2, (struct layout_wish){.copies = 3}, count_call,
+    client_change_copies(df.client, &root, 2, (struct layout_request){.copies = 3}, count_call,
                          &calls);
     data_sleep_ms(100);
-    client_change_copies(df.client, &root, 2, (struct layout_wish){.copies = 3}, count_call,
+    client_change_copies(df.client, &root, 2, (struct layout_request){.copies = 3}, count_call,
                          &calls);
     CU_ASSERT_EQUAL(calls, 0);
     client_release(df.handle);

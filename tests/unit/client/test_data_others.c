@@ -335,7 +335,7 @@ static void loss_outlasts_many_files(void)
     overwrite_and_crowd_out();
     df.cluster->clean_index = UINT64_MAX;
     data_sleep_ms(4000);
-    CU_ASSERT_EQUAL(df.client->inodes.doubted_count, 0);
+    CU_ASSERT_EQUAL(df.client->inodes.maybe_lost_count, 0);
     CU_ASSERT_EQUAL(fsync_after_a_power_cut(), 0);
     df.cluster->clean_index = 0;
     overwrite_and_crowd_out();

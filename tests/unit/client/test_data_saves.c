@@ -207,7 +207,7 @@ static void replace_writes_by_a_loss_bit(uint64_t inode)
     struct client_file *f = file_get(df.client, inode);
     file_data_get(f)->chunks->items[0]->unsynced = false;
     file_drop(f);
-    loss_bits_doubt(df.client, inode, FAKE_COPIES, UINT64_MAX);
+    loss_bits_set_maybe_lost(df.client, inode, FAKE_COPIES, UINT64_MAX);
 }
 
 static void write_files(unsigned count)

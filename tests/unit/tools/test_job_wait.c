@@ -119,7 +119,7 @@ static int follow(const char *address)
     struct job_wait copies = {.job = 17,
                               .kind = JOB_COPIES,
                               .path = "/db",
-                              .wish = {.copies = 3},
+                              .request = {.copies = 3},
                               .patience_ms = leader.patience_ms};
     char why[BLOCKING_WHY_SIZE];
     encode_status_r(&bytes, &s);

@@ -205,7 +205,7 @@ static void lost_note_is_renewed(void)
 }
 
 /* D47: /dev/shm was emptied, and nothing says whether a flush has failed. */
-static void kill_without_note_is_doubted(void)
+static void kill_without_note_may_have_lost(void)
 {
     empty_shm();
     reopen_killed();
@@ -313,8 +313,8 @@ static void kill_in_syncfs_needs_all_files(void)
     CU_ASSERT_FALSE(has_forgotten());
 }
 
-/* D47: both records of an error may be gone. D35: that doubt excuses no rot. */
-static void kill_in_both_flushes_is_doubted(void)
+/* D47: both records of an error may be gone. D35: that possible loss excuses no rot. */
+static void kill_in_both_flushes_may_have_lost(void)
 {
     struct chunk_id id = id_of(1);
     CU_ASSERT_EQUAL(put_sync(1, 0, "old", 3, 1), 0);
@@ -350,10 +350,10 @@ static void no_descriptor_is_no_fault(void)
     T(no_descriptor_is_no_fault)             \
     T(marks_are_flushed_by_the_next_start)   \
     T(failed_flush_is_judged_by_the_disk)    \
-    T(kill_without_note_is_doubted)          \
+    T(kill_without_note_may_have_lost)       \
     T(lost_note_is_renewed)                  \
     T(kill_in_syncfs_needs_all_files)        \
-    T(kill_in_both_flushes_is_doubted)       \
+    T(kill_in_both_flushes_may_have_lost)    \
     T(failure_outlasts_a_kill)               \
     T(failure_outlasts_a_start_without_note) \
     T(unreadable_dir_is_no_end)              \

@@ -8,7 +8,7 @@
 #define USER        caller_of(&m, 100, 100)
 #define SSD(copies) layout_of(CLASS_SSD, copies)
 
-enum { WISH_DEFAULT = 1 + CLASS_DEFAULT, WISH_SSD = 1 + CLASS_SSD, FIRST_SSD = TARGETS + 1 };
+enum { REQUEST_DEFAULT = 1 + CLASS_DEFAULT, REQUEST_SSD = 1 + CLASS_SSD, FIRST_SSD = TARGETS + 1 };
 
 static int enlist_in(uint32_t number, uint64_t incarnation, uint8_t disk_class)
 {
@@ -62,19 +62,19 @@ static uint64_t freeable(unsigned disk_class)
     return status.trash_freeable[disk_class];
 }
 
-static void a_wish_changes_what_it_names(void)
+static void a_request_changes_what_it_names(void)
 {
     begin();
     uint64_t dir = machine_make(&m, ROOT, ROOT_INODE, "d", S_IFDIR | 0777);
-    CU_ASSERT_EQUAL(set(ROOT, dir, 0, WISH_SSD), 0);
+    CU_ASSERT_EQUAL(set(ROOT, dir, 0, REQUEST_SSD), 0);
     uint64_t own = machine_make(&m, USER, dir, "own", S_IFDIR | 0755);
     CU_ASSERT_EQUAL(layout_at(own), SSD(1));
-    CU_ASSERT_EQUAL(set(USER, own, 0, WISH_DEFAULT), -ERR_PERMISSION);
+    CU_ASSERT_EQUAL(set(USER, own, 0, REQUEST_DEFAULT), -ERR_PERMISSION);
     CU_ASSERT_EQUAL(set(ROOT, own, 0, 1 + CLASS_COUNT), -ERR_INVALID);
     CU_ASSERT_EQUAL(set(USER, own, 2, 0), 0);
     CU_ASSERT_EQUAL(layout_at(own), SSD(2));
     CU_ASSERT_TRUE(layout_set_has(fs_layouts_wanted(m.fs), SSD(2)));
-    CU_ASSERT_EQUAL(set(ROOT, own, 0, WISH_DEFAULT), 0);
+    CU_ASSERT_EQUAL(set(ROOT, own, 0, REQUEST_DEFAULT), 0);
     CU_ASSERT_EQUAL(layout_at(own), 2);
     CU_ASSERT_TRUE(layout_set_has(fs_layouts_unused(m.fs), SSD(2)));
     end();
@@ -95,16 +95,16 @@ static void older_clients_keep_classes_off(void)
     machine_start(&m, kv_mem_create());
     machine_init_at_level(&m, LEVEL_YOUNG);
     CU_ASSERT_EQUAL(APPLY(&m, level_raise, LEVEL_CLASSES, LEVEL_YOUNG), 0);
-    CU_ASSERT_EQUAL(set(ROOT, ROOT_INODE, 0, WISH_SSD), -ERR_NOT_SUPPORTED);
+    CU_ASSERT_EQUAL(set(ROOT, ROOT_INODE, 0, REQUEST_SSD), -ERR_NOT_SUPPORTED);
     CU_ASSERT_EQUAL(APPLY(&m, level_raise, LEVEL_CLASSES, LEVEL_CLASSES), 0);
-    CU_ASSERT_EQUAL(set(ROOT, ROOT_INODE, 0, WISH_SSD), 0);
+    CU_ASSERT_EQUAL(set(ROOT, ROOT_INODE, 0, REQUEST_SSD), 0);
     end();
 }
 
 static void the_root_frees_its_first_class(void)
 {
     begin();
-    CU_ASSERT_EQUAL(set(ROOT, ROOT_INODE, 2, WISH_SSD), 0);
+    CU_ASSERT_EQUAL(set(ROOT, ROOT_INODE, 2, REQUEST_SSD), 0);
     CU_ASSERT_EQUAL(set(ROOT, ROOT_INODE, 1, 0), 0);
     CU_ASSERT_TRUE(layout_set_has(fs_layouts_unused(m.fs), SSD(2)));
     CU_ASSERT_EQUAL(APPLY(&m, shards_unform, .layout = SSD(1), .index = m.index), -ERR_INVALID);
@@ -119,7 +119,8 @@ static void a_moved_file_is_trash_of_its_new_class(void)
     begin();
     CU_ASSERT_EQUAL(APPLY(&m, config_set, S("trash_keep"), S("1h")), 0);
     uint64_t file = file_with_a_chunk(ROOT_INODE, "f");
-    CU_ASSERT_EQUAL(APPLY(&m, job_start, .kind = JOB_COPIES, .inode = file, .disks = WISH_SSD), 0);
+    CU_ASSERT_EQUAL(APPLY(&m, job_start, .kind = JOB_COPIES, .inode = file, .disks = REQUEST_SSD),
+                    0);
     uint32_t job = started().job;
     CU_ASSERT_EQUAL(layout_job_look(m.view, file, &item), 0);
     CU_ASSERT_EQUAL(
@@ -159,7 +160,7 @@ static void a_backup_from_before_classes_is_restored(void)
 }
 
 #define TESTS(T)                              \
-    T(a_wish_changes_what_it_names)           \
+    T(a_request_changes_what_it_names)        \
     T(a_disk_keeps_its_class)                 \
     T(older_clients_keep_classes_off)         \
     T(the_root_frees_its_first_class)         \

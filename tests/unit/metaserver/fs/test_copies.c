@@ -356,7 +356,7 @@ static void jobs_do_not_undo_each_other(void)
     CU_ASSERT_EQUAL(start(beside, 2, true, 0), 0);
     CU_ASSERT_EQUAL(start(file, 2, false, 0), 0); /* it does not know where it is */
     const struct job *j = fs_job(m.fs, 1);
-    CU_ASSERT(j->of_copies.wish.copies == 3 && j->of_copies.is_recursive &&
+    CU_ASSERT(j->of_copies.request.copies == 3 && j->of_copies.is_recursive &&
               j->of_copies.uid == 100);
     CU_ASSERT_STRING_EQUAL(j->of_copies.path, "/somewhere");
     CU_ASSERT_EQUAL(APPLY(&m, job_end, .job = 1, .refused = 5, .lost = 2), 0);

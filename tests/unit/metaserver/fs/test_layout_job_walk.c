@@ -58,9 +58,10 @@ static unsigned count_all(void)
 
 static void walk_from(uint64_t inode, bool recursive, uint32_t uid)
 {
-    layout_job_walk_begin(
-        &walk, &(struct job_copies){
-                   .inode = inode, .wish = {.copies = 3}, .is_recursive = recursive, .uid = uid});
+    layout_job_walk_begin(&walk, &(struct job_copies){.inode = inode,
+                                                      .request = {.copies = 3},
+                                                      .is_recursive = recursive,
+                                                      .uid = uid});
 }
 
 /* Everything that is not right yet, once, a directory before what is in it; other users' files are

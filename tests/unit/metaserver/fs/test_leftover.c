@@ -128,7 +128,7 @@ static void a_forged_file_does_not_move(void)
     machine_stop(&m);
 }
 
-static void a_commit_moves_the_fence(void)
+static void a_commit_moves_the_cutoff(void)
 {
     enum { COUNT = 2 * LEFTOVER_COMMIT_ROWS };
     begin(&m);
@@ -145,7 +145,7 @@ static void a_commit_moves_the_fence(void)
 }
 
 /* The commit was acknowledged, so the session must not end. */
-static void a_batch_moves_the_fence(void)
+static void a_batch_moves_the_cutoff(void)
 {
     enum { COUNT = 2 * LEFTOVER_COMMIT_ROWS };
     struct bytes bodies[2] = {{0}};
@@ -192,14 +192,14 @@ static void steps_equal_the_whole(void)
     uint64_t seed = text ? strtoull(text, NULL, 0) : random_u64(), file = 0;
     struct machine whole, *both[] = {&whole, &m};
     struct prng p;
-    unsigned fenced = 0;
+    unsigned cutoff_steps = 0;
     printf("# seed=%llu\n", (unsigned long long)seed);
     prng_init(&p, seed);
     for (unsigned n = 0; n < 2; n++) {
         begin(both[n]);
         file = machine_make(both[n], ROOT(both[n]), ROOT_INODE, "f", S_IFREG | 0644);
     }
-    for (unsigned step = 0; step < (fenced ? tap_scaled(STEPS) : STEPS); step++) {
+    for (unsigned step = 0; step < (cutoff_steps ? tap_scaled(STEPS) : STEPS); step++) {
         uint64_t kind = prng_below(&p, 6), size = prng_below(&p, (uint64_t)INDEXES * CHUNK_SIZE);
         uint32_t count = 1 + (uint32_t)prng_below(&p, kind == 0 ? 4 : INDEXES / 2);
         uint32_t blocks = kind == 1 ? CHUNK_BLOCK_COUNT : 1 + (uint32_t)prng_below(&p, 99);
@@ -215,13 +215,13 @@ static void steps_equal_the_whole(void)
         CU_ASSERT_EQUAL(status[0], status[1]);
         while (fs_has_leftovers(whole.view))
             CU_ASSERT_EQUAL_FATAL(APPLY(&whole, sweep, 0), 0);
-        fenced += fs_has_leftovers(m.view);
+        cutoff_steps += fs_has_leftovers(m.view);
         expect_same_slots(&whole, file);
         machine_check(&m);
     }
     sweep_all();
     expect_same_slots(&whole, file);
-    CU_ASSERT_TRUE(fenced > 0);
+    CU_ASSERT_TRUE(cutoff_steps > 0);
     machine_stop(&whole);
     machine_stop(&m);
 }
@@ -305,8 +305,8 @@ CU_TestInfo leftover_tests[] = {{"a_lost_session_may_leave_bytes", a_lost_sessio
                                 {"a_removal_takes_steps", a_removal_takes_steps},
                                 {"a_truncate_shows_at_once", a_truncate_shows_at_once},
                                 {"a_forged_file_does_not_move", a_forged_file_does_not_move},
-                                {"a_commit_moves_the_fence", a_commit_moves_the_fence},
-                                {"a_batch_moves_the_fence", a_batch_moves_the_fence},
+                                {"a_commit_moves_the_cutoff", a_commit_moves_the_cutoff},
+                                {"a_batch_moves_the_cutoff", a_batch_moves_the_cutoff},
                                 {"steps_equal_the_whole", steps_equal_the_whole},
                                 {"a_session_ends_in_steps", a_session_ends_in_steps},
                                 {"a_restore_leaves_none", a_restore_leaves_none},

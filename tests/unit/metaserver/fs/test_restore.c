@@ -303,7 +303,7 @@ static void files_of_silent_shards_are_listed(void)
         restore(&table, &(struct fs_seen){.silent = silent});
         free(silent);
         CU_ASSERT_EQUAL(fs_get_attr(m.view, file, &after), 0);
-        CU_ASSERT_EQUAL(restored.doubtful_count, is_listed);
+        CU_ASSERT_EQUAL(restored.maybe_old_count, is_listed);
         CU_ASSERT_EQUAL(after.ctime_ns, before.ctime_ns + (is_listed ? 999 : 0));
         CU_ASSERT(after.mtime_ns == before.mtime_ns && restored.changed_ns == before.ctime_ns);
         machine_stop(&m);

@@ -76,12 +76,12 @@ static struct inode inode_of(uint64_t number)
 
 static struct rec_permit permit_of(struct chunk_id id)
 {
-    struct rec_permit_wish wish = {id, 1, m.session};
+    struct rec_permit_request request = {id, 1, m.session};
     struct msg_permit_get_r r;
     struct rec_permit permit = {0};
     struct bytes kept_out = m.out;
     m.out = (struct bytes){0};
-    CU_ASSERT_EQUAL_FATAL(ASK(&m, permit_get, {.count = 1, .items = &wish}), 0);
+    CU_ASSERT_EQUAL_FATAL(ASK(&m, permit_get, {.count = 1, .items = &request}), 0);
     CU_ASSERT_FATAL(decode_permit_get_r(bytes_slice(&m.out), &r) == 0 &&
                     rec_permit_next(&r.permits.raw, &permit));
     bytes_release(&m.out);

@@ -10,28 +10,30 @@
 enum { DEADLINE_MS = LEASE_DEFAULT_MS };
 
 struct waiter {
-    struct list node; /* wishes.waiting */
+    struct list node; /* permit_requests.waiting */
     struct rpc_request *rpc;
-    struct rec_permit_wish wish;
+    struct rec_permit_request request;
     uint32_t asked; /* 1 + its place in the request that is under way; 0 = it is not in that */
 };
 
 /* False for a request that changes no chunk. */
-static bool read_wish(const struct rpc_request *q, struct rec_permit_wish *ret)
+static bool read_permit_request(const struct rpc_request *q, struct rec_permit_request *ret)
 {
     struct msg_chunk_write w;
     struct msg_chunk_change c;
     if (q->code == MSG_chunk_write && decode_chunk_write(q->body, &w) == 0)
-        *ret = (struct rec_permit_wish){.id = w.id, .layout = w.shard.layout, .session = w.session};
+        *ret =
+            (struct rec_permit_request){.id = w.id, .layout = w.shard.layout, .session = w.session};
     else if (q->code == MSG_chunk_change && decode_chunk_change(q->body, &c) == 0 &&
              c.kind != CHANGE_SYNC)
-        *ret = (struct rec_permit_wish){.id = c.id, .layout = c.shard.layout, .session = c.session};
+        *ret =
+            (struct rec_permit_request){.id = c.id, .layout = c.shard.layout, .session = c.session};
     else
         return false;
     return true;
 }
 
-static bool are_equal(const struct rec_permit_wish *a, const struct rec_permit_wish *b)
+static bool are_equal(const struct rec_permit_request *a, const struct rec_permit_request *b)
 {
     return chunk_id_equal(&a->id, &b->id) && a->layout == b->layout && a->session == b->session;
 }
@@ -40,15 +42,15 @@ static rpc_reply_fn on_answer;
 
 static void ask(struct disk_target *dt)
 {
-    struct wishes *all = &dt->wishes;
+    struct permit_requests *all = &dt->permit_requests;
     uint32_t count = 0;
     if (all->is_asking || list_empty(&all->waiting))
         return;
     LIST_EACH_OF(struct waiter, w, &all->waiting, node) {
-        if (count == 0 || !are_equal(&all->asked[count - 1], &w->wish)) {
-            if (count == PERMIT_WISHES_MAX)
+        if (count == 0 || !are_equal(&all->asked[count - 1], &w->request)) {
+            if (count == PERMIT_REQUESTS_MAX)
                 break;
-            all->asked[count++] = w->wish;
+            all->asked[count++] = w->request;
         }
         w->asked = count;
     }
@@ -56,7 +58,7 @@ static void ask(struct disk_target *dt)
     all->is_asking = true;
     bytes_clear(&dt->body);
     encode_permit_get(&dt->body,
-                      &(struct msg_permit_get){.wishes = {.count = count, .items = all->asked}});
+                      &(struct msg_permit_get){.requests = {.count = count, .items = all->asked}});
     struct rpc_call_options options = {.code = MSG_permit_get,
                                        .body = bytes_slice(&dt->body),
                                        .deadline_ms = loop_now_ms() + DEADLINE_MS};
@@ -67,12 +69,12 @@ static void ask(struct disk_target *dt)
 static void note_refusal(struct disk_target *dt, const struct waiter *w)
 {
     char chunk[CHUNK_ID_TEXT_SIZE];
-    if (loop_now_ms() < dt->wishes.logged_ms + 1000)
+    if (loop_now_ms() < dt->permit_requests.logged_ms + 1000)
         return;
-    dt->wishes.logged_ms = loop_now_ms();
-    chunk_id_format(&w->wish.id, chunk);
+    dt->permit_requests.logged_ms = loop_now_ms();
+    chunk_id_format(&w->request.id, chunk);
     log_warn("write.refused", "chunk=%s session=%llu from=%s: a snapshot or a clone has it", chunk,
-             (unsigned long long)w->wish.session, w->rpc->remote->address);
+             (unsigned long long)w->request.session, w->rpc->remote->address);
 }
 
 /* A try of an earlier epoch may come after its client has written elsewhere, and after a snapshot.
@@ -103,8 +105,8 @@ static void end_wait(struct disk_target *dt, struct waiter *take_waiter, int sta
 }
 
 /* Returns the log index of the permits; 0 = the leader has given none. */
-static uint64_t read_permits(const struct wishes *all, const struct rpc_reply *reply,
-                             struct rec_permit ret[PERMIT_WISHES_MAX])
+static uint64_t read_permits(const struct permit_requests *all, const struct rpc_reply *reply,
+                             struct rec_permit ret[PERMIT_REQUESTS_MAX])
 {
     struct msg_permit_get_r r;
     if (reply->status != 0 || decode_permit_get_r(reply->body, &r) != 0 ||
@@ -120,8 +122,8 @@ static uint64_t read_permits(const struct wishes *all, const struct rpc_reply *r
 static void on_answer(void *arg, struct rpc_reply *reply)
 {
     struct disk_target *dt = arg;
-    struct wishes *all = &dt->wishes;
-    struct rec_permit permits[PERMIT_WISHES_MAX];
+    struct permit_requests *all = &dt->permit_requests;
+    struct rec_permit permits[PERMIT_REQUESTS_MAX];
     struct list round;
     if (dt->closing)
         return;
@@ -130,35 +132,35 @@ static void on_answer(void *arg, struct rpc_reply *reply)
     LIST_EACH_OF(struct waiter, w, &round, node) {
         const struct rec_permit *permit = w->asked && index != 0 ? &permits[w->asked - 1] : NULL;
         if (permit)
-            permits_take(&all->permits, index, &w->wish, permit);
+            permits_take(&all->permits, index, &w->request, permit);
         end_wait(dt, w, index == 0 ? -ERR_NO_LEASE : permit ? -(int)permit->error : 0);
     }
     all->is_asking = false;
     ask(dt);
 }
 
-bool wishes_admit(struct disk_target *dt, struct rpc_request *q)
+bool permit_requests_admit(struct disk_target *dt, struct rpc_request *q)
 {
-    struct rec_permit_wish wish;
-    if (!read_wish(q, &wish) || permits_allow(&dt->wishes.permits, &wish))
+    struct rec_permit_request request;
+    if (!read_permit_request(q, &request) || permits_allow(&dt->permit_requests.permits, &request))
         return true;
     if (!target_has_lease(dt)) {
         rpc_reply_error(q, -ERR_NO_LEASE, NULL, NULL);
         return false;
     }
     struct waiter *w = xmalloc(sizeof *w);
-    *w = (struct waiter){.rpc = q, .wish = wish};
-    list_append(&dt->wishes.waiting, &w->node);
+    *w = (struct waiter){.rpc = q, .request = request};
+    list_append(&dt->permit_requests.waiting, &w->node);
     ask(dt);
     return false;
 }
 
-void wishes_release(struct disk_target *dt)
+void permit_requests_release(struct disk_target *dt)
 {
-    LIST_EACH_OF(struct waiter, w, &dt->wishes.waiting, node) {
+    LIST_EACH_OF(struct waiter, w, &dt->permit_requests.waiting, node) {
         rpc_request_drop(w->rpc);
         list_remove(&w->node);
         free(w);
     }
-    permits_release(&dt->wishes.permits);
+    permits_release(&dt->permit_requests.permits);
 }

@@ -1,5 +1,5 @@
-/* The fence around processes that have lost a lock. */
-#include "fuse/ops/fence.h"
+/* The lock filter refuses requests of processes that have lost a lock. */
+#include "fuse/ops/lock_filter.h"
 
 #include <fcntl.h>
 #include <linux/fuse.h>
@@ -26,7 +26,7 @@ enum {
 
 /* The kernel bounds the number of requests. */
 struct kept {
-    struct list node; /* fence.waiting */
+    struct list node; /* lock_filter.waiting */
     struct buf *block;
     const uint8_t *request; /* in the block */
     size_t size;
@@ -48,9 +48,9 @@ struct inquiry {
     } cleared[CLEARED_MAX];
 };
 
-struct fence {
+struct lock_filter {
     struct mount *m;
-    fence_fn *process, *fail;
+    lock_filter_fn *process, *fail;
     struct map running;  /* the kernel's number of a request -> struct kept */
     struct list waiting; /* in order of arrival */
     struct kept *asked;  /* the request that the worker looks at; NULL if that took too long */
@@ -132,7 +132,7 @@ static enum harm harm_of(const uint8_t *request, size_t size)
 
 /* Returns the number of lost locks that matter to the request. `ret_locks` gets an array that the
  * caller frees. */
-static unsigned locks_against(const struct fence *f, const uint8_t *request, size_t size,
+static unsigned locks_against(const struct lock_filter *f, const uint8_t *request, size_t size,
                               struct client_lost_lock **ret_locks)
 {
     enum harm harm = harm_of(request, size);
@@ -159,13 +159,13 @@ static void inquire(struct work *work)
         *known = now;
 }
 
-static void refuse(struct fence *f, struct kept *take_k)
+static void refuse(struct lock_filter *f, struct kept *take_k)
 {
     f->fail(f->m, take_k->block, take_k->request, take_k->size);
     kept_destroy(take_k);
 }
 
-static void pass(struct fence *f, struct kept *take_k)
+static void pass(struct lock_filter *f, struct kept *take_k)
 {
     f->process(f->m, take_k->block, take_k->request, take_k->size);
     kept_destroy(take_k);
@@ -173,7 +173,7 @@ static void pass(struct fence *f, struct kept *take_k)
 
 static void on_inquired(struct work *work)
 {
-    struct fence *f = CONTAINER_OF(work, struct fence, inquiry.work);
+    struct lock_filter *f = CONTAINER_OF(work, struct lock_filter, inquiry.work);
     struct inquiry *q = &f->inquiry;
     struct kept *k = f->asked;
     for (unsigned i = 0; i < q->lock_count; i++)
@@ -220,7 +220,7 @@ static struct holder_lock describe(const struct client_lost_lock *lost,
     return lock;
 }
 
-static void ask(struct fence *f, struct kept *k, const struct client_lost_lock *lost,
+static void ask(struct lock_filter *f, struct kept *k, const struct client_lost_lock *lost,
                 unsigned count)
 {
     struct inquiry *q = &f->inquiry;
@@ -242,7 +242,7 @@ static void ask(struct fence *f, struct kept *k, const struct client_lost_lock *
 
 static void on_advance(void *arg)
 {
-    struct fence *f = arg;
+    struct lock_filter *f = arg;
     while (!f->is_working && !list_empty(&f->waiting) && !f->m->ended) {
         struct kept *k = CONTAINER_OF(f->waiting.next, struct kept, node);
         struct client_lost_lock *lost;
@@ -259,7 +259,7 @@ static void on_advance(void *arg)
 
 static void on_impatient(void *arg)
 {
-    struct fence *f = arg;
+    struct lock_filter *f = arg;
     f->asked = NULL;
     if (f->m->ended)
         return;
@@ -267,7 +267,7 @@ static void on_impatient(void *arg)
         refuse(f, CONTAINER_OF(node, struct kept, node));
 }
 
-static void hold(struct fence *f, struct kept *take_k)
+static void hold(struct lock_filter *f, struct kept *take_k)
 {
     list_append(&f->waiting, &take_k->node);
     loop_defer_schedule(&f->advance);
@@ -275,7 +275,7 @@ static void hold(struct fence *f, struct kept *take_k)
 
 /* ---- for the mount ---- */
 
-bool fence_lets_pass(struct fence *f, const uint8_t *request, size_t size)
+bool lock_filter_lets_pass(struct lock_filter *f, const uint8_t *request, size_t size)
 {
     struct client_lost_lock *lost;
     if (size < sizeof(struct fuse_in_header))
@@ -287,7 +287,7 @@ bool fence_lets_pass(struct fence *f, const uint8_t *request, size_t size)
     return count == 0;
 }
 
-bool fence_refuses_write_back(const struct fence *f, const struct client_handle *h)
+bool lock_filter_refuses_write_back(const struct lock_filter *f, const struct client_handle *h)
 {
     struct client_lost_lock *lost;
     unsigned count = client_lost_locks(f->m->client, 0, &lost);
@@ -299,13 +299,13 @@ bool fence_refuses_write_back(const struct fence *f, const struct client_handle 
     return holds;
 }
 
-void fence_keep(struct fence *f, struct buf *block, const uint8_t *request, size_t size)
+void lock_filter_keep(struct lock_filter *f, struct buf *block, const uint8_t *request, size_t size)
 {
     kept_destroy(
         map_put(&f->running, header_of(request).unique, kept_create(block, request, size)));
 }
 
-bool fence_takes_reply(struct fence *f, const struct iovec *reply)
+bool lock_filter_takes_reply(struct lock_filter *f, const struct iovec *reply)
 {
     const struct fuse_out_header *header = reply[0].iov_base;
     struct kept *k = map_remove(&f->running, header->unique);
@@ -317,7 +317,7 @@ bool fence_takes_reply(struct fence *f, const struct iovec *reply)
     return is_again;
 }
 
-bool fence_is_at_rest(const struct fence *f)
+bool lock_filter_is_at_rest(const struct lock_filter *f)
 {
     MAP_EACH(e, &f->running) {
         const struct kept *k = e->value;
@@ -328,7 +328,7 @@ bool fence_is_at_rest(const struct fence *f)
     return list_empty(&f->waiting) && !f->is_working;
 }
 
-void fence_hand_over(const struct fence *f)
+void lock_filter_hand_over(const struct lock_filter *f)
 {
     MAP_EACH(e, &f->running) {
         const struct kept *k = e->value;
@@ -337,9 +337,10 @@ void fence_hand_over(const struct fence *f)
     }
 }
 
-struct fence *fence_create(struct mount *m, fence_fn *process, fence_fn *fail)
+struct lock_filter *lock_filter_create(struct mount *m, lock_filter_fn *process,
+                                       lock_filter_fn *fail)
 {
-    struct fence *f = xcalloc(1, sizeof *f);
+    struct lock_filter *f = xcalloc(1, sizeof *f);
     f->m = m;
     f->process = process;
     f->fail = fail;
@@ -350,7 +351,7 @@ struct fence *fence_create(struct mount *m, fence_fn *process, fence_fn *fail)
     return f;
 }
 
-void fence_destroy(struct fence *f)
+void lock_filter_destroy(struct lock_filter *f)
 {
     if (f->pool)
         work_pool_destroy(f->pool);
