@@ -82,7 +82,7 @@ struct chain_options {
     uint32_t resync_chunks_max; /* [8] chunks under way per job; at most 16 */
     uint32_t resync_batch;      /* [256] inventory entries per list; at most 1024 */
     /* [64] blocks per CHAIN_WORK_RESYNC_COPY. A new chunk goes in one call if it has at most
-     * resync_lock_blocks; or at most this many, while the resync gives way to clients */
+     * resync_lock_blocks; or at most this many, while the resync yields to clients */
     uint32_t resync_run_blocks;
     uint32_t resync_runs_max; /* [4] such calls outstanding per chunk */
     uint32_t
@@ -221,7 +221,7 @@ struct chain_event {
         uint32_t target;
         struct {
             uint64_t rate;
-            bool hurry; /* resyncs of moving slots do not give way to clients either */
+            bool hurry; /* resyncs of moving slots do not yield to clients either */
         } pace;
         struct {
             struct chunk_id id;

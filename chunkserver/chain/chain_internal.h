@@ -177,7 +177,7 @@ struct chain_action {
     unsigned step; /* JOB, COPY: which call */
     uint32_t offset, length;
     uint32_t joined; /* STORE_OP: the ops behind `serial` that are part of it */
-    bool gives_way;  /* COPY: counted in its copy's giving_way */
+    bool yields;     /* COPY: counted in its copy's yielding */
     int64_t begun_ms;
 };
 
@@ -204,11 +204,11 @@ enum { DELAY_KINDS = 4 };
 /* The rate limit of resyncs, and their pauses for clients (pace.c). */
 struct resync_pace {
     struct bucket bucket;
-    bool hurry;             /* nothing gives way to clients */
+    bool hurry;             /* nothing yields to clients */
     struct list waiting;    /* struct chunk_copy.pace_node, in order of arrival */
-    unsigned giving_way;    /* runs and seals in flight of resyncs that give way to clients */
+    unsigned yielding;      /* runs and seals in flight of resyncs that yield to clients */
     int64_t rests_until_ms; /* no such run begins before this time */
-    unsigned window;        /* nor while `giving_way` has reached this */
+    unsigned window;        /* nor while `yielding` has reached this */
     int64_t widens_ms;      /* the window does not grow before this time */
     int64_t received_ms;    /* when a resync last brought something to this target */
     struct client_delay delays[DELAY_KINDS];
@@ -487,7 +487,7 @@ struct chunk_copy {
     uint32_t grown_count;     /* the end, in blocks, of the writes during this copy */
     uint64_t written_blocks;  /* by the writes during this copy */
     unsigned inflight;        /* runs and FINISH in flight */
-    unsigned giving_way;      /* of these, counted in chain.pace too */
+    unsigned yielding;        /* of these, counted in chain.pace too */
     uint32_t repaired_blocks; /* blocks of the failed runs that were given to a repair */
     uint32_t dirty_count;
     uint64_t dirty[CHUNK_BLOCK_COUNT / 64];
@@ -514,7 +514,7 @@ void pace_set(struct chain *c, uint64_t rate);
 /* True: the copy may send a run now, or take the lock. False: it is run again when it may. */
 bool pace_grants(struct chain *c, struct chunk_copy *copy);
 void pace_take(struct chain *c, uint32_t bytes);
-/* A run or seal that gave way has ended. */
+/* A run or seal that yielded has ended. */
 void pace_end_run(struct chain *c, const struct chain_action *a, const struct chain_done *done);
 /* At the end of each action. */
 void pace_measure(struct chain *c, const struct chain_action *a, const struct chain_done *done);

@@ -81,7 +81,7 @@ void pace_set(struct chain *c, uint64_t rate)
 static bool may_go(const struct chain *c, const struct chunk_copy *copy)
 {
     const struct resync_pace *p = &c->pace;
-    bool rests = p->giving_way >= p->window || c->now_ms < p->rests_until_ms;
+    bool rests = p->yielding >= p->window || c->now_ms < p->rests_until_ms;
     if (rests && resync_gives_way(c, copy->job))
         return false;
     return bucket_allows(&p->bucket);
@@ -112,7 +112,7 @@ void pace_end_run(struct chain *c, const struct chain_action *a, const struct ch
 {
     struct resync_pace *p = &c->pace;
     int64_t took_ms = c->now_ms - a->begun_ms;
-    p->giving_way--;
+    p->yielding--;
     bool is_calm = done->status == 0 && !done->is_strained && !chain_is_strained(c);
     if (is_calm && c->now_ms < p->widens_ms)
         return;

@@ -64,7 +64,7 @@ static void job_reset(struct chain *c, struct resync *job)
     redo_clear(job);
     if (job->state != RESYNC_WAITING && job->state != RESYNC_REPORTED)
         job_leave_place(c, job);
-    c->pace.giving_way -= job->seal_gives_way;
+    c->pace.yielding -= job->seal_gives_way;
     job->seal_gives_way = false;
     job->state = RESYNC_WAITING;
     job->serial = 0;
@@ -342,7 +342,7 @@ static void seal(struct chain *c, struct resync *job)
     (void)job_call(c, job, CHAIN_WORK_RESYNC_SEAL, STEP_SEAL);
     /* The target flushes each of its copies. */
     job->seal_gives_way = resync_gives_way(c, job);
-    c->pace.giving_way += job->seal_gives_way;
+    c->pace.yielding += job->seal_gives_way;
 }
 
 static void batch_end(struct chain *c, struct resync *job)
@@ -364,7 +364,7 @@ static void batch_end(struct chain *c, struct resync *job)
     }
 }
 
-/* A resync gives way if its slot merely moves, and a client has recently sent a request. */
+/* A resync yields if its slot merely moves, and a client has recently sent a request. */
 bool resync_gives_way(const struct chain *c, const struct resync *job)
 {
     return !c->pace.hurry && !shard_lacks_copies(job->shard) && c->client_ms > 0 &&

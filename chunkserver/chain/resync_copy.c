@@ -113,7 +113,7 @@ void copy_destroy(struct chain *c, struct chunk_copy *copy)
     struct chain_chunk *k = copy->chunk;
     unlock(copy);
     k->late_sends += copy->inflight;
-    c->pace.giving_way -= copy->giving_way; /* a silent target must not block other copies */
+    c->pace.yielding -= copy->yielding; /* a silent target must not block other copies */
     list_remove(&copy->node);
     list_remove(&copy->pace_node);
     unsigned at = 0;
@@ -139,8 +139,8 @@ void copy_abandon(struct chain *c, struct chunk_copy *copy, int64_t delay_ms)
 bool copy_start(struct chain *c, struct resync *job, const struct chunk_id *id, uint32_t new_length)
 {
     uint32_t blocks = (new_length + BLOCK_SIZE - 1) / BLOCK_SIZE;
-    /* Limits a chunk that goes in one message: its writes wait meanwhile. While the resync gives
-     * way, clients must not wait for more than one run. */
+    /* Limits a chunk that goes in one message: its writes wait meanwhile. While the resync yields,
+     * clients must not wait for more than one run. */
     uint32_t blocks_max =
         resync_gives_way(c, job) ? c->options.resync_run_blocks : c->options.resync_lock_blocks;
     struct chain_chunk *k = chain_chunk_get(c, job->shard, id);
@@ -202,9 +202,9 @@ static void run_emit(struct chain *c, struct chunk_copy *copy, enum chain_work_k
     struct chain_action *a = last_action(c, w);
     a->offset = offset;
     a->length = length;
-    a->gives_way = resync_gives_way(c, copy->job);
-    copy->giving_way += a->gives_way;
-    c->pace.giving_way += a->gives_way;
+    a->yields = resync_gives_way(c, copy->job);
+    copy->yielding += a->yields;
+    c->pace.yielding += a->yields;
     set_sending(copy, offset, length, true);
     copy->inflight++;
 }
@@ -274,7 +274,7 @@ static void send_whole(struct chain *c, struct chunk_copy *copy)
     c->work->items[c->work->count - 1].version = copy->chunk->latest;
 }
 
-/* The most blocks that are sent under the lock, where they need no turn. While the resync gives way
+/* The most blocks that are sent under the lock, where they need no turn. While the resync yields
  * that is one run. A chunk that is being written may never get down to that. */
 static uint32_t lock_blocks_of(const struct chain *c, const struct chunk_copy *copy)
 {
@@ -507,8 +507,8 @@ void copy_done(struct chain *c, const struct chain_action *a, const struct chain
         CHECK(*count > 0);
         (*count)--;
     }
-    if (copy && a->gives_way) {
-        copy->giving_way--;
+    if (copy && a->yields) {
+        copy->yielding--;
         pace_end_run(c, a, done);
     }
     if (!copy || a->epoch != a->shard->epoch)

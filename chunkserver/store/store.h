@@ -307,7 +307,7 @@ enum store_entry_flags {
                                     * versions are equal */
     STORE_ENTRY_DAMAGED = 1u << 1, /* header or file lost; version and length are what was known of
                                     * it last, 0 = unknown */
-    STORE_ENTRY_LOST = 1u << 2     /* it has blocks whose bytes are lost for good */
+    STORE_ENTRY_LOST = 1u << 2     /* it has blocks whose bytes are lost permanently */
 };
 
 struct store_entry {

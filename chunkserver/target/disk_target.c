@@ -62,7 +62,7 @@ static void on_tick(void *arg)
     driver_event(dt, &e);
     heartbeat_tick(dt);
     housekeeping_tick(dt);
-    mend_tick(dt);
+    repair_state_tick(dt);
     backfills_tick(dt);
     copy_tasks_tick(dt);
     if (dt->life == LIFE_DRAINING)
@@ -120,7 +120,7 @@ static struct disk_target *allocate(struct loop *loop, const struct disk_target_
     map_init(&dt->driver.kept, random_u64());
     map_init(&dt->driver.checked, random_u64());
     map_init(&dt->peers.by_target, random_u64());
-    mend_create(dt);
+    repair_state_create(dt);
     parts_create(dt);
     copying_create(dt);
     shard_table_init(&dt->table, 0);
@@ -220,7 +220,7 @@ static int release(struct disk_target *dt, bool abandon)
         work_pool_destroy(dt->pool);
     copying_destroy(dt);
     parts_destroy(dt);
-    mend_destroy(dt);
+    repair_state_destroy(dt);
     driver_release(dt);
     strangers_drop(dt);
     permit_requests_release(dt);

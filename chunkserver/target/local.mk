@@ -17,15 +17,15 @@ noinst_LIBRARIES += %D%/libtarget.a
     %D%/copy/copy.c %D%/copy/copy.h \
     %D%/copy/copy_tasks.c \
     %D%/copy/cow.c \
-    %D%/mend/dead_chunks.c \
-    %D%/mend/kept_table.c \
-    %D%/mend/losses.c \
-    %D%/mend/mend.c %D%/mend/mend.h \
-    %D%/mend/repair.c \
-    %D%/mend/scrub.c \
-    %D%/mend/stray.c \
-    %D%/mend/stray_offer.c \
-    %D%/mend/survey.c \
+    %D%/repair/dead_chunks.c \
+    %D%/repair/kept_table.c \
+    %D%/repair/losses.c \
+    %D%/repair/repair_state.c %D%/repair/repair.h \
+    %D%/repair/repair.c \
+    %D%/repair/scrub.c \
+    %D%/repair/stray.c \
+    %D%/repair/stray_offer.c \
+    %D%/repair/survey.c \
     %D%/serve/admission.h \
     %D%/serve/adopt.c \
     %D%/serve/ceilings.c \

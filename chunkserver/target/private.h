@@ -5,7 +5,7 @@
 
 #include "chunkserver/target/disk_target.h"
 #include "chunkserver/target/copy/copy.h"
-#include "chunkserver/target/mend/mend.h"
+#include "chunkserver/target/repair/repair.h"
 
 /* ---- disk_target.c ---- */
 

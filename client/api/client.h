@@ -120,8 +120,8 @@ bool client_is_bound(const struct client *c);
 /* True if this host's key squashes root. The leader then checks each caller itself. */
 bool client_is_squashed(const struct client *c);
 
-/* Runs once, when the client has failed for good. Unflushed data is lost, and each request to the
- * metaservers fails with `status`. The owner can only call client_close.
+/* Runs once, when the client has failed permanently. Unflushed data is lost, and each request to
+ * the metaservers fails with `status`. The owner can only call client_close.
  *   -ERR_OTHER_HISTORY  the metadata was restored to an older state than this client knows (D4).
  *                       Inode numbers may mean other files now. A new client can start again
  *   -ERR_REFUSED        this host was removed from the cluster */

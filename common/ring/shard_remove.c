@@ -1,5 +1,5 @@
-/* Removes targets from the table for good. An empty target goes at once. A lost target's slots are
- * given up only on the operator's command. Only here can a copy that is not in sync become the
+/* Removes targets from the table permanently. An empty target goes at once. A lost target's slots
+ * are given up only on the operator's command. Only here can a copy that is not in sync become the
  * authority (D19), or a shard start again without its data. Reading a missing chunk is then an
  * error, never zeros (D8). */
 #include <string.h>

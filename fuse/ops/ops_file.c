@@ -100,7 +100,7 @@ static void answer_open(void *arg)
         ops_close_file(m, file);
 }
 
-/* A snapshot keeps a program whose fault has been mended since. stat must show its bits to a
+/* A snapshot keeps a program whose bug has been fixed since. stat must show its bits to a
  * backup, and the kernel would then grant them. */
 static bool is_stale_privilege(const struct mount *m, const struct wire_attr *attr)
 {

@@ -135,7 +135,7 @@ static void print_maybe_old(const struct history *h)
     (void)printf("files that may have old bytes: %llu. These are all files in the shards of the "
                  "silent disks;\n  only those disks know which of them were written\n"
                  "  list them, with any from above: find MOUNT -type f -newerct '@%lld.%09lld'\n"
-                 "  Check them, or copy them back. A disk that returns does not mend them\n",
+                 "  Check them, or copy them back. A disk that returns does not repair them\n",
                  (unsigned long long)h->restored.maybe_old_count,
                  (long long)(before_ns / 1000000000), (long long)(before_ns % 1000000000));
 }

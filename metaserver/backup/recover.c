@@ -1,4 +1,5 @@
-/* Recovery after the majority is lost for good: one surviving directory becomes a cluster of one.
+/* Recovery after the majority is lost permanently: one surviving directory becomes a cluster of
+ * one.
  *
  * Acknowledged entries that the node lacks are lost, and unacknowledged ones that it has take
  * effect. The disks may hold what the lost entries wrote, so the state at the end of the log is

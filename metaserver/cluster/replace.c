@@ -1,5 +1,5 @@
 /* The planner: which slots get another target, fewest copies first, few at a time (D25): those
- * whose target is gone for good, and those that a drained target still has. */
+ * whose target is gone permanently, and those that a drained target still has. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -56,7 +56,7 @@ static bool is_lost(const struct planning *p, const struct standing_of *s, unsig
     return s->standing == STANDING_DOWN && (is_urgent || is_out_of_time(p, s));
 }
 
-/* Gone for good, or on its way to a disk that is full. */
+/* Gone permanently, or on its way to a disk that is full. */
 static bool needs_another(const struct planning *p, const struct slot *slot, unsigned layout,
                           unsigned good)
 {

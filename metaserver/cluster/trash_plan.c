@@ -1,4 +1,4 @@
-/* The rounds in which the trash gives way. */
+/* The rounds in which the trash yields. */
 #include "metaserver/cluster/trash_plan.h"
 
 #include "common/base/banned.h"

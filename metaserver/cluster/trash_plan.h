@@ -1,4 +1,4 @@
-/* When the trash gives way because space is short (docs/internals/trash.md, "Space"). Pure; one
+/* When the trash yields because space is short (docs/internals/trash.md, "Space"). Pure; one
  * thread.
  *
  * Disks show free space only some time after an eviction. So the plan works in rounds: evict what

@@ -1,4 +1,4 @@
-/* The choice of the entries that give way. All amounts are shares of what Cairn can use of a disk,
+/* The choice of the entries that yield. All amounts are shares of what Cairn can use of a disk,
  * so that bytes and inodes of different disks add up. */
 #include "metaserver/cluster/trash_round.h"
 

@@ -1,4 +1,4 @@
-/* Which entries of the trash give way in one round (docs/internals/trash.md, "Space"). Pure; one
+/* Which entries of the trash yield in one round (docs/internals/trash.md, "Space"). Pure; one
  * thread.
  *
  * The caller names the shortages, and then walks the trash twice, oldest entry first: to tally, and

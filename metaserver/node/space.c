@@ -28,7 +28,7 @@ enum {
     HAND_OVER_FOR_MS = 10000, /* this long, changes get -ERR_BUSY and not -ERR_NO_SPACE */
     PLACE_SIZE = 256,         /* of a directory's name, for people */
     QUEUED_BYTES = 8 << 20,   /* what one write-behind queue takes in log and database */
-    TIGHT_RESERVES = 4,       /* so the trash gives way well before new files are refused */
+    TIGHT_RESERVES = 4,       /* so the trash yields well before new files are refused */
 };
 
 static const char *const level_names[SPACE_UNHEARD] = {"ok", "low", "short", "none"};

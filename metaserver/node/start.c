@@ -222,7 +222,7 @@ static int build_anew(struct metaserver *m, struct err_text *why)
     if (count < 0)
         return count;
     /* Removes the untrusted database first. The new one needs its space, and the old one could
-     * later be taken for good. */
+     * later be taken for intact. */
     int removed = remove_dir(m->database, why);
     if (removed != 0)
         return removed;

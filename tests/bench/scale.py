@@ -7,7 +7,7 @@ usage: scale.py BUILD [PART...]
   drain     one server leaves while clients write and read; its directory is deleted, everything is compared
   faults    another one leaves while the leader and a chunkserver are killed; a third drain is cancelled
   join      a new server gets its share
-  repair    a server dies for good: the rate of its copies against two `cp` of the same bytes
+  repair    a server dies permanently: the rate of its copies against two `cp` of the same bytes
   replicas  a tree of TREE_GIB goes 2 -> 3 -> 1 -> 2 copies while it is read and written
 Without PART all of them, in this order. The cluster stays in BENCH_DIR between calls; KEEP=1 keeps it at the end.
 environment: GIB=20 FILES=200000 TREE_GIB=5 SEED=1 KEEP=0 BENCH_DIR=/var/tmp/cairn-bench-scale"""

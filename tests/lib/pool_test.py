@@ -75,7 +75,7 @@ def a_doubtful_pass_is_not_recorded(t):
 
 
 @test
-def a_pass_after_a_failure_is_flaky_unless_it_was_mended(t):
+def a_pass_after_a_failure_is_flaky_unless_it_was_fixed(t):
     t.job('a', 'a', f'test -e {t.out}/luck && echo ok it')
     t.job('b', 'b', 'grep -q xx b && echo ok it')
     assert t.run() == 'ab' and t.run() == 'ab' and not t.is_green and 'FLAKY' not in t.said

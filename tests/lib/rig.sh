@@ -4,7 +4,7 @@
 #                   of u1. Again: a new cluster, without the faults of the one before
 #   load NAME [S]   writes, syncs and reads in the mount from now on (longest_call.py); no call shall take so many seconds (8).
 #                   Until: load_end
-#   cut FROM TO     what FROM sends does not arrive, and nobody is told; mend FROM TO
+#   cut FROM TO     what FROM sends does not arrive, and nobody is told; repair_link FROM TO
 #   rate HOST RATE  both ways, 1mbit for example; rate HOST takes it off
 hosts="m1 m2 m3 c1 c2 c3 c4 u1"
 declare -A pid=() preload=()
@@ -39,7 +39,7 @@ rig_down() {
 
 # Frames go to a card that does not exist.
 cut() { on "$1" ip neigh replace "$(address "$2")" lladdr 02:00:00:00:00:01 nud permanent dev card; }
-mend() { on "$1" ip neigh del "$(address "$2")" dev card; }
+repair_link() { on "$1" ip neigh del "$(address "$2")" dev card; }
 rate() {
     local verb=replace; [ $# -eq 2 ] || verb=del
     on "$1" tc qdisc $verb dev card root ${2:+tbf rate "$2" burst 16kb latency 400ms}

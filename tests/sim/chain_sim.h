@@ -79,7 +79,7 @@ struct request { /* an rpc that a server is to answer */
 struct server {
     bool alive;
     bool disk_failed; /* the process lives and says so, and does nothing else */
-    bool gone;        /* for good, with its disk */
+    bool gone;        /* permanently lost, with its disk */
     unsigned host;
     bool registered; /* this incarnation */
     uint64_t incarnation;

@@ -11,6 +11,6 @@ bool leader_all_insync(const struct world *w);
 void spoil_back_up(struct world *w, unsigned server); /* what its chunks may go back to */
 void spoil_stop_all(struct world *w);                 /* SIM_PROGRAM follows, */
 void spoil_and_start(struct world *w);                /* which is this */
-void spoil_look(struct world *w, unsigned shard);     /* whether all is mended */
+void spoil_look(struct world *w, unsigned shard);     /* whether all is repaired */
 
 #endif

@@ -350,7 +350,7 @@ static void on_awake(void *arg, uint64_t number)
         if (r->call.kind == DELEG_SIZE) {
             t->is_sized = true;
             /* It is thrown away after a write, too. Then the size may be that of the last turn:
-             * what we cannot mend is not judged. */
+             * what we cannot fix is not judged. */
             t->is_doubtful = t->is_doubtful || t->write_version != k->write_version;
             if (r->size > k->size || (t->version == k->version && !t->is_doubtful))
                 size_told(mount, r->size); /* with the last byte, when it has grown */

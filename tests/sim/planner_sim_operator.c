@@ -1,5 +1,5 @@
 /* Operators: drains, one or several at once, called off again; new servers; servers that are
- * switched off for good the moment the cluster says that they are empty (D18). */
+ * switched off permanently the moment the cluster says that they are empty (D18). */
 #include "tests/sim/planner_sim.h"
 
 #include <string.h>

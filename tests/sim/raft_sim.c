@@ -107,7 +107,7 @@ static void say_node(struct sim *s, struct node *n)
 {
     struct raft_status st;
     if (!n->raft) {
-        sim_trace(s, "node %u is down%s", n->id, n->dead ? " for good" : "");
+        sim_trace(s, "node %u is down%s", n->id, n->dead ? " permanently" : "");
         return;
     }
     raft_status_get(n->raft, &st);

@@ -162,7 +162,7 @@ struct profile {
     unsigned batch_max;
     unsigned nodes;               /* 0 = chosen by the seed */
     unsigned partial_link;        /* per mille of runs whose end tries one cut link */
-    unsigned change, death, wipe; /* per mille of ticks: membership, gone for good, a new disk */
+    unsigned change, death, wipe; /* per mille of ticks: membership, gone permanently, a new disk */
     bool wild_clocks;
 };
 

@@ -162,7 +162,7 @@ void member_kill(struct sim *s)
     struct node *n = &s->nodes[random_member(s, &config, false)];
     if (raft_config_voters(&config) < 3 || dead_member(s, &config) != 0 || !n->raft)
         return;
-    sim_trace(s, "node %u dies for good", n->id);
+    sim_trace(s, "node %u dies permanently", n->id);
     node_crash(s, n);
     n->dead = true;
 }
@@ -187,7 +187,7 @@ void member_wipe(struct sim *s)
 
 /* --- what must hold --- */
 
-/* Who died for good is back when faults are over and it is a member still, or again. */
+/* A node that died permanently is back when faults are over and it is a member still, or again. */
 void member_revive(struct sim *s)
 {
     for (uint32_t i = 1; i <= s->node_count; i++)

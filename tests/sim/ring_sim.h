@@ -16,7 +16,7 @@ struct sim_target {
     uint32_t id; /* its index and one */
     unsigned host, rack, zone;
     uint32_t weight;
-    bool in; /* false: gone for good, or not yet there */
+    bool in; /* false: gone permanently, or not yet there */
 };
 
 struct world {

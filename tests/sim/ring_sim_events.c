@@ -165,7 +165,7 @@ static bool in_lost(const struct world *w, unsigned i, unsigned host, unsigned r
     return t->host == host || t->rack == rack || t->zone == zone;
 }
 
-/* A domain is lost for good, then comes back empty. UINT_MAX: none of that kind. */
+/* A domain is lost permanently, then comes back empty. UINT_MAX: none of that kind. */
 static void lose(const struct world *from, unsigned size, const char *event, unsigned host,
                  unsigned rack, unsigned zone)
 {

@@ -18,7 +18,7 @@ void net_cut(const struct host *from, const struct host *to)
     cuts[from->index][to->index]++;
 }
 
-void net_mend(const struct host *from, const struct host *to)
+void net_repair(const struct host *from, const struct host *to)
 {
     CHECK(cuts[from->index][to->index]-- > 0);
 }

@@ -6,9 +6,9 @@
 #include "tests/world/host.h"
 
 /* Drops all packets in this one direction, without an error. Cuts are counted: the path works again
- * when each has been mended. A host always reaches itself. */
+ * when each has been repaired. A host always reaches itself. */
 void net_cut(const struct host *from, const struct host *to);
-void net_mend(const struct host *from, const struct host *to);
+void net_repair(const struct host *from, const struct host *to);
 
 /* Draws whether one packet arrives. `to` may be NULL: no host has that address. */
 bool net_delivers(const struct host *from, const struct host *to);

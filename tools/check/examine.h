@@ -56,7 +56,7 @@ int examine_file(struct disks *d, uint64_t inode, const struct examine_options *
  * no copy of the chunk can get better. */
 void file_report_add(struct file_report *f, const struct chunk_report *c, bool is_settled);
 /* Why the file must not be cut to good_size. NULL: that removes all lost bytes and no others, and
- * they are lost for good. */
+ * they are lost permanently. */
 const char *file_cut_obstacle(const struct file_report *f);
 
 /* Sends chunk_check to copy->target, and fills in the rest. Errors are those of disks_ask. */

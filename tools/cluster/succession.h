@@ -1,4 +1,4 @@
-/* What must happen to the metaservers when servers leave for good. Pure. */
+/* What must happen to the metaservers when servers leave permanently. Pure. */
 #ifndef CAIRN_TOOLS_CLUSTER_SUCCESSION_H
 #define CAIRN_TOOLS_CLUSTER_SUCCESSION_H
 

@@ -137,7 +137,7 @@ static int save(struct backup *b, struct err_text *why)
 /* ---- older ones ---- */
 
 /* True for another backup of this cluster that --keep may remove. A backup with a higher index
- * stays: the cluster was then founded anew by mistake, or rolled back, and that backup can mend
+ * stays: the cluster was then founded anew by mistake, or rolled back, and that backup can fix
  * it. */
 static bool is_superseded(const struct backup *b, const char *name)
 {

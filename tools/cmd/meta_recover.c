@@ -1,4 +1,4 @@
-/* cairn meta recover --force-new-cluster, for a majority that is lost for good. Inspects one
+/* cairn meta recover --force-new-cluster, for a majority that is lost permanently. Inspects one
  * metaserver's directory, warns and asks the operator, and runs cairn-metaserver to recover it. */
 #include "config.h"
 #include <errno.h>

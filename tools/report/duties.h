@@ -1,4 +1,4 @@
-/* What else ends when machines leave the cluster for good. One thread. */
+/* What else ends when machines leave the cluster permanently. One thread. */
 #ifndef CAIRN_TOOLS_REPORT_DUTIES_H
 #define CAIRN_TOOLS_REPORT_DUTIES_H
 

@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "chunkserver/target/cold/cold.h"
-#include "chunkserver/target/mend/mend.h"
+#include "chunkserver/target/repair/repair.h"
 #include "common/base/xalloc.h"
 #include "common/ring/ring.h"
 #include "common/base/banned.h"

@@ -272,9 +272,9 @@ struct disk_target {
     struct chunk_id damaged; /* the last that was logged, and in which epoch of its shard */
     uint64_t damaged_epoch;
     struct disk_target_metrics metrics;
-    struct mend *mend;       /* the state of mend/ */
-    struct copying *copying; /* the state of copy/ */
-    struct parts *parts;     /* the state of cold/ */
+    struct repair_state *repair; /* the state of repair/ */
+    struct copying *copying;     /* the state of copy/ */
+    struct parts *parts;         /* the state of cold/ */
 };
 
 #endif

@@ -15,7 +15,7 @@ void heartbeat_table_taken(struct disk_target *dt); /* a lease may have waited f
 /* Call it with the status of a store call. -ERR_TARGET_FAILED ends this target. */
 void store_status_note(struct disk_target *dt, int status);
 
-/* ---- to mend/ ---- */
+/* ---- to repair/ ---- */
 
 /* CHAIN_WORK_STORE_RESOLVE and CHAIN_WORK_STORE_REPAIR. */
 void repair_start(struct disk_target *dt, const struct chain_work *item);

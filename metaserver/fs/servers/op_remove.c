@@ -1,4 +1,4 @@
-/* Targets that leave the cluster for good. */
+/* Targets that leave the cluster permanently. */
 #include "metaserver/fs/state.h"
 
 #include "common/base/check.h"

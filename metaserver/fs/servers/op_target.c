@@ -109,7 +109,8 @@ int shard_get(struct fs_view *v, unsigned layout, uint32_t number, struct shard 
 }
 
 /* Acts if the shard's forgot_epoch has changed. Call it before the shard's row is replaced. After
- * a power cut the leader mends all by itself (P11). Else health asks for a check of all files. */
+ * a power cut the leader repairs everything by itself (P11). Else health asks for a check of all
+ * files. */
 static void note_forgetting(struct op *o, unsigned layout, uint32_t number, const struct shard *s)
 {
     struct shard was = {0};

@@ -1,6 +1,6 @@
 #!/bin/bash
 # docs/internals/authority.md, beyond return_wait: a disk that went back in time serves nothing, however long it stays alone; a server
-# that is minutes late still mends the first; an operator may accept a loss. D4: disks do not join metadata that was wiped.
+# that is minutes late still repairs the first; an operator may accept a loss. D4: disks do not join metadata that was wiped.
 . "$(dirname "$0")/../../lib/integration.sh"
 begin t0058-went-back
 export CAIRN_CLUSTER=$D CAIRN_DEV=$D

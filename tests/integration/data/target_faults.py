@@ -343,7 +343,7 @@ def running_job(nodes):
 
 def drained(nodes, cell, dies_itself):
     """A drain does not end before all that it moved, and all that died meanwhile, is there again (D18). What has left before
-    the leader knows of a death has left for good; so there is enough to move that it knows first."""
+    the leader knows of a death has left permanently; so there is enough to move that it knows first."""
     cell.write(nodes)
     for i in range(BALLAST):
         nodes.write(f'ballast.{i}', chance.randbytes(BALLAST_SIZE))

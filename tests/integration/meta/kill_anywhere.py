@@ -450,7 +450,7 @@ class Install:
 
 
 class Lost(Install):
-    """The others are lost for good when it is killed: made a cluster of its own at once, it has a state that there
+    """The others are lost permanently when it is killed: made a cluster of its own at once, it has a state that there
     was, none older than its own."""
 
     def run(self, lane, moment, target):

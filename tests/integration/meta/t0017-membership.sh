@@ -105,7 +105,7 @@ check "after a restart of everything too" remount
 check "three vote" wait_for 15 names_are "m3 m5 m6"
 check "content is equal" diff -r "$source_tree" "$last"
 
-# R12: the majority is lost for good, and one directory goes on alone: not by accident
+# R12: the majority is lost permanently, and one directory goes on alone: not by accident
 recover=("$cairn" meta recover --force-new-cluster)
 refuse "its daemon runs" 7 "m[356] runs" "${recover[@]}" --dir "$D" m3
 refuse "something runs on its directory" 7 "nothing was changed: .*(another process|in use)" "${recover[@]}" --config "$D/m3/metaserver.conf" --yes-i-may-lose-data

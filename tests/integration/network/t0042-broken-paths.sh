@@ -1,13 +1,13 @@
 #!/bin/bash
 # B1, B6 to B11, between hosts: each cut breaks the direct route between two of them, while each reaches all others. No call takes longer
-# than 8 s, none fails, what is read is right, and nobody is taken for dead. Then the route is mended, and taken again.
+# than 8 s, none fails, what is read is right, and nobody is taken for dead. Then the route is repaired, and taken again.
 . "$(dirname "$0")/../../lib/integration.sh"
 begin t0042-broken-paths
 . "$lib/rig.sh"
 rig_up
 
 health=
-# fault NAME PATTERN FROM TO...: these ways, until a log says PATTERN and the work has gone on for a while; then mended.
+# fault NAME PATTERN FROM TO...: these ways, until a log says PATTERN and the work has gone on for a while; then repaired.
 # health=TEXT: what cairn health says
 fault() {
     local name=$1 pattern=$2 i; shift 2
@@ -17,7 +17,7 @@ fault() {
     check "$name: the work goes on" wait_for 30 has_made $(($(calls) + 500))
     check "$name: nobody is taken for dead" bash -c "! grep -hE 'target.offline|slots.replace' '$work'/m?.log"
     [ -z "$health" ] || check "$name: health names it" wait_for 20 eval "tool health | grep 'BROKEN_PATH  $health'"
-    for ((i = 1; i < $#; i += 2)); do mend "${@:i:2}"; done
+    for ((i = 1; i < $#; i += 2)); do repair_link "${@:i:2}"; done
 }
 load "all cuts"
 first=$(leader)

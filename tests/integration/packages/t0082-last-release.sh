@@ -73,7 +73,7 @@ for round in $(seq "${ROUNDS:-1}"); do
     check "round $round: forth" roll "$new" "${servers[@]}"
     check "round $round: back" roll "$old" "${servers[@]}"
 done
-check "forth for good" roll "$new" "${servers[@]}"
+check "forth again, to stay" roll "$new" "${servers[@]}"
 if [ "$old_level" = "$(grep -m1 -oP 'level_max = \K[0-9]+' "$top/common/base/level.c")" ]; then # nothing is left to finish
     stop_load
     check "the power is cut" lose_ends same "$old"

@@ -152,7 +152,7 @@ static void forge_stripe(struct msg_cold_read *m)
 }
 
 /* No lot gives a chunk its shard, or bytes their CRCs. Returns where the request goes. */
-static const char *mend(uint16_t code, struct bytes *body, struct net_slice *ret_payload)
+static const char *fix_up(uint16_t code, struct bytes *body, struct net_slice *ret_payload)
 {
     struct bytes out = {0};
     const char *address;
@@ -191,7 +191,7 @@ static void send_one(struct actor *a, bool is_admin)
     uint16_t code = pick_code(is_admin);
     *call = (struct call){a, code, a->session};
     values_make(a, code, &body);
-    const char *address = msg_served_by(code) == SERVED_BY_CHUNK ? mend(code, &body, &payload)
+    const char *address = msg_served_by(code) == SERVED_BY_CHUNK ? fix_up(code, &body, &payload)
                           : chance(5)                            ? any_chunkserver()
                           : chance(10)
                               ? world.cluster.address[prng_below(&world.prng, world.cluster.count)]

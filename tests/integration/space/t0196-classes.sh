@@ -86,7 +86,7 @@ check "health names it" wait_for 30 says 'NEARLY_FULL.*add a disk of class ssd' 
 check "the other class has kept its trash" test "$(on n1 cairn trash ls --names cairn:/slow/old | grep -c MiB)" -ge 35
 for disk in /mnt/slow/*; do mount -o remount,size=100m "$disk"; done # not earlier: one of them could be short by itself
 while [ ! -e "$work/enough" ]; do write "$M/fast/more" 20 2> /dev/null; done & refused=$!
-check "T20: and takes files, for which its trash gives way" write "$M/slow/new" 35
+check "T20: and takes files, for which its trash yields" write "$M/slow/new" 35
 touch "$work/enough" && wait $refused
 rm -r "$M"/fast/{full,more} "$M/slow/new" && purge_trash
 

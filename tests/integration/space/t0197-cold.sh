@@ -68,8 +68,8 @@ check "all is well when they return" eval 'wait_for 30 has_spare 2 && is_whole a
 spoil() { dd if=/dev/urandom of="$1" bs=16 count=1 seek=$((($(stat -c %s "$1") - $2 * 4096 - 100) / 16)) conv=notrunc,fsync status=none; }
 n=0 && for part in $(files_of "$M/a/video"); do spoil "$part" $((n += 3)); done
 check "E7: each part has a bad block, and all reads back" is_whole a
-is_mended() { "$cairn" scrub --wait; [ "$(cat "$D"/c?/log | grep -c part.repaired)" = 6 ]; }
-check "the scrub mends the rest" wait_for 60 is_mended
+is_repaired() { "$cairn" scrub --wait; [ "$(cat "$D"/c?/log | grep -c part.repaired)" = 6 ]; }
+check "the scrub repairs the rest" wait_for 60 is_repaired
 
 put lost "$work/files/video" && cool lost 4+2 > /dev/null 2>&1 && wait_for 30 has_files "$M/lost/video" 6
 for part in $(files_of "$M/lost/video" -name '*.24[012]?????.*'); do spoil "$part" 100; done

@@ -13,7 +13,7 @@ from browser import browser, set_screen, text_of
 
 url, program, cluster, mount = sys.argv[1:]
 SHOWN_S = 10    # the promise
-MENDED_S = 60   # the cluster has work to do first
+REPAIRED_S = 60   # the cluster has work to do first
 FILE = '<img src=x onerror=alert("file")>\'.txt'
 
 
@@ -38,7 +38,7 @@ def shows(name, limit_s, **patterns):
 
 
 def is_well(name):
-    shows(name, MENDED_S, verdict=r'^All is well\.\s+3 of 3 metaservers and 4 of 4 disks are up\.\s*$', age='Live')
+    shows(name, REPAIRED_S, verdict=r'^All is well\.\s+3 of 3 metaservers and 4 of 4 disks are up\.\s*$', age='Live')
 
 
 def write(name, size):
@@ -125,7 +125,7 @@ def drain():
     shows('a running drain', SHOWN_S, jobs=r'Drain c3.*\d\s%.*Do not power off', servers=r'c3[^\t]*\t\s*Draining')
     assert 'safe to power off' not in text_of(driver, 'body')
     cairn('job', 'set', re.search(r'd-\d+', text_of(driver, '#jobs'))[0], '--bwlimit', '0')
-    shows('its end', MENDED_S, jobs=r'^Jobs\s+c3 is safe to power off')
+    shows('its end', REPAIRED_S, jobs=r'^Jobs\s+c3 is safe to power off')
     cairn('server', 'activate', 'c3')
     shows('an active server is not safe to power off', SHOWN_S, figures='^(?!.*safe to power off)')
 
@@ -155,7 +155,7 @@ def duties():
     cairn('client', 'add', 'studio7')
     cairn('offsite', 'done')
     cairn('snapshot', 'schedule', f'{mount}/<b>big', '--daily', '7')
-    shows('a client that is off, the schedule, and the copy elsewhere', MENDED_S, known=r'studio7.*Never',
+    shows('a client that is off, the schedule, and the copy elsewhere', REPAIRED_S, known=r'studio7.*Never',
           snapshots=r'<b>big\s*keeps 7 daily\s+\d+\ss ago', safety=r'Newest snapshot\s+\d+\ss ago\s+Copy elsewhere\s+\d+\ss ago')
     assert re.search(r'newest .* ago +1 schedule\n.*copy elsewhere: .* ago', status := cairn('status')), status
     ok('cairn status has them too')

@@ -1,5 +1,5 @@
 #!/bin/bash
-# The page in a real browser. It names each failure within 10 s, and stops when the failure is mended. Names stay text. Old figures are
+# The page in a real browser. It names each failure within 10 s, and stops when the failure is repaired. Names stay text. Old figures are
 # marked. "Safe to power off" is shown only while it is true. The browser's console stays empty.
 . "$(dirname "$0")/../../lib/integration.sh"
 begin t0079-page

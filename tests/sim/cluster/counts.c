@@ -55,7 +55,7 @@ void counts_init(void)
         if (table[c].kind != IS_EVENT && is_listed("STRICT", table[c].name))
             known_size += strlen(table[c].name) + 1;
     if (strict && *strict && known_size != strlen(strict) + 1) {
-        (void)fprintf(stderr, "STRICT=%s: counts.tbl has no such excuse or known fault\n", strict);
+        (void)fprintf(stderr, "STRICT=%s: counts.tbl has no such excuse or known bug\n", strict);
         exit(2);
     }
 }

@@ -27,7 +27,7 @@ void count_row(const char *name);
 void count_faulty_us(uint64_t duration_us);
 uint64_t counts_faulty_us(void);
 
-/* Counts an excuse or a known fault, and notes it in the trace. Fails the seed if STRICT names it.
+/* Counts an excuse or a known bug, and notes it in the trace. Fails the seed if STRICT names it.
  * NO_DOUBT always fails, with the text as the reason. */
 __attribute__((format(printf, 2, 3))) void excuse(enum count reason, const char *format, ...);
 

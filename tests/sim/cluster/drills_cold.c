@@ -71,7 +71,7 @@ static void cooling_while_a_read_waits(void)
     insist(GOOD, "config set hold_deletes 0");
     cool_all();
     EXPECT(replicas_of(read.sample.inode).count == 0);
-    net_mend(site.clients[0]->host, server->host);
+    net_repair(site.clients[0]->host, server->host);
     AWAIT(read.has_ended);
 }
 
@@ -118,7 +118,7 @@ static void crowd(uint8_t disk_class, uint64_t left)
             }
 }
 
-/* E18: a removed cold file gives way when the disks of its parts are full, not those of its
+/* E18: a removed cold file yields when the disks of its parts are full, not those of its
  * replicas. */
 static void trash_of_two_classes(void)
 {

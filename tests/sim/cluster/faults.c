@@ -110,8 +110,8 @@ static bool cut(uint64_t from, uint64_t to, bool is_both_ways)
     each_path(from, to, net_cut);
     each_path(to, is_both_ways ? from : 0, net_cut);
     hold_bad_paths(from == existing ? to : to == existing ? from : from | to, from | to);
-    each_path(from, to, net_mend);
-    each_path(to, is_both_ways ? from : 0, net_mend);
+    each_path(from, to, net_repair);
+    each_path(to, is_both_ways ? from : 0, net_repair);
     return true;
 }
 

@@ -86,8 +86,8 @@ bool story_fork(void)
 
 void story_break_off(void)
 {
-    (void)printf("# seed=%" PRIu64 " breaks off at a known fault, after %" PRIu64 " s\n",
-                 story.seed, world_now_us() / SECOND);
+    (void)printf("# seed=%" PRIu64 " breaks off at a known bug, after %" PRIu64 " s\n", story.seed,
+                 world_now_us() / SECOND);
     (void)fflush(stdout);
     _exit(0);
 }

@@ -339,7 +339,7 @@ bool content_must_be_readable(const struct content *c, const struct view *v, uin
 
 /* ---- judging ---- */
 
-/* A known fault counts for more than an excuse. */
+/* A known bug counts for more than an excuse. */
 static enum count graver(enum count a, enum count b)
 {
     return a > b ? a : b;

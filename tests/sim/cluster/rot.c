@@ -149,7 +149,7 @@ static void consider_part(void *arg, const char *path)
         (void)snprintf(v->path, sizeof v->path, "%s", path);
 }
 
-/* Any byte, also of the header. The shard is whole, and no other part rots before this is mended.
+/* Any byte, also of the header. The shard is whole, and no other part rots before this is repaired.
  */
 bool rot_part(void)
 {

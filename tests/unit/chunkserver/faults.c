@@ -126,7 +126,7 @@ void fault_fill(void)
     own_disk()->foreign_bytes = own_disk()->bytes;
 }
 
-void fault_mend(void)
+void fault_clear(void)
 {
     fault_let_go();
     faults = (struct faults){0};

@@ -17,7 +17,7 @@ bool fault_holds_a_call(void);
 void fault_spoil(const char *part, uint64_t at, uint64_t size);
 /* The file cannot be opened, renamed or removed. False if it is missing. */
 bool fault_lose_inode(const char *path);
-void fault_fill(void); /* the disk has no free page */
-void fault_mend(void); /* ends all faults */
+void fault_fill(void);  /* the disk has no free page */
+void fault_clear(void); /* ends all faults */
 
 #endif

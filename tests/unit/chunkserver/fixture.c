@@ -37,7 +37,7 @@ void fixture_setup(void)
 
 void fixture_teardown(void)
 {
-    fault_mend();
+    fault_clear();
     for (unsigned i = 0; i < SERVERS_MAX; i++) {
         if (f.servers[i])
             server_kill(i);

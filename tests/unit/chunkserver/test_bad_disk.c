@@ -26,7 +26,7 @@ static bool table_is_known(void)
     return true;
 }
 
-/* D22: nobody waits for the head's disk but its clients. It gives way by itself, in all its shards,
+/* D22: nobody waits for the head's disk but its clients. It yields by itself, in all its shards,
  * and is called in sync again when its disk has answered, not before. */
 static void hanging_head_gives_way(void)
 {
@@ -84,7 +84,7 @@ static void dead_disk_is_noticed_without_writes(void)
     run_ms(1000);
     fault_kill(dir_of(1));
     CU_ASSERT_TRUE(run_until(one_has_failed, 8000));
-    fault_mend();
+    fault_clear();
     CU_ASSERT_FALSE(f.ended[0]);
 }
 
@@ -107,7 +107,7 @@ static void dead_index_fails_the_target(void)
             (void)store_list_all(f.servers[1]->store, &cursor, &entry, 1, &count);
     }
     CU_ASSERT_TRUE(run_until(one_has_failed, 8000));
-    fault_mend();
+    fault_clear();
     CU_ASSERT_FALSE(f.ended[0]);
 }
 
@@ -183,7 +183,7 @@ static void failed_flush_at_the_end_is_told(void)
     fault_kill(dir_of(0));
     fault_let_go();
     CU_ASSERT_TRUE(run_until(close_is_over, 10000));
-    fault_mend();
+    fault_clear();
     CU_ASSERT_EQUAL(closed_status, -ERR_TARGET_FAILED);
 }
 
@@ -238,7 +238,7 @@ static void bad_sector_of_the_only_copy_is_lost(void)
         CU_ASSERT_EQUAL(chunk_block_crc(&id, block, bytes) == a.crcs[block], block != 2);
     }
     free(a.bytes);
-    fault_mend();
+    fault_clear();
     CU_ASSERT_EQUAL(client_suspect(copy, &id, SHARD, 2), 0); /* it can be read again */
     CU_ASSERT_TRUE(copies_equal(0, 1, &id));
 }
@@ -252,7 +252,7 @@ static void disk_of_the_other_copy_is_waited_for(void)
     CU_ASSERT_EQUAL_FATAL(chunk_file_flip(head, &id, 1000), 0);
     fault_spoil(dir_of(other), 0, 1ul << 40); /* all of it; a flush that fails would be the end */
     CU_ASSERT_EQUAL(client_suspect(head, &id, SHARD, SIZE / BLOCK_SIZE), -ERR_UNREACHABLE);
-    fault_mend();
+    fault_clear();
     CU_ASSERT_EQUAL(client_suspect(head, &id, SHARD, SIZE / BLOCK_SIZE), 0);
     CU_ASSERT_TRUE(copies_equal(0, 1, &id));
 }
@@ -278,7 +278,7 @@ static void bad_inode_heals(void)
     CU_ASSERT_EQUAL(client_write(member_at(SHARD, 0), &id, SHARD, 0, "abc", 3, 0), 0);
     CU_ASSERT_TRUE(run_until(all_insync, 20000));
     CU_ASSERT_TRUE(copies_equal(head, tail, &id));
-    fault_mend();
+    fault_clear();
 }
 
 static bool loss_is_known(void)
@@ -361,12 +361,12 @@ static void full_disk_takes_overwrites(void)
     CU_ASSERT_EQUAL(client_write(head, &id, SHARD, end - 1, data, 2, 0), -ERR_NO_SPACE);
     CU_ASSERT_EQUAL(client_write(head, &absent, SHARD, 0, data, 10, CHUNK_WRITE_CREATE),
                     -ERR_NO_SPACE);
-    f.leader.frees_space = true; /* T9: the trash gives way, so the client must try again */
+    f.leader.frees_space = true; /* T9: the trash yields, so the client must try again */
     run_ms(3000);
     CU_ASSERT_EQUAL(client_write(head, &absent, SHARD, 0, data, 10, CHUNK_WRITE_CREATE), -ERR_BUSY);
     CU_ASSERT_EQUAL(f.leader.table.version, version);
     CU_ASSERT_TRUE(copies_equal(0, 1, &id) && copies_equal(0, 1, &large));
-    fault_mend();
+    fault_clear();
 }
 
 static bool reserve(uint32_t end)
@@ -409,7 +409,7 @@ static void reservations_are_on_all_copies(void)
     fault_fill();
     CU_ASSERT_FALSE(reserve(CHUNK_SIZE));
     CU_ASSERT_TRUE(reserve(SIZE)); /* is there */
-    fault_mend();
+    fault_clear();
     CU_ASSERT_TRUE(reserved_at(0) == end && reserved_at(1) == end);
     CU_ASSERT_EQUAL(f.leader.table.version, version);
     unsigned away = member_at(SHARD, 1);

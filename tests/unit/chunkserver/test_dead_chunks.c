@@ -1,5 +1,5 @@
 /* Chunks that the leader calls dead: quarantined when that was said twice, and by the right one. */
-#include "chunkserver/target/mend/mend.h"
+#include "chunkserver/target/repair/repair.h"
 #include "chunkserver/target/private.h"
 #include "tests/unit/chunkserver/suites.h"
 #include "common/base/banned.h"
@@ -84,7 +84,7 @@ static void dead_twice_is_quarantined(void)
 static void all_members_go_together(void)
 {
     begin(1);
-    f.servers[1]->mend->dead_chunks.due_ms = UINT64_MAX; /* its round is far off */
+    f.servers[1]->repair->dead_chunks.due_ms = UINT64_MAX; /* its round is far off */
     say_dead();
     CU_ASSERT_TRUE(run_until(the_dead_are_gone, 10000));
 }
@@ -101,7 +101,7 @@ static void first_verdict_is_forgotten(void)
         run_ms(300);
     }
     CU_ASSERT_TRUE(held_by(0) == CHUNKS && held_by(1) == CHUNKS);
-    CU_ASSERT_EQUAL(f.servers[0]->mend->dead_chunks.first_verdicts.count, 0);
+    CU_ASSERT_EQUAL(f.servers[0]->repair->dead_chunks.first_verdicts.count, 0);
 }
 
 static unsigned away;

@@ -171,8 +171,8 @@ static void stray_stays(void)
 {
     CU_ASSERT_TRUE_FATAL(run_until(stray_is_needed, 20000));
     for (unsigned i = 0; i < 2; i++) /* it has had its chances to go */
-        for (uint64_t due_ms = f.servers[holder]->mend->stray.look_due_ms;
-             f.servers[holder]->mend->stray.look_due_ms == due_ms;)
+        for (uint64_t due_ms = f.servers[holder]->repair->stray.look_due_ms;
+             f.servers[holder]->repair->stray.look_due_ms == due_ms;)
             run_ms(TICK_MS);
     CU_ASSERT_EQUAL(held_by(holder).chunks, 1);
 }
@@ -224,7 +224,7 @@ static void no_change_cuts_a_lost_block(void)
 static bool two_offers_have_ended(void)
 {
     const struct stray_shard *ls =
-        map_get(&f.servers[holder]->mend->stray.shards, shard_key(2, SHARD));
+        map_get(&f.servers[holder]->repair->stray.shards, shard_key(2, SHARD));
     return ls && ls->pause_ms >= 1000;
 }
 
@@ -463,7 +463,7 @@ static bool holder_has_offered_in_vain(void)
     const struct shard_table *t = &f.leader.table;
     uint32_t last = shard_table_chain(t, 2, SHARD).member[0];
     const struct stray_shard *ls =
-        map_get(&f.servers[holder]->mend->stray.shards, shard_key(2, SHARD));
+        map_get(&f.servers[holder]->repair->stray.shards, shard_key(2, SHARD));
     return shard_table_target(t, last)->state != TARGET_UP && all_know_the_table() && ls &&
            !ls->offer && ls->offer_epoch == the_shard()->epoch;
 }

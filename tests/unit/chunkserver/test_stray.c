@@ -149,8 +149,8 @@ static void giver_looks_twice(void)
 {
     CU_ASSERT_TRUE_FATAL(run_until(giver_tells_what_it_left, 20000));
     for (unsigned i = 0; i < 2; i++)
-        for (uint64_t due_ms = f.servers[giver]->mend->stray.look_due_ms;
-             f.servers[giver]->mend->stray.look_due_ms == due_ms;)
+        for (uint64_t due_ms = f.servers[giver]->repair->stray.look_due_ms;
+             f.servers[giver]->repair->stray.look_due_ms == due_ms;)
             run_ms(TICK_MS);
 }
 
@@ -172,8 +172,8 @@ static void nothing_goes_while_deletes_are_held(void)
 
 static bool tables_are_kept(void)
 {
-    return f.servers[0]->mend->kept_table.version == f.leader.table.version &&
-           f.servers[1]->mend->kept_table.version == f.leader.table.version;
+    return f.servers[0]->repair->kept_table.version == f.leader.table.version &&
+           f.servers[1]->repair->kept_table.version == f.leader.table.version;
 }
 
 /* D4: by the table on this disk, a restore would look for the shard here. */
@@ -189,7 +189,7 @@ static void nothing_goes_before_the_table_is_kept(void)
     giver_looks_twice();
     CU_ASSERT_EQUAL(held_by(giver, MOVED).chunks, CHUNKS);
     CU_ASSERT_EQUAL(unlinkat(dir, "table.new", AT_REMOVEDIR), 0);
-    f.servers[giver]->mend->kept_table.due_ms = 0;
+    f.servers[giver]->repair->kept_table.due_ms = 0;
     CU_ASSERT_TRUE(run_until(nothing_is_left, 20000));
 }
 
@@ -337,14 +337,14 @@ static void returning_shard_keeps_its_files(void)
 
 static bool removal_has_stopped(void)
 {
-    return !f.servers[giver]->mend->stray.running;
+    return !f.servers[giver]->repair->stray.running;
 }
 
 /* A process that dies in the middle: the next one goes on. */
 static void restart_goes_on(void)
 {
     begin_removal();
-    atomic_store(&f.servers[giver]->mend->stray.stop, true);
+    atomic_store(&f.servers[giver]->repair->stray.stop, true);
     let_go();
     CU_ASSERT_TRUE_FATAL(run_until(removal_has_stopped, 5000));
     CU_ASSERT_EQUAL(held_by(giver, MOVED).chunks, CHUNKS - REMOVED - 1);

@@ -133,7 +133,7 @@ static void a_short_cut_loses_nothing(void)
     net_cut(near, far);
     CHECK(write(client, "a", 1) == 1 && write(client, "b", 1) == 1);
     CU_ASSERT_EQUAL(receive_after(2 * SECOND), -EAGAIN);
-    net_mend(near, far);
+    net_repair(near, far);
     CU_ASSERT_EQUAL(receive_after(2 * SECOND), 'a');
     CU_ASSERT_EQUAL(receive_after(0), 'b');
 }
@@ -144,7 +144,7 @@ static void a_long_cut_of_the_way_back_times_out(void)
     CHECK(write(client, "a", 1) == 1);
     CU_ASSERT_EQUAL(receive_after(9 * SECOND), -EAGAIN);
     CU_ASSERT_EQUAL(receive_after(2 * SECOND), -ETIMEDOUT);
-    net_mend(far, near);
+    net_repair(far, near);
 }
 
 static void a_kill_closes_and_then_refuses(void)

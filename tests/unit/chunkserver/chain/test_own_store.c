@@ -152,7 +152,7 @@ static void pause_is_no_hang(void)
     CU_ASSERT_EQUAL(reports[SELF], 0);
 }
 
-/* Who is the only one in sync has nobody to give way to. */
+/* Who is the only one in sync has nobody to yield to. */
 static void last_one_stays(void)
 {
     forget_reports();

@@ -87,7 +87,7 @@ void disk_seal(const char *part)
     atomic_store(&sealed, true);
 }
 
-void disk_mend(void)
+void disk_repair(void)
 {
     atomic_store(&sealed, false);
     atomic_store(&spoilt, false);

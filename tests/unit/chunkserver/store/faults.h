@@ -31,6 +31,6 @@ void disk_find_inodes_after(unsigned refusals);
 void disk_seal(const char *part);
 void disk_hide_shm(void); /* openat(2) finds no /dev/shm */
 void disk_fill(void);     /* file systems say that nothing is free */
-void disk_mend(void);     /* ends all five */
+void disk_repair(void);   /* ends all five */
 
 #endif

@@ -117,7 +117,7 @@ static void unreadable_is_not_accepted(void)
     CU_ASSERT_EQUAL(store_lose_blocks(f.store, &id, 7, 1, NULL, &count), 0);
     CU_ASSERT_EQUAL(count, 1);
     CU_ASSERT_EQUAL(get(2, 0, sizeof back, back, &r, NULL), -ERR_CORRUPT);
-    disk_mend();
+    disk_repair();
     CU_ASSERT_EQUAL(get(2, 0, sizeof back, back, &r, NULL), 0);
     CU_ASSERT(is_equal(0, BLOCKS));
 }
@@ -139,7 +139,7 @@ static void bad_header_sector_is_damage(void)
     CU_ASSERT_TRUE(e.flags & STORE_ENTRY_DAMAGED);
     CU_ASSERT_EQUAL(store_delete(f.store, &id, true), 0);
     CU_ASSERT_EQUAL(store_stat(f.store, &id, &e), -ERR_LOST_CHUNK);
-    disk_mend();
+    disk_repair();
 }
 
 /* D23: a disk that is gone for a moment has no bad blocks and no damaged chunks. */
@@ -155,7 +155,7 @@ static void disk_that_is_gone_loses_nothing(void)
     disk_kill(f.path);
     CU_ASSERT_EQUAL(get(4, 0, sizeof back, back, &r, NULL), -ERR_IO);
     CU_ASSERT_EQUAL(get(5, 0, sizeof back, back, &r, NULL), -ERR_IO);
-    disk_mend();
+    disk_repair();
     CU_ASSERT(store_stat(f.store, &id, &e) == 0 && e.flags == 0);
     CU_ASSERT(store_stat(f.store, &closed, &e) == 0 && e.flags == 0);
     CU_ASSERT_EQUAL(get(4, 0, sizeof back, back, &r, NULL), 0);
@@ -168,11 +168,11 @@ static void probes_find_a_dead_disk(void)
     CU_ASSERT_EQUAL(store_probe(f.store, false), 0);
     disk_kill(f.path);
     CU_ASSERT_EQUAL(store_probe(f.store, false), -ERR_IO);
-    disk_mend();
+    disk_repair();
     CU_ASSERT_EQUAL(store_probe(f.store, true), 0);
     disk_kill(f.path);
     CU_ASSERT_EQUAL(store_probe(f.store, true), -ERR_TARGET_FAILED);
-    disk_mend();
+    disk_repair();
     CU_ASSERT_EQUAL(store_probe(f.store, false), -ERR_TARGET_FAILED);
 }
 

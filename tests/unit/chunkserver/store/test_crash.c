@@ -19,8 +19,8 @@
 enum { BLOCKS = 1200, LENGTH = BLOCKS * 4096, HEADER = 4096 };
 static uint8_t data[LENGTH], back[LENGTH];
 
-/* R19: the first failed flush fails the target for good; a second one, which the kernel would let
- * succeed, is never asked for; the target is not left as clean. */
+/* R19: the first failed flush fails the target permanently; a second one, which the kernel would
+ * let succeed, is never asked for; the target is not left as clean. */
 static void failed_flush_is_final(void)
 {
     struct store_read r;
@@ -124,7 +124,7 @@ static void bad_intent_log_is_made_anew(void)
     disk_spoil("/intents", 8192, 512);
     CU_ASSERT_EQUAL_FATAL(open_again(), 0);
     CU_ASSERT_EQUAL(suspect_count(), 0);
-    disk_mend();
+    disk_repair();
 }
 
 static void end_by_fault(void)
@@ -208,7 +208,7 @@ static void bad_label_page_is_written_anew(void)
         CU_ASSERT_EQUAL(store_probe(f.store, true), 0);
         reopen_clean();
         reopen_clean();
-        disk_mend();
+        disk_repair();
     }
 }
 

@@ -198,7 +198,7 @@ static void lost_note_is_renewed(void)
     CU_ASSERT_EQUAL(store_sync_some(f.store, 1), 0);
     disk_fail_flush_after(0);
     CU_ASSERT_EQUAL(put_sync(1, 0, "abc", 3, 1), -ERR_TARGET_FAILED);
-    disk_mend();
+    disk_repair();
     CU_ASSERT_EQUAL(store_sync_some(f.store, 2), -ERR_TARGET_FAILED);
     reopen_killed();
     CU_ASSERT(has_forgotten());
@@ -218,7 +218,7 @@ static void kill_without_note_may_have_lost(void)
     CU_ASSERT(!has_forgotten() && !f.info.can_prove_kill);
     reopen_killed();
     CU_ASSERT(has_forgotten());
-    disk_mend();
+    disk_repair();
 }
 
 /* D47: another program's syncfs has taken the error. Only the file still has it. */
@@ -238,7 +238,7 @@ static void failure_outlasts_a_start_without_note(void)
     disk_hide_shm();
     syncs_to_fail = 1;
     CU_ASSERT_EQUAL_FATAL(open_again(), -ERR_IO);
-    disk_mend();
+    disk_repair();
     CU_ASSERT_EQUAL_FATAL(open_again(), 0);
     CU_ASSERT(has_forgotten());
 }

@@ -70,7 +70,7 @@ static void deleted(void)
     reopen_scanned();
     CU_ASSERT_EQUAL(flags_of(BAD) & STORE_ENTRY_DAMAGED, 0);
     expect_others();
-    disk_mend();
+    disk_repair();
 }
 
 /* The error passes, so the file moves with the others. No index would lead to it there. */
@@ -84,7 +84,7 @@ static void deleted_after_a_passing_error(void)
         CU_ASSERT_EQUAL(store_delete(f.store, &id, quarantine), 0);
         CU_ASSERT_NOT_EQUAL(access(path, F_OK), 0);
         expect_others();
-        disk_mend();
+        disk_repair();
         fixture_teardown();
         fixture_setup();
     }
@@ -104,7 +104,7 @@ static void made_anew(void)
     CU_ASSERT_EQUAL(store_put_away(f.store, &id), 0);
     CU_ASSERT_EQUAL(put_sync(BAD, 0, "new", 3, 2), 0);
     expect_others();
-    disk_mend();
+    disk_repair();
 }
 
 /* The only copy: it is lost, and that is all. */
@@ -117,7 +117,7 @@ static void given_up(void)
     CU_ASSERT_TRUE(given_up);
     CU_ASSERT_EQUAL(flags_of(BAD), STORE_ENTRY_LOST);
     expect_others();
-    disk_mend();
+    disk_repair();
 }
 
 /* D8: inodes share sectors. What a scan does not find was never there, and then a copy of zeros
@@ -138,7 +138,7 @@ static void neighbour_is_not_forgotten(void)
         CU_ASSERT_EQUAL(flags_of(BAD) == 0xff, round == 0);
         CU_ASSERT_TRUE(flags_of(BAD) & STORE_ENTRY_LOST);
         CU_ASSERT_TRUE(flags_of(BAD + 1) != 0xff && flags_of(BAD + 1) & STORE_ENTRY_DAMAGED);
-        disk_mend();
+        disk_repair();
         fixture_teardown();
         fixture_setup();
     }
@@ -167,7 +167,7 @@ static void two_at_once(void)
     }
     reopen_scanned();
     CU_ASSERT_TRUE(flags_of(BAD) == 0xff && flags_of(BAD + 1) == 0xff);
-    disk_mend();
+    disk_repair();
 }
 
 /* A move that cannot end would take the target out; this one does not begin. */
@@ -179,7 +179,7 @@ static void full_disk(void)
     CU_ASSERT_EQUAL(store_delete(f.store, &id, true), -ERR_NO_SPACE);
     CU_ASSERT_EQUAL(store_failed(f.store, NULL), 0);
     expect_others();
-    disk_mend();
+    disk_repair();
     CU_ASSERT_EQUAL(store_delete(f.store, &id, true), 0);
 }
 
@@ -190,7 +190,7 @@ static void found_at_a_start(void)
     reopen_scanned();
     CU_ASSERT_TRUE(flags_of(BAD) & STORE_ENTRY_DAMAGED);
     expect_others();
-    disk_mend();
+    disk_repair();
 }
 
 /* As a kill leaves it that comes after `moved` of the others; none: before their directory is made.
@@ -223,7 +223,7 @@ static void killed_after(uint64_t moved)
     CU_ASSERT_EQUAL(store_delete(f.store, &id, true), 0);
     CU_ASSERT_EQUAL(put_sync(BAD, 0, "new", 3, 2), 0);
     expect_others();
-    disk_mend();
+    disk_repair();
 }
 
 static void killed_before_they_move(void)
@@ -268,7 +268,7 @@ static void bad_trash(void)
     CU_ASSERT_EQUAL(store_stat(f.store, &id, &e), -ERR_LOST_CHUNK);
     CU_ASSERT_EQUAL(put_sync(BAD, 0, "new", 3, 2), 0);
     CU_ASSERT_EQUAL(store_failed(f.store, NULL), 0);
-    disk_mend();
+    disk_repair();
     CU_ASSERT_EQUAL(store_give_up(f.store, &damaged, &given_up), 0);
     CU_ASSERT_TRUE(given_up);
 }
@@ -285,7 +285,7 @@ static void bad_trash_and_inode(void)
     reopen_scanned();
     CU_ASSERT_EQUAL(flags_of(BAD), 0xff);
     expect_others();
-    disk_mend();
+    disk_repair();
 }
 
 /* The passing error hides at first that trash/ is to blame. */
@@ -299,7 +299,7 @@ static void bad_trash_and_passing_error(void)
     CU_ASSERT_EQUAL(store_put_away(f.store, &id), -ERR_NO_SPACE);
     CU_ASSERT_EQUAL(store_failed(f.store, NULL), 0);
     expect_others();
-    disk_mend();
+    disk_repair();
 }
 
 /* Half moved as an earlier version left it, which then never started again; and with a file in a
@@ -324,7 +324,7 @@ static void bad_trash_at_a_start(void)
     expect_others();
     CU_ASSERT_EQUAL(store_list(f.store, COPIES, SHARD + 1, &cursor, &e, 1, &count), 0);
     CU_ASSERT_EQUAL(count, 0);
-    disk_mend();
+    disk_repair();
 }
 
 #define TESTS(T)                     \

@@ -409,7 +409,7 @@ static void sync_of_a_shard(void)
     CU_ASSERT_EQUAL(store_counters(f.store).flushes, 10);
 }
 
-/* Copies that give way to clients: a syncfs would hold up every other flush of the disk. */
+/* Copies that yield to clients: a syncfs would hold up every other flush of the disk. */
 static void gentle_writes_are_flushed_alone(void)
 {
     fill(data, 5000, 1);

@@ -130,7 +130,7 @@ static const char *run(uint64_t seed)
         wrong = step(&w);
     if (!wrong && !is_whole(&w))
         wrong = "not whole when everyone is back";
-    /* One stays away for good: with a spare target every shard is whole again all the same. */
+    /* One stays away permanently: with a spare target every shard is whole again all the same. */
     w.alive[1] = w.copies == 1;
     for (unsigned i = 0; i < 800 && !wrong; i++)
         wrong = step(&w);

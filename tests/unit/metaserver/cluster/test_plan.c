@@ -57,7 +57,8 @@ static void does_not_form_with_too_few(void)
     finish();
 }
 
-/* A table that nobody uses is kept for five minutes of this leader, and goes for good. */
+/* A table that nobody uses is kept for five minutes of this leader, and is then removed
+ * permanently. */
 static void unused_tables_go(void)
 {
     leader_init(&l, 5, 16, 2);

@@ -3,7 +3,7 @@
 #include <stdlib.h>
 
 #include "chunkserver/target/cold/cold.h"
-#include "chunkserver/target/mend/mend.h"
+#include "chunkserver/target/repair/repair.h"
 #include "common/base/check.h"
 #include "common/base/xalloc.h"
 #include "common/base/banned.h"

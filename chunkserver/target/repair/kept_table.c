@@ -9,7 +9,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "chunkserver/target/mend/mend.h"
+#include "chunkserver/target/repair/repair.h"
 #include "common/base/xalloc.h"
 #include "common/wire/prim.h"
 #include "common/base/banned.h"
@@ -68,14 +68,14 @@ static void read_file(int dir, struct bytes *out)
 
 static void write_run(struct work *work)
 {
-    struct disk_target *dt = CONTAINER_OF(work, struct mend, kept_table.work)->dt;
-    work->status = write_file(dt->data_fd, bytes_slice(&dt->mend->kept_table.encoded));
+    struct disk_target *dt = CONTAINER_OF(work, struct repair_state, kept_table.work)->dt;
+    work->status = write_file(dt->data_fd, bytes_slice(&dt->repair->kept_table.encoded));
 }
 
 static void write_done(struct work *work)
 {
-    struct disk_target *dt = CONTAINER_OF(work, struct mend, kept_table.work)->dt;
-    struct kept_table *k = &dt->mend->kept_table;
+    struct disk_target *dt = CONTAINER_OF(work, struct repair_state, kept_table.work)->dt;
+    struct kept_table *k = &dt->repair->kept_table;
     bytes_release(&k->encoded);
     if (work->status == 0)
         k->version = k->version_writing;
@@ -91,7 +91,7 @@ static void write_done(struct work *work)
 /* Without a lease the table may be that of a follower that lags, or of another history. */
 void kept_table_tick(struct disk_target *dt)
 {
-    struct kept_table *k = &dt->mend->kept_table;
+    struct kept_table *k = &dt->repair->kept_table;
     if (k->version_writing != 0 || dt->table.version <= k->version || loop_now_ms() < k->due_ms ||
         !target_has_lease(dt))
         return;

@@ -9,7 +9,7 @@
 #include <string.h>
 
 #include "chunkserver/target/cold/cold.h"
-#include "chunkserver/target/mend/mend.h"
+#include "chunkserver/target/repair/repair.h"
 #include "common/base/check.h"
 #include "common/base/xalloc.h"
 #include "common/base/banned.h"
@@ -41,16 +41,16 @@ struct loss_walk {
 
 struct holders losses_holders(const struct disk_target *dt, uint8_t layout, uint32_t shard)
 {
-    const struct holders *h = map_get(&dt->mend->losses.holders, shard_key(layout, shard));
+    const struct holders *h = map_get(&dt->repair->losses.holders, shard_key(layout, shard));
     return h ? *h : (struct holders){{0}};
 }
 
 static void holder_note(struct disk_target *dt, const struct msg_stray_offer *m)
 {
-    struct holders *h = map_get(&dt->mend->losses.holders, shard_key(m->layout, m->shard));
+    struct holders *h = map_get(&dt->repair->losses.holders, shard_key(m->layout, m->shard));
     if (!h) {
         h = xcalloc(1, sizeof *h);
-        (void)map_put(&dt->mend->losses.holders, shard_key(m->layout, m->shard), h);
+        (void)map_put(&dt->repair->losses.holders, shard_key(m->layout, m->shard), h);
     }
     unsigned at = 0;
     while (at < HOLDERS_MAX - 1 && h->targets[at] != m->sender)
@@ -71,7 +71,7 @@ static void answer(struct disk_target *dt, struct rpc_request *take_request,
 
 static void walk_free(struct loss_walk *w)
 {
-    w->dt->mend->losses.walk_count--;
+    w->dt->repair->losses.walk_count--;
     list_remove(&w->node);
     bytes_release(&w->lost);
     free(w);
@@ -129,7 +129,7 @@ static void on_repaired(void *arg, int status, uint32_t repaired, uint32_t lost)
     go_on(w);
 }
 
-/* The core has loaded the chunk first, for the reasons given at mend in scrub.c. */
+/* The core has loaded the chunk first, for the reasons given at repair_fault in scrub.c. */
 static void on_looked(void *arg, int status, const struct store_action *result)
 {
     struct loss_walk *w = arg;
@@ -198,8 +198,8 @@ static void walk_start(struct disk_target *dt, uint8_t layout, uint32_t shard, b
     w->layout = layout;
     w->shard = shard;
     w->repairs = repairs;
-    list_append(&dt->mend->losses.walks, &w->node);
-    dt->mend->losses.walk_count++;
+    list_append(&dt->repair->losses.walks, &w->node);
+    dt->repair->losses.walk_count++;
     go_on(w);
 }
 
@@ -239,7 +239,7 @@ void losses_on_offer(struct disk_target *dt, struct rpc_request *take_request)
     else if (size.lost > 0 &&
              (!holder || holder->state != TARGET_UP)) /* the table is old; repairs would skip it */
         rpc_reply_error(take_request, -ERR_UNAVAILABLE, NULL, NULL);
-    else if (must_wait(&dt->mend->losses, &m))
+    else if (must_wait(&dt->repair->losses, &m))
         rpc_reply_error(take_request, -ERR_BUSY, NULL, NULL);
     else
         walk_start(dt, m.layout, m.shard, m.repairs != 0, pending_create(dt, take_request));
@@ -256,7 +256,7 @@ static bool has_own_walk(const struct losses *l)
 /* One shard at a time. What a walk fails to repair is left to readers and to the scrub. */
 void losses_tick(struct disk_target *dt)
 {
-    struct losses *l = &dt->mend->losses;
+    struct losses *l = &dt->repair->losses;
     if (dt->life != LIFE_SERVING || has_own_walk(l) || !target_has_lease(dt) ||
         l->walked_version == dt->table.version)
         return;
@@ -277,8 +277,8 @@ void losses_tick(struct disk_target *dt)
 
 void losses_release(struct disk_target *dt)
 {
-    map_release_and_free(&dt->mend->losses.holders);
-    LIST_EACH(node, &dt->mend->losses.walks) {
+    map_release_and_free(&dt->repair->losses.holders);
+    LIST_EACH(node, &dt->repair->losses.walks) {
         walk_free(CONTAINER_OF(node, struct loss_walk, node));
     }
 }
@@ -286,7 +286,7 @@ void losses_release(struct disk_target *dt)
 void losses_assert(const struct disk_target *dt)
 {
     unsigned walks = 0;
-    LIST_EACH(node, &dt->mend->losses.walks)
+    LIST_EACH(node, &dt->repair->losses.walks)
         walks++;
-    CHECK(walks == dt->mend->losses.walk_count);
+    CHECK(walks == dt->repair->losses.walk_count);
 }

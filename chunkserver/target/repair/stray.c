@@ -13,7 +13,7 @@
  * here must not vanish afterwards. */
 #include <stdlib.h>
 
-#include "chunkserver/target/mend/mend.h"
+#include "chunkserver/target/repair/repair.h"
 #include "common/base/xalloc.h"
 #include "common/base/banned.h"
 
@@ -47,7 +47,7 @@ static bool is_head(const struct disk_target *dt, const struct store_shard *at)
 static enum stray_worth worth_of(const struct disk_target *dt, const struct store_shard *at)
 {
     const struct stray_shard *ls =
-        map_get(&dt->mend->stray.shards, shard_key(at->layout, at->shard));
+        map_get(&dt->repair->stray.shards, shard_key(at->layout, at->shard));
     if (shard_table_is_gone(&dt->table, at->layout))
         return STRAYS_SPARE;
     return ls ? ls->worth : STRAYS_UNASKED;
@@ -72,8 +72,8 @@ struct held stray_held(const struct disk_target *dt)
 
 void stray_heard(struct disk_target *dt, const struct msg_heartbeat_r *m)
 {
-    dt->mend->stray.heard = (struct store_position){.term = m->term, .index = m->index};
-    dt->mend->stray.heard_table = m->table_version;
+    dt->repair->stray.heard = (struct store_position){.term = m->term, .index = m->index};
+    dt->repair->stray.heard_table = m->table_version;
     dt->may_delete = !m->holds_deletes;
 }
 
@@ -87,7 +87,7 @@ bool stray_position_is_good(const struct disk_target *dt, struct store_position 
  * metadata must not cause deletes (D4). */
 static bool table_is_current(const struct disk_target *dt)
 {
-    const struct stray *l = &dt->mend->stray;
+    const struct stray *l = &dt->repair->stray;
     return target_has_lease(dt) && l->heard.term != 0 && dt->table.version >= l->heard_table &&
            stray_position_is_good(dt, l->heard);
 }
@@ -95,7 +95,7 @@ static bool table_is_current(const struct disk_target *dt)
 static bool may_remove(const struct disk_target *dt, const struct stray_shard *ls)
 {
     const struct shard *s = shard_table_shard(&dt->table, ls->layout, ls->shard);
-    bool is_kept = dt->mend->kept_table.version >= (s ? s->changed_version : dt->table.version);
+    bool is_kept = dt->repair->kept_table.version >= (s ? s->changed_version : dt->table.version);
     bool is_spare = !s || (ls->spare_ms != 0 && ls->offer_epoch == s->epoch && !ls->offer);
     return is_kept && is_spare && stray_is(dt, ls->layout, ls->shard) &&
            (!s || table_shard_is_whole(dt, s, ls->layout)); /* NULL: its table is gone */
@@ -115,7 +115,7 @@ static bool is_hurried(const struct disk_target *dt)
 
 static struct disk_target *server_of(struct stray *l)
 {
-    return CONTAINER_OF(l, struct mend, stray)->dt;
+    return CONTAINER_OF(l, struct repair_state, stray)->dt;
 }
 
 /* Makes the leader's log position durable first, so that this disk never obeys an older leader. */
@@ -154,7 +154,7 @@ static void batch_done(struct work *work)
 
 static void batch_start(struct disk_target *dt, const struct stray_shard *ls)
 {
-    struct stray *l = &dt->mend->stray;
+    struct stray *l = &dt->repair->stray;
     if (ls->removed == 0)
         log_info("shard.remove", "shard=%u-%x chunks=%llu", ls->layout, ls->shard,
                  (unsigned long long)store_shard_size(dt->store, ls->layout, ls->shard).chunks);
@@ -171,7 +171,7 @@ static void batch_start(struct disk_target *dt, const struct stray_shard *ls)
 
 bool stray_holds_table(struct disk_target *dt, const struct msg_shard_table_r *m)
 {
-    struct stray *l = &dt->mend->stray;
+    struct stray *l = &dt->repair->stray;
     struct rec_shard_slots row;
     struct slice at = m->shards.raw;
     if (!l->running)
@@ -191,7 +191,7 @@ bool stray_holds_table(struct disk_target *dt, const struct msg_shard_table_r *m
 /* Records new stray shards, and forgets those that are empty or belong to this target again. */
 static void look(struct disk_target *dt)
 {
-    struct stray *l = &dt->mend->stray;
+    struct stray *l = &dt->repair->stray;
     struct store_shard at = {.layout = 0};
     uint64_t now_ms = loop_now_ms();
     while (store_next_shard(dt->store, &at)) {
@@ -225,7 +225,7 @@ static const struct stray_shard *next_due(struct disk_target *dt)
     size_t cursor = 0;
     unsigned asked = 0;
     for (struct map_entry *e;
-         asked < ASKED_AHEAD_MAX && (e = map_next(&dt->mend->stray.shards, &cursor));) {
+         asked < ASKED_AHEAD_MAX && (e = map_next(&dt->repair->stray.shards, &cursor));) {
         struct stray_shard *ls = e->value;
         if ((!hurry && now_ms < ls->due_ms) || now_ms < ls->retry_ms || !may_remove(dt, ls) ||
             store_shard_size(dt->store, ls->layout, ls->shard).chunks == 0)
@@ -240,7 +240,7 @@ static const struct stray_shard *next_due(struct disk_target *dt)
 
 void stray_tick(struct disk_target *dt)
 {
-    struct stray *l = &dt->mend->stray;
+    struct stray *l = &dt->repair->stray;
     if (dt->life != LIFE_SERVING || l->running)
         return;
     if (loop_now_ms() >= l->look_due_ms) {
@@ -259,10 +259,10 @@ void stray_tick(struct disk_target *dt)
 
 void stray_stop(struct disk_target *dt)
 {
-    atomic_store(&dt->mend->stray.stop, true);
+    atomic_store(&dt->repair->stray.stop, true);
 }
 
 void stray_release(struct disk_target *dt)
 {
-    map_release_and_free(&dt->mend->stray.shards);
+    map_release_and_free(&dt->repair->stray.shards);
 }

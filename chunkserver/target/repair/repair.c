@@ -8,7 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "chunkserver/target/mend/mend.h"
+#include "chunkserver/target/repair/repair.h"
 #include "common/base/check.h"
 #include "common/base/xalloc.h"
 #include "common/wire/prim.h"
@@ -56,7 +56,7 @@ struct repair {
 static void repair_free(struct driver_action *take_action)
 {
     struct repair *r = CONTAINER_OF(take_action, struct repair, action);
-    r->dt->mend->repair_count -= r->kind == REPAIR_SUSPECT;
+    r->dt->repair->repair_count -= r->kind == REPAIR_SUSPECT;
     buf_unref(r->data);
     free(r);
 }
@@ -515,7 +515,7 @@ static void suspect(struct disk_target *dt, const struct chunk_id *id,
                     struct rpc_request *take_request)
 {
     struct repair *r = repair_create(dt, REPAIR_SUSPECT, id, shard);
-    dt->mend->repair_count++;
+    dt->repair->repair_count++;
     r->rpc = take_request;
     r->at = block * BLOCK_SIZE;
     r->end = r->at + BLOCK_SIZE;
@@ -538,7 +538,7 @@ void repair_suspect(struct disk_target *dt, struct rpc_request *take_request)
     if (status == 0 && !is_in_sync(dt, &m.shard))
         status = -ERR_NOT_SYNCED;
     if (status == 0 &&
-        dt->mend->repair_count >= SUSPECTS_MAX / 2) /* the rest is for local findings */
+        dt->repair->repair_count >= SUSPECTS_MAX / 2) /* the rest is for local findings */
         status = -ERR_BUSY;
     if (status != 0) {
         rpc_reply_error(take_request, status, NULL, NULL);
@@ -550,7 +550,7 @@ void repair_suspect(struct disk_target *dt, struct rpc_request *take_request)
 void repair_block(struct disk_target *dt, const struct chunk_id *id,
                   const struct wire_shardref *shard, uint32_t block)
 {
-    if (dt->mend->repair_count < SUSPECTS_MAX)
+    if (dt->repair->repair_count < SUSPECTS_MAX)
         suspect(dt, id, shard, block, NULL);
 }
 
@@ -570,7 +570,7 @@ void repair_range(struct disk_target *dt, const struct chunk_id *id,
                   enum repair_reach reach, repair_fn *done, void *arg)
 {
     struct repair *r = repair_create(dt, REPAIR_SUSPECT, id, shard);
-    dt->mend->repair_count++;
+    dt->repair->repair_count++;
     r->done = done;
     r->arg = arg;
     r->at = offset;

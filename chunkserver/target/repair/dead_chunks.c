@@ -9,7 +9,7 @@
 #include <stdlib.h>
 
 #include "chunkserver/target/cold/cold.h"
-#include "chunkserver/target/mend/mend.h"
+#include "chunkserver/target/repair/repair.h"
 #include "common/base/xalloc.h"
 #include "common/base/banned.h"
 
@@ -31,7 +31,7 @@ struct first_verdict {
 static uint64_t every_ms(const struct disk_target *dt)
 {
     uint64_t own_ms = dt->config.inventory_ms ? dt->config.inventory_ms : EVERY_DEFAULT_MS;
-    return dt->mend->dead_chunks.round_ms > own_ms ? dt->mend->dead_chunks.round_ms : own_ms;
+    return dt->repair->dead_chunks.round_ms > own_ms ? dt->repair->dead_chunks.round_ms : own_ms;
 }
 
 /* True if this target is in sync in the shard, and the shard is whole. */
@@ -122,7 +122,7 @@ void dead_chunks_on_told(struct disk_target *dt, struct rpc_request *take_reques
 /* Records a "dead" verdict. True if the chunk's first one came long enough ago. */
 static bool is_dead_again(struct disk_target *dt, const struct rec_chunk_ref *row)
 {
-    struct dead_chunks *v = &dt->mend->dead_chunks;
+    struct dead_chunks *v = &dt->repair->dead_chunks;
     uint64_t apart_ms =
         dt->config.verdict_gap_ms ? dt->config.verdict_gap_ms : VERDICT_GAP_DEFAULT_MS;
     struct first_verdict *d = map_get_bytes(&v->first_verdicts, id_key(&row->id));
@@ -144,7 +144,7 @@ static bool is_dead_again(struct disk_target *dt, const struct rec_chunk_ref *ro
 /* The reply must list a subset of the request, in the same order. Other rows are not believed. */
 static void take_answer(struct disk_target *dt, const struct msg_inventory_check_r *r)
 {
-    struct dead_chunks *v = &dt->mend->dead_chunks;
+    struct dead_chunks *v = &dt->repair->dead_chunks;
     struct rec_chunk_ref dead;
     struct slice at = r->dead.raw;
     bool more = rec_chunk_ref_next(&at, &dead);
@@ -174,7 +174,7 @@ static void take_answer(struct disk_target *dt, const struct msg_inventory_check
 static void on_answer(void *arg, struct rpc_reply *reply)
 {
     struct disk_target *dt = arg;
-    struct dead_chunks *v = &dt->mend->dead_chunks;
+    struct dead_chunks *v = &dt->repair->dead_chunks;
     struct msg_inventory_check_r r = {0};
     v->asking = false;
     if (dt->closing)
@@ -194,7 +194,7 @@ static void on_answer(void *arg, struct rpc_reply *reply)
 
 static void ask(struct disk_target *dt)
 {
-    struct dead_chunks *v = &dt->mend->dead_chunks;
+    struct dead_chunks *v = &dt->repair->dead_chunks;
     struct bytes body = {0};
     struct msg_inventory_check m = {.target = dt->target,
                                     .incarnation = dt->info.incarnation,
@@ -211,14 +211,14 @@ static void ask(struct disk_target *dt)
 static void list_run(struct work *work)
 {
     struct dead_chunks *v = CONTAINER_OF(work, struct dead_chunks, work);
-    struct disk_target *dt = CONTAINER_OF(v, struct mend, dead_chunks)->dt;
+    struct disk_target *dt = CONTAINER_OF(v, struct repair_state, dead_chunks)->dt;
     work->status = store_list_all(dt->store, &v->cursor, v->rows, BATCH_MAX, &v->row_count);
 }
 
 /* Ends a round. Drops the first verdicts that this round has not confirmed. */
 static void round_end(struct disk_target *dt)
 {
-    struct dead_chunks *v = &dt->mend->dead_chunks;
+    struct dead_chunks *v = &dt->repair->dead_chunks;
     size_t cursor = 0;
     for (struct map_entry *e; (e = map_next(&v->first_verdicts, &cursor));) {
         struct first_verdict *d = e->value;
@@ -232,7 +232,7 @@ static void round_end(struct disk_target *dt)
 static void list_done(struct work *work)
 {
     struct dead_chunks *v = CONTAINER_OF(work, struct dead_chunks, work);
-    struct disk_target *dt = CONTAINER_OF(v, struct mend, dead_chunks)->dt;
+    struct disk_target *dt = CONTAINER_OF(v, struct repair_state, dead_chunks)->dt;
     v->listing = false;
     if (dt->closing)
         return;
@@ -255,11 +255,11 @@ static void list_done(struct work *work)
 /* Spreads the batches evenly over the round. */
 void dead_chunks_tick(struct disk_target *dt)
 {
-    struct dead_chunks *v = &dt->mend->dead_chunks;
+    struct dead_chunks *v = &dt->repair->dead_chunks;
     uint64_t now_ms = loop_now_ms();
     if (v->listing || v->asking || now_ms < v->due_ms || dt->life != LIFE_SERVING)
         return;
-    if (!target_has_lease(dt) || dt->table.version < dt->mend->stray.heard_table) {
+    if (!target_has_lease(dt) || dt->table.version < dt->repair->stray.heard_table) {
         v->due_ms = now_ms + (every_ms(dt) < RETRY_MS ? every_ms(dt) : RETRY_MS);
         return;
     }
@@ -272,7 +272,7 @@ void dead_chunks_tick(struct disk_target *dt)
 /* The random delay keeps servers that start together from asking together. */
 void dead_chunks_start(struct disk_target *dt)
 {
-    struct dead_chunks *v = &dt->mend->dead_chunks;
+    struct dead_chunks *v = &dt->repair->dead_chunks;
     v->rows = xcalloc(BATCH_MAX, sizeof *v->rows);
     v->asked = xcalloc(BATCH_MAX, sizeof *v->asked);
     v->due_ms = loop_now_ms() + random_u64() % every_ms(dt);
@@ -280,7 +280,7 @@ void dead_chunks_start(struct disk_target *dt)
 
 void dead_chunks_release(struct disk_target *dt)
 {
-    struct dead_chunks *v = &dt->mend->dead_chunks;
+    struct dead_chunks *v = &dt->repair->dead_chunks;
     map_release_and_free(&v->first_verdicts);
     free(v->rows);
     free(v->asked);

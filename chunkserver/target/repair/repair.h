@@ -1,7 +1,7 @@
 /* How a target keeps its chunks right: repair, lost blocks, the scrub, strays and dead chunks. On
  * the target's loop. */
-#ifndef CAIRN_CHUNKSERVER_TARGET_MEND_MEND_H
-#define CAIRN_CHUNKSERVER_TARGET_MEND_MEND_H
+#ifndef CAIRN_CHUNKSERVER_TARGET_REPAIR_REPAIR_H
+#define CAIRN_CHUNKSERVER_TARGET_REPAIR_REPAIR_H
 
 #include "chunkserver/target/serve/serve.h"
 
@@ -81,7 +81,7 @@ struct dead_chunks {
     struct map first_verdicts; /* chunk id -> struct first_verdict: said to be dead once */
 };
 
-struct mend {
+struct repair_state {
     struct disk_target *dt;
     struct kept_table kept_table;
     struct scrub *scrub;
@@ -91,11 +91,11 @@ struct mend {
     unsigned repair_count; /* of single blocks, under way */
 };
 
-/* ---- mend.c ---- */
+/* ---- repair_state.c ---- */
 
-void mend_create(struct disk_target *dt); /* sets dt->mend */
-void mend_tick(struct disk_target *dt);
-void mend_destroy(struct disk_target *dt); /* after the workers have ended */
+void repair_state_create(struct disk_target *dt); /* sets dt->repair */
+void repair_state_tick(struct disk_target *dt);
+void repair_state_destroy(struct disk_target *dt); /* after the workers have ended */
 
 /* ---- repair.c ---- */
 

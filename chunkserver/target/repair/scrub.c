@@ -5,7 +5,7 @@
 #include <time.h>
 
 #include "chunkserver/target/cold/cold.h"
-#include "chunkserver/target/mend/mend.h"
+#include "chunkserver/target/repair/repair.h"
 #include "common/base/xalloc.h"
 #include "common/base/banned.h"
 
@@ -234,7 +234,7 @@ static void on_looked(void *arg, int status, const struct store_action *result)
 
 /* The core sees the chunk first. It refuses a copy that is not in sync, takes a better one after a
  * cold start, and resolves a suspect, whose torn blocks repair.c would take for lost. */
-static void mend(struct scrub *s, int status)
+static void repair_fault(struct scrub *s, int status)
 {
     const struct store_entry *e = faulty(s);
     const struct store_fault *fault = &s->walk.fault;
@@ -282,7 +282,7 @@ static void step_done(struct work *work)
     if (w->spent > 0)
         s->give_up_ms = 0;
     if (w->is_faulty) {
-        mend(s, work->status);
+        repair_fault(s, work->status);
         return;
     }
     if (work->status != 0)
@@ -331,7 +331,7 @@ static void apply_request(struct scrub *s)
 
 void scrub_tick(struct disk_target *dt)
 {
-    struct scrub *s = dt->mend->scrub;
+    struct scrub *s = dt->repair->scrub;
     struct walk *w = &s->walk;
     uint64_t now_ms = loop_now_ms();
     if (s->is_busy || now_ms < s->due_ms || s->every_ms == 0 || dt->life != LIFE_SERVING ||
@@ -358,7 +358,7 @@ void scrub_tick(struct disk_target *dt)
 
 void scrub_tell(struct disk_target *dt, struct wire_figures *figures)
 {
-    struct scrub *s = dt->mend->scrub;
+    struct scrub *s = dt->repair->scrub;
     s->held_bytes = figures->chunk_bytes + figures->stray_bytes;
     figures->scrub_bytes = s->shown.bytes < s->held_bytes ? s->shown.bytes : s->held_bytes;
     figures->scrub_ended_s = s->shown.ended_s;
@@ -366,13 +366,13 @@ void scrub_tell(struct disk_target *dt, struct wire_figures *figures)
 
 void scrub_set_every(struct disk_target *dt, uint64_t every_ms)
 {
-    dt->mend->scrub->every_ms = every_ms;
+    dt->repair->scrub->every_ms = every_ms;
 }
 
 /* Carries out the message `scrub`, and appends its reply. */
 static int answer(struct disk_target *dt, struct slice body, struct bytes *out)
 {
-    struct scrub *s = dt->mend->scrub;
+    struct scrub *s = dt->repair->scrub;
     struct msg_scrub m;
     int status = decode_scrub(body, &m);
     if (status != 0 || m.action > SCRUB_SLOW)
@@ -399,7 +399,7 @@ void scrub_on_request(struct disk_target *dt, struct rpc_request *take_request)
 
 void scrub_start(struct disk_target *dt)
 {
-    struct scrub *s = dt->mend->scrub = xcalloc(1, sizeof *s);
+    struct scrub *s = dt->repair->scrub = xcalloc(1, sizeof *s);
     s->dt = dt;
     s->shown = s->walk.place = dt->info.scrub;
     s->credit_ms = loop_now_ms();

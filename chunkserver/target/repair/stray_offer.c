@@ -3,7 +3,7 @@
  * answer with the chunks that stay lost; stray.c keeps the shard while it has one of these. */
 #include <stdlib.h>
 
-#include "chunkserver/target/mend/mend.h"
+#include "chunkserver/target/repair/repair.h"
 #include "common/base/check.h"
 #include "common/base/xalloc.h"
 #include "common/base/banned.h"
@@ -34,8 +34,8 @@ static void offer_end(struct offer *o, int status)
 {
     struct disk_target *dt = o->dt;
     struct stray_shard *ls =
-        map_get(&dt->mend->stray.shards, shard_key(o->ask.layout, o->ask.shard));
-    dt->mend->stray.offer_count--;
+        map_get(&dt->repair->stray.shards, shard_key(o->ask.layout, o->ask.shard));
+    dt->repair->stray.offer_count--;
     if (ls && ls->offer == o) {
         ls->offer = NULL;
         ls->rounds += status == 0 && ls->rounds < REPAIR_ROUNDS;
@@ -118,7 +118,7 @@ static void ask_next(struct offer *o)
 static void offer_start(struct disk_target *dt, struct stray_shard *ls)
 {
     struct offer *o = ls->offer = xcalloc(1, sizeof *o);
-    dt->mend->stray.offer_count++;
+    dt->repair->stray.offer_count++;
     o->dt = dt;
     o->ask = (struct msg_stray_offer){.layout = ls->layout,
                                       .shard = ls->shard,
@@ -135,7 +135,7 @@ static void offer_start(struct disk_target *dt, struct stray_shard *ls)
 
 static void start_due(struct disk_target *dt)
 {
-    struct stray *l = &dt->mend->stray;
+    struct stray *l = &dt->repair->stray;
     struct map_entry *e;
     if (l->is_offering)
         return; /* an offer has ended at once */
@@ -158,7 +158,7 @@ static void start_due(struct disk_target *dt)
 
 void stray_offer_tick(struct disk_target *dt)
 {
-    if (dt->mend->stray.offer_count < OFFERS_MAX) /* so the last pass has reached the end */
-        dt->mend->stray.offer_cursor = 0;
+    if (dt->repair->stray.offer_count < OFFERS_MAX) /* so the last pass has reached the end */
+        dt->repair->stray.offer_cursor = 0;
     start_due(dt);
 }

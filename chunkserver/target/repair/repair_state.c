@@ -1,14 +1,14 @@
 /* Creates, ticks and frees the parts of this room. */
-#include "chunkserver/target/mend/mend.h"
+#include "chunkserver/target/repair/repair.h"
 
 #include <stdlib.h>
 
 #include "common/base/xalloc.h"
 #include "common/base/banned.h"
 
-void mend_create(struct disk_target *dt)
+void repair_state_create(struct disk_target *dt)
 {
-    struct mend *m = dt->mend = xcalloc(1, sizeof *m);
+    struct repair_state *m = dt->repair = xcalloc(1, sizeof *m);
     m->dt = dt;
     map_init(&m->stray.shards, random_u64());
     map_init(&m->losses.holders, random_u64());
@@ -16,7 +16,7 @@ void mend_create(struct disk_target *dt)
     map_init(&m->dead_chunks.first_verdicts, random_u64());
 }
 
-void mend_tick(struct disk_target *dt)
+void repair_state_tick(struct disk_target *dt)
 {
     kept_table_tick(dt);
     stray_tick(dt);
@@ -25,11 +25,11 @@ void mend_tick(struct disk_target *dt)
     scrub_tick(dt);
 }
 
-void mend_destroy(struct disk_target *dt)
+void repair_state_destroy(struct disk_target *dt)
 {
     stray_release(dt);
     losses_release(dt);
     dead_chunks_release(dt);
-    free(dt->mend->scrub);
-    free(dt->mend);
+    free(dt->repair->scrub);
+    free(dt->repair);
 }
