@@ -237,7 +237,7 @@ static int run_delete(struct store_action *a)
     return status == -ERR_LOST_CHUNK ? 0 : status;
 }
 
-enum run_kind { RUN_DATA, RUN_HOLE, RUN_LOST };
+enum run_kind { RUN_DATA, RUN_HOLE, RUN_LOST, RUN_PRESENT };
 
 static enum run_kind kind_of(const struct store_action *a, uint32_t i)
 {
@@ -249,6 +249,30 @@ static enum run_kind kind_of(const struct store_action *a, uint32_t i)
     bool lost = w->lost && memcmp(data, zeros, BLOCK_SIZE) == 0 &&
                 chunk_block_crc(&w->chunk, w->offset / BLOCK_SIZE + i, data) != a->crcs[i];
     return lost ? RUN_LOST : RUN_DATA;
+}
+
+/* Turns RUN_DATA into RUN_PRESENT for each block that is already here, byte for byte. Writing it
+ * again would count as an overwrite, and after a power cut its corruption would then pass for a
+ * torn write (D35). The CRCs only decide whether a comparison is worthwhile (D59). After a failed
+ * read, all blocks are written. */
+static void find_present(struct store_action *a, enum run_kind *kinds)
+{
+    const struct chain_work *w = &a->item;
+    struct store *store = a->dt->store;
+    struct store_read read;
+    uint32_t *crcs = xcalloc(a->crc_count + 1, sizeof *crcs);
+    bool may_be_present = false;
+    if (store_read(store, &w->chunk, w->offset, w->length, 0, NULL, crcs, &read, NULL) == 0)
+        for (uint32_t i = 0; i < read.size / BLOCK_SIZE; i++)
+            may_be_present = may_be_present || (kinds[i] == RUN_DATA && crcs[i] == a->crcs[i]);
+    uint8_t *own = may_be_present ? xmalloc(w->length) : NULL;
+    if (own && store_read(store, &w->chunk, w->offset, w->length, 0, own, crcs, &read, NULL) == 0)
+        for (size_t i = 0, at = 0; at < read.size; i++, at += BLOCK_SIZE)
+            if (kinds[i] == RUN_DATA && crcs[i] == a->crcs[i] &&
+                memcmp(own + at, w->payload->data + at, BLOCK_SIZE) == 0)
+                kinds[i] = RUN_PRESENT;
+    free(own);
+    free(crcs);
 }
 
 static int write_run(struct store_action *a, enum run_kind kind, uint32_t first, uint32_t count)
@@ -265,6 +289,8 @@ static int write_run(struct store_action *a, enum run_kind kind, uint32_t first,
                                 .data =
                                     slice_of(w->payload->data + (size_t)first * BLOCK_SIZE, size),
                                 .crcs = a->crcs + first};
+    if (kind == RUN_PRESENT)
+        return 0;
     if (kind == RUN_HOLE)
         return store_zero(store, &w->chunk, (struct chunk_version){0}, offset, size, &a->fault);
     if (kind == RUN_DATA)
@@ -344,12 +370,17 @@ static int run_resync_write(struct store_action *a)
     if (is_whole(w) && is_new_and_solid(a))
         return write_whole(a);
     int status = store_write(a->dt->store, &create, &a->fault);
+    enum run_kind *kinds = xcalloc(a->crc_count + 1, sizeof *kinds);
+    for (uint32_t i = 0; i < a->crc_count; i++)
+        kinds[i] = kind_of(a, i);
+    if (status == 0)
+        find_present(a, kinds);
     for (uint32_t i = 0, next; i < a->crc_count && status == 0; i = next) {
-        enum run_kind kind = kind_of(a, i);
-        for (next = i + 1; next < a->crc_count && kind_of(a, next) == kind;)
+        for (next = i + 1; next < a->crc_count && kinds[next] == kinds[i];)
             next++;
-        status = write_run(a, kind, i, next - i);
+        status = write_run(a, kinds[i], i, next - i);
     }
+    free(kinds);
     return status == 0 && is_whole(w) ? finish_copy(a, w->chunk_length) : status;
 }
 

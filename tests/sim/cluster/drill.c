@@ -234,7 +234,7 @@ static const struct drill *choose(const char *name, uint64_t seed)
     const struct drill *all[64];
     unsigned count = 0;
     for (const struct drill *const *table =
-             (const struct drill *[]){cold_drills, loss_drills, link_drills, NULL};
+             (const struct drill *[]){cold_drills, loss_drills, link_drills, resync_drills, NULL};
          *table; table++)
         for (const struct drill *d = *table; d->name; d++)
             if (strcmp(name, "all") == 0 || strcmp(name, d->name) == 0)
