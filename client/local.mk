@@ -35,7 +35,10 @@ noinst_LIBRARIES += %D%/libclient.a
     %D%/file/commit.c \
     %D%/file/credit.c %D%/file/credit.h \
     %D%/file/data.c %D%/file/data.h \
+    %D%/file/deleg_calls.c \
     %D%/file/deleg_driver.c %D%/file/deleg_driver.h \
+    %D%/file/deleg_open.c \
+    %D%/file/deleg_private.h \
     %D%/file/file.c %D%/file/file.h \
     %D%/file/flush.c \
     %D%/file/flush.h \
@@ -43,6 +46,7 @@ noinst_LIBRARIES += %D%/libclient.a
     %D%/file/gate.c \
     %D%/file/growth.c \
     %D%/file/map_load.c %D%/file/map_load.h \
+    %D%/file/page_cache.c \
     %D%/file/pause_driver.c %D%/file/pause_driver.h \
     %D%/file/read.c \
     %D%/file/read_ahead.c \

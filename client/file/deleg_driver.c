@@ -1,18 +1,23 @@
-/* The driver of delegations: requests, invalidations, and writing out. */
-#include "client/file/credit.h"
-#include "client/file/deleg_driver.h"
-#include "common/base/xalloc.h"
+/* The driver of delegations. It keeps a record for each file, and carries out what the state
+ * machine (client/pure/deleg.h) asks for: a request to the leader, an invalidation, a run of the
+ * waiting calls, or a write-out.
+ *
+ * Each event only changes the record, and then calls file_deleg_pump or starts the record's timer.
+ * The pump is never nested for one file, so a duty that causes a further event does not disturb the
+ * order of a return.
+ *
+ * The record also says whether the leader counts the file as open here. Every request reports
+ * that, so the pump frees a record only when the leader knows that this mount has no delegation and
+ * no open file. */
+#include "client/file/deleg_private.h"
 
 #include <stdlib.h>
-#include <unistd.h>
 
+#include "client/core/clock.h"
 #include "client/core/meta_op.h"
 #include "client/core/tail.h"
 #include "client/file/map_load.h"
-#include "client/file/data.h"
-
-#include "client/core/clock.h"
-#include "client/pure/deleg.h"
+#include "common/base/xalloc.h"
 
 #include "common/base/banned.h"
 
@@ -22,34 +27,9 @@ enum {
     IDLE_RETURNS_MAX = 4096,
 };
 
-/* The delegation of one file. It outlives the open file. */
-struct file_deleg {
-    struct deleg deleg;
-    struct client *c;
-    uint64_t inode;
-    struct list node;   /* c->delegs.used */
-    struct list queued; /* c->delegs.queued: its request waits for capacity */
-    struct loop_timer timer;
-    uint64_t told_size;   /* the end that the kernel heard of last */
-    bool is_told;         /* under this delegation */
-    uint64_t read_end;    /* of the highest page that the kernel has read without is_told; or 0 */
-    bool is_shared;       /* it was requested or returned: other mounts use the file, too */
-    uint8_t mode_loading; /* the granted mode, while the chunk map is loading */
-    bool is_wanted;       /* recalled meanwhile */
-    bool was_silent;      /* other mounts may have had the file meanwhile */
-    bool was_lost;        /* with the session: its writes must not go out in the next one */
-    bool is_unclean;      /* see delegs_is_unclean */
-    bool is_busy;         /* in deleg_pump */
-    bool is_writing;
-    int late;        /* the last write-out has run out of time, with this status */
-    bool is_counted; /* the leader was told that it is open here */
-    bool is_closing; /* a request under way says that it is not */
-};
+/* ---- the records ---- */
 
-/* Does what is due. May run calls, and may destroy it. */
-static void deleg_pump(struct file_deleg *t);
-
-static struct file_deleg *deleg_find(const struct client *c, uint64_t inode)
+struct file_deleg *file_deleg_find(const struct client *c, uint64_t inode)
 {
     const struct client_inode *owner = client_inode_find(c, inode);
     return owner ? owner->deleg : NULL;
@@ -57,12 +37,12 @@ static struct file_deleg *deleg_find(const struct client *c, uint64_t inode)
 
 static void on_timer(void *arg)
 {
-    deleg_pump(arg);
+    file_deleg_pump(arg);
 }
 
-static struct file_deleg *deleg_get(struct client *c, uint64_t inode)
+struct file_deleg *file_deleg_get(struct client *c, uint64_t inode)
 {
-    struct file_deleg *t = deleg_find(c, inode);
+    struct file_deleg *t = file_deleg_find(c, inode);
     if (t) {
         list_remove(&t->node);
         list_prepend(&c->delegs.used, &t->node);
@@ -94,7 +74,7 @@ static void drop_cached(struct client *c, struct client_inode *owner)
         chunk_map_release(&owner->map);
 }
 
-static void deleg_destroy(struct file_deleg *t)
+void file_deleg_destroy(struct file_deleg *t)
 {
     struct client_inode *owner = client_inode_find(t->c, t->inode);
     loop_timer_stop(&t->timer);
@@ -107,119 +87,38 @@ static void deleg_destroy(struct file_deleg *t)
     free(t);
 }
 
-/* ---- calls ---- */
-
-static struct deleg_call deleg_call_of(const struct data_call *call)
+bool client_has_deleg(const struct client *c, uint64_t inode)
 {
-    struct deleg_call t = {
-        .needs = DELEG_MODE_WRITE, .offset = call->offset, .end = call->offset + call->size};
-    switch (call->kind) {
-    case CALL_READ:
-        t.kind = call->is_direct ? DELEG_READ_DIRECT : DELEG_READ;
-        t.needs = DELEG_MODE_READ;
-        break;
-    case CALL_SIZE:
-        t.kind = DELEG_SIZE;
-        t.needs = DELEG_MODE_READ;
-        break;
-    case CALL_WRITE:
-        t.kind = call->is_writeback ? DELEG_WRITEBACK
-                 : call->is_direct  ? DELEG_CHANGE
-                                    : DELEG_WRITE;
-        break;
-    default:
-        t.kind = DELEG_CHANGE;
-    }
-    return t;
+    const struct file_deleg *t = file_deleg_find(c, inode);
+    return t && t->deleg.mode != DELEG_MODE_NONE;
 }
 
-static bool needs_none(const struct data_call *call)
+bool delegs_is_alone(const struct client *c, uint64_t inode)
 {
-    return call->kind == CALL_FLUSH || !client_is_mount(call->f->c);
+    const struct file_deleg *t = file_deleg_find(c, inode);
+    return t && t->deleg.mode == DELEG_MODE_WRITE && t->deleg.phase == DELEG_STEADY &&
+           !t->deleg.is_recalled;
 }
 
-bool delegs_are_sure(const struct client *c)
+bool delegs_was_lost(const struct client *c, uint64_t inode)
 {
-    return client_lease_ms() < c->cache.until_ms;
+    const struct file_deleg *t = file_deleg_find(c, inode);
+    return t && t->was_lost;
 }
 
-bool delegs_may_run(const struct data_call *call)
+bool delegs_is_unclean(const struct client *c, uint64_t inode)
 {
-    const struct client *c = call->f->c;
-    if (needs_none(call))
-        return true;
-    const struct file_deleg *t = deleg_find(c, call->f->inode);
-    struct deleg_call asked = deleg_call_of(call);
-    bool is_writeback = asked.kind == DELEG_WRITEBACK; /* WRITE lasts until the session ends */
-    /* The return of the delegation has waited for this call's precondition. The call runs now,
-     * because another mount could undo that precondition. */
-    if (call->progress.step && t && t->deleg.mode == DELEG_MODE_WRITE)
-        return true;
-    return t && (is_writeback || (!t->was_silent && delegs_are_sure(c))) &&
-           deleg_may_run(&t->deleg, &asked);
+    const struct file_deleg *t = file_deleg_find(c, inode);
+    return t && t->is_unclean;
 }
 
-bool delegs_overtakes(const struct data_call *call)
+void delegs_set_unclean(struct client *c, uint64_t inode, bool is_unclean)
 {
-    return !needs_none(call) && (call->kind == CALL_SIZE || call->is_writeback);
+    if (client_is_mount(c))
+        file_deleg_get(c, inode)->is_unclean = is_unclean;
 }
 
-bool delegs_fills_pages(const struct data_call *call)
-{
-    return !needs_none(call) && call->kind == CALL_READ && !call->is_direct;
-}
-
-static uint64_t page_size(void)
-{
-    return (uint64_t)sysconf(_SC_PAGESIZE);
-}
-
-/* True if the read shows the kernel a truncate: it assumes a longer file. The kernel reads no page
- * beyond the end that it knows. */
-static bool shows_cut(const struct data_call *call)
-{
-    uint64_t size = file_size(call->f), end = call->offset + call->size;
-    return delegs_fills_pages(call) && end > size &&
-           (size < call->invalidated_size || end - size >= page_size());
-}
-
-/* The kernel always retries a read of several pages, so the mount may refuse it when in doubt. A
- * read of one page may be the kernel's last try. */
-bool delegs_must_read_again(const struct data_call *call)
-{
-    bool is_empty = call->offset >= file_size(call->f); /* its reply would name a wrong end */
-    bool may_be_refused = (call->has_waited || is_empty) && call->size > page_size();
-    return (call->invalidated_size != 0 || may_be_refused) && shows_cut(call);
-}
-
-void delegs_ran(const struct data_call *call)
-{
-    struct file_deleg *t = needs_none(call) ? NULL : deleg_find(call->f->c, call->f->inode);
-    struct deleg_call asked = deleg_call_of(call);
-    if (!t)
-        return;
-    if (call->kind == CALL_WRITE && asked.end > t->told_size)
-        t->told_size = asked.end;
-    if (delegs_fills_pages(call) && t->is_shared && !t->is_told && asked.end > t->read_end)
-        t->read_end = asked.end;
-    if (shows_cut(call))
-        deleg_shortened(&t->deleg, loop_now_ms());
-    deleg_ran(&t->deleg, &asked, loop_now_ms());
-}
-
-static uint8_t needs(const struct client_file *f)
-{
-    uint8_t most = DELEG_MODE_NONE;
-    if (!f || !f->data)
-        return DELEG_MODE_NONE;
-    LIST_EACH_OF(const struct data_call, call, &f->data->waiting, node) {
-        uint8_t mode = needs_none(call) ? DELEG_MODE_NONE : deleg_call_of(call).needs;
-        most = mode > most ? mode : most;
-    }
-    return most == DELEG_MODE_READ && file_has_writer(f) ? DELEG_MODE_WRITE : most;
-}
-
-/* ---- the leader ---- */
+/* ---- requests to the leader ---- */
 
 static void granted(struct file_deleg *t, uint8_t mode)
 {
@@ -230,7 +129,7 @@ static void granted(struct file_deleg *t, uint8_t mode)
     deleg_granted(&t->deleg, mode, loop_now_ms());
     if (is_wanted)
         deleg_recalled(&t->deleg);
-    deleg_pump(t);
+    file_deleg_pump(t);
 }
 
 /* The leader may believe that it has granted the delegation. It then recalls it when another mount
@@ -363,7 +262,7 @@ static void claim(struct file_deleg *t)
         queue(t);
 }
 
-/* ---- returning ---- */
+/* ---- writing out, the last step of a return ---- */
 
 static void on_written(void *arg, int status)
 {
@@ -373,12 +272,6 @@ static void on_written(void *arg, int status)
         t->late = -ERR_TIMEOUT;
     t->is_writing = false;
     loop_timer_start_ms(&t->timer, status == 0 ? 0 : AGAIN_MS);
-}
-
-static void note_invalidated_size(const struct file_data *fd)
-{
-    LIST_EACH(node, &fd->waiting)
-        CONTAINER_OF(node, struct data_call, node)->invalidated_size = file_size(fd->f);
 }
 
 /* P6: the commit is repeated until a leader takes it. The calls behind it keep their time. */
@@ -400,7 +293,7 @@ static void write_out(struct file_deleg *t)
         return; /* its end comes back here */
     if (!fd || !f->dirty) {
         if (fd)
-            note_invalidated_size(fd);
+            page_cache_note_invalidated(fd);
         deleg_written(&t->deleg);
         return;
     }
@@ -408,44 +301,7 @@ static void write_out(struct file_deleg *t)
     flush_start(fd, FLUSH_RECALL, client_deadline(t->c), on_written, t);
 }
 
-static int compare(const void *a, const void *b)
-{
-    const struct deleg_range *x = a, *y = b;
-    return x->from < y->from ? -1 : x->from > y->from;
-}
-
-static void inval(struct file_deleg *t)
-{
-    const struct client_file *f = file_find(t->c, t->inode);
-    size_t most = 0;
-    unsigned count = 0;
-    if (f && f->data)
-        LIST_EACH(node, &f->data->waiting)
-            most++;
-    struct deleg_range *locked = calloc(2 * most + DELEG_RANGES, sizeof *locked);
-    struct deleg_range *ranges = locked + most;
-    CHECK(locked);
-    if (f && f->data)
-        LIST_EACH_OF(const struct data_call, call, &f->data->waiting, node) {
-            if (delegs_fills_pages(call))
-                locked[count++] = (struct deleg_range){call->offset, call->offset + call->size};
-        }
-    qsort(locked, count, sizeof *locked, compare);
-    count = deleg_ranges(&t->deleg, locked, count, ranges);
-    t->c->inval(t->c->inval_arg, t->inode, ranges, count);
-    free(locked);
-}
-
-void client_invalidated(struct client *c, uint64_t inode)
-{
-    struct file_deleg *t = deleg_find(c, inode);
-    if (!t)
-        return;
-    deleg_invalidated(&t->deleg);
-    deleg_pump(t);
-}
-
-/* ---- going on ---- */
+/* ---- the pump ---- */
 
 static void carry_out(struct file_deleg *t, enum deleg_duty duty)
 {
@@ -453,14 +309,14 @@ static void carry_out(struct file_deleg *t, enum deleg_duty duty)
     if (duty == DELEG_REQUEST)
         claim(t);
     else if (duty == DELEG_INVAL)
-        inval(t);
+        page_cache_invalidate(t);
     else if (duty == DELEG_RUN && f && f->data)
         gate_run(f->data, t->deleg.mode);
     else if (duty == DELEG_WRITE_OUT)
         write_out(t);
 }
 
-static void deleg_pump(struct file_deleg *t)
+void file_deleg_pump(struct file_deleg *t)
 {
     struct client *c = t->c;
     if (t->is_busy || c->closing)
@@ -473,7 +329,7 @@ static void deleg_pump(struct file_deleg *t)
             gate_resume(f->data);
         if (t->deleg.phase == DELEG_WRITING && !t->deleg.has_ended)
             write_out(t);
-        needed = needs(file_find(c, t->inode));
+        needed = delegs_mode_needed(file_find(c, t->inode));
         duty = deleg_next(&t->deleg, needed, loop_now_ms());
         carry_out(t, duty);
     }
@@ -486,19 +342,24 @@ static void deleg_pump(struct file_deleg *t)
     bool is_open = file_find(c, t->inode) != NULL;
     if (is_open != t->is_counted) {
         deleg_recalled(&t->deleg);
-        deleg_pump(t);
+        file_deleg_pump(t);
     } else if (!is_open) {
-        deleg_destroy(t);
+        file_deleg_destroy(t);
     }
 }
 
 void delegs_resume(struct client *c, uint64_t inode)
 {
     if (client_is_mount(c) && !c->closing)
-        deleg_pump(deleg_get(c, inode));
+        file_deleg_pump(file_deleg_get(c, inode));
 }
 
 /* ---- the session ---- */
+
+bool delegs_are_sure(const struct client *c)
+{
+    return client_lease_ms() < c->cache.until_ms;
+}
 
 static void ask_back(struct file_deleg *t)
 {
@@ -510,11 +371,11 @@ void delegs_recalled(struct client *c, uint64_t inode)
 {
     if (!client_is_mount(c) || c->closing)
         return;
-    struct file_deleg *t = deleg_get(c, inode); /* created if missing, to report mode NONE */
-    if (!list_empty(&t->queued))                /* an open has brought it meanwhile */
+    struct file_deleg *t = file_deleg_get(c, inode); /* created if missing, to report mode NONE */
+    if (!list_empty(&t->queued))                     /* an open has brought it meanwhile */
         queue(t);
     ask_back(t);
-    deleg_pump(t);
+    file_deleg_pump(t);
 }
 
 void delegs_recall_all(struct client *c, bool was_silent)
@@ -574,7 +435,7 @@ void delegs_release(struct client *c)
 {
     loop_timer_stop(&c->delegs.silence);
     while (!list_empty(&c->delegs.used))
-        deleg_destroy(CONTAINER_OF(c->delegs.used.next, struct file_deleg, node));
+        file_deleg_destroy(CONTAINER_OF(c->delegs.used.next, struct file_deleg, node));
 }
 
 /* ---- succession ---- */
@@ -589,7 +450,7 @@ void delegs_hand_over(const struct client *c)
 
 void delegs_inherit(struct client *c, uint64_t inode, const struct kept_deleg *kept)
 {
-    struct file_deleg *t = deleg_get(c, inode);
+    struct file_deleg *t = file_deleg_get(c, inode);
     const struct deleg_call all = {.kind = DELEG_READ, .end = CLIENT_FILE_SIZE_MAX};
     t->is_unclean = kept->is_unclean;
     t->was_lost = kept->was_lost;
@@ -599,217 +460,4 @@ void delegs_inherit(struct client *c, uint64_t inode, const struct kept_deleg *k
         deleg_ran(&t->deleg, &all, 0);
     deleg_recalled(&t->deleg);
     loop_timer_start_ms(&t->timer, 0);
-}
-
-/* ---- opens ---- */
-
-/* A mount with a writer needs WRITE, also to read. Writing back a dirty mapped page needs WRITE,
- * and under READ that page would block all invalidations. */
-void delegs_opened(struct client *c, uint64_t inode, uint8_t mode, bool is_counted)
-{
-    const struct client_file *f = file_find(c, inode);
-    if (!client_is_mount(c))
-        return;
-    struct file_deleg *t = deleg_get(c, inode);
-    t->is_counted = is_counted;
-    if (mode != DELEG_MODE_READ || !f || !file_has_writer(f)) /* else requested when needed */
-        deleg_opened(&t->deleg, mode);
-    if (!is_counted)
-        deleg_pump(t);
-}
-
-/* The kernel has checked the caller's permissions. That is not enough if root is squashed. */
-bool delegs_reopen(struct client_file *f)
-{
-    struct client *c = f->c;
-    struct file_deleg *t = deleg_find(c, f->inode);
-    uint8_t needs = file_has_writer(f) ? DELEG_MODE_WRITE : DELEG_MODE_READ;
-    if (!t || t->deleg.mode < needs || t->deleg.phase != DELEG_STEADY || t->deleg.is_recalled ||
-        t->was_silent || !delegs_are_sure(c) || client_is_squashed(c))
-        return false;
-    const struct wire_attr *attr = client_known_attr(c, f->inode);
-    if (!attr || attr->nlink == 0 || !chunk_map_resume(file_map(f), attr))
-        return false;
-    if (f->attr.version < attr->version)
-        f->attr = *attr;
-    (void)deleg_get(c, f->inode); /* it is used */
-    return true;
-}
-
-bool delegs_is_closing(const struct client *c, uint64_t inode)
-{
-    const struct file_deleg *t = deleg_find(c, inode);
-    return t && t->is_closing && !c->closing;
-}
-
-void delegs_closed(const struct client_file *f)
-{
-    struct file_deleg *t = deleg_find(f->c, f->inode);
-    if (f->attr.nlink == 0 && f->attr.size > 0)
-        credits_expect_space(f->c);
-    if (!t)
-        return;
-    if (f->attr.nlink == 0 && f->attr.inode != 0) /* no recall will come */
-        deleg_recalled(&t->deleg);
-    deleg_pump(t);
-}
-
-void delegs_removed(struct client *c, uint64_t inode, bool is_said)
-{
-    struct file_deleg *t = deleg_find(c, inode);
-    if (is_said && (!t || (t->deleg.phase == DELEG_STEADY && !t->is_busy))) {
-        if (t)
-            deleg_destroy(t);
-        return;
-    }
-    t = deleg_get(c, inode); /* the leader may have taken it for open here */
-    deleg_recalled(&t->deleg);
-    deleg_pump(t);
-}
-
-bool client_has_deleg(const struct client *c, uint64_t inode)
-{
-    const struct file_deleg *t = deleg_find(c, inode);
-    return t && t->deleg.mode != DELEG_MODE_NONE;
-}
-
-bool delegs_is_alone(const struct client *c, uint64_t inode)
-{
-    const struct file_deleg *t = deleg_find(c, inode);
-    return t && t->deleg.mode == DELEG_MODE_WRITE && t->deleg.phase == DELEG_STEADY &&
-           !t->deleg.is_recalled;
-}
-
-bool delegs_bar_writers(const struct client *c, uint64_t inode)
-{
-    const struct file_deleg *t = deleg_find(c, inode);
-    return t && (t->deleg.mode == DELEG_MODE_READ || (t->deleg.phase == DELEG_REQUESTING &&
-                                                      t->deleg.mode_requested == DELEG_MODE_READ));
-}
-
-bool delegs_may_be_revoked(const struct client *c, uint64_t inode)
-{
-    const struct file_deleg *t = deleg_find(c, inode);
-    return t && t->deleg.mode != DELEG_MODE_NONE && (t->was_silent || !delegs_are_sure(c));
-}
-
-/* For an open file the kernel must have the right size, or query it. */
-bool delegs_may_show(const struct client *c, uint64_t inode)
-{
-    struct file_deleg *t = deleg_find(c, inode);
-    if (!client_is_mount(c) || !file_find(c, inode))
-        return true;
-    bool is_ours = t && t->deleg.mode != DELEG_MODE_NONE &&
-                   (t->deleg.phase == DELEG_STEADY || t->deleg.phase == DELEG_LINGERING);
-    if (is_ours)
-        t->deleg.is_told = true;
-    return is_ours;
-}
-
-bool delegs_was_lost(const struct client *c, uint64_t inode)
-{
-    const struct file_deleg *t = deleg_find(c, inode);
-    return t && t->was_lost;
-}
-
-bool delegs_is_unclean(const struct client *c, uint64_t inode)
-{
-    const struct file_deleg *t = deleg_find(c, inode);
-    return t && t->is_unclean;
-}
-
-void delegs_set_unclean(struct client *c, uint64_t inode, bool is_unclean)
-{
-    if (client_is_mount(c))
-        deleg_get(c, inode)->is_unclean = is_unclean;
-}
-
-/* ---- the kernel ---- */
-
-/* The kernel knows of this mount's own truncate: reads behind one are safe. */
-void client_attr_replaced(struct client *c, uint64_t inode)
-{
-    const struct client_file *f = file_find(c, inode);
-    if (!f || !f->data || f->data->gate_closed)
-        return;
-    LIST_EACH_OF(struct data_call, call, &f->data->waiting, node) {
-        if (call->kind == CALL_RESIZE)
-            return;
-        if (call->invalidated_size < file_size(f))
-            call->invalidated_size = file_size(f);
-    }
-}
-
-/* The store locks a page, as a read does. So the next invalidation waits for it, and no
- * other mount truncates the file before the kernel has this size. */
-bool client_size_is_news(struct client *c, uint64_t inode, uint64_t *ret_size)
-{
-    struct file_deleg *t = deleg_find(c, inode);
-    const struct client_file *f = file_find(c, inode);
-    uint64_t size = f ? file_size(f) : 0;
-    if (!f || !t || t->deleg.mode == DELEG_MODE_NONE || !t->is_shared ||
-        (t->is_told && size == t->told_size))
-        return false;
-    if (size < t->told_size) {
-        deleg_shortened(&t->deleg, loop_now_ms());
-        t->told_size = size;
-    }
-    t->is_told = size == 0;
-    if (size == 0)
-        return false;
-    uint64_t at = range_of_size_push(size, page_size()).from;
-    deleg_ran(&t->deleg, &(struct deleg_call){.kind = DELEG_READ, .offset = at, .end = at + 1},
-              loop_now_ms());
-    *ret_size = size;
-    return true;
-}
-
-bool client_size_precedes_pages(struct client *c, uint64_t inode, uint64_t *ret_size)
-{
-    const struct file_deleg *t = deleg_find(c, inode);
-    return t && t->deleg.mode == DELEG_MODE_WRITE && !t->is_told &&
-           client_size_is_news(c, inode, ret_size);
-}
-
-void client_size_told(struct client *c, uint64_t inode, uint64_t size)
-{
-    struct file_deleg *t = deleg_find(c, inode);
-    if (!t)
-        return;
-    t->told_size = size > t->told_size ? size : t->told_size; /* something was written since */
-    t->is_told = true;
-}
-
-/* The kernel reads no page beyond its end, so only the highest page can contain that. */
-bool client_take_old_end(struct client *c, uint64_t inode, uint64_t offset,
-                         struct deleg_range *ret_page)
-{
-    struct file_deleg *t = deleg_find(c, inode);
-    if (!t || t->read_end == 0)
-        return false;
-    uint64_t from = (t->read_end - 1) / page_size() * page_size();
-    if (offset <= from)
-        return false;
-    *ret_page = (struct deleg_range){from, from + page_size()};
-    t->read_end = 0;
-    return true;
-}
-
-bool client_may_be_cached(const struct client *c, uint64_t inode, uint64_t from, uint64_t end)
-{
-    const struct file_deleg *t = deleg_find(c, inode);
-    return t && deleg_may_be_cached(&t->deleg, from, end);
-}
-
-bool client_begin_clearing(struct client *c, uint64_t inode, struct deleg_range *range)
-{
-    struct file_deleg *t = deleg_find(c, inode);
-    return t && deleg_begin_clearing(&t->deleg, range);
-}
-
-void client_cleared(struct client *c, uint64_t inode)
-{
-    struct file_deleg *t = deleg_find(c, inode);
-    if (t)
-        deleg_cleared(&t->deleg);
 }

@@ -14,23 +14,40 @@ void delegs_init(struct client *c);
 void delegs_release(struct client *c);
 /* True if the leader has heard this client lately, so its delegations are still valid. */
 bool delegs_are_sure(const struct client *c);
+/* Calls wait, or something has ended: goes on with what there is to do. May run calls. */
+void delegs_resume(struct client *c, uint64_t inode);
+/* True if the mount has WRITE, and no other mount has asked for the file. */
+bool delegs_is_alone(const struct client *c, uint64_t inode);
+/* True if the delegation's session has ended. Pages that the kernel still writes back are older
+ * than what other mounts write now (L16). */
+bool delegs_was_lost(const struct client *c, uint64_t inode);
+/* D9: a dead client may have left uncommitted bytes in chunks. The leader reports that with each
+ * open and delegation request. So may this mount, after a failed write (D40). A new chunk
+ * generation ends it. */
+bool delegs_is_unclean(const struct client *c, uint64_t inode);
+void delegs_set_unclean(struct client *c, uint64_t inode, bool is_unclean);
 
-/* ---- for the gate ---- */
+/* ---- for the gate (deleg_calls.c) ---- */
 
+/* True if the call may run now. Otherwise it waits in the gate. */
 bool delegs_may_run(const struct data_call *call);
 /* True if the call may pass those that wait before it. */
 bool delegs_overtakes(const struct data_call *call);
+/* Records that the call runs. */
 void delegs_ran(const struct data_call *call);
 /* It is a read into the kernel's pages. */
 bool delegs_fills_pages(const struct data_call *call);
+
+/* ---- for replies to the kernel (page_cache.c) ---- */
+
 /* True if the read must fail so that the kernel retries it. The file was truncated, and the kernel
  * has replaced its attributes since it sent the read. It would discard a short reply and show
  * zeros. Also true for a read-ahead that lies wholly beyond the end. */
 bool delegs_must_read_again(const struct data_call *call);
-/* Calls wait, or something has ended: goes on with what there is to do. May run calls. */
-void delegs_resume(struct client *c, uint64_t inode);
+/* True if the kernel may cache the file's attributes briefly. */
+bool delegs_may_show(const struct client *c, uint64_t inode);
 
-/* ---- for opens and writes ---- */
+/* ---- for opens, closes and removals (deleg_open.c) ---- */
 
 /* True if the file may be opened without an rpc: no other client has changed it since it was open
  * here, and the leader still counts it as open. Its attributes and chunks are then known. */
@@ -46,23 +63,11 @@ void delegs_closed(const struct client_file *f);
 /* Its last name was removed here, and it is not open. `is_said`: to the leader, with the removal.
  */
 void delegs_removed(struct client *c, uint64_t inode, bool is_said);
-/* True if the mount has WRITE, and no other mount has asked for the file. */
-bool delegs_is_alone(const struct client *c, uint64_t inode);
 /* True if the mount has or requests READ. An open for writing must wait. */
 bool delegs_bar_writers(const struct client *c, uint64_t inode);
 /* True if the leader may have revoked the delegation while the kernel still has pages. An open must
  * wait. */
 bool delegs_may_be_revoked(const struct client *c, uint64_t inode);
-/* True if the kernel may cache the file's attributes briefly. */
-bool delegs_may_show(const struct client *c, uint64_t inode);
-/* True if the delegation's session has ended. Pages that the kernel still writes back are older
- * than what other mounts write now (L16). */
-bool delegs_was_lost(const struct client *c, uint64_t inode);
-/* D9: a dead client may have left uncommitted bytes in chunks. The leader reports that with each
- * open and delegation request. So may this mount, after a failed write (D40). A new chunk
- * generation ends it. */
-bool delegs_is_unclean(const struct client *c, uint64_t inode);
-void delegs_set_unclean(struct client *c, uint64_t inode, bool is_unclean);
 
 /* ---- for the session ---- */
 

@@ -1,0 +1,84 @@
+/* Which calls of a file may run under its delegation. The gate (gate.c) asks before each call, and
+ * reports each call that runs. This file translates the call for client/pure/deleg.h, and adds what
+ * the state machine cannot know: a mount that the leader has not heard lately may have lost its
+ * delegations. */
+#include "client/file/deleg_private.h"
+
+#include "common/base/banned.h"
+
+static struct deleg_call deleg_call_of(const struct data_call *call)
+{
+    struct deleg_call t = {
+        .needs = DELEG_MODE_WRITE, .offset = call->offset, .end = call->offset + call->size};
+    switch (call->kind) {
+    case CALL_READ:
+        t.kind = call->is_direct ? DELEG_READ_DIRECT : DELEG_READ;
+        t.needs = DELEG_MODE_READ;
+        break;
+    case CALL_SIZE:
+        t.kind = DELEG_SIZE;
+        t.needs = DELEG_MODE_READ;
+        break;
+    case CALL_WRITE:
+        t.kind = call->is_writeback ? DELEG_WRITEBACK
+                 : call->is_direct  ? DELEG_CHANGE
+                                    : DELEG_WRITE;
+        break;
+    default:
+        t.kind = DELEG_CHANGE;
+    }
+    return t;
+}
+
+static bool needs_none(const struct data_call *call)
+{
+    return call->kind == CALL_FLUSH || !client_is_mount(call->f->c);
+}
+
+bool delegs_may_run(const struct data_call *call)
+{
+    const struct client *c = call->f->c;
+    if (needs_none(call))
+        return true;
+    const struct file_deleg *t = file_deleg_find(c, call->f->inode);
+    struct deleg_call asked = deleg_call_of(call);
+    bool is_writeback = asked.kind == DELEG_WRITEBACK; /* WRITE lasts until the session ends */
+    /* The return of the delegation has waited for this call's precondition. The call runs now,
+     * because another mount could undo that precondition. */
+    if (call->progress.step && t && t->deleg.mode == DELEG_MODE_WRITE)
+        return true;
+    return t && (is_writeback || (!t->was_silent && delegs_are_sure(c))) &&
+           deleg_may_run(&t->deleg, &asked);
+}
+
+bool delegs_overtakes(const struct data_call *call)
+{
+    return !needs_none(call) && (call->kind == CALL_SIZE || call->is_writeback);
+}
+
+bool delegs_fills_pages(const struct data_call *call)
+{
+    return !needs_none(call) && call->kind == CALL_READ && !call->is_direct;
+}
+
+void delegs_ran(const struct data_call *call)
+{
+    struct file_deleg *t = needs_none(call) ? NULL : file_deleg_find(call->f->c, call->f->inode);
+    struct deleg_call asked = deleg_call_of(call);
+    if (!t)
+        return;
+    page_cache_note_call(t, call);
+    deleg_ran(&t->deleg, &asked, loop_now_ms());
+}
+
+uint8_t delegs_mode_needed(const struct client_file *f)
+{
+    uint8_t most = DELEG_MODE_NONE;
+    if (!f || !f->data)
+        return DELEG_MODE_NONE;
+    LIST_EACH_OF(const struct data_call, call, &f->data->waiting, node) {
+        uint8_t mode = needs_none(call) ? DELEG_MODE_NONE : deleg_call_of(call).needs;
+        most = mode > most ? mode : most;
+    }
+    return most == DELEG_MODE_READ && file_has_writer(f) ? DELEG_MODE_WRITE : most;
+}
