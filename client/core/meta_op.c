@@ -162,6 +162,15 @@ int meta_entry(const struct rpc_reply *reply, int status, struct msg_meta_entry_
     return status == 0 && ret_entry->attr.inode == 0 ? -ERR_PROTOCOL : status;
 }
 
+int meta_renamed(const struct rpc_reply *reply, int status, struct msg_meta_rename_r *ret_r)
+{
+    if (status == 0 && reply->code != MSG_meta_rename_r)
+        status = -ERR_PROTOCOL;
+    if (status == 0)
+        status = decode_meta_rename_r(reply->body, ret_r);
+    return status == 0 && ret_r->moved.inode == 0 ? -ERR_PROTOCOL : status;
+}
+
 /* ---- usage, statfs, raw calls ---- */
 
 static void finish_usage(struct meta_op *op, int status, struct rpc_reply *reply)

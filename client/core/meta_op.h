@@ -64,5 +64,7 @@ void meta_op_fail(struct meta_op *op, int status);
 struct wire_caller meta_caller(const struct client_caller *who);
 /* Decodes the reply of an operation that ends with meta_entry_r. Returns 0 or an error. */
 int meta_entry(const struct rpc_reply *reply, int status, struct msg_meta_entry_r *ret_entry);
+/* The same for meta_rename_r, which ends a rename or a put. */
+int meta_renamed(const struct rpc_reply *reply, int status, struct msg_meta_rename_r *ret_r);
 
 #endif

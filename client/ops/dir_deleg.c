@@ -59,7 +59,7 @@ static void wait_for(struct dir_deleg *t, const struct client_caller *who,
 
 static void run(struct client *c, const struct client_caller *who, const struct change *x)
 {
-    struct rename_ask rename = {x->parent, x->new_parent, x->name, x->new_name, 0, x->if_synced};
+    struct rename_args rename = {x->parent, x->new_parent, x->name, x->new_name, 0, x->if_synced};
     if (x->code == MSG_meta_create)
         client_create_file(c, who, x->parent, x->name, x->mode, x->flags, x->opened, x->arg);
     else if (x->code == MSG_meta_mkdir)
@@ -69,7 +69,7 @@ static void run(struct client *c, const struct client_caller *who, const struct 
     else if (x->code == MSG_meta_unlink)
         client_unlink(c, who, x->parent, x->name, x->done, x->arg);
     else if (x->code == MSG_meta_rename)
-        meta_rename(c, who, &rename, x->done, x->arg);
+        rename_submit(c, who, &rename, x->done, x->arg);
     else
         client_setattr(c, who, x->inode, NULL, &x->set, x->done, x->arg);
 }

@@ -172,8 +172,7 @@ static struct meta_op *op_made(struct client *c, uint64_t parent, struct slice n
     return op;
 }
 
-/* The encoder accepts names of any length, so this refuses those that cannot be sent. */
-static bool refuse_name(struct slice name, client_attr_fn *done, void *arg)
+bool name_refuse_long(struct slice name, client_attr_fn *done, void *arg)
 {
     if (name.size <= NAME_LENGTH_MAX)
         return false;
@@ -184,7 +183,7 @@ static bool refuse_name(struct slice name, client_attr_fn *done, void *arg)
 void client_mknod(struct client *c, const struct client_caller *who, uint64_t parent,
                   struct slice name, uint32_t mode, uint32_t rdev, client_attr_fn *done, void *arg)
 {
-    if (refuse_name(name, done, arg))
+    if (name_refuse_long(name, done, arg))
         return;
     struct meta_op *op = op_made(c, parent, name, done, arg);
     encode_meta_mknod(&op->call.body, &(struct msg_meta_mknod){.caller = meta_caller(who),
@@ -199,7 +198,8 @@ void client_mknod(struct client *c, const struct client_caller *who, uint64_t pa
 void client_mkdir(struct client *c, const struct client_caller *who, uint64_t parent,
                   struct slice name, uint32_t mode, client_attr_fn *done, void *arg)
 {
-    if (refuse_name(name, done, arg) || write_behind_mkdir(c, who, parent, name, mode, done, arg) ||
+    if (name_refuse_long(name, done, arg) ||
+        write_behind_mkdir(c, who, parent, name, mode, done, arg) ||
         dir_deleg_first(
             c, who,
             &(struct change){MSG_meta_mkdir, parent, name, .mode = mode, .done = done, .arg = arg}))
@@ -218,7 +218,7 @@ void client_mkdir(struct client *c, const struct client_caller *who, uint64_t pa
 void client_symlink(struct client *c, const struct client_caller *who, uint64_t parent,
                     struct slice name, struct slice link_target, client_attr_fn *done, void *arg)
 {
-    if (refuse_name(name, done, arg))
+    if (name_refuse_long(name, done, arg))
         return;
     if (link_target.size > LINK_TARGET_MAX) {
         done(arg, -ERR_NAME_TOO_LONG, NULL);
@@ -250,7 +250,8 @@ static void send_link(void *take_op, int status)
 void client_link(struct client *c, const struct client_caller *who, uint64_t inode, uint64_t parent,
                  struct slice name, client_attr_fn *done, void *arg)
 {
-    if (refuse_name(name, done, arg) || write_behind_link(c, who, inode, parent, name, done, arg))
+    if (name_refuse_long(name, done, arg) ||
+        write_behind_link(c, who, inode, parent, name, done, arg))
         return;
     struct meta_op *op = op_made(c, parent, name, done, arg);
     op->inode = inode;
@@ -269,7 +270,7 @@ void client_link(struct client *c, const struct client_caller *who, uint64_t ino
 
 /* A program may still query the inode: the client has no handle for a directory, a pipe or
  * O_PATH. */
-static void remember_removed(const struct meta_op *op, const struct wire_attr *attr)
+void name_note_removed(const struct meta_op *op, const struct wire_attr *attr)
 {
     struct client *c = op->c;
     struct wire_attr last = *attr;
@@ -298,12 +299,10 @@ static void finish_gone(struct meta_op *op, int status, struct rpc_reply *reply)
     attr_cache_touch_dir(&c->cache, op->parent, &entry.attr, is_dir ? -1 : 0);
     meta_answer_attr(op, &entry.attr);
     if (is_dir || entry.attr.nlink == 0)
-        remember_removed(op, &entry.attr);
+        name_note_removed(op, &entry.attr);
 }
 
-/* Returns the entry's file if it is not open here. The leader then need not keep it for this
- * client. An open of the file waits for the reply. */
-static uint64_t closed_file(struct client *c, uint64_t parent, struct slice name)
+uint64_t name_closed_file(struct client *c, uint64_t parent, struct slice name)
 {
     uint64_t inode = 0;
     enum name_found found = attr_cache_name(&c->cache, parent, name, client_lease_ms(), &inode);
@@ -313,14 +312,14 @@ static uint64_t closed_file(struct client *c, uint64_t parent, struct slice name
 void client_unlink(struct client *c, const struct client_caller *who, uint64_t parent,
                    struct slice name, client_attr_fn *done, void *arg)
 {
-    if (refuse_name(name, done, arg) ||
+    if (name_refuse_long(name, done, arg) ||
         write_behind_remove(c, who, parent, name, false, done, arg) ||
         dir_deleg_first(c, who,
                         &(struct change){MSG_meta_unlink, parent, name, .done = done, .arg = arg}))
         return;
     struct meta_op *op = op_made(c, parent, name, done, arg);
     op->finish = finish_gone;
-    op->inode = closed_file(c, parent, name);
+    op->inode = name_closed_file(c, parent, name);
     const struct client_removal *by = &who->removal;
     encode_meta_unlink(&op->call.body,
                        &(struct msg_meta_unlink){.caller = meta_caller(who),
@@ -335,7 +334,8 @@ void client_unlink(struct client *c, const struct client_caller *who, uint64_t p
 void client_rmdir(struct client *c, const struct client_caller *who, uint64_t parent,
                   struct slice name, client_attr_fn *done, void *arg)
 {
-    if (refuse_name(name, done, arg) || write_behind_remove(c, who, parent, name, true, done, arg))
+    if (name_refuse_long(name, done, arg) ||
+        write_behind_remove(c, who, parent, name, true, done, arg))
         return;
     struct meta_op *op = op_made(c, parent, name, done, arg);
     op->finish = finish_gone;
@@ -348,95 +348,6 @@ void client_rmdir(struct client *c, const struct client_caller *who, uint64_t pa
     meta_op_start(op, META_CHANGE, MSG_meta_rmdir);
 }
 
-/* ---- rename ---- */
-
-static int link_change(const struct wire_attr *attr)
-{
-    return attr->inode != 0 && S_ISDIR(attr->mode) ? 1 : 0;
-}
-
-static void renamed(struct meta_op *op, const struct msg_meta_rename_r *r)
-{
-    struct client *c = op->c;
-    bool exchange = (op->flags & RENAME_FLAG_EXCHANGE) != 0;
-    bool replaced = r->replaced.inode != 0;
-    int moved = link_change(&r->moved), other = link_change(&r->replaced);
-    /* Renaming or exchanging two links of one inode does nothing: both stay. */
-    bool is_known = replaced || r->moved.nlink == 1 || moved;
-    if (is_known && !(op->flags & RENAME_FLAG_WHITEOUT)) /* the reply does not describe that one */
-        attr_cache_name_put(&c->cache, op->parent, op->name, exchange ? r->replaced.inode : 0,
-                            op->leased_at);
-    attr_cache_name_put(&c->cache, op->new_parent, op->new_name, r->moved.inode, op->leased_at);
-    if (op->parent == op->new_parent) {
-        attr_cache_touch_dir(&c->cache, op->parent, &r->moved, exchange ? 0 : -other);
-    } else {
-        attr_cache_touch_dir(&c->cache, op->parent, &r->moved, exchange ? other - moved : -moved);
-        attr_cache_touch_dir(&c->cache, op->new_parent, &r->moved, moved - other);
-    }
-    if (replaced) {
-        file_absorb(c, &r->replaced, op->leased_at);
-        if (!exchange && (S_ISDIR(r->replaced.mode) || r->replaced.nlink == 0))
-            remember_removed(op, &r->replaced);
-    }
-}
-
-static int decode_renamed(const struct rpc_reply *reply, int status,
-                          struct msg_meta_rename_r *ret_r)
-{
-    if (status == 0 && reply->code != MSG_meta_rename_r)
-        status = -ERR_PROTOCOL;
-    if (status == 0)
-        status = decode_meta_rename_r(reply->body, ret_r);
-    return status == 0 && ret_r->moved.inode == 0 ? -ERR_PROTOCOL : status;
-}
-
-static void finish_rename(struct meta_op *op, int status, struct rpc_reply *reply)
-{
-    struct msg_meta_rename_r r;
-    status = decode_renamed(reply, status, &r);
-    if (status != 0) {
-        op->fn.attr(op->arg, status, NULL);
-        return;
-    }
-    renamed(op, &r);
-    meta_answer_attr(op, &r.moved);
-}
-
-void meta_rename(struct client *c, const struct client_caller *who, const struct rename_ask *ask,
-                 client_attr_fn *done, void *arg)
-{
-    if (refuse_name(ask->name, done, arg) || refuse_name(ask->new_name, done, arg) ||
-        (ask->flags == 0 && write_behind_rename(c, who, ask->parent, ask->name, ask->new_parent,
-                                                ask->new_name, done, arg)))
-        return;
-    if (ask->flags == 0 &&
-        dir_deleg_first(c, who,
-                        &(struct change){MSG_meta_rename, ask->parent, ask->name, ask->new_parent,
-                                         ask->new_name, .if_synced = ask->if_synced, .done = done,
-                                         .arg = arg}))
-        return;
-    struct meta_op *op = meta_op_new_named(c, finish_rename, arg, ask->name, ask->new_name);
-    op->fn.attr = done;
-    op->parent = ask->parent;
-    op->new_parent = ask->new_parent;
-    op->flags = ask->flags;
-    op->inode = closed_file(c, ask->new_parent, ask->new_name);
-    const struct client_removal *by = &who->removal;
-    encode_meta_rename(
-        &op->call.body,
-        &(struct msg_meta_rename){.caller = meta_caller(who),
-                                  .parent = ask->parent,
-                                  .name = ask->name,
-                                  .new_parent = ask->new_parent,
-                                  .new_name = ask->new_name,
-                                  .flags = ask->flags,
-                                  .if_synced = ask->if_synced && c->session.level >= LEVEL_YOUNG,
-                                  .closed = op->inode,
-                                  .removal = by->id,
-                                  .program = slice_str(by->program)});
-    meta_op_start(op, META_CHANGE, MSG_meta_rename);
-}
-
 /* ---- put ---- */
 
 /* The new file is not leased, so the cache does not get it. */
@@ -444,7 +355,7 @@ static void finish_put(struct meta_op *op, int status, struct rpc_reply *reply)
 {
     struct client *c = op->c;
     struct msg_meta_rename_r r;
-    status = decode_renamed(reply, status, &r);
+    status = meta_renamed(reply, status, &r);
     if (status != 0) {
         op->fn.attr(op->arg, status, NULL);
         return;
@@ -454,7 +365,7 @@ static void finish_put(struct meta_op *op, int status, struct rpc_reply *reply)
     if (r.replaced.inode != 0) {
         file_absorb(c, &r.replaced, op->leased_at);
         if (r.replaced.nlink == 0)
-            remember_removed(op, &r.replaced);
+            name_note_removed(op, &r.replaced);
     }
     op->fn.attr(op->arg, 0, &r.moved);
 }
@@ -464,7 +375,7 @@ void meta_send_put(struct client *c, const struct client_put *file, uint64_t num
 {
     struct meta_op *op = op_made(c, file->parent, file->name, done, arg);
     op->finish = finish_put;
-    op->inode = closed_file(c, file->parent, file->name);
+    op->inode = name_closed_file(c, file->parent, file->name);
     op->call.ends_with_session = true;
     const struct client_removal *by = &file->who->removal;
     encode_meta_put(&op->call.body, &(struct msg_meta_put){.caller = meta_caller(file->who),

@@ -5,20 +5,35 @@
 
 #include "client/core/kept.h"
 
+struct meta_op;
+
 /* ---- namespace.c ---- */
 
-struct rename_ask {
-    uint64_t parent, new_parent;
-    struct slice name, new_name;
-    uint32_t flags;
-    bool if_synced; /* as in meta_rename */
-};
-/* The last step of client_rename. */
-void meta_rename(struct client *c, const struct client_caller *who, const struct rename_ask *ask,
-                 client_attr_fn *done, void *arg);
+/* The encoder accepts names of any length. So if this one cannot be sent, runs `done` with
+ * -ERR_NAME_TOO_LONG, and returns true. */
+bool name_refuse_long(struct slice name, client_attr_fn *done, void *arg);
+/* Returns the entry's file if it is not open here; else 0. The leader then need not keep it for
+ * this client. An open of the file waits for the reply. */
+uint64_t name_closed_file(struct client *c, uint64_t parent, struct slice name);
+/* Updates cache and delegation after a reply which says that `op` has removed a name of this inode.
+ * op->inode is what name_closed_file has returned for the request. */
+void name_note_removed(const struct meta_op *op, const struct wire_attr *attr);
 /* The last step of client_put. `number` and `epoch`: as in meta_put. */
 void meta_send_put(struct client *c, const struct client_put *file, uint64_t number, uint64_t epoch,
                    client_attr_fn *done, void *arg);
+
+/* ---- rename.c ---- */
+
+struct rename_args {
+    uint64_t parent, new_parent;
+    struct slice name, new_name;
+    uint32_t flags; /* enum rename_flags */
+    bool if_synced; /* the leader shall refuse to replace a file with an unflushed one */
+};
+/* Step 5 of client_rename, which a rename repeats after its wait for a directory delegation. The
+ * arguments are borrowed. */
+void rename_submit(struct client *c, const struct client_caller *who,
+                   const struct rename_args *args, client_attr_fn *done, void *arg);
 
 /* ---- put.c ---- */
 

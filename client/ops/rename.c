@@ -1,174 +1,106 @@
-/* A rename that replaces a file first syncs the new one (D43). Editors and `sed -i` call no fsync,
- * and rely on the old or the new contents after a power cut: ext4's auto_da_alloc.
+/* A rename, from the call to its end. The functions stand in the order of its steps:
  *
- * The mount knows its own writes. For those of other mounts the leader refuses the first try. */
+ *   1. If the rename cannot replace a file, go to step 5.
+ *   2. Find the inode that moves. If it has no unsynced writes, go to step 5.
+ *   3. Look the new name up. If it is free, go to step 5.
+ *   4. Sync the file that moves. An exchange then repeats steps 2 to 4 for its other file.
+ *   5. Submit the rename: to write-behind if all is private, and else to the leader.
+ *   6. Update the cache from the leader's reply.
+ *   7. End. But if the leader has asked for a sync, go back to step 2, once.
+ *
+ * Steps 2 to 4 are for editors and `sed -i`. They call no fsync, and rely on finding the old or the
+ * new contents after a power cut, as with ext4's auto_da_alloc (D43).
+ *
+ * The mount knows only its own unsynced writes. For those of other mounts the leader refuses the
+ * first try with ERR_UNSYNCED. The second try trusts no cache, syncs the whole file, and cannot be
+ * refused in that way, so that a busy writer does not hold the rename up. */
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 
+#include "client/core/clock.h"
 #include "client/core/loss_bits.h"
 #include "client/core/meta_op.h"
-#include "common/base/xalloc.h"
-
-#include "client/core/clock.h"
+#include "client/file/attr.h"
 #include "client/file/deleg_driver.h"
 #include "client/file/file.h"
+#include "client/ops/dir_deleg.h"
 #include "client/ops/ops.h"
+#include "client/ops/write_behind.h"
+#include "common/base/xalloc.h"
 
 #include "common/base/banned.h"
 
 enum { SYNCED_CLOSES = 4 }; /* a program that replaces one file goes on, as rsync does */
 
-/* A rename that waits: for the source's inode, the new name's entry, the chunk map, and the sync.
- */
-struct replacing {
+/* A rename that may replace a file, from step 2 to step 7. */
+struct rename {
     struct client *c;
     struct client_caller who;
-    struct rename_ask ask; /* its names are in `names` */
-    uint64_t deadline_ms, lock_losses;
+    struct rename_args args; /* its names are in `names` */
+    uint64_t deadline_ms;
+    uint64_t lock_losses; /* of the client, at the call */
     client_attr_fn *done;
     void *arg;
-    bool is_refused;  /* the leader has asked for a sync */
-    bool is_at_other; /* an exchange has come to its second file */
-    uint64_t source;
+    bool is_second_try;       /* the leader has asked for a sync */
+    bool is_at_other;         /* an exchange has come to its second file */
+    uint64_t source;          /* the inode that moves */
     struct client_file *file; /* of the source, a reference; or NULL */
     uint8_t names[];
 };
 
-static struct replacing *replacing_new(struct client *c, const struct client_caller *who,
-                                       const struct rename_ask *ask, client_attr_fn *done,
-                                       void *arg)
-{
-    struct replacing *r = xmalloc(sizeof *r + ask->name.size + ask->new_name.size);
-    *r = (struct replacing){.c = c,
-                            .who = caller_keep(who),
-                            .ask = *ask,
-                            .deadline_ms = client_deadline(c),
-                            .lock_losses = c->lock_losses,
-                            .done = done,
-                            .arg = arg};
-    r->ask.name.data = memcpy(r->names, ask->name.data, ask->name.size);
-    r->ask.new_name.data =
-        memcpy(r->names + ask->name.size, ask->new_name.data, ask->new_name.size);
-    return r;
-}
+static void find_source(struct rename *r);
+static client_attr_fn on_source_found;
+static void check_source(struct rename *r);
+static void find_new_name(struct rename *r);
+static client_attr_fn on_new_name_found;
+static void open_source(struct rename *r);
+static client_done_fn sync_source, on_synced;
+static void on_query_failed(struct rename *r, int status);
+static void end_sync(struct rename *r, int status);
+static meta_finish_fn on_reply;
+static client_attr_fn end_try;
 
-static void find_source(struct replacing *r);
-
-static void on_renamed(void *arg, int status, const struct wire_attr *attr)
-{
-    struct replacing *r = arg;
-    if (status == -ERR_UNSYNCED && !r->is_refused) {
-        r->is_refused = true;
-        r->is_at_other = false;
-        find_source(r);
-        return;
-    }
-    r->done(r->arg, status, attr);
-    caller_release(&r->who);
-    free(r);
-}
-
-/* Goes on with the other file of an exchange, or renames, unless `status` is an error. The program
- * may have lost a lock while it waited (L39). Only a first try can be refused, so a busy writer
- * does not hold the rename up. */
-static void finish(struct replacing *r, int status)
-{
-    bool is_exchange = (r->ask.flags & RENAME_FLAG_EXCHANGE) != 0;
-    if (r->file)
-        file_drop(r->file);
-    r->file = NULL;
-    if (r->lock_losses != r->c->lock_losses)
-        status = -ERR_ASK_AGAIN;
-    r->ask.if_synced = !r->is_refused;
-    if (status != 0) {
-        on_renamed(r, status, NULL);
-    } else if (is_exchange && !r->is_at_other) {
-        r->is_at_other = true;
-        find_source(r);
-    } else {
-        meta_rename(r->c, &r->who, &r->ask, on_renamed, r);
-    }
-}
-
-/* The leader has not shown a file. If it has refused to, the rename needs no sync: its new name is
- * free, or it gets an error of its own. */
-static void finish_unseen(struct replacing *r, int status)
-{
-    bool is_refused = status == -ERR_NO_ENTRY || status == -ERR_STALE_HANDLE ||
-                      status == -ERR_ACCESS || status == -ERR_NOT_DIR ||
-                      status == -ERR_NAME_TOO_LONG;
-    finish(r, is_refused ? 0 : status);
-}
-
-/* A loss that no sync has reported. It stays for that sync. */
-static int loss_of(const struct replacing *r)
-{
-    return client_inode_error(r->c, r->source);
-}
-
-static void on_synced(void *arg, int status)
-{
-    finish(arg, status != 0 ? status : loss_of(arg));
-}
-
-static void on_map_loaded(void *arg, int status)
-{
-    struct replacing *r = arg;
-    if (status == 0)
-        file_data_flush(r->file, FLUSH_FDATASYNC, r->deadline_ms, on_synced, r);
-    else
-        finish_unseen(r, status);
-}
-
-static void on_victim(void *arg, int status, const struct wire_attr *attr)
-{
-    struct replacing *r = arg;
-    (void)attr;
-    if (status != 0) {
-        finish_unseen(r, status);
-        return;
-    }
-    r->file = file_get(r->c, r->source);
-    if (!r->is_refused && (chunk_map_is_loaded(file_map(r->file)) || delegs_reopen(r->file)))
-        on_map_loaded(r, 0);
-    else
-        file_refresh(r->file, r->deadline_ms, on_map_loaded, r);
-}
-
-static enum name_found cached(struct client *c, uint64_t parent, struct slice name,
-                              uint64_t *ret_inode)
+static enum name_found find_cached(struct client *c, uint64_t parent, struct slice name,
+                                   uint64_t *ret_inode)
 {
     return attr_cache_name(&c->cache, parent, name, client_lease_ms(), ret_inode);
 }
 
-static void have_source(struct replacing *r)
+/* ---- 1. Can it replace a file? ---- */
+
+/* Only the quick tests, which need no message. */
+static bool may_replace(struct client *c, const struct rename_args *args)
 {
-    uint64_t victim;
-    if (inode_is_made_here(r->c, r->source))
-        r->c->behind.synced_closes = SYNCED_CLOSES;
-    if (!r->is_refused && !unsynced_has(r->c, r->source) && loss_of(r) == 0)
-        finish(r, 0);
-    else if (r->is_refused ||
-             cached(r->c, r->ask.new_parent, r->ask.new_name, &victim) == NAME_KNOWN)
-        on_victim(r, 0, NULL);
-    else
-        client_lookup(r->c, &r->who, r->ask.new_parent, r->ask.new_name, on_victim, r);
+    uint64_t replaced;
+    return args->name.size != 0 && args->new_name.size != 0 &&
+           !(args->flags & RENAME_FLAG_NOREPLACE) &&
+           find_cached(c, args->new_parent, args->new_name, &replaced) != NAME_ABSENT;
 }
 
-static void on_source(void *arg, int status, const struct wire_attr *attr)
+void client_rename(struct client *c, const struct client_caller *who, uint64_t parent,
+                   struct slice name, uint64_t new_parent, struct slice new_name, uint32_t flags,
+                   client_attr_fn *done, void *arg)
 {
-    struct replacing *r = arg;
-    if (status != 0) {
-        finish_unseen(r, status);
+    const struct rename_args args = {parent, new_parent, name, new_name, flags, false};
+    if (!may_replace(c, &args)) {
+        rename_submit(c, who, &args, done, arg);
         return;
     }
-    r->source = attr->inode;
-    if (S_ISREG(attr->mode))
-        have_source(r);
-    else
-        finish(r, 0);
+    struct rename *r = xmalloc(sizeof *r + name.size + new_name.size);
+    *r = (struct rename){.c = c,
+                         .who = caller_keep(who),
+                         .args = args,
+                         .deadline_ms = client_deadline(c),
+                         .lock_losses = c->lock_losses,
+                         .done = done,
+                         .arg = arg};
+    r->args.name.data = memcpy(r->names, name.data, name.size);
+    r->args.new_name.data = memcpy(r->names + name.size, new_name.data, new_name.size);
+    find_source(r);
 }
+
+/* ---- 2. Find the inode that moves ---- */
 
 static bool may_have_unsynced(const struct client *c)
 {
@@ -176,36 +108,235 @@ static bool may_have_unsynced(const struct client *c)
     return all->aging_count + all->file_count + all->error_count + all->loss_bits.count != 0;
 }
 
-static void find_source(struct replacing *r)
+static void find_source(struct rename *r)
 {
     struct client *c = r->c;
-    uint64_t parent = r->is_at_other ? r->ask.new_parent : r->ask.parent;
-    struct slice name = r->is_at_other ? r->ask.new_name : r->ask.name;
-    if (!r->is_refused && cached(c, parent, name, &r->source) == NAME_KNOWN &&
-        !loss_bits_is_lost(c, r->source)) /* else it may be a directory */
-        have_source(r);
-    else if (r->is_refused || may_have_unsynced(c))
-        client_lookup(c, &r->who, parent, name, on_source, r);
+    uint64_t parent = r->is_at_other ? r->args.new_parent : r->args.parent;
+    struct slice name = r->is_at_other ? r->args.new_name : r->args.name;
+    /* A loss bit may be that of a directory, and only a lookup tells the type. */
+    if (!r->is_second_try && find_cached(c, parent, name, &r->source) == NAME_KNOWN &&
+        !loss_bits_is_lost(c, r->source))
+        check_source(r);
+    else if (r->is_second_try || may_have_unsynced(c))
+        client_lookup(c, &r->who, parent, name, on_source_found, r);
     else
-        finish(r, 0);
+        end_sync(r, 0);
 }
 
-/* The quick tests, which need no message. */
-static bool may_replace(struct client *c, const struct rename_ask *ask)
+static void on_source_found(void *arg, int status, const struct wire_attr *attr)
 {
-    uint64_t victim;
-    return ask->name.size != 0 && ask->new_name.size != 0 &&
-           !(ask->flags & RENAME_FLAG_NOREPLACE) &&
-           cached(c, ask->new_parent, ask->new_name, &victim) != NAME_ABSENT;
+    struct rename *r = arg;
+    if (status != 0) {
+        on_query_failed(r, status);
+        return;
+    }
+    r->source = attr->inode;
+    if (S_ISREG(attr->mode))
+        check_source(r);
+    else
+        end_sync(r, 0);
 }
 
-void client_rename(struct client *c, const struct client_caller *who, uint64_t parent,
-                   struct slice name, uint64_t new_parent, struct slice new_name, uint32_t flags,
-                   client_attr_fn *done, void *arg)
+/* A loss that no sync has reported. It fails the rename, and stays for that sync. */
+static int unreported_loss(const struct rename *r)
 {
-    const struct rename_ask ask = {parent, new_parent, name, new_name, flags, false};
-    if (may_replace(c, &ask))
-        find_source(replacing_new(c, who, &ask, done, arg));
+    return client_inode_error(r->c, r->source);
+}
+
+static void check_source(struct rename *r)
+{
+    if (inode_is_made_here(r->c, r->source))
+        r->c->behind.synced_closes = SYNCED_CLOSES;
+    if (r->is_second_try || unsynced_has(r->c, r->source) || unreported_loss(r) != 0)
+        find_new_name(r);
     else
-        meta_rename(c, who, &ask, done, arg);
+        end_sync(r, 0);
+}
+
+/* ---- 3. Look the new name up ---- */
+
+static void find_new_name(struct rename *r)
+{
+    uint64_t replaced;
+    if (r->is_second_try ||
+        find_cached(r->c, r->args.new_parent, r->args.new_name, &replaced) == NAME_KNOWN)
+        open_source(r);
+    else
+        client_lookup(r->c, &r->who, r->args.new_parent, r->args.new_name, on_new_name_found, r);
+}
+
+static void on_new_name_found(void *arg, int status, const struct wire_attr *attr)
+{
+    (void)attr;
+    if (status == 0)
+        open_source(arg);
+    else
+        on_query_failed(arg, status);
+}
+
+/* ---- 4. Sync the file that moves ---- */
+
+/* The sync needs the file's chunk map. */
+static void open_source(struct rename *r)
+{
+    CHECK(!r->file);
+    r->file = file_get(r->c, r->source);
+    if (!r->is_second_try && (chunk_map_is_loaded(file_map(r->file)) || delegs_reopen(r->file)))
+        sync_source(r, 0);
+    else
+        file_refresh(r->file, r->deadline_ms, sync_source, r);
+}
+
+static void sync_source(void *arg, int map_status)
+{
+    struct rename *r = arg;
+    if (map_status == 0)
+        file_data_flush(r->file, FLUSH_FDATASYNC, r->deadline_ms, on_synced, r);
+    else
+        on_query_failed(r, map_status);
+}
+
+static void on_synced(void *arg, int status)
+{
+    end_sync(arg, status != 0 ? status : unreported_loss(arg));
+}
+
+/* A lookup or the request for the chunk map has failed. If the leader has refused it, the rename
+ * needs no sync: either its new name is free, or it gets an error of its own. */
+static void on_query_failed(struct rename *r, int status)
+{
+    bool is_refused = status == -ERR_NO_ENTRY || status == -ERR_STALE_HANDLE ||
+                      status == -ERR_ACCESS || status == -ERR_NOT_DIR ||
+                      status == -ERR_NAME_TOO_LONG;
+    end_sync(r, is_refused ? 0 : status);
+}
+
+/* Every path through steps 2 to 4 ends here. Status 0: the file is synced, or needs no sync. */
+static void end_sync(struct rename *r, int status)
+{
+    bool is_exchange = (r->args.flags & RENAME_FLAG_EXCHANGE) != 0;
+    if (r->file)
+        file_drop(r->file);
+    r->file = NULL;
+    if (r->lock_losses != r->c->lock_losses) /* L39: the program may have lost a lock meanwhile */
+        status = -ERR_ASK_AGAIN;
+    if (status != 0) {
+        end_try(r, status, NULL);
+    } else if (is_exchange && !r->is_at_other) {
+        r->is_at_other = true;
+        find_source(r);
+    } else {
+        r->args.if_synced = !r->is_second_try;
+        rename_submit(r->c, &r->who, &r->args, end_try, r);
+    }
+}
+
+/* ---- 5. Submit it ---- */
+
+static void send_to_leader(struct client *c, const struct client_caller *who,
+                           const struct rename_args *args, client_attr_fn *done, void *arg)
+{
+    struct meta_op *op = meta_op_new_named(c, on_reply, arg, args->name, args->new_name);
+    op->fn.attr = done;
+    op->parent = args->parent;
+    op->new_parent = args->new_parent;
+    op->flags = args->flags;
+    op->inode = name_closed_file(c, args->new_parent, args->new_name);
+    const struct client_removal *by = &who->removal;
+    encode_meta_rename(
+        &op->call.body,
+        &(struct msg_meta_rename){.caller = meta_caller(who),
+                                  .parent = args->parent,
+                                  .name = args->name,
+                                  .new_parent = args->new_parent,
+                                  .new_name = args->new_name,
+                                  .flags = args->flags,
+                                  .if_synced = args->if_synced && c->session.level >= LEVEL_YOUNG,
+                                  .closed = op->inode,
+                                  .removal = by->id,
+                                  .program = slice_str(by->program)});
+    meta_op_start(op, META_CHANGE, MSG_meta_rename);
+}
+
+/* Write-behind answers at once, and the leader gets the rename later, in a batch. If that only
+ * lacks a directory delegation, the rename waits for one, and then comes here again. */
+void rename_submit(struct client *c, const struct client_caller *who,
+                   const struct rename_args *args, client_attr_fn *done, void *arg)
+{
+    bool is_plain = args->flags == 0;
+    if (name_refuse_long(args->name, done, arg) || name_refuse_long(args->new_name, done, arg))
+        return;
+    if (is_plain && write_behind_rename(c, who, args->parent, args->name, args->new_parent,
+                                        args->new_name, done, arg))
+        return;
+    if (is_plain &&
+        dir_deleg_first(c, who,
+                        &(struct change){MSG_meta_rename, args->parent, args->name,
+                                         args->new_parent, args->new_name,
+                                         .if_synced = args->if_synced, .done = done, .arg = arg}))
+        return;
+    send_to_leader(c, who, args, done, arg);
+}
+
+/* ---- 6. Update the cache from the leader's reply ---- */
+
+/* The links that this inode adds to its parent: 1 for a directory. */
+static int link_change(const struct wire_attr *attr)
+{
+    return attr->inode != 0 && S_ISDIR(attr->mode) ? 1 : 0;
+}
+
+static void update_cache(struct meta_op *op, const struct msg_meta_rename_r *r)
+{
+    struct client *c = op->c;
+    bool exchange = (op->flags & RENAME_FLAG_EXCHANGE) != 0;
+    bool replaced = r->replaced.inode != 0;
+    int moved = link_change(&r->moved), other = link_change(&r->replaced);
+    /* What the old name leads to is unknown in two cases. Renaming or exchanging two links of one
+     * inode does nothing, so both may have stayed. And the reply does not describe a whiteout. */
+    bool is_known = replaced || r->moved.nlink == 1 || moved;
+    if (is_known && !(op->flags & RENAME_FLAG_WHITEOUT))
+        attr_cache_name_put(&c->cache, op->parent, op->name, exchange ? r->replaced.inode : 0,
+                            op->leased_at);
+    attr_cache_name_put(&c->cache, op->new_parent, op->new_name, r->moved.inode, op->leased_at);
+    if (op->parent == op->new_parent) {
+        attr_cache_touch_dir(&c->cache, op->parent, &r->moved, exchange ? 0 : -other);
+    } else {
+        attr_cache_touch_dir(&c->cache, op->parent, &r->moved, exchange ? other - moved : -moved);
+        attr_cache_touch_dir(&c->cache, op->new_parent, &r->moved, moved - other);
+    }
+    if (replaced) {
+        file_absorb(c, &r->replaced, op->leased_at);
+        if (!exchange && (S_ISDIR(r->replaced.mode) || r->replaced.nlink == 0))
+            name_note_removed(op, &r->replaced);
+    }
+}
+
+static void on_reply(struct meta_op *op, int status, struct rpc_reply *reply)
+{
+    struct msg_meta_rename_r r;
+    status = meta_renamed(reply, status, &r);
+    if (status != 0) {
+        op->fn.attr(op->arg, status, NULL);
+        return;
+    }
+    update_cache(op, &r);
+    meta_answer_attr(op, &r.moved);
+}
+
+/* ---- 7. End, or try again ---- */
+
+static void end_try(void *arg, int status, const struct wire_attr *attr)
+{
+    struct rename *r = arg;
+    CHECK(!r->file);
+    if (status == -ERR_UNSYNCED && !r->is_second_try) {
+        r->is_second_try = true;
+        r->is_at_other = false;
+        find_source(r);
+        return;
+    }
+    r->done(r->arg, status, attr);
+    caller_release(&r->who);
+    free(r);
 }
