@@ -52,6 +52,28 @@ void session_want_reclaim(struct client *c)
     session_hurry(c);
 }
 
+struct client_file *file_find(const struct client *c, uint64_t inode)
+{
+    const struct client_inode *found = client_inode_find(c, inode);
+    return found ? found->file : NULL;
+}
+
+/* ---- private inodes ----
+ *
+ * Write-behind may change only private inodes (docs/internals/coherence.md, "Metadata
+ * write-behind"). An inode is private in one of two ways:
+ *   - The mount has made it. Its number then lies in [behind.from, behind.next).
+ *   - It existed before, and the mount has got it with a directory delegation (ops/dir_deleg.c). It
+ *     is then in dir_delegs.inodes, and dir_delegs.from has the value of behind.from at the grant.
+ *
+ * The mount returns both kinds at once, by raising behind.from to behind.next. A request for a
+ * directory delegation makes sure that the two differ. So each return changes behind.from, and all
+ * earlier grants end without a look at the map.
+ *
+ * The map stays until the next grant, because it has a second duty (L58). For each inode it has the
+ * position of that inode's last change in the write-behind queue. The reply to a query may lack
+ * that change, and may arrive after the return. */
+
 bool inode_is_made_here(const struct client *c, uint64_t inode)
 {
     uint64_t number = number_of_inode(inode);
@@ -64,13 +86,8 @@ bool inode_is_private(const struct client *c, uint64_t inode)
            (c->dir_delegs.from == c->behind.from && map_get(&c->dir_delegs.inodes, inode));
 }
 
+/* The map's value is the position plus 1, so that an inode without a change is not NULL. */
 bool dir_deleg_has_changes_after(const struct client *c, uint64_t inode, uint64_t count)
 {
     return (uintptr_t)map_get(&c->dir_delegs.inodes, inode) > 1 + count;
-}
-
-struct client_file *file_find(const struct client *c, uint64_t inode)
-{
-    const struct client_inode *found = client_inode_find(c, inode);
-    return found ? found->file : NULL;
 }

@@ -165,11 +165,11 @@ struct client_write_behind {
 
 /* ---- ops/dir_deleg.c ---- */
 struct client_dir_delegs {
-    /* The taken inodes -> 1 + queue.added as of the last queued change of each, as a pointer. They
-     * are private while behind.from is `from`. */
+    /* Delegated inode -> 1 + queue.added as of its last queued change, as a pointer; 1 if it has
+     * none. core/state.c explains it. */
     struct map inodes;
-    uint64_t from;
-    uint64_t asked_from; /* behind.from at the last request: the leader may count more as taken */
+    uint64_t from;       /* the inodes are private while behind.from has this value */
+    uint64_t asked_from; /* behind.from at the last request, whose grant may not have arrived */
     struct map running;  /* directory -> struct dir_deleg */
     struct map misses;   /* directory -> its changes that could not be queued, as a pointer */
     uint64_t counted_ms; /* since when `misses` counts */
@@ -375,10 +375,10 @@ void session_want_reclaim(struct client *c);
 struct client_file *file_find(const struct client *c, uint64_t inode);
 /* True for a private inode, which write-behind may change. */
 bool inode_is_private(const struct client *c, uint64_t inode);
-/* True for a private inode that this mount has made, not taken. */
+/* True for a private inode that this mount has made, and not got with a directory delegation. */
 bool inode_is_made_here(const struct client *c, uint64_t inode);
-/* For an inode that is taken, or was until lately: true if a change of it follows the first `count`
- * of the queue. */
+/* For an inode of a directory delegation, also of the last one that has ended: true if the mount
+ * has queued a change of it after the first `count` changes. False for any other inode. */
 bool dir_deleg_has_changes_after(const struct client *c, uint64_t inode, uint64_t count);
 
 #endif
