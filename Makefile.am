@@ -37,6 +37,9 @@ include metaserver/store/local.mk
 include metaserver/driver/local.mk
 include metaserver/node/local.mk
 include metaserver/sessions/local.mk
+include metaserver/targets/local.mk
+include metaserver/background/local.mk
+include metaserver/jobs/local.mk
 include metaserver/chunkservers/local.mk
 include metaserver/backup/local.mk
 include metaserver/local.mk

@@ -6,11 +6,11 @@
 
 #include "common/base/xalloc.h"
 #include "common/net/key.h"
-#include "metaserver/chunkservers/exports.h"
-#include "metaserver/chunkservers/targets.h"
 #include "metaserver/daemon.h"
 #include "metaserver/sessions/sessions.h"
 #include "metaserver/sessions/visits.h"
+#include "metaserver/targets/exports.h"
+#include "metaserver/targets/targets.h"
 
 #define ON_A_SERVER "on a server of the cluster: sudo cairn client add NAME"
 

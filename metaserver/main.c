@@ -13,22 +13,21 @@
 #include "common/net/service.h"
 #include "common/net/sock.h"
 #include "common/net/tls.h"
+#include "metaserver/background/expiry.h"
+#include "metaserver/background/garbage.h"
 #include "metaserver/backup/backup.h"
-#include "metaserver/chunkservers/layout_job.h"
-#include "metaserver/chunkservers/expiry.h"
-#include "metaserver/chunkservers/exports.h"
-#include "metaserver/chunkservers/garbage.h"
-#include "metaserver/chunkservers/jobs.h"
-#include "metaserver/chunkservers/slow.h"
-#include "metaserver/chunkservers/targets.h"
-#include "metaserver/chunkservers/unflushed_tails.h"
+#include "metaserver/chunkservers/chunkservers.h"
 #include "metaserver/daemon.h"
+#include "metaserver/jobs/jobs.h"
+#include "metaserver/jobs/layout_job.h"
 #include "metaserver/node/fsck.h"
 #include "metaserver/node/metaserver.h"
 #include "metaserver/node/start.h"
 #include "metaserver/sessions/sessions.h"
 #include "metaserver/sessions/sweep.h"
 #include "metaserver/sessions/visits.h"
+#include "metaserver/targets/exports.h"
+#include "metaserver/targets/targets.h"
 
 #define ROW(...) CONF_ROW(struct metaserver_options, __VA_ARGS__)
 static const struct conf_option option_table[] = {METASERVER_OPTIONS(ROW)};
@@ -141,13 +140,7 @@ static void on_tick(void *arg)
     visits_tick(m);
     sweep_tick(m);
     schedules_tick(m);
-    slow_tick(m);
-    targets_tick(m);
-    unflushed_tails_tick(m);
-    jobs_tick(m);
-    layout_job_tick(m);
-    expiry_tick(m);
-    garbage_tick(m);
+    chunkservers_tick(m);
     machines_tick(m);
     status_tick(m);
 }
@@ -312,7 +305,7 @@ static int start(struct metaserver *m, struct err_text *why)
     m->schedules = schedules_create();
     exports_init(m);
     m->planner = planner_create();
-    m->jobs = jobs_create();
+    jobs_init(m);
     m->layout_jobs = layout_job_create(m);
     m->plan = xcalloc(1, sizeof *m->plan);
     status = start_queries(m, why);
@@ -346,7 +339,7 @@ static void stop(struct metaserver *m, bool is_clean)
     m->driver = NULL;
     fsck_destroy(m->fsck); /* after the driver: a read may have waited for it */
     dumper_destroy(m->dumper);
-    targets_stop(m);
+    chunkservers_stop(m);
     visits_stop(m);
     status_stop(m);
     if (m->server)
@@ -357,7 +350,7 @@ static void stop(struct metaserver *m, bool is_clean)
     exports_release(m);
     shard_walk_release(&m->unflushed.walk);
     planner_destroy(m->planner);
-    jobs_destroy(m->jobs);
+    jobs_release(m);
     layout_job_destroy(m);
     free(m->plan);
     meta_results_destroy(m->results);

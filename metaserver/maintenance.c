@@ -1,8 +1,8 @@
 /* The leader grants a maintenance, or says why not. */
 #include "metaserver/cluster/maintenance.h"
-#include "metaserver/chunkservers/targets.h"
 #include "metaserver/daemon.h"
 #include "metaserver/sessions/changes.h"
+#include "metaserver/targets/targets.h"
 
 static int check(struct metaserver *m, const struct msg_target_admin *ask, struct err_text *why)
 {

@@ -2,13 +2,12 @@
  * rights and limits, and calls its handler. */
 #include <sys/stat.h>
 
+#include "metaserver/background/dead_chunks.h"
 #include "metaserver/backup/backup.h"
-#include "metaserver/chunkservers/layout_job.h"
-#include "metaserver/chunkservers/garbage.h"
-#include "metaserver/chunkservers/jobs.h"
-#include "metaserver/chunkservers/slow.h"
-#include "metaserver/chunkservers/targets.h"
+#include "metaserver/chunkservers/chunkservers.h"
 #include "metaserver/daemon.h"
+#include "metaserver/jobs/job_requests.h"
+#include "metaserver/jobs/layout_job_set.h"
 #include "metaserver/node/fsck.h"
 #include "metaserver/sessions/answers.h"
 #include "metaserver/sessions/changes.h"
@@ -19,6 +18,7 @@
 #include "metaserver/sessions/quotas.h"
 #include "metaserver/sessions/sessions.h"
 #include "metaserver/sessions/visits.h"
+#include "metaserver/targets/slow.h"
 
 #include "common/base/banned.h"
 

@@ -2,11 +2,9 @@
 #include "common/base/log.h"
 
 #include <stdio.h>
-#include "metaserver/chunkservers/layout_job.h"
-#include "metaserver/chunkservers/jobs.h"
-#include "metaserver/chunkservers/targets.h"
-#include "metaserver/chunkservers/unflushed_tails.h"
+#include "metaserver/chunkservers/chunkservers.h"
 #include "metaserver/daemon.h"
+#include "metaserver/fs/servers/job.h"
 #include "metaserver/sessions/changes.h"
 #include "metaserver/sessions/sessions.h"
 #include "metaserver/sessions/visits.h"
@@ -90,10 +88,7 @@ static void on_leader_ready(void *arg, int status)
     fs_config_show_first(m->fs, down_out);
     sessions_start(m);
     visits_start(m);
-    targets_start(m);
-    unflushed_tails_start(m);
-    jobs_begin(m);
-    layout_job_start(m);
+    chunkservers_start(m);
     log_info("leader.ready", "term=%llu applied=%llu", (unsigned long long)m->leader_term,
              (unsigned long long)meta_applied(m));
 }
@@ -128,7 +123,7 @@ void meta_role_changed(void *arg, enum raft_role role, uint32_t leader, uint64_t
         m->is_leader = false;
         m->leader_ready_ms = 0;
         sessions_stop(m);
-        targets_stop(m);
+        chunkservers_stop(m);
         visits_stop(m);
         status_stop(m);
     }

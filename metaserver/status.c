@@ -3,18 +3,19 @@
 
 #include "common/base/xalloc.h"
 #include "common/net/tls.h"
-#include "metaserver/chunkservers/exports.h"
-#include "metaserver/chunkservers/jobs.h"
-#include "metaserver/chunkservers/slow.h"
-#include "metaserver/chunkservers/targets.h"
 #include "metaserver/cluster/maintenance.h"
 #include "metaserver/cluster/room.h"
 #include "metaserver/cluster/summary.h"
 #include "metaserver/daemon.h"
 #include "metaserver/fs/cold/cold.h"
+#include "metaserver/fs/servers/job.h"
+#include "metaserver/jobs/jobs.h"
 #include "metaserver/node/metaserver.h"
 #include "metaserver/sessions/sessions.h"
 #include "metaserver/sessions/visits.h"
+#include "metaserver/targets/exports.h"
+#include "metaserver/targets/slow.h"
+#include "metaserver/targets/targets.h"
 
 uint32_t status_fill_metas(struct metaserver *m, struct rec_meta_status ret[RAFT_MEMBERS_MAX],
                            uint64_t *ret_commit)

@@ -1,10 +1,10 @@
 /* Whether the cluster may go to a higher level (docs/internals/upgrades.md). */
 #include <stdio.h>
 
-#include "metaserver/chunkservers/targets.h"
 #include "metaserver/daemon.h"
 #include "metaserver/sessions/changes.h"
 #include "metaserver/sessions/sessions.h"
+#include "metaserver/targets/targets.h"
 
 /* A server that is down may come back with any release. */
 static int judge(const char *name, bool is_heard, struct slice release, unsigned level_max,

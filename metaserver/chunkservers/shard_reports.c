@@ -3,10 +3,10 @@
 #include <stdlib.h>
 
 #include "common/base/xalloc.h"
-#include "metaserver/chunkservers/file_check.h"
-#include "metaserver/chunkservers/slow.h"
-#include "metaserver/chunkservers/targets.h"
+#include "metaserver/background/file_check.h"
+#include "metaserver/chunkservers/chunkservers.h"
 #include "metaserver/sessions/changes.h"
+#include "metaserver/targets/slow.h"
 
 #include "common/base/banned.h"
 
@@ -28,7 +28,7 @@ static bool may_count(struct metaserver *m, const struct rec_shard_report *repor
            (report->kind != REPORT_SILENT || slow_may_accuse(m, report->reporter, report->target));
 }
 
-void targets_on_reports(struct metaserver *m, struct rpc_request *take_request)
+void chunkservers_on_reports(struct metaserver *m, struct rpc_request *take_request)
 {
     struct msg_shard_reports ask;
     int status = decode_shard_reports(take_request->body, &ask);

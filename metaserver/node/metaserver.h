@@ -15,14 +15,14 @@
 #include "common/base/map.h"
 #include "common/net/loop.h"
 #include "common/net/rpc_server.h"
-#include "metaserver/store/checkpoint_store.h"
+#include "metaserver/driver/raft_driver.h"
 #include "metaserver/fs/fs.h"
 #include "metaserver/fs/snapshots/shard_walk.h"
-#include "metaserver/store/log_gather.h"
-#include "metaserver/store/log_store.h"
 #include "metaserver/node/options.h"
 #include "metaserver/node/queries.h"
-#include "metaserver/driver/raft_driver.h"
+#include "metaserver/store/checkpoint_store.h"
+#include "metaserver/store/log_gather.h"
+#include "metaserver/store/log_store.h"
 #include "metaserver/store/member_file.h"
 
 /* In the data directory: says whether the database may be trusted. */
@@ -53,6 +53,7 @@ struct writeback;
 struct dumper;
 struct bootstrap;
 struct jobs;
+struct pace;
 struct layout_jobs;
 
 struct metaserver {
@@ -127,6 +128,7 @@ struct metaserver {
     uint64_t tried_ms;
     unsigned blind_trials; /* in a row, in which all servers were slow */
     struct jobs *jobs;
+    struct pace *pace; /* the rates of jobs */
     struct layout_jobs *layout_jobs;
     unsigned commands_under_way; /* of the planner */
     struct {

@@ -1,4 +1,4 @@
-/* A leader as metaserver/chunkservers/targets.c is one: who gets a lease, who may register, and the
+/* A leader like that of metaserver/chunkservers: who gets a lease, who may register, and the
  * planner. */
 #include "tests/sim/planner_sim.h"
 

@@ -4,7 +4,7 @@
  * shard table: layout_job_begin reserves a generation, chunkservers copy the chunks under it, and
  * layout_job_end switches the file to them. layout_job_drop abandons a move.
  *
- * The leader proposes these commands (metaserver/chunkservers/layout_job.c). The file may change
+ * The leader proposes these commands (metaserver/jobs/layout_job.c). The file may change
  * before they are applied, so each checks its conditions again. */
 #include "metaserver/fs/chunks/layout_job_walk.h"
 #include "metaserver/fs/leftover.h"

@@ -1,6 +1,6 @@
 /* The two commands that cool a chunk. cold_seal makes it unchangeable. Then the members of its cold
  * shard make their parts, and cold_commit gives up the replicas. The leader proposes them
- * (metaserver/chunkservers/cooling.c), and each checks its conditions again. */
+ * (metaserver/jobs/cooling.c), and each checks its conditions again. */
 #include "metaserver/fs/chunks/unflushed.h"
 #include "metaserver/fs/cold/cold.h"
 #include "metaserver/fs/snapshots/shared.h"

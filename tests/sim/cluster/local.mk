@@ -2,7 +2,7 @@
 EXTRA_PROGRAMS += %D%/metaserver.img
 %C%_metaserver_img_SOURCES = $(metaserver_cairn_metaserver_SOURCES) %D%/metaserver_probe.c %D%/net_probe.c %D%/probe.h
 %C%_metaserver_img_LDADD = $(metaserver_cairn_metaserver_LDADD)
-%C%_metaserver_img_LINK = $(IMAGE_LINK) --wrap=fs_apply --wrap=targets_tick --wrap=rpc_server_create
+%C%_metaserver_img_LINK = $(IMAGE_LINK) --wrap=fs_apply --wrap=chunkservers_tick --wrap=rpc_server_create
 EXTRA_%C%_metaserver_img_DEPENDENCIES = $(IMAGE_TOOLS)
 
 EXTRA_PROGRAMS += %D%/chunkserver.img

@@ -1,14 +1,14 @@
 /* In the image of the metaserver: shows each applied entry to watch.c, and asserts the leader's
  * invariants at each tick. */
-#include "metaserver/chunkservers/layout_job.h"
-#include "metaserver/chunkservers/targets.h"
+#include "metaserver/chunkservers/chunkservers.h"
 #include "metaserver/fs/cold/cold.h"
 #include "metaserver/fs/fs.h"
+#include "metaserver/jobs/layout_job.h"
 #include "metaserver/sessions/sessions.h"
 #include "tests/sim/cluster/probe.h"
 
 __typeof__(fs_apply) __real_fs_apply, __wrap_fs_apply;
-__typeof__(targets_tick) __real_targets_tick, __wrap_targets_tick;
+__typeof__(chunkservers_tick) __real_chunkservers_tick, __wrap_chunkservers_tick;
 
 static bool is_live(void *m, const struct chunk_id *id)
 {
@@ -20,12 +20,12 @@ static struct cold cold_of(void *m, const struct chunk_id *id)
     return fs_chunk_cold(meta_view(m), id);
 }
 
-void __wrap_targets_tick(struct metaserver *m)
+void __wrap_chunkservers_tick(struct metaserver *m)
 {
     probe_leader_tick(meta_applied(m), &(struct chunk_lookup){m, is_live, cold_of});
     sessions_assert(m);
     layout_job_assert(m);
-    __real_targets_tick(m);
+    __real_chunkservers_tick(m);
 }
 
 int __wrap_fs_apply(struct fs *fs, uint64_t index, uint64_t term, struct slice envelope,

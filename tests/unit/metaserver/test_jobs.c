@@ -1,9 +1,9 @@
 /* Rates of jobs, measured and allowed, and refusals in words: what the leader works out from the
  * state, without a daemon. */
-#include "metaserver/chunkservers/jobs.h"
-
 #include "common/ring/ring.h"
-#include "metaserver/chunkservers/layout_job.h"
+#include "metaserver/jobs/copy_tasks.h"
+#include "metaserver/jobs/job_rates.h"
+#include "metaserver/jobs/jobs_text.h"
 #include "tests/unit/metaserver/fs/fixture.h"
 
 enum { TARGETS = 6, SHARDS = 8, COPIES = 2 };

@@ -1,0 +1,187 @@
+/* Inventory checks: a target lists its chunks, and the leader replies with those that no file has
+ * or ever will have (docs/internals/placement.md, "Dead chunks"). As with a query, the leader must
+ * be sure to lead, and reads all that is applied. */
+#include "metaserver/background/dead_chunks.h"
+
+#include <stdlib.h>
+
+#include "common/base/log.h"
+#include "common/base/xalloc.h"
+#include "metaserver/fs/cold/cold.h"
+#include "metaserver/fs/servers/job.h"
+#include "metaserver/sessions/changes.h"
+#include "metaserver/sessions/delegs.h"
+#include "metaserver/sessions/private_inodes.h"
+#include "metaserver/targets/targets.h"
+
+enum {
+    CHUNKS_MAX = 4096, /* of one request; about 10 ms of the loop */
+    CHUNKS_PER_MS = 5, /* of all targets together; about 1 % of the loop */
+};
+
+struct waiting_check {
+    struct metaserver *m;
+    struct rpc_request *request;
+};
+
+/* Only the registered process of a target that is up may ask. */
+static int asker_check(const struct metaserver *m, const struct msg_inventory_check *ask)
+{
+    const struct target *t = shard_table_target(fs_shard_table(m->fs), ask->target);
+    if (!t || t->incarnation != ask->incarnation || t->state != TARGET_UP)
+        return -ERR_REFUSED;
+    return ask->chunks.count <= CHUNKS_MAX ? 0 : -ERR_INVALID;
+}
+
+/* True if each member of the cold shard is in sync, and has lost nothing. */
+static bool are_parts_good(const struct metaserver *m, uint8_t layout, uint32_t shard)
+{
+    const struct shard_table *t = fs_shard_table(m->fs);
+    const struct shard *s = shard_table_shard(t, layout, shard);
+    bool are_good = shard_cold_is_whole(s, layout);
+    for (unsigned i = 0; are_good && i < layout_copies(layout); i++) {
+        const struct target_report *h = targets_report(m, s->slot[i].target);
+        are_good = h && h->has_figures && h->table_version >= s->changed_version &&
+                   h->figures.lost_chunks == 0;
+    }
+    return are_good;
+}
+
+/* The target had another slot of this shard before. */
+static bool is_of_other_slot(const struct metaserver *m, uint32_t target,
+                             const struct rec_chunk_ref *part)
+{
+    struct chunk_id id = part_chunk(&part->id);
+    const struct shard *s = shard_table_shard(fs_shard_table(m->fs), part->layout, part->shard);
+    int slot = s ? shard_cold_slot(s, part->layout, target) : -1;
+    return slot >= 0 && stripe_part_at(&id, part->layout, (unsigned)slot) != part_number(&part->id);
+}
+
+/* E9: the parts of a warm chunk may be those of a try under way, so they live as long as it does.
+ */
+static int is_dead_row(struct metaserver *m, uint32_t target, const struct rec_chunk_ref *row,
+                       bool *ret_dead)
+{
+    struct chunk_id id = layout_is_cold(row->layout) ? part_chunk(&row->id) : row->id;
+    struct cold cold = fs_chunk_cold(meta_view(m), &id);
+    if (cold.layout == 0)
+        return fs_chunk_is_dead(meta_view(m), &id, private_session(m, id.inode), ret_dead);
+    *ret_dead = (cold.layout != row->layout || is_of_other_slot(m, target, row)) &&
+                are_parts_good(m, cold.layout, row->shard);
+    return 0;
+}
+
+static int find_dead(struct metaserver *m, const struct msg_inventory_check *ask,
+                     struct rec_chunk_ref *dead, uint32_t *ret_count)
+{
+    struct rec_chunk_ref row;
+    struct slice at = ask->chunks.raw;
+    uint32_t count = 0;
+    int status = 0;
+    while (status == 0 && rec_chunk_ref_next(&at, &row)) {
+        bool is_dead = false;
+        status = is_dead_row(m, ask->target, &row, &is_dead);
+        if (status == 0 && is_dead)
+            dead[count++] = row;
+    }
+    *ret_count = count;
+    return status;
+}
+
+/* ---- uncommitted chunks ---- */
+
+struct renewal {
+    uint64_t term, inode;
+};
+
+static void on_renewed(struct metaserver *m, void *take_renewal, int status)
+{
+    struct renewal *r = take_renewal;
+    (void)status; /* the next round tries again */
+    if (m->leader_term == r->term)
+        delegs_unpin(m, r->inode);
+    free(r);
+}
+
+/* S36: a writer that has died, or a hostile one, has left chunks in a file's present generation.
+ * The next round finds them dead. */
+static void renew_files(struct metaserver *m, struct slice chunks)
+{
+    struct rec_chunk_ref row;
+    if (fs_level(m->fs) < LEVEL_YOUNG || space_refusal(m, false, MSG_file_renew) != 0)
+        return;
+    while (m->sessions && rec_chunk_ref_next(&chunks, &row)) {
+        uint64_t inode = row.id.inode;
+        if (!fs_chunk_is_uncommitted(meta_view(m), &row.id) || !delegs_is_unused(m, inode) ||
+            delegs_pin(m, inode) != 0)
+            continue;
+        struct renewal *r = xmalloc(sizeof *r);
+        *r = (struct renewal){m->leader_term, inode};
+        changes_propose(m, MESSAGE(file_renew, .inode = inode, .generation = row.id.generation),
+                        on_renewed, r);
+    }
+}
+
+/* ---- the reply ---- */
+
+static uint64_t round_ms(const struct metaserver *m)
+{
+    const struct shard_table *t = fs_shard_table(m->fs);
+    uint64_t chunks = 0;
+    for (unsigned i = 0; i < t->target_count; i++) {
+        const struct target_report *h = targets_report(m, t->targets[i].id);
+        chunks += h && t->targets[i].state == TARGET_UP ? h->figures.chunks : 0;
+    }
+    return chunks / CHUNKS_PER_MS;
+}
+
+static void answer(struct metaserver *m, struct rpc_request *take_request, bool is_confirmed)
+{
+    struct msg_inventory_check ask;
+    struct msg_inventory_check_r r = {.term = m->leader_term, .index = meta_applied(m)};
+    struct rec_chunk_ref *dead = NULL;
+    if (!meta_is_ready(m) || meta_commit(m) != 0) {
+        meta_refuse(m, take_request);
+        return;
+    }
+    int status = decode_inventory_check(take_request->body, &ask);
+    if (status == 0)
+        status = asker_check(m, &ask);
+    if (status == 0 && !fs_config(m->fs, CONFIG_hold_deletes)) {
+        dead = xcalloc(ask.chunks.count + 1, sizeof *dead);
+        status = find_dead(m, &ask, dead, &r.dead.count);
+        r.dead.items = dead;
+        r.round_ms = round_ms(m);
+    }
+    if (!is_confirmed && !raft_driver_may_read(m->driver)) {
+        meta_refuse(m, take_request); /* the lease ran out while the answer was built (R16) */
+    } else if (status != 0) {
+        rpc_reply_error(take_request, status, NULL, NULL);
+    } else {
+        if (dead)
+            renew_files(m, ask.chunks.raw);
+        rpc_answer(take_request, MESSAGE_OF(inventory_check_r, &r));
+    }
+    free(dead);
+}
+
+static void on_read_ready(void *arg, int status)
+{
+    struct waiting_check *w = arg;
+    if (status == 0)
+        answer(w->m, w->request, true);
+    else
+        meta_refuse(w->m, w->request);
+    free(w);
+}
+
+void dead_chunks_on_check(struct metaserver *m, struct rpc_request *take_request)
+{
+    if (meta_commit(m) == 0 && raft_driver_may_read(m->driver)) {
+        answer(m, take_request, false);
+        return;
+    }
+    struct waiting_check *w = xmalloc(sizeof *w);
+    *w = (struct waiting_check){m, take_request};
+    raft_driver_read(m->driver, on_read_ready, w);
+}

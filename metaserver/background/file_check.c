@@ -1,0 +1,57 @@
+/* Asks for a check of all files, and says whether old copies must stay (file_check.h). */
+#include "metaserver/background/file_check.h"
+
+#include "common/base/log.h"
+#include "metaserver/sessions/changes.h"
+
+#include "common/base/banned.h"
+
+/* All zero if there is none. */
+static struct rec_note note_of(struct metaserver *m, enum note_kind kind)
+{
+    struct rec_note note;
+    return fs_get_note(meta_view(m), kind, &note) == 0 ? note : (struct rec_note){.kind = 0};
+}
+
+/* A note without a table version stands for no complete check. Health says CHECK_DUE for it. */
+static bool is_void(const struct rec_note *checked)
+{
+    return checked->kind != 0 && checked->table_version == 0;
+}
+
+bool file_check_suspects_loss(struct metaserver *m)
+{
+    struct rec_note checked = note_of(m, NOTE_FILES_CHECKED);
+    return checked.count > 0 || is_void(&checked) ||
+           note_of(m, NOTE_FORGOT).table_version > checked.table_version;
+}
+
+/* True if a slot is filled from a copy that has lost power since the slot's former target was in
+ * sync. Nobody compares the two copies then. */
+static bool drops_older_copy(const struct shard *s, unsigned layout)
+{
+    for (const struct slot *slot = s->slot; slot < s->slot + layout_copies(layout); slot++)
+        if (slot->instead_of && slot->left_epoch != 0 && slot->left_epoch < s->forgot_epoch)
+            return true;
+    return false;
+}
+
+/* The note precedes the reports in the log, so no later leader has the strays without it. */
+void file_check_on_reports(struct metaserver *m, const struct rec_shard_report *reports,
+                           uint32_t count)
+{
+    struct rec_note checked = note_of(m, NOTE_FILES_CHECKED);
+    for (const struct rec_shard_report *r = reports; r < reports + count; r++) {
+        const struct shard *s = shard_table_shard(fs_shard_table(m->fs), r->layout, r->shard);
+        if (is_void(&checked) || !s || checked.table_version >= s->changed_version ||
+            !drops_older_copy(s, r->layout))
+            continue;
+        log_warn("check.due",
+                 "shard=%u-%x: its last copy has lost power, and another one is given up; old "
+                 "copies stay until all files are checked",
+                 r->layout, r->shard);
+        changes_propose(m, MESSAGE(note_set, .kind = NOTE_FILES_CHECKED, .count = checked.count),
+                        NULL, NULL);
+        return;
+    }
+}

@@ -1,0 +1,17 @@
+/* The leader's part in the check of all files (docs/internals/scrub.md). A member that has rebuilt
+ * its index does not know which chunks it has lost. Only `cairn damage ls` finds them, and until
+ * then a stray may be the last copy (D31). On the loop, while it leads. */
+#ifndef CAIRN_METASERVER_BACKGROUND_FILE_CHECK_H
+#define CAIRN_METASERVER_BACKGROUND_FILE_CHECK_H
+
+#include "metaserver/node/metaserver.h"
+
+/* True if the last check has found damaged files, or data may have been lost since. Its age alone
+ * does not count. */
+bool file_check_suspects_loss(struct metaserver *m);
+/* Call it before the reports are proposed. Proposes that a check is due, if one of them may turn a
+ * copy from before a power cut into a stray. */
+void file_check_on_reports(struct metaserver *m, const struct rec_shard_report *reports,
+                           uint32_t count);
+
+#endif

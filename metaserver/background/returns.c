@@ -1,0 +1,166 @@
+/* Ends the wait for witnesses after return_wait, and logs the state of disks (returns.h). */
+#include "metaserver/background/returns.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/base/check.h"
+#include "common/base/log.h"
+#include "metaserver/cluster/summary.h"
+#include "metaserver/fs/servers/job.h"
+#include "metaserver/sessions/changes.h"
+#include "metaserver/targets/targets.h"
+
+enum {
+    LOOK_EVERY_MS = 500,
+    /* Each disk has news once a minute while it is written. One entry takes those of all. */
+    NEWS_EVERY_MS = 5000,
+};
+
+static void hear_rot(struct metaserver *m, uint32_t target)
+{
+    const struct target *t = shard_table_target(fs_shard_table(m->fs), target);
+    struct target_report *h = map_get(&m->target_reports, target);
+    if (!t || !h || h->rotted || (t->faults & DISK_ROTTED))
+        return;
+    log_warn("target.rotted", "target=%u name=%s: data went bad on its disk", t->id, t->name);
+    h->rotted = true;
+    m->returns.news_at_ms = m->returns.look_at_ms = 0;
+}
+
+void returns_on_heartbeat(struct metaserver *m, const struct msg_heartbeat *ask)
+{
+    struct slice cursor = ask->lacking.raw;
+    struct rec_chunk_lacking row;
+    if (ask->rotted)
+        hear_rot(m, ask->target);
+    if (fs_config(m->fs, CONFIG_hold_deletes))
+        return; /* after a restore the files name chunks that the disks were told to delete */
+    while (rec_chunk_lacking_next(&cursor, &row)) {
+        const struct target *t = shard_table_target(fs_shard_table(m->fs), row.target);
+        struct target_report *h = map_get(&m->target_reports, row.target);
+        char chunk[CHUNK_ID_TEXT_SIZE];
+        uint64_t index;
+        if (!t || !h || h->lacked || (t->faults & DISK_LACKED) ||
+            fs_chunk_written_at(meta_view(m), &row.id, &index) != 0 ||
+            index > (h->kept_index ? h->kept_index : t->flushed_index))
+            continue;
+        chunk_id_format(&row.id, chunk);
+        log_warn("target.lacked",
+                 "target=%u name=%s chunk=%s: its disk has lost chunks that it had flushed", t->id,
+                 t->name, chunk);
+        h->lacked = true;
+        m->returns.news_at_ms = m->returns.look_at_ms = 0;
+    }
+}
+
+static void on_proposed(struct metaserver *m, void *arg, int status)
+{
+    const struct shard_table *table = fs_shard_table(m->fs);
+    (void)arg;
+    for (unsigned i = 0; status == 0 && i < table->target_count; i++) {
+        struct target_report *h = map_get(&m->target_reports, table->targets[i].id);
+        if (h && (table->targets[i].faults & DISK_LACKED))
+            h->lacked = false; /* the table has it now */
+        if (h && (table->targets[i].faults & DISK_ROTTED))
+            h->rotted = false;
+    }
+    CHECK(m->returns.under_way > 0);
+    m->returns.under_way--;
+}
+
+static void propose(struct metaserver *m, struct wire_message message)
+{
+    m->returns.under_way++;
+    changes_propose(m, message, on_proposed, NULL);
+}
+
+static bool has_new_place(struct metaserver *m, const struct target_report *h)
+{
+    struct fs_place kept;
+    if (fs_level(m->fs) < LEVEL_YOUNG || !h->has_figures || h->place.directory[0] == '\0')
+        return false;
+    return fs_get_place(meta_view(m), h->target, &kept) != 0 ||
+           strcmp(kept.directory, h->place.directory) != 0 ||
+           strcmp(kept.device, h->place.device) != 0;
+}
+
+static void log_news(struct metaserver *m)
+{
+    const struct shard_table *table = fs_shard_table(m->fs);
+    struct rec_disk_news *news = calloc(table->target_count + 1, sizeof *news);
+    struct msg_target_disks disks = {.disks = {.items = news}};
+    CHECK(news != NULL);
+    for (unsigned i = 0; i < table->target_count; i++) {
+        const struct target *t = &table->targets[i];
+        struct target_report *h = map_get(&m->target_reports, t->id);
+        if (!h || t->state == TARGET_OUT || h->incarnation != t->incarnation)
+            continue;
+        struct rec_disk_news one = {.target = t->id, .incarnation = t->incarnation};
+        if (t->state == TARGET_UP) {
+            one.flushed_index = h->flushed_index;
+            one.lacked = h->lacked;
+            one.rotted = h->rotted;
+        }
+        if (has_new_place(m, h)) {
+            one.directory = slice_str(h->place.directory);
+            one.device = slice_str(h->place.device);
+        }
+        if (one.lacked || one.rotted || one.flushed_index > t->flushed_index ||
+            one.directory.size > 0)
+            news[disks.disks.count++] = one;
+    }
+    if (disks.disks.count > 0) {
+        m->returns.news_at_ms = loop_now_ms() + NEWS_EVERY_MS;
+        propose(m, MESSAGE_OF(target_disks, &disks));
+    }
+    free(news);
+}
+
+/* A new leader does not know when a target came back, and lets it wait from the beginning. */
+static bool has_waited(const struct metaserver *m, const struct target_report *h)
+{
+    uint64_t since_ms = h->up_since_ms ? h->up_since_ms : m->leader_ready_ms;
+    return loop_now_ms() - since_ms >= fs_config(m->fs, CONFIG_return_wait);
+}
+
+static void end_waits(struct metaserver *m)
+{
+    const struct shard_table *table = fs_shard_table(m->fs);
+    struct rec_target_life *lives = calloc(table->target_count + 1, sizeof *lives);
+    struct msg_target_waited waited = {.targets = {.items = lives}};
+    struct slot_counts *counts = NULL; /* seldom needed, and a walk through the whole table */
+    CHECK(lives != NULL);
+    for (unsigned i = 0; i < table->target_count; i++) {
+        const struct target *t = &table->targets[i];
+        struct target_report *h = map_get(&m->target_reports, t->id);
+        if (!h || h->has_waited || t->state != TARGET_UP || !has_waited(m, h))
+            continue;
+        counts = counts ? counts : cluster_count_slots(table, (struct layout_set){0});
+        h->has_waited = counts[i].early == 0;
+        if (h->has_waited)
+            continue;
+        log_warn("target.waited",
+                 "target=%u name=%s shards=%u: return_wait is over, the shards continue with the "
+                 "available copies",
+                 t->id, t->name, counts[i].early);
+        lives[waited.targets.count++] =
+            (struct rec_target_life){.target = t->id, .incarnation = t->incarnation};
+    }
+    if (waited.targets.count > 0) {
+        propose(m, MESSAGE_OF(target_waited, &waited));
+    }
+    free(counts);
+    free(lives);
+}
+
+void returns_tick(struct metaserver *m)
+{
+    uint64_t now_ms = loop_now_ms();
+    if (m->returns.under_way > 0 || now_ms < m->returns.look_at_ms)
+        return;
+    m->returns.look_at_ms = now_ms + LOOK_EVERY_MS;
+    end_waits(m);
+    if (now_ms >= m->returns.news_at_ms)
+        log_news(m);
+}

@@ -1,0 +1,266 @@
+/* Goes through the unflushed tails once a second, and proposes what has become of each. */
+#include "metaserver/background/unflushed_tails.h"
+
+#include <stdlib.h>
+
+#include "common/base/log.h"
+#include "common/base/xalloc.h"
+#include "metaserver/fs/chunks/unflushed.h"
+#include "metaserver/sessions/changes.h"
+#include "metaserver/sessions/delegs.h"
+#include "metaserver/targets/targets.h"
+
+#include "common/base/banned.h"
+
+enum {
+    ROUND_MS = 1000,
+    STEP_ROWS = 2048, /* that one step reads, and one entry may end: about 4 ms */
+    BUSY_MS = 10,     /* of steps in one tick */
+    CUT_ROWS = 256,
+};
+
+/* ---- what the disks have ---- */
+
+static uint64_t target_clean_index(const struct metaserver *m, const struct target *t)
+{
+    const struct target_report *h = targets_report(m, t->id);
+    return t->state == TARGET_UP && h && h->incarnation == t->incarnation ? h->clean_index : 0;
+}
+
+/* The log index up to which all in-sync members have flushed the shard. A table that is gone has
+ * nothing to lose. */
+static uint64_t clean_index(const struct metaserver *m, unsigned layout, uint32_t shard)
+{
+    const struct shard_table *table = fs_shard_table(m->fs);
+    struct chain_view chain = shard_table_chain(table, layout, shard);
+    uint64_t least = UINT64_MAX;
+    for (unsigned i = 0; i < chain.insync_count; i++) {
+        uint64_t index = target_clean_index(m, shard_table_target(table, chain.member[i]));
+        least = index < least ? index : least;
+    }
+    return least;
+}
+
+static bool is_down(const struct shard_table *table, unsigned layout, uint32_t shard)
+{
+    struct chain_view chain = shard_table_chain(table, layout, shard);
+    return chain.insync_count > 0 && shard_table_target(table, chain.member[0])->state != TARGET_UP;
+}
+
+static uint64_t least_of_shards(const struct metaserver *m)
+{
+    const struct shard_table *table = fs_shard_table(m->fs);
+    uint64_t least = meta_applied(m);
+    LAYOUT_EACH(layout)
+        for (uint32_t n = 0; table->shards[layout] && n < table->shard_count && least > 0; n++) {
+            uint64_t index = clean_index(m, layout, n);
+            least = index < least ? index : least;
+        }
+    return least;
+}
+
+/* The log index up to which all shards are flushed. The targets tell that more cheaply. But one
+ * that is down or aside may never flush, and counts only where it is still in sync. */
+static uint64_t least_clean_index(const struct metaserver *m)
+{
+    const struct shard_table *table = fs_shard_table(m->fs);
+    uint64_t least = meta_applied(m);
+    for (const struct target *t = table->targets; t < table->targets + table->target_count; t++) {
+        if (target_clean_index(m, t) >= least)
+            continue;
+        if (t->state != TARGET_UP || t->aside)
+            return least_of_shards(m);
+        least = target_clean_index(m, t);
+    }
+    return least;
+}
+
+enum shards_state { SHARDS_CLEAN, SHARDS_FLUSHING, SHARDS_DOWN };
+
+/* Of the shards that the walk has found; with NULL, of all. */
+static enum shards_state state_of(const struct metaserver *m, uint64_t index,
+                                  const struct shard_walk *only)
+{
+    const struct shard_table *table = fs_shard_table(m->fs);
+    struct layout_set unused = fs_layouts_unused(m->fs);
+    enum shards_state state = SHARDS_CLEAN;
+    LAYOUT_EACH(layout)
+        for (uint32_t n = 0; table->shards[layout] && n < table->shard_count; n++) {
+            if (layout_set_has(unused, layout) || (only && !shard_walk_has(only, layout, n)) ||
+                clean_index(m, layout, n) >= index)
+                continue;
+            if (is_down(table, layout, n))
+                return SHARDS_DOWN;
+            state = SHARDS_FLUSHING;
+        }
+    return state;
+}
+
+/* F23: a shard that is down matters only if the snapshots have a chunk in it. */
+static bool are_snapshots_clean(struct metaserver *m, uint64_t newest)
+{
+    enum shards_state state = newest != 0 ? state_of(m, newest, NULL) : SHARDS_FLUSHING;
+    bool is_walked = false;
+    if (state != SHARDS_DOWN)
+        shard_walk_release(&m->unflushed.walk);
+    else
+        is_walked = shard_walk_on(&m->unflushed.walk, m->fs, meta_view(m), 8 * STEP_ROWS);
+    if (is_walked)
+        state = state_of(m, newest, &m->unflushed.walk);
+    m->unflushed.is_stuck = is_walked && state == SHARDS_DOWN;
+    return state == SHARDS_CLEAN;
+}
+
+/* ---- cuts ---- */
+
+struct cut {
+    uint64_t term;
+    unsigned count;
+    struct rec_unflushed_ref ends[CUT_ROWS];
+    struct {
+        uint64_t size, data_version;
+    } files[CUT_ROWS]; /* before the cut */
+};
+
+/* The entry has recalled the leases. The delegations go now; until then their holders' commits are
+ * refused. */
+static void on_cut(struct metaserver *m, void *take_cut, int status)
+{
+    struct cut *c = take_cut;
+    struct wire_attr attr;
+    m->unflushed.round_at_ms = 0; /* its files may have more lost ends */
+    for (unsigned i = 0; i < c->count; i++) {
+        uint64_t inode = c->ends[i].inode;
+        if (!map_remove(&m->unflushed.cutting, inode) || status != 0 ||
+            fs_get_attr(meta_view(m), inode, &attr) != 0)
+            continue;
+        if (m->sessions && m->leader_term == c->term)
+            delegs_recall_file(m, inode);
+        if (attr.data_version != c->files[i].data_version)
+            log_warn("file.cut",
+                     "inode=%llu size=%llu was=%llu: its servers lost power before the last writes "
+                     "were on their disks",
+                     (unsigned long long)inode, (unsigned long long)attr.size,
+                     (unsigned long long)c->files[i].size);
+    }
+    if (m->unflushed.cutting.count == 0)
+        map_release(&m->unflushed.cutting);
+    free(c);
+}
+
+static void propose_cut(struct metaserver *m, struct cut *take_cut)
+{
+
+    changes_propose(
+        m, MESSAGE(unflushed_cut, .ends = {.count = take_cut->count, .items = take_cut->ends}),
+        on_cut, take_cut);
+}
+
+/* A cut waits for the mount whose private inodes it names. So each block of inode numbers gets its
+ * own, and a dead mount holds up no other's files. Returns the cut that is being filled. */
+static struct cut *add_to_cut(struct metaserver *m, struct cut *c,
+                              const struct rec_unflushed_ref *end)
+{
+    struct wire_attr attr = {0};
+    const struct cut *earlier = map_get(&m->unflushed.cutting, end->inode);
+    if (earlier && (earlier != c || c->count == CUT_ROWS))
+        return c;
+    if (c &&
+        (c->count == CUT_ROWS || block_of_inode(c->ends->inode) != block_of_inode(end->inode))) {
+        propose_cut(m, c);
+        c = NULL;
+    }
+    if (!c) {
+        c = xcalloc(1, sizeof *c);
+        c->term = m->leader_term;
+    }
+    (void)fs_get_attr(meta_view(m), end->inode, &attr);
+    c->files[c->count].size = attr.size;
+    c->files[c->count].data_version = attr.data_version;
+    c->ends[c->count++] = *end;
+    (void)map_put(&m->unflushed.cutting, end->inode, c);
+    return c;
+}
+
+/* ---- rounds ---- */
+
+static void on_flushed(struct metaserver *m, void *arg, int status)
+{
+    (void)arg;
+    m->unflushed.is_proposing = false;
+    if (status == 0 && meta_is_ready(m)) /* else the next round tries again */
+        unflushed_tails_tick(m);
+    else
+        m->unflushed.next_clean_index = 0;
+}
+
+static void propose_flushed(struct metaserver *m, const struct msg_unflushed_clear *flushed)
+{
+    m->unflushed.is_proposing = true;
+    changes_propose(m, MESSAGE_OF(unflushed_clear, flushed), on_flushed, NULL);
+}
+
+static void step(struct metaserver *m)
+{
+    struct rec_unflushed_ref *flushed = NULL;
+    struct cut *cut = NULL;
+    struct fs_unflushed y;
+    unsigned count = 0, rows = 0;
+    for (; rows < STEP_ROWS && fs_next_unflushed(meta_view(m), &m->unflushed.last, &y) == 0;
+         rows++) {
+        m->unflushed.last = y.ref;
+        if (unflushed_is_lost(&y, shard_table_shard(fs_shard_table(m->fs), y.layout, y.shard))) {
+            cut = add_to_cut(m, cut, &y.ref);
+            if (y.ref.index < m->unflushed.snapshot) /* it may show this end */
+                m->unflushed.snapshot = 0;
+        } else if (clean_index(m, y.layout, y.shard) >= y.ref.index) {
+            flushed = flushed ? flushed : xcalloc(STEP_ROWS, sizeof *flushed);
+            flushed[count++] = y.ref;
+        } else if (y.ref.index <= m->unflushed.next_clean_index) {
+            m->unflushed.next_clean_index = y.ref.index - 1;
+        }
+    }
+    uint64_t snapshot = rows < STEP_ROWS ? m->unflushed.snapshot : 0;
+    if (rows < STEP_ROWS)
+        m->unflushed.last = (struct rec_unflushed_ref){0};
+    if (cut)
+        propose_cut(m, cut);
+    if (count > 0 || snapshot != 0)
+        propose_flushed(m, &(struct msg_unflushed_clear){.ends = {.count = count, .items = flushed},
+                                                         .snapshot = snapshot});
+    free(flushed);
+}
+
+void unflushed_tails_start(struct metaserver *m)
+{
+    m->unflushed.last = (struct rec_unflushed_ref){0};
+    m->unflushed.round_at_ms = 0;
+    m->unflushed.is_stuck = false;
+    m->unflushed.clean_index = m->unflushed.next_clean_index = 0;
+    shard_walk_release(&m->unflushed.walk);
+}
+
+/* F20: a snapshot is called flushed at the end of a round. The ends that it shows are gone by then.
+ */
+static void begin_round_if_due(struct metaserver *m)
+{
+    uint64_t snapshot = fs_unflushed_snapshot(m->fs);
+    m->unflushed.snapshot = are_snapshots_clean(m, snapshot) ? snapshot : 0;
+    if (m->unflushed.snapshot == 0 && loop_now_ms() < m->unflushed.round_at_ms)
+        return;
+    m->unflushed.round_at_ms = loop_now_ms() + ROUND_MS;
+    if (m->unflushed.next_clean_index >
+        m->unflushed.clean_index) /* D33: only now are its rows gone */
+        m->unflushed.clean_index = m->unflushed.next_clean_index;
+    m->unflushed.next_clean_index = least_clean_index(m);
+    step(m);
+}
+
+void unflushed_tails_tick(struct metaserver *m)
+{
+    uint64_t end_ms = loop_now_ms() + BUSY_MS;
+    if (!m->unflushed.is_proposing && m->unflushed.last.inode == 0)
+        begin_round_if_due(m);
+    while (!m->unflushed.is_proposing && m->unflushed.last.inode != 0 && loop_now_ms() < end_ms)
+        step(m);
+}

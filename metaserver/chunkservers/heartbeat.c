@@ -1,0 +1,136 @@
+/* Answers the heartbeats of targets. */
+#include <stdio.h>
+
+#include "common/base/wall.h"
+#include "metaserver/background/expiry.h"
+#include "metaserver/background/file_check.h"
+#include "metaserver/background/garbage.h"
+#include "metaserver/background/planning.h"
+#include "metaserver/background/returns.h"
+#include "metaserver/chunkservers/allowlist.h"
+#include "metaserver/chunkservers/chunkservers.h"
+#include "metaserver/fs/chunks/unflushed.h"
+#include "metaserver/jobs/job_rates.h"
+#include "metaserver/jobs/jobs.h"
+#include "metaserver/jobs/layout_job.h"
+#include "metaserver/targets/exports.h"
+#include "metaserver/targets/targets.h"
+
+#include "common/base/banned.h"
+
+enum { BEAT_SOON_MS = 100 };
+
+/* The time until the next heartbeat in ms; 0 = the usual. It is short while data moves. A moving
+ * slot waits for two new tables to arrive, and a busy file must be copied between two writes. */
+static uint32_t next_beat(const struct metaserver *m)
+{
+    bool soon = layout_job_any_running(m) || loop_now_ms() < m->moving_until_ms;
+    return soon ? BEAT_SOON_MS + (uint32_t)m->target_reports.count : 0;
+}
+
+static void keep_text(char *ret_text, size_t size, struct slice text)
+{
+    (void)snprintf(ret_text, size, "%.*s", (int)text.size,
+                   text.size ? (const char *)text.data : "");
+}
+
+static void take_figures(struct metaserver *m, struct target_report *h,
+                         const struct msg_heartbeat *ask)
+{
+    if (h->has_figures && h->incarnation == ask->incarnation &&
+        ask->figures.resync_bytes > h->figures.resync_bytes) {
+        pace_sent(m->pace, h->target, ask->figures.resync_bytes - h->figures.resync_bytes);
+        m->moving_until_ms = loop_now_ms() + TARGETS_MOVING_MS;
+    }
+    if (!h->has_figures)
+        m->returns.news_at_ms = 0; /* its place may be news */
+    h->has_figures = true;
+    h->incarnation = ask->incarnation;
+    h->heard_ms = loop_now_ms();
+    h->figures = ask->figures;
+    h->disk_latency = ask->disk_latency;
+    h->skew_ms = wall_skew_ms(ask->wall_ns);
+    h->deleted_batch = ask->deleted_batch;
+    h->disk_ms = ask->disk_ms;
+    h->silent_ms = ask->silent_ms;
+    h->lacks_space = ask->lacks_space != 0;
+    /* An index above index_seen is from before a rollback of the metadata. The target's next
+     * checkpoint replaces it. */
+    h->flushed_index = ask->flushed_index <= ask->index_seen ? ask->flushed_index : 0;
+    h->clean_index = ask->clean_index <= ask->index_seen ? ask->clean_index : 0;
+    keep_text(h->relays, sizeof h->relays, ask->relays);
+    keep_text(h->place.directory, sizeof h->place.directory, ask->directory);
+    keep_text(h->place.device, sizeof h->place.device, ask->device);
+    h->table_version = ask->table_version;
+    h->index_seen = ask->index_seen;
+    h->failed = ask->failed != 0;
+    h->stray_worth = ask->stray_worth < STRAYS_NEEDED ? ask->stray_worth : STRAYS_NEEDED;
+}
+
+/* F21: each snapshot ends all write permits. So does each term, which may follow a restore. */
+static uint64_t permits_from(const struct metaserver *m)
+{
+    uint64_t epoch = fs_snapshot_epoch(m->fs);
+    if (fs_level(m->fs) < LEVEL_YOUNG)
+        return 0;
+    return epoch > m->leader_ready_index ? epoch : m->leader_ready_index;
+}
+
+void chunkservers_on_heartbeat(struct metaserver *m, struct rpc_request *take_request)
+{
+    struct msg_heartbeat ask;
+    struct msg_heartbeat_r r = {0};
+    struct rec_copy_task tasks[COPY_TASKS_MAX];
+    int status = decode_heartbeat(take_request->body, &ask);
+    if (status != 0) {
+        rpc_reply_error(take_request, status, NULL, NULL);
+        return;
+    }
+    /* Only a leader that is sure to lead grants leases. A successor waits just one lease from the
+     * moment when it took over. */
+    if (!raft_driver_may_read(m->driver)) {
+        meta_refuse(m, take_request);
+        return;
+    }
+    if (!meta_has_been_at(m, ask.term_seen, ask.index_seen)) {
+        rpc_reply_error(take_request, -ERR_OTHER_HISTORY, NULL, NULL);
+        return;
+    }
+    const struct shard_table *t = fs_shard_table(m->fs);
+    const struct target *target = shard_table_target(t, ask.target);
+    allowlist_fill(m, &ask, &r);
+    r.term = m->leader_term;
+    r.index = meta_applied(m);
+    r.index_term = raft_driver_term_at(m->driver, r.index);
+    r.table_version = t->version;
+    r.level = fs_level(m->fs);
+    r.client_level = fs_client_level(m->fs);
+    r.clean_wanted = fs_unflushed_snapshot(m->fs);
+    r.permits_from = permits_from(m);
+    r.holds_deletes = fs_config(m->fs, CONFIG_hold_deletes) != 0 || file_check_suspects_loss(m);
+    if (target && target->incarnation == ask.incarnation) {
+        struct target_report *h = targets_report_to_fill(m, ask.target);
+        /* A lower flushed_index means that the machine was rolled back with its process. It gets no
+         * lease, so it must register again, and is then treated as a returning target (H8). */
+        if (target->state == TARGET_UP && !ask.failed && !planning_takes_offline(m, ask.target) &&
+            ask.flushed_index >= target->flushed_index) {
+            r.lease_ms = (uint32_t)m->options.lease;
+            h->program = take_request->remote->program;
+            take_figures(m, h, &ask);
+            returns_on_heartbeat(m, &ask);
+            exports_on_heartbeat(m, &ask, &r);
+            layout_job_on_heartbeat(m, &ask);
+            garbage_fill(m, h, &r);
+            layout_job_fill(m, &ask, &r, tasks);
+            jobs_fill_rates(m, ask.target, &r);
+            r.frees_space = expiry_frees_space(m, target->disk_class);
+            r.beat_ms = next_beat(m);
+            r.scrub_every_ms = fs_config(m->fs, CONFIG_scrub_every);
+        }
+        if (ask.failed && !h->failed) {
+            h->failed = true;
+            m->plan_at_ms = 0;
+        }
+    }
+    rpc_answer(take_request, MESSAGE_OF(heartbeat_r, &r));
+}

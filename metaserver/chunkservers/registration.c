@@ -1,0 +1,102 @@
+/* Registers the process of a target, or makes it wait. */
+#include "common/base/log.h"
+#include "metaserver/chunkservers/chunkservers.h"
+#include "metaserver/sessions/changes.h"
+#include "metaserver/targets/targets.h"
+
+#include "common/base/banned.h"
+
+enum { REGISTER_PATIENCE_MS = 3000 };
+
+static bool all_others_are_known(const struct metaserver *m, uint32_t target)
+{
+    const struct shard_table *t = fs_shard_table(m->fs);
+    for (unsigned i = 0; i < t->target_count; i++)
+        if (t->targets[i].id != target && t->targets[i].state == TARGET_UP &&
+            !targets_report(m, t->targets[i].id))
+            return false;
+    return true;
+}
+
+/* True if the target has a lease at another address. Of two servers with copies of one disk, the
+ * first keeps the target: the other lacks the later writes. The disk of a dead process may move to
+ * another address once its lease has expired. Its readers rely on that wait, too. */
+static bool is_served_elsewhere(const struct metaserver *m, const struct target *known,
+                                const struct msg_target_register *ask)
+{
+    if (!known || known->state != TARGET_UP || slice_equal(slice_str(known->address), ask->address))
+        return false;
+    const struct target_report *h = targets_report(m, known->id);
+    uint64_t since_ms = h && h->heard_ms ? h->heard_ms : m->leader_ready_ms;
+    return loop_now_ms() < since_ms + m->options.lease + LEASE_MARGIN_MS;
+}
+
+/* A restarted target loses its in-sync state to members that are up. A new leader does not know yet
+ * which are, and could prefer one that died in the same power cut. So the registration waits for
+ * one lease, unless the leader has heard all other targets. */
+static bool may_register(struct metaserver *m, struct rpc_request *request)
+{
+    struct msg_target_register ask;
+    int status = decode_target_register(request->body, &ask);
+    if (status == 0 && ask.incarnation == 0)
+        status = -ERR_INVALID;
+    if (status != 0) {
+        rpc_reply_error(request, status, NULL, NULL);
+        return false;
+    }
+    const struct target *known = shard_table_target_by_uuid(fs_shard_table(m->fs), &ask.uuid);
+    if (is_served_elsewhere(m, known, &ask)) {
+        rpc_reply_error(request, -ERR_BUSY,
+                        "another server serves this target: is its disk a copy of that one's?",
+                        NULL);
+        return false;
+    }
+    if (known && ask.flushed_index < known->flushed_index)
+        log_warn("target.went_back",
+                 "target=%u name=%s flushed_index=%llu was=%llu: its disk was rolled back to an "
+                 "older state",
+                 known->id, known->name, (unsigned long long)ask.flushed_index,
+                 (unsigned long long)known->flushed_index);
+    bool is_new_process = known && known->incarnation != ask.incarnation;
+    /* After one lease the planner takes all silent targets offline together, which ends the wait.
+     * If it cannot, this time limit does. */
+    bool is_overdue = loop_now_ms() >= m->leader_ready_ms + m->options.lease + LEASE_MARGIN_MS +
+                                           REGISTER_PATIENCE_MS;
+    bool offline_pending = known && known->state == TARGET_UP && !targets_report(m, known->id);
+    if (is_new_process && offline_pending && !is_overdue && !all_others_are_known(m, known->id)) {
+        rpc_reply_error(request, -ERR_BUSY,
+                        "a new leader waits one lease before it takes back a target", NULL);
+        return false;
+    }
+    return true;
+}
+
+static void on_registered(struct metaserver *m, struct rpc_request *request, struct slice reply)
+{
+    struct msg_target_register ask;
+    struct msg_target_register_r done;
+    if (decode_target_register_r(reply, &done) != 0 ||
+        decode_target_register(request->body, &ask) != 0)
+        return;
+    struct target_report *h = targets_report_to_fill(m, done.target);
+    h->has_figures = h->has_figures && h->incarnation == ask.incarnation;
+    h->incarnation = ask.incarnation;
+    h->heard_ms = h->up_since_ms = loop_now_ms();
+    h->figures.bytes_total = ask.bytes_total;
+    h->figures.bytes_used = ask.bytes_used;
+    h->figures.bytes_reserve = ask.bytes_reserve;
+    h->failed = h->has_waited = false;
+    h->flushed_index = h->clean_index = 0;
+    h->silent_ms = 0;
+    /* A machine that lost power may lack what it had not flushed. */
+    h->kept_index = ask.memory_since == ask.incarnation ? ask.flushed_index : UINT64_MAX;
+    h->deleted_batch = 0;
+    m->plan_at_ms = 0;
+}
+
+void chunkservers_on_register(struct metaserver *m, struct rpc_request *take_request)
+{
+    static const struct change_steps steps = {.applied = on_registered};
+    if (may_register(m, take_request))
+        changes_submit(m, take_request, &steps);
+}

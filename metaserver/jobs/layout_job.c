@@ -1,0 +1,531 @@
+/* Layout jobs at the leader (layout_job.h): one walk of the tree for each job.
+ *
+ * The leader pins a file that has chunks (metaserver/sessions/delegs.h). A writer waits only while
+ * a log entry about the file is under way. During the copy the writer wins: the pin ends, and the
+ * move is given up. Only for a small file that never rests are writers barred (moving_insist).
+ *
+ * The log entry layout_job_begin reserves a generation for the new chunks, chunkservers copy them
+ * (copy_tasks.c), and layout_job_end switches the file to all of them at once. After any failure
+ * the file keeps its old chunks, and is tried again later.
+ *
+ * Directories and files without chunks need no copy, so one entry changes many. A job ends when a
+ * whole walk has found nothing to do. */
+#include "metaserver/jobs/layout_job.h"
+
+#include <stdlib.h>
+#include <sys/stat.h>
+
+#include "common/base/check.h"
+#include "common/base/log.h"
+#include "common/base/xalloc.h"
+#include "metaserver/cluster/summary.h"
+#include "metaserver/jobs/cooling.h"
+#include "metaserver/jobs/layout_job_file.h"
+#include "metaserver/sessions/changes.h"
+#include "metaserver/sessions/delegs.h"
+#include "metaserver/sessions/sessions.h"
+#include "metaserver/targets/targets.h"
+
+enum {
+    LOOKS_MAX = 2000,   /* names in one tick: a few ms of the loop */
+    FILES_MAX = 1024,   /* files that one job copies at a time */
+    WAITING_MAX = 4096, /* waiting files; more are left to a later walk */
+    WALK_PAUSE_MS = 10000,
+    LOST_PAUSE_MS = 30000,
+};
+
+static void on_soon(void *arg);
+
+struct layout_jobs *layout_job_create(struct metaserver *m)
+{
+    struct layout_jobs *c = xcalloc(1, sizeof *c);
+    map_init(&c->by_inode, random_u64());
+    map_init(&c->stripes, 0);
+    map_init(&c->tasks.copiers, random_u64());
+    for (unsigned i = 0; i < MOVING_LISTS; i++)
+        list_init(&c->files[i]);
+    loop_timer_init(&c->soon, m->loop, on_soon, m);
+    return c;
+}
+
+/* ---- inodes that change without copying ---- */
+
+static void clear(struct metaserver *m, struct inode_changes *ch)
+{
+    for (unsigned i = 0; i < ch->count; i++)
+        if (ch->is_pinned[i] && layout_job_is_of_this_term(m, ch->term))
+            delegs_unpin(m, ch->inodes[i].inode);
+    ch->count = ch->files = 0;
+}
+
+static void on_changed(struct metaserver *m, void *arg, int status)
+{
+    struct inode_changes *ch = arg;
+    ch->is_proposed = false;
+    if (status == 0)
+        layout_job_less_left(ch->run, &(struct layout_job_left){.files = ch->files});
+    clear(m, ch);
+}
+
+static void propose_changes(struct metaserver *m)
+{
+    struct inode_changes *ch = &m->layout_jobs->changes;
+    if (ch->count == 0 || ch->is_proposed)
+        return;
+    ch->is_proposed = true;
+    changes_propose(m,
+                    MESSAGE(layout_job_change, .job = ch->run->job,
+                            .inodes = {.count = ch->count, .items = ch->inodes}),
+                    on_changed, ch);
+}
+
+/* True if the run may add an inode to the batch. All runs share one batch, one run at a time. */
+static bool may_change(const struct layout_jobs *c, const struct layout_job_run *run)
+{
+    const struct inode_changes *ch = &c->changes;
+    return !ch->is_proposed &&
+           (ch->count == 0 || (ch->run == run && ch->count < COPIES_CHANGES_MAX));
+}
+
+static void add_change(struct metaserver *m, struct layout_job_run *run,
+                       const struct layout_job_item *item)
+{
+    struct inode_changes *ch = &m->layout_jobs->changes;
+    bool is_file = S_ISREG(item->attr.mode);
+    ch->run = run;
+    ch->term = m->leader_term;
+    ch->is_pinned[ch->count] = is_file;
+    ch->inodes[ch->count++] = (struct rec_inode_ref){.inode = item->attr.inode};
+    ch->files += is_file;
+}
+
+/* ---- walks ---- */
+
+/* Starts on an inode that needs the change: adds it to the batch, begins its copy, or lets it wait
+ * for its pin. `f` is NULL if the file is not in hand yet. */
+static void take_item(struct metaserver *m, struct layout_job_run *run, struct moving *f,
+                      const struct layout_job_item *item)
+{
+    struct layout_jobs *c = m->layout_jobs;
+    bool copies_chunks = item->chunk_total > 0;
+    /* An inode deep in the tree may need another table than the top, with more disks than there
+     * are. */
+    int status =
+        targets_suffice(m, layout_request_apply(run->walk.wanted.request, item->attr.layout), NULL);
+    if (status == 0 && S_ISREG(item->attr.mode))
+        status = delegs_pin(m, item->attr.inode);
+    if (!copies_chunks && status == 0) {
+        if (f)
+            moving_drop(m, f);
+        add_change(m, run, item);
+        return;
+    }
+    if (!f && status != 0 && c->waiting >= WAITING_MAX + c->lost) {
+        run->is_passed_over = true;
+        return;
+    }
+    if (!f)
+        f = moving_add(c, run, item->attr.inode);
+    if (status != 0)
+        moving_put_off(m, f, status);
+    else
+        moving_begin(m, f, item);
+}
+
+static bool has_room(const struct layout_jobs *c, const struct layout_job_run *run)
+{
+    return may_change(c, run) && run->copying < FILES_MAX;
+}
+
+/* Retries a waiting file whose time has come. */
+static void try_again(struct metaserver *m, struct moving *f)
+{
+    struct layout_jobs *c = m->layout_jobs;
+    struct layout_job_run *run = &c->runs[f->run];
+    struct layout_job_item item;
+    if (!run->is_running || !has_room(c, run))
+        return;
+    int status = layout_job_look(meta_view(m), f->inode, &item);
+    if (status != 0) {
+        moving_put_off(m, f, status);
+    } else if (!layout_job_is_needed(meta_view(m), &run->walk.wanted, f->inode, item.attr.layout)) {
+        moving_drop(m, f);
+    } else {
+        moving_insist(m, f, &item);
+        take_item(m, run, f, &item);
+    }
+}
+
+/* Advances the files in hand: puts off those that have lost a copier or their pin, retries those
+ * that are due, and ends those that are copied. */
+static void tend_files(struct metaserver *m)
+{
+    struct layout_jobs *c = m->layout_jobs;
+    uint64_t now = loop_now_ms(), lost;
+    while ((lost = copy_tasks_find_lost(&c->tasks, fs_shard_table(m->fs))) != 0)
+        if (!cooling_on_lost_task(m, lost))
+            moving_put_off(m, map_get(&c->by_inode, lost), -ERR_UNAVAILABLE);
+    for (unsigned i = 0; i < JOBS_RUNNING_MAX; i++)
+        if (c->runs[i].cooling)
+            cooling_tend(m, c->runs[i].cooling);
+    LIST_EACH_OF(struct moving, f, &c->files[MOVING_HUNGRY], node) {
+        if (!delegs_is_pin_kept(m, f->inode))
+            moving_put_off(m, f, -ERR_FILE_OPEN);
+    }
+    LIST_EACH_OF(struct moving, f, &c->files[MOVING_ALL_ELSE], node) {
+        if (f->state == MOVING_WAITING && now >= f->due_ms)
+            try_again(m, f);
+        else if (f->state == MOVING_COPYING && !delegs_is_pin_kept(m, f->inode))
+            moving_put_off(m, f, -ERR_FILE_OPEN);
+        else if (f->state == MOVING_COPYING && f->copied == f->given)
+            moving_end(m, f);
+    }
+    if (now < c->look_at_lost_ms)
+        return;
+    c->look_at_lost_ms = now + LOST_PAUSE_MS;
+    LIST_EACH_OF(struct moving, f, &c->files[MOVING_LOST], node) {
+        if (now >= f->due_ms)
+            try_again(m, f);
+    }
+}
+
+static void count(struct metaserver *m, struct layout_job_run *run, unsigned looks)
+{
+    struct layout_job_item item;
+    if (run->count.is_over)
+        return;
+    while (!run->count.is_over && looks > 0) {
+        if (layout_job_walk_next(&run->count, meta_view(m), &looks, &item) <= 0)
+            continue;
+        run->counted.files += S_ISREG(item.attr.mode);
+        run->counted.chunks += item.chunk_total;
+        run->counted.bytes += fs_copied_bytes(item.attr.size, item.chunk_total);
+    }
+    if (run->count.is_over) {
+        run->left = run->counted;
+        run->is_counted = true;
+    }
+}
+
+/* True if this run has given up this version of the file. Another run's failure does not count,
+ * because a server may have returned with the lost bytes since. */
+static bool has_given_up(const struct layout_jobs *c, const struct layout_job_run *run,
+                         const struct moving *f, const struct layout_job_item *item)
+{
+    return f && f->given_up.data_version == item->attr.data_version &&
+           (f->given_up.runs & UINT64_C(1) << (run - c->runs)) != 0;
+}
+
+/* Starts afresh on a file that is already in hand: another run has given it up or is paused, or
+ * this run gave it up and it was written since. `given_up` is kept, so that no run tries it
+ * twice. */
+static void take_over(struct metaserver *m, struct layout_job_run *run, struct moving *f,
+                      const struct layout_job_item *item)
+{
+    struct given_up given_up = f->given_up;
+    moving_drop(m, f);
+    take_item(m, run, NULL, item);
+    f = map_get(&m->layout_jobs->by_inode, item->attr.inode);
+    if (f)
+        f->given_up = given_up;
+}
+
+static void walk(struct metaserver *m, struct layout_job_run *run, unsigned looks)
+{
+    struct layout_job_item item;
+    while (!run->walk.is_over && looks > 0 && has_room(m->layout_jobs, run)) {
+        if (layout_job_walk_next(&run->walk, meta_view(m), &looks, &item) <= 0)
+            continue;
+        struct moving *f = map_get(&m->layout_jobs->by_inode, item.attr.inode);
+        bool is_ours = f && &m->layout_jobs->runs[f->run] == run;
+        if (has_given_up(m->layout_jobs, run, f, &item)) {
+            run->lost_seen++;
+            continue;
+        }
+        run->has_found = true;
+        if (!f) {
+            take_item(m, run, NULL, &item);
+        } else if (moving_is_lost(f) || (!is_ours && !m->layout_jobs->runs[f->run].is_running)) {
+            take_over(m, run, f, &item);
+        } else if (!is_ours) {
+            run->others++;
+            run->is_passed_over = true;
+        }
+    }
+}
+
+static void begin_walk(struct layout_job_run *run)
+{
+    struct job_copies wanted = run->walk.wanted;
+    layout_job_walk_begin(&run->walk, &wanted);
+    layout_job_walk_begin(&run->count, &wanted);
+    run->has_found = run->is_passed_over = false;
+    run->others = run->lost_seen = 0;
+    run->counted = (struct layout_job_left){0, 0, 0};
+    run->again_ms = loop_now_ms() + WALK_PAUSE_MS;
+}
+
+/* ---- the end of a job ---- */
+
+static void on_job_ended(struct metaserver *m, void *arg, int status)
+{
+    (void)m, (void)status; /* refused or lost: the next tick asks again */
+    struct layout_job_run *run = arg;
+    run->is_ending = false;
+}
+
+static void end_job(struct metaserver *m, struct layout_job_run *run, const struct msg_job_end *end)
+{
+    const struct job *j = fs_job(m->fs, run->job);
+    if (run->is_ending)
+        return;
+    log_info("job.end", "job=%u files=%u bytes=%llu refused=%llu lost=%llu: nothing is left to do",
+             run->job, j->slots_done, (unsigned long long)j->bytes_done,
+             (unsigned long long)end->refused, (unsigned long long)end->lost);
+    run->is_ending = true;
+    changes_propose(m, MESSAGE_OF(job_end, end), on_job_ended, run);
+}
+
+static void cool_on(struct metaserver *m, struct layout_job_run *run, unsigned looks)
+{
+    struct msg_job_end end = {.job = run->job};
+    if (cooling_go_on(m, run->cooling, looks, &end) && run->is_running)
+        end_job(m, run, &end);
+}
+
+static void go_on(struct metaserver *m, struct layout_job_run *run, unsigned looks)
+{
+    const struct layout_jobs *c = m->layout_jobs;
+    count(m, run, looks); /* first, so that the count stays ahead of the walk */
+    walk(m, run, looks);
+    if (!run->walk.is_over || (c->changes.count > 0 && c->changes.run == run))
+        return;
+    if (run->is_passed_over ? loop_now_ms() < run->again_ms : run->in_hand > run->lost)
+        return;
+    if (run->has_found || run->walk.is_disturbed)
+        begin_walk(run);
+    else
+        end_job(m, run,
+                &(struct msg_job_end){
+                    .job = run->job, .refused = run->walk.refused, .lost = run->lost_seen});
+}
+
+/* ---- jobs ---- */
+
+static void end_run(struct metaserver *m, struct layout_job_run *run)
+{
+    struct layout_jobs *c = m->layout_jobs;
+    unsigned number = (unsigned)(run - c->runs);
+    for (unsigned i = 0; i < MOVING_LISTS; i++)
+        LIST_EACH_OF(struct moving, f, &c->files[i], node) {
+            f->given_up.runs &= ~(UINT64_C(1) << number); /* a later run reuses this bit */
+            if (f->run == number)
+                moving_drop(m, f);
+        }
+    if (c->changes.run == run && !c->changes.is_proposed)
+        clear(m, &c->changes);
+    cooling_destroy(m, run->cooling);
+    layout_job_walk_release(&run->walk);
+    layout_job_walk_release(&run->count);
+    *run = (struct layout_job_run){.job = 0, .is_ending = run->is_ending};
+}
+
+static struct layout_job_run *run_of(const struct layout_jobs *c, uint32_t job)
+{
+    for (unsigned i = 0; i < JOBS_RUNNING_MAX; i++)
+        if (job != 0 && c->runs[i].job == job)
+            return (struct layout_job_run *)(uintptr_t)&c->runs[i];
+    return NULL;
+}
+
+static void begin_run(struct layout_jobs *c, const struct job *j)
+{
+    for (unsigned i = 0; i < JOBS_RUNNING_MAX; i++) {
+        struct layout_job_run *run = &c->runs[i];
+        if (run->job != 0 || run->is_ending)
+            continue;
+        run->job = j->number;
+        run->walk.wanted = j->of_copies;
+        if (job_cools(j))
+            run->cooling = cooling_create(run, j);
+        else
+            begin_walk(run);
+        return;
+    }
+}
+
+static void look_at_jobs(struct metaserver *m)
+{
+    struct layout_jobs *c = m->layout_jobs;
+    unsigned count;
+    const struct job *jobs = fs_jobs(m->fs, &count);
+    for (unsigned i = 0; i < JOBS_RUNNING_MAX; i++) {
+        const struct job *j = c->runs[i].job ? fs_job(m->fs, c->runs[i].job) : NULL;
+        if (c->runs[i].job && (!j || !job_is_running(j)))
+            end_run(m, &c->runs[i]);
+    }
+    c->running = 0;
+    for (unsigned i = 0; i < count; i++) {
+        if (jobs[i].kind != JOB_COPIES || !job_is_running(&jobs[i]))
+            continue;
+        if (!run_of(c, jobs[i].number))
+            begin_run(c, &jobs[i]);
+        struct layout_job_run *run = run_of(c, jobs[i].number);
+        if (run)
+            run->is_running = jobs[i].state == JOB_RUNNING;
+        c->running += jobs[i].state == JOB_RUNNING;
+    }
+}
+
+/* False without free space, and until all writing clients outside exports have listed their open
+ * files to a new leader. For clients in an export, delegs_pin waits file by file. */
+static bool may_begin(struct metaserver *m)
+{
+    return space_refusal(m, false, MSG_meta_set_copies) == 0 &&
+           !sessions_may_write_unreported(m, ROOT_INODE);
+}
+
+static void on_soon(void *arg)
+{
+    struct metaserver *m = arg;
+    if (!meta_is_ready(m) || !may_begin(m))
+        return;
+    tend_files(m);
+    propose_changes(m);
+    moving_feed(m);
+}
+
+void layout_job_tick(struct metaserver *m)
+{
+    struct layout_jobs *c = m->layout_jobs;
+    look_at_jobs(m);
+    if (!may_begin(m))
+        return;
+    tend_files(m);
+    cooling_start_daily(m);
+    c->turn++;
+    for (unsigned i = 0; i < JOBS_RUNNING_MAX; i++) {
+        struct layout_job_run *run = &c->runs[(c->turn + i) % JOBS_RUNNING_MAX];
+        if (run->cooling)
+            cool_on(m, run, LOOKS_MAX / (c->running + 1) + 1);
+        else if (run->job && run->is_running)
+            go_on(m, run, LOOKS_MAX / c->running + 1);
+        else if (run->job) /* paused: the operator still wants to see what is left */
+            count(m, run, LOOKS_MAX / JOBS_RUNNING_MAX);
+    }
+    propose_changes(m);
+    moving_feed(m);
+}
+
+void layout_job_start(struct metaserver *m)
+{
+    struct layout_jobs *c = m->layout_jobs;
+    for (unsigned i = 0; i < JOBS_RUNNING_MAX; i++)
+        end_run(m, &c->runs[i]);
+    copy_tasks_begin(&c->tasks, m->leader_term);
+}
+
+void layout_job_destroy(struct metaserver *m)
+{
+    struct layout_jobs *c = m->layout_jobs;
+    if (!c)
+        return;
+    for (unsigned i = 0; i < JOBS_RUNNING_MAX; i++)
+        end_run(m, &c->runs[i]);
+    loop_timer_stop(&c->soon);
+    copy_tasks_release(&c->tasks);
+    map_release(&c->by_inode);
+    map_release(&c->stripes);
+    free(c);
+}
+
+/* ---- heartbeats ---- */
+
+void layout_job_on_heartbeat(struct metaserver *m, const struct msg_heartbeat *ask)
+{
+    struct layout_jobs *c = m->layout_jobs;
+    struct slice cursor = ask->copied.raw;
+    struct rec_copy_result result;
+    struct copy_task task;
+    while (rec_copy_result_next(&cursor, &result)) {
+        if (!copy_tasks_take(&c->tasks, ask->target, ask->incarnation, result.task, &task))
+            continue; /* a repeated result, or the file was put off */
+        if (!cooling_on_result(m, &task, &result))
+            moving_on_result(m, &task, &result);
+    }
+    if (ask->copied.count > 0) {
+        moving_feed(m);
+        layout_job_hurry(c);
+    }
+}
+
+bool layout_job_any_running(const struct metaserver *m)
+{
+    return m->layout_jobs->running > 0;
+}
+
+void layout_job_fill(struct metaserver *m, const struct msg_heartbeat *ask,
+                     struct msg_heartbeat_r *r, struct rec_copy_task list[COPY_TASKS_MAX])
+{
+    const struct copier *copier =
+        copy_tasks_of(&m->layout_jobs->tasks, ask->target, ask->incarnation);
+    uint64_t rates[JOBS_RUNNING_MAX] = {0};
+    if (!copier)
+        return;
+    for (unsigned i = 0; i < copier->count; i++)
+        list[i] = copier->tasks[i].ask;
+    r->copies = (struct wire_list){.count = copier->count, .items = list};
+    for (unsigned i = 0; i < JOBS_RUNNING_MAX; i++) {
+        const struct job *job = fs_job(m->fs, m->layout_jobs->runs[i].job);
+        rates[i] = job ? job->rate_max : 0;
+    }
+    r->copy_rate = copy_tasks_rate(&m->layout_jobs->tasks, ask->target, rates);
+}
+
+/* ---- progress reports ---- */
+
+void layout_job_info(const struct metaserver *m, uint32_t job, struct rec_job_info *ret)
+{
+    const struct layout_job_run *run = run_of(m->layout_jobs, job);
+    ret->is_counting = !run || !run->is_counted;
+    if (!run)
+        return;
+    ret->slots_left = run->left.files < UINT32_MAX ? (uint32_t)run->left.files : UINT32_MAX;
+    ret->chunks_left = run->left.chunks;
+    ret->bytes_left = run->left.bytes;
+    if (run->cooling)
+        ret->slots_moving = cooling_count(m, run->cooling, (uint32_t[JOB_REASONS_END]){0});
+    for (unsigned i = 0; i < MOVING_LISTS; i++)
+        LIST_EACH_OF(const struct moving, f, &m->layout_jobs->files[i], node) {
+            ret->slots_moving += f->run == run - m->layout_jobs->runs && f->state != MOVING_WAITING;
+        }
+}
+
+unsigned layout_job_blocked(const struct metaserver *m, uint32_t job, struct rec_job_blocked *rows,
+                            unsigned count, uint32_t *ret_files)
+{
+    const struct layout_job_run *run = run_of(m->layout_jobs, job);
+    uint32_t files[JOB_REASONS_END] = {0};
+    for (unsigned i = 0; run && i < MOVING_LISTS; i++)
+        LIST_EACH_OF(const struct moving, f, &m->layout_jobs->files[i], node) {
+            files[f->reason] += f->run == run - m->layout_jobs->runs;
+        }
+    if (run)
+        files[JOB_OTHER_JOB] = run->others;
+    if (run && run->cooling)
+        (void)cooling_count(m, run->cooling, files);
+    /* A new table, a new epoch or a timeout also keeps a file waiting, with no server down. */
+    if (files[JOB_NO_SOURCE] > 0 &&
+        cluster_summarize(fs_shard_table(m->fs), fs_layouts_unused(m->fs)).unavailable == 0) {
+        files[JOB_NO_REPLY] = files[JOB_NO_SOURCE];
+        files[JOB_NO_SOURCE] = 0;
+    }
+    for (unsigned reason = 1; reason < JOB_REASONS_END; reason++) {
+        if (files[reason] == 0)
+            continue;
+        rows[count++] =
+            (struct rec_job_blocked){.job = job, .reason = (uint8_t)reason, .slots = files[reason]};
+        *ret_files += files[reason];
+    }
+    return count;
+}

@@ -1,0 +1,89 @@
+/* Handles meta_set_copies, which changes the layout of one inode without a job: a directory, or a
+ * file that has no chunks yet. */
+#include "metaserver/jobs/layout_job_set.h"
+
+#include <sys/stat.h>
+
+#include "metaserver/sessions/changes.h"
+#include "metaserver/sessions/delegs.h"
+#include "metaserver/targets/targets.h"
+
+#include "common/base/banned.h"
+
+static bool is_file(struct metaserver *m, uint64_t inode)
+{
+    struct wire_attr attr;
+    return fs_get_attr(meta_view(m), inode, &attr) == 0 && S_ISREG(attr.mode);
+}
+
+/* Checks with the uid of the inode's owner: another user's job skips the inode, and so does not
+ * conflict. */
+static int check_jobs_for(struct metaserver *m, const struct msg_meta_set_copies *set,
+                          struct err_text *why)
+{
+    struct job_copies wanted = {.inode = set->inode, .request = {set->copies, set->disks}};
+    struct wire_attr attr;
+    if (fs_get_attr(meta_view(m), set->inode, &attr) == 0)
+        wanted.uid = attr.uid;
+    return layout_job_check_jobs(m, &wanted, why);
+}
+
+int layout_job_check_jobs(struct metaserver *m, const struct job_copies *wanted,
+                          struct err_text *why)
+{
+    const struct job *other = fs_job_at_odds(m->fs, meta_view(m), wanted);
+    return !other ? 0
+                  : err_set(ERR_REFUSED, why,
+                            "job %u gives some of these files %s: wait for it, or cancel it",
+                            other->number, layout_request_text(other->of_copies.request).text);
+}
+
+int layout_job_check_request(struct metaserver *m, uint64_t inode, struct layout_request request,
+                             struct err_text *why)
+{
+    struct wire_attr attr;
+    if (request.disks != 0 && fs_client_level(m->fs) < LEVEL_CLASSES)
+        return err_set(
+            ERR_REFUSED, why,
+            "classes of disks need all servers and clients at level %d; see: cairn upgrade",
+            LEVEL_CLASSES);
+    if (!layout_request_is_valid(request) || fs_get_attr(meta_view(m), inode, &attr) != 0)
+        return 0; /* the command refuses it */
+    return targets_suffice(m, layout_request_apply(request, attr.layout), why);
+}
+
+/* A mount may have written chunks that it has not committed yet. So the file is pinned. */
+static int check(struct metaserver *m, const struct rpc_request *request, uint64_t *ret_pinned,
+                 struct err_text *why)
+{
+    struct msg_meta_set_copies set;
+    int status = decode_meta_set_copies(request->body, &set);
+    if (status == 0)
+        status = check_jobs_for(m, &set, why);
+    if (status != 0 || !is_file(m, set.inode))
+        return status;
+    status = delegs_pin(m, set.inode);
+    *ret_pinned = status == 0 ? set.inode : 0;
+    return status;
+}
+
+static void on_applied(struct metaserver *m, struct rpc_request *request, struct slice reply)
+{
+    (void)request, (void)reply;
+    m->plan_at_ms = 0; /* its table may have to be formed */
+}
+
+void layout_job_on_set(struct metaserver *m, struct rpc_request *take_request)
+{
+    static const struct change_steps steps = {.check = check, .applied = on_applied};
+    struct msg_meta_set_copies set;
+    struct err_text why = {""};
+    int status = decode_meta_set_copies(take_request->body, &set) == 0
+                     ? layout_job_check_request(
+                           m, set.inode, (struct layout_request){set.copies, set.disks}, &why)
+                     : 0;
+    if (status != 0)
+        changes_refuse(m, take_request, status, why.text);
+    else
+        changes_submit(m, take_request, &steps);
+}

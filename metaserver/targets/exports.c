@@ -1,0 +1,174 @@
+#include "metaserver/targets/exports.h"
+
+#include <stdlib.h>
+
+#include "common/base/xalloc.h"
+#include "metaserver/targets/targets.h"
+
+#include "common/base/banned.h"
+
+enum { SUM_EVERY_MS = 500 };
+
+struct export
+{
+    uint64_t used, limit; /* limit 0: none */
+    bool is_unexplained;  /* no operator has set the limit */
+    char client[FS_CLIENT_NAME_MAX + 1];
+};
+
+struct exports {
+    struct map reports; /* target -> struct bytes: the list of its last heartbeat */
+    struct map by_id;   /* struct export */
+    struct bytes rooms; /* as in heartbeat_r */
+    uint32_t room_count;
+    uint64_t summed_ms;
+};
+
+void exports_init(struct metaserver *m)
+{
+    m->exports = xcalloc(1, sizeof *m->exports);
+    map_init(&m->exports->reports, 0);
+    map_init(&m->exports->by_id, 0);
+    map_init(&m->tight_exports, 0);
+}
+
+void exports_release(struct metaserver *m)
+{
+    if (!m->exports)
+        return;
+    MAP_EACH(e, &m->exports->reports)
+        bytes_release(e->value);
+    map_release_and_free(&m->exports->reports);
+    map_release_and_free(&m->exports->by_id);
+    map_release(&m->tight_exports);
+    bytes_release(&m->exports->rooms);
+    free(m->exports);
+}
+
+static void *value_of(struct map *map, uint64_t key, size_t size)
+{
+    if (!map_get(map, key))
+        (void)map_put(map, key, xcalloc(1, size));
+    return map_get(map, key);
+}
+
+struct disks {
+    uint64_t count;
+    uint64_t bytes_free; /* in the class that has least: a hostile client writes into any */
+};
+
+static struct disks add_reports(struct metaserver *m)
+{
+    const struct shard_table *t = fs_shard_table(m->fs);
+    struct disks up = {0};
+    struct disks of_class[CLASS_COUNT] = {{0}};
+    struct rec_export_bytes sum;
+    for (const struct target *one = t->targets; one < t->targets + t->target_count; one++) {
+        const struct target_report *h = targets_report(m, one->id);
+        const struct bytes *list = map_get(&m->exports->reports, one->id);
+        if (one->state != TARGET_UP || !h || !h->has_figures || !list)
+            continue;
+        of_class[one->disk_class].count++;
+        of_class[one->disk_class].bytes_free += h->figures.bytes_total - h->figures.bytes_used;
+        for (struct slice at = bytes_slice(list); rec_export_bytes_next(&at, &sum);)
+            ((struct export *)value_of(&m->exports->by_id, sum.export_id, sizeof(struct export)))
+                ->used += sum.bytes;
+    }
+    for (const struct disks *d = of_class; d < of_class + CLASS_COUNT; d++) {
+        if (d->count > 0 && (up.count == 0 || d->bytes_free < up.bytes_free))
+            up.bytes_free = d->bytes_free;
+        up.count += d->count;
+    }
+    return up;
+}
+
+/* The most that honest clients can store below a quota. 0: it has no limit of bytes. */
+static uint64_t explained_by(struct metaserver *m, uint64_t root)
+{
+    struct fs_quota q;
+    struct fs_status all;
+    if (fs_next_quota(meta_view(m), root - 1, &q) != 0 || q.dir != root || q.limit.bytes == 0 ||
+        q.limit.bytes > UINT64_MAX / 4 / COPIES_MAX)
+        return 0;
+    fs_get_status(m->fs, &all);
+    return (q.limit.bytes + (q.used.files + all.trash_files) * 2 * BLOCK_SIZE) * COPIES_MAX +
+           all.trash_bytes + all.snapshot_bytes;
+}
+
+/* The lowest limit of an export's clients holds. Without one, an export may go beyond what its
+ * quota explains only while it takes less than is free. */
+static void add_limit(struct metaserver *m, const struct fs_client *c, uint64_t bytes_free)
+{
+    struct export *e = value_of(&m->exports->by_id, export_of(c->root), sizeof *e);
+    if (c->space != 0 ? e->limit != 0 && !e->is_unexplained && e->limit <= c->space : e->limit != 0)
+        return;
+    uint64_t limit = c->space ? c->space : explained_by(m, c->root),
+             half = (e->used + bytes_free) / 2;
+    e->limit = c->space || limit == 0 || limit > half ? limit : half;
+    e->is_unexplained = c->space == 0;
+    memcpy(e->client, c->name, sizeof e->client);
+}
+
+/* Each target gets a share of the room, so that all together stay within it. */
+static void sum_up(struct metaserver *m)
+{
+    struct exports *all = m->exports;
+    struct fs_client c;
+    MAP_EACH(e, &all->by_id)
+        *(struct export *)e->value = (struct export){0};
+    struct disks up = add_reports(m);
+    for (bool is_first = true; fs_next_client(meta_view(m), is_first ? NULL : &c.id, &c) == 0;
+         is_first = false)
+        if (c.root != 0)
+            add_limit(m, &c, up.bytes_free);
+    bytes_clear(&all->rooms);
+    all->room_count = 0;
+    MAP_EACH(entry, &all->by_id) {
+        const struct export *e = entry->value;
+        uint64_t room =
+            e->limit > e->used ? (e->limit - e->used - 1) / (up.count + !up.count) + 1 : 0;
+        (void)map_remove(&m->tight_exports, entry->key);
+        if (e->limit == 0)
+            continue;
+        if (e->used >= e->limit / 4 * 3)
+            (void)map_put(&m->tight_exports, entry->key, m);
+        put_rec_export_bytes(&all->rooms, &(struct rec_export_bytes){
+                                              .export_id = (uint16_t)entry->key, .bytes = room});
+        all->room_count++;
+    }
+}
+
+void exports_on_heartbeat(struct metaserver *m, const struct msg_heartbeat *ask,
+                          struct msg_heartbeat_r *r)
+{
+    struct exports *all = m->exports;
+    struct bytes *list = value_of(&all->reports, ask->target, sizeof *list);
+    bytes_clear(list);
+    bytes_append(list, ask->exports.raw.data, ask->exports.raw.size);
+    if (loop_now_ms() >= all->summed_ms + SUM_EVERY_MS) {
+        all->summed_ms = loop_now_ms();
+        sum_up(m);
+    }
+    r->rooms = (struct wire_list){.count = all->room_count, .raw = bytes_slice(&all->rooms)};
+}
+
+uint64_t exports_used(const struct metaserver *m, uint16_t export_id)
+{
+    const struct export *e = map_get(&m->exports->by_id, export_id);
+    return e ? e->used : 0;
+}
+
+void exports_report(const struct metaserver *m, struct msg_status_r *r)
+{
+    MAP_EACH(entry, &m->exports->by_id) {
+        const struct export *e = entry->value;
+        if (e->limit == 0 || e->used < e->limit)
+            continue;
+        r->exports_full++;
+        if (e->used < r->full_bytes)
+            continue;
+        r->full_client = slice_str(e->client);
+        r->full_bytes = e->used;
+        r->full_unexplained = e->is_unexplained;
+    }
+}

@@ -1,0 +1,6 @@
+# metaserver/targets: what the leader knows of each target.
+noinst_LIBRARIES += %D%/libtargets.a
+%C%_libtargets_a_SOURCES = \
+    %D%/exports.c %D%/exports.h \
+    %D%/slow.c %D%/slow.h \
+    %D%/targets.c %D%/targets.h

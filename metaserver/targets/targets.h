@@ -1,0 +1,77 @@
+/* What the leader knows of each target beyond the shard table: what its heartbeats have reported in
+ * this term. None of it is replicated. On the loop. */
+#ifndef CAIRN_METASERVER_TARGETS_TARGETS_H
+#define CAIRN_METASERVER_TARGETS_TARGETS_H
+
+#include "metaserver/cluster/plan.h"
+#include "metaserver/node/metaserver.h"
+
+/* Heartbeats stay fast this long after slots have moved: see m->moving_until_ms. */
+enum { TARGETS_MOVING_MS = 2000 };
+
+/* What a target has reported in this term. targets_report returns NULL if nothing. */
+struct target_report {
+    uint32_t target;
+    uint64_t incarnation, heard_ms, up_since_ms;
+    uint64_t deleted_batch;
+    struct wire_figures figures;
+    struct wire_latency disk_latency;
+    int64_t skew_ms; /* its wall clock minus ours */
+    struct program_info program;
+    uint64_t table_version; /* of the shard table that the figures refer to */
+    uint64_t index_seen;    /* its allowlist is as of this entry */
+    /* For slow.h: the verdict, when the target last passed a probe, when a slow one is probed
+     * again, the last interval before such a probe, and since when it is aside. */
+    enum target_pace pace;
+    uint64_t quick_ms, again_ms, pause_ms, aside_ms;
+    uint32_t disk_ms;      /* of the last heartbeat; 0 = nothing was done */
+    bool lacks_space;      /* of the last heartbeat */
+    uint32_t silent_ms;    /* of the last heartbeat: its disk had completed nothing for so long */
+    char relays[256];      /* of the last heartbeat, too */
+    struct fs_place place; /* the same; longer texts are cut */
+    uint64_t disk_slow_ms; /* since when its disk is much slower than others; 0 = it is not */
+    uint64_t clean_index;  /* as in the heartbeat */
+    /* For returns.h. */
+    uint64_t flushed_index; /* of its label */
+    uint64_t
+        kept_index;   /* it came back with all that was written before this entry; 0 = not known */
+    bool lacked;      /* DISK_LACKED is to be logged */
+    bool rotted;      /* the same for DISK_ROTTED */
+    bool has_waited;  /* none of its slots has SLOT_EARLY */
+    bool has_figures; /* this process sent a heartbeat: the figures are its own */
+    bool failed;
+    enum stray_worth stray_worth; /* of the last heartbeat */
+};
+const struct target_report *targets_report(const struct metaserver *m, uint32_t target);
+/* The same, but adds an empty report if there is none. It lives until the term ends. */
+struct target_report *targets_report_to_fill(struct metaserver *m, uint32_t target);
+void targets_excuse(struct metaserver *m, uint64_t ms); /* as sessions_excuse */
+/* True if no target that is up is full, and each has space for all data that so many mounts may
+ * have acknowledged and not written, with a margin for other writes. */
+bool targets_have_ample_space(const struct metaserver *m, size_t session_count);
+/* For the log; "?" if there is no such target. Valid until the table changes. */
+const char *targets_name(const struct metaserver *m, uint32_t target);
+/* True if the target is up and was heard in the last 2 s. Its state alone is not enough: a dead
+ * target stays up until its lease expires. */
+bool targets_is_heard(const struct metaserver *m, const struct target *t);
+/* True if a target that is up reports chunks with lost blocks. Also true while a shard is
+ * unavailable: no member can then report its losses. */
+bool targets_may_have_losses(const struct metaserver *m);
+/* While there are losses: true if the target's strays may have the lost bytes, so that removing it
+ * would destroy the only good copy (D32). A target that is up reports this itself. For one that is
+ * down it is assumed, because it may have got chunks after its last heartbeat. */
+bool targets_may_have_lost(const struct metaserver *m, const struct target *t);
+/* The input of the planners in metaserver/cluster. targets_look fills it, and targets_look_end
+ * releases it. It borrows the shard table. */
+struct leader_view {
+    struct cluster_view view;
+    struct target_view *targets; /* owned, as the next one is */
+    struct drain_view *drains;
+};
+void targets_look(const struct metaserver *m, struct leader_view *ret_look);
+void targets_look_end(struct leader_view *look);
+/* -ERR_REFUSED if too few targets are up to form a shard table for this layout. An
+ * existing table may be used although targets are down. */
+int targets_suffice(const struct metaserver *m, unsigned layout, struct err_text *why);
+
+#endif
