@@ -16,7 +16,7 @@ cluster() { # NAME BUILD SETTING...
 }
 cluster cluster-asan asan SEED=1 SEEDS=3 LENGTH=150
 cluster cluster-aimed-asan asan SEED=1 SEEDS=1 AIM=50
-[ "$check" = quick ] || cluster cluster-drills release SEED=0 SEEDS=$([ "$check" = full ] && echo 40 || echo 160) DRILL=all
+[ "$check" = quick ] || cluster cluster-drills release SEED=0 ROUNDS=$([ "$check" = full ] && echo 1 || echo 4) DRILL=all
 case $check in
 full) # in halves, so that no core is idle at the end. A rare seed costs ten times the usual CPU: `release` has those
     cluster cluster-1 release SEED=121 SEEDS=4 && cluster cluster-2 release SEED=127 SEEDS=4

@@ -228,26 +228,31 @@ void expect_sound(void)
 
 /* ---- the story ---- */
 
-/* "all": the seeds take turns. */
-static const struct drill *choose(const char *name, uint64_t seed)
+static const struct drill *const tables[] = {cold_drills, loss_drills, link_drills, resync_drills,
+                                             NULL};
+
+/* Returns the nth drill that `name` chooses, counted from 0; NULL if there are fewer. */
+static const struct drill *find_drill(const char *name, uint64_t n)
 {
-    const struct drill *all[64];
-    unsigned count = 0;
-    for (const struct drill *const *table =
-             (const struct drill *[]){cold_drills, loss_drills, link_drills, resync_drills, NULL};
-         *table; table++)
+    for (const struct drill *const *table = tables; *table; table++)
         for (const struct drill *d = *table; d->name; d++)
-            if (strcmp(name, "all") == 0 || strcmp(name, d->name) == 0)
-                all[count++] = d;
-    if (count == 0)
-        world_fail("there is no drill %s", name);
-    return all[seed % count];
+            if ((strcmp(name, "all") == 0 || strcmp(name, d->name) == 0) && n-- == 0)
+                return d;
+    return NULL;
+}
+
+unsigned story_drill_count(const char *name)
+{
+    unsigned count = 0;
+    while (find_drill(name, count))
+        count++;
+    return count;
 }
 
 void story_drill(void *arg)
 {
     const struct story *story = arg;
-    const struct drill *d = choose(story->drill, story->seed);
+    const struct drill *d = find_drill(story->drill, story->seed % story_drill_count(story->drill));
     world_note("DRILL %s", d->name);
     site.shape = d->shape;
     site_found(false);

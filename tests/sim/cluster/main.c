@@ -155,6 +155,13 @@ int main(int argc, char **argv)
         (void)fprintf(stderr, "AIM and CUT are at most %d, and CUT needs AIM\n", SCENE_CALLS);
         return 2;
     }
+    unsigned drills = story.drill ? story_drill_count(story.drill) : 0;
+    if (drills == 0 && (story.drill || getenv("ROUNDS"))) {
+        (void)fprintf(stderr, "DRILL must be the name of a drill, or all; ROUNDS needs DRILL\n");
+        return 2;
+    }
+    if (getenv("ROUNDS"))
+        count = drills * setting("ROUNDS", 1, 1);
     CHECK(setvbuf(stdout, NULL, _IOLBF, 0) == 0);
     counts_init();
     rows_check_names();

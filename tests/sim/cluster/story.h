@@ -23,8 +23,10 @@ void story_aim(void *story);
 /* Fills a cluster of small, unequal disks, and compares what fits with what df has promised. */
 void story_fill(void *story);
 
-/* Stages one hazard (drill.h). */
+/* Stages one hazard (drill.h). With "all", consecutive seeds play the drills in turn. */
 void story_drill(void *story);
+/* How many drills this name chooses: 0, 1, or with "all" their number. */
+unsigned story_drill_count(const char *name);
 
 /* Of main.c: forks. The child gets false, and runs to the end of its story. The parent gets true
  * when the child has succeeded; else it ends, too. */
