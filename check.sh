@@ -2,8 +2,9 @@
 # Builds Cairn and tests it. Needs Debian 12 and root (missing packages are installed).
 #   ./check.sh          in minutes, with sanitizers: lint, unit tests, a slice of each simulator, three real clusters
 #   ./check.sh full     more of each; other clusters and changed plants in turn; clang-tidy where something has changed
-#   ./check.sh release  all clusters, plants and files; packages, upgrades, other compilers, fuzzers
-#   ./check.sh soak     for hours: many seeds and rounds. It goes on where it stopped; MINUTES= begins no job after that time
+#   ./check.sh release  all clusters and files; new seeds; packages, upgrades, fuzzers
+#   ./check.sh ports    other systems, compilers and programs: Debian 11 and 13, rpm, clang, arm64, gateways
+#   ./check.sh soak     for hours: many seeds and rounds, and all plants. It resumes where it stopped; MINUTES= limits it
 # Words behind that choose parts (lint, unit, sim, integration, plants, analysis, fuzz), subjects (the directories of
 # tests/integration) or tests: ./check.sh full sharing t0003
 # A job that has passed with the same inputs does not run again, unless AGAIN=1.
@@ -13,7 +14,7 @@ set -u
 shopt -s extglob
 cd "$(dirname "$0")" || exit 1
 check=quick
-case ${1:-} in full | release | soak) check=$1; shift ;; esac
+case ${1:-} in full | release | ports | soak) check=$1; shift ;; esac
 words=("$@")
 out=${CAIRN_BUILD_DIR:-${CAIRN_BUILD:-$PWD/build}}
 mkdir -p "$out" || exit 1
@@ -27,7 +28,8 @@ export CAIRN_RELEASE=$release CAIRN_ASAN=$asan
 case $check in
 quick) parts="lint sim unit integration" ;;
 full) parts="lint integration unit analysis sim plants" ;;
-release) parts="lint integration unit analysis fuzz sim plants" ;;
+release) parts="lint integration unit analysis fuzz sim" ;;
+ports) parts="integration" ;;
 soak) parts="soak integration analysis fuzz plants" ;;
 esac
 if [ -z "${CAIRN_BUILD:-}" ]; then
@@ -40,6 +42,10 @@ fi
 # checks, $since is empty: all are taken.
 since=
 [ $check != full ] || since=$(git log -1 --format=%H --diff-filter=A --min-parents=1 -- tests/golden/releases/\*.tar.xz 2> /dev/null)
+
+# Each commit has 1,000 seeds of its own, so that no two releases play the same ones. FIRST_SEED= replays those of another.
+first_seed=${FIRST_SEED:-$((16#0$(git rev-parse HEAD 2> /dev/null | cut -c1-5) * 1000 + 1000))}
+case $check in release | soak) echo "# new seeds begin at $first_seed; to play them again: FIRST_SEED=$first_seed ./check.sh $check ${words[*]}" ;; esac
 
 # [stamp=HASH] job NAME LANE LIMIT-SECONDS NEEDS INPUTS COMMAND...: see tests/lib/pool.py
 job() { local IFS=$'\t'; echo "${*:1:5}$IFS${stamp:-}$IFS${*:6}"; }

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Runs the jobs of check.sh side by side, and counts their lines "ok", "not ok" and "ok ... # skipped".
 
-usage: pool.py DIRECTORY BUDGETS quick|full|release|soak [WORD...] < JOBS
+usage: pool.py DIRECTORY BUDGETS CHECK [WORD...] < JOBS
 
 A job is a line with tabs between these fields:
 
@@ -17,6 +17,7 @@ A WORD chooses a part or a subject, or else the jobs that have it in their name.
 A job that fails without a "not ok" line, runs over its limit, or prints no "ok" line counts as one failure.
 
 DIRECTORY gets check.log and the record of passes. AGAIN=1 runs jobs that have passed, too. With MINUTES= no job begins after that time.
+The exit status is 0 if all has passed, 3 if nothing has failed but jobs have not begun, and else 1.
 """
 import os
 import re
@@ -30,9 +31,12 @@ from pool_inputs import Inputs
 from pool_job import CORES, LANES, Job
 from pool_record import Record
 
+PASSED, FAILED, UNFINISHED = 0, 1, 3
+
 
 class Pool:
-    def __init__(self, jobs, log, record, budgets):
+    def __init__(self, check, jobs, log, record, budgets):
+        self.check = check
         self.jobs = {job.name: job for job in jobs}
         self.log, self.record, self.budgets = log, record, budgets
         self.waiting = sorted(jobs, key=self.place)
@@ -43,8 +47,8 @@ class Pool:
         self.passed_count, self.failed, self.skipped = 0, [], []
 
     def place(self, job):
-        """Jobs that take turns come last. The one that has waited longest is their first."""
-        return (1, self.record.of(job).get('ended_s', 0)) if job.stamp else (0, 0)
+        """Jobs that take turns come last. The one that has waited longest is their first, and so it is for the tests of a soak."""
+        return (1, self.record.of(job).get('ended_s', 0)) if job.stamp or (self.check == 'soak' and job.part != 'build') else (0, 0)
 
     def now_s(self):
         return time.monotonic() - self.begun
@@ -128,8 +132,6 @@ class Pool:
             self.inputs = Inputs()
             self.judge(job, os.waitstatus_to_exitcode(status))
         self.record.save()
-        if self.waiting:
-            self.failed.append(f'{len(self.waiting)} jobs have not begun; run the check again')
 
     def stop(self):
         """Each job gets the time to take its cluster down, however often the signal comes."""
@@ -157,8 +159,9 @@ class Pool:
         if self.left_out:
             self.say(f'{len(self.left_out)} jobs wait for a later turn; name them or their subject to run them now')
 
-    def report(self, may_skip, has_budget):
-        """Returns whether all is well."""
+    def report(self, has_budget):
+        """Returns the exit status."""
+        may_skip = self.check == 'quick'
         self.report_times()
         for warning in self.budgets.warnings(self.jobs.values(), self.now_s()) if has_budget else []:
             self.say(f'OVER BUDGET {warning}')
@@ -171,8 +174,12 @@ class Pool:
             self.say(f'FAILED {line}')
         if self.skipped and not may_skip:
             self.say('This check fails when a test is skipped: give the test what it needs.')
+        if self.waiting:
+            self.say(f'UNFINISHED: {len(self.waiting)} jobs have not begun; run the check again')
         self.say(f'{self.passed_count} passed, {len(self.failed)} failed, {len(self.skipped)} skipped')
-        return not self.failed and (may_skip or not self.skipped)
+        if self.failed or (self.skipped and not may_skip):
+            return FAILED
+        return UNFINISHED if self.waiting else PASSED
 
 
 def choose(jobs, words):
@@ -201,16 +208,16 @@ def main():
     record = Record(f'{directory}/{"soak" if check == "soak" else "check"}-record.json')
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     with open(f'{directory}/check.log', 'w') as log:
-        pool = Pool(jobs, log, record, Budgets(budgets, check))
+        pool = Pool(check, jobs, log, record, Budgets(budgets, check))
         try:
             pool.run()
         except KeyboardInterrupt:
             pool.stop()
             sys.exit(130)
-        is_well = pool.report(may_skip=check == 'quick', has_budget=not words)
-    if is_well and check == 'soak':
+        status = pool.report(has_budget=not words)
+    if status == PASSED and check == 'soak':
         record.forget(jobs)
-    sys.exit(not is_well)
+    sys.exit(status)
 
 
 if __name__ == '__main__':

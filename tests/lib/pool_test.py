@@ -42,7 +42,7 @@ class Tree:
         done = subprocess.run([sys.executable, POOL, self.out, self.out / 'budgets', check, *words], text=True,
                               input='\n'.join(line() for line in self.jobs),
                               capture_output=True, cwd=self.top, env={'PATH': os.environ['PATH'], **settings})
-        self.is_green, self.said = done.returncode == 0, done.stdout + done.stderr
+        self.status, self.is_green, self.said = done.returncode, done.returncode == 0, done.stdout + done.stderr
         assert 'Traceback' not in self.said
         return ''.join(sorted((self.out / 'ran').read_text().split()))
 
@@ -148,6 +148,15 @@ def soak_goes_on_and_then_begins_anew(t):
     t.change('b')
     assert t.run(check='soak') == 'b' and t.is_green
     assert t.run(check='soak') == 'ab'
+
+
+@test
+def a_short_soak_begins_with_what_has_waited_longest(t):
+    for name in 'ab':
+        t.job(name, 'lib', 'sleep 1.1; echo ok it', lane='builds')
+    for jobs in 'aba':
+        t.change('lib')
+        assert t.run(check='soak', MINUTES='0.018') == jobs and t.status == 3 and 'UNFINISHED: 1 jobs' in t.said
 
 
 def main():

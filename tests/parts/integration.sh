@@ -4,10 +4,14 @@
 quick="t0001 t0004 t0034"
 # What `full` always adds: a minute of the storm, a power cut, and short forms of posix, sharing and copy. The others take turns.
 full="t0094 t0005 t0035 t0040 t0031 t0049 t0036"
+# Other systems, compilers and programs: only `ports` runs these.
+ports="t0141 t0142 t0143 t0144 t0145 t0146 t0147 t0148"
+# Only `soak` runs these, or a check that names them.
+long="t0173"
 # These run under ASan. The others run on the release build, and in `soak` under ASan.
 sanitized="$quick t0002 t0003 t0007 t0031 t0035 t0042 t0125"
 # These begin first, so that none of them is left alone at the end.
-longest="t0145 t0144 t0094 t0050 t0149 t0091 t0043 t0093 t0014 t0021 t0023 t0025 t0037 t0039 t0052 t0053 t0173 t0179"
+longest="t0145 t0144 t0093 t0094 t0050 t0149 t0091 t0043 t0014 t0021 t0023 t0025 t0037 t0039 t0052 t0053 t0073 t0175 t0179"
 
 scripts() { for number in "$@"; do ls tests/integration/*/"$number"*.sh; done; }
 in_order() {
@@ -25,6 +29,8 @@ for script in $(in_order | awk '!seen[$0]++'); do
     name=$(basename "$script" .sh) subject=$(subject_of "$script")
     number=${name%%-*} lane=clusters limit=900 own_hash= settings=() isolate=(tests/lib/own_network.sh)
     [ "$check" != quick ] || [[ $quick = *$number* ]] || continue
+    if [ "$check" = ports ]; then [[ $ports = *$number* ]]; else [[ $ports != *$number* ]]; fi || continue
+    [[ $long != *$number* || $check = soak || " ${words[*]}" = *" $number"* ]] || continue
     # LMDB reads past a damaged page, and ASan ends it. The long form has the release build.
     [ "$check/$number" != soak/t0101 ] || continue
     if [ "$check/$subject" = full/packages ]; then # only by name: they take long

@@ -1,5 +1,5 @@
-# Bugs planted in the release build. In `release` the first test of each must see it, in `soak` all others.
-# `full` takes a plant only when its entry or its test has changed, and these take turns.
+# Bugs planted in the release build. `soak` tries each plant with each of its tests. `full` tries the first test of those whose entry
+# or test has changed, and they take turns.
 # Sourced by check.sh.
 plants=$(tests/plants/run --list $since) || return
 if [ "$check" = full ]; then
@@ -8,8 +8,7 @@ else
     order="sort -s -k4.1,4.8" needs=build/release-tests # whole clusters take longest, and begin first
 fi
 while read -r name entry_hash sources program _; do
-    [[ $name = *:1 ]] && is_first=true || is_first=false
-    if [ "$check" = soak ]; then ! $is_first; else $is_first; fi || continue
+    [[ $check = soak || $name = *:1 ]] || continue
     lane=$(lane_of "$program") inputs=tests/plants/run
     [ "$check" = full ] || inputs="$(inputs_of "$release" "$program") $inputs ${sources//,/ } *.h *.tbl *.mk $release/Makefile"
     [ "$lane" = computes ] && wait_s=inf || wait_s=

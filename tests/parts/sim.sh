@@ -16,12 +16,17 @@ cluster() { # NAME BUILD SETTING...
 }
 cluster cluster-asan asan SEED=1 SEEDS=3 LENGTH=150
 cluster cluster-aimed-asan asan SEED=1 SEEDS=1 AIM=50
-[ "$check" = quick ] || cluster cluster-drills release SEED=0 ROUNDS=$([ "$check" = full ] && echo 1 || echo 4) DRILL=all
 case $check in
 full) # in halves, so that no core is idle at the end. A rare seed costs ten times the usual CPU: `release` has those
     cluster cluster-1 release SEED=121 SEEDS=4 && cluster cluster-2 release SEED=127 SEEDS=4
     cluster cluster-aimed release SEED=101 SEEDS=3 AIM=5
+    cluster cluster-drills release SEED=0 ROUNDS=1 DRILL=all
     cluster cluster-fill release SEED=9 SEEDS=4 FILL=1 ;;
-release) cluster cluster-fill release SEED=1 SEEDS=24 FILL=1
-    cluster cluster release SEED=101 SEEDS=60 && cluster cluster-aimed release SEED=101 SEEDS=4 AIM=1 ;;
+release) # half of the seeds are fixed, and half follow the commit
+    for half in fixed:101 "new:$first_seed"; do
+        cluster "cluster-${half%:*}" release "SEED=${half#*:}" SEEDS=30
+        cluster "cluster-aimed-${half%:*}" release "SEED=${half#*:}" SEEDS=2 AIM=1
+        cluster "cluster-drills-${half%:*}" release "SEED=${half#*:}" ROUNDS=2 DRILL=all
+        cluster "cluster-fill-${half%:*}" release "SEED=${half#*:}" SEEDS=12 FILL=1
+    done ;;
 esac

@@ -1,6 +1,6 @@
 # The long forms: many seeds and rounds, on the release build unless SANITIZED=1. Sourced by check.sh.
 # A row is a program of the build, or the name of a script in tests/integration, and its environment.
-first_seed=$(($(git rev-list --count HEAD 2> /dev/null || echo 1) * 1000)) # new ones for each commit
+# SEED=+N counts from the first new seed.
 while read -r name settings; do
     case $name in
     t0*) path=$(echo tests/integration/*/"$name.sh") command=(tests/lib/own_network.sh bash "$path") ;;
@@ -8,9 +8,11 @@ while read -r name settings; do
     esac
     directory=$release needs=build/release-tests
     [[ $settings != *SANITIZED=1* ]] || directory=$asan needs=build/asan-tests
+    with_seed=$settings
+    [[ ! $settings =~ SEED=\+([0-9]+) ]] || with_seed=${settings/"$BASH_REMATCH"/SEED=$((first_seed + BASH_REMATCH[1]))}
     # shellcheck disable=SC2086 # a word for each setting
     job "long/$(subject_of "$path")/${name##*/} $settings" "$(lane_of "$name")" 36000 $needs "$(inputs_of "$directory" "$path")" \
-        env "CAIRN_ASAN=$directory" $settings "${command[@]}"
+        env "CAIRN_ASAN=$directory" $with_seed "${command[@]}"
 done << TABLE
 t0001-files                  SIZE_MIB=4096
 t0002-leader                 KILLS=10
@@ -71,8 +73,13 @@ tests/sim/sim-chain          SEEDS=100000
 tests/sim/sim-planner        SEEDS=10000
 tests/sim/sim-deleg          SEEDS=5000
 tests/sim/sim-ring
-tests/sim/sim-cluster        SEED=$first_seed SEEDS=600
-tests/sim/sim-cluster        SEED=$first_seed SEEDS=40 AIM=1
+tests/sim/sim-cluster        SEED=+100 SEEDS=120
+tests/sim/sim-cluster        SEED=+220 SEEDS=120
+tests/sim/sim-cluster        SEED=+340 SEEDS=120
+tests/sim/sim-cluster        SEED=+460 SEEDS=120
+tests/sim/sim-cluster        SEED=+580 SEEDS=120
+tests/sim/sim-cluster        SEED=+700 SEEDS=20 AIM=1
+tests/sim/sim-cluster        SEED=+720 SEEDS=20 AIM=1
 tests/unit/client/test-client                       SEEDS=1000
 tests/unit/client/test-client-data                  SEEDS=200
 tests/unit/chunkserver/test-chunkserver             SEEDS=100
