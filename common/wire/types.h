@@ -272,7 +272,7 @@ enum {
 
 /* Locks of files. The two kinds do not know of each other, as on a local file system. */
 enum lock_kind { LOCK_FLOCK = 1, LOCK_FCNTL };
-/* The kind of the only record in a row F whose session has the lock delegation. */
+/* The kind of the only record in a LOCKS row whose session has the lock delegation. */
 enum { LOCK_DELEGATED = LOCK_FCNTL + 1 };
 enum lock_type { LOCK_NONE, LOCK_SHARED, LOCK_EXCLUSIVE };
 #define LOCK_END \

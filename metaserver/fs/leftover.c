@@ -29,7 +29,7 @@ int cutoff_unpack(struct slice value, struct cutoff *ret)
 int cutoff_get(struct fs_view *v, uint64_t inode, struct cutoff *ret)
 {
     struct slice value;
-    int status = row_get(v, key_of_u64('d', inode), &value);
+    int status = row_get(v, key_of_u64(TABLE_CUTOFFS, inode), &value);
     if (status == 0)
         status = cutoff_unpack(value, ret);
     view_fail(v, status);
@@ -51,13 +51,13 @@ static void cutoff_set(struct fs *fs, const struct inode *i, const struct cutoff
     int before = cutoff_index(&fs->writer, i->number) != UINT32_MAX;
     layout_count_garbage(fs, i->layout, (f != NULL) - before);
     if (!f && before)
-        row_remove(fs, key_of_u64('d', i->number));
+        row_remove(fs, key_of_u64(TABLE_CUTOFFS, i->number));
     if (!f)
         return;
     store_u32(value, f->first);
     value[4] = f->layout;
     store_u64(value + 5, f->blocks);
-    row_put(fs, key_of_u64('d', i->number), slice_of(value, sizeof value));
+    row_put(fs, key_of_u64(TABLE_CUTOFFS, i->number), slice_of(value, sizeof value));
 }
 
 /* Turns dropped rows into garbage, the lowest first: a program that writes the file anew begins
@@ -130,16 +130,15 @@ static int sweep_file(struct op *o, uint64_t number)
 bool leftover_has_session(struct fs_view *v, uint64_t session)
 {
     struct slice value;
-    return row_get(v, key_of_u64('a', session), &value) == 0;
+    return row_get(v, key_of_u64(TABLE_ENDED_SESSIONS, session), &value) == 0;
 }
 
 /* Calls `drop` for each row of the session in this table. False: the entry has no more time. */
-static bool drop_each(struct op *o, char table, uint64_t session,
+static bool drop_each(struct op *o, enum table table, uint64_t session,
                       void (*drop)(struct op *o, uint64_t session, uint64_t second))
 {
     struct slice key, value;
-    while (o->view->failure == 0 &&
-           row_seek(o->view, key_of_u64(table, session), 9, &key, &value) == 0) {
+    while (o->view->failure == 0 && row_first_of(o->view, table, session, &key, &value) == 0) {
         if (!leftover_spend(o, LEFTOVER_ROWS))
             return false;
         drop(o, session, key_u64(key, 9));
@@ -149,19 +148,20 @@ static bool drop_each(struct op *o, char table, uint64_t session,
 
 void leftover_end_session(struct op *o, uint64_t session)
 {
-    bool is_done = drop_each(o, 'H', session, hold_drop) && drop_each(o, 'Q', session, locks_drop);
+    bool is_done = drop_each(o, TABLE_HOLDS, session, hold_drop) &&
+                   drop_each(o, TABLE_LOCKED_FILES, session, locks_drop);
     credits_end_of_session(o, session); /* others wait for it; at most one row for each quota */
-    is_done = is_done && drop_each(o, 'A', session, answer_drop) &&
-              drop_each(o, '8', session, taken_drop);
+    is_done = is_done && drop_each(o, TABLE_ANSWERS, session, answer_drop) &&
+              drop_each(o, TABLE_TAKEN, session, taken_drop);
     if (!is_done)
-        row_put(o->fs, key_of_u64('a', session), slice_of(NULL, 0));
+        row_put(o->fs, key_of_u64(TABLE_ENDED_SESSIONS, session), slice_of(NULL, 0));
     else if (leftover_has_session(o->view, session))
-        row_remove(o->fs, key_of_u64('a', session));
+        row_remove(o->fs, key_of_u64(TABLE_ENDED_SESSIONS, session));
 }
 
 /* ---- the sweep ---- */
 
-static bool first_of(struct fs_view *v, char table, uint64_t *ret_number)
+static bool first_of(struct fs_view *v, enum table table, uint64_t *ret_number)
 {
     struct slice key, value;
     if (row_seek(v, key_of_table(table), 1, &key, &value) != 0)
@@ -173,8 +173,8 @@ static bool first_of(struct fs_view *v, char table, uint64_t *ret_number)
 bool fs_has_leftovers(struct fs_view *view)
 {
     uint64_t number;
-    return first_of(view, 'a', &number) || first_of(view, 'd', &number) ||
-           history_is_sweeping(view);
+    return first_of(view, TABLE_ENDED_SESSIONS, &number) ||
+           first_of(view, TABLE_CUTOFFS, &number) || history_is_sweeping(view);
 }
 
 /* Sessions come first: each search for a lock reads their rows. */
@@ -185,9 +185,10 @@ int op_sweep(struct op *o, const struct msg_sweep *m)
     (void)m;
     if (o->check_only)
         return 0;
-    while (first_of(o->view, 'a', &number) && leftover_spend(o, LEFTOVER_ROWS))
+    while (first_of(o->view, TABLE_ENDED_SESSIONS, &number) && leftover_spend(o, LEFTOVER_ROWS))
         leftover_end_session(o, number);
-    while (status == 0 && first_of(o->view, 'd', &number) && leftover_spend(o, LEFTOVER_ROWS))
+    while (status == 0 && first_of(o->view, TABLE_CUTOFFS, &number) &&
+           leftover_spend(o, LEFTOVER_ROWS))
         status = sweep_file(o, number);
     history_sweep(o);
     return status ? status : reply_done(o);

@@ -2,9 +2,8 @@
  * (S35). The leader proposes `sweep` until none is left. docs/internals/leftovers.md has the
  * design.
  *
- *   d inode    a cutoff: the file's rows K from this index on are dropped slots
- *   a session  the session has ended, and rows H, Q, A or 8 of it are left
- */
+ * A CUTOFFS row says from which index on a file's chunk slots are dropped. An ENDED_SESSIONS row
+ * says that holds, locks, replies or taken inodes of a session are left. */
 #ifndef CAIRN_METASERVER_FS_LEFTOVER_H
 #define CAIRN_METASERVER_FS_LEFTOVER_H
 
@@ -31,10 +30,10 @@ struct cutoff {
 };
 int cutoff_unpack(struct slice value, struct cutoff *ret);             /* -ERR_CORRUPT */
 int cutoff_get(struct fs_view *v, uint64_t inode, struct cutoff *ret); /* -ERR_NO_ENTRY */
-/* The index from which the file's rows K are no slots; UINT32_MAX without a cutoff. */
+/* The index from which the file's CHUNKS rows are no slots; UINT32_MAX without a cutoff. */
 uint32_t cutoff_index(struct fs_view *v, uint64_t inode);
-/* Drops the rows K from `first` on: into the garbage table, or behind the cutoff. True if one of
- * them was a slot. After this and cutoff_make_room, the caller must call inode_put. */
+/* Drops the CHUNKS rows from `first` on: into the garbage table, or behind the cutoff. True if one
+ * of them was a slot. After this and cutoff_make_room, the caller must call inode_put. */
 bool cutoff_drop(struct op *o, struct inode *i, uint32_t first);
 /* Moves the cutoff beyond `index`. -ERR_BUSY: it has moved, but not so far yet. */
 int cutoff_make_room(struct op *o, struct inode *i, uint32_t index);

@@ -5,6 +5,7 @@ noinst_LIBRARIES += %D%/libfs.a
     %D%/leftover.c %D%/leftover.h \
     %D%/mode.h \
     %D%/ops.tbl \
+    %D%/rows.tbl \
     %D%/state.h \
     %D%/touches.c %D%/touches.h %D%/touches.tbl \
     %D%/check/fs_check.c %D%/check/fs_check.h \

@@ -1,55 +1,7 @@
 /* Internal interface of the state machine (fs.h): its rows, their structs, and the helpers that
  * the operations share. Functions that change rows run inside a batch, on the loop.
  *
- * Keys begin with the letter of their table; numbers in keys are big-endian, so that they sort.
- *   0 node                 struct fs_machine: str address, str name, i64 maintenance_end_ns
- *   1 to 6                 snapshots and saved rows (history.h)
- *   7                      unflushed tails (unflushed.h)
- *   8 session inode        the session has taken it (op_many.c): u64 private_from, u64 log index
- *   9 target               struct fs_place: str directory, str device
- *   : to =                 cold chunks and their rules (cold.h)
- *   A session sequence     the stored answer: u16 status, u16 code, body
- *   B removal uid          struct removal (removal.h)
- *   B 0 slot               a removal that has lost its last name: u64 removal, u32 uid, u64 gone
- *   C name                 policy: u64 value, str as it was written
- *   D parent cookie        u64 inode, u8 type, name
- *   E inode                extended attributes: records xattr, one behind the other
- *   F inode session        what the session has locked in the file: records lock, at least one
- *   G seq                  a deleted chunk: u64 inode, u32 index, u32 generation, u8 layout
- *   H session inode        the session holds this orphan; empty, or u8 1: it may give it a name
- *   I inode session        the session has this orphan open, so a quota is charged; empty
- *   J number               struct job
- *   K inode index          a chunk slot: u32 generation; unless the chunk is full, also u16 blocks
- *                          with data, u32 length; then perhaps u64 origin. Chunk 0 is in the inode
- *   L inode                the target of a symbolic link
- *   M                      struct fs_state
- *   N layout               the shard table of this layout is wanted; empty
- *   O inode session        reverse index of H; empty
- *   P uuid                 struct fs_client: a host with a key of its own
- *   Q session inode        reverse index of F; empty
- *   R layout shard         u64 epoch, u64 changed_version, slots
- *   S session              uuid, uuid owner, str name, str mount, u8 rights, u8 keeps, u64 root
- *   T target               a target of the shard table
- *   U uuid                 u64 session
- *   V row                  a name in the trash: struct trash_row (trash.h)
- *   W session              struct session_window: u64 lowest, u64 number, u32 generation;
- *                          within a batch also u64 its sequence, u8 changes done;
- *                          while puts have skipped numbers also these two, and `skipped`
- *   X uuid                 a target that was removed: u32 its number, u64 the last refused
- * incarnation Y kind                 a record note Z chunk                struct shared (shared.h)
- *   a session              an ended session with leftovers (leftover.h); empty
- *   b inode directory      u32 spare names: those there besides the one by which the inode counts
- *   c session directory    credit of that quota: u64 bytes, u64 files
- *   d inode                struct cutoff (leftover.h)
- *   e                      struct sums_state
- *   f directory            struct sums
- *   g directory            struct quota_row
- *   h directory            struct quota_row of a directory in the trash; not in force
- *   i inode                struct inode (inode_row.c)
- *
- * Inodes are the last table, so new ones are appended to the tree and fill its pages. That saves 94
- * bytes per file. If several clients have blocks of inode numbers, it works only for the newest
- * block; the pages of the others stay half full. */
+ * rows.tbl lists the tables, with their keys and values. */
 #ifndef CAIRN_METASERVER_FS_STATE_H
 #define CAIRN_METASERVER_FS_STATE_H
 
@@ -63,7 +15,7 @@
 #include "metaserver/fs/db/rows.h"
 #include "metaserver/fs/quotas/sums.h"
 
-enum { FS_MAGIC = 0x46535354, GARBAGE_SIZE = 17, TABLE_MACHINES = '0', TABLE_PLACES = '9' };
+enum { FS_MAGIC = 0x46535354, GARBAGE_SIZE = 17 };
 
 /* A job leaves a file with a higher generation alone. The rest is for truncates. */
 #define GENERATION_OF_JOBS_MAX (UINT32_MAX - 4096 * FS_MOVE_STEP)
@@ -72,17 +24,17 @@ struct fs_hash {
     uint64_t index, hash;
 };
 
-/* The use of one layout; part of row M. */
+/* The use of one layout; part of the COUNTERS row. */
 struct layout_state {
     uint64_t count;        /* files, directories, and deleted or cold chunks that have it */
     uint64_t wanted_index; /* of the last command that wanted its table */
     uint64_t unformed;     /* saved from struct shard_table */
 };
 
-/* The counters of the trash; part of row M from level 2 on. */
+/* The counters of the trash; part of the COUNTERS row from level 2 on. */
 struct trash_state {
     uint64_t last_row;
-    uint64_t names;                     /* rows V */
+    uint64_t names;                     /* TRASH rows */
     uint64_t files, directories, bytes; /* of the inodes that have no other name */
     int64_t early_ns;
     uint64_t shared_bytes; /* of `bytes`: a purge may not free them (F15) */
@@ -90,7 +42,7 @@ struct trash_state {
     uint64_t class_bytes[CLASS_COUNT];
 };
 
-/* Row M, the global counters. It is read at open, and written with each batch. */
+/* The COUNTERS row, with the global counters. It is read at open, and written with each batch. */
 struct fs_state {
     uint16_t level; /* of the cluster; operations write nothing of a later level */
     uint64_t applied_index, applied_term;
@@ -112,16 +64,16 @@ struct fs_state {
     struct layout_state by_layout[TABLE_COUNT]; /* by table_index */
     struct trash_state trash;
     struct history_state history;
-    struct layout_set layouts_used; /* not in M: the rows N */
+    struct layout_set layouts_used; /* stored as the LAYOUTS rows */
 };
 
-/* The mirror of the rows J: their copy in memory. */
+/* The mirror of the JOBS rows: their copy in memory. */
 struct job_list {
     unsigned count;
     struct job list[JOBS_MAX];
 };
 
-/* The mirror of the rows C. */
+/* The mirror of the POLICY rows. */
 struct config_values {
     struct config_value {
         uint64_t value;
@@ -179,7 +131,7 @@ struct query {
     struct bytes *out;
 };
 
-/* ---- row M (rows.c) ---- */
+/* ---- COUNTERS row (rows.c) ---- */
 
 int state_read(struct fs_view *v, struct fs_state *ret);    /* -ERR_NO_ENTRY in an empty store */
 int state_unpack(struct slice value, struct fs_state *ret); /* without layouts_used */
@@ -189,11 +141,11 @@ void state_write(struct fs *fs);
 
 /* What the trash knows of an inode. All zero below level 2. */
 struct inode_trash {
-    uint32_t names;    /* rows V that lead to it; they keep it alive */
+    uint32_t names;    /* TRASH rows that lead to it; they keep it alive */
     uint32_t restores; /* as in struct wire_attr */
     uint64_t bytes;    /* files with nlink 0: the share in trash_state.bytes */
-    uint64_t entries;  /* directories: rows V of names that were removed from it */
-    uint64_t row;      /* directories: its own row V, or 0 */
+    uint64_t entries;  /* directories: TRASH rows of names that were removed from it */
+    uint64_t row;      /* directories: its own TRASH row, or 0 */
     uint8_t setting;   /* directories: enum trash_setting */
     bool is_shared;    /* its bytes count in trash_state.shared_bytes, too */
 };
@@ -218,7 +170,7 @@ struct inode {
     /* The layout that a job is moving the file to (op_layout_job.c). 0 = no move, or a
      * write has cancelled it. */
     uint8_t moving_layout;
-    uint8_t extras; /* enum attr_extras: 0 = there is no row E */
+    uint8_t extras; /* enum attr_extras: 0 = there is no XATTRS row */
     struct inode_trash trash;
     struct inode_history history;
 };
@@ -315,7 +267,7 @@ bool number_may_come(const struct session_window *w, uint64_t number);
 /* False if a write-behind batch names an inode that is not private to its session. The leader
  * recalls no leases for a batch, so other mounts would keep stale caches. */
 bool may_touch(const struct op *o, uint64_t inode);
-void taken_drop(struct op *o, uint64_t session, uint64_t inode); /* removes its row 8 */
+void taken_drop(struct op *o, uint64_t session, uint64_t inode); /* removes its TAKEN row */
 /* Runs one command, without looking up or storing its reply in the session. */
 int op_run(struct op *o, uint16_t code, struct slice body);
 
@@ -326,14 +278,14 @@ int chunk_get(struct fs_view *v, const struct inode *i, uint32_t index, struct r
 /* Bytes of that chunk that lie before the end of the file. */
 uint32_t chunk_part(const struct inode *i, uint32_t index);
 int slot_unpack(struct slice value, struct rec_chunk_slot *ret); /* without the index */
-/* Writes a row K. Not for chunk 0, whose slot is in the inode. */
+/* Writes a CHUNKS row. Not for chunk 0, whose slot is in the inode. */
 void slot_put(struct fs *fs, uint64_t inode, const struct rec_chunk_slot *slot);
-/* The first row K with index >= from, also behind a cutoff; -ERR_NO_ENTRY. */
+/* The first CHUNKS row with index >= from, also behind a cutoff; -ERR_NO_ENTRY. */
 int slot_seek(struct fs_view *v, uint64_t inode, uint32_t from, struct rec_chunk_slot *ret);
 /* The first slot from this index on that lies within the file's size, with its origin filled in. A
  * hole may be yielded too, with generation 0. -ERR_NO_ENTRY after the last. */
 int slot_from(struct fs_view *v, const struct inode *i, uint32_t index, struct rec_chunk_slot *ret);
-/* Removes a row K, and drops its reference. The counts of the inode are the caller's duty. */
+/* Removes a CHUNKS row, and drops its reference. The counts of the inode are the caller's duty. */
 void slot_discard(struct op *o, const struct inode *i, const struct rec_chunk_slot *slot);
 bool slot_is_frozen(const struct inode *i, const struct rec_chunk_slot *slot);
 /* Fills a hole. After this and the next three, the caller must call inode_put. */
@@ -376,7 +328,7 @@ void chunks_replace(struct op *o, struct inode *i, uint32_t generation);
 
 /* Marks the shard table for this number as wanted, so that the planner forms it. */
 void layout_use(struct fs *fs, uint8_t layout);
-/* Reads the rows N as in fs_state.layouts_used. */
+/* Reads the LAYOUTS rows as in fs_state.layouts_used. */
 int layouts_read(struct fs_view *v, struct layout_set *ret_used);
 /* Those, and the cluster's own layout. */
 struct layout_set layouts_wanted(const struct fs_state *s);
@@ -399,14 +351,14 @@ void inode_set_layout(struct fs *fs, struct inode *i, uint8_t layout);
 
 /* ---- extended attributes (xattr.c) ---- */
 
-/* Finds one attribute in a row E. Here and below, an empty `row` means no attributes. */
+/* Finds one attribute in an XATTRS row. Here and below, an empty `row` means no attributes. */
 bool xattr_find(struct slice row, struct slice name, struct slice *ret_value);
 /* Builds the row with one attribute set, or removed if `value` is NULL. False: over the limits. */
 bool xattrs_change(struct slice row, struct slice name, const struct slice *value,
                    struct bytes *ret_row);
 bool xattrs_are_sane(struct slice row);  /* whole records, within the limits, at least one */
 uint8_t xattrs_extras(struct slice row); /* the value of inode.extras for this row */
-/* Reads the inode's row E. The row is empty if the inode has no attributes. */
+/* Reads the inode's XATTRS row. The row is empty if the inode has no attributes. */
 int xattrs_get(struct fs_view *v, const struct inode *i, struct slice *ret_row);
 /* Writes or removes the row, and sets i->extras. The caller must call inode_put. */
 void xattrs_put(struct fs *fs, struct inode *i, struct slice row);
@@ -464,7 +416,7 @@ void session_remember(struct fs *fs, const struct wire_caller *c, int status, ui
 bool session_exists(struct fs_view *v, uint64_t session);
 /* Q1: true if a session that began after `last`, and so has not voted, may write in the scope. */
 bool session_is_newer(struct op *o, uint64_t last, struct fs_scope scope);
-/* Row W: the part of a session that changes with its requests. */
+/* The WINDOWS row: the part of a session that changes with its requests. */
 struct session_window {
     uint64_t lowest; /* the lowest sequence whose reply the client still awaits */
     /* The last inode number that the client has used of its block, or the one before the first of

@@ -57,12 +57,13 @@ static void untag(struct machine *m, uint64_t inode)
     enum { FLAGS_AT = 63, PARTS_AT = 76, UNTAGGED_COUNTED_IN = 0x80 };
     uint8_t row[PARTS_AT + 8];
     struct slice value;
-    CHECK(row_get(m->view, key_of_u64('i', inode), &value) == 0 && value.size == sizeof row + 2);
+    CHECK(row_get(m->view, key_of_u64(TABLE_INODES, inode), &value) == 0 &&
+          value.size == sizeof row + 2);
     memcpy(row, value.data, PARTS_AT);
     memcpy(row + PARTS_AT, value.data + PARTS_AT + 2, 8);
     row[FLAGS_AT] = UNTAGGED_COUNTED_IN;
     CHECK(fs_begin_batch(m->fs) == 0);
-    row_put(m->fs, key_of_u64('i', inode), slice_of(row, sizeof row));
+    row_put(m->fs, key_of_u64(TABLE_INODES, inode), slice_of(row, sizeof row));
     CHECK(fs_commit_batch(m->fs) == 0);
 }
 

@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "common/base/map.h"
+#include "metaserver/fs/db/rows.h"
 #include "metaserver/fs/restore/dump.h"
 #include "tools/offline/inspect.h"
 #include "tools/offline/row_sink.h"
@@ -26,7 +27,7 @@ struct dump {
 static int first_pass(void *arg, struct slice key, struct slice value)
 {
     struct dump *d = arg;
-    if (key.size == 1 && key.data[0] == 'M') {
+    if (key.size == 1 && key.data[0] == TABLE_COUNTERS) {
         d->has_head = true;
         return fs_dump_read_head(value, &d->head);
     }
@@ -34,7 +35,7 @@ static int first_pass(void *arg, struct slice key, struct slice value)
     uint32_t cutoff = fs_dump_cutoff(key, value, &inode);
     if (cutoff != 0)
         (void)map_put(&d->cutoffs, inode, (void *)(uintptr_t)cutoff);
-    if (key.size == 0 || key.data[0] != 'i')
+    if (key.size == 0 || key.data[0] != TABLE_INODES)
         return 0;
     fs_dump_rows_clear(&d->rows);
     int added = fs_dump_add_row(key, value, &d->rows);

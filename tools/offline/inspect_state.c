@@ -1,4 +1,5 @@
 /* cairn-inspect checkpoint and db: the state of a metaserver, in a file or in its database. */
+#include <ctype.h>
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -11,34 +12,38 @@
 #include <unistd.h>
 
 #include "common/base/check.h"
+#include "metaserver/fs/db/rows.h"
 #include "metaserver/fs/fs.h"
 #include "tools/cli/json.h"
 #include "tools/cli/text.h"
 #include "tools/offline/inspect.h"
 #include "tools/offline/row_sink.h"
 
-enum { FILES_MAX = 64, CHECKPOINT_FILE_NAME_MAX = 256, LETTERS = 256 };
+enum { FILES_MAX = 64, CHECKPOINT_FILE_NAME_MAX = 256 };
 
 /* ---- rows per table ---- */
 
-static const struct {
-    char letter;
-    const char *name;
-} tables[] = {
-    {'i', "inodes"},    {'D', "names"},   {'K', "chunks"},     {'L', "links"},
-    {'S', "sessions"},  {'8', "taken"},   {'U', "clients"},    {'W', "windows"},
-    {'A', "answers"},   {'H', "holds"},   {'O', "orphans"},    {'G', "deleted"},
-    {'T', "targets"},   {'R', "shards"},  {'M', "counters"},   {'J', "jobs"},
-    {'C', "policy"},    {'X', "removed"}, {'Y', "notes"},      {'V', "trash"},
-    {'f', "sums"},      {'g', "quotas"},  {'B', "removals"},   {'Z', "shared"},
-    {'1', "snapshots"}, {'5', "saved"},   {'2', "lanes"},      {'3', "order"},
-    {'4', "prefixes"},  {'6', "sweep"},   {'9', "places"},     {'0', "machines"},
-    {':', "sealed"},    {';', "cold"},    {'<', "cold_rules"}, {'=', "cold_totals"},
+static const uint8_t tables[] = {
+#define TABLE(byte, ...) byte,
+#include "metaserver/fs/rows.tbl"
+#undef TABLE
 };
-enum { TABLES = sizeof tables / sizeof tables[0] };
+
+struct table_name {
+    char text[32];
+};
+
+static struct table_name name_of(uint8_t table)
+{
+    struct table_name name;
+    (void)snprintf(name.text, sizeof name.text, "%s", table_info(table)->name);
+    for (char *c = name.text; *c; c++)
+        *c = (char)tolower(*c);
+    return name;
+}
 
 struct row_counts {
-    uint64_t rows, by_letter[LETTERS];
+    uint64_t rows, by_table[UINT8_MAX + 1];
 };
 
 static int count_row(void *arg, struct slice key, struct slice value)
@@ -46,16 +51,15 @@ static int count_row(void *arg, struct slice key, struct slice value)
     struct row_counts *c = arg;
     (void)value;
     c->rows++;
-    c->by_letter[key.size ? key.data[0] : 0]++;
+    c->by_table[key.size ? key.data[0] : 0]++;
     return 0;
 }
 
 static json_t *rows_json(const struct row_counts *c)
 {
     json_t *rows = json_object();
-    for (unsigned i = 0; i < TABLES; i++)
-        json_object_set_new(rows, tables[i].name,
-                            json_of_number(c->by_letter[(uint8_t)tables[i].letter]));
+    for (unsigned i = 0; i < sizeof tables; i++)
+        json_object_set_new(rows, name_of(tables[i]).text, json_of_number(c->by_table[tables[i]]));
     return rows;
 }
 
@@ -64,11 +68,11 @@ static void print_rows(const struct row_counts *c)
     char text[TEXT_SIZE];
     uint64_t known = 0;
     (void)printf("rows     %s:", text_count(c->rows, text));
-    for (unsigned i = 0; i < TABLES; i++) {
-        uint64_t count = c->by_letter[(uint8_t)tables[i].letter];
+    for (unsigned i = 0; i < sizeof tables; i++) {
+        uint64_t count = c->by_table[tables[i]];
         known += count;
         if (count)
-            (void)printf("  %s %s", tables[i].name, text_count(count, text));
+            (void)printf("  %s %s", name_of(tables[i]).text, text_count(count, text));
     }
     if (known != c->rows)
         (void)printf("  unknown %s", text_count(c->rows - known, text));

@@ -5,7 +5,7 @@
 
 #include "metaserver/fs/db/kv.h"
 
-/* Not 0 ends the load with this error. The row of the counters (key M) comes last. */
+/* Not 0 ends the load with this error. The row of TABLE_COUNTERS comes last. */
 typedef int row_sink_fn(void *arg, struct slice key, struct slice value);
 
 struct row_sink {

@@ -58,7 +58,38 @@ int walk_rows(struct walk *w, struct row_key from, uint64_t last, row_fn *fn)
     return status;
 }
 
-static int compare_counts(struct walk *w)
+int walk_pass(struct walk *w, enum pass pass)
+{
+    static const struct table_check {
+        enum table table;
+        enum pass pass;
+        row_fn *each_row, *each_in_range;
+        int (*whole)(struct walk *w);
+    } checks[] = {
+#define CHECK_ROWS(p, fn)  .pass = PASS_##p, .each_row = fn
+#define CHECK_RANGE(p, fn) .pass = PASS_##p, .each_in_range = fn
+#define CHECK_WHOLE(p, fn) .pass = PASS_##p, .whole = fn
+#define CHECK_WITH(other)
+#define TABLE(byte, name, key, history, dump, check, restore) {.table = byte, CHECK_##check},
+#include "metaserver/fs/rows.tbl"
+#undef TABLE
+    };
+    int status = 0;
+    for (size_t i = 0; status == 0 && i < sizeof checks / sizeof checks[0]; i++) {
+        const struct table_check *c = &checks[i];
+        if (c->pass != pass)
+            continue;
+        if (c->each_row)
+            status = walk_rows(w, key_of_table(c->table), UINT64_MAX, c->each_row);
+        else if (c->each_in_range)
+            status = walk_rows(w, key_of_u64(c->table, w->first), w->last, c->each_in_range);
+        else if (c->whole)
+            status = c->whole(w);
+    }
+    return status;
+}
+
+int check_counters(struct walk *w)
 {
     const struct fs_state *a = &w->state;
     const struct fs_check_counts *b = w->counts;
@@ -91,7 +122,7 @@ static int compare_counts(struct walk *w)
     return 0;
 }
 
-static int check_table(struct walk *w)
+int check_shard_table(struct walk *w)
 {
     struct err_text why = {""};
     int status = table_load(&w->table, &w->state, w->view);
@@ -125,7 +156,7 @@ static int walk_all(struct walk *w)
     w->counts->term = w->state.applied_term;
     if (sums_state_get(w->view, &w->sums) != 0)
         return WRONG(w, "the state of the sums is unreadable");
-    status = walk_shared(w);
+    status = walk_pass(w, PASS_SHARED);
     if (status == 0)
         status = walk_tree(w);
     if (status == 0)
@@ -135,16 +166,10 @@ static int walk_all(struct walk *w)
     if (status == 0)
         status = walk_quotas(w);
     if (status == 0)
-        status = walk_garbage(w);
+        status = walk_pass(w, PASS_CHUNKS);
     if (status == 0)
-        status = walk_unflushed(w);
-    if (status == 0)
-        status = walk_cold(w);
-    if (status == 0)
-        status = compare_counts(w);
-    if (status == 0)
-        status = check_table(w);
-    return status ? status : walk_jobs(w);
+        status = walk_pass(w, PASS_COUNTERS);
+    return status ? status : walk_pass(w, PASS_SERVERS);
 }
 
 int fs_check_view(struct fs_view *view, const struct fs_check_options *options,

@@ -4,7 +4,7 @@
 #include "metaserver/fs/check/fs_check_private.h"
 #include "metaserver/fs/snapshots/history.h"
 
-static int see_sealed(struct walk *w, struct slice key, struct slice value)
+int check_sealed(struct walk *w, struct slice key, struct slice value)
 {
     struct rec_cold_chunk c;
     struct inode i;
@@ -25,14 +25,14 @@ static int see_sealed(struct walk *w, struct slice key, struct slice value)
     return 0;
 }
 
-static int see_listed(struct walk *w, struct slice key, struct slice value)
+int check_listed(struct walk *w, struct slice key, struct slice value)
 {
     (void)key, (void)value;
     w->cold_listed++;
     return 0;
 }
 
-static int see_rule(struct walk *w, struct slice key, struct slice value)
+int check_cold_rule(struct walk *w, struct slice key, struct slice value)
 {
     struct fs_cold_rule rule;
     struct inode i;
@@ -43,18 +43,12 @@ static int see_rule(struct walk *w, struct slice key, struct slice value)
     return 0;
 }
 
-int walk_cold(struct walk *w)
+int check_cold_totals(struct walk *w)
 {
     struct fs_cold_totals said = fs_cold_totals(w->view);
-    int status = walk_rows(w, key_of_table(TABLE_SEALED), UINT64_MAX, see_sealed);
-    if (status == 0)
-        status = walk_rows(w, key_of_table(TABLE_COLD), UINT64_MAX, see_listed);
-    if (status == 0)
-        status = walk_rows(w, key_of_table(TABLE_COLD_RULES), UINT64_MAX, see_rule);
-    if (status == 0 &&
-        (w->cold_listed != w->cold.chunks || memcmp(&said, &w->cold, sizeof said) != 0))
-        status = WRONG(w, "counters of cold chunks: %llu/%llu, %llu listed",
-                       (unsigned long long)said.chunks, (unsigned long long)w->cold.chunks,
-                       (unsigned long long)w->cold_listed);
-    return status;
+    if (w->cold_listed != w->cold.chunks || memcmp(&said, &w->cold, sizeof said) != 0)
+        return WRONG(w, "counters of cold chunks: %llu/%llu, %llu listed",
+                     (unsigned long long)said.chunks, (unsigned long long)w->cold.chunks,
+                     (unsigned long long)w->cold_listed);
+    return 0;
 }

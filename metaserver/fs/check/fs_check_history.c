@@ -23,7 +23,7 @@ int walk_reference(struct walk *w, uint64_t inode, const struct rec_chunk_slot *
     return 0;
 }
 
-static int see_shared(struct walk *w, struct slice key, struct slice value)
+int check_shared(struct walk *w, struct slice key, struct slice value)
 {
     struct chunk_id id = {key_u64(key, 1), (uint32_t)key_u64(key, 5), (uint32_t)key_u64(key, 9)};
     struct fs_snapshot holder;
@@ -40,12 +40,7 @@ static int see_shared(struct walk *w, struct slice key, struct slice value)
     return 0;
 }
 
-int walk_shared(struct walk *w)
-{
-    return walk_rows(w, key_of_table('Z'), UINT64_MAX, see_shared);
-}
-
-static int see_saved(struct walk *w, struct slice key, struct slice value)
+int check_saved(struct walk *w, struct slice key, struct slice value)
 {
     struct rec_chunk_slot slot;
     struct saved s;
@@ -57,7 +52,7 @@ static int see_saved(struct walk *w, struct slice key, struct slice value)
     return saved_slot(key, &s, &slot) ? walk_reference(w, saved_inode(key), &slot, true) : 0;
 }
 
-static int see_snapshot(struct walk *w, struct slice key, struct slice value)
+int check_snapshot(struct walk *w, struct slice key, struct slice value)
 {
     uint64_t number = key_u64(key, 1);
     struct fs_snapshot s, found;
@@ -74,7 +69,7 @@ static int see_snapshot(struct walk *w, struct slice key, struct slice value)
     return 0;
 }
 
-static int see_lane(struct walk *w, struct slice key, struct slice value)
+int check_lane(struct walk *w, struct slice key, struct slice value)
 {
     uint64_t lane = key_u64(key, 1);
     struct fs_lane l;
@@ -88,14 +83,40 @@ static int see_lane(struct walk *w, struct slice key, struct slice value)
     return 0;
 }
 
+int check_order(struct walk *w, struct slice key, struct slice value)
+{
+    uint64_t number = ~key_u64(key, 9);
+    struct fs_snapshot s;
+    if (key.size != 17 || value.size != 0 || snapshot_get(w->view, number, &s) != 0 ||
+        s.lane != key_u64(key, 1))
+        return WRONG(w, "snapshot %llu: listed in a lane that does not have it",
+                     (unsigned long long)number);
+    return 0;
+}
+
+int check_prefix(struct walk *w, struct slice key, struct slice value)
+{
+    uint64_t prefix = key_u64(key, 1);
+    struct fs_snapshot s;
+    if (key.size != 9 || value.size != 8 ||
+        (load_u64(value.data) != 0 &&
+         (snapshot_get(w->view, load_u64(value.data), &s) != 0 || s.prefix != prefix)))
+        return WRONG(w, "prefix %llu: unreadable, or of no snapshot", (unsigned long long)prefix);
+    return 0;
+}
+
+int check_sweep(struct walk *w, struct slice key, struct slice value)
+{
+    (void)value;
+    if (key.size != 1 || !history_is_sweeping(w->view))
+        return WRONG(w, "the sweep of saved rows: its position is unreadable");
+    return 0;
+}
+
 int walk_history(struct walk *w)
 {
     const struct history_state *said = &w->state.history, *seen = &w->history;
-    int status = walk_rows(w, key_of_table(TABLE_SAVED), UINT64_MAX, see_saved);
-    if (status == 0)
-        status = walk_rows(w, key_of_table(TABLE_SNAPSHOTS), UINT64_MAX, see_snapshot);
-    if (status == 0)
-        status = walk_rows(w, key_of_table(TABLE_LANES), UINT64_MAX, see_lane);
+    int status = walk_pass(w, PASS_HISTORY);
     if (status == 0 && w->reference_marks != 0)
         status = WRONG(w, "shared chunks: their counts differ from the slots and saved rows");
     if (status == 0 &&

@@ -16,17 +16,17 @@ struct seen {
     uint32_t names, subdirectories, slots, holds;
     struct totals recount;  /* of what counts in this directory */
     uint64_t name_marks;    /* of its names, less those that the sums know */
-    uint32_t trash_names;   /* as the inode says; the rows V that are seen are taken off */
+    uint32_t trash_names;   /* as the inode says; the TRASH rows that are seen are taken off */
     uint64_t trash_entries; /* the same */
     bool is_trashed;        /* it has no name but in the trash */
-    uint8_t extras;         /* that no row E was seen for yet */
+    uint8_t extras;         /* that no XATTRS row was seen for yet */
 };
 
 struct walk {
     const struct fs_check_options *options;
     struct fs_check_counts *counts;
     struct fs_view *view;
-    struct fs_state state; /* the row M */
+    struct fs_state state; /* the COUNTERS row */
     struct sums_state sums;
     uint64_t quota_flags, quota_rows;
     struct quota_amount reserved_marks; /* of all credit, less those of the quotas */
@@ -38,9 +38,9 @@ struct walk {
     uint64_t orphans;
     struct trash_state trash;
     struct history_state history;
-    uint64_t reference_marks;  /* of slots and saved rows, less those that the rows Z count */
-    uint64_t held_marks;       /* of the rows Z, less the held bytes of the snapshots */
-    uint64_t removal_marks;    /* of all rows V, less those that the rows B count */
+    uint64_t reference_marks;  /* of slots and saved rows, less those that the SHARED rows count */
+    uint64_t held_marks;       /* of the SHARED rows, less the held bytes of the snapshots */
+    uint64_t removal_marks;    /* of all TRASH rows, less those that the REMOVALS rows count */
     uint64_t trash_file_bytes; /* sizes of the files that are only there */
     int64_t client_sessions;   /* of hosts with a key of their own; those that their rows count are
                                   taken off */
@@ -65,25 +65,43 @@ typedef int row_fn(struct walk *w, struct slice key, struct slice value);
 /* All rows of `from`'s table from that key on whose first number is at most `last`. */
 int walk_rows(struct walk *w, struct row_key from, uint64_t last, row_fn *fn);
 
-/* Inodes, names, chunk slots, links, holds (fs_check_tree.c). */
-int walk_tree(struct walk *w);
+/* The passes, in their order. rows.tbl puts each table into one. */
+enum pass {
+    PASS_SHARED, /* first, because walk_reference needs to know whether there are any */
+    PASS_INODES, /* reads the next range of inodes into memory. It and the next two are repeated */
+    PASS_TREE,   /* what belongs to those inodes, or leads to them */
+    PASS_SUMS,   /* after all their names were seen */
+    PASS_REMOVALS, /* after all ranges */
+    PASS_HISTORY,
+    PASS_SESSIONS,
+    PASS_QUOTAS, /* only if nothing was found so far */
+    PASS_CHUNKS,
+    PASS_COUNTERS, /* after all that they count */
+    PASS_SERVERS,  /* the first of its checks loads w->table */
+};
+/* Runs the checks that rows.tbl names for this pass. */
+int walk_pass(struct walk *w, enum pass pass);
+
+#define DECLARE_ROWS(pass, fn)                                row_fn fn;
+#define DECLARE_RANGE(pass, fn)                               row_fn fn;
+#define DECLARE_WHOLE(pass, fn)                               int fn(struct walk *w);
+#define DECLARE_WITH(other)                                   _Static_assert(TABLE_##other != 0, "");
+#define TABLE(byte, name, key, history, dump, check, restore) DECLARE_##check
+#include "metaserver/fs/rows.tbl"
+#undef TABLE
+
+/* Each of these runs its passes, and then compares what they have counted. */
+int walk_tree(struct walk *w);     /* PASS_INODES to PASS_REMOVALS (fs_check_tree.c) */
+int walk_sums(struct walk *w);     /* of the present range (fs_check_sums.c) */
+int walk_quotas(struct walk *w);   /* and credit */
+int walk_history(struct walk *w);  /* fs_check_history.c */
+int walk_sessions(struct walk *w); /* fs_check_rows.c */
+
 /* The inode of the present range with this number; NULL. */
 struct seen *walk_find(struct walk *w, uint64_t number);
-/* The sums of the present range, after the walk has seen all its names (fs_check_sums.c). */
-int walk_sums(struct walk *w);
-int walk_quotas(struct walk *w); /* and credit */
-/* Rows Z, before walk_reference gets each slot; and all else of snapshots, after it
- * (fs_check_history.c). */
-int walk_shared(struct walk *w);
+/* Counts one reference of a slot or a saved row to its chunk. */
 int walk_reference(struct walk *w, uint64_t inode, const struct rec_chunk_slot *slot,
                    bool is_saved);
-int walk_history(struct walk *w);
-/* Everything else (fs_check_rows.c). */
-int walk_sessions(struct walk *w);
 bool walk_knows_session(struct walk *w, uint64_t session); /* it lives, or has left rows */
-int walk_garbage(struct walk *w);
-int walk_unflushed(struct walk *w);
-int walk_cold(struct walk *w); /* fs_check_cold.c */
-int walk_jobs(struct walk *w); /* and the policy; w->table is loaded */
 
 #endif

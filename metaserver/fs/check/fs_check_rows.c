@@ -14,7 +14,7 @@ bool walk_knows_session(struct walk *w, uint64_t session)
     return session_exists(w->view, session) || leftover_has_session(w->view, session);
 }
 
-static int see_ended(struct walk *w, struct slice key, struct slice value)
+int check_ended(struct walk *w, struct slice key, struct slice value)
 {
     uint64_t session = key_u64(key, 1);
     if (key.size != 9 || value.size != 0 || session_exists(w->view, session))
@@ -22,16 +22,16 @@ static int see_ended(struct walk *w, struct slice key, struct slice value)
     return 0;
 }
 
-static int see_held(struct walk *w, struct slice key, struct slice value)
+int check_held(struct walk *w, struct slice key, struct slice value)
 {
     if (key.size != 17 ||
-        row_get(w->view, key_of_pair('O', key_u64(key, 9), key_u64(key, 1)), &value) != 0)
+        row_get(w->view, key_of_pair(TABLE_ORPHANS, key_u64(key, 9), key_u64(key, 1)), &value) != 0)
         return WRONG(w, "hold of session %llu has no other side",
                      (unsigned long long)key_u64(key, 1));
     return 0;
 }
 
-static int see_taken(struct walk *w, struct slice key, struct slice value)
+int check_taken(struct walk *w, struct slice key, struct slice value)
 {
     if (key.size != 17 || value.size != 16 || !walk_knows_session(w, key_u64(key, 1)))
         return WRONG(w, "taken inode %llu: unreadable, or of no session",
@@ -39,26 +39,27 @@ static int see_taken(struct walk *w, struct slice key, struct slice value)
     return 0;
 }
 
-static int see_locks(struct walk *w, struct slice key, struct slice value)
+int check_locks(struct walk *w, struct slice key, struct slice value)
 {
     struct slice row;
     if (key.size != 17 || !locks_are_sane(value) || !walk_knows_session(w, key_u64(key, 9)) ||
-        row_get(w->view, key_of_pair('Q', key_u64(key, 9), key_u64(key, 1)), &row) != 0)
+        row_get(w->view, key_of_pair(TABLE_LOCKED_FILES, key_u64(key, 9), key_u64(key, 1)), &row) !=
+            0)
         return WRONG(w, "locks of inode %llu: unreadable, or of no session",
                      (unsigned long long)key_u64(key, 1));
     return 0;
 }
 
-static int see_locked(struct walk *w, struct slice key, struct slice value)
+int check_locked(struct walk *w, struct slice key, struct slice value)
 {
     if (key.size != 17 ||
-        row_get(w->view, key_of_pair('F', key_u64(key, 9), key_u64(key, 1)), &value) != 0)
+        row_get(w->view, key_of_pair(TABLE_LOCKS, key_u64(key, 9), key_u64(key, 1)), &value) != 0)
         return WRONG(w, "locks of session %llu have no other side",
                      (unsigned long long)key_u64(key, 1));
     return 0;
 }
 
-static int see_session(struct walk *w, struct slice key, struct slice value)
+int check_session(struct walk *w, struct slice key, struct slice value)
 {
     uint64_t session = key_u64(key, 1);
     struct uuid client, owner;
@@ -70,14 +71,14 @@ static int see_session(struct walk *w, struct slice key, struct slice value)
     memcpy(owner.bytes, value.data + UUID_SIZE, UUID_SIZE);
     w->client_sessions += uuid_is_custom(&owner);
     if (!session_exists(w->view, session) ||
-        row_get(w->view, key_of_uuid('U', &client), &id) != 0 || id.size != 8 ||
+        row_get(w->view, key_of_uuid(TABLE_CLIENTS, &client), &id) != 0 || id.size != 8 ||
         load_u64(id.data) != session)
         return WRONG(w, "session %llu: not found by its client", (unsigned long long)session);
     return 0;
 }
 
 /* A host with a key of its own. */
-static int see_host(struct walk *w, struct slice key, struct slice value)
+int check_host(struct walk *w, struct slice key, struct slice value)
 {
     struct uuid id;
     struct fs_client c;
@@ -91,16 +92,16 @@ static int see_host(struct walk *w, struct slice key, struct slice value)
     return 0;
 }
 
-static int see_client(struct walk *w, struct slice key, struct slice value)
+int check_client(struct walk *w, struct slice key, struct slice value)
 {
     struct slice row;
     if (key.size != 1 + UUID_SIZE || value.size != 8 ||
-        row_get(w->view, key_of_u64('S', load_u64(value.data)), &row) != 0)
+        row_get(w->view, key_of_u64(TABLE_SESSIONS, load_u64(value.data)), &row) != 0)
         return WRONG(w, "client without a session");
     return 0;
 }
 
-static int see_answer(struct walk *w, struct slice key, struct slice value)
+int check_answer(struct walk *w, struct slice key, struct slice value)
 {
     uint64_t session = key_u64(key, 1), sequence = key_u64(key, 9);
     struct session_window window;
@@ -117,14 +118,14 @@ static int see_answer(struct walk *w, struct slice key, struct slice value)
     return 0;
 }
 
-static int see_window(struct walk *w, struct slice key, struct slice value)
+int check_window(struct walk *w, struct slice key, struct slice value)
 {
     struct slice row;
     struct session_window window;
     (void)value;
     if (key.size != 9 || window_get(w->view, key_u64(key, 1), &window) != 0 ||
         window.number >= w->state.inode_next ||
-        row_get(w->view, key_of_u64('S', key_u64(key, 1)), &row) != 0)
+        row_get(w->view, key_of_u64(TABLE_SESSIONS, key_u64(key, 1)), &row) != 0)
         return WRONG(w, "window of session %llu: unreadable, or without it",
                      (unsigned long long)key_u64(key, 1));
     return 0;
@@ -132,24 +133,14 @@ static int see_window(struct walk *w, struct slice key, struct slice value)
 
 int walk_sessions(struct walk *w)
 {
-    static const struct {
-        char table;
-        row_fn *fn;
-    } passes[] = {
-        {'H', see_held},   {'S', see_session}, {'U', see_client}, {'A', see_answer},
-        {'W', see_window}, {'P', see_host},    {'F', see_locks},  {'Q', see_locked},
-        {'a', see_ended},  {'8', see_taken},
-    };
-    int status = 0;
-    for (unsigned i = 0; status == 0 && i < sizeof passes / sizeof passes[0]; i++)
-        status = walk_rows(w, key_of_table(passes[i].table), UINT64_MAX, passes[i].fn);
+    int status = walk_pass(w, PASS_SESSIONS);
     if (status == 0 && w->client_sessions != 0)
         status = WRONG(w, "clients count %lld sessions less than there are",
                        (long long)w->client_sessions);
     return status;
 }
 
-static int see_garbage(struct walk *w, struct slice key, struct slice value)
+int check_garbage(struct walk *w, struct slice key, struct slice value)
 {
     w->counts->garbage++;
     if (key.size != 9 || value.size != GARBAGE_SIZE ||
@@ -166,25 +157,15 @@ static int see_garbage(struct walk *w, struct slice key, struct slice value)
     return 0;
 }
 
-int walk_garbage(struct walk *w)
-{
-    return walk_rows(w, key_of_table('G'), UINT64_MAX, see_garbage);
-}
-
 /* ---- unflushed tails ---- */
 
-static int see_unflushed(struct walk *w, struct slice key, struct slice value)
+int check_unflushed(struct walk *w, struct slice key, struct slice value)
 {
     struct fs_unflushed y;
     if (unflushed_unpack(key, value, &y) != 0 || y.ref.index > w->state.applied_index ||
         y.shard >= w->state.shard_count)
         return WRONG(w, "unflushed tail of inode %llu", (unsigned long long)key_u64(key, 1));
     return 0;
-}
-
-int walk_unflushed(struct walk *w)
-{
-    return walk_rows(w, key_of_table(TABLE_UNFLUSHED), UINT64_MAX, see_unflushed);
 }
 
 /* ---- jobs and policy ---- */
@@ -218,7 +199,7 @@ static int judge_jobs(struct walk *w, const struct job_list *jobs)
     return status;
 }
 
-static int see_removed(struct walk *w, struct slice key, struct slice value)
+int check_removed(struct walk *w, struct slice key, struct slice value)
 {
     struct uuid uuid;
     if (key.size != 1 + UUID_SIZE || value.size != 12)
@@ -229,7 +210,7 @@ static int see_removed(struct walk *w, struct slice key, struct slice value)
     return 0;
 }
 
-static int see_note(struct walk *w, struct slice key, struct slice value)
+int check_note(struct walk *w, struct slice key, struct slice value)
 {
     struct rec_note note;
     uint64_t kind = key_u64(key, 1);
@@ -240,7 +221,7 @@ static int see_note(struct walk *w, struct slice key, struct slice value)
     return 0;
 }
 
-static int see_place(struct walk *w, struct slice key, struct slice value)
+int check_place(struct walk *w, struct slice key, struct slice value)
 {
     struct fs_place place;
     uint32_t target = (uint32_t)key_u64(key, 1);
@@ -251,7 +232,7 @@ static int see_place(struct walk *w, struct slice key, struct slice value)
     return 0;
 }
 
-static int see_machine(struct walk *w, struct slice key, struct slice value)
+int check_machine(struct walk *w, struct slice key, struct slice value)
 {
     struct fs_machine machine;
     uint32_t node = (uint32_t)key_u64(key, 1);
@@ -261,9 +242,8 @@ static int see_machine(struct walk *w, struct slice key, struct slice value)
     return 0;
 }
 
-int walk_jobs(struct walk *w)
+int check_jobs(struct walk *w)
 {
-    struct config_values config;
     struct job_list *jobs = xcalloc(1, sizeof *jobs);
     int status = jobs_load(jobs, w->view);
     if (status == -ERR_CORRUPT)
@@ -271,16 +251,12 @@ int walk_jobs(struct walk *w)
     else if (status == 0)
         status = judge_jobs(w, jobs);
     free(jobs);
-    if (status)
-        return status;
-    status = config_load(&config, w->view);
-    if (status == -ERR_CORRUPT)
-        status = WRONG(w, "policy: a row is unreadable");
-    if (status == 0)
-        status = walk_rows(w, key_of_table('Y'), UINT64_MAX, see_note);
-    if (status == 0)
-        status = walk_rows(w, key_of_table(TABLE_PLACES), UINT64_MAX, see_place);
-    if (status == 0)
-        status = walk_rows(w, key_of_table(TABLE_MACHINES), UINT64_MAX, see_machine);
-    return status ? status : walk_rows(w, key_of_table('X'), UINT64_MAX, see_removed);
+    return status;
+}
+
+int check_policy(struct walk *w)
+{
+    struct config_values config;
+    int status = config_load(&config, w->view);
+    return status == -ERR_CORRUPT ? WRONG(w, "policy: a row is unreadable") : status;
 }

@@ -27,7 +27,7 @@ static int see_file(struct walk *w, struct slice key, struct slice value)
     return 0;
 }
 
-static int see_sums(struct walk *w, struct slice key, struct slice value)
+int check_sums(struct walk *w, struct slice key, struct slice value)
 {
     uint64_t dir = key_u64(key, 1);
     const struct seen *s = walk_find(w, dir);
@@ -44,7 +44,7 @@ static int see_sums(struct walk *w, struct slice key, struct slice value)
     return 0;
 }
 
-static int see_spare(struct walk *w, struct slice key, struct slice value)
+int check_spare_names(struct walk *w, struct slice key, struct slice value)
 {
     struct seen *s = walk_find(w, key_u64(key, 1));
     if (key.size != 17 || value.size != 4 || load_u32(value.data) == 0 || !s || S_ISDIR(s->mode))
@@ -60,7 +60,7 @@ static int judge(struct walk *w, const struct seen *s)
     if (s->name_marks != 0)
         return WRONG(w, "inode %llu: it does not count where its names are",
                      (unsigned long long)s->number);
-    if (S_ISDIR(s->mode) && row_get(w->view, key_of_u64('f', s->number), &value) == 0)
+    if (S_ISDIR(s->mode) && row_get(w->view, key_of_u64(TABLE_SUMS, s->number), &value) == 0)
         (void)sums_unpack(value, &sums);
     w->quota_flags += sums.has_quota;
     if (totals_are_equal(sums.total, s->recount))
@@ -77,11 +77,9 @@ static int judge(struct walk *w, const struct seen *s)
 
 int walk_sums(struct walk *w)
 {
-    int status = walk_rows(w, key_of_table('i'), UINT64_MAX, see_file);
+    int status = walk_rows(w, key_of_table(TABLE_INODES), UINT64_MAX, see_file);
     if (status == 0)
-        status = walk_rows(w, key_of_table('f'), UINT64_MAX, see_sums);
-    if (status == 0)
-        status = walk_rows(w, key_of_u64('b', w->first), w->last, see_spare);
+        status = walk_pass(w, PASS_SUMS);
     for (uint64_t i = 0; status == 0 && i < w->seen_count; i++)
         status = judge(w, &w->seen[i]);
     return status;
@@ -95,7 +93,7 @@ static void mark_reserved(struct walk *w, uint64_t mark, struct quota_amount amo
     w->reserved_marks.files += mark * amount.files;
 }
 
-static int see_quota(struct walk *w, struct slice key, struct slice value)
+int check_quota(struct walk *w, struct slice key, struct slice value)
 {
     struct quota_row row;
     uint64_t dir = key_u64(key, 1);
@@ -106,7 +104,7 @@ static int see_quota(struct walk *w, struct slice key, struct slice value)
     return 0;
 }
 
-static int see_waiting(struct walk *w, struct slice key, struct slice value)
+int check_trashed_quota(struct walk *w, struct slice key, struct slice value)
 {
     struct quota_row row;
     struct inode i;
@@ -117,7 +115,7 @@ static int see_waiting(struct walk *w, struct slice key, struct slice value)
     return 0;
 }
 
-static int see_credit(struct walk *w, struct slice key, struct slice value)
+int check_credit(struct walk *w, struct slice key, struct slice value)
 {
     struct quota_amount credit;
     uint64_t session = key_u64(key, 1), quota = key_u64(key, 9);
@@ -130,7 +128,7 @@ static int see_credit(struct walk *w, struct slice key, struct slice value)
     return 0;
 }
 
-static int see_charge(struct walk *w, struct slice key, struct slice value)
+int check_charge(struct walk *w, struct slice key, struct slice value)
 {
     if (key.size != 17 || value.size != 0 ||
         !hold_exists(w->view, key_u64(key, 9), key_u64(key, 1)))
@@ -138,21 +136,20 @@ static int see_charge(struct walk *w, struct slice key, struct slice value)
     return 0;
 }
 
+int check_quota_count(struct walk *w)
+{
+    if (w->quota_rows != w->sums.quota_count || w->quota_flags != w->quota_rows)
+        return WRONG(w, "quotas: %u are counted, %llu have a row, %llu are in the sums",
+                     w->sums.quota_count, (unsigned long long)w->quota_rows,
+                     (unsigned long long)w->quota_flags);
+    return 0;
+}
+
 int walk_quotas(struct walk *w)
 {
     if (w->counts->findings > 0) /* the chain of parents may have a cycle */
         return 0;
-    int status = walk_rows(w, key_of_table('g'), UINT64_MAX, see_quota);
-    if (status == 0)
-        status = walk_rows(w, key_of_table('h'), UINT64_MAX, see_waiting);
-    if (status == 0)
-        status = walk_rows(w, key_of_table('c'), UINT64_MAX, see_credit);
-    if (status == 0)
-        status = walk_rows(w, key_of_table('I'), UINT64_MAX, see_charge);
-    if (status == 0 && (w->quota_rows != w->sums.quota_count || w->quota_flags != w->quota_rows))
-        status = WRONG(w, "quotas: %u are counted, %llu have a row, %llu are in the sums",
-                       w->sums.quota_count, (unsigned long long)w->quota_rows,
-                       (unsigned long long)w->quota_flags);
+    int status = walk_pass(w, PASS_QUOTAS);
     if (status == 0 && (w->reserved_marks.bytes != 0 || w->reserved_marks.files != 0))
         status = WRONG(w, "quotas: what they have reserved is not the credit of the sessions");
     return status;

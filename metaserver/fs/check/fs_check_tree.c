@@ -58,7 +58,7 @@ static void count_inode(struct walk *w, const struct inode *i)
         w->by_layout[i->layout]++;
 }
 
-static int see_inode(struct walk *w, struct slice key, struct slice value)
+int check_inode(struct walk *w, struct slice key, struct slice value)
 {
     struct inode i;
     uint64_t number = key_u64(key, 1);
@@ -121,7 +121,7 @@ static int see_name_of(struct walk *w, const struct dentry *d, uint64_t parent)
     return 0;
 }
 
-static int see_name(struct walk *w, struct slice key, struct slice value)
+int check_name(struct walk *w, struct slice key, struct slice value)
 {
     struct dentry d;
     uint64_t parent = key_u64(key, 1);
@@ -158,7 +158,7 @@ static uint64_t mark_of_removal(uint64_t id, uint64_t uid)
     return id == 0 ? 0 : mark_of(mark_of(id) + uid);
 }
 
-static int see_removal(struct walk *w, struct slice key, struct slice value)
+int check_removal(struct walk *w, struct slice key, struct slice value)
 {
     struct removal r;
     if (key.size == 17 && key_u64(key, 1) == 0 && value.size == REMOVAL_SLOT_SIZE)
@@ -169,16 +169,16 @@ static int see_removal(struct walk *w, struct slice key, struct slice value)
     return 0;
 }
 
-/* After all rows V were seen. */
+/* After all TRASH rows were seen. */
 static int walk_removals(struct walk *w)
 {
-    int status = walk_rows(w, key_of_table('B'), UINT64_MAX, see_removal);
+    int status = walk_pass(w, PASS_REMOVALS);
     if (status == 0 && w->removal_marks != 0)
         status = WRONG(w, "removals: their counts differ from the rows of the trash");
     return status;
 }
 
-static int see_trash(struct walk *w, struct slice key, struct slice value)
+int check_trashed_name(struct walk *w, struct slice key, struct slice value)
 {
     struct trash_row row = {.number = key_u64(key, 1)};
     struct seen *s;
@@ -198,7 +198,7 @@ static int see_trash(struct walk *w, struct slice key, struct slice value)
     return 0;
 }
 
-static int see_slot(struct walk *w, struct slice key, struct slice value)
+int check_slot(struct walk *w, struct slice key, struct slice value)
 {
     uint64_t number = key_u64(key, 1);
     struct seen *s = walk_find(w, number);
@@ -217,7 +217,7 @@ static int see_slot(struct walk *w, struct slice key, struct slice value)
     return walk_reference(w, number, &slot, false);
 }
 
-static int see_cutoff(struct walk *w, struct slice key, struct slice value)
+int check_cutoff(struct walk *w, struct slice key, struct slice value)
 {
     uint64_t number = key_u64(key, 1);
     struct seen *s = walk_find(w, number);
@@ -234,7 +234,7 @@ static int see_cutoff(struct walk *w, struct slice key, struct slice value)
     return 0;
 }
 
-static int see_link_target(struct walk *w, struct slice key, struct slice value)
+int check_link_target(struct walk *w, struct slice key, struct slice value)
 {
     struct seen *s = walk_find(w, key_u64(key, 1));
     if (key.size != 9 || !s || !S_ISLNK(s->mode) || s->size != value.size)
@@ -243,7 +243,7 @@ static int see_link_target(struct walk *w, struct slice key, struct slice value)
     return 0;
 }
 
-static int see_xattrs(struct walk *w, struct slice key, struct slice value)
+int check_xattrs(struct walk *w, struct slice key, struct slice value)
 {
     struct seen *s = walk_find(w, key_u64(key, 1));
     if (key.size != 9 || !s || !xattrs_are_sane(value) || s->extras != xattrs_extras(value))
@@ -252,12 +252,12 @@ static int see_xattrs(struct walk *w, struct slice key, struct slice value)
     return 0;
 }
 
-static int see_hold(struct walk *w, struct slice key, struct slice value)
+int check_hold(struct walk *w, struct slice key, struct slice value)
 {
     uint64_t inode = key_u64(key, 1), session = key_u64(key, 9);
     struct seen *s = walk_find(w, inode);
     if (key.size != 17 || !s || s->nlink != 0 || !walk_knows_session(w, session) ||
-        row_get(w->view, key_of_pair('H', session, inode), &value) != 0)
+        row_get(w->view, key_of_pair(TABLE_HOLDS, session, inode), &value) != 0)
         return WRONG(w, "hold of %llu by session %llu", (unsigned long long)inode,
                      (unsigned long long)session);
     s->holds++;
@@ -333,23 +333,11 @@ static int walk_range(struct walk *w)
 {
     w->seen_count = 0;
     w->last = UINT64_MAX;
-    int status = walk_rows(w, key_of_u64('i', w->first), UINT64_MAX, see_inode);
+    int status = walk_pass(w, PASS_INODES);
     if (status == -ERR_RANGE)
         status = 0;
     if (status == 0)
-        status = walk_rows(w, key_of_table('D'), UINT64_MAX, see_name);
-    if (status == 0)
-        status = walk_rows(w, key_of_table('V'), UINT64_MAX, see_trash);
-    if (status == 0)
-        status = walk_rows(w, key_of_u64('E', w->first), w->last, see_xattrs);
-    if (status == 0)
-        status = walk_rows(w, key_of_u64('K', w->first), w->last, see_slot);
-    if (status == 0)
-        status = walk_rows(w, key_of_u64('d', w->first), w->last, see_cutoff);
-    if (status == 0)
-        status = walk_rows(w, key_of_u64('L', w->first), w->last, see_link_target);
-    if (status == 0)
-        status = walk_rows(w, key_of_u64('O', w->first), w->last, see_hold);
+        status = walk_pass(w, PASS_TREE);
     for (uint64_t i = 0; status == 0 && i < w->seen_count; i++)
         status = judge(w, &w->seen[i]);
     return status ? status : walk_sums(w);

@@ -1,7 +1,7 @@
 /* The chunks a file has: slots (index -> generation).
  *
- * The slot of chunk 0 is in the inode, so a small file needs no row K. chunk_get, chunk_put and
- * slot_walk_next hide that from the operations. */
+ * The slot of chunk 0 is in the inode, so a small file needs no CHUNKS row. chunk_get, chunk_put
+ * and slot_walk_next hide that from the operations. */
 #include "metaserver/fs/leftover.h"
 #include "metaserver/fs/snapshots/shared.h"
 
@@ -48,8 +48,8 @@ void slot_put(struct fs *fs, uint64_t inode, const struct rec_chunk_slot *slot)
     row_put(fs, key_of_chunk(inode, slot->index), slice_of(value, size));
 }
 
-/* Reads the file's first row K from this key on. With `has_cursor` that is the cursor's next row.
- * In a snapshot it may be a hole, with generation 0. */
+/* Reads the file's first CHUNKS row from this key on. With `has_cursor` that is the cursor's next
+ * row. In a snapshot it may be a hole, with generation 0. */
 static int slot_read(struct fs_view *v, struct row_key from, bool has_cursor,
                      struct rec_chunk_slot *ret)
 {
@@ -184,8 +184,8 @@ void slot_add(struct op *o, struct inode *i, const struct rec_chunk_slot *slot)
 /* F4: a snapshot takes its reference first. The inode's row changes only later. */
 static void slot_release(struct op *o, const struct inode *i, const struct rec_chunk_slot *slot)
 {
-    struct row_key key =
-        slot->index == 0 ? key_of_u64('i', i->number) : key_of_chunk(i->number, slot->index);
+    struct row_key key = slot->index == 0 ? key_of_u64(TABLE_INODES, i->number)
+                                          : key_of_chunk(i->number, slot->index);
     history_keep(o->fs, &key);
     shared_drop(o->fs, slot_chunk(i->number, slot), i->layout, i->number);
 }

@@ -9,7 +9,7 @@ static bool is_export_gone(struct fs_view *v, const struct fs_state *s, uint64_t
 {
     struct slice key, value;
     uint16_t export_id = export_of(inode);
-    struct row_key first = key_of_u64('i', (uint64_t)export_id << EXPORT_SHIFT);
+    struct row_key first = key_of_u64(TABLE_INODES, (uint64_t)export_id << EXPORT_SHIFT);
     return export_id < s->export_next &&
            row_seek(v, first, 1 + sizeof export_id, &key, &value) == -ERR_NO_ENTRY;
 }

@@ -103,7 +103,7 @@ static int next_entry(struct layout_job_level *top, struct fs_view *view, struct
     struct dentry d;
     if (top->cookie == UINT64_MAX)
         return -ERR_NO_ENTRY;
-    int status = row_seek(view, key_of_pair('D', top->inode, top->cookie + 1), 9, &key, &value);
+    int status = row_seek_of(view, TABLE_NAMES, top->inode, top->cookie + 1, &key, &value);
     if (status == 0)
         status = dentry_unpack(key, value, &d);
     if (status)

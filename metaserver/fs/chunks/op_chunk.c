@@ -210,7 +210,7 @@ int op_garbage_done(struct op *o, const struct msg_garbage_done *m)
     if (o->check_only)
         return 0;
     while (rec_garbage_ref_next(&cursor, &row)) {
-        struct row_key key = key_of_u64('G', row.seq);
+        struct row_key key = key_of_u64(TABLE_DELETED, row.seq);
         if (row_get(o->view, key, &value) == 0 && value.size == GARBAGE_SIZE) {
             layout_count_garbage(o->fs, value.data[GARBAGE_SIZE - 1], -1);
             row_remove(o->fs, key);
@@ -225,7 +225,7 @@ int fs_next_garbage(struct fs_view *v, uint64_t after, struct fs_garbage *ret)
     struct slice key, value;
     if (after == UINT64_MAX)
         return -ERR_NO_ENTRY;
-    int status = row_seek(v, key_of_u64('G', after + 1), 1, &key, &value);
+    int status = row_seek(v, key_of_u64(TABLE_DELETED, after + 1), 1, &key, &value);
     if (status)
         return status;
     if (key.size != 9 || value.size != GARBAGE_SIZE)

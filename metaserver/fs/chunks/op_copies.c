@@ -19,7 +19,7 @@ void layout_use(struct fs *fs, uint8_t layout)
 int layouts_read(struct fs_view *v, struct layout_set *ret_used)
 {
     struct slice key, value;
-    struct row_key from = key_of_table('N');
+    struct row_key from = key_of_table(TABLE_LAYOUTS);
     struct layout_set used = {0};
     int status = row_seek(v, from, 1, &key, &value);
     for (; status == 0; status = row_next(v, from, 1, &key, &value)) {

@@ -1,10 +1,9 @@
 /* Unflushed tails: growth that is committed, and perhaps not on the disks yet. If its shard loses
  * its page caches, the leader cuts it off the file (docs/internals/power-cuts.md).
  *
- *   7 inode chunk index    struct fs_unflushed
- *
- * A row only ever allows a cut. So a row may outlive a truncate, a copy-on-write, a move or its
- * file, and none of these looks at it. But each fsync must remove the rows before it (D44).
+ * Each tail has an UNFLUSHED row. A row only ever allows a cut. So a row may outlive a truncate, a
+ * copy-on-write, a move or its file, and none of these looks at it. But each fsync must remove the
+ * rows before it (D44).
  *
  * The functions that begin with fs_ are for the leader, the others for the state machine. Each may
  * move the view's cursor. An unreadable row becomes the view's failure. */
@@ -14,8 +13,6 @@
 #include "metaserver/fs/snapshots/snapshots.h"
 
 struct op;
-
-enum { TABLE_UNFLUSHED = '7' };
 
 struct fs_unflushed {
     struct rec_unflushed_ref ref;

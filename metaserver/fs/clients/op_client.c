@@ -1,4 +1,4 @@
-/* Clients: hosts with a key of their own. A client's row P holds the rights of its key. A key
+/* Clients: hosts with a key of their own. A client's HOSTS row holds the rights of its key. A key
  * without a row has none. */
 #include "metaserver/fs/state.h"
 
@@ -71,14 +71,14 @@ static void put(struct fs *fs, const struct fs_client *c)
         put_u16(&row, c->program.level_max);
         put_u8(&row, c->is_refused);
     }
-    row_put(fs, key_of_uuid('P', &c->id), bytes_slice(&row));
+    row_put(fs, key_of_uuid(TABLE_HOSTS, &c->id), bytes_slice(&row));
     bytes_release(&row);
 }
 
 int fs_find_client(struct fs_view *v, const struct uuid *id, struct fs_client *ret)
 {
     struct slice value;
-    struct row_key key = key_of_uuid('P', id);
+    struct row_key key = key_of_uuid(TABLE_HOSTS, id);
     int status = row_get(v, key, &value);
     return status ? status : unpack(slice_of(key.bytes, key.size), value, ret);
 }
@@ -86,7 +86,7 @@ int fs_find_client(struct fs_view *v, const struct uuid *id, struct fs_client *r
 int fs_next_client(struct fs_view *v, const struct uuid *after, struct fs_client *ret)
 {
     struct slice key, value;
-    struct row_key from = after ? key_of_uuid('P', after) : key_of_table('P');
+    struct row_key from = after ? key_of_uuid(TABLE_HOSTS, after) : key_of_table(TABLE_HOSTS);
     int status = row_seek(v, from, 1, &key, &value);
     if (status == 0 && after && key.size == from.size &&
         memcmp(key.data, from.bytes, key.size) == 0)
@@ -212,7 +212,7 @@ int op_client_remove(struct op *o, const struct msg_client_remove *m)
             c.sessions--;
         }
     if (status == 0)
-        row_remove(o->fs, key_of_uuid('P', &m->client));
+        row_remove(o->fs, key_of_uuid(TABLE_HOSTS, &m->client));
     o->result->client_ended = m->client;
     return reply_done(o);
 }

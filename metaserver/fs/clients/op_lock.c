@@ -36,7 +36,7 @@ static int check_file(struct fs_view *v, const struct fs_lock *wanted)
 int fs_find_lock(struct fs_view *v, const struct fs_lock *wanted, struct fs_lock *ret)
 {
     struct slice key, value;
-    struct row_key from = key_of_u64('F', wanted->inode);
+    struct row_key from = key_of_u64(TABLE_LOCKS, wanted->inode);
     if (wanted->lock.type == LOCK_NONE)
         return -ERR_NO_ENTRY;
     if (inode_is_snapped(wanted->inode) && check_file(v, wanted) != 0)
@@ -82,16 +82,16 @@ int query_meta_lock_find(struct query *q, const struct msg_meta_lock_find *m)
 
 void locks_drop(struct op *o, uint64_t session, uint64_t inode)
 {
-    row_remove(o->fs, key_of_pair('F', inode, session));
-    row_remove(o->fs, key_of_pair('Q', session, inode));
+    row_remove(o->fs, key_of_pair(TABLE_LOCKS, inode, session));
+    row_remove(o->fs, key_of_pair(TABLE_LOCKED_FILES, session, inode));
 }
 
 static void put_locks(struct op *o, uint64_t session, uint64_t inode, bool is_new, struct slice row)
 {
     if (row.size > 0)
-        row_put(o->fs, key_of_pair('F', inode, session), row);
+        row_put(o->fs, key_of_pair(TABLE_LOCKS, inode, session), row);
     if (row.size > 0 && is_new)
-        row_put(o->fs, key_of_pair('Q', session, inode), slice_of(NULL, 0));
+        row_put(o->fs, key_of_pair(TABLE_LOCKED_FILES, session, inode), slice_of(NULL, 0));
     if (row.size == 0 && !is_new)
         locks_drop(o, session, inode);
 }
@@ -111,7 +111,7 @@ int op_meta_lock(struct op *o, const struct msg_meta_lock *m)
         return other.lock.kind == LOCK_DELEGATED ? -ERR_BUSY : -ERR_LOCKED;
     if (status != -ERR_NO_ENTRY)
         return status;
-    status = row_get(o->view, key_of_pair('F', m->inode, wanted.session), &old);
+    status = row_get(o->view, key_of_pair(TABLE_LOCKS, m->inode, wanted.session), &old);
     if (status && status != -ERR_NO_ENTRY)
         return status;
     if (is_delegation(old))
@@ -132,7 +132,7 @@ int op_meta_lock(struct op *o, const struct msg_meta_lock *m)
 static int find_only_row(struct fs_view *v, uint64_t session, uint64_t inode, struct bytes *out)
 {
     struct slice key, value;
-    struct row_key from = key_of_u64('F', inode);
+    struct row_key from = key_of_u64(TABLE_LOCKS, inode);
     int status = row_seek(v, from, from.size, &key, &value);
     for (; status == 0; status = row_next(v, from, from.size, &key, &value)) {
         if (key_u64(key, 9) == session)
@@ -170,7 +170,7 @@ int op_meta_lock_return(struct op *o, const struct msg_meta_lock_return *m)
 {
     struct slice old, rest = m->locks.raw;
     struct bytes row = {0};
-    int status = row_get(o->view, key_of_pair('F', m->inode, m->caller.session), &old);
+    int status = row_get(o->view, key_of_pair(TABLE_LOCKS, m->inode, m->caller.session), &old);
     if (status)
         return status == -ERR_NO_ENTRY ? -ERR_INVALID : status;
     if (!is_delegation(old) || m->locks.count > LOCK_ROW_MAX || !lock_row_is_sane(rest))

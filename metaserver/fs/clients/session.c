@@ -13,13 +13,13 @@ enum { WINDOW_PUT_SIZE = WINDOW_BATCH_SIZE + PUT_WINDOW / 8 };
 bool session_exists(struct fs_view *v, uint64_t session)
 {
     struct slice value;
-    return row_get(v, key_of_u64('W', session), &value) == 0;
+    return row_get(v, key_of_u64(TABLE_WINDOWS, session), &value) == 0;
 }
 
 int window_get(struct fs_view *v, uint64_t session, struct session_window *ret)
 {
     struct slice value;
-    int status = row_get(v, key_of_u64('W', session), &value);
+    int status = row_get(v, key_of_u64(TABLE_WINDOWS, session), &value);
     if (status == 0 && value.size != WINDOW_SIZE && value.size != WINDOW_BATCH_SIZE &&
         value.size != WINDOW_PUT_SIZE)
         status = -ERR_CORRUPT;
@@ -50,7 +50,7 @@ void window_put(struct fs *fs, uint64_t session, const struct session_window *w)
     store_u64(row + 20, w->batch);
     row[28] = w->batch_done;
     memcpy(row + WINDOW_BATCH_SIZE, w->skipped, sizeof w->skipped);
-    row_put(fs, key_of_u64('W', session), slice_of(row, size));
+    row_put(fs, key_of_u64(TABLE_WINDOWS, session), slice_of(row, size));
 }
 
 /* ---- exactly once ---- */
@@ -66,7 +66,7 @@ int session_admit(struct fs_view *v, const struct wire_caller *c, struct slice *
         return -ERR_INVALID;
     if (c->sequence - lowest >= FS_SESSION_WINDOW)
         return -ERR_LIMIT;
-    status = row_get(v, key_of_pair('A', c->session, c->sequence), ret_answer);
+    status = row_get(v, key_of_pair(TABLE_ANSWERS, c->session, c->sequence), ret_answer);
     if (status == 0)
         return ret_answer->size < ANSWER_FIXED_SIZE ? -ERR_CORRUPT : 1;
     return status == -ERR_NO_ENTRY ? 0 : status;
@@ -74,15 +74,15 @@ int session_admit(struct fs_view *v, const struct wire_caller *c, struct slice *
 
 void answer_drop(struct op *o, uint64_t session, uint64_t sequence)
 {
-    row_remove(o->fs, key_of_pair('A', session, sequence));
+    row_remove(o->fs, key_of_pair(TABLE_ANSWERS, session, sequence));
 }
 
 static void answers_forget_below(struct fs *fs, uint64_t session, uint64_t lowest)
 {
     struct slice key, value;
-    struct row_key from = key_of_pair('A', session, 0);
-    while (row_seek(&fs->writer, from, 9, &key, &value) == 0 && key_u64(key, 9) < lowest)
-        row_remove(fs, key_of_pair('A', session, key_u64(key, 9)));
+    struct row_key from = key_of_pair(TABLE_ANSWERS, session, 0);
+    while (row_seek(&fs->writer, from, OWNER_PREFIX, &key, &value) == 0 && key_u64(key, 9) < lowest)
+        row_remove(fs, key_of_pair(TABLE_ANSWERS, session, key_u64(key, 9)));
 }
 
 void session_remember(struct fs *fs, const struct wire_caller *c, int status, uint16_t code,
@@ -100,7 +100,7 @@ void session_remember(struct fs *fs, const struct wire_caller *c, int status, ui
     put_u16(&answer, (uint16_t)-status);
     put_u16(&answer, code);
     bytes_append(&answer, body.data, body.size);
-    row_put(fs, key_of_pair('A', c->session, c->sequence), bytes_slice(&answer));
+    row_put(fs, key_of_pair(TABLE_ANSWERS, c->session, c->sequence), bytes_slice(&answer));
     bytes_release(&answer);
 }
 
@@ -133,7 +133,7 @@ int op_session_open(struct op *o, const struct msg_session_open *m)
     if (m->name.size > SESSION_NAME_MAX || m->mount.size > LINK_TARGET_MAX)
         return -ERR_NAME_TOO_LONG;
     int refusal = client_admit(o->view, &m->owner, &client);
-    int status = row_get(o->view, key_of_uuid('U', &m->client), &value);
+    int status = row_get(o->view, key_of_uuid(TABLE_CLIENTS, &m->client), &value);
     if (status == 0 && value.size != 8)
         return -ERR_CORRUPT;
     if (status == 0)
@@ -155,8 +155,8 @@ int op_session_open(struct op *o, const struct msg_session_open *m)
     put_u8(&row, m->keeps);
     put_u64(&row, client.root);
     store_u64(id, session);
-    row_put(o->fs, key_of_u64('S', session), bytes_slice(&row));
-    row_put(o->fs, key_of_uuid('U', &m->client), slice_of(id, sizeof id));
+    row_put(o->fs, key_of_u64(TABLE_SESSIONS, session), bytes_slice(&row));
+    row_put(o->fs, key_of_uuid(TABLE_CLIENTS, &m->client), slice_of(id, sizeof id));
     window_put(o->fs, session, &(struct session_window){.lowest = 0});
     bytes_release(&row);
     s->session_count++;
@@ -168,35 +168,35 @@ int op_session_open(struct op *o, const struct msg_session_open *m)
 void hold_put(struct fs *fs, uint64_t session, uint64_t inode, bool may_link)
 {
     const uint8_t yes = 1;
-    row_put(fs, key_of_pair('H', session, inode), slice_of(&yes, may_link ? 1 : 0));
-    row_put(fs, key_of_pair('O', inode, session), slice_of(NULL, 0));
+    row_put(fs, key_of_pair(TABLE_HOLDS, session, inode), slice_of(&yes, may_link ? 1 : 0));
+    row_put(fs, key_of_pair(TABLE_ORPHANS, inode, session), slice_of(NULL, 0));
 }
 
 bool hold_exists(struct fs_view *v, uint64_t session, uint64_t inode)
 {
     struct slice value;
-    return row_get(v, key_of_pair('H', session, inode), &value) == 0;
+    return row_get(v, key_of_pair(TABLE_HOLDS, session, inode), &value) == 0;
 }
 
 bool hold_may_link(struct fs_view *v, uint64_t session, uint64_t inode)
 {
     struct slice value;
-    return row_get(v, key_of_pair('H', session, inode), &value) == 0 && value.size == 1;
+    return row_get(v, key_of_pair(TABLE_HOLDS, session, inode), &value) == 0 && value.size == 1;
 }
 
 bool is_held(struct fs_view *v, uint64_t inode)
 {
     struct slice key, value;
-    return row_seek(v, key_of_u64('O', inode), 9, &key, &value) != -ERR_NO_ENTRY;
+    return row_first_of(v, TABLE_ORPHANS, inode, &key, &value) != -ERR_NO_ENTRY;
 }
 
 void holds_forget(struct op *o, uint64_t inode)
 {
     struct slice key, value;
-    while (row_seek(o->view, key_of_u64('O', inode), 9, &key, &value) == 0) {
+    while (row_first_of(o->view, TABLE_ORPHANS, inode, &key, &value) == 0) {
         uint64_t session = key_u64(key, 9);
-        row_remove(o->fs, key_of_pair('H', session, inode));
-        row_remove(o->fs, key_of_pair('O', inode, session));
+        row_remove(o->fs, key_of_pair(TABLE_HOLDS, session, inode));
+        row_remove(o->fs, key_of_pair(TABLE_ORPHANS, inode, session));
     }
     o->fs->state.orphan_count--;
 }
@@ -205,10 +205,10 @@ void hold_drop(struct op *o, uint64_t session, uint64_t inode)
 {
     struct slice value;
     struct inode i;
-    if (row_get(o->view, key_of_pair('H', session, inode), &value))
+    if (row_get(o->view, key_of_pair(TABLE_HOLDS, session, inode), &value))
         return;
-    row_remove(o->fs, key_of_pair('H', session, inode));
-    row_remove(o->fs, key_of_pair('O', inode, session));
+    row_remove(o->fs, key_of_pair(TABLE_HOLDS, session, inode));
+    row_remove(o->fs, key_of_pair(TABLE_ORPHANS, inode, session));
     if (inode_get(o->view, inode, &i) != 0)
         return;
     sums_discharge(o, &i, session);
@@ -256,14 +256,15 @@ void session_end(struct op *o, uint64_t session)
 {
     struct slice value;
     struct fs *fs = o->fs;
-    if (row_get(o->view, key_of_u64('S', session), &value) == 0 && value.size >= 2 * UUID_SIZE) {
+    if (row_get(o->view, key_of_u64(TABLE_SESSIONS, session), &value) == 0 &&
+        value.size >= 2 * UUID_SIZE) {
         struct uuid client, owner;
         memcpy(client.bytes, value.data, UUID_SIZE);
         memcpy(owner.bytes, value.data + UUID_SIZE, UUID_SIZE);
         leftover_end_session(o, session);
-        row_remove(fs, key_of_u64('W', session));
-        row_remove(fs, key_of_uuid('U', &client));
-        row_remove(fs, key_of_u64('S', session));
+        row_remove(fs, key_of_u64(TABLE_WINDOWS, session));
+        row_remove(fs, key_of_uuid(TABLE_CLIENTS, &client));
+        row_remove(fs, key_of_u64(TABLE_SESSIONS, session));
         fs->state.session_count--;
         client_count(o, &owner, -1);
         o->result->sessions_changed = true;
@@ -326,7 +327,7 @@ int fs_next_session(struct fs_view *v, uint64_t after, struct fs_session *ret)
     uint64_t root;
     if (after == UINT64_MAX)
         return -ERR_NO_ENTRY;
-    int status = row_seek(v, key_of_u64('S', after + 1), 1, &key, &value);
+    int status = row_seek(v, key_of_u64(TABLE_SESSIONS, after + 1), 1, &key, &value);
     if (status)
         return status;
     struct wire_in in = wire_in_of(value);
@@ -364,7 +365,7 @@ int fs_next_hold(struct fs_view *v, uint64_t session, uint64_t after, uint64_t *
     struct slice key, value;
     if (after == UINT64_MAX)
         return -ERR_NO_ENTRY;
-    int status = row_seek(v, key_of_pair('H', session, after + 1), 9, &key, &value);
+    int status = row_seek_of(v, TABLE_HOLDS, session, after + 1, &key, &value);
     if (status == 0)
         *ret_inode = key_u64(key, 9);
     return status;

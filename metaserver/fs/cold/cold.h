@@ -1,10 +1,6 @@
 /* Cold chunks and the rules that make them (docs/internals/cold.md).
  *
- *   : chunk                the chunk is *sealed*, and never changes again. Empty; or, if it is
- *                          cold, its struct cold and u8 compresses
- *   ; layout shard chunk   the cold chunks of a shard; empty
- *   < directory            struct fs_cold_rule: u8 layout, u8 flags, u32 after_s, i64 set_ns
- *   =                      struct fs_cold_totals; no row = all zero
+ * A *sealed* chunk never changes again. Only a sealed chunk can become cold.
  *
  * The functions that begin with fs_ are for the leader, the others for the state machine. An
  * unreadable row becomes the view's failure. */
@@ -16,8 +12,6 @@
 struct inode;
 struct op;
 struct row_key;
-
-enum { TABLE_SEALED = ':', TABLE_COLD = ';', TABLE_COLD_RULES = '<', TABLE_COLD_TOTALS = '=' };
 
 /* ---- chunks (cold_rows.c) ---- */
 

@@ -76,7 +76,7 @@ bool chunk_is_sealed(struct fs_view *v, const struct chunk_id *id)
 bool sealed_any_of(struct fs_view *v, uint64_t inode)
 {
     struct slice key, value;
-    return row_seek(v, key_of_u64(TABLE_SEALED, inode), 9, &key, &value) != -ERR_NO_ENTRY;
+    return row_first_of(v, TABLE_SEALED, inode, &key, &value) != -ERR_NO_ENTRY;
 }
 
 /* Also a slot that is not frozen may be cold: its file is due, and a clone of its snapshot has

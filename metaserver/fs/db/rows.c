@@ -5,7 +5,42 @@
 
 #include "common/base/banned.h"
 
-enum { STATE_MARK = 0x4d43 }; /* begins row M, so that damage does not pass for a later level */
+/* Begins the COUNTERS row, so that damage does not pass for a later level. */
+enum { STATE_MARK = 0x4d43 };
+
+/* ---- the columns of rows.tbl ---- */
+
+enum { SIZE_none = 0, SIZE_u8 = 1, SIZE_u32 = 4, SIZE_u64 = 8, SIZE_uuid = 16, SIZE_chunk = 16 };
+enum { IS_UNSAVED, IS_SAVED };
+#define NO_KEY                 1
+#define ANY_KEY                0
+#define KEY(...)               KEY_SIZE(__VA_ARGS__, none, none, none)
+#define KEY_SIZE(a, b, c, ...) (1 + SIZE_##a + SIZE_##b + SIZE_##c)
+
+#define TABLE(byte, name, key, history, dump, check, restore)                            \
+    _Static_assert(byte <= TABLE_INODES, "the inodes must stay the last table");         \
+    _Static_assert(!IS_##history || (key >= OWNER_PREFIX && 1 + key + 8 <= ROW_KEY_MAX), \
+                   "a saved row needs a short key of fixed size that begins with an inode");
+#include "metaserver/fs/rows.tbl"
+#undef TABLE
+
+const struct table_info *table_info(uint8_t byte)
+{
+    static const struct table_info none = {.key_size = 0};
+    switch (byte) { /* so a byte that is used twice does not compile */
+#define TABLE(table, name, key, history, dump, check, restore)                          \
+    case table: {                                                                       \
+        static const struct table_info info = {#name, key, IS_##history, TABLE_##dump}; \
+        return &info;                                                                   \
+    }
+#include "metaserver/fs/rows.tbl"
+#undef TABLE
+    default:
+        return &none;
+    }
+}
+
+/* ---- keys and rows ---- */
 
 void key_add_u64(struct row_key *k, uint64_t v)
 {
@@ -35,19 +70,19 @@ struct row_key key_of_slice(struct slice bytes)
     return k;
 }
 
-struct row_key key_of_table(char table)
+struct row_key key_of_table(enum table table)
 {
     return (struct row_key){.size = 1, .bytes = {(uint8_t)table}};
 }
 
-struct row_key key_of_u64(char table, uint64_t a)
+struct row_key key_of_u64(enum table table, uint64_t a)
 {
     struct row_key k = key_of_table(table);
     key_add_u64(&k, a);
     return k;
 }
 
-struct row_key key_of_pair(char table, uint64_t a, uint64_t b)
+struct row_key key_of_pair(enum table table, uint64_t a, uint64_t b)
 {
     struct row_key k = key_of_u64(table, a);
     key_add_u64(&k, b);
@@ -56,12 +91,12 @@ struct row_key key_of_pair(char table, uint64_t a, uint64_t b)
 
 struct row_key key_of_chunk(uint64_t inode, uint32_t index)
 {
-    struct row_key k = key_of_u64('K', inode);
+    struct row_key k = key_of_u64(TABLE_CHUNKS, inode);
     key_add_u32(&k, index);
     return k;
 }
 
-struct row_key key_of_uuid(char table, const struct uuid *uuid)
+struct row_key key_of_uuid(enum table table, const struct uuid *uuid)
 {
     struct row_key k = key_of_table(table);
     memcpy(k.bytes + k.size, uuid->bytes, UUID_SIZE);
@@ -71,7 +106,7 @@ struct row_key key_of_uuid(char table, const struct uuid *uuid)
 
 struct row_key key_of_shard(unsigned layout, uint32_t shard)
 {
-    struct row_key k = key_of_table('R');
+    struct row_key k = key_of_table(TABLE_SHARDS);
     k.bytes[k.size++] = (uint8_t)layout;
     key_add_u32(&k, shard);
     return k;
@@ -79,7 +114,7 @@ struct row_key key_of_shard(unsigned layout, uint32_t shard)
 
 struct row_key key_of_layout(unsigned layout)
 {
-    struct row_key k = key_of_table('N');
+    struct row_key k = key_of_table(TABLE_LAYOUTS);
     k.bytes[k.size++] = (uint8_t)layout;
     return k;
 }
@@ -134,7 +169,7 @@ int row_seek_live(struct fs_view *v, struct row_key key, size_t prefix_size, str
 
 static bool is_in_history(const struct fs_view *v, const struct row_key *key)
 {
-    return v->as_of != 0 && history_has_table(key->bytes[0]);
+    return v->as_of != 0 && table_info(key->bytes[0])->is_saved;
 }
 
 int row_get(struct fs_view *v, struct row_key key, struct slice *ret_value)
@@ -179,7 +214,9 @@ void state_mix(struct fs_state *s, const void *data, size_t size)
 
 void row_put_unsaved(struct fs *fs, struct row_key key, struct slice value)
 {
+    const struct table_info *table = table_info(key.bytes[0]);
     CHECK(fs->in_batch);
+    CHECK(table->name && (table->key_size == 0 || table->key_size == key.size));
     state_mix(&fs->state, key.bytes, key.size);
     state_mix(&fs->state, value.data, value.size);
     view_fail(&fs->writer, fs->kv->ops->put(fs->kv, slice_of(key.bytes, key.size), value));
@@ -336,7 +373,7 @@ static uint16_t level_in(struct kv *kv)
     struct slice value;
     if (kv->ops->read_begin(kv, &v.kv) != 0)
         return 0;
-    bool has = row_get(&v, key_of_table('M'), &value) == 0 && value.size >= 4;
+    bool has = row_get(&v, key_of_table(TABLE_COUNTERS), &value) == 0 && value.size >= 4;
     uint16_t level = has ? load_u16(value.data + 2) : 0;
     v.kv->ops->read_end(v.kv);
     return level;
@@ -353,7 +390,7 @@ void fs_explain_version(struct kv *kv, struct err_text *why)
 int state_read(struct fs_view *v, struct fs_state *ret)
 {
     struct slice value;
-    int status = row_get(v, key_of_table('M'), &value);
+    int status = row_get(v, key_of_table(TABLE_COUNTERS), &value);
     if (status == 0)
         status = state_unpack(value, ret);
     return status ? status : layouts_read(v, &ret->layouts_used);
@@ -398,7 +435,7 @@ void state_write(struct fs *fs)
         put_classes(&out, s);
     }
     /* Not through row_put: the hash must not depend on where a replica's batches end. */
-    struct row_key key = key_of_table('M');
+    struct row_key key = key_of_table(TABLE_COUNTERS);
     view_fail(&fs->writer,
               fs->kv->ops->put(fs->kv, slice_of(key.bytes, key.size), bytes_slice(&out)));
     bytes_release(&out);

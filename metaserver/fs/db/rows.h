@@ -1,4 +1,4 @@
-/* Keys and rows of the state machine. state.h lists the tables, and includes this file. */
+/* Keys and rows of the state machine. rows.tbl lists the tables. state.h includes this file. */
 #ifndef CAIRN_METASERVER_FS_DB_ROWS_H
 #define CAIRN_METASERVER_FS_DB_ROWS_H
 
@@ -6,17 +6,39 @@
 
 struct fs_state;
 
-enum { ROW_KEY_MAX = 32 };
+enum table {
+#define TABLE(byte, name, key, history, dump, check, restore) TABLE_##name = byte,
+#include "metaserver/fs/rows.tbl"
+#undef TABLE
+};
+
+enum table_dump { TABLE_NO_DUMP, TABLE_DUMPED, TABLE_WITH_INODE };
+
+/* What rows.tbl says of a table. */
+struct table_info {
+    const char *name; /* in upper case */
+    uint8_t key_size; /* with the table's byte; 0 = it varies */
+    bool is_saved;
+    enum table_dump dump;
+};
+/* Takes any byte, also one from a damaged key. If no table has it, `name` is NULL, and the
+ * other fields are zero. */
+const struct table_info *table_info(uint8_t byte);
+
+enum {
+    ROW_KEY_MAX = 32,
+    OWNER_PREFIX = 9, /* the table's byte and the first u64 of a key, such as a directory */
+};
 
 struct row_key {
     size_t size;
     uint8_t bytes[ROW_KEY_MAX];
 };
-struct row_key key_of_table(char table);
-struct row_key key_of_u64(char table, uint64_t a);
-struct row_key key_of_pair(char table, uint64_t a, uint64_t b);
+struct row_key key_of_table(enum table table);
+struct row_key key_of_u64(enum table table, uint64_t a);
+struct row_key key_of_pair(enum table table, uint64_t a, uint64_t b);
 struct row_key key_of_chunk(uint64_t inode, uint32_t index);
-struct row_key key_of_uuid(char table, const struct uuid *uuid);
+struct row_key key_of_uuid(enum table table, const struct uuid *uuid);
 struct row_key key_of_shard(unsigned layout, uint32_t shard);
 struct row_key key_of_layout(unsigned layout);
 uint64_t key_u64(struct slice key, size_t at);   /* 0 when the key is too short */
@@ -53,6 +75,18 @@ int row_seek(struct fs_view *v, struct row_key key, size_t prefix_size, struct s
 /* Continues a row_seek. A view has one cursor, so no other seek may come in between. */
 int row_next(struct fs_view *v, struct row_key key, size_t prefix_size, struct slice *ret_key,
              struct slice *ret_value);
+/* Seeks among the rows whose key begins with the u64 `owner`: the first of them, or the first whose
+ * second u64 is at least `from`. row_next continues with OWNER_PREFIX. */
+static inline int row_first_of(struct fs_view *v, enum table table, uint64_t owner,
+                               struct slice *ret_key, struct slice *ret_value)
+{
+    return row_seek(v, key_of_u64(table, owner), OWNER_PREFIX, ret_key, ret_value);
+}
+static inline int row_seek_of(struct fs_view *v, enum table table, uint64_t owner, uint64_t from,
+                              struct slice *ret_key, struct slice *ret_value)
+{
+    return row_seek(v, key_of_pair(table, owner, from), OWNER_PREFIX, ret_key, ret_value);
+}
 /* True if a seek in a snapshot has yielded a key that the snapshot does not have. */
 static inline bool row_is_absent(const struct fs_view *v, struct slice value)
 {

@@ -216,7 +216,8 @@ static int put_row(struct fs_load *l, struct slice key, struct slice value)
     bytes_clear(&l->last_key);
     bytes_append(&l->last_key, key.data, key.size);
     l->row_count++;
-    if (key.size == 1 && key.data[0] == 'M') { /* comes last: its absence marks a torn load */
+    /* The counters are written last, so their absence marks a torn load. */
+    if (key.size == 1 && key.data[0] == TABLE_COUNTERS) {
         bytes_append(&l->state_row, value.data, value.size);
         return 0;
     }
@@ -281,7 +282,8 @@ static int finish(struct fs_load *l)
         return -ERR_CORRUPT;
     int status = l->writing ? 0 : begin_writing(l);
     if (status == 0)
-        status = l->kv->ops->put(l->kv, slice_of("M", 1), bytes_slice(&l->state_row));
+        status = l->kv->ops->put(l->kv, slice_of(&(uint8_t){TABLE_COUNTERS}, 1),
+                                 bytes_slice(&l->state_row));
     return status ? status : commit_writing(l);
 }
 

@@ -1,8 +1,8 @@
 /* POSIX ACLs, with the algorithms of Linux (fs/posix_acl.c), so that its kernel and we agree.
  *
  * Owner, mask and others of an access ACL are the nine bits of the mode; without a mask the owning
- * group is. The row E has only what is left of it, so whatever sets the mode changes the ACL, as it
- * must. A default ACL belongs to no mode and is kept whole, in the kernel's binary form:
+ * group is. The XATTRS row has only what is left of it, so whatever sets the mode changes the ACL,
+ * as it must. A default ACL belongs to no mode and is kept whole, in the kernel's binary form:
  *
  *   u32 version, then for each entry: u16 tag, u16 permissions, u32 id       all little-endian */
 #include "metaserver/fs/state.h"

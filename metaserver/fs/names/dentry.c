@@ -11,7 +11,7 @@
 
 #include "common/base/banned.h"
 
-enum { COLLISIONS_MAX = 256, DENTRY_FIXED_SIZE = 9, DENTRY_PREFIX = 9 };
+enum { COLLISIONS_MAX = 256, DENTRY_FIXED_SIZE = 9 };
 
 /* SHA-1; part of the format. With a simpler hash, such as FNV-1a, a user could compute collisions
  * in a second, and make creates fail (S26). */
@@ -42,10 +42,10 @@ static int search(struct fs_view *v, uint64_t parent, struct slice name, struct 
                   uint64_t *ret_free)
 {
     uint64_t first = first_cookie(name), expected = first;
-    struct row_key start = key_of_pair('D', parent, first);
+    struct row_key start = key_of_pair(TABLE_NAMES, parent, first);
     struct slice key, value;
-    int status = row_seek(v, start, DENTRY_PREFIX, &key, &value);
-    for (; status == 0; status = row_next(v, start, DENTRY_PREFIX, &key, &value)) {
+    int status = row_seek(v, start, OWNER_PREFIX, &key, &value);
+    for (; status == 0; status = row_next(v, start, OWNER_PREFIX, &key, &value)) {
         struct dentry d;
         if (key_u64(key, 9) >= first + COLLISIONS_MAX)
             break;
@@ -96,12 +96,13 @@ void dentry_put(struct fs *fs, uint64_t parent, uint64_t cookie, uint64_t inode,
     store_u64(value, inode);
     value[8] = (uint8_t)inode_type(mode);
     memcpy(value + DENTRY_FIXED_SIZE, name.data, name.size);
-    row_put(fs, key_of_pair('D', parent, cookie), slice_of(value, DENTRY_FIXED_SIZE + name.size));
+    row_put(fs, key_of_pair(TABLE_NAMES, parent, cookie),
+            slice_of(value, DENTRY_FIXED_SIZE + name.size));
 }
 
 void dentry_remove(struct fs *fs, uint64_t parent, uint64_t cookie)
 {
-    row_remove(fs, key_of_pair('D', parent, cookie));
+    row_remove(fs, key_of_pair(TABLE_NAMES, parent, cookie));
 }
 
 bool directory_is_empty(struct fs_view *v, uint64_t number)
@@ -112,7 +113,7 @@ bool directory_is_empty(struct fs_view *v, uint64_t number)
         return false; /* it has a SNAP_DIR */
     if (sums.total.orphans.files > 0 && quota_at(v, sums.parent) != 0)
         return false; /* Q10: without it, its orphans could grow past the quota around it */
-    return row_seek(v, key_of_u64('D', number), DENTRY_PREFIX, &key, &value) == -ERR_NO_ENTRY;
+    return row_first_of(v, TABLE_NAMES, number, &key, &value) == -ERR_NO_ENTRY;
 }
 
 int name_check(struct slice name)
@@ -129,13 +130,13 @@ int dentry_of_directory(struct fs_view *v, const struct inode *dir, uint64_t aft
                         unsigned *budget, struct dentry *ret)
 {
     struct slice key, value;
-    struct row_key from = key_of_pair('D', dir->parent, after + 1);
-    int status = row_seek(v, from, 9, &key, &value);
+    struct row_key from = key_of_pair(TABLE_NAMES, dir->parent, after + 1);
+    int status = row_seek(v, from, OWNER_PREFIX, &key, &value);
     for (; status == 0 && *budget > 0; --*budget) {
         status = dentry_unpack(key, value, ret);
         if (status != 0 || ret->inode == dir->number)
             return status;
-        status = row_next(v, from, 9, &key, &value);
+        status = row_next(v, from, OWNER_PREFIX, &key, &value);
     }
     return status ? status : -ERR_LIMIT;
 }

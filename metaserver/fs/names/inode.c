@@ -206,9 +206,9 @@ void inode_free(struct op *o, struct inode *i)
         s->file_bytes -= i->size;
     }
     if (S_ISLNK(i->mode))
-        row_remove(o->fs, key_of_u64('L', i->number));
+        row_remove(o->fs, key_of_u64(TABLE_LINKS, i->number));
     if (i->extras)
-        row_remove(o->fs, key_of_u64('E', i->number));
+        row_remove(o->fs, key_of_u64(TABLE_XATTRS, i->number));
     if (S_ISDIR(i->mode)) {
         quota_dir_freed(o, i->number);
         cold_rule_remove(o->fs, i->number);
@@ -217,7 +217,7 @@ void inode_free(struct op *o, struct inode *i)
         s->file_count--;
     }
     layout_count_inode(o->fs, i, -1);
-    row_remove(o->fs, key_of_u64('i', i->number));
+    row_remove(o->fs, key_of_u64(TABLE_INODES, i->number));
     o->result->freed_count++;
     o->result->freed_inode = i->number;
 }

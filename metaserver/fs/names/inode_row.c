@@ -1,4 +1,4 @@
-/* Row i: packs and unpacks a struct inode. No other file knows this format.
+/* Packs and unpacks a struct inode, the value of an INODES row. No other file knows this format.
  *
  * A row has 64 bytes that all inodes share, then the fields of its type, then optional parts.
  * Each part is a u8 tag, a u8 length and a value, by rising tag.
@@ -335,19 +335,19 @@ int inode_unpack(uint64_t number, struct slice value, struct inode *ret)
 int inode_get(struct fs_view *v, uint64_t number, struct inode *ret)
 {
     struct slice value;
-    int status = row_get(v, key_of_u64('i', number), &value);
+    int status = row_get(v, key_of_u64(TABLE_INODES, number), &value);
     return status ? status : inode_unpack(number, value, ret);
 }
 
 uint64_t fs_next_inode(struct fs_view *v, uint64_t from)
 {
     struct slice key, value;
-    return row_seek(v, key_of_u64('i', from), 1, &key, &value) == 0 ? key_u64(key, 1) : 0;
+    return row_seek(v, key_of_u64(TABLE_INODES, from), 1, &key, &value) == 0 ? key_u64(key, 1) : 0;
 }
 
 void inode_put(struct fs *fs, const struct inode *i)
 {
-    struct row_key key = key_of_u64('i', i->number);
+    struct row_key key = key_of_u64(TABLE_INODES, i->number);
     history_keep(fs, &key);
     inode_put_unsaved(fs, i);
 }
@@ -369,5 +369,5 @@ void inode_put_unsaved(struct fs *fs, const struct inode *i)
     b[FLAGS_AT] = i->extras;
     fields_pack(i, b + SHARED_SIZE);
     size_t size = pack_parts(i, b, SHARED_SIZE + fields_size(i->mode));
-    row_put_unsaved(fs, key_of_u64('i', i->number), slice_of(b, size));
+    row_put_unsaved(fs, key_of_u64(TABLE_INODES, i->number), slice_of(b, size));
 }

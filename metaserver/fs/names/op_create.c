@@ -266,7 +266,7 @@ int op_meta_symlink(struct op *o, const struct msg_meta_symlink *m)
         return status;
     struct inode i = inode_make(o, &p.parent, S_IFLNK | 0777, 0, &m->caller);
     i.size = m->link_target.size;
-    row_put(o->fs, key_of_u64('L', i.number), m->link_target);
+    row_put(o->fs, key_of_u64(TABLE_LINKS, i.number), m->link_target);
     place_fill(o, &p, m->name, &i);
     return reply_entry(o, &i);
 }

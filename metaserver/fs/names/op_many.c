@@ -116,7 +116,8 @@ bool fs_may_delegate(struct fs_view *v, uint64_t dir, uint64_t inode)
 int fs_next_dir_deleg(struct fs_view *v, struct fs_dir_deleg *taken)
 {
     struct slice key, value;
-    int status = row_seek(v, key_of_pair('8', taken->session, taken->inode + 1), 1, &key, &value);
+    int status =
+        row_seek(v, key_of_pair(TABLE_TAKEN, taken->session, taken->inode + 1), 1, &key, &value);
     if (status == 0 && value.size != TAKEN_SIZE)
         status = -ERR_CORRUPT;
     if (status == 0)
@@ -127,7 +128,7 @@ int fs_next_dir_deleg(struct fs_view *v, struct fs_dir_deleg *taken)
 
 void taken_drop(struct op *o, uint64_t session, uint64_t inode)
 {
-    row_remove(o->fs, key_of_pair('8', session, inode));
+    row_remove(o->fs, key_of_pair(TABLE_TAKEN, session, inode));
 }
 
 /* The rows tell a new leader what may be private (L57). All rows of a session have one
@@ -148,7 +149,7 @@ int op_meta_dir_deleg(struct op *o, const struct msg_meta_dir_deleg *m)
     store_u64(row, m->private_from);
     store_u64(row + 8, o->index);
     for (struct slice at = m->inodes.raw; rec_inode_ref_next(&at, &ref);)
-        row_put(o->fs, key_of_pair('8', m->session, ref.inode), slice_of(row, sizeof row));
+        row_put(o->fs, key_of_pair(TABLE_TAKEN, m->session, ref.inode), slice_of(row, sizeof row));
     struct msg_meta_dir_deleg_r reply = {
         .inodes = {.count = m->inodes.count, .raw = m->inodes.raw}};
     encode_meta_dir_deleg_r(o->reply, &reply);
@@ -168,7 +169,7 @@ bool may_touch(const struct op *o, uint64_t inode)
     if (o->block == 0 ||
         (block_of_inode(inode) == o->block && number_of_inode(inode) >= o->private_from))
         return true;
-    return row_get(o->view, key_of_pair('8', o->result->session, inode), &row) == 0 &&
+    return row_get(o->view, key_of_pair(TABLE_TAKEN, o->result->session, inode), &row) == 0 &&
            row.size == TAKEN_SIZE && load_u64(row.data) >= o->private_from;
 }
 

@@ -109,7 +109,7 @@ int query_meta_readlink(struct query *q, const struct msg_meta_readlink *m)
         return stale(status);
     if (!S_ISLNK(i.mode))
         return -ERR_INVALID;
-    status = row_get(q->view, key_of_u64('L', i.number), &reply.link_target);
+    status = row_get(q->view, key_of_u64(TABLE_LINKS, i.number), &reply.link_target);
     if (status)
         return status == -ERR_NO_ENTRY ? -ERR_CORRUPT : status;
     if (reply.link_target.size > LINK_TARGET_MAX)
@@ -160,9 +160,10 @@ static int add_row(struct fs_view *v, struct slice key, struct slice value, stru
 static int list_entries(struct fs_view *v, uint64_t dir, uint64_t cookie, struct listing *l)
 {
     struct slice key, value;
-    struct row_key from = key_of_pair('D', dir, cookie + 1);
+    struct row_key from = key_of_pair(TABLE_NAMES, dir, cookie + 1);
     unsigned skipped = 0;
-    int status = cookie == UINT64_MAX ? -ERR_NO_ENTRY : row_seek(v, from, 9, &key, &value);
+    int status =
+        cookie == UINT64_MAX ? -ERR_NO_ENTRY : row_seek(v, from, OWNER_PREFIX, &key, &value);
     while (status == 0) {
         if (!row_is_absent(v, value)) {
             status = add_row(v, key, value, l);
@@ -171,7 +172,7 @@ static int list_entries(struct fs_view *v, uint64_t dir, uint64_t cookie, struct
             return 0;
         }
         if (status == 0)
-            status = row_next(v, from, 9, &key, &value);
+            status = row_next(v, from, OWNER_PREFIX, &key, &value);
     }
     return status;
 }

@@ -72,16 +72,16 @@ bool xattrs_change(struct slice row, struct slice name, const struct slice *valu
 int xattrs_get(struct fs_view *v, const struct inode *i, struct slice *ret_row)
 {
     *ret_row = slice_of(NULL, 0);
-    int status = i->extras ? row_get(v, key_of_u64('E', i->number), ret_row) : 0;
+    int status = i->extras ? row_get(v, key_of_u64(TABLE_XATTRS, i->number), ret_row) : 0;
     return status == -ERR_NO_ENTRY ? -ERR_CORRUPT : status;
 }
 
 void xattrs_put(struct fs *fs, struct inode *i, struct slice row)
 {
     if (row.size > 0)
-        row_put(fs, key_of_u64('E', i->number), row);
+        row_put(fs, key_of_u64(TABLE_XATTRS, i->number), row);
     else if (i->extras)
-        row_remove(fs, key_of_u64('E', i->number));
+        row_remove(fs, key_of_u64(TABLE_XATTRS, i->number));
     i->extras = xattrs_extras(row);
 }
 

@@ -30,7 +30,7 @@ static struct quota_amount credit_get(struct fs_view *v, uint64_t session, uint6
 {
     struct quota_amount credit = {0};
     struct slice value;
-    if (row_get(v, key_of_pair('c', session, quota), &value) == 0)
+    if (row_get(v, key_of_pair(TABLE_CREDITS, session, quota), &value) == 0)
         view_fail(v, credit_unpack(value, &credit));
     return credit;
 }
@@ -43,9 +43,9 @@ static void credit_set(struct op *o, uint64_t session, uint64_t quota, struct qu
     store_u64(row, credit.bytes);
     store_u64(row + 8, credit.files);
     if (credit.bytes == 0 && credit.files == 0)
-        row_remove(o->fs, key_of_pair('c', session, quota));
+        row_remove(o->fs, key_of_pair(TABLE_CREDITS, session, quota));
     else
-        row_put(o->fs, key_of_pair('c', session, quota), slice_of(row, sizeof row));
+        row_put(o->fs, key_of_pair(TABLE_CREDITS, session, quota), slice_of(row, sizeof row));
     if (credit.bytes == old.bytes && credit.files == old.files)
         return;
     for (; quota != 0; quota = quota_above(o->view, quota)) {
@@ -101,7 +101,7 @@ void credits_end_of_session(struct op *o, uint64_t session)
 {
     struct slice key, value;
     while (o->view->failure == 0 &&
-           row_seek(o->view, key_of_u64('c', session), 9, &key, &value) == 0)
+           row_first_of(o->view, TABLE_CREDITS, session, &key, &value) == 0)
         credit_set(o, session, key_u64(key, 9), (struct quota_amount){0});
 }
 
@@ -109,7 +109,7 @@ void credits_end_of_session(struct op *o, uint64_t session)
 static bool next_credit(struct fs_view *v, uint64_t *session, uint64_t *quota)
 {
     struct slice key, value;
-    if (row_seek(v, key_of_pair('c', *session, *quota + 1), 1, &key, &value) != 0)
+    if (row_seek(v, key_of_pair(TABLE_CREDITS, *session, *quota + 1), 1, &key, &value) != 0)
         return false;
     *session = key_u64(key, 1);
     *quota = key_u64(key, 9);

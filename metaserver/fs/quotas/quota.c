@@ -23,7 +23,7 @@ struct quota_row quota_get(struct fs_view *v, uint64_t quota)
 {
     struct quota_row row = {.path = ""};
     struct slice value;
-    if (row_get(v, key_of_u64('g', quota), &value) == 0)
+    if (row_get(v, key_of_u64(TABLE_QUOTAS, quota), &value) == 0)
         view_fail(v, quota_unpack(value, &row));
     return row;
 }
@@ -42,7 +42,7 @@ static void put_in(struct fs *fs, struct row_key key, const struct quota_row *ro
 
 void quota_put(struct fs *fs, uint64_t quota, const struct quota_row *row)
 {
-    put_in(fs, key_of_u64('g', quota), row);
+    put_in(fs, key_of_u64(TABLE_QUOTAS, quota), row);
 }
 
 static struct sums_state state_of(struct fs_view *v)
@@ -207,7 +207,7 @@ static void set(struct op *o, uint64_t dir, const struct quota_row *row)
         quota_put(o->fs, dir, row);
     } else {
         credits_end_of_quota(o, dir);
-        row_remove(o->fs, key_of_u64('g', dir));
+        row_remove(o->fs, key_of_u64(TABLE_QUOTAS, dir));
     }
     state.quota_count += (uint32_t)((row != NULL) - s.has_quota);
     s.has_quota = row != NULL;
@@ -222,7 +222,7 @@ void quota_dir_removed(struct op *o, uint64_t dir)
     struct quota_row row = quota_get(o->view, dir);
     row.reserved = (struct quota_amount){0};
     set(o, dir, NULL);
-    put_in(o->fs, key_of_u64('h', dir), &row);
+    put_in(o->fs, key_of_u64(TABLE_TRASHED_QUOTAS, dir), &row);
 }
 
 /* No client knows an inode below it, so this needs no pause. */
@@ -230,18 +230,18 @@ void quota_dir_restored(struct op *o, uint64_t dir, uint64_t heir)
 {
     struct quota_row row = {.path = ""};
     struct slice value;
-    if (row_get(o->view, key_of_u64('h', dir), &value) != 0 ||
+    if (row_get(o->view, key_of_u64(TABLE_TRASHED_QUOTAS, dir), &value) != 0 ||
         view_fail(o->view, quota_unpack(value, &row)) != 0)
         return;
-    row_remove(o->fs, key_of_u64('h', dir));
+    row_remove(o->fs, key_of_u64(TABLE_TRASHED_QUOTAS, dir));
     set(o, heir, &row);
 }
 
 void quota_dir_freed(struct op *o, uint64_t dir)
 {
     struct slice value;
-    if (row_get(o->view, key_of_u64('h', dir), &value) == 0)
-        row_remove(o->fs, key_of_u64('h', dir));
+    if (row_get(o->view, key_of_u64(TABLE_TRASHED_QUOTAS, dir), &value) == 0)
+        row_remove(o->fs, key_of_u64(TABLE_TRASHED_QUOTAS, dir));
 }
 
 static bool is_lower(uint64_t limit, uint64_t old)
@@ -314,7 +314,7 @@ int fs_next_quota(struct fs_view *v, uint64_t after, struct fs_quota *ret)
     struct slice key, value;
     if (after == UINT64_MAX)
         return -ERR_NO_ENTRY;
-    int status = row_seek(v, key_of_u64('g', after + 1), 1, &key, &value);
+    int status = row_seek(v, key_of_u64(TABLE_QUOTAS, after + 1), 1, &key, &value);
     if (status == 0)
         *ret = describe(v, key_u64(key, 1));
     return status ? status : v->failure;

@@ -8,7 +8,7 @@
 struct op;
 struct inode;
 
-/* A row g. */
+/* A QUOTAS row. */
 struct quota_row {
     struct quota_amount limit;    /* 0 = none */
     struct quota_amount reserved; /* all credit of this quota, and of those inside it */
@@ -42,8 +42,8 @@ int quota_admit(struct op *o, uint64_t dir, struct quota_amount need);
 int quota_admit_name(struct op *o, const struct inode *i, uint64_t dir);
 /* -ERR_CROSS_DEVICE if the two directories have different quotas. */
 int quota_check_border(struct fs_view *v, uint64_t dir, uint64_t other);
-/* An empty directory is about to lose its name. Its quota, if it has one, waits in a row h until
- * the directory is restored or freed. */
+/* An empty directory is about to lose its name. Its quota, if it has one, waits in a TRASHED_QUOTAS
+ * row until the directory is restored or freed. */
 void quota_dir_removed(struct op *o, uint64_t dir);
 /* The quota that waits for `dir` is in force for `heir`, which is empty. It may be `dir` itself. */
 void quota_dir_restored(struct op *o, uint64_t dir, uint64_t heir);

@@ -16,7 +16,7 @@ enum {
 int sums_state_get(struct fs_view *v, struct sums_state *ret)
 {
     struct slice value;
-    int status = row_get(v, key_of_table('e'), &value);
+    int status = row_get(v, key_of_table(TABLE_SUMS_STATE), &value);
     *ret = (struct sums_state){.next_dir = 0};
     if (status != 0 || value.size != SUMS_STATE_SIZE)
         return status == -ERR_NO_ENTRY ? 0 : status ? status : -ERR_CORRUPT;
@@ -34,7 +34,7 @@ void sums_state_put(struct fs *fs, const struct sums_state *s)
     store_u64(row + 8, s->next_cookie);
     store_u64(row + 16, s->quota_epoch);
     store_u32(row + 24, s->quota_count);
-    row_put(fs, key_of_table('e'), slice_of(row, sizeof row));
+    row_put(fs, key_of_table(TABLE_SUMS_STATE), slice_of(row, sizeof row));
 }
 
 int sums_unpack(struct slice value, struct sums *ret)
@@ -57,7 +57,7 @@ struct sums sums_get(struct fs_view *v, uint64_t dir)
 {
     struct sums s = {.parent = 0};
     struct slice value;
-    if (row_get(v, key_of_u64('f', dir), &value) == 0 && sums_unpack(value, &s) != 0)
+    if (row_get(v, key_of_u64(TABLE_SUMS, dir), &value) == 0 && sums_unpack(value, &s) != 0)
         view_fail(v, -ERR_CORRUPT);
     return s;
 }
@@ -67,7 +67,7 @@ void sums_put(struct fs *fs, uint64_t dir, const struct sums *s)
     uint8_t row[SUMS_WITH_ORPHANS_SIZE];
     bool has_orphans = s->total.orphans.bytes != 0 || s->total.orphans.files != 0;
     if (s->parent == 0 && !s->has_quota && totals_are_equal(s->total, (struct totals){0})) {
-        row_remove(fs, key_of_u64('f', dir));
+        row_remove(fs, key_of_u64(TABLE_SUMS, dir));
         return;
     }
     store_u64(row, s->parent);
@@ -79,7 +79,7 @@ void sums_put(struct fs *fs, uint64_t dir, const struct sums *s)
     store_u64(row + 37, (uint64_t)(s->total.bytes >> 64));
     store_u64(row + 45, s->total.orphans.bytes);
     store_u64(row + 53, s->total.orphans.files);
-    row_put(fs, key_of_u64('f', dir), slice_of(row, has_orphans ? sizeof row : SUMS_SIZE));
+    row_put(fs, key_of_u64(TABLE_SUMS, dir), slice_of(row, has_orphans ? sizeof row : SUMS_SIZE));
 }
 
 int sums_check_complete(struct fs_view *v)
@@ -220,7 +220,7 @@ static void count_in(struct op *o, struct inode *i, uint64_t dir)
 static uint32_t spare_count(struct fs_view *v, uint64_t inode, uint64_t dir)
 {
     struct slice value;
-    bool has = row_get(v, key_of_pair('b', inode, dir), &value) == 0;
+    bool has = row_get(v, key_of_pair(TABLE_SPARE_NAMES, inode, dir), &value) == 0;
     return has && value.size == 4 ? load_u32(value.data) : 0;
 }
 
@@ -230,9 +230,9 @@ static void spare_change(struct op *o, uint64_t inode, uint64_t dir, int by)
     uint32_t count = spare_count(o->view, inode, dir) + (uint32_t)by;
     store_u32(row, count);
     if (count == 0)
-        row_remove(o->fs, key_of_pair('b', inode, dir));
+        row_remove(o->fs, key_of_pair(TABLE_SPARE_NAMES, inode, dir));
     else
-        row_put(o->fs, key_of_pair('b', inode, dir), slice_of(row, sizeof row));
+        row_put(o->fs, key_of_pair(TABLE_SPARE_NAMES, inode, dir), slice_of(row, sizeof row));
 }
 
 static bool has_spare(struct fs_view *v, const struct inode *i, uint64_t dir)
@@ -245,7 +245,7 @@ static void hand_over(struct op *o, struct inode *i)
 {
     struct slice key, value;
     uint64_t dir = 0;
-    if (i->nlink > 1 && row_seek(o->view, key_of_u64('b', i->number), 9, &key, &value) == 0) {
+    if (i->nlink > 1 && row_first_of(o->view, TABLE_SPARE_NAMES, i->number, &key, &value) == 0) {
         dir = key_u64(key, 9);
         spare_change(o, i->number, dir, -1);
     }
@@ -304,7 +304,7 @@ static uint64_t first_charger(struct fs_view *v, const struct inode *i)
 {
     struct slice key, value;
     bool may_have = i->nlink == 0 && i->counted_in != 0;
-    return may_have && row_seek(v, key_of_u64('I', i->number), 9, &key, &value) == 0
+    return may_have && row_first_of(v, TABLE_CHARGES, i->number, &key, &value) == 0
                ? key_u64(key, 9)
                : 0;
 }
@@ -312,7 +312,8 @@ static uint64_t first_charger(struct fs_view *v, const struct inode *i)
 static bool is_charger(struct fs_view *v, const struct inode *i, uint64_t session)
 {
     struct slice value;
-    return i->counted_in != 0 && row_get(v, key_of_pair('I', i->number, session), &value) == 0;
+    return i->counted_in != 0 &&
+           row_get(v, key_of_pair(TABLE_CHARGES, i->number, session), &value) == 0;
 }
 
 bool sums_is_charged(struct fs_view *v, const struct inode *i)
@@ -332,14 +333,14 @@ void sums_charge(struct op *o, const struct inode *i, uint64_t session)
         return;
     if (!sums_is_charged(o->view, i))
         change(o, (struct sums_change){.dir = i->counted_in, .by = totals_of_orphan(i)});
-    row_put(o->fs, key_of_pair('I', i->number, session), slice_of(NULL, 0));
+    row_put(o->fs, key_of_pair(TABLE_CHARGES, i->number, session), slice_of(NULL, 0));
 }
 
 void sums_discharge(struct op *o, const struct inode *i, uint64_t session)
 {
     if (!is_charger(o->view, i, session))
         return;
-    row_remove(o->fs, key_of_pair('I', i->number, session));
+    row_remove(o->fs, key_of_pair(TABLE_CHARGES, i->number, session));
     if (!sums_is_charged(o->view, i))
         change(o, (struct sums_change){.dir = i->counted_in, .by = negated(totals_of_orphan(i))});
 }
@@ -412,8 +413,8 @@ int query_usage_list(struct query *q, const struct msg_usage_list *m)
         return status;
     struct totals t = sums_get(q->view, dir.number).total;
     struct msg_usage_list_r reply = {.bytes = totals_bytes(t), .files = t.files};
-    struct row_key from = key_of_pair('D', dir.number, m->after + 1);
-    status = row_seek(q->view, from, 9, &key, &value);
+    struct row_key from = key_of_pair(TABLE_NAMES, dir.number, m->after + 1);
+    status = row_seek(q->view, from, OWNER_PREFIX, &key, &value);
     while (status == 0 && reply.entries.count < ROWS_MAX) {
         struct dentry d;
         status = dentry_unpack(key, value, &d);
@@ -423,7 +424,7 @@ int query_usage_list(struct query *q, const struct msg_usage_list *m)
             break;
         reply.entries.count++;
         reply.next = d.cookie;
-        status = row_next(q->view, from, 9, &key, &value);
+        status = row_next(q->view, from, OWNER_PREFIX, &key, &value);
     }
     if (status == -ERR_NO_ENTRY) {
         reply.next = 0;

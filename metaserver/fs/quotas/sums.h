@@ -19,7 +19,7 @@ struct totals {
     struct quota_amount orphans; /* that are charged; not part of the others */
 };
 
-/* A row f. A directory without one has all zeros. */
+/* A SUMS row. A directory without one has all zeros. */
 struct sums {
     uint64_t parent; /* 0: the root, or it has no name */
     struct totals total;
@@ -27,7 +27,7 @@ struct sums {
     bool has_quota;
 };
 
-/* The row e. */
+/* The SUMS_STATE row. */
 struct sums_state {
     uint64_t next_dir,
         next_cookie;      /* where the count of 0.4.0 has ended: see sums_check_complete */

@@ -8,9 +8,6 @@
 
 enum { PIECE_ROWS = 4096, PIECE_BYTES = 1 << 20 };
 
-/* Saved slots, entries, xattrs, slots, link targets, the trash and inodes, in key order. */
-static const char tables[] = "5DEKLVi";
-
 void fs_dump_rows_clear(struct fs_dump_rows *rows)
 {
     bytes_clear(&rows->names);
@@ -173,15 +170,15 @@ int fs_dump_add_row(struct slice key, struct slice value, struct fs_dump_rows *r
     switch (key.size ? key.data[0] : 0) {
     case TABLE_SAVED:
         return rows->with_trash ? add_saved(key, value, rows) : 0;
-    case 'D':
+    case TABLE_NAMES:
         return add_name(key, value, rows);
-    case 'E':
+    case TABLE_XATTRS:
         return add_xattrs(key, value, rows);
-    case 'K':
+    case TABLE_CHUNKS:
         return add_chunk(key, value, rows);
-    case 'L':
+    case TABLE_LINKS:
         return add_link(key, value, rows);
-    case 'i':
+    case TABLE_INODES:
         return add_inode(key, value, rows);
     default:
         return 0;
@@ -190,14 +187,13 @@ int fs_dump_add_row(struct slice key, struct slice value, struct fs_dump_rows *r
 
 uint64_t fs_dump_owner(struct slice key)
 {
-    char table = key.size ? (char)key.data[0] : 0;
-    return table && strchr("EKLi", table) ? key_u64(key, 1) : 0;
+    return key.size && table_info(key.data[0])->dump == TABLE_WITH_INODE ? key_u64(key, 1) : 0;
 }
 
 uint32_t fs_dump_cutoff(struct slice key, struct slice value, uint64_t *ret_inode)
 {
     struct cutoff f;
-    if (key.size != 9 || key.data[0] != 'd' || cutoff_unpack(value, &f) != 0)
+    if (key.size != 9 || key.data[0] != TABLE_CUTOFFS || cutoff_unpack(value, &f) != 0)
         return 0;
     *ret_inode = key_u64(key, 1);
     return f.first;
@@ -205,7 +201,7 @@ uint32_t fs_dump_cutoff(struct slice key, struct slice value, uint64_t *ret_inod
 
 uint32_t fs_dump_chunk_index(struct slice key)
 {
-    return key.size == 13 && key.data[0] == 'K' ? (uint32_t)key_u64(key, 5) : 0;
+    return key.size == 13 && key.data[0] == TABLE_CHUNKS ? (uint32_t)key_u64(key, 5) : 0;
 }
 
 /* ---- pieces of a snapshot ---- */
@@ -222,7 +218,7 @@ static bool is_left_out(struct fs_view *v, struct slice key, const struct fs_dum
 {
     uint64_t owner = fs_dump_owner(key);
     uint32_t index = fs_dump_chunk_index(key);
-    return key.data[0] != 'i' && owner != 0 && owner != UINT64_MAX &&
+    return key.data[0] != TABLE_INODES && owner != 0 && owner != UINT64_MAX &&
            (is_orphan(v, owner, rows) || (index != 0 && index >= cutoff_index(v, owner)));
 }
 
@@ -258,7 +254,7 @@ static int walk_table(struct fs_view *v, struct row_key from, struct fs_dump_row
                       struct bytes *ret_last)
 {
     struct slice key, value;
-    bool is_trash = from.bytes[0] == 'V';
+    bool is_trash = from.bytes[0] == TABLE_TRASH;
     if ((is_trash || from.bytes[0] == TABLE_SAVED) && !rows->with_trash)
         return 0;
     int status = row_seek(v, from, 1, &key, &value);
@@ -275,8 +271,7 @@ static int walk_table(struct fs_view *v, struct row_key from, struct fs_dump_row
             return 0;
         }
         if (is_skipped) /* a removed file may have millions of rows */
-            status =
-                row_seek(v, key_of_u64((char)key.data[0], fs_dump_owner(key) + 1), 1, &key, &value);
+            status = row_seek(v, key_of_u64(key.data[0], fs_dump_owner(key) + 1), 1, &key, &value);
         else
             status = row_next(v, from, 1, &key, &value);
     }
@@ -286,29 +281,24 @@ static int walk_table(struct fs_view *v, struct row_key from, struct fs_dump_row
 int fs_dump_next(struct fs_view *view, struct slice after, struct fs_dump_rows *rows,
                  struct bytes *ret_last, bool *ret_end)
 {
-    unsigned table = 0;
-    struct row_key from = key_of_table(tables[0]);
+    struct row_key from = key_of_table(0);
     if (after.size >= ROW_KEY_MAX)
         return -ERR_INVALID;
     if (after.size > 0) { /* the first key above it */
-        const char *at = memchr(tables, after.data[0], sizeof tables - 1);
-        if (!at)
+        if (table_info(after.data[0])->dump == TABLE_NO_DUMP)
             return -ERR_INVALID;
-        table = (unsigned)(at - tables);
         memcpy(from.bytes, after.data, after.size);
         from.bytes[after.size] = 0;
         from.size = after.size + 1;
     }
     bytes_clear(ret_last);
-    for (; tables[table]; from = key_of_table(tables[table])) {
+    for (; from.bytes[0] <= TABLE_INODES && ret_last->size == 0;
+         from = key_of_table(from.bytes[0] + 1)) {
+        if (table_info(from.bytes[0])->dump == TABLE_NO_DUMP)
+            continue;
         int status = walk_table(view, from, rows, ret_last);
         if (status)
             return status;
-        if (ret_last->size > 0)
-            break;
-        table++;
-        if (!tables[table])
-            break;
     }
     *ret_end = ret_last->size == 0;
     return 0;

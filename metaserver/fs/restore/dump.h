@@ -25,7 +25,7 @@ struct fs_dump_head {
 };
 /* -ERR_NO_ENTRY: nothing was applied yet. */
 int fs_dump_get_head(struct fs_view *view, struct fs_dump_head *ret);
-/* The same from the row of the counters (key "M"). */
+/* The same from the row of TABLE_COUNTERS. */
 int fs_dump_read_head(struct slice value, struct fs_dump_head *ret);
 
 /* Appends a row of the store: 1 = done, 0 = not part of a dump (another table, an orphaned inode),

@@ -33,7 +33,7 @@ static uint64_t smaller(uint64_t a, uint64_t b)
 static void remove_rows(struct fs *fs, const struct shard_table *t)
 {
     for (unsigned i = 0; i < t->target_count; i++)
-        row_remove(fs, key_of_u64('T', t->targets[i].id));
+        row_remove(fs, key_of_u64(TABLE_TARGETS, t->targets[i].id));
     TABLE_EACH(layout)
         for (uint32_t n = 0; t->shards[layout] && n < t->shard_count; n++)
             row_remove(fs, key_of_shard(layout, n));
@@ -126,7 +126,7 @@ static int raise_generations(struct fs *fs, uint32_t generation, uint64_t *next,
     struct slice key, value;
     struct inode i;
     for (unsigned count = 0; count < BATCH_INODES; count++) {
-        int status = row_seek(&fs->writer, key_of_u64('i', *next), 1, &key, &value);
+        int status = row_seek(&fs->writer, key_of_u64(TABLE_INODES, *next), 1, &key, &value);
         if (status == 0)
             status = inode_unpack(key_u64(key, 1), value, &i);
         if (status != 0)
@@ -263,7 +263,7 @@ static int mark_some(struct op *o, const struct layout_set *silent, uint64_t *ne
     struct slice key, value;
     struct inode i;
     for (unsigned count = 0; count < BATCH_INODES; count++) {
-        int status = row_seek(o->view, key_of_u64('i', *next), 1, &key, &value);
+        int status = row_seek(o->view, key_of_u64(TABLE_INODES, *next), 1, &key, &value);
         if (status == 0)
             status = inode_unpack(key_u64(key, 1), value, &i);
         if (status != 0)
@@ -299,6 +299,14 @@ static int mark_maybe_old(struct op *o, const struct layout_set *silent,
 }
 
 /* ---- all of it ---- */
+
+/* Each table has a rule in rows.tbl, and the step that the rule names must exist. */
+#define RULE_KEPT                                             true
+#define RULE_EMPTIED(step)                                    (sizeof &step > 0)
+#define RULE_REVISED(step)                                    (sizeof &step > 0)
+#define TABLE(byte, name, key, history, dump, check, restore) _Static_assert(RULE_##restore, #name);
+#include "metaserver/fs/rows.tbl"
+#undef TABLE
 
 int fs_restore(struct fs *fs, struct shard_table *take_newest, const struct fs_seen *seen,
                int64_t now_ns, struct fs_restored *ret)

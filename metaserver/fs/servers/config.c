@@ -57,7 +57,7 @@ uint64_t fs_config(const struct fs *fs, enum config_key key)
 
 static struct row_key key_of_name(struct slice name)
 {
-    struct row_key k = key_of_table('C');
+    struct row_key k = key_of_table(TABLE_POLICY);
     memcpy(k.bytes + k.size, name.data, name.size);
     k.size += name.size;
     return k;
@@ -90,7 +90,7 @@ int config_unpack(struct slice key, struct slice value, struct config_values *re
 int config_load(struct config_values *config, struct fs_view *v)
 {
     struct slice key, value;
-    struct row_key from = key_of_table('C');
+    struct row_key from = key_of_table(TABLE_POLICY);
     *config = (struct config_values){0};
     int status = row_seek(v, from, 1, &key, &value);
     for (; status == 0; status = row_next(v, from, 1, &key, &value))

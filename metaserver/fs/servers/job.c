@@ -77,7 +77,7 @@ void job_put(struct fs *fs, const struct job *j)
 {
     struct bytes row = {0};
     pack(j, &row);
-    row_put(fs, key_of_u64('J', j->number), bytes_slice(&row));
+    row_put(fs, key_of_u64(TABLE_JOBS, j->number), bytes_slice(&row));
     bytes_release(&row);
     fs->mirrors_touched = true;
 }
@@ -139,7 +139,7 @@ int job_unpack(struct slice key, struct slice value, struct job *ret)
 int jobs_load(struct job_list *jobs, struct fs_view *v)
 {
     struct slice key, value;
-    struct row_key from = key_of_table('J');
+    struct row_key from = key_of_table(TABLE_JOBS);
     int status = row_seek(v, from, 1, &key, &value);
     for (jobs->count = 0; status == 0; status = row_next(v, from, 1, &key, &value))
         if (jobs->count == JOBS_MAX || job_unpack(key, value, &jobs->list[jobs->count++]) != 0)
@@ -209,7 +209,7 @@ static void drop_first_ended(struct fs *fs)
     }
     if (ended <= JOBS_ENDED_KEPT)
         return;
-    row_remove(fs, key_of_u64('J', jobs->list[first].number));
+    row_remove(fs, key_of_u64(TABLE_JOBS, jobs->list[first].number));
     jobs->count--;
     memmove(&jobs->list[first], &jobs->list[first + 1],
             (jobs->count - first) * sizeof jobs->list[0]);

@@ -1,4 +1,4 @@
-/* Notes: when a periodic duty was last done, and with what result. One row Y for each kind. */
+/* Notes: when a periodic duty was last done, and with what result. One NOTES row for each kind. */
 #include "metaserver/fs/state.h"
 
 #include "common/base/banned.h"
@@ -7,7 +7,7 @@ void note_put(struct fs *fs, const struct rec_note *note)
 {
     struct bytes row = {0};
     put_rec_note(&row, note);
-    row_put(fs, key_of_u64('Y', note->kind), bytes_slice(&row));
+    row_put(fs, key_of_u64(TABLE_NOTES, note->kind), bytes_slice(&row));
     bytes_release(&row);
 }
 
@@ -15,7 +15,7 @@ int fs_get_note(struct fs_view *view, enum note_kind kind, struct rec_note *ret)
 {
     struct slice row;
     struct rec_note note;
-    int status = row_get(view, key_of_u64('Y', kind), &row);
+    int status = row_get(view, key_of_u64(TABLE_NOTES, kind), &row);
     if (status)
         return status;
     if (!rec_note_next(&row, &note) || row.size != 0 || note.kind != kind)

@@ -18,7 +18,7 @@ const struct target *target_known(const struct fs *fs, uint32_t id)
 int removed_check(struct fs_view *v, const struct uuid *uuid, uint64_t incarnation)
 {
     struct slice value;
-    int status = row_get(v, key_of_uuid('X', uuid), &value);
+    int status = row_get(v, key_of_uuid(TABLE_REMOVED, uuid), &value);
     if (status)
         return status == -ERR_NO_ENTRY ? 0 : status;
     if (value.size != REMOVED_ROW_SIZE)
@@ -29,8 +29,8 @@ int removed_check(struct fs_view *v, const struct uuid *uuid, uint64_t incarnati
 void removed_forget(struct fs *fs, const struct uuid *uuid)
 {
     struct slice value;
-    if (row_get(&fs->writer, key_of_uuid('X', uuid), &value) == 0)
-        row_remove(fs, key_of_uuid('X', uuid));
+    if (row_get(&fs->writer, key_of_uuid(TABLE_REMOVED, uuid), &value) == 0)
+        row_remove(fs, key_of_uuid(TABLE_REMOVED, uuid));
 }
 
 /* An incarnation is the time of its start, in microseconds. The process that runs now may not have
@@ -43,7 +43,7 @@ static void remember(struct op *o, const struct target *t)
     CHECK(t != NULL);
     store_u32(row, t->id);
     store_u64(row + 4, t->incarnation > now_us ? t->incarnation : now_us);
-    row_put(o->fs, key_of_uuid('X', &t->uuid), slice_of(row, sizeof row));
+    row_put(o->fs, key_of_uuid(TABLE_REMOVED, &t->uuid), slice_of(row, sizeof row));
 }
 
 void removed_drop(struct fs *fs)
@@ -54,7 +54,7 @@ void removed_drop(struct fs *fs)
         if (table->targets[i].state != TARGET_OUT || shard_table_holds(table, &id, 1))
             continue;
         shard_table_drop(table, id);
-        row_remove(fs, key_of_u64('T', id));
+        row_remove(fs, key_of_u64(TABLE_TARGETS, id));
         place_forget(fs, id);
     }
 }

@@ -50,7 +50,7 @@ static void put_target(struct fs *fs, const struct target *t)
         put_u64(&row, t->maintenance_ms);
         put_u64(&row, t->maintenance_version);
     }
-    put_if_changed(fs, key_of_u64('T', t->id), bytes_slice(&row));
+    put_if_changed(fs, key_of_u64(TABLE_TARGETS, t->id), bytes_slice(&row));
     bytes_release(&row);
 }
 
@@ -156,7 +156,7 @@ void table_forget(struct op *o, unsigned layout)
 static int load_targets(struct shard_table *table, struct fs_view *v)
 {
     struct slice key, value;
-    struct row_key from = key_of_table('T');
+    struct row_key from = key_of_table(TABLE_TARGETS);
     int status = row_seek(v, from, 1, &key, &value);
     for (; status == 0; status = row_next(v, from, 1, &key, &value)) {
         struct target t = {.id = (uint32_t)key_u64(key, 1)};
@@ -172,7 +172,7 @@ static int load_targets(struct shard_table *table, struct fs_view *v)
 static int load_shards(struct shard_table *table, struct fs_view *v)
 {
     struct slice key, value;
-    struct row_key from = key_of_table('R');
+    struct row_key from = key_of_table(TABLE_SHARDS);
     int status = row_seek(v, from, 1, &key, &value);
     for (; status == 0; status = row_next(v, from, 1, &key, &value)) {
         if (key.size != 6 || value.size < SHARD_FIXED_SIZE)

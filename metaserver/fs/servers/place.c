@@ -1,5 +1,5 @@
-/* What the operator must know of hardware that is down: where the disk of each target is (rows 9),
- * and which machines keep only metadata (rows 0). */
+/* What the operator must know of hardware that is down: where the disk of each target is (PLACES
+ * rows), and which machines keep only metadata (MACHINES rows). */
 #include "metaserver/fs/state.h"
 
 #include <string.h>

@@ -48,7 +48,7 @@ static void climb_from(struct climb *c, uint64_t dir, const struct inode *from)
 static void climb_from_spare_names(struct climb *c, const struct inode *i)
 {
     struct slice key, value;
-    struct row_key from = key_of_u64('b', i->number);
+    struct row_key from = key_of_u64(TABLE_SPARE_NAMES, i->number);
     int status = row_seek(&c->view, from, from.size, &key, &value);
     for (; status == 0 && c->reads < c->reads_max;
          status = row_next(&c->view, from, from.size, &key, &value))
@@ -104,7 +104,7 @@ bool snapshot_covers(struct op *o, uint64_t inode, uint64_t snapshot)
 void cover_move(struct op *o, struct inode *i, uint64_t from, uint64_t to)
 {
     const struct history_state *h = &o->fs->state.history;
-    struct row_key key = key_of_u64('i', i->number);
+    struct row_key key = key_of_u64(TABLE_INODES, i->number);
     bool is_exact = fs_level(o->fs) >= LEVEL_YOUNG;
     bool enters = is_exact && to != 0 && h->epoch > i->history.born;
     if (from == 0 && !enters)

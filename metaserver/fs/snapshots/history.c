@@ -6,31 +6,6 @@
 
 enum { SAVED_HEAD_SIZE = 25, INDEX_SIZE = 8 };
 
-/* All keys of a table have one size, so saved rows sort like the live ones. 0: it has no history.
- */
-static size_t key_size_of(uint8_t table)
-{
-    switch (table) {
-    case 'D':
-        return 17;
-    case 'K':
-        return 13;
-    case 'E':
-    case 'L':
-    case 'd':
-    case 'g':
-    case 'i':
-        return 9;
-    default:
-        return 0;
-    }
-}
-
-bool history_has_table(uint8_t table)
-{
-    return key_size_of(table) != 0;
-}
-
 /* ---- saved rows ---- */
 
 static struct row_key key_of_versions(struct slice key)
@@ -65,7 +40,8 @@ uint64_t saved_inode(struct slice key)
 int saved_unpack(struct slice key, struct slice value, struct saved *ret)
 {
     const uint8_t *p = value.data;
-    if (key.size <= 1 + INDEX_SIZE || key.size != 1 + key_size_of(key.data[1]) + INDEX_SIZE ||
+    if (key.size <= 1 + INDEX_SIZE || !table_info(key.data[1])->is_saved ||
+        key.size != 1u + table_info(key.data[1])->key_size + INDEX_SIZE ||
         value.size < SAVED_HEAD_SIZE || !layout_is_valid(p[24]))
         return -ERR_CORRUPT;
     *ret = (struct saved){.cover = {load_u64(p), load_u64(p + 8), load_u64(p + 16)},
@@ -78,9 +54,9 @@ bool saved_slot(struct slice key, const struct saved *s, struct rec_chunk_slot *
 {
     struct inode i;
     *ret = (struct rec_chunk_slot){0};
-    if (key.data[1] == 'K' && slot_unpack(s->value, ret) == 0)
+    if (key.data[1] == TABLE_CHUNKS && slot_unpack(s->value, ret) == 0)
         ret->index = (uint32_t)key_u64(key, 6);
-    if (key.data[1] == 'i' && inode_unpack(saved_inode(key), s->value, &i) == 0)
+    if (key.data[1] == TABLE_INODES && inode_unpack(saved_inode(key), s->value, &i) == 0)
         *ret = i.first;
     return ret->generation != 0;
 }
@@ -112,7 +88,7 @@ static uint64_t find_saved(struct fs_view *v, struct slice key, uint64_t snapsho
 /* The leftovers of a freed file are for the snapshots that have its inode. */
 static void describe_freed(struct fs_view *v, uint64_t inode, struct saved *head)
 {
-    struct row_key key = key_of_u64('i', inode);
+    struct row_key key = key_of_u64(TABLE_INODES, inode);
     struct saved s;
     struct cutoff f;
     if (cutoff_get(v, inode, &f) != 0)
@@ -161,8 +137,8 @@ static void save(struct fs *fs, const struct row_key *key, struct saved s)
 
 void history_keep(struct fs *fs, const struct row_key *key)
 {
-    if (fs->state.history.snapshot_count == 0 || !history_has_table(key->bytes[0]) ||
-        (key->bytes[0] == 'g' && fs_level(fs) < LEVEL_YOUNG))
+    if (fs->state.history.snapshot_count == 0 || !table_info(key->bytes[0])->is_saved ||
+        (key->bytes[0] == TABLE_QUOTAS && fs_level(fs) < LEVEL_YOUNG))
         return;
     struct fs_view v = view_beside(&fs->writer);
     struct saved old, head = head_for(fs, &v, key_u64(key_slice(key), 1));
@@ -187,9 +163,9 @@ static void forget_absence(struct fs *fs, struct slice key)
 void history_changed(struct fs *fs, const struct row_key *key, bool is_removed)
 {
     uint8_t table = key->bytes[0];
-    if (table == 'i' || table == 'b')
+    if (table == TABLE_INODES || table == TABLE_SPARE_NAMES)
         fs->head_inode = 0;
-    if (table == 'D' && is_removed && fs->state.history.snapshot_count > 0)
+    if (table == TABLE_NAMES && is_removed && fs->state.history.snapshot_count > 0)
         forget_absence(fs, key_slice(key));
 }
 
@@ -212,7 +188,7 @@ int history_seek(struct fs_view *v, const struct row_key *key, size_t prefix_siz
     bool has_live = row_seek_live(v, *key, prefix_size, &found, ret_value) == 0;
     bool has_saved =
         saved_seek(v, key_of_versions(key_slice(key)), 1 + prefix_size, &saved_key, &s) == 0;
-    if (has_live && found.size != key_size_of(key->bytes[0]))
+    if (has_live && found.size != table_info(key->bytes[0])->key_size)
         view_fail(v, -ERR_CORRUPT);
     if (v->failure != 0 || !(has_live || has_saved))
         return v->failure ? v->failure : -ERR_NO_ENTRY;

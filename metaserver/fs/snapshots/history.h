@@ -10,23 +10,14 @@ struct op;
 struct inode;
 struct row_key;
 
-enum history_table {
-    TABLE_SNAPSHOTS = '1', /* number: struct fs_snapshot */
-    TABLE_LANES = '2',     /* lane: struct fs_lane */
-    TABLE_ORDER = '3',     /* lane, ~number: empty */
-    TABLE_PREFIXES = '4',  /* prefix: u64 number; 0 = it is free, but must be skipped once (F18) */
-    TABLE_SAVED = '5',     /* the key of a row, the log index that replaced it: struct saved */
-    TABLE_SWEEP = '6',     /* no key: u8 another round follows, the key of the next saved row */
-};
-
-/* Part of row M. */
+/* Part of the COUNTERS row. */
 struct history_state {
     uint16_t client_level;
     uint32_t snapshot_count;
     uint64_t epoch;      /* the number of the newest snapshot that was ever taken */
     uint64_t lanes;      /* a bit for each one in use */
     uint64_t prefixes;   /* how many were given out or skipped */
-    uint64_t held_bytes; /* of all rows Z */
+    uint64_t held_bytes; /* of all SHARED rows */
     uint64_t flushed;    /* the snapshots up to this number are on the disks; from LEVEL_YOUNG on */
     uint8_t is_guarded;  /* 1: a snapshot was taken at that level (permit.c) */
 };
@@ -85,7 +76,6 @@ void snapshots_remove_unflushed(struct op *o, const struct inode *file, uint64_t
 
 /* ---- history.c ---- */
 
-bool history_has_table(uint8_t table);
 /* Saves the row if a snapshot needs it. Call it before the row changes, and before the chunk that
  * it names is dropped. Like a put, it ends the life of values that were read. */
 void history_keep(struct fs *fs, const struct row_key *key);

@@ -37,7 +37,7 @@ static int read_source(struct op *o, const struct fs_snapshot *s,
     if (status == 0 && (status = xattrs_get(o->view, &p->source, &row)) == 0)
         bytes_append(&p->xattrs, row.data, row.size);
     if (status == 0 && S_ISLNK(p->source.mode) &&
-        (status = row_get(o->view, key_of_u64('L', p->source.number), &row)) == 0)
+        (status = row_get(o->view, key_of_u64(TABLE_LINKS, p->source.number), &row)) == 0)
         bytes_append(&p->link, row.data, row.size);
     if (status == 0 && S_ISREG(p->source.mode))
         read_slots(o->view, m->from, p);
@@ -164,7 +164,7 @@ static uint64_t make_new(struct op *o, struct put_back *p)
         inode_set_size(o, &i, p->source.size);
     if (S_ISLNK(i.mode)) {
         i.size = p->link.size;
-        row_put(o->fs, key_of_u64('L', i.number), bytes_slice(&p->link));
+        row_put(o->fs, key_of_u64(TABLE_LINKS, i.number), bytes_slice(&p->link));
     }
     p->dir.nlink += S_ISDIR(i.mode);
     return fill(o, p, &i);

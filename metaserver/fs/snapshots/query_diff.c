@@ -19,7 +19,7 @@ struct diff {
 
 /* ---- two inodes ---- */
 
-static bool has_same_row(struct diff *d, uint8_t table, const struct inode *old,
+static bool has_same_row(struct diff *d, enum table table, const struct inode *old,
                          const struct inode *live)
 {
     struct slice then, now;
@@ -32,7 +32,8 @@ static bool has_same_attributes(struct diff *d, const struct inode *old, const s
     return old->mode == live->mode && old->uid == live->uid && old->gid == live->gid &&
            old->rdev == live->rdev && old->trash.setting == live->trash.setting &&
            (old->layout == live->layout || !inode_needs_table(old->mode)) &&
-           old->extras == live->extras && (!old->extras || has_same_row(d, 'E', old, live));
+           old->extras == live->extras &&
+           (!old->extras || has_same_row(d, TABLE_XATTRS, old, live));
 }
 
 /* All zero after the last one. */
@@ -65,7 +66,7 @@ static bool is_same_file(struct diff *d, const struct inode *old, const struct i
         return true;
     return old->size == live->size && old->mtime_ns == live->mtime_ns &&
            (old->nlink > 1 || live->nlink == 1) && has_same_attributes(d, old, live) &&
-           (!S_ISLNK(old->mode) || has_same_row(d, 'L', old, live)) &&
+           (!S_ISLNK(old->mode) || has_same_row(d, TABLE_LINKS, old, live)) &&
            (!S_ISREG(old->mode) || has_same_chunks(d, old, live));
 }
 
@@ -136,7 +137,7 @@ static bool step(struct diff *d)
     uint64_t dir = d->reply.is_second ? d->m->live : d->m->old;
     struct slice key, value;
     struct dentry e;
-    if (dir == 0 || row_seek(v, key_of_pair('D', dir, d->reply.cookie + 1), 9, &key, &value) != 0)
+    if (dir == 0 || row_seek_of(v, TABLE_NAMES, dir, d->reply.cookie + 1, &key, &value) != 0)
         return false;
     d->reply.cookie = key_u64(key, 9);
     if (!row_is_absent(v, value) && view_fail(v, dentry_unpack(key, value, &e)) == 0)

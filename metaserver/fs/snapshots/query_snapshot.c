@@ -118,7 +118,7 @@ void snapshots_tell_sharing(struct fs_view *v, const struct inode *i, struct msg
             r->snapshots++;
     }
     if (S_ISDIR(i->mode))
-        r->has_clones = row_seek(v, key_of_table('Z'), 1, &key, &value) == 0;
+        r->has_clones = row_seek(v, key_of_table(TABLE_SHARED), 1, &key, &value) == 0;
     else if (S_ISREG(i->mode) && state_read(v, &s) == 0)
         r->has_clones = chunks_may_be_shared(v, &s.history, i);
 }

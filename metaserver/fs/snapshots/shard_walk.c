@@ -32,7 +32,7 @@ static int next_entry(struct shard_walk *w, struct fs_view *v, struct position a
 {
     struct slice key, value;
     struct dentry d;
-    int status = row_seek(v, key_of_pair('D', at.inode, at.next), 9, &key, &value);
+    int status = row_seek_of(v, TABLE_NAMES, at.inode, at.next, &key, &value);
     if (status != 0)
         return status;
     push(w, at.inode, key_u64(key, 9) + 1);

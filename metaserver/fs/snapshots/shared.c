@@ -9,7 +9,7 @@ enum { SHARED_SIZE = 37 };
 
 static struct row_key key_of_shared(struct chunk_id id)
 {
-    return key_of_pair('Z', id.inode, (uint64_t)id.index << 32 | id.generation);
+    return key_of_pair(TABLE_SHARED, id.inode, (uint64_t)id.index << 32 | id.generation);
 }
 
 int shared_unpack(struct slice value, struct shared *ret)
@@ -57,7 +57,7 @@ uint64_t shared_held_bytes(const struct shared *z)
     return z->slots == 0 ? (uint64_t)z->blocks * BLOCK_SIZE * layout_copies(z->layout) : 0;
 }
 
-/* F5: a row Z keeps its shard table. */
+/* F5: a SHARED row keeps its shard table. */
 static void count(struct fs *fs, const struct shared *z, int by)
 {
     layout_count_garbage(fs, z->layout, by);
@@ -90,7 +90,7 @@ static void put(struct fs *fs, struct chunk_id id, const struct shared *z)
 bool shared_any_of(struct fs_view *v, uint64_t inode)
 {
     struct slice key, value;
-    return row_seek(v, key_of_u64('Z', inode), 9, &key, &value) != -ERR_NO_ENTRY;
+    return row_first_of(v, TABLE_SHARED, inode, &key, &value) != -ERR_NO_ENTRY;
 }
 
 void shared_add(struct fs *fs, struct chunk_id id, uint8_t layout, uint32_t blocks, uint64_t holder)
@@ -159,7 +159,7 @@ void garbage_put(struct fs *fs, struct chunk_id id, uint8_t layout)
     store_u32(value + 8, id.index);
     store_u32(value + 12, id.generation);
     value[16] = layout;
-    row_put(fs, key_of_u64('G', fs->state.garbage_next++), slice_of(value, sizeof value));
+    row_put(fs, key_of_u64(TABLE_DELETED, fs->state.garbage_next++), slice_of(value, sizeof value));
     fs->state.garbage_count++;
     layout_count_garbage(fs, layout, 1);
 }

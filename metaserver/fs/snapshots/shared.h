@@ -1,6 +1,6 @@
-/* Rows Z: the references to a chunk that clones or snapshots share (docs/internals/snapshots.md).
- * A chunk without such a row has one reference, the slot of its own file. Inside the state machine;
- * an unreadable row becomes the view's failure. */
+/* SHARED rows: the references to a chunk that clones or snapshots share
+ * (docs/internals/snapshots.md). A chunk without such a row has one reference, the slot of its own
+ * file. Inside the state machine; an unreadable row becomes the view's failure. */
 #ifndef CAIRN_METASERVER_FS_SNAPSHOTS_SHARED_H
 #define CAIRN_METASERVER_FS_SNAPSHOTS_SHARED_H
 
@@ -20,8 +20,8 @@ bool shared_get(struct fs_view *v, struct chunk_id id, struct shared *ret);
 bool shared_exists(struct fs_view *v, struct chunk_id id);
 /* True if a chunk with this inode in its id has a row. Moves the cursor. */
 bool shared_any_of(struct fs_view *v, uint64_t inode);
-/* True also if a row K names the chunk. Behind a cutoff that row is no slot, but a snapshot may
- * still read it (F4). */
+/* True also if a CHUNKS row names the chunk. Behind a cutoff that row is no slot, but a snapshot
+ * may still read it (F4). */
 bool shared_or_behind_cutoff(struct fs_view *v, struct chunk_id id);
 /* With all copies; 0 while a file has the chunk. */
 uint64_t shared_held_bytes(const struct shared *z);
@@ -36,7 +36,8 @@ void shared_drop(struct fs *fs, struct chunk_id id, uint8_t layout, uint64_t ino
 /* This snapshot reads the chunk. It becomes the holder, unless a newer one is. */
 void shared_pass_on(struct fs *fs, struct chunk_id id, uint64_t snapshot);
 
-/* Queues a chunk for deletion, in the table where it is now. Does nothing while it has a row Z. */
+/* Queues a chunk for deletion, in the table where it is now. Does nothing while it has a SHARED
+ * row. */
 void garbage_add(struct fs *fs, struct chunk_id id, uint8_t layout);
 /* Queues what this table has of the chunk, whatever refers to it. */
 void garbage_put(struct fs *fs, struct chunk_id id, uint8_t layout);

@@ -120,8 +120,8 @@ static bool was_passed(struct fs_view *v, const struct way_up *w, const struct i
     bool is_passed = is_on_way && inode_get(&live, old->number, &i) == 0 && i.uid == old->uid &&
                      i.gid == old->gid && (i.mode & ~old->mode & 0111) == 0;
     if (is_passed && ((i.extras | old->extras) & ATTR_HAS_ACL))
-        is_passed = row_get(v, key_of_u64('E', old->number), &then) == 0 &&
-                    row_get(&live, key_of_u64('E', old->number), &now) == 0 &&
+        is_passed = row_get(v, key_of_u64(TABLE_XATTRS, old->number), &then) == 0 &&
+                    row_get(&live, key_of_u64(TABLE_XATTRS, old->number), &now) == 0 &&
                     slice_equal(then, now);
     return view_rejoin(v, &live) == 0 && is_passed;
 }

@@ -85,7 +85,7 @@ bool fs_lane_has_moved(struct fs_view *v, const struct fs_lane *l)
 uint64_t fs_lane_newest(struct fs_view *v, unsigned lane, uint64_t number)
 {
     struct slice key, value;
-    int status = row_seek(v, key_of_pair(TABLE_ORDER, lane, ~number), 9, &key, &value);
+    int status = row_seek_of(v, TABLE_ORDER, lane, ~number, &key, &value);
     return status == 0 ? ~key_u64(key, 9) : 0;
 }
 

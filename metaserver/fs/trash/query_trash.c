@@ -39,8 +39,8 @@ static bool has_name(struct listing *l, const struct trash_row *row)
 static uint8_t flags_of_directory(struct fs_view *v, const struct inode *dir)
 {
     struct slice quota;
-    bool is_guarded =
-        (dir->extras & ATTR_HAS_ACL) || row_get(v, key_of_u64('h', dir->number), &quota) == 0;
+    bool is_guarded = (dir->extras & ATTR_HAS_ACL) ||
+                      row_get(v, key_of_u64(TABLE_TRASHED_QUOTAS, dir->number), &quota) == 0;
     return (uint8_t)((is_guarded ? TRASH_GUARDED : 0) |
                      (dir->trash.setting == TRASH_OFF ? TRASH_WAS_OFF : 0));
 }

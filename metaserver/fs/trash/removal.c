@@ -30,7 +30,7 @@ struct removal removal_get(struct fs_view *v, uint64_t id, uint32_t uid)
 {
     struct removal r = {.names = 0};
     struct slice value;
-    if (id != 0 && row_get(v, key_of_pair('B', id, uid), &value) == 0)
+    if (id != 0 && row_get(v, key_of_pair(TABLE_REMOVALS, id, uid), &value) == 0)
         view_fail(v, removal_unpack(value, &r));
     return r;
 }
@@ -42,7 +42,7 @@ static void put(struct fs *fs, uint64_t id, uint32_t uid, const struct removal *
     put_u64(&row, r->gone);
     put_str(&row, slice_str(r->program));
     put_str(&row, slice_str(r->host));
-    row_put(fs, key_of_pair('B', id, uid), bytes_slice(&row));
+    row_put(fs, key_of_pair(TABLE_REMOVALS, id, uid), bytes_slice(&row));
     bytes_release(&row);
 }
 
@@ -63,7 +63,7 @@ void removal_add_name(struct op *o, const struct remover *by)
  * the whole removal. So the emptied row stays, until another one takes its slot in a ring. */
 static void keep_emptied(struct fs *fs, const struct trash_row *last, const struct removal *r)
 {
-    struct row_key slot = key_of_pair('B', 0, last->number % REMOVAL_RING_SLOTS);
+    struct row_key slot = key_of_pair(TABLE_REMOVALS, 0, last->number % REMOVAL_RING_SLOTS);
     struct slice old;
     uint8_t value[REMOVAL_SLOT_SIZE];
     if (row_get(&fs->writer, slot, &old) == 0 && old.size == sizeof value) {
@@ -71,7 +71,7 @@ static void keep_emptied(struct fs *fs, const struct trash_row *last, const stru
         uint32_t uid = load_u32(old.data + 8);
         struct removal other = removal_get(&fs->writer, id, uid);
         if (other.names == 0 && other.gone == gone) /* else it has gone on since */
-            row_remove(fs, key_of_pair('B', id, uid));
+            row_remove(fs, key_of_pair(TABLE_REMOVALS, id, uid));
     }
     store_u64(value, last->removal);
     store_u32(value + 8, last->uid);
@@ -91,5 +91,5 @@ void removal_drop_name(struct fs *fs, const struct trash_row *row, bool is_resto
     else if (!is_restored && fs->state.trash.last_row - row->number < REMOVAL_RING_SLOTS)
         keep_emptied(fs, row, &r);
     else
-        row_remove(fs, key_of_pair('B', row->removal, row->uid));
+        row_remove(fs, key_of_pair(TABLE_REMOVALS, row->removal, row->uid));
 }

@@ -1,6 +1,6 @@
-/* A removal: all names that one command has put into the trash (docs/internals/trash.md). Its row B
- * outlives them for a while if they are purged. On the thread of the view; errors are those of the
- * store. */
+/* A removal: all names that one command has put into the trash (docs/internals/trash.md). Its
+ * REMOVALS row outlives them for a while if they are purged. On the thread of the view; errors are
+ * those of the store. */
 #ifndef CAIRN_METASERVER_FS_TRASH_REMOVAL_H
 #define CAIRN_METASERVER_FS_TRASH_REMOVAL_H
 
@@ -17,14 +17,14 @@ enum {
  * to another's. */
 struct remover {
     uint32_t uid;
-    uint64_t removal;     /* 0 = unknown: there is no row B */
+    uint64_t removal;     /* 0 = unknown: there is no REMOVALS row */
     struct slice program; /* borrowed; any bytes */
     bool replaces;        /* the request is a rename */
 };
 
 struct removal {
-    uint64_t names; /* rows V */
-    uint64_t gone;  /* rows V that have left the trash without a restore */
+    uint64_t names; /* TRASH rows */
+    uint64_t gone;  /* TRASH rows that have left the trash without a restore */
     char program[REMOVAL_PROGRAM_MAX + 1], host[REMOVAL_HOST_MAX + 1];
 };
 

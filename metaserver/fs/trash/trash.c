@@ -60,13 +60,13 @@ void trash_put(struct fs *fs, const struct trash_row *row)
         store_u32(value + size + 10, row->owner);
         size += ROW_TAIL_SIZE;
     }
-    row_put(fs, key_of_u64('V', row->number), slice_of(value, size));
+    row_put(fs, key_of_u64(TABLE_TRASH, row->number), slice_of(value, size));
 }
 
 int trash_get(struct fs_view *v, uint64_t number, struct trash_row *ret)
 {
     struct slice value;
-    struct row_key key = key_of_u64('V', number);
+    struct row_key key = key_of_u64(TABLE_TRASH, number);
     int status = row_get(v, key, &value);
     return status ? status : trash_unpack(slice_of(key.bytes, key.size), value, ret);
 }
@@ -76,7 +76,7 @@ int trash_next(struct fs_view *v, uint64_t after, struct trash_row *ret)
     struct slice key, value;
     if (after == UINT64_MAX)
         return -ERR_NO_ENTRY;
-    int status = row_seek(v, key_of_u64('V', after + 1), 1, &key, &value);
+    int status = row_seek(v, key_of_u64(TABLE_TRASH, after + 1), 1, &key, &value);
     return status ? status : trash_unpack(key, value, ret);
 }
 
@@ -168,7 +168,7 @@ void trash_add(struct op *o, struct inode *i, struct inode *dir, struct slice na
 
 void trash_remove(struct fs *fs, const struct trash_row *row, struct inode *dir, bool is_restored)
 {
-    row_remove(fs, key_of_u64('V', row->number));
+    row_remove(fs, key_of_u64(TABLE_TRASH, row->number));
     removal_drop_name(fs, row, is_restored);
     fs->state.trash.names--;
     dir->trash.entries--;

@@ -1,7 +1,7 @@
-/* The trash inside the state machine (docs/internals/trash.md). A removed name waits in a row V,
- * and keeps its inode alive. The directory that it stood in has a name or a row of its own, so each
- * row has a path. All of it on the thread of its view; errors are those of the store unless named.
- */
+/* The trash inside the state machine (docs/internals/trash.md). A removed name waits in a TRASH
+ * row, and keeps its inode alive. The directory that it stood in has a name or a row of its own, so
+ * each row has a path. All of it on the thread of its view; errors are those of the store unless
+ * named. */
 #ifndef CAIRN_METASERVER_FS_TRASH_TRASH_H
 #define CAIRN_METASERVER_FS_TRASH_TRASH_H
 

@@ -30,7 +30,7 @@ static unsigned count_files(void)
     return count;
 }
 
-static unsigned spoil(char table)
+static unsigned spoil(enum table table)
 {
     return spoil_table(ALONE_DATA "/database/data.mdb", table, 5);
 }
@@ -43,7 +43,7 @@ static void damage_makes_no_checkpoint(void)
     alone_start();
     make_files("a");
     CU_ASSERT_EQUAL(alone_end(SIGKILL, WITHIN_MS), PROCESS_SIGNALED + SIGKILL);
-    CU_ASSERT(spoil('i') > 3);
+    CU_ASSERT(spoil(TABLE_INODES) > 3);
     alone_start();
     CU_ASSERT_EQUAL(status_get(&status), 0);
     (void)ask(MSG_meta_checkpoint, &(struct bytes){0});
@@ -64,7 +64,7 @@ static void damage_shows_at_the_start(void)
     CU_ASSERT_EQUAL(count_files(), FILES);
     CU_ASSERT_EQUAL(alone_end(SIGTERM, WITHIN_MS), 0);
     CU_ASSERT_EQUAL(alone_count_said(FOUND_AT_START), 0);
-    CU_ASSERT(spoil('i') > 3);
+    CU_ASSERT(spoil(TABLE_INODES) > 3);
     alone_start();
     CU_ASSERT_EQUAL(count_files(), FILES);
     CU_ASSERT_EQUAL(alone_count_said(FOUND_AT_START), 1);

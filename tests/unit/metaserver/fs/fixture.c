@@ -1,6 +1,8 @@
 /* A state machine to test. */
 #include "tests/unit/metaserver/fs/fixture.h"
 
+#include "metaserver/fs/db/rows.h"
+
 void machine_start(struct machine *m, struct kv *take_kv)
 {
     *m = (struct machine){.now_ns = 1000000000, .term = 1};
@@ -45,6 +47,28 @@ void machine_check(struct machine *m)
     if (status)
         printf("# fs_check: %s\n", why.text);
     CU_ASSERT_EQUAL_FATAL(status, 0);
+}
+
+static void expect_empty(struct machine *m, enum table table)
+{
+    struct slice key, value;
+    int status = row_seek(m->view, key_of_table(table), 1, &key, &value);
+    if (status != -ERR_NO_ENTRY)
+        printf("# the restore has left rows of %s\n", table_info(table)->name);
+    CU_ASSERT_EQUAL(status, -ERR_NO_ENTRY);
+}
+
+void machine_check_restored(struct machine *m)
+{
+#define IS_EMPTY_KEPT          false
+#define IS_EMPTY_REVISED(step) false
+#define IS_EMPTY_EMPTIED(step) true
+#define TABLE(byte, name, key, history, dump, check, restore) \
+    if (IS_EMPTY_##restore)                                   \
+        expect_empty(m, TABLE_##name);
+#include "metaserver/fs/rows.tbl"
+#undef TABLE
+    machine_check(m);
 }
 
 int machine_apply(struct machine *m, uint16_t code)

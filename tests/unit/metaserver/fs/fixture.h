@@ -29,6 +29,8 @@ void machine_init_cluster(struct machine *m);
 void machine_init_at_level(struct machine *m, uint16_t level); /* with the default trash */
 void machine_stop(struct machine *m);
 void machine_check(struct machine *m);
+/* The same after a restore. Also checks the tables that rows.tbl says are emptied. */
+void machine_check_restored(struct machine *m);
 /* The next log entry; returns its recorded status. */
 int machine_apply(struct machine *m, uint16_t code);
 int machine_query(struct machine *m, uint16_t code);

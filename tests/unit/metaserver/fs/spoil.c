@@ -53,7 +53,7 @@ int spoil_is_leaf(const char *file, unsigned page)
     return number_at(bytes, FLAGS_AT) == LEAF && number_at(bytes, LOWER_AT) > PAGE_HEADER;
 }
 
-static bool has_only(const uint8_t *page, char table)
+static bool has_only(const uint8_t *page, enum table table)
 {
     for (size_t at = PAGE_HEADER; at < number_at(page, LOWER_AT); at += 2)
         if (page[number_at(page, at) + ROW_HEADER] != (uint8_t)table)
@@ -61,7 +61,7 @@ static bool has_only(const uint8_t *page, char table)
     return true;
 }
 
-unsigned spoil_table(const char *file, char table, unsigned sector)
+unsigned spoil_table(const char *file, enum table table, unsigned sector)
 {
     uint8_t bytes[PAGE];
     unsigned count = 0;

@@ -80,12 +80,12 @@ static void drop_name(void)
 
 static void drop_inode(void)
 {
-    row_remove(m.fs, key_of_u64('i', 3));
+    row_remove(m.fs, key_of_u64(TABLE_INODES, 3));
 }
 
 static void drop_target(void)
 {
-    row_remove(m.fs, key_of_u64('L', 4));
+    row_remove(m.fs, key_of_u64(TABLE_LINKS, 4));
 }
 
 static void wrong_nlink(void)
@@ -120,7 +120,7 @@ static void ring_of_directories(void)
 
 static void unreadable_inode(void)
 {
-    row_put(m.fs, key_of_u64('i', 4), S("x"));
+    row_put(m.fs, key_of_u64(TABLE_INODES, 4), S("x"));
 }
 
 static void unwanted_copies(void)
@@ -141,12 +141,12 @@ static void living_garbage(void)
     uint8_t row[17] = {3, [12] = 1, [16] = 1};
     m.fs->state.garbage_next++;
     m.fs->state.garbage_count++;
-    row_put(m.fs, key_of_u64('G', 1), slice_of(row, sizeof row));
+    row_put(m.fs, key_of_u64(TABLE_DELETED, 1), slice_of(row, sizeof row));
 }
 
 static void unreadable_job(void)
 {
-    row_put(m.fs, key_of_u64('J', 1), S("x"));
+    row_put(m.fs, key_of_u64(TABLE_JOBS, 1), S("x"));
 }
 
 /* They are of different targets in the log; a bit has flipped since. */
@@ -161,8 +161,25 @@ static void shared_drain(void)
 
 static void unreadable_policy(void)
 {
-    struct row_key key = {.size = 8, .bytes = "Cunknown"};
+    struct row_key key = key_of_table(TABLE_POLICY);
+    key_add(&key, S("unknown"));
     row_put(m.fs, key, S("1"));
+}
+
+static void stray_order(void)
+{
+    row_put(m.fs, key_of_pair(TABLE_ORDER, 0, ~UINT64_C(7)), S(""));
+}
+
+static void stray_prefix(void)
+{
+    uint8_t number[8] = {7};
+    row_put(m.fs, key_of_u64(TABLE_PREFIXES, 9), slice_of(number, sizeof number));
+}
+
+static void unreadable_sweep(void)
+{
+    row_put(m.fs, key_of_table(TABLE_SWEEP), S("x"));
 }
 
 /* Its value grows beyond what a string of a message holds. */
@@ -182,7 +199,7 @@ static void too_long_name_is_damage(void)
     struct dentry d;
     build();
     CHECK(dentry_find(m.view, 2, S("link"), &d) == 0);
-    grow_row(key_of_pair('D', 2, d.cookie));
+    grow_row(key_of_pair(TABLE_NAMES, 2, d.cookie));
     CU_ASSERT_EQUAL(ASK(&m, meta_readdir, caller_of(&m, 0, 0), 2, .bytes_max = 4096), -ERR_CORRUPT);
     CU_ASSERT(check_in_ranges(0, 0).findings > 0);
     machine_stop(&m);
@@ -191,7 +208,7 @@ static void too_long_name_is_damage(void)
 static void too_long_link_target_is_damage(void)
 {
     build();
-    grow_row(key_of_u64('L', 4));
+    grow_row(key_of_u64(TABLE_LINKS, 4));
     CU_ASSERT_EQUAL(ASK(&m, meta_readlink, caller_of(&m, 0, 0), 4), -ERR_CORRUPT);
     CU_ASSERT(check_in_ranges(0, 0).findings > 0);
     machine_stop(&m);
@@ -225,6 +242,9 @@ static void each_damage_is_named(void)
         {unreadable_job, "jobs: a row is unreadable"},
         {shared_drain, "jobs 1 and 2 drain target 9"},
         {unreadable_policy, "policy: a row is unreadable"},
+        {stray_order, "snapshot 7: listed in a lane"},
+        {stray_prefix, "prefix 9: unreadable, or of no snapshot"},
+        {unreadable_sweep, "the sweep of saved rows"},
     };
     for (unsigned i = 0; i < sizeof damages / sizeof damages[0]; i++) {
         build();
@@ -265,7 +285,7 @@ static void it_ends_at_the_limit_and_when_told(void)
     CU_ASSERT_EQUAL(fs_check_view(m.view, &options, &counts), -ERR_CANCELLED);
     CHECK(fs_begin_batch(m.fs) == 0);
     for (uint64_t number = 10; number < 20; number++)
-        row_remove(m.fs, key_of_u64('i', number));
+        row_remove(m.fs, key_of_u64(TABLE_INODES, number));
     CHECK(fs_commit_batch(m.fs) == 0 && fs_view_renew(m.view) == 0);
     counts = check_in_ranges(100, 4);
     CU_ASSERT_EQUAL(counts.findings, 4);

@@ -99,7 +99,7 @@ static struct slice stored(const struct inode *i)
 {
     struct slice value = {0};
     inode_put(m.fs, i);
-    CU_ASSERT_EQUAL(row_get(&m.fs->writer, key_of_u64('i', NUMBER), &value), 0);
+    CU_ASSERT_EQUAL(row_get(&m.fs->writer, key_of_u64(TABLE_INODES, NUMBER), &value), 0);
     return value;
 }
 

@@ -275,7 +275,7 @@ static void a_restore_leaves_none(void)
     CU_ASSERT_EQUAL(fs_restore(m.fs, &table, &(struct fs_seen){0}, m.now_ns, &restored), 0);
     CU_ASSERT_EQUAL(fs_view_renew(m.view), 0);
     CU_ASSERT_FALSE(fs_has_leftovers(m.view));
-    machine_check(&m);
+    machine_check_restored(&m);
     machine_stop(&m);
 }
 

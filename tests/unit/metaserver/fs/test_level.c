@@ -74,7 +74,7 @@ static void old_states_are_refused(void)
     CHECK(fs_begin_batch(m.fs) == 0);
     sums_state_put(m.fs, &(struct sums_state){.next_dir = ROOT_INODE});
     expect_refusal("0.4.0 until `cairn du");
-    row_remove(m.fs, key_of_table('e')); /* before the first step of the count */
+    row_remove(m.fs, key_of_table(TABLE_SUMS_STATE)); /* before the first step of the count */
     expect_refusal("0.4.0 until `cairn du");
     m.fs->state.level = this_program.level_min - 1;
     expect_refusal("until `cairn upgrade finish`");

@@ -33,7 +33,7 @@ static void restore(struct shard_table *take_table, const struct fs_seen *seen)
     CU_ASSERT_EQUAL(status.session_count, 0);
     m.index = status.applied_index;
     m.term = status.applied_term;
-    machine_check(&m);
+    machine_check_restored(&m);
 }
 
 static bool is_dead(uint64_t inode, uint32_t index, uint32_t generation)

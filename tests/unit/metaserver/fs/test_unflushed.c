@@ -281,6 +281,7 @@ static void a_restore_cuts_nothing(void)
     CHECK(fs_view_renew(m.view) == 0);
     m.index = m.fs->state.applied_index;
     m.term = m.fs->state.applied_term;
+    machine_check_restored(&m);
     CU_ASSERT_EQUAL(cut_all(), 100);
     end();
 }
