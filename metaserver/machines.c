@@ -99,8 +99,7 @@ void machines_tick(struct metaserver *m)
     if (m->is_stopping || loop_now_ms() < m->machines.look_at_ms)
         return;
     m->machines.look_at_ms = loop_now_ms() + LOOK_EVERY_MS;
-    if (!m->machines.is_logging && fs_level(m->fs) >= LEVEL_YOUNG &&
-        space_of_cluster(m) != SPACE_NONE)
+    if (!m->machines.is_logging && fs_level(m->fs) != 0 && space_of_cluster(m) != SPACE_NONE)
         log_news(m);
     if (m->options.metadata_only && meta_is_ready(m))
         yield(m);

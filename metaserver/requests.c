@@ -147,8 +147,8 @@ static bool is_live(void *only_reads, uint64_t *inode)
     return !inode_is_snapped(*inode) || *inode == *(const uint64_t *)only_reads;
 }
 
-/* F2, F19: no request changes a snapshot, and no client works that knows no frozen chunks. Such a
- * client may have connected before the client level rose. */
+/* F2, F19: no request changes a snapshot, and no client works below the client level. Such a
+ * client may have connected before that level rose. */
 static int check_frozen(struct metaserver *m, const struct request_row *row,
                         const struct rpc_request *request, struct err_text *why)
 {
@@ -157,7 +157,7 @@ static int check_frozen(struct metaserver *m, const struct request_row *row,
     struct request_needs needs = row->needs(request->body);
     struct msg_meta_setattr set;
     if (request->code == MSG_meta_setattr && decode_meta_setattr(request->body, &set) == 0 &&
-        inode_is_snap_dir(set.inode) && fs_level(m->fs) >= LEVEL_YOUNG)
+        inode_is_snap_dir(set.inode))
         needs.only_reads = set.inode; /* snap_dir_setattr checks it */
     if ((needs.rights & RIGHT_WRITE) && msg_each_inode(request->code, request->body, is_live,
                                                        &needs.only_reads, NULL) == -ERR_REFUSED)

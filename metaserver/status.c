@@ -193,8 +193,7 @@ static void fill_quotas(struct metaserver *m, bool tells_path, struct fs_quota *
     }
 }
 
-/* Of new files there. Without an inode it is the cluster's default, by which a mount of 0.4.0
- * scales the room. */
+/* Of new files there. Without an inode it is the cluster's default. */
 static unsigned layout_at(struct metaserver *m, const struct fs_status *counts, uint64_t inode)
 {
     struct wire_attr attr;

@@ -396,11 +396,10 @@ int store_repair_blocks(struct store *s, const struct chunk_id *id, uint32_t fir
                         const struct store_seen *seen);
 
 /* Takes the bytes of a suspect chunk's block as they are and gives them a new CRC, for the case
- * that no peer has a good copy. With `cuts_end`, an append that never reached the disk is truncated
- * away instead: unless the leader cuts its file, it must not become zeros (D8). Counted.
+ * that no peer has a good copy. Counted.
  * -ERR_REFUSED when the chunk is not suspect, the block is known to be lost, or no write can have
  * torn it (D35): rot is never declared good. */
-int store_accept_block(struct store *s, const struct chunk_id *id, uint32_t block, bool cuts_end);
+int store_accept_block(struct store *s, const struct chunk_id *id, uint32_t block);
 
 /* ---- a whole copy, from one target to another ---- */
 

@@ -225,19 +225,7 @@ int store_clear_suspect(struct store *s, const struct chunk_id *id)
     return edit_end(s, c, chunk_write_header(s, c, all));
 }
 
-/* True if an append's header has reached the disk, but its blocks from here on have not. They must
- * not be accepted as zeros (D8). */
-static bool is_unwritten_end(const struct chunk *c, uint32_t block)
-{
-    uint32_t end = block_end(c->header.length);
-    for (uint32_t i = block; i < end / BLOCK_SIZE; i++)
-        if (chunk_crc(c, i) == 0)
-            return false;
-    off_t data = lseek(c->fd, (off_t)(DATA_AT + (uint64_t)block * BLOCK_SIZE), SEEK_DATA);
-    return data < 0 ? errno == ENXIO : (uint64_t)data >= DATA_AT + end;
-}
-
-int store_accept_block(struct store *s, const struct chunk_id *id, uint32_t block, bool cuts_end)
+int store_accept_block(struct store *s, const struct chunk_id *id, uint32_t block)
 {
     struct chunk *c;
     uint8_t data[BLOCK_SIZE];
@@ -251,12 +239,6 @@ int store_accept_block(struct store *s, const struct chunk_id *id, uint32_t bloc
         status = allowed ? -ERR_INVALID : -ERR_REFUSED;
         chunk_let_go(s, c, false);
         return status;
-    }
-    if (cuts_end && is_unwritten_end(c, block)) {
-        uint32_t end = block_end(c->header.length);
-        c->header.length = block * BLOCK_SIZE;
-        COUNT(s, blocks_accepted);
-        return edit_end(s, c, clear(s, c, c->header.length, end, NULL));
     }
     status =
         store_read_place(s, c->fd, data, BLOCK_SIZE, DATA_AT + (uint64_t)block * BLOCK_SIZE, &size);

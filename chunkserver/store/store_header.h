@@ -52,7 +52,7 @@ struct chunk_header {
     /* The version whose bytes belong in the lost blocks. Zero = unknown. */
     struct chunk_version lost_version;
     bool has_reserved; /* there is a map of reserved blocks at RESERVED_MAP_AT */
-    /* Of a suspect, from level 4 on: what the stops since it was last whole may have torn. */
+    /* Of a suspect: what the stops since it was last whole may have torn. */
     struct header_torn {
         bool is_known;
         bool may_lack_blocks; /* any block of zeros, */

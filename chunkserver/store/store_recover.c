@@ -12,7 +12,6 @@
 #include <unistd.h>
 
 #include "chunkserver/store/store_private.h"
-#include "common/base/level.h"
 #include "common/base/xalloc.h"
 #include "common/base/banned.h"
 
@@ -176,8 +175,7 @@ static void note_suspicion(struct recovery *r, struct chunk_header *h)
     struct suspicion *n = xmalloc(sizeof *n);
     *n = (struct suspicion){h->version, r->kept_all, torn_by_stop(r, &h->id, r->knows_inflight)};
     free(map_put_bytes(&r->store->suspicions, slice_of(&h->id, sizeof h->id), n));
-    if (r->store->label.level >= LEVEL_YOUNG)
-        h->torn = n->torn;
+    h->torn = n->torn;
 }
 
 /* A suspect was written again, or the start that marked it did not end. The record of a power cut

@@ -239,7 +239,9 @@ static void answered(struct disk_target *dt, const struct beat *b, const struct 
 {
     struct heartbeat *h = &dt->heartbeat;
     struct err_text why = {""};
-    if (program_runs_at(&this_program, m->level, &why) != 0) {
+    if (program_runs_at(&this_program, m->level, &why) != 0 ||
+        (m->level != 0 &&
+         program_runs_at_client_level(&this_program, m->client_level, &why) != 0)) {
         log_error("register.refused", "name=%s: %s", dt->config.name, why.text);
         disk_target_end(dt, DISK_TARGET_REFUSED);
         return;
@@ -251,7 +253,6 @@ static void answered(struct disk_target *dt, const struct beat *b, const struct 
     if (m->lease_ms != 0 && m->index >= h->index_told) { /* answers may overtake each other */
         label_hear(dt, m);
         housekeeping_hear(dt, m);
-        h->client_level = m->client_level;
     }
     h->term_told = m->index_term;
     h->index_told = m->index;

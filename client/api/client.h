@@ -280,7 +280,6 @@ void client_statfs(struct client *c, uint64_t inode, client_statfs_fn *done, voi
 
 /* What lies below a directory, as far as it is committed; or one file. */
 struct client_usage {
-    bool is_complete; /* false: a leader of 0.4.0 still counts after an upgrade */
     uint64_t bytes, files, dirs;
 };
 /* Fills `*ret_usage`, which must live until `done`. */

@@ -96,7 +96,7 @@ bool loss_bits_take(struct client *c, uint64_t inode)
 
 /* ---- writes that may be lost ---- */
 
-/* In kept_bits.tables. A predecessor of 0.5.0 has left the bits 1 to 5. */
+/* In kept_bits.tables. */
 static uint64_t bit_of_table(uint8_t layout)
 {
     return UINT64_C(2) << layout_index(layout);

@@ -180,7 +180,7 @@ static void finish_usage(struct meta_op *op, int status, struct rpc_reply *reply
         status =
             reply->code == MSG_meta_usage_r ? decode_meta_usage_r(reply->body, &r) : -ERR_PROTOCOL;
     if (status == 0)
-        *op->ret_usage = (struct client_usage){r.is_complete != 0, r.bytes, r.files, r.dirs};
+        *op->ret_usage = (struct client_usage){r.bytes, r.files, r.dirs};
     op->fn.done(op->arg, status);
 }
 
@@ -211,10 +211,7 @@ static void finish_statfs(struct meta_op *op, int status, struct rpc_reply *repl
     };
     struct wire_in rooms = wire_in_of(r.rooms);
     LAYOUT_EACH(layout)
-        if (!get_u64(&rooms, &answer.room[layout_index(layout)]) &&
-            r.rooms.size == 0) /* a leader of 0.4.0 */
-            answer.room[layout_index(layout)] =
-                r.bytes_free * op->c->copies / layout_copies(layout);
+        (void)get_u64(&rooms, &answer.room[layout_index(layout)]); /* the list may end early */
     op->fn.statfs(op->arg, status, status == 0 ? &answer : NULL);
 }
 

@@ -38,8 +38,6 @@ _Static_assert(CLIENT_READS_MAX + CLIENT_DELEGS_MAX + CLIENT_CHANGES_MAX + CLIEN
 
 #define CLIENT_FILE_SIZE_MAX ((uint64_t)CHUNK_SIZE * FILE_CHUNKS_MAX)
 
-enum { CLIENT_UNSYNCED_MS = 15000 }; /* chunkservers flush in the background within 5 s */
-
 struct chunk_peers;
 struct shard_table;
 struct client_data; /* the data path's part of a client; see file/data.h */

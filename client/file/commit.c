@@ -24,7 +24,7 @@ static void add_slot(const struct client_file *f, struct chunk_state *state, uns
         .blocks = state->blocks,
         .length = chunk_map_length(file_map(f), state->index, state->generation),
     };
-    if (state->is_unflushed && f->c->session.level >= LEVEL_YOUNG)
+    if (state->is_unflushed)
         slots->unsynced[slots->unsynced_count++] =
             (struct rec_growth){.index = state->index,
                                 .synced_length = state->unflushed_from,

@@ -126,8 +126,7 @@ static void on_reply(struct meta_op *op, int status, struct rpc_reply *reply)
     bool is_frozen = status == 0 && file_is_frozen_at(r->f, place);
     if (is_frozen && r->status == 0) {
         copy(r, place);
-    } else if (is_frozen && r->status == -ERR_NO_SPACE && !r->cow.is_in_place &&
-               r->f->c->session.level >= LEVEL_YOUNG) {
+    } else if (is_frozen && r->status == -ERR_NO_SPACE && !r->cow.is_in_place) {
         r->cow.is_in_place = true;
         r->cow.generation = 0;
         ask_leader(r, false);

@@ -64,9 +64,8 @@ struct flush_round {
         ROUND_ANSWERED, /* the next keep-alive's reply has a log index that covers them */
         ROUND_FLUSHING, /* until the leader's clean index reaches `index` */
     } step;
-    uint64_t queued, table_version, begun_ms; /* at its begin */
+    uint64_t queued, table_version; /* at its begin */
     uint64_t index;
-    uint64_t heard_ms; /* of the last keep-alive's reply */
 };
 
 struct client_data {

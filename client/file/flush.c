@@ -261,8 +261,7 @@ static void commit(struct flush *flush)
         finish_uncommitted(flush);
         return;
     }
-    flush->slots.is_synced = has_synced_all(flush) && (flush->unflushed_news != 0 ||
-                                                       flush->f->c->session.level >= LEVEL_YOUNG);
+    flush->slots.is_synced = has_synced_all(flush);
     if (flush->f->place)
         fd->queued_count = flush->write_count;
     file_commit(flush->f, flush->size, flush->mtime_ns, &flush->slots, leader_deadline(flush),

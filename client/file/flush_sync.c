@@ -87,7 +87,7 @@ static void on_synced(struct chunk_io *io, int status)
 {
     struct chunk_sync *sync = CONTAINER_OF(io, struct chunk_sync, io);
     struct client_file *f = sync->flush->f;
-    sync->is_refreshing = status == -ERR_LOST_CHUNK && f->c->session.level >= LEVEL_CLASSES;
+    sync->is_refreshing = status == -ERR_LOST_CHUNK;
     if (sync->is_refreshing)
         file_refresh(f, io->deadline_ms, on_refreshed, sync);
     else

@@ -20,13 +20,10 @@ struct ends {
     uint64_t forgot_epoch;
 };
 
-/* True if the file's last change may not be on the disks. A version of 0 is unknown. Below
- * LEVEL_YOUNG there is no clean index, and only the time is left. */
-static bool is_recent(struct client *c, const struct wire_attr *attr)
+/* True if the file's last change may not be on the disks. A version of 0 is unknown. */
+static bool is_recent(const struct client *c, const struct wire_attr *attr)
 {
-    if (c->session.level >= LEVEL_YOUNG)
-        return attr->data_version == 0 || attr->data_version > c->session.clean_index;
-    return client_time_ns(c) - attr->ctime_ns < (int64_t)CLIENT_UNSYNCED_MS * 1000000;
+    return attr->data_version == 0 || attr->data_version > c->session.clean_index;
 }
 
 /* A program that has the file open for writing hears of a cut, as of any dropped write. */

@@ -92,7 +92,7 @@ void pause_driver_fill(struct client *c, struct msg_session_alive *alive, struct
     struct map set;
     alive->pause = vote.id;
     alive->vote = vote.phase;
-    if (vote.phase == p->heard.phase || c->session.level < LEVEL_YOUNG)
+    if (vote.phase == p->heard.phase)
         return;
     map_init(&set, p->heard.id);
     LIST_EACH_OF(struct client_file, f, &c->inodes.files, node)

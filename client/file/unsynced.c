@@ -13,8 +13,6 @@
 
 #include "common/base/banned.h"
 
-enum { GAP_MS = 3000 }; /* between two keep-alives: beyond it, our shard table may be old */
-
 static void stop_aging(struct client *c, struct inode_writes *w)
 {
     c->inodes.aging_count -= !list_empty(&w->node);
@@ -143,8 +141,8 @@ static bool may_be_cut(const struct client *c, const struct inode_writes *w)
            w->chunks.items[w->chunks.count - 1]->index > 0;
 }
 
-/* D33: what a power cut has taken stays lost. And below LEVEL_YOUNG the time proves nothing for a
- * shard that has changed during the round, or is down. */
+/* D33: what a power cut has taken stays lost. As a precaution, the writes to a shard that has
+ * changed during the round, or whose head is down, wait for the next round. */
 static bool has_outlived(const struct shard_table *table, const struct inode_writes *w,
                          uint64_t table_version)
 {
@@ -167,30 +165,10 @@ static bool has_outlived(const struct shard_table *table, const struct inode_wri
     return true;
 }
 
-/* The same for loss bits, which know no shard. */
-static bool was_quiet(const struct client *c, const struct flush_round *round)
-{
-    const struct shard_table *table = client_shard_table(c);
-    LAYOUT_EACH(layout)
-        for (uint32_t i = 0;
-             c->inodes.maybe_lost_count != 0 && table->shards[layout] && i < table->shard_count;
-             i++) {
-            struct chain_view chain = shard_table_chain(table, layout, i);
-            if (chain.insync_count != 0 &&
-                shard_table_target(table, chain.member[0])->state != TARGET_UP)
-                return false;
-        }
-    return c->table.version == round->table_version;
-}
-
-/* Below LEVEL_YOUNG no server reports its flushes, and only the time is left. */
 static bool is_flushed(const struct client *c, const struct msg_session_alive_r *r)
 {
-    const struct flush_round *round = &c->data->flush_round;
-    if (c->table.heard > c->table.version)
-        return false;
-    return r->level >= LEVEL_YOUNG ? r->clean_index >= round->index
-                                   : loop_now_ms() >= round->begun_ms + CLIENT_UNSYNCED_MS;
+    bool is_table_current = c->table.heard <= c->table.version;
+    return is_table_current && r->clean_index >= c->data->flush_round.index;
 }
 
 static void end_round(struct client *c, struct flush_round *round)
@@ -202,7 +180,7 @@ static void end_round(struct client *c, struct flush_round *round)
         else
             start_aging(c, oldest(c));
     }
-    if (c->table.version != 0 && (c->session.level >= LEVEL_YOUNG || was_quiet(c, round)))
+    if (c->table.version != 0)
         loss_bits_settle(c, round->number);
     round->step = ROUND_NONE;
 }
@@ -210,9 +188,6 @@ static void end_round(struct client *c, struct flush_round *round)
 void unsynced_heard(struct client *c, const struct msg_session_alive_r *r)
 {
     struct flush_round *round = &c->data->flush_round;
-    if (r->level < LEVEL_YOUNG && loop_now_ms() > round->heard_ms + GAP_MS)
-        round->step = ROUND_NONE;
-    round->heard_ms = loop_now_ms();
     if (round->step == ROUND_ANSWERED && r->term != 0) {
         round->index = r->index;
         round->step = ROUND_FLUSHING;
@@ -223,7 +198,6 @@ void unsynced_heard(struct client *c, const struct msg_session_alive_r *r)
         round->number++;
         round->queued = c->queue.added;
         round->table_version = c->table.version;
-        round->begun_ms = loop_now_ms();
         round->step = ROUND_QUEUED;
     }
     if (round->step == ROUND_QUEUED && c->queue.answered >= round->queued)

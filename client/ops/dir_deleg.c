@@ -259,7 +259,7 @@ bool dir_deleg_first(struct client *c, const struct client_caller *who, const st
     struct client_dir_delegs *all = &c->dir_delegs;
     bool has_files, is_streak = all->missed_ms != 0 && loop_now_ms() < all->missed_ms + STREAK_MS;
     all->missed_ms = loop_now_ms();
-    if (all->is_resuming || c->session.level < LEVEL_YOUNG || c->behind.next == 0)
+    if (all->is_resuming || c->behind.next == 0)
         return false;
     uint64_t dir = find_lack(c, change, &has_files);
     if (dir == 0 || dir == ROOT_INODE || inode_is_snapped(dir) || !write_behind_suits(c, who, dir))

@@ -243,18 +243,17 @@ static void send_to_leader(struct client *c, const struct client_caller *who,
     op->flags = args->flags;
     op->inode = name_closed_file(c, args->new_parent, args->new_name);
     const struct client_removal *by = &who->removal;
-    encode_meta_rename(
-        &op->call.body,
-        &(struct msg_meta_rename){.caller = meta_caller(who),
-                                  .parent = args->parent,
-                                  .name = args->name,
-                                  .new_parent = args->new_parent,
-                                  .new_name = args->new_name,
-                                  .flags = args->flags,
-                                  .if_synced = args->if_synced && c->session.level >= LEVEL_YOUNG,
-                                  .closed = op->inode,
-                                  .removal = by->id,
-                                  .program = slice_str(by->program)});
+    encode_meta_rename(&op->call.body,
+                       &(struct msg_meta_rename){.caller = meta_caller(who),
+                                                 .parent = args->parent,
+                                                 .name = args->name,
+                                                 .new_parent = args->new_parent,
+                                                 .new_name = args->new_name,
+                                                 .flags = args->flags,
+                                                 .if_synced = args->if_synced,
+                                                 .closed = op->inode,
+                                                 .removal = by->id,
+                                                 .program = slice_str(by->program)});
     meta_op_start(op, META_CHANGE, MSG_meta_rename);
 }
 

@@ -275,8 +275,8 @@ bool write_behind_link(struct client *c, const struct client_caller *who, uint64
                        uint64_t parent, struct slice name, client_attr_fn *done, void *arg)
 {
     const struct wire_attr *dir = dir_of(c, who, parent);
-    bool may = dir && c->session.level >= LEVEL_YOUNG && inode_is_made_here(c, inode) &&
-               export_of(inode) == export_of(parent) && is_free(c, parent, name);
+    bool may = dir && inode_is_made_here(c, inode) && export_of(inode) == export_of(parent) &&
+               is_free(c, parent, name);
     const struct wire_attr *known = may ? client_known_attr(c, inode) : NULL;
     struct bytes body = {0};
     if (!known || !S_ISREG(known->mode) || known->nlink != 1 ||

@@ -5,12 +5,14 @@
 
 #include "common/base/banned.h"
 
-const struct program_info this_program = {PACKAGE_VERSION, .level_min = 3, .level_max = 5};
+const struct program_info this_program = {PACKAGE_VERSION, .level_min = 5, .level_max = 6};
 
-/* The release that brings a cluster from any older level to this one. */
-static const char *release_that_reaches(unsigned level)
+/* The releases that bring a cluster from one level to another. */
+static const char *releases_between(unsigned from, unsigned to)
 {
-    return level == 3 ? "Cairn 0.4.0" : "an older release";
+    if (to != 5)
+        return "an older release";
+    return from >= 3 ? "Cairn 0.6.1" : "Cairn 0.4.0 and then 0.6.1";
 }
 
 struct program_info program_of(struct slice release, uint16_t level_min, uint16_t level_max)
@@ -33,8 +35,20 @@ int program_runs_at(const struct program_info *p, unsigned level, struct err_tex
         return err_set(ERR_VERSION, why,
                        "Cairn %s is too new for level %u; use %s until `cairn upgrade finish` has "
                        "reached level %u",
-                       p->release, level, release_that_reaches(p->level_min), p->level_min);
+                       p->release, level, releases_between(level, p->level_min), p->level_min);
     return 0;
+}
+
+int program_runs_at_client_level(const struct program_info *p, unsigned client_level,
+                                 struct err_text *why)
+{
+    unsigned needed = level_for_clients(p->level_min);
+    if (client_level >= needed)
+        return 0;
+    return err_set(ERR_VERSION, why,
+                   "Cairn %s is too new for client level %u; use %s until `cairn upgrade finish` "
+                   "has refused clients below level %u",
+                   p->release, client_level, releases_between(p->level_min, p->level_min), needed);
 }
 
 int program_may_call(const struct program_info *p, const struct program_info *server,

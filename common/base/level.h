@@ -12,28 +12,20 @@
 
 enum { RELEASE_SIZE = 32 };
 
-/* What the code compares a level with. */
+/* What the code compares a level with. A feature of the highest level gets its constant here. */
 enum {
-    /* Brought frozen chunks. Each cluster has it, but its client level may still be 0, and a target
-     * may not have heard the level yet. */
-    LEVEL_FROZEN = 3,
-    /* Brought unflushed tails, which need that client level too, and unflushed snapshots
-     * (docs/internals/power-cuts.md). Also write permits, the restore of a snapshot, and
-     * copy-on-write by clone. */
-    LEVEL_YOUNG = 4,
-    /* Brought classes of disks, and cold chunks. Their shard tables need that client level too
-     * (docs/internals/replicas.md, docs/internals/cold.md). */
-    LEVEL_CLASSES = 5,
+    /* The last level that has brought something that each mount and tool must know. */
+    LEVEL_OF_CLIENTS = 5,
 };
 
 /* The client level that turns on all that a cluster's level has brought. */
 static inline unsigned level_for_clients(unsigned level)
 {
-    return level < LEVEL_CLASSES ? level : LEVEL_CLASSES;
+    return level < LEVEL_OF_CLIENTS ? level : LEVEL_OF_CLIENTS;
 }
 
 struct program_info {
-    char release[RELEASE_SIZE];    /* "0.4.0"; "" = not known */
+    char release[RELEASE_SIZE];    /* "0.6.1"; "" = not known */
     uint16_t level_min, level_max; /* 0 = not known */
 };
 
@@ -45,6 +37,11 @@ struct program_info program_of(struct slice release, uint16_t level_min, uint16_
 /* 0 if the program can be a server at this level, or open data of it. Level 0 means "not known yet"
  * and suits all. Else -ERR_VERSION, and `why` (may be NULL) says what to do. */
 int program_runs_at(const struct program_info *p, unsigned level, struct err_text *why);
+
+/* The same for a server and the cluster's client level, which must turn on all that the program's
+ * lowest level has brought. Call it only for a cluster that has a level. */
+int program_runs_at_client_level(const struct program_info *p, unsigned client_level,
+                                 struct err_text *why);
 
 /* The same for a mount or a tool that calls `server`. It may be older than the level, as long as
  * the server still knows its formats. */

@@ -136,8 +136,6 @@ struct shard_table {
      * and its future epochs are above it. Outside the state machine it only says that the table is
      * gone. */
     uint64_t unformed[LAYOUT_END];
-    bool is_level_3; /* the changes must give the results of release 0.4.0; only the state machine
-                        sets it */
 };
 
 void shard_table_init(struct shard_table *t, uint32_t shard_count);

@@ -394,7 +394,7 @@ enum note_kind {
 /* RESERVE: the write has no bytes, and a struct block_map in place of its CRCs. The targets
  * allocate disk space for these blocks. Without a map they free the reserved blocks that were never
  * written.
- * CLONE, from level 4 on: the write has no bytes, and a struct chunk_clone in place of its CRCs.
+ * CLONE: the write has no bytes, and a struct chunk_clone in place of its CRCs.
  * Only a chunkserver sends it. */
 enum chunk_write_flags {
     CHUNK_WRITE_CREATE = 1u << 0,

@@ -108,7 +108,7 @@ static void on_renewed(struct metaserver *m, void *take_renewal, int status)
 static void renew_files(struct metaserver *m, struct slice chunks)
 {
     struct rec_chunk_ref row;
-    if (fs_level(m->fs) < LEVEL_YOUNG || space_refusal(m, false, MSG_file_renew) != 0)
+    if (space_refusal(m, false, MSG_file_renew) != 0)
         return;
     while (m->sessions && rec_chunk_ref_next(&chunks, &row)) {
         uint64_t inode = row.id.inode;

@@ -78,7 +78,7 @@ static void propose(struct metaserver *m, struct wire_message message)
 static bool has_new_place(struct metaserver *m, const struct target_report *h)
 {
     struct fs_place kept;
-    if (fs_level(m->fs) < LEVEL_YOUNG || !h->has_figures || h->place.directory[0] == '\0')
+    if (!h->has_figures || h->place.directory[0] == '\0')
         return false;
     return fs_get_place(meta_view(m), h->target, &kept) != 0 ||
            strcmp(kept.directory, h->place.directory) != 0 ||

@@ -71,8 +71,6 @@ static void take_figures(struct metaserver *m, struct target_report *h,
 static uint64_t permits_from(const struct metaserver *m)
 {
     uint64_t epoch = fs_snapshot_epoch(m->fs);
-    if (fs_level(m->fs) < LEVEL_YOUNG)
-        return 0;
     return epoch > m->leader_ready_index ? epoch : m->leader_ready_index;
 }
 

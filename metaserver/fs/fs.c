@@ -220,8 +220,6 @@ static int load_committed(struct fs *fs)
             .inode_next = ROOT_INODE + 1, .export_next = 1, .session_next = 1, .garbage_next = 1};
     }
     fs->committed = fs->state;
-    if (status == 0 && fs->state.level != 0)
-        status = sums_check_complete(v);
     if (status == 0)
         status = table_load(&fs->table, &fs->state, v);
     if (status == 0)

@@ -285,7 +285,7 @@ int fs_next_dir_deleg(struct fs_view *view, struct fs_dir_deleg *taken);
 /* The first orphan hold of `session` with inode > after; -ERR_NO_ENTRY. */
 int fs_next_hold(struct fs_view *view, uint64_t session, uint64_t after, uint64_t *ret_inode);
 
-/* The policy trash_keep; 0 also below the level of the trash. */
+/* The policy trash_keep. */
 uint64_t fs_trash_keep_ms(const struct fs *fs);
 /* When the first entry of the trash was removed; -ERR_NO_ENTRY. */
 int fs_trash_oldest(struct fs_view *view, int64_t *ret_time_ns);
@@ -355,7 +355,7 @@ enum { FS_DIRECTORY_SIZE = 200, FS_DEVICE_SIZE = 128 };
 struct fs_place {
     char directory[FS_DIRECTORY_SIZE], device[FS_DEVICE_SIZE];
 };
-/* -ERR_NO_ENTRY: no leader has heard the target since the cluster is at LEVEL_YOUNG. */
+/* -ERR_NO_ENTRY: no leader has logged its place yet. */
 int fs_get_place(struct fs_view *view, uint32_t target, struct fs_place *ret);
 
 /* A machine that keeps only metadata. Its row outlives its metaserver, so compare the address. */

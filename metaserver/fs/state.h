@@ -31,7 +31,7 @@ struct layout_state {
     uint64_t unformed;     /* saved from struct shard_table */
 };
 
-/* The counters of the trash; part of the COUNTERS row from level 2 on. */
+/* The counters of the trash; part of the COUNTERS row. */
 struct trash_state {
     uint64_t last_row;
     uint64_t names;                     /* TRASH rows */
@@ -139,7 +139,7 @@ void state_write(struct fs *fs);
 
 /* ---- inodes (inode.c, inode_row.c) ---- */
 
-/* What the trash knows of an inode. All zero below level 2. */
+/* What the trash knows of an inode. */
 struct inode_trash {
     uint32_t names;    /* TRASH rows that lead to it; they keep it alive */
     uint32_t restores; /* as in struct wire_attr */
@@ -336,9 +336,7 @@ struct layout_set layouts_wanted(const struct fs_state *s);
 void inode_change_layout(struct op *o, struct inode *i, uint8_t layout);
 /* -ERR_INVALID. For a class: -ERR_PERMISSION unless `uid` is root's, and -ERR_NOT_SUPPORTED while
  * clients may run that cannot read its tables. */
-int layout_request_check(const struct fs *fs, struct layout_request request, uint32_t uid);
-/* Raises the level and the client level, where they are lower (op_cluster.c). */
-void levels_raise(struct fs *fs, uint16_t level, uint16_t client_level);
+int layout_request_check(struct layout_request request, uint32_t uid);
 
 /* ---- the users of each shard table (layout_count.c) ---- */
 

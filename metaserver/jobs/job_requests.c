@@ -165,10 +165,6 @@ void jobs_on_code_plan(struct metaserver *m, struct rpc_request *take_request)
 static int may_start_cold(struct metaserver *m, const struct msg_job_start *ask,
                           struct err_text *why)
 {
-    if (fs_client_level(m->fs) < LEVEL_CLASSES)
-        return err_set(ERR_REFUSED, why,
-                       "cold chunks need all servers and clients at level %d; see: cairn upgrade",
-                       LEVEL_CLASSES);
     if (!layout_is_cold(ask->cold_layout))
         return 0;
     int status = may_reckon(m, why);

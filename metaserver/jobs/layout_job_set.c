@@ -42,11 +42,6 @@ int layout_job_check_request(struct metaserver *m, uint64_t inode, struct layout
                              struct err_text *why)
 {
     struct wire_attr attr;
-    if (request.disks != 0 && fs_client_level(m->fs) < LEVEL_CLASSES)
-        return err_set(
-            ERR_REFUSED, why,
-            "classes of disks need all servers and clients at level %d; see: cairn upgrade",
-            LEVEL_CLASSES);
     if (!layout_request_is_valid(request) || fs_get_attr(meta_view(m), inode, &attr) != 0)
         return 0; /* the command refuses it */
     return targets_suffice(m, layout_request_apply(request, attr.layout), why);

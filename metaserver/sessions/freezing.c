@@ -30,8 +30,7 @@ void freezing_on_clone(struct metaserver *m, struct rpc_request *take_request)
 {
     static const struct change_steps steps = {.check = pin_source, .only_reads_pinned = true};
     struct msg_meta_clone ask;
-    if (fs_client_level(m->fs) < LEVEL_FROZEN || decode_meta_clone(take_request->body, &ask) != 0 ||
-        ask.source == 0)
+    if (decode_meta_clone(take_request->body, &ask) != 0 || ask.source == 0)
         rpc_reply_error(take_request, -ERR_NOT_SUPPORTED, NULL, NULL);
     else
         changes_submit(m, take_request, &steps);
@@ -103,12 +102,7 @@ static int try_command(struct metaserver *m, uint16_t code, struct slice body, s
     (void)fs_check_request(m->fs, meta_view(m), code, body, &result);
     switch (-result.status) {
     case ERR_NOT_SUPPORTED:
-        return err_set(
-            ERR_REFUSED, why, "%s",
-            fs_client_level(m->fs) < LEVEL_FROZEN
-                ? "older mounts would write into snapshots; upgrade all hosts, and run: cairn "
-                  "upgrade finish"
-                : "the cluster has had too many exports for snapshots");
+        return err_set(ERR_REFUSED, why, "the cluster has had too many exports for snapshots");
     case ERR_NOT_EMPTY:
         return err_set(ERR_REFUSED, why,
                        "the directory has an entry named " SNAP_DIR "; rename it");

@@ -157,15 +157,6 @@ void leasing_asked(struct metaserver *m, struct rpc_request *request)
     request->user = (void *)(uintptr_t)since;
 }
 
-/* A mount of 0.4.0 does not know the lease on SNAP_DIRS_KEY. */
-static bool shows_snap_dir(const struct metaserver *m, const struct leases_answer *answer)
-{
-    for (unsigned i = 0; i < answer->count && fs_client_level(m->fs) < LEVEL_YOUNG; i++)
-        if (inode_is_snap_dir(answer->inodes[i]))
-            return true;
-    return false;
-}
-
 void leasing_answer(struct metaserver *m, struct rpc_request *request, struct slice described)
 {
     unsigned count = (unsigned)(described.size / sizeof(uint64_t));
@@ -174,8 +165,8 @@ void leasing_answer(struct metaserver *m, struct rpc_request *request, struct sl
                                    .inodes = (const uint64_t *)(const void *)described.data,
                                    .count = count,
                                    .since = (uintptr_t)request->user};
-    request->is_leased = m->sessions && count > 0 && !shows_snap_dir(m, &answer) &&
-                         leases_grant(m->sessions->leases, &answer, loop_now_ms());
+    request->is_leased =
+        m->sessions && count > 0 && leases_grant(m->sessions->leases, &answer, loop_now_ms());
 }
 
 /* The client caches the inodes that it has created, also when they are no longer private. */
@@ -228,7 +219,7 @@ static bool grant_one(struct metaserver *m, const struct rpc_request *request, u
                                    .inodes = &inode,
                                    .count = 1,
                                    .since = since};
-    return !shows_snap_dir(m, &answer) && leases_grant(m->sessions->leases, &answer, loop_now_ms());
+    return leases_grant(m->sessions->leases, &answer, loop_now_ms());
 }
 
 struct slice leasing_found(struct metaserver *m, const struct rpc_request *request,

@@ -421,7 +421,7 @@ static bool may_ask(struct metaserver *m, const struct rpc_request *request,
                     const struct msg_meta_dir_deleg *ask)
 {
     const struct session_state *s = session_find(m, ask->session);
-    if (!s || (s->rights & CLIENT_AS) || fs_level(m->fs) < LEVEL_YOUNG ||
+    if (!s || (s->rights & CLIENT_AS) ||
         !sessions_take_delegs(m, s->id, request->remote->connection))
         return false;
     (void)private_on_alive(m, s->id, ask->private_from);

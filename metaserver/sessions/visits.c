@@ -1,6 +1,5 @@
 /* When each client was last here, and with which release. `cairn upgrade` must name a host that is
- * switched off. The leader notes each request in memory, and logs the news. Below LEVEL_YOUNG it
- * cannot log them, so a new leader begins without the releases. */
+ * switched off. The leader notes each request in memory, and logs the news. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -110,7 +109,7 @@ void visits_tick(struct metaserver *m)
     }
     for (size_t at = 0; at < removed.size; at += sizeof(uint64_t))
         free(map_remove(&m->visits.by_client, load_u64(removed.data + at)));
-    if (count > 0 && fs_level(m->fs) >= LEVEL_YOUNG && space_of_cluster(m) != SPACE_NONE) {
+    if (count > 0 && space_of_cluster(m) != SPACE_NONE) {
         m->visits.is_logging = true;
         changes_propose(
             m, MESSAGE(client_visits, .visits = {.count = count, .raw = bytes_slice(&news)}),

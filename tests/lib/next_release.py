@@ -4,7 +4,7 @@
 usage: next_release.py DIRECTORY
 
 DIRECTORY/next knows the highest level of this tree, and one more. That level adds a field to every message and record, and to attributes, callers and figures.
-It always fills that field where no log entry or row can get it, and everywhere once it has heard of the level.
+It always fills that field where no log entry or row can get it, and everywhere once it has heard of the level. It also brings a client level.
 DIRECTORY/later is the same, but knows only that level and the next. Both are laid out like a build.
 """
 import os
@@ -55,7 +55,8 @@ def add_level(source):
     change(wire / 'prim.c', r'^void put_(caller|attr)\(.*\n{', r'\g<0> v.of_next_level = heard_level >= NEW_LEVEL ? 7 : 0;')
     change(wire / 'prim.c', r'^void put_figures\(.*\n{', r'\g<0> v.of_next_level = 7;')
     change(wire / 'prim.c', r'^static uint8_t \*grow', r'_Atomic unsigned heard_level;\n\g<0>')
-    change(source / 'metaserver/fs/servers/op_cluster.c', r's->level = level', r'heard_level = \g<0>')
+    change(source / 'common/base/level.h', r'return (level < LEVEL_OF_CLIENTS)', r'return level >= NEW_LEVEL ? NEW_LEVEL : \1')
+    change(source / 'metaserver/fs/servers/op_cluster.c', r's->level = m->level;', r'heard_level = \g<0>')
     change(source / 'metaserver/fs/fs.c', r'^    fs->committed = fs->state;', r'\g<0> heard_level = fs->state.level;')
     change(source / 'chunkserver/target/heartbeat.c', r'^    h->term_told = ', r'    heard_level = m->level;\n\g<0>')
     change(source / 'client/session.c', r'^static void hear_leases.*\n{', r'\g<0> heard_level = r->level;')

@@ -9,7 +9,6 @@
 #include "common/base/check.h"
 #include "common/base/dir.h"
 #include "common/base/escape.h"
-#include "common/base/level.h"
 #include "common/base/log.h"
 #include "common/net/loop.h"
 #include "tools/alert/deliver.h"
@@ -130,8 +129,6 @@ int sender_enter(struct sender *s, const struct msg_status_r *status, struct err
     unsigned place = own ? own->place : find_place(&all);
     if (own && own->fails == fails && own->age_ms < SENDER_RENEW_MS)
         return 0;
-    if (status->level < LEVEL_YOUNG)
-        return err_set(ERR_VERSION, why, "that needs: cairn upgrade finish");
     if (place == SENDERS_MAX)
         return err_set(ERR_LIMIT, why, "the cluster knows %d senders already", SENDERS_MAX);
     return write_note(s->probe.client, NOTE_SENDER + place, fails ? SENDER_FAILS : SENDER_WORKS,
@@ -147,7 +144,7 @@ int sender_remove(struct blocking_client *client, const struct sender_note *note
 static void write_notes(struct sender *s, const struct msg_status_r *status)
 {
     struct err_text why = {""};
-    if (s->unnoted && status->level >= LEVEL_YOUNG &&
+    if (s->unnoted &&
         write_note(s->probe.client, NOTE_ALERT_SENT, s->unnoted, s->machine, &why) == 0)
         s->unnoted = 0;
     int result = sender_enter(s, status, &why);

@@ -38,7 +38,7 @@ uint64_t sender_step(struct sender *s);
 int sender_test(struct sender *s, struct err_text *why);
 
 /* Enters this machine into the cluster's notes, or renews its entry, if that is needed. -ERR_LIMIT:
- * there is no place. -ERR_VERSION: the level is too low. Else the errors of admin_do. */
+ * there is no place. Else the errors of admin_do. */
 int sender_enter(struct sender *s, const struct msg_status_r *status, struct err_text *why);
 /* Frees the place of a sender. The errors of admin_do. */
 int sender_remove(struct blocking_client *client, const struct sender_note *note,

@@ -159,7 +159,7 @@ int snapped_examine(struct disks *d, struct spool *spool, const struct map *susp
     struct msg_status_r s;
     struct msg_snapshot_list_r list;
     int status = status_fetch(d->admin, &reply, &s, &d->why);
-    if (status == 0 && s.snapshot_count > 0) { /* an older leader knows no list */
+    if (status == 0 && s.snapshot_count > 0) {
         status = snapshots_fetch(d->admin, &reply, &list, &d->why);
         if (status == 0)
             status = examine_listed(&w, spool, &list);

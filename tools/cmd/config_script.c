@@ -89,7 +89,7 @@ static int fetch_cold_rules(struct blocking_client *b, struct settings *s, struc
             directory_of(s, rule.dir)->cold = rule;
     }
     bytes_release(&out);
-    return status == -ERR_NOT_SUPPORTED ? 0 : status; /* a leader of 0.5.0 has no rules */
+    return status;
 }
 
 static int fetch(struct blocking_client *b, struct settings *s, struct err_text *why)

@@ -32,11 +32,6 @@ static int show(struct listing *l, const char *path, int status, struct client_u
 {
     if (status == IN_SNAPSHOT)
         return place_refuse_snapped(path);
-    if (status == 0 && !u.is_complete) /* from a leader of 0.4.0 */
-        return complain_text(EXIT_REFUSED,
-                             "%s: the cluster has no sums yet; it counts its files in the "
-                             "background after: cairn upgrade finish",
-                             path);
     if (status != 0)
         return complain(status, "%s", path);
     if (l->list)
@@ -75,12 +70,10 @@ static int ask_mount(const char *word, struct client_usage *ret)
                  ? IN_SNAPSHOT
                  : trash_ask(&top, MESSAGE(meta_usage, .inode = top.inode), &out);
     if (status == 0 && (status = decode_meta_usage_r(bytes_slice(&out), &r)) == 0)
-        *ret = (struct client_usage){
-            .is_complete = r.is_complete, .bytes = r.bytes, .files = r.files, .dirs = r.dirs};
+        *ret = (struct client_usage){.bytes = r.bytes, .files = r.files, .dirs = r.dirs};
     bytes_release(&out);
     trash_top_close(&top);
-    return status == -ERR_VERSION || status == -ERR_READ_ONLY ? -ERR_CROSS_DEVICE
-                                                              : status; /* too old */
+    return status;
 }
 
 struct measured {
@@ -90,7 +83,7 @@ struct measured {
 
 static struct measured measure(const char *word)
 {
-    struct measured m = {.usage = {.is_complete = true, .files = 1}};
+    struct measured m = {.usage = {.files = 1}};
     struct place place;
     struct stat st;
     if (lstat(word, &st) != 0 || S_ISDIR(st.st_mode))

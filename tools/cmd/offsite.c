@@ -26,8 +26,6 @@ static int record(const struct arguments *a, bool expects_more)
                           MESSAGE(note_set, .kind = NOTE_OFFSITE, .count = expects_more,
                                   .machine = slice_of(machine, strcspn(machine, "."))),
                           &why);
-    if (status == -ERR_VERSION || status == -ERR_PROTOCOL) /* a note at level 3 has no machine */
-        status = admin_note(client, NOTE_OFFSITE, expects_more, 0, &why);
     (void)blocking_stop(client);
     if (status != 0)
         return complain_text((enum exit_code)exit_of(status), "health was not told: %s", why.text);

@@ -241,9 +241,6 @@ static int fetch_in_mount(const char *word, struct bytes *rows)
         status = fetch_near(&top, rows);
         trash_top_close(&top);
     }
-    if (status == -ERR_VERSION || status == -ERR_READ_ONLY)
-        return complain_text(
-            EXIT_REFUSED, "%s: the mount or the cluster is too old for this; try df there", word);
     return status ? complain(status, "%s", word) : EXIT_GOOD;
 }
 

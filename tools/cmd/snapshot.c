@@ -4,7 +4,6 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "common/base/level.h"
 #include "common/base/xalloc.h"
 #include "tools/cli/confirm.h"
 #include "tools/cli/text.h"
@@ -45,19 +44,6 @@ static int parse_path(struct order *o)
     return code;
 }
 
-static int check_level(struct order *o)
-{
-    struct msg_status_r s;
-    int status = status_fetch(o->admin, &o->reply, &s, &o->why);
-    if (status != 0)
-        return complain(status, "no status from %s (%s)", o->cluster, o->why.text);
-    if (s.client_level < LEVEL_FROZEN)
-        return complain_text(EXIT_REFUSED,
-                             "snapshots are off, because older clients could change them\n"
-                             "  upgrade all servers and mounts, then: sudo cairn upgrade finish");
-    return EXIT_GOOD;
-}
-
 int order_run(const struct arguments *a, order_fn *then)
 {
     struct order o = {.a = a};
@@ -66,9 +52,7 @@ int order_run(const struct arguments *a, order_fn *then)
         code = connect_admin(o.cluster, &o.admin);
     if (code != EXIT_GOOD)
         return code;
-    code = check_level(&o);
-    if (code == EXIT_GOOD)
-        code = then(&o);
+    code = then(&o);
     (void)blocking_stop(o.admin);
     bytes_release(&o.reply);
     return code;

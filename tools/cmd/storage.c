@@ -497,7 +497,7 @@ static int get_each(void *arg, struct blocking_client *b, const char *path)
 static uint8_t layout_in_mount(const char *path)
 {
     char copies[4], disks[16] = "";
-    uint8_t disk_class = CLASS_DEFAULT; /* a mount of 0.5.0 names none */
+    uint8_t disk_class = CLASS_DEFAULT;
     if (getxattr(path, "user.cairn.replicas", copies, sizeof copies) != 1)
         return 0;
     if (getxattr(path, "user.cairn.disks", disks, sizeof disks - 1) > 0)

@@ -119,7 +119,7 @@ static int with_listing(struct run *r, run_fn *then)
     if (status == 0)
         status = look_wider(r, &filter);
     trash_removals_sum(&r->listing);
-    code = status ? trash_complain(status, r->word) : then(r);
+    code = status ? complain(status, "%s", r->word) : then(r);
     trash_listing_release(&r->listing);
     trash_top_close(&r->top);
     return code;
@@ -303,11 +303,11 @@ static int restore_through(struct run *r, const struct trash_top *through,
                                 .arg = r};
     int status = job.is_dry ? 0 : trash_top_allow_changes(through);
     if (status != 0)
-        return trash_complain(status, r->word);
+        return complain(status, "%s", r->word);
     status = trash_restore(&r->listing, &job);
     tell_result(r, &job);
     int code = tell_missing(r, &job);
-    return status ? trash_complain(status, r->word) : code;
+    return status ? complain(status, "%s", r->word) : code;
 }
 
 static int choose_removals(struct run *r)
@@ -426,7 +426,7 @@ static int purge(struct run *r)
         (void)printf("passed over %s: gone meanwhile, or directories with other users' entries\n",
                      names_text(chosen - purged, names));
     (void)fflush(stdout);
-    return status ? trash_complain(status, r->word) : EXIT_GOOD;
+    return status ? complain(status, "%s", r->word) : EXIT_GOOD;
 }
 
 static int purge_word(struct run *r)
@@ -473,7 +473,7 @@ static int set(struct run *r)
     if (status == -ERR_PERMISSION)
         return complain_text(EXIT_NOT_ALLOWED, "%s: only its owner and root may do that", r->word);
     if (status != 0)
-        return trash_complain(status, r->word);
+        return complain(status, "%s", r->word);
     text_print_line(stdout, "%s: what is removed there %s", r->word,
                     is_on ? "goes into the trash" : "is gone at once");
     return EXIT_GOOD;

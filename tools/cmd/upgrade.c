@@ -157,7 +157,7 @@ static bool admits_old_clients(const struct survey *s, unsigned level)
 enum fate { FATE_FINE, FATE_SHUT_OUT, FATE_REFUSED };
 static const char *const fate_names[] = {"fine", "shut_out_by_finish", "refused"};
 
-/* Only a leader of this release notes releases, so one that is not known may be old. A key that
+/* A release that is not known may be old: releases before 0.5.0 noted none. A key that
  * only watches opens no session, and the client level does not concern it. */
 static enum fate fate_of(const struct survey *s, const struct rec_client_info *c, unsigned level)
 {
@@ -208,14 +208,6 @@ static json_t *clients_json(const struct survey *s)
 
 /* ---- the command ---- */
 
-/* What the cluster does without, below the client level that it could have. */
-static const char *what_is_off(unsigned client_level)
-{
-    return client_level < LEVEL_FROZEN  ? "there are no clones and no snapshots"
-           : client_level < LEVEL_YOUNG ? "a power cut can leave the ends of files unreadable"
-                                        : "no directory can choose a class of disks";
-}
-
 static void print_survey(const struct survey *s)
 {
     unsigned level = level_of_servers(s, false);
@@ -230,9 +222,9 @@ static void print_survey(const struct survey *s)
     print_clients(s, level, FATE_REFUSED);
     print_clients(s, level, FATE_SHUT_OUT);
     if (level == s->level && admits_old_clients(s, level))
-        (void)printf("While clients below level %u may connect, %s. "
+        (void)printf("While clients below level %u may connect, some features are off. "
                      "Upgrade all mounts, then: cairn upgrade finish\n",
-                     level_for_clients(level), what_is_off(s->client_level));
+                     level_for_clients(level));
     else if (level == s->level)
         (void)printf("No server knows a higher level: there is nothing to finish.\n");
     else if (servers_behind == 0)
@@ -273,23 +265,19 @@ static int confirm_finish(const struct survey *s, unsigned level, bool is_confir
     return confirm_or_refuse(is_confirmed, question);
 }
 
-/* An older client would write into frozen chunks (F19), or not report an fsync (D44). It goes level
- * by level, as far as the connected clients allow. */
-static int raise_client_level(struct blocking_client *client, const struct survey *s,
-                              unsigned level)
+/* F19: the leader refuses it while an older client has a session. */
+static int raise_client_level(struct blocking_client *client, unsigned level)
 {
     struct err_text why = {""};
+    struct msg_level_raise raise = {.level = (uint16_t)level,
+                                    .client_level = (uint16_t)level_for_clients(level)};
     (void)fflush(stdout);
-    for (unsigned next = s->client_level < LEVEL_FROZEN ? LEVEL_FROZEN : s->client_level + 1;
-         next <= level_for_clients(level); next++)
-        if (admin_do(client,
-                     MESSAGE(level_raise, .level = (uint16_t)level, .client_level = (uint16_t)next),
-                     &why) != 0)
-            return complain_text(EXIT_PARTIAL,
-                                 "%s, until all clients are upgraded: %s\n"
-                                 "  upgrade or unmount old clients, then run this again; to list "
-                                 "them: cairn upgrade",
-                                 what_is_off(next - 1), why.text);
+    if (admin_do(client, MESSAGE_OF(level_raise, &raise), &why) != 0)
+        return complain_text(EXIT_PARTIAL,
+                             "some features stay off until all clients are upgraded: %s\n"
+                             "  upgrade or unmount old clients, then run this again; to list "
+                             "them: cairn upgrade",
+                             why.text);
     (void)printf("Clients below level %u are refused now.\n", level_for_clients(level));
     return EXIT_GOOD;
 }
@@ -312,7 +300,7 @@ static int finish(struct blocking_client *client, const struct survey *s, bool i
         return complain_text((enum exit_code)exit_of(status), "the level is not raised: %s",
                              why.text);
     (void)printf("The cluster is at level %u %s.\n", level, rises ? "now" : "already");
-    return admits_old_clients(s, level) ? raise_client_level(client, s, level) : EXIT_GOOD;
+    return admits_old_clients(s, level) ? raise_client_level(client, level) : EXIT_GOOD;
 }
 
 static int run_upgrade(const struct arguments *a)

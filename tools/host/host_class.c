@@ -10,7 +10,6 @@
 #include <sys/sysmacros.h>
 #include <unistd.h>
 
-#include "common/base/level.h"
 #include "tools/host/host_enter.h"
 
 #include "common/base/banned.h"
@@ -96,12 +95,12 @@ static int check_alike(const char *const *mount_points, unsigned count)
                          hard, solid);
 }
 
-static void say_kind(struct class_choice choice, const char *mount_point, bool may_choose)
+static void say_kind(struct class_choice choice, const char *mount_point)
 {
     enum disk_class kind = kind_at(mount_point);
     if (kind == CLASS_DEFAULT)
         return;
-    if (choice.is_named || !may_choose)
+    if (choice.is_named)
         enter_say("class", "%s   %s is %s", disk_class_name(choice.disk_class), mount_point,
                   kinds[kind]);
     else
@@ -113,18 +112,14 @@ static void say_kind(struct class_choice choice, const char *mount_point, bool m
 int class_check_new(struct class_choice choice, const char *const *mount_points, unsigned count,
                     const struct msg_status_r *s)
 {
-    bool has_classes = s->level >= LEVEL_CLASSES, is_special = choice.disk_class != CLASS_DEFAULT;
-    if (is_special && !has_classes)
-        return complain_text(EXIT_REFUSED,
-                             "refused: classes of disks need level %d\n  see: sudo cairn upgrade",
-                             LEVEL_CLASSES);
+    bool is_special = choice.disk_class != CLASS_DEFAULT;
     int code = is_special || (!choice.is_named && s->classes.count > 0)
                    ? check_alike(mount_points, count)
                    : EXIT_GOOD;
     for (unsigned i = 0; code == EXIT_GOOD && i < count; i++)
         code = check_one(choice, mount_points[i], s);
     for (unsigned i = 0; code == EXIT_GOOD && i < count; i++)
-        say_kind(choice, mount_points[i], has_classes);
+        say_kind(choice, mount_points[i]);
     return code;
 }
 

@@ -279,9 +279,7 @@ int trash_top_allow_changes(const struct trash_top *t)
 {
     if (t->client || fsetxattr(t->fd, TRASH_XATTR_WRITABLE, "", 0, 0) == 0)
         return 0;
-    return errno == EROFS        ? -ERR_READ_ONLY
-           : errno == EOPNOTSUPP ? -ERR_VERSION
-                                 : err_from_errno(errno);
+    return errno == EROFS ? -ERR_READ_ONLY : err_from_errno(errno);
 }
 
 static int ask_mount(int fd, uint16_t code, struct slice body, struct bytes *out)
@@ -291,7 +289,7 @@ static int ask_mount(int fd, uint16_t code, struct slice body, struct bytes *out
         return -ERR_NAME_TOO_LONG;
     memcpy(call.body, body.data, body.size);
     if (ioctl(fd, TRASH_IOCTL, &call) != 0)
-        return errno == ENOTTY ? -ERR_VERSION : err_from_errno(errno);
+        return err_from_errno(errno);
     if (call.size > sizeof call.body)
         return -ERR_PROTOCOL;
     bytes_append(out, call.body, call.size);
@@ -307,15 +305,5 @@ int trash_ask(const struct trash_top *t, struct wire_message message, struct byt
                                             bytes_slice(&body), out)
                            : ask_mount(t->fd, message.code, bytes_slice(&body), out);
     bytes_release(&body);
-    return status == -ERR_NOT_SUPPORTED ? -ERR_VERSION : status;
-}
-
-int trash_complain(int status, const char *word)
-{
-    if (status != -ERR_VERSION)
-        return complain(status, "%s", word);
-    return complain_text(EXIT_REFUSED,
-                         "%s: the cluster or this mount is older than the trash\n  see: cairn "
-                         "upgrade; past an old mount, write cairn:/PATH",
-                         word);
+    return status;
 }

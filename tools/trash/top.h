@@ -41,9 +41,7 @@ int trash_top_descend(const struct trash_top *t, struct slice path, bool makes,
 /* Call it before changes, on the thread that has opened the top. -ERR_READ_ONLY. */
 int trash_top_allow_changes(const struct trash_top *t);
 /* One request, whose caller and top are filled in here. Replaces `out` by the
- * reply. -ERR_VERSION: the mount or the cluster has no trash. Any thread. */
+ * reply. Any thread. */
 int trash_ask(const struct trash_top *t, struct wire_message message, struct bytes *out);
-/* Prints an error of trash_ask with what to do; returns the exit code. */
-int trash_complain(int status, const char *word);
 
 #endif

@@ -20,11 +20,8 @@ int look_fetch(struct blocking_client *client, const char *cluster, struct look 
     l->at_ms = loop_now_ms();
     if (status == 0)
         status = survey_fetch(client, cluster, &l->survey, why);
-    if (status == 0) {
+    if (status == 0)
         status = quotas_fetch(client, &l->quotas, why);
-        if (status == -ERR_NOT_SUPPORTED || status == -ERR_REFUSED)
-            status = 0; /* an older leader has none, or keeps them from a key that watches */
-    }
     if (status == 0)
         status = admin_ask(client, MESSAGE(client_list), MSG_client_list_r, &l->client_bytes, why);
     if (status == 0)

@@ -169,8 +169,6 @@ struct cloner *cloner_create(struct disk_target *dt, const struct copier_order *
     const struct chunk_id *id = &order->id;
     uint32_t number = ring_shard_of_chunk(id->inode, id->index, dt->table.shard_count);
     const struct shard *s = shard_table_shard(&dt->table, order->layout, number);
-    if (dt->heartbeat.level < LEVEL_YOUNG)
-        return NULL;
     if (order->new_id.inode != id->inode || order->length == 0 || order->keeps_damage)
         return NULL;
     if (!s || !table_shard_is_whole(dt, s, order->layout))

@@ -139,8 +139,6 @@ static int check(const struct disk_target *dt, const struct msg_chunk_cow *m,
         return -ERR_INVALID;
     if (shard_table_chain(&dt->table, m->shard.layout, m->shard.shard).epoch == 0)
         return -ERR_STALE;
-    if (dt->heartbeat.level < LEVEL_FROZEN)
-        return -ERR_BUSY; /* an honest client has only heard of the level first */
     bool is_full = count_of(&dt->copying->cow_queue.waiting, NULL) >= WAITING_MAX ||
                    count_of(&dt->copying->cow_queue.waiting, client) >= CLIENT_WAITING_MAX;
     return is_full ? -ERR_BUSY : 0;

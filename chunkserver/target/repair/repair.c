@@ -293,8 +293,7 @@ static int nobody_has_it(struct repair *r)
     if (r->lacks_reply && r->has_witnesses && !r->known)
         return -ERR_UNAVAILABLE;
     if (r->kind == REPAIR_RESOLVE)
-        status = store_accept_block(r->dt->store, &r->id, r->block,
-                                    r->dt->heartbeat.client_level < LEVEL_YOUNG);
+        status = store_accept_block(r->dt->store, &r->id, r->block);
     r->accepted += status == 0;
     if (status != -ERR_REFUSED)
         return status;

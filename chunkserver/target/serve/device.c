@@ -49,7 +49,6 @@ void device_describe_at(const char *directory, char ret_text[DEVICE_TEXT_SIZE])
                       read_fact(path, "device/serial", 0, serial) || /* NVMe */
                       read_fact(path, "device/vpd_pg80", 4, serial); /* SCSI and SATA */
     bool has_model = read_fact(path, "device/model", 0, model);
-    /* The model is last, because a leader of 0.4.0 keeps only 63 bytes. */
     (void)snprintf(ret_text, DEVICE_TEXT_SIZE, "%.16s%s%s%s%s", strrchr(path, '/') + 1,
                    has_serial ? ", serial " : "", serial, has_model ? ", model " : "", model);
 }

@@ -205,7 +205,7 @@ static bool may_be_kept(struct fs_view *v, const struct history_state *h, const 
     struct slot_walk walk = {.view = v, .inode = i};
     struct rec_chunk_slot slot;
     struct shared z;
-    if (i->chunk_total == 0 || h->client_level < LEVEL_FROZEN)
+    if (i->chunk_total == 0)
         return false;
     for (unsigned n = 0; n < FS_OPEN_CHUNKS_MAX && slot_walk_next(&walk, &slot) == 0; n++) {
         if (counts_cold)
@@ -271,7 +271,7 @@ static void keep_forgot_epoch(const struct op *o, struct inode *i,
     uint32_t number = ring_shard_of_chunk(slot_chunk(i->number, slot).inode, slot->index,
                                           o->fs->state.shard_count);
     const struct shard *s = shard_table_shard(&o->fs->table, i->layout, number);
-    if (s && s->forgot_epoch > i->forgot_epoch && fs_level(o->fs) >= LEVEL_YOUNG)
+    if (s && s->forgot_epoch > i->forgot_epoch)
         i->forgot_epoch = s->forgot_epoch;
 }
 

@@ -48,13 +48,11 @@ struct layout_set fs_layouts_wanted(const struct fs *fs)
 
 /* ---- set ---- */
 
-int layout_request_check(const struct fs *fs, struct layout_request request, uint32_t uid)
+int layout_request_check(struct layout_request request, uint32_t uid)
 {
     if (!layout_request_is_valid(request))
         return -ERR_INVALID;
-    if (request.disks != 0 && uid != 0)
-        return -ERR_PERMISSION;
-    return request.disks != 0 && fs_client_level(fs) < LEVEL_CLASSES ? -ERR_NOT_SUPPORTED : 0;
+    return request.disks != 0 && uid != 0 ? -ERR_PERMISSION : 0;
 }
 
 /* A file or directory of the caller's own. */
@@ -84,7 +82,7 @@ int op_meta_set_copies(struct op *o, const struct msg_meta_set_copies *m)
 {
     struct inode i;
     struct layout_request request = {m->copies, m->disks};
-    int status = layout_request_check(o->fs, request, m->caller.uid);
+    int status = layout_request_check(request, m->caller.uid);
     if (status == 0)
         status = owned_get(o->view, m->inode, &m->caller, &i);
     if (status)

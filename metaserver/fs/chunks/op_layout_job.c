@@ -14,16 +14,14 @@
 /* S35: layout_job_end writes five rows for each slot that a snapshot has. This is 8 TiB. */
 enum { SHARED_CHUNKS_MAX = 131072 };
 
-static int check_goal(const struct op *o, const struct msg_job_start *m)
+static int check_goal(const struct msg_job_start *m)
 {
     if (m->goal == GOAL_LAYOUT)
-        return layout_request_check(o->fs, (struct layout_request){m->copies, m->disks}, m->uid);
+        return layout_request_check((struct layout_request){m->copies, m->disks}, m->uid);
     if (m->goal > GOAL_COOL_ALL || m->copies || m->disks ||
         (m->cold_layout != 0 && (m->goal != GOAL_COOL || !layout_is_cold(m->cold_layout))))
         return -ERR_INVALID;
-    if (m->uid != 0)
-        return -ERR_PERMISSION;
-    return fs_client_level(o->fs) < LEVEL_CLASSES ? -ERR_NOT_SUPPORTED : 0;
+    return m->uid != 0 ? -ERR_PERMISSION : 0;
 }
 
 int job_read_copies(struct op *o, const struct msg_job_start *m, struct job *ret)
@@ -31,7 +29,7 @@ int job_read_copies(struct op *o, const struct msg_job_start *m, struct job *ret
     struct inode i;
     struct job_copies *c = &ret->of_copies;
     struct layout_request request = {m->copies, m->disks};
-    int status = m->targets.count > 0 ? -ERR_INVALID : check_goal(o, m);
+    int status = m->targets.count > 0 ? -ERR_INVALID : check_goal(m);
     if (status)
         return status;
     if (m->path.size >= JOB_PATH_MAX)

@@ -22,8 +22,8 @@ static int judge_generation(const struct judge *j, uint32_t present)
     return generation <= (uint64_t)present + PERMIT_GENERATIONS ? 0 : -ERR_BUSY;
 }
 
-/* F21: below LEVEL_YOUNG a rename could make a file due behind its writer's back. The first
- * snapshot at that level makes all writers ask again. */
+/* F21: the newest snapshot may be from level 3, where a rename could make a file due behind its
+ * writer's back. The next snapshot makes all writers ask again, and sets is_guarded. */
 static int judge_slot(const struct judge *j, const struct inode *i,
                       const struct rec_chunk_slot *slot)
 {

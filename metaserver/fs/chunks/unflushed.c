@@ -187,7 +187,6 @@ static void add(struct op *o, const struct inode *i, uint64_t size,
         unflushed_is_lost(&y, shard_table_shard(&o->fs->table, y.layout, y.shard));
 }
 
-/* The fsync of a client below LEVEL_YOUNG would leave the rows, so there must be none. */
 void unflushed_add(struct op *o, const struct inode *i, uint64_t old_size,
                    const struct msg_meta_commit *m)
 {
@@ -196,7 +195,7 @@ void unflushed_add(struct op *o, const struct inode *i, uint64_t old_size,
     struct slice added = m->added.raw, touched = m->touched.raw, unsynced = m->unsynced.raw;
     bool has_growth = rec_growth_next(&unsynced, &g);
     unsigned rows = 0;
-    if (o->fs->state.history.client_level < LEVEL_YOUNG || (m->is_synced && !has_growth))
+    if (m->is_synced && !has_growth)
         return;
     while (rec_chunk_slot_next(&added, &slot) || rec_chunk_slot_next(&touched, &slot)) {
         bool is_unflushed = has_growth && g.index == slot.index;
@@ -244,7 +243,7 @@ int op_unflushed_clear(struct op *o, const struct msg_unflushed_clear *m)
 uint64_t fs_unflushed_snapshot(const struct fs *fs)
 {
     const struct history_state *h = &fs->state.history;
-    return fs->state.level >= LEVEL_YOUNG && h->epoch > h->flushed ? h->epoch : 0;
+    return h->epoch > h->flushed ? h->epoch : 0;
 }
 
 int fs_oldest_unflushed_snapshot(const struct fs *fs, struct fs_view *v, struct fs_snapshot *ret)

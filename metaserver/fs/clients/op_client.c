@@ -131,7 +131,7 @@ static bool is_name(struct slice name)
     return name.size > 0 && name.size <= FS_CLIENT_NAME_MAX;
 }
 
-static bool are_rights(const struct msg_client_add *m, uint16_t level)
+static bool are_rights(const struct msg_client_add *m)
 {
     bool has_export = m->path.size > 0;
     uint8_t rights = m->rights & (uint8_t)~CLIENT_AS;
@@ -139,8 +139,7 @@ static bool are_rights(const struct msg_client_add *m, uint16_t level)
                                 : m->as_uid != 0)
         return false;
     if (rights & CLIENT_WATCH)
-        return !has_export && (rights == CLIENT_WATCH ||
-                               (rights == (CLIENT_WATCH | CLIENT_NAMES) && level >= LEVEL_YOUNG));
+        return !has_export && (rights == CLIENT_WATCH || rights == (CLIENT_WATCH | CLIENT_NAMES));
     return (rights & ~(CLIENT_READ_ONLY | CLIENT_ADMIN | CLIENT_SQUASH_ROOT)) == 0 &&
            !(has_export && (rights & CLIENT_ADMIN));
 }
@@ -169,7 +168,7 @@ int op_client_add(struct op *o, const struct msg_client_add *m)
     struct fs_client c = {.id = {{0}}};
     unsigned count = 0;
     int status;
-    if (!is_name(m->name) || !uuid_is_custom(&m->client) || !are_rights(m, fs_level(o->fs)))
+    if (!is_name(m->name) || !uuid_is_custom(&m->client) || !are_rights(m))
         return -ERR_INVALID;
     while ((status = fs_next_client(o->view, count ? &c.id : NULL, &c)) == 0) {
         if (slice_equal(slice_str(c.name), m->name))

@@ -355,7 +355,7 @@ bool session_is_newer(struct op *o, uint64_t last, struct fs_scope scope)
     struct fs_session s = {.id = last};
     int status;
     while ((status = fs_next_session(o->view, s.id, &s)) == 0)
-        if (fs_level(o->fs) < LEVEL_YOUNG || fs_scope_admits(o->view, scope, s.rights, s.root))
+        if (fs_scope_admits(o->view, scope, s.rights, s.root))
             return true;
     return status != -ERR_NO_ENTRY;
 }

@@ -288,7 +288,7 @@ static bool get_history(struct wire_in *in, struct fs_state *s)
     return get_u16(in, &h->client_level) && get_u32(in, &h->snapshot_count) &&
            get_u64(in, &h->epoch) && get_u64(in, &h->lanes) && get_u64(in, &h->prefixes) &&
            get_u64(in, &h->held_bytes) && get_u64(in, &s->trash.shared_bytes) &&
-           (s->level < LEVEL_YOUNG || (get_u64(in, &h->flushed) && get_u8(in, &h->is_guarded)));
+           get_u64(in, &h->flushed) && get_u8(in, &h->is_guarded);
 }
 
 static void put_history(struct bytes *out, const struct fs_state *s)
@@ -300,13 +300,11 @@ static void put_history(struct bytes *out, const struct fs_state *s)
     put_u64(out, s->history.prefixes);
     put_u64(out, s->history.held_bytes);
     put_u64(out, s->trash.shared_bytes);
-    if (s->level < LEVEL_YOUNG)
-        return;
     put_u64(out, s->history.flushed);
     put_u8(out, s->history.is_guarded);
 }
 
-/* The end of the row, from LEVEL_CLASSES on. It is left out until a further table is used. */
+/* The end of the row. It is left out until a further table is used. */
 static bool get_classes(struct wire_in *in, struct fs_state *s)
 {
     for (unsigned i = CLASS_DEFAULT + 1; in->at != in->end && i < CLASS_COUNT; i++)
@@ -346,45 +344,48 @@ static bool get_state(struct wire_in *in, struct fs_state *s)
            get_u64(in, &s->orphan_count) && get_u32(in, &s->session_count) &&
            get_u64(in, &s->expired_index) && get_u64(in, &s->hash) && get_hashes(in, s) &&
            get_u32(in, &s->target_next) && get_default_class(in, s) &&
-           (s->level == 0 || (get_trash(in, &s->trash) && get_history(in, s))) &&
-           (s->level < LEVEL_CLASSES || get_classes(in, s)) && in->at == in->end;
+           (s->level == 0 ||
+            (get_trash(in, &s->trash) && get_history(in, s) && get_classes(in, s))) &&
+           in->at == in->end;
 }
 
-int state_unpack(struct slice value, struct fs_state *ret)
+/* -ERR_VERSION if this program cannot continue the state in the COUNTERS row; `why` may be NULL. */
+static int unpack_or_explain(struct slice value, struct fs_state *ret, struct err_text *why)
 {
     uint16_t mark;
     struct fs_state s = {0};
     struct wire_in in = wire_in_of(value);
     if (!get_u16(&in, &mark) || mark != STATE_MARK || !get_u16(&in, &s.level))
         return -ERR_CORRUPT;
-    if (program_runs_at(&this_program, s.level, NULL) != 0)
+    if (program_runs_at(&this_program, s.level, why) != 0)
         return -ERR_VERSION;
     if (!get_state(&in, &s) || s.session_next == 0) /* a page may have lost its end to zeros */
         return -ERR_CORRUPT;
     if (s.layout != 0 && !layout_is_valid(s.layout))
         return -ERR_CORRUPT;
+    if (s.level != 0 &&
+        program_runs_at_client_level(&this_program, s.history.client_level, why) != 0)
+        return -ERR_VERSION;
     *ret = s;
     return 0;
 }
 
-static uint16_t level_in(struct kv *kv)
+int state_unpack(struct slice value, struct fs_state *ret)
 {
-    struct fs_view v = {0};
-    struct slice value;
-    if (kv->ops->read_begin(kv, &v.kv) != 0)
-        return 0;
-    bool has = row_get(&v, key_of_table(TABLE_COUNTERS), &value) == 0 && value.size >= 4;
-    uint16_t level = has ? load_u16(value.data + 2) : 0;
-    v.kv->ops->read_end(v.kv);
-    return level;
+    return unpack_or_explain(value, ret, NULL);
 }
 
 void fs_explain_version(struct kv *kv, struct err_text *why)
 {
-    if (program_runs_at(&this_program, level_in(kv), why) == 0)
-        (void)err_set(ERR_VERSION, why,
-                      "the cluster had not counted its files after an upgrade from level 1; use "
-                      "Cairn 0.4.0 until `cairn du cairn:/` works");
+    struct fs_view v = {0};
+    struct fs_state state;
+    struct slice value;
+    (void)err_set(ERR_VERSION, why, "the metadata is of another release");
+    if (kv->ops->read_begin(kv, &v.kv) != 0)
+        return;
+    if (row_get(&v, key_of_table(TABLE_COUNTERS), &value) == 0)
+        (void)unpack_or_explain(value, &state, why);
+    v.kv->ops->read_end(v.kv);
 }
 
 int state_read(struct fs_view *v, struct fs_state *ret)

@@ -78,8 +78,7 @@ int op_meta_numbers(struct op *o, const struct msg_meta_numbers *m)
     struct fs_state *s = &o->fs->state;
     struct session_window w;
     int status = window_get(o->view, m->caller.session, &w);
-    if (status == 0 &&
-        s->inode_next >= (s->level >= LEVEL_YOUNG ? ENTRANCE_FLAG : 2 * ENTRANCE_FLAG))
+    if (status == 0 && s->inode_next >= ENTRANCE_FLAG)
         status = -ERR_LIMIT;
     if (status || o->check_only)
         return status;
@@ -186,8 +185,7 @@ static int run_one(struct op *o, const struct rec_change *c)
                     c->code == MSG_meta_symlink || c->code == MSG_meta_unlink ||
                     c->code == MSG_meta_rmdir || c->code == MSG_meta_rename ||
                     c->code == MSG_meta_setattr || c->code == MSG_meta_commit ||
-                    c->code == MSG_meta_set_xattr ||
-                    (c->code == MSG_meta_link && fs_level(o->fs) >= LEVEL_YOUNG);
+                    c->code == MSG_meta_set_xattr || c->code == MSG_meta_link;
     int status = is_plain ? msg_each_inode(c->code, c->body, admit_inode, o, NULL) : -ERR_INVALID;
     return status ? status : op_run(o, c->code, c->body);
 }

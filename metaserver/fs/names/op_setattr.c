@@ -87,7 +87,7 @@ static void set_mode_and_owner(struct op *o, struct inode *i, const struct msg_m
 int op_meta_setattr(struct op *o, const struct msg_meta_setattr *m)
 {
     struct inode i;
-    if (inode_is_snap_dir(m->inode) && fs_level(o->fs) >= LEVEL_YOUNG)
+    if (inode_is_snap_dir(m->inode))
         return snap_dir_setattr(o, m);
     int status = setattr_check(o->view, m, &i);
     if (status == 0 && (m->valid & SETATTR_SIZE) && o->block == 0 &&

@@ -264,7 +264,7 @@ static bool needs_pause(struct fs_view *v, uint64_t dir, struct quota_amount lim
 static void begin_epoch(struct op *o, uint64_t dir)
 {
     struct sums_state state = state_of(o->view);
-    credits_end_below(o, fs_level(o->fs) < LEVEL_YOUNG ? ROOT_INODE : dir);
+    credits_end_below(o, dir);
     state.quota_epoch = o->result->quota_epoch = o->index;
     sums_state_put(o->fs, &state);
 }

@@ -82,13 +82,6 @@ void sums_put(struct fs *fs, uint64_t dir, const struct sums *s)
     row_put(fs, key_of_u64(TABLE_SUMS, dir), slice_of(row, has_orphans ? sizeof row : SUMS_SIZE));
 }
 
-int sums_check_complete(struct fs_view *v)
-{
-    struct sums_state s;
-    int status = sums_state_get(v, &s);
-    return status == 0 && s.next_dir != SUMS_COMPLETE ? -ERR_VERSION : status;
-}
-
 /* ---- up the tree ---- */
 
 static struct sums_change *find_pending(struct fs *fs, uint64_t dir)
@@ -351,19 +344,6 @@ void sums_adopt(struct op *o, struct inode *i)
         sums_discharge(o, i, session);
     if (i->nlink == 0)
         i->counted_in = 0;
-}
-
-/* A leader of 0.4.0 may have proposed one step of its count too many. There such a step writes the
- * row as it is, which enters the state hash. */
-int op_sums_count(struct op *o, const struct msg_sums_count *m)
-{
-    struct sums_state s;
-    int status = sums_state_get(o->view, &s);
-    (void)m;
-    if (status || o->check_only)
-        return status;
-    sums_state_put(o->fs, &s);
-    return reply_done(o);
 }
 
 /* ---- cairn du ---- */

@@ -29,8 +29,8 @@ struct sums {
 
 /* The SUMS_STATE row. */
 struct sums_state {
-    uint64_t next_dir,
-        next_cookie;      /* where the count of 0.4.0 has ended: see sums_check_complete */
+    /* Where the count after an upgrade from level 1 has ended. Unused, but in the state hash. */
+    uint64_t next_dir, next_cookie;
     uint64_t quota_epoch; /* the log index of the last pause; 0 = there was none */
     uint32_t quota_count;
 };
@@ -65,9 +65,6 @@ static inline uint64_t totals_bytes(struct totals t)
 
 int sums_state_get(struct fs_view *v, struct sums_state *ret);
 void sums_state_put(struct fs *fs, const struct sums_state *s);
-/* A cluster that came from level 1 had to count its files. Only 0.4.0 and earlier releases do that.
- * -ERR_VERSION: they have not finished. */
-int sums_check_complete(struct fs_view *v);
 int sums_unpack(struct slice value, struct sums *ret); /* -ERR_CORRUPT */
 struct sums sums_get(struct fs_view *v, uint64_t dir);
 void sums_put(struct fs *fs, uint64_t dir, const struct sums *s);

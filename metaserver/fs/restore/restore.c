@@ -39,22 +39,10 @@ static void remove_rows(struct fs *fs, const struct shard_table *t)
             row_remove(fs, key_of_shard(layout, n));
 }
 
-/* D55: the backup may be from before the level that has brought classes and cold chunks (E12). */
-static void follow_classes(struct fs *fs, const struct shard_table *newest)
-{
-    for (unsigned i = CLASS_DEFAULT + 1; i < CLASS_COUNT; i++)
-        if (shard_table_has_class(newest, i))
-            levels_raise(fs, LEVEL_CLASSES, 0);
-    TABLE_EACH(layout)
-        if (layout > COPIES_MAX && (newest->shards[layout] || newest->unformed[layout]))
-            levels_raise(fs, LEVEL_CLASSES, LEVEL_CLASSES);
-}
-
 static void replace_table(struct op *o, struct shard_table *take_newest)
 {
     struct fs *fs = o->fs;
     struct shard_table *t = &fs->table;
-    follow_classes(fs, take_newest);
     shard_table_restore(take_newest, t, o->index, epoch_min(fs->state.applied_term));
     remove_rows(fs, t);
     for (unsigned i = 0; i < t->target_count; i++)
@@ -62,7 +50,6 @@ static void replace_table(struct op *o, struct shard_table *take_newest)
             place_forget(fs, t->targets[i].id);
     shard_table_release(t);
     *t = *take_newest;
-    t->is_level_3 = fs->state.level < LEVEL_YOUNG;
     shard_table_init(take_newest, t->shard_count);
     for (unsigned i = 0; i < t->target_count; i++)
         if (t->targets[i].state != TARGET_OUT)
@@ -139,7 +126,7 @@ static int raise_generations(struct fs *fs, uint32_t generation, uint64_t *next,
             continue;
         i.chunk_generation = raised(i.chunk_generation, generation);
         i.moving_layout = 0;
-        if (i.chunk_total > 0 && fs->state.history.client_level >= LEVEL_FROZEN) {
+        if (i.chunk_total > 0) {
             i.history.frozen_below = i.chunk_generation;
             i.history.frozen_at = fs->state.applied_index;
         }

@@ -23,7 +23,6 @@ int op_cluster_init(struct op *o, const struct msg_cluster_init *m)
     s->initial_targets = m->initial_targets;
     shard_table_release(&o->fs->table);
     shard_table_init(&o->fs->table, m->shard_count);
-    o->fs->table.is_level_3 = s->level < LEVEL_YOUNG;
     o->fs->mirrors_touched = true;
     struct inode root = {
         .number = ROOT_INODE,
@@ -56,19 +55,6 @@ int op_state_hash(struct op *o, const struct msg_state_hash *m)
     return reply_done(o);
 }
 
-void levels_raise(struct fs *fs, uint16_t level, uint16_t client_level)
-{
-    struct fs_state *s = &fs->state;
-    if (s->level < LEVEL_YOUNG && level >= LEVEL_YOUNG)
-        s->history.flushed = s->history.epoch;
-    if (level > s->level)
-        s->level = level;
-    fs->table.is_level_3 = s->level < LEVEL_YOUNG;
-    fs->mirrors_touched = true;
-    if (client_level > s->history.client_level)
-        s->history.client_level = client_level;
-}
-
 /* fs_apply stops a program that cannot run at the new level. */
 int op_level_raise(struct op *o, const struct msg_level_raise *m)
 {
@@ -77,6 +63,8 @@ int op_level_raise(struct op *o, const struct msg_level_raise *m)
         return -ERR_INVALID;
     if (o->check_only)
         return 0;
-    levels_raise(o->fs, m->level, m->client_level);
+    s->level = m->level;
+    if (m->client_level > s->history.client_level)
+        s->history.client_level = m->client_level;
     return reply_done(o);
 }

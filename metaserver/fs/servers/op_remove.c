@@ -38,8 +38,7 @@ void removed_forget(struct fs *fs, const struct uuid *uuid)
 static void remember(struct op *o, const struct target *t)
 {
     uint8_t row[REMOVED_ROW_SIZE];
-    uint64_t now_us =
-        fs_level(o->fs) >= LEVEL_YOUNG && o->now_ns > 0 ? (uint64_t)o->now_ns / 1000 : 0;
+    uint64_t now_us = o->now_ns > 0 ? (uint64_t)o->now_ns / 1000 : 0;
     CHECK(t != NULL);
     store_u32(row, t->id);
     store_u64(row + 4, t->incarnation > now_us ? t->incarnation : now_us);

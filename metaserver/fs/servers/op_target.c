@@ -120,7 +120,7 @@ static void note_forgetting(struct op *o, unsigned layout, uint32_t number, cons
     o->result->has_lost_ends = true;
     if (o->is_return)
         snapshots_remove_unflushed(o, NULL, 0);
-    if (!o->is_return || o->fs->state.history.client_level < LEVEL_YOUNG)
+    if (!o->is_return)
         note_put(o->fs, &(struct rec_note){
                             .kind = NOTE_FORGOT, .time_ns = o->now_ns, .table_version = o->index});
 }
@@ -202,7 +202,6 @@ int table_load(struct shard_table *table, const struct fs_state *s, struct fs_vi
         status = load_shards(table, v);
     table->version = table->known_since = s->table_version;
     table->target_next = s->target_next;
-    table->is_level_3 = s->level < LEVEL_YOUNG;
     TABLE_EACH(layout)
         table->unformed[layout] = s->by_layout[table_index(layout)].unformed;
     return status;

@@ -105,14 +105,13 @@ void cover_move(struct op *o, struct inode *i, uint64_t from, uint64_t to)
 {
     const struct history_state *h = &o->fs->state.history;
     struct row_key key = key_of_u64(TABLE_INODES, i->number);
-    bool is_exact = fs_level(o->fs) >= LEVEL_YOUNG;
-    bool enters = is_exact && to != 0 && h->epoch > i->history.born;
+    bool enters = to != 0 && h->epoch > i->history.born;
     if (from == 0 && !enters)
         return;
     history_keep(o->fs, &key);
     cover_add(&i->history.stamp, cover_of(o->view, h, i));
     i->history.stamp.lanes &= h->lanes;
-    if (!is_exact || i->history.stamp.since <= i->history.born)
+    if (i->history.stamp.since <= i->history.born)
         i->history.stamp.since = 0;
     if (enters)
         i->history.entered = h->epoch;

@@ -137,8 +137,7 @@ static void save(struct fs *fs, const struct row_key *key, struct saved s)
 
 void history_keep(struct fs *fs, const struct row_key *key)
 {
-    if (fs->state.history.snapshot_count == 0 || !table_info(key->bytes[0])->is_saved ||
-        (key->bytes[0] == TABLE_QUOTAS && fs_level(fs) < LEVEL_YOUNG))
+    if (fs->state.history.snapshot_count == 0 || !table_info(key->bytes[0])->is_saved)
         return;
     struct fs_view v = view_beside(&fs->writer);
     struct saved old, head = head_for(fs, &v, key_u64(key_slice(key), 1));

@@ -18,8 +18,8 @@ struct history_state {
     uint64_t lanes;      /* a bit for each one in use */
     uint64_t prefixes;   /* how many were given out or skipped */
     uint64_t held_bytes; /* of all SHARED rows */
-    uint64_t flushed;    /* the snapshots up to this number are on the disks; from LEVEL_YOUNG on */
-    uint8_t is_guarded;  /* 1: a snapshot was taken at that level (permit.c) */
+    uint64_t flushed;    /* the snapshots up to this number are on the disks */
+    uint8_t is_guarded;  /* 1: a snapshot was taken above level 3 (permit.c) */
 };
 
 /* The snapshots of these lanes whose numbers lie above `since`, up to `newest`. */
@@ -31,11 +31,11 @@ struct cover {
 struct inode_history {
     struct cover stamp;
     uint64_t born;         /* the snapshot epoch at its creation */
-    uint64_t entered;      /* the same when it last came into a directory; from LEVEL_YOUNG on */
+    uint64_t entered;      /* the same when it last came into a directory */
     uint64_t frozen_at;    /* files: the log index of the last freeze */
     uint32_t frozen_below; /* as in struct wire_attr */
-    uint16_t closed; /* directories: the mode bits that their SNAP_DIR lacks; from LEVEL_YOUNG on */
-    uint32_t closed_gid; /* and its group */
+    uint16_t closed;       /* directories: the mode bits that their SNAP_DIR lacks */
+    uint32_t closed_gid;   /* and its group */
 };
 
 /* A row of TABLE_SAVED. */

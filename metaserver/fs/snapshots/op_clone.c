@@ -12,9 +12,7 @@ static int file_get(struct op *o, uint64_t number, struct inode *ret)
     int status = inode_get(o->view, number, ret);
     if (status != 0)
         return status == -ERR_NO_ENTRY ? -ERR_STALE_HANDLE : status;
-    if (!S_ISREG(ret->mode))
-        return -ERR_INVALID;
-    return o->fs->state.history.client_level < LEVEL_FROZEN ? -ERR_NOT_SUPPORTED : 0;
+    return S_ISREG(ret->mode) ? 0 : -ERR_INVALID;
 }
 
 static int put_and_reply(struct op *o, const struct inode *i, struct rec_chunk_slot *slots,
@@ -38,9 +36,8 @@ static int put_and_reply(struct op *o, const struct inode *i, struct rec_chunk_s
 static bool is_alone(struct op *o, const struct inode *i)
 {
     const struct history_state *h = &o->fs->state.history;
-    return h->client_level >= LEVEL_YOUNG && !fs_config(o->fs, CONFIG_hold_deletes) &&
-           !shared_any_of(o->view, i->number) && !sealed_any_of(o->view, i->number) &&
-           cutoff_index(o->view, i->number) == UINT32_MAX &&
+    return !fs_config(o->fs, CONFIG_hold_deletes) && !shared_any_of(o->view, i->number) &&
+           !sealed_any_of(o->view, i->number) && cutoff_index(o->view, i->number) == UINT32_MAX &&
            cover_reader(o->view, h, cover_of(o->view, h, i)) == 0;
 }
 
@@ -69,10 +66,8 @@ int op_meta_cow(struct op *o, const struct msg_meta_cow *m)
     else if (m->generation != 0 && fs_find_chunk(o->view, &copy) == -ERR_NO_ENTRY)
         garbage_add(o->fs, copy, i.layout);
     inode_renew(o, &i);
-    /* A snapshot during the copy-on-write has the old chunk, so the new one need not be frozen. But
-     * a hostile client could unfreeze its other chunks that way (F22). */
-    if (is_cow_done && slot_is_frozen(&i, &slot) && fs_level(o->fs) < LEVEL_YOUNG)
-        i.history.frozen_below = slot.generation;
+    /* F22: after a snapshot during the copy-on-write, the new chunk stays frozen. If frozen_below
+     * were lowered for it, a hostile client could unfreeze its other chunks that way. */
     if (m->in_place)
         i.history.frozen_below = 0;
     return put_and_reply(o, &i, &slot, has_slot);

@@ -13,13 +13,13 @@ struct lane_choice {
     unsigned lane;
 };
 
-/* Finds the directory's lane, or a free one. -ERR_NOT_SUPPORTED: the cluster is not ready for
- * snapshots. -ERR_NOT_EMPTY: the name SNAP_DIR is taken. -ERR_RANGE: all lanes are. */
+/* Finds the directory's lane, or a free one. -ERR_NOT_SUPPORTED: exports have used up the inode
+ * prefixes of snapshots. -ERR_NOT_EMPTY: the name SNAP_DIR is taken. -ERR_RANGE: all lanes are. */
 static int lane_choose(struct op *o, uint64_t dir, struct lane_choice *ret)
 {
     const struct fs_state *s = &o->fs->state;
     struct dentry d;
-    if (s->history.client_level < LEVEL_FROZEN || s->export_next > PREFIX_SNAPSHOTS)
+    if (s->export_next > PREFIX_SNAPSHOTS)
         return -ERR_NOT_SUPPORTED;
     int status = directory_get(o->view, dir, &ret->dir), lane = lane_of(o->view, dir);
     if (status != 0)
@@ -39,8 +39,7 @@ static void lane_set_path(struct op *o, struct fs_lane *l, struct slice path)
 {
     memset(l->path, 0, sizeof l->path);
     memcpy(l->path, path.data, path.size < QUOTA_PATH_MAX ? path.size : QUOTA_PATH_MAX);
-    if (fs_level(o->fs) >= LEVEL_YOUNG)
-        fs_lane_find_path(o->view, l);
+    fs_lane_find_path(o->view, l);
 }
 
 /* A lane lasts while it has a snapshot or a schedule. No snapshot shows a stamp. */
@@ -142,12 +141,12 @@ static void take(struct op *o, const struct msg_snapshot_take *m, struct lane_ch
     memcpy(s.name, m->name.data, m->name.size);
     snapshot_put(o->fs, &s);
     row_put(o->fs, key_of_pair(TABLE_ORDER, s.lane, ~s.number), slice_of(NULL, 0));
-    if (!lane_has_schedule(&c->row) || fs_level(o->fs) < LEVEL_YOUNG)
+    if (!lane_has_schedule(&c->row))
         lane_set_path(o, &c->row, m->path);
     c->row.changed_ns = o->now_ns;
     lane_settle(o, c);
     h->snapshot_count++;
-    h->is_guarded = fs_level(o->fs) >= LEVEL_YOUNG;
+    h->is_guarded = true;
     h->epoch = o->result->snapshot_epoch = s.number;
 }
 
@@ -162,7 +161,7 @@ int op_snapshot_take(struct op *o, const struct msg_snapshot_take *m)
         return status;
     if (snapshot_by_name(o->view, c.lane, m->name, &same) == 0)
         return same.token == m->token ? reply_done(o) : -ERR_EXISTS;
-    if (m->token == 0 && !lane_has_schedule(&c.row) && fs_level(o->fs) >= LEVEL_YOUNG)
+    if (m->token == 0 && !lane_has_schedule(&c.row))
         return -ERR_NO_ENTRY; /* the schedule has ended during the pause */
     if (o->fs->state.history.snapshot_count >= SNAPSHOTS_MAX)
         return -ERR_RANGE;

@@ -37,7 +37,7 @@ static void add_lane(struct fs_view *v, struct way_up *w, const struct inode *di
         return;
     w->lanes[w->lane_count++] = (uint8_t)lane;
     if (l.changed_ns == 0 && fs_lane_older(v, lane, UINT64_MAX, &newest) == 0)
-        l.changed_ns = newest.time_ns; /* a row of the level before */
+        l.changed_ns = newest.time_ns; /* a row that level 3 wrote */
     if (l.changed_ns > w->changed_ns)
         w->changed_ns = l.changed_ns;
 }

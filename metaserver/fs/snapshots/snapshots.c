@@ -48,12 +48,10 @@ void lane_put(struct fs *fs, unsigned lane, const struct fs_lane *l)
     put_u16(&row, l->daily);
     put_u16(&row, l->weekly);
     bytes_append(&row, l->path, strlen(l->path));
-    if (fs_level(fs) >= LEVEL_YOUNG) {
-        put_u8(&row, 0);
-        put_u16(&row, l->monthly);
-        put_u8(&row, l->is_held);
-        put_i64(&row, l->changed_ns);
-    }
+    put_u8(&row, 0);
+    put_u16(&row, l->monthly);
+    put_u8(&row, l->is_held);
+    put_i64(&row, l->changed_ns);
     put_row(fs, key_of_u64(TABLE_LANES, lane), &row);
 }
 

@@ -25,7 +25,7 @@ struct fs_lane {
     uint16_t hourly, daily, weekly;
     char path[QUOTA_PATH_MAX +
               1]; /* where it was when it got its schedule; else its last snapshot */
-    /* From LEVEL_YOUNG on. */
+    /* These are zero in rows that level 3 wrote. */
     uint16_t monthly;
     uint8_t is_held;
     int64_t changed_ns; /* when its SNAP_DIR last gained or lost an entry */

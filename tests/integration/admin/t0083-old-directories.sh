@@ -1,6 +1,7 @@
 #!/bin/bash
 # The data directories and the backup of each release (tests/golden/releases) start and read right.
-# Those below level 3 are refused with advice, and stay as they are.
+# Those below level 5 are refused with advice, and stay as they are. Rows of older levels are still read: the archives
+# tests/golden/*-raised-by-* are of old clusters in which the named release has only run `cairn upgrade finish`.
 . "$(dirname "$0")/../../lib/integration.sh"
 begin t0083-old-directories
 export CAIRN_CLUSTER=$D CAIRN_DEV=$D
@@ -16,7 +17,7 @@ make_cluster_for() { # ARCHIVE: with its chunkservers, whose names are then in $
 . "$lib/wrong_clock.sh"
 # The servers start at the archive's time. A day later its trash would expire.
 up_as_then() { skewed $(($(stat -c %Y "$D/listing") + 60 - EPOCHSECONDS)) dev up --dir "$D" --mount "$M"; }
-advice='too new for level [12]; use Cairn 0.4.0 until .cairn upgrade finish'
+advice='too new for level 4; use Cairn 0.6.1 until .cairn upgrade finish'
 is_refused() { : > "$D/$1/log"; ! "$cairn" dev start "$1" && grep "$advice" "$D/$1/log"; }
 # A metaserver's database is derived, and each release rebuilds it.
 contents() { find "$D"/[cm][0-9]/data -name 'database*' -prune -o -type f -print0 | sort -z | xargs -0 cksum; }
@@ -43,18 +44,18 @@ expect_classes_and_parts() {
     for server in c1 c2 c3; do check "$release: its parts are decoded without $server" is_read_without $server; done
 }
 
-for archive in "$top"/tests/golden/releases/*.tar.xz; do
+for archive in "$top"/tests/golden/releases/*.tar.xz "$top"/tests/golden/0.4.0-raised-by-0.6.1.tar.xz; do
     release=$(basename "$archive" .tar.xz)
     make_cluster_for "$archive"
     unpack "$archive"
-    if [[ $release = 0.[23].* ]]; then expect_refusals; continue; fi
+    if [ "$release" = 0.5.0 ]; then expect_refusals; continue; fi
     rm -r "$D"/m3/data/database* # it replays its log; the members compare their hashes
     check "$release: it starts" up_as_then
     check "$release: all files are as they were" is_as_listed
     check "$release: so are the clients" sh -c "'$cairn' client ls | grep 'web.*/export'"
     check "$release: and the policy" sh -c "'$cairn' config show | grep 'scrub_every *7d'"
     check "$release: all copies get in sync" wait_for 60 all_copies
-    [[ $release = 0.[45].* ]] || expect_classes_and_parts
+    [[ $release = 0.4.* ]] || expect_classes_and_parts
     check "$release: a copy works" sh -c "'$cairn' cp -r '$lib' cairn:/lib && diff -r '$lib' '$M/lib' && rm -r '$M/lib'"
     check "$release: the upgrade is finished" wait_for 30 "$cairn" upgrade finish --yes
     check "$release: a tree is removed and restored" sh -c "rm -r '$M/tree' && '$cairn' trash restore '$M/tree'"
@@ -83,13 +84,13 @@ for archive in "$top"/tests/golden/releases/*.tar.xz; do
     cluster_down
     rm -r "$D"/m?/data
     "$cairn" dev start "${chunkservers[@]}" > /dev/null
-    check "$release: E12: the backup is restored again" wait_for 30 "$cairn" meta restore "$D"/backup/*.backup
+    check "$release: E11: the backup is restored again" wait_for 30 "$cairn" meta restore "$D"/backup/*.backup
     cluster_up
     check "$release: with all files, from their parts" eval 'is_as_listed && "$cairn" storage get "$M/kept/clone" | grep "1 of 1 chunks are cold"'
 done
 
-# These were raised by release 0.4.0. That has left rows of level 1 in the database, and older checkpoints beside it.
-archive=$top/tests/golden/0.2.0-raised-by-0.4.0.tar.xz
+# These were raised by 0.4.0, and then by 0.6.1. That has left rows of level 1 in the database, and older checkpoints beside it.
+archive=$top/tests/golden/0.2.0-raised-by-0.6.1.tar.xz
 make_cluster_for "$archive"
 unpack "$archive"
 truncate -s 0 "$D"/m?/log

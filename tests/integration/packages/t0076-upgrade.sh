@@ -12,6 +12,9 @@ few_shards 64 --chunk 3
 cluster_up
 level=$("$old" upgrade --cluster "$D" | grep -oP 'is at level \K[0-9]+')
 next=$((level + 1))
+studio7() { CAIRN_KEY=$key "$1" ls cairn:/ --cluster "$(paste -sd, "$D/metaservers")"; } # TOOL
+key=$("$old" client add studio7 --print-key --cluster "$D")
+check "a workstation uses the old cluster, and is switched off" studio7 "$old"
 check "a new mount works with old servers" "$new" mount "$D" "$second"
 python3 "$here/steady_load.py" "$M" "$second" "$work/stop" "$work/manifest" > "$work/load.out" 2>&1 &
 load=$!
@@ -34,7 +37,9 @@ check "a chunkserver that is too new is refused" bash -c "! '$later' dev start -
 check "c3 is upgraded" "$new" dev start --dir "$D" c3
 wait_for 60 is_whole
 refuse "finish asks first" 7 'yes' "$new" upgrade finish --cluster "$D"
-check "finish" says "level $next now" "$new" upgrade finish --yes
+check "upgrade names the workstation" says '^  studio7 .[0-9.]+, seen' "$new" upgrade
+refuse "finish names the old mount" 6 "until all clients are upgraded.*${M:0:40}" "$new" upgrade finish --yes --cluster "$D"
+check "but it has raised the level" says "level $next .*not finished" "$new" status
 check "the new formats survive restarts" roll "$new" "${servers[@]}"
 
 touch "$work/stop"
@@ -54,9 +59,20 @@ wait_for 60 is_stopped m3
 check "the new one goes on from there" "$new" dev start --dir "$D" m3
 check "the cluster is whole" wait_for 60 is_whole
 
+"$old" umount "$M"
+check "without the old mount the upgrade is finished" wait_for 90 says "below level $next are refused" "$new" upgrade finish --yes
+refuse "F19: an old mount is refused, with advice" 0 'too old' sh -c "! '$old' mount '$D' '$M'"
+is_told_by_next_leader() {
+    ! studio7 "$old" && sleep 3 && "$new" meta transfer m1 --cluster "$D"
+    "$new" meta transfer m2 --cluster "$D" && says 'CLIENT_REFUSED.* studio7 ' "$new" status
+}
+check "so is the workstation, and health names it" wait_for 60 is_told_by_next_leader
+
 "$cairn" umount "$second"
 cairn=$new
 check "all stops" cluster_down
 cluster_up
+check "upgrade still names the workstation" says '^  studio7 .[0-9.]+, refused' "$new" upgrade
+check "until it is upgraded" eval 'studio7 "$new" && ! says studio7 "$new" upgrade'
 check "nothing that was fsynced is lost" python3 "$here/steady_load.py" --verify "$M" "$work/manifest"
 check "the metadata is sound" "$new" fsck --cluster "$D"

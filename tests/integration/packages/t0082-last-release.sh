@@ -1,7 +1,7 @@
 #!/bin/bash
 # A cluster of the last release, built from the repository's history, is upgraded to this tree under load from an old and a new mount:
 # daemons in random order, forth and back. ROUNDS= of forth and back, SEED= of the order, RELEASE= for another one.
-# All machines lose power before the finish, after it beside an old mount, and when old mounts are refused.
+# All machines lose power before the finish, and after it. The old mount keeps working at the new level.
 . "$(dirname "$0")/../../lib/integration.sh"
 begin t0082-last-release
 last=${CAIRN_LAST:-$work/last}
@@ -36,8 +36,6 @@ logs_go_on() { # NAME
             cmp -n "$(wc -c < "$work/synced")" "$work/synced" "$log" && echo more >> "$log" && sync "$log" || return
     done
 }
-# A mount of level 3 reports no fsync, so the leader cuts nothing while one may connect (D44).
-logs_go_on_beside_old() { [ "$old_level" != 3 ] || "$new" damage truncate --yes --cluster "$D"; logs_go_on "$1"; } # NAME
 # A record that ends with its own CRC-32 keeps the CRC of its block. Each file has 64 of them.
 write_records() { # TEXT
     python3 - "$M" "$1" << 'P'
@@ -62,6 +60,7 @@ cairn=$old
 few_shards 64 --chunk 3
 cluster_up
 old_level=$("$old" upgrade --cluster "$D" | grep -oP 'is at level \K[0-9]+')
+level=$(grep -m1 -oP 'level_max = \K[0-9]+' "$top/common/base/level.c")
 studio7() { CAIRN_KEY=$key "$1" ls cairn:/ --cluster "$(paste -sd, "$D/metaservers")"; } # TOOL
 key=$("$old" client add studio7 --print-key --cluster "$D")
 check "a workstation uses the old cluster, and is switched off" studio7 "$old"
@@ -74,24 +73,20 @@ for round in $(seq "${ROUNDS:-1}"); do
     check "round $round: back" roll "$old" "${servers[@]}"
 done
 check "forth again, to stay" roll "$new" "${servers[@]}"
-if [ "$old_level" = "$(grep -m1 -oP 'level_max = \K[0-9]+' "$top/common/base/level.c")" ]; then # nothing is left to finish
-    stop_load
-    check "the power is cut" lose_ends same "$old"
-    check "P11: the logs go on" wait_for 30 logs_go_on same
-    check "no file is damaged" "$new" damage ls --cluster "$D"
-    check "D59: an old source resyncs records to a new server" resyncs_records "$old" "$new"
-    check "D59: and a new source to an old server" resyncs_records "$new" "$old"
-    exit
-fi
-check "status says that a step is left" says "level $old_level .*not finished" "$new" status
-check "upgrade names the workstation" says '^  studio7 .([0-9.]+|release not known), seen' "$new" upgrade
 stop_load
 check "the power is cut before the finish" lose_ends before "$old"
-check "P11: the logs go on" wait_for 30 logs_go_on_beside_old before
+check "P11: the logs go on" wait_for 30 logs_go_on before
+check "no file is damaged" "$new" damage ls --cluster "$D"
+check "D59: an old source resyncs records to a new server" resyncs_records "$old" "$new"
+check "D59: and a new source to an old server" resyncs_records "$new" "$old"
+[ "$old_level" != "$level" ] || exit # nothing is left to finish
+check "the last old server is upgraded" roll "$new" c3
+check "status says that a step is left" says "level $old_level .*not finished" "$new" status
+check "upgrade shuts out no client" eval '! says studio7 "$new" upgrade'
 
 start_load finished
-refuse "finish names the old mount" 6 "(class of disks|ends of files unreadable).*${M:0:40}" "$new" upgrade finish --yes --cluster "$D"
-check "but it has raised the level" says 'level 5 .*not finished' "$new" status
+check "the upgrade is finished beside the old mount" says "level $level now" "$new" upgrade finish --yes
+check "status says so" says "level $level\$" "$new" status
 mkdir "$M/old" && echo kept > "$M/old/file" && rm -r "$M/old" && sync "$M"
 check "what the old mount removes is restored" "$new" trash restore "$second/old"
 check "and it sees that" grep kept "$M/old/file"
@@ -106,22 +101,13 @@ refuse "the mount from before the finish meets the limit" 1 'quota exceeded' dd 
 
 check "the mount from before the finish reads a snapshot" sh -c "'$new' snapshot create '$second' first && grep kept '$second/.snap/first/old/file'"
 
-check "the power is cut beside an old mount" lose_ends beside "$old"
-check "P11: these logs go on" wait_for 30 logs_go_on_beside_old beside
-"$old" umount "$M"
-check "without the old mount the upgrade is finished" wait_for 90 says 'below level 5 are refused' "$new" upgrade finish --yes
-refuse "D44: an old mount is refused, with advice" 0 'too old' sh -c "! '$old' mount '$D' '$M'"
-is_told_by_next_leader() {
-    ! studio7 "$old" && sleep 3 && "$new" meta transfer m1 --cluster "$D"
-    "$new" meta transfer m2 --cluster "$D" && says 'CLIENT_REFUSED.* studio7 ' "$new" status
-}
-check "so is the workstation, and health names it" wait_for 60 is_told_by_next_leader
+check "the power is cut after the finish, and the old release mounts again" lose_ends after "$old"
+check "P11: these logs go on" wait_for 30 logs_go_on after
+check "the workstation is switched on, and works" studio7 "$old"
+stop c2
+check "an old chunkserver is refused" bash -c "! '$old' dev start --dir '$D' c2 && grep 'too old for level $level; install' '$D/c2/log'"
+check "the new one starts again" eval '"$new" dev start --dir "$D" c2 && wait_for 60 is_whole'
 cairn=$new
-cluster_up
-check "the power is cut after the finish" lose_ends after "$new"
-check "upgrade still names the workstation" says '^  studio7 .[0-9.]+, refused' "$new" upgrade
-check "until it is upgraded" eval 'studio7 "$new" && ! says studio7 "$new" upgrade'
-check "P11: the logs go on without an operator" wait_for 30 logs_go_on after
 check "P11: no file is damaged" "$new" damage ls --cluster "$D"
 
 check "no chunk has moved" eval '[ "$(wc -l < "$work/copies")" -ge 200 ] && ! copies | comm -23 "$work/copies" - | grep . && ! grep -F slots.replace "$D"/m?/log'

@@ -46,7 +46,7 @@ check "each goes back" roll "$last/packages"
 check "and runs the old release" runs "$last"
 check "each is upgraded again" roll "$packages"
 check "a client gets the new packages while it is mounted" put web1 "$packages"
-check "the level is raised; the old mounts keep the client level down" on n1 sh -c 'cairn upgrade finish --yes; [ $? = 6 ]'
+check "the upgrade is finished beside the old mounts" says n1 'level [0-9]+ now' cairn upgrade finish --yes
 touch "$work/stop"
 check "no call has failed" wait $load
 sed 's/^[^#]/# &/' "$work/load.out"
@@ -61,9 +61,7 @@ check "a quota is set" on n1 cairn quota set cairn:/limited --size 1M
 check "the old mount meets it" says web2 'quota exceeded' dd if=/dev/zero of=/mnt/cairn/limited/old bs=1M count=2
 check "but writes elsewhere" on web2 dd if=/dev/zero of=/mnt/cairn/old bs=1M count=2 conv=fsync
 check "the new mount meets the limit" says web1 'quota exceeded' dd if=/dev/zero of=/mnt/cairn/limited/new bs=1M count=2
-check "the last old mount ends" on web2 umount /mnt/cairn
-check "the upgrade is finished" wait_for 60 on n1 cairn upgrade finish --yes
-check "D44: it cannot come back" says web2 'too old' mount /mnt/cairn
+check "the old release mounts again" on web2 sh -c 'umount /mnt/cairn && mount /mnt/cairn && ls /mnt/cairn/old && umount /mnt/cairn'
 check "web2 gets the new packages" put web2 "$packages"
 check "and mounts" on web2 mount /mnt/cairn
 check "the metadata is sound" on n1 cairn fsck

@@ -24,7 +24,7 @@ struct leader {
     uint64_t past_incarnation; /* these and older ones know a newer state; 0 = nobody */
     bool mute;                 /* heartbeats are not answered */
     bool holds_deletes, frees_space;
-    uint16_t level;
+    bool admits_old_clients; /* its client level is one too low */
     struct rpc_request *muted[256];
     unsigned muted_count;
     uint64_t heard_ms[SERVERS_MAX + 1], registered_ms[SERVERS_MAX + 1];

@@ -70,7 +70,8 @@ static void on_heartbeat(struct leader *l, struct rpc_request *q)
                                 .index = l->table.version + l->index_ahead,
                                 .table_version = l->table.version,
                                 .index_term = l->term,
-                                .level = l->level,
+                                .level = this_program.level_max,
+                                .client_level = LEVEL_OF_CLIENTS - l->admits_old_clients,
                                 .holds_deletes = l->holds_deletes,
                                 .frees_space = l->frees_space};
     CHECK(decode_heartbeat(q->body, &m) == 0);

@@ -41,25 +41,15 @@ static struct store *store_at(uint32_t shard, unsigned at)
     return disk_target_store(f.servers[member_at(shard, at)]);
 }
 
-static bool level_is_known(void)
-{
-    for (unsigned i = 0; i < SERVERS_MAX; i++)
-        if (f.servers[i] && f.servers[i]->heartbeat.level != f.leader.level)
-            return false;
-    return true;
-}
-
 /* Three servers, a chunk whose first block is a hole, and a request for another shard. */
-static void begin(uint16_t level)
+static void begin(void)
 {
     struct prng p;
     other_client = uuid_make();
-    f.leader.level = level;
     f.leader.allowlist[READER - 1].rights = CLIENT_READ_ONLY;
     f.leader.allowlist[TENANT - 1].export_id = 1;
     f.leader.allowlist[OTHER - 1].owner = other_client;
     cluster_start(3, COPIES);
-    CU_ASSERT_TRUE_FATAL(run_until(level_is_known, 10000));
     old_shard = new_shard = ring_shard_of_chunk(old_id.inode, 0, SHARDS);
     source = member_at(old_shard, 1);
     prng_init(&p, 1);
@@ -128,7 +118,7 @@ static void expect_copies(uint32_t length, unsigned lost_count)
 /* The rate of copy tasks does not count. */
 static void cow_copies_to_another_shard(void)
 {
-    begin(LEVEL_FROZEN);
+    begin();
     f.leader.copier = disk_target_number(f.servers[source]);
     f.leader.copy_rate = 1;
     bucket_set(&f.servers[source]->copying->tasks.bucket, 1, (int64_t)loop_now_ms());
@@ -148,7 +138,7 @@ static bool has_first_copy(void)
 static void unfinished_copy_is_a_draft(void)
 {
     static struct answer a;
-    begin(LEVEL_FROZEN);
+    begin();
     fault_slow("/", 50000);
     send_cow(&a);
     CU_ASSERT_TRUE(run_until(has_first_copy, 10000));
@@ -184,7 +174,7 @@ static int rewrite(uint32_t block, uint32_t size)
 /* F6. Block 10 shares the mark of block 9, but the other member still has it. */
 static void cow_keeps_lost_blocks(void)
 {
-    begin(LEVEL_FROZEN);
+    begin();
     lose(9);
     lose(LAST);
     rot(source, 10);
@@ -206,7 +196,7 @@ static bool is_repaired(void)
 
 static void cow_copies_no_rot(void)
 {
-    begin(LEVEL_FROZEN);
+    begin();
     rot(source, 9);
     ask.keeps_damage = 1;
     CU_ASSERT_EQUAL(cow(), -ERR_CORRUPT);
@@ -218,7 +208,7 @@ static void cow_copies_no_rot(void)
 /* D8 */
 static void cow_keeps_a_lost_end(void)
 {
-    begin(LEVEL_FROZEN);
+    begin();
     ask.length = ask.known_length = SIZE + 1;
     CU_ASSERT_EQUAL(cow(), -ERR_LOST_CHUNK);
     ask.keeps_damage = 1;
@@ -228,7 +218,7 @@ static void cow_keeps_a_lost_end(void)
 
 static void cow_prefers_a_longer_copy(void)
 {
-    begin(LEVEL_FROZEN);
+    begin();
     CU_ASSERT_EQUAL(store_delete(store_at(old_shard, 1), &old_id, false), 0);
     ask.keeps_damage = 1;
     CU_ASSERT_EQUAL(cow(), -ERR_LOST_CHUNK);
@@ -247,7 +237,7 @@ static bool source_knows_the_table(void)
 /* D31: the absent server is no member, but it may hold a stray. */
 static void cow_waits_for_absent_servers(void)
 {
-    begin(LEVEL_FROZEN);
+    begin();
     lose(9);
     server_stop(3 - source - member_at(old_shard, 0));
     CU_ASSERT_TRUE_FATAL(run_until(source_knows_the_table, 10000));
@@ -264,7 +254,7 @@ static void cow_waits_for_absent_servers(void)
 static void cow_asks_a_silent_holder(void)
 {
     uint32_t crc;
-    begin(LEVEL_FROZEN);
+    begin();
     lose(9);
     struct disk_target *holder = f.servers[3 - source - member_at(old_shard, 0)];
     holder->repair->stray.is_offering = true; /* so no offer starts */
@@ -295,7 +285,7 @@ static void *hold_new_chunk(void)
 static void cow_repeats_no_unanswered_write(void)
 {
     static struct answer a;
-    begin(LEVEL_FROZEN);
+    begin();
     void *held = hold_new_chunk();
     send_cow(&a);
     server_cut_writer(member_at(new_shard, 0));
@@ -330,7 +320,7 @@ static void cow_requests_are_limited(void)
     enum { SHARE = 8 + 64 };
     static struct answer answers[SHARE + 1];
     struct leader *l = &f.leader;
-    begin(LEVEL_FROZEN);
+    begin();
     ask.length = 2 * BLOCK_SIZE;
     void *held = hold_new_chunk();
     for (unsigned i = 0; i <= SHARE; i++)
@@ -351,9 +341,9 @@ static void cow_requests_are_limited(void)
 
 /* ---- copy-on-write by clone ---- */
 
-static void begin_in_shard(uint16_t level)
+static void begin_in_shard(void)
 {
-    begin(level);
+    begin();
     ask.new_inode = old_id.inode;
     new_shard = old_shard;
 }
@@ -367,13 +357,10 @@ static bool cow_sends_bytes(void)
     return atomic_load(&head->metrics.write_bytes) > before;
 }
 
-static void cow_clones_from_level_4_on(void)
+static void cow_clones_within_a_shard(void)
 {
     struct block_map wanted = {0}, got;
-    begin_in_shard(LEVEL_FROZEN);
-    CU_ASSERT_TRUE(cow_sends_bytes());
-    f.leader.level = LEVEL_YOUNG;
-    CU_ASSERT_TRUE_FATAL(run_until(level_is_known, 10000));
+    begin_in_shard();
     block_map_set(&wanted, 300, 310, true);
     CU_ASSERT_EQUAL(store_reserve(store_at(old_shard, 0), &old_id, &wanted), 0);
     CU_ASSERT_FALSE(cow_sends_bytes());
@@ -391,7 +378,7 @@ static void cow_clones_from_level_4_on(void)
 static void cow_copies_if_a_member_cannot_clone(void)
 {
     struct store_entry e;
-    begin_in_shard(LEVEL_YOUNG);
+    begin_in_shard();
     CU_ASSERT_EQUAL_FATAL(store_stat(store_at(old_shard, 0), &old_id, &e), 0);
     e.version.seq++;
     CU_ASSERT_EQUAL(store_zero(store_at(old_shard, 0), &old_id, e.version, 0, 9000, NULL), 0);
@@ -403,7 +390,7 @@ static void cow_copies_if_a_member_cannot_clone(void)
 /* F29: the head has cloned, and the copier then fails. */
 static void failed_clone_leaves_equal_copies(void)
 {
-    begin_in_shard(LEVEL_YOUNG);
+    begin_in_shard();
     rot(source, 9);
     CU_ASSERT_EQUAL(cow(), -ERR_CORRUPT);
     const struct chunk_id id = new_id();
@@ -414,7 +401,7 @@ static void failed_clone_leaves_equal_copies(void)
 static void clone_needs_one_whole_epoch(void)
 {
     static struct answer a;
-    begin_in_shard(LEVEL_YOUNG);
+    begin_in_shard();
     unsigned other = source;
     source = member_at(old_shard, 0);
     void *held = hold_new_chunk();
@@ -442,10 +429,7 @@ static void clone_needs_one_whole_epoch(void)
 static void odd_cow_requests_are_refused(void)
 {
     const uint64_t exported = inode_with_prefix(old_id.inode, 1);
-    begin(0);
-    CU_ASSERT_EQUAL(cow(), -ERR_BUSY);
-    f.leader.level = LEVEL_FROZEN;
-    CU_ASSERT_TRUE_FATAL(run_until(level_is_known, 10000));
+    begin();
     EXPECT_REFUSED(ERR_READ_ONLY, ask.session = READER);
     EXPECT_REFUSED(ERR_NO_SESSION, ask.session = OTHER);
     EXPECT_REFUSED(ERR_NO_SESSION, ask.session = ALLOWLIST_SERVERS);
@@ -465,7 +449,7 @@ static void clients_mark_no_loss(void)
 {
     struct bytes body = {0};
     struct answer a;
-    begin(LEVEL_FROZEN);
+    begin();
     encode_chunk_change(&body, &(struct msg_chunk_change){.id = old_id,
                                                           .shard = ask.shard,
                                                           .session = HONEST,
@@ -484,7 +468,7 @@ static void clients_forge_nothing_cold(void)
     const struct chunk_id part = part_id(&old_id, code, 0), other = {old_id.inode, 0, 99};
     struct bytes body = {0};
     struct answer a;
-    begin(LEVEL_CLASSES);
+    begin();
     CHECK(shard_table_form(&f.leader.table, f.leader.table.version + 1, code) == 0);
     run_ms(3000);
     CU_ASSERT_EQUAL(client_write(member_at(old_shard, 0), &part, old_shard, 0, data, BLOCK_SIZE,
@@ -518,7 +502,7 @@ static void clients_send_no_clone(void)
     const struct chunk_clone piece = {.generation = old_id.generation, .end = SIZE};
     struct bytes body = {0};
     struct answer a;
-    begin_in_shard(LEVEL_YOUNG);
+    begin_in_shard();
     encode_chunk_write(&body,
                        &(struct msg_chunk_write){.id = new_id(),
                                                  .shard = ask.shard,
@@ -542,7 +526,7 @@ CU_TestInfo cow_tests[] = {
     {"cow_asks_a_silent_holder", cow_asks_a_silent_holder},
     {"cow_repeats_no_unanswered_write", cow_repeats_no_unanswered_write},
     {"cow_requests_are_limited", cow_requests_are_limited},
-    {"cow_clones_from_level_4_on", cow_clones_from_level_4_on},
+    {"cow_clones_within_a_shard", cow_clones_within_a_shard},
     {"cow_copies_if_a_member_cannot_clone", cow_copies_if_a_member_cannot_clone},
     {"failed_clone_leaves_equal_copies", failed_clone_leaves_equal_copies},
     {"clone_needs_one_whole_epoch", clone_needs_one_whole_epoch},

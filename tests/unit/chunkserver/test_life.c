@@ -129,6 +129,22 @@ static void old_leader_is_refused(void)
     CU_ASSERT_EQUAL(store_stat(disk_target_store(f.servers[0]), &id, &e), 0);
 }
 
+/* F19: the cluster of an older leader may still admit mounts that this release cannot protect. */
+static void low_client_level_is_refused(void)
+{
+    cluster_start(1, 1);
+    server_stop(0);
+    f.leader.admits_old_clients = true;
+    server_start(0);
+    run_ms(1200);
+    CU_ASSERT_FALSE(disk_target_has_lease(f.servers[0]));
+    server_stop(0);
+    f.leader.admits_old_clients = false;
+    server_start(0);
+    run_ms(1200);
+    CU_ASSERT_TRUE(disk_target_has_lease(f.servers[0]));
+}
+
 static bool batch_is_acknowledged(void)
 {
     return f.leader.last[1].deleted_batch == f.leader.delete_batch;
@@ -182,14 +198,15 @@ static void failed_disk_is_told(void)
     CU_ASSERT_EQUAL(f.leader.last[1].failed, 1);
 }
 
-#define TESTS(T)                 \
-    T(lease_counts_from_sending) \
-    T(silence_ends_the_lease)    \
-    T(lease_waits_for_the_table) \
-    T(registers_again)           \
-    T(old_leader_is_refused)     \
-    T(deletes_are_acknowledged)  \
-    T(failed_disk_is_told)       \
+#define TESTS(T)                   \
+    T(lease_counts_from_sending)   \
+    T(silence_ends_the_lease)      \
+    T(lease_waits_for_the_table)   \
+    T(registers_again)             \
+    T(old_leader_is_refused)       \
+    T(low_client_level_is_refused) \
+    T(deletes_are_acknowledged)    \
+    T(failed_disk_is_told)         \
     T(stop_says_goodbye)
 CU_TestInfo life_tests[] = {
 #define T(name) {#name, name},

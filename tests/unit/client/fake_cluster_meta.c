@@ -405,7 +405,12 @@ static void dispatch(void *arg, struct rpc_request *req)
             k->stale_figures--;
             r = (struct msg_meta_statfs_r){.bytes_free = 1 << 30, .age_ms = 60000};
         }
+        struct bytes rooms = {0};
+        LAYOUT_EACH(layout)
+            put_u64(&rooms, r.bytes_free);
+        r.rooms = bytes_slice(&rooms);
         encode_meta_statfs_r(&body, &r);
+        bytes_release(&rooms);
         reply(req, MSG_meta_statfs_r, &body);
     } else if (req->code == MSG_meta_member) {
         rpc_reply_error(req, -ERR_NOT_SUPPORTED, NULL, NULL); /* the list of metaservers */

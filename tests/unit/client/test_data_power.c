@@ -83,7 +83,7 @@ static void late_sync_after_a_power_cut(void)
     data_open(2);
     CU_ASSERT_EQUAL(data_write(0, 4096, 2), 0);
     client_release(df.handle);
-    data_sleep_ms(4 * CLIENT_UNSYNCED_MS); /* the disks do not flush */
+    data_sleep_ms(60000); /* the disks do not flush */
     CU_ASSERT_EQUAL(df.client->inodes.aging_count, 1);
     uint64_t clean_index = df.cluster->index;
     fake_cluster_power_cut(df.cluster, false); /* a restart: the clean index must pass it, too */
@@ -115,7 +115,7 @@ static void sync_after_a_power_cut_and_a_move(void)
         CU_ASSERT_EQUAL(data_flush(), 0);
         fake_cluster_power_cut(df.cluster, is_real);
         fake_cluster_move(df.cluster, 2, copies);
-        df.cluster->forgot_epoch[2] *= has_slept; /* else as at level 3, which does not keep it */
+        df.cluster->forgot_epoch[2] *= has_slept; /* else only the old table tells of the loss */
         if (has_slept)
             CU_ASSERT_TRUE(shard_table_unform(&df.cluster->table, ++df.cluster->index, 5 - copies));
         client_heard_table(df.client, df.cluster->table.version);

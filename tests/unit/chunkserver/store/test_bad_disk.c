@@ -113,7 +113,7 @@ static void unreadable_is_not_accepted(void)
     CU_ASSERT_EQUAL_FATAL(put(2, 0, data, sizeof data, 1), 0);
     reopen_killed();
     spoil(2, 7);
-    CU_ASSERT_EQUAL(store_accept_block(f.store, &id, 7, true), -ERR_REFUSED);
+    CU_ASSERT_EQUAL(store_accept_block(f.store, &id, 7), -ERR_REFUSED);
     CU_ASSERT_EQUAL(store_lose_blocks(f.store, &id, 7, 1, NULL, &count), 0);
     CU_ASSERT_EQUAL(count, 1);
     CU_ASSERT_EQUAL(get(2, 0, sizeof back, back, &r, NULL), -ERR_CORRUPT);

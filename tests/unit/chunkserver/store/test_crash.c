@@ -245,7 +245,7 @@ static void torn_write_is_suspect(void)
         CU_ASSERT_EQUAL(put_sync(1, 0, data, 8 * BLOCK_SIZE, 1), 0);
         reopen_clean();
         CU_ASSERT_EQUAL(suspect_count(), 0);
-        CU_ASSERT_EQUAL(put(1, BLOCK_SIZE, data + BLOCK_SIZE, BLOCK_SIZE, 2), 0);
+        CU_ASSERT_EQUAL(put(1, 3 * BLOCK_SIZE, data + 3 * BLOCK_SIZE, BLOCK_SIZE, 2), 0);
         fill(torn, BLOCK_SIZE, 99);
         overwrite(1, HEADER + 3 * BLOCK_SIZE, torn, BLOCK_SIZE);
         if (round == 0)
@@ -260,7 +260,11 @@ static void torn_write_is_suspect(void)
         CU_ASSERT(fault.suspect && fault.block == 3);
         reopen_clean(); /* the mark is not forgotten */
         CU_ASSERT_EQUAL(suspect_count(), 1);
-        CU_ASSERT_EQUAL(store_accept_block(f.store, &id, 3, true), 0);
+        /* D35: a kill between two writes tears nothing, so only a peer can help. */
+        CU_ASSERT_EQUAL(store_accept_block(f.store, &id, 3), round == 0 ? -ERR_REFUSED : 0);
+        uint32_t crc = chunk_block_crc(&id, 3, torn);
+        if (round == 0)
+            CU_ASSERT_EQUAL(store_repair_blocks(f.store, &id, 3, 1, torn, &crc, NULL), 0);
         CU_ASSERT_EQUAL(get(1, 3 * BLOCK_SIZE, BLOCK_SIZE, back, &r, &fault), 0);
         CU_ASSERT(memcmp(back, torn, BLOCK_SIZE) == 0);
         CU_ASSERT_EQUAL(store_clear_suspect(f.store, &id), 0);
@@ -268,25 +272,6 @@ static void torn_write_is_suspect(void)
         CU_ASSERT_EQUAL(check_faults(true), 0);
         CU_ASSERT_EQUAL(store_delete(f.store, &id, false), 0);
     }
-}
-
-/* D8: the header of an append has reached the disk, and its blocks have not. The chunk ends before
- * them, so that a reader gets an error and no zeros. */
-static void torn_append_is_cut_off(void)
-{
-    struct chunk_id id = id_of(1);
-    struct store_read r;
-    char path[400];
-    memset(data, 'x', 3 * BLOCK_SIZE);
-    CU_ASSERT_EQUAL(put_sync(1, 0, data, BLOCK_SIZE, 1), 0);
-    CU_ASSERT_EQUAL(put(1, BLOCK_SIZE, data, 3 * BLOCK_SIZE, 2), 0);
-    file_of(1, path);
-    CU_ASSERT_EQUAL(truncate(path, HEADER + BLOCK_SIZE), 0);
-    reopen_scanned();
-    CU_ASSERT_EQUAL(store_accept_block(f.store, &id, 1, true), 0);
-    CU_ASSERT_EQUAL(get(1, 0, 4 * BLOCK_SIZE, back, &r, NULL), 0);
-    CU_ASSERT(r.length == BLOCK_SIZE && memcmp(back, data, BLOCK_SIZE) == 0);
-    CU_ASSERT_EQUAL(check_faults(true), 0);
 }
 
 /* D35: a chunk that was only appended to, one that was overwritten once, one that was
@@ -317,12 +302,11 @@ static void rot_is_no_torn_write(void)
         (round == 0 ? reopen_killed : reopen_scanned)();
         for (uint32_t i = 0; i < CHUNKS * 8; i++) {
             struct chunk_id id = id_of(first + i / 8);
-            CU_ASSERT_EQUAL(store_accept_block(f.store, &id, i % 8, true),
+            CU_ASSERT_EQUAL(store_accept_block(f.store, &id, i % 8),
                             round == 1 && torn[i / 8] >> i % 8 & 1 ? 0 : -ERR_REFUSED);
         }
         overwrite(first, HEADER + 5 * BLOCK_SIZE, zeros, BLOCK_SIZE); /* the disk has missed it */
-        CU_ASSERT_EQUAL(store_accept_block(f.store, &appended, 5, true),
-                        round == 1 ? 0 : -ERR_REFUSED);
+        CU_ASSERT_EQUAL(store_accept_block(f.store, &appended, 5), round == 1 ? 0 : -ERR_REFUSED);
     }
 }
 
@@ -575,7 +559,6 @@ static void killed_suspect_keeps_its_version(void)
     T(resolved_suspect_has_real_holes)    \
     T(killed_suspect_keeps_its_version)   \
     T(rot_is_no_torn_write)               \
-    T(torn_append_is_cut_off)             \
     T(suspects_are_few)                   \
     T(damage_of_header_bytes)             \
     T(zeroed_crc_sector_is_not_a_hole)    \

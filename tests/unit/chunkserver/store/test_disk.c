@@ -325,7 +325,7 @@ static bool kept(const struct promise *m, unsigned i)
         if (status == 0 && (m->dirty[b] || memcmp(back, synced[i] + b * 4096, 4096) == 0))
             continue;
         if (status == -ERR_CORRUPT && m->dirty[b] && fault.suspect &&
-            store_accept_block(f.store, &id, b, true) == 0) {
+            store_accept_block(f.store, &id, b) == 0) {
             blocks_torn++;
             continue;
         }

@@ -322,7 +322,7 @@ static void kill_in_both_flushes_may_have_lost(void)
     CU_ASSERT_EQUAL_FATAL(open_again(), 0);
     CU_ASSERT(has_forgotten());
     damage(1, BLOCK_SIZE, 1);
-    CU_ASSERT_EQUAL(store_accept_block(f.store, &id, 0, true), -ERR_REFUSED);
+    CU_ASSERT_EQUAL(store_accept_block(f.store, &id, 0), -ERR_REFUSED);
 }
 
 static void no_descriptor_is_no_fault(void)

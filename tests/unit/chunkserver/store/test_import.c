@@ -123,7 +123,7 @@ static void bad_block_of_the_winner(void)
     CU_ASSERT_EQUAL(read_block(100), -ERR_CORRUPT);
     bool is_lost = false;
     CU_ASSERT(store_lost_block(f.store, &id, 100, &is_lost) == 0 && is_lost);
-    CU_ASSERT_EQUAL(store_accept_block(f.store, &id, 100, true), -ERR_REFUSED);
+    CU_ASSERT_EQUAL(store_accept_block(f.store, &id, 100), -ERR_REFUSED);
 }
 
 /* A torn block stays one, and its chunk a suspect: as if the winner had returned first. */
@@ -137,7 +137,7 @@ static void torn_block_of_the_winner(void)
     export_and_go_back();
     CU_ASSERT(copy.suspect && states[100] == STORE_BLOCK_TORN);
     CU_ASSERT_EQUAL(store_import_end(import(BLOCKS)), 0);
-    CU_ASSERT_EQUAL(store_accept_block(f.store, &id, 100, true), 0);
+    CU_ASSERT_EQUAL(store_accept_block(f.store, &id, 100), 0);
     fresh[100 * BLOCK_SIZE] ^= 1;
     CU_ASSERT(is_chunk(fresh, 9));
 }

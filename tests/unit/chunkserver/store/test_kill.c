@@ -83,7 +83,7 @@ static unsigned wrong_blocks(const struct diary *d, unsigned *torn)
             bool flying = in_flight(d, chunk, b);
             struct chunk_id id = id_of(chunk);
             if (status == -ERR_CORRUPT && flying && fault.suspect &&
-                store_accept_block(f.store, &id, b, true) == 0)
+                store_accept_block(f.store, &id, b) == 0)
                 *torn += 1;
             else if (status != 0 || (!flying && memcmp(back, want, 4096) != 0))
                 wrong++;
@@ -166,7 +166,6 @@ static void kill_tears_only_the_write_under_way(void)
     struct chunk_id id = id_of(1);
     int status = -1;
     fill(data, 4 * BLOCK_SIZE, 1);
-    CU_ASSERT_EQUAL(store_raise_level(f.store, LEVEL_YOUNG), 0);
     CU_ASSERT_EQUAL(put_sync(1, 0, data, 4 * BLOCK_SIZE, 1), 0);
     CU_ASSERT_EQUAL_FATAL(store_close(f.store), 0);
     pid_t pid = fork();
@@ -180,8 +179,7 @@ static void kill_tears_only_the_write_under_way(void)
             CU_ASSERT_EQUAL_FATAL(open_again(), 0);
         }
         damage(1, (1 + block) * BLOCK_SIZE, 1);
-        CU_ASSERT_EQUAL(store_accept_block(f.store, &id, block, true),
-                        block == 2 ? 0 : -ERR_REFUSED);
+        CU_ASSERT_EQUAL(store_accept_block(f.store, &id, block), block == 2 ? 0 : -ERR_REFUSED);
     }
 }
 
@@ -190,7 +188,6 @@ static void second_stop_excuses_no_rot(void)
 {
     const struct chunk_id id = id_of(1);
     fill(data, 4 * BLOCK_SIZE, 1);
-    CU_ASSERT_EQUAL(store_raise_level(f.store, LEVEL_YOUNG), 0);
     CU_ASSERT_EQUAL(put_sync(1, 0, data, 4 * BLOCK_SIZE, 1), 0);
     CU_ASSERT_EQUAL(put(1, 5 * BLOCK_SIZE, data, 2 * BLOCK_SIZE, 2), 0);
     CU_ASSERT_EQUAL(put(1, 2 * BLOCK_SIZE, data, 1, 3), 0);
@@ -198,10 +195,10 @@ static void second_stop_excuses_no_rot(void)
     CU_ASSERT_EQUAL(put(1, 4 * BLOCK_SIZE, data, BLOCK_SIZE, 4), 0); /* into a hole */
     for (uint32_t block = 0; block < 7; block++)
         damage(1, (1 + block) * BLOCK_SIZE + 7, 1);
-    CU_ASSERT_EQUAL(store_accept_block(f.store, &id, 0, true), -ERR_REFUSED);
+    CU_ASSERT_EQUAL(store_accept_block(f.store, &id, 0), -ERR_REFUSED);
     reopen_scanned();
     for (uint32_t block = 0; block < 7; block++)
-        CU_ASSERT_EQUAL(store_accept_block(f.store, &id, block, true),
+        CU_ASSERT_EQUAL(store_accept_block(f.store, &id, block),
                         block >= 2 && block <= 4 ? 0 : -ERR_REFUSED);
 }
 

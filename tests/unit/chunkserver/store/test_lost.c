@@ -116,7 +116,7 @@ static void torn_append_keeps_synced_zeros(void)
     CU_ASSERT_EQUAL(put(1, SYNCED, data, RECORD, 2), 0);
     overwrite(1, BLOCK_SIZE + SYNCED, zeros, RECORD);
     reopen_scanned();
-    CU_ASSERT_EQUAL(store_accept_block(f.store, &id, 1, true), 0);
+    CU_ASSERT_EQUAL(store_accept_block(f.store, &id, 1), 0);
     CU_ASSERT_EQUAL(get(1, 0, 2 * BLOCK_SIZE, back, &r, NULL), 0);
     CU_ASSERT(r.length >= SYNCED && memcmp(back, data, SYNCED) == 0);
 }
@@ -130,7 +130,7 @@ static void lost_is_not_accepted(void)
     CU_ASSERT_EQUAL(store_give_up(f.store, &id, &given_up), 0);
     reopen_killed();
     CU_ASSERT_EQUAL(suspect_count(), 1);
-    CU_ASSERT_EQUAL(store_accept_block(f.store, &id, 5, true), -ERR_REFUSED);
+    CU_ASSERT_EQUAL(store_accept_block(f.store, &id, 5), -ERR_REFUSED);
     CU_ASSERT(is_lost(4, 5));
 }
 

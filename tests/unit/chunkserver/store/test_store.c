@@ -101,7 +101,7 @@ static void partial_write_verifies_the_old_block(void)
     CU_ASSERT_EQUAL(fault.block, 2);
     CU_ASSERT_FALSE(fault.suspect);
     struct chunk_id id = id_of(9);
-    CU_ASSERT_EQUAL(store_accept_block(f.store, &id, 2, true), -ERR_REFUSED);
+    CU_ASSERT_EQUAL(store_accept_block(f.store, &id, 2), -ERR_REFUSED);
     chunk_block_crcs(&id, 2, data + 2 * BLOCK_SIZE, 1, crcs);
     CU_ASSERT_EQUAL(store_repair_blocks(f.store, &id, 2, 1, data + 2 * BLOCK_SIZE, crcs, NULL), 0);
     CU_ASSERT_EQUAL(get(9, 0, 3 * BLOCK_SIZE, back, &r, &fault), 0);

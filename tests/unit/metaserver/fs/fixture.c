@@ -15,15 +15,15 @@ void machine_start(struct machine *m, struct kv *take_kv)
 
 void machine_init_cluster(struct machine *m)
 {
-    machine_init_at_level(m, this_program.level_max);
+    machine_init_with_trash(m);
     CU_ASSERT_EQUAL(APPLY(m, config_set, S("trash_keep"), S("0s")), 0);
 }
 
-void machine_init_at_level(struct machine *m, uint16_t level)
+void machine_init_with_trash(struct machine *m)
 {
-    CU_ASSERT_EQUAL(
-        APPLY(m, cluster_init, .copies = 1, .shard_count = 8, .initial_targets = 1, .level = level),
-        0);
+    CU_ASSERT_EQUAL(APPLY(m, cluster_init, .copies = 1, .shard_count = 8, .initial_targets = 1,
+                          .level = this_program.level_max),
+                    0);
     CU_ASSERT_EQUAL(APPLY(m, session_open, .client = {{1}}, .name = S("test"), .mount = S("/m")),
                     0);
     struct msg_session_open_r r;

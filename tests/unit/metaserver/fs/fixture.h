@@ -26,7 +26,7 @@ struct machine {
 void machine_start(struct machine *m, struct kv *take_kv);
 /* A cluster of 1 copy, 8 shards and one session. Its trash is off. */
 void machine_init_cluster(struct machine *m);
-void machine_init_at_level(struct machine *m, uint16_t level); /* with the default trash */
+void machine_init_with_trash(struct machine *m); /* with the default trash */
 void machine_stop(struct machine *m);
 void machine_check(struct machine *m);
 /* The same after a restore. Also checks the tables that rows.tbl says are emptied. */

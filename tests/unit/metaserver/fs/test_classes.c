@@ -89,18 +89,6 @@ static void a_disk_keeps_its_class(void)
     end();
 }
 
-/* An older mount could not read the table. */
-static void older_clients_keep_classes_off(void)
-{
-    machine_start(&m, kv_mem_create());
-    machine_init_at_level(&m, LEVEL_YOUNG);
-    CU_ASSERT_EQUAL(APPLY(&m, level_raise, LEVEL_CLASSES, LEVEL_YOUNG), 0);
-    CU_ASSERT_EQUAL(set(ROOT, ROOT_INODE, 0, REQUEST_SSD), -ERR_NOT_SUPPORTED);
-    CU_ASSERT_EQUAL(APPLY(&m, level_raise, LEVEL_CLASSES, LEVEL_CLASSES), 0);
-    CU_ASSERT_EQUAL(set(ROOT, ROOT_INODE, 0, REQUEST_SSD), 0);
-    end();
-}
-
 static void the_root_frees_its_first_class(void)
 {
     begin();
@@ -136,36 +124,11 @@ static void a_moved_file_is_trash_of_its_new_class(void)
     end();
 }
 
-static void a_backup_from_before_classes_is_restored(void)
-{
-    struct bytes body = {0};
-    struct msg_shard_table_r r;
-    struct shard_table kept;
-    struct fs_restored restored;
-    begin();
-    CU_ASSERT_EQUAL(APPLY(&m, shards_form, .layout = SSD(2)), 0);
-    shard_table_init(&kept, 0);
-    shard_table_encode(fs_shard_table(m.fs), 0, &body);
-    CHECK(decode_shard_table_r(bytes_slice(&body), &r) == 0 && shard_table_update(&kept, &r) == 0);
-    bytes_release(&body);
-    machine_stop(&m);
-    machine_start(&m, kv_mem_create());
-    machine_init_at_level(&m, LEVEL_YOUNG);
-    CU_ASSERT_EQUAL_FATAL(
-        fs_restore(m.fs, &kept, &(struct fs_seen){.term = 9, .index = 99}, m.now_ns, &restored), 0);
-    CHECK(fs_view_renew(m.view) == 0);
-    CU_ASSERT_TRUE(fs_level(m.fs) == LEVEL_CLASSES && fs_client_level(m.fs) == LEVEL_CLASSES);
-    CU_ASSERT_PTR_NOT_NULL(fs_shard_table(m.fs)->shards[SSD(2)]);
-    end();
-}
-
-#define TESTS(T)                              \
-    T(a_request_changes_what_it_names)        \
-    T(a_disk_keeps_its_class)                 \
-    T(older_clients_keep_classes_off)         \
-    T(the_root_frees_its_first_class)         \
-    T(a_moved_file_is_trash_of_its_new_class) \
-    T(a_backup_from_before_classes_is_restored)
+#define TESTS(T)                       \
+    T(a_request_changes_what_it_names) \
+    T(a_disk_keeps_its_class)          \
+    T(the_root_frees_its_first_class)  \
+    T(a_moved_file_is_trash_of_its_new_class)
 
 CU_TestInfo class_tests[] = {
 #define T(name) {#name, name},

@@ -535,7 +535,7 @@ static void new_generation_ends_a_move(void)
     struct move b;
     bool is_dead = false;
     machine_start(&m, kv_mem_create());
-    machine_init_at_level(&m, this_program.level_max);
+    machine_init_with_trash(&m);
     uint64_t f = make(ROOT, ROOT_INODE, "f", S_IFREG | 0644);
     CU_ASSERT_EQUAL(commit(f, 0, 1, 1), 0);
     CU_ASSERT_EQUAL(move_begin(f, 2, &b), 0);

@@ -72,12 +72,12 @@ static void old_states_are_refused(void)
 {
     begin();
     CHECK(fs_begin_batch(m.fs) == 0);
-    sums_state_put(m.fs, &(struct sums_state){.next_dir = ROOT_INODE});
-    expect_refusal("0.4.0 until `cairn du");
-    row_remove(m.fs, key_of_table(TABLE_SUMS_STATE)); /* before the first step of the count */
-    expect_refusal("0.4.0 until `cairn du");
-    m.fs->state.level = this_program.level_min - 1;
-    expect_refusal("until `cairn upgrade finish`");
+    m.fs->state.history.client_level = 4;
+    expect_refusal("client level 4; use Cairn 0.6.1 until `cairn upgrade finish`");
+    m.fs->state.level = 4;
+    expect_refusal("for level 4; use Cairn 0.6.1 until `cairn upgrade finish`");
+    m.fs->state.level = 2;
+    expect_refusal("for level 2; use Cairn 0.4.0 and then 0.6.1 until `cairn upgrade finish`");
     machine_stop(&m);
 }
 
@@ -110,6 +110,8 @@ static void releases_have_a_range_of_levels(void)
     CU_ASSERT_EQUAL(program_may_call(&first, &second, 2, NULL), 0);
     CU_ASSERT_EQUAL(program_may_call(&first, &third, 2, NULL), -ERR_VERSION);
     CU_ASSERT_EQUAL(program_may_call(&third, &second, 1, NULL), -ERR_VERSION);
+    CU_ASSERT_EQUAL(program_may_mount(&second, 2, NULL), 0);
+    CU_ASSERT_EQUAL(program_may_mount(&second, 3, NULL), -ERR_VERSION); /* F19 */
     CU_ASSERT_STRING_EQUAL(program_of(S("1.0\033[2J\n"), 1, 1).release, "1.0?[2J?");
 }
 

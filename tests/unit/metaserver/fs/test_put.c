@@ -24,7 +24,7 @@ static void take_numbers(void)
 static void begin(uint32_t mode)
 {
     machine_start(&m, kv_mem_create());
-    machine_init_at_level(&m, this_program.level_max);
+    machine_init_with_trash(&m);
     dir = machine_make(&m, ROOT, ROOT_INODE, "d", S_IFDIR | mode);
     take_numbers();
 }

@@ -11,7 +11,7 @@ static uint64_t top;
 static void begin(void)
 {
     machine_start(&m, kv_mem_create());
-    machine_init_at_level(&m, LEVEL_YOUNG);
+    machine_init_with_trash(&m);
     top = machine_make(&m, ROOT, ROOT_INODE, "top", S_IFDIR | 0755);
 }
 

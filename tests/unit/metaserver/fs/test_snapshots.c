@@ -43,7 +43,7 @@ static uint64_t below(uint64_t count)
 static void begin(uint64_t seed)
 {
     machine_start(&m, kv_mem_create());
-    machine_init_at_level(&m, seed % 5 == 0 ? LEVEL_FROZEN : LEVEL_YOUNG);
+    machine_init_with_trash(&m);
     prng_init(&chance, seed);
     map_init(&contents, seed);
     memset(kept, 0, sizeof kept);
@@ -103,7 +103,7 @@ static uint64_t mark_of_chunks(uint64_t inode)
         bool is_dead = true;
         CU_ASSERT_FATAL(written != 0 && fs_chunk_is_dead(m.view, &id, 0, &is_dead) == 0 &&
                         !is_dead);
-        if (inode_is_snapped(inode) && fs_level(m.fs) >= LEVEL_YOUNG) /* P10 */
+        if (inode_is_snapped(inode)) /* P10 */
             CU_ASSERT_FATAL(permit_of(id).error != 0);
         mark = mix(mix(mark, written << 1), (uint64_t)slot.index << 32 | slot.length << 1);
     }
@@ -206,8 +206,7 @@ static void take(uint64_t dir, struct kept *ret)
     ret->mark = mark_of_tree(dir);
     CU_ASSERT_EQUAL_FATAL(APPLY(&m, snapshot_take, dir, S(name), S("/"), 1, 1, m.session), 0);
     ret->number = m.result.snapshot_epoch;
-    if (fs_level(m.fs) >= LEVEL_YOUNG)
-        CU_ASSERT_EQUAL(APPLY(&m, unflushed_clear, .snapshot = ret->number), 0);
+    CU_ASSERT_EQUAL(APPLY(&m, unflushed_clear, .snapshot = ret->number), 0);
     ret->top = find(find(dir, SNAP_DIR).inode, name).inode;
 }
 
@@ -359,7 +358,7 @@ static void run_seed(uint64_t seed)
             drop(k);
         else if (below(6) == 0 && k->number == 0 && (dir != ROOT_INODE || seed % 3 == 0))
             take(dir, k);
-        else if (below(80) == 0 && k->number != 0 && fs_level(m.fs) >= LEVEL_YOUNG)
+        else if (below(80) == 0 && k->number != 0)
             roll_back(k);
         if (below(40) == 0)
             settle();
@@ -563,21 +562,16 @@ static void prefixes_come_back(void)
     end();
 }
 
-/* F12, F19 */
-static void needs_a_pause_and_new_clients(void)
+/* F12 */
+static void needs_a_pause(void)
 {
     machine_start(&m, kv_mem_create());
-    machine_init_at_level(&m, LEVEL_FROZEN);
-    m.fs->state.history.client_level = 0; /* as after an upgrade beside older mounts */
-    CU_ASSERT_EQUAL(APPLY(&m, snapshot_take, ROOT_INODE, S("s"), S("/"), 1, 1, m.session),
-                    -ERR_NOT_SUPPORTED);
-    CU_ASSERT_EQUAL(APPLY(&m, level_raise, LEVEL_FROZEN, LEVEL_FROZEN), 0);
+    machine_init_with_trash(&m);
     CU_ASSERT_EQUAL(APPLY(&m, snapshot_take, ROOT_INODE, S("s"), S("/"), 1, 1, m.session - 1),
                     -ERR_BUSY);
     CU_ASSERT_EQUAL(APPLY(&m, snapshot_take, ROOT_INODE, S("s"), S("/"), 1, 1, m.session), 0);
     CU_ASSERT_EQUAL(APPLY(&m, snapshot_take, ROOT_INODE, S("s"), S("/"), 1), 0); /* a repeat */
     CU_ASSERT_EQUAL(APPLY(&m, snapshot_take, ROOT_INODE, S("s"), S("/"), 2), -ERR_EXISTS);
-    CU_ASSERT_EQUAL(APPLY(&m, level_raise, LEVEL_YOUNG, LEVEL_FROZEN), 0);
     CU_ASSERT_EQUAL(APPLY(&m, snapshot_take, ROOT_INODE, S("auto"), S("/"), 0, 1, m.session),
                     -ERR_NO_ENTRY); /* it has no schedule */
     machine_stop(&m);
@@ -593,6 +587,6 @@ CU_TestInfo snapshot_tests[] = {
     {"a_removal_unfreezes_nothing", a_removal_unfreezes_nothing},
     {"a_listing_skips_in_steps", a_listing_skips_in_steps},
     {"prefixes_come_back", prefixes_come_back},
-    {"needs_a_pause_and_new_clients", needs_a_pause_and_new_clients},
+    {"needs_a_pause", needs_a_pause},
     CU_TEST_INFO_NULL,
 };

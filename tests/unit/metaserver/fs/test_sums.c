@@ -102,7 +102,7 @@ static void begin_tree(void)
     printf("# seed=%llu\n", (unsigned long long)seed);
     prng_init(&prng, seed);
     machine_start(&m, kv_mem_create());
-    machine_init_at_level(&m, this_program.level_max);
+    machine_init_with_trash(&m);
     dirs[0] = ROOT_INODE;
     for (unsigned n = 1; n < DIRS; n++) {
         char name[16];

@@ -10,10 +10,10 @@
 static uint64_t file, incarnation;
 
 /* One server has the only copy of all shards. */
-static void begin(uint16_t level)
+static void begin(void)
 {
     machine_start(&m, kv_mem_create());
-    machine_init_at_level(&m, level);
+    machine_init_with_trash(&m);
     CU_ASSERT_EQUAL(enlist(1, incarnation = 1), 0);
     CU_ASSERT_EQUAL(APPLY(&m, shards_form, .layout = 1), 0);
     file = machine_make(&m, ROOT, ROOT_INODE, "f", S_IFREG | 0644);
@@ -89,7 +89,7 @@ static uint64_t size_after_power_cut(void)
 static void cuts_what_is_not_synced(void)
 {
     struct rec_note note;
-    begin(LEVEL_YOUNG);
+    begin();
     fsynced(100);
     closed(200);
     closed(CHUNK_SIZE);
@@ -116,7 +116,7 @@ static void cuts_what_is_not_synced(void)
 static void leaves_what_is_synced(void)
 {
     struct fs_unflushed y;
-    begin(LEVEL_YOUNG);
+    begin();
     closed(100);
     fsynced(CHUNK_SIZE + 1);
     CU_ASSERT_EQUAL(size_after_power_cut(), CHUNK_SIZE + 1);
@@ -139,7 +139,7 @@ static void leaves_what_is_synced(void)
 static void a_lost_middle_is_a_hole(void)
 {
     struct rec_chunk_slot slot;
-    begin(LEVEL_YOUNG);
+    begin();
     struct rec_chunk_slot slots[] = {{0, inode_now().chunk_generation, 1, 10},
                                      {2, inode_now().chunk_generation, 1, 10}};
     struct rec_growth growth = {0, 0, epoch_of(0)};
@@ -155,7 +155,7 @@ static void a_lost_middle_is_a_hole(void)
 
 static void a_row_outlives_a_truncate(void)
 {
-    begin(LEVEL_YOUNG);
+    begin();
     CU_ASSERT_EQUAL(APPLY(&m, meta_setattr, ROOT, file, SETATTR_SIZE, .size = MIB), 0);
     closed(100);
     CU_ASSERT_EQUAL(APPLY(&m, meta_setattr, ROOT, file, SETATTR_SIZE), 0);
@@ -166,7 +166,7 @@ static void a_row_outlives_a_truncate(void)
 
 static void reservations_stay(void)
 {
-    begin(LEVEL_YOUNG);
+    begin();
     struct rec_chunk_slot slots[] = {{0, inode_now().chunk_generation, CHUNK_BLOCK_COUNT},
                                      {1, inode_now().chunk_generation, 7}};
     CU_ASSERT_EQUAL(APPLY(&m, meta_commit, ROOT, file, .added = {.count = 2, .items = slots},
@@ -180,7 +180,7 @@ static void reservations_stay(void)
 
 static void growth_can_be_lost_on_arrival(void)
 {
-    begin(LEVEL_YOUNG);
+    begin();
     fsynced(100);
     uint64_t epoch = epoch_of(0);
     restart(true);
@@ -192,23 +192,9 @@ static void growth_can_be_lost_on_arrival(void)
     end();
 }
 
-static void an_old_client_stops_all_cuts(void)
-{
-    struct rec_note note;
-    begin(LEVEL_YOUNG - 1);
-    CU_ASSERT_EQUAL(APPLY(&m, level_raise, LEVEL_YOUNG), 0);
-    closed(100);
-    CU_ASSERT_EQUAL(size_after_power_cut(), 100);
-    CU_ASSERT_EQUAL(fs_get_note(m.view, NOTE_FORGOT, &note), 0);
-    CU_ASSERT_EQUAL(APPLY(&m, level_raise, LEVEL_YOUNG, LEVEL_YOUNG), 0);
-    closed(200);
-    CU_ASSERT_EQUAL(size_after_power_cut(), 100);
-    end();
-}
-
 static void nothing_builds_on_an_unflushed_tail(void)
 {
-    begin(LEVEL_YOUNG);
+    begin();
     uint64_t other = machine_make(&m, ROOT, ROOT_INODE, "g", S_IFREG | 0644);
     closed(2 * MIB);
     CU_ASSERT_EQUAL(APPLY(&m, meta_clone, ROOT, other, file, 0, 2 * MIB), -ERR_NOT_SUPPORTED);
@@ -234,7 +220,7 @@ static uint64_t snapshot(const char *name)
 
 static void a_snapshot_is_whole_or_gone(void)
 {
-    begin(LEVEL_YOUNG);
+    begin();
     uint64_t first = snapshot("a");
     CU_ASSERT_EQUAL(fs_unflushed_snapshot(m.fs), first);
     CU_ASSERT_EQUAL(APPLY(&m, unflushed_clear, .snapshot = first), 0);
@@ -251,7 +237,7 @@ static void a_snapshot_is_whole_or_gone(void)
 /* D42 */
 static void a_move_keeps_the_loss(void)
 {
-    begin(LEVEL_YOUNG);
+    begin();
     fsynced(100);
     uint64_t epoch = epoch_of(0);
     restart(true);
@@ -271,7 +257,7 @@ static void a_restore_cuts_nothing(void)
     struct shard_table table;
     struct msg_shard_table_r r;
     struct fs_restored restored;
-    begin(LEVEL_YOUNG);
+    begin();
     closed(100);
     shard_table_init(&table, 0);
     CHECK(ASK(&m, shard_table, .since = 0) == 0 &&
@@ -295,7 +281,6 @@ CU_TestInfo unflushed_tests[] = {
     {"a_row_outlives_a_truncate", a_row_outlives_a_truncate},
     {"reservations_stay", reservations_stay},
     {"growth_can_be_lost_on_arrival", growth_can_be_lost_on_arrival},
-    {"an_old_client_stops_all_cuts", an_old_client_stops_all_cuts},
     {"nothing_builds_on_an_unflushed_tail", nothing_builds_on_an_unflushed_tail},
     {"a_snapshot_is_whole_or_gone", a_snapshot_is_whole_or_gone},
     CU_TEST_INFO_NULL,
