@@ -1,6 +1,7 @@
 #!/bin/bash
 # Makes VERSION.tar.xz: the data directories of a small cluster of this release, a backup, and the list of its files.
-# t0083 tries each of them for ever, so never make one again after its release. The key in it protects nothing.
+# t0083 tries each of them, so never make one again after its release. The key in it protects nothing.
+# It also writes ../released-levels.txt, for tests/lint/levels.
 # usage: CAIRN_BUILD=... tests/lib/own_network.sh tests/golden/releases/make.sh
 . "$(dirname "$0")/../../lib/integration.sh"
 begin release
@@ -68,4 +69,4 @@ tar -C "$D" -cSf "$work/all.tar" key listing snapshot m{1,2,3}/data c{1..5}/data
 cluster_up
 check "a backup" "$cairn" meta backup "$work/backup"
 tar -C "$work" -rf "$work/all.tar" backup
-[ $failed_steps -eq 0 ] && xz -9e < "$work/all.tar" > "$top/tests/golden/releases/$version.tar.xz"
+[ $failed_steps -eq 0 ] && xz -9e < "$work/all.tar" > "$top/tests/golden/releases/$version.tar.xz" && "$top/tests/lint/levels" --rewrite
