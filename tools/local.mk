@@ -93,7 +93,6 @@ noinst_LIBRARIES += %D%/libtools.a
     %D%/copy/shares.c %D%/copy/shares.h \
     %D%/copy/side.c %D%/copy/side.h \
     %D%/copy/stream.c %D%/copy/stream.h \
-    %D%/copy/task.c %D%/copy/task.h \
     %D%/copy/xattrs.c %D%/copy/xattrs.h \
     %D%/host/dev_cluster.c %D%/host/dev_cluster.h \
     %D%/host/dev_process.c \

@@ -1,6 +1,7 @@
 # common/base: sees nothing but libraries.
 noinst_LIBRARIES += %D%/libbase.a
 %C%_libbase_a_SOURCES = \
+    %D%/asan.h \
     %D%/banned.h \
     %D%/bucket.c %D%/bucket.h \
     %D%/buf.c %D%/buf.h \

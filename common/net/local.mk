@@ -19,6 +19,7 @@ noinst_LIBRARIES += %D%/libnet.a
     %D%/send_queue.c %D%/send_queue.h \
     %D%/service.c %D%/service.h \
     %D%/sock.c %D%/sock.h \
+    %D%/task.c %D%/task.h \
     %D%/tls.c %D%/tls.h %D%/tls_internal.h \
     %D%/tls_keys.c \
     %D%/tls_stream.c \

@@ -13,8 +13,8 @@
 #include "common/base/bytes.h"
 #include "common/base/err.h"
 #include "common/base/list.h"
+#include "common/net/task.h"
 #include "tools/copy/entry.h"
-#include "tools/copy/task.h"
 #include "tools/copy/xattrs.h"
 
 enum {

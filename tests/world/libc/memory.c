@@ -5,6 +5,8 @@
 #include <openssl/ssl.h>
 #include <sys/mman.h>
 
+#include "tests/world/sanitizer.h"
+
 static void *keep(void *block, size_t size)
 {
     return heap_add(&sys_process()->heap, block, size);
@@ -95,10 +97,12 @@ static int give_up(const void *address)
 
 static void unmap(struct object *o)
 {
-    if (o->inode)
+    if (o->inode) {
         inode_count_users(o->inode, 0, -1);
-    else
-        CHECK(munmap(o->address, o->size) == 0);
+        return;
+    }
+    sanitizer_unpoison(o->address, o->size); /* it may be the stack of a task that was killed */
+    CHECK(munmap(o->address, o->size) == 0);
 }
 
 SYS(mmap);

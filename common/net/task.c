@@ -1,19 +1,21 @@
 /* Implements tasks (task.h) with ucontext: the loop's thread switches between their stacks. */
-#include "tools/copy/task.h"
+#include "common/net/task.h"
 
 #include <stdlib.h>
 #include <sys/mman.h>
 #include <ucontext.h>
 
+#include "common/base/asan.h"
 #include "common/base/check.h"
 #include "common/base/xalloc.h"
 #include "common/net/work.h"
 
-#ifdef __SANITIZE_ADDRESS__
-#include <sanitizer/common_interface_defs.h>
+#if HAS_ASAN
+#include <sanitizer/asan_interface.h>
 #else /* the sanitizer wants to know on which stack the thread is */
 #define __sanitizer_start_switch_fiber(keep, bottom, size)  ((void)(keep))
 #define __sanitizer_finish_switch_fiber(kept, bottom, size) ((void)(kept))
+#define __asan_unpoison_memory_region(memory, size)         ((void)(memory))
 #endif
 
 #include "common/base/banned.h"
@@ -29,7 +31,7 @@ struct task {
     ucontext_t context;
     uint8_t *stack;
     void *sanitizer;
-    task_fn *fn;
+    task_fn *fn; /* NULL: the stack is about to be freed */
     void *arg;
     bool is_woken, is_waiting;
 };
@@ -44,7 +46,7 @@ struct tasks {
     void *loop_sanitizer;
     const void *loop_bottom;
     size_t loop_size;
-    unsigned count;
+    unsigned count, stack_count;
 };
 
 /* ---- changing stacks ---- */
@@ -63,7 +65,8 @@ static void enter(struct task *t)
 static void leave(struct task *t)
 {
     struct tasks *tasks = t->tasks;
-    __sanitizer_start_switch_fiber(&t->sanitizer, tasks->loop_bottom, tasks->loop_size);
+    __sanitizer_start_switch_fiber(t->fn ? &t->sanitizer : NULL, tasks->loop_bottom,
+                                   tasks->loop_size);
     CHECK(swapcontext(&t->context, &tasks->loop_context) == 0);
     __sanitizer_finish_switch_fiber(t->sanitizer, &tasks->loop_bottom, &tasks->loop_size);
 }
@@ -74,12 +77,13 @@ static void run_task(unsigned high, unsigned low)
     struct task *t = (struct task *)((uintptr_t)high << 32 | low);
     struct tasks *tasks = t->tasks;
     __sanitizer_finish_switch_fiber(NULL, &tasks->loop_bottom, &tasks->loop_size);
-    for (;;) {
+    while (t->fn) {
         t->fn(t->arg);
         tasks->count--;
         list_append(&tasks->idle, &t->node);
         leave(t); /* comes back when the stack is given to another task */
     }
+    leave(t); /* for the last time, so that the sanitizer frees what it keeps for this stack */
 }
 
 static void run_ready(void *arg)
@@ -100,24 +104,47 @@ struct tasks *tasks_create(struct loop *loop, unsigned worker_count)
 {
     struct tasks *tasks = xcalloc(1, sizeof *tasks);
     tasks->loop = loop;
-    tasks->pool = work_pool_create(loop, worker_count, WORKS_MAX);
+    tasks->pool = worker_count > 0 ? work_pool_create(loop, worker_count, WORKS_MAX) : NULL;
     loop_defer_init(&tasks->run, loop, run_ready, tasks);
     list_init(&tasks->ready);
     list_init(&tasks->idle);
     return tasks;
 }
 
-void tasks_destroy(struct tasks *tasks)
+void tasks_finish(struct tasks *tasks)
 {
-    CHECK(tasks->count == 0 && !tasks->current);
-    loop_defer_cancel(&tasks->run);
-    while (!list_empty(&tasks->idle)) {
+    CHECK(!tasks->current);
+    while (!list_empty(&tasks->ready))
+        run_ready(tasks);
+}
+
+void tasks_trim(struct tasks *tasks, unsigned kept_count)
+{
+    CHECK(!tasks->current);
+    while (tasks->stack_count - tasks->count > kept_count) {
         struct task *t = CONTAINER_OF(tasks->idle.next, struct task, node);
         list_remove(&t->node);
+        t->fn = NULL;
+        enter(t);
+        __asan_unpoison_memory_region(t->stack, STACK_SIZE);
         CHECK(munmap(t->stack, STACK_SIZE) == 0);
         free(t);
+        tasks->stack_count--;
     }
-    work_pool_destroy(tasks->pool);
+}
+
+unsigned tasks_stack_count(const struct tasks *tasks)
+{
+    return tasks->stack_count;
+}
+
+void tasks_destroy(struct tasks *tasks)
+{
+    CHECK(tasks->count == 0);
+    loop_defer_cancel(&tasks->run);
+    tasks_trim(tasks, 0);
+    if (tasks->pool)
+        work_pool_destroy(tasks->pool);
     free(tasks);
 }
 
@@ -125,6 +152,7 @@ static struct task *task_new(struct tasks *tasks)
 {
     struct task *t = xcalloc(1, sizeof *t);
     t->tasks = tasks;
+    tasks->stack_count++;
     list_init(&t->place);
     t->stack = mmap(NULL, STACK_SIZE, PROT_READ | PROT_WRITE,
                     MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE | MAP_STACK, -1, 0);

@@ -2,13 +2,13 @@
  *
  * A task is a function with a stack of its own. Where it would wait for an answer it calls
  * task_wait, and the loop goes on with other things; the callback that gets the answer calls
- * task_wake. So a copy of a file reads from top to bottom, its clean-up included, while hundreds
- * are under way.
+ * task_wake. So a job reads from top to bottom, its clean-up included, while hundreds are under
+ * way.
  *
  * Everything here is called on the loop's thread; only what task_block runs is not. Between two
  * waits nothing else runs, so tasks share their state without locks. */
-#ifndef CAIRN_TOOLS_COPY_TASK_H
-#define CAIRN_TOOLS_COPY_TASK_H
+#ifndef CAIRN_NET_TASK_H
+#define CAIRN_NET_TASK_H
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -21,8 +21,16 @@ struct task;  /* one of them, from task_start until its function returns */
 
 typedef void task_fn(void *arg);
 
-/* worker_count threads for task_block, started as they are needed. The loop is borrowed. */
+/* worker_count threads for task_block, started as they are needed; 0 if task_block is not used. The
+ * loop is borrowed. */
 struct tasks *tasks_create(struct loop *loop, unsigned worker_count);
+/* Runs the tasks that are ready until none is, without the loop. Not from a task. */
+void tasks_finish(struct tasks *tasks);
+/* The stacks of ended tasks are kept for the next ones. This frees all but `kept_count` of them.
+ * Not from a task. */
+void tasks_trim(struct tasks *tasks, unsigned kept_count);
+/* The number of stacks, used or kept. */
+unsigned tasks_stack_count(const struct tasks *tasks);
 /* All tasks must have ended. */
 void tasks_destroy(struct tasks *tasks);
 
