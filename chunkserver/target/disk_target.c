@@ -113,6 +113,7 @@ static struct disk_target *allocate(struct loop *loop, const struct disk_target_
     dt->passage = xcalloc(1, sizeof *dt->passage);
     dt->passage->dt = dt;
     config_copy(dt, config);
+    cos_create(dt);
     list_init(&dt->pendings);
     list_init(&dt->permit_requests.waiting);
     dt->permit_requests.permits.seed = random_u64();
@@ -190,6 +191,7 @@ static int network_start(struct disk_target *dt, struct err_text *why)
 static void release_network(struct disk_target *dt)
 {
     dt->closing = true;
+    cos_close(dt);
     stray_stop(dt);
     loop_timer_stop(&dt->tick);
     heartbeat_stop(dt);
@@ -218,6 +220,7 @@ static int release(struct disk_target *dt, bool abandon)
         work_pool_destroy(dt->behind);
     if (dt->pool)
         work_pool_destroy(dt->pool);
+    cos_destroy(dt);
     copying_destroy(dt);
     parts_destroy(dt);
     repair_state_destroy(dt);
@@ -344,10 +347,12 @@ static void close_done(struct work *work)
 
 static bool is_idle(const struct disk_target *dt)
 {
-    return work_pool_pending(dt->pool) == 0 && work_pool_pending(dt->behind) == 0;
+    return work_pool_pending(dt->pool) == 0 && work_pool_pending(dt->behind) == 0 &&
+           list_empty(&dt->cos.running);
 }
 
-/* Polls until the workers are idle, closes the store on one, and then frees all. Never blocks. */
+/* Polls until the workers and coroutines have ended, closes the store on a worker, and then frees
+ * all. Never blocks. */
 static void on_closing(void *arg)
 {
     struct disk_target *dt = arg;
@@ -396,6 +401,7 @@ void disk_target_abandon(struct disk_target *dt)
 
 void disk_target_assert(const struct disk_target *dt)
 {
+    cos_assert(dt);
     pendings_assert(dt);
     losses_assert(dt);
     copy_tasks_assert(dt);

@@ -12,7 +12,7 @@ noinst_LIBRARIES += %D%/libtarget.a
     %D%/cold/load.c \
     %D%/cold/part_build.c \
     %D%/cold/read.c \
-    %D%/copy/cloner.c %D%/copy/cloner.h \
+    %D%/copy/cloner.c \
     %D%/copy/copier.c %D%/copy/copier.h \
     %D%/copy/copy.c %D%/copy/copy.h \
     %D%/copy/copy_tasks.c \
@@ -31,6 +31,7 @@ noinst_LIBRARIES += %D%/libtarget.a
     %D%/serve/ceilings.c \
     %D%/serve/chain_driver.c \
     %D%/serve/checks.c \
+    %D%/serve/co.c %D%/serve/co.h \
     %D%/serve/config.h \
     %D%/serve/deletes.c \
     %D%/serve/device.c %D%/serve/device.h \

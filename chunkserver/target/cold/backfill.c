@@ -1,17 +1,26 @@
-/* A *backfill* gives this target a good part of each cold chunk of one shard. One *pass* asks the
- * leader for these chunks, and makes each part that is missing, of another version, or unverified.
- * It deletes nothing. A target that is SYNCING then reports the shard (docs/internals/cold.md,
- * "Repair"). */
+/* A *backfill* gives this target a good part of each cold chunk of one shard
+ * (docs/internals/cold.md, "Repair"). It runs when the target joins the shard, and when a reader or
+ * the scrub finds a part missing or bad. One *pass* (run_pass) lists the shard's chunks at the
+ * leader, and builds each part that is missing, of another version, or suspected of damage.
+ *
+ *   - A backfill deletes nothing.
+ *   - A new member reports the shard as synced only after a pass without any failure, and only for
+ *     the epoch in which that pass began (E2).
+ *   - A pass does not trust the store's index alone. It first looks for files that are gone (E23).
+ *   - If the sources lack bytes of a chunk, it may just have been deleted. So these bytes are
+ * stored as lost only if the leader still lists the chunk in a later pass.
+ *   - A shard has at most one pass at a time. */
 #include <stdlib.h>
 #include <string.h>
 
 #include "chunkserver/target/cold/cold.h"
+#include "common/base/check.h"
 #include "common/base/log.h"
 #include "common/base/xalloc.h"
 
 enum {
-    PASSES_MAX =
-        64, /* more than the planner starts: a pass that finds all must not queue behind them */
+    /* More than the planner starts: a pass that finds all must not queue behind them. */
+    PASSES_MAX = 64,
     PART_BUILDS_MAX = 4,
     UNVERIFIED_MAX = 1024, /* of one shard; readers and the scrub repeat the others */
     LIST_MS = 10000,
@@ -25,12 +34,10 @@ struct pass {
     uint64_t epoch; /* of the shard at its start */
     unsigned slot;
     struct rec_cold_chunk *rows; /* of the last reply; then those whose part is to be made */
-    uint32_t row_count, row_next;
+    uint32_t row_count;
     struct chunk_id after;
-    bool is_last, has_failed, waits_for_part_build, has_seen_files;
+    bool is_last, has_failed, has_seen_files;
     struct map unverified, hopeless; /* those of the backfill, at its start */
-    struct work work;
-    struct part_build *part_build;
 };
 
 struct backfill {
@@ -41,13 +48,10 @@ struct backfill {
     uint64_t due_ms, pause_ms, report_ms;
     uint64_t backfilled_epoch; /* of the last pass without a failure */
     struct map unverified;     /* chunk id -> the backfill: its part must be read, not only found */
-    /* The same: its sources have lacked bytes. They may have been deleted, so it is stored as lost
-     * only if a later list still has it. */
+    /* The same: its sources have lacked bytes in the last pass. */
     struct map hopeless;
     struct pass *pass; /* under way */
 };
-
-static void pass_on(struct backfill *f);
 
 static struct slice id_key(const struct chunk_id *id)
 {
@@ -86,85 +90,20 @@ static struct backfill *backfill_get(struct disk_target *dt, uint8_t layout, uin
 
 /* ---- one pass ---- */
 
-static void pass_free(struct backfill *f)
+/* Fetches the next chunks of the shard from the leader. */
+static int list_chunks(struct co *co, struct pass *p)
 {
-    struct pass *p = f->pass;
-    part_build_destroy(p->part_build);
-    map_release(&p->unverified);
-    map_release(&p->hopeless);
-    free(p->rows);
-    free(p);
-    f->pass = NULL;
-    f->dt->parts->passes--;
-}
-
-static void pass_end(struct backfill *f, bool has_failed)
-{
-    f->is_due = f->is_due || has_failed;
-    f->backfilled_epoch = has_failed ? f->backfilled_epoch : f->pass->epoch;
-    f->due_ms = loop_now_ms() + f->pause_ms;
-    if (f->is_due)
-        f->pause_ms = f->pause_ms * 2 < PAUSE_MAX_MS ? f->pause_ms * 2 : PAUSE_MAX_MS;
-    f->report_ms = 0;
-    pass_free(f);
-}
-
-/* The pass has not looked at all chunks, so the next one inherits what it knew. */
-static void pass_break_off(struct backfill *f)
-{
-    MAP_EACH(e, &f->pass->unverified)
-        (void)map_put_bytes(&f->unverified, slice_of(e->bytes, e->key), f);
-    MAP_EACH(e, &f->pass->hopeless)
-        (void)map_put_bytes(&f->hopeless, slice_of(e->bytes, e->key), f);
-    pass_end(f, true);
-}
-
-static void sift_run(struct work *work)
-{
-    struct pass *p = CONTAINER_OF(work, struct pass, work);
     const struct backfill *f = p->backfill;
-    uint32_t kept = 0, missing;
-    work->status = p->has_seen_files || p->row_count == 0
-                       ? 0
-                       : store_find_missing(f->dt->store, f->layout, f->shard, &missing);
-    p->has_seen_files = true;
-    for (uint32_t i = 0; work->status == 0 && i < p->row_count; i++) {
-        const struct rec_cold_chunk *row = &p->rows[i];
-        struct chunk_id id =
-            part_id(&row->id, f->layout, stripe_part_at(&row->id, f->layout, p->slot));
-        struct chunk_version version = cold_version(&row->cold);
-        struct store_entry e;
-        int status = store_stat(f->dt->store, &id, &e);
-        if (status != 0 || e.flags != 0 || e.layout != f->layout ||
-            chunk_version_compare(&e.version, &version) != 0 ||
-            map_get_bytes(&p->unverified, id_key(&row->id)))
-            p->rows[kept++] = *row;
-        work->status = status == -ERR_LOST_CHUNK ? 0 : status;
-    }
-    p->row_count = kept;
-}
-
-static void sift_done(struct work *work)
-{
-    struct backfill *f = CONTAINER_OF(work, struct pass, work)->backfill;
-    if (f->dt->closing)
-        return;
-    store_status_note(f->dt, work->status);
-    if (work->status != 0)
-        pass_break_off(f);
-    else
-        pass_on(f);
-}
-
-static int take_rows(struct backfill *f, const struct rpc_reply *reply)
-{
-    struct pass *p = f->pass;
+    struct rpc_call_options options = {.deadline_ms = loop_now_ms() + LIST_MS, .is_patient = true};
     struct msg_cold_list_r r;
-    int status = reply->status != 0 ? reply->status : decode_cold_list_r(reply->body, &r);
+    int status = co_call_leader(
+        co, MESSAGE(cold_list, .layout = f->layout, .shard = f->shard, .after = p->after), options);
+    if (status == 0)
+        status = decode_cold_list_r(co->reply.body, &r);
     if (status != 0)
         return status;
     p->rows = xrealloc(p->rows, (r.chunks.count + 1) * sizeof *p->rows);
-    p->row_count = p->row_next = 0;
+    p->row_count = 0;
     p->is_last = r.end != 0;
     for (; rec_cold_chunk_next(&r.chunks.raw, &p->rows[p->row_count]); p->row_count++) {
         const struct rec_cold_chunk *row = &p->rows[p->row_count];
@@ -175,55 +114,31 @@ static int take_rows(struct backfill *f, const struct rpc_reply *reply)
     return 0;
 }
 
-static void on_rows(void *arg, struct rpc_reply *reply)
+/* On a worker: keeps only the rows whose part is to be made. */
+static int sift_rows(void *arg)
 {
-    struct backfill *f = arg;
-    if (f->dt->closing)
-        return;
-    if (take_rows(f, reply) != 0) {
-        pass_break_off(f);
-        return;
+    struct pass *p = arg;
+    const struct backfill *f = p->backfill;
+    uint32_t kept = 0, missing;
+    int status = p->has_seen_files || p->row_count == 0
+                     ? 0
+                     : store_find_missing(f->dt->store, f->layout, f->shard, &missing);
+    p->has_seen_files = true;
+    for (uint32_t i = 0; status == 0 && i < p->row_count; i++) {
+        const struct rec_cold_chunk *row = &p->rows[i];
+        struct chunk_id id =
+            part_id(&row->id, f->layout, stripe_part_at(&row->id, f->layout, p->slot));
+        struct chunk_version version = cold_version(&row->cold);
+        struct store_entry e;
+        status = store_stat(f->dt->store, &id, &e);
+        if (status != 0 || e.flags != 0 || e.layout != f->layout ||
+            chunk_version_compare(&e.version, &version) != 0 ||
+            map_get_bytes(&p->unverified, id_key(&row->id)))
+            p->rows[kept++] = *row;
+        status = status == -ERR_LOST_CHUNK ? 0 : status;
     }
-    f->pass->work = (struct work){.run = sift_run, .done = sift_done};
-    CHECK(work_submit(f->dt->behind, &f->pass->work) == 0);
-}
-
-static void ask_rows(struct backfill *f)
-{
-    struct bytes body = {0};
-    encode_cold_list(&body, &(struct msg_cold_list){
-                                .layout = f->layout, .shard = f->shard, .after = f->pass->after});
-    struct rpc_call_options options = {.code = MSG_cold_list,
-                                       .body = bytes_slice(&body),
-                                       .deadline_ms = loop_now_ms() + LIST_MS,
-                                       .is_patient = true};
-    (void)rpc_leader_call(f->dt->leader, &options, on_rows, f);
-    bytes_release(&body);
-}
-
-static void on_made(void *arg, int status, const struct made *made)
-{
-    struct backfill *f = arg;
-    struct pass *p = f->pass;
-    struct parts *all = f->dt->parts;
-    const struct chunk_id *id = &p->rows[p->row_next++].id;
-    all->part_builds--;
-    all->backfilled_bytes += made->bytes;
-    all->backfilled_count += made->bytes > 0;
-    if (status != 0) {
-        char chunk[CHUNK_ID_TEXT_SIZE];
-        chunk_id_format(id, chunk);
-        log_debug("part.not_made", "chunk=%s shard=%u-%x error=%s", chunk, f->layout, f->shard,
-                  err_name(status));
-        p->has_failed = true;
-        (void)map_put_bytes(&f->unverified, id_key(id), f);
-    }
-    if (status == -ERR_LOST_CHUNK ||
-        (status == 0 ? made->has_lost : map_get_bytes(&p->hopeless, id_key(id)) != NULL))
-        (void)map_put_bytes(&f->hopeless, id_key(id), f);
-    part_build_destroy(p->part_build);
-    p->part_build = NULL;
-    pass_on(f);
+    p->row_count = kept;
+    return status;
 }
 
 /* With fewer than k in sync, a member that is away is worth the wait. With k it is not: what they
@@ -238,44 +153,105 @@ static bool may_keep_losses(const struct disk_target *dt, const struct shard *s,
     return !is_any_away || shard_cold_in_sync(s, layout) >= layout_needed(layout);
 }
 
-static void make_next(struct backfill *f, const struct shard *s)
+/* 0 while the pass may continue: this target serves, and still has the same slot of the shard. */
+static int check_slot(const struct co *co, const struct pass *p)
 {
-    struct pass *p = f->pass;
-    const struct rec_cold_chunk *row = &p->rows[p->row_next];
-    p->waits_for_part_build = f->dt->parts->part_builds == PART_BUILDS_MAX;
-    if (p->waits_for_part_build)
-        return;
-    f->dt->parts->part_builds++;
-    p->part_build = part_build_create(
-        f->dt,
-        &(struct part_build_order){.id = row->id,
-                                   .cold = row->cold,
-                                   .part = stripe_part_at(&row->id, f->layout, p->slot),
-                                   .compresses = row->compresses != 0,
-                                   .keeps_losses = map_get_bytes(&p->hopeless, id_key(&row->id)) &&
-                                                   may_keep_losses(f->dt, s, f->layout),
-                                   .bucket = &f->dt->parts->bucket,
-                                   .done = on_made,
-                                   .arg = f});
+    const struct backfill *f = p->backfill;
+    const struct shard *s = own_shard(f->dt, f->layout, f->shard);
+    bool has_slot = s && shard_cold_slot(s, f->layout, f->dt->target) == (int)p->slot;
+    return co_result(co, has_slot && f->dt->life == LIFE_SERVING ? 0 : -ERR_STALE);
 }
 
-static void pass_on(struct backfill *f)
+/* Waits until fewer than PART_BUILDS_MAX parts are being made for backfills. */
+static int wait_for_turn(struct co *co, const struct pass *p)
 {
-    struct pass *p = f->pass;
-    const struct shard *s = own_shard(f->dt, f->layout, f->shard);
-    if (!s || shard_cold_slot(s, f->layout, f->dt->target) != (int)p->slot ||
-        f->dt->life != LIFE_SERVING)
-        pass_break_off(f);
-    else if (p->row_next < p->row_count)
-        make_next(f, s);
-    else if (!p->is_last)
-        ask_rows(f);
+    while (check_slot(co, p) == 0 && co->dt->parts->part_builds == PART_BUILDS_MAX)
+        (void)co_sleep_ms(co, TICK_MS);
+    return check_slot(co, p);
+}
+
+/* A failure does not end the pass. It is noted for the next one. */
+static void make_part(struct co *co, struct pass *p, const struct rec_cold_chunk *row)
+{
+    struct backfill *f = p->backfill;
+    struct parts *all = f->dt->parts;
+    bool was_hopeless = map_get_bytes(&p->hopeless, id_key(&row->id)) != NULL;
+    struct part_build_order order = {
+        .id = row->id,
+        .cold = row->cold,
+        .part = stripe_part_at(&row->id, f->layout, p->slot),
+        .compresses = row->compresses != 0,
+        .keeps_losses = was_hopeless &&
+                        may_keep_losses(f->dt, own_shard(f->dt, f->layout, f->shard), f->layout),
+        .bucket = &all->bucket};
+    struct made made;
+    CHECK(all->part_builds < PART_BUILDS_MAX);
+    all->part_builds++;
+    int status = part_build(co, &order, &made);
+    all->part_builds--;
+    all->backfilled_bytes += made.bytes;
+    all->backfilled_count += made.bytes > 0;
+    if (status != 0) {
+        char chunk[CHUNK_ID_TEXT_SIZE];
+        chunk_id_format(&row->id, chunk);
+        log_debug("part.not_made", "chunk=%s shard=%u-%x error=%s", chunk, f->layout, f->shard,
+                  err_name(status));
+        p->has_failed = true;
+        (void)map_put_bytes(&f->unverified, id_key(&row->id), f);
+    }
+    if (status == -ERR_LOST_CHUNK || (status == 0 ? made.has_lost : was_hopeless))
+        (void)map_put_bytes(&f->hopeless, id_key(&row->id), f);
+}
+
+/* 0: the pass has looked at all chunks of the shard. */
+static int visit_chunks(struct co *co, struct pass *p)
+{
+    int status = 0;
+    while (status == 0 && !p->is_last) {
+        status = list_chunks(co, p);
+        if (status == 0)
+            status = co_work(co, co->dt->behind, sift_rows, p);
+        for (uint32_t i = 0; status == 0 && i < p->row_count; i++) {
+            status = wait_for_turn(co, p);
+            if (status == 0)
+                make_part(co, p, &p->rows[i]);
+        }
+        if (status == 0)
+            status = check_slot(co, p);
+    }
+    return status;
+}
+
+static void run_pass(struct co *co, void *arg)
+{
+    struct pass *p = arg;
+    struct backfill *f = p->backfill;
+    if (visit_chunks(co, p) != 0) { /* the next pass inherits what this one knew */
+        p->has_failed = true;
+        MAP_EACH(e, &p->unverified)
+            (void)map_put_bytes(&f->unverified, slice_of(e->bytes, e->key), f);
+        MAP_EACH(e, &p->hopeless)
+            (void)map_put_bytes(&f->hopeless, slice_of(e->bytes, e->key), f);
+    }
+    if (p->has_failed)
+        f->is_due = true;
     else
-        pass_end(f, p->has_failed);
+        f->backfilled_epoch = p->epoch;
+    f->due_ms = loop_now_ms() + f->pause_ms;
+    if (f->is_due)
+        f->pause_ms = f->pause_ms * 2 < PAUSE_MAX_MS ? f->pause_ms * 2 : PAUSE_MAX_MS;
+    f->report_ms = 0;
+    f->pass = NULL;
+    f->dt->parts->passes--;
+    map_release(&p->unverified);
+    map_release(&p->hopeless);
+    free(p->rows);
+    free(p);
 }
 
 static void pass_start(struct backfill *f, const struct shard *s)
 {
+    CHECK(!f->pass);
     f->pass = xmalloc(sizeof *f->pass);
     *f->pass = (struct pass){.backfill = f,
                              .epoch = s->epoch,
@@ -286,15 +262,14 @@ static void pass_start(struct backfill *f, const struct shard *s)
     map_init(&f->hopeless, 0);
     f->is_due = false;
     f->dt->parts->passes++;
-    ask_rows(f);
+    (void)co_start(f->dt, run_pass, f->pass);
 }
 
 /* ---- all backfills ---- */
 
 static void backfill_free(struct backfill *f)
 {
-    if (f->pass)
-        pass_free(f);
+    CHECK(!f->pass);
     (void)map_remove(&f->dt->parts->backfills, key_of(f->layout, f->shard));
     map_release(&f->unverified);
     map_release(&f->hopeless);
@@ -321,12 +296,9 @@ static void backfill_tick(struct backfill *f, uint64_t now_ms)
 {
     const struct shard *s = own_shard(f->dt, f->layout, f->shard);
     bool is_new = is_syncing(f->dt, s, f->layout);
-    if (f->pass) {
-        if (f->pass->part_build)
-            part_build_resume(f->pass->part_build);
-        else if (f->pass->waits_for_part_build)
-            pass_on(f);
-    } else if (!s || (!is_new && !f->is_due && now_ms >= f->due_ms + PAUSE_MAX_MS)) {
+    if (f->pass)
+        return;
+    if (!s || (!is_new && !f->is_due && now_ms >= f->due_ms + PAUSE_MAX_MS)) {
         backfill_free(f);
     } else if (is_new && f->backfilled_epoch == s->epoch) {
         if (now_ms >= f->report_ms)
@@ -362,7 +334,6 @@ void backfills_tick(struct disk_target *dt)
     if (dt->parts->backfills.count == 0)
         return;
     uint64_t now_ms = loop_now_ms();
-    bucket_refill(&dt->parts->bucket, (int64_t)now_ms);
     MAP_EACH(e, &dt->parts->backfills)
         backfill_tick(e->value, now_ms);
 }
@@ -415,6 +386,7 @@ void parts_destroy(struct disk_target *dt)
 {
     MAP_EACH(e, &dt->parts->backfills)
         backfill_free(e->value);
+    CHECK(dt->parts->making.count == 0 && dt->parts->making_bytes == 0);
     map_release(&dt->parts->backfills);
     map_release(&dt->parts->making);
     free(dt->parts);

@@ -6,7 +6,7 @@
 
 #include "chunkserver/code/code.h"
 #include "chunkserver/code/group.h"
-#include "chunkserver/target/serve/serve.h"
+#include "chunkserver/target/serve/co.h"
 #include "common/base/bucket.h"
 
 struct parts {
@@ -76,29 +76,25 @@ enum cold_reach {
     COLD_HOLDER_LAST, /* the member that has the first block has just failed */
     COLD_ALL_DISKS,   /* E8: strays too, since the caller will make a loss final */
 };
-/* Reads as the core reads a replica; m->shard and m->session are ignored. `done` is called once,
- * never from this call, and also while the target closes. -ERR_UNAVAILABLE: an absent member may
- * have what is missing. With -ERR_CORRUPT and -ERR_LOST_CHUNK there is a result, too: its lost
- * blocks do not match their CRCs. */
-void cold_read_start(struct disk_target *dt, const struct msg_cold_read *m, enum cold_reach reach,
-                     pending_fn *done, void *arg);
-/* Serve cold_read, and a chunk_check of a cold chunk. */
+/* Reads as co_read reads a replica; m->shard and m->session are ignored. -ERR_UNAVAILABLE: an
+ * absent member may have what is missing. With -ERR_CORRUPT and -ERR_LOST_CHUNK there may be a
+ * result, too: its lost blocks do not match their CRCs. */
+int cold_read(struct co *co, const struct msg_cold_read *m, enum cold_reach reach,
+              struct co_read *got);
+/* Serves cold_read. */
 void cold_on_read(struct disk_target *dt, struct rpc_request *take_request);
-void cold_on_check(struct pending *take_pending, const struct msg_chunk_check *m);
+/* Does a chunk_check of a cold chunk. Fills in `*reply` but for its field `bad`, and marks the bad
+ * blocks in `*bad`. Both are zero at first. */
+int cold_check_chunk(struct co *co, const struct msg_chunk_check *m,
+                     struct msg_chunk_check_r *reply, struct block_map *bad);
 
 /* ---- part_build.c: makes one part on this disk ---- */
-
-struct part_build;
 
 struct made {
     struct cold cold;
     bool has_lost;  /* it lacks blocks that no disk has */
     uint64_t bytes; /* written; 0 if the part was there and good */
 };
-
-/* Status 0: the part is on the disk. It is called once, from a timer, unless the target closes
- * first. It must destroy the part builder. */
-typedef void part_build_done_fn(void *arg, int status, const struct made *made);
 
 struct part_build_order {
     struct chunk_id id;
@@ -109,24 +105,18 @@ struct part_build_order {
     uint32_t replica;
     bool compresses;
     bool keeps_losses;     /* blocks that no disk has are stored as lost */
-    struct bucket *bucket; /* limits the rate; borrowed until the end */
-    part_build_done_fn *done;
-    void *arg;
+    struct bucket *bucket; /* limits the rate */
 };
 
-/* Errors: -ERR_LOST_CHUNK, the sources lack bytes; -ERR_UNAVAILABLE, one has not answered;
- * -ERR_BUSY, another part builder has this part; -ERR_NO_SPACE; and those of the store. These four
- * functions are used like those of copier.h. */
-struct part_build *part_build_create(struct disk_target *dt, const struct part_build_order *order);
-void part_build_destroy(struct part_build *take_part_build);
-void part_build_cancel(struct part_build *k, int status);
-void part_build_resume(struct part_build *k);
+/* 0: the part is on the disk. Sets `*made` also after an error: -ERR_LOST_CHUNK, the sources lack
+ * bytes; -ERR_UNAVAILABLE, one has not answered; -ERR_BUSY, this part is being made already;
+ * -ERR_NO_SPACE; those of the store, and of co_status. */
+int part_build(struct co *co, const struct part_build_order *order, struct made *made);
 
 /* ---- backfill.c: this target has a good part of each chunk of its cold shards ---- */
 
-void parts_create(struct disk_target *dt); /* sets dt->parts */
-void parts_destroy(
-    struct disk_target *dt); /* after the workers, and all other part builders, have ended */
+void parts_create(struct disk_target *dt);  /* sets dt->parts */
+void parts_destroy(struct disk_target *dt); /* after the coroutines have ended */
 void backfills_tick(struct disk_target *dt);
 /* Bytes a second that the backfills may write; 0 = no limit. */
 void backfills_set_rate(struct disk_target *dt, uint64_t rate);

@@ -285,7 +285,7 @@ static bool call_source(struct ask *a, uint16_t code)
 {
     struct rpc_call_options options = {
         .code = code, .progress = on_progress, .bulk_bytes = a->blocks.count * BLOCK_SIZE};
-    return peers_call_with(a->dt, a->source.target, options, on_reply, a);
+    return peers_call(a->dt, a->source.target, options, on_reply, a);
 }
 
 static bool call_member(struct fetch *f, struct ask *a)

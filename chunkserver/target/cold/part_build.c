@@ -1,29 +1,29 @@
-/* Makes one part on this disk, window by window: from a replica, from the same part elsewhere, or
- * from k others. Cooling, repairs, drains and the scrub all come here. The store's import makes the
- * part whole and flushed, or leaves the old one. */
+/* Makes one erasure-coded part on this disk, window by window: from a replica, from the same part
+ * elsewhere, or by decoding k other parts. Cooling, repairs, drains and the scrub all come here.
+ * part_build, at the end of this file, has the order. A part begins with its *head*, the CRCs of
+ * all blocks of the chunk. One piece of the chunk's data or parity follows.
+ *
+ * It is safe to try this at any time, also for a part that exists:
+ *   - The new part is a store import. It replaces the old one only when it is whole and flushed.
+ *   - The head must match the digest in the metadata, and each block of data the CRC that its
+ *     writer has computed (E6). Only where the head itself is lost is there nothing to compare.
+ *   - A block is stored as lost only if the caller allows it, and no source was silent. A part with
+ *     known losses is replaced only by one that has gained a block.
+ *   - Only one build of a part runs at a time (parts.making). */
 #include <stdlib.h>
 #include <string.h>
 
 #include "chunkserver/target/cold/cold.h"
+#include "common/base/check.h"
 #include "common/base/log.h"
 #include "common/base/xalloc.h"
 
-/* NAME reads the replica's CRCs, which give the chunk's struct cold. LOOK verifies the part that is
- * here already. COPY fetches and stores a window. CLOSE completes or aborts the import. */
-enum step { MAKE_NAME, MAKE_LOOK, MAKE_COPY, MAKE_CLOSE, MAKE_ENDED };
-
 struct part_build {
+    struct co *co;
     struct disk_target *dt;
     struct part_build_order ask;
     struct chunk_id part;
     uint32_t shard;
-    enum step step;
-    struct loop_timer timer; /* for the start and the end */
-    struct work work;
-    bool is_listed, is_throttled;
-    uint32_t reserved_bytes;
-    int status;
-    unsigned asked_count; /* readers of the warm shard that have told their length */
     struct chunk_version replica_version;
     uint32_t *table; /* the head: the CRCs of the chunk */
     bool table_good[HEAD_BLOCKS_MAX];
@@ -32,12 +32,11 @@ struct part_build {
     struct store_import *import;
     uint32_t at; /* the next block of the part */
     struct fetched window;
+    int fetch_status;
     bool has_no_source; /* no disk has any part, so nobody is asked again */
     uint32_t gained, lost;
     uint64_t bytes;
 };
-
-static void go_on(struct part_build *k);
 
 static uint32_t part_blocks(const struct part_build *k)
 {
@@ -50,24 +49,6 @@ static uint32_t window_count(const struct part_build *k)
     if (k->at == 0)
         return cold_head_blocks(&k->ask.cold);
     return left < WINDOW_BLOCKS ? left : WINDOW_BLOCKS;
-}
-
-static void work_done(struct work *work)
-{
-    struct part_build *k = CONTAINER_OF(work, struct part_build, work);
-    buf_unref(k->window.data);
-    k->window.data = NULL;
-    if (k->dt->closing)
-        return;
-    store_status_note(k->dt, work->status);
-    k->status = k->status != 0 ? k->status : work->status;
-    go_on(k);
-}
-
-static void submit(struct part_build *k, void (*run)(struct work *))
-{
-    k->work = (struct work){.run = run, .done = work_done};
-    CHECK(work_submit(k->dt->behind, &k->work) == 0);
 }
 
 /* ---- on a worker ---- */
@@ -89,9 +70,10 @@ static int verify_old(struct part_build *k)
     return status == -ERR_LOST_CHUNK ? 0 : status;
 }
 
-static void look_run(struct work *work)
+/* Finds and verifies the part that is here already. */
+static int look_at_old(void *arg)
 {
-    struct part_build *k = CONTAINER_OF(work, struct part_build, work);
+    struct part_build *k = arg;
     struct chunk_version version = cold_version(&k->ask.cold);
     int status = store_stat(k->dt->store, &k->part, &k->old);
     if (status != 0 || chunk_version_compare(&k->old.version, &version) != 0 ||
@@ -103,8 +85,7 @@ static void look_run(struct work *work)
     }
     if (status == 0 && k->is_old_good && (k->old.flags & STORE_ENTRY_SUSPECT))
         status = store_clear_suspect(k->dt->store, &k->part);
-    work->status = status == -ERR_LOST_CHUNK ? 0 : status;
-    k->step = k->is_old_good ? MAKE_ENDED : MAKE_COPY;
+    return status == -ERR_LOST_CHUNK ? 0 : status;
 }
 
 /* E6: each block of data must match the CRC that its writer has computed. */
@@ -152,104 +133,79 @@ static int prepare_body(const struct part_build *k, const struct part_blocks *b)
     return 0;
 }
 
-static void store_run(struct work *work)
+static int store_window(void *arg)
 {
-    struct part_build *k = CONTAINER_OF(work, struct part_build, work);
+    struct part_build *k = arg;
     uint32_t crcs[WINDOW_BLOCKS];
     uint8_t states[WINDOW_BLOCKS];
     struct part_blocks b = {k->part, k->at,         window_count(k), k->window.data->data,
                             crcs,    k->window.good};
-    work->status = k->at == 0 ? prepare_head(k, &b) : prepare_body(k, &b);
-    if (work->status != 0)
-        return;
+    int status = k->at == 0 ? prepare_head(k, &b) : prepare_body(k, &b);
+    if (status != 0)
+        return status;
     for (uint32_t i = 0; i < b.count; i++) {
         states[i] = b.good[i] ? STORE_BLOCK_GOOD : STORE_BLOCK_BAD;
         k->bytes += b.good[i] && crcs[i] != 0 ? BLOCK_SIZE : 0;
     }
-    work->status =
-        store_import_put(k->import, &(struct store_blocks){b.first, b.count, b.data, crcs, states});
     k->at += b.count;
+    return store_import_put(k->import,
+                            &(struct store_blocks){b.first, b.count, b.data, crcs, states});
 }
 
-static void end_run(struct work *work)
-{
-    struct part_build *k = CONTAINER_OF(work, struct part_build, work);
-    work->status = store_import_end(k->import);
-    k->import = NULL;
-}
-
-static void abort_run(struct work *work)
-{
-    struct part_build *k = CONTAINER_OF(work, struct part_build, work);
-    store_import_abort(k->import);
-    k->import = NULL;
-    k->bytes = 0;
-}
-
-/* ---- the sources ---- */
-
-static void fail(struct part_build *k, int status)
-{
-    k->status = k->status != 0 ? k->status : status;
-    go_on(k);
-}
-
-static void on_window(void *arg, int status, struct fetched *f)
+static int end_import(void *arg)
 {
     struct part_build *k = arg;
-    if (k->dt->closing)
-        return;
-    if (status == 0 && f->bad_count > 0 && (f->has_silent || !k->ask.keeps_losses))
-        status = f->has_silent ? -ERR_UNAVAILABLE : -ERR_LOST_CHUNK;
-    if (status != 0) {
-        fail(k, status);
-        return;
-    }
-    k->window = *f;
-    k->window.data = buf_ref(f->data);
-    k->has_no_source = !f->has_any;
-    k->gained += f->gained;
-    k->lost += f->bad_count;
-    submit(k, store_run);
+    CHECK(k->at == part_blocks(k));
+    int status = store_import_end(k->import);
+    k->import = NULL;
+    return status;
 }
 
-static void copy_window(struct part_build *k)
+/* ---- the replica, when a chunk cools ---- */
+
+/* Reads the CRCs of the first `length` bytes of a replica. The result borrows from co->reply. */
+static int read_crcs(const struct part_build *k, uint32_t target, uint32_t length,
+                     struct msg_chunk_read_r *r)
 {
-    uint32_t count = window_count(k);
-    bool is_known = k->at == 0 && k->ask.replica != 0;
-    bucket_take(k->ask.bucket, (int64_t)count * BLOCK_SIZE);
-    if (!is_known && !k->has_no_source) {
-        fetch_start(k->dt, &(struct fetch_order){.id = k->ask.id,
-                                                 .cold = k->ask.cold,
-                                                 .part = k->ask.part,
-                                                 .first = k->at,
-                                                 .count = count,
-                                                 .replica = k->ask.replica,
-                                                 .version = k->replica_version,
-                                                 .is_repair = true,
-                                                 .done = on_window,
-                                                 .arg = k});
-        return;
-    }
-    k->window.data = buf_create((size_t)count * BLOCK_SIZE);
-    memset(k->window.good, is_known, count);
-    if (is_known)
-        memcpy(k->window.data->data, k->table, (size_t)count * BLOCK_SIZE);
-    k->gained += is_known;
-    submit(k, store_run);
+    struct wire_shardref shard = table_shard_of_chunk(k->dt, &k->ask.id, k->ask.cold.warm_layout);
+    int status = co_call(k->co, target,
+                         MESSAGE(chunk_read, .id = k->ask.id, .shard = shard, .length = length,
+                                 .flags = CHUNK_READ_CRCS));
+    return status != 0 ? status : decode_chunk_read_r(k->co->reply.body, r);
 }
 
-/* A copy that is shorter than its slot has lost its end (D8). */
-static int take_name(struct part_build *k, const struct rpc_reply *reply)
+/* E24: a file that shares the chunk may need more of it than the slot that cools. So the source
+ * must be as long as each other replica. */
+static int learn_longest(struct part_build *k)
+{
+    for (unsigned i = 0;; i++) {
+        struct chain_view chain =
+            shard_table_chain(&k->dt->table, k->ask.cold.warm_layout, k->shard);
+        struct msg_chunk_read_r r = {0};
+        if (i >= chain.reader_count)
+            return 0;
+        if (chain.reader[i] == k->ask.replica)
+            continue;
+        int status = read_crcs(k, chain.reader[i], BLOCK_SIZE, &r);
+        if (status != 0 && status != -ERR_LOST_CHUNK && status != -ERR_CORRUPT)
+            return -ERR_UNAVAILABLE;
+        if (r.chunk_length > k->ask.cold.length && r.chunk_length <= CHUNK_SIZE)
+            k->ask.cold.length = r.chunk_length;
+    }
+}
+
+/* Reads the replica's CRCs. They are the head, and complete the chunk's struct cold. */
+static int describe_replica(struct part_build *k)
 {
     struct cold *cold = &k->ask.cold;
     struct msg_chunk_read_r r;
-    if (reply->status != 0)
-        return reply->status == -ERR_LOST_CHUNK ? reply->status : -ERR_UNAVAILABLE;
-    if (decode_chunk_read_r(reply->body, &r) != 0 || r.chunk_length > CHUNK_SIZE)
+    int status = read_crcs(k, k->ask.replica, CHUNK_SIZE, &r);
+    if (status != 0)
+        return status == -ERR_LOST_CHUNK ? status : -ERR_UNAVAILABLE;
+    if (r.chunk_length > CHUNK_SIZE)
         return -ERR_PROTOCOL;
     if (r.chunk_length < cold->length)
-        return -ERR_LOST_CHUNK;
+        return -ERR_LOST_CHUNK; /* it has lost its end (D8) */
     cold->length = r.chunk_length;
     cold->seq = r.version_seq;
     if (r.crcs.size != (size_t)cold_blocks(cold) * CRC_SIZE)
@@ -257,78 +213,84 @@ static int take_name(struct part_build *k, const struct rpc_reply *reply)
     memcpy(k->table, r.crcs.data, r.crcs.size);
     cold->digest = cold_digest(k->table, cold->length);
     k->replica_version = (struct chunk_version){r.version_epoch, r.version_seq};
-    k->step = MAKE_LOOK;
     return 0;
 }
 
-static void on_name(void *arg, struct rpc_reply *reply)
+/* ---- the windows ---- */
+
+static void on_fetched(void *arg, int status, struct fetched *f)
 {
     struct part_build *k = arg;
-    if (k->dt->closing)
-        return;
-    int status = take_name(k, reply);
-    k->status = k->status != 0 ? k->status : status;
-    loop_timer_start_ms(&k->timer, 0);
+    k->fetch_status = status;
+    k->window = *f;
+    k->window.data = status == 0 ? buf_ref(f->data) : NULL;
+    co_answer(k->co);
 }
 
-static void on_other_length(void *arg, struct rpc_reply *reply)
+static int fetch_window(struct part_build *k, uint32_t count)
 {
-    struct part_build *k = arg;
-    struct msg_chunk_read_r r = {0};
-    if (k->dt->closing)
-        return;
-    int status = reply->status != 0 ? reply->status : decode_chunk_read_r(reply->body, &r);
-    if (status != 0 && status != -ERR_LOST_CHUNK && status != -ERR_CORRUPT)
-        k->status = k->status != 0 ? k->status : -ERR_UNAVAILABLE;
-    else if (r.chunk_length > k->ask.cold.length && r.chunk_length <= CHUNK_SIZE)
-        k->ask.cold.length = r.chunk_length;
-    loop_timer_start_ms(&k->timer, 0);
+    const struct fetched *f = &k->window;
+    fetch_start(k->dt, &(struct fetch_order){.id = k->ask.id,
+                                             .cold = k->ask.cold,
+                                             .part = k->ask.part,
+                                             .first = k->at,
+                                             .count = count,
+                                             .replica = k->ask.replica,
+                                             .version = k->replica_version,
+                                             .is_repair = true,
+                                             .done = on_fetched,
+                                             .arg = k});
+    if (co_wait(k->co) != 0 || k->fetch_status != 0)
+        return co_result(k->co, k->fetch_status);
+    if (f->bad_count > 0 && (f->has_silent || !k->ask.keeps_losses))
+        return f->has_silent ? -ERR_UNAVAILABLE : -ERR_LOST_CHUNK;
+    k->has_no_source = !f->has_any;
+    k->gained += f->gained;
+    k->lost += f->bad_count;
+    return 0;
 }
 
-/* E24: a file that shares the chunk may need more of it than the slot that cools. So the builder of
- * the first part asks the other replicas first: the source must be as long as each. */
-static void ask_name(struct part_build *k)
+/* A window that needs no fetch: the head as the replica has given it, or blocks that are lost. */
+static void make_window(struct part_build *k, uint32_t count, bool is_known)
 {
-    struct wire_shardref shard = table_shard_of_chunk(k->dt, &k->ask.id, k->ask.cold.warm_layout);
-    struct chain_view chain = shard_table_chain(&k->dt->table, shard.layout, shard.shard);
-    uint32_t target = k->ask.replica;
-    while (k->ask.part == 0 && target == k->ask.replica && k->asked_count < chain.reader_count)
-        target = chain.reader[k->asked_count++];
-    bool is_source = target == k->ask.replica;
-    bytes_clear(&k->dt->body);
-    encode_chunk_read(&k->dt->body,
-                      &(struct msg_chunk_read){.id = k->ask.id,
-                                               .shard = shard,
-                                               .length = is_source ? CHUNK_SIZE : BLOCK_SIZE,
-                                               .flags = CHUNK_READ_CRCS});
-    if (!peers_call(k->dt, target, MSG_chunk_read, NULL, is_source ? on_name : on_other_length, k))
-        fail(k, -ERR_UNAVAILABLE);
+    k->window.data = buf_create((size_t)count * BLOCK_SIZE);
+    memset(k->window.good, is_known, count);
+    if (is_known)
+        memcpy(k->window.data->data, k->table, (size_t)count * BLOCK_SIZE);
+    k->gained += is_known;
 }
 
-/* ---- steps ---- */
-
-/* E19: a new part leaves the reserve free. The repair of one that is here may use it. */
-static int reserve(struct part_build *k)
+static int copy_window(struct part_build *k)
 {
-    struct parts *all = k->dt->parts;
+    uint32_t count = window_count(k);
+    bool is_known = k->at == 0 && k->ask.replica != 0;
+    int status = co_throttle(k->co, k->ask.bucket, count * BLOCK_SIZE);
+    if (status == 0 && (is_known || k->has_no_source))
+        make_window(k, count, is_known);
+    else if (status == 0)
+        status = fetch_window(k, count);
+    if (status == 0)
+        status = co_work(k->co, k->dt->behind, store_window, k);
+    buf_unref(k->window.data);
+    k->window.data = NULL;
+    return status;
+}
+
+/* ---- the part ---- */
+
+/* E19: a new part leaves the disk's reserve free. The repair of one that is here may use it. */
+static bool has_space(const struct part_build *k, uint32_t bytes)
+{
     const struct store_space *space = &k->dt->housekeeping.space;
-    uint32_t bytes = cold_part_bytes(&k->ask.cold);
     bool has_inode = space->inodes_total == 0 || space->inodes_free > 0;
-    if (k->old.layout == 0 && (space->bytes_free < all->making_bytes + bytes || !has_inode)) {
-        k->dt->heartbeat.lacks_space = true;
-        return -ERR_NO_SPACE;
-    }
-    k->reserved_bytes = bytes;
-    all->making_bytes += bytes;
-    return 0;
+    return k->old.layout != 0 ||
+           (space->bytes_free >= k->dt->parts->making_bytes + bytes && has_inode);
 }
 
 static void tell(const struct part_build *k)
 {
     char part[CHUNK_ID_TEXT_SIZE];
     bool was_flawless = k->old.layout != 0 && !(k->old.flags & STORE_ENTRY_LOST);
-    if (k->status != 0 || k->is_old_good)
-        return;
     chunk_id_format(&k->part, part);
     k->dt->rot.found += was_flawless;
     if (k->lost > 0 && !(k->old.flags & STORE_ENTRY_LOST))
@@ -339,100 +301,59 @@ static void tell(const struct part_build *k)
                  k->shard, k->gained);
 }
 
-/* Starts the next action. Nothing of the part builder is under way. */
-static void go_on(struct part_build *k)
+static int write_part(struct part_build *k)
 {
-    k->is_throttled = false;
-    if (k->step == MAKE_COPY && k->status == 0 && k->reserved_bytes == 0)
-        k->status = reserve(k);
-    if (k->step != MAKE_ENDED && (k->status != 0 || (k->import && k->at == part_blocks(k))))
-        k->step = k->import ? MAKE_CLOSE : MAKE_ENDED;
-    switch (k->step) {
-    case MAKE_NAME:
-        ask_name(k);
-        break;
-    case MAKE_LOOK:
-        submit(k, look_run);
-        break;
-    case MAKE_COPY:
-        k->is_throttled = !bucket_allows(k->ask.bucket);
-        if (!k->is_throttled)
-            copy_window(k);
-        break;
-    case MAKE_CLOSE: /* a part whose losses are known is replaced only by a better one */
-        k->step = MAKE_ENDED;
-        submit(k, k->status == 0 && (k->gained > 0 || !(k->old.flags & STORE_ENTRY_LOST))
-                      ? end_run
-                      : abort_run);
-        break;
-    case MAKE_ENDED:
-        loop_timer_start_ms(&k->timer, 0);
-        break;
+    uint32_t bytes = cold_part_bytes(&k->ask.cold);
+    int status = 0;
+    if (!has_space(k, bytes)) {
+        k->dt->heartbeat.lacks_space = true;
+        return -ERR_NO_SPACE;
     }
-}
-
-static void on_timer(void *arg)
-{
-    struct part_build *k = arg;
-    if (k->dt->closing)
-        return;
-    if (k->step != MAKE_ENDED) {
-        go_on(k);
-        return;
-    }
-    tell(k);
-    k->ask.done(k->ask.arg, k->status, &(struct made){k->ask.cold, k->lost > 0, k->bytes});
-}
-
-static struct slice key_of(const struct part_build *k)
-{
-    return slice_of(&k->part, sizeof k->part);
-}
-
-struct part_build *part_build_create(struct disk_target *dt, const struct part_build_order *order)
-{
-    struct part_build *k = xcalloc(1, sizeof *k);
-    k->dt = dt;
-    k->ask = *order;
-    k->part = part_id(&order->id, order->cold.layout, order->part);
-    k->shard = cold_shard_number(dt, &order->id);
-    k->table = xcalloc(HEAD_BLOCKS_MAX, BLOCK_SIZE);
-    k->step = order->replica != 0 ? MAKE_NAME : MAKE_LOOK;
-    k->is_listed = !map_get_bytes(&dt->parts->making, key_of(k));
-    if (k->is_listed)
-        (void)map_put_bytes(&dt->parts->making, key_of(k), k);
-    else
-        k->status = -ERR_BUSY;
-    loop_timer_init(&k->timer, dt->loop, on_timer, k);
-    loop_timer_start_ms(&k->timer, 0);
-    return k;
-}
-
-void part_build_destroy(struct part_build *take_part_build)
-{
-    struct part_build *k = take_part_build;
-    if (!k)
-        return;
-    loop_timer_stop(&k->timer);
-    if (k->is_listed)
-        (void)map_remove_bytes(&k->dt->parts->making, key_of(k));
-    k->dt->parts->making_bytes -= k->reserved_bytes;
+    k->dt->parts->making_bytes += bytes;
+    while (status == 0 && k->at < part_blocks(k))
+        status = copy_window(k);
+    if (status == 0 && (k->gained > 0 || !(k->old.flags & STORE_ENTRY_LOST)))
+        status = co_work(k->co, k->dt->behind, end_import, k);
+    if (k->import)
+        k->bytes = 0;
+    co_abort_import(k->co, k->dt->behind, k->import);
+    k->dt->parts->making_bytes -= bytes;
     uint64_t *free_bytes = &k->dt->housekeeping.space.bytes_free; /* until it is measured again */
     if (k->old.layout == 0)
         *free_bytes -= k->bytes < *free_bytes ? k->bytes : *free_bytes;
-    store_import_drop(k->import); /* only a closing target has one here */
-    free(k->table);
-    free(k);
+    if (status == 0)
+        tell(k);
+    return status;
 }
 
-void part_build_cancel(struct part_build *k, int status)
+int part_build(struct co *co, const struct part_build_order *order, struct made *made)
 {
-    k->status = k->status != 0 ? k->status : status;
-    part_build_resume(k);
-}
+    struct disk_target *dt = co->dt;
+    struct part_build k = {.co = co,
+                           .dt = dt,
+                           .ask = *order,
+                           .part = part_id(&order->id, order->cold.layout, order->part),
+                           .shard = cold_shard_number(dt, &order->id)};
+    struct slice key = slice_of(&k.part, sizeof k.part);
+    int status = 0;
+    CHECK(cold_is_valid(&order->cold) && order->part < layout_copies(order->cold.layout));
+    *made = (struct made){.cold = order->cold};
+    if (map_get_bytes(&dt->parts->making, key))
+        return -ERR_BUSY;
+    (void)map_put_bytes(&dt->parts->making, key, &k);
+    k.table = xcalloc(HEAD_BLOCKS_MAX, BLOCK_SIZE);
 
-void part_build_resume(struct part_build *k)
-{
-    if (k->is_throttled)
-        go_on(k);
+    if (order->replica != 0 && order->part == 0) /* it is enough that one part asks */
+        status = learn_longest(&k);
+    if (status == 0 && order->replica != 0)
+        status = describe_replica(&k);
+    if (status == 0)
+        status = co_work(co, dt->behind, look_at_old, &k);
+    if (status == 0 && !k.is_old_good)
+        status = write_part(&k);
+
+    free(k.table);
+    (void)map_remove_bytes(&dt->parts->making, key);
+    *made = (struct made){k.ask.cold, k.lost > 0, k.bytes};
+    return co_result(co, status);
 }

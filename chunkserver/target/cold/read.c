@@ -149,8 +149,9 @@ static void on_head(void *arg, int status, struct fetched *f)
     read_on(r);
 }
 
-void cold_read_start(struct disk_target *dt, const struct msg_cold_read *m, enum cold_reach reach,
-                     pending_fn *done, void *arg)
+/* `done` is called once, never from this call, and also while the target closes. */
+static void read_start(struct disk_target *dt, const struct msg_cold_read *m, enum cold_reach reach,
+                       pending_fn *done, void *arg)
 {
     struct reading *r = xmalloc(sizeof *r);
     uint32_t blocks = cold_blocks(&m->cold), first = m->offset / BLOCK_SIZE;
@@ -176,6 +177,17 @@ void cold_read_start(struct disk_target *dt, const struct msg_cold_read *m, enum
                         .needs_all = reach == COLD_ALL_DISKS,
                         .done = on_head,
                         .arg = r});
+}
+
+int cold_read(struct co *co, const struct msg_cold_read *m, enum cold_reach reach,
+              struct co_read *got)
+{
+    *got = (struct co_read){.co = co};
+    if (co_status(co) != 0)
+        return co_status(co);
+    read_start(co->dt, m, reach, co_on_read, got);
+    (void)co_wait(co);
+    return co_result(co, got->status);
 }
 
 /* ---- cold_read ---- */
@@ -227,100 +239,69 @@ void cold_on_read(struct disk_target *dt, struct rpc_request *take_request)
                        bytes * (decodes ? layout_needed(m.cold.layout) : 1u)); /* E17 */
     struct pending *p = pending_create(dt, take_request);
     p->reply = reply_read;
-    cold_read_start(dt, &m, decodes ? COLD_HOLDER_LAST : COLD_MEMBERS, on_read, p);
+    read_start(dt, &m, decodes ? COLD_HOLDER_LAST : COLD_MEMBERS, on_read, p);
 }
 
 /* ---- chunk_check ---- */
 
-struct check {
-    struct pending *pending;
+/* Reads the whole chunk as a client would. */
+static int find_bad_blocks(struct co *co, const struct msg_chunk_check *m,
+                           struct msg_chunk_check_r *reply, struct block_map *bad)
+{
+    struct msg_cold_read ask = {.id = m->id, .cold = m->cold, .length = WINDOW_BLOCKS * BLOCK_SIZE};
+    for (; ask.offset < m->cold.length; ask.offset += ask.length) {
+        struct co_read got;
+        reply->has_lost |= cold_read(co, &ask, COLD_MEMBERS, &got) != 0;
+        if (!got.has_result)
+            return -ERR_UNAVAILABLE;
+        for (uint32_t i = 0, block = ask.offset / BLOCK_SIZE; i < got.read.size / BLOCK_SIZE;
+             i++, block++) {
+            const uint8_t *data = got.data->data + (size_t)i * BLOCK_SIZE;
+            block_map_set(bad, block, block + 1,
+                          got.crcs[i] != 0 && got.crcs[i] != chunk_block_crc(&m->id, block, data));
+        }
+        co_read_release(&got);
+    }
+    return co_status(co);
+}
+
+struct part_stat {
     struct store *store;
-    struct msg_cold_read ask; /* the next piece */
-    struct chunk_id part;
-    struct msg_chunk_check_r reply;
-    struct block_map bad;
-    struct work work;
+    struct chunk_id id;
+    struct store_copy copy;
 };
 
-static void reply_check(struct pending *p, struct chunk_version version,
-                        const struct store_action *a)
+static int stat_part(void *arg)
 {
-    (void)version, (void)a;
-    struct check *c = p->arg;
-    c->reply.bad = slice_of(&c->bad, block_map_is_empty(&c->bad) ? 0 : sizeof c->bad);
-    rpc_answer(p->rpc, MESSAGE_OF(chunk_check_r, &c->reply));
+    struct part_stat *s = arg;
+    return store_export(s->store, &s->id, &(struct store_blocks){0}, &s->copy);
 }
 
-static void check_end(struct check *c, int status)
+/* Reads only the header of this target's part. A part that is not usable is made again. */
+static int check_part(struct co *co, const struct msg_chunk_check *m, unsigned part,
+                      struct msg_chunk_check_r *reply)
 {
-    on_read(c->pending, status, NULL);
-    free(c);
-}
-
-static void on_checked(void *arg, int status, const struct store_action *result)
-{
-    struct check *c = arg;
-    if (!result || c->pending->dt->closing) {
-        check_end(c, -ERR_UNAVAILABLE);
-        return;
-    }
-    for (uint32_t i = 0, block = c->ask.offset / BLOCK_SIZE; i < result->read.size / BLOCK_SIZE;
-         i++, block++) {
-        const uint8_t *data = result->data->data + (size_t)i * BLOCK_SIZE;
-        uint32_t crc = result->read_crcs[i];
-        block_map_set(&c->bad, block, block + 1,
-                      crc != 0 && crc != chunk_block_crc(&c->ask.id, block, data));
-    }
-    c->reply.has_lost |= status != 0;
-    c->ask.offset += c->ask.length;
-    if (c->ask.offset < c->ask.cold.length)
-        cold_read_start(c->pending->dt, &c->ask, COLD_MEMBERS, on_checked, c);
+    struct part_stat s = {.store = co->dt->store, .id = part_id(&m->id, m->cold.layout, part)};
+    struct chunk_version version = cold_version(&m->cold);
+    int status = co_work(co, co->dt->behind, stat_part, &s);
+    if (status != 0 || s.copy.damaged || chunk_version_compare(&s.copy.version, &version) != 0)
+        reply->state = status == 0 ? COPY_UNUSABLE : COPY_ABSENT;
     else
-        check_end(c, 0);
+        reply->has_lost = s.copy.has_lost;
+    if (co_status(co) == 0 && reply->state != COPY_PRESENT)
+        backfills_tell(co->dt, m->cold.layout, &s.id, PART_MISSED);
+    return status == -ERR_LOST_CHUNK ? 0 : status;
 }
 
-static void stat_run(struct work *work)
+int cold_check_chunk(struct co *co, const struct msg_chunk_check *m,
+                     struct msg_chunk_check_r *reply, struct block_map *bad)
 {
-    struct check *c = CONTAINER_OF(work, struct check, work);
-    struct chunk_version version = cold_version(&c->ask.cold);
-    struct store_copy copy;
-    int status = store_export(c->store, &c->part, &(struct store_blocks){0}, &copy);
-    work->status = status == -ERR_LOST_CHUNK ? 0 : status;
-    if (status != 0 || copy.damaged || chunk_version_compare(&copy.version, &version) != 0)
-        c->reply.state = status == 0 ? COPY_UNUSABLE : COPY_ABSENT;
-    else
-        c->reply.has_lost = copy.has_lost;
-}
-
-static void stat_done(struct work *work)
-{
-    struct check *c = CONTAINER_OF(work, struct check, work);
-    if (!c->pending->dt->closing && c->reply.state != COPY_PRESENT)
-        backfills_tell(c->pending->dt, c->ask.cold.layout, &c->part, PART_MISSED);
-    check_end(c, work->status);
-}
-
-void cold_on_check(struct pending *take_pending, const struct msg_chunk_check *m)
-{
-    struct disk_target *dt = take_pending->dt;
-    struct check *c = xcalloc(1, sizeof *c);
-    int status = check_shard(dt, &m->id, &m->cold, m->shard.epoch);
-    int part = status == 0 ? own_part(dt, &m->id, m->cold.layout) : -1;
-    c->pending = take_pending;
-    c->pending->reply = reply_check;
-    c->pending->arg = c;
-    c->store = dt->store;
-    c->ask =
-        (struct msg_cold_read){.id = m->id, .cold = m->cold, .length = WINDOW_BLOCKS * BLOCK_SIZE};
-    c->reply = (struct msg_chunk_check_r){
+    int status = check_shard(co->dt, &m->id, &m->cold, m->shard.epoch);
+    int part = status == 0 ? own_part(co->dt, &m->id, m->cold.layout) : -1;
+    if (part < 0)
+        return status != 0 ? status : -ERR_STALE;
+    *reply = (struct msg_chunk_check_r){
         .state = COPY_PRESENT, .version_seq = m->cold.seq, .length = m->cold.length};
-    if (part < 0) {
-        check_end(c, status != 0 ? status : -ERR_STALE);
-    } else if (m->verify) {
-        cold_read_start(dt, &c->ask, COLD_MEMBERS, on_checked, c);
-    } else {
-        c->part = part_id(&m->id, m->cold.layout, (unsigned)part);
-        c->work = (struct work){.run = stat_run, .done = stat_done};
-        CHECK(work_submit(dt->behind, &c->work) == 0);
-    }
+    return m->verify ? find_bad_blocks(co, m, reply, bad)
+                     : check_part(co, m, (unsigned)part, reply);
 }

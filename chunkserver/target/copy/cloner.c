@@ -1,201 +1,107 @@
-/* Does the copy-on-write of a chunk by CHUNK_WRITE_CLONE (docs/internals/data-path.md,
- * "Copy-on-write by clone").
+/* Does a copy-on-write without moving data: each member of the shard fills the new chunk from its
+ * own replica, by reflink if its file system can (docs/internals/data-path.md, "Copy-on-write by
+ * clone"). The members first take the pieces, and then a commit makes them the chunk's content.
  *
- * F29: the pieces change no content, so a member may decline one. It must not decline the commit.
- * So the shard must be whole, all requests name that one epoch, and none is repeated. */
-#include "chunkserver/target/copy/cloner.h"
+ * The pieces change no content, so a member may decline one, and the caller then copies instead.
+ * But a member must not decline the commit, or the replicas would differ (F29). So every member
+ * must have seen every piece: the shard must be whole, all requests name that one epoch, and no
+ * request is repeated. A request without a reply may still arrive, so it fails the copy-on-write,
+ * and no copy follows (F1). */
+#include "chunkserver/target/copy/copier.h"
 
-#include <stdlib.h>
-
-#include "chunkserver/target/copy/copy.h"
-#include "common/base/xalloc.h"
+#include "common/base/check.h"
 #include "common/ring/ring.h"
 #include "common/base/banned.h"
 
 /* A member may have to copy a piece. It must not look hung meanwhile, also on a busy hard disk. */
 enum { PIECE_SIZE = 8 << 20 };
 
-enum step { CLONE_LOOK, CLONE_PIECE, CLONE_SYNC, CLONE_SEAL, CLONE_ENDED };
-
 struct cloner {
-    struct disk_target *dt;
-    struct copier_order ask;
+    struct co *co;
+    struct chunk_id new_id;
     struct wire_shardref shard;
     uint32_t head;
-    enum step step;
-    struct loop_timer timer; /* starts each step; never runs while it is busy */
-    bool is_busy;            /* a read or a call is under way */
-    int status;              /* of its end; a cancel sets it earlier */
-    uint32_t length;         /* of the new chunk */
-    struct chunk_clone piece;
 };
 
-static void next_step(struct cloner *c, enum step step)
-{
-    c->step = step;
-    loop_timer_start_ms(&c->timer, 0);
-}
-
-static void end(struct cloner *c, int status)
-{
-    c->status = status;
-    next_step(c, CLONE_ENDED);
-}
-
-/* Each callback calls this first. False: the copy-on-write was cancelled, or the target is
- * closing. */
-static bool is_back(struct cloner *c)
-{
-    c->is_busy = false;
-    if (c->status != 0 && !c->dt->closing)
-        end(c, c->status);
-    return c->status == 0 && !c->dt->closing;
-}
-
-/* The commit follows the last piece. */
-static void next_piece(struct cloner *c)
-{
-    struct chunk_clone *p = &c->piece;
-    p->offset = p->end;
-    p->is_commit = p->offset == c->length;
-    p->end = c->length - p->offset <= PIECE_SIZE ? c->length : p->offset + PIECE_SIZE;
-    next_step(c, CLONE_PIECE);
-}
-
-/* The copier deals with all damage, and with a lost end (D8). */
-static void on_looked(void *arg, int status, const struct store_action *result)
-{
-    struct cloner *c = arg;
-    if (!is_back(c))
-        return;
-    if (status != 0 || result->read.length == 0 || result->read.length < c->ask.known_length) {
-        end(c, CLONER_DECLINED);
-        return;
-    }
-    c->length = result->read.length < c->ask.length ? result->read.length : c->ask.length;
-    c->piece.version = result->read.version;
-    c->piece.generation = c->ask.id.generation;
-    next_piece(c);
-}
-
-static void not_sent(struct cloner *c)
-{
-    bool is_first = c->step == CLONE_PIECE && c->piece.offset == 0;
-    end(c, is_first ? CLONER_DECLINED : -ERR_UNAVAILABLE);
-}
-
-static void piece_done(struct cloner *c, const struct rpc_reply *reply)
-{
-    struct msg_chunk_write_r m;
-    if (reply->status != 0 || decode_chunk_write_r(reply->body, &m) != 0 || !m.reserved) {
-        end(c, reply->status != 0 && c->piece.is_commit ? -ERR_UNAVAILABLE : CLONER_DECLINED);
-    } else if (c->piece.is_commit) {
-        next_step(c, CLONE_SYNC);
-    } else {
-        c->piece.after_seq = m.version_seq;
-        next_piece(c);
-    }
-}
-
-static void on_reply(void *arg, struct rpc_reply *reply)
-{
-    struct cloner *c = arg;
-    int status = reply->status;
-    if (!is_back(c))
-        return;
-    if (reply->table_version > c->dt->table.version)
-        table_refresh(c->dt);
-    bool is_unanswered = status != 0 && !reply->is_remote;
-    if (is_unanswered && status == -ERR_UNREACHABLE)
-        not_sent(c);
-    else if (c->step == CLONE_PIECE && !is_unanswered) /* else it may come late (F1) */
-        piece_done(c, reply);
-    else if (status != 0)
-        end(c, -ERR_UNAVAILABLE);
-    else if (c->step == CLONE_SYNC)
-        next_step(c, CLONE_SEAL);
-    else
-        end(c, 0);
-}
-
-/* The chunk is a draft until the seal (F7). */
-static void send_step(struct cloner *c)
-{
-    struct disk_target *dt = c->dt;
-    bool is_piece = c->step == CLONE_PIECE, is_write = is_piece || c->step == CLONE_SEAL;
-    uint64_t session = (c->step == CLONE_SEAL ? ALLOWLIST_SERVERS : ALLOWLIST_DRAFTS) | dt->target;
-    struct msg_chunk_write write = {.id = c->ask.new_id,
-                                    .shard = c->shard,
-                                    .session = session,
-                                    .op = ++dt->copying->last_op,
-                                    .flags = is_piece ? CHUNK_WRITE_CREATE | CHUNK_WRITE_CLONE
-                                                      : CHUNK_WRITE_SYNC,
-                                    .crcs = slice_of(&c->piece, is_piece ? sizeof c->piece : 0)};
-    struct msg_chunk_change change = {.id = write.id,
-                                      .shard = write.shard,
-                                      .session = session,
-                                      .op = write.op,
-                                      .kind = CHANGE_SYNC};
-    bytes_clear(&dt->body);
-    if (is_write)
-        encode_chunk_write(&dt->body, &write);
-    else
-        encode_chunk_change(&dt->body, &change);
-    c->is_busy =
-        peers_call(dt, c->head, is_write ? MSG_chunk_write : MSG_chunk_change, NULL, on_reply, c);
-    if (!c->is_busy)
-        not_sent(c);
-}
-
-static void on_timer(void *arg)
-{
-    struct cloner *c = arg;
-    if (c->dt->closing)
-        return;
-    if (c->step == CLONE_ENDED) {
-        c->ask.done(c->ask.arg, c->status, 0);
-    } else if (c->dt->life != LIFE_SERVING) {
-        end(c, -ERR_UNAVAILABLE);
-    } else if (c->step == CLONE_LOOK) {
-        c->is_busy = true;
-        pending_look(c->dt, &c->ask.id, &c->shard, on_looked, c);
-    } else {
-        send_step(c);
-    }
-}
-
-struct cloner *cloner_create(struct disk_target *dt, const struct copier_order *order)
+static bool may_clone(const struct disk_target *dt, const struct copier_order *order)
 {
     const struct chunk_id *id = &order->id;
     uint32_t number = ring_shard_of_chunk(id->inode, id->index, dt->table.shard_count);
     const struct shard *s = shard_table_shard(&dt->table, order->layout, number);
-    if (order->new_id.inode != id->inode || order->length == 0 || order->keeps_damage)
-        return NULL;
-    if (!s || !table_shard_is_whole(dt, s, order->layout))
-        return NULL;
-    struct chain_view chain = shard_table_chain(&dt->table, order->layout, number);
-    struct cloner *c = xcalloc(1, sizeof *c);
-    c->dt = dt;
-    c->ask = *order;
-    c->shard = (struct wire_shardref){order->layout, number, chain.epoch};
-    c->head = chain.member[0];
-    loop_timer_init(&c->timer, dt->loop, on_timer, c);
-    next_step(c, CLONE_LOOK);
-    return c;
+    if (order->new_id.inode != id->inode || order->length == 0 || order->keeps_damage ||
+        order->cold.layout != 0)
+        return false;
+    return s && table_shard_is_whole(dt, s, order->layout);
 }
 
-void cloner_destroy(struct cloner *take_cloner)
+/* The chunk is a draft until the seal (F7). */
+static int send_write(const struct cloner *c, uint32_t flags, struct slice piece)
 {
-    if (!take_cloner)
-        return;
-    loop_timer_stop(&take_cloner->timer);
-    free(take_cloner);
+    struct disk_target *dt = c->co->dt;
+    uint64_t session = flags & CHUNK_WRITE_SYNC ? ALLOWLIST_SERVERS : ALLOWLIST_DRAFTS;
+    return co_call(c->co, c->head,
+                   MESSAGE(chunk_write, .id = c->new_id, .shard = c->shard,
+                           .session = session | dt->target, .op = ++dt->copying->last_op,
+                           .flags = flags, .crcs = piece));
 }
 
-void cloner_cancel(struct cloner *c, int status)
+static int send_sync(const struct cloner *c)
 {
-    if (c->is_busy)
-        c->status = status;
-    else if (c->step != CLONE_ENDED)
-        end(c, status);
+    struct disk_target *dt = c->co->dt;
+    return co_call(c->co, c->head,
+                   MESSAGE(chunk_change, .id = c->new_id, .shard = c->shard,
+                           .session = ALLOWLIST_DRAFTS | dt->target, .op = ++dt->copying->last_op,
+                           .kind = CHANGE_SYNC));
+}
+
+/* Sends a piece or the commit. If all members take it, sets `after_seq` for the next one. */
+static int send_piece(const struct cloner *c, struct chunk_clone *piece)
+{
+    const struct rpc_reply *reply = &c->co->reply;
+    struct msg_chunk_write_r m;
+    if (c->co->dt->life != LIFE_SERVING)
+        return -ERR_UNAVAILABLE;
+    int status =
+        send_write(c, CHUNK_WRITE_CREATE | CHUNK_WRITE_CLONE, slice_of(piece, sizeof *piece));
+    if (status != 0 && !reply->is_remote) /* it may come late, unless it was never sent */
+        return status == -ERR_UNREACHABLE && piece->offset == 0 ? CLONE_DECLINED : -ERR_UNAVAILABLE;
+    if (status != 0)
+        return piece->is_commit ? -ERR_UNAVAILABLE : CLONE_DECLINED;
+    if (decode_chunk_write_r(reply->body, &m) != 0 || !m.reserved)
+        return CLONE_DECLINED;
+    piece->after_seq = m.version_seq;
+    return 0;
+}
+
+static int clone_pieces(const struct cloner *c, const struct copier_order *order)
+{
+    struct co_read old;
+    int status = co_look(c->co, &order->id, &c->shard, &old);
+    if (status != 0 || old.read.length == 0 || old.read.length < order->known_length)
+        return CLONE_DECLINED; /* the copier deals with all damage, and with a lost end (D8) */
+    uint32_t length = old.read.length < order->length ? old.read.length : order->length;
+    struct chunk_clone piece = {.version = old.read.version, .generation = order->id.generation};
+    while (status == 0 && !piece.is_commit) { /* the commit follows the last piece */
+        piece.offset = piece.end;
+        piece.is_commit = piece.offset == length;
+        piece.end = length - piece.offset <= PIECE_SIZE ? length : piece.offset + PIECE_SIZE;
+        status = send_piece(c, &piece);
+    }
+    return status;
+}
+
+int clone_chunk(struct co *co, const struct copier_order *order)
+{
+    CHECK(order->layout == order->new_layout && order->id.index == order->new_id.index);
+    if (!may_clone(co->dt, order))
+        return co_result(co, CLONE_DECLINED);
+    struct wire_shardref shard = table_shard_of_chunk(co->dt, &order->id, order->layout);
+    struct chain_view chain = shard_table_chain(&co->dt->table, shard.layout, shard.shard);
+    struct cloner c = {.co = co, .new_id = order->new_id, .shard = shard, .head = chain.member[0]};
+    int status = clone_pieces(&c, order);
+    if (status == 0 && send_sync(&c) != 0)
+        status = -ERR_UNAVAILABLE;
+    if (status == 0 && send_write(&c, CHUNK_WRITE_SYNC, slice_of(NULL, 0)) != 0) /* the seal */
+        status = -ERR_UNAVAILABLE;
+    return co_result(co, status);
 }

@@ -1,14 +1,21 @@
-/* Copies a chunk. The target reads its copy through the core, piece by piece. It writes each piece
- * to the head of the new chain as a client would. Then it syncs the new chunk, and seals it. */
+/* Copies a chunk into a new one. The target reads the old chunk piece by piece, verifies it, and
+ * writes it to the head of the new chain as a client would. Then it syncs the new chunk, and seals
+ * it. copy_chunk, at the end of this file, has that order.
+ *
+ * The old chunk may be deleted as soon as the copy has succeeded. So success must mean:
+ *   - The copy is exact. Each block is verified before it gets its new CRC, holes stay holes, and
+ *     the length is that of the old chunk: a longer copy would turn a lost end into zeros (D8).
+ *   - It is durable. If the new shard changes its epoch, its members may have lost unsynced writes
+ *     in a power cut, and the sync would not notice. The copy then starts over.
+ *   - No write of it is still on its way, to land on a client's data later (D12, F1). So only one
+ *     request is under way at a time, and one without a reply ends the copy.
+ *   - It has a lost block only if no server can supply that block (F6).
+ * Until the seal, the new chunk is a *draft*: its version tells a restore not to use it (F7). */
 #include "chunkserver/target/copy/copier.h"
-
-#include <stdlib.h>
-#include <string.h>
 
 #include "chunkserver/target/cold/cold.h"
 #include "chunkserver/target/repair/repair.h"
-#include "common/base/xalloc.h"
-#include "common/ring/ring.h"
+#include "common/base/check.h"
 #include "common/base/banned.h"
 
 enum {
@@ -19,107 +26,66 @@ enum {
     READ_PATIENCE_MS = 5000, /* then another member is asked */
 };
 
-/* READ and WRITE alternate until all is copied. LENGTH extends a chunk that ends in a hole. Lost
- * blocks are holes until LOSE marks them. The copy is a draft until SEAL, a synced write without
- * bytes (F7). That cannot be part of SYNC: a flush may write the header before the blocks. */
-enum step { COPY_READ, COPY_WRITE, COPY_LENGTH, COPY_LOSE, COPY_SYNC, COPY_SEAL, COPY_ENDED };
+/* Results within this file, besides 0 and the errors. */
+enum { TRY_AGAIN = 1, START_OVER };
 
 struct copier {
+    struct co *co;
     struct disk_target *dt;
-    struct copier_order ask;
-    enum step step;
-    struct loop_timer timer;   /* for the start, a retry or the end; never runs while it is busy */
-    bool is_busy;              /* a read, a work, a repair or a call is under way */
-    bool is_throttled;         /* it waits for copier_resume */
-    int status;                /* of its end; a cancel sets it earlier */
+    const struct copier_order *ask;
     uint64_t bytes;            /* written to the new chunk */
-    uint64_t retry_ms;         /* the pause before the next retry */
-    uint64_t deadline_ms;      /* when the retries of this step end; 0 = it has not failed */
-    uint32_t at;               /* the offset of the current piece; all before it is copied */
-    bool exists;               /* the new chain has acknowledged a write */
-    uint64_t epoch;            /* of the new shard, at that first write */
+    uint64_t epoch;            /* of the new shard, at its first acknowledged write; 0 = none yet */
     uint32_t hole_end;         /* the length to set if the chunk ends in a hole; else 0 */
-    uint64_t sent_epoch;       /* of the write under way */
-    uint64_t op;               /* the operation id of the current change; a retry keeps it */
     struct block_map reserved; /* the reserved blocks of the old chunk */
-    bool has_reserved;         /* the new chain was asked to reserve them, too */
     /* with keeps_damage */
-    struct block_map lost; /* blocks that are still to be marked in the new chunk */
+    struct block_map lost; /* blocks that are to be marked as lost in the new chunk */
     bool is_short;         /* the old chunk is missing here, or has lost its end */
     uint32_t own_length;   /* its length at the last read */
     unsigned asked_count;  /* members that have no more of it, */
     uint64_t asked_epoch;  /* in this epoch of the old shard */
-    /* the current piece */
-    uint32_t size;
-    struct buf *data;
-    uint32_t *crcs;            /* as stored; then those of the new chunk. 0 for a hole */
-    uint32_t run_at, run_size; /* the current write: bytes of the piece between two holes */
-    uint32_t bad_block, lost_count, paid;
-    bool is_last;
-    struct work work;
 };
 
-static void drop_piece(struct copier *c)
-{
-    buf_unref(c->data);
-    free(c->crcs);
-    c->data = NULL;
-    c->crcs = NULL;
-}
+struct piece {
+    struct copier *copier;
+    uint32_t at, size;  /* bytes of the chunk */
+    struct co_read got; /* its CRCs are as stored; then those of the new chunk. 0 for a hole */
+    uint32_t bad_block, lost_count;
+    bool is_last;
+};
 
-/* Ends the copy with `status`. Safe inside a step of the core: the timer tells the owner. */
-static void end(struct copier *c, int status)
-{
-    c->step = COPY_ENDED;
-    c->status = status;
-    loop_timer_start_ms(&c->timer, 0);
-}
+/* The retries of one request. */
+struct retries {
+    uint64_t patience_ms; /* from the first failure */
+    uint64_t deadline_ms, pause_ms;
+};
 
-/* Each callback calls this first. False: the copy was cancelled, or the target is closing. */
-static bool is_back(struct copier *c)
+/* Returns TRY_AGAIN after a pause, or `status` if the request has failed for too long. */
+static int pause_after(const struct copier *c, struct retries *r, int status)
 {
-    c->is_busy = false;
-    if (c->status != 0 && !c->dt->closing)
-        end(c, c->status);
-    return c->status == 0 && !c->dt->closing;
+    if (r->deadline_ms == 0)
+        r->deadline_ms = loop_now_ms() + r->patience_ms;
+    if (loop_now_ms() >= r->deadline_ms)
+        return status;
+    r->pause_ms = r->pause_ms == 0 ? RETRY_MS_MIN : 2 * r->pause_ms;
+    r->pause_ms = r->pause_ms < RETRY_MS_MAX ? r->pause_ms : RETRY_MS_MAX;
+    (void)co_sleep_ms(c->co, r->pause_ms);
+    return co_result(c->co, c->dt->life == LIFE_SERVING ? TRY_AGAIN : -ERR_UNAVAILABLE);
 }
-
-/* Schedules a retry of the current step, or ends the copy if the step has failed for too long. */
-static void again(struct copier *c, int status)
-{
-    uint64_t now = loop_now_ms();
-    if (c->deadline_ms == 0)
-        c->deadline_ms = now + (c->step == COPY_READ ? READ_PATIENCE_MS : PATIENCE_MS);
-    if (now >= c->deadline_ms)
-        end(c, status);
-    else
-        loop_timer_start_ms(&c->timer, c->retry_ms);
-    c->retry_ms = 2 * c->retry_ms < RETRY_MS_MAX ? 2 * c->retry_ms : RETRY_MS_MAX;
-}
-
-static void next_step(struct copier *c, enum step step)
-{
-    c->step = step;
-    c->deadline_ms = 0;
-    c->retry_ms = RETRY_MS_MIN;
-}
-
-static void go_on(struct copier *c);
-static void next_run(struct copier *c);
 
 static bool is_cold(const struct copier *c)
 {
-    return c->ask.cold.layout != 0;
+    return c->ask->cold.layout != 0;
 }
 
 static struct wire_shardref old_shard(const struct copier *c)
 {
-    return table_shard_of_chunk(c->dt, &c->ask.id, is_cold(c) ? c->ask.cold.layout : c->ask.layout);
+    const struct copier_order *ask = c->ask;
+    return table_shard_of_chunk(c->dt, &ask->id, is_cold(c) ? ask->cold.layout : ask->layout);
 }
 
 static struct wire_shardref new_shard(const struct copier *c)
 {
-    return table_shard_of_chunk(c->dt, &c->ask.new_id, c->ask.new_layout);
+    return table_shard_of_chunk(c->dt, &c->ask->new_id, c->ask->new_layout);
 }
 
 static uint32_t block_end(uint32_t size)
@@ -127,178 +93,130 @@ static uint32_t block_end(uint32_t size)
     return (size + BLOCK_SIZE - 1) / BLOCK_SIZE * BLOCK_SIZE;
 }
 
-/* ---- losses (F6). The old chunk may be deleted next, so a loss that is copied is final ---- */
+/* True if the new shard's epoch has changed since the first write. */
+static bool may_be_lost(const struct copier *c)
+{
+    return c->epoch != 0 && new_shard(c).epoch != c->epoch;
+}
+
+/* ---- losses (F6) ---- */
 
 static bool are_all_present(const struct copier *c)
 {
     return table_lacks_no_source(c->dt, old_shard(c));
 }
 
-/* A repair has asked all targets for the piece's lost blocks. The mark alone proves too little: it
- * covers a group of blocks, and a peer may have returned since. */
-static void on_repaired(void *arg, int status, uint32_t repaired, uint32_t lost)
-{
-    struct copier *c = arg;
-    if (!is_back(c))
-        return;
-    if ((status != 0 && status != -ERR_CORRUPT) || (lost > 0 && !are_all_present(c))) {
-        end(c, -ERR_UNAVAILABLE);
-    } else if (repaired > 0 || lost != c->lost_count) {
-        drop_piece(c);
-        again(c, -ERR_CORRUPT);
-    } else {
-        next_run(c);
-    }
-}
-
-static void on_member_length(void *arg, struct rpc_reply *reply)
-{
-    struct copier *c = arg;
-    struct msg_chunk_read_r m = {0};
-    if (!is_back(c))
-        return;
-    int status = reply->status == 0 ? decode_chunk_read_r(reply->body, &m) : reply->status;
-    if (status != 0 && status != -ERR_LOST_CHUNK) {
-        end(c, -ERR_UNAVAILABLE);
-    } else if (m.chunk_length > c->own_length) {
-        end(c, -ERR_LOST_CHUNK);
-    } else {
-        c->asked_count++;
-        go_on(c);
-    }
-}
-
-/* True if no member has more than this short copy. Else it asks the next one, or ends the copy. A
- * member with a longer copy may have failed the client for a single block. */
-static bool prove_longest(struct copier *c)
+/* Has a repair ask all targets for the piece's lost blocks. The store's mark alone proves too
+ * little: it covers a group of blocks, and a peer may have returned since. */
+static int prove_lost(const struct copier *c, const struct piece *p)
 {
     struct wire_shardref shard = old_shard(c);
-    struct chain_view chain = shard_table_chain(&c->dt->table, shard.layout, shard.shard);
-    if (c->asked_epoch != shard.epoch)
-        c->asked_count = 0;
-    c->asked_epoch = shard.epoch;
-    if (c->asked_count < chain.member_count && chain.member[c->asked_count] == c->dt->target)
-        c->asked_count++;
-    if (are_all_present(c)) {
-        if (c->asked_count == chain.member_count)
-            return true;
-        c->is_busy = peers_repair_read(c->dt, chain.member[c->asked_count], &c->ask.id, &shard, 0,
-                                       0, on_member_length, c);
-    }
-    if (!c->is_busy)
-        end(c, -ERR_UNAVAILABLE);
-    return false;
+    struct repaired r;
+    if (is_cold(c)) /* its read has asked all parts */
+        return are_all_present(c) ? 0 : -ERR_UNAVAILABLE;
+    int status =
+        repair_range(c->co, &c->ask->id, &shard, p->at, block_end(p->size), REPAIR_FROM_ALL, &r);
+    if ((status != 0 && status != -ERR_CORRUPT) || (r.lost > 0 && !are_all_present(c)))
+        return -ERR_UNAVAILABLE;
+    return r.repaired > 0 || r.lost != p->lost_count ? TRY_AGAIN : 0;
 }
 
-/* Takes the first run out of `lost`, if any. run_at then counts from the chunk's start. */
-static bool take_lost_run(struct copier *c)
+/* 0 if no member has more than this short copy. A member with a longer copy may have failed the
+ * client for a single block. */
+static int prove_longest(struct copier *c)
 {
-    uint32_t first, behind;
-    if (!block_map_next_run(&c->lost, 0, &first, &behind))
-        return false;
-    block_map_set(&c->lost, first, behind, false);
-    c->run_at = first * BLOCK_SIZE;
-    c->run_size = (behind - first) * BLOCK_SIZE;
-    return true;
+    for (; are_all_present(c); c->asked_count++) {
+        struct wire_shardref shard = old_shard(c);
+        struct chain_view chain = shard_table_chain(&c->dt->table, shard.layout, shard.shard);
+        struct msg_chunk_read_r r = {0};
+        if (c->asked_epoch != shard.epoch)
+            c->asked_count = 0;
+        c->asked_epoch = shard.epoch;
+        if (c->asked_count >= chain.member_count)
+            return 0;
+        if (chain.member[c->asked_count] == c->dt->target)
+            continue;
+        int status = co_call(
+            c->co, chain.member[c->asked_count],
+            MESSAGE(repair_read, .id = c->ask->id, .shard = shard, .sender = c->dt->target));
+        if (status == 0)
+            status = decode_chunk_read_r(c->co->reply.body, &r);
+        if (status != 0 && status != -ERR_LOST_CHUNK)
+            return -ERR_UNAVAILABLE;
+        if (r.chunk_length > c->own_length)
+            return -ERR_LOST_CHUNK;
+    }
+    return -ERR_UNAVAILABLE;
 }
 
 /* ---- reading ---- */
 
 /* On a worker: a block has failed its check. Returns 0 if the new chunk is to lose it, too. */
-static int note_bad_block(struct copier *c, uint32_t block)
+static int note_bad_block(struct piece *p, uint32_t block)
 {
+    struct copier *c = p->copier;
     bool is_lost = is_cold(c); /* its read has asked all parts */
-    c->bad_block = block;
-    int status = is_lost ? 0 : store_lost_block(c->dt->store, &c->ask.id, block, &is_lost);
+    p->bad_block = block;
+    int status = is_lost ? 0 : store_lost_block(c->dt->store, &c->ask->id, block, &is_lost);
     if (status != 0)
         return status;
-    if (!is_lost || !c->ask.keeps_damage)
+    if (!is_lost || !c->ask->keeps_damage)
         return is_lost ? -ERR_LOST_CHUNK : -ERR_CORRUPT;
     block_map_set(&c->lost, block, block + 1, true);
-    c->lost_count++;
+    p->lost_count++;
     return 0;
 }
 
 /* On a worker: verifies the piece against its stored CRCs, and replaces them with those of the new
  * chunk. A block's CRC depends on the chunk's id. Also reads the chunk's reserved blocks. */
-static void check_run(struct work *work)
+static int convert_crcs(void *arg)
 {
-    struct copier *c = CONTAINER_OF(work, struct copier, work);
-    const struct chunk_id id = c->ask.new_id;
-    uint32_t first = c->at / BLOCK_SIZE;
-    (void)store_reserved(c->dt->store, &c->ask.id, &c->reserved);
-    work->status = 0;
-    c->lost_count = 0;
+    struct piece *p = arg;
+    struct copier *c = p->copier;
+    uint32_t first = p->at / BLOCK_SIZE, *crcs = p->got.crcs;
+    int status = 0;
+    (void)store_reserved(c->dt->store, &c->ask->id, &c->reserved);
+    p->lost_count = 0;
     block_map_set(&c->lost, first, CHUNK_BLOCK_COUNT, false); /* of an earlier read */
-    for (uint32_t i = 0; work->status == 0 && i * BLOCK_SIZE < c->size; i++) {
-        uint8_t *block = c->data->data + (size_t)i * BLOCK_SIZE;
-        uint32_t left = c->size - i * BLOCK_SIZE;
-        if (c->crcs[i] == 0)
+    for (uint32_t i = 0; status == 0 && i * BLOCK_SIZE < p->size; i++) {
+        const uint8_t *block = p->got.data->data + (size_t)i * BLOCK_SIZE;
+        uint32_t left = p->size - i * BLOCK_SIZE;
+        if (crcs[i] == 0)
             continue;
-        if (chunk_block_crc(&c->ask.id, first + i, block) != c->crcs[i]) {
-            work->status = note_bad_block(c, first + i);
-            c->crcs[i] = 0;
+        if (chunk_block_crc(&c->ask->id, first + i, block) != crcs[i]) {
+            status = note_bad_block(p, first + i);
+            crcs[i] = 0;
             continue;
         }
-        c->crcs[i] =
-            chunk_block_crc_padded(&id, first + i, block, left < BLOCK_SIZE ? left : BLOCK_SIZE);
+        crcs[i] = chunk_block_crc_padded(&c->ask->new_id, first + i, block,
+                                         left < BLOCK_SIZE ? left : BLOCK_SIZE);
     }
+    return status;
 }
 
-static void piece_done(struct copier *c)
+/* TRY_AGAIN: a repair has changed the piece. */
+static int verify_piece(struct copier *c, struct piece *p)
 {
-    if (c->ask.bucket)
-        bucket_take(c->ask.bucket, -(int64_t)c->paid);
-    c->paid = 0;
-    if (c->size > 0) /* not a bare write */
-        c->hole_end = c->crcs[(c->size - 1) / BLOCK_SIZE] == 0 ? c->at + c->size : 0;
-    c->at = c->is_last ? c->ask.length : c->at + PIECE_SIZE;
-    drop_piece(c);
-    next_step(c, COPY_READ);
-    go_on(c);
-}
-
-/* Writes the next run of data blocks, or ends the piece. Skips holes (CRC 0), so they stay
- * holes. */
-static void next_run(struct copier *c)
-{
-    uint32_t at = c->run_at + c->run_size;
-    while (at < c->size && c->crcs[at / BLOCK_SIZE] == 0)
-        at += BLOCK_SIZE;
-    if (at >= c->size) {
-        piece_done(c);
-        return;
-    }
-    uint32_t behind = at;
-    while (behind < c->size && c->crcs[behind / BLOCK_SIZE] != 0)
-        behind += BLOCK_SIZE;
-    c->paid -= behind - at;
-    c->run_at = at;
-    c->run_size = (behind < c->size ? behind : c->size) - at;
-    c->op = ++c->dt->copying->last_op;
-    next_step(c, COPY_WRITE);
-    go_on(c);
-}
-
-static void check_done(struct work *work)
-{
-    struct copier *c = CONTAINER_OF(work, struct copier, work);
-    if (!is_back(c))
-        return;
+    int status = co_work(c->co, c->dt->pool, convert_crcs, p);
     struct wire_shardref shard = old_shard(c);
-    c->run_at = c->run_size = 0;
-    if (is_cold(c) && (work->status != 0 || (c->lost_count > 0 && !are_all_present(c)))) {
-        end(c, work->status != 0 ? work->status : -ERR_UNAVAILABLE);
-    } else if (work->status != 0) {
-        repair_block(c->dt, &c->ask.id, &shard, c->bad_block);
-        end(c, work->status);
-    } else if (c->lost_count > 0 && !is_cold(c)) {
-        c->is_busy = true;
-        repair_range(c->dt, &c->ask.id, &shard, c->at, block_end(c->size), REPAIR_FROM_ALL,
-                     on_repaired, c);
-    } else {
-        next_run(c);
-    }
+    if (status != 0 && co_status(c->co) == 0 && !is_cold(c))
+        repair_block(c->dt, &c->ask->id, &shard, p->bad_block);
+    return status == 0 && p->lost_count > 0 ? prove_lost(c, p) : status;
+}
+
+static int read_stored(const struct copier *c, struct piece *p, uint32_t size)
+{
+    const struct copier_order *ask = c->ask;
+    struct msg_chunk_read warm = {
+        .id = ask->id, .shard = old_shard(c), .offset = p->at, .length = size};
+    struct msg_cold_read cold = {.id = ask->id, .cold = ask->cold, .offset = p->at, .length = size};
+    co_read_release(&p->got);
+    if (!is_cold(c))
+        return co_read(c->co, &warm, &p->got);
+    int status =
+        cold_read(c->co, &cold, ask->keeps_damage ? COLD_ALL_DISKS : COLD_MEMBERS, &p->got);
+    /* The lost blocks of such a result fail their CRCs. */
+    return co_result(c->co, p->got.has_result && ask->keeps_damage ? 0 : status);
 }
 
 /* True if a retry here is useless. The next try may choose another member. */
@@ -308,286 +226,202 @@ static bool is_final_read(int status)
            status == -ERR_CORRUPT || status == -ERR_NOT_SYNCED || status == -ERR_TARGET_FAILED;
 }
 
-static void read_failed(struct copier *c, int status, const struct store_action *result)
+/* One attempt to read and verify the piece at p->at. */
+static int read_piece(struct copier *c, struct piece *p, uint32_t size, struct retries *retries)
 {
-    bool keeps = status == -ERR_LOST_CHUNK && c->ask.keeps_damage && result;
-    if (keeps && result->fault.header) {
-        end(c, -ERR_CORRUPT); /* only its file is gone: the core restores it, or gives it up */
-    } else if (keeps && c->own_length == 0) {
-        c->is_short = true;
-        c->at = c->ask.length;
-        loop_timer_start_ms(&c->timer, 0);
-    } else if (is_final_read(status)) {
-        end(c, status);
-    } else {
-        again(c, status);
+    const struct copier_order *ask = c->ask;
+    int status = read_stored(c, p, size);
+    bool keeps = status == -ERR_LOST_CHUNK && ask->keeps_damage && p->got.has_result;
+    if (keeps && p->got.fault.header)
+        return -ERR_CORRUPT; /* only its file is gone: the core restores it, or gives it up */
+    if (keeps && c->own_length == 0) {
+        c->is_short = p->is_last = true;
+        p->size = 0;
+        return 0;
     }
-}
-
-static void on_read(void *arg, int status, const struct store_action *result)
-{
-    struct copier *c = arg;
-    if (!is_back(c))
-        return;
-    if (status != 0 && !(is_cold(c) && result && c->ask.keeps_damage)) {
-        read_failed(c, status, result);
-        return;
-    }
-    c->own_length = result->read.length;
-    c->is_short = c->own_length < c->ask.known_length && !is_cold(c); /* or it had stayed warm */
-    if (c->is_short && !c->ask.keeps_damage) {
-        end(c, -ERR_LOST_CHUNK);
-        return;
-    }
-    /* The new chunk must be exactly as long as the old one. If that has lost its end, a longer copy
-     * would turn the loss into zeros (D8). */
-    uint32_t length = result->read.length < c->ask.length ? result->read.length : c->ask.length;
-    uint32_t left = length > c->at ? length - c->at : 0, got = result->read.size;
-    c->is_last = got < PIECE_SIZE || left <= PIECE_SIZE;
-    c->size = got < left ? got : left;
-    c->data = result->data ? buf_ref(result->data) : NULL;
-    c->crcs = xmalloc(got / BLOCK_SIZE * sizeof *c->crcs + 1);
-    memcpy(c->crcs, result->read_crcs, got / BLOCK_SIZE * sizeof *c->crcs);
-    c->work = (struct work){.run = check_run, .done = check_done};
-    if (work_submit(c->dt->pool, &c->work) == 0) {
-        c->is_busy = true;
-        return;
-    }
-    drop_piece(c);
-    again(c, -ERR_BUSY);
-}
-
-static void read_piece(struct copier *c)
-{
-    uint32_t left = c->ask.length - c->at;
-    uint32_t size = left < PIECE_SIZE ? block_end(left) : PIECE_SIZE;
-    struct msg_chunk_read m = {
-        .id = c->ask.id, .shard = old_shard(c), .offset = c->at, .length = size};
-    c->is_busy = true;
-    c->paid = size; /* piece_done refunds the bytes that were not written */
-    if (c->ask.bucket)
-        bucket_take(c->ask.bucket, size);
-    if (is_cold(c))
-        cold_read_start(c->dt,
-                        &(struct msg_cold_read){
-                            .id = m.id, .cold = c->ask.cold, .offset = m.offset, .length = size},
-                        c->ask.keeps_damage ? COLD_ALL_DISKS : COLD_MEMBERS, on_read, c);
-    else
-        pending_read(c->dt, &m, on_read, c);
+    if (status != 0)
+        return is_final_read(status) ? status : pause_after(c, retries, status);
+    c->own_length = p->got.read.length;
+    c->is_short = c->own_length < ask->known_length && !is_cold(c); /* or it had stayed warm */
+    if (c->is_short && !ask->keeps_damage)
+        return -ERR_LOST_CHUNK;
+    uint32_t length = c->own_length < ask->length ? c->own_length : ask->length;
+    uint32_t left = length > p->at ? length - p->at : 0, got = p->got.read.size;
+    p->is_last = got < PIECE_SIZE || left <= PIECE_SIZE;
+    p->size = got < left ? got : left;
+    status = verify_piece(c, p);
+    return status == TRY_AGAIN ? pause_after(c, retries, -ERR_CORRUPT) : status;
 }
 
 /* ---- writing ---- */
 
-static uint64_t session_of(const struct copier *c)
-{
-    return (c->step == COPY_SEAL ? ALLOWLIST_SERVERS : ALLOWLIST_DRAFTS) | c->dt->target;
-}
-
-/* D12, F1: a change without a reply may still be on its way. If a retry completed the copy, that
+/* One attempt to send `m` to the head of the new chain. `data` may be NULL.
+ *
+ * D12, F1: a change without a reply may still be on its way. If a retry completed the copy, that
  * change could land on a client's writes: the head remembers only the last operation ids. */
-static void write_failed(struct copier *c, int status, bool is_remote)
+static int send(const struct copier *c, struct wire_message m, const struct net_slice *data,
+                bool is_sync, struct retries *retries)
 {
-    bool may_come_late = !is_remote && status != -ERR_UNREACHABLE && c->step != COPY_SYNC;
-    bool is_final = is_remote && (err_retry(status) == RETRY_NEVER || status == -ERR_LOST_CHUNK);
-    if (c->ask.is_cow && status != -ERR_NO_SPACE)
-        status = -ERR_UNAVAILABLE; /* the client must not blame the old chunk */
-    if (is_final || may_come_late)
-        end(c, status);
-    else
-        again(c, status);
-}
-
-/* Handles the head's reply to any change or the sync. */
-static void on_written(void *arg, struct rpc_reply *reply)
-{
-    struct copier *c = arg;
-    int status = reply->status;
-    if (!is_back(c))
-        return;
-    if (reply->table_version > c->dt->table.version)
+    struct wire_shardref shard = new_shard(c);
+    struct chain_view chain = shard_table_chain(&c->dt->table, shard.layout, shard.shard);
+    if (co_status(c->co) != 0)
+        return co_status(c->co);
+    if (chain.insync_count == 0 || !peers_can_call(c->dt, chain.member[0])) {
         table_refresh(c->dt);
-    if (status != 0) {
-        write_failed(c, status, reply->is_remote);
-        return;
+        return pause_after(c, retries, -ERR_UNAVAILABLE);
     }
-    if (c->step == COPY_LENGTH || c->step == COPY_LOSE) {
-        c->hole_end = 0;
-        next_step(c, COPY_SYNC);
-        go_on(c);
-        return;
-    }
-    if (c->step == COPY_SYNC) {
-        c->size = c->run_at = c->run_size = 0;
-        c->op = ++c->dt->copying->last_op;
-        next_step(c, COPY_SEAL);
-        go_on(c);
-        return;
-    }
-    if (c->step == COPY_SEAL) {
-        end(c, 0);
-        return;
-    }
-    if (!c->exists)
-        c->epoch = c->sent_epoch;
-    c->exists = true;
-    c->bytes += c->run_size;
-    next_run(c);
+    struct rpc_call_options options = {
+        .payload = data, .payload_count = data ? 1 : 0, .bulk_bytes = data ? data->size : 0};
+    int status = co_call_with(c->co, chain.member[0], m, options);
+    if (status == 0)
+        return 0;
+    bool is_remote = c->co->reply.is_remote;
+    bool may_come_late = !is_remote && status != -ERR_UNREACHABLE && !is_sync;
+    bool is_final = is_remote && (err_retry(status) == RETRY_NEVER || status == -ERR_LOST_CHUNK);
+    if (c->ask->is_cow && status != -ERR_NO_SPACE)
+        status = -ERR_UNAVAILABLE; /* the client must not blame the old chunk */
+    return is_final || may_come_late ? status : pause_after(c, retries, status);
 }
 
-static void send(struct copier *c, uint16_t code, const struct net_slice *payload)
+/* Completes `m`, and sends it. Its retries have the same operation id. */
+static int send_write(struct copier *c, struct msg_chunk_write m, const struct net_slice *data)
 {
-    struct chain_view chain =
-        shard_table_chain(&c->dt->table, c->ask.new_layout, new_shard(c).shard);
-    c->is_busy =
-        chain.insync_count > 0 && peers_call(c->dt, chain.member[0], code, payload, on_written, c);
-    if (c->is_busy)
-        return;
-    table_refresh(c->dt);
-    again(c, -ERR_UNAVAILABLE);
-}
-
-static void write_piece(struct copier *c)
-{
-    struct disk_target *dt = c->dt;
-    struct net_slice data = {.buf = c->data, .offset = c->run_at, .size = c->run_size};
-    bool is_bare = c->size == 0;
-    uint32_t crc_count = (c->run_size + BLOCK_SIZE - 1) / BLOCK_SIZE;
-    struct msg_chunk_write m = {
-        .id = c->ask.new_id,
-        .shard = new_shard(c),
-        .session = session_of(c),
-        .op = c->op,
-        .offset = is_bare ? 0 : c->at + c->run_at,
-        .length = c->run_size,
-        .flags = CHUNK_WRITE_CREATE | (is_bare ? CHUNK_WRITE_RESERVE : 0u),
-        .crcs = is_bare ? slice_of(&c->reserved, sizeof c->reserved)
-                        : slice_of(c->crcs + c->run_at / BLOCK_SIZE, crc_count * sizeof *c->crcs)};
-    if (c->step == COPY_SEAL) {
-        m.flags = CHUNK_WRITE_SYNC;
-        m.crcs = slice_of(NULL, 0);
+    struct retries retries = {.patience_ms = PATIENCE_MS};
+    int status = TRY_AGAIN;
+    m.id = c->ask->new_id;
+    m.session = (m.flags & CHUNK_WRITE_SYNC ? ALLOWLIST_SERVERS : ALLOWLIST_DRAFTS) | c->dt->target;
+    m.op = ++c->dt->copying->last_op;
+    while (status == TRY_AGAIN) {
+        m.shard = new_shard(c);
+        status = send(c, MESSAGE_OF(chunk_write, &m), data, false, &retries);
     }
-    c->sent_epoch = m.shard.epoch;
-    bytes_clear(&dt->body);
-    encode_chunk_write(&dt->body, &m);
-    send(c, MSG_chunk_write, is_bare ? NULL : &data);
+    if (status == 0 && c->epoch == 0)
+        c->epoch = m.shard.epoch;
+    c->bytes += status == 0 ? m.length : 0;
+    return status;
 }
 
-static void change_chunk(struct copier *c, enum chunk_change_kind kind, uint64_t op)
+static int send_change(const struct copier *c, enum chunk_change_kind kind, uint32_t offset,
+                       uint32_t length)
 {
-    struct disk_target *dt = c->dt;
-    struct msg_chunk_change m = {.id = c->ask.new_id,
-                                 .shard = new_shard(c),
-                                 .session = session_of(c),
-                                 .op = op,
+    struct retries retries = {.patience_ms = PATIENCE_MS};
+    struct msg_chunk_change m = {.id = c->ask->new_id,
+                                 .session = ALLOWLIST_DRAFTS | c->dt->target,
+                                 .op = ++c->dt->copying->last_op,
                                  .kind = (uint8_t)kind,
-                                 .offset = kind == CHANGE_LOSE ? c->run_at : 0,
-                                 .length = kind == CHANGE_LOSE ? c->run_size : c->hole_end};
-    bytes_clear(&dt->body);
-    encode_chunk_change(&dt->body, &m);
-    send(c, MSG_chunk_change, NULL);
-}
-
-/* Prepares a write without bytes. It creates the new chunk if there was no data to copy: the
- * metadata names the chunk, so a missing one would count as lost (D8). It also reserves the old
- * chunk's reserved blocks, if there is space. */
-static void make_bare(struct copier *c)
-{
-    c->size = c->run_at = c->run_size = 0;
-    c->is_last = c->has_reserved = true;
-    c->op = ++c->dt->copying->last_op;
-}
-
-/* ---- steps ---- */
-
-/* True if the new shard's epoch has changed since the first write. Its members may have lost the
- * unsynced writes in a power cut, and the final sync would still succeed. */
-static bool may_be_lost(const struct copier *c)
-{
-    return c->exists && new_shard(c).epoch != c->epoch;
-}
-
-/* Starts the copier's next action. Must not be called from inside a step of the core. */
-static void go_on(struct copier *c)
-{
-    /* Start over only in these steps. No write is in flight then that could land after the new
-     * ones. */
-    if ((c->step == COPY_READ || c->step == COPY_SYNC) && may_be_lost(c)) {
-        c->at = 0;
-        c->exists = c->has_reserved = false;
-        next_step(c, COPY_READ);
+                                 .offset = offset,
+                                 .length = length};
+    int status = may_be_lost(c) ? START_OVER : TRY_AGAIN;
+    while (status == TRY_AGAIN) {
+        m.shard = new_shard(c);
+        status = send(c, MESSAGE_OF(chunk_change, &m), NULL, false, &retries);
     }
-    if (c->step == COPY_READ && c->is_short && !prove_longest(c))
-        return;
-    if (c->step == COPY_READ && c->at >= c->ask.length) {
-        bool is_whole = c->exists && (c->has_reserved || block_map_is_empty(&c->reserved));
-        if (!is_whole)
-            make_bare(c);
-        next_step(c, is_whole ? COPY_SYNC : COPY_WRITE);
+    return status;
+}
+
+/* A sync counts only in the epoch of the first write. It changes no content, so it may be repeated
+ * even if it got no reply. */
+static int send_sync(const struct copier *c)
+{
+    struct retries retries = {.patience_ms = PATIENCE_MS};
+    int status = TRY_AGAIN;
+    CHECK(c->epoch != 0);
+    while (status == TRY_AGAIN && !may_be_lost(c))
+        status = send(c,
+                      MESSAGE(chunk_change, .id = c->ask->new_id, .shard = new_shard(c),
+                              .session = ALLOWLIST_DRAFTS | c->dt->target,
+                              .op = ++c->dt->copying->last_op, .kind = CHANGE_SYNC),
+                      NULL, true, &retries);
+    return status == TRY_AGAIN ? START_OVER : status;
+}
+
+/* A write without bytes. It creates the new chunk if there was no data to copy: the metadata names
+ * the chunk, so a missing one would count as lost (D8). It also reserves the old chunk's reserved
+ * blocks, if there is space. */
+static int send_reservation(struct copier *c)
+{
+    struct msg_chunk_write m = {.flags = CHUNK_WRITE_CREATE | CHUNK_WRITE_RESERVE,
+                                .crcs = slice_of(&c->reserved, sizeof c->reserved)};
+    return send_write(c, m, NULL);
+}
+
+/* Writes each run of data blocks. Skips holes and lost blocks, which have the CRC 0 here. */
+static int write_piece(struct copier *c, const struct piece *p)
+{
+    const uint32_t *crcs = p->got.crcs, count = block_end(p->size) / BLOCK_SIZE;
+    int status = 0;
+    for (uint32_t first = 0, end; status == 0 && first < count; first = end + 1) {
+        for (end = first; end < count && crcs[end] != 0;)
+            end++;
+        if (end == first)
+            continue;
+        uint32_t at = first * BLOCK_SIZE, size = (end < count ? end * BLOCK_SIZE : p->size) - at;
+        struct msg_chunk_write m = {.offset = p->at + at,
+                                    .length = size,
+                                    .flags = CHUNK_WRITE_CREATE,
+                                    .crcs = slice_of(crcs + first, (end - first) * sizeof *crcs)};
+        status = send_write(c, m, &(struct net_slice){p->got.data, at, size});
     }
-    if (c->step == COPY_SYNC && c->hole_end != 0) {
-        c->op = ++c->dt->copying->last_op;
-        next_step(c, COPY_LENGTH);
+    if (count > 0)
+        c->hole_end = crcs[count - 1] == 0 ? p->at + p->size : 0;
+    return status;
+}
+
+/* ---- the copy ---- */
+
+static int copy_piece(struct copier *c, struct piece *p)
+{
+    struct retries retries = {.patience_ms = READ_PATIENCE_MS};
+    uint32_t left = c->ask->length - p->at;
+    uint32_t size = left < PIECE_SIZE ? block_end(left) : PIECE_SIZE;
+    uint64_t bytes_before = c->bytes;
+    int status = co_throttle(c->co, c->ask->bucket, size);
+    if (status != 0)
+        return status;
+    do
+        status = read_piece(c, p, size, &retries);
+    while (status == TRY_AGAIN);
+    if (status == 0)
+        status = write_piece(c, p);
+    if (status == 0 && c->ask->bucket) /* holes cost nothing */
+        bucket_take(c->ask->bucket, (int64_t)block_end((uint32_t)(c->bytes - bytes_before)) - size);
+    co_read_release(&p->got);
+    return status;
+}
+
+/* Writes and syncs all of the new chunk. START_OVER comes only between two requests, so no write is
+ * in flight then that could land after the new ones. */
+static int make_draft(struct copier *c)
+{
+    struct piece p = {.copier = c};
+    int status = 0;
+    c->epoch = 0;
+    for (; status == 0 && !p.is_last && p.at < c->ask->length; p.at += PIECE_SIZE) {
+        status = may_be_lost(c) ? START_OVER : copy_piece(c, &p);
+        if (status == 0 && c->is_short)
+            status = prove_longest(c);
     }
-    if (c->step == COPY_SYNC && take_lost_run(c)) {
-        c->op = ++c->dt->copying->last_op;
-        next_step(c, COPY_LOSE);
-    }
-    c->is_throttled = c->step == COPY_READ && c->ask.bucket && !bucket_allows(c->ask.bucket);
-    if (c->step == COPY_READ && !c->is_throttled)
-        read_piece(c);
-    else if (c->step == COPY_WRITE || c->step == COPY_SEAL)
-        write_piece(c);
-    else if (c->step == COPY_LENGTH)
-        change_chunk(c, CHANGE_TRUNCATE, c->op);
-    else if (c->step == COPY_LOSE)
-        change_chunk(c, CHANGE_LOSE, c->op);
-    else if (c->step == COPY_SYNC)
-        change_chunk(c, CHANGE_SYNC, ++c->dt->copying->last_op);
+    if (status == 0 && (c->epoch == 0 || !block_map_is_empty(&c->reserved)))
+        status = send_reservation(c);
+    if (status == 0 && c->hole_end != 0)
+        status = send_change(c, CHANGE_TRUNCATE, 0, c->hole_end);
+    for (uint32_t first, end = 0; status == 0 && block_map_next_run(&c->lost, end, &first, &end);)
+        status = send_change(c, CHANGE_LOSE, first * BLOCK_SIZE, (end - first) * BLOCK_SIZE);
+    return status != 0 ? status : send_sync(c);
 }
 
-static void on_timer(void *arg)
+/* The seal is a synced write without bytes. It cannot be part of the sync, because a flush may
+ * write the header before the blocks. */
+int copy_chunk(struct co *co, const struct copier_order *order, uint64_t *bytes)
 {
-    struct copier *c = arg;
-    if (c->dt->closing)
-        return;
-    if (c->step == COPY_ENDED)
-        c->ask.done(c->ask.arg, c->status, c->bytes);
-    else if (c->dt->life != LIFE_SERVING)
-        end(c, -ERR_UNAVAILABLE);
-    else
-        go_on(c);
-}
-
-struct copier *copier_create(struct disk_target *dt, const struct copier_order *order)
-{
-    struct copier *c = xcalloc(1, sizeof *c);
-    c->dt = dt;
-    c->ask = *order;
-    next_step(c, COPY_READ);
-    loop_timer_init(&c->timer, dt->loop, on_timer, c);
-    loop_timer_start_ms(&c->timer, 0);
-    return c;
-}
-
-void copier_destroy(struct copier *take_copier)
-{
-    if (!take_copier)
-        return;
-    loop_timer_stop(&take_copier->timer);
-    drop_piece(take_copier);
-    free(take_copier);
-}
-
-void copier_cancel(struct copier *c, int status)
-{
-    if (c->is_busy)
-        c->status = status;
-    else if (c->step != COPY_ENDED)
-        end(c, status);
-}
-
-void copier_resume(struct copier *c)
-{
-    if (c->is_throttled && c->step == COPY_READ)
-        go_on(c);
+    struct copier c = {.co = co, .dt = co->dt, .ask = order};
+    CHECK(order->length <= CHUNK_SIZE && order->known_length <= order->length);
+    int status = c.dt->life == LIFE_SERVING ? START_OVER : -ERR_UNAVAILABLE;
+    while (status == START_OVER)
+        status = make_draft(&c);
+    if (status == 0)
+        status = send_write(&c, (struct msg_chunk_write){.flags = CHUNK_WRITE_SYNC}, NULL);
+    CHECK(status <= 0);
+    *bytes += c.bytes;
+    return co_result(co, status);
 }

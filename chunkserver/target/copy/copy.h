@@ -3,7 +3,7 @@
 #ifndef CAIRN_CHUNKSERVER_TARGET_COPY_COPY_H
 #define CAIRN_CHUNKSERVER_TARGET_COPY_COPY_H
 
-#include "chunkserver/target/serve/serve.h"
+#include "chunkserver/target/serve/co.h"
 
 /* The chunks that this target copies for the leader (copy_tasks.c). */
 struct target_copy_tasks {
@@ -29,7 +29,7 @@ struct copying {
 /* ---- copy.c ---- */
 
 void copying_create(struct disk_target *dt);  /* sets dt->copying */
-void copying_destroy(struct disk_target *dt); /* after the workers have ended */
+void copying_destroy(struct disk_target *dt); /* after the coroutines have ended */
 
 /* ---- copy_tasks.c ---- */
 
@@ -49,6 +49,6 @@ void copy_tasks_release(struct disk_target *dt);
 void cow_on_request(struct disk_target *dt, struct rpc_request *take_request);
 /* Stops the copy-on-write operations of sessions that have left the allowlist. */
 void cow_look_again(struct disk_target *dt);
-void cow_release(struct disk_target *dt); /* without replies; after the workers have ended */
+void cow_release(struct disk_target *dt); /* without replies; after the coroutines have ended */
 
 #endif

@@ -26,19 +26,17 @@ struct taken_task {
     struct list node;
     struct disk_target *dt;
     struct rec_copy_task ask;
-    struct copier *copier; /* a running task has one of these two */
-    struct part_build *part_build;
+    struct co *co;    /* NULL unless it runs */
     struct cold cold; /* of the part that was made */
     bool has_ended;
-    bool is_unasked; /* the leader no longer lists it; freed when its copier has ended */
+    bool is_unasked; /* the leader no longer lists it; freed when its coroutine ends */
     int status;
     uint64_t bytes; /* written to the new chunk */
 };
 
 static void copy_free(struct taken_task *c)
 {
-    copier_destroy(c->copier);
-    part_build_destroy(c->part_build);
+    CHECK(!c->co);
     list_remove(&c->node);
     free(c);
 }
@@ -48,6 +46,7 @@ static void end(struct taken_task *c, int status)
 {
     struct target_copy_tasks *all = &c->dt->copying->tasks;
     char chunk[CHUNK_ID_TEXT_SIZE];
+    CHECK(!c->has_ended && !c->co);
     c->has_ended = true;
     c->status = status;
     all->has_news = true;
@@ -58,49 +57,28 @@ static void end(struct taken_task *c, int status)
     loop_timer_start_ms(&c->dt->tick, 1);
 }
 
-static void on_copied(void *arg, int status, uint64_t bytes)
-{
-    struct taken_task *c = arg;
-    c->dt->copying->tasks.running--;
-    copier_destroy(c->copier);
-    part_build_destroy(c->part_build);
-    c->copier = NULL;
-    c->part_build = NULL;
-    c->bytes = bytes;
-    if (c->is_unasked)
-        copy_free(c);
-    else
-        end(c, status);
-}
-
-static void on_made(void *arg, int status, const struct made *made)
-{
-    struct taken_task *c = arg;
-    c->cold = made->cold;
-    on_copied(c, status, made->bytes);
-}
-
 static struct cold cold_of(const struct rec_copy_task *ask)
 {
     return (struct cold){
         .layout = ask->new_layout, .warm_layout = ask->layout, .length = ask->length};
 }
 
-static void start_part(struct taken_task *c)
+static int make_part(struct co *co, struct taken_task *c)
 {
-    c->dt->copying->tasks.running++;
-    c->part_build =
-        part_build_create(c->dt, &(struct part_build_order){.id = c->ask.id,
-                                                            .cold = cold_of(&c->ask),
-                                                            .part = c->ask.part,
-                                                            .replica = c->ask.replica,
-                                                            .compresses = c->ask.compresses != 0,
-                                                            .bucket = &c->dt->copying->tasks.bucket,
-                                                            .done = on_made,
-                                                            .arg = c});
+    struct part_build_order order = {.id = c->ask.id,
+                                     .cold = cold_of(&c->ask),
+                                     .part = c->ask.part,
+                                     .replica = c->ask.replica,
+                                     .compresses = c->ask.compresses != 0,
+                                     .bucket = &c->dt->copying->tasks.bucket};
+    struct made made;
+    int status = part_build(co, &order, &made);
+    c->cold = made.cold;
+    c->bytes = made.bytes;
+    return status;
 }
 
-static void start(struct taken_task *c)
+static int make_copy(struct co *co, struct taken_task *c)
 {
     struct copier_order order = {.id = c->ask.id,
                                  .new_id = {c->ask.new_inode ? c->ask.new_inode : c->ask.id.inode,
@@ -109,11 +87,20 @@ static void start(struct taken_task *c)
                                  .new_layout = c->ask.new_layout,
                                  .cold = c->ask.cold,
                                  .length = c->ask.length,
-                                 .bucket = &c->dt->copying->tasks.bucket,
-                                 .done = on_copied,
-                                 .arg = c};
-    c->dt->copying->tasks.running++;
-    c->copier = copier_create(c->dt, &order);
+                                 .bucket = &c->dt->copying->tasks.bucket};
+    return copy_chunk(co, &order, &c->bytes);
+}
+
+static void run_task(struct co *co, void *arg)
+{
+    struct taken_task *c = arg;
+    int status = c->ask.replica != 0 ? make_part(co, c) : make_copy(co, c);
+    c->co = NULL;
+    c->dt->copying->tasks.running--;
+    if (c->is_unasked || c->dt->closing)
+        copy_free(c);
+    else
+        end(c, status);
 }
 
 void copy_tasks_tick(struct disk_target *dt)
@@ -122,14 +109,11 @@ void copy_tasks_tick(struct disk_target *dt)
     uint64_t now = loop_now_ms();
     if (dt->life != LIFE_SERVING || list_empty(&all->tasks))
         return;
-    bucket_refill(&all->bucket, (int64_t)loop_now_ms());
     LIST_EACH_OF(struct taken_task, c, &all->tasks, node) {
-        if (c->copier)
-            copier_resume(c->copier);
-        else if (c->part_build)
-            part_build_resume(c->part_build);
-        else if (!c->has_ended && all->running < RUNNING_MAX)
-            (c->ask.replica != 0 ? start_part : start)(c);
+        if (c->co || c->has_ended || all->running == RUNNING_MAX)
+            continue;
+        all->running++;
+        c->co = co_start(dt, run_task, c);
     }
     if (all->has_news && (all->running == 0 || now >= all->reported_ms + REPORT_EVERY_MS)) {
         all->has_news = false;
@@ -196,10 +180,8 @@ void copy_tasks_take(struct disk_target *dt, const struct msg_heartbeat_r *m)
             add(dt, &ask);
     }
     LIST_EACH_OF(struct taken_task, c, &all->tasks, node) {
-        if (c->is_unasked && c->copier)
-            copier_cancel(c->copier, -ERR_CANCELLED);
-        else if (c->is_unasked && c->part_build)
-            part_build_cancel(c->part_build, -ERR_CANCELLED);
+        if (c->is_unasked && c->co)
+            co_cancel(c->co, -ERR_CANCELLED);
         else if (c->is_unasked)
             copy_free(c);
     }
@@ -231,6 +213,6 @@ void copy_tasks_assert(const struct disk_target *dt)
 {
     unsigned running = 0;
     LIST_EACH_OF(const struct taken_task, c, &dt->copying->tasks.tasks, node)
-        running += c->copier || c->part_build;
-    CHECK(running == dt->copying->tasks.running);
+        running += c->co != NULL;
+    CHECK(running == dt->copying->tasks.running && running <= RUNNING_MAX);
 }

@@ -1,11 +1,16 @@
-/* Serves chunk_cow: checks a client's request, and gives it a cloner or a copier in its turn
- * (docs/internals/data-path.md, "Copy-on-write"). A program waits for it, so it has no rate limit,
- * and does not wait for copy tasks. */
+/* Serves chunk_cow: a client is about to write to a chunk that a snapshot or a clone shares, and
+ * asks for a private copy first (docs/internals/data-path.md, "Copy-on-write"). This file checks
+ * and queues the requests; cloner.c or copier.c makes the copy.
+ *
+ * A program waits for each request. So it has no rate limit, and does not wait for copy tasks.
+ * Clients take turns, so that one cannot occupy all places. The copy is written with the rights of
+ * a server. Therefore the client's right to write the new chunk is checked first (P8), and the copy
+ * stops when the client's session ends (S12). */
 #include <stdlib.h>
 #include <string.h>
 
-#include "chunkserver/target/copy/cloner.h"
-#include "chunkserver/target/copy/copy.h"
+#include "chunkserver/target/copy/copier.h"
+#include "common/base/check.h"
 #include "common/base/xalloc.h"
 #include "common/wire/prim.h"
 #include "common/base/banned.h"
@@ -23,8 +28,7 @@ struct cow {
     struct disk_target *dt;
     struct rpc_request *rpc;
     struct msg_chunk_cow ask;
-    struct cloner *cloner; /* a running copy-on-write has one of these two */
-    struct copier *copier;
+    struct co *co; /* NULL while it waits */
 };
 
 static const struct uuid *client_of(const struct rpc_request *q)
@@ -50,8 +54,6 @@ static void cow_end(struct cow *take_cow, int status)
         rpc_reply_error(t->rpc, status, NULL, NULL);
     else
         rpc_answer(t->rpc, MESSAGE(done_r, .is_strained = 0));
-    cloner_destroy(t->cloner);
-    copier_destroy(t->copier);
     list_remove(&t->node);
     free(t);
 }
@@ -74,10 +76,11 @@ static struct cow *next_in_turn(const struct cow_queue *all)
     return best;
 }
 
-static void on_copied(void *arg, int status, uint64_t bytes);
+static void start_next(struct disk_target *dt);
 
-static void start(struct cow *t, bool may_clone)
+static void run_cow(struct co *co, void *arg)
 {
+    struct cow *t = arg;
     const struct msg_chunk_cow *m = &t->ask;
     struct copier_order order = {.id = m->id,
                                  .new_id = {m->new_inode, m->id.index, m->new_generation},
@@ -88,42 +91,29 @@ static void start(struct cow *t, bool may_clone)
                                  .known_length =
                                      m->known_length < m->length ? m->known_length : m->length,
                                  .keeps_damage = m->keeps_damage != 0,
-                                 .is_cow = true,
-                                 .done = on_copied,
-                                 .arg = t};
-    cloner_destroy(t->cloner);
-    t->cloner = may_clone && m->cold.layout == 0 ? cloner_create(t->dt, &order) : NULL;
-    if (!t->cloner)
-        t->copier = copier_create(t->dt, &order);
+                                 .is_cow = true};
+    char chunk[CHUNK_ID_TEXT_SIZE];
+    uint64_t bytes = 0;
+    int status = clone_chunk(co, &order);
+    bool is_copy = status == CLONE_DECLINED;
+    if (is_copy)
+        status = copy_chunk(co, &order, &bytes);
+    chunk_id_format(&m->id, chunk);
+    log_debug("cow.end", "chunk=%s by=%s bytes=%llu error=%s", chunk, is_copy ? "copy" : "clone",
+              (unsigned long long)bytes, status ? err_name(status) : "none");
+    cow_end(t, status);
+    start_next(co->dt);
 }
 
 /* Called whenever one copy-on-write has come or ended, so at most one can start. */
 static void start_next(struct disk_target *dt)
 {
-    struct cow *t = next_in_turn(&dt->copying->cow_queue);
+    struct cow *t = dt->closing ? NULL : next_in_turn(&dt->copying->cow_queue);
     if (!t)
         return;
     list_remove(&t->node);
     list_append(&dt->copying->cow_queue.running, &t->node);
-    start(t, true);
-}
-
-static void on_copied(void *arg, int status, uint64_t bytes)
-{
-    struct cow *t = arg;
-    struct disk_target *dt = t->dt;
-    char chunk[CHUNK_ID_TEXT_SIZE];
-    if (status == CLONER_DECLINED && !allowlist_have(&dt->allowlist, t->ask.session))
-        status = -ERR_NO_SESSION;
-    if (status == CLONER_DECLINED) {
-        start(t, false);
-        return;
-    }
-    chunk_id_format(&t->ask.id, chunk);
-    log_debug("cow.end", "chunk=%s by=%s bytes=%llu error=%s", chunk, t->cloner ? "clone" : "copy",
-              (unsigned long long)bytes, status ? err_name(status) : "none");
-    cow_end(t, status);
-    start_next(dt);
+    t->co = co_start(dt, run_cow, t);
 }
 
 /* strangers_admit has checked the old chunk's export and shard. */
@@ -167,12 +157,8 @@ void cow_look_again(struct disk_target *dt)
             cow_end(t, -ERR_NO_SESSION);
     }
     LIST_EACH_OF(struct cow, t, &dt->copying->cow_queue.running, node) {
-        if (allowlist_have(&dt->allowlist, t->ask.session))
-            continue;
-        if (t->cloner)
-            cloner_cancel(t->cloner, -ERR_NO_SESSION);
-        else
-            copier_cancel(t->copier, -ERR_NO_SESSION);
+        if (!allowlist_have(&dt->allowlist, t->ask.session))
+            co_cancel(t->co, -ERR_NO_SESSION);
     }
 }
 
@@ -180,6 +166,5 @@ void cow_release(struct disk_target *dt)
 {
     LIST_EACH_OF(struct cow, t, &dt->copying->cow_queue.waiting, node)
         cow_end(t, -ERR_CLOSED);
-    LIST_EACH_OF(struct cow, t, &dt->copying->cow_queue.running, node)
-        cow_end(t, -ERR_CLOSED);
+    CHECK(list_empty(&dt->copying->cow_queue.running));
 }

@@ -28,6 +28,14 @@ struct first_verdict {
     uint32_t round; /* of the latest verdict */
 };
 
+/* The chunks of one question to the leader. */
+struct batch {
+    struct disk_target *dt;
+    struct store_entry rows[BATCH_MAX];
+    struct rec_chunk_ref asked[BATCH_MAX]; /* those of the rows that are sent, in order */
+    uint32_t row_count, asked_count;
+};
+
 static uint64_t every_ms(const struct disk_target *dt)
 {
     uint64_t own_ms = dt->config.inventory_ms ? dt->config.inventory_ms : EVERY_DEFAULT_MS;
@@ -90,11 +98,12 @@ static void tell_members(struct disk_target *dt, const struct rec_chunk_ref *row
                                .shard = row->shard,
                                .term = verdict->term,
                                .index = verdict->index};
+    struct rpc_call_options options = {.code = MSG_chunk_dead};
     bytes_clear(&dt->body);
     encode_chunk_dead(&dt->body, &m);
     for (unsigned i = 0; i < chain.insync_count; i++)
         if (chain.member[i] != dt->target)
-            (void)peers_call(dt, chain.member[i], MSG_chunk_dead, NULL, on_told, NULL);
+            (void)peers_call(dt, chain.member[i], options, on_told, NULL);
 }
 
 static bool is_believed(const struct disk_target *dt, uint64_t term, uint64_t index)
@@ -114,9 +123,7 @@ void dead_chunks_on_told(struct disk_target *dt, struct rpc_request *take_reques
         return;
     }
     delete_chunk(dt, &(struct rec_chunk_ref){.id = m.id, .layout = m.layout, .shard = m.shard});
-    bytes_clear(&dt->body);
-    encode_done_r(&dt->body, &(struct msg_done_r){0});
-    rpc_reply(take_request, MSG_done_r, bytes_slice(&dt->body), NULL, 0);
+    rpc_answer(take_request, MESSAGE(done_r, .is_strained = 0));
 }
 
 /* Records a "dead" verdict. True if the chunk's first one came long enough ago. */
@@ -142,15 +149,16 @@ static bool is_dead_again(struct disk_target *dt, const struct rec_chunk_ref *ro
 }
 
 /* The reply must list a subset of the request, in the same order. Other rows are not believed. */
-static void take_answer(struct disk_target *dt, const struct msg_inventory_check_r *r)
+static void take_answer(const struct batch *b, const struct msg_inventory_check_r *r)
 {
+    struct disk_target *dt = b->dt;
     struct dead_chunks *v = &dt->repair->dead_chunks;
     struct rec_chunk_ref dead;
     struct slice at = r->dead.raw;
     bool more = rec_chunk_ref_next(&at, &dead);
     uint32_t said = 0, deleted = 0;
-    for (uint32_t i = 0; i < v->asked_count; i++) {
-        const struct rec_chunk_ref *row = &v->asked[i];
+    for (uint32_t i = 0; i < b->asked_count; i++) {
+        const struct rec_chunk_ref *row = &b->asked[i];
         struct first_verdict *d = map_get_bytes(&v->first_verdicts, id_key(&row->id));
         bool is_dead = more && chunk_id_equal(&dead.id, &row->id);
         if (is_dead)
@@ -167,52 +175,38 @@ static void take_answer(struct disk_target *dt, const struct msg_inventory_check
         delete_chunk(dt, row);
     }
     if (said > 0)
-        log_info("inventory.dead", "asked=%u dead=%u quarantined=%u", v->asked_count, said,
+        log_info("inventory.dead", "asked=%u dead=%u quarantined=%u", b->asked_count, said,
                  deleted);
 }
 
-static void on_answer(void *arg, struct rpc_reply *reply)
-{
-    struct disk_target *dt = arg;
-    struct dead_chunks *v = &dt->repair->dead_chunks;
-    struct msg_inventory_check_r r = {0};
-    v->asking = false;
-    if (dt->closing)
-        return;
-    int status = reply->status;
-    if (status == 0)
-        status = decode_inventory_check_r(reply->body, &r);
-    if (status == 0)
-        v->round_ms = r.round_ms;
-    if (status == 0 && is_believed(dt, r.term, r.index))
-        take_answer(dt, &r);
-    else if (status != 0)
-        log_debug("inventory.failed", "error=%s", err_name(status));
-}
+/* ---- a batch ---- */
 
-/* ---- a question ---- */
-
-static void ask(struct disk_target *dt)
+static void ask_leader(struct co *co, const struct batch *b)
 {
-    struct dead_chunks *v = &dt->repair->dead_chunks;
-    struct bytes body = {0};
+    struct disk_target *dt = b->dt;
     struct msg_inventory_check m = {.target = dt->target,
                                     .incarnation = dt->info.incarnation,
-                                    .chunks = {.count = v->asked_count, .items = v->asked}};
-    encode_inventory_check(&body, &m);
-    struct rpc_call_options options = {.code = MSG_inventory_check,
-                                       .body = bytes_slice(&body),
-                                       .deadline_ms = loop_now_ms() + DEADLINE_MS};
-    v->asking = true;
-    (void)rpc_leader_call(dt->leader, &options, on_answer, dt);
-    bytes_release(&body);
+                                    .chunks = {.count = b->asked_count, .items = b->asked}};
+    struct rpc_call_options options = {.deadline_ms = loop_now_ms() + DEADLINE_MS};
+    struct msg_inventory_check_r r;
+    int status = co_call_leader(co, MESSAGE_OF(inventory_check, &m), options);
+    if (status == 0)
+        status = decode_inventory_check_r(co->reply.body, &r);
+    if (status != 0) {
+        log_debug("inventory.failed", "error=%s", err_name(status));
+        return;
+    }
+    dt->repair->dead_chunks.round_ms = r.round_ms;
+    if (is_believed(dt, r.term, r.index))
+        take_answer(b, &r);
 }
 
-static void list_run(struct work *work)
+/* On a worker. */
+static int list_rows(void *arg)
 {
-    struct dead_chunks *v = CONTAINER_OF(work, struct dead_chunks, work);
-    struct disk_target *dt = CONTAINER_OF(v, struct repair_state, dead_chunks)->dt;
-    work->status = store_list_all(dt->store, &v->cursor, v->rows, BATCH_MAX, &v->row_count);
+    struct batch *b = arg;
+    return store_list_all(b->dt->store, &b->dt->repair->dead_chunks.cursor, b->rows, BATCH_MAX,
+                          &b->row_count);
 }
 
 /* Ends a round. Drops the first verdicts that this round has not confirmed. */
@@ -229,27 +223,24 @@ static void round_end(struct disk_target *dt)
     v->round++;
 }
 
-static void list_done(struct work *work)
+static void run_batch(struct co *co, void *arg)
 {
-    struct dead_chunks *v = CONTAINER_OF(work, struct dead_chunks, work);
-    struct disk_target *dt = CONTAINER_OF(v, struct repair_state, dead_chunks)->dt;
-    v->listing = false;
-    if (dt->closing)
-        return;
-    store_status_note(dt, work->status);
-    if (work->status != 0)
-        return;
-    v->asked_count = 0;
-    for (uint32_t i = 0; i < v->row_count; i++) {
-        const struct store_entry *e = &v->rows[i];
+    struct disk_target *dt = arg;
+    struct batch *b = xcalloc(1, sizeof *b);
+    b->dt = dt;
+    int status = co_work(co, dt->pool, list_rows, b);
+    for (uint32_t i = 0; status == 0 && i < b->row_count; i++) {
+        const struct store_entry *e = &b->rows[i];
         if (is_settled(dt, e->layout, e->shard))
-            v->asked[v->asked_count++] =
+            b->asked[b->asked_count++] =
                 (struct rec_chunk_ref){.id = e->id, .layout = e->layout, .shard = e->shard};
     }
-    if (v->row_count < BATCH_MAX)
+    if (status == 0 && b->row_count < BATCH_MAX)
         round_end(dt);
-    if (v->asked_count > 0)
-        ask(dt);
+    if (b->asked_count > 0)
+        ask_leader(co, b);
+    free(b);
+    dt->repair->dead_chunks.is_running = false;
 }
 
 /* Spreads the batches evenly over the round. */
@@ -257,7 +248,7 @@ void dead_chunks_tick(struct disk_target *dt)
 {
     struct dead_chunks *v = &dt->repair->dead_chunks;
     uint64_t now_ms = loop_now_ms();
-    if (v->listing || v->asking || now_ms < v->due_ms || dt->life != LIFE_SERVING)
+    if (v->is_running || now_ms < v->due_ms || dt->life != LIFE_SERVING)
         return;
     if (!target_has_lease(dt) || dt->table.version < dt->repair->stray.heard_table) {
         v->due_ms = now_ms + (every_ms(dt) < RETRY_MS ? every_ms(dt) : RETRY_MS);
@@ -265,23 +256,17 @@ void dead_chunks_tick(struct disk_target *dt)
     }
     uint64_t batches = dt->housekeeping.space.chunk_count / BATCH_MAX + 1;
     v->due_ms = now_ms + every_ms(dt) / batches;
-    v->work = (struct work){.run = list_run, .done = list_done};
-    v->listing = work_submit(dt->pool, &v->work) == 0;
+    v->is_running = true;
+    (void)co_start(dt, run_batch, dt);
 }
 
 /* The random delay keeps servers that start together from asking together. */
 void dead_chunks_start(struct disk_target *dt)
 {
-    struct dead_chunks *v = &dt->repair->dead_chunks;
-    v->rows = xcalloc(BATCH_MAX, sizeof *v->rows);
-    v->asked = xcalloc(BATCH_MAX, sizeof *v->asked);
-    v->due_ms = loop_now_ms() + random_u64() % every_ms(dt);
+    dt->repair->dead_chunks.due_ms = loop_now_ms() + random_u64() % every_ms(dt);
 }
 
 void dead_chunks_release(struct disk_target *dt)
 {
-    struct dead_chunks *v = &dt->repair->dead_chunks;
-    map_release_and_free(&v->first_verdicts);
-    free(v->rows);
-    free(v->asked);
+    map_release_and_free(&dt->repair->dead_chunks.first_verdicts);
 }

@@ -1,10 +1,20 @@
-/* Tries to recover lost blocks, and remembers the holders: the targets with strays of a shard,
- * which repair.c asks besides the members.
+/* Recovers lost blocks when a new source for them appears.
  *
- * A *walk* repairs each chunk of one shard that has lost blocks, and lists those that stay lost. It
- * starts when a holder offers its strays, and then first looks for files that are gone: the index
- * alone is no proof that a stray is spare (E23). It also starts when a shard is whole again after a
- * change: a returning member may have given the blocks only to the source of its resync. */
+ * A block is *lost* if it fails its CRC and no peer could supply it. The store marks it, and a read
+ * of it fails. But a good copy may still turn up, in two ways:
+ *   - A target that has left the shard keeps its old replicas for a while, as *strays*. This
+ *     *holder* offers them to each member (stray_offer.c). The member remembers the holder, so that
+ *     repair.c asks it besides the members.
+ *   - A member returns. It may give its blocks only to the source of its resync. So the other
+ *     members ask again as soon as the shard is whole.
+ * Both start a *walk* over the shard, which tries to repair each chunk that has lost blocks.
+ *
+ * The reply to an offer lists the chunks that stay lost, and the holder deletes its strays if it
+ * has none of them. So the reply must never be too short (D31):
+ *   - Only an in-sync member replies, and any failure of the walk is an error, not a partial list.
+ *   - A list that was cut short has no `end`. The holder then keeps everything.
+ *   - The walk first looks for files that are gone, of which the index does not know (E23).
+ * A cold shard has no list. Its backfill does the repairs, and says whether strays are needed. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -23,15 +33,14 @@ enum {
 struct loss_walk {
     struct list node; /* losses.walks */
     struct disk_target *dt;
-    struct pending *pending; /* the offer to answer; NULL: none */
+    struct rpc_request *offer; /* to be answered; NULL: none */
     uint8_t layout;
     uint32_t shard;
     bool repairs;
     uint32_t missing_count; /* files that it has found gone */
-    struct work work;
     struct store_cursor cursor;
     struct store_entry rows[ROWS_MAX];
-    uint32_t row_count, row_next;
+    uint32_t row_count;
     struct bytes lost; /* struct rec_chunk_inventory */
     uint32_t lost_count;
     bool has_more;
@@ -61,36 +70,6 @@ static void holder_note(struct disk_target *dt, const struct msg_stray_offer *m)
 
 /* ---- a walk ---- */
 
-static void answer(struct disk_target *dt, struct rpc_request *take_request,
-                   const struct msg_resync_inventory_r *r)
-{
-    bytes_clear(&dt->body);
-    encode_resync_inventory_r(&dt->body, r);
-    rpc_reply(take_request, MSG_resync_inventory_r, bytes_slice(&dt->body), NULL, 0);
-}
-
-static void walk_free(struct loss_walk *w)
-{
-    w->dt->repair->losses.walk_count--;
-    list_remove(&w->node);
-    bytes_release(&w->lost);
-    free(w);
-}
-
-static void walk_end(struct loss_walk *w, int status)
-{
-    struct msg_resync_inventory_r r = {
-        .chunks = {.count = w->lost_count, .raw = bytes_slice(&w->lost)}, .end = !w->has_more};
-    if (w->pending && status != 0) {
-        pending_reply(w->pending, status, (struct chunk_version){0}, NULL);
-    } else if (w->pending) {
-        answer(w->dt, w->pending->rpc, &r);
-        w->pending->rpc = NULL;
-        pending_drop(w->pending);
-    }
-    walk_free(w);
-}
-
 static void stays_lost(struct loss_walk *w, const struct store_entry *e)
 {
     w->has_more = w->lost_count == TOLD_MAX;
@@ -111,96 +90,85 @@ static struct wire_shardref shard_of(const struct loss_walk *w)
                                   shard_table_chain(&w->dt->table, w->layout, w->shard).epoch};
 }
 
-static void go_on(struct loss_walk *w);
-
-static void on_repaired(void *arg, int status, uint32_t repaired, uint32_t lost)
+/* On a worker. */
+static int find_missing(void *arg)
 {
     struct loss_walk *w = arg;
-    (void)repaired;
-    if (w->dt->closing)
-        return;
-    if (status != 0 && !(status == -ERR_CORRUPT && lost > 0)) {
-        walk_end(w, status);
-        return;
-    }
-    if (lost > 0)
-        stays_lost(w, &w->rows[w->row_next]);
-    w->row_next++;
-    go_on(w);
+    return store_find_missing(w->dt->store, w->layout, w->shard, &w->missing_count);
 }
 
-/* The core has loaded the chunk first, for the reasons given at repair_fault in scrub.c. */
-static void on_looked(void *arg, int status, const struct store_action *result)
+/* On a worker: the next rows of the shard's index; none at its end. */
+static int list_rows(void *arg)
 {
     struct loss_walk *w = arg;
-    (void)result;
-    if (w->dt->closing)
-        return;
+    return store_list(w->dt->store, w->layout, w->shard, &w->cursor, w->rows, ROWS_MAX,
+                      &w->row_count);
+}
+
+/* The core must load the chunk before a repair, for the reasons given at repair_fault in
+ * scrub.c. */
+static int visit_chunk(struct co *co, struct loss_walk *w, const struct store_entry *e)
+{
     struct wire_shardref shard = shard_of(w);
-    if (status != 0)
-        walk_end(w, status);
-    else
-        repair_range(w->dt, &w->rows[w->row_next].id, &shard, 0, CHUNK_SIZE, REPAIR_FROM_PEERS,
-                     on_repaired, w);
-}
-
-static void list_run(struct work *work)
-{
-    struct loss_walk *w = CONTAINER_OF(work, struct loss_walk, work);
-    struct store *store = w->dt->store;
-    w->row_next = 0;
-    work->status = w->pending && !w->cursor.started
-                       ? store_find_missing(store, w->layout, w->shard, &w->missing_count)
-                       : 0;
-    if (work->status == 0 && !layout_is_cold(w->layout))
-        work->status =
-            store_list(store, w->layout, w->shard, &w->cursor, w->rows, ROWS_MAX, &w->row_count);
-}
-
-static void list_done(struct work *work)
-{
-    struct loss_walk *w = CONTAINER_OF(work, struct loss_walk, work);
-    if (w->dt->closing)
-        return;
-    struct msg_stray_offer offer = {.layout = w->layout, .shard = w->shard, .repairs = w->repairs};
-    if (work->status == 0 && layout_is_cold(w->layout)) /* its backfill does the repairs */
-        walk_end(w, backfills_judge_offer(w->dt, &offer, w->missing_count > 0, &w->has_more));
-    else if (work->status != 0 || w->row_count == 0)
-        walk_end(w, work->status);
-    else
-        go_on(w);
-}
-
-static void go_on(struct loss_walk *w)
-{
-    for (; w->row_next < w->row_count; w->row_next++) {
-        const struct store_entry *e = &w->rows[w->row_next];
-        if (!(e->flags & (STORE_ENTRY_LOST | STORE_ENTRY_DAMAGED)))
-            continue;
-        if (w->repairs || (e->flags & STORE_ENTRY_DAMAGED)) {
-            struct wire_shardref shard = shard_of(w);
-            pending_look(w->dt, &e->id, &shard, on_looked, w);
-            return;
-        }
+    struct repaired r;
+    if (!(e->flags & (STORE_ENTRY_LOST | STORE_ENTRY_DAMAGED)))
+        return 0;
+    if (!w->repairs && !(e->flags & STORE_ENTRY_DAMAGED)) {
         stays_lost(w, e);
+        return 0;
     }
-    w->work = (struct work){.run = list_run, .done = list_done};
-    if (work_submit(w->dt->behind, &w->work) != 0)
-        walk_end(w, -ERR_BUSY);
+    int status = co_look(co, &e->id, &shard, NULL);
+    if (status != 0)
+        return status;
+    shard = shard_of(w);
+    status = repair_range(co, &e->id, &shard, 0, CHUNK_SIZE, REPAIR_FROM_PEERS, &r);
+    if (r.lost > 0)
+        stays_lost(w, e);
+    return status == -ERR_CORRUPT && r.lost > 0 ? 0 : status;
+}
+
+static int walk(struct co *co, struct loss_walk *w)
+{
+    struct msg_stray_offer offer = {.layout = w->layout, .shard = w->shard, .repairs = w->repairs};
+    int status = w->offer ? co_work(co, w->dt->behind, find_missing, w) : 0;
+    if (status == 0 && layout_is_cold(w->layout))
+        return backfills_judge_offer(w->dt, &offer, w->missing_count > 0, &w->has_more);
+    while (status == 0) {
+        status = co_work(co, w->dt->behind, list_rows, w);
+        if (w->row_count == 0)
+            break;
+        for (uint32_t i = 0; status == 0 && i < w->row_count; i++)
+            status = visit_chunk(co, w, &w->rows[i]);
+    }
+    return status;
+}
+
+static void run_walk(struct co *co, void *arg)
+{
+    struct loss_walk *w = arg;
+    int status = walk(co, w);
+    struct msg_resync_inventory_r r = {
+        .chunks = {.count = w->lost_count, .raw = bytes_slice(&w->lost)}, .end = !w->has_more};
+    if (w->offer)
+        co_reply(co, w->offer, status, MESSAGE_OF(resync_inventory_r, &r));
+    w->dt->repair->losses.walk_count--;
+    list_remove(&w->node);
+    bytes_release(&w->lost);
+    free(w);
 }
 
 static void walk_start(struct disk_target *dt, uint8_t layout, uint32_t shard, bool repairs,
-                       struct pending *take_pending)
+                       struct rpc_request *take_offer)
 {
     struct loss_walk *w = xcalloc(1, sizeof *w);
     w->dt = dt;
-    w->pending = take_pending;
+    w->offer = take_offer;
     w->layout = layout;
     w->shard = shard;
     w->repairs = repairs;
     list_append(&dt->repair->losses.walks, &w->node);
     dt->repair->losses.walk_count++;
-    go_on(w);
+    (void)co_start(dt, run_walk, w);
 }
 
 /* ---- what starts a walk ---- */
@@ -235,25 +203,27 @@ void losses_on_offer(struct disk_target *dt, struct rpc_request *take_request)
     struct store_size size = store_shard_size(dt->store, m.layout, m.shard);
     holder_note(dt, &m);
     if (size.chunks == 0 && !layout_is_cold(m.layout))
-        answer(dt, take_request, &(struct msg_resync_inventory_r){.end = 1});
+        rpc_answer(take_request, MESSAGE(resync_inventory_r, .end = 1));
     else if (size.lost > 0 &&
              (!holder || holder->state != TARGET_UP)) /* the table is old; repairs would skip it */
         rpc_reply_error(take_request, -ERR_UNAVAILABLE, NULL, NULL);
     else if (must_wait(&dt->repair->losses, &m))
         rpc_reply_error(take_request, -ERR_BUSY, NULL, NULL);
     else
-        walk_start(dt, m.layout, m.shard, m.repairs != 0, pending_create(dt, take_request));
+        walk_start(dt, m.layout, m.shard, m.repairs != 0, take_request);
 }
 
 static bool has_own_walk(const struct losses *l)
 {
     LIST_EACH_OF(const struct loss_walk, w, &l->walks, node)
-        if (!w->pending)
+        if (!w->offer)
             return true;
     return false;
 }
 
-/* One shard at a time. What a walk fails to repair is left to readers and to the scrub. */
+/* After each change of the table, walks the replicated shards that have lost blocks, have changed,
+ * and are whole again; one at a time. What a walk fails to repair is left to readers and to the
+ * scrub. */
 void losses_tick(struct disk_target *dt)
 {
     struct losses *l = &dt->repair->losses;
@@ -278,9 +248,7 @@ void losses_tick(struct disk_target *dt)
 void losses_release(struct disk_target *dt)
 {
     map_release_and_free(&dt->repair->losses.holders);
-    LIST_EACH(node, &dt->repair->losses.walks) {
-        walk_free(CONTAINER_OF(node, struct loss_walk, node));
-    }
+    CHECK(list_empty(&dt->repair->losses.walks));
 }
 
 void losses_assert(const struct disk_target *dt)
@@ -288,5 +256,5 @@ void losses_assert(const struct disk_target *dt)
     unsigned walks = 0;
     LIST_EACH(node, &dt->repair->losses.walks)
         walks++;
-    CHECK(walks == dt->repair->losses.walk_count);
+    CHECK(walks == dt->repair->losses.walk_count && walks <= WALKS_MAX + 1); /* one is its own */
 }

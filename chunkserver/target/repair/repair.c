@@ -1,10 +1,18 @@
-/* Repairs bad blocks of this target's chunks. A repair scans a range until a block fails its check.
- * It asks the peers for that block in turn: the shard's other members, then the holders of strays.
- * It stores the first copy that is provably right, and continues the scan.
+/* Repairs bad blocks of this target's replicas (docs/internals/data-path.md, "Losses"). A repair
+ * scans a range until a block fails its CRC. It asks the peers for that block in turn: the shard's
+ * other members, then the holders of strays. It stores the first copy that is provably right, and
+ * continues the scan. A block that no peer has is recorded as lost. repair_blocks has this order.
  *
- * A block that no peer has is recorded as lost. The exception is a block torn by an unclean stop,
- * which a resolve accepts as it is. A resolve treats a damaged chunk (no file or header) as one in
- * which all blocks are bad. See docs/internals/data-path.md, "Losses". */
+ * A *resolve* is the repair of a whole chunk by the only in-sync member, after an unclean stop or
+ * after damage to its file or header. It accepts a block that the stop may have torn as it is,
+ * treats all blocks of a damaged chunk as bad, and gives the chunk a new version.
+ *
+ * Clients may write to the chunk during a repair. That is safe because:
+ *   - Each step on the store runs in order with the chunk's changes, and `put` checks the block
+ *     again. So it never replaces a block that a write has made good meanwhile.
+ *   - A peer's block must be proved to be the one that was here: peer_is_right.
+ *   - A silent peer does not count as one that lacks the block: nobody_has_it.
+ *   - Repaired blocks are flushed before a repair succeeds, since their source may be deleted. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -28,8 +36,6 @@ struct repair {
     struct driver_action action; /* RESOLVE, RANGE */
     struct rpc_request *rpc;     /* SUSPECT: the client's request, or NULL */
     struct disk_target *dt;
-    repair_fn *done; /* SUSPECT: the callback of repair_range, or NULL */
-    void *arg;
     enum repair_kind kind;
     struct chunk_id id;
     struct wire_shardref shard;
@@ -49,15 +55,13 @@ struct repair {
     bool is_last_chance; /* the caller will make a loss final, so each target must reply */
     bool known;          /* `block` was lost before */
     bool is_new;         /* this repair has recorded a new loss */
-    struct work work;
-    uint32_t targets[]; /* the peers, in the order in which they are asked */
+    uint32_t targets[];  /* the peers, in the order in which they are asked */
 };
 
 static void repair_free(struct driver_action *take_action)
 {
     struct repair *r = CONTAINER_OF(take_action, struct repair, action);
     r->dt->repair->repair_count -= r->kind == REPAIR_SUSPECT;
-    buf_unref(r->data);
     free(r);
 }
 
@@ -87,41 +91,6 @@ static void repair_log(const struct repair *r, int status)
                  r->shard.layout, r->shard.shard, r->repaired, r->accepted);
     else
         log_debug("repair.none", "chunk=%s", chunk);
-}
-
-static void answer(struct repair *r, int status)
-{
-    struct disk_target *dt = r->dt;
-    if (dt->closing) {
-        rpc_request_drop(r->rpc);
-    } else if (status != 0) {
-        rpc_reply_error(r->rpc, status, NULL, NULL);
-    } else {
-        struct msg_done_r m = {0};
-        bytes_clear(&dt->body);
-        encode_done_r(&dt->body, &m);
-        rpc_reply(r->rpc, MSG_done_r, bytes_slice(&dt->body), NULL, 0);
-    }
-}
-
-/* Gives the result to the core, the client or the callback. `r` must not be used afterwards. */
-static void repair_end(struct repair *r, int status)
-{
-    struct disk_target *dt = r->dt;
-    store_status_note(dt, status);
-    if (!dt->closing)
-        repair_log(r, status);
-    if (r->kind != REPAIR_SUSPECT) {
-        r->action.done.status = status;
-        r->action.done.lost = r->lost > 0;
-        driver_done(dt, &r->action);
-        return;
-    }
-    if (r->rpc)
-        answer(r, status);
-    if (r->done)
-        r->done(r->arg, status, r->repaired, r->lost);
-    repair_free(&r->action);
 }
 
 /* ---- on a worker, in the chunk's strand: no client's change runs meanwhile ---- */
@@ -179,8 +148,9 @@ static int scan_blocks(struct repair *r, uint32_t end)
 
 /* Finds the next bad block and sets r->found, or completes the repair at the end of the range. A
  * resolve first replaces a damaged chunk with one in which all blocks are lost. */
-static int scan(struct repair *r)
+static int scan(void *arg)
 {
+    struct repair *r = arg;
     struct store_entry e;
     int status = store_stat(r->dt->store, &r->id, &e);
     if (status == 0 && e.layout != r->shard.layout) /* another table's chunk (S29) */
@@ -313,8 +283,9 @@ static int take_over(struct repair *r, const struct own *own)
 
 /* Stores the peer's block if it is right. Rereads the local block first, since a write may have
  * replaced it. -ERR_CORRUPT: ask the next peer. */
-static int put(struct repair *r)
+static int put(void *arg)
 {
+    struct repair *r = arg;
     uint8_t page[BLOCK_SIZE];
     uint32_t crc;
     struct store_read read;
@@ -337,50 +308,14 @@ static int put(struct repair *r)
 
 /* ---- on the loop ---- */
 
-static void scan_done(struct work *work);
-static void ask(struct repair *r);
-
-static void submit(struct repair *r, void (*run)(struct work *), void (*done)(struct work *))
-{
-    r->work = (struct work){.run = run, .done = done};
-    if (work_submit_ordered(r->dt->pool, chunk_strand(&r->id), &r->work) != 0)
-        repair_end(r, -ERR_BUSY);
-}
-
-static void scan_run(struct work *work)
-{
-    work->status = scan(CONTAINER_OF(work, struct repair, work));
-}
-
-static void put_run(struct work *work)
-{
-    work->status = put(CONTAINER_OF(work, struct repair, work));
-}
-
 /* Removes the last peer asked from this repair's list. */
 static void drop_target(struct repair *r)
 {
+    CHECK(r->target_next > 0 && r->target_next <= r->target_count);
     r->target_count--;
     r->target_next--;
     for (unsigned i = r->target_next; i < r->target_count; i++)
         r->targets[i] = r->targets[i + 1];
-}
-
-static void put_done(struct work *work)
-{
-    struct repair *r = CONTAINER_OF(work, struct repair, work);
-    buf_unref(r->data);
-    r->data = NULL;
-    if (r->dt->closing)
-        repair_end(r, -ERR_CLOSED);
-    else if (work->status == -ERR_CORRUPT && r->target_next < r->target_count)
-        ask(r);
-    else if (work->status != 0)
-        repair_end(r, work->status);
-    else {
-        r->at = (r->block + 1) * BLOCK_SIZE;
-        submit(r, scan_run, scan_done);
-    }
 }
 
 /* Handles a peer's error. Only a peer with -ERR_CORRUPT is asked for further blocks. A peer that is
@@ -413,52 +348,68 @@ static void take_block(struct repair *r, struct rpc_reply *reply)
     r->peer_version = (struct chunk_version){m.version_epoch, m.version_seq};
 }
 
-static void on_blocks(void *arg, struct rpc_reply *reply)
+/* Asks the next peer for the block, and sets r->data if it sends one. Does nothing if no peer is
+ * left. */
+static void ask_next_peer(struct co *co, struct repair *r)
 {
-    struct repair *r = arg;
-    if (r->dt->closing) {
-        repair_end(r, -ERR_CLOSED);
-        return;
-    }
-    if (reply->status == 0)
-        take_block(r, reply);
-    if (reply->status != 0)
-        pass_by(r, reply);
-    submit(r, put_run, put_done);
-}
-
-/* Asks the next peer for the block. If none is left, `put` decides without one. */
-static void ask(struct repair *r)
-{
-    while (r->target_next < r->target_count) {
+    while (co_status(co) == 0 && r->target_next < r->target_count) {
         uint32_t target = r->targets[r->target_next++];
         const struct shard *s = shard_table_shard(&r->dt->table, r->shard.layout, r->shard.shard);
         enum slot_state state;
         r->is_stray = !s || !shard_has_member(s, r->shard.layout, target, &state);
         r->is_in_sync = s && shard_has_in_sync(s, r->shard.layout, target);
-        if (peers_repair_read(r->dt, target, &r->id, &r->shard, r->block * BLOCK_SIZE, BLOCK_SIZE,
-                              on_blocks, r))
-            return;
-    }
-    submit(r, put_run, put_done);
-}
-
-static void scan_done(struct work *work)
-{
-    struct repair *r = CONTAINER_OF(work, struct repair, work);
-    if (r->dt->closing || work->status != 0 || !r->found) {
-        bool is_bad = r->lost > 0 && r->kind != REPAIR_RESOLVE;
-        repair_end(r, work->status == 0 && is_bad ? -ERR_CORRUPT : work->status);
+        if (!peers_can_call(r->dt, target))
+            continue;
+        struct msg_repair_read m = {.id = r->id,
+                                    .shard = r->shard,
+                                    .sender = r->dt->target,
+                                    .offset = r->block * BLOCK_SIZE,
+                                    .length = BLOCK_SIZE};
+        if (co_call(co, target, MESSAGE_OF(repair_read, &m)) == 0)
+            take_block(r, &co->reply);
+        else
+            pass_by(r, &co->reply);
         return;
     }
+}
+
+/* Deals with the bad block that the scan has found. After the last peer, `put` decides without
+ * one. */
+static int repair_found(struct co *co, struct repair *r)
+{
     char chunk[CHUNK_ID_TEXT_SIZE];
+    int status;
     chunk_id_format(&r->id, chunk);
     if (!r->known)
         log_warn("chunk.corrupt", "chunk=%s block=%u", chunk, r->block);
     r->dt->rot.found += !r->known && r->kind != REPAIR_RESOLVE; /* a torn block is no rot */
     r->target_next = 0;
-    ask(r);
+    do {
+        ask_next_peer(co, r);
+        status = co_work_on_chunk(co, &r->id, put, r);
+        buf_unref(r->data);
+        r->data = NULL;
+    } while (status == -ERR_CORRUPT && r->target_next < r->target_count);
+    return status;
 }
+
+static int repair_blocks(struct co *co, struct repair *r)
+{
+    int status = co_work_on_chunk(co, &r->id, scan, r);
+    while (status == 0 && r->found) {
+        status = repair_found(co, r);
+        r->at = (r->block + 1) * BLOCK_SIZE;
+        if (status == 0)
+            status = co_work_on_chunk(co, &r->id, scan, r);
+    }
+    if (status == 0 && r->lost > 0 && r->kind != REPAIR_RESOLVE)
+        status = -ERR_CORRUPT;
+    if (co_status(co) == 0)
+        repair_log(r, status);
+    return status;
+}
+
+/* ---- what starts a repair ---- */
 
 static void targets_add(struct repair *r, uint32_t target)
 {
@@ -479,6 +430,7 @@ static struct repair *repair_create(struct disk_target *dt, enum repair_kind kin
     r->action.release = repair_free;
     r->dt = dt;
     r->kind = kind;
+    dt->repair->repair_count += kind == REPAIR_SUSPECT;
     r->id = *id;
     r->shard = *shard;
     const struct shard *s = shard_table_shard(&dt->table, shard->layout, shard->shard);
@@ -495,6 +447,14 @@ static struct repair *repair_create(struct disk_target *dt, enum repair_kind kin
     return r;
 }
 
+static void run_for_core(struct co *co, void *arg)
+{
+    struct repair *r = arg;
+    r->action.done.status = repair_blocks(co, r);
+    r->action.done.lost = r->lost > 0;
+    driver_done(r->dt, &r->action);
+}
+
 void repair_start(struct disk_target *dt, const struct chain_work *item)
 {
     struct wire_shardref shard = {item->layout, item->shard, item->epoch};
@@ -506,7 +466,16 @@ void repair_start(struct disk_target *dt, const struct chain_work *item)
     r->at = resolve ? 0 : item->offset;
     r->end = resolve ? CHUNK_SIZE : item->offset + item->length;
     targets_add(r, item->target);
-    submit(r, scan_run, scan_done);
+    co_start_queued(dt, &dt->cos.core_jobs, run_for_core, r);
+}
+
+static void run_for_suspect(struct co *co, void *arg)
+{
+    struct repair *r = arg;
+    int status = repair_blocks(co, r);
+    if (r->rpc)
+        co_reply(co, r->rpc, status, MESSAGE(done_r, .is_strained = 0));
+    repair_free(&r->action);
 }
 
 static void suspect(struct disk_target *dt, const struct chunk_id *id,
@@ -514,11 +483,10 @@ static void suspect(struct disk_target *dt, const struct chunk_id *id,
                     struct rpc_request *take_request)
 {
     struct repair *r = repair_create(dt, REPAIR_SUSPECT, id, shard);
-    dt->repair->repair_count++;
     r->rpc = take_request;
     r->at = block * BLOCK_SIZE;
     r->end = r->at + BLOCK_SIZE;
-    submit(r, scan_run, scan_done);
+    (void)co_start(dt, run_for_suspect, r);
 }
 
 /* A syncing member must not repair: it takes blocks only from the source of its resync. */
@@ -564,18 +532,20 @@ static void add_all_targets(struct repair *r)
             r->lacks_reply = true;
 }
 
-void repair_range(struct disk_target *dt, const struct chunk_id *id,
-                  const struct wire_shardref *shard, uint32_t offset, uint32_t size,
-                  enum repair_reach reach, repair_fn *done, void *arg)
+int repair_range(struct co *co, const struct chunk_id *id, const struct wire_shardref *shard,
+                 uint32_t offset, uint32_t size, enum repair_reach reach, struct repaired *result)
 {
-    struct repair *r = repair_create(dt, REPAIR_SUSPECT, id, shard);
-    dt->repair->repair_count++;
-    r->done = done;
-    r->arg = arg;
+    struct repair *r = repair_create(co->dt, REPAIR_SUSPECT, id, shard);
+    CHECK(offset % BLOCK_SIZE == 0 && size % BLOCK_SIZE == 0);
     r->at = offset;
     r->end = offset + size;
     r->is_last_chance = reach == REPAIR_FROM_ALL;
     if (r->is_last_chance)
         add_all_targets(r);
-    submit(r, scan_run, scan_done);
+    co->defers_cancel = true; /* it ends with the flush of what it has repaired */
+    int status = repair_blocks(co, r);
+    co->defers_cancel = false;
+    *result = (struct repaired){r->repaired, r->lost};
+    repair_free(&r->action);
+    return status;
 }

@@ -3,7 +3,7 @@
 #ifndef CAIRN_CHUNKSERVER_TARGET_REPAIR_REPAIR_H
 #define CAIRN_CHUNKSERVER_TARGET_REPAIR_REPAIR_H
 
-#include "chunkserver/target/serve/serve.h"
+#include "chunkserver/target/serve/co.h"
 
 /* The copy of the table on the disk (kept_table.c). */
 struct kept_table {
@@ -42,7 +42,6 @@ struct stray {
     uint64_t batch_due_ms;
     size_t offer_cursor; /* in `shards` */
     unsigned offer_count;
-    bool is_offering;
     /* the batch on its worker */
     struct work work;
     bool running, table_waits;
@@ -69,15 +68,11 @@ struct losses {
 
 /* The leader is asked which of our chunks are dead (dead_chunks.c). */
 struct dead_chunks {
-    struct work work; /* the next batch is listed */
-    bool listing, asking;
+    bool is_running; /* a batch is under way */
     uint64_t due_ms;
     uint64_t round_ms; /* as the leader said last */
     uint32_t round;
     struct store_cursor cursor;
-    struct store_entry *rows;
-    struct rec_chunk_ref *asked; /* the rows sent to the leader, in order */
-    uint32_t row_count, asked_count;
     struct map first_verdicts; /* chunk id -> struct first_verdict: said to be dead once */
 };
 
@@ -88,14 +83,14 @@ struct repair_state {
     struct stray stray;
     struct losses losses;
     struct dead_chunks dead_chunks;
-    unsigned repair_count; /* of single blocks, under way */
+    unsigned repair_count; /* under way, without those for the core */
 };
 
 /* ---- repair_state.c ---- */
 
 void repair_state_create(struct disk_target *dt); /* sets dt->repair */
 void repair_state_tick(struct disk_target *dt);
-void repair_state_destroy(struct disk_target *dt); /* after the workers have ended */
+void repair_state_destroy(struct disk_target *dt); /* after workers and coroutines have ended */
 
 /* ---- repair.c ---- */
 
@@ -106,12 +101,14 @@ enum repair_reach {
     REPAIR_FROM_PEERS, /* the members, and the holders that have offered strays */
     REPAIR_FROM_ALL,   /* each target. -ERR_UNREACHABLE if one is silent, and a block stays bad */
 };
-/* Repairs all bad blocks of a range; both numbers are multiples of BLOCK_SIZE. -ERR_CORRUPT with
- * `lost` > 0: so many blocks are lost, and the others are good now. */
-typedef void repair_fn(void *arg, int status, uint32_t repaired, uint32_t lost);
-void repair_range(struct disk_target *dt, const struct chunk_id *id,
-                  const struct wire_shardref *shard, uint32_t offset, uint32_t size,
-                  enum repair_reach reach, repair_fn *done, void *arg);
+struct repaired {
+    uint32_t repaired, lost; /* blocks */
+};
+/* Repairs all bad blocks of a range; both numbers are multiples of BLOCK_SIZE. Sets `*result` also
+ * after an error. -ERR_CORRUPT with `lost` > 0: so many blocks are lost, and the others are good
+ * now. A cancel does not interrupt it. */
+int repair_range(struct co *co, const struct chunk_id *id, const struct wire_shardref *shard,
+                 uint32_t offset, uint32_t size, enum repair_reach reach, struct repaired *result);
 
 /* ---- losses.c ---- */
 
@@ -119,7 +116,7 @@ struct holders losses_holders(const struct disk_target *dt, uint8_t layout, uint
 void losses_on_offer(struct disk_target *dt, struct rpc_request *take_request);
 void losses_tick(struct disk_target *dt);
 void losses_assert(const struct disk_target *dt); /* part of disk_target_assert */
-void losses_release(struct disk_target *dt);      /* after the workers have ended */
+void losses_release(struct disk_target *dt);      /* after the coroutines have ended */
 
 /* ---- scrub.c ---- */
 

@@ -1,11 +1,20 @@
-/* The scrub: this target reads all its blocks from the disk, round after round, and checks them.
- * It changes nothing itself. The core deals with an unusable copy, and repair.c with a bad block,
- * as when a client meets them (docs/internals/scrub.md). */
+/* The scrub: this target reads all its blocks from the disk, round after round, and verifies their
+ * CRCs (docs/internals/scrub.md). It works in short *steps*, which are paced so that a round takes
+ * nine tenths of the configured interval. run_steps has the order.
+ *
+ * The scrub itself changes no chunk. It hands each fault to the code that would get it from a
+ * client: an unusable copy to the core, a bad block to repair.c, and a bad part to its backfill. So
+ * it needs no safety rules of its own. It must only be thorough:
+ *   - It drops a chunk from the page cache before it reads it, or it would verify the cache.
+ *   - Its place is saved on the disk, and never passes a chunk that it has not dealt with. So a
+ * restart repeats some work, but skips none.
+ *   - A fault that cannot be repaired is logged and counted, and does not stop the round. */
 #include <stdlib.h>
 #include <time.h>
 
 #include "chunkserver/target/cold/cold.h"
 #include "chunkserver/target/repair/repair.h"
+#include "common/base/check.h"
 #include "common/base/xalloc.h"
 #include "common/base/banned.h"
 
@@ -36,9 +45,8 @@ struct walk {
 
 struct scrub {
     struct disk_target *dt;
-    struct work work;
     struct walk walk;
-    bool is_busy;             /* with a step or a repair */
+    bool is_busy;             /* its coroutine runs */
     enum scrub_action wanted; /* by a tool; it takes effect between two steps */
     struct store_scrub shown; /* walk.place after the last step */
     struct msg_scrub_r found; /* since a tool began a round */
@@ -58,6 +66,7 @@ static uint64_t wall_s(void)
 
 static void next_chunk(struct walk *w)
 {
+    CHECK(w->row_next < w->row_count);
     const struct store_entry *e = &w->rows[w->row_next++];
     w->place.cursor = (struct store_cursor){e->id, e->shard, e->layout, true};
     w->at = 0;
@@ -142,9 +151,10 @@ static int read_piece(struct store *store, struct walk *w)
     return 0;
 }
 
-static void step_run(struct work *work)
+/* Reads until the step's budget is spent, the round ends, or a piece fails. */
+static int read_step(void *arg)
 {
-    struct scrub *s = CONTAINER_OF(work, struct scrub, work);
+    struct scrub *s = arg;
     struct store *store = s->dt->store;
     struct walk *w = &s->walk;
     int status = 0;
@@ -155,7 +165,7 @@ static void step_run(struct work *work)
         begin_round(w, false);
     }
     int saved = w->saves ? store_set_scrub(store, &w->place) : 0;
-    work->status = saved ? saved : status;
+    return saved ? saved : status;
 }
 
 /* ---- a fault ---- */
@@ -165,20 +175,12 @@ static const struct store_entry *faulty(const struct scrub *s)
     return &s->walk.rows[s->walk.row_next];
 }
 
-static void go_on(struct scrub *s)
-{
-    s->give_up_ms = 0;
-    s->is_busy = false;
-    scrub_tick(s->dt);
-}
-
 /* The next step reads the same piece again. A shard that does not heal must not stop the round. */
 static void try_later(struct scrub *s, int status)
 {
     const struct store_entry *e = faulty(s);
     uint64_t now_ms = loop_now_ms(), shard = (uint64_t)e->layout << 32 | e->shard;
     char chunk[CHUNK_ID_TEXT_SIZE];
-    s->is_busy = false;
     if (s->give_up_ms == 0)
         s->give_up_ms = now_ms + PATIENCE_MS;
     if (now_ms < s->give_up_ms && shard != s->hopeless) {
@@ -196,21 +198,6 @@ static void try_later(struct scrub *s, int status)
     next_chunk(&s->walk);
 }
 
-static void on_repaired(void *arg, int status, uint32_t repaired, uint32_t lost)
-{
-    struct scrub *s = arg;
-    if (s->dt->closing)
-        return;
-    s->found.blocks_repaired += repaired;
-    if (status != 0 && !(status == -ERR_CORRUPT && lost > 0)) {
-        try_later(s, status);
-        return;
-    }
-    s->found.blocks_lost += lost;
-    next_piece(&s->walk, faulty(s)->length);
-    go_on(s);
-}
-
 static struct wire_shardref shard_of(const struct scrub *s)
 {
     const struct store_entry *e = faulty(s);
@@ -218,77 +205,54 @@ static struct wire_shardref shard_of(const struct scrub *s)
                                   shard_table_chain(&s->dt->table, e->layout, e->shard).epoch};
 }
 
-static void on_looked(void *arg, int status, const struct store_action *result)
+/* Leaves the fault to others, and returns true, if it is in a stray or in a part. */
+static bool pass_fault_on(struct scrub *s)
 {
-    struct scrub *s = arg;
-    (void)result;
-    if (s->dt->closing)
-        return;
-    struct wire_shardref shard = shard_of(s);
-    if (status != 0 || s->walk.fault.header)
-        try_later(s, status ? status : -ERR_CORRUPT);
-    else
-        repair_range(s->dt, &faulty(s)->id, &shard, s->walk.at, PIECE_SIZE, REPAIR_FROM_PEERS,
-                     on_repaired, s);
+    const struct store_entry *e = faulty(s);
+    const struct shard *shard = shard_table_shard(&s->dt->table, e->layout, e->shard);
+    enum slot_state state;
+    bool is_stray = !shard || !shard_has_member(shard, e->layout, s->dt->target, &state);
+    if (!is_stray && layout_is_cold(e->layout)) { /* its backfill reads it, and makes it again */
+        backfills_tell(s->dt, e->layout, &e->id, PART_UNVERIFIED);
+        s->found.chunks_unusable += !s->walk.fault.was_lost;
+    }
+    return is_stray || layout_is_cold(e->layout);
 }
 
-/* The core sees the chunk first. It refuses a copy that is not in sync, takes a better one after a
+/* Deals with the piece that has failed with `status`. 0: the walk has moved past it.
+ *
+ * The core sees the chunk first. It refuses a copy that is not in sync, takes a better one after a
  * cold start, and resolves a suspect, whose torn blocks repair.c would take for lost. */
-static void repair_fault(struct scrub *s, int status)
+static int repair_fault(struct co *co, struct scrub *s, int status)
 {
     const struct store_entry *e = faulty(s);
     const struct store_fault *fault = &s->walk.fault;
-    const struct shard *shard = shard_table_shard(&s->dt->table, e->layout, e->shard);
-    struct wire_shardref ref = shard_of(s);
-    enum slot_state state;
-    bool is_stray = !shard || !shard_has_member(shard, e->layout, s->dt->target, &state);
-    if (!is_stray &&
-        layout_is_cold(e->layout)) { /* its backfill reads all of it, and makes it again */
-        backfills_tell(s->dt, e->layout, &e->id, PART_UNVERIFIED);
-        s->found.chunks_unusable += !fault->was_lost;
-    }
-    if (is_stray || layout_is_cold(e->layout)) {
+    struct wire_shardref shard = shard_of(s);
+    struct repaired r;
+    if (pass_fault_on(s)) {
         next_chunk(&s->walk);
-        go_on(s);
-        return;
+        return 0;
     }
     if (fault->header && s->give_up_ms == 0) {
         s->found.chunks_unusable++;
         s->dt->rot.found += !fault->suspect;
     }
-    if (fault->header || status == -ERR_CORRUPT)
-        pending_look(s->dt, &e->id, &ref, on_looked, s);
-    else
-        try_later(s, status);
+    if (!fault->header && status != -ERR_CORRUPT)
+        return status;
+    status = co_look(co, &e->id, &shard, NULL);
+    if (status != 0 || fault->header) /* the core replaces an unusable copy; read it again then */
+        return status != 0 ? status : -ERR_CORRUPT;
+    shard = shard_of(s);
+    status = repair_range(co, &e->id, &shard, s->walk.at, PIECE_SIZE, REPAIR_FROM_PEERS, &r);
+    s->found.blocks_repaired += r.repaired;
+    if (status != 0 && !(status == -ERR_CORRUPT && r.lost > 0))
+        return status;
+    s->found.blocks_lost += r.lost;
+    next_piece(&s->walk, e->length);
+    return 0;
 }
 
 /* ---- the pace ---- */
-
-static void step_done(struct work *work)
-{
-    struct scrub *s = CONTAINER_OF(work, struct scrub, work);
-    struct walk *w = &s->walk;
-    if (s->dt->closing)
-        return;
-    store_status_note(s->dt, work->status);
-    if (w->is_at_end) {
-        log_info("scrub.done", "name=%s", s->dt->config.name);
-        s->hopeless = 0;
-    }
-    if (!s->shown.is_hurried)
-        s->credit_bytes -= (double)w->spent + (w->is_at_end ? (double)w->budget : 0);
-    s->shown = w->place;
-    w->saves = false;
-    if (w->spent > 0)
-        s->give_up_ms = 0;
-    if (w->is_faulty) {
-        repair_fault(s, work->status);
-        return;
-    }
-    if (work->status != 0)
-        s->due_ms = loop_now_ms() + RETRY_MS;
-    go_on(s);
-}
 
 /* A small disk takes small steps, or its round would be a single one. */
 static uint64_t step_bytes(const struct scrub *s)
@@ -329,29 +293,78 @@ static void apply_request(struct scrub *s)
     s->shown = w->place;
 }
 
-void scrub_tick(struct disk_target *dt)
+static bool is_step_due(struct scrub *s)
 {
-    struct scrub *s = dt->repair->scrub;
-    struct walk *w = &s->walk;
     uint64_t now_ms = loop_now_ms();
-    if (s->is_busy || now_ms < s->due_ms || s->every_ms == 0 || dt->life != LIFE_SERVING ||
-        !target_has_lease(dt))
-        return;
+    if (now_ms < s->due_ms || s->every_ms == 0 || s->dt->life != LIFE_SERVING ||
+        !target_has_lease(s->dt))
+        return false;
     earn_credit(s, now_ms);
-    bool is_urgent = s->wanted != SCRUB_ASK || w->place.is_hurried || s->give_up_ms != 0;
-    if (!is_urgent && s->credit_bytes < (double)step_bytes(s))
-        return;
+    bool is_urgent = s->wanted != SCRUB_ASK || s->walk.place.is_hurried || s->give_up_ms != 0;
+    return is_urgent || s->credit_bytes >= (double)step_bytes(s);
+}
+
+/* ---- the steps ---- */
+
+static void plan_step(struct scrub *s)
+{
+    struct walk *w = &s->walk;
     w->now_s = wall_s();
     apply_request(s);
-    if (now_ms >= s->save_ms) {
+    if (loop_now_ms() >= s->save_ms) {
         w->saves = true;
-        s->save_ms = now_ms + SAVE_EVERY_MS;
+        s->save_ms = loop_now_ms() + SAVE_EVERY_MS;
     }
     w->budget = w->place.is_hurried ? 4 * PIECE_SIZE : step_bytes(s);
     w->spent = 0;
     w->is_at_end = w->is_faulty = false;
-    s->work = (struct work){.run = step_run, .done = step_done};
-    s->is_busy = work_submit(dt->behind, &s->work) == 0;
+}
+
+static void count_step(struct scrub *s)
+{
+    struct walk *w = &s->walk;
+    if (w->is_at_end) {
+        log_info("scrub.done", "name=%s", s->dt->config.name);
+        s->hopeless = 0;
+    }
+    if (!s->shown.is_hurried)
+        s->credit_bytes -= (double)w->spent + (w->is_at_end ? (double)w->budget : 0);
+    s->shown = w->place;
+    w->saves = false;
+    if (w->spent > 0)
+        s->give_up_ms = 0;
+}
+
+/* Runs while steps are due. The tick starts it again. */
+static void run_steps(struct co *co, void *arg)
+{
+    struct scrub *s = arg;
+    do {
+        plan_step(s);
+        int status = co_work(co, s->dt->behind, read_step, s);
+        count_step(s);
+        if (s->walk.is_faulty && co_status(co) == 0)
+            status = repair_fault(co, s, status);
+        if (co_status(co) != 0)
+            break;
+        if (status != 0 && s->walk.is_faulty) {
+            try_later(s, status);
+            continue;
+        }
+        s->give_up_ms = 0;
+        if (status != 0)
+            s->due_ms = loop_now_ms() + RETRY_MS;
+    } while (is_step_due(s));
+    s->is_busy = false;
+}
+
+void scrub_tick(struct disk_target *dt)
+{
+    struct scrub *s = dt->repair->scrub;
+    if (s->is_busy || !is_step_due(s))
+        return;
+    s->is_busy = true;
+    (void)co_start(dt, run_steps, s);
 }
 
 /* ---- the leader and the tools ---- */

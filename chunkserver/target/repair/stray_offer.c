@@ -1,10 +1,13 @@
-/* Strays may be the only good copies (D31). So this target offers each stray shard to its in-sync
- * members, once in each epoch. They repair their lost blocks from it, and ask it from then on. They
- * answer with the chunks that stay lost; stray.c keeps the shard while it has one of these. */
+/* Asks the members of a shard whether they still need this target's strays: the chunks that it has
+ * kept after leaving the shard. A stray may be the only good copy of a block (D31). So this target
+ * offers each stray shard to its members, once in each epoch. They repair their lost blocks from
+ * it, and reply with the chunks that stay lost (losses.c).
+ *
+ * The strays count as *spare*, which lets stray.c delete them, only if every member has replied
+ * with a complete list, and no stray may have more than that member. Any doubt means "needed". */
 #include <stdlib.h>
 
 #include "chunkserver/target/repair/repair.h"
-#include "common/base/check.h"
 #include "common/base/xalloc.h"
 #include "common/base/banned.h"
 
@@ -22,37 +25,31 @@ struct offer {
     struct disk_target *dt;
     struct msg_stray_offer ask;
     uint32_t members[SLOTS_MAX];
-    unsigned member_count, next;
+    unsigned member_count;
     struct bytes lost; /* struct rec_chunk_inventory, of all members */
     bool is_needed;
-    struct work work;
 };
 
 static void start_due(struct disk_target *dt);
 
-static void offer_end(struct offer *o, int status)
+/* Records the result, and when to offer again. The shard may have been forgotten meanwhile. */
+static void note_result(const struct offer *o, int status)
 {
-    struct disk_target *dt = o->dt;
     struct stray_shard *ls =
-        map_get(&dt->repair->stray.shards, shard_key(o->ask.layout, o->ask.shard));
-    dt->repair->stray.offer_count--;
-    if (ls && ls->offer == o) {
-        ls->offer = NULL;
-        ls->rounds += status == 0 && ls->rounds < REPAIR_ROUNDS;
-        ls->spare_ms = status == 0 && !o->is_needed ? loop_now_ms() : 0;
-        bool is_final = status == 0 ? ls->rounds == REPAIR_ROUNDS
-                                    : ls->pause_ms == PAUSE_MAX_MS && status != -ERR_BUSY;
-        if (ls->spare_ms == 0 && is_final && ls->worth != STRAYS_NEEDED && status == 0)
-            log_warn("shard.kept", "shard=%u-%x: its copies have lost blocks, so its strays stay",
-                     ls->layout, ls->shard);
-        ls->worth = ls->spare_ms ? STRAYS_SPARE : is_final ? STRAYS_NEEDED : ls->worth;
-        ls->offer_due_ms = ls->spare_ms ? UINT64_MAX : loop_now_ms() + ls->pause_ms;
-        ls->pause_ms = ls->pause_ms < PAUSE_MAX_MS / 2 ? 2 * ls->pause_ms : PAUSE_MAX_MS;
-    }
-    bytes_release(&o->lost);
-    free(o);
-    if (!dt->closing)
-        start_due(dt);
+        map_get(&o->dt->repair->stray.shards, shard_key(o->ask.layout, o->ask.shard));
+    if (!ls || ls->offer != o)
+        return;
+    ls->offer = NULL;
+    ls->rounds += status == 0 && ls->rounds < REPAIR_ROUNDS;
+    ls->spare_ms = status == 0 && !o->is_needed ? loop_now_ms() : 0;
+    bool is_final = status == 0 ? ls->rounds == REPAIR_ROUNDS
+                                : ls->pause_ms == PAUSE_MAX_MS && status != -ERR_BUSY;
+    if (ls->spare_ms == 0 && is_final && ls->worth != STRAYS_NEEDED && status == 0)
+        log_warn("shard.kept", "shard=%u-%x: its copies have lost blocks, so its strays stay",
+                 ls->layout, ls->shard);
+    ls->worth = ls->spare_ms ? STRAYS_SPARE : is_final ? STRAYS_NEEDED : ls->worth;
+    ls->offer_due_ms = ls->spare_ms ? UINT64_MAX : loop_now_ms() + ls->pause_ms;
+    ls->pause_ms = ls->pause_ms < PAUSE_MAX_MS / 2 ? 2 * ls->pause_ms : PAUSE_MAX_MS;
 }
 
 /* False if the stray has the same version and losses of its own: the member has taken all it
@@ -63,9 +60,10 @@ static bool may_have_more(const struct store_entry *own, const struct rec_chunk_
     return !(own->flags & STORE_ENTRY_LOST) || chunk_version_compare(&own->version, &version) != 0;
 }
 
-static void compare_run(struct work *work)
+/* On a worker. A stray that cannot be examined counts as needed. */
+static int compare_with_strays(void *arg)
 {
-    struct offer *o = CONTAINER_OF(work, struct offer, work);
+    struct offer *o = arg;
     struct slice at = bytes_slice(&o->lost);
     struct rec_chunk_inventory lost;
     struct store_entry own;
@@ -73,46 +71,42 @@ static void compare_run(struct work *work)
         int status = store_stat(o->dt->store, &lost.id, &own);
         o->is_needed = status == 0 ? may_have_more(&own, &lost) : status != -ERR_LOST_CHUNK;
     }
+    return 0;
 }
 
-static void compare_done(struct work *work)
+/* The call has no time limit, because the member repairs before it replies. */
+static int ask_member(struct co *co, struct offer *o, uint32_t member)
 {
-    offer_end(CONTAINER_OF(work, struct offer, work), 0);
-}
-
-static void ask_next(struct offer *o);
-
-static void on_answer(void *arg, struct rpc_reply *reply)
-{
-    struct offer *o = arg;
+    const struct target *t = shard_table_target(&o->dt->table, member);
     struct msg_resync_inventory_r r;
-    int status = o->dt->closing ? -ERR_CLOSED : reply->status;
+    if (!t || t->state != TARGET_UP)
+        return -ERR_UNREACHABLE;
+    int status = co_call_untimed(co, member, MESSAGE_OF(stray_offer, &o->ask));
     if (status == 0)
-        status = decode_resync_inventory_r(reply->body, &r);
-    if (status != 0) {
-        offer_end(o, status);
-        return;
-    }
+        status = decode_resync_inventory_r(co->reply.body, &r);
+    if (status != 0)
+        return status;
     bytes_append(&o->lost, r.chunks.raw.data, r.chunks.raw.size);
     o->is_needed = o->is_needed || !r.end;
-    ask_next(o);
+    return 0;
 }
 
 /* No offer succeeds without a reply: a formed shard always has an in-sync member, also while all
  * are down (shard_table.h). Of a cold shard all slots are asked (E16). */
-static void ask_next(struct offer *o)
+static void run_offer(struct co *co, void *arg)
 {
-    struct disk_target *dt = o->dt;
-    if (o->next < o->member_count) {
-        if (!peers_offer(dt, o->members[o->next++], &o->ask, on_answer, o))
-            offer_end(o, -ERR_UNREACHABLE);
-    } else if (o->lost.size == 0) {
-        offer_end(o, 0);
-    } else {
-        o->work = (struct work){.run = compare_run, .done = compare_done};
-        if (work_submit(dt->behind, &o->work) != 0)
-            offer_end(o, -ERR_BUSY);
-    }
+    struct offer *o = arg;
+    int status = co_status(co);
+    for (unsigned i = 0; status == 0 && i < o->member_count; i++)
+        status = ask_member(co, o, o->members[i]);
+    if (status == 0 && o->lost.size > 0)
+        status = co_work(co, o->dt->behind, compare_with_strays, o);
+    note_result(o, status);
+    co->dt->repair->stray.offer_count--;
+    bytes_release(&o->lost);
+    free(o);
+    if (co_status(co) == 0)
+        start_due(co->dt);
 }
 
 static void offer_start(struct disk_target *dt, struct stray_shard *ls)
@@ -130,16 +124,13 @@ static void offer_start(struct disk_target *dt, struct stray_shard *ls)
     for (unsigned i = 0; i < o->member_count; i++)
         o->members[i] =
             is_cold ? dt->table.shards[ls->layout][ls->shard].slot[i].target : chain.member[i];
-    ask_next(o);
+    (void)co_start(dt, run_offer, o);
 }
 
 static void start_due(struct disk_target *dt)
 {
     struct stray *l = &dt->repair->stray;
     struct map_entry *e;
-    if (l->is_offering)
-        return; /* an offer has ended at once */
-    l->is_offering = true;
     while (l->offer_count < OFFERS_MAX && (e = map_next(&l->shards, &l->offer_cursor))) {
         struct stray_shard *ls = e->value;
         const struct shard *s = shard_table_shard(&dt->table, ls->layout, ls->shard);
@@ -153,7 +144,6 @@ static void start_due(struct disk_target *dt)
         if (loop_now_ms() >= ls->offer_due_ms)
             offer_start(dt, ls);
     }
-    l->is_offering = false;
 }
 
 void stray_offer_tick(struct disk_target *dt)

@@ -4,7 +4,6 @@
 
 #include "chunkserver/target/cold/cold.h"
 #include "chunkserver/target/repair/repair.h"
-#include "common/base/check.h"
 #include "common/base/xalloc.h"
 #include "common/base/banned.h"
 
@@ -19,8 +18,6 @@ struct survey {
     struct pending *pending;
     struct store *store;
     struct msg_chunk_list list;
-    struct msg_chunk_check check;
-    struct msg_chunk_check_r checked;
     struct msg_repair_read read;
     uint16_t code;
     struct bytes answer;
@@ -120,52 +117,55 @@ static int find_bad_blocks(struct store *store, const struct chunk_id *id,
     return status;
 }
 
-static void check_run(struct work *work)
+struct check {
+    struct store *store;
+    struct msg_chunk_check ask;
+    struct msg_chunk_check_r reply;
+    struct block_map bad;
+};
+
+/* On a worker. */
+static int check_present(void *arg)
 {
-    struct survey *v = CONTAINER_OF(work, struct survey, work);
-    struct block_map bad = {0};
+    struct check *c = arg;
     struct store_entry e = {0};
-    bool is_present = v->checked.state == COPY_PRESENT;
-    work->status = is_present ? store_stat(v->store, &v->check.id, &e) : 0;
-    if (work->status == 0 && is_present && v->check.verify)
-        work->status = find_bad_blocks(v->store, &v->check.id, &bad);
-    v->checked.has_lost = (e.flags & STORE_ENTRY_LOST) != 0;
-    v->checked.bad = slice_of(&bad, block_map_is_empty(&bad) ? 0 : sizeof bad);
-    v->code = MSG_chunk_check_r;
-    encode_chunk_check_r(&v->answer, &v->checked);
+    int status = store_stat(c->store, &c->ask.id, &e);
+    c->reply.has_lost = (e.flags & STORE_ENTRY_LOST) != 0;
+    return status == 0 && c->ask.verify ? find_bad_blocks(c->store, &c->ask.id, &c->bad) : status;
 }
 
-static void on_looked(void *arg, int status, const struct store_action *result)
+static int check_replica(struct co *co, struct check *c)
 {
-    struct pending *p = arg;
-    if (p->dt->closing)
-        return; /* the closing target drops all pending requests */
-    if (status != 0 && status != -ERR_LOST_CHUNK && status != -ERR_CORRUPT) {
-        pending_reply(p, status, (struct chunk_version){0}, NULL);
-        return;
+    struct co_read got;
+    int status = co_look(co, &c->ask.id, &c->ask.shard, &got);
+    if (status == -ERR_LOST_CHUNK || status == -ERR_CORRUPT) {
+        bool is_absent = status == -ERR_LOST_CHUNK && !got.fault.header;
+        c->reply.state = is_absent ? COPY_ABSENT : COPY_UNUSABLE;
+        return 0;
     }
-    struct survey *v = xcalloc(1, sizeof *v);
-    CHECK(decode_chunk_check(p->rpc->body, &v->check) == 0);
-    bool is_absent = status == -ERR_LOST_CHUNK && !(result && result->fault.header);
-    v->checked.state = status == 0 ? COPY_PRESENT : is_absent ? COPY_ABSENT : COPY_UNUSABLE;
-    if (status == 0) {
-        v->checked.version_epoch = result->read.version.epoch;
-        v->checked.version_seq = result->read.version.seq;
-        v->checked.length = result->read.length;
-    }
-    survey_submit(v, p, check_run);
+    c->reply = (struct msg_chunk_check_r){.state = COPY_PRESENT,
+                                          .version_epoch = got.read.version.epoch,
+                                          .version_seq = got.read.version.seq,
+                                          .length = got.read.length};
+    return status != 0 ? status : co_work(co, co->dt->behind, check_present, c);
+}
+
+static void run_check(struct co *co, void *arg)
+{
+    struct rpc_request *request = arg;
+    struct check c = {.store = co->dt->store};
+    int status = co_result(co, decode_chunk_check(request->body, &c.ask));
+    if (status == 0 && c.ask.cold.layout != 0)
+        status = cold_check_chunk(co, &c.ask, &c.reply, &c.bad);
+    else if (status == 0)
+        status = check_replica(co, &c);
+    c.reply.bad = slice_of(&c.bad, block_map_is_empty(&c.bad) ? 0 : sizeof c.bad);
+    co_reply(co, request, status, MESSAGE_OF(chunk_check_r, &c.reply));
 }
 
 void survey_on_check(struct disk_target *dt, struct rpc_request *take_request)
 {
-    struct msg_chunk_check m;
-    int status = decode_chunk_check(take_request->body, &m);
-    if (status != 0)
-        rpc_reply_error(take_request, status, NULL, NULL);
-    else if (m.cold.layout != 0)
-        cold_on_check(pending_create(dt, take_request), &m);
-    else
-        pending_look(dt, &m.id, &m.shard, on_looked, pending_create(dt, take_request));
+    co_start_queued(dt, &dt->cos.checks, run_check, take_request);
 }
 
 /* ---- blocks of a stray ---- */

@@ -1,10 +1,18 @@
-/* CHAIN_WORK_STORE_ADOPT: the authority asks its witnesses for their copy of one chunk, and fetches
- * the best one if it is better than its own (docs/internals/authority.md). This file also keeps the
- * sample of missing chunks that heartbeats report to the leader. */
+/* Adoption (CHAIN_WORK_STORE_ADOPT; docs/internals/authority.md). After all members of a shard were
+ * down, the first to return is the *authority*. Its disk may have lost writes that the other
+ * members, its *witnesses*, still have. So before it uses a chunk, it asks them for their versions,
+ * and fetches the best copy if that is better than its own. `adopt`, below, has the order.
+ *
+ *   - Every witness must answer, or the adoption fails: a silent one may have the newest copy.
+ *   - The core lets nothing change the chunk here meanwhile. Each piece must come with the version
+ *     and the length that won, so the result is no mix of two states.
+ *   - The copy is a store import. It replaces the local one durably and at once, or not at all.
+ *
+ * This file also keeps the sample of missing chunks that heartbeats report to the leader. */
 #include <stdlib.h>
 #include <string.h>
 
-#include "chunkserver/target/serve/serve.h"
+#include "chunkserver/target/serve/co.h"
 #include "common/base/check.h"
 #include "common/base/xalloc.h"
 #include "common/base/banned.h"
@@ -13,12 +21,10 @@ enum { PIECE_BLOCKS = 256 };
 
 struct adoption {
     struct driver_action action;
-    struct work work;
     struct disk_target *dt;
     struct chunk_id id;
     struct wire_shardref shard;
     uint32_t witnesses[COPIES_MAX];
-    unsigned asked;
     struct chain_copy own;
     bool is_unvouched; /* our disk went back, and no witness has vouched for `own` yet */
     uint32_t winner;   /* 0 = our own copy is the best so far */
@@ -27,7 +33,6 @@ struct adoption {
     struct store_import *import;
     /* The piece that has come. */
     struct store_blocks blocks;
-    struct buf *data;
     uint32_t crcs[PIECE_BLOCKS];
     uint8_t states[PIECE_BLOCKS];
 };
@@ -123,8 +128,9 @@ static bool is_last_piece(const struct adoption *a)
     return (uint64_t)(a->blocks.first + a->blocks.count) * BLOCK_SIZE >= a->best.length;
 }
 
-static int put_piece(struct adoption *a)
+static int put_piece(void *arg)
 {
+    struct adoption *a = arg;
     struct store *store = a->dt->store;
     struct chain_copy now;
     int status = a->import ? 0 : store_import_begin(store, &a->id, &a->best, &a->import);
@@ -143,41 +149,21 @@ static int put_piece(struct adoption *a)
     return status;
 }
 
-static void look_run(struct work *work)
+static int look_at_own(void *arg)
 {
-    struct adoption *a = CONTAINER_OF(work, struct adoption, work);
-    work->status = look(a, &a->own);
-}
-
-static void put_run(struct work *work)
-{
-    work->status = put_piece(CONTAINER_OF(work, struct adoption, work));
+    struct adoption *a = arg;
+    return look(a, &a->own);
 }
 
 /* Drops a copy that no witness vouches for: the chunk was deleted, or the witnesses have lost it.
  * An error is better than old bytes (H3). */
-static void drop_run(struct work *work)
+static int drop_own(void *arg)
 {
-    struct adoption *a = CONTAINER_OF(work, struct adoption, work);
-    work->status = store_delete(a->dt->store, &a->id, true);
-}
-
-static void abort_run(struct work *work)
-{
-    struct adoption *a = CONTAINER_OF(work, struct adoption, work);
-    store_import_abort(a->import);
-    a->import = NULL;
+    struct adoption *a = arg;
+    return store_delete(a->dt->store, &a->id, true);
 }
 
 /* ---- on the loop ---- */
-
-static void adoption_free(struct driver_action *take_action)
-{
-    struct adoption *a = CONTAINER_OF(take_action, struct adoption, action);
-    store_import_drop(a->import);
-    buf_unref(a->data);
-    free(a);
-}
 
 static void tell(struct adoption *a, int status)
 {
@@ -199,165 +185,115 @@ static void tell(struct adoption *a, int status)
         lacking_note(a->dt, a->dt->target, &a->id);
 }
 
-static void abort_done(struct work *work)
+/* Asks a witness to describe its copy, and for `block_count` blocks from a->blocks.first on. The
+ * results borrow from co->reply. */
+static int ask(struct co *co, const struct adoption *a, uint32_t target, uint32_t block_count,
+               struct msg_witness_read_r *ret_r, struct store_copy *ret_copy)
 {
-    struct adoption *a = CONTAINER_OF(work, struct adoption, work);
-    driver_done(a->dt, &a->action);
-}
-
-static void end(struct adoption *a, int status)
-{
-    if (!a->dt->closing)
-        store_status_note(a->dt, status);
-    if (!a->dt->closing && a->winner)
-        tell(a, status);
-    a->action.done.status = status;
-    a->work = (struct work){.run = abort_run, .done = abort_done};
-    if (!a->import || a->dt->closing || work_submit(a->dt->pool, &a->work) != 0)
-        driver_done(a->dt, &a->action);
-}
-
-static void drop_done(struct work *work)
-{
-    end(CONTAINER_OF(work, struct adoption, work), work->status);
-}
-
-static void submit(struct adoption *a, void (*run)(struct work *), void (*done)(struct work *))
-{
-    a->work = (struct work){.run = run, .done = done};
-    if (work_submit_ordered(a->dt->pool, chunk_strand(&a->id), &a->work) != 0)
-        end(a, -ERR_BUSY);
-}
-
-static void ask(struct adoption *a, uint32_t target, uint32_t block_count, rpc_reply_fn *fn)
-{
-    struct disk_target *dt = a->dt;
     struct msg_witness_read m = {.id = a->id,
                                  .shard = a->shard,
-                                 .sender = dt->target,
+                                 .sender = a->dt->target,
                                  .offset = a->blocks.first * BLOCK_SIZE,
                                  .length = block_count * BLOCK_SIZE};
-    bytes_clear(&dt->body);
-    encode_witness_read(&dt->body, &m);
     uint32_t left = a->best.length - m.offset;
-    struct rpc_call_options options = {.code = MSG_witness_read,
-                                       .bulk_bytes = m.length < left ? m.length : left};
-    if (!peers_call_with(dt, target, options, fn, a))
-        end(a, -ERR_UNREACHABLE);
-}
-
-static int read_answer(const struct adoption *a, const struct rpc_reply *reply,
-                       struct msg_witness_read_r *ret_m, struct store_copy *ret_copy)
-{
-    if (a->dt->closing || reply->status != 0)
-        return a->dt->closing ? -ERR_CLOSED : reply->status;
-    if (reply->code != MSG_witness_read_r || decode_witness_read_r(reply->body, ret_m) != 0)
+    struct rpc_call_options options = {.bulk_bytes = m.length < left ? m.length : left};
+    int status = co_call_with(co, target, MESSAGE_OF(witness_read, &m), options);
+    if (status != 0)
+        return status;
+    if (co->reply.code != MSG_witness_read_r || decode_witness_read_r(co->reply.body, ret_r) != 0)
         return -ERR_PROTOCOL;
-    *ret_copy = (struct store_copy){.version = {ret_m->version_epoch, ret_m->version_seq},
-                                    .length = ret_m->chunk_length,
+    *ret_copy = (struct store_copy){.version = {ret_r->version_epoch, ret_r->version_seq},
+                                    .length = ret_r->chunk_length,
                                     .shard = a->shard.shard,
                                     .layout = a->shard.layout,
-                                    .damaged = ret_m->damaged != 0,
-                                    .suspect = ret_m->suspect != 0,
-                                    .has_lost = ret_m->has_lost != 0};
+                                    .damaged = ret_r->damaged != 0,
+                                    .suspect = ret_r->suspect != 0,
+                                    .has_lost = ret_r->has_lost != 0};
     return 0;
 }
 
-static int take_piece(struct adoption *a, struct rpc_reply *reply)
+static int compare_witness(struct co *co, struct adoption *a, uint32_t witness)
 {
-    struct msg_witness_read_r m;
+    struct msg_witness_read_r r;
     struct store_copy copy;
-    int status = read_answer(a, reply, &m, &copy);
+    int status = ask(co, a, witness, 0, &r, &copy);
+    if (status != 0)
+        return status;
+    struct chain_copy theirs = copy_of(&copy), best = a->winner ? copy_of(&a->best) : a->own;
+    if (chain_copy_is_better(&theirs, &best)) {
+        a->winner = witness;
+        a->best = copy;
+    }
+    a->is_unvouched = a->is_unvouched && !chain_copy_is_vouched(&theirs, &a->own);
+    return 0;
+}
+
+/* Fetches the piece behind the last one into a->blocks, which borrows from co->reply. */
+static int fetch_piece(struct co *co, struct adoption *a)
+{
+    struct msg_witness_read_r r;
+    struct store_copy copy;
+    a->blocks.first += a->blocks.count;
+    int status = ask(co, a, a->winner, PIECE_BLOCKS, &r, &copy);
     if (status != 0)
         return status;
     if (chunk_version_compare(&copy.version, &a->best.version) != 0 ||
         copy.length != a->best.length || copy.damaged)
         return -ERR_BUSY; /* deleted meanwhile */
-    size_t count = m.states.size;
-    if (count > PIECE_BLOCKS || m.crcs.size != count * sizeof *a->crcs ||
-        reply->payload_size != count * BLOCK_SIZE || (count == 0 && copy.length > 0))
+    size_t count = r.states.size;
+    if (count > PIECE_BLOCKS || r.crcs.size != count * sizeof *a->crcs ||
+        co->reply.payload_size != count * BLOCK_SIZE || (count == 0 && copy.length > 0))
         return -ERR_PROTOCOL;
-    if (m.reserved.size == sizeof a->reserved)
-        memcpy(&a->reserved, m.reserved.data, sizeof a->reserved);
+    if (r.reserved.size == sizeof a->reserved)
+        memcpy(&a->reserved, r.reserved.data, sizeof a->reserved);
     if (count > 0) {
-        memcpy(a->crcs, m.crcs.data, m.crcs.size);
-        memcpy(a->states, m.states.data, count);
-        a->data = reply->payload;
-        reply->payload = NULL;
-        a->blocks.data = a->data->data;
+        memcpy(a->crcs, r.crcs.data, r.crcs.size);
+        memcpy(a->states, r.states.data, count);
+        a->blocks.data = co->reply.payload->data;
     }
     a->blocks.count = (uint32_t)count;
     return 0;
 }
 
-static void put_done(struct work *work);
+static int import_best(struct co *co, struct adoption *a)
+{
+    int status;
+    do {
+        status = fetch_piece(co, a);
+        if (status == 0)
+            status = co_work_on_chunk(co, &a->id, put_piece, a);
+    } while (status == 0 && !is_last_piece(a));
+    CHECK(status != 0 || !a->import);
+    co_abort_import(co, a->dt->pool, a->import);
+    tell(a, status);
+    return status;
+}
 
-static void on_piece(void *arg, struct rpc_reply *reply)
+static int adopt(struct co *co, struct adoption *a)
+{
+    int status = co_work_on_chunk(co, &a->id, look_at_own, a);
+    for (unsigned i = 0; status == 0 && i < COPIES_MAX && a->witnesses[i] != 0; i++)
+        status = compare_witness(co, a, a->witnesses[i]);
+    if (status != 0)
+        return status;
+    if (a->winner)
+        return import_best(co, a);
+    if (a->is_unvouched && a->own.exists)
+        return co_work_on_chunk(co, &a->id, drop_own, a);
+    set_loaded(a, &a->own);
+    return 0;
+}
+
+static void run_adoption(struct co *co, void *arg)
 {
     struct adoption *a = arg;
-    int status = take_piece(a, reply);
-    if (status == 0)
-        submit(a, put_run, put_done);
-    else
-        end(a, status);
+    a->action.done.status = adopt(co, a);
+    driver_done(a->dt, &a->action);
 }
 
-static void put_done(struct work *work)
+static void adoption_free(struct driver_action *take_action)
 {
-    struct adoption *a = CONTAINER_OF(work, struct adoption, work);
-    buf_unref(a->data);
-    a->data = NULL;
-    if (a->dt->closing || work->status != 0 || is_last_piece(a)) {
-        end(a, a->dt->closing ? -ERR_CLOSED : work->status);
-        return;
-    }
-    a->blocks.first += a->blocks.count;
-    ask(a, a->winner, PIECE_BLOCKS, on_piece);
-}
-
-static void ask_next(struct adoption *a);
-
-static void on_version(void *arg, struct rpc_reply *reply)
-{
-    struct adoption *a = arg;
-    struct msg_witness_read_r m;
-    struct store_copy copy;
-    int status = read_answer(a, reply, &m, &copy);
-    if (status != 0) {
-        end(a, status);
-        return;
-    }
-    struct chain_copy theirs = copy_of(&copy), best = a->winner ? copy_of(&a->best) : a->own;
-    if (chain_copy_is_better(&theirs, &best)) {
-        a->winner = a->witnesses[a->asked];
-        a->best = copy;
-    }
-    a->is_unvouched = a->is_unvouched && !chain_copy_is_vouched(&theirs, &a->own);
-    a->asked++;
-    ask_next(a);
-}
-
-static void ask_next(struct adoption *a)
-{
-    if (a->asked < COPIES_MAX && a->witnesses[a->asked] != 0) {
-        ask(a, a->witnesses[a->asked], 0, on_version);
-    } else if (a->winner) {
-        ask(a, a->winner, PIECE_BLOCKS, on_piece);
-    } else if (a->is_unvouched && a->own.exists) {
-        submit(a, drop_run, drop_done);
-    } else {
-        set_loaded(a, &a->own);
-        end(a, 0);
-    }
-}
-
-static void look_done(struct work *work)
-{
-    struct adoption *a = CONTAINER_OF(work, struct adoption, work);
-    if (a->dt->closing || work->status != 0)
-        end(a, a->dt->closing ? -ERR_CLOSED : work->status);
-    else
-        ask_next(a);
+    free(CONTAINER_OF(take_action, struct adoption, action));
 }
 
 void adopt_start(struct disk_target *dt, const struct chain_work *item)
@@ -372,5 +308,5 @@ void adopt_start(struct disk_target *dt, const struct chain_work *item)
     a->shard = (struct wire_shardref){item->layout, item->shard, item->epoch};
     a->blocks = (struct store_blocks){.crcs = a->crcs, .states = a->states};
     memcpy(a->witnesses, item->witnesses, sizeof a->witnesses);
-    submit(a, look_run, look_done);
+    co_start_queued(dt, &dt->cos.core_jobs, run_adoption, a);
 }

@@ -100,8 +100,6 @@ static void on_length(void *arg, int status, const struct store_action *result)
 {
     struct pending *p = arg;
     struct msg_chunk_write m;
-    if (p->dt->closing)
-        return; /* the closing target drops all pending requests */
     CHECK(decode_chunk_write(p->rpc->body, &m) == 0);
     if (status == 0 && hides_loss(&m, result->read.length))
         status = -ERR_LOST_CHUNK;

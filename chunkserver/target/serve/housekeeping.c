@@ -2,7 +2,7 @@
  * pooled memory, and logs totals. */
 #include <time.h>
 
-#include "chunkserver/target/serve/serve.h"
+#include "chunkserver/target/serve/co.h"
 #include "common/wire/load.h"
 #include "common/base/banned.h"
 
@@ -185,6 +185,7 @@ void housekeeping_tick(struct disk_target *dt)
     probe(dt, now_ms);
     if (now_ms >= k->log_due_ms) {
         k->log_due_ms = now_ms + LOG_EVERY_MS;
+        cos_trim(dt);
         table_log(dt);
         log_totals(dt);
     }

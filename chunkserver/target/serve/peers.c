@@ -428,50 +428,25 @@ void peers_send_blocks(struct store_action *take_action)
     a->action.release(&a->action);
 }
 
-bool peers_call_with(struct disk_target *dt, uint32_t target, struct rpc_call_options options,
-                     rpc_reply_fn *fn, void *arg)
+bool peers_can_call(struct disk_target *dt, uint32_t target)
+{
+    return peer_get(dt, target) != NULL;
+}
+
+bool peers_call_untimed(struct disk_target *dt, uint32_t target, struct rpc_call_options options,
+                        rpc_reply_fn *fn, void *arg)
 {
     struct peer *peer = peer_get(dt, target);
-    if (!peer)
-        return false;
     options.body = bytes_slice(&dt->body);
+    if (peer)
+        (void)rpc_call(peer->rpc, &options, fn, arg);
+    return peer != NULL;
+}
+
+bool peers_call(struct disk_target *dt, uint32_t target, struct rpc_call_options options,
+                rpc_reply_fn *fn, void *arg)
+{
     options.deadline_ms = loop_now_ms() + REPAIR_MS;
     options.is_patient = true;
-    (void)rpc_call(peer->rpc, &options, fn, arg);
-    return true;
-}
-
-bool peers_call(struct disk_target *dt, uint32_t target, uint16_t code,
-                const struct net_slice *payload, rpc_reply_fn *fn, void *arg)
-{
-    struct rpc_call_options options = {.code = code,
-                                       .payload = payload,
-                                       .payload_count = payload ? 1 : 0,
-                                       .bulk_bytes = payload ? payload->size : 0};
-    return peers_call_with(dt, target, options, fn, arg);
-}
-
-bool peers_offer(struct disk_target *dt, uint32_t target, const struct msg_stray_offer *m,
-                 rpc_reply_fn *fn, void *arg)
-{
-    const struct target *t = shard_table_target(&dt->table, target);
-    struct peer *peer = t && t->state == TARGET_UP ? peer_get(dt, target) : NULL;
-    if (!peer)
-        return false;
-    bytes_clear(&dt->body);
-    encode_stray_offer(&dt->body, m);
-    struct rpc_call_options options = {.code = MSG_stray_offer, .body = bytes_slice(&dt->body)};
-    (void)rpc_call(peer->rpc, &options, fn, arg);
-    return true;
-}
-
-bool peers_repair_read(struct disk_target *dt, uint32_t target, const struct chunk_id *id,
-                       const struct wire_shardref *shard, uint32_t offset, uint32_t length,
-                       rpc_reply_fn *fn, void *arg)
-{
-    struct msg_repair_read m = {
-        .id = *id, .shard = *shard, .sender = dt->target, .offset = offset, .length = length};
-    bytes_clear(&dt->body);
-    encode_repair_read(&dt->body, &m);
-    return peers_call(dt, target, MSG_repair_read, NULL, fn, arg);
+    return peers_call_untimed(dt, target, options, fn, arg);
 }

@@ -192,11 +192,11 @@ void pending_reply(struct pending *take_pending, int status, struct chunk_versio
         if (p->dt->heartbeat.frees_space)
             status = -ERR_BUSY; /* T9: the client tries again while the leader purges the trash */
     }
-    if (!p->rpc)
-        p->done(p->arg, status, result);
-    else if (status != 0)
+    if (p->rpc && status != 0)
         rpc_reply_error(p->rpc, status, NULL, NULL);
-    else
+    else if (p->rpc)
         p->reply(p, version, result);
+    else if (!p->dt->closing) /* `arg` may be on the stack of a coroutine that has ended */
+        p->done(p->arg, status, result);
     pending_free(p);
 }

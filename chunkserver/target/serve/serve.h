@@ -16,8 +16,8 @@ void pending_submit(struct pending *p, struct chain_event *e);
 void pending_reply(struct pending *take_pending, int status, struct chunk_version version,
                    const struct store_action *result);
 void pending_drop(struct pending *take_pending);
-/* Reads through the core, as a client would. `done` may be called at once, and is not called for a
- * request that is under way when the server closes. */
+/* Reads through the core, as a client would. `done` may be called at once. It is never called
+ * while the target closes. */
 void pending_read(struct disk_target *dt, const struct msg_chunk_read *read, pending_fn *done,
                   void *arg);
 /* The same for the first CRC of a chunk. */
@@ -86,20 +86,14 @@ void lacking_told(struct disk_target *dt, uint64_t end);
 void peers_start(struct disk_target *dt, const struct chain_work *item);
 /* Sends resync_write for blocks that a worker has read. */
 void peers_send_blocks(struct store_action *take_action);
-/* Sends the request in dt->body, which fails after REPAIR_MS without progress. False: unknown
- * target. */
-bool peers_call(struct disk_target *dt, uint32_t target, uint16_t code,
-                const struct net_slice *payload, rpc_reply_fn *fn, void *arg);
-/* The same, with all options but the body and the deadline. */
-bool peers_call_with(struct disk_target *dt, uint32_t target, struct rpc_call_options options,
-                     rpc_reply_fn *fn, void *arg);
-/* Asks `target` for verified blocks; fn as rpc_reply_fn. False: no such target now. */
-bool peers_repair_read(struct disk_target *dt, uint32_t target, const struct chunk_id *id,
-                       const struct wire_shardref *shard, uint32_t offset, uint32_t length,
-                       rpc_reply_fn *fn, void *arg);
-/* Offers strays. No time limit: the member repairs before it replies. False: it is not up. */
-bool peers_offer(struct disk_target *dt, uint32_t target, const struct msg_stray_offer *m,
-                 rpc_reply_fn *fn, void *arg);
+/* False if the table has no address of this target. */
+bool peers_can_call(struct disk_target *dt, uint32_t target);
+/* These two send the request in dt->body, as rpc_call does. False: peers_can_call is false, and
+ * `fn` will not be called. */
+typedef bool peers_call_fn(struct disk_target *dt, uint32_t target, struct rpc_call_options options,
+                           rpc_reply_fn *fn, void *arg);
+peers_call_fn peers_call;         /* fails after REPAIR_MS without progress */
+peers_call_fn peers_call_untimed; /* ends with its connection */
 /* Closes the connections to targets that are gone, down, or at a new address. */
 void peers_table_changed(struct disk_target *dt);
 void peers_release(struct disk_target *dt);

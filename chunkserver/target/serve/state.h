@@ -22,6 +22,7 @@
 #include "common/net/rpc_client.h"
 #include "common/net/rpc_leader.h"
 #include "common/net/rpc_server.h"
+#include "common/net/task.h"
 #include "common/net/work.h"
 #include "common/ring/shard_table.h"
 
@@ -135,6 +136,20 @@ struct driver {
     bool hurry;
 };
 
+/* Limits the coroutines of one kind of job (co_start_queued). Those that wait have no stack. Their
+ * number is limited by what starts them: the core's chunks, or the server's requests. */
+struct co_queue {
+    unsigned running_count, running_max;
+    struct list waiting; /* struct co, the oldest first */
+};
+
+/* co.c */
+struct coroutines {
+    struct tasks *tasks;
+    struct list running; /* struct co */
+    struct co_queue core_jobs, checks;
+};
+
 struct peers {
     struct map by_target; /* struct peer */
 };
@@ -234,7 +249,7 @@ struct disk_target {
     unsigned string_count;
     struct passage *passage; /* disk_target.c */
     enum life life;
-    bool closing; /* callbacks only give memory back */
+    bool closing; /* callbacks only give memory back, and the waits of coroutines fail */
     uint64_t drain_until_ms;
     struct store *store;
     struct store_info info;
@@ -257,6 +272,7 @@ struct disk_target {
     uint64_t space_bytes_pending;
     uint32_t target;
     struct bytes body; /* scratch for encoding on the loop */
+    struct coroutines cos;
     struct driver driver;
     struct peers peers;
     struct heartbeat heartbeat;

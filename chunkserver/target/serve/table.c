@@ -1,9 +1,11 @@
 /* The target's copy of the shard table. Fetches a newer one from the metaservers, applies it, and
  * gives the changed views to the core. */
 #include <stdlib.h>
+#include <string.h>
 
 #include "chunkserver/target/serve/serve.h"
 #include "chunkserver/chain/views.h"
+#include "common/base/asan.h"
 #include "common/base/xalloc.h"
 #include "common/base/banned.h"
 #include "common/ring/ring.h"
@@ -103,6 +105,20 @@ static void remember_going(const struct disk_target *dt, const struct msg_shard_
             view_remember(&dt->table, (uint8_t)layout, n, ret_before++);
 }
 
+/* Under AddressSanitizer, gives the shards a new address, as each update does with the targets. A
+ * coroutine that has kept a pointer to one across a wait is then reported. */
+static void move_shards(struct shard_table *t)
+{
+    TABLE_EACH(layout) {
+        if (!HAS_ASAN || !t->shards[layout])
+            continue;
+        size_t size = t->shard_count * sizeof *t->shards[layout];
+        struct shard *moved = memcpy(xmalloc(size), t->shards[layout], size);
+        free(t->shards[layout]);
+        t->shards[layout] = moved;
+    }
+}
+
 int table_take(struct disk_target *dt, const struct msg_shard_table_r *m)
 {
     struct rec_shard_slots row;
@@ -119,6 +135,7 @@ int table_take(struct disk_target *dt, const struct msg_shard_table_r *m)
     count += going;
     int status = shard_table_update(&dt->table, m);
     if (status == 0) {
+        move_shards(&dt->table);
         peers_table_changed(dt);
         for (uint32_t i = 0; i < count; i++) {
             const struct shard *s =

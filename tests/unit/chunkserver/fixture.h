@@ -33,7 +33,7 @@ struct leader {
     struct chunk_id dead[DELETES_MAX]; /* what it calls dead when it is asked */
     uint32_t dead_count;
     uint64_t inventory_term; /* in these answers; 0 = its own */
-    uint64_t inventory_round_ms;
+    uint64_t inventory_round_ms, scrub_every_ms;
     unsigned inventories[SERVERS_MAX + 1];
     struct rec_shard_report synced; /* the last such report */
     uint64_t delete_batch;

@@ -72,6 +72,7 @@ static void on_heartbeat(struct leader *l, struct rpc_request *q)
                                 .index_term = l->term,
                                 .level = this_program.level_max,
                                 .client_level = LEVEL_OF_CLIENTS - l->admits_old_clients,
+                                .scrub_every_ms = l->scrub_every_ms,
                                 .holds_deletes = l->holds_deletes,
                                 .frees_space = l->frees_space};
     CHECK(decode_heartbeat(q->body, &m) == 0);

@@ -13,6 +13,7 @@ EXTRA_PROGRAMS += %D%/test-chunkserver.img
     %D%/test_bad_disk.c \
     %D%/test_cluster.c \
     %D%/test_copy_tasks.c \
+    %D%/test_coroutines.c \
     %D%/test_dead_chunks.c \
     %D%/test_daemon.c \
     %D%/test_device.c \
@@ -27,5 +28,5 @@ EXTRA_PROGRAMS += %D%/test-chunkserver.img
     %D%/test_cow.c \
     %D%/test_views.c
 %C%_test_chunkserver_img_LDADD = $(TEST_LIBS) $(CHUNKSERVER_LIBS)
-%C%_test_chunkserver_img_LINK = $(IMAGE_LINK)
+%C%_test_chunkserver_img_LINK = $(IMAGE_LINK) --wrap=task_wait
 EXTRA_%C%_test_chunkserver_img_DEPENDENCIES = $(IMAGE_TOOLS)

@@ -26,6 +26,7 @@ int main(int argc, char **argv)
         {"chunkserver/dead_chunks", NULL, NULL, fixture_setup, fixture_teardown, dead_chunks_tests},
         {"chunkserver/copy_tasks", NULL, NULL, fixture_setup, fixture_teardown, copy_task_tests},
         {"chunkserver/cow", NULL, NULL, fixture_setup, fixture_teardown, cow_tests},
+        {"chunkserver/coroutines", NULL, NULL, fixture_setup, fixture_teardown, coroutine_tests},
         {"chunkserver/load", NULL, NULL, fixture_setup, fixture_teardown, load_tests},
         CU_SUITE_INFO_NULL};
     (void)signal(SIGPIPE, SIG_IGN);

@@ -257,7 +257,7 @@ static void cow_asks_a_silent_holder(void)
     begin();
     lose(9);
     struct disk_target *holder = f.servers[3 - source - member_at(old_shard, 0)];
-    holder->repair->stray.is_offering = true; /* so no offer starts */
+    holder->repair->stray.look_due_ms = UINT64_MAX; /* so no offer starts */
     chunk_block_crcs(&old_id, 9, data + 9 * BLOCK_SIZE, 1, &crc);
     struct store_write stray = {.id = old_id,
                                 .shard = old_shard,
