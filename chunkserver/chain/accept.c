@@ -1,5 +1,15 @@
-/* Accepts an operation into a chunk's history. The head assigns its version. The other members
- * check that it follows their latest one. Called from the chunk's queue (order.c). */
+/* Accepts an operation into a chunk's history, when it has reached the front of the chunk's queue
+ * (order.c). The head gives each change the next version. Every other member accepts a change only
+ * if it names that member's latest version as its predecessor, and otherwise reports a gap. So all
+ * members apply the same changes in the same order, and equal versions mean equal content.
+ *
+ *   - Versions only rise along a chunk's history.
+ *   - A repeated request is not applied twice. The head recognizes it by its operation id, as long
+ *     as it remembers that (chunk.c), and the other members by its version.
+ *   - The head checks the session and the write permit again here, because either may have ended
+ *     while the request was queued.
+ *   - A replica that a resync has left incomplete accepts no forwarded change. Nor does a syncing
+ *     member's replica that an unclean stop may have torn. */
 #include "chunkserver/chain/chain_internal.h"
 #include "chunkserver/chain/allowlist.h"
 #include "chunkserver/chain/permits.h"
@@ -53,6 +63,7 @@ static bool takes_id(struct chain *c, const struct chain_chunk *k)
 
 static void enqueue(struct chain *c, struct chain_chunk *k, struct chain_op *op)
 {
+    CHECK(version_equal(op->previous, k->latest) && version_compare(op->version, k->latest) > 0);
     bool creates = !k->exists && op->kind == CHAIN_WRITE;
     if (creates && !takes_id(c, k)) {
         refuse(c, op, -ERR_STALE_HANDLE);
@@ -134,6 +145,7 @@ static int client_error(struct chain *c, struct chain_chunk *k, const struct cha
 
 static void accept_client(struct chain *c, struct chain_chunk *k, struct chain_op *op)
 {
+    CHECK(k->shard->self == 0 && shard_is_insync(k->shard));
     if (op->kind != CHAIN_SYNC && is_repeated(c, k, op))
         return;
     int error = client_error(c, k, op);
@@ -155,7 +167,6 @@ static void accept_client(struct chain *c, struct chain_chunk *k, struct chain_o
         return;
     }
     op->version = chunk_next_version(k, op->session >= ALLOWLIST_DRAFTS ? 0 : c->seq_min);
-    CHECK(version_compare(op->version, k->latest) > 0);
     if (c->options.permits) {
         op->permits_from = c->options.permits->from;
         list_append(&c->permitted, &op->permit_node);
@@ -251,6 +262,7 @@ static void accept_exclusive(struct chain *c, struct chain_chunk *k, struct chai
 void op_accept(struct chain *c, struct chain_chunk *k, struct chain_op *take_op)
 {
     CHECK(!k->exclusive);
+    CHECK(take_op->epoch == k->shard->epoch || take_op->kind == OP_DELETE_LOCAL);
     CHECK(k->load == CHUNK_READY || take_op->kind == OP_RESYNC_WRITE); /* is_replaced */
     if (take_op->kind == OP_READ)
         read_place(c, k->shard, k, take_op);

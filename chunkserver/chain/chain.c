@@ -1,4 +1,10 @@
-/* The entry point of the core: options, dispatch of events, the work list, actions. */
+/* The entry point of the chain core (chain.h): hands each event to the file that deals with it, and
+ * keeps the work list and the actions. An *action* is a piece of work whose end the driver reports.
+ * A chunk stays in memory while it has one, so the end of an action always finds its chunk.
+ *
+ * A write passes through entry.c (admission), order.c (the chunk's queue), accept.c (its version)
+ * and send.c (the successors). Reads are in read.c, new epochs in shard.c, and recovery in resync.c
+ * and proof.c. check.c lists the invariants of the state. */
 #include "chunkserver/chain/chain_internal.h"
 #include "common/base/xalloc.h"
 
@@ -225,6 +231,7 @@ static void on_tick(struct chain *c)
 void chain_step(struct chain *c, const struct chain_event *event, struct chain_work_list *work)
 {
     CHECK_OBJ(c, CHAIN_MAGIC);
+    CHECK(!c->work); /* no step begins inside another one */
     c->work = work;
     if (event->now_ms > c->now_ms)
         c->now_ms = event->now_ms;

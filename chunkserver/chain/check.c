@@ -1,4 +1,5 @@
-/* All invariants of the core's state. */
+/* chain_check: the invariants of the core's state, as they hold between two steps. The
+ * simulators call it; it reads all shards and chunks, so a daemon does not. */
 #include "chunkserver/chain/chain_internal.h"
 
 #include "common/base/banned.h"

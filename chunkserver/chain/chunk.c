@@ -1,5 +1,11 @@
-/* Chunks with state in memory: a bounded table, idle ones dropped oldest first; the memory of
- * operation ids; tombstones of deleted chunks. */
+/* The chunks that have state in memory. Their number is limited, and the idle ones are dropped
+ * oldest first. That is safe because an idle chunk has no request under way, and its version can be
+ * loaded from the store again.
+ *
+ * Two further memories here are limited, too. The last operation ids of a chunk let the head
+ * recognize a client's retry; they go with the chunk's state. A *tombstone* makes a late write to a
+ * deleted chunk fail, where it would otherwise create the chunk again; it expires after
+ * tombstone_ms. */
 #include "chunkserver/chain/chain_internal.h"
 #include "common/base/xalloc.h"
 

@@ -1,5 +1,11 @@
 /* Admits requests to the core. Checks their form, their epoch and this target's role in the chain,
- * and then queues them at their chunk (order.c). */
+ * and then queues them at their chunk (order.c).
+ *
+ * This is what fences senders with an old shard table. A request is admitted only in the shard's
+ * current epoch: one of an older epoch is refused, and one of a newer epoch waits briefly for the
+ * table. A client's change is admitted only at the head, and only while the head has a lease. A
+ * forwarded change is admitted only from this member's predecessor. Offsets and sizes are checked
+ * here, so the rest of the core may rely on them. */
 #include "chunkserver/chain/chain_internal.h"
 
 #include "common/base/banned.h"

@@ -1,4 +1,6 @@
-/* struct chain_op, one request in the core: its memory, its reply, and its form as a work item. */
+/* struct chain_op, one request in the core: its memory, its reply, and its form as a work item.
+ * An op is answered at most once. It is freed only at the start of the next step, because the
+ * work items of this step may borrow its payload and CRCs. */
 #include "chunkserver/chain/chain_internal.h"
 #include "common/base/xalloc.h"
 

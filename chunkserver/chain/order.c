@@ -1,5 +1,16 @@
-/* One chunk's queue: requests are accepted in order, stored in version order, and answered
- * once the members behind have them. */
+/* One chunk's queue. chunk_run moves each request as far as it can: the chunk's state is loaded
+ * from the store, the request is accepted (accept.c), stored here while it travels down the chain,
+ * and then acknowledged.
+ *
+ *   - The store has at most one batch of changes of a chunk at a time, in version order. A sync
+ *     starts only when all changes before it are stored.
+ *   - A change is acknowledged only when it is stored here and the members behind this one have
+ *     acknowledged it, and never before an earlier change. So the head's reply means that every
+ *     in-sync member has it.
+ *   - An in-sync member acknowledges nothing while a former member may still serve reads under its
+ *     lease (the *fence*, shard.c), or while proof.c holds the acknowledgements back.
+ *   - A member whose store fails a change reports itself out of sync. Only the last remaining
+ *     in-sync member fails the change instead, and it never uses that version again. */
 #include "chunkserver/chain/chain_internal.h"
 
 #include "common/base/banned.h"
@@ -161,6 +172,7 @@ struct chunk_version chunk_next_version(const struct chain_chunk *k, uint64_t se
 static void resolve(struct chain *c, struct chain_chunk *k)
 {
     struct chain_shard *s = k->shard;
+    CHECK(shard_is_insync(s) && s->insync_count == 1 && !s->proof.waits);
     k->load = CHUNK_RESOLVING;
     /* A chunk of unknown version may have been finished, so it must not become a draft (F7). */
     k->latest = chunk_next_version(k, version_is_zero(k->latest) ? chunk_seq_at(1) : 0);
@@ -309,6 +321,7 @@ static void store_emit(struct chain *c, struct chain_chunk *k, struct chain_op *
                                                  [CHAIN_ZERO] = CHAIN_WORK_STORE_ZERO,
                                                  [CHAIN_SYNC] = CHAIN_WORK_STORE_SYNC,
                                                  [CHAIN_DELETE] = CHAIN_WORK_STORE_DELETE};
+    CHECK(!op->storing && !op->stored);
     op->storing = true;
     struct chain_action *a =
         action_create(c, op->kind == CHAIN_SYNC ? ACTION_STORE_SYNC : ACTION_STORE_OP, k->shard, k);

@@ -1,6 +1,11 @@
-/* Reads at any in-sync replica. A read first waits until everything accepted here before it is
- * stored: a member behind us may have shown it to a reader already. Then its answer waits until
- * every in-sync member has what it shows, and the lease is looked at again (D13). */
+/* Serves reads at any in-sync member, not only at the tail of the chain. Reads are still
+ * linearizable, because of three rules:
+ *   - A read first waits until each change that was accepted here before it is stored. A member
+ *     behind this one may have shown that change to another reader already.
+ *   - Its reply waits until every in-sync member has the version that it shows. So no later read
+ *     can return older data, wherever it is served.
+ *   - The lease and the membership are checked again just before the reply (D13). A member that has
+ *     been removed from the chain meanwhile may have missed writes. */
 #include "chunkserver/chain/chain_internal.h"
 #include "common/base/xalloc.h"
 

@@ -1,6 +1,16 @@
-/* Resync of one syncing member, seen from the last in-sync one: walk both inventories, hand the
- * chunks that differ to resync_copy.c, then seal and report. The same walk compares a witness
- * (proof.c). */
+/* The resync of one syncing member, driven by its *source*, the last in-sync member. The source
+ * lists the chunks of both sides in batches, in the order of their ids, and hands each that differs
+ * to resync_copy.c. Then it has the member flush all (the *seal*), and reports it to the leader as
+ * synced. The same walk compares a witness after a cold start (proof.c).
+ *
+ * Clients keep writing meanwhile. No write is missed, because each chunk is always in one of four
+ * states: the walk has yet to reach it; it is being copied; it is on the *redo* list; or it is
+ * *mirrored*, so that each new change is forwarded to the member. The seal begins only when all
+ * chunks are mirrored. From then on, writes wait for the member's ack as if it were in sync.
+ *
+ * A chunk is skipped only if both sides have the same version, and neither is suspect. A failure
+ * puts the chunk on the redo list or restarts the resync. A restart gives the job a new serial
+ * number, so that the replies to its earlier requests are ignored. */
 #include "chunkserver/chain/chain_internal.h"
 #include "common/base/xalloc.h"
 
@@ -333,6 +343,7 @@ static void mirror_covered(struct resync *job)
 
 static void seal(struct chain *c, struct resync *job)
 {
+    CHECK(job->walked && job->copy_count == 0 && list_empty(&job->redo) && !job->compares);
     job->state = RESYNC_SEALING;
     struct chain_peer *m = &job->shard->members[job->member];
     m->is_awaited = true;

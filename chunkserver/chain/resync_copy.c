@@ -244,6 +244,7 @@ static void send_run(struct chain *c, struct chunk_copy *copy, uint32_t first)
 static void finish(struct chain *c, struct chunk_copy *copy)
 {
     struct chain_chunk *k = copy->chunk;
+    CHECK(copy->locked && copy->dirty_count == 0 && chunk_store_is_idle(k));
     copy->state = COPY_FINISHING;
     struct chain_work *w = copy_call(c, copy, CHAIN_WORK_RESYNC_FINISH, STEP_FINISH);
     copy->inflight++;

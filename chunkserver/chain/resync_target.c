@@ -1,5 +1,9 @@
-/* The receiving end of a resync. Only the source of the current epoch may change chunks here. Also
- * serves the reads of a repairing member and of the authority. */
+/* The receiving end of a resync. Also serves the reads of a repairing member and of the authority.
+ *
+ * A resync overwrites and deletes chunks, so its requests are fenced twice. They must come from the
+ * source of the current epoch, to a member that is syncing. And they must belong to the latest job
+ * of that source: a late block of an abandoned job could overwrite a newer one. The member lists
+ * its chunks only when no change of an earlier job is still on its way to the disk. */
 #include "chunkserver/chain/chain_internal.h"
 
 #include "common/base/banned.h"

@@ -2,8 +2,13 @@
  * resends after errors, and reports a member that cannot follow to the leader.
  *
  * An in-sync member has one successor: the next in-sync member. The last one forwards to all
- * syncing members instead, but only the ops of mirrored chunks, which their resync has covered. It
- * waits for such a member's acks only once the resync seals (is_awaited). */
+ * syncing members instead, but only the ops of *mirrored* chunks, which their resync has covered.
+ * It waits for such a member's acks only once the resync seals (is_awaited).
+ *
+ * A member never skips an in-sync successor on its own. It keeps each operation until that
+ * successor has acknowledged it, or until the leader has changed the chain in a new epoch. Acks of
+ * an earlier epoch are ignored. A resend is harmless, because the receiver knows an operation by
+ * its version. */
 #include "chunkserver/chain/chain_internal.h"
 
 #include "common/base/banned.h"
@@ -30,6 +35,7 @@ static void send_to(struct chain *c, struct chain_chunk *k, struct chain_op *op,
     struct chain_peer *m = &s->members[i];
     if (m->held_off)
         return;
+    CHECK(shard_is_insync(s) && i > (unsigned)s->self && i < s->member_count);
     struct chain_action *a = action_create(c, ACTION_FORWARD, s, k);
     a->serial = op->serial;
     a->member = i;

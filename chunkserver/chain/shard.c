@@ -1,5 +1,16 @@
-/* Shards in the core: this target's role in each chain, and what a new epoch does to pending
- * work. */
+/* Shards in the core: this target's role in each chain, and what a new epoch does to the work under
+ * way. The leader raises a shard's epoch with each change of its members.
+ *
+ *   - A shard's epoch only rises, and views that were made for an earlier process of this target
+ *     are ignored.
+ *   - Requests that are queued but not yet accepted fail with -ERR_STALE; their senders repeat
+ *     them.
+ *   - A member that is in sync in the new epoch keeps its accepted operations, and sends them down
+ *     the new chain, because a reader may have seen them. Any other member drops them, and loads
+ *     its chunks from the store again. So does an authority that has witnesses to ask (proof.c).
+ *   - A member that was removed may serve reads until its lease ends. The view then has a *fence*:
+ *     no write is acknowledged until that time has passed.
+ *   - All resyncs start again. */
 #include "chunkserver/chain/chain_internal.h"
 #include "common/base/xalloc.h"
 

@@ -1,4 +1,5 @@
-/* Views of shards from the shard table. */
+/* Makes the core's view of a shard from the shard table (views.h), and decides whether it needs
+ * a fence. */
 #include "chunkserver/chain/views.h"
 
 #include <string.h>
