@@ -1,4 +1,6 @@
-/* A target's directory: makes it, checks it, and opens its store. */
+/* A target's directory: makes it, checks it, and opens its store. Only an empty directory is
+ * ever initialized, so a wrong path destroys nothing. Each error says what the operator can do
+ * about it. */
 #include <dirent.h>
 #include <fcntl.h>
 #include <limits.h>

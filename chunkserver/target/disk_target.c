@@ -1,4 +1,12 @@
-/* The life cycle of one target: creates its parts, ticks them, stops and closes them. */
+/* The life cycle of one target, which serves one disk: creates its parts, ticks them, stops and
+ * closes them.
+ *
+ * A clean stop takes no new requests, lets those under way finish, and then says goodbye to the
+ * leader. Closing is the same after any kind of end, and has a fixed order. First `closing` is set
+ * and all calls are ended; from then on callbacks only free memory, and the waits of coroutines
+ * fail. The store is closed only when the workers and the coroutines have ended, so nothing can use
+ * a closed store. One disk that hangs must not stop the others of the process, so the daemon opens
+ * and closes a store on a worker. */
 #include "chunkserver/target/disk_target.h"
 
 #include <stdlib.h>

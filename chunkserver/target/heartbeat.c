@@ -1,4 +1,15 @@
-/* The target's exchange with the leader: registration, heartbeats, the target lease, goodbye. */
+/* The target's exchange with the leader: registration, heartbeats and the goodbye. A heartbeat
+ * reports the disk's state. Its reply grants the *target lease*, without which the target serves no
+ * client, and brings the leader's orders: the allowlist, deletes and copy tasks.
+ *
+ *   - A lease counts from the moment when the heartbeat was sent. The leader counts from its
+ *     arrival, so the lease ends here before the leader considers it ended.
+ *   - The allowlist of a reply is applied before its lease, and the lease counts only once the
+ *     target has the reply's shard table (chain/lease.h).
+ *   - The highest Raft term seen is stored on the disk, and a reply with a lower term is ignored.
+ *     Deletes and copy tasks are obeyed only once their term is durable. So a leader with old
+ *     metadata, for example after a restore, cannot delete newer data (D4).
+ *   - A target whose disk hangs sends no heartbeats, so that the leader replaces it (D22). */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -303,6 +314,7 @@ static void on_heartbeat(void *arg, struct rpc_reply *reply)
     struct beat *b = arg;
     struct disk_target *dt = b->dt;
     struct msg_heartbeat_r m;
+    CHECK(dt->heartbeat.outstanding > 0);
     dt->heartbeat.outstanding--;
     if (!dt->closing && b->failed)
         disk_target_end(dt, DISK_TARGET_FAILED);

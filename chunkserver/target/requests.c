@@ -1,5 +1,7 @@
 /* The way of each request into a target: finds its row in requests.tbl, admits the sender, and
- * calls its handler. */
+ * calls its handler. A request that needs a registered target passes two gates first: a client's
+ * session must be on the allowlist (serve/strangers.c), and a change needs a write permit
+ * (serve/permit_requests.c). A request that has waited at a gate passes both again. */
 #include "chunkserver/target/cold/cold.h"
 #include "chunkserver/target/private.h"
 #include "common/base/check.h"

@@ -1,7 +1,14 @@
-/* Gets a window of one part. It asks those that should have the part itself, and then as many of
- * the others as the worst row needs. A source that is late does not count, so that a disk that
- * hangs delays a read only once, by HEDGE_MS. One that makes progress on a slow link is not late:
- * asking others would multiply the load (B21). */
+/* Gets a *window*, a run of blocks, of one part of an erasure-coded chunk. It first asks those that
+ * should have the part itself. For blocks that are still missing it asks as many other parts as the
+ * worst row needs, and decodes.
+ *
+ * Each block is verified against its CRC before it is used, so a bad source costs time but gives no
+ * wrong bytes. The result says which blocks are good, and whether a source was silent. The caller
+ * decides from that whether a block is lost or only unavailable.
+ *
+ * Several sources are asked in parallel, so this is no coroutine. A source that is late does not
+ * count, so that a disk that hangs delays a read only once, by HEDGE_MS. One that makes progress on
+ * a slow link is not late: asking others would multiply the load (B21). */
 #include <stdlib.h>
 #include <string.h>
 

@@ -1,4 +1,7 @@
-/* Reads the parts that this disk has, for this target and for its peers. */
+/* Reads the parts that this disk has, for this target and for its peers, and unpacks compressed
+ * groups of blocks. A part counts only in the version that the reader names. A block that fails
+ * its CRC is marked as bad in the result, and is not an error, because other parts can replace
+ * it. This file changes no part; it tells the backfill about those that need repair. */
 #include <stdlib.h>
 #include <string.h>
 

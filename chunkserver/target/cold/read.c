@@ -1,5 +1,10 @@
-/* Reads a cold chunk. Any target can: it fetches the CRCs from a head, and the blocks from the
- * pieces. The reader checks the blocks against these CRCs, which their writer has computed. */
+/* Reads a cold (erasure-coded) chunk. Any target can: it fetches the CRCs from the head of a part,
+ * and the blocks from the parts that hold them (fetch.c). The reader checks the blocks against
+ * these CRCs, which the chunk's writer has computed, so a wrong decoding cannot go unnoticed. A
+ * cold chunk never changes, so a read needs no order with writes.
+ *
+ * A block is reported as lost only if no absent member can return with it (judge). Otherwise the
+ * error is -ERR_UNAVAILABLE, and the reader tries again. */
 #include <stdlib.h>
 #include <string.h>
 

@@ -1,6 +1,7 @@
-/* The shard table on this disk, and the reply to a restore that asks for it
- * (docs/internals/backup.md). The target itself never uses the file: it is for the day on which the
- * metaservers are lost. */
+/* Keeps a copy of the shard table on this disk, and gives it to a restore that asks for it
+ * (docs/internals/backup.md). The target itself never reads the file: it is for the day on which
+ * the metaservers are lost. The file is replaced atomically, and only while the target has a
+ * lease. stray.c deletes a shard's chunks only once this copy shows that the shard has left. */
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
@@ -10,6 +11,7 @@
 #include <unistd.h>
 
 #include "chunkserver/target/repair/repair.h"
+#include "common/base/check.h"
 #include "common/base/xalloc.h"
 #include "common/wire/prim.h"
 #include "common/base/banned.h"
@@ -77,6 +79,7 @@ static void write_done(struct work *work)
     struct disk_target *dt = CONTAINER_OF(work, struct repair_state, kept_table.work)->dt;
     struct kept_table *k = &dt->repair->kept_table;
     bytes_release(&k->encoded);
+    CHECK(k->version_writing > k->version);
     if (work->status == 0)
         k->version = k->version_writing;
     else

@@ -1,5 +1,6 @@
 /* Strays: the chunks of shards that this target has left. Counts them, and moves them to trash/, a
- * batch at a time on a worker.
+ * batch at a time on a worker. They are not deleted at once, because a stray may turn out to be the
+ * last good copy of a block (losses.c).
  *
  * A shard's files go only when all of these hold (docs/internals/placement.md, "What is left
  * behind"):
@@ -14,6 +15,7 @@
 #include <stdlib.h>
 
 #include "chunkserver/target/repair/repair.h"
+#include "common/base/check.h"
 #include "common/base/xalloc.h"
 #include "common/base/banned.h"
 
@@ -155,6 +157,7 @@ static void batch_done(struct work *work)
 static void batch_start(struct disk_target *dt, const struct stray_shard *ls)
 {
     struct stray *l = &dt->repair->stray;
+    CHECK(!l->running && dt->may_delete && stray_is(dt, ls->layout, ls->shard));
     if (ls->removed == 0)
         log_info("shard.remove", "shard=%u-%x chunks=%llu", ls->layout, ls->shard,
                  (unsigned long long)store_shard_size(dt->store, ls->layout, ls->shard).chunks);

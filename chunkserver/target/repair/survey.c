@@ -1,5 +1,7 @@
-/* Serves an operator's tools: lists chunks, and checks one copy. Also serves a
- * repairing member's reads from a stray. */
+/* Serves requests that only read: an operator's tools list the chunks of a shard or check one
+ * copy, and a repairing member reads blocks of a stray. They use the background workers, so that
+ * they do not delay clients. A check of a replica goes through the core first, so it sees what a
+ * client's read would see. */
 #include <stdlib.h>
 
 #include "chunkserver/target/cold/cold.h"

@@ -1,9 +1,24 @@
-/* The limits of exports (docs/internals/quotas.md). The leader adds up what all targets store, and
- * gives each a share of the room that is left. */
+/* Enforces the space limit of an *export*, a directory tree to which the clients of one tenant are
+ * confined (docs/internals/quotas.md). Clients write to the targets directly, and a modified client
+ * could ignore its quota. So the targets must be able to refuse it.
+ *
+ * No target knows the export's total, so the leader divides what is left. Each heartbeat reports
+ * the bytes that each export has on this disk. The reply gives this target a share of the space
+ * below the limit. What the export has here at that moment, plus this share, is its *ceiling*. A
+ * write that needs new space then meets one of three cases (ceilings_check):
+ *   - The export is below its ceiling, or has no limit: the write proceeds.
+ *   - It has reached the ceiling: the client tries again, and the next reply brings a new share.
+ *   - The share was zero, so the export is full: the write fails with "no space".
+ *
+ * Overwrites of existing blocks always proceed (checks.c). The limit is not exact, since writes
+ * that are under way are not counted. Ceilings are kept only in memory, and each reply replaces
+ * them all. */
 #include "chunkserver/target/serve/serve.h"
 
 #include "common/base/banned.h"
 
+/* dt->ceilings holds FULL + the ceiling, because a map cannot hold 0. A full export has the
+ * ceiling 0. */
 enum { FULL = 1 };
 
 void ceilings_report(struct disk_target *dt, struct bytes *list, struct msg_heartbeat *m)

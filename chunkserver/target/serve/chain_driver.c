@@ -1,4 +1,9 @@
-/* Feeds the replication core with events and carries out its work list, in order. */
+/* Connects the pure chain core (chain/chain.h) to the disk and the network. It feeds the core with
+ * events, and carries out the work list of each step in order.
+ *
+ * The core must not be entered again from inside a step. So an action that ends at once, such as a
+ * read from the page cache, waits in driver.done until the step is over. The result of a read is
+ * kept in driver.kept until the core says that its reply may be sent. */
 #include <stdlib.h>
 #include <time.h>
 

@@ -1,5 +1,13 @@
-/* Checks a client's write or change before the core sees it: its CRCs, the room for it, and that it
- * hides no loss. */
+/* Checks a client's write or change before the core sees it. Once the head has accepted a change,
+ * each member must be able to store it, or that member has to leave the chain. So the head refuses
+ * beforehand what it knows will fail or do harm:
+ *   - a payload that does not match its CRCs;
+ *   - a change that covers only part of a lost block, whose other bytes nobody has;
+ *   - a write that needs new space on a full disk or in a full export (the core refuses that one);
+ *   - a write behind the end of a replica that is shorter than the client knows it to be. The lost
+ *     bytes would become a hole, and read as zeros (D8).
+ *
+ * Small writes are checked on the loop, and anything that may wait for the disk on a worker. */
 #include <stdlib.h>
 
 #include "chunkserver/target/serve/serve.h"

@@ -19,8 +19,8 @@
 #include "chunkserver/target/serve/serve.h"
 
 enum {
-    /* Adoptions and repairs for the core. Resyncs cause up to 64 at a time (chain_driver.c), and
-     * those for clients should not wait behind them. */
+    /* Adoptions and repairs for the core. Background resyncs cause up to 64 at a time
+     * (chain_driver.c), and those for clients should not wait behind them. */
     CO_CORE_JOBS_MAX = 128,
     CO_CHECKS_MAX = 32, /* checks of a chunk for a tool */
 };

@@ -1,5 +1,10 @@
-/* Delete batches of the leader: each chunk is given to the core, the batch is acknowledged in a
- * heartbeat when all are gone. */
+/* Carries out the leader's batches of chunk deletes, which arrive in heartbeat replies. Each member
+ * deletes its own replica or part; deletes do not travel along the chain. Replicas go through the
+ * core, which orders the delete with the chunk's other operations.
+ *
+ * One batch is under way at a time. A heartbeat acknowledges it only when every delete has
+ * succeeded; otherwise the leader sends it again. That is harmless, since deleting an absent chunk
+ * succeeds. */
 #include <stdlib.h>
 
 #include "chunkserver/target/serve/serve.h"
@@ -13,6 +18,7 @@ enum { BATCH_MAX = 65536 };
 static void batch_end(struct disk_target *dt)
 {
     struct deletes *d = &dt->deletes;
+    CHECK(d->batch != 0 && d->outstanding == 0);
     if (d->failed_count == 0)
         d->batch_done = d->batch;
     else

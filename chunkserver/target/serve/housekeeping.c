@@ -1,5 +1,7 @@
-/* A target's periodic work: flushes, measures free space, probes the disk, purges trash/, frees
- * pooled memory, and logs totals. */
+/* A target's periodic work: flushes changed chunks, measures free space, probes the disk, purges
+ * trash/, frees pooled memory, and logs totals. Each kind of disk work has at most one request
+ * on a worker, so a hung disk causes no backlog. trash/ is purged only while the target has a
+ * lease and the leader allows deletes. */
 #include <time.h>
 
 #include "chunkserver/target/serve/co.h"

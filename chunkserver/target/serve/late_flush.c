@@ -3,6 +3,7 @@
  * queue. The action ends only after it, and until then the core starts no other change of the
  * chunk. */
 #include "chunkserver/target/serve/serve.h"
+#include "common/base/check.h"
 #include "common/base/banned.h"
 
 enum { CROWD = 8 }; /* works; with fewer, a second hand-over to a worker costs more than it saves */
@@ -32,6 +33,7 @@ static void flush_shared(struct work *work)
 static void on_flushed(struct work *work)
 {
     struct store_action *a = CONTAINER_OF(work, struct store_action, work);
+    CHECK(a->dt->late_flushes > 0);
     a->dt->late_flushes--;
     a->flushed(work);
 }

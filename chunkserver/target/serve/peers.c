@@ -1,4 +1,10 @@
-/* Calls to other chunkservers: one connection per target, with the address the table gives. */
+/* Calls to other targets: turns the core's forwards and resync requests into messages, and their
+ * replies into events.
+ *
+ * There is one connection to each target, at the address that the shard table gives. So forwards
+ * arrive in the order in which the core has made them, as the chain requires. The core's calls have
+ * no time limit. They end with their reply or with their connection, which is closed when the table
+ * shows the target as down, gone, or at another address. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

@@ -1,4 +1,7 @@
-/* Requests that are under way in a target, and their replies. */
+/* The requests that are under way in a target (struct pending), and the encoding of their
+ * replies. A request comes from the network, or from the target itself, which then gets a
+ * callback. Each is answered once, or dropped when the target closes. pendings_assert has the
+ * invariants of their accounting. */
 #include <stdlib.h>
 
 #include "chunkserver/target/serve/serve.h"
@@ -27,6 +30,7 @@ struct pending *pending_create(struct disk_target *dt, struct rpc_request *take_
 static void pending_free(struct pending *p)
 {
     CHECK_OBJ(p, PENDING_MAGIC);
+    CHECK(p->dt->space_bytes_pending >= p->space_bytes);
     p->magic = 0;
     p->dt->space_bytes_pending -= p->space_bytes;
     if (p->payload)

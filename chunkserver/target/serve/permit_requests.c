@@ -1,9 +1,14 @@
-/* Lets a change of a chunk wait until the leader has permitted it (chain/permits.h). One request to
- * the leader is under way at a time, for the oldest changes that wait. The changes of a chunk go on
- * in the order in which they came. */
+/* Lets a change of a chunk wait until the leader has permitted it (chain/permits.h). Permits keep
+ * snapshots immutable even if a client misbehaves: the leader gives none for a chunk that a
+ * snapshot or a clone shares.
+ *
+ * One request to the leader is under way at a time, for the oldest changes that wait. The changes
+ * of a chunk continue in the order in which they came. If the leader does not answer, they fail,
+ * and their clients try again; no change passes without its permit. */
 #include <stdlib.h>
 
 #include "chunkserver/target/serve/serve.h"
+#include "common/base/check.h"
 #include "common/base/xalloc.h"
 #include "common/base/banned.h"
 
@@ -127,9 +132,11 @@ static void on_answer(void *arg, struct rpc_reply *reply)
     struct list round;
     if (dt->closing)
         return;
+    CHECK(all->is_asking);
     uint64_t index = read_permits(all, reply, permits);
     list_take_all(&round, &all->waiting);
     LIST_EACH_OF(struct waiter, w, &round, node) {
+        CHECK(w->asked <= all->asked_count);
         const struct rec_permit *permit = w->asked && index != 0 ? &permits[w->asked - 1] : NULL;
         if (permit)
             permits_take(&all->permits, index, &w->request, permit);

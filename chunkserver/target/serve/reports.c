@@ -1,7 +1,9 @@
-/* Batches the core's shard reports for the leader. Each message costs a log entry, and a new table
- * for all servers and clients. So only one is in flight, and the next takes all that came
- * meanwhile. */
+/* Batches the core's shard reports for the leader, such as "this member is synced" or "that
+ * member is silent". Each message costs a log entry, and a new table for all servers and
+ * clients. So only one is in flight, and the next takes all that came meanwhile. A report may be
+ * dropped or lost: its sender repeats it until the shard's epoch changes. */
 #include "chunkserver/target/serve/serve.h"
+#include "common/base/check.h"
 #include "common/base/banned.h"
 
 enum {
@@ -31,6 +33,7 @@ static void on_timer(void *arg)
     struct disk_target *dt = arg;
     struct reports *r = &dt->reports;
     struct bytes body = {0};
+    CHECK(!r->is_sending && r->rows.size > 0);
     struct msg_shard_reports m = {
         .reports = {.count = (uint32_t)(r->rows.size / sizeof(struct rec_shard_report)),
                     .items = r->rows.data}};

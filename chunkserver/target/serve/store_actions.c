@@ -1,4 +1,10 @@
-/* The core's store actions, each carried out on a worker, or at once when memory has the answer. */
+/* Schedules the core's store actions, and reports their end; store_work.c says what each does. An
+ * action runs at once if memory has its answer, and otherwise on a worker. Resync work has its own
+ * pool of workers, so that clients never queue behind it.
+ *
+ * The core never has two changes of one chunk under way. But a repair works beside the core, so
+ * changes are submitted in the chunk's *strand* (work_submit_ordered), as the steps of a repair
+ * are. */
 #include <stdlib.h>
 #include <string.h>
 

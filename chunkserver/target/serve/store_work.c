@@ -1,4 +1,11 @@
-/* What each store action does to the store. Runs on a worker; store_actions.c has the rest. */
+/* What each of the core's store actions does to the store. It usually runs on a worker, so it must
+ * not read the target's shard table or other state of the loop; store_actions.c copies what it
+ * needs.
+ *
+ * Two rules protect data here. A chunk that a resync writes in several steps has the version zero,
+ * "incomplete", until the last one, so a crash in between leaves no replica that seems current. And
+ * whatever a resync deletes or puts aside goes to trash/, because it may rest on old metadata
+ * (D4). */
 #include <stdlib.h>
 #include <string.h>
 

@@ -1,5 +1,9 @@
-/* The target's copy of the shard table. Fetches a newer one from the metaservers, applies it, and
- * gives the changed views to the core. */
+/* The target's copy of the shard table, which says which targets hold each shard. This file fetches
+ * the changes from the metaservers, applies them, and gives the core a new view of each shard whose
+ * epoch has changed.
+ *
+ * The table's version never falls, and one fetch is under way at a time. A lease that has waited
+ * for a table takes effect only after the core has all views of that table. */
 #include <stdlib.h>
 #include <string.h>
 

@@ -1,9 +1,12 @@
-/* Runs several writes of one chunk in one turn of a worker. */
+/* Runs several writes of one chunk in one turn of a worker (write_batch.h). They run in order,
+ * and the batch stops at the first failure, so the chunk never has a later write without all
+ * earlier ones. The core learns how many have begun, and issues the others again. */
 #include "chunkserver/target/serve/write_batch.h"
 
 #include <stdlib.h>
 
 #include "chunkserver/target/serve/serve.h"
+#include "common/base/check.h"
 #include "common/base/xalloc.h"
 #include "common/base/banned.h"
 
@@ -56,6 +59,7 @@ void write_batch_start(struct disk_target *dt, const struct chain_work *items)
     b->count = count;
     for (uint32_t i = 0; i < count; i++) {
         struct chain_work write = items[i];
+        CHECK(chunk_id_equal(&write.chunk, &items->chunk));
         write.kind = CHAIN_WORK_STORE_WRITE;
         b->writes[i] = store_action_create(dt, &write);
     }
