@@ -264,7 +264,7 @@ enum chain_work_kind {
      * it was one there, or has blocks that are bad. With `went_back`, a copy of ours that no
      * witness vouches for goes to the quarantine. Fails if a witness does not answer. */
     CHAIN_WORK_STORE_ADOPT,
-    CHAIN_WORK_STORE_EXPORT, /* offset, length; keep: for witness_read_r */
+    CHAIN_WORK_STORE_EXPORT, /* offset, length, skips_holes; keep: for witness_read_r */
     CHAIN_WORK_STORE_READ,   /* offset, length; keep; `verify`: check the blocks here */
     CHAIN_WORK_STORE_LIST,   /* chunks of copies/shard with an id above `after`, count_max */
     CHAIN_WORK_STORE_CRCS,   /* keep is set when it is for a peer */
@@ -335,6 +335,7 @@ struct chain_work {
     bool reserved;   /* REPLY */
     bool create, sync, gently, keep, verify, absent, lost;
     bool crcs_only;      /* STORE_READ for a client: the CRCs without the bytes */
+    bool skips_holes;    /* STORE_EXPORT: as in witness_read */
     bool listed;         /* STORE_LOAD: a resync from here has just read this part of the index */
     struct buf *payload; /* borrowed until the next step: take buf_ref for longer */
     uint32_t payload_size;

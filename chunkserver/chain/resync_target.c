@@ -127,6 +127,7 @@ static void on_witness_read(struct chain *c, const struct chain_event *event)
         return;
     }
     struct chain_work *w = pass(c, s, event->request, CHAIN_WORK_STORE_EXPORT, true);
+    w->skips_holes = m->skips_holes != 0;
     w->chunk = m->id;
     w->offset = m->offset;
     w->length = m->length;

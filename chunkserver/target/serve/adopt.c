@@ -7,6 +7,7 @@
  *   - The core lets nothing change the chunk here meanwhile. Each piece must come with the version
  *     and the length that won, so the result is no mix of two states.
  *   - The copy is a store import. It replaces the local one durably and at once, or not at all.
+ *   - The witness names long holes instead of sending them, since a write may wait for the copy.
  *
  * This file also keeps the sample of missing chunks that heartbeats report to the leader. */
 #include <stdlib.h>
@@ -17,7 +18,11 @@
 #include "common/base/xalloc.h"
 #include "common/base/banned.h"
 
-enum { PIECE_BLOCKS = 256 };
+enum {
+    PIECE_BLOCKS = 256,
+    PIECE_BLOCKS_MIN = 8,
+    HOLE_BLOCKS_MIN = 16, /* a shorter hole is sent as zeros: skipping it costs a round trip */
+};
 
 struct adoption {
     struct driver_action action;
@@ -33,6 +38,7 @@ struct adoption {
     struct store_import *import;
     /* The piece that has come. */
     struct store_blocks blocks;
+    uint32_t hole_count; /* never-written blocks behind it */
     uint32_t crcs[PIECE_BLOCKS];
     uint8_t states[PIECE_BLOCKS];
 };
@@ -69,6 +75,25 @@ void lacking_told(struct disk_target *dt, uint64_t end)
 
 /* ---- at a witness ---- */
 
+/* Ends `blocks` before the first long hole, and counts the holes behind them. The count is true of
+ * the version `*ret_version`. */
+static int cut_at_hole(struct store_action *a, struct store_blocks *blocks,
+                       struct chunk_version *ret_version)
+{
+    uint32_t *crcs = xmalloc(CHUNK_BLOCK_COUNT * sizeof *crcs), end = 0, holes = 0;
+    int status = store_crcs(a->dt->store, &a->item.chunk, crcs, &end, ret_version);
+    for (uint32_t count = 0; status == 0 && count <= blocks->count; count++) {
+        uint32_t at = blocks->first + count;
+        for (holes = 0; at + holes < end && crcs[at + holes] == 0;)
+            holes++;
+        if (holes >= HOLE_BLOCKS_MIN)
+            blocks->count = count;
+    }
+    a->hole_count = holes;
+    free(crcs);
+    return status;
+}
+
 /* A copy in another shard counts as absent. */
 int adopt_export(struct store_action *a)
 {
@@ -79,7 +104,11 @@ int adopt_export(struct store_action *a)
     a->states = xmalloc(w->length / BLOCK_SIZE + 1);
     struct store_blocks blocks = {w->offset / BLOCK_SIZE, w->length / BLOCK_SIZE, a->data->data,
                                   a->read_crcs, a->states};
+    struct chunk_version version = {0};
+    bool skips = w->skips_holes && blocks.count > 0 && cut_at_hole(a, &blocks, &version) == 0;
     int status = store_export(a->dt->store, &w->chunk, &blocks, &copy);
+    if (status == 0 && skips && chunk_version_compare(&copy.version, &version) != 0)
+        return -ERR_BUSY; /* it has changed in between */
     if (status == 0 && copy.layout == w->layout && copy.shard == w->shard) {
         a->copy = copy;
         a->read.size = blocks.count * BLOCK_SIZE;
@@ -123,9 +152,15 @@ static void set_loaded(struct adoption *a, const struct chain_copy *copy)
     done->suspect = copy->suspect || (a->winner && copy->lost);
 }
 
+/* The first block behind the piece and its holes. */
+static uint32_t next_block(const struct adoption *a)
+{
+    return a->blocks.first + a->blocks.count + a->hole_count;
+}
+
 static bool is_last_piece(const struct adoption *a)
 {
-    return (uint64_t)(a->blocks.first + a->blocks.count) * BLOCK_SIZE >= a->best.length;
+    return (uint64_t)next_block(a) * BLOCK_SIZE >= a->best.length;
 }
 
 static int put_piece(void *arg)
@@ -194,7 +229,8 @@ static int ask(struct co *co, const struct adoption *a, uint32_t target, uint32_
                                  .shard = a->shard,
                                  .sender = a->dt->target,
                                  .offset = a->blocks.first * BLOCK_SIZE,
-                                 .length = block_count * BLOCK_SIZE};
+                                 .length = block_count * BLOCK_SIZE,
+                                 .skips_holes = block_count > 0};
     uint32_t left = a->best.length - m.offset;
     struct rpc_call_options options = {.bulk_bytes = m.length < left ? m.length : left};
     int status = co_call_with(co, target, MESSAGE_OF(witness_read, &m), options);
@@ -228,21 +264,36 @@ static int compare_witness(struct co *co, struct adoption *a, uint32_t witness)
     return 0;
 }
 
+/* The link's window counts what is asked for (B20), and a piece of a sparse chunk is much shorter
+ * than PIECE_BLOCKS. So each request asks for twice what the last one has brought. */
+static uint32_t blocks_to_ask(const struct adoption *a)
+{
+    uint32_t count = next_block(a) == 0 ? PIECE_BLOCKS : 2 * a->blocks.count;
+    return count < PIECE_BLOCKS_MIN ? PIECE_BLOCKS_MIN
+           : count > PIECE_BLOCKS   ? PIECE_BLOCKS
+                                    : count;
+}
+
 /* Fetches the piece behind the last one into a->blocks, which borrows from co->reply. */
 static int fetch_piece(struct co *co, struct adoption *a)
 {
     struct msg_witness_read_r r;
     struct store_copy copy;
-    a->blocks.first += a->blocks.count;
-    int status = ask(co, a, a->winner, PIECE_BLOCKS, &r, &copy);
+    uint32_t asked_count = blocks_to_ask(a);
+    a->blocks.first = next_block(a);
+    int status = ask(co, a, a->winner, asked_count, &r, &copy);
     if (status != 0)
         return status;
     if (chunk_version_compare(&copy.version, &a->best.version) != 0 ||
         copy.length != a->best.length || copy.damaged)
         return -ERR_BUSY; /* deleted meanwhile */
     size_t count = r.states.size;
-    if (count > PIECE_BLOCKS || r.crcs.size != count * sizeof *a->crcs ||
-        co->reply.payload_size != count * BLOCK_SIZE || (count == 0 && copy.length > 0))
+    if (count > asked_count || r.crcs.size != count * sizeof *a->crcs ||
+        co->reply.payload_size != count * BLOCK_SIZE)
+        return -ERR_PROTOCOL;
+    uint64_t end = a->blocks.first + count + (uint64_t)r.hole_count;
+    if (end > ((uint64_t)copy.length + BLOCK_SIZE - 1) / BLOCK_SIZE ||
+        (end == a->blocks.first && copy.length > 0))
         return -ERR_PROTOCOL;
     if (r.reserved.size == sizeof a->reserved)
         memcpy(&a->reserved, r.reserved.data, sizeof a->reserved);
@@ -252,6 +303,7 @@ static int fetch_piece(struct co *co, struct adoption *a)
         a->blocks.data = co->reply.payload->data;
     }
     a->blocks.count = (uint32_t)count;
+    a->hole_count = r.hole_count;
     return 0;
 }
 

@@ -121,7 +121,8 @@ void reply_witness(struct pending *p, struct chunk_version version, const struct
                                    .damaged = a->copy.damaged,
                                    .has_lost = a->copy.has_lost,
                                    .crcs = slice_of(a->read_crcs, count * CRC_SIZE),
-                                   .states = slice_of(a->states, count)};
+                                   .states = slice_of(a->states, count),
+                                   .hole_count = a->hole_count};
     struct net_slice part = {a->data, 0, a->read.size};
     bytes_clear(&p->dt->body);
     encode_witness_read_r(&p->dt->body, &m);

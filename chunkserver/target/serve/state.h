@@ -71,6 +71,7 @@ struct store_action {
     struct chain_inventory *entries;
     struct store_copy copy; /* STORE_EXPORT, with `states`; version zero: none */
     uint8_t *states;
+    uint32_t hole_count;            /* as in witness_read_r */
     struct block_map *reserved;     /* NULL = none */
     bool was_damaged;               /* an unusable copy was replaced by the source's */
     bool was_suspect;               /* the index said so of that copy */

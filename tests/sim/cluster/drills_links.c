@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "common/base/xalloc.h"
 #include "tests/sim/cluster/drill.h"
 #include "tests/sim/cluster/links.h"
 #include "tests/sim/cluster/watch.h"
@@ -103,19 +104,14 @@ static uint64_t timed_write_us(struct sample *s)
     return world_now_us() - begun_us;
 }
 
-/* The first server back has lost its large chunks, and adopts them from the second. Writes to a
- * shard without such a chunk share that connection. */
-static void adoption_on_slow_links(void)
+/* All lose power. The first server to return has lost its replicas of these files. */
+static void cold_start_without(const struct sample *samples, unsigned count)
 {
-    enum { LARGE = 12 };
-    struct sample small = put_numbered(0, BLOCK_SIZE), large[LARGE];
-    for (unsigned i = 0, number = 1; i < LARGE; i += !are_in_one_shard(&small, &large[i]))
-        large[i] = put_numbered(number++, 6 * MIB);
     world_sleep_us(3 * MINUTE);
     for (unsigned i = 0; i < site.server_count; i++)
         machine_cut_power(site.servers[i]);
-    for (unsigned i = 0; i < LARGE; i++) {
-        struct places replicas = replicas_of(large[i].inode);
+    for (unsigned i = 0; i < count; i++) {
+        struct places replicas = replicas_of(samples[i].inode);
         for (unsigned k = 0; k < replicas.count; k++)
             if (replicas.at[k].drive->machine == site.servers[0])
                 files_remove(site.servers[0]->host, replicas.at[k].path);
@@ -125,6 +121,17 @@ static void adoption_on_slow_links(void)
         machine_return_power(site.servers[i]);
         world_sleep_us(8 * SECOND);
     }
+}
+
+/* The first server back has lost its large chunks, and adopts them from the second. Writes to a
+ * shard without such a chunk share that connection. */
+static void adoption_on_slow_links(void)
+{
+    enum { LARGE = 12 };
+    struct sample small = put_numbered(0, BLOCK_SIZE), large[LARGE];
+    for (unsigned i = 0, number = 1; i < LARGE; i += !are_in_one_shard(&small, &large[i]))
+        large[i] = put_numbered(number++, 6 * MIB);
+    cold_start_without(large, LARGE);
     (void)timed_write_us(&small); /* waits for the comparison of its own shard */
     while (replicas_of(0).count < 2 * (LARGE + 1)) {
         EXPECT(timed_write_us(&small) < 3 * SECOND);
@@ -132,6 +139,24 @@ static void adoption_on_slow_links(void)
     }
     for (unsigned i = 0; i < LARGE; i++)
         AWAIT(replicas_of(large[i].inode).count == 2);
+}
+
+/* A write waits for the adoption of its chunk. The link would need 50 s for the holes. */
+static void sparse_adoption_on_slow_links(void)
+{
+    struct sample s = sample_put("d/f", BLOCK_SIZE);
+    s.size = 60 * MIB + BLOCK_SIZE;
+    s.data = xrealloc(s.data, s.size);
+    memset(s.data + BLOCK_SIZE, 0, s.size - BLOCK_SIZE);
+    struct handle handle = sample_open(&s, OPEN_WRITE);
+    for (uint64_t at = MIB / 2; at < s.size; at += MIB / 2)
+        EXPECT(sample_write(&s, handle, at, BLOCK_SIZE) == 0);
+    EXPECT(sample_sync(handle) == 0);
+    sample_close(handle);
+    cold_start_without(&s, 1);
+    EXPECT(timed_write_us(&s) < 10 * SECOND);
+    EXPECT(replicas_of(s.inode).count == 2);
+    sample_check(&s);
 }
 
 static void cold_parts_on_slow_links(void)
@@ -148,11 +173,8 @@ static void cold_parts_on_slow_links(void)
 }
 
 const struct drill link_drills[] = {
-    DRILL(tool_on_a_slow_link, 2, 1, 1),
-    DRILL(mount_on_a_slow_link, 2, 1, 2),
-    DRILL(chains_on_slow_links, 3, 2, 3),
-    DRILL(resync_on_slow_links, 2, 1, 2),
-    DRILL(adoption_on_slow_links, 2, 1, 2),
-    DRILL(cold_parts_on_slow_links, 3, 2, 2),
-    {NULL, NULL, {0}},
+    DRILL(tool_on_a_slow_link, 2, 1, 1),           DRILL(mount_on_a_slow_link, 2, 1, 2),
+    DRILL(chains_on_slow_links, 3, 2, 3),          DRILL(resync_on_slow_links, 2, 1, 2),
+    DRILL(adoption_on_slow_links, 2, 1, 2),        DRILL(cold_parts_on_slow_links, 3, 2, 2),
+    DRILL(sparse_adoption_on_slow_links, 2, 1, 2), {NULL, NULL, {0}},
 };

@@ -28,5 +28,5 @@ EXTRA_PROGRAMS += %D%/test-chunkserver.img
     %D%/test_cow.c \
     %D%/test_views.c
 %C%_test_chunkserver_img_LDADD = $(TEST_LIBS) $(CHUNKSERVER_LIBS)
-%C%_test_chunkserver_img_LINK = $(IMAGE_LINK) --wrap=task_wait
+%C%_test_chunkserver_img_LINK = $(IMAGE_LINK) --wrap=task_wait --wrap=adopt_export
 EXTRA_%C%_test_chunkserver_img_DEPENDENCIES = $(IMAGE_TOOLS)

@@ -235,11 +235,97 @@ static void older_copy_is_not_taken(void)
     CU_ASSERT_EQUAL(count_files("c*/trash/kept.*", false), 2);
 }
 
+/* ---- the holes of an adopted chunk ---- */
+
+static enum { WITNESS_HONEST, WITNESS_OF_LEVEL_5, WITNESS_WRONG } witness;
+static uint32_t exported_bytes;
+
+__typeof__(adopt_export) __real_adopt_export, __wrap_adopt_export;
+
+int __wrap_adopt_export(struct store_action *a)
+{
+    a->item.skips_holes = a->item.skips_holes && witness != WITNESS_OF_LEVEL_5;
+    int status = __real_adopt_export(a);
+    exported_bytes += a->read.size;
+    if (witness == WITNESS_WRONG)
+        a->hole_count += CHUNK_BLOCK_COUNT;
+    return status;
+}
+
+enum { SPARSE_SIZE = 5 << 20, SPARSE_WRITES = 4 };
+
+/* The chunk begins with a long hole, has short and long ones, and ends in one. Only the second
+ * server keeps it, and the first returns as the authority. */
+static void lose_sparse_chunk(void)
+{
+    static const uint32_t blocks[SPARSE_WRITES] = {300, 320, 555, 1024};
+    cluster_start(2, 2);
+    memset(data, 7, SIZE);
+    for (unsigned i = 0; i < SPARSE_WRITES; i++)
+        CU_ASSERT_EQUAL(client_write(member_at(SHARD, 0), &id, SHARD, blocks[i] * BLOCK_SIZE, data,
+                                     SIZE, CHUNK_WRITE_CREATE),
+                        0);
+    struct store_entry e;
+    struct store *store = f.servers[1]->store;
+    CU_ASSERT_TRUE_FATAL(store_stat(store, &id, &e) == 0 &&
+                         store_truncate(store, &id, e.version, SPARSE_SIZE, NULL) == 0 &&
+                         store_delete(f.servers[0]->store, &id, false) == 0);
+    all_go_down();
+    start_alone(0);
+    exported_bytes = 0;
+    server_start(1);
+}
+
+/* The resync after the adoption would make any two copies equal, so this looks at the blocks. */
+static void expect_sparse_chunk(void)
+{
+    static uint32_t crcs[CHUNK_BLOCK_COUNT];
+    struct chunk_version version;
+    uint32_t count = 0, written = 0;
+    CU_ASSERT_TRUE_FATAL(run_until(all_insync, 20000));
+    CU_ASSERT_TRUE(copies_equal(0, 1, &id));
+    CU_ASSERT_EQUAL(store_crcs(f.servers[0]->store, &id, crcs, &count, &version), 0);
+    for (uint32_t i = 0; i < count; i++)
+        written += crcs[i] != 0;
+    CU_ASSERT_EQUAL(count * BLOCK_SIZE, SPARSE_SIZE);
+    CU_ASSERT_EQUAL(written, SPARSE_WRITES * (SIZE / BLOCK_SIZE + 1));
+}
+
+static void adoption_skips_holes(void)
+{
+    lose_sparse_chunk();
+    expect_sparse_chunk();
+    CU_ASSERT_TRUE(exported_bytes < 2 * SPARSE_WRITES * SIZE);
+}
+
+static void older_witness_sends_holes(void)
+{
+    witness = WITNESS_OF_LEVEL_5;
+    lose_sparse_chunk();
+    expect_sparse_chunk();
+    CU_ASSERT_EQUAL(exported_bytes, SPARSE_SIZE);
+    witness = WITNESS_HONEST;
+}
+
+static void holes_behind_the_end_are_refused(void)
+{
+    struct store_entry e;
+    witness = WITNESS_WRONG;
+    lose_sparse_chunk();
+    run_ms(3000);
+    CU_ASSERT_EQUAL(store_stat(f.servers[0]->store, &id, &e), -ERR_LOST_CHUNK);
+    witness = WITNESS_HONEST;
+    expect_sparse_chunk();
+}
+
 #define TESTS(T)                       \
     T(good_copy_outlives_a_bad_header) \
     T(all_return_at_once)              \
     T(others_are_waited_for)           \
-    T(older_copy_is_not_taken)
+    T(older_copy_is_not_taken)         \
+    T(adoption_skips_holes)            \
+    T(older_witness_sends_holes)       \
+    T(holes_behind_the_end_are_refused)
 CU_TestInfo return_tests[] = {
 #define T(name) {#name, name},
     TESTS(T)
