@@ -1,6 +1,18 @@
-/* Inventory checks: a target lists its chunks, and the leader replies with those that no file has
- * or ever will have (docs/internals/placement.md, "Dead chunks"). As with a query, the leader must
- * be sure to lead, and reads all that is applied. */
+/* Inventory checks: a target lists its chunks, and the leader replies with those that are *dead*,
+ * which the target then deletes (docs/internals/placement.md, "Dead chunks"). This finds what no
+ * garbage row names, such as the chunks of a writer that died before its commit.
+ *
+ * A wrong answer destroys data, so these rules hold:
+ * - A chunk is dead only if no file has it and none ever can (fs_chunk_is_dead). The answer
+ *   therefore stays true however late it arrives.
+ * - The replicas of a cold chunk are dead only while all its parts are known to be good. A new
+ *   leader knows that only after it has heard each member of the cold shard.
+ * - As for a query, the leader must be sure to lead, and reads all that is applied.
+ * - Nothing is dead while hold_deletes is set, as after the restore of a backup.
+ *
+ * An uncommitted chunk of a file's present generation is not dead, because its writer may still
+ * commit it. If the file has no writer, the leader raises the generation, and the next check finds
+ * the chunk dead. */
 #include "metaserver/background/dead_chunks.h"
 
 #include <stdlib.h>

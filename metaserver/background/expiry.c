@@ -1,15 +1,26 @@
-/* Expiry of the trash: from the leader's figures to the command.
+/* Expiry of the trash: turns the leader's figures into the commands that purge old entries, and
+ * that evict younger ones when space is short.
  *
- * Old entries are purged. When disks are short of space, or the trash has too many names, a round
- * walks the trash twice (metaserver/cluster/trash_round.h). The first walk adds up what each user's
- * account takes. The second chooses entries of the largest accounts, until it has enough.
+ * When disks are short of space, or the trash has too many names, a *round* walks the trash twice
+ * (metaserver/cluster/trash_round.h). The first walk adds up what each user's account takes. The
+ * second chooses entries of the largest accounts, until it has enough.
+ * metaserver/cluster/trash_plan.h decides when a round begins; this file reads the rows for it, a
+ * few milliseconds at a time.
  *
  * Each class of disks has rounds of its own: one that is full must neither cost the others their
- * trash, nor end their writers' waiting. The default class's rounds also limit the names. */
+ * trash, nor end their writers' waiting. The default class's rounds also limit the names.
+ *
+ * An eviction names its entries by row number, and numbers are not reused. So it cannot hit another
+ * file if a user has restored the entry meanwhile. Age is judged by the clocks of a majority of the
+ * metaservers (T13). A new leader drops all rounds, and starts from the present figures.
+ *
+ * Invariants: at most one command is pending. A walk ends at the row that was the last when it
+ * began, so steady removals cannot keep it going. */
 #include "metaserver/background/expiry.h"
 
 #include <stdlib.h>
 
+#include "common/base/check.h"
 #include "common/base/log.h"
 #include "common/base/xalloc.h"
 #include "common/ring/ring.h"
@@ -159,6 +170,7 @@ static void on_expired(struct metaserver *m, void *arg, int status)
 
 static void propose(struct metaserver *m, struct wire_message message)
 {
+    CHECK(!m->expiry->is_proposing);
     m->expiry->is_proposing = true;
     changes_propose(m, message, on_expired, NULL);
 }
@@ -289,6 +301,7 @@ static void walk(struct metaserver *m, const struct fs_status *counts)
 {
     struct rounds *r = &m->expiry->of_class[m->expiry->walker];
     struct chosen chosen = {.count = 0};
+    CHECK(r->plan.phase == TRASH_TALLYING || r->plan.phase == TRASH_CHOOSING);
     if (r->last_row == 0)
         r->last_row = counts->trash_last_row;
     bool goes_on = walk_on(m, &chosen);

@@ -1,4 +1,7 @@
-/* Asks for a check of all files, and says whether old copies must stay (file_check.h). */
+/* Asks for a check of all files, and says whether old copies must stay until then (file_check.h).
+ *
+ * Both facts are notes in the replicated state, so this file keeps nothing that a change of leader
+ * could lose. */
 #include "metaserver/background/file_check.h"
 
 #include "common/base/log.h"

@@ -1,15 +1,24 @@
 /* Sends the queued deletes of chunks to the chunkservers, in heartbeat replies.
  *
- * The leader works on one *window* of garbage rows at a time. Each target of these chunks gets its
- * part as one numbered batch. The window is done when every target that is up has finished its
- * batch. A target that is down loses the chunks later: its resync deletes what the source lacks.
+ * The state machine queues a *garbage row* for each chunk that it gives up. The leader works on one
+ * *window* of these rows at a time. Each target of these chunks gets its part as one numbered
+ * batch. When every target that is up has finished its batch, garbage_done removes the rows. A
+ * target that is down loses the chunks later: its resync deletes what the source lacks.
  *
  * A shard is left out during a resync: the receiver could finish its batch, and then get a chunk
  * from a source that has not. It is also left out while an in-sync member is down, because the last
  * copy returns without a resync. If one of its shards changes, the window is void, and its chunks
- * are sent again by the new table. */
+ * are sent again by the new table.
+ *
+ * A change of leader loses only the window. Its rows are still in the state, and deleting a chunk
+ * twice does no harm.
+ *
+ * Invariants: at most one window is open, and it does not change while its garbage_done is pending.
+ * A batch number contains the term, so a target's report of an earlier batch never ends this
+ * one. */
 #include <stdlib.h>
 
+#include "common/base/check.h"
 #include "common/base/xalloc.h"
 #include "common/ring/ring.h"
 #include "metaserver/background/garbage.h"
@@ -119,6 +128,7 @@ static void open_window(struct metaserver *m, struct garbage *c)
     const struct shard_table *t = fs_shard_table(m->fs);
     struct fs_garbage g = {.seq = c->scanned};
     unsigned looked_at = 0;
+    CHECK(c->row_count == 0 && c->parts.count == 0 && !c->proposing);
     while (c->row_count < WINDOW_ROWS && looked_at < SCAN_ROWS &&
            fs_next_garbage(meta_view(m), g.seq, &g) == 0) {
         looked_at++;
@@ -162,6 +172,7 @@ static void on_done(struct metaserver *m, void *arg, int status)
 {
     (void)arg;
     (void)status; /* refused or lost: the same rows come again */
+    CHECK(m->garbage->proposing && m->garbage->row_count > 0);
     m->garbage->proposing = false;
     close_window(m->garbage);
 }
@@ -178,6 +189,7 @@ void garbage_tick(struct metaserver *m)
         open_window(m, c);
     if (c->row_count == 0 || !is_window_done(m, c))
         return;
+    CHECK(c->term == m->leader_term);
     c->proposing = true;
     changes_propose(m, MESSAGE(garbage_done, .rows = {.count = c->row_count, .items = c->rows}),
                     on_done, NULL);

@@ -1,4 +1,12 @@
-/* Runs the planner, and proposes its plan (planning.h). */
+/* Runs the planner on the shard table and the targets' reports, and proposes each part of its plan
+ * as one command (planning.h).
+ *
+ * A plan may be out of date when its commands are applied. So target_offline names the target's
+ * incarnation, and shard_change names each shard's epoch. A command that fails is not sent again.
+ * The next plan finds what is still to do, and so does the first plan of a new leader.
+ *
+ * Invariant: no plan is made while a command of the last one is pending. So nothing is proposed
+ * twice, and planning_takes_offline can read the pending command from m->plan. */
 #include "metaserver/background/planning.h"
 
 #include "common/base/check.h"

@@ -1,4 +1,16 @@
-/* Ends the wait for witnesses after return_wait, and logs the state of disks (returns.h). */
+/* The leader's two duties when targets return after an outage (returns.h).
+ *
+ * When all copies of a shard were down, the first target to return waits for the others, because
+ * one of them may have newer data. This file ends that wait after return_wait. A new leader starts
+ * the time again, so a change of leader can only make the wait longer.
+ *
+ * It also logs what heartbeats show of each disk: up to which log index it has flushed, whether it
+ * has lost or corrupted data, and where it is. A disk that later registers with a lower flushed
+ * index was rolled back.
+ *
+ * Both commands name the target's incarnation, so a late one does not end the wait of a newer
+ * process, or mark its disk. Repeating them does no harm: the flushed index only rises, and a fault
+ * is only ever added. */
 #include "metaserver/background/returns.h"
 
 #include <stdlib.h>

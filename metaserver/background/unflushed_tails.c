@@ -1,8 +1,32 @@
-/* Goes through the unflushed tails once a second, and proposes what has become of each. */
+/* Decides what has become of each unflushed tail: growth of a file that is committed, but perhaps
+ * only in the chunkservers' page caches (docs/internals/power-cuts.md).
+ *
+ * Each target reports a *clean index*: it has flushed all that was written before that log entry.
+ * Once a second a *round* reads all tails, in steps of STEP_ROWS. For each tail there are three
+ * cases:
+ * - Its shard has lost its page caches since the write. unflushed_cut cuts the tail off the file.
+ * - All in-sync members of its shard have flushed past it. unflushed_clear removes its row, and the
+ *   bytes count as durable from then on.
+ * - Otherwise the tail waits for the next round.
+ *
+ * A round also proves two things for others:
+ * - The cluster's clean index, below which mounts may forget their unsynced writes (D33). The round
+ *   starts with the least index of all shards, and lowers it below each tail that waits. It is
+ *   published when the next round begins, because only then are this round's commands applied. If
+ *   one of them fails, nothing is published.
+ * - That the newest snapshot is on the disks (F20). Its shards must be clean when the round begins,
+ *   and the round must find no lost tail that is older than the snapshot.
+ *
+ * The tails are in the replicated state. A new leader starts with clean index 0, and a target that
+ * it has not heard counts as having flushed nothing. So a change of leader only delays the work.
+ *
+ * Invariants: at most one unflushed_clear is pending, and no step runs meanwhile. The published
+ * clean index never falls within a term. */
 #include "metaserver/background/unflushed_tails.h"
 
 #include <stdlib.h>
 
+#include "common/base/check.h"
 #include "common/base/log.h"
 #include "common/base/xalloc.h"
 #include "metaserver/fs/chunks/unflushed.h"
@@ -150,7 +174,6 @@ static void on_cut(struct metaserver *m, void *take_cut, int status)
 
 static void propose_cut(struct metaserver *m, struct cut *take_cut)
 {
-
     changes_propose(
         m, MESSAGE(unflushed_cut, .ends = {.count = take_cut->count, .items = take_cut->ends}),
         on_cut, take_cut);
@@ -175,6 +198,7 @@ static struct cut *add_to_cut(struct metaserver *m, struct cut *c,
         c->term = m->leader_term;
     }
     (void)fs_get_attr(meta_view(m), end->inode, &attr);
+    CHECK(c->count < CUT_ROWS);
     c->files[c->count].size = attr.size;
     c->files[c->count].data_version = attr.data_version;
     c->ends[c->count++] = *end;
@@ -187,6 +211,7 @@ static struct cut *add_to_cut(struct metaserver *m, struct cut *c,
 static void on_flushed(struct metaserver *m, void *arg, int status)
 {
     (void)arg;
+    CHECK(m->unflushed.is_proposing);
     m->unflushed.is_proposing = false;
     if (status == 0 && meta_is_ready(m)) /* else the next round tries again */
         unflushed_tails_tick(m);
@@ -206,6 +231,7 @@ static void step(struct metaserver *m)
     struct cut *cut = NULL;
     struct fs_unflushed y;
     unsigned count = 0, rows = 0;
+    CHECK(!m->unflushed.is_proposing);
     for (; rows < STEP_ROWS && fs_next_unflushed(meta_view(m), &m->unflushed.last, &y) == 0;
          rows++) {
         m->unflushed.last = y.ref;

@@ -1,6 +1,15 @@
-/* The live sessions, and how they have changed. Each answer to a heartbeat first brings the list up
- * to date. So each index that a chunkserver was told stands for one state of the list, and the
- * events with a higher index are exactly what it lacks. */
+/* Keeps the list of live sessions and its recent changes, so that a heartbeat reply usually needs
+ * only the changes (allowlist.h).
+ *
+ * Each reply first brings the list up to date, and then tells the target the applied log index. So
+ * each index that a target was told stands for one state of the list, and the events with a higher
+ * index are exactly what the target lacks.
+ *
+ * The list ends with the term. A new leader has no events from before its first heartbeat, so a
+ * target that may lack an older change gets the whole list.
+ *
+ * Invariants: `rows` ascend by session, and `events` are in the order of the log. `events` has
+ * every change after the entry `since`. */
 #include "metaserver/chunkservers/allowlist.h"
 
 #include <stdlib.h>

@@ -11,7 +11,20 @@
  *
  *   metaserver/jobs        what an operator starts: drains, changes of layout, cooling
  *   metaserver/background  what always runs: the planner, deletes, the trash, unflushed tails
- *   metaserver/targets     what the leader knows of each target. The other two read it */
+ *   metaserver/targets     what the leader knows of each target. The other two read it
+ *
+ * A change of leader is safe for all four rooms because of these rules:
+ *
+ * - Nothing in them is replicated. A new leader starts its work again from the replicated state and
+ *   from heartbeats.
+ * - They decide only on a *ready* leader, which has applied all log entries of earlier terms.
+ * - They change the state only by proposing a command. The state may change before the command is
+ *   applied, and a later leader may commit it. So a command that could do harm then names what it
+ *   was decided on, such as a shard's epoch, a target's incarnation (its process) or a file's
+ *   data_version, and has no effect if that is out of date.
+ * - The callback of a proposal runs once: perhaps before changes_propose returns, and perhaps after
+ *   the term has ended. So the flags and counters of pending commands are never reset by a new
+ *   term. */
 #ifndef CAIRN_METASERVER_CHUNKSERVERS_CHUNKSERVERS_H
 #define CAIRN_METASERVER_CHUNKSERVERS_CHUNKSERVERS_H
 

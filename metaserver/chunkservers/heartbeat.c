@@ -1,4 +1,18 @@
-/* Answers the heartbeats of targets. */
+/* Answers the heartbeats of targets. A heartbeat brings the target's figures and the results of its
+ * work. The reply renews its lease, and carries its next work: deletes, copy tasks and rate limits.
+ * Each reply repeats all work that is not finished, so a lost reply or heartbeat costs only time.
+ *
+ * A target serves reads and writes only under its lease, and the planner takes it offline only
+ * after that lease has run out. So the leader must never grant a lease that the planner does not
+ * know of:
+ * - It grants one only while Raft's leader lease shows that no successor exists. A successor
+ *   therefore knows that all earlier leases have ended one lease after it became ready.
+ * - Each grant sets heard_ms in the target's report, from which the planner counts.
+ * - It grants none while the command that takes the target offline is on its way through the log.
+ *
+ * Invariant: figures and results count, and work is handed out, only together with a lease. So they
+ * are always those of the registered process of a target that is up. Only the report of a failed
+ * disk counts without a lease. */
 #include <stdio.h>
 
 #include "common/base/wall.h"

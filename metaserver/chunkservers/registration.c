@@ -1,4 +1,16 @@
-/* Registers the process of a target, or makes it wait. */
+/* Registers the process of a target. A target registers when it starts, and again when a heartbeat
+ * gets no lease. The log entry gives it its place in the shard table; this file only decides when
+ * that entry may be proposed.
+ *
+ * There are two reasons to wait, and both end by themselves:
+ * - The target may still hold a lease at another address. Two processes must not serve it at once.
+ * - The target has restarted, and this leader does not know yet which other targets are alive.
+ *
+ * A new leader has not seen the leases of its predecessor, so it measures both waits from the
+ * moment when it became ready.
+ *
+ * Invariant: once a new process has registered, its report has no figures (has_figures) until its
+ * first heartbeat. */
 #include "common/base/log.h"
 #include "metaserver/chunkservers/chunkservers.h"
 #include "metaserver/sessions/changes.h"

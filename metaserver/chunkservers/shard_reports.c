@@ -1,5 +1,9 @@
-/* Handles the reports of targets on their shards: a copy is in sync, or a member is silent. Targets
- * repeat them, so the leader logs only those that can still change the shard table. */
+/* Handles the reports of targets on their shards, for example that a copy is in sync, or that a
+ * member is silent. Targets repeat them, so the leader logs only those that can still change the
+ * shard table.
+ *
+ * Each report names the shard's epoch, and is compared with it again when the entry is applied. So
+ * a late or repeated report has no effect, whichever leader has proposed it. */
 #include <stdlib.h>
 
 #include "common/base/xalloc.h"

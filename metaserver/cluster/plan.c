@@ -1,5 +1,14 @@
-/* One run of the planner (plan.h): judges the targets, declares them dead, and forms or removes
- * tables. It calls the other files for the rest. */
+/* One run of the planner (plan.h). It gives each target a *standing* by its state and its silence,
+ * declares the dead ones offline, and forms or removes tables. It calls the other files for the
+ * rest.
+ *
+ * A target is declared offline only when its lease and a margin have passed since this leader last
+ * heard it, or since this leader became ready if that is later. So it has stopped serving, even if
+ * an earlier leader granted its last lease. A new leader also moves no slot during that time,
+ * because it cannot yet tell a live target from a dead one.
+ *
+ * Invariant: a plan that takes targets offline, fails them, or puts them aside changes no slot.
+ * These commands give shards new epochs, so the changes would be ignored. */
 #include "metaserver/cluster/plan_private.h"
 
 #include <stdlib.h>

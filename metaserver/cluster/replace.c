@@ -1,5 +1,14 @@
-/* The planner: which slots get another target, fewest copies first, few at a time (D25): those
- * whose target is gone permanently, and those that a drained target still has. */
+/* The planner: which slots get another target. These are the slots whose target is gone
+ * permanently, and those that a drained target still has.
+ *
+ * A run lists all such slots, and sorts them: repairs before drains, and shards with the fewest
+ * good copies first. It then starts as many as the limits of each source and receiver allow (D25).
+ * What must wait is found again by the next run, so there is no queue that a change of leader could
+ * lose.
+ *
+ * A slot of a replicated shard is replaced only while the shard has a good copy to fill it from. A
+ * drained slot that is in sync is *moved*: it stays in sync until its successor is. Each change
+ * names the shard's epoch, and is ignored if the shard has changed since. */
 #include <stdlib.h>
 #include <string.h>
 

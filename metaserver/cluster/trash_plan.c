@@ -1,4 +1,14 @@
-/* The rounds in which the trash yields. */
+/* The rounds in which the trash yields (trash_plan.h). A round goes through these phases:
+ *
+ *   IDLE       until a disk is short of space, or the trash has too many names
+ *   TALLYING   the caller walks the trash, and the round adds up what each account takes
+ *   CHOOSING   the caller walks it again, and evicts the entries that the round chooses
+ *   DELETING   until the targets have deleted the chunks, or make no progress
+ *   MEASURING  until heartbeats show the new free space
+ *
+ * The last two phases keep one shortage from costing the trash twice (T8). A writer that finds no
+ * space waits for these rounds. A round is *vain* if it cannot free enough for that writer, and
+ * after VAIN_ROUNDS_MAX of them the writer gets its error. */
 #include "metaserver/cluster/trash_plan.h"
 
 #include "common/base/banned.h"

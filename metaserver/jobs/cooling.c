@@ -1,7 +1,25 @@
-/* A job that cools, at the leader (docs/internals/cold.md, "Cooling"). One walk finds the warm
- * chunks of its rules. Each is sealed, its parts are made by copy tasks, and it is committed. A
- * failed try needs no cleaning: the chunk keeps its replicas, and the next try makes the same
- * parts. */
+/* A job that cools, at the leader (docs/internals/cold.md, "Cooling"). It replaces the replicas of
+ * chunks by an erasure code. One walk finds the warm chunks of its rules, and each becomes a
+ * *stripe* with these steps:
+ *
+ * 1. FOUND: it waits until all writes of the file are flushed, and the file can be pinned or is
+ *    frozen already.
+ * 2. SEALING: cold_seal makes the chunk unchangeable. A later write makes a new chunk.
+ * 3. SEALED: it waits until its cold shard is whole, and the job's rate allows another try.
+ * 4. MAKING: each member of the cold shard has a copy task, and makes its part from a replica.
+ * 5. COMMITTING: cold_commit makes the chunk cold, and queues its replicas for deletion.
+ *
+ * The replicas stay until step 5 is applied. That entry is refused unless the cold shard is whole
+ * and has the epoch of step 4, so the targets that have made the parts are exactly its members
+ * (E2).
+ *
+ * A failed try needs no cleaning: a sealed chunk cannot change, so the next try makes the same
+ * parts. The same holds for a new leader, whose walk finds the chunk again because it is still
+ * warm.
+ *
+ * Invariants: a stripe has tasks only while it is MAKING, and holds a pin only while it is SEALING.
+ * At most one stripe of a chunk is MAKING or COMMITTING. A stripe with a pending command is not
+ * freed before that command's callback. */
 #include "metaserver/jobs/cooling.h"
 
 #include <stdlib.h>
@@ -67,6 +85,7 @@ static bool is_proposed(const struct stripe *s)
 
 static void drop(struct metaserver *m, struct stripe *s)
 {
+    CHECK(s->of && s->of->stripe_count > 0);
     copy_tasks_drop(&m->layout_jobs->tasks, s->key);
     layout_job_less_left(s->of->run, &(struct layout_job_left){1, 1, s->chunk.length});
     (void)map_remove(&m->layout_jobs->stripes, s->key);
@@ -91,6 +110,7 @@ static void put_off(struct metaserver *m, struct stripe *s, enum stripe_state st
 /* Call it first when the stripe's command has ended. False: `s` is freed, or the job is over. */
 static bool is_answered(struct metaserver *m, struct stripe *s, int status)
 {
+    CHECK(is_proposed(s) && (!s->is_pinned || s->state == STRIPE_SEALING));
     if (s->is_pinned && layout_job_is_of_this_term(m, s->term))
         delegs_unpin(m, s->chunk.inode);
     s->is_pinned = false;
@@ -281,7 +301,7 @@ bool cooling_on_result(struct metaserver *m, const struct copy_task *task,
     struct stripe *s = map_get(&m->layout_jobs->stripes, task->file);
     if (!s)
         return false;
-    CHECK(s->state == STRIPE_MAKING);
+    CHECK(s->state == STRIPE_MAKING && s->made < layout_copies(s->rule.layout));
     pace_copied(m->pace, s->of->run->job, result->bytes);
     if (s->made == 0)
         s->cold = result->cold;

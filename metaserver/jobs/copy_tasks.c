@@ -1,13 +1,22 @@
-/* Assigns the chunks of layout jobs to the targets that copy them (copy_tasks.h).
+/* Assigns the chunks of layout jobs to the targets that copy them (copy_tasks.h). A task stays in
+ * its target's list, and so in each heartbeat reply, until its result arrives or its file is given
+ * up.
  *
- * A task is never reassigned or run twice. A target that was cut off could else write late, over
- * what clients have written to the new chunk since (D12). After a failure the file is copied again
- * under a new generation, so a late write hits a chunk that no file has. */
+ * A task is never reassigned or run twice. Otherwise a target that was cut off could write late,
+ * over what clients have written to the new chunk since (D12). After a failure the file is copied
+ * again under a new generation, so a late write hits a chunk that no file has.
+ *
+ * Invariants:
+ * - A task's number contains the term, and is issued once. So the result of an earlier leader's
+ *   task, or a repeated result, matches nothing.
+ * - All tasks of a target belong to one incarnation, and are shown to no other.
+ * - A target has 1 to COPY_TASKS_MAX tasks in ascending order, or no list at all. */
 #include "metaserver/jobs/copy_tasks.h"
 
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/base/check.h"
 #include "common/base/xalloc.h"
 #include "common/ring/ring.h"
 
@@ -104,6 +113,8 @@ static void assign(struct copy_tasks *t, const struct target *target, struct cop
         c->incarnation = target->incarnation;
         (void)map_put(&t->copiers, target->id, c);
     }
+    CHECK(c->incarnation == target->incarnation && c->count < COPY_TASKS_MAX);
+    CHECK(c->count == 0 || c->tasks[c->count - 1].ask.task <= t->last);
     task->ask.task = ++t->last;
     c->tasks[c->count++] = *task;
     c->bytes += task->ask.length;
@@ -160,6 +171,7 @@ int copy_tasks_give_parts(struct copy_tasks *t, const struct shard_table *table,
 static void remove_at(struct copy_tasks *t, struct copier *c, unsigned at)
 {
     const struct copy_task *task = &c->tasks[at];
+    CHECK(at < c->count && c->by_run[task->run] > 0 && c->bytes >= task->ask.length);
     c->bytes -= task->ask.length;
     t->copiers_of[task->run] -= --c->by_run[task->run] == 0;
     c->count--;

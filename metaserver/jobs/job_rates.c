@@ -1,4 +1,11 @@
-/* Measures the rates of jobs, and computes each target's rate limits (job_rates.h). */
+/* Measures the rates of jobs, and computes each target's rate limits (job_rates.h).
+ *
+ * A job's limit holds for the whole cluster, but each target throttles only itself. So the leader
+ * divides the limit among the job's *sources*, the targets that send for it now, which it reads
+ * from the shard table. A source reports one total for all its resyncs. Each job is credited with
+ * its share of that total, by the number of shards that the source sends for it.
+ *
+ * All this affects only speed and progress reports. A new leader starts measuring from zero. */
 #include "metaserver/jobs/job_rates.h"
 
 #include <stdlib.h>

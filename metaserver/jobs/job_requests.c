@@ -1,4 +1,13 @@
-/* The requests of tools about jobs (job_requests.h). */
+/* The requests of tools about jobs (job_requests.h): plans, starts and lists jobs, and removes
+ * targets.
+ *
+ * These handlers make the checks that need the targets' reports, such as whether the other disks
+ * have enough space for a drain. The state machine cannot make them, because reports are not
+ * replicated. A request that passes goes through the log like any other change, where the checks of
+ * the replicated state follow.
+ *
+ * A new leader has no reports at first. So a request that needs a plan gets -ERR_BUSY until each
+ * target that is up was heard, and the tool repeats it. */
 #include "metaserver/jobs/job_requests.h"
 
 #include <stdlib.h>

@@ -1,4 +1,10 @@
-/* Ends drains and maintenances, and sets the rate limits in heartbeat replies (jobs.h). */
+/* Ends drains and maintenances, and sets the rate limits in heartbeat replies (jobs.h).
+ *
+ * A drain moves no data here: the planner moves the slots of each draining target. This file only
+ * proposes job_end when none is left, and the state machine checks that again.
+ *
+ * A maintenance has a duration, but the log has no clock to measure it by. So each leader counts
+ * from when it first saw the maintenance. A change of leader can only make it last longer. */
 #include "metaserver/jobs/jobs.h"
 
 #include <stdlib.h>

@@ -1,15 +1,20 @@
-/* Layout jobs at the leader (layout_job.h): one walk of the tree for each job.
+/* Runs the layout jobs at the leader (layout_job.h). Each job in the replicated state gets a *run*,
+ * which walks the job's tree a few thousand names at a time. The walk hands each file with chunks
+ * to layout_job_file.c. Directories and files without chunks need no copy, so one log entry changes
+ * many of them. A job that cools has the walk of cooling.c instead.
  *
- * The leader pins a file that has chunks (metaserver/sessions/delegs.h). A writer waits only while
- * a log entry about the file is under way. During the copy the writer wins: the pin ends, and the
- * move is given up. Only for a small file that never rests are writers barred (moving_insist).
+ * Users create, write and move files during the walk, so one walk proves nothing. A job ends only
+ * after a whole walk has found nothing to do, and was not disturbed by a moved directory. Files
+ * with lost bytes are given up, and counted in the job's result.
  *
- * The log entry layout_job_begin reserves a generation for the new chunks, chunkservers copy them
- * (copy_tasks.c), and layout_job_end switches the file to all of them at once. After any failure
- * the file keeps its old chunks, and is tried again later.
+ * That rule also covers a change of leader. Only the job and its finished files are in the state.
+ * The new leader walks from the top, and skips what has its layout already.
  *
- * Directories and files without chunks need no copy, so one entry changes many. A job ends when a
- * whole walk has found nothing to do. */
+ * Invariants (layout_job_assert.c checks the counters behind them):
+ * - A file is in the hand of at most one run, even if the trees of two jobs overlap.
+ * - A run ends its job only when each file in its hand is given up.
+ * - The batch of changes belongs to one run, and does not change while it is proposed. Each file in
+ *   it is pinned, because a mount may have written chunks that it has not committed yet. */
 #include "metaserver/jobs/layout_job.h"
 
 #include <stdlib.h>
@@ -92,6 +97,7 @@ static void add_change(struct metaserver *m, struct layout_job_run *run,
 {
     struct inode_changes *ch = &m->layout_jobs->changes;
     bool is_file = S_ISREG(item->attr.mode);
+    CHECK(may_change(m->layout_jobs, run));
     ch->run = run;
     ch->term = m->leader_term;
     ch->is_pinned[ch->count] = is_file;
@@ -302,12 +308,14 @@ static void go_on(struct metaserver *m, struct layout_job_run *run, unsigned loo
         return;
     if (run->is_passed_over ? loop_now_ms() < run->again_ms : run->in_hand > run->lost)
         return;
-    if (run->has_found || run->walk.is_disturbed)
+    if (run->has_found || run->walk.is_disturbed) {
         begin_walk(run);
-    else
-        end_job(m, run,
-                &(struct msg_job_end){
-                    .job = run->job, .refused = run->walk.refused, .lost = run->lost_seen});
+        return;
+    }
+    CHECK(run->in_hand == run->lost);
+    end_job(m, run,
+            &(struct msg_job_end){
+                .job = run->job, .refused = run->walk.refused, .lost = run->lost_seen});
 }
 
 /* ---- jobs ---- */

@@ -6,18 +6,41 @@
 
 #include "common/base/banned.h"
 
+/* Each task is of a stripe, or of a file that is being copied. */
+static uint64_t count_tasks_of_files(const struct layout_jobs *c)
+{
+    uint64_t count = 0;
+    MAP_EACH(e, &c->tasks.copiers) {
+        const struct copier *copier = e->value;
+        for (unsigned i = 0; i < copier->count; i++) {
+            const struct moving *f = map_get(&c->by_inode, copier->tasks[i].file);
+            CHECK(f ? f->state == MOVING_COPYING
+                    : map_get(&c->stripes, copier->tasks[i].file) != NULL);
+            count += f != NULL;
+        }
+    }
+    return count;
+}
+
 static void assert_files(const struct layout_jobs *c)
 {
     unsigned in_hand[JOBS_RUNNING_MAX] = {0}, copying[JOBS_RUNNING_MAX] = {0}, waiting = 0;
+    unsigned lost[JOBS_RUNNING_MAX] = {0};
+    uint64_t tasks = 0;
     MAP_EACH(e, &c->by_inode) {
         const struct moving *f = e->value;
+        CHECK(f->is_proposed == (f->state == MOVING_BEGINNING || f->state == MOVING_ENDING));
         in_hand[f->run]++;
         copying[f->run] += f->state != MOVING_WAITING;
+        lost[f->run] += moving_is_lost(f);
         waiting += f->state == MOVING_WAITING;
+        tasks += f->state == MOVING_COPYING ? f->given - f->copied : 0;
     }
-    CHECK(waiting == c->waiting);
-    for (unsigned i = 0; i < JOBS_RUNNING_MAX; i++)
+    CHECK(waiting == c->waiting && tasks == count_tasks_of_files(c));
+    for (unsigned i = 0; i < JOBS_RUNNING_MAX; i++) {
         CHECK(in_hand[i] == c->runs[i].in_hand && copying[i] == c->runs[i].copying);
+        CHECK(lost[i] == c->runs[i].lost);
+    }
 }
 
 static void assert_tasks(const struct layout_jobs *c)

@@ -1,5 +1,27 @@
-/* One file of a layout job (layout_job.h): proposes layout_job_begin, issues a task for each chunk,
- * takes the results, and proposes layout_job_end. After a failure it schedules another try. */
+/* Moves one file of a layout job into the shard table of its new layout (layout_job_file.h). Each
+ * try has these steps:
+ *
+ * 1. WAITING: the leader pins the file (metaserver/sessions/delegs.h), which needs all writers to
+ *    be gone.
+ * 2. BEGINNING: layout_job_begin reserves a generation for the new chunks.
+ * 3. COPYING: each chunk gets a copy task, and chunkservers write it under that generation.
+ * 4. ENDING: layout_job_end switches the file to all new chunks at once.
+ *
+ * Until step 4 is applied the file keeps its old chunks, and no client uses the new ones. So any
+ * failure just returns the file to step 1, and layout_job_drop queues the new chunks for deletion.
+ *
+ * No write is lost. The pin tells the leader of a writer before it has committed anything, and the
+ * writer wins: the try is abandoned. Only for a small file that never rests are writers made to
+ * wait (moving_insist). A committed write changes the file's data_version, and layout_job_end is
+ * then refused.
+ *
+ * A new leader has neither the pin nor the results of the tasks, so it never continues a try. Its
+ * own layout_job_begin reserves a higher generation, and queues the chunks of the unfinished try
+ * for deletion.
+ *
+ * Invariants: a file has tasks only while it is COPYING, one for each chunk that is given and not
+ * yet copied. It has at most one pending begin or end, and is not freed before that command's
+ * callback. */
 #include "metaserver/jobs/layout_job_file.h"
 
 #include <stdlib.h>
@@ -45,6 +67,7 @@ static void set_state(struct layout_jobs *c, struct moving *f, enum moving_state
 struct moving *moving_add(struct layout_jobs *c, struct layout_job_run *run, uint64_t inode)
 {
     struct moving *f = xcalloc(1, sizeof *f);
+    CHECK(!map_get(&c->by_inode, inode));
     f->run = (unsigned)(run - c->runs);
     f->inode = inode;
     f->state = MOVING_WAITING;
@@ -101,6 +124,7 @@ static void unbar(struct metaserver *m, struct moving *f)
 void moving_drop(struct metaserver *m, struct moving *f)
 {
     struct layout_jobs *c = m->layout_jobs;
+    CHECK(!f->is_dropped && c->runs[f->run].in_hand > 0);
     forget_chunks(m, f);
     delegs_drop_pin(m, f->inode);
     unbar(m, f);
@@ -162,6 +186,7 @@ static bool is_removed(struct metaserver *m, uint64_t inode)
 void moving_put_off(struct metaserver *m, struct moving *f, int status)
 {
     struct layout_jobs *c = m->layout_jobs;
+    CHECK(!f->is_proposed);
     if (is_removed(m, f->inode) || status == -ERR_NO_ENTRY || status == -ERR_INVALID ||
         status == -ERR_PERMISSION || status == -ERR_CANCELLED) {
         moving_drop(m, f); /* the next walk finds the file if it still needs the change */
@@ -238,6 +263,7 @@ static void on_begun(struct metaserver *m, void *arg, int status)
 
 void moving_begin(struct metaserver *m, struct moving *f, const struct layout_job_item *item)
 {
+    CHECK(f->state == MOVING_WAITING && !f->is_proposed);
     delegs_keep_pin(m, f->inode);
     f->item = *item;
     f->layout =
@@ -272,6 +298,7 @@ static void on_ended(struct metaserver *m, void *arg, int status)
 
 void moving_end(struct metaserver *m, struct moving *f)
 {
+    CHECK(f->state == MOVING_COPYING && f->copied == f->given);
     int status = f->copied == f->item.chunk_total ? delegs_pin(m, f->inode) : -ERR_FILE_OPEN;
     if (status != 0) {
         moving_put_off(m, f, status);
@@ -357,7 +384,7 @@ void moving_on_result(struct metaserver *m, const struct copy_task *task,
 {
     struct layout_jobs *c = m->layout_jobs;
     struct moving *f = map_get(&c->by_inode, task->file);
-    CHECK(f != NULL && f->state == MOVING_COPYING);
+    CHECK(f != NULL && f->state == MOVING_COPYING && f->copied < f->given);
     pace_copied(m->pace, c->runs[f->run].job, result->bytes);
     if (result->error == 0)
         f->copied++;

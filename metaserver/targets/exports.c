@@ -1,3 +1,10 @@
+/* Adds up the space that each export takes on the targets, and gives each target its share of what
+ * is left below the export's limit (exports.h). The targets enforce their shares themselves
+ * (chunkserver/target/serve/ceilings.c).
+ *
+ * The limit is approximate. The sums are renewed every SUM_EVERY_MS, and count only the targets
+ * that are up and that this leader has heard. So an export seems smaller while a target is down,
+ * and for a moment after a change of leader. */
 #include "metaserver/targets/exports.h"
 
 #include <stdlib.h>

@@ -1,5 +1,22 @@
 /* Finds slow chunkservers and disks (slow.h). A *trial* probes several servers at once. A *leg* is
- * one probe of one server, direct or relayed. */
+ * one probe of one server, direct or relayed.
+ *
+ * Slow means much slower than the others, so a trial has two rounds:
+ * 1. The leader probes each server directly. Ten times the median is the limit, but at least
+ *    QUICK_MS. If even that limit is above LIMIT_MAX_MS, the leader's own link may be the cause,
+ *    and nobody is called slow.
+ * 2. It probes each server that has missed the limit again, through servers that have met it. A
+ *    server is slow only if it fails here, too, and has sent a heartbeat meanwhile. Without one it
+ *    may be dead, and its lease decides that.
+ *
+ * Disks need no probe. Heartbeats report their latency, and for how long they have completed
+ * nothing.
+ *
+ * A verdict only sets `pace` in the target's report. The planner decides whether the server is put
+ * aside (metaserver/cluster/aside.c). Verdicts end with the term. A new leader takes a target that
+ * is aside for slow, and probes it after a minute.
+ *
+ * Invariants: at most one trial runs, and it has at most one target of each server. */
 #include "metaserver/targets/slow.h"
 
 #include <stdlib.h>
@@ -86,6 +103,7 @@ static void on_leg(void *arg, struct rpc_reply *reply)
 static void start_leg(struct tried *tried, const struct target *target, const char *via)
 {
     struct metaserver *m = tried->trial->m;
+    CHECK(tried->leg_count < 1 + ROUTE_HELPERS_MAX);
     struct leg *leg = &tried->legs[tried->leg_count++];
     struct rpc_peer_options whom = {.address = target->address,
                                     .identity = &m->identity,
@@ -255,6 +273,7 @@ static void trial_begin(struct metaserver *m, const uint32_t *targets, unsigned 
 {
     const struct shard_table *t = fs_shard_table(m->fs);
     struct trial *trial = xcalloc(1, sizeof *trial);
+    CHECK(!m->trial);
     m->trial = trial;
     trial->m = m;
     trial->began_ms = m->tried_ms = loop_now_ms();

@@ -1,4 +1,11 @@
-/* What the leader knows of each target (targets.h). */
+/* What the leader knows of each target (targets.h): one report for each, which registration.c and
+ * heartbeat.c fill, and which all background work reads.
+ *
+ * The shard table says what the metaservers have agreed on, such as which targets are up. The
+ * reports say what this leader has heard since. They are dropped when the term ends, so a target
+ * that is up has no report for a moment after each change of leader. That does not mean that it is
+ * dead: its silence counts only from when this leader became ready. Code that needs the figures
+ * must check has_figures, because a registration alone makes a report, too. */
 #include "metaserver/targets/targets.h"
 
 #include <stdlib.h>

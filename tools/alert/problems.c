@@ -1,4 +1,25 @@
-/* What the operator was told, and when the next alert is due. */
+/* Decides when the next alert is due (problems.h). The operator must hear of each problem that
+ * lasts, and of its end, but a problem that flaps must not flood the mailbox.
+ *
+ * Each problem has two severities: `now`, from the last health report, and `told`, from the last
+ * alert. An alert is due when they have differed for long enough. All times are multiples of
+ * after_ms.
+ *
+ * - Bad news: `now` is worse than `told`. That time adds up in untold_ms, also over several short
+ *   spells. After one after_ms the alert is *owed*, and stays owed until it is sent, even if the
+ *   problem ends first.
+ * - Good news: `now` is better than `told`, and has not changed for one after_ms. That time doubles
+ *   with each recent end of the same problem. Good news also waits until all other changed problems
+ *   have ended, so that one alert tells of a whole recovery.
+ *
+ * Several machines may send alerts. Each waits one more after_ms for each sender before it
+ * (`rank`), so that usually only the first one sends.
+ *
+ * A problem may be missing from a report without having ended: the cluster gave no status, or the
+ * line of a larger problem has absorbed it. It then counts neither as ended nor as getting worse.
+ *
+ * Invariant: a problem is forgotten only when it is over, the operator knows that, and no alert is
+ * owed for it. `told` and is_owed are saved, so they survive a restart. */
 #include "tools/alert/problems.h"
 
 #include <stdlib.h>
@@ -11,9 +32,9 @@
 
 /* In units of after_ms, which is 30 s by default. */
 enum {
-    BLIP_FORGOTTEN = 2, /* short spells add up, unless so much time lies between them */
-    END_FORGOTTEN = 120,
-    DOUBLINGS_MAX = 6, /* so good news waits for 32 minutes at most */
+    BLIP_FORGOTTEN = 2,  /* short spells add up, unless so much time lies between them */
+    END_FORGOTTEN = 120, /* an ended problem is kept so long, to notice that it flaps */
+    DOUBLINGS_MAX = 6,   /* so good news waits for 32 minutes at most */
 };
 
 void problems_release(struct problems *p)
@@ -30,6 +51,7 @@ static struct problem *add(struct problems *p, const struct health_line *line)
     return &p->items[p->count++];
 }
 
+/* Notes one line of the report. Of several lines for one problem, the worst counts. */
 static void list_line(struct problems *p, const struct health_line *line)
 {
     struct problem *one = NULL;
@@ -45,6 +67,7 @@ static void list_line(struct problems *p, const struct health_line *line)
     one->is_listed = true;
 }
 
+/* The severity of a problem after a report. `status` is NULL if the cluster gave none. */
 static enum health health_now(const struct problem *one, const struct msg_status_r *status)
 {
     if (one->is_listed)
@@ -54,7 +77,8 @@ static enum health health_now(const struct problem *one, const struct msg_status
     return one->now < one->told ? one->now : one->told;
 }
 
-/* False if the problem can be forgotten. */
+/* Gives the problem its new severity, and counts the time since the last report. False if the
+ * problem can be forgotten. */
 static bool advance(const struct problems *p, struct problem *one, enum health now, uint64_t now_ms)
 {
     if (one->now > one->told && now > one->told)
@@ -93,7 +117,7 @@ static bool has_ended(const struct problems *p, const struct problem *one)
            p->seen_ms - one->changed_ms >= (p->rank + (1u << doublings)) * p->after_ms;
 }
 
-/* Bad news goes out at once. Good news waits until nothing else is changing. */
+/* An owed alert goes out at once. Good news waits until nothing else is changing. */
 bool problems_are_due(const struct problems *p)
 {
     unsigned changed = 0, ended = 0;

@@ -1,12 +1,32 @@
-/* Walks the unflushed snapshots depth first, and notes the shard of each chunk. */
+/* Finds the shards in which the unflushed snapshots have chunks (shard_walk.h).
+ *
+ * A snapshot is reported as taken once its data is on the disks. Usually the leader just waits
+ * until all shards have flushed. But a shard that is down cannot flush, and must hold up only the
+ * snapshots that have a chunk in it (F23). No index leads from a snapshot to its shards, so this
+ * file reads the tree of each unflushed snapshot, from the oldest to the newest.
+ *
+ * A tree may be huge, so the walk is depth first with a stack of its own, and stops after any step.
+ * A step pops one position, and reads one directory entry or one chunk slot. It then pushes the
+ * position after that one, and for a directory entry also the start of the child. So the stack is
+ * only as deep as the tree.
+ *
+ * The walk can continue many log entries later, because it reads the rows as of the snapshot, and
+ * those never change. It starts again if another snapshot has become the oldest unflushed one, or
+ * if the one that it is reading was removed.
+ *
+ * Invariant: when shard_walk_on returns true, `shards` has every shard in which an unflushed
+ * snapshot has a chunk. It may have more, from snapshots that were removed meanwhile. That can only
+ * delay the report. */
 #include "metaserver/fs/snapshots/shard_walk.h"
 
+#include "common/base/check.h"
 #include "metaserver/fs/state.h"
 #include "metaserver/fs/chunks/unflushed.h"
 
 #include "common/base/banned.h"
 
-/* Of a directory the next cookie; of a file the next chunk. */
+/* Where to go on in an inode: `next` is the cookie of a directory entry, or the index of a
+ * chunk. */
 struct position {
     uint64_t inode, next;
 };
@@ -28,6 +48,8 @@ static void push(struct shard_walk *w, uint64_t inode, uint64_t next)
     bytes_append(&w->todo, &(struct position){inode, next}, sizeof(struct position));
 }
 
+/* A seek in a snapshot also yields names that the snapshot does not have. Each costs one step. A
+ * snapshot does not reach into other exports. */
 static int next_entry(struct shard_walk *w, struct fs_view *v, struct position at)
 {
     struct slice key, value;
@@ -42,6 +64,8 @@ static int next_entry(struct shard_walk *w, struct fs_view *v, struct position a
     return status;
 }
 
+/* The slot of chunk 0 is in the inode. A shared chunk lies in the shard of the file that made
+ * it. */
 static int next_chunk(struct shard_walk *w, const struct fs *fs, struct fs_view *v,
                       const struct inode *i, uint32_t index)
 {
@@ -62,6 +86,7 @@ static int step(struct shard_walk *w, const struct fs *fs, struct fs_view *v)
 {
     struct position at;
     struct inode i;
+    CHECK(w->todo.size >= sizeof at && w->newest != 0);
     w->todo.size -= sizeof at;
     memcpy(&at, w->todo.data + w->todo.size, sizeof at);
     v->as_of = w->newest;
@@ -78,7 +103,9 @@ bool shard_walk_on(struct shard_walk *w, const struct fs *fs, struct fs_view *v,
 {
     struct fs_snapshot s = {.number = 0};
     int status = fs_oldest_unflushed_snapshot(fs, v, &s);
-    if (s.number != w->oldest || (w->todo.size > 0 && snapshot_get(v, w->newest, &s) != 0))
+    bool is_out_of_date =
+        s.number != w->oldest || (w->todo.size > 0 && snapshot_get(v, w->newest, &s) != 0);
+    if (is_out_of_date)
         shard_walk_release(w);
     for (; status == 0 && rows > 0; rows--) {
         if (w->todo.size > 0) {

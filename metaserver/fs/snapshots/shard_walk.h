@@ -8,9 +8,10 @@
 
 /* All zero at the start. */
 struct shard_walk {
-    uint64_t oldest, newest; /* the numbers of the snapshots that it has begun with, and is in */
-    struct bytes todo;       /* a stack of inodes, each with its position */
-    struct map shards;       /* copies << 32 | shard */
+    uint64_t oldest;   /* the number of the first snapshot that it has read; 0 = none yet */
+    uint64_t newest;   /* of the snapshot that it is reading, or has read last */
+    struct bytes todo; /* a stack of inodes, each with its position */
+    struct map shards; /* the result, a set of layout << 32 | shard */
 };
 void shard_walk_release(struct shard_walk *w); /* it can be used again */
 
