@@ -6,7 +6,7 @@
  * replicated. A request that passes goes through the log like any other change, where the checks of
  * the replicated state follow.
  *
- * A new leader has no reports at first. So a request that needs a plan gets -ERR_BUSY until each
+ * A new leader has no reports at first. So a request that needs them gets -ERR_BUSY until each
  * target that is up was heard, and the tool repeats it. */
 #include "metaserver/jobs/job_requests.h"
 
@@ -238,6 +238,20 @@ static int check_heirs(const struct metaserver *m, const struct msg_target_remov
     return 0;
 }
 
+/* D32: the target's strays may have the only good copy of a lost block. Only heartbeats tell of
+ * losses, so a new leader must hear the targets before it can say that there are none. */
+static int check_strays(const struct metaserver *m, const struct target *t, struct err_text *why)
+{
+    if (!targets_may_have_lost(m, t))
+        return 0;
+    if (!targets_may_have_losses(m))
+        return may_reckon(m, why);
+    return err_set(ERR_REFUSED, why,
+                   "%s may have bytes that the cluster has lost: keep it running until "
+                   "cairn damage ls lists no file, or forget it with --data-loss",
+                   t->name);
+}
+
 void jobs_on_remove(struct metaserver *m, struct rpc_request *take_request)
 {
     struct msg_target_remove ask;
@@ -253,12 +267,8 @@ void jobs_on_remove(struct metaserver *m, struct rpc_request *take_request)
                              j->state == JOB_PAUSED ? "is paused: resume it"
                                                     : "ends by itself: wait for that");
         const struct target *t = shard_table_target(fs_shard_table(m->fs), ref.target);
-        if (status == 0 && t && t->state != TARGET_OUT && !ask.data_loss &&
-            targets_may_have_losses(m) && targets_may_have_lost(m, t))
-            status = err_set(ERR_REFUSED, &why,
-                             "%s may have bytes that the cluster has lost: keep it running until "
-                             "cairn damage ls lists no file, or forget it with --data-loss",
-                             t->name);
+        if (status == 0 && t && t->state != TARGET_OUT && !ask.data_loss)
+            status = check_strays(m, t, &why);
     }
     if (status == 0)
         status = check_heirs(m, &ask, &why);

@@ -28,6 +28,7 @@ EXTRA_PROGRAMS += %D%/test-metaserver.img
 %C%_test_metaserver_img_SOURCES = \
     %D%/calls.c %D%/daemon_fixture.c %D%/daemon_fixture.h \
     %D%/daemon_main.c \
+    %D%/daemon_servers.c %D%/daemon_servers.h \
     %D%/test_daemon_clients.c \
     %D%/test_daemon_jobs.c \
     %D%/test_daemon_locks.c \

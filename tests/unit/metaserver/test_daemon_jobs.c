@@ -1,160 +1,11 @@
 /* Drains, maintenance and rates as tools and chunkservers see them: the leader's own answers, over
- * real rpc, with chunkservers that only say what real ones would. */
-#include "tests/unit/metaserver/daemon_fixture.h"
+ * real rpc. */
+#include "tests/unit/metaserver/daemon_servers.h"
 
 #include <signal.h>
 #include <stdio.h>
 
-#include "common/ring/shard_table.h"
-
-enum {
-    SHARDS = 8,
-    SLOT_BYTES = 1000,
-    SLOT_CHUNKS = 3,
-    TARGETS = 3,
-    WAIT_MS = 20000,
-    SLOW = SLOT_BYTES / 20, /* a drain at this rate moves one slot at a time */
-};
-
-struct server {
-    const char *name;
-    struct uuid uuid;
-    uint32_t id;
-    uint64_t incarnation, sent, background_rate;
-    bool hurry;
-};
-static struct server servers[TARGETS] = {{.name = "a"}, {.name = "b"}, {.name = "c"}};
-static struct shard_table table;
-static uint64_t scale = 1; /* of what heartbeats tell */
-
-/* ---- what chunkservers do ---- */
-
-static void enroll(struct server *s)
-{
-    struct bytes body = {0};
-    struct msg_target_register_r r;
-    struct answer *answer;
-    uint64_t begun = loop_now_ms();
-    const char *name = s->name;
-    s->uuid = (struct uuid){{(uint8_t)name[0]}};
-    s->incarnation = 1;
-    do { /* a brand-new cluster is not there until its first entry is applied */
-        pause_ms(20);
-        body = (struct bytes){0};
-        ENCODE(target_register, &body, .uuid = s->uuid, .incarnation = 1, .name = slice_str(name),
-               .address = slice_str(name), .host = slice_str(name), .bytes_total = 100000);
-        answer = ask_as_chunkserver(MSG_target_register, &body);
-    } while ((answer->status == -ERR_UNAVAILABLE || answer->status == -ERR_BUSY) &&
-             loop_now_ms() - begun < WAIT_MS);
-    CU_ASSERT_EQUAL_FATAL(answer->status, 0);
-    CU_ASSERT_EQUAL_FATAL(DECODE(target_register_r, answer, &r), 0);
-    s->id = r.target;
-}
-
-static void learn_table(void)
-{
-    struct bytes body = {0};
-    struct msg_shard_table_r r;
-    if (table.shard_count == 0)
-        shard_table_init(&table, SHARDS);
-    ENCODE(shard_table, &body, .since = table.version);
-    struct answer *answer = ask_as_chunkserver(MSG_shard_table, &body);
-    CU_ASSERT_EQUAL_FATAL(answer->status, 0);
-    CU_ASSERT_EQUAL_FATAL(DECODE(shard_table_r, answer, &r), 0);
-    CU_ASSERT_EQUAL_FATAL(shard_table_update(&table, &r), 0);
-}
-
-static uint32_t slots_of(uint32_t target)
-{
-    uint32_t count = 0;
-    enum slot_state state;
-    for (uint32_t n = 0; table.shards[2] && n < SHARDS; n++)
-        count += shard_has_member(&table.shards[2][n], 2, target, &state);
-    return count;
-}
-
-static const struct server *behind; /* its figures are by an old table; NULL */
-
-static void beat(struct server *s)
-{
-    struct bytes body = {0};
-    struct msg_heartbeat_r r;
-    uint64_t slots = slots_of(s->id);
-    ENCODE(heartbeat, &body, .target = s->id, .incarnation = s->incarnation,
-           .figures = {.bytes_total = 100000 * scale,
-                       .bytes_used = slots * SLOT_BYTES * scale,
-                       .bytes_reserve = 5000 * scale,
-                       .chunks = slots * SLOT_CHUNKS,
-                       .stray_chunks = 7,
-                       .stray_bytes = 77,
-                       .chunk_bytes = slots * SLOT_BYTES * scale,
-                       .resync_bytes = s->sent},
-           .table_version = s == behind ? 1 : table.version);
-    struct answer *answer = ask_as_chunkserver(MSG_heartbeat, &body);
-    if (answer->status != 0)
-        return; /* a new leader */
-    CU_ASSERT_EQUAL_FATAL(DECODE(heartbeat_r, answer, &r), 0);
-    s->background_rate = r.background_rate;
-    s->hurry = r.hurry != 0;
-    if (r.lease_ms == 0) /* it was silent for too long */
-        enroll(s);
-}
-
-static void beat_all(void)
-{
-    learn_table();
-    for (unsigned i = 0; i < TARGETS; i++)
-        beat(&servers[i]);
-}
-
-static void report(uint32_t n, uint32_t target, enum shard_report_kind kind, uint32_t reporter)
-{
-    struct bytes body = {0};
-    struct rec_shard_report row = {.layout = 2,
-                                   .shard = n,
-                                   .epoch = table.shards[2][n].epoch,
-                                   .target = target,
-                                   .kind = (uint8_t)kind,
-                                   .reporter = reporter,
-                                   .chunks = SLOT_CHUNKS,
-                                   .bytes = SLOT_BYTES};
-    ENCODE(shard_reports, &body, .reports = {.count = 1, .items = &row});
-    (void)ask_as_chunkserver(MSG_shard_reports, &body);
-}
-
-/* Ends what is under way in the table as it is known: at most `most` shards. */
-static unsigned work(unsigned most)
-{
-    unsigned done = 0;
-    for (uint32_t n = 0; table.shards[2] && n < SHARDS && done < most; n++) {
-        struct chain_view chain = shard_table_chain(&table, 2, n);
-        uint32_t source = chain.insync_count ? chain.member[chain.insync_count - 1] : 0;
-        if (chain.leaving) {
-            report(n, chain.leaving, REPORT_LEFT, chain.leaving);
-        } else if (chain.member_count > chain.insync_count) {
-            for (unsigned i = 0; i < TARGETS; i++)
-                servers[i].sent += servers[i].id == source ? SLOT_BYTES : 0;
-            report(n, chain.member[chain.insync_count], REPORT_SYNCED, source);
-        } else {
-            continue;
-        }
-        done++;
-    }
-    return done;
-}
-
-/* Until nothing moves any more: what was called off is, and what had come too far for that ends. */
-static void come_to_rest(void)
-{
-    uint64_t begun = loop_now_ms();
-    unsigned at_rest = 0;
-    while (at_rest < 5 && loop_now_ms() - begun < WAIT_MS) {
-        beat_all();
-        at_rest = work(SHARDS) == 0 ? at_rest + 1 : 0;
-        pause_ms(50);
-    }
-    CU_ASSERT_EQUAL(at_rest, 5);
-}
+enum { SLOW = SLOT_BYTES / 20 }; /* a drain at this rate moves one slot at a time */
 
 /* ---- what tools ask ---- */
 
@@ -573,6 +424,22 @@ static void ends_when_all_know(void)
     CU_ASSERT_EQUAL(list_jobs().newest.state, JOB_DONE);
 }
 
+/* D32: a drained target stays while it may have lost bytes. A new leader that has heard no
+ * heartbeat yet must not conclude that nothing is lost. */
+static void new_leader_keeps_needed_strays(void)
+{
+    struct rec_target_ref one = {.target = load_u32(list_jobs().newest.targets.data)};
+    has_losses = true;
+    beat_all();
+    CU_ASSERT_EQUAL(ask_about(MSG_target_remove, &one, 1, false)->status, -ERR_REFUSED);
+    daemons_change_leader();
+    CU_ASSERT_EQUAL(ask_about(MSG_target_remove, &one, 1, false)->status, -ERR_BUSY);
+    beat_all();
+    CU_ASSERT_EQUAL(ask_about(MSG_target_remove, &one, 1, false)->status, -ERR_REFUSED);
+    has_losses = false;
+    beat_all();
+}
+
 /* With its drain over a target may go, and asking again is no error. */
 static void removed(void)
 {
@@ -585,14 +452,16 @@ static void removed(void)
     table = (struct shard_table){0};
 }
 
-CU_TestInfo daemon_job_tests[] = {{"plan", plan},
-                                  {"refused_and_forced", refused_and_forced},
-                                  {"progress", progress},
-                                  {"never_backwards", never_backwards},
-                                  {"maintenance_ends", maintenance_ends},
-                                  {"one_maintenance_of_two", one_maintenance_of_two},
-                                  {"background_rate", background_rate},
-                                  {"limits", limits},
-                                  {"ends_when_all_know", ends_when_all_know},
-                                  {"removed", removed},
-                                  CU_TEST_INFO_NULL};
+CU_TestInfo daemon_job_tests[] = {
+    {"plan", plan},
+    {"refused_and_forced", refused_and_forced},
+    {"progress", progress},
+    {"never_backwards", never_backwards},
+    {"maintenance_ends", maintenance_ends},
+    {"one_maintenance_of_two", one_maintenance_of_two},
+    {"background_rate", background_rate},
+    {"limits", limits},
+    {"ends_when_all_know", ends_when_all_know},
+    {"new_leader_keeps_needed_strays", new_leader_keeps_needed_strays},
+    {"removed", removed},
+    CU_TEST_INFO_NULL};
