@@ -456,6 +456,7 @@ static void all_members_get_what_one_brings(void)
     server_start(holder);
     CU_ASSERT_TRUE_FATAL(run_until(all_insync, 20000));
     CU_ASSERT_TRUE(run_until(nothing_is_lost, 10000));
+    run_ms(100); /* the walk ends, so that the teardown checks the count of walks */
 }
 
 static bool holder_has_offered_in_vain(void)
