@@ -121,10 +121,16 @@ static unsigned faulty_count(char kind, uint64_t since_us)
     return count;
 }
 
+bool blame_has_fault_within(uint64_t duration_us)
+{
+    uint64_t since_us = world_now_us() > duration_us ? world_now_us() - duration_us : 0;
+    look();
+    return faulty_count('s', since_us) + faulty_count('u', since_us) > 0;
+}
+
 bool blame_is_quiet(void)
 {
-    look();
-    return faulty_count('s', world_now_us()) + faulty_count('u', world_now_us()) == 0;
+    return !blame_has_fault_within(0);
 }
 
 enum count blame_for(const struct machine *client, uint64_t since_us, int status)

@@ -10,6 +10,8 @@
 void blame_start(void);
 /* A fault of the network begins (+1) or ends (-1) on the hosts in this mask of indexes. */
 void blame_paths(uint64_t hosts, int by);
+/* True if a host has had a fault within that time, or was still recovering from one. */
+bool blame_has_fault_within(uint64_t duration_us);
 /* True if no host has had a fault lately. */
 bool blame_is_quiet(void);
 /* Why a call that the client began at `since_us` may have failed with `status`, during the faults;

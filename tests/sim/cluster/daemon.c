@@ -3,6 +3,7 @@
 #include <signal.h>
 #include <stdarg.h>
 #include <stdio.h>
+#include <stdlib.h>
 
 #include "common/base/xalloc.h"
 #include "tests/sim/cluster/counts.h"
@@ -39,14 +40,24 @@ static const char *tail_of(const struct process *p)
 
 /* ---- daemons ---- */
 
+static uint64_t field_of(const char *line, const char *key)
+{
+    const char *at = strstr(line, key);
+    CHECK(at);
+    return strtoull(at + strlen(key), NULL, 10);
+}
+
 static void on_line(void *arg, const char *line)
 {
     const struct daemon *d = arg;
     count_line(line);
-    if (strstr(line, " leader.ready "))
+    if (strstr(line, " leader.ready ")) {
         watch.leader = d->machine;
+        d->machine->leader_term = field_of(line, " term=");
+    }
     if (strstr(line, " session.expired "))
-        mount_on_expiry(line);
+        mount_on_expiry_proposed(field_of(line, " session="), d->machine->leader_term,
+                                 field_of(line, " silent_ms="));
     if (strstr(line, " write.refused ") && !site.has_forged)
         world_fail("an honest client is refused: %s", line);
     if (strstr(line, " target.lacked "))

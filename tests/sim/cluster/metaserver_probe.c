@@ -34,6 +34,6 @@ int __wrap_fs_apply(struct fs *fs, uint64_t index, uint64_t term, struct slice e
     struct fs_command command;
     int status = __real_fs_apply(fs, index, term, envelope, ret);
     if (status == 0 && fs_command_decode(envelope, &command) == 0)
-        probe_applied(index, &command, ret, fs_shard_table(fs));
+        probe_applied(index, term, &command, ret, fs_shard_table(fs));
     return status;
 }

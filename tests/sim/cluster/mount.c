@@ -2,11 +2,12 @@
 #include "tests/sim/cluster/mount.h"
 
 #include <inttypes.h>
-#include <stdlib.h>
 
 #include "common/base/check.h"
 #include "common/base/map.h"
+#include "metaserver/leases/deleg_table.h"
 #include "metaserver/leases/leases.h"
+#include "tests/sim/cluster/blame.h"
 #include "tests/sim/cluster/probe.h"
 #include "tests/sim/cluster/watch.h"
 #include "tests/sim/cluster/workload.h"
@@ -21,7 +22,11 @@ static struct mount {
     bool is_up;
     unsigned life;
     uint64_t session, lost_us;
-    enum count reason_to_expire;  /* that a leader has had for this session */
+    enum count reason_to_expire; /* why this session has ended, or is going to */
+    struct {
+        uint64_t session, term;
+        enum count reason;
+    } proposed;                   /* the last expiry that the newest leader has proposed */
     struct list waiting, running; /* calls */
     struct list receiver;
     struct map dropped; /* inode -> time */
@@ -130,17 +135,33 @@ static enum count reason_for_silence(const struct machine *client)
     return client->silences > 0 || was_silenced ? EXCUSE_silent_mount : NO_DOUBT;
 }
 
-/* A deposed leader logs the same, without an effect. So only the mount's loss is judged. */
-void mount_on_expiry(const char *line)
+/* The leader waits HOLDER_SLOW_MS for a mount that it hears. Only a fault makes one so slow. */
+static enum count reason_for_slowness(void)
 {
-    uint64_t session = strtoull(strstr(line, "session=") + strlen("session="), NULL, 10);
-    uint64_t silent_ms = strtoull(strstr(line, "silent_ms=") + strlen("silent_ms="), NULL, 10);
+    return blame_has_fault_within(HOLDER_SLOW_MS * MS) ? EXCUSE_stuck_mount : NO_DOUBT;
+}
+
+/* A deposed leader proposes, too, but without an effect. So the reason waits for its entry. */
+void mount_on_expiry_proposed(uint64_t session, uint64_t term, uint64_t silent_ms)
+{
     for (unsigned i = 0; i < site.client_count; i++) {
         struct mount *m = mount_of(site.clients[i]->host);
-        if (m->session == session && m->reason_to_expire == NO_DOUBT)
-            m->reason_to_expire = silent_ms < LEASES_SILENT_MS
-                                      ? EXCUSE_stuck_mount
-                                      : reason_for_silence(site.clients[i]);
+        if (m->session != session || (m->proposed.session == session && m->proposed.term > term))
+            continue;
+        m->proposed.session = session;
+        m->proposed.term = term;
+        m->proposed.reason = silent_ms < LEASES_SILENT_MS ? reason_for_slowness()
+                                                          : reason_for_silence(site.clients[i]);
+    }
+}
+
+void mount_on_expiry(uint64_t session, uint64_t term)
+{
+    for (unsigned i = 0; i < site.client_count; i++) {
+        struct mount *m = mount_of(site.clients[i]->host);
+        if (m->session == session && m->proposed.session == session && m->proposed.term == term &&
+            m->reason_to_expire == NO_DOUBT)
+            m->reason_to_expire = m->proposed.reason;
     }
 }
 

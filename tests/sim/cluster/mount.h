@@ -22,8 +22,11 @@ uint64_t mount_dropped_us(const struct machine *client, uint64_t inode);
 
 /* For daemon.c: the mount's process has ended. */
 void mount_on_end(struct machine *client);
-/* For daemon.c: a metaserver has logged this line with "session.expired". */
-void mount_on_expiry(const char *line);
+/* For daemon.c: the leader of this term proposes to end a session that it has not heard for so
+ * long. */
+void mount_on_expiry_proposed(uint64_t session, uint64_t term, uint64_t silent_ms);
+/* For watch.c: such an entry of this term was applied. */
+void mount_on_expiry(uint64_t session, uint64_t term);
 /* For actions.c: the operator is going to evict the mount. Returns its session; 0 = none. */
 uint64_t mount_on_eviction(const struct machine *client);
 /* For disasters.c: the metadata is lost, and with it each session. */

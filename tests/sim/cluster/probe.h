@@ -30,8 +30,8 @@ void probe_version_withheld(uint64_t inode);
 /* ---- from metaserver_probe.c to watch.c ---- */
 
 /* A metaserver has applied an entry. All arguments are borrowed. */
-void probe_applied(uint64_t index, const struct fs_command *command, const struct fs_result *result,
-                   const struct shard_table *table);
+void probe_applied(uint64_t index, uint64_t term, const struct fs_command *command,
+                   const struct fs_result *result, const struct shard_table *table);
 
 /* ---- from metaserver_probe.c to copies.c ---- */
 

@@ -58,6 +58,7 @@ struct machine {
     unsigned zone, rack;      /* each rack lies in one zone */
     unsigned meta_id;         /* 0: it has no metaserver */
     uint64_t meta_since_us;   /* when it got its metaserver */
+    uint64_t leader_term;     /* the last in which its metaserver has led */
     bool founds;              /* its metaserver is one of the first, or was restored */
     unsigned outages;         /* faults that keep its power off */
     uint64_t disk_trouble_us; /* until then a daemon may exit because of a disk */

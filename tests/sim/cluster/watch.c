@@ -9,6 +9,7 @@
 #include "common/wire/prim.h"
 #include "metaserver/fs/fs.h"
 #include "tests/sim/cluster/copies.h"
+#include "tests/sim/cluster/mount.h"
 #include "tests/sim/cluster/probe.h"
 
 #define STEADY_US   (30 * SECOND) /* the leader knows a target's state and space after that time */
@@ -411,8 +412,8 @@ static void see_command(const struct fs_command *command, const struct fs_result
 }
 
 /* A restore begins far above all indexes, with a table that no entry has made. */
-void probe_applied(uint64_t index, const struct fs_command *command, const struct fs_result *result,
-                   const struct shard_table *table)
+void probe_applied(uint64_t index, uint64_t term, const struct fs_command *command,
+                   const struct fs_result *result, const struct shard_table *table)
 {
     if (index < watch.index)
         return;
@@ -422,6 +423,8 @@ void probe_applied(uint64_t index, const struct fs_command *command, const struc
     bool is_restored = index - watch.index > UINT32_MAX / 2;
     watch.index = index;
     see_command(command, result);
+    if (command->code == MSG_session_expire && result->session_ended != 0)
+        mount_on_expiry(result->session_ended, term);
     if (is_restored)
         forget_in_all_shards();
     if (is_restored || table->version != watch.table.version)
