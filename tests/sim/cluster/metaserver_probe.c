@@ -23,6 +23,7 @@ static struct cold cold_of(void *m, const struct chunk_id *id)
 void __wrap_chunkservers_tick(struct metaserver *m)
 {
     probe_leader_tick(meta_applied(m), &(struct chunk_lookup){m, is_live, cold_of});
+    probe_clean_index(m->unflushed.clean_index);
     sessions_assert(m);
     layout_job_assert(m);
     __real_chunkservers_tick(m);

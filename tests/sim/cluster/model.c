@@ -17,10 +17,14 @@
 /* ---- doubt ---- */
 
 /* Cairn notes each loss of a shard's page caches in its table, before it serves that shard again.
- * The oracle excuses nothing without that note. */
+ * The oracle excuses nothing without that note. Nor does a loss count once the leader's clean index
+ * has passed the change's commit: the mount then forgets the change, and could not report it (D33).
+ */
 static bool has_met_power_cut(const struct deed *d, const struct content *c, uint64_t until_us)
 {
-    return watch_has_forgotten(c->inode, c->is_wide ? 2 : 1, d->begun_us, until_us);
+    uint64_t flushed_us = d->later_index != 0 ? watch_flushed_us(d->later_index) : NEVER;
+    return watch_has_forgotten(c->inode, c->is_wide ? 2 : 1, d->begun_us,
+                               flushed_us < until_us ? flushed_us : until_us);
 }
 
 static bool has_lost_session(const struct deed *d, uint64_t at_us)
@@ -171,13 +175,26 @@ static void commit(struct deed *d, const struct machine *client, uint64_t since_
         d->committed_us = world_now_us();
 }
 
+void content_logged(struct content *c, const struct machine *client, uint64_t since_us)
+{
+    struct view now = view_of_now();
+    EACH_CHANGE_BACKWARDS(change, c) {
+        struct deed *d = &change->deed;
+        if (d->later_index == 0 && d->ended_us <= since_us && is_own(d, client) &&
+            doubt_of(d, c, &now) == NO_DOUBT)
+            d->later_index = watch.index + 1;
+    }
+}
+
 void file_committed(struct file *f, struct machine *client, uint64_t since_us)
 {
     for (struct naming *n = f->naming; n && n->deed.committed_us == NEVER; n = n->before)
         commit(&n->deed, client, since_us);
-    if (f->naming && f->naming->content)
-        EACH_CHANGE_BACKWARDS(change, f->naming->content)
-            commit(&change->deed, client, since_us);
+    if (!f->naming || !f->naming->content)
+        return;
+    EACH_CHANGE_BACKWARDS(change, f->naming->content)
+        commit(&change->deed, client, since_us);
+    content_logged(f->naming->content, client, since_us);
 }
 
 /* The mount that wrote must report each loss, so its fsync ends all doubt. Another mount cannot

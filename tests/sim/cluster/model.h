@@ -19,6 +19,7 @@ struct deed {
     uint64_t begun_us, ended_us;
     uint64_t committed_us; /* it survives its mount */
     uint64_t synced_us;    /* it survives a power cut */
+    uint64_t later_index;  /* of a log entry after its commit; 0 = not known */
     bool has_failed;       /* a program was told that it may be lost */
 };
 
@@ -92,6 +93,9 @@ struct naming *file_rename(struct file *f, struct machine *client, struct conten
 void content_failed(struct content *c);
 /* The client has closed the file and synced its directory. Those calls began at `since_us`. */
 void file_committed(struct file *f, struct machine *client, uint64_t since_us);
+/* The leader has the commit of the client's changes that had ended at `since_us`. No program knows
+ * that, so it ends no doubt before they are flushed. */
+void content_logged(struct content *c, const struct machine *client, uint64_t since_us);
 /* An fsync of the client has succeeded. */
 void file_synced(struct file *f, struct content *c, struct machine *client, uint64_t since_us);
 /* Its mount has synced the change by itself. That ends no doubt, because it reports no loss. */

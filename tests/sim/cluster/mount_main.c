@@ -136,6 +136,7 @@ static void start_on_file(struct call *call, const struct client_caller *who)
     struct client_handle *h = call->handle.of_client;
     struct client_lock lock = {
         .kind = LOCK_FCNTL, .type = call->flags, .owner = call->tag, .last = LOCK_END};
+    call->was_committed = !h->file->dirty && client->queue.added == client->queue.answered;
     switch (call->kind) {
     case CALL_read:
         return client_read_direct(h, call->offset, call->size, on_read, call);

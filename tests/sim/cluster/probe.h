@@ -32,6 +32,8 @@ void probe_version_withheld(uint64_t inode);
 /* A metaserver has applied an entry. All arguments are borrowed. */
 void probe_applied(uint64_t index, uint64_t term, const struct fs_command *command,
                    const struct fs_result *result, const struct shard_table *table);
+/* The leader tells the mounts that all writes which were committed up to this index are flushed. */
+void probe_clean_index(uint64_t index);
 
 /* ---- from metaserver_probe.c to copies.c ---- */
 

@@ -16,6 +16,12 @@
 #define AMPLE_BYTES (200 * MIB)
 
 struct watch watch;
+static struct {
+    struct clean_step {
+        uint64_t index, at_us;
+    } * steps; /* both fields rise */
+    size_t count;
+} clean;
 static struct map lost_sessions, moved_files;
 static struct bytes forgot_us[SHARD_COUNT_MAX]; /* by shard, of all tables: the times */
 static uint64_t changed_us[TARGET_COUNT_MAX];   /* by target id */
@@ -36,6 +42,27 @@ bool watch_has_forgotten(uint64_t inode, unsigned chunk_count, uint64_t from_us,
                 return true;
     }
     return false;
+}
+
+void probe_clean_index(uint64_t index)
+{
+    if (index <= (clean.count > 0 ? clean.steps[clean.count - 1].index : 0))
+        return;
+    clean.steps = xrealloc(clean.steps, (clean.count + 1) * sizeof *clean.steps);
+    clean.steps[clean.count++] = (struct clean_step){index, world_now_us()};
+}
+
+uint64_t watch_flushed_us(uint64_t index)
+{
+    size_t low = 0, high = clean.count;
+    while (low < high) {
+        size_t middle = (low + high) / 2;
+        if (clean.steps[middle].index < index)
+            low = middle + 1;
+        else
+            high = middle;
+    }
+    return low < clean.count ? clean.steps[low].at_us : NEVER;
 }
 
 static void forget_in_shard(uint32_t number)

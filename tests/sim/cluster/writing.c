@@ -15,10 +15,14 @@ static bool call_on_file(struct writer *w, struct call *call)
 {
     call->handle = w->handle;
     call->inode = w->step.content->inode;
-    if (step_call(&w->step, call))
-        return true;
-    content_failed(w->step.content);
-    return false;
+    uint64_t begun_us = world_now_us();
+    if (!step_call(&w->step, call)) {
+        content_failed(w->step.content);
+        return false;
+    }
+    if (call->was_committed)
+        content_logged(w->step.content, w->step.client, begun_us);
+    return true;
 }
 
 /* ---- opening and closing ---- */
