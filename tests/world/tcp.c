@@ -100,6 +100,15 @@ static bool has_reader(const struct tcp *s)
     return s->peer && !s->peer->is_closed;
 }
 
+/* In a harsh run, half of the window is the receiver's buffer. The rest waits at the sender, where
+ * SIOCOUTQ shows it and an abort drops it. */
+static bool is_held_up(const struct tcp *s)
+{
+    const struct segment *next = first_of(&s->sending);
+    return world_is_harsh() && has_reader(s) && next && next->kind == SEGMENT_DATA &&
+           s->peer->received_bytes >= WINDOW_BYTES / 2;
+}
+
 /* Puts the first segment on the links, and small ones behind it. As in TCP, a connection's share of
  * a busy link is counted in bytes, not in messages. */
 static void take_turn(struct tcp *s)
@@ -118,7 +127,7 @@ static void take_turn(struct tcp *s)
 static void deliver(struct tcp *s)
 {
     struct segment *segment;
-    while (has_reader(s) && (segment = first_of(&s->sending)) != NULL &&
+    while (has_reader(s) && !is_held_up(s) && (segment = first_of(&s->sending)) != NULL &&
            segment->due_us <= world_now_us()) {
         if (!segment->is_on_link) {
             take_turn(s);
@@ -160,6 +169,8 @@ static void transmit(struct tcp *s)
             world_timer_start(&s->transmit, s->peer->transmit.due_us + 1);
         else
             fail(s, ECONNRESET);
+    } else if (is_held_up(s)) {
+        world_timer_start(&s->transmit, world_now_us() + RETRANSMIT_US); /* a window probe */
     } else if (next) {
         world_timer_start(&s->transmit, next->due_us);
     } else if (s->is_closed) {
@@ -370,8 +381,11 @@ static ssize_t tcp_read(struct description *d, const struct iovec *parts, int co
     if (s->received_bytes == 0)
         return s->has_end ? 0 : s->state == TCP_HAS_FAILED ? -s->error : -EAGAIN;
     bool was_full = s->peer && window_of(s->peer) == 0;
+    bool has_held_up = s->peer && is_held_up(s->peer);
     for (int i = 0; i < count; i++)
         done += take(s, parts[i].iov_base, parts[i].iov_len);
+    if (has_held_up && s->peer->retransmits == 0)
+        world_timer_start(&s->peer->transmit, world_now_us());
     if (was_full)
         description_notify(&s->peer->description);
     return (ssize_t)done;

@@ -12,7 +12,7 @@
 #include "tests/world/process_private.h"
 #include "tests/world/thread.h"
 
-enum { TEXT_SIZE = 4096 };
+enum { TEXT_SIZE = 4096, HARSH_SEEDS_FROM = 1000 };
 
 struct entry {
     uint64_t due_us, order;
@@ -22,7 +22,7 @@ struct entry {
 static struct {
     uint64_t seed, now_us, hash, timers_started;
     struct prng prng;
-    bool traces, is_over;
+    bool traces, is_harsh, is_over;
     world_fn *first;
     struct entry *heap; /* from index 1 */
     uint32_t count, capacity;
@@ -101,6 +101,7 @@ void world_run(uint64_t seed, world_fn *fn, void *arg)
     CHECK(!world.first && setenv("TZ", "UTC", 1) == 0);
     world.seed = seed;
     world.traces = trace && strcmp(trace, "1") == 0;
+    world.is_harsh = seed >= HARSH_SEEDS_FROM && seed % 2 == 1;
     world.first = fn;
     prng_init(&world.prng, seed);
     world_spawn(run_first, arg);
@@ -132,6 +133,16 @@ uint64_t world_between(uint64_t low, uint64_t high)
 bool world_one_in(uint64_t count)
 {
     return world_below(count) == 0;
+}
+
+bool world_is_harsh(void)
+{
+    return world.is_harsh;
+}
+
+void world_set_harsh(bool is_harsh)
+{
+    world.is_harsh = is_harsh;
 }
 
 /* ---- the trace ---- */

@@ -59,6 +59,12 @@ uint64_t world_below(uint64_t limit);                /* 0 <= result < limit */
 uint64_t world_between(uint64_t low, uint64_t high); /* both ends included */
 bool world_one_in(uint64_t count);
 
+/* True in a *harsh* run. Event loops then take their ready events in an order that the seed draws,
+ * and a program that does not read holds up its peer's bytes in the peer's own buffer. The odd
+ * seeds above 1,000 are harsh. The lower ones are not, because checks and plants name them. */
+bool world_is_harsh(void);
+void world_set_harsh(bool is_harsh); /* for the tests of the world itself */
+
 /* ---- the trace ---- */
 
 /* A hash of all that has happened: each turn of a thread, each message's size, each line. */

@@ -3,12 +3,15 @@
 #include "config.h"
 #include <arpa/inet.h>
 #include <errno.h>
+#include <event2/event.h>
 #include <fcntl.h>
+#include <linux/sockios.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/file.h>
+#include <sys/ioctl.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -181,6 +184,69 @@ static void a_booted_host_resets(void)
     CU_ASSERT_EQUAL(receive_after(SECOND), -ECONNRESET);
 }
 
+/* The sender's own buffer has bytes then, so sock_abort resets the connection. */
+static void a_stopped_reader_holds_bytes_at_the_sender(void)
+{
+    static const char block[65536];
+    int waiting = 0;
+    world_set_harsh(true);
+    process_signal(server, SIGSTOP);
+    while (write(client, block, sizeof block) > 0)
+        world_sleep_us(10 * MS);
+    world_sleep_us(SECOND);
+    CU_ASSERT(ioctl(client, SIOCOUTQ, &waiting) == 0 && waiting > 0);
+    process_signal(server, SIGKILL);
+    CU_ASSERT_EQUAL(receive_after(SECOND), -ECONNRESET);
+    world_set_harsh(false);
+}
+
+/* ---- the order of events ---- */
+
+static char order[4];
+
+static void note_event(evutil_socket_t fd, short what, void *letter)
+{
+    (void)fd, (void)what;
+    order[strlen(order)] = *(const char *)letter;
+}
+
+/* Two timers are due, and then a byte arrives. The loop wakes up only after that. */
+static void run_after_a_stall(void)
+{
+    static char letters[] = "abs";
+    struct event_base *base = event_base_new_with_config(event_config_new());
+    struct event *events[] = {
+        event_new(base, -1, 0, note_event, &letters[0]),
+        event_new(base, -1, 0, note_event, &letters[1]),
+        event_new(base, client, EV_READ | EV_PERSIST, note_event, &letters[2])};
+    memset(order, 0, sizeof order);
+    CHECK(event_add(events[0], &(struct timeval){.tv_usec = MS}) == 0);
+    CHECK(event_add(events[1], &(struct timeval){.tv_usec = 2 * MS}) == 0);
+    CHECK(event_add(events[2], NULL) == 0);
+    world_sleep_us(10 * MS);
+    CHECK(write(client, "x", 1) == 1);
+    world_sleep_us(SECOND);
+    CHECK(event_base_loop(base, EVLOOP_ONCE) == 0 && receive_after(0) == 'x');
+    for (size_t i = 0; i < sizeof events / sizeof events[0]; i++)
+        event_free(events[i]);
+    event_base_free(base);
+}
+
+static void a_harsh_run_draws_the_order_of_events(void)
+{
+    unsigned socket_places = 0;
+    world_set_harsh(true);
+    for (unsigned round = 0; round < 100; round++) {
+        run_after_a_stall();
+        CU_ASSERT_FATAL(strlen(order) == 3 && strchr(order, 'a') < strchr(order, 'b'));
+        socket_places |= 1u << strcspn(order, "s");
+    }
+    CU_ASSERT_EQUAL(socket_places, 7);
+    world_set_harsh(false);
+    run_after_a_stall();
+    CU_ASSERT_STRING_EQUAL(order, "abs");
+}
+
 static CU_TestInfo process_tests[] = {
     {"a_restart_finds_all_free_and_fresh", a_restart_finds_all_free_and_fresh},
     {"a_leak_is_noticed", a_leak_is_noticed},
@@ -192,6 +258,8 @@ static CU_TestInfo tcp_tests[] = {
     {"a_kill_with_unread_bytes_resets", a_kill_with_unread_bytes_resets},
     {"a_host_without_power_is_silent", a_host_without_power_is_silent},
     {"a_booted_host_resets", a_booted_host_resets},
+    {"a_stopped_reader_holds_bytes_at_the_sender", a_stopped_reader_holds_bytes_at_the_sender},
+    {"a_harsh_run_draws_the_order_of_events", a_harsh_run_draws_the_order_of_events},
     CU_TEST_INFO_NULL};
 
 int main(int argc, char **argv)

@@ -151,6 +151,27 @@ static bool has_ready(struct event_base *base)
     return !list_empty(&base->candidates);
 }
 
+/* After a stall, epoll may report descriptors in any order, and before or after the timers. But
+ * libevent keeps the timers in the order of their times, so the draw of any timer means the first.
+ */
+static struct event *next_active(const struct event_base *base)
+{
+    uint64_t count = 0;
+    struct event *first_timer = NULL;
+    if (!world_is_harsh())
+        return CONTAINER_OF(base->active.next, struct event, node);
+    LIST_EACH(node, &base->active)
+        count++;
+    uint64_t skipped = world_below(count);
+    LIST_EACH_OF(struct event, e, &base->active, node) {
+        if (e->fd < 0 && !first_timer)
+            first_timer = e;
+        if (skipped-- == 0)
+            return e->fd < 0 ? first_timer : e;
+    }
+    UNREACHABLE("the draw is beyond the list");
+}
+
 /* It always yields, so that a busy loop cannot stop the clock. */
 SYS(event_base_loop);
 int sys_event_base_loop(struct event_base *base, int flags)
@@ -162,7 +183,7 @@ int sys_event_base_loop(struct event_base *base, int flags)
         (void)world_wait(&base->waiter, NEVER);
     list_take_all(&base->active, &base->candidates);
     while (!list_empty(&base->active)) {
-        struct event *e = CONTAINER_OF(base->active.next, struct event, node);
+        struct event *e = next_active(base);
         list_remove(&e->node);
         if (e->fd >= 0 && !(e->what & EV_ET))
             list_append(&base->candidates, &e->node); /* level-triggered */
