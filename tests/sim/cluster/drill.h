@@ -21,7 +21,8 @@ struct drill {
         }                          \
     }
 /* Each table ends with a zeroed row. */
-extern const struct drill cold_drills[], loss_drills[], link_drills[], resync_drills[];
+extern const struct drill cold_drills[], loss_drills[], link_drills[], resync_drills[],
+    store_drills[];
 
 #define EXPECT(condition)                                                    \
     do {                                                                     \

@@ -39,6 +39,7 @@ tests_sim_sim_cluster_SOURCES = \
     %D%/drills_links.c \
     %D%/drills_loss.c \
     %D%/drills_resync.c \
+    %D%/drills_store.c \
     %D%/faults.c %D%/faults.h \
     %D%/fill.c \
     %D%/last_act.c %D%/last_act.h \

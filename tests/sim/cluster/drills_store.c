@@ -1,0 +1,96 @@
+/* The drills that aim a power cut or a kill at one call of a store. With one replica no other disk
+ * can hide what that store has lost or kept. */
+#include "config.h"
+#include <errno.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "tests/sim/cluster/drill.h"
+#include "tests/sim/cluster/verdict.h"
+#include "tests/sim/cluster/watch.h"
+
+static bool ends_with(const char *text, const char *end)
+{
+    return strlen(text) >= strlen(end) && strcmp(text + strlen(text) - strlen(end), end) == 0;
+}
+
+/* ---- D18: a delete that moves its directory ---- */
+
+static struct {
+    struct place victim;
+    enum { REFUSING, MOVING, MOVED, STRUCK } stage;
+    unsigned calls_left;
+    bool has_hit_the_delete;
+    struct list waiter;
+} move;
+
+/* The victim's inode seems bad until the store begins to move its directory. So the file moves with
+ * the others, and the store must repeat the delete. From the start of the move on, the calls are
+ * counted down to the power cut. */
+static int on_call_of_move(void *arg, const struct disk_call *call)
+{
+    bool is_victim = strcmp(call->path, move.victim.path) == 0;
+    (void)arg;
+    if (move.stage == REFUSING && call->kind == DISK_NAME && ends_with(call->path, "~"))
+        move.stage = MOVING;
+    if (move.stage == REFUSING)
+        return is_victim ? EIO : 0;
+    bool is_delete = move.stage == MOVED && is_victim;
+    if (move.stage == STRUCK || !(call->kind == DISK_NAME || call->kind == DISK_FLUSH || is_delete))
+        return 0;
+    if (call->kind == DISK_FLUSH && ends_with(call->path, "/cairn/"))
+        move.stage = MOVED;
+    if (--move.calls_left > 0 && !is_delete)
+        return 0;
+    move.stage = STRUCK;
+    move.has_hit_the_delete = is_delete;
+    world_wake_all(&move.waiter);
+    world_sleep_us(MS);
+    return 0;
+}
+
+static void delete_with_a_power_cut(const struct sample *s, unsigned call_number)
+{
+    move.victim = replicas_of(s->inode).at[0];
+    move.stage = REFUSING;
+    move.calls_left = call_number;
+    struct disk *disk = move.victim.drive->disk;
+    disk_fault_fn *usual = disk->fault;
+    insist(GOOD, "config set hold_deletes 1");
+    insist(GOOD, "rm cairn:/%s", s->path);
+    insist(GOOD, "trash purge cairn:/ --yes");
+    disk->fault = on_call_of_move;
+    insist(GOOD, "config set hold_deletes 0");
+    EXPECT(move.stage != STRUCK && world_wait(&move.waiter, world_now_us() + MINUTE));
+    machine_cut_power(move.victim.drive->machine);
+    disk->fault = usual;
+    machine_return_power(move.victim.drive->machine);
+}
+
+/* The power fails at each call of the move in turn, and last just before the repeated delete. Each
+ * time the chunk must go in the end, and its neighbours must stay. */
+static void power_cuts_in_a_directory_move(void)
+{
+    enum { FILES = 48, VICTIMS_MAX = 24 };
+    struct sample s[FILES];
+    unsigned gone = 0;
+    for (unsigned i = 0; i < FILES; i++) {
+        char path[NAME_SIZE];
+        (void)snprintf(path, sizeof path, "d/f%u", i);
+        s[i] = sample_put(path, 2 * BLOCK_SIZE);
+    }
+    for (; !move.has_hit_the_delete; gone++) {
+        EXPECT(gone < VICTIMS_MAX);
+        delete_with_a_power_cut(&s[gone], gone + 1);
+        /* The cut may also undo the last delete. An inventory then finds that chunk. */
+        AWAIT(replicas_of(s[gone].inode).count == 0 && replicas_of(0).count == FILES - gone - 1);
+    }
+    for (unsigned i = gone; i < FILES; i++)
+        sample_check(&s[i]);
+    expect_sound();
+}
+
+const struct drill store_drills[] = {
+    DRILL(power_cuts_in_a_directory_move, 2, 1, 1),
+    {NULL, NULL, {0}},
+};
