@@ -13,6 +13,8 @@ static int bad_paths[HOSTS_MAX];
 /* When a fault was last seen that no layout or quorum promises to survive. */
 static uint64_t beyond_promise_us;
 
+static uint64_t quiet_us; /* when no host last had a fault */
+
 static bool is_down(const struct daemon *d)
 {
     return !daemon_runs(d) || !d->is_wanted || d->pauses > 0 ||
@@ -95,8 +97,8 @@ static void look(void)
 static void run(void *arg)
 {
     for ((void)arg;; world_sleep_us(LOOK_US))
-        if (!site.is_calm)
-            look();
+        if (!site.is_calm && blame_is_quiet())
+            quiet_us = world_now_us();
 }
 
 void blame_start(void)
@@ -131,6 +133,12 @@ bool blame_has_fault_within(uint64_t duration_us)
 bool blame_is_quiet(void)
 {
     return !blame_has_fault_within(0);
+}
+
+bool blame_may_have_forgotten(const struct machine *server)
+{
+    return is_within(server->cache_doubt_us, RECOVERY_US, quiet_us) ||
+           is_within(server->disk_trouble_us, RECOVERY_US, quiet_us);
 }
 
 enum count blame_for(const struct machine *client, uint64_t since_us, int status)

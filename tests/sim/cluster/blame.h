@@ -14,6 +14,10 @@ void blame_paths(uint64_t hosts, int by);
 bool blame_has_fault_within(uint64_t duration_us);
 /* True if no host has had a fault lately. */
 bool blame_is_quiet(void);
+/* True if the server may have lost unflushed writes that the leader has not yet heard of: by a
+ * power cut, a fault of a disk, or a kill inside a syncfs. The leader has heard of all once the
+ * whole site has been quiet. */
+bool blame_may_have_forgotten(const struct machine *server);
 /* Why a call that the client began at `since_us` may have failed with `status`, during the faults;
  * NO_DOUBT if it may not. */
 enum count blame_for(const struct machine *client, uint64_t since_us, int status);

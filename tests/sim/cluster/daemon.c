@@ -11,6 +11,7 @@
 #include "tests/sim/cluster/site.h"
 #include "tests/sim/cluster/verdict.h"
 #include "tests/sim/cluster/watch.h"
+#include "tests/world/files.h"
 
 #define KILLED     (PROCESS_SIGNALED + SIGKILL)
 #define STOP_US    (5 * MINUTE)
@@ -80,6 +81,24 @@ static enum count reason_to_exit(const struct daemon *d)
     return d->machine->disk_trouble_us >= world_now_us() ? EXCUSE_daemon_exit : NO_DOUBT;
 }
 
+struct notes {
+    struct host *host;
+    bool has_syncfs;
+};
+
+static void read_note(void *arg, const char *path)
+{
+    struct notes *notes = arg;
+    notes->has_syncfs |= files_size(notes->host, path) > 0;
+}
+
+bool machine_is_in_syncfs(const struct machine *server)
+{
+    struct notes notes = {server->host, false};
+    files_walk(server->host, "/dev/shm", read_note, &notes);
+    return notes.has_syncfs;
+}
+
 static void on_end(void *arg, int status)
 {
     struct daemon *d = arg;
@@ -94,6 +113,8 @@ static void on_end(void *arg, int status)
                argvs[d->program][0], m->host->name, status, tail_of(d->process));
     if (d->program == MOUNT)
         mount_on_end(d->machine);
+    if (d->program == CHUNKSERVER && machine_is_in_syncfs(m))
+        d->machine->cache_doubt_us = world_now_us();
     d->restart.fn = on_restart;
     d->restart.arg = d;
     world_timer_start(&d->restart, world_now_us() + world_between(1, RESTART_US));
@@ -142,6 +163,7 @@ void daemon_stop(struct daemon *d)
 void machine_cut_power(struct machine *m)
 {
     m->outages++;
+    m->cache_doubt_us = world_now_us();
     if (m->host->is_on)
         host_power_off(m->host);
 }

@@ -62,6 +62,21 @@ struct sample sample_put(const char *path, uint64_t size)
     return put;
 }
 
+struct sample sample_write_new(const char *path, uint64_t size)
+{
+    char names[TEXT_SIZE];
+    struct call *create = CALL(create, .flags = OPEN_WRITE | OPEN_EXCLUSIVE);
+    struct sample s = {.size = size, .data = xmalloc(size)};
+    (void)snprintf(names, sizeof names, "%s", path);
+    create->name = find_parent(names, &create->inode);
+    must_call(create);
+    EXPECT(sample_write(&s, create->handle, 0, size) == 0);
+    sample_close(create->handle);
+    struct sample made = sample_at(&s, path);
+    free(s.data);
+    return made;
+}
+
 struct sample sample_clone(const struct sample *of, const char *path)
 {
     char names[TEXT_SIZE];

@@ -44,6 +44,8 @@ struct sample {
 
 /* With `cairn cp`, so it is synced. */
 struct sample sample_put(const char *path, uint64_t size);
+/* On the first client, which closes it without a sync. */
+struct sample sample_write_new(const char *path, uint64_t size);
 /* The same bytes under another path, which exists. */
 struct sample sample_at(const struct sample *of, const char *path);
 /* Makes a new file that shares the chunks, and then syncs the whole mount. */

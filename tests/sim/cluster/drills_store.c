@@ -90,7 +90,48 @@ static void power_cuts_in_a_directory_move(void)
     expect_sound();
 }
 
+/* ---- D47: a kill inside a syncfs ---- */
+
+static struct {
+    struct machine *hit;
+    struct list waiter;
+} ambush;
+
+static void await_syncfs(struct drive *drive, const struct disk_call *call)
+{
+    if (call->kind != DISK_FLUSH || !ends_with(call->path, "/cairn/") ||
+        !machine_is_in_syncfs(drive->machine))
+        return;
+    site.on_disk_call = NULL;
+    ambush.hit = drive->machine;
+    world_wake_all(&ambush.waiter);
+    world_sleep_us(MS);
+}
+
+/* Many small files are closed without a sync, so the background flush uses syncfs. No other flush
+ * runs beside it. Each file then still has its mark, which proves that the kill has lost nothing.
+ */
+static void kill_in_a_syncfs(void)
+{
+    enum { FILES = 160 }; /* each of two disks gets more than SYNCFS_FROM */
+    struct sample s[FILES];
+    char path[NAME_SIZE];
+    for (unsigned i = 0; i < FILES; i++) {
+        (void)snprintf(path, sizeof path, "d/f%u", i);
+        s[i] = sample_write_new(path, 100);
+    }
+    site.on_disk_call = await_syncfs;
+    EXPECT(world_wait(&ambush.waiter, world_now_us() + MINUTE));
+    server_leaves(ambush.hit);
+    server_returns(ambush.hit);
+    expect_sound();
+    EXPECT(watch.forgot_us == 0);
+    for (unsigned i = 0; i < FILES; i++)
+        sample_check(&s[i]);
+}
+
 const struct drill store_drills[] = {
     DRILL(power_cuts_in_a_directory_move, 2, 1, 1),
+    DRILL(kill_in_a_syncfs, 2, 1, 1),
     {NULL, NULL, {0}},
 };

@@ -62,6 +62,7 @@ struct machine {
     bool founds;              /* its metaserver is one of the first, or was restored */
     unsigned outages;         /* faults that keep its power off */
     uint64_t disk_trouble_us; /* until then a daemon may exit because of a disk */
+    uint64_t cache_doubt_us;  /* when it last lost power, or its chunkserver died in a syncfs */
     unsigned silences;        /* of a client: faults that may keep it from the leader */
     uint64_t silenced_us;     /* when such a fault last ended */
 };
@@ -117,6 +118,8 @@ unsigned metaserver_count(void);
 
 /* Starts, kills, stops or continues the process, as the fields of `d` say. */
 void daemon_settle(struct daemon *d);
+/* True if a target of the server is inside a syncfs, as its note in /dev/shm says (D47). */
+bool machine_is_in_syncfs(const struct machine *server);
 bool daemon_runs(const struct daemon *d);
 /* Sends SIGTERM, and waits for the end. The daemon is no longer wanted. */
 void daemon_stop(struct daemon *d);

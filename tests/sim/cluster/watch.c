@@ -8,6 +8,7 @@
 #include "common/base/xalloc.h"
 #include "common/wire/prim.h"
 #include "metaserver/fs/fs.h"
+#include "tests/sim/cluster/blame.h"
 #include "tests/sim/cluster/copies.h"
 #include "tests/sim/cluster/mount.h"
 #include "tests/sim/cluster/probe.h"
@@ -347,10 +348,26 @@ static void judge_stripe(const struct shard_table *t, uint8_t layout, uint32_t n
 
 /* ---- changes of the table ---- */
 
+/* A disk that is gone, or a former member, counts too. */
+static bool may_have_forgotten(const struct shard *s, unsigned copies)
+{
+    for (const struct slot *slot = s->slot; slot < s->slot + copies; slot++) {
+        const struct target *t = shard_table_target(&watch.table, slot->target);
+        const struct drive *drive = t ? watch_drive_of(t) : NULL;
+        if (!drive || slot->instead_of != 0 || blame_may_have_forgotten(drive->machine))
+            return true;
+    }
+    return false;
+}
+
 static void see_shard(uint32_t number, const struct shard *before, const struct shard *s,
                       unsigned copies)
 {
     if (s->forgot_epoch > before->forgot_epoch) {
+        if (!site.has_gone_back && !may_have_forgotten(before, copies) &&
+            !may_have_forgotten(s, copies))
+            world_fail("shard %u counts its page caches as lost, and no member has lost one",
+                       number);
         forget_in_shard(number);
         count(EVENT_cache_forgotten);
     }
