@@ -35,6 +35,7 @@ tests_sim_sim_cluster_SOURCES = \
     %D%/daemon.c \
     %D%/disasters.c %D%/disasters.h \
     %D%/drill.c %D%/drill.h \
+    %D%/drills_classes.c \
     %D%/drills_cold.c \
     %D%/drills_links.c \
     %D%/drills_loss.c \

@@ -11,6 +11,7 @@
     %D%/health_fixture.c %D%/health_fixture.h \
     %D%/test_health.c \
     %D%/test_health_space.c \
+    %D%/test_host_class.c \
     %D%/test_job_text.c \
     %D%/test_job_wait.c \
     %D%/test_join_line.c \

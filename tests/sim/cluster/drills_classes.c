@@ -1,0 +1,141 @@
+/* The drills for classes of disks, in the states that a storm avoids: a class that is given up,
+ * that is on too few servers, or that has died (docs/guide/classes.md). Each of three servers
+ * begins with one disk of the default class, and one SSD. */
+#include "config.h"
+#include <stdio.h>
+
+#include "tests/sim/cluster/disasters.h"
+#include "tests/sim/cluster/drill.h"
+#include "tests/sim/cluster/watch.h"
+
+enum { SERVERS = 3, REPLICAS = 2 };
+
+static struct drive *ssd_of(unsigned server)
+{
+    return &site.servers[server]->drives[1];
+}
+
+static bool lies_on(const struct sample *s, uint8_t disk_class)
+{
+    struct places p = replicas_of(s->inode);
+    for (unsigned i = 0; i < p.count; i++)
+        if (p.at[i].drive->disk_class != disk_class)
+            return false;
+    return p.count == REPLICAS;
+}
+
+static struct sample put_on_ssds(void)
+{
+    insist(GOOD, "storage set cairn:/d --disks ssd");
+    struct sample s = sample_put("d/f", MIB);
+    EXPECT(lies_on(&s, CLASS_SSD));
+    return s;
+}
+
+static void move_to_default(void)
+{
+    EXPECT(run_on(site.admin, 10 * MINUTE, "cairn storage set cairn:/d --disks default -r --wait")
+               .status == EXIT_GOOD);
+}
+
+static uint64_t deletes_pending(void)
+{
+    json_t *status = ask("status");
+    uint64_t count = number_of(status, "deletes_pending");
+    json_decref(status);
+    return count;
+}
+
+static void retire(struct drive *drive)
+{
+    const char *server = drive->machine->host->name;
+    insist(GOOD, "target drain %s.%u --yes --wait", server, drive->number);
+    site_drop_drive(drive);
+    insist(GOOD, "target remove %s.%u", server, drive->number);
+}
+
+/* The backup has a file and a deleted chunk in a table that is gone, with all its disks. The file
+ * must follow its move, and the delete must end although it has no disk to go to. */
+static void restore_of_a_class_that_was_given_up(void)
+{
+    struct sample s = put_on_ssds();
+    (void)sample_put("d/removed", MIB);
+    insist(GOOD, "config set hold_deletes 1");
+    insist(GOOD, "rm cairn:/d/removed");
+    insist(GOOD, "trash purge cairn:/ --yes");
+    AWAIT(deletes_pending() > 0);
+    EXPECT(take_backup());
+    insist(GOOD, "config set hold_deletes 0");
+    move_to_default();
+    for (unsigned i = 0; i < SERVERS; i++)
+        retire(ssd_of(i));
+    EXPECT(!watch.table.shards[layout_of(CLASS_SSD, REPLICAS)]);
+    world_sleep_us(10 * SECOND); /* until the disks have that table */
+
+    disaster_restore(era.backups);
+    EXPECT(deletes_pending() > 0);
+    move_to_default(); /* the directory has its old class again */
+    insist(GOOD, "meta restore --finish");
+    AWAIT(deletes_pending() == 0);
+    expect_sound();
+    EXPECT(lies_on(&s, CLASS_DEFAULT));
+    sample_check(&s);
+}
+
+/* D54: one SSD is left for two replicas. The repair must wait for another, and take no other
+ * class. */
+static void repair_waits_for_its_class(void)
+{
+    struct sample s = put_on_ssds();
+    lose_drive(ssd_of(1));
+    AWAIT(watch_is_whole());
+    lose_drive(ssd_of(2));
+    world_sleep_us(5 * MINUTE);
+    EXPECT(replicas_of(0).count == 1 && health_says("LAST_COPY"));
+    sample_check(&s);
+    (void)site_add_drive_of(site.servers[2], CLASS_SSD);
+    expect_sound();
+    EXPECT(lies_on(&s, CLASS_SSD));
+    sample_check(&s);
+}
+
+static struct {
+    struct sample sample;
+    bool must_stop, has_stopped;
+} writer;
+
+static void write_without_a_pause(void *arg)
+{
+    struct handle handle = sample_open(&writer.sample, OPEN_WRITE);
+    for ((void)arg; !writer.must_stop;)
+        EXPECT(sample_write(&writer.sample, handle, 0, BLOCK_SIZE) == 0 &&
+               sample_sync(handle) == 0);
+    sample_close(handle);
+    writer.has_stopped = true;
+}
+
+/* D57: only a bar lets the job end. */
+static void busy_file_changes_its_class(void)
+{
+    writer.sample = put_on_ssds();
+    world_spawn(write_without_a_pause, NULL);
+    EXPECT(run_on(site.admin, 2 * MINUTE, "cairn storage set cairn:/d --disks default -r --wait")
+               .status == EXIT_GOOD);
+    writer.must_stop = true;
+    AWAIT(writer.has_stopped && lies_on(&writer.sample, CLASS_DEFAULT));
+    sample_check(&writer.sample);
+}
+
+#define CLASS_DRILL(name)                   \
+    {                                       \
+#name, name,                        \
+        {                                   \
+            SERVERS, 2, REPLICAS, CLASS_SSD \
+        }                                   \
+    }
+const struct drill class_drills[] = {
+    CLASS_DRILL(restore_of_a_class_that_was_given_up),
+    CLASS_DRILL(repair_waits_for_its_class),
+    CLASS_DRILL(busy_file_changes_its_class),
+    {NULL, NULL, {0}},
+};
