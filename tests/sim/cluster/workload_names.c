@@ -163,10 +163,17 @@ struct holder {
     uint32_t owner;
 };
 
+/* An unmount closes its session some milliseconds before its process ends. */
+static bool may_have_lost_lock(const struct holder *holder)
+{
+    return mount_has_lost_since(holder->client, holder->since_us) ||
+           holder->client->daemons[MOUNT].may_exit;
+}
+
 static void hold(struct holder *holder, struct step *step, uint32_t owner)
 {
     if (holder->client)
-        excuse(mount_has_lost_since(holder->client, holder->since_us) ? EXCUSE_lock_lost : NO_DOUBT,
+        excuse(may_have_lost_lock(holder) ? EXCUSE_lock_lost : NO_DOUBT,
                "%s and %s have the same lock", holder->client->host->name,
                step->client->host->name);
     *holder = (struct holder){step->client, step->begun_us, owner};
