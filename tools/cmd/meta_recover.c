@@ -1,5 +1,10 @@
-/* cairn meta recover --force-new-cluster, for a majority that is lost permanently. Inspects one
- * metaserver's directory, warns and asks the operator, and runs cairn-metaserver to recover it. */
+/* cairn meta recover --force-new-cluster: makes a new cluster of one surviving metaserver, after
+ * the quorum is lost permanently.
+ *
+ * cairn-metaserver does the work (metaserver/backup/recover.c), and this command runs it twice. The
+ * first run lacks the confirmation, so it only prints what the directory holds. The command then
+ * refuses if another metaserver still answers, warns the operator, and asks for confirmation. The
+ * second run recovers. */
 #include "config.h"
 #include <errno.h>
 #include <fcntl.h>
@@ -34,22 +39,24 @@ struct recovery {
 
 /* ---- the daemon's program ---- */
 
-enum { SAID_MAX = 32 << 10 };
+enum { OUTPUT_MAX = 32 << 10 };
 
-struct said {
+struct output {
     int status; /* of waitpid; -1 = it could not be run */
-    char out[SAID_MAX], err[SAID_MAX];
+    char out[OUTPUT_MAX], err[OUTPUT_MAX];
 };
 
-static __attribute__((noreturn)) void become(const struct recovery *r, bool is_confirmed, int out,
-                                             int err)
+/* Runs in the child. A confirmed run keeps the standard output, so that its report reaches the
+ * operator even if the parent dies. */
+static __attribute__((noreturn)) void exec_daemon(const struct recovery *r, bool is_confirmed,
+                                                  int out, int err)
 {
     char program[DEV_PATH_MAX + 64];
     int null = open("/dev/null", O_RDONLY | O_CLOEXEC);
     dev_program_path(DEV_META, program);
     launch_forget_environment();
     (void)dup2(null, STDIN_FILENO);
-    if (!is_confirmed) /* the report must reach the operator, even if this process dies */
+    if (!is_confirmed)
         (void)dup2(out, STDOUT_FILENO);
     (void)dup2(err, STDERR_FILENO);
     (void)execlp(program, "cairn-metaserver", "--config", r->config, "--restore-ask",
@@ -60,34 +67,34 @@ static __attribute__((noreturn)) void become(const struct recovery *r, bool is_c
     _exit(127);
 }
 
-static void read_back(int fd, char ret_text[SAID_MAX])
+static void read_back(int fd, char ret_text[OUTPUT_MAX])
 {
-    ssize_t size = pread(fd, ret_text, SAID_MAX - 1, 0);
+    ssize_t size = pread(fd, ret_text, OUTPUT_MAX - 1, 0);
     ret_text[size > 0 ? size : 0] = '\0';
 }
 
-static void run_daemon(const struct recovery *r, bool is_confirmed, struct said *ret_said)
+static void run_daemon(const struct recovery *r, bool is_confirmed, struct output *ret_output)
 {
     int out = memfd_create("out", MFD_CLOEXEC), err = memfd_create("err", MFD_CLOEXEC);
     CHECK(out >= 0 && err >= 0);
     (void)fflush(NULL);
     pid_t pid = fork();
     if (pid == 0)
-        become(r, is_confirmed, out, err);
-    ret_said->status = -1;
-    while (pid > 0 && waitpid(pid, &ret_said->status, 0) < 0 && errno == EINTR)
+        exec_daemon(r, is_confirmed, out, err);
+    ret_output->status = -1;
+    while (pid > 0 && waitpid(pid, &ret_output->status, 0) < 0 && errno == EINTR)
         ;
-    read_back(out, ret_said->out);
-    read_back(err, ret_said->err);
+    read_back(out, ret_output->out);
+    read_back(err, ret_output->err);
     (void)close(out);
     (void)close(err);
 }
 
 /* The daemon's last error message, without the lines of its log. */
-static const char *reason_of(struct said *said)
+static const char *last_error_of(struct output *output)
 {
     static const char mark[] = "cairn-metaserver: ";
-    char *at = said->err, *found = NULL;
+    char *at = output->err, *found = NULL;
     for (; at; at = strchr(at, '\n'), at += at != NULL)
         if (strncmp(at, mark, sizeof mark - 1) == 0)
             found = at + sizeof mark - 1;
@@ -97,18 +104,20 @@ static const char *reason_of(struct said *said)
     return found;
 }
 
-static int look(struct recovery *r)
+/* Runs the daemon without confirmation, and parses its description of the directory into
+ * r->found. */
+static int survey_directory(struct recovery *r)
 {
-    static struct said said;
-    run_daemon(r, false, &said);
-    if (recover_survey_parse(said.out, &r->found))
+    static struct output output;
+    run_daemon(r, false, &output);
+    if (recover_survey_parse(output.out, &r->found))
         return EXIT_GOOD;
-    bool is_usage = WIFEXITED(said.status) && WEXITSTATUS(said.status) == EXIT_USAGE;
+    bool is_usage = WIFEXITED(output.status) && WEXITSTATUS(output.status) == EXIT_USAGE;
     return complain_text(is_usage ? EXIT_USAGE : EXIT_REFUSED, "nothing was changed: %s",
-                         reason_of(&said));
+                         last_error_of(&output));
 }
 
-/* ---- what there is ---- */
+/* ---- checks before the recovery ---- */
 
 static const char *name_of(const struct recovery *r, char ret_name[DEV_NAME_MAX])
 {
@@ -152,16 +161,17 @@ static int ask_others(const struct recovery *r)
     for (unsigned i = 0; i < s->member_count; i++) {
         const struct recover_member *one = &s->members[i];
         struct bytes bytes = {0};
-        struct msg_meta_member_r said;
+        struct msg_meta_member_r reply;
         struct err_text why = {""};
         char last[TEXT_SIZE];
         if (one->node == s->node)
             continue;
-        int status = member_fetch(&key, one->address, &bytes, &said, &why);
-        bool is_ours = status == 0 && memcmp(&said.cluster, &key.cluster, sizeof key.cluster) == 0;
+        int status = member_fetch(&key, one->address, &bytes, &reply, &why);
+        bool is_ours = status == 0 && memcmp(&reply.cluster, &key.cluster, sizeof key.cluster) == 0;
         if (is_ours)
             printf("  m%u at %s ANSWERS: it holds entries up to %s, is in term %llu\n", one->node,
-                   one->address, text_count(said.last_index, last), (unsigned long long)said.term);
+                   one->address, text_count(reply.last_index, last),
+                   (unsigned long long)reply.term);
         else if (status == 0)
             printf("  m%u: another cluster is at %s\n", one->node, one->address);
         else
@@ -201,7 +211,7 @@ static int refuse_running(const struct recovery *r)
     return EXIT_GOOD;
 }
 
-/* ---- asking ---- */
+/* ---- confirmation ---- */
 
 static void warn(const struct recovery *r)
 {
@@ -223,10 +233,10 @@ static void warn(const struct recovery *r)
         name);
 }
 
-static int confirm(const struct recovery *r, bool is_given)
+static int confirm(const struct recovery *r, bool is_confirmed)
 {
     char typed[128] = "";
-    if (is_given)
+    if (is_confirmed)
         return EXIT_GOOD;
     if (!isatty(STDIN_FILENO))
         return complain_text(EXIT_REFUSED,
@@ -242,9 +252,10 @@ static int confirm(const struct recovery *r, bool is_given)
                : complain_text(EXIT_REFUSED, "nothing was changed: not confirmed");
 }
 
-/* ---- doing it ---- */
+/* ---- the recovery ---- */
 
-/* So that `cairn dev up` and `start all` never bring the others back. */
+/* Removes the other metaservers from a dev cluster, so that `cairn dev up` and `start all` never
+ * start them again. */
 static int forget_others(struct recovery *r)
 {
     struct err_text why = {""};
@@ -265,14 +276,14 @@ static int forget_others(struct recovery *r)
 
 static int recover(struct recovery *r)
 {
-    static struct said said;
+    static struct output output;
     char name[DEV_NAME_MAX];
-    run_daemon(r, true, &said);
-    if (!WIFEXITED(said.status) || WEXITSTATUS(said.status) != 0)
+    run_daemon(r, true, &output);
+    if (!WIFEXITED(output.status) || WEXITSTATUS(output.status) != 0)
         return complain_text(EXIT_ERROR,
                              "the recovery of %s did not finish: %s\n  run it again; or, to wait "
                              "for the others, first put your copy of the directory back",
-                             name_of(r, name), reason_of(&said));
+                             name_of(r, name), last_error_of(&output));
     restore_tell_next();
     if (r->is_dev)
         return forget_others(r);
@@ -298,7 +309,7 @@ static int find_dev(const struct arguments *a, const char *dir, struct recovery 
     return EXIT_GOOD;
 }
 
-static int find_dir(const struct arguments *a, struct recovery *r)
+static int find_metaserver(const struct arguments *a, struct recovery *r)
 {
     const char *config = option_text(a, "config"), *dir = option_text(a, "dir");
     if (!option_given(a, "force-new-cluster"))
@@ -323,14 +334,14 @@ static int find_dir(const struct arguments *a, struct recovery *r)
 static int run_meta_recover(const struct arguments *a)
 {
     static struct recovery r;
-    bool is_given = option_given(a, "yes-i-may-lose-data");
+    bool is_confirmed = option_given(a, "yes-i-may-lose-data");
     r.ask = option_text(a, "ask");
     r.allows_silent = option_given(a, "allow-silent");
-    int code = find_dir(a, &r);
+    int code = find_metaserver(a, &r);
     if (code == EXIT_GOOD)
         code = refuse_running(&r);
     if (code == EXIT_GOOD)
-        code = look(&r);
+        code = survey_directory(&r);
     if (code != EXIT_GOOD)
         return code;
     print_found(&r);
@@ -338,7 +349,7 @@ static int run_meta_recover(const struct arguments *a)
     if (code != EXIT_GOOD)
         return code;
     warn(&r);
-    code = confirm(&r, is_given);
+    code = confirm(&r, is_confirmed);
     return code == EXIT_GOOD ? recover(&r) : code;
 }
 

@@ -273,8 +273,8 @@ int settle_end(struct bulk_copy *c);
 /* ---- links.c ---- */
 enum link_answer { LINK_COPY, LINK_DONE, LINK_WAITS };
 /* Decides about one name of a file with hard links. LINK_COPY: the caller copies it. LINK_DONE: it
- * is a link to the first copy. LINK_WAITS: that copy is under way; links_end requeues the job. */
-/* A dry run does not call it. */
+ * is a link to the first copy. LINK_WAITS: that copy is under way; links_end requeues the job.
+ * A dry run does not call it. */
 enum link_answer links_begin(struct bulk_copy *c, struct copy_job *j);
 /* Records the result of a LINK_COPY, and requeues the jobs that waited for it. */
 void links_end(struct bulk_copy *c, const struct copy_job *j, const struct entry *made, int status);
@@ -286,14 +286,16 @@ void links_release(struct bulk_copy *c);
 /* ---- over_quota.c ---- */
 /* Takes a job that a quota has refused, unless that was its last try. */
 bool over_quota_add(struct bulk_copy *c, struct copy_job *j);
-/* Before the victims are counted: finds the quotas of those jobs and of the victims. */
+/* Looks up the quotas of the refused jobs and of the victims. Call it before the counting pass. */
 void over_quota_look(struct bulk_copy *c);
 /* Counts what the removal of a name in this directory would free. */
 void over_quota_count_victim(struct bulk_copy *c, const struct pair *in,
                              const struct entry *victim);
-/* True if those jobs do not fit now, and all will when the counted victims are gone. */
+/* True if the refused jobs do not fit now, all will fit once the counted victims are removed, and
+ * their sources are readable. */
 bool over_quota_needs_victims(struct bulk_copy *c);
-/* Tries them again, and waits until each has ended. `has_more_room`: first all at once. */
+/* Retries the refused jobs, and waits until each has ended. With `has_more_room` it may first retry
+ * them in parallel. */
 void over_quota_again(struct bulk_copy *c, bool has_more_room);
 void over_quota_release(struct bulk_copy *c);
 

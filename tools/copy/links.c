@@ -1,5 +1,14 @@
-/* Keeps hard links in a copy. Files are identified by device and inode, so their names may be in
- * any directories. */
+/* Preserves hard links in a copy. Files are identified by device and inode, so their names may be
+ * in any directories.
+ *
+ * The first name of a source file is copied; the result is the *first copy*. Jobs for its other
+ * names wait until that copy has ended, and then link to it. If there is no first copy, or the link
+ * fails, the job copies the file instead, and that becomes the first copy. So each name gets the
+ * right contents even on a file system without hard links.
+ *
+ * Names that are linked at the target may be separate files at the source. So only one source file
+ * may keep an existing target file as its copy: the first to *claim* it. The others are copied
+ * anew. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -9,15 +18,15 @@
 #include "common/base/banned.h"
 
 /* A source file with several names. */
-struct group {
-    bool is_busy;    /* its data is on the way, under the name of one job */
-    struct dir *dir; /* held: the directory of the first copy; NULL = none yet */
-    char *name;
-    struct entry made;
-    struct list waiting; /* jobs */
+struct link_group {
+    bool is_copying;     /* one job is making the first copy */
+    struct dir *dir;     /* held: the directory of the first copy; NULL = none yet */
+    char *name;          /* of the first copy, in `dir` */
+    struct entry made;   /* the attributes of the first copy */
+    struct list waiting; /* the jobs that wait for the first copy */
 };
 
-/* The source file that a target file with several names is the copy of. */
+/* Identifies the source file that has claimed a target file with several names. */
 struct claim {
     uint64_t device, inode;
 };
@@ -34,10 +43,10 @@ static bool is_same_file(const struct entry *a, const struct entry *b)
     return a->device == b->device && a->inode == b->inode;
 }
 
-static struct group *group_of(struct bulk_copy *c, const struct entry *from)
+static struct link_group *find_or_add_group(struct bulk_copy *c, const struct entry *from)
 {
     uint64_t key[2];
-    struct group *g = map_get_bytes(&c->groups, key_of(from, key));
+    struct link_group *g = map_get_bytes(&c->groups, key_of(from, key));
     if (g)
         return g;
     g = xcalloc(1, sizeof *g);
@@ -46,7 +55,7 @@ static struct group *group_of(struct bulk_copy *c, const struct entry *from)
     return g;
 }
 
-static void forget_first(struct group *g)
+static void forget_first_copy(struct link_group *g)
 {
     if (g->dir)
         dir_drop(g->dir);
@@ -55,7 +64,9 @@ static void forget_first(struct group *g)
     g->name = NULL;
 }
 
-static int make_link(struct bulk_copy *c, struct copy_job *j, struct group *g)
+/* Links the job's target name to the first copy. An existing name is replaced atomically, through a
+ * temporary name. Other tasks run meanwhile, and may change `g`. */
+static int make_link(struct bulk_copy *c, struct copy_job *j, struct link_group *g)
 {
     char temporary[TEMPORARY_SIZE];
     struct dir *to = j->in->to;
@@ -71,8 +82,8 @@ static int make_link(struct bulk_copy *c, struct copy_job *j, struct group *g)
 
 enum link_answer links_begin(struct bulk_copy *c, struct copy_job *j)
 {
-    struct group *g = group_of(c, &j->from);
-    if (g->is_busy) {
+    struct link_group *g = find_or_add_group(c, &j->from);
+    if (g->is_copying) {
         list_append(&g->waiting, &j->node);
         return LINK_WAITS;
     }
@@ -81,9 +92,9 @@ enum link_answer links_begin(struct bulk_copy *c, struct copy_job *j)
         return LINK_DONE;
     }
     if (g->dir) {
-        struct dir *first = g->dir;
+        struct dir *first_dir = g->dir;
         int status = make_link(c, j, g);
-        if (copy_may_pass(status) && !c->over && g->dir == first)
+        if (copy_may_pass(status) && !c->over && g->dir == first_dir)
             status = make_link(c, j, g);
         if (status == 0) {
             j->in->is_changed = true;
@@ -91,18 +102,19 @@ enum link_answer links_begin(struct bulk_copy *c, struct copy_job *j)
             copy_tell(c, "link", j);
             return LINK_DONE;
         }
-        if (g->is_busy || g->dir != first) /* another name had the same trouble meanwhile */
+        /* If another job has given up this first copy meanwhile, start again with its result. */
+        if (g->is_copying || g->dir != first_dir)
             return links_begin(c, j);
-        forget_first(g); /* too many names, or a file system that has no links */
+        forget_first_copy(g); /* it has too many links, or the file system supports none */
     }
-    g->is_busy = true;
+    g->is_copying = true;
     return LINK_COPY;
 }
 
 void links_end(struct bulk_copy *c, const struct copy_job *j, const struct entry *made, int status)
 {
-    struct group *g = group_of(c, &j->from);
-    g->is_busy = false;
+    struct link_group *g = find_or_add_group(c, &j->from);
+    g->is_copying = false;
     if (status == 0 && j->in->to) {
         g->dir = dir_hold(j->in->to);
         g->name = xstrdup(j->target);
@@ -132,7 +144,7 @@ bool links_is_taken(struct bulk_copy *c, const struct copy_job *j)
 void links_release(struct bulk_copy *c)
 {
     MAP_EACH(e, &c->groups) {
-        forget_first(e->value);
+        forget_first_copy(e->value);
         free(e->value);
     }
     MAP_EACH(e, &c->claims)

@@ -1,5 +1,12 @@
-/* Files that a quota has refused. A copy has hundreds under way, each beside its old version, where
- * rsync has one. So they get another try, one at a time, in the order that needs least room. */
+/* Retries the copies that a quota at the target has refused.
+ *
+ * A run copies hundreds of files at once, and each new version exists beside the old one until it
+ * is complete. So a run can exceed a quota although its result would fit. The refused jobs are
+ * therefore collected, and retried one at a time, in the order that needs the least free quota.
+ *
+ * This file also tells remove.c whether `sync` must remove its victims before that retry. A victim
+ * may be the only copy of a renamed file at the target. So the answer is yes only if a simulation
+ * shows that all refused jobs will then fit, and all their source files can be read. */
 #include <stdlib.h>
 #include <sys/stat.h>
 
@@ -8,17 +15,20 @@
 
 #include "common/base/banned.h"
 
-enum { FAILURES_MAX = 16 }; /* of new files in one quota; the rest are larger, and are not tried */
+/* After so many new files have failed in one quota, its other jobs fail without a retry. New files
+ * are tried by rising size, so the later ones would not fit either. */
+enum { FAILURES_MAX = 16 };
 enum { MEASURED_DEPTH_MAX = 64 }; /* a task's stack is small */
 
 #define ORDER(a, b) (((a) > (b)) - ((a) < (b)))
 
 /* One quota of the target. */
 struct quota_budget {
-    struct quota_amount room, victims;
-    struct quota_amount untried; /* below refused directories, or waiting for a victim's name */
-    struct quota_amount left;    /* for all_fit */
-    unsigned failures;
+    struct quota_amount room;    /* free now */
+    struct quota_amount victims; /* what the removals would free */
+    struct quota_amount untried; /* needed by successors, and by refused directories' contents */
+    struct quota_amount left;    /* free at the current step of the simulation in all_fit */
+    unsigned failures;           /* of new files, in their last try */
 };
 
 bool over_quota_add(struct bulk_copy *c, struct copy_job *j)
@@ -29,14 +39,16 @@ bool over_quota_add(struct bulk_copy *c, struct copy_job *j)
     return true;
 }
 
+/* The bytes that become free when the job replaces the old file at the target. */
 static uint64_t freed_by(const struct copy_job *j)
 {
     return j->to.nlink == 1 ? j->to.size : 0;
 }
 
-/* First those that free room, the smallest first; then those that give most back. That is Johnson's
- * rule (Optimal two- and three-stage production schedules, 1954). */
-static int by_room(const void *left, const void *right)
+/* Files that do not grow come first, the smallest first. The others follow, beginning with those
+ * whose old version frees the most. This order minimizes the peak usage. It is Johnson's rule
+ * (Optimal two- and three-stage production schedules, 1954). */
+static int compare_retry_order(const void *left, const void *right)
 {
     const struct copy_job *a = *(struct copy_job *const *)left,
                           *b = *(struct copy_job *const *)right;
@@ -48,8 +60,8 @@ static int by_room(const void *left, const void *right)
                                                  : ORDER(a->from.size, b->from.size);
 }
 
-/* The caller frees the array, which ends with NULL. */
-static struct copy_job **in_order(struct bulk_copy *c)
+/* Returns the refused jobs in retry order. The caller frees the array, which ends with NULL. */
+static struct copy_job **sorted_jobs(struct bulk_copy *c)
 {
     size_t count = 0;
     for (struct list *node = c->over_quota.next; node != &c->over_quota; node = node->next)
@@ -57,10 +69,11 @@ static struct copy_job **in_order(struct bulk_copy *c)
     struct copy_job **jobs = xcalloc(count + 1, sizeof(struct copy_job *)), **next = jobs;
     for (struct list *node = c->over_quota.next; node != &c->over_quota; node = node->next)
         *next++ = CONTAINER_OF(node, struct copy_job, node);
-    qsort(jobs, count, sizeof(struct copy_job *), by_room);
+    qsort(jobs, count, sizeof(struct copy_job *), compare_retry_order);
     return jobs;
 }
 
+/* Looks up the quota of each job's target directory, unless that is known. Stops at an error. */
 static void find_budgets(struct bulk_copy *c, struct list *jobs)
 {
     LIST_EACH(node, jobs) {
@@ -77,10 +90,10 @@ static void find_budgets(struct bulk_copy *c, struct list *jobs)
     }
 }
 
-/* Adds all that lies below a directory of the source, also what patterns leave out. False: that is
- * not known. */
-static bool measure(struct dir *in, const char *name, struct entry entry, unsigned depth,
-                    struct quota_amount *sum)
+/* Adds the bytes and names below a source directory to *sum, including excluded names. Returns
+ * false if the tree could not be listed completely. */
+static bool add_tree_size(struct dir *in, const char *name, struct entry entry, unsigned depth,
+                          struct quota_amount *sum)
 {
     struct names names = {0};
     struct dir *d;
@@ -91,7 +104,8 @@ static bool measure(struct dir *in, const char *name, struct entry entry, unsign
         const struct listed *one = &names.items[i];
         sum->bytes += S_ISREG(one->entry.mode) ? one->entry.size : 0;
         sum->files++;
-        is_known = !S_ISDIR(one->entry.mode) || measure(d, one->name, one->entry, depth + 1, sum);
+        is_known =
+            !S_ISDIR(one->entry.mode) || add_tree_size(d, one->name, one->entry, depth + 1, sum);
     }
     names_release(&names);
     dir_drop(d);
@@ -111,8 +125,9 @@ void over_quota_look(struct bulk_copy *c)
     }
     LIST_EACH_OF(const struct copy_job, j, &c->over_quota, node) {
         struct quota_budget *b = j->in->budget;
-        if (b && S_ISDIR(j->from.mode) && !measure(j->in->from, j->name, j->from, 0, &b->untried))
-            b->untried.files = INT64_MAX;
+        if (b && S_ISDIR(j->from.mode) &&
+            !add_tree_size(j->in->from, j->name, j->from, 0, &b->untried))
+            b->untried.files = INT64_MAX; /* a tree of unknown size never fits */
     }
 }
 
@@ -120,6 +135,7 @@ void over_quota_count_victim(struct bulk_copy *c, const struct pair *in, const s
 {
     if (!in->budget)
         return;
+    /* A file with hard links frees its quota only when all its names are victims. */
     uintptr_t names = (uintptr_t)map_remove(&c->victim_links, victim->inode) + 1;
     if (!S_ISDIR(victim->mode) && names < victim->nlink) {
         (void)map_put(&c->victim_links, victim->inode, (void *)names);
@@ -129,8 +145,9 @@ void over_quota_count_victim(struct bulk_copy *c, const struct pair *in, const s
     in->budget->victims.files++;
 }
 
-/* `copied`: the files with several names that are paid for. */
-static bool pay_for(const struct copy_job *j, struct map *copied)
+/* Simulates one job, and returns false if it does not fit. `copied` holds the hard-linked files
+ * that are charged already, because their further names are free. */
+static bool charge_job(const struct copy_job *j, struct map *copied)
 {
     const uint64_t file[] = {j->from.device, j->from.inode};
     struct quota_amount *left = j->in->budget ? &j->in->budget->left : NULL;
@@ -143,24 +160,27 @@ static bool pay_for(const struct copy_job *j, struct map *copied)
     return true;
 }
 
-static bool all_fit(struct bulk_copy *c, struct copy_job *const *jobs, bool without_victims)
+/* True if all jobs fit when they run one at a time in this order: either now, or after the victims
+ * have been removed. */
+static bool all_fit(struct bulk_copy *c, struct copy_job *const *jobs, bool after_removals)
 {
     struct map copied = {0};
     MAP_EACH(e, &c->budgets) {
         struct quota_budget *b = e->value;
-        b->left.bytes = b->room.bytes + (without_victims ? b->victims.bytes : 0);
-        b->left.files = b->room.files + (without_victims ? b->victims.files : 0);
+        b->left.bytes = b->room.bytes + (after_removals ? b->victims.bytes : 0);
+        b->left.files = b->room.files + (after_removals ? b->victims.files : 0);
         if (b->untried.bytes > b->left.bytes || b->untried.files > b->left.files)
             return false;
         b->left.bytes -= b->untried.bytes;
         b->left.files -= b->untried.files;
     }
-    while (*jobs && pay_for(*jobs, &copied))
+    while (*jobs && charge_job(*jobs, &copied))
         jobs++;
     map_release(&copied);
     return *jobs == NULL;
 }
 
+/* Reads a whole file, by comparing it with itself. Returns the first error. */
 static int read_file(struct bulk_copy *c, struct dir *in, const char *name, struct entry entry)
 {
     struct side_file *file;
@@ -173,8 +193,7 @@ static int read_file(struct bulk_copy *c, struct dir *in, const char *name, stru
     return status;
 }
 
-/* Reads a file or a tree of the source. If it was renamed there, a victim is its only other copy.
- */
+/* True if a source file, or each file of a source tree, can be read completely. */
 static bool is_readable(struct bulk_copy *c, struct dir *in, const char *name, struct entry entry,
                         unsigned depth)
 {
@@ -198,7 +217,7 @@ static bool is_readable(struct bulk_copy *c, struct dir *in, const char *name, s
 
 bool over_quota_needs_victims(struct bulk_copy *c)
 {
-    struct copy_job **jobs = in_order(c);
+    struct copy_job **jobs = sorted_jobs(c);
     bool needs = !all_fit(c, jobs, false) && all_fit(c, jobs, true);
     for (struct copy_job **j = jobs; needs && *j; j++)
         needs = is_readable(c, (*j)->in->from, (*j)->name, (*j)->from, 0);
@@ -206,11 +225,13 @@ bool over_quota_needs_victims(struct bulk_copy *c)
     return needs;
 }
 
-static void try_together(struct bulk_copy *c)
+/* Retries all refused jobs at once, which is faster. Does nothing if any job replaces a file,
+ * because new files could use up the quota that the replacement needs temporarily. */
+static void retry_in_parallel(struct bulk_copy *c)
 {
     LIST_EACH(node, &c->over_quota) {
         if (CONTAINER_OF(node, struct copy_job, node)->to.mode != 0)
-            return; /* new files would take the room that it needs for a moment */
+            return;
     }
     LIST_EACH(node, &c->over_quota) {
         list_remove(node);
@@ -219,12 +240,13 @@ static void try_together(struct bulk_copy *c)
     jobs_wait(c);
 }
 
-static void try_singly(struct bulk_copy *c)
+/* Gives each refused job its last try. */
+static void retry_one_by_one(struct bulk_copy *c)
 {
     struct quota_budget unknown = {.failures = 0};
 
     find_budgets(c, &c->over_quota);
-    struct copy_job **jobs = in_order(c);
+    struct copy_job **jobs = sorted_jobs(c);
     for (struct copy_job **j = jobs; *j; j++) {
         uint64_t failed = c->counts.failed;
         bool is_new = (*j)->to.mode == 0;
@@ -245,9 +267,9 @@ static void try_singly(struct bulk_copy *c)
 void over_quota_again(struct bulk_copy *c, bool has_more_room)
 {
     if (has_more_room)
-        try_together(c);
+        retry_in_parallel(c);
     while (!list_empty(&c->over_quota) || !list_empty(&c->full)) { /* a directory brings new jobs */
-        try_singly(c);
+        retry_one_by_one(c);
         copy_full_again(c);
     }
 }

@@ -1,4 +1,17 @@
-/* What the source does not have: goes when all is copied, and only if it is not too much. */
+/* Removes names at the target: the *victims* of `cairn sync`, which the source does not have, and
+ * the names given to `cairn rm`. `rm` queues its removal jobs directly. `sync` only records its
+ * victims while it copies, and calls remove_all at the end.
+ *
+ * A file that was renamed at the source looks like one new name and one victim. Until the new name
+ * has been copied, the victim is the only copy of that data at the target. So the victims stay if
+ * part of the source was unreadable, or if the copy of any contents has failed. They also stay if
+ * they exceed --max-delete, which protects against a wrong or empty source.
+ *
+ * Two kinds of victim must go before a copy: a directory whose name a file needs (that file's job
+ * is the victim's *successor*), and victims whose quota the new files need (over_quota.c).
+ *
+ * The removal jobs of `sync` run twice. In the first pass c->is_counting is set, and they only
+ * count. A dry run prints the names in that pass, and omits the second. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -36,6 +49,7 @@ void remove_name(struct bulk_copy *c, struct copy_job *take_job)
     job_end(c, j, status == -ERR_NO_ENTRY ? 0 : status);
 }
 
+/* True if the directory is in a cluster and has snapshots, which make rmdir fail. */
 static bool has_snapshots(struct dir *d)
 {
     struct entry found;
@@ -45,7 +59,7 @@ static bool has_snapshots(struct dir *d)
 
 void remove_dir_end(struct bulk_copy *c, struct pair *p)
 {
-    struct dir *above = p->parent->to;
+    struct dir *parent = p->parent->to;
     int status = p->has_failed || p->has_excluded ? -ERR_NOT_EMPTY : 0;
     c->counts.removed += status == 0;
     if (c->is_counting && status == 0)
@@ -53,13 +67,14 @@ void remove_dir_end(struct bulk_copy *c, struct pair *p)
     if (status == 0 && (!c->is_counting || c->options.dry_run))
         copy_tell_name(c, "remove", p->to, NULL);
     if (!c->is_counting && status == 0) {
-        status = above->side->ops->remove(above, p->to->name, true);
+        status = parent->side->ops->remove(parent, p->to->name, true);
         p->parent->is_changed = true;
         if (status == -ERR_NOT_EMPTY && has_snapshots(p->to))
             status = COPY_HAS_SNAPSHOTS;
         if (status != 0)
             copy_fail(c, p->to, NULL, status);
     }
+    /* A directory that stays for its excluded names keeps its parent too, but is no failure. */
     if (p->has_excluded)
         p->parent->has_excluded = true;
     else if (status != 0)
@@ -67,24 +82,24 @@ void remove_dir_end(struct bulk_copy *c, struct pair *p)
     job_follow(c, p->successor, status);
 }
 
-/* How many names would go, with all that is in directories. */
-static uint64_t count_victims(struct bulk_copy *c, uint64_t *ret_tops)
+/* The counting pass. Returns the number of names that would be removed, including the contents of
+ * directories. *ret_victim_count is the number without those contents. */
+static uint64_t count_removals(struct bulk_copy *c, uint64_t *ret_victim_count)
 {
     static const struct entry nothing;
-    *ret_tops = 0;
+    *ret_victim_count = 0;
     c->is_counting = true;
     LIST_EACH_OF(struct copy_job, j, &c->victims, node) {
         job_add(c, job_new(j->in, j->name, j->name, &nothing, &j->to));
-        ++*ret_tops;
+        ++*ret_victim_count;
     }
     jobs_wait(c);
     c->is_counting = false;
     return c->counts.removed;
 }
 
-/* A file that has not arrived may have been renamed at the source. Then its old name, which can be
- * anywhere, is its only copy at the target. */
-static int keep_all(void)
+/* Tells the user that the remaining victims stay because a copy has failed. */
+static int cancel_removals(void)
 {
     (void)fprintf(stderr,
                   "cairn: old names stay, because not all new ones could be copied\n"
@@ -92,9 +107,12 @@ static int keep_all(void)
     return -ERR_CANCELLED;
 }
 
-static int judge(struct bulk_copy *c, uint64_t count, uint64_t tops)
+/* Returns 0 if the victims may be removed. Otherwise prints the reason, unless the run is stopping.
+ * The counts are those of count_removals. */
+static int check_removals(struct bulk_copy *c, uint64_t count, uint64_t victim_count)
 {
-    uint64_t all = c->target_count + count - tops;
+    /* target_count includes the victims, but not the contents of those that are directories. */
+    uint64_t all = c->target_count + count - victim_count;
     if (c->over)
         return c->over;
     if (c->source_failed) {
@@ -103,7 +121,7 @@ static int judge(struct bulk_copy *c, uint64_t count, uint64_t tops)
         return -ERR_CANCELLED;
     }
     if (c->counts.failed > c->harmless_failures)
-        return keep_all();
+        return cancel_removals();
     if (c->options.max_delete == COPY_HALF ? count <= all / 2 : count <= c->options.max_delete)
         return 0;
     (void)fprintf(stderr,
@@ -114,14 +132,15 @@ static int judge(struct bulk_copy *c, uint64_t count, uint64_t tops)
     return -ERR_REFUSED;
 }
 
-/* Removes the names whose place another one takes, or the rest. With a `status` they stay. */
-static void remove_some(struct bulk_copy *c, bool are_replaced, int status)
+/* Removes either the victims that have a successor or those that have none, and waits for the jobs.
+ * If `status` is not 0, those victims stay, and their successors fail with that status. */
+static void remove_victims(struct bulk_copy *c, bool with_successor, int status)
 {
     struct list *next;
     for (struct list *node = c->victims.next; node != &c->victims; node = next) {
         struct copy_job *j = CONTAINER_OF(node, struct copy_job, node);
         next = node->next;
-        if ((j->successor != NULL) != are_replaced)
+        if ((j->successor != NULL) != with_successor)
             continue;
         list_remove(node);
         if (status == 0 && !c->options.dry_run) {
@@ -138,23 +157,28 @@ static void remove_some(struct bulk_copy *c, bool are_replaced, int status)
 
 int remove_all(struct bulk_copy *c)
 {
-    uint64_t tops, count;
+    uint64_t victim_count, count;
     if (list_empty(&c->victims))
         return 0;
+    /* 1. Count the names, and the quota that their removal would free. */
     over_quota_look(c);
-    count = count_victims(c, &tops);
-    /* Old names go before new ones have arrived only if that makes room for all of them. */
-    bool makes_room = over_quota_needs_victims(c);
-    if (!makes_room)
+    count = count_removals(c, &victim_count);
+    /* 2. Retry the copies that a quota has refused, so that step 3 sees their failures. But if they
+     *    fit only after the removals, and then all fit, copy_run retries them afterwards. */
+    bool must_remove_first = over_quota_needs_victims(c);
+    if (!must_remove_first)
         over_quota_again(c, false);
-    int status = judge(c, count, tops);
+    /* 3. Decide whether anything may be removed. */
+    int status = check_removals(c, count, victim_count);
     if (!c->options.dry_run)
         c->counts.removed = 0;
-    remove_some(c, true, status);
-    if (!makes_room)
+    /* 4. Remove the victims that block a name, and copy their successors. */
+    remove_victims(c, true, status);
+    if (!must_remove_first)
         over_quota_again(c, false);
+    /* 5. Remove the other victims, unless step 4 has failed. */
     if (status == 0 && c->counts.failed > c->harmless_failures && !list_empty(&c->victims))
-        status = keep_all();
-    remove_some(c, false, status);
+        status = cancel_removals();
+    remove_victims(c, false, status);
     return status == -ERR_REFUSED ? status : 0;
 }

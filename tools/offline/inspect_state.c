@@ -1,4 +1,9 @@
-/* cairn-inspect checkpoint and db: the state of a metaserver, in a file or in its database. */
+/* `cairn-inspect checkpoint` and `cairn-inspect db`: verify a metaserver's state, and change
+ * nothing.
+ *
+ * `checkpoint` streams each checkpoint file once, to verify its blocks and count its rows. With
+ * --check it then loads the file into memory, and checks the invariants of the file system. `db`
+ * checks the same invariants in the LMDB database of a stopped metaserver. */
 #include <ctype.h>
 #include <dirent.h>
 #include <errno.h>
@@ -81,7 +86,7 @@ static void print_rows(const struct row_counts *c)
 
 /* ---- one checkpoint ---- */
 
-static int consume(void *arg, struct slice piece)
+static int load_piece(void *arg, struct slice piece)
 {
     return fs_load_add(arg, piece);
 }
@@ -94,7 +99,7 @@ int inspect_load(int fd, struct kv *kv, struct checkpoint_facts *ret_facts, stru
     int status = fs_load_begin(kv, &stream);
     if (status != 0)
         return status;
-    status = checkpoint_file_scan(fd, ret_facts, consume, stream, why);
+    status = checkpoint_file_scan(fd, ret_facts, load_piece, stream, why);
     int ended = fs_load_end(stream, &config);
     bytes_release(&config);
     if (status == 0 && ended != 0)
@@ -130,7 +135,7 @@ static void print_facts(const char *path, const struct checkpoint_facts *f,
     (void)printf("verdict  %s\n", verdict);
 }
 
-/* All invariants, with the whole state in memory. */
+/* Loads the checkpoint into memory, and checks all invariants. Returns an exit code. */
 static int check_loaded(int fd, bool json, struct err_text *why)
 {
     struct checkpoint_facts facts;
@@ -164,6 +169,7 @@ static int inspect_file(const char *path, bool check, bool json)
     int fd = open(path, O_RDONLY | O_CLOEXEC);
     if (fd < 0)
         return complain_text(EXIT_USAGE, "%s: %s", path, strerror(errno));
+    /* Drop cached pages, so that the check reads what is on the disk. */
     (void)posix_fadvise(fd, 0, 0, POSIX_FADV_DONTNEED);
     row_sink_init(&sink, count_row, &rows);
     int status = inspect_load(fd, &sink.kv, &facts, &why);
@@ -179,7 +185,7 @@ static int inspect_file(const char *path, bool check, bool json)
     return code;
 }
 
-/* ---- a directory of them ---- */
+/* ---- a directory of checkpoints ---- */
 
 static bool is_checkpoint(const char *name)
 {
@@ -233,15 +239,16 @@ int command_checkpoint(const struct arguments *a)
     if (stat(a->words[0], &st) == 0 && S_ISREG(st.st_mode))
         return inspect_file(a->words[0], check, json);
     (void)snprintf(dir, sizeof dir, "%s/checkpoints", a->words[0]);
-    bool is_inner = stat(dir, &st) == 0 && S_ISDIR(st.st_mode);
-    return inspect_all(is_inner ? dir : a->words[0], check, json);
+    bool is_data_dir = stat(dir, &st) == 0 && S_ISDIR(st.st_mode);
+    return inspect_all(is_data_dir ? dir : a->words[0], check, json);
 }
 
 /* ---- the database ---- */
 
-/* Pages of a database that is being written are used again under a reader without a lock, so the
- * metaserver must stand still: its directory is locked as it would lock it. -1 when it runs. */
-static int hold_still(const char *database)
+/* Takes a shared lock on the log directory, which a running metaserver locks exclusively. This tool
+ * reads without LMDB's own locks, so a writer could reuse pages while they are read. Returns the
+ * descriptor that holds the lock, or -1 after printing an error. */
+static int lock_out_metaserver(const char *database)
 {
     char path[INSPECT_PATH_MAX + 16];
     (void)snprintf(path, sizeof path, "%s/../log", database);
@@ -268,7 +275,7 @@ static int hold_still(const char *database)
     return -1;
 }
 
-/* LMDB reads through a mapping. */
+/* Handles SIGBUS. LMDB maps its file into memory, so a read error arrives as that signal. */
 static void on_bad_page(int signal_number)
 {
     static const char text[] =
@@ -325,10 +332,10 @@ int command_db(const struct arguments *a)
     bool json = a->is_json;
     if (!inspect_dir(a->words[0], "data.mdb", "database", dir))
         return EXIT_USAGE;
-    int held = hold_still(dir);
-    if (held < 0)
+    int lock_fd = lock_out_metaserver(dir);
+    if (lock_fd < 0)
         return EXIT_USAGE;
     int code = inspect_database(dir, json);
-    (void)close(held);
+    (void)close(lock_fd);
     return code;
 }
