@@ -458,11 +458,18 @@ void resync_touch_deleted(struct chain *c, struct chain_chunk *k);
 
 /* resync_copy.c: one chunk to one syncing member */
 enum copy_state {
+    /* Waits until the chunk's state is loaded. Next is LISTING; or RUNNING if the chunk does not
+     * exist here; or FINISHING if it is sent in one message. */
     COPY_LOADING,
+    /* Repairs bad local blocks from the peer, at most once. Next is LOADING. */
     COPY_HEALING,
-    COPY_LISTING, /* waits for both lists of CRCs */
+    /* Waits for the CRC lists of both sides. Next is RUNNING, or HEALING. */
+    COPY_LISTING,
+    /* Sends dirty blocks, the last of them with the chunk locked. Next is FINISHING. */
     COPY_RUNNING,
-    COPY_FINISHING /* or sent in one piece */
+    /* Waits until the peer has stored the version, and then ends. Returns to RUNNING if the lock
+     * has timed out, and to LOADING if the chunk could not be sent in one message. */
+    COPY_FINISHING
 };
 
 struct chunk_copy {

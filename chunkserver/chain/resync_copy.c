@@ -1,10 +1,13 @@
-/* The source's side of a resync, for one chunk and one syncing member. Copies each block that is
- * written on either side, while writes continue. Then locks the chunk for a bounded time, and
- * copies the rest.
+/* Copies one chunk from the source of a resync (this target) to a syncing member (the *peer*),
+ * while clients keep writing. Like a live migration, it sends dirty blocks until few are left. It
+ * then locks the chunk against new requests, sends the rest, and gives the peer the chunk's
+ * version. enum copy_state lists the steps. resync_copy_run takes the next step, and copy_done
+ * records the result of each I/O. A *run* is a range of consecutive blocks in one message.
  *
- * Why the copy is equal at the end: a block is skipped only if it is a hole on both sides, and each
- * write marks its blocks again. The CRC lists only tell holes from written blocks. Equal CRCs prove
- * nothing, because a record that ends with its own CRC-32 never changes that of its block (D59). */
+ * The copies are equal at the end, because each block starts dirty unless it is a hole on both
+ * sides, each write makes its blocks dirty again, and the version is sent only while the chunk is
+ * locked and no block is dirty or in flight. The CRC lists serve only to find holes. Equal CRCs
+ * prove nothing: a record that ends with its own CRC-32 never changes that of its block (D59). */
 #include "chunkserver/chain/chain_internal.h"
 #include "common/base/xalloc.h"
 
@@ -14,21 +17,21 @@
 #include "common/base/banned.h"
 
 enum {
-    STEP_HEAL,
-    STEP_OWN_CRCS,
-    STEP_PEER_CRCS,
-    STEP_COPY,
-    STEP_REPAIR,
-    STEP_LOST,
-    STEP_WHOLE,
-    STEP_FINISH
+    STEP_HEAL,      /* repair all bad local blocks before the first run */
+    STEP_OWN_CRCS,  /* list the local CRCs */
+    STEP_PEER_CRCS, /* fetch the peer's CRCs and version */
+    STEP_COPY,      /* send a run */
+    STEP_REPAIR,    /* repair the local blocks of a run that failed its CRCs */
+    STEP_LOST,      /* send a run whose bad blocks are beyond repair, marked as lost */
+    STEP_WHOLE,     /* send a short chunk and its version in one message */
+    STEP_FINISH     /* send the length and the version */
 };
 enum {
     FAILED_DELAY_MS = 1000,
     LOCK_DOUBLINGS_MAX = 4, /* 1.6 s by default: a predecessor reports a member after 4 s */
 };
 
-static void mark(struct chunk_copy *copy, uint32_t first, uint32_t end)
+static void mark_dirty(struct chunk_copy *copy, uint32_t first, uint32_t end)
 {
     if (end > CHUNK_BLOCK_COUNT)
         end = CHUNK_BLOCK_COUNT;
@@ -41,17 +44,19 @@ static void mark(struct chunk_copy *copy, uint32_t first, uint32_t end)
     }
 }
 
+/* The largest length, in blocks, that the chunk is known to have had on either side. */
 static uint32_t blocks_known(const struct chunk_copy *copy)
 {
     uint32_t count = copy->own_count > copy->peer_count ? copy->own_count : copy->peer_count;
     return copy->grown_count > count ? copy->grown_count : count;
 }
 
-/* Blocks behind a new end may come back as zeros when the chunk grows again. */
+/* Marks the truncated blocks, because the peer must not keep their old bytes if the chunk grows
+ * again. Until both lengths are known, it only records the position for mark_written. */
 static void mark_truncated(struct chunk_copy *copy, uint32_t block)
 {
     if (copy->own_known && copy->peer_known)
-        mark(copy, block, blocks_known(copy));
+        mark_dirty(copy, block, blocks_known(copy));
     else if (block < copy->truncated_block)
         copy->truncated_block = block;
 }
@@ -76,12 +81,12 @@ void copy_mark(struct chunk_copy *copy, const struct chain_op *op)
         end = op->length > 0 ? end : blocks_committed(op);
         if (end > copy->grown_count)
             copy->grown_count = end;
-        mark(copy, op->length > 0 ? op->offset / BLOCK_SIZE : 0, end);
+        mark_dirty(copy, op->length > 0 ? op->offset / BLOCK_SIZE : 0, end);
         break;
     case CHAIN_ZERO:
         if ((op->flags & CHAIN_ZERO_LOSES) && end > copy->grown_count)
             copy->grown_count = end; /* these blocks are no holes any more */
-        mark(copy, op->offset / BLOCK_SIZE, op->length ? end : 0);
+        mark_dirty(copy, op->offset / BLOCK_SIZE, op->length ? end : 0);
         break;
     case CHAIN_TRUNCATE:
         mark_truncated(copy, op->length / BLOCK_SIZE);
@@ -139,13 +144,13 @@ void copy_abandon(struct chain *c, struct chunk_copy *copy, int64_t delay_ms)
 bool copy_start(struct chain *c, struct resync *job, const struct chunk_id *id, uint32_t new_length)
 {
     uint32_t blocks = (new_length + BLOCK_SIZE - 1) / BLOCK_SIZE;
-    /* Limits a chunk that goes in one message: its writes wait meanwhile. While the resync yields,
-     * clients must not wait for more than one run. */
+    /* Writes wait while a chunk is sent in one message, so its size is limited: to a single run
+     * while the resync yields to clients. */
     uint32_t blocks_max =
         resync_gives_way(c, job) ? c->options.resync_run_blocks : c->options.resync_lock_blocks;
     struct chain_chunk *k = chain_chunk_get(c, job->shard, id);
     if (k && k->late_sends > 0)
-        return false; /* they would destroy what is sent now */
+        return false; /* writes of an abandoned copy could overwrite the new blocks */
     if (!k)
         return false;
     struct chunk_copy *copy = xcalloc(1, sizeof *copy);
@@ -177,11 +182,6 @@ static struct chain_work *copy_call(struct chain *c, struct chunk_copy *copy,
     return w;
 }
 
-static struct chain_action *last_action(struct chain *c, const struct chain_work *w)
-{
-    return map_get(&c->actions, w->id);
-}
-
 /* Sets or clears the mark of blocks that are being read, repaired or sent. */
 static void set_sending(struct chunk_copy *copy, uint32_t offset, uint32_t length, bool is_sending)
 {
@@ -192,14 +192,14 @@ static void set_sending(struct chunk_copy *copy, uint32_t offset, uint32_t lengt
     }
 }
 
-static void run_emit(struct chain *c, struct chunk_copy *copy, enum chain_work_kind kind,
-                     unsigned step, uint32_t offset, uint32_t length)
+static void start_run(struct chain *c, struct chunk_copy *copy, enum chain_work_kind kind,
+                      unsigned step, uint32_t offset, uint32_t length)
 {
     struct chain_work *w = copy_call(c, copy, kind, step);
     w->offset = offset;
     w->length = length;
     w->lost = step == STEP_LOST;
-    struct chain_action *a = last_action(c, w);
+    struct chain_action *a = map_get(&c->actions, w->id);
     a->offset = offset;
     a->length = length;
     a->yields = resync_gives_way(c, copy->job);
@@ -237,8 +237,8 @@ static void send_run(struct chain *c, struct chunk_copy *copy, uint32_t first)
         end++;
     }
     pace_take(c, (end - first) * BLOCK_SIZE);
-    run_emit(c, copy, CHAIN_WORK_RESYNC_COPY, STEP_COPY, first * BLOCK_SIZE,
-             (end - first) * BLOCK_SIZE);
+    start_run(c, copy, CHAIN_WORK_RESYNC_COPY, STEP_COPY, first * BLOCK_SIZE,
+              (end - first) * BLOCK_SIZE);
 }
 
 static void finish(struct chain *c, struct chunk_copy *copy)
@@ -259,8 +259,8 @@ static void lock(struct chain *c, struct chunk_copy *copy)
     copy->chunk->locked++;
 }
 
-/* Sends a new, short chunk in one message instead of three, without listing CRCs. Most chunks of
- * a new replica go this way. */
+/* Sends a short chunk that the peer lacks in one message, without listing CRCs. Most chunks of a
+ * new replica go this way. */
 static void send_whole(struct chain *c, struct chunk_copy *copy)
 {
     if (!copy->locked && !pace_grants(c, copy))
@@ -271,23 +271,24 @@ static void send_whole(struct chain *c, struct chunk_copy *copy)
         return;
     pace_take(c, copy->whole_blocks * BLOCK_SIZE);
     copy->state = COPY_FINISHING;
-    run_emit(c, copy, CHAIN_WORK_RESYNC_COPY, STEP_WHOLE, 0, copy->whole_blocks * BLOCK_SIZE);
+    start_run(c, copy, CHAIN_WORK_RESYNC_COPY, STEP_WHOLE, 0, copy->whole_blocks * BLOCK_SIZE);
     c->work->items[c->work->count - 1].version = copy->chunk->latest;
 }
 
-/* The most blocks that are sent under the lock, where they need no turn. While the resync yields
- * that is one run. A chunk that is being written may never get down to that. */
-static uint32_t lock_blocks_of(const struct chain *c, const struct chunk_copy *copy)
+/* The most dirty blocks with which the chunk may be locked; these bypass the rate limit. While the
+ * resync yields to clients, that is one run, unless writers may never let the count fall so low. */
+static uint32_t locked_blocks_max(const struct chain *c, const struct chunk_copy *copy)
 {
     uint32_t run = c->options.resync_run_blocks, most = c->options.resync_lock_blocks;
     bool is_quiet = copy->written_blocks <= run;
     return is_quiet && run < most && resync_gives_way(c, copy->job) ? run : most;
 }
 
-static void run_blocks(struct chain *c, struct chunk_copy *copy)
+/* Locks the chunk if few blocks are dirty, sends runs, and finishes when none is left. */
+static void advance_running(struct chain *c, struct chunk_copy *copy)
 {
     struct chain_chunk *k = copy->chunk;
-    uint32_t lock_blocks = lock_blocks_of(c, copy);
+    uint32_t lock_blocks = locked_blocks_max(c, copy);
     if (!k->exists) {
         memset(copy->dirty, 0, sizeof copy->dirty);
         copy->dirty_count = 0;
@@ -300,10 +301,11 @@ static void run_blocks(struct chain *c, struct chunk_copy *copy)
     }
     if (copy->locked && !chunk_store_is_idle(k))
         return;
+    /* Writes that were accepted before the lock may have dirtied too many blocks. */
     if (copy->locked && copy->dirty_count > lock_blocks)
         unlock(copy);
-    /* Ask for a grant only when a run is due. A locked copy needs none, because writes wait for
-     * it. */
+    /* Ask the rate limiter for a grant only when a run is due. A locked copy needs no grant,
+     * because writes are waiting for it. */
     uint32_t first;
     while (copy->inflight < c->options.resync_runs_max && has_due(copy, &first) &&
            (copy->locked || pace_grants(c, copy)))
@@ -312,34 +314,34 @@ static void run_blocks(struct chain *c, struct chunk_copy *copy)
         finish(c, copy);
 }
 
+/* Marks each block that is written on either side, once both CRC lists are known. */
 static void mark_written(struct chunk_copy *copy)
 {
-    /* What the peer has behind our end becomes a hole: a write under way may make the chunk longer
-     * again before it is truncated. */
+    /* The peer's blocks beyond the local end are sent too, as holes. The final truncation may not
+     * remove them, because a write may extend the chunk before then. */
     uint32_t count = copy->own_count > copy->peer_count ? copy->own_count : copy->peer_count;
     for (uint32_t i = 0; i < count; i++) {
         uint32_t own = i < copy->own_count ? copy->own_crcs[i] : 0;
         uint32_t peer = i < copy->peer_count ? copy->peer_crcs[i] : 0;
         if (own != 0 || peer != 0)
-            mark(copy, i, i + 1);
+            mark_dirty(copy, i, i + 1);
     }
-    mark(copy, copy->truncated_block, blocks_known(copy));
+    mark_dirty(copy, copy->truncated_block, blocks_known(copy));
     free(copy->own_crcs);
     free(copy->peer_crcs);
     copy->own_crcs = copy->peer_crcs = NULL;
 }
 
-/* True if the target may have a block that is bad here, under a version that proves it. The first
- * run erases that version, so the repair must come before it. */
+/* True if the peer may have a good copy of a block that is bad here. Only the peer's version can
+ * prove that, and the first run erases that version. So the repair must come first. */
 static bool must_heal(const struct chunk_copy *copy)
 {
     const struct chain_chunk *k = copy->chunk;
     return !copy->healed && (k->lost || version_compare(copy->peer_version, k->latest) >= 0);
 }
 
-/* Tries to repair the local bad blocks from the target, before the resync overwrites its copy. The
- * target has sent its CRCs, so no earlier operation is under way there. Both sides are listed again
- * afterwards. */
+/* Repairs bad local blocks from the peer, before the resync overwrites its copy. The peer has sent
+ * its CRCs, so no earlier operation is under way there. Both sides are listed again afterwards. */
 static void heal(struct chain *c, struct chunk_copy *copy)
 {
     free(copy->own_crcs);
@@ -358,14 +360,14 @@ void resync_copy_run(struct chain *c, struct chunk_copy *copy)
         return;
     switch (copy->state) {
     case COPY_LOADING:
-        if (copy->job->compares) { /* the load has compared it with the witnesses */
+        if (copy->job->compares) { /* the job only needed the chunk loaded (proof.c) */
             copy_destroy(c, copy);
             break;
         }
         if (!k->exists) {
             copy->own_known = copy->peer_known = true;
             copy->state = COPY_RUNNING;
-            run_blocks(c, copy);
+            advance_running(c, copy);
             break;
         }
         if (copy->whole_blocks && !k->lost && !k->suspect) {
@@ -377,7 +379,7 @@ void resync_copy_run(struct chain *c, struct chunk_copy *copy)
         copy->state = COPY_LISTING;
         (void)copy_call(c, copy, CHAIN_WORK_STORE_CRCS, STEP_OWN_CRCS);
         (void)copy_call(c, copy, CHAIN_WORK_RESYNC_CRCS, STEP_PEER_CRCS);
-        /* Accepted but not stored: the CRCs may or may not show it. */
+        /* The CRC list may miss writes that are accepted but not stored yet. */
         LIST_EACH(node, &k->pending) {
             copy_mark(copy, CONTAINER_OF(node, struct chain_op, node));
         }
@@ -391,10 +393,10 @@ void resync_copy_run(struct chain *c, struct chunk_copy *copy)
         }
         mark_written(copy);
         copy->state = COPY_RUNNING;
-        run_blocks(c, copy);
+        advance_running(c, copy);
         break;
     case COPY_RUNNING:
-        run_blocks(c, copy);
+        advance_running(c, copy);
         break;
     case COPY_HEALING:
     case COPY_FINISHING:
@@ -409,7 +411,7 @@ void copies_run(struct chain *c, struct chain_chunk *k)
     }
 }
 
-static void crcs_take(struct chunk_copy *copy, bool own, const struct chain_done *done)
+static void store_crc_list(struct chunk_copy *copy, bool own, const struct chain_done *done)
 {
     uint32_t count = done->crc_count <= CHUNK_BLOCK_COUNT ? done->crc_count : CHUNK_BLOCK_COUNT;
     uint32_t *crcs = count ? malloc(count * sizeof *crcs) : NULL;
@@ -429,7 +431,9 @@ static void crcs_take(struct chunk_copy *copy, bool own, const struct chain_done
     }
 }
 
-static void copied(struct chain *c, struct chunk_copy *copy)
+/* The peer is up to date. New changes are forwarded to it, unless the chunk is to be copied
+ * again. */
+static void complete_copy(struct chain *c, struct chunk_copy *copy)
 {
     struct resync *job = copy->job;
     struct chain_chunk *k = copy->chunk;
@@ -459,38 +463,38 @@ static void on_error(struct chain *c, struct chunk_copy *copy, const struct chai
         return;
     }
     /* A local block is probably bad: repair it. The limit ends the loop if the fault is at the
-     * target, where no local repair helps. */
+     * peer, where no local repair helps. */
     bool repair = a->step == STEP_COPY && status == -ERR_CORRUPT && !copy->healed;
     if (repair && copy->repaired_blocks <= 2 * blocks_known(copy)) {
         copy->repaired_blocks += a->length / BLOCK_SIZE;
-        run_emit(c, copy, CHAIN_WORK_STORE_REPAIR, STEP_REPAIR, a->offset, a->length);
+        start_run(c, copy, CHAIN_WORK_STORE_REPAIR, STEP_REPAIR, a->offset, a->length);
         return;
     }
     /* No peer has the block. Send the run with its bad blocks marked as lost. */
     if (status == -ERR_CORRUPT &&
         (a->step == STEP_REPAIR || (a->step == STEP_COPY && copy->healed))) {
         c->counters.resync_losses++;
-        run_emit(c, copy, CHAIN_WORK_RESYNC_COPY, STEP_LOST, a->offset, a->length);
+        start_run(c, copy, CHAIN_WORK_RESYNC_COPY, STEP_LOST, a->offset, a->length);
         return;
     }
-    bool peer = a->step != STEP_HEAL && a->step != STEP_OWN_CRCS && a->step != STEP_REPAIR;
+    bool is_remote = a->step != STEP_HEAL && a->step != STEP_OWN_CRCS && a->step != STEP_REPAIR;
     if (a->step == STEP_OWN_CRCS && status == -ERR_CORRUPT)
         chunk_look(c, copy->chunk);
-    if (peer && status == -ERR_STALE_HANDLE) {
+    if (is_remote && status == -ERR_STALE_HANDLE) {
         chunk_bury(c, copy->chunk);
         return;
     }
     if (status == -ERR_STALE)
         work_refresh(c);
-    if (peer && (status == -ERR_CLOSED || status == -ERR_UNREACHABLE || status == -ERR_TIMEOUT ||
-                 status == -ERR_STALE))
+    if (is_remote && (status == -ERR_CLOSED || status == -ERR_UNREACHABLE ||
+                      status == -ERR_TIMEOUT || status == -ERR_STALE))
         resync_restart(c, job);
     else
         copy_abandon(c, copy, FAILED_DELAY_MS);
     resync_run(c, job);
 }
 
-static bool is_counted(const struct chain_action *a)
+static bool is_counted_in_flight(const struct chain_action *a)
 {
     return a->step == STEP_COPY || a->step == STEP_REPAIR || a->step == STEP_LOST ||
            a->step == STEP_WHOLE || a->step == STEP_FINISH;
@@ -503,7 +507,7 @@ void copy_done(struct chain *c, const struct chain_action *a, const struct chain
         if (at->serial == a->serial)
             copy = at;
     }
-    if (is_counted(a)) {
+    if (is_counted_in_flight(a)) {
         unsigned *count = copy ? &copy->inflight : &a->chunk->late_sends;
         CHECK(*count > 0);
         (*count)--;
@@ -514,7 +518,7 @@ void copy_done(struct chain *c, const struct chain_action *a, const struct chain
     }
     if (!copy || a->epoch != a->shard->epoch)
         return;
-    if (is_counted(a))
+    if (is_counted_in_flight(a))
         set_sending(copy, a->offset, a->length, false);
     if (a->step == STEP_HEAL && (done->status == 0 || done->status == -ERR_CORRUPT)) {
         copy->chunk->lost = done->status != 0;
@@ -529,7 +533,7 @@ void copy_done(struct chain *c, const struct chain_action *a, const struct chain
     switch (a->step) {
     case STEP_OWN_CRCS:
     case STEP_PEER_CRCS:
-        crcs_take(copy, a->step == STEP_OWN_CRCS, done);
+        store_crc_list(copy, a->step == STEP_OWN_CRCS, done);
         break;
     case STEP_COPY:
     case STEP_LOST:
@@ -537,15 +541,15 @@ void copy_done(struct chain *c, const struct chain_action *a, const struct chain
         break;
     case STEP_REPAIR:
         c->counters.blocks_repaired++;
-        mark(copy, a->offset / BLOCK_SIZE, (a->offset + a->length) / BLOCK_SIZE);
+        mark_dirty(copy, a->offset / BLOCK_SIZE, (a->offset + a->length) / BLOCK_SIZE);
         break;
     case STEP_WHOLE:
         c->counters.resync_bytes += copy->whole_blocks * BLOCK_SIZE;
-        copied(c, copy);
+        complete_copy(c, copy);
         break;
-    default: /* after a release of the lock, the target lacks the writes that were let through */
+    default: /* STEP_FINISH. If the lock was released meanwhile, the peer lacks newer writes. */
         if (copy->locked)
-            copied(c, copy);
+            complete_copy(c, copy);
         else
             copy->state = COPY_RUNNING;
     }

@@ -1,4 +1,6 @@
-/* Decodes and encodes the rows of a window. */
+/* Computes the blocks of one part from k other parts, with the Reed-Solomon code of code.h.
+ * Encoding and decoding are the same operation, because each part is a linear combination of any k
+ * others. Consecutive rows that have the same good parts are computed together. */
 #include "chunkserver/code/code.h"
 
 #include <isa-l/erasure_code.h>
@@ -29,8 +31,9 @@ struct run {
     unsigned sources[DATA_PARTS_MAX];
 };
 
-/* The sources are the data times their rows of the matrix. So the inverse of these rows, times the
- * row of `part`, gives that part from the sources. */
+/* Computes `part` from the run's sources. Each part is its row of the generator matrix times the
+ * data. So inverting the rows of the sources gives the data, and the row of `part` times that
+ * inverse gives the factors to apply to the sources. */
 static void compute(const struct run *r, unsigned part, uint8_t *into)
 {
     size_t k = layout_needed(r->w->layout);
@@ -50,7 +53,9 @@ static void compute(const struct run *r, unsigned part, uint8_t *into)
     ec_encode_data((int)(r->count * BLOCK_SIZE), (int)k, 1, tables, from, &into);
 }
 
-static bool gives_a_source_back(const struct run *r)
+/* Verifies newly computed parity: decodes the first source from that parity and the other sources,
+ * and compares the result with the original (E6). */
+static bool parity_is_consistent(const struct run *r)
 {
     struct run back = *r;
     size_t size = (size_t)r->count * BLOCK_SIZE;
@@ -76,7 +81,7 @@ int window_solve(struct window *w)
         if (window_has(w, r.first) || found < k)
             continue;
         compute(&r, w->wanted, w->data[w->wanted] + (size_t)r.first * BLOCK_SIZE);
-        if (w->wanted >= k && !gives_a_source_back(&r))
+        if (w->wanted >= k && !parity_is_consistent(&r))
             return -ERR_CORRUPT;
         for (uint32_t row = r.first; row < r.first + r.count; row++)
             w->good[row] |= (uint16_t)(1u << w->wanted);

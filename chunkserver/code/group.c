@@ -1,4 +1,4 @@
-/* Packs and unpacks the groups of a part. */
+/* Compresses and decompresses the groups of an erasure-coded part. group.h describes the format. */
 #include "chunkserver/code/group.h"
 
 #include <stdlib.h>
@@ -7,7 +7,7 @@
 
 #include "common/base/xalloc.h"
 
-enum { LEVEL = 3 }; /* of zlib; above it text shrinks little more, and costs twice the time */
+enum { ZLIB_LEVEL = 3 }; /* higher levels take twice the time, and gain little on text */
 
 static const uint8_t zeros[BLOCK_SIZE];
 
@@ -38,14 +38,14 @@ void blocks_seal(const struct part_blocks *b)
     for (uint32_t i = 0; i < b->count; i++) {
         if (!b->good[i]) {
             memset(block_at(b, i), 0, BLOCK_SIZE);
-            b->crcs[i] = crc_at(b, i) == 2 ? 3 : 2;
+            b->crcs[i] = crc_at(b, i) == 2 ? 3 : 2; /* any wrong value but 0, which is a hole */
         } else {
             b->crcs[i] = memcmp(block_at(b, i), zeros, BLOCK_SIZE) == 0 ? 0 : crc_at(b, i);
         }
     }
 }
 
-/* The store gives all ones for a CRC that is lost. */
+/* The store returns UINT32_MAX in place of a CRC that it has lost. */
 enum group_form group_form_of(const uint32_t *crcs, uint32_t count)
 {
     if (crcs[count - 1] == UINT32_MAX)
@@ -53,19 +53,21 @@ enum group_form group_form_of(const uint32_t *crcs, uint32_t count)
     return crcs[count - 1] == 0 && crcs[0] != 0 ? GROUP_PACKED : GROUP_PLAIN;
 }
 
-/* False if a sample of the bytes is as even as noise. So a video costs no deflate. The measure is
- * the chance that two bytes are equal (Friedman's index of coincidence). */
+/* Avoids the cost of deflate for data that looks random, such as video. It counts the pairs of
+ * equal bytes in a sample (Friedman's index of coincidence). Random data has about taken^2 / (2 *
+ * 256) such pairs, and the result is true above 5/4 of that. */
 static bool looks_compressible(const uint8_t *data, size_t size)
 {
     enum { SAMPLES = 4096 };
     uint32_t counts[256] = {0};
-    uint64_t pairs = 0;
+    uint64_t equal_pairs = 0;
     size_t step = (size / SAMPLES - 1) | 1, taken = 0;
     for (size_t at = 0; at < size && taken < SAMPLES; at += step, taken++)
-        pairs += counts[data[at]]++;
-    return pairs * 256 * 2 * 4 > (uint64_t)taken * taken * 5;
+        equal_pairs += counts[data[at]]++;
+    return equal_pairs * 256 * 2 * 4 > (uint64_t)taken * taken * 5;
 }
 
+/* Counts the blocks that are not holes. */
 static uint32_t count_stored(const struct part_blocks *b)
 {
     uint32_t count = 0;
@@ -74,12 +76,14 @@ static uint32_t count_stored(const struct part_blocks *b)
     return count;
 }
 
+/* Replaces the data with its zlib stream, padded with zeros. Returns false and changes nothing if
+ * the stream needs more than `blocks_max` blocks. */
 static bool deflate_group(const struct part_blocks *g, uint32_t blocks_max)
 {
     size_t size = (size_t)g->count * BLOCK_SIZE;
     uLongf packed_size = (uLongf)blocks_max * BLOCK_SIZE;
     uint8_t *packed = xcalloc(1, size);
-    bool fits = compress2(packed, &packed_size, g->data, size, LEVEL) == Z_OK;
+    bool fits = compress2(packed, &packed_size, g->data, size, ZLIB_LEVEL) == Z_OK;
     if (fits)
         memcpy(g->data, packed, size);
     free(packed);
@@ -94,7 +98,7 @@ void group_pack(const struct part_blocks *g, bool compresses)
         looks_compressible(g->data, (size_t)g->count * BLOCK_SIZE) && deflate_group(g, stored - 1))
         blocks_seal(g);
     else if (stored > 0 && g->crcs[last] == 0)
-        g->crcs[last] = crc_at(g, last);
+        g->crcs[last] = crc_at(g, last); /* store the zeros, or the group could look packed */
 }
 
 void group_unpack(const struct part_blocks *g)

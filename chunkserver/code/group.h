@@ -1,8 +1,13 @@
-/* How a part lies in its file (docs/reference/disk-formats.md, "A part"). Pure; any thread.
+/* The stored form of a *part*, which is one of the k + m fragments of an erasure-coded chunk
+ * (docs/reference/disk-formats.md, "A part"). Pure; any thread.
  *
- * Behind its head, a part is stored in *groups* of GROUP_BLOCKS blocks; the last may be shorter.
- * A *packed* group has a zlib stream in its first blocks, and then holes. A plain one never ends in
- * a hole, unless it has nothing else. So each group keeps its place, and needs no directory. */
+ * A part begins with a *head*, which holds the CRCs of the chunk. The rest is stored in *groups* of
+ * GROUP_BLOCKS blocks; the last group may be shorter. A group is either *plain* or *packed*. A
+ * packed group has a zlib stream in its first blocks, and holes after that. So each group keeps its
+ * offset in the file, and no index is needed.
+ *
+ * The CRCs tell the two forms apart. A packed group begins with data and ends in a hole. A plain
+ * group ends in a hole only if all its blocks are holes. */
 #ifndef CAIRN_CHUNKSERVER_CODE_GROUP_H
 #define CAIRN_CHUNKSERVER_CODE_GROUP_H
 
@@ -16,21 +21,23 @@ struct part_blocks {
     uint32_t first, count;
     uint8_t *data;
     uint32_t *crcs; /* 0 = a hole */
-    bool *good;
+    bool *good;     /* for each block: its contents are valid */
 };
 
 /* Sets `good` by the CRCs, and clears the holes. Returns the number of bad blocks. */
 uint32_t blocks_verify(const struct part_blocks *b);
-/* Sets the CRCs by `good`. Zeros become a hole. A bad block is cleared, and gets a wrong CRC. */
+/* Computes the CRCs. A good block of zeros becomes a hole. A block that is not `good` is zeroed and
+ * gets a wrong CRC, so that each reader sees that it is bad. */
 void blocks_seal(const struct part_blocks *b);
 
 enum group_form { GROUP_PLAIN, GROUP_PACKED, GROUP_UNKNOWN /* its last CRC is lost */ };
 enum group_form group_form_of(const uint32_t *crcs, uint32_t count);
 
-/* Turns one group into its stored form, in place, and sets the CRCs. With `compresses` it is packed
- * if all blocks are good, and that saves one. */
+/* Turns one group into its stored form, in place, and sets the CRCs. With `compresses` the group is
+ * packed if all its blocks are good, and packing saves at least one block. */
 void group_pack(const struct part_blocks *group, bool compresses);
-/* The reverse, for a packed group as it was read. Afterwards all blocks are good, or none. */
+/* Decompresses a packed group in place, and sets `good` and the CRCs. Afterwards either all blocks
+ * are good, or none is. */
 void group_unpack(const struct part_blocks *group);
 
 #endif

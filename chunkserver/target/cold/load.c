@@ -1,7 +1,12 @@
-/* Reads the parts that this disk has, for this target and for its peers, and unpacks compressed
- * groups of blocks. A part counts only in the version that the reader names. A block that fails
- * its CRC is marked as bad in the result, and is not an error, because other parts can replace
- * it. This file changes no part; it tells the backfill about those that need repair. */
+/* Reads blocks of the erasure-coded parts on this disk, for this target and for its peers
+ * (part_read). It decompresses packed groups (chunkserver/code/group.h), so callers see only plain
+ * blocks.
+ *
+ * The caller names the version that it wants, and a part of any other version counts as missing. So
+ * parts of different versions are never decoded together. A block that fails its CRC is marked as
+ * bad in the result. That is not an error, because other parts can replace the block.
+ *
+ * This file changes no part. It tells the backfill about parts that need repair. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -10,7 +15,8 @@
 
 /* ---- on a worker ---- */
 
-/* Without b->data it reads only the CRCs. */
+/* Reads blocks as they are stored, or only their CRCs if b->data is NULL. Returns -ERR_LOST_CHUNK
+ * if the part is missing, damaged, too short, or of another version. */
 static int read_stored(struct store *store, const struct cold *cold, const struct part_blocks *b)
 {
     struct chunk_version version = cold_version(cold);
@@ -31,6 +37,7 @@ static int load_plain(struct store *store, const struct cold *cold, const struct
     return status;
 }
 
+/* Reads and decompresses the whole group, and copies out the blocks that `into` asks for. */
 static int load_packed(struct store *store, const struct cold *cold, struct part_blocks group,
                        const struct part_blocks *into)
 {
@@ -48,8 +55,10 @@ static int load_packed(struct store *store, const struct cold *cold, struct part
     return status;
 }
 
-/* One block in 2^32 has the CRC that stands for a lost one. */
-static bool ends_well(struct store *store, const struct cold *cold, const struct part_blocks *group)
+/* For a group whose last CRC reads as lost. One block in 2^32 really has that CRC. If the block
+ * matches it, the block is no hole, and so the group is plain. */
+static bool last_block_is_good(struct store *store, const struct cold *cold,
+                               const struct part_blocks *group)
 {
     uint8_t data[BLOCK_SIZE];
     struct part_blocks last = {group->id,  group->first + group->count - 1, 1, data, group->crcs,
@@ -57,8 +66,9 @@ static bool ends_well(struct store *store, const struct cold *cold, const struct
     return load_plain(store, cold, &last) == 0 && last.good[0];
 }
 
-/* `into` lies within `group`. A part builder may replace the file meanwhile, and pack the group in
- * another way. So its CRCs must be the same afterwards. */
+/* Loads `into`, which lies within `group`. It reads the group's CRCs to learn its form, then the
+ * data, and then the CRCs again. A part builder may replace the file in between, and store the
+ * group in the other form. The CRCs then differ, and the result is -ERR_BUSY. */
 static int load_in_group(struct store *store, const struct cold *cold, struct part_blocks group,
                          const struct part_blocks *into)
 {
@@ -71,8 +81,8 @@ static int load_in_group(struct store *store, const struct cold *cold, struct pa
     enum group_form form = group_form_of(before, group.count);
     group.crcs = crcs;
     group.good = good;
-    if (form == GROUP_UNKNOWN && !ends_well(store, cold, &group)) {
-        memset(into->good, false, into->count);
+    if (form == GROUP_UNKNOWN && !last_block_is_good(store, cold, &group)) {
+        memset(into->good, false, into->count); /* without the form, no block can be trusted */
         blocks_seal(into);
         return 0;
     }
@@ -89,21 +99,22 @@ int part_load(struct store *store, const struct cold *cold, const struct part_bl
     uint32_t head = cold_head_blocks(cold), end = head + cold_piece_blocks(cold);
     int status = 0;
     if (into->first < head)
-        return load_plain(store, cold, into);
+        return load_plain(store, cold, into); /* the head is never compressed */
     for (uint32_t done = 0; status == 0 && done < into->count;) {
+        /* `first` and `count` describe the group that contains block `at`. */
         uint32_t at = into->first + done, first = at - (at - head) % GROUP_BLOCKS;
         uint32_t count = end - first < GROUP_BLOCKS ? end - first : GROUP_BLOCKS;
         uint32_t left = into->count - done, rest = first + count - at;
-        struct part_blocks some = {into->id,
-                                   at,
-                                   left < rest ? left : rest,
-                                   into->data + (size_t)done * BLOCK_SIZE,
-                                   into->crcs + done,
-                                   into->good + done};
+        struct part_blocks portion = {into->id,
+                                      at,
+                                      left < rest ? left : rest,
+                                      into->data + (size_t)done * BLOCK_SIZE,
+                                      into->crcs + done,
+                                      into->good + done};
         status = load_in_group(store, cold,
                                (struct part_blocks){.id = into->id, .first = first, .count = count},
-                               &some);
-        done += some.count;
+                               &portion);
+        done += portion.count;
     }
     return status;
 }
@@ -113,11 +124,13 @@ enum part_need part_need_of(struct store *store, const struct cold *cold,
 {
     struct chunk_version version = cold_version(cold);
     struct store_entry e;
+    /* If the store lists the part in this version and yet could not read it, it may be damaged. */
     if (status == -ERR_LOST_CHUNK)
         return store_stat(store, &loaded->id, &e) == 0 &&
                        chunk_version_compare(&e.version, &version) == 0
                    ? PART_UNVERIFIED
                    : PART_MISSED;
+    /* A bad block needs attention unless the store has already recorded it as lost. */
     bool is_known = true;
     for (uint32_t i = 0; status == 0 && is_known && i < loaded->count; i++)
         if (!loaded->good[i] &&
@@ -128,6 +141,7 @@ enum part_need part_need_of(struct store *store, const struct cold *cold,
 
 /* ---- part_read ---- */
 
+/* One part_read request, while a worker serves it. */
 struct serving {
     struct work work;
     struct pending *pending;
@@ -140,7 +154,9 @@ struct serving {
     bool good[WINDOW_BLOCKS];
 };
 
-static bool is_window(const struct msg_part_read *m)
+/* True if the request names existing part numbers, and at most WINDOW_BLOCKS blocks that lie either
+ * all in the head or all after it. */
+static bool is_valid_request(const struct msg_part_read *m)
 {
     if (!cold_is_valid(&m->cold) || chunk_id_is_part(&m->id) || m->parts == 0 ||
         m->parts >> layout_copies(m->cold.layout) != 0 || m->count == 0 || m->count > WINDOW_BLOCKS)
@@ -158,23 +174,25 @@ static int serve_part(struct serving *s, unsigned part)
     return part_load(s->store, &m->cold, &s->blocks);
 }
 
-/* Of several parts, one without bad blocks is preferred. */
+/* Runs on a worker. The request may accept any of several parts. This serves the first of them that
+ * is here and has no bad block in the range. Failing that, it reads again the last one that had bad
+ * blocks. Any error other than a missing part ends the search. */
 static void serve_run(struct work *work)
 {
     struct serving *s = CONTAINER_OF(work, struct serving, work);
-    bool is_one = __builtin_popcount(s->ask.parts) == 1, is_done = false;
-    unsigned flawed = SLOTS_MAX;
+    bool is_single_part = __builtin_popcount(s->ask.parts) == 1, is_done = false;
+    unsigned damaged_part = SLOTS_MAX;
     work->status = -ERR_LOST_CHUNK;
     for (unsigned part = 0; !is_done && part < SLOTS_MAX; part++) {
         if (!(s->ask.parts >> part & 1))
             continue;
         work->status = serve_part(s, part);
-        flawed = work->status == 0 && memchr(s->good, 0, s->ask.count) ? part : flawed;
-        is_done = is_one || (work->status != -ERR_LOST_CHUNK && flawed != part);
+        damaged_part = work->status == 0 && memchr(s->good, 0, s->ask.count) ? part : damaged_part;
+        is_done = is_single_part || (work->status != -ERR_LOST_CHUNK && damaged_part != part);
     }
-    if (!is_done && flawed != SLOTS_MAX)
-        work->status = serve_part(s, flawed);
-    if (is_one || work->status == 0)
+    if (!is_done && damaged_part != SLOTS_MAX)
+        work->status = serve_part(s, damaged_part);
+    if (is_single_part || work->status == 0)
         s->need = part_need_of(s->store, &s->ask.cold, &s->blocks, work->status);
 }
 
@@ -209,7 +227,7 @@ static void serve_done(struct work *work)
 void parts_on_read(struct disk_target *dt, struct rpc_request *take_request)
 {
     struct msg_part_read m;
-    if (decode_part_read(take_request->body, &m) != 0 || !is_window(&m)) {
+    if (decode_part_read(take_request->body, &m) != 0 || !is_valid_request(&m)) {
         rpc_reply_error(take_request, -ERR_INVALID, NULL, NULL);
         return;
     }

@@ -1,9 +1,11 @@
 /* The target's copy of the shard table, which says which targets hold each shard. This file fetches
- * the changes from the metaservers, applies them, and gives the core a new view of each shard whose
- * epoch has changed.
+ * the changes from the leader and applies them. For each replicated shard whose epoch has changed,
+ * it gives a new *view* (the members and their states) to the replication state machine in
+ * chunkserver/chain.
  *
- * The table's version never falls, and one fetch is under way at a time. A lease that has waited
- * for a table takes effect only after the core has all views of that table. */
+ * The table's version never decreases, and at most one fetch is in flight. A target lease may
+ * depend on a newer table than the target has. Such a lease takes effect only after the chain has
+ * all views of that table, so the target never serves under it with an outdated view. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -36,7 +38,8 @@ bool table_shard_is_whole(const struct disk_target *dt, const struct shard *s, u
     return true;
 }
 
-/* A target that was given up never returns, but keeps its slots until there is a place for them. */
+/* Targets that are TARGET_OUT are ignored. Such a target never returns, but it keeps its slots
+ * until other targets can take them. */
 bool table_lacks_no_source(const struct disk_target *dt, struct wire_shardref shard)
 {
     const struct shard_table *t = &dt->table;
@@ -70,7 +73,8 @@ void table_log(struct disk_target *dt)
     dt->table_fetch.changed = 0;
 }
 
-static void view_tell(struct disk_target *dt, const struct view_before *before)
+/* Gives the chain the new view of one shard, if this target is or was a member. */
+static void send_view_to_chain(struct disk_target *dt, const struct view_before *before)
 {
     struct chain_event e = {.kind = CHAIN_EVENT_VIEW};
     if (!view_make(&dt->table, dt->target, before, dt->heartbeat.lease_ms + LEASE_MARGIN_MS,
@@ -88,8 +92,9 @@ static void view_tell(struct disk_target *dt, const struct view_before *before)
     driver_event(dt, &e);
 }
 
-/* The shards of tables that this answer says are gone. */
-static uint32_t count_going(const struct disk_target *dt, const struct msg_shard_table_r *m)
+/* Each layout has its own set of shards. Counts the shards of the layouts that this reply drops. */
+static uint32_t count_dropped_shards(const struct disk_target *dt,
+                                     const struct msg_shard_table_r *m)
 {
     uint32_t count = 0;
     LAYOUT_EACH(layout)
@@ -99,8 +104,9 @@ static uint32_t count_going(const struct disk_target *dt, const struct msg_shard
     return count;
 }
 
-static void remember_going(const struct disk_target *dt, const struct msg_shard_table_r *m,
-                           struct view_before *ret_before)
+/* Records the present state of each shard that count_dropped_shards counts. */
+static void remember_dropped_shards(const struct disk_target *dt, const struct msg_shard_table_r *m,
+                                    struct view_before *ret_before)
 {
     LAYOUT_EACH(layout)
         for (uint32_t n = 0; shard_table_says_gone(m, layout) && dt->table.shards[layout] &&
@@ -111,7 +117,7 @@ static void remember_going(const struct disk_target *dt, const struct msg_shard_
 
 /* Under AddressSanitizer, gives the shards a new address, as each update does with the targets. A
  * coroutine that has kept a pointer to one across a wait is then reported. */
-static void move_shards(struct shard_table *t)
+static void reallocate_shards_for_asan(struct shard_table *t)
 {
     TABLE_EACH(layout) {
         if (!HAS_ASAN || !t->shards[layout])
@@ -130,16 +136,18 @@ int table_take(struct disk_target *dt, const struct msg_shard_table_r *m)
     uint32_t count = 0, changed = 0;
     if (m->version < dt->table.version || stray_holds_table(dt, m))
         return 0;
-    uint32_t going = count_going(dt, m);
-    struct view_before *before = xcalloc((size_t)m->shards.count + going + 1, sizeof *before);
+    /* Record the old state of each affected shard, because a view depends on what has changed. */
+    uint32_t dropped = count_dropped_shards(dt, m);
+    struct view_before *before = xcalloc((size_t)m->shards.count + dropped + 1, sizeof *before);
     while (count < m->shards.count && rec_shard_slots_next(&at, &row))
-        if (!layout_is_cold(row.layout)) /* the core knows no parts */
+        if (!layout_is_cold(row.layout)) /* erasure-coded shards have no chain */
             view_remember(&dt->table, row.layout, row.shard, &before[count++]);
-    remember_going(dt, m, &before[count]);
-    count += going;
+    remember_dropped_shards(dt, m, &before[count]);
+    count += dropped;
+    /* Apply the changes, send the views, and only then activate a lease that was waiting. */
     int status = shard_table_update(&dt->table, m);
     if (status == 0) {
-        move_shards(&dt->table);
+        reallocate_shards_for_asan(&dt->table);
         peers_table_changed(dt);
         for (uint32_t i = 0; i < count; i++) {
             const struct shard *s =
@@ -147,7 +155,7 @@ int table_take(struct disk_target *dt, const struct msg_shard_table_r *m)
             if ((s ? s->epoch : 0) == before[i].shard.epoch)
                 continue;
             changed++;
-            view_tell(dt, &before[i]);
+            send_view_to_chain(dt, &before[i]);
         }
         dt->table_fetch.changed += changed;
         heartbeat_table_taken(dt);
@@ -180,7 +188,7 @@ void table_refresh(struct disk_target *dt)
 {
     struct table_fetch *f = &dt->table_fetch;
     if (f->fetching || loop_timer_is_running(&f->again_timer)) {
-        f->again = true;
+        f->again = true; /* a reply in flight may predate the change that the caller needs */
         return;
     }
     struct bytes body = {0};
@@ -195,7 +203,7 @@ void table_refresh(struct disk_target *dt)
     bytes_release(&body);
 }
 
-static void on_again(void *arg)
+static void on_refetch_timer(void *arg)
 {
     struct disk_target *dt = arg;
     dt->table_fetch.again = false;
@@ -204,7 +212,7 @@ static void on_again(void *arg)
 
 void table_start(struct disk_target *dt)
 {
-    loop_timer_init(&dt->table_fetch.again_timer, dt->loop, on_again, dt);
+    loop_timer_init(&dt->table_fetch.again_timer, dt->loop, on_refetch_timer, dt);
 }
 
 void table_stop(struct disk_target *dt)
