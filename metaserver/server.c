@@ -1,4 +1,16 @@
-/* Begins and ends a term as leader, founds a new cluster, and logs events of connections. */
+/* Starts and stops the leader's services when this metaserver's Raft role changes. Also logs the
+ * events of incoming connections.
+ *
+ * A new leader takes these steps:
+ * 1. Raft reports the election (meta_role_changed). The state machine may still lack entries that
+ *    earlier leaders have committed, so the leader's services do not start yet.
+ * 2. The leader issues a linearizable read as a barrier. Raft completes it only after this term's
+ *    no-op entry is applied, and therefore all entries of earlier terms (R15).
+ * 3. The leader is now *ready*, and starts its services (on_leader_ready).
+ * 4. In a new cluster, it proposes cluster_init, and then the first value of the policy down_out.
+ *
+ * meta_leader_tick repeats steps 2 and 4 until they succeed. When the term ends, the driver fails
+ * any pending read, so a barrier of one term cannot make a later term ready. */
 #include "common/base/log.h"
 
 #include <stdio.h>
@@ -12,6 +24,7 @@
 void meta_server_event(void *arg, enum rpc_server_event event, const struct rpc_remote *remote,
                        int status, const char *why)
 {
+    /* A timeout does not show that the client has closed the connection. */
     if (event == RPC_SERVER_DISCONNECTED && status != -ERR_TIMEOUT)
         sessions_disconnected(arg, remote->connection);
     if (event == RPC_SERVER_REJECTED)
@@ -26,7 +39,7 @@ void meta_server_event(void *arg, enum rpc_server_event event, const struct rpc_
 
 /* ---- leading ---- */
 
-static void on_init(struct metaserver *m, void *arg, int status)
+static void on_init_done(struct metaserver *m, void *arg, int status)
 {
     (void)arg;
     m->is_init_under_way = false;
@@ -34,8 +47,8 @@ static void on_init(struct metaserver *m, void *arg, int status)
         log_warn("cluster.init", "error=%s: tried again", err_name(status));
 }
 
-/* The first command of a new cluster. */
-static void initialize(struct metaserver *m)
+/* Proposes the first command of a new cluster, with this metaserver's options. */
+static void propose_cluster_init(struct metaserver *m)
 {
     struct msg_cluster_init init = {.cluster = m->cluster,
                                     .copies = (uint8_t)m->options.replicas,
@@ -43,43 +56,47 @@ static void initialize(struct metaserver *m)
                                     .initial_targets = (uint32_t)m->options.initial_targets,
                                     .level = this_program.level_max};
     m->is_init_under_way = true;
-    changes_propose(m, MESSAGE_OF(cluster_init, &init), on_init, NULL);
+    changes_propose(m, MESSAGE_OF(cluster_init, &init), on_init_done, NULL);
 }
 
+/* Formats the option down_out as `cairn config set` takes it, such as "10m" or "90s". down_out is
+ * how long a target may be down before its data is rebuilt elsewhere. */
 static void format_down_out(const struct metaserver *m, char ret_text[CONFIG_TEXT_MAX])
 {
     uint64_t seconds =
         (m->options.down_out < DOWN_OUT_MAX_MS ? m->options.down_out : DOWN_OUT_MAX_MS) / 1000;
-    bool is_round = seconds % 60 == 0;
-    (void)snprintf(ret_text, CONFIG_TEXT_MAX, "%u%c", (unsigned)(is_round ? seconds / 60 : seconds),
-                   is_round ? 'm' : 's');
+    bool is_whole_minutes = seconds % 60 == 0;
+    (void)snprintf(ret_text, CONFIG_TEXT_MAX, "%u%c",
+                   (unsigned)(is_whole_minutes ? seconds / 60 : seconds),
+                   is_whole_minutes ? 'm' : 's');
 }
 
-/* The option gives the policy its first value. From then on all leaders use the same one. */
-static void initialize_down_out(struct metaserver *m)
+/* Copies this metaserver's option down_out into the replicated policy, so that all later leaders
+ * use the same value. */
+static void propose_down_out(struct metaserver *m)
 {
     char text[CONFIG_TEXT_MAX];
     format_down_out(m, text);
     m->is_init_under_way = true;
     changes_propose(m, MESSAGE(config_set, .name = slice_str("down_out"), .value = slice_str(text)),
-                    on_init, NULL);
+                    on_init_done, NULL);
 }
 
-/* Not while an operator's value may be on its way, which the first value would overwrite. */
-static bool lacks_down_out(const struct metaserver *m)
+/* True if the policy has no value yet, and the metaservers have space for the command. False while
+ * any config_set is pending, because the first value could overwrite an operator's value. */
+static bool should_propose_down_out(const struct metaserver *m)
 {
     return fs_config(m->fs, CONFIG_down_out) == 0 && !changes_is_pending(m, MSG_config_set) &&
            space_of_cluster(m) != SPACE_NONE;
 }
 
-/* Raft confirms a read only after this term's no-op is applied, and with it all entries of earlier
- * terms (R15). A read of an earlier term has failed when that term ended. */
+/* Completes the barrier read. */
 static void on_leader_ready(void *arg, int status)
 {
     struct metaserver *m = arg;
     m->is_ready_asked = false;
     if (status != 0 || !m->is_leader || meta_is_ready(m))
-        return; /* the tick asks again if it still matters */
+        return; /* meta_leader_tick reads again if this node leads and is not ready */
     m->leader_ready_ms = loop_now_ms();
     m->leader_ready_index = meta_applied(m);
     m->allowlist_index = meta_applied(m);
@@ -93,7 +110,7 @@ static void on_leader_ready(void *arg, int status)
              (unsigned long long)meta_applied(m));
 }
 
-static void ask_ready(struct metaserver *m)
+static void start_barrier_read(struct metaserver *m)
 {
     m->is_ready_asked = true;
     raft_driver_read(m->driver, on_leader_ready, m);
@@ -101,16 +118,16 @@ static void ask_ready(struct metaserver *m)
 
 void meta_leader_tick(struct metaserver *m)
 {
-    struct fs_status counts;
+    struct fs_status state;
     if (m->is_leader && !meta_is_ready(m) && !m->is_ready_asked)
-        ask_ready(m);
+        start_barrier_read(m);
     if (!meta_is_ready(m) || m->is_init_under_way)
         return;
-    fs_get_status(m->fs, &counts);
-    if (!counts.formed)
-        initialize(m);
-    else if (lacks_down_out(m))
-        initialize_down_out(m);
+    fs_get_status(m->fs, &state);
+    if (!state.formed)
+        propose_cluster_init(m);
+    else if (should_propose_down_out(m))
+        propose_down_out(m);
 }
 
 void meta_role_changed(void *arg, enum raft_role role, uint32_t leader, uint64_t term)
@@ -131,9 +148,10 @@ void meta_role_changed(void *arg, enum raft_role role, uint32_t leader, uint64_t
         m->is_leader = true;
         m->leader_term = term;
         m->leader_ready_ms = 0;
-        if (m->driver) /* else the tick asks */
-            ask_ready(m);
+        if (m->driver) /* otherwise meta_leader_tick starts the read */
+            start_barrier_read(m);
     }
+    /* A clean shutdown has waited until the leadership was handed over. */
     if (m->is_stopping && !leads)
         loop_stop(m->loop);
 }

@@ -1,5 +1,8 @@
-/* Giving committed entries to the state machine: at once for a leader, gathered for a follower,
- * later when the database has no free space. */
+/* Gives committed entries to the state machine, in log order. A leader applies them at once,
+ * because clients are waiting. A follower collects them briefly, to make larger transactions.
+ *
+ * If the database has no free space, the driver *stalls*: the entries stay in the log, and a timer
+ * retries them. No entry is skipped, because applied_index advances only after a success. */
 #include "common/base/check.h"
 #include "common/base/log.h"
 #include "metaserver/driver/raft_driver_private.h"

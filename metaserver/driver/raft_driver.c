@@ -1,4 +1,15 @@
-/* Gives events to raft and carries out its duties in order. */
+/* The core of the Raft driver. raft_driver_step gives one event to the pure Raft module, and
+ * carry_out performs the I/O that Raft asks for in return, in an order that raft.h allows.
+ *
+ * A proposal waits in `new_proposals` until the end of the loop iteration. It then gets a log
+ * index, and waits in `by_index`. It succeeds only if the entry that is applied at that index has
+ * the proposal's term, because index and term together identify an entry.
+ *
+ * A read waits in `reads` until Raft has confirmed the leadership and named a commit index, and the
+ * state machine has applied that index.
+ *
+ * Callbacks may step Raft again, which invalidates what the last update points to. So carry_out
+ * finishes with those pointers before it runs such a callback. */
 #include "metaserver/driver/raft_driver.h"
 
 #include <stdlib.h>
@@ -10,11 +21,11 @@
 #include "common/base/xalloc.h"
 #include "metaserver/driver/raft_driver_private.h"
 
+/* Raft's clock. It keeps running while the machine is suspended, so that a leader lease expires. */
 static uint64_t boot_ms(void)
 {
     struct timespec now;
-    CHECK(clock_gettime(CLOCK_BOOTTIME, &now) ==
-          0); /* raft.h: it must go on while the machine sleeps */
+    CHECK(clock_gettime(CLOCK_BOOTTIME, &now) == 0);
     return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
 }
 
@@ -39,7 +50,8 @@ static void proposal_end(struct raft_driver *d, struct proposal *p, int status, 
     done(arg, status, index);
 }
 
-static void refuse_new(struct raft_driver *d, int status)
+/* Fails all proposals that Raft has not seen yet. */
+static void refuse_queued(struct raft_driver *d, int status)
 {
     while (!list_empty(&d->new_proposals)) {
         struct proposal *p = CONTAINER_OF(d->new_proposals.next, struct proposal, node);
@@ -76,7 +88,7 @@ void raft_driver_propose(struct raft_driver *d, struct buf *take_buf, struct sli
 
 static void on_defer(void *arg);
 
-/* One raft event for what came in this iteration. */
+/* Gives up to PROPOSAL_BATCH_MAX queued proposals to Raft, as one event. */
 static void propose_batch(struct raft_driver *d)
 {
     struct raft_entry entries[PROPOSAL_BATCH_MAX];
@@ -137,17 +149,18 @@ int raft_driver_change(struct raft_driver *d, enum raft_change_kind kind, uint32
     return status;
 }
 
+/* Runs at the end of a loop iteration, and proposes or refuses each queued proposal. */
 static void on_defer(void *arg)
 {
     struct raft_driver *d = arg;
     refuse_excess(d);
-    /* Goes on after a refused batch, or the remaining proposals would wait for a new one. */
+    /* Continue after a refused batch, because only a new proposal would schedule this again. */
     while (!list_empty(&d->new_proposals)) {
         if (d->role != RAFT_LEADER) {
-            refuse_new(d, -ERR_NOT_LEADER);
+            refuse_queued(d, -ERR_NOT_LEADER);
         } else if (log_store_space_low(d->options.log)) {
             raft_writer_retry_space(d);
-            refuse_new(d, -ERR_NO_SPACE);
+            refuse_queued(d, -ERR_NO_SPACE);
         } else {
             propose_batch(d);
         }
@@ -163,14 +176,14 @@ void raft_driver_complete(struct raft_driver *d, uint64_t index, uint64_t term)
 
 /* The leadership has ended. The outcome of the proposals that Raft has is unknown (-ERR_CLOSED).
  * Their clients resend them to the next leader. */
-static void release_proposals(struct raft_driver *d)
+static void fail_all_proposals(struct raft_driver *d)
 {
     MAP_EACH(e, &d->by_index) {
         struct proposal *p = e->value;
         (void)map_remove(&d->by_index, p->index);
         proposal_end(d, p, -ERR_CLOSED, 0);
     }
-    refuse_new(d, -ERR_NOT_LEADER);
+    refuse_queued(d, -ERR_NOT_LEADER);
 }
 
 /* ---- reads ---- */
@@ -187,21 +200,21 @@ static void read_end(struct waiting_read *r, int status)
 /* True if a read at `index` may be served. A leader whose database is full may serve from what it
  * has applied, if that includes all earlier terms and all entries that it has answered. No client
  * can know of a later entry, so the read is not stale. */
-static bool is_current(const struct raft_driver *d, uint64_t index)
+static bool may_serve_read(const struct raft_driver *d, uint64_t index)
 {
     return index <= d->applied_index ||
-           (d->is_stalled && d->role == RAFT_LEADER && d->applied_index >= d->reign_index &&
+           (d->is_stalled && d->role == RAFT_LEADER && d->applied_index >= d->noop_index &&
             d->applied_index >= d->answered_index);
 }
 
-/* A callback may ask for another read: the list is looked at again after each. */
+/* A callback may change the list, so the scan restarts after each callback. */
 void raft_driver_serve_reads(struct raft_driver *d)
 {
     struct list *node = d->reads.next;
     while (node != &d->reads) {
         struct waiting_read *r = CONTAINER_OF(node, struct waiting_read, node);
         node = node->next;
-        if (!r->confirmed || !is_current(d, r->index))
+        if (!r->confirmed || !may_serve_read(d, r->index))
             continue;
         read_end(r, r->status);
         node = d->reads.next;
@@ -209,7 +222,7 @@ void raft_driver_serve_reads(struct raft_driver *d)
 }
 
 /* Only marks the confirmed reads. Their callbacks may step Raft, which would invalidate `u`. */
-static void take_reads(struct raft_driver *d, const struct raft_update *u)
+static void mark_confirmed_reads(struct raft_driver *d, const struct raft_update *u)
 {
     for (unsigned i = 0; i < u->reads.count; i++) {
         LIST_EACH_OF(struct waiting_read, r, &d->reads, node) {
@@ -225,7 +238,7 @@ static void take_reads(struct raft_driver *d, const struct raft_update *u)
 
 /* Fails all reads, also confirmed ones that wait for their index. They need the leader's
  * unreplicated state, which ends with the term. */
-static void release_reads(struct raft_driver *d, int status)
+static void fail_all_reads(struct raft_driver *d, int status)
 {
     while (!list_empty(&d->reads))
         read_end(CONTAINER_OF(d->reads.next, struct waiting_read, node), status);
@@ -242,7 +255,7 @@ bool raft_driver_may_read(struct raft_driver *d)
     if (!raft_driver_leads(d))
         return false;
     raft_status_get(d->raft, &status);
-    return is_current(d, status.commit_index);
+    return may_serve_read(d, status.commit_index);
 }
 
 void raft_driver_read(struct raft_driver *d, raft_read_fn *done, void *arg)
@@ -259,26 +272,31 @@ void raft_driver_read(struct raft_driver *d, raft_read_fn *done, void *arg)
 
 /* ---- updates ---- */
 
+/* Records a new role, leader or term, and tells the metaserver. */
 static void change_role(struct raft_driver *d, const struct raft_update *u)
 {
-    bool has_lost = d->role == RAFT_LEADER && (u->role != RAFT_LEADER || u->term != d->term);
+    bool has_lost_leadership =
+        d->role == RAFT_LEADER && (u->role != RAFT_LEADER || u->term != d->term);
     d->role = u->role;
     d->leader = u->leader;
     d->term = u->term;
     if (u->role == RAFT_LEADER) {
         struct raft_status status;
         raft_status_get(d->raft, &status);
-        d->reign_index = status.last_index;
+        d->noop_index = status.last_index;
     }
-    if (has_lost) {
-        release_proposals(d);
-        release_reads(d, -ERR_NOT_LEADER);
+    if (has_lost_leadership) {
+        fail_all_proposals(d);
+        fail_all_reads(d, -ERR_NOT_LEADER);
     }
+    /* Only a follower may delay committed entries (raft_apply.c). */
     if (d->role != RAFT_FOLLOWER && !d->is_stalled)
         raft_driver_apply_wanted(d);
     d->options.ops->role_changed(d->options.arg, u->role, u->leader, u->term);
 }
 
+/* Performs the duties of one update. The vote and a reset of the log are durable before the
+ * messages that depend on them (send_durable) leave. */
 static void carry_out(struct raft_driver *d, const struct raft_update *u)
 {
     if (u->todo & RAFT_CONFIG_CHANGED)
@@ -299,8 +317,8 @@ static void carry_out(struct raft_driver *d, const struct raft_update *u)
     raft_driver_send(d, &u->send_durable);
     if (u->todo & RAFT_PERSIST_ENTRIES)
         raft_writer_add(d, u);
-    take_reads(d, u);
-    /* What follows may step raft again and so must not look at the update any more. */
+    mark_confirmed_reads(d, u);
+    /* The calls below may step Raft again, so they use only the plain values of the update. */
     struct raft_update copy = *u;
     loop_timer_start_ms(&d->timer, copy.wake_at_ms > boot_ms() ? copy.wake_at_ms - boot_ms() : 0);
     if (copy.todo & RAFT_ROLE_CHANGED)
@@ -335,7 +353,7 @@ static void on_served_timer(void *arg)
     raft_serve_close(arg, false);
 }
 
-/* ---- life ---- */
+/* ---- start and stop ---- */
 
 static int start(struct raft_driver *d, struct err_text *why)
 {
@@ -344,7 +362,8 @@ static int start(struct raft_driver *d, struct err_text *why)
     struct log_gather *g = o->take_entries;
     struct log_vote vote;
     log_store_vote(o->log, &vote);
-    /* Entries behind a checkpoint serve slow followers; beyond a gap they are of no use. */
+    /* Raft gets the entries from before the checkpoint too, because slow followers may need
+     * them. */
     if (!log_gather_holds(g, o->recovery->first_index, o->recovery->last_index)) {
         log_gather_release(g);
         return err_set(ERR_FAULTY_LOG, why, "%.160s: cannot read the log back",
@@ -408,8 +427,8 @@ void raft_driver_destroy(struct raft_driver *d)
     raft_serve_close(d, true);
     loop_timer_stop(&d->served_timer);
     raft_writer_stop(d);
-    release_proposals(d);
-    release_reads(d, -ERR_CANCELLED);
+    fail_all_proposals(d);
+    fail_all_reads(d, -ERR_CANCELLED);
     loop_timer_stop(&d->timer);
     loop_timer_stop(&d->apply_timer);
     loop_defer_cancel(&d->defer);

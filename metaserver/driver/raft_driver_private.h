@@ -99,9 +99,9 @@ struct raft_driver {
 
     uint64_t election_ms;
     uint64_t applied_index, apply_wanted; /* the entries in between wait: raft_apply.c */
-    uint64_t answered_index; /* the last entry whose outcome was told: not above applied_index but
-                              * after raft_driver_take_back */
-    uint64_t reign_index;    /* leader: its first entry, the no-op of the term */
+    uint64_t answered_index; /* the last entry whose outcome was reported. It exceeds applied_index
+                              * only after raft_driver_take_back */
+    uint64_t noop_index;     /* leader: its first entry, the no-op of the term */
     bool is_stalled;         /* entries after applied_index wait for space, tried by apply_timer */
     struct loop_timer apply_timer;
     uint64_t term;

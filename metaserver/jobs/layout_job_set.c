@@ -1,5 +1,9 @@
-/* Handles meta_set_copies, which changes the layout of one inode without a job: a directory, or a
- * file that has no chunks yet. */
+/* Handles meta_set_copies, which changes the layout of a directory, or of a file that has no chunks
+ * yet. No data has to move, so the change is one log entry and needs no job.
+ *
+ * The leader checks three things before it proposes the entry: enough targets are up for the new
+ * layout, no job is giving the inode another layout, and no client is writing the file. The state
+ * machine checks the rest when it applies the entry. */
 #include "metaserver/jobs/layout_job_set.h"
 
 #include <sys/stat.h>
@@ -16,8 +20,8 @@ static bool is_file(struct metaserver *m, uint64_t inode)
     return fs_get_attr(meta_view(m), inode, &attr) == 0 && S_ISREG(attr.mode);
 }
 
-/* Checks with the uid of the inode's owner: another user's job skips the inode, and so does not
- * conflict. */
+/* Looks for a conflicting job. It uses the uid of the inode's owner, because another user's job
+ * skips the inode and so does not conflict. */
 static int check_jobs_for(struct metaserver *m, const struct msg_meta_set_copies *set,
                           struct err_text *why)
 {
@@ -43,13 +47,16 @@ int layout_job_check_request(struct metaserver *m, uint64_t inode, struct layout
 {
     struct wire_attr attr;
     if (!layout_request_is_valid(request) || fs_get_attr(meta_view(m), inode, &attr) != 0)
-        return 0; /* the command refuses it */
+        return 0; /* the state machine will report the error */
     return targets_suffice(m, layout_request_apply(request, attr.layout), why);
 }
 
-/* A mount may have written chunks that it has not committed yet. So the file is pinned. */
-static int check(struct metaserver *m, const struct rpc_request *request, uint64_t *ret_pinned,
-                 struct err_text *why)
+/* The last check before the proposal. A file that has no chunks in the metadata may have chunks
+ * that a mount has written in the old layout, and not committed yet. Pinning the file excludes
+ * that: the pin fails while a mount may be writing, and keeps writers out until the request
+ * ends. */
+static int check_and_pin(struct metaserver *m, const struct rpc_request *request,
+                         uint64_t *ret_pinned, struct err_text *why)
 {
     struct msg_meta_set_copies set;
     int status = decode_meta_set_copies(request->body, &set);
@@ -65,12 +72,12 @@ static int check(struct metaserver *m, const struct rpc_request *request, uint64
 static void on_applied(struct metaserver *m, struct rpc_request *request, struct slice reply)
 {
     (void)request, (void)reply;
-    m->plan_at_ms = 0; /* its table may have to be formed */
+    m->plan_at_ms = 0; /* run the planner now: the new layout may need a shard table */
 }
 
 void layout_job_on_set(struct metaserver *m, struct rpc_request *take_request)
 {
-    static const struct change_steps steps = {.check = check, .applied = on_applied};
+    static const struct change_steps steps = {.check = check_and_pin, .applied = on_applied};
     struct msg_meta_set_copies set;
     struct err_text why = {""};
     int status = decode_meta_set_copies(take_request->body, &set) == 0

@@ -1,5 +1,10 @@
-/* The way into the log and back: stamps a command with the time, hands it to Raft, and keeps its
- * result until the reply has left. */
+/* Proposes commands to Raft, and keeps the results of applied entries for their proposers.
+ *
+ * The leader stamps each command with its wall clock, so that all metaservers apply the same time.
+ *
+ * Raft tells a proposer only the log index of its entry. So meta_apply records the result of each
+ * entry here, and the proposer's callback looks it up by that index. Keeping one batch is enough,
+ * because the driver calls all callbacks of a batch before it applies the next. */
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>
@@ -8,16 +13,16 @@
 #include "common/base/xalloc.h"
 #include "metaserver/node/metaserver.h"
 
-/* Results of the batch being applied; their bodies live here until the answers have left. */
+/* The results of the batch that was applied last. items[i] belongs to the log index first + i. */
 struct meta_results {
     struct {
         int status;
         uint16_t reply_code;
         bool is_set, is_repeated;
-        size_t at, size;
+        size_t at, size; /* of the reply, in `bodies` */
     } items[META_APPLY_MAX];
     uint64_t first;
-    unsigned count; /* items behind it are not set */
+    unsigned count; /* no item from this position on is set */
     struct bytes bodies;
 };
 

@@ -37,7 +37,8 @@ static void set_term(struct raft *r, uint64_t term)
     r->todo |= RAFT_PERSIST_VOTE;
 }
 
-/* Ascending, and never used before, also when this disk was put back to an older state (D4). */
+/* The term for the next election: the current term plus one, or the Unix time in seconds if that is
+ * larger. The clock keeps a node whose disk was rolled back from reusing a term number (D4). */
 static uint64_t next_term(const struct raft *r)
 {
     uint64_t term = r->term + 1, now_s = (r->now_ms - r->started_ms) / 1000 + r->started_unix_s;

@@ -1,4 +1,15 @@
-/* Saves rows for snapshots, reads them as of a snapshot, and sweeps those that none reads. */
+/* Keeps the old versions of database rows that snapshots need. cover.c defines the terms.
+ *
+ * Taking a snapshot copies nothing. Instead, the first change of a row after a snapshot saves the
+ * old value in TABLE_SAVED, under the row's key and the log index of the change. An empty value
+ * records that the row did not exist.
+ *
+ * A snapshot's number is its log index. So snapshot n reads the first saved version with an index
+ * above n, which is the value before the first later change. If there is none, the row has not
+ * changed, and the snapshot reads the live row.
+ *
+ * Removing a snapshot starts a *sweep*, which visits all saved rows over several log entries, and
+ * deletes those that no remaining snapshot reads. */
 #include "metaserver/fs/leftover.h"
 #include "metaserver/fs/snapshots/shared.h"
 
@@ -85,8 +96,9 @@ static uint64_t find_saved(struct fs_view *v, struct slice key, uint64_t snapsho
 
 /* ---- saving ---- */
 
-/* The leftovers of a freed file are for the snapshots that have its inode. */
-static void describe_freed(struct fs_view *v, uint64_t inode, struct saved *head)
+/* A freed file has no inode row, but may have other rows that await deletion. They belong to the
+ * snapshots that contain any saved version of the inode. */
+static void header_of_freed_file(struct fs_view *v, uint64_t inode, struct saved *head)
 {
     struct row_key key = key_of_u64(TABLE_INODES, inode);
     struct saved s;
@@ -98,8 +110,9 @@ static void describe_freed(struct fs_view *v, uint64_t inode, struct saved *head
         cover_add(&head->cover, s.cover);
 }
 
-/* The head of a saved row of this inode. Its cover ends at a snapshot that exists, or is 0. */
-static struct saved head_for(struct fs *fs, struct fs_view *v, uint64_t inode)
+/* Returns the cover and layout to store with a saved row of this inode. cover.newest is the newest
+ * covering snapshot that still exists, or 0. The result is cached in `fs` for the next call. */
+static struct saved saved_header_of(struct fs *fs, struct fs_view *v, uint64_t inode)
 {
     const struct history_state *h = &fs->state.history;
     struct saved head = {0};
@@ -109,7 +122,7 @@ static struct saved head_for(struct fs *fs, struct fs_view *v, uint64_t inode)
     if (view_fail(v, inode_get(v, inode, &i)) == 0)
         head = (struct saved){.cover = cover_of(v, h, &i), .layout = i.layout};
     else
-        describe_freed(v, inode, &head);
+        header_of_freed_file(v, inode, &head);
     head.cover.newest = cover_reader(v, h, head.cover);
     fs->head_inode = inode;
     return fs->head = head;
@@ -140,19 +153,20 @@ void history_keep(struct fs *fs, const struct row_key *key)
     if (fs->state.history.snapshot_count == 0 || !table_info(key->bytes[0])->is_saved)
         return;
     struct fs_view v = view_beside(&fs->writer);
-    struct saved old, head = head_for(fs, &v, key_u64(key_slice(key), 1));
+    struct saved old, head = saved_header_of(fs, &v, key_u64(key_slice(key), 1));
     bool is_needed =
         head.cover.newest != 0 && find_saved(&v, key_slice(key), head.cover.newest, &old) == 0;
     if (view_rejoin(&fs->writer, &v) == 0 && is_needed)
         save(fs, key, head);
 }
 
-/* A name that has come and gone since the last snapshot leaves no row. */
+/* If a name was created and removed again since the last snapshot, deletes the saved row that
+ * records its absence. The live table now gives the same answer. */
 static void forget_absence(struct fs *fs, struct slice key)
 {
     struct fs_view v = view_beside(&fs->writer);
     struct saved s;
-    uint64_t reader = head_for(fs, &v, key_u64(key, 1)).cover.newest;
+    uint64_t reader = saved_header_of(fs, &v, key_u64(key, 1)).cover.newest;
     uint64_t index = reader != 0 ? find_saved(&v, key, reader, &s) : 0;
     bool is_needless = index != 0 && s.value.size == 0 && find_saved(&v, key, index, &s) == 0;
     if (view_rejoin(&fs->writer, &v) == 0 && is_needless)
@@ -202,8 +216,9 @@ int history_seek(struct fs_view *v, const struct row_key *key, size_t prefix_siz
 
 /* ---- the sweep ---- */
 
+/* The position of the sweep, as stored in TABLE_SWEEP. */
 struct sweep {
-    bool is_again;
+    bool is_again; /* another pass must follow this one */
     struct row_key next;
 };
 
@@ -234,7 +249,8 @@ bool history_is_sweeping(struct fs_view *v)
     return sweep_get(v, &s);
 }
 
-/* A sweep that began anew with each removal might never reach the last rows. */
+/* A running sweep finishes its pass and then makes another. If each removal restarted it, it might
+ * never reach the last rows. */
 void history_begin_sweep(struct fs *fs)
 {
     struct sweep s = {.next = key_of_table(TABLE_SAVED)};
@@ -242,7 +258,8 @@ void history_begin_sweep(struct fs *fs)
     sweep_put(fs, &s);
 }
 
-/* If the newest snapshot of its cover reads an earlier row, all older ones do. */
+/* Deletes a saved row unless a snapshot reads it. It is enough to test the newest existing snapshot
+ * of its cover: if that snapshot reads an earlier version, so do all older snapshots. */
 static void sweep_row(struct fs *fs, struct row_key row, const struct saved *s)
 {
     struct slice key = key_slice(&row);
