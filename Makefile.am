@@ -87,6 +87,6 @@ check-programs: all
 .PHONY: check-programs
 
 # The unit tests, on this build. ./check.sh runs more.
-CLEANFILES += check.log check-record.json
+CLEANFILES += check.log check-record.json quick-times.txt
 check-local: $(check_PROGRAMS)
 	CAIRN_BUILD=$(abs_builddir) $(srcdir)/check.sh unit

@@ -11,6 +11,7 @@ if [ $# -gt 0 ] && [ "$(cat arguments 2> /dev/null)" != "$*" ]; then
     "$source/configure" -q "$@"
     echo "$*" > arguments
 fi
+# Make's own rules and a second index of each library only cost time.
 # shellcheck disable=SC2086 # several targets
-make -s -j"$(nproc)" $targets > /dev/null
+make -s -r -j"$(nproc)" RANLIB=: $targets > /dev/null
 echo "ok build/${directory##*/}: $targets"

@@ -16,9 +16,11 @@ A job is a line with tabs between these fields:
 A WORD chooses a part or a subject, or else the jobs that have it in their name. Those take no turns.
 A job that fails without a "not ok" line, runs over its limit, or prints no "ok" line counts as one failure.
 
-DIRECTORY gets check.log and the record of passes. AGAIN=1 runs jobs that have passed, too. With MINUTES= no job begins after that time.
+DIRECTORY gets check.log, the record of passes, and CHECK-times.txt with the seconds of each job.
+AGAIN=1 runs jobs that have passed, too. With MINUTES= no job begins after that time.
 The exit status is 0 if all has passed, 3 if nothing has failed but jobs have not begun, and else 1.
 """
+import collections
 import os
 import re
 import signal
@@ -28,7 +30,7 @@ import time
 sys.dont_write_bytecode = True
 from pool_budget import Budgets, Turn
 from pool_inputs import Inputs
-from pool_job import CORES, LANES, Job
+from pool_job import CORES, LANES, Job, terminate
 from pool_record import Record
 
 PASSED, FAILED, UNFINISHED = 0, 1, 3
@@ -47,8 +49,11 @@ class Pool:
         self.passed_count, self.failed, self.skipped = 0, [], []
 
     def place(self, job):
-        """Jobs that take turns come last. The one that has waited longest is their first, and so it is for the tests of a soak."""
-        return (1, self.record.of(job).get('ended_s', 0)) if job.stamp or (self.check == 'soak' and job.part != 'build') else (0, 0)
+        """Jobs that take turns come last: the changed ones, and then those that have waited longest, as do the tests of a soak."""
+        entry = self.record.of(job)
+        if job.stamp or (self.check == 'soak' and job.part != 'build'):
+            return 1, entry.get('stamp') == job.stamp, entry.get('ended_s', 0)
+        return 0, False, 0
 
     def now_s(self):
         return time.monotonic() - self.begun
@@ -65,7 +70,7 @@ class Pool:
         result = self.record.result(job)
         if os.environ.get('AGAIN') or not result.get('is_good'):
             return False
-        job.is_good, job.cpu_s = True, result['cpu_s']
+        job.is_good, job.wall_s, job.cpu_s = True, result.get('wall_s', 0), result['cpu_s']
         self.passed_count += result['test_count']
         print(f'# passed before: {job.name}', file=self.log)
         return True
@@ -73,6 +78,17 @@ class Pool:
     def has_turn(self, job):
         others = [other for other in self.jobs.values() if not other.stamp or other.has_run or other.is_good]
         return self.turn.takes(job, others, self.now_s())
+
+    def leave_out(self, job):
+        self.left_out.append(job)
+        print(f'# waits for a later turn: {job.name}', file=self.log)
+
+    def interrupt_turns(self, *_):
+        """The check's minutes are over. Only a failure keeps a computing job that takes turns running."""
+        for pid, job in list(self.running.items()):
+            if job.stamp and job.lane == 'computes' and not self.turn.has_failed(job) and not job.has_shown_failure():
+                job.is_interrupted = True
+                terminate(pid)
 
     def begin(self, job):
         """Runs the job, unless it has passed before or must wait for another turn."""
@@ -82,7 +98,7 @@ class Pool:
         if self.has_passed_before(job):
             return
         if job.stamp and not self.has_turn(job):
-            self.left_out.append(job)
+            self.leave_out(job)
             return
         job.begun_s = self.now_s()
         self.running[job.start()] = job
@@ -124,13 +140,21 @@ class Pool:
         self.record.add(job, passed_count)
 
     def run(self):
+        if self.budgets.wall_s < float('inf'):
+            signal.signal(signal.SIGALRM, self.interrupt_turns)
+            signal.setitimer(signal.ITIMER_REAL, self.budgets.turns_end_s)
         while self.begin_ready() or self.running:
             pid, status, usage = os.wait4(-1, 0)
             job = self.running.pop(pid)
             job.wall_s = self.now_s() - job.begun_s
             job.cpu_s = usage.ru_utime + usage.ru_stime
             self.inputs = Inputs()
-            self.judge(job, os.waitstatus_to_exitcode(status))
+            if job.is_interrupted:
+                self.record.add_interrupted(job)
+                self.leave_out(job)
+            else:
+                self.judge(job, os.waitstatus_to_exitcode(status))
+        signal.setitimer(signal.ITIMER_REAL, 0)
         self.record.save()
 
     def stop(self):
@@ -154,15 +178,31 @@ class Pool:
                      f'until {max(job.begun_s + job.wall_s for job in its):4.0f} s: {part}, {len(its)} jobs')
         self.say(f'took {self.now_s():.0f} s, and {sum(job.cpu_s for job in jobs):.0f} s of CPU on {CORES} cores; '
                  f'details in {self.log.name}')
-        if count := sum(job.is_good is True and not job.has_run for job in self.jobs.values()):
+        if count := sum(job.has_passed_before() for job in self.jobs.values()):
             self.say(f'{count} jobs have passed before with the same inputs, and count as passed; AGAIN=1 runs them')
-        if self.left_out:
-            self.say(f'{len(self.left_out)} jobs wait for a later turn; name them or their subject to run them now')
+
+    def report_left_out(self):
+        parts = collections.Counter(job.part for job in self.left_out)
+        self.say(f'{len(self.left_out)} jobs wait for a later turn ({", ".join(f"{part}: {count}" for part, count in parts.items())}); '
+                 'the log lists them. Name them or their subject to run them now')
+        if changed := [job.name for job in self.left_out if self.turn.has_changed(job)]:
+            self.say(f'{len(changed)} of them have changed since they last passed; the same command continues with those: '
+                     f'{", ".join(changed[:5])}{", ..." if changed[5:] else ""}')
+
+    def write_times(self, path, words):
+        with open(path, 'w') as file:
+            print(f'# {" ".join([self.check, *words])}: {self.now_s():.0f} s on {CORES} cores. Seconds of wall time and of CPU for each job.\n'
+                  '# A job with * has passed in an earlier run, and has the figures of that run.', file=file)
+            for name, job in sorted(self.jobs.items()):
+                if job.is_good:
+                    print(f'{job.wall_s:7.1f} {job.cpu_s:7.1f} {"*" if job.has_passed_before() else " "} {name}', file=file)
 
     def report(self, has_budget):
         """Returns the exit status."""
         may_skip = self.check == 'quick'
         self.report_times()
+        if self.left_out:
+            self.report_left_out()
         for warning in self.budgets.warnings(self.jobs.values(), self.now_s()) if has_budget else []:
             self.say(f'OVER BUDGET {warning}')
         for job in self.jobs.values():
@@ -214,6 +254,7 @@ def main():
         except KeyboardInterrupt:
             pool.stop()
             sys.exit(130)
+        pool.write_times(f'{directory}/{check}-times.txt', words)
         status = pool.report(has_budget=not words)
     if status == PASSED and check == 'soak':
         record.forget(jobs)

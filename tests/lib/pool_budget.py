@@ -2,6 +2,8 @@
 
 # What a job is taken to cost until it has run here: more than most scripts do. Without a cluster, what clang-tidy or a plant does.
 UNKNOWN_CPU_S, UNKNOWN_WALL_S, UNKNOWN_COMPUTING_S = 30, 120, 1
+# Turns end after this share of a check's minutes. The rest is for the start of check.sh, and for the end of interrupted jobs.
+TURNS_SHARE = 0.95
 
 
 class Budgets:
@@ -12,6 +14,7 @@ class Budgets:
             head, *rows = (line.split() for line in file if line.strip() and not line.startswith('#'))
         column = {row[0]: float(row[head.index(check)]) for row in rows if check in head and row[head.index(check)] != '-'}
         self.wall_s = 60 * column.pop('minutes', float('inf'))
+        self.turns_end_s = TURNS_SHARE * self.wall_s
         self.cpu_s = {tuple(parts.split('+')): seconds for parts, seconds in column.items()}
 
     def of_part(self, part):
@@ -33,7 +36,9 @@ class Turn:
 
     Each new build of their programs gets one turn. In each part it takes the jobs that have waited longest, until the next one does not
     fit into the budget. With the same programs a later check takes the same jobs, so it has nothing to run.
-    A job also runs out of turn while it fails, when its stamp has changed, and when it is new in its part.
+
+    A job has changed if it is new in its part, or its stamp is. It then does not wait for new programs, but it must fit, too: each check
+    spends at most one budget on such jobs. Only a job that has failed runs whatever it costs.
     """
 
     def __init__(self, record, budgets, inputs, jobs):
@@ -46,29 +51,39 @@ class Turn:
             record.of(job).setdefault('stamp', '' if job.part in known_parts else job.stamp)
         record.save()
 
-    def is_owed(self, job):
-        entry = self.record.of(job)
-        return job.name in self.record.turn['names'] or entry['stamp'] != job.stamp or entry.get('is_good') is False
+    def has_changed(self, job):
+        return self.record.of(job)['stamp'] != job.stamp
+
+    def has_failed(self, job):
+        return self.record.of(job).get('is_good') is False
 
     def cpu_s(self, job):
         unknown_s = UNKNOWN_CPU_S if job.lane == 'clusters' else UNKNOWN_COMPUTING_S
         return job.cpu_s if job.is_good is not None else self.record.of(job).get('cpu_s', unknown_s)
 
     def fits(self, job, others, now_s):
+        """The first job of a part always fits. Else one that is too large for any turn would never run."""
         parts, budget_s = self.budgets.of_part(job.part)
-        return (sum(self.cpu_s(one) for one in (job, *others) if one.part in parts) <= budget_s and
-                now_s + self.record.of(job).get('wall_s', UNKNOWN_WALL_S) <= self.budgets.wall_s)
+        # The pool can interrupt a job that only computes, but not a cluster.
+        wall_s = self.record.of(job).get('wall_s', UNKNOWN_WALL_S) if job.lane != 'computes' else 0
+        if now_s + wall_s >= self.budgets.turns_end_s:
+            return False
+        return (not any(one.stamp and one.part == job.part and one.name in self.record.turn['names'] for one in others) or
+                sum(self.cpu_s(one) for one in (job, *others) if one.part in parts) <= budget_s)
 
     def takes(self, job, others, now_s):
-        """Whether the job runs now. `others` have run, or will run in any case."""
+        """Whether the job runs now. `others` have run, have passed before, or will run in any case."""
         turn = self.record.turn
-        if not self.is_owed(job):
-            # The first always runs. Else a job that is too large for any turn would block all behind it.
-            has_begun = any(name.startswith(f'{job.part}/') for name in turn['names'])
-            if job.part not in turn['ended_parts'] and has_begun and not self.fits(job, others, now_s):
-                turn['ended_parts'].append(job.part)
-            if job.part in turn['ended_parts']:
+        if self.has_failed(job):
+            return True
+        if self.has_changed(job) or job.name in turn['names']:
+            if not self.fits(job, [one for one in others if not one.has_passed_before()], now_s):
                 return False
+        elif job.part in turn['ended_parts']:
+            return False
+        elif not self.fits(job, others, now_s):
+            turn['ended_parts'].append(job.part)
+            return False
         if job.name not in turn['names']:
             turn['names'].append(job.name)
         return True

@@ -33,9 +33,16 @@ class Job:
         self.part = self.groups[0]
         self.limit_s, self.needs, self.inputs = int(limit), needs.split(), inputs.split()
         self.hash = None  # also if its inputs are unknown
-        self.has_run = False
+        self.has_run = self.is_interrupted = False
         self.is_good = None  # until it has ended
         self.begun_s = self.wall_s = self.cpu_s = 0
+
+    def has_passed_before(self):
+        return self.is_good is True and not self.has_run
+
+    def has_shown_failure(self):
+        """While it runs."""
+        return b'\nnot ok ' in b'\n' + os.pread(self.output.fileno(), os.fstat(self.output.fileno()).st_size, 0)
 
     def figures(self):
         return f'{self.wall_s:5.0f} s, {self.cpu_s:4.0f} s of CPU, from {self.begun_s:4.0f} s on: {self.name}'

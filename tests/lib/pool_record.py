@@ -29,7 +29,7 @@ class Record:
         return self.jobs.setdefault(job.name, {'hashes': {}})
 
     def result(self, job):
-        """Of the job's hash: is_good, test_count and cpu_s of the last run, and is_flaky. Empty if it has not run."""
+        """Of the job's hash: is_good, test_count, wall_s and cpu_s of the last run, and is_flaky. Empty if it has not run."""
         return self.of(job)['hashes'].get(job.hash, {})
 
     def add(self, job, test_count):
@@ -38,8 +38,14 @@ class Record:
         if job.hash:
             is_flaky = bool(before) and (before['is_flaky'] or before['is_good'] != job.is_good)
             entry['hashes'].pop(job.hash, None)
-            entry['hashes'][job.hash] = {'is_good': job.is_good, 'test_count': test_count, 'cpu_s': job.cpu_s, 'is_flaky': is_flaky}
+            entry['hashes'][job.hash] = {'is_good': job.is_good, 'test_count': test_count, 'is_flaky': is_flaky,
+                                         'wall_s': job.wall_s, 'cpu_s': job.cpu_s}
             entry['hashes'] = dict(list(entry['hashes'].items())[-HASHES_MAX:])
+        self.save()
+
+    def add_interrupted(self, job):
+        """It has no result, and goes to the end of its queue."""
+        self.of(job).update(ended_s=time.time(), cpu_s=job.cpu_s)
         self.save()
 
     def forget(self, jobs):

@@ -134,6 +134,38 @@ def each_part_has_its_turn_and_a_new_job_does_not_wait(t):
 
 
 @test
+def changed_jobs_keep_the_budget_too(t):
+    (t.out / 'budgets').write_text('parts full\nt 0\n')
+    for name in 'abc':
+        t.job(name, 'lib', turn='lib')
+    assert t.run() == 'a' and 'have changed' not in t.said
+    t.change('lib')
+    assert t.run() == 'b' and '2 jobs wait for a later turn (t: 2)' in t.said and 'continues with those: t/c, t/a\n' in t.said
+    assert t.run() == 'c' and t.run() == 'a' and t.run() == ''
+
+
+@test
+def a_turn_ends_with_the_minutes_but_hides_no_failure(t):
+    (t.out / 'budgets').write_text('parts full\nminutes 0.05\n')
+    t.job('a', 'a', 'sleep 60; echo ok it', turn='a')
+    assert t.run() == 'a' and t.is_green and '1 jobs wait for a later turn' in t.said
+    t.jobs = []
+    t.job('b', 'b', 'echo not ok it; sleep 3.5', turn='b')
+    assert t.run() == 'b' and '0 passed, 1 failed' in t.said
+
+
+@test
+def the_times_have_each_job(t):
+    t.job('a', 'a', 'sleep 0.3; echo ok it')
+    t.job('b', 'b')
+    t.run()
+    t.change('b')
+    t.run()
+    a, b = (line.split() for line in (t.out / 'full-times.txt').read_text().splitlines()[2:])
+    assert float(a[0]) >= 0.3 and a[2:] == ['*', 't/a'] and b[2:] == ['t/b']
+
+
+@test
 def a_turn_takes_all_that_fit(t):
     for name in 'ab':
         t.job(name, name, lane='clusters', turn=name)

@@ -72,12 +72,14 @@ static void on_suite_init_failure(const CU_pSuite suite)
 
 static bool wanted(const char *suite, const char *test, int argc, char **argv)
 {
-    if (argc < 2)
-        return true;
-    for (int i = 1; i < argc; i++)
-        if (strstr(suite, argv[i]) || strstr(test, argv[i]))
-            return true;
-    return false;
+    bool has_choice = false, is_chosen = false;
+    for (int i = 1; i < argc; i++) {
+        if (argv[i][0] == '-' && strcmp(test, argv[i] + 1) == 0)
+            return false;
+        has_choice |= argv[i][0] != '-';
+        is_chosen |= strstr(suite, argv[i]) || strstr(test, argv[i]);
+    }
+    return is_chosen || !has_choice;
 }
 
 int tap_run(CU_SuiteInfo *suites, int argc, char **argv)

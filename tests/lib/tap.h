@@ -8,7 +8,7 @@
 #include <CUnit/CUnit.h>
 
 /* `suites` ends with CU_SUITE_INFO_NULL. Returns the exit code for main. With arguments, only the
- * suites or tests whose name contains one of them are run. */
+ * suites or tests whose name contains one of them are run. -NAME leaves that test out. */
 int tap_run(CU_SuiteInfo *suites, int argc, char **argv);
 
 /* The test that runs cannot show what it is for, and is counted as skipped. The caller returns

@@ -2,8 +2,8 @@
 #
 # All that the quick check runs.
 quick="t0001 t0004 t0034"
-# What `full` always adds: a minute of the storm, a power cut, and short forms of posix, sharing and copy. The others take turns.
-full="t0094 t0005 t0035 t0040 t0031 t0049 t0036"
+# What `full` always adds: a minute of the storm, a power cut, and short forms of posix and sharing. The others take turns.
+full="t0094 t0005 t0035 t0040 t0031 t0049"
 # Other systems, compilers and programs: only `ports` runs these.
 ports="t0141 t0142 t0143 t0144 t0145 t0146 t0147 t0148"
 # Only `soak` runs these, or a check that names them.
@@ -40,6 +40,7 @@ for script in $(in_order | awk '!seen[$0]++'); do
         [[ "$quick $full" = *$number* ]] || own_hash=$(cksum < "$script")
         [ $number != t0094 ] || settings=("LENGTH=${LENGTH:-60}")
     fi
+    [ "$check" != quick ] || settings=("SIZE_MIB=${SIZE_MIB:-130}" "ROUNDS=${ROUNDS:-2}") # three chunks in t0001, two kills in t0004
     # Some scripts choose the release build themselves. Those of the quick check do not.
     if [[ $quick = *$number* ]]; then
         directory=$asan needs=build/asan programs=$(programs_of "$asan")

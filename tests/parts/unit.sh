@@ -1,9 +1,13 @@
 # Unit tests of every room under ASan and UBSan. The longer checks add the rooms with threads under TSan. Sourced by check.sh.
 # Exhaustive and random tests do this share of their work: see tap_scaled in tests/lib/tap.h.
 declare -A percents=([quick]=10 [full]=30)
+# These take seconds each to reach a fixed limit, so they have no smaller form. The quick check leaves them to the others.
+slow=(-private_depth_is_bounded -the_way_up_is_bounded -a_dump_passes_the_trash_in_pieces -prefixes_come_back
+    -a_shard_is_emptied -none_is_missed_while_it_changes -loss_outlasts_many_files)
+[ "$check" = quick ] || slow=()
 unit() { # PROGRAM COMMAND...
     job "unit/$(subject_of "$1")/${1##*/}" "$(lane_of "$1")" 900 build/asan-tests "$(unit_inputs "$asan" "$1")" \
-        env "TEST_PERCENT=${TEST_PERCENT:-${percents[$check]:-100}}" "${@:2}"
+        env "TEST_PERCENT=${TEST_PERCENT:-${percents[$check]:-100}}" "${@:2}" "${slow[@]}"
 }
 # The longest programs are not in the world. They begin first, so that none is left alone at the end.
 for program in $(grep -r --include=local.mk '^check_PROGRAMS' tests/unit | sed -n 's|local.mk:.*%D%/\(test-[a-z-]*\).*|\1|p' | sort); do

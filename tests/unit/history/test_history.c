@@ -451,7 +451,7 @@ static uint64_t first_seed(void)
 
 static void random_runs_of_the_model_pass(void)
 {
-    for (uint64_t seed = first_seed(); seed < first_seed() + 40; seed++) {
+    for (uint64_t seed = first_seed(); seed < first_seed() + tap_scaled(40); seed++) {
         random_history(seed, 1000);
         bool accepted = search_accepts() && rules_accept();
         CU_ASSERT(accepted);
@@ -477,7 +477,7 @@ static bool must_see_it(const struct history_op *look)
 static void changed_answers_are_found(void)
 {
     unsigned tried = 0, by_search = 0, by_rules = 0;
-    for (uint64_t seed = first_seed(); seed < first_seed() + 60; seed++) {
+    for (uint64_t seed = first_seed(); seed < first_seed() + tap_scaled(60); seed++) {
         random_history(seed, 400);
         for (size_t i = 100; i < h.count; i++) {
             if (!must_see_it(&h.ops[i]))
@@ -490,7 +490,7 @@ static void changed_answers_are_found(void)
         }
     }
     (void)printf("# %u lies, the search found %u, the rules %u\n", tried, by_search, by_rules);
-    CU_ASSERT(tried > 20);
+    CU_ASSERT(tried > tap_scaled(20));
     CU_ASSERT_EQUAL(by_search, tried);
     CU_ASSERT_EQUAL(by_rules, tried);
 }

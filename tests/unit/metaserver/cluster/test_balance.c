@@ -2,6 +2,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "tests/lib/tap.h"
 #include "tests/unit/metaserver/cluster/balance_fixture.h"
 
 enum { SHARDS = WORLD_SHARDS, LEADER_EVERY = 37 };
@@ -227,7 +228,7 @@ static void planning_ends(void)
 {
     const char *seed_text = getenv("SEED"), *seeds_text = getenv("SEEDS");
     uint64_t first = seed_text ? strtoull(seed_text, NULL, 10) : 1;
-    uint64_t count = seed_text ? 1 : seeds_text ? strtoull(seeds_text, NULL, 10) : 25;
+    uint64_t count = seed_text ? 1 : seeds_text ? strtoull(seeds_text, NULL, 10) : tap_scaled(25);
     for (uint64_t seed = first; seed < first + count; seed++) {
         struct prng random;
         prng_init(&random, seed);
