@@ -86,7 +86,7 @@ check-programs: all
 	@$(MAKE) $(AM_MAKEFLAGS) $(check_PROGRAMS)
 .PHONY: check-programs
 
-# The unit tests, on this build. ./check.sh runs more.
+# The unit tests and a few seeds of each simulator, on this build. ./check.sh runs more.
 CLEANFILES += check.log check-record.json quick-times.txt
 check-local: $(check_PROGRAMS)
-	CAIRN_BUILD=$(abs_builddir) $(srcdir)/check.sh unit
+	CAIRN_BUILD=$(abs_builddir) $(srcdir)/check.sh unit sim

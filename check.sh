@@ -5,16 +5,17 @@
 #   ./check.sh release  all clusters and files; new seeds; packages, upgrades, fuzzers
 #   ./check.sh ports    other systems, compilers and programs: Debian 11 and 13, rpm, clang, arm64, gateways
 #   ./check.sh soak     for hours: many seeds and rounds, and all plants. It resumes where it stopped; MINUTES= limits it
+#   ./check.sh coverage which lines the unit tests and the simulators run, by directory
 # Words behind that choose parts (lint, unit, sim, integration, plants, analysis, fuzz), subjects (the directories of
 # tests/integration) or tests: ./check.sh full sharing t0003
 # A job that has passed with the same inputs does not run again, unless AGAIN=1.
 # CAIRN_BUILD=DIRECTORY tests a build that is there: nothing is installed or built.
-# The last line is "N passed, N failed, N skipped". A skip fails all but the first of these checks.
+# The last line is "N passed, N failed, N skipped". A skip fails all but the first and the last of these checks.
 set -u
 shopt -s extglob
 cd "$(dirname "$0")" || exit 1
 check=quick
-case ${1:-} in full | release | ports | soak) check=$1; shift ;; esac
+case ${1:-} in full | release | ports | soak | coverage) check=$1; shift ;; esac
 words=("$@")
 out=${CAIRN_BUILD_DIR:-${CAIRN_BUILD:-$PWD/build}}
 mkdir -p "$out" || exit 1
@@ -22,6 +23,7 @@ out=$(cd "$out" && pwd)
 log=$out/check.log
 [ -z "${CAIRN_BUILD:-}" ] || CAIRN_BUILD=$(realpath "$CAIRN_BUILD")
 asan=${CAIRN_BUILD:-$out/asan} release=${CAIRN_BUILD:-$out/release}
+[ $check != coverage ] || asan=${CAIRN_BUILD:-$out/coverage} # it runs what the quick check runs under ASan
 export ASAN_OPTIONS=detect_leaks=1:abort_on_error=1 UBSAN_OPTIONS=print_stacktrace=1
 export CAIRN_RELEASE=$release CAIRN_ASAN=$asan
 
@@ -31,10 +33,15 @@ full) parts="lint integration unit analysis sim plants" ;;
 release) parts="lint integration unit analysis fuzz sim" ;;
 ports) parts="integration" ;;
 soak) parts="soak integration analysis fuzz plants" ;;
+coverage) parts="sim unit coverage"; export AGAIN=1 ;;
 esac
+# With words, the counts add to those of the last run.
+[ "$check/${words[*]}" != coverage/ ] || [ ! -d "$asan" ] || find "$asan" -name '*.gcda' -delete
+[ "$(id -u)" = 0 ] || echo "# not root: the tests that need a mount or a loop device are skipped, and listed at the end"
+[[ -z ${CAIRN_BUILD:-} || $check = @(quick|ports|coverage) ]] || echo "# CAIRN_BUILD: TSan and the fuzzers need builds of their own, and are left out"
 if [ -z "${CAIRN_BUILD:-}" ]; then
     parts="build $parts"
-    sh packaging/install-packages.sh "$([ $check = quick ] && echo check || echo full)" || exit 1
+    sh packaging/install-packages.sh "$([[ $check = @(quick|coverage) ]] && echo check || echo full)" || exit 1
     [ -x configure ] && [ configure -nt configure.ac ] && [ configure -nt Makefile.am ] || ./autogen.sh > "$log" 2>&1 || { tail -20 "$log"; exit 1; }
 fi
 
@@ -48,7 +55,8 @@ first_seed=${FIRST_SEED:-$((16#0$(git rev-parse HEAD 2> /dev/null | cut -c1-5) *
 case $check in release | soak) echo "# new seeds begin at $first_seed; to play them again: FIRST_SEED=$first_seed ./check.sh $check ${words[*]}" ;; esac
 
 # [stamp=HASH] job NAME LANE LIMIT-SECONDS NEEDS INPUTS COMMAND...: see tests/lib/pool.py
-job() { local IFS=$'\t'; echo "${*:1:5}$IFS${stamp:-}$IFS${*:6}"; }
+job_names=
+job() { [[ $1 = build/* ]] || job_names+=" $1"; local IFS=$'\t'; echo "${*:1:5}$IFS${stamp:-}$IFS${*:6}"; }
 shuffled() { sort -R --random-source=<(git rev-parse HEAD 2>&1; echo "the order without a history"); } # anew for each commit
 # Inputs: the daemons and tools of a build; and those with the helpers of scripts.
 programs_of() { echo "$1"/{metaserver,chunkserver,fuse,tools}; }

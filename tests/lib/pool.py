@@ -199,7 +199,7 @@ class Pool:
 
     def report(self, has_budget):
         """Returns the exit status."""
-        may_skip = self.check == 'quick'
+        may_skip = self.check in ('quick', 'coverage')
         self.report_times()
         if self.left_out:
             self.report_left_out()

@@ -4,7 +4,11 @@ build() { job "build/$1" builds 3000 "$2" "" tests/lib/build.sh "${@:3}"; }
 
 # -g1 and -Og compile faster than -g and -O1, and stack traces still name file and line.
 build release "" "$release" all --enable-werror CFLAGS="-O2 -g1"
-build asan "" "$asan" all --enable-werror --enable-sanitize=address,undefined CFLAGS="-Og -g1"
+if [ "$check" = coverage ]; then
+    build asan "" "$asan" all --enable-werror --enable-coverage CFLAGS=-O0
+else
+    build asan "" "$asan" all --enable-werror --enable-sanitize=address,undefined CFLAGS="-Og -g1"
+fi
 build release-tests build/release "$release" check-programs
 build asan-tests build/asan "$asan" check-programs
 [ -n "${CAIRN_DEBS:-}" ] || job build/packages builds 3000 "" "" tests/lib/debian_once.sh packages "$out/packages"

@@ -1,13 +1,13 @@
 # Simulations of the pure rooms: some seeds under ASan, and in the longer checks more on the release build. Sourced by check.sh.
 for name in raft meta chain planner deleg ring; do
     case $check/$name in
-    quick/ring) slice=SIZES=${SIZES:-10} ;;
-    quick/*) slice=SEEDS=${SEEDS:-25} ;;
+    quick/ring | coverage/ring) slice=SIZES=${SIZES:-10} ;;
+    quick/* | coverage/*) slice=SEEDS=${SEEDS:-25} ;;
     full/ring) slice=SIZES=${SIZES:-10 100} ;;
     full/*) slice=SEEDS=${SEEDS:-200} ;;
     *) slice= ;; # their own defaults
     esac
-    [ "$check" = quick ] && kind=asan || kind=release
+    [[ $check = @(quick|coverage) ]] && kind=asan || kind=release
     program=${!kind}/tests/sim/sim-$name
     job "sim/$(subject_of "$program")/$name" computes 3000 "build/$kind-tests" "$program" env ${slice:+"$slice"} "$program"
 done
@@ -21,6 +21,7 @@ cluster cluster-asan asan SEED=2 SEEDS=2 LENGTH=150
 [ "$check" = quick ] || cluster cluster-more-asan asan SEED=1 SEEDS=1 LENGTH=150
 cluster cluster-aimed-asan asan SEED=1 SEEDS=1 AIM=50
 case $check in
+coverage) cluster cluster-drills asan SEED=0 ROUNDS=1 DRILL=all ;;
 full) # in halves, so that no core is idle at the end. A rare seed costs ten times the usual CPU: `release` has those
     cluster cluster-1 release SEED=121 SEEDS=4 && cluster cluster-2 release SEED=127 SEEDS=4
     cluster cluster-aimed release SEED=101 SEEDS=2 AIM=5

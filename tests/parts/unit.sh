@@ -1,6 +1,6 @@
 # Unit tests of every room under ASan and UBSan. The longer checks add the rooms with threads under TSan. Sourced by check.sh.
 # Exhaustive and random tests do this share of their work: see tap_scaled in tests/lib/tap.h.
-declare -A percents=([quick]=10 [full]=30)
+declare -A percents=([quick]=10 [coverage]=10 [full]=30)
 # These take seconds each to reach a fixed limit, so they have no smaller form. The quick check leaves them to the others.
 slow=(-private_depth_is_bounded -the_way_up_is_bounded -a_dump_passes_the_trash_in_pieces -prefixes_come_back
     -a_shard_is_emptied -none_is_missed_while_it_changes -loss_outlasts_many_files)
@@ -18,7 +18,7 @@ done
 for program in $in_world; do
     [[ $program != tests/unit/* ]] || unit "$program" tests/world/run.sh "$asan" "$program"
 done
-if [ "$check" != quick ] && [ -z "${CAIRN_BUILD:-}" ]; then
+if [[ $check = @(full|release) ]] && [ -z "${CAIRN_BUILD:-}" ]; then
     tsan() {
         job "unit/$(subject_of "$1")/${1##*/} under TSan" waits 900 build/tsan "$out/tsan/tests/unit/$1 tests/lib/own_network.sh" \
             tests/lib/own_network.sh "$out/tsan/tests/unit/$1" "${@:2}"

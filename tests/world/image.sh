@@ -21,6 +21,7 @@ for word; do
 done
 "$(tool ld)" -r --force-group-allocation -u main -o "$work/program.o" --start-group "${inputs[@]}" --end-group
 
+# With gcov, a call of execv has the name __gcov_execv.
 # objcopy gives one new name only once in a run. So open64 and __open_2 go into different lists.
 "$(tool nm)" --defined-only -g "$world" | awk 'sub(/^sys_/, "", $3) { print $3 }' > "$work/replaced"
 printf '#include "tests/world/image.h"\nIMAGE("%s")\n' "$(basename "$image" .img)" > "$work/head.c"
@@ -28,7 +29,7 @@ printf '#include "tests/world/image.h"\nIMAGE("%s")\n' "$(basename "$image" .img
     BEGIN { while ((getline name < (work "/replaced")) > 0) replaced[name] }
     function rename(to) { print $2, to > (work "/renames." uses[to]++) }
     $2 in replaced { rename("sys_" $2); next }
-    { plain = $2; sub(/64/, "", plain); if (sub(/_(chk|2)$/, "", plain)) sub(/^__/, "", plain) }
+    { plain = $2; sub(/^__gcov_/, "", plain); sub(/64/, "", plain); if (sub(/_(chk|2)$/, "", plain)) sub(/^__/, "", plain) }
     plain in replaced { rename("sys_" plain); next }
     $2 !~ passes && plain !~ passes { rename("lacks_" $2); print "LACKS(" $2 ")" >> (work "/head.c") }'
 for list in "$work"/renames.*; do "$(tool objcopy)" --redefine-syms="$list" "$work/program.o"; done

@@ -37,8 +37,7 @@ static void run(void *argv)
         world_fail("the tests have ended with status %d", status);
     (void)printf("# seed=%" PRIu64 " hash=%016" PRIx64 " after %" PRIu64 " s\n", seed, world_hash(),
                  world_now_us() / SECOND);
-    (void)fflush(stdout);
-    _exit(status); /* LeakSanitizer would blame the world for its hosts */
+    world_exit(status);
 }
 
 /* A world needs a fresh process. So each seed but the last runs in a child. */

@@ -6,6 +6,9 @@
 #include <stdarg.h>
 #include <stdio.h>
 #include <unistd.h>
+#ifdef WITH_COVERAGE
+#include <gcov.h>
+#endif
 
 #include "common/base/prng.h"
 #include "common/base/xalloc.h"
@@ -189,6 +192,14 @@ void world_fail(const char *format, ...)
     else
         (void)printf("not ok world seed=%" PRIu64 " at %.6f s: %s\n", world.seed,
                      (double)world.now_us / SECOND, why);
+    world_exit(1);
+}
+
+void world_exit(int status)
+{
     (void)fflush(stdout);
-    _exit(1);
+#ifdef WITH_COVERAGE
+    __gcov_dump();
+#endif
+    _exit(status);
 }

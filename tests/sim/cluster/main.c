@@ -78,8 +78,7 @@ bool story_fork(void)
 {
     pid_t child = fork_child();
     if (child != 0 && !await_child(child)) {
-        (void)fflush(stdout);
-        _exit(1);
+        world_exit(1);
     }
     return child != 0;
 }
@@ -88,8 +87,7 @@ void story_break_off(void)
 {
     (void)printf("# seed=%" PRIu64 " breaks off at a known bug, after %" PRIu64 " s\n", story.seed,
                  world_now_us() / SECOND);
-    (void)fflush(stdout);
-    _exit(0);
+    world_exit(0);
 }
 
 static void run_seed(void)
@@ -102,8 +100,7 @@ static void run_seed(void)
                                  : story_storm,
               &story);
     if (story.cut != 0 && !was_cut) { /* a child of story_fork */
-        (void)fflush(stdout);
-        _exit(0);
+        world_exit(0);
     }
     (void)printf("# seed=%" PRIu64 " hash=%016" PRIx64 " after %" PRIu64 " s, in %.1f s of CPU\n",
                  story.seed, world_hash(), world_now_us() / SECOND,
@@ -119,8 +116,7 @@ static unsigned run_seeds(uint64_t count)
         pid_t child = fork_child();
         if (child == 0) {
             run_seed();
-            (void)fflush(stdout);
-            _exit(0);
+            world_exit(0);
         }
         failures += !await_child(child);
     }
@@ -181,6 +177,5 @@ int main(int argc, char **argv)
                      count, first, stride > 0 ? 1.0 / stride : (double)counts_faulty_us() / HOUR,
                      stride > 0 ? "of the calls cut" : "hours of faults",
                      cpu_s(RUSAGE_SELF) + cpu_s(RUSAGE_CHILDREN));
-    (void)fflush(stdout);
-    _exit(failures > 0); /* LeakSanitizer would blame the model, which keeps all */
+    world_exit(failures > 0);
 }
