@@ -2,7 +2,7 @@
 # P1: nothing is written into a file that has lost its name: who opens, truncates or makes what another mount has just removed or
 # replaced gets what is there now, also when somebody still has the old one open. Set-id bits go with every change of the contents,
 # and are seen to be gone at once. Programs run for whom may not read them. Files open by handle after the kernel forgot them. A
-# directory that is gone is ENOENT to who walks. A mount replaces one whose client died.
+# directory that is gone is ENOENT to who walks. A mount hands over to a new process, and replaces one whose client died.
 . "$(dirname "$0")/../../lib/integration.sh"
 begin t0034-names
 cluster_up --chunk 2
@@ -140,6 +140,11 @@ each_change_is_seen() {
 }
 check "a third mount" "$cairn" mount "$D" "$third"
 check "each change is seen at once" each_change_is_seen
+handover_keeps_open_files() {
+    { echo before >&3 && flock 3 && "$build/fuse/cairn-mount" --replace "$third" && echo after >&3 && sync "$third/log" &&
+        ! flock -w 1 "$M/log" true; } 3> "$third/log" && [ "$(cat "$M/log")" = $'before\nafter' ]
+}
+check "a new process of the mount has its open files and locks" handover_keeps_open_files
 mounts_there() { grep -c " $third " /proc/self/mounts; }
 stat "$third" > /dev/null # the kernel knows the directory
 unsupervise "$third"

@@ -7,32 +7,35 @@
 #include "common/base/list.h"
 
 /* Each with the fields that it uses. */
-#define CALL_KINDS(X)                                                                          \
-    X(lookup)   /* inode, name */                                                              \
-    X(getattr)  /* inode */                                                                    \
-    X(setattr)  /* inode, set */                                                               \
-    X(mknod)    /* inode, name, tag */                                                         \
-    X(mkdir)    /* inode, name, tag */                                                         \
-    X(link)     /* other, as name in inode */                                                  \
-    X(unlink)   /* inode, name */                                                              \
-    X(rmdir)    /* inode, name */                                                              \
-    X(rename)   /* inode, name, other, other_name, flags */                                    \
-    X(list)     /* inode, offset, each; gives offset and is_end */                             \
-    X(sync)     /* inode; as fsync of a directory */                                           \
-    X(statfs)   /* gives size: the free bytes */                                               \
-    X(create)   /* inode, name, tag, flags; gives handle */                                    \
-    X(open)     /* inode, flags; gives handle */                                               \
-    X(release)  /* handle */                                                                   \
-    X(read)     /* handle, offset, size, data; gives size */                                   \
-    X(write)    /* handle, offset, size, data */                                               \
-    X(append)   /* handle, size, data; gives append */                                         \
-    X(truncate) /* handle, offset */                                                           \
-    X(allocate) /* handle, offset, size, flags: a client_fallocate_mode */                     \
-    X(clone)    /* source, handle, offset, size; gives size */                                 \
-    X(flush)    /* handle */                                                                   \
-    X(fsync)    /* handle; flags 1: fdatasync */                                               \
-    X(forge)    /* handle, flags: a chunk_change_kind for its first chunk, or 0 for a write */ \
-    X(lock)     /* handle, flags: a lock_type, tag: the owner */
+#define CALL_KINDS(X)                                                                           \
+    X(lookup)    /* inode, name */                                                              \
+    X(getattr)   /* inode */                                                                    \
+    X(setattr)   /* inode, set */                                                               \
+    X(mknod)     /* inode, name, tag */                                                         \
+    X(mkdir)     /* inode, name, tag */                                                         \
+    X(link)      /* other, as name in inode */                                                  \
+    X(unlink)    /* inode, name */                                                              \
+    X(rmdir)     /* inode, name */                                                              \
+    X(rename)    /* inode, name, other, other_name, flags */                                    \
+    X(list)      /* inode, offset, each; gives offset and is_end */                             \
+    X(sync)      /* inode; as fsync of a directory */                                           \
+    X(statfs)    /* gives size: the free bytes */                                               \
+    X(create)    /* inode, name, tag, flags; gives handle */                                    \
+    X(open)      /* inode, flags; gives handle */                                               \
+    X(release)   /* handle */                                                                   \
+    X(read)      /* handle, offset, size, data; gives size */                                   \
+    X(write)     /* handle, offset, size, data */                                               \
+    X(append)    /* handle, size, data; gives append */                                         \
+    X(truncate)  /* handle, offset */                                                           \
+    X(allocate)  /* handle, offset, size, flags: a client_fallocate_mode */                     \
+    X(clone)     /* source, handle, offset, size; gives size */                                 \
+    X(flush)     /* handle */                                                                   \
+    X(fsync)     /* handle; flags 1: fdatasync */                                               \
+    X(forge)     /* handle, flags: a chunk_change_kind for its first chunk, or 0 for a write */ \
+    X(keep)      /* handle; gives other: its number in the ledger */                            \
+    X(inherit)   /* other: such a number; gives the successor's handle */                       \
+    X(hand_over) /* returns when the process executes its successor */                          \
+    X(lock)      /* handle, flags: a lock_type, tag: the owner */
 
 enum call_kind {
 #define X(name) CALL_##name,

@@ -243,8 +243,9 @@ void expect_sound(void)
 
 /* ---- the story ---- */
 
-static const struct drill *const tables[] = {cold_drills,  loss_drills,  link_drills, resync_drills,
-                                             store_drills, class_drills, NULL};
+static const struct drill *const tables[] = {
+    cold_drills,  loss_drills,   link_drills, resync_drills,     store_drills,
+    class_drills, rights_drills, put_drills,  succession_drills, NULL};
 
 /* Returns the nth drill that `name` chooses, counted from 0; NULL if there are fewer. */
 static const struct drill *find_drill(const char *name, uint64_t n)

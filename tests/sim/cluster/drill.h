@@ -22,7 +22,7 @@ struct drill {
     }
 /* Each table ends with a zeroed row. */
 extern const struct drill cold_drills[], loss_drills[], link_drills[], resync_drills[],
-    store_drills[], class_drills[];
+    store_drills[], class_drills[], rights_drills[], put_drills[], succession_drills[];
 
 #define EXPECT(condition)                                                    \
     do {                                                                     \

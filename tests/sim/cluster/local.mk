@@ -39,8 +39,11 @@ tests_sim_sim_cluster_SOURCES = \
     %D%/drills_cold.c \
     %D%/drills_links.c \
     %D%/drills_loss.c \
+    %D%/drills_put.c \
     %D%/drills_resync.c \
+    %D%/drills_rights.c \
     %D%/drills_store.c \
+    %D%/drills_succession.c \
     %D%/faults.c %D%/faults.h \
     %D%/fill.c \
     %D%/last_act.c %D%/last_act.h \

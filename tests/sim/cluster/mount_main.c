@@ -1,10 +1,13 @@
 /* The image "mount": the real client, without FUSE. It takes leases and delegations as a mount
  * does. It has no page cache, so each invalidation is done at once. */
+#include <fcntl.h>
 #include <pthread.h>
 #include <stdio.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
 #include "client/api/page_cache.h"
+#include "client/api/succession.h"
 #include "client/chunk/chunk_io.h"
 #include "client/core/inode.h"
 #include "client/file/file.h"
@@ -17,8 +20,11 @@ enum { LISTING_BYTES = 64 << 10 };
 static struct loop *loop;
 static struct client *client;
 static uint64_t losses_told;
-static bool is_ending;
+static bool is_successor, is_ending;
 static int exit_status;
+static char **arguments;
+static struct ledger *ledger; /* or NULL */
+static struct map inherited;  /* number -> struct client_handle */
 
 /* ---- replies ---- */
 
@@ -83,6 +89,28 @@ static void on_cloned(void *arg, int status, uint64_t size)
 {
     ((struct call *)arg)->size = size;
     on_done(arg, status);
+}
+
+/* ---- succession, as in fuse/succession.c ---- */
+
+static void hand_over(void *call)
+{
+    enum { LOOK_MS = 2 };
+    static struct loop_timer look;
+    if (!client_come_to_rest(client)) {
+        loop_timer_init(&look, loop, hand_over, call);
+        loop_timer_start_ms(&look, LOOK_MS);
+        return;
+    }
+    client_hand_over(client);
+    on_done(call, 0);
+    CHECK(execv(arguments[0], arguments) == 0);
+}
+
+static void adopt(void *arg, uint64_t number, struct client_handle *h)
+{
+    (void)arg;
+    (void)map_put(&inherited, number, h);
 }
 
 /* ---- calls ---- */
@@ -160,6 +188,10 @@ static void start_on_file(struct call *call, const struct client_caller *who)
         return client_lock(h, &lock, false, on_done, call);
     case CALL_forge:
         return forge(call, h->file);
+    case CALL_keep:
+        call->other = ledger_new_key(ledger);
+        client_handle_keep(h, call->other);
+        return on_done(call, 0);
     case CALL_release:
         client_release(h);
         return on_done(call, 0);
@@ -208,6 +240,11 @@ static void start(void *arg)
         return client_create_file(c, &who, call->inode, name, 0644, call->flags, on_opened, call);
     case CALL_open:
         return client_open(c, &who, call->inode, call->flags, on_opened, call);
+    case CALL_inherit:
+        call->handle.of_client = map_get(&inherited, call->other);
+        return on_done(call, call->handle.of_client ? 0 : -ERR_NO_ENTRY);
+    case CALL_hand_over:
+        return hand_over(call);
     default:
         return start_on_file(call, &who);
     }
@@ -286,21 +323,29 @@ static void on_ready(void *arg, int status, struct client *take_client, const ch
         return;
     }
     client = take_client;
-    losses_told = client_losses_told(client);
     client_on_inval(client, on_inval, arg);
     client_on_news(client, on_news, arg);
     client_on_over(client, on_over, arg);
+    if (is_successor)
+        client_restore(client, adopt, arg);
+    losses_told = client_losses_told(client);
     probe_session(client_session(client));
     CHECK(pthread_create(&thread, NULL, receive_calls, arg) == 0);
 }
 
 int main(int argc, char **argv)
 {
-    (void)argc, (void)argv;
+    (void)argc;
+    arguments = argv;
+    if (probe_has_ledger())
+        ledger = ledger_open(open(LEDGER_PATH, O_RDWR), SUCCESSION_FORMAT);
+    is_successor = ledger && ledger_find(ledger, KEPT_SESSION, 0, NULL);
     loop = loop_create();
     loop_watch_signals(loop, on_signal, NULL);
-    client_create(loop, &(struct client_options){.cluster = CLIENT_DIR_DEFAULT, .mount = "/mnt"},
-                  on_ready, NULL);
+    client_create(
+        loop,
+        &(struct client_options){.cluster = CLIENT_DIR_DEFAULT, .mount = "/mnt", .ledger = ledger},
+        on_ready, NULL);
     loop_run(loop);
     return exit_status;
 }

@@ -56,4 +56,10 @@ void probe_session(uint64_t session);
 void probe_unmounted(void); /* client_close has succeeded */
 void probe_news(const struct client_news *news);
 
+/* ---- from mount_main.c to drills_succession.c ---- */
+
+#define LEDGER_PATH "/run/ledger"
+/* Whether this mount keeps a ledger, in that file. */
+bool probe_has_ledger(void);
+
 #endif

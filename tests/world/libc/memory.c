@@ -118,6 +118,14 @@ void *sys_mmap(void *hint, size_t size, int protection, int flags, int fd, off_t
         .address = address, .release = unmap, .inode = f ? f->inode : NULL, .size = size});
 }
 
+/* Only for a file, whose mapping has room for any length. */
+SYS(mremap);
+void *sys_mremap(void *address, size_t size, size_t new_size, int flags, ...)
+{
+    (void)size, (void)new_size, (void)flags;
+    return address;
+}
+
 SYS(munmap);
 int sys_munmap(void *address, size_t size)
 {

@@ -1,0 +1,97 @@
+/* Drills on puts (P1): `cairn cp` makes a small file with one log entry, and only after its chunk
+ * is on the disks. */
+#include "config.h"
+
+#include <stdio.h>
+
+#include "common/base/xalloc.h"
+#include "tests/sim/cluster/drill.h"
+#include "tests/world/files.h"
+
+enum { FILES = 100, FILE_BYTES_MAX = 40000 };
+
+static struct sample sources[FILES];
+
+/* Gives all files of /tmp/tree new contents. The first ones are too few to be put. */
+static void write_sources(void)
+{
+    for (unsigned i = 0; i < FILES; i++) {
+        struct sample *s = &sources[i];
+        char path[TEXT_SIZE];
+        s->size = i % 10 == 9 ? 0 : world_between(1, FILE_BYTES_MAX);
+        s->data = xmalloc(s->size + 1);
+        change_fill(&(struct change){.to = s->size, .seed = world_below(UINT64_MAX)}, 0, s->data,
+                    s->size);
+        (void)snprintf(s->path, sizeof s->path, "d/tree/f%u", i);
+        (void)snprintf(path, sizeof path, "/tmp/tree/f%u", i);
+        files_write(site.admin, path, slice_of(s->data, s->size));
+    }
+}
+
+static void check_copies(void)
+{
+    for (unsigned i = 0; i < FILES; i++) {
+        struct sample copy = sample_at(&sources[i], sources[i].path);
+        sample_check(&copy);
+    }
+}
+
+static uint64_t log_length(void)
+{
+    json_t *status = ask("status");
+    uint64_t index = number_of(json_object_get(status, "meta"), "commit_index");
+    json_decref(status);
+    return index;
+}
+
+static void cut_power_of_all_servers(void)
+{
+    for (unsigned i = 0; i < site.server_count; i++)
+        machine_cut_power(site.servers[i]);
+    for (unsigned i = 0; i < site.server_count; i++)
+        machine_return_power(site.servers[i]);
+}
+
+/* The second round replaces files that the mount has read. Without puts, a file takes three or four
+ * entries. */
+static void puts_outlive_a_power_cut(void)
+{
+    for (unsigned round = 0; round < 2; round++) {
+        write_sources();
+        uint64_t before = log_length();
+        insist(GOOD, "cp -r /tmp/tree cairn:/d");
+        cut_power_of_all_servers();
+        EXPECT(log_length() - before < 5 * FILES / 2);
+        check_copies();
+    }
+    expect_sound();
+}
+
+static void cut_power_soon(void *arg)
+{
+    world_sleep_us(world_between(SECOND, 3 * SECOND));
+    cut_power_of_all_servers();
+    *(bool *)arg = true;
+}
+
+/* The first files are written without a flush, so the command may report them as failed. The second
+ * run copies only those. */
+static void puts_meet_a_power_cut(void)
+{
+    bool has_cut = false;
+    write_sources();
+    world_spawn(cut_power_soon, &has_cut);
+    int status = CAIRN("cp -r --bwlimit 400K /tmp/tree cairn:/d");
+    EXPECT(has_cut && (status == EXIT_GOOD || status == EXIT_PARTIAL));
+    if (status == EXIT_PARTIAL)
+        insist(GOOD, "cp -r /tmp/tree cairn:/d");
+    check_copies();
+    AWAIT(!health_says("LOST")); /* of those files' first chunks, which are garbage */
+    expect_sound();
+}
+
+const struct drill put_drills[] = {
+    DRILL(puts_outlive_a_power_cut, 3, 1, 2),
+    DRILL(puts_meet_a_power_cut, 3, 1, 2),
+    {NULL, NULL, {0}},
+};
