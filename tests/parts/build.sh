@@ -3,11 +3,12 @@
 build() { job "build/$1" builds 3000 "$2" "" tests/lib/build.sh "${@:3}"; }
 
 # -g1 and -Og compile faster than -g and -O1, and stack traces still name file and line.
+# char is unsigned on arm64. With the same under ASan, each check meets both kinds, and not only `ports`.
 build release "" "$release" all --enable-werror CFLAGS="-O2 -g1"
 if [ "$check" = coverage ]; then
     build asan "" "$asan" all --enable-werror --enable-coverage CFLAGS=-O0
 else
-    build asan "" "$asan" all --enable-werror --enable-sanitize=address,undefined CFLAGS="-Og -g1"
+    build asan "" "$asan" all --enable-werror --enable-sanitize=address,undefined CFLAGS="-Og -g1 -funsigned-char"
 fi
 build release-tests build/release "$release" check-programs
 build asan-tests build/asan "$asan" check-programs
