@@ -1,5 +1,12 @@
-/* Clone and copy-on-write: a file gets the frozen chunks of another one, or its own copy of a
- * frozen chunk. */
+/* The commands for clones and for copy-on-write. Both rely on one rule: a *frozen* chunk never
+ * changes, so files and snapshots can share it.
+ *
+ * meta_clone freezes the source file, and appends references to its chunks to the target file.
+ *
+ * A client sends meta_cow twice before it writes to a frozen chunk. The first call gives it a new
+ * chunk generation, under which a chunkserver copies the chunk. The second call makes the file
+ * refer to that copy, provided that the file's generation is still the same. Otherwise the copy
+ * becomes garbage, and the client starts again. */
 #include "metaserver/fs/leftover.h"
 #include "metaserver/fs/snapshots/shared.h"
 #include "metaserver/fs/snapshots/snapshots.h"
@@ -32,8 +39,9 @@ static int put_and_reply(struct op *o, const struct inode *i, struct rec_chunk_s
 
 /* ---- copy-on-write ---- */
 
-/* F27: nothing in the metadata has a chunk of the file. The leader has checked the open files. */
-static bool is_alone(struct op *o, const struct inode *i)
+/* True if the file's chunks may be unfrozen in place, because nothing else in the metadata can
+ * refer to them (F27). The leader has already checked the open files. */
+static bool has_no_shared_chunks(struct op *o, const struct inode *i)
 {
     const struct history_state *h = &o->fs->state.history;
     return !fs_config(o->fs, CONFIG_hold_deletes) && !shared_any_of(o->view, i->number) &&
@@ -41,8 +49,8 @@ static bool is_alone(struct op *o, const struct inode *i)
            cover_reader(o->view, h, cover_of(o->view, h, i)) == 0;
 }
 
-/* F1: each call ends the file's generation. So no two copiers share a chunk, and a late request
- * finds its copy out of date. */
+/* Each call raises the file's generation. So no two copiers write the same chunk, and a late
+ * request finds that its copy is out of date (F1). */
 int op_meta_cow(struct op *o, const struct msg_meta_cow *m)
 {
     struct inode i;
@@ -51,14 +59,15 @@ int op_meta_cow(struct op *o, const struct msg_meta_cow *m)
     int status = file_get(o, m->inode, &i);
     if (status == 0 && m->generation > i.chunk_generation)
         status = -ERR_INVALID;
-    if (status == 0 && m->in_place && !is_alone(o, &i))
+    if (status == 0 && m->in_place && !has_no_shared_chunks(o, &i))
         status = -ERR_NO_SPACE;
     if (status || o->check_only)
         return status;
     bool has_slot = view_fail(o->view, chunk_get(o->view, &i, m->index, &slot)) == 0;
     bool is_current = m->generation == i.chunk_generation;
     slot_find_cold(o->view, &i, &slot);
-    /* E3: the copier may have found the replicas deleted, and taken that for damage. */
+    /* A copy from replicas is void if the chunk has been erasure-coded meanwhile. The copier may
+     * have found the replicas deleted, and mistaken that for damage (E3). */
     bool is_copied = m->is_copied && (slot.cold.layout == 0 || m->was_cold);
     bool is_cow_done = has_slot && slot_is_frozen(&i, &slot) && is_copied && is_current;
     if (is_cow_done)
@@ -75,7 +84,9 @@ int op_meta_cow(struct op *o, const struct msg_meta_cow *m)
 
 /* ---- clone ---- */
 
-enum { CLONE_SLOTS = FS_OPEN_CHUNKS_MAX }; /* the reply is stored. FUSE asks for 4 GiB at most */
+/* The chunks of one request. The reply lists them and is stored, so it must stay small. FUSE asks
+ * for at most 4 GiB. */
+enum { CLONE_SLOTS = FS_OPEN_CHUNKS_MAX };
 
 struct clone {
     struct inode source;
@@ -84,8 +95,9 @@ struct clone {
     uint32_t count;
 };
 
-/* The end of the range that can be cloned. Not above m->offset if there is none. */
-static uint64_t end_of(const struct msg_meta_clone *m, uint64_t source_size)
+/* The end of the range that can be cloned: a chunk boundary, or the end of the source. The result
+ * is at most m->offset if nothing can be cloned. */
+static uint64_t clone_end(const struct msg_meta_clone *m, uint64_t source_size)
 {
     const uint64_t most = (uint64_t)CLONE_SLOTS * CHUNK_SIZE;
     uint64_t end = m->offset + (m->size < most ? m->size : most);
@@ -97,7 +109,7 @@ static int read_source(struct fs_view *v, const struct msg_meta_clone *m, struct
     int status = view_enter(v, m->caller.session, m->source, &c->source);
     if (status != 0)
         return status == -ERR_NO_ENTRY ? -ERR_STALE_HANDLE : status;
-    c->end = S_ISREG(c->source.mode) ? end_of(m, c->source.size) : 0;
+    c->end = S_ISREG(c->source.mode) ? clone_end(m, c->source.size) : 0;
     for (uint64_t at = m->offset; at < c->end; at += CHUNK_SIZE) {
         struct rec_chunk_slot *slot = &c->slots[c->count];
         if (view_fail(v, chunk_get(v, &c->source, (uint32_t)(at / CHUNK_SIZE), slot)) != 0)
@@ -108,7 +120,8 @@ static int read_source(struct fs_view *v, const struct msg_meta_clone *m, struct
     return v->failure;
 }
 
-/* It may have reserved chunks beyond its end, or leftovers. */
+/* True if the file ends at `offset`, on a chunk boundary, and has no chunk slots beyond its end.
+ * Such slots come from fallocate, or from a truncate whose rows are not all removed yet. */
 static bool ends_at(struct fs_view *v, const struct inode *i, uint64_t offset)
 {
     struct rec_chunk_slot slot;
@@ -118,7 +131,8 @@ static bool ends_at(struct fs_view *v, const struct inode *i, uint64_t offset)
            cutoff_index(v, i->number) == UINT32_MAX;
 }
 
-/* A power cut would cut the source, and leave the clone with a lost end. */
+/* True if the source's data may not be on the disks yet. A power cut would then shorten the source,
+ * but leave the clone with references to the lost data. */
 static bool is_unflushed(struct op *o, uint64_t source, uint64_t snapshot)
 {
     if (snapshot != 0)
@@ -148,7 +162,6 @@ static int clone_check(struct op *o, const struct msg_meta_clone *m, struct inod
     return quota_admit(o, i->counted_in, (struct quota_amount){.bytes = c->end - m->offset});
 }
 
-/* A file in a snapshot is frozen before its next write anyway. */
 int op_meta_clone(struct op *o, const struct msg_meta_clone *m)
 {
     struct inode i;
@@ -156,6 +169,7 @@ int op_meta_clone(struct op *o, const struct msg_meta_clone *m)
     int status = clone_check(o, m, &i, &c);
     if (status || o->check_only)
         return status;
+    /* A source in a snapshot needs no freeze: the live file is frozen before its next write. */
     if (!inode_is_snapped(m->source) && c.source.data_version >= c.source.history.frozen_at) {
         inode_freeze(o, &c.source);
         inode_put(o->fs, &c.source);

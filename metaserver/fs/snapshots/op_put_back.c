@@ -1,5 +1,15 @@
-/* snapshot_put_back: one step of `cairn snapshot restore`. A file comes back as a new inode that
- * shares the snapshot's chunks, as a clone does. A repeated step changes nothing. */
+/* snapshot_put_back: one step of `cairn snapshot restore`, which restores one name. The request has
+ * five forms:
+ * - With `source`, the name gets a new inode that shares the snapshot's chunks, as a clone does.
+ * - With `source` and `from`, a large file gets its next PUT_BACK_SLOTS chunks. Until the last step
+ *   it belongs to root and has mode 0, so that no user reads an incomplete file.
+ * - With `same_as`, the name becomes a hard link to a live file.
+ * - With neither `source` nor `same_as`, the name is removed.
+ * - With an empty name, the parent directory itself gets the attributes of `source`.
+ *
+ * The tool takes a snapshot before it starts, so that the restore can be undone. A step refuses to
+ * remove the last name of a file that was written since the newest snapshot. All checks come before
+ * the first change. */
 #include "metaserver/fs/leftover.h"
 #include "metaserver/fs/snapshots/shared.h"
 #include "metaserver/fs/snapshots/snapshots.h"
@@ -8,11 +18,16 @@
 #include "common/base/banned.h"
 
 struct put_back {
-    struct inode dir, source, victim, twin; /* number 0: there is none */
-    uint64_t cookie;
+    /* An inode with number 0 is absent. */
+    struct inode dir;          /* the live parent */
+    struct inode source;       /* as it is in the snapshot */
+    struct inode victim;       /* the live inode that has the name now */
+    struct inode twin;         /* the live file that `same_as` names */
+    uint64_t cookie;           /* the position of the name in `dir` */
     struct bytes xattrs, link; /* of the source; owned */
     struct rec_chunk_slot slots[PUT_BACK_SLOTS];
-    uint32_t count, next;
+    uint32_t count; /* of `slots` */
+    uint32_t next;  /* the chunk index at which the next step continues; 0 = none */
 };
 
 /* ---- the check ---- */
@@ -66,7 +81,7 @@ static int find_victim(struct op *o, struct slice name, struct put_back *p)
     return status ? status : inode_check_victim(o, &p->victim);
 }
 
-static int find_twin(struct op *o, uint64_t number, struct put_back *p)
+static int find_link_target(struct op *o, uint64_t number, struct put_back *p)
 {
     int status = inode_get(o->view, number, &p->twin);
     if (status == 0 &&
@@ -77,8 +92,9 @@ static int find_twin(struct op *o, uint64_t number, struct put_back *p)
     return status ? status : quota_check_border(o->view, p->twin.counted_in, p->dir.number);
 }
 
-/* Only make_new leaves such a file. */
-static bool is_part(struct op *o, const struct put_back *p)
+/* True if the victim looks like the incomplete file that an earlier step has made of this
+ * source. */
+static bool is_partly_restored(struct op *o, const struct put_back *p)
 {
     const struct inode *i = &p->victim;
     return i->mode == S_IFREG && i->uid == 0 && i->size == p->source.size &&
@@ -86,16 +102,18 @@ static bool is_part(struct op *o, const struct put_back *p)
            cutoff_index(o->view, i->number) == UINT32_MAX;
 }
 
-/* The tool has taken a snapshot first. What is not in that must stay, also if this step has made
- * it. */
-static bool is_kept(struct op *o, const struct fs_snapshot *s, const struct inode *victim)
+/* True if removing the victim's name loses no data: it has another name, is a directory, or has
+ * been neither written nor moved since the newest snapshot. A file that this restore has made is
+ * newer than that snapshot, so a repeated step does not replace it. */
+static bool is_safe_to_replace(struct op *o, const struct fs_snapshot *s,
+                               const struct inode *victim)
 {
     uint64_t newest = fs_lane_newest(o->view, s->lane, UINT64_MAX);
     return victim->nlink != 1 || S_ISDIR(victim->mode) ||
            (victim->data_version < newest && victim->history.entered < newest);
 }
 
-static int check(struct op *o, const struct msg_snapshot_put_back *m, struct put_back *p)
+static int check_request(struct op *o, const struct msg_snapshot_put_back *m, struct put_back *p)
 {
     struct fs_snapshot s;
     if (snapshot_get(o->view, m->snapshot, &s) != 0)
@@ -106,13 +124,13 @@ static int check(struct op *o, const struct msg_snapshot_put_back *m, struct put
                      ? directory_get(o->view, m->parent, &p->dir)
                      : -ERR_CROSS_DEVICE;
     if (status == 0 && (m->source || m->same_as))
-        status = m->same_as ? find_twin(o, m->same_as, p) : read_source(o, &s, m, p);
+        status = m->same_as ? find_link_target(o, m->same_as, p) : read_source(o, &s, m, p);
     if (status != 0 || m->name.size == 0)
         return status ? status : S_ISDIR(p->source.mode) ? 0 : -ERR_NOT_DIR;
     status = find_victim(o, m->name, p);
     if (status == 0 &&
-        (m->from != 0 ? !is_part(o, p)
-                      : p->victim.number != m->same_as && !is_kept(o, &s, &p->victim)))
+        (m->from != 0 ? !is_partly_restored(o, p)
+                      : p->victim.number != m->same_as && !is_safe_to_replace(o, &s, &p->victim)))
         return -ERR_EXISTS;
     if (status == 0 && S_ISDIR(p->source.mode) && !S_ISDIR(p->victim.mode))
         status =
@@ -122,7 +140,7 @@ static int check(struct op *o, const struct msg_snapshot_put_back *m, struct put
 
 /* ---- the change ---- */
 
-static void take_attributes(struct op *o, const struct put_back *p, struct inode *i)
+static void copy_source_attributes(struct op *o, const struct put_back *p, struct inode *i)
 {
     const struct inode *s = &p->source;
     xattrs_put(o->fs, i, bytes_slice(&p->xattrs));
@@ -138,11 +156,12 @@ static void take_attributes(struct op *o, const struct put_back *p, struct inode
     i->trash.setting = s->trash.setting;
 }
 
-/* Stores the inode, and returns its number. */
-static uint64_t fill(struct op *o, const struct put_back *p, struct inode *i)
+/* Gives the inode the source's attributes and the chunks of this step. Stores the inode, and
+ * returns its number. */
+static uint64_t restore_into(struct op *o, const struct put_back *p, struct inode *i)
 {
     struct rec_chunk_slot there;
-    take_attributes(o, p, i);
+    copy_source_attributes(o, p, i);
     for (const struct rec_chunk_slot *slot = p->slots; slot < p->slots + p->count; slot++) {
         if (chunk_get(o->view, i, slot->index, &there) == 0)
             continue;
@@ -167,10 +186,10 @@ static uint64_t make_new(struct op *o, struct put_back *p)
         row_put(o->fs, key_of_u64(TABLE_LINKS, i.number), bytes_slice(&p->link));
     }
     p->dir.nlink += S_ISDIR(i.mode);
-    return fill(o, p, &i);
+    return restore_into(o, p, &i);
 }
 
-static uint64_t link_twin(struct op *o, struct put_back *p)
+static uint64_t add_hard_link(struct op *o, struct put_back *p)
 {
     p->twin.nlink++;
     sums_name_added(o, &p->twin, p->dir.number);
@@ -190,18 +209,20 @@ static void remove_victim(struct op *o, struct slice name, struct put_back *p)
 }
 
 /* Returns the inode that has the name afterwards. */
-static uint64_t change(struct op *o, const struct msg_snapshot_put_back *m, struct put_back *p)
+static uint64_t apply_request(struct op *o, const struct msg_snapshot_put_back *m,
+                              struct put_back *p)
 {
     if (m->name.size == 0)
-        return fill(o, p, &p->dir);
+        return restore_into(o, p, &p->dir);
     if (m->from != 0)
-        return fill(o, p, &p->victim);
+        return restore_into(o, p, &p->victim);
+    /* Nothing is to do if the name already is a directory, the wanted link, or absent, as asked. */
     if (S_ISDIR(p->source.mode) ? S_ISDIR(p->victim.mode)
                                 : !m->source && p->victim.number == m->same_as)
         return p->victim.number;
     if (p->victim.number != 0)
         remove_victim(o, m->name, p);
-    uint64_t number = m->same_as ? link_twin(o, p) : m->source ? make_new(o, p) : 0;
+    uint64_t number = m->same_as ? add_hard_link(o, p) : m->source ? make_new(o, p) : 0;
     if (number != 0)
         dentry_put(o->fs, m->parent, p->cookie, number, m->same_as ? p->twin.mode : p->source.mode,
                    m->name);
@@ -213,10 +234,10 @@ static uint64_t change(struct op *o, const struct msg_snapshot_put_back *m, stru
 int op_snapshot_put_back(struct op *o, const struct msg_snapshot_put_back *m)
 {
     struct put_back p = {.count = 0};
-    int status = m->source && m->same_as ? -ERR_INVALID : check(o, m, &p);
+    int status = m->source && m->same_as ? -ERR_INVALID : check_request(o, m, &p);
     if (status == 0 && !o->check_only)
-        encode_snapshot_put_back_r(
-            o->reply, &(struct msg_snapshot_put_back_r){.inode = change(o, m, &p), .next = p.next});
+        encode_snapshot_put_back_r(o->reply, &(struct msg_snapshot_put_back_r){
+                                                 .inode = apply_request(o, m, &p), .next = p.next});
     bytes_release(&p.xattrs);
     bytes_release(&p.link);
     return status;

@@ -1,4 +1,11 @@
-/* The commands that take and remove a snapshot, and set a schedule. */
+/* The commands that take and remove snapshots, and set their schedules. cover.c defines the terms.
+ *
+ * Taking a snapshot costs the same for a tree of any size. It records the snapshot, stamps its
+ * directory, and raises the epoch. Later changes save the old rows (history.c) and freeze the
+ * chunks (cover.c). The leader pauses the clients that may write there first, so that their writes
+ * are committed. The command returns -ERR_BUSY if a session that began later has missed that pause.
+ *
+ * Removing a snapshot deletes its record, and starts a sweep that frees its saved rows. */
 #include "metaserver/fs/snapshots/snapshots.h"
 #include "metaserver/fs/state.h"
 #include "metaserver/fs/chunks/unflushed.h"
@@ -14,7 +21,8 @@ struct lane_choice {
 };
 
 /* Finds the directory's lane, or a free one. -ERR_NOT_SUPPORTED: exports have used up the inode
- * prefixes of snapshots. -ERR_NOT_EMPTY: the name SNAP_DIR is taken. -ERR_RANGE: all lanes are. */
+ * prefixes of snapshots. -ERR_NOT_EMPTY: the directory has a real entry named .snap. -ERR_RANGE:
+ * all lanes are in use. */
 static int lane_choose(struct op *o, uint64_t dir, struct lane_choice *ret)
 {
     const struct fs_state *s = &o->fs->state;
@@ -34,7 +42,8 @@ static int lane_choose(struct op *o, uint64_t dir, struct lane_choice *ret)
     return 0;
 }
 
-/* The leader later checks that the path still leads there. So it must do so now. */
+/* Records the directory's path, and corrects it if it is out of date. The leader later uses the
+ * path to notice that the directory has moved. */
 static void lane_set_path(struct op *o, struct fs_lane *l, struct slice path)
 {
     memset(l->path, 0, sizeof l->path);
@@ -42,8 +51,9 @@ static void lane_set_path(struct op *o, struct fs_lane *l, struct slice path)
     fs_lane_find_path(o->view, l);
 }
 
-/* A lane lasts while it has a snapshot or a schedule. No snapshot shows a stamp. */
-static void lane_settle(struct op *o, struct lane_choice *c)
+/* Stores the lane and stamps its directory, or frees the lane if it has neither a snapshot nor a
+ * schedule. Snapshots do not show stamps, so the directory's old row is not saved. */
+static void lane_store_or_free(struct op *o, struct lane_choice *c)
 {
     uint64_t bit = UINT64_C(1) << c->lane, newest = fs_lane_newest(o->view, c->lane, UINT64_MAX);
     if (newest != 0 || lane_has_schedule(&c->row)) {
@@ -71,7 +81,7 @@ int op_snapshot_schedule(struct op *o, const struct msg_snapshot_schedule *m)
     c.row.weekly = m->weekly;
     c.row.monthly = m->monthly;
     lane_set_path(o, &c.row, m->path);
-    lane_settle(o, &c);
+    lane_store_or_free(o, &c);
     return reply_done(o);
 }
 
@@ -89,8 +99,10 @@ int op_snapshot_hold(struct op *o, const struct msg_snapshot_hold *m)
 
 /* ---- prefixes (F18) ---- */
 
-/* Prefixes go round. Mounts drop their caches after each stride, and a freed prefix rests for two.
- */
+/* Each snapshot has a 16-bit prefix for the numbers of its inodes. Prefixes are allocated
+ * round-robin, and so are reused. A mount must not have cached inodes of a prefix's earlier
+ * snapshot. So once reuse is near, mounts drop their caches every STRIDE allocations, and a freed
+ * prefix is not reused within the next REST allocations. */
 enum { PREFIX_COUNT = PREFIX_SNAP_DIRS - PREFIX_SNAPSHOTS, STRIDE = 1024, REST = 2 * STRIDE };
 
 static void prefix_put(struct fs *fs, uint16_t prefix, uint64_t number)
@@ -100,7 +112,8 @@ static void prefix_put(struct fs *fs, uint16_t prefix, uint64_t number)
     row_put(fs, key_of_u64(TABLE_PREFIXES, prefix), slice_of(row, sizeof row));
 }
 
-static uint16_t prefix_take(struct op *o)
+/* Returns the next prefix that has no row. It removes the markers of prefix_free that it passes. */
+static uint16_t prefix_allocate(struct op *o)
 {
     for (;;) {
         uint64_t count = o->fs->state.history.prefixes++;
@@ -118,6 +131,7 @@ static uint16_t prefix_take(struct op *o)
     }
 }
 
+/* If the allocator would reach this prefix too soon, leaves a marker so that it is skipped once. */
 static void prefix_free(struct fs *fs, uint16_t prefix)
 {
     unsigned next = (unsigned)(fs->state.history.prefixes % PREFIX_COUNT);
@@ -129,14 +143,14 @@ static void prefix_free(struct fs *fs, uint16_t prefix)
 
 /* ---- snapshots ---- */
 
-static void take(struct op *o, const struct msg_snapshot_take *m, struct lane_choice *c)
+static void take_snapshot(struct op *o, const struct msg_snapshot_take *m, struct lane_choice *c)
 {
     struct history_state *h = &o->fs->state.history;
     struct fs_snapshot s = {.number = o->index,
                             .dir = m->dir,
                             .token = m->token,
                             .time_ns = o->now_ns,
-                            .prefix = prefix_take(o),
+                            .prefix = prefix_allocate(o),
                             .lane = (uint8_t)c->lane};
     memcpy(s.name, m->name.data, m->name.size);
     snapshot_put(o->fs, &s);
@@ -144,7 +158,7 @@ static void take(struct op *o, const struct msg_snapshot_take *m, struct lane_ch
     if (!lane_has_schedule(&c->row))
         lane_set_path(o, &c->row, m->path);
     c->row.changed_ns = o->now_ns;
-    lane_settle(o, c);
+    lane_store_or_free(o, c);
     h->snapshot_count++;
     h->is_guarded = true;
     h->epoch = o->result->snapshot_epoch = s.number;
@@ -159,6 +173,7 @@ int op_snapshot_take(struct op *o, const struct msg_snapshot_take *m)
         status = lane_choose(o, m->dir, &c);
     if (status != 0)
         return status;
+    /* A repeated request has the same token, and succeeds without effect. */
     if (snapshot_by_name(o->view, c.lane, m->name, &same) == 0)
         return same.token == m->token ? reply_done(o) : -ERR_EXISTS;
     if (m->token == 0 && !lane_has_schedule(&c.row))
@@ -168,11 +183,11 @@ int op_snapshot_take(struct op *o, const struct msg_snapshot_take *m)
     if (!m->is_paused || session_is_newer(o, m->session_last, (struct fs_scope){.dir = m->dir}))
         return -ERR_BUSY;
     if (!o->check_only)
-        take(o, m, &c);
+        take_snapshot(o, m, &c);
     return reply_done(o);
 }
 
-static int remove_one(struct op *o, const struct fs_snapshot *s)
+static int remove_snapshot(struct op *o, const struct fs_snapshot *s)
 {
     struct lane_choice c = {.lane = s->lane};
     if (fs_get_lane(o->view, s->lane, &c.row) != 0 || inode_get(o->view, s->dir, &c.dir) != 0)
@@ -182,7 +197,7 @@ static int remove_one(struct op *o, const struct fs_snapshot *s)
     prefix_free(o->fs, s->prefix);
     o->fs->state.history.snapshot_count--;
     c.row.changed_ns = o->now_ns;
-    lane_settle(o, &c);
+    lane_store_or_free(o, &c);
     history_begin_sweep(o->fs);
     return 0;
 }
@@ -190,7 +205,8 @@ static int remove_one(struct op *o, const struct fs_snapshot *s)
 int op_snapshot_remove(struct op *o, const struct msg_snapshot_remove *m)
 {
     struct fs_snapshot s;
-    int status = snapshot_get(o->view, m->number, &s) != 0 || o->check_only ? 0 : remove_one(o, &s);
+    int status =
+        snapshot_get(o->view, m->number, &s) != 0 || o->check_only ? 0 : remove_snapshot(o, &s);
     return status ? status : reply_done(o);
 }
 
@@ -206,5 +222,5 @@ void snapshots_remove_unflushed(struct op *o, const struct inode *file, uint64_t
     while (fs_unflushed_snapshot(o->fs) != 0 && fs_next_snapshot(o->view, s.number, &s) == 0)
         if (s.number > after && (lanes >> s.lane & 1) &&
             (!file || export_of(s.dir) == export_of(file->number)))
-            o->result->snapshots_lost += remove_one(o, &s) == 0;
+            o->result->snapshots_lost += remove_snapshot(o, &s) == 0;
 }

@@ -1,11 +1,19 @@
-/* Compares a directory of a snapshot with a live one, from the metadata alone. F26: two files are
- * equal only if they name the same chunks. A frozen chunk never changes. */
+/* snapshot_diff: compares a directory in a snapshot (*old*) with a live directory, from the
+ * metadata alone. It does not descend into subdirectories.
+ *
+ * The first pass visits the names of the old directory. The second pass (`is_second`) visits the
+ * live directory, and reports the names that only it has. One reply does a bounded amount of work,
+ * and the client continues with its `cookie`.
+ *
+ * Size and times cannot prove that two files are equal (F26). They must also refer to the same
+ * chunks. That is enough, because a chunk in a snapshot never changes. */
 #include "metaserver/fs/snapshots/snapshots.h"
 #include "metaserver/fs/state.h"
 
 #include "common/base/banned.h"
 
-enum { NAMES_MAX = 4096, ENTRIES_MAX = 256 }; /* looked at, and returned, by one reply */
+/* One reply examines at most NAMES_MAX names, and returns at most ENTRIES_MAX. */
+enum { NAMES_MAX = 4096, ENTRIES_MAX = 256 };
 
 struct diff {
     struct fs_view *old, live;
@@ -36,7 +44,7 @@ static bool has_same_attributes(struct diff *d, const struct inode *old, const s
            (!old->extras || has_same_row(d, TABLE_XATTRS, old, live));
 }
 
-/* All zero after the last one. */
+/* Returns the file's first chunk slot at or after `index`, or all zeros if there is none. */
 static struct rec_chunk_slot next_chunk(struct fs_view *v, const struct inode *i, uint32_t index)
 {
     struct rec_chunk_slot slot;
@@ -89,8 +97,12 @@ static void compare(struct diff *d, const struct inode *old, const struct inode 
     ret->quota_files = had.files;
 }
 
-/* Each number may be 0. The snapshot has only the name of an export. */
-static void add(struct diff *d, struct slice name, uint64_t old_number, uint64_t live_number)
+/* Compares the two inodes of one name; a number is 0 if that side lacks the name. Adds an entry to
+ * the reply if they differ. Directories, hard-linked files and a name that the request asks for are
+ * always added. The root of another export is not compared, because the snapshot has only its
+ * name. */
+static void report_if_different(struct diff *d, struct slice name, uint64_t old_number,
+                                uint64_t live_number)
 {
     const uint16_t export = export_of(d->snapshot.dir);
     struct inode old = {.number = old_number}, live = {.number = live_number};
@@ -113,7 +125,8 @@ static void add(struct diff *d, struct slice name, uint64_t old_number, uint64_t
 
 /* ---- two directories ---- */
 
-static uint64_t find(struct fs_view *v, uint64_t dir, struct slice name)
+/* Returns the inode of a name in `dir`, or 0 if there is none. */
+static uint64_t find_inode(struct fs_view *v, uint64_t dir, struct slice name)
 {
     uint64_t inode = 0;
     if (slice_equal(name, slice_str(".")))
@@ -121,17 +134,18 @@ static uint64_t find(struct fs_view *v, uint64_t dir, struct slice name)
     return dir != 0 && view_fail(v, fs_find_name(v, dir, name, &inode)) == 0 ? inode : 0;
 }
 
-static void look_at(struct diff *d, const struct dentry *e)
+static void compare_name(struct diff *d, const struct dentry *e)
 {
     if (!d->reply.is_second)
-        add(d, e->name, e->inode,
-            d->has_same_names ? e->inode : find(&d->live, d->m->live, e->name));
-    else if (find(d->old, d->m->old, e->name) == 0)
-        add(d, e->name, 0, e->inode);
+        report_if_different(d, e->name, e->inode,
+                            d->has_same_names ? e->inode
+                                              : find_inode(&d->live, d->m->live, e->name));
+    else if (find_inode(d->old, d->m->old, e->name) == 0)
+        report_if_different(d, e->name, 0, e->inode);
 }
 
-/* Looks at the name behind the reply's cookie. False at the end of this pass. */
-static bool step(struct diff *d)
+/* Compares the name that follows the reply's cookie. Returns false at the end of this pass. */
+static bool compare_next_name(struct diff *d)
 {
     struct fs_view *v = d->reply.is_second ? &d->live : d->old;
     uint64_t dir = d->reply.is_second ? d->m->live : d->m->old;
@@ -141,15 +155,15 @@ static bool step(struct diff *d)
         return false;
     d->reply.cookie = key_u64(key, 9);
     if (!row_is_absent(v, value) && view_fail(v, dentry_unpack(key, value, &e)) == 0)
-        look_at(d, &e);
+        compare_name(d, &e);
     return true;
 }
 
-static void go_through(struct diff *d)
+static void compare_directories(struct diff *d)
 {
     struct msg_snapshot_diff_r *r = &d->reply;
     for (unsigned n = 0; n < NAMES_MAX && r->entries.count < ENTRIES_MAX && !r->end; n++) {
-        if (step(d))
+        if (compare_next_name(d))
             continue;
         r->end = r->is_second || d->has_same_names;
         r->is_second = 1;
@@ -157,7 +171,7 @@ static void go_through(struct diff *d)
     }
 }
 
-static int begin(struct diff *d)
+static int open_directories(struct diff *d)
 {
     const struct msg_snapshot_diff *m = d->m;
     struct inode dir = {0};
@@ -180,11 +194,12 @@ int query_snapshot_diff(struct query *q, const struct msg_snapshot_diff *m)
                      .live = view_beside(q->view),
                      .m = m,
                      .reply = {.is_second = m->is_second != 0, .cookie = m->cookie}};
-    int status = begin(&d);
+    int status = open_directories(&d);
     if (status == 0 && m->name.size == 0) {
-        go_through(&d);
+        compare_directories(&d);
     } else if (status == 0) {
-        add(&d, m->name, find(d.old, m->old, m->name), find(&d.live, m->live, m->name));
+        report_if_different(&d, m->name, find_inode(d.old, m->old, m->name),
+                            find_inode(&d.live, m->live, m->name));
         d.reply.end = 1;
     }
     if (view_rejoin(q->view, &d.live) != 0 || q->view->failure != 0)

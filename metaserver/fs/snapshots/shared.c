@@ -1,4 +1,10 @@
-/* Counts the references to shared chunks, and turns the chunks without any into garbage. */
+/* Counts the references to chunks that clones and snapshots share, and queues a chunk for deletion
+ * when its last reference goes (F4). A reference is a chunk slot of a file, or a saved row
+ * (history.c).
+ *
+ * Most chunks have one reference, the slot of the file that wrote them, and need no SHARED row. The
+ * second reference creates the row. The row is removed when no reference is left, or only that of
+ * the original file. */
 #include "metaserver/fs/snapshots/shared.h"
 
 #include "metaserver/fs/snapshots/snapshots.h"
@@ -36,7 +42,7 @@ bool shared_get(struct fs_view *v, struct chunk_id id, struct shared *ret)
     return status == 0;
 }
 
-/* True also after an error: that keeps the chunk. */
+/* Also returns true after a read error, so that an error never deletes a chunk. */
 bool shared_exists(struct fs_view *v, struct chunk_id id)
 {
     struct slice value;
@@ -57,24 +63,25 @@ uint64_t shared_held_bytes(const struct shared *z)
     return z->slots == 0 ? (uint64_t)z->blocks * BLOCK_SIZE * layout_copies(z->layout) : 0;
 }
 
-/* F5: a SHARED row keeps its shard table. */
-static void count(struct fs *fs, const struct shared *z, int by)
+/* Adds the row to the totals (`by` is 1), or subtracts it (-1). It counts as a user of its shard
+ * table, so that the table is not removed (F5). It also counts in its snapshot's held bytes. */
+static void adjust_totals(struct fs *fs, const struct shared *z, int by)
 {
     layout_count_garbage(fs, z->layout, by);
     int64_t held = (int64_t)shared_held_bytes(z);
     snapshot_count_held(fs, z->holder, by * held);
 }
 
-/* Reads the row, and takes it out of the counts. */
-static bool take(struct fs *fs, struct chunk_id id, struct shared *ret)
+/* Reads the row, and subtracts it from the totals. Returns false if there is no row. */
+static bool get_and_uncount(struct fs *fs, struct chunk_id id, struct shared *ret)
 {
     if (!shared_get(&fs->writer, id, ret))
         return false;
-    count(fs, ret, -1);
+    adjust_totals(fs, ret, -1);
     return true;
 }
 
-static void put(struct fs *fs, struct chunk_id id, const struct shared *z)
+static void put_and_count(struct fs *fs, struct chunk_id id, const struct shared *z)
 {
     uint8_t row[SHARED_SIZE];
     store_u64(row, z->slots);
@@ -84,7 +91,7 @@ static void put(struct fs *fs, struct chunk_id id, const struct shared *z)
     store_u32(row + 32, z->blocks);
     row[36] = z->layout;
     row_put(fs, key_of_shared(id), slice_of(row, sizeof row));
-    count(fs, z, 1);
+    adjust_totals(fs, z, 1);
 }
 
 bool shared_any_of(struct fs_view *v, uint64_t inode)
@@ -97,13 +104,14 @@ void shared_add(struct fs *fs, struct chunk_id id, uint8_t layout, uint32_t bloc
 {
     struct shared z = {
         .slots = 1, .since = fs->state.applied_index, .blocks = blocks, .layout = layout};
-    (void)take(fs, id, &z);
+    (void)get_and_uncount(fs, id, &z);
     z.slots += holder == 0;
     z.saved += holder != 0;
     z.holder = holder > z.holder ? holder : z.holder;
-    put(fs, id, &z);
+    put_and_count(fs, id, &z);
 }
 
+/* True if the file that wrote the chunk still refers to it. */
 static bool is_in_own_slot(struct fs_view *v, struct chunk_id id)
 {
     struct inode i;
@@ -115,16 +123,17 @@ static bool is_in_own_slot(struct fs_view *v, struct chunk_id id)
 void shared_drop(struct fs *fs, struct chunk_id id, uint8_t layout, uint64_t inode)
 {
     struct shared z;
-    if (!take(fs, id, &z)) {
+    if (!get_and_uncount(fs, id, &z)) {
         garbage_add(fs, id, layout);
         return;
     }
     z.slots -= inode != 0;
     z.saved -= inode == 0;
-    /* The rows of `inode` may still show the slot that is being dropped. */
+    /* If the original file is the one that drops its reference, its rows may still show that
+     * slot. */
     bool is_own_again = z.slots == 1 && inode != id.inode && is_in_own_slot(&fs->writer, id);
     if (z.saved > 0 || (z.slots > 0 && !is_own_again)) {
-        put(fs, id, &z);
+        put_and_count(fs, id, &z);
         return;
     }
     row_remove(fs, key_of_shared(id));
@@ -139,9 +148,9 @@ void shared_pass_on(struct fs *fs, struct chunk_id id, uint64_t snapshot)
     if (!shared_get(&fs->writer, id, &z) || z.holder == snapshot ||
         (z.holder > snapshot && snapshot_get(&fs->writer, z.holder, &holder) == 0))
         return;
-    count(fs, &z, -1);
+    adjust_totals(fs, &z, -1);
     z.holder = snapshot;
-    put(fs, id, &z);
+    put_and_count(fs, id, &z);
 }
 
 void garbage_add(struct fs *fs, struct chunk_id id, uint8_t layout)

@@ -1,5 +1,14 @@
-/* SNAP_DIR: the entrance from a live directory into the snapshots that have it. Its number is that
- * of the directory, with the prefix of the nearest lane at or above it. */
+/* Implements the virtual directory .snap (SNAP_DIR). Each live directory at or below a snapshotted
+ * directory has one. Its entries are the snapshots, and each leads to that live directory as it was
+ * in the snapshot. cover.c defines *lanes*.
+ *
+ * Nothing is stored for a .snap. Its inode is computed from the nearest lane at or above its
+ * directory, and its number is the directory's number with that lane's prefix.
+ *
+ * A .snap below the snapshotted directory is a *lower entrance*: a user who takes it skips the
+ * snapshot's directories in between. That must not bypass their permissions (F25). So each skipped
+ * directory must have been searchable by everyone, or must still be an ancestor, with the same
+ * owner, group and ACL, and no more search permission than it had then. */
 #include "metaserver/fs/snapshots/snapshots.h"
 #include "metaserver/fs/state.h"
 
@@ -8,8 +17,8 @@
 enum { OPEN_MODE = 0555, LISTED_MAX = 128 };
 #define COOKIE_TOP (UINT64_C(1) << 62)
 
-/* The live directories from one upwards, and their lanes. The nearest come first. */
-struct way_up {
+/* A live directory, its ancestors, and their lanes. The nearest come first. */
+struct ancestors {
     unsigned dir_count, lane_count;
     uint64_t dirs[ENTRANCE_DEPTH_MAX + 1];
     uint8_t lanes[SNAPSHOT_LANES];
@@ -17,14 +26,14 @@ struct way_up {
     int64_t changed_ns;
 };
 
-static bool is_top(const struct inode *dir)
+static bool is_export_root(const struct inode *dir)
 {
     return dir->number == ROOT_INODE || export_of(dir->parent) != export_of(dir->number);
 }
 
-/* A SNAP_DIR has the rights of the nearest lane. So it leaves out a lane that is closed otherwise.
- */
-static void add_lane(struct fs_view *v, struct way_up *w, const struct inode *dir, unsigned lane)
+/* A .snap has the mode and group of the nearest lane. So it omits a lane whose own .snap is
+ * restricted in a different way. */
+static void add_lane(struct fs_view *v, struct ancestors *w, const struct inode *dir, unsigned lane)
 {
     struct fs_lane l;
     struct fs_snapshot newest;
@@ -42,31 +51,33 @@ static void add_lane(struct fs_view *v, struct way_up *w, const struct inode *di
         w->changed_ns = l.changed_ns;
 }
 
-/* Leaves the snapshot. -ERR_NO_ENTRY without a lane. */
-static int climb(struct fs_view *v, uint64_t dir, struct way_up *ret)
+/* Walks up the live tree from `dir`. The view leaves its snapshot, if it is in one. Returns
+ * -ERR_NO_ENTRY if no directory on the way has a lane. */
+static int collect_ancestors(struct fs_view *v, uint64_t dir, struct ancestors *ret)
 {
     struct inode i;
     view_leave(v);
-    *ret = (struct way_up){0};
+    *ret = (struct ancestors){0};
     while (ret->dir_count <= ENTRANCE_DEPTH_MAX && directory_get(v, dir, &i) == 0) {
         int lane = i.history.stamp.lanes != 0 ? lane_of(v, dir) : -1;
         ret->dirs[ret->dir_count++] = dir;
         if (lane >= 0)
             add_lane(v, ret, &i, (unsigned)lane);
-        if (is_top(&i))
+        if (is_export_root(&i))
             break;
         dir = i.parent;
     }
     return v->failure ? v->failure : ret->lane_count > 0 ? 0 : -ERR_NO_ENTRY;
 }
 
-/* A link count of 1 tells programs that it does not count subdirectories. The size is 1 where the
- * directory itself has the lane. */
-static int make_up(struct fs_view *v, uint64_t dir, struct inode *ret)
+/* Computes the inode of the .snap in `dir`. Its link count is 1, which tells programs such as find
+ * that the count says nothing about subdirectories. Its size is 1 if `dir` itself has the lane, and
+ * otherwise 0. */
+static int make_snap_dir_inode(struct fs_view *v, uint64_t dir, struct inode *ret)
 {
-    struct way_up w;
+    struct ancestors w;
     struct fs_state s;
-    int status = climb(v, dir, &w);
+    int status = collect_ancestors(v, dir, &w);
     if (status == 0)
         status = state_read(v, &s);
     if (status != 0)
@@ -87,14 +98,15 @@ static int make_up(struct fs_view *v, uint64_t dir, struct inode *ret)
     return 0;
 }
 
-/* The lane of the number tells the export. It need not be the nearest one any more. But a kernel
- * may then have cached the rights of the other (F25). */
+/* The lane in the number identifies the export. A nearer lane may have appeared since the client
+ * got the number. The old number then stays valid only if the .snap is open to everyone, because
+ * the kernel may have cached the permissions of the old lane (F25). */
 int snap_dir_get(struct fs_view *v, uint64_t number, struct inode *ret)
 {
     struct fs_lane l;
     int status = fs_get_lane(v, (unsigned)(export_of(number) - PREFIX_SNAP_DIRS), &l);
     if (status == 0)
-        status = make_up(v, inode_with_prefix(number, export_of(l.dir)), ret);
+        status = make_snap_dir_inode(v, inode_with_prefix(number, export_of(l.dir)), ret);
     if (status == 0 && ret->number != number && ret->mode != (S_IFDIR | OPEN_MODE))
         return -ERR_NO_ENTRY;
     ret->number = number;
@@ -108,16 +120,18 @@ static bool is_open_to_all(const struct inode *dir)
     return (dir->mode & 0111) == 0111 && !(dir->extras & ATTR_HAS_ACL);
 }
 
-/* True if a user who has come down the live way could have passed `old`. */
-static bool was_passed(struct fs_view *v, const struct way_up *w, const struct inode *old)
+/* True if each user who can walk the live path to the .snap could also search `old`, a directory in
+ * the snapshot. */
+static bool is_searchable_by_live_path(struct fs_view *v, const struct ancestors *w,
+                                       const struct inode *old)
 {
     struct fs_view live = view_beside(v);
     struct slice then, now;
     struct inode i;
-    bool is_on_way = false;
+    bool is_ancestor = false;
     for (unsigned n = 1; n < w->dir_count; n++)
-        is_on_way = is_on_way || w->dirs[n] == old->number;
-    bool is_passed = is_on_way && inode_get(&live, old->number, &i) == 0 && i.uid == old->uid &&
+        is_ancestor = is_ancestor || w->dirs[n] == old->number;
+    bool is_passed = is_ancestor && inode_get(&live, old->number, &i) == 0 && i.uid == old->uid &&
                      i.gid == old->gid && (i.mode & ~old->mode & 0111) == 0;
     if (is_passed && ((i.extras | old->extras) & ATTR_HAS_ACL))
         is_passed = row_get(v, key_of_u64(TABLE_XATTRS, old->number), &then) == 0 &&
@@ -126,15 +140,17 @@ static bool was_passed(struct fs_view *v, const struct way_up *w, const struct i
     return view_rejoin(v, &live) == 0 && is_passed;
 }
 
-/* Steps to the parent that the directory had. A newer row shows that the snapshot lacks it. */
+/* Replaces *dir by its parent in the snapshot. Returns false at the root of an export, or if the
+ * row is newer than the snapshot, which means that the snapshot does not contain the directory. */
 static bool step_up(struct fs_view *v, struct inode *dir)
 {
-    return dir->version <= v->as_of && !is_top(dir) && inode_get(v, dir->parent, dir) == 0;
+    return dir->version <= v->as_of && !is_export_root(dir) && inode_get(v, dir->parent, dir) == 0;
 }
 
-/* F25: a lower entrance skips directories, and must not open what one of them had closed. */
-static int enter_below(struct fs_view *v, const struct way_up *w, const struct fs_snapshot *s,
-                       struct inode *ret, uint8_t *leased)
+/* Enters the snapshot at the directory that holds the .snap, and checks each skipped directory
+ * (F25). If access depends on live permissions, the client must not cache the name. */
+static int enter_snapshot_at_dir(struct fs_view *v, const struct ancestors *w,
+                                 const struct fs_snapshot *s, struct inode *ret, uint8_t *leased)
 {
     unsigned depth = 0;
     int status = snapshot_enter(v, s, w->dirs[0], ret);
@@ -142,7 +158,7 @@ static int enter_below(struct fs_view *v, const struct way_up *w, const struct f
         return status;
     for (struct inode i = *ret; i.number != s->dir;) {
         if (++depth > ENTRANCE_DEPTH_MAX || !step_up(v, &i) ||
-            !(is_open_to_all(&i) || was_passed(v, w, &i)))
+            !(is_open_to_all(&i) || is_searchable_by_live_path(v, w, &i)))
             return v->failure ? v->failure : -ERR_NO_ENTRY;
         *leased |= is_open_to_all(&i) ? 0 : LEASED_NO_NAME;
     }
@@ -150,18 +166,19 @@ static int enter_below(struct fs_view *v, const struct way_up *w, const struct f
     return 0;
 }
 
-/* Searches the first `count` lanes. The nearest one wins. */
-static int enter_named(struct fs_view *v, const struct way_up *w, unsigned count, struct slice name,
-                       struct inode *ret, uint8_t *leased)
+/* Searches the first `count` lanes for a snapshot of this name. The nearest lane wins. */
+static int enter_snapshot_by_name(struct fs_view *v, const struct ancestors *w, unsigned count,
+                                  struct slice name, struct inode *ret, uint8_t *leased)
 {
     struct fs_snapshot s;
     int status = -ERR_NO_ENTRY;
     for (unsigned n = 0; n < count && status == -ERR_NO_ENTRY; n++)
         if ((status = snapshot_by_name(v, w->lanes[n], name, &s)) == 0)
-            status = enter_below(v, w, &s, ret, leased);
+            status = enter_snapshot_at_dir(v, w, &s, ret, leased);
     return status;
 }
 
+/* True if the client entered the snapshot at this directory, so that its ".." is the .snap. */
 static bool is_entrance(struct fs_view *v, struct inode dir)
 {
     struct fs_snapshot s;
@@ -176,21 +193,21 @@ static bool is_entrance(struct fs_view *v, struct inode dir)
 int snap_dir_lookup(struct fs_view *v, const struct inode *dir, struct slice name,
                     struct inode *ret, uint8_t *leased)
 {
-    struct way_up w;
+    struct ancestors w;
     if (slice_equal(name, slice_str("..")))
-        return is_entrance(v, *dir) ? make_up(v, dir->number, ret) : 1;
+        return is_entrance(v, *dir) ? make_snap_dir_inode(v, dir->number, ret) : 1;
     if (inode_is_snap_dir(dir->number)) {
-        int status = climb(v, dir->parent, &w);
-        return status ? status : enter_named(v, &w, w.lane_count, name, ret, leased);
+        int status = collect_ancestors(v, dir->parent, &w);
+        return status ? status : enter_snapshot_by_name(v, &w, w.lane_count, name, ret, leased);
     }
-    bool is_made_up = v->as_of == 0 && slice_equal(name, slice_str(SNAP_DIR)) &&
+    bool is_virtual = v->as_of == 0 && slice_equal(name, slice_str(SNAP_DIR)) &&
                       fs_find_name(v, dir->number, name, &(uint64_t){0}) == -ERR_NO_ENTRY;
-    return is_made_up ? make_up(v, dir->number, ret) : 1;
+    return is_virtual ? make_snap_dir_inode(v, dir->number, ret) : 1;
 }
 
 /* Finds the newest snapshot of all lanes below that number, and returns the position of its lane.
  */
-static int next_older(struct fs_view *v, const struct way_up *w, uint64_t below,
+static int next_older(struct fs_view *v, const struct ancestors *w, uint64_t below,
                       struct fs_snapshot *ret)
 {
     uint64_t newest = 0;
@@ -204,24 +221,25 @@ static int next_older(struct fs_view *v, const struct way_up *w, uint64_t below,
     return status ? status : position;
 }
 
-/* Cookies rise, and the newest snapshot comes first. */
+/* Lists the newest snapshot first. Cookies must rise, so each is COOKIE_TOP minus the snapshot's
+ * number. A snapshot is hidden if a nearer lane has an accessible snapshot of the same name. */
 int snap_dir_list(struct fs_view *v, const struct inode *dir, uint64_t cookie,
                   int (*add)(void *arg, const struct rec_dirent *entry), void *arg,
                   uint64_t *ret_resume)
 {
-    struct way_up w;
+    struct ancestors w;
     struct fs_snapshot s = {0};
     struct inode i;
     uint8_t leased = 0;
-    int status = cookie < COOKIE_TOP ? climb(v, dir->parent, &w) : -ERR_NO_ENTRY;
+    int status = cookie < COOKIE_TOP ? collect_ancestors(v, dir->parent, &w) : -ERR_NO_ENTRY;
     for (unsigned n = 0; n < LISTED_MAX && status == 0; n++) {
         int position = next_older(v, &w, COOKIE_TOP - cookie, &s);
         if (position < 0)
             return position;
         struct slice name = slice_str(s.name);
         *ret_resume = cookie = COOKIE_TOP - s.number;
-        if (enter_named(v, &w, (unsigned)position, name, &i, &leased) != 0 &&
-            enter_below(v, &w, &s, &i, &leased) == 0)
+        if (enter_snapshot_by_name(v, &w, (unsigned)position, name, &i, &leased) != 0 &&
+            enter_snapshot_at_dir(v, &w, &s, &i, &leased) == 0)
             status =
                 add(arg,
                     &(struct rec_dirent){.cookie = cookie, .name = name, .attr = view_attr(v, &i)});
@@ -229,9 +247,10 @@ int snap_dir_list(struct fs_view *v, const struct inode *dir, uint64_t cookie,
     return v->failure ? v->failure : status;
 }
 
-/* ---- closing it ---- */
+/* ---- chmod and chgrp ---- */
 
-/* The directory keeps it, so it outlasts the lane. No snapshot shows it. */
+/* The mode and group are stored in the inode of the parent directory, so they outlast the lane.
+ * Snapshots do not show these fields, so the old row is not saved. */
 int snap_dir_setattr(struct op *o, const struct msg_meta_setattr *m)
 {
     struct inode i, dir;
