@@ -22,16 +22,16 @@ struct history_state {
     uint8_t is_guarded;  /* 1: a snapshot was taken above level 3 (permit.c) */
 };
 
-/* The snapshots of these lanes whose numbers lie above `since`, up to `newest`. */
+/* A set of snapshots: those of `lanes` with since < number <= newest. Empty if newest is 0. */
 struct cover {
     uint64_t lanes, newest, since;
 };
 
 /* What an inode keeps for clones and snapshots. All zero in a cluster that has had none. */
 struct inode_history {
-    struct cover stamp;
+    struct cover stamp;    /* snapshots that may contain it, besides those of its ancestors */
     uint64_t born;         /* the snapshot epoch at its creation */
-    uint64_t entered;      /* the same when it last came into a directory */
+    uint64_t entered;      /* the epoch when it was last moved or linked into a directory */
     uint64_t frozen_at;    /* files: the log index of the last freeze */
     uint32_t frozen_below; /* as in struct wire_attr */
     uint16_t closed;       /* directories: the mode bits that their SNAP_DIR lacks */
@@ -47,19 +47,19 @@ struct saved {
 
 /* ---- cover.c ---- */
 
-/* The snapshots that may show the inode, also removed ones. */
+/* The snapshots that may contain the inode, including removed ones. cover.c defines the terms. */
 struct cover cover_of(struct fs_view *v, const struct history_state *h, const struct inode *i);
-/* The newest snapshot of a cover that exists; 0 = none. */
+/* The number of the newest snapshot in the cover that still exists; 0 = none. */
 uint64_t cover_reader(struct fs_view *v, const struct history_state *h, struct cover c);
-void cover_add(struct cover *to, struct cover more);
-/* False if the live inode is surely not in the snapshot. A client can name any inode with one. */
+void cover_add(struct cover *to, struct cover more); /* widens *to, so that it includes `more` */
+/* False if the live inode is certainly not in the snapshot, although a client says so. */
 bool snapshot_covers(struct op *o, uint64_t inode, uint64_t snapshot);
 /* Call it before a name of the inode leaves the directory `from`, or comes into `to`; 0 = none. The
  * caller must call inode_put. */
 void cover_move(struct op *o, struct inode *i, uint64_t from, uint64_t to);
 /* True if a snapshot may show chunks of the file that are not frozen. */
 bool inode_is_due(struct fs_view *v, const struct history_state *h, const struct inode *i);
-/* The same without the excess of a deep file's cover. It is too slow for a log entry. */
+/* The same, but exact for deep files, where inode_is_due says yes. Too slow for a log entry. */
 bool inode_is_surely_due(struct fs_view *v, const struct history_state *h, const struct inode *i);
 /* Both raise the generation, and cancel a move. inode_renew freezes only a file that is due. The
  * caller must call inode_put. */
