@@ -150,7 +150,11 @@ static int fill(struct metaserver *m, const char *dir, struct checkpoint_id id,
                        err_text(status));
     status = fs_load_begin(kv, &load);
     if (status == 0) {
-        status = checkpoint_store_load(m->checkpoints, id, consume, load, why);
+        struct err_text unread = {""};
+        status = checkpoint_store_load(m->checkpoints, id, consume, load, &unread);
+        if (status != 0 && unread.text[0] != '\0')
+            (void)err_set((enum err) - status, why, "%.120s/checkpoints: %s", m->options.data,
+                          unread.text);
         int ended = fs_load_end(load, &config);
         if (status == 0 && ended == -ERR_CORRUPT)
             (void)err_set(ERR_CORRUPT, why, "the checkpoint does not hold a whole state");
