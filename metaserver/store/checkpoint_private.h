@@ -26,6 +26,10 @@ void checkpoint_name(struct checkpoint_id id, bool temporary, char ret_name[CHEC
 /* Opens the final file. -ERR_NO_ENTRY. */
 int checkpoint_open_file(struct checkpoint_store *store, struct checkpoint_id id, int *ret_fd);
 
+/* Creates the temporary file, for the caller that is `writing` or `receiving`. It replaces one that
+ * a failed attempt could not remove. -ERR_EXISTS if the other of the two may be using it. */
+int checkpoint_create_temporary(struct checkpoint_store *store, const char *name, int *ret_fd);
+
 /* Walks an open file and checks all of it, giving the pieces to `consume` (may be NULL). */
 int checkpoint_scan(const struct checkpoint_store *store, int fd, struct checkpoint_id id,
                     checkpoint_consume *consume, void *arg, struct err_text *why);

@@ -271,6 +271,25 @@ static void writing_end(struct checkpoint_store *store)
     CHECK(pthread_mutex_unlock(&store->lock) == 0);
 }
 
+int checkpoint_create_temporary(struct checkpoint_store *store, const char *name, int *ret_fd)
+{
+    const int flags = O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC;
+    int fd = openat(store->dir_fd, name, flags, 0600);
+    if (fd < 0 && errno == EEXIST) {
+        CHECK(pthread_mutex_lock(&store->lock) == 0);
+        int result =
+            store->writing && store->receiving ? -ERR_EXISTS : log_file_remove(store->dir_fd, name);
+        CHECK(pthread_mutex_unlock(&store->lock) == 0);
+        if (result != 0)
+            return result;
+        fd = openat(store->dir_fd, name, flags, 0600);
+    }
+    if (fd < 0)
+        return err_from_errno(errno);
+    *ret_fd = fd;
+    return 0;
+}
+
 static int write_new(struct checkpoint_store *store, struct checkpoint_id id,
                      checkpoint_produce *produce, void *arg, struct err_text *why)
 {
@@ -279,13 +298,13 @@ static int write_new(struct checkpoint_store *store, struct checkpoint_id id,
     checkpoint_name(id, true, temporary);
     if (faccessat(store->dir_fd, name, F_OK, 0) == 0)
         return err_set(ERR_EXISTS, why, "%s: exists already", name);
-    int fd = openat(store->dir_fd, temporary, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
-    if (fd < 0)
-        return err_set((enum err) - err_from_errno(errno), why, "%s: %s", temporary,
-                       strerror(errno));
+    int fd = -1;
+    int result = checkpoint_create_temporary(store, temporary, &fd);
+    if (result != 0)
+        return err_set((enum err) - result, why, "%s: %s", temporary, err_text(result));
     struct checkpoint_writer *w = xcalloc(1, sizeof *w);
     w->fd = fd;
-    int result = produce_file(store, w, id, produce, arg);
+    result = produce_file(store, w, id, produce, arg);
     free(w);
     if (result != 0) {
         (void)close(fd);

@@ -101,11 +101,8 @@ static int receive_file(struct checkpoint_store *store, struct checkpoint_id id,
     checkpoint_name(id, true, temporary);
     if (faccessat(store->dir_fd, name, F_OK, 0) == 0)
         return -ERR_EXISTS;
-    int fd = openat(store->dir_fd, temporary, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
-    if (fd < 0)
-        return errno == EEXIST ? -ERR_BUSY : err_from_errno(errno);
-    *ret_fd = fd;
-    return 0;
+    int result = checkpoint_create_temporary(store, temporary, ret_fd);
+    return result == -ERR_EXISTS ? -ERR_BUSY : result;
 }
 
 int checkpoint_receiver_open(struct checkpoint_store *store, struct checkpoint_id id,

@@ -291,9 +291,33 @@ static void a_start_goes_on_with_the_interval(void)
     CU_ASSERT_EQUAL(checkpoint_due_left_ms(600000, -700000), 0);
 }
 
+static void leave_temporary(struct checkpoint_store *store, uint64_t index)
+{
+    char name[CHECKPOINT_NAME_SIZE];
+    checkpoint_name((struct checkpoint_id){index, 2}, true, name);
+    CHECK(close(openat(store->dir_fd, name, O_CREAT | O_WRONLY, 0600)) == 0);
+}
+
+/* A disk that fails an attempt may also fail the removal of its temporary file. A file that is in
+ * use stays. */
+static void a_leftover_blocks_no_later_attempt(void)
+{
+    struct checkpoint_store *store = open_store("leftover");
+    struct checkpoint_receiver *receiver = NULL;
+    leave_temporary(store, 10);
+    CU_ASSERT(write_one(store, 10, 64) == 0 && loads(store, 10, 64));
+    leave_temporary(store, 11);
+    CU_ASSERT_EQUAL(checkpoint_receiver_open(store, (struct checkpoint_id){11, 2}, 64, &receiver),
+                    0);
+    CU_ASSERT_EQUAL(write_one(store, 11, 64), -ERR_EXISTS);
+    checkpoint_receiver_abort(receiver);
+    checkpoint_store_close(store);
+}
+
 CU_TestInfo checkpoint_tests[] = {
     {"large_ones_are_rarer", large_ones_are_rarer},
     {"a_start_goes_on_with_the_interval", a_start_goes_on_with_the_interval},
+    {"a_leftover_blocks_no_later_attempt", a_leftover_blocks_no_later_attempt},
     {"round trips", round_trips},
     {"damage", damage},
     {"transfer", transfer},
