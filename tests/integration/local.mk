@@ -1,26 +1,14 @@
 # Programs of single integration tests.
-# Of t0018: a metaserver dies at each of its calls to the disk.
-check_PROGRAMS += %D%/meta/kill-at.so %D%/meta/names-client %D%/meta/small-log
-%C%_meta_kill_at_so_SOURCES = %D%/meta/kill_at.c
-# Not with sanitizers, and with both names of a function of 64-bit offsets.
-%C%_meta_kill_at_so_CPPFLAGS = -I$(top_srcdir)
-%C%_meta_kill_at_so_CFLAGS = $(CAIRN_CFLAGS) -fPIC
-%C%_meta_kill_at_so_LDFLAGS = -shared
-%C%_meta_kill_at_so_LDADD = -ldl
+# Of t0101: changes and lists names, a command on each line.
+check_PROGRAMS += %D%/meta/names-client
 %C%_meta_names_client_SOURCES = %D%/meta/names_client.c tests/lib/blocking_calls.c tests/lib/blocking_calls.h
 %C%_meta_names_client_LDADD = $(CLIENT_LIBS)
-%C%_meta_small_log_SOURCES = %D%/meta/small_log.c
-%C%_meta_small_log_LDADD = common/net/libnet.a $(METASTORE_LIBS)
 # Of t0184: LMDB crashes or loops.
 check_PROGRAMS += %D%/meta/crash-at.so
 %C%_meta_crash_at_so_SOURCES = %D%/meta/crash_at.c
 %C%_meta_crash_at_so_CFLAGS = $(CAIRN_CFLAGS) -fPIC
 %C%_meta_crash_at_so_LDFLAGS = -shared
 %C%_meta_crash_at_so_LDADD = -ldl
-# Of t0019: a client that checks each reply.
-check_PROGRAMS += %D%/meta/names-check
-%C%_meta_names_check_SOURCES = %D%/meta/names_check.c tests/lib/blocking_calls.c tests/lib/blocking_calls.h
-%C%_meta_names_check_LDADD = $(CLIENT_LIBS)
 # Of t0045: each kind of message with each kind of key.
 check_PROGRAMS += %D%/security/who-may
 %C%_security_who_may_SOURCES = %D%/security/who_may.c

@@ -1,6 +1,5 @@
 /* What a test tells fail_at.so, and hears from it: one page of a file that both map. The test
- * writes all fields but the counts, `armed` last; tests/integration/meta/meta_io_errors.py knows
- * the layout. */
+ * writes all fields but the counts, `armed` last. */
 #ifndef CAIRN_TESTS_INTEGRATION_FAIL_AT_H
 #define CAIRN_TESTS_INTEGRATION_FAIL_AT_H
 

@@ -23,9 +23,6 @@ t0073-mount-crashes          ROUNDS=50
 t0010-metaserver             FLIPS=200
 t0012-linearizable           RUNS=50
 t0014-meta-snapshot          NAMES=3000000
-t0016-first-start            EVERY=1
-t0018-meta-killed-anywhere   EVERY=1
-t0019-meta-io-errors         ALL=1
 t0094-storm                  LENGTH=1800 REPLICAS=2
 t0094-storm                  LENGTH=1800 REPLICAS=3
 t0094-storm                  LENGTH=600 SHARDS=16384
@@ -79,6 +76,7 @@ tests/sim/sim-cluster        SEED=+460 SEEDS=120
 tests/sim/sim-cluster        SEED=+580 SEEDS=120
 tests/sim/sim-cluster        SEED=+700 SEEDS=20 AIM=1
 tests/sim/sim-cluster        SEED=+720 SEEDS=20 AIM=1
+tests/sim/sim-cluster        SEED=+740 ROUNDS=3 DRILL=meta_* AIM=1
 tests/unit/client/test-client                       SEEDS=1000
 tests/unit/client/test-client-data                  SEEDS=200
 tests/unit/chunkserver/test-chunkserver             SEEDS=100

@@ -27,7 +27,12 @@ enum disk_call_kind {
     DISK_NAME,      /* a name is made, moved or removed */
     DISK_WRITE_OUT, /* sync_file_range, which makes nothing durable */
     DISK_FLUSH,
+    DISK_QUERY, /* statvfs, mmap, and each entry of a listing; only with `fails_queries` */
 };
+
+/* Not an errno: a read or a write transfers only about half of its bytes. A write of several pages
+ * ends behind a whole page. It returns DISK_SHORT_US later, so that a kill can come first. */
+enum { DISK_SHORT = 0x10000, DISK_SHORT_US = 1000 };
 
 /* A call that is about to reach a disk. */
 struct disk_call {
@@ -38,8 +43,8 @@ struct disk_call {
 };
 
 /* The one source of faults. It runs on the calling thread before each call, and returns 0, or the
- * errno with which the call fails. It may sleep, as a slow or hung disk does. To end the process it
- * starts a timer that does so, and sleeps.
+ * errno with which the call fails, or DISK_SHORT. It may sleep, as a slow or hung disk does. To end
+ * the process it starts a timer that does so, and sleeps.
  *
  * A failed flush of a file drops its unflushed pages, as Linux does: they can be read until
  * POSIX_FADV_DONTNEED or a power cut, and no later flush writes them. */
@@ -52,7 +57,8 @@ struct disk {
     uint64_t flush_us;      /* the longest that a flush takes */
     disk_fault_fn *fault;   /* or NULL */
     void *fault_arg;
-    bool clones; /* FICLONERANGE works, but its blocks take space at once */
+    bool fails_queries; /* `fault` also gets calls of the kind DISK_QUERY */
+    bool clones;        /* FICLONERANGE works, but its blocks take space at once */
 
     /* The world's. */
     unsigned number;

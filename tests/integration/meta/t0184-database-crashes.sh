@@ -1,6 +1,7 @@
 #!/bin/bash
 # R31: on a damaged page LMDB may crash, loop, or overwrite the heap and return. The metaserver rebuilds its database, and has
-# all files. This needs the kernel: its signals, and the processor time of a thread.
+# all files. A page that the disk cannot read raises SIGBUS, with the same result. This needs the kernel: its signals, and the
+# processor time of a thread.
 . "$(dirname "$0")/../../lib/integration.sh"
 begin t0184-database-crashes
 cluster_up --meta 1 --chunk 2
@@ -27,6 +28,7 @@ start
 check "it runs" wait_for 60 has_all_files
 check "a crash in LMDB on a worker" meets crash "has crashed"
 check "a loop in LMDB" meets loop "does not end" # it needs 5 s of CPU
+check "a page behind the end of the file" eval 'truncate -s 8192 "$D/m1/data/database/data.mdb" && timeout 10 "$cairn" fsck --cluster "$D"; meets nothing SIGBUS'
 [ $failed_steps -eq 0 ] || { kill -9 $pid; exit 1; }
 
 check "the database is trusted" wait_for 60 test -e "$mark"

@@ -13,6 +13,8 @@
     X(setattr)   /* inode, set */                                                               \
     X(mknod)     /* inode, name, tag */                                                         \
     X(mkdir)     /* inode, name, tag */                                                         \
+    X(symlink)   /* inode, name, size, data */                                                  \
+    X(readlink)  /* inode, data; gives size */                                                  \
     X(link)      /* other, as name in inode */                                                  \
     X(unlink)    /* inode, name */                                                              \
     X(rmdir)     /* inode, name */                                                              \

@@ -160,6 +160,19 @@ void daemon_stop(struct daemon *d)
         world_fail("the %s of %s does not stop", argvs[d->program][0], d->machine->host->name);
 }
 
+void daemon_kill(struct daemon *d)
+{
+    d->is_wanted = false;
+    d->kills++;
+    daemon_settle(d);
+    d->kills--;
+}
+
+bool daemon_has_logged(const struct daemon *d, const char *text)
+{
+    return d->process && strstr(process_output(d->process), text);
+}
+
 void machine_cut_power(struct machine *m)
 {
     m->outages++;

@@ -35,15 +35,6 @@ struct past {
 
 /* ---- the loss, and the return ---- */
 
-static void kill_metaserver(struct machine *server)
-{
-    struct daemon *d = &server->daemons[METASERVER];
-    d->is_wanted = false;
-    d->kills++;
-    daemon_settle(d);
-    d->kills--;
-}
-
 /* The start after a blackout reads the headers of all chunks, and some may have rotted. */
 static void lose_metaservers(const struct machine *survivor, bool is_blackout)
 {
@@ -53,7 +44,7 @@ static void lose_metaservers(const struct machine *survivor, bool is_blackout)
         rot_headers();
     for (unsigned i = 0; i < site.server_count; i++) {
         struct machine *server = site.servers[i];
-        kill_metaserver(server);
+        daemon_kill(&server->daemons[METASERVER]);
         if (is_blackout)
             machine_cut_power(server);
         if (server == survivor)
@@ -68,10 +59,21 @@ static void lose_metaservers(const struct machine *survivor, bool is_blackout)
         machine_return_power(site.servers[i]);
 }
 
+void disaster_lose_metaservers(const struct machine *survivor)
+{
+    site.is_calm = false;
+    lose_metaservers(survivor, false);
+}
+
 static void rot_checkpoint(void *host, const char *path)
 {
     if (strstr(path, ".ckpt"))
         (void)files_flip(host, path, (uint64_t)files_size(host, path) - 1, 1);
+}
+
+void disaster_rot_checkpoints(const struct machine *server)
+{
+    files_walk(server->host, "/var/lib/cairn", rot_checkpoint, server->host);
 }
 
 /* The backup may know none of today's servers. */
@@ -107,6 +109,12 @@ static struct outcome try_to_revive(struct machine *server, const struct backup 
     if (past->listed_after_ns == 0)
         past->listed_after_ns = past->last_try_ns;
     return o;
+}
+
+struct outcome disaster_try_recovery(struct machine *survivor, bool allows_silent)
+{
+    site_write_metaservers();
+    return try_to_revive(survivor, NULL, allows_silent, &(struct past){0});
 }
 
 /* Ends a try at one of its calls to the disk. */
@@ -401,12 +409,12 @@ static bool recover(void)
         be_patient(begun_us, "%s does not catch up", survivor->host->name);
     struct past past = {.view = {VIEW_BACKUP, *caught_up_us, NEVER}};
     world_sleep_us(SECOND); /* it may have applied entries that its own disk lacked */
-    kill_metaserver(survivor);
+    daemon_kill(&survivor->daemons[METASERVER]);
     past.view.to_us = world_now_us();
     world_sleep_us(world_below(MINUTE));
     bool has_only_database = world_one_in(2); /* which a power cut would take, too */
     if (has_only_database)
-        files_walk(survivor->host, "/var/lib/cairn", rot_checkpoint, survivor->host);
+        disaster_rot_checkpoints(survivor);
     lose_metaservers(survivor, !has_only_database && world_one_in(2));
     revive(survivor, NULL, !has_only_database, &past);
     return finish(&past);

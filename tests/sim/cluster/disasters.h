@@ -7,4 +7,11 @@
 /* All metaservers are lost, perhaps with the power, and the operator restores this backup. */
 void disaster_restore(const struct backup *b);
 
+/* Kills all metaservers, and wipes all but the survivor, which may be NULL. */
+void disaster_lose_metaservers(const struct machine *survivor);
+/* Damages the end of each checkpoint on the server. */
+void disaster_rot_checkpoints(const struct machine *server);
+/* Runs the metaserver once with --force-new-cluster. The caller starts the daemon. */
+struct outcome disaster_try_recovery(struct machine *survivor, bool allows_silent);
+
 #endif

@@ -1,6 +1,7 @@
 #include "config.h"
 #include "tests/sim/cluster/drill.h"
 
+#include <fnmatch.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -8,6 +9,7 @@
 
 #include "common/base/stripe.h"
 #include "common/base/xalloc.h"
+#include "tests/sim/cluster/points.h"
 #include "tests/sim/cluster/story.h"
 #include "tests/sim/cluster/verdict.h"
 #include "tests/sim/cluster/watch.h"
@@ -17,7 +19,7 @@ enum { PIECE_BYTES = 1 << 20 };
 
 /* ---- samples ---- */
 
-static void must_call(struct call *call)
+void must_call(struct call *call)
 {
     if (mount_call(site.clients[0], call) != 0)
         world_fail("%s %s fails with %s", mount_call_name(call), call->name ? call->name : "",
@@ -41,13 +43,20 @@ static void draw_bytes(uint8_t *into, uint64_t size)
     change_fill(&(struct change){.to = size, .seed = world_below(UINT64_MAX)}, 0, into, size);
 }
 
-struct sample sample_at(const struct sample *of, const char *path)
+uint64_t inode_of(const char *path)
 {
     char names[TEXT_SIZE];
+    uint64_t inode;
+    (void)snprintf(names, sizeof names, "%s/", path);
+    (void)find_parent(names, &inode);
+    return inode;
+}
+
+struct sample sample_at(const struct sample *of, const char *path)
+{
     struct sample s = {.size = of->size, .data = memcpy(xmalloc(of->size), of->data, of->size)};
     (void)snprintf(s.path, sizeof s.path, "%s", path);
-    (void)snprintf(names, sizeof names, "%s/", path);
-    (void)find_parent(names, &s.inode);
+    s.inode = inode_of(path);
     return s;
 }
 
@@ -222,6 +231,22 @@ void server_returns(struct machine *server)
     daemon_settle(&server->daemons[CHUNKSERVER]);
 }
 
+void remount(void)
+{
+    for (unsigned i = 0; i < site.client_count; i++) {
+        daemon_stop(&site.clients[i]->daemons[MOUNT]);
+        daemon_start(&site.clients[i]->daemons[MOUNT]);
+    }
+    for (unsigned i = 0; i < site.client_count; i++)
+        AWAIT(mount_is_up(site.clients[i]));
+}
+
+void make_leader(const struct machine *server)
+{
+    insist(GOOD, "meta transfer m%u", server->meta_id);
+    AWAIT(watch.leader == server);
+}
+
 void lose_drive(struct drive *drive)
 {
     site_drop_drive(drive);
@@ -244,15 +269,15 @@ void expect_sound(void)
 /* ---- the story ---- */
 
 static const struct drill *const tables[] = {
-    cold_drills,  loss_drills,   link_drills, resync_drills,     store_drills,
-    class_drills, rights_drills, put_drills,  succession_drills, NULL};
+    cold_drills,   loss_drills, link_drills,       resync_drills,     store_drills, class_drills,
+    rights_drills, put_drills,  succession_drills, metaserver_drills, NULL};
 
 /* Returns the nth drill that `name` chooses, counted from 0; NULL if there are fewer. */
 static const struct drill *find_drill(const char *name, uint64_t n)
 {
     for (const struct drill *const *table = tables; *table; table++)
         for (const struct drill *d = *table; d->name; d++)
-            if ((strcmp(name, "all") == 0 || strcmp(name, d->name) == 0) && n-- == 0)
+            if ((strcmp(name, "all") == 0 || fnmatch(name, d->name, 0) == 0) && n-- == 0)
                 return d;
     return NULL;
 }
@@ -267,10 +292,11 @@ unsigned story_drill_count(const char *name)
 
 void story_drill(void *arg)
 {
-    const struct story *story = arg;
+    struct story *story = arg;
     const struct drill *d = find_drill(story->drill, story->seed % story_drill_count(story->drill));
     world_note("DRILL %s", d->name);
     site.shape = d->shape;
+    points_init(story);
     site_found(false);
     AWAIT(mount_is_up(site.clients[0]));
     must_call(CALL(mkdir, .inode = ROOT_INODE, .name = "d"));

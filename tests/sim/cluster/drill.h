@@ -12,17 +12,18 @@ struct drill {
     void (*play)(void);
     struct shape shape;
 };
-/* The numbers are servers, disks of each, and replicas. */
-#define DRILL(name, s, d, r)       \
-    {                              \
-#name, name,               \
-        {                          \
-            s, d, r, CLASS_DEFAULT \
-        }                          \
+/* The numbers are servers, disks of each, and replicas. Other fields of the shape may follow. */
+#define DRILL(name, s, d, r, ...)                                 \
+    {                                                             \
+#name, name,                                              \
+        {                                                         \
+            .servers = s, .drives = d, .replicas = r, __VA_ARGS__ \
+        }                                                         \
     }
 /* Each table ends with a zeroed row. */
 extern const struct drill cold_drills[], loss_drills[], link_drills[], resync_drills[],
-    store_drills[], class_drills[], rights_drills[], put_drills[], succession_drills[];
+    store_drills[], class_drills[], rights_drills[], put_drills[], succession_drills[],
+    metaserver_drills[];
 
 #define EXPECT(condition)                                                    \
     do {                                                                     \
@@ -33,6 +34,10 @@ extern const struct drill cold_drills[], loss_drills[], link_drills[], resync_dr
 #define AWAIT(condition)                                    \
     for (uint64_t since_us = world_now_us(); !(condition);) \
     be_patient(since_us, "%s:%d: never so: %s", __FILE__, __LINE__, #condition)
+
+/* On the first client. */
+void must_call(struct call *call);
+uint64_t inode_of(const char *path); /* from the root */
 
 /* ---- samples: files of random bytes in cairn:/d, which exists ---- */
 
@@ -86,6 +91,10 @@ void cool_all(void);
 /* Kills its chunkserver, until server_returns. */
 void server_leaves(struct machine *server);
 void server_returns(struct machine *server);
+/* Unmounts all clients, and mounts them again with site.tune_mount. */
+void remount(void);
+/* Returns when this server's metaserver leads. */
+void make_leader(const struct machine *server);
 /* Pulls the disk, and forgets it with --data-loss. */
 void lose_drive(struct drive *drive);
 bool health_says(const char *text);

@@ -126,13 +126,7 @@ static void busy_file_changes_its_class(void)
     sample_check(&writer.sample);
 }
 
-#define CLASS_DRILL(name)                   \
-    {                                       \
-#name, name,                        \
-        {                                   \
-            SERVERS, 2, REPLICAS, CLASS_SSD \
-        }                                   \
-    }
+#define CLASS_DRILL(name) DRILL(name, SERVERS, 2, REPLICAS, .second_class = CLASS_SSD)
 const struct drill class_drills[] = {
     CLASS_DRILL(restore_of_a_class_that_was_given_up),
     CLASS_DRILL(repair_waits_for_its_class),

@@ -2,7 +2,8 @@
 EXTRA_PROGRAMS += %D%/metaserver.img
 %C%_metaserver_img_SOURCES = $(metaserver_cairn_metaserver_SOURCES) %D%/metaserver_probe.c %D%/net_probe.c %D%/probe.h
 %C%_metaserver_img_LDADD = $(metaserver_cairn_metaserver_LDADD)
-%C%_metaserver_img_LINK = $(IMAGE_LINK) --wrap=fs_apply --wrap=chunkservers_tick --wrap=rpc_server_create
+%C%_metaserver_img_LINK = $(IMAGE_LINK) --wrap=fs_apply --wrap=chunkservers_tick --wrap=rpc_server_create \
+    --wrap=log_store_options_defaults
 EXTRA_%C%_metaserver_img_DEPENDENCIES = $(IMAGE_TOOLS)
 
 EXTRA_PROGRAMS += %D%/chunkserver.img
@@ -41,6 +42,7 @@ tests_sim_sim_cluster_SOURCES = \
     %D%/drills_loss.c \
     %D%/drills_put.c \
     %D%/drills_resync.c \
+    %D%/drills_metaserver.c \
     %D%/drills_rights.c \
     %D%/drills_store.c \
     %D%/drills_succession.c \
@@ -52,11 +54,13 @@ tests_sim_sim_cluster_SOURCES = \
     %D%/model.c %D%/model.h \
     %D%/mount.c %D%/mount.h \
     %D%/operator.c %D%/operator.h \
+    %D%/points.c %D%/points.h \
     %D%/reading.c %D%/reading.h \
     %D%/rot.c %D%/rot.h \
     %D%/rows.c %D%/rows.h \
     %D%/site.c %D%/site.h \
     %D%/story.c %D%/story.h \
+    %D%/tree.c %D%/tree.h \
     %D%/verdict.c %D%/verdict.h \
     %D%/watch.c %D%/watch.h \
     %D%/workload.c %D%/workload.h \

@@ -147,7 +147,7 @@ int main(int argc, char **argv)
                            .cut = (unsigned)setting("CUT", 0, 0),
                            .stride = stride,
                            .drill = getenv("DRILL")};
-    if (stride > SCENE_CALLS || story.cut > (stride > 0 ? SCENE_CALLS : 0)) {
+    if (!story.drill && (stride > SCENE_CALLS || story.cut > (stride > 0 ? SCENE_CALLS : 0))) {
         (void)fprintf(stderr, "AIM and CUT are at most %d, and CUT needs AIM\n", SCENE_CALLS);
         return 2;
     }

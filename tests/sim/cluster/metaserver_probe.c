@@ -1,14 +1,26 @@
 /* In the image of the metaserver: shows each applied entry to watch.c, and asserts the leader's
- * invariants at each tick. */
+ * invariants at each tick. It also gives a drill's log its small segments. */
 #include "metaserver/chunkservers/chunkservers.h"
 #include "metaserver/fs/cold/cold.h"
 #include "metaserver/fs/fs.h"
 #include "metaserver/jobs/layout_job.h"
 #include "metaserver/sessions/sessions.h"
+#include "metaserver/store/log_store.h"
 #include "tests/sim/cluster/probe.h"
 
 __typeof__(fs_apply) __real_fs_apply, __wrap_fs_apply;
 __typeof__(chunkservers_tick) __real_chunkservers_tick, __wrap_chunkservers_tick;
+__typeof__(log_store_options_defaults) __real_log_store_options_defaults,
+    __wrap_log_store_options_defaults;
+
+void __wrap_log_store_options_defaults(struct log_store_options *ret_options)
+{
+    __real_log_store_options_defaults(ret_options);
+    if (probe_segment_bytes() != 0) {
+        ret_options->segment_size_bytes = probe_segment_bytes();
+        ret_options->ballast_size_bytes = LOG_BLOCK_SIZE;
+    }
+}
 
 static bool is_live(void *m, const struct chunk_id *id)
 {

@@ -78,6 +78,11 @@ static void on_read(void *arg, int status, const struct slice *pieces, unsigned 
     on_done(call, status);
 }
 
+static void on_link_target(void *arg, int status, struct slice target)
+{
+    on_read(arg, status, &target, 1, target.size);
+}
+
 static void on_statfs(void *arg, int status, const struct client_statfs *statfs)
 {
     if (status == 0)
@@ -220,6 +225,11 @@ static void start(void *arg)
         return client_mknod(c, &who, call->inode, name, S_IFREG | 0644, 0, on_attr, call);
     case CALL_mkdir:
         return client_mkdir(c, &who, call->inode, name, 0755, on_attr, call);
+    case CALL_symlink:
+        return client_symlink(c, &who, call->inode, name, slice_of(call->data, call->size), on_attr,
+                              call);
+    case CALL_readlink:
+        return client_readlink(c, &who, call->inode, on_link_target, call);
     case CALL_link:
         return client_link(c, &who, call->other, call->inode, name, on_attr, call);
     case CALL_unlink:
@@ -342,10 +352,10 @@ int main(int argc, char **argv)
     is_successor = ledger && ledger_find(ledger, KEPT_SESSION, 0, NULL);
     loop = loop_create();
     loop_watch_signals(loop, on_signal, NULL);
-    client_create(
-        loop,
-        &(struct client_options){.cluster = CLIENT_DIR_DEFAULT, .mount = "/mnt", .ledger = ledger},
-        on_ready, NULL);
+    struct client_options options = {
+        .cluster = CLIENT_DIR_DEFAULT, .mount = "/mnt", .ledger = ledger};
+    probe_mount_options(&options);
+    client_create(loop, &options, on_ready, NULL);
     loop_run(loop);
     return exit_status;
 }

@@ -154,6 +154,17 @@ bool probe_encrypts(void)
     return drawn.checkpoint_s % 7 == 0;
 }
 
+unsigned probe_segment_bytes(void)
+{
+    return site.shape.segment_bytes;
+}
+
+void probe_mount_options(struct client_options *options)
+{
+    if (site.tune_mount)
+        site.tune_mount(process_host(process_self()), options);
+}
+
 /* ---- disks ---- */
 
 static int on_disk_call(void *arg, const struct disk_call *call)
@@ -398,7 +409,7 @@ static unsigned take_shape(void)
 {
     site.replicas = site.replicas_max = site.shape.replicas;
     site.second_class = site.shape.second_class;
-    site.meta_count = 1;
+    site.meta_count = site.shape.metaservers != 0 ? site.shape.metaservers : 1;
     site.is_nearly_full = false;
     site.short_us = 0;
     drawn.shards = 8;

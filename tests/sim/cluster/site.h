@@ -70,8 +70,12 @@ struct machine {
 /* A site with equal servers and disks, and with few shards. */
 struct shape {
     unsigned servers, drives, replicas;
-    uint8_t second_class; /* of the last disk of each server */
+    uint8_t second_class;   /* of the last disk of each server */
+    unsigned metaservers;   /* 0 = one */
+    unsigned segment_bytes; /* of the metaservers' logs, with a tiny ballast; 0 = the default */
 };
+
+struct client_options;
 
 extern struct site {
     struct shape shape; /* set before site_found; zero = by lot */
@@ -96,6 +100,8 @@ extern struct site {
     unsigned bad_path_count; /* faults of the network that last */
     /* Hears of each call to a server's disk, before it has an effect; or NULL. It may sleep. */
     void (*on_disk_call)(struct drive *drive, const struct disk_call *call);
+    /* Changes the options of each mount that starts; or NULL. */
+    void (*tune_mount)(const struct host *host, struct client_options *options);
 } site;
 
 /* Draws a cluster, starts it, and waits until it serves. A small one has at most three servers. */
@@ -124,6 +130,10 @@ bool daemon_runs(const struct daemon *d);
 /* Sends SIGTERM, and waits for the end. The daemon is no longer wanted. */
 void daemon_stop(struct daemon *d);
 void daemon_start(struct daemon *d);
+/* Sends SIGKILL. The daemon is no longer wanted. */
+void daemon_kill(struct daemon *d);
+/* True if the daemon's last process has printed this text. */
+bool daemon_has_logged(const struct daemon *d, const char *text);
 /* Each cut needs one return. */
 void machine_cut_power(struct machine *m);
 void machine_return_power(struct machine *m);

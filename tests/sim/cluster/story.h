@@ -11,7 +11,7 @@ struct story {
     uint64_t seed;
     uint64_t length_us; /* of the faults of story_storm */
     const char *drill;  /* for story_drill: a name, or "all" */
-    /* For story_aim. Calls to the disks are numbered from 1. */
+    /* For story_aim, which numbers the calls to the disks from 1; and likewise for points.h. */
     unsigned cut;    /* the one call at which the power is cut; 0 = see `stride` */
     unsigned stride; /* a cut at one of so many calls, each in a forked process */
 };
@@ -25,7 +25,7 @@ void story_fill(void *story);
 
 /* Stages one hazard (drill.h). With "all", consecutive seeds play the drills in turn. */
 void story_drill(void *story);
-/* How many drills this name chooses: 0, 1, or with "all" their number. */
+/* How many drills this name chooses. It may be "all", or a shell pattern. */
 unsigned story_drill_count(const char *name);
 
 /* Of main.c: forks. The child gets false, and runs to the end of its story. The parent gets true

@@ -18,7 +18,7 @@ int sys_reach_disk(enum disk_call_kind kind, const struct inode *i, const char *
 {
     struct disk *d = i->disk;
     int error = 0;
-    if (d->fault) {
+    if (d->fault && (kind != DISK_QUERY || d->fails_queries)) {
         char path[PATH_MAX];
         size_t at = path_of(i, path);
         if (S_ISDIR(i->mode))
@@ -27,7 +27,7 @@ int sys_reach_disk(enum disk_call_kind kind, const struct inode *i, const char *
     }
     if (kind == DISK_FLUSH)
         world_sleep_us(world_between(1, d->flush_us / 2 + 1));
-    else if (kind != DISK_OPEN)
+    else if (kind != DISK_OPEN && kind != DISK_QUERY)
         world_sleep_us(world_between(1, CALL_US_MAX));
     return -error;
 }
@@ -97,22 +97,41 @@ static ssize_t read_now(const struct open_file *f, const struct iovec *parts, in
     return (ssize_t)done;
 }
 
+/* What a call transfers after DISK_SHORT. */
+static struct iovec shorten(const struct iovec *parts, int count)
+{
+    size_t size = parts_size(parts, count), half = (size + 1) / 2;
+    if (size > DISK_PAGE)
+        half = (half + DISK_PAGE - 1) / DISK_PAGE * DISK_PAGE;
+    return (struct iovec){parts->iov_base, half < parts->iov_len ? half : parts->iov_len};
+}
+
 static ssize_t read_at(struct open_file *f, const struct iovec *parts, int count, uint64_t offset)
 {
     int status = reach(f, DISK_READ, offset, parts_size(parts, count));
+    if (status == -DISK_SHORT)
+        return read_now(f, (struct iovec[]){shorten(parts, count)}, 1, offset);
     return status != 0 ? status : read_now(f, parts, count, offset);
 }
 
 static ssize_t write_at(struct open_file *f, const struct iovec *parts, int count, uint64_t offset)
 {
     size_t size = parts_size(parts, count), done = 0, wanted = 0;
+    struct iovec half;
     int status = reach(f, DISK_WRITE, offset, size);
-    if (status != 0)
+    if (status == -DISK_SHORT) {
+        half = shorten(parts, count);
+        parts = &half;
+        count = 1;
+    } else if (status != 0) {
         return status;
+    }
     if (f->flags & O_APPEND)
         offset = f->inode->size;
     for (int i = 0; i < count && done == wanted; wanted += parts[i++].iov_len)
         done += inode_write(f->inode, offset + done, parts[i].iov_base, parts[i].iov_len);
+    if (parts == &half)
+        world_sleep_us(DISK_SHORT_US);
     if (done == 0 && size > 0)
         return -ENOSPC;
     status = f->flags & O_DSYNC ? flush(f, false) : 0;

@@ -63,6 +63,10 @@ SYS(readdir);
 struct dirent *sys_readdir(DIR *dir)
 {
     struct listing *l = (struct listing *)(void *)dir;
+    const struct open_file *f = sys_description(l->fd, &open_file_ops);
+    CHECK(f != NULL);
+    if (sys_status(sys_reach_disk(DISK_QUERY, f->inode, NULL, 0, 0)) != 0)
+        return NULL;
     return l->next < l->count ? &l->entries[l->next++] : NULL;
 }
 

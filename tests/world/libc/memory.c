@@ -110,6 +110,8 @@ void *sys_mmap(void *hint, size_t size, int protection, int flags, int fd, off_t
 {
     const struct open_file *f = sys_description(fd, &open_file_ops);
     CHECK(!hint && offset == 0 && (f || flags & MAP_ANONYMOUS));
+    if (f && sys_status(sys_reach_disk(DISK_QUERY, f->inode, NULL, 0, size)) != 0)
+        return MAP_FAILED;
     if (f)
         inode_count_users(f->inode, 0, 1);
     void *address = f ? inode_map(f->inode) : mmap(NULL, size, protection, flags, -1, 0);

@@ -383,6 +383,8 @@ static int space_at(int dir_fd, const char *path, struct statvfs *ret)
 {
     struct inode *i;
     int status = find(dir_fd, path, &i);
+    if (status == 0)
+        status = sys_reach_disk(DISK_QUERY, i, NULL, 0, 0);
     if (status != 0)
         return sys_status(status);
     *ret = (struct statvfs){.f_bsize = DISK_PAGE,
