@@ -205,12 +205,32 @@ int store_set_version(struct store *s, const struct chunk_id *id, struct chunk_v
     return edit_end(s, c, chunk_write_header(s, c, (struct block_range){0, 0}));
 }
 
+/* The last block may have bytes of an append whose length a power cut has taken. They would appear
+ * in place of zeros when the chunk grows, and only on this copy. A bad block stays as it is. */
+static int clear_behind_length(struct store *s, struct chunk *c)
+{
+    static const uint8_t zeros[BLOCK_SIZE];
+    uint8_t data[BLOCK_SIZE];
+    uint32_t length = c->header.length, used = length % BLOCK_SIZE;
+    size_t size = 0;
+    if (used == 0 || chunk_crc(c, length / BLOCK_SIZE) == 0)
+        return 0;
+    int status = store_read_place(s, c->fd, data, BLOCK_SIZE, DATA_AT + length - used, &size);
+    if (status == 0 && size > used && memcmp(data + used, zeros, size - used) != 0)
+        status = clear(s, c, length, block_end(length), NULL);
+    return status == -ERR_CORRUPT ? 0 : status;
+}
+
 int store_clear_suspect(struct store *s, const struct chunk_id *id)
 {
     struct chunk *c;
     int status = edit_begin(s, id, &c, NULL);
     if (status != 0)
         return status;
+    if (c->header.flags & HEADER_SUSPECT)
+        status = clear_behind_length(s, c);
+    if (status != 0)
+        return edit_end(s, c, status);
     /* A write whose CRCs did not reach the disk may have left its bytes. The next torn write there
      * must find zeros, or it would be taken for rot (D35). */
     if (c->header.flags & HEADER_SUSPECT)

@@ -310,6 +310,26 @@ static void rot_is_no_torn_write(void)
     }
 }
 
+/* An append has reached the disk, but its header has not. The chunk then grows past it. */
+static void lost_append_stays_lost(void)
+{
+    enum { KEPT = BLOCK_SIZE + 100 };
+    static const uint8_t zeros[BLOCK_SIZE];
+    struct chunk_id id = id_of(1);
+    struct store_read r;
+    fill(data, 2 * BLOCK_SIZE, 1);
+    CU_ASSERT_EQUAL(put_sync(1, 0, data, KEPT - 1, 1), 0);
+    CU_ASSERT_EQUAL(put(1, KEPT - 1, data + KEPT - 1, 1, 2), 0);
+    overwrite(1, HEADER + KEPT, data + KEPT, 2 * BLOCK_SIZE - KEPT);
+    reopen_scanned();
+    CU_ASSERT_EQUAL(store_accept_block(f.store, &id, 1), 0);
+    CU_ASSERT_EQUAL(store_clear_suspect(f.store, &id), 0);
+    CU_ASSERT_EQUAL(put(1, 2 * BLOCK_SIZE, data, 1, 3), 0);
+    CU_ASSERT_EQUAL(get(1, 0, 2 * BLOCK_SIZE, back, &r, NULL), 0);
+    CU_ASSERT(memcmp(back, data, KEPT) == 0);
+    CU_ASSERT(memcmp(back + KEPT, zeros, 2 * BLOCK_SIZE - KEPT) == 0);
+}
+
 /* D35: bytes that reached the disk without their CRC would make the next torn write look like rot.
  */
 static void resolved_suspect_has_real_holes(void)
@@ -558,6 +578,7 @@ static void killed_suspect_keeps_its_version(void)
     T(torn_write_is_suspect)              \
     T(resolved_suspect_has_real_holes)    \
     T(killed_suspect_keeps_its_version)   \
+    T(lost_append_stays_lost)             \
     T(rot_is_no_torn_write)               \
     T(suspects_are_few)                   \
     T(damage_of_header_bytes)             \
