@@ -1,25 +1,8 @@
-"""Chunk files of targets, as docs/reference/disk-formats.md says: found, parsed, checked, damaged. For servers that are stopped."""
+"""Chunk files of targets, as docs/reference/disk-formats.md says: found, parsed and checked. For servers that are stopped."""
 import hashlib, os, struct, zlib
 
 HEADER, BLOCK, SECTOR, CRCS_IN_HEADER, TAIL_AT = 4096, 4096, 512, 889, 67112960
 CRCS_IN_SECTOR = 127
-
-
-def find(cluster, inode):
-    """{(server, path)} of all chunk files of an inode, without trash."""
-    found = []
-    for server in sorted(os.listdir(cluster)):
-        data = os.path.join(cluster, server, 'data')
-        if not server.startswith('c') or not os.path.isdir(data):
-            continue
-        for directory in sorted(os.listdir(data)):
-            if '-' not in directory or directory == 'trash' or not os.path.isdir(os.path.join(data, directory)):
-                continue
-            for name in sorted(os.listdir(os.path.join(data, directory))):
-                parts = name.split('.')
-                if len(parts) == 3 and int(parts[0], 16) == inode:
-                    found.append((server, os.path.join(data, directory, name)))
-    return found
 
 
 def everything(cluster):
@@ -64,9 +47,6 @@ class Chunk:
         seed = struct.pack('<QIII', *self.id, 0x80000000 | sector)
         return zlib.crc32(bytes(self.bytes[sector * SECTOR:sector * SECTOR + 508]), zlib.crc32(seed))
 
-    def seal(self, sector):
-        struct.pack_into('<I', self.bytes, sector * SECTOR + 508, self.sector_crc(sector))
-
     def block_crc(self, block):
         return self.field(SECTOR * (1 + block // CRCS_IN_SECTOR) + 4 * (block % CRCS_IN_SECTOR), 'I')
 
@@ -96,11 +76,6 @@ class Chunk:
             if stored != 0 and stored != crc:
                 wrong.append(f'block {block}')
         return wrong
-
-    def save(self, path=None):
-        with open(path or self.path, 'r+b' if os.path.exists(path or self.path) else 'wb') as f:
-            f.truncate(0)
-            f.write(self.bytes)
 
 
 def copies_of(directory):

@@ -11,7 +11,7 @@ long="t0173"
 # These run under ASan. The others run on the release build, and in `soak` under ASan.
 sanitized="$quick t0002 t0003 t0007 t0031 t0035 t0042 t0125"
 # These begin first, so that none of them is left alone at the end.
-longest="t0145 t0144 t0093 t0094 t0050 t0149 t0091 t0043 t0014 t0021 t0023 t0025 t0037 t0039 t0052 t0053 t0073 t0175 t0179"
+longest="t0145 t0144 t0093 t0094 t0050 t0149 t0091 t0043 t0014 t0021 t0037 t0039 t0052 t0053 t0073 t0175 t0179"
 
 scripts() { for number in "$@"; do ls tests/integration/*/"$number"*.sh; done; }
 in_order() {

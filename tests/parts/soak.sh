@@ -37,7 +37,6 @@ t0052-one-by-one             HISTORIES=50
 t0053-histories              HISTORIES=50
 t0054-locks                  CYCLES=10000
 t0056-write-behind           ROUNDS=50
-t0057-spoilt-disks           ROUNDS=100
 t0076-upgrade                ROUNDS=20
 t0082-last-release           ROUNDS=20
 t0082-last-release           RELEASE=0.6.0
@@ -77,6 +76,7 @@ tests/sim/sim-cluster        SEED=+580 SEEDS=120
 tests/sim/sim-cluster        SEED=+700 SEEDS=20 AIM=1
 tests/sim/sim-cluster        SEED=+720 SEEDS=20 AIM=1
 tests/sim/sim-cluster        SEED=+740 ROUNDS=3 DRILL=meta_* AIM=1
+tests/sim/sim-cluster        SEED=+800 ROUNDS=20 DRILL=all
 tests/unit/client/test-client                       SEEDS=1000
 tests/unit/client/test-client-data                  SEEDS=200
 tests/unit/chunkserver/test-chunkserver             SEEDS=100

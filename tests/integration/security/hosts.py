@@ -19,7 +19,7 @@ class Cluster(cluster.Cluster):
         return f'10.41.0.{node[1:]}:7001' if node[0] == 'm' else f'[fd41::{node[1:]}]:7101'
 
 
-nodes = Cluster(build, work, '', 3, 3, 2)
+nodes = Cluster(build, work, 3, 3, 2)
 for node in nodes.metas + nodes.chunks:
     host = nodes.address(node).rpartition(':')[0].strip('[]')
     subprocess.run(['ip', 'addr', 'add', f'{host}/{32 if node[0] == "m" else 128}', 'dev', 'lo'] + (['nodad'] if ':' in host else []), check=True)

@@ -27,6 +27,16 @@ struct chunk_version chunk_file_version(const struct chunk_file *f)
     return header.version;
 }
 
+void chunk_file_raise_version(const struct chunk_file *f, uint64_t by)
+{
+    uint8_t page[HEADER_SIZE];
+    struct chunk_header header;
+    load_header(f, page, &header);
+    header.version.seq += by;
+    header_pack(&header, page);
+    files_overwrite(f->host, f->path, 0, slice_of(page, HEADER_SIZE));
+}
+
 static void load(const struct chunk_file *f, struct loaded *ret)
 {
     ret->file = f;

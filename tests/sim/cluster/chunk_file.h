@@ -12,6 +12,8 @@ struct chunk_file {
 };
 
 struct chunk_version chunk_file_version(const struct chunk_file *f);
+/* Changes only the header. Its server must be stopped. */
+void chunk_file_raise_version(const struct chunk_file *f, uint64_t by);
 /* Fails the seed unless both have the same version, length, holes and bytes. */
 void chunk_file_compare(const struct chunk_file *a, const struct chunk_file *b);
 

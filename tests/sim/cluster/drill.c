@@ -38,6 +38,11 @@ static const char *find_parent(char *path, uint64_t *ret_dir)
     return path;
 }
 
+static uint64_t piece_of(uint64_t size)
+{
+    return size < PIECE_BYTES ? size : PIECE_BYTES;
+}
+
 static void draw_bytes(uint8_t *into, uint64_t size)
 {
     change_fill(&(struct change){.to = size, .seed = world_below(UINT64_MAX)}, 0, into, size);
@@ -71,14 +76,20 @@ struct sample sample_put(const char *path, uint64_t size)
     return put;
 }
 
-struct sample sample_write_new(const char *path, uint64_t size)
+static void create_file(struct call *create, const char *path)
 {
     char names[TEXT_SIZE];
-    struct call *create = CALL(create, .flags = OPEN_WRITE | OPEN_EXCLUSIVE);
-    struct sample s = {.size = size, .data = xmalloc(size)};
     (void)snprintf(names, sizeof names, "%s", path);
     create->name = find_parent(names, &create->inode);
     must_call(create);
+    create->name = NULL;
+}
+
+struct sample sample_write_new(const char *path, uint64_t size)
+{
+    struct call *create = CALL(create, .flags = OPEN_WRITE | OPEN_EXCLUSIVE);
+    struct sample s = {.size = size, .data = xmalloc(size)};
+    create_file(create, path);
     EXPECT(sample_write(&s, create->handle, 0, size) == 0);
     sample_close(create->handle);
     struct sample made = sample_at(&s, path);
@@ -86,13 +97,21 @@ struct sample sample_write_new(const char *path, uint64_t size)
     return made;
 }
 
+struct sample sample_create(const char *path, uint64_t size)
+{
+    struct call *create = CALL(create, .flags = OPEN_WRITE | OPEN_EXCLUSIVE);
+    create_file(create, path);
+    sample_close(create->handle);
+    struct sample s = {.inode = create->attr.inode};
+    (void)snprintf(s.path, sizeof s.path, "%s", path);
+    sample_store(&s, 0, size);
+    return s;
+}
+
 struct sample sample_clone(const struct sample *of, const char *path)
 {
-    char names[TEXT_SIZE];
     struct call *create = CALL(create, .flags = OPEN_WRITE | OPEN_EXCLUSIVE);
-    (void)snprintf(names, sizeof names, "%s", path);
-    create->name = find_parent(names, &create->inode);
-    must_call(create);
+    create_file(create, path);
     struct handle source = sample_open(of, OPEN_READ);
     must_call(CALL(clone, .handle = create->handle, .source = source, .size = of->size));
     sample_close(source);
@@ -108,14 +127,24 @@ struct handle sample_open(const struct sample *s, uint32_t flags)
     return open->handle;
 }
 
+static int close_on(struct machine *client, struct handle handle)
+{
+    (void)mount_call(client, CALL(flush, .handle = handle));
+    return mount_call(client, CALL(release, .handle = handle));
+}
+
 void sample_close(struct handle handle)
 {
-    (void)mount_call(site.clients[0], CALL(flush, .handle = handle));
-    must_call(CALL(release, .handle = handle));
+    EXPECT(close_on(site.clients[0], handle) == 0);
 }
 
 int sample_write(struct sample *s, struct handle handle, uint64_t offset, uint64_t size)
 {
+    if (offset + size > s->size) {
+        s->data = xrealloc(s->data, offset + size);
+        memset(s->data + s->size, 0, offset + size - s->size);
+        s->size = offset + size;
+    }
     draw_bytes(s->data + offset, size);
     return mount_call(site.clients[0], CALL(write, .handle = handle, .offset = offset, .size = size,
                                             .data = s->data + offset));
@@ -126,30 +155,70 @@ int sample_sync(struct handle handle)
     return mount_call(site.clients[0], CALL(fsync, .handle = handle));
 }
 
-int sample_read(const struct sample *s, struct handle handle, uint64_t offset, uint64_t size)
+int sample_try_store(struct sample *s, uint64_t offset, uint64_t size)
+{
+    struct call *open = CALL(open, .inode = s->inode, .flags = OPEN_WRITE);
+    if (mount_call(site.clients[0], open) != 0)
+        return open->status;
+    int status = 0;
+    for (uint64_t done = 0; status == 0 && done < size; done += PIECE_BYTES)
+        status = sample_write(s, open->handle, offset + done, piece_of(size - done));
+    if (status == 0)
+        status = sample_sync(open->handle);
+    (void)close_on(site.clients[0], open->handle);
+    return status;
+}
+
+void sample_store(struct sample *s, uint64_t offset, uint64_t size)
+{
+    int status = sample_try_store(s, offset, size);
+    if (status != 0)
+        world_fail("%s cannot be written: %s", s->path, err_name(status));
+}
+
+static int read_on(struct machine *client, const struct sample *s, struct handle handle,
+                   uint64_t offset, uint64_t size)
 {
     struct call *read = CALL(read, .inode = s->inode, .handle = handle, .offset = offset,
                              .size = size, .data = xmalloc(size));
-    if (mount_call(site.clients[0], read) == 0 &&
+    if (mount_call(client, read) == 0 &&
         (read->size != size || memcmp(read->data, s->data + offset, size) != 0))
         world_fail("%s has wrong bytes behind %" PRIu64, s->path, offset);
     free(read->data);
     return read->status;
 }
 
+int sample_read(const struct sample *s, struct handle handle, uint64_t offset, uint64_t size)
+{
+    return read_on(site.clients[0], s, handle, offset, size);
+}
+
+int sample_try(struct machine *client, const struct sample *s)
+{
+    struct call *open = CALL(open, .inode = s->inode, .flags = OPEN_READ);
+    if (mount_call(client, open) != 0)
+        return open->status;
+    int status = 0;
+    for (uint64_t at = 0; status == 0 && at < s->size; at += PIECE_BYTES)
+        status = read_on(client, s, open->handle, at, piece_of(s->size - at));
+    int closed = close_on(client, open->handle);
+    return status != 0 ? status : closed;
+}
+
 void sample_check(const struct sample *s)
 {
-    struct handle handle = sample_open(s, OPEN_READ);
-    for (uint64_t at = 0; at < s->size; at += PIECE_BYTES) {
-        int status =
-            sample_read(s, handle, at, s->size - at < PIECE_BYTES ? s->size - at : PIECE_BYTES);
-        if (status != 0)
-            world_fail("%s cannot be read at %" PRIu64 ": %s", s->path, at, err_name(status));
-    }
-    sample_close(handle);
+    int status = sample_try(site.clients[0], s);
+    if (status != 0)
+        world_fail("%s cannot be read: %s", s->path, err_name(status));
 }
 
 /* ---- places ---- */
+
+/* The index of the server with whose name the text begins. */
+static unsigned server_named(const char *text)
+{
+    return (unsigned)strtoul(text + strlen("s"), NULL, 10) - 1;
+}
 
 struct search {
     uint64_t inode;
@@ -197,6 +266,15 @@ struct places replicas_of(uint64_t inode)
     return find_places(inode, false);
 }
 
+unsigned server_in_chain(const struct sample *s, unsigned position)
+{
+    json_t *places = ask("replicas get cairn:/%s", s->path);
+    json_t *servers = json_object_get(json_array_get(places, 0), "servers");
+    unsigned server = server_named(json_string_value(json_array_get(servers, position)));
+    json_decref(places);
+    return server;
+}
+
 void spoil_block(const struct place *p, uint64_t block)
 {
     struct host *host = p->drive->machine->host;
@@ -231,6 +309,43 @@ void server_returns(struct machine *server)
     daemon_settle(&server->daemons[CHUNKSERVER]);
 }
 
+struct daemon *metaserver(unsigned server)
+{
+    return &site.servers[server]->daemons[METASERVER];
+}
+
+struct daemon *chunkserver(unsigned server)
+{
+    return &site.servers[server]->daemons[CHUNKSERVER];
+}
+
+void chunkservers_stop(unsigned first, unsigned end)
+{
+    for (unsigned i = first; i < end; i++)
+        daemon_stop(chunkserver(i));
+}
+
+void chunkservers_kill(unsigned first, unsigned end)
+{
+    for (unsigned i = first; i < end; i++)
+        daemon_kill(chunkserver(i));
+}
+
+void chunkservers_start(unsigned first, unsigned end)
+{
+    for (unsigned i = first; i < end; i++)
+        daemon_start(chunkserver(i));
+}
+
+void await_line(const struct daemon *d, const char *text)
+{
+    size_t known_size = strlen(process_output(d->process));
+    for (uint64_t begun_us = world_now_us(); !strstr(process_output(d->process) + known_size, text);
+         world_sleep_us(MS))
+        if (world_now_us() - begun_us > MINUTE || !daemon_runs(d))
+            world_fail("%s does not log%s", d->machine->host->name, text);
+}
+
 void remount(void)
 {
     for (unsigned i = 0; i < site.client_count; i++) {
@@ -259,6 +374,20 @@ bool health_says(const char *text)
     return strstr(run_on(site.admin, MINUTE, "cairn health").text, text) != NULL;
 }
 
+unsigned servers_with_problem(const char *code)
+{
+    unsigned servers = 0;
+    json_t *status = ask("status"), *problems = json_object_get(status, "problems");
+    for (size_t i = 0; i < json_array_size(problems); i++) {
+        const json_t *problem = json_array_get(problems, i);
+        const char *text = json_string_value(json_object_get(problem, "text"));
+        if (strcmp(json_string_value(json_object_get(problem, "code")), code) == 0)
+            servers |= 1u << server_named(text);
+    }
+    json_decref(status);
+    return servers;
+}
+
 void expect_sound(void)
 {
     verdict_heals(site.has_gone_back);
@@ -268,9 +397,13 @@ void expect_sound(void)
 
 /* ---- the story ---- */
 
-static const struct drill *const tables[] = {
-    cold_drills,   loss_drills, link_drills,       resync_drills,     store_drills, class_drills,
-    rights_drills, put_drills,  succession_drills, metaserver_drills, NULL};
+static const struct drill *const tables[] = {cold_drills,       loss_drills,
+                                             link_drills,       resync_drills,
+                                             store_drills,      class_drills,
+                                             rights_drills,     put_drills,
+                                             succession_drills, metaserver_drills,
+                                             replica_drills,    target_drills,
+                                             authority_drills,  NULL};
 
 /* Returns the nth drill that `name` chooses, counted from 0; NULL if there are fewer. */
 static const struct drill *find_drill(const char *name, uint64_t n)

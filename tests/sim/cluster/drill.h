@@ -23,7 +23,7 @@ struct drill {
 /* Each table ends with a zeroed row. */
 extern const struct drill cold_drills[], loss_drills[], link_drills[], resync_drills[],
     store_drills[], class_drills[], rights_drills[], put_drills[], succession_drills[],
-    metaserver_drills[];
+    metaserver_drills[], replica_drills[], target_drills[], authority_drills[];
 
 #define EXPECT(condition)                                                    \
     do {                                                                     \
@@ -51,6 +51,8 @@ struct sample {
 struct sample sample_put(const char *path, uint64_t size);
 /* On the first client, which closes it without a sync. */
 struct sample sample_write_new(const char *path, uint64_t size);
+/* Through the first client, and synced. The size may be 0. */
+struct sample sample_create(const char *path, uint64_t size);
 /* The same bytes under another path, which exists. */
 struct sample sample_at(const struct sample *of, const char *path);
 /* Makes a new file that shares the chunks, and then syncs the whole mount. */
@@ -58,16 +60,22 @@ struct sample sample_clone(const struct sample *of, const char *path);
 /* On the first client. */
 struct handle sample_open(const struct sample *s, uint32_t flags);
 void sample_close(struct handle handle);
-/* Writes new bytes there, also into s->data. Returns the status. */
+/* Writes new bytes there, also into s->data, which grows as the file does. Returns the status. */
 int sample_write(struct sample *s, struct handle handle, uint64_t offset, uint64_t size);
 int sample_sync(struct handle handle);
+/* Opens it, writes new bytes, syncs, and closes it. The first form returns the first error. */
+int sample_try_store(struct sample *s, uint64_t offset, uint64_t size);
+void sample_store(struct sample *s, uint64_t offset, uint64_t size);
 /* Returns the status of the read. A wrong byte fails the seed. */
 int sample_read(const struct sample *s, struct handle handle, uint64_t offset, uint64_t size);
 /* Opens it, and reads all of it without an error. */
 void sample_check(const struct sample *s);
+/* The same on any client. Returns the first error. */
+int sample_try(struct machine *client, const struct sample *s);
 
 /* ---- the files of a chunk on the disks ---- */
 
+#define TARGET_DIRECTORY "/mnt/d1/cairn" /* of a server's first disk */
 enum { PLACES_MAX = 32 };
 struct places {
     unsigned count;
@@ -75,11 +83,13 @@ struct places {
         struct drive *drive;
         char path[TEXT_SIZE];
         unsigned part;
-    } at[PLACES_MAX]; /* by part */
+    } at[PLACES_MAX]; /* by part, and then by server */
 };
 /* With strays. Inode 0: of all files, and then only the count is whole. */
 struct places parts_of(uint64_t inode);
 struct places replicas_of(uint64_t inode);
+/* Of a file with one chunk; position 0 is the head. Returns an index of site.servers. */
+unsigned server_in_chain(const struct sample *s, unsigned position);
 /* Spoils the block that is so many blocks from the end of a part, or from the start of a replica.
  */
 void spoil_block(const struct place *p, uint64_t block);
@@ -91,6 +101,14 @@ void cool_all(void);
 /* Kills its chunkserver, until server_returns. */
 void server_leaves(struct machine *server);
 void server_returns(struct machine *server);
+/* Servers count from 0, as in site.servers. A range ends before `end`. */
+struct daemon *metaserver(unsigned server);
+struct daemon *chunkserver(unsigned server);
+void chunkservers_stop(unsigned first, unsigned end);
+void chunkservers_kill(unsigned first, unsigned end);
+void chunkservers_start(unsigned first, unsigned end);
+/* Returns within a millisecond after the daemon's process next prints this text. */
+void await_line(const struct daemon *d, const char *text);
 /* Unmounts all clients, and mounts them again with site.tune_mount. */
 void remount(void);
 /* Returns when this server's metaserver leads. */
@@ -98,6 +116,8 @@ void make_leader(const struct machine *server);
 /* Pulls the disk, and forgets it with --data-loss. */
 void lose_drive(struct drive *drive);
 bool health_says(const char *text);
+/* The mask of the servers with whose name or disk a problem of this code begins. */
+unsigned servers_with_problem(const char *code);
 /* Health is good but for what the drill has done, no file is damaged, and fsck finds nothing. */
 void expect_sound(void);
 

@@ -21,11 +21,6 @@ static char directory[NAME_SIZE]; /* of its metaserver */
 
 /* ---- steps ---- */
 
-static struct daemon *metaserver(unsigned server)
-{
-    return &site.servers[server]->daemons[METASERVER];
-}
-
 static void tune_mount(const struct host *host, struct client_options *options)
 {
     (void)host;

@@ -29,6 +29,7 @@ IN_WORLD += tests/sim/sim-cluster
 tests_sim_sim_cluster_SOURCES = \
     %D%/actions.c \
     %D%/actions_snapshots.c %D%/actions_snapshots.h \
+    %D%/batch.c %D%/batch.h \
     %D%/blame.c %D%/blame.h \
     %D%/chunk_file.c %D%/chunk_file.h \
     %D%/copies.c %D%/copies.h \
@@ -36,6 +37,7 @@ tests_sim_sim_cluster_SOURCES = \
     %D%/daemon.c \
     %D%/disasters.c %D%/disasters.h \
     %D%/drill.c %D%/drill.h \
+    %D%/drills_authority.c \
     %D%/drills_classes.c \
     %D%/drills_cold.c \
     %D%/drills_links.c \
@@ -43,9 +45,11 @@ tests_sim_sim_cluster_SOURCES = \
     %D%/drills_put.c \
     %D%/drills_resync.c \
     %D%/drills_metaserver.c \
+    %D%/drills_replicas.c \
     %D%/drills_rights.c \
     %D%/drills_store.c \
     %D%/drills_succession.c \
+    %D%/drills_targets.c \
     %D%/faults.c %D%/faults.h \
     %D%/fill.c \
     %D%/last_act.c %D%/last_act.h \

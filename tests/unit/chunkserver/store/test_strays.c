@@ -1,5 +1,5 @@
 /* Files that the store did not put where they are: an index that is gone, a file from a backup, one
- * in a wrong directory. t0025 does the same to whole clusters. */
+ * in a wrong directory. Drills do the same to whole clusters. */
 #include "tests/unit/chunkserver/store/suites.h"
 
 #include <fcntl.h>

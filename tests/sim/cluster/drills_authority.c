@@ -1,0 +1,336 @@
+/* Cold starts with damaged disks (P1, P4, H1 to H5; docs/internals/authority.md).
+ *
+ * In each round files are changed and synced, everything stops, one replica of each shard is
+ * damaged, and the servers start in random order. Each synced byte must be there. Health must name
+ * the damaged disks, and no others. Sets of servers are masks. */
+#include "config.h"
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "tests/sim/cluster/drill.h"
+#include "tests/sim/cluster/watch.h"
+#include "tests/world/files.h"
+
+enum { BUSY_FILES = 10, FIRST_FILES = 50, NEW_FILES = 10, FILES_MAX = 200, ROUNDS = 5 };
+enum { SURE_LOSSES = 8 }; /* a disk that has lost so many chunks must be named */
+enum { BACKUPS = 3 };     /* a disk goes back by two rounds */
+
+enum stop { POWER_CUT, KILL, SHUTDOWN, STOPS };
+enum damage { OLDER_DISK, REMOVED_CHUNKS, OLDER_SHARDS, EMPTY_CHUNKS, NO_INDEX, DAMAGES };
+
+static struct kept_file {
+    struct sample sample;
+    unsigned changed_round;
+    bool is_unknown; /* a stop has interrupted its write */
+} files[FILES_MAX];
+static unsigned file_count, round_number;
+
+/* What the damage of a round means for health. */
+struct blame {
+    unsigned must, may;
+    bool is_unnoticed; /* a disk with its index finds a chunk gone only when that is used */
+};
+
+/* ---- files ---- */
+
+static void add_files(unsigned count)
+{
+    static const uint64_t sizes[] = {10, 3000, 9000, 70000, 70000};
+    char path[NAME_SIZE];
+    for (unsigned i = 0; i < count; i++, file_count++) {
+        uint64_t size =
+            world_one_in(30) ? 1500000 : sizes[world_below(sizeof sizes / sizeof sizes[0])];
+        (void)snprintf(path, sizeof path, "d/f%u", file_count);
+        files[file_count] = (struct kept_file){sample_create(path, size), round_number, false};
+    }
+}
+
+/* Appends or overwrites, and syncs. */
+static bool change(struct kept_file *f)
+{
+    uint64_t offset = world_one_in(2) ? f->sample.size : world_below(f->sample.size);
+    f->changed_round = round_number;
+    return f->is_unknown || sample_try_store(&f->sample, offset, world_between(10, 9000)) == 0;
+}
+
+static void work(unsigned new_count)
+{
+    round_number++;
+    for (unsigned i = 0; i < 15; i++)
+        EXPECT(change(&files[world_below(file_count)]));
+    add_files(new_count);
+}
+
+static void verify(void)
+{
+    for (unsigned i = 0, first = (unsigned)world_below(file_count); i < file_count; i++)
+        if (!files[(first + i) % file_count].is_unknown)
+            sample_check(&files[(first + i) % file_count].sample);
+}
+
+/* ---- the stop ---- */
+
+static struct {
+    bool must_stop, has_stopped;
+} writer;
+
+static void write_on(void *arg)
+{
+    for ((void)arg; !writer.must_stop;) {
+        struct kept_file *f = &files[world_below(BUSY_FILES)];
+        if (!change(f))
+            f->is_unknown = true;
+    }
+    writer.has_stopped = true;
+}
+
+static void stop_all(enum stop how)
+{
+    writer.must_stop = writer.has_stopped = false;
+    world_spawn(write_on, NULL);
+    world_sleep_us(world_below(SECOND / 2));
+    writer.must_stop = true;
+    if (how == SHUTDOWN) {
+        AWAIT(writer.has_stopped);
+        site_stop();
+        return;
+    }
+    for (unsigned i = 0; i < site.server_count && how == POWER_CUT; i++)
+        machine_cut_power(site.servers[i]);
+    daemon_kill(&site.clients[0]->daemons[MOUNT]);
+    daemon_kill(metaserver(0));
+    chunkservers_kill(0, site.server_count);
+    for (unsigned i = 0; i < site.server_count && how == POWER_CUT; i++)
+        machine_return_power(site.servers[i]);
+    AWAIT(writer.has_stopped);
+}
+
+/* ---- damage ---- */
+
+static void backup_path(char ret_path[TEXT_SIZE], unsigned server, unsigned round,
+                        const char *below)
+{
+    (void)snprintf(ret_path, TEXT_SIZE, "/var/tmp/backup%u.%u%s", round % BACKUPS, server, below);
+}
+
+/* Before a round NO_INDEX, an index may list chunks that are gone. A later round must not bring
+ * that hidden damage back. */
+static void back_up(bool with_index)
+{
+    char path[TEXT_SIZE];
+    for (unsigned i = 0; i < site.server_count; i++) {
+        backup_path(path, i, round_number, "");
+        files_remove(site.admin, path);
+        files_copy(site.servers[i]->host, TARGET_DIRECTORY, site.admin, path);
+        backup_path(path, i, round_number, "/index");
+        if (!with_index)
+            files_remove(site.admin, path);
+    }
+}
+
+/* Returns false if the backup lacks that directory. */
+static bool put_back(unsigned server, const char *below)
+{
+    char from[TEXT_SIZE], to[TEXT_SIZE];
+    backup_path(from, server, round_number - (BACKUPS - 1), below);
+    (void)snprintf(to, sizeof to, TARGET_DIRECTORY "%s", below);
+    if (files_size(site.admin, from) < 0)
+        return false;
+    files_remove(site.servers[server]->host, to);
+    files_copy(site.admin, from, site.servers[server]->host, to);
+    return true;
+}
+
+struct listing {
+    unsigned count;
+    char paths[FILES_MAX][TEXT_SIZE];
+};
+
+static void add_path(void *arg, const char *path)
+{
+    struct listing *l = arg;
+    (void)snprintf(l->paths[l->count++], TEXT_SIZE, "%s", path);
+}
+
+/* Valid until the next call. */
+static const struct listing *list_shard(unsigned server, const char *below)
+{
+    static struct listing l;
+    char path[TEXT_SIZE];
+    (void)snprintf(path, sizeof path, TARGET_DIRECTORY "%s", below);
+    l.count = 0;
+    files_walk(site.servers[server]->host, path, add_path, &l);
+    return &l;
+}
+
+/* No crash can explain the loss of a file that was unchanged through a whole round. */
+static bool is_settled(const char *chunk_path)
+{
+    uint64_t inode = strtoull(strrchr(chunk_path, '/') + 1, NULL, 16);
+    for (unsigned i = BUSY_FILES; i < file_count; i++)
+        if (files[i].sample.inode == inode)
+            return files[i].changed_round + 1 < round_number;
+    return false;
+}
+
+/* Returns how many settled files have lost their chunk there. */
+static unsigned damage_shard(enum damage damage, unsigned server, const char *below)
+{
+    struct host *host = site.servers[server]->host;
+    const struct listing *l = list_shard(server, below);
+    bool is_older = damage == OLDER_SHARDS && put_back(server, below);
+    unsigned lost_count = 0;
+    for (unsigned i = 0; i < l->count; i++) {
+        bool is_hit = !is_older && world_below(100) < 70;
+        if (is_hit && damage == EMPTY_CHUNKS)
+            files_write(host, l->paths[i], slice_str(""));
+        else if (is_hit)
+            files_remove(host, l->paths[i]);
+        lost_count += files_size(host, l->paths[i]) <= 0 && is_settled(l->paths[i]);
+    }
+    return lost_count;
+}
+
+/* One disk stays as it is. A copy that a move has left behind is found damaged only when its shard
+ * comes back, so such a disk is added to `*late`. */
+static struct blame damage_shards(enum damage damage, unsigned *late)
+{
+    struct blame blame = {0};
+    unsigned spared = (unsigned)world_below(site.server_count), lost_counts[SERVERS_MAX] = {0};
+    char below[NAME_SIZE];
+    for (uint32_t shard = 0; shard < watch.table.shard_count; shard++) {
+        unsigned holder_count = 0, candidate_count = 0, victim = 0;
+        (void)snprintf(below, sizeof below, "/%u-%04x", site.replicas, shard);
+        for (unsigned i = 0; i < site.server_count; i++) {
+            bool holds = list_shard(i, below)->count > 0;
+            holder_count += holds;
+            if (holds && i != spared && world_one_in(++candidate_count))
+                victim = i;
+        }
+        if (candidate_count == 0)
+            continue;
+        unsigned lost_count = damage_shard(damage, victim, below);
+        if (holder_count > site.replicas)
+            *late |= 1u << victim;
+        else
+            lost_counts[victim] += lost_count;
+        blame.may |= 1u << victim;
+        blame.must |= (unsigned)(lost_counts[victim] >= SURE_LOSSES) << victim;
+    }
+    return blame;
+}
+
+static struct blame do_damage(enum damage damage, unsigned *late)
+{
+    if (damage == OLDER_DISK) {
+        unsigned victim = (unsigned)world_below(site.server_count);
+        EXPECT(put_back(victim, ""));
+        site.servers[victim]->cache_doubt_us = world_now_us();
+        return (struct blame){1u << victim, 1u << victim, false};
+    }
+    struct blame blame = damage == NO_INDEX ? (struct blame){0} : damage_shards(damage, late);
+    if (damage != NO_INDEX && world_one_in(3))
+        return (struct blame){0, blame.may, true};
+    for (unsigned i = 0; i < site.server_count; i++)
+        files_remove(site.servers[i]->host, TARGET_DIRECTORY "/index");
+    return blame;
+}
+
+/* ---- the start ---- */
+
+static void start_chunkservers(void *arg)
+{
+    static const uint64_t pauses_us[] = {0, 0, 300 * MS, 2 * SECOND};
+    (void)arg;
+    for (unsigned left = site.server_count; left > 0;) {
+        struct daemon *d = chunkserver((unsigned)world_below(site.server_count));
+        if (d->is_wanted)
+            continue;
+        daemon_start(d);
+        left--;
+        world_sleep_us(pauses_us[world_below(sizeof pauses_us / sizeof pauses_us[0])]);
+    }
+}
+
+/* Usually the client reads as soon as it can. Otherwise the walks alone must find all damage. */
+static void start_all(bool may_read)
+{
+    daemon_start(metaserver(0));
+    world_spawn(start_chunkservers, NULL);
+    daemon_start(&site.clients[0]->daemons[MOUNT]);
+    while (!mount_is_up(site.clients[0]))
+        world_sleep_us(10 * MS);
+    if (may_read && !world_one_in(3))
+        verify();
+    AWAIT(watch_is_whole());
+}
+
+/* ---- the rounds ---- */
+
+static unsigned named_servers(void)
+{
+    return servers_with_problem("WENT_BACK") | servers_with_problem("DISK_LACKED");
+}
+
+static struct blame play_round(enum stop how, enum damage damage, unsigned *late)
+{
+    work(NEW_FILES);
+    if (damage == OLDER_DISK) /* a disk that went back by less may go undetected */
+        world_sleep_us(MINUTE + 10 * SECOND);
+    unsigned drained = (unsigned)world_below(3 * site.server_count); /* mostly none */
+    world_note("ROUND %u: stop %d, damage %d, drain %u", round_number, how, damage, drained);
+    if (drained < site.server_count) {
+        insist(GOOD, "server drain s%u --yes --accept-degraded --bwlimit 300K", drained + 1);
+        world_sleep_us(world_below(2 * SECOND));
+    }
+    stop_all(how);
+    back_up(damage != NO_INDEX);
+    struct blame blame = do_damage(damage, late);
+    start_all(true);
+    AWAIT((blame.must & ~(1u << drained) & ~named_servers()) == 0);
+    if (drained < site.server_count)
+        activate_server(site.servers[drained]->host->name);
+    remount();
+    verify();
+    return blame;
+}
+
+static void cold_starts(void)
+{
+    unsigned guilty = 0, late = 0, power_cuts = 0, first = (unsigned)world_below(STOPS * DAMAGES);
+    struct blame blame = {0};
+    site.has_lost_headers = true;
+    while (site.client_count > 1)
+        daemon_stop(&site.clients[--site.client_count]->daemons[MOUNT]);
+    insist(GOOD, "config set down_out 10m");
+    add_files(BUSY_FILES);
+    for (unsigned i = 1; i < BACKUPS; i++) {
+        work(FIRST_FILES);
+        site_stop();
+        back_up(true);
+        start_all(false);
+    }
+    for (unsigned n = first; n < first + ROUNDS; n++) {
+        /* More damage before the last has been found could hit all replicas. */
+        blame = play_round(n % STOPS, blame.is_unnoticed ? NO_INDEX : n % DAMAGES, &late);
+        power_cuts += n % STOPS == POWER_CUT;
+        guilty |= blame.may | late;
+        unsigned named = named_servers();
+        if (named & ~guilty)
+            world_fail("health blames a good disk: %s",
+                       run_on(site.admin, MINUTE, "cairn health").text);
+        for (unsigned i = 0; i < site.server_count; i++)
+            if (named >> i & 1)
+                insist(GOOD, "target accept s%u.1", i + 1);
+        guilty = blame.is_unnoticed ? guilty : 0;
+    }
+    /* The one write that a power cut has interrupted may have reached only the damaged disk. */
+    EXPECT(number_of(json_object_get(ask("status"), "replicas"), "lost_chunks") <= power_cuts);
+}
+
+const struct drill authority_drills[] = {
+    {"cold_starts_with_two_replicas", cold_starts, {.servers = 4, .drives = 1, .replicas = 2}},
+    {"cold_starts_with_three_replicas", cold_starts, {.servers = 5, .drives = 1, .replicas = 3}},
+    {NULL, NULL, {0}},
+};
