@@ -128,15 +128,17 @@ check "it told what the directory holds" bash -c "
     grep -qE 'last change was made at 20' '$work/told' && grep -q 'm5 at .* does not answer' '$work/told'"
 # The survivor may lack what the others agreed on at last, and whoever saw that says so.
 broken=${broken/other_history|/}
-on_terminal() { script -qec "timeout --foreground 60 $cairn meta recover --force-new-cluster --dir $D m3" /dev/null; }
+on_terminal() { script -qec "timeout --foreground 60 $cairn meta recover --force-new-cluster --allow-silent --dir $D m3" /dev/null; }
 echo no | on_terminal > "$work/no.out" 2>&1
 check "no is no" test $? -eq 7
 daemon=$build/metaserver/cairn-metaserver
 refuse "the daemon wants to be sure, too" 1 "LOST" "$daemon" --config "$D/m3/metaserver.conf" --force-new-cluster yes
+kill_nine c2
+refuse "a silent disk stops it" 1 "gone for ever: --allow-silent" "${recover[@]}" --dir "$D" m3 --yes-i-may-lose-data
 id=$(grep -oE 'of cluster [0-9a-f]{8}' "$work/no.out" | head -1 | cut -d' ' -f3)
 check "confirmed with the cluster's id, one survivor becomes a cluster" on_terminal <<< "$id"
 check "the others are forgotten" test "$(wc -l < "$D/metaservers") $(grep -c '^metas = 3:' "$D/cluster.ini")" = "1 1"
-check "it starts" dev start m3
+check "it starts" dev start m3 c2
 check "it leads alone" wait_for 15 names_are "m3"
 check "a chunkserver starts over" wait_for 30 grep -aq other_history "$D/c1/log" "$D/c2/log"
 check "and finds it, although it began with m1" wait_for 60 "$cairn" cp -q "$0" cairn:/found --cluster "$D"

@@ -20,10 +20,10 @@ def until(condition):
 
 
 @contextlib.contextmanager
-def slow_disks(flush_us=DELAY_US):
+def slow_disks():
     writes, flushes = 'pwrite64,pwritev', 'fdatasync,syncfs'
     options = ['-e', f'trace=pread64,preadv2,{writes},{flushes}', '-e', f'inject={writes}:delay_enter={DELAY_US}',
-               '-e', f'inject={flushes}:delay_enter={flush_us}']
+               '-e', f'inject={flushes}:delay_enter={DELAY_US}']
     tracers = [subprocess.Popen(['strace', '-qqfyz', '-s0', '-p', str(pids[name]), '-o', f'{WORK}/{name}.trace', *options]) for name in servers]
     try:
         until(lambda: not any(b'TracerPid:\t0\n' in read(path) for name in servers for path in glob.glob(f'/proc/{pids[name]}/task/*/status')))
@@ -196,21 +196,6 @@ def lose_page():
         drop('', 'mapped')
         with opened(f'{SECOND}/mapped') as other:
             assert error_of(lambda: os.fsync(other)) and error_of(lambda: os.fsync(fd))
-
-
-def leave_torn(name):
-    """Kills the mount and the chunkservers during the copy's flush. Then a block in its middle is lost, as a power cut may leave it."""
-    with slow_disks(flush_us=2000000):
-        cow = CopyOnWrite(name)
-        chunk = cow.reach(SIZE)
-        until(lambda: [Chunk(path).length for path in cow.copies()] == [SIZE, SIZE])
-        for process in 'mount', *servers:
-            os.kill(pids[process], signal.SIGKILL)
-    if any(re.search(rf'fdatasync\(.*/{chunk}>', trace(server)) for server in servers):
-        print('# too late: the copy is on disk')
-        return
-    for path in cow.copies():
-        subprocess.run(['fallocate', '--punch-hole', '--offset', str(HEADER + SIZE // 2), '--length', str(BLOCK), path], check=True)
 
 
 run_step(globals())

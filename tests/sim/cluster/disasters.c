@@ -111,10 +111,15 @@ static struct outcome try_to_revive(struct machine *server, const struct backup 
     return o;
 }
 
-struct outcome disaster_try_recovery(struct machine *survivor, bool allows_silent)
+struct outcome disaster_try_revival(struct machine *server, const struct backup *b,
+                                    bool allows_silent)
 {
+    if (server->meta_id == 0) {
+        files_copy(site.admin, b->path, server->host, b->path);
+        server->meta_id = ++site.last_meta_id;
+    }
     site_write_metaservers();
-    return try_to_revive(survivor, NULL, allows_silent, &(struct past){0});
+    return try_to_revive(server, b, allows_silent, &(struct past){0});
 }
 
 /* Ends a try at one of its calls to the disk. */

@@ -11,7 +11,9 @@ void disaster_restore(const struct backup *b);
 void disaster_lose_metaservers(const struct machine *survivor);
 /* Damages the end of each checkpoint on the server. */
 void disaster_rot_checkpoints(const struct machine *server);
-/* Runs the metaserver once with --force-new-cluster. The caller starts the daemon. */
-struct outcome disaster_try_recovery(struct machine *survivor, bool allows_silent);
+/* Runs the metaserver once, to restore the backup, or with NULL to recover. The caller starts the
+ * daemon. */
+struct outcome disaster_try_revival(struct machine *server, const struct backup *b,
+                                    bool allows_silent);
 
 #endif

@@ -48,6 +48,12 @@ static void draw_bytes(uint8_t *into, uint64_t size)
     change_fill(&(struct change){.to = size, .seed = world_below(UINT64_MAX)}, 0, into, size);
 }
 
+void make_directory(const char *name)
+{
+    must_call(CALL(mkdir, .inode = ROOT_INODE, .name = name));
+    must_call(CALL(sync, .inode = ROOT_INODE));
+}
+
 uint64_t inode_of(const char *path)
 {
     char names[TEXT_SIZE];
@@ -397,13 +403,10 @@ void expect_sound(void)
 
 /* ---- the story ---- */
 
-static const struct drill *const tables[] = {cold_drills,       loss_drills,
-                                             link_drills,       resync_drills,
-                                             store_drills,      class_drills,
-                                             rights_drills,     put_drills,
-                                             succession_drills, metaserver_drills,
-                                             replica_drills,    target_drills,
-                                             authority_drills,  NULL};
+static const struct drill *const tables[] = {
+    cold_drills,    loss_drills,   link_drills,      resync_drills,     store_drills,
+    class_drills,   rights_drills, put_drills,       succession_drills, metaserver_drills,
+    replica_drills, target_drills, authority_drills, restore_drills,    NULL};
 
 /* Returns the nth drill that `name` chooses, counted from 0; NULL if there are fewer. */
 static const struct drill *find_drill(const char *name, uint64_t n)
@@ -432,8 +435,7 @@ void story_drill(void *arg)
     points_init(story);
     site_found(false);
     AWAIT(mount_is_up(site.clients[0]));
-    must_call(CALL(mkdir, .inode = ROOT_INODE, .name = "d"));
-    must_call(CALL(sync, .inode = ROOT_INODE));
+    make_directory("d");
     d->play();
     count_row(d->name);
 }

@@ -23,7 +23,7 @@ struct drill {
 /* Each table ends with a zeroed row. */
 extern const struct drill cold_drills[], loss_drills[], link_drills[], resync_drills[],
     store_drills[], class_drills[], rights_drills[], put_drills[], succession_drills[],
-    metaserver_drills[], replica_drills[], target_drills[], authority_drills[];
+    metaserver_drills[], replica_drills[], target_drills[], authority_drills[], restore_drills[];
 
 #define EXPECT(condition)                                                    \
     do {                                                                     \
@@ -37,7 +37,8 @@ extern const struct drill cold_drills[], loss_drills[], link_drills[], resync_dr
 
 /* On the first client. */
 void must_call(struct call *call);
-uint64_t inode_of(const char *path); /* from the root */
+void make_directory(const char *name); /* in the root */
+uint64_t inode_of(const char *path);   /* from the root */
 
 /* ---- samples: files of random bytes in cairn:/d, which exists ---- */
 

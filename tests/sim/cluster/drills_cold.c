@@ -11,12 +11,6 @@
 
 enum { PARTS = 6 };
 
-static void make_directory(const char *name)
-{
-    EXPECT(mount_call(site.clients[0], CALL(mkdir, .inode = ROOT_INODE, .name = name)) == 0);
-    EXPECT(mount_call(site.clients[0], CALL(sync, .inode = ROOT_INODE)) == 0);
-}
-
 static struct sample put_numbered(const char *directory, unsigned number, uint64_t size)
 {
     char path[NAME_SIZE];

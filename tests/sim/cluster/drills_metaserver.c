@@ -116,7 +116,7 @@ static void recover_victim(void)
     disaster_lose_metaservers(victim);
     bool may_fail = !points_have_struck();
     for (unsigned tries = 1;; tries++) {
-        struct outcome o = disaster_try_recovery(victim, false);
+        struct outcome o = disaster_try_revival(victim, NULL, false);
         uint64_t before = index;
         index = newest_checkpoint().index;
         if (index > before + UINT32_MAX / 2 && !strstr(o.text, "names from the"))

@@ -74,7 +74,7 @@ static bool is_locked_for_others(const struct sample *s)
     return is_locked;
 }
 
-static uint64_t make_directory(uint64_t parent, const char *name)
+static uint64_t make_directory_in(uint64_t parent, const char *name)
 {
     struct call *call = CALL(mkdir, .inode = parent, .name = name);
     EXPECT(call_first(call) == 0);
@@ -93,13 +93,13 @@ static void a_handover_loses_nothing(void)
     insist(GOOD, "rm cairn:/d/orphan");
     insist(GOOD, "trash purge cairn:/d --yes");
     EXPECT(lock(site.clients[0], handle) == 0);
-    uint64_t parent = make_directory(ROOT_INODE, "private");
+    uint64_t parent = make_directory_in(ROOT_INODE, "private");
     EXPECT(sample_write(&file, handle, BLOCK_SIZE, BLOCK_SIZE) == 0);
-    (void)make_directory(parent, "before");
+    (void)make_directory_in(parent, "before");
 
     EXPECT(call_first(CALL(hand_over, .inode = ROOT_INODE)) == 0);
     handle = inherit(file_number);
-    (void)make_directory(parent, "after");
+    (void)make_directory_in(parent, "after");
     EXPECT(sample_sync(handle) == 0 && call_first(CALL(sync, .inode = ROOT_INODE)) == 0);
     world_sleep_us(2 * MINUTE); /* an abandoned session would have ended by now */
     insist(GOOD, "stat cairn:/private/before cairn:/private/after");
@@ -117,11 +117,11 @@ static void a_crash_reports_its_losses(void)
     mount_with_ledger();
     struct handle handle = sample_open(&dirty, OPEN_READ | OPEN_WRITE);
     uint64_t dirty_number = keep(handle), clean_number = keep(sample_open(&clean, OPEN_READ));
-    uint64_t parent = make_directory(ROOT_INODE, "private");
+    uint64_t parent = make_directory_in(ROOT_INODE, "private");
     EXPECT(lock(site.clients[0], handle) == 0);
     EXPECT(call_first(CALL(sync, .inode = ROOT_INODE)) == 0);
     EXPECT(sample_write(&dirty, handle, FILE_BYTES - BLOCK_SIZE, BLOCK_SIZE) == 0);
-    (void)make_directory(parent, "queued");
+    (void)make_directory_in(parent, "queued");
 
     for (uint64_t count = world_between(1, 2); count > 0; count--)
         crash();

@@ -46,6 +46,7 @@ tests_sim_sim_cluster_SOURCES = \
     %D%/drills_resync.c \
     %D%/drills_metaserver.c \
     %D%/drills_replicas.c \
+    %D%/drills_restore.c \
     %D%/drills_rights.c \
     %D%/drills_store.c \
     %D%/drills_succession.c \
