@@ -1,4 +1,4 @@
-/* Runs both checkers over a history that history-run has written.
+/* Runs both checkers over a history that sim-meta has written.
  *
  * usage: history-check FILE      environment: STEPS (of the search per group; 20 million) */
 #include <stdlib.h>

@@ -5,7 +5,7 @@
 struct args {
     struct blocking_call *call;
     const struct client_caller *who;
-    uint64_t inode, parent, offset;
+    uint64_t parent, offset;
     struct slice name, link_target;
     uint32_t mode, rdev, flags;
     struct client_handle *h;
@@ -71,21 +71,6 @@ int blocking_symlink(struct blocking_client *b, const struct client_caller *who,
                      .link_target = link_target,
                      .ret_attr = ret_attr};
     return blocking_run(b, start_symlink, &a);
-}
-
-static void start_link(struct blocking_call *call, struct client *c, void *arg)
-{
-    struct args *a = arg;
-    a->call = call;
-    client_link(c, a->who, a->inode, a->parent, a->name, on_attr, a);
-}
-
-int blocking_link(struct blocking_client *b, const struct client_caller *who, uint64_t inode,
-                  uint64_t parent, struct slice name, struct wire_attr *ret_attr)
-{
-    struct args a = {
-        .who = who, .inode = inode, .parent = parent, .name = name, .ret_attr = ret_attr};
-    return blocking_run(b, start_link, &a);
 }
 
 static void start_unlink(struct blocking_call *call, struct client *c, void *arg)

@@ -9,8 +9,6 @@ int blocking_mknod(struct blocking_client *b, const struct client_caller *who, u
                    struct slice name, uint32_t mode, uint32_t rdev, struct wire_attr *ret_attr);
 int blocking_symlink(struct blocking_client *b, const struct client_caller *who, uint64_t parent,
                      struct slice name, struct slice link_target, struct wire_attr *ret_attr);
-int blocking_link(struct blocking_client *b, const struct client_caller *who, uint64_t inode,
-                  uint64_t parent, struct slice name, struct wire_attr *ret_attr);
 int blocking_unlink(struct blocking_client *b, const struct client_caller *who, uint64_t parent,
                     struct slice name, struct wire_attr *ret_attr);
 int blocking_rmdir(struct blocking_client *b, const struct client_caller *who, uint64_t parent,

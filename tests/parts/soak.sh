@@ -21,7 +21,6 @@ t0004-kill-all               ROUNDS=20
 t0005-power-cut              ROUNDS=10
 t0073-mount-crashes          ROUNDS=50
 t0010-metaserver             FLIPS=200
-t0012-linearizable           RUNS=50
 t0014-meta-snapshot          NAMES=3000000
 t0094-storm                  LENGTH=1800 REPLICAS=2
 t0094-storm                  LENGTH=1800 REPLICAS=3

@@ -40,11 +40,13 @@ tests_sim_sim_cluster_SOURCES = \
     %D%/drills_authority.c \
     %D%/drills_classes.c \
     %D%/drills_cold.c \
+    %D%/drills_history.c \
     %D%/drills_links.c \
     %D%/drills_loss.c \
     %D%/drills_put.c \
     %D%/drills_resync.c \
     %D%/drills_metaserver.c \
+    %D%/drills_paths.c \
     %D%/drills_replicas.c \
     %D%/drills_restore.c \
     %D%/drills_rights.c \

@@ -20,7 +20,7 @@
 
 static struct mount {
     bool is_up;
-    unsigned life;
+    unsigned life, relayed_count;
     uint64_t session, lost_us;
     enum count reason_to_expire; /* why this session has ended, or is going to */
     struct {
@@ -91,6 +91,11 @@ bool mount_is_up(const struct machine *client)
     return mount_of(client->host)->is_up;
 }
 
+unsigned mount_relayed_count(const struct machine *client)
+{
+    return mount_of(client->host)->relayed_count;
+}
+
 unsigned mount_life(const struct machine *client)
 {
     return mount_of(client->host)->life;
@@ -120,6 +125,7 @@ void mount_on_end(struct machine *client)
             entry->value = (void *)(uintptr_t)world_now_us();
     m->is_up = false;
     m->life++;
+    m->relayed_count = 0;
     m->session = 0;
     m->reason_to_expire = NO_DOUBT;
     if (!site.is_calm) /* an unmount from a healthy cluster must lose nothing */
@@ -232,6 +238,8 @@ void probe_unmounted(void)
 void probe_news(const struct client_news *news)
 {
     struct mount *m = own_mount();
+    m->relayed_count += news->event == CLIENT_RELAYED;
+    m->relayed_count -= news->event == CLIENT_DIRECT;
     if (news->event == CLIENT_SESSION_LOST && m->session != 0)
         judge_lost_session(m);
     if (news->event == CLIENT_SESSION_LOST || news->event == CLIENT_CHANGES_LOST) {

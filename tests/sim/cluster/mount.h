@@ -12,6 +12,8 @@ int mount_call(struct machine *client, struct call *call);
 const char *mount_call_name(const struct call *call);
 
 bool mount_is_up(const struct machine *client);
+/* The servers that it reaches only through another. */
+unsigned mount_relayed_count(const struct machine *client);
 /* Rises with each process of the mount. */
 unsigned mount_life(const struct machine *client);
 /* True if the mount has lost a session, or its process, at that time or later. */

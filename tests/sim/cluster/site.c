@@ -452,8 +452,9 @@ static void draw(bool is_small)
         server->meta_id = server->founds ? ++site.last_meta_id : 0;
     }
     draw_codes();
-    for (uint64_t count = world_between(2, CLIENTS_MAX); site.client_count < count;
-         site.client_count++)
+    for (uint64_t count = site.shape.clients != 0 ? site.shape.clients
+                                                  : world_between(2, CLIENTS_MAX);
+         site.client_count < count; site.client_count++)
         site.clients[site.client_count] = make_machine('u', site.client_count + 1);
 }
 

@@ -108,6 +108,13 @@ void step_release(struct step *step, struct handle handle);
 bool step_list(struct step *step, uint64_t dir,
                void (*each)(void *arg, const struct client_dirent *entry), void *arg);
 
+struct history_op;
+/* Of workload_names.c: makes the call, and notes its reply in `op`. With `may_open` most files are
+ * created as by open. Returns false for a listing that the cache has served only in part: that is
+ * no one moment. */
+bool names_carry_out(struct machine *client, const uint64_t directories[2], bool may_open,
+                     struct history_op *op);
+
 #define CALL(what, ...) (&(struct call){.kind = CALL_##what, __VA_ARGS__})
 
 #endif

@@ -28,8 +28,8 @@ static void note_entry(void *op, const struct client_dirent *entry)
     history_see_entry(op, entry->name, &entry->attr);
 }
 
-/* Returns false for a listing that the cache has served only in part: that is no one moment. */
-static bool carry_out(struct machine *client, const struct round *r, struct history_op *op)
+bool names_carry_out(struct machine *client, const uint64_t directories[2], bool may_open,
+                     struct history_op *op)
 {
     static const enum call_kind kinds[HISTORY_KIND_COUNT] = {
         [HISTORY_CREATE] = CALL_mknod,    [HISTORY_MKDIR] = CALL_mkdir,
@@ -39,9 +39,9 @@ static bool carry_out(struct machine *client, const struct round *r, struct hist
         [HISTORY_RENAME] = CALL_rename,   [HISTORY_LIST] = CALL_list};
     char name[HISTORY_NAME_SIZE], other_name[HISTORY_NAME_SIZE];
     struct call call = {.kind = kinds[op->kind],
-                        .inode = r->directories[history_directory(op->slot)],
+                        .inode = directories[history_directory(op->slot)],
                         .name = (const char *)history_name(op->slot, name).data,
-                        .other = r->directories[history_directory(op->slot2)],
+                        .other = directories[history_directory(op->slot2)],
                         .other_name = (const char *)history_name(op->slot2, other_name).data,
                         .flags = op->flags,
                         .tag = op->value,
@@ -51,10 +51,10 @@ static bool carry_out(struct machine *client, const struct round *r, struct hist
     if (op->kind == HISTORY_LINK)
         call.other = op->inode;
     else if (op->kind == HISTORY_LIST)
-        call.inode = r->directories[op->slot];
+        call.inode = directories[op->slot];
     else if (op->inode != 0)
         call.inode = op->inode;
-    if (op->kind == HISTORY_CREATE && r->has_spells && !world_one_in(3)) {
+    if (op->kind == HISTORY_CREATE && may_open && !world_one_in(3)) {
         call.kind = CALL_create;
         call.flags = OPEN_READ | OPEN_WRITE | OPEN_EXCLUSIVE;
     }
@@ -90,7 +90,7 @@ static void run_client(void *arg)
         history_pick(&r->plan, &r->chance, world_one_in(3), &op);
         if (r->has_spells && op.kind == HISTORY_RENAME && world_one_in(2))
             op.flags = 0;
-        if (!carry_out(site.clients[number], r, &op))
+        if (!names_carry_out(site.clients[number], r->directories, r->has_spells, &op))
             continue;
         op.return_ns = history_is_definite(op.status) ? (int64_t)world_now_us() * 1000 : INT64_MAX;
         if (history_unknown(&op))
