@@ -7,9 +7,9 @@ tests_lib_libtest_a_SOURCES = tests/lib/tap.c tests/lib/tap.h \
 check_PROGRAMS += %D%/load-names
 %C%_load_names_SOURCES = %D%/load_names.c
 %C%_load_names_LDADD = $(CLIENT_LIBS)
-# A library to preload: it makes chosen calls to the disk fail or hang.
-check_PROGRAMS += %D%/fail_at.so
-%C%_fail_at_so_SOURCES = %D%/fail_at.c %D%/fail_at.h
-%C%_fail_at_so_CFLAGS = $(CAIRN_CFLAGS) -fPIC
-%C%_fail_at_so_LDFLAGS = -shared
-%C%_fail_at_so_LDADD = -ldl
+# A library to preload: it delays the calls to one disk.
+check_PROGRAMS += %D%/slow_disk.so
+%C%_slow_disk_so_SOURCES = %D%/slow_disk.c
+%C%_slow_disk_so_CFLAGS = $(CAIRN_CFLAGS) -fPIC
+%C%_slow_disk_so_LDFLAGS = -shared
+%C%_slow_disk_so_LDADD = -ldl

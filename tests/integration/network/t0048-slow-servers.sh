@@ -1,6 +1,6 @@
 #!/bin/bash
 # B2 to B5, between hosts, with three replicas: a slow disk; a slow witness beside a broken path; two slow servers, of which none is
-# put aside. The release build: fail_at.so is preloaded.
+# put aside. The release build: slow_disk.so is preloaded.
 CAIRN_BUILD=${CAIRN_BUILD:-${CAIRN_RELEASE:-}}
 [ -n "$CAIRN_BUILD" ] || unset CAIRN_BUILD
 . "$(dirname "$0")/../../lib/integration.sh"
@@ -18,13 +18,13 @@ goes_on() {
     load_end
 }
 
-# Each call on its disk takes 200 ms: seven bytes of struct fail_control (fail_at.h).
+# Each call on its disk takes 200 ms.
 head -c 4096 /dev/zero > "$work/disk"
-preload[c3]="LD_PRELOAD=$build/tests/lib/fail_at.so FAIL_AT_DIR=$work/c3/data FAIL_AT_CONTROL=$work/disk"
-set_disk() { python3 -c 'import struct, sys; open(sys.argv[1], "r+b").write(struct.pack("<III", int(sys.argv[2]), 0, 200))' "$work/disk" "$1"; }
+preload[c3]="LD_PRELOAD=$build/tests/lib/slow_disk.so SLOW_DISK_DIR=$work/c3/data SLOW_DISK_CONTROL=$work/disk"
+set_disk() { python3 -c 'import struct, sys; open(sys.argv[1], "r+b").write(struct.pack("I", int(sys.argv[2])))' "$work/disk" "$1"; }
 rig_up
 load "slow disk"
-set_disk 3
+set_disk 200
 check "slow disk: it is put aside" wait_for 60 told "target.aside.* name=c3:"
 goes_on "slow disk"
 check "slow disk: nobody else is aside" test "$(aside)" = "c3 "

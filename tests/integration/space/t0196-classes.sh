@@ -1,17 +1,17 @@
 #!/bin/bash
 # Classes of disks. Three servers have a small fast disk each, and two large ones on which each call takes 20 ms.
-# FSX= names a program fsx, which then works beside the others. The release build: fail_at.so is preloaded.
+# FSX= names a program fsx, which then works beside the others. The release build: slow_disk.so is preloaded.
 CAIRN_BUILD=${CAIRN_BUILD:-${CAIRN_RELEASE:-}}
 [ -n "$CAIRN_BUILD" ] || unset CAIRN_BUILD
 . "$(dirname "$0")/../../lib/small_machines.sh"
 begin_machines t0196-classes
-cp "$build/tests/lib/fail_at.so" /run/bin && head -c 4096 /dev/zero > /run/control && chmod 666 /run/control
-delay_ms() { python3 -c 'import struct, sys; open("/run/control", "r+b").write(struct.pack("<III", 3 * (sys.argv[1] != "0"), 0, int(sys.argv[1])))' "$1"; }
+cp "$build/tests/lib/slow_disk.so" /run/bin && head -c 4096 /dev/zero > /run/control && chmod 666 /run/control
+delay_ms() { python3 -c 'import struct, sys; open("/run/control", "r+b").write(struct.pack("I", int(sys.argv[1])))' "$1"; }
 enter() { # HOST WORDS...
     local host=$1
     mkdir -p "$work/$host"/{etc,lib} "$D/$host" && chown cairn "$work/$host/lib" && ip address add "$(address "$host")/32" dev lo &&
         ln -s "$work/$host/lib/chunkserver.log" "$D/$host/log" && new_disk "/mnt/slow/$host-1" && new_disk "/mnt/slow/$host-2" &&
-        on "$host" env LD_PRELOAD=/run/bin/fail_at.so FAIL_AT_DIR=/mnt/slow FAIL_AT_CONTROL=/run/control \
+        on "$host" env LD_PRELOAD=/run/bin/slow_disk.so SLOW_DISK_DIR=/mnt/slow SLOW_DISK_CONTROL=/run/control \
             cairn "${@:2}" --address "$(address "$host")" --disk "/mnt/slow/$host-1" --disk "/mnt/slow/$host-2"
 }
 add_fast() { new_disk "/mnt/fast/$1" && mount -o remount,size=200m "/mnt/fast/$1" && on "$1" cairn target add "/mnt/fast/$1" --class ssd; }
