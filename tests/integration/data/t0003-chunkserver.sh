@@ -30,7 +30,11 @@ import json, sys
 print(sum(t['resync_bytes'] for t in json.load(sys.stdin)['servers'] if t['id'] != '$1'))"
 }
 before=$(resynced c3)
-"$cairn" dev kill --dir "$D" c3 > /dev/null
+# A clean stop: after a kill, each recently written chunk is a suspect, and is copied in full (D59).
+c3=$(cat "$D/c3/pid")
+has_ended() { ! grep -qs '^State:.[^Z]' "/proc/$c3/status"; }
+kill "$c3"
+check "a server stops cleanly" wait_for 60 has_ended
 for i in $(seq 16); do head -c 64K "$work/small" > "$M/small.$i"; done # about half of them belong on c3
 check "a short absence: the server comes back" "$cairn" dev start --dir "$D" c3
 check "in sync again" wait_for 60 all_copies
