@@ -334,8 +334,8 @@ int layouts_read(struct fs_view *v, struct layout_set *ret_used);
 struct layout_set layouts_wanted(const struct fs_state *s);
 /* Sets the replicas of a directory, or of a file without chunks, and stores the inode. */
 void inode_change_layout(struct op *o, struct inode *i, uint8_t layout);
-/* -ERR_INVALID. For a class: -ERR_PERMISSION unless `uid` is root's, and -ERR_NOT_SUPPORTED while
- * clients may run that cannot read its tables. */
+/* Returns -ERR_INVALID for a malformed request, and -ERR_PERMISSION if it names a class of disks
+ * and `uid` is not root's. */
 int layout_request_check(struct layout_request request, uint32_t uid);
 
 /* ---- the users of each shard table (layout_count.c) ---- */

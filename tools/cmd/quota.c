@@ -14,10 +14,6 @@
 #include "tools/report/quotas.h"
 #include "tools/trash/top.h"
 
-#define NO_SUMS                                                                  \
-    "the cluster has no sums yet; it counts its files in the background after: " \
-    "cairn upgrade finish"
-
 /* ---- set, rm ---- */
 
 static void say_use(struct blocking_client *b, const char *path, uint64_t dir)
@@ -66,8 +62,6 @@ static int change_at(const char *cluster, const char *path, struct msg_quota_set
                              "%s: the quota is not changed; %s\n  wake that client, or see: "
                              "cairn client ls",
                              path, why.text);
-    if (status == -ERR_NOT_SUPPORTED)
-        return complain_text(EXIT_REFUSED, NO_SUMS);
     return status == 0 ? EXIT_GOOD
                        : complain_text((enum exit_code)exit_of(status), "%s: %s", path, why.text);
 }
@@ -190,8 +184,6 @@ static int fetch_all(const struct arguments *a, struct bytes *rows)
             "without a key, name a directory of a mount: cairn quota ls DIRECTORY");
     int status = quotas_fetch(b, rows, &why);
     (void)blocking_stop(b);
-    if (status == -ERR_NOT_SUPPORTED)
-        return complain_text(EXIT_REFUSED, NO_SUMS);
     return status == 0 ? EXIT_GOOD : complain_text((enum exit_code)exit_of(status), "%s", why.text);
 }
 

@@ -19,8 +19,8 @@ struct class_choice {
 /* Reads OPTION_CLASS. */
 int class_choose(const struct arguments *a, struct class_choice *ret_choice);
 /* For disks that are no targets yet. Says what kind each is. A class cannot be changed without a
- * drain, so it refuses: one class for hard disks
- * and SSDs; and to name none if the cluster has one for this kind of disk. */
+ * drain, so it refuses one class for both hard disks and SSDs. It also refuses to go without a
+ * class if the cluster has one for this kind of disk. */
 int class_check_new(struct class_choice choice, const char *const *mount_points, unsigned count,
                     const struct msg_status_r *s);
 /* For a disk that is served now. EXIT_PARTIAL if it was a target already, in another class. */

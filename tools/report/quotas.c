@@ -14,8 +14,6 @@ int quotas_fetch(struct blocking_client *b, struct bytes *rows, struct err_text 
         status = admin_ask(b, MESSAGE(quota_list, .after = after), MSG_quota_list_r, &out, why);
         if (status == 0)
             status = decode_quota_list_r(bytes_slice(&out), &page);
-        if (status == 0 && !page.has_sums)
-            status = -ERR_NOT_SUPPORTED;
         for (; status == 0 && rec_quota_info_next(&page.quotas.raw, &q); after = q.dir)
             put_rec_quota_info(rows, &q);
     }

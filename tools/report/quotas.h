@@ -5,8 +5,7 @@
 #include "tools/cli/json.h"
 #include "tools/cluster/admin.h"
 
-/* Appends the records quota_info to `rows`. Blocks. -ERR_NOT_SUPPORTED: the cluster has no sums
- * yet; else the errors of admin_ask. */
+/* Appends the records quota_info to `rows`. Blocks. The errors of admin_ask. */
 int quotas_fetch(struct blocking_client *b, struct bytes *rows, struct err_text *why);
 /* The caller owns the array. */
 json_t *quotas_json(struct slice rows);
