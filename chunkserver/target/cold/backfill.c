@@ -8,7 +8,7 @@
  *     the epoch in which that pass began (E2).
  *   - A pass does not trust the store's index alone. It first looks for files that are gone (E23).
  *   - If the sources lack bytes of a chunk, it may just have been deleted. So these bytes are
- * stored as lost only if the leader still lists the chunk in a later pass.
+ *     stored as lost only if the leader still lists the chunk in a later pass.
  *   - A shard has at most one pass at a time. */
 #include <stdlib.h>
 #include <string.h>

@@ -7,7 +7,7 @@
  * it needs no safety rules of its own. It must only be thorough:
  *   - It drops a chunk from the page cache before it reads it, or it would verify the cache.
  *   - Its place is saved on the disk, and never passes a chunk that it has not dealt with. So a
- * restart repeats some work, but skips none.
+ *     restart repeats some work, but skips none.
  *   - A fault that cannot be repaired is logged and counted, and does not stop the round. */
 #include <stdlib.h>
 #include <time.h>

@@ -1,7 +1,8 @@
 /* Serves requests that only read: an operator's tools list the chunks of a shard or check one
  * copy, and a repairing member reads blocks of a stray. They use the background workers, so that
- * they do not delay clients. A check of a replica goes through the core first, so it sees what a
- * client's read would see. */
+ * they do not delay clients. But a check must see what a client's read would see. So that of a
+ * replica has the core load the chunk first, which may repair it. And that of a cold chunk's data
+ * is an ordinary cold read, on the clients' workers. */
 #include <stdlib.h>
 
 #include "chunkserver/target/cold/cold.h"
