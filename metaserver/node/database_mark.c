@@ -183,7 +183,13 @@ bool meta_may_trust_database(const struct metaserver *m)
     if (strstr(same, "boot=?"))
         return false; /* the machine may have rebooted since */
     /* Only the first line counts: a kill in write_mark can leave the end of a longer mark. */
-    return strncmp(found, same, strlen(same)) == 0 && is_written(m);
+    if (strncmp(found, same, strlen(same)) != 0)
+        return false;
+    if (is_written(m))
+        return true;
+    /* The kernel reports a failed write only once, and this start may end without a rebuild. */
+    meta_distrust_database();
+    return false;
 }
 
 /* Everything that the process wrote is on the disk: the database needs no log to be right. */

@@ -3,7 +3,10 @@
  * The database is written without fsync, because the log is the durable truth. It may be trusted if
  * the last process closed it, or if that process died but the kernel that holds its pages did not:
  * same boot, same mount. Otherwise it is rebuilt from the newest good checkpoint, and the log is
- * replayed on top. */
+ * replayed on top.
+ *
+ * A rebuild removes the old database, which may be the only good copy of the state: one failed read
+ * is enough to deny it the trust. So nothing is changed until a checkpoint has been verified. */
 #include "config.h"
 #include <dirent.h>
 #include <errno.h>
@@ -217,14 +220,45 @@ static int list_checkpoints(struct metaserver *m,
                                 m->options.data, err_text(count));
 }
 
-static int build_anew(struct metaserver *m, struct err_text *why)
+/* False if entries between this checkpoint and the log are missing. */
+static bool reaches_log(const struct metaserver *m, struct checkpoint_id id)
 {
-    struct checkpoint_info infos[CHECKPOINT_LIST_MAX];
+    return id.index + 1 >= m->recovery.first_index;
+}
+
+static int no_good_checkpoint(const struct metaserver *m, struct err_text *why)
+{
+    return err_set(ERR_FAULTY_LOG, why,
+                   "no good checkpoint for a log that begins at entry %llu; move %.120s away and "
+                   "start again: the other metaservers refill this one",
+                   (unsigned long long)m->recovery.first_index, m->options.data);
+}
+
+/* Returns 0 if the state can be rebuilt: the log is complete, or a good checkpoint reaches it.
+ * Changes nothing. */
+static int check_sources(struct metaserver *m, const struct checkpoint_info *infos, int count,
+                         struct err_text *why)
+{
+    int unread = 0;
+    if (m->recovery.first_index <= 1)
+        return 0;
+    for (int i = 0; i < count && reaches_log(m, infos[i].id); i++) {
+        struct err_text fault = {""};
+        int status = checkpoint_store_verify(m->checkpoints, infos[i].id, &fault);
+        if (status == 0)
+            return 0;
+        if (status != -ERR_CORRUPT && unread == 0)
+            unread = err_set((enum err) - status, why, "%.120s/checkpoints: %s", m->options.data,
+                             fault.text);
+    }
+    return unread != 0 ? unread : no_good_checkpoint(m, why);
+}
+
+static int build_anew(struct metaserver *m, const struct checkpoint_info *infos, int count,
+                      struct err_text *why)
+{
     struct err_text unread_why = {""};
-    int count = list_checkpoints(m, infos, why);
     int status = -ERR_NO_ENTRY, unread = 0;
-    if (count < 0)
-        return count;
     /* Removes the untrusted database first. The new one needs its space, and the old one could
      * later be taken for intact. */
     int removed = remove_dir(m->database, why);
@@ -232,8 +266,8 @@ static int build_anew(struct metaserver *m, struct err_text *why)
         return removed;
     for (int i = 0; i < count && status != 0 && status != -ERR_NO_SPACE && status != -ERR_REFUSED;
          i++) {
-        if (infos[i].id.index + 1 < m->recovery.first_index)
-            continue; /* entries between this checkpoint and the log are missing */
+        if (!reaches_log(m, infos[i].id))
+            continue;
         status = meta_fill_database(m, infos[i].id, &m->config, why);
         if (status == 0)
             status = meta_swap_database(m, why);
@@ -251,14 +285,24 @@ static int build_anew(struct metaserver *m, struct err_text *why)
         return unread;
     }
     if (m->recovery.first_index > 1)
-        return err_set(
-            ERR_FAULTY_LOG, why,
-            "no good checkpoint for a log that begins at entry %llu; move %.120s away and start "
-            "again: the other metaservers refill this one",
-            (unsigned long long)m->recovery.first_index, m->options.data);
+        return no_good_checkpoint(m, why);
     removed = remove_dir(m->database, why);
     m->is_built_anew = true;
     return removed != 0 ? removed : open_state(m, why);
+}
+
+static int rebuild(struct metaserver *m, struct err_text *why)
+{
+    struct checkpoint_info infos[CHECKPOINT_LIST_MAX];
+    meta_restart_by_damage(false); /* a restart would only come here again */
+    m->checkpoint = (struct checkpoint_id){0, 0};
+    m->config = m->member.first;
+    int count = list_checkpoints(m, infos, why);
+    int status = count < 0 ? count : check_sources(m, infos, count, why);
+    /* If the rebuild crashes, the old mark must not vouch for its remains. */
+    if (status == 0)
+        status = meta_mark_database(m, "building", why);
+    return status == 0 ? build_anew(m, infos, count, why) : status;
 }
 
 /* True if the log can continue the database, and the checkpoint is not ahead of it. */
@@ -287,8 +331,8 @@ static int open_database(struct metaserver *m, struct err_text *why)
 {
     struct checkpoint_info infos[CHECKPOINT_LIST_MAX];
     int status = -ERR_CORRUPT;
-    bool trusted = meta_may_trust_database(m);
     m->follows_fault = !meta_has_mark(m);
+    bool trusted = meta_may_trust_database(m);
     m->config = m->member.first; /* without a checkpoint */
     if (trusted) {
         int count = list_checkpoints(m, infos, why);
@@ -310,13 +354,7 @@ static int open_database(struct metaserver *m, struct err_text *why)
     }
     if (status != 0) {
         log_warn("database.rebuild", "trusted=%d: from checkpoint and log", trusted);
-        meta_restart_by_damage(false); /* a restart would only come here again */
-        m->checkpoint = (struct checkpoint_id){0, 0};
-        m->config = m->member.first;
-        /* If the rebuild crashes, the old mark must not vouch for its remains. */
-        status = meta_mark_database(m, "building", why);
-        if (status == 0)
-            status = build_anew(m, why);
+        status = rebuild(m, why);
     }
     return status == 0 ? meta_mark_database(m, "open", why) : status;
 }

@@ -495,6 +495,13 @@ static void on_assertion(MDB_env *env, const char *text)
         damage_end();
 }
 
+/* LMDB calls a file invalid also if a read of its header was short. That is no proof of damage, so
+ * it must not end the trust in the database permanently. */
+static int open_error_of(int code)
+{
+    return code == MDB_INVALID && damage_end ? -ERR_IO : error_of(code);
+}
+
 static int open_store(const char *dir, uint64_t map_bytes, unsigned flags, struct kv **ret_kv)
 {
     struct lmdb *s = xcalloc(1, sizeof *s);
@@ -514,7 +521,7 @@ static int open_store(const char *dir, uint64_t map_bytes, unsigned flags, struc
         status = error_of(mdb_env_set_mapsize(s->env, (size_t)map_bytes));
     step();
     if (status == 0)
-        status = error_of(mdb_env_open(s->env, dir, flags, FILE_MODE));
+        status = open_error_of(mdb_env_open(s->env, dir, flags, FILE_MODE));
     if (status == 0)
         status = write_error_of(s, open_trees(s, flags & MDB_RDONLY));
     step();

@@ -269,7 +269,7 @@ static void meta_recovery(void)
     finish(d);
 }
 
-/* Only the database has the state. An error can cost it (docs/internals/known-issues.md). */
+/* Only the database has the state. So no error may make a start remove it. */
 static void meta_recovery_without_checkpoints(void)
 {
     struct daemon *d = begin();
@@ -277,7 +277,6 @@ static void meta_recovery_without_checkpoints(void)
     checkpoint();
     daemon_stop(d);
     disaster_rot_checkpoints(victim);
-    points_leave_out_errors();
     points_begin(victim);
     recover_victim();
     finish(d);

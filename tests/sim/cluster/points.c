@@ -33,7 +33,7 @@ static struct {
     struct daemon *victim;
     char directory[TEXT_SIZE];
     unsigned count, chosen_count;
-    bool has_only_kills, has_ended, has_struck;
+    bool has_ended, has_struck;
     unsigned calls_until_kill; /* 0 = no kill is due */
     struct world_timer kill;
 } points;
@@ -211,7 +211,7 @@ static int on_disk_call(void *arg, const struct disk_call *call)
 {
     const bool applies[HARMS] = {[HARM_KILL] = changes(call),
                                  [HARM_TEAR] = call->kind == DISK_WRITE && call->size > DISK_PAGE,
-                                 [HARM_ERROR] = !points.has_only_kills};
+                                 [HARM_ERROR] = true};
     (void)arg;
     if (strncmp(call->path, points.directory, strlen(points.directory)) != 0)
         return 0;
@@ -235,11 +235,6 @@ void points_begin(struct machine *server)
                    server->meta_id);
     server->system.disk->fault = on_disk_call;
     server->system.disk->fails_queries = true;
-}
-
-void points_leave_out_errors(void)
-{
-    points.has_only_kills = true;
 }
 
 void points_end(void)

@@ -17,7 +17,6 @@
 void points_init(struct story *story);
 /* The calls of this server's metaserver are points from now on, also those of a recovery. */
 void points_begin(struct machine *server);
-void points_leave_out_errors(void);
 /* No further harm begins. Fails the seed if no point was chosen. */
 void points_end(void);
 
