@@ -96,8 +96,8 @@ static void fill_target(struct metaserver *m, const struct target *t,
     ret->weight = t->weight;
     ret->disk_class = t->disk_class;
     ret->admin_left_ms = jobs_maintenance_left_ms(m, t->id);
-    ret->may_have_lost =
-        t->admin == TARGET_DRAINING && targets_may_have_lost(m, t) && targets_may_have_losses(m);
+    ret->may_have_lost = t->admin == TARGET_DRAINING && targets_may_have_lost(m, t) &&
+                         (targets_first_unheard(m) || targets_may_have_losses(m));
     if (!h)
         return;
     ret->figures = h->figures;

@@ -66,14 +66,8 @@ static int read_targets(const struct metaserver *m, const struct wire_list *list
  * short: a silent target soon goes offline. */
 static int may_reckon(const struct metaserver *m, struct err_text *why)
 {
-    const struct shard_table *t = fs_shard_table(m->fs);
-    for (unsigned i = 0; i < t->target_count; i++) {
-        const struct target_report *h = targets_report(m, t->targets[i].id);
-        if (t->targets[i].state == TARGET_UP && (!h || !h->has_figures))
-            return err_set(ERR_BUSY, why, "a new leader has not heard of %s yet",
-                           t->targets[i].name);
-    }
-    return 0;
+    const struct target *t = targets_first_unheard(m);
+    return t ? err_set(ERR_BUSY, why, "a new leader has not heard of %s yet", t->name) : 0;
 }
 
 static void make_plan(struct metaserver *m, const struct asked *asked, struct drain_plan *ret_plan)

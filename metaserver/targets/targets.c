@@ -46,6 +46,17 @@ bool targets_may_have_losses(const struct metaserver *m)
     return cluster_summarize(table, fs_layouts_unused(m->fs)).unavailable > 0;
 }
 
+const struct target *targets_first_unheard(const struct metaserver *m)
+{
+    const struct shard_table *table = fs_shard_table(m->fs);
+    for (unsigned i = 0; i < table->target_count; i++) {
+        const struct target_report *h = targets_report(m, table->targets[i].id);
+        if (table->targets[i].state == TARGET_UP && (!h || !h->has_figures))
+            return &table->targets[i];
+    }
+    return NULL;
+}
+
 bool targets_may_have_lost(const struct metaserver *m, const struct target *t)
 {
     const struct target_report *h = targets_report(m, t->id);

@@ -57,6 +57,9 @@ bool targets_is_heard(const struct metaserver *m, const struct target *t);
 /* True if a target that is up reports chunks with lost blocks. Also true while a shard is
  * unavailable: no member can then report its losses. */
 bool targets_may_have_losses(const struct metaserver *m);
+/* The first target that is up and has reported no figures in this term, or NULL. While there is
+ * one, the leader cannot know that nothing is lost. Valid until the table changes. */
+const struct target *targets_first_unheard(const struct metaserver *m);
 /* While there are losses: true if the target's strays may have the lost bytes, so that removing it
  * would destroy the only good copy (D32). A target that is up reports this itself. For one that is
  * down it is assumed, because it may have got chunks after its last heartbeat. */

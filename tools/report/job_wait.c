@@ -285,6 +285,17 @@ static bool may_have_lost(const struct job_wait *w, const struct msg_status_r *n
     return false;
 }
 
+/* D32: a new leader marks drained disks as needed until it has heard all targets, although its
+ * status shows no loss. That ends soon, because a silent target goes offline. */
+static bool is_undecided(const struct job_wait *w, const struct msg_status_r *now)
+{
+    struct rec_target_status t;
+    for (struct slice at = now->targets.raw; rec_target_status_next(&at, &t);)
+        if (t.state == TARGET_UP && t.figures.lost_chunks > 0)
+            return false;
+    return now->shards_unavailable == 0 && may_have_lost(w, now);
+}
+
 static int say_may_have_lost(const struct job_wait *w)
 {
     return complain_text(EXIT_PARTIAL,
@@ -346,7 +357,7 @@ static int say_drained(const struct job_wait *w, const struct rec_job_info *job,
     return EXIT_GOOD;
 }
 
-/* Returns the exit code, or -1 if the leader does not answer and the caller must retry. */
+/* Returns the exit code, or -1 if the leader cannot tell yet and the caller must retry. */
 static int end_drain(struct shown *shown, const struct job_wait *w, const struct rec_job_info *job)
 {
     struct bytes bytes = {0};
@@ -354,7 +365,7 @@ static int end_drain(struct shown *shown, const struct job_wait *w, const struct
     struct err_text why = {""};
     int code = -1, status = status_fetch(w->client, &bytes, &now, &why);
     if (status == 0)
-        code = say_drained(w, job, &now);
+        code = is_undecided(w, &now) ? -1 : say_drained(w, job, &now);
     else if (may_come_back(status))
         show_lost(shown, w, &why);
     else

@@ -434,10 +434,12 @@ static void new_leader_keeps_needed_strays(void)
     CU_ASSERT_EQUAL(ask_about(MSG_target_remove, &one, 1, false)->status, -ERR_REFUSED);
     daemons_change_leader();
     CU_ASSERT_EQUAL(ask_about(MSG_target_remove, &one, 1, false)->status, -ERR_BUSY);
+    CU_ASSERT_TRUE(target_now(one.target).may_have_lost);
     beat_all();
     CU_ASSERT_EQUAL(ask_about(MSG_target_remove, &one, 1, false)->status, -ERR_REFUSED);
     has_losses = false;
     beat_all();
+    CU_ASSERT_FALSE(target_now(one.target).may_have_lost);
 }
 
 /* With its drain over a target may go, and asking again is no error. */

@@ -28,6 +28,8 @@ static struct leader {
     int interrupt_after;  /* answers, then SIGINT; 0 = never */
     bool is_replaced;     /* a new disk took the drained one's place */
     bool is_silent;       /* it does not tell its status */
+    bool is_new;          /* its first status is from before the heartbeats */
+    uint64_t lost_chunks; /* that the heartbeats report */
     bool json;            /* is wanted of the command, */
     bool is_exact;        /* which is `cairn target drain`, */
     unsigned patience_ms; /* or `cairn replicas set` when this is not 0 */
@@ -80,6 +82,9 @@ static void answer_status(struct rpc_request *take_request)
     struct bytes out = {0};
     if (leader.is_replaced)
         targets[0].state = TARGET_OUT;
+    targets[0].may_have_lost = leader.is_new || leader.lost_chunks > 0;
+    targets[0].figures.lost_chunks = leader.is_new ? 0 : leader.lost_chunks;
+    leader.is_new = false;
     encode_status_r(&out, &status);
     rpc_reply(take_request, MSG_status_r, bytes_slice(&out), NULL, 0);
     bytes_release(&out);
@@ -204,6 +209,21 @@ static void replaced_disk_is_not_safe(void)
     CU_ASSERT_EQUAL(count_of(fake_out, "SAFE TO"), 0);
 }
 
+/* D32: a new leader cannot tell whether chunks are lost. The verdict waits until it can. */
+static void new_leader_is_asked_again(void)
+{
+    static const struct answer script[] = {{.state = JOB_DONE, .done = 100}};
+    struct leader how = {.script = script, .count = 1, .is_new = true};
+    int status = run_with(how, false);
+    CU_ASSERT_TRUE(WIFEXITED(status) && WEXITSTATUS(status) == EXIT_GOOD);
+    CU_ASSERT_EQUAL(count_of(fake_out, "SAFE TO POWER OFF"), 1);
+    how.lost_chunks = 1;
+    status = run_with(how, false);
+    CU_ASSERT_TRUE(WIFEXITED(status) && WEXITSTATUS(status) == EXIT_PARTIAL);
+    CU_ASSERT_EQUAL(count_of(fake_out, "SAFE TO"), 0);
+    CU_ASSERT_PTR_NOT_NULL(strstr(fake_out, "the cluster has 1 lost chunk"));
+}
+
 /* Events for scripts; what is blocked is told when it changes, and once. */
 static void events_are_lines(void)
 {
@@ -315,6 +335,7 @@ static void lost_files_are_told(void)
     T(done_is_safe)              \
     T(done_names_its_targets)    \
     T(replaced_disk_is_not_safe) \
+    T(new_leader_is_asked_again) \
     T(events_are_lines)          \
     T(cancelled_says_what_is)    \
     T(unknown_is_not_done)       \
