@@ -60,17 +60,6 @@ static void refuse_queued(struct raft_driver *d, int status)
     }
 }
 
-/* Fails the proposals that exceeded a limit when they came. */
-static void refuse_excess(struct raft_driver *d)
-{
-    LIST_EACH_OF(struct proposal, p, &d->new_proposals, node) {
-        if (!p->refusal)
-            continue;
-        list_remove(&p->node);
-        proposal_end(d, p, p->refusal, 0);
-    }
-}
-
 void raft_driver_propose(struct raft_driver *d, struct buf *take_buf, struct slice payload,
                          raft_proposal_fn *done, void *arg)
 {
@@ -88,7 +77,8 @@ void raft_driver_propose(struct raft_driver *d, struct buf *take_buf, struct sli
 
 static void on_defer(void *arg);
 
-/* Gives up to PROPOSAL_BATCH_MAX queued proposals to Raft, as one event. */
+/* Gives up to PROPOSAL_BATCH_MAX queued proposals to Raft, as one event. The batch ends before a
+ * proposal that has exceeded a limit. */
 static void propose_batch(struct raft_driver *d)
 {
     struct raft_entry entries[PROPOSAL_BATCH_MAX];
@@ -99,11 +89,14 @@ static void propose_batch(struct raft_driver *d)
     for (struct list *node = d->new_proposals.next;
          node != &d->new_proposals && count < PROPOSAL_BATCH_MAX; node = node->next) {
         const struct proposal *p = CONTAINER_OF(node, struct proposal, node);
+        if (p->refusal)
+            break;
         entries[count].kind = RAFT_ENTRY_COMMAND;
         entries[count].buf = p->buf;
         entries[count].payload = p->payload;
         count++;
     }
+    CHECK(count > 0);
     raft_status_get(d->raft, &before);
     /* Indexes are assigned before the step, because a sole voter may apply within it. */
     for (unsigned i = 0; i < count; i++) {
@@ -149,14 +142,18 @@ int raft_driver_change(struct raft_driver *d, enum raft_change_kind kind, uint32
     return status;
 }
 
-/* Runs at the end of a loop iteration, and proposes or refuses each queued proposal. */
+/* Runs at the end of a loop iteration, and proposes or refuses each queued proposal. Their
+ * callbacks may queue more. */
 static void on_defer(void *arg)
 {
     struct raft_driver *d = arg;
-    refuse_excess(d);
     /* Continue after a refused batch, because only a new proposal would schedule this again. */
     while (!list_empty(&d->new_proposals)) {
-        if (d->role != RAFT_LEADER) {
+        struct proposal *first = CONTAINER_OF(d->new_proposals.next, struct proposal, node);
+        if (first->refusal) {
+            list_remove(&first->node);
+            proposal_end(d, first, first->refusal, 0);
+        } else if (d->role != RAFT_LEADER) {
             refuse_queued(d, -ERR_NOT_LEADER);
         } else if (log_store_space_low(d->options.log)) {
             raft_writer_retry_space(d);

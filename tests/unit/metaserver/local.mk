@@ -61,6 +61,11 @@ EXTRA_PROGRAMS += %D%/test-metaserver-faults.img
 %C%_test_metaserver_faults_img_LINK = $(IMAGE_LINK)
 EXTRA_%C%_test_metaserver_faults_img_DEPENDENCIES = $(IMAGE_TOOLS)
 
+check_PROGRAMS += %D%/test-metaserver-driver
+%C%_test_metaserver_driver_SOURCES = %D%/test_driver.c %D%/store_fixture.c
+%C%_test_metaserver_driver_LDADD = $(TEST_LIBS) metaserver/driver/libdriver.a \
+    metaserver/store/libmetastore.a metaserver/raft/libraft.a $(NET_LIBS)
+
 check_PROGRAMS += %D%/test-metaserver-jobs
 %C%_test_metaserver_jobs_SOURCES = %D%/test_jobs.c tests/unit/metaserver/fs/fixture.c
 %C%_test_metaserver_jobs_LDADD = $(TEST_LIBS) metaserver/jobs/libjobs.a $(FS_LIBS)
