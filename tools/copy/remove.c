@@ -37,7 +37,6 @@ void remove_name(struct bulk_copy *c, struct copy_job *take_job)
     struct copy_job *j = take_job;
     struct dir *to = j->in->to;
     int status = 0;
-    c->counts.removed++;
     if (c->is_counting)
         over_quota_count_victim(c, j->in, &j->to);
     if (!c->is_counting || c->options.dry_run)
@@ -46,7 +45,10 @@ void remove_name(struct bulk_copy *c, struct copy_job *take_job)
         status = to->side->ops->remove(to, j->target, false);
         j->in->is_changed = true;
     }
-    job_end(c, j, status == -ERR_NO_ENTRY ? 0 : status);
+    if (status == -ERR_NO_ENTRY)
+        status = 0;
+    c->counts.removed += status == 0;
+    job_end(c, j, status);
 }
 
 /* True if the directory is in a cluster and has snapshots, which make rmdir fail. */
@@ -61,7 +63,6 @@ void remove_dir_end(struct bulk_copy *c, struct pair *p)
 {
     struct dir *parent = p->parent->to;
     int status = p->has_failed || p->has_excluded ? -ERR_NOT_EMPTY : 0;
-    c->counts.removed += status == 0;
     if (c->is_counting && status == 0)
         over_quota_count_victim(c, p->parent, &p->now);
     if (status == 0 && (!c->is_counting || c->options.dry_run))
@@ -74,6 +75,7 @@ void remove_dir_end(struct bulk_copy *c, struct pair *p)
         if (status != 0)
             copy_fail(c, p->to, NULL, status);
     }
+    c->counts.removed += status == 0;
     /* A directory that stays for its excluded names keeps its parent too, but is no failure. */
     if (p->has_excluded)
         p->parent->has_excluded = true;

@@ -225,11 +225,41 @@ static void failed_removal_ends_its_successor(void)
     bench_end();
 }
 
+static int remove_all_but_x(struct dir *d, const char *name, bool is_dir)
+{
+    return name[0] == 'x' ? -ERR_ACCESS : real->remove(d, name, is_dir);
+}
+
+static void protect_victims(struct side *side)
+{
+    static struct side_ops ops;
+    real = side->ops;
+    ops = *real;
+    ops.remove = remove_all_but_x;
+    side->ops = &ops;
+}
+
+static void failed_removal_is_not_counted(void)
+{
+    const struct copy_options mirror = {.at_once = 8, .mirrors = true, .max_delete = 9};
+    int status;
+    bench_begin();
+    CHECK(mkdir("to", 0700) == 0 && mkdir("to/dir", 0700) == 0 && mkdir("to/xdir", 0700) == 0);
+    write_file("to/file", "text");
+    write_file("to/xfile", "text");
+    bench_prepare = protect_victims;
+    struct copy_counts counts = copy_with(&mirror, 0, &status);
+    CU_ASSERT_EQUAL(counts.removed, 2);
+    CU_ASSERT_EQUAL(counts.failed, 2);
+    bench_end();
+}
+
 #define TESTS(T)                         \
     T(attributes_reach_no_other_file)    \
     T(links_are_of_no_other_file)        \
     T(directories_keep_their_own_mode)   \
     T(failed_removal_ends_its_successor) \
+    T(failed_removal_is_not_counted)     \
     T(tops_keep_their_kind)
 CU_TestInfo tests_copy_races[] = {
 #define T(name) {#name, name},
