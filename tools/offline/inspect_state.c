@@ -24,7 +24,7 @@
 #include "tools/offline/inspect.h"
 #include "tools/offline/row_sink.h"
 
-enum { FILES_MAX = 64, CHECKPOINT_FILE_NAME_MAX = 256 };
+enum { CHECKPOINT_FILE_NAME_MAX = 256 };
 
 /* ---- rows per table ---- */
 
@@ -187,47 +187,41 @@ static int inspect_file(const char *path, bool check, bool json)
 
 /* ---- a directory of checkpoints ---- */
 
-static bool is_checkpoint(const char *name)
+static int is_checkpoint(const struct dirent *d)
 {
-    size_t size = strlen(name);
-    return strncmp(name, "checkpoint-", 11) == 0 && size > 5 &&
-           strcmp(name + size - 5, ".ckpt") == 0 && size < CHECKPOINT_FILE_NAME_MAX;
+    size_t size = strlen(d->d_name);
+    return strncmp(d->d_name, "checkpoint-", 11) == 0 && strcmp(d->d_name + size - 5, ".ckpt") == 0;
 }
 
-static int by_name(const void *a, const void *b)
+static int inspect_listed(const char *dir, const char *name, bool check, bool json)
 {
-    return strcmp(a, b);
+    char path[INSPECT_PATH_MAX + CHECKPOINT_FILE_NAME_MAX];
+    struct stat st;
+    if (snprintf(path, sizeof path, "%s/%s", dir, name) >= (int)sizeof path)
+        return complain_text(EXIT_USAGE, "%.100s...: the path is too long", dir);
+    if (stat(path, &st) != 0 && errno == ENOENT)
+        return EXIT_GOOD; /* a running metaserver removes the older ones */
+    return inspect_file(path, check, json);
 }
 
 static int inspect_all(const char *dir, bool check, bool json)
 {
-    static char names[FILES_MAX][CHECKPOINT_FILE_NAME_MAX];
-    unsigned count = 0;
-    int worst = EXIT_GOOD;
-    DIR *directory = opendir(dir);
-    if (!directory)
+    struct dirent **files = NULL;
+    int worst = EXIT_GOOD, count = scandir(dir, &files, is_checkpoint, alphasort);
+    if (count < 0)
         return complain_text(EXIT_USAGE, "%s: %s", dir, strerror(errno));
-    for (struct dirent *d; count < FILES_MAX && (d = readdir(directory));)
-        if (is_checkpoint(d->d_name))
-            (void)snprintf(names[count++], sizeof names[0], "%s", d->d_name);
-    (void)closedir(directory);
+    for (int i = 0; i < count; i++) {
+        int code = inspect_listed(dir, files[i]->d_name, check, json);
+        worst = code > worst ? code : worst;
+        free(files[i]);
+    }
+    free(files);
     if (count == 0)
         return complain_text(
             EXIT_USAGE,
             "%s: no checkpoint-*.ckpt is in it\n"
             "  try: the data directory of a metaserver, such as ~/cairn-dev/m1/data",
             dir);
-    qsort(names, count, sizeof names[0], by_name);
-    for (unsigned i = 0; i < count; i++) {
-        char path[INSPECT_PATH_MAX + CHECKPOINT_FILE_NAME_MAX];
-        struct stat st;
-        if (snprintf(path, sizeof path, "%s/%s", dir, names[i]) >= (int)sizeof path)
-            return complain_text(EXIT_USAGE, "%.100s...: the path is too long", dir);
-        if (stat(path, &st) != 0 && errno == ENOENT)
-            continue; /* a running metaserver removes the older ones */
-        int code = inspect_file(path, check, json);
-        worst = code > worst ? code : worst;
-    }
     return worst;
 }
 

@@ -177,6 +177,8 @@ refuse "a bad block of a checkpoint" 1 'FAULTY: checkpoint .* at byte [0-9]+: bl
 copy
 truncate -s -10 "$checkpoint"
 refuse "a checkpoint that ends early" 1 'FAULTY: .*ends early' "$inspect" checkpoint "$checkpoint"
+mkdir "$work/many" && touch "$work"/many/checkpoint-{1..70}-1.ckpt
+check "each of 70 checkpoints is read" test "$("$inspect" checkpoint "$work/many" | grep -c '^verdict')" = 70
 copy
 python3 - "$work/bad/database/data.mdb" <<'P'
 import sys
