@@ -2,6 +2,7 @@
  * never zeros (D8), never an older content (D2, D9). */
 #include "tests/unit/chunkserver/store/suites.h"
 
+#include <fcntl.h>
 #include <glob.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -293,6 +294,69 @@ static void single_blocks(void)
     CU_ASSERT_EQUAL(lost_count(), 1);
 }
 
+/* ---- a second power cut, while the bytes of a lost append are cleared ---- */
+
+enum { HEADER = 4096, SECTOR = 512, KEPT = 100, FILE_BYTES = HEADER + BLOCK_SIZE, PIECES = 4 };
+
+static void read_file(uint64_t inode, uint8_t ret_bytes[FILE_BYTES])
+{
+    char path[400];
+    file_of(inode, path);
+    int fd = open(path, O_RDONLY | O_CLOEXEC);
+    CU_ASSERT_EQUAL(pread(fd, ret_bytes, FILE_BYTES, 0), FILE_BYTES);
+    (void)close(fd);
+}
+
+/* What a repair does that has no peer, up to the end of the suspicion. */
+static void accept_torn_block(uint64_t inode)
+{
+    struct chunk_id id = id_of(inode);
+    if (is_lost(inode, 0))
+        CU_ASSERT_EQUAL(store_accept_block(f.store, &id, 0), 0);
+    CU_ASSERT_EQUAL(store_sync(f.store, &id), 0);
+}
+
+/* `missed` has a bit for each piece of the file that the second cut leaves as it was. */
+static void cut_twice(uint64_t inode, unsigned missed)
+{
+    static const uint32_t starts[PIECES + 1] = {0, SECTOR, HEADER, HEADER + SECTOR, FILE_BYTES};
+    static const uint8_t zeros[BLOCK_SIZE];
+    uint8_t before[FILE_BYTES];
+    struct chunk_id id = id_of(inode);
+    struct store_read r;
+    CU_ASSERT_EQUAL(put_sync(inode, 0, data, KEPT - 1, 1), 0);
+    CU_ASSERT_EQUAL(put(inode, KEPT - 1, data + KEPT - 1, 1, 2), 0);
+    overwrite(inode, HEADER + KEPT, data + KEPT, BLOCK_SIZE - KEPT);
+    reopen_scanned();
+    accept_torn_block(inode);
+    reopen_clean(); /* the intent log forgets the append, so only the clearing can cover the block
+                     */
+    read_file(inode, before);
+    CU_ASSERT_EQUAL(store_clear_suspect(f.store, &id), 0);
+    for (unsigned i = 0; i < PIECES; i++)
+        if (missed & 1u << i)
+            overwrite(inode, starts[i], before + starts[i], starts[i + 1] - starts[i]);
+    reopen_scanned();
+    CU_ASSERT_EQUAL(suspect_count(), 1);
+    accept_torn_block(inode);
+    CU_ASSERT_EQUAL(store_clear_suspect(f.store, &id), 0);
+    CU_ASSERT_EQUAL(put(inode, BLOCK_SIZE, data, 1, 3), 0);
+    CU_ASSERT_EQUAL(get(inode, 0, BLOCK_SIZE, back, &r, NULL), 0);
+    CU_ASSERT(memcmp(back, data, KEPT) == 0);
+    CU_ASSERT(memcmp(back + KEPT, zeros, BLOCK_SIZE - KEPT) == 0);
+    CU_ASSERT_EQUAL(store_delete(f.store, &id, false), 0);
+}
+
+/* P11: the clearing overwrites a block that has synced bytes. Any of header, CRCs and the sectors
+ * of the block may miss the disk. The synced bytes stay readable, and the lost ones do not return.
+ */
+static void clearing_survives_a_power_cut(void)
+{
+    fill(data, BLOCK_SIZE, 1);
+    for (unsigned missed = 0; missed < 1u << PIECES; missed++)
+        cut_twice(1 + missed, missed);
+}
+
 #define TESTS(T)                      \
     T(given_up_for_good)              \
     T(unknown_length_is_the_longest)  \
@@ -303,6 +367,7 @@ static void single_blocks(void)
     T(behind_a_lost_end)              \
     T(late_repair_is_refused)         \
     T(what_a_loss_has_put_away_stays) \
+    T(clearing_survives_a_power_cut)  \
     T(single_blocks)
 CU_TestInfo store_lost_tests[] = {
 #define T(name) {#name, name},
