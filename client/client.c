@@ -103,7 +103,6 @@ static void make_leader(struct client *c)
     c->leader = rpc_leader_create(c->loop, &(struct rpc_leader_options){
                                                .addresses = addresses,
                                                .address_count = c->cluster.count,
-                                               .source = c->source,
                                                .identity = &c->identity,
                                                .table_version = client_table_version,
                                                .changed = on_leader_changed,
@@ -125,7 +124,6 @@ static struct client *make(struct loop *loop, const struct client_options *optio
     c->cluster = *cluster;
     c->ledger = options->ledger;
     c->cluster_text = xstrdup(options->cluster);
-    c->source = options->source ? xstrdup(options->source) : NULL;
     c->mount = xstrdup(options->mount ? options->mount : "");
     c->name = options->name ? xstrdup(options->name) : default_name(c->mount);
     c->deadline_ms = options->deadline_ms ? options->deadline_ms : CLIENT_DEADLINE_MS;
@@ -285,7 +283,6 @@ static void destroy(struct client *c)
     client_inodes_release(c);
     free(c->cluster_text);
     free(c->name);
-    free(c->source);
     free(c->mount);
     c->magic = 0;
     free(c);

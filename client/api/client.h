@@ -50,9 +50,6 @@ struct client_options {
     const char *mount;    /* the mount point; NULL or "" for tools */
     unsigned deadline_ms; /* 0 = CLIENT_DEADLINE_MS; likewise for connect_ms */
     unsigned connect_ms;
-    /* The numeric "host:port" from whose host the client connects to metaservers. NULL = the kernel
-     * chooses. */
-    const char *source;
     bool no_cache;   /* for tools: take no leases, and always query the leader */
     bool waits;      /* no write-behind: an acknowledged metadata change is durable */
     bool no_session; /* for admin tools: only client_leader_call and client_statfs work */

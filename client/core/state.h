@@ -235,7 +235,7 @@ struct client {
     uint32_t magic;
     struct loop *loop;
     struct client_start *start; /* client.c: NULL once client_create has called back */
-    char *cluster_text, *name, *mount, *source;
+    char *cluster_text, *name, *mount;
     struct client_cluster cluster;
     struct ledger *ledger; /* core/kept.h; borrowed; or NULL */
     unsigned deadline_ms;

@@ -121,7 +121,6 @@ struct leader_server *leader_server_add(struct rpc_leader *leader, const char *a
     server->leader = leader;
     server->address = xstrdup(address);
     struct rpc_peer_options options = {.address = address,
-                                       .source = leader->options.source,
                                        .identity = leader->options.identity,
                                        .role = ROLE_META,
                                        .helpers = helpers,
