@@ -32,7 +32,6 @@ enum {
 
 #define WRITE_BUFFER_BYTES ((uint64_t)256 << 20)
 #define READ_AHEAD_BYTES   ((uint64_t)64 << 20)
-#define LIST_FILE          CLIENT_DIR_DEFAULT "/metaservers"
 
 /* ---- create ---- */
 
@@ -72,8 +71,8 @@ static void on_unkept(void *arg, const char *why)
 static bool keeps_list(const struct client *c)
 {
     struct stat st;
-    return strcmp(c->cluster_text, CLIENT_DIR_DEFAULT) == 0 && lstat(LIST_FILE, &st) == 0 &&
-           S_ISREG(st.st_mode);
+    return strcmp(c->cluster_text, CLIENT_DIR_DEFAULT) == 0 &&
+           lstat(c->cluster.list_file, &st) == 0 && S_ISREG(st.st_mode);
 }
 
 /* The mount point tells the mounts of a host apart, and the process id its tools. */
@@ -88,6 +87,7 @@ static char *default_name(const char *mount)
 static void make_leader(struct client *c)
 {
     const char *addresses[CLIENT_ADDRESSES_MAX];
+    const char *list_file = c->cluster.list_file[0] ? c->cluster.list_file : NULL;
     for (unsigned i = 0; i < c->cluster.count; i++)
         addresses[i] = c->cluster.address[i];
     c->identity = (struct rpc_identity){
@@ -110,7 +110,8 @@ static void make_leader(struct client *c)
                                                .unkept = on_unkept,
                                                .arg = c,
                                                .follow = true,
-                                               .list_file = keeps_list(c) ? LIST_FILE : NULL,
+                                               .list_file = list_file,
+                                               .keeps_list = keeps_list(c),
                                                .seed = prng_next(&c->prng),
                                            });
 }

@@ -189,6 +189,7 @@ static int network_start(struct disk_target *dt, struct err_text *why)
                                         .arg = dt,
                                         .follow = true,
                                         .list_file = dt->config.metaserver_file,
+                                        .keeps_list = true,
                                         .unkept = on_unkept,
                                         .seed = random_u64()};
     dt->leader = rpc_leader_create(dt->loop, &leader);

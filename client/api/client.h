@@ -67,7 +67,8 @@ struct client_cluster {
     unsigned count;
     char address[CLIENT_ADDRESSES_MAX][CLIENT_ADDRESS_SIZE];
     struct key key;
-    char key_file[CLIENT_PATH_MAX]; /* the file that held the key; "" = none */
+    char key_file[CLIENT_PATH_MAX];  /* the file that held the key; "" = none */
+    char list_file[CLIENT_PATH_MAX]; /* the same for the addresses */
 };
 
 /* The directory that `cairn join` writes. A client that starts from it keeps the list of

@@ -1,5 +1,7 @@
 /* Learns the current addresses of the metaservers from the leader. So a program keeps working after
- * all metaservers that it was started with have been replaced. */
+ * all metaservers that it was started with have been replaced. A program that was offline during
+ * the whole replacement has no metaserver left to ask. It learns them from its file, in which the
+ * operator or another program of the host writes them (B23). */
 #include <stdio.h>
 #include <string.h>
 
@@ -52,6 +54,45 @@ static bool has(const struct learned *list, const char *address)
 
 /* ---- the file ---- */
 
+static void use_file(struct rpc_leader *leader, struct work work)
+{
+    struct leader_list *list = &leader->list;
+    CHECK(!list->is_busy);
+    if (!list->pool)
+        list->pool = work_pool_create(leader->loop, 1, 1);
+    list->work = work;
+    list->is_busy = work_submit(list->pool, &list->work) == 0;
+}
+
+static void read_list(struct work *work)
+{
+    struct leader_list *list = CONTAINER_OF(work, struct leader_list, work);
+    const struct rpc_leader *leader = CONTAINER_OF(list, struct rpc_leader, list);
+    work->status = address_list_read(leader->options.list_file, &list->read, &list->why);
+}
+
+static bool is_listed(const struct rpc_leader *leader, const char *address)
+{
+    for (unsigned i = 0; i < leader->server_count; i++)
+        if (strcmp(leader->servers[i]->address, address) == 0)
+            return true;
+    return false;
+}
+
+/* Only adds addresses, because the file may be older than what this process knows. The list of the
+ * next leader removes the useless ones. A bad file is ignored: somebody may be editing it. */
+static void on_read(struct work *work)
+{
+    struct leader_list *list = CONTAINER_OF(work, struct leader_list, work);
+    struct rpc_leader *leader = CONTAINER_OF(list, struct rpc_leader, list);
+    list->is_busy = false;
+    if (work->status != 0 || leader->is_doomed || leader->found)
+        return;
+    for (unsigned i = 0; i < list->read.count; i++)
+        if (!is_listed(leader, list->read.address[i]))
+            (void)leader_server_add(leader, list->read.address[i]);
+}
+
 static void write_list(struct work *work)
 {
     struct leader_list *list = CONTAINER_OF(work, struct leader_list, work);
@@ -82,13 +123,11 @@ static void keep_list(struct rpc_leader *leader, const struct learned *learned)
     struct leader_list *list = &leader->list;
     char text[LEADER_LIST_SIZE] = "";
     format_list(learned->addresses, learned->count, text);
-    if (!leader->options.list_file || list->is_busy || strcmp(text, list->text) == 0)
+    if (!leader->options.list_file || !leader->options.keeps_list || list->is_busy ||
+        strcmp(text, list->text) == 0)
         return;
     memcpy(list->text, text, sizeof text);
-    if (!list->pool)
-        list->pool = work_pool_create(leader->loop, 1, 1);
-    list->work = (struct work){.run = write_list, .done = on_written};
-    list->is_busy = work_submit(list->pool, &list->work) == 0;
+    use_file(leader, (struct work){.run = write_list, .done = on_written});
 }
 
 /* ---- asking the leader ---- */
@@ -109,12 +148,9 @@ static void on_list(void *arg, struct rpc_reply *reply)
     rpc_leader_set_addresses(leader, list.addresses, list.count);
 }
 
-static void on_follow(void *arg)
+static void ask_leader(struct rpc_leader *leader)
 {
-    struct rpc_leader *leader = arg;
     struct bytes body = {0};
-    if (!leader->found || leader->is_following)
-        return; /* the next leader_found starts again */
     leader->is_following = true;
     encode_meta_member(&body, &(struct msg_meta_member){0});
     struct rpc_call_options call = {.code = MSG_meta_member,
@@ -124,10 +160,26 @@ static void on_follow(void *arg)
     bytes_release(&body);
 }
 
+static void on_follow(void *arg)
+{
+    struct rpc_leader *leader = arg;
+    if (leader->is_following)
+        return; /* on_list starts the timer again */
+    if (leader->found) {
+        ask_leader(leader);
+    } else if (leader->options.list_file) {
+        if (!leader->list.is_busy)
+            use_file(leader, (struct work){.run = read_list, .done = on_read});
+        loop_timer_start_ms(&leader->follow_timer, FOLLOW_MS);
+    }
+}
+
 void leader_follow_init(struct rpc_leader *leader)
 {
     loop_timer_init(&leader->follow_timer, leader->loop, on_follow, leader);
     format_list(leader->options.addresses, leader->options.address_count, leader->list.text);
+    if (leader->options.follow)
+        loop_timer_start_ms(&leader->follow_timer, FOLLOW_MS);
 }
 
 void leader_follow_begin(struct rpc_leader *leader)

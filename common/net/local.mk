@@ -1,6 +1,7 @@
 # common/net: sees common/base, common/wire.
 noinst_LIBRARIES += %D%/libnet.a
 %C%_libnet_a_SOURCES = \
+    %D%/address_list.c %D%/address_list.h \
     %D%/conn.c %D%/conn.h %D%/conn_internal.h \
     %D%/conn_receive.c \
     %D%/flow.c %D%/flow.h \

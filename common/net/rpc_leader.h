@@ -41,9 +41,11 @@ struct rpc_leader_options {
     /* Fetch the list of metaservers from each new leader and every few seconds, and use it. A list
      * is ignored unless it has the address under which the leader was reached. */
     bool follow;
-    /* With `follow`: the file that `addresses` came from. A list that differs is written there, one
-     * address in a line, for the next start. Borrowed for the object's life; may be NULL. */
+    /* With `follow`: the file that `addresses` came from. While no leader is known, it is read
+     * again every few seconds, and new addresses are tried, too. Borrowed for the object's life;
+     * may be NULL. */
     const char *list_file;
+    bool keeps_list;    /* a list that differs is written to that file, for the next start */
     unsigned calls_max; /* 0 = 65,536 unanswered; more is -ERR_LIMIT */
     uint64_t bytes_max; /* 0 = 64 MiB of request bodies held; more is -ERR_LIMIT */
     uint64_t seed;      /* of the jitter */

@@ -4,6 +4,7 @@
 
 #include "common/base/bytes.h"
 #include "common/base/prng.h"
+#include "common/net/address_list.h"
 #include "common/net/rpc_leader.h"
 #include "common/net/work.h"
 
@@ -56,10 +57,11 @@ struct rpc_leader {
     struct loop_timer follow_timer;
     bool is_following; /* the list is being asked for */
     struct leader_list {
-        struct work_pool *pool; /* NULL until there is something to write */
+        struct work_pool *pool; /* NULL until there is something to read or write */
         struct work work;
         bool is_busy;
         char text[LEADER_LIST_SIZE]; /* of the file, as it was last written */
+        struct address_list read;    /* of the file, as it was last read */
         struct err_text why;
     } list;
 

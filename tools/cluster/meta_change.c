@@ -212,6 +212,20 @@ int meta_promote_all(const char *cluster, unsigned wait_s)
 
 /* ---- remove ---- */
 
+/* B23: of several metaservers that stay, an offline host usually knows one. */
+static void say_removed(const struct members *all, uint32_t node, enum meta_keeper keeper)
+{
+    unsigned voters = voters_of(all);
+    (void)printf("m%u is removed; %u %s now%s\n", node, voters,
+                 text_plural(voters, "metaserver votes", "metaservers vote"),
+                 keeper == KEPT_BY_OPERATOR ? ". Stop it; its directory is of no more use" : "");
+    if (voters == 1)
+        (void)printf("note: a server or client that is offline now may know only m%u. If it does "
+                     "not reconnect,\n  add the line %s to its file " CLIENT_DIR_DEFAULT
+                     "/metaservers\n",
+                     node, all->leader->address);
+}
+
 int meta_remove(const char *cluster, uint32_t node, unsigned wait_s, enum meta_keeper keeper)
 {
     struct err_text why = {""};
@@ -222,17 +236,13 @@ int meta_remove(const char *cluster, uint32_t node, unsigned wait_s, enum meta_k
         int status = fetch_led(cluster, &all, &why);
         if (status == 0) {
             bool is_there = find_node(&all, node) != NULL;
-            unsigned voters = voters_of(&all);
             if (is_there)
                 status = ask_change(all.leader, META_CHANGE_REMOVE, node, "", &why);
+            else if (was_there)
+                say_removed(&all, node, keeper);
             members_release(&all);
-            if (!is_there && was_there) {
-                (void)printf(
-                    "m%u is removed; %u %s now%s\n", node, voters,
-                    text_plural(voters, "metaserver votes", "metaservers vote"),
-                    keeper == KEPT_BY_OPERATOR ? ". Stop it; its directory is of no more use" : "");
+            if (!is_there && was_there)
                 return EXIT_GOOD;
-            }
             if (!is_there)
                 return complain_text(EXIT_NOT_FOUND,
                                      "no metaserver is called 'm%u'\n  try: cairn "

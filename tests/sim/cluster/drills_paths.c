@@ -1,11 +1,12 @@
 /* Drills with one slow server, or one broken path, under a steady load (B2 to B6). The metaserver
- * is on the first server, and the fault is at another. */
+ * is on the first server, and the fault is at another. In one drill the metaserver moves. */
 #include "config.h"
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 
 #include "tests/sim/cluster/drill.h"
+#include "tests/sim/cluster/watch.h"
 #include "tests/world/net.h"
 
 #define STALL_US (8 * SECOND) /* these drills' limit for one fault; no document promises it */
@@ -130,7 +131,30 @@ static void idle_relay_ends(void)
     WITHIN(20 * SECOND, !health_says("BROKEN_PATH"));
 }
 
+/* B23: a chunkserver and a mount are stalled while the only metaserver is replaced. The operator
+ * writes the new address into their files, and restarts nothing. */
+static void metaserver_replaced_unnoticed(void)
+{
+    struct sample s = sample_put("d/f", BLOCK_SIZE);
+    struct machine *old = any_metaserver();
+    struct daemon *stalled[] = {chunkserver(1), &site.clients[0]->daemons[MOUNT]};
+    for (unsigned i = 0; i < 2; i++) {
+        stalled[i]->pauses++;
+        daemon_settle(stalled[i]);
+    }
+    add_metaservers(2);
+    remove_metaserver(old);
+    for (unsigned i = 0; i < 2; i++) {
+        stalled[i]->pauses--;
+        daemon_settle(stalled[i]);
+    }
+    world_sleep_us(15 * SECOND);
+    EXPECT(watch_is_whole());
+    sample_check(&s);
+}
+
 const struct drill path_drills[] = {
+    DRILL(metaserver_replaced_unnoticed, 2, 1, 2),
     DRILL(load_blames_no_server, 4, 1, 2),
     DRILL(slow_server_is_put_aside, 4, 1, 2),
     DRILL(idle_relay_ends, 4, 1, 2),

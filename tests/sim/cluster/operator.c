@@ -173,5 +173,5 @@ void remove_metaserver(struct machine *server)
     daemon_stop(&server->daemons[METASERVER]);
     files_remove(server->host, path);
     server->meta_id = 0;
-    site_write_metaservers();
+    site_write_metaservers(); /* as the guide says for hosts that were offline */
 }

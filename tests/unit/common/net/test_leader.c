@@ -457,6 +457,7 @@ static void the_list_is_learnt(void)
                                          .identity = &f.client_identity,
                                          .follow = true,
                                          .list_file = file,
+                                         .keeps_list = true,
                                          .seed = 5};
     int fd = mkstemp(file);
     CU_ASSERT_FATAL(fd >= 0 && close(fd) == 0);

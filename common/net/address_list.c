@@ -1,0 +1,64 @@
+/* Parses a list of metaserver addresses (address_list.h). */
+#include "common/net/address_list.h"
+
+#include <ctype.h>
+#include <errno.h>
+#include <stdbool.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "common/base/banned.h"
+
+#define DEFAULT_PORT "7001"
+
+static int add(struct address_list *list, const char *at, size_t size, struct err_text *why)
+{
+    while (size != 0 && isspace((unsigned char)at[0])) {
+        at++;
+        size--;
+    }
+    while (size != 0 && isspace((unsigned char)at[size - 1]))
+        size--;
+    if (size == 0)
+        return 0;
+    if (list->count == ADDRESS_LIST_MAX)
+        return err_set(ERR_CONFIG, why, "more than %d addresses", ADDRESS_LIST_MAX);
+    if (size >= ADDRESS_SIZE - sizeof DEFAULT_PORT)
+        return err_set(ERR_CONFIG, why, "address too long: %.40s...", at);
+    for (size_t i = 0; i < size; i++)
+        if (at[i] == '/' || isspace((unsigned char)at[i]) || iscntrl((unsigned char)at[i]))
+            return err_set(ERR_CONFIG, why, "not an address: %.*s", (int)size, at);
+    const char *close = memchr(at, ']', size);
+    const char *from = close ? close : at;
+    bool has_port = memchr(from, ':', size - (size_t)(from - at)) != NULL;
+    char *to = list->address[list->count++];
+    snprintf(to, ADDRESS_SIZE, "%.*s%s", (int)size, at, has_port ? "" : ":" DEFAULT_PORT);
+    return 0;
+}
+
+int address_list_parse(const char *text, struct address_list *ret_list, struct err_text *why)
+{
+    struct address_list list = {0};
+    int status = 0;
+    while (*text != 0 && status == 0) {
+        size_t size = strcspn(text, ",\n");
+        if (*text != '#') /* a comment line in the file */
+            status = add(&list, text, size, why);
+        text += size + (text[size] != 0);
+    }
+    if (status == 0)
+        *ret_list = list;
+    return status;
+}
+
+int address_list_read(const char *path, struct address_list *ret_list, struct err_text *why)
+{
+    char text[ADDRESS_LIST_MAX * ADDRESS_SIZE];
+    FILE *file = fopen(path, "re");
+    if (!file)
+        return err_set(ERR_IO, why, "%s: %s", path, strerror(errno));
+    size_t size = fread(text, 1, sizeof text - 1, file);
+    fclose(file);
+    text[size] = 0;
+    return address_list_parse(text, ret_list, why);
+}
