@@ -1,6 +1,10 @@
 /* Gives a file its own copy of a frozen chunk (docs/internals/snapshots.md, "Copy-on-write"). The
  * gate is closed, and the file is flushed. Requests to the leader and copies alternate, until the
- * slot is not frozen. */
+ * slot is not frozen.
+ *
+ * A copy that keeps failing may wait for an offline server until its deadline. Other mounts must
+ * not wait as long for the delegation, so it then yields (F33). It does so only after a reply of
+ * the leader, which has freed the half copy. */
 #include "client/core/clock.h"
 #include "client/file/deleg_driver.h"
 #include "client/file/resize.h"
@@ -74,6 +78,12 @@ static void note_progress(struct resize *r, uint32_t bytes)
         call->deadline_ms = client_deadline(c);
 }
 
+/* True when each reader has had a try, and one more try could keep their damage (F6). */
+static bool has_tried_all(const struct resize *r, uint8_t layout)
+{
+    return r->cow.tries > layout_copies(layout);
+}
+
 /* Also a final error goes to the leader first, which frees the half copy (F14). */
 static void on_copied(struct chunk_io *io, int status)
 {
@@ -81,7 +91,8 @@ static void on_copied(struct chunk_io *io, int status)
     struct resize *r = change->resize;
     bool is_damaged = status == -ERR_LOST_CHUNK || status == -ERR_CORRUPT;
     bool is_final = err_retry(status) == RETRY_NEVER && status != -ERR_IO;
-    bool must_rest = ++r->cow.tries > layout_copies(io->layout);
+    r->cow.tries++;
+    bool must_rest = has_tried_all(r, io->layout);
     if (status == 0)
         note_progress(r, io->length);
     else if (is_final || loop_now_ms() >= r->deadline_ms)
@@ -125,7 +136,10 @@ static void on_reply(struct meta_op *op, int status, struct rpc_reply *reply)
     struct chunk_place place = file_locate(r->f, (uint64_t)r->cow.index * CHUNK_SIZE);
     bool is_frozen = status == 0 && file_is_frozen_at(r->f, place);
     if (is_frozen && r->status == 0) {
-        copy(r, place);
+        if (has_tried_all(r, place.layout) && gate_yield(r))
+            resize_finish(r, 0, NULL);
+        else
+            copy(r, place);
     } else if (is_frozen && r->status == -ERR_NO_SPACE && !r->cow.is_in_place) {
         r->cow.is_in_place = true;
         r->cow.generation = 0;
@@ -138,7 +152,7 @@ static void on_reply(struct meta_op *op, int status, struct rpc_reply *reply)
 
 void cow_begin(struct resize *r)
 {
-    r->deadline_ms = client_deadline(r->f->c);
+    r->deadline_ms = r->cow.deadline_ms != 0 ? r->cow.deadline_ms : client_deadline(r->f->c);
     loop_timer_init(&r->timer, r->f->c->loop, on_rested, r);
     ask_leader(r, false);
 }

@@ -320,6 +320,9 @@ struct gate_progress {
     int status;                   /* with which that wait has ended */
     unsigned steps_done;          /* it has waited for the last of these */
     uint64_t give_up_ms;          /* the end of its retries; 0 before the first one */
+    /* Of a copy-on-write that has yielded (gate_yield): its chunk, and its deadline; 0 = none. */
+    uint32_t cow_index;
+    uint64_t cow_deadline_ms;
 };
 
 /* A call that waits at the gate. */
@@ -355,6 +358,10 @@ void gate_end_call(struct data_call *take_call, int status);
 bool gate_must_wait(const struct file_data *fd, enum call_kind kind);
 /* The exclusive operation has ended. The calls that came meanwhile run, in order. */
 void gate_open(struct file_data *fd);
+/* F33: asks whether the copy-on-write `r` shall end unfinished, because it is all that delays the
+ * return of the delegation. If true, the caller finishes `r`. The call that has needed it waits for
+ * the next delegation, and then checks all its preconditions again. */
+bool gate_yield(const struct resize *r);
 /* Checks the preconditions again for all calls that wait for news from the leader. If `status` is
  * an error, the call of this inode fails with it. */
 void gate_retry_all(struct client *c, uint64_t inode, int status);
@@ -410,6 +417,7 @@ struct resize {
         unsigned tries, damaged;    /* copies; and the last ones that have met damage */
         bool is_in_place;           /* the copy did not fit, and it has asked to do without */
         bool was_cold;              /* the chunk, at the last copy */
+        uint64_t deadline_ms;       /* of an earlier attempt that has yielded; 0 = none */
     } cow;
     client_attr_fn *done; /* or done_plain */
     client_done_fn *done_plain;

@@ -100,6 +100,12 @@ bool delegs_is_alone(const struct client *c, uint64_t inode)
            !t->deleg.is_recalled;
 }
 
+bool delegs_awaits_gate(const struct client *c, uint64_t inode)
+{
+    const struct file_deleg *t = file_deleg_find(c, inode);
+    return t && t->deleg.phase == DELEG_WRITING;
+}
+
 bool delegs_was_lost(const struct client *c, uint64_t inode)
 {
     const struct file_deleg *t = file_deleg_find(c, inode);

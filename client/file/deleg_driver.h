@@ -18,6 +18,9 @@ bool delegs_are_sure(const struct client *c);
 void delegs_resume(struct client *c, uint64_t inode);
 /* True if the mount has WRITE, and no other mount has asked for the file. */
 bool delegs_is_alone(const struct client *c, uint64_t inode);
+/* True if the delegation is being returned, and only the file's write-out is left, for which the
+ * gate must be open. */
+bool delegs_awaits_gate(const struct client *c, uint64_t inode);
 /* True if the delegation's session has ended. Pages that the kernel still writes back are older
  * than what other mounts write now (L16). */
 bool delegs_was_lost(const struct client *c, uint64_t inode);

@@ -154,7 +154,23 @@ static void cow(const struct data_call *call)
 {
     struct resize *r = resize_new(call->f->data, RESIZE_COW, &(struct client_caller){0});
     (void)meets_frozen(call, &r->cow.index);
+    if (r->cow.index == call->progress.cow_index) /* P6: a yield gives it no more time */
+        r->cow.deadline_ms = call->progress.cow_deadline_ms;
     start_resize_for(call, r);
+}
+
+/* A page that the kernel writes back must be stored before the delegation is returned. */
+bool gate_yield(const struct resize *r)
+{
+    if (!delegs_awaits_gate(r->f->c, r->f->inode) || list_empty(&r->fd->waiting))
+        return false;
+    struct data_call *call = CONTAINER_OF(r->fd->waiting.next, struct data_call, node);
+    if (!call->progress.step || call->is_writeback)
+        return false;
+    call->progress =
+        (struct gate_progress){.cow_index = r->cow.index, .cow_deadline_ms = r->deadline_ms};
+    call->has_waited = true;
+    return true;
 }
 
 /* A write beyond the end would expose what an old chunk has in the gap. A resize zeroes its gap by

@@ -1,5 +1,6 @@
 /* Drills in which the chunk files of stopped servers go wrong, on one, two and all three replicas
- * (D2, D3, D8, D19, D20). A read must be right while one replica is good, and else fail. */
+ * (D2, D3, D8, D19, D20). A read must be right while one replica is good, and else fail. The
+ * last drill has a copy-on-write that waits for the good replica. */
 #include "config.h"
 #include <stdio.h>
 #include <stdlib.h>
@@ -211,8 +212,64 @@ static void replicas_damaged_without_an_index(void)
     hit_one_two_and_all(false);
 }
 
+struct waiting_write {
+    struct sample *s;
+    bool has_ended;
+    int status;
+};
+
+static void write_first_block(void *arg)
+{
+    struct waiting_write *w = arg;
+    w->status = sample_try_store(w->s, 0, BLOCK_SIZE);
+    w->has_ended = true;
+}
+
+static void read_second_block_elsewhere(const struct sample *s)
+{
+    struct machine *client = site.clients[1];
+    uint8_t data[BLOCK_SIZE];
+    uint64_t begun_us = world_now_us();
+    struct call *open = CALL(open, .inode = s->inode, .flags = OPEN_READ);
+    EXPECT(mount_call(client, open) == 0);
+    EXPECT(mount_call(client, CALL(read, .inode = s->inode, .handle = open->handle,
+                                   .offset = BLOCK_SIZE, .size = BLOCK_SIZE, .data = data)) == 0);
+    EXPECT(memcmp(data, s->data + BLOCK_SIZE, BLOCK_SIZE) == 0);
+    EXPECT(mount_call(client, CALL(release, .handle = open->handle)) == 0);
+    EXPECT(world_now_us() - begun_us < 5 * SECOND);
+}
+
+/* F33: only an offline replica has one block of a frozen chunk, so a copy-on-write must wait for
+ * it. Another mount reads a good block meanwhile. That does not make the write wait for ever. */
+static void read_beside_a_waiting_cow(void)
+{
+    struct sample s = sample_put("d/f", 4 * MIB), clone = sample_clone(&s, "d/clone");
+    world_sleep_us(3 * MINUTE); /* so that the damage does not pass for a torn write */
+    server_leaves(site.servers[1]);
+    spoil_block(&replicas_of(s.inode).at[0], 3 * MIB / BLOCK_SIZE);
+    world_sleep_us(10 * SECOND);
+
+    struct waiting_write in_vain = {.s = &s}, in_time = {.s = &s};
+    uint64_t begun_us = world_now_us();
+    world_spawn(write_first_block, &in_vain);
+    for (; !in_vain.has_ended; world_sleep_us(3 * SECOND)) {
+        read_second_block_elsewhere(&s);
+        EXPECT(world_now_us() - begun_us < 70 * SECOND);
+    }
+    EXPECT(in_vain.status != 0 && world_now_us() - begun_us > 55 * SECOND);
+
+    world_spawn(write_first_block, &in_time);
+    world_sleep_us(3 * SECOND);
+    read_second_block_elsewhere(&s);
+    server_returns(site.servers[1]);
+    AWAIT(in_time.has_ended);
+    EXPECT(in_time.status == 0 && sample_try(site.clients[1], &s) == 0);
+    sample_check(&clone);
+}
+
 const struct drill replica_drills[] = {
     DRILL(replicas_damaged_behind_the_index, REPLICAS, 1, REPLICAS),
     DRILL(replicas_damaged_without_an_index, REPLICAS, 1, REPLICAS),
+    DRILL(read_beside_a_waiting_cow, 2, 1, 2, .clients = 2),
     {NULL, NULL, {0}},
 };
