@@ -350,7 +350,8 @@ static void on_progress(void *arg)
         io->progress(io);
 }
 
-/* A reader of a cold chunk may be fetching k parts, and the client sees none of that progress. */
+/* A reader of a cold chunk may be waiting for a silent member, or be of release 0.6, which reports
+ * no progress. */
 static uint64_t deadline_of_try(const struct chunk_io *io)
 {
     uint64_t late_ms = loop_now_ms() + READ_LATE_MS * (io->cold.layout != 0 ? io->tries + 1ul : 1);

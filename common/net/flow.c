@@ -97,12 +97,24 @@ static void note_progress(struct call_slot *slot, uint64_t now_ms)
         slot->progress(slot->arg);
 }
 
+void flow_on_report(struct flow *flow, struct call_slot *slot)
+{
+    uint64_t now_ms = loop_now_ms();
+    if (now_ms >= slot->sent_ms + LONGEST_MS)
+        return;
+    flow->has_report = true;
+    if (slot->bulk_bytes > 0)
+        flow->moved_ms = now_ms;
+    note_progress(slot, now_ms);
+}
+
 void flow_look(struct rpc_peer *peer, uint64_t now_ms)
 {
     struct flow *flow = &peer->flow;
     uint64_t taken_bytes = conn_taken_bytes(peer->conn);
     note_partial_reply(peer, now_ms);
-    bool has_moved = flow->ahead_ms != UINT64_MAX || flow->completed_bytes > flow->looked_bytes;
+    bool has_moved = flow->has_report || flow->ahead_ms != UINT64_MAX ||
+                     flow->completed_bytes > flow->looked_bytes;
     for (uint32_t i = peer->sent.first; i != NO_SLOT; i = peer->slots[i].next) {
         struct call_slot *slot = &peer->slots[i];
         bool is_leaving = taken_bytes > flow->taken_bytes && slot->end_bytes > flow->taken_bytes;
@@ -125,4 +137,5 @@ void flow_look(struct rpc_peer *peer, uint64_t now_ms)
     flow->looked_bytes = flow->completed_bytes;
     flow->taken_bytes = taken_bytes;
     flow->ahead_ms = UINT64_MAX;
+    flow->has_report = false;
 }

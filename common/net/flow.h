@@ -7,10 +7,10 @@
  *
  * Progress (B21). A call that has waited for half a second makes progress while
  *   - its request, or an earlier one, is still on its way to the server, and that takes bytes;
- *   - its reply is arriving;
+ *   - its reply is arriving, or the server reports that it is getting the data (progress_r);
  *   - the reply to another slow call is arriving, unless that was sent over 2 s later; or
  *   - it is held, and any of this is true of a call in flight, or a bulk call completes.
- * So a call that the server does not answer makes no progress, however busy the connection is.
+ * So a call that the server leaves alone makes no progress, however busy the connection is.
  *
  * Internal to rpc_client; runs on its loop. */
 #ifndef CAIRN_NET_FLOW_H
@@ -32,6 +32,7 @@ struct flow {
     uint64_t looked_bytes; /* completed_bytes */
     uint64_t taken_bytes;  /* conn_taken_bytes */
     uint64_t ahead_ms;     /* when the oldest slow call with a reply was sent; UINT64_MAX = none */
+    bool has_report;       /* the server has reported the progress of a call */
 };
 
 /* For each new connection, which has no calls yet. */
@@ -42,6 +43,8 @@ bool flow_has_room(const struct flow *flow);
 void flow_on_sent(struct rpc_peer *peer, struct call_slot *slot);
 /* The server has answered the call, with success or not. */
 void flow_on_reply(struct flow *flow, const struct call_slot *slot, bool is_success);
+/* The server has reported that the call makes progress. */
+void flow_on_report(struct flow *flow, struct call_slot *slot);
 /* Call it several times a second while the connection is up and has calls. */
 void flow_look(struct rpc_peer *peer, uint64_t now_ms);
 

@@ -263,6 +263,10 @@ void calls_on_reply(struct rpc_peer *peer, struct conn_message *message)
     uint32_t index = slot_of(peer, message->header.request_id);
     if (index == NO_SLOT || peer->slots[index].state != CALL_SENT)
         return; /* cancelled or timed out meanwhile */
+    if (message->header.code == MSG_progress_r) {
+        flow_on_report(&peer->flow, &peer->slots[index]);
+        return;
+    }
     flow_on_reply(&peer->flow, &peer->slots[index], message->header.status == 0);
     struct rpc_reply reply;
     if (message->header.status != 0) {

@@ -23,6 +23,7 @@ enum {
     REQUEST_BYTES = 1024, /* what a request takes beside its frame */
     PING_MAX = 65 << 10,  /* a race of routes sends 64 KiB */
     KNOWN_MS = 100,
+    PROGRESS_MS = 500,              /* far below all time limits of callers */
     CLIENT_REPLIES_MAX = 128 << 20, /* bytes: twice what a mount reads ahead */
 };
 
@@ -469,6 +470,7 @@ static void on_request(struct rpc_session *session, struct conn_message *message
                                            .remote = &session->remote};
     message->payload = NULL;
     request->reply_bytes = 0;
+    request->told_ms = request->public.received_ms;
     rpc_request_expect(&request->public, 0);
     session->request_count++;
     server->request_count++;
@@ -529,6 +531,19 @@ void rpc_request_expect(const struct rpc_request *request, uint32_t reply_bytes)
     struct rpc_request_memory *memory = memory_of((struct rpc_request *)(uintptr_t)request);
     count_replies(memory->session, memory->reply_bytes, REQUEST_BYTES + reply_bytes);
     memory->reply_bytes = REQUEST_BYTES + reply_bytes;
+}
+
+void rpc_request_progress(struct rpc_request *request)
+{
+    struct rpc_request_memory *memory = memory_of(request);
+    struct rpc_session *session = memory->session;
+    struct frame_header header = {.code = MSG_progress_r, .request_id = memory->request_id};
+    uint64_t now_ms = loop_tick_ms(session->server->loop);
+    if (!session->conn || request->is_oneway || now_ms < memory->told_ms + PROGRESS_MS ||
+        session->remote.program.level_max < LEVEL_PROGRESS)
+        return;
+    memory->told_ms = now_ms;
+    send_frame(session, header, slice_of(NULL, 0), NULL, 0);
 }
 
 void rpc_request_drop(struct rpc_request *take_request)

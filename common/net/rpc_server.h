@@ -133,6 +133,11 @@ void rpc_server_disconnect(struct rpc_server *server, uint64_t connection);
  * replaces the number. */
 void rpc_request_expect(const struct rpc_request *request, uint32_t reply_bytes);
 
+/* Tells the caller that the work for the request moves, so that its time limit starts again (B21).
+ * Call it as often as you like: the caller hears of it twice a second at most, and not at all if it
+ * is of release 0.6. It runs no callback. */
+void rpc_request_progress(struct rpc_request *request);
+
 /* Frees the request. `body` is copied; of the payload's parts references are taken (the caller
  * keeps its own). Sent at the end of this iteration, together with all other replies to that peer.
  */

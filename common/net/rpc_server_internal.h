@@ -58,6 +58,7 @@ struct rpc_request_memory {
     struct rpc_session *session;
     uint64_t request_id, bytes;
     uint32_t reply_bytes; /* rpc_request_expect */
+    uint64_t told_ms;     /* when it came, or its progress was last reported */
     struct buf *body_owner;
     struct rpc_request_memory *next_free;
     uint8_t *space; /* for a body that came without a block of its own; kept for the next */

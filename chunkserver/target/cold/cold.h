@@ -64,6 +64,7 @@ struct fetch_order {
     bool needs_all;     /* of a repair: also a silent disk that is no member sets has_silent */
     bool is_repair;     /* background work; after the members it asks all disks, for strays (E8) */
     fetch_fn *done;
+    rpc_progress_fn *progress; /* a slow source makes progress; may be NULL */
     void *arg;
 };
 

@@ -286,6 +286,8 @@ static void on_progress(void *arg)
 {
     struct ask *a = arg;
     a->moved_ms = loop_now_ms();
+    if (a->fetch && a->fetch->order.progress)
+        a->fetch->order.progress(a->fetch->order.arg);
 }
 
 static bool call_source(struct ask *a, uint16_t code)

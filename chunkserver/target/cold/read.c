@@ -17,6 +17,7 @@ struct reading {
     struct disk_target *dt;
     struct msg_cold_read ask;
     enum cold_reach reach;
+    struct rpc_request *request; /* of a client, which hears of the progress; or NULL */
     pending_fn *done;
     void *arg;
     uint32_t first, count; /* blocks of the chunk, up to its end */
@@ -80,6 +81,14 @@ static bool note_loss(struct reading *r, const struct fetched *f)
     return false;
 }
 
+/* B21: else the client would ask the next target, too, and both would reply. */
+static void on_progress(void *arg)
+{
+    const struct reading *r = arg;
+    if (r->request && !r->dt->closing) /* a closing target drops all pending requests */
+        rpc_request_progress(r->request);
+}
+
 static fetch_fn on_piece;
 
 static void read_on(struct reading *r)
@@ -100,6 +109,7 @@ static void read_on(struct reading *r)
                                                  .is_repair = r->reach == COLD_ALL_DISKS,
                                                  .needs_all = r->reach == COLD_ALL_DISKS,
                                                  .done = on_piece,
+                                                 .progress = on_progress,
                                                  .arg = r});
 }
 
@@ -156,7 +166,7 @@ static void on_head(void *arg, int status, struct fetched *f)
 
 /* `done` is called once, never from this call, and also while the target closes. */
 static void read_start(struct disk_target *dt, const struct msg_cold_read *m, enum cold_reach reach,
-                       pending_fn *done, void *arg)
+                       struct rpc_request *request, pending_fn *done, void *arg)
 {
     struct reading *r = xmalloc(sizeof *r);
     uint32_t blocks = cold_blocks(&m->cold), first = m->offset / BLOCK_SIZE;
@@ -166,6 +176,7 @@ static void read_start(struct disk_target *dt, const struct msg_cold_read *m, en
     *r = (struct reading){.dt = dt,
                           .ask = *m,
                           .reach = reach,
+                          .request = request,
                           .done = done,
                           .arg = arg,
                           .first = count > 0 ? first : 0,
@@ -181,6 +192,7 @@ static void read_start(struct disk_target *dt, const struct msg_cold_read *m, en
                         .is_repair = reach == COLD_ALL_DISKS,
                         .needs_all = reach == COLD_ALL_DISKS,
                         .done = on_head,
+                        .progress = on_progress,
                         .arg = r});
 }
 
@@ -190,7 +202,7 @@ int cold_read(struct co *co, const struct msg_cold_read *m, enum cold_reach reac
     *got = (struct co_read){.co = co};
     if (co_status(co) != 0)
         return co_status(co);
-    read_start(co->dt, m, reach, co_on_read, got);
+    read_start(co->dt, m, reach, NULL, co_on_read, got);
     (void)co_wait(co);
     return co_result(co, got->status);
 }
@@ -244,7 +256,7 @@ void cold_on_read(struct disk_target *dt, struct rpc_request *take_request)
                        bytes * (decodes ? layout_needed(m.cold.layout) : 1u)); /* E17 */
     struct pending *p = pending_create(dt, take_request);
     p->reply = reply_read;
-    read_start(dt, &m, decodes ? COLD_HOLDER_LAST : COLD_MEMBERS, on_read, p);
+    read_start(dt, &m, decodes ? COLD_HOLDER_LAST : COLD_MEMBERS, p->rpc, on_read, p);
 }
 
 /* ---- chunk_check ---- */

@@ -172,9 +172,28 @@ static void cold_parts_on_slow_links(void)
     meter_judge(&meter, s.size, "a degraded read");
 }
 
+/* The k parts of one request need longer than a client waits for a read that makes no progress. */
+static void cold_fetch_outlasts_a_read(void)
+{
+    struct sample s = sample_put("d/f", 8 * MIB);
+    cool_all();
+    server_leaves(site.servers[1]);
+    world_sleep_us(10 * SECOND);
+    for (unsigned i = 0; i < site.server_count; i++)
+        site.servers[i]->host->link_mbit = SLOW_MBIT / 5;
+    struct meter meter = meter_begin(site.clients[0]->host);
+    sample_check(&s);
+    meter_judge(&meter, s.size, "a degraded read");
+}
+
 const struct drill link_drills[] = {
-    DRILL(tool_on_a_slow_link, 2, 1, 1),           DRILL(mount_on_a_slow_link, 2, 1, 2),
-    DRILL(chains_on_slow_links, 3, 2, 3),          DRILL(resync_on_slow_links, 2, 1, 2),
-    DRILL(adoption_on_slow_links, 2, 1, 2),        DRILL(cold_parts_on_slow_links, 3, 2, 2),
-    DRILL(sparse_adoption_on_slow_links, 2, 1, 2), {NULL, NULL, {0}},
+    DRILL(tool_on_a_slow_link, 2, 1, 1),
+    DRILL(mount_on_a_slow_link, 2, 1, 2),
+    DRILL(chains_on_slow_links, 3, 2, 3),
+    DRILL(resync_on_slow_links, 2, 1, 2),
+    DRILL(adoption_on_slow_links, 2, 1, 2),
+    DRILL(cold_parts_on_slow_links, 3, 2, 2),
+    DRILL(sparse_adoption_on_slow_links, 2, 1, 2),
+    DRILL(cold_fetch_outlasts_a_read, 3, 2, 2),
+    {NULL, NULL, {0}},
 };
