@@ -80,7 +80,7 @@ static bool is_listed(const struct rpc_leader *leader, const char *address)
 }
 
 /* Only adds addresses, because the file may be older than what this process knows. The list of the
- * next leader removes the useless ones. A bad file is ignored: somebody may be editing it. */
+ * next leader removes the useless ones. A bad file is ignored: it may be half edited. */
 static void on_read(struct work *work)
 {
     struct leader_list *list = CONTAINER_OF(work, struct leader_list, work);
