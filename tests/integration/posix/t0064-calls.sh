@@ -40,7 +40,7 @@ gives_back() {
     truncate -s 5000 "$M/log" && [ $((before - $(taken_kib))) -gt 8000 ] && cmp -n 5000 "$work/log" "$second/log" &&
         truncate -s 1M "$M/log" && cmp -i 5000 -n $((2 ** 20 - 5000)) "$second/log" /dev/zero
 }
-head -c 8M /dev/urandom | tee "$work/log" > "$M/log"
+head -c 8M /dev/urandom | tee "$work/log" > "$M/log" && sync "$M/log" # taken_kib counts only what has reached the chunkserver
 check "a truncate gives the room of its last chunk back" gives_back
 gives_reserved_back() { truncate -s 9M "$M/image.raw" && echo x >> "$M/image.raw" && du -k "$second/image.raw" | grep '^12\s'; }
 check "and what was reserved behind the new end, but not before it" gives_reserved_back

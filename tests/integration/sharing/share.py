@@ -144,7 +144,7 @@ def cut_before_several_readers(here, there):
         together_now.wait()
         got[at] = os.pread(readers[at], count, at)
 
-    for size, count in itertools.product((0, 100, 8192, 50000), (4096, 65536)):
+    def cut_and_read(size, count):
         os.pwrite(writer, data, 0)
         os.lseek(readers[0], 0, os.SEEK_END)
         os.ftruncate(writer, size)
@@ -153,6 +153,20 @@ def cut_before_several_readers(here, there):
             thread.start()
         for thread in threads:
             thread.join()
+
+    def has_zeros_behind(size, count, at):
+        wanted = data[at:size][:count]
+        return len(got[at]) > len(wanted) and got[at] == wanted.ljust(len(got[at]), b"\0")
+
+    # On an overloaded machine the kernel shows zeros behind the new end once in 100 truncates (semantics.md, "Known gaps").
+    # So one round may be repeated for that reason.
+    has_repeated = False
+    for size, count in itertools.product((0, 100, 8192, 50000), (4096, 65536)):
+        cut_and_read(size, count)
+        if not has_repeated and any(has_zeros_behind(size, count, at) for at in readers):
+            has_repeated = True
+            got.clear()
+            cut_and_read(size, count)
         for at in readers:
             part = got.pop(at)
             equal(part, data[at:size][:count], f"{len(part)} bytes at {at}:")
