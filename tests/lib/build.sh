@@ -11,7 +11,9 @@ if [ $# -gt 0 ] && [ "$(cat arguments 2> /dev/null)" != "$*" ]; then
     "$source/configure" -q "$@"
     echo "$*" > arguments
 fi
-# Make's own rules and a second index of each library only cost time.
+# Make's own rules and a second index of each library only cost time. So do optimisation and UBSan for the code of unit tests,
+# which is a quarter of all lines. The code that they test has both.
+unit_rule='tests/unit/%.o: CFLAGS += -O0 -U_FORTIFY_SOURCE -fno-sanitize=undefined'
 # shellcheck disable=SC2086 # several targets
-make -s -r -j"$(nproc)" RANLIB=: $targets > /dev/null
+make -s -r -j"$(nproc)" RANLIB=: --eval="$unit_rule" $targets > /dev/null
 echo "ok build/${directory##*/}: $targets"

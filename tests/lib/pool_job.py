@@ -16,7 +16,7 @@ Lane = collections.namedtuple('Lane', 'width nice has_clock avoids')
 LANES = {
     'builds': Lane(1, 5, False, {'clusters', 'installs'}),
     'installs': Lane(1, 0, True, {'clusters', 'builds'}),
-    'clusters': Lane(CORES, 0, True, {'builds', 'installs'}),
+    'clusters': Lane(CORES * 3 // 2, 0, True, {'builds', 'installs'}),  # a script waits for most of its time
     'waits': Lane(3 * CORES, 0, True, set()),
     'computes': Lane(CORES, 19, False, set()),
 }

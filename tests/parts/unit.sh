@@ -9,14 +9,17 @@ unit() { # PROGRAM COMMAND...
     job "unit/$(subject_of "$1")/${1##*/}" "$(lane_of "$1")" 900 build/asan-tests "$(unit_inputs "$asan" "$1")" \
         env "TEST_PERCENT=${TEST_PERCENT:-${percents[$check]:-100}}" "${@:2}" "${slow[@]}"
 }
-# The longest programs are not in the world. They begin first, so that none is left alone at the end.
-for program in $(grep -r --include=local.mk '^check_PROGRAMS' tests/unit | sed -n 's|local.mk:.*%D%/\(test-[a-z-]*\).*|\1|p' | sort); do
+programs=$(grep -rE --include=local.mk '^(check_PROGRAMS|IN_WORLD) ' tests/unit | sed -n 's|local.mk:.*%D%/\(test-[a-z-]*\).*|\1|p' | sort)
+# The longest programs begin first, so that none is left alone at the end.
+longest='/test-(chunkserver|metaserver)(-fs|-store|-cluster)?$'
+for program in $(grep -E "$longest" <<< "$programs") $(grep -vE "$longest" <<< "$programs"); do
     suites=() # all. But the world runs most of those of the network, and TSan all of them on real sockets
     [[ $program != */test-common-net-timed ]] || suites=(net/loop net/work net/sock net/service net/key net/abort)
-    unit "$program" tests/lib/own_network.sh "$asan/$program" "${suites[@]}"
-done
-for program in $in_world; do
-    [[ $program != tests/unit/* ]] || unit "$program" tests/world/run.sh "$asan" "$program"
+    if is_in_world "$program"; then
+        unit "$program" tests/world/run.sh "$asan" "$program"
+    else
+        unit "$program" tests/lib/own_network.sh "$asan/$program" "${suites[@]}"
+    fi
 done
 if [[ $check = @(full|release) ]] && [ -z "${CAIRN_BUILD:-}" ]; then
     tsan() {
