@@ -71,7 +71,8 @@ static void tell_plan(uint8_t layout, unsigned copies, const struct msg_code_pla
         stdout, "The disks then hold %s; with %u %s, %s.", text_bytes(p->capacity, with), copies,
         text_plural(copies, "replica", "replicas"), text_bytes(p->replica_capacity, without));
     text_print_line(stdout,
-                    "To rebuild a full disk of %s reads %u times that: about %s at 100 MB/s.",
+                    "Rebuilding a full disk of %s reads %u times that, and takes about %s if it "
+                    "writes 100 MB/s.",
                     text_bytes(p->largest_disk_bytes, disk), layout_needed(layout),
                     text_duration(p->largest_disk_bytes / (REBUILD_RATE / 1000), time));
     if (p->better_layout != 0)
