@@ -16,43 +16,25 @@
 static const struct conf_option table[] = {CHUNKSERVER_OPTIONS(ROW)};
 enum { TABLE_SIZE = sizeof table / sizeof table[0] };
 
-/* A path names a file with one address on each line. */
-static int addresses_read(const char *path, char **ret_text, struct err_text *why)
-{
-    char text[4096];
-    FILE *file = fopen(path, "re");
-    if (!file)
-        return err_set(ERR_CONFIG, why, "metaservers = %.160s: %s", path, strerror(errno));
-    size_t size = fread(text, 1, sizeof text - 1, file);
-    text[size] = '\0';
-    (void)fclose(file);
-    *ret_text = strdup(text);
-    return 0;
-}
-
-static int addresses_split(struct options *o, struct err_text *why)
+/* `metaservers` is a list of addresses, or the path of a file that has one. */
+static int addresses_load(struct options *o, struct err_text *why)
 {
     struct disk_target_config *c = &o->config.common;
     const char *value = o->values.metaservers;
+    struct err_text problem = {""};
     c->metaserver_file = value[0] == '/' ? value : NULL;
-    if (!c->metaserver_file)
-        o->addresses = strdup(value);
-    else if (addresses_read(value, &o->addresses, why) != 0)
-        return -ERR_CONFIG;
-    char *next = o->addresses;
-    CHECK(next != NULL);
-    for (char *word; (word = strsep(&next, ",\n"));) {
-        word += strspn(word, " \t");
-        word[strcspn(word, " \t")] = '\0';
-        if (*word == '\0')
-            continue;
-        if (c->metaserver_count == CHUNKSERVER_METASERVERS_MAX)
-            return err_set(ERR_CONFIG, why, "metaservers: more than %d addresses",
-                           CHUNKSERVER_METASERVERS_MAX);
-        int status = sock_check(word, why);
+    int status = c->metaserver_file ? address_list_read(value, &o->addresses, &problem)
+                                    : address_list_parse(value, &o->addresses, &problem);
+    if (status == -ERR_IO) /* that text begins with the path */
+        return err_set(ERR_CONFIG, why, "metaservers = %s", problem.text);
+    if (status != 0)
+        return err_set(ERR_CONFIG, why, "metaservers = %.100s: %s", value, problem.text);
+    _Static_assert((int)ADDRESS_LIST_MAX <= (int)CHUNKSERVER_METASERVERS_MAX, "each list fits");
+    for (unsigned i = 0; i < o->addresses.count; i++) {
+        status = sock_check(o->addresses.address[i], why);
         if (status != 0)
             return status;
-        c->metaservers[c->metaserver_count++] = word;
+        c->metaservers[c->metaserver_count++] = o->addresses.address[i];
     }
     if (c->metaserver_count == 0)
         return err_set(ERR_CONFIG, why,
@@ -241,7 +223,7 @@ static int check(struct options *o, struct err_text *why)
     if (status == 0)
         status = targets_take(o, why);
     if (status == 0)
-        status = addresses_split(o, why);
+        status = addresses_load(o, why);
     return status == 0 ? address_check(o, why) : status;
 }
 
@@ -261,9 +243,8 @@ int options_load(int argc, char **argv, struct options *ret_options,
 void options_release(struct options *options)
 {
     conf_release(table, TABLE_SIZE, &options->values);
-    free(options->addresses);
     free(options->targets);
-    options->addresses = options->targets = NULL;
+    options->targets = NULL;
 }
 
 void options_help(void)

@@ -6,6 +6,7 @@
 #include "chunkserver/daemon.h"
 #include "common/base/conf.h"
 #include "common/base/log.h"
+#include "common/net/address_list.h"
 #include "common/net/key.h"
 
 #define CHUNKSERVER_OPTIONS(X)                                                                     \
@@ -45,8 +46,8 @@ struct options {
     const char *log_file;        /* NULL: standard error */
     enum log_level level;
     struct key key;
-    char *addresses; /* metaservers, cut at the commas */
-    char *targets;   /* cut at the lines */
+    struct address_list addresses; /* of the metaservers */
+    char *targets;                 /* cut at the lines */
 };
 
 /* Fills all of `ret_options`, also on an error; to be released in any case. With command.help or

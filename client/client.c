@@ -62,9 +62,9 @@ static void on_leader_route(void *arg, struct rpc_peer *peer, enum rpc_route_eve
         client_tell_route(c, event, rpc_peer_address(peer));
 }
 
-static void on_unkept(void *arg, const char *why)
+static void on_bad_list(void *arg, const char *why)
 {
-    client_tell(arg, &(struct client_news){.event = CLIENT_LIST_UNKEPT, .text = why});
+    client_tell(arg, &(struct client_news){.event = CLIENT_BAD_LIST, .text = why});
 }
 
 /* On a server the list is a link, and the chunkserver maintains it. */
@@ -107,7 +107,7 @@ static void make_leader(struct client *c)
                                                .table_version = client_table_version,
                                                .changed = on_leader_changed,
                                                .route = on_leader_route,
-                                               .unkept = on_unkept,
+                                               .bad_list = on_bad_list,
                                                .arg = c,
                                                .follow = true,
                                                .list_file = list_file,

@@ -253,8 +253,8 @@ static void on_news(void *arg, const struct client_news *news)
                   "report the error",
                   (unsigned long long)news->inode, err_name(news->status));
         return;
-    case CLIENT_LIST_UNKEPT:
-        log_warn("metaservers.file", "why=\"%s\": it still has the old addresses", news->text);
+    case CLIENT_BAD_LIST:
+        log_warn("metaservers.file", "why=\"%s\"", news->text);
         return;
     }
 }

@@ -155,10 +155,10 @@ static void server_event(void *arg, enum rpc_server_event event, const struct rp
                  status ? err_name(status) : "taken", why);
 }
 
-static void on_unkept(void *arg, const char *why)
+static void on_bad_list(void *arg, const char *why)
 {
     (void)arg;
-    log_warn("metaservers.file", "why=\"%s\": it still has the old addresses", why);
+    log_warn("metaservers.file", "why=\"%s\"", why);
 }
 
 static int network_start(struct disk_target *dt, struct err_text *why)
@@ -190,7 +190,7 @@ static int network_start(struct disk_target *dt, struct err_text *why)
                                         .follow = true,
                                         .list_file = dt->config.metaserver_file,
                                         .keeps_list = true,
-                                        .unkept = on_unkept,
+                                        .bad_list = on_bad_list,
                                         .seed = random_u64()};
     dt->leader = rpc_leader_create(dt->loop, &leader);
     return 0;

@@ -135,7 +135,7 @@ enum client_event {
     CLIENT_SESSION_LOST,
     CLIENT_CHANGES_LOST, /* `count` acknowledged changes were lost with the session */
     CLIENT_DATA_DROPPED, /* data of `inode` could not be written; `status` says why */
-    CLIENT_LIST_UNKEPT,  /* the list of metaservers could not be saved; `text` says why */
+    CLIENT_BAD_LIST,     /* the file of metaservers cannot be read or written; `text` says why */
 };
 struct client_news {
     enum client_event event;

@@ -11,6 +11,8 @@
 
 #define DEFAULT_PORT "7001"
 
+enum { FILE_SIZE_MAX = 8192 }; /* bytes, with comments */
+
 static int add(struct address_list *list, const char *at, size_t size, struct err_text *why)
 {
     while (size != 0 && isspace((unsigned char)at[0])) {
@@ -41,9 +43,10 @@ int address_list_parse(const char *text, struct address_list *ret_list, struct e
     struct address_list list = {0};
     int status = 0;
     while (*text != 0 && status == 0) {
-        size_t size = strcspn(text, ",\n");
-        if (*text != '#') /* a comment line in the file */
-            status = add(&list, text, size, why);
+        size_t size = strcspn(text, ",\n#");
+        status = add(&list, text, size, why);
+        if (text[size] == '#')
+            size += strcspn(text + size, "\n");
         text += size + (text[size] != 0);
     }
     if (status == 0)
@@ -53,12 +56,15 @@ int address_list_parse(const char *text, struct address_list *ret_list, struct e
 
 int address_list_read(const char *path, struct address_list *ret_list, struct err_text *why)
 {
-    char text[ADDRESS_LIST_MAX * ADDRESS_SIZE];
+    char text[FILE_SIZE_MAX + 1];
     FILE *file = fopen(path, "re");
     if (!file)
         return err_set(ERR_IO, why, "%s: %s", path, strerror(errno));
-    size_t size = fread(text, 1, sizeof text - 1, file);
+    size_t size = fread(text, 1, sizeof text, file);
+    int error = ferror(file) ? errno : size > FILE_SIZE_MAX ? EFBIG : 0;
     fclose(file);
+    if (error != 0) /* a part of the text could end within an address */
+        return err_set(ERR_IO, why, "%s: %s", path, strerror(error));
     text[size] = 0;
     return address_list_parse(text, ret_list, why);
 }

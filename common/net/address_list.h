@@ -14,10 +14,10 @@ struct address_list {
     char address[ADDRESS_LIST_MAX][ADDRESS_SIZE];
 };
 
-/* Splits the text at commas and newlines, and skips items that begin with "#". The default port is
- * 7001. Returns 0, or -ERR_CONFIG with the reason in `why`. */
+/* Splits the text at commas and newlines. A comment runs from "#" to the end of its line. The
+ * default port is 7001. Returns 0, or -ERR_CONFIG with the reason in `why`. */
 int address_list_parse(const char *text, struct address_list *ret_list, struct err_text *why);
-/* The same for the text of a file. It may block. -ERR_IO: the file cannot be opened. */
+/* The same for the text of a file. It may block. -ERR_IO: the file cannot be read. */
 int address_list_read(const char *path, struct address_list *ret_list, struct err_text *why);
 
 #endif

@@ -64,6 +64,14 @@ static void use_file(struct rpc_leader *leader, struct work work)
     list->is_busy = work_submit(list->pool, &list->work) == 0;
 }
 
+static void report(const struct rpc_leader *leader, const char *consequence)
+{
+    char text[2 * sizeof leader->list.why.text];
+    (void)snprintf(text, sizeof text, "%s; %s", leader->list.why.text, consequence);
+    if (leader->options.bad_list)
+        leader->options.bad_list(leader->options.arg, text);
+}
+
 static void read_list(struct work *work)
 {
     struct leader_list *list = CONTAINER_OF(work, struct leader_list, work);
@@ -80,13 +88,18 @@ static bool is_listed(const struct rpc_leader *leader, const char *address)
 }
 
 /* Only adds addresses, because the file may be older than what this process knows. The list of the
- * next leader removes the useless ones. A bad file is ignored: it may be half edited. */
+ * next leader removes the useless ones. A bad file is reported once, and tried again. */
 static void on_read(struct work *work)
 {
     struct leader_list *list = CONTAINER_OF(work, struct leader_list, work);
     struct rpc_leader *leader = CONTAINER_OF(list, struct rpc_leader, list);
     list->is_busy = false;
-    if (work->status != 0 || leader->is_doomed || leader->found)
+    if (leader->is_doomed || leader->found)
+        return;
+    if (work->status != 0 && !list->was_bad)
+        report(leader, "the addresses in the file are not used");
+    list->was_bad = work->status != 0;
+    if (list->was_bad)
         return;
     for (unsigned i = 0; i < list->read.count; i++)
         if (!is_listed(leader, list->read.address[i]))
@@ -105,8 +118,8 @@ static void on_written(struct work *work)
     struct leader_list *list = CONTAINER_OF(work, struct leader_list, work);
     const struct rpc_leader *leader = CONTAINER_OF(list, struct rpc_leader, list);
     list->is_busy = false;
-    if (work->status != 0 && leader->options.unkept)
-        leader->options.unkept(leader->options.arg, list->why.text);
+    if (work->status != 0)
+        report(leader, "the file still has the old addresses");
 }
 
 static void format_list(const char *const *addresses, unsigned count, char ret[LEADER_LIST_SIZE])

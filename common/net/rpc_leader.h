@@ -35,8 +35,8 @@ struct rpc_leader_options {
     void (*changed)(void *arg, const char *address);
     /* The leader is silent, or another metaserver relays a connection; may be NULL. */
     void (*route)(void *arg, struct rpc_peer *peer, enum rpc_route_event event, const char *via);
-    /* `list_file` could not be written; may be NULL. */
-    void (*unkept)(void *arg, const char *why);
+    /* `list_file` could not be read or written; may be NULL. */
+    void (*bad_list)(void *arg, const char *why);
     void *arg; /* of these functions */
     /* Fetch the list of metaservers from each new leader and every few seconds, and use it. A list
      * is ignored unless it has the address under which the leader was reached. */

@@ -60,6 +60,7 @@ struct rpc_leader {
         struct work_pool *pool; /* NULL until there is something to read or write */
         struct work work;
         bool is_busy;
+        bool was_bad;                /* the last read has failed */
         char text[LEADER_LIST_SIZE]; /* of the file, as it was last written */
         struct address_list read;    /* of the file, as it was last read */
         struct err_text why;

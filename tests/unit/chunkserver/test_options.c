@@ -73,7 +73,7 @@ static void addresses_in_a_file(void)
     char path[] = "/tmp/cairn-metaservers.XXXXXX", word[64];
     const char *const words[] = {GOOD, word, NULL};
     int fd = mkstemp(path);
-    CU_ASSERT_EQUAL(write(fd, "10.0.0.1:7001\n10.0.0.2:7001\n", 28), 28);
+    CU_ASSERT_EQUAL(write(fd, "10.0.0.1:7001\n10.0.0.2 # m2, new\n", 33), 33);
     (void)close(fd);
     (void)snprintf(word, sizeof word, "--metaservers=%s", path);
     CU_ASSERT_EQUAL(load(words, &o, &why), 0);

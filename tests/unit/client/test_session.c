@@ -168,6 +168,9 @@ static void cluster_texts(void)
     CU_ASSERT_STRING_EQUAL(cluster.address[0], "a:7001");
     CU_ASSERT_STRING_EQUAL(cluster.address[1], "b:7");
     CU_ASSERT_STRING_EQUAL(cluster.address[2], "[::1]:7001");
+    CU_ASSERT_EQUAL(client_cluster_parse("# by bob, 3 Jan\na  # m1, old\nb#", &cluster, NULL), 0);
+    CU_ASSERT_EQUAL(cluster.count, 2);
+    CU_ASSERT_STRING_EQUAL(cluster.address[1], "b:7001");
     CU_ASSERT_EQUAL(client_cluster_parse("", &cluster, NULL), -ERR_CONFIG);
     CU_ASSERT_EQUAL(client_cluster_parse(",,", &cluster, NULL), -ERR_CONFIG);
     char dir[] = "/tmp/cairn-client-XXXXXX", path[64];
