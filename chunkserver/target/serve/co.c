@@ -362,7 +362,7 @@ int co_read(struct co *co, const struct msg_chunk_read *m, struct co_read *got)
 int co_look(struct co *co, const struct chunk_id *id, const struct wire_shardref *shard,
             struct co_read *got)
 {
-    struct co_read unused;
+    struct co_read unused = {0};
     got = got ? got : &unused;
     *got = (struct co_read){.co = co};
     if (co_status(co) != 0)
