@@ -40,7 +40,7 @@ refuse_meta --heartbeat 500ms "do not go together"
 refuse_meta --log-file /nowhere/log "directory is missing"
 refuse_meta --data /nowhere/a/b "above it is missing"
 refuse_chunk --listen 127.0.0.1:x "port is not a number"
-refuse_chunk --metaservers 127.0.0.1 "host:port"
+refuse_chunk --metaservers 127.0.0.1:x "port is not a number"
 refuse_chunk --data /nowhere/a/b "above it is missing"
 test_key "$work" # of another cluster
 refuse "another cluster's key opens nothing" 5 "does not accept this host's key" "$cairn" status --cluster "127.0.0.1:$port"
