@@ -1,4 +1,4 @@
-/* story_fill: the room that df shows is within a tenth of what then fits, with all copies. */
+/* story_fill: the room that df shows is close to what then fits, with all copies. */
 #include "config.h"
 #include <inttypes.h>
 #include <stdio.h>
@@ -64,6 +64,8 @@ void story_fill(void *story)
     (void)printf("# %u servers, %u replicas: df showed %" PRIu64 " MiB, and %" PRIu64
                  " %% of that fit\n",
                  site.server_count, site.replicas, shown / MIB, written * 100 / shown);
-    if (shown > written + written / 10 || shown < written - written / 10)
+    /* The room may leave out the last tenth of each disk (placement.md, "Room"). That is up to a
+     * seventh of what is free, because other programs use up to a quarter of a disk. */
+    if (shown > written + written / 10 || shown < written - written / 7)
         world_fail("df showed %" PRIu64 " bytes, but %" PRIu64 " fit", shown, written);
 }
