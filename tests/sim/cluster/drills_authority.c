@@ -25,6 +25,9 @@ static struct kept_file {
     bool is_unknown; /* a stop has interrupted its write */
 } files[FILES_MAX];
 static unsigned file_count, round_number;
+/* The server whose disk went back in the last round, until a clean stop. Its copies are suspects
+ * after a crash, and so blame no other disk (known-issues.md, "DISK_LACKED can miss"). */
+static unsigned refilled;
 
 /* What the damage of a round means for health. */
 struct blame {
@@ -200,10 +203,11 @@ static struct blame damage_shards(enum damage damage, unsigned *late)
     unsigned spared = (unsigned)world_below(site.server_count), lost_counts[SERVERS_MAX] = {0};
     char below[NAME_SIZE];
     for (uint32_t shard = 0; shard < watch.table.shard_count; shard++) {
-        unsigned holder_count = 0, candidate_count = 0, victim = 0;
+        unsigned holders = 0, holder_count = 0, candidate_count = 0, victim = 0;
         (void)snprintf(below, sizeof below, "/%u-%04x", site.replicas, shard);
         for (unsigned i = 0; i < site.server_count; i++) {
             bool holds = list_shard(i, below)->count > 0;
+            holders |= (unsigned)holds << i;
             holder_count += holds;
             if (holds && i != spared && world_one_in(++candidate_count))
                 victim = i;
@@ -213,7 +217,7 @@ static struct blame damage_shards(enum damage damage, unsigned *late)
         unsigned lost_count = damage_shard(damage, victim, below);
         if (holder_count > site.replicas)
             *late |= 1u << victim;
-        else
+        else if ((holders & refilled & ~(1u << victim)) == 0)
             lost_counts[victim] += lost_count;
         blame.may |= 1u << victim;
         blame.must |= (unsigned)(lost_counts[victim] >= SURE_LOSSES) << victim;
@@ -286,7 +290,10 @@ static struct blame play_round(enum stop how, enum damage damage, unsigned *late
     }
     stop_all(how);
     back_up(damage != NO_INDEX);
+    if (how == SHUTDOWN)
+        refilled = 0;
     struct blame blame = do_damage(damage, late);
+    refilled = damage == OLDER_DISK ? blame.must : 0;
     start_all(true);
     AWAIT((blame.must & ~(1u << drained) & ~named_servers()) == 0);
     if (drained < site.server_count)
