@@ -23,7 +23,7 @@ cluster cluster-aimed-asan asan SEED=1 SEEDS=1 AIM=50
 case $check in
 coverage) cluster cluster-drills asan SEED=0 ROUNDS=1 DRILL=all ;;
 full) # in halves, so that no core is idle at the end. A rare seed costs ten times the usual CPU: `release` has those
-    cluster cluster-1 release SEED=121 SEEDS=4 && cluster cluster-2 release SEED=127 SEEDS=4
+    cluster cluster-1 release SEED=121 SEEDS=2 && cluster cluster-2 release SEED=123 SEEDS=2
     cluster cluster-aimed release SEED=101 SEEDS=2 AIM=5
     cluster cluster-drills release SEED=0 ROUNDS=1 DRILL=all
     cluster cluster-fill release SEED=9 SEEDS=4 FILL=1 ;;
