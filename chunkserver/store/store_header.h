@@ -8,8 +8,10 @@
 #ifndef CAIRN_CHUNKSERVER_STORE_STORE_HEADER_H
 #define CAIRN_CHUNKSERVER_STORE_STORE_HEADER_H
 
+#include <endian.h>
 #include <stdbool.h>
 #include <stdint.h>
+#include <string.h>
 
 #include "common/base/chunk.h"
 
@@ -78,7 +80,9 @@ bool header_has_losses(const struct chunk_header *h);
 
 static inline uint32_t get_u32(const uint8_t *at)
 {
-    return (uint32_t)at[0] | (uint32_t)at[1] << 8 | (uint32_t)at[2] << 16 | (uint32_t)at[3] << 24;
+    uint32_t value;
+    memcpy(&value, at, sizeof value);
+    return le32toh(value);
 }
 
 static inline uint64_t get_u64(const uint8_t *at)
