@@ -25,6 +25,8 @@ log=$out/check.log
 asan=${CAIRN_BUILD:-$out/asan} release=${CAIRN_BUILD:-$out/release}
 [ $check != coverage ] || asan=${CAIRN_BUILD:-$out/coverage} # it runs what the quick check runs under ASan
 export ASAN_OPTIONS=detect_leaks=1:abort_on_error=1 UBSAN_OPTIONS=print_stacktrace=1
+# ASan holds back freed memory to find its later use. Its default of 256 MB makes page faults a sixth of the quick check's tests.
+[ $check != quick ] || ASAN_OPTIONS+=:quarantine_size_mb=32
 export CAIRN_RELEASE=$release CAIRN_ASAN=$asan
 
 case $check in

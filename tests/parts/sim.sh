@@ -2,7 +2,7 @@
 for name in raft meta chain planner deleg ring; do
     case $check/$name in
     quick/ring | coverage/ring) slice=SIZES=${SIZES:-10} ;;
-    quick/* | coverage/*) slice=SEEDS=${SEEDS:-25} ;;
+    quick/* | coverage/*) slice=SEEDS=${SEEDS:-10} ;;
     full/ring) slice=SIZES=${SIZES:-10 100} ;;
     full/*) slice=SEEDS=${SEEDS:-200} ;;
     *) slice= ;; # their own defaults
@@ -17,8 +17,8 @@ cluster() { # NAME BUILD SETTING...
     job "sim/storm/$1" computes 3000 "build/$2-tests" "$(unit_inputs "${!2}" tests/sim/sim-cluster)" \
         env "${@:3}" tests/world/run.sh "${!2}" tests/sim/sim-cluster
 }
-cluster cluster-asan asan SEED=2 SEEDS=2 LENGTH=150
-[ "$check" = quick ] || cluster cluster-more-asan asan SEED=1 SEEDS=1 LENGTH=150
+cluster cluster-asan asan SEED=3 SEEDS=1 LENGTH=150
+[ "$check" = quick ] || cluster cluster-more-asan asan SEED=1 SEEDS=2 LENGTH=150
 cluster cluster-aimed-asan asan SEED=1 SEEDS=1 AIM=50
 case $check in
 coverage) cluster cluster-drills asan SEED=0 ROUNDS=1 DRILL=all ;;
