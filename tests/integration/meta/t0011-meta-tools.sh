@@ -124,6 +124,7 @@ check "the writes went on" wait $writer
 names_found() { timeout 60 "$cairn" fsck --cluster "$D" -o json | python3 -c "
 import json,sys
 v=json.load(sys.stdin); assert v['complete'] and not v['findings']; print(v['names'])"; }
+sync "$M" # or the last names may still be in the mount's write-behind queue
 check "it counts the names" test "$(names_found)" = "$(find "$M" -mindepth 1 | wc -l)"
 
 cluster_down
