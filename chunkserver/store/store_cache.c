@@ -109,6 +109,24 @@ static struct chunk *evict(struct store *s)
     return victim;
 }
 
+/* Eviction alone may never free one: it takes absent chunks first, and a failed create leaves one.
+ */
+int cache_shed_descriptors(struct store *s)
+{
+    struct list victims;
+    list_init(&victims);
+    lock_mutex(&s->cache.lock);
+    LIST_EACH_OF(struct chunk, c, &s->cache.idle, node) {
+        list_remove(&c->node);
+        (void)map_remove_bytes(&s->cache.chunks, key_of(&c->id));
+        list_append(&victims, &c->node);
+    }
+    unlock_mutex(&s->cache.lock);
+    LIST_EACH_OF(struct chunk, c, &victims, node)
+        chunk_destroy(c);
+    return -ERR_LIMIT;
+}
+
 static bool is_unflushed(struct store *s, const struct chunk_id *id)
 {
     lock_mutex(&s->cache.lock);

@@ -133,7 +133,7 @@ static int open_new(struct store *s, const char *name, int *ret_fd)
     if (error == EEXIST && store_quarantine(s, name) == 0)
         error = names_open(s, name, flags, ret_fd);
     if (error == EEXIST || store_lacks_descriptor(error))
-        return error == EEXIST ? -ERR_CORRUPT : -ERR_LIMIT;
+        return error == EEXIST ? -ERR_CORRUPT : cache_shed_descriptors(s);
     return error == 0 ? 0 : store_write_error(s, "create of a chunk", error);
 }
 

@@ -49,7 +49,7 @@ int load_header(struct store *s, const struct store_entry *entry, bool will_read
     int fd, error = names_open(s, name, O_RDWR, &fd);
     if (error != 0)
         return error == ENOENT                 ? -ERR_LOST_CHUNK
-               : store_lacks_descriptor(error) ? -ERR_LIMIT
+               : store_lacks_descriptor(error) ? cache_shed_descriptors(s)
                : names_is_bad_file(s, error)   ? -ERR_CORRUPT
                                                : err_from_errno(error);
     if (will_read && entry->length <= PREFETCH_MAX)

@@ -214,7 +214,7 @@ int store_open_draft(struct store *s, const char *name, char ret_made[TRASH_NAME
     if (error == 0)
         mark_file(*ret_fd);
     if (store_lacks_descriptor(error))
-        return -ERR_LIMIT;
+        return cache_shed_descriptors(s);
     if (error != 0 && names_is_bad_inode(s, error)) /* of a bad trash/, when the disk is there */
         error = ENOSPC;
     return error == 0 ? 0 : store_write_error(s, "create of a chunk", error);

@@ -319,7 +319,7 @@ static inline void unlock_mutex(pthread_mutex_t *m)
 /* store.c */
 int store_fail(struct store *s, const char *what, int errno_value); /* -ERR_TARGET_FAILED */
 int store_write_error(struct store *s, const char *what, int errno_value);
-/* No descriptor is free now. That is -ERR_LIMIT, upon which clients try again: the disk is good. */
+/* No descriptor is free now. The disk is good: see cache_shed_descriptors. */
 bool store_lacks_descriptor(int errno_value);
 int store_take_space(struct store *s, uint64_t bytes);
 void store_file_name(const struct store_entry *e, char ret_name[FILE_NAME_SIZE]);
@@ -353,6 +353,9 @@ void intent_end_overwrite(struct store *s, struct chunk *c);
 enum chunk_access { CHUNK_READ, CHUNK_WRITE };
 void cache_init(struct cache *cache, uint32_t count_max);
 void cache_release(struct cache *cache);
+/* After store_lacks_descriptor: closes all idle chunks. Returns -ERR_LIMIT, upon which callers try
+ * again. */
+int cache_shed_descriptors(struct store *s);
 /* Finds or loads the chunk, referenced and locked. A damaged, lost or absent one is found too: its
  * state says so. */
 int chunk_acquire(struct store *s, const struct chunk_id *id, enum chunk_access access,

@@ -62,7 +62,7 @@ static int flush_data(struct store *s, struct chunk *c, struct flush_goal *ret_g
     if (!wanted)
         return 0;
     if (error != 0)
-        return store_lacks_descriptor(error) ? -ERR_LIMIT : err_from_errno(error);
+        return store_lacks_descriptor(error) ? cache_shed_descriptors(s) : err_from_errno(error);
     error = wait_for_file(fd, WAIT_DURABLE);
     (void)close(fd);
     COUNT(s, flushes);
@@ -77,7 +77,7 @@ static int sync_dir(struct store *s, const struct flush_goal *goal)
     name[strcspn(name, "/")] = '\0';
     int fd, error = names_open(s, name, O_RDONLY | O_DIRECTORY, &fd);
     if (store_lacks_descriptor(error))
-        return -ERR_LIMIT;
+        return cache_shed_descriptors(s);
     if (error == 0) {
         error = fsync(fd) == 0 ? 0 : errno;
         (void)close(fd);

@@ -346,7 +346,22 @@ static void no_descriptor_is_no_fault(void)
     CU_ASSERT_EQUAL(store_sync(f.store, &unsynced), 0);
 }
 
+static void idle_chunks_give_up_their_descriptors(void)
+{
+    struct rlimit limit;
+    for (uint64_t i = 1; i <= 3; i++)
+        CU_ASSERT_EQUAL(put_sync(i, 0, "abc", 3, 1), 0);
+    int first_free = dup(0);
+    CHECK(close(first_free) == 0 && getrlimit(RLIMIT_NOFILE, &limit) == 0);
+    CHECK(setrlimit(RLIMIT_NOFILE, &(struct rlimit){(rlim_t)first_free, limit.rlim_max}) == 0);
+    int first_try = put(4, 0, "def", 3, 1), second_try = put(4, 0, "def", 3, 1);
+    CHECK(setrlimit(RLIMIT_NOFILE, &limit) == 0);
+    CU_ASSERT_EQUAL(first_try, -ERR_LIMIT);
+    CU_ASSERT_EQUAL(second_try, 0);
+}
+
 #define TESTS(T)                             \
+    T(idle_chunks_give_up_their_descriptors) \
     T(no_descriptor_is_no_fault)             \
     T(marks_are_flushed_by_the_next_start)   \
     T(failed_flush_is_judged_by_the_disk)    \
