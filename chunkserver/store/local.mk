@@ -25,4 +25,5 @@ noinst_LIBRARIES += %D%/libstore.a
     %D%/store_recover.c \
     %D%/store_reserve.c \
     %D%/store_sizes.c \
-    %D%/store_sync.c
+    %D%/store_sync.c \
+    %D%/store_walk.c

@@ -276,10 +276,7 @@ static int start(struct store *s, const struct store_options *o, bool is_new,
     struct err_text reason = {""};
     label_instance(s->root, o->boot_id, instance);
     int status = intent_open(s->root, &s->intents);
-    bool log_whole = status == 0;
-    if (status == -ERR_CORRUPT && intent_create(s->root) == 0)
-        status = intent_open(s->root, &s->intents);
-    if (status != 0)
+    if (status != 0 && status != -ERR_CORRUPT) /* the recovery replaces a damaged one */
         return err_set((enum err)(-status), why, "the intent log cannot be opened");
     if (mkdirat(s->root, "trash", 0700) != 0 && errno != EEXIST)
         return err_set((enum err)(-err_from_errno(errno)), why, "trash: %s", strerror(errno));
@@ -294,7 +291,7 @@ static int start(struct store *s, const struct store_options *o, bool is_new,
     bool has_note = kill_note_find(&s->note, &s->label);
     bool kept_all =
         s->label.clean || (has_note && memcmp(s->label.instance, instance, INSTANCE_SIZE) == 0);
-    status = store_recover(s, &kept_all, log_whole, ret_start, &reason);
+    status = store_recover(s, &kept_all, ret_start, &reason);
     if (status == 0)
         status = index_each(s, sizes_add);
     if (status != 0)
@@ -307,7 +304,7 @@ static int start(struct store *s, const struct store_options *o, bool is_new,
     if (is_new || !kept_all)
         s->label.memory_since = s->label.incarnation;
     s->label.clean = false;
-    s->label.index_good = true;
+    s->label.index_good = s->label.index_is_durable = true;
     s->label.logs_overwrites = true;
     /* Both notes exist while the label changes. */
     struct kill_note last = s->note;
@@ -315,7 +312,7 @@ static int start(struct store *s, const struct store_options *o, bool is_new,
     mark_file(s->intents.fd);
     error = intent_reset_inflight(&s->intents, s->label.incarnation);
     if (error == 0)
-        error = label_write(s->label_fd, &s->label);
+        error = label_write_both(s->label_fd, &s->label); /* no slot may still say "clean" */
     if (error == 0 && fsync(s->root) != 0)
         error = errno;
     kill_note_remove(error == 0 ? &last : &s->note);
@@ -329,7 +326,7 @@ static int start(struct store *s, const struct store_options *o, bool is_new,
 
 static void let_go(struct store *s)
 {
-    index_close(s, false);
+    index_close(s);
     kill_note_close(&s->note);
     cache_release(&s->cache);
     sizes_release(s);
@@ -400,16 +397,10 @@ int store_close(struct store *s)
     lock_mutex(&s->chores);
     int status = store_checkpoint(s);
     unlock_mutex(&s->chores);
-    bool indexed = status == 0 && s->label.index_good;
-    index_close(s, indexed);
-    if (status == 0)
-        status = store_failed(s, NULL);
-    /* The next start believes the index: a file deleted just now must not come back. */
     if (status == 0)
         status = store_syncfs(s);
     if (status == 0) {
         s->label.clean = true;
-        s->label.index_good = indexed;
         if (label_write(s->label_fd, &s->label) != 0)
             status = -ERR_IO;
         kill_note_remove(&s->note);
@@ -504,11 +495,11 @@ int store_list(struct store *s, uint8_t layout, uint32_t shard, struct store_cur
     return changes_list(s, cursor, layout, shard, ret_entries, capacity, ret_count);
 }
 
-/* These listings are rare, so they simply commit all changes to the index first. */
+/* Reads only the index. A commit takes two flushes, so only the first page commits the changes. */
 static int list_everywhere(struct store *s, bool suspects, struct store_cursor *cursor,
                            struct store_entry *ret_entries, uint32_t capacity, uint32_t *ret_count)
 {
-    int status = index_commit(s);
+    int status = cursor->started ? 0 : index_commit(s);
     return status == 0 ? index_list(s, suspects, cursor, -1, 0, ret_entries, capacity, ret_count)
                        : status;
 }

@@ -55,11 +55,10 @@ struct store_options {
 };
 
 enum store_start {
-    STORE_START_NEW,    /* --init made it */
-    STORE_START_CLEAN,  /* the last process closed it */
-    STORE_START_KILLED, /* the last process died, the machine did not: index repaired from the log
-                         */
-    STORE_START_SCANNED /* power cut, or no usable index: rebuilt from the headers of all files */
+    STORE_START_NEW,      /* --init made it */
+    STORE_START_CLEAN,    /* the last process closed it */
+    STORE_START_REPAIRED, /* after a kill or a power cut: the index was repaired from the log */
+    STORE_START_SCANNED   /* no usable index: it was rebuilt from the headers of all files */
 };
 
 /* Where a listing goes on. Zeroed = from the start. Chunks that come or go during a listing may or
@@ -100,22 +99,23 @@ struct store_info {
  *   -ERR_CORRUPT          both copies of the label are damaged
  *   -ERR_BUSY             locked by another process
  *   -ERR_IO               a directory cannot be read to its end: its chunks would be missing
- * `ret_info` may be NULL. May take long after a power cut (every header is read). What an earlier
- * process has written is durable on return. */
+ * `ret_info` may be NULL. It reads the whole index, and after an unclean stop the headers of the
+ * chunks that changed in the last two minutes. Without a usable index it reads every header, which
+ * takes hours on a full hard disk. What an earlier process has written is durable on return. */
 int store_open(const char *path, const struct store_options *options, struct store **ret_store,
                struct store_info *ret_info, struct err_text *why);
 
 /* Installs a handler for the whole process. The index is memory-mapped, so an unreadable page
- * raises SIGBUS. After that, or after a corrupt page, the store removes the index and calls `end`,
- * perhaps from the signal handler. `end` must not return. The next start rebuilds the index. */
+ * raises SIGBUS. After that, a corrupt page, or a crash inside LMDB, the store removes the index
+ * and calls `end`, perhaps from the signal handler. `end` must not return. The next start rebuilds
+ * the index. */
 void store_catch_faults(void (*end)(void));
 
 /* Flushes everything, marks the target clean, unlocks. NULL is allowed. The store is gone even when
  * this fails; the error says that the target is not clean. No call may be under way. */
 int store_close(struct store *s);
 
-/* Frees the store as kill -9 would, without a flush. A failed target still tries to record its
- * failure in the label. */
+/* Frees the store as kill -9 would, without a flush. */
 void store_abandon(struct store *s);
 
 /* NON-BLOCKING. -ERR_TARGET_FAILED once failed, otherwise 0. `why` gets the first failure. */
@@ -279,7 +279,8 @@ uint64_t store_trash_bytes(struct store *s);
 
 /* ---- durability ---- */
 
-/* Makes all earlier writes to the chunk durable, its name in the directory included (hazard D29).
+/* Makes all earlier writes to the chunk durable. For a new chunk that includes its name in the
+ * directory (hazard D29) and its entry in the intent log (D62), so it takes three flushes.
  * Free when nothing was written since the last flush. */
 int store_sync(struct store *s, const struct chunk_id *id);
 /* The same for one of many callers: it may flush the whole disk, once for all of them. */
@@ -290,7 +291,7 @@ int store_sync_shard(struct store *s, uint8_t layout, uint32_t shard);
 
 /* One round of housekeeping, to be called from a worker about once a second, never by two threads
  * at a time for one store: flushes chunks written more than 5 s ago, brings the index up to date,
- * retires the intent log (once a minute, or when it is half full). `now_ms` is monotonic. */
+ * retires the intent log (once a minute, or after 8,192 entries). `now_ms` is monotonic. */
 int store_sync_some(struct store *s, uint64_t now_ms);
 
 /* How far the flushes have come, in log indexes. The caller tells the newest one that it has heard
@@ -337,7 +338,11 @@ int store_list(struct store *s, uint8_t layout, uint32_t shard, struct store_cur
 /* Compares the shard's directory with the index. A chunk whose file is gone becomes damaged, as at
  * its next use. `ret_count` says how many did. It opens only those files. */
 int store_find_missing(struct store *s, uint8_t layout, uint32_t shard, uint32_t *ret_count);
-/* As store_list, for all shards. */
+/* Moves the shard's *orphans* to trash/: files that the index does not know. A power cut leaves one
+ * if a new, unflushed file survives without its entry in the intent log. An orphan that the last
+ * power cut does not explain is kept as by store_put_away. `ret_count` is written in any case. */
+int store_put_away_orphans(struct store *s, uint8_t layout, uint32_t shard, uint32_t *ret_count);
+/* As store_list, for all shards. An entry may be as old as the listing's first page. */
 int store_list_all(struct store *s, struct store_cursor *cursor, struct store_entry *ret_entries,
                    uint32_t capacity, uint32_t *ret_count);
 

@@ -272,8 +272,7 @@ void chunk_publish(struct store *s, struct chunk *c, bool changed)
 void chunk_publish_gone(struct store *s, struct chunk *c)
 {
     lock_mutex(&s->cache.lock);
-    if (c->synced_count != c->write_count)
-        atomic_store(&s->has_deleted_dirty, true);
+    atomic_store(&s->has_deleted, true);
     c->synced_count = c->name_synced_count = c->write_count;
     note_entry(s, c, true);
     unlock_mutex(&s->cache.lock);

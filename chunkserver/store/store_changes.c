@@ -1,6 +1,6 @@
 /* Pending changes of the index. A checkpoint commits them, thousands per transaction, so that a
  * page of the tree is written once and not for each chunk. The intent log names the same chunks, so
- * the next start can repair the index after a kill. */
+ * the next start can repair the index after an unclean stop. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -161,9 +161,10 @@ static void forget(struct store *s, const struct index_change *told, uint32_t co
 int index_commit(struct store *s)
 {
     uint32_t count;
-    int status = 0;
     lock_mutex(&s->index.lock);
     struct index_change *all = copy_all(s, &count);
+    /* The index gets ahead of unflushed files. A start must then be led to them (D62). */
+    int status = count > 0 ? intent_flush(s) : 0;
     for (uint32_t at = 0, some; at < count && status == 0; at += some) {
         some = count - at < TRANSACTION_CHANGES_MAX ? count - at : TRANSACTION_CHANGES_MAX;
         status = index_put_batch(s, all + at, some);

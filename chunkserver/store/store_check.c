@@ -135,6 +135,12 @@ static int visit_file(void *context, const struct store_entry *found)
     return status == -ERR_LOST_CHUNK ? 0 : status;
 }
 
+static int visit_dir(void *context, const struct store_entry *place)
+{
+    struct checker *k = context;
+    return store_walk_shard(k->store, place, visit_file, k, NULL);
+}
+
 int store_check(struct store *s, bool blocks, store_check_fault *on_fault, void *context,
                 struct store_report *ret_report)
 {
@@ -157,7 +163,7 @@ int store_check(struct store *s, bool blocks, store_check_fault *on_fault, void 
     free(batch);
     free(data);
     if (status == 0)
-        status = store_walk(s, visit_file, &k, NULL);
+        status = store_walk_dirs(s, visit_dir, &k, NULL);
     if (status == 0)
         *ret_report = k.report;
     return status;
@@ -177,7 +183,8 @@ int store_find_missing(struct store *s, uint8_t layout, uint32_t shard, uint32_t
     struct map names = {0};
     uint32_t count = 0, missing = 0;
     int status;
-    (void)store_walk_shard(s, layout, shard, note_name, &names);
+    (void)store_walk_shard(s, &(struct store_entry){.layout = layout, .shard = shard}, note_name,
+                           &names, NULL);
     while ((status = store_list(s, layout, shard, &cursor, batch, LIST_BATCH, &count)) == 0 &&
            count > 0)
         for (const struct store_entry *e = batch; e < batch + count; e++) {

@@ -359,7 +359,7 @@ void store_trash_name(const char *prefix, const char *name, char ret_name[TRASH_
                    (unsigned long long)time(NULL), dir, file);
 }
 
-static int move_to_trash(struct store *s, const char *prefix, const char *name)
+int store_move_to_trash(struct store *s, const char *prefix, const char *name)
 {
     char kept[TRASH_NAME_SIZE];
     store_trash_name(prefix, name, kept);
@@ -368,11 +368,6 @@ static int move_to_trash(struct store *s, const char *prefix, const char *name)
     if (error == ENOSPC || error == EDQUOT)
         return -ERR_NO_SPACE;
     return error == 0 ? 0 : store_write_error(s, "rename to trash", error);
-}
-
-int store_quarantine(struct store *s, const char *name)
-{
-    return move_to_trash(s, "", name);
 }
 
 /* FINAL unlinks the file. QUARANTINE moves it to trash/ for a while. KEPT leaves it there until the
@@ -386,7 +381,7 @@ static int remove_file(struct store *s, const struct chunk *c, enum removal how)
     store_file_name(&e, name);
     int status = how == REMOVAL_FINAL
                      ? -ERR_NO_SPACE
-                     : move_to_trash(s, how == REMOVAL_KEPT ? TRASH_KEPT : "", name);
+                     : store_move_to_trash(s, how == REMOVAL_KEPT ? TRASH_KEPT : "", name);
     if (status != -ERR_NO_SPACE || how == REMOVAL_KEPT)
         return status;
     int error = names_remove(s, name);
@@ -410,7 +405,7 @@ static int delete_chunk(struct store *s, const struct chunk_id *id, const struct
     if (status != 0)
         return status;
     status = c->state == CHUNK_ABSENT || is_elsewhere(c, place) ? -ERR_LOST_CHUNK
-                                                                : intent_cover(s, c, false);
+                                                                : intent_cover(s, c, true);
     if (status == 0)
         status = remove_file(s, c, how);
     if (status != 0) {

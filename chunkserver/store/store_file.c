@@ -130,8 +130,12 @@ static int open_new(struct store *s, const char *name, int *ret_fd)
         error = names_open(s, name, flags, ret_fd);
     }
     /* A file that the index does not know is not this chunk, and must not come back (D14). */
-    if (error == EEXIST && store_quarantine(s, name) == 0)
+    if (error == EEXIST) {
+        int status = store_move_to_trash(s, "", name);
+        if (status != 0)
+            return status;
         error = names_open(s, name, flags, ret_fd);
+    }
     if (error == EEXIST || store_lacks_descriptor(error))
         return error == EEXIST ? -ERR_CORRUPT : cache_shed_descriptors(s);
     return error == 0 ? 0 : store_write_error(s, "create of a chunk", error);
@@ -143,6 +147,7 @@ static int create_chunk(struct store *s, struct chunk *c, const struct store_wri
     struct store_entry e = {.id = w->id, .shard = w->shard, .layout = w->layout};
     char name[FILE_NAME_SIZE];
     c->header = (struct chunk_header){.id = w->id, .shard = w->shard, .layout = w->layout};
+    c->intent_generation = 0; /* an earlier entry may name another directory */
     int status = store_take_space(s, 2 * (uint64_t)HEADER_SIZE);
     if (status == 0)
         status = intent_cover(s, c, false);
@@ -250,14 +255,14 @@ static int put_away_stray(struct store *s, struct chunk *c, const struct store_w
         return 0;
     if (e.layout != w->layout) /* S29: nothing here says which of the two is the file's */
         return -ERR_STALE_HANDLE;
-    int status = intent_cover(s, c, false);
+    int status = intent_cover(s, c, true);
     store_file_name(&e, name);
     if (status == 0)
-        status = store_quarantine(s, name);
+        status = store_move_to_trash(s, "", name);
     if (status == 0) {
         chunk_forget_file(c);
         c->state = CHUNK_ABSENT;
-        c->intent_generation = 0; /* the next intent must name the new shard */
+        chunk_publish_gone(s, c);
     }
     return status;
 }

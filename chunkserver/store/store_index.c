@@ -1,5 +1,6 @@
-/* The index: chunk -> directory, version, length, in LMDB without synchronous writes. It only saves
- * reading all headers at start; the files are the truth. Three tables:
+/* The index: chunk -> directory, version, length, in LMDB. It saves reading all headers at a
+ * start, and can be rebuilt from them. A commit flushes its pages, but not the meta page that names
+ * them. So a power cut leaves a whole index, which may lack the last commit. Three tables:
  *   chunks    id (16 bytes, big-endian)                -> version, length, shard, copies, flags
  *   shards    copies, shard, id (19 bytes, big-endian) -> nothing; the order of listings
  *   suspects  the same key, chunks that are suspect */
@@ -16,11 +17,11 @@
 #include "chunkserver/store/store_private.h"
 #include "chunkserver/store/store_record.h"
 #include "common/base/lmdb_lock.h"
-#include "common/base/write_out.h"
 #include "common/base/banned.h"
 
 /* Address space, not memory: about 60 million chunks. */
 enum { INDEX_READERS_MAX = 1024, FAULT_PAUSE_S = 10 };
+#define INDEX_FILE      "index/data.mdb"
 #define INDEX_MAP_BYTES ((size_t)8 << 30)
 /* The file's blocks are allocated this far ahead, so that deletes can be noted on a full disk. */
 #define INDEX_AHEAD_BYTES ((uint64_t)1 << 20)
@@ -28,41 +29,45 @@ enum { INDEX_READERS_MAX = 1024, FAULT_PAUSE_S = 10 };
 /* ---- pages that cannot be read, or are not what was written ---- */
 
 static _Thread_local const struct store *user; /* the store whose index this thread uses */
+/* While LMDB follows the pages of an index. A crash there could recur at each start. */
+static _Thread_local volatile sig_atomic_t is_in_lmdb;
 static void (*fault_end)(void);
+static const int fault_signals[] = {SIGBUS, SIGSEGV, SIGFPE, SIGABRT};
+enum { FAULT_SIGNAL_COUNT = sizeof fault_signals / sizeof fault_signals[0] };
+static struct sigaction actions_before[FAULT_SIGNAL_COUNT];
 
 /* Removes the index and ends the process. Several threads may fault at once. */
-static void on_fault(int signal_number)
+static void on_bad_page(void)
 {
     static atomic_flag is_ending = ATOMIC_FLAG_INIT;
-    static _Thread_local bool is_here;
-    (void)signal_number;
-    if (!user || is_here) { /* unrelated or nested: let the repeated signal kill the process */
-        (void)signal(SIGBUS, SIG_DFL);
+    const struct store *s = user;
+    if (!fault_end)
         return;
-    }
-    is_here = true;
+    user = NULL; /* a nested fault kills the process */
     while (atomic_flag_test_and_set(&is_ending)) {
         (void)pause(); /* the first thread ends the process */
     }
-    if (unlinkat(user->root, INDEX_FILE, 0) != 0 && errno != ENOENT)
+    if (unlinkat(s->root, INDEX_FILE, 0) != 0 && errno != ENOENT)
         (void)sleep(FAULT_PAUSE_S); /* the next process will fault, too: slow the loop */
     fault_end();
 }
 
-void store_catch_faults(void (*end)(void))
+static void on_fault(int signal_number)
 {
-    struct sigaction action;
-    memset(&action, 0, sizeof action);
-    fault_end = end;
-    action.sa_handler = on_fault;
-    action.sa_flags = SA_NODEFER; /* a nested fault must not be blocked */
-    CHECK(sigaction(SIGBUS, &action, NULL) == 0);
+    if (user && (is_in_lmdb || signal_number == SIGBUS))
+        on_bad_page();
+    for (unsigned i = 0; i < FAULT_SIGNAL_COUNT; i++) /* it has nothing to do with an index */
+        (void)sigaction(fault_signals[i], &actions_before[i], NULL);
+    (void)raise(signal_number);
 }
 
-static void on_bad_page(void)
+void store_catch_faults(void (*end)(void))
 {
-    if (fault_end)
-        on_fault(0);
+    struct sigaction action = {.sa_handler = on_fault, .sa_flags = SA_NODEFER};
+    CHECK(fault_end == NULL);
+    fault_end = end;
+    for (unsigned i = 0; i < FAULT_SIGNAL_COUNT; i++)
+        CHECK(sigaction(fault_signals[i], &action, &actions_before[i]) == 0);
 }
 
 static void on_assertion(MDB_env *env, const char *text)
@@ -147,20 +152,22 @@ int index_open(struct store *s)
     if (error != 0)
         return -ERR_IO;
     (void)mdb_env_set_assert(x->env, on_assertion);
-    if (lmdb_lock_reserve(path, INDEX_READERS_MAX) != 0 || mdb_env_set_maxdbs(x->env, 3) != 0 ||
-        mdb_env_set_mapsize(x->env, INDEX_MAP_BYTES) != 0 ||
-        mdb_env_set_maxreaders(x->env, INDEX_READERS_MAX) != 0 ||
-        mdb_env_open(x->env, path, MDB_NOSYNC | MDB_NOTLS | MDB_NORDAHEAD, 0600) != 0 ||
-        open_tables(s, flags) != 0) {
+    is_in_lmdb = true;
+    bool is_open =
+        lmdb_lock_reserve(path, INDEX_READERS_MAX) == 0 && mdb_env_set_maxdbs(x->env, 3) == 0 &&
+        mdb_env_set_mapsize(x->env, INDEX_MAP_BYTES) == 0 &&
+        mdb_env_set_maxreaders(x->env, INDEX_READERS_MAX) == 0 &&
+        mdb_env_open(x->env, path, MDB_NOMETASYNC | MDB_NOTLS | MDB_NORDAHEAD, 0600) == 0 &&
+        open_tables(s, flags) == 0;
+    is_in_lmdb = false;
+    if (!is_open) {
         mdb_env_close(x->env);
         x->env = NULL;
         return -ERR_CORRUPT;
     }
     int fd;
-    if (mdb_env_get_fd(x->env, &fd) == 0) {
+    if (mdb_env_get_fd(x->env, &fd) == 0)
         (void)fcntl(fd, F_SETFD, FD_CLOEXEC); /* or each restart after a fault would leak it */
-        mark_file(fd);
-    }
     x->bytes_allocated = 0;
     allocate_ahead(x);
     return 0;
@@ -181,14 +188,49 @@ int index_drop(struct store *s)
     return 0;
 }
 
-void index_close(struct store *s, bool sync)
+void index_close(struct store *s)
 {
-    if (!s->index.env)
-        return;
-    if (sync && mdb_env_sync(s->index.env, 1) != 0)
-        (void)store_fail(s, "flush of the index", EIO);
-    mdb_env_close(s->index.env);
+    if (s->index.env)
+        mdb_env_close(s->index.env);
     s->index.env = NULL;
+}
+
+/* ---- durability ---- */
+
+void index_defer_flushes(struct store *s)
+{
+    CHECK(!s->label.index_good);
+    CHECK(mdb_env_set_flags(s->index.env, MDB_NOSYNC, 1) == 0);
+}
+
+uint64_t index_last_commit(const struct store *s)
+{
+    MDB_envinfo info;
+    user = s;
+    CHECK(mdb_env_info(s->index.env, &info) == 0);
+    return info.me_last_txnid;
+}
+
+int index_flush(struct store *s, uint64_t *ret_commit)
+{
+    lock_mutex(&s->index.lock);
+    CHECK(mdb_env_set_flags(s->index.env, MDB_NOSYNC, 0) == 0);
+    *ret_commit = index_last_commit(s);
+    int error = mdb_env_sync(s->index.env, 1);
+    unlock_mutex(&s->index.lock);
+    return error == 0 ? store_failed(s, NULL) : store_fail(s, "flush of the index", error);
+}
+
+/* After a failed write-out the kernel still serves pages that the disk lacks. So an error does not
+ * matter here: what remains is what a power cut would have left. */
+void index_evict(struct store *s)
+{
+    int fd = openat(s->root, INDEX_FILE, O_RDONLY | O_CLOEXEC);
+    if (fd < 0)
+        return;
+    (void)fdatasync(fd);
+    (void)posix_fadvise(fd, 0, 0, POSIX_FADV_DONTNEED);
+    (void)close(fd);
 }
 
 /* ---- reading ---- */
@@ -274,7 +316,9 @@ int index_get(struct store *s, const struct chunk_id *id, struct store_entry *re
     pack_id(id, raw);
     if (begin(s, MDB_RDONLY, &txn) != 0)
         return -ERR_IO;
+    is_in_lmdb = true;
     int error = find(&s->index, txn, &key, ret_entry);
+    is_in_lmdb = false;
     mdb_txn_abort(txn);
     return error == MDB_NOTFOUND ? -ERR_LOST_CHUNK : status_of(error);
 }
@@ -319,31 +363,29 @@ static int put_one(struct store_index *x, MDB_txn *txn, const struct store_entry
                                                       : 0;
 }
 
-/* Starts write-out of the index now, so that a later syncfs need not wait for it. */
-static void begin_write_out(const struct store_index *x)
+static int put_all(struct store *s, const struct index_change *changes, uint32_t count)
 {
-    int fd;
-    if (mdb_env_get_fd(x->env, &fd) == 0)
-        (void)write_out(fd, 0, 0, false);
+    MDB_txn *txn;
+    int error = begin(s, 0, &txn);
+    if (error != 0)
+        return EIO;
+    for (uint32_t i = 0; i < count && error == 0; i++)
+        error = put_one(&s->index, txn, &changes[i].entry, changes[i].present);
+    if (error == 0)
+        return mdb_txn_commit(txn);
+    mdb_txn_abort(txn);
+    return error;
 }
 
 int index_put_batch(struct store *s, const struct index_change *changes, uint32_t count)
 {
-    MDB_txn *txn;
-    if (begin(s, 0, &txn) != 0)
-        return -ERR_IO;
-    int error = 0;
-    for (uint32_t i = 0; i < count && error == 0; i++)
-        error = put_one(&s->index, txn, &changes[i].entry, changes[i].present);
-    if (error == 0)
-        error = mdb_txn_commit(txn);
-    else
-        mdb_txn_abort(txn);
+    is_in_lmdb = true;
+    int error = put_all(s, changes, count);
+    is_in_lmdb = false;
     if (error != 0)
         return status_of(error);
     COUNT(s, index_commits);
     allocate_ahead(&s->index);
-    begin_write_out(&s->index);
     return 0;
 }
 
@@ -390,8 +432,10 @@ int index_list(struct store *s, bool suspects, struct store_cursor *cursor, int6
         mdb_txn_abort(txn);
         return -ERR_IO;
     }
+    is_in_lmdb = true;
     int error =
         list_some(&s->index, at, cursor, only_shard, only_layout, ret_entries, capacity, &count);
+    is_in_lmdb = false;
     mdb_cursor_close(at);
     mdb_txn_abort(txn);
     int status = status_of(error);
@@ -497,8 +541,10 @@ bool index_is_whole(struct store *s)
     int fd; /* prefetch: the mapping would read the disk one page at a time */
     if (mdb_env_get_fd(x->env, &fd) == 0)
         (void)posix_fadvise(fd, 0, 0, POSIX_FADV_WILLNEED);
-    return walk(s, x->chunks, sum_chunk, &told) == 0 &&
-           walk(s, x->shards, sum_place, &found.all) == 0 &&
-           walk(s, x->suspects, sum_place, &found.suspects) == 0 && found.all == told.all &&
-           found.suspects == told.suspects;
+    is_in_lmdb = true;
+    bool is_read = walk(s, x->chunks, sum_chunk, &told) == 0 &&
+                   walk(s, x->shards, sum_place, &found.all) == 0 &&
+                   walk(s, x->suspects, sum_place, &found.suspects) == 0;
+    is_in_lmdb = false;
+    return is_read && found.all == told.all && found.suspects == told.suspects;
 }

@@ -1,6 +1,7 @@
 /* The intent log: names each chunk before its first change in a generation, so that after an
  * unclean stop it is known which chunks may hold a torn write (hazard D5). A second kind of entry
  * precedes an overwrite. Without it a bad block has rotted, and must not be taken as it is (D35).
+ * The entries also name each chunk in which the index and the files may differ (store_recover.c).
  *
  * A preallocated file of two areas; generation g writes into area g % 2. A checkpoint starts
  * generation g + 1, flushes everything changed in g, then notes in the label that g is clean, which
@@ -102,26 +103,27 @@ void intent_release(struct intent_log *log)
     log->fd = -1;
 }
 
-int intent_read(struct intent_log *log, uint64_t generation_clean, struct intent **ret_intents,
-                uint32_t *ret_count)
+int intent_read(struct intent_log *log, uint64_t generation_clean, struct intent_list *ret_list)
 {
-    uint8_t *raw = xmalloc(2 * (size_t)AREA_SIZE);
-    struct intent *found = xcalloc(2 * (size_t)INTENT_AREA_COUNT, sizeof *found);
+    static const uint8_t unused[INTENT_SIZE];
+    uint8_t *raw = xmalloc(INFLIGHT_AT);
     size_t size;
-    int error = io_read(log->fd, raw, 2 * (size_t)AREA_SIZE, 0, &size);
+    int error = io_read(log->fd, raw, INFLIGHT_AT, 0, &size);
     if (error != 0) {
         free(raw);
-        free(found);
         return err_from_errno(error);
     }
-    uint32_t count = 0;
-    for (size_t at = 0; at + INTENT_SIZE <= size; at += INTENT_SIZE)
-        if (unpack(raw + at, OVERWRITE_SEED, &found[count]) &&
-            found[count].generation > generation_clean)
-            count++;
+    struct intent_list list = {.items = xcalloc(INFLIGHT_AT / INTENT_SIZE, sizeof *list.items)};
+    for (size_t at = 0; at + INTENT_SIZE <= size; at += INTENT_SIZE) {
+        if (memcmp(raw + at, unused, INTENT_SIZE) == 0)
+            continue;
+        if (!unpack(raw + at, OVERWRITE_SEED, &list.items[list.count]))
+            list.has_damage = true;
+        else if (list.items[list.count].generation > generation_clean)
+            list.count++;
+    }
     free(raw);
-    *ret_intents = found;
-    *ret_count = count;
+    *ret_list = list;
     return 0;
 }
 
@@ -158,6 +160,14 @@ static int wait_durable(struct store *s, uint64_t entry)
         CHECK(pthread_cond_broadcast(&log->synced) == 0);
     }
     return 0;
+}
+
+int intent_flush(struct store *s)
+{
+    lock_mutex(&s->intents.lock);
+    int status = wait_durable(s, s->intents.entries_written);
+    unlock_mutex(&s->intents.lock);
+    return status;
 }
 
 /* Under the log's lock. */
@@ -201,8 +211,8 @@ static int cover(struct store *s, struct chunk *c, struct intent *overwrite, boo
     return status;
 }
 
-/* A chunk that came into being in this generation needs no durable entry: its header carries the
- * generation, and without a header on disk there is nothing that was ever flushed. */
+/* The entry of a chunk that was created in this generation may not be durable yet. It need not be:
+ * the log is flushed before that chunk counts as flushed, and before the index gets it. */
 int intent_cover(struct store *s, struct chunk *c, bool durable)
 {
     bool is_covered = c->intent_generation == atomic_load(&s->intents.generation);

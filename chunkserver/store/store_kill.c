@@ -147,8 +147,6 @@ enum kill_verdict kill_judge(struct store *s, const struct intent *intents, uint
     struct stat st;
     bool was_in_syncfs = fstat(s->note.fd, &st) != 0 || st.st_size != 0;
     enum kill_verdict verdict = ask_file(s, "intents", was_in_syncfs);
-    if (s->label.index_good)
-        verdict = worse(verdict, ask_file(s, INDEX_FILE, was_in_syncfs));
     for (const struct intent *i = intents; i < intents + count; i++) {
         char name[FILE_NAME_SIZE];
         if (i->is_overwrite)

@@ -22,9 +22,12 @@ enum {
     SLOT_CRC_AT = SLOT_SIZE - 4,
     SCRUB_AT = 128,
     CLASS_AT = 176,
+    INDEX_COMMIT_AT = 184,
+    CUT_GENERATION_AT = 192,
     FLAG_CLEAN = 1,
     FLAG_INDEX_GOOD = 4,      /* formerly 2, without CRCs; an old release rebuilds the index */
     FLAG_LOGS_OVERWRITES = 8, /* a program that does not know it clears it */
+    FLAG_INDEX_DURABLE = 16,  /* the same */
     LABEL_SIZE = SLOT_COUNT * SLOT_SPACING,
     STATX_MOUNT_UNIQUE = 0x4000, /* a mount id that is never used twice; Linux 6.8 */
 };
@@ -69,7 +72,8 @@ static void pack(const struct label *l, uint8_t slot[SLOT_SIZE])
     put_u64(slot, LABEL_MAGIC);
     put_u32(slot + 8, LABEL_FORMAT);
     put_u32(slot + 12, (l->clean ? FLAG_CLEAN : 0u) | (l->index_good ? FLAG_INDEX_GOOD : 0u) |
-                           (l->logs_overwrites ? FLAG_LOGS_OVERWRITES : 0u));
+                           (l->logs_overwrites ? FLAG_LOGS_OVERWRITES : 0u) |
+                           (l->index_is_durable ? FLAG_INDEX_DURABLE : 0u));
     put_u64(slot + 16, l->sequence);
     memcpy(slot + 24, l->cluster.bytes, UUID_SIZE);
     memcpy(slot + 40, l->target.bytes, UUID_SIZE);
@@ -84,6 +88,8 @@ static void pack(const struct label *l, uint8_t slot[SLOT_SIZE])
     put_u32(slot + 124, l->level);
     pack_scrub(&l->scrub, slot + SCRUB_AT);
     slot[CLASS_AT] = l->disk_class;
+    put_u64(slot + INDEX_COMMIT_AT, l->index_commit);
+    put_u64(slot + CUT_GENERATION_AT, l->cut_generation);
     put_u32(slot + SLOT_CRC_AT, checksum_crc32(0, slot, SLOT_CRC_AT));
 }
 
@@ -105,6 +111,9 @@ static int unpack(const uint8_t slot[SLOT_SIZE], struct label *ret_label)
         .level = (uint16_t)get_u32(slot + 124),
         .scrub = unpack_scrub(slot + SCRUB_AT),
         .disk_class = slot[CLASS_AT],
+        .index_commit = get_u64(slot + INDEX_COMMIT_AT),
+        .cut_generation = get_u64(slot + CUT_GENERATION_AT),
+        .index_is_durable = (get_u32(slot + 12) & FLAG_INDEX_DURABLE) != 0,
         .clean = (get_u32(slot + 12) & FLAG_CLEAN) != 0,
         .index_good = (get_u32(slot + 12) & FLAG_INDEX_GOOD) != 0,
         .logs_overwrites = (get_u32(slot + 12) & FLAG_LOGS_OVERWRITES) != 0,
@@ -124,6 +133,14 @@ int label_write(int fd, struct label *l)
     int error = write_page(fd, slot, sizeof slot, l->sequence % SLOT_COUNT * SLOT_SPACING);
     if (error == 0 && fdatasync(fd) != 0)
         error = errno;
+    return error;
+}
+
+int label_write_both(int fd, struct label *l)
+{
+    int error = 0;
+    for (int i = 0; i < SLOT_COUNT && error == 0; i++)
+        error = label_write(fd, l);
     return error;
 }
 
@@ -170,8 +187,8 @@ int label_create(int root, struct label *l, int *ret_fd)
     int error = flock(fd, LOCK_EX | LOCK_NB) == 0 ? 0 : errno;
     if (error == 0)
         error = io_write(fd, zeros, sizeof zeros, 0);
-    for (int i = 0; i < SLOT_COUNT && error == 0; i++)
-        error = label_write(fd, l);
+    if (error == 0)
+        error = label_write_both(fd, l);
     if (error == 0 && (renameat(root, "label.new", root, "label") != 0 || fsync(root) != 0))
         error = errno;
     if (error != 0) {

@@ -1,7 +1,7 @@
 /* The state behind store.h, and the internal functions of this room.
  *
- * Lock order: chores > (flushing | chunk.flushing) > chunk.lock > (label.lock | intent.lock |
- * index.lock) > cache.lock, told_lock. The last two are never held over a system call that may
+ * Lock order: chores > (flushing | chunk.flushing) > chunk.lock > index.lock > (label.lock |
+ * intent.lock) > cache.lock, told_lock. The last two are never held over a system call that may
  * wait for a disk.
  *
  * store_assert_invariants checks what the comments of these structs promise. */
@@ -49,7 +49,10 @@ struct label {
     uint64_t generation_clean;       /* intents up to this generation need no look */
     uint8_t instance[INSTANCE_SIZE]; /* of machine boot and mount that wrote it */
     bool clean;                      /* closed in order */
-    bool index_good;                 /* the index may be used when clean, or in the same instance */
+    bool index_good;                 /* the index has all changes up to generation_clean */
+    bool index_is_durable;           /* also after an unclean stop; release 0.6 does not flush it */
+    uint64_t index_commit;           /* the index on the disk has at least this LMDB transaction */
+    uint64_t cut_generation;         /* see label_was_cut; 0 = there was no power cut */
     bool logs_overwrites; /* the last process logged overwrites; release 0.3.0 does not */
 };
 
@@ -57,8 +60,16 @@ int label_create(int root, struct label *l, int *ret_fd);
 int label_open(int root, int *ret_fd, struct err_text *why); /* and locks it */
 int label_read(int fd, struct label *ret_label, struct err_text *why);
 int label_write(int fd, struct label *l); /* durable on return; raises the sequence */
+/* Writes both slots, where a later start must not fall back to the old contents. */
+int label_write_both(int fd, struct label *l);
+/* True if the last power cut may have interrupted this generation of the intent log. */
+static inline bool label_was_cut(const struct label *l, uint64_t generation)
+{
+    return l->cut_generation != 0 &&
+           (generation == l->cut_generation || generation == l->cut_generation + 1);
+}
 /* Names the page cache of this directory: it changes with a boot, and when the file system is
- * mounted anew. An index that was left without a flush may be used while it stays. */
+ * mounted anew. Unflushed writes can survive only while it stays. */
 void label_instance(int root, const char *boot_id, uint8_t ret_instance[INSTANCE_SIZE]);
 /* True if the label can be read past the page cache. Another read error then means a bad sector,
  * not a missing disk. */
@@ -79,6 +90,8 @@ enum {
     INFLIGHT_COUNT = 128,      /* at the end of the file: see intent_reset_inflight */
     INTENT_CAPACITY = INTENT_AREA_COUNT - INFLIGHT_COUNT,
     INTENT_HIGH_WATER = INTENT_CAPACITY * 3 / 4,
+    /* A start visits each named chunk, at a seek or two. So a checkpoint is due after so many. */
+    INTENT_CHECKPOINT_COUNT = 8192,
 };
 /* More changes than this are not kept in memory for an index that cannot be written. */
 enum { CHANGES_MAX = 4 * INTENT_CAPACITY };
@@ -125,9 +138,13 @@ struct intent_log {
 int intent_create(int root);
 int intent_open(int root, struct intent_log *log); /* -ERR_CORRUPT when the file is not whole */
 void intent_release(struct intent_log *log);
-/* All entries newer than `generation_clean`, in the caller's hands (free). */
-int intent_read(struct intent_log *log, uint64_t generation_clean, struct intent **ret_intents,
-                uint32_t *ret_count);
+struct intent_list {
+    struct intent *items; /* the caller frees them */
+    uint32_t count;
+    bool has_damage; /* an entry fails its CRC, so the list may lack a chunk */
+};
+/* All entries newer than `generation_clean`. */
+int intent_read(struct intent_log *log, uint64_t generation_clean, struct intent_list *ret_list);
 /* An *in-flight record* names an overwrite that is under way. No write waits for its flush, so it
  * counts only after a kill. This empties all records, and signs them for the process. 0 or an
  * errno. */
@@ -284,8 +301,8 @@ struct store {
     atomic_uint_fast64_t heard_index,
         flushed_index; /* the second: the label's, once it is durable */
     atomic_uint_fast64_t log_index, clean_wanted, clean_index; /* see store_follow_log */
-    atomic_bool has_deleted_dirty; /* a chunk with unflushed writes, since the last checkpoint */
-    struct kill_note note;         /* once open, it changes under `flushing` and `told_lock` */
+    atomic_bool has_deleted; /* a chunk, since the last checkpoint */
+    struct kill_note note;   /* once open, it changes under `flushing` and `told_lock` */
     struct intent_log intents;
     struct store_index index;
     struct cache cache;
@@ -333,7 +350,7 @@ int store_make_dir(struct store *s, const char *name);
 #define TRASH_KEPT "kept."
 void store_trash_name(const char *prefix, const char *name, char ret_name[TRASH_NAME_SIZE]);
 /* Moves a chunk file to trash/. -ERR_NO_SPACE: there is no place for its name. */
-int store_quarantine(struct store *s, const char *name);
+int store_move_to_trash(struct store *s, const char *prefix, const char *name);
 
 /* store_io.c: whole reads and writes; 0 or an errno */
 int io_read(int fd, void *into, size_t size, uint64_t offset, size_t *ret_size);
@@ -341,7 +358,9 @@ int io_write(int fd, const void *data, size_t size, uint64_t offset);
 struct iovec;
 int io_writev(int fd, struct iovec *parts, int count, uint64_t offset);
 
-/* store_intent.c, needs the chunk's write lock */
+/* store_intent.c. Makes all entries so far durable. Free if they are. */
+int intent_flush(struct store *s);
+/* The others need the chunk's write lock. */
 int intent_cover(struct store *s, struct chunk *c, bool durable);
 /* The same, durably, before these blocks are changed, of which some have bytes. It also takes an
  * in-flight record, which chunk_publish frees through intent_end_overwrite. -ERR_BUSY: none is
@@ -366,7 +385,7 @@ int chunk_try_acquire(struct store *s, const struct chunk_id *id, struct chunk *
 void chunk_let_go(struct store *s, struct chunk *c, bool changed);
 void chunk_publish(struct store *s, struct chunk *c, bool changed); /* under the write lock */
 /* Deleted: there is nothing left to flush. Should a power cut bring the file back, the start that
- * follows finds it, since it looks at all files. */
+ * follows finds it, since the intent log names it. */
 void chunk_publish_gone(struct store *s, struct chunk *c);
 void chunk_unlock(struct chunk *c);
 void chunk_unref(struct store *s, struct chunk *c);
@@ -446,14 +465,20 @@ int store_take_name(struct store *s, int fd, const char *made, const char *name,
 int chunk_end_renamed(struct store *s, struct chunk *c, int status);
 
 /* store_index.c */
-#define INDEX_FILE "index/data.mdb"
 int index_open(struct store *s);
+/* Until index_flush, commits do not wait for the disk, and a power cut may destroy the index. */
+void index_defer_flushes(struct store *s);
+/* Makes all commits durable, or fails the target. `ret_commit` is the number of the last. */
+int index_flush(struct store *s, uint64_t *ret_commit);
+uint64_t index_last_commit(const struct store *s);
+/* Before index_open: writes the file out, and drops it from the page cache. */
+void index_evict(struct store *s);
 bool index_exists(struct store *s);
 int index_drop(struct store *s); /* removes the files */
 /* LMDB has no checksums. Reads all of it: every record is as it was written, and the tables name
  * the same chunks. What goes bad later ends the process, see store_catch_faults. */
 bool index_is_whole(struct store *s);
-void index_close(struct store *s, bool sync);
+void index_close(struct store *s);
 int index_get(struct store *s, const struct chunk_id *id, struct store_entry *ret_entry);
 int index_put_batch(struct store *s, const struct index_change *changes, uint32_t count);
 /* What the index knows, in order; a shard is listed with store_changes.c. */
@@ -513,14 +538,17 @@ int names_resume(struct store *s);
 /* store_recover.c; `why` says which directory cannot be read, where that is the reason.
  * `kept_all`: the kernel has lost no write of the last process. It is cleared if that is in doubt.
  */
-int store_recover(struct store *s, bool *kept_all, bool log_whole, enum store_start *ret_start,
+int store_recover(struct store *s, bool *kept_all, enum store_start *ret_start,
                   struct err_text *why);
 void store_recover_release(struct store *s);
-/* Calls `visit` for each chunk file; entry has id, shard, copies. Stops at its first error. */
+
+/* store_walk.c. Each stops at the first error of `visit`. `why` may be NULL. */
 typedef int store_visit(void *context, const struct store_entry *entry);
-int store_walk(struct store *s, store_visit *visit, void *context, struct err_text *why);
-/* The same for one shard. It is an error if its directory is missing. */
-int store_walk_shard(struct store *s, uint8_t layout, uint32_t shard, store_visit *visit,
-                     void *context);
+/* Calls `visit` for each directory of chunks; the entry has only layout and shard. */
+int store_walk_dirs(struct store *s, store_visit *visit, void *context, struct err_text *why);
+/* Calls `visit` for each file in the directory of `place`, which must exist; the entry has the id,
+ * too. */
+int store_walk_shard(struct store *s, const struct store_entry *place, store_visit *visit,
+                     void *context, struct err_text *why);
 
 #endif

@@ -1,9 +1,17 @@
-/* Recovery in store_open. After a proven kill it repairs the index for the chunks that the intent
- * log names. Otherwise it rebuilds the whole index from the headers of all files. Either way
- * the chunks that may hold a torn write are marked suspect in their headers before the log is
- * reused. */
+/* Recovery in store_open. After an unclean stop it *repairs* the index: it visits the chunks that
+ * the intent log names. Without a usable index it *scans*: it visits all files. Either way the
+ * chunks that may hold a torn write are marked suspect in their headers before the log is reused.
+ *
+ * A repair suffices, because on the disk the log names each chunk in which the index and the files
+ * may differ (D62):
+ *   - An indexed chunk's entry is durable before the chunk is changed or removed.
+ *   - A new chunk's entry is durable before the chunk counts as flushed, or the index gets it.
+ *   - The label retires a generation only when its files, removals and index are durable.
+ * That leaves new files that were never flushed. Those are orphans (store_walk.c).
+ *
+ * A repair may be interrupted at any point, and repeated: the label retires the log only after it.
+ * Only a scan tells the label that the index is unusable. */
 #define _GNU_SOURCE
-#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <stdlib.h>
@@ -15,97 +23,42 @@
 #include "common/base/xalloc.h"
 #include "common/base/banned.h"
 
-enum { BATCH = 256 };
+enum { BATCH = 256, SCAN_COMMIT_COUNT = 16384 };
 
 struct recovery {
     struct store *store;
+    struct err_text *why;
+    struct intent_list log;
     struct map named;       /* ids in the intent log */
     struct map overwritten; /* id -> one of its overwrites, widened to cover them all */
-    bool unclean, all_suspect;
+    bool unclean;
+    bool lacks_log;      /* it is missing or unreadable, so any chunk may be torn */
     bool kept_all;       /* the kernel has lost no write of the last process */
     bool knows_inflight; /* `under_way` has all that its end can have torn */
     struct intent under_way[INFLIGHT_COUNT];
     uint32_t under_way_count;
     uint64_t generation_max;
-    struct index_change changes[BATCH];
-    uint32_t count;
 };
 
-static int unreadable(const char *name, int errno_value, struct err_text *why)
+/* ---- one chunk ---- */
+
+/* The index gets it with the next commit. */
+static int note_change(struct recovery *r, const struct store_entry *e, bool present)
 {
-    return err_set((enum err)(-err_from_errno(errno_value)), why, "directory %s cannot be read: %s",
-                   name, strerror(errno_value));
+    lock_mutex(&r->store->cache.lock);
+    store_changes_note(&r->store->cache.changes, e, present);
+    unlock_mutex(&r->store->cache.lock);
+    return 0;
 }
 
-/* NULL with errno. */
-static DIR *open_dir(const struct store *s, const char *name)
+/* The chunk may have been deleted in this directory, and created in another. */
+static int note_absence(struct recovery *r, const struct store_entry *e)
 {
-    int fd = openat(s->root, name, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    DIR *dir = fd < 0 ? NULL : fdopendir(fd);
-    int error = errno;
-    if (!dir && fd >= 0)
-        (void)close(fd);
-    errno = error;
-    return dir;
-}
-
-/* A readdir error fails the walk. Otherwise the remaining chunks would be forgotten (D8). */
-static int walk_dir(struct store *s, const char *name, struct store_entry *e, store_visit *visit,
-                    void *context, struct err_text *why)
-{
-    struct dirent *d;
-    int status = 0;
-    DIR *dir = open_dir(s, name);
-    if (!dir)
-        return unreadable(name, errno, why);
-    while (status == 0 && (errno = 0, d = readdir(dir)) != NULL)
-        if (chunk_id_parse(d->d_name, &e->id) == 0)
-            status = visit(context, e);
-    if (status == 0 && errno != 0)
-        status = unreadable(name, errno, why);
-    (void)closedir(dir);
-    return status;
-}
-
-int store_walk_shard(struct store *s, uint8_t layout, uint32_t shard, store_visit *visit,
-                     void *context)
-{
-    struct store_entry e = {.layout = layout, .shard = shard};
-    char name[FILE_NAME_SIZE], dir[DIR_NAME_SIZE];
-    store_file_name(&e, name);
-    (void)store_split_name(name, dir);
-    return walk_dir(s, dir, &e, visit, context, NULL);
-}
-
-int store_walk(struct store *s, store_visit *visit, void *context, struct err_text *why)
-{
-    struct dirent *d;
-    int status = 0;
-    DIR *root = open_dir(s, ".");
-    if (!root)
-        return unreadable(".", errno, why);
-    while (status == 0 && (errno = 0, d = readdir(root)) != NULL) {
-        struct store_entry e = {.length = 0};
-        if (store_parse_dir(d->d_name, "", &e))
-            status = walk_dir(s, d->d_name, &e, visit, context, why);
-    }
-    if (status == 0 && errno != 0)
-        status = unreadable(".", errno, why);
-    (void)closedir(root);
-    return status;
-}
-
-static int write_batch(struct recovery *r)
-{
-    int status = r->count == 0 ? 0 : index_put_batch(r->store, r->changes, r->count);
-    r->count = 0;
-    return status;
-}
-
-static int add(struct recovery *r, const struct store_entry *e, bool present)
-{
-    r->changes[r->count++] = (struct index_change){*e, present, 0};
-    return r->count == BATCH ? write_batch(r) : 0;
+    struct store_entry known;
+    int status = index_get(r->store, &e->id, &known);
+    if (status != 0)
+        return status == -ERR_LOST_CHUNK ? 0 : status;
+    return known.layout == e->layout && known.shard == e->shard ? note_change(r, e, false) : 0;
 }
 
 static bool is_named(const struct recovery *r, const struct chunk_id *id)
@@ -165,7 +118,7 @@ static struct header_torn torn_by_stop(const struct recovery *r, const struct ch
     for (uint32_t i = 0; by_kill && i < r->under_way_count; i++)
         if (chunk_id_equal(&r->under_way[i].id, id))
             e = &r->under_way[i];
-    if (r->all_suspect || !r->store->label.logs_overwrites)
+    if (r->lacks_log || !r->store->label.logs_overwrites)
         return (struct header_torn){true, true, 0, CHUNK_BLOCK_COUNT - 1};
     return (struct header_torn){true, !by_kill, e ? e->blocks.first : 1, e ? e->blocks.last : 0};
 }
@@ -259,9 +212,11 @@ static int judge(struct recovery *r, int fd, struct store_entry *e)
             e->flags |= STORE_ENTRY_SUSPECT;
         return 0;
     }
-    bool was_written = r->unclean && (r->all_suspect || is_named(r, &e->id) ||
+    bool was_written = r->unclean && (r->lacks_log || is_named(r, &e->id) ||
                                       h.generation > r->store->label.generation_clean);
-    bool suspect = was_written || (h.flags & HEADER_SUSPECT);
+    /* A repair has marked each chunk of that power cut, unless the log did not name it. */
+    bool is_orphan = !(h.flags & HEADER_SUSPECT) && label_was_cut(&r->store->label, h.generation);
+    bool suspect = was_written || is_orphan || (h.flags & HEADER_SUSPECT);
     if (h.generation > r->generation_max)
         r->generation_max = h.generation;
     e->version = h.version;
@@ -272,9 +227,11 @@ static int judge(struct recovery *r, int fd, struct store_entry *e)
     int status = r->unclean ? settle_tail(r, fd, &h) : 0;
     if (status != 0)
         return status;
-    if (!suspect || !r->unclean)
+    if (!is_orphan && (!suspect || !r->unclean))
         return 0;
-    if (!(h.flags & HEADER_SUSPECT))
+    if (is_orphan)
+        h.torn = (struct header_torn){true, true, 0, CHUNK_BLOCK_COUNT - 1};
+    else if (!(h.flags & HEADER_SUSPECT))
         note_suspicion(r, &h);
     else if (was_written)
         widen_suspicion(r, &h);
@@ -309,31 +266,39 @@ static int visit_file(void *context, const struct store_entry *found)
     int fd, error = names_open(r->store, name, O_RDWR, &fd);
     if (error != 0 && names_is_bad_file(r->store, error)) {
         e.flags = STORE_ENTRY_DAMAGED | (r->unclean ? STORE_ENTRY_SUSPECT : 0);
-        return add(r, &e, true);
+        return note_change(r, &e, true);
     }
     if (error != 0)
-        return error == ENOENT ? add(r, &e, false) : err_from_errno(error);
+        return error == ENOENT ? note_absence(r, &e) : err_from_errno(error);
     if (is_misplaced(fd, &e)) {
         /* It must not pass for the one in the right directory; where trash/ does not take it, it is
          * nothing that the index knows. */
         (void)close(fd);
-        int status = store_quarantine(r->store, name);
+        int status = store_move_to_trash(r->store, "", name);
         return status == -ERR_NO_SPACE ? 0 : status;
     }
     bool unborn = is_unborn(r, fd, &e.id);
     int status = unborn ? (unlinkat(r->store->root, name, 0) == 0 ? 0 : err_from_errno(errno))
                         : judge(r, fd, &e);
     (void)close(fd);
-    return status == 0 ? add(r, &e, !unborn) : status;
+    if (status != 0)
+        return status;
+    return unborn ? note_absence(r, &e) : note_change(r, &e, true);
 }
 
-static int read_log(struct recovery *r, struct intent **ret_intents, uint32_t *ret_count)
+/* ---- the last stop ---- */
+
+static int read_log(struct recovery *r)
 {
     static uint8_t yes;
+    struct store *s = r->store;
     int status =
-        intent_read(&r->store->intents, r->store->label.generation_clean, ret_intents, ret_count);
-    for (uint32_t i = 0; status == 0 && i < *ret_count; i++) {
-        struct intent *n = &(*ret_intents)[i];
+        s->intents.fd < 0 ? 0 : intent_read(&s->intents, s->label.generation_clean, &r->log);
+    if (status != 0 && (status != -ERR_IO || !store_disk_answers(s))) /* else a bad sector */
+        return status;
+    r->lacks_log = r->log.items == NULL;
+    for (uint32_t i = 0; i < r->log.count; i++) {
+        struct intent *n = &r->log.items[i];
         struct slice key = slice_of(&n->id, sizeof n->id);
         const struct intent *other = map_get_bytes(&r->overwritten, key);
         (void)map_put_bytes(&r->named, key, &yes);
@@ -344,36 +309,104 @@ static int read_log(struct recovery *r, struct intent **ret_intents, uint32_t *r
         if (n->generation > r->generation_max)
             r->generation_max = n->generation;
     }
-    return status;
+    return 0;
 }
 
-static int repair_index(struct recovery *r, const struct intent *intents, uint32_t count)
+/* Decides what an unclean stop may have lost. Only the intent log names the chunks to ask. A bad
+ * verdict must outlast this start, which takes the kernel's records, and may fail or be killed. */
+static int judge_stop(struct recovery *r, bool was_killed)
 {
-    int status = 0;
-    for (uint32_t i = 0; i < count && status == 0; i++) {
-        struct store_entry e = {
-            .id = intents[i].id, .shard = intents[i].shard, .layout = intents[i].layout};
-        status = intents[i].is_overwrite ? 0 : visit_file(r, &e);
-    }
-    return status;
-}
-
-static int distrust_index(struct store *s)
-{
-    s->label.index_good = false;
+    struct store *s = r->store;
+    enum kill_verdict verdict =
+        was_killed && !r->lacks_log ? kill_judge(s, r->log.items, r->log.count) : KILL_LOST_WRITES;
+    r->kept_all = verdict == KILL_KEPT_ALL;
+    /* A loss that is only possible excuses no rot (D35). */
+    r->knows_inflight =
+        verdict != KILL_LOST_WRITES &&
+        intent_read_inflight(&s->intents, s->label.incarnation, r->under_way, &r->under_way_count);
+    if (r->kept_all)
+        return 0;
+    kill_note_remove(&s->note);
+    memset(s->label.instance, 0, INSTANCE_SIZE); /* for a note that it cannot open */
     int error = label_write(s->label_fd, &s->label);
     return error == 0 ? 0 : err_from_errno(error);
 }
 
-static int rebuild_index(struct recovery *r, struct err_text *why)
+/* ---- the index ---- */
+
+/* False if the index may lack a chunk that the log does not name, which would be forgotten (D8). A
+ * missing index would open as an empty one. */
+static bool open_old_index(struct recovery *r)
 {
     struct store *s = r->store;
-    index_close(s, false);
-    int status = index_drop(s);
+    bool can_repair = s->label.index_is_durable && !r->lacks_log && !r->log.has_damage;
+    if (!s->label.index_good || (r->unclean && !can_repair) || !index_exists(s))
+        return false;
+    if (r->unclean)
+        index_evict(s);
+    return index_open(s) == 0 && index_last_commit(s) >= s->label.index_commit && index_is_whole(s);
+}
+
+/* Leaves its findings as pending changes. The files are flushed before the index gets them: after a
+ * kill, their entries in the log may not be on the disk. */
+static int visit_named_chunks(struct recovery *r)
+{
+    int status = 0;
+    for (uint32_t i = 0; i < r->log.count && status == 0; i++) {
+        const struct intent *n = &r->log.items[i];
+        struct store_entry e = {.id = n->id, .shard = n->shard, .layout = n->layout};
+        status = n->is_overwrite ? 0 : visit_file(r, &e);
+    }
+    return status == 0 && store_syncfs(r->store) != 0 ? -ERR_IO : status;
+}
+
+static int scan_file(void *context, const struct store_entry *found)
+{
+    struct recovery *r = context;
+    int status = visit_file(r, found);
+    bool is_due = status == 0 && changes_count(r->store) >= SCAN_COMMIT_COUNT;
+    return is_due ? index_commit(r->store) : status;
+}
+
+static int scan_dir(void *context, const struct store_entry *place)
+{
+    struct recovery *r = context;
+    return store_walk_shard(r->store, place, scan_file, r, r->why);
+}
+
+static int scan(struct recovery *r)
+{
+    struct store *s = r->store;
+    index_close(s);
+    s->label.index_good = false;
+    int error = label_write_both(s->label_fd, &s->label);
+    int status = error == 0 ? index_drop(s) : err_from_errno(error);
     if (status == 0)
         status = index_open(s);
-    return status == 0 ? store_walk(s, visit_file, r, why) : status;
+    if (status != 0)
+        return status;
+    index_defer_flushes(s);
+    status = store_walk_dirs(s, scan_dir, r, r->why);
+    if (status == 0)
+        status = index_commit(s);
+    /* For the suspects' marks, and for the name of the new index. */
+    return status == 0 && store_syncfs(s) != 0 ? -ERR_IO : status;
 }
+
+static int recover_index(struct recovery *r, enum store_start *ret_start)
+{
+    if (open_old_index(r)) {
+        *ret_start = r->unclean ? STORE_START_REPAIRED : STORE_START_CLEAN;
+        int status = r->unclean ? visit_named_chunks(r) : 0;
+        /* An index that takes no changes would fail each start. */
+        if (status != 0 || index_commit(r->store) == 0)
+            return status;
+    }
+    *ret_start = STORE_START_SCANNED;
+    return scan(r);
+}
+
+/* ---- the whole ---- */
 
 /* Drops the suspects' pages from the page cache, so that their check reads the disk. After a failed
  * flush the kernel marks the pages clean and still serves them, while the disk has old bytes. Only
@@ -401,78 +434,56 @@ static int drop_cached_suspects(struct recovery *r)
     return status;
 }
 
-/* Only the intent log names the chunks to ask. A bad verdict must outlast this start, which takes
- * the kernel's records, and may fail or be killed. */
-static enum kill_verdict judge_stop(struct recovery *r, bool was_killed,
-                                    const struct intent *intents, uint32_t count)
+/* Only now: with an empty log, a repeated start would take all chunks for untouched. */
+static int replace_log(struct store *s)
 {
-    if (!r->unclean)
-        return KILL_KEPT_ALL;
-    enum kill_verdict verdict =
-        was_killed && !r->all_suspect ? kill_judge(r->store, intents, count) : KILL_LOST_WRITES;
-    if (verdict != KILL_KEPT_ALL) {
-        kill_note_remove(&r->store->note);
-        memset(r->store->label.instance, 0, INSTANCE_SIZE); /* for a note that it cannot open */
-    }
-    return verdict;
+    intent_release(&s->intents);
+    int error = intent_create(s->root);
+    return error == 0 ? intent_open(s->root, &s->intents) : err_from_errno(error);
 }
 
-int store_recover(struct store *s, bool *kept_all, bool log_whole, enum store_start *ret_start,
+/* The caller writes the label. */
+static void retire_log(struct recovery *r)
+{
+    struct label *l = &r->store->label;
+    if (!r->kept_all) {
+        l->cut_generation = l->generation_clean + 1;
+        /* Orphans may have either generation, also if the log has no entry of it. */
+        if (r->generation_max < l->cut_generation + 1)
+            r->generation_max = l->cut_generation + 1;
+    }
+    l->generation_clean = r->generation_max;
+    intent_next_generation(&r->store->intents, r->generation_max + 1);
+}
+
+int store_recover(struct store *s, bool *kept_all, enum store_start *ret_start,
                   struct err_text *why)
 {
-    struct recovery *r = calloc(1, sizeof *r);
-    struct intent *intents = NULL;
-    uint32_t count = 0;
-    CHECK(r != NULL);
+    struct recovery *r = xcalloc(1, sizeof *r);
     r->store = s;
+    r->why = why;
     r->unclean = !s->label.clean;
+    r->kept_all = s->label.clean;
     r->generation_max = s->label.generation_clean;
     map_init(&r->named, random_u64());
     map_init(&r->overwritten, random_u64());
-    int status = log_whole ? read_log(r, &intents, &count) : 0;
-    if (status == -ERR_IO && store_disk_answers(s)) { /* a bad sector: make a new intent log */
-        log_whole = false;
-        status = intent_create(s->root) == 0 ? 0 : -ERR_IO;
-    }
-    r->all_suspect = !log_whole;
-    enum kill_verdict verdict =
-        status == 0 ? judge_stop(r, *kept_all, intents, count) : KILL_MAY_HAVE_LOST;
-    *kept_all = verdict == KILL_KEPT_ALL;
-    bool index_trusted = s->label.index_good && *kept_all;
-    r->kept_all = index_trusted;
-    /* A loss that is only possible excuses no rot (D35). */
-    r->knows_inflight =
-        s->label.index_good && verdict != KILL_LOST_WRITES && log_whole &&
-        intent_read_inflight(&s->intents, s->label.incarnation, r->under_way, &r->under_way_count);
-    /* A missing index would open as an empty one, and all chunks would be forgotten. So would those
-     * that an untrusted index lacks (D8). */
-    bool usable = index_trusted && log_whole && index_exists(s);
-    /* Distrust the index until this start ends. Otherwise a damaged page that crashes LMDB would do
-     * so at every start. */
+    int status = read_log(r);
+    if (status == 0 && r->unclean)
+        status = judge_stop(r, *kept_all);
     if (status == 0)
-        status = distrust_index(s);
-    usable = status == 0 && usable && index_open(s) == 0 && index_is_whole(s);
-    if (status == 0 && usable && r->unclean)
-        status = repair_index(r, intents, count);
-    else if (status == 0 && !usable)
-        status = rebuild_index(r, why);
-    if (status == 0)
-        status = write_batch(r);
-    /* The label is about to call these generations clean. */
-    if (status == 0 && r->unclean && store_syncfs(s) != 0)
-        status = -ERR_IO;
+        status = recover_index(r, ret_start);
     if (status == 0 && r->unclean)
         status = drop_cached_suspects(r);
-    if (status == 0) {
-        *ret_start = !usable      ? STORE_START_SCANNED
-                     : r->unclean ? STORE_START_KILLED
-                                  : STORE_START_CLEAN;
-        s->label.generation_clean = r->generation_max;
-        intent_next_generation(&s->intents, r->generation_max + 1);
-    }
+    if (status == 0 && index_flush(s, &s->label.index_commit) != 0)
+        status = -ERR_IO;
+    if (status == 0 && (r->lacks_log || r->log.has_damage))
+        status = replace_log(s);
+    if (status == 0)
+        retire_log(r);
+    *kept_all = r->kept_all;
     map_release(&r->named);
     map_release(&r->overwritten);
-    free(intents);
+    free(r->log.items);
     free(r);
     return status;
 }

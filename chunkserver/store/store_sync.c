@@ -83,7 +83,9 @@ static int sync_dir(struct store *s, const struct flush_goal *goal)
         (void)close(fd);
         COUNT(s, dir_flushes);
     }
-    return error == 0 ? 0 : store_fail(s, "flush of a directory", error);
+    if (error != 0)
+        return store_fail(s, "flush of a directory", error);
+    return intent_flush(s); /* after a power cut, only that entry leads to a new chunk (D62) */
 }
 
 /* The chunk is referenced, not locked. */
@@ -191,9 +193,10 @@ static void wait_for_changes(struct store *s)
     unref_all(s, all, count);
 }
 
-/* Under chores. Order: new generation; everything of the old one flushed; the index told (a killed
- * process repairs it only from entries newer than the label says); then the label. A checkpoint
- * that was cut short is taken up again before the next generation may begin and reuse its area. */
+/* Under chores. Order: new generation; everything of the old one flushed; the index committed and
+ * flushed; then the label, because a start repairs the index only from entries newer than the label
+ * says. A checkpoint that was cut short is taken up again before the next generation may begin and
+ * reuse its area. */
 int store_checkpoint(struct store *s)
 {
     uint64_t old = atomic_load(&s->intents.generation), heard = atomic_load(&s->heard_index);
@@ -205,15 +208,20 @@ int store_checkpoint(struct store *s)
         old--;
     wait_for_changes(s);
     int status = flush_all(s);
-    /* A power cut could bring such a chunk back torn, and no intent would tell that from rot. */
-    if (status == 0 && atomic_exchange(&s->has_deleted_dirty, false))
+    /* Or a power cut could bring a deleted file back, which neither index nor log would name. */
+    if (status == 0 && atomic_exchange(&s->has_deleted, false))
         status = flush_by_syncfs(s, NULL, NULL, 0);
     if (status != 0)
         return status;
     bool index_good = index_commit(s) == 0;
+    uint64_t commit;
+    status = index_flush(s, &commit);
+    if (status != 0)
+        return status;
     lock_mutex(&s->label_lock);
     s->label.generation_clean = old;
     s->label.index_good = index_good;
+    s->label.index_commit = commit;
     if (heard != 0)
         s->label.flushed_index = heard;
     int error = label_write(s->label_fd, &s->label);
@@ -334,7 +342,7 @@ int store_sync_some(struct store *s, uint64_t now_ms)
     if (status != 0)
         return status;
     unsigned used = atomic_load(&s->intents.used);
-    if (used >= INTENT_CAPACITY / 2 ||
+    if (used >= INTENT_CHECKPOINT_COUNT ||
         (now_ms - s->checkpoint_ms >= CHECKPOINT_AGE_MS && (used > 0 || changes_count(s) > 0))) {
         lock_mutex(&s->chores);
         status = store_checkpoint(s);

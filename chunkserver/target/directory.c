@@ -124,7 +124,7 @@ static int dir_open(const struct disk_target_config *config, struct store **ret_
 
 int directory_open_store(struct disk_target *dt, struct err_text *why)
 {
-    static const char *const starts[] = {"new", "clean", "killed", "scanned"};
+    static const char *const starts[] = {"new", "clean", "repaired", "scanned"};
     struct store_entry entry;
     struct store_cursor cursor = {0};
     uint32_t count = 0;
@@ -139,9 +139,11 @@ int directory_open_store(struct disk_target *dt, struct err_text *why)
     dt->has_suspects = count > 0;
     char target[UUID_TEXT_SIZE];
     uuid_format(&dt->info.target, target);
-    log_info("store.open", "name=%s target=%s incarnation=%llu start=%s suspects=%s",
+    log_info("store.open", "name=%s target=%s incarnation=%llu start=%s page_cache=%s suspects=%s",
              dt->config.name, target, (unsigned long long)dt->info.incarnation,
-             starts[dt->info.start], dt->has_suspects ? "yes" : "no");
+             starts[dt->info.start],
+             dt->info.memory_since == dt->info.incarnation ? "lost" : "kept",
+             dt->has_suspects ? "yes" : "no");
     if (!dt->info.can_prove_kill)
         log_warn("store.no_shm",
                  "name=%s: a crash will count as a power cut; make /dev/shm writable",

@@ -67,7 +67,7 @@ check "what was acknowledged last is gone, or this test shows nothing" test "$co
 # D53: systemd starts a service so.
 "$cairn" dev kill --dir "$D" c1 > /dev/null
 check "a killed server starts in a new mount namespace" unshare --mount "$cairn" dev start --dir "$D" c1
-check "and finds its page cache" sh -c "grep store.open '$D/c1/log' | tail -n 1 | grep -q start=killed"
+check "and finds its page cache" sh -c "grep store.open '$D/c1/log' | tail -n 1 | grep -q page_cache=kept"
 check "it is back" wait_for 30 all_copies
 
 # The pages stay here, since strace only claims that the flushes failed; a real disk may drop them.

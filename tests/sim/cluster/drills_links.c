@@ -116,6 +116,7 @@ static void cold_start_without(const struct sample *samples, unsigned count)
             if (replicas.at[k].drive->machine == site.servers[0])
                 files_remove(site.servers[0]->host, replicas.at[k].path);
     }
+    files_remove(site.servers[0]->host, TARGET_DIRECTORY "/index"); /* or it would list them */
     slow_servers();
     for (unsigned i = 0; i < site.server_count; i++) {
         machine_return_power(site.servers[i]);

@@ -255,6 +255,7 @@ static void strays_outlive_a_forgotten_chunk(void)
     files_remove(last->host, all.at[1].path);
     world_sleep_us(10 * SECOND);
     machine_cut_power(last);
+    files_remove(last->host, TARGET_DIRECTORY "/index");
     machine_return_power(last);
     world_sleep_us(3 * MINUTE);
     insist(GOOD, "server drain %s --yes", late->host->name);

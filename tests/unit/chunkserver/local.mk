@@ -24,6 +24,7 @@ EXTRA_PROGRAMS += %D%/test-chunkserver.img
     %D%/test_load.c \
     %D%/test_losses.c \
     %D%/test_options.c \
+    %D%/test_power_cuts.c \
     %D%/test_returns.c \
     %D%/test_cow.c \
     %D%/test_views.c

@@ -15,6 +15,7 @@ int main(int argc, char **argv)
         {"chunkserver/lease", NULL, NULL, NULL, NULL, lease_tests},
         {"chunkserver/options", NULL, NULL, NULL, NULL, option_tests},
         {"chunkserver/device", NULL, NULL, NULL, NULL, device_tests},
+        {"chunkserver/power_cuts", NULL, NULL, NULL, NULL, power_cut_tests},
         {"chunkserver/life", NULL, NULL, fixture_setup, fixture_teardown, life_tests},
         {"chunkserver/allowlist", NULL, NULL, fixture_setup, fixture_teardown, allowlist_tests},
         {"chunkserver/daemon", NULL, NULL, fixture_setup, fixture_teardown, daemon_tests},

@@ -7,6 +7,6 @@
 extern CU_TestInfo view_tests[], lease_tests[], option_tests[], device_tests[], life_tests[],
     daemon_tests[], cluster_tests[], bad_disk_tests[], load_tests[], stray_tests[],
     dead_chunks_tests[], copy_task_tests[], return_tests[], loss_tests[], allowlist_tests[],
-    cow_tests[], coroutine_tests[];
+    cow_tests[], coroutine_tests[], power_cut_tests[];
 
 #endif

@@ -247,7 +247,7 @@ static void killed_server_is_resynced(void)
             0);
     }
     server_start(1);
-    CU_ASSERT_EQUAL(f.servers[1]->info.start, STORE_START_KILLED);
+    CU_ASSERT_EQUAL(f.servers[1]->info.start, STORE_START_REPAIRED);
     CU_ASSERT_TRUE(run_until(all_insync, 20000));
     for (uint32_t i = 0; i < CHUNKS; i++) {
         struct chunk_id old = {200 + i, 0, 1}, new = {300 + i, 0, 1};

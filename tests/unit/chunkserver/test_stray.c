@@ -350,7 +350,7 @@ static void restart_goes_on(void)
     CU_ASSERT_EQUAL(held_by(giver, MOVED).chunks, CHUNKS - REMOVED - 1);
     server_kill(giver);
     server_start(giver);
-    CU_ASSERT_EQUAL(f.servers[giver]->info.start, STORE_START_KILLED);
+    CU_ASSERT_EQUAL(f.servers[giver]->info.start, STORE_START_REPAIRED);
     CU_ASSERT_EQUAL(held_by(giver, MOVED).chunks, CHUNKS - REMOVED - 1);
     CU_ASSERT_TRUE_FATAL(run_until(has_moved, 20000));
     CU_ASSERT_TRUE(run_until(nothing_is_left, 20000));

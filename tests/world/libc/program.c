@@ -41,6 +41,7 @@ int sys_execv(const char *path, char *const *argv)
 /* A handler never runs: a crash ends the real process, and other signals go to a signalfd. */
 SYS_DOES_NOTHING(sigaction)
 SYS_DOES_NOTHING(signal)
+SYS_DOES_NOTHING(raise)
 SYS_DOES_NOTHING(pthread_sigmask)
 SYS_DOES_NOTHING(alarm)
 SYS_DOES_NOTHING(atexit)

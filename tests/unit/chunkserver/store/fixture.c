@@ -105,11 +105,19 @@ void reopen_killed(void)
     CHECK(open_again() == 0);
 }
 
-void reopen_scanned(void)
+void reopen_after_cut(void)
 {
     store_abandon(f.store);
     (void)snprintf(f.boot_id, sizeof f.boot_id, "boot-%u", ++serial + 1000000);
     CHECK(open_again() == 0);
+}
+
+void reopen_scanned(void)
+{
+    char path[400];
+    (void)snprintf(path, sizeof path, "%s/index/data.mdb", f.path);
+    CHECK(unlink(path) == 0);
+    reopen_after_cut();
 }
 
 uint64_t test_seed(void)

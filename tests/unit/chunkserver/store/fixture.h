@@ -28,8 +28,9 @@ void fixture_remove(const char *path);
 
 int open_again(void); /* with the fixture's options, no init */
 void reopen_clean(void);
-void reopen_killed(void);  /* as after kill -9 */
-void reopen_scanned(void); /* as after a power cut, but nothing is lost */
+void reopen_killed(void);    /* as after kill -9 */
+void reopen_after_cut(void); /* as after a power cut, but nothing is lost */
+void reopen_scanned(void);   /* the same without the index */
 
 uint64_t test_seed(void); /* from SEED, or a new one, printed */
 void fill(void *into, size_t size, uint64_t seed);

@@ -38,7 +38,7 @@ static void failed_flush_is_final(void)
     CU_ASSERT(strstr(f.why.text, "flush") != NULL);
     CU_ASSERT_EQUAL(store_close(f.store), -ERR_TARGET_FAILED);
     CU_ASSERT_EQUAL_FATAL(open_again(), 0);
-    CU_ASSERT_EQUAL(f.info.start, STORE_START_SCANNED);
+    CU_ASSERT_EQUAL(f.info.start, STORE_START_REPAIRED);
     CU_ASSERT_EQUAL(suspect_count(), 1);
 }
 
@@ -73,7 +73,7 @@ static void failed_flush_is_told_to_both(void)
     enum { BOTH = 2 };
     pthread_t threads[BOTH];
     int status[BOTH];
-    CU_ASSERT_EQUAL(put(1, 0, "a", 1, 1), 0);
+    CU_ASSERT(put_sync(1, 0, "a", 1, 1) == 0 && put(1, 0, "b", 1, 2) == 0); /* one flush is due */
     disk_hold(f.path);
     for (unsigned i = 0; i < BOTH; i++)
         CU_ASSERT_EQUAL_FATAL(pthread_create(&threads[i], NULL, sync_one, &status[i]), 0);
@@ -225,7 +225,7 @@ static void half_made_chunk_is_none(void)
         if (round == 1)
             reopen_clean();
         overwrite(1, 0, zeros, sizeof zeros);
-        reopen_scanned();
+        (round == 0 ? reopen_after_cut : reopen_scanned)();
         CU_ASSERT_EQUAL(store_stat(f.store, &id, &e), round == 0 ? -ERR_LOST_CHUNK : 0);
     }
     CU_ASSERT(e.flags & STORE_ENTRY_DAMAGED);
@@ -251,8 +251,8 @@ static void torn_write_is_suspect(void)
         if (round == 0)
             reopen_killed();
         else
-            reopen_scanned();
-        CU_ASSERT_EQUAL(f.info.start, round == 0 ? STORE_START_KILLED : STORE_START_SCANNED);
+            reopen_after_cut();
+        CU_ASSERT_EQUAL(f.info.start, STORE_START_REPAIRED);
         CU_ASSERT_EQUAL(suspect_count(), 1);
         CU_ASSERT_EQUAL(get(1, 0, 3 * BLOCK_SIZE, back, &r, NULL), 0);
         CU_ASSERT(memcmp(back, data, 3 * BLOCK_SIZE) == 0);
@@ -299,7 +299,7 @@ static void rot_is_no_torn_write(void)
         CU_ASSERT_EQUAL(put(first + 3, 6 * BLOCK_SIZE, data, 2 * BLOCK_SIZE, 4), 0);
         for (uint64_t i = 0; i < CHUNKS * 8; i++)
             damage(first + i / 8, HEADER + i % 8 * BLOCK_SIZE + 7, 1);
-        (round == 0 ? reopen_killed : reopen_scanned)();
+        (round == 0 ? reopen_killed : reopen_after_cut)();
         for (uint32_t i = 0; i < CHUNKS * 8; i++) {
             struct chunk_id id = id_of(first + i / 8);
             CU_ASSERT_EQUAL(store_accept_block(f.store, &id, i % 8),
@@ -321,7 +321,7 @@ static void lost_append_stays_lost(void)
     CU_ASSERT_EQUAL(put_sync(1, 0, data, KEPT - 1, 1), 0);
     CU_ASSERT_EQUAL(put(1, KEPT - 1, data + KEPT - 1, 1, 2), 0);
     overwrite(1, HEADER + KEPT, data + KEPT, 2 * BLOCK_SIZE - KEPT);
-    reopen_scanned();
+    reopen_after_cut();
     CU_ASSERT_EQUAL(store_accept_block(f.store, &id, 1), 0);
     CU_ASSERT_EQUAL(store_clear_suspect(f.store, &id), 0);
     CU_ASSERT_EQUAL(put(1, 2 * BLOCK_SIZE, data, 1, 3), 0);
@@ -340,7 +340,7 @@ static void resolved_suspect_has_real_holes(void)
     fill(data, 8 * BLOCK_SIZE, 1);
     CU_ASSERT_EQUAL(put(1, 9 * BLOCK_SIZE, data, BLOCK_SIZE, 1), 0);
     overwrite(1, HEADER, data, 8 * BLOCK_SIZE);
-    reopen_scanned();
+    reopen_after_cut();
     file_of(1, path);
     CU_ASSERT_EQUAL_FATAL(stat(path, &before), 0);
     CU_ASSERT_EQUAL(store_clear_suspect(f.store, &id), 0);
@@ -360,7 +360,7 @@ static void suspects_are_few(void)
     reopen_killed();
     CU_ASSERT_EQUAL(suspect_count(), 2);
     CU_ASSERT_EQUAL(put(9, 1, "x", 1, 2), 0);
-    reopen_scanned();
+    reopen_after_cut();
     CU_ASSERT_EQUAL(suspect_count(), 3);
     CU_ASSERT_EQUAL(check_faults(true), 0);
 }
@@ -518,8 +518,7 @@ static bool same(const struct model *m, uint64_t inode)
            r.size == (m->length + BLOCK_SIZE - 1) / BLOCK_SIZE * BLOCK_SIZE;
 }
 
-/* Random writes, truncates, zeros and deletes equal a model in memory, through clean reopens, kills
- * and scans; the checker finds nothing. */
+/* Random changes equal a model in memory, through each kind of restart. */
 static void random_operations_equal_a_model(void)
 {
     struct prng p;
@@ -535,8 +534,10 @@ static void random_operations_equal_a_model(void)
             CU_ASSERT_EQUAL(store_sync_some(f.store, seq * 1000), 0);
         if (!prng_chance(&p, 15))
             continue;
-        unsigned how = (unsigned)prng_below(&p, 3);
-        how == 0 ? reopen_clean() : how == 1 ? reopen_killed() : reopen_scanned();
+        static void (*const reopens[])(void) = {reopen_clean, reopen_killed, reopen_after_cut,
+                                                reopen_scanned};
+        unsigned how = (unsigned)prng_below(&p, sizeof reopens / sizeof reopens[0]);
+        reopens[how]();
         for (unsigned k = 0; k < MODELS; k++)
             if (!same(&models[k], k)) {
                 CU_FAIL("differs from the model");

@@ -368,7 +368,7 @@ static void power_cut(void)
         if (status != 0)
             printf("# round %u: not opened: %s: %s\n", round, err_name(status), f.why.text);
         CU_ASSERT_EQUAL_FATAL(status, 0);
-        CU_ASSERT_EQUAL(f.info.start, STORE_START_SCANNED);
+        CU_ASSERT_EQUAL(f.info.start, STORE_START_REPAIRED);
         for (unsigned i = 0; i < CHUNKS; i++) {
             struct chunk_id id = id_of(i);
             if (!kept(&promises[i], i)) {

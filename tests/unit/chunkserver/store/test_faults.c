@@ -292,16 +292,15 @@ static bool evict(const char *path)
 /* D47: that syncfs may have taken an error. The kill is trusted if each file still has its own. */
 static void kill_in_syncfs_needs_all_files(void)
 {
-    char paths[3][400];
+    char paths[2][400];
     file_of(1, paths[0]);
     (void)snprintf(paths[1], sizeof paths[1], "%s/intents", f.path);
-    (void)snprintf(paths[2], sizeof paths[2], "%s/index/data.mdb", f.path);
     bool has_hints = evict(paths[1]);
-    for (unsigned i = 0; i < 3; i++) {
+    for (unsigned i = 0; i < 2; i++) {
         kill_in_syncfs(false);
         CU_ASSERT_EQUAL_FATAL(open_again(), 0);
         CU_ASSERT_EQUAL(has_forgotten(), !has_hints);
-        CU_ASSERT_EQUAL(f.info.start, has_hints ? STORE_START_KILLED : STORE_START_SCANNED);
+        CU_ASSERT_EQUAL(f.info.start, STORE_START_REPAIRED);
         kill_in_syncfs(false);
         (void)evict(paths[i]);
         CU_ASSERT_EQUAL_FATAL(open_again(), 0);

@@ -73,7 +73,7 @@ static int read_block(uint32_t block)
 static void import_is_the_same_copy(void)
 {
     struct chunk_id id = id_of(1);
-    void (*const reopen[])(void) = {reopen_killed, reopen_scanned, reopen_clean};
+    void (*const reopen[])(void) = {reopen_killed, reopen_after_cut, reopen_clean};
     write_new();
     export_and_go_back();
     for (unsigned i = 0; i < 3; i++) {
@@ -95,13 +95,13 @@ static void import_is_all_or_nothing(void)
     struct store_import *im = import(BLOCKS / 2);
     CU_ASSERT(is_chunk(old, 3));
     store_import_abort(im);
-    reopen_scanned();
+    reopen_after_cut();
     CU_ASSERT(is_chunk(old, 3));
     for (unsigned flushes = 0; flushes < 2; flushes++) { /* of the intent, and of the new file */
         im = import(BLOCKS);
         disk_fail_flush_after(flushes);
         CU_ASSERT_EQUAL(store_import_end(im), -ERR_TARGET_FAILED);
-        reopen_scanned();
+        reopen_after_cut();
         CU_ASSERT(is_chunk(old, 3));
     }
 }
@@ -132,7 +132,7 @@ static void torn_block_of_the_winner(void)
     struct chunk_id id = id_of(1);
     write_new();
     CU_ASSERT_EQUAL(put(1, 100 * BLOCK_SIZE, fresh + 100 * BLOCK_SIZE, BLOCK_SIZE, 9), 0);
-    reopen_scanned();
+    reopen_after_cut();
     damage(1, HEADER + 100 * BLOCK_SIZE, 1);
     export_and_go_back();
     CU_ASSERT(copy.suspect && states[100] == STORE_BLOCK_TORN);
@@ -173,7 +173,7 @@ static void version_follows_its_blocks(void)
     CU_ASSERT_EQUAL(store_set_version(f.store, &id, (struct chunk_version){7, 7}),
                     -ERR_TARGET_FAILED);
     disk_fail_flushes(0);
-    reopen_scanned();
+    reopen_after_cut();
     CU_ASSERT(store_stat(f.store, &id, &e) == 0 && e.version.epoch == 1);
 }
 

@@ -94,8 +94,8 @@ static int use_index(const uint8_t *bad, const size_t *at)
     pid_t child = fork();
     if (child == 0) {
         struct chunk_id more = id_of(CHUNKS + 1);
+        (void)signal(SIGSEGV, on_crash); /* for a crash that the store does not take as its own */
         store_catch_faults(end_by_fault);
-        (void)signal(SIGSEGV, on_crash);
         if (open_again() != 0)
             _exit(99);
         if (at)
@@ -181,9 +181,32 @@ static void noise_is_noticed_in_use(void)
     spoil_each_sector(true, true);
 }
 
+static void exit_by_fault(void)
+{
+    _exit(ENDED_BY_FAULT);
+}
+
+/* A failed assertion of ours must not cost a scan. */
+static void another_crash_keeps_the_index(void)
+{
+    int status = 0;
+    CU_ASSERT_EQUAL_FATAL(store_close(f.store), 0);
+    pid_t child = fork();
+    if (child == 0) {
+        store_catch_faults(exit_by_fault);
+        if (open_again() == 0 && put(1, 0, "a", 1, 1) == 0 && store_sync_some(f.store, 100000) == 0)
+            abort();
+        _exit(0);
+    }
+    CU_ASSERT(waitpid(child, &status, 0) == child && WTERMSIG(status) == SIGABRT);
+    CU_ASSERT_EQUAL_FATAL(open_again(), 0);
+    CU_ASSERT_EQUAL(f.info.start, STORE_START_REPAIRED);
+}
+
 #define TESTS(T)                      \
     T(zeroed_index_is_made_anew)      \
     T(zeroed_index_is_noticed_in_use) \
+    T(another_crash_keeps_the_index)  \
     T(noise_ends_no_start_for_ever)   \
     T(noise_is_noticed_in_use)
 CU_TestInfo store_index_tests[] = {

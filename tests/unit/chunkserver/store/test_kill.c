@@ -191,12 +191,12 @@ static void second_stop_excuses_no_rot(void)
     CU_ASSERT_EQUAL(put_sync(1, 0, data, 4 * BLOCK_SIZE, 1), 0);
     CU_ASSERT_EQUAL(put(1, 5 * BLOCK_SIZE, data, 2 * BLOCK_SIZE, 2), 0);
     CU_ASSERT_EQUAL(put(1, 2 * BLOCK_SIZE, data, 1, 3), 0);
-    reopen_scanned();
+    reopen_after_cut();
     CU_ASSERT_EQUAL(put(1, 4 * BLOCK_SIZE, data, BLOCK_SIZE, 4), 0); /* into a hole */
     for (uint32_t block = 0; block < 7; block++)
         damage(1, (1 + block) * BLOCK_SIZE + 7, 1);
     CU_ASSERT_EQUAL(store_accept_block(f.store, &id, 0), -ERR_REFUSED);
-    reopen_scanned();
+    reopen_after_cut();
     for (uint32_t block = 0; block < 7; block++)
         CU_ASSERT_EQUAL(store_accept_block(f.store, &id, block),
                         block >= 2 && block <= 4 ? 0 : -ERR_REFUSED);

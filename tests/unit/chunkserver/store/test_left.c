@@ -57,7 +57,7 @@ static void sizes_follow_every_change(void)
         else if (i == 1)
             reopen_killed();
         else
-            reopen_scanned();
+            reopen_after_cut();
     }
     struct store_shard at = {.layout = 0};
     CU_ASSERT_TRUE(store_next_shard(f.store, &at));
@@ -86,7 +86,7 @@ static void holes_are_not_counted(void)
     CU_ASSERT_TRUE(holds(SHARD, 1, 4 + 1)); /* and a page of CRCs */
     reopen_killed();
     CU_ASSERT_TRUE(holds(SHARD, 1, 4 + 1));
-    reopen_scanned();
+    reopen_after_cut();
     CU_ASSERT_TRUE(holds(SHARD, 1, 4 + 1));
     CU_ASSERT_EQUAL(store_zero(f.store, &far.id, far.version, far.offset, BLOCK_SIZE, NULL), 0);
     reopen_clean();
@@ -139,7 +139,7 @@ static void shard_is_removed_in_parts(void)
     CU_ASSERT_EQUAL(check_faults(true), 0);
     CU_ASSERT_EQUAL(store_remove_some(f.store, COPIES, SHARD, 256, &stop, &count), 0);
     CU_ASSERT_EQUAL(count, 256);
-    reopen_scanned();
+    reopen_after_cut();
     CU_ASSERT_EQUAL(check_faults(true), 0);
     do {
         CU_ASSERT_EQUAL(store_remove_some(f.store, COPIES, SHARD, 256, &stop, &count), 0);

@@ -70,7 +70,7 @@ static void given_up_for_good(void)
         lose_file(inode, inode == 2);
         CU_ASSERT_EQUAL(store_give_up(f.store, &id, &given_up), 0);
         CU_ASSERT(given_up);
-        void (*const reopen[])(void) = {reopen_killed, reopen_scanned, reopen_clean};
+        void (*const reopen[])(void) = {reopen_killed, reopen_after_cut, reopen_clean};
         for (unsigned i = 0; i < 3; i++) {
             reopen[i]();
             CU_ASSERT_EQUAL(store_stat(f.store, &id, &e), 0);
@@ -116,7 +116,7 @@ static void torn_append_keeps_synced_zeros(void)
     CU_ASSERT_EQUAL(put_sync(1, 0, data, SYNCED, 1), 0);
     CU_ASSERT_EQUAL(put(1, SYNCED, data, RECORD, 2), 0);
     overwrite(1, BLOCK_SIZE + SYNCED, zeros, RECORD);
-    reopen_scanned();
+    reopen_after_cut();
     CU_ASSERT_EQUAL(store_accept_block(f.store, &id, 1), 0);
     CU_ASSERT_EQUAL(get(1, 0, 2 * BLOCK_SIZE, back, &r, NULL), 0);
     CU_ASSERT(r.length >= SYNCED && memcmp(back, data, SYNCED) == 0);
@@ -289,7 +289,7 @@ static void single_blocks(void)
     crcs[0] ^= 1;
     CU_ASSERT_EQUAL(store_lose_blocks(f.store, &copy, 0, 1, crcs, &count), -ERR_REFUSED);
     CU_ASSERT(is_block(8, 0, data));
-    reopen_scanned();
+    reopen_after_cut();
     CU_ASSERT(is_lost(8, 2) && is_block(8, 1, data + BLOCK_SIZE));
     CU_ASSERT_EQUAL(lost_count(), 1);
 }
@@ -327,7 +327,7 @@ static void cut_twice(uint64_t inode, unsigned missed)
     CU_ASSERT_EQUAL(put_sync(inode, 0, data, KEPT - 1, 1), 0);
     CU_ASSERT_EQUAL(put(inode, KEPT - 1, data + KEPT - 1, 1, 2), 0);
     overwrite(inode, HEADER + KEPT, data + KEPT, BLOCK_SIZE - KEPT);
-    reopen_scanned();
+    reopen_after_cut();
     accept_torn_block(inode);
     reopen_clean(); /* the intent log forgets the append, so only the clearing can cover the block
                      */
@@ -336,7 +336,7 @@ static void cut_twice(uint64_t inode, unsigned missed)
     for (unsigned i = 0; i < PIECES; i++)
         if (missed & 1u << i)
             overwrite(inode, starts[i], before + starts[i], starts[i + 1] - starts[i]);
-    reopen_scanned();
+    reopen_after_cut();
     CU_ASSERT_EQUAL(suspect_count(), 1);
     accept_torn_block(inode);
     CU_ASSERT_EQUAL(store_clear_suspect(f.store, &id), 0);

@@ -170,7 +170,7 @@ static void power_cuts_are_told(void)
     CU_ASSERT_EQUAL(f.info.memory_since, first);
     reopen_clean();
     CU_ASSERT_EQUAL(f.info.memory_since, first);
-    reopen_scanned();
+    reopen_after_cut();
     uint64_t second = f.info.incarnation;
     CU_ASSERT(second > first && f.info.memory_since == second);
     reopen_killed();
@@ -204,6 +204,7 @@ static void listings(void)
     CU_ASSERT_EQUAL(space.chunk_count, 101);
     struct chunk_id id = id_of(50);
     CU_ASSERT_EQUAL(store_set_version(f.store, &id, (struct chunk_version){2, 1}), 0);
+    CU_ASSERT_EQUAL(store_list_all(f.store, &(struct store_cursor){0}, e, 1, &count), 0);
     cursor =
         (struct store_cursor){.last = id_of(49), .shard = SHARD, .layout = COPIES, .started = true};
     CU_ASSERT_EQUAL(store_list_all(f.store, &cursor, e, 1, &count), 0);
@@ -444,7 +445,7 @@ static void gentle_write_waits_for_the_disk(void)
 }
 
 /* A syncfs holds up every other flush of the disk; whoever overwrites files deletes many chunks. */
-static void deleted_chunks_need_no_flush(void)
+static void deletes_wait_for_the_checkpoint(void)
 {
     fill(data, 5000, 1);
     for (uint64_t i = 1; i <= 40; i++)
@@ -456,9 +457,10 @@ static void deleted_chunks_need_no_flush(void)
         CU_ASSERT_EQUAL(store_delete(f.store, &id, false), 0);
     }
     CU_ASSERT_EQUAL(store_sync_some(f.store, 20000), 0);
+    CU_ASSERT_EQUAL(store_counters(f.store).disk_syncs, 1);
     CU_ASSERT_EQUAL(store_sync_some(f.store, 70000), 0);
     CU_ASSERT_EQUAL(store_counters(f.store).checkpoints, 1);
-    CU_ASSERT_EQUAL(store_counters(f.store).disk_syncs, 1);
+    CU_ASSERT_EQUAL(store_counters(f.store).disk_syncs, 2);
 }
 
 /* Only a large write that completes 8 MiB starts a write-out. R19: its error fails the target. */
@@ -475,7 +477,7 @@ static void stream_is_written_out_early(void)
 /* D8: no chunk that is here passes for a new one, after any kind of start. */
 static void new_chunks_are_known_as_new(void)
 {
-    void (*const stops[])(void) = {reopen_killed, reopen_scanned, reopen_clean};
+    void (*const stops[])(void) = {reopen_killed, reopen_after_cut, reopen_clean};
     for (unsigned i = 0; i < 3; i++) {
         struct chunk_id id = id_of(i + 1);
         CU_ASSERT_TRUE(store_is_new(f.store, &id));
@@ -506,7 +508,7 @@ static void new_chunks_are_known_as_new(void)
     T(sync_of_a_shard)                      \
     T(gentle_writes_are_flushed_alone)      \
     T(gentle_write_waits_for_the_disk)      \
-    T(deleted_chunks_need_no_flush)         \
+    T(deletes_wait_for_the_checkpoint)      \
     T(intent_log_costs_nothing_per_write)
 CU_TestInfo store_operation_tests[] = {
 #define T(name) {#name, name},

@@ -14,7 +14,7 @@
 
 enum { SIZE = 2 * BLOCK_SIZE };
 
-static uint8_t old_bytes[SIZE], new_bytes[SIZE], got[SIZE], file[16 * BLOCK_SIZE];
+static uint8_t old_bytes[SIZE], new_bytes[SIZE], got[SIZE], file[64 * BLOCK_SIZE];
 
 static size_t load(const char *path)
 {
@@ -74,6 +74,82 @@ static void an_index_that_is_gone_is_rebuilt(void)
         CU_ASSERT_EQUAL(f.info.start, STORE_START_SCANNED);
         CU_ASSERT_TRUE(reads_as(1, new_bytes));
     }
+}
+
+/* D62: it is whole, but lacks a chunk that the intent log no longer names. */
+static void an_old_index_is_rebuilt(void)
+{
+    char path[400];
+    (void)snprintf(path, sizeof path, "%s/index/data.mdb", f.path);
+    size_t size = load(path);
+    fill(new_bytes, SIZE, 1);
+    CU_ASSERT_EQUAL(put_sync(1, 0, new_bytes, SIZE, 1), 0);
+    CU_ASSERT_EQUAL(store_close(f.store), 0);
+    save(path, size);
+    CU_ASSERT_EQUAL_FATAL(open_again(), 0);
+    CU_ASSERT_EQUAL(f.info.start, STORE_START_SCANNED);
+    CU_ASSERT_TRUE(reads_as(1, new_bytes));
+}
+
+/* Overwrites the first entry of both areas. */
+static void overwrite_first_intents(uint8_t value)
+{
+    enum { ENTRY_SIZE = 32, AREA_SIZE = 1 << 20 }; /* docs/reference/disk-formats.md */
+    char path[400];
+    uint8_t entry[ENTRY_SIZE];
+    memset(entry, value, sizeof entry);
+    (void)snprintf(path, sizeof path, "%s/intents", f.path);
+    int fd = open(path, O_WRONLY | O_CLOEXEC);
+    CHECK(pwrite(fd, entry, sizeof entry, 0) == sizeof entry);
+    CHECK(pwrite(fd, entry, sizeof entry, AREA_SIZE) == sizeof entry && close(fd) == 0);
+}
+
+static void a_damaged_intent_causes_one_scan(void)
+{
+    fill(new_bytes, SIZE, 1);
+    CU_ASSERT_EQUAL(put_sync(1, 0, new_bytes, SIZE, 1), 0);
+    overwrite_first_intents(0xaa);
+    reopen_after_cut();
+    CU_ASSERT_EQUAL(f.info.start, STORE_START_SCANNED);
+    CU_ASSERT_TRUE(reads_as(1, new_bytes));
+    reopen_after_cut();
+    CU_ASSERT_EQUAL(f.info.start, STORE_START_REPAIRED);
+}
+
+/* Chunk 1 survives a power cut, but its entry in the intent log does not. */
+static void leave_an_orphan(void)
+{
+    CU_ASSERT_EQUAL(put(1, 0, new_bytes, SIZE, 1), 0);
+    overwrite_first_intents(0);
+    reopen_after_cut();
+    CU_ASSERT_FALSE(reads_as(1, new_bytes));
+}
+
+/* Only the orphan that the power cut explains is ever purged. */
+static void orphans_go_to_the_trash(void)
+{
+    char path[400];
+    uint32_t count = 0;
+    leave_an_orphan();
+    CU_ASSERT_EQUAL(put_sync(2, 0, new_bytes, SIZE, 1), 0);
+    file_of(2, path);
+    size_t size = load(path);
+    file_of(3, path);
+    save(path, size);
+    CU_ASSERT_EQUAL(store_put_away_orphans(f.store, COPIES, SHARD, &count), 0);
+    CU_ASSERT_EQUAL(count, 2);
+    CU_ASSERT_EQUAL(store_trash_purge(f.store, UINT64_MAX, &count), 0);
+    CU_ASSERT_EQUAL(count, 1);
+    CU_ASSERT_TRUE(reads_as(2, new_bytes));
+    CU_ASSERT_EQUAL(check_faults(true), 0);
+}
+
+/* Its generation is retired by then, but it may still be torn. */
+static void a_later_scan_suspects_an_orphan(void)
+{
+    leave_an_orphan();
+    reopen_scanned();
+    CU_ASSERT_EQUAL(suspect_count(), 1);
 }
 
 /* D2, D19: whole and self-consistent, but older than what the index knows. */
@@ -182,6 +258,10 @@ static void one_id_in_two_tables(void)
 #define TESTS(T)                         \
     T(one_id_in_two_tables)              \
     T(an_index_that_is_gone_is_rebuilt)  \
+    T(an_old_index_is_rebuilt)           \
+    T(a_damaged_intent_causes_one_scan)  \
+    T(orphans_go_to_the_trash)           \
+    T(a_later_scan_suspects_an_orphan)   \
     T(a_file_put_back_is_not_read)       \
     T(an_unknown_file_is_put_away)       \
     T(a_file_in_a_wrong_dir_is_put_away) \

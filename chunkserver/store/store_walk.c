@@ -1,0 +1,132 @@
+/* Lists the directories of a target and their files, and removes files that the index does not
+ * know. A readdir error fails a walk: otherwise the remaining chunks would be forgotten (D8). */
+#define _GNU_SOURCE
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "chunkserver/store/store_private.h"
+#include "common/base/banned.h"
+
+static int unreadable(const char *name, int errno_value, struct err_text *why)
+{
+    return err_set((enum err)(-err_from_errno(errno_value)), why, "directory %s cannot be read: %s",
+                   name, strerror(errno_value));
+}
+
+/* NULL with errno. */
+static DIR *open_dir(const struct store *s, const char *name)
+{
+    int fd = openat(s->root, name, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    DIR *dir = fd < 0 ? NULL : fdopendir(fd);
+    int error = errno;
+    if (!dir && fd >= 0)
+        (void)close(fd);
+    errno = error;
+    return dir;
+}
+
+int store_walk_shard(struct store *s, const struct store_entry *place, store_visit *visit,
+                     void *context, struct err_text *why)
+{
+    struct store_entry e = {.layout = place->layout, .shard = place->shard};
+    char file[FILE_NAME_SIZE], name[DIR_NAME_SIZE];
+    struct dirent *d;
+    int status = 0;
+    store_file_name(&e, file);
+    (void)store_split_name(file, name);
+    DIR *dir = open_dir(s, name);
+    if (!dir)
+        return unreadable(name, errno, why);
+    while (status == 0 && (errno = 0, d = readdir(dir)) != NULL)
+        if (chunk_id_parse(d->d_name, &e.id) == 0)
+            status = visit(context, &e);
+    if (status == 0 && errno != 0)
+        status = unreadable(name, errno, why);
+    (void)closedir(dir);
+    return status;
+}
+
+int store_walk_dirs(struct store *s, store_visit *visit, void *context, struct err_text *why)
+{
+    struct dirent *d;
+    int status = 0;
+    DIR *root = open_dir(s, ".");
+    if (!root)
+        return unreadable(".", errno, why);
+    while (status == 0 && (errno = 0, d = readdir(root)) != NULL) {
+        struct store_entry e = {.length = 0};
+        if (store_parse_dir(d->d_name, "", &e))
+            status = visit(context, &e);
+    }
+    if (status == 0 && errno != 0)
+        status = unreadable(".", errno, why);
+    (void)closedir(root);
+    return status;
+}
+
+/* ---- orphans ---- */
+
+struct sweep {
+    struct store *store;
+    uint32_t count;
+};
+
+/* False if the orphan may hold acknowledged data. One that the last power cut has interrupted does
+ * not: a flush would have made its entry in the intent log durable, and the start would have
+ * indexed it. Nor does one without a header. */
+static bool was_never_flushed(struct store *s, int fd)
+{
+    static const uint8_t zeros[SECTOR_SIZE];
+    uint8_t page[HEADER_SIZE] = {0};
+    struct chunk_header h;
+    size_t size;
+    if (io_read(fd, page, sizeof page, 0, &size) != 0)
+        return false;
+    return memcmp(page, zeros, sizeof zeros) == 0 ||
+           (header_unpack(page, &h) == 0 && label_was_cut(&s->label, h.generation));
+}
+
+static int put_away_orphan(struct sweep *sweep, const struct store_entry *file)
+{
+    char name[FILE_NAME_SIZE];
+    int fd;
+    store_file_name(file, name);
+    if (names_open(sweep->store, name, O_RDONLY, &fd) != 0)
+        return 0; /* mostly it was deleted since the listing */
+    const char *prefix = was_never_flushed(sweep->store, fd) ? "" : TRASH_KEPT;
+    (void)close(fd);
+    int status = store_move_to_trash(sweep->store, prefix, name);
+    sweep->count += status == 0;
+    return status;
+}
+
+/* The chunk may be created or deleted meanwhile. So only its state under the lock decides. */
+static int sweep_file(void *context, const struct store_entry *file)
+{
+    struct sweep *sweep = context;
+    struct store_entry known;
+    struct chunk *c;
+    int status = store_stat(sweep->store, &file->id, &known);
+    if (status != -ERR_LOST_CHUNK)
+        return status;
+    status = chunk_acquire(sweep->store, &file->id, CHUNK_WRITE, &c);
+    if (status != 0)
+        return status;
+    if (c->state == CHUNK_ABSENT)
+        status = put_away_orphan(sweep, file);
+    chunk_let_go(sweep->store, c, false);
+    return status;
+}
+
+int store_put_away_orphans(struct store *s, uint8_t layout, uint32_t shard, uint32_t *ret_count)
+{
+    struct sweep sweep = {.store = s};
+    CHECK_OBJ(s, STORE_MAGIC);
+    int status = store_walk_shard(s, &(struct store_entry){.layout = layout, .shard = shard},
+                                  sweep_file, &sweep, NULL);
+    *ret_count = sweep.count;
+    return status;
+}
