@@ -9,10 +9,9 @@
 #include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/mman.h>
-#include <sys/stat.h>
 #include <unistd.h>
 
+#include "common/base/locked_file.h"
 #include "common/base/log.h"
 #include "common/base/write_out.h"
 #include "common/base/xalloc.h"
@@ -35,41 +34,10 @@ struct writeback {
     uint64_t index, bytes; /* of the database when the last pass began */
     uint64_t next_ms;
     atomic_bool is_cancelled;
-    int error; /* an errno; the worker's while a pass runs */
-    /* The worker's own mapping of the file, of `locked_max` bytes; or NULL. */
-    uint8_t *mapping;
-    ino_t inode;
-    size_t locked, locked_max;
+    bool locks;
+    int error;                 /* an errno; the worker's while a pass runs */
+    struct locked_file locked; /* the worker's */
 };
-
-static void unlock(struct writeback *w)
-{
-    if (w->mapping)
-        (void)munmap(w->mapping, w->locked_max);
-    w->mapping = NULL;
-    w->locked = 0;
-}
-
-/* Stops at the process's limit, which is no error. An installed checkpoint brings a new file. */
-static void lock_in_memory(struct writeback *w, int fd)
-{
-    struct stat file;
-    if (w->locked_max == 0 || fstat(fd, &file) != 0)
-        return;
-    if (!w->mapping || file.st_ino != w->inode) {
-        unlock(w);
-        void *mapping = mmap(NULL, w->locked_max, PROT_READ, MAP_SHARED, fd, 0);
-        w->mapping = mapping == MAP_FAILED ? NULL : mapping;
-        w->inode = file.st_ino;
-    }
-    size_t end = (uint64_t)file.st_size < w->locked_max ? (size_t)file.st_size : w->locked_max;
-    while (w->mapping && w->locked < end && !w->is_cancelled) {
-        size_t size = end - w->locked < PIECE_BYTES ? end - w->locked : PIECE_BYTES;
-        if (mlock(w->mapping + w->locked, size) != 0)
-            return;
-        w->locked += size;
-    }
-}
 
 static void run(struct work *work)
 {
@@ -77,7 +45,8 @@ static void run(struct work *work)
     int fd = meta_open_database_file(w->m);
     if (fd < 0)
         return; /* a checkpoint is being installed */
-    lock_in_memory(w, fd);
+    while (!w->is_cancelled && locked_file_extend(&w->locked, fd, PIECE_BYTES))
+        continue;
     uint64_t end = w->bytes < SMALL_BYTES ? 0 : w->bytes;
     for (uint64_t at = 0; at < end && !w->is_cancelled && w->error == 0; at += PIECE_BYTES)
         w->error = write_out(fd, at, PIECE_BYTES, true);
@@ -101,7 +70,7 @@ void writeback_tick(struct metaserver *m)
     struct fs_status now;
     fs_get_status(m->fs, &now);
     if (loop_now_ms() < w->next_ms || now.applied_index == w->index ||
-        (now.store_bytes < SMALL_BYTES && w->locked_max == 0))
+        (now.store_bytes < SMALL_BYTES && !w->locks))
         return;
     w->index = now.applied_index;
     w->bytes = now.store_bytes;
@@ -113,9 +82,9 @@ struct writeback *writeback_create(const struct metaserver *m)
 {
     struct writeback *w = xcalloc(1, sizeof *w);
     w->m = m;
-    long pages = sysconf(_SC_PHYS_PAGES);
-    uint64_t share = pages > 0 ? (uint64_t)(pages / 8) * (uint64_t)sysconf(_SC_PAGESIZE) : 0;
-    w->locked_max = share < LOCKED_MAX ? (size_t)share : LOCKED_MAX;
+    uint64_t share = physical_memory_bytes() / 8;
+    w->locked.size_max = share < LOCKED_MAX ? (size_t)share : LOCKED_MAX;
+    w->locks = share > 0;
     w->pool = work_pool_create(m->loop, 1, 1);
     w->work = (struct work){.run = run, .done = done};
     return w;
@@ -127,7 +96,7 @@ bool writeback_destroy(struct writeback *w)
         return true;
     w->is_cancelled = true;
     work_pool_destroy(w->pool);
-    unlock(w);
+    locked_file_release(&w->locked);
     bool is_good = w->error == 0;
     free(w);
     return is_good;
