@@ -8,6 +8,7 @@
 
 #include "common/base/check.h"
 #include "common/base/list.h"
+#include "common/base/locked_file.h"
 #include "common/base/log.h"
 #include "common/base/xalloc.h"
 #include "common/base/banned.h"
@@ -18,6 +19,7 @@ enum {
     CLOSE_MS = 60000,       /* a disk that takes longer to close counts as hung */
     OPEN_CHUNKS_MAX = 1024, /* what the store takes by default */
     OPEN_CHUNKS_MIN = 8,
+    INDEX_MEMORY_SHARE = 4, /* the indexes may lock a quarter of the RAM */
 };
 
 /* The limit on request bytes in flight, shared out among all targets. A target gets at most the
@@ -188,6 +190,7 @@ static struct disk_target_config config_of(const struct daemon_config *c,
                                : share < REQUEST_BYTES_MIN ? REQUEST_BYTES_MIN
                                                            : share;
     config.open_chunks_max = open_chunks_of(c->target_count);
+    config.index_memory_max = physical_memory_bytes() / INDEX_MEMORY_SHARE / c->target_count;
     return config;
 }
 

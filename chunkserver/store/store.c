@@ -145,6 +145,7 @@ int store_space(struct store *s, struct store_space *ret_space)
     struct store_space space;
     CHECK_OBJ(s, STORE_MAGIC);
     int status = measure(s, &space);
+    space.index_unlocked_bytes = atomic_load(&s->index.unlocked_bytes);
     space.chunk_count = atomic_load(&s->sizes.chunks);
     if (status == 0)
         *ret_space = space;
@@ -362,6 +363,7 @@ int store_open(const char *path, const struct store_options *options, struct sto
     CHECK(pthread_mutex_init(&s->index.lock, NULL) == 0);
     CHECK(pthread_mutex_init(&s->chores, NULL) == 0);
     CHECK(pthread_mutex_init(&s->flushing, NULL) == 0);
+    s->index.locked.size_max = (size_t)options->index_memory_max;
     cache_init(&s->cache, options->open_chunks_max);
     map_init(&s->suspicions, random_u64());
     s->root = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);

@@ -52,6 +52,7 @@ struct store_options {
     uint32_t reserve_per_mille; /* kept free: writes that allocate are refused below; default 50 */
     const char *boot_id;        /* text that changes with each boot of the machine */
     uint32_t open_chunks_max;   /* bound of cached headers and open files; 0 = 1024 */
+    uint64_t index_memory_max;  /* so many bytes of the index are locked in memory */
 };
 
 enum store_start {
@@ -515,6 +516,7 @@ struct store_space {
     uint64_t inodes_total; /* 0: the file system has no limit */
     uint64_t inodes_free;  /* without their reserve, which is the same share as that of bytes */
     uint64_t chunk_count;
+    uint64_t index_unlocked_bytes; /* of the index, which the kernel may evict from memory */
 };
 int store_space(struct store *s, struct store_space *ret_space);
 

@@ -17,10 +17,11 @@
 #include "chunkserver/store/store_private.h"
 #include "chunkserver/store/store_record.h"
 #include "common/base/lmdb_lock.h"
+#include "common/base/xalloc.h"
 #include "common/base/banned.h"
 
 /* Address space, not memory: about 60 million chunks. */
-enum { INDEX_READERS_MAX = 1024, FAULT_PAUSE_S = 10 };
+enum { INDEX_READERS_MAX = 1024, FAULT_PAUSE_S = 10, READ_PIECE_BYTES = 1 << 20 };
 #define INDEX_FILE      "index/data.mdb"
 #define INDEX_MAP_BYTES ((size_t)8 << 30)
 /* The file's blocks are allocated this far ahead, so that deletes can be noted on a full disk. */
@@ -138,6 +139,36 @@ static void allocate_ahead(struct store_index *x)
         x->bytes_allocated = wanted + INDEX_AHEAD_BYTES;
 }
 
+/* A listing looks each chunk up on a page of its own. On a hard disk, an evicted index would cost
+ * a seek for each. */
+static void lock_in_memory(struct store_index *x)
+{
+    struct stat st;
+    int fd;
+    if (mdb_env_get_fd(x->env, &fd) != 0 || fstat(fd, &st) != 0)
+        return;
+    while (locked_file_extend(&x->locked, fd, READ_PIECE_BYTES))
+        continue;
+    uint64_t size = (uint64_t)st.st_size;
+    atomic_store(&x->unlocked_bytes, size > x->locked.size ? size - x->locked.size : 0);
+}
+
+/* In the order of the file: the mapping would read page by page, with a seek for most. Each piece
+ * is locked at once, or other reads could evict it before the end. Errors show in the
+ * verification. */
+static void read_in_order(struct store *s, int fd)
+{
+    uint8_t *piece = xmalloc(READ_PIECE_BYTES);
+    size_t size = READ_PIECE_BYTES;
+    (void)posix_fadvise(fd, 0, 0, POSIX_FADV_SEQUENTIAL);
+    for (uint64_t at = 0; size == READ_PIECE_BYTES; at += size) {
+        if (io_read(fd, piece, READ_PIECE_BYTES, at, &size) != 0)
+            break;
+        (void)locked_file_extend(&s->index.locked, fd, READ_PIECE_BYTES);
+    }
+    free(piece);
+}
+
 /* The environment is opened by path; /proc gives one for the directory that is locked, whatever has
  * been mounted over its name since. */
 int index_open(struct store *s)
@@ -166,8 +197,11 @@ int index_open(struct store *s)
         return -ERR_CORRUPT;
     }
     int fd;
-    if (mdb_env_get_fd(x->env, &fd) == 0)
+    if (mdb_env_get_fd(x->env, &fd) == 0) {
         (void)fcntl(fd, F_SETFD, FD_CLOEXEC); /* or each restart after a fault would leak it */
+        read_in_order(s, fd);
+    }
+    lock_in_memory(x);
     x->bytes_allocated = 0;
     allocate_ahead(x);
     return 0;
@@ -193,6 +227,7 @@ void index_close(struct store *s)
     if (s->index.env)
         mdb_env_close(s->index.env);
     s->index.env = NULL;
+    locked_file_release(&s->index.locked);
 }
 
 /* ---- durability ---- */
@@ -386,6 +421,7 @@ int index_put_batch(struct store *s, const struct index_change *changes, uint32_
         return status_of(error);
     COUNT(s, index_commits);
     allocate_ahead(&s->index);
+    lock_in_memory(&s->index);
     return 0;
 }
 
@@ -538,9 +574,6 @@ bool index_is_whole(struct store *s)
 {
     const struct store_index *x = &s->index;
     struct sums told = {0, 0}, found = {0, 0};
-    int fd; /* prefetch: the mapping would read the disk one page at a time */
-    if (mdb_env_get_fd(x->env, &fd) == 0)
-        (void)posix_fadvise(fd, 0, 0, POSIX_FADV_WILLNEED);
     is_in_lmdb = true;
     bool is_read = walk(s, x->chunks, sum_chunk, &told) == 0 &&
                    walk(s, x->shards, sum_place, &found.all) == 0 &&

@@ -17,6 +17,7 @@
 #include "chunkserver/store/store_header.h"
 #include "common/base/check.h"
 #include "common/base/list.h"
+#include "common/base/locked_file.h"
 #include "common/base/map.h"
 
 enum {
@@ -265,6 +266,8 @@ struct store_index {
     MDB_dbi tables, chunks, shards, suspects; /* the first one lists the others */
     pthread_mutex_t lock;                     /* one commit at a time */
     uint64_t bytes_allocated;
+    struct locked_file locked;
+    atomic_uint_fast64_t unlocked_bytes;
 };
 
 /* The totals of one shard: those of the index, corrected by the cache. Changed under cache.lock,
@@ -465,6 +468,7 @@ int store_take_name(struct store *s, int fd, const char *made, const char *name,
 int chunk_end_renamed(struct store *s, struct chunk *c, int status);
 
 /* store_index.c */
+/* Also reads the whole file, and locks it in memory as far as allowed. */
 int index_open(struct store *s);
 /* Until index_flush, commits do not wait for the disk, and a power cut may destroy the index. */
 void index_defer_flushes(struct store *s);

@@ -117,7 +117,8 @@ static int dir_open(const struct disk_target_config *config, struct store **ret_
                                     .disk_class = config->disk_class,
                                     .reserve_per_mille = config->reserve_per_mille,
                                     .boot_id = boot_id,
-                                    .open_chunks_max = config->open_chunks_max};
+                                    .open_chunks_max = config->open_chunks_max,
+                                    .index_memory_max = config->index_memory_max};
     status = store_open(config->data, &options, ret_store, ret_info, why);
     return status == 0 ? 0 : store_refused(config, status, why);
 }

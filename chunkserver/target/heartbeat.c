@@ -384,6 +384,7 @@ static void beat_send(struct disk_target *dt, bool failed)
         .device = slice_str(dt->device),
         .flushed_index = store_flushed_index(dt->store),
         .clean_index = clean_index(dt),
+        .index_unlocked_bytes = space->index_unlocked_bytes,
         .lacks_space = h->lacks_space,
         .stray_worth = (uint8_t)held.worth,
         .rotted = dt->rot.found > dt->rot.told,

@@ -67,6 +67,7 @@ static void take_figures(struct metaserver *m, struct target_report *h,
     h->deleted_batch = ask->deleted_batch;
     h->disk_ms = ask->disk_ms;
     h->silent_ms = ask->silent_ms;
+    h->index_unlocked_bytes = ask->index_unlocked_bytes;
     h->lacks_space = ask->lacks_space != 0;
     /* An index above index_seen is from before a rollback of the metadata. The target's next
      * checkpoint replaces it. */

@@ -31,6 +31,7 @@ struct target_report {
     struct fs_place place; /* the same; longer texts are cut */
     uint64_t disk_slow_ms; /* since when its disk is much slower than others; 0 = it is not */
     uint64_t clean_index;  /* as in the heartbeat */
+    uint64_t index_unlocked_bytes; /* the same */
     /* For returns.h. */
     uint64_t flushed_index; /* of its label */
     uint64_t

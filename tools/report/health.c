@@ -385,6 +385,23 @@ static void judge_shard_count(const struct msg_status_r *s, struct health_report
             s->shard_count, r->targets_up);
 }
 
+/* One line, for the worst disk. A hard disk reads a small rest again within minutes. */
+static void judge_index_memory(const struct msg_status_r *s, struct health_report *r)
+{
+    enum { HARMLESS_BYTES = 64 << 20 };
+    struct rec_target_status t, worst = {0};
+    char name[TARGET_NAME_MAX], size[TEXT_SIZE];
+    for (struct slice at = s->targets.raw; rec_target_status_next(&at, &t);)
+        if (t.state == TARGET_UP && t.index_unlocked_bytes > worst.index_unlocked_bytes)
+            worst = t;
+    if (worst.index_unlocked_bytes > HARMLESS_BYTES)
+        add(r, HEALTH_WARN,
+            "INDEX_MEMORY  %s of the index of %.60s are not locked in memory, so resyncs may be "
+            "slow; add RAM to its server, or raise the chunkserver's memlock limit",
+            text_bytes(worst.index_unlocked_bytes, size),
+            escape_text(worst.name, name, sizeof name));
+}
+
 static struct slice server_of(const struct msg_status_r *s, uint32_t target)
 {
     struct rec_target_status t;
@@ -436,6 +453,7 @@ void health_judge(const struct msg_status_r *s, struct health_report *ret_report
     bool is_on_purpose = sum_targets(s, r);
     judge_shard_count(s, r);
     judge_unusable(s, r);
+    judge_index_memory(s, r);
     if (s->key_changes)
         add(r, HEALTH_WARN,
             "KEY_CHANGES  a change of the key is not finished, so the old key stays valid; run: "

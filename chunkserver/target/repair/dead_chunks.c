@@ -20,6 +20,7 @@ enum {
     VERDICT_GAP_DEFAULT_MS = 600000,
     DEADLINE_MS = 10000,
     RETRY_MS = 5000,
+    REST_TIMES = 20, /* a batch that had to read a disk, here or at the leader, slows the round */
 };
 
 struct first_verdict {
@@ -228,6 +229,7 @@ static void run_batch(struct co *co, void *arg)
     struct disk_target *dt = arg;
     struct batch *b = xcalloc(1, sizeof *b);
     b->dt = dt;
+    uint64_t begun_ms = loop_now_ms();
     int status = co_work(co, dt->pool, list_rows, b);
     for (uint32_t i = 0; status == 0 && i < b->row_count; i++) {
         const struct store_entry *e = &b->rows[i];
@@ -240,7 +242,11 @@ static void run_batch(struct co *co, void *arg)
     if (b->asked_count > 0)
         ask_leader(co, b);
     free(b);
-    dt->repair->dead_chunks.is_running = false;
+    struct dead_chunks *v = &dt->repair->dead_chunks;
+    uint64_t now_ms = loop_now_ms(), rest_ms = REST_TIMES * (now_ms - begun_ms);
+    uint64_t rested_ms = now_ms + (rest_ms < every_ms(dt) ? rest_ms : every_ms(dt));
+    v->due_ms = rested_ms > v->due_ms ? rested_ms : v->due_ms;
+    v->is_running = false;
 }
 
 /* Spreads the batches evenly over the round. */

@@ -27,6 +27,7 @@ struct disk_target_config {
     bool keep_out;              /* a directory without a label is not made a target */
     uint64_t request_bytes_max; /* of requests in flight; 0 = the default of rpc_server.h */
     uint32_t open_chunks_max;   /* store_options; 0 = its default */
+    uint64_t index_memory_max;  /* store_options */
     uint32_t stray_grace_ms;    /* strays are kept at least this long; 0 = 60 s */
     uint32_t hang_ms;        /* heartbeats stop when the disk is silent for this long; 0 = 60 s */
     uint32_t probe_ms;       /* the disk is asked for its label once in this time; 0 = 30 s */
