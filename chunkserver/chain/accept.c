@@ -239,7 +239,7 @@ static void accept_exclusive(struct chain *c, struct chain_chunk *k, struct chai
     case OP_RESYNC_WRITE:
         w = work_action(c, CHAIN_WORK_STORE_RESYNC_WRITE, k->shard, a);
         work_set_op(w, op);
-        w->gently = !c->pace.hurry && !shard_lacks_copies(k->shard) && pace_has_clients(c);
+        w->gently = !c->pace.hurry && !shard_lacks_copies(k->shard) && chain_has_clients(c);
         break;
     case OP_RESYNC_FINISH:
         w = work_action(c, op->absent ? CHAIN_WORK_STORE_DELETE : CHAIN_WORK_STORE_RESYNC_FINISH,

@@ -377,6 +377,8 @@ void chain_step(struct chain *c, const struct chain_event *event, struct chain_w
 int64_t chain_rests_until_ms(const struct chain *c);
 /* True while work for clients takes twice its usual time here. Replies to a resync carry it. */
 bool chain_is_strained(const struct chain *c);
+/* True if it has worked for a client in the last 10 s, also on a forwarded write. */
+bool chain_has_clients(const struct chain *c);
 /* The call with this work id waits for a link that delivers (B21). Its member is then not silent.
  */
 void chain_note_progress(struct chain *c, uint64_t id);

@@ -515,8 +515,7 @@ void copies_run(struct chain *c, struct chain_chunk *k);
 void resync_copies_tick(struct chain *c, struct resync *job);
 
 /* pace.c: the rate limit of resyncs, and their pauses for clients */
-enum { GENTLE_MS = 10000 };                   /* how long a target remembers its last client */
-bool pace_has_clients(const struct chain *c); /* also those whose writes are forwarded to it */
+enum { GENTLE_MS = 10000 }; /* how long a target remembers its last client */
 void pace_set(struct chain *c, uint64_t rate);
 /* True: the copy may send a run now, or take the lock. False: it is run again when it may. */
 bool pace_grants(struct chain *c, struct chunk_copy *copy);

@@ -61,7 +61,7 @@ bool chain_is_strained(const struct chain *c)
     return false;
 }
 
-bool pace_has_clients(const struct chain *c)
+bool chain_has_clients(const struct chain *c)
 {
     for (const struct client_delay *d = c->pace.delays; d < c->pace.delays + DELAY_KINDS; d++)
         if (d->count > 0 && c->now_ms < d->until_ms - STRAIN_MS + GENTLE_MS)

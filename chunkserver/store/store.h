@@ -257,8 +257,12 @@ int store_set_version(struct store *s, const struct chunk_id *id, struct chunk_v
 
 /* Removes the chunk, also on a full disk and with a lost header. `quarantine`: keeps the file under
  * trash/ for store_trash_purge. Not durable by itself: after a power cut the chunk may be back, as
- * a suspect or with its old version; the inventory check finds it. */
+ * a suspect or with its old version; the inventory check finds it. It does not read the file, but
+ * flushes the intent log. */
 int store_delete(struct store *s, const struct chunk_id *id, bool quarantine);
+/* Flushes the intent log once for these chunks, so that their deletes need not, until the next
+ * checkpoint. It skips absent chunks. The others are suspects if an unclean stop comes first. */
+int store_announce_deletes(struct store *s, const struct chunk_id *ids, uint32_t count);
 
 /* Removes a copy that a loss replaces. It may be all that is left, so it stays in trash/ until the
  * operator removes it. -ERR_NO_SPACE: trash/ cannot take its name; nothing was changed. */

@@ -282,12 +282,30 @@ void chunk_let_go(struct store *s, struct chunk *c, bool changed)
 {
     if (changed)
         chunk_publish(s, c, true);
+    if (c->state == CHUNK_INDEXED) { /* it was not removed after all */
+        c->state = CHUNK_UNKNOWN;
+        lock_mutex(&s->cache.lock);
+        c->entry_known = c->entry_present = false;
+        unlock_mutex(&s->cache.lock);
+    }
     chunk_unlock(c);
     chunk_unref(s, c);
 }
 
+/* For a chunk whose own header is unread or unusable. */
+static void take_header_from_index(struct chunk *c, const struct store_entry *e)
+{
+    c->header = (struct chunk_header){.id = e->id,
+                                      .version = e->version,
+                                      .shard = e->shard,
+                                      .layout = e->layout,
+                                      .flags = e->flags & STORE_ENTRY_SUSPECT ? HEADER_SUSPECT : 0u,
+                                      .length = e->length};
+    c->placed_blocks = e->blocks > 0 ? e->blocks - 1u : 0;
+}
+
 /* Under the write lock: looks the chunk up and reads its header. */
-static int load(struct store *s, struct chunk *c, bool will_read)
+static int load(struct store *s, struct chunk *c, enum chunk_access access)
 {
     struct store_entry e;
     int status = store_is_new(s, &c->id) ? -ERR_LOST_CHUNK : index_get(s, &c->id, &e);
@@ -298,7 +316,16 @@ static int load(struct store *s, struct chunk *c, bool will_read)
     }
     if (status != 0)
         return status;
-    status = load_header(s, &e, will_read, &c->fd, &c->header, c->page, &c->tail);
+    if (access == CHUNK_REMOVE) {
+        c->state = CHUNK_INDEXED;
+        take_header_from_index(c, &e);
+        lock_mutex(&s->cache.lock);
+        c->entry = e;
+        c->entry_known = c->entry_present = true;
+        unlock_mutex(&s->cache.lock);
+        return 0;
+    }
+    status = load_header(s, &e, access == CHUNK_READ, &c->fd, &c->header, c->page, &c->tail);
     /* The index is written after the header, and repaired before its next use. So an older header
      * means that an old file was restored. It must not be served (D2). */
     if (status == 0 && chunk_version_compare(&c->header.version, &e.version) < 0) {
@@ -316,14 +343,7 @@ static int load(struct store *s, struct chunk *c, bool will_read)
     } else if (status == -ERR_LOST_CHUNK || status == -ERR_CORRUPT || status == -ERR_VERSION) {
         c->state = status == -ERR_LOST_CHUNK ? CHUNK_LOST : CHUNK_DAMAGED;
         /* Keep the index's version and length: another member may have that version. */
-        c->header = (struct chunk_header){.id = e.id,
-                                          .version = e.version,
-                                          .shard = e.shard,
-                                          .layout = e.layout,
-                                          .length = e.length};
-        c->placed_blocks = e.blocks > 0 ? e.blocks - 1u : 0;
-        if (e.flags & STORE_ENTRY_SUSPECT)
-            c->header.flags = HEADER_SUSPECT;
+        take_header_from_index(c, &e);
     } else {
         return status;
     }
@@ -359,7 +379,7 @@ int chunk_acquire(struct store *s, const struct chunk_id *id, enum chunk_access 
     CHECK(pthread_rwlock_wrlock(&c->lock) == 0);
     if (c->state == CHUNK_UNKNOWN) {
         COUNT(s, cache_misses);
-        status = load(s, c, access == CHUNK_READ);
+        status = load(s, c, access);
     } else {
         COUNT(s, cache_hits);
     }
@@ -440,6 +460,7 @@ int chunk_usable(const struct chunk *c, struct store_fault *ret_fault)
     case CHUNK_ABSENT:
         return -ERR_LOST_CHUNK;
     case CHUNK_UNKNOWN:
+    case CHUNK_INDEXED:
         break;
     }
     UNREACHABLE("chunk state %d", (int)c->state);

@@ -11,6 +11,7 @@
 
 #include "chunkserver/store/store_blocks.h"
 #include "chunkserver/store/store_private.h"
+#include "common/base/xalloc.h"
 #include "common/base/banned.h"
 
 enum { REMOVE_BATCH = 64 };
@@ -401,11 +402,11 @@ static int delete_chunk(struct store *s, const struct chunk_id *id, const struct
     CHECK_OBJ(s, STORE_MAGIC);
     int status = store_intent_room(s);
     if (status == 0)
-        status = chunk_acquire(s, id, CHUNK_WRITE, &c);
+        status = chunk_acquire(s, id, CHUNK_REMOVE, &c);
     if (status != 0)
         return status;
     status = c->state == CHUNK_ABSENT || is_elsewhere(c, place) ? -ERR_LOST_CHUNK
-                                                                : intent_cover(s, c, true);
+                                                                : intent_cover_delete(s, c);
     if (status == 0)
         status = remove_file(s, c, how);
     if (status != 0) {
@@ -424,6 +425,18 @@ int store_delete(struct store *s, const struct chunk_id *id, bool quarantine)
     return delete_chunk(s, id, NULL, quarantine ? REMOVAL_QUARANTINE : REMOVAL_FINAL);
 }
 
+int store_announce_deletes(struct store *s, const struct chunk_id *ids, uint32_t count)
+{
+    struct store_entry *entries = xcalloc(count + 1, sizeof *entries);
+    uint32_t found = 0;
+    CHECK_OBJ(s, STORE_MAGIC);
+    for (uint32_t i = 0; i < count; i++)
+        found += store_stat(s, &ids[i], &entries[found]) == 0;
+    int status = intent_announce(s, entries, found);
+    free(entries);
+    return status;
+}
+
 int store_put_away(struct store *s, const struct chunk_id *id)
 {
     return delete_chunk(s, id, NULL, REMOVAL_KEPT);
@@ -439,6 +452,8 @@ int store_remove_some(struct store *s, uint8_t layout, uint32_t shard, uint32_t 
     while (status == 0 && found > 0 && removed < count_max && !atomic_load(stop)) {
         uint32_t wanted = count_max - removed < REMOVE_BATCH ? count_max - removed : REMOVE_BATCH;
         status = store_list(s, layout, shard, &cursor, batch, wanted, &found);
+        if (status == 0)
+            status = intent_announce(s, batch, found);
         for (uint32_t i = 0; status == 0 && i < found && !atomic_load(stop); i++) {
             int error = delete_chunk(s, &batch[i].id, &batch[i], REMOVAL_QUARANTINE);
             removed += error == 0;

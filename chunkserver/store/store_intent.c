@@ -101,6 +101,7 @@ void intent_release(struct intent_log *log)
     if (log->fd >= 0)
         (void)close(log->fd);
     log->fd = -1;
+    map_release(&log->announced);
 }
 
 int intent_read(struct intent_log *log, uint64_t generation_clean, struct intent_list *ret_list)
@@ -132,6 +133,7 @@ void intent_next_generation(struct intent_log *log, uint64_t generation)
     lock_mutex(&log->lock);
     atomic_store(&log->used, 0);
     atomic_store(&log->generation, generation);
+    map_release(&log->announced);
     unlock_mutex(&log->lock);
 }
 
@@ -217,6 +219,39 @@ int intent_cover(struct store *s, struct chunk *c, bool durable)
 {
     bool is_covered = c->intent_generation == atomic_load(&s->intents.generation);
     return is_covered ? 0 : cover(s, c, NULL, durable);
+}
+
+/* Stops at half of the log: the rest is for clients. */
+int intent_announce(struct store *s, const struct store_entry *entries, uint32_t count)
+{
+    struct intent_log *log = &s->intents;
+    uint32_t named = 0;
+    int status = 0;
+    lock_mutex(&log->lock);
+    uint64_t generation = atomic_load(&log->generation);
+    while (status == 0 && named < count && atomic_load(&log->used) < INTENT_CAPACITY / 2) {
+        const struct store_entry *e = &entries[named++];
+        status = append(
+            s, &(struct intent){
+                   .id = e->id, .generation = generation, .shard = e->shard, .layout = e->layout});
+    }
+    if (status == 0 && named > 0)
+        status = wait_durable(s, log->entries_written); /* it releases the lock meanwhile */
+    if (status == 0 && generation == atomic_load(&log->generation))
+        for (const struct store_entry *e = entries; e < entries + named; e++)
+            (void)map_put_bytes(&log->announced, slice_of(&e->id, sizeof e->id), log);
+    unlock_mutex(&log->lock);
+    return status;
+}
+
+int intent_cover_delete(struct store *s, struct chunk *c)
+{
+    struct intent_log *log = &s->intents;
+    lock_mutex(&log->lock);
+    if (map_remove_bytes(&log->announced, slice_of(&c->id, sizeof c->id)))
+        c->intent_generation = atomic_load(&log->generation);
+    unlock_mutex(&log->lock);
+    return intent_cover(s, c, true);
 }
 
 /* Each entry costs a flush. So one that follows another reaches further, by twice its length, in

@@ -133,6 +133,7 @@ struct intent_log {
     atomic_uint used;                /* entries in the current generation's area */
     uint64_t entries_written, entries_synced;
     bool syncing;
+    struct map announced; /* ids with a durable entry of intent_announce in this generation */
     atomic_bool is_inflight_used[INFLIGHT_COUNT];
 };
 
@@ -192,6 +193,7 @@ enum kill_verdict kill_judge(struct store *s, const struct intent *intents, uint
 
 enum chunk_state {
     CHUNK_UNKNOWN, /* not looked at yet */
+    CHUNK_INDEXED, /* the index knows it, the file was not read; only under CHUNK_REMOVE's lock */
     CHUNK_ABSENT,
     CHUNK_PRESENT,
     CHUNK_DAMAGED, /* there is a file, its header is lost */
@@ -363,8 +365,12 @@ int io_writev(int fd, struct iovec *parts, int count, uint64_t offset);
 
 /* store_intent.c. Makes all entries so far durable. Free if they are. */
 int intent_flush(struct store *s);
+/* store_announce_deletes, for chunks that exist. */
+int intent_announce(struct store *s, const struct store_entry *entries, uint32_t count);
 /* The others need the chunk's write lock. */
 int intent_cover(struct store *s, struct chunk *c, bool durable);
+/* The same, durably, before the chunk is removed. */
+int intent_cover_delete(struct store *s, struct chunk *c);
 /* The same, durably, before these blocks are changed, of which some have bytes. It also takes an
  * in-flight record, which chunk_publish frees through intent_end_overwrite. -ERR_BUSY: none is
  * free. */
@@ -372,7 +378,7 @@ int intent_cover_overwrite(struct store *s, struct chunk *c, struct block_range 
 void intent_end_overwrite(struct store *s, struct chunk *c);
 
 /* store_cache.c */
-enum chunk_access { CHUNK_READ, CHUNK_WRITE };
+enum chunk_access { CHUNK_READ, CHUNK_WRITE, CHUNK_REMOVE /* as WRITE, but opens no file */ };
 void cache_init(struct cache *cache, uint32_t count_max);
 void cache_release(struct cache *cache);
 /* After store_lacks_descriptor: closes all idle chunks. Returns -ERR_LIMIT, upon which callers try

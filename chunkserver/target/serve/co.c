@@ -373,6 +373,23 @@ int co_look(struct co *co, const struct chunk_id *id, const struct wire_shardref
     return status;
 }
 
+int co_delete(struct co *co, const struct rec_chunk_ref *chunk)
+{
+    struct co_read got = {.co = co};
+    struct chain_event e = {
+        .kind = CHAIN_EVENT_DELETE,
+        .u.delete = {.id = chunk->id, .layout = chunk->layout, .shard = chunk->shard}};
+    if (co_status(co) != 0)
+        return co_status(co);
+    struct pending *own = pending_create(co->dt, NULL);
+    own->done = co_on_read;
+    own->arg = &got;
+    pending_submit(own, &e);
+    int status = await_read(co, &got);
+    co_read_release(&got);
+    return status;
+}
+
 void co_read_release(struct co_read *got)
 {
     buf_unref(got->data);

@@ -109,6 +109,9 @@ void co_read_release(struct co_read *got);
 int co_look(struct co *co, const struct chunk_id *id, const struct wire_shardref *shard,
             struct co_read *got);
 
+/* Deletes a replica through the core, permanently. An absent one is no error. */
+int co_delete(struct co *co, const struct rec_chunk_ref *chunk);
+
 /* ---- for further waits ---- */
 
 /* Waits for one co_answer, which must be sure to come, also while the target closes. */

@@ -4,44 +4,23 @@
  *
  * One batch is under way at a time. A heartbeat acknowledges it only when every delete has
  * succeeded; otherwise the leader sends it again. That is harmless, since deleting an absent chunk
- * succeeds. */
+ * succeeds.
+ *
+ * A delete costs a hard disk a seek, and nobody waits for it. So a few coroutines, the *lanes*,
+ * each do one at a time, and a client's request never finds more than these before it. */
 #include <stdlib.h>
 
-#include "chunkserver/target/serve/serve.h"
+#include "chunkserver/target/serve/co.h"
 #include "common/base/check.h"
-#include "common/base/banned.h"
 #include "common/base/xalloc.h"
+#include "common/base/banned.h"
 
-/* The core keeps a chunk's state for each delete under way. */
-enum { BATCH_MAX = 65536 };
-
-static void batch_end(struct disk_target *dt)
-{
-    struct deletes *d = &dt->deletes;
-    CHECK(d->batch != 0 && d->outstanding == 0);
-    if (d->failed_count == 0)
-        d->batch_done = d->batch;
-    else
-        log_debug("delete.retry", "batch=%llu failed=%u", (unsigned long long)d->batch,
-                  d->failed_count);
-    d->batch = 0;
-    /* The next batch comes with the answer; after a failure with the next regular heartbeat. */
-    if (d->failed_count == 0)
-        heartbeat_now(dt);
-}
-
-static void deletes_done(void *arg, int status, const struct store_action *result)
-{
-    struct disk_target *dt = arg;
-    (void)result;
-    struct deletes *d = &dt->deletes;
-    CHECK(d->outstanding > 0);
-    d->outstanding--;
-    if (status != 0)
-        d->failed_count++;
-    if (d->outstanding == 0)
-        batch_end(dt);
-}
+enum {
+    BATCH_MAX = 65536,
+    LANES_WITH_CLIENTS = 2,
+    LANES_MAX = 8,
+    ANNOUNCED_COUNT = 256, /* not a whole batch, because a checkpoint voids the announcement */
+};
 
 /* ---- parts, which the core does not know ---- */
 
@@ -49,48 +28,139 @@ struct part_delete {
     struct work work;
     struct disk_target *dt;
     struct rec_chunk_ref row;
-    part_deleted_fn *done; /* NULL: `row` is a chunk of a batch, and all its parts go */
+    part_deleted_fn *done;
 };
 
-static void part_delete_run(struct work *work)
+/* On a worker. */
+static int delete_if_present(struct store *store, const struct chunk_id *id, bool quarantine)
 {
-    const struct part_delete *d = CONTAINER_OF(work, struct part_delete, work);
-    unsigned count = !d->done ? layout_copies(d->row.layout) : 1;
-    work->status = 0;
-    for (unsigned part = 0; work->status == 0 && part < count; part++) {
-        struct chunk_id id = !d->done ? part_id(&d->row.id, d->row.layout, part) : d->row.id;
-        struct store_entry e;
-        int status = store_stat(d->dt->store, &id, &e);
-        if (status == 0)
-            status = store_delete(d->dt->store, &id, d->done != NULL);
-        work->status = status == -ERR_LOST_CHUNK ? 0 : status;
-    }
+    struct store_entry e;
+    int status = store_stat(store, id, &e);
+    if (status == 0)
+        status = store_delete(store, id, quarantine);
+    return status == -ERR_LOST_CHUNK ? 0 : status;
 }
 
-static void part_delete_done(struct work *work)
+static void dead_part_run(struct work *work)
+{
+    const struct part_delete *d = CONTAINER_OF(work, struct part_delete, work);
+    work->status = delete_if_present(d->dt->store, &d->row.id, true);
+}
+
+static void dead_part_done(struct work *work)
 {
     struct part_delete *d = CONTAINER_OF(work, struct part_delete, work);
     if (!d->dt->closing)
         store_status_note(d->dt, work->status);
-    if (!d->dt->closing && d->done)
+    if (!d->dt->closing)
         d->done(d->dt, &d->row);
-    else if (!d->dt->closing)
-        deletes_done(d->dt, work->status, NULL);
     free(d);
-}
-
-static void delete_parts(struct disk_target *dt, const struct rec_chunk_ref *row,
-                         part_deleted_fn *done)
-{
-    struct part_delete *d = xmalloc(sizeof *d);
-    *d = (struct part_delete){{.run = part_delete_run, .done = part_delete_done}, dt, *row, done};
-    CHECK(work_submit(dt->behind, &d->work) == 0);
 }
 
 void deletes_dead_part(struct disk_target *dt, const struct rec_chunk_ref *part,
                        part_deleted_fn *done)
 {
-    delete_parts(dt, part, done);
+    struct part_delete *d = xmalloc(sizeof *d);
+    *d = (struct part_delete){{.run = dead_part_run, .done = dead_part_done}, dt, *part, done};
+    CHECK(work_submit(dt->behind, &d->work) == 0);
+}
+
+struct cold_delete {
+    struct store *store;
+    const struct rec_chunk_ref *chunk;
+};
+
+/* On a worker. */
+static int delete_all_parts(void *arg)
+{
+    const struct cold_delete *d = arg;
+    int status = 0;
+    for (unsigned part = 0; status == 0 && part < layout_copies(d->chunk->layout); part++) {
+        struct chunk_id id = part_id(&d->chunk->id, d->chunk->layout, part);
+        status = delete_if_present(d->store, &id, false);
+    }
+    return status;
+}
+
+/* ---- lanes ---- */
+
+static void batch_end(struct disk_target *dt)
+{
+    struct deletes *d = &dt->deletes;
+    CHECK(d->batch != 0 && d->lane_count == 0);
+    bool is_done = d->failed_count == 0 && d->next == d->count && !dt->closing;
+    if (is_done)
+        d->batch_done = d->batch;
+    else
+        log_debug("delete.retry", "batch=%llu failed=%u", (unsigned long long)d->batch,
+                  d->failed_count);
+    free(d->rows);
+    *d = (struct deletes){.batch_done = d->batch_done};
+    /* The next batch comes with the answer; after a failure with the next regular heartbeat. */
+    if (is_done)
+        heartbeat_now(dt);
+}
+
+/* On a nearly full disk, clients wait for the space. */
+static unsigned lanes_wanted(const struct disk_target *dt)
+{
+    bool yields = chain_has_clients(dt->driver.chain) && !housekeeping_is_crowded(dt);
+    return yields ? LANES_WITH_CLIENTS : LANES_MAX;
+}
+
+struct announcement {
+    struct store *store;
+    const struct rec_chunk_ref *first, *end;
+};
+
+/* On a worker. */
+static int announce(void *arg)
+{
+    const struct announcement *a = arg;
+    struct bytes ids = {0};
+    for (const struct rec_chunk_ref *row = a->first; row < a->end; row++) {
+        bool is_cold = layout_is_cold(row->layout);
+        for (unsigned part = 0; part < (is_cold ? layout_copies(row->layout) : 1); part++) {
+            struct chunk_id id = is_cold ? part_id(&row->id, row->layout, part) : row->id;
+            bytes_append(&ids, &id, sizeof id);
+        }
+    }
+    int status = store_announce_deletes(a->store, (const void *)ids.data,
+                                        (uint32_t)(ids.size / sizeof(struct chunk_id)));
+    bytes_release(&ids);
+    return status;
+}
+
+/* An announcement only saves flushes, so its failure stops nothing. */
+static int delete_row(struct co *co, const struct deletes *d, uint32_t index)
+{
+    struct disk_target *dt = co->dt;
+    const struct rec_chunk_ref *row = &d->rows[index];
+    uint32_t end = d->count - index < ANNOUNCED_COUNT ? d->count : index + ANNOUNCED_COUNT;
+    if (index % ANNOUNCED_COUNT == 0)
+        (void)co_work(co, dt->behind, announce,
+                      &(struct announcement){dt->store, row, d->rows + end});
+    if (layout_is_cold(row->layout))
+        return co_work(co, dt->behind, delete_all_parts, &(struct cold_delete){dt->store, row});
+    return co_delete(co, row);
+}
+
+static void run_lane(struct co *co, void *arg)
+{
+    struct disk_target *dt = co->dt;
+    struct deletes *d = arg;
+    while (co_status(co) == 0 && dt->life == LIFE_SERVING && d->next < d->count &&
+           d->lane_count <= lanes_wanted(dt)) {
+        uint32_t index = d->next++;
+        if (d->next < d->count && d->lane_count < lanes_wanted(dt)) {
+            d->lane_count++;
+            (void)co_start(dt, run_lane, d);
+        }
+        int status = delete_row(co, d, index);
+        d->failed_count += status != 0;
+    }
+    if (--d->lane_count == 0)
+        batch_end(dt);
 }
 
 /* ---- batches ---- */
@@ -114,27 +184,13 @@ void deletes_take(struct disk_target *dt, const struct msg_heartbeat_r *m)
         m->deletes.count > BATCH_MAX)
         return;
     d->batch = m->delete_batch;
-    d->failed_count = 0;
-    d->outstanding = 1; /* held until all are given to the core */
+    d->rows = xcalloc(m->deletes.count + 1, sizeof *d->rows);
     struct slice at = m->deletes.raw;
-    while (rec_chunk_ref_next(&at, &row)) {
+    while (d->count < m->deletes.count && rec_chunk_ref_next(&at, &row))
         /* E17: the store knows a file by its id alone, and a forged slot may have that of a part.
          */
-        if (!layout_is_table(row.layout) || chunk_id_is_part(&row.id) || is_elsewhere(dt, m, &row))
-            continue;
-        d->outstanding++;
-        if (layout_is_cold(row.layout)) {
-            delete_parts(dt, &row, NULL);
-            continue;
-        }
-        struct pending *p = pending_create(dt, NULL);
-        p->done = deletes_done;
-        p->arg = dt;
-        struct chain_event e = {
-            .kind = CHAIN_EVENT_DELETE,
-            .request = (uint64_t)(uintptr_t)p,
-            .u.delete = {.id = row.id, .layout = row.layout, .shard = row.shard}};
-        driver_event(dt, &e);
-    }
-    deletes_done(dt, 0, NULL);
+        if (layout_is_table(row.layout) && !chunk_id_is_part(&row.id) && !is_elsewhere(dt, m, &row))
+            d->rows[d->count++] = row;
+    d->lane_count = 1;
+    (void)co_start(dt, run_lane, d);
 }

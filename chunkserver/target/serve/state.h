@@ -179,7 +179,9 @@ struct heartbeat {
 
 struct deletes {
     uint64_t batch_done, batch;
-    uint32_t outstanding, failed_count;
+    struct rec_chunk_ref *rows; /* of `batch`; its last lane frees them */
+    uint32_t count, next;       /* of the rows: all, and the first that no lane has taken */
+    uint32_t lane_count, failed_count;
 };
 
 /* What waits for the next message (reports.c). Beyond SHARD_REPORTS_MAX reports are dropped: the

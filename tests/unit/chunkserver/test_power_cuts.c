@@ -98,6 +98,8 @@ static void take_step(void)
         if (store_sync(t.store, &id) == 0)
             t.synced[chunk] = t.written[chunk];
     } else if (kind < 8) {
+        if (world_one_in(2))
+            (void)store_announce_deletes(t.store, &id, 1);
         delete_chunk(chunk);
     } else if (kind < 10) { /* it commits the index */
         (void)store_list_all(t.store, &(struct store_cursor){0}, &entry, 1, &count);

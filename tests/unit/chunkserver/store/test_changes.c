@@ -180,10 +180,31 @@ static void none_is_missed_while_it_changes(void)
     CU_ASSERT_EQUAL(wrong, 0);
 }
 
-#define TESTS(T)                      \
-    T(listings_follow_every_change)   \
-    T(index_is_told_with_checkpoints) \
-    T(a_shard_is_emptied)             \
+/* Each flush and each header would cost a hard disk a seek. */
+static void announced_deletes_share_a_flush(void)
+{
+    enum { COUNT = 10 };
+    struct chunk_id ids[COUNT];
+    for (unsigned i = 0; i < COUNT; i++) {
+        ids[i] = id_of(i + 1);
+        CU_ASSERT_EQUAL(put(i + 1, 0, "a", 1, 1), 0);
+    }
+    reopen_clean();
+    CU_ASSERT_EQUAL(store_announce_deletes(f.store, ids, COUNT - 1), 0);
+    for (unsigned i = 0; i < COUNT; i++) {
+        CU_ASSERT_EQUAL(store_counters(f.store).intent_syncs, 1);
+        CU_ASSERT_EQUAL(store_delete(f.store, &ids[i], false), 0);
+    }
+    CU_ASSERT_EQUAL(store_counters(f.store).intent_syncs, 2);
+    reopen_after_cut();
+    CU_ASSERT_EQUAL(check_faults(true), 0);
+}
+
+#define TESTS(T)                       \
+    T(announced_deletes_share_a_flush) \
+    T(listings_follow_every_change)    \
+    T(index_is_told_with_checkpoints)  \
+    T(a_shard_is_emptied)              \
     T(none_is_missed_while_it_changes)
 CU_TestInfo store_change_tests[] = {
 #define T(name) {#name, name},
