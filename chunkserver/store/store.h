@@ -38,6 +38,9 @@
 #include "common/base/slice.h"
 
 enum { STORE_SHARD_MAX = 65535 };
+/* A copy reaches the disk in windows of this size. A hard disk then spends 20 ms on the transfer
+ * for each seek of 8 ms, and a client waits no longer than both. */
+enum { STORE_COPY_WINDOW = 4 << 20 };
 
 struct store;
 
@@ -170,9 +173,12 @@ enum store_write_flags {
     STORE_WRITE_CREATE = 1u << 0,       /* the chunk comes into being when it is missing */
     STORE_WRITE_SYNC = 1u << 1,         /* store_sync before returning */
     STORE_WRITE_CRCS_CHECKED = 1u << 2, /* the caller has compared crcs with the data already */
-    STORE_WRITE_GENTLY =
-        /* background write: waits for its write-out, and never causes a flush of the whole disk */
-    1u << 3
+    /* A background write: it waits for its write-out, and never causes a flush of the whole disk.
+     */
+    STORE_WRITE_GENTLY = 1u << 3,
+    /* With GENTLY: more of the chunk follows. Only a write that completes a window of
+     * STORE_COPY_WINDOW bytes waits, for the data of that window. */
+    STORE_WRITE_MORE = 1u << 4,
 };
 
 struct store_write {
@@ -201,8 +207,9 @@ int store_write(struct store *s, const struct store_write *w, struct store_fault
 
 enum store_read_flags {
     STORE_READ_VERIFY = 1u << 0, /* check each block here: resync, scrub, repair */
-    STORE_READ_NOWAIT = 1u << 1  /* NON-BLOCKING: -ERR_BUSY unless header and data are in memory and
+    STORE_READ_NOWAIT = 1u << 1, /* NON-BLOCKING: -ERR_BUSY unless header and data are in memory and
                                   * no write to the chunk is under way */
+    STORE_READ_AHEAD = 1u << 2, /* if a STORE_COPY_WINDOW begins in the range, prefetch all of it */
 };
 
 struct store_read {

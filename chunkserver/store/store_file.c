@@ -294,20 +294,30 @@ static int write_locked(struct store *s, struct chunk *c, const struct store_wri
     return status;
 }
 
-/* Waits until the disk has taken the chunk's dirty pages. The chunk is referenced, not locked. The
- * kernel reports an error only once, so no flush may run before it has failed the target (R19). */
-static int write_out_gently(struct store *s, struct chunk *c)
+/* Waits until the disk has taken the chunk's dirty pages, or those of a completed window. The
+ * header and the CRCs would cost a seek each, so a window goes without them. The chunk is
+ * referenced, not locked. The kernel reports an error only once, so no flush may run before it has
+ * failed the target (R19). */
+static int write_out_gently(struct store *s, struct chunk *c, const struct store_write *w)
 {
+    bool is_window = (w->flags & STORE_WRITE_MORE) != 0;
+    uint64_t from = w->offset - w->offset % STORE_COPY_WINDOW;
+    uint64_t to = (w->offset + w->data.size) / STORE_COPY_WINDOW * STORE_COPY_WINDOW;
     lock_mutex(&s->cache.lock);
     c->written_gently = true;
     unlock_mutex(&s->cache.lock);
+    if (is_window && to == from)
+        return 0;
     lock_mutex(&c->flushing);
     CHECK(pthread_rwlock_rdlock(&c->lock) == 0);
     int fd = fcntl(c->fd, F_DUPFD_CLOEXEC, 0);
     chunk_unlock(c);
-    int error = fd < 0 ? 0 : wait_for_file(fd, WAIT_WRITTEN); /* deleted, or left to the flush */
-    if (fd >= 0)
+    int error = 0;
+    if (fd >= 0) { /* else it was deleted, or is left to the flush */
+        error =
+            is_window ? wait_for_range(fd, DATA_AT + from, to - from) : wait_for_range(fd, 0, 0);
         (void)close(fd);
+    }
     int status = error == 0 ? 0 : store_fail(s, "write of a chunk to the disk", error);
     unlock_mutex(&c->flushing);
     return status;
@@ -351,7 +361,7 @@ int store_write(struct store *s, const struct store_write *w, struct store_fault
     if (status == 0 && (w->flags & STORE_WRITE_SYNC))
         status = chunk_flush(s, c);
     else if (status == 0 && (w->flags & STORE_WRITE_GENTLY))
-        status = write_out_gently(s, c);
+        status = write_out_gently(s, c, w);
     else if (status == 0)
         status = write_window_out(s, c, w);
     chunk_unref(s, c);

@@ -151,7 +151,7 @@ static int wait_durable(struct store *s, uint64_t entry)
         log->syncing = true;
         uint64_t upto = log->entries_written;
         unlock_mutex(&log->lock);
-        int error = wait_for_file(log->fd, WAIT_DURABLE);
+        int error = wait_for_file(log->fd);
         COUNT(s, intent_syncs);
         if (error != 0)
             (void)store_fail(s, "flush of the intent log", error);

@@ -107,13 +107,23 @@ static bool is_marked(int fd)
     return fcntl(fd, F_GET_RW_HINT, &hint) == 0 && hint == RWH_WRITE_LIFE_NONE;
 }
 
-int wait_for_file(int fd, enum file_wait how)
+static int end_wait(int fd, int error)
 {
-    set_hint(fd, 0);
-    int error = how == WAIT_WRITTEN ? write_out(fd, 0, 0, true) : fdatasync(fd) == 0 ? 0 : errno;
     if (error == 0)
         mark_file(fd);
     return error;
+}
+
+int wait_for_file(int fd)
+{
+    set_hint(fd, 0);
+    return end_wait(fd, fdatasync(fd) == 0 ? 0 : errno);
+}
+
+int wait_for_range(int fd, uint64_t offset, uint64_t size)
+{
+    set_hint(fd, 0);
+    return end_wait(fd, write_out(fd, offset, size, true));
 }
 
 /* ---- the verdict ---- */

@@ -176,9 +176,10 @@ int store_syncfs(struct store *s);
 
 /* Marks a file that has no unflushed write of an earlier open. */
 void mark_file(int fd);
-enum file_wait { WAIT_WRITTEN, WAIT_DURABLE };
-/* Writes a marked file out, and waits. One call at a time for each file. 0 or an errno. */
-int wait_for_file(int fd, enum file_wait how);
+/* Flushes a marked file. One wait at a time for each file. 0 or an errno. */
+int wait_for_file(int fd);
+/* The same, but it only writes a range out, which makes nothing durable. Size 0: to the end. */
+int wait_for_range(int fd, uint64_t offset, uint64_t size);
 
 /* From the best to the worst. */
 enum kill_verdict {

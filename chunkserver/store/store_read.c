@@ -1,6 +1,7 @@
 /* Reading a chunk's blocks with their stored CRCs. */
 #define _GNU_SOURCE
 #include <errno.h>
+#include <fcntl.h>
 #include <string.h>
 #include <sys/uio.h>
 
@@ -21,6 +22,18 @@ static int read_bytes(struct chunk *c, uint32_t offset, uint32_t size, bool nowa
         return -ERR_IO;
     memset(into + done, 0, size - done);
     return 0;
+}
+
+/* The kernel cuts one request to the device's read-ahead, so it gets several. They reach the disk
+ * together. */
+static void read_ahead(const struct chunk *c, uint32_t offset, uint32_t size)
+{
+    enum { PIECE = 128 << 10 };
+    uint32_t from = (offset + STORE_COPY_WINDOW - 1) / STORE_COPY_WINDOW * STORE_COPY_WINDOW;
+    if (from >= offset + size)
+        return;
+    for (uint32_t at = from; at < from + STORE_COPY_WINDOW && at < c->header.length; at += PIECE)
+        (void)posix_fadvise(c->fd, (off_t)(DATA_AT + at), PIECE, POSIX_FADV_WILLNEED);
 }
 
 struct blocks {
@@ -112,6 +125,8 @@ int store_read(struct store *s, const struct chunk_id *id, uint32_t offset, uint
     if (status != 0)
         return status;
     status = chunk_usable(c, ret_fault);
+    if (status == 0 && (flags & STORE_READ_AHEAD))
+        read_ahead(c, offset, size);
     if (status == 0)
         status = read_locked(s, c, offset, size, flags, into, ret_crcs, ret_read, ret_fault);
     chunk_let_go(s, c, false);

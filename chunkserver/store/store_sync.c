@@ -63,7 +63,7 @@ static int flush_data(struct store *s, struct chunk *c, struct flush_goal *ret_g
         return 0;
     if (error != 0)
         return store_lacks_descriptor(error) ? cache_shed_descriptors(s) : err_from_errno(error);
-    error = wait_for_file(fd, WAIT_DURABLE);
+    error = wait_for_file(fd);
     (void)close(fd);
     COUNT(s, flushes);
     return error == 0 ? 0 : store_fail(s, "flush of a chunk", error);

@@ -15,9 +15,9 @@
 #include "common/wire/prim.h"
 #include "common/base/banned.h"
 
-/* GENTLE_FROM: bytes of a run. Shorter ones stay in the page cache: hundreds may come under the
- * source's lock, which would not last for a seek each. */
-enum { LIST_MAX = 1024, GENTLE_FROM = 64 << 10 };
+/* STREAM_FROM: bytes of a run. A shorter one mostly carries a client's write, under the source's
+ * lock. That would not last for a seek each, so it neither prefetches nor waits for the disk. */
+enum { LIST_MAX = 1024, STREAM_FROM = 64 << 10 };
 
 /* An action without bytes has a map of blocks in the place of their CRCs, or none. */
 static const struct block_map *map_of(const struct store_action *a)
@@ -148,7 +148,8 @@ static int trim(struct store_action *a)
 /* Reads blocks for a resync. Those beyond the chunk's end are sent as holes. */
 static int run_copy_read(struct store_action *a)
 {
-    int status = run_read(a, a->item.lost ? 0 : STORE_READ_VERIFY);
+    unsigned ahead = a->item.length >= STREAM_FROM ? STORE_READ_AHEAD : 0u;
+    int status = run_read(a, a->item.lost ? 0 : STORE_READ_VERIFY | ahead);
     if (status != 0)
         return status;
     CHECK(a->data != NULL); /* a copy never asks for the CRCs alone */
@@ -287,7 +288,7 @@ static int write_run(struct store_action *a, enum run_kind kind, uint32_t first,
     const struct chain_work *w = &a->item;
     struct store *store = a->dt->store;
     uint32_t offset = w->offset + first * BLOCK_SIZE, size = count * BLOCK_SIZE, new_count;
-    uint32_t gently = w->gently && size >= GENTLE_FROM ? STORE_WRITE_GENTLY : 0u;
+    uint32_t gently = w->gently && size >= STREAM_FROM ? STORE_WRITE_GENTLY | STORE_WRITE_MORE : 0u;
     struct store_write write = {.id = w->chunk,
                                 .shard = w->shard,
                                 .layout = w->layout,

@@ -438,8 +438,15 @@ static void gentle_write_waits_for_the_disk(void)
     CU_ASSERT_EQUAL(disk_write_outs_awaited(), before);
     put_in_shard(2, 5, STORE_WRITE_GENTLY);
     CU_ASSERT_EQUAL(disk_write_outs_awaited(), before + 1);
-    struct store_write w = {
-        .id = id_of(2), .shard = 5, .layout = COPIES, .flags = STORE_WRITE_GENTLY};
+    struct store_write w = {.id = id_of(2),
+                            .shard = 5,
+                            .layout = COPIES,
+                            .flags = STORE_WRITE_GENTLY | STORE_WRITE_MORE,
+                            .data = slice_of(data, MIB)};
+    for (; w.offset < 2 * STORE_COPY_WINDOW; w.offset += MIB)
+        CU_ASSERT_EQUAL(store_write(f.store, &w, NULL), 0);
+    CU_ASSERT_EQUAL(disk_write_outs_awaited(), before + 3);
+    w.flags = STORE_WRITE_GENTLY;
     disk_fail_write_out();
     CU_ASSERT_EQUAL(store_write(f.store, &w, NULL), -ERR_TARGET_FAILED);
 }
