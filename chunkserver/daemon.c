@@ -327,7 +327,9 @@ static void on_opened(void *arg, int status, const struct err_text *why)
         if (d->stopping || u->removed)
             disk_target_stop(u->dt);
     } else {
-        if (status != -ERR_NO_ENTRY)
+        if (status == -ERR_CANCELLED) /* by a stop or a reload, so it is no failure */
+            u->status = 0;
+        else if (status != -ERR_NO_ENTRY)
             unit_down(u, status, text.text);
         unit_close_soon(u);
     }
@@ -465,6 +467,8 @@ int daemon_reload(struct daemon *d, const struct daemon_config *config, struct e
         u->removed = !target_in(config, &u->target);
         if (u->removed && u->state == UNIT_SERVING)
             disk_target_stop(u->dt);
+        else if (u->removed && u->state == UNIT_OPENING)
+            disk_target_cancel_begin(u->dt);
         else if (u->removed && u->state == UNIT_DOWN)
             unit_free(u);
         else if (u->state == UNIT_DOWN && !u->failed && !u->retired)
@@ -483,8 +487,12 @@ void daemon_stop(struct daemon *d)
         return;
     d->stopping = true;
     EACH_UNIT(d, u)
-    if (u->state == UNIT_SERVING)
-        disk_target_stop(u->dt);
+    {
+        if (u->state == UNIT_SERVING)
+            disk_target_stop(u->dt);
+        else if (u->state == UNIT_OPENING)
+            disk_target_cancel_begin(u->dt);
+    }
     unlabelled_decide(d);
     settle(d);
 }

@@ -17,6 +17,9 @@
 #include "metaserver/targets/slow.h"
 #include "metaserver/targets/targets.h"
 
+/* After its last report of progress, a starting target is shown as such for this long. */
+enum { STARTING_SHOWN_MS = 30000 };
+
 uint32_t status_fill_metas(struct metaserver *m, struct rec_meta_status ret[RAFT_MEMBERS_MAX],
                            uint64_t *ret_commit)
 {
@@ -58,6 +61,8 @@ static uint32_t rebuild_in_ms(const struct metaserver *m, const struct target *t
         since_ms = h && h->aside_ms ? h->aside_ms : now_ms;
     else if (t->state != TARGET_DOWN)
         return 0;
+    else if (h && h->starting_ms > since_ms)
+        since_ms = h->starting_ms;
     uint64_t end_ms = since_ms + fs_config(m->fs, CONFIG_down_out);
     return t->admin == TARGET_ACTIVE && end_ms > now_ms ? (uint32_t)(end_ms - now_ms) : 0;
 }
@@ -110,6 +115,10 @@ static void fill_target(struct metaserver *m, const struct target *t,
     ret->relays = slice_str(h->relays);
     ret->hang_ms = h->silent_ms >= SLOW_HANG_MS ? h->silent_ms : 0;
     ret->pace = t->aside ? PACE_ASIDE : (uint8_t)h->pace;
+    if (h->starting_ms != 0 && loop_now_ms() < h->starting_ms + STARTING_SHOWN_MS) {
+        ret->start_phase = h->start_phase;
+        ret->scan_percent = h->scan_percent;
+    }
     if (h->heard_ms != 0)
         ret->heard_ms = (uint32_t)(loop_now_ms() - h->heard_ms);
 }

@@ -275,6 +275,7 @@ static int start(struct store *s, const struct store_options *o, bool is_new,
 {
     uint8_t instance[INSTANCE_SIZE];
     struct err_text reason = {""};
+    s->progress->target = s->label.target;
     label_instance(s->root, o->boot_id, instance);
     int status = intent_open(s->root, &s->intents);
     if (status != 0 && status != -ERR_CORRUPT) /* the recovery replaces a damaged one */
@@ -349,8 +350,10 @@ int store_open(const char *path, const struct store_options *options, struct sto
     struct store *s = calloc(1, sizeof *s);
     bool is_new;
     enum store_start how;
+    struct store_progress unwatched = {0};
     CHECK(s != NULL);
     s->magic = STORE_MAGIC;
+    s->progress = options->progress ? options->progress : &unwatched;
     s->label_fd = s->trash = s->intents.fd = s->note.fd = -1;
     s->reserve_per_mille =
         options->reserve_per_mille ? options->reserve_per_mille : RESERVE_PER_MILLE_DEFAULT;
@@ -373,6 +376,7 @@ int store_open(const char *path, const struct store_options *options, struct sto
         status = take_target(s, path, options, &is_new, why);
     if (status == 0)
         status = start(s, options, is_new, &how, why);
+    s->progress = NULL;
     if (status != 0) {
         let_go(s);
         return status;

@@ -46,6 +46,15 @@ struct store;
 
 /* ---- open and close ---- */
 
+/* How store_open gets on. Other threads may use it meanwhile. Begin with a zeroed one. */
+struct store_progress {
+    atomic_bool is_cancelled;   /* by the caller: it soon ends with -ERR_CANCELLED */
+    atomic_uint_fast64_t steps; /* rises with each file, and each piece of the index */
+    struct uuid target;         /* valid once `steps` is not 0 */
+    atomic_bool is_scanning;
+    atomic_uint scan_percent; /* of the directories */
+};
+
 struct store_options {
     struct uuid cluster; /* the directory must belong to it */
     const struct uuid
@@ -56,6 +65,7 @@ struct store_options {
     const char *boot_id;        /* text that changes with each boot of the machine */
     uint32_t open_chunks_max;   /* bound of cached headers and open files; 0 = 1024 */
     uint64_t index_memory_max;  /* so many bytes of the index are locked in memory */
+    struct store_progress *progress; /* may be NULL */
 };
 
 enum store_start {

@@ -162,9 +162,10 @@ static void read_in_order(struct store *s, int fd)
     size_t size = READ_PIECE_BYTES;
     (void)posix_fadvise(fd, 0, 0, POSIX_FADV_SEQUENTIAL);
     for (uint64_t at = 0; size == READ_PIECE_BYTES; at += size) {
-        if (io_read(fd, piece, READ_PIECE_BYTES, at, &size) != 0)
+        if (store_is_cancelled(s) || io_read(fd, piece, READ_PIECE_BYTES, at, &size) != 0)
             break;
         (void)locked_file_extend(&s->index.locked, fd, READ_PIECE_BYTES);
+        (void)atomic_fetch_add(&s->progress->steps, 1);
     }
     free(piece);
 }
@@ -201,6 +202,8 @@ int index_open(struct store *s)
         (void)fcntl(fd, F_SETFD, FD_CLOEXEC); /* or each restart after a fault would leak it */
         read_in_order(s, fd);
     }
+    if (store_is_cancelled(s))
+        return -ERR_CANCELLED;
     lock_in_memory(x);
     x->bytes_allocated = 0;
     allocate_ahead(x);

@@ -307,8 +307,9 @@ struct store {
     atomic_uint_fast64_t heard_index,
         flushed_index; /* the second: the label's, once it is durable */
     atomic_uint_fast64_t log_index, clean_wanted, clean_index; /* see store_follow_log */
-    atomic_bool has_deleted; /* a chunk, since the last checkpoint */
-    struct kill_note note;   /* once open, it changes under `flushing` and `told_lock` */
+    atomic_bool has_deleted;         /* a chunk, since the last checkpoint */
+    struct store_progress *progress; /* only within store_open */
+    struct kill_note note;           /* once open, it changes under `flushing` and `told_lock` */
     struct intent_log intents;
     struct store_index index;
     struct cache cache;
@@ -335,6 +336,12 @@ static inline void lock_mutex(pthread_mutex_t *m)
 static inline void unlock_mutex(pthread_mutex_t *m)
 {
     CHECK(pthread_mutex_unlock(m) == 0);
+}
+
+/* Only within store_open. */
+static inline bool store_is_cancelled(const struct store *s)
+{
+    return atomic_load(&s->progress->is_cancelled);
 }
 
 #define COUNT(store, name) ((void)atomic_fetch_add(&(store)->counters.name, 1))

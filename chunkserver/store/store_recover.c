@@ -38,6 +38,7 @@ struct recovery {
     struct intent under_way[INFLIGHT_COUNT];
     uint32_t under_way_count;
     uint64_t generation_max;
+    unsigned dir_count, dirs_scanned;
 };
 
 /* ---- one chunk ---- */
@@ -262,6 +263,9 @@ static int visit_file(void *context, const struct store_entry *found)
     struct recovery *r = context;
     struct store_entry e = {.id = found->id, .shard = found->shard, .layout = found->layout};
     char name[FILE_NAME_SIZE];
+    if (store_is_cancelled(r->store))
+        return -ERR_CANCELLED;
+    (void)atomic_fetch_add(&r->store->progress->steps, 1);
     store_file_name(&e, name);
     int fd, error = names_open(r->store, name, O_RDWR, &fd);
     if (error != 0 && names_is_bad_file(r->store, error)) {
@@ -371,7 +375,17 @@ static int scan_file(void *context, const struct store_entry *found)
 static int scan_dir(void *context, const struct store_entry *place)
 {
     struct recovery *r = context;
+    if (r->dirs_scanned < r->dir_count)
+        atomic_store(&r->store->progress->scan_percent, 100 * r->dirs_scanned++ / r->dir_count);
     return store_walk_shard(r->store, place, scan_file, r, r->why);
+}
+
+static int count_dir(void *context, const struct store_entry *place)
+{
+    struct recovery *r = context;
+    (void)place;
+    r->dir_count++;
+    return 0;
 }
 
 static int scan(struct recovery *r)
@@ -386,7 +400,10 @@ static int scan(struct recovery *r)
     if (status != 0)
         return status;
     index_defer_flushes(s);
-    status = store_walk_dirs(s, scan_dir, r, r->why);
+    atomic_store(&s->progress->is_scanning, true);
+    status = store_walk_dirs(s, count_dir, r, r->why);
+    if (status == 0)
+        status = store_walk_dirs(s, scan_dir, r, r->why);
     if (status == 0)
         status = index_commit(s);
     /* For the suspects' marks, and for the name of the new index. */
@@ -403,7 +420,7 @@ static int recover_index(struct recovery *r, enum store_start *ret_start)
             return status;
     }
     *ret_start = STORE_START_SCANNED;
-    return scan(r);
+    return store_is_cancelled(r->store) ? -ERR_CANCELLED : scan(r); /* the index may be good */
 }
 
 /* ---- the whole ---- */

@@ -99,8 +99,8 @@ static int owner_check(const char *data, const char *below, struct err_text *why
         path, user_name(st.st_uid, owner), user_name(geteuid(), self));
 }
 
-static int dir_open(const struct disk_target_config *config, struct store **ret_store,
-                    struct store_info *ret_info, struct err_text *why)
+static int dir_open(const struct disk_target_config *config, struct store_progress *progress,
+                    struct store **ret_store, struct store_info *ret_info, struct err_text *why)
 {
     char boot_id[BOOT_ID_SIZE];
     bool init = false;
@@ -118,7 +118,8 @@ static int dir_open(const struct disk_target_config *config, struct store **ret_
                                     .reserve_per_mille = config->reserve_per_mille,
                                     .boot_id = boot_id,
                                     .open_chunks_max = config->open_chunks_max,
-                                    .index_memory_max = config->index_memory_max};
+                                    .index_memory_max = config->index_memory_max,
+                                    .progress = progress};
     status = store_open(config->data, &options, ret_store, ret_info, why);
     return status == 0 ? 0 : store_refused(config, status, why);
 }
@@ -129,7 +130,7 @@ int directory_open_store(struct disk_target *dt, struct err_text *why)
     struct store_entry entry;
     struct store_cursor cursor = {0};
     uint32_t count = 0;
-    int status = dir_open(&dt->config, &dt->store, &dt->info, why);
+    int status = dir_open(&dt->config, &dt->progress, &dt->store, &dt->info, why);
     if (status != 0)
         return status;
     dt->data_fd = open(dt->config.data, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
@@ -164,7 +165,7 @@ int disk_target_make(const struct disk_target_config *config, struct uuid *ret_t
         status = err_set(ERR_NOT_EMPTY_STATE, why,
                          "data directory %.150s is not empty: nothing was changed", config->data);
     if (status == 0)
-        status = dir_open(config, &store, &info, why);
+        status = dir_open(config, NULL, &store, &info, why);
     if (status != 0)
         return status;
     *ret_target = info.target;

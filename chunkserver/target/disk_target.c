@@ -27,6 +27,7 @@ struct passage {
     struct disk_target *dt;
     struct work work;
     bool running;
+    struct starting *starting; /* while the store is being opened */
     struct err_text why;
     disk_target_opened_fn *opened;
     disk_target_end_fn *ended;
@@ -321,6 +322,7 @@ static void open_done(struct work *work)
 {
     struct disk_target *dt = of_passage(work);
     dt->passage->running = false;
+    starting_end(dt->passage->starting);
     int status = work->status == 0 ? serve(dt, &dt->passage->why) : work->status;
     dt->passage->opened(dt->passage->arg, status, &dt->passage->why);
 }
@@ -333,8 +335,15 @@ struct disk_target *disk_target_begin(struct loop *loop, const struct disk_targe
     dt->passage->opened = opened;
     dt->passage->work = (struct work){.run = open_run, .done = open_done};
     dt->passage->running = true;
+    dt->passage->starting = starting_begin(dt);
     CHECK(work_submit(dt->pool, &dt->passage->work) == 0);
     return dt;
+}
+
+void disk_target_cancel_begin(struct disk_target *dt)
+{
+    CHECK_OBJ(dt, DISK_TARGET_MAGIC);
+    atomic_store(&dt->progress.is_cancelled, true);
 }
 
 static void close_run(struct work *work)

@@ -39,6 +39,10 @@ struct disk_target *disk_target_begin(struct loop *loop, const struct disk_targe
                                       disk_target_opened_fn *opened, disk_target_end_fn *ended,
                                       void *arg);
 
+/* Before `opened`: cuts a long recovery of the store short. `opened` then gets -ERR_CANCELLED,
+ * unless the recovery has ended anyway. */
+void disk_target_cancel_begin(struct disk_target *dt);
+
 /* Takes no more requests, finishes what is under way (at most 2 s), says goodbye to the leader (at
  * most 1 s), then calls `ended`. */
 void disk_target_stop(struct disk_target *dt);

@@ -6,6 +6,7 @@ noinst_LIBRARIES += %D%/libtarget.a
     %D%/heartbeat.c \
     %D%/private.h \
     %D%/requests.c %D%/requests.tbl \
+    %D%/starting.c \
     %D%/cold/cold.h \
     %D%/cold/fetch.c \
     %D%/cold/backfill.c \

@@ -14,9 +14,15 @@ void disk_target_end(struct disk_target *dt, enum disk_target_end end);
 
 /* ---- directory.c ---- */
 
-/* Sets dt->store. Blocks on the disk. Any thread: no other code uses `dt` yet. Errors are those of
- * disk_target_create. */
+/* Sets dt->store. Blocks on the disk. Any thread: only starting.c uses `dt` meanwhile. Errors are
+ * those of disk_target_create. */
 int directory_open_store(struct disk_target *dt, struct err_text *why);
+
+/* ---- starting.c ---- */
+
+/* Reports dt->progress now and then, while a worker opens the store. */
+struct starting *starting_begin(struct disk_target *dt);
+void starting_end(struct starting *take_starting);
 
 /* ---- heartbeat.c; upcalls.h has more ---- */
 

@@ -344,6 +344,9 @@ enum target_state { TARGET_UP = 1, TARGET_DOWN, TARGET_OUT, TARGET_FAILED };
 /* A target's speed, as the leader has compared it with other targets. ASIDE: it was slow, and
  * serves only shards that have no other in-sync copy. */
 enum target_pace { PACE_UNKNOWN, PACE_QUICK, PACE_SLOW, PACE_ASIDE };
+/* What a target does before it registers. LOADING: it reads or repairs its index. SCANNING: it
+ * rebuilds it from all chunk files. */
+enum start_phase { START_NONE, START_LOADING, START_SCANNING };
 /* Whether the members of a shard need a target's strays. SPARE: they have lost none of these
  * chunks. NEEDED: they have lost some, or do not reply. */
 enum stray_worth { STRAYS_SPARE, STRAYS_UNASKED, STRAYS_NEEDED };

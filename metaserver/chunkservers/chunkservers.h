@@ -36,6 +36,8 @@ void chunkservers_tick(struct metaserver *m);  /* every META_TICK_MS, on a ready
 
 /* The handlers need a ready leader. */
 
+/* Notes that a target which is down is opening its disk. */
+void chunkservers_on_starting(struct metaserver *m, struct rpc_request *take_request);
 /* Proposes the registration, or refuses it. */
 void chunkservers_on_register(struct metaserver *m, struct rpc_request *take_request);
 /* Replies with the allowlist, and to a target that is up with its lease, deletes and tasks. */

@@ -18,7 +18,10 @@
 
 #include "common/base/banned.h"
 
-enum { REGISTER_PATIENCE_MS = 3000 };
+enum {
+    REGISTER_PATIENCE_MS = 3000,
+    START_STALL_MS = 3600000, /* 1 % of a scan takes a full hard disk 15 minutes */
+};
 
 static bool all_others_are_known(const struct metaserver *m, uint32_t target)
 {
@@ -100,6 +103,7 @@ static void on_registered(struct metaserver *m, struct rpc_request *request, str
     h->failed = h->has_waited = false;
     h->flushed_index = h->clean_index = 0;
     h->silent_ms = 0;
+    h->starting_ms = h->start_reached = 0;
     /* A machine that lost power may lack what it had not flushed. */
     h->kept_index = ask.memory_since == ask.incarnation ? ask.flushed_index : UINT64_MAX;
     h->deleted_batch = 0;
@@ -111,4 +115,36 @@ void chunkservers_on_register(struct metaserver *m, struct rpc_request *take_req
     static const struct change_steps steps = {.applied = on_registered};
     if (may_register(m, take_request))
         changes_submit(m, take_request, &steps);
+}
+
+/* A start that fails again and again, or that hardly moves, must not hold off the rebuild for ever.
+ * So a report counts only for a while after the furthest one since the last registration. */
+static void note_start(struct target_report *h, const struct msg_target_starting *ask)
+{
+    uint64_t now_ms = loop_now_ms();
+    unsigned reached = (unsigned)ask->phase << 8 | ask->scan_percent;
+    if (reached > h->start_reached) {
+        h->start_reached = reached;
+        h->start_reached_ms = now_ms;
+    }
+    if (now_ms >= h->start_reached_ms + START_STALL_MS)
+        return;
+    h->starting_ms = now_ms;
+    h->start_phase = ask->phase;
+    h->scan_percent = ask->scan_percent;
+}
+
+/* It grants nothing, so it needs no log entry, and no proof of leadership. */
+void chunkservers_on_starting(struct metaserver *m, struct rpc_request *take_request)
+{
+    struct msg_target_starting ask;
+    int status = decode_target_starting(take_request->body, &ask);
+    if (status != 0) {
+        rpc_reply_error(take_request, status, NULL, NULL);
+        return;
+    }
+    const struct target *t = shard_table_target_by_uuid(fs_shard_table(m->fs), &ask.uuid);
+    if (t && t->state == TARGET_DOWN)
+        note_start(targets_report_to_fill(m, t->id), &ask);
+    rpc_answer(take_request, MESSAGE(done_r, .is_strained = 0));
 }

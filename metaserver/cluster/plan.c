@@ -126,9 +126,11 @@ static void judge(const struct planning *p, const struct target *t, struct stand
     uint64_t silent_ms = now > s->silent_since_ms ? now - s->silent_since_ms : 0;
     if (t->state == TARGET_FAILED || t->state == TARGET_OUT)
         s->standing = STANDING_FAILED;
-    else if (t->state != TARGET_UP)
+    else if (t->state != TARGET_UP) {
         s->standing = STANDING_DOWN;
-    else if (now >= lease_end_ms(p, s))
+        if (seen && seen->starting_ms > s->silent_since_ms) /* down_out counts from there */
+            s->silent_since_ms = seen->starting_ms;
+    } else if (now >= lease_end_ms(p, s))
         s->standing = STANDING_EXPIRED;
     else if (t->aside) {
         s->standing = STANDING_DOWN;

@@ -22,6 +22,7 @@ struct target_view {
     uint64_t up_since_ms;  /* when it registered with this leader; 0: before that */
     enum target_pace pace; /* result of the leader's probe; UNKNOWN = no change */
     uint64_t aside_ms;     /* since when this leader sees it put aside; 0: it is not */
+    uint64_t starting_ms;  /* when it last reported progress with opening its disk; or 0 */
 };
 
 /* Free bytes above the reserve; 0 if the disk has no free inodes. */

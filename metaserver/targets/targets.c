@@ -91,6 +91,7 @@ static struct target_view view_of(const struct target_report *h)
         .up_since_ms = h->up_since_ms,
         .pace = h->pace,
         .aside_ms = h->aside_ms,
+        .starting_ms = h->starting_ms,
         .figures = h->figures,
     };
 }

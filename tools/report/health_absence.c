@@ -25,10 +25,11 @@ add(struct health_report *r, const char *name, enum health health, bool costs_co
     r->lines[r->line_count - 1].costs_copies = costs_copies;
 }
 
-/* A drained target may be switched off, and one that hangs has a line of its own. */
+/* A drained target may be switched off, and one that hangs or starts has a line of its own. */
 static bool is_missed(const struct rec_target_status *t)
 {
-    return t->state == TARGET_DOWN && !t->hang_ms && (t->admin != TARGET_DRAINING || t->slots > 0);
+    return t->state == TARGET_DOWN && !t->hang_ms && !t->start_phase &&
+           (t->admin != TARGET_DRAINING || t->slots > 0);
 }
 
 static bool is_away_with(const struct rec_meta_status *m, const struct rec_target_status *t)
@@ -190,6 +191,20 @@ static void judge_hang(const struct msg_status_r *s, const struct rec_target_sta
         is_out ? rebuild_phrase(s, t, rebuild) : "writes to it wait");
 }
 
+static void judge_start(const struct rec_target_status *t, const char *name,
+                        struct health_report *r)
+{
+    char disk[PHRASE_SIZE];
+    if (t->start_phase == START_SCANNING)
+        add(r, name, HEALTH_WARN, true,
+            "DISK_STARTING  %s is rebuilding its index; %u %% is done; leave its server running",
+            disk_phrase(t, disk), t->scan_percent);
+    else
+        add(r, name, t->admin == TARGET_MAINTENANCE ? HEALTH_OK : HEALTH_WARN, true,
+            "DISK_STARTING  %s is loading its index; that takes a few minutes at most",
+            disk_phrase(t, disk));
+}
+
 /* One line for a server, however many disks it has. */
 static void judge_pace(const struct msg_status_r *s, const struct rec_target_status *t,
                        struct health_report *r)
@@ -216,6 +231,8 @@ void health_judge_absence(const struct msg_status_r *s, const struct rec_target_
         judge_disk(s, t, name, r);
     else if (is_missed(t))
         judge_server(s, t, r);
+    else if (t->state == TARGET_DOWN && t->start_phase)
+        judge_start(t, name, r);
     else if (t->hang_ms && t->state != TARGET_OUT)
         judge_hang(s, t, name, r);
     else if (t->state == TARGET_UP && t->pace >= PACE_SLOW)

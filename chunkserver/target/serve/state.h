@@ -255,6 +255,7 @@ struct disk_target {
     bool closing; /* callbacks only give memory back, and the waits of coroutines fail */
     uint64_t drain_until_ms;
     struct store *store;
+    struct store_progress progress; /* of its opening; any thread */
     struct store_info info;
     bool has_suspects;
     int data_fd;

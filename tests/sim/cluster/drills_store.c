@@ -8,6 +8,7 @@
 #include "tests/sim/cluster/drill.h"
 #include "tests/sim/cluster/verdict.h"
 #include "tests/sim/cluster/watch.h"
+#include "tests/world/files.h"
 
 static bool ends_with(const char *text, const char *end)
 {
@@ -130,7 +131,51 @@ static void kill_in_a_syncfs(void)
         sample_check(&s[i]);
 }
 
+/* ---- a scan that outlasts down_out ---- */
+
+/* A chunk file takes 2 s to open, so a few dozen stand for millions on a hard disk. */
+static int open_slowly(void *arg, const struct disk_call *call)
+{
+    (void)arg;
+    if (call->kind == DISK_OPEN && strstr(call->path, "/cairn/2-") && !ends_with(call->path, "/"))
+        world_sleep_us(2 * SECOND);
+    return 0;
+}
+
+/* Health shows the scan, SIGTERM ends it, and no copy is rebuilt meanwhile. */
+static void scan_outlasts_down_out(void)
+{
+    enum { FILES = 90, DOWN_OUT_S = 20 };
+    struct sample s[FILES];
+    for (unsigned i = 0; i < FILES; i++) {
+        char path[NAME_SIZE];
+        (void)snprintf(path, sizeof path, "d/f%u", i);
+        s[i] = sample_put(path, BLOCK_SIZE);
+    }
+    insist(GOOD, "config set down_out %us", DOWN_OUT_S);
+    daemon_stop(chunkserver(1));
+    files_remove(site.servers[1]->host, TARGET_DIRECTORY "/index");
+    struct disk *disk = site.servers[1]->drives[0].disk;
+    disk_fault_fn *usual = disk->fault;
+    disk->fault = open_slowly;
+    daemon_start(chunkserver(1));
+    AWAIT(health_says("is rebuilding its index"));
+    EXPECT(daemon_has_logged(chunkserver(1), "store.scan"));
+    uint64_t begun_us = world_now_us();
+    daemon_stop(chunkserver(1));
+    EXPECT(world_now_us() < begun_us + 5 * SECOND);
+    daemon_start(chunkserver(1));
+    AWAIT(daemon_has_logged(chunkserver(1), "start=scanned"));
+    disk->fault = usual;
+    EXPECT(world_now_us() > begun_us + 2 * DOWN_OUT_S * SECOND);
+    EXPECT(replicas_of(0).count == 2 * FILES);
+    expect_sound();
+    for (unsigned i = 0; i < FILES; i++)
+        sample_check(&s[i]);
+}
+
 const struct drill store_drills[] = {
+    DRILL(scan_outlasts_down_out, 3, 1, 2),
     DRILL(power_cuts_in_a_directory_move, 2, 1, 1),
     DRILL(kill_in_a_syncfs, 2, 1, 1),
     {NULL, NULL, {0}},

@@ -151,6 +151,10 @@ static void a_dead_machine_is_one_warning(void)
     metas[2].up = 1;
     targets[1].hang_ms = 30000;
     expect_one(HEALTH_WARN, "DISK_HANGS  c2 ");
+    targets[1].start_phase = START_SCANNING;
+    targets[1].scan_percent = 37;
+    expect_one(HEALTH_WARN, "DISK_STARTING  c2 ");
+    CU_ASSERT_PTR_NOT_NULL(strstr(judge().lines[0].text, "; 37 % is done;"));
 }
 
 /* D26: while too many are away nothing heals by itself, and nobody is told that it does. */
