@@ -136,6 +136,10 @@ void meta_role_changed(void *arg, enum raft_role role, uint32_t leader, uint64_t
     bool leads = role == RAFT_LEADER;
     log_info("raft.role", "role=%s term=%llu leader=m%u", raft_role_name(role),
              (unsigned long long)term, leader);
+    if (leader != 0 && term != m->elected_term) {
+        m->elected_term = term;
+        m->elected_ms[m->elected_count++ % META_ELECTIONS_KEPT] = loop_now_ms();
+    }
     if (m->is_leader && (!leads || term != m->leader_term)) {
         m->is_leader = false;
         m->leader_ready_ms = 0;

@@ -159,6 +159,14 @@ static uint8_t layout_unformed(const struct metaserver *m)
     return 0;
 }
 
+static uint32_t count_recent_elections(const struct metaserver *m)
+{
+    uint32_t count = 0;
+    for (unsigned i = 0; i < META_ELECTIONS_KEPT && i < m->elected_count; i++)
+        count += loop_now_ms() < m->elected_ms[i] + RECENT_ELECTIONS_MS;
+    return count;
+}
+
 /* The list points into `rows`. */
 static struct wire_list list_notes(struct metaserver *m, struct bytes *rows)
 {
@@ -301,6 +309,7 @@ void status_answer(struct metaserver *m, struct rpc_request *take_request)
         .level = fs_level(m->fs),
         .leader = (uint32_t)m->options.id,
         .term = m->leader_term,
+        .recent_elections = count_recent_elections(m),
         .applied_index = counts.applied_index,
         .checkpoint_index = checkpoint.index,
         .checkpoint_age_ms = checkpoint.age_ms,

@@ -344,6 +344,8 @@ enum target_state { TARGET_UP = 1, TARGET_DOWN, TARGET_OUT, TARGET_FAILED };
 /* A target's speed, as the leader has compared it with other targets. ASIDE: it was slow, and
  * serves only shards that have no other in-sync copy. */
 enum target_pace { PACE_UNKNOWN, PACE_QUICK, PACE_SLOW, PACE_ASIDE };
+/* The time that recent_elections of status_r covers. */
+enum { RECENT_ELECTIONS_MS = 300000 };
 /* What a target does before it registers. LOADING: it reads or repairs its index. SCANNING: it
  * rebuilds it from all chunk files. */
 enum start_phase { START_NONE, START_LOADING, START_SCANNING };

@@ -56,6 +56,8 @@ struct jobs;
 struct pace;
 struct layout_jobs;
 
+enum { META_ELECTIONS_KEPT = 64 };
+
 struct metaserver {
     struct metaserver_options options;
     struct uuid cluster;
@@ -94,6 +96,8 @@ struct metaserver {
     bool is_init_under_way; /* a first command is proposed, and not applied yet */
     struct loop_timer stop_timer;
     uint64_t leader_term;
+    /* When this process learnt of its last leaders: a ring, by elected_count. */
+    uint64_t elected_ms[META_ELECTIONS_KEPT], elected_count, elected_term;
     uint64_t leader_ready_ms;    /* when all entries of earlier terms were applied; 0 = not yet */
     uint64_t leader_ready_index; /* the last applied entry at that time */
     int64_t last_time_ns;        /* the last result of meta_time_ns */

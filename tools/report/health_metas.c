@@ -93,6 +93,17 @@ static bool has_three_machines(const struct msg_status_r *s)
     return false;
 }
 
+/* A rolling upgrade changes the leader a few times, too. */
+static void judge_elections(const struct msg_status_r *s, struct health_report *r)
+{
+    enum { ELECTIONS_USUAL = 5 };
+    if (s->recent_elections > ELECTIONS_USUAL)
+        add_meta(r, s->leader, HEALTH_WARN,
+                 "LEADER_UNSTABLE  %u leader elections in %u minutes, and each pauses all clients; "
+                 "look at the CPU load, disks and network of the metaservers",
+                 s->recent_elections, RECENT_ELECTIONS_MS / 60000);
+}
+
 void health_judge_metas(const struct msg_status_r *s, struct health_report *r)
 {
     struct slice cursor = s->metas.raw;
@@ -110,6 +121,7 @@ void health_judge_metas(const struct msg_status_r *s, struct health_report *r)
             "FEW_METASERVERS  only %u %s, so one failure stops the cluster; run the line of cairn "
             "token on servers that have none",
             r->metas, text_plural(r->metas, "metaserver votes", "metaservers vote"));
+    judge_elections(s, r);
     if (s->checkpoint_error.size)
         add_failed_checkpoint(r, s->leader, s->checkpoint_error);
 }

@@ -45,7 +45,7 @@ def may_have_lost_unsynced(s):
 def staying_lines(s):
     """Patterns of the warnings that stay by design: while a quota is full, for some minutes, or until an operator accepts the disk."""
     has_had_fault = s.stage.has_played('retire', *(row.play.__name__ for row in FAULTS))
-    return [r'QUOTA +/(quota|mirror) ', *['BROKEN_PATH'] * has_had_fault,
+    return [r'QUOTA +/(quota|mirror) ', 'LEADER_UNSTABLE', *['BROKEN_PATH'] * has_had_fault,
             *['TRASH_SHORT'] * (s.stage.has_played('fill') and 'trash.short' in logs(s, META)),
             *(rf'ROTTING .*\b{server}\b' for server in set(s.stage.rotted.values()))]
 

@@ -204,6 +204,11 @@ static void new_leader_does_not_know(void)
     expect_one(HEALTH_WARN, "NEW_LEADER  m2 ");
     targets[0].state = TARGET_DOWN; /* this the table knows */
     expect_one(HEALTH_WARN, "SERVER_DOWN  c1 ");
+    healthy();
+    status.recent_elections = 5;
+    CU_ASSERT_EQUAL(judge().line_count, 0);
+    status.recent_elections = 6;
+    expect_one(HEALTH_WARN, "LEADER_UNSTABLE  6 leader elections in 5 minutes");
 }
 
 /* Missing copies warn; a shard without any copy and a failed checkpoint are errors. */
