@@ -13,3 +13,10 @@ check_PROGRAMS += %D%/slow_disk.so
 %C%_slow_disk_so_CFLAGS = $(CAIRN_CFLAGS) -fPIC
 %C%_slow_disk_so_LDFLAGS = -shared
 %C%_slow_disk_so_LDADD = -ldl
+# A model of a hard disk, and a generator of aged indexes.
+check_PROGRAMS += %D%/hard-disk %D%/age-index
+%C%_hard_disk_SOURCES = %D%/hard_disk.c
+%C%_hard_disk_CFLAGS = $(AM_CFLAGS) $(FUSE_CFLAGS)
+%C%_hard_disk_LDADD = $(BASE_LIBS) $(FUSE_LIBS) -lm
+%C%_age_index_SOURCES = %D%/age_index.c
+%C%_age_index_LDADD = chunkserver/store/libstore.a $(LMDB_LIBS) $(RING_LIBS)

@@ -2,8 +2,8 @@
 #
 # All that the quick check runs.
 quick="t0001 t0004 t0034"
-# What `full` always adds: a minute of the storm, a power cut, and short forms of posix and sharing. The others take turns.
-full="t0094 t0005 t0035 t0040 t0031 t0049"
+# What `full` always adds: a minute of the storm, a power cut, a hard disk, and short forms of posix and sharing. The others take turns.
+full="t0094 t0200 t0005 t0035 t0040 t0031 t0049"
 # Other systems, compilers and programs: only `ports` runs these.
 ports="t0141 t0142 t0143 t0144 t0145 t0146 t0147 t0148"
 # Only `soak` runs these, or a check that names them.
