@@ -26,4 +26,4 @@ noinst_LIBRARIES += %D%/libstore.a
     %D%/store_reserve.c \
     %D%/store_sizes.c \
     %D%/store_sync.c \
-    %D%/store_walk.c
+    %D%/store_walk.c %D%/store_orphans.h

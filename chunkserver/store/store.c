@@ -390,6 +390,7 @@ int store_open(const char *path, const struct store_options *options, struct sto
                                         .disk_class = s->label.disk_class,
                                         .scrub = s->label.scrub,
                                         .start = how,
+                                        .may_have_orphans = s->label.cut_generation != 0,
                                         .can_prove_kill = s->note.fd >= 0};
     *ret_store = s;
     return 0;

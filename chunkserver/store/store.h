@@ -100,6 +100,7 @@ struct store_info {
     uint32_t number;       /* in the cluster, as store_set_number left it; 0 = none yet */
     uint8_t disk_class;    /* as it was made */
     enum store_start start;
+    bool may_have_orphans;    /* see store_orphans.h */
     bool can_prove_kill;      /* false without /dev/shm: a kill then counts as a power cut (D47) */
     struct store_scrub scrub; /* as store_set_scrub left it */
 };
@@ -360,10 +361,6 @@ int store_list(struct store *s, uint8_t layout, uint32_t shard, struct store_cur
 /* Compares the shard's directory with the index. A chunk whose file is gone becomes damaged, as at
  * its next use. `ret_count` says how many did. It opens only those files. */
 int store_find_missing(struct store *s, uint8_t layout, uint32_t shard, uint32_t *ret_count);
-/* Moves the shard's *orphans* to trash/: files that the index does not know. A power cut leaves one
- * if a new, unflushed file survives without its entry in the intent log. An orphan that the last
- * power cut does not explain is kept as by store_put_away. `ret_count` is written in any case. */
-int store_put_away_orphans(struct store *s, uint8_t layout, uint32_t shard, uint32_t *ret_count);
 /* As store_list, for all shards. An entry may be as old as the listing's first page. */
 int store_list_all(struct store *s, struct store_cursor *cursor, struct store_entry *ret_entries,
                    uint32_t capacity, uint32_t *ret_count);

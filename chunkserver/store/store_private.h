@@ -53,7 +53,7 @@ struct label {
     bool index_good;                 /* the index has all changes up to generation_clean */
     bool index_is_durable;           /* also after an unclean stop; release 0.6 does not flush it */
     uint64_t index_commit;           /* the index on the disk has at least this LMDB transaction */
-    uint64_t cut_generation;         /* see label_was_cut; 0 = there was no power cut */
+    uint64_t cut_generation;         /* see label_was_cut; 0 = its orphans are swept */
     bool logs_overwrites; /* the last process logged overwrites; release 0.3.0 does not */
 };
 

@@ -7,7 +7,9 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "chunkserver/store/store_orphans.h"
 #include "chunkserver/store/store_private.h"
+#include "common/base/bytes.h"
 #include "common/base/banned.h"
 
 static int unreadable(const char *name, int errno_value, struct err_text *why)
@@ -129,4 +131,39 @@ int store_put_away_orphans(struct store *s, uint8_t layout, uint32_t shard, uint
                                   sweep_file, &sweep, NULL);
     *ret_count = sweep.count;
     return status;
+}
+
+static int add_dir(void *dirs, const struct store_entry *place)
+{
+    struct store_shard dir = {.layout = place->layout, .shard = place->shard};
+    bytes_append(dirs, &dir, sizeof dir);
+    return 0;
+}
+
+int store_begin_sweep(struct store *s, struct store_shard **ret_dirs, uint32_t *ret_count)
+{
+    struct bytes dirs = {0};
+    CHECK_OBJ(s, STORE_MAGIC);
+    int status = store_walk_dirs(s, add_dir, &dirs, NULL);
+    if (status != 0) {
+        bytes_release(&dirs);
+        return status;
+    }
+    *ret_dirs = (void *)dirs.data;
+    *ret_count = (uint32_t)(dirs.size / sizeof **ret_dirs);
+    return 0;
+}
+
+int store_end_sweep(struct store *s)
+{
+    lock_mutex(&s->flushing);
+    int status = store_failed(s, NULL) == 0 ? store_syncfs(s) : -ERR_TARGET_FAILED;
+    unlock_mutex(&s->flushing);
+    if (status != 0)
+        return status;
+    lock_mutex(&s->label_lock);
+    s->label.cut_generation = 0;
+    int error = label_write(s->label_fd, &s->label);
+    unlock_mutex(&s->label_lock);
+    return error == 0 ? 0 : store_fail(s, "write of the label", error);
 }

@@ -21,6 +21,7 @@ noinst_LIBRARIES += %D%/libtarget.a
     %D%/repair/dead_chunks.c \
     %D%/repair/kept_table.c \
     %D%/repair/losses.c \
+    %D%/repair/orphans.c \
     %D%/repair/repair_state.c %D%/repair/repair.h \
     %D%/repair/repair.c \
     %D%/repair/scrub.c \

@@ -118,6 +118,10 @@ void losses_tick(struct disk_target *dt);
 void losses_assert(const struct disk_target *dt); /* part of disk_target_assert */
 void losses_release(struct disk_target *dt);      /* after the coroutines have ended */
 
+/* ---- orphans.c ---- */
+
+void orphans_start(struct disk_target *dt); /* once the store is open */
+
 /* ---- scrub.c ---- */
 
 void scrub_start(struct disk_target *dt);

@@ -2,8 +2,6 @@
  * CRCs (docs/internals/scrub.md). It works in short *steps*, which are paced so that a round takes
  * nine tenths of the configured interval. run_steps has the order.
  *
- * It also has the store remove the orphans of each shard, which no other job would meet.
- *
  * The scrub itself changes no chunk. It hands each fault to the code that would get it from a
  * client: an unusable copy to the core, a bad block to repair.c, and a bad part to its backfill. So
  * it needs no safety rules of its own. It must only be thorough:
@@ -38,7 +36,6 @@ struct walk {
     uint32_t at;      /* bytes of rows[row_next] that are done */
     uint64_t counted; /* that chunk's part of place.bytes */
     uint64_t budget, spent, now_s;
-    uint32_t orphan_count; /* removed in this step */
     bool saves, has_peeked, is_at_end;
     bool is_faulty; /* the step's error is about rows[row_next] */
     struct store_fault fault;
@@ -111,10 +108,6 @@ static int list_more(struct store *store, struct walk *w)
     if (cursor.started)
         status = store_list(store, at.layout, at.shard, &cursor, w->rows, ROWS_MAX, &w->row_count);
     while (status == 0 && w->row_count == 0 && store_next_shard(store, &at)) {
-        uint32_t orphan_count;
-        /* After an error the next round tries again. The chunks must be verified in any case. */
-        (void)store_put_away_orphans(store, at.layout, at.shard, &orphan_count);
-        w->orphan_count += orphan_count;
         cursor = (struct store_cursor){.started = false};
         status = store_list(store, at.layout, at.shard, &cursor, w->rows, ROWS_MAX, &w->row_count);
     }
@@ -323,16 +316,13 @@ static void plan_step(struct scrub *s)
         s->save_ms = loop_now_ms() + SAVE_EVERY_MS;
     }
     w->budget = w->place.is_hurried ? 4 * PIECE_SIZE : step_bytes(s);
-    w->spent = w->orphan_count = 0;
+    w->spent = 0;
     w->is_at_end = w->is_faulty = false;
 }
 
 static void count_step(struct scrub *s)
 {
     struct walk *w = &s->walk;
-    if (w->orphan_count > 0)
-        log_warn("scrub.orphans", "name=%s files=%u: the index did not know them; see trash/",
-                 s->dt->config.name, w->orphan_count);
     if (w->is_at_end) {
         log_info("scrub.done", "name=%s", s->dt->config.name);
         s->hopeless = 0;

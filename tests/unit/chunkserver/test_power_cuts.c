@@ -7,6 +7,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "chunkserver/store/store_orphans.h"
 #include "common/base/check.h"
 #include "tests/unit/chunkserver/suites.h"
 #include "tests/world/process.h"
@@ -152,9 +153,8 @@ static const char *find_fault(uint32_t *orphan_count)
     for (uint32_t shard = 0; shard < SHARD_COUNT; shard++) {
         (void)store_put_away_orphans(t.store, LAYOUT, shard, &count);
         *orphan_count += count;
-        if (count > 0) /* back from trash/, it would be kept as one of an earlier power cut */
-            disk_flush(t.disk);
     }
+    CHECK(store_end_sweep(t.store) == 0);
     if (has_kept_files())
         return "an orphan that the power cut does not explain";
     for (unsigned chunk = 0; chunk < CHUNK_COUNT; chunk++)

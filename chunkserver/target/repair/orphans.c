@@ -1,0 +1,70 @@
+/* After a power cut, moves the orphaned chunk files to trash/ (store.h). No other job would meet
+ * them, because the index does not know them.
+ *
+ * It lists each directory once, which takes a hard disk with ten million chunks about 20 minutes.
+ * Nothing waits for it, so it uses a fifth of the disk's time. The label says that it is due until
+ * it has succeeded, so a restart repeats it. */
+#include <stdlib.h>
+
+#include "chunkserver/store/store_orphans.h"
+#include "chunkserver/target/repair/repair.h"
+#include "common/base/banned.h"
+
+enum { FIRST_DELAY_MS = 10000, REST_TIMES = 4 };
+
+struct sweep {
+    struct store *store;
+    struct store_shard *dirs;
+    uint32_t dir_count, next;
+    uint64_t orphan_count;
+};
+
+/* These three run on a worker. */
+
+static int list_dirs(void *arg)
+{
+    struct sweep *s = arg;
+    return store_begin_sweep(s->store, &s->dirs, &s->dir_count);
+}
+
+static int sweep_dir(void *arg)
+{
+    struct sweep *s = arg;
+    const struct store_shard *dir = &s->dirs[s->next];
+    uint32_t count;
+    int status = store_put_away_orphans(s->store, dir->layout, dir->shard, &count);
+    s->orphan_count += count;
+    return status;
+}
+
+static int end_sweep(void *arg)
+{
+    const struct sweep *s = arg;
+    return store_end_sweep(s->store);
+}
+
+static void run_sweep(struct co *co, void *arg)
+{
+    struct disk_target *dt = arg;
+    struct sweep s = {.store = dt->store};
+    (void)co_sleep_ms(co, FIRST_DELAY_MS); /* clients and resyncs come first */
+    int status = co_work(co, dt->behind, list_dirs, &s);
+    for (; s.next < s.dir_count && co_status(co) == 0; s.next++) {
+        uint64_t begun_ms = loop_now_ms();
+        int error = co_work(co, dt->behind, sweep_dir, &s);
+        status = status != 0 ? status : error;
+        (void)co_sleep_ms(co, REST_TIMES * (loop_now_ms() - begun_ms));
+    }
+    if (status == 0)
+        status = co_work(co, dt->behind, end_sweep, &s);
+    if (s.orphan_count > 0 || (status != 0 && co_status(co) == 0))
+        log_info("store.orphans", "name=%s files=%llu result=%s", dt->config.name,
+                 (unsigned long long)s.orphan_count, status == 0 ? "done" : err_name(status));
+    free(s.dirs);
+}
+
+void orphans_start(struct disk_target *dt)
+{
+    if (dt->info.may_have_orphans)
+        (void)co_start(dt, run_sweep, dt);
+}
