@@ -80,6 +80,13 @@ static void write_chunk(unsigned chunk)
         t.written[chunk] = t.version;
 }
 
+static void sync_chunk(unsigned chunk)
+{
+    struct chunk_id id = id_of(chunk);
+    if (store_sync(t.store, &id) == 0)
+        t.synced[chunk] = t.written[chunk];
+}
+
 static void delete_chunk(unsigned chunk)
 {
     struct chunk_id id = id_of(chunk);
@@ -95,9 +102,10 @@ static void take_step(void)
     uint32_t count;
     if (kind < 4) {
         write_chunk(chunk);
+        if (kind == 0)
+            sync_chunk(chunk);
     } else if (kind < 6) {
-        if (store_sync(t.store, &id) == 0)
-            t.synced[chunk] = t.written[chunk];
+        sync_chunk(chunk);
     } else if (kind < 8) {
         if (world_one_in(2))
             (void)store_announce_deletes(t.store, &id, 1);
@@ -134,28 +142,31 @@ static bool is_chunk_right(unsigned chunk)
            read.version.seq == e.version.seq && memcmp(data, wanted, SIZE) == 0;
 }
 
-static bool has_kept_files(void)
+static unsigned count_kept_files(void)
 {
-    bool has = false;
+    unsigned count = 0;
     DIR *dir = opendir(TARGET "/trash");
     CHECK(dir != NULL);
     for (const struct dirent *d; (d = readdir(dir));)
-        has |= strncmp(d->d_name, "kept.", strlen("kept.")) == 0;
+        count += strncmp(d->d_name, "kept.", strlen("kept.")) == 0;
     (void)closedir(dir);
-    return has;
+    return count;
 }
 
-/* NULL if all is right. */
-static const char *find_fault(uint32_t *orphan_count)
+/* NULL if all is right. Only the last power cut explains an orphan, so after several in a row some
+ * may be kept. */
+static const char *find_fault(unsigned cut_count, uint32_t *orphan_count)
 {
+    unsigned kept_before = count_kept_files();
     struct store_report report;
-    uint32_t count;
+    uint32_t count, before = *orphan_count;
     for (uint32_t shard = 0; shard < SHARD_COUNT; shard++) {
         (void)store_put_away_orphans(t.store, LAYOUT, shard, &count);
         *orphan_count += count;
     }
-    CHECK(store_end_sweep(t.store) == 0);
-    if (has_kept_files())
+    if (*orphan_count > before) /* its flush would hide a missing one of the start */
+        CHECK(store_end_sweep(t.store) == 0);
+    if (cut_count == 1 && count_kept_files() > kept_before)
         return "an orphan that the power cut does not explain";
     for (unsigned chunk = 0; chunk < CHUNK_COUNT; chunk++)
         if (!is_chunk_right(chunk))
@@ -179,7 +190,14 @@ static void cut_at_any_call(void)
         while (!t.is_off)
             take_step();
         store_abandon(t.store);
-        fault = start(false, true) == STORE_START_REPAIRED ? find_fault(&orphan_count) : "a scan";
+        unsigned boots_before = t.boot_count;
+        bool loses_index = world_one_in(10);
+        if (loses_index)
+            files_remove(fixture_host(), TARGET "/index/data.mdb");
+        bool has_scanned = start(false, true) == STORE_START_SCANNED;
+        fault = has_scanned && !loses_index
+                    ? "a needless scan"
+                    : find_fault(t.boot_count - boots_before, &orphan_count);
     }
     printf("# %u power cuts left %" PRIu32 " orphans; fault: %s\n", t.boot_count, orphan_count,
            fault ? fault : "none");
