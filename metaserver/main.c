@@ -129,8 +129,10 @@ static void on_tick(void *arg)
         return;
     checkpointer_tick(m);
     space_tick(m);
+    meta_apply_tick(m);
     writeback_tick(m);
     dumper_tick(m);
+    fsck_tick(m->fsck);
     meta_leader_tick(m);
     hashes_tick(m);
     (void)buf_trim(loop_now_ms());
@@ -299,7 +301,7 @@ static int start(struct metaserver *m, struct err_text *why)
     m->fsck = fsck_create(m);
     m->space = space_create(m);
     m->writeback = writeback_create(m);
-    m->dumper = dumper_create();
+    m->dumper = dumper_create(m);
     m->garbage = garbage_create();
     m->expiry = expiry_create(m);
     m->schedules = schedules_create();

@@ -27,7 +27,7 @@
 static void on_query(struct metaserver *m, struct rpc_request *take_request)
 {
     uint64_t moment;
-    if (!fs_query_is_for_any_thread(take_request->code))
+    if (!fs_query_is_for_any_thread(take_request->code) || meta_is_commit_deferred(m))
         answers_on_query(m, take_request);
     else if (answers_begin(m, take_request, &moment))
         queries_add(m->queries, take_request, m->leader_term, moment);

@@ -152,7 +152,7 @@ static void answer(struct metaserver *m, struct rpc_request *take_request, bool 
     struct msg_inventory_check ask;
     struct msg_inventory_check_r r = {.term = m->leader_term, .index = meta_applied(m)};
     struct rec_chunk_ref *dead = NULL;
-    if (!meta_is_ready(m) || meta_commit(m) != 0) {
+    if (!meta_is_ready(m) || meta_refresh_view(m) != 0) {
         meta_refuse(m, take_request);
         return;
     }
@@ -189,7 +189,7 @@ static void on_read_ready(void *arg, int status)
 
 void dead_chunks_on_check(struct metaserver *m, struct rpc_request *take_request)
 {
-    if (meta_commit(m) == 0 && raft_driver_may_read(m->driver)) {
+    if (meta_refresh_view(m) == 0 && raft_driver_may_read(m->driver)) {
         answer(m, take_request, false);
         return;
     }

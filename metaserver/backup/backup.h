@@ -40,7 +40,7 @@ int restore_list_chunks(struct metaserver *m, const struct shard_table *table,
                         struct rpc_peer *const *peers, struct fs_seen *seen, struct err_text *why);
 
 /* ---- dump.c ---- */
-struct dumper *dumper_create(void);
+struct dumper *dumper_create(struct metaserver *m);
 void dumper_destroy(struct dumper *d);   /* NULL is allowed */
 void dumper_close_all(struct dumper *d); /* releases all views of the database */
 void dumper_tick(struct metaserver *m);

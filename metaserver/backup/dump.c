@@ -1,7 +1,7 @@
 /* Serves dumps of the namespace.
  *
  * A tool reads a dump piece by piece, from a snapshot that the leader keeps for it. A snapshot
- * keeps old pages of the database from being reused, so an idle one is closed soon. */
+ * keeps old pages of the database from being reused, so an idle or costly one is closed. */
 #include <stdlib.h>
 
 #include "common/base/check.h"
@@ -13,26 +13,28 @@
 enum { DUMPS_MAX = 4, DUMP_IDLE_MS = 30000 };
 
 struct dumper {
+    struct metaserver *m;
     struct {
         uint64_t id; /* 0 = not in use */
         uint64_t used_ms;
         bool has_ended; /* it stays for a repeat of its last request, while there is room */
-        struct fs_view *view;
+        struct meta_walk walk;
         struct fs_dump_head head;
     } dumps[DUMPS_MAX];
     struct fs_dump_rows rows;
     struct bytes last;
 };
 
-struct dumper *dumper_create(void)
+struct dumper *dumper_create(struct metaserver *m)
 {
-    return xcalloc(1, sizeof(struct dumper));
+    struct dumper *d = xcalloc(1, sizeof *d);
+    d->m = m;
+    return d;
 }
 
 static void close_one(struct dumper *d, unsigned i)
 {
-    fs_view_end(d->dumps[i].view);
-    d->dumps[i].view = NULL;
+    meta_walk_end(d->m, &d->dumps[i].walk);
     d->dumps[i].id = 0;
 }
 
@@ -56,7 +58,8 @@ void dumper_tick(struct metaserver *m)
 {
     struct dumper *d = m->dumper;
     for (unsigned i = 0; i < DUMPS_MAX; i++)
-        if (d->dumps[i].id && loop_now_ms() - d->dumps[i].used_ms > DUMP_IDLE_MS)
+        if (d->dumps[i].id && (loop_now_ms() - d->dumps[i].used_ms > DUMP_IDLE_MS ||
+                               meta_walk_is_too_costly(m, &d->dumps[i].walk)))
             close_one(d, i);
 }
 
@@ -72,7 +75,7 @@ static void reply_piece(struct metaserver *m, unsigned i, struct slice after,
     struct msg_meta_dump ask;
     rows->with_trash = decode_meta_dump(take_request->body, &ask) == 0 && ask.with_trash;
     fs_dump_rows_clear(rows);
-    int status = fs_dump_next(d->dumps[i].view, after, rows, &d->last, &end);
+    int status = fs_dump_next(d->dumps[i].walk.view, after, rows, &d->last, &end);
     if (status != 0) {
         rpc_reply_error(take_request, status, "the database cannot be read; try: cairn fsck", NULL);
         return;
@@ -105,11 +108,9 @@ struct waiting_dump {
 static int open_one(struct metaserver *m, unsigned i)
 {
     struct dumper *d = m->dumper;
-    int status = meta_commit(m);
+    int status = meta_walk_begin(m, &d->dumps[i].walk);
     if (status == 0)
-        status = fs_view_begin(m->fs, &d->dumps[i].view);
-    if (status == 0)
-        status = fs_dump_get_head(d->dumps[i].view, &d->dumps[i].head);
+        status = fs_dump_get_head(d->dumps[i].walk.view, &d->dumps[i].head);
     if (status != 0) {
         close_one(d, i);
         return status;
@@ -171,5 +172,7 @@ void dumper_on_dump(struct metaserver *m, struct rpc_request *take_request)
             return;
         }
     rpc_reply_error(take_request, -ERR_STALE_HANDLE,
-                    "the leader changed, or the dump stood still too long: start it again", NULL);
+                    "the leader changed, the dump stood still too long, or the leader's disk is "
+                    "filling up: start it again",
+                    NULL);
 }

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <time.h>
 
+#include "common/base/locked_file.h"
 #include "metaserver/backup/backup.h"
 #include "metaserver/node/start.h"
 
@@ -43,7 +44,7 @@ static int change_state(struct history *h, const struct raft_config *metaservers
         status = fs_view_renew(m->view);
     if (status != 0)
         return not_written(m, status, why);
-    status = fs_check(m->fs, m->view, &wrong);
+    status = fs_check(m->fs, m->view, physical_memory_bytes(), &wrong);
     return status == 0
                ? 0
                : err_set((enum err) - status, why,

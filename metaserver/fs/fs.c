@@ -307,6 +307,7 @@ int fs_begin_batch(struct fs *fs)
     CHECK_OBJ(fs, FS_MAGIC);
     CHECK(!fs->in_batch);
     fs->writer = (struct fs_view){0};
+    fs->batch_weight = 0;
     int status = fs->kv->ops->begin(fs->kv, &fs->writer.kv);
     fs->in_batch = status == 0;
     return status;
@@ -327,8 +328,30 @@ void fs_abort_batch(struct fs *fs)
 {
     CHECK(fs->in_batch);
     view_drop_cursor(&fs->writer);
+    view_drop_cursor(&fs->reader);
     fs->kv->ops->abort(fs->kv);
     forget_batch(fs);
+}
+
+int fs_show_batch(struct fs *fs, struct fs_view **ret_view)
+{
+    CHECK(fs->in_batch);
+    view_drop_cursor(&fs->reader);
+    state_write(fs);
+    fs->batch_weight++;
+    int status = fs->writer.failure;
+    if (status) {
+        fs_abort_batch(fs);
+        return status;
+    }
+    fs->reader = view_beside(&fs->writer);
+    *ret_view = &fs->reader;
+    return 0;
+}
+
+uint64_t fs_batch_weight(const struct fs *fs)
+{
+    return fs->batch_weight;
 }
 
 bool fs_is_ample(const struct fs *fs)
@@ -346,6 +369,7 @@ int fs_commit_batch(struct fs *fs)
         return status;
     }
     view_drop_cursor(&fs->writer);
+    view_drop_cursor(&fs->reader);
     status = fs->kv->ops->commit(fs->kv);
     if (status) {
         forget_batch(fs);
@@ -361,6 +385,7 @@ static void move_to(struct fs *fs, uint64_t index, uint64_t term)
 {
     struct fs_state *s = &fs->state;
     CHECK(fs->in_batch && index > s->applied_index);
+    view_drop_cursor(&fs->reader);
     uint64_t boundary = index / FS_HASH_INTERVAL * FS_HASH_INTERVAL;
     if (boundary > s->applied_index && boundary > 0)
         s->hashes[s->hash_count++ % FS_HASHES_KEPT] = (struct fs_hash){boundary, s->hash};
@@ -471,7 +496,7 @@ int fs_skip(struct fs *fs, uint64_t index, uint64_t term)
 int fs_check_request(struct fs *fs, struct fs_view *view, uint16_t code, struct slice body,
                      struct fs_result *ret)
 {
-    CHECK(!fs->in_batch);
+    CHECK(!fs->in_batch || view == &fs->reader);
     *ret = (struct fs_result){0};
     bytes_clear(&fs->reply);
     struct op o = {.fs = fs, .view = view, .check_only = true, .result = ret, .reply = &fs->reply};
@@ -513,6 +538,11 @@ void fs_view_end(struct fs_view *view)
     view_drop_cursor(view);
     view->kv->ops->read_end(view->kv);
     free(view);
+}
+
+uint64_t fs_view_bytes(struct fs_view *view)
+{
+    return view->kv->ops->row_bytes(view->kv);
 }
 
 int fs_query(struct fs *fs, struct fs_view *view, uint16_t code, struct slice body,

@@ -152,6 +152,13 @@ struct fs_result {
 int fs_begin_batch(struct fs *fs);
 int fs_commit_batch(struct fs *fs);
 void fs_abort_batch(struct fs *fs);
+/* Returns a view of all that the open batch has applied, without committing it. The view is for
+ * this thread, and ends with the next entry or with the batch. Errors as for fs_commit_batch. */
+struct fs_view;
+int fs_show_batch(struct fs *fs, struct fs_view **ret_view);
+/* An estimate of the work of committing the open batch: one for each change of a row, and one for
+ * each 4 KiB of values. */
+uint64_t fs_batch_weight(const struct fs *fs);
 /* As of the last commit: a batch of ordinary size will not meet -ERR_NO_SPACE. */
 bool fs_is_ample(const struct fs *fs);
 int fs_apply(struct fs *fs, uint64_t index, uint64_t term, struct slice envelope,
@@ -164,13 +171,12 @@ bool fs_understands(uint16_t code, struct slice body);
 /* An entry that is not a command: a leader's no-op, a membership change. */
 int fs_skip(struct fs *fs, uint64_t index, uint64_t term);
 
-/* The leader's check before it proposes: on the applied state, outside a batch. 0 = propose it.
+/* The leader's check before it proposes: on the applied state. 0 = propose it.
  * 1 = *ret holds the answer already: the session knows the request, or it would fail.
  *
  * Not to be used while the same (session, sequence) may stand unapplied in the log, that is before
  * a new leader has applied its term's first entry and while it has the request in flight: the check
  * could answer EEXIST for a mkdir whose entry then succeeds (R22). */
-struct fs_view;
 int fs_check_request(struct fs *fs, struct fs_view *view, uint16_t code, struct slice body,
                      struct fs_result *ret);
 
@@ -187,6 +193,9 @@ int fs_view_renew(struct fs_view *view);
 /* Holds no snapshot until it is renewed, so that it does not keep old pages. */
 void fs_view_rest(struct fs_view *view);
 void fs_view_end(struct fs_view *view);
+/* The bytes of the store that this view's rows occupy. The rest of fs_status.store_bytes is free,
+ * or kept for other views. */
+uint64_t fs_view_bytes(struct fs_view *view);
 
 /* Answers lookup, getattr, readlink, readdir, statfs, open, chunks, shard_table and config_get: 0
  * and the encoded reply appended to `out`, or a negated err. statfs leaves bytes_total and
@@ -403,7 +412,8 @@ int fs_load_peek_config(struct slice piece, struct slice *ret_config);
 /* ---- invariants ---- */
 
 /* Walks everything (fs_check.h), and compares the shard rows with the mirror (outside a batch). 0,
- * or -ERR_CORRUPT and `why` for the first thing that is wrong. */
-int fs_check(struct fs *fs, struct fs_view *view, struct err_text *why);
+ * or -ERR_CORRUPT and `why` for the first thing that is wrong. memory_bytes: the machine's RAM, or
+ * 0 if it is not known. */
+int fs_check(struct fs *fs, struct fs_view *view, uint64_t memory_bytes, struct err_text *why);
 
 #endif

@@ -87,6 +87,8 @@ struct fs {
     bool in_batch;
     bool mirrors_touched; /* this batch has changed `table`, `jobs` or `config` */
     struct fs_view writer;
+    struct fs_view reader; /* of the same transaction: fs_show_batch */
+    uint64_t batch_weight; /* see fs_batch_weight */
     struct fs_state state, committed;
     struct shard_table table;
     struct job_list jobs;

@@ -4,9 +4,13 @@
  * visible to views. So the leader sends the replies to a batch first, and commits later in the same
  * iteration of the loop. A client then does not wait for the page writes.
  *
- * Every reader of the state goes through meta_view or meta_commit, which commit first. So a request
+ * Every reader of the state goes through meta_view or meta_commit, which show it all. So a request
  * that came after a reply never sees the state from before it. A process that dies in between
  * applies the entries again from its log: the applied index is part of the transaction (R11).
+ *
+ * During a walk (a checkpoint, fsck or a dump) the database reuses no page, and each commit makes
+ * it about 100 KiB larger, permanently. So the commit is then *deferred* until the transaction is
+ * large. Meanwhile the loop reads from the transaction itself, and answers all queries alone.
  *
  * Without free space the whole open transaction is lost, and its entries are applied again later
  * (R21). So while space is short, replies wait for the commit. If space still runs out after a
@@ -17,6 +21,13 @@
 #include "common/base/log.h"
 #include "metaserver/node/metaserver.h"
 
+enum {
+    /* Of a deferred transaction, as fs_batch_weight: a commit of 20 MiB if all changes are
+     * scattered, which blocks the loop for some tens of milliseconds. */
+    DEFERRED_WEIGHT_MAX = 4096,
+    WALK_BYTES_FREE = 16 << 20, /* a walk may always cost this much */
+};
+
 /* ---- the transaction ---- */
 
 /* Handles a failed transaction. The state is back at the last commit. Any error but lack of space
@@ -24,6 +35,7 @@
 static int lose(struct metaserver *m, int status)
 {
     m->uncommitted = 0;
+    m->batch_view = NULL;
     loop_defer_cancel(&m->commit_hook);
     if (status != -ERR_NO_SPACE) {
         meta_distrust_database();
@@ -47,14 +59,25 @@ int meta_commit(struct metaserver *m)
     if (status != 0)
         return lose(m, status);
     m->uncommitted = 0;
+    m->batch_view = NULL;
     loop_defer_cancel(&m->commit_hook);
     return 0;
 }
 
+bool meta_is_commit_deferred(const struct metaserver *m)
+{
+    return m->batch_view != NULL;
+}
+
+int meta_refresh_view(struct metaserver *m)
+{
+    return m->batch_view ? 0 : meta_commit(m);
+}
+
 struct fs_view *meta_view(struct metaserver *m)
 {
-    (void)meta_commit(m);
-    return m->view;
+    (void)meta_refresh_view(m);
+    return m->batch_view ? m->batch_view : m->view;
 }
 
 /* Commits in the second round of deferred calls. The connections send their replies in the first
@@ -73,6 +96,44 @@ static void on_commit_hook(void *arg)
 void meta_apply_init(struct metaserver *m)
 {
     loop_defer_init(&m->commit_hook, m->loop, on_commit_hook, m);
+}
+
+/* ---- walks ---- */
+
+static uint64_t database_bytes(const struct metaserver *m)
+{
+    struct fs_status status;
+    fs_get_status(m->fs, &status);
+    return status.store_bytes;
+}
+
+int meta_walk_begin(struct metaserver *m, struct meta_walk *walk)
+{
+    CHECK(walk->view == NULL);
+    int status = meta_commit(m);
+    if (status == 0)
+        status = fs_view_begin(m->fs, &walk->view);
+    if (status != 0)
+        return status;
+    walk->bytes_before = database_bytes(m);
+    m->walk_count++;
+    return 0;
+}
+
+void meta_walk_end(struct metaserver *m, struct meta_walk *walk)
+{
+    if (!walk->view)
+        return;
+    fs_view_end(walk->view);
+    walk->view = NULL;
+    if (--m->walk_count == 0)
+        (void)meta_commit(m);
+}
+
+bool meta_walk_is_too_costly(const struct metaserver *m, const struct meta_walk *walk)
+{
+    uint64_t grown = walk->view ? database_bytes(m) - walk->bytes_before : 0;
+    return grown > WALK_BYTES_FREE && grown > space_left_for_database(m) / 3;
 }
 
 /* ---- entries ---- */
@@ -150,10 +211,17 @@ static bool is_room_sure(const struct metaserver *m)
     return space_is_ample(m);
 }
 
+void meta_apply_tick(struct metaserver *m)
+{
+    if (m->batch_view && !is_room_sure(m))
+        (void)meta_commit(m); /* while it still fits */
+}
+
 int meta_apply(void *arg, uint64_t first, uint64_t last)
 {
     struct metaserver *m = arg;
     meta_begin_results(m, first);
+    m->batch_view = NULL;
     int status = m->uncommitted == 0 ? fs_begin_batch(m->fs) : 0;
     for (uint64_t index = first; status == 0 && index <= last; index++) {
         m->uncommitted++;
@@ -161,6 +229,10 @@ int meta_apply(void *arg, uint64_t first, uint64_t last)
     }
     if (status != 0)
         return lose(m, status);
+    if (m->walk_count > 0 && fs_batch_weight(m->fs) < DEFERRED_WEIGHT_MAX && is_room_sure(m)) {
+        status = fs_show_batch(m->fs, &m->batch_view);
+        return status != 0 ? lose(m, status) : 0;
+    }
     /* No client waits for a follower, and its batches are large: see raft_apply.c. */
     if (!m->is_leader || m->uncommitted >= RAFT_DRIVER_APPLY_MAX || !is_room_sure(m))
         return meta_commit(m);

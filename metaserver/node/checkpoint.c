@@ -34,7 +34,7 @@ struct checkpointer {
     } waiting[WAITING_MAX];
     atomic_bool is_cancelled; /* its result is of no use any more */
     uint64_t kept_bytes;      /* log still in memory after the last one */
-    struct fs_view *view;
+    struct meta_walk walk;
     struct fs_stream *snapshot;
     struct checkpoint_id id;
     struct err_text why;
@@ -135,7 +135,7 @@ static void done(struct work *work)
     struct metaserver *m = c->m;
     struct checkpoint_info infos[CHECKPOINT_LIST_MAX];
     fs_stream_end(c->snapshot);
-    fs_view_end(c->view); /* it kept old pages of the database from being used again */
+    meta_walk_end(m, &c->walk);
     c->is_running = false;
     if (atomic_load(&c->is_cancelled))
         return;
@@ -269,11 +269,10 @@ void checkpointer_tick(struct metaserver *m)
     }
     c->begun_ms = loop_now_ms();
     c->why.text[0] = '\0';
-    (void)meta_commit(m);
-    if (fs_view_begin(m->fs, &c->view) != 0)
+    if (meta_walk_begin(m, &c->walk) != 0)
         return;
-    if (fs_stream_begin(c->view, slice_of(config, (size_t)config_size), &c->snapshot) != 0) {
-        fs_view_end(c->view);
+    if (fs_stream_begin(c->walk.view, slice_of(config, (size_t)config_size), &c->snapshot) != 0) {
+        meta_walk_end(m, &c->walk);
         return;
     }
     fs_stream_position(c->snapshot, &c->id.index, &c->id.term);

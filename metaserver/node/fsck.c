@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "common/base/check.h"
+#include "common/base/locked_file.h"
 #include "common/base/log.h"
 #include "common/base/xalloc.h"
 #include "common/net/work.h"
@@ -20,7 +21,8 @@ struct fsck {
     struct work work;
     struct rpc_request *request; /* NULL = none under way */
     atomic_bool is_cancelled;
-    struct fs_view *view;
+    atomic_bool is_too_costly;
+    struct meta_walk walk;
     unsigned findings_max;
     struct bytes texts; /* a list of records, encoded */
     uint32_t text_count;
@@ -38,15 +40,19 @@ static void on_finding(void *arg, const char *text)
 static bool on_question(void *arg)
 {
     struct fsck *f = arg;
-    return !atomic_load(&f->is_cancelled);
+    return !atomic_load(&f->is_cancelled) && !atomic_load(&f->is_too_costly);
 }
 
 static void run(struct work *work)
 {
     struct fsck *f = CONTAINER_OF(work, struct fsck, work);
-    struct fs_check_options options = {
-        .findings_max = f->findings_max, .finding = on_finding, .go_on = on_question, .arg = f};
-    work->status = fs_check_view(f->view, &options, &f->counts);
+    struct fs_check_options options = {.inodes_at_once =
+                                           fs_check_inodes_for(physical_memory_bytes()),
+                                       .findings_max = f->findings_max,
+                                       .finding = on_finding,
+                                       .go_on = on_question,
+                                       .arg = f};
+    work->status = fs_check_view(f->walk.view, &options, &f->counts);
 }
 
 static void reply(struct fsck *f)
@@ -84,8 +90,8 @@ static void reply(struct fsck *f)
 
 static void finish(struct fsck *f, int status, const char *why)
 {
-    fs_view_end(f->view);
-    f->view = NULL;
+    meta_walk_end(f->m, &f->walk);
+    atomic_store(&f->is_too_costly, false);
     if (status == 0)
         reply(f);
     else
@@ -100,6 +106,10 @@ static void done(struct work *work)
     struct fsck *f = CONTAINER_OF(work, struct fsck, work);
     if (atomic_load(&f->is_cancelled))
         finish(f, -ERR_CANCELLED, "this metaserver is stopping or loading a new state: try again");
+    else if (work->status == -ERR_CANCELLED)
+        finish(f, -ERR_NO_SPACE,
+               "changes beside the check have used a quarter of the free space on the leader's "
+               "disk: free some space there, or check when the cluster is less busy");
     else
         finish(f, work->status, "the database cannot be read");
 }
@@ -108,9 +118,7 @@ static void on_read_ready(void *arg, int status)
 {
     struct fsck *f = arg;
     if (status == 0)
-        status = meta_commit(f->m);
-    if (status == 0)
-        status = fs_view_begin(f->m->fs, &f->view);
+        status = meta_walk_begin(f->m, &f->walk);
     if (status != 0) {
         finish(f, status, NULL);
         return;
@@ -127,6 +135,12 @@ struct fsck *fsck_create(struct metaserver *m)
     f->m = m;
     f->work = (struct work){.run = run, .done = done};
     return f;
+}
+
+void fsck_tick(struct fsck *f)
+{
+    if (meta_walk_is_too_costly(f->m, &f->walk))
+        atomic_store(&f->is_too_costly, true);
 }
 
 void fsck_cancel(struct fsck *f)

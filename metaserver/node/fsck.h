@@ -6,6 +6,8 @@
 
 struct fsck *fsck_create(struct metaserver *m);
 void fsck_destroy(struct fsck *f); /* NULL is allowed; cancels a running check */
+/* Ends a check that costs too much space. */
+void fsck_tick(struct fsck *f);
 /* Cancels a running check, and waits until the worker has released the database. */
 void fsck_cancel(struct fsck *f);
 /* Leader. Starts a check, and replies with its findings. -ERR_BUSY while another runs. */

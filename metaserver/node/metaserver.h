@@ -79,6 +79,8 @@ struct metaserver {
     unsigned uncommitted; /* entries of the open transaction; 0 = none is open */
     bool is_answer_sent;  /* the open transaction's replies have left; commit it now */
     struct loop_defer commit_hook;
+    unsigned walk_count;        /* of meta_walk_begin */
+    struct fs_view *batch_view; /* not NULL: the commit is deferred, and this shows the state */
     struct queries *queries;
     char *database; /* directory */
     struct meta_results *results;
@@ -244,6 +246,7 @@ _Noreturn void meta_end_diverged(const struct metaserver *m, uint64_t index);
 
 /* ---- apply.c ---- */
 void meta_apply_init(struct metaserver *m);
+void meta_apply_tick(struct metaserver *m);
 int meta_apply(void *arg, uint64_t first, uint64_t last); /* as raft_driver_ops.apply */
 /* Applies one entry in the open batch of m->fs, and does nothing else. An error is the database's;
  * the command's is in the result. Ends the process for an entry of a later release, or damage. The
@@ -254,9 +257,25 @@ int meta_apply_to_state(struct metaserver *m, const struct raft_entry *entry,
  * another thread reads the state. Cheap if no transaction is open. -ERR_NO_SPACE: the entries since
  * the last commit are rolled back, and are applied again later. */
 int meta_commit(struct metaserver *m);
-/* Commits, and returns the loop's view of the state. If the commit fails for lack of space, the
- * view shows the previous commit. */
+/* Makes meta_view show all applied entries: as meta_commit, unless the commit is deferred. */
+int meta_refresh_view(struct metaserver *m);
+/* Refreshes the loop's view of the state, and returns it. It is valid until the caller returns to
+ * the loop. If a commit fails for lack of space, the view shows the previous commit. */
 struct fs_view *meta_view(struct metaserver *m);
+/* True while only meta_view shows the applied state, and a snapshot would be older. */
+bool meta_is_commit_deferred(const struct metaserver *m);
+
+/* A snapshot that stays open for long. Meanwhile the database reuses no page, so it grows. */
+struct meta_walk {
+    struct fs_view *view; /* NULL = not open. For one thread at a time */
+    uint64_t bytes_before;
+};
+/* Opens a snapshot of all applied entries. The errors of meta_commit and fs_view_begin. */
+int meta_walk_begin(struct metaserver *m, struct meta_walk *walk);
+void meta_walk_end(struct metaserver *m, struct meta_walk *walk); /* harmless if it is not open */
+/* True if the database has grown by a quarter of its free space since the walk began. The owner
+ * should then give up. */
+bool meta_walk_is_too_costly(const struct metaserver *m, const struct meta_walk *walk);
 
 /* ---- propose.c ---- */
 /* Wall-clock time for log entries and files. Each result is above the last, also when the clock is
@@ -314,6 +333,8 @@ enum space_level space_of_cluster(const struct metaserver *m);
 void space_fill(const struct metaserver *m, uint32_t id, struct rec_meta_status *ret);
 /* True if this node's database has space for a batch of ordinary size. */
 bool space_is_ample(const struct metaserver *m);
+/* The bytes by which this node's database can still grow; UINT64_MAX before the first check. */
+uint64_t space_left_for_database(const struct metaserver *m);
 /* True if the leader and a majority have space for the write-behind queues of all clients. These
  * changes are already acknowledged to programs, so they must not be refused (L8). */
 bool space_is_for_all(const struct metaserver *m, size_t session_count);

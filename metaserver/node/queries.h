@@ -8,8 +8,8 @@
  *
  * LINEARIZABILITY. A reply must show all that was acknowledged before the request came.
  *   1. Only the loop applies and acknowledges. An acknowledgement may leave before the database's
- *      commit, but the loop commits (meta_commit) before it adds a request. So the newest snapshot
- *      then has all that this leader has acknowledged.
+ *      commit, but the loop commits before it adds a request, and adds none while the commit is
+ *      deferred. So the newest snapshot then has all that this leader has acknowledged.
  *   2. The answering thread takes the newest snapshot after all requests of the block came. A
  *      helper renews its view for each block. The loop's view is renewed with each commit.
  *   3. When the block's replies are built, the loop checks once (options.answer) that this node

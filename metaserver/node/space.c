@@ -347,6 +347,12 @@ bool space_is_ample(const struct metaserver *m)
     return m->space->level == SPACE_OK && fs_is_ample(m->fs);
 }
 
+uint64_t space_left_for_database(const struct metaserver *m)
+{
+    uint64_t database = database_left(m);
+    return !m->space->is_known ? UINT64_MAX : database < m->space->left ? database : m->space->left;
+}
+
 /* A session's queue holds up to 4,096 changes, or about as many bytes in larger ones. */
 bool space_is_for_all(const struct metaserver *m, size_t session_count)
 {

@@ -28,6 +28,8 @@
 
 enum {
     PATH_SIZE = 4096,
+    PIECE_BYTES = 256 << 10,
+    UNUSED_BYTES_MIN = 32 << 20, /* less is not worth a compaction */
 };
 
 static void path_of(const struct metaserver *m, char ret_path[PATH_SIZE], const char *name)
@@ -305,6 +307,70 @@ static int rebuild(struct metaserver *m, struct err_text *why)
     return status == 0 ? build_anew(m, infos, count, why) : status;
 }
 
+/* ---- compaction ---- */
+
+/* Copies all rows into an empty store. Each is verified on the way. */
+static int copy_rows(struct fs_view *view, struct kv *kv)
+{
+    struct fs_stream *stream = NULL;
+    struct fs_load *load;
+    struct bytes piece = {0};
+    int status = fs_load_begin(kv, &load);
+    if (status != 0)
+        return status;
+    status = fs_stream_begin(view, slice_of("", 0), &stream);
+    for (int more = 1; status == 0 && more > 0; bytes_clear(&piece)) {
+        more = fs_stream_next(stream, PIECE_BYTES, &piece);
+        status = more < 0 ? more : fs_load_add(load, bytes_slice(&piece));
+    }
+    fs_stream_end(stream);
+    int ended = fs_load_end(load, &piece);
+    bytes_release(&piece);
+    return status != 0 ? status : ended;
+}
+
+/* The database's file never shrinks. So one that is more than half unused is replaced by a copy.
+ * If the copy fails, the old file stays in use. A crash during the exchange leaves no database, so
+ * a rebuild must be possible. */
+static int compact(struct metaserver *m, struct err_text *why)
+{
+    char fresh[PATH_SIZE];
+    struct checkpoint_info infos[CHECKPOINT_LIST_MAX];
+    struct fs_status state;
+    struct kv *kv;
+    fs_get_status(m->fs, &state);
+    uint64_t used = fs_view_bytes(m->view);
+    if (state.store_bytes / 2 < used || state.store_bytes - used < UNUSED_BYTES_MIN)
+        return 0;
+    int count = list_checkpoints(m, infos, NULL);
+    if (m->options.force_new_cluster || count < 0 || check_sources(m, infos, count, NULL) != 0)
+        return 0;
+    log_info("database.compact", "mib=%llu used_mib=%llu",
+             (unsigned long long)state.store_bytes >> 20, (unsigned long long)used >> 20);
+    path_of(m, fresh, "database.new");
+    int status = remove_dir(fresh, NULL);
+    if (status == 0)
+        status = make_dir(fresh, NULL);
+    if (status == 0)
+        status = kv_lmdb_open(fresh, m->options.database_max, &kv);
+    if (status == 0) {
+        status = copy_rows(m->view, kv);
+        kv->ops->destroy(kv);
+    }
+    if (status == 0) /* the old mark must not vouch for a copy that is not flushed */
+        status = meta_mark_database(m, "building", why);
+    if (status != 0) {
+        log_warn("database.compact", "error=%s: the database stays as it is", err_name(status));
+        (void)remove_dir(fresh, NULL);
+        return 0;
+    }
+    status = meta_swap_database(m, why);
+    m->is_built_anew = false; /* checkpoint and log could still cure damage */
+    return status;
+}
+
+/* ---- opening ---- */
+
 /* True if the log can continue the database, and the checkpoint is not ahead of it. */
 static bool fits(const struct metaserver *m)
 {
@@ -355,6 +421,8 @@ static int open_database(struct metaserver *m, struct err_text *why)
     if (status != 0) {
         log_warn("database.rebuild", "trusted=%d: from checkpoint and log", trusted);
         status = rebuild(m, why);
+    } else {
+        status = compact(m, why);
     }
     return status == 0 ? meta_mark_database(m, "open", why) : status;
 }

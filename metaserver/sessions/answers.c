@@ -14,8 +14,8 @@ static bool begin(struct metaserver *m, struct rpc_request *request, meta_reques
 {
     leasing_asked(m, request);
     rpc_request_expect(request, fs_reply_bytes(request->code, request->body));
-    /* Without the commit a helper's snapshot could be older than the request. */
-    if (meta_commit(m) == 0 && raft_driver_may_read(m->driver))
+    /* Without the refresh a helper's snapshot could be older than the request. */
+    if (meta_refresh_view(m) == 0 && raft_driver_may_read(m->driver))
         return true;
     meta_await_sure(m, request, when_sure);
     return false;
@@ -57,7 +57,7 @@ static bool lease(struct metaserver *m, const struct query_answer *a, meta_reque
 static bool run(struct metaserver *m, struct query_answer *a, struct bytes *out, bool is_confirmed)
 {
     /* A commit fails if acknowledged changes are rolled back for lack of space. */
-    bool is_current = meta_is_ready(m) && meta_commit(m) == 0;
+    bool is_current = meta_is_ready(m) && meta_refresh_view(m) == 0;
     if (is_current) {
         a->status =
             fs_query(m->fs, meta_view(m), a->request->code, a->request->body, &a->code, out);

@@ -157,7 +157,7 @@ void changes_refuse(struct metaserver *m, struct rpc_request *take_request, int 
                     const char *detail)
 {
     struct fs_result result;
-    if (meta_commit(m) != 0 || raft_driver_is_behind_answers(m->driver) ||
+    if (meta_refresh_view(m) != 0 || raft_driver_is_behind_answers(m->driver) ||
         is_under_way(m, take_request) || !raft_driver_leads(m->driver))
         rpc_reply_error(take_request, -ERR_BUSY,
                         status == -ERR_NO_SPACE ? "waits for free disk space" : "", NULL);

@@ -368,7 +368,7 @@ static void on_sure(void *arg, int status)
     if (!m->sessions)
         return;
     m->sessions->awaits_sure = false;
-    if (status != 0 || meta_commit(m) != 0)
+    if (status != 0 || meta_refresh_view(m) != 0)
         return; /* the next tick asks again */
     go_on(m);
     sessions_go_on(m);
@@ -379,7 +379,7 @@ void delegs_go_on(struct metaserver *m)
 {
     if (m->sessions->awaits_sure || !deleg_table_has_news(m->sessions->deleg_table))
         return;
-    if (meta_commit(m) == 0 && raft_driver_may_read(m->driver)) {
+    if (meta_refresh_view(m) == 0 && raft_driver_may_read(m->driver)) {
         go_on(m);
         return;
     }

@@ -52,7 +52,7 @@ void replica_drop(struct node *n)
 static void check_all(struct sim *s, struct node *n)
 {
     struct err_text why = {""};
-    int status = fs_check(n->replica->fs, n->replica->view, &why);
+    int status = fs_check(n->replica->fs, n->replica->view, 0, &why);
     meta.checks++;
     if (status != 0)
         sim_fail(s, "fs_check: node %u at %lu: %s (%s)", n->id, n->state.index, why.text,

@@ -172,6 +172,12 @@ static int walk_all(struct walk *w)
     return status ? status : walk_pass(w, PASS_SERVERS);
 }
 
+uint64_t fs_check_inodes_for(uint64_t memory_bytes)
+{
+    uint64_t count = memory_bytes / 8 / sizeof(struct seen);
+    return count > FS_CHECK_INODES_AT_ONCE ? count : FS_CHECK_INODES_AT_ONCE;
+}
+
 int fs_check_view(struct fs_view *view, const struct fs_check_options *options,
                   struct fs_check_counts *ret)
 {
@@ -259,9 +265,12 @@ static int compare_jobs(const struct fs *fs, struct fs_view *view, struct err_te
     return status;
 }
 
-int fs_check(struct fs *fs, struct fs_view *view, struct err_text *why)
+int fs_check(struct fs *fs, struct fs_view *view, uint64_t memory_bytes, struct err_text *why)
 {
-    struct fs_check_options options = {.findings_max = 1, .finding = keep_first, .arg = why};
+    struct fs_check_options options = {.inodes_at_once = fs_check_inodes_for(memory_bytes),
+                                       .findings_max = 1,
+                                       .finding = keep_first,
+                                       .arg = why};
     struct fs_check_counts counts;
     struct shard_table rows = {.version = 0};
     CHECK(!fs->in_batch);

@@ -9,7 +9,7 @@
 #include "metaserver/fs/fs.h"
 
 enum {
-    FS_CHECK_INODES_AT_ONCE = 1 << 20, /* about 130 bytes each */
+    FS_CHECK_INODES_AT_ONCE = 1 << 20, /* at least; about 140 bytes each */
     FS_CHECK_FINDINGS_MAX = 100,
 };
 
@@ -33,6 +33,10 @@ struct fs_check_counts {
     unsigned findings;
     bool is_broken_off; /* findings_max was reached: there may be more */
 };
+
+/* The inodes_at_once for a machine with that much RAM: as many as an eighth of it holds. So the
+ * time is linear up to a million inodes for each GiB. */
+uint64_t fs_check_inodes_for(uint64_t memory_bytes);
 
 /* Checks the view. 0: ret->findings counts the faults. -ERR_CANCELLED, -ERR_VERSION, -ERR_IO: the
  * check did not finish. Any thread, but no other may use the view meanwhile. */

@@ -48,6 +48,7 @@ struct kv_ops {
     int (*next)(struct kv_cursor *cursor, struct slice *ret_key, struct slice *ret_value);
     int (*previous)(struct kv_cursor *cursor, struct slice *ret_key, struct slice *ret_value);
     uint64_t (*row_count)(struct kv_view *view); /* as the store has counted them */
+    uint64_t (*row_bytes)(struct kv_view *view); /* the part of bytes_used that holds its rows */
     uint64_t (*bytes_used)(struct kv *kv);
     /* Space for the next megabytes is set aside: a commit will not run out of it. */
     bool (*is_ample)(struct kv *kv);

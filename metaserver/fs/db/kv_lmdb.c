@@ -425,6 +425,19 @@ static uint64_t lmdb_row_count(struct kv_view *view)
     return stat.ms_entries;
 }
 
+static uint64_t tree_bytes(MDB_txn *txn, MDB_dbi tree)
+{
+    MDB_stat s = {0};
+    (void)mdb_stat(txn, tree, &s);
+    return (uint64_t)(s.ms_branch_pages + s.ms_leaf_pages + s.ms_overflow_pages) * s.ms_psize;
+}
+
+static uint64_t lmdb_row_bytes(struct kv_view *view)
+{
+    const struct lmdb_view *v = view_of(view);
+    return tree_bytes(v->txn, v->store->rows) + tree_bytes(v->txn, v->store->crcs);
+}
+
 static void lmdb_destroy(struct kv *kv)
 {
     struct lmdb *s = store_of(kv);
@@ -452,6 +465,7 @@ static const struct kv_ops lmdb_ops = {
     .next = lmdb_next,
     .previous = lmdb_previous,
     .row_count = lmdb_row_count,
+    .row_bytes = lmdb_row_bytes,
     .bytes_used = lmdb_bytes_used,
     .is_ample = lmdb_is_ample,
     .destroy = lmdb_destroy,

@@ -370,6 +370,11 @@ static uint64_t mem_row_count(struct kv_view *view)
     return count_nodes(root_of(view_of(view)));
 }
 
+static uint64_t mem_row_bytes(struct kv_view *view)
+{
+    return view_of(view)->store->bytes;
+}
+
 static uint64_t mem_bytes_used(struct kv *kv)
 {
     return store_of(kv)->bytes;
@@ -402,6 +407,7 @@ static const struct kv_ops mem_ops = {
     .next = mem_next,
     .previous = mem_previous,
     .row_count = mem_row_count,
+    .row_bytes = mem_row_bytes,
     .bytes_used = mem_bytes_used,
     .is_ample = mem_is_ample,
     .destroy = mem_destroy,

@@ -219,6 +219,7 @@ void row_put_unsaved(struct fs *fs, struct row_key key, struct slice value)
     CHECK(table->name && (table->key_size == 0 || table->key_size == key.size));
     state_mix(&fs->state, key.bytes, key.size);
     state_mix(&fs->state, value.data, value.size);
+    fs->batch_weight += 1 + value.size / 4096;
     view_fail(&fs->writer, fs->kv->ops->put(fs->kv, slice_of(key.bytes, key.size), value));
     history_changed(fs, &key, false);
 }
@@ -234,6 +235,7 @@ void row_remove(struct fs *fs, struct row_key key)
     CHECK(fs->in_batch);
     history_keep(fs, &key);
     state_mix(&fs->state, key.bytes, key.size);
+    fs->batch_weight++;
     view_fail(&fs->writer, fs->kv->ops->remove(fs->kv, slice_of(key.bytes, key.size)));
     history_changed(fs, &key, true);
 }

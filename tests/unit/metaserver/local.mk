@@ -55,7 +55,8 @@ EXTRA_PROGRAMS += %D%/test-metaserver-faults.img
     %D%/test_daemon_checkpoints.c \
     %D%/test_daemon_damage.c \
     %D%/test_daemon_faults.c \
-    %D%/test_daemon_state.c
+    %D%/test_daemon_state.c \
+    %D%/test_daemon_walks.c
 %C%_test_metaserver_faults_img_LDADD = $(TEST_LIBS) metaserver/store/libmetastore.a metaserver/raft/libraft.a \
     metaserver/fs/libfs.a common/ring/libring.a $(NET_LIBS) $(LMDB_LIBS)
 %C%_test_metaserver_faults_img_LINK = $(IMAGE_LINK)

@@ -311,6 +311,8 @@ int main(int argc, char **argv)
         {"metaserver/damage", daemons_setup, daemons_teardown, NULL, NULL, daemon_damage_tests},
         {"metaserver/checkpoints", daemon_checkpoint_setup, daemons_teardown, NULL, NULL,
          daemon_checkpoint_tests},
+        {"metaserver/walks", daemon_checkpoint_setup, daemons_teardown, NULL, NULL,
+         daemon_walk_tests},
         CU_SUITE_INFO_NULL};
     return tap_run(suites, argc, argv);
 }

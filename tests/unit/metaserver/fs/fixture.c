@@ -43,7 +43,7 @@ void machine_stop(struct machine *m)
 void machine_check(struct machine *m)
 {
     struct err_text why = {""};
-    int status = fs_check(m->fs, m->view, &why);
+    int status = fs_check(m->fs, m->view, 0, &why);
     if (status)
         printf("# fs_check: %s\n", why.text);
     CU_ASSERT_EQUAL_FATAL(status, 0);

@@ -260,7 +260,7 @@ static void each_damage_is_named(void)
             CU_ASSERT_TRUE(is_told(damages[i].text));
         }
         struct err_text why = {""};
-        CU_ASSERT_EQUAL(fs_check(m.fs, m.view, &why), -ERR_CORRUPT);
+        CU_ASSERT_EQUAL(fs_check(m.fs, m.view, 0, &why), -ERR_CORRUPT);
         machine_stop(&m);
     }
 }

@@ -143,7 +143,7 @@ static int check_with(uint64_t dir, struct sums s)
     CHECK(fs_begin_batch(m.fs) == 0);
     sums_put(m.fs, dir, &s);
     CHECK(fs_commit_batch(m.fs) == 0 && fs_view_renew(m.view) == 0);
-    return fs_check(m.fs, m.view, &why);
+    return fs_check(m.fs, m.view, 0, &why);
 }
 
 static void check_finds_wrong_sums(void)
