@@ -30,14 +30,14 @@ void slot_set(const struct shard *s, struct slot *slot, enum slot_state to)
     slot->state = to;
 }
 
-void shard_changed(struct shard_table *t, struct shard *s, uint64_t version)
+void shard_changed(struct shard_table *t, struct shard *s, unsigned layout, uint64_t version)
 {
     CHECK(version >= s->changed_version);
     if (!s->move.incoming)
         s->move.outgoing = 0;
     marks_settle(s);
     s->epoch++;
-    s->changed_version = version;
+    shard_set_version(t, s, layout, version);
     t->version = version;
 }
 
@@ -312,7 +312,7 @@ int shard_table_register(struct shard_table *t, uint64_t version,
             if (c.is_new_process)
                 epoch_at_least(s, layout, known.id, r->epoch_min);
             if (shard_register(t, s, layout, &c))
-                shard_changed(t, s, version);
+                shard_changed(t, s, layout, version);
         }
     *ret_target = known.id;
     return 0;
@@ -325,7 +325,7 @@ static bool apply_offline(struct shard_table *t, uint64_t version)
     TABLE_EACH(layout)
         for (uint32_t i = 0; t->shards[layout] && i < t->shard_count; i++)
             if (shard_settle(t, &t->shards[layout][i], layout))
-                shard_changed(t, &t->shards[layout][i], version);
+                shard_changed(t, &t->shards[layout][i], layout, version);
     return true;
 }
 
@@ -377,7 +377,7 @@ bool shard_table_set_aside(struct shard_table *t, uint64_t version, const uint32
                                           &(struct comeback){.target = targets[k]})) ||
                           changed;
             if (changed)
-                shard_changed(t, &t->shards[layout][i], version);
+                shard_changed(t, &t->shards[layout][i], layout, version);
         }
     return true;
 }
@@ -506,7 +506,7 @@ bool shard_table_report(struct shard_table *t, uint64_t version,
     if (!changed)
         return false;
     (void)shard_settle(t, s, report->layout);
-    shard_changed(t, s, version);
+    shard_changed(t, s, report->layout, version);
     if (report->kind == REPORT_LEFT)
         s->move.outgoing = report->target; /* it serves no reads, so the others need no fence */
     return true;
@@ -528,6 +528,6 @@ bool shard_table_replace(struct shard_table *t, uint64_t version, unsigned layou
     slot_give(s, slot, new_target);
     shard_target_of(t, old_target)->rebalance =
         was_lost || shard_target_of(t, old_target)->rebalance;
-    shard_changed(t, s, version);
+    shard_changed(t, s, layout, version);
     return true;
 }

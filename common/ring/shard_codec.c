@@ -4,7 +4,7 @@
 
 #include "common/base/check.h"
 #include "common/base/xalloc.h"
-#include "common/ring/shard_table.h"
+#include "common/ring/shard_private.h"
 #include "common/wire/frame.h"
 #include "common/wire/prim.h"
 #include "common/base/banned.h"
@@ -148,7 +148,8 @@ void shard_table_encode(const struct shard_table *t, uint64_t since, struct byte
 {
     size_t shard_total = 0;
     TABLE_EACH(layout)
-        shard_total += t->shards[layout] ? t->shard_count : 0;
+        SHARD_EACH_CHANGED(n, t, layout, since)
+            shard_total++;
     struct rec_target_info *targets = calloc(t->target_count + 1, sizeof *targets);
     struct rec_shard_slots *shards = calloc(shard_total + 1, sizeof *shards);
     uint8_t(*packed)[SLOTS_PACKED_MAX] = calloc(shard_total + 1, sizeof *packed);
@@ -181,9 +182,9 @@ void shard_table_encode(const struct shard_table *t, uint64_t since, struct byte
             gone |= (uint8_t)(1u << layout);
         else if (shard_table_is_gone(t, layout))
             gone_layouts[gone_count++] = layout;
-        for (uint32_t i = 0; t->shards[layout] && i < t->shard_count; i++) {
+        SHARD_EACH_CHANGED(i, t, layout, since) {
             const struct shard *s = &t->shards[layout][i];
-            if (s->epoch == 0 || s->changed_version <= since)
+            if (s->epoch == 0)
                 continue;
             size_t size = shard_pack_slots(s, layout, packed[count]);
             shards[count] = (struct rec_shard_slots){
@@ -240,6 +241,7 @@ int shard_table_put_shard(struct shard_table *t, unsigned layout, uint32_t shard
         t->shards[layout] = xcalloc(t->shard_count, sizeof **t->shards);
     }
     t->shards[layout][shard] = *s;
+    shard_set_version(t, &t->shards[layout][shard], layout, s->changed_version);
     return 0;
 }
 
@@ -389,6 +391,7 @@ int shard_table_update(struct shard_table *t, const struct msg_shard_table_r *m)
         next.shards[layout] = t->shards[layout];
         t->shards[layout] = NULL;
     }
+    memcpy(next.group_versions, t->group_versions, sizeof next.group_versions);
     shard_table_release(t);
     *t = next;
     drop_gone(t, m);

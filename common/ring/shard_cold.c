@@ -123,12 +123,13 @@ bool cold_report(struct shard_table *t, uint64_t version, struct shard *s,
         s->move = (struct shard_move){0};
     if (left != 0) {
         shard_left(s, left, report->chunks, report->bytes);
-        shard_changed(t, s, version);
+        shard_changed(t, s, report->layout, version);
         return true;
     }
     if (s->changed_version != version) /* it was counted */
         s->left = (struct shard_left){0};
-    s->changed_version = t->version = version;
+    shard_set_version(t, s, report->layout, version);
+    t->version = version;
     return true;
 }
 
@@ -157,7 +158,7 @@ bool cold_change(struct shard_table *t, uint64_t version, const struct rec_slot_
         return false;
     shard_target_of(t, c->old_target)->rebalance |= slot->state == SLOT_OFFLINE;
     slot_give(s, slot, c->new_target);
-    shard_changed(t, s, version);
+    shard_changed(t, s, c->layout, version);
     return true;
 }
 

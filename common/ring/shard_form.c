@@ -94,7 +94,7 @@ int shard_table_form(struct shard_table *t, uint64_t version, unsigned layout)
                     .target = ids[(size_t)i * layout_copies(layout) + slot], .state = SLOT_INSYNC};
             /* Above all epochs of an earlier table, or targets would take the new ones for old. */
             t->shards[layout][i].epoch = t->unformed[layout];
-            shard_changed(t, &t->shards[layout][i], version);
+            shard_changed(t, &t->shards[layout][i], layout, version);
         }
         note_shares(t, layout);
     }

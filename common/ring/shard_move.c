@@ -14,7 +14,7 @@ bool shard_table_move(struct shard_table *t, uint64_t version, unsigned layout, 
         shard_slot_of(s, layout, incoming) || !target_may_receive(t, layout, incoming) ||
         target_rank(t, outgoing) == RANK_DOWN)
         return false;
-    shard_changed(t, s, version);
+    shard_changed(t, s, layout, version);
     s->move =
         (struct shard_move){.incoming = incoming, .outgoing = outgoing, .state = SLOT_SYNCING};
     return true;
@@ -27,7 +27,7 @@ bool shard_table_move_cancel(struct shard_table *t, uint64_t version, unsigned l
     if (!s || !s->move.incoming || s->move.state != SLOT_SYNCING)
         return false;
     s->move = (struct shard_move){0};
-    shard_changed(t, s, version);
+    shard_changed(t, s, layout, version);
     return true;
 }
 

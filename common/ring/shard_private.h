@@ -19,7 +19,9 @@ void slot_give(const struct shard *s, struct slot *slot, uint32_t to);
 void shard_left(struct shard *s, uint32_t target, uint64_t chunks, uint64_t bytes);
 /* Completes a change: raises the epoch and the versions, and clears move.outgoing of a finished
  * move. */
-void shard_changed(struct shard_table *t, struct shard *s, uint64_t version);
+void shard_changed(struct shard_table *t, struct shard *s, unsigned layout, uint64_t version);
+/* The only place where a shard's changed_version is written. `s` lies in that table. */
+void shard_set_version(struct shard_table *t, struct shard *s, unsigned layout, uint64_t version);
 /* Call it after each change of a field of rec_target_info. Else partial replies omit the target. */
 void target_changed(struct shard_table *t, struct target *target, uint64_t version);
 /* True if the target is up, not draining, and of the layout's class. A plan that is older than a

@@ -213,7 +213,7 @@ void shard_table_remove(struct shard_table *t, uint64_t version, const struct sh
         for (uint32_t i = 0; t->shards[layout] && i < t->shard_count; i++) {
             struct shard *s = &t->shards[layout][i];
             if (s->epoch > 0 && remove_from(t, s, layout, i))
-                shard_changed(t, s, version);
+                shard_changed(t, s, layout, version);
         }
     t->version = version;
 }

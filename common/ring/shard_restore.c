@@ -46,7 +46,7 @@ static void restore_shard(struct shard_table *t, struct shard *s, unsigned layou
         s->epoch = epoch_min;
     (void)shard_settle(t, s, layout);
     s->forgot_epoch = layout_is_cold(layout) ? 0 : s->epoch + 1; /* parts are always flushed */
-    shard_changed(t, s, version);
+    shard_changed(t, s, layout, version);
 }
 
 void shard_table_restore(struct shard_table *t, const struct shard_table *backup, uint64_t version,

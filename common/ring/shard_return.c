@@ -205,7 +205,7 @@ static bool change_marked(struct shard_table *t, uint64_t version, uint32_t targ
             if (change)
                 change(t, s);
             (void)shard_settle(t, s, layout);
-            shard_changed(t, s, version);
+            shard_changed(t, s, layout, version);
             any = true;
         }
     return any;

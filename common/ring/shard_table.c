@@ -88,6 +88,29 @@ const struct shard *shard_table_shard(const struct shard_table *t, unsigned layo
     return &t->shards[layout][shard];
 }
 
+uint32_t shard_table_next_changed(const struct shard_table *t, unsigned layout, uint32_t from,
+                                  uint64_t since)
+{
+    for (uint32_t n = from; t->shards[layout] && n < t->shard_count;) {
+        if (t->group_versions[n / SHARD_GROUP] <= since)
+            n += SHARD_GROUP - n % SHARD_GROUP;
+        else if (t->shards[layout][n].changed_version <= since)
+            n++;
+        else
+            return n;
+    }
+    return t->shard_count;
+}
+
+void shard_set_version(struct shard_table *t, struct shard *s, unsigned layout, uint64_t version)
+{
+    size_t number = (size_t)(s - t->shards[layout]);
+    CHECK(number < t->shard_count && number < SHARD_COUNT_MAX);
+    s->changed_version = version;
+    if (t->group_versions[number / SHARD_GROUP] < version)
+        t->group_versions[number / SHARD_GROUP] = version;
+}
+
 bool shard_table_is_gone(const struct shard_table *t, unsigned layout)
 {
     return layout_is_table(layout) && !t->shards[layout] && t->unformed[layout] != 0;

@@ -24,6 +24,7 @@
 
 enum {
     SHARD_COUNT_MAX = 65536,
+    SHARD_GROUP = 128, /* consecutive numbers; see shard_table.group_versions */
     TARGET_COUNT_MAX = 4096,
     TARGET_TEXT_MAX = 80,
     SHARD_REPORTS_MAX = 4096, /* in one message: 160 KiB */
@@ -136,6 +137,8 @@ struct shard_table {
      * and its future epochs are above it. Outside the state machine it only says that the table is
      * gone. */
     uint64_t unformed[LAYOUT_END];
+    /* No shard of a group, in any table, has a higher changed_version. */
+    uint64_t group_versions[SHARD_COUNT_MAX / SHARD_GROUP];
 };
 
 void shard_table_init(struct shard_table *t, uint32_t shard_count);
@@ -173,6 +176,13 @@ bool shard_table_class_lacks_hosts(const struct shard_table *t, unsigned layout)
 bool shard_table_fits(const struct shard_table *t, struct layout_set layouts);
 /* NULL when that table is not formed or the number is out of range. */
 const struct shard *shard_table_shard(const struct shard_table *t, unsigned layout, uint32_t shard);
+/* The first shard from `from` on that has changed after version `since`; shard_count = none, also
+ * if that table is not formed. It skips the groups without a change. */
+uint32_t shard_table_next_changed(const struct shard_table *t, unsigned layout, uint32_t from,
+                                  uint64_t since);
+#define SHARD_EACH_CHANGED(n, t, layout, since)                                                  \
+    for (uint32_t n = 0; (n = shard_table_next_changed(t, layout, n, since)) < (t)->shard_count; \
+         n++)
 /* True if the table for `layout` was given up, so that its remaining chunks belong to no file.
  * False if it was never formed: then nothing is known about such chunks. */
 bool shard_table_is_gone(const struct shard_table *t, unsigned layout);

@@ -312,10 +312,9 @@ static void backfill_tick(struct backfill *f, uint64_t now_ms)
 static void follow_table(struct disk_target *dt)
 {
     TABLE_EACH(layout)
-        for (uint32_t n = 0;
-             layout_is_cold(layout) && dt->table.shards[layout] && n < dt->table.shard_count; n++) {
+        SHARD_EACH_CHANGED(n, &dt->table, layout, dt->parts->table_version) {
             const struct shard *s = &dt->table.shards[layout][n];
-            if (s->changed_version <= dt->parts->table_version || !own_shard(dt, layout, n))
+            if (!layout_is_cold(layout) || !own_shard(dt, layout, n))
                 continue;
             if (is_syncing(dt, s, layout))
                 backfill_get(dt, layout, n)->due_ms = 0;

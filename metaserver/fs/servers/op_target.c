@@ -132,12 +132,11 @@ void table_save(struct op *o)
     for (unsigned i = 0; i < t->target_count; i++)
         put_target(o->fs, &t->targets[i]);
     TABLE_EACH(layout)
-        for (uint32_t n = 0; t->shards[layout] && n < t->shard_count; n++)
-            if (t->shards[layout][n].changed_version == o->index) {
-                note_forgetting(o, layout, n, &t->shards[layout][n]);
-                put_shard(o->fs, layout, n, &t->shards[layout][n]);
-                jobs_count_left(o->fs, &t->shards[layout][n]);
-            }
+        SHARD_EACH_CHANGED(n, t, layout, o->index - 1) {
+            note_forgetting(o, layout, n, &t->shards[layout][n]);
+            put_shard(o->fs, layout, n, &t->shards[layout][n]);
+            jobs_count_left(o->fs, &t->shards[layout][n]);
+        }
     o->fs->state.table_version = t->version;
     o->fs->state.target_next = t->target_next;
     TABLE_EACH(layout)

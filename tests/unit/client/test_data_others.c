@@ -88,9 +88,10 @@ static void append_behind_a_loss(void)
     data_open(2);
     CU_ASSERT_EQUAL(data_write(CHUNK_SIZE, 4096, 2), 0);
     CU_ASSERT_EQUAL(data_flush(), 0);
-    struct shard *s = &table->shards[df.cluster->files[2].layout][shard];
-    s->forgot_epoch = ++s->epoch;
-    s->changed_version = table->version = ++df.cluster->index;
+    struct shard s = table->shards[df.cluster->files[2].layout][shard];
+    s.forgot_epoch = ++s.epoch;
+    s.changed_version = table->version = ++df.cluster->index;
+    CU_ASSERT_EQUAL(shard_table_put_shard(table, df.cluster->files[2].layout, shard, &s), 0);
     client_heard_table(df.client, table->version);
     close_and_age();
 }
