@@ -306,6 +306,7 @@ static int start(struct metaserver *m, struct err_text *why)
     m->expiry = expiry_create(m);
     m->schedules = schedules_create();
     exports_init(m);
+    m->census = census_create();
     m->planner = planner_create();
     jobs_init(m);
     m->layout_jobs = layout_job_create(m);
@@ -352,6 +353,7 @@ static void stop(struct metaserver *m, bool is_clean)
     exports_release(m);
     shard_walk_release(&m->unflushed.walk);
     planner_destroy(m->planner);
+    census_destroy(m->census);
     jobs_release(m);
     layout_job_destroy(m);
     free(m->plan);

@@ -20,6 +20,13 @@
 /* After its last report of progress, a starting target is shown as such for this long. */
 enum { STARTING_SHOWN_MS = 30000 };
 
+/* With thousands of disks, the room takes milliseconds to compute. It is then reused. */
+enum { ROOM_SLOW_MS = 2, ROOM_REUSE_FACTOR = 20, ROOM_REUSE_MAX_MS = 1000 };
+struct kept_room {
+    struct room room;
+    uint64_t until_ms;
+};
+
 uint32_t status_fill_metas(struct metaserver *m, struct rec_meta_status ret[RAFT_MEMBERS_MAX],
                            uint64_t *ret_commit)
 {
@@ -221,7 +228,8 @@ static unsigned layout_at(struct metaserver *m, const struct fs_status *counts, 
     return counts->layout ? counts->layout : 1;
 }
 
-static struct room find_room(struct metaserver *m, const struct fs_status *counts, unsigned layout)
+static struct room compute_room(struct metaserver *m, const struct fs_status *counts,
+                                unsigned layout)
 {
     struct leader_view look;
     struct room_trash trash = {0};
@@ -231,6 +239,30 @@ static struct room find_room(struct metaserver *m, const struct fs_status *count
     targets_look(m, &look);
     struct room room = room_of(&look.view, layout, trash);
     targets_look_end(&look);
+    return room;
+}
+
+/* NULL = there is none, or it is too old. */
+static const struct kept_room *kept_room(const struct metaserver *m, unsigned layout)
+{
+    const struct kept_room *kept = m->statfs.rooms ? &m->statfs.rooms[layout] : NULL;
+    return kept && loop_now_ms() < kept->until_ms ? kept : NULL;
+}
+
+static struct room find_room(struct metaserver *m, const struct fs_status *counts, unsigned layout)
+{
+    const struct kept_room *kept = kept_room(m, layout);
+    if (kept)
+        return kept->room;
+    uint64_t began_ms = loop_now_ms();
+    struct room room = compute_room(m, counts, layout);
+    uint64_t took_ms = loop_now_ms() - began_ms, for_ms = took_ms * ROOM_REUSE_FACTOR;
+    if (took_ms < ROOM_SLOW_MS)
+        return room;
+    if (!m->statfs.rooms)
+        m->statfs.rooms = xcalloc(LAYOUT_END, sizeof *m->statfs.rooms);
+    m->statfs.rooms[layout] = (struct kept_room){
+        room, began_ms + (for_ms < ROOM_REUSE_MAX_MS ? for_ms : ROOM_REUSE_MAX_MS)};
     return room;
 }
 
@@ -279,7 +311,7 @@ static void answer_with_servers(struct metaserver *m, struct rpc_request *take_r
     struct rec_meta_status metas[RAFT_MEMBERS_MAX];
     struct rec_target_status *targets = xcalloc(t->target_count + 1, sizeof *targets);
     struct fs_place *places = xcalloc(t->target_count + 1, sizeof *places);
-    struct slot_counts *slots = cluster_count_slots(t, fs_layouts_unused(m->fs));
+    struct slot_counts *slots = cluster_count_slots(m->census, t, fs_layouts_unused(m->fs));
     struct msg_status_r r = *figures;
     r.metas =
         (struct wire_list){.count = status_fill_metas(m, metas, &r.commit_index), .items = metas};
@@ -297,7 +329,7 @@ static void answer_with_servers(struct metaserver *m, struct rpc_request *take_r
 void status_answer(struct metaserver *m, struct rpc_request *take_request)
 {
     const struct shard_table *t = fs_shard_table(m->fs);
-    struct cluster_summary summary = cluster_summarize(t, fs_layouts_unused(m->fs));
+    struct cluster_summary summary = cluster_summarize(m->census, t, fs_layouts_unused(m->fs));
     struct bytes notes = {0};
     struct checkpoint_figures checkpoint;
     struct fs_quota fullest;
@@ -368,7 +400,7 @@ void status_answer(struct metaserver *m, struct rpc_request *take_request)
     bytes_release(&notes);
 }
 
-/* The age of the oldest heartbeat that the room is made of. */
+/* At least the age of the oldest heartbeat that the room is made of. */
 static uint32_t room_age_ms(const struct metaserver *m)
 {
     const struct shard_table *t = fs_shard_table(m->fs);
@@ -378,7 +410,10 @@ static uint32_t room_age_ms(const struct metaserver *m)
         if (h && t->targets[i].state == TARGET_UP && h->heard_ms != 0 && h->heard_ms < oldest_ms)
             oldest_ms = h->heard_ms;
     }
-    return (uint32_t)(now_ms - oldest_ms);
+    bool may_be_reused = false;
+    TABLE_EACH(layout)
+        may_be_reused = may_be_reused || kept_room(m, layout);
+    return (uint32_t)(now_ms - oldest_ms) + (may_be_reused ? ROOM_REUSE_MAX_MS : 0);
 }
 
 /* A new leader knows no disk before its heartbeat, and would show a full cluster. It waits only
@@ -438,4 +473,6 @@ void status_stop(struct metaserver *m)
 {
     while (m->statfs.count > 0)
         rpc_reply_error(m->statfs.held[--m->statfs.count], -ERR_NOT_LEADER, "", NULL);
+    free(m->statfs.rooms);
+    m->statfs.rooms = NULL;
 }

@@ -153,8 +153,8 @@ void planning_tick(struct metaserver *m)
     targets_look(m, &look);
     planner_run(m->planner, &look.view, &options, m->plan);
     targets_look_end(&look);
-    /* A plan looks at every shard. On a starved machine, plans in a row would hold up Raft's
-     * heartbeats. */
+    /* A plan for a drain or a balance takes milliseconds. On a starved machine, plans in a row
+     * would hold up Raft's heartbeats. */
     uint64_t rest_ms = PLAN_REST_TIMES * (loop_now_ms() - now);
     m->plan_rests_until_ms = loop_now_ms() + (rest_ms < PLAN_EVERY_MS ? rest_ms : PLAN_EVERY_MS);
     m->plan_at_ms =

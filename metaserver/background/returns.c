@@ -141,14 +141,14 @@ static void end_waits(struct metaserver *m)
     const struct shard_table *table = fs_shard_table(m->fs);
     struct rec_target_life *lives = calloc(table->target_count + 1, sizeof *lives);
     struct msg_target_waited waited = {.targets = {.items = lives}};
-    struct slot_counts *counts = NULL; /* seldom needed, and a walk through the whole table */
+    struct slot_counts *counts = NULL; /* seldom needed */
     CHECK(lives != NULL);
     for (unsigned i = 0; i < table->target_count; i++) {
         const struct target *t = &table->targets[i];
         struct target_report *h = map_get(&m->target_reports, t->id);
         if (!h || h->has_waited || t->state != TARGET_UP || !has_waited(m, h))
             continue;
-        counts = counts ? counts : cluster_count_slots(table, (struct layout_set){0});
+        counts = counts ? counts : cluster_count_slots(m->census, table, (struct layout_set){0});
         h->has_waited = counts[i].early == 0;
         if (h->has_waited)
             continue;

@@ -14,7 +14,8 @@ enum { GIVES_PART = 10 /* of its slots that an overfull target gives away at a t
 
 struct balance {
     uint8_t disk_class;
-    uint64_t digest; /* of what the plan was made from, besides the slots */
+    uint64_t digest;      /* of what the plan was made from, besides the slots */
+    uint64_t fit_version; /* the shard table fitted the plan at this version */
     uint32_t shard_count, planned;
     bool is_usable;                              /* in this run: every slot is well */
     bool is_possible;                            /* there are enough targets */
@@ -77,7 +78,7 @@ static bool is_every_slot_well(const struct planning *p, const struct balance *b
 {
     const struct shard_table *table = p->view->table;
     TABLE_EACH_OF(b->disk_class, layout)
-        for (uint32_t shard = 0; table->shards[layout] && shard < table->shard_count; shard++)
+        CENSUS_EACH_BUSY(shard, p->view->census, layout)
             for (unsigned i = 0; i < layout_copies(layout); i++) {
                 const struct slot *slot = &table->shards[layout][shard].slot[i];
                 if (slot->state == SLOT_OFFLINE ||
@@ -92,10 +93,13 @@ static bool is_every_slot_well(const struct planning *p, const struct balance *b
 static void count_loads(const struct planning *p, const struct balance *b, uint32_t *loads)
 {
     const struct shard_table *table = p->view->table;
-    TABLE_EACH_OF(b->disk_class, layout)
-        for (uint32_t shard = 0; table->shards[layout] && shard < table->shard_count; shard++)
+    TABLE_EACH_OF(b->disk_class, layout) {
+        for (unsigned i = 0; table->shards[layout] && i < table->target_count; i++)
+            loads[i] += census_calm_slots(p->view->census, layout, i);
+        CENSUS_EACH_BUSY(shard, p->view->census, layout)
             for (unsigned i = 0; i < layout_copies(layout); i++)
                 loads[standing_of(p, holder(&table->shards[layout][shard], i)) - p->standings]++;
+    }
 }
 
 /* FNV-1a. */
@@ -250,12 +254,12 @@ static bool fits_shard(const struct balance *b, const struct shard *s, unsigned 
 
 static bool fits(const struct balance *b, const struct shard_table *table)
 {
-    if (b->shard_count != table->shard_count)
+    if (b->shard_count != table->shard_count || b->fit_version > table->version)
         return false;
     TABLE_EACH_OF(b->disk_class, layout) {
         if ((b->from[layout] != NULL) != (table->shards[layout] != NULL))
             return false;
-        for (uint32_t shard = 0; b->from[layout] && shard < table->shard_count; shard++)
+        SHARD_EACH_CHANGED(shard, table, layout, b->fit_version)
             if (!fits_shard(b, &table->shards[layout][shard], layout, shard))
                 return false;
     }
@@ -283,6 +287,8 @@ static void balance_class(struct planning *p, uint8_t disk_class)
         make(p, &in, b);
         b->is_usable = true;
     }
+    if (b->is_usable)
+        b->fit_version = p->view->table->version;
     release(&in);
 }
 
@@ -414,6 +420,13 @@ static void end(struct planning *p, struct balance *b)
         clear(b);
 }
 
+/* True if the plan leaves the shard as it was. It still is so, or the plan would not fit. */
+static bool stays(const struct balance *b, unsigned layout, uint32_t shard)
+{
+    size_t copies = layout_copies(layout), at = shard * copies;
+    return memcmp(b->from[layout] + at, b->to[layout] + at, copies * sizeof **b->to) == 0;
+}
+
 static void move_class(struct planning *p, struct balance *b, bool has_turn, unsigned limit)
 {
     const struct shard_table *table = p->view->table;
@@ -422,6 +435,8 @@ static void move_class(struct planning *p, struct balance *b, bool has_turn, uns
         return;
     TABLE_EACH_OF(b->disk_class, layout)
         for (uint32_t shard = 0; table->shards[layout] && shard < table->shard_count; shard++) {
+            if (stays(b, layout, shard) && !census_is_busy(p->view->census, layout, shard))
+                continue;
             struct wanted_move move = wanted_move(p, b, layout, shard);
             p->plan->balance_left += move.count;
             is_complete = is_complete && move.is_complete;

@@ -1,6 +1,8 @@
 /* The planner: how far the copies of a shard stand apart. No move may bring them nearer (D41). */
+#include <stdlib.h>
 #include <string.h>
 
+#include "common/base/xalloc.h"
 #include "common/ring/placement.h"
 #include "metaserver/cluster/cluster_ring.h"
 #include "metaserver/cluster/plan_private.h"
@@ -30,6 +32,10 @@ void plan_release_rings(struct planner *planner)
         for (unsigned m = 0; m <= PARITY_MAX; m++)
             ring_destroy(planner->views[i][m]);
         ring_destroy(planner->rings[i]);
+    }
+    TABLE_EACH(layout) {
+        free(planner->spreads[layout].of_shard);
+        planner->spreads[layout].of_shard = NULL;
     }
 }
 
@@ -96,20 +102,48 @@ static bool shares_a_host(const struct shard_table *table, const struct shard *s
     return false;
 }
 
-void plan_count_too_near(struct planning *p)
+static void judge_spread(const struct planning *p, struct spreads *all, unsigned layout,
+                         uint32_t shard)
+{
+    const struct shard *s = &p->view->table->shards[layout][shard];
+    enum spread spread = SPREAD_GOOD;
+    if (plan_nearness(p, s, layout, 0, 0) > all->least_nearness)
+        spread = SPREAD_TOO_NEAR;
+    else if (all->lacks_hosts && shares_a_host(p->view->table, s, layout))
+        spread = SPREAD_SHARES_HOST; /* D58: no balance helps */
+    all->counts[all->of_shard[shard]]--;
+    all->counts[spread]++;
+    all->of_shard[shard] = (uint8_t)spread;
+}
+
+static const struct spreads *update_spreads(const struct planning *p, unsigned layout)
 {
     const struct shard_table *table = p->view->table;
+    struct spreads *all = &p->planner->spreads[layout];
+    uint64_t least = least_nearness(p, layout);
+    bool lacks_hosts = shard_table_class_lacks_hosts(table, layout);
+    if (!all->of_shard || all->least_nearness != least || all->lacks_hosts != lacks_hosts ||
+        all->shard_count != table->shard_count || all->version > table->version) {
+        free(all->of_shard);
+        *all = (struct spreads){.of_shard = xcalloc(table->shard_count + 1, 1),
+                                .shard_count = table->shard_count,
+                                .counts[SPREAD_GOOD] = table->shard_count,
+                                .least_nearness = least,
+                                .lacks_hosts = lacks_hosts};
+    }
+    SHARD_EACH_CHANGED(n, table, layout, all->version)
+        judge_spread(p, all, layout, n);
+    all->version = table->version;
+    return all;
+}
+
+void plan_count_too_near(struct planning *p)
+{
     TABLE_EACH(layout) {
         if (layout_copies(layout) == 1 || !plan_counts_table(p->view, layout))
             continue;
-        uint64_t least = least_nearness(p, layout);
-        bool lacks_hosts = shard_table_class_lacks_hosts(table, layout); /* D58: no balance helps */
-        for (uint32_t i = 0; i < table->shard_count; i++)
-            if (plan_nearness(p, &table->shards[layout][i], layout, 0, 0) > least) {
-                p->plan->too_near++;
-                p->too_near[layout_class(layout)]++;
-            } else if (lacks_hosts) {
-                p->plan->too_near += shares_a_host(table, &table->shards[layout][i], layout);
-            }
+        const uint32_t *counts = update_spreads(p, layout)->counts;
+        p->plan->too_near += counts[SPREAD_TOO_NEAR] + counts[SPREAD_SHARES_HOST];
+        p->too_near[layout_class(layout)] += counts[SPREAD_TOO_NEAR];
     }
 }

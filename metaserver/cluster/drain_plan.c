@@ -57,20 +57,23 @@ static struct place *place_known(const struct drain *d, uint32_t target)
 
 /* ---- what there is ---- */
 
-static void count_slots(const struct drain *d, struct drain_load *load)
+static void count_slots_of(const struct drain *d, unsigned layout, struct drain_load *load)
 {
-    TABLE_EACH_OF(d->disk_class, layout)
-        for (uint32_t n = 0; plan_counts_table(d->view, layout) && n < d->table->shard_count; n++) {
-            const struct shard *s = &d->table->shards[layout][n];
-            for (unsigned i = 0; s->epoch > 0 && i < layout_copies(layout); i++) {
-                struct place *p = place_of(d, s->slot[i].target);
-                CHECK(p != NULL);
-                p->slots++;
-                load->slots += p->leaves;
-                load->moving +=
-                    p->leaves && s->move.incoming != 0 && s->move.outgoing == s->slot[i].target;
-            }
+    for (unsigned i = 0; i < d->table->target_count; i++) {
+        uint32_t slots = census_calm_slots(d->view->census, layout, i);
+        d->places[i].slots += slots;
+        load->slots += d->places[i].leaves ? slots : 0;
+    }
+    CENSUS_EACH_BUSY(n, d->view->census, layout) {
+        const struct shard *s = &d->table->shards[layout][n];
+        for (unsigned i = 0; s->epoch > 0 && i < layout_copies(layout); i++) {
+            struct place *p = place_known(d, s->slot[i].target);
+            p->slots++;
+            load->slots += p->leaves;
+            load->moving +=
+                p->leaves && s->move.incoming != 0 && s->move.outgoing == s->slot[i].target;
         }
+    }
 }
 
 static void size_slots(struct drain *d, struct drain_load *load)
@@ -134,7 +137,10 @@ static void drain_init(struct drain *d, const struct cluster_view *view, uint8_t
     for (unsigned i = 0; i < view->table->target_count; i++)
         if (view->table->targets[i].disk_class == disk_class)
             describe(d, &view->table->targets[i], targets, target_count, &d->places[i]);
-    count_slots(d, load);
+    census_update(view->census, view->table);
+    TABLE_EACH_OF(disk_class, layout)
+        if (plan_counts_table(view, layout))
+            count_slots_of(d, layout, load);
     size_slots(d, load);
 }
 
@@ -148,8 +154,9 @@ static void drain_release(struct drain *d)
 static void count_owed(const struct drain *d, struct drain_load *load)
 {
     TABLE_EACH_OF(d->disk_class, layout)
-        for (uint32_t n = 0; plan_counts_table(d->view, layout) && n < d->table->shard_count; n++)
-            for (unsigned i = 0; i < layout_copies(layout); i++) {
+        CENSUS_EACH_BUSY(n, d->view->census, layout)
+            for (unsigned i = 0; plan_counts_table(d->view, layout) && i < layout_copies(layout);
+                 i++) {
                 const struct slot *slot = &d->table->shards[layout][n].slot[i];
                 const struct place *of = slot->instead_of ? place_of(d, slot->instead_of) : NULL;
                 if (!of || !of->leaves)

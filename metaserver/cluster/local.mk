@@ -5,6 +5,7 @@ noinst_LIBRARIES += %D%/libcluster.a
     %D%/balance.c %D%/balance.h \
     %D%/blocked.c \
     %D%/capacity.c \
+    %D%/census.c %D%/census.h \
     %D%/cluster_ring.c %D%/cluster_ring.h \
     %D%/code_plan.c %D%/code_plan.h \
     %D%/distance.c \

@@ -210,9 +210,14 @@ static void judge_all(const struct planning *p)
     for (unsigned i = 0; i < table->target_count; i++)
         judge(p, &table->targets[i], &p->standings[i]);
     assign_drains(p);
-    TABLE_EACH(layout)
-        for (uint32_t shard = 0; table->shards[layout] && shard < table->shard_count; shard++)
+    TABLE_EACH(layout) {
+        for (unsigned i = 0; table->shards[layout] && i < table->target_count; i++) {
+            p->standings[i].slots += census_calm_slots(p->view->census, layout, i);
+            p->standings[i].in_sync += census_calm_slots(p->view->census, layout, i);
+        }
+        CENSUS_EACH_BUSY(shard, p->view->census, layout)
             count_transfers(p, layout, shard, syncing);
+    }
     for (unsigned i = 0; i < table->target_count; i++)
         if (p->standings[i].receptions < syncing[i] && !plan_is_stuck(p, p->standings[i].target))
             p->standings[i].receptions = syncing[i];
@@ -401,6 +406,7 @@ void planner_run(struct planner *planner, const struct cluster_view *view,
     };
     CHECK(p.standings != NULL && p.drains != NULL);
     plan_clear(ret_plan);
+    census_update(view->census, view->table);
     judge_all(&p);
     plan_update_ring(&p);
     plan_count_too_near(&p);

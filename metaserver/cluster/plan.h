@@ -8,6 +8,7 @@
 #define CAIRN_METASERVER_CLUSTER_PLAN_H
 
 #include "common/ring/shard_table.h"
+#include "metaserver/cluster/census.h"
 
 /* What this leader knows of one target. A heartbeat counts, and renews the lease, only if the table
  * has the target as up with the same incarnation. A registration counts, too. */
@@ -39,6 +40,7 @@ struct drain_view {
 
 struct cluster_view {
     const struct shard_table *table;
+    struct census *census;             /* of that table; whoever reads it updates it first */
     const struct target_view *targets; /* ascending ids; a target that is not there was not heard */
     unsigned target_count;
     const struct drain_view *drains; /* ascending targets */

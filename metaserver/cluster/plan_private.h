@@ -74,10 +74,21 @@ struct filling {
     uint64_t since_ms; /* when in_sync last rose, or this record was made */
 };
 
+/* Which shards of a table stand too near. It holds while the ring and its two inputs stay. */
+enum spread { SPREAD_GOOD, SPREAD_TOO_NEAR, SPREAD_SHARES_HOST, SPREAD_END };
+struct spreads {
+    uint8_t *of_shard; /* enum spread; NULL = not computed */
+    uint32_t shard_count, counts[SPREAD_END];
+    uint64_t version; /* of the shard table */
+    uint64_t least_nearness;
+    bool lacks_hosts;
+};
+
 struct planner {
     struct ring *rings[CLASS_COUNT];
     struct ring *views[CLASS_COUNT][PARITY_MAX + 1]; /* of these, by layout_parity */
     uint64_t ring_digest;
+    struct spreads spreads[LAYOUT_END];
     struct balance *balances[CLASS_COUNT]; /* NULL while no target of the class needs one */
     uint64_t unused_since_ms[LAYOUT_END];  /* 0 = it is used */
     struct filling *fillings;
@@ -117,7 +128,7 @@ enum job_reason plan_reason_of(const struct planning *p, const struct shard *s, 
                                unsigned slot, uint32_t *ret_waits_for);
 
 /* ---- distance.c ---- */
-void plan_release_rings(struct planner *planner);
+void plan_release_rings(struct planner *planner); /* and the spreads */
 /* Makes planner->rings fit the table. Call it before the others. */
 void plan_update_ring(const struct planning *p);
 static inline const struct ring *plan_ring(const struct planning *p, unsigned layout)

@@ -435,20 +435,30 @@ static bool needs_a_look(const struct planning *p, const struct standing_of *s)
     return loses_slots || plan_is_stuck(p, s->target);
 }
 
-void plan_replacements(struct planning *p)
+/* A calm shard has a slot to give away only if its target is drained. */
+static void find_all_lost(const struct planning *p, struct lost_slots *lost)
 {
     const struct shard_table *table = p->view->table;
+    const struct census *census = p->view->census;
+    bool *is_drained = xcalloc(table->target_count + 1, sizeof *is_drained), any = false;
+    for (unsigned i = 0; i < table->target_count; i++) {
+        any = any || needs_a_look(p, &p->standings[i]);
+        is_drained[i] = p->standings[i].is_drained;
+    }
+    TABLE_EACH(layout)
+        for (uint32_t n = 0; any && table->shards[layout] && n < table->shard_count; n++)
+            if (census_is_busy(census, layout, n) || census_has_any(census, layout, n, is_drained))
+                find_lost(p, layout, n, lost);
+    free(is_drained);
+}
+
+void plan_replacements(struct planning *p)
+{
     struct lost_slots lost = {0};
     unsigned limit = p->options->replacements_max < PLAN_REPLACEMENTS_MAX
                          ? p->options->replacements_max
                          : PLAN_REPLACEMENTS_MAX;
-    bool any = false;
-    for (unsigned i = 0; i < table->target_count; i++)
-        any = any || needs_a_look(p, &p->standings[i]);
-    TABLE_EACH(layout)
-        for (uint32_t shard = 0; any && table->shards[layout] && shard < table->shard_count;
-             shard++)
-            find_lost(p, layout, shard, &lost);
+    find_all_lost(p, &lost);
     plan_balance(p);
     if (lost.count > 0) {
         qsort(lost.slots, lost.count, sizeof *lost.slots, compare_lost);

@@ -15,6 +15,7 @@ enum { ONE_POINT = RING_WEIGHT_MEAN / RING_POINTS_PER_WEIGHT + 1 };
 /* The targets of one class that take new data. */
 struct takers {
     const struct shard_table *table;
+    const struct census *census;
     unsigned disk_class;
     unsigned *by_id; /* index + 1; 0 = it takes nothing */
     uint32_t id_end;
@@ -44,6 +45,7 @@ static void takers_init(struct takers *all, const struct cluster_view *view, uns
     uint32_t *weights = xcalloc(size, sizeof *weights);
     uint32_t id_end = size > 1 ? table->targets[size - 2].id + 1 : 1;
     *all = (struct takers){.table = table,
+                           .census = view->census,
                            .disk_class = disk_class,
                            .bytes_max = SUM_MAX / size,
                            .by_id = xcalloc(id_end, sizeof *all->by_id),
@@ -110,10 +112,13 @@ static void set_free(const struct takers *all, uint64_t trash_bytes, unsigned pe
 /* Until the first disk is full, if no slot moves. No bound if the table is not formed. */
 static uint64_t fit_in_slots(const struct takers *all, unsigned copies)
 {
-    const struct shard *shards = all->table->shards[layout_of(all->disk_class, copies)];
+    unsigned layout = layout_of(all->disk_class, copies);
+    const struct shard *shards = all->table->shards[layout];
     uint32_t *slots = xcalloc(all->count + 1, sizeof *slots);
     uint64_t bytes = 2 * SUM_MAX;
-    for (uint32_t n = 0; shards && n < all->table->shard_count; n++)
+    for (unsigned i = 0; i < all->table->target_count; i++)
+        slots[all->by_id[all->table->targets[i].id]] += census_calm_slots(all->census, layout, i);
+    CENSUS_EACH_BUSY(n, all->census, layout)
         for (const struct slot *slot = shards[n].slot; slot < shards[n].slot + copies; slot++)
             slots[slot->target < all->id_end ? all->by_id[slot->target] : 0]++;
     for (unsigned i = 0; i < all->count; i++) {
@@ -174,6 +179,7 @@ struct room room_of(const struct cluster_view *view, unsigned layout, struct roo
     unsigned copies = layout_copies(layout);
     struct takers all;
     struct room room = {.files = 0};
+    census_update(view->census, view->table);
     takers_init(&all, view, layout_class(layout));
     trash.bytes = least(trash.bytes, all.kept);
     room.used_bytes = (all.kept - trash.bytes) / copies;

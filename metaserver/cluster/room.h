@@ -1,6 +1,6 @@
 /* The room of a cluster: how much more fits, under the rule of placement. `df`, `cairn status`, the
  * page, fallocate and a change of replicas all take it from here (docs/internals/placement.md,
- * "Room"). Pure; any thread. */
+ * "Room"). Pure; one thread at a time. */
 #ifndef CAIRN_METASERVER_CLUSTER_ROOM_H
 #define CAIRN_METASERVER_CLUSTER_ROOM_H
 
@@ -24,7 +24,7 @@ struct room {
 };
 
 /* Counts the targets of the layout's class that are up and have reported. What a drained one still
- * has must fit, too. Builds a ring, and reads all slots. */
+ * has must fit, too. Its time grows with the targets, and not with the calm shards. */
 struct room room_of(const struct cluster_view *view, unsigned layout, struct room_trash trash);
 
 #endif

@@ -47,14 +47,22 @@ static void count_shard(const struct shard_table *table, unsigned layout, const 
         summary->cold_spare = (int)(good - needed);
 }
 
-struct cluster_summary cluster_summarize(const struct shard_table *table, struct layout_set unused)
+struct cluster_summary cluster_summarize(struct census *census, const struct shard_table *table,
+                                         struct layout_set unused)
 {
     struct cluster_summary summary = {.cold_spare = PARITY_MAX};
-    TABLE_EACH(layout)
-        for (uint32_t i = 0;
-             table->shards[layout] && !layout_set_has(unused, layout) && i < table->shard_count;
-             i++)
+    census_update(census, table);
+    TABLE_EACH(layout) {
+        if (layout_set_has(unused, layout))
+            continue;
+        uint32_t calm = census_calm_shards(census, layout);
+        summary.shards += calm;
+        summary.full += calm;
+        if (calm > 0 && layout_is_cold(layout) && (int)layout_parity(layout) < summary.cold_spare)
+            summary.cold_spare = (int)layout_parity(layout);
+        CENSUS_EACH_BUSY(i, census, layout)
             count_shard(table, layout, &table->shards[layout][i], &summary);
+    }
     return summary;
 }
 
@@ -87,13 +95,20 @@ static void count_slots(const struct shard_table *table, unsigned layout, const 
     }
 }
 
-struct slot_counts *cluster_count_slots(const struct shard_table *table, struct layout_set unused)
+struct slot_counts *cluster_count_slots(struct census *census, const struct shard_table *table,
+                                        struct layout_set unused)
 {
     struct slot_counts *counts = xcalloc(table->target_count + 1, sizeof *counts);
-    TABLE_EACH(layout)
-        for (uint32_t i = 0; table->shards[layout] && i < table->shard_count; i++)
+    census_update(census, table);
+    TABLE_EACH(layout) {
+        for (unsigned i = 0; table->shards[layout] && i < table->target_count; i++) {
+            counts[i].slots += census_calm_slots(census, layout, i);
+            counts[i].in_sync += census_calm_slots(census, layout, i);
+        }
+        CENSUS_EACH_BUSY(i, census, layout)
             if (table->shards[layout][i].epoch != 0)
                 count_slots(table, layout, &table->shards[layout][i],
                             !layout_set_has(unused, layout), counts);
+    }
     return counts;
 }

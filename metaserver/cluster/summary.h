@@ -1,9 +1,10 @@
-/* Counts of the shard table for people (`cairn status`). Pure; any thread that may read the table.
+/* Counts of the shard table for people (`cairn status`). Pure; one thread at a time.
  */
 #ifndef CAIRN_METASERVER_CLUSTER_SUMMARY_H
 #define CAIRN_METASERVER_CLUSTER_SUMMARY_H
 
 #include "common/ring/shard_table.h"
+#include "metaserver/cluster/census.h"
 
 /* Every formed shard of every table is one of full, under and unavailable. */
 struct cluster_summary {
@@ -17,8 +18,9 @@ struct cluster_summary {
                        parts */
 };
 
-/* `unused`: tables that do not count. */
-struct cluster_summary cluster_summarize(const struct shard_table *table, struct layout_set unused);
+/* `unused`: tables that do not count. Both functions update the census. */
+struct cluster_summary cluster_summarize(struct census *census, const struct shard_table *table,
+                                         struct layout_set unused);
 
 struct slot_counts {
     uint32_t slots;
@@ -32,6 +34,7 @@ struct slot_counts {
 
 /* What each target of the table has, in the table's order; a slot on its way to it counts. The
  * caller frees it. */
-struct slot_counts *cluster_count_slots(const struct shard_table *table, struct layout_set unused);
+struct slot_counts *cluster_count_slots(struct census *census, const struct shard_table *table,
+                                        struct layout_set unused);
 
 #endif

@@ -17,6 +17,7 @@
 void pace_release(struct pace *p)
 {
     free(p->sources);
+    census_destroy(p->census);
     *p = (struct pace){.sources = NULL};
 }
 
@@ -154,8 +155,11 @@ static void look_at_table(struct pace *p, const struct fs *fs)
 {
     const struct shard_table *t = fs_shard_table(fs);
     make_sources(p, t);
+    if (!p->census)
+        p->census = census_create();
+    census_update(p->census, t);
     TABLE_EACH(layout)
-        for (uint32_t n = 0; t->shards[layout] && n < t->shard_count; n++)
+        CENSUS_EACH_BUSY(n, p->census, layout)
             count_sends(p, fs, layout, n);
     for (unsigned r = 0; r < JOBS_RUNNING_MAX; r++) {
         p->runs[r].sources = 0;

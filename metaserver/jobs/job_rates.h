@@ -2,6 +2,7 @@
 #ifndef CAIRN_METASERVER_JOBS_JOB_RATES_H
 #define CAIRN_METASERVER_JOBS_JOB_RATES_H
 
+#include "metaserver/cluster/census.h"
 #include "metaserver/fs/fs.h"
 #include "metaserver/fs/servers/job.h"
 
@@ -33,6 +34,7 @@ struct pace {
     struct pace_run runs[JOBS_RUNNING_MAX];
     struct pace_source *sources; /* ascending targets */
     unsigned source_count;
+    struct census *census;  /* NULL before the first look */
     uint64_t table_version; /* of the table that `sources` was made from */
 };
 

@@ -524,7 +524,8 @@ unsigned layout_job_blocked(const struct metaserver *m, uint32_t job, struct rec
         (void)cooling_count(m, run->cooling, files);
     /* A new table, a new epoch or a timeout also keeps a file waiting, with no server down. */
     if (files[JOB_NO_SOURCE] > 0 &&
-        cluster_summarize(fs_shard_table(m->fs), fs_layouts_unused(m->fs)).unavailable == 0) {
+        cluster_summarize(m->census, fs_shard_table(m->fs), fs_layouts_unused(m->fs)).unavailable ==
+            0) {
         files[JOB_NO_REPLY] = files[JOB_NO_SOURCE];
         files[JOB_NO_SOURCE] = 0;
     }

@@ -37,6 +37,7 @@ enum {
     META_APPLY_MAX = RAFT_DRIVER_APPLY_MAX, /* entries of one transaction */
 };
 
+struct census;
 struct plan;
 struct planner;
 struct trial;
@@ -128,6 +129,7 @@ struct metaserver {
     struct exports *exports;
     struct map tight_exports;  /* a set: those that are near their limit; exports.c keeps it */
     struct map target_reports; /* leader: target -> struct target_report */
+    struct census *census;     /* of the shard table */
     struct planner *planner;
     struct plan *plan;
     struct trial *trial; /* slow.c: the running probe, or NULL; and when the last one began */
@@ -149,6 +151,7 @@ struct metaserver {
     struct {
         struct rpc_request *held[META_STATFS_HELD_MAX]; /* leader: of status.c */
         unsigned count;
+        struct kept_room *rooms; /* by layout; NULL until one has taken long to compute */
     } statfs;
     struct {
         struct fs_machine rows[RAFT_MEMBERS_MAX]; /* of machines.c; in the order of the members */

@@ -43,7 +43,7 @@ bool targets_may_have_losses(const struct metaserver *m)
         if (table->targets[i].state == TARGET_UP && h && h->figures.lost_chunks > 0)
             return true;
     }
-    return cluster_summarize(table, fs_layouts_unused(m->fs)).unavailable > 0;
+    return cluster_summarize(m->census, table, fs_layouts_unused(m->fs)).unavailable > 0;
 }
 
 const struct target *targets_first_unheard(const struct metaserver *m)
@@ -123,6 +123,7 @@ void targets_look(const struct metaserver *m, struct leader_view *ret_look)
     *ret_look =
         (struct leader_view){.targets = views,
                              .view = {.table = fs_shard_table(m->fs),
+                                      .census = m->census,
                                       .targets = views,
                                       .target_count = count,
                                       .unused = fs_layouts_unused(m->fs),

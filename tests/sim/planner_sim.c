@@ -70,6 +70,7 @@ void program_release(struct world *w)
 {
     log_release(w);
     planner_destroy(w->planned->planner);
+    census_destroy(w->planned->census);
     free(w->planned->plan);
     free(w->planned);
 }

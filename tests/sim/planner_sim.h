@@ -51,6 +51,7 @@ struct seen {
 };
 
 struct planned {
+    struct census *census;
     struct planner *planner;
     struct plan *plan;
     struct plan_options options;

@@ -17,6 +17,7 @@ enum {
 void leader_start(struct world *w)
 {
     struct planned *p = w->planned;
+    p->census = census_create();
     p->planner = planner_create();
     p->options = plan_options_default();
     p->options.lease_ms = LEASE_MS;
@@ -202,6 +203,7 @@ void leader_check(struct world *w)
             views[count++].receptions = receptions_of(w, i + 1);
         }
     struct cluster_view view = {.table = &w->leader.table,
+                                .census = p->census,
                                 .targets = views,
                                 .target_count = count,
                                 .now_ms = (uint64_t)w->now_ms,

@@ -86,8 +86,9 @@ static void step(const uint32_t *silent, unsigned number)
     for (uint32_t shard = 0; shard < world.l.f.table.shard_count; shard++)
         if (prng_chance(&world.random, world.ends_per_mille) && !waits_for_room(shard))
             leader_finish(&world.l, world.copies, shard);
-    world.not_full += cluster_summarize(&world.l.f.table, (struct layout_set){0}).full <
-                      world.l.f.table.shard_count;
+    world.not_full +=
+        cluster_summarize(world.l.census, &world.l.f.table, (struct layout_set){0}).full <
+        world.l.f.table.shard_count;
     if (world.leaders_every && number % world.leaders_every == world.leaders_every - 1)
         world_change_leader();
 }
@@ -106,7 +107,7 @@ bool world_is_still(void)
 {
     return world.l.plan->replacement_count == 0 && world.l.plan->weight_count == 0 &&
            world_marks() == 0 && world.l.plan->waiting == 0 &&
-           cluster_summarize(&world.l.f.table, (struct layout_set){0}).full ==
+           cluster_summarize(world.l.census, &world.l.f.table, (struct layout_set){0}).full ==
                world.l.f.table.shard_count;
 }
 

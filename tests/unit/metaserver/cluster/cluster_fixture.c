@@ -17,6 +17,7 @@ void leader_init(struct leader *l, unsigned targets, uint32_t shards, unsigned c
     *l = (struct leader){.now_ms = 100000, .since_ms = 100000};
     fixture_init(&l->f, targets, shards, copies);
     l->options = plan_options_default();
+    l->census = census_create();
     l->planner = planner_create();
     l->plan = calloc(1, sizeof *l->plan);
     CHECK(l->plan != NULL);
@@ -31,6 +32,7 @@ void leader_release(struct leader *l)
 {
     fixture_release(&l->f);
     planner_destroy(l->planner);
+    census_destroy(l->census);
     free(l->plan);
 }
 
@@ -50,6 +52,7 @@ void leader_plan(struct leader *l)
 {
     struct cluster_view view = {
         .table = &l->f.table,
+        .census = l->census,
         .targets = l->views,
         .target_count = LEADER_TARGETS_MAX,
         .drains = l->drains,
@@ -138,12 +141,14 @@ uint32_t leader_blocked(const struct leader *l, uint32_t target, enum job_reason
 
 struct slot_counts slots_of(const struct shard_table *table, uint32_t target)
 {
-    struct slot_counts *counts = cluster_count_slots(table, (struct layout_set){0}),
+    struct census *census = census_create();
+    struct slot_counts *counts = cluster_count_slots(census, table, (struct layout_set){0}),
                        its = {.slots = 0};
     const struct target *t = shard_table_target(table, target);
     if (t)
         its = counts[t - table->targets];
     free(counts);
+    census_destroy(census);
     return its;
 }
 

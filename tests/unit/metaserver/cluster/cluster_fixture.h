@@ -20,6 +20,7 @@ struct leader {
     unsigned unused; /* tables; bit n */
     uint64_t now_ms, since_ms;
     struct plan_options options;
+    struct census *census;
     struct planner *planner;
     struct plan *plan; /* of the last run */
 };

@@ -45,7 +45,7 @@ static void one(void)
     for (unsigned i = 0; i < 60; i++)
         leader_step(&l, NULL, 2, SHARDS);
     CU_ASSERT_EQUAL(slots_of(&l.f.table, 2).slots, 0);
-    CU_ASSERT_EQUAL(cluster_summarize(&l.f.table, (struct layout_set){0}).full, SHARDS);
+    CU_ASSERT_EQUAL(cluster_summarize(l.census, &l.f.table, (struct layout_set){0}).full, SHARDS);
     set_pace(2, PACE_QUICK);
     CU_ASSERT_FALSE(is_aside(2));
     finish();
@@ -82,7 +82,7 @@ static void last_copies(void)
     for (unsigned i = 0; i < 100; i++)
         leader_step(&l, silent, 2, SHARDS);
     CU_ASSERT_EQUAL(slots_of(&l.f.table, 2).slots, 0);
-    CU_ASSERT_EQUAL(cluster_summarize(&l.f.table, (struct layout_set){0}).full, SHARDS);
+    CU_ASSERT_EQUAL(cluster_summarize(l.census, &l.f.table, (struct layout_set){0}).full, SHARDS);
     finish();
 }
 
@@ -99,7 +99,7 @@ static void not_beside_a_silent_one(void)
     for (unsigned i = 0; i < 10; i++)
         leader_step(&l, silent, 2, 0);
     CU_ASSERT_TRUE(is_aside(2));
-    CU_ASSERT_EQUAL(cluster_summarize(&l.f.table, (struct layout_set){0}).unavailable, 0);
+    CU_ASSERT_EQUAL(cluster_summarize(l.census, &l.f.table, (struct layout_set){0}).unavailable, 0);
     finish();
 }
 

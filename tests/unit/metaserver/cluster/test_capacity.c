@@ -276,7 +276,8 @@ static void a_full_disk_holds_nobody_up(void)
     world.full = 3;
     CU_ASSERT_TRUE(drop_out(3) > 8);
     world_pass(100, NULL);
-    CU_ASSERT_EQUAL(cluster_summarize(&world.l.f.table, (struct layout_set){0}).full, 64);
+    CU_ASSERT_EQUAL(
+        cluster_summarize(world.l.census, &world.l.f.table, (struct layout_set){0}).full, 64);
     world_set_admin(1, TARGET_DRAINING);
     world_pass(200, NULL);
     CU_ASSERT_EQUAL(slots_of(&world.l.f.table, 1).slots, 0);
@@ -299,7 +300,8 @@ static void a_full_disk_may_return(void)
     CU_ASSERT_EQUAL(slots_of(&world.l.f.table, 3).slots, before);
     world.full = 0;
     world_pass(20, NULL);
-    CU_ASSERT_EQUAL(cluster_summarize(&world.l.f.table, (struct layout_set){0}).full, 64);
+    CU_ASSERT_EQUAL(
+        cluster_summarize(world.l.census, &world.l.f.table, (struct layout_set){0}).full, 64);
     world_finish();
 }
 
@@ -318,7 +320,8 @@ static void a_disk_fills_up_meanwhile(void)
     world.ends_per_mille = 1000;
     world_pass(200, NULL);
     CU_ASSERT_EQUAL(slots_of(&world.l.f.table, 1).slots, 0);
-    CU_ASSERT_EQUAL(cluster_summarize(&world.l.f.table, (struct layout_set){0}).full, 64);
+    CU_ASSERT_EQUAL(
+        cluster_summarize(world.l.census, &world.l.f.table, (struct layout_set){0}).full, 64);
     world_finish();
 }
 

@@ -52,6 +52,7 @@ static void finish(void)
 static struct cluster_view view(void)
 {
     return (struct cluster_view){.table = &l.f.table,
+                                 .census = l.census,
                                  .targets = l.views,
                                  .target_count = LEADER_TARGETS_MAX,
                                  .now_ms = l.now_ms,

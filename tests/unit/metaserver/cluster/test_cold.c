@@ -126,6 +126,7 @@ static void a_drain_keeps_the_limit(void)
     const uint32_t of_a_host[] = {1, 4};
     start(9);
     struct cluster_view v = {.table = &l.f.table,
+                             .census = l.census,
                              .targets = l.views,
                              .target_count = LEADER_TARGETS_MAX,
                              .now_ms = l.now_ms,

@@ -154,8 +154,10 @@ static void near_copies_are_parted(void)
 {
     start(2 * HOSTS, 2);
     for (uint32_t i = 0; i < 5; i++) {
-        struct shard *s = &world.l.f.table.shards[2][i];
-        s->slot[1].target = (s->slot[0].target - 1 + HOSTS) % (2 * HOSTS) + 1;
+        struct shard s = world.l.f.table.shards[2][i];
+        s.slot[1].target = (s.slot[0].target - 1 + HOSTS) % (2 * HOSTS) + 1;
+        s.changed_version = world.l.f.table.version = ++world.l.f.version;
+        CU_ASSERT_EQUAL(shard_table_put_shard(&world.l.f.table, 2, i, &s), 0);
     }
     leader_plan(&world.l);
     CU_ASSERT_EQUAL(world.l.plan->too_near, 5);

@@ -37,7 +37,7 @@ static void slots_move_away(void)
     while (slots_of(&l.f.table, 2).slots > 0 && ++steps < 200) {
         unsigned receives[7] = {0};
         pass(NULL, 32, 3);
-        CU_ASSERT_EQUAL(cluster_summarize(&l.f.table, (struct layout_set){0}).full, 32);
+        CU_ASSERT_EQUAL(cluster_summarize(l.census, &l.f.table, (struct layout_set){0}).full, 32);
         for (unsigned i = 0; i < l.plan->replacement_count; i++) {
             CU_ASSERT_EQUAL(l.plan->replacements[i].old_target, 2);
             CU_ASSERT_TRUE(++receives[l.plan->replacements[i].new_target] <=
@@ -64,7 +64,7 @@ static void several_at_once(void)
     }
     CU_ASSERT_EQUAL(slots_of(&l.f.table, 1).slots, 0);
     CU_ASSERT_EQUAL(slots_of(&l.f.table, 2).slots, 0);
-    CU_ASSERT_EQUAL(cluster_summarize(&l.f.table, (struct layout_set){0}).full, 32);
+    CU_ASSERT_EQUAL(cluster_summarize(l.census, &l.f.table, (struct layout_set){0}).full, 32);
     finish();
 }
 
@@ -86,7 +86,7 @@ static void called_off(void)
     for (unsigned i = 0; i < 20; i++)
         pass(NULL, 32, 2);
     CU_ASSERT_EQUAL(slots_of(&l.f.table, 2).slots, slots);
-    CU_ASSERT_EQUAL(cluster_summarize(&l.f.table, (struct layout_set){0}).full, 32);
+    CU_ASSERT_EQUAL(cluster_summarize(l.census, &l.f.table, (struct layout_set){0}).full, 32);
     finish();
 }
 
@@ -101,7 +101,7 @@ static void blocked(void)
     }
     CU_ASSERT_TRUE(l.plan->blocked_count == 1 && l.plan->blocked[0].target == 3 &&
                    l.plan->blocked[0].slots == 8);
-    CU_ASSERT_EQUAL(cluster_summarize(&l.f.table, (struct layout_set){0}).full, 8);
+    CU_ASSERT_EQUAL(cluster_summarize(l.census, &l.f.table, (struct layout_set){0}).full, 8);
     finish();
 }
 
@@ -118,7 +118,7 @@ static void dies_meanwhile(void)
         pass(SILENT(2), 16, 2);
     CU_ASSERT_EQUAL(slots_of(&l.f.table, 2).slots, 0);
     CU_ASSERT_EQUAL(slots_of(&l.f.table, 2).owed, 0);
-    CU_ASSERT_EQUAL(cluster_summarize(&l.f.table, (struct layout_set){0}).full, 16);
+    CU_ASSERT_EQUAL(cluster_summarize(l.census, &l.f.table, (struct layout_set){0}).full, 16);
     fixture_register(&l.f, 2, 2);
     CU_ASSERT_EQUAL(shard_table_target(&l.f.table, 2)->admin, TARGET_DRAINING);
     for (unsigned i = 0; i < 20; i++)
@@ -134,7 +134,7 @@ static void gets_nothing_new(void)
     set_admin(4, TARGET_DRAINING);
     l.options.layouts_wanted = (struct layout_set){{1u << 2}};
     pass(NULL, 0, 2);
-    CU_ASSERT_EQUAL(cluster_summarize(&l.f.table, (struct layout_set){0}).full, 16);
+    CU_ASSERT_EQUAL(cluster_summarize(l.census, &l.f.table, (struct layout_set){0}).full, 16);
     CU_ASSERT_EQUAL(slots_of(&l.f.table, 4).slots, 0);
     finish();
 }

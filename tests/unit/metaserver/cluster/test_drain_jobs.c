@@ -173,7 +173,7 @@ static void missing_copy_comes_first(void)
                                l.f.table.shards[2][n].slot[1].state >= SLOT_INSYNC);
     }
     CU_ASSERT_EQUAL(counts_of(2).slots, 0);
-    CU_ASSERT_EQUAL(cluster_summarize(&l.f.table, (struct layout_set){0}).full, 16);
+    CU_ASSERT_EQUAL(cluster_summarize(l.census, &l.f.table, (struct layout_set){0}).full, 16);
     CU_ASSERT_EQUAL(l.plan->blocked_count, 0);
     finish();
 }

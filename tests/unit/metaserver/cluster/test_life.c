@@ -84,6 +84,26 @@ static void mishap(struct life *w)
     }
 }
 
+/* The census has followed the changes. Its counts must be those of the table itself. */
+static bool is_census_right(const struct life *w)
+{
+    const struct shard_table *t = &w->l.f.table;
+    struct slot_counts *counts = cluster_count_slots(w->l.census, t, (struct layout_set){0});
+    bool is_right = true;
+    for (unsigned i = 0; i < t->target_count; i++) {
+        uint32_t slots = 0, in_sync = 0;
+        for (uint32_t n = 0; t->shards[w->copies] && n < SHARDS; n++) {
+            enum slot_state state;
+            slots +=
+                shard_has_member(&t->shards[w->copies][n], w->copies, t->targets[i].id, &state);
+            in_sync += shard_has_in_sync(&t->shards[w->copies][n], w->copies, t->targets[i].id);
+        }
+        is_right = is_right && counts[i].slots == slots && counts[i].in_sync == in_sync;
+    }
+    free(counts);
+    return is_right;
+}
+
 static const char *step(struct life *w)
 {
     w->l.now_ms += STEP_MS;
@@ -94,12 +114,14 @@ static const char *step(struct life *w)
     if (wrong)
         return wrong;
     leader_apply(&w->l);
+    if (!is_census_right(w))
+        return "the census is wrong";
     return fixture_sound(&w->l.f) ? NULL : "an invariant is broken";
 }
 
 static bool is_whole(const struct life *w)
 {
-    return cluster_summarize(&w->l.f.table, (struct layout_set){0}).full == SHARDS;
+    return cluster_summarize(w->l.census, &w->l.f.table, (struct layout_set){0}).full == SHARDS;
 }
 
 static const char *run(uint64_t seed)

@@ -45,7 +45,7 @@ static void is_waited_for(void)
     CU_ASSERT_EQUAL(l.plan->blocked_count, 0);
     leader_set_admin(&l, 2, TARGET_ACTIVE);
     CU_ASSERT_TRUE(replaced(60, SILENT(2), 2) > 0);
-    CU_ASSERT_EQUAL(cluster_summarize(&l.f.table, (struct layout_set){0}).full, SHARDS);
+    CU_ASSERT_EQUAL(cluster_summarize(l.census, &l.f.table, (struct layout_set){0}).full, SHARDS);
     finish();
 }
 
@@ -62,7 +62,7 @@ static void last_copy_is_copied(void)
     leader_set_admin(&l, 2, TARGET_MAINTENANCE);
     leader_set_admin(&l, 3, TARGET_MAINTENANCE);
     CU_ASSERT_EQUAL(replaced(60, SILENT(2, 3), 3), both);
-    CU_ASSERT_EQUAL(cluster_summarize(&l.f.table, (struct layout_set){0}).last_copy, 0);
+    CU_ASSERT_EQUAL(cluster_summarize(l.census, &l.f.table, (struct layout_set){0}).last_copy, 0);
     finish();
 }
 
@@ -73,7 +73,7 @@ static void failed_disk(void)
     leader_set_admin(&l, 2, TARGET_MAINTENANCE);
     l.views[1].failed = true;
     CU_ASSERT_TRUE(replaced(60, NULL, 2) > 0);
-    CU_ASSERT_EQUAL(cluster_summarize(&l.f.table, (struct layout_set){0}).full, SHARDS);
+    CU_ASSERT_EQUAL(cluster_summarize(l.census, &l.f.table, (struct layout_set){0}).full, SHARDS);
     finish();
 }
 
@@ -105,7 +105,7 @@ static void receives_nothing(void)
     CU_ASSERT_TRUE(replaced(120, SILENT(4), 2) > 0);
     CU_ASSERT_EQUAL(slots_of(&l.f.table, 2).slots, slots);
     CU_ASSERT_EQUAL(slots_of(&l.f.table, 3).slots, 0);
-    CU_ASSERT_EQUAL(cluster_summarize(&l.f.table, (struct layout_set){0}).full, SHARDS);
+    CU_ASSERT_EQUAL(cluster_summarize(l.census, &l.f.table, (struct layout_set){0}).full, SHARDS);
     finish();
 }
 
@@ -136,6 +136,7 @@ static int may_go(uint32_t a, uint32_t b)
     struct msg_target_admin ask = {.targets = {.count = b ? 2 : 1, .items = refs}};
     struct bytes body = {0};
     struct cluster_view view = {.table = &l.f.table,
+                                .census = l.census,
                                 .targets = l.views,
                                 .target_count = LEADER_TARGETS_MAX,
                                 .now_ms = l.now_ms};

@@ -166,7 +166,7 @@ static void two_copies_wait_for_down_out(void)
     leader_init(&l, 4, 32, 2);
     run(590000, SILENT(3));
     CU_ASSERT_EQUAL(l.plan->replacement_count, 0);
-    CU_ASSERT_TRUE(cluster_summarize(&l.f.table, (struct layout_set){0}).last_copy > 0);
+    CU_ASSERT_TRUE(cluster_summarize(l.census, &l.f.table, (struct layout_set){0}).last_copy > 0);
     leader_pass(&l, 10000, SILENT(3));
     leader_plan(&l);
     CU_ASSERT_TRUE(l.plan->replacement_count > 0);
@@ -326,7 +326,7 @@ static void unavailable_shard_is_left_alone(void)
     run(700000, SILENT(1, 2));
     EXPECT_SLOTS(&l.f, 2, 0, "1O 2I");
     CU_ASSERT_EQUAL(l.plan->replacement_count, 0);
-    CU_ASSERT_EQUAL(cluster_summarize(&l.f.table, (struct layout_set){0}).unavailable, 1);
+    CU_ASSERT_EQUAL(cluster_summarize(l.census, &l.f.table, (struct layout_set){0}).unavailable, 1);
     finish();
 }
 
@@ -336,22 +336,23 @@ static void summary(void)
     leader_init(&l, 4, 1, 3);
     fixture_order(&l.f, 3, 0);
     CU_ASSERT_EQUAL(shard_table_form(&l.f.table, ++l.f.version, 1), 0);
-    struct cluster_summary s = cluster_summarize(&l.f.table, (struct layout_set){0});
+    struct cluster_summary s = cluster_summarize(l.census, &l.f.table, (struct layout_set){0});
     CU_ASSERT_TRUE(s.shards == 2 && s.full == 2 && s.under == 0);
     fixture_offline(&l.f, 1, 0, 0);
-    s = cluster_summarize(&l.f.table, (struct layout_set){0});
+    s = cluster_summarize(l.census, &l.f.table, (struct layout_set){0});
     CU_ASSERT_TRUE(s.full + s.under + s.unavailable == 2 && s.under == 1 && s.last_copy == 0);
     fixture_offline(&l.f, 2, 0, 0);
-    CU_ASSERT_EQUAL(cluster_summarize(&l.f.table, (struct layout_set){0}).last_copy, 1);
+    CU_ASSERT_EQUAL(cluster_summarize(l.census, &l.f.table, (struct layout_set){0}).last_copy, 1);
     CU_ASSERT_EQUAL(slots_of(&l.f.table, 3).last, 1);
     CU_ASSERT_EQUAL(slots_of(&l.f.table, 1).last + slots_of(&l.f.table, 2).last, 0);
-    struct slot_counts *unused = cluster_count_slots(&l.f.table, (struct layout_set){{1u << 3}});
+    struct slot_counts *unused =
+        cluster_count_slots(l.census, &l.f.table, (struct layout_set){{1u << 3}});
     CU_ASSERT_TRUE(unused[2].last == 0 && unused[2].slots > 0);
     free(unused);
     struct slot_counts counts = slots_of(&l.f.table, 2);
     CU_ASSERT_TRUE(counts.slots >= 1 && counts.slots == counts.in_sync + 1 && counts.moving == 0);
     fixture_offline(&l.f, 3, 0, 0);
-    s = cluster_summarize(&l.f.table, (struct layout_set){0});
+    s = cluster_summarize(l.census, &l.f.table, (struct layout_set){0});
     CU_ASSERT_TRUE(s.unavailable >= 1 && s.last_copy == 0 && s.shards == 2);
     finish();
 }

@@ -24,8 +24,10 @@ static void start(const char *const *hosts, const uint64_t *gibibytes)
 
 static struct room room(uint64_t trash_bytes)
 {
-    struct cluster_view view = {
-        .table = &world.l.f.table, .targets = world.l.views, .target_count = LEADER_TARGETS_MAX};
+    struct cluster_view view = {.table = &world.l.f.table,
+                                .census = world.l.census,
+                                .targets = world.l.views,
+                                .target_count = LEADER_TARGETS_MAX};
     return room_of(&view, 2, (struct room_trash){.bytes = trash_bytes});
 }
 
