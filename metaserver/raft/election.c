@@ -4,10 +4,36 @@
 #include "common/base/check.h"
 #include "common/base/banned.h"
 
+/* Back-off. On an overloaded machine every leader stalls now and then, and an election only adds
+ * work. So each silence of a leader, beyond the first few, lengthens the timeouts by a quarter. A
+ * longer timeout is always safe: leases and stickiness count by the shortest one. */
+enum { SILENCES_FREE = 2, SILENCES_MAX = SILENCES_FREE + 12, SILENCE_FORGIVEN_MS = 30000 };
+
+static unsigned recent_silences(const struct raft *r)
+{
+    uint64_t left_ms = r->forgiven_ms > r->now_ms ? r->forgiven_ms - r->now_ms : 0;
+    return (unsigned)((left_ms + SILENCE_FORGIVEN_MS - 1) / SILENCE_FORGIVEN_MS);
+}
+
+void raft_note_leader(struct raft *r)
+{
+    if (r->now_ms < r->heard_ms + r->options.election_ms_min || recent_silences(r) >= SILENCES_MAX)
+        return;
+    r->forgiven_ms =
+        (r->forgiven_ms > r->now_ms ? r->forgiven_ms : r->now_ms) + SILENCE_FORGIVEN_MS;
+}
+
+uint32_t raft_backed_off(const struct raft *r, uint32_t timeout_ms)
+{
+    unsigned silences = recent_silences(r);
+    return timeout_ms + (silences > SILENCES_FREE ? silences - SILENCES_FREE : 0) * timeout_ms / 4;
+}
+
 void raft_election_reset(struct raft *r)
 {
     r->election_at_ms =
-        r->now_ms + prng_between(&r->prng, r->options.election_ms_min, r->options.election_ms_max);
+        r->now_ms + prng_between(&r->prng, raft_backed_off(r, r->options.election_ms_min),
+                                 raft_backed_off(r, r->options.election_ms_max));
 }
 
 /* A leader that a quorum answers is not deposed by a node that cannot hear it (R14), and its lease

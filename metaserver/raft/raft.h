@@ -92,7 +92,7 @@ int raft_config_decode(struct slice bytes, struct raft_config *ret_config);
 struct raft_options {
     uint32_t heartbeat_ms;    /* [100] a leader is silent no longer than this */
     uint32_t election_ms_min; /* [400] a follower waits a random time in [min, max] */
-    uint32_t election_ms_max; /* [800] */
+    uint32_t election_ms_max; /* [800] both grow up to fourfold after repeated silences */
     /* [300] a lease counts from the sending of the heartbeat; must be below election_ms_min. The
      * difference covers clocks of different speed: 300 of 400 is safe while the fastest clock of
      * the cluster runs less than 4/3 as fast as the slowest. 0 turns leases off. */

@@ -120,6 +120,7 @@ struct raft {
     uint64_t started_ms, started_unix_s; /* the same moment; 0 = no wall clock */
     uint64_t election_at_ms;
     uint64_t heard_ms;         /* from a leader, or started: stickiness counts from here */
+    uint64_t forgiven_ms;      /* until then, silences of leaders lengthen the timeouts */
     uint64_t persist_since_ms; /* the log writer owes something since */
     uint64_t abreast_ms; /* leader: the last tick at which its disk had all committed entries */
 
@@ -198,6 +199,10 @@ void raft_vote_for(struct raft *r, uint32_t candidate);
 
 /* --- election.c --- */
 void raft_election_reset(struct raft *r);
+/* A leader is heard, or this node becomes one. Counts the silence before that, if it was long. */
+void raft_note_leader(struct raft *r);
+/* The timeout, made up to four times as long by recent silences. */
+uint32_t raft_backed_off(const struct raft *r, uint32_t timeout_ms);
 bool raft_is_sticky(const struct raft *r); /* a leader was heard too recently to vote */
 void raft_election_tick(struct raft *r);
 void raft_campaign(struct raft *r, bool transfer);

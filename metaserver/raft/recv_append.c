@@ -45,6 +45,7 @@ void raft_note_request(struct raft *r, const struct raft_message *m)
 {
     if (r->role != RAFT_FOLLOWER || r->leader != m->from)
         raft_become_follower(r, m->term, m->from);
+    raft_note_leader(r);
     raft_election_reset(r);
     r->heard_ms = r->now_ms;
     r->request.sequence = m->sequence;

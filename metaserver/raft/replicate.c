@@ -179,7 +179,8 @@ static uint64_t heard_value(const struct raft *r, const struct raft_progress *p)
 /* R14: a leader that no quorum answers steps down. */
 static bool quorum_lost(const struct raft *r)
 {
-    return r->now_ms - raft_quorum_value(r, heard_value) > r->options.election_ms_max;
+    return r->now_ms - raft_quorum_value(r, heard_value) >
+           raft_backed_off(r, r->options.election_ms_max);
 }
 
 /* R20: a hung disk would block the leader's replies. But if the other disks are as slow, as under

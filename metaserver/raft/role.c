@@ -107,6 +107,7 @@ void raft_become_leader(struct raft *r)
     CHECK(raft_votes(r, true) >= raft_quorum(r));
     CHECK(!r->installing && !r->disabled);
     move(r, RAFT_LEADER);
+    raft_note_leader(r);
     r->leader = r->self;
     r->transfer_to = 0;
     r->timeout_now_sent = false;

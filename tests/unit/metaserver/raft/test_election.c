@@ -75,6 +75,22 @@ static void stale_follower_does_not_win(void)
     CU_ASSERT_FALSE(sent(RAFT_MSG_VOTE_REPLY, 3)->rejected);
 }
 
+/* A leader that is late again and again gets more time, and loses that again within minutes. */
+static void timeouts_back_off(void)
+{
+    restart(3, 1, 0, "1");
+    for (unsigned i = 0; i < 30; i++) {
+        now_ms += 500;
+        CU_ASSERT_EQUAL(append(1, 1, 1, "", 0), 0);
+    }
+    CU_ASSERT_TRUE(update.wake_at_ms >= now_ms + 4 * 400 && update.wake_at_ms <= now_ms + 4 * 800);
+    for (unsigned i = 0; i < 1400; i++) {
+        now_ms += 300;
+        CU_ASSERT_EQUAL(append(1, 1, 1, "", 0), 0);
+    }
+    CU_ASSERT_TRUE(update.wake_at_ms <= now_ms + 800);
+}
+
 /* R14: who heard a leader lately answers no candidate, unless the leader sent it. */
 static void stickiness(void)
 {
@@ -216,6 +232,7 @@ static void terms_follow_the_clock(void)
     T(pre_vote_comes_first)        \
     T(one_vote_in_a_term)          \
     T(stale_follower_does_not_win) \
+    T(timeouts_back_off)           \
     T(stickiness)                  \
     T(sticky_in_its_own_term)      \
     T(sticky_after_start)          \
