@@ -159,8 +159,8 @@ static void batch_start(struct disk_target *dt, const struct stray_shard *ls)
     struct stray *l = &dt->repair->stray;
     CHECK(!l->running && dt->may_delete && stray_is(dt, ls->layout, ls->shard));
     if (ls->removed == 0)
-        log_info("shard.remove", "shard=%u-%x chunks=%llu", ls->layout, ls->shard,
-                 (unsigned long long)store_shard_size(dt->store, ls->layout, ls->shard).chunks);
+        log_debug("shard.remove", "shard=%u-%x chunks=%llu", ls->layout, ls->shard,
+                  (unsigned long long)store_shard_size(dt->store, ls->layout, ls->shard).chunks);
     l->layout = ls->layout;
     l->shard = ls->shard;
     l->position = l->heard;

@@ -53,6 +53,24 @@ void driver_start(struct disk_target *dt, uint32_t target)
     loop_timer_init(&d->rest, dt->loop, on_rested, dt);
 }
 
+/* A member usually fails in many shards at once. That gets one line for each version of the table.
+ */
+static void log_accusation(struct disk_target *dt, const struct chain_work *w)
+{
+    struct driver *d = &dt->driver;
+    bool is_new = d->accused != w->target || d->accused_version != dt->table.version;
+    enum log_level level = is_new ? LOG_INFO : LOG_DEBUG;
+    d->accused = w->target;
+    d->accused_version = dt->table.version;
+    if (w->report == REPORT_SILENT)
+        log_event(level, "member.silent", "shard=%u-%x target=%u epoch=%llu", w->layout, w->shard,
+                  w->target, (unsigned long long)w->epoch);
+    else
+        log_event(level, "member.out_of_sync", "shard=%u-%x target=%u epoch=%llu error=%s",
+                  w->layout, w->shard, w->target, (unsigned long long)w->epoch,
+                  err_name(w->status));
+}
+
 static void report(struct disk_target *dt, const struct chain_work *w)
 {
     struct rec_shard_report m = {.layout = w->layout,
@@ -73,12 +91,8 @@ static void report(struct disk_target *dt, const struct chain_work *w)
     else if (w->report == REPORT_WRITES || w->report == REPORT_COMPARED)
         log_debug(w->report == REPORT_WRITES ? "shard.writes" : "shard.compared",
                   "shard=%u-%x epoch=%llu", w->layout, w->shard, (unsigned long long)w->epoch);
-    else if (w->report == REPORT_SILENT)
-        log_info("member.silent", "shard=%u-%x target=%u epoch=%llu", w->layout, w->shard,
-                 w->target, (unsigned long long)w->epoch);
     else
-        log_info("member.out_of_sync", "shard=%u-%x target=%u epoch=%llu error=%s", w->layout,
-                 w->shard, w->target, (unsigned long long)w->epoch, err_name(w->status));
+        log_accusation(dt, w);
     report_send(dt, &m);
 }
 

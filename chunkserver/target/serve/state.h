@@ -133,6 +133,8 @@ struct driver {
     struct map checked; /* buf address -> itself: payloads whose CRCs are known to be right */
     struct loop_timer rest;
     bool running;
+    uint64_t accused_version; /* of the table, when `accused` was last logged as behind */
+    uint32_t accused;
     uint64_t rate; /* with `hurry`: as last given to the core */
     bool hurry;
 };
@@ -195,7 +197,7 @@ struct reports {
 
 struct table_fetch {
     bool fetching, again;
-    uint32_t changed; /* shards, since the last log line */
+    uint32_t changed, fenced; /* shards, since the last log line */
     struct loop_timer again_timer;
 };
 

@@ -67,10 +67,10 @@ void table_log(struct disk_target *dt)
         }
     }
     log_info("table.update",
-             "version=%llu shards_changed=%u insync=%u syncing=%u offline=%u leaving=%u",
-             (unsigned long long)dt->table.version, dt->table_fetch.changed, count[SLOT_INSYNC],
-             count[SLOT_SYNCING], count[SLOT_OFFLINE], count[SLOT_LEAVING]);
-    dt->table_fetch.changed = 0;
+             "version=%llu shards_changed=%u fenced=%u insync=%u syncing=%u offline=%u leaving=%u",
+             (unsigned long long)dt->table.version, dt->table_fetch.changed, dt->table_fetch.fenced,
+             count[SLOT_INSYNC], count[SLOT_SYNCING], count[SLOT_OFFLINE], count[SLOT_LEAVING]);
+    dt->table_fetch.changed = dt->table_fetch.fenced = 0;
 }
 
 /* Gives the chain the new view of one shard, if this target is or was a member. */
@@ -86,9 +86,10 @@ static void send_view_to_chain(struct disk_target *dt, const struct view_before 
             v->members[i - 1].target == dt->target)
             log_debug("resync.start", "shard=%u-%x target=%u epoch=%llu", v->layout, v->shard,
                       v->members[i].target, (unsigned long long)v->epoch);
+    dt->table_fetch.fenced += v->fence_ms != 0;
     if (v->fence_ms)
-        log_info("shard.fence", "shard=%u-%x epoch=%llu ms=%u", v->layout, v->shard,
-                 (unsigned long long)v->epoch, v->fence_ms);
+        log_debug("shard.fence", "shard=%u-%x epoch=%llu ms=%u", v->layout, v->shard,
+                  (unsigned long long)v->epoch, v->fence_ms);
     driver_event(dt, &e);
 }
 
