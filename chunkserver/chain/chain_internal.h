@@ -501,6 +501,19 @@ struct chunk_copy {
     uint64_t sending[CHUNK_BLOCK_COUNT / 64]; /* in flight; two sends could swap their order */
 };
 
+/* resync_dirty.c. Ranges are of blocks, from `first` up to `end`. */
+void copy_mark_dirty(struct chunk_copy *copy, uint32_t first, uint32_t end);
+/* The largest length, in blocks, that the chunk is known to have had on either side. */
+uint32_t copy_blocks_known(const struct chunk_copy *copy);
+/* Marks each block that is written on either side, once both CRC lists are known. */
+void copy_mark_written(struct chunk_copy *copy);
+/* Sets or clears the mark of bytes that are being read, repaired or sent. */
+void copy_set_sending(struct chunk_copy *copy, uint32_t offset, uint32_t length, bool is_sending);
+/* Finds the first *due* block: one that is dirty, and not in flight. */
+bool copy_has_due(const struct chunk_copy *copy, uint32_t *ret_first);
+/* Takes consecutive due blocks off the dirty ones. Returns their end. */
+uint32_t copy_take_run(struct chunk_copy *copy, uint32_t first, uint32_t blocks_max);
+
 /* Starts to copy a chunk. `new_length`: its length if the target's inventory lacked it, else 0.
  * False: not possible now; the caller retries later. */
 bool copy_start(struct chain *c, struct resync *job, const struct chunk_id *id,

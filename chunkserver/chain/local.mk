@@ -22,6 +22,7 @@ noinst_LIBRARIES += %D%/libchain.a
     %D%/read.c \
     %D%/resync.c \
     %D%/resync_copy.c \
+    %D%/resync_dirty.c \
     %D%/resync_target.c \
     %D%/send.c \
     %D%/shard.c \

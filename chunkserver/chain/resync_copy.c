@@ -31,72 +31,6 @@ enum {
     LOCK_DOUBLINGS_MAX = 4, /* 1.6 s by default: a predecessor reports a member after 4 s */
 };
 
-static void mark_dirty(struct chunk_copy *copy, uint32_t first, uint32_t end)
-{
-    if (end > CHUNK_BLOCK_COUNT)
-        end = CHUNK_BLOCK_COUNT;
-    for (uint32_t block = first; block < end; block++) {
-        uint64_t bit = 1ull << block % 64;
-        if (!(copy->dirty[block / 64] & bit)) {
-            copy->dirty[block / 64] |= bit;
-            copy->dirty_count++;
-        }
-    }
-}
-
-/* The largest length, in blocks, that the chunk is known to have had on either side. */
-static uint32_t blocks_known(const struct chunk_copy *copy)
-{
-    uint32_t count = copy->own_count > copy->peer_count ? copy->own_count : copy->peer_count;
-    return copy->grown_count > count ? copy->grown_count : count;
-}
-
-/* Marks the truncated blocks, because the peer must not keep their old bytes if the chunk grows
- * again. Until both lengths are known, it only records the position for mark_written. */
-static void mark_truncated(struct chunk_copy *copy, uint32_t block)
-{
-    if (copy->own_known && copy->peer_known)
-        mark_dirty(copy, block, blocks_known(copy));
-    else if (block < copy->truncated_block)
-        copy->truncated_block = block;
-}
-
-/* A write without bytes changes no block, unless it commits a clone. */
-static uint32_t blocks_committed(const struct chain_op *op)
-{
-    const struct chunk_clone *clone = (const void *)op->crcs;
-    if (!(op->flags & CHUNK_WRITE_CLONE) || op->crcs_size != sizeof *clone || !clone->is_commit)
-        return 0;
-    return ((clone->end < CHUNK_SIZE ? clone->end : CHUNK_SIZE) + BLOCK_SIZE - 1) / BLOCK_SIZE;
-}
-
-void copy_mark(struct chunk_copy *copy, const struct chain_op *op)
-{
-    if (copy->state == COPY_LOADING || copy->state == COPY_HEALING)
-        return; /* its CRCs are read later */
-    uint32_t end = (op->offset + op->length + BLOCK_SIZE - 1) / BLOCK_SIZE;
-    uint32_t dirty_before = copy->dirty_count;
-    switch (op->kind) {
-    case CHAIN_WRITE:
-        end = op->length > 0 ? end : blocks_committed(op);
-        if (end > copy->grown_count)
-            copy->grown_count = end;
-        mark_dirty(copy, op->length > 0 ? op->offset / BLOCK_SIZE : 0, end);
-        break;
-    case CHAIN_ZERO:
-        if ((op->flags & CHAIN_ZERO_LOSES) && end > copy->grown_count)
-            copy->grown_count = end; /* these blocks are no holes any more */
-        mark_dirty(copy, op->offset / BLOCK_SIZE, op->length ? end : 0);
-        break;
-    case CHAIN_TRUNCATE:
-        mark_truncated(copy, op->length / BLOCK_SIZE);
-        break;
-    default:
-        break;
-    }
-    copy->written_blocks += copy->dirty_count - dirty_before;
-}
-
 static void unlock(struct chunk_copy *copy)
 {
     if (!copy->locked)
@@ -182,16 +116,6 @@ static struct chain_work *copy_call(struct chain *c, struct chunk_copy *copy,
     return w;
 }
 
-/* Sets or clears the mark of blocks that are being read, repaired or sent. */
-static void set_sending(struct chunk_copy *copy, uint32_t offset, uint32_t length, bool is_sending)
-{
-    for (uint32_t i = offset / BLOCK_SIZE; i < (offset + length) / BLOCK_SIZE; i++) {
-        uint64_t bit = 1ull << i % 64;
-        copy->sending[i / 64] =
-            is_sending ? copy->sending[i / 64] | bit : copy->sending[i / 64] & ~bit;
-    }
-}
-
 static void start_run(struct chain *c, struct chunk_copy *copy, enum chain_work_kind kind,
                       unsigned step, uint32_t offset, uint32_t length)
 {
@@ -205,37 +129,14 @@ static void start_run(struct chain *c, struct chunk_copy *copy, enum chain_work_
     a->yields = resync_gives_way(c, copy->job);
     copy->yielding += a->yields;
     c->pace.yielding += a->yields;
-    set_sending(copy, offset, length, true);
+    copy_set_sending(copy, offset, length, true);
     copy->inflight++;
-}
-
-/* The dirty blocks that are not in flight. If a block were in flight twice, its old bytes could
- * arrive last. */
-static uint64_t due(const struct chunk_copy *copy, uint32_t word)
-{
-    return copy->dirty[word] & ~copy->sending[word];
-}
-
-static bool has_due(const struct chunk_copy *copy, uint32_t *ret_first)
-{
-    for (uint32_t word = 0; copy->dirty_count > 0 && word < CHUNK_BLOCK_COUNT / 64; word++)
-        if (due(copy, word)) {
-            *ret_first = word * 64 + (uint32_t)__builtin_ctzll(due(copy, word));
-            return true;
-        }
-    return false;
 }
 
 /* Sends one run: up to resync_run_blocks consecutive due blocks from `first` on. */
 static void send_run(struct chain *c, struct chunk_copy *copy, uint32_t first)
 {
-    uint32_t end = first;
-    while (end < CHUNK_BLOCK_COUNT && end - first < c->options.resync_run_blocks &&
-           (due(copy, end / 64) >> end % 64 & 1)) {
-        copy->dirty[end / 64] &= ~(1ull << end % 64);
-        copy->dirty_count--;
-        end++;
-    }
+    uint32_t end = copy_take_run(copy, first, c->options.resync_run_blocks);
     pace_take(c, (end - first) * BLOCK_SIZE);
     start_run(c, copy, CHAIN_WORK_RESYNC_COPY, STEP_COPY, first * BLOCK_SIZE,
               (end - first) * BLOCK_SIZE);
@@ -307,29 +208,11 @@ static void advance_running(struct chain *c, struct chunk_copy *copy)
     /* Ask the rate limiter for a grant only when a run is due. A locked copy needs no grant,
      * because writes are waiting for it. */
     uint32_t first;
-    while (copy->inflight < c->options.resync_runs_max && has_due(copy, &first) &&
+    while (copy->inflight < c->options.resync_runs_max && copy_has_due(copy, &first) &&
            (copy->locked || pace_grants(c, copy)))
         send_run(c, copy, first);
     if (copy->locked && copy->inflight == 0)
         finish(c, copy);
-}
-
-/* Marks each block that is written on either side, once both CRC lists are known. */
-static void mark_written(struct chunk_copy *copy)
-{
-    /* The peer's blocks beyond the local end are sent too, as holes. The final truncation may not
-     * remove them, because a write may extend the chunk before then. */
-    uint32_t count = copy->own_count > copy->peer_count ? copy->own_count : copy->peer_count;
-    for (uint32_t i = 0; i < count; i++) {
-        uint32_t own = i < copy->own_count ? copy->own_crcs[i] : 0;
-        uint32_t peer = i < copy->peer_count ? copy->peer_crcs[i] : 0;
-        if (own != 0 || peer != 0)
-            mark_dirty(copy, i, i + 1);
-    }
-    mark_dirty(copy, copy->truncated_block, blocks_known(copy));
-    free(copy->own_crcs);
-    free(copy->peer_crcs);
-    copy->own_crcs = copy->peer_crcs = NULL;
 }
 
 /* True if the peer may have a good copy of a block that is bad here. Only the peer's version can
@@ -391,7 +274,7 @@ void resync_copy_run(struct chain *c, struct chunk_copy *copy)
             heal(c, copy);
             break;
         }
-        mark_written(copy);
+        copy_mark_written(copy);
         copy->state = COPY_RUNNING;
         advance_running(c, copy);
         break;
@@ -465,7 +348,7 @@ static void on_error(struct chain *c, struct chunk_copy *copy, const struct chai
     /* A local block is probably bad: repair it. The limit ends the loop if the fault is at the
      * peer, where no local repair helps. */
     bool repair = a->step == STEP_COPY && status == -ERR_CORRUPT && !copy->healed;
-    if (repair && copy->repaired_blocks <= 2 * blocks_known(copy)) {
+    if (repair && copy->repaired_blocks <= 2 * copy_blocks_known(copy)) {
         copy->repaired_blocks += a->length / BLOCK_SIZE;
         start_run(c, copy, CHAIN_WORK_STORE_REPAIR, STEP_REPAIR, a->offset, a->length);
         return;
@@ -519,7 +402,7 @@ void copy_done(struct chain *c, const struct chain_action *a, const struct chain
     if (!copy || a->epoch != a->shard->epoch)
         return;
     if (is_counted_in_flight(a))
-        set_sending(copy, a->offset, a->length, false);
+        copy_set_sending(copy, a->offset, a->length, false);
     if (a->step == STEP_HEAL && (done->status == 0 || done->status == -ERR_CORRUPT)) {
         copy->chunk->lost = done->status != 0;
         copy->healed = true;
@@ -541,7 +424,7 @@ void copy_done(struct chain *c, const struct chain_action *a, const struct chain
         break;
     case STEP_REPAIR:
         c->counters.blocks_repaired++;
-        mark_dirty(copy, a->offset / BLOCK_SIZE, (a->offset + a->length) / BLOCK_SIZE);
+        copy_mark_dirty(copy, a->offset / BLOCK_SIZE, (a->offset + a->length) / BLOCK_SIZE);
         break;
     case STEP_WHOLE:
         c->counters.resync_bytes += copy->whole_blocks * BLOCK_SIZE;

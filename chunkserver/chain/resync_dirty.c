@@ -1,0 +1,127 @@
+/* The *dirty* blocks of a chunk that is being resynced: those that the peer may lack. resync_copy.c
+ * says why they make the copies equal. */
+#include "chunkserver/chain/chain_internal.h"
+
+#include <stdlib.h>
+
+#include "common/base/banned.h"
+
+void copy_mark_dirty(struct chunk_copy *copy, uint32_t first, uint32_t end)
+{
+    if (end > CHUNK_BLOCK_COUNT)
+        end = CHUNK_BLOCK_COUNT;
+    for (uint32_t block = first; block < end; block++) {
+        uint64_t bit = 1ull << block % 64;
+        if (!(copy->dirty[block / 64] & bit)) {
+            copy->dirty[block / 64] |= bit;
+            copy->dirty_count++;
+        }
+    }
+}
+
+uint32_t copy_blocks_known(const struct chunk_copy *copy)
+{
+    uint32_t count = copy->own_count > copy->peer_count ? copy->own_count : copy->peer_count;
+    return copy->grown_count > count ? copy->grown_count : count;
+}
+
+/* Marks the truncated blocks, because the peer must not keep their old bytes if the chunk grows
+ * again. Until both lengths are known, it only records the position for copy_mark_written. */
+static void mark_truncated(struct chunk_copy *copy, uint32_t block)
+{
+    if (copy->own_known && copy->peer_known)
+        copy_mark_dirty(copy, block, copy_blocks_known(copy));
+    else if (block < copy->truncated_block)
+        copy->truncated_block = block;
+}
+
+/* A write without bytes changes no block, unless it commits a clone. */
+static uint32_t blocks_committed(const struct chain_op *op)
+{
+    const struct chunk_clone *clone = (const void *)op->crcs;
+    if (!(op->flags & CHUNK_WRITE_CLONE) || op->crcs_size != sizeof *clone || !clone->is_commit)
+        return 0;
+    return ((clone->end < CHUNK_SIZE ? clone->end : CHUNK_SIZE) + BLOCK_SIZE - 1) / BLOCK_SIZE;
+}
+
+void copy_mark(struct chunk_copy *copy, const struct chain_op *op)
+{
+    if (copy->state == COPY_LOADING || copy->state == COPY_HEALING)
+        return; /* its CRCs are read later */
+    uint32_t end = (op->offset + op->length + BLOCK_SIZE - 1) / BLOCK_SIZE;
+    uint32_t dirty_before = copy->dirty_count;
+    switch (op->kind) {
+    case CHAIN_WRITE:
+        end = op->length > 0 ? end : blocks_committed(op);
+        if (end > copy->grown_count)
+            copy->grown_count = end;
+        copy_mark_dirty(copy, op->length > 0 ? op->offset / BLOCK_SIZE : 0, end);
+        break;
+    case CHAIN_ZERO:
+        if ((op->flags & CHAIN_ZERO_LOSES) && end > copy->grown_count)
+            copy->grown_count = end; /* these blocks are no holes any more */
+        copy_mark_dirty(copy, op->offset / BLOCK_SIZE, op->length ? end : 0);
+        break;
+    case CHAIN_TRUNCATE:
+        mark_truncated(copy, op->length / BLOCK_SIZE);
+        break;
+    default:
+        break;
+    }
+    copy->written_blocks += copy->dirty_count - dirty_before;
+}
+
+void copy_mark_written(struct chunk_copy *copy)
+{
+    /* The peer's blocks beyond the local end are sent too, as holes. The final truncation may not
+     * remove them, because a write may extend the chunk before then. */
+    uint32_t count = copy->own_count > copy->peer_count ? copy->own_count : copy->peer_count;
+    for (uint32_t i = 0; i < count; i++) {
+        uint32_t own = i < copy->own_count ? copy->own_crcs[i] : 0;
+        uint32_t peer = i < copy->peer_count ? copy->peer_crcs[i] : 0;
+        if (own != 0 || peer != 0)
+            copy_mark_dirty(copy, i, i + 1);
+    }
+    copy_mark_dirty(copy, copy->truncated_block, copy_blocks_known(copy));
+    free(copy->own_crcs);
+    free(copy->peer_crcs);
+    copy->own_crcs = copy->peer_crcs = NULL;
+}
+
+void copy_set_sending(struct chunk_copy *copy, uint32_t offset, uint32_t length, bool is_sending)
+{
+    for (uint32_t i = offset / BLOCK_SIZE; i < (offset + length) / BLOCK_SIZE; i++) {
+        uint64_t bit = 1ull << i % 64;
+        copy->sending[i / 64] =
+            is_sending ? copy->sending[i / 64] | bit : copy->sending[i / 64] & ~bit;
+    }
+}
+
+/* The dirty blocks that are not in flight. If a block were in flight twice, its old bytes could
+ * arrive last. */
+static uint64_t due(const struct chunk_copy *copy, uint32_t word)
+{
+    return copy->dirty[word] & ~copy->sending[word];
+}
+
+bool copy_has_due(const struct chunk_copy *copy, uint32_t *ret_first)
+{
+    for (uint32_t word = 0; copy->dirty_count > 0 && word < CHUNK_BLOCK_COUNT / 64; word++)
+        if (due(copy, word)) {
+            *ret_first = word * 64 + (uint32_t)__builtin_ctzll(due(copy, word));
+            return true;
+        }
+    return false;
+}
+
+uint32_t copy_take_run(struct chunk_copy *copy, uint32_t first, uint32_t blocks_max)
+{
+    uint32_t end = first;
+    while (end < CHUNK_BLOCK_COUNT && end - first < blocks_max &&
+           (due(copy, end / 64) >> end % 64 & 1)) {
+        copy->dirty[end / 64] &= ~(1ull << end % 64);
+        copy->dirty_count--;
+        end++;
+    }
+    return end;
+}
