@@ -172,6 +172,8 @@ bool chain_copy_is_lacking(const struct chain_copy *theirs, const struct chain_c
  * equal CRCs, but never one with this value. */
 #define CHAIN_CRC_WRITTEN UINT32_C(0xfffffffe)
 
+enum { CHAIN_COMPARE_BLOCKS_MAX = 64 }; /* the bits of chain_done.equal_blocks */
+
 /* How an action ended. Fields beside id and status belong to the actions named. */
 struct chain_done {
     uint64_t id;
@@ -198,8 +200,10 @@ struct chain_done {
      * 0 is a hole, and any other value a written block */
     const uint32_t *crcs;
     uint32_t crc_count;
-    bool is_taken;    /* STORE_LOAD: it is absent, and a chunk of another table has its id */
-    bool is_strained; /* RESYNC_COPY, RESYNC_SEAL: chain_is_strained of the receiver */
+    uint64_t equal_blocks; /* RESYNC_COMPARE: bit i stands for block i of the range */
+    bool has_hashes;       /* RESYNC_CRCS: the peer can take part in RESYNC_COMPARE */
+    bool is_taken;         /* STORE_LOAD: it is absent, and a chunk of another table has its id */
+    bool is_strained;      /* RESYNC_COPY, COMPARE, SEAL: chain_is_strained of the receiver */
 };
 
 struct chain_event {
@@ -287,6 +291,10 @@ enum chain_work_kind {
      * chunk, and other work goes first in STORE_SYNC_SHARD. */
     CHAIN_WORK_STORE_RESYNC_WRITE,
     CHAIN_WORK_STORE_RESYNC_FINISH, /* length becomes `length`, then version, suspicion cleared */
+
+    /* Finds the blocks in [offset, offset + length) that are good and have the same bytes here and
+     * at `target`. It may miss some. It changes nothing. */
+    CHAIN_WORK_RESYNC_COMPARE,
 
     /* calls to `target` */
     CHAIN_WORK_FORWARD,          /* chain_op from these fields */

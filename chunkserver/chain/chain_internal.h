@@ -485,7 +485,7 @@ struct chunk_copy {
     struct list pace_node;   /* in chain.pace.waiting */
     bool granted;            /* pace.c allows it one run, or the lock */
     bool healed;             /* the peers were asked for this chunk's bad blocks */
-    bool own_known, peer_known;
+    bool own_known, peer_known, peer_has_hashes;
     uint32_t *own_crcs, *peer_crcs;
     uint32_t own_count, peer_count;
     struct chunk_version peer_version; /* as it came with its CRCs */
@@ -496,9 +496,10 @@ struct chunk_copy {
     unsigned inflight;        /* runs and FINISH in flight */
     unsigned yielding;        /* of these, counted in chain.pace too */
     uint32_t repaired_blocks; /* blocks of the failed runs that were given to a repair */
-    uint32_t dirty_count;
+    uint32_t dirty_count, comparable_count;
     uint64_t dirty[CHUNK_BLOCK_COUNT / 64];
-    uint64_t sending[CHUNK_BLOCK_COUNT / 64]; /* in flight; two sends could swap their order */
+    uint64_t comparable[CHUNK_BLOCK_COUNT / 64]; /* dirty ones that the peer may have already */
+    uint64_t sending[CHUNK_BLOCK_COUNT / 64];    /* in flight; two sends could swap their order */
 };
 
 /* resync_dirty.c. Ranges are of blocks, from `first` up to `end`. */
@@ -511,7 +512,9 @@ void copy_mark_written(struct chunk_copy *copy);
 void copy_set_sending(struct chunk_copy *copy, uint32_t offset, uint32_t length, bool is_sending);
 /* Finds the first *due* block: one that is dirty, and not in flight. */
 bool copy_has_due(const struct chunk_copy *copy, uint32_t *ret_first);
-/* Takes consecutive due blocks off the dirty ones. Returns their end. */
+bool copy_is_comparable(const struct chunk_copy *copy, uint32_t block);
+void copy_clear_dirty(struct chunk_copy *copy);
+/* Takes consecutive due blocks off the dirty ones: all comparable, or none. Returns their end. */
 uint32_t copy_take_run(struct chunk_copy *copy, uint32_t first, uint32_t blocks_max);
 
 /* Starts to copy a chunk. `new_length`: its length if the target's inventory lacked it, else 0.

@@ -7,7 +7,11 @@
  * The copies are equal at the end, because each block starts dirty unless it is a hole on both
  * sides, each write makes its blocks dirty again, and the version is sent only while the chunk is
  * locked and no block is dirty or in flight. The CRC lists serve only to find holes. Equal CRCs
- * prove nothing: a record that ends with its own CRC-32 never changes that of its block (D59). */
+ * prove nothing: a record that ends with its own CRC-32 never changes that of its block (D59).
+ *
+ * A block that both sides have written is first *compared* by a strong hash, and is sent only if
+ * that differs. A comparison stands in for a send: the block is in flight meanwhile, and a write
+ * makes it dirty again. Nothing but this copy changes the peer's chunk. */
 #include "chunkserver/chain/chain_internal.h"
 #include "common/base/xalloc.h"
 
@@ -20,6 +24,7 @@ enum {
     STEP_HEAL,      /* repair all bad local blocks before the first run */
     STEP_OWN_CRCS,  /* list the local CRCs */
     STEP_PEER_CRCS, /* fetch the peer's CRCs and version */
+    STEP_COMPARE,   /* find the blocks of a run that the peer has already */
     STEP_COPY,      /* send a run */
     STEP_REPAIR,    /* repair the local blocks of a run that failed its CRCs */
     STEP_LOST,      /* send a run whose bad blocks are beyond repair, marked as lost */
@@ -133,13 +138,33 @@ static void start_run(struct chain *c, struct chunk_copy *copy, enum chain_work_
     copy->inflight++;
 }
 
-/* Sends one run: up to resync_run_blocks consecutive due blocks from `first` on. */
+/* Compares or sends one run: up to resync_run_blocks consecutive due blocks from `first` on. */
 static void send_run(struct chain *c, struct chunk_copy *copy, uint32_t first)
 {
-    uint32_t end = copy_take_run(copy, first, c->options.resync_run_blocks);
-    pace_take(c, (end - first) * BLOCK_SIZE);
-    start_run(c, copy, CHAIN_WORK_RESYNC_COPY, STEP_COPY, first * BLOCK_SIZE,
-              (end - first) * BLOCK_SIZE);
+    bool compares = copy_is_comparable(copy, first);
+    uint32_t blocks_max = c->options.resync_run_blocks;
+    if (compares && blocks_max > CHAIN_COMPARE_BLOCKS_MAX)
+        blocks_max = CHAIN_COMPARE_BLOCKS_MAX;
+    uint32_t length = (copy_take_run(copy, first, blocks_max) - first) * BLOCK_SIZE;
+    if (compares) {
+        start_run(c, copy, CHAIN_WORK_RESYNC_COMPARE, STEP_COMPARE, first * BLOCK_SIZE, length);
+        return;
+    }
+    pace_take(c, length);
+    start_run(c, copy, CHAIN_WORK_RESYNC_COPY, STEP_COPY, first * BLOCK_SIZE, length);
+}
+
+/* After any error all blocks are sent, which meets that error again and deals with it. The rate
+ * limit also protects the disks, so the equal blocks count for it. */
+static void end_comparison(struct chain *c, struct chunk_copy *copy, const struct chain_action *a,
+                           const struct chain_done *done)
+{
+    uint32_t first = a->offset / BLOCK_SIZE;
+    for (uint32_t i = 0; i < a->length / BLOCK_SIZE; i++)
+        if (done->status == 0 && (done->equal_blocks >> i & 1))
+            pace_take(c, BLOCK_SIZE);
+        else
+            copy_mark_dirty(copy, first + i, first + i + 1);
 }
 
 static void finish(struct chain *c, struct chunk_copy *copy)
@@ -190,11 +215,10 @@ static void advance_running(struct chain *c, struct chunk_copy *copy)
 {
     struct chain_chunk *k = copy->chunk;
     uint32_t lock_blocks = locked_blocks_max(c, copy);
-    if (!k->exists) {
-        memset(copy->dirty, 0, sizeof copy->dirty);
-        copy->dirty_count = 0;
-    }
-    if (!copy->locked && copy->dirty_count <= lock_blocks && copy->relock_ms == 0) {
+    if (!k->exists)
+        copy_clear_dirty(copy);
+    if (!copy->locked && copy->dirty_count <= lock_blocks && copy->comparable_count == 0 &&
+        copy->relock_ms == 0) {
         /* No further run starts. A steady writer would otherwise always keep one in flight. */
         if (copy->inflight > 0 || (copy->dirty_count > 0 && !pace_grants(c, copy)))
             return;
@@ -310,6 +334,7 @@ static void store_crc_list(struct chunk_copy *copy, bool own, const struct chain
         copy->peer_crcs = crcs;
         copy->peer_count = count;
         copy->peer_version = done->version;
+        copy->peer_has_hashes = done->has_hashes;
         copy->peer_known = true;
     }
 }
@@ -379,8 +404,8 @@ static void on_error(struct chain *c, struct chunk_copy *copy, const struct chai
 
 static bool is_counted_in_flight(const struct chain_action *a)
 {
-    return a->step == STEP_COPY || a->step == STEP_REPAIR || a->step == STEP_LOST ||
-           a->step == STEP_WHOLE || a->step == STEP_FINISH;
+    return a->step == STEP_COMPARE || a->step == STEP_COPY || a->step == STEP_REPAIR ||
+           a->step == STEP_LOST || a->step == STEP_WHOLE || a->step == STEP_FINISH;
 }
 
 void copy_done(struct chain *c, const struct chain_action *a, const struct chain_done *done)
@@ -407,6 +432,10 @@ void copy_done(struct chain *c, const struct chain_action *a, const struct chain
         copy->chunk->lost = done->status != 0;
         copy->healed = true;
         copy->state = COPY_LOADING;
+        return;
+    }
+    if (a->step == STEP_COMPARE) {
+        end_comparison(c, copy, a, done);
         return;
     }
     if (done->status) {

@@ -3,8 +3,29 @@
 #include "chunkserver/chain/chain_internal.h"
 
 #include <stdlib.h>
+#include <string.h>
 
 #include "common/base/banned.h"
+
+bool copy_is_comparable(const struct chunk_copy *copy, uint32_t block)
+{
+    return copy->comparable[block / 64] >> block % 64 & 1;
+}
+
+static void set_comparable(struct chunk_copy *copy, uint32_t block, bool is_comparable)
+{
+    if (copy_is_comparable(copy, block) == is_comparable)
+        return;
+    copy->comparable[block / 64] ^= 1ull << block % 64;
+    copy->comparable_count += is_comparable ? 1 : -1u;
+}
+
+void copy_clear_dirty(struct chunk_copy *copy)
+{
+    memset(copy->dirty, 0, sizeof copy->dirty);
+    memset(copy->comparable, 0, sizeof copy->comparable);
+    copy->dirty_count = copy->comparable_count = 0;
+}
 
 void copy_mark_dirty(struct chunk_copy *copy, uint32_t first, uint32_t end)
 {
@@ -12,6 +33,7 @@ void copy_mark_dirty(struct chunk_copy *copy, uint32_t first, uint32_t end)
         end = CHUNK_BLOCK_COUNT;
     for (uint32_t block = first; block < end; block++) {
         uint64_t bit = 1ull << block % 64;
+        set_comparable(copy, block, false);
         if (!(copy->dirty[block / 64] & bit)) {
             copy->dirty[block / 64] |= bit;
             copy->dirty_count++;
@@ -79,8 +101,11 @@ void copy_mark_written(struct chunk_copy *copy)
     for (uint32_t i = 0; i < count; i++) {
         uint32_t own = i < copy->own_count ? copy->own_crcs[i] : 0;
         uint32_t peer = i < copy->peer_count ? copy->peer_crcs[i] : 0;
+        bool has_changed = copy->dirty[i / 64] >> i % 64 & 1;
         if (own != 0 || peer != 0)
             copy_mark_dirty(copy, i, i + 1);
+        if (own != 0 && peer != 0 && !has_changed)
+            set_comparable(copy, i, copy->peer_has_hashes);
     }
     copy_mark_dirty(copy, copy->truncated_block, copy_blocks_known(copy));
     free(copy->own_crcs);
@@ -104,21 +129,29 @@ static uint64_t due(const struct chunk_copy *copy, uint32_t word)
     return copy->dirty[word] & ~copy->sending[word];
 }
 
+/* The lock waits for all comparisons, so a block that is written again and again must not go before
+ * them. Without a writer the order is that of the disk. */
 bool copy_has_due(const struct chunk_copy *copy, uint32_t *ret_first)
 {
-    for (uint32_t word = 0; copy->dirty_count > 0 && word < CHUNK_BLOCK_COUNT / 64; word++)
-        if (due(copy, word)) {
-            *ret_first = word * 64 + (uint32_t)__builtin_ctzll(due(copy, word));
+    bool only_compares = copy->comparable_count > 0 && copy->written_blocks > 0;
+    for (uint32_t word = 0; copy->dirty_count > 0 && word < CHUNK_BLOCK_COUNT / 64; word++) {
+        uint64_t blocks = due(copy, word) & (only_compares ? copy->comparable[word] : UINT64_MAX);
+        if (blocks) {
+            *ret_first = word * 64 + (uint32_t)__builtin_ctzll(blocks);
             return true;
         }
+    }
     return false;
 }
 
 uint32_t copy_take_run(struct chunk_copy *copy, uint32_t first, uint32_t blocks_max)
 {
+    bool is_comparable = copy_is_comparable(copy, first);
     uint32_t end = first;
     while (end < CHUNK_BLOCK_COUNT && end - first < blocks_max &&
-           (due(copy, end / 64) >> end % 64 & 1)) {
+           (due(copy, end / 64) >> end % 64 & 1) &&
+           copy_is_comparable(copy, end) == is_comparable) {
+        set_comparable(copy, end, false);
         copy->dirty[end / 64] &= ~(1ull << end % 64);
         copy->dirty_count--;
         end++;

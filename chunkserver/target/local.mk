@@ -37,6 +37,7 @@ noinst_LIBRARIES += %D%/libtarget.a
     %D%/serve/config.h \
     %D%/serve/deletes.c \
     %D%/serve/device.c %D%/serve/device.h \
+    %D%/serve/hashes.c %D%/serve/hashes.h \
     %D%/serve/housekeeping.c \
     %D%/serve/late_flush.c \
     %D%/serve/peers.c \

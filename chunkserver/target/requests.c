@@ -4,6 +4,7 @@
  * (serve/permit_requests.c). A request that has waited at a gate passes both again. */
 #include "chunkserver/target/cold/cold.h"
 #include "chunkserver/target/private.h"
+#include "chunkserver/target/serve/hashes.h"
 #include "common/base/check.h"
 #include "common/base/banned.h"
 

@@ -1,4 +1,4 @@
-/* CRC-32 by ISA-L, SHA-1 by OpenSSL, uuids. */
+/* CRC-32 by ISA-L, SHA-1 and SHA-256 by OpenSSL, uuids. */
 #include "common/base/checksum.h"
 
 #include <isa-l/crc.h>
@@ -30,6 +30,15 @@ void checksum_sha1(const void *data, size_t size, uint8_t ret_digest[SHA1_SIZE])
     CHECK(SHA1_Init(&context) == 1);
     CHECK(SHA1_Update(&context, data, size) == 1);
     CHECK(SHA1_Final(ret_digest, &context) == 1);
+}
+
+void checksum_sha256(const struct slice *parts, size_t part_count, uint8_t ret_digest[SHA256_SIZE])
+{
+    SHA256_CTX context;
+    CHECK(SHA256_Init(&context) == 1);
+    for (size_t i = 0; i < part_count; i++)
+        CHECK(SHA256_Update(&context, parts[i].data, parts[i].size) == 1);
+    CHECK(SHA256_Final(ret_digest, &context) == 1);
 }
 
 static void random_bytes(void *into, size_t size)

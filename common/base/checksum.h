@@ -1,4 +1,4 @@
-/* CRC-32 (the polynomial of zlib and gzip; by ISA-L), SHA-1, uuids and the system's
+/* CRC-32 (the polynomial of zlib and gzip; by ISA-L), SHA-1, SHA-256, uuids and the system's
  * random numbers. Any thread. */
 #ifndef CAIRN_BASE_CHECKSUM_H
 #define CAIRN_BASE_CHECKSUM_H
@@ -7,7 +7,9 @@
 #include <stddef.h>
 #include <stdint.h>
 
-enum { SHA1_SIZE = 20, UUID_SIZE = 16, UUID_TEXT_SIZE = 37 };
+#include "common/base/slice.h"
+
+enum { SHA1_SIZE = 20, SHA256_SIZE = 32, UUID_SIZE = 16, UUID_TEXT_SIZE = 37 };
 
 struct uuid {
     uint8_t bytes[UUID_SIZE];
@@ -16,6 +18,8 @@ struct uuid {
 /* crc32(0, data, n) equals zlib's; pass an earlier result as `seed` to go on. */
 uint32_t checksum_crc32(uint32_t seed, const void *data, size_t size);
 void checksum_sha1(const void *data, size_t size, uint8_t ret_digest[SHA1_SIZE]);
+/* Of the concatenation of the parts (FIPS 180-4). */
+void checksum_sha256(const struct slice *parts, size_t part_count, uint8_t ret_digest[SHA256_SIZE]);
 
 /* A random (version 4) uuid from the system's generator; aborts when there is none. */
 struct uuid uuid_make(void);

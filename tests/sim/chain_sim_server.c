@@ -439,7 +439,8 @@ void server_reply(struct world *w, struct sim_event *e)
                                       .entry_count = e->result.entry_count,
                                       .end = e->result.end,
                                       .crcs = e->result.crcs,
-                                      .crc_count = e->result.crc_count};
+                                      .crc_count = e->result.crc_count,
+                                      .has_hashes = w->servers[e->peer].incarnation % 4 != 0};
             call_end(w, e->server, &done);
             return;
         }

@@ -316,6 +316,20 @@ static void list_crcs(struct stored *s, const struct chain_work *work, struct re
         ret_result->crcs[ret_result->crc_count++] = block_crc(s->now.block[i]);
 }
 
+static int compare(struct world *w, unsigned server, const struct chain_work *work,
+                   struct chain_done *done)
+{
+    unsigned to = work->target - 1;
+    const struct stored *own = stored_of(w, server, work), *peer = stored_of(w, to, work);
+    if (!server_serves(w, to) || w->cut[server][to] || own->damaged || peer->damaged)
+        return -ERR_UNREACHABLE;
+    for (uint32_t i = 0, at = work->offset / BLOCK_SIZE; i < work->length / BLOCK_SIZE; i++, at++)
+        if (at < BLOCKS && own->now.block[at] == peer->now.block[at] &&
+            own->now.block[at] != LOST_STAMP && !(own->now.block[at] & TORN_BIT))
+            done->equal_blocks |= 1ull << i;
+    return 0;
+}
+
 static struct chain_copy copy_of(const struct stored *s)
 {
     return (struct chain_copy){.exists = s->now.exists,
@@ -402,6 +416,8 @@ int store_finish(struct world *w, unsigned server, const struct chain_work *work
         break;
     case CHAIN_WORK_STORE_REPAIR:
         return find_lost(w, server, work);
+    case CHAIN_WORK_RESYNC_COMPARE:
+        return compare(w, server, work, done);
     case CHAIN_WORK_RESYNC_COPY: /* store_is_bad */
         return is_longer(s, work) ? -ERR_LIMIT : -ERR_CORRUPT;
     case CHAIN_WORK_STORE_SYNC_SHARD:

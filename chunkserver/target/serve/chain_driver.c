@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <time.h>
 
+#include "chunkserver/target/serve/hashes.h"
 #include "chunkserver/target/serve/serve.h"
 #include "chunkserver/target/serve/write_batch.h"
 #include "common/base/check.h"
@@ -130,6 +131,9 @@ static void carry_out(struct disk_target *dt, const struct chain_work *w)
     case CHAIN_WORK_STORE_RESOLVE:
     case CHAIN_WORK_STORE_REPAIR:
         repair_start(dt, w);
+        break;
+    case CHAIN_WORK_RESYNC_COMPARE:
+        hashes_start_compare(dt, w);
         break;
     case CHAIN_WORK_FORWARD:
     case CHAIN_WORK_RESYNC_INVENTORY:

@@ -12,7 +12,7 @@
 enum {
     SPARE_STACKS = 16,
     /* Above the sum of the limits of all jobs. A job without a limit exceeds it in a test. */
-    STACKS_MAX = 384,
+    STACKS_MAX = 400,
 };
 
 /* ---- life ---- */
@@ -95,9 +95,11 @@ void cos_create(struct disk_target *dt)
     all->tasks = tasks_create(dt->loop, 0);
     all->core_jobs.running_max = CO_CORE_JOBS_MAX;
     all->checks.running_max = CO_CHECKS_MAX;
+    all->comparisons.running_max = CO_COMPARISONS_MAX;
     list_init(&all->running);
     list_init(&all->core_jobs.waiting);
     list_init(&all->checks.waiting);
+    list_init(&all->comparisons.waiting);
 }
 
 void cos_trim(struct disk_target *dt)
@@ -131,6 +133,7 @@ void cos_assert(const struct disk_target *dt)
 {
     queue_assert(dt, &dt->cos.core_jobs);
     queue_assert(dt, &dt->cos.checks);
+    queue_assert(dt, &dt->cos.comparisons);
     CHECK(tasks_stack_count(dt->cos.tasks) <= STACKS_MAX);
 }
 

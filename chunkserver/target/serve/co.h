@@ -22,7 +22,8 @@ enum {
     /* Adoptions and repairs for the core. Background resyncs cause up to 64 at a time
      * (chain_driver.c), and those for clients should not wait behind them. */
     CO_CORE_JOBS_MAX = 128,
-    CO_CHECKS_MAX = 32, /* checks of a chunk for a tool */
+    CO_CHECKS_MAX = 32,      /* checks of a chunk for a tool, and hashes for a peer */
+    CO_COMPARISONS_MAX = 16, /* for resyncs */
 };
 
 struct co;

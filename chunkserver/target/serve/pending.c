@@ -155,6 +155,7 @@ void reply_crcs(struct pending *p, struct chunk_version version, const struct st
     struct msg_resync_crcs_r m = {.version_epoch = d->version.epoch,
                                   .version_seq = d->version.seq,
                                   .length = a->read.length,
+                                  .has_hashes = 1,
                                   .crcs = slice_of(d->crcs, (size_t)d->crc_count * CRC_SIZE)};
     bytes_clear(&p->dt->body);
     encode_resync_crcs_r(&p->dt->body, &m);

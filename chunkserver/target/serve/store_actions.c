@@ -24,8 +24,9 @@ bool store_action_is_ours(enum chain_work_kind kind)
 {
     return kind >= CHAIN_WORK_STORE_WRITE && kind <= CHAIN_WORK_RESYNC_COPY &&
            kind != CHAIN_WORK_STORE_RESOLVE && kind != CHAIN_WORK_STORE_REPAIR &&
-           kind != CHAIN_WORK_STORE_ADOPT && kind != CHAIN_WORK_FORWARD &&
-           kind != CHAIN_WORK_RESYNC_INVENTORY && kind != CHAIN_WORK_RESYNC_CRCS;
+           kind != CHAIN_WORK_STORE_ADOPT && kind != CHAIN_WORK_RESYNC_COMPARE &&
+           kind != CHAIN_WORK_FORWARD && kind != CHAIN_WORK_RESYNC_INVENTORY &&
+           kind != CHAIN_WORK_RESYNC_CRCS;
 }
 
 static void action_free(struct driver_action *take_action)
