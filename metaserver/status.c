@@ -116,6 +116,7 @@ static void fill_target(struct metaserver *m, const struct target *t,
     ret->disk_latency = h->disk_latency;
     ret->skew_ms = h->skew_ms;
     ret->index_unlocked_bytes = h->index_unlocked_bytes;
+    ret->differing_chunks = h->differing_chunks;
     ret->release = slice_str(h->program.release);
     ret->level_max = h->program.level_max;
     ret->faults |= h->rotted ? DISK_ROTTED : 0; /* on its way into the log */

@@ -282,6 +282,7 @@ static int serve(struct disk_target *dt, struct err_text *why)
     log_info("start", "name=%s address=%s host=%s data=%s", dt->config.name,
              rpc_server_address(dt->server), dt->config.host, dt->config.data);
     scrub_start(dt);
+    differences_start(dt);
     orphans_start(dt);
     heartbeat_start(dt);
     dead_chunks_start(dt);

@@ -385,6 +385,7 @@ static void beat_send(struct disk_target *dt, bool failed)
         .flushed_index = store_flushed_index(dt->store),
         .clean_index = clean_index(dt),
         .index_unlocked_bytes = space->index_unlocked_bytes,
+        .differing_chunks = (uint32_t)dt->repair->differences.by_chunk.count,
         .lacks_space = h->lacks_space,
         .stray_worth = (uint8_t)held.worth,
         .rotted = dt->rot.found > dt->rot.told,

@@ -19,12 +19,14 @@ noinst_LIBRARIES += %D%/libtarget.a
     %D%/copy/copy_tasks.c \
     %D%/copy/cow.c \
     %D%/repair/dead_chunks.c \
+    %D%/repair/differences.c \
     %D%/repair/kept_table.c \
     %D%/repair/losses.c \
     %D%/repair/orphans.c \
     %D%/repair/repair_state.c %D%/repair/repair.h \
     %D%/repair/repair.c \
     %D%/repair/scrub.c \
+    %D%/repair/small_file.c \
     %D%/repair/stray.c \
     %D%/repair/stray_offer.c \
     %D%/repair/survey.c \

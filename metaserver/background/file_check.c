@@ -58,3 +58,12 @@ void file_check_on_reports(struct metaserver *m, const struct rec_shard_report *
         return;
     }
 }
+
+void file_check_on_heartbeat(struct metaserver *m, const struct msg_heartbeat *beat)
+{
+    if (beat->differing_chunks == 0 || file_check_suspects_loss(m) ||
+        changes_is_pending(m, MSG_note_set))
+        return;
+    log_warn("check.due", "target=%u: its scrub has found replicas that differ", beat->target);
+    changes_propose(m, MESSAGE(note_set, .kind = NOTE_FILES_CHECKED), NULL, NULL);
+}

@@ -68,6 +68,7 @@ static void take_figures(struct metaserver *m, struct target_report *h,
     h->disk_ms = ask->disk_ms;
     h->silent_ms = ask->silent_ms;
     h->index_unlocked_bytes = ask->index_unlocked_bytes;
+    h->differing_chunks = ask->differing_chunks;
     h->lacks_space = ask->lacks_space != 0;
     /* An index above index_seen is from before a rollback of the metadata. The target's next
      * checkpoint replaces it. */
@@ -131,6 +132,7 @@ void chunkservers_on_heartbeat(struct metaserver *m, struct rpc_request *take_re
             h->program = take_request->remote->program;
             take_figures(m, h, &ask);
             returns_on_heartbeat(m, &ask);
+            file_check_on_heartbeat(m, &ask);
             exports_on_heartbeat(m, &ask, &r);
             layout_job_on_heartbeat(m, &ask);
             garbage_fill(m, h, &r);

@@ -120,7 +120,8 @@ int copy_ask(struct disks *d, const struct msg_chunk_check *m, struct copy_repor
                                      .presence = (enum copy_presence)r.state,
                                      .version = {r.version_epoch, r.version_seq},
                                      .length = r.length,
-                                     .has_lost = r.has_lost != 0};
+                                     .has_lost = r.has_lost != 0,
+                                     .differs = r.differs != 0};
         if (r.bad.size > 0)
             memcpy(&copy->bad, r.bad.data, sizeof copy->bad);
     }
@@ -157,6 +158,14 @@ static bool do_agree(const struct chunk_report *c)
     return true;
 }
 
+static bool has_other_bytes(const struct chunk_report *c)
+{
+    for (unsigned i = 0; i < c->copy_count; i++)
+        if (c->copy[i].differs)
+            return true;
+    return false;
+}
+
 struct chunk_check {
     struct chunk_report report;
     bool waits;
@@ -176,6 +185,7 @@ static int check_chunk(struct disks *d, void *arg)
     if (!disks_chain(d, c->layout, c->shard, &chain))
         return chain.reader_count > 0 ? 0 : -ERR_UNAVAILABLE; /* our shard table may be stale */
     int status = ask_copies(d, &chain, false, c);
+    c->differs = has_other_bytes(c);
     if (status != 0 || (is_flawless(c) && do_agree(c)))
         return status;
     struct chunk_report before = *c;
@@ -185,6 +195,7 @@ static int check_chunk(struct disks *d, void *arg)
     c->differs = !do_agree(c);
     for (unsigned i = 0; i < c->copy_count; i++)
         c->differs = c->differs && is_same(&before.copy[i], &c->copy[i]);
+    c->differs = c->differs || has_other_bytes(c);
     bool may_settle = chain.member_count >= layout_copies(c->layout); /* no target is away */
     return check->waits && may_settle && loss_of(c).bytes > 0 && !is_final(d, c) ? -ERR_UNAVAILABLE
                                                                                  : 0;

@@ -11,6 +11,7 @@ struct copy_report {
     struct chunk_version version;
     uint32_t length;
     bool has_lost;
+    bool differs;         /* from another replica, as its scrub has found */
     struct block_map bad; /* empty unless some copy of the chunk gave a reason to read all blocks */
 };
 

@@ -102,8 +102,8 @@ static int summarize(const struct damage *found)
         (void)fprintf(stderr, "a damaged file counts in each snapshot that has it; to give one up: "
                               "cairn snapshot rm cairn:/DIRECTORY NAME\n");
     if (found->differing_count > 0)
-        (void)fprintf(stderr, "copies that differ are a defect: keep the output of cairn file "
-                              "locate, and report it; then rewrite the file\n");
+        (void)fprintf(stderr, "replicas that differ are a defect, and Cairn keeps all of them: see "
+                              "\"Replicas differ\" in the guide, and report it\n");
     if (found->unchecked_count > 0)
         return complain_text(EXIT_PARTIAL,
                              "%s %s not checked: the servers do not answer; see: cairn health",

@@ -72,9 +72,17 @@ static int ask(struct disks *d, void *arg)
 static void print_result(const char *name, const struct msg_scrub_r *r)
 {
     char a[TEXT_SIZE], b[TEXT_SIZE], c[TEXT_SIZE], d[TEXT_SIZE];
-    if (r->blocks_repaired + r->blocks_lost + r->chunks_unusable + r->chunks_left == 0)
+    uint64_t bad = r->blocks_repaired + r->blocks_lost + r->chunks_unusable + r->chunks_left;
+    if (bad + r->pieces_differing == 0)
         (void)printf("%s: all blocks are good\n", name);
-    else
+    if (r->pieces_differing > 0)
+        (void)printf("%s: other replicas have different bytes in %s %s\n", name,
+                     text_count(r->pieces_differing, a),
+                     text_plural(r->pieces_differing, "place", "places"));
+    if (r->pieces_uncompared > 0)
+        (void)printf("%s: up to %s were not compared: another server did not answer\n", name,
+                     text_bytes(r->pieces_uncompared << 20, a));
+    if (bad > 0)
         (void)printf("%s: blocks repaired %s, lost %s; chunks unusable %s, not repaired %s\n", name,
                      text_count(r->blocks_repaired, a), text_count(r->blocks_lost, b),
                      text_count(r->chunks_unusable, c), text_count(r->chunks_left, d));
@@ -98,11 +106,22 @@ static int ask_all(struct disks *d, struct rounds *all, bool prints)
             return status;
         } else if (r->is_over && prints) {
             print_result(disks_name(d, r->target), &r->said);
-            all->is_partial = all->is_partial || r->said.chunks_left > 0;
+            all->is_partial =
+                all->is_partial || r->said.chunks_left + r->said.pieces_uncompared > 0;
         }
         running += !r->is_over;
     }
     return running;
+}
+
+static void print_differing(const struct damage *found)
+{
+    for (size_t i = 0; i < found->name_count; i++)
+        if (found->names[i].file->differs) {
+            (void)printf("replicas differ: ");
+            (void)text_print_name(stdout, found->names[i].path);
+            (void)putchar('\n');
+        }
 }
 
 static int check_files(struct disks *d, bool is_partial)
@@ -115,6 +134,7 @@ static int check_files(struct disks *d, bool is_partial)
     status = damage_find(d, &found);
     if (status == 0)
         status = damage_tell(d, &found);
+    print_differing(&found);
     uint64_t count = found.damaged_count + found.differing_count;
     int code = is_partial || found.unchecked_count > 0 ? EXIT_PARTIAL
                : count > 0                             ? EXIT_ERROR
@@ -172,7 +192,7 @@ const struct command command_scrub = {
     .name = "scrub",
     .run = run_scrub,
     .usage = "[NAME...] [--wait | --slow]",
-    .summary = "read and repair all blocks of all or some disks now, at full speed",
+    .summary = "read, compare and repair the blocks of all or some disks now, at full speed",
     .examples = "cairn scrub --wait\n"
                 "cairn scrub c3\n",
     .words_max = 64,

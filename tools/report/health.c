@@ -402,6 +402,21 @@ static void judge_index_memory(const struct msg_status_r *s, struct health_repor
             escape_text(worst.name, name, sizeof name));
 }
 
+/* The last report of a disk that is away still counts: its replica may be the one that is right. */
+static void judge_differences(const struct msg_status_r *s, struct health_report *r)
+{
+    struct rec_target_status t;
+    char text[TEXT_SIZE];
+    uint64_t count = 0;
+    for (struct slice at = s->targets.raw; rec_target_status_next(&at, &t);)
+        count += t.differing_chunks;
+    if (count > 0)
+        add(r, HEALTH_ERR,
+            "REPLICAS_DIFFER  %s %s replicas with different bytes, and a read gets either; which "
+            "files: cairn damage ls",
+            text_count(count, text), text_plural(count, "chunk has", "chunks have"));
+}
+
 static struct slice server_of(const struct msg_status_r *s, uint32_t target)
 {
     struct rec_target_status t;
@@ -454,6 +469,7 @@ void health_judge(const struct msg_status_r *s, struct health_report *ret_report
     judge_shard_count(s, r);
     judge_unusable(s, r);
     judge_index_memory(s, r);
+    judge_differences(s, r);
     if (s->key_changes)
         add(r, HEALTH_WARN,
             "KEY_CHANGES  a change of the key is not finished, so the old key stays valid; run: "

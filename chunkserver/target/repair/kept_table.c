@@ -2,13 +2,8 @@
  * (docs/internals/backup.md). The target itself never reads the file: it is for the day on which
  * the metaservers are lost. The file is replaced atomically, and only while the target has a
  * lease. stray.c deletes a shard's chunks only once this copy shows that the shard has left. */
-#include <errno.h>
-#include <fcntl.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/stat.h>
-#include <unistd.h>
 
 #include "chunkserver/target/repair/repair.h"
 #include "common/base/check.h"
@@ -16,62 +11,25 @@
 #include "common/wire/prim.h"
 #include "common/base/banned.h"
 
-#define NAME       "table"
-#define FRESH_NAME "table.new"
-#define MAGIC      UINT64_C(0x4c42544e52494143) /* "CAIRNTBL" */
+#define NAME "table"
 
 enum {
-    HEADER_SIZE = 12,      /* the magic, and a CRC of the rest */
     WRITE_EVERY_MS = 1000, /* while slots move, the table changes ten times as often */
     RETRY_MS = 10000,
     LIST_ROWS = 4096,
 };
 
-/* ---- the file, on a worker ---- */
-
-static int write_file(int dir, struct slice table)
-{
-    uint8_t header[HEADER_SIZE];
-    store_u64(header, MAGIC);
-    store_u32(header + 8, checksum_crc32(0, table.data, table.size));
-    int fd = openat(dir, FRESH_NAME, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
-    if (fd < 0)
-        return err_from_errno(errno);
-    errno = ENOSPC; /* of a short write */
-    bool is_good = write(fd, header, sizeof header) == (ssize_t)sizeof header &&
-                   write(fd, table.data, table.size) == (ssize_t)table.size && fdatasync(fd) == 0 &&
-                   renameat(dir, FRESH_NAME, dir, NAME) == 0 && fsync(dir) == 0;
-    int status = is_good ? 0 : err_from_errno(errno);
-    (void)close(fd);
-    if (!is_good)
-        (void)unlinkat(dir, FRESH_NAME, 0);
-    return status;
-}
-
 /* A file that is missing or damaged is no table: the other disks have the same one. */
-static void read_file(int dir, struct bytes *out)
-{
-    struct stat st;
-    int fd = openat(dir, NAME, O_RDONLY | O_CLOEXEC);
-    if (fd < 0)
-        return;
-    if (fstat(fd, &st) == 0 && st.st_size > HEADER_SIZE && st.st_size <= BLOB_SIZE_MAX) {
-        size_t size = (size_t)st.st_size - HEADER_SIZE;
-        uint8_t *data = xmalloc((size_t)st.st_size);
-        if (read(fd, data, (size_t)st.st_size) == st.st_size && load_u64(data) == MAGIC &&
-            load_u32(data + 8) == checksum_crc32(0, data + HEADER_SIZE, size))
-            bytes_append(out, data + HEADER_SIZE, size);
-        free(data);
-    }
-    (void)close(fd);
-}
+static const struct small_file file = {NAME, NAME ".new",
+                                       UINT64_C(0x4c42544e52494143)}; /* "CAIRNTBL" */
 
 /* ---- keeping it ---- */
 
 static void write_run(struct work *work)
 {
     struct disk_target *dt = CONTAINER_OF(work, struct repair_state, kept_table.work)->dt;
-    work->status = write_file(dt->data_fd, bytes_slice(&dt->repair->kept_table.encoded));
+    work->status =
+        small_file_write(dt->data_fd, &file, bytes_slice(&dt->repair->kept_table.encoded));
 }
 
 static void write_done(struct work *work)
@@ -142,7 +100,7 @@ static int find_highest_ids(struct store *store, struct msg_restore_survey_r *r)
 static void survey_run(struct work *work)
 {
     struct survey *s = CONTAINER_OF(work, struct survey, work);
-    read_file(s->dt->data_fd, &s->table);
+    small_file_read(s->dt->data_fd, &file, &s->table);
     work->status = find_highest_ids(s->dt->store, &s->reply);
 }
 

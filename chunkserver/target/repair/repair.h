@@ -3,7 +3,7 @@
 #ifndef CAIRN_CHUNKSERVER_TARGET_REPAIR_REPAIR_H
 #define CAIRN_CHUNKSERVER_TARGET_REPAIR_REPAIR_H
 
-#include "chunkserver/target/serve/co.h"
+#include "chunkserver/target/serve/hashes.h"
 
 /* The copy of the table on the disk (kept_table.c). */
 struct kept_table {
@@ -76,10 +76,18 @@ struct dead_chunks {
     struct map first_verdicts; /* chunk id -> struct first_verdict: said to be dead once */
 };
 
+/* The chunks whose replicas the scrub has found to differ (differences.c). */
+struct differences {
+    struct map by_chunk;
+    bool is_file_busy, is_unsaved;
+    uint64_t review_due_ms; /* UINT64_MAX while a review runs */
+};
+
 struct repair_state {
     struct disk_target *dt;
     struct kept_table kept_table;
     struct scrub *scrub;
+    struct differences differences;
     struct stray stray;
     struct losses losses;
     struct dead_chunks dead_chunks;
@@ -131,6 +139,39 @@ void scrub_set_every(struct disk_target *dt, uint64_t every_ms);
 void scrub_tell(struct disk_target *dt, struct wire_figures *figures);
 /* Serves the message `scrub`. */
 void scrub_on_request(struct disk_target *dt, struct rpc_request *take_request);
+
+/* ---- differences.c ---- */
+
+/* One MiB of a replica, as the scrub has read it. */
+struct scrubbed_piece {
+    struct chunk_id id;
+    uint8_t layout;
+    uint32_t shard, offset, chunk_length;
+    struct chunk_version version;
+    struct piece_hash hash;
+};
+enum likeness {
+    LIKENESS_EQUAL,
+    LIKENESS_UNKNOWN, /* it is being written, a copy is bad, or another member compares it */
+    LIKENESS_UNASKED, /* an in-sync member did not answer */
+    LIKENESS_DIFFERENT,
+};
+/* Compares the piece with the other in-sync replicas, and lists its chunk if they differ. */
+enum likeness differences_check(struct co *co, const struct scrubbed_piece *piece);
+bool differences_has(const struct disk_target *dt, const struct chunk_id *id);
+void differences_start(struct disk_target *dt);
+void differences_tick(struct disk_target *dt);
+
+/* ---- small_file.c; these wait for the disk ---- */
+
+struct small_file {
+    const char *name, *fresh_name;
+    uint64_t magic;
+};
+/* Replaces the file atomically and durably. Returns 0 or a negated err. */
+int small_file_write(int dir, const struct small_file *file, struct slice contents);
+/* Appends the contents; nothing if the file is missing or damaged. */
+void small_file_read(int dir, const struct small_file *file, struct bytes *out);
 
 /* ---- stray.c ---- */
 

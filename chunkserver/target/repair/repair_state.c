@@ -13,6 +13,7 @@ void repair_state_create(struct disk_target *dt)
     map_init(&m->stray.shards, random_u64());
     map_init(&m->losses.holders, random_u64());
     list_init(&m->losses.walks);
+    map_init(&m->differences.by_chunk, random_u64());
     map_init(&m->dead_chunks.first_verdicts, random_u64());
 }
 
@@ -23,6 +24,7 @@ void repair_state_tick(struct disk_target *dt)
     losses_tick(dt);
     dead_chunks_tick(dt);
     scrub_tick(dt);
+    differences_tick(dt);
 }
 
 void repair_state_destroy(struct disk_target *dt)
@@ -30,6 +32,7 @@ void repair_state_destroy(struct disk_target *dt)
     stray_release(dt);
     losses_release(dt);
     dead_chunks_release(dt);
+    map_release_and_free(&dt->repair->differences.by_chunk);
     free(dt->repair->scrub);
     free(dt->repair);
 }

@@ -1,5 +1,6 @@
 /* The scrub: this target reads all its blocks from the disk, round after round, and verifies their
- * CRCs (docs/internals/scrub.md). It works in short *steps*, which are paced so that a round takes
+ * CRCs. One member of each shard also compares them with the other replicas (differences.c;
+ * docs/internals/scrub.md). It works in short *steps*, which are paced so that a round takes
  * nine tenths of the configured interval. run_steps has the order.
  *
  * The scrub itself changes no chunk. It hands each fault to the code that would get it from a
@@ -19,7 +20,8 @@
 #include "common/base/banned.h"
 
 enum {
-    PIECE_SIZE = 1 << 20, /* a writer of the chunk waits for one such read at most */
+    PIECES_MAX = 64,               /* of one step */
+    PIECE_SIZE = HASHED_BYTES_MAX, /* a writer of the chunk waits for one such read at most */
     ROWS_MAX = 256,
     SAVE_EVERY_MS = 60000, /* a restart repeats at most this much work */
     RETRY_MS = 100,
@@ -39,6 +41,8 @@ struct walk {
     bool saves, has_peeked, is_at_end;
     bool is_faulty; /* the step's error is about rows[row_next] */
     struct store_fault fault;
+    struct scrubbed_piece pieces[PIECES_MAX]; /* that this step has read, to be compared */
+    uint32_t piece_count;
     uint8_t data[PIECE_SIZE];
     uint32_t crcs[PIECE_SIZE / BLOCK_SIZE];
 };
@@ -127,6 +131,20 @@ static void peek_at_headers(struct store *store, struct walk *w)
     w->has_peeked = true;
 }
 
+static void note_piece(struct walk *w, const struct store_entry *e, const struct store_read *read)
+{
+    if (layout_is_cold(e->layout) || layout_copies(e->layout) == 1)
+        return;
+    w->pieces[w->piece_count++] = (struct scrubbed_piece){
+        .id = e->id,
+        .layout = e->layout,
+        .shard = e->shard,
+        .offset = w->at,
+        .chunk_length = read->length,
+        .version = read->version,
+        .hash = hash_piece(&e->id, w->at / BLOCK_SIZE, read->size / BLOCK_SIZE, w->data, w->crcs)};
+}
+
 static int read_piece(struct store *store, struct walk *w)
 {
     const struct store_entry *e = &w->rows[w->row_next];
@@ -145,27 +163,39 @@ static int read_piece(struct store *store, struct walk *w)
     w->is_faulty = status != 0;
     if (status != 0)
         return status;
+    note_piece(w, e, &read);
     next_piece(w, read.length);
     if (w->at == 0)
         store_forget(store, e); /* leave the cache to the clients */
     return 0;
 }
 
-/* Reads until the step's budget is spent, the round ends, or a piece fails. */
+/* Reads until the step's budget is spent, the round ends, or a piece fails. The pieces are compared
+ * afterwards. So the place is saved before they are read, and a step with pieces ends no round. */
 static int read_step(void *arg)
 {
     struct scrub *s = arg;
     struct store *store = s->dt->store;
     struct walk *w = &s->walk;
-    int status = 0;
-    while (status == 0 && !w->is_at_end && w->spent < w->budget)
+    int status = w->saves ? store_set_scrub(store, &w->place) : 0;
+    while (status == 0 && !w->is_at_end && w->spent < w->budget && w->piece_count < PIECES_MAX)
         status = w->row_next < w->row_count ? read_piece(store, w) : list_more(store, w);
-    if (w->is_at_end) {
-        w->place.ended_s = w->now_s;
-        begin_round(w, false);
+    w->is_at_end = w->is_at_end && w->piece_count == 0;
+    if (!w->is_at_end)
+        return status;
+    w->place.ended_s = w->now_s;
+    begin_round(w, false);
+    return store_set_scrub(store, &w->place);
+}
+
+static void compare_pieces(struct co *co, struct scrub *s)
+{
+    const struct walk *w = &s->walk;
+    for (uint32_t i = 0; i < w->piece_count && co_status(co) == 0; i++) {
+        enum likeness likeness = differences_check(co, &w->pieces[i]);
+        s->found.pieces_differing += likeness == LIKENESS_DIFFERENT;
+        s->found.pieces_uncompared += likeness == LIKENESS_UNASKED;
     }
-    int saved = w->saves ? store_set_scrub(store, &w->place) : 0;
-    return saved ? saved : status;
 }
 
 /* ---- a fault ---- */
@@ -316,7 +346,7 @@ static void plan_step(struct scrub *s)
         s->save_ms = loop_now_ms() + SAVE_EVERY_MS;
     }
     w->budget = w->place.is_hurried ? 4 * PIECE_SIZE : step_bytes(s);
-    w->spent = 0;
+    w->spent = w->piece_count = 0;
     w->is_at_end = w->is_faulty = false;
 }
 
@@ -342,6 +372,7 @@ static void run_steps(struct co *co, void *arg)
     do {
         plan_step(s);
         int status = co_work(co, s->dt->behind, read_step, s);
+        compare_pieces(co, s);
         count_step(s);
         if (s->walk.is_faulty && co_status(co) == 0)
             status = repair_fault(co, s, status);

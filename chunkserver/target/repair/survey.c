@@ -23,15 +23,40 @@ struct survey {
     struct msg_chunk_list list;
     struct msg_repair_read read;
     uint16_t code;
+    struct store_entry *rows; /* of a listing */
+    uint32_t row_count;
     struct bytes answer;
     struct net_slice payload;
 };
+
+static void encode_list(struct survey *v)
+{
+    struct bytes list = {0};
+    /* No stop can tear a part: it is on the disk before it has a name. */
+    unsigned harmless = layout_is_cold(v->list.layout) ? STORE_ENTRY_SUSPECT : 0;
+    for (const struct store_entry *e = v->rows; e < v->rows + v->row_count; e++)
+        put_rec_chunk_inventory(&list, &(struct rec_chunk_inventory){
+                                           .id = e->id,
+                                           .version_epoch = e->version.epoch,
+                                           .version_seq = e->version.seq,
+                                           .length = e->length,
+                                           .suspect = (e->flags & ~harmless) != 0 ||
+                                                      differences_has(v->pending->dt, &e->id)});
+    v->code = MSG_resync_inventory_r;
+    encode_resync_inventory_r(&v->answer,
+                              &(struct msg_resync_inventory_r){
+                                  .chunks = {.count = v->row_count, .raw = bytes_slice(&list)},
+                                  .end = v->row_count == 0});
+    bytes_release(&list);
+}
 
 static void survey_done(struct work *work)
 {
     struct survey *v = CONTAINER_OF(work, struct survey, work);
     struct pending *p = v->pending;
     if (!p->dt->closing) {
+        if (v->rows)
+            encode_list(v);
         if (work->status != 0)
             rpc_reply_error(p->rpc, work->status, NULL, NULL);
         else
@@ -41,6 +66,7 @@ static void survey_done(struct work *work)
     }
     pending_drop(p);
     bytes_release(&v->answer);
+    free(v->rows);
     buf_unref(v->payload.buf);
     free(v);
 }
@@ -63,25 +89,9 @@ static void list_run(struct work *work)
     struct survey *v = CONTAINER_OF(work, struct survey, work);
     const struct msg_chunk_list *m = &v->list;
     struct store_cursor cursor = {m->after, m->shard, m->layout, m->after.inode != 0};
-    struct store_entry *rows = xmalloc(LIST_MAX * sizeof *rows);
-    struct bytes list = {0};
-    uint32_t count = 0;
-    /* No stop can tear a part: it is on the disk before it has a name. */
-    unsigned harmless = layout_is_cold(m->layout) ? STORE_ENTRY_SUSPECT : 0;
-    work->status = store_list(v->store, m->layout, m->shard, &cursor, rows, LIST_MAX, &count);
-    for (uint32_t i = 0; i < count; i++)
-        put_rec_chunk_inventory(
-            &list, &(struct rec_chunk_inventory){.id = rows[i].id,
-                                                 .version_epoch = rows[i].version.epoch,
-                                                 .version_seq = rows[i].version.seq,
-                                                 .length = rows[i].length,
-                                                 .suspect = (rows[i].flags & ~harmless) != 0});
-    v->code = MSG_resync_inventory_r;
-    encode_resync_inventory_r(
-        &v->answer, &(struct msg_resync_inventory_r){
-                        .chunks = {.count = count, .raw = bytes_slice(&list)}, .end = count == 0});
-    bytes_release(&list);
-    free(rows);
+    v->rows = xmalloc(LIST_MAX * sizeof *v->rows);
+    work->status =
+        store_list(v->store, m->layout, m->shard, &cursor, v->rows, LIST_MAX, &v->row_count);
 }
 
 void survey_on_list(struct disk_target *dt, struct rpc_request *take_request)
@@ -149,7 +159,8 @@ static int check_replica(struct co *co, struct check *c)
     c->reply = (struct msg_chunk_check_r){.state = COPY_PRESENT,
                                           .version_epoch = got.read.version.epoch,
                                           .version_seq = got.read.version.seq,
-                                          .length = got.read.length};
+                                          .length = got.read.length,
+                                          .differs = differences_has(co->dt, &c->ask.id)};
     return status != 0 ? status : co_work(co, co->dt->behind, check_present, c);
 }
 

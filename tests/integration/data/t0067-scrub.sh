@@ -36,6 +36,21 @@ check "a chunk file that has become a directory is replaced" "$cairn" scrub "$se
 check "by a good one" wait_for 60 grep -q "a needle for the scrub" "$chunk"
 check "and all copies are in sync" wait_for 60 all_copies
 
+# D59: adding the polynomial of CRC-32 changes the bytes of a block, and not its CRC.
+replicas() { grep -la "a needle for the scrub" "$D"/c?/data/2-*/* | xargs -n 1 sh -c 'tail -c +4097 "$0" | sha256sum' | sort; }
+python3 -c "
+import os, sys
+fd = os.open(sys.argv[1], os.O_RDWR)
+os.pwrite(fd, bytes(a ^ b for a, b in zip(os.pread(fd, 5, 9000), b'\x41\x06\x71\xdb\x01')), 9000)" "$chunk"
+versions=$(replicas)
+refuse "the scrub names a file whose replicas differ with equal CRCs" 1 "replicas differ: /files/needle" "$cairn" scrub --wait
+check "health has an error" wait_for 20 says health "REPLICAS_DIFFER  1 chunk"
+check "also after a restart" eval 'cluster_down && cluster_up && wait_for 60 all_copies && wait_for 20 says health REPLICAS_DIFFER'
+refuse "the check names the file, too" 1 "/files/needle +its copies differ" "$cairn" damage ls
+check "both versions stay" test "$(replicas)" = "$versions" -a "$(replicas | uniq | wc -l)" = 2
+dd if="$work/files/needle" of="$M/files/needle" conv=notrunc,fsync status=none
+check "until the file is written again" wait_for 30 eval '"$cairn" damage ls && ! says health "REPLICAS_DIFFER|DAMAGED|CHECK_DUE"'
+
 python3 "$here/rot.py" "$D" "${FLIPS:-400}" "${SWAPS:-10}" "${REMOVALS:-6}" | sed 's/^/# /'
 check "the disks are spoilt" test "$(are_whole | grep -c ' 0 faults')" = 0
 timeout 600 "$cairn" scrub --wait | sed 's/^/# /'

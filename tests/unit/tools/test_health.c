@@ -120,6 +120,10 @@ static void dead_servers_warn(void)
     targets[1].figures.inodes_free = 90;
     expect_one(HEALTH_WARN, "NEARLY_FULL  c2 has less than 10 % of its inodes free");
     healthy();
+    targets[0].differing_chunks = 1;
+    targets[1].differing_chunks = 2;
+    expect_one(HEALTH_ERR, "REPLICAS_DIFFER  3 chunks have ");
+    targets[0].differing_chunks = targets[1].differing_chunks = 0;
     targets[0].index_unlocked_bytes = 1 << 20;
     targets[1].index_unlocked_bytes = 1 << 30;
     expect_one(HEALTH_WARN, "INDEX_MEMORY  1.0 GiB of the index of c2 ");

@@ -1,0 +1,291 @@
+/* Replicas that have the same version and different bytes (docs/internals/scrub.md). Only a defect
+ * causes that, and nothing can tell which is right. So this file changes no chunk. It keeps a
+ * durable list of such chunks, which health and `cairn damage ls` show.
+ *
+ * A version stands for one content, so two hashes can be compared whenever their versions are
+ * equal, whatever is written meanwhile. Any other outcome proves nothing, and changes no entry. An
+ * entry goes only when its chunk has left this target, or all of its replicas have been found
+ * equal. */
+#include <stdlib.h>
+
+#include "chunkserver/target/repair/repair.h"
+#include "common/base/xalloc.h"
+#include "common/wire/prim.h"
+#include "common/base/banned.h"
+
+enum {
+    LEVEL_COMPARES = 6,
+    LISTED_MAX = 4096, /* further ones are only logged, and found again by a later round */
+    REVIEW_EVERY_MS = 5000,
+    REVIEW_REST_MS = 200, /* between two chunks */
+    LOCK_POLL_MS = 10,
+};
+
+static const struct small_file file = {"differences", "differences.new",
+                                       UINT64_C(0x4649444e52494143)}; /* "CAIRNDIF" */
+
+struct difference {
+    struct chunk_id id;
+    uint8_t layout;
+    uint32_t offset; /* of the MiB in which it was last seen */
+};
+
+static struct slice key_of(const struct chunk_id *id)
+{
+    return slice_of(id, sizeof *id);
+}
+
+static void put_entry(struct differences *all, struct difference d)
+{
+    struct difference *kept = xmalloc(sizeof *kept);
+    *kept = d;
+    free(map_put_bytes(&all->by_chunk, key_of(&d.id), kept));
+}
+
+bool differences_has(const struct disk_target *dt, const struct chunk_id *id)
+{
+    return map_get_bytes(&dt->repair->differences.by_chunk, key_of(id)) != NULL;
+}
+
+/* ---- the file ---- */
+
+struct filing {
+    int dir;
+    struct bytes contents;
+};
+
+/* These two run on a worker. */
+
+static int read_file(void *arg)
+{
+    struct filing *f = arg;
+    small_file_read(f->dir, &file, &f->contents);
+    return 0;
+}
+
+static int write_file(void *arg)
+{
+    const struct filing *f = arg;
+    return small_file_write(f->dir, &file, bytes_slice(&f->contents));
+}
+
+static void encode(const struct differences *all, struct bytes *out)
+{
+    MAP_EACH(e, &all->by_chunk) {
+        const struct difference *d = e->value;
+        put_chunk(out, d->id);
+        put_u8(out, d->layout);
+        put_u32(out, d->offset);
+    }
+}
+
+static bool decode_next(struct wire_in *in, struct difference *d)
+{
+    return get_chunk(in, &d->id) && get_u8(in, &d->layout) && get_u32(in, &d->offset);
+}
+
+static void run_load(struct co *co, void *arg)
+{
+    struct differences *all = arg;
+    struct filing f = {.dir = co->dt->data_fd};
+    struct difference d;
+    (void)co_work(co, co->dt->behind, read_file, &f);
+    for (struct wire_in in = wire_in_of(bytes_slice(&f.contents)); decode_next(&in, &d);)
+        put_entry(all, d);
+    bytes_release(&f.contents);
+    all->is_file_busy = false;
+}
+
+/* After a failure the next review tries again. */
+static void save(struct co *co)
+{
+    struct differences *all = &co->dt->repair->differences;
+    struct filing f = {.dir = co->dt->data_fd};
+    while (all->is_file_busy)
+        if (co_sleep_ms(co, LOCK_POLL_MS) != 0)
+            return;
+    all->is_file_busy = true;
+    encode(all, &f.contents);
+    all->is_unsaved = co_work(co, co->dt->behind, write_file, &f) != 0;
+    all->is_file_busy = false;
+    bytes_release(&f.contents);
+}
+
+/* ---- comparing ---- */
+
+static struct chain_view chain_of(const struct disk_target *dt, uint8_t layout,
+                                  const struct chunk_id *id)
+{
+    uint32_t shard = ring_shard_of_chunk(id->inode, id->index, dt->table.shard_count);
+    return shard_table_chain(&dt->table, layout, shard);
+}
+
+/* The member with the lowest weight. Unlike the head, it stays the same after a restart. */
+static bool is_comparer(const struct disk_target *dt, const struct chain_view *chain,
+                        uint32_t shard)
+{
+    uint64_t least = UINT64_MAX;
+    uint32_t chosen = 0;
+    for (unsigned i = 0; i < chain->insync_count; i++) {
+        uint64_t weight = chunk_strand(&(struct chunk_id){chain->member[i], shard, 0});
+        if (weight <= least) {
+            least = weight;
+            chosen = chain->member[i];
+        }
+    }
+    return chosen == dt->target;
+}
+
+static struct msg_chunk_hashes ask_for(const struct difference *at)
+{
+    return (struct msg_chunk_hashes){.id = at->id,
+                                     .layout = at->layout,
+                                     .offset = at->offset,
+                                     .length = HASHED_BYTES_MAX,
+                                     .piece_length = HASHED_BYTES_MAX};
+}
+
+static enum likeness judge(const struct hashes *a, const struct hashes *b)
+{
+    if (a->version.epoch == 0 || chunk_version_compare(&a->version, &b->version) != 0 ||
+        !piece_hash_exists(a->pieces) || !piece_hash_exists(b->pieces))
+        return LIKENESS_UNKNOWN;
+    return a->chunk_length == b->chunk_length && piece_hashes_match(a->pieces, b->pieces)
+               ? LIKENESS_EQUAL
+               : LIKENESS_DIFFERENT;
+}
+
+/* Compares `own` with each other in-sync member. Returns the worst outcome. */
+static enum likeness compare_with_peers(struct co *co, const struct msg_chunk_hashes *ask,
+                                        const struct hashes *own)
+{
+    struct chain_view chain = chain_of(co->dt, ask->layout, &ask->id);
+    enum likeness worst = LIKENESS_EQUAL;
+    for (unsigned i = 0; i < chain.insync_count; i++) {
+        struct hashes theirs;
+        if (chain.member[i] == co->dt->target)
+            continue;
+        int status = co_hashes(co, chain.member[i], ask, &theirs);
+        bool is_bad_there = status == -ERR_LOST_CHUNK || status == -ERR_CORRUPT;
+        enum likeness its = status == 0    ? judge(own, &theirs)
+                            : is_bad_there ? LIKENESS_UNKNOWN
+                                           : LIKENESS_UNASKED;
+        worst = its > worst ? its : worst;
+    }
+    return worst;
+}
+
+/* Reads this copy again, too. `ret_length`: of the chunk; not set with LIKENESS_UNKNOWN. */
+static enum likeness compare_at(struct co *co, const struct difference *at, uint32_t *ret_length)
+{
+    struct msg_chunk_hashes ask = ask_for(at);
+    struct hashes own;
+    if (co_hashes(co, co->dt->target, &ask, &own) != 0)
+        return LIKENESS_UNKNOWN;
+    *ret_length = own.chunk_length;
+    return compare_with_peers(co, &ask, &own);
+}
+
+static void record(struct co *co, const struct difference *d)
+{
+    struct differences *all = &co->dt->repair->differences;
+    char chunk[CHUNK_ID_TEXT_SIZE];
+    if (differences_has(co->dt, &d->id))
+        return;
+    chunk_id_format(&d->id, chunk);
+    log_error("scrub.differs",
+              "name=%s chunk=%s inode=%llu offset=%u: its replicas have different bytes; all stay "
+              "as they are. Which file: cairn damage ls",
+              co->dt->config.name, chunk, (unsigned long long)d->id.inode, d->offset);
+    if (all->by_chunk.count >= LISTED_MAX)
+        return;
+    put_entry(all, *d);
+    save(co);
+}
+
+enum likeness differences_check(struct co *co, const struct scrubbed_piece *piece)
+{
+    struct difference at = {piece->id, piece->layout, piece->offset};
+    struct chain_view chain = chain_of(co->dt, at.layout, &at.id);
+    struct hashes own = {piece->version, piece->chunk_length, .pieces = {piece->hash}};
+    struct msg_chunk_hashes ask = ask_for(&at);
+    uint32_t length;
+    if (co->dt->heartbeat.level < LEVEL_COMPARES || !is_comparer(co->dt, &chain, piece->shard))
+        return LIKENESS_UNKNOWN;
+    ask.is_scrub = true;
+    enum likeness likeness = compare_with_peers(co, &ask, &own);
+    if (likeness == LIKENESS_DIFFERENT) /* this copy may have been a suspect */
+        likeness = compare_at(co, &at, &length);
+    if (likeness == LIKENESS_DIFFERENT)
+        record(co, &at);
+    return likeness;
+}
+
+/* ---- the review of the list ---- */
+
+struct presence {
+    struct store *store;
+    struct chunk_id id;
+};
+
+static int stat_chunk(void *arg)
+{
+    const struct presence *p = arg;
+    return store_stat(p->store, &p->id, &(struct store_entry){.length = 0});
+}
+
+/* Begins with the known difference, so a chunk that has not been repaired costs one MiB. */
+static bool is_settled(struct co *co, struct difference *d)
+{
+    struct disk_target *dt = co->dt;
+    uint32_t length = 0, known = d->offset;
+    if (co_work(co, dt->behind, stat_chunk, &(struct presence){dt->store, d->id}) ==
+        -ERR_LOST_CHUNK)
+        return true;
+    uint64_t epoch = chain_of(dt, d->layout, &d->id).epoch;
+    if (compare_at(co, d, &length) != LIKENESS_EQUAL)
+        return false;
+    for (d->offset = 0; d->offset < length; d->offset += HASHED_BYTES_MAX)
+        if (d->offset != known && compare_at(co, d, &length) != LIKENESS_EQUAL)
+            return false;
+    d->offset = known;
+    struct chain_view chain = chain_of(dt, d->layout, &d->id);
+    return chain.epoch == epoch && chain.insync_count == layout_copies(d->layout);
+}
+
+static void run_review(struct co *co, void *arg)
+{
+    struct differences *all = arg;
+    struct bytes listed = {0};
+    struct difference d;
+    encode(all, &listed);
+    for (struct wire_in in = wire_in_of(bytes_slice(&listed));
+         decode_next(&in, &d) && co_sleep_ms(co, REVIEW_REST_MS) == 0;) {
+        if (is_settled(co, &d)) {
+            free(map_remove_bytes(&all->by_chunk, key_of(&d.id)));
+            all->is_unsaved = true;
+        } else {
+            put_entry(all, d);
+        }
+    }
+    bytes_release(&listed);
+    if (all->is_unsaved)
+        save(co);
+    all->review_due_ms = loop_now_ms() + REVIEW_EVERY_MS;
+}
+
+void differences_tick(struct disk_target *dt)
+{
+    struct differences *all = &dt->repair->differences;
+    if ((all->by_chunk.count == 0 && !all->is_unsaved) || loop_now_ms() < all->review_due_ms ||
+        dt->life != LIFE_SERVING || !target_has_lease(dt))
+        return;
+    all->review_due_ms = UINT64_MAX;
+    (void)co_start(dt, run_review, all);
+}
+
+void differences_start(struct disk_target *dt)
+{
+    dt->repair->differences.is_file_busy = true;
+    (void)co_start(dt, run_load, &dt->repair->differences);
+}
