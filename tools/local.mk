@@ -6,6 +6,8 @@ noinst_LIBRARIES += %D%/libtools.a
     %D%/alert/problems.c %D%/alert/problems.h \
     %D%/alert/sender.c %D%/alert/sender.h \
     %D%/alert/settings.c %D%/alert/settings.h \
+    %D%/bench/files.c %D%/bench/files.h \
+    %D%/bench/outliers.c %D%/bench/outliers.h \
     %D%/check/cold.c %D%/check/cold.h \
     %D%/check/damage.c %D%/check/damage.h \
     %D%/check/disks.c %D%/check/disks.h \
@@ -29,6 +31,7 @@ noinst_LIBRARIES += %D%/libtools.a
     %D%/cluster/targets.c %D%/cluster/targets.h \
     %D%/cluster/temporary.c %D%/cluster/temporary.h \
     %D%/cmd/alert.c \
+    %D%/cmd/bench.c \
     %D%/cmd/client.c \
     %D%/cmd/cluster.c \
     %D%/cmd/commands.h \

@@ -223,14 +223,14 @@ static const struct command alert_group = {
 };
 
 static const struct command *const commands[] = {
-    &dev_group,   &cluster_group,   &command_token,  &command_join,  &client_group,
-    &key_group,   &command_status,  &command_health, &alert_group,   &command_top,
-    &command_web, &server_group,    &target_group,   &job_group,     &config_group,
-    &meta_group,  &command_upgrade, &command_fsck,   &command_scrub, &damage_group,
-    &file_group,  &command_mount,   &command_umount, &command_ls,    &command_stat,
-    &command_du,  &command_cat,     &command_mkdir,  &command_rm,    &command_mv,
-    &trash_group, &snapshot_group,  &quota_group,    &storage_group, &replicas_group,
-    &command_cp,  &command_sync,    &offsite_group,  NULL,
+    &dev_group,      &cluster_group,  &command_token,   &command_join,   &client_group,
+    &key_group,      &command_status, &command_health,  &alert_group,    &command_top,
+    &command_web,    &command_bench,  &server_group,    &target_group,   &job_group,
+    &config_group,   &meta_group,     &command_upgrade, &command_fsck,   &command_scrub,
+    &damage_group,   &file_group,     &command_mount,   &command_umount, &command_ls,
+    &command_stat,   &command_du,     &command_cat,     &command_mkdir,  &command_rm,
+    &command_mv,     &trash_group,    &snapshot_group,  &quota_group,    &storage_group,
+    &replicas_group, &command_cp,     &command_sync,    &offsite_group,  NULL,
 };
 
 int main(int argc, char **argv)

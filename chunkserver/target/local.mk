@@ -32,6 +32,7 @@ noinst_LIBRARIES += %D%/libtarget.a
     %D%/repair/survey.c \
     %D%/serve/admission.h \
     %D%/serve/adopt.c \
+    %D%/serve/bench.c \
     %D%/serve/ceilings.c \
     %D%/serve/chain_driver.c \
     %D%/serve/checks.c \

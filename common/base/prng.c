@@ -48,3 +48,12 @@ bool prng_chance(struct prng *p, unsigned per_mille)
 {
     return prng_below(p, 1000) < per_mille;
 }
+
+void prng_fill(struct prng *p, uint8_t *into, size_t size)
+{
+    uint64_t bits = 0;
+    for (size_t i = 0; i < size; i++, bits >>= 8) {
+        bits = i % sizeof bits == 0 ? prng_next(p) : bits;
+        into[i] = (uint8_t)bits;
+    }
+}

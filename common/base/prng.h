@@ -4,6 +4,7 @@
 #define CAIRN_BASE_PRNG_H
 
 #include <stdbool.h>
+#include <stddef.h>
 #include <stdint.h>
 
 struct prng {
@@ -15,5 +16,6 @@ uint64_t prng_next(struct prng *p);
 uint64_t prng_below(struct prng *p, uint64_t limit); /* 0 <= result < limit; limit > 0 */
 uint64_t prng_between(struct prng *p, uint64_t low, uint64_t high); /* both ends included */
 bool prng_chance(struct prng *p, unsigned per_mille);
+void prng_fill(struct prng *p, uint8_t *into, size_t size);
 
 #endif

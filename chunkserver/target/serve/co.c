@@ -96,10 +96,12 @@ void cos_create(struct disk_target *dt)
     all->core_jobs.running_max = CO_CORE_JOBS_MAX;
     all->checks.running_max = CO_CHECKS_MAX;
     all->comparisons.running_max = CO_COMPARISONS_MAX;
+    all->benches.running_max = 1;
     list_init(&all->running);
     list_init(&all->core_jobs.waiting);
     list_init(&all->checks.waiting);
     list_init(&all->comparisons.waiting);
+    list_init(&all->benches.waiting);
 }
 
 void cos_trim(struct disk_target *dt)
@@ -134,6 +136,7 @@ void cos_assert(const struct disk_target *dt)
     queue_assert(dt, &dt->cos.core_jobs);
     queue_assert(dt, &dt->cos.checks);
     queue_assert(dt, &dt->cos.comparisons);
+    queue_assert(dt, &dt->cos.benches);
     CHECK(tasks_stack_count(dt->cos.tasks) <= STACKS_MAX);
 }
 

@@ -101,6 +101,12 @@ void peers_release(struct disk_target *dt);
 void peers_suspect_route(struct disk_target *dt, uint32_t target, const char *from);
 int peers_find(void *arg, uint32_t node, char ret_address[SOCK_TEXT_SIZE]);
 
+/* ---- bench.c: these serve the messages of their names ---- */
+
+void bench_on_disk(struct disk_target *dt, struct rpc_request *take_request);
+void bench_on_link(struct disk_target *dt, struct rpc_request *take_request);
+void bench_on_sink(struct disk_target *dt, struct rpc_request *take_request);
+
 /* ---- deletes.c ---- */
 
 void deletes_take(struct disk_target *dt, const struct msg_heartbeat_r *m);

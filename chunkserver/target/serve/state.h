@@ -150,7 +150,7 @@ struct co_queue {
 struct coroutines {
     struct tasks *tasks;
     struct list running; /* struct co */
-    struct co_queue core_jobs, checks, comparisons;
+    struct co_queue core_jobs, checks, comparisons, benches;
 };
 
 struct peers {

@@ -1,7 +1,9 @@
 /* Numbers for people, and paths. */
 #include <string.h>
 
+#include "common/base/latency.h"
 #include "tests/unit/tools/test_tools.h"
+#include "tools/bench/outliers.h"
 #include "tools/cluster/path.h"
 #include "tools/cli/text.h"
 
@@ -139,15 +141,39 @@ static void prefix_means_remote(void)
     CU_ASSERT_FALSE(place.is_remote);
 }
 
-#define TESTS(T)                   \
-    T(bytes_take_the_largest_unit) \
-    T(rates_need_time)             \
-    T(durations_change_form)       \
-    T(counts_have_commas)          \
-    T(tables_fit_the_terminal)     \
-    T(paths_split)                 \
-    T(dots_are_no_names)           \
-    T(paths_join)                  \
+static void outliers_are_far_from_the_others(void)
+{
+    uint64_t usual, rates[] = {200, 0, 99, 210, 110}, flushes[] = {8000, 9000, 30000, 0};
+    CU_ASSERT_TRUE(outlier_by_rate(rates, 5, 2, &usual) && usual == 200);
+    CU_ASSERT_FALSE(outlier_by_rate(rates, 5, 4, &usual));
+    CU_ASSERT_FALSE(outlier_by_rate(rates, 5, 1, &usual)); /* not measured */
+    CU_ASSERT_FALSE(outlier_by_rate(rates, 2, 0, &usual)); /* it has no peer */
+    CU_ASSERT_TRUE(outlier_by_latency(flushes, 4, 2, &usual) && usual == 8000);
+    CU_ASSERT_FALSE(outlier_by_latency(flushes, 4, 1, &usual));
+    CU_ASSERT_FALSE(outlier_by_latency((uint64_t[]){100, 900}, 2, 1, &usual)); /* noise */
+}
+
+static void percentiles_take_the_nearest_rank(void)
+{
+    struct latencies all = {.count = 0};
+    CU_ASSERT_EQUAL(latencies_percentile(&all, 50), 0);
+    for (unsigned i = 0; i < 200; i++)
+        latencies_add(&all, i * 7 % 200 + 1);
+    CU_ASSERT_EQUAL(latencies_percentile(&all, 50), 100);
+    CU_ASSERT_EQUAL(latencies_percentile(&all, 99), 198);
+}
+
+#define TESTS(T)                         \
+    T(bytes_take_the_largest_unit)       \
+    T(rates_need_time)                   \
+    T(durations_change_form)             \
+    T(counts_have_commas)                \
+    T(tables_fit_the_terminal)           \
+    T(outliers_are_far_from_the_others)  \
+    T(percentiles_take_the_nearest_rank) \
+    T(paths_split)                       \
+    T(dots_are_no_names)                 \
+    T(paths_join)                        \
     T(prefix_means_remote)
 CU_TestInfo tests_text[] = {
 #define T(name) {#name, name},

@@ -1,0 +1,374 @@
+/* cairn bench: measures each disk, the links between the servers, and files from end to end. One
+ * measurement runs at a time, so that none disturbs another. */
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "common/base/conf.h"
+#include "common/base/xalloc.h"
+#include "tools/bench/files.h"
+#include "tools/bench/outliers.h"
+#include "tools/check/disks.h"
+#include "tools/cli/json.h"
+#include "tools/cli/text.h"
+#include "tools/cluster/path.h"
+#include "tools/cluster/targets.h"
+#include "tools/cmd/commands.h"
+
+#include "common/base/banned.h"
+
+enum {
+    MS_DEFAULT = 2000,
+    MS_MIN = 50,
+    MS_MAX = 5000,
+    PEERS_MAX = 3, /* to which each server sends */
+    FIGURES_MAX = 4,
+};
+
+/* ---- what is measured ---- */
+
+struct figure {
+    const char *key, *head, *words;
+    bool is_rate;  /* bytes a second; else microseconds */
+    bool is_noisy; /* too much so to find outliers by it */
+};
+
+struct row {
+    char name[2 * TARGET_TEXT_MAX + 4];
+    uint8_t group;                /* only rows of one group are compared */
+    uint64_t values[FIGURES_MAX]; /* 0 = not measured */
+};
+
+struct section {
+    const char *key, *head;
+    struct figure figures[FIGURES_MAX];
+    unsigned figure_count;
+    struct row *rows;
+    size_t row_count;
+};
+
+struct bench {
+    struct disks d;
+    uint32_t ms;
+    struct target_set chosen; /* empty = all */
+    struct section disks, links;
+    struct file_figures files;
+    bool has_files, is_partial;
+};
+
+static const struct section disk_section = {
+    .key = "disks",
+    .head = "DISK",
+    .figures = {{"write_rate", "WRITE", "writes", true, false},
+                {"read_rate", "READ", "reads", true, false},
+                {"flush_us", "FLUSH", "flushes in", false, false},
+                {"flush_p99_us", "FLUSH p99", "", false, true}},
+    .figure_count = 4};
+static const struct section link_section = {
+    .key = "links",
+    .head = "LINK",
+    .figures = {{"rate", "THROUGHPUT", "carries", true, false},
+                {"round_trip_us", "ROUND TRIP", "has a round trip of", false, false}},
+    .figure_count = 2};
+
+static struct row *add_row(struct section *s)
+{
+    s->rows = xrealloc(s->rows, (s->row_count + 1) * sizeof *s->rows);
+    s->rows[s->row_count] = (struct row){.group = 0};
+    return &s->rows[s->row_count++];
+}
+
+/* ---- measuring ---- */
+
+static bool is_chosen(const struct bench *b, const struct target *t)
+{
+    for (unsigned i = 0; i < b->chosen.count; i++)
+        if (b->chosen.refs[i].target == t->id)
+            return true;
+    return b->chosen.count == 0 && t->state != TARGET_OUT;
+}
+
+/* False: it was not measured, and the reason is printed. */
+static bool ask(struct bench *b, const struct target *t, const struct row *row,
+                struct wire_message message, struct bytes *answer)
+{
+    if (isatty(STDERR_FILENO))
+        (void)fprintf(stderr, "measuring %s\033[K\r", row->name);
+    int status = disks_ask(&b->d, t->id, message, answer);
+    if (isatty(STDERR_FILENO))
+        (void)fputs("\033[K", stderr);
+    if (status != 0)
+        (void)complain_text(EXIT_PARTIAL, "%s was not measured (%s)", row->name, b->d.why.text);
+    b->is_partial = b->is_partial || status != 0;
+    return status == 0;
+}
+
+static void measure_disk(struct bench *b, const struct target *t)
+{
+    struct bytes answer = {0};
+    struct msg_bench_disk_r r;
+    struct row *row = add_row(&b->disks);
+    (void)snprintf(row->name, sizeof row->name, "%s", t->name);
+    row->group = t->disk_class;
+    if (ask(b, t, row, MESSAGE(bench_disk, .ms = b->ms), &answer) &&
+        decode_bench_disk_r(bytes_slice(&answer), &r) == 0)
+        memcpy(row->values, (uint64_t[]){r.write_rate, r.read_rate, r.flush_us, r.flush_p99_us},
+               sizeof row->values);
+    bytes_release(&answer);
+}
+
+static void measure_link(struct bench *b, const struct target *from, const struct target *to)
+{
+    struct bytes answer = {0};
+    struct msg_bench_link_r r;
+    struct row *row = add_row(&b->links);
+    (void)snprintf(row->name, sizeof row->name, "%.*s -> %.*s", (int)strcspn(from->name, "."),
+                   from->name, (int)strcspn(to->name, "."), to->name);
+    if (ask(b, from, row, MESSAGE(bench_link, .target = to->id, .ms = b->ms / 2), &answer) &&
+        decode_bench_link_r(bytes_slice(&answer), &r) == 0) {
+        row->values[0] = r.rate;
+        row->values[1] = r.round_trip_us;
+    }
+    bytes_release(&answer);
+}
+
+/* The first running disk of a server stands for it. Each server sends to the next few. */
+static void measure_links(struct bench *b)
+{
+    const struct shard_table *table = &b->d.table;
+    const struct target **servers = xcalloc(table->target_count + 1, sizeof *servers);
+    unsigned count = 0;
+    for (const struct target *t = table->targets; t < table->targets + table->target_count; t++) {
+        unsigned known = 0;
+        while (known < count && strcmp(servers[known]->host, t->host) != 0)
+            known++;
+        if (t->state == TARGET_UP &&
+            (known == count || is_chosen(b, t) > is_chosen(b, servers[known])))
+            servers[known] = t;
+        count += t->state == TARGET_UP && known == count;
+    }
+    for (unsigned from = 0; from < count; from++)
+        for (unsigned step = 1; step < count && step <= PEERS_MAX; step++)
+            if (is_chosen(b, servers[from]) || is_chosen(b, servers[(from + step) % count]))
+                measure_link(b, servers[from], servers[(from + step) % count]);
+    free(servers);
+}
+
+static void measure_files(struct bench *b, uint64_t dir)
+{
+    int status = disks_files(&b->d);
+    if (status == 0)
+        status = bench_files(b->d.files, dir, 2 * b->ms, &b->files);
+    b->has_files = status == 0;
+    b->is_partial = b->is_partial || status != 0;
+    if (status != 0)
+        (void)complain(status, "files were not measured");
+}
+
+/* ---- reporting ---- */
+
+static const char *text_of(const struct figure *f, uint64_t value, char ret_text[TEXT_SIZE])
+{
+    if (value == 0)
+        return "-";
+    if (f->is_rate)
+        return text_rate(value, 1000, ret_text);
+    (void)snprintf(ret_text, TEXT_SIZE, "%.2f ms", (double)value / 1000);
+    return ret_text;
+}
+
+static bool is_outlier(const struct section *s, size_t at, unsigned figure, uint64_t *ret_usual)
+{
+    const struct figure *f = &s->figures[figure];
+    uint64_t *values = xcalloc(s->row_count, sizeof *values);
+    for (size_t i = 0; i < s->row_count; i++)
+        values[i] = s->rows[i].group == s->rows[at].group ? s->rows[i].values[figure] : 0;
+    bool is_odd =
+        (f->is_rate ? outlier_by_rate : outlier_by_latency)(values, s->row_count, at, ret_usual);
+    free(values);
+    return is_odd && !f->is_noisy;
+}
+
+/* Appends them to `list`, or prints them if that is NULL. Returns their number. */
+static unsigned report_outliers(const struct section *s, json_t *list)
+{
+    char own[TEXT_SIZE], others[TEXT_SIZE];
+    unsigned count = 0;
+    uint64_t usual;
+    for (size_t at = 0; at < s->row_count; at++)
+        for (unsigned i = 0; i < s->figure_count; i++) {
+            const struct row *row = &s->rows[at];
+            const struct figure *f = &s->figures[i];
+            if (!is_outlier(s, at, i, &usual))
+                continue;
+            count++;
+            if (list)
+                json_array_append_new(list, json_pack("{s:o s:s s:o s:o}", "name",
+                                                      json_of_text(row->name), "figure", f->key,
+                                                      "value", json_of_number(row->values[i]),
+                                                      "others", json_of_number(usual)));
+            else
+                text_print_line(stdout, "outlier      %s %s %s; the others, %s", row->name,
+                                f->words, text_of(f, row->values[i], own),
+                                text_of(f, usual, others));
+        }
+    return count;
+}
+
+static void print_section(const struct section *s)
+{
+    struct text_table table;
+    char texts[FIGURES_MAX][TEXT_SIZE];
+    const char *cells[FIGURES_MAX + 1] = {s->head};
+    if (s->row_count == 0)
+        return;
+    text_table_init(&table, s->figure_count + 1);
+    for (unsigned i = 0; i < s->figure_count; i++)
+        cells[i + 1] = s->figures[i].head;
+    text_table_row(&table, cells);
+    for (const struct row *row = s->rows; row < s->rows + s->row_count; row++) {
+        cells[0] = row->name;
+        for (unsigned i = 0; i < s->figure_count; i++)
+            cells[i + 1] = text_of(&s->figures[i], row->values[i], texts[i]);
+        text_table_row(&table, cells);
+    }
+    text_table_print(&table);
+    text_table_release(&table);
+    (void)putchar('\n');
+}
+
+static void print_report(const struct bench *b)
+{
+    const struct file_figures *f = &b->files;
+    char x[TEXT_SIZE], y[TEXT_SIZE], z[TEXT_SIZE];
+    print_section(&b->disks);
+    print_section(&b->links);
+    if (b->has_files) {
+        (void)printf("large file   %s: written at %s, read back at %s (from the servers' caches)\n",
+                     text_bytes(f->large_bytes, x), text_rate(f->write_rate, 1000, y),
+                     text_rate(f->read_rate, 1000, z));
+        (void)printf("small files  %s a second: %s each, with fsync, %u at a time\n",
+                     text_count(f->small_per_s, x), text_bytes(BENCH_SMALL_BYTES, y),
+                     BENCH_SMALL_AT_ONCE);
+        (void)printf("fsync        %.2f ms after an overwrite; p99 %.2f ms\n", f->fsync_us / 1000.0,
+                     f->fsync_p99_us / 1000.0);
+    }
+    unsigned count = report_outliers(&b->disks, NULL);
+    if (count + report_outliers(&b->links, NULL) == 0)
+        (void)printf("outliers     none\n");
+}
+
+static json_t *json_of_section(const struct section *s)
+{
+    json_t *list = json_array();
+    for (const struct row *row = s->rows; row < s->rows + s->row_count; row++) {
+        json_t *object = json_pack("{s:o}", "name", json_of_text(row->name));
+        for (unsigned i = 0; i < s->figure_count; i++)
+            json_object_set_new(object, s->figures[i].key,
+                                row->values[i] ? json_of_number(row->values[i]) : json_null());
+        json_array_append_new(list, object);
+    }
+    return list;
+}
+
+static void print_json_report(const struct bench *b)
+{
+    json_t *files = b->has_files ? json_object() : json_null(), *outliers = json_array();
+#define NUMBER(field) json_object_set_new(files, #field, json_of_number(b->files.field))
+    if (b->has_files) {
+        NUMBER(large_bytes), NUMBER(write_rate), NUMBER(read_rate);
+        NUMBER(small_per_s), NUMBER(fsync_us), NUMBER(fsync_p99_us);
+    }
+#undef NUMBER
+    (void)report_outliers(&b->disks, outliers);
+    (void)report_outliers(&b->links, outliers);
+    json_print(json_pack("{s:i s:o s:o s:o s:o s:b}", "version", 1, b->disks.key,
+                         json_of_section(&b->disks), b->links.key, json_of_section(&b->links),
+                         "files", files, "outliers", outliers, "complete", !b->is_partial));
+}
+
+/* ---- the command ---- */
+
+static int choose_targets(struct bench *b, const struct arguments *a)
+{
+    struct bytes bytes = {0};
+    struct msg_status_r s;
+    int status = status_fetch(b->d.admin, &bytes, &s, &b->d.why);
+    if (status == 0)
+        status = targets_choose(&s, a->words, a->word_count, false, &b->chosen, &b->d.why);
+    bytes_release(&bytes);
+    return status == 0 ? EXIT_GOOD
+                       : complain_text((enum exit_code)exit_of(status), "%s", b->d.why.text);
+}
+
+static int find_dir(const struct arguments *a, const char *cluster, uint64_t *ret_dir)
+{
+    struct place place;
+    const char *word = option_given(a, "dir") ? option_text(a, "dir") : "cairn:/";
+    if (place_parse(word, &place) != 0 || !place.is_remote ||
+        (place.cluster[0] && strcmp(place.cluster, cluster) != 0))
+        return complain_text(EXIT_USAGE, "--dir: %s is not in this cluster; write cairn:/PATH",
+                             word);
+    return place_live_dir(cluster, place.path, ret_dir);
+}
+
+static int measure(struct bench *b, const struct arguments *a)
+{
+    const struct shard_table *table = &b->d.table;
+    bool wants_files = a->word_count == 0 || option_given(a, "dir");
+    uint64_t dir = 0;
+    int code = a->word_count > 0 ? choose_targets(b, a) : EXIT_GOOD;
+    if (code == EXIT_GOOD && wants_files)
+        code = find_dir(a, b->d.cluster, &dir);
+    if (code != EXIT_GOOD)
+        return code;
+    for (unsigned i = 0; i < table->target_count; i++)
+        if (is_chosen(b, &table->targets[i]))
+            measure_disk(b, &table->targets[i]);
+    measure_links(b);
+    if (wants_files)
+        measure_files(b, dir);
+    a->is_json ? print_json_report(b) : print_report(b);
+    return b->is_partial ? EXIT_PARTIAL : EXIT_GOOD;
+}
+
+static int run_bench(const struct arguments *a)
+{
+    char cluster[CLUSTER_TEXT_MAX];
+    uint64_t ms = MS_DEFAULT;
+    if (option_given(a, "time") &&
+        (conf_parse_time(option_text(a, "time"), &ms, NULL) != 0 || ms < MS_MIN || ms > MS_MAX))
+        return complain_text(EXIT_USAGE, "--time: give a duration from 50ms to 5s");
+    struct bench *b = xcalloc(1, sizeof *b);
+    b->ms = (uint32_t)ms;
+    b->disks = disk_section;
+    b->links = link_section;
+    int code = cluster_of(a, cluster);
+    if (code == EXIT_GOOD)
+        code = disks_open(cluster, &b->d);
+    if (code == EXIT_GOOD) {
+        code = measure(b, a);
+        disks_close(&b->d);
+    }
+    free(b->disks.rows);
+    free(b->links.rows);
+    free(b);
+    return code;
+}
+
+const struct command command_bench = {
+    .name = "bench",
+    .run = run_bench,
+    .usage = "[NAME...] [--dir DIRECTORY] [--time DURATION] [-o json]",
+    .summary = "measure the disks, the network and files, and point out slow hardware",
+    .examples = "sudo cairn bench\n"
+                "sudo cairn bench n3\n"
+                "sudo cairn bench --dir cairn:/fast -o json\n",
+    .words_max = 64,
+    .options = {OPTION_CLUSTER,
+                OPTION_OUTPUT,
+                {"dir", 0, OPTION_VALUE, "DIRECTORY",
+                 "write files with its replicas and disks (default cairn:/)"},
+                {"time", 't', OPTION_VALUE, "DURATION", "of each test of a disk (default 2s)"}},
+};
