@@ -143,6 +143,25 @@ static int walk(struct co *co, struct loss_walk *w)
     return status;
 }
 
+static struct loss_walk *walk_create(struct disk_target *dt, uint8_t layout, uint32_t shard)
+{
+    struct loss_walk *w = xcalloc(1, sizeof *w);
+    w->dt = dt;
+    w->layout = layout;
+    w->shard = shard;
+    list_append(&dt->repair->losses.walks, &w->node);
+    dt->repair->losses.walk_count++;
+    return w;
+}
+
+static void walk_destroy(struct loss_walk *w)
+{
+    w->dt->repair->losses.walk_count--;
+    list_remove(&w->node);
+    bytes_release(&w->lost);
+    free(w);
+}
+
 static void run_walk(struct co *co, void *arg)
 {
     struct loss_walk *w = arg;
@@ -151,23 +170,15 @@ static void run_walk(struct co *co, void *arg)
         .chunks = {.count = w->lost_count, .raw = bytes_slice(&w->lost)}, .end = !w->has_more};
     if (w->offer)
         co_reply(co, w->offer, status, MESSAGE_OF(resync_inventory_r, &r));
-    w->dt->repair->losses.walk_count--;
-    list_remove(&w->node);
-    bytes_release(&w->lost);
-    free(w);
+    walk_destroy(w);
 }
 
 static void walk_start(struct disk_target *dt, uint8_t layout, uint32_t shard, bool repairs,
                        struct rpc_request *take_offer)
 {
-    struct loss_walk *w = xcalloc(1, sizeof *w);
-    w->dt = dt;
+    struct loss_walk *w = walk_create(dt, layout, shard);
     w->offer = take_offer;
-    w->layout = layout;
-    w->shard = shard;
     w->repairs = repairs;
-    list_append(&dt->repair->losses.walks, &w->node);
-    dt->repair->losses.walk_count++;
     (void)co_start(dt, run_walk, w);
 }
 
@@ -181,10 +192,10 @@ static const struct shard *shard_in_sync(const struct disk_target *dt, uint8_t l
 }
 
 /* Only the walk that finds a part missing tells the backfill, so no second one may overtake it. */
-static bool must_wait(const struct losses *l, const struct msg_stray_offer *m)
+static bool must_wait(const struct losses *l, uint8_t layout, uint32_t shard)
 {
     LIST_EACH_OF(const struct loss_walk, w, &l->walks, node)
-        if (layout_is_cold(m->layout) && w->layout == m->layout && w->shard == m->shard)
+        if (layout_is_cold(layout) && w->layout == layout && w->shard == shard)
             return true;
     return l->walk_count >= WALKS_MAX;
 }
@@ -207,16 +218,32 @@ void losses_on_offer(struct disk_target *dt, struct rpc_request *take_request)
     else if (size.lost > 0 &&
              (!holder || holder->state != TARGET_UP)) /* the table is old; repairs would skip it */
         rpc_reply_error(take_request, -ERR_UNAVAILABLE, NULL, NULL);
-    else if (must_wait(&dt->repair->losses, &m))
+    else if (must_wait(&dt->repair->losses, m.layout, m.shard))
         rpc_reply_error(take_request, -ERR_BUSY, NULL, NULL);
     else
         walk_start(dt, m.layout, m.shard, m.repairs != 0, take_request);
 }
 
+/* A cold shard that is not in sync needs nothing: its backfill looks for itself. */
+int losses_look_for_missing(struct co *co, uint8_t layout, uint32_t shard)
+{
+    struct disk_target *dt = co->dt;
+    if (!target_has_lease(dt) || must_wait(&dt->repair->losses, layout, shard))
+        return -ERR_BUSY;
+    if (!shard_in_sync(dt, layout, shard))
+        return layout_is_cold(layout) || stray_is(dt, layout, shard) ? 0 : -ERR_NOT_SYNCED;
+    struct loss_walk *w = walk_create(dt, layout, shard);
+    int status = co_work(co, dt->behind, find_missing, w);
+    if (status == 0 && (w->missing_count > 0 || !layout_is_cold(layout)))
+        status = walk(co, w);
+    walk_destroy(w);
+    return status;
+}
+
 static bool has_own_walk(const struct losses *l)
 {
     LIST_EACH_OF(const struct loss_walk, w, &l->walks, node)
-        if (!w->offer)
+        if (!w->offer && w->repairs)
             return true;
     return false;
 }

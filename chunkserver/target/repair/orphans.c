@@ -1,7 +1,8 @@
 /* After a power cut, moves the orphaned chunk files to trash/ (store.h). No other job would meet
- * them, because the index does not know them.
+ * them, because the index does not know them. It also looks for the opposite: chunks whose files a
+ * file system check has removed.
  *
- * It lists each directory once, which takes a hard disk with ten million chunks about 20 minutes.
+ * It lists each directory twice. Once takes a hard disk with ten million chunks about 20 minutes.
  * Nothing waits for it, so it uses a fifth of the disk's time. The label says that it is due until
  * it has succeeded, so a restart repeats it. */
 #include <stdlib.h>
@@ -10,7 +11,7 @@
 #include "chunkserver/target/repair/repair.h"
 #include "common/base/banned.h"
 
-enum { FIRST_DELAY_MS = 10000, REST_TIMES = 4 };
+enum { FIRST_DELAY_MS = 10000, REST_TIMES = 4, RETRY_MS = 10000 };
 
 struct sweep {
     struct store *store;
@@ -43,6 +44,30 @@ static int end_sweep(void *arg)
     return store_end_sweep(s->store);
 }
 
+/* Returns when all shards are done, or the target closes. One that fails does not hold up the rest.
+ */
+static void look_for_missing(struct co *co)
+{
+    struct bytes list = {0};
+    for (struct store_shard at = {.layout = 0}; store_next_shard(co->dt->store, &at);)
+        bytes_append(&list, &at, sizeof at);
+    struct store_shard *shards = (void *)list.data;
+    for (size_t count = list.size / sizeof *shards, left; count > 0 && co_status(co) == 0;
+         count = left) {
+        left = 0;
+        for (size_t i = 0; i < count && co_status(co) == 0; i++) {
+            uint64_t begun_ms = loop_now_ms();
+            if (losses_look_for_missing(co, shards[i].layout, shards[i].shard) != 0)
+                shards[left++] = shards[i];
+            if (loop_now_ms() > begun_ms)
+                (void)co_sleep_ms(co, REST_TIMES * (loop_now_ms() - begun_ms));
+        }
+        if (left > 0)
+            (void)co_sleep_ms(co, RETRY_MS);
+    }
+    bytes_release(&list);
+}
+
 static void run_sweep(struct co *co, void *arg)
 {
     struct disk_target *dt = arg;
@@ -55,6 +80,7 @@ static void run_sweep(struct co *co, void *arg)
         status = status != 0 ? status : error;
         (void)co_sleep_ms(co, REST_TIMES * (loop_now_ms() - begun_ms));
     }
+    look_for_missing(co);
     if (status == 0)
         status = co_work(co, dt->behind, end_sweep, &s);
     if (s.orphan_count > 0 || (status != 0 && co_status(co) == 0))

@@ -122,6 +122,9 @@ int repair_range(struct co *co, const struct chunk_id *id, const struct wire_sha
 
 struct holders losses_holders(const struct disk_target *dt, uint8_t layout, uint32_t shard);
 void losses_on_offer(struct disk_target *dt, struct rpc_request *take_request);
+/* Looks for chunks of the shard whose files are gone, and has them replaced. After an error, call
+ * it again later: this target is not in sync there, or the replacement has only begun. */
+int losses_look_for_missing(struct co *co, uint8_t layout, uint32_t shard);
 void losses_tick(struct disk_target *dt);
 void losses_assert(const struct disk_target *dt); /* part of disk_target_assert */
 void losses_release(struct disk_target *dt);      /* after the coroutines have ended */

@@ -51,6 +51,13 @@ check "both versions stay" test "$(replicas)" = "$versions" -a "$(replicas | uni
 dd if="$work/files/needle" of="$M/files/needle" conv=notrunc,fsync status=none
 check "until the file is written again" wait_for 30 eval '"$cairn" damage ls && ! says health "REPLICAS_DIFFER|DAMAGED|CHECK_DUE"'
 
+cut_power && umount -l "$M" 2> /dev/null
+gone=$(grep -La "a needle for the scrub" "$D"/c1/data/2-*/* | head -n 1)
+rm "$gone" && cluster_up
+check "a file that a file system check removes after a power cut comes back without a scrub" wait_for 60 test -s "$gone"
+check "health names that disk" wait_for 20 says health "DISK_LACKED  c1 "
+check "and all are in sync" wait_for 60 all_copies
+
 python3 "$here/rot.py" "$D" "${FLIPS:-400}" "${SWAPS:-10}" "${REMOVALS:-6}" | sed 's/^/# /'
 check "the disks are spoilt" test "$(are_whole | grep -c ' 0 faults')" = 0
 timeout 600 "$cairn" scrub --wait | sed 's/^/# /'

@@ -60,38 +60,40 @@ serves_within() { # SECONDS
 }
 exec 3>&1
 
-new_cluster 1024 2
-aged=0
+killed_at_starts() {
+    must "$cairn" dev kill c1
+    for delay in 0.01 0.03 0.1 0.3 ${TIMED:+2 6}; do
+        hard_disk_timed "${TIMED:-0}"
+        timeout -s KILL "$delay" "$build/chunkserver/cairn-chunkserver" --config "$D/c1/chunkserver.conf" > /dev/null 2>&1
+    done 2> /dev/null
+    check "it serves after kills during its start" serves_within 60
+    check "they need no scan" has_started_by repaired
+    must wait_for 600 all_copies
+}
+
+# The power cut comes last. Ten seconds after it, c1 would begin to notice that the aged chunks have no files.
 for chunks in 20000 "${CHUNKS:-200000}"; do
+    new_cluster 1024 2
     must stop_server c1
     must stop_server c2
-    "$helpers/age-index" "$D/c2/data" 2 1024 $aged $((chunks - aged)) &
-    must "$helpers/age-index" "$D/c1/data" 2 1024 $aged $((chunks - aged))
+    "$helpers/age-index" "$D/c2/data" 2 1024 0 "$chunks" &
+    must "$helpers/age-index" "$D/c1/data" 2 1024 0 "$chunks"
     must wait $!
-    aged=$chunks
     must "$cairn" dev start c2
     must c1_starts
     must c1_shuts_down
     measure clean_start "$chunks" serves_within 60
     must wait_for 600 all_copies
     measure return "$chunks" c2_returns
+    [ "$chunks" = 20000 ] || killed_at_starts
     must write_some "${FILES:-20}"
     must c1_loses_power
     measure power_cut "$chunks" serves_within 180
     check "the power cut at $chunks chunks needs no scan" has_started_by repaired
-    must wait_for 600 all_copies
 done
 slope clean_start 0.003 0.05 100
 slope power_cut 0.003 0.05 100
 slope return 0.003 0.05 100
-
-must "$cairn" dev kill c1
-for delay in 0.01 0.03 0.1 0.3 ${TIMED:+2 6}; do
-    hard_disk_timed "${TIMED:-0}"
-    timeout -s KILL "$delay" "$build/chunkserver/cairn-chunkserver" --config "$D/c1/chunkserver.conf" > /dev/null 2>&1
-done 2> /dev/null
-check "it serves after kills during its start" serves_within 60
-check "they need no scan" has_started_by repaired
 
 # ---- scrubs, deletes and drains, with files ----
 has_no_more_files() { [ "$(df --output=iused "$D/c1/data" | tail -n 1)" -le "$1" ]; }
