@@ -80,8 +80,9 @@ static void print_result(const char *name, const struct msg_scrub_r *r)
                      text_count(r->pieces_differing, a),
                      text_plural(r->pieces_differing, "place", "places"));
     if (r->pieces_uncompared > 0)
-        (void)printf("%s: up to %s were not compared: another server did not answer\n", name,
-                     text_bytes(r->pieces_uncompared << 20, a));
+        (void)printf("%s: up to %s were not compared with other replicas: they are being written, "
+                     "a replica is not in sync, or an upgrade is not finished\n",
+                     name, text_bytes(r->pieces_uncompared << 20, a));
     if (bad > 0)
         (void)printf("%s: blocks repaired %s, lost %s; chunks unusable %s, not repaired %s\n", name,
                      text_count(r->blocks_repaired, a), text_count(r->blocks_lost, b),

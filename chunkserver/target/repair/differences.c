@@ -5,7 +5,7 @@
  * A version stands for one content, so two hashes can be compared whenever their versions are
  * equal, whatever is written meanwhile. Any other outcome proves nothing, and changes no entry. An
  * entry goes only when its chunk has left this target, or all of its replicas have been found
- * equal. */
+ * equal. A target that has left the shard passes its entry to a member. */
 #include <stdlib.h>
 
 #include "chunkserver/target/repair/repair.h"
@@ -19,6 +19,9 @@ enum {
     REVIEW_EVERY_MS = 5000,
     REVIEW_REST_MS = 200, /* between two chunks */
     LOCK_POLL_MS = 10,
+    RETRY_MS = 20,
+    TRIES_WRITTEN = 5, /* for a chunk that is being written */
+    SYNC_WAIT_MS = 60000,
 };
 
 static const struct small_file file = {"differences", "differences.new",
@@ -147,9 +150,11 @@ static struct msg_chunk_hashes ask_for(const struct difference *at)
 
 static enum likeness judge(const struct hashes *a, const struct hashes *b)
 {
-    if (a->version.epoch == 0 || chunk_version_compare(&a->version, &b->version) != 0 ||
-        !piece_hash_exists(a->pieces) || !piece_hash_exists(b->pieces))
+    if (a->version.epoch == 0 || b->version.epoch == 0 || !piece_hash_exists(a->pieces) ||
+        !piece_hash_exists(b->pieces))
         return LIKENESS_UNKNOWN;
+    if (chunk_version_compare(&a->version, &b->version) != 0)
+        return LIKENESS_WRITTEN;
     return a->chunk_length == b->chunk_length && piece_hashes_match(a->pieces, b->pieces)
                ? LIKENESS_EQUAL
                : LIKENESS_DIFFERENT;
@@ -160,7 +165,8 @@ static enum likeness compare_with_peers(struct co *co, const struct msg_chunk_ha
                                         const struct hashes *own)
 {
     struct chain_view chain = chain_of(co->dt, ask->layout, &ask->id);
-    enum likeness worst = LIKENESS_EQUAL;
+    enum likeness worst =
+        chain.insync_count < layout_copies(ask->layout) ? LIKENESS_UNASKED : LIKENESS_EQUAL;
     for (unsigned i = 0; i < chain.insync_count; i++) {
         struct hashes theirs;
         if (chain.member[i] == co->dt->target)
@@ -186,39 +192,85 @@ static enum likeness compare_at(struct co *co, const struct difference *at, uint
     return compare_with_peers(co, &ask, &own);
 }
 
-static void record(struct co *co, const struct difference *d)
+static void list(struct co *co, const struct difference *d)
 {
     struct differences *all = &co->dt->repair->differences;
-    char chunk[CHUNK_ID_TEXT_SIZE];
-    if (differences_has(co->dt, &d->id))
-        return;
-    chunk_id_format(&d->id, chunk);
-    log_error("scrub.differs",
-              "name=%s chunk=%s inode=%llu offset=%u: its replicas have different bytes; all stay "
-              "as they are. Which file: cairn damage ls",
-              co->dt->config.name, chunk, (unsigned long long)d->id.inode, d->offset);
-    if (all->by_chunk.count >= LISTED_MAX)
+    if (differences_has(co->dt, &d->id) || all->by_chunk.count >= LISTED_MAX)
         return;
     put_entry(all, *d);
     save(co);
 }
 
+static void record(struct co *co, const struct difference *d)
+{
+    char chunk[CHUNK_ID_TEXT_SIZE];
+    chunk_id_format(&d->id, chunk);
+    if (!differences_has(co->dt, &d->id))
+        log_error(
+            "scrub.differs",
+            "name=%s chunk=%s inode=%llu offset=%u: its replicas have different bytes; all stay "
+            "as they are. Which file: cairn damage ls",
+            co->dt->config.name, chunk, (unsigned long long)d->id.inode, d->offset);
+    list(co, d);
+}
+
+/* A scrub often causes a short resync. One that lasts longer is waited for only once. */
+static void await_resync(struct co *co, const struct scrubbed_piece *piece)
+{
+    struct differences *all = &co->dt->repair->differences;
+    for (uint64_t end_ms = loop_now_ms() + SYNC_WAIT_MS;;) {
+        struct chain_view chain = chain_of(co->dt, piece->layout, &piece->id);
+        bool is_syncing = chain.member_count > chain.insync_count &&
+                          chain.insync_count < layout_copies(piece->layout);
+        all->has_waited = is_syncing && (all->has_waited || loop_now_ms() >= end_ms);
+        if (!is_syncing || all->has_waited || co_sleep_ms(co, RETRY_MS) != 0)
+            return;
+    }
+}
+
 enum likeness differences_check(struct co *co, const struct scrubbed_piece *piece)
 {
     struct difference at = {piece->id, piece->layout, piece->offset};
-    struct chain_view chain = chain_of(co->dt, at.layout, &at.id);
     struct hashes own = {piece->version, piece->chunk_length, .pieces = {piece->hash}};
     struct msg_chunk_hashes ask = ask_for(&at);
     uint32_t length;
-    if (co->dt->heartbeat.level < LEVEL_COMPARES || !is_comparer(co->dt, &chain, piece->shard))
+    await_resync(co, piece);
+    struct chain_view chain = chain_of(co->dt, at.layout, &at.id);
+    if (!is_comparer(co->dt, &chain, piece->shard))
         return LIKENESS_UNKNOWN;
+    if (co->dt->heartbeat.level < LEVEL_COMPARES)
+        return LIKENESS_UNASKED;
     ask.is_scrub = true;
     enum likeness likeness = compare_with_peers(co, &ask, &own);
     if (likeness == LIKENESS_DIFFERENT) /* this copy may have been a suspect */
         likeness = compare_at(co, &at, &length);
+    for (unsigned tries = 0;
+         likeness == LIKENESS_WRITTEN && tries < TRIES_WRITTEN && co_sleep_ms(co, RETRY_MS) == 0;
+         tries++)
+        likeness = compare_at(co, &at, &length);
     if (likeness == LIKENESS_DIFFERENT)
         record(co, &at);
     return likeness;
+}
+
+static void run_told(struct co *co, void *arg)
+{
+    struct rpc_request *request = arg;
+    struct msg_chunk_differs m;
+    int status = co_result(co, decode_chunk_differs(request->body, &m));
+    if (status == 0 &&
+        (!layout_is_valid(m.layout) || m.offset >= CHUNK_SIZE || m.offset % HASHED_BYTES_MAX != 0))
+        status = -ERR_INVALID;
+    if (status == 0)
+        list(co, &(struct difference){m.id, m.layout, m.offset});
+    if (status == 0 && co->dt->repair->differences.is_unsaved)
+        status = -ERR_BUSY;
+    co_reply(co, request, status, MESSAGE(done_r));
+}
+
+void differences_on_told(struct disk_target *dt, struct rpc_request *take_request)
+{
+    co_start_queued(dt, &dt->cos.checks, run_told, take_request);
 }
 
 /* ---- the review of the list ---- */
@@ -242,15 +294,20 @@ static bool is_settled(struct co *co, struct difference *d)
     if (co_work(co, dt->behind, stat_chunk, &(struct presence){dt->store, d->id}) ==
         -ERR_LOST_CHUNK)
         return true;
-    uint64_t epoch = chain_of(dt, d->layout, &d->id).epoch;
+    struct chain_view chain = chain_of(dt, d->layout, &d->id);
+    if (stray_is(dt, d->layout,
+                 ring_shard_of_chunk(d->id.inode, d->id.index, dt->table.shard_count)))
+        return chain.insync_count == 0 ||
+               co_call(co, chain.member[0],
+                       MESSAGE(chunk_differs, .id = d->id, .layout = d->layout,
+                               .offset = d->offset)) == 0;
     if (compare_at(co, d, &length) != LIKENESS_EQUAL)
         return false;
     for (d->offset = 0; d->offset < length; d->offset += HASHED_BYTES_MAX)
         if (d->offset != known && compare_at(co, d, &length) != LIKENESS_EQUAL)
             return false;
     d->offset = known;
-    struct chain_view chain = chain_of(dt, d->layout, &d->id);
-    return chain.epoch == epoch && chain.insync_count == layout_copies(d->layout);
+    return chain_of(dt, d->layout, &d->id).epoch == chain.epoch;
 }
 
 static void run_review(struct co *co, void *arg)

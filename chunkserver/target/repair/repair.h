@@ -80,6 +80,7 @@ struct dead_chunks {
 struct differences {
     struct map by_chunk;
     bool is_file_busy, is_unsaved;
+    bool has_waited;        /* in vain, for a resync to end */
     uint64_t review_due_ms; /* UINT64_MAX while a review runs */
 };
 
@@ -155,13 +156,16 @@ struct scrubbed_piece {
 };
 enum likeness {
     LIKENESS_EQUAL,
-    LIKENESS_UNKNOWN, /* it is being written, a copy is bad, or another member compares it */
-    LIKENESS_UNASKED, /* an in-sync member did not answer */
+    LIKENESS_UNKNOWN, /* a copy is bad, or another member compares it */
+    LIKENESS_WRITTEN, /* the versions differ, because it is being written */
+    LIKENESS_UNASKED, /* a replica is out of sync or silent, or the cluster's level is too low */
     LIKENESS_DIFFERENT,
 };
 /* Compares the piece with the other in-sync replicas, and lists its chunk if they differ. */
 enum likeness differences_check(struct co *co, const struct scrubbed_piece *piece);
 bool differences_has(const struct disk_target *dt, const struct chunk_id *id);
+/* Serves chunk_differs. */
+void differences_on_told(struct disk_target *dt, struct rpc_request *take_request);
 void differences_start(struct disk_target *dt);
 void differences_tick(struct disk_target *dt);
 

@@ -194,7 +194,7 @@ static void compare_pieces(struct co *co, struct scrub *s)
     for (uint32_t i = 0; i < w->piece_count && co_status(co) == 0; i++) {
         enum likeness likeness = differences_check(co, &w->pieces[i]);
         s->found.pieces_differing += likeness == LIKENESS_DIFFERENT;
-        s->found.pieces_uncompared += likeness == LIKENESS_UNASKED;
+        s->found.pieces_uncompared += likeness == LIKENESS_UNASKED || likeness == LIKENESS_WRITTEN;
     }
 }
 
