@@ -7,6 +7,7 @@
 #include "common/base/checksum.h"
 #include "tests/sim/cluster/drill.h"
 #include "tests/sim/cluster/watch.h"
+#include "tests/world/files.h"
 
 /* ---- D35 ---- */
 
@@ -62,8 +63,55 @@ static void resync_of_a_record(void)
     sample_check(&s);
 }
 
+static void resync_sends_what_differs(void)
+{
+    struct machine *second = site.servers[1];
+    struct sample s = sample_put("d/f", 8 * MIB);
+    server_leaves(second);
+    write_record(&s, 'n');
+    sample_store(&s, 5 * MIB + 1, 100);
+    uint64_t before = second->host->received_bytes;
+    server_returns(second);
+    AWAIT(watch_can_spare(site.servers[0], NULL));
+    EXPECT(second->host->received_bytes - before < MIB);
+    server_leaves(site.servers[0]);
+    sample_check(&s);
+}
+
+/* Adds the polynomial of CRC-32 to the first block. */
+static void change_with_equal_crc(const struct place *p)
+{
+    static const uint8_t polynomial[] = {0x41, 0x06, 0x71, 0xdb, 0x01};
+    site.has_differing_replicas = true;
+    for (unsigned i = 0; i < sizeof polynomial; i++)
+        EXPECT(files_flip(p->drive->machine->host, p->path, BLOCK_SIZE + 10 + i, polynomial[i]));
+}
+
+/* A drain keeps one or both versions. Health must know which, without another scrub. */
+static void differing_replicas_meet_a_drain(void)
+{
+    struct sample s = sample_put("d/f", 8 * BLOCK_SIZE);
+    struct places replicas = replicas_of(s.inode);
+    const char *drained = replicas.at[world_below(2)].drive->machine->host->name;
+    change_with_equal_crc(&replicas.at[0]);
+    insist(EXITS(EXIT_ERROR), "scrub --wait");
+    AWAIT(health_says("REPLICAS_DIFFER"));
+    insist(GOOD, "server drain %s --yes --wait", drained);
+    world_sleep_us(MINUTE);
+    bool differ = health_says("REPLICAS_DIFFER");
+    EXPECT(replicas_of(s.inode).count == 3); /* the stray stays until the next check */
+    EXPECT(attempt(EXITS(differ ? EXIT_ERROR : EXIT_GOOD), "scrub --wait"));
+    sample_store(&s, 0, s.size);
+    AWAIT(!health_says("REPLICAS_DIFFER"));
+    insist(GOOD, "damage ls");
+    activate_server(drained);
+    expect_sound();
+}
+
 const struct drill resync_drills[] = {
     DRILL(rot_after_a_resync, 2, 1, 2),
     DRILL(resync_of_a_record, 2, 1, 2),
+    DRILL(resync_sends_what_differs, 2, 1, 2),
+    DRILL(differing_replicas_meet_a_drain, 3, 1, 2),
     {NULL, NULL, {0}},
 };

@@ -90,7 +90,7 @@ extern struct site {
     unsigned meta_count;   /* that the operator wants */
     unsigned zone_count, rack_count; /* 1: the servers do not name theirs */
     unsigned last_meta_id;
-    bool is_nearly_full, has_rotted, has_lost_headers, has_lost_disks;
+    bool is_nearly_full, has_rotted, has_lost_headers, has_lost_disks, has_differing_replicas;
     bool has_small_disks;    /* of some MiB, so that a test can fill them; set before site_found */
     bool has_forged;         /* a client has attacked a snapshot */
     bool has_gone_back;      /* the metadata was lost, and an older state came back */
