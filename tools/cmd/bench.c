@@ -99,7 +99,9 @@ static bool ask(struct bench *b, const struct target *t, const struct row *row,
     if (isatty(STDERR_FILENO))
         (void)fputs("\033[K", stderr);
     if (status != 0)
-        (void)complain_text(EXIT_PARTIAL, "%s was not measured (%s)", row->name, b->d.why.text);
+        (void)complain_text(EXIT_PARTIAL, "%s was not measured (%s)", row->name,
+                            status == -ERR_NOT_SUPPORTED ? "its server runs an older release"
+                                                         : b->d.why.text);
     b->is_partial = b->is_partial || status != 0;
     return status == 0;
 }
@@ -256,7 +258,7 @@ static void print_report(const struct bench *b)
     }
     unsigned count = report_outliers(&b->disks, NULL);
     if (count + report_outliers(&b->links, NULL) == 0)
-        (void)printf("outliers     none\n");
+        (void)printf("outliers     none%s\n", b->is_partial ? " among what was measured" : "");
 }
 
 static json_t *json_of_section(const struct section *s)

@@ -43,6 +43,8 @@ static int run_meta_dump(const struct arguments *a)
     int status =
         admin_dump(client, false, print_piece, &(struct printing){.has_header = false}, &why);
     (void)blocking_stop(client);
+    if (status == -ERR_STALE_HANDLE)
+        return complain_text(EXIT_ERROR, "the dump is not complete (%s); run it again", why.text);
     if (status != 0)
         return complain(status, "the dump is not complete (%s)", why.text);
     if (fflush(stdout) != 0 || ferror(stdout))
