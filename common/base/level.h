@@ -16,6 +16,7 @@ enum { RELEASE_SIZE = 32 };
 enum {
     /* The last level that has brought something that each mount and tool must know. */
     LEVEL_OF_CLIENTS = 5,
+    LEVEL_COMPARES = 6, /* the scrub compares the replicas with each other */
     LEVEL_PROGRESS = 6, /* a caller knows the message progress_r */
 };
 

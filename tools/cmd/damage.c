@@ -91,7 +91,7 @@ static int summarize(const struct damage *found)
     (void)fflush(stdout);
     (void)fprintf(stderr, "%s %s, %s damaged\n", text_count(found->file_count, all),
                   text_plural(found->file_count, "file", "files"),
-                  text_count(found->damaged_count, some));
+                  text_count(found->damaged_count + found->differing_count, some));
     if (may_return)
         (void)fprintf(stderr, "not final: a server that is away or being refilled may have the "
                               "bytes; start all servers, and check again\n");

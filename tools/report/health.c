@@ -283,6 +283,17 @@ static void judge_unavailable(const struct msg_status_r *s, struct health_report
                   "and then fail; start its server, or mount it again");
 }
 
+/* A lower bound, because each replica lists the chunk. The last report of a disk that is away still
+ * counts: its replica may be the one that is right. */
+static uint64_t differing_chunks(const struct msg_status_r *s)
+{
+    struct rec_target_status t;
+    uint64_t most = 0;
+    for (struct slice at = s->targets.raw; rec_target_status_next(&at, &t);)
+        most = t.differing_chunks > most ? t.differing_chunks : most;
+    return most;
+}
+
 /* One weekly check may fail before that is an alarm. */
 static void judge_files(const struct msg_status_r *s, struct health_report *r)
 {
@@ -290,10 +301,11 @@ static void judge_files(const struct msg_status_r *s, struct health_report *r)
     char age[TEXT_SIZE], count[TEXT_SIZE];
     if (checked.count > 0)
         add(r, HEALTH_ERR,
-            "DAMAGED  %s %s lost bytes at the check of %s ago; list them, and again after "
+            "DAMAGED  %s %s lost bytes%s at the check of %s ago; list them, and again after "
             "restoring or deleting them: cairn damage ls; until then the disks keep old copies, "
             "which take space",
             text_count(checked.count, count), text_plural(checked.count, "file had", "files had"),
+            differing_chunks(s) > 0 ? " or different replicas" : "",
             text_duration(checked.age_ms, age));
     if (health_check_is_due(s, UINT64_MAX))
         add(r, HEALTH_WARN,
@@ -402,19 +414,16 @@ static void judge_index_memory(const struct msg_status_r *s, struct health_repor
             escape_text(worst.name, name, sizeof name));
 }
 
-/* The last report of a disk that is away still counts: its replica may be the one that is right. */
 static void judge_differences(const struct msg_status_r *s, struct health_report *r)
 {
-    struct rec_target_status t;
     char text[TEXT_SIZE];
-    uint64_t count = 0;
-    for (struct slice at = s->targets.raw; rec_target_status_next(&at, &t);)
-        count += t.differing_chunks;
+    uint64_t count = differing_chunks(s);
     if (count > 0)
         add(r, HEALTH_ERR,
-            "REPLICAS_DIFFER  %s %s replicas with different bytes, and a read gets either; which "
-            "files: cairn damage ls",
-            text_count(count, text), text_plural(count, "chunk has", "chunks have"));
+            "REPLICAS_DIFFER  the scrub has found replicas with different bytes in at least %s %s, "
+            "and a read may get "
+            "the wrong ones; which files: cairn damage ls",
+            text_count(count, text), text_plural(count, "chunk", "chunks"));
 }
 
 static struct slice server_of(const struct msg_status_r *s, uint32_t target)

@@ -3,18 +3,21 @@
  * durable list of such chunks, which health and `cairn damage ls` show.
  *
  * A version stands for one content, so two hashes can be compared whenever their versions are
- * equal, whatever is written meanwhile. Any other outcome proves nothing, and changes no entry. An
- * entry goes only when its chunk has left this target, or all of its replicas have been found
- * equal. A target that has left the shard passes its entry to a member. */
+ * equal, whatever is written meanwhile. Any other outcome proves nothing, and changes no entry.
+ *
+ * All members list the chunk, so the entry outlives the loss of a disk. It goes only when its chunk
+ * has left this target, or has been written since and all of its replicas are equal. Equal replicas
+ * alone are not enough: a rebuild may have copied the wrong one. A target that has left the shard
+ * passes its entry to a member. */
 #include <stdlib.h>
 
 #include "chunkserver/target/repair/repair.h"
+#include "common/base/level.h"
 #include "common/base/xalloc.h"
 #include "common/wire/prim.h"
 #include "common/base/banned.h"
 
 enum {
-    LEVEL_COMPARES = 6,
     LISTED_MAX = 4096, /* further ones are only logged, and found again by a later round */
     REVIEW_EVERY_MS = 5000,
     REVIEW_REST_MS = 200, /* between two chunks */
@@ -30,7 +33,8 @@ static const struct small_file file = {"differences", "differences.new",
 struct difference {
     struct chunk_id id;
     uint8_t layout;
-    uint32_t offset; /* of the MiB in which it was last seen */
+    uint32_t offset;              /* of the MiB in which it was last seen */
+    struct chunk_version version; /* of the replicas at that time */
 };
 
 static struct slice key_of(const struct chunk_id *id)
@@ -79,12 +83,15 @@ static void encode(const struct differences *all, struct bytes *out)
         put_chunk(out, d->id);
         put_u8(out, d->layout);
         put_u32(out, d->offset);
+        put_u64(out, d->version.epoch);
+        put_u64(out, d->version.seq);
     }
 }
 
 static bool decode_next(struct wire_in *in, struct difference *d)
 {
-    return get_chunk(in, &d->id) && get_u8(in, &d->layout) && get_u32(in, &d->offset);
+    return get_chunk(in, &d->id) && get_u8(in, &d->layout) && get_u32(in, &d->offset) &&
+           get_u64(in, &d->version.epoch) && get_u64(in, &d->version.seq);
 }
 
 static void run_load(struct co *co, void *arg)
@@ -181,15 +188,20 @@ static enum likeness compare_with_peers(struct co *co, const struct msg_chunk_ha
     return worst;
 }
 
-/* Reads this copy again, too. `ret_length`: of the chunk; not set with LIKENESS_UNKNOWN. */
-static enum likeness compare_at(struct co *co, const struct difference *at, uint32_t *ret_length)
+/* Reads this copy again, too. `ret_own`: its hashes; not set with LIKENESS_UNKNOWN. */
+static enum likeness compare_at(struct co *co, const struct difference *at, struct hashes *ret_own)
 {
     struct msg_chunk_hashes ask = ask_for(at);
-    struct hashes own;
-    if (co_hashes(co, co->dt->target, &ask, &own) != 0)
+    if (co_hashes(co, co->dt->target, &ask, ret_own) != 0)
         return LIKENESS_UNKNOWN;
-    *ret_length = own.chunk_length;
-    return compare_with_peers(co, &ask, &own);
+    return compare_with_peers(co, &ask, ret_own);
+}
+
+static int tell(struct co *co, uint32_t target, const struct difference *d)
+{
+    return co_call(co, target,
+                   MESSAGE(chunk_differs, .id = d->id, .layout = d->layout, .offset = d->offset,
+                           .version_epoch = d->version.epoch, .version_seq = d->version.seq));
 }
 
 static void list(struct co *co, const struct difference *d)
@@ -212,6 +224,11 @@ static void record(struct co *co, const struct difference *d)
             "as they are. Which file: cairn damage ls",
             co->dt->config.name, chunk, (unsigned long long)d->id.inode, d->offset);
     list(co, d);
+    /* A member that misses this is told again by the next scrub. */
+    struct chain_view chain = chain_of(co->dt, d->layout, &d->id);
+    for (unsigned i = 0; i < chain.insync_count; i++)
+        if (chain.member[i] != co->dt->target)
+            (void)tell(co, chain.member[i], d);
 }
 
 /* A scrub often causes a short resync. One that lasts longer is waited for only once. */
@@ -230,10 +247,9 @@ static void await_resync(struct co *co, const struct scrubbed_piece *piece)
 
 enum likeness differences_check(struct co *co, const struct scrubbed_piece *piece)
 {
-    struct difference at = {piece->id, piece->layout, piece->offset};
+    struct difference at = {piece->id, piece->layout, piece->offset, piece->version};
     struct hashes own = {piece->version, piece->chunk_length, .pieces = {piece->hash}};
     struct msg_chunk_hashes ask = ask_for(&at);
-    uint32_t length;
     await_resync(co, piece);
     struct chain_view chain = chain_of(co->dt, at.layout, &at.id);
     if (!is_comparer(co->dt, &chain, piece->shard))
@@ -243,11 +259,12 @@ enum likeness differences_check(struct co *co, const struct scrubbed_piece *piec
     ask.is_scrub = true;
     enum likeness likeness = compare_with_peers(co, &ask, &own);
     if (likeness == LIKENESS_DIFFERENT) /* this copy may have been a suspect */
-        likeness = compare_at(co, &at, &length);
+        likeness = compare_at(co, &at, &own);
     for (unsigned tries = 0;
          likeness == LIKENESS_WRITTEN && tries < TRIES_WRITTEN && co_sleep_ms(co, RETRY_MS) == 0;
          tries++)
-        likeness = compare_at(co, &at, &length);
+        likeness = compare_at(co, &at, &own);
+    at.version = own.version;
     if (likeness == LIKENESS_DIFFERENT)
         record(co, &at);
     return likeness;
@@ -262,7 +279,7 @@ static void run_told(struct co *co, void *arg)
         (!layout_is_valid(m.layout) || m.offset >= CHUNK_SIZE || m.offset % HASHED_BYTES_MAX != 0))
         status = -ERR_INVALID;
     if (status == 0)
-        list(co, &(struct difference){m.id, m.layout, m.offset});
+        list(co, &(struct difference){m.id, m.layout, m.offset, {m.version_epoch, m.version_seq}});
     if (status == 0 && co->dt->repair->differences.is_unsaved)
         status = -ERR_BUSY;
     co_reply(co, request, status, MESSAGE(done_r));
@@ -290,21 +307,22 @@ static int stat_chunk(void *arg)
 static bool is_settled(struct co *co, struct difference *d)
 {
     struct disk_target *dt = co->dt;
-    uint32_t length = 0, known = d->offset;
+    struct hashes own;
+    uint32_t known = d->offset;
     if (co_work(co, dt->behind, stat_chunk, &(struct presence){dt->store, d->id}) ==
         -ERR_LOST_CHUNK)
         return true;
     struct chain_view chain = chain_of(dt, d->layout, &d->id);
     if (stray_is(dt, d->layout,
                  ring_shard_of_chunk(d->id.inode, d->id.index, dt->table.shard_count)))
-        return chain.insync_count == 0 ||
-               co_call(co, chain.member[0],
-                       MESSAGE(chunk_differs, .id = d->id, .layout = d->layout,
-                               .offset = d->offset)) == 0;
-    if (compare_at(co, d, &length) != LIKENESS_EQUAL)
+        return chain.insync_count == 0 || tell(co, chain.member[0], d) == 0;
+    enum likeness likeness = compare_at(co, d, &own);
+    if (likeness == LIKENESS_DIFFERENT)
+        d->version = own.version;
+    if (likeness != LIKENESS_EQUAL || chunk_version_compare(&own.version, &d->version) == 0)
         return false;
-    for (d->offset = 0; d->offset < length; d->offset += HASHED_BYTES_MAX)
-        if (d->offset != known && compare_at(co, d, &length) != LIKENESS_EQUAL)
+    for (d->offset = 0; d->offset < own.chunk_length; d->offset += HASHED_BYTES_MAX)
+        if (d->offset != known && compare_at(co, d, &own) != LIKENESS_EQUAL)
             return false;
     d->offset = known;
     return chain_of(dt, d->layout, &d->id).epoch == chain.epoch;

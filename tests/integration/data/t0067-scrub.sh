@@ -44,7 +44,7 @@ fd = os.open(sys.argv[1], os.O_RDWR)
 os.pwrite(fd, bytes(a ^ b for a, b in zip(os.pread(fd, 5, 9000), b'\x41\x06\x71\xdb\x01')), 9000)" "$chunk"
 versions=$(replicas)
 refuse "the scrub names a file whose replicas differ with equal CRCs" 1 "replicas differ: /files/needle" "$cairn" scrub --wait
-check "health has an error" wait_for 20 says health "REPLICAS_DIFFER  1 chunk"
+check "health has an error" wait_for 20 says health "REPLICAS_DIFFER .* 1 chunk,"
 check "also after a restart" eval 'cluster_down && cluster_up && wait_for 60 all_copies && wait_for 20 says health REPLICAS_DIFFER'
 refuse "the check names the file, too" 1 "/files/needle +its copies differ" "$cairn" damage ls
 check "both versions stay" test "$(replicas)" = "$versions" -a "$(replicas | uniq | wc -l)" = 2

@@ -98,13 +98,32 @@ static void differing_replicas_meet_a_drain(void)
     AWAIT(health_says("REPLICAS_DIFFER"));
     insist(GOOD, "server drain %s --yes --wait", drained);
     world_sleep_us(MINUTE);
-    bool differ = health_says("REPLICAS_DIFFER");
+    EXPECT(health_says("REPLICAS_DIFFER"));  /* also if only one version is left */
     EXPECT(replicas_of(s.inode).count == 3); /* the stray stays until the next check */
-    EXPECT(attempt(EXITS(differ ? EXIT_ERROR : EXIT_GOOD), "scrub --wait"));
+    EXPECT(attempt(EXITS(EXIT_ERROR), "scrub --wait"));
     sample_store(&s, 0, s.size);
     AWAIT(!health_says("REPLICAS_DIFFER"));
     insist(GOOD, "damage ls");
     activate_server(drained);
+    expect_sound();
+}
+
+/* Either server may be the one that has compared. */
+static void differing_replicas_meet_a_dead_server(void)
+{
+    struct sample s = sample_put("d/f", 8 * BLOCK_SIZE);
+    struct places replicas = replicas_of(s.inode);
+    change_with_equal_crc(&replicas.at[0]);
+    insist(EXITS(EXIT_ERROR), "scrub --wait");
+    for (unsigned i = 0; i < 2; i++) {
+        AWAIT(watch_can_spare(site.servers[i], NULL));
+        server_leaves(site.servers[i]);
+        EXPECT(attempt(EXITS(EXIT_ERROR), "damage ls"));
+        server_returns(site.servers[i]);
+    }
+    sample_store(&s, 0, s.size);
+    AWAIT(!health_says("REPLICAS_DIFFER"));
+    insist(GOOD, "damage ls");
     expect_sound();
 }
 
@@ -113,5 +132,6 @@ const struct drill resync_drills[] = {
     DRILL(resync_of_a_record, 2, 1, 2),
     DRILL(resync_sends_what_differs, 2, 1, 2),
     DRILL(differing_replicas_meet_a_drain, 3, 1, 2),
+    DRILL(differing_replicas_meet_a_dead_server, 2, 1, 2),
     {NULL, NULL, {0}},
 };

@@ -122,7 +122,9 @@ static void dead_servers_warn(void)
     healthy();
     targets[0].differing_chunks = 1;
     targets[1].differing_chunks = 2;
-    expect_one(HEALTH_ERR, "REPLICAS_DIFFER  3 chunks have ");
+    expect_one(
+        HEALTH_ERR,
+        "REPLICAS_DIFFER  the scrub has found replicas with different bytes in at least 2 chunks,");
     targets[0].differing_chunks = targets[1].differing_chunks = 0;
     targets[0].index_unlocked_bytes = 1 << 20;
     targets[1].index_unlocked_bytes = 1 << 30;
