@@ -96,7 +96,8 @@ static void differing_replicas_meet_a_drain(void)
     change_with_equal_crc(&replicas.at[0]);
     insist(EXITS(EXIT_ERROR), "scrub --wait");
     AWAIT(health_says("REPLICAS_DIFFER"));
-    insist(GOOD, "server drain %s --yes --wait", drained);
+    /* Partial: the server may also run the only metaserver. */
+    insist(GOOD | EXITS(EXIT_PARTIAL), "server drain %s --yes --wait", drained);
     world_sleep_us(MINUTE);
     EXPECT(health_says("REPLICAS_DIFFER"));  /* also if only one version is left */
     EXPECT(replicas_of(s.inode).count == 3); /* the stray stays until the next check */
