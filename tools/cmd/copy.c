@@ -163,7 +163,7 @@ const struct command command_cp = {
                 "cairn cp /mnt/cairn/big ./big\n"
                 "pg_dump db | cairn cp - cairn:/backup/db.sql\n",
     .words_min = 2,
-    .words_max = 4096,
+    .words_max = UINT_MAX,
     .options = {COPY_OPTIONS,
                 {"recursive", 'r', OPTION_SWITCH, NULL, "include directories and their contents"},
                 {"ignore-existing", 0, OPTION_SWITCH, NULL,

@@ -256,7 +256,7 @@ const struct command command_ls = {
     .summary = "list directory entries, bypassing the mount",
     .examples = "cairn ls --cluster ~/cairn-dev -l cairn:/proj\ncairn ls /mnt/cairn/proj",
     .words_min = 1,
-    .words_max = 64,
+    .words_max = UINT_MAX,
     .options = {OPTION_CLUSTER,
                 OPTION_OUTPUT,
                 {"long", 'l', OPTION_SWITCH, NULL, "show mode, owner, size and time"},
@@ -300,7 +300,7 @@ const struct command command_stat = {
     .summary = "show the attributes of files",
     .examples = "cairn stat /mnt/cairn/a",
     .words_min = 1,
-    .words_max = 64,
+    .words_max = UINT_MAX,
     .options = {OPTION_CLUSTER, OPTION_OUTPUT},
 };
 
@@ -356,7 +356,7 @@ const struct command command_cat = {
     .summary = "write the contents of files to standard output",
     .examples = "cairn cat cairn:/a --cluster ~/cairn-dev",
     .words_min = 1,
-    .words_max = 64,
+    .words_max = UINT_MAX,
     .options = {OPTION_CLUSTER},
 };
 
@@ -394,7 +394,7 @@ const struct command command_mkdir = {
     .summary = "create directories",
     .examples = "cairn mkdir -p cairn:/a/b",
     .words_min = 1,
-    .words_max = 64,
+    .words_max = UINT_MAX,
     .options = {OPTION_CLUSTER,
                 {"parents", 'p', OPTION_SWITCH, NULL,
                  "create missing parents; no error if the directory exists"}},

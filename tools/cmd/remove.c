@@ -109,7 +109,7 @@ const struct command command_rm = {
     .summary = "remove files and directories",
     .examples = "cairn rm -r cairn:/old",
     .words_min = 1,
-    .words_max = 64,
+    .words_max = UINT_MAX,
     .options = {OPTION_CLUSTER,
                 {"recursive", 'r', OPTION_SWITCH, NULL, "include directories and their contents"},
                 {"force", 'f', OPTION_SWITCH, NULL, "ignore paths that do not exist"}},

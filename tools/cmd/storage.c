@@ -266,7 +266,7 @@ const struct command command_storage_set = {
                 "cairn storage set /mnt/cairn/db --replicas 3 -r\n"
                 "sudo cairn storage set /mnt/cairn/archive --cold 4+2 --after 7d --compress\n",
     .words_min = 1,
-    .words_max = 64,
+    .words_max = UINT_MAX,
     .options = {{"replicas", 0, OPTION_VALUE, "N", "the number of copies, 1 to 5"},
                 {"disks", 0, OPTION_VALUE, "CLASS", "the class of disks: " DISK_CLASS_NAMES},
                 {"cold", 0, OPTION_VALUE, "K+M", "files at rest get this erasure code; or none"},
@@ -291,7 +291,7 @@ const struct command command_replicas_set = {
     .examples = "cairn replicas set 3 /mnt/cairn/db -r --wait\n"
                 "cairn replicas set 1 cairn:/scratch --cluster ~/cairn-dev\n",
     .words_min = 2,
-    .words_max = 64,
+    .words_max = UINT_MAX,
     .options = {SET_OPTIONS},
 };
 
@@ -355,7 +355,7 @@ const struct command command_storage_warm = {
     .summary = "give cold files their replicas again, and end the cold rule",
     .examples = "sudo cairn storage warm /mnt/cairn/archive/film --wait\n",
     .words_min = 1,
-    .words_max = 64,
+    .words_max = UINT_MAX,
     .options = {OPTION_CLUSTER,
                 {"force", 0, OPTION_SWITCH, NULL, "begin although the replicas may not fit"},
                 {"bwlimit", 0, OPTION_VALUE, "RATE", "limit in bytes per second, e.g. 150M"},
@@ -574,6 +574,6 @@ const struct command command_storage_get = {
     .examples = "cairn storage get /mnt/cairn/db/a.bin\n"
                 "cairn file locate /mnt/cairn/db/a.bin    # also finds lost blocks\n",
     .words_min = 1,
-    .words_max = 64,
+    .words_max = UINT_MAX,
     .options = {OPTION_CLUSTER, OPTION_OUTPUT},
 };
