@@ -20,6 +20,28 @@
 
 enum { MOMENT_MS = 3000 }; /* the wait without --wait; enough for small files */
 
+/* ---- without a key, through a mount ---- */
+
+/* 0: the path is in no mount of Cairn, or cannot be read. */
+static uint8_t layout_in_mount(const char *path)
+{
+    char copies[4], disks[16] = "";
+    uint8_t disk_class = CLASS_DEFAULT;
+    if (getxattr(path, "user.cairn.replicas", copies, sizeof copies) != 1)
+        return 0;
+    if (getxattr(path, "user.cairn.disks", disks, sizeof disks - 1) > 0)
+        (void)disk_class_parse(disks, &disk_class);
+    return layout_of(disk_class, (unsigned)(copies[0] - '0'));
+}
+
+static bool lacks_key(const char *path)
+{
+    char cluster[CLUSTER_TEXT_MAX];
+    struct client_cluster named;
+    return cluster_of_path(path, cluster) == 0 &&
+           client_cluster_parse(cluster, &named, &(struct err_text){""}) != 0;
+}
+
 /* ---- set ---- */
 
 static void say_set(const char *path, const struct wire_attr *before, struct layout_request request)
@@ -206,6 +228,39 @@ static int set_each(void *arg, struct blocking_client *b, const char *path)
     return code == EXIT_GOOD && c->cold.is_given ? cold_set(b, c, path, &attr) : code;
 }
 
+/* The owner needs no key for this. */
+static int set_in_mount(const char *path, struct layout_request request)
+{
+    struct stat st;
+    char copies = (char)('0' + request.copies);
+    uint8_t before = layout_in_mount(path);
+    if (stat(path, &st) != 0)
+        return complain(err_from_errno(errno), "%s", path);
+    if (before == 0)
+        return complain_text(EXIT_USAGE, "%s is not in a Cairn mount, or you cannot read it", path);
+    if (setxattr(path, "user.cairn.replicas", &copies, 1, 0) != 0)
+        return complain(err_from_errno(errno), "%s", path);
+    say_set(path, &(struct wire_attr){.mode = st.st_mode, .layout = before}, request);
+    return EXIT_GOOD;
+}
+
+static int set_without_key(const struct arguments *a, unsigned first,
+                           const struct storage_change *c)
+{
+    int code = EXIT_GOOD;
+    if (c->is_recursive || c->rate != 0)
+        return complain_text(
+            EXIT_NOT_ALLOWED,
+            "-r and --bwlimit need this host's key, so run the command with sudo\n"
+            "  without sudo: find DIRECTORY -type d,f -exec cairn replicas set %u {} +",
+            c->request.copies);
+    for (unsigned i = first; i < a->word_count; i++) {
+        int its = set_in_mount(a->words[i], c->request);
+        code = its ? its : code;
+    }
+    return code;
+}
+
 static int parse_job_options(const struct arguments *a, struct storage_change *c)
 {
     struct err_text why = {""};
@@ -237,6 +292,8 @@ static int set(const struct arguments *a, const char *replicas, const char *disk
     c.request = (struct layout_request){(uint8_t)(replicas ? replicas[0] - '0' : 0),
                                         (uint8_t)(disks ? 1 + disk_class : 0)};
     int code = parse_job_options(a, &c);
+    if (code == EXIT_GOOD && !disks && !cold.is_given && lacks_key(a->words[first]))
+        return set_without_key(a, first, &c);
     return code != EXIT_GOOD ? code : places_each(a, first, set_each, &c);
 }
 
@@ -493,26 +550,6 @@ static int get_each(void *arg, struct blocking_client *b, const char *path)
 
 /* ---- get through a mount, which tells only the layout ---- */
 
-/* 0: the path is in no mount of Cairn, or cannot be read. */
-static uint8_t layout_in_mount(const char *path)
-{
-    char copies[4], disks[16] = "";
-    uint8_t disk_class = CLASS_DEFAULT;
-    if (getxattr(path, "user.cairn.replicas", copies, sizeof copies) != 1)
-        return 0;
-    if (getxattr(path, "user.cairn.disks", disks, sizeof disks - 1) > 0)
-        (void)disk_class_parse(disks, &disk_class);
-    return layout_of(disk_class, (unsigned)(copies[0] - '0'));
-}
-
-static bool lacks_key(const struct arguments *a)
-{
-    char cluster[CLUSTER_TEXT_MAX];
-    struct client_cluster named;
-    return cluster_of_path(a->words[0], cluster) == 0 &&
-           client_cluster_parse(cluster, &named, &(struct err_text){""}) != 0;
-}
-
 static int get_in_mount(struct view *v, const char *word)
 {
     char origin[PATH_MAX];
@@ -543,7 +580,7 @@ static int run_storage_get(const struct arguments *a)
     struct view v = {.list = NULL};
     bool json = a->is_json;
     v.list = json ? json_array() : NULL;
-    bool is_keyless = lacks_key(a);
+    bool is_keyless = lacks_key(a->words[0]);
     text_table_init(&v.table, is_keyless ? 3 : 5);
     text_table_row(&v.table,
                    (const char *const[]){"PATH", "REPLICAS", "FROM", "IN-SYNC", "SERVERS"});
