@@ -17,12 +17,12 @@ name=offsite-${HOSTNAME:0:56}
 remove_snapshots() {
     local list line path code=0
     # The list below shortens long paths.
-    [ ! -e exports.list ] || xargs -0 -I{} cairn snapshot rm --yes cairn:/{} "$name" < exports.list 2> /dev/null || true
+    [ ! -e exports.list ] || xargs -0 -I{} cairn snapshot remove --yes cairn:/{} "$name" < exports.list 2> /dev/null || true
     list=$(cairn snapshot ls) || { [ $? = 7 ]; return; } # 7: the upgrade is not finished, so there are none
     while IFS= read -r line; do
         case $line in
         /*) line=${line%   held: none expires} && printf -v path %b "${line%   keeps * monthly}" ;;
-        *"B  $name") cairn snapshot rm --yes "cairn:$path" "$name" || code=1 ;;
+        *"B  $name") cairn snapshot remove --yes "cairn:$path" "$name" || code=1 ;;
         esac
     done <<< "$list"
     return $code

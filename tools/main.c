@@ -19,7 +19,7 @@ static const struct command *const server_commands[] = {
     &command_server_remove,       &command_server_forget,      NULL,
 };
 
-static const struct command *const target_commands[] = {
+static const struct command *const disk_commands[] = {
     &command_target_ls,     &command_target_add,    &command_target_replace, &command_target_drain,
     &command_target_remove, &command_target_forget, &command_target_accept,  NULL,
 };
@@ -144,10 +144,11 @@ static const struct command server_group = {
     .subcommands = server_commands,
 };
 
-static const struct command target_group = {
-    .name = "target",
+static const struct command disk_group = {
+    .name = "disk",
+    .alias = "target",
     .summary = "manage targets (the disks of chunkservers)",
-    .subcommands = target_commands,
+    .subcommands = disk_commands,
 };
 
 static const struct command job_group = {
@@ -222,31 +223,39 @@ static const struct command alert_group = {
     .subcommands = alert_commands,
 };
 
+/* clang-format off */
 static const struct command *const commands[] = {
-    &dev_group,      &cluster_group,  &command_token,   &command_join,   &client_group,
-    &key_group,      &command_status, &command_health,  &alert_group,    &command_top,
-    &command_web,    &command_bench,  &server_group,    &target_group,   &job_group,
-    &config_group,   &meta_group,     &command_upgrade, &command_fsck,   &command_scrub,
-    &damage_group,   &file_group,     &command_mount,   &command_umount, &command_ls,
-    &command_stat,   &command_du,     &command_cat,     &command_mkdir,  &command_rm,
-    &command_mv,     &trash_group,    &snapshot_group,  &quota_group,    &storage_group,
-    &replicas_group, &command_cp,     &command_sync,    &offsite_group,  NULL,
+    COMMAND_HEADING("Set up"),
+    &cluster_group, &command_token, &command_join, &command_mount, &command_umount, &dev_group,
+    COMMAND_HEADING("Monitor and diagnose"),
+    &command_status, &command_health, &alert_group, &command_web, &command_top, &command_bench,
+    COMMAND_HEADING("Manage the cluster"),
+    &server_group, &disk_group, &meta_group, &client_group, &job_group, &config_group, &key_group,
+    &command_upgrade,
+    COMMAND_HEADING("Manage storage"),
+    &storage_group, &replicas_group, &quota_group, &snapshot_group, &trash_group, &offsite_group,
+    COMMAND_HEADING("Check integrity"),
+    &command_scrub, &damage_group, &command_fsck, &file_group,
+    COMMAND_HEADING("Work with files"),
+    &command_cp, &command_sync, &command_ls, &command_stat, &command_du, &command_cat,
+    &command_mkdir, &command_rm, &command_mv,
+    NULL,
 };
+/* clang-format on */
 
 int main(int argc, char **argv)
 {
+    static char help[] = "--help";
     if (argc > 1 && strcmp(argv[1], "--version") == 0) {
         (void)printf("cairn %s\n", PACKAGE_VERSION);
         return command_end(EXIT_GOOD);
     }
-    if (argc > 1 && strcmp(argv[1], "help") == 0) {
-        char help[] = "--help";
-        char *words[] = {
-            argv[0],
-            help,
-            NULL,
-        };
-        return command_end(command_run(commands, "cairn", 2, words));
+    if (argc > 1 && strcmp(argv[1], "help") == 0) { /* becomes: cairn WORD... --help */
+        int end = 1;
+        for (; end + 1 < argc && argv[end + 1][0] != '-'; end++)
+            argv[end] = argv[end + 1];
+        argv[end] = help;
+        argc = end + 1;
     }
     return command_end(command_run(commands, "cairn", argc, argv));
 }

@@ -151,7 +151,7 @@ static void print_clients(struct metaserver *m)
         is_first = false;
     }
     if (!is_first)
-        (void)printf(". If one was removed recently, remove it again: cairn client rm NAME\n");
+        (void)printf(". If one was removed recently, remove it again: cairn client remove NAME\n");
 }
 
 static void print_report(const struct history *h)

@@ -226,7 +226,7 @@ static int check_heirs(const struct metaserver *m, const struct msg_target_remov
         if (r.count > 0 && shard_table_check_removal(table, &r) == -ERR_NO_SPACE)
             return err_set(
                 ERR_REFUSED, why,
-                "no other disk%s is up to take the place: add one first, with cairn target add",
+                "no other disk%s is up to take the place: add one first, with cairn disk add",
                 disk_class_suffix(i).text);
     }
     return 0;

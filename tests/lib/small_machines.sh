@@ -42,4 +42,4 @@ servers_up() {
 }
 power_off() { cat "$work/$1"/lib/*.pid | xargs kill -9 2> /dev/null; }
 says() { on n1 cairn "${@:2}" | grep -E "$1"; } # PATTERN WORDS...
-has_chunks() { on n1 cairn target ls -o json | python3 -c "import json, sys; sys.exit(not any(t['id'] == '$1' and t['chunks'] for t in json.load(sys.stdin)))"; }
+has_chunks() { on n1 cairn disk ls -o json | python3 -c "import json, sys; sys.exit(not any(t['id'] == '$1' and t['chunks'] for t in json.load(sys.stdin)))"; }

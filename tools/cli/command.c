@@ -33,7 +33,7 @@ static int find_option(const struct command *c, const char *name, size_t size)
 static int find_letter(const struct command *c, char letter)
 {
     for (int i = 0; i < OPTIONS_MAX && c->options[i].name; i++)
-        if (c->options[i].letter == letter)
+        if (abs(c->options[i].letter) == letter)
             return i;
     return -1;
 }
@@ -174,24 +174,27 @@ int option_number(const struct arguments *a, const char *name, unsigned fallback
 
 static void print_commands(const struct command *const *commands)
 {
+    if ((*commands)->name)
+        printf("\ncommands:\n");
     for (; *commands; commands++)
-        printf("  %-13s %s\n", (*commands)->name, (*commands)->summary);
+        if ((*commands)->name)
+            printf("  %-14s %s\n", (*commands)->name, (*commands)->summary);
+        else
+            printf("\n%s:\n", (*commands)->summary);
 }
 
 void command_help(const struct command *c, const char *prefix)
 {
     printf("usage: %s %s %s\n%s\n", prefix, c->name, c->usage, c->summary);
-    if (c->subcommands) {
-        printf("\ncommands:\n");
+    if (c->subcommands)
         print_commands(c->subcommands);
-    }
     if (c->options[0].name)
         printf("\noptions:\n");
     for (int i = 0; i < OPTIONS_MAX && c->options[i].name; i++) {
         const struct option_row *o = &c->options[i];
         char left[64];
-        snprintf(left, sizeof left, "%c%c%s --%s%s%s", o->letter ? '-' : ' ',
-                 o->letter ? o->letter : ' ', o->letter ? "," : " ", o->name,
+        snprintf(left, sizeof left, "%c%c%s --%s%s%s", o->letter > 0 ? '-' : ' ',
+                 o->letter > 0 ? o->letter : ' ', o->letter > 0 ? "," : " ", o->name,
                  o->kind == OPTION_SWITCH ? "" : " ", o->kind == OPTION_SWITCH ? "" : o->value);
         printf("  %-34s %s\n", left, o->help);
     }
@@ -202,7 +205,7 @@ void command_help(const struct command *c, const char *prefix)
 
 static void overview(const struct command *const *commands, const char *prefix)
 {
-    printf("usage: %s COMMAND [OPTIONS]\n\ncommands:\n", prefix);
+    printf("usage: %s COMMAND [OPTIONS]\n", prefix);
     print_commands(commands);
     printf("\nRun %s COMMAND --help for options and examples.\n", prefix);
 }
@@ -217,7 +220,9 @@ const struct command *command_find(const struct command *const *commands, const 
     *ret_near = NULL;
     for (; *commands; commands++) {
         const struct command *c = *commands;
-        if (strcmp(c->name, name) == 0)
+        if (!c->name)
+            continue;
+        if (strcmp(c->name, name) == 0 || (c->alias && strcmp(c->alias, name) == 0))
             return c;
         CHECK(count < COMMANDS_MAX);
         known[count++] = c->name;

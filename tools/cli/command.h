@@ -33,9 +33,12 @@ enum option_kind {
     OPTION_LIST,  /* a value each time it is given: option_repeated */
 };
 
+/* A short option that still works, but that the help no longer shows. */
+#define FORMER_LETTER(letter) (-(letter))
+
 struct option_row {
     const char *name; /* without the dashes */
-    char letter;      /* 0 = none */
+    int letter;       /* 0 = none; or FORMER_LETTER */
     enum option_kind kind;
     const char *value; /* what the help calls it */
     const char *help;
@@ -55,8 +58,9 @@ struct arguments;
 typedef int command_fn(const struct arguments *a); /* returns an exit code */
 
 struct command {
-    const char *name;
-    command_fn *run; /* NULL: only a group of subcommands */
+    const char *name;  /* NULL: a COMMAND_HEADING */
+    const char *alias; /* also works, but the help does not show it; NULL = none */
+    command_fn *run;   /* NULL: only a group of subcommands */
     const char *usage;
     const char *summary;
     const char *examples; /* one per line */
@@ -64,6 +68,13 @@ struct command {
     struct option_row options[OPTIONS_MAX];   /* ends with an empty row */
     const struct command *const *subcommands; /* ends with NULL; NULL = none */
 };
+
+/* In a list of commands: the help shows those that follow under this title. */
+#define COMMAND_HEADING(title) \
+    &(const struct command)    \
+    {                          \
+        .summary = (title)     \
+    }
 
 struct arguments {
     const struct command *command;

@@ -372,5 +372,5 @@ const struct command command_bench = {
                 OPTION_OUTPUT,
                 {"dir", 0, OPTION_VALUE, "DIRECTORY",
                  "write files with its replicas and disks (default cairn:/)"},
-                {"time", 't', OPTION_VALUE, "DURATION", "of each test of a disk (default 2s)"}},
+                {"time", 0, OPTION_VALUE, "DURATION", "of each test of a disk (default 2s)"}},
 };

@@ -328,11 +328,12 @@ static int run_client_rm(const struct arguments *a)
 }
 
 const struct command command_client_rm = {
-    .name = "rm",
+    .name = "remove",
+    .alias = "rm",
     .run = run_client_rm,
     .usage = "NAME...",
     .summary = "revoke the keys of clients and end their mounts",
-    .examples = "sudo cairn client rm web1\n",
+    .examples = "sudo cairn client remove web1\n",
     .words_min = 1,
     .words_max = 64,
     .options = {OPTION_CLUSTER},
@@ -517,7 +518,7 @@ static int evict(const struct arguments *a, struct clients *c)
     (void)printf("session %llu of %s has ended; a mount that still runs begins a new one\n",
                  (unsigned long long)one.session, label);
     if (one.client.size > 0)
-        (void)printf("  to keep the host out: cairn client rm %s\n",
+        (void)printf("  to keep the host out: cairn client remove %s\n",
                      escape_text(one.client, label, sizeof label));
     return EXIT_GOOD;
 }

@@ -132,7 +132,8 @@ static int run_command(const struct arguments *a, bool mirrors)
 
 #define COPY_OPTIONS                                                                               \
     OPTION_CLUSTER, OPTION_OUTPUT,                                                                 \
-        {"dry-run", 0, OPTION_SWITCH, NULL, "only show what would be done; -v lists each entry"},  \
+        {"dry-run", 'n', OPTION_SWITCH, NULL,                                                      \
+         "only show what would be done; -v lists each entry"},                                     \
         {"checksum", 'c', OPTION_SWITCH, NULL,                                                     \
          "also compare the contents of files with equal size and time"},                           \
         {"verify", 0, OPTION_SWITCH, NULL, "read each new file back and compare"},                 \

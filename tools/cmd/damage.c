@@ -100,7 +100,7 @@ static int summarize(const struct damage *found)
                               "cairn trash purge cairn:/PATH\n");
     if (has_snapped)
         (void)fprintf(stderr, "a damaged file counts in each snapshot that has it; to give one up: "
-                              "cairn snapshot rm cairn:/DIRECTORY NAME\n");
+                              "cairn snapshot remove cairn:/DIRECTORY NAME\n");
     if (found->differing_count > 0)
         (void)fprintf(stderr, "replicas that differ are a defect, and Cairn keeps all of them: see "
                               "\"Replicas differ\" in the guide, and report it\n");
@@ -190,7 +190,7 @@ const struct command command_damage_ls = {
 static const char *obstacle_of(const struct damaged_name *name)
 {
     if (is_snapped(name))
-        return "a snapshot never changes; to give it up: cairn snapshot rm";
+        return "a snapshot never changes; to give it up: cairn snapshot remove";
     return name->is_removed ? "it is in the trash; restore or purge it"
                             : file_cut_obstacle(name->file);
 }

@@ -1,4 +1,4 @@
-/* cairn target add, replace: a new disk for this machine's chunkserver. They keep no state: each
+/* cairn disk add, replace: a new disk for this machine's chunkserver. They keep no state: each
  * run sees in the configuration and in the cluster what is left to do. */
 #include <fcntl.h>
 #include <stdio.h>
@@ -103,7 +103,7 @@ static int check_line(const struct change *c, const char *word)
     if (is_empty && state == TARGET_UP)
         return complain_text(EXIT_REFUSED,
                              "refused: the chunkserver still has the old disk of %s open\n  "
-                             "restart cairn-chunkserver; then: sudo cairn target replace %s %s",
+                             "restart cairn-chunkserver; then: sudo cairn disk replace %s %s",
                              line->name, line->name, word);
     if (is_old && state == TARGET_UP)
         return complain_text(EXIT_REFUSED,
@@ -116,7 +116,7 @@ static int check_line(const struct change *c, const char *word)
     if (!is_old && (is_empty || state == TARGET_FAILED))
         return complain_text(EXIT_REFUSED,
                              "refused: %s is the place of %s\n  with a new disk there: sudo cairn "
-                             "target replace %s %s",
+                             "disk replace %s %s",
                              word, line->name, line->name, word);
     return EXIT_GOOD;
 }
@@ -143,8 +143,7 @@ static int check_old(struct change *c, const char *name)
     if (status != 0)
         return complain_text(
             EXIT_NOT_FOUND,
-            "no disk is called '%s'; it may be replaced already\n  try: sudo cairn target ls",
-            name);
+            "no disk is called '%s'; it may be replaced already\n  try: sudo cairn disk ls", name);
     if (strncmp(name, c->disks.server, size) != 0 || (name[size] != '\0' && name[size] != '.'))
         return complain_text(EXIT_REFUSED,
                              "refused: this machine is %s\n  run the command on the server of %s",
@@ -160,7 +159,7 @@ static int check_old(struct change *c, const char *name)
     return complain_text(EXIT_REFUSED,
                          "refused: %s has the only good copy of %s %s; do not wipe that disk\n"
                          "  mount it again, and restart cairn-chunkserver\n"
-                         "  or, if it is gone for ever: sudo cairn target forget %s --data-loss",
+                         "  or, if it is gone for ever: sudo cairn disk forget %s --data-loss",
                          name, text_count(last, count), text_plural(last, "shard", "shards"), name);
 }
 
@@ -311,7 +310,7 @@ static int change_disk(const char *old, const char *word, struct class_choice ch
     if (code == EXIT_GOOD && old)
         code = finish_replacement(c);
     if (code == EXIT_GOOD)
-        (void)printf("The new disk gets its share in the background: sudo cairn target ls -w\n");
+        (void)printf("The new disk gets its share in the background: sudo cairn disk ls -w\n");
     if (c->client)
         (void)blocking_stop(c->client);
     bytes_release(&c->bytes);
@@ -331,7 +330,7 @@ const struct command command_target_add = {
     .run = run_target_add,
     .usage = "DIRECTORY [--class CLASS]",
     .summary = "give this server the disk that is mounted there",
-    .examples = "sudo cairn target add /mnt/d4\nsudo cairn target add /mnt/nvme1 --class ssd\n",
+    .examples = "sudo cairn disk add /mnt/d4\nsudo cairn disk add /mnt/nvme1 --class ssd\n",
     .words_min = 1,
     .words_max = 1,
     .options = {OPTION_CLASS},
@@ -349,7 +348,7 @@ const struct command command_target_replace = {
     .run = run_target_replace,
     .usage = "NAME DIRECTORY [--class CLASS]",
     .summary = "add a disk to this server, and remove an old one once its data is elsewhere",
-    .examples = "sudo cairn target replace n3.2 /mnt/d2\n",
+    .examples = "sudo cairn disk replace n3.2 /mnt/d2\n",
     .words_min = 2,
     .words_max = 2,
     .options = {OPTION_CLASS},

@@ -25,7 +25,7 @@ struct drain {
 /* The name of a server's first disk is the server's, too. */
 static const char *noun(const struct drain *d)
 {
-    return d->is_exact ? "target" : "server";
+    return d->is_exact ? "disk" : "server";
 }
 
 static int read_options(struct drain *d)
@@ -225,7 +225,7 @@ static int drain(const struct arguments *a, bool exact)
 #define DRAIN_OPTIONS(safe)                                                                     \
     OPTION_CLUSTER, OPTION_OUTPUT,                                                              \
         {"dry-run", 'n', OPTION_SWITCH, NULL, "only show the plan; exit 7 if a check fails"},   \
-        {"wait", 'w', OPTION_SWITCH, NULL,                                                      \
+        {"wait", FORMER_LETTER('w'), OPTION_SWITCH, NULL,                                       \
          "show progress until done; exit 0 means it is safe to " safe},                         \
         {"bwlimit", 0, OPTION_VALUE, "RATE",                                                    \
          "limit in bytes per second, e.g. 150M (0 = no limit)"},                                \
@@ -273,7 +273,7 @@ const struct command command_target_drain = {
     .run = run_target_drain,
     .usage = "NAME... [OPTIONS]",
     .summary = "move all data off single disks, so that they can be removed",
-    .examples = "cairn target drain c3.2 --wait\n",
+    .examples = "cairn disk drain c3.2 --wait\n",
     .words_min = 1,
     .words_max = 64,
     .options = {DRAIN_OPTIONS("take out")},

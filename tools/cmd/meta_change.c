@@ -74,6 +74,7 @@ static int run_meta_remove(const struct arguments *a)
 
 const struct command command_meta_remove = {
     .name = "remove",
+    .alias = "rm",
     .run = run_meta_remove,
     .usage = "NODE [--timeout SECONDS]",
     .summary = "remove a metaserver, running or not, even the leader",

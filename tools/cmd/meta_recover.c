@@ -363,7 +363,7 @@ const struct command command_meta_recover = {
     .words_max = 1,
     .options = {{"force-new-cluster", 0, OPTION_SWITCH, NULL,
                  "required; changes that only the others hold are lost"},
-                {"config", 'c', OPTION_VALUE, "FILE",
+                {"config", FORMER_LETTER('c'), OPTION_VALUE, "FILE",
                  "configuration file of the stopped metaserver"},
                 {"ask", 0, OPTION_VALUE, "HOST:PORT,...",
                  "chunkservers that are not where the directory says"},

@@ -182,7 +182,7 @@ const struct command command_meta_restore = {
                 {"allow-silent", 0, OPTION_SWITCH, NULL, "go on although some disks do not reply"},
                 {"address", 0, OPTION_VALUE, "HOST",
                  "address of this machine, if it had no metaserver"},
-                {"config", 'c', OPTION_VALUE, "FILE",
+                {"config", FORMER_LETTER('c'), OPTION_VALUE, "FILE",
                  "configuration of a metaserver that was set up by hand"},
                 DIRECTORY_OPTION,
                 OPTION_CLUSTER},

@@ -144,11 +144,12 @@ static int run_quota_rm(const struct arguments *a)
 }
 
 const struct command command_quota_rm = {
-    .name = "rm",
+    .name = "remove",
+    .alias = "rm",
     .run = run_quota_rm,
     .usage = "DIRECTORY...",
     .summary = "remove the quota of a directory",
-    .examples = "sudo cairn quota rm cairn:/home/bob\n",
+    .examples = "sudo cairn quota remove cairn:/home/bob\n",
     .words_min = 1,
     .words_max = UINT_MAX,
     .options = {OPTION_CLUSTER},

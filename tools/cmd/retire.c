@@ -115,7 +115,7 @@ static int check_machines(const struct retirement *r)
     struct rec_target_status t, chosen;
     char name[TARGET_NAME_MAX];
     if (!r->set.is_whole)
-        return complain_text(EXIT_USAGE, "name whole servers\n  for a disk: cairn target drain %s",
+        return complain_text(EXIT_USAGE, "name whole servers\n  for a disk: cairn disk drain %s",
                              r->set.text);
     for (struct slice at = r->status.targets.raw; rec_target_status_next(&at, &t);)
         if (t.state != TARGET_OUT && !target_set_has(&r->set, t.target) &&

@@ -203,6 +203,7 @@ const struct command command_scrub = {
                 "cairn scrub c3\n",
     .words_max = 64,
     .options = {OPTION_CLUSTER,
-                {"wait", 'w', OPTION_SWITCH, NULL, "wait for the end, then check all files"},
+                {"wait", FORMER_LETTER('w'), OPTION_SWITCH, NULL,
+                 "wait for the end, then check all files"},
                 {"slow", 0, OPTION_SWITCH, NULL, "go back to the usual pace"}},
 };

@@ -18,7 +18,7 @@ struct order {
     struct bytes bytes;
     struct msg_status_r status;
     struct target_set set;
-    const char *noun; /* "server" or "target", as the command is */
+    const char *noun; /* "server" or "disk", as the command is */
 };
 
 static void order_release(struct order *o)
@@ -34,7 +34,7 @@ static int order_begin(const struct arguments *a, enum naming naming, struct ord
 {
     char cluster[CLUSTER_TEXT_MAX];
     bool exact = naming == NAMES_TARGETS;
-    struct order o = {.noun = exact ? "target" : "server"};
+    struct order o = {.noun = exact ? "disk" : "server"};
     struct err_text why = {""};
     int code = cluster_of(a, cluster);
     if (code == EXIT_GOOD)
@@ -301,7 +301,7 @@ static bool any_is_up(const struct order *o)
 
 static const char *gone_thing(const struct order *o)
 {
-    return strcmp(o->noun, "target") == 0 ? "disk" : "machine";
+    return strcmp(o->noun, "disk") == 0 ? "disk" : "machine";
 }
 
 /* Refuses a removal during a drain. It advises only to let that job finish. */
@@ -370,6 +370,7 @@ static int run_server_remove(const struct arguments *a)
 
 const struct command command_server_remove = {
     .name = "remove",
+    .alias = "rm",
     .run = run_server_remove,
     .usage = "NAME...",
     .summary = "remove drained servers; refused while they hold needed data",
@@ -386,10 +387,11 @@ static int run_target_remove(const struct arguments *a)
 
 const struct command command_target_remove = {
     .name = "remove",
+    .alias = "rm",
     .run = run_target_remove,
     .usage = "NAME...",
     .summary = "remove drained disks; refused while they hold needed data",
-    .examples = "cairn target remove c3.2\n",
+    .examples = "cairn disk remove c3.2\n",
     .words_min = 1,
     .words_max = 64,
     .options = {OPTION_CLUSTER},
@@ -435,7 +437,7 @@ static int forget_refused(const struct order *o)
     for (unsigned i = 0; i < o->set.count; i++)
         if (target_find(&o->status, o->set.refs[i].target, &t) && t.state != TARGET_UP)
             (void)snprintf(dead, sizeof dead,
-                           "\n  only its dead disk: cairn target forget %s --data-loss",
+                           "\n  only its dead disk: cairn disk forget %s --data-loss",
                            target_name(&o->status, t.target, name));
     return complain_text(EXIT_REFUSED,
                          "refused: %s is up, and can be emptied without any loss\n  cairn %s drain "
@@ -499,7 +501,7 @@ static int run_target_forget(const struct arguments *a)
         return forget_them(a, true);
     return complain_text(EXIT_USAGE,
                          "forgetting a disk that was not drained loses what only it holds\n"
-                         "  cairn target drain %s     or, if it is gone for ever:  cairn target "
+                         "  cairn disk drain %s     or, if it is gone for ever:  cairn disk "
                          "forget %s --data-loss",
                          a->words[0], a->words[0]);
 }
@@ -509,7 +511,7 @@ const struct command command_target_forget = {
     .run = run_target_forget,
     .usage = "NAME... --data-loss [--yes]",
     .summary = "give up a dead disk; data that only it held is lost",
-    .examples = "cairn target forget c3.2 --data-loss\n",
+    .examples = "cairn disk forget c3.2 --data-loss\n",
     .words_min = 1,
     .words_max = 64,
     .options = {DATA_LOSS_OPTIONS("required: accept that data may be lost")},
@@ -540,7 +542,7 @@ static int agree_to_accept(const struct order *o, const struct arguments *a, boo
                              "refused: %s was rolled back to an older state, and no other copy of "
                              "%s %s has been compared with it\n"
                              "  start the other servers, or put the right disk back\n"
-                             "  or, if both are gone for ever:  cairn target accept %s --data-loss",
+                             "  or, if both are gone for ever:  cairn disk accept %s --data-loss",
                              o->set.text, text_count(shards, count),
                              text_plural(shards, "shard", "shards"), o->set.text);
     (void)fprintf(stderr,
@@ -584,7 +586,7 @@ const struct command command_target_accept = {
     .run = run_target_accept,
     .usage = "NAME... [--data-loss [--yes]]",
     .summary = "clear the warning about a disk that was rolled back, lost chunks or rots",
-    .examples = "cairn target accept c3.2\n",
+    .examples = "cairn disk accept c3.2\n",
     .words_min = 1,
     .words_max = 64,
     .options = {DATA_LOSS_OPTIONS(

@@ -362,11 +362,12 @@ static int run_rm(const struct arguments *a)
 }
 
 const struct command command_snapshot_rm = {
-    .name = "rm",
+    .name = "remove",
+    .alias = "rm",
     .run = run_rm,
     .usage = "DIRECTORY NAME [--yes]",
     .summary = "remove a snapshot for good",
-    .examples = "sudo cairn snapshot rm cairn:/home before-upgrade\n",
+    .examples = "sudo cairn snapshot remove cairn:/home before-upgrade\n",
     .words_min = 2,
     .words_max = 2,
     .options = {OPTION_CLUSTER, {"yes", 'y', OPTION_SWITCH, NULL, "do not ask for confirmation"}},

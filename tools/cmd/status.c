@@ -348,6 +348,6 @@ const struct command command_target_ls = {
     .run = run_target_ls,
     .usage = "[--cluster X] [-o json]",
     .summary = "list the targets (the disks of the chunkservers)",
-    .examples = "cairn target ls --cluster ~/cairn-dev\n",
+    .examples = "cairn disk ls --cluster ~/cairn-dev\n",
     .options = {OPTION_CLUSTER, OPTION_OUTPUT, WATCH_OPTION},
 };

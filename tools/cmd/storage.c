@@ -309,9 +309,11 @@ static int set(const struct arguments *a, const char *replicas, const char *disk
 static int run_storage_set(const struct arguments *a)
 {
     struct cold_request cold;
+    const char *disks = option_text(a, option_given(a, "class") ? "class" : "disks");
+    if (option_given(a, "class") && option_given(a, "disks"))
+        return complain_text(EXIT_USAGE, "--class and --disks mean the same; give only one");
     int code = cold_request_parse(a, &cold);
-    return code != EXIT_GOOD ? code
-                             : set(a, option_text(a, "replicas"), option_text(a, "disks"), cold, 0);
+    return code != EXIT_GOOD ? code : set(a, option_text(a, "replicas"), disks, cold, 0);
 }
 
 const struct command command_storage_set = {
@@ -326,6 +328,7 @@ const struct command command_storage_set = {
     .words_max = UINT_MAX,
     .options = {{"replicas", 0, OPTION_VALUE, "N", "the number of copies, 1 to 5"},
                 {"disks", 0, OPTION_VALUE, "CLASS", "the class of disks: " DISK_CLASS_NAMES},
+                {"class", 0, OPTION_VALUE, "CLASS", "the same as --disks"},
                 {"cold", 0, OPTION_VALUE, "K+M", "files at rest get this erasure code; or none"},
                 {"cold-disks", 0, OPTION_VALUE, "CLASS",
                  "their class; default: that of the directory"},

@@ -320,7 +320,7 @@ static int find_disks(const struct host *h, bool *ret_named, struct err_text *wh
     return is_used && !*ret_named
                ? err_set(ERR_REFUSED, why,
                          "this server has other disks already; they are in %s\n  to add one: "
-                         "sudo cairn target add DIRECTORY",
+                         "sudo cairn disk add DIRECTORY",
                          configs[DEV_CHUNK])
                : 0;
 }

@@ -90,7 +90,7 @@ static int check_alike(const char *const *mount_points, unsigned count)
     return complain_text(EXIT_REFUSED,
                          "refused: %s is a hard disk and %s an SSD, but --class counts for each "
                          "--disk\n  name one kind now, and add the "
-                         "other later: sudo cairn target add DIRECTORY --class CLASS\n  or mix "
+                         "other later: sudo cairn disk add DIRECTORY --class CLASS\n  or mix "
                          "them: --class default",
                          hard, solid);
 }

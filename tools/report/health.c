@@ -128,23 +128,23 @@ static void judge_faults(const struct msg_status_r *s, const struct rec_target_s
         add_single(
             r, name, HEALTH_ERR,
             "WENT_BACK  %s was rolled back to an older state, so %s is not served; start the other "
-            "servers or put the right disk back; else: cairn target accept %s --data-loss",
+            "servers or put the right disk back; else: cairn disk accept %s --data-loss",
             name, health_share(s, t->slots_went_back, count), name);
     else if (t->faults & DISK_WENT_BACK)
         add_single(r, name, HEALTH_WARN,
                    "WENT_BACK  %s was rolled back to an older state, and is repaired from the "
-                   "other copies; find out why, then: cairn target accept %s",
+                   "other copies; find out why, then: cairn disk accept %s",
                    name, name);
     else if (t->faults & DISK_LACKED)
         add_single(r, name, HEALTH_WARN,
                    "DISK_LACKED  %s has lost chunks that it had flushed, and may lack more; run: "
-                   "cairn scrub %s --wait; then: cairn target accept %s",
+                   "cairn scrub %s --wait; then: cairn disk accept %s",
                    name, name, name);
     if (t->faults & DISK_ROTTED)
         add_single(
             r, name, HEALTH_WARN,
             "ROTTING  data went bad on %s; run: cairn scrub %s --wait; then replace the disk: sudo "
-            "cairn target replace %s DIRECTORY; or keep it: cairn target accept %s",
+            "cairn disk replace %s DIRECTORY; or keep it: cairn disk accept %s",
             name, name, name, name);
 }
 

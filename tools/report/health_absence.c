@@ -172,7 +172,7 @@ static void judge_disk(const struct msg_status_r *s, const struct rec_target_sta
             rebuild_phrase(s, t, rebuild));
     else
         add(r, name, HEALTH_WARN, true,
-            "%s  %s %s; %s; mount %sa new disk, and run on its server: sudo cairn target replace "
+            "%s  %s %s; %s; mount %sa new disk, and run on its server: sudo cairn disk replace "
             "%s %.*s",
             has_failed ? "DISK_FAILED" : "DISK_DOWN", disk_phrase(t, disk),
             has_failed ? "has failed" : "is away, but its server is up",

@@ -15,8 +15,8 @@ export function diskCommands(server, disk) {
   const machine = word(server.id), name = word(disk.id);
   const directory = disk.place.startsWith('/') ? word(disk.place) : 'DIRECTORY';
   return [
-    [`Replace the disk. Mount the new one, and run on ${server.id}`, `sudo cairn target replace ${name} ${directory}`],
-    ['Move its data to the other disks', `sudo cairn target drain ${name}`],
+    [`Replace the disk. Mount the new one, and run on ${server.id}`, `sudo cairn disk replace ${name} ${directory}`],
+    ['Move its data to the other disks', `sudo cairn disk drain ${name}`],
     ['Check all its data', `sudo cairn scrub ${name} --wait`],
     [`Before a reboot of ${server.id}`, `sudo cairn server maintenance ${machine} --wait`],
     ['After the reboot', `sudo cairn server maintenance ${machine} --end --wait`],
@@ -38,7 +38,7 @@ export const sessionCommands = ({session}) => [
 
 export const clientCommands = ({name}) => [
   ['Get a new line to join it', `sudo cairn client add ${word(name)}`],
-  ['Revoke its key, and end its mounts', `sudo cairn client rm ${word(name)}`]];
+  ['Revoke its key, and end its mounts', `sudo cairn client remove ${word(name)}`]];
 
 export const directoryCommands = path => [
   ['List it', `sudo cairn ls ${place(path)}`],

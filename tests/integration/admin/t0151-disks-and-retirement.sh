@@ -13,7 +13,7 @@ check "which the list shows" says '^down_out +10m +10m$' config show
 check "a quota says its use" says '^/one: 2.9 MiB of 47.6 MiB$' quota set cairn:/one --size 50MB
 
 mkdir /mnt/n1/more
-refuse "a disk is not added twice" 7 "same file system as n1" on n1 cairn target add /mnt/n1/more
+refuse "a disk is not added twice" 7 "same file system as n1" on n1 cairn disk add /mnt/n1/more
 mkdir /mnt/unmounted && echo "/dev/sdz /mnt/unmounted xfs nofail" >> /etc/fstab
 new_disk /mnt/closed/disk && chmod 700 /mnt/closed
 new_disk /run/user/disk
@@ -28,42 +28,42 @@ done
 refuse "join takes no disk twice" 7 "same file system as /mnt/n1" on n1 cairn join "$line" --address "$(address n1)" --disk /mnt/n1 --disk /mnt/n1/more
 new_disk /mnt/b
 mount -o remount,size=4k /mnt/b
-refuse "nor a full one" 1 "No space left" on n1 cairn target add /mnt/b
+refuse "nor a full one" 1 "No space left" on n1 cairn disk add /mnt/b
 mount -o remount,size=600m /mnt/b
 nft "add table inet wall; add chain inet wall in { type filter hook input priority 0; }; add rule inet wall in tcp dport 7102 reject"
-refuse "nor behind a closed port" 5 "open this port here" on n1 cairn target add /mnt/b
+refuse "nor behind a closed port" 5 "open this port here" on n1 cairn disk add /mnt/b
 nft delete table inet wall
 check "then it is added, at that port" says :7102 target add /mnt/b
-check "once more changes nothing" on n1 cairn target add /mnt/b
+check "once more changes nothing" on n1 cairn disk add /mnt/b
 check "five disks" says ' 5/5 disks up' status
 new_disk /mnt/b
-refuse "a disk was swapped under the daemon" 7 "restart cairn-chunkserver" on n1 cairn target replace n1.2 /mnt/b
+refuse "a disk was swapped under the daemon" 7 "restart cairn-chunkserver" on n1 cairn disk replace n1.2 /mnt/b
 umount /mnt/b
 
 new_disk /mnt/c
-refuse "a disk is replaced on its own server" 7 "this machine is n2" on n2 cairn target replace n1 /mnt/c
-refuse "and not by itself" 7 "still in use" on n1 cairn target replace n1 /mnt/n1
-refuse "its path is not its name" 2 "name the old disk as n1" on n1 cairn target replace /mnt/n1/cairn /mnt/c
+refuse "a disk is replaced on its own server" 7 "this machine is n2" on n2 cairn disk replace n1 /mnt/c
+refuse "and not by itself" 7 "still in use" on n1 cairn disk replace n1 /mnt/n1
+refuse "its path is not its name" 2 "name the old disk as n1" on n1 cairn disk replace /mnt/n1/cairn /mnt/c
 interrupt() { # PATTERN COMMAND...: kills it when it has said that
     "${@:2}" > "$work/said" 2>&1 &
     wait_for 60 grep "$1" "$work/said" && kill -9 $! || ! cat "$work/said"
 }
 on n1 cairn config set background_bandwidth 1K > /dev/null
-check "the replacement of a working disk is interrupted" interrupt ^draining on n1 cairn target replace n1 /mnt/c
+check "the replacement of a working disk is interrupted" interrupt ^draining on n1 cairn disk replace n1 /mnt/c
 on n1 cairn config set background_bandwidth --default > /dev/null
-check "and goes on" on n1 timeout 120 cairn target replace n1 /mnt/c
+check "and goes on" on n1 timeout 120 cairn disk replace n1 /mnt/c
 check "the old disk is free" wait_for 30 umount /mnt/n1
 
 check "n2 has data" wait_for 60 has_chunks n2
 kill "$(cat "$work/n2/lib/chunkserver.pid")"
 check "its chunkserver has stopped" wait_for 30 says UNAVAILABLE health
 new_disk /mnt/d
-refuse "a disk with a last copy is not replaced" 7 "only good copy" on n2 cairn target replace n2 /mnt/d
+refuse "a disk with a last copy is not replaced" 7 "only good copy" on n2 cairn disk replace n2 /mnt/d
 refuse "nor is its server retired" 7 "a check has failed" on n4 cairn server retire n2
 chown root /mnt/n2/cairn/label
-refuse "the log names a wrong owner" 1 "belongs to root, but the daemon runs as cairn" on n2 cairn target add /mnt/n2
+refuse "the log names a wrong owner" 1 "belongs to root, but the daemon runs as cairn" on n2 cairn disk add /mnt/n2
 chown cairn /mnt/n2/cairn/label
-check "the disk is back" wait_for 30 on n2 cairn target add /mnt/n2
+check "the disk is back" wait_for 30 on n2 cairn disk add /mnt/n2
 check "and all is well" wait_for 60 on n1 cairn health
 
 refuse "two servers cannot keep three metaservers" 7 "too few servers" on n4 cairn server retire n2 n3

@@ -21,7 +21,7 @@ kill -9 "$(cat "$work/n2/lib/chunkserver.pid")" && umount -l /mnt/n2
 check "a disk has died" wait_for 30 says 'survives the loss of 0 more' status
 check "the program goes on" has_worked
 new_disk /mnt/new
-check "the disk is replaced" on n2 timeout 120 cairn target replace n2 /mnt/new
+check "the disk is replaced" on n2 timeout 120 cairn disk replace n2 /mnt/new
 check "the stripes are whole" wait_for 60 says 'survives the loss of 1 more' status
 check "and all is well" wait_for 60 on n1 cairn health
 kill -9 "$(cat "$work/n3/lib/chunkserver.pid")"

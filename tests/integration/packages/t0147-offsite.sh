@@ -40,10 +40,10 @@ on n1 systemctl start cairn-web
 check "without a repository the service fails" fails copy n1
 check "and the cluster knows of no copy" wait_for 30 has_age 0
 check "restic init" restic n1 init
-check "an export that was moved, and has no client" on n1 sh -c 'cairn client add tenant --only /tenant && cairn client rm tenant &&
+check "an export that was moved, and has no client" on n1 sh -c 'cairn client add tenant --only /tenant && cairn client remove tenant &&
     cd /mnt/cairn && echo inside > tenant/file && mv tenant moved'
 long=$(printf '%0200d/%0200d' 1 2)
-check "an export whose path is too long for messages" on n1 sh -c "cairn client add distant --only /distant && cairn client rm distant &&
+check "an export whose path is too long for messages" on n1 sh -c "cairn client add distant --only /distant && cairn client remove distant &&
     cd /mnt/cairn && echo below > distant/file && mkdir -p $long && mv distant $long"
 check "the timer" on n1 systemctl enable --now cairn-offsite.timer
 on n1 sh -c 'mkdir /mnt/cairn/busy && cd /mnt/cairn/busy && touch $(seq 3000)'

@@ -43,7 +43,7 @@ check "five servers and two clients" found
 check "all is well" wait_for 60 on n1 cairn health
 python3 "$here/steady_load.py" "$(seen web1)" "$(seen web2)" "$work/stop" "$work/manifest" > "$work/load.out" 2>&1 &
 load=$!
-has_chunks() { on n1 cairn target ls -o json | python3 -c "import json, sys; sys.exit(not any(t['id'] == '$1' and t['chunks'] for t in json.load(sys.stdin)))"; }
+has_chunks() { on n1 cairn disk ls -o json | python3 -c "import json, sys; sys.exit(not any(t['id'] == '$1' and t['chunks'] for t in json.load(sys.stdin)))"; }
 
 on n1 mkdir /mnt/d4
 guide n1 "target add" 7 "no disk is mounted"

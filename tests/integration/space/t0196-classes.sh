@@ -14,20 +14,20 @@ enter() { # HOST WORDS...
         on "$host" env LD_PRELOAD=/run/bin/slow_disk.so SLOW_DISK_DIR=/mnt/slow SLOW_DISK_CONTROL=/run/control \
             cairn "${@:2}" --address "$(address "$host")" --disk "/mnt/slow/$host-1" --disk "/mnt/slow/$host-2"
 }
-add_fast() { new_disk "/mnt/fast/$1" && mount -o remount,size=200m "/mnt/fast/$1" && on "$1" cairn target add "/mnt/fast/$1" --class ssd; }
+add_fast() { new_disk "/mnt/fast/$1" && mount -o remount,size=200m "/mnt/fast/$1" && on "$1" cairn disk add "/mnt/fast/$1" --class ssd; }
 line=$(enter n1 cluster init --shards 64 2>&1 | line_of)
 check "three servers" eval 'enter n2 join "$line" && enter n3 join "$line" && wait_for 60 on n1 cairn health'
 export CAIRN_CLUSTER=$work/n1/lib
 "$cairn" mount "$CAIRN_CLUSTER" "$M" > /dev/null 2>&1 || { not_ok "a mount"; exit 1; }
-check "without classes, nothing tells of them" eval '! { on n1 cairn status && on n1 cairn target ls; } | grep -iE "class|default"'
-has_shares() { on n1 cairn target ls -o json | python3 -c 'import json, sys; sys.exit(any(t["slots"] < 20 or t["slots_moving"] for t in json.load(sys.stdin)))'; }
+check "without classes, nothing tells of them" eval '! { on n1 cairn status && on n1 cairn disk ls; } | grep -iE "class|default"'
+has_shares() { on n1 cairn disk ls -o json | python3 -c 'import json, sys; sys.exit(any(t["slots"] < 20 or t["slots_moving"] for t in json.load(sys.stdin)))'; }
 check "each disk has its share" wait_for 90 has_shares # a later move would leave strays
 mkdir "$M/fast" "$M/slow"
 refuse "an unknown class" 2 "default, ssd, hdd or nvme" "$cairn" storage set "$M/fast" --disks tape
 check "one fast disk" add_fast n1
 refuse "is too few" 7 "disks of class ssd on as many servers" "$cairn" storage set "$M/fast" --disks ssd
 check "two more" eval 'add_fast n2 && add_fast n3'
-refuse "a disk keeps its class" 6 "keeps the class ssd" on n3 cairn target add /mnt/fast/n3 --class hdd
+refuse "a disk keeps its class" 6 "keeps the class ssd" on n3 cairn disk add /mnt/fast/n3 --class hdd
 check "a directory gets the class" says 'disks default -> ssd' storage set cairn:/fast --disks ssd
 
 chunks_on() { find "/mnt/$1" -path '*/cairn/[0-9]*-*/*' -type f | wc -l; }
@@ -90,10 +90,10 @@ check "T20: and takes files, for which its trash yields" write "$M/slow/new" 35
 touch "$work/enough" && wait $refused
 rm -r "$M"/fast/{full,more} "$M/slow/new" && purge_trash
 
-check "one fast disk is drained" wait_for 60 on n1 cairn target drain n3.3 --wait --yes
-refuse "the last necessary one is not" 7 "class ssd: .*2" on n1 cairn target drain n2.3 --yes
+check "one fast disk is drained" wait_for 60 on n1 cairn disk drain n3.3 --wait --yes
+refuse "the last necessary one is not" 7 "class ssd: .*2" on n1 cairn disk drain n2.3 --yes
 new_disk /mnt/fast/other
-check "its replacement has its class" eval 'on n2 timeout 120 cairn target replace n2.3 /mnt/fast/other && says "^n2.4 .*ssd$" target ls'
+check "its replacement has its class" eval 'on n2 timeout 120 cairn disk replace n2.3 /mnt/fast/other && says "^n2.4 .*ssd$" target ls'
 check "the files are whole still" is_whole "$M/fast"
 mkdir -p "$work/n4"/{etc,lib} && chown cairn "$work/n4/lib" && ip address add "$(address n4)/32" dev lo && new_disk /mnt/fast/n4
 check "a server joins with a class" eval 'on n4 cairn join "$line" --address "$(address n4)" --disk /mnt/fast/n4 --class nvme && says "^n4 .*nvme$" target ls'

@@ -6,7 +6,7 @@
 begin_machines t0152-bad-day
 check "five servers" servers_up n1 n2 n3 n4 n5
 new_disk /mnt/second-disk
-check "one has two disks" on n4 cairn target add /mnt/second-disk
+check "one has two disks" on n4 cairn disk add /mnt/second-disk
 on n1 cairn web 2> "$work/web.log" &
 mkdir "$work/ann" && for n in $(seq 100); do head -c 1M /dev/zero | tr '\0' x > "$work/ann/$n"; done
 check "a full quota" on n1 sh -c "cairn mkdir cairn:/home && cairn cp -r '$work/ann' cairn:/home/ann && cairn quota set cairn:/home/ann --size 100M"
@@ -21,7 +21,7 @@ check "the dead machine is retired" on n4 timeout 120 cairn server retire n3
 check "all copies exist" wait_for 60 says 'degraded 0 ' status
 power_off n5
 check "the only disk of a server is lost" wait_for 30 eval 'says SERVER_DOWN health && umount /mnt/n5 && new_disk /mnt/n5'
-refuse "its successor is not simply added" 7 "target replace n5 /mnt/n5" on n5 cairn target add /mnt/n5
-check "it is replaced" on n5 timeout 120 cairn target replace n5 /mnt/n5
+refuse "its successor is not simply added" 7 "disk replace n5 /mnt/n5" on n5 cairn disk add /mnt/n5
+check "it is replaced" on n5 timeout 120 cairn disk replace n5 /mnt/n5
 only_quota() { [ "$(on n1 cairn health | cut -d' ' -f1 | xargs)" = "HEALTH_OK QUOTA" ]; }
 check "only the quota is left" wait_for 60 only_quota

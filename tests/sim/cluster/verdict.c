@@ -98,7 +98,7 @@ void verdict_on_blame(const char *line)
 /* The site has spoilt no such byte, so no disk is to blame. */
 static void accept_if_blamed(const char *problem)
 {
-    const char *advice = strstr(problem, "cairn target accept ");
+    const char *advice = strstr(problem, "cairn disk accept ");
     if (!has_code(problem, "DISK_LACKED") || !advice || watch.forgot_us == 0)
         return;
     excuse(KNOWN_false_blame, "%s", problem);

@@ -106,12 +106,12 @@ static void dead_servers_warn(void)
     healthy();
     targets[1].state = TARGET_FAILED;
     expect_one(HEALTH_WARN, "DISK_FAILED  c2");
-    CU_ASSERT_PTR_NOT_NULL(strstr(judge().lines[0].text, "cairn target replace c2 DIRECTORY"));
+    CU_ASSERT_PTR_NOT_NULL(strstr(judge().lines[0].text, "cairn disk replace c2 DIRECTORY"));
     targets[1].directory = slice_str("/mnt/d2/cairn");
     targets[1].device = slice_str("sdb, serial Z1");
     targets[1].faults = DISK_ROTTED;
     expect_one(HEALTH_WARN, "DISK_FAILED  c2 (/mnt/d2 on sdb, serial Z1) has failed;");
-    CU_ASSERT_PTR_NOT_NULL(strstr(judge().lines[0].text, "cairn target replace c2 /mnt/d2"));
+    CU_ASSERT_PTR_NOT_NULL(strstr(judge().lines[0].text, "cairn disk replace c2 /mnt/d2"));
     healthy();
     targets[1].figures.bytes_used = 910;
     expect_one(HEALTH_WARN, "NEARLY_FULL  c2");

@@ -31,7 +31,7 @@ static struct leader {
     bool is_new;          /* its first status is from before the heartbeats */
     uint64_t lost_chunks; /* that the heartbeats report */
     bool json;            /* is wanted of the command, */
-    bool is_exact;        /* which is `cairn target drain`, */
+    bool is_exact;        /* which is `cairn disk drain`, */
     unsigned patience_ms; /* or `cairn replicas set` when this is not 0 */
 } leader;
 
@@ -296,12 +296,12 @@ static void a_disk_is_followed_as_one(void)
     (void)run_with(
         (struct leader){.script = running, .count = 1, .interrupt_after = 2, .is_exact = true},
         false);
-    CU_ASSERT_PTR_NOT_NULL(strstr(fake_err, "cairn target drain c3 --wait"));
+    CU_ASSERT_PTR_NOT_NULL(strstr(fake_err, "cairn disk drain c3 --wait"));
     (void)run_with((struct leader){.script = gone, .count = 1, .is_exact = true}, false);
-    CU_ASSERT_PTR_NOT_NULL(strstr(fake_err, "cairn target drain"));
+    CU_ASSERT_PTR_NOT_NULL(strstr(fake_err, "cairn disk drain"));
     CU_ASSERT_PTR_NULL(strstr(fake_err, "power off"));
     (void)run_with((struct leader){.script = done, .count = 1, .is_exact = true}, false);
-    CU_ASSERT_PTR_NOT_NULL(strstr(fake_out, "next: cairn target remove c3\n"));
+    CU_ASSERT_PTR_NOT_NULL(strstr(fake_out, "next: cairn disk remove c3\n"));
 }
 
 /* `cairn replicas set` has patience for 3 s, also with a cluster that does not answer. */

@@ -190,7 +190,7 @@ static void a_disk_stays_a_disk(void)
     add_job(17, JOB_RUNNING, 1, 1);
     CU_ASSERT_EQUAL(GIVE(command_target_drain.run, "c1"), EXIT_GOOD);
     CU_ASSERT_TRUE(says("(it runs already)"));
-    CU_ASSERT_TRUE(says("cairn target drain c1 --wait"));
+    CU_ASSERT_TRUE(says("cairn disk drain c1 --wait"));
     CU_ASSERT_FALSE(says("cairn server"));
 }
 
@@ -199,20 +199,20 @@ static void a_dead_disk_is_forgotten(void)
 {
     setup();
     CU_ASSERT_EQUAL(GIVE(command_target_forget.run, "c1", "--data-loss", "--yes"), EXIT_REFUSED);
-    CU_ASSERT_TRUE(says("cairn target drain c1"));
+    CU_ASSERT_TRUE(says("cairn disk drain c1"));
     targets[0].state = TARGET_DOWN;
     CU_ASSERT_EQUAL(GIVE(command_target_forget.run, "c1"), EXIT_USAGE);
-    CU_ASSERT_TRUE(says("cairn target forget c1 --data-loss"));
+    CU_ASSERT_TRUE(says("cairn disk forget c1 --data-loss"));
     CU_ASSERT_FALSE(says("cairn server"));
     CU_ASSERT_STRING_EQUAL(asked, "");
     CU_ASSERT_EQUAL(GIVE(command_target_forget.run, "c1", "--data-loss", "--yes"), EXIT_GOOD);
     CU_ASSERT_STRING_EQUAL(asked, "forget 1;");
     CU_ASSERT_EQUAL(GIVE(command_server_forget.run, "c1", "--data-loss", "--yes"), EXIT_REFUSED);
-    CU_ASSERT_TRUE(says("cairn target forget c1 --data-loss"));
+    CU_ASSERT_TRUE(says("cairn disk forget c1 --data-loss"));
     refusal = -ERR_REFUSED;
     CU_ASSERT_EQUAL(GIVE(command_target_remove.run, "c1"), EXIT_REFUSED);
-    CU_ASSERT_TRUE(says("cairn target drain c1"));
-    CU_ASSERT_TRUE(says("cairn target forget c1 --data-loss"));
+    CU_ASSERT_TRUE(says("cairn disk drain c1"));
+    CU_ASSERT_TRUE(says("cairn disk forget c1 --data-loss"));
     CU_ASSERT_FALSE(says("cairn server"));
 }
 
