@@ -147,7 +147,7 @@ static const struct command server_group = {
 static const struct command disk_group = {
     .name = "disk",
     .alias = "target",
-    .summary = "manage targets (the disks of chunkservers)",
+    .summary = "add, replace, drain and remove the disks of chunkservers",
     .subcommands = disk_commands,
 };
 
@@ -159,7 +159,7 @@ static const struct command job_group = {
 
 static const struct command config_group = {
     .name = "config",
-    .summary = "show and change the cluster-wide policy",
+    .summary = "show and change cluster-wide settings",
     .subcommands = config_commands,
 };
 
@@ -171,25 +171,25 @@ static const struct command meta_group = {
 
 static const struct command storage_group = {
     .name = "storage",
-    .summary = "show and set the replicas and the disks of files and directories",
+    .summary = "show and set replicas, disk classes and erasure coding",
     .subcommands = storage_commands,
 };
 
 static const struct command replicas_group = {
     .name = "replicas",
-    .summary = "short for cairn storage, with replicas only",
+    .summary = "show and set replicas; a short form of cairn storage",
     .subcommands = replicas_commands,
 };
 
 static const struct command quota_group = {
     .name = "quota",
-    .summary = "limit the bytes and files below a directory",
+    .summary = "manage directory quotas",
     .subcommands = quota_commands,
 };
 
 static const struct command snapshot_group = {
     .name = "snapshot",
-    .summary = "keep directories as they were at one moment",
+    .summary = "create, schedule and restore snapshots of directories",
     .subcommands = snapshot_commands,
 };
 
@@ -213,13 +213,13 @@ static const struct command trash_group = {
 
 static const struct command offsite_group = {
     .name = "offsite",
-    .summary = "tell health about copies of the files elsewhere",
+    .summary = "record off-site backups, so that health warns when one is overdue",
     .subcommands = offsite_commands,
 };
 
 static const struct command alert_group = {
     .name = "alert",
-    .summary = "get a mail, or a call to a URL, when health changes",
+    .summary = "send alerts by mail or webhook when health changes",
     .subcommands = alert_commands,
 };
 

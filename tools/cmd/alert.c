@@ -130,13 +130,14 @@ const struct command command_alert_set = {
     .name = "set",
     .run = run_set,
     .usage = "--mail ADDRESS,... | --url URL [--after TIME]",
-    .summary = "send a test, and then an alert at each change of health, from this machine",
+    .summary = "send a test alert, then alert from this machine whenever health changes",
     .examples = "sudo cairn alert set --mail admin@example.org\n"
                 "sudo cairn alert set --url - < file-with-the-url\n",
     .options = {{"mail", 0, OPTION_VALUE, "ADDRESS,...", "send mail, with this machine's sendmail"},
                 {"url", 0, OPTION_VALUE, "URL",
                  "post JSON, with curl; - reads the URL from standard input"},
-                {"after", 0, OPTION_VALUE, "TIME", "how long a change must last (default 30s)"}},
+                {"after", 0, OPTION_VALUE, "TIME",
+                 "alert only if a change lasts this long (default 30s)"}},
 };
 
 static int run_test(const struct arguments *a)
@@ -152,7 +153,7 @@ const struct command command_alert_test = {
     .name = "test",
     .run = run_test,
     .usage = "",
-    .summary = "send a test again",
+    .summary = "send another test alert",
     .examples = "sudo cairn alert test",
 };
 
@@ -220,7 +221,7 @@ const struct command command_alert_ls = {
     .name = "ls",
     .run = run_ls,
     .usage = "",
-    .summary = "show where this machine sends alerts, why that fails, and all senders",
+    .summary = "show this machine's alert destination, delivery errors, and all senders",
     .examples = "sudo cairn alert ls",
 };
 
@@ -256,7 +257,7 @@ const struct command command_alert_off = {
     .name = "off",
     .run = run_off,
     .usage = "[MACHINE]",
-    .summary = "stop the alerts of this machine; or forget a sender that is gone",
+    .summary = "stop sending alerts from this machine, or unregister another sender",
     .examples = "sudo cairn alert off\nsudo cairn alert off n3\n",
     .words_max = 1,
 };

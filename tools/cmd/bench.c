@@ -363,7 +363,7 @@ const struct command command_bench = {
     .name = "bench",
     .run = run_bench,
     .usage = "[NAME...] [--dir DIRECTORY] [--time DURATION] [-o json]",
-    .summary = "measure the disks, the network and files, and point out slow hardware",
+    .summary = "benchmark the disks, the network and file I/O, and identify slow hardware",
     .examples = "sudo cairn bench\n"
                 "sudo cairn bench n3\n"
                 "sudo cairn bench --dir cairn:/fast -o json\n",
@@ -371,6 +371,6 @@ const struct command command_bench = {
     .options = {OPTION_CLUSTER,
                 OPTION_OUTPUT,
                 {"dir", 0, OPTION_VALUE, "DIRECTORY",
-                 "write files with its replicas and disks (default cairn:/)"},
-                {"time", 0, OPTION_VALUE, "DURATION", "of each test of a disk (default 2s)"}},
+                 "test files use its replicas and disk class (default cairn:/)"},
+                {"time", 0, OPTION_VALUE, "DURATION", "duration of each disk test (default 2s)"}},
 };

@@ -267,27 +267,29 @@ const struct command command_client_add = {
     .usage = "NAME [--only DIRECTORY [--space SIZE] [--as UID:GID]] [--read-only] [--squash-root] "
              "[--admin] [--watch [--names]] "
              "[--print-key]",
-    .summary = "admit a client host with its own key; print the command to run there",
+    .summary = "create a key for a client host, and print the command to run there",
     .examples = "sudo cairn client add web1\n"
                 "sudo cairn client add nas --only /backup\n"
                 "sudo cairn client add ci --read-only --print-key\n"
                 "sudo cairn client add monitor --watch --print-key\n",
     .words_min = 1,
     .words_max = 1,
-    .options =
-        {OPTION_CLUSTER,
-         {"only", 0, OPTION_VALUE, "DIRECTORY",
-          "confine the client to this directory (an export), e.g. /backup"},
-         {"space", 0, OPTION_VALUE, "SIZE",
-          "limit the export on the disks, with copies, trash and snapshots; or none"},
-         {"as", 0, OPTION_VALUE, "UID:GID", "all users of the client act as this one, also root"},
-         {"read-only", 0, OPTION_SWITCH, NULL, "the client cannot write"},
-         {"squash-root", 0, OPTION_SWITCH, NULL, "map the client's root to user and group 65534"},
-         {"admin", 0, OPTION_SWITCH, NULL, "the client can also administer the cluster"},
-         {"watch", 0, OPTION_SWITCH, NULL, "the client can only see how the cluster is"},
-         {"names", 0, OPTION_SWITCH, NULL, "with --watch: also the names and sizes of all files"},
-         {"print-key", 0, OPTION_SWITCH, NULL,
-          "print only the key, for CAIRN_KEY (e.g. in a container)"}},
+    .options = {OPTION_CLUSTER,
+                {"only", 0, OPTION_VALUE, "DIRECTORY",
+                 "confine the client to this directory (an export), e.g. /backup"},
+                {"space", 0, OPTION_VALUE, "SIZE",
+                 "limit the export's raw usage, including replicas, trash and snapshots; or none"},
+                {"as", 0, OPTION_VALUE, "UID:GID",
+                 "map all users of the client, including root, to these ids"},
+                {"read-only", 0, OPTION_SWITCH, NULL, "the client cannot write"},
+                {"squash-root", 0, OPTION_SWITCH, NULL,
+                 "map the client's root to user and group 65534"},
+                {"admin", 0, OPTION_SWITCH, NULL, "the client can also administer the cluster"},
+                {"watch", 0, OPTION_SWITCH, NULL, "the client can only monitor the cluster"},
+                {"names", 0, OPTION_SWITCH, NULL,
+                 "with --watch: it can also see the names and sizes of all files"},
+                {"print-key", 0, OPTION_SWITCH, NULL,
+                 "print only the key, for CAIRN_KEY (e.g. in a container)"}},
 };
 
 /* ---- rm ---- */
@@ -534,10 +536,10 @@ const struct command command_client_evict = {
     .name = "evict",
     .run = run_client_evict,
     .usage = "NUMBER|NAME|NAME:MOUNT [--yes]",
-    .summary = "end one session and free its locks; what it has not synced is lost",
+    .summary = "end a session and release its locks; its unsynced data is lost",
     .examples = "sudo cairn client evict web1:/mnt/cairn\n"
                 "sudo cairn client evict 17 --yes\n",
     .words_min = 1,
     .words_max = 1,
-    .options = {OPTION_CLUSTER, {"yes", 'y', OPTION_SWITCH, NULL, "do not ask"}},
+    .options = {OPTION_CLUSTER, {"yes", 'y', OPTION_SWITCH, NULL, "do not ask for confirmation"}},
 };

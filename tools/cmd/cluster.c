@@ -171,11 +171,11 @@ const struct command command_cluster_init = {
     .name = "init",
     .run = run_cluster_init,
     .usage = "[--disk DIRECTORY]... [--class CLASS] [--address HOST] [--shards N]",
-    .summary = "make this machine the first server of a new cluster; print how others join",
+    .summary = "create a cluster with this machine as its first server, and print a join line",
     .examples = "sudo cairn cluster init --disk /mnt/d1 --disk /mnt/d2\n",
     .options = {HOST_OPTIONS,
                 {"shards", 0, OPTION_VALUE, "N",
-                 "a power of two; fixed for ever (default 16384, for up to 2,000 disks)"}},
+                 "a power of two; cannot be changed later (default 16384, for up to 2,000 disks)"}},
 };
 
 static int run_token(const struct arguments *a)
@@ -197,7 +197,7 @@ const struct command command_token = {
     .name = "token",
     .run = run_token,
     .usage = "",
-    .summary = "print a new join line for servers, valid for one day",
+    .summary = "print a join line for a new server; it is valid for one day",
     .examples = "sudo cairn token\nsudo cairn token | ssh n4 sudo cairn join -\n",
 };
 

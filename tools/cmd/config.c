@@ -137,8 +137,8 @@ const struct command command_config_show = {
     .name = "show",
     .run = run_config_show,
     .usage = "[-o json]",
-    .summary = "list all policy settings with their values and defaults",
-    .examples = "cairn config show --cluster ~/cairn-dev\n",
+    .summary = "list all settings with their values and defaults",
+    .examples = "cairn config show\n",
     .options = {OPTION_CLUSTER, OPTION_OUTPUT},
 };
 

@@ -381,7 +381,7 @@ const struct command command_config_script = {
     .name = "script",
     .run = run_config_script,
     .usage = "> FILE",
-    .summary = "print a script that sets policy, clients, replicas, quotas and schedules again",
+    .summary = "print a script that recreates settings, clients, replicas, quotas and schedules",
     .examples = "sudo cairn config script > settings.sh\n",
     .options = {OPTION_CLUSTER},
 };

@@ -160,7 +160,7 @@ const struct command command_cp = {
     .run = run_cp,
     .usage = "[-r] [OPTIONS] FROM... TO",
     .summary = "copy into, out of or within the cluster, bypassing the mount; rerun to resume",
-    .examples = "cairn cp -r ./data cairn:/proj/ --cluster ~/cairn-dev\n"
+    .examples = "cairn cp -r ./data cairn:/proj/\n"
                 "cairn cp /mnt/cairn/big ./big\n"
                 "pg_dump db | cairn cp - cairn:/backup/db.sql\n",
     .words_min = 2,
@@ -183,7 +183,7 @@ const struct command command_sync = {
     .run = run_sync,
     .usage = "[OPTIONS] FROM TO",
     .summary = "make TO a mirror of FROM: copy changes, delete what FROM does not have",
-    .examples = "cairn sync --dry-run -v ./site cairn:/www --cluster ~/cairn-dev\n"
+    .examples = "cairn sync --dry-run -v ./site cairn:/www\n"
                 "cairn sync ./site cairn:/www --exclude '*.tmp'\n",
     .words_min = 2,
     .words_max = 2,

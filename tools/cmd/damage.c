@@ -173,7 +173,7 @@ const struct command command_damage_ls = {
     .name = "ls",
     .run = run_damage_ls,
     .usage = "[-0] [--if-due] [-o json]",
-    .summary = "check all files, and list those with lost bytes; exit 1 if there are any",
+    .summary = "check all files and list the damaged ones; exit 1 if there are any",
     .examples = "cairn damage ls\n"
                 "cairn damage ls -0 | xargs -0 -I{} cp /backup{} /mnt/cairn{}\n",
     .options = {OPTION_CLUSTER,
@@ -291,7 +291,7 @@ const struct command command_damage_truncate = {
     .name = "truncate",
     .run = run_damage_truncate,
     .usage = "[--yes]",
-    .summary = "cut each file whose end is lost to its last good byte",
+    .summary = "truncate each file whose end is lost to its last good byte",
     .examples = "sudo cairn damage truncate\n",
-    .options = {OPTION_CLUSTER, {"yes", 'y', OPTION_SWITCH, NULL, "do not ask"}},
+    .options = {OPTION_CLUSTER, {"yes", 'y', OPTION_SWITCH, NULL, "do not ask for confirmation"}},
 };

@@ -244,8 +244,8 @@ const struct command command_server_drain = {
     .run = run_server_drain,
     .usage = "NAME... [--dry-run] [--wait] [--bwlimit RATE] [--accept-degraded] [--yes]",
     .summary = "move all data off chunkservers, so that they can be removed",
-    .examples = "cairn server drain c3 --dry-run --cluster ~/cairn-dev\n"
-                "cairn server drain c3 c4 --wait --bwlimit 500M\n",
+    .examples = "cairn server drain n3 --dry-run\n"
+                "cairn server drain n3 n4 --wait --bwlimit 500M\n",
     .words_min = 1,
     .words_max = 64,
     .options = {DRAIN_OPTIONS("power off")},
@@ -256,8 +256,8 @@ const struct command command_server_decommission = {
     .run = run_server_drain,
     .usage = "NAME... (alias of drain)",
     .summary = "move all data off chunkservers, so that they can be removed",
-    .examples = "cairn server drain c3 --dry-run --cluster ~/cairn-dev\n"
-                "cairn server drain c3 c4 --wait --bwlimit 500M\n",
+    .examples = "cairn server drain n3 --dry-run\n"
+                "cairn server drain n3 n4 --wait --bwlimit 500M\n",
     .words_min = 1,
     .words_max = 64,
     .options = {DRAIN_OPTIONS("power off")},
@@ -273,7 +273,7 @@ const struct command command_target_drain = {
     .run = run_target_drain,
     .usage = "NAME... [OPTIONS]",
     .summary = "move all data off single disks, so that they can be removed",
-    .examples = "cairn disk drain c3.2 --wait\n",
+    .examples = "cairn disk drain n3.2 --wait\n",
     .words_min = 1,
     .words_max = 64,
     .options = {DRAIN_OPTIONS("take out")},

@@ -58,7 +58,7 @@ const struct command command_meta_dump = {
     .run = run_meta_dump,
     .usage = "[--cluster X] > FILE",
     .summary = "print a snapshot of all metadata, one JSON object per line",
-    .examples = "cairn meta dump --cluster ~/cairn-dev > names.ndjson\n"
+    .examples = "cairn meta dump > names.ndjson\n"
                 "cairn meta dump | zstd > names.ndjson.zst\n",
     .options = {OPTION_CLUSTER},
 };

@@ -113,7 +113,7 @@ const struct command command_fsck = {
     .run = run_fsck,
     .usage = "[--cluster X] [--findings N] [--timeout SECONDS] [-o json]",
     .summary = "check the consistency of the metadata while the cluster runs",
-    .examples = "cairn fsck --cluster ~/cairn-dev\n",
+    .examples = "cairn fsck\n",
     .options = {OPTION_CLUSTER,
                 OPTION_OUTPUT,
                 {"findings", 0, OPTION_VALUE, "N", "stop after this many findings (default 100)"},

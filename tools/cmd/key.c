@@ -298,6 +298,6 @@ const struct command command_key_change = {
                 "sudo cairn key change --no-clients   # after the theft of a server\n",
     .options = {OPTION_CLUSTER,
                 {"no-clients", 0, OPTION_SWITCH, NULL,
-                 "give no client a new key: all must join again"},
+                 "do not give clients the new key; all of them must join again"},
                 {"yes", 'y', OPTION_SWITCH, NULL, "do not ask for confirmation"}},
 };

@@ -178,7 +178,7 @@ const struct command command_meta_ls = {
     .run = run_meta_ls,
     .usage = "[--cluster X] [-o json]",
     .summary = "list the metaservers with role and log position; works without a leader",
-    .examples = "cairn meta ls --cluster ~/cairn-dev\n",
+    .examples = "cairn meta ls\n",
     .options = {OPTION_CLUSTER, OPTION_OUTPUT},
 };
 
@@ -261,7 +261,7 @@ const struct command command_meta_checkpoint = {
     .run = run_meta_checkpoint,
     .usage = "[--node m2] [--timeout SECONDS] [-o json]",
     .summary = "write a metadata checkpoint now and wait for it",
-    .examples = "cairn meta checkpoint --cluster ~/cairn-dev\n"
+    .examples = "cairn meta checkpoint\n"
                 "cairn meta checkpoint --node m2\n",
     .options = {OPTION_CLUSTER,
                 OPTION_OUTPUT,
@@ -351,8 +351,8 @@ const struct command command_meta_transfer = {
     .name = "transfer",
     .run = run_meta_transfer,
     .usage = "NODE [--timeout SECONDS]",
-    .summary = "hand the leadership to another metaserver and wait until it leads",
-    .examples = "cairn meta transfer m2 --cluster ~/cairn-dev\n",
+    .summary = "transfer leadership to another metaserver, and wait until it is the leader",
+    .examples = "cairn meta transfer m2\n",
     .words_min = 1,
     .words_max = 1,
     .options = {OPTION_CLUSTER,

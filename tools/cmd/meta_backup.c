@@ -251,10 +251,11 @@ const struct command command_meta_backup = {
     .name = "backup",
     .run = run_meta_backup,
     .usage = "DIRECTORY [--keep N] [--cluster X]",
-    .summary = "save the metadata of this moment as one file in a local directory",
+    .summary = "back up the metadata to a file in a local directory",
     .examples = "sudo cairn meta backup /var/lib/cairn/backups --keep 7\n",
     .words_min = 1,
     .words_max = 1,
-    .options = {{"keep", 0, OPTION_VALUE, "N", "then remove all but the newest N backups there"},
+    .options = {{"keep", 0, OPTION_VALUE, "N",
+                 "retention: then delete all but the newest N backups there"},
                 OPTION_CLUSTER},
 };

@@ -357,7 +357,7 @@ const struct command command_meta_recover = {
     .name = "recover",
     .run = run_meta_recover,
     .usage = "--force-new-cluster (--config FILE | --dir DIRECTORY NODE)",
-    .summary = "after losing the majority for good: rebuild the cluster from one metaserver",
+    .summary = "recover from permanent quorum loss, using one surviving metaserver",
     .examples = "cairn meta recover --force-new-cluster --config /etc/cairn/metaserver.conf\n"
                 "cairn meta recover --force-new-cluster --dir ~/cairn-dev m3\n",
     .words_max = 1,
@@ -366,8 +366,9 @@ const struct command command_meta_recover = {
                 {"config", FORMER_LETTER('c'), OPTION_VALUE, "FILE",
                  "configuration file of the stopped metaserver"},
                 {"ask", 0, OPTION_VALUE, "HOST:PORT,...",
-                 "chunkservers that are not where the directory says"},
-                {"allow-silent", 0, OPTION_SWITCH, NULL, "go on although some disks do not reply"},
+                 "addresses of chunkservers that have moved"},
+                {"allow-silent", 0, OPTION_SWITCH, NULL,
+                 "continue even if some disks do not respond"},
                 DIRECTORY_OPTION,
                 {"yes-i-may-lose-data", 0, OPTION_SWITCH, NULL, "do not ask for confirmation"}},
 };

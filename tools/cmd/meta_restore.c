@@ -172,14 +172,15 @@ const struct command command_meta_restore = {
     .run = run_meta_restore,
     .usage =
         "FILE [--ask HOST:PORT,...] [--allow-silent] [--config FILE | --dir DIRECTORY] | --finish",
-    .summary = "after losing all metaservers: make a new one of a backup",
+    .summary = "restore the metadata from a backup after all metaservers were lost",
     .examples = "sudo cairn meta restore /var/lib/cairn/backups/FILE\n"
                 "sudo cairn meta restore --finish\n",
     .words_max = 1,
     .options = {{"finish", 0, OPTION_SWITCH, NULL, "let the restored cluster delete chunks again"},
                 {"ask", 0, OPTION_VALUE, "HOST:PORT,...",
-                 "chunkservers that are not where the backup says"},
-                {"allow-silent", 0, OPTION_SWITCH, NULL, "go on although some disks do not reply"},
+                 "addresses of chunkservers that have moved since the backup"},
+                {"allow-silent", 0, OPTION_SWITCH, NULL,
+                 "continue even if some disks do not respond"},
                 {"address", 0, OPTION_VALUE, "HOST",
                  "address of this machine, if it had no metaserver"},
                 {"config", FORMER_LETTER('c'), OPTION_VALUE, "FILE",

@@ -62,7 +62,7 @@ const struct command command_mount = {
     .words_max = 2,
     .options = {{"options", 'o', OPTION_VALUE, "OPTIONS", "mount options; see cairn-mount --help"},
                 {"at-boot", 0, OPTION_SWITCH, NULL,
-                 "mount it at each boot too, by a line in /etc/fstab"}},
+                 "also add a line to /etc/fstab, to mount it at every boot"}},
 };
 
 /* Waits until the mount has synced all changes (D61). Its process may be killed as soon as the

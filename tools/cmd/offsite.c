@@ -48,7 +48,7 @@ const struct command command_offsite_done = {
     .name = "done",
     .run = run_done,
     .usage = "[--cluster X]",
-    .summary = "record that all files were just copied elsewhere",
+    .summary = "record that an off-site backup of all files has just finished",
     .examples = "sudo rsync -aHAX /mnt/cairn/ elsewhere:copy && sudo cairn offsite done",
     .options = {OPTION_CLUSTER},
 };
@@ -57,7 +57,7 @@ const struct command command_offsite_off = {
     .name = "off",
     .run = run_off,
     .usage = "[--cluster X]",
-    .summary = "expect no more copies, and so end the warning OFFSITE_OLD",
+    .summary = "stop expecting off-site backups, which clears the warning OFFSITE_OLD",
     .examples = "sudo cairn offsite off",
     .options = {OPTION_CLUSTER},
 };

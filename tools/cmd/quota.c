@@ -129,7 +129,7 @@ const struct command command_quota_set = {
     .name = "set",
     .run = run_quota_set,
     .usage = "DIRECTORY... [--size SIZE] [--files N]",
-    .summary = "limit what lies below a directory; a limit that is not named stays",
+    .summary = "set the quota of a directory tree; omitted limits stay unchanged",
     .examples = "sudo cairn quota set cairn:/home/bob --size 200G --files 1M\n",
     .words_min = 1,
     .words_max = UINT_MAX,
@@ -258,7 +258,7 @@ const struct command command_quota_ls = {
     .name = "ls",
     .run = run_quota_ls,
     .usage = "[DIRECTORY] [-o json]",
-    .summary = "list all quotas with their use, or those around a directory of a mount",
+    .summary = "list all quotas and their usage, or those that apply to a directory",
     .examples = "cairn quota ls\n"
                 "cairn quota ls /mnt/cairn/home/bob   # needs no key\n",
     .words_max = 1,

@@ -198,12 +198,12 @@ const struct command command_scrub = {
     .name = "scrub",
     .run = run_scrub,
     .usage = "[NAME...] [--wait | --slow]",
-    .summary = "read, compare and repair the blocks of all or some disks now, at full speed",
+    .summary = "verify, compare and repair the data on all or some disks now, at full speed",
     .examples = "cairn scrub --wait\n"
-                "cairn scrub c3\n",
+                "cairn scrub n3\n",
     .words_max = 64,
     .options = {OPTION_CLUSTER,
                 {"wait", FORMER_LETTER('w'), OPTION_SWITCH, NULL,
                  "wait for the end, then check all files"},
-                {"slow", 0, OPTION_SWITCH, NULL, "go back to the usual pace"}},
+                {"slow", 0, OPTION_SWITCH, NULL, "return to the normal background rate"}},
 };

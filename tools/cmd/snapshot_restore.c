@@ -169,13 +169,13 @@ const struct command command_snapshot_restore = {
     .name = "restore",
     .run = run_restore,
     .usage = "PATH NAME [-v] [--yes]",
-    .summary = "put a tree or a file back as it is in a snapshot",
+    .summary = "roll a directory tree or a file back to a snapshot",
     .examples = "sudo cairn snapshot restore cairn:/home/bob before-upgrade\n",
     .words_min = 2,
     .words_max = 2,
     .options = {OPTION_CLUSTER,
                 {"verbose", 'v', OPTION_SWITCH, NULL, "list each name, as diff does"},
-                {"yes", 'y', OPTION_SWITCH, NULL, "do not ask on a terminal"}},
+                {"yes", 'y', OPTION_SWITCH, NULL, "do not ask for confirmation"}},
 };
 
 static int diff(struct order *o)

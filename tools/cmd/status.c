@@ -305,8 +305,8 @@ const struct command command_status = {
     .name = "status",
     .run = run_status,
     .usage = "[--cluster X] [-o json] [-w [SECONDS]]",
-    .summary = "show servers, space, replication, repair and problems",
-    .examples = "cairn status --cluster ~/cairn-dev",
+    .summary = "show servers, capacity, redundancy, rebuilds and health",
+    .examples = "cairn status",
     .options = {OPTION_CLUSTER, OPTION_OUTPUT, WATCH_OPTION},
 };
 
@@ -320,7 +320,7 @@ const struct command command_health = {
     .run = run_health,
     .usage = "[--cluster X] [-o json]",
     .summary = "list problems; exit 0 = OK, 1 = WARN, 2 = ERR, 5 = no leader",
-    .examples = "cairn health --cluster ~/cairn-dev",
+    .examples = "cairn health",
     .options = {OPTION_CLUSTER, OPTION_OUTPUT},
 };
 
@@ -334,7 +334,7 @@ const struct command command_server_ls = {
     .run = run_server_ls,
     .usage = "[--cluster X] [-o json]",
     .summary = "list the chunkservers",
-    .examples = "cairn server ls --cluster ~/cairn-dev\n",
+    .examples = "cairn server ls\n",
     .options = {OPTION_CLUSTER, OPTION_OUTPUT, WATCH_OPTION},
 };
 
@@ -347,7 +347,7 @@ const struct command command_target_ls = {
     .name = "ls",
     .run = run_target_ls,
     .usage = "[--cluster X] [-o json]",
-    .summary = "list the targets (the disks of the chunkservers)",
-    .examples = "cairn disk ls --cluster ~/cairn-dev\n",
+    .summary = "list the disks of all chunkservers",
+    .examples = "cairn disk ls\n",
     .options = {OPTION_CLUSTER, OPTION_OUTPUT, WATCH_OPTION},
 };

@@ -300,7 +300,7 @@ static int set(const struct arguments *a, const char *replicas, const char *disk
 #define SET_OPTIONS                                                                   \
     OPTION_CLUSTER,                                                                   \
         {"recursive", 'r', OPTION_SWITCH, NULL,                                       \
-         "also change everything that is in the directory"},                          \
+         "also change the existing contents of the directory"},                       \
         {"bwlimit", 0, OPTION_VALUE, "RATE", "limit in bytes per second, e.g. 150M"}, \
     {                                                                                 \
         "wait", 0, OPTION_SWITCH, NULL, "show progress until the job is done"         \
@@ -320,21 +320,23 @@ const struct command command_storage_set = {
     .name = "set",
     .run = run_storage_set,
     .usage = "PATH... [--replicas N] [--disks CLASS] [--cold K+M] [-r] [--bwlimit RATE] [--wait]",
-    .summary = "set the replicas or the disks of a file, or of new files in a directory",
+    .summary = "set the replicas, disk class or erasure coding of a file or directory",
     .examples = "sudo cairn storage set /mnt/cairn/db --disks ssd -r --wait\n"
                 "cairn storage set /mnt/cairn/db --replicas 3 -r\n"
                 "sudo cairn storage set /mnt/cairn/archive --cold 4+2 --after 7d --compress\n",
     .words_min = 1,
     .words_max = UINT_MAX,
-    .options = {{"replicas", 0, OPTION_VALUE, "N", "the number of copies, 1 to 5"},
+    .options = {{"replicas", 0, OPTION_VALUE, "N", "the number of replicas, 1 to 5"},
                 {"disks", 0, OPTION_VALUE, "CLASS", "the class of disks: " DISK_CLASS_NAMES},
                 {"class", 0, OPTION_VALUE, "CLASS", "the same as --disks"},
-                {"cold", 0, OPTION_VALUE, "K+M", "files at rest get this erasure code; or none"},
+                {"cold", 0, OPTION_VALUE, "K+M", "erasure-code cold files with this code; or none"},
                 {"cold-disks", 0, OPTION_VALUE, "CLASS",
-                 "their class; default: that of the directory"},
-                {"after", 0, OPTION_VALUE, "TIME", "since a file's last change; default 30d"},
-                {"compress", 0, OPTION_SWITCH, NULL, "also compress them"},
-                {"force", 0, OPTION_SWITCH, NULL, "set a code that suits these servers badly"},
+                 "disk class for cold files (default: that of the directory)"},
+                {"after", 0, OPTION_VALUE, "TIME",
+                 "a file is cold this long after its last change (default 30d)"},
+                {"compress", 0, OPTION_SWITCH, NULL, "also compress cold files"},
+                {"force", 0, OPTION_SWITCH, NULL,
+                 "set the code even if it is a poor fit for these servers"},
                 SET_OPTIONS},
 };
 
@@ -349,7 +351,7 @@ const struct command command_replicas_set = {
     .usage = "N PATH... [-r] [--bwlimit RATE] [--wait]",
     .summary = "short for: cairn storage set PATH... --replicas N",
     .examples = "cairn replicas set 3 /mnt/cairn/db -r --wait\n"
-                "cairn replicas set 1 cairn:/scratch --cluster ~/cairn-dev\n",
+                "cairn replicas set 1 cairn:/scratch\n",
     .words_min = 2,
     .words_max = UINT_MAX,
     .options = {SET_OPTIONS},
@@ -412,12 +414,12 @@ const struct command command_storage_warm = {
     .name = "warm",
     .run = run_storage_warm,
     .usage = "PATH... [--force] [--bwlimit RATE] [--wait]",
-    .summary = "give cold files their replicas again, and end the cold rule",
+    .summary = "convert erasure-coded files back to replicas, and remove the cold rule",
     .examples = "sudo cairn storage warm /mnt/cairn/archive/film --wait\n",
     .words_min = 1,
     .words_max = UINT_MAX,
     .options = {OPTION_CLUSTER,
-                {"force", 0, OPTION_SWITCH, NULL, "begin although the replicas may not fit"},
+                {"force", 0, OPTION_SWITCH, NULL, "start even if the replicas may not fit"},
                 {"bwlimit", 0, OPTION_VALUE, "RATE", "limit in bytes per second, e.g. 150M"},
                 {"wait", 0, OPTION_SWITCH, NULL, "show progress until the job is done"}},
 };
@@ -610,7 +612,7 @@ const struct command command_storage_get = {
     .name = "get",
     .run = run_storage_get,
     .usage = "PATH... [-o json]",
-    .summary = "show the replicas and disks of a path, and where its copies are",
+    .summary = "show the storage policy of a path, and the servers that hold its data",
     .examples = "cairn storage get /mnt/cairn/db/a.bin\n"
                 "cairn file locate /mnt/cairn/db/a.bin    # also finds lost blocks\n",
     .words_min = 1,

@@ -251,7 +251,7 @@ const struct command command_top = {
     .name = "top",
     .run = run_top,
     .usage = "[--cluster X] [-o json] [-w [SECONDS]]",
-    .summary = "show which clients cause the load, the busiest first",
+    .summary = "show the load of each client, the busiest first",
     .examples = "sudo cairn top\n"
                 "sudo cairn top -o json -w 10\n",
     .options = {OPTION_CLUSTER, OPTION_OUTPUT, WATCH_OPTION},

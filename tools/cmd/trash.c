@@ -20,9 +20,9 @@ enum { REFUSALS_SHOWN = 20, PURGE_AT_ONCE = 256 };
     {                                                                                     \
         "since", 's', OPTION_VALUE, "TIME", "only what was removed in this time, e.g. 1h" \
     }
-#define ID_OPTION                                                      \
-    {                                                                  \
-        "id", 0, OPTION_VALUE, "ID", "only this removal or name of ls" \
+#define ID_OPTION                                                                             \
+    {                                                                                         \
+        "id", 0, OPTION_VALUE, "ID", "only this removal or file, by its ID in cairn trash ls" \
     }
 
 /* ---- what all of them do first ---- */
@@ -163,14 +163,14 @@ const struct command command_trash_ls = {
     .name = "ls",
     .run = run_trash_ls,
     .usage = "[PATH] [--names] [--since TIME] [--id ID] [-o json]",
-    .summary = "list what each command has removed at or below a path, oldest first",
+    .summary = "list removals at or below a path, oldest first",
     .examples = "cairn trash ls /mnt/cairn/proj --since 1h\n",
     .words_max = 1,
     .options = {OPTION_CLUSTER,
                 OPTION_OUTPUT,
                 SINCE_OPTION,
                 ID_OPTION,
-                {"names", 0, OPTION_SWITCH, NULL, "a line for each name"}},
+                {"names", 0, OPTION_SWITCH, NULL, "list each file instead of each removal"}},
 };
 
 /* ---- restore ---- */
@@ -375,9 +375,11 @@ const struct command command_trash_restore = {
     .options = {OPTION_CLUSTER,
                 SINCE_OPTION,
                 ID_OPTION,
-                {"to", 0, OPTION_VALUE, "DIR", "into this directory, with the paths from PATH on"},
-                {"all", 0, OPTION_SWITCH, NULL, "all removals: the newest version of each name"},
-                {"dry-run", 'n', OPTION_SWITCH, NULL, "only list what would come back"}},
+                {"to", 0, OPTION_VALUE, "DIR",
+                 "restore into this directory, with paths relative to PATH"},
+                {"all", 0, OPTION_SWITCH, NULL,
+                 "undo all removals, using the newest version of each file"},
+                {"dry-run", 'n', OPTION_SWITCH, NULL, "only list what would be restored"}},
 };
 
 /* ---- purge ---- */
@@ -443,7 +445,7 @@ const struct command command_trash_purge = {
     .name = "purge",
     .run = run_trash_purge,
     .usage = "PATH [--since TIME] [--id ID] [--yes]",
-    .summary = "delete for ever what was removed at or below a path",
+    .summary = "permanently delete what was removed at or below a path",
     .examples = "cairn trash purge /mnt/cairn/proj\n"
                 "sudo cairn trash purge cairn:/ --yes\n",
     .words_min = 1,
@@ -451,7 +453,7 @@ const struct command command_trash_purge = {
     .options = {OPTION_CLUSTER,
                 SINCE_OPTION,
                 ID_OPTION,
-                {"yes", 'y', OPTION_SWITCH, NULL, "do not ask"}},
+                {"yes", 'y', OPTION_SWITCH, NULL, "do not ask for confirmation"}},
 };
 
 /* ---- off, on ---- */
@@ -488,7 +490,7 @@ const struct command command_trash_off = {
     .name = "off",
     .run = run_trash_set,
     .usage = "DIR",
-    .summary = "keep nothing that is removed in a directory or below it",
+    .summary = "disable the trash for a directory tree",
     .examples = "cairn trash off /mnt/cairn/proj/build\n",
     .words_min = 1,
     .words_max = 1,
@@ -499,7 +501,7 @@ const struct command command_trash_on = {
     .name = "on",
     .run = run_trash_set,
     .usage = "DIR",
-    .summary = "keep what is removed there, also if the trash is off above it",
+    .summary = "enable the trash for a directory tree, even if it is off for a parent",
     .examples = "cairn trash on /mnt/cairn/scratch/results\n",
     .words_min = 1,
     .words_max = 1,

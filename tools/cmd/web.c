@@ -100,14 +100,14 @@ const struct command command_web = {
     .name = "web",
     .run = run_web,
     .usage = "[--cluster X] [--listen HOST:PORT] [--state DIRECTORY] [--print-url]",
-    .summary = "serve a live page, metrics for Prometheus, and a JSON API",
+    .summary = "serve the dashboard, Prometheus metrics and a JSON API",
     .examples = "sudo systemctl enable --now cairn-web\n"
                 "sudo cairn web --print-url\n",
     .options = {OPTION_CLUSTER,
                 {"listen", 0, OPTION_VALUE, "HOST:PORT",
                  "address to serve (or CAIRN_WEB_LISTEN; default " LISTEN_DEFAULT ")"},
                 {"state", 0, OPTION_VALUE, "DIRECTORY",
-                 "keep the history there, so that it outlives a restart"},
+                 "store the history there, so that it survives a restart"},
                 {"print-url", 0, OPTION_SWITCH, NULL,
-                 "only print the address of the page, with its token"}},
+                 "only print the dashboard's URL, including its token"}},
 };

@@ -30,11 +30,11 @@ static void on_signal(int number)
     (void)raise(number); /* delivered when this returns */
 }
 
-/* "server" or "target", as the command was: the name of a server's first disk is the server's, too.
+/* "server" or "disk", as the command was: the name of a server's first disk is the server's, too.
  */
 static const char *noun(const struct job_wait *w)
 {
-    return w->words.is_exact ? "target" : "server";
+    return w->words.is_exact ? "disk" : "server";
 }
 
 static void on_interrupt_say(const struct job_wait *w, const char *name)
@@ -353,7 +353,7 @@ static int say_drained(const struct job_wait *w, const struct rec_job_info *job,
                      "cairn server retire %s\n",
                      node, w->set->text);
     else
-        (void)printf("next: cairn %s remove %s\n", is_whole ? noun(w) : "target", w->set->text);
+        (void)printf("next: cairn %s remove %s\n", is_whole ? noun(w) : "disk", w->set->text);
     return EXIT_GOOD;
 }
 
