@@ -44,11 +44,14 @@ enum {
     CLIENT_PATH_MAX = 4096,
 };
 
+/* As a deadline: thirty years, so that sums of times do not overflow. */
+#define CLIENT_FOREVER_MS (UINT64_C(30) * 365 * 86400000)
+
 struct client_options {
     const char *cluster;  /* see client_cluster_parse */
     const char *name;     /* shown in `cairn top`; NULL = host name, for a tool with process id */
     const char *mount;    /* the mount point; NULL or "" for tools */
-    unsigned deadline_ms; /* 0 = CLIENT_DEADLINE_MS; likewise for connect_ms */
+    uint64_t deadline_ms; /* 0 = CLIENT_DEADLINE_MS; likewise for connect_ms */
     unsigned connect_ms;
     bool no_cache;   /* for tools: take no leases, and always query the leader */
     bool waits;      /* no write-behind: an acknowledged metadata change is durable */

@@ -36,7 +36,6 @@
 
 enum {
     BATCH_BYTES = 256 << 10, /* the change that exceeds it is the last of its batch */
-    NEVER_MS = 1u << 30,     /* L20: an acknowledged change has no deadline */
     PLACE_MS = 20000,        /* the leader ends a session that blocks others for 30 s */
     /* The pause between two batches, unless a caller waits. Each batch costs all metaservers a
      * flush, however small it is. */
@@ -300,7 +299,8 @@ static void expire_places(void *arg)
 
 uint64_t queue_deadline(void)
 {
-    return loop_now_ms() + NEVER_MS;
+    /* L20: an acknowledged change has no deadline. */
+    return loop_now_ms() + CLIENT_FOREVER_MS;
 }
 
 /* ---- adding ---- */

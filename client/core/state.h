@@ -238,7 +238,7 @@ struct client {
     char *cluster_text, *name, *mount;
     struct client_cluster cluster;
     struct ledger *ledger; /* core/kept.h; borrowed; or NULL */
-    unsigned deadline_ms;
+    uint64_t deadline_ms;
     bool no_session, no_cache, closing;
     uint64_t write_buffer_bytes, read_ahead_bytes; /* limits, for the data path */
     uint8_t copies;                                /* of new files */

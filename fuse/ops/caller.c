@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/wait.h>
 #include <unistd.h>
 
 #include "common/base/banned.h"
@@ -33,9 +34,30 @@ static bool has_kill(pid_t pid, const char *key)
     return (strtoull(status_of(pid, key, space), NULL, 16) >> (SIGKILL - 1) & 1) != 0;
 }
 
+/* An exiting thread sets its exit code, drops its memory, and then closes its files. The code is
+ * field 52 of its stat, which must not be read earlier: that waits while the process execs. */
+static bool exits_by_signal(pid_t pid)
+{
+    enum { STAT_SIZE = 1536, FIELD_NAME = 2, FIELD_EXIT_CODE = 52 };
+    char line[STAT_SIZE];
+    if (status_of(pid, "VmSize:\t", line)[0])
+        return false;
+    (void)snprintf(line, sizeof line, "/proc/%d/stat", (int)pid);
+    FILE *file = fopen(line, "re");
+    if (!file)
+        return false;
+    line[fread(line, 1, sizeof line - 1, file)] = '\0';
+    (void)fclose(file);
+    const char *at = strrchr(line, ')');
+    for (unsigned field = FIELD_NAME; at && field < FIELD_EXIT_CODE; field++)
+        at = strchr(at + 1, ' ');
+    int code = at ? (int)strtol(at, NULL, 10) : 0;
+    return WIFSIGNALED(code);
+}
+
 bool caller_is_dying(pid_t pid)
 {
-    return has_kill(pid, "SigPnd:\t") || has_kill(pid, "ShdPnd:\t");
+    return has_kill(pid, "SigPnd:\t") || has_kill(pid, "ShdPnd:\t") || exits_by_signal(pid);
 }
 
 pid_t caller_process(pid_t pid)

@@ -521,6 +521,7 @@ void ops_flush(fuse_req_t req, fuse_ino_t inode, struct fuse_file_info *fi)
     struct request *r = request_new(req);
     r->flushed = open_file_of(req, fi)->handle;
     r->lock_owner = fi->lock_owner;
+    request_watch_caller(r);
     client_will_unlock(r->flushed, LOCK_FCNTL, r->lock_owner);
     client_flush(r->flushed, on_closed, r);
 }

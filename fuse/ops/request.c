@@ -22,6 +22,7 @@ static void on_interrupt_timer(void *arg)
                             REQUEST_INTERRUPT_MS); /* the kernel tells of one signal only */
         return;
     }
+    r->m->dying = fuse_req_ctx(r->req)->pid;
     if (r->append.is_placed) { /* it waits for buffer space; a flush reports later errors */
         fuse_reply_write(r->req, r->size);
     } else {
@@ -31,12 +32,18 @@ static void on_interrupt_timer(void *arg)
     r->req = NULL;
 }
 
+void request_watch_caller(struct request *r)
+{
+    /* A killed thread closes each of its descriptors, and must not wait for each in turn. */
+    bool has_waited = r->req && fuse_req_ctx(r->req)->pid == r->m->dying && r->m->dying != 0;
+    if (!loop_timer_is_running(&r->timer))
+        loop_timer_start_ms(&r->timer, has_waited ? 0 : REQUEST_INTERRUPT_MS);
+}
+
 static void on_interrupt(fuse_req_t req, void *arg)
 {
-    struct request *r = arg;
     (void)req;
-    if (!loop_timer_is_running(&r->timer))
-        loop_timer_start_ms(&r->timer, REQUEST_INTERRUPT_MS);
+    request_watch_caller(arg);
 }
 
 struct request *request_new(fuse_req_t req)

@@ -56,6 +56,8 @@ struct request {
 };
 
 struct request *request_new(fuse_req_t req);
+/* Acts as if an interrupt had come. The kernel sends none for the FLUSH of a killed process. */
+void request_watch_caller(struct request *r);
 /* Frees `r`. Returns the kernel's request, which now needs its reply, or NULL if it was
  * interrupted. */
 fuse_req_t request_end(struct request *r);

@@ -51,6 +51,7 @@ struct mount {
     loop_fn *on_ready, *on_remount, *on_end;
     void *arg;            /* of these */
     uint32_t survived_as; /* after a crash: options_digest; else 0 */
+    pid_t dying;          /* the last thread that got an early reply because it was killed */
     pid_t watched;        /* a process; 0 once it has sent a request */
     /* Takes a REPLACE_IOCTL, and replies to it; or NULL. */
     void (*on_replace)(struct handover *handover, fuse_req_t req);

@@ -31,7 +31,8 @@ const char options_usage[] =
     "  -o noatime              do not update access times\n"
     "  -o live_inodes          show equal inode numbers in all snapshots, for backups\n"
     "  -o sync_metadata        make each metadata change durable before the call returns\n"
-    "  -o timeout=60s          fail a call that reaches no server for this long\n"
+    "  -o hard                 wait for the cluster without a time limit, as NFS does\n"
+    "  -o timeout=60s          otherwise, fail an operation after this long without service\n"
     "  -o write_buffer=256MiB  limit on written data that is not sent yet\n"
     "  -o read_ahead=64MiB     limit on data fetched ahead of readers\n"
     "  -o cached_inodes=250000 limit on files whose metadata is cached\n"
@@ -60,7 +61,7 @@ static int parse_inodes(const char *text, unsigned *ret_count)
 }
 
 /* A number without a unit is seconds, as for other file systems in fstab. */
-static int parse_ms(const char *text, unsigned *ret_ms)
+static int parse_ms(const char *text, uint64_t *ret_ms)
 {
     char seconds[32];
     struct err_text why;
@@ -69,9 +70,9 @@ static int parse_ms(const char *text, unsigned *ret_ms)
         (void)snprintf(seconds, sizeof seconds, "%" PRIu64 "s", ms);
         text = seconds;
     }
-    if (conf_parse_time(text, &ms, &why) != 0 || ms > INT_MAX)
+    if (conf_parse_time(text, &ms, &why) != 0)
         return -ERR_CONFIG;
-    *ret_ms = (unsigned)ms;
+    *ret_ms = ms < CLIENT_FOREVER_MS ? ms : CLIENT_FOREVER_MS;
     return 0;
 }
 
@@ -107,6 +108,17 @@ static bool is_ignored(const char *word)
     return strncasecmp(word, "x-", 2) == 0 || is_among(word, words);
 }
 
+static int set_timeout(struct mount_args *o, const char *value, struct err_text *why)
+{
+    if (parse_ms(value, &o->timeout_ms) != 0)
+        return err_set(ERR_CONFIG, why, "bad value: timeout=%s", value);
+    if (o->timeout_ms == 0)
+        return err_set(
+            ERR_CONFIG, why,
+            "timeout=%s is ambiguous: give a time, or use -o hard to wait without a limit", value);
+    return 0;
+}
+
 static int set_value(struct mount_args *o, const char *key, const char *value, struct err_text *why)
 {
     int status = 0;
@@ -116,8 +128,8 @@ static int set_value(struct mount_args *o, const char *key, const char *value, s
             return 0;
         }
     if (strcmp(key, "timeout") == 0)
-        status = parse_ms(value, &o->timeout_ms);
-    else if (strcmp(key, "write_buffer") == 0)
+        return set_timeout(o, value, why);
+    if (strcmp(key, "write_buffer") == 0)
         status = parse_bytes(value, &o->write_buffer_bytes);
     else if (strcmp(key, "read_ahead") == 0)
         status = parse_bytes(value, &o->read_ahead_bytes);
@@ -179,6 +191,11 @@ static int set_word(struct mount_args *o, const char *word, struct err_text *why
             *flags[i].flag = flags[i].value;
             return 0;
         }
+    if (strcmp(word, "hard") == 0 || strcmp(word, "soft") == 0) {
+        bool was_hard = o->timeout_ms == CLIENT_FOREVER_MS;
+        o->timeout_ms = word[0] == 'h' ? CLIENT_FOREVER_MS : was_hard ? 0 : o->timeout_ms;
+        return 0;
+    }
     if (set_flag(o, word) || is_ignored(word))
         return 0;
     return err_set(ERR_CONFIG, why, "unknown mount option: %s", word);

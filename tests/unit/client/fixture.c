@@ -53,7 +53,7 @@ static void on_slept(void *arg)
     ended(0);
 }
 
-void fx_sleep_ms(unsigned ms)
+void fx_sleep_ms(uint64_t ms)
 {
     struct loop_timer timer;
     loop_timer_init(&timer, fx.loop, on_slept, NULL);

@@ -23,7 +23,7 @@ extern const struct client_caller root;
 
 /* Runs the loop until the callback has come (fx.done); the test fails after 20 s. */
 int fx_wait(void);
-void fx_sleep_ms(unsigned ms);
+void fx_sleep_ms(uint64_t ms);
 void fx_on_done(void *arg, int status);
 void fx_on_attr(void *arg, int status, const struct wire_attr *attr);
 void fx_on_open(void *arg, int status, const struct client_opened *opened);

@@ -474,7 +474,7 @@ static void wait_behind_commit(int commit_status, int call_status)
     df.cluster->commit_fails = commit_status;
     delegs_recall_all(df.client, true);
     data_sleep_ms(WAIT_MS);
-    unsigned deadline_ms = df.client->deadline_ms;
+    uint64_t deadline_ms = df.client->deadline_ms;
     df.client->deadline_ms = 2000;
     CU_ASSERT_EQUAL(data_write(0, 4096, 3), call_status);
     df.client->deadline_ms = deadline_ms;

@@ -7,6 +7,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "client/api/client.h"
 #include "fuse/ops/convert.h"
 #include "fuse/ops/directory.h"
 #include "fuse/process/options.h"
@@ -42,6 +43,14 @@ static void options(void)
     CU_ASSERT_EQUAL(options_mount_flags(&o, flags, &why), 0);
     CU_ASSERT_STRING_EQUAL(flags, "fsname=a:1\\,b:2,context=\"u:r:t:s0:c1\\,c2\",subtype=cairn,"
                                   "default_permissions,nosuid,dev,noexec,sync");
+    char hard[] = "hard", soft[] = "hard,soft", zero[] = "timeout=0";
+    good[5] = hard;
+    CU_ASSERT(options_parse(6, good, false, &o, &why) == 0 && o.timeout_ms == CLIENT_FOREVER_MS);
+    good[5] = soft;
+    CU_ASSERT(options_parse(6, good, false, &o, &why) == 0 && o.timeout_ms == 0);
+    good[5] = zero;
+    CU_ASSERT(options_parse(6, good, false, &o, &why) == -ERR_CONFIG &&
+              strstr(why.text, "-o hard"));
     char wrong[] = "fast";
     char *bad[] = {name, cluster, at, flag, wrong, NULL};
     CU_ASSERT_EQUAL(options_parse(5, bad, false, &o, &why), -ERR_CONFIG);
