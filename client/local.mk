@@ -14,6 +14,7 @@ noinst_LIBRARIES += %D%/libclient.a
     %D%/api/page_cache.h \
     %D%/api/range.h \
     %D%/api/succession.h \
+    %D%/api/trace_ioctl.h \
     %D%/api/trash_ioctl.h \
     %D%/chunk/chunk_crc.c \
     %D%/chunk/chunk_io.c %D%/chunk/chunk_io.h \

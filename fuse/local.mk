@@ -29,6 +29,7 @@ noinst_LIBRARIES += %D%/libfuseroom.a
     %D%/ops/request.c %D%/ops/request.h \
     %D%/ops/size_watch.c %D%/ops/size_watch.h \
     %D%/ops/state.h \
+    %D%/ops/trace.c %D%/ops/trace.h \
     %D%/process/anchor.c %D%/process/anchor.h \
     %D%/process/bdi.c %D%/process/bdi.h \
     %D%/process/estate.c %D%/process/estate.h \

@@ -23,6 +23,7 @@
 #include "fuse/ops/removers.h"
 #include "fuse/ops/size_watch.h"
 #include "fuse/kernel/timing.h"
+#include "fuse/ops/trace.h"
 
 #include "common/base/banned.h"
 #include "client/api/page_cache.h"
@@ -100,7 +101,6 @@ static const struct fuse_lowlevel_ops mount_ops = {
 static ssize_t write_reply(int fd, struct iovec *iov, int count, void *arg)
 {
     struct mount *m = arg;
-    struct client_call call;
     if (!m->init_done) {
         m->init_done =
             protocol_patch_init(m->request, m->request_size, iov, count, &m->hears_kill_sgid);
@@ -112,8 +112,13 @@ static ssize_t write_reply(int fd, struct iovec *iov, int count, void *arg)
     }
     if (lock_filter_takes_reply(m->lock_filter, iov))
         return 0;
-    if (timing_end(&m->calls, iov, count, &call) && !m->ended) /* else the client may be gone */
-        client_count_call(m->client, &call);
+    struct timed_call *t = timing_end(&m->calls, iov, count);
+    if (t && !m->ended) { /* else the client may be gone */
+        client_count_call(m->client, &t->call);
+        if (m->trace)
+            trace_add(m, t);
+    }
+    free(t);
     return writev(fd, iov, count);
 }
 
@@ -180,7 +185,7 @@ static void handle(struct mount *m, const uint8_t *request, size_t size)
     memcpy(&header, request, sizeof header);
     if ((pid_t)header.pid == m->watched)
         m->watched = 0;
-    timing_begin(&m->calls, request, size);
+    timing_begin(&m->calls, request, size, m->trace != NULL);
     if (lock_filter_lets_pass(m->lock_filter, request, size))
         mount_process(m, m->block, request, size);
     if (m->init_done && !m->ready) {
@@ -422,6 +427,7 @@ void mount_destroy(struct mount *m)
     free(m->groups);
     map_release(&m->handles);
     timing_release(&m->calls);
+    trace_stop(m);
     moved_release(&m->names);
     free(m);
 }

@@ -69,6 +69,7 @@ noinst_LIBRARIES += %D%/libtools.a
     %D%/cmd/storage.c %D%/cmd/storage.h \
     %D%/cmd/storage_cold.c \
     %D%/cmd/top.c \
+    %D%/cmd/trace.c \
     %D%/cmd/trash.c \
     %D%/cmd/upgrade.c \
     %D%/cmd/web.c \

@@ -522,6 +522,10 @@ struct client_call {
 };
 /* A mount reports each request of the kernel. The client counts the requests of a tool itself. */
 void client_count_call(struct client *c, const struct client_call *call);
+/* The path of an inode, as far up as the cache knows it and as it fits: "/a/b/c", ".../b/c" or
+ * "inode 17". It may be stale. The search takes up to a millisecond. */
+void client_cached_path(const struct client *c, uint64_t inode,
+                        char ret_path[BUSIEST_FILE_MAX + 1]);
 
 /* Sends one of the trash_ requests of messages.tbl, meta_usage or quota_near, after all queued
  * changes. The client replaces the caller and `top` in `body`, so that a mount can pass on what any

@@ -54,8 +54,7 @@ void client_load_request(struct client *c, struct client_call call, uint64_t beg
     client_count_call(c, &call);
 }
 
-/* As far up as the cache knows it, and as it fits: "/a/b/c", ".../b/c" or "inode 17". */
-static void find_path(const struct client *c, uint64_t inode, char ret_path[BUSIEST_FILE_MAX + 1])
+void client_cached_path(const struct client *c, uint64_t inode, char ret_path[BUSIEST_FILE_MAX + 1])
 {
     char path[BUSIEST_FILE_MAX + 1];
     size_t at = BUSIEST_FILE_MAX, dots = strlen("...");
@@ -92,7 +91,7 @@ static const char *busiest_path(struct client *c, uint64_t now_ms)
     /* A mount sends many keep-alives a second while others recall its leases. */
     if (l->named_inode == 0 ||
         now_ms >= l->named_ms + (inode == l->named_inode ? PATH_KEPT_MS : FADE_MS)) {
-        find_path(c, inode, l->path);
+        client_cached_path(c, inode, l->path);
         l->named_inode = inode;
         l->named_ms = now_ms;
     }

@@ -1,6 +1,7 @@
 /* Times the kernel's requests from their arrival to their reply. */
 #include "fuse/kernel/timing.h"
 
+#include <errno.h>
 #include <linux/fuse.h>
 #include <stdlib.h>
 #include <string.h>
@@ -9,11 +10,6 @@
 
 #include "common/base/banned.h"
 
-struct call {
-    uint64_t inode, began_us;
-    uint32_t opcode, uid;
-};
-
 /* The others get no reply, or no program has caused them. */
 static bool is_call(uint32_t opcode)
 {
@@ -21,7 +17,42 @@ static bool is_call(uint32_t opcode)
            opcode != FUSE_NOTIFY_REPLY && opcode != FUSE_INIT && opcode != FUSE_DESTROY;
 }
 
-void timing_begin(struct map *calls, const uint8_t *request, size_t size)
+/* Where the name of a directory entry begins behind the header; -1 if the request has none. */
+static int name_offset(uint32_t opcode)
+{
+    switch (opcode) {
+    case FUSE_LOOKUP:
+    case FUSE_UNLINK:
+    case FUSE_RMDIR:
+    case FUSE_SYMLINK:
+        return 0;
+    case FUSE_MKDIR:
+        return sizeof(struct fuse_mkdir_in);
+    case FUSE_MKNOD:
+        return sizeof(struct fuse_mknod_in);
+    case FUSE_CREATE:
+        return sizeof(struct fuse_create_in);
+    case FUSE_LINK:
+        return sizeof(struct fuse_link_in);
+    case FUSE_RENAME:
+        return sizeof(struct fuse_rename_in);
+    case FUSE_RENAME2:
+        return sizeof(struct fuse_rename2_in);
+    default:
+        return -1;
+    }
+}
+
+static struct slice name_in(const uint8_t *request, size_t size, uint32_t opcode)
+{
+    int offset = name_offset(opcode);
+    size_t at = sizeof(struct fuse_in_header) + (size_t)offset;
+    if (offset < 0 || at >= size)
+        return slice_str("");
+    return slice_of(request + at, strnlen((const char *)request + at, size - at));
+}
+
+void timing_begin(struct map *calls, const uint8_t *request, size_t size, bool keeps_name)
 {
     struct fuse_in_header header;
     if (size < sizeof header)
@@ -29,12 +60,15 @@ void timing_begin(struct map *calls, const uint8_t *request, size_t size)
     memcpy(&header, request, sizeof header);
     if (!is_call(header.opcode))
         return;
-    struct call *call = xmalloc(sizeof *call);
-    *call = (struct call){.inode = header.nodeid,
-                          .began_us = loop_now_us(),
-                          .opcode = header.opcode,
-                          .uid = header.uid};
-    free(map_put(calls, header.unique, call));
+    struct slice name = keeps_name ? name_in(request, size, header.opcode) : slice_str("");
+    struct timed_call *t = xmalloc(sizeof *t + name.size + 1);
+    *t = (struct timed_call){.call = {.inode = header.nodeid, .uid = header.uid},
+                             .began_us = loop_now_us(),
+                             .opcode = header.opcode,
+                             .pid = header.pid};
+    memcpy(t->name, name.data, name.size);
+    t->name[name.size] = '\0';
+    free(map_put(calls, header.unique, t));
 }
 
 bool timing_is_running(const struct map *calls, const uint8_t *request, size_t size)
@@ -46,23 +80,23 @@ bool timing_is_running(const struct map *calls, const uint8_t *request, size_t s
     return is_call(header.opcode) && map_get(calls, header.unique);
 }
 
-bool timing_end(struct map *calls, const struct iovec *message, int count,
-                struct client_call *ret_call)
+struct timed_call *timing_end(struct map *calls, const struct iovec *message, int count)
 {
     const struct fuse_out_header *header = message[0].iov_base;
-    struct call *call = header->unique != 0 ? map_remove(calls, header->unique) : NULL;
-    if (!call)
-        return false;
-    *ret_call =
-        (struct client_call){.inode = call->inode, .uid = call->uid, .error = -header->error};
-    if (call->opcode != FUSE_SETLKW) /* the program has asked to wait */
-        ret_call->duration_us = loop_now_us() - call->began_us;
-    if (call->opcode == FUSE_READ)
-        ret_call->read_bytes = header->len - (uint32_t)sizeof *header;
-    if (call->opcode == FUSE_WRITE && count > 1)
-        ret_call->write_bytes = ((const struct fuse_write_out *)message[1].iov_base)->size;
-    free(call);
-    return true;
+    struct timed_call *t = header->unique != 0 ? map_remove(calls, header->unique) : NULL;
+    if (!t)
+        return NULL;
+    t->call.error = -header->error;
+    if (t->opcode == FUSE_LOOKUP && count > 1 &&
+        ((const struct fuse_entry_out *)message[1].iov_base)->nodeid == 0)
+        t->call.error = ENOENT;   /* in the form that the kernel may cache */
+    if (t->opcode != FUSE_SETLKW) /* the program has asked to wait */
+        t->call.duration_us = loop_now_us() - t->began_us;
+    if (t->opcode == FUSE_READ)
+        t->call.read_bytes = header->len - (uint32_t)sizeof *header;
+    if (t->opcode == FUSE_WRITE && count > 1)
+        t->call.write_bytes = ((const struct fuse_write_out *)message[1].iov_base)->size;
+    return t;
 }
 
 void timing_release(struct map *calls)

@@ -60,6 +60,13 @@ bool caller_is_dying(pid_t pid)
     return has_kill(pid, "SigPnd:\t") || has_kill(pid, "ShdPnd:\t") || exits_by_signal(pid);
 }
 
+bool caller_shares_pids(pid_t pid)
+{
+    char space[LINE_SIZE], own[LINE_SIZE]; /* one id for each level of namespaces, with tabs */
+    const char *ids = status_of(pid, "NSpid:\t", space);
+    return ids[0] && !strchr(ids, '\t') && !strchr(status_of(getpid(), "NSpid:\t", own), '\t');
+}
+
 pid_t caller_process(pid_t pid)
 {
     char space[LINE_SIZE];

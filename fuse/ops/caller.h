@@ -17,6 +17,8 @@ struct caller_family {
     char name[16]; /* the kernel's TASK_COMM_LEN */
 };
 struct caller_family caller_family(pid_t pid);
+/* It is in the pid namespace of this process, and so in no other container. */
+bool caller_shares_pids(pid_t pid);
 /* Its program has this name. */
 bool caller_is_named(pid_t pid, const char *name);
 

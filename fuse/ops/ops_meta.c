@@ -15,6 +15,7 @@
 #include "fuse/kernel/moved.h"
 #include "fuse/kernel/invalidate.h"
 #include "fuse/kernel/protocol.h"
+#include "fuse/ops/trace.h"
 #include "fuse/process/remount.h"
 
 #include "common/base/banned.h"
@@ -454,6 +455,10 @@ void ops_ioctl(fuse_req_t req, fuse_ino_t inode, unsigned command, void *argumen
         return;
     }
     struct mount *m = request_mount(req);
+    if (command == TRACE_IOCTL) {
+        trace_read(req, inode, slice_of(in, in_size));
+        return;
+    }
     if (command == REPLACE_IOCTL && m->on_replace) {
         if (inode == FUSE_ROOT_ID)
             m->on_replace(m->handover, req);

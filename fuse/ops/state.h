@@ -15,6 +15,7 @@ struct lock_filter;
 struct handover;
 struct invalidations;
 struct removers;
+struct trace;
 
 struct mount {
     struct loop *loop;
@@ -42,6 +43,7 @@ struct mount {
     bool hears_kill_sgid;     /* the kernel says whether an ACL takes the set-gid bit away */
     struct map handles;       /* the kernel's number -> struct open_file or struct directory */
     struct map calls;         /* requests without a reply: timing.h */
+    struct trace *trace;      /* NULL unless `cairn trace` runs */
     struct map names;         /* of directories: moved.h */
     unsigned renames;         /* under way */
     uint64_t renamed_ms;      /* when the last one ended */

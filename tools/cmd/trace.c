@@ -1,0 +1,139 @@
+/* cairn trace: prints the operations of a mount on this host as they end. */
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <string.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "client/api/trace_ioctl.h"
+#include "common/base/conf.h"
+#include "common/base/dir.h"
+#include "tools/cli/json.h"
+#include "tools/cli/text.h"
+#include "tools/cmd/commands.h"
+
+#include "common/base/banned.h"
+
+enum { POLL_MS = 100 };
+
+static void print_line(const struct trace_record *r, const char *path)
+{
+    char clock[TEXT_SIZE] = "?", size[TEXT_SIZE] = "-";
+    time_t seconds = (time_t)(r->ended_ns / 1000000000);
+    struct tm tm;
+    if (localtime_r(&seconds, &tm))
+        (void)strftime(clock, sizeof clock, "%H:%M:%S", &tm);
+    if (r->bytes > 0)
+        (void)text_bytes(r->bytes, size);
+    text_print_line(stdout, "%s.%03d %10.3f %7u %-15s %6u %-11s %9s  %s%s%s", clock,
+                    (int)(r->ended_ns / 1000000 % 1000), (double)r->duration_us / 1000, r->pid,
+                    r->program[0] ? r->program : "-", r->uid, r->operation, size, path,
+                    r->error ? ": " : "", r->error ? strerror(r->error) : "");
+}
+
+static void print_json(const struct trace_record *r, const char *path)
+{
+    json_print_line(json_pack("{s:I s:o s:o s:o s:o s:o s:o s:o s:i}", "time_ns",
+                              (json_int_t)r->ended_ns, "latency_us", json_of_number(r->duration_us),
+                              "pid", json_of_number(r->pid), "program", json_of_text(r->program),
+                              "uid", json_of_number(r->uid), "operation",
+                              json_of_text(r->operation), "bytes", json_of_number(r->bytes), "path",
+                              json_of_text(path), "errno", (int)r->error));
+}
+
+/* False if they are malformed: any user can run a FUSE mount that calls itself Cairn. */
+static bool print_records(const struct trace_ioctl *got, bool is_json)
+{
+    struct trace_record r;
+    char path[TRACE_PATH_SIZE];
+    for (size_t at = 0; at < got->size; at += sizeof r + r.path_size) {
+        if (got->size > sizeof got->records || got->size - at < sizeof r)
+            return false;
+        memcpy(&r, got->records + at, sizeof r);
+        if (r.path_size >= sizeof path || r.path_size > got->size - at - sizeof r)
+            return false;
+        memcpy(path, got->records + at + sizeof r, r.path_size);
+        path[r.path_size] = r.operation[TRACE_NAME_SIZE - 1] = r.program[TRACE_NAME_SIZE - 1] =
+            '\0';
+        (is_json ? print_json : print_line)(&r, path);
+    }
+    return true;
+}
+
+static int complain_of_ioctl(const char *mount, int error)
+{
+    switch (error) {
+    case EPERM:
+        return complain_text(EXIT_NOT_ALLOWED,
+                             "%s: only root on the host, or the mount's owner, can trace it",
+                             mount);
+    case EBUSY:
+        return complain_text(EXIT_REFUSED, "%s: another cairn trace is already running", mount);
+    case ENOTTY:
+        return complain_text(
+            EXIT_REFUSED, "%s: this mount runs an older release\n  try: sudo cairn-mount --replace",
+            mount);
+    default:
+        return complain_text(EXIT_ERROR, "%s: the trace has ended: %s", mount, strerror(error));
+    }
+}
+
+static int follow(int fd, const char *mount, uint64_t min_us, bool is_json)
+{
+    char count[TEXT_SIZE];
+    for (bool is_first = true; fflush(stdout) == 0; is_first = false) {
+        struct trace_ioctl call = {.min_us = min_us};
+        if (ioctl(fd, TRACE_IOCTL, &call) != 0)
+            return complain_of_ioctl(mount, errno);
+        if (is_first)
+            (void)fprintf(stderr, "tracing %s; press Ctrl-C to stop\n", mount);
+        if (is_first && !is_json)
+            (void)printf("%-12s %10s %7s %-15s %6s %-11s %9s  %s\n", "TIME", "MS", "PID", "PROGRAM",
+                         "UID", "OPERATION", "SIZE", "PATH");
+        if (call.is_new && !is_first)
+            (void)complain_text(EXIT_PARTIAL,
+                                "the trace was interrupted, so operations are missing here");
+        if (call.dropped > 0)
+            (void)complain_text(EXIT_PARTIAL,
+                                "%s operations were too many to show; try --slow 10ms",
+                                text_count(call.dropped, count));
+        if (!print_records(&call, is_json))
+            return complain_text(EXIT_ERROR, "%s: the mount's reply is malformed", mount);
+        if (call.size < sizeof call.records / 2)
+            (void)usleep(POLL_MS * 1000);
+    }
+    return EXIT_ERROR; /* command_end says why */
+}
+
+static int run_trace(const struct arguments *a)
+{
+    const char *mount = a->words[0], *slow = option_text(a, "slow");
+    struct err_text why = {""};
+    uint64_t min_ms = 0;
+    uid_t owner;
+    if (slow && (conf_parse_time(slow, &min_ms, &why) != 0 || min_ms > UINT32_MAX))
+        return complain_text(EXIT_USAGE, "--slow takes a time such as 50ms, not '%s'", slow);
+    int fd = open(mount, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (fd < 0)
+        return complain(err_from_errno(errno), "%s", mount);
+    int code = dir_is_in_cairn(fd, &owner)
+                   ? follow(fd, mount, min_ms * 1000, a->is_json)
+                   : complain_text(EXIT_USAGE, "%s is not a Cairn mount", mount);
+    (void)close(fd);
+    return code;
+}
+
+const struct command command_trace = {
+    .name = "trace",
+    .run = run_trace,
+    .usage = "MOUNT [--slow TIME] [-o json]",
+    .summary = "show the operations of a mount live, with process, path and latency",
+    .examples = "sudo cairn trace /mnt/cairn\n"
+                "sudo cairn trace /mnt/cairn --slow 50ms\n",
+    .words_min = 1,
+    .words_max = 1,
+    .options = {OPTION_OUTPUT,
+                {"slow", 0, OPTION_VALUE, "TIME",
+                 "show only operations that take at least this long"}},
+};
