@@ -68,6 +68,7 @@ noinst_LIBRARIES += %D%/libtools.a
     %D%/cmd/status.c \
     %D%/cmd/storage.c %D%/cmd/storage.h \
     %D%/cmd/storage_cold.c \
+    %D%/cmd/support.c \
     %D%/cmd/top.c \
     %D%/cmd/trace.c \
     %D%/cmd/trash.c \
@@ -125,6 +126,7 @@ noinst_LIBRARIES += %D%/libtools.a
     %D%/report/probe.c %D%/report/probe.h \
     %D%/report/progress.c %D%/report/progress.h \
     %D%/report/quotas.c %D%/report/quotas.h \
+    %D%/report/redact.c %D%/report/redact.h \
     %D%/report/senders.c %D%/report/senders.h \
     %D%/report/server_text.c %D%/report/server_text.h \
     %D%/report/sessions.c %D%/report/sessions.h \

@@ -229,7 +229,7 @@ static const struct command *const commands[] = {
     &cluster_group, &command_token, &command_join, &command_mount, &command_umount, &dev_group,
     COMMAND_HEADING("Monitor and diagnose"),
     &command_status, &command_health, &alert_group, &command_web, &command_top, &command_trace,
-    &command_bench,
+    &command_bench, &command_support_bundle,
     COMMAND_HEADING("Manage the cluster"),
     &server_group, &disk_group, &meta_group, &client_group, &job_group, &config_group, &key_group,
     &command_upgrade,

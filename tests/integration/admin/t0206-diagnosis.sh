@@ -1,5 +1,5 @@
 #!/bin/bash
-# `cairn trace` shows who does what on a mount, only to those who may see it.
+# `cairn trace` shows who does what on a mount, only to those who may see it. A support bundle has no secret.
 . "$(dirname "$0")/../../lib/integration.sh"
 begin t0206-diagnosis
 export CAIRN_CLUSTER=$D CAIRN_DEV=$D
@@ -29,3 +29,21 @@ flock -o "$M/dir/new" sh -c "flock '$M/dir/new' true & sleep 2"
 check "--slow shows a wait for a lock" traced '"program": ?"flock".*"operation": ?"setlkw"'
 check "and no fast operation" eval '! grep fast "$work/trace"'
 stop_trace
+
+# ---- support bundles. The secrets of keys, dashboard and alerts are in a log, as after a careless paste ----
+url=https://hooks.example.org/services/a-secret-path
+token=$("$cairn" web --print-url | sed 's|.*cairn:||; s|@.*||')
+key=$(sed 's/.*-//' "$D/key")
+client_key=$("$cairn" client add web1 --print-key)
+printf '%s\n' "$token" "$key" "${client_key##*-}" a-secret-path > "$work/secrets"
+check "the test knows the secrets" test "$(grep -cE '^([0-9a-f]{32}|[0-9a-f]{64}|a-secret-path)$' "$work/secrets")" = 4
+echo "pasted: $token $(cat "$D/key") CAIRN_KEY=$client_key url=$url end" >> "$D/m1/log"
+unpack() { rm -rf "$work/bundle" && mkdir "$work/bundle" && tar -xzf "$1" -C "$work/bundle" --strip-components 1; }
+
+check "a bundle" eval '"$cairn" support-bundle "$work/one.tar.gz" && unpack "$work/one.tar.gz"'
+check "has the status, the configuration and the logs" eval 'cd "$work/bundle" && python3 -m json.tool status.json && grep -q listen configuration.txt && grep -q "pasted: .* end" logs.txt; found=$?; cd /; [ $found = 0 ]'
+check "and no secret" eval '! grep -rFf "$work/secrets" "$work/bundle"'
+refuse "it overwrites no file" 1 "cannot create" "$cairn" support-bundle "$work/one.tar.gz"
+"$cairn" dev kill m1 > /dev/null
+check "without a leader it is incomplete" eval '"$cairn" support-bundle "$work/two.tar.gz"; [ $? = 6 ]'
+check "but has the logs" eval 'unpack "$work/two.tar.gz" && grep -q raft.role "$work/bundle/logs.txt"'
