@@ -1,15 +1,11 @@
 /* cairn storage: the replicas and the class of disks of directories and files. A job of the leader
  * changes existing files, and continues without this process. `cairn replicas` is its short form.
  */
-#include <jansson.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <sys/xattr.h>
 
-#include "common/base/xalloc.h"
-#include "tools/cli/json.h"
 #include "tools/cli/text.h"
 #include "tools/cluster/admin.h"
 #include "tools/cluster/path.h"
@@ -22,8 +18,7 @@ enum { MOMENT_MS = 3000 }; /* the wait without --wait; enough for small files */
 
 /* ---- without a key, through a mount ---- */
 
-/* 0: the path is in no mount of Cairn, or cannot be read. */
-static uint8_t layout_in_mount(const char *path)
+uint8_t storage_layout_in_mount(const char *path)
 {
     char copies[4], disks[16] = "";
     uint8_t disk_class = CLASS_DEFAULT;
@@ -34,7 +29,7 @@ static uint8_t layout_in_mount(const char *path)
     return layout_of(disk_class, (unsigned)(copies[0] - '0'));
 }
 
-static bool lacks_key(const char *path)
+bool storage_lacks_key(const char *path)
 {
     char cluster[CLUSTER_TEXT_MAX];
     struct client_cluster named;
@@ -101,7 +96,7 @@ int storage_await_job(struct blocking_client *b, const struct storage_change *c,
     return job_wait(&wait);
 }
 
-static struct msg_cold_rule_r fetch_rule(struct blocking_client *b, uint64_t inode)
+struct msg_cold_rule_r storage_fetch_rule(struct blocking_client *b, uint64_t inode)
 {
     struct bytes out = {0};
     struct msg_cold_rule_r rule = {0};
@@ -198,7 +193,7 @@ static int set_layout(struct blocking_client *b, const struct storage_change *c,
                    : complain(status, "%s", path);
     if (needs_job) /* the job soon ends the sharing */
         tell_sharing(b, path, attr, c->request);
-    if (needs_job && fetch_rule(b, attr->inode).layout != 0)
+    if (needs_job && storage_fetch_rule(b, attr->inode).layout != 0)
         text_print_line(
             stderr, "cairn: %s: cold chunks get replicas again, until their rule cools them anew",
             path);
@@ -233,7 +228,7 @@ static int set_in_mount(const char *path, struct layout_request request)
 {
     struct stat st;
     char copies = (char)('0' + request.copies);
-    uint8_t before = layout_in_mount(path);
+    uint8_t before = storage_layout_in_mount(path);
     if (stat(path, &st) != 0)
         return complain(err_from_errno(errno), "%s", path);
     if (before == 0)
@@ -292,7 +287,7 @@ static int set(const struct arguments *a, const char *replicas, const char *disk
     c.request = (struct layout_request){(uint8_t)(replicas ? replicas[0] - '0' : 0),
                                         (uint8_t)(disks ? 1 + disk_class : 0)};
     int code = parse_job_options(a, &c);
-    if (code == EXIT_GOOD && !disks && !cold.is_given && lacks_key(a->words[first]))
+    if (code == EXIT_GOOD && !disks && !cold.is_given && storage_lacks_key(a->words[first]))
         return set_without_key(a, first, &c);
     return code != EXIT_GOOD ? code : places_each(a, first, set_each, &c);
 }
@@ -396,7 +391,7 @@ static int warm_each(void *arg, struct blocking_client *b, const char *path)
             stdout,
             "%s: cold rule none; directories in it that have their own keep it, and stay cold",
             path);
-    else if (code == EXIT_GOOD && fetch_rule(b, attr.inode).layout != 0)
+    else if (code == EXIT_GOOD && storage_fetch_rule(b, attr.inode).layout != 0)
         text_print_line(stderr, "cairn: %s: the rule of its directory will cool it again", path);
     return code != EXIT_GOOD ? code : storage_await_job(b, c, path, job, GOAL_WARM);
 }
@@ -422,200 +417,4 @@ const struct command command_storage_warm = {
                 {"force", 0, OPTION_SWITCH, NULL, "start even if the replicas may not fit"},
                 {"bwlimit", 0, OPTION_VALUE, "RATE", "limit in bytes per second, e.g. 150M"},
                 {"wait", 0, OPTION_SWITCH, NULL, "show progress until the job is done"}},
-};
-
-/* ---- get ---- */
-
-struct view {
-    struct text_table table;
-    json_t *list;       /* NULL: the table */
-    struct bytes notes; /* lines about what is cold, for below the table */
-};
-
-/* Finds the highest ancestor from which the layout can be inherited: all names from it down to
- * `path` have the same one. */
-static int find_origin(struct blocking_client *b, const char *path, uint8_t layout,
-                       char ret_origin[PATH_MAX])
-{
-    struct wire_attr attr = {.layout = 0};
-    int status = blocking_getattr(b, caller_self(), ROOT_INODE, &attr);
-    size_t at = 0, origin = attr.layout == layout ? 0 : SIZE_MAX;
-    while (status == 0) {
-        at += strspn(path + at, "/");
-        size_t size = strcspn(path + at, "/");
-        if (size == 0)
-            break;
-        status = blocking_lookup(b, caller_self(), attr.inode, slice_of(path + at, size), &attr);
-        at += size;
-        if (attr.layout != layout)
-            origin = SIZE_MAX;
-        else if (origin == SIZE_MAX)
-            origin = at;
-    }
-    if (origin == SIZE_MAX)
-        origin = at;
-    (void)snprintf(ret_origin, PATH_MAX, "%.*s", origin ? (int)origin : 1, origin ? path : "/");
-    return status;
-}
-
-static int get_places(struct blocking_client *b, const struct wire_attr *attr,
-                      struct client_places *ret)
-{
-    struct client_opened opened;
-    *ret = (struct client_places){.layout = attr->layout};
-    if (!S_ISREG(attr->mode))
-        return 0;
-    int status = blocking_open(b, caller_self(), attr->inode, OPEN_READ, &opened);
-    if (status != 0)
-        return status;
-    status = blocking_places(b, opened.handle, ret);
-    (void)blocking_release(b, opened.handle);
-    return status;
-}
-
-static void add_table(struct view *v, const char *path, const char *origin,
-                      const struct client_places *p)
-{
-    char copies[TEXT_SIZE], now[TEXT_SIZE] = "-", servers[TABLE_CELL_MAX] = "-";
-    size_t used = 0;
-    uint8_t disk_class = layout_class(p->layout);
-    (void)snprintf(copies, sizeof copies, "%u%s%s", layout_copies(p->layout),
-                   disk_class ? " on " : "", disk_class ? disk_class_name(disk_class) : "");
-    if (p->chunk_count > p->cold_count)
-        (void)snprintf(now, sizeof now, "%u of %u", p->copies_now, layout_copies(p->layout));
-    for (unsigned i = 0; i < p->server_count && used < sizeof servers; i++)
-        used += (size_t)snprintf(servers + used, sizeof servers - used, "%s%s", i ? " " : "",
-                                 p->servers[i]);
-    text_table_row(&v->table, (const char *const[]){path, copies, origin, now, servers});
-}
-
-static void add_json(struct view *v, const char *path, const char *origin,
-                     const struct client_places *p)
-{
-    json_t *servers = json_array();
-    for (unsigned i = 0; i < p->server_count; i++)
-        (void)json_array_append_new(servers, json_of_text(p->servers[i]));
-    json_t *row =
-        json_pack("{s:o s:i s:s s:o s:o s:i s:o}", "path", json_of_text(path), "replicas",
-                  layout_copies(p->layout), "disks", disk_class_name(layout_class(p->layout)),
-                  "from", json_of_text(origin), "replicas_now",
-                  p->chunk_count > p->cold_count ? json_integer(p->copies_now) : json_null(),
-                  "chunks", (int)p->chunk_count, "servers", servers);
-    (void)json_array_append_new(v->list, row);
-}
-
-/* Call it after add_json or add_table. */
-static void add_cold(struct view *v, const char *path, const struct msg_cold_rule_r *rule,
-                     const struct client_places *p)
-{
-    char text[COLD_RULE_TEXT_SIZE], cold[160] = "", line[PATH_MAX + 256];
-    json_t *row = v->list ? json_array_get(v->list, json_array_size(v->list) - 1) : NULL;
-    if (rule->layout == 0 && p->cold_count == 0)
-        return;
-    if (row) {
-        (void)json_object_set_new(row, "cold_rule", json_string(cold_rule_text(rule, text)));
-        (void)json_object_set_new(row, "cold_chunks", json_integer(p->cold_count));
-        (void)json_object_set_new(row, "cold_spare",
-                                  p->cold_count ? json_integer(p->cold_spare) : json_null());
-        return;
-    }
-    char spare[48] = "but too few of their disks are up";
-    if (p->cold_spare >= 0)
-        (void)snprintf(spare, sizeof spare, "with %d %s to spare", p->cold_spare,
-                       text_plural(p->cold_spare, "disk", "disks"));
-    if (p->cold_count > 0)
-        (void)snprintf(cold, sizeof cold, "%u of %u chunks are cold, %s, %s; ", p->cold_count,
-                       p->chunk_count, layout_text(p->cold_layout).text, spare);
-    (void)snprintf(line, sizeof line, "%s: %scold rule %s", path, cold, cold_rule_text(rule, text));
-    bytes_append(&v->notes, line, strlen(line) + 1);
-}
-
-static int get_each(void *arg, struct blocking_client *b, const char *path)
-{
-    struct view *v = arg;
-    struct wire_attr attr;
-    char origin[PATH_MAX];
-    struct client_places *p = xmalloc(sizeof *p);
-    int status = blocking_resolve(b, caller_self(), path, &attr);
-    if (status == 0)
-        status = get_places(b, &attr, p);
-    if (status == 0)
-        status = find_origin(b, path, attr.layout, origin);
-    if (status == 0 && v->list)
-        add_json(v, path, origin, p);
-    else if (status == 0)
-        add_table(v, path, origin, p);
-    if (status == 0) {
-        struct msg_cold_rule_r rule = fetch_rule(b, attr.inode);
-        add_cold(v, path, &rule, p);
-    }
-    free(p);
-    return status == 0 ? EXIT_GOOD : complain(status, "%s", path);
-}
-
-/* ---- get through a mount, which tells only the layout ---- */
-
-static int get_in_mount(struct view *v, const char *word)
-{
-    char origin[PATH_MAX];
-    struct client_places *p = xcalloc(1, sizeof *p);
-    p->layout = realpath(word, origin) ? layout_in_mount(origin) : 0;
-    int code = p->layout ? EXIT_GOOD : complain(err_from_errno(errno), "%s", word);
-    for (char *slash; p->layout && (slash = strrchr(origin, '/'));) {
-        *slash = '\0';
-        if (layout_in_mount(origin) != p->layout) {
-            *slash = '/';
-            break;
-        }
-    }
-    if (p->layout && v->list)
-        (void)json_array_append_new(v->list,
-                                    json_pack("{s:o s:i s:s s:o}", "path", json_of_text(word),
-                                              "replicas", layout_copies(p->layout), "disks",
-                                              disk_class_name(layout_class(p->layout)), "from",
-                                              json_of_text(origin)));
-    else if (p->layout)
-        add_table(v, word, origin, p);
-    free(p);
-    return code;
-}
-
-static int run_storage_get(const struct arguments *a)
-{
-    struct view v = {.list = NULL};
-    bool json = a->is_json;
-    v.list = json ? json_array() : NULL;
-    bool is_keyless = lacks_key(a->words[0]);
-    text_table_init(&v.table, is_keyless ? 3 : 5);
-    text_table_row(&v.table,
-                   (const char *const[]){"PATH", "REPLICAS", "FROM", "IN-SYNC", "SERVERS"});
-    int code = is_keyless ? EXIT_GOOD : places_each(a, 0, get_each, &v);
-    for (unsigned i = 0; is_keyless && i < a->word_count; i++) {
-        int its = get_in_mount(&v, a->words[i]);
-        code = its ? its : code;
-    }
-    if (json) {
-        (void)json_dumpf(v.list, stdout, 0);
-        (void)putchar('\n');
-        json_decref(v.list);
-    } else if (v.table.rows > 1) {
-        text_table_print(&v.table);
-    }
-    for (size_t at = 0; at < v.notes.size; at += strlen((char *)v.notes.data + at) + 1)
-        text_print_line(stdout, "%s", (char *)v.notes.data + at);
-    bytes_release(&v.notes);
-    text_table_release(&v.table);
-    return code;
-}
-
-const struct command command_storage_get = {
-    .name = "get",
-    .run = run_storage_get,
-    .usage = "PATH... [-o json]",
-    .summary = "show the storage policy of a path, and the servers that hold its data",
-    .examples = "cairn storage get /mnt/cairn/db/a.bin\n"
-                "cairn file locate /mnt/cairn/db/a.bin    # also finds lost blocks\n",
-    .words_min = 1,
-    .words_max = UINT_MAX,
-    .options = {OPTION_CLUSTER, OPTION_OUTPUT},
 };

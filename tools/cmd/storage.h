@@ -26,6 +26,12 @@ struct storage_change {
 
 /* ---- storage.c ---- */
 
+/* True if the path is in a mount whose key the caller cannot read. */
+bool storage_lacks_key(const char *path);
+/* Asks the mount. 0: the path is in no mount of Cairn, or cannot be read. */
+uint8_t storage_layout_in_mount(const char *path);
+/* The cold rule that applies to an inode. All zero if there is none, or the leader does not say. */
+struct msg_cold_rule_r storage_fetch_rule(struct blocking_client *b, uint64_t inode);
 /* Fills in the fields of `start` that all jobs of the command have, and sends it. */
 int storage_start_job(struct blocking_client *b, const struct storage_change *c, const char *path,
                       const struct wire_attr *attr, struct msg_job_start *start, uint32_t *ret_job);
