@@ -288,6 +288,19 @@ static int finish_replacement(struct change *c)
     return code;
 }
 
+static void say_what_follows(const struct change *c, bool is_replacement)
+{
+    const char *name = disk_class_name(c->choice.disk_class);
+    if (!is_replacement && c->choice.disk_class != CLASS_DEFAULT)
+        (void)printf(
+            "The new disk stores only directories of the class %s, and stays empty without one.\n"
+            "To move a directory there: sudo cairn storage set DIRECTORY --disks %s -r\n",
+            name, name);
+    else
+        (void)printf(
+            "Data is rebalanced onto the new disk in the background: sudo cairn disk ls -w\n");
+}
+
 static int change_disk(const char *old, const char *word, struct class_choice choice)
 {
     struct change *c = xcalloc(1, sizeof *c);
@@ -310,7 +323,7 @@ static int change_disk(const char *old, const char *word, struct class_choice ch
     if (code == EXIT_GOOD && old)
         code = finish_replacement(c);
     if (code == EXIT_GOOD)
-        (void)printf("The new disk gets its share in the background: sudo cairn disk ls -w\n");
+        say_what_follows(c, old != NULL);
     if (c->client)
         (void)blocking_stop(c->client);
     bytes_release(&c->bytes);

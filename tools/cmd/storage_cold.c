@@ -67,9 +67,9 @@ static void tell_plan(uint8_t layout, unsigned copies, const struct msg_code_pla
                    p->servers);
     text_print_line(stdout, "%s survives the loss of any %u %s, %s.", layout_text(layout).text, m,
                     text_plural(m, "disk", "disks"), servers);
-    text_print_line(
-        stdout, "The disks then hold %s; with %u %s, %s.", text_bytes(p->capacity, with), copies,
-        text_plural(copies, "replica", "replicas"), text_bytes(p->replica_capacity, without));
+    text_print_line(stdout, "Usable capacity: %s (%s with %u %s).", text_bytes(p->capacity, with),
+                    text_bytes(p->replica_capacity, without), copies,
+                    text_plural(copies, "replica", "replicas"));
     text_print_line(stdout,
                     "Rebuilding a full disk of %s reads %u times that, and takes about %s if it "
                     "writes 100 MB/s.",

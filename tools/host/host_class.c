@@ -104,9 +104,8 @@ static void say_kind(struct class_choice choice, const char *mount_point)
         enter_say("class", "%s   %s is %s", disk_class_name(choice.disk_class), mount_point,
                   kinds[kind]);
     else
-        enter_say("class",
-                  "default   %s is %s; to keep further ones apart, add them with --class %s",
-                  mount_point, kinds[kind], disk_class_name(kind));
+        enter_say("class", "default   %s is %s; only disks of another kind need --class",
+                  mount_point, kinds[kind]);
 }
 
 int class_check_new(struct class_choice choice, const char *const *mount_points, unsigned count,

@@ -31,10 +31,10 @@ static void full_text(const struct rec_target_status *t, char ret_text[CELL_SIZE
     (void)snprintf(ret_text, CELL_SIZE, "%u%%", inodes > bytes ? inodes : bytes);
 }
 
-/* "0.3 s", "3m00s (27m00s left)", "never" */
+/* "0.3 s", "3m00s (27m00s left)"; "-" if this leader has not heard it */
 static void heard_text(const struct rec_target_status *t, char ret_text[CELL_SIZE])
 {
-    char heard[TEXT_SIZE] = "never", left[TEXT_SIZE];
+    char heard[TEXT_SIZE] = "-", left[TEXT_SIZE];
     if (t->heard_ms != UINT32_MAX)
         (void)text_duration(t->heard_ms, heard);
     if (t->admin == TARGET_MAINTENANCE && t->admin_left_ms > 0)
@@ -59,6 +59,17 @@ static void size_text(uint64_t bytes, char ret_text[CELL_SIZE])
 {
     char text[TEXT_SIZE];
     (void)snprintf(ret_text, CELL_SIZE, "%s", text_bytes(bytes, text));
+}
+
+/* Fills four cells: chunks, bytes, free and full. A new leader knows none of them at first. */
+static void usage_text(const struct rec_target_status *t, char (*ret_cells)[CELL_SIZE])
+{
+    count_text(t->figures.chunks, ret_cells[0]);
+    size_text(t->figures.chunk_bytes, ret_cells[1]);
+    size_text(t->figures.bytes_total - t->figures.bytes_used, ret_cells[2]);
+    full_text(t, ret_cells[3]);
+    for (unsigned i = 0; t->heard_ms == UINT32_MAX && t->figures.bytes_total == 0 && i < 4; i++)
+        slice_text(slice_str("-"), ret_cells[i]);
 }
 
 static void add_cells(struct text_table *table, char (*cells)[CELL_SIZE])
@@ -118,10 +129,7 @@ void servers_print(const struct msg_status_r *s)
         (void)snprintf(cell[2], CELL_SIZE, "%s", rows[i].zone);
         (void)snprintf(cell[3], CELL_SIZE, "%s", rows[i].condition);
         (void)snprintf(cell[4], CELL_SIZE, "%u/%u", rows[i].targets_up, rows[i].targets);
-        count_text(sum->figures.chunks, cell[5]);
-        size_text(sum->figures.chunk_bytes, cell[6]);
-        size_text(sum->figures.bytes_total - sum->figures.bytes_used, cell[7]);
-        full_text(sum, cell[8]);
+        usage_text(sum, &cell[5]);
         weight_text(sum->weight, cell[9]);
         slice_text(sum->release.size ? sum->release : slice_str("-"), cell[10]);
         if (sum->heard_ms == UINT32_MAX)
@@ -159,10 +167,7 @@ void targets_print(const struct msg_status_r *s)
         count_text(t.slots_in_sync, cell[4]);
         count_text(t.slots_moving, cell[5]);
         count_text(t.slots_blocked, cell[6]);
-        count_text(t.figures.chunks, cell[7]);
-        size_text(t.figures.chunk_bytes, cell[8]);
-        size_text(t.figures.bytes_total - t.figures.bytes_used, cell[9]);
-        full_text(&t, cell[10]);
+        usage_text(&t, &cell[7]);
         weight_text(t.weight, cell[11]);
         size_text(t.figures.resync_bytes, cell[12]);
         count_text(t.figures.crc_errors, cell[13]);
