@@ -511,7 +511,8 @@ static void start_as_supervisor(struct program *p)
     supervisor_begin(&p->estate);
     start_after_exec(p);
     ledger_close(p->estate.ledger);
-    log_error("mount.crashed", "path=%s: locks and unsent writes are lost; a new process goes on",
+    log_error("mount.crashed",
+              "path=%s: locks and unsent writes are lost; a new process takes over",
               p->mount_point);
     take_estate(p, supervisor_run(&p->estate, &(struct supervisor_options){0}));
 }

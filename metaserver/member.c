@@ -168,7 +168,7 @@ static const char *refusal_text(enum raft_change_kind kind, int status)
     case ERR_LIMIT:
         return "there are as many metaservers as a cluster may have; remove one first";
     case ERR_REFUSED:
-        return "too few of the remaining metaservers reply to form a majority; start them first";
+        return "too few of the remaining metaservers reply to form a quorum; start them first";
     case ERR_INVALID:
         return kind == RAFT_CHANGE_ADD ? "this number or address cannot be used"
                                        : "no metaserver has this number, or it votes already";

@@ -38,7 +38,7 @@ static const char *reason_of(int error)
     case EDEADLK:
         return "the installed program needs files of this mount to start; mount it again instead";
     case EBUSY:
-        return "its calls or writes did not end in time; see cairn health, and try again";
+        return "its operations or writes did not end in time; see cairn health, and try again";
     case EALREADY:
         return "another command is replacing it";
     case ECONNABORTED:

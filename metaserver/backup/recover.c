@@ -172,7 +172,7 @@ int meta_force_new_cluster(struct metaserver *m, struct err_text *why)
             ERR_REFUSED, why,
             "force_new_cluster makes a cluster of this directory alone. Changes that only the "
             "others hold are LOST, and they must never be started with their old directories "
-            "again. Use it when most of them are gone for ever, with "
+            "again. Use it when most of them are permanently lost, with "
             "--yes-i-may-lose-data yes");
     }
     choose_address(m, &survey);

@@ -240,7 +240,7 @@ static int judge(const struct survey *s, struct err_text *why)
     return err_set(ERR_REFUSED, why,
                    "a silent disk may know better where the copies are. Start its chunkserver. If "
                    "addresses have changed, name them: --ask HOST:PORT,HOST:PORT.%s",
-                   replied > 0 ? " If it is gone for ever: --allow-silent" : "");
+                   replied > 0 ? " If it is permanently lost: --allow-silent" : "");
 }
 
 /* Returns fs_seen.silent. `peers` has NULL for each target that has not replied. */

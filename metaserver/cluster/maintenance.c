@@ -183,10 +183,10 @@ static int check_metas(const struct check *c, struct err_text *why)
         return 0;
     if (!missing || 2 * (voters - named) <= voters)
         return err_set(ERR_REFUSED, why,
-                       "%u of %u metaservers would stay, which is no majority; name fewer servers, "
+                       "%u of %u metaservers would stay, which is no quorum; name fewer servers, "
                        "or add metaservers",
                        voters - named, voters);
-    return err_set(ERR_LOCKED, why, "the metaservers would have no majority, because m%u is %s",
+    return err_set(ERR_LOCKED, why, "the metaservers would have no quorum, because m%u is %s",
                    missing->node, absence(c, missing));
 }
 
@@ -211,7 +211,7 @@ int maintenance_check_removal(const struct shard_table *table, const struct rec_
         return 0;
     return err_set(
         ERR_REFUSED, why,
-        "the majority would need m%u, which is %s; remove that one first, or activate its server",
+        "the quorum would need m%u, which is %s; remove that one first, or activate its server",
         going->node, is_resting(table, going) ? "in maintenance" : "on a drained server");
 }
 

@@ -159,6 +159,6 @@ int jobs_may_remove(const struct shard_table *table, uint32_t target, bool data_
     if (slots > 0 && !data_loss && only > 0)
         add(ret_why, ", of %u of them the only good one", only);
     if (slots > 0 && !data_loss)
-        add(ret_why, ": drain it first; if it is gone for ever, forget it with --data-loss");
+        add(ret_why, ": drain it first; if it is permanently lost, forget it with --data-loss");
     return -ERR_REFUSED;
 }

@@ -17,7 +17,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "No metaserver of {{ $labels.job }} answers as the leader"
-          action: "See: cairn meta ls. Start metaservers until a majority runs. If one does, renew the key of cairn web."
+          action: "See: cairn meta ls. Start metaservers until they have a quorum. If they have one, renew the key of cairn web."
 
       - alert: CairnDataLost
         expr: max by (job, code) (cairn_problem{code=~"LOST|DAMAGED"})

@@ -89,7 +89,7 @@ static int check_drained(const struct msg_status_r *s, const struct rec_target_s
     if (t->slots > 0)
         return err_set(ERR_BUSY, why, "%s is being drained, and has %u shards left", name,
                        t->slots);
-    return needed ? err_set(ERR_BUSY, why, "the majority needs metaserver m%u", needed) : 0;
+    return needed ? err_set(ERR_BUSY, why, "the quorum needs metaserver m%u", needed) : 0;
 }
 
 typedef int target_check_fn(const struct msg_status_r *s, const struct rec_target_status *t,

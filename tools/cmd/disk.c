@@ -159,7 +159,7 @@ static int check_old(struct change *c, const char *name)
     return complain_text(EXIT_REFUSED,
                          "refused: %s has the only good copy of %s %s; do not wipe that disk\n"
                          "  mount it again, and restart cairn-chunkserver\n"
-                         "  or, if it is gone for ever: sudo cairn disk forget %s --data-loss",
+                         "  or, if it is permanently lost: sudo cairn disk forget %s --data-loss",
                          name, text_count(last, count), text_plural(last, "shard", "shards"), name);
 }
 

@@ -142,7 +142,7 @@ static void say_cancelled(struct listing *l, const struct rec_job_info *job, con
     if (job->kind == JOB_COPIES) {
         char done[JOB_DONE_TEXT_SIZE];
         (void)printf("cancelled %s: %s already; %s\n", name, job_done_text(job, done),
-                     job->goal >= GOAL_COOL ? "the rule stays, and tomorrow's job goes on"
+                     job->goal >= GOAL_COOL ? "the rule stays, and tomorrow's job continues"
                                             : "new files get what their directory says");
         return;
     }

@@ -188,7 +188,8 @@ static int ask_others(const struct recovery *r)
                      EXIT_REFUSED,
                      "nothing was changed: these metaservers of the cluster still reply: %s\n"
                      "  if more than half are up, nothing is lost: cairn meta ls\n"
-                     "  if the others are gone for ever, keep the directory with the highest term, "
+                     "  if the others are permanently lost, keep the directory with the highest "
+                     "term, "
                      "then the highest entry, stop all, and run this again there",
                      answering);
 }
@@ -205,7 +206,7 @@ static int refuse_running(const struct recovery *r)
         if (pid != 0)
             return complain_text(EXIT_REFUSED,
                                  "nothing was changed: %s runs (process %d)\n"
-                                 "  when most are gone for ever: cairn dev kill --dir %s %s",
+                                 "  when most are permanently lost: cairn dev kill --dir %s %s",
                                  name, (int)pid, r->dev.dir, name);
     }
     return EXIT_GOOD;
@@ -314,7 +315,7 @@ static int find_metaserver(const struct arguments *a, struct recovery *r)
     const char *config = option_text(a, "config"), *dir = option_text(a, "dir");
     if (!option_given(a, "force-new-cluster"))
         return complain_text(
-            EXIT_USAGE, "--force-new-cluster is required; use it only when a majority is lost\n"
+            EXIT_USAGE, "--force-new-cluster is required; use it only when the quorum is lost\n"
                         "  one metaserver of a cluster that works is replaced with: cairn meta "
                         "remove, cairn meta add");
     if (!config && !dir)

@@ -29,8 +29,8 @@ static int record(const struct arguments *a, bool expects_more)
     (void)blocking_stop(client);
     if (status != 0)
         return complain_text((enum exit_code)exit_of(status), "health was not told: %s", why.text);
-    (void)puts(expects_more ? "health expects the next copy elsewhere within two days"
-                            : "health expects no more copies elsewhere");
+    (void)puts(expects_more ? "health expects the next off-site backup within two days"
+                            : "health expects no more off-site backups");
     return EXIT_GOOD;
 }
 

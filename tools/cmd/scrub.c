@@ -171,7 +171,7 @@ static int scrub(struct disks *d, const struct arguments *a, struct rounds *all)
     if (waits)
         return check_files(d, all->is_partial || !all->compares);
     (void)printf(option_given(a, "slow")
-                     ? "the scrub goes on at its usual pace\n"
+                     ? "the scrub continues at its normal rate\n"
                      : "the scrub runs at full speed; to follow it: cairn status\n");
     return all->is_partial ? EXIT_PARTIAL : EXIT_GOOD;
 }

@@ -202,7 +202,7 @@ static int begin_maintenance(struct order *o, const struct arguments *a, uint64_
                  "end it: cairn server maintenance %s --end\n",
                  o->set.text, for_ms ? " for " : "", for_ms ? text_duration(for_ms, text) : "",
                  o->set.count ? "its copies are not rebuilt elsewhere meanwhile"
-                              : "the other metaservers keep the majority",
+                              : "the other metaservers keep the quorum",
                  o->set.text);
     return EXIT_GOOD;
 }
@@ -335,7 +335,7 @@ static int remove_refused(const struct order *o, const struct err_text *said)
                    text_count(slots_of(o), count), text_plural(slots_of(o), "shard", "shards"));
     if (!any_is_up(o))
         (void)snprintf(forget, sizeof forget,
-                       "     or, if the %s is gone for ever:  cairn %s forget %s --data-loss",
+                       "     or, if the %s is permanently lost:  cairn %s forget %s --data-loss",
                        gone_thing(o), o->noun, o->set.text);
     return complain_text(EXIT_REFUSED, "refused: %s\n  cairn %s drain %s%s",
                          is_told ? said->text : holds, o->noun, o->set.text, forget);
@@ -415,7 +415,7 @@ static int warn_of_loss(const struct order *o)
                   text_count(shards, last));
     if (shards)
         (void)fprintf(stderr,
-                      "WHAT ONLY IT HOLDS IS LOST FOR EVER: older copies take its place where "
+                      "WHAT ONLY IT HOLDS IS PERMANENTLY LOST: older copies take its place where "
                       "there are any, the rest reads as an error.\n");
     if (o->status.shards_unavailable)
         (void)fprintf(stderr,
@@ -479,7 +479,7 @@ static int run_server_forget(const struct arguments *a)
         return forget_them(a, false);
     return complain_text(EXIT_USAGE,
                          "forgetting a server that was not drained loses what only it holds\n"
-                         "  cairn server drain %s     or, if it is gone for ever:  cairn server "
+                         "  cairn server drain %s     or, if it is permanently lost:  cairn server "
                          "forget %s --data-loss",
                          a->words[0], a->words[0]);
 }
@@ -501,7 +501,7 @@ static int run_target_forget(const struct arguments *a)
         return forget_them(a, true);
     return complain_text(EXIT_USAGE,
                          "forgetting a disk that was not drained loses what only it holds\n"
-                         "  cairn disk drain %s     or, if it is gone for ever:  cairn disk "
+                         "  cairn disk drain %s     or, if it is permanently lost:  cairn disk "
                          "forget %s --data-loss",
                          a->words[0], a->words[0]);
 }
@@ -538,13 +538,14 @@ static int agree_to_accept(const struct order *o, const struct arguments *a, boo
     if (shards == 0)
         return EXIT_GOOD;
     if (!option_given(a, "data-loss"))
-        return complain_text(EXIT_REFUSED,
-                             "refused: %s was rolled back to an older state, and no other copy of "
-                             "%s %s has been compared with it\n"
-                             "  start the other servers, or put the right disk back\n"
-                             "  or, if both are gone for ever:  cairn disk accept %s --data-loss",
-                             o->set.text, text_count(shards, count),
-                             text_plural(shards, "shard", "shards"), o->set.text);
+        return complain_text(
+            EXIT_REFUSED,
+            "refused: %s was rolled back to an older state, and no other copy of "
+            "%s %s has been compared with it\n"
+            "  start the other servers, or put the right disk back\n"
+            "  or, if both are permanently lost:  cairn disk accept %s --data-loss",
+            o->set.text, text_count(shards, count), text_plural(shards, "shard", "shards"),
+            o->set.text);
     (void)fprintf(stderr,
                   "%s %s with the newest copies that are up. WHAT WAS WRITTEN SINCE IS LOST: files "
                   "read with their old contents, or as an error.\n",

@@ -225,9 +225,9 @@ static int confirm_loss(const struct order *o, unsigned count)
 {
     if (count == 0)
         return EXIT_GOOD;
-    text_print_line(stderr, "cairn: %s: the schedule then removes %u %s for good", o->path, count,
-                    text_plural(count, "snapshot", "snapshots"));
-    return confirm_or_refuse(option_given(o->a, "yes"), "Go on?");
+    text_print_line(stderr, "cairn: %s: the schedule then removes %u %s permanently", o->path,
+                    count, text_plural(count, "snapshot", "snapshots"));
+    return confirm_or_refuse(option_given(o->a, "yes"), "Continue?");
 }
 
 static int schedule(struct order *o)
@@ -348,7 +348,7 @@ static int remove_named(struct order *o)
     if (number == 0)
         return complain_text(EXIT_NOT_FOUND, "%s has no snapshot %s\n  see: cairn snapshot ls",
                              o->path, name);
-    code = confirm_or_refuse(option_given(o->a, "yes"), "Remove the snapshot for good?");
+    code = confirm_or_refuse(option_given(o->a, "yes"), "Remove the snapshot permanently?");
     if (code != EXIT_GOOD)
         return code;
     int status = admin_do(o->admin, MESSAGE(snapshot_remove, .number = number), &o->why);

@@ -94,9 +94,9 @@ static void print_backups(const struct msg_status_r *s)
     else
         (void)printf("backup   metadata: not yet");
     if (health_offsite_age(s, &age_ms))
-        (void)printf("   copy elsewhere: %s ago\n", text_duration(age_ms, age));
+        (void)printf("   off-site backup: %s ago\n", text_duration(age_ms, age));
     else
-        (void)printf("   copy elsewhere: none\n");
+        (void)printf("   off-site backup: none\n");
 }
 
 static void print_senders(const struct msg_status_r *s)
@@ -162,10 +162,10 @@ static void print_releases(const struct msg_status_r *s)
 static void print_room(const struct msg_status_r *s)
 {
     char a[TEXT_SIZE], b[TEXT_SIZE];
-    const char *head = "room";
+    const char *head = "capacity";
     struct rec_class_room c;
     if (s->classes.count == 0 && s->room_total > 0)
-        (void)printf("room     %s free of %s, for files with %s\n", text_bytes(s->room_free, a),
+        (void)printf("capacity %s free of %s, for files with %s\n", text_bytes(s->room_free, a),
                      text_bytes(s->room_total, b), layout_text(s->room_layout).text);
     for (struct slice at = s->classes.raw; rec_class_room_next(&at, &c); head = "") {
         struct layout_request request = {layout_copies(c.layout),

@@ -168,7 +168,7 @@ static void tell_room(struct blocking_client *b, const char *path, const struct 
     uint64_t room = room_for(b, layout), fits = room / (copies - freed) * copies;
     if (room != UINT64_MAX && usage.bytes > fits)
         text_print_line(stderr,
-                        "cairn: %s has %s, and there is room to give %s to about %s. "
+                        "cairn: %s has %s, and there is enough capacity to give %s to about %s. "
                         "The job may fill the %s, and then waits for a new disk",
                         path, text_bytes(usage.bytes, a), layout_text(layout).text,
                         text_bytes(fits, c), request.disks ? "class" : "cluster");

@@ -160,7 +160,7 @@ static void add_row(struct text_table *table, const struct row *r)
 
 static void print_table(const struct row *rows, unsigned count)
 {
-    static const char *const head[] = {"MOUNT",  "READ", "WRITE", "CALLS/S",
+    static const char *const head[] = {"MOUNT",  "READ", "WRITE", "OPS/S",
                                        "ERRORS", "p99",  "CLOCK", "BUSIEST"};
     unsigned height = text_terminal_height(STDOUT_FILENO), shown = count;
     struct text_table table;

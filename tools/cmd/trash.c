@@ -288,7 +288,7 @@ static int tell_missing(struct run *r, const struct trash_restore *job)
     else if (job->left > 0)
         code = complain_text(
             EXIT_PARTIAL,
-            "not restored, and still in the trash: %s\n  to go on with this removal: --id %s",
+            "not restored, and still in the trash: %s\n  to continue with this removal: --id %s",
             names_text(job->left, names), trash_removal_id(r->undo.newest, id));
     return code;
 }
@@ -418,7 +418,7 @@ static int purge(struct run *r)
 {
     char names[2 * TEXT_SIZE], question[4 * TEXT_SIZE];
     size_t chosen = r->listing.chosen_count, purged = 0;
-    (void)snprintf(question, sizeof question, "purge %s for ever?", names_text(chosen, names));
+    (void)snprintf(question, sizeof question, "purge %s permanently?", names_text(chosen, names));
     int code = chosen ? confirm_or_refuse(option_given(r->a, "yes"), question) : EXIT_GOOD;
     if (code != EXIT_GOOD)
         return code;

@@ -60,7 +60,7 @@ static void add_offsite(const struct msg_status_r *s, const struct target_set *s
         if (note.kind == NOTE_OFFSITE && note.count > 0 &&
             (note.machine.size == 0 || has_name(s, set, note.machine)))
             add(text,
-                "  the copy elsewhere, %s%s: move /etc/cairn/offsite.env to another server, "
+                "  the off-site backup, %s%s: move /etc/cairn/offsite.env to another server, "
                 "and enable cairn-offsite.timer there\n",
                 note.machine.size ? "made by " : "if it is made there",
                 escape_text(note.machine, name, sizeof name));
@@ -89,7 +89,7 @@ static void add_pages(const struct msg_status_r *s, const struct target_set *set
             memcmp(c.name.data, PAGE_KEY, size) == 0 &&
             has_name(s, set, slice_of(c.name.data + size, c.name.size - size)))
             add(text,
-                "  the page and the metrics: enable cairn-web on another server; then: cairn "
+                "  the dashboard and the metrics: enable cairn-web on another server; then: cairn "
                 "client rm %s\n",
                 escape_text(c.name, name, sizeof name));
 }

@@ -37,7 +37,7 @@ void health_judge_offsite(const struct msg_status_r *s, struct health_report *r)
         return;
     (void)snprintf(
         text, sizeof text,
-        "OFFSITE_OLD  the last complete copy elsewhere is %llu days old; on the server that makes "
+        "OFFSITE_OLD  the last complete off-site backup is %llu days old; on the server that makes "
         "it see: journalctl -u cairn-offsite; if you want no more: cairn offsite off",
         (unsigned long long)(age_ms / DAY_MS));
     health_insert(r, r->cluster_lines++, "", HEALTH_WARN, text);

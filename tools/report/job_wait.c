@@ -349,9 +349,10 @@ static int say_drained(const struct job_wait *w, const struct rec_job_info *job,
     if (needed)
         return say_needed(w, needed);
     if (node)
-        (void)printf("note: the metaserver m%u runs there; if the machine goes for good: sudo "
-                     "cairn server retire %s\n",
-                     node, w->set->text);
+        (void)printf(
+            "note: the metaserver m%u runs there; if the machine is removed permanently: sudo "
+            "cairn server retire %s\n",
+            node, w->set->text);
     else
         (void)printf("next: cairn %s remove %s\n", is_whole ? noun(w) : "disk", w->set->text);
     return EXIT_GOOD;

@@ -106,7 +106,7 @@ static void judge_outage(const struct probe *p, int status, const struct err_tex
     else if (up <= voters / 2)
         (void)snprintf(
             text, sizeof text,
-            "NO_LEADER  no majority: only %u of %u metaservers %s, so all clients wait; start the "
+            "NO_LEADER  no quorum: only %u of %u metaservers %s, so all clients wait; start the "
             "others",
             up, voters, text_plural(up, "answers", "answer"));
     health_insert(r, r->cluster_lines++, "", HEALTH_ERR, text);

@@ -20,7 +20,7 @@ export function diskCommands(server, disk) {
     ['Check all its data', `sudo cairn scrub ${name} --wait`],
     [`Before a reboot of ${server.id}`, `sudo cairn server maintenance ${machine} --wait`],
     ['After the reboot', `sudo cairn server maintenance ${machine} --end --wait`],
-    [`Take ${server.id} out for good`, `sudo cairn server retire ${machine}`]];
+    [`Remove ${server.id} permanently`, `sudo cairn server retire ${machine}`]];
 }
 
 export const metaserverCommands = ({id}) => [

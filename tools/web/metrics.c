@@ -53,7 +53,7 @@ _Static_assert(DISK_COLUMNS * sizeof(uint64_t) == sizeof(struct wire_figures),
 static const struct column session_columns[] = {
     {"session_read_bytes_total", "counter", "Bytes that its users read.", LOAD(read_bytes)},
     {"session_written_bytes_total", "counter", "Bytes that its users wrote.", LOAD(write_bytes)},
-    {"session_errors_total", "counter", "Calls that the cluster failed.", LOAD(errors)},
+    {"session_errors_total", "counter", "Operations that the cluster failed.", LOAD(errors)},
 };
 
 #define QUOTA(name) offsetof(struct rec_quota_info, name)
@@ -191,7 +191,7 @@ static void write_cluster(struct exposition *e, const struct msg_status_r *s)
         single(e, "checkpoint_age_seconds", "gauge", "Time since the leader's last checkpoint.",
                (double)s->checkpoint_age_ms / 1000);
     if (offsite.is_written && offsite.count > 0)
-        single(e, "offsite_age_seconds", "gauge", "Time since the last complete copy elsewhere.",
+        single(e, "offsite_age_seconds", "gauge", "Time since the last complete off-site backup.",
                (double)offsite.age_ms / 1000);
     if (backup.is_written)
         single(e, "backup_age_seconds", "gauge", "Time since the last backup of the metadata.",
@@ -296,9 +296,9 @@ static void write_clients(struct exposition *e, const struct wire_load *total)
            (double)total->read_bytes);
     single(e, "client_written_bytes_total", "counter", "Bytes that they wrote.",
            (double)total->write_bytes);
-    single(e, "client_errors_total", "counter", "Calls that the cluster failed.",
+    single(e, "client_errors_total", "counter", "Operations that the cluster failed.",
            (double)total->errors);
-    expose_family(e, "client_call_duration_seconds", "histogram", "Calls of all clients.");
+    expose_family(e, "client_call_duration_seconds", "histogram", "Operations of all clients.");
     expose_latency(e, NULL, &total->latency);
 }
 
@@ -322,7 +322,7 @@ static void write_sessions(struct exposition *e, const struct look *l)
             if (labels[i].size > 0)
                 expose(e, &labels[i], value_at(&l->sessions[i].load, session_columns[c].offset));
     }
-    expose_family(e, "session_call_duration_seconds", "histogram", "Calls of one mount.");
+    expose_family(e, "session_call_duration_seconds", "histogram", "Operations of one mount.");
     for (unsigned i = 0; i < l->session_count; i++)
         if (labels[i].size > 0)
             expose_latency(e, &labels[i], &l->sessions[i].load.latency);

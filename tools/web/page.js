@@ -192,7 +192,7 @@ function forecast(growth, room) {
   if (!growth) return 'Known after a day';
   const days = room / growth.bytes_a_day;
   return growth.bytes_a_day <= 0 ? 'Not growing'
-    : days > 365 ? 'Room for over a year' : `Full in ${duration(days * 86400000)}`;
+    : days > 365 ? 'Capacity for over a year' : `Full in ${duration(days * 86400000)}`;
 }
 
 function capacity({status, servers, growth}) {
@@ -221,9 +221,9 @@ function capacity({status, servers, growth}) {
 const GRAPHS = [
   {title: 'Throughput', format: rate, base: 1024, least: 1024,
    series: [['write', 'Write'], ['read', 'Read'], ['resync', 'Rebuild']]},
-  {title: 'Calls a second', format: count, base: 1000, least: 10,
+  {title: 'Operations per second', format: count, base: 1000, least: 10,
    series: [['calls', 'All'], ['errors', 'Failed']]},
-  {title: 'Latency of calls', format: latency, decades: 4, least: 10000,
+  {title: 'Latency', format: latency, decades: 4, least: 10000,
    series: [['mean_us', 'Mean'], ['p99_us', '99th percentile']]},
 ];
 
@@ -366,7 +366,7 @@ function clients(last) {
   const [shown, more] = firstOf('clients', [...last.clients].sort(
     (a, b) => b.weight - a.weight || byName(a.name, b.name)));
   const columns = [['Client', 'name'], ['Read', 'number'], ['Write', 'number'],
-                   ['Calls/s', 'number'], ['Latency', 'number.spare'], ['Busiest', 'name.spare'],
+                   ['Ops/s', 'number'], ['Latency', 'number.spare'], ['Busiest', 'name.spare'],
                    COMMANDS];
   const where = one => one.name.includes(one.mount) ? null : one.mount ?? 'a tool';
   const rows = shown.map(one => [
@@ -494,7 +494,7 @@ function safety({status, servers, snapshots: dirs}) {
     row('Check of files', ...damage(status)),
     row('Backup of metadata', ...duty(status.backups.metadata_age_ms, 'BACKUP_OLD')),
     row('Newest snapshot', ...duty(ages.length ? Math.min(...ages) : null, 'SNAPSHOT_LATE', 'None')),
-    row('Copy elsewhere', ...duty(status.backups.offsite_age_ms, 'OFFSITE_OLD', 'None')),
+    row('Off-site backup', ...duty(status.backups.offsite_age_ms, 'OFFSITE_OLD', 'None')),
     row('Alerts', ...alerts(status)),
     row('Release', '', [...releases].filter(Boolean).join(', '), ` (level ${status.level})`)));
 }
@@ -569,7 +569,7 @@ async function poll() {
   } catch (error) {
     if (Date.now() - page.receivedAt > PATIENCE_MS)
       page.failure = error.name === 'Error' ? error.message
-        : 'The cluster may be well. Check the service cairn-web, and the network.';
+        : 'The cluster may be healthy. Check the service cairn-web, and the network.';
   }
   setTimeout(poll, POLL_MS);
   show();

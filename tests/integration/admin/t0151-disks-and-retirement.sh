@@ -69,7 +69,7 @@ check "and all is well" wait_for 60 on n1 cairn health
 refuse "two servers cannot keep three metaservers" 7 "too few servers" on n4 cairn server retire n2 n3
 refuse "a machine takes no second metaserver" 7 "on one of: n4$" on n1 cairn server retire n3
 on n3 cairn offsite done > /dev/null && on n3 cairn client add web-n3 --watch --print-key > /dev/null
-check "the plan names the duties that end" eval "on n4 cairn server retire n3 --dry-run | grep -Pzo 'copy elsewhere, made by n3.*\n.*the page'"
+check "the plan names the duties that end" eval "on n4 cairn server retire n3 --dry-run | grep -Pzo 'off-site backup, made by n3.*\n.*the dashboard'"
 check "and not those of others" eval "on n4 cairn server retire n2 --dry-run > '$work/said' && ! grep 'These end' '$work/said'"
 check "a retirement is interrupted at four metaservers" interrupt "4 metaservers vote" on n4 cairn server retire n3
 check "another machine finishes it" says "n3: SAFE TO POWER OFF" server retire n3

@@ -134,7 +134,7 @@ check "no is no" test $? -eq 7
 daemon=$build/metaserver/cairn-metaserver
 refuse "the daemon wants to be sure, too" 1 "LOST" "$daemon" --config "$D/m3/metaserver.conf" --force-new-cluster yes
 kill_nine c2
-refuse "a silent disk stops it" 1 "gone for ever: --allow-silent" "${recover[@]}" --dir "$D" m3 --yes-i-may-lose-data
+refuse "a silent disk stops it" 1 "permanently lost: --allow-silent" "${recover[@]}" --dir "$D" m3 --yes-i-may-lose-data
 id=$(grep -oE 'of cluster [0-9a-f]{8}' "$work/no.out" | head -1 | cut -d' ' -f3)
 check "confirmed with the cluster's id, one survivor becomes a cluster" on_terminal <<< "$id"
 check "the others are forgotten" test "$(wc -l < "$D/metaservers") $(grep -c '^metas = 3:' "$D/cluster.ini")" = "1 1"

@@ -75,7 +75,7 @@ def failures():
     shows('a killed leader', SHOWN_S, verdict=rf'{leader} \(.*META_DOWN', metaservers=rf'(?=.*Leader).*{leader}\s\S*\s+Down')
     other = 'm2' if leader == 'm1' else 'm1'
     cairn('dev', 'kill', other)
-    shows('no majority, and the figures are marked as old', SHOWN_S, verdict=rf'No majority(?=.*{leader} \().*{other} \(', age='old',
+    shows('no majority, and the figures are marked as old', SHOWN_S, verdict=rf'No quorum(?=.*{leader} \().*{other} \(', age='old',
           figures='^The figures below are old')
     cairn('dev', 'start', 'all')
     is_well('the metaservers are back')
@@ -155,9 +155,9 @@ def duties():
     cairn('client', 'add', 'studio7')
     cairn('offsite', 'done')
     cairn('snapshot', 'schedule', f'{mount}/<b>big', '--daily', '7')
-    shows('a client that is off, the schedule, and the copy elsewhere', REPAIRED_S, known=r'studio7.*Never',
-          snapshots=r'<b>big\s*keeps 7 daily\s+\d+\ss ago', safety=r'Newest snapshot\s+\d+\ss ago\s+Copy elsewhere\s+\d+\ss ago')
-    assert re.search(r'newest .* ago +1 schedule\n.*copy elsewhere: .* ago', status := cairn('status')), status
+    shows('a client that is off, the schedule, and the off-site backup', REPAIRED_S, known=r'studio7.*Never',
+          snapshots=r'<b>big\s*keeps 7 daily\s+\d+\ss ago', safety=r'Newest snapshot\s+\d+\ss ago\s+Off-site backup\s+\d+\ss ago')
+    assert re.search(r'newest .* ago +1 schedule\n.*off-site backup: .* ago', status := cairn('status')), status
     ok('cairn status has them too')
 
 

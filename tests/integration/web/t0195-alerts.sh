@@ -34,7 +34,7 @@ check "a killed server gives a mail" gets 'Subject: [^\n]*WARNING: n3 [^\n]* is 
 check "only one" eval 'wait_for 60 n2_knows SERVER_DOWN && test "$(mails "New:\n(  [^\n]*\n)*  SERVER_DOWN" | wc -l)" = 1'
 empty_box
 kill -9 "$(cat "$work/n2/lib/metaserver.pid")"
-check "so does the loss of the leader" gets 'Subject: [^\n]*ERROR: no majority.*NO_LEADER'
+check "so does the loss of the leader" gets 'Subject: [^\n]*ERROR: no quorum.*NO_LEADER'
 check "the servers are back" eval 'power_on n2 && power_on n3'
 check "and so does the recovery" gets 'Subject: [^\n]*All is well again.*Ended:'
 check "both senders know" all_is_told

@@ -475,7 +475,7 @@ static int64_t recover_without_the_last_disk(struct machine *survivor)
     chunkservers_start(0, 2);
     world_sleep_us(SECOND);
     o = disaster_try_revival(survivor, NULL, false);
-    EXPECT(o.status == 1 && strstr(o.text, "gone for ever: --allow-silent"));
+    EXPECT(o.status == 1 && strstr(o.text, "permanently lost: --allow-silent"));
     o = disaster_try_revival(survivor, NULL, true);
     const char *silent = strstr(o.text, "s3.1 at ");
     EXPECT(o.status == 0 && silent && strstr(silent, "does not reply") &&

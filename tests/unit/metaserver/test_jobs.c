@@ -253,7 +253,7 @@ static void removal(void)
         count += shard_has_member(shard_of(n), COPIES, 1, &state);
     CU_ASSERT_EQUAL(jobs_may_remove(fs_shard_table(m.fs), 1, false, &why), -ERR_REFUSED);
     (void)snprintf(expected, sizeof expected,
-                   "c1 still holds copies of %u shards: drain it first; if it is gone for ever, "
+                   "c1 still holds copies of %u shards: drain it first; if it is permanently lost, "
                    "forget it with --data-loss",
                    count);
     CU_ASSERT_STRING_EQUAL(why.text, expected);

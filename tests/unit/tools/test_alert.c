@@ -9,7 +9,7 @@
 #include "common/base/banned.h"
 
 #define DOWN      "SERVER_DOWN  n3 is down; start the server"
-#define NO_LEADER "NO_LEADER  no majority; start the others"
+#define NO_LEADER "NO_LEADER  no quorum; start the others"
 #define LAST_COPY "LAST_COPY  one copy left; do not stop n1"
 
 enum { STEP_S = 5, MINUTE_S = 60, HOUR_S = 3600 };
@@ -112,7 +112,7 @@ static void only_a_status_ends_a_problem(void)
     CU_ASSERT_EQUAL(lasts(MINUTE_S, HEALTH_WARN, DOWN), 1);
     has_status = false;
     CU_ASSERT_EQUAL(lasts(HOUR_S, HEALTH_ERR, NO_LEADER), 1);
-    CU_ASSERT_TRUE(says("ERROR: no majority", NO_LEADER) && !says("", "Ended"));
+    CU_ASSERT_TRUE(says("ERROR: no quorum", NO_LEADER) && !says("", "Ended"));
     has_status = true;
     CU_ASSERT_EQUAL(lasts(HOUR_S, HEALTH_WARN, DOWN), 1);
     CU_ASSERT_TRUE(says("Still WARNING: n3 is down", "Ended:\n  NO_LEADER"));

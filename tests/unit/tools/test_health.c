@@ -413,7 +413,7 @@ static void a_missed_offsite_copy_warns(void)
     status.time_ns = 3 * day_ns;
     CU_ASSERT_EQUAL(judge().line_count, 0);
     status.time_ns = 4 * day_ns;
-    expect_one(HEALTH_WARN, "OFFSITE_OLD  the last complete copy elsewhere is 3 days old");
+    expect_one(HEALTH_WARN, "OFFSITE_OLD  the last complete off-site backup is 3 days old");
     copy.count = 0;
     CU_ASSERT_EQUAL(judge().line_count, 0);
 }
