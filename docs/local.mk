@@ -14,13 +14,13 @@ nobase_dist_doc_DATA = \
     %D%/guide/deploy.md %D%/guide/disasters.md %D%/guide/disks.md %D%/guide/failures.md %D%/guide/faq.md \
     %D%/guide/gateways.md %D%/guide/health.md %D%/guide/install.md %D%/guide/monitoring.md %D%/guide/moving-in.md \
     %D%/guide/offsite.md %D%/guide/one-machine.md %D%/guide/performance.md %D%/guide/planning.md \
-    %D%/guide/classes.md %D%/guide/cold.md \
+    %D%/guide/classes.md %D%/guide/cold.md %D%/guide/diagnosis.md %D%/guide/mounting.md \
     %D%/guide/quotas.md %D%/guide/replicas.md %D%/guide/security.md %D%/guide/semantics.md %D%/guide/servers.md \
     %D%/guide/snapshots.md %D%/guide/trash.md %D%/guide/troubleshooting.md %D%/guide/tutorial.md \
     %D%/guide/upgrades.md %D%/guide/users.md %D%/guide/virtual-machines.md %D%/reference/by-hand.md \
     %D%/reference/disk-formats.md %D%/reference/jobs.md %D%/reference/log-events.md %D%/reference/protocol.md \
     %D%/reference/settings.md \
-    %D%/images/page-light.png %D%/images/page-dark.png \
+    %D%/images/architecture.svg %D%/images/page-light.png %D%/images/page-dark.png \
     %D%/internals/benchmarks.md %D%/internals/leftovers.md %D%/internals/snapshots.md \
     %D%/internals/authority.md %D%/internals/power-cuts.md %D%/internals/client.md %D%/internals/coherence.md %D%/internals/succession.md \
     %D%/internals/backup.md %D%/internals/database.md %D%/internals/figures.md \

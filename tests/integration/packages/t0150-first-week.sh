@@ -46,21 +46,21 @@ load=$!
 has_chunks() { on n1 cairn disk ls -o json | python3 -c "import json, sys; sys.exit(not any(t['id'] == '$1' and t['chunks'] for t in json.load(sys.stdin)))"; }
 
 on n1 mkdir /mnt/d4
-guide n1 "target add" 7 "no disk is mounted"
+guide n1 "disk add" 7 "no disk is mounted"
 check "a disk is mounted" new_disk n1 /mnt/d4
-guide n1 "target add" 0 "chunks *n1.2"
+guide n1 "disk add" 0 "chunks *n1.2"
 check "it gets data" wait_for 120 has_chunks n1.2
 
 check "n3.2 has data" wait_for 120 has_chunks n3.2
 python3 -c "
 import fcntl, os, struct
 fcntl.ioctl(os.open('$(seen n3 /mnt/d2)', os.O_RDONLY), 0x8004587d, struct.pack('I', 2))  # EXT4_IOC_SHUTDOWN"
-check "it fails, and health names it" wait_for 120 says 'DISK_FAILED  n3.2 \(/mnt/d2 on loop.*target replace n3.2 /mnt/d2$' health
+check "it fails, and health names it" wait_for 120 says 'DISK_FAILED  n3.2 \(/mnt/d2 on loop.*disk replace n3.2 /mnt/d2$' health
 on n1 cairn health | sed 's/^/# /'
-guide n3 "target replace" 7 "refused"
+guide n3 "disk replace" 7 "refused"
 check "it is unmounted" wait_for 60 ann n3 "sudo umount /mnt/d2"
 check "another one is mounted" new_disk n3 /mnt/d2
-guide n3 "target replace" 0 "removed *n3.2"
+guide n3 "disk replace" 0 "removed *n3.2"
 check "all is well again" wait_for 60 on n1 cairn health
 check "the new disk gets data" wait_for 120 has_chunks n3.3
 
