@@ -9,7 +9,7 @@ dist_man8_MANS = \
 
 # Installed with their directories, so that the links between them work.
 nobase_dist_doc_DATA = \
-    README.md ARCHITECTURE.md CONTRIBUTING.md NEWS SECURITY.md \
+    README.md ARCHITECTURE.md CONTRIBUTING.md NEWS SECURITY.md packaging/project.conf \
     %D%/guide/README.md %D%/guide/backups.md %D%/guide/comparison.md %D%/guide/concepts.md %D%/guide/containers.md \
     %D%/guide/deploy.md %D%/guide/disasters.md %D%/guide/disks.md %D%/guide/failures.md %D%/guide/faq.md \
     %D%/guide/gateways.md %D%/guide/health.md %D%/guide/install.md %D%/guide/monitoring.md %D%/guide/moving-in.md \

@@ -46,7 +46,8 @@ dist-hook:
 	chmod -R u+w $(distdir)
 	tar -C $(srcdir) -T $(distdir)/MANIFEST -cf $(distdir)/tracked.tar
 	cd $(distdir) && tar -xf tracked.tar && rm tracked.tar
-	sed 's/[@]VERSION@/$(VERSION)/' $(srcdir)/%D%/cairn.spec.in > $(distdir)/cairn.spec
+	. $(srcdir)/%D%/project.conf && sed -e 's/[@]VERSION@/$(VERSION)/' -e "s|[@]PROJECT_URL@|$$PROJECT_URL|" -e '/^URL: *$$/d' \
+	    $(srcdir)/%D%/cairn.spec.in > $(distdir)/cairn.spec
 
 deb:
 	sh $(srcdir)/%D%/build-deb.sh $(abs_builddir)/deb
