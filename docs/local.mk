@@ -32,4 +32,10 @@ nobase_dist_doc_DATA = \
 
 protocol:
 	$(AWK) -f $(srcdir)/docs/make-protocol.awk $(srcdir)/common/wire/messages.tbl > $(srcdir)/docs/reference/protocol.md
-.PHONY: protocol
+
+# The documentation site. Open site/index.html.
+site:
+	$(srcdir)/%D%/site/build.py site
+clean-local:
+	rm -rf site
+.PHONY: protocol site

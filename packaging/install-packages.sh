@@ -1,6 +1,8 @@
 #!/bin/sh
 # Installs the packages that are missing, by apt, dnf or pacman. Only that needs root or sudo.
-#   install-packages.sh build|deb|check|full   deb: also what builds the packages; check, full: what the checks run, on Debian 12
+#   install-packages.sh build|deb|site|release|check|full
+# deb: also what builds the packages; site: only what builds the documentation site; release: all that makes the files of a release;
+# check, full: what the checks run. The last four need Debian 12.
 set -eu
 purpose=${1:-build}
 has() { command -v "$1" > /dev/null; }
@@ -11,7 +13,11 @@ if has apt-get; then
     is_installed() { dpkg-query -W -f='${db:Status-Status}' "$1" | grep '^installed'; }
     install() { as_root apt-get update -q && as_root env DEBIAN_FRONTEND=noninteractive apt-get install -y -q --no-install-recommends "$@"; }
 elif [ "$purpose" != build ]; then
-    if [ "$purpose" = deb ]; then echo "the packages need Debian; docs/guide/install.md has other ways"; else echo "the checks need Debian 12; on this system run: make check"; fi >&2
+    case $purpose in
+    deb) echo "the packages need Debian; docs/guide/install.md has other ways" ;;
+    site | release) echo "the site and the files of a release are built on Debian 12" ;;
+    *) echo "the checks need Debian 12; on this system run: make check" ;;
+    esac >&2
     exit 1
 elif has dnf; then
     wanted="gcc make diffutils gawk pkgconf-pkg-config fuse3-devel fuse3 libevent-devel lmdb-devel jansson-devel inih-devel isa-l-devel openssl-devel zlib-devel"
@@ -29,13 +35,17 @@ else
 fi
 
 check="autoconf automake libcunit1-dev acl attr libcap2-bin clang-format-14 e2fsprogs iproute2 nftables python3 strace procps"
+site="mandoc mkdocs mkdocs-material python3-markdown-it"
+repository="apt-utils dpkg-dev gnupg"
 case $purpose in
 build) [ -e "$(dirname "$0")/../MANIFEST" ] || wanted="$wanted autoconf automake" ;; # the archive has its configure
 deb) wanted="$wanted autoconf automake build-essential debhelper dpkg-dev"; [ ! -e "$(dirname "$0")/../.git" ] || wanted="$wanted git" ;;
+site) wanted=$site ;;
+release) wanted="$wanted $site $repository autoconf automake build-essential debhelper debootstrap git patchelf xz-utils" ;;
 check) wanted="$wanted $check" ;;
-full) wanted="$wanted $check bc clang-14 libclang-rt-14-dev clang-tidy-14 cppcheck debhelper debootstrap dpkg-dev patchelf rpm rsync sqlite3 xfsprogs
+full) wanted="$wanted $check $site $repository bc clang-14 libclang-rt-14-dev clang-tidy-14 cppcheck debhelper debootstrap patchelf rpm rsync sqlite3 xfsprogs
     mariadb-server postgresql chromium chromium-driver curl openapi-specification prometheus python3-jsonschema python3-selenium" ;;
-*) echo "usage: install-packages.sh build|deb|check|full" >&2; exit 2 ;;
+*) echo "usage: install-packages.sh build|deb|site|release|check|full" >&2; exit 2 ;;
 esac
 missing=
 for package in $wanted; do

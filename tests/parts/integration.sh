@@ -2,8 +2,9 @@
 #
 # All that the quick check runs.
 quick="t0001 t0004 t0034"
-# What `full` always adds: a minute of the storm, a power cut, a hard disk, and short forms of posix and sharing. The others take turns.
-full="t0094 t0200 t0005 t0035 t0040 t0031 t0049"
+# What `full` always adds: a minute of the storm, a power cut, a hard disk, short forms of posix and sharing, and the site. The others
+# take turns.
+full="t0094 t0200 t0005 t0035 t0040 t0031 t0049 t0202"
 # Other systems, compilers and programs: only `ports` runs these.
 ports="t0141 t0142 t0143 t0144 t0145 t0146 t0147 t0148"
 # Only `soak` runs these, or a check that names them.
@@ -62,6 +63,7 @@ for script in $(in_order | awk '!seen[$0]++'); do
         lane=installs needs=build/tree limit=3000 programs= settings+=("COMMIT=$(git rev-parse HEAD 2> /dev/null)") ;;
     t014[1-5]-*) lane=installs needs="build/release build/tree" limit=6000 ;;
     t0146-*) limit=1800 ;;
+    t0202-*) needs= programs="*.md NEWS configure.ac docs/*" ;; # it runs no program of Cairn
     esac
     stamp=$own_hash job "integration/$subject/$name" $lane $limit "$needs" "$(script_inputs "$script") $programs" \
         env "CAIRN_ASAN=$directory" "${settings[@]}" "${isolate[@]}" bash "$script"
