@@ -28,8 +28,9 @@ except ImportError as error:
     sys.exit(f'{error}: {MISSING}')
 
 MARK = '.cairn-site'  # MkDocs empties its directory, so that must be one of ours
-# The weight of a page in the search, by the first match. Without it, "replace disk" finds the protocol before the guide.
-BOOSTS = {'docs/guide/': 4, 'docs/reference/protocol.md': 0.1, 'docs/reference/disk-formats.md': 0.3, 'docs/internals/': 0.3, '': 1}
+# The search ranks headings far above text, and this theme has no weights for pages. So it gets only the title and text of these pages.
+# Otherwise "replace disk" finds a record of the protocol before the guide.
+FOR_DEVELOPERS = 'internals/', 'reference/protocol.html', 'reference/disk-formats.html'
 
 
 class Rendered(BasePlugin):
@@ -41,7 +42,6 @@ class Rendered(BasePlugin):
     def on_page_content(self, _, page, **unused):
         ours = self.pages[page.file.src_uri]
         page.toc = get_toc(nest_toc_tokens(ours.headings))
-        page.meta['search'] = {'boost': next(boost for start, boost in BOOSTS.items() if ours.source.startswith(start))}
         return ours.html
 
 
@@ -55,11 +55,14 @@ def footer(settings):
     return ' · '.join(parts)
 
 
-def write_search_for_files(site):
-    """What offline.js loads."""
-    index = (site / 'search/search_index.json').read_text()
-    worker = next(site.glob('assets/javascripts/workers/search.*.min.js')).read_text()
-    (site / 'search/for-files.js').write_text(f'searchWithoutServer({index}, {json.dumps(worker)});\n')
+def finish_search(site):
+    """Thins out the index, and writes what offline.js loads."""
+    path = site / 'search/search_index.json'
+    index = json.loads(path.read_text('utf-8'))
+    index['docs'] = [entry for entry in index['docs'] if not (entry['location'].startswith(FOR_DEVELOPERS) and '#' in entry['location'])]
+    path.write_text(json.dumps(index))
+    worker = next(site.glob('assets/javascripts/workers/search.*.min.js')).read_text('utf-8')
+    (site / 'search/for-files.js').write_text(f'searchWithoutServer({json.dumps(index)}, {json.dumps(worker)});\n')
 
 
 def run_mkdocs(pages, files, stage, site):
@@ -73,7 +76,7 @@ def run_mkdocs(pages, files, stage, site):
     site.mkdir(parents=True, exist_ok=True)
     (site / MARK).touch()
     build(config)
-    write_search_for_files(site)
+    finish_search(site)
 
 
 def main():
