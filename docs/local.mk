@@ -14,7 +14,7 @@ nobase_dist_doc_DATA = \
     %D%/guide/deploy.md %D%/guide/disasters.md %D%/guide/disks.md %D%/guide/failures.md %D%/guide/faq.md \
     %D%/guide/gateways.md %D%/guide/health.md %D%/guide/install.md %D%/guide/monitoring.md %D%/guide/moving-in.md \
     %D%/guide/offsite.md %D%/guide/one-machine.md %D%/guide/performance.md %D%/guide/planning.md \
-    %D%/guide/classes.md %D%/guide/cold.md %D%/guide/diagnosis.md %D%/guide/mounting.md \
+    %D%/guide/ansible.md %D%/guide/classes.md %D%/guide/cold.md %D%/guide/diagnosis.md %D%/guide/mounting.md \
     %D%/guide/quotas.md %D%/guide/replicas.md %D%/guide/security.md %D%/guide/semantics.md %D%/guide/servers.md \
     %D%/guide/snapshots.md %D%/guide/trash.md %D%/guide/troubleshooting.md %D%/guide/tutorial.md \
     %D%/guide/upgrades.md %D%/guide/users.md %D%/guide/virtual-machines.md %D%/reference/by-hand.md \

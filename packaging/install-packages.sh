@@ -44,6 +44,7 @@ site) wanted=$site ;;
 release) wanted="$wanted $site $repository autoconf automake build-essential debhelper debootstrap git patchelf xz-utils" ;;
 check) wanted="$wanted $check" ;;
 full) wanted="$wanted $check $site $repository bc clang-14 libclang-rt-14-dev clang-tidy-14 cppcheck debhelper debootstrap patchelf rpm rsync sqlite3 xfsprogs
+    ansible-core openssh-client
     mariadb-server postgresql chromium chromium-driver curl openapi-specification prometheus python3-jsonschema python3-selenium" ;;
 *) echo "usage: install-packages.sh build|deb|site|release|check|full" >&2; exit 2 ;;
 esac

@@ -16,6 +16,8 @@ dist_pkgdata_DATA += %D%/offsite.env
 dist_pkgdata_DATA += %D%/gateways/smb.conf %D%/gateways/ganesha.conf %D%/gateways/cairn-s3.service \
     %D%/gateways/needs-cairn.conf
 dist_pkgdata_DATA += %D%/kubernetes/volume.yaml
+# The Ansible role is used from the sources, on a machine that needs no Cairn.
+EXTRA_DIST = %D%/ansible
 
 # fill SOURCE TARGET MODE. The paths are filled in only now, because "make install prefix=..." may change them.
 define_fill = fill() { rm -f "$$2" && sed -e 's|[@]bindir@|$(bindir)|g; s|[@]sbindir@|$(sbindir)|g' \

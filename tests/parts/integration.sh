@@ -12,7 +12,7 @@ long="t0173"
 # These run under ASan. The others run on the release build, and in `soak` under ASan.
 sanitized="$quick t0002 t0003 t0007 t0031 t0035 t0042 t0125"
 # These begin first, so that none of them is left alone at the end.
-longest="t0145 t0144 t0093 t0094 t0050 t0149 t0091 t0043 t0014 t0021 t0037 t0039 t0052 t0053 t0073 t0175 t0179"
+longest="t0145 t0144 t0093 t0094 t0204 t0050 t0149 t0091 t0043 t0014 t0021 t0037 t0039 t0052 t0053 t0073 t0175 t0179"
 
 scripts() { for number in "$@"; do ls tests/integration/*/"$number"*.sh; done; }
 in_order() {
@@ -51,18 +51,18 @@ for script in $(in_order | awk '!seen[$0]++'); do
         directory=$release needs=build/release-tests programs=$(script_programs_of "$release")
     fi
     case $name in
-    t0043-* | t0050-* | t0091-* | t0093-* | t014[1-9]-* | t0150-* | t0203-*) # they download, and have networks for what they install
+    t0043-* | t0050-* | t0091-* | t0093-* | t014[1-9]-* | t0150-* | t020[34]-*) # they download, and have networks for what they install
         [ "$check" != soak ] || continue
         needs="build/release build/packages build/tree" isolate=(unshare --mount --propagation slave)
         settings=("CAIRN_DEBS=${CAIRN_DEBS:-$out/packages}" "DEBIAN_TREE=${DEBIAN_TREE:-$out/tree}")
         programs+=" ${CAIRN_DEBS:+$(realpath "$CAIRN_DEBS"/*.deb | tr '\n' ' ')} ${DEBIAN_TREE:+$(realpath "$DEBIAN_TREE")/var/lib/dpkg/status}" ;;&
-    t0082-* | t0091-*)
+    t0082-* | t0091-* | t0204-*)
         needs+=" build/last" settings+=("CAIRN_LAST=${CAIRN_LAST:-$out/last}") programs+=" $(realpath -m "${CAIRN_LAST:-$out/last}")" ;;
     t0076-*) needs+=" build/next" settings=("CAIRN_NEXT=${CAIRN_NEXT:-$out/next}") programs+=" ${CAIRN_NEXT:+$(realpath "$CAIRN_NEXT")}" ;;
     t0093-*) # it clones the commit, and not the files
         lane=installs needs=build/tree limit=3000 programs= settings+=("COMMIT=$(git rev-parse HEAD 2> /dev/null)") ;;
     t014[1-5]-*) lane=installs needs="build/release build/tree" limit=6000 ;;
-    t0146-*) limit=1800 ;;
+    t0146-* | t0204-*) limit=1800 ;;
     t0202-*) needs= programs="*.md NEWS configure.ac docs/*" ;; # it runs no program of Cairn
     t0203-*) needs="build/packages build/tree" ;;
     esac
