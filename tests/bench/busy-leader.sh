@@ -1,6 +1,7 @@
 #!/bin/bash
 # Replaces a disk on an overloaded machine, with four tables of 16,384 shards. Prints the time, the elections and the metaservers' CPU.
 #   LOOPS=8 SHARDS=16384 tests/lib/own_network.sh tests/bench/busy-leader.sh build/release      (needs root)
+# PRIORITY=no leaves the metaservers without the CPU priority of their systemd unit.
 set -eu
 cairn=$(realpath "${1:?usage: busy-leader.sh BUILD-DIRECTORY}")/tools/cairn
 work=$(mktemp -d /var/tmp/cairn-busy.XXXXXX)
@@ -24,6 +25,11 @@ done
 mkdir "$work/mnt/cold" && head -c 20M /dev/urandom > "$work/mnt/cold/file" && sync "$work/mnt/cold/file"
 "$cairn" storage set cairn:/cold --cold 2+1 --after 0 --force --wait > /dev/null 2>&1
 
+# As the systemd unit does. Ten steps of a scheduling group are about CPUWeight=1000.
+[ "${PRIORITY:-yes}" = no ] || for pid in $(pgrep -f "cairn-metaserver.*$work"); do
+    renice -n -5 -p $(ls "/proc/$pid/task") > /dev/null
+    [ ! -e "/proc/$pid/autogroup" ] || echo -10 > "/proc/$pid/autogroup"
+done
 for _ in $(seq "${LOOPS:-8}"); do setsid sh -c "while :; do :; done" & done # sessions of their own, in case the scheduler groups by them
 while sleep 1; do df "$work/mnt" && "$cairn" status; done > /dev/null 2>&1 &
 began=$SECONDS elections=$(elections) ticks=$(meta_ticks) lines=$(cat "$CAIRN_DEV"/c?/log | wc -l)
