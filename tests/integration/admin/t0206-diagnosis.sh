@@ -1,9 +1,9 @@
 #!/bin/bash
-# `cairn trace` shows who does what on a mount, only to those who may see it. A support bundle has no secret.
-. "$(dirname "$0")/../../lib/integration.sh"
-begin t0206-diagnosis
+# `cairn trace` shows who does what on a mount, only to those who may see it. A support bundle has no secret, neither
+# one that was pasted into a log, nor one of an alert sender or a dashboard that is running.
+. "$(dirname "$0")/../../lib/small_machines.sh"
+begin_machines t0206-diagnosis
 export CAIRN_CLUSTER=$D CAIRN_DEV=$D
-exec < /dev/null
 few_shards 32 --meta 1 --chunk 2
 cluster_up
 chmod 755 "$work" && cp "$cairn" "$work/cairn" && mkdir "$M/dir"
@@ -47,3 +47,38 @@ refuse "it overwrites no file" 1 "cannot create" "$cairn" support-bundle "$work/
 "$cairn" dev kill m1 > /dev/null
 check "without a leader it is incomplete" eval '"$cairn" support-bundle "$work/two.tar.gz"; [ $? = 6 ]'
 check "but has the logs" eval 'unpack "$work/two.tar.gz" && grep -q raft.role "$work/bundle/logs.txt"'
+"$cairn" dev kill all > /dev/null
+
+# ---- a server with a real alert sender and a real dashboard. Each has used its secret, and has also met an error ----
+unset CAIRN_CLUSTER CAIRN_DEV
+check "two servers" servers_up n1 n2
+python3 - "$work" > "$work/http.log" 2>&1 << 'P' &
+import http.server, os, sys
+class Hook(http.server.BaseHTTPRequestHandler):
+    def do_POST(self):
+        self.rfile.read(int(self.headers['Content-Length']))
+        self.send_response(500 if os.path.exists(f'{sys.argv[1]}/hook-fails') else 200)
+        self.end_headers()
+        self.wfile.write(self.path.encode())  # an error page may repeat the secret
+http.server.HTTPServer(('127.0.0.1', 8080), Hook).serve_forever()
+P
+disown
+url='http://ann:hook-password@127.0.0.1:8080/hooks/hook-path?token=hook-token'
+check "an alert sender" wait_for 20 eval 'on n1 cairn alert set --url - --after 1s <<< "$url"'
+touch "$work/hook-fails"
+kill -9 "$(cat "$work/n2/lib/chunkserver.pid")"
+check "its alert is refused" wait_for 60 says 'NOT sent.*500' alert ls
+
+web_key=$(on n1 cairn client add web-n1 --watch --print-key)
+(umask 077 && echo "CAIRN_KEY=$web_key" > "$work/n1/etc/web.env")
+on n1 cairn web 2> "$work/n1/lib/web.log" &
+disown
+token=$(on n1 cairn web --print-url | sed 's|.*cairn:||; s|@.*||')
+check "a dashboard takes its token" wait_for 20 curl -sf --noproxy '*' -u "cairn:$token" http://127.0.0.1:7080/api/v1/status
+check "and refuses it in the wrong place" eval '! curl -sf --noproxy "*" "http://127.0.0.1:7080/api/v1/status?token=$token"'
+
+printf '%s\n' "$token" "${web_key##*-}" "${line##*-}" "$(on n1 sed 's/.*-//' /etc/cairn/key)" hook-{password,path,token} > "$work/secrets"
+check "the test knows these secrets" test "$(grep -cE '^([0-9a-f]{32,}|hook-.*)$' "$work/secrets")" = 7
+check "the server's bundle" eval 'on n1 cairn support-bundle "$work/three.tar.gz" && unpack "$work/three.tar.gz"'
+check "has the logs of both" eval 'grep " alert\.[a-z_]* .*500" "$work/bundle/logs.txt" && grep web.listening "$work/bundle/logs.txt"'
+check "and none of their secrets, nor a key" eval '! grep -rFf "$work/secrets" "$work/bundle"'
