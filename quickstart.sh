@@ -11,9 +11,9 @@ build=$src/build/release
 say() { printf '\n== %s\n' "$*"; }
 run() { printf '$ %s\n' "$*"; "$@"; }
 
-[ -e /dev/fuse ] || { echo "a mount needs /dev/fuse; try: sudo modprobe fuse; for a container: --device /dev/fuse" >&2; exit 1; }
+[ -e /dev/fuse ] || { echo "mounting needs /dev/fuse; try: sudo modprobe fuse; for a container: --device /dev/fuse" >&2; exit 1; }
 
-say "packages and build"
+say "Installing packages and building"
 sh packaging/install-packages.sh build
 echo "building; this takes a minute or two"
 mkdir -p "$build"
@@ -24,19 +24,19 @@ logged make -s -C "$build" -j"$(nproc)"
 PATH=$build/tools:$PATH
 export PATH
 
-say "a cluster: 3 metaservers, 4 chunkservers, 2 replicas of everything"
+say "Starting a cluster: 3 metaservers, 4 chunkservers, 2 replicas"
 mkdir -p "$mount"
 work=$(mktemp -d "${TMPDIR:-/var/tmp}/cairn-quickstart.XXXXXX")
 trap 'rm -rf "$work"' EXIT
 run cairn dev up --dir "$directory" --mount "$mount" | tee "$work/up"
 [ "${PIPESTATUS[0]}" = 0 ] || exit 1
-page=$(grep -o 'http://.*' "$work/up" || echo "the page did not start; see $directory/web/log")
+page=$(grep -o 'http://.*' "$work/up" || echo "the dashboard did not start; see $directory/web/log")
 
 round=$(date +%s)
 here=$mount/quickstart-$round
 mkdir "$here"
 
-say "a real tree and a large file go in, while the leader and a chunkserver are killed"
+say "Writing a directory tree and a large file while the leader and a chunkserver are killed"
 run cairn status --cluster "$directory"
 head -c 256M /dev/urandom > "$work/large"
 (
@@ -48,14 +48,14 @@ run cp -r /usr/include/linux "$here/tree"
 run cp "$work/large" "$here/large"
 wait $killer
 
-say "out again and compared"
+say "Reading the files back and comparing them"
 run diff -r /usr/include/linux "$here/tree"
 run cmp "$work/large" "$here/large"
 run cairn cp --cluster "$directory" "cairn:/quickstart-$round/large" "$work/copy"
 run cmp "$work/large" "$work/copy"
-echo "all equal"
+echo "All files match."
 
-say "the dead come back, and what they missed is copied"
+say "Restarting the killed servers and waiting for them to resync"
 run cairn dev start --dir "$directory" all
 for _ in $(seq 60); do
     cairn health --cluster "$directory" > /dev/null 2>&1 && break
@@ -65,12 +65,12 @@ run cairn status --cluster "$directory"
 
 cat <<T
 
-The cluster goes on running. It is mounted at $mount. Try:
+The cluster is still running, and is mounted at $mount. Try:
   cp -r /usr/share/doc $mount/
   $build/tools/cairn status --cluster $directory
   $build/tools/cairn dev kill --dir $directory leader      and then: cairn dev start --dir $directory all
-Watch it in a browser:
+Open the dashboard:
   $page
-Stop it:
+Stop the cluster:
   $build/tools/cairn dev down --dir $directory
 T

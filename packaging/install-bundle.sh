@@ -3,7 +3,7 @@
 #   sudo ./install [--remove]       data and configuration always stay
 set -eu
 fail() { echo "$0: $*" >&2; exit 1; }
-[ "$(id -u)" = 0 ] || fail "this needs root: sudo $0"
+[ "$(id -u)" = 0 ] || fail "this script needs root; run: sudo $0"
 umask 022
 cd "$(dirname "$0")/files"
 prefix=/usr/local
@@ -22,15 +22,15 @@ case $* in
     [ -e $installed ] || fail "no bundle is installed"
     [ ! -x $setup ] || $setup remove
     { cat $installed; echo "${installed#"$prefix"/}"; } | remove
-    echo "Cairn is removed. /etc/cairn, /var/lib/cairn and the disks stay."
+    echo "Cairn was removed. /etc/cairn, /var/lib/cairn and the data on the disks were kept."
     exit
     ;;
 *) fail "usage: install [--remove]" ;;
 esac
 
 version=$(lib/cairn/*/ld*.so* --library-path lib/cairn/* bin/cairn --version) ||
-    fail "the programs do not run here. Is the bundle for $(uname -m), and may this file system run programs?"
-[ ! -e /usr/sbin/cairn-metaserver ] && [ ! -e /usr/sbin/cairn-mount ] || fail "a package of Cairn is installed; upgrade that, or remove it first"
+    fail "cannot run the programs. Check that the bundle is for $(uname -m), and that this file system is not mounted noexec"
+[ ! -e /usr/sbin/cairn-metaserver ] && [ ! -e /usr/sbin/cairn-mount ] || fail "Cairn is already installed from a package; upgrade the package, or remove it first"
 [ -e $prefix/bin/cairn ] && is_upgrade=yes || is_upgrade=
 
 # All is copied before anything is replaced, so a full disk or a power cut leaves no half program.

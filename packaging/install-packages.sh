@@ -14,8 +14,8 @@ if has apt-get; then
     install() { as_root apt-get update -q && as_root env DEBIAN_FRONTEND=noninteractive apt-get install -y -q --no-install-recommends "$@"; }
 elif [ "$purpose" != build ]; then
     case $purpose in
-    deb) echo "the packages need Debian; docs/guide/install.md has other ways" ;;
-    site | release) echo "the site and the files of a release are built on Debian 12" ;;
+    deb) echo "building the packages needs Debian; see docs/guide/install.md for other ways to install" ;;
+    site | release) echo "building the site and the release files needs Debian 12" ;;
     *) echo "the checks need Debian 12; on this system run: make check" ;;
     esac >&2
     exit 1
@@ -28,7 +28,7 @@ elif has pacman; then
     is_installed() { pacman -T "$1"; }
     install() { as_root pacman -S --needed --noconfirm "$@"; }
 else
-    echo "This system has no apt, dnf or pacman, so nothing is installed. configure will say what is missing of these:"
+    echo "This system has no apt, dnf or pacman, so nothing was installed. configure will report which of these are missing:"
     echo "  a C compiler, make, pkg-config; in a clone also autoconf and automake"
     echo "  with their headers: libfuse 3.13, OpenSSL 3, libevent 2.1, LMDB, Jansson, inih, ISA-L, zlib"
     exit 0
@@ -55,4 +55,4 @@ done
 [ -n "$missing" ] || exit 0
 echo "installing:$missing"
 # shellcheck disable=SC2086
-install $missing > /dev/null || { echo "cannot install them; do that as root, and run this again" >&2; exit 1; }
+install $missing > /dev/null || { echo "cannot install the packages; install them as root, then run this script again" >&2; exit 1; }

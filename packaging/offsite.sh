@@ -28,7 +28,7 @@ remove_snapshots() {
     return $code
 }
 if [ "${1:-}" = clean ]; then
-    remove_snapshots || fail "a snapshot $name may be left; see: cairn snapshot ls"
+    remove_snapshots || fail "a snapshot named $name may not have been removed; see: cairn snapshot ls"
     exit
 fi
 remove_snapshots || true # those of a run that has lost power
@@ -54,7 +54,7 @@ is_live=false
 bind_at() { mkdir -p "$2"; mount --bind "$1" "$2"; bound+=("$2"); }
 # These two take PATH and PLACE. restic finds unchanged files by their paths, so the place is always the same.
 show_live() {
-    echo "offsite: there is no snapshot of /$1, so its copy is not of one moment" >&2
+    echo "offsite: there is no snapshot of /$1, so its backup is not point-in-time consistent" >&2
     is_live=true
     bind_at "live/$1" "$2"
 }
@@ -81,7 +81,7 @@ lacks=
 if ! $is_live; then # else they are in it
     find_exports > exports.list || true # the count tells
     mapfile -d '' exports < exports.list
-    [ "$(grep -cE '^cairn: (the export|exports) ' said)" = ${#exports[@]} ] || { cat said >&2; lacks="not all of these exports were found; run it again"; }
+    [ "$(grep -cE '^cairn: (the export|exports) ' said)" = ${#exports[@]} ] || { cat said >&2; lacks="not all of these exports were found; run the backup again"; }
     for path in "${exports[@]}"; do show "$path" "exports/cairn/$path"; done
 fi
 
@@ -113,19 +113,19 @@ choose_left_out() {
 as_patterns() { sed -z 's/[[*?\\]/\\&/g; s/\$/[$]/g; s/\n/[^\x01-\x09\x0b-\xf4\x8f\xbf\xbf]/g' | tr '\0' '\n'; }
 find_sparse | choose_left_out 3> cluster/left-out.txt | as_patterns > patterns
 if [ -s cluster/left-out.txt ]; then
-    tail -n 20 cluster/left-out.txt | sed 's/^/offsite: left out for its holes: /' >&2
-    lacks="the holes exceed HOLES_MAX in offsite.env; files left out: $(wc -l < cluster/left-out.txt); see $PWD/cluster/left-out.txt"
+    tail -n 20 cluster/left-out.txt | sed 's/^/offsite: skipped sparse file: /' >&2
+    lacks="the holes in sparse files exceed HOLES_MAX in offsite.env; files skipped: $(wc -l < cluster/left-out.txt); see $PWD/cluster/left-out.txt"
 fi
 
 exec 3< cairn
 code=0
 # shellcheck disable=SC2086
 { restic backup --host "$host" --exclude-file patterns ${BACKUP_OPTIONS:-} cairn cluster exports 2>&1 >&4 | tee errors >&2; } 4>&1 || code=$?
-[ cairn -ef /dev/fd/3 ] || fail "the mount has ended meanwhile, so files may be missing; run it again"
+[ cairn -ef /dev/fd/3 ] || fail "the mount stopped during the backup, so files may be missing; run the backup again"
 # 3: restic could not read some files. Those that users have removed meanwhile are no loss.
 if [ $code = 3 ] && $is_live && ! grep -qvE 'no such file or directory$|^Warning: at least one source file|^$' errors; then code=0; fi
-[ $code = 0 ] || fail "there is no complete copy: restic has ended with $code; see the lines above"
-[ -z "$lacks" ] || fail "there is no complete copy: $lacks"
+[ $code = 0 ] || fail "the backup is incomplete: restic exited with status $code; see the lines above"
+[ -z "$lacks" ] || fail "the backup is incomplete: $lacks"
 
 restic tag --host "$host" --add complete latest
 cairn offsite done

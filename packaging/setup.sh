@@ -25,7 +25,7 @@ link_helper() {
     if [ "$(readlink -f "/sbin/$1")" = "$(readlink -f "@sbindir@/$1")" ]; then
         return
     elif [ -e "/sbin/$1" ]; then
-        echo "/sbin/$1 belongs to another install of Cairn; remove that one, then run: $0 add" >&2
+        echo "/sbin/$1 belongs to another installation of Cairn; remove that installation, then run: $0 add" >&2
         exit 1
     fi
     ln -sf "@sbindir@/$1" "/sbin/$1"
@@ -44,7 +44,7 @@ add)
     done
     ;;
 restart)
-    if runs_systemd; then systemctl try-restart $daemons; else echo "Without systemd, restart running daemons yourself."; fi
+    if runs_systemd; then systemctl try-restart $daemons; else echo "systemd is not running, so restart the Cairn daemons manually."; fi
     "@sbindir@/cairn-mount" --replace || true
     ;;
 remove)

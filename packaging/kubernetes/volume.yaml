@@ -8,7 +8,7 @@ spec:
   claimRef: {namespace: default, name: proj}
   accessModes: [ReadWriteMany]
   capacity:
-    storage: 100Gi # only a label; `cairn quota set` makes the limit
+    storage: 100Gi # only a label; `cairn quota set` enforces a limit
   persistentVolumeReclaimPolicy: Retain
   hostPath:
     path: /mnt/cairn/proj

@@ -16,14 +16,14 @@ groups:
         for: 30s
         labels: {severity: critical}
         annotations:
-          summary: "No metaserver of {{ $labels.job }} answers as the leader"
+          summary: "No metaserver of {{ $labels.job }} is responding as the leader"
           action: "See: cairn meta ls. Start metaservers until they have a quorum. If they have one, renew the key of cairn web."
 
       - alert: CairnDataLost
         expr: max by (job, code) (cairn_problem{code=~"LOST|DAMAGED"})
         labels: {severity: critical}
         annotations:
-          summary: "Files have lost bytes ({{ $labels.code }})"
+          summary: "Files have lost data ({{ $labels.code }})"
           action: "Start all chunkservers. Then restore or delete what this lists: cairn damage ls"
 
       - alert: CairnServerDown
@@ -31,7 +31,7 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.server }} does not answer"
+          summary: "{{ $labels.server }} is not responding"
           action: "Start it, or mount the disk. Stop no other server until all copies are in sync again."
 
       # If one server or disk is the cause, health names that instead.
@@ -39,7 +39,7 @@ groups:
         expr: max by (job, severity) (cairn_problem{code="LAST_COPY", severity!="info"})
         for: 1m
         annotations:
-          summary: "Data of {{ $labels.job }} has one copy left, so one more failure loses files"
+          summary: "Data of {{ $labels.job }} has no redundancy left, so one more failure will lose data"
           action: "Start the servers that are down, and stop no other. They are named by: cairn health"
 
       - alert: CairnError
@@ -52,7 +52,7 @@ groups:
           summary: "Error {{ $labels.code }}{{ with $labels.server }} on {{ . }}{{ end }}"
           action: "This says what to do: cairn health"
 
-      # Most warnings end by themselves, such as missing copies after a restart.
+      # Most warnings clear by themselves, such as degraded data after a restart.
       - alert: CairnWarning
         expr: >
           max by (job, code, server)
@@ -75,7 +75,7 @@ groups:
         for: 1h
         labels: {severity: warning}
         annotations:
-          summary: "At this rate the disks of {{ $labels.job }} are 90 % full within three days"
+          summary: "At this rate the disks of {{ $labels.job }} will be 90 % full within three days"
           action: "Delete files or add a server. To see who writes: cairn top"
 
       - alert: CairnQuotaIsNearlyFull
@@ -86,7 +86,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "The quota of {{ $labels.path }} is used to {{ $value | humanizePercentage }}"
+          summary: "The quota of {{ $labels.path }} is {{ $value | humanizePercentage }} used"
           action: "Delete files there, or raise the limit. See: cairn quota ls"
 
       - alert: CairnCallsFail
@@ -94,7 +94,7 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "Programs get errors from {{ $labels.job }}"
+          summary: "Applications are getting errors from {{ $labels.job }}"
           action: "See: cairn health. The metric cairn_session_errors_total names the mounts."
 
       - alert: CairnCallsAreSlow
@@ -104,5 +104,5 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "One call in a hundred to {{ $labels.job }} takes more than a second"
+          summary: "The 99th percentile latency of {{ $labels.job }} is above one second"
           action: "To see who causes the load: cairn top. Look for busy disks on the page."

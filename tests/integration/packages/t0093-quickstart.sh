@@ -10,6 +10,6 @@ leave_tree
 check "a fresh clone" git clone -q "$top" "$tree/cairn"
 check "./quickstart.sh" in_tree /cairn/quickstart.sh
 cp "$work/step.out" "$work/quickstart.out"
-check "what it has copied is equal" grep -qx "all equal" "$work/quickstart.out"
+check "what it has copied is equal" grep -qx "All files match." "$work/quickstart.out"
 refuse "the compiler does not warn" 1 '^0$' grep -c warning: "$tree/cairn/build/release/quickstart.log"
 rm -rf --one-file-system "$tree"

@@ -16,7 +16,7 @@ check "a user with sudo, and the archive" add_user
 leave_tree
 check "./quickstart.sh" in_tree "${as_ann[@]}" $source/quickstart.sh
 cp "$work/step.out" "$work/quickstart.out"
-check "what it has copied is equal" grep -qx "all equal" "$work/quickstart.out"
+check "what it has copied is equal" grep -qx "All files match." "$work/quickstart.out"
 check "it has needed no autoconf and no CUnit" test ! -e "$tree/usr/bin/autoconf" -a ! -e "$tree/usr/include/CUnit"
 check "root owns nothing in the home" test -z "$(find "$tree/home/ann" -user root)"
 check "a second time it needs no sudo" in_tree "${as_ann[@]}" --no-new-privs sh $source/packaging/install-packages.sh

@@ -85,7 +85,7 @@ E
 set_option HOLES_MAX=32M
 set_option 'BACKUP_OPTIONS="--exclude cairn/holes"' # those of everything.py
 check "the service ends, and fails" fails copy n1
-check "it names a file" on n1 sh -c 'journalctl -u cairn-offsite | grep -F "left out for its holes: cairn/sparse/\\*"'
+check "it names a file" on n1 sh -c 'journalctl -u cairn-offsite | grep -F "skipped sparse file: cairn/sparse/\\*"'
 check "and lists all" test "$(restic n1 dump latest /cluster/left-out.txt | wc -l)" = 211
 check "it has saved the neighbours, the image, and one of the many" test "$(saved)" = 6
 check "the image is whole" test "$(restic n1 dump latest /cairn/sparse/image | cksum)" = "$(on n1 cat /mnt/cairn/sparse/image | cksum)"
