@@ -131,7 +131,7 @@ static void on_close_limit(void *arg)
     struct daemon *d = arg;
     EACH_UNIT(d, u)
     if (u->state == UNIT_CLOSING || u->state == UNIT_OPENING) {
-        log_error("target.hangs", "name=%s data=%s: its disk does not answer; the process ends",
+        log_error("target.hangs", "name=%s data=%s: the disk is not responding; exiting",
                   u->target.name, u->target.data);
         u->unclean = true;
     }
@@ -244,8 +244,8 @@ static void unlabelled(struct unit *u)
     struct err_text text;
     unsigned number = u->target.number ? u->target.number : 1;
     (void)err_set(ERR_NO_ENTRY, &text,
-                  "data directory %.100s holds no target: is its disk mounted? A new disk is "
-                  "initialized by cairn-chunkserver --init %u",
+                  "data directory %.100s is not initialized: is its disk mounted? To initialize a "
+                  "new disk, run: cairn-chunkserver --init %u",
                   u->target.data, number);
     u->state = UNIT_DOWN;
     unit_down(u, -ERR_NO_ENTRY, text.text);
@@ -294,8 +294,8 @@ static void warn_of_shared_disk(const struct unit *u)
     if (other != u && other->state == UNIT_SERVING &&
         disk_target_device(other->dt) == disk_target_device(u->dt)) {
         log_warn("target.shares_disk",
-                 "name=%s with=%s: they share a file system, so its space counts twice and they "
-                 "fail together",
+                 "name=%s with=%s: both directories are on the same file system, so its capacity "
+                 "is counted twice and they will fail together",
                  u->target.name, other->target.name);
         return;
     }
@@ -310,11 +310,10 @@ static void on_opened(void *arg, int status, const struct err_text *why)
     if (status != -ERR_NO_ENTRY)
         d->settled = true;
     if (status == 0 && twin)
-        status =
-            err_set(ERR_CONFIG, &text,
-                    "data directory %.100s is a copy of that of %.80s: only one of them can be "
-                    "served",
-                    u->target.data, twin);
+        status = err_set(
+            ERR_CONFIG, &text,
+            "data directory %.100s is a copy of %.80s; remove one of them from the configuration",
+            u->target.data, twin);
     else if (status != 0 && text.text[0] == '\0')
         (void)err_set((enum err) - status, &text, "cannot start: %s", err_text(status));
     u->status = status;
@@ -351,7 +350,7 @@ static void on_ended(void *arg, enum disk_target_end how)
         (void)err_set(ERR_TARGET_FAILED, &u->why, "the disk of %.150s has failed", u->target.data);
     else if (u->refused)
         (void)err_set(ERR_REFUSED, &u->why,
-                      "the metadata knows %.80s under another number, or not at all; see "
+                      "the cluster has no record of disk %.80s, or knows it by another number; see "
                       "register.refused in the log",
                       u->target.name);
     if (u->failed || u->refused)
@@ -457,8 +456,9 @@ int daemon_reload(struct daemon *d, const struct daemon_config *config, struct e
     if (strcmp(config->name, before->name) != 0 || strcmp(config->listen, before->listen) != 0 ||
         strcmp(config->common.host, before->common.host) != 0 ||
         memcmp(&config->common.cluster, &before->common.cluster, sizeof(struct uuid)) != 0)
-        return err_set(ERR_CONFIG, why,
-                       "name, key, host and listen cannot change while it runs: restart it");
+        return err_set(
+            ERR_CONFIG, why,
+            "name, key, host and listen cannot be changed by a reload; restart the chunkserver");
     d->config = config;
     if (d->stopping || d->has_ended)
         return 0;
@@ -547,5 +547,5 @@ int daemon_make_target(const struct daemon_config *config, unsigned number, stru
         struct disk_target_config c = config_of(config, t);
         return disk_target_make(&c, ret_target, why);
     }
-    return err_set(ERR_CONFIG, why, "there is no target %u in the configuration", number);
+    return err_set(ERR_CONFIG, why, "the configuration has no disk number %u in [targets]", number);
 }

@@ -64,7 +64,8 @@ static void reload(struct program *p)
         options = before;
         log_info("reload", "targets=%u", p->options->config.target_count);
     } else
-        log_error("reload.refused", "why=\"%s\": nothing was changed", why.text);
+        log_error("reload.refused", "why=\"%s\": the running configuration was not changed",
+                  why.text);
     options_free(options);
 }
 
@@ -101,7 +102,7 @@ static void begin_anew(void)
     sigset_t none;
     log_error(
         "index.unreadable",
-        "a page of a target's index is damaged: restarting to rebuild the index from the chunks");
+        "the chunk index of a disk is corrupt; restarting to rebuild it from the chunk files");
     (void)sigemptyset(&none);
     (void)pthread_sigmask(SIG_SETMASK, &none, NULL);
     (void)execv(own_path, own_argv);
@@ -152,12 +153,12 @@ static int become_daemon_user(const struct options *o, struct err_text *why)
             continue;
         if ((mkdir(t->data, 0750) != 0 && errno != EEXIST) ||
             (dir_is_empty(t->data) && lchown(t->data, key.st_uid, key.st_gid) != 0))
-            return err_set(ERR_IO, why, "data directory %.150s cannot be made: %s", t->data,
+            return err_set(ERR_IO, why, "cannot create data directory %.150s: %s", t->data,
                            strerror(errno));
     }
     if (setgroups(0, NULL) != 0 || setgid(key.st_gid) != 0 || setuid(key.st_uid) != 0)
-        return err_set(ERR_IO, why, "cannot become user %u, who owns the key: %s", key.st_uid,
-                       strerror(errno));
+        return err_set(ERR_IO, why, "cannot switch to user %u, who owns the key file: %s",
+                       key.st_uid, strerror(errno));
     return 0;
 }
 
@@ -170,7 +171,7 @@ static int make_target(const struct options *options)
         daemon_make_target(&options->config, (unsigned)options->values.init, &target, &why) != 0)
         return complain(why.text);
     uuid_format(&target, text);
-    (void)printf("made target %s\n", text);
+    (void)printf("initialized disk %s\n", text);
     return 0;
 }
 
@@ -182,8 +183,8 @@ static int run(struct program *p)
     int status = log_open(p->options->log_file, p->options->level);
     if (status == 0)
         return serve(p);
-    (void)err_set(ERR_CONFIG, &why, "log file %.150s cannot be opened: %s",
-                  p->options->values.log_file, err_text(status));
+    (void)err_set(ERR_CONFIG, &why, "cannot open log file %.150s: %s", p->options->values.log_file,
+                  err_text(status));
     return complain(why.text);
 }
 

@@ -38,8 +38,8 @@ static int addresses_load(struct options *o, struct err_text *why)
     }
     if (c->metaserver_count == 0)
         return err_set(ERR_CONFIG, why,
-                       "metaservers is not set: give the addresses of the metaservers in [net], "
-                       "e.g. metaservers = 127.0.0.1:7001,127.0.0.1:7002");
+                       "metaservers is not set: list the metaserver addresses in [net], for "
+                       "example: metaservers = 127.0.0.1:7001,127.0.0.1:7002");
     return 0;
 }
 
@@ -56,8 +56,8 @@ static int address_check(const struct options *o, struct err_text *why)
         if (sock_parse_numeric(c->metaservers[i], &address, NULL) == 0)
             return 0;
     return err_set(ERR_CONFIG, why,
-                   "%.40s is a wildcard address: give the address that other hosts connect to, "
-                   "with address = HOST:PORT in [net]",
+                   "%.40s is a wildcard address: set address = HOST:PORT in [net] to the address "
+                   "that other hosts connect to",
                    told);
 }
 
@@ -79,8 +79,8 @@ static int address_of(const char *listen, unsigned number, char ret_address[TARG
     if (!colon || end == colon + 1 || *end != '\0' || port + step > 65535)
         return err_set(
             ERR_CONFIG, why,
-            "listen '%.80s': no valid port for target %u, which needs the port of listen plus %u",
-            listen, number, step);
+            "listen '%.80s': no valid port for disk %u, which uses the listen port plus %u", listen,
+            number, step);
     if (snprintf(ret_address, TARGET_TEXT_MAX, "%.*s:%lu", (int)(colon - listen), listen,
                  port + step) >= TARGET_TEXT_MAX)
         return err_set(ERR_CONFIG, why, "listen '%.80s' is too long", listen);
@@ -93,7 +93,7 @@ static int target_add(struct options *o, unsigned number, const char *data, stru
     struct daemon_target *t = &c->targets[c->target_count];
     char suffix[16] = "";
     if (c->target_count == DAEMON_TARGETS_MAX)
-        return err_set(ERR_CONFIG, why, "target %u: more than %d targets", number,
+        return err_set(ERR_CONFIG, why, "disk %u: a chunkserver supports at most %d disks", number,
                        DAEMON_TARGETS_MAX);
     if (number > 0)
         (void)snprintf(suffix, sizeof suffix, ".%u", number);
@@ -143,10 +143,10 @@ static int overlap_check(const struct daemon_target *a, const struct daemon_targ
     resolve(b->data, y);
     if (strcmp(x, y) == 0 || (stat(a->data, &p) == 0 && stat(b->data, &q) == 0 &&
                               p.st_dev == q.st_dev && p.st_ino == q.st_ino))
-        return err_set(ERR_CONFIG, why, "targets %s and %s have the same directory %.100s", a->name,
+        return err_set(ERR_CONFIG, why, "disks %s and %s have the same directory %.100s", a->name,
                        b->name, b->data);
     if (is_within(x, y) || is_within(y, x))
-        return err_set(ERR_CONFIG, why, "the directories of targets %s and %s are nested: %.80s",
+        return err_set(ERR_CONFIG, why, "the directories of disks %s and %s are nested: %.80s",
                        a->name, b->name, b->data);
     return 0;
 }
@@ -166,22 +166,21 @@ static int targets_take(struct options *o, struct err_text *why)
         const char *data = strchr(line, '=') + 1;
         if (*end != '=' || line[0] < '1' || line[0] > '9' || number > DAEMON_NUMBER_MAX)
             return err_set(ERR_CONFIG, why,
-                           "target '%.60s': give it a number from 1 to %d and its directory, e.g. "
-                           "2 = /mnt/disk2/cairn",
+                           "invalid line '%.60s' in [targets]: expected a number from 1 to %d and "
+                           "a directory, for example: 2 = /mnt/disk2/cairn",
                            line, DAEMON_NUMBER_MAX);
         if (number == 1 && v->data[0])
             return err_set(ERR_CONFIG, why,
-                           "target 1: data in [node] is the first target already; use 2 and more, "
-                           "or leave data out");
+                           "disk 1 is already defined by data in [node]; number the disks in "
+                           "[targets] from 2, or remove data");
         if (*data == '\0')
-            return err_set(ERR_CONFIG, why, "target %lu has no directory", number);
+            return err_set(ERR_CONFIG, why, "disk %lu in [targets] has no directory", number);
         status = target_add(o, (unsigned)number, data, why);
     }
     if (status == 0 && c->target_count == 0)
-        return err_set(
-            ERR_CONFIG, why,
-            "data is not set: give the directory of the chunks in [node], or the directories of "
-            "several disks in [targets]");
+        return err_set(ERR_CONFIG, why,
+                       "data is not set: set data in [node] to the data directory, or list one "
+                       "directory per disk in [targets]");
     /* Of several, one may be on a disk that is mounted later. */
     if (status == 0 && c->target_count == 1)
         status = dir_check_place("data", c->targets[0].data, why);
@@ -199,14 +198,14 @@ static int check(struct options *o, struct err_text *why)
     struct disk_target_config *c = &o->config.common;
     o->log_file = v->log_file[0] ? v->log_file : NULL;
     if (log_level_parse(v->log_level, &o->level) != 0)
-        return err_set(ERR_CONFIG, why, "log_level '%.60s' is none of error, warn, info, debug",
+        return err_set(ERR_CONFIG, why, "log_level '%.60s' must be error, warn, info or debug",
                        v->log_level);
     if (v->name[0] == '\0')
         return err_set(ERR_CONFIG, why, "name is not set: give this server a name in [node]");
     if (!net_encrypt_parse(v->encrypt, &c->encrypt))
-        return err_set(ERR_CONFIG, why, "encrypt '%.60s' is none of yes, no, always", v->encrypt);
+        return err_set(ERR_CONFIG, why, "encrypt '%.60s' must be yes, no or always", v->encrypt);
     if (!disk_class_parse(v->class, &c->disk_class))
-        return err_set(ERR_CONFIG, why, "class '%.60s' is none of " DISK_CLASS_NAMES, v->class);
+        return err_set(ERR_CONFIG, why, "class '%.60s' must be " DISK_CLASS_NAMES, v->class);
     if (key_read_server(v->key_file, &o->key, why) != 0)
         return -ERR_CONFIG;
     c->cluster = o->key.cluster;
@@ -218,7 +217,8 @@ static int check(struct options *o, struct err_text *why)
     c->stray_grace_ms = (uint32_t)v->stray_grace;
     c->inventory_ms = (uint32_t)v->inventory_every;
     if (!dir_has_place(v->log_file))
-        return err_set(ERR_CONFIG, why, "log_file = %.160s: its directory is missing", v->log_file);
+        return err_set(ERR_CONFIG, why, "log_file = %.160s: the directory does not exist",
+                       v->log_file);
     int status = sock_check(v->listen, why);
     if (status == 0)
         status = targets_take(o, why);

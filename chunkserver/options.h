@@ -16,23 +16,23 @@
       "data directory of a single disk; initialized if missing or empty")                          \
     X(node, host, TEXT, "", 0, 0, "failure domain as zone/rack/host (default: the server's name)") \
     X(node, init, NUMBER, "0", 0, DAEMON_NUMBER_MAX,                                               \
-      "initialize the directory of the target with this number, and exit")                         \
+      "initialize the directory of the disk with this number, and exit")                           \
     X(node, class, TEXT, "default", 0, 0,                                                          \
-      "class of the targets that it initializes: " DISK_CLASS_NAMES)                               \
+      "disk class of newly initialized disks: " DISK_CLASS_NAMES)                                  \
     X(targets, target, LIST, "", 0, 0, "NUMBER=DIRECTORY of a disk; repeat for each disk")         \
     X(net, listen, TEXT, "127.0.0.1:7101", 0, 0, "host:port to listen on")                         \
     X(net, address, TEXT, "", 0, 0,                                                                \
       "address that other hosts connect to, if it differs from --listen")                          \
     X(net, encrypt, TEXT, "yes", 0, 0,                                                             \
-      "yes, no (file data in clear) or always (also within a machine)")                            \
+      "yes, no (file data is not encrypted) or always (also within a machine)")                    \
     X(net, metaservers, TEXT, "", 0, 0,                                                            \
       "comma-separated metaserver addresses, or a file that lists them")                           \
     X(store, reserve_per_mille, NUMBER, "50", 0, 500, "thousandths of each disk to keep free")     \
-    X(store, workers, NUMBER, "16", 1, 256, "disk I/O threads per target")                         \
+    X(store, workers, NUMBER, "16", 1, 256, "I/O threads per disk")                                \
     X(store, stray_grace, TIME, "60s", 1, 86400000,                                                \
       "how long to keep a shard's chunks after it has moved away")                                 \
     X(store, inventory_every, TIME, "1h", 1000, 86400000,                                          \
-      "interval of the search for chunks that belong to no file")                                  \
+      "interval between scans for orphaned chunks")                                                \
     X(log, log_file, TEXT, "", 0, 0, "log to this file instead of standard error")                 \
     X(log, log_level, TEXT, "info", 0, 0, "error, warn, info or debug")
 

@@ -31,7 +31,7 @@ static int read_key(const char *dir, struct client_cluster *cluster, struct err_
         const char *slash = strrchr(line, '/');
         return key_parse(slash ? slash + 1 : line, &cluster->key, &problem) == 0
                    ? 0
-                   : err_set(ERR_CONFIG, why, "what CAIRN_KEY holds %s", problem.text);
+                   : err_set(ERR_CONFIG, why, "the value of CAIRN_KEY %s", problem.text);
     }
     if (dir)
         (void)snprintf(path, sizeof path, "%s/key", dir);
@@ -49,7 +49,7 @@ int client_cluster_parse(const char *text, struct client_cluster *ret_cluster, s
     struct address_list list = {0};
     int status;
     if (text == NULL || *text == 0)
-        return err_set(ERR_CONFIG, why, "no cluster was named");
+        return err_set(ERR_CONFIG, why, "no cluster was specified");
     bool is_dir = dir_is_meant(text);
     if (is_dir)
         status = read_dir(text, cluster.list_file, &list, why);

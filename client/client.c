@@ -190,7 +190,8 @@ static void on_start_timeout(void *arg)
     }
     rpc_leader_describe(c->leader, known, sizeof known);
     snprintf(why, sizeof why, "%s: %s",
-             found ? "the metadata leader gives no session" : "no metadata server answered", known);
+             found ? "the metadata leader did not grant a session" : "no metadata server answered",
+             known);
     start_end(start, found ? -ERR_TIMEOUT : -ERR_UNREACHABLE, why);
     destroy(c);
 }

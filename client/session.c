@@ -35,7 +35,7 @@ enum {
 _Static_assert((int)FILES_MAX < (int)SET_MAX && SET_MAX * SET_ROW + 64 <= (int)FRAME_BODY_MAX,
                "all open files must fit a frame");
 
-#define OTHER_HISTORY "the metadata was put back to an older state"
+#define OTHER_HISTORY "the metadata was rolled back to an older state"
 
 static void open_session(struct client *c);
 static void abandon(struct client *c);

@@ -98,7 +98,7 @@ static int wait_for_report(int fd, pid_t child)
     }
     int status = 0;
     (void)waitpid(child, &status, 0);
-    fprintf(stderr, "cairn-mount: the mount process ended before it was ready\n");
+    fprintf(stderr, "cairn-mount: the mount process exited before it was ready\n");
     return 1;
 }
 
@@ -167,10 +167,11 @@ static void *unmount_then_end(void *arg)
 {
     struct program *p = arg;
     if (!mount_is_in_place(p->mount))
-        log_warn("mount.detached", "path=%s was detached before; files that are open will fail",
+        log_warn("mount.detached",
+                 "path=%s was already detached; operations on open files will fail",
                  p->mount_point);
     else if (unmount_path(p->mount_point))
-        log_warn("mount.busy", "path=%s detached; files that are open there will fail",
+        log_warn("mount.busy", "path=%s detached; operations on open files will fail",
                  p->mount_point);
     /* A detached mount with open files gives no sign: end all the same. */
     loop_post(p->loop, force_end, p);
@@ -206,7 +207,7 @@ static void on_over(void *arg, int status, const char *why)
         return;
     p->again = status == -ERR_OTHER_HISTORY && p->mount && mount_is_in_place(p->mount);
     log_error(status == -ERR_OTHER_HISTORY ? "mount.other_history" : "mount.refused",
-              "path=%s: %s; %sfiles that are open there fail", p->mount_point, why,
+              "path=%s: %s; %soperations on open files will fail", p->mount_point, why,
               p->again ? "mounting again, " : "");
     unmount(p);
 }
@@ -217,8 +218,8 @@ static void tell_no_socket(struct program *p, const char *address)
         return;
     p->tell_socket_ms = loop_now_ms() + TELL_AGAIN_MS;
     log_error("limit.descriptors",
-              "address=%s: no descriptor is left, and the mount needs one for each disk; "
-              "raise the hard limit (ulimit -Hn), and mount again",
+              "address=%s: out of file descriptors (the mount needs one for each disk); raise the "
+              "hard limit (ulimit -Hn) and mount again",
               address);
 }
 
@@ -229,17 +230,18 @@ static void on_news(void *arg, const struct client_news *news)
         log_warn("leader.silent", "address=%s", news->address);
         return;
     case CLIENT_RELAYED:
-        log_warn("server.relayed", "address=%s: this host does not reach it, another server does",
+        log_warn("server.relayed",
+                 "address=%s: not reachable from this host; relaying through another server",
                  news->address);
         return;
     case CLIENT_DIRECT:
-        log_info("server.direct", "address=%s: this host reaches it again", news->address);
+        log_info("server.direct", "address=%s: directly reachable again", news->address);
         return;
     case CLIENT_NO_SOCKET:
         tell_no_socket(arg, news->address);
         return;
     case CLIENT_SESSION_LOST:
-        log_warn("session.lost", "the metaservers have ended it, or heard nothing for too long");
+        log_warn("session.lost", "the metaservers ended the session, or it timed out");
         return;
     case CLIENT_CHANGES_LOST:
         log_error(
@@ -326,7 +328,8 @@ static int inherit_device(const struct program *p)
     if (served == -ENODEV)
         anchor_clear(&p->estate.anchor);
     if (served < 0)
-        fail_to_follow(p, served == -ENODEV ? "it was unmounted meanwhile" : strerror(-served));
+        fail_to_follow(p,
+                       served == -ENODEV ? "it was unmounted in the meantime" : strerror(-served));
     if (client_origin(p->client) != p->estate.process.origin)
         fail_to_follow(p, "the key now belongs to another cluster or client");
     return served;
@@ -456,7 +459,7 @@ static void take_estate(struct program *p, bool has_failed)
     if (p->is_successor && (!is_readable || (p->estate.process.was_replaced && !has_failed)))
         (void)estate_exec(&p->estate, -1);
     if (!is_readable)
-        fail_to_follow(p, "its ledger is damaged");
+        fail_to_follow(p, "the saved state of the mount is corrupt");
 }
 
 /* Returns in the process that will mount, and in each successor that its supervisor forks. */
@@ -500,7 +503,7 @@ static void start_after_exec(struct program *p)
 {
     const struct kept_process *process = &p->estate.process;
     if (!estate_open(&p->estate))
-        refuse_start("the ledger is damaged, or of another release");
+        refuse_start("the saved state of the mount is corrupt, or from another release");
     p->options.cluster = process->cluster;
     (void)log_open(process->log_file[0] ? process->log_file : NULL, p->options.log_level);
 }
@@ -512,7 +515,7 @@ static void start_as_supervisor(struct program *p)
     start_after_exec(p);
     ledger_close(p->estate.ledger);
     log_error("mount.crashed",
-              "path=%s: locks and unsent writes are lost; a new process takes over",
+              "path=%s: locks and unsent writes are lost; a new process is taking over",
               p->mount_point);
     take_estate(p, supervisor_run(&p->estate, &(struct supervisor_options){0}));
 }

@@ -382,7 +382,7 @@ int mount_create(struct client *client, const struct mount_options *options,
     m->session = make_session(m, options);
     if (!m->session) {
         free(m);
-        return err_set(ERR_CONFIG, why, "mount options refused: %s", options->mount_flags);
+        return err_set(ERR_CONFIG, why, "mount options rejected: %s", options->mount_flags);
     }
     int status = attach(m, options, why);
     if (status != 0) {

@@ -110,9 +110,9 @@ static void look_at_trial(struct handover *h)
     h->trial = 0;
     h->until_ms = loop_now_ms() + STEP_MS;
     if (status != 0)
-        give_up(h, ENOEXEC, "the program is missing, or has failed its trial");
+        give_up(h, ENOEXEC, "the program is missing, or failed its test run");
     else if (h->m->watched == 0) /* the successor would wait for itself */
-        give_up(h, EDEADLK, "the program uses files of this mount");
+        give_up(h, EDEADLK, "the program uses files on this mount");
 }
 
 /* An invalidation that lasts may wait for the page of an unread request, so the mount reads on.
@@ -140,7 +140,8 @@ static void on_look(void *arg)
     loop_timer_start_ms(&h->look, LOOK_MS);
     if (loop_now_ms() >= h->until_ms)
         give_up(h, h->trial ? ENOEXEC : EBUSY,
-                h->trial ? "its trial does not end" : "calls or writes do not end");
+                h->trial ? "the test run of the program timed out"
+                         : "pending operations or writes did not finish in time");
     else if (h->trial)
         look_at_trial(h);
     else
@@ -184,7 +185,7 @@ void succession_start(struct mount *m, struct estate *estate)
 void succession_stop(struct mount *m)
 {
     if (m->handover && m->handover->req)
-        give_up(m->handover, ENOTCONN, "the mount ends");
+        give_up(m->handover, ENOTCONN, "the mount is shutting down");
     free(m->handover);
     m->handover = NULL;
     m->on_replace = NULL;

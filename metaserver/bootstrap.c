@@ -91,8 +91,8 @@ static void complain(struct bootstrap *f)
                            f->answers[i].id, f->asked[i].why.text);
     }
     log_warn("meta.bootstrap",
-             "silent=\"%s\": this directory is new, and a cluster is founded only when all of "
-             "`peers` report that none exists; start them",
+             "silent=\"%s\": the data directory is new, and a cluster is created only after all "
+             "`peers` confirm that none exists; start those metaservers",
              silent);
 }
 
@@ -132,13 +132,14 @@ static void decide(void *arg)
     }
     int status = meta_store_member_file(m);
     if (status != 0) {
-        log_error("meta.bootstrap", "error=%s: cannot write in %s", err_name(status),
+        log_error("meta.bootstrap", "error=%s: cannot write to %s", err_name(status),
                   m->options.data);
         exit(3);
     }
     log_info("meta.bootstrap", "%s",
-             verdict == BOOTSTRAP_FOUND ? "a new cluster begins"
-                                        : "joins a cluster; has no vote until it caught up");
+             verdict == BOOTSTRAP_FOUND
+                 ? "creating a new cluster"
+                 : "joining an existing cluster as a non-voting member until it has caught up");
     m->bootstrap = NULL;
     bootstrap_stop(f);
     decided(m);

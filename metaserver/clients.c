@@ -12,7 +12,7 @@
 #include "metaserver/targets/exports.h"
 #include "metaserver/targets/targets.h"
 
-#define ON_A_SERVER "on a server of the cluster: sudo cairn client add NAME"
+#define ON_A_SERVER "to get a new key, run on a server: sudo cairn client add NAME"
 
 /* ---- rights ---- */
 
@@ -64,11 +64,13 @@ static int check_dir(const struct rpc_request *request, const struct request_nee
 static int check_watcher(const struct request_needs *needs, uint8_t rights, struct err_text *why)
 {
     if ((needs->rights & RIGHT_NAMES) && !(rights & CLIENT_NAMES))
-        return err_set(ERR_REFUSED, why, "this key may not see names: it lacks --names");
+        return err_set(
+            ERR_REFUSED, why,
+            "this key is not allowed to see file names, because it was created without --names");
     if (needs->rights & RIGHT_OR_WATCH)
         return 0;
     return err_set(ERR_REFUSED, why,
-                   "this key may only watch the cluster (--watch): run the command on a server");
+                   "this key is for monitoring only (--watch); run the command on a server");
 }
 
 /* Maps root to the user `nobody` (S20). This must run before any code reads the caller. */
@@ -83,7 +85,7 @@ static int squash_root(const struct rpc_request *request, const struct request_n
         caller_squash_root((uint8_t *)(uintptr_t)change.body.data, change.body.size);
     if (needs->rights & RIGHT_ROOT)
         return err_set(ERR_PERMISSION, why,
-                       "root of this host is mapped to nobody (--squash-root)");
+                       "root on this host is mapped to nobody (--squash-root)");
     return 0;
 }
 
@@ -107,7 +109,7 @@ static int act_as(struct metaserver *m, const struct rpc_request *request,
                       c.as_gid);
     if (request->code == MSG_meta_many || sets_id(m, needs) ||
         (needs->job_uid != 0 && needs->job_uid != c.as_uid))
-        return err_set(ERR_PERMISSION, why, "this host acts as user %u alone (--as)", c.as_uid);
+        return err_set(ERR_PERMISSION, why, "this host can act only as user %u (--as)", c.as_uid);
     return 0;
 }
 
@@ -121,13 +123,13 @@ static int judge(struct metaserver *m, const struct rpc_request *request,
     if (is_joiner != ((needs->rights & RIGHT_JOIN) != 0))
         return err_set(ERR_REFUSED, why,
                        is_joiner ? "a join line is valid only for cairn join"
-                                 : "this host is a client; to make it a server: sudo cairn token, "
-                                   "on a server");
+                                 : "this host is a client; to make it a server, run on an existing "
+                                   "server: sudo cairn token");
     if (is_joiner)
         return 0;
     if (needs->rights & RIGHT_SERVER)
         return err_set(ERR_REFUSED, why,
-                       "only a server can make keys, copy the metadata, or give up snapshots and "
+                       "only a server can create keys, copy the metadata, or discard snapshots and "
                        "data; run this on a server");
     int status = find_rights(m, request, &rights, &root, why);
     if (status == 0 && (rights & CLIENT_WATCH))
@@ -137,7 +139,7 @@ static int judge(struct metaserver *m, const struct rpc_request *request,
                        "this host's key has no admin rights: run the command on a server, or on a "
                        "host that was added with --admin");
     if (status == 0 && (rights & CLIENT_READ_ONLY) && (needs->rights & RIGHT_WRITE))
-        return err_set(ERR_READ_ONLY, why, "the key of this host is for reading only");
+        return err_set(ERR_READ_ONLY, why, "this host's key is read-only");
     if (status == 0 && root != 0)
         status = check_dir(request, needs, root);
     if (status == 0 && (rights & CLIENT_SQUASH_ROOT))
@@ -145,8 +147,9 @@ static int judge(struct metaserver *m, const struct rpc_request *request,
     if (status == 0 && (rights & CLIENT_AS))
         status = act_as(m, request, needs, why);
     if (status == -ERR_REFUSED && why->text[0] == '\0')
-        (void)err_set(ERR_REFUSED, why,
-                      "the key of this host is confined to an export, and this is outside it");
+        (void)err_set(
+            ERR_REFUSED, why,
+            "this host's key is restricted to an export, and this request is outside that export");
     return status;
 }
 

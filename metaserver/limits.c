@@ -39,9 +39,10 @@ static int check_commit(struct metaserver *m, bool is_confined, struct slice bod
     if (decode_meta_commit(body, &commit) != 0)
         return 0;
     if (is_confined && adds_beyond(&commit, (uint64_t)CONFINED_CHUNKS * CHUNK_SIZE))
-        return err_set(ERR_FILE_TOO_BIG, why, "a client in an export cannot write beyond 16 TiB");
+        return err_set(ERR_FILE_TOO_BIG, why,
+                       "a client that is restricted to an export cannot write beyond 16 TiB");
     if (adds_beyond(&commit, (uint64_t)FILE_CHUNKS_MAX * CHUNK_SIZE)) /* E17: the id of a part */
-        return err_set(ERR_FILE_TOO_BIG, why, "a file has at most %d chunks", FILE_CHUNKS_MAX);
+        return err_set(ERR_FILE_TOO_BIG, why, "a file can have at most %d chunks", FILE_CHUNKS_MAX);
     if (!adds_beyond(&commit, commit.size_min))
         return 0;
     (void)fs_get_extent(meta_view(m), commit.inode, &file);
@@ -51,7 +52,7 @@ static int check_commit(struct metaserver *m, bool is_confined, struct slice bod
         return 0;
     if (file.has_leftovers)
         return -ERR_BUSY;
-    return err_set(ERR_FILE_TOO_BIG, why, "a file has at most %d chunks beyond its end",
+    return err_set(ERR_FILE_TOO_BIG, why, "a file can have at most %d chunks beyond its end",
                    BEYOND_MAX);
 }
 
@@ -73,7 +74,8 @@ int limit_clone(struct metaserver *m, const struct rpc_request *request, struct 
     struct msg_meta_clone ask;
     if (is_confined(m, request) && decode_meta_clone(request->body, &ask) == 0 &&
         ask.offset / CHUNK_SIZE >= CONFINED_CHUNKS)
-        return err_set(ERR_FILE_TOO_BIG, why, "a client in an export cannot write beyond 16 TiB");
+        return err_set(ERR_FILE_TOO_BIG, why,
+                       "a client that is restricted to an export cannot write beyond 16 TiB");
     return 0;
 }
 
@@ -93,7 +95,8 @@ static int check_entry(const struct rpc_request *request, struct err_text *why)
     struct wire_in in = wire_in_of(request->body);
     struct wire_caller caller;
     if (request->body.size > ENTRY_MAX)
-        return err_set(ERR_FILE_TOO_BIG, why, "one change has at most %d MiB", ENTRY_MAX >> 20);
+        return err_set(ERR_FILE_TOO_BIG, why, "a metadata change can be at most %d MiB",
+                       ENTRY_MAX >> 20);
     /* The end of its session would leave the row of this reply behind. */
     if (fs_has_caller(request->code) && get_caller(&in, &caller) && caller.sequence == UINT64_MAX)
         return -ERR_INVALID;
@@ -112,7 +115,7 @@ int limit_acl(struct metaserver *m, const struct rpc_request *request, struct er
         !(slice_equal(set.name, slice_str(XATTR_ACL)) ||
           slice_equal(set.name, slice_str(XATTR_DEFAULT_ACL))))
         return 0;
-    return err_set(ERR_NO_SPACE, why, "an ACL has at most 507 named entries");
+    return err_set(ERR_NO_SPACE, why, "an ACL can have at most 507 named entries");
 }
 
 /* Sorts the caller's groups, so that permission checks are fast (S34). The request owns its body,
@@ -160,7 +163,8 @@ int limit_job(struct metaserver *m, const struct rpc_request *request, struct er
         taken += job_is_running(&jobs[i]) && jobs[i].of_copies.uid == 0;
     return taken < JOBS_OF_ADMIN_MAX / 2
                ? 0
-               : err_set(ERR_REFUSED, why, "too many jobs run; wait for one: cairn job ls");
+               : err_set(ERR_REFUSED, why,
+                         "too many jobs are running; wait for one to finish (see cairn job ls)");
 }
 
 int limits_check(struct metaserver *m, const struct rpc_request *request, limit_fn *limit,

@@ -65,7 +65,7 @@ static void yield(struct metaserver *m)
         return;
     m->machines.yielded_ms = now_ms;
     m->machines.pause_ms *= m->machines.pause_ms < PAUSE_MAX_MS ? 2 : 1;
-    log_info("leader.yield", "to=m%u: this machine keeps only metadata", to);
+    log_info("leader.yield", "to=m%u: this server is metadata-only", to);
     (void)raft_driver_transfer_to(m->driver, to);
 }
 

@@ -82,7 +82,7 @@ static int joined(void *arg)
 {
     struct metaserver *m = arg;
     m->member.state = MEMBER_FULL;
-    log_info("meta.joined", "this node is a full member from now on");
+    log_info("meta.joined", "this metaserver is now a voting member");
     return meta_store_member_file(m);
 }
 
@@ -114,7 +114,7 @@ static void excuse_silence(struct metaserver *m)
     if (lost_ms == 0 || !meta_is_ready(m))
         return;
     if (lost_ms >= STALL_LOGGED_MS)
-        log_warn("leader.stalled", "for_ms=%llu: no messages were received meanwhile",
+        log_warn("leader.stalled", "for_ms=%llu: no messages were received during this time",
                  (unsigned long long)lost_ms);
     sessions_excuse(m, lost_ms);
     targets_excuse(m, lost_ms);
@@ -373,9 +373,9 @@ static int check_times(const struct metaserver_options *o, struct err_text *why)
     struct raft *raft;
     int status = raft_create(&options, (uint32_t)o->id, 0, &raft);
     if (status != 0)
-        return err_set(
-            ERR_CONFIG, why,
-            "heartbeat and election do not go together: election must be several times heartbeat");
+        return err_set(ERR_CONFIG, why,
+                       "heartbeat and election are inconsistent: election must be several times as "
+                       "long as heartbeat");
     raft_destroy(raft);
     return 0;
 }
@@ -387,19 +387,21 @@ static int check(struct metaserver *m, enum log_level *ret_level, struct key *re
     const struct metaserver_options *o = &m->options;
     if (!net_encrypt_parse(o->encrypt, &m->encrypt) || m->encrypt == ENCRYPT_NO)
         return err_set(ERR_CONFIG, why,
-                       "encrypt is neither yes nor always; no is for chunkservers");
+                       "encrypt must be yes or always; only chunkservers accept no");
     int status = key_read_server(o->key_file, ret_key, why);
     if (status != 0)
         return status;
     m->cluster = ret_key->cluster;
     if (o->data[0] == '\0')
-        return err_set(ERR_CONFIG, why, "data (the directory to keep everything in) is not set");
+        return err_set(ERR_CONFIG, why,
+                       "data is not set: set data in [node] to the metadata directory");
     if (dir_check_place("data", o->data, why) != 0)
         return -ERR_CONFIG;
     if (!dir_has_place(o->log_file))
-        return err_set(ERR_CONFIG, why, "log_file = %.160s: its directory is missing", o->log_file);
+        return err_set(ERR_CONFIG, why, "log_file = %.160s: the directory does not exist",
+                       o->log_file);
     if (log_level_parse(o->log_level, ret_level) != 0)
-        return err_set(ERR_CONFIG, why, "log_level is none of error, warn, info, debug");
+        return err_set(ERR_CONFIG, why, "log_level must be error, warn, info or debug");
     if ((o->shards & (o->shards - 1)) != 0)
         return err_set(ERR_CONFIG, why, "shards = %llu is not a power of two",
                        (unsigned long long)o->shards);
@@ -429,7 +431,7 @@ static int configure(struct metaserver *m, int argc, char **argv, bool *ret_run)
         return 0;
     }
     if (command.first_argument < argc)
-        return complain("takes no arguments besides options; try --help") + 1;
+        return complain("unexpected argument: only options are accepted; try --help") + 1;
     if (check(m, &level, &key, &why) != 0)
         return complain(why.text) + 1;
     if (command.check_only)

@@ -10,7 +10,8 @@ static int check(struct metaserver *m, const struct msg_target_admin *ask, struc
     struct leader_view look;
     /* Two requests that come together must not each count on the other's server. */
     if (changes_is_pending(m, MSG_target_admin))
-        return err_set(ERR_BUSY, why, "the leader is deciding another request");
+        return err_set(ERR_BUSY, why,
+                       "the leader is processing another maintenance request; try again");
     targets_look(m, &look);
     struct maintenance_request request = {
         .view = &look.view, .targets = ask->targets.raw, .node = ask->node, .metas = metas};

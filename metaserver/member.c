@@ -63,14 +63,14 @@ void member_on_join(struct metaserver *m, struct rpc_request *take_request)
     int status = clients_key(m, take_request, tls_key(m->identity.tls), &key, &why);
     if (status == 0 && tls_has_two(m->tls)) /* S15: a thief of the old key can make lines */
         status = err_set(ERR_BUSY, &why,
-                         "the key of the cluster is being changed; on a server: sudo cairn key "
-                         "change, and then this command again");
+                         "a change of the cluster key is in progress; finish it on a server with "
+                         "sudo cairn key change, then run this command again");
     if (status != 0) {
         rpc_reply_error(take_request, status, why.text, NULL);
         return;
     }
     key_format(&key, text);
-    log_info("meta.join", "peer=%s gets the key of %s", take_request->remote->address,
+    log_info("meta.join", "peer=%s receives the key of %s", take_request->remote->address,
              key_is_server(&key) ? "the cluster" : "a client");
     rpc_answer(take_request, MESSAGE(join_r, .key = slice_str(text)));
 }
@@ -84,10 +84,10 @@ void member_on_transfer(struct metaserver *m, struct rpc_request *take_request)
     if (status == 0 && ask.node != m->options.id) {
         if (raft_driver_peer_address(m->driver, ask.node)[0] == '\0') {
             status = -ERR_NO_ENTRY;
-            why = "no metaserver has this number; cairn meta ls shows them";
+            why = "no metaserver has this number; list them with cairn meta ls";
         } else if (!raft_driver_hears(m->driver, ask.node)) {
             status = -ERR_REFUSED;
-            why = "it does not answer the leader; start it first";
+            why = "the metaserver is not responding to the leader; start it first";
         } else {
             status = raft_driver_transfer_to(m->driver, ask.node);
         }
@@ -116,7 +116,8 @@ static void on_changed(void *arg, int status, uint64_t index)
     struct waiting_change *w = arg;
     if (status != 0) {
         /* The outcome is unknown. The tool learns it from the next leader. */
-        rpc_reply_error(w->request, -ERR_NOT_LEADER, "the leader changed meanwhile: ask again",
+        rpc_reply_error(w->request, -ERR_NOT_LEADER,
+                        "the leader changed during the request; try again",
                         raft_driver_leader_address(w->m->driver));
     } else {
         rpc_answer(w->request, MESSAGE(done_r, .index = index));
@@ -161,17 +162,18 @@ static const char *refusal_text(enum raft_change_kind kind, int status)
     switch (-status) {
     case ERR_BUSY:
         return kind == RAFT_CHANGE_PROMOTE
-                   ? "it has not caught up, or does not answer the leader"
-                   : "another change of the metaservers or of the leader is in progress";
+                   ? "the metaserver has not caught up, or is not responding to the leader"
+                   : "another membership change or leadership transfer is in progress";
     case ERR_EXISTS:
-        return "there is a metaserver with this number";
+        return "a metaserver with this number already exists";
     case ERR_LIMIT:
-        return "there are as many metaservers as a cluster may have; remove one first";
+        return "the cluster already has the maximum number of metaservers; remove one first";
     case ERR_REFUSED:
-        return "too few of the remaining metaservers reply to form a quorum; start them first";
+        return "too few of the remaining metaservers are responding to form a quorum; start them "
+               "first";
     case ERR_INVALID:
         return kind == RAFT_CHANGE_ADD ? "this number or address cannot be used"
-                                       : "no metaserver has this number, or it votes already";
+                                       : "no metaserver has this number, or it is already a voter";
     default:
         return NULL;
     }
@@ -207,7 +209,7 @@ void member_on_change(struct metaserver *m, struct rpc_request *take_request)
         status = -ERR_INVALID;
     } else if (kind == RAFT_CHANGE_ADD && is_taken(m, ask.address)) {
         status = -ERR_EXISTS;
-        why = "there is a metaserver with this number or at this address";
+        why = "a metaserver with this number or address already exists";
     } else if (kind == RAFT_CHANGE_REMOVE &&
                !raft_driver_most_answer(m->driver, ask.node, 3 * m->options.heartbeat)) {
         /* The core counts the voters that answered within an election timeout, so also one that has

@@ -161,7 +161,7 @@ static int check_frozen(struct metaserver *m, const struct request_row *row,
         needs.only_reads = set.inode; /* snap_dir_setattr checks it */
     if ((needs.rights & RIGHT_WRITE) && msg_each_inode(request->code, request->body, is_live,
                                                        &needs.only_reads, NULL) == -ERR_REFUSED)
-        return err_set(ERR_READ_ONLY, why, "a snapshot cannot be changed");
+        return err_set(ERR_READ_ONLY, why, "snapshots are read-only");
     return program_may_mount(&request->remote->program, fs_client_level(m->fs), why);
 }
 
@@ -190,8 +190,9 @@ void meta_dispatch(void *arg, struct rpc_request *take_request)
         return;
     }
     if (!m->driver && row->server != SERVER_ANY) {
-        rpc_reply_error(take_request, -ERR_NOT_LEADER,
-                        "it waits for the other first metaservers of its cluster", "");
+        rpc_reply_error(
+            take_request, -ERR_NOT_LEADER,
+            "this metaserver is waiting for the other initial metaservers of its cluster", "");
         return;
     }
     if (take_request->remote->has_client_key) {

@@ -61,8 +61,7 @@ static void on_taken(struct metaserver *m, void *arg, const struct paused_result
     state->look_ms = loop_now_ms() + AGAIN_MS;
     (void)err_set(ERR_REFUSED, &state->failure, "%s",
                   result->why[0] ? result->why : err_text(result->status));
-    log_warn("snapshot.late", "why=\"%s\": the leader tries again in a minute",
-             state->failure.text);
+    log_warn("snapshot.late", "why=\"%s\": the leader will retry in a minute", state->failure.text);
 }
 
 /* While shards are unavailable, honest clients cannot send what they have. */
@@ -188,12 +187,13 @@ static void look(struct metaserver *m, unsigned lane, struct fs_lane *l)
     } else if (!lane_has_schedule(l)) {
         *state = (struct lane_state){.look_ms = state->look_ms};
     } else if (wall_skew_ms(meta_time_ns(m)) > STANDSTILL_MS) {
+        (void)err_set(ERR_REFUSED, &state->failure,
+                      "the leader's clock was set back, so cluster time is not advancing; restart "
+                      "that metaserver");
+    } else if (has_stuck_snapshot(m)) {
         (void)err_set(
             ERR_REFUSED, &state->failure,
-            "the leader's clock was set back, and its time stands still; restart that metaserver");
-    } else if (has_stuck_snapshot(m)) {
-        (void)err_set(ERR_REFUSED, &state->failure,
-                      "the last snapshot is not on the disks, because servers are down or slow");
+            "the previous snapshot has not been flushed to disk, because servers are down or slow");
     } else if (retention_is_due(RETENTION_OF(*l), kept.times_ns, kept.count, meta_time_ns(m))) {
         force_if_late(m, l, state);
         take(m, l, state);

@@ -44,7 +44,7 @@ static void on_init_done(struct metaserver *m, void *arg, int status)
     (void)arg;
     m->is_init_under_way = false;
     if (status != 0)
-        log_warn("cluster.init", "error=%s: tried again", err_name(status));
+        log_warn("cluster.init", "error=%s: will retry", err_name(status));
 }
 
 /* Proposes the first command of a new cluster, with this metaserver's options. */

@@ -96,7 +96,8 @@ void hashes_tick(struct metaserver *m)
         meta_end_diverged(m, m->hash_sent);
     if (v.differing > 0 && !m->is_difference_logged)
         log_error("meta.differs",
-                  "members=%u: their state is not this leader's; what most voters say decides",
+                  "members=%u: their state differs from the leader's; the majority of voters "
+                  "decides which is correct",
                   v.differing);
     m->is_difference_logged = v.differing > 0;
     propose(m, find_confirmed(m, majority));

@@ -12,12 +12,13 @@ static int judge(const char *name, bool is_heard, struct slice release, unsigned
 {
     if (!is_heard || level_max == 0)
         return err_set(ERR_REFUSED, why,
-                       "%.60s does not answer, so its release is not known; start it or remove it",
+                       "%.60s is not responding, so its release is unknown; start it or remove it",
                        name);
     if (level_max < level)
-        return err_set(ERR_REFUSED, why,
-                       "%.60s runs Cairn %.*s, which does not know level %u; upgrade it first",
-                       name, (int)release.size, (const char *)release.data, level);
+        return err_set(
+            ERR_REFUSED, why,
+            "%.60s runs Cairn %.*s, which does not support format level %u; upgrade it first", name,
+            (int)release.size, (const char *)release.data, level);
     return 0;
 }
 

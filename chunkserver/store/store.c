@@ -184,10 +184,11 @@ static int check_empty(int root, const char *path, struct err_text *why)
     int status = 0;
     while (status == 0 && (errno = 0, d = readdir(dir)) != NULL)
         if (!may_be_there(d->d_name))
-            status = err_set(ERR_CONFIG, why, "%s is not empty (%s): not made a target", path,
-                             d->d_name);
+            status = err_set(ERR_CONFIG, why,
+                             "cannot initialize %s: the directory is not empty (it contains %s)",
+                             path, d->d_name);
     if (status == 0 && errno != 0)
-        status = err_set(ERR_IO, why, "%s cannot be read: %s", path, strerror(errno));
+        status = err_set(ERR_IO, why, "cannot read %s: %s", path, strerror(errno));
     (void)closedir(dir);
     return status;
 }
@@ -209,7 +210,7 @@ static int make_target(struct store *s, const char *path, const struct store_opt
     if (error == 0)
         error = label_create(s->root, &s->label, &s->label_fd);
     return error == 0 ? 0
-                      : err_set((enum err)(-err_from_errno(error)), why, "%s: cannot be made: %s",
+                      : err_set((enum err)(-err_from_errno(error)), why, "cannot create %s: %s",
                                 path, strerror(error));
 }
 
@@ -223,7 +224,8 @@ static int check_label(const struct label *l, const struct store_options *o, con
     }
     if (o->target && memcmp(&l->target, o->target, sizeof l->target) != 0) {
         uuid_format(&l->target, text);
-        return err_set(ERR_WRONG_CLUSTER, why, "%s holds target %s", path, text);
+        return err_set(ERR_WRONG_CLUSTER, why, "%s contains the data of another disk, %s", path,
+                       text);
     }
     return 0;
 }
@@ -235,13 +237,13 @@ static int take_target(struct store *s, const char *path, const struct store_opt
     *ret_new = false;
     if (status == -ERR_NO_ENTRY && !o->init)
         return err_set(ERR_CONFIG, why,
-                       "%s has no label: is the disk mounted? (init makes a new target)", path);
+                       "%s has no label: is the disk mounted? (use --init for a new disk)", path);
     if (status == -ERR_NO_ENTRY) {
         *ret_new = true;
         return make_target(s, path, o, why);
     }
     if (status == 0 && o->init)
-        return err_set(ERR_NOT_EMPTY_STATE, why, "%s already is a target", path);
+        return err_set(ERR_NOT_EMPTY_STATE, why, "%s is already initialized", path);
     if (status == 0)
         status = label_read(s->label_fd, &s->label, why);
     if (status == 0)
@@ -279,7 +281,7 @@ static int start(struct store *s, const struct store_options *o, bool is_new,
     label_instance(s->root, o->boot_id, instance);
     int status = intent_open(s->root, &s->intents);
     if (status != 0 && status != -ERR_CORRUPT) /* the recovery replaces a damaged one */
-        return err_set((enum err)(-status), why, "the intent log cannot be opened");
+        return err_set((enum err)(-status), why, "cannot open the intent log");
     if (mkdirat(s->root, "trash", 0700) != 0 && errno != EEXIST)
         return err_set((enum err)(-err_from_errno(errno)), why, "trash: %s", strerror(errno));
     s->trash = openat(s->root, "trash", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
@@ -288,8 +290,7 @@ static int start(struct store *s, const struct store_options *o, bool is_new,
     int error = names_resume(s);
     if (error != 0)
         return err_set((enum err)(-err_from_errno(error)), why,
-                       "the directories of the chunks cannot be read, or moved: %s",
-                       strerror(error));
+                       "cannot read or move the chunk directories: %s", strerror(error));
     bool has_note = kill_note_find(&s->note, &s->label);
     bool kept_all =
         s->label.clean || (has_note && memcmp(s->label.instance, instance, INSTANCE_SIZE) == 0);

@@ -83,11 +83,11 @@ static void check_chunk(struct checker *k, const struct store_entry *e, uint8_t 
     k->report.chunk_count++;
     int status = load_header(k->store, e, true, &fd, &h, page, &tail);
     if (status == -ERR_LOST_CHUNK) {
-        fault(k, &e->id, "in the index, but there is no file");
+        fault(k, &e->id, "listed in the index, but the chunk file is missing");
         return;
     }
     if (status != 0) {
-        fault(k, &e->id, "the header cannot be used: %s", err_text(status));
+        fault(k, &e->id, "the header is invalid: %s", err_text(status));
         return;
     }
     bool suspect = (h.flags & HEADER_SUSPECT) != 0;
@@ -129,9 +129,9 @@ static int visit_file(void *context, const struct store_entry *found)
     k->file_count++;
     int status = store_stat(k->store, &found->id, &e);
     if (status == -ERR_LOST_CHUNK)
-        fault(k, &found->id, "a file that the index does not know");
+        fault(k, &found->id, "the chunk file is not listed in the index");
     else if (status == 0 && (e.shard != found->shard || e.layout != found->layout))
-        fault(k, &found->id, "the file is in another directory than the index says");
+        fault(k, &found->id, "the chunk file is not in the directory that the index records");
     return status == -ERR_LOST_CHUNK ? 0 : status;
 }
 

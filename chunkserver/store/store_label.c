@@ -210,7 +210,7 @@ int label_open(int root, int *ret_fd, struct err_text *why)
         int error = errno;
         (void)close(fd);
         if (error == EWOULDBLOCK)
-            return err_set(ERR_BUSY, why, "another process uses this target");
+            return err_set(ERR_BUSY, why, "another process is using this disk");
         return err_set((enum err)(-err_from_errno(error)), why, "cannot lock the label: %s",
                        strerror(error));
     }
@@ -231,10 +231,10 @@ int label_read(int fd, struct label *ret_label, struct err_text *why)
             continue;
         int status = unpack(slot, &l);
         if (status == -ERR_VERSION)
-            return err_set(
-                ERR_VERSION, why,
-                "the label has format %u; this program knows %u; use the release that wrote it",
-                get_u32(slot + 8), (unsigned)LABEL_FORMAT);
+            return err_set(ERR_VERSION, why,
+                           "the disk label has format %u, but this program supports format %u; use "
+                           "the release that wrote the label",
+                           get_u32(slot + 8), (unsigned)LABEL_FORMAT);
         if (status == 0 && (!found || l.sequence > best.sequence)) {
             best = l;
             found = true;
@@ -283,7 +283,7 @@ int store_probe(struct store *s, bool again)
     unlock_mutex(&s->label_lock);
     if (error == 0 && !store_disk_answers(s))
         error = EIO;
-    return error == 0 ? 0 : store_fail(s, "the disk returns no data; the label", error);
+    return error == 0 ? 0 : store_fail(s, "uncached read of the label", error);
 }
 
 int store_read_place(struct store *s, int fd, void *into, size_t size, uint64_t offset,

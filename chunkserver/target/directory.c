@@ -21,7 +21,7 @@ enum { BOOT_ID_SIZE = 64, USER_NAME_SIZE = 33 };
 static int dir_prepare(const char *path, bool keep_out, bool *ret_init, struct err_text *why)
 {
     if (!keep_out && mkdir(path, 0755) != 0 && errno != EEXIST)
-        return err_set(ERR_CONFIG, why, "data directory %.150s cannot be made: %s", path,
+        return err_set(ERR_CONFIG, why, "cannot create data directory %.150s: %s", path,
                        strerror(errno));
     DIR *dir = opendir(path);
     if (!dir && keep_out && errno == ENOENT)
@@ -62,11 +62,11 @@ static int store_refused(const struct disk_target_config *config, int status, st
     const char *advice = "check the disk";
     struct err_text reason = *why;
     if (status == -ERR_BUSY)
-        advice = "stop it, or give this server a separate directory (data in [node])";
+        advice = "stop that process, or give this server a separate directory (data in [node])";
     else if (status == -ERR_WRONG_CLUSTER)
-        advice = "check cluster and data in [node]";
+        advice = "check the cluster key, and data in [node]";
     else if (status == -ERR_CONFIG)
-        advice = "mount the disk, or give an empty directory to make a new target";
+        advice = "mount the disk, or use an empty directory to initialize a new disk";
     else if (status == -ERR_VERSION) /* the reason says what to do */
         return err_set(ERR_VERSION, why, "data directory %.80s: %.150s", config->data, reason.text);
     return err_set((enum err) - status, why, "data directory %.80s: %.100s: %s", config->data,
@@ -95,8 +95,8 @@ static int owner_check(const char *data, const char *below, struct err_text *why
         return 0;
     return err_set(
         ERR_CONFIG, why,
-        "%.100s belongs to %s, but the daemon runs as %s: give it the directory with chown -R",
-        path, user_name(st.st_uid, owner), user_name(geteuid(), self));
+        "%.100s is owned by %s, but the daemon runs as %s; change the owner with chown -R", path,
+        user_name(st.st_uid, owner), user_name(geteuid(), self));
 }
 
 static int dir_open(const struct disk_target_config *config, struct store_progress *progress,
@@ -148,7 +148,8 @@ int directory_open_store(struct disk_target *dt, struct err_text *why)
              dt->has_suspects ? "yes" : "no");
     if (!dt->info.can_prove_kill)
         log_warn("store.no_shm",
-                 "name=%s: a crash will count as a power cut; make /dev/shm writable",
+                 "name=%s: /dev/shm is not writable, so a crash will be treated as a power "
+                 "failure; make it writable",
                  dt->config.name);
     return status == 0 ? housekeeping_start(dt) : status;
 }
@@ -172,5 +173,5 @@ int disk_target_make(const struct disk_target_config *config, struct uuid *ret_t
     status = store_close(store);
     return status == 0
                ? 0
-               : err_set(ERR_IO, why, "data directory %.150s cannot be written", config->data);
+               : err_set(ERR_IO, why, "data directory %.150s is not writable", config->data);
 }

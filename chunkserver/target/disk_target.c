@@ -181,7 +181,7 @@ static int network_start(struct disk_target *dt, struct err_text *why)
     struct err_text reason = {""};
     int status = rpc_server_create(dt->loop, &server, &dt->server, &reason);
     if (status != 0)
-        return err_set((enum err) - status, why, "%.150s: give a free address with listen in [net]",
+        return err_set((enum err) - status, why, "%.150s: set listen in [net] to an unused address",
                        reason.text);
     struct rpc_leader_options leader = {.addresses = dt->config.metaservers,
                                         .address_count = dt->config.metaserver_count,

@@ -65,8 +65,8 @@ static bool term_take(struct disk_target *dt, uint64_t term, uint64_t index, uin
     struct heartbeat *h = &dt->heartbeat;
     if (term < h->term) {
         log_error("metaserver.refused",
-                  "term=%llu is lower than %llu, which this disk has seen: its state is old; its "
-                  "commands are ignored",
+                  "term=%llu is lower than %llu, which this disk has already seen; ignoring "
+                  "commands from this stale leader",
                   (unsigned long long)term, (unsigned long long)h->term);
         return false;
     }
@@ -163,15 +163,15 @@ static void on_register(void *arg, struct rpc_reply *reply)
         registered(dt, &m);
     } else if (status == -ERR_OTHER_HISTORY) {
         log_error("register.refused",
-                  "name=%s data=%s: this disk has chunks, and the metadata has never known it: the "
-                  "metadata was wiped, or put back to an older state. Nothing was changed here. "
-                  "Restore the metadata; or empty this directory to give its chunks up",
+                  "name=%s data=%s: this disk contains chunks, but the cluster has no record of "
+                  "it, because the metadata was erased or rolled back. The disk was not changed. "
+                  "Restore the metadata, or empty this directory to discard its chunks permanently",
                   dt->config.name, dt->config.data);
         disk_target_end(dt, DISK_TARGET_REFUSED);
     } else if (says_removed(reply)) {
         log_warn("target.removed",
-                 "name=%s data=%s: it was removed from the cluster, and stops. If the daemon "
-                 "starts again with it, it joins as a new disk",
+                 "name=%s data=%s: this disk was removed from the cluster and is stopping. If it "
+                 "is still configured when the daemon restarts, it joins as a new disk",
                  dt->config.name, dt->config.data);
         disk_target_end(dt, DISK_TARGET_REMOVED);
     } else if (status != 0) {
@@ -304,7 +304,7 @@ static void answered(struct disk_target *dt, const struct beat *b, const struct 
 static void begin_anew(struct disk_target *dt)
 {
     log_warn("metaserver.other_history",
-             "name=%s: the metadata was put back to an older state; the target starts over",
+             "name=%s: the metadata was rolled back to an older state; restarting this disk",
              dt->config.name);
     disk_target_end(dt, DISK_TARGET_STOPPED);
 }
@@ -423,7 +423,8 @@ static bool is_silent(struct disk_target *dt)
                  housekeeping_silent_ms(dt) >= hang_ms;
     if (hangs && !h->silent)
         log_error("disk.hangs",
-                  "name=%s data=%s: the disk does not respond; the target is down until it does",
+                  "name=%s data=%s: the disk is not responding, and is marked down until it "
+                  "responds again",
                   dt->config.name, dt->config.data);
     else if (!hangs && h->silent)
         log_info("disk.answers", "name=%s", dt->config.name);
@@ -463,8 +464,8 @@ void heartbeat_tick(struct disk_target *dt)
         h->has_lease = false;
         strangers_look_again(dt);
         log_warn("lease.lost",
-                 "name=%s: no answer from a metadata leader: reads and writes are refused until "
-                 "there is one",
+                 "name=%s: no metadata leader is responding; reads and writes are refused until a "
+                 "leader is available",
                  dt->config.name);
     }
 }
@@ -492,7 +493,7 @@ static void on_goodbye(void *arg, struct rpc_reply *reply)
     if (dt->closing)
         return;
     if (reply->status != 0)
-        log_warn("goodbye.failed", "error=%s: the leader waits for the lease to run out",
+        log_warn("goodbye.failed", "error=%s: the leader will wait for the lease to expire",
                  err_name(reply->status));
     disk_target_end(dt, DISK_TARGET_STOPPED);
 }

@@ -135,7 +135,8 @@ void requests_dispatch(void *arg, struct rpc_request *take_request)
     if (!row)
         rpc_reply_error(q, -ERR_NOT_SUPPORTED, "not a request for a chunkserver", NULL);
     else if (row->key == KEY_SERVER && q->remote->has_client_key)
-        rpc_reply_error(q, -ERR_REFUSED, "this needs a server's key: run it on a server", NULL);
+        rpc_reply_error(q, -ERR_REFUSED, "this command needs the cluster key; run it on a server",
+                        NULL);
     else if (admit(dt, row, q))
         row->handler(dt, q);
 }

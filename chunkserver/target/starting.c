@@ -65,7 +65,7 @@ static void on_timer(void *arg)
                                     .scan_percent = (uint8_t)atomic_load(&progress->scan_percent)};
     if (m.phase == START_SCANNING && loop_now_ms() >= s->log_due_ms) {
         s->log_due_ms = loop_now_ms() + LOG_EVERY_MS;
-        log_warn("store.scan", "name=%s percent=%u: it rebuilds its index from the chunk files",
+        log_warn("store.scan", "name=%s percent=%u: rebuilding the index from the chunk files",
                  s->dt->config.name, m.scan_percent);
     }
     report(s, &m);

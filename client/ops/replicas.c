@@ -119,7 +119,7 @@ static void on_jobs(void *arg, int status, uint16_t code, struct slice body, con
         attr_cache_change(&ch->c->cache, ch->inode); /* by the job */
         client_getattr(ch->c, &ch->who, ch->inode, on_attr, ch);
     } else if (job.state == JOB_CANCELLED)
-        finish(ch, -ERR_CANCELLED, NULL, "its job was cancelled");
+        finish(ch, -ERR_CANCELLED, NULL, "the job was cancelled");
     else if (ch->blocked > BLOCKED_MAX)
         give_up(ch, blocked.reason);
     else

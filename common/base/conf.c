@@ -76,7 +76,7 @@ static int parse_switch(const char *text, uint64_t *ret, struct err_text *why)
             return 0;
         }
     }
-    return err_set(ERR_CONFIG, why, "'%s' is neither yes nor no", text);
+    return err_set(ERR_CONFIG, why, "'%s' must be yes or no", text);
 }
 
 static int parse_value(const struct conf_option *option, const char *text, uint64_t *ret,
@@ -145,8 +145,9 @@ static int set_value(const struct conf_option *option, void *values, const char 
     if (parse_value(option, text, &value, &detail) != 0)
         return err_set(ERR_CONFIG, why, "%s: %s: %s", place, option->key, detail.text);
     if (value < option->min || value > option->max)
-        return err_set(ERR_CONFIG, why, "%s: %s = %s is outside %llu..%llu", place, option->key,
-                       text, (unsigned long long)option->min, (unsigned long long)option->max);
+        return err_set(ERR_CONFIG, why, "%s: %s = %s is outside the range %llu..%llu", place,
+                       option->key, text, (unsigned long long)option->min,
+                       (unsigned long long)option->max);
     *(uint64_t *)field = value;
     return 0;
 }
@@ -210,7 +211,7 @@ static int unknown_key(const struct loading *l, const char *place, const char *k
     if (nearest)
         return err_set(ERR_CONFIG, l->why, "%s: unknown key '%s'; did you mean '%s'?", place, key,
                        nearest);
-    return err_set(ERR_CONFIG, l->why, "%s: unknown key '%s'; --help lists the known ones", place,
+    return err_set(ERR_CONFIG, l->why, "%s: unknown key '%s'; --help lists the valid keys", place,
                    key);
 }
 
@@ -297,10 +298,10 @@ static int load_file(struct loading *l, const char *file)
         (void)snprintf(sample, sizeof sample, "%.200s.sample", file);
         bool has_sample = failed == ENOENT && access(sample, R_OK) == 0;
         return err_set(ERR_CONFIG, l->why, "cannot read %s: %s%s%s", file, strerror(failed),
-                       has_sample ? "; begin with a copy of " : "", has_sample ? sample : "");
+                       has_sample ? "; start with a copy of " : "", has_sample ? sample : "");
     }
     if (line != 0)
-        return err_set(ERR_CONFIG, l->why, "%s:%d: neither '[section]' nor 'key = value'", file,
+        return err_set(ERR_CONFIG, l->why, "%s:%d: expected '[section]' or 'key = value'", file,
                        line);
     return 0;
 }

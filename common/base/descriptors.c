@@ -19,7 +19,7 @@ unsigned descriptors_raise(void)
     rlim_t before = limit.rlim_cur;
     limit.rlim_cur = limit.rlim_max;
     if (setrlimit(RLIMIT_NOFILE, &limit) != 0) {
-        log_warn("limit.descriptors", "cannot be raised: %s", strerror(errno));
+        log_warn("limit.descriptors", "cannot raise the limit on open files: %s", strerror(errno));
         limit.rlim_cur = before;
     }
     return limit.rlim_cur < UINT_MAX ? (unsigned)limit.rlim_cur : UINT_MAX;

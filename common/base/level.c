@@ -28,9 +28,10 @@ struct program_info program_of(struct slice release, uint16_t level_min, uint16_
 int program_runs_at(const struct program_info *p, unsigned level, struct err_text *why)
 {
     if (level > p->level_max)
-        return err_set(ERR_VERSION, why,
-                       "Cairn %s is too old for level %u; install the release of the other servers",
-                       p->release, level);
+        return err_set(
+            ERR_VERSION, why,
+            "Cairn %s is too old for level %u; install the release that the other servers run",
+            p->release, level);
     if (level != 0 && level < p->level_min)
         return err_set(ERR_VERSION, why,
                        "Cairn %s is too new for level %u; use %s until `cairn upgrade finish` has "
@@ -66,6 +67,6 @@ int program_may_mount(const struct program_info *p, unsigned client_level, struc
         return 0;
     return err_set(ERR_VERSION, why,
                    "Cairn %s is too old for this cluster, which refuses clients below level %u; "
-                   "install the release of its servers on this host",
+                   "upgrade this host to the release that the servers run",
                    p->release, client_level);
 }

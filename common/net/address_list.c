@@ -29,7 +29,7 @@ static int add(struct address_list *list, const char *at, size_t size, struct er
         return err_set(ERR_CONFIG, why, "address too long: %.40s...", at);
     for (size_t i = 0; i < size; i++)
         if (at[i] == '/' || isspace((unsigned char)at[i]) || iscntrl((unsigned char)at[i]))
-            return err_set(ERR_CONFIG, why, "not an address: %.*s", (int)size, at);
+            return err_set(ERR_CONFIG, why, "invalid address: %.*s", (int)size, at);
     const char *close = memchr(at, ']', size);
     const char *from = close ? close : at;
     bool has_port = memchr(from, ':', size - (size_t)(from - at)) != NULL;

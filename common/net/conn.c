@@ -244,10 +244,10 @@ static const char *overdue(struct conn *conn, uint64_t now_ms)
     if (conn->stall_timeout_ms) {
         uint64_t started_ms, size;
         if (has_output(conn) && now_ms > conn->sent_ms + conn->stall_timeout_ms)
-            return "takes none of the data sent to it";
+            return "is not reading the data sent to it";
         if (conn_receive_partial(conn, &started_ms, &size) &&
             now_ms > started_ms + conn->stall_timeout_ms + size / MIN_BYTES_PER_MS)
-            return "does not finish a frame";
+            return "stopped sending in the middle of a message";
     }
     if (conn->idle_timeout_ms && conn->queue.bytes == 0 &&
         now_ms > conn->heard_ms + conn->idle_timeout_ms &&

@@ -63,7 +63,7 @@ static void deliver(struct conn *conn, struct slice body)
 {
     struct incoming *in = &conn->in;
     if (frame_body_crc(body) != in->header.body_crc) {
-        conn_close(conn, -ERR_PROTOCOL, "the body of a frame does not match its crc");
+        conn_close(conn, -ERR_PROTOCOL, "a message failed its checksum");
         return;
     }
     struct conn_message message = {
@@ -118,7 +118,7 @@ static uint32_t begin(struct conn *conn, struct slice data)
     if (data.size < FRAME_HEADER_SIZE)
         return 0;
     if (frame_unpack(data.data, &header) != 0) {
-        conn_close(conn, -ERR_PROTOCOL, "sent something that is not a frame");
+        conn_close(conn, -ERR_PROTOCOL, "sent data that is not in the Cairn protocol");
         return 0;
     }
     int status = conn->owner->admit ? conn->owner->admit(conn->arg, &header) : 0;
@@ -127,7 +127,7 @@ static uint32_t begin(struct conn *conn, struct slice data)
         return 0;
     }
     if (status) {
-        conn_close(conn, status, "sent a frame that is not allowed here");
+        conn_close(conn, status, "sent a message that is not allowed on this connection");
         return 0;
     }
     struct incoming *in = &conn->in;
@@ -252,7 +252,7 @@ static bool read_once(struct conn *conn)
     if (size == 0) {
         bool cut = conn->in.is_active || conn->carry_size > 0;
         conn_close(conn, cut ? -ERR_PROTOCOL : 0,
-                   cut ? "closed in the middle of a frame" : "closed by the peer");
+                   cut ? "closed the connection in the middle of a message" : "closed by the peer");
         return false;
     }
     conn->heard_ms = loop_tick_ms(conn->loop);

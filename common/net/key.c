@@ -201,8 +201,7 @@ int key_parse(const char *text, struct key *ret_key, struct err_text *why)
                   parse_client(at, behind, is_joiner, &key);
     }
     if (!is_good || text[size + strspn(text + size, "\r\n")] != '\0')
-        return err_set(ERR_CONFIG, why,
-                       "is no key of a Cairn cluster, or a part of one is missing");
+        return err_set(ERR_CONFIG, why, "is not a Cairn key, or is incomplete");
     *ret_key = key;
     return 0;
 }
@@ -265,15 +264,17 @@ int keys_read(const char *path, struct keys *ret_keys, struct err_text *why)
     if (fd >= 0)
         (void)close(fd);
     if (size < 0 && error == EACCES)
-        return err_set(ERR_IO, why,
-                       "only root and its owner may read the key %.130s; try the command with sudo",
-                       path);
+        return err_set(
+            ERR_IO, why,
+            "only root and the file's owner can read the key %.130s; run the command with sudo",
+            path);
     if (size < 0)
         return err_set(ERR_IO, why, "cannot read the key %.150s: %s", path, strerror(error));
     if ((st.st_mode & (S_IRWXG | S_IRWXO)) != 0)
-        return err_set(ERR_REFUSED, why,
-                       "other users may read the key %.60s; if it has not leaked: chmod 600 %.60s",
-                       path, path);
+        return err_set(
+            ERR_REFUSED, why,
+            "the key %.60s is readable by other users; if it has not leaked, run: chmod 600 %.60s",
+            path, path);
     text[size] = '\0';
     int status = keys_parse(text, ret_keys, &problem);
     OPENSSL_cleanse(text, sizeof text);
@@ -295,15 +296,15 @@ int key_read_server(const char *path, struct key *ret_key, struct err_text *why)
     struct err_text problem = {""};
     int status = key_read(path, ret_key, &problem);
     if (status == -ERR_NO_ENTRY)
-        return err_set(
-            ERR_NO_ENTRY, why,
-            "%.80s; to begin a cluster: sudo cairn cluster init; to join one: sudo cairn token "
-            "on a server of it; to try it out: cairn dev up",
-            problem.text);
+        return err_set(ERR_NO_ENTRY, why,
+                       "%.80s; to create a cluster: sudo cairn cluster init; to join one, run on "
+                       "one of its servers: sudo cairn token; for a test cluster: cairn dev up",
+                       problem.text);
     if (status)
         return err_set((enum err) - status, why, "%s", problem.text);
     if (!key_is_server(ret_key))
-        return err_set(ERR_REFUSED, why, "%.150s holds the key of a client, not of a server", path);
+        return err_set(ERR_REFUSED, why,
+                       "%.150s contains a client key, but a server needs the cluster key", path);
     return 0;
 }
 
@@ -329,7 +330,7 @@ static int write_keys(const char *path, const struct keys *keys,
     if (is_good)
         return 0;
     if (error == EEXIST)
-        return err_set(ERR_EXISTS, why, "there is a key in %.150s already", path);
+        return err_set(ERR_EXISTS, why, "%.150s already contains a key", path);
     return err_set(ERR_IO, why, "cannot write the key %.150s: %s", path, strerror(error));
 }
 

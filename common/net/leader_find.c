@@ -75,7 +75,7 @@ static void on_silent(struct leader_server *server)
     if (leader->is_doomed || leader->is_pausing || !is_asked)
         return;
     leader_enter(leader);
-    (void)snprintf(server->problem, sizeof server->problem, "is silent");
+    (void)snprintf(server->problem, sizeof server->problem, "is not responding");
     leader_drop_tries(leader, server);
     lost(leader, server);
     if (!leader->is_doomed)
@@ -207,7 +207,7 @@ static void note_problem(struct leader_server *server, const struct rpc_reply *r
     size_t size = strlen(server->address);
     if (reply->status == -ERR_NOT_LEADER && reply->is_remote)
         (void)snprintf(server->problem, sizeof server->problem, "is not the leader%s%s",
-                       reply->leader[0] ? ", names " : "", reply->leader);
+                       reply->leader[0] ? ", and redirects to " : "", reply->leader);
     else if (strncmp(text, server->address, size) == 0 && text[size] == ' ')
         (void)snprintf(server->problem, sizeof server->problem, "%s", text + size + 1);
     else

@@ -97,7 +97,7 @@ static void on_read(struct work *work)
     if (leader->is_doomed || leader->found)
         return;
     if (work->status != 0 && !list->was_bad)
-        report(leader, "the addresses in the file are not used");
+        report(leader, "the addresses in the file are ignored");
     list->was_bad = work->status != 0;
     if (list->was_bad)
         return;

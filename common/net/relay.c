@@ -142,7 +142,7 @@ static void take_over(struct relay *relay)
     struct rpc_session *session = relay->session;
     int fd = conn_duplicate(session->conn);
     if (fd < 0) {
-        refuse(relay, -ERR_LIMIT, "no descriptor is left");
+        refuse(relay, -ERR_LIMIT, "out of file descriptors");
         return;
     }
     loop_timer_stop(&relay->timer);
@@ -172,7 +172,7 @@ static void on_connected(void *arg)
 
 static void on_late(void *arg)
 {
-    refuse(arg, -ERR_UNREACHABLE, "does not reach it either");
+    refuse(arg, -ERR_UNREACHABLE, "the relay cannot reach the server either");
 }
 
 static void on_resolved(void *arg, int status, const struct sock_address *address, const char *why)
@@ -247,7 +247,7 @@ void relay_begin(struct rpc_session *session, const struct conn_message *message
         status = -ERR_LIMIT;
     if (status != 0 || session->relay || session->request_count > 0) {
         rpc_session_error(session, request_id, status ? status : -ERR_INVALID,
-                          "it cannot relay this connection there");
+                          "the server cannot relay this connection to that address");
         return;
     }
     conn_pause(session->conn);
@@ -255,7 +255,7 @@ void relay_begin(struct rpc_session *session, const struct conn_message *message
     if (sock_parse_numeric(text, &address, NULL) == 0)
         on_resolved(relay, 0, &address, "");
     else if (!(relay->resolving = resolve_start(session->server->loop, text, on_resolved, relay)))
-        refuse(relay, -ERR_LIMIT, "cannot look up its name");
+        refuse(relay, -ERR_LIMIT, "cannot resolve the host name");
 }
 
 void rpc_server_relays(struct rpc_server *server, char *ret_text, size_t size)

@@ -94,8 +94,8 @@ static void change_to(struct route *route, const char *via)
     (void)snprintf(route->via, sizeof route->via, "%s", via);
     if (is_other)
         tell(route, via[0] ? RPC_ROUTE_RELAYED : RPC_ROUTE_DIRECT);
-    peer_again(route->peer, via[0] ? "no reply: another server relays the connection from now on"
-                                   : "no reply: reconnected");
+    peer_again(route->peer, via[0] ? "no reply; switched to a relay through another server"
+                                   : "no reply; reconnected");
 }
 
 void route_failed(struct route *route)

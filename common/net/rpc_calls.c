@@ -211,7 +211,7 @@ static void on_deadline(void *arg)
     char why[sizeof peer->problem + 64];
     peer_enter(peer);
     uint64_t next_ms = sweep(peer, &peer->sent, "did not answer in time", now_ms);
-    uint64_t held_ms = sweep(peer, &peer->held, "did not answer earlier calls in time", now_ms);
+    uint64_t held_ms = sweep(peer, &peer->held, "did not answer earlier requests in time", now_ms);
     if (held_ms < next_ms)
         next_ms = held_ms;
     (void)snprintf(why, sizeof why, "is not connected%s%s", peer->problem[0] ? ": " : "",
@@ -440,7 +440,7 @@ uint64_t rpc_peer_queued_bytes(const struct rpc_peer *peer)
 static void on_refuse(void *arg)
 {
     struct rpc_peer *peer = arg;
-    calls_fail(peer, &peer->refused, -ERR_LIMIT, "too much is waiting to be sent");
+    calls_fail(peer, &peer->refused, -ERR_LIMIT, "the send queue is full");
 }
 
 void calls_init(struct rpc_peer *peer)

@@ -224,7 +224,7 @@ static void on_reached(struct rpc_peer *peer, const struct conn_message *message
     if (message->header.status == ERR_NO_ENTRY)
         peer->route.node = 0; /* B19: another metaserver may have this address now */
     if (message->header.code != MSG_done_r) {
-        peer_down(peer, -ERR_UNREACHABLE, "another server does not reach it either");
+        peer_down(peer, -ERR_UNREACHABLE, "not reachable through a relay either");
         return;
     }
     peer->fd = conn_duplicate(peer->conn);
@@ -232,7 +232,7 @@ static void on_reached(struct rpc_peer *peer, const struct conn_message *message
     peer->conn = NULL;
     peer->route.is_relayed = true;
     if (peer->fd < 0)
-        peer_down(peer, -ERR_LIMIT, "no descriptor is left");
+        peer_down(peer, -ERR_LIMIT, "out of file descriptors");
     else
         say_hello(peer);
 }
@@ -246,7 +246,7 @@ static void on_hello_reply(struct rpc_peer *peer, const struct conn_message *mes
         calls_read_error(message, &reply, detail, leader);
         peer_down(peer, reply.status, detail);
     } else if (message->header.code != MSG_hello_r || decode_hello_r(message->body, &hello) != 0) {
-        peer_down(peer, -ERR_PROTOCOL, "answered hello with something else");
+        peer_down(peer, -ERR_PROTOCOL, "sent an unexpected reply to the handshake");
     } else if (clusters_differ(&hello.cluster, &peer->options.identity->cluster)) {
         peer_down(peer, -ERR_WRONG_CLUSTER, "the server belongs to another cluster");
     } else if (peer->route.via[0] && !peer->route.is_relayed) {
@@ -363,7 +363,7 @@ static void begin_connect(struct rpc_peer *peer)
         peer->resolving = resolve_start(peer->loop, text, on_resolved, peer);
         peer->state = PEER_RESOLVING;
         if (!peer->resolving)
-            peer_down(peer, -ERR_UNREACHABLE, "cannot start a thread to look up the name");
+            peer_down(peer, -ERR_UNREACHABLE, "cannot start a thread to resolve the host name");
     } else if (status) {
         peer_down(peer, status, why.text);
     } else {
@@ -383,11 +383,11 @@ static void on_connect_timer(void *arg)
         }
         break;
     case PEER_CONNECTING:
-        peer_down(peer, -ERR_UNREACHABLE, "no answer to connect");
+        peer_down(peer, -ERR_UNREACHABLE, "the connection attempt timed out");
         break;
     case PEER_HELLO:
     case PEER_REACHING:
-        peer_down(peer, -ERR_UNREACHABLE, "connected, but no answer to hello");
+        peer_down(peer, -ERR_UNREACHABLE, "connected, but the handshake timed out");
         break;
     case PEER_IDLE:
     case PEER_RESOLVING: /* the resolver has limits of its own and cannot be interrupted */
@@ -449,7 +449,7 @@ void rpc_peer_destroy(struct rpc_peer *peer)
     calls_fail(peer, &peer->sent, -ERR_CANCELLED, "the connection is being shut down");
     calls_fail(peer, &peer->held, -ERR_CANCELLED, "the connection is being shut down");
     calls_fail(peer, &peer->waiting, -ERR_CANCELLED, "the connection is being shut down");
-    calls_fail(peer, &peer->refused, -ERR_LIMIT, "too much is waiting to be sent");
+    calls_fail(peer, &peer->refused, -ERR_LIMIT, "the send queue is full");
     (void)peer_leave(peer);
 }
 

@@ -271,7 +271,7 @@ static void on_refuse(void *arg)
         struct leader_call *call = CONTAINER_OF(leader->refused.next, struct leader_call, node);
         if (call->id > last)
             break;
-        fail(call, -ERR_LIMIT, "too many calls wait for the metaservers");
+        fail(call, -ERR_LIMIT, "too many requests are waiting for the metaservers");
     }
     (void)leader_leave(leader);
 }

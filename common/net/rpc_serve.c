@@ -60,7 +60,7 @@ static const char *refuse_hello(const struct rpc_identity *mine, const struct ms
         return NULL;
     bool may_learn = hello->role == ROLE_CLIENT || hello->role == ROLE_ADMIN;
     if (uuid_is_zero(&hello->cluster))
-        return may_learn ? NULL : "a server must know the uuid of its cluster";
+        return may_learn ? NULL : "a server must send the UUID of its cluster";
     if (memcmp(&hello->cluster, &mine->cluster, sizeof mine->cluster) == 0)
         return NULL;
     return "the caller belongs to another cluster";
@@ -77,12 +77,12 @@ static const char *refuse_role(const struct uuid *client, unsigned role)
     if (!key_is_joiner(client, &joins_as, &end_s))
         return role == ROLE_CLIENT || role == ROLE_ADMIN
                    ? NULL
-                   : "this is the key of a client, not of a server";
+                   : "this is a client key, not the cluster key";
     if (role != ROLE_ADMIN)
         return "a join line is valid only for cairn join";
-    return (uint64_t)time(NULL) < end_s
-               ? NULL
-               : "the join line has expired, by this server's clock; on a server: sudo cairn token";
+    return (uint64_t)time(NULL) < end_s ? NULL
+                                        : "the join line has expired by this server's clock; for a "
+                                          "new one, run on a server: sudo cairn token";
 }
 
 /* Assigns the session its budget. Each client key has its own, so that one client cannot take all
@@ -169,11 +169,11 @@ static int admit_hello(struct rpc_session *session, const struct msg_hello *hell
     if (status == 0 && hello->role == ROLE_CLIENT)
         status = program_may_mount(caller, mine->client_level, why);
     if (status == 0 && !take_budget(session))
-        status = err_set(ERR_LIMIT, why, "this client has too many connections here");
+        status = err_set(ERR_LIMIT, why, "this client has too many connections to this server");
     if (status == 0 && !take_client_place(session))
         status = err_set(ERR_LIMIT, why,
-                         "this server has too many clients; unmount some, or raise its limit of "
-                         "descriptors");
+                         "this server has too many clients; unmount some, or raise the server's "
+                         "limit on open files");
     return status;
 }
 
@@ -184,7 +184,7 @@ static void on_hello(struct rpc_session *session, const struct conn_message *mes
     struct msg_hello hello;
     if (session->has_hello || decode_hello(message->body, &hello) != 0 ||
         hello.role < ROLE_CLIENT || hello.role > ROLE_CHUNK) {
-        conn_close(session->conn, -ERR_PROTOCOL, "sent a malformed hello");
+        conn_close(session->conn, -ERR_PROTOCOL, "sent a malformed handshake");
         return;
     }
     session->remote.identity = (struct rpc_identity){.cluster = hello.cluster,
@@ -207,7 +207,7 @@ static void on_hello(struct rpc_session *session, const struct conn_message *mes
     session->caller = hello.caller;
     session->number = hello.number;
     if (!end_older(session)) {
-        conn_close(session->conn, 0, "a newer connection has taken its place");
+        conn_close(session->conn, 0, "replaced by a newer connection");
         return;
     }
     session->has_hello = true;
@@ -417,7 +417,7 @@ static bool may_ask(const struct rpc_session *session, uint16_t code)
 static void refuse_request(struct rpc_request *take_request)
 {
     char why[120];
-    (void)snprintf(why, sizeof why, "a %s may not ask for %s",
+    (void)snprintf(why, sizeof why, "a %s is not allowed to request %s",
                    wire_role_name(take_request->remote->identity.role),
                    msg_name(take_request->code));
     rpc_reply_error(take_request, -ERR_REFUSED, why, NULL);
@@ -433,8 +433,8 @@ static void on_take_keys(struct rpc_session *session, const struct conn_message 
     struct err_text why = {""};
     int status = decode_take_keys(message->body, &ask);
     if (!tls || session->remote.has_client_key || !may_ask(session, MSG_take_keys))
-        status =
-            err_set(ERR_REFUSED, &why, "only a server can change the key: sudo cairn key change");
+        status = err_set(ERR_REFUSED, &why,
+                         "the key can only be changed on a server: sudo cairn key change");
     if (status == 0)
         status = tls_take(tls, ask.keys, &why);
     bool is_given = (status == 0 || status == -ERR_BUSY) && ask.is_first;

@@ -104,7 +104,7 @@ void rpc_session_on_closed(void *arg, int status, const char *why)
 static void on_hello_late(void *arg)
 {
     struct rpc_session *session = arg;
-    conn_close(session->conn, -ERR_TIMEOUT, "did not say hello in time");
+    conn_close(session->conn, -ERR_TIMEOUT, "did not complete the handshake in time");
 }
 
 static void on_disconnect(void *arg)
@@ -126,7 +126,7 @@ static void make_room(struct rpc_server *server)
     conn_close(oldest->conn, -ERR_LIMIT,
                server->session_count > o->connections_max
                    ? "too many connections"
-                   : "too many connections that have not said hello");
+                   : "too many connections have not completed the handshake");
 }
 
 static void start_session(struct rpc_server *server, int take_fd, const struct sock_address *from)
@@ -238,7 +238,7 @@ int rpc_server_create(struct loop *loop, const struct rpc_server_options *option
     CHECK(loop_is_here(loop) && options->dispatch && options->identity);
     int status = sock_parse(options->address, &address, why);
     if (status == 0 && !options->identity->tls && !sock_is_loopback(&address))
-        status = err_set(ERR_REFUSED, why, "without a key only loopback addresses are served");
+        status = err_set(ERR_REFUSED, why, "without a key, only loopback addresses are allowed");
     if (status == 0)
         status = sock_listen(&address, &fd, why);
     if (status)

@@ -164,7 +164,7 @@ static int make_socket(const struct sock_address *address, const char *text, int
 {
     int fd = socket(address->storage.ss_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
     if (fd < 0)
-        return err_set(ERR_LIMIT, why, "%s: cannot make a socket: %s", text, strerror(errno));
+        return err_set(ERR_LIMIT, why, "%s: cannot create a socket: %s", text, strerror(errno));
     set_options(fd);
     *ret_fd = fd;
     return 0;

@@ -125,7 +125,7 @@ static int compare(const struct tls *tls, const struct keys *keys, bool *ret_is_
     if (is_of_same(tls, &keys->first) && (!has_two || is_of_same(tls, &keys->second)) &&
         (is_same || is_known(tls, has_two ? &keys->second : &keys->first)))
         return 0;
-    return err_set(ERR_REFUSED, why, "it has received a different new key meanwhile");
+    return err_set(ERR_REFUSED, why, "the server has received a different new key in the meantime");
 }
 
 /* Starts writing the keys, or returns the error of the last attempt to write them. */

@@ -160,18 +160,17 @@ static ssize_t failed(struct transport *t)
 {
     struct tls_stream *s = t->state;
     if (is_ready(s)) {
-        t->why = "sent bytes that are not encrypted with its key, or were changed in transit";
+        t->why = "sent data that is not encrypted with its key, or was modified in transit";
         errno = EPROTO;
         return -1;
     }
     if (s->why)
         t->why = s->why;
     else if (s->is_server)
-        t->why = "does not show a key of this cluster, or one that was changed";
+        t->why = "did not present a key of this cluster, or presented a key that was changed";
     else /* tell the operator what to do (S16) */
-        t->why =
-            "does not accept this host's key: it is of another cluster, or was changed; to "
-            "join again, on a server: sudo cairn token, or for a client: sudo cairn client add";
+        t->why = "does not accept this host's key (it was changed, or is from another cluster); to "
+                 "rejoin, on a server: sudo cairn token; for a client: sudo cairn client add";
     errno = EKEYREJECTED;
     return -1;
 }
@@ -183,7 +182,7 @@ static bool is_over(struct transport *t)
     t->why = NULL;
     if (s->key == 0 || tls_opens(s->tls, s->key))
         return false;
-    t->why = "was made with the key that has been changed since";
+    t->why = "the connection uses a key that has since been changed";
     errno = ECONNABORTED;
     return true;
 }

@@ -115,7 +115,7 @@ static void disconnect(struct invalidations *n)
 
 static void on_ended(struct invalidations *n)
 {
-    log_warn("notifier.ended", "path=%s: the mount starts another one", n->options.mount_point);
+    log_warn("notifier.ended", "path=%s: starting a new notifier process", n->options.mount_point);
     disconnect(n);
     loop_timer_start_at_ms(&n->restart, n->started_ms + RESTART_MS);
 }
@@ -155,7 +155,8 @@ static void on_restart(void *arg)
         loop_timer_start_ms(&n->restart, RESTART_MS);
         return;
     }
-    log_error("notifier.failed", "path=%s error=\"%s\": the mount writes its data out, and crashes",
+    log_error("notifier.failed",
+              "path=%s error=\"%s\": the mount will flush its data and then abort",
               n->options.mount_point, strerror(error));
     n->options.on_failure(n->options.arg);
 }
@@ -175,10 +176,10 @@ int invalidations_create(struct loop *loop, const struct invalidations_options *
         loop_timer_start_ms(&n->restart, RESTART_MS);
     } else if (error != 0) {
         free(n);
-        return err_set(
-            ERR_IO, why,
-            "cannot start the notifier of %s: %s; check the limits on processes and descriptors",
-            options->mount_point, strerror(error));
+        return err_set(ERR_IO, why,
+                       "cannot start the notifier process for %s: %s; check the limits on "
+                       "processes and open files",
+                       options->mount_point, strerror(error));
     }
     *ret = n;
     return 0;

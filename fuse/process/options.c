@@ -111,11 +111,12 @@ static bool is_ignored(const char *word)
 static int set_timeout(struct mount_args *o, const char *value, struct err_text *why)
 {
     if (parse_ms(value, &o->timeout_ms) != 0)
-        return err_set(ERR_CONFIG, why, "bad value: timeout=%s", value);
+        return err_set(ERR_CONFIG, why, "invalid value: timeout=%s", value);
     if (o->timeout_ms == 0)
         return err_set(
             ERR_CONFIG, why,
-            "timeout=%s is ambiguous: give a time, or use -o hard to wait without a limit", value);
+            "timeout=%s is ambiguous: specify a duration, or use -o hard to wait indefinitely",
+            value);
     return 0;
 }
 
@@ -143,7 +144,7 @@ static int set_value(struct mount_args *o, const char *key, const char *value, s
         o->name = value;
     else if (!is_ignored(key))
         return err_set(ERR_CONFIG, why, "unknown mount option: %s=", key);
-    return status == 0 ? 0 : err_set(ERR_CONFIG, why, "bad value: %s=%s", key, value);
+    return status == 0 ? 0 : err_set(ERR_CONFIG, why, "invalid value: %s=%s", key, value);
 }
 
 /* The kernel's. Of two words for one flag the later one counts. */
@@ -252,7 +253,7 @@ int options_parse(int argc, char **argv, bool is_root, struct mount_args *ret_op
             o->version = true;
         else if (o->replaces && word[0] == '-')
             status = err_set(ERR_CONFIG, why,
-                             "--replace keeps a mount's options, so it takes no %s; try -o "
+                             "--replace keeps the mount options, so it does not accept %s; use -o "
                              "remount, or mount again",
                              word);
         else if (strcmp(word, "-o") == 0 && i + 1 < argc)
@@ -271,7 +272,7 @@ int options_parse(int argc, char **argv, bool is_root, struct mount_args *ret_op
             status = err_set(ERR_CONFIG, why, "too many arguments: %s", word);
     }
     if (status == 0 && !o->help && !o->version && !o->replaces && !o->mount_point)
-        status = err_set(ERR_CONFIG, why, "CLUSTER and MOUNTPOINT are needed");
+        status = err_set(ERR_CONFIG, why, "CLUSTER and MOUNTPOINT are required");
     return status;
 }
 
@@ -320,20 +321,22 @@ int options_check_mount_point(const struct mount_args *o, char ret_path[OPTIONS_
     if (unmount_is_dead(path)) {
         (void)unmount_path(path);
         if (unmount_is_dead(path))
-            return err_set(ERR_BUSY, why,
-                           "%s holds a mount whose client died; clear it with: fusermount3 -uz %s",
-                           path, path);
+            return err_set(
+                ERR_BUSY, why,
+                "%s is a stale mount whose process has died; remove it with: fusermount3 -uz %s",
+                path, path);
     }
     if (stat(path, &st) != 0)
         return err_set(ERR_CONFIG, why, "%s: %s", path, strerror(errno));
     if (!S_ISDIR(st.st_mode))
         return err_set(ERR_NOT_DIR, why, "%s is not a directory", path);
     if (dir_has_cairn(path))
-        return err_set(ERR_BUSY, why, "%s is a cairn mount already", path);
+        return err_set(ERR_BUSY, why, "%s is already a Cairn mount", path);
     if (!o->nonempty && !dir_is_empty(path))
-        return err_set(ERR_NOT_EMPTY, why,
-                       "%s is not empty; its files would be hidden (-o nonempty mounts anyway)",
-                       path);
+        return err_set(
+            ERR_NOT_EMPTY, why,
+            "%s is not empty, and mounting would hide its files; use -o nonempty to mount anyway",
+            path);
     char *real = realpath(path, NULL);
     if (!real || strlen(real) >= OPTIONS_PATH_SIZE) {
         free(real);

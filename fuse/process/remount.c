@@ -32,7 +32,8 @@ int remount(const char *path, unsigned long flags, struct err_text *why)
         (void)close(fd);
     return error == 0
                ? 0
-               : err_set(ERR_IO, why,
-                         "%s is remounted, but its last changes may be lost: %s; see its log", path,
-                         strerror(error));
+               : err_set(
+                     ERR_IO, why,
+                     "%s was remounted, but recent changes may be lost: %s; see the mount's log",
+                     path, strerror(error));
 }

@@ -25,24 +25,28 @@ static const char *reason_of(int error)
 {
     switch (error) {
     case ENOTTY:
-        return "its release cannot hand over; unmount it and mount it again when that suits";
+        return "the running release does not support live replacement; unmount and mount again "
+               "when convenient";
     case EPERM:
     case EACCES:
-        return "only the user that has mounted it may ask; try sudo, or that user";
+        return "only the user who mounted it can replace it; run the command as that user, or with "
+               "sudo";
     case ENODEV:
         return "Cairn is not mounted there";
     case EXDEV:
-        return "that is only a part of the mount; name its mount point";
+        return "the path is inside a mount; specify the mount point";
     case ENOEXEC:
-        return "the installed program has failed its trial; the mount's log says why";
+        return "the installed program failed its test run; see the mount's log for the reason";
     case EDEADLK:
-        return "the installed program needs files of this mount to start; mount it again instead";
+        return "the installed program needs files on this mount to start; unmount and mount again "
+               "instead";
     case EBUSY:
-        return "its operations or writes did not end in time; see cairn health, and try again";
+        return "pending operations or writes did not finish in time; check cairn health, and try "
+               "again";
     case EALREADY:
-        return "another command is replacing it";
+        return "another command is already replacing it";
     case ECONNABORTED:
-        return "its process has died meanwhile; see the mount's log";
+        return "the mount process died during the replacement; see the mount's log";
     default:
         return strerror(error);
     }
@@ -63,7 +67,7 @@ static int ask(const char *path)
 static bool tell(const char *path, int error)
 {
     if (error != 0)
-        fprintf(stderr, "cairn-mount: %s is not replaced: %s\n", path, reason_of(error));
+        fprintf(stderr, "cairn-mount: %s was not replaced: %s\n", path, reason_of(error));
     else
         printf("%s: replaced\n", path);
     return error == 0;
@@ -118,7 +122,7 @@ int replace_mounts(const char *path)
         if (strcmp(entry->mnt_type, "fuse.cairn") != 0)
             continue;
         if (!is_own(entry))
-            printf("%s: left to the user that has mounted it\n", entry->mnt_dir);
+            printf("%s: skipped, because another user mounted it\n", entry->mnt_dir);
         else
             is_whole &= replace_listed(&devices, &left, entry->mnt_dir);
     }
@@ -184,7 +188,7 @@ static void on_connected(void *arg, int status, struct client *client, const cha
 int replace_trial(const char *format, const char *origin, const char *cluster)
 {
     if (strtoul(format, NULL, 10) != SUCCESSION_FORMAT)
-        return fail_trial("the two releases are too different; unmount, and mount again");
+        return fail_trial("the two releases are not compatible; unmount and mount again");
     struct trial t = {.loop = loop_create(), .origin = strtoull(origin, NULL, 10)};
     struct ledger *ledger = estate_trial_ledger();
     client_create(t.loop,

@@ -45,8 +45,8 @@ static void await_death(pid_t child, const struct anchor *anchor, const char *pa
     f->is_of_start = f->count > 0 && number == 0;
     log_error("mount.crashed", "path=%s signal=%d exit=%d: %s", path, number, WEXITSTATUS(status),
               f->count == FAILURES_MAX
-                  ? "it crashes too often; operations fail until it is mounted again"
-                  : "locks and unsent writes are lost; a new process takes over");
+                  ? "the mount crashed too often; operations will fail until you mount it again"
+                  : "locks and unsent writes are lost; a new process is taking over");
     if (f->count == FAILURES_MAX)
         _exit(1);
     if (f->is_of_start)

@@ -314,7 +314,8 @@ static void walk(struct metaserver *m, const struct fs_status *counts)
     end_walk(r, m->expiry->term);
     trash_plan_walked(&r->plan, loop_now_ms());
     if (r->plan.phase == TRASH_CHOOSING)
-        log_warn("trash.short", "names=%llu mib=%llu: space is short, removed files go early",
+        log_warn("trash.short",
+                 "names=%llu mib=%llu: free space is low; purging files from the trash early",
                  (unsigned long long)counts->trash_names,
                  (unsigned long long)counts->trash_bytes >> 20);
 }
@@ -326,9 +327,10 @@ static void step(struct metaserver *m, const struct fs_status *counts, unsigned 
     bool was_capped = plan->is_capped;
     trash_plan_step(plan, &sight);
     if (!was_capped && plan->is_capped && sight.names > 0)
-        log_warn("trash.short",
-                 "names=%llu: the metaservers have little space, the oldest names go early",
-                 (unsigned long long)sight.names);
+        log_warn(
+            "trash.short",
+            "names=%llu: the metaservers are low on space; purging the oldest trash entries early",
+            (unsigned long long)sight.names);
 }
 
 /* The next class that must walk; CLASS_COUNT = none. */

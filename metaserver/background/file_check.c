@@ -50,8 +50,8 @@ void file_check_on_reports(struct metaserver *m, const struct rec_shard_report *
             !drops_older_copy(s, r->layout))
             continue;
         log_warn("check.due",
-                 "shard=%u-%x: its last copy has lost power, and another one is given up; old "
-                 "copies stay until all files are checked",
+                 "shard=%u-%x: the last replica lost power and another replica was abandoned; old "
+                 "copies are kept until all files have been checked",
                  r->layout, r->shard);
         changes_propose(m, MESSAGE(note_set, .kind = NOTE_FILES_CHECKED, .count = checked.count),
                         NULL, NULL);
@@ -64,6 +64,6 @@ void file_check_on_heartbeat(struct metaserver *m, const struct msg_heartbeat *b
     if (beat->differing_chunks == 0 || file_check_suspects_loss(m) ||
         changes_is_pending(m, MSG_note_set))
         return;
-    log_warn("check.due", "target=%u: its scrub has found replicas that differ", beat->target);
+    log_warn("check.due", "target=%u: a scrub found replicas that differ", beat->target);
     changes_propose(m, MESSAGE(note_set, .kind = NOTE_FILES_CHECKED), NULL, NULL);
 }

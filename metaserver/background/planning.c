@@ -62,18 +62,19 @@ static void log_offline(const struct metaserver *m, uint32_t target)
 {
     const struct target *t = shard_table_target(fs_shard_table(m->fs), target);
     if (t && t->admin == TARGET_MAINTENANCE)
-        log_info("target.offline", "target=%u name=%s: it is in maintenance", target, t->name);
+        log_info("target.offline", "target=%u name=%s: the disk is in maintenance", target,
+                 t->name);
     else
-        log_warn("target.offline", "target=%u name=%s: no heartbeat within its lease", target,
-                 targets_name(m, target));
+        log_warn("target.offline", "target=%u name=%s: no heartbeat before its lease expired",
+                 target, targets_name(m, target));
 }
 
 static void log_weight(const struct metaserver *m, const struct rec_target_weight *w)
 {
     log_info("target.weight", "target=%u name=%s weight=%u %s%s", w->target,
              targets_name(m, w->target), w->weight,
-             w->rebalance ? "its load shall change" : "its load fits",
-             w->full ? "; full: new files begin elsewhere" : "");
+             w->rebalance ? "rebalancing is needed" : "no rebalancing is needed",
+             w->full ? "; full: new files are placed on other disks" : "");
 }
 
 static void put_aside(struct metaserver *m, const struct plan *plan)
@@ -85,11 +86,12 @@ static void put_aside(struct metaserver *m, const struct plan *plan)
         const struct target *t = shard_table_target(fs_shard_table(m->fs), plan->aside[i]);
         list[i].target = plan->aside[i];
         if (t && plan->aside_is_over)
-            log_info("target.back", "target=%u name=%s: it is as quick as the others again", t->id,
+            log_info("target.back", "target=%u name=%s: the disk is no longer slow", t->id,
                      t->name);
         else if (t)
-            log_warn("target.aside", "target=%u name=%s: others do its work, where they can", t->id,
-                     t->name);
+            log_warn("target.aside",
+                     "target=%u name=%s: the disk is slow; other disks are used where possible",
+                     t->id, t->name);
     }
     m->moving_until_ms = loop_now_ms() + TARGETS_MOVING_MS;
     command(m, MESSAGE_OF(target_aside, &aside));
@@ -101,7 +103,7 @@ static void carry_out(struct metaserver *m, struct plan *plan, uint64_t seen)
     for (unsigned i = 0; i < plan->failed_count; i++) {
         struct msg_target_failed failed = {.target = plan->failed[i]};
         log_error("target.failed",
-                  "target=%u name=%s: its disk has failed, its copies are rebuilt elsewhere",
+                  "target=%u name=%s: the disk has failed; rebuilding its data on other disks",
                   plan->failed[i], targets_name(m, plan->failed[i]));
         command(m, MESSAGE_OF(target_failed, &failed));
     }

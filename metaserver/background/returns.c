@@ -35,7 +35,7 @@ static void hear_rot(struct metaserver *m, uint32_t target)
     struct target_report *h = map_get(&m->target_reports, target);
     if (!t || !h || h->rotted || (t->faults & DISK_ROTTED))
         return;
-    log_warn("target.rotted", "target=%u name=%s: data went bad on its disk", t->id, t->name);
+    log_warn("target.rotted", "target=%u name=%s: data on this disk was corrupted", t->id, t->name);
     h->rotted = true;
     m->returns.news_at_ms = m->returns.look_at_ms = 0;
 }
@@ -59,8 +59,8 @@ void returns_on_heartbeat(struct metaserver *m, const struct msg_heartbeat *ask)
             continue;
         chunk_id_format(&row.id, chunk);
         log_warn("target.lacked",
-                 "target=%u name=%s chunk=%s: its disk has lost chunks that it had flushed", t->id,
-                 t->name, chunk);
+                 "target=%u name=%s chunk=%s: the disk has lost chunks that it had already flushed",
+                 t->id, t->name, chunk);
         h->lacked = true;
         m->returns.news_at_ms = m->returns.look_at_ms = 0;
     }
@@ -153,8 +153,8 @@ static void end_waits(struct metaserver *m)
         if (h->has_waited)
             continue;
         log_warn("target.waited",
-                 "target=%u name=%s shards=%u: return_wait is over, the shards continue with the "
-                 "available copies",
+                 "target=%u name=%s shards=%u: return_wait has expired; the shards continue with "
+                 "the available replicas",
                  t->id, t->name, counts[i].early);
         lives[waited.targets.count++] =
             (struct rec_target_life){.target = t->id, .incarnation = t->incarnation};

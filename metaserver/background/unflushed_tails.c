@@ -162,8 +162,8 @@ static void on_cut(struct metaserver *m, void *take_cut, int status)
             delegs_recall_file(m, inode);
         if (attr.data_version != c->files[i].data_version)
             log_warn("file.cut",
-                     "inode=%llu size=%llu was=%llu: its servers lost power before the last writes "
-                     "were on their disks",
+                     "inode=%llu size=%llu was=%llu: the file's servers lost power before its last "
+                     "writes reached their disks",
                      (unsigned long long)inode, (unsigned long long)attr.size,
                      (unsigned long long)c->files[i].size);
     }

@@ -77,7 +77,8 @@ static void reply_piece(struct metaserver *m, unsigned i, struct slice after,
     fs_dump_rows_clear(rows);
     int status = fs_dump_next(d->dumps[i].walk.view, after, rows, &d->last, &end);
     if (status != 0) {
-        rpc_reply_error(take_request, status, "the database cannot be read; try: cairn fsck", NULL);
+        rpc_reply_error(take_request, status, "cannot read the metadata database; try: cairn fsck",
+                        NULL);
         return;
     }
     struct msg_meta_dump_r r = {
@@ -128,8 +129,8 @@ static void begin(struct metaserver *m, struct rpc_request *take_request)
                                 (i == DUMPS_MAX || d->dumps[k].used_ms < d->dumps[i].used_ms)))
             i = k;
     if (i == DUMPS_MAX) {
-        rpc_reply_error(take_request, -ERR_BUSY, "other dumps are running: wait until they finish",
-                        NULL);
+        rpc_reply_error(take_request, -ERR_BUSY,
+                        "too many dumps are running; wait until one finishes", NULL);
         return;
     }
     close_one(d, i);
@@ -172,7 +173,7 @@ void dumper_on_dump(struct metaserver *m, struct rpc_request *take_request)
             return;
         }
     rpc_reply_error(take_request, -ERR_STALE_HANDLE,
-                    "the leader changed, the dump stood still too long, or the leader's disk is "
-                    "filling up: start it again",
+                    "the dump was aborted because the leader changed, the dump stalled, or the "
+                    "leader is low on disk space; start it again",
                     NULL);
 }

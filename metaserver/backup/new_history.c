@@ -17,7 +17,7 @@ struct history {
 
 static int not_written(const struct metaserver *m, int status, struct err_text *why)
 {
-    return err_set((enum err) - status, why, "cannot write in %.160s: %s", m->options.data,
+    return err_set((enum err) - status, why, "cannot write to %.160s: %s", m->options.data,
                    err_text(status));
 }
 
@@ -45,11 +45,10 @@ static int change_state(struct history *h, const struct raft_config *metaservers
     if (status != 0)
         return not_written(m, status, why);
     status = fs_check(m->fs, m->view, physical_memory_bytes(), &wrong);
-    return status == 0
-               ? 0
-               : err_set((enum err) - status, why,
-                         "the metadata contradicts itself (%.150s); restore an older backup",
-                         wrong.text);
+    return status == 0 ? 0
+                       : err_set((enum err) - status, why,
+                                 "the metadata is inconsistent (%.150s); restore an older backup",
+                                 wrong.text);
 }
 
 static int produce(void *arg, struct checkpoint_writer *writer)
@@ -112,8 +111,8 @@ static void print_newer(const struct history *h)
     int64_t before_ns = h->now_ns - 1;
     if (r->written_count + r->moved_count + r->reverted_count == 0)
         return;
-    (void)printf("files that may have newer bytes than at the %s: %llu were written, %llu got "
-                 "other replicas\n",
+    (void)printf("files that may have newer data than at the %s: %llu were written, %llu had their "
+                 "replicas changed\n",
                  h->source, (unsigned long long)r->written_count,
                  (unsigned long long)r->moved_count);
     if (r->reverted_count > 0)
@@ -122,10 +121,9 @@ static void print_newer(const struct history *h)
     (void)printf("  list them: find MOUNT -type f -newerct @%lld.%09lld\n",
                  (long long)(before_ns / 1000000000), (long long)(before_ns % 1000000000));
     if (r->shared_count > 0)
-        (void)printf(
-            "warning: snapshots or clones of %llu of these files may show the newer bytes\n"
-            "  remove again each snapshot and clone that was removed after the %s\n",
-            (unsigned long long)r->shared_count, h->source);
+        (void)printf("warning: snapshots or clones of %llu of these files may show the newer data\n"
+                     "  if you removed a snapshot or clone after the %s, remove it again\n",
+                     (unsigned long long)r->shared_count, h->source);
 }
 
 static void print_maybe_old(const struct history *h)
@@ -133,12 +131,15 @@ static void print_maybe_old(const struct history *h)
     int64_t before_ns = h->now_ns - 2;
     if (h->restored.maybe_old_count == 0)
         return;
-    (void)printf("files that may have old bytes: %llu. These are all files in the shards of the "
-                 "silent disks;\n  only those disks know which of them were written\n"
-                 "  list them, with any from above: find MOUNT -type f -newerct '@%lld.%09lld'\n"
-                 "  Check them, or copy them back. A disk that returns does not repair them\n",
-                 (unsigned long long)h->restored.maybe_old_count,
-                 (long long)(before_ns / 1000000000), (long long)(before_ns % 1000000000));
+    (void)printf(
+        "files that may have outdated data: %llu. This counts every file in the shards of the "
+        "unreachable disks,\n"
+        "  because only those disks know which files were written\n"
+        "  list them, together with any files above: find MOUNT -type f -newerct '@%lld.%09lld'\n"
+        "  Check these files, or restore them from a backup. They are not repaired if a disk comes "
+        "back\n",
+        (unsigned long long)h->restored.maybe_old_count, (long long)(before_ns / 1000000000),
+        (long long)(before_ns % 1000000000));
 }
 
 /* A client that was removed after this state is valid again, so the operator must check (S13). */
@@ -147,11 +148,12 @@ static void print_clients(struct metaserver *m)
     struct fs_client c;
     bool is_first = true;
     while (fs_next_client(meta_view(m), is_first ? NULL : &c.id, &c) == 0) {
-        (void)printf("%s%s", is_first ? "Clients that may use it: " : ", ", c.name);
+        (void)printf("%s%s", is_first ? "Clients with access: " : ", ", c.name);
         is_first = false;
     }
     if (!is_first)
-        (void)printf(". If one was removed recently, remove it again: cairn client remove NAME\n");
+        (void)printf(
+            ". If you removed one of them recently, remove it again: cairn client remove NAME\n");
 }
 
 static void print_report(const struct history *h)
@@ -163,9 +165,9 @@ static void print_report(const struct history *h)
     fs_get_status(h->m->fs, &counts);
     if (gmtime_r(&seconds, &broken))
         (void)strftime(date, sizeof date, "%Y-%m-%d %H:%M:%S UTC", &broken);
-    (void)printf("names from the %s: files %llu, directories %llu, last changed at %s\n", h->source,
-                 (unsigned long long)counts.file_count, (unsigned long long)counts.directory_count,
-                 date);
+    (void)printf("metadata from the %s: files %llu, directories %llu, last changed at %s\n",
+                 h->source, (unsigned long long)counts.file_count,
+                 (unsigned long long)counts.directory_count, date);
     print_newer(h);
     print_maybe_old(h);
     print_clients(h->m);

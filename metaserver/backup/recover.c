@@ -23,7 +23,7 @@ int meta_may_recover(const struct metaserver *m, struct err_text *why)
     struct stat st;
     (void)snprintf(path, sizeof path, "%s/log", m->options.data);
     if (stat(path, &st) != 0)
-        return err_set(ERR_REFUSED, why, "%.180s holds no cluster", m->options.data);
+        return err_set(ERR_REFUSED, why, "%.180s contains no cluster metadata", m->options.data);
     /* The directory's owner could not use files that another user's process makes. */
     if (st.st_uid != geteuid())
         return err_set(ERR_REFUSED, why,
@@ -153,9 +153,10 @@ static int apply_rest_of_log(struct metaserver *m, struct err_text *why)
             status = fs_view_renew(m->view);
     }
     if (status == -ERR_CORRUPT)
-        return err_set(ERR_CORRUPT, why,
-                       "this metaserver's state is not that of the others. A second try rebuilds "
-                       "it. If that fails too, recover another metaserver, or restore a backup");
+        return err_set(
+            ERR_CORRUPT, why,
+            "this metaserver's state has diverged from the others. Run the command again to "
+            "rebuild it. If that also fails, recover another metaserver, or restore a backup");
     return status == 0 ? 0
                        : err_set((enum err) - status, why, "cannot apply the log in %.160s: %s",
                                  m->options.data, err_text(status));
@@ -164,16 +165,15 @@ static int apply_rest_of_log(struct metaserver *m, struct err_text *why)
 int meta_force_new_cluster(struct metaserver *m, struct err_text *why)
 {
     if (m->member.state == MEMBER_NEW)
-        return err_set(ERR_REFUSED, why, "%.180s holds no cluster", m->options.data);
+        return err_set(ERR_REFUSED, why, "%.180s contains no cluster metadata", m->options.data);
     struct survey survey = look(m);
     if (!m->options.yes_i_may_lose_data) {
         print_report(m, &survey);
         return err_set(
             ERR_REFUSED, why,
-            "force_new_cluster makes a cluster of this directory alone. Changes that only the "
-            "others hold are LOST, and they must never be started with their old directories "
-            "again. Use it when most of them are permanently lost, with "
-            "--yes-i-may-lose-data yes");
+            "force_new_cluster creates a cluster from this directory alone. Changes that only "
+            "other metaservers have are LOST; never start those with their old data. If quorum is "
+            "permanently lost, confirm with --yes-i-may-lose-data yes");
     }
     choose_address(m, &survey);
     int status = ensure_checkpoint(m, &survey, why);
@@ -186,7 +186,7 @@ int meta_force_new_cluster(struct metaserver *m, struct err_text *why)
     if (status == 0)
         status = meta_begin_history(m, &survey.config, why);
     if (status == 0)
-        (void)printf("m%llu is a cluster of its own. Start it; then add others, with new numbers "
+        (void)printf("m%llu is now the only metaserver. Start it, then add others with new numbers "
                      "and empty directories: cairn meta add\n",
                      (unsigned long long)m->options.id);
     return status;

@@ -45,11 +45,12 @@ static int open_backup(struct restore *r, struct err_text *why)
     int status = checkpoint_file_scan(r->backup_fd, &r->backup, NULL, NULL, &reason);
     if (status != 0)
         return err_set((enum err) - status, why,
-                       "%.100s is no good backup (%.80s); take another one", path, reason.text);
+                       "%.100s is not a valid backup (%.80s); use another backup", path,
+                       reason.text);
     if (memcmp(&r->backup.cluster, &r->m->cluster, sizeof r->m->cluster) != 0)
         return err_set(ERR_WRONG_CLUSTER, why,
-                       "%.100s is a backup of another cluster than that of the key in %.80s", path,
-                       r->m->options.key_file);
+                       "%.100s is a backup of another cluster: it does not match the key in %.80s",
+                       path, r->m->options.key_file);
     return 0;
 }
 
@@ -59,11 +60,11 @@ static int become_owner(const struct restore *r, struct err_text *why)
 {
     struct stat st;
     if (stat(r->data, &st) != 0 && fstat(r->parent_fd, &st) != 0)
-        return failed(err_from_errno(errno), "look at", r->data, why);
+        return failed(err_from_errno(errno), "access", r->data, why);
     if (geteuid() != 0 || st.st_uid == 0 ||
         (setgroups(0, NULL) == 0 && setgid(st.st_gid) == 0 && setuid(st.st_uid) == 0))
         return 0;
-    return failed(err_from_errno(errno), "become the owner of", r->data, why);
+    return failed(err_from_errno(errno), "switch to the owner of", r->data, why);
 }
 
 static int claim_place(struct restore *r, struct err_text *why)
@@ -76,13 +77,13 @@ static int claim_place(struct restore *r, struct err_text *why)
     (void)snprintf(r->staging, sizeof r->staging, "%s.restoring", r->data);
     if (!dir_is_empty(r->data))
         return err_set(ERR_NOT_EMPTY_STATE, why,
-                       "%.120s is not empty, and may know more than the backup. Stop this "
-                       "metaserver, and move that directory away",
+                       "%.120s is not empty, and may be newer than the backup. Stop this "
+                       "metaserver and move the directory aside",
                        r->data);
     memcpy(parent, r->data, sizeof parent);
     r->parent_fd = open(dirname(parent), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (r->parent_fd < 0)
-        return failed(err_from_errno(errno), "open the directory above", r->data, why);
+        return failed(err_from_errno(errno), "open the parent directory of", r->data, why);
     if (flock(r->parent_fd, LOCK_EX | LOCK_NB) != 0)
         return err_set(ERR_BUSY, why, "another restore into %.160s is running", r->data);
     return become_owner(r, why);
@@ -148,7 +149,7 @@ static int build(struct restore *r, struct err_text *why)
     meta_close(m, status == 0);
     m->options.data = data;
     if (status == 0 && (rename(r->staging, r->data) != 0 || fsync(r->parent_fd) != 0))
-        status = failed(err_from_errno(errno), "put the new directory at", r->data, why);
+        status = failed(err_from_errno(errno), "move the new directory to", r->data, why);
     if (status != 0)
         remove_staging(r);
     return status;

@@ -256,7 +256,7 @@ static void on_list(void *arg, struct rpc_reply *reply)
     }
     if (status != 0)
         l->status = err_set((enum err) - status, l->why,
-                            "%.80s does not list its chunks (%s); see its log, and try again",
+                            "cannot list the chunks of %.80s (%s); check its log, and try again",
                             lane->target->name, err_text(status));
     if (l->status == 0 && (!r.end || advance(lane)))
         ask(lane);

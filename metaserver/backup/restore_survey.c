@@ -105,7 +105,7 @@ static void on_reply(void *arg, struct rpc_reply *reply)
         status = take_reply(p, reply->body);
     p->has_replied = status == 0;
     (void)snprintf(p->why.text, sizeof p->why.text, "%s",
-                   status == 0        ? "another disk replies there"
+                   status == 0        ? "a different disk replies at that address"
                    : reply->detail[0] ? reply->detail
                                       : err_text(status));
     rpc_peer_destroy(p->peer);
@@ -211,10 +211,10 @@ static int judge(const struct survey *s, struct err_text *why)
     if (s->alive)
         return err_set(
             ERR_REFUSED, why,
-            "a metaserver of this cluster still runs (%.60s %s). Stop all metaservers.%s",
-            s->alive->address, s->alive->is_metaserver ? "replies" : "has its lease",
-            s->m->options.restore[0] ? " If one still has its directory, it knows more than the "
-                                       "backup: cairn meta recover"
+            "a metaserver of this cluster is still running (%.60s %s). Stop all metaservers.%s",
+            s->alive->address, s->alive->is_metaserver ? "replies" : "holds a lease",
+            s->m->options.restore[0] ? " If one still has its data, that is newer than the backup; "
+                                       "use: cairn meta recover"
                                      : "");
     for (unsigned i = 0; i < t->target_count; i++) {
         const struct target *one = &t->targets[i];
@@ -227,20 +227,21 @@ static int judge(const struct survey *s, struct err_text *why)
             (void)printf("%s at %s does not reply: %s\n", one->name, one->address, reason);
         *(reason ? &silent : &replied) += 1;
     }
-    (void)printf("places of copies from the disks: %u of %u have replied\n", replied,
+    (void)printf("replica locations collected from the disks: %u of %u have replied\n", replied,
                  replied + silent);
     if (silent == 0)
         return 0;
     if (replied > 0 && s->m->options.restore_allow_silent) {
-        (void)printf("  later changes that only silent disks hold are missed. If such a disk "
-                     "returns, do this again from the %s, before --finish\n",
-                     s->m->options.restore[0] ? "backup" : "copy of the directory");
+        (void)printf(
+            "  later changes that exist only on unreachable disks are not included. If such a disk "
+            "comes back, repeat this step from the %s before you run --finish\n",
+            s->m->options.restore[0] ? "backup" : "copy of the directory");
         return 0;
     }
     return err_set(ERR_REFUSED, why,
-                   "a silent disk may know better where the copies are. Start its chunkserver. If "
-                   "addresses have changed, name them: --ask HOST:PORT,HOST:PORT.%s",
-                   replied > 0 ? " If it is permanently lost: --allow-silent" : "");
+                   "an unreachable disk may have newer replica locations. Start its chunkserver. "
+                   "If addresses have changed, specify them with --ask HOST:PORT,HOST:PORT.%s",
+                   replied > 0 ? " If the disk is permanently lost, add --allow-silent" : "");
 }
 
 /* Returns fs_seen.silent. `peers` has NULL for each target that has not replied. */

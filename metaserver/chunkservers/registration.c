@@ -62,13 +62,14 @@ static bool may_register(struct metaserver *m, struct rpc_request *request)
     const struct target *known = shard_table_target_by_uuid(fs_shard_table(m->fs), &ask.uuid);
     if (is_served_elsewhere(m, known, &ask)) {
         rpc_reply_error(request, -ERR_BUSY,
-                        "another server serves this target: is its disk a copy of that one's?",
+                        "another server already serves this disk; check whether one disk is a "
+                        "clone of the other",
                         NULL);
         return false;
     }
     if (known && ask.flushed_index < known->flushed_index)
         log_warn("target.went_back",
-                 "target=%u name=%s flushed_index=%llu was=%llu: its disk was rolled back to an "
+                 "target=%u name=%s flushed_index=%llu was=%llu: the disk was rolled back to an "
                  "older state",
                  known->id, known->name, (unsigned long long)ask.flushed_index,
                  (unsigned long long)known->flushed_index);
@@ -79,8 +80,10 @@ static bool may_register(struct metaserver *m, struct rpc_request *request)
                                            REGISTER_PATIENCE_MS;
     bool offline_pending = known && known->state == TARGET_UP && !targets_report(m, known->id);
     if (is_new_process && offline_pending && !is_overdue && !all_others_are_known(m, known->id)) {
-        rpc_reply_error(request, -ERR_BUSY,
-                        "a new leader waits one lease before it takes back a target", NULL);
+        rpc_reply_error(
+            request, -ERR_BUSY,
+            "a newly elected leader waits one lease period before it accepts a restarted disk",
+            NULL);
         return false;
     }
     return true;

@@ -82,15 +82,15 @@ static int check_shards(const struct check *c, struct err_text *why)
     }
     if (sum.always > 0)
         return err_set(ERR_REFUSED, why,
-                       "no other disk has a copy of %u of its shards; name fewer servers, or give "
-                       "the files more replicas (cold ones by: cairn storage warm)",
+                       "no other disk has a replica of %u of its shards; specify fewer servers, or "
+                       "give the files more replicas (for cold files: cairn storage warm)",
                        sum.always);
     if (!sum.other)
         return 0;
-    return err_set(ERR_LOCKED, why, "%u of its shards would have no good copy, because %s is %s",
-                   sum.shards, sum.other->name,
-                   sum.other->admin == TARGET_MAINTENANCE ? "in maintenance"
-                                                          : "away or not in sync yet");
+    return err_set(
+        ERR_LOCKED, why, "%u of its shards would have no up-to-date replica, because %s is %s",
+        sum.shards, sum.other->name,
+        sum.other->admin == TARGET_MAINTENANCE ? "in maintenance" : "down or not in sync yet");
 }
 
 /* ---- metaservers ---- */
@@ -157,7 +157,7 @@ static const char *absence(const struct check *c, const struct rec_meta_status *
     if (is_resting(c->table, m))
         return "in maintenance";
     if (!m->up || m->joining || m->match_index + LAG_MAX <= c->request->commit_index)
-        return "away or catching up";
+        return "down or catching up";
     return is_drained(c->table, m->address) ? "on a drained server" : NULL;
 }
 
@@ -183,10 +183,10 @@ static int check_metas(const struct check *c, struct err_text *why)
         return 0;
     if (!missing || 2 * (voters - named) <= voters)
         return err_set(ERR_REFUSED, why,
-                       "%u of %u metaservers would stay, which is no quorum; name fewer servers, "
-                       "or add metaservers",
+                       "only %u of %u metaservers would remain, which is not a quorum; specify "
+                       "fewer servers, or add metaservers",
                        voters - named, voters);
-    return err_set(ERR_LOCKED, why, "the metaservers would have no quorum, because m%u is %s",
+    return err_set(ERR_LOCKED, why, "the metaservers would lose quorum, because m%u is %s",
                    missing->node, absence(c, missing));
 }
 
@@ -209,10 +209,11 @@ int maintenance_check_removal(const struct shard_table *table, const struct rec_
     }
     if (!going || !is_counted_on || 2 * staying <= voters || 2 * (staying - 1) > voters - 1)
         return 0;
-    return err_set(
-        ERR_REFUSED, why,
-        "the quorum would need m%u, which is %s; remove that one first, or activate its server",
-        going->node, is_resting(table, going) ? "in maintenance" : "on a drained server");
+    return err_set(ERR_REFUSED, why,
+                   "quorum would depend on m%u, which is %s; remove that metaserver first, or "
+                   "activate its server",
+                   going->node,
+                   is_resting(table, going) ? "in maintenance" : "on a drained server");
 }
 
 /* A target that drains cannot also be in maintenance, but it goes down with its host. Until the
@@ -234,7 +235,8 @@ int maintenance_check(const struct maintenance_request *request, struct err_text
         const struct target *t = &c.table->targets[i];
         const struct target_view *seen = plan_view_of(request->view, t->id);
         if (t->state == TARGET_UP && !(seen && seen->heard))
-            return err_set(ERR_BUSY, why, "a new leader has not heard of %s yet", t->name);
+            return err_set(ERR_BUSY, why, "the newly elected leader has not heard from %s yet",
+                           t->name);
     }
     c.is_named = xcalloc(c.table->target_count + 1, sizeof *c.is_named);
     while (rec_target_ref_next(&cursor, &ref))

@@ -33,9 +33,10 @@ static int apply_some(struct raft_driver *d, uint64_t first, uint64_t last)
 static void stall(struct raft_driver *d)
 {
     if (!d->is_stalled)
-        log_error("meta.database_full",
-                  "applied=%llu committed=%llu: no space for the database; waiting for space",
-                  (unsigned long long)d->applied_index, (unsigned long long)d->apply_wanted);
+        log_error(
+            "meta.database_full",
+            "applied=%llu committed=%llu: no disk space for the database; waiting for free space",
+            (unsigned long long)d->applied_index, (unsigned long long)d->apply_wanted);
     d->is_stalled = true;
     (void)log_store_ballast_release(d->options.log);
     loop_timer_start_ms(&d->apply_timer, SPACE_RETRY_MS);
@@ -55,7 +56,7 @@ void raft_driver_apply_wanted(struct raft_driver *d)
         return;
     }
     if (d->is_stalled)
-        log_info("meta.database_room", "applied=%llu: the database is written again",
+        log_info("meta.database_room", "applied=%llu: database writes have resumed",
                  (unsigned long long)d->applied_index);
     d->is_stalled = false;
     loop_timer_stop(&d->apply_timer);

@@ -381,7 +381,7 @@ static int start(struct raft_driver *d, struct err_text *why)
     log_gather_release(g);
     if (status != 0)
         return err_set(ERR_FAULTY_LOG, why,
-                       "%.160s: log, checkpoint and database do not fit together: %s",
+                       "%.160s: the log, checkpoint and database are inconsistent: %s",
                        log_store_dir(o->log), err_text(status));
     return 0;
 }
@@ -395,7 +395,7 @@ int raft_driver_create(const struct raft_driver_options *options, struct raft_dr
     int status = raft_create(options->raft, options->self, random_u64(), &d->raft);
     if (status != 0) {
         free(d);
-        return err_set(ERR_CONFIG, why, "the times of [raft] do not go together");
+        return err_set(ERR_CONFIG, why, "the timeouts in [raft] are inconsistent");
     }
     list_init(&d->new_proposals);
     list_init(&d->reads);

@@ -73,12 +73,13 @@ static void serve_done(struct work *work)
     s->served->asked_ms = loop_now_ms();
     loop_timer_start_ms(&d->served_timer, IDLE_MS);
     if (s->status == -ERR_CORRUPT) {
-        log_error("checkpoint.bad", "index=%llu why=\"%s\": removed, another is made",
+        log_error("checkpoint.bad",
+                  "index=%llu why=\"%s\": removed the checkpoint; a new one will be written",
                   (unsigned long long)s->ask.index, s->why.text);
         d->options.ops->checkpoint_lost(d->options.arg);
     }
     if (s->status != 0)
-        rpc_reply_error(s->request, s->status, "checkpoint is not here any more", NULL);
+        rpc_reply_error(s->request, s->status, "the checkpoint no longer exists", NULL);
     else
         reply(s);
     if (is_peer && d->role == RAFT_LEADER && (is_end || s->status != 0)) {
@@ -149,6 +150,7 @@ void raft_driver_on_snapshot_fetch(struct raft_driver *d, struct rpc_request *ta
     if (work_submit(d->slow, &s->work) != 0) {
         served->use_count--;
         free(s);
-        rpc_reply_error(take_request, -ERR_BUSY, "too many pieces asked for at a time", NULL);
+        rpc_reply_error(take_request, -ERR_BUSY,
+                        "too many checkpoint pieces were requested at once", NULL);
     }
 }

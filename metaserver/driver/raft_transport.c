@@ -126,11 +126,12 @@ int raft_driver_decode(struct slice body, struct raft_message *ret_message,
  * member, and the operator would not learn that only this directory has those entries. */
 _Noreturn static void end_beside(const struct raft_driver *d, uint32_t leader)
 {
-    log_error("meta.other_history",
-              "leader=m%u directory=%s: the leader lacks entries that were committed, so most "
-              "metaservers were put back to an older state; what was acknowledged since is only "
-              "here. Ending; see docs/guide/disasters.md before anything is deleted",
-              leader, log_store_dir(d->options.log));
+    log_error(
+        "meta.other_history",
+        "leader=m%u directory=%s: the leader is missing committed entries, so a majority of the "
+        "metaservers was rolled back to an older state. Changes acknowledged since then exist only "
+        "in this directory. Exiting; read docs/guide/disasters.md before you delete anything",
+        leader, log_store_dir(d->options.log));
     _exit(3);
 }
 

@@ -82,7 +82,7 @@ static void spare_done(struct work *work)
     if (log_store_failure(d->options.log) != 0)
         raft_driver_die(d, "log, a new segment", log_store_failure(d->options.log));
     if (work->status != 0 && work->status != -ERR_NO_SPACE && !d->is_stopping) {
-        log_warn("log.spare_failed", "error=%s directory=%s: tried again", err_name(work->status),
+        log_warn("log.spare_failed", "error=%s directory=%s: will retry", err_name(work->status),
                  log_store_dir(d->options.log));
         d->spare_at_ms = loop_now_ms() + SPACE_RETRY_MS;
     }
@@ -139,7 +139,7 @@ static void wait_for_room(struct raft_driver *d)
 {
     struct raft_event event = raft_driver_event(RAFT_EV_STEP_DOWN);
     if (!d->is_waiting_for_room)
-        log_warn("meta.log_full", "no space for the log; waiting");
+        log_warn("meta.log_full", "no disk space for the log; waiting for free space");
     d->is_waiting_for_room = true;
     loop_timer_start_ms(&d->space_timer, SPACE_RETRY_MS);
     if (d->role == RAFT_LEADER)
@@ -172,7 +172,7 @@ static void write_done(struct work *work)
     if (d->write_status != 0)
         raft_driver_die(d, "log", d->write_status);
     if (d->is_waiting_for_room)
-        log_info("meta.log_room", "the log is written again");
+        log_info("meta.log_room", "log writes have resumed");
     d->is_waiting_for_room = false;
     event.persisted.term = d->writing.items[d->writing.count - 1].term;
     event.persisted.index = d->writing.items[d->writing.count - 1].index_last;

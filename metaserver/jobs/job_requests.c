@@ -41,15 +41,15 @@ static int read_targets(const struct metaserver *m, const struct wire_list *list
     struct slice cursor = list->raw;
     *ret = (struct asked){.kind = kind};
     if (kind != JOB_DRAIN)
-        return err_set(ERR_INVALID, why, "this kind of job has no plan of targets");
+        return err_set(ERR_INVALID, why, "this type of job does not operate on disks");
     if (list->count == 0 || list->count > JOB_TARGETS_MAX)
-        return err_set(ERR_INVALID, why, "a drain is about 1 to %u targets", JOB_TARGETS_MAX);
+        return err_set(ERR_INVALID, why, "a drain needs 1 to %u disks", JOB_TARGETS_MAX);
     while (rec_target_ref_next(&cursor, &ref)) {
         unsigned at = ret->count;
         bool is_known = false;
         const struct target *t = shard_table_target(fs_shard_table(m->fs), ref.target);
         if (!t || t->state == TARGET_OUT)
-            return err_set(ERR_NO_ENTRY, why, "there is no target %u", ref.target);
+            return err_set(ERR_NO_ENTRY, why, "there is no disk with ID %u", ref.target);
         for (unsigned i = 0; i < ret->count; i++)
             is_known = is_known || ret->targets[i] == ref.target;
         if (is_known)
@@ -67,7 +67,8 @@ static int read_targets(const struct metaserver *m, const struct wire_list *list
 static int may_reckon(const struct metaserver *m, struct err_text *why)
 {
     const struct target *t = targets_first_unheard(m);
-    return t ? err_set(ERR_BUSY, why, "a new leader has not heard of %s yet", t->name) : 0;
+    return t ? err_set(ERR_BUSY, why, "the newly elected leader has not heard from %s yet", t->name)
+             : 0;
 }
 
 static void make_plan(struct metaserver *m, const struct asked *asked, struct drain_plan *ret_plan)
@@ -122,10 +123,10 @@ static int may_start(struct metaserver *m, const struct msg_job_start *ask, stru
     for (unsigned i = 0; i < asked.count; i++) {
         const struct job *other = fs_job_draining(m->fs, asked.targets[i]);
         if (other)
-            return err_set(ERR_REFUSED, why,
-                           "%s is drained by job %u already: cancel that, or name the same targets",
-                           shard_table_target(fs_shard_table(m->fs), asked.targets[i])->name,
-                           other->number);
+            return err_set(
+                ERR_REFUSED, why,
+                "%s is already being drained by job %u; cancel that job, or specify the same disks",
+                shard_table_target(fs_shard_table(m->fs), asked.targets[i])->name, other->number);
     }
     if (ask->force)
         return 0;
@@ -226,7 +227,7 @@ static int check_heirs(const struct metaserver *m, const struct msg_target_remov
         if (r.count > 0 && shard_table_check_removal(table, &r) == -ERR_NO_SPACE)
             return err_set(
                 ERR_REFUSED, why,
-                "no other disk%s is up to take the place: add one first, with cairn disk add",
+                "no other disk%s is up to take over the data; add one first with cairn disk add",
                 disk_class_suffix(i).text);
     }
     return 0;
@@ -241,8 +242,8 @@ static int check_strays(const struct metaserver *m, const struct target *t, stru
     if (!targets_may_have_losses(m))
         return may_reckon(m, why);
     return err_set(ERR_REFUSED, why,
-                   "%s may have bytes that the cluster has lost: keep it running until "
-                   "cairn damage ls lists no file, or forget it with --data-loss",
+                   "%s may still have data that the cluster has lost; keep it running until cairn "
+                   "damage ls lists no files, or forget it with --data-loss",
                    t->name);
 }
 
@@ -257,9 +258,9 @@ void jobs_on_remove(struct metaserver *m, struct rpc_request *take_request)
         const struct job *j = fs_job_draining(m->fs, ref.target);
         status = jobs_may_remove(fs_shard_table(m->fs), ref.target, ask.data_loss != 0, &why);
         if (status == 0 && j && !ask.data_loss)
-            status = err_set(ERR_REFUSED, &why, "job %u drains it and %s", j->number,
-                             j->state == JOB_PAUSED ? "is paused: resume it"
-                                                    : "ends by itself: wait for that");
+            status = err_set(ERR_REFUSED, &why, "job %u is draining it and %s", j->number,
+                             j->state == JOB_PAUSED ? "is paused; resume the job"
+                                                    : "is still running; wait for it to finish");
         const struct target *t = shard_table_target(fs_shard_table(m->fs), ref.target);
         if (status == 0 && t && t->state != TARGET_OUT && !ask.data_loss)
             status = check_strays(m, t, &why);

@@ -119,7 +119,7 @@ static void end_jobs(struct metaserver *m)
             m->jobs->look_at_ms = loop_now_ms() + LOOK_SOON_MS;
             return;
         }
-        log_info("job.end", "job=%u slots=%u bytes=%llu: nothing is left to do", jobs[i].number,
+        log_info("job.end", "job=%u slots=%u bytes=%llu: finished", jobs[i].number,
                  jobs[i].slots_done, (unsigned long long)jobs[i].bytes_done);
         m->jobs->under_way++;
         changes_propose(m, MESSAGE_OF(job_end, &end), on_proposed, NULL);
@@ -180,7 +180,7 @@ static void end_maintenances(struct metaserver *m)
     if (count == 0)
         return;
     for (unsigned i = 0; i < count; i++)
-        log_info("maintenance.end", "target=%u name=%s: its maintenance time has expired",
+        log_info("maintenance.end", "target=%u name=%s: the maintenance window has expired",
                  over[i].target, targets_name(m, over[i].target));
     struct msg_target_admin active = {.targets = {.count = count, .items = over},
                                       .admin = TARGET_ACTIVE};

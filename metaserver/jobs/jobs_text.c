@@ -49,30 +49,32 @@ static void explain(const struct shard_table *table, const struct rec_job_check 
     unsigned long long need = c->need, have = c->have;
     switch ((enum job_check_kind)c->check) {
     case JOB_CHECK_SPACE:
-        add(why, "%s must move and the others can take %s: ", size_text(c->need).text,
+        add(why, "%s must move, but the other disks can take only %s: ", size_text(c->need).text,
             size_text(c->have).text);
         if (c->target)
             add(why, "wait for %s, which is in maintenance, ", name_of(table, c->target));
-        add(why, "%sadd a server or drain fewer at a time", c->target ? "or " : "");
+        add(why, "%sadd a server or drain fewer disks at a time", c->target ? "or " : "");
         break;
     case JOB_CHECK_SERVERS:
         add(why,
-            "new files with %llu replicas need as many servers and %llu would stay: add a server",
+            "new files with %llu replicas need as many servers, but %llu would remain: add a "
+            "server",
             need, have);
         break;
     case JOB_CHECK_COPIES:
         if (layout_is_cold(c->layout))
             add(why,
-                "%s needs %llu disks, at most %u on a server, and %llu would stay: add a server, "
+                "%s needs %llu disks, at most %u per server, but %llu would remain: add a server, "
                 "or run cairn storage warm",
                 layout_text(c->layout).text, need, layout_parity(c->layout), have);
         else
             add(why,
-                "files with %llu replicas need as many servers and %llu would stay: add a server",
+                "files with %llu replicas need as many servers, but %llu would remain: add a "
+                "server",
                 need, have);
         break;
     case JOB_CHECK_ZONES:
-        add(why, "copies stand in %llu zones and %llu would stay: add a server in another zone",
+        add(why, "the data spans %llu zones, but %llu would remain: add a server in another zone",
             need, have);
         break;
     case JOB_CHECK_FULLEST:
@@ -80,7 +82,7 @@ static void explain(const struct shard_table *table, const struct rec_job_check 
             need / 10, need % 10);
         break;
     case JOB_CHECK_LAST_COPY:
-        add(why, "the only good copy of %llu shards is there and the server is away: start it",
+        add(why, "the only up-to-date replica of %llu shards is on a server that is down: start it",
             need);
         break;
     }
@@ -149,15 +151,17 @@ int jobs_may_remove(const struct shard_table *table, uint32_t target, bool data_
         }
     ret_why->text[0] = 0;
     if (slots == 0 && shard_table_owes(table, &target, 1) && !data_loss)
-        add(ret_why, "what %s held is still being rebuilt elsewhere: wait", t->name);
+        add(ret_why,
+            "the data of %s is still being rebuilt on other disks; wait for the rebuild to finish",
+            t->name);
     else if (slots > 0 && t->state == TARGET_UP && data_loss)
-        add(ret_why, "%s is up, so nothing is lost: drain it, or stop it first", t->name);
+        add(ret_why, "%s is up, so its data is not lost; drain it, or stop it first", t->name);
     else if (slots > 0 && !data_loss)
-        add(ret_why, "%s still holds copies of %u shards", t->name, slots);
+        add(ret_why, "%s still holds data of %u shards", t->name, slots);
     else
         return 0;
     if (slots > 0 && !data_loss && only > 0)
-        add(ret_why, ", of %u of them the only good one", only);
+        add(ret_why, ", including the only up-to-date replica of %u", only);
     if (slots > 0 && !data_loss)
         add(ret_why, ": drain it first; if it is permanently lost, forget it with --data-loss");
     return -ERR_REFUSED;

@@ -285,9 +285,9 @@ static void end_job(struct metaserver *m, struct layout_job_run *run, const stru
     const struct job *j = fs_job(m->fs, run->job);
     if (run->is_ending)
         return;
-    log_info("job.end", "job=%u files=%u bytes=%llu refused=%llu lost=%llu: nothing is left to do",
-             run->job, j->slots_done, (unsigned long long)j->bytes_done,
-             (unsigned long long)end->refused, (unsigned long long)end->lost);
+    log_info("job.end", "job=%u files=%u bytes=%llu refused=%llu lost=%llu: finished", run->job,
+             j->slots_done, (unsigned long long)j->bytes_done, (unsigned long long)end->refused,
+             (unsigned long long)end->lost);
     run->is_ending = true;
     changes_propose(m, MESSAGE_OF(job_end, end), on_job_ended, run);
 }

@@ -38,7 +38,8 @@ int layout_job_check_jobs(struct metaserver *m, const struct job_copies *wanted,
     const struct job *other = fs_job_at_odds(m->fs, meta_view(m), wanted);
     return !other ? 0
                   : err_set(ERR_REFUSED, why,
-                            "job %u gives some of these files %s: wait for it, or cancel it",
+                            "job %u is already converting some of these files to %s; wait for it, "
+                            "or cancel it",
                             other->number, layout_request_text(other->of_copies.request).text);
 }
 

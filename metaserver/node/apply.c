@@ -40,7 +40,7 @@ static int lose(struct metaserver *m, int status)
     if (status != -ERR_NO_SPACE) {
         meta_distrust_database();
         log_error("meta.database",
-                  "error=%s: cannot keep the state in %s; the next start rebuilds it",
+                  "error=%s: cannot write the database in %s; it will be rebuilt at the next start",
                   err_name(status), m->database);
         exit(3);
     }
@@ -156,7 +156,7 @@ static void after_apply(struct metaserver *m, uint64_t index, const struct fs_re
         m->unflushed.round_at_ms = 0;
     if (result->snapshots_lost > 0)
         log_warn("snapshot.lost",
-                 "count=%u: servers lost power before the newest snapshots were on their disks",
+                 "count=%u: servers lost power before the newest snapshots reached their disks",
                  result->snapshots_lost);
 }
 
@@ -177,9 +177,8 @@ int meta_apply_to_state(struct metaserver *m, const struct raft_entry *entry,
     }
     if (status == -ERR_VERSION) {
         log_error("meta.entry_unknown",
-                  "index=%llu term=%llu: Cairn %s cannot apply that entry of the log, and ends. "
-                  "Nothing was "
-                  "skipped. Install the release of the other servers",
+                  "index=%llu term=%llu: Cairn %s cannot apply this log entry and is exiting. No "
+                  "entry was skipped. Install the release that the other servers run",
                   (unsigned long long)index, (unsigned long long)entry->term, this_program.release);
         exit(3);
     }

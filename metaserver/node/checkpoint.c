@@ -116,11 +116,13 @@ void checkpointer_on_request(struct metaserver *m, struct rpc_request *take_requ
     struct checkpointer *c = m->checkpointer;
     uint64_t applied = meta_applied(m);
     if (applied == 0)
-        rpc_reply_error(take_request, -ERR_UNAVAILABLE, "nothing was applied yet: try again", NULL);
+        rpc_reply_error(take_request, -ERR_UNAVAILABLE,
+                        "no log entries have been applied yet; try again", NULL);
     else if (applied == m->checkpoint.index && !c->is_forced)
         reply_written(m, take_request, false);
     else if (c->waiting_count == WAITING_MAX)
-        rpc_reply_error(take_request, -ERR_BUSY, "others wait for a checkpoint already", NULL);
+        rpc_reply_error(take_request, -ERR_BUSY,
+                        "too many requests are already waiting for a checkpoint", NULL);
     else {
         c->waiting[c->waiting_count].request = take_request;
         c->waiting[c->waiting_count++].index = applied;
@@ -147,7 +149,8 @@ static void done(struct work *work)
                                                        : c->retry_ms * 2;
         c->next_ms = loop_now_ms() + c->retry_ms;
         log_error("checkpoint.failed",
-                  "index=%llu error=%s why=\"%s\" again_ms=%u: the log grows until one succeeds",
+                  "index=%llu error=%s why=\"%s\" again_ms=%u: the log will grow until a "
+                  "checkpoint succeeds",
                   (unsigned long long)c->id.index, err_name(work->status), c->why.text,
                   c->retry_ms);
         answer_waiting(c, work->status, c->why.text);
@@ -257,14 +260,15 @@ void checkpointer_tick(struct metaserver *m)
                   (c->is_forced && meta_applied(m) == m->checkpoint.index && meta_applied(m) > 0);
     if (!is_new || status.installing) { /* it stays due */
         answer_waiting(c, status.installing ? -ERR_BUSY : 0,
-                       "it is being refilled from another metaserver: try again later");
+                       "this metaserver is resyncing from another metaserver; try again later");
         return;
     }
     /* The checkpoint needs the members as of its index: a later change may still be truncated
      * (R13). A new node may not have applied any configuration yet. */
     config_size = raft_driver_config_at(m->driver, meta_applied(m), config);
     if (config_size < 0) {
-        answer_waiting(c, -ERR_BUSY, "it is being filled from another metaserver: try again later");
+        answer_waiting(c, -ERR_BUSY,
+                       "this metaserver is syncing from another metaserver; try again later");
         return;
     }
     c->begun_ms = loop_now_ms();

@@ -80,7 +80,7 @@ static const char *wait_for_damage(void)
             seen = steps;
             since_ms = now_ms;
         } else if (now_ms - since_ms > CALL_CPU_MAX_MS)
-            return "error=ERR_CORRUPT: a call of the database does not end";
+            return "error=ERR_CORRUPT: a database operation is hanging";
     }
 }
 
@@ -89,8 +89,9 @@ static void *watch(void *arg)
     const char *what = wait_for_damage();
     bool restarts = fault.may_restart;
     meta_distrust_database();
-    log_error("meta.database", "%s, in %s: %s rebuilds it from checkpoint and log", what, fault.dir,
-              restarts ? "starting again, which" : "exiting; the next start");
+    log_error("meta.database",
+              "%s, in %s: %s rebuilds the database from the checkpoint and the log", what,
+              fault.dir, restarts ? "restarting, which" : "exiting; the next start");
     if (!restarts)
         _exit(EXIT_DISK);
     uint64_t life_ms = clock_ms(CLOCK_MONOTONIC) - fault.began_ms;
@@ -121,9 +122,9 @@ static void on_crash(int signal_number, siginfo_t *info, void *context)
     (void)context;
     bool is_own = info->si_code > 0 || info->si_pid == getpid();
     if (is_own && signal_number == SIGBUS)
-        end("error=SIGBUS: a page of the database cannot be read");
+        end("error=SIGBUS: cannot read a database page");
     if (is_own && *kv_lmdb_steps() % 2 == 1)
-        end("error=ERR_CORRUPT: a call of the database has crashed");
+        end("error=ERR_CORRUPT: a database operation crashed");
     if (is_own)
         meta_distrust_database();
     for (unsigned i = 0; i < CRASH_COUNT; i++)
@@ -134,7 +135,7 @@ static void on_crash(int signal_number, siginfo_t *info, void *context)
 
 void meta_end_by_damage(void)
 {
-    end("error=ERR_CORRUPT: the database is not what was written to it");
+    end("error=ERR_CORRUPT: the database is corrupt");
 }
 
 void meta_note_status(const struct metaserver *m, int status)
@@ -167,9 +168,9 @@ void meta_end_diverged(const struct metaserver *m, uint64_t index)
 {
     meta_distrust_database();
     log_error("meta.diverged",
-              "index=%llu: this member's state is not that of the others; the next start rebuilds "
-              "it from checkpoint and log. If that one ends, too, move %s away and start again: it "
-              "is refilled",
+              "index=%llu: this metaserver's state has diverged from the others; the next start "
+              "rebuilds it from the checkpoint and the log. If the metaserver exits again, move %s "
+              "aside and restart it to resync from the others",
               (unsigned long long)index, m->options.data);
     abort();
 }

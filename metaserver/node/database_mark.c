@@ -155,8 +155,8 @@ static bool is_as_vouched(const struct metaserver *m, const char *mark)
     if (sum_up(m, &sum) == 0 && sum.crc == crc && sum.size == size)
         return true;
     log_error("meta.database",
-              "error=ERR_CORRUPT: %s/" DATABASE_FILE " is not what was written when the last "
-              "process ended: look at the disk",
+              "error=ERR_CORRUPT: %s/" DATABASE_FILE
+              " has changed since the last shutdown; check the disk",
               m->options.data);
     return false;
 }

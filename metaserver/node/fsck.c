@@ -105,13 +105,14 @@ static void done(struct work *work)
 {
     struct fsck *f = CONTAINER_OF(work, struct fsck, work);
     if (atomic_load(&f->is_cancelled))
-        finish(f, -ERR_CANCELLED, "this metaserver is stopping or loading a new state: try again");
+        finish(f, -ERR_CANCELLED, "this metaserver is stopping or loading a checkpoint; try again");
     else if (work->status == -ERR_CANCELLED)
-        finish(f, -ERR_NO_SPACE,
-               "changes beside the check have used a quarter of the free space on the leader's "
-               "disk: free some space there, or check when the cluster is less busy");
+        finish(
+            f, -ERR_NO_SPACE,
+            "changes made during the check have used a quarter of the free space on the leader's "
+            "disk; free some space there, or run the check when the cluster is less busy");
     else
-        finish(f, work->status, "the database cannot be read");
+        finish(f, work->status, "cannot read the database");
 }
 
 static void on_read_ready(void *arg, int status)
@@ -169,7 +170,7 @@ void fsck_on_request(struct metaserver *m, struct rpc_request *take_request)
         return;
     }
     if (f->request) {
-        rpc_reply_error(take_request, -ERR_BUSY, "another check is running: wait until it finishes",
+        rpc_reply_error(take_request, -ERR_BUSY, "another check is running; wait until it finishes",
                         NULL);
         return;
     }

@@ -16,17 +16,17 @@
     X(node, metadata_only, SWITCH, "no", 0, 1,                                                     \
       "this machine has no chunkserver; lead only while no other metaserver can")                  \
     X(node, force_new_cluster, SWITCH, "no", 0, 1,                                                 \
-      "after losing the majority: make this the only metaserver, and exit")                        \
-    X(node, restore, TEXT, "", 0, 0, "make the data directory of this backup, and exit")           \
+      "after quorum is permanently lost: make this the only metaserver, and exit")                 \
+    X(node, restore, TEXT, "", 0, 0, "create the data directory from this backup, and exit")       \
     X(node, restore_ask, TEXT, "", 0, 0,                                                           \
-      "more chunkservers for a restore or recovery to ask: HOST:PORT,...")                         \
+      "additional chunkservers to query in a restore or recovery: HOST:PORT,...")                  \
     X(node, restore_allow_silent, SWITCH, "no", 0, 1,                                              \
-      "a restore or recovery goes on without silent disks")                                        \
+      "continue a restore or recovery without unreachable disks")                                  \
     X(node, yes_i_may_lose_data, SWITCH, "no", 0, 1, "confirm --force-new-cluster")                \
     X(node, log_file, TEXT, "", 0, 0, "log to this file instead of standard error")                \
     X(node, log_level, TEXT, "info", 0, 0, "error, warn, info or debug")                           \
     X(node, query_threads, NUMBER, "64", 0, QUERIES_HELPERS_MAX,                                   \
-      "most extra threads for queries; capped at the cores minus one")                             \
+      "maximum extra threads for queries; capped at the cores minus one")                          \
     X(net, listen, TEXT, "127.0.0.1:7001", 0, 0, "host:port to listen on")                         \
     X(net, encrypt, TEXT, "yes", 0, 0, "yes (between machines) or always (also within a machine)") \
     X(net, peers, TEXT, "", 0, 0,                                                                  \
@@ -36,18 +36,18 @@
     X(cluster, shards, NUMBER, "1024", 1, SHARD_COUNT_MAX,                                         \
       "number of shards, a power of two; fixed when the cluster is created")                       \
     X(cluster, initial_targets, NUMBER, "2", 1, 4096,                                              \
-      "number of targets (disks) to wait for before the first write")                              \
+      "number of disks to wait for before the first write")                                        \
     X(cluster, lease, TIME, "3s", 500, 60000,                                                      \
       "how long a chunkserver may serve after its last heartbeat")                                 \
     X(cluster, down_out, TIME, "10m", 1000, UINT64_MAX,                                            \
-      "first value of the policy down_out; change it with cairn config set")                       \
+      "initial value of down_out; change it with cairn config set")                                \
     X(raft, heartbeat, TIME, "100ms", 10, 10000, "interval of the leader's Raft heartbeats")       \
     X(raft, election, TIME, "500ms", 50, 60000,                                                    \
       "Raft election timeout; randomized up to twice this value")                                  \
     X(raft, snapshot_rate, SIZE, "200MiB", 64 << 10, UINT64_MAX,                                   \
-      "most bytes per second for fetching a checkpoint from a peer")                               \
+      "maximum bytes per second for fetching a checkpoint from a peer")                            \
     X(raft, catch_up_log, SIZE, "1GiB", 1 << 20, UINT64_MAX,                                       \
-      "most log that the leader keeps in memory for a metaserver that catches up")                 \
+      "maximum log that the leader keeps in memory for a lagging metaserver")                      \
     X(store, checkpoint_log, SIZE, "64MiB", 1 << 20, UINT64_MAX,                                   \
       "write a checkpoint after this much log; up to 8 times more if it is large")                 \
     X(store, checkpoint_every, TIME, "10m", 1000, UINT64_MAX,                                      \

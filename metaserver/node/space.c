@@ -154,10 +154,11 @@ static void change(struct space *s, enum space_level level)
 {
     unsigned long long left = s->bytes_free >> 20;
     if (level == SPACE_OK)
-        log_info("meta.space", "level=ok free_mib=%llu: changes are taken again", left);
+        log_info("meta.space", "level=ok free_mib=%llu: accepting changes again", left);
     else if (s->place[0] == '\0')
         log_error("meta.space",
-                  "level=%s: the database nearly fills database_max; set a larger one and restart",
+                  "level=%s: the database has almost reached database_max; increase that setting "
+                  "and restart",
                   level_names[level]);
     else
         log_error("meta.space", "level=%s free_mib=%llu: free some space on the disk of %s",
@@ -203,7 +204,7 @@ static void hand_over(struct space *s)
     if (to == 0 || loop_now_ms() < s->hand_over_at_ms)
         return;
     s->hand_over_at_ms = loop_now_ms() + HAND_OVER_MS;
-    log_warn("meta.space", "level=%s: m%u has free space and takes over as leader",
+    log_warn("meta.space", "level=%s: transferring leadership to m%u, which has free space",
              level_names[s->level], to);
     (void)raft_driver_transfer_to(s->m->driver, to);
 }

@@ -65,7 +65,7 @@ static int make_dir(const char *path, struct err_text *why)
 {
     if (mkdir(path, 0750) == 0 || errno == EEXIST)
         return 0;
-    return err_set(ERR_IO, why, "cannot make %.180s: %s", path, strerror(errno));
+    return err_set(ERR_IO, why, "cannot create %.180s: %s", path, strerror(errno));
 }
 
 static int open_state(struct metaserver *m, struct err_text *why)
@@ -151,7 +151,7 @@ static int fill(struct metaserver *m, const char *dir, struct checkpoint_id id,
         return -ERR_IO;
     int status = kv_lmdb_open(dir, m->options.database_max, &kv);
     if (status != 0)
-        return err_set((enum err) - status, why, "cannot make a database in %.180s: %s", dir,
+        return err_set((enum err) - status, why, "cannot create a database in %.180s: %s", dir,
                        err_text(status));
     status = fs_load_begin(kv, &load);
     if (status == 0) {
@@ -162,11 +162,11 @@ static int fill(struct metaserver *m, const char *dir, struct checkpoint_id id,
                           unread.text);
         int ended = fs_load_end(load, &config);
         if (status == 0 && ended == -ERR_CORRUPT)
-            (void)err_set(ERR_CORRUPT, why, "the checkpoint does not hold a whole state");
+            (void)err_set(ERR_CORRUPT, why, "the checkpoint is incomplete");
         status = status != 0 ? status : ended;
     }
     if (status != 0 && why->text[0] == '\0') /* the checkpoint may be a good one */
-        (void)err_set((enum err) - status, why, "cannot fill the database in %.180s: %s", dir,
+        (void)err_set((enum err) - status, why, "cannot load the database in %.180s: %s", dir,
                       err_text(status));
     if (status == 0)
         status = take_config(bytes_slice(&config), ret_config, why);
@@ -231,8 +231,8 @@ static bool reaches_log(const struct metaserver *m, struct checkpoint_id id)
 static int no_good_checkpoint(const struct metaserver *m, struct err_text *why)
 {
     return err_set(ERR_FAULTY_LOG, why,
-                   "no good checkpoint for a log that begins at entry %llu; move %.120s away and "
-                   "start again: the other metaservers refill this one",
+                   "no valid checkpoint for a log that starts at entry %llu; move %.120s aside and "
+                   "restart to resync from the other metaservers",
                    (unsigned long long)m->recovery.first_index, m->options.data);
 }
 
@@ -360,7 +360,7 @@ static int compact(struct metaserver *m, struct err_text *why)
     if (status == 0) /* the old mark must not vouch for a copy that is not flushed */
         status = meta_mark_database(m, "building", why);
     if (status != 0) {
-        log_warn("database.compact", "error=%s: the database stays as it is", err_name(status));
+        log_warn("database.compact", "error=%s: the database was left unchanged", err_name(status));
         (void)remove_dir(fresh, NULL);
         return 0;
     }
@@ -387,8 +387,8 @@ static int check_log_end(const struct metaserver *m, struct err_text *why)
     if (applied <= m->recovery.last_index || applied <= m->checkpoint.index)
         return 0;
     return err_set(ERR_FAULTY_LOG, why,
-                   "the log ends at entry %llu, but entries up to %llu were in it; nothing was "
-                   "changed. Move %.80s away and start again: the other metaservers refill it",
+                   "the log ends at entry %llu, but previously reached entry %llu; nothing was "
+                   "changed. Move %.80s aside and restart to resync from the other metaservers",
                    (unsigned long long)m->recovery.last_index, (unsigned long long)applied,
                    m->options.data);
 }
@@ -419,7 +419,8 @@ static int open_database(struct metaserver *m, struct err_text *why)
             return status; /* the database is intact; a rebuild would not help */
     }
     if (status != 0) {
-        log_warn("database.rebuild", "trusted=%d: from checkpoint and log", trusted);
+        log_warn("database.rebuild", "trusted=%d: rebuilding from the checkpoint and the log",
+                 trusted);
         status = rebuild(m, why);
     } else {
         status = compact(m, why);
@@ -464,17 +465,17 @@ static int open_member_file(struct metaserver *m, bool is_new, struct err_text *
                         : member_file_load(m->options.data, &m->cluster, (uint32_t)m->options.id,
                                            &m->member, why);
     if (status == -ERR_NO_ENTRY && !is_new)
-        return err_set(ERR_NO_ENTRY, why,
-                       "%.80s is not empty and has no file \"member\": an earlier version of Cairn "
-                       "made it, and nothing converts it, or it is no metaserver's. Give an empty "
-                       "directory",
-                       m->options.data);
+        return err_set(
+            ERR_NO_ENTRY, why,
+            "%.80s is not empty and has no file \"member\": it is not a metaserver directory, or "
+            "is from an earlier release that cannot be converted. Use an empty directory",
+            m->options.data);
     if (status != -ERR_NO_ENTRY)
         return status;
     m->member = (struct member_file){.state = MEMBER_NEW, .life = random_u64() | 1};
     status = meta_store_member_file(m);
     return status == 0 ? 0
-                       : err_set((enum err) - status, why, "cannot write in %.180s: %s",
+                       : err_set((enum err) - status, why, "cannot write to %.180s: %s",
                                  m->options.data, err_text(status));
 }
 
@@ -488,7 +489,7 @@ int meta_open(struct metaserver *m, struct err_text *why)
     if (status != 0)
         return status;
     if (is_new && mkdir(m->options.data, 0750) != 0 && errno != EEXIST)
-        return err_set(ERR_IO, why, "cannot make the data directory %.160s: %s", m->options.data,
+        return err_set(ERR_IO, why, "cannot create the data directory %.160s: %s", m->options.data,
                        strerror(errno));
     status = open_member_file(m, is_new, why);
     if (status != 0)
@@ -498,8 +499,8 @@ int meta_open(struct metaserver *m, struct err_text *why)
     if (log_options.create && !m->options.join &&
         !raft_config_find(&m->peers, (uint32_t)m->options.id))
         return err_set(ERR_CONFIG, why,
-                       "peers does not name this node (id = %llu); one that is to be added to a "
-                       "cluster needs join = yes",
+                       "peers does not include this metaserver (id = %llu); to add it to an "
+                       "existing cluster, set join = yes",
                        (unsigned long long)m->options.id);
     path_of(m, path, "database");
     m->database = xstrdup(path);
@@ -509,13 +510,13 @@ int meta_open(struct metaserver *m, struct err_text *why)
     if (status != 0)
         return status;
     if (m->recovery.verdict == LOG_FAULTY)
-        return err_set(
-            ERR_FAULTY_LOG, why,
-            "the log is damaged (%.120s); nothing was changed. Move %.60s away and start again: "
-            "the other metaservers refill this one",
-            m->recovery.reason.text, m->options.data);
+        return err_set(ERR_FAULTY_LOG, why,
+                       "the log is damaged (%.120s); nothing was changed. Move %.60s aside and "
+                       "restart to resync from the other metaservers",
+                       m->recovery.reason.text, m->options.data);
     if (m->recovery.verdict == LOG_TORN_TAIL)
-        log_warn("log.torn_tail", "from=%llu why=\"%s\": never acknowledged, truncated",
+        log_warn("log.torn_tail",
+                 "from=%llu why=\"%s\": truncated entries that were never acknowledged",
                  (unsigned long long)m->recovery.cut_index, m->recovery.reason.text);
     path_of(m, path, "checkpoints");
     status =
@@ -578,8 +579,8 @@ int meta_parse_peers(struct metaserver *m, struct err_text *why)
     struct sock_address at;
     if (status == 0 && sock_parse_numeric(m->address, &at, NULL) == 0 && sock_is_wildcard(&at))
         status = err_set(ERR_CONFIG, why,
-                         "%.40s is a wildcard address: give the address that other hosts connect "
-                         "to, with peers = %u=HOST:PORT,...",
+                         "%.40s is a wildcard address: set peers = %u=HOST:PORT,... to the address "
+                         "that other hosts connect to",
                          m->address, self);
     return status;
 }

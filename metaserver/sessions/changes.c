@@ -160,7 +160,7 @@ void changes_refuse(struct metaserver *m, struct rpc_request *take_request, int 
     if (meta_refresh_view(m) != 0 || raft_driver_is_behind_answers(m->driver) ||
         is_under_way(m, take_request) || !raft_driver_leads(m->driver))
         rpc_reply_error(take_request, -ERR_BUSY,
-                        status == -ERR_NO_SPACE ? "waits for free disk space" : "", NULL);
+                        status == -ERR_NO_SPACE ? "waiting for free disk space" : "", NULL);
     else if (fs_has_caller(take_request->code) &&
              fs_check_request(m->fs, meta_view(m), take_request->code, take_request->body, &result))
         answer(take_request, result.status, result.code, result.body);
@@ -239,8 +239,10 @@ void changes_submit(struct metaserver *m, struct rpc_request *take_request,
         return;
     }
     if (!is_within_level(m, level)) {
-        rpc_reply_error(take_request, -ERR_VERSION,
-                        "this request needs a higher level; see: cairn upgrade", NULL);
+        rpc_reply_error(
+            take_request, -ERR_VERSION,
+            "this feature is not available until the upgrade is finished; see: cairn upgrade",
+            NULL);
         return;
     }
     struct pending *p = xcalloc(1, sizeof *p);

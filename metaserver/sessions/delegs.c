@@ -214,7 +214,7 @@ void delegs_began(struct metaserver *m)
         return;
     deleg_table_add_unknown(m->sessions->deleg_table, HOLDER_FORMER, 0, false);
     (void)snprintf(wait_for(m, HOLDER_FORMER, until_ms)->name, SESSION_NAME_SIZE,
-                   "before the election");
+                   "a client of the previous leader");
 }
 
 const char *delegs_find_unfenced(struct metaserver *m, struct fs_scope scope)

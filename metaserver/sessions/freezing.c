@@ -102,15 +102,17 @@ static int try_command(struct metaserver *m, uint16_t code, struct slice body, s
     (void)fs_check_request(m->fs, meta_view(m), code, body, &result);
     switch (-result.status) {
     case ERR_NOT_SUPPORTED:
-        return err_set(ERR_REFUSED, why, "the cluster has had too many exports for snapshots");
+        return err_set(ERR_REFUSED, why,
+                       "snapshots are not available, because too many exports have been created in "
+                       "this cluster");
     case ERR_NOT_EMPTY:
         return err_set(ERR_REFUSED, why,
                        "the directory has an entry named " SNAP_DIR "; rename it");
     case ERR_RANGE:
-        return err_set(
-            ERR_REFUSED, why,
-            "a cluster has at most %d snapshots, of %d directories; see: cairn snapshot ls",
-            SNAPSHOTS_MAX, SNAPSHOT_LANES);
+        return err_set(ERR_REFUSED, why,
+                       "a cluster can have at most %d snapshots, of at most %d directories; see: "
+                       "cairn snapshot ls",
+                       SNAPSHOTS_MAX, SNAPSHOT_LANES);
     default:
         return result.status;
     }
@@ -206,7 +208,8 @@ void freezing_on_schedule(struct metaserver *m, struct rpc_request *take_request
     int status = try_command(m, take_request->code, take_request->body, &why);
     if (status == 0 && take_request->remote->has_client_key && may_keep_less(m, take_request->body))
         status =
-            err_set(ERR_REFUSED, &why, "only a server can lower a schedule; run this on a server");
+            err_set(ERR_REFUSED, &why,
+                    "only a server can reduce the retention of a schedule; run this on a server");
     if (status != 0)
         rpc_reply_error(take_request, status, why.text, NULL);
     else

@@ -80,7 +80,7 @@ void obstacles_remove(struct metaserver *m, uint64_t dir)
         if (!is_blamed(o) ||
             !fs_scope_admits(meta_view(m), (struct fs_scope){.dir = dir}, 0, o->root))
             continue;
-        log_warn("snapshot.forced", "client=\"%s\": it keeps a scheduled snapshot waiting",
+        log_warn("snapshot.forced", "client=\"%s\": this client is delaying a scheduled snapshot",
                  o->name);
         end_sessions(m, o, loop_now_ms() < o->held_until_ms);
         o->blamed_ms = 0;

@@ -292,7 +292,7 @@ void pausing_run(struct metaserver *m, const struct paused_command *command, str
     struct err_text why = {""};
     if (p->done) {
         int busy =
-            err_set(ERR_BUSY, &why, "another change of %s is under way", p->command->subject);
+            err_set(ERR_BUSY, &why, "another change to %s is in progress", p->command->subject);
         done(m, arg, &(struct paused_result){.status = busy, .why = why.text});
         return;
     }

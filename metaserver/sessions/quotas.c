@@ -73,7 +73,7 @@ static int check(struct metaserver *m, struct slice request, uint64_t *ret_dir,
     (void)fs_check_request(m->fs, meta_view(m), MSG_quota_change, bytes_slice(&body), &result);
     bytes_release(&body);
     if (result.status == -ERR_RANGE)
-        return err_set(ERR_REFUSED, why, "a cluster has at most %d quotas", FS_QUOTAS_MAX);
+        return err_set(ERR_REFUSED, why, "a cluster can have at most %d quotas", FS_QUOTAS_MAX);
     *ret_dir = ask.dir;
     return result.status == -ERR_BUSY ? PAUSE_NEEDED : result.status;
 }

@@ -96,7 +96,8 @@ int sessions_name_older(struct metaserver *m, unsigned level, struct err_text *w
     }
     return names.count == 0
                ? 0
-               : err_set(ERR_REFUSED, why, "these clients are too old, or silent: %s", names.text);
+               : err_set(ERR_REFUSED, why, "these clients are too old or not responding: %s",
+                         names.text);
 }
 
 void sessions_report_worst(const struct metaserver *m, struct msg_status_r *status)

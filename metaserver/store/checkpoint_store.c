@@ -111,7 +111,7 @@ int checkpoint_store_open(const char *dir, const struct uuid *cluster, uint32_t 
                           struct checkpoint_store **ret_store, struct err_text *why)
 {
     if (mkdir(dir, 0700) != 0 && errno != EEXIST)
-        return err_set((enum err) - err_from_errno(errno), why, "%s: cannot be made: %s", dir,
+        return err_set((enum err) - err_from_errno(errno), why, "cannot create %s: %s", dir,
                        strerror(errno));
     int fd = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (fd < 0)
@@ -297,7 +297,7 @@ static int write_new(struct checkpoint_store *store, struct checkpoint_id id,
     checkpoint_name(id, false, name);
     checkpoint_name(id, true, temporary);
     if (faccessat(store->dir_fd, name, F_OK, 0) == 0)
-        return err_set(ERR_EXISTS, why, "%s: exists already", name);
+        return err_set(ERR_EXISTS, why, "%s: already exists", name);
     int fd = -1;
     int result = checkpoint_create_temporary(store, temporary, &fd);
     if (result != 0)
@@ -383,7 +383,7 @@ static int scan_in(struct scan *s, void *ret_data, size_t size)
 {
     int result = log_read_all(s->fd, ret_data, size, s->offset);
     if (result == -ERR_NO_DATA)
-        return damaged(s, "the file ends early");
+        return damaged(s, "the file is truncated");
     if (result != 0) /* nothing is known about what it holds */
         return err_set((enum err) - result, s->why,
                        "checkpoint %" PRIu64 "-%" PRIu64 " at byte %" PRIu64 ": cannot be read: %s",
@@ -411,8 +411,8 @@ static int scan_header(struct scan *s, const struct checkpoint_store *store)
     }
     if (memcmp(&s->header.cluster, &store->cluster, sizeof s->header.cluster) != 0)
         return err_set(ERR_WRONG_CLUSTER, s->why,
-                       "checkpoint %" PRIu64 "-%" PRIu64 ": of another cluster", s->id.index,
-                       s->id.term);
+                       "checkpoint %" PRIu64 "-%" PRIu64 ": belongs to another cluster",
+                       s->id.index, s->id.term);
     if (s->header.id.index != s->id.index || s->header.id.term != s->id.term)
         return damaged(s, "the file's name and its header differ");
     return 0;
@@ -432,14 +432,14 @@ static int scan_block(struct scan *s, bool *ret_end)
     if (result != 0)
         return result;
     if (!checkpoint_block_good(bytes, &block, s->packed))
-        return damaged(s, "block checksum wrong");
+        return damaged(s, "block checksum mismatch");
     *ret_end = block.raw_size == 0;
     if (*ret_end)
         return 0;
     uLongf raw_size = sizeof s->raw;
     if (uncompress(s->raw, &raw_size, s->packed, block.packed_size) != Z_OK ||
         raw_size != block.raw_size)
-        return damaged(s, "block does not unpack");
+        return damaged(s, "block cannot be decompressed");
     s->sum.block_count++;
     s->sum.raw_bytes += raw_size;
     s->sum.raw_crc = checksum_crc32(s->sum.raw_crc, s->raw, raw_size);
@@ -458,9 +458,9 @@ static int scan_trailer(struct scan *s)
         return damaged(s, "trailer damaged");
     if (trailer.block_count != s->sum.block_count || trailer.raw_bytes != s->sum.raw_bytes ||
         trailer.raw_crc != s->sum.raw_crc)
-        return damaged(s, "blocks missing or exchanged");
+        return damaged(s, "blocks missing or out of order");
     if (fstat(s->fd, &status) != 0 || (uint64_t)status.st_size != s->offset)
-        return damaged(s, "bytes behind the end");
+        return damaged(s, "unexpected data after the end");
     return 0;
 }
 

@@ -50,7 +50,7 @@ bool log_file_name_parse(const char *text, struct log_file_name *ret_name)
 int log_dir_open(const char *dir, bool create, int *ret_fd, struct err_text *why)
 {
     if (create && mkdir(dir, 0700) != 0 && errno != EEXIST)
-        return err_set((enum err) - err_from_errno(errno), why, "%s: cannot be made: %s", dir,
+        return err_set((enum err) - err_from_errno(errno), why, "cannot create %s: %s", dir,
                        strerror(errno));
     int fd = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (fd < 0)
@@ -352,19 +352,20 @@ int log_identity_parse(const void *bytes, size_t size, struct log_identity *ret_
                "\nsegment-size %" SCNu64,
                &version, cluster, &identity.node, &identity.segment_size_bytes) != 4 ||
         uuid_parse(cluster, &identity.cluster) != 0)
-        return err_set(ERR_FAULTY_LOG, why, "identity: not understood");
+        return err_set(ERR_FAULTY_LOG, why, "identity: invalid format");
     (void)identity_format(&identity, version, again);
     if (strlen(again) != size || memcmp(text, again, size) != 0)
-        return err_set(ERR_FAULTY_LOG, why, "identity: checksum wrong");
+        return err_set(ERR_FAULTY_LOG, why, "identity: checksum mismatch");
     if (version != LOG_FORMAT_VERSION)
-        return err_set(ERR_VERSION, why,
-                       "it has format %u, this program knows %d, and nothing converts it: use the "
-                       "version of Cairn that made it, or move the data directory away",
-                       version, LOG_FORMAT_VERSION);
+        return err_set(
+            ERR_VERSION, why,
+            "the log has format %u, but this program supports format %d and cannot convert it; use "
+            "the release that created it, or move the data directory aside",
+            version, LOG_FORMAT_VERSION);
     if (identity.segment_size_bytes < LOG_SEGMENT_SIZE_MIN ||
         identity.segment_size_bytes % LOG_BLOCK_SIZE != 0 ||
         identity.segment_size_bytes > (uint64_t)1 << 32)
-        return err_set(ERR_FAULTY_LOG, why, "identity: impossible segment size");
+        return err_set(ERR_FAULTY_LOG, why, "identity: invalid segment size");
     *ret_identity = identity;
     return 0;
 }

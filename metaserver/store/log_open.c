@@ -38,7 +38,7 @@ static int dir_format(struct log_store *store, const struct log_listing *listing
     uint8_t first[LOG_VOTE_FILE_SIZE], found[LOG_VOTE_FILE_SIZE];
     vote_image_first(&identity, first);
     if (listing->segment_count > 0)
-        return err_set(ERR_NOT_EMPTY_STATE, why, "%s: holds log segments but no identity file",
+        return err_set(ERR_NOT_EMPTY_STATE, why, "%s: contains log segments but no identity file",
                        store->dir);
     if (listing->vote) {
         size_t size;
@@ -47,8 +47,8 @@ static int dir_format(struct log_store *store, const struct log_listing *listing
             return err_set((enum err) - result, why, "%s: the vote file cannot be read: %s",
                            store->dir, err_text(result));
         if (size != sizeof found || memcmp(first, found, sizeof found) != 0)
-            return err_set(ERR_NOT_EMPTY_STATE, why, "%s: holds a vote file but no identity file",
-                           store->dir);
+            return err_set(ERR_NOT_EMPTY_STATE, why,
+                           "%s: contains a vote file but no identity file", store->dir);
     }
     int result = log_file_replace(store->dir_fd, "vote", first, sizeof first);
     if (result == 0)

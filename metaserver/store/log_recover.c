@@ -221,8 +221,8 @@ static uint32_t judge_bad(struct log_recover *r, const struct place *p, const st
         take_header(r, h);
         if (h->count > 0)
             mark_faulty(r, h->first_index, r->last_index);
-        note(r, had_reason, "checksum wrong in an acknowledged batch", p->owner.segment, h->batch,
-             p->block);
+        note(r, had_reason, "checksum mismatch in an acknowledged batch", p->owner.segment,
+             h->batch, p->block);
         r->next_batch = h->batch + 1;
         return p->block + (uint32_t)log_blocks_for(h->payload_size);
     }
@@ -241,10 +241,10 @@ static void enter_segment(struct log_recover *r, uint64_t segment, uint64_t firs
         r->next_batch = first_batch;
     } else if (segment != r->segment_last + 1) {
         mark_unknown(r);
-        note(r, had_reason, "the segment before it is missing", segment, first_batch, 0);
+        note(r, had_reason, "the previous segment is missing", segment, first_batch, 0);
     } else if (first_batch != r->next_batch) {
         mark_unknown(r);
-        note(r, had_reason, "batches before it are missing", segment, first_batch, 0);
+        note(r, had_reason, "earlier batches are missing", segment, first_batch, 0);
     }
     /* A torn batch of the same number was given up by the recovery that began this segment. */
     r->torn = false;

@@ -125,7 +125,8 @@ int log_vote_unpack(const uint8_t image[LOG_VOTE_FILE_SIZE], const struct uuid *
             "term and vote: slot %u is damaged and may have held a newer vote than %" PRIu64,
             (unsigned)!newest, record->sequence);
     if (record->node != node || memcmp(&record->cluster, cluster, sizeof *cluster) != 0)
-        return err_set(ERR_WRONG_CLUSTER, why, "term and vote: of another cluster or node");
+        return err_set(ERR_WRONG_CLUSTER, why,
+                       "term and vote: the file belongs to another cluster or node");
     *ret_record = *record;
     *ret_repaired = slots[0].hurt || slots[1].hurt;
     return 0;

@@ -115,9 +115,8 @@ int member_file_load(const char *dir, const struct uuid *cluster, uint32_t node,
         return err_set((enum err) - status, why, "%.120s/" MEMBER_FILE_NAME ": cannot be read: %s",
                        dir, err_text(status));
     return err_set((enum err) - status, why,
-                   "%.120s/" MEMBER_FILE_NAME
-                   ": %s; nothing was changed. Move the directory away and "
-                   "start again: the other metaservers refill it",
+                   "%.120s/" MEMBER_FILE_NAME ": %s; nothing was changed. Move the directory aside "
+                   "and restart to resync from the other metaservers",
                    dir, err_text(status));
 }
 

@@ -123,8 +123,9 @@ static void note_slow(struct metaserver *m, struct target_report *h, const struc
     uint64_t now_ms = loop_now_ms();
     bool is_new = h->pace != PACE_SLOW;
     if (is_new && !t->aside) {
-        log_warn("target.slow", "target=%u name=%s address=%s: it is much slower than the others",
-                 t->id, t->name, t->address);
+        log_warn("target.slow",
+                 "target=%u name=%s address=%s: this disk is much slower than the others", t->id,
+                 t->name, t->address);
         bool was_long_good = h->pause_ms == 0 || now_ms > h->again_ms + AGAIN_MAX_MS;
         h->pause_ms =
             was_long_good || h->pause_ms * 2 < first_pause_ms ? first_pause_ms : h->pause_ms * 2;

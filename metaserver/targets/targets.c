@@ -185,24 +185,25 @@ int targets_suffice(const struct metaserver *m, unsigned layout, struct err_text
     layout_set_add(&wanted, (uint8_t)layout);
     if (!shard_table_fits(t, wanted))
         return err_set(ERR_REFUSED, why,
-                       "too many combinations of replicas and disks are in use for %u shards; "
-                       "choose one of those",
+                       "too many combinations of replica count and disk class are in use for %u "
+                       "shards; choose one that is already in use",
                        t->shard_count);
     for (const struct target *x = t->targets; x < t->targets + t->target_count; x++)
         count += x->disk_class == layout_class(layout) && targets_is_heard(m, x) &&
                  target_ring_weight(x) > 0;
     if (shard_table_class_lacks_hosts(t, layout))
-        return err_set(
-            ERR_REFUSED, why,
-            "%u replicas need disks of class %s on as many servers, which are up and stay",
-            layout_copies(layout), disk_class_name(layout_class(layout)));
+        return err_set(ERR_REFUSED, why,
+                       "%u replicas need disks of class %s on as many servers that are up and not "
+                       "being drained",
+                       layout_copies(layout), disk_class_name(layout_class(layout)));
     if (count >= layout_copies(layout))
         return 0;
     if (layout_is_cold(layout))
-        return err_set(ERR_REFUSED, why, "%s needs %u disks that are up and stay; there are %u",
+        return err_set(ERR_REFUSED, why,
+                       "%s needs %u disks that are up and not being drained; there are %u",
                        layout_text(layout).text, layout_copies(layout), count);
     return err_set(ERR_REFUSED, why,
-                   "%u replicas need as many %s%s that are up and stay; there are %u",
+                   "%u replicas need as many %s%s that are up and not being drained; there are %u",
                    layout_copies(layout), layout_class(layout) ? "disks" : "chunkservers",
                    disk_class_suffix(layout_class(layout)).text, count);
 }

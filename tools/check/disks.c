@@ -33,7 +33,7 @@ int disks_refresh(struct disks *d)
                            MSG_shard_table_r, &answer, &d->why);
     if (status == 0 && (decode_shard_table_r(bytes_slice(&answer), &r) != 0 ||
                         shard_table_update(&d->table, &r) != 0))
-        status = err_set(ERR_PROTOCOL, &d->why, "the shard table cannot be read");
+        status = err_set(ERR_PROTOCOL, &d->why, "cannot read the shard table");
     bytes_release(&answer);
     return status;
 }
@@ -58,7 +58,7 @@ int disks_open(const char *cluster, struct disks *d)
     if (status == 0)
         return EXIT_GOOD;
     disks_close(d);
-    return complain(status, "no shard table from %s (%s)", cluster, d->why.text);
+    return complain(status, "cannot get the shard table from %s (%s)", cluster, d->why.text);
 }
 
 static void peer_destroy(struct peer *p)

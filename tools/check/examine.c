@@ -97,11 +97,12 @@ void file_report_add(struct file_report *f, const struct chunk_report *c, bool i
 const char *file_cut_obstacle(const struct file_report *f)
 {
     if (f->is_unchecked || f->may_return || f->differs)
-        return "a server may still have the bytes; see: cairn health";
+        return "a server may still have the data; see: cairn health";
     if (f->first_lost != f->good_size)
-        return "good bytes follow the loss; restore the file, or overwrite what is lost";
+        return "intact data follows the lost range; restore the file, or overwrite that range";
     /* Only a mount trims a chunk, and health would go on counting the bad blocks behind the end. */
-    return f->ends_in_bad_block ? "bad blocks; cut it on a mount: truncate -s SIZE FILE" : NULL;
+    return f->ends_in_bad_block ? "bad blocks; truncate the file on a mount: truncate -s SIZE FILE"
+                                : NULL;
 }
 
 /* ---- the copies of one chunk ---- */
@@ -114,7 +115,8 @@ int copy_ask(struct disks *d, const struct msg_chunk_check *m, struct copy_repor
     if (status == 0 &&
         (decode_chunk_check_r(bytes_slice(&answer), &r) != 0 || r.state < COPY_PRESENT ||
          r.state > COPY_UNUSABLE || (r.bad.size != 0 && r.bad.size != sizeof copy->bad)))
-        status = err_set(ERR_PROTOCOL, &d->why, "unexpected reply: does it run another version?");
+        status = err_set(ERR_PROTOCOL, &d->why,
+                         "unexpected reply; the server may be running a different release");
     if (status == 0) {
         *copy = (struct copy_report){.target = copy->target,
                                      .presence = (enum copy_presence)r.state,

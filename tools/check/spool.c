@@ -39,7 +39,8 @@ static const char *temporary_directory(void)
 
 static int temporary_error(struct err_text *why)
 {
-    return err_set(ERR_IO, why, "a temporary file in %s: %s; free some space, or set TMPDIR",
+    return err_set(ERR_IO, why,
+                   "cannot use a temporary file in %s: %s; free some space, or set TMPDIR",
                    temporary_directory(), strerror(errno));
 }
 

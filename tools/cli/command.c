@@ -50,8 +50,8 @@ static int take_value(struct arguments *a, int index, const char *rest, int argc
     const struct option_row *row = &a->command->options[index];
     a->values[index] = "";
     if (row->kind == OPTION_LIST && a->repeated_count == REPEATED_MAX)
-        return err_set(ERR_CONFIG, why, "more than %d times --%s and the like", REPEATED_MAX,
-                       row->name);
+        return err_set(ERR_CONFIG, why, "too many repeated options (the limit is %d) at --%s",
+                       REPEATED_MAX, row->name);
     if (row->kind == OPTION_SWITCH)
         return rest ? err_set(ERR_CONFIG, why, "--%s takes no value", row->name) : 0;
     const char *next = rest ? rest : *at + 1 < argc ? argv[*at + 1] : NULL;
@@ -275,7 +275,7 @@ int command_end(int code)
         return code;
     if (error != EPIPE) /* `cairn job ls | head -1`: the reader has had enough */
         (void)complain_text(EXIT_ERROR, "standard output: %s",
-                            error ? strerror(error) : "a part of it could not be written");
+                            error ? strerror(error) : "some output could not be written");
     return code == EXIT_GOOD ? EXIT_ERROR : code;
 }
 
@@ -315,13 +315,16 @@ static const char *advice(int status)
     case ERR_UNREACHABLE:
     case ERR_NOT_LEADER:
     case ERR_CLOSED:
-        return "\n  try: cairn meta ls       (are most metaservers up?)";
+        return "\n"
+               "  try: cairn meta ls       (check that the metaservers have quorum)";
     case ERR_UNAVAILABLE:
-        return "\n  try: cairn server ls     (a server that holds the data is down: start it)";
+        return "\n"
+               "  try: cairn server ls     (a server that stores the data is down; start it)";
     case ERR_NO_SPACE:
         return "\n  try: cairn server ls     (delete files or add a chunkserver)";
     case ERR_NO_SESSION:
-        return "\n  the connection was lost for too long: run the command again";
+        return "\n"
+               "  the connection was down for too long; run the command again";
     default:
         return "";
     }

@@ -28,6 +28,7 @@ int confirm_or_refuse(bool is_given, const char *question)
         return EXIT_GOOD;
     if (isatty(STDIN_FILENO))
         return complain_text(EXIT_REFUSED, "nothing was changed: not confirmed");
-    return complain_text(
-        EXIT_REFUSED, "nothing was changed: no terminal to ask on\n  if you are sure, add --yes");
+    return complain_text(EXIT_REFUSED,
+                         "nothing was changed: there is no terminal to ask for confirmation\n"
+                         "  if you are sure, add --yes");
 }

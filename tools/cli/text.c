@@ -239,5 +239,5 @@ const char *text_start_metaserver(struct slice address)
 {
     return address.size > 4 && memcmp(address.data, "127.", 4) == 0
                ? "start it: cairn dev start"
-               : "on its machine run: sudo systemctl start cairn-metaserver";
+               : "run on that server: sudo systemctl start cairn-metaserver";
 }

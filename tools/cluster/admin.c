@@ -29,7 +29,8 @@ static int ask(struct blocking_client *b, struct wire_message message, uint16_t 
     int status = blocking_leader_call(b, message.code, bytes_slice(&body), &got, out, why);
     bytes_release(&body);
     if (status == 0 && got != wanted)
-        status = err_set(ERR_PROTOCOL, why, "unexpected reply: does it run another version?");
+        status = err_set(ERR_PROTOCOL, why,
+                         "unexpected reply; the server may be running a different release");
     if (status != 0 && why->text[0] == '\0')
         (void)err_set((enum err) - status, why, "%s", err_text(status));
     return status;
@@ -55,7 +56,9 @@ int admin_ask_paused(struct blocking_client *b, struct wire_message message, uin
         bool may_pass = status == -ERR_LOCKED || status == -ERR_BUSY || status == -ERR_TIMEOUT;
         if (!may_pass || next_ms >= end_ms)
             return status;
-        (void)fprintf(stderr, "cairn: all clients must take part; %s; trying again\n", why->text);
+        (void)fprintf(
+            stderr, "cairn: this operation needs a response from every client; %s; trying again\n",
+            why->text);
         for (uint64_t now_ms; (now_ms = loop_now_ms()) < next_ms;)
             (void)usleep((useconds_t)(next_ms - now_ms < 500 ? next_ms - now_ms : 500) * 1000);
     }
@@ -168,10 +171,11 @@ int rate_parse(const char *text, uint64_t *ret_rate, struct err_text *why)
     if (size > 2 && strcmp(text + size - 2, "/s") == 0)
         size -= 2;
     if (size >= sizeof number)
-        return err_set(ERR_CONFIG, why, "'%.40s' is no rate (example: 150M)", text);
+        return err_set(ERR_CONFIG, why, "'%.40s' is not a valid rate (example: 150M)", text);
     (void)snprintf(number, sizeof number, "%.*s", (int)size, text);
     if (conf_parse_size(number, ret_rate, NULL) != 0)
-        return err_set(ERR_CONFIG, why, "'%.40s' is no rate (example: 150M; 0 = no limit)", text);
+        return err_set(ERR_CONFIG, why, "'%.40s' is not a valid rate (example: 150M; 0 = no limit)",
+                       text);
     return 0;
 }
 

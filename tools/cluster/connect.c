@@ -62,9 +62,10 @@ int cluster_of(const struct arguments *a, char ret_cluster[CLUSTER_TEXT_MAX])
     if (cluster_find(a, ret_cluster))
         return EXIT_GOOD;
     return complain_text(
-        EXIT_USAGE, "which cluster?\n"
-                    "  try: --cluster DIRECTORY (of cairn dev up, or with the files metaservers "
-                    "and key), or set CAIRN_CLUSTER, or run the command inside a mount");
+        EXIT_USAGE,
+        "no cluster was specified\n"
+        "  try: --cluster DIRECTORY (created by cairn dev up, or containing the files metaservers "
+        "and key), or set CAIRN_CLUSTER, or run the command inside a mount");
 }
 
 static int start_client(const struct client_options *options, struct blocking_client **ret_client)

@@ -31,8 +31,9 @@ int follow_check(const char *path, uint32_t link_uid, uint32_t target_uid)
         return 0;
     if (!has_told)
         (void)complain_text(EXIT_NOT_ALLOWED,
-                            "%s: a symbolic link of uid %u leads to something of uid %u\n"
-                            "  root does not follow it; if that place is meant, write its own path",
+                            "%s: a symbolic link owned by uid %u points to a file owned by uid %u\n"
+                            "  for safety, root does not follow such links; if you mean that file, "
+                            "specify its real path",
                             path, link_uid, target_uid);
     has_told = true;
     return -ERR_ACCESS;

@@ -55,8 +55,8 @@ static int find_machine(const struct msg_status_r *s, const char *word, uint32_t
             (strcmp(word, number) != 0 && !slice_equal(m.machine, slice_str(word))))
             continue;
         if (node != 0)
-            return err_set(ERR_INVALID, why, "two machines are called %.60s; name m%u or m%u", word,
-                           node, m.node);
+            return err_set(ERR_INVALID, why, "two servers are named %.60s; specify m%u or m%u",
+                           word, node, m.node);
         node = m.node;
     }
     *ret_node = node;
@@ -70,7 +70,8 @@ int machines_choose(const struct msg_status_r *s, const char *const *names, unsi
     struct target_set small = {0}, one;
     unsigned count = 0;
     if (name_count > TARGETS_CHOSEN_MAX)
-        return err_set(ERR_LIMIT, why, "more than %d servers at once", TARGETS_CHOSEN_MAX);
+        return err_set(ERR_LIMIT, why, "you can specify at most %d servers at once",
+                       TARGETS_CHOSEN_MAX);
     for (unsigned i = 0; i < name_count; i++) {
         uint32_t node = 0;
         size_t size = strlen(small.text);

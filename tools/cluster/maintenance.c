@@ -56,13 +56,13 @@ static int check_back(const struct msg_status_r *s, const struct rec_target_stat
         return 0;
     (void)target_name(s, t->target, name);
     if (t->state != TARGET_UP || t->heard_ms >= SILENT_MS)
-        return err_set(ERR_BUSY, why, "%s is away", name);
+        return err_set(ERR_BUSY, why, "%s is down", name);
     if (t->slots_in_sync < t->slots)
         return err_set(ERR_BUSY, why, "%s has %u of %u shards in sync", name, t->slots_in_sync,
                        t->slots);
     while (rec_meta_status_next(&cursor, &m))
         if (m.in_maintenance && (!m.up || m.joining) && is_same_machine(m.address, t->address))
-            return err_set(ERR_BUSY, why, "metaserver m%u does not take part yet", m.node);
+            return err_set(ERR_BUSY, why, "metaserver m%u has not rejoined yet", m.node);
     return 0;
 }
 
@@ -73,7 +73,7 @@ static int check_metas_back(const struct msg_status_r *s, const struct target_se
     struct rec_meta_status m;
     for (struct slice at = s->metas.raw; rec_meta_status_next(&at, &m);)
         if (target_set_has_meta(set, m.node) && (!m.up || m.joining))
-            return err_set(ERR_BUSY, why, "metaserver m%u does not take part yet", m.node);
+            return err_set(ERR_BUSY, why, "metaserver m%u has not rejoined yet", m.node);
     return 0;
 }
 
@@ -89,7 +89,7 @@ static int check_drained(const struct msg_status_r *s, const struct rec_target_s
     if (t->slots > 0)
         return err_set(ERR_BUSY, why, "%s is being drained, and has %u shards left", name,
                        t->slots);
-    return needed ? err_set(ERR_BUSY, why, "the quorum needs metaserver m%u", needed) : 0;
+    return needed ? err_set(ERR_BUSY, why, "metaserver m%u is needed for quorum", needed) : 0;
 }
 
 typedef int target_check_fn(const struct msg_status_r *s, const struct rec_target_status *t,

@@ -34,7 +34,8 @@ static void on_reply(void *arg, struct rpc_reply *reply)
         (void)err_set((enum err) - reply->status, q->why, "%s",
                       reply->detail[0] ? reply->detail : err_text(reply->status));
     else if (reply->code != q->wanted_code)
-        q->status = err_set(ERR_PROTOCOL, q->why, "unexpected reply: does it run another version?");
+        q->status = err_set(ERR_PROTOCOL, q->why,
+                            "unexpected reply; the server may be running a different release");
     else
         bytes_append(q->out, reply->body.data, reply->body.size);
     if (q->status == 0 && q->payload && reply->payload)
@@ -86,7 +87,7 @@ int member_fetch_piece(const struct member *one, const struct msg_snapshot_fetch
     ask(&q, one->key, one->address, ROLE_META, &call);
     if (q.status == 0 && (decode_snapshot_fetch_r(bytes_slice(&out), &r) != 0 || piece->size == 0 ||
                           r.crc != checksum_crc32(0, piece->data, piece->size)))
-        q.status = err_set(ERR_CORRUPT, why, "a piece was damaged on its way");
+        q.status = err_set(ERR_CORRUPT, why, "data was corrupted in transit");
     if (q.status == 0)
         *ret_file_size = r.total;
     bytes_release(&body);
@@ -200,7 +201,7 @@ static void ask_all(struct members *m, const struct msg_meta_member_r *said)
         if (one->status == 0 &&
             memcmp(&one->said.cluster, &said->cluster, sizeof said->cluster) != 0)
             one->status = err_set(ERR_WRONG_CLUSTER, &one->why,
-                                  "a metaserver of another cluster listens there");
+                                  "a metaserver of another cluster is listening at that address");
         take_space(one);
     }
     find_leader(m);
@@ -276,8 +277,9 @@ int members_of(const struct arguments *a, struct members *ret_members)
     if (status == -ERR_CONFIG)
         return complain_text(EXIT_USAGE, "%s", why.text);
     return complain_text((enum exit_code)exit_of(status),
-                         "no metaserver of %s answers (%s): %s\n  start them: their services, or "
-                         "cairn dev start --dir DIRECTORY all",
+                         "no metaserver of %s is responding (%s): %s\n"
+                         "  start the cairn-metaserver services; for a test cluster, run: cairn "
+                         "dev start --dir DIRECTORY all",
                          cluster, why.text, err_text(status));
 }
 

@@ -65,8 +65,8 @@ static int fetch_led(const char *cluster, struct members *ret, struct err_text *
 static int give_up(const char *what, uint32_t node, unsigned wait_s, const struct err_text *why)
 {
     return complain_text(EXIT_NO_LEADER,
-                         "m%u was not %s within %u s: %s\n  try: cairn meta ls, and then the same "
-                         "command again",
+                         "m%u was not %s within %u s: %s\n"
+                         "  try: cairn meta ls, then run this command again",
                          node, what, wait_s, why->text);
 }
 
@@ -97,10 +97,10 @@ static void say_progress(struct adding *a, const struct members *all, const stru
                      text_count(all->leader->said.last_index, all_text),
                      text_plural(all->leader->said.last_index, "entry", "entries"));
     else if (a->keeper == KEPT_BY_COMMAND && !a->is_silence_said)
-        (void)printf("waiting until m%u at %s answers the leader\n", a->node, one->address);
+        (void)printf("waiting for m%u at %s to respond to the leader\n", a->node, one->address);
     else if (a->keeper == KEPT_BY_OPERATOR)
-        (void)printf("m%u does not answer at %s yet; start it there, with join = yes and an empty "
-                     "directory\n",
+        (void)printf("m%u is not responding at %s yet; start it there with join = yes and an empty "
+                     "data directory\n",
                      a->node, one->address);
     a->is_silence_said = !one->is_up;
     (void)fflush(stdout);
@@ -113,14 +113,15 @@ static int add_step(struct adding *a, const struct members *all, struct err_text
     if (!one)
         return ask_change(all->leader, META_CHANGE_ADD, a->node, a->address, why);
     if (strcmp(one->address, a->address) != 0)
-        return err_set(ERR_EXISTS, why, "m%u is at %s; remove it first, or take another number",
+        return err_set(ERR_EXISTS, why,
+                       "m%u already exists at %s; remove it first, or choose another number",
                        a->node, one->address);
     if (one->is_voter) {
         a->is_done = true;
         return 0;
     }
     if (!a->is_learner_said)
-        (void)printf("m%u is a learner: it is being filled\n", a->node);
+        (void)printf("m%u is a learner (non-voting) and is syncing\n", a->node);
     a->is_learner_said = true;
     int status = ask_change(all->leader, META_CHANGE_PROMOTE, a->node, "", why);
     if (status == -ERR_BUSY)
@@ -143,9 +144,10 @@ int meta_add(const char *cluster, uint32_t node, const char *address, unsigned w
         if (status == 0) {
             status = add_step(&a, &all, &why);
             if (a.is_done)
-                (void)printf("m%u votes, after %s; %u %s now\n", node,
-                             text_duration(loop_now_ms() - begun, took), voters_of(&all),
-                             text_plural(voters_of(&all), "metaserver votes", "metaservers vote"));
+                (void)printf(
+                    "m%u became a voter after %s; the cluster has %u %s now\n", node,
+                    text_duration(loop_now_ms() - begun, took), voters_of(&all),
+                    text_plural(voters_of(&all), "voting metaserver", "voting metaservers"));
             members_release(&all);
         }
         if (a.is_done)
@@ -155,7 +157,7 @@ int meta_add(const char *cluster, uint32_t node, const char *address, unsigned w
         if (status != 0)
             (void)usleep(POLL_US);
     }
-    return give_up("made a voter", node, wait_s, &why);
+    return give_up("promoted to voter", node, wait_s, &why);
 }
 
 /* ---- the first ones ---- */
@@ -192,7 +194,7 @@ int meta_enlist(const char *cluster, const char *address, unsigned count_max, ui
             (void)usleep(POLL_US);
         /* Exists: another host was given this number at the same time. */
     } while ((may_ask_again(status) || status == -ERR_EXISTS) && loop_now_ms() < end);
-    return status ? status : err_set(ERR_TIMEOUT, why, "the metaservers were not changed in time");
+    return status ? status : err_set(ERR_TIMEOUT, why, "the membership change timed out");
 }
 
 int meta_promote_all(const char *cluster, unsigned wait_s)
@@ -216,9 +218,11 @@ int meta_promote_all(const char *cluster, unsigned wait_s)
 static void say_removed(const struct members *all, uint32_t node, enum meta_keeper keeper)
 {
     unsigned voters = voters_of(all);
-    (void)printf("m%u is removed; %u %s now%s\n", node, voters,
-                 text_plural(voters, "metaserver votes", "metaservers vote"),
-                 keeper == KEPT_BY_OPERATOR ? ". Stop it; its directory is of no more use" : "");
+    (void)printf("m%u was removed; the cluster has %u %s now%s\n", node, voters,
+                 text_plural(voters, "voting metaserver", "voting metaservers"),
+                 keeper == KEPT_BY_OPERATOR
+                     ? ". Stop the removed metaserver; its data directory is no longer needed"
+                     : "");
     if (voters == 1)
         (void)printf("note: a server or client that is offline now may know only m%u. If it does "
                      "not reconnect,\n  add the line %s to its file " CLIENT_DIR_DEFAULT
@@ -245,8 +249,8 @@ int meta_remove(const char *cluster, uint32_t node, unsigned wait_s, enum meta_k
                 return EXIT_GOOD;
             if (!is_there)
                 return complain_text(EXIT_NOT_FOUND,
-                                     "no metaserver is called 'm%u'\n  try: cairn "
-                                     "meta ls",
+                                     "there is no metaserver named 'm%u'\n"
+                                     "  try: cairn meta ls",
                                      node);
             was_there = true;
         }

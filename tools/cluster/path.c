@@ -210,7 +210,8 @@ static int say_two_clusters(const struct arguments *a, unsigned one, const char 
                             unsigned other, const char *other_cluster)
 {
     return complain_text(EXIT_USAGE,
-                         "%s is in the cluster %s, but %s in %s\n  name them in two commands",
+                         "%s is in the cluster %s, but %s is in %s\n"
+                         "  run a separate command for each cluster",
                          a->words[one], one_cluster, a->words[other], other_cluster);
 }
 
@@ -248,10 +249,11 @@ int places_parse(const struct arguments *a, unsigned first, struct place **ret_p
     for (unsigned i = first; i < a->word_count && code == EXIT_GOOD; i++) {
         int status = place_parse(a->words[i], &places[i - first]);
         if (status == -ERR_CROSS_DEVICE)
-            code = complain_text(EXIT_USAGE,
-                                 "%s: only a part of a cluster is mounted there\n  write "
-                                 "cairn:/PATH, from the root of the cluster, with --cluster",
-                                 a->words[i]);
+            code = complain_text(
+                EXIT_USAGE,
+                "%s: only a subdirectory of the cluster is mounted there\n"
+                "  use cairn:/PATH, relative to the root of the cluster, with --cluster",
+                a->words[i]);
         else if (status != 0)
             code = complain(status, "%s", a->words[i]);
     }
@@ -278,9 +280,10 @@ int places_each(const struct arguments *a, unsigned first, place_fn *each, void 
         if (places[i - first].is_remote)
             code = each(arg, b, places[i - first].path);
         else
-            code = complain_text(
-                EXIT_USAGE, "%s is not in a cluster\n  write cairn:/PATH or a path inside a mount",
-                a->words[i]);
+            code = complain_text(EXIT_USAGE,
+                                 "%s is not in a cluster\n"
+                                 "  use cairn:/PATH or a path inside a mount",
+                                 a->words[i]);
         worst = code != EXIT_GOOD ? code : worst;
     }
     free(places);

@@ -54,11 +54,11 @@ static int no_target(const struct msg_status_r *s, const char *word, struct err_
     for (cursor = s->metas.raw; rec_meta_status_next(&cursor, &m);)
         if (is_metadata_only(s, &m) && slice_equal(m.machine, slice_str(word)))
             return err_set(ERR_NO_ENTRY, why,
-                           "%.60s keeps only metadata; for it there are cairn server maintenance "
-                           "and cairn server retire",
+                           "%.60s is a metadata-only server; use cairn server maintenance or cairn "
+                           "server retire",
                            word);
     const char *near = count ? conf_nearest(word, known, count) : NULL;
-    return err_set(ERR_NO_ENTRY, why, "no chunkserver is called '%.40s'%s%s", word,
+    return err_set(ERR_NO_ENTRY, why, "there is no chunkserver named '%.40s'%s%s", word,
                    near ? "; did you mean: " : "", near ? near : "");
 }
 
@@ -69,7 +69,7 @@ static int add_target(struct target_set *set, uint32_t target, struct err_text *
         if (set->refs[i].target == target)
             return 0;
     if (set->count == TARGETS_CHOSEN_MAX)
-        return err_set(ERR_LIMIT, why, "more than %d targets at once; name fewer",
+        return err_set(ERR_LIMIT, why, "you can specify at most %d disks at once",
                        TARGETS_CHOSEN_MAX);
     for (; at > 0 && set->refs[at - 1].target > target; at--)
         set->refs[at] = set->refs[at - 1];

@@ -25,8 +25,8 @@ static int set_one(struct bulk_copy *c, const struct node *to, const char *name,
     if (status != -ERR_NOT_SUPPORTED && status != -ERR_PERMISSION && status != -ERR_ACCESS)
         return status;
     if (!c->has_told_xattrs)
-        copy_say(c, is_acl(name) ? "the target does not keep ACLs"
-                                 : "the target does not keep all extended attributes");
+        copy_say(c, is_acl(name) ? "the destination does not support ACLs"
+                                 : "the destination does not support all extended attributes");
     c->has_told_xattrs = true;
     return 0;
 }
@@ -70,7 +70,7 @@ void copy_tell_owner(struct bulk_copy *c, const struct entry *from, const struct
 {
     if (from->uid != to->uid && !c->has_told_owners) {
         c->has_told_owners = true;
-        copy_say(c, "owners are not kept: only root can give files away");
+        copy_say(c, "ownership is not preserved, because only root can change the owner of a file");
     }
 }
 
@@ -78,8 +78,9 @@ static void tell_nfs4_acl(struct bulk_copy *c, const struct node *from)
 {
     if (c->counts.acls_left_out++ == 0 || c->options.verbose)
         copy_note(c, from->dir, from->name,
-                  c->options.verbose ? "has an ACL of NFS 4, which is left out"
-                                     : "has an ACL of NFS 4, which is left out; -v names all such");
+                  c->options.verbose
+                      ? "has an NFSv4 ACL, which is not copied"
+                      : "has an NFSv4 ACL, which is not copied; -v lists all such files");
 }
 
 int copy_attributes(struct bulk_copy *c, const struct node *from, struct node *to)

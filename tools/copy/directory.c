@@ -18,7 +18,8 @@
 static int make_marked(struct bulk_copy *c, const struct copy_job *j, struct entry *ret_made)
 {
     char temporary[TEMPORARY_SIZE];
-    const struct slice text = slice_str("this copy is not complete: the same command goes on");
+    const struct slice text =
+        slice_str("this copy is incomplete; run the same command again to resume");
     struct entry like = {.mode = S_IFLNK}, mark;
     struct dir *to = j->in->to, *made = NULL;
     const struct side_ops *ops = to->side->ops;
@@ -115,7 +116,8 @@ static bool is_beyond_snapshot(const struct copy_job *j)
 static void note_export(struct bulk_copy *c, struct pair *p, const char *name)
 {
     if (!c->is_counting || c->options.dry_run)
-        copy_note(c, p->to, name, "is an export, which the snapshot does not have: left as it is");
+        copy_note(c, p->to, name,
+                  "is an export, which the snapshot does not include; left unchanged");
 }
 
 static int open_both(struct bulk_copy *c, struct copy_job *j, struct pair *p)
@@ -134,7 +136,7 @@ static int open_both(struct bulk_copy *c, struct copy_job *j, struct pair *p)
     if (from && !*j->name)
         p->from = dir_hold(from);
     if (status == 0 && p->from && side_is_in_mount(p->from)) {
-        copy_note(c, p->from, NULL, "is in a mount of Cairn: left out");
+        copy_note(c, p->from, NULL, "is inside a Cairn mount; skipped");
         return -ERR_CANCELLED;
     }
     return status == 0 ? open_target(c, j, p) : status;

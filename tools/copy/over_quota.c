@@ -200,7 +200,7 @@ static bool is_readable(struct bulk_copy *c, struct dir *in, const char *name, s
     struct names names = {0};
     struct dir *d;
     if (S_ISREG(entry.mode) && read_file(c, in, name, entry) != 0) {
-        copy_note(c, in, name, "cannot be read, so no old name makes room for it");
+        copy_note(c, in, name, "cannot be read, so no old files are removed to free space for it");
         return false;
     }
     if (!S_ISDIR(entry.mode))

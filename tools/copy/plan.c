@@ -37,18 +37,19 @@ static int plan_stream(struct copy_plan *p, bool in, const struct end *from, con
     const char *word = p->a->words[!in];
     const struct copy_options *o = &p->run.options;
     if (p->a->word_count != 2)
-        return complain_text(EXIT_USAGE,
-                             "a pipe or device can be the source or destination of one file only");
+        return complain_text(EXIT_USAGE, "a pipe or device can only be used to copy a single file");
     if (o->verify || o->dry_run || o->ignore_existing || o->update)
-        return complain_text(EXIT_USAGE,
-                             "%s is a stream: no --verify, --dry-run, --ignore-existing, --update",
-                             word);
+        return complain_text(
+            EXIT_USAGE,
+            "%s is a stream, so --verify, --dry-run, --ignore-existing and --update cannot be used",
+            word);
     if (p->run.is_json && !in && (strcmp(word, "-") == 0 || strcmp(word, "/dev/stdout") == 0))
-        return complain_text(EXIT_USAGE, "%s would get the file and JSON: no -o json", word);
+        return complain_text(
+            EXIT_USAGE, "%s would receive both the file and the JSON output; omit -o json", word);
     if (in ? !to->is_remote : !from->is_remote)
-        return complain_text(EXIT_USAGE, "neither side is in a cluster");
+        return complain_text(EXIT_USAGE, "neither the source nor the destination is in a cluster");
     if (S_ISDIR(in ? to->mode : from->mode))
-        return complain_text(EXIT_USAGE, "%s is a directory: which file in it is meant?",
+        return complain_text(EXIT_USAGE, "%s is a directory; specify a file in it",
                              p->a->words[in]);
     if (!in && from->mode == 0)
         return complain(-ERR_NO_ENTRY, "%s", p->a->words[0]);
@@ -144,7 +145,7 @@ static int add_source(struct copy_plan *p, unsigned i, const struct end *to)
     if (status != 0)
         return complain(status, "%s", word);
     if (overlaps)
-        return complain_text(EXIT_REFUSED, "%s and the target are nested", word);
+        return complain_text(EXIT_REFUSED, "%s and the destination are nested", word);
     if (is_taken(p, top))
         return complain_text(EXIT_PARTIAL, "will not overwrite just-created %s/%s with %s",
                              top->to.dir, top->to.name, word);
@@ -157,13 +158,16 @@ static int check_target(struct copy_plan *p, const struct end *first, const stru
     unsigned last = p->a->word_count - 1;
     const char *word = p->a->words[last];
     if (last > 1 && !S_ISDIR(to->mode))
-        return complain_text(EXIT_USAGE, "%s is no directory, but there are several sources", word);
+        return complain_text(EXIT_USAGE, "%s is not a directory, but there are several sources",
+                             word);
     /* Only a directory may be copied to a name that is not there and written as one. */
     if (!place_wants_dir(word) || S_ISDIR(to->mode) ||
         (p->recursive && S_ISDIR(first->mode) && to->mode == 0))
         return EXIT_GOOD;
-    return complain_text(EXIT_ERROR, "%s is no directory\n  to make it: %smkdir %s", word,
-                         to->is_remote ? "cairn " : "", word);
+    return complain_text(EXIT_ERROR,
+                         "%s is not a directory\n"
+                         "  to create it: %smkdir %s",
+                         word, to->is_remote ? "cairn " : "", word);
 }
 
 int plan_cp(struct copy_plan *p)
@@ -219,10 +223,11 @@ int plan_sync(struct copy_plan *p)
     if (overlaps)
         return complain_text(EXIT_REFUSED, "%s and %s are nested", from, to);
     if (is_empty)
-        return complain_text(EXIT_REFUSED,
-                             "%s is empty: that would remove all of %s\n  is something not "
-                             "mounted? to remove it: %srm -r",
-                             from, to, top->to.is_remote ? "cairn " : "");
+        return complain_text(
+            EXIT_REFUSED,
+            "%s is empty, so this would remove everything in %s\n"
+            "  check that the source is mounted; to remove the destination, use: %srm -r",
+            from, to, top->to.is_remote ? "cairn " : "");
     p->run.count = 1;
     return EXIT_GOOD;
 }

@@ -103,9 +103,10 @@ static uint64_t count_removals(struct bulk_copy *c, uint64_t *ret_victim_count)
 /* Tells the user that the remaining victims stay because a copy has failed. */
 static int cancel_removals(void)
 {
-    (void)fprintf(stderr,
-                  "cairn: old names stay, because not all new ones could be copied\n"
-                  "  if the target is full, remove some first; to see them: --dry-run -v\n");
+    (void)fprintf(
+        stderr,
+        "cairn: old files were not removed, because some new files could not be copied\n"
+        "  if the destination is full, remove some old files first; to list them: --dry-run -v\n");
     return -ERR_CANCELLED;
 }
 
@@ -118,8 +119,8 @@ static int check_removals(struct bulk_copy *c, uint64_t count, uint64_t victim_c
     if (c->over)
         return c->over;
     if (c->source_failed) {
-        (void)fprintf(stderr, "cairn: nothing is removed, because not all of the source could be "
-                              "read\n");
+        (void)fprintf(stderr,
+                      "cairn: nothing was removed, because part of the source could not be read\n");
         return -ERR_CANCELLED;
     }
     if (c->counts.failed > c->harmless_failures)
@@ -127,8 +128,8 @@ static int check_removals(struct bulk_copy *c, uint64_t count, uint64_t victim_c
     if (c->options.max_delete == COPY_HALF ? count <= all / 2 : count <= c->options.max_delete)
         return 0;
     (void)fprintf(stderr,
-                  "cairn: refusing to remove %llu of the %llu %s at the target\n"
-                  "  to see them: --dry-run -v; to remove them: --max-delete %llu\n",
+                  "cairn: refusing to remove %llu of the %llu %s at the destination\n"
+                  "  to list them: --dry-run -v; to remove them: --max-delete %llu\n",
                   (unsigned long long)count, (unsigned long long)all,
                   text_plural(all, "name", "names"), (unsigned long long)count);
     return -ERR_REFUSED;

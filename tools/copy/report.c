@@ -99,10 +99,10 @@ void report_end(const struct copy_counts *c, bool dry_run, uint64_t took_ms,
     } others[] = {{"linked", c->linked},
                   {"unchanged", c->unchanged},
                   {"removed", c->removed},
-                  {"ACLs left out", c->acls_left_out},
+                  {"ACLs not copied", c->acls_left_out},
                   {"failed", c->failed}};
     (void)snprintf(ret_text, REPORT_SIZE, "%s %s %s (%s)",
-                   dry_run ? "would be done: copied" : "copied", text_count(c->copied, a),
+                   dry_run ? "dry run: would copy" : "copied", text_count(c->copied, a),
                    text_plural(c->copied, "file", "files"), text_bytes(c->copied_bytes, b));
     for (unsigned i = 0; i < sizeof others / sizeof *others; i++) {
         size_t size = strlen(ret_text);

@@ -174,19 +174,19 @@ static const char *reason(int status)
 {
     switch (-status) {
     case -COPY_CHANGED:
-        return "it was changed while it was read";
+        return "the file changed while it was being read";
     case -COPY_TWICE:
         return "will not overwrite what was just copied there from another source";
     case -COPY_DIFFERS:
         return "the copy differs from its source";
     case -COPY_HAS_SNAPSHOTS:
-        return "it has snapshots or a schedule; see: cairn snapshot ls";
+        return "the directory has snapshots or a snapshot schedule; see: cairn snapshot ls";
     case ERR_CORRUPT:
-        return "checksum mismatch on every copy; see: cairn damage ls";
+        return "checksum mismatch on every replica; see: cairn damage ls";
     case ERR_LOST_CHUNK:
-        return "a chunk is missing or short on every copy; see: cairn damage ls";
+        return "a chunk is missing or truncated on every replica; see: cairn damage ls";
     case ERR_STALE_HANDLE:
-        return "it was removed or replaced meanwhile";
+        return "it was removed or replaced during the operation";
     case ERR_NOT_EMPTY:
         return "some of its contents could not be removed";
     default:
@@ -230,9 +230,9 @@ static int tell(const struct running *r)
     if (c->over == -ERR_NO_SPACE)
         return complain_text(
             EXIT_PARTIAL,
-            "the target is full; free some space, then run the same command again to resume");
+            "the destination is full; free some space, then run the same command again to resume");
     if (c->over != 0)
-        return complain(c->over, "ended early; run the same command again to resume");
+        return complain(c->over, "stopped early; run the same command again to resume");
     if (r->status != 0)
         return r->status == -ERR_REFUSED ? EXIT_REFUSED : complain(r->status, "not copied");
     return n->differ > 0 ? EXIT_MISMATCH : n->failed > 0 ? EXIT_PARTIAL : EXIT_GOOD;

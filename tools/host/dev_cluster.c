@@ -19,17 +19,17 @@
 #include "common/base/dir.h"
 #include "common/net/key.h"
 
-#define DEV_OPTIONS(X)                                                                  \
-    X(cluster, replicas, NUMBER, "2", 1, 5, "replicas of every file")                   \
-    X(cluster, meta, NUMBER, "3", 1, DEV_META_MAX, "metaservers")                       \
-    X(cluster, chunk, NUMBER, "4", 1, DEV_CHUNK_MAX, "chunkservers")                    \
-    X(cluster, targets, NUMBER, "1", 1, DEV_TARGETS_MAX, "targets of each chunkserver") \
-    X(cluster, metas, TEXT, "", 0, 0, "their numbers and ports")                        \
-    X(cluster, meta_last, NUMBER, "0", 0, 1000, "highest number")                       \
-    X(chunks, chunks, LIST, "", 0, 0, "number = port")                                  \
-    X(cluster, chunk_last, NUMBER, "0", 0, 1000000, "highest number")                   \
-    X(cluster, meta_port, NUMBER, "7001", 1, 65000, "port of m1")                       \
-    X(cluster, chunk_port, NUMBER, "7101", 1, 65000, "port of c1")                      \
+#define DEV_OPTIONS(X)                                                            \
+    X(cluster, replicas, NUMBER, "2", 1, 5, "replicas of every file")             \
+    X(cluster, meta, NUMBER, "3", 1, DEV_META_MAX, "metaservers")                 \
+    X(cluster, chunk, NUMBER, "4", 1, DEV_CHUNK_MAX, "chunkservers")              \
+    X(cluster, targets, NUMBER, "1", 1, DEV_TARGETS_MAX, "disks per chunkserver") \
+    X(cluster, metas, TEXT, "", 0, 0, "their numbers and ports")                  \
+    X(cluster, meta_last, NUMBER, "0", 0, 1000, "highest number")                 \
+    X(chunks, chunks, LIST, "", 0, 0, "number = port")                            \
+    X(cluster, chunk_last, NUMBER, "0", 0, 1000000, "highest number")             \
+    X(cluster, meta_port, NUMBER, "7001", 1, 65000, "port of m1")                 \
+    X(cluster, chunk_port, NUMBER, "7101", 1, 65000, "port of c1")                \
     X(cluster, mount, TEXT, "", 0, 0, "mount point")
 struct dev_options {
     DEV_OPTIONS(CONF_FIELD)
@@ -57,7 +57,7 @@ static int make_dir(const char *path, struct err_text *why)
     struct stat st;
     if (mkdir(path, 0755) == 0 || (errno == EEXIST && stat(path, &st) == 0 && S_ISDIR(st.st_mode)))
         return 0;
-    return err_set(ERR_IO, why, "cannot make the directory %.180s: %s", path, strerror(errno));
+    return err_set(ERR_IO, why, "cannot create the directory %.180s: %s", path, strerror(errno));
 }
 
 static void path_in(const struct dev_cluster *c, char ret_path[DEV_PATH_MAX + 64], const char *dir,
@@ -134,7 +134,7 @@ int dev_cluster_load(const char *dir, struct dev_cluster *ret_cluster, struct er
     path_in(&c, path, "cluster.ini", "");
     if (access(path, R_OK) != 0)
         return err_set(ERR_NO_ENTRY, why,
-                       "%.120s holds no cluster; make one with: cairn dev up --dir %.60s", dir,
+                       "%.120s contains no cluster; create one with: cairn dev up --dir %.60s", dir,
                        dir);
     char *argv[] = {program, option, path, NULL};
     /* cluster.ini is the truth here: a variable meant for a daemon must not change it. */
@@ -381,7 +381,7 @@ int dev_cluster_make(const char *dir, const struct dev_cluster *wanted,
     if (!is_prepared(dir))
         return err_set(
             ERR_REFUSED, why,
-            "%.120s has files in it, but no cluster; name a directory that is empty, or new", dir);
+            "%.120s is not empty and contains no cluster; specify an empty or new directory", dir);
     c.meta_port = free_ports(7001, c.meta_count);
     c.chunk_port = free_ports(7101, c.chunk_count * c.target_count);
     if (c.meta_port == 0 || c.chunk_port == 0)
@@ -461,7 +461,7 @@ static int write_lists(const struct dev_cluster *c, struct err_text *why)
 int dev_cluster_add_meta(struct dev_cluster *c, struct dev_daemon *ret_daemon, struct err_text *why)
 {
     if (c->meta_count == DEV_META_MAX)
-        return err_set(ERR_LIMIT, why, "there are %u metaservers; a cluster has at most %d",
+        return err_set(ERR_LIMIT, why, "there are already %u metaservers; the maximum is %d",
                        c->meta_count, DEV_META_MAX);
     unsigned number = c->meta_last + 1;
     unsigned port = free_ports(c->meta_port + number - 1, 1);
@@ -494,7 +494,8 @@ int dev_cluster_add_chunk(struct dev_cluster *c, struct dev_daemon *ret_daemon,
                           struct err_text *why)
 {
     if (c->chunk_count == DEV_CHUNK_MAX)
-        return err_set(ERR_LIMIT, why, "there are %u chunkservers; here are at most %d",
+        return err_set(ERR_LIMIT, why,
+                       "there are already %u chunkservers; the maximum for a test cluster is %d",
                        c->chunk_count, DEV_CHUNK_MAX);
     unsigned number = c->chunk_last + 1;
     unsigned port = free_ports(c->chunk_port + (number - 1) * c->target_count, c->target_count);

@@ -81,9 +81,10 @@ int dev_daemon_parse(const struct dev_cluster *c, const char *name, struct dev_d
             }
         }
     }
-    return err_set(ERR_NO_ENTRY, why,
-                   "no daemon '%.40s' here; there are m1..m%u, c1..c%u, web and mount", name,
-                   c->meta_last, c->chunk_last);
+    return err_set(
+        ERR_NO_ENTRY, why,
+        "this cluster has no daemon '%.40s'; valid names are m1..m%u, c1..c%u, web and mount", name,
+        c->meta_last, c->chunk_last);
 }
 
 static void file_of(const struct dev_cluster *c, struct dev_daemon d, const char *file,

@@ -89,7 +89,8 @@ static int check_own(const struct host *h, struct err_text *why)
     host_at(h, 0, text); /* any port */
     status = sock_parse(text, &address, &problem);
     if (status == 0 && (sock_is_loopback(&address) || sock_is_wildcard(&address)))
-        status = err_set(ERR_CONFIG, &problem, "others do not reach this machine there");
+        status =
+            err_set(ERR_CONFIG, &problem, "other hosts cannot reach this machine at that address");
     if (status == 0)
         status = sock_listen(&address, &fd, &problem);
     if (fd >= 0)
@@ -106,9 +107,9 @@ int host_find(const char *wanted, const char *toward, struct host *ret_host, str
     h->user = user ? user->pw_uid : 0;
     h->group = user ? user->pw_gid : 0;
     if (geteuid() != 0)
-        return err_set(ERR_PERMISSION, why, "this needs root: sudo cairn ...");
+        return err_set(ERR_PERMISSION, why, "this command needs root; run it with sudo");
     if (gethostname(h->name, sizeof h->name) != 0)
-        return err_set(ERR_IO, why, "this machine has no name: %s", strerror(errno));
+        return err_set(ERR_IO, why, "cannot get the host name: %s", strerror(errno));
     h->name[sizeof h->name - 1] = '\0';
     h->name[strcspn(h->name, ".")] = '\0';
     h->is_named = wanted != NULL;
@@ -118,7 +119,8 @@ int host_find(const char *wanted, const char *toward, struct host *ret_host, str
     else if (!find_by_route(toward ? toward : "192.0.2.1:1", h->address) &&
              (toward || !find_first(h->address)))
         return err_set(ERR_CONFIG, why,
-                       "this machine has no address at which others reach it; name one: --address");
+                       "cannot find an address at which other hosts can reach this machine; "
+                       "specify one with --address");
     return check_own(h, why);
 }
 
@@ -133,14 +135,14 @@ static int make_dir(const struct host *h, const char *path, mode_t mode, struct 
 {
     if (mkdir(path, mode) == 0 ? chown(path, h->user, h->group) == 0 : errno == EEXIST)
         return 0;
-    return err_set(ERR_IO, why, "cannot make the directory %.180s: %s", path, strerror(errno));
+    return err_set(ERR_IO, why, "cannot create the directory %.180s: %s", path, strerror(errno));
 }
 
 static int make_files(struct err_text *why)
 {
     if (mkdir(FILES, 0755) == 0 || errno == EEXIST)
         return 0;
-    return err_set(ERR_IO, why, "cannot make " FILES ": %s", strerror(errno));
+    return err_set(ERR_IO, why, "cannot create " FILES ": %s", strerror(errno));
 }
 
 static int link_to(const char *where, const char *path, struct err_text *why)
@@ -148,7 +150,7 @@ static int link_to(const char *where, const char *path, struct err_text *why)
     (void)unlink(path);
     if (symlink(where, path) == 0)
         return 0;
-    return err_set(ERR_IO, why, "cannot make %s: %s", path, strerror(errno));
+    return err_set(ERR_IO, why, "cannot create %s: %s", path, strerror(errno));
 }
 
 int host_key(struct key *ret_key, struct err_text *why)
@@ -172,7 +174,8 @@ int host_take_key(const struct host *h, const struct key *key, struct err_text *
         return status;
     /* Also when an earlier command was broken off. */
     if (chown(KEY, h->user, h->group) != 0)
-        return err_set(ERR_IO, why, "cannot give " KEY " to the daemons: %s", strerror(errno));
+        return err_set(ERR_IO, why, "cannot change the owner of " KEY " to the daemon user: %s",
+                       strerror(errno));
     return link_to(KEY, KEY_FILE_DEFAULT, why);
 }
 
@@ -317,12 +320,11 @@ static int find_disks(const struct host *h, bool *ret_named, struct err_text *wh
         is_used = is_used || access(line, F_OK) == 0;
     }
     *ret_named = *ret_named && (is_used || !h->choice.is_named); /* it may name another class */
-    return is_used && !*ret_named
-               ? err_set(ERR_REFUSED, why,
-                         "this server has other disks already; they are in %s\n  to add one: "
-                         "sudo cairn disk add DIRECTORY",
-                         configs[DEV_CHUNK])
-               : 0;
+    return is_used && !*ret_named ? err_set(ERR_REFUSED, why,
+                                            "this server already has other disks, listed in %s\n"
+                                            "  to add a disk: sudo cairn disk add DIRECTORY",
+                                            configs[DEV_CHUNK])
+                                  : 0;
 }
 
 int host_write_chunk(const struct host *h, struct err_text *why)
@@ -459,7 +461,7 @@ int host_switch_alerts(bool is_on, bool *ret_at_boot, struct err_text *why)
                                   .pid_file = DATA "/alert.pid"};
     *ret_at_boot = host_has_systemd();
     if (is_on && mkdir(DATA, 0755) != 0 && errno != EEXIST) /* a client has none */
-        return err_set(ERR_IO, why, "cannot make " DATA ": %s", strerror(errno));
+        return err_set(ERR_IO, why, "cannot create " DATA ": %s", strerror(errno));
     if (host_has_systemd())
         return systemctl(is_on ? "enable" : "disable", launch.name, why);
     return is_on ? launch_start(&launch, why) : launch_stop(&launch, SIGTERM, STOP_LIMIT_MS, why);
@@ -476,7 +478,7 @@ int host_reload_chunk(const struct host *h, struct err_text *why)
     pid_t pid = launch_pid(&d.launch);
     if (host_has_systemd() ? run(argv, -1) : pid != 0 && kill(pid, SIGHUP) == 0)
         return 0;
-    return err_set(ERR_IO, why, "cairn-chunkserver cannot be told to reload; see its log");
+    return err_set(ERR_IO, why, "cannot reload cairn-chunkserver; see its log");
 }
 
 int host_init_disk(unsigned number, unsigned disk_class, struct err_text *why)
@@ -489,7 +491,7 @@ int host_init_disk(unsigned number, unsigned disk_class, struct err_text *why)
     launch_forget_environment();
     return run(argv, STDOUT_FILENO)
                ? 0
-               : err_set(ERR_IO, why, "cairn-chunkserver --init %u has failed", number);
+               : err_set(ERR_IO, why, "cairn-chunkserver --init %u failed", number);
 }
 
 static int set_aside(const char *path, const char *ending, struct err_text *why)

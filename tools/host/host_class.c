@@ -22,7 +22,7 @@ int class_choose(const struct arguments *a, struct class_choice *ret_choice)
     const char *text = option_text(a, "class");
     *ret_choice = (struct class_choice){.is_named = text != NULL};
     if (text && !disk_class_parse(text, &ret_choice->disk_class))
-        return complain_text(EXIT_USAGE, "%s is no class of disks: " DISK_CLASS_NAMES, text);
+        return complain_text(EXIT_USAGE, "%s is not a disk class; use " DISK_CLASS_NAMES, text);
     return EXIT_GOOD;
 }
 
@@ -71,8 +71,8 @@ static int check_one(struct class_choice choice, const char *mount_point,
     if (kind == CLASS_DEFAULT || choice.is_named || !has_class(s, fitting))
         return EXIT_GOOD;
     return complain_text(EXIT_REFUSED,
-                         "refused: %s is %s, and the cluster has the class %s\n  add --class "
-                         "%s; or --class default, to mix it with the other disks",
+                         "refused: %s is %s, and the cluster has the disk class %s\n"
+                         "  add --class %s, or add --class default to mix it with the other disks",
                          mount_point, kinds[kind], disk_class_name(fitting),
                          disk_class_name(fitting));
 }
@@ -87,12 +87,13 @@ static int check_alike(const char *const *mount_points, unsigned count)
     }
     if (!hard || !solid)
         return EXIT_GOOD;
-    return complain_text(EXIT_REFUSED,
-                         "refused: %s is a hard disk and %s an SSD, but --class counts for each "
-                         "--disk\n  name one kind now, and add the "
-                         "other later: sudo cairn disk add DIRECTORY --class CLASS\n  or mix "
-                         "them: --class default",
-                         hard, solid);
+    return complain_text(
+        EXIT_REFUSED,
+        "refused: %s is a hard disk and %s is an SSD, but --class applies to every --disk\n"
+        "  specify one type now, and add the other later: sudo cairn disk add DIRECTORY --class "
+        "CLASS\n"
+        "  or mix them: --class default",
+        hard, solid);
 }
 
 static void say_kind(struct class_choice choice, const char *mount_point)
@@ -104,7 +105,7 @@ static void say_kind(struct class_choice choice, const char *mount_point)
         enter_say("class", "%s   %s is %s", disk_class_name(choice.disk_class), mount_point,
                   kinds[kind]);
     else
-        enter_say("class", "default   %s is %s; only disks of another kind need --class",
+        enter_say("class", "default   %s is %s; only disks of another type need --class",
                   mount_point, kinds[kind]);
 }
 
@@ -126,9 +127,9 @@ int class_check_served(struct class_choice choice, const struct rec_target_statu
 {
     if (!choice.is_named || t->disk_class == choice.disk_class)
         return EXIT_GOOD;
-    return complain_text(EXIT_PARTIAL,
-                         "%.*s keeps the class %s, which it got as a new disk\n  to change that: "
-                         "drain it, remove it, empty it, and add it again",
-                         (int)t->name.size, (const char *)t->name.data,
-                         disk_class_name(t->disk_class));
+    return complain_text(
+        EXIT_PARTIAL,
+        "%.*s keeps the class %s, which was set when the disk was added\n"
+        "  to change the class, drain and remove the disk, erase it, and add it again",
+        (int)t->name.size, (const char *)t->name.data, disk_class_name(t->disk_class));
 }

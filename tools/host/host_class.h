@@ -11,10 +11,10 @@ struct class_choice {
     uint8_t disk_class; /* CLASS_DEFAULT unless it is named */
 };
 
-#define OPTION_CLASS                                                   \
-    {                                                                  \
-        "class", 0, OPTION_VALUE, "CLASS",                             \
-            "class of the disk (cannot be changed): " DISK_CLASS_NAMES \
+#define OPTION_CLASS                                                  \
+    {                                                                 \
+        "class", 0, OPTION_VALUE, "CLASS",                            \
+            "disk class (cannot be changed later): " DISK_CLASS_NAMES \
     }
 
 /* Reads OPTION_CLASS. */

@@ -69,8 +69,8 @@ int host_disks_read(struct host_disks *ret_disks, struct err_text *why)
     struct host_disks *d = memset(ret_disks, 0, sizeof *d);
     if (host_is_metadata_only())
         return err_set(ERR_NO_ENTRY, why,
-                       "this machine keeps only metadata\n  to give it a disk: sudo cairn token | "
-                       "sudo cairn join - --disk DIRECTORY");
+                       "this server is metadata-only\n"
+                       "  to add a disk: sudo cairn token | sudo cairn join - --disk DIRECTORY");
     int fd = open(CONFIG, O_RDONLY | O_CLOEXEC);
     if (fd < 0)
         return err_set(errno == ENOENT ? ERR_NO_ENTRY : ERR_IO, why,
@@ -80,7 +80,7 @@ int host_disks_read(struct host_disks *ret_disks, struct err_text *why)
     parse(d);
     if (size < 0 || (size_t)size == sizeof d->text - 1 || !d->server[0])
         return err_set(ERR_CONFIG, why,
-                       CONFIG " is too long, cannot be read, or gives the server no name");
+                       CONFIG " is too long, cannot be read, or does not set the server's name");
     return 0;
 }
 
@@ -106,7 +106,7 @@ int host_disks_add(struct host_disks *d, unsigned number, const char *path, stru
 {
     size_t size = strlen(d->text);
     if (d->count == HOST_DISKS_MAX || size + strlen(path) + 32 >= sizeof d->text)
-        return err_set(ERR_LIMIT, why, CONFIG " has no room for another disk");
+        return err_set(ERR_LIMIT, why, CONFIG " is too large to add another disk");
     (void)snprintf(d->text + size, sizeof d->text - size, "%s%s%u = %s\n",
                    size > 0 && d->text[size - 1] != '\n' ? "\n" : "",
                    d->ends_in_targets ? "" : "[targets]\n", number, path);

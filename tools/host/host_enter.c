@@ -45,12 +45,12 @@ static int check_route(const struct key *key, const char *from, uint8_t role, ui
         return EXIT_GOOD;
     if (!is_theirs)
         return complain_text(EXIT_NO_LEADER,
-                             "this machine cannot reach %s: %s\n  open this port there, then the "
-                             "same command again",
+                             "this machine cannot reach %s: %s\n"
+                             "  open that port on the other server, then run this command again",
                              from, why.text);
     return complain_text(EXIT_NO_LEADER,
-                         "%.*s cannot reach %s: %s\n  open this port here, then the same command "
-                         "again",
+                         "%.*s cannot reach %s: %s\n"
+                         "  open that port on this machine, then run this command again",
                          (int)(strrchr(from, ':') - from), from, to, why.text);
 }
 
@@ -64,7 +64,9 @@ static int check_member(const struct key *key, uint32_t node, const char *addres
     struct err_text why = {""};
     int status = members_fetch(CLIENT_DIR_DEFAULT, &all, &why), code = EXIT_GOOD;
     if (status != 0 || !all.leader)
-        code = complain_text(EXIT_NO_LEADER, "no metaserver leads: %s\n  try: cairn meta ls",
+        code = complain_text(EXIT_NO_LEADER,
+                             "there is no metadata leader: %s\n"
+                             "  try: cairn meta ls",
                              why.text);
     else if (all.leader->node != node)
         code = check_route(key, all.leader->address, ROLE_META, node, address);
@@ -137,7 +139,7 @@ static int enter_up_to(const struct host *h, const struct key *key, unsigned cou
         return meta_add(CLIENT_DIR_DEFAULT, node, address, FILL_S, KEPT_BY_COMMAND);
     }
     enter_say("metadata", "m%u  %s%s", node, address,
-              votes ? "" : "   votes once there is a third metaserver");
+              votes ? "" : "   non-voting until there is a third metaserver");
     return votes ? meta_promote_all(CLIENT_DIR_DEFAULT, VOTE_S) : EXIT_GOOD;
 }
 
@@ -188,10 +190,11 @@ static int check_name(const struct host *h, const struct msg_status_r *s)
             namesake = m.address;
     if (namesake.size == 0)
         return EXIT_GOOD;
-    return complain_text(EXIT_REFUSED,
-                         "the server at %.*s is called %s, too\n  give this machine another "
-                         "name: hostnamectl hostname NAME; then the same command again",
-                         (int)namesake.size, (const char *)namesake.data, h->name);
+    return complain_text(
+        EXIT_REFUSED,
+        "the server at %.*s is also named %s\n"
+        "  rename this machine with hostnamectl hostname NAME, then run this command again",
+        (int)namesake.size, (const char *)namesake.data, h->name);
 }
 
 static int check_no_disks(const struct host *h, const struct msg_status_r *s)
@@ -199,10 +202,11 @@ static int check_no_disks(const struct host *h, const struct msg_status_r *s)
     struct rec_target_status t;
     for (struct slice at = s->targets.raw; rec_target_status_next(&at, &t);)
         if (t.state != TARGET_OUT && is_own_address(h, t.address))
-            return complain_text(EXIT_REFUSED,
-                                 "refused: this machine has a disk in the cluster\n  first: sudo "
-                                 "cairn server drain %s --wait && sudo cairn server remove %s",
-                                 h->name, h->name);
+            return complain_text(
+                EXIT_REFUSED,
+                "refused: this machine still has a disk in the cluster\n"
+                "  first run: sudo cairn server drain %s --wait && sudo cairn server remove %s",
+                h->name, h->name);
     return EXIT_GOOD;
 }
 
@@ -220,10 +224,10 @@ static int check_system_disk(const struct msg_status_r *s)
     if (!is_small)
         return EXIT_GOOD;
     return complain_text(EXIT_REFUSED,
-                         "refused: without --disk, copies of files would fill the system disk of "
-                         "%s. The other servers have far larger disks\n"
+                         "refused: without --disk, file data would fill the system disk of %s, "
+                         "because the other servers have much larger disks\n"
                          "  to store files here: --disk DIRECTORY\n"
-                         "  to let this machine only vote: --metadata-only",
+                         "  to use this machine only for quorum: --metadata-only",
                          text_bytes(bytes, own));
 }
 
@@ -238,7 +242,7 @@ static int with_status(const struct host *h,
     if (code != EXIT_GOOD)
         return code;
     int status = status_fetch(client, &bytes, &s, &why);
-    code = status ? complain(status, "no status of the cluster (%s)", why.text) : judge(h, &s);
+    code = status ? complain(status, "cannot get the cluster status (%s)", why.text) : judge(h, &s);
     bytes_release(&bytes);
     (void)blocking_stop(client);
     return code;
@@ -264,10 +268,11 @@ static int say_role(const struct host *h, const struct msg_status_r *s)
     unsigned voters = 0;
     for (struct slice at = s->metas.raw; rec_meta_status_next(&at, &m);)
         voters += m.voter;
-    enter_say("no chunks", "%s keeps only metadata, and lets another server lead", h->name);
+    enter_say("no chunks", "%s is metadata-only, and leads only if no other server can", h->name);
     if (voters > META_WANTED && voters % 2 == 0)
-        (void)printf("%u metaservers vote, which survive no more failures than %u. Retire the "
-                     "machine that this one replaces:\n  sudo cairn server retire NAME\n",
+        (void)printf("%u voting metaservers tolerate no more failures than %u. Retire the server "
+                     "that this one replaces:\n"
+                     "  sudo cairn server retire NAME\n",
                      voters, voters - 1);
     return EXIT_GOOD;
 }
@@ -390,8 +395,8 @@ int enter_chunks(const struct host *h, const struct key *key)
     }
     if (status != 0 || s.up < wanted)
         code = complain_text(EXIT_NO_LEADER,
-                             "%u of %u %s served after %d s\n  see the log of "
-                             "cairn-chunkserver, then the same command again",
+                             "%u of %u %s up after %d s\n"
+                             "  check the log of cairn-chunkserver, then run this command again",
                              s.up, wanted, text_plural(wanted, "disk is", "disks are"),
                              ENTER_MS / 1000);
     else
@@ -436,11 +441,12 @@ int enter_disk(struct blocking_client *client, const struct host *h, const struc
         (void)usleep(POLL_US);
         look_for_disk(client, h, name, &s);
     }
-    int code = s.up ? check_targets(key, &s)
-                    : complain_text(EXIT_NO_LEADER,
-                                    "%s is not served after %d s\n  see the log of "
-                                    "cairn-chunkserver, then the same command again",
-                                    name, ENTER_MS / 1000);
+    int code =
+        s.up ? check_targets(key, &s)
+             : complain_text(EXIT_NO_LEADER,
+                             "%s is not up after %d s\n"
+                             "  check the log of cairn-chunkserver, then run this command again",
+                             name, ENTER_MS / 1000);
     if (code == EXIT_GOOD)
         say_targets(&s, false);
     *target = s.own[0].target;

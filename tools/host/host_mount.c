@@ -31,11 +31,10 @@ static int run_mount(const char *dir, struct err_text *why)
                        program, strerror(error));
     if (waitpid(pid, &status, 0) == pid && status == 0)
         return 0;
-    return err_set(
-        ERR_IO, why,
-        "it is not mounted; the key is here, so next time: sudo cairn mount " CLIENT_DIR_DEFAULT
-        " %.130s --at-boot",
-        dir);
+    return err_set(ERR_IO, why,
+                   "the mount failed, but the key is installed; to try again, run: sudo cairn "
+                   "mount " CLIENT_DIR_DEFAULT " %.130s --at-boot",
+                   dir);
 }
 
 /* Adds the mount to /etc/fstab, if mount.cairn is installed. True if the line is there. It has
@@ -72,7 +71,7 @@ static bool is_at_boot(const char *dir)
 int host_mount(const char *dir, bool *ret_at_boot, struct err_text *why)
 {
     if (mkdir(dir, 0755) != 0 && errno != EEXIST)
-        return err_set(ERR_IO, why, "cannot make the directory %.180s: %s", dir, strerror(errno));
+        return err_set(ERR_IO, why, "cannot create the directory %.180s: %s", dir, strerror(errno));
     int status = dir_has_cairn(dir) ? 0 : run_mount(dir, why);
     *ret_at_boot = status == 0 && is_at_boot(dir);
     return status;

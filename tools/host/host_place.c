@@ -69,15 +69,17 @@ static int check_reach(const struct host *h, const char *word, const char *real)
 {
     const char *setting = dir_hidden_by(real) ? dir_hidden_by(real) : dir_hidden_by(word);
     if (setting && host_has_systemd())
-        return complain_text(EXIT_REFUSED,
-                             "refused: the chunkserver cannot use %s, because its unit has %s\n  "
-                             "mount the disk elsewhere, such as at /mnt/d1",
-                             word, setting);
+        return complain_text(
+            EXIT_REFUSED,
+            "refused: the chunkserver cannot use %s, because its systemd unit has %s\n"
+            "  mount the disk elsewhere, for example at /mnt/d1",
+            word, setting);
     if (!may_enter(h, real))
-        return complain_text(EXIT_REFUSED,
-                             "refused: the user cairn may not enter %s\n  see the modes of it and "
-                             "of the directories above: namei -l %s",
-                             word, real);
+        return complain_text(
+            EXIT_REFUSED,
+            "refused: the user cairn cannot access %s\n"
+            "  check the permissions of the directory and its parents: namei -l %s",
+            word, real);
     return EXIT_GOOD;
 }
 
@@ -87,7 +89,7 @@ int host_place_check(const struct host *h, const char *word, struct host_place *
     struct host_place p;
     struct stat st;
     if (!realpath(word, real) || stat(real, &st) != 0 || !S_ISDIR(st.st_mode))
-        return complain_text(EXIT_NOT_FOUND, "%s: name the directory where the disk is mounted",
+        return complain_text(EXIT_NOT_FOUND, "%s: specify the directory where the disk is mounted",
                              word);
     if (strlen(real) > MOUNT_POINT_MAX || strpbrk(real, ";\n") || strlen(word) > MOUNT_POINT_MAX ||
         strpbrk(word, ";\n"))
@@ -101,17 +103,22 @@ int host_place_check(const struct host *h, const char *word, struct host_place *
     if (dir_has_cairn(real) ||
         (!is_target && (is_on("/", p.device) || lacks_mount(real, p.device))))
         return complain_text(EXIT_REFUSED,
-                             "refused: no disk is mounted at %s%s\n  mount it, also in /etc/fstab",
+                             "refused: no disk is mounted at %s%s\n"
+                             "  mount the disk, and add it to /etc/fstab",
                              word, is_on("/", p.device) ? ", which is on the system disk" : "");
     int code = is_target ? EXIT_GOOD : check_reach(h, word, real);
     if (code != EXIT_GOOD)
         return code;
     if (access(real, W_OK) != 0 || (access(p.path, W_OK) != 0 && errno != ENOENT))
-        return complain_text(EXIT_REFUSED, "refused: %s: %s\n  mount a good disk there", p.path,
-                             strerror(errno));
+        return complain_text(EXIT_REFUSED,
+                             "refused: %s: %s\n"
+                             "  mount a working disk there",
+                             p.path, strerror(errno));
     if (!is_target && !host_place_is_blank(p.path))
         return complain_text(EXIT_REFUSED,
-                             "refused: %s is not empty, and is no target\n  move it away", p.path);
+                             "refused: %s is not empty, and is not a Cairn data directory\n"
+                             "  move it aside",
+                             p.path);
     *ret_place = p;
     return EXIT_GOOD;
 }
@@ -119,7 +126,7 @@ int host_place_check(const struct host *h, const char *word, struct host_place *
 int host_place_refuse_shared(const char *word, const char *other)
 {
     return complain_text(EXIT_REFUSED,
-                         "refused: %s is on the same file system as %s\n  mount a disk of its own "
-                         "there",
+                         "refused: %s is on the same file system as %s\n"
+                         "  mount a separate disk there",
                          word, other);
 }

@@ -37,11 +37,13 @@ int join_line_print(const struct client_cluster *cluster, const struct uuid *cli
         (void)strftime(until, sizeof until, "%a %e %b %H:%M", &parts);
     (void)fflush(stdout);
     if (client)
-        (void)fprintf(stderr, "On %s, until %s (later: the same command again):\n", name, until);
+        (void)fprintf(stderr,
+                      "Run this on %s before %s (for a new join line, repeat this command):\n",
+                      name, until);
     else
         (void)fprintf(stderr,
-                      "On each other server, until %s (later: sudo cairn token). This line gives "
-                      "full access:\n",
+                      "Run this on each other server before %s (for a new join line: sudo cairn "
+                      "token). This line gives full access:\n",
                       until);
     (void)printf("  sudo cairn join '");
     join_line_print_key(cluster, &key);
@@ -72,7 +74,7 @@ int join_line_read(const char *text, struct client_cluster *ret_cluster, struct 
     struct err_text problem;
     uint64_t end_s = 0, now = now_s();
     if ((size_t)snprintf(line, sizeof line, "%s", text) >= sizeof line)
-        return err_set(ERR_CONFIG, why, "this is no join line: it is too long");
+        return err_set(ERR_CONFIG, why, "invalid join line: it is too long");
     char *word = strstr(line, "/cairn1-joiner-");
     while (word && word > line && !strchr(" '\"", word[-1]))
         word--;
@@ -83,13 +85,14 @@ int join_line_read(const char *text, struct client_cluster *ret_cluster, struct 
         key_parse(slash + 1, &cluster.key, &problem) != 0 ||
         !key_is_joiner(&cluster.key.client, ret_client, &end_s))
         return err_set(ERR_CONFIG, why,
-                       "this is no join line, or a part of it is missing; on a server of the "
-                       "cluster: sudo cairn token");
+                       "the join line is invalid or incomplete; for a new one, run on a server: "
+                       "sudo cairn token");
     if (now >= end_s)
-        return err_set(ERR_REFUSED, why,
-                       "this line expired %s ago; on a server of the cluster: sudo cairn %s",
-                       text_duration((now - end_s) * 1000, ago),
-                       uuid_is_custom(ret_client) ? "client add, with the same name" : "token");
+        return err_set(
+            ERR_REFUSED, why,
+            "the join line expired %s ago; for a new one, run on a server: sudo cairn %s",
+            text_duration((now - end_s) * 1000, ago),
+            uuid_is_custom(ret_client) ? "client add, with the same name" : "token");
     *ret_cluster = cluster;
     return 0;
 }

@@ -139,7 +139,7 @@ static __attribute__((noreturn)) void become(const struct launch *l, int log_fd,
     (void)dup2(log_fd, STDOUT_FILENO);
     (void)dup2(log_fd, STDERR_FILENO);
     if (l->user != 0 && (setgroups(0, NULL) != 0 || setgid(l->group) != 0 || setuid(l->user) != 0))
-        dprintf(STDERR_FILENO, "cannot become user %u: %s\n", l->user, strerror(errno));
+        dprintf(STDERR_FILENO, "cannot switch to user %u: %s\n", l->user, strerror(errno));
     else if (execvp(l->program, (char *const *)(uintptr_t)l->argv) != 0)
         dprintf(STDERR_FILENO, "cannot run %s: %s\n", l->program, strerror(errno));
     _exit(127);
@@ -174,7 +174,7 @@ static int wait_until_ready(const struct launch *l, pid_t pid, int ready_fd, str
             return 0;
         if (waitpid(pid, &status, WNOHANG) == pid) {
             last_line(l->log, line, sizeof line);
-            return err_set(ERR_IO, why, "%s ended at once: %s", l->name, line);
+            return err_set(ERR_IO, why, "%s exited immediately: %s", l->name, line);
         }
         sleep_ms(POLL_MS);
     }
@@ -188,7 +188,7 @@ int launch_start(const struct launch *l, struct err_text *why)
     char ready_name[32];
     int ready_fd = listen_for_ready(ready_name);
     if (ready_fd < 0)
-        return err_set(ERR_IO, why, "cannot make a socket: %s", strerror(errno));
+        return err_set(ERR_IO, why, "cannot create a socket: %s", strerror(errno));
     int log_fd = open_no_foreign_link(l->log, O_WRONLY | O_CREAT | O_APPEND);
     int status =
         log_fd < 0 ? err_set(ERR_IO, why, "cannot write %.180s: %s", l->log, strerror(errno)) : 0;
@@ -230,6 +230,6 @@ int launch_stop(const struct launch *l, int signal_number, unsigned limit_ms, st
         (void)unlink(l->pid_file);
         return 0;
     }
-    return err_set(ERR_TIMEOUT, why, "%s (pid %d) did not end within %u s", l->name, (int)pid,
+    return err_set(ERR_TIMEOUT, why, "%s (pid %d) did not exit within %u s", l->name, (int)pid,
                    limit_ms / 1000);
 }

@@ -84,7 +84,7 @@ bool inspect_dir(const char *dir, const char *mark, const char *inner,
     if (stat(path, &st) == 0)
         return true;
     (void)complain_text(EXIT_USAGE,
-                        "%s: neither %s nor %s/%s is in it\n"
+                        "%s contains neither %s nor %s/%s\n"
                         "  try: the data directory of a metaserver, such as ~/cairn-dev/m1/data",
                         dir, mark, inner, mark);
     return false;

@@ -74,7 +74,7 @@ static int dump_file(int fd, struct dump *d, struct err_text *why)
 {
     int status = pass(fd, first_pass, d, why);
     if (status == 0 && !d->has_head)
-        status = err_set(ERR_CORRUPT, why, "no counters are in it");
+        status = err_set(ERR_CORRUPT, why, "the checkpoint contains no counters");
     if (status != 0)
         return status;
     struct dump_header header = {.cluster = d->head.cluster,
@@ -101,7 +101,7 @@ int command_dump(const struct arguments *a)
     map_init(&d.cutoffs, 1);
     int status = dump_file(fd, &d, &why);
     if (status != 0)
-        code = complain_text(EXIT_ERROR, "%s: the dump is not complete: %s", path, why.text);
+        code = complain_text(EXIT_ERROR, "%s: the dump is incomplete: %s", path, why.text);
     else if (fflush(stdout) != 0)
         code = complain_text(EXIT_ERROR, "cannot write: %s", strerror(errno));
     map_release(&d.orphans);

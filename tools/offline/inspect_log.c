@@ -147,7 +147,7 @@ static void take_batch(struct log_look *l, const struct log_header *h, uint32_t 
         print_batch(l, h, block,
                     pristine ? "good"
                     : good   ? "good, but a stamp or one header is damaged"
-                             : "BAD: checksum wrong or not complete");
+                             : "BAD: checksum mismatch or incomplete");
     if (!l->is_quiet && good && l->show_entries)
         print_entries(l, h, slice_of(payload, h->payload_size));
     free(payload);
@@ -304,17 +304,17 @@ static int print_verdict(const struct log_look *l)
                      r->reason.text, (unsigned long long)r->cut_index);
     else if (r->verdict == LOG_FAULTY)
         (void)printf("verdict  FAULTY from index %llu: %s\n"
-                     "         acknowledged entries are lost here: refill this metaserver from the "
-                     "others (docs/reference/by-hand.md)\n",
+                     "         this copy has lost acknowledged entries; resync this metaserver "
+                     "from the others (docs/reference/by-hand.md)\n",
                      (unsigned long long)r->faulty_from, r->reason.text);
     else
         (void)printf("verdict  clean: entries %llu to %llu\n", (unsigned long long)r->first_index,
                      (unsigned long long)r->last_index);
     if (!l->json && r->repaired_count)
-        (void)printf("         %llu %s damage in redundant parts, which costs nothing; "
-                     "look at the disk\n",
-                     (unsigned long long)r->repaired_count,
-                     text_plural(r->repaired_count, "batch has", "batches have"));
+        (void)printf(
+            "         %llu %s damage in redundant parts; no data was lost, but check the disk\n",
+            (unsigned long long)r->repaired_count,
+            text_plural(r->repaired_count, "batch has", "batches have"));
     return r->verdict == LOG_CLEAN && r->repaired_count == 0 ? EXIT_GOOD : EXIT_ERROR;
 }
 

@@ -103,10 +103,10 @@ int inspect_load(int fd, struct kv *kv, struct checkpoint_facts *ret_facts, stru
     int ended = fs_load_end(stream, &config);
     bytes_release(&config);
     if (status == 0 && ended != 0)
-        status = err_set(ERR_CORRUPT, why, "the blocks are good, but hold no whole state: %s",
+        status = err_set(ERR_CORRUPT, why, "the blocks are valid, but the state is incomplete: %s",
                          err_text(ended));
     else if (status != 0 && why->text[0] == '\0')
-        (void)err_set((enum err) - status, why, "the rows in it: %s", err_text(status));
+        (void)err_set((enum err) - status, why, "cannot load the rows: %s", err_text(status));
     return status;
 }
 
@@ -219,7 +219,7 @@ static int inspect_all(const char *dir, bool check, bool json)
     if (count == 0)
         return complain_text(
             EXIT_USAGE,
-            "%s: no checkpoint-*.ckpt is in it\n"
+            "%s contains no checkpoint-*.ckpt file\n"
             "  try: the data directory of a metaserver, such as ~/cairn-dev/m1/data",
             dir);
     return worst;
@@ -248,10 +248,11 @@ static int lock_out_metaserver(const char *database)
     (void)snprintf(path, sizeof path, "%s/../log", database);
     int fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (fd < 0 && errno == ENOENT) {
-        (void)complain_text(EXIT_USAGE,
-                            "%s: no directory ../log: cannot tell whether a metaserver uses it\n"
-                            "  try: its data directory",
-                            database);
+        (void)complain_text(
+            EXIT_USAGE,
+            "%s: cannot tell whether a metaserver is using it, because ../log does not exist\n"
+            "  try: the metaserver's data directory",
+            database);
         return -1;
     }
     if (fd >= 0 && flock(fd, LOCK_SH | LOCK_NB) == 0)
@@ -259,8 +260,8 @@ static int lock_out_metaserver(const char *database)
     int owner = fd >= 0 ? inspect_owner(fd) : 0;
     if (owner)
         (void)complain_text(EXIT_USAGE,
-                            "%s is in use by process %d: it cannot be read safely\n"
-                            "  try: cairn fsck while it runs, or stop it first",
+                            "%s is in use by process %d, so it cannot be read safely\n"
+                            "  try: cairn fsck while the metaserver is running, or stop it first",
                             database, owner);
     else
         (void)complain_text(EXIT_USAGE, "%s: %s", path, strerror(errno));
@@ -273,8 +274,9 @@ static int lock_out_metaserver(const char *database)
 static void on_bad_page(int signal_number)
 {
     static const char text[] =
-        "cairn-inspect: a page of the database cannot be read: the file is truncated or damaged\n"
-        "  a metaserver rebuilds it from checkpoint and log when it is removed\n";
+        "cairn-inspect: cannot read a database page: the file is truncated or damaged\n"
+        "  if you remove the database, the metaserver rebuilds it from the checkpoint and the "
+        "log\n";
     (void)signal_number;
     (void)!write(STDERR_FILENO, text, sizeof text - 1);
     _exit(EXIT_ERROR);
@@ -314,8 +316,8 @@ static int inspect_database(const char *dir, bool json)
     if (status != 0)
         return complain_text(EXIT_ERROR,
                              "%s: cannot be read: %s\n"
-                             "  a metaserver rebuilds it from checkpoint and log when it is "
-                             "removed (docs/reference/by-hand.md)",
+                             "  if you remove the database, the metaserver rebuilds it from the "
+                             "checkpoint and the log (docs/reference/by-hand.md)",
                              dir, err_text(status));
     return findings ? EXIT_ERROR : EXIT_GOOD;
 }

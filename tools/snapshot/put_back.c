@@ -53,9 +53,10 @@ static bool judge(struct walk *w, const char *path, int status, const struct err
                 status == -ERR_REFUSED;
     if (status != 0 && !ends)
         leave_out(w, path,
-                  status == -ERR_EXISTS ? "has changed meanwhile, and stays; run the command again"
-                  : *why->text          ? why->text
-                                        : err_text(status));
+                  status == -ERR_EXISTS
+                      ? "changed during the operation and was left as it is; run the command again"
+                  : *why->text ? why->text
+                               : err_text(status));
     if (status != 0 && ends && w->status == 0)
         w->status = err_set((enum err) - status, &w->p->why, "%s",
                             status == -ERR_STALE_HANDLE ? "the snapshot was removed"
@@ -195,8 +196,9 @@ static void put_quota(struct walk *w, uint64_t dir, const struct rec_difference 
     bytes_release(&reply);
     if (judge(w, path, status, &why))
         text_print_line(stdout, "%s: %s", path,
-                        d->quota_bytes || d->quota_files ? "has its old quota again"
-                                                         : "has no quota again");
+                        d->quota_bytes || d->quota_files
+                            ? "its previous quota was restored"
+                            : "its quota was removed, as in the snapshot");
 }
 
 /* Makes the directory, or closes it as it was, before its files come back. Returns its inode. */
@@ -235,12 +237,13 @@ static void meet_dir(struct walk *w, uint64_t dir, const struct rec_difference *
 static void meet_export(struct walk *w, const struct rec_difference *d)
 {
     if (d->old.inode == d->live.inode || d->old.inode == 0)
-        text_print_line(stderr,
-                        "cairn: the export %s stays as it is; it has snapshots of its own, or none",
-                        path_of(w));
+        text_print_line(
+            stderr,
+            "cairn: the export %s was not changed, because the snapshot does not include exports",
+            path_of(w));
     else
         leave_out(w, path_of(w),
-                  "an export was here, or is here now; the snapshot does not have its files");
+                  "this is or was an export, and the snapshot does not include its files");
 }
 
 static void meet(struct walk *w, uint64_t dir, const struct rec_difference *d)
@@ -252,7 +255,7 @@ static void meet(struct walk *w, uint64_t dir, const struct rec_difference *d)
         meet_dir(w, dir, d);
     } else if (goes && (d->what & DIFFERS_HAS_LANE)) {
         leave_out(w, path_of(w),
-                  "stays, because it has snapshots of its own; see: cairn snapshot ls");
+                  "was not removed, because it has its own snapshots; see: cairn snapshot ls");
     } else {
         if (goes) {
             go_through(w, 0, d->live.inode);

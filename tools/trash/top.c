@@ -103,7 +103,8 @@ static int exit_of_open(int status, const char *word, struct trash_top *t)
     }
     if (status == -ERR_CROSS_DEVICE)
         return complain_text(EXIT_USAGE,
-                             "%s is not in a cluster\n  write cairn:/PATH or a path inside a mount",
+                             "%s is not in a cluster\n"
+                             "  use cairn:/PATH or a path inside a mount",
                              word);
     return status ? complain(status, "%s", word) : EXIT_GOOD;
 }

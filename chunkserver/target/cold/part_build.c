@@ -294,8 +294,10 @@ static void tell(const struct part_build *k)
     chunk_id_format(&k->part, part);
     k->dt->rot.found += was_flawless;
     if (k->lost > 0 && !(k->old.flags & STORE_ENTRY_LOST))
-        log_error("part.lost", "part=%s shard=%u-%x: too few disks have its blocks", part,
-                  k->ask.cold.layout, k->shard);
+        log_error("part.lost",
+                  "part=%s shard=%u-%x: too few disks have the blocks that are needed to rebuild "
+                  "this part",
+                  part, k->ask.cold.layout, k->shard);
     else if (k->old.layout != 0 && k->gained > 0)
         log_warn("part.repaired", "part=%s shard=%u-%x blocks=%u", part, k->ask.cold.layout,
                  k->shard, k->gained);

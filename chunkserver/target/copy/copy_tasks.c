@@ -52,7 +52,7 @@ static void end(struct taken_task *c, int status)
     all->has_news = true;
     chunk_id_format(&c->ask.id, chunk);
     if (status != 0)
-        log_info("copy.failed", "chunk=%s to=\"%s\" error=%s: the leader starts the copy again",
+        log_info("copy.failed", "chunk=%s to=\"%s\" error=%s: the leader will restart the copy",
                  chunk, layout_text(c->ask.new_layout).text, err_name(status));
     loop_timer_start_ms(&c->dt->tick, 1);
 }

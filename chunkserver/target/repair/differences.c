@@ -218,11 +218,10 @@ static void record(struct co *co, const struct difference *d)
     char chunk[CHUNK_ID_TEXT_SIZE];
     chunk_id_format(&d->id, chunk);
     if (!differences_has(co->dt, &d->id))
-        log_error(
-            "scrub.differs",
-            "name=%s chunk=%s inode=%llu offset=%u: its replicas have different bytes; all stay "
-            "as they are. Which file: cairn damage ls",
-            co->dt->config.name, chunk, (unsigned long long)d->id.inode, d->offset);
+        log_error("scrub.differs",
+                  "name=%s chunk=%s inode=%llu offset=%u: the replicas of this chunk differ; none "
+                  "was changed. To find the file, run: cairn damage ls",
+                  co->dt->config.name, chunk, (unsigned long long)d->id.inode, d->offset);
     list(co, d);
     /* A member that misses this is told again by the next scrub. */
     struct chain_view chain = chain_of(co->dt, d->layout, &d->id);

@@ -42,8 +42,9 @@ static void write_done(struct work *work)
         k->version = k->version_writing;
     else
         log_warn("table.not_kept",
-                 "name=%s error=%s: cannot write the file " NAME " in %s; shards that have left "
-                 "this disk stay on it meanwhile",
+                 "name=%s error=%s: cannot write the file " NAME
+                 " in %s; until it is written, shards that have moved away are not deleted from "
+                 "this disk",
                  dt->config.name, err_name(work->status), dt->config.data);
     k->version_writing = 0;
     k->due_ms = loop_now_ms() + (work->status == 0 ? WRITE_EVERY_MS : RETRY_MS);
@@ -140,7 +141,7 @@ static void survey_done(struct work *work)
     if (s->dt->closing)
         rpc_request_drop(s->request);
     else if (work->status != 0)
-        rpc_reply_error(s->request, work->status, "it cannot list its chunks", NULL);
+        rpc_reply_error(s->request, work->status, "the disk cannot list its chunks", NULL);
     else
         survey_reply(s);
     bytes_release(&s->table);

@@ -78,8 +78,9 @@ static void repair_log(const struct repair *r, int status)
     chunk_id_format(&r->id, chunk);
     if (r->is_new && r->lost > 0) {
         metric_add(&r->dt->metrics.blocks_unrepaired, r->lost);
-        log_error("chunk.lost", "chunk=%s shard=%u-%x blocks=%u: no server has them", chunk,
-                  r->shard.layout, r->shard.shard, r->lost);
+        log_error("chunk.lost",
+                  "chunk=%s shard=%u-%x blocks=%u: no server has a good copy of these blocks",
+                  chunk, r->shard.layout, r->shard.shard, r->lost);
     } else if (r->lost > 0 || is_put_off(status) || is_absent) {
         log_debug("repair.none", "chunk=%s lost=%u error=%s", chunk, r->lost, err_name(status));
     } else if (status != 0) {

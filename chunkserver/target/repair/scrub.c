@@ -218,7 +218,8 @@ static void try_later(struct scrub *s, int status)
         return;
     }
     chunk_id_format(&e->id, chunk);
-    log_error("scrub.left", "name=%s chunk=%s shard=%u-%x error=%s: it could not be repaired",
+    log_error("scrub.left",
+              "name=%s chunk=%s shard=%u-%x error=%s: the chunk could not be repaired",
               s->dt->config.name, chunk, e->layout, e->shard, err_name(status));
     s->hopeless = shard;
     s->give_up_ms = 0;

@@ -45,7 +45,9 @@ static void note_result(const struct offer *o, int status)
     bool is_final = status == 0 ? ls->rounds == REPAIR_ROUNDS
                                 : ls->pause_ms == PAUSE_MAX_MS && status != -ERR_BUSY;
     if (ls->spare_ms == 0 && is_final && ls->worth != STRAYS_NEEDED && status == 0)
-        log_warn("shard.kept", "shard=%u-%x: its copies have lost blocks, so its strays stay",
+        log_warn("shard.kept",
+                 "shard=%u-%x: the current replicas have lost blocks, so the old copies on this "
+                 "disk are kept",
                  ls->layout, ls->shard);
     ls->worth = ls->spare_ms ? STRAYS_SPARE : is_final ? STRAYS_NEEDED : ls->worth;
     ls->offer_due_ms = ls->spare_ms ? UINT64_MAX : loop_now_ms() + ls->pause_ms;

@@ -207,8 +207,8 @@ static void tell(struct adoption *a, int status)
     chunk_id_format(&a->id, chunk);
     if (status == -ERR_NO_SPACE)
         log_error("chunk.not_adopted",
-                  "chunk=%s from=%u: this disk has no space for the better copy, and the shard "
-                  "waits for that; free some space on it",
+                  "chunk=%s from=%u: this disk has no space for a more complete replica, which "
+                  "blocks recovery of the shard; free some space on the disk",
                   chunk, a->winner);
     if (status != 0)
         return;

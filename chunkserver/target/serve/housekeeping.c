@@ -120,7 +120,7 @@ static void probe_done(struct work *work)
     if (dt->closing)
         return;
     if (work->status == -ERR_IO)
-        log_warn("disk.silent", "name=%s data=%s: it cannot be read; checking again",
+        log_warn("disk.silent", "name=%s data=%s: cannot read the disk; checking again",
                  dt->config.name, dt->config.data);
     k->is_unanswered = work->status == -ERR_IO;
     store_status_note(dt, work->status);

@@ -58,11 +58,13 @@ static void on_route(void *arg, struct rpc_peer *rpc, enum rpc_route_event event
     const struct peer *peer = arg;
     (void)rpc;
     if (event == RPC_ROUTE_RELAYED)
-        log_warn("peer.relayed", "target=%u address=%s via=%s: it cannot be reached directly",
+        log_warn("peer.relayed",
+                 "target=%u address=%s via=%s: the disk is not directly reachable; relaying "
+                 "through another server",
                  peer->target, peer->address, via);
     else if (event == RPC_ROUTE_DIRECT)
-        log_info("peer.direct", "target=%u address=%s: it can be reached again", peer->target,
-                 peer->address);
+        log_info("peer.direct", "target=%u address=%s: the disk is directly reachable again",
+                 peer->target, peer->address);
 }
 
 void peers_suspect_route(struct disk_target *dt, uint32_t target, const char *from)
@@ -140,7 +142,7 @@ void peers_table_changed(struct disk_target *dt)
         if (!t || strcmp(t->address, peer->address) != 0)
             peer_destroy(peer);
         else if (t->state != TARGET_UP) /* ends its calls, which may have no time limit */
-            rpc_peer_reset(peer->rpc, "it is down in the table");
+            rpc_peer_reset(peer->rpc, "the disk is marked down");
     }
 }
 

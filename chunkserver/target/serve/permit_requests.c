@@ -78,7 +78,8 @@ static void note_refusal(struct disk_target *dt, const struct waiter *w)
         return;
     dt->permit_requests.logged_ms = loop_now_ms();
     chunk_id_format(&w->request.id, chunk);
-    log_warn("write.refused", "chunk=%s session=%llu from=%s: a snapshot or a clone has it", chunk,
+    log_warn("write.refused",
+             "chunk=%s session=%llu from=%s: the chunk belongs to a snapshot or a clone", chunk,
              (unsigned long long)w->request.session, w->rpc->remote->address);
 }
 

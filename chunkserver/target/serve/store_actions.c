@@ -53,7 +53,8 @@ static void log_damaged(struct disk_target *dt, const struct store_action *a)
     dt->damaged = w->chunk;
     lacking_note_own(dt, w, a->was_suspect || a->action.done.suspect);
     chunk_id_format(&w->chunk, chunk);
-    log_warn("chunk.damaged", "chunk=%s shard=%u-%x: its file or header is gone here", chunk,
+    log_warn("chunk.damaged",
+             "chunk=%s shard=%u-%x: the chunk file or its header is missing on this disk", chunk,
              w->layout, w->shard);
 }
 
@@ -77,12 +78,14 @@ static void log_fault(struct disk_target *dt, const struct store_action *a, int 
     if (a->action.done.damaged || a->was_damaged)
         log_damaged(dt, a);
     else if (a->put_away)
-        log_warn("chunk.put_away",
-                 "chunk=%s shard=%u-%x: another copy of what is lost stays in trash/ as kept.*",
-                 chunk, a->item.layout, a->item.shard);
+        log_warn(
+            "chunk.put_away",
+            "chunk=%s shard=%u-%x: another copy of the lost data is preserved in trash/ as kept.*",
+            chunk, a->item.layout, a->item.shard);
     else if (status == -ERR_STALE_HANDLE)
-        log_warn("chunk.refused", "chunk=%s shard=%u-%x: a chunk of another table has this id",
-                 chunk, a->item.layout, a->item.shard);
+        log_warn("chunk.refused",
+                 "chunk=%s shard=%u-%x: a chunk of another shard table has the same ID", chunk,
+                 a->item.layout, a->item.shard);
     else if (status == -ERR_CORRUPT && a->item.kind != CHAIN_WORK_RESYNC_COPY && !a->item.verify)
         log_warn("chunk.corrupt", "chunk=%s block=%u suspect=%d header=%d", chunk, a->fault.block,
                  a->fault.suspect, a->fault.header);

@@ -85,7 +85,8 @@ static void refuse(struct rpc_request *take_request, int status)
 {
     rpc_reply_error(
         take_request, status,
-        status == -ERR_NO_SESSION ? "this session has ended, or is another client's" : NULL, NULL);
+        status == -ERR_NO_SESSION ? "this session has ended, or belongs to another client" : NULL,
+        NULL);
 }
 
 bool strangers_admit(struct disk_target *dt, struct rpc_request *q)

@@ -382,7 +382,7 @@ void fs_explain_version(struct kv *kv, struct err_text *why)
     struct fs_view v = {0};
     struct fs_state state;
     struct slice value;
-    (void)err_set(ERR_VERSION, why, "the metadata is of another release");
+    (void)err_set(ERR_VERSION, why, "the metadata was written by an incompatible release");
     if (kv->ops->read_begin(kv, &v.kv) != 0)
         return;
     if (row_get(&v, key_of_table(TABLE_COUNTERS), &value) == 0)

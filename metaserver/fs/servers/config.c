@@ -131,7 +131,7 @@ int fs_config_check(const struct msg_config_set *m, struct err_text *why)
     int status = parse(&table[key], text, &value);
     if (status == 0 && key == CONFIG_down_out && value < DOWN_OUT_MIN_MS)
         status = -ERR_RANGE;
-    return status ? err_set((enum err) - status, why, "it takes %s", table[key].range) : 0;
+    return status ? err_set((enum err) - status, why, "expected %s", table[key].range) : 0;
 }
 
 int op_config_set(struct op *o, const struct msg_config_set *m)

@@ -86,7 +86,7 @@ cp "$work/step.out" "$work/told"
 check "it says what to do" grep -q "fix: add 1 server" "$work/told"
 refuse "nor does it start" 7 "refused: c1 c2 c4 c5 cannot be drained" "$cairn" server drain c1 c2 c4 c5
 check "and nothing was changed" is c4 condition active
-refuse "an unknown server" 3 "no chunkserver is called 'c9'" "$cairn" server drain c9
+refuse "an unknown server" 3 "no chunkserver named 'c9'" "$cairn" server drain c9
 refuse "one that holds data is not removed" 7 "refused: .*c3" "$cairn" server remove c3
 cp "$work/step.out" "$work/told"
 check "and the way is shown" grep -q "cairn server drain c3" "$work/told"
@@ -177,13 +177,13 @@ refuse "unknown policy" 3 "did you mean: background_bandwidth" timeout 20 "$cair
 kill_nine c5
 check "it counts as dead" wait_for 30 is c5 state down
 refuse "it is not removed just so" 7 "refused: .*c5" "$cairn" server remove c5
-refuse "nor forgotten without a word" 7 "no terminal to ask on" "$cairn" server forget c5 --data-loss
+refuse "nor forgotten without a word" 7 "no terminal to ask for" "$cairn" server forget c5 --data-loss
 cp "$work/step.out" "$work/told"
 check "which says what is lost" grep -q "shards, of 0 the last good one" "$work/told"
 check "forgotten" "$cairn" server forget c5 --data-loss --yes
 check "all copies again" wait_for 120 all_copies
 check "it is gone" is c5 condition ""
-refuse "and does not come back as it was" 3 "no chunkserver is called" "$cairn" server activate c5
+refuse "and does not come back as it was" 3 "no chunkserver named" "$cairn" server activate c5
 
 # ---- the new one goes again, all in one
 check "drain it" timeout 300 "$cairn" server decommission c6 --wait --yes
@@ -204,7 +204,7 @@ check "and no more" bash -c "[ \$(ls '$M/live' | wc -l) -eq \$(wc -l < '$work/su
 kill_nine c1; kill_nine c2
 check "nothing heals by itself then, and that is told" wait_for 30 bash -c "timeout 20 '$cairn' status | grep -q 'STORM  2 disks are away'"
 check "both count as dead" wait_for 30 bash -c "timeout 20 '$cairn' status | grep -q 'UNAVAILABLE'"
-refuse "who would forget one of them" 7 "no terminal to ask on" "$cairn" server forget c1 --data-loss
+refuse "who would forget one of them" 7 "no terminal to ask for" "$cairn" server forget c1 --data-loss
 cp "$work/step.out" "$work/told"
 check "hears that others are away, too" grep -q "good copies only on servers that are down" "$work/told"
 

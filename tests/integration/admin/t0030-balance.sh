@@ -23,7 +23,7 @@ slots() { status_json | python3 -c "
 import json, sys
 print(sum(t['slots'] for t in json.load(sys.stdin)['servers'] if '$1' in ('all', t['id'])))"; }
 begun() { [ "$(slots c5)" -ge 20 ]; }
-fits() { grep -qh 'target.weight.*name=c5 .*its load fits' "$D"/m*/log; }
+fits() { grep -qh 'target.weight.*name=c5 .*no rebalancing is needed' "$D"/m*/log; }
 check "it gets slots" wait_for "$WAIT" begun
 "$cairn" dev kill --dir "$D" leader > /dev/null
 check "files can be written meanwhile" cp -r "$work/more" "$M/during"

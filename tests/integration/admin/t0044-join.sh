@@ -129,7 +129,7 @@ refuse "two machines with metaservers are not safe to power off together" 6 'NOT
 read -r -d '' stays goes <<< "$keepers"
 check "$stays is filled again" run n1 server activate "$stays"
 check "one of them is safe to power off" run n1 server drain "$goes" --yes --wait
-refuse "and no other metaserver is removed meanwhile" 7 'would need m[23], which is on a drained server' $(at n1) "$cairn" meta remove m1
+refuse "and no other metaserver is removed meanwhile" 7 'would depend on m[23], which is on a drained server' $(at n1) "$cairn" meta remove m1
 check "$goes is filled again" run n1 server activate "$goes"
 
 check "a client gets a line of its own" run n4 client add web1
@@ -170,9 +170,9 @@ back=()
 for host in n2 n3 n4; do run $host join "$line" > /dev/null & back+=($!); done
 for i in 0 1 2; do check "all have died: n$((i + 2)) comes back by the first line, without n1" wait "${back[i]}"; done
 for host in n1 n5; do check "and $host" run $host join "$line"; done
-refuse "S14: a line that has ended says so" 7 'this line expired' $(at n1) "$cairn" join \
+refuse "S14: a line that has ended says so" 7 'the join line expired' $(at n1) "$cairn" join \
     "10.44.0.2:7001/cairn1-joiner-$(printf '%032d-%032d' 0 0)-00000000000180008001000000000000-$(printf '%064d' 0)"
-refuse "a part of a line" 2 'a part of it is missing' $(at n1) "$cairn" join "${line%?}"
+refuse "a part of a line" 2 'invalid or incomplete' $(at n1) "$cairn" join "${line%?}"
 
 # S15, S16: another key, while a client and a server work in their mounts. n5 does not answer, and the leader dies in the middle.
 on n4 "$cairn" mount /etc/cairn /var/lib/mnt
@@ -186,7 +186,7 @@ on web1 cat /etc/cairn/key > "$work/old-client"
 kill -STOP $(daemons n5)
 refuse "one server does not take the new key: both open" 5 '^cairn: n5 .*does not take the new key' $(at n2) "$cairn" key change --yes
 refuse "which is no state to stay in" 1 'KEY_CHANGES' $(at n2) "$cairn" health
-refuse "and nobody joins meanwhile" 1 'is being changed' $(at n5) bash -c 'mv /etc/cairn/key /etc/cairn/kept; "$@"; code=$?; mv /etc/cairn/kept /etc/cairn/key; exit $code' - "$cairn" join - < "$work/line"
+refuse "and nobody joins meanwhile" 1 'change of the cluster key is in progress' $(at n5) bash -c 'mv /etc/cairn/key /etc/cairn/kept; "$@"; code=$?; mv /etc/cairn/kept /etc/cairn/key; exit $code' - "$cairn" join - < "$work/line"
 die n5
 leader=n$(status_of 'next(m["address"] for m in s["metaservers"] if m["id"] == s["meta"]["leader"]).split(":")[0].split(".")[3]')
 kill -9 "$(on "$leader" cat /var/lib/cairn/metaserver.pid)"
@@ -203,7 +203,7 @@ for host in n1 n2 n3 n4; do
     [ -z "$(on $host cat /var/lib/cairn/metaserver.pid 2> /dev/null)" ] ||
         refuse "the old key does not open $host" 4 'was changed' env CAIRN_KEY_FILE="$work/old" $(at n2) "$cairn" meta ls --cluster "$(address $host):7001"
 done
-refuse "who was away is told" 5 'was changed; to join again, on a server: sudo cairn token' $(at n5) "$cairn" status
+refuse "who was away is told" 5 'was changed, .*to rejoin, on a server: sudo cairn token' $(at n5) "$cairn" status
 check "and joins again" run n5 join - < "$work/line"
 check "with its data" grep -q 'keeps its existing data' "$work/n5.out"
 check "another key, while all are connected" run n4 key change --yes

@@ -46,10 +46,10 @@ check "and none while deletes are held" count_is 5
 
 "$cairn" umount "$M"
 "$cairn" dev kill m1 > /dev/null; rm -r "$D/m1/data"
-check "no restore while a metaserver runs" says 'still runs' "$cairn" meta restore "$work/good"
+check "no restore while a metaserver runs" says 'is still running' "$cairn" meta restore "$work/good"
 "$cairn" dev kill m2 c3 > /dev/null
 cp "$work/good" "$work/bad"; printf 'rot' | dd of="$work/bad" bs=1 seek=200 conv=notrunc status=none
-refuse "none of a damaged file" 7 'no good backup' "$cairn" meta restore "$work/bad"
+refuse "none of a damaged file" 7 'not a valid backup' "$cairn" meta restore "$work/bad"
 check "none with a silent disk" wait_for 30 says 'allow-silent' "$cairn" meta restore "$work/good"
 check "a refusal leaves nothing" test -z "$(ls -d "$D"/m1/data* 2> /dev/null)"
 mkdir -p "$D/m1/data.restoring/log" # as if it had been killed

@@ -16,7 +16,7 @@ other=c$((${granted[0]#c} % 4 + 1))
 refuse "the next one is told why not" 7 "because ${granted[0]} is in maintenance" "$cairn" server maintenance "$other"
 check "an operator can insist" "$cairn" server maintenance "$other" --force
 check "both end" "$cairn" server maintenance "${granted[0]}" "$other" --end
-refuse "what is never safe is not waited for" 7 "no other disk has a copy" "$cairn" server maintenance c1 c2 --wait
+refuse "what is never safe is not waited for" 7 "no other disk has a replica" "$cairn" server maintenance c1 c2 --wait
 
 reboot() {
     "$cairn" server maintenance "$1" --wait && mkdir "$work/turn" && "$cairn" dev kill "$1" &&

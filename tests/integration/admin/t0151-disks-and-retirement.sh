@@ -7,7 +7,7 @@ check "four servers" servers_up n1 n2 n3 n4
 mkdir "$work/files" && for n in $(seq 60); do head -c 50K /dev/urandom > "$work/files/$n"; done
 check "files with one replica" on n1 sh -c "cairn mkdir cairn:/one && cairn replicas set 1 cairn:/one && cairn cp -r '$work/files' cairn:/one/files"
 refuse "without the key, a command says what helps" 2 "with sudo$" on n1 setpriv --reuid 65534 cairn status
-refuse "a policy names its range" 2 "it takes 1s to 7d" on n1 cairn config set down_out 1ms
+refuse "a policy names its range" 2 "expected 1s to 7d" on n1 cairn config set down_out 1ms
 check "and its default" says '= 10m$' config set down_out --default
 check "which the list shows" says '^down_out +10m +10m$' config show
 check "a quota says its use" says '^/one: 2.9 MiB of 47.6 MiB$' quota set cairn:/one --size 50MB
@@ -20,7 +20,7 @@ new_disk /run/user/disk
 for words in "target add" "join $line --address $(address n1) --disk" "cluster init --address $(address n1) --disk"; do
     refuse "${words%% *}: not the system disk" 7 "no disk is mounted at /usr, which is on the system disk" on n1 cairn $words /usr
     refuse "${words%% *}: nor a disk whose mount has failed" 7 "no disk is mounted" on n1 cairn $words /mnt/unmounted
-    refuse "${words%% *}: nor one that the daemon may not enter" 7 "may not enter" on n1 cairn $words /mnt/closed/disk
+    refuse "${words%% *}: nor one that the daemon may not enter" 7 "cannot access" on n1 cairn $words /mnt/closed/disk
     mkdir -p /run/systemd/system
     refuse "${words%% *}: nor one that its unit hides" 7 "ProtectHome" on n1 cairn $words /run/user/disk
     rmdir /run/systemd/system
@@ -31,7 +31,7 @@ mount -o remount,size=4k /mnt/b
 refuse "nor a full one" 1 "No space left" on n1 cairn disk add /mnt/b
 mount -o remount,size=600m /mnt/b
 nft "add table inet wall; add chain inet wall in { type filter hook input priority 0; }; add rule inet wall in tcp dport 7102 reject"
-refuse "nor behind a closed port" 5 "open this port here" on n1 cairn disk add /mnt/b
+refuse "nor behind a closed port" 5 "open that port on this machine" on n1 cairn disk add /mnt/b
 nft delete table inet wall
 check "then it is added, at that port" says :7102 target add /mnt/b
 check "once more changes nothing" on n1 cairn disk add /mnt/b
@@ -61,7 +61,7 @@ new_disk /mnt/d
 refuse "a disk with a last copy is not replaced" 7 "only good copy" on n2 cairn disk replace n2 /mnt/d
 refuse "nor is its server retired" 7 "a check has failed" on n4 cairn server retire n2
 chown root /mnt/n2/cairn/label
-refuse "the log names a wrong owner" 1 "belongs to root, but the daemon runs as cairn" on n2 cairn disk add /mnt/n2
+refuse "the log names a wrong owner" 1 "is owned by root, but the daemon runs as cairn" on n2 cairn disk add /mnt/n2
 chown cairn /mnt/n2/cairn/label
 check "the disk is back" wait_for 30 on n2 cairn disk add /mnt/n2
 check "and all is well" wait_for 60 on n1 cairn health
@@ -71,12 +71,12 @@ refuse "a machine takes no second metaserver" 7 "on one of: n4$" on n1 cairn ser
 on n3 cairn offsite done > /dev/null && on n3 cairn client add web-n3 --watch --print-key > /dev/null
 check "the plan names the duties that end" eval "on n4 cairn server retire n3 --dry-run | grep -Pzo 'off-site backup, made by n3.*\n.*the dashboard'"
 check "and not those of others" eval "on n4 cairn server retire n2 --dry-run > '$work/said' && ! grep 'These end' '$work/said'"
-check "a retirement is interrupted at four metaservers" interrupt "4 metaservers vote" on n4 cairn server retire n3
+check "a retirement is interrupted at four metaservers" interrupt "4 voting metaservers" on n4 cairn server retire n3
 check "another machine finishes it" says "n3: SAFE TO POWER OFF" server retire n3
 check "the chunkserver says why it ends" wait_for 30 grep -Pzo '(?s)target.removed.* stop clean=yes' "$work/n3/lib/chunkserver.log"
 check "it can join again" on n3 cairn join "$line" --address "$(address n3)" --disk /mnt/n3
 check "and take a metaserver, though its old one still runs" eval "on n3 timeout 120 cairn server retire n2 > '$work/said'"
-check "with no advice for the way by hand" eval "! grep -E 'start it there|Stop it' '$work/said'"
+check "with no advice for the way by hand" eval "! grep -E 'start it there|Stop the removed' '$work/said'"
 power_off n2
 check "three metaservers are up" says '^meta +3/3 up' status
 check "each file is equal" on n1 sh -c "cairn cp -r cairn:/one/files '$work/back' && diff -r '$work/files' '$work/back'"

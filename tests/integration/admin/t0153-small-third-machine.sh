@@ -12,12 +12,12 @@ small() { # HOST
 join() { on "$1" cairn join "$line" --address "$(address "$1")" "${@:2}"; }
 check "two servers" servers_up n1 n2
 small n3
-refuse "a small system disk gets no data" 7 "only vote: --metadata-only" on n3 cairn join "$line" --address "$(address n3)"
+refuse "a small system disk gets no data" 7 "only for quorum: --metadata-only" on n3 cairn join "$line" --address "$(address n3)"
 check "it joins for the metadata" join n3 --metadata-only
 check "three vote, two have data" eval "says '^meta +3/3 up' status && says ' 2/2 servers up' status"
 check "it is listed by name" eval "wait_for 10 says '^n3 .* metadata-only' server ls && says '^m3 .* n3$' meta ls"
 check "upgrade counts three machines" says ' 3 of 3 servers' upgrade
-refuse "it has nothing to drain" 3 "keeps only metadata" on n1 cairn server drain n3
+refuse "it has nothing to drain" 3 "is a metadata-only server" on n1 cairn server drain n3
 refuse "a server with disks does not become one" 7 "has a disk in the cluster" on n2 cairn join "$line" --address "$(address n2)" --metadata-only
 
 check "it can lead" on n1 cairn meta transfer m3
@@ -28,7 +28,7 @@ refuse "then no server may" 7 "m3 is in maintenance" on n1 cairn server maintena
 power_off n3
 on n1 cairn meta transfer m1 > /dev/null; on n1 cairn meta transfer m2 > /dev/null
 check "a new leader knows its name, and why it is away" wait_for 30 eval "on n1 cairn health > '$work/said' && grep 'MAINTENANCE.* n3' '$work/said'"
-check "it starts again without options, and stays small" eval "join n3 | grep 'keeps only metadata'"
+check "it starts again without options, and stays small" eval "join n3 | grep 'is metadata-only'"
 check "its maintenance ends" on n1 timeout 60 cairn server maintenance n3 --end --wait
 check "a server goes into maintenance" on n1 timeout 60 cairn server maintenance n2 --wait
 refuse "then it may not" 7 "m2 is in maintenance" on n1 cairn server maintenance n3

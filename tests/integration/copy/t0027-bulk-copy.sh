@@ -50,7 +50,7 @@ check "goes into the directory" names cairn:/moved sub two
 # ---- cp: the same ----
 refuse "cp FILE cairn:/missing/" 1 'cairn mkdir' "$cairn" cp "$L/one" cairn:/done/
 refuse "cp FILE MOUNT/missing/" 1 'cairn mkdir' "$cairn" cp "$L/one" "$M/done/"
-refuse "cp FILE cairn:/FILE/" 1 'no directory' "$cairn" cp "$L/one" cairn:/one/
+refuse "cp FILE cairn:/FILE/" 1 'not a directory' "$cairn" cp "$L/one" cairn:/one/
 refuse "cp cairn:/FILE missing/" 1 'mkdir' "$cairn" cp cairn:/one "$L/done/"
 check "nothing was made" names cairn:/ current keep moved one
 check "cp -r of a directory makes it" "$cairn" cp -r "$L/tree" cairn:/made/
@@ -115,7 +115,7 @@ check "have their mode at the end" test "$(stat -c %a "$M/user/closed" "$M/user/
 # ---- a source that the cluster is mounted in ----
 mkdir -p "$L/home/cairn" && echo 1 > "$L/home/file"
 "$cairn" mount "$D" "$L/home/cairn" > /dev/null 2>&1
-check "a mount in a source is left out, and told" bash -c "'$cairn' cp -r '$L/home' cairn:/backup 2> '$L/said' && grep -q 'home/cairn is in a mount of Cairn: left out' '$L/said'"
+check "a mount in a source is left out, and told" bash -c "'$cairn' cp -r '$L/home' cairn:/backup 2> '$L/said' && grep -q 'home/cairn is inside a Cairn mount; skipped' '$L/said'"
 check "the rest is copied" names cairn:/backup file
 "$cairn" umount "$L/home/cairn"
 

@@ -86,7 +86,7 @@ refuse "sync to what is above" 7 'are nested' "$cairn" sync cairn:/all/deep cair
 refuse "sync from nowhere" 3 'no such file' "$cairn" sync "$L/nowhere" cairn:/many
 if [ "$(command -v strace)" ]; then
     mkdir "$L/few/part" && "$cairn" cp "$L/few/new" cairn:/many/old 2> /dev/null
-    refuse "sync of what cannot be read" 6 'nothing is removed' env ASAN_OPTIONS="${ASAN_OPTIONS:+$ASAN_OPTIONS:}detect_leaks=0" \
+    refuse "sync of what cannot be read" 6 'nothing was removed' env ASAN_OPTIONS="${ASAN_OPTIONS:+$ASAN_OPTIONS:}detect_leaks=0" \
         strace -f -qq -o /dev/null -P "$L/few/part" -e trace=getdents64 -e inject=getdents64:error=EIO:when=1 "$cairn" sync "$L/few" cairn:/many
     check "nothing went" test "$("$cairn" ls cairn:/many | tr '\n' ' ')" = "new old part "
 else
@@ -126,10 +126,10 @@ as_user=(env CAIRN_CLUSTER="$(cluster_for 1234)" setpriv --reuid=1234 --regid=12
 "${as_user[@]}" mkdir "$L/user/from" "$L/user/from/closed"; "${as_user[@]}" touch "$L/user/from"/{1..9}
 "${as_user[@]}" "$cairn" sync "$L/user/from" cairn:/user/to 2> /dev/null
 "${as_user[@]}" bash -c "cd '$L/user/from' && mv 1 moved && chmod 0 moved && rm 2 && mkdir -m 0 2"
-refuse "a file that cannot be read" 6 'nothing is removed' "${as_user[@]}" "$cairn" sync "$L/user/from" cairn:/user/to
+refuse "a file that cannot be read" 6 'nothing was removed' "${as_user[@]}" "$cairn" sync "$L/user/from" cairn:/user/to
 check "leaves its old copy, and the one where a directory is now" test "$("$cairn" ls cairn:/user/to | tr -d '\n')" = 123456789closed
 "${as_user[@]}" bash -c "cd '$L/user/from' && chmod 700 2 && chmod 600 moved && mv moved closed && chmod 0 closed"
-refuse "a directory that cannot be read" 6 'nothing is removed' "${as_user[@]}" "$cairn" sync "$L/user/from" cairn:/user/to
+refuse "a directory that cannot be read" 6 'nothing was removed' "${as_user[@]}" "$cairn" sync "$L/user/from" cairn:/user/to
 check "leaves it, too" "$cairn" stat cairn:/user/to/1
 "${as_user[@]}" chmod 700 "$L/user/from/closed"
 check "when all can be read" "${as_user[@]}" "$cairn" sync "$L/user/from" cairn:/user/to
@@ -142,8 +142,8 @@ check "from a pipe to a pipe" bash -c "seq 100000 | '$cairn' cp - cairn:/numbers
 refuse "until the reader has enough" 141 '^1$' bash -c "'$cairn' cp cairn:/numbers - | head -1; exit \${PIPESTATUS[0]}"
 check "from a named one" bash -c "seq 10 | '$cairn' cp /dev/stdin cairn:/ten && '$cairn' cat cairn:/ten | cmp - <(seq 10)"
 check "json" bash -c "'$cairn' cp -o json -q '$L/large' '$L/list' cairn:/site | python3 -c 'import json, sys; v = json.load(sys.stdin); assert v[\"copied\"] == 1 and v[\"complete\"]'"
-refuse "json behind a file" 2 'no -o json' "$cairn" cp -o json cairn:/ten -
-refuse "a pipe over a file that shall stay" 2 'no --verify' "$cairn" cp --ignore-existing - cairn:/ten
+refuse "json behind a file" 2 'omit -o json' "$cairn" cp -o json cairn:/ten -
+refuse "a pipe over a file that shall stay" 2 'so --verify' "$cairn" cp --ignore-existing - cairn:/ten
 check "one file is singular" grep -q '^copied 1 file (' <(said cp "$L/list" cairn:/single)
 head -c 4M /dev/urandom > "$L/4M"
 begun=$(date +%s%N)

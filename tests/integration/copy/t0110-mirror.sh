@@ -30,7 +30,7 @@ refuse "attributes that cannot be set" 6 'failed' "${sync[@]}"
 check "keep none" test ! -e "$to/3"
 
 mv "$from/4" "$from/shared"
-refuse "a file that may not be made" 6 'old names stay' "${sync[@]}"
+refuse "a file that may not be made" 6 'old files were not removed' "${sync[@]}"
 check "keeps its old name" test -e "$to/4"
 
 # appears SOURCE TARGET DIRECTORY: another program makes the file in DIRECTORY while it is being copied.

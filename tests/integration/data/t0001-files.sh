@@ -89,11 +89,11 @@ check "equal through the mount" diff -r /usr/include/linux "$M/again"
 check "cairn ls, stat, cat inside the mount" bash -c "'$cairn' ls '$M' | grep -q linux && '$cairn' stat '$M/big' | grep -q $((SIZE << 20)) && '$cairn' cat '$M/map' | cmp - '$M/map'"
 # Whoever has CAIRN_CLUSTER of one cluster must not change another one, nor another directory.
 check "a path in a mount names its cluster itself" env CAIRN_CLUSTER=/nowhere "$cairn" mkdir "$M/new"
-check "of two clusters nothing is touched" bash -c "! CAIRN_CLUSTER=/nowhere '$cairn' rm '$M/new' cairn:/f 2> '$work/two' && grep -q 'name them in two' '$work/two' && '$cairn' ls '$M/new'"
+check "of two clusters nothing is touched" bash -c "! CAIRN_CLUSTER=/nowhere '$cairn' rm '$M/new' cairn:/f 2> '$work/two' && grep -q 'run a separate command' '$work/two' && '$cairn' ls '$M/new'"
 check "the mount sees it soon" wait_for 10 test -d "$M/new"
 mkdir "$M/new/linux" "$work/part"
 check "a part of a mount is no root" unshare -m bash -c "
-    mount --bind '$M/new' '$work/part' && ! '$cairn' rm -r '$work/part/linux' 2> '$work/why' && grep -q 'only a part' '$work/why'"
+    mount --bind '$M/new' '$work/part' && ! '$cairn' rm -r '$work/part/linux' 2> '$work/why' && grep -q 'only a subdirectory' '$work/why'"
 check "and the directory of that name stays" diff -r /usr/include/linux "$M/linux"
 mkdir "$work/second"
 "$cairn" mount "$D" "$work/second" > /dev/null 2>&1

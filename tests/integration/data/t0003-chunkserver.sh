@@ -21,7 +21,7 @@ head -c 1M /dev/urandom > "$work/small"; cp "$work/small" "$M/small"
 check "the server comes back" "$cairn" dev start --dir "$D" c2
 check "everything in sync again" wait_for 60 all_copies
 # Its slots went to others meanwhile: it gets its share again, which is not what is counted below.
-filled() { grep -qh 'target.weight.*name=c2 .*its load fits' "$D"/m*/log; }
+filled() { grep -qh 'target.weight.*name=c2 .*no rebalancing is needed' "$D"/m*/log; }
 check "it gets its share again" wait_for 200 filled
 # Counters begin anew with the process: c3's count from 0, the others' from here.
 resynced() { # SKIP: bytes that resyncs have written, over all servers but one

@@ -78,10 +78,10 @@ rm "$M/again"
 "$cairn" trash purge "$M" --yes > /dev/null # or it would make room when the disks are to be full
 check "small files" write_files old a
 fallocate -l "$(($(df -B1 --output=avail "${directory}1" | tail -1) - (1 << 20)))" "${directory}1/somebody-elses"
-marked() { grep -h 'target.weight .* name=c1 ' "$D"/m*/log | sort | tail -1 | grep -q 'full: new files begin elsewhere'; }
+marked() { grep -h 'target.weight .* name=c1 ' "$D"/m*/log | sort | tail -1 | grep -q 'full: new files are placed on other disks'; }
 check "one disk is full, which the leader notices" wait_for 30 marked
 check "what is there is written over" write_files old b
-check "new files begin elsewhere" write_files new c
+check "new files are placed on other disks" write_files new c
 letters() { cat "$M/$1"* | tr -d "$2" | wc -c; }
 is_whole() { [ "$(cat "$M"/old* "$M"/new* | wc -c)" = 4800000 ] && [ "$(letters old b)" = 0 ] && [ "$(letters new c)" = 0 ]; }
 check "all of it is right" is_whole

@@ -98,7 +98,7 @@ refuse "one directory twice" 2 'same directory' "$program" --config "$conf" --ta
 refuse "a directory in another" 2 'are nested' "$program" --config "$conf" --target "3=$D/c2/data1/inner"
 refuse "a directory around others" 2 'are nested' "$program" --config "$conf" --target "3=$D/c2"
 cp "$conf" "$work/other.conf"; sed -i 's/^listen = .*/listen = 127.0.0.1:0/' "$work/other.conf"
-refuse "a directory that another process serves" 1 'another process uses' "$program" --config "$work/other.conf"
+refuse "a directory that another process serves" 1 'another process is using' "$program" --config "$work/other.conf"
 
 # A third disk: a line, --init, SIGHUP; and out again. Its number is one whose port is not c3's.
 sed -i "s|^2 = .*|&\n50 = $D/c2/data50|" "$conf"

@@ -100,7 +100,7 @@ cluster_down
 chunks=$(find "$D"/c?/data/2-* -type f | sort)
 mv "$D/m1/data" "$work/metadata"
 "$cairn" dev start m1 > /dev/null; timeout 20 "$cairn" dev start c1 > /dev/null 2>&1
-check "a disk with chunks does not join metadata that was wiped" wait_for 30 grep 'register.refused.*metadata was wiped' "$D/c1/log"
+check "a disk with chunks does not join metadata that was wiped" wait_for 30 grep 'register.refused.*metadata was erased' "$D/c1/log"
 refuse "health is not OK" 1 NOT_FORMED "$cairn" health
 cluster_down
 check "no chunk was touched" test "$chunks" = "$(find "$D"/c?/data/2-* -type f | sort)"

@@ -17,11 +17,11 @@ for file in "$D"/c1/data/2-*/*; do
 done
 check "the server is away" wait_for 20 says SERVER_DOWN
 refuse "its drain does not call it safe" 6 "c2 is NOT safe to give up" "$cairn" server drain c2 --wait
-refuse "it cannot be removed" 7 "c2 may have bytes that the cluster has lost" "$cairn" server remove c2
+refuse "it cannot be removed" 7 "c2 may still have data that the cluster has lost" "$cairn" server remove c2
 refuse "files are damaged" 1 "lost 4.0 KiB" "$cairn" damage ls
 "$cairn" dev kill c1 c3 > /dev/null
 check "the servers that report the losses are away, too" wait_for 20 eval '[ "$(status_value replicas.unavailable)" = 16 ]'
-refuse "it still cannot be removed" 7 "c2 may have bytes that the cluster has lost" "$cairn" server remove c2
+refuse "it still cannot be removed" 7 "c2 may still have data that the cluster has lost" "$cairn" server remove c2
 "$cairn" dev start c1 c3 > /dev/null
 check "they are back" wait_for 60 says LOST
 

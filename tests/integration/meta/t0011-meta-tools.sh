@@ -114,7 +114,7 @@ writer=$!
 check "a log in use is clean" test "$(verdict log "$D/m1/data")" = clean
 wait $writer
 check "checkpoints in use are clean" bash -c "'$inspect' checkpoint '$D/m1/data' | tee '$work/i' && grep -q '^verdict  clean' '$work/i'"
-refuse "a database in use" 2 'cairn fsck while it runs' "$inspect" db "$D/m1/data"
+refuse "a database in use" 2 'cairn fsck while the metaserver is running' "$inspect" db "$D/m1/data"
 
 # ---- fsck while the service goes on ----
 for i in $(seq 200); do echo "$i" > "$M/a/h$i"; done &
@@ -158,7 +158,7 @@ segment() { ls "$work"/bad/log/log-* | sort | tail -1; }
 last=$(field "b[-1]['block']") middle=$(field "b[len(b)//2]['block']")
 [ "$(field "b[len(b)//2]['segment']")" = "$(field "b[-1]['segment']")" ] || not_ok "the test's log has one segment"
 poke "$(segment)" $((middle * 4096 + 100))
-refuse "rot before the end is faulty" 1 "FAULTY from index [0-9]+: segment [0-9]+, block $middle, .*checksum wrong" "$inspect" log "$work/bad"
+refuse "rot before the end is faulty" 1 "FAULTY from index [0-9]+: segment [0-9]+, block $middle, .*checksum mismatch" "$inspect" log "$work/bad"
 copy
 dd if=/dev/zero of="$(segment)" bs=4096 seek="$last" count=1 conv=notrunc 2> "$work/dd"
 if [ "$(field "b[-1]['block']")" != "$last" ]; then
@@ -174,10 +174,10 @@ refuse "a vote file that is missing" 1 'vote' "$inspect" log "$work/bad"
 copy
 checkpoint=$(ls "$work"/bad/checkpoints/*.ckpt | sort | tail -1)
 poke "$checkpoint" 100
-refuse "a bad block of a checkpoint" 1 'FAULTY: checkpoint .* at byte [0-9]+: block checksum wrong' "$inspect" checkpoint "$checkpoint"
+refuse "a bad block of a checkpoint" 1 'FAULTY: checkpoint .* at byte [0-9]+: block checksum mismatch' "$inspect" checkpoint "$checkpoint"
 copy
 truncate -s -10 "$checkpoint"
-refuse "a checkpoint that ends early" 1 'FAULTY: .*ends early' "$inspect" checkpoint "$checkpoint"
+refuse "a checkpoint that ends early" 1 'FAULTY: .*is truncated' "$inspect" checkpoint "$checkpoint"
 mkdir "$work/many" && touch "$work"/many/checkpoint-{1..70}-1.ckpt
 check "each of 70 checkpoints is read" test "$("$inspect" checkpoint "$work/many" | grep -c '^verdict')" = 70
 copy

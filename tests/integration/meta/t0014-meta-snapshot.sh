@@ -133,6 +133,6 @@ rm "$work/m$late"/checkpoints/*.ckpt
 cp "$work/first.ckpt" "$work/m$late/checkpoints/$first"
 sed -i 's/boot=[^ ]*/boot=another/' "$work/m$late/database.state"
 : > "$work/m$late.log"; meta_start $late
-check "a checkpoint that does not reach the log is refused" wait_for 20 grep -aq 'no good checkpoint for a log' "$work/m$late.err"
+check "a checkpoint that does not reach the log is refused" wait_for 20 grep -aq 'no valid checkpoint for a log' "$work/m$late.err"
 meta_end $late 9
 check "and nothing was answered from it" bash -c "! grep -aq meta.start '$work/m$late.log'"

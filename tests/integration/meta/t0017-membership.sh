@@ -79,7 +79,7 @@ check "three vote" wait_for 5 names_are "m3 m5 m6"
 # a wiped one under its old number: it must not vote before it caught up
 kill_nine m5; rm -rf "$D/m5/data"; : > "$D/m5/log"
 check "a wiped one starts" dev start m5
-check "it had no vote at first" wait_for 5 grep -aq 'meta.bootstrap.*joins a cluster' "$D/m5/log"
+check "it had no vote at first" wait_for 5 grep -aq 'meta.bootstrap.*joining an existing cluster' "$D/m5/log"
 check "and counts again by itself" wait_for 15 grep -aq meta.joined "$D/m5/log"
 check "three vote" wait_for 10 names_are "m3 m5 m6"
 
@@ -119,7 +119,7 @@ refuse "another user's directory" 7 "belongs to user 1234" "${recover[@]}" --dir
 chown 0 "$D/m3/data/log"
 refuse "say how" 2 "force-new-cluster" "$cairn" meta recover --dir "$D" m3
 refuse "say which" 2 "which metaserver" "${recover[@]}" --yes-i-may-lose-data
-refuse "an empty directory" 7 "holds no cluster" "${recover[@]}" --dir "$D" m6 --yes-i-may-lose-data
+refuse "an empty directory" 7 "contains no cluster" "${recover[@]}" --dir "$D" m6 --yes-i-may-lose-data
 check "which is not made" test ! -e "$D/m6/data"
 refuse "without a terminal it wants to be sure" 7 "no terminal to ask on" "${recover[@]}" --dir "$D" m3 < /dev/null
 cp "$work/step.out" "$work/told"
@@ -134,7 +134,7 @@ check "no is no" test $? -eq 7
 daemon=$build/metaserver/cairn-metaserver
 refuse "the daemon wants to be sure, too" 1 "LOST" "$daemon" --config "$D/m3/metaserver.conf" --force-new-cluster yes
 kill_nine c2
-refuse "a silent disk stops it" 1 "permanently lost: --allow-silent" "${recover[@]}" --dir "$D" m3 --yes-i-may-lose-data
+refuse "a silent disk stops it" 1 "permanently lost, add --allow-silent" "${recover[@]}" --dir "$D" m3 --yes-i-may-lose-data
 id=$(grep -oE 'of cluster [0-9a-f]{8}' "$work/no.out" | head -1 | cut -d' ' -f3)
 check "confirmed with the cluster's id, one survivor becomes a cluster" on_terminal <<< "$id"
 check "the others are forgotten" test "$(wc -l < "$D/metaservers") $(grep -c '^metas = 3:' "$D/cluster.ini")" = "1 1"
@@ -145,7 +145,7 @@ check "and finds it, although it began with m1" wait_for 60 "$cairn" cp -q "$0" 
 check "all copies are in sync" wait_for 60 all_copies
 check "the mount is there again" wait_for 60 test -e "$M/found"
 check "content is equal" diff -r "$source_tree" "$last"
-refuse "one that never comes is added" 5 "m99 was not made a voter" "$cairn" meta add 99=127.0.0.1:9 --timeout 1 --cluster "$D"
+refuse "one that never comes is added" 5 "m99 was not promoted to voter" "$cairn" meta add 99=127.0.0.1:9 --timeout 1 --cluster "$D"
 check "and taken out again by one alone" "$cairn" meta remove m99 --cluster "$D"
 check "1 -> 2" dev add-meta
 check "2 -> 3" dev add-meta

@@ -26,8 +26,8 @@ check "it has 400 files" test "$files" -ge 400
 "$cairn" dev kill --dir "$D" m1 > /dev/null
 start
 check "it runs" wait_for 60 has_all_files
-check "a crash in LMDB on a worker" meets crash "has crashed"
-check "a loop in LMDB" meets loop "does not end" # it needs 5 s of CPU
+check "a crash in LMDB on a worker" meets crash "operation crashed"
+check "a loop in LMDB" meets loop "is hanging" # it needs 5 s of CPU
 check "a page behind the end of the file" eval 'truncate -s 8192 "$D/m1/data/database/data.mdb" && timeout 10 "$cairn" fsck --cluster "$D"; meets nothing SIGBUS'
 [ $failed_steps -eq 0 ] || { kill -9 $pid; exit 1; }
 

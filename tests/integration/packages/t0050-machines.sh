@@ -92,7 +92,7 @@ page_is_served() {
 }
 check "the service of the page starts" on n4 systemctl enable --now cairn-web
 check "and serves with the printed token" wait_for 30 page_is_served
-check "its key may only watch" on n4 sh -c 'env $(cat /etc/cairn/web.env) cairn ls cairn:/ 2>&1 | grep "may only watch"'
+check "its key may only watch" on n4 sh -c 'env $(cat /etc/cairn/web.env) cairn ls cairn:/ 2>&1 | grep "for monitoring only"'
 check "the timer of the backup is set" on n4 systemctl is-active --quiet cairn-backup.timer
 cp "$work/manifest" "$work/manifest.saved"
 on web1 sh -c 'echo short-lived > /mnt/cairn/removed && sync /mnt/cairn/removed'

@@ -32,7 +32,7 @@ check "status shows both releases" says "^release .*\+next.* level $level .*not 
 check "so does server ls" says '^c2 .*\+next' "$new" server ls
 refuse "finish needs every server" 7 'Not yet: c3' "$new" upgrade finish --yes --cluster "$D"
 stop c3
-refuse "also one that is down" 7 'c3 does not answer' "$new" upgrade finish --yes --cluster "$D"
+refuse "also one that is down" 7 'c3 is not responding' "$new" upgrade finish --yes --cluster "$D"
 check "a chunkserver that is too new is refused" bash -c "! '$later' dev start --dir '$D' c3 && grep 'too new for level $level' '$D/c3/log'"
 check "c3 is upgraded" "$new" dev start --dir "$D" c3
 wait_for 60 is_whole

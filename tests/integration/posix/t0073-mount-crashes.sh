@@ -37,18 +37,18 @@ kill_supervisor() { local old; old=$(supervisor) && kill -KILL "$old" && wait_fo
 check "a killed supervisor is replaced, and so is that one" eval 'kill_supervisor && kill_supervisor'
 check "the new one outlives a handover, and follows crashes" eval '"${replace[@]}" "$at" && crash KILL && crash KILL && grep -x kept "$volume/file"'
 check "a service that mounts again then finds it done" eval 'mount_it && [ "$(grep -c " $at " /proc/self/mounts)" = 1 ]'
-refuse "but not with other options" 1 "mount already" "$program" "$D" "$at" -o ro
+refuse "but not with other options" 1 "already a Cairn mount" "$program" "$D" "$at" -o ro
 refuse "another user cannot ask" 1 "only the user" setpriv --reuid 1001 "$program" --replace "$at"
-refuse "nor can a volume" 1 "only a part" "${replace[@]}" "$volume"
+refuse "nor can a volume" 1 "inside a mount" "${replace[@]}" "$volume"
 only_volume='findmnt -nrt fuse.cairn -o TARGET | grep -vxF "$0" | xargs -n1 umount -l -i -c; exec "$@"'
-refuse "nor is a mount skipped that only a volume shows" 1 "only a part" unshare --mount sh -c "$only_volume" "$volume" "${replace[@]}"
-refuse "it takes no options" 2 "takes no -o" "${replace[@]}" -o ro "$at"
+refuse "nor is a mount skipped that only a volume shows" 1 "inside a mount" unshare --mount sh -c "$only_volume" "$volume" "${replace[@]}"
+refuse "it takes no options" 2 "does not accept -o" "${replace[@]}" -o ro "$at"
 refuse "nor is any directory a mount" 1 "not mounted there" "${replace[@]}" "$work"
 install_it /bin/false
-refuse "a broken program does not take over" 1 "failed its trial" "${replace[@]}" "$at"
+refuse "a broken program does not take over" 1 "failed its test run" "${replace[@]}" "$at"
 check "nor does it end the mount after a kill" eval 'crash KILL && grep -x kept "$volume/file"'
 printf '#!/bin/sh\nread line < "%s"\n' "$volume/file" > "$work/needy" && install_it "$work/needy"
-refuse "nor one that needs the mount" 1 "needs files of this mount" "${replace[@]}" "$at"
+refuse "nor one that needs the mount" 1 "needs files on this mount" "${replace[@]}" "$at"
 install_it
 check "the old one goes on" touch "$volume/new"
 check "a mount in the foreground is replaced, too" eval '"${replace[@]}" "$M" && test -e "$M/app/new"'
@@ -58,7 +58,7 @@ check "it is made read-only" "$cairn" mount "$D" "$at" -o remount,ro
 crash
 refuse "and stays so" 1 "Read-only" touch "$at/newer"
 for _ in $(seq 12); do is_alone > /dev/null || crash; done
-check "one that keeps crashing is given up" eval 'is_alone && grep "crashes too often" "$log"'
+check "one that keeps crashing is given up" eval 'is_alone && grep "crashed too often" "$log"'
 refuse "and its calls fail" 1 "not connected" cat "$at/app/file"
 check "it is mounted by hand, without standard descriptors" timeout 30 sh -c 'exec "$@" <&- >&- 2>&-' sh "$program" "$D" "$at" -o log="$log"
 check "a successor unmounts at SIGTERM" eval 'crash KILL && kill "$(server)" && wait_for 20 is_alone && ! grep " $at " /proc/self/mounts'

@@ -6,7 +6,7 @@ meta=$build/metaserver/cairn-metaserver chunk=$build/chunkserver/cairn-chunkserv
 (test_key "$work"; exec "$cairn" status --cluster 127.0.0.1:1) > "$work/silent.out" 2>&1 &
 silent=$!
 mkdir "$work/files" && echo 127.0.0.1:1 > "$work/files/metaservers" && install -m 600 /dev/null "$work/files/key"
-refuse "a bad key is nothing to wait for" 1 "is no key" "$mount" "$work/files" "$M"
+refuse "a bad key is nothing to wait for" 1 "is not a Cairn key" "$mount" "$work/files" "$M"
 (test_key "$work/files")
 start=$SECONDS
 refuse "a mount with no cluster fails with the reason" 5 "127.0.0.1:1 connection refused" "$mount" "$work/files" "$M"
@@ -21,10 +21,10 @@ refuse "unknown key: file, line, nearest key" 2 "bad.conf:5: unknown key 'lisste
 refuse "and for a chunkserver" 2 "bad.conf:.*unknown key" "$chunk" --config "$work/bad.conf"
 port=$(sed -n 's/^meta_port = //p' "$D/cluster.ini")
 refuse "a port in use" 1 "address already in use|in use" "$meta" --id 1 --key-file "$D/key" --data "$work/m" --listen "127.0.0.1:$port"
-refuse "no key: what to do" 2 "no key in /nowhere; to begin a cluster: sudo cairn cluster init" "$meta" --id 1 --key-file /nowhere --data "$work/m0"
+refuse "no key: what to do" 2 "no key in /nowhere; to create a cluster: sudo cairn cluster init" "$meta" --id 1 --key-file /nowhere --data "$work/m0"
 refuse "and for a chunkserver, when its options are checked" 2 "no key in /nowhere" "$chunk" --check-config --name c9 --key-file /nowhere --data "$work/c9" --metaservers "127.0.0.1:$port"
 cp "$D/key" "$work/open" && chmod 644 "$work/open"
-refuse "a key that others may read" 2 "other users may read" "$meta" --id 1 --key-file "$work/open" --data "$work/m0"
+refuse "a key that others may read" 2 "readable by other users" "$meta" --id 1 --key-file "$work/open" --data "$work/m0"
 # What the start refuses is refused by --check-config, too.
 as_meta=("$meta" --check-config --id 1 --key-file "$D/key" --data "$work/m")
 as_chunk=("$chunk" --check-config --name c9 --key-file "$D/key" --data "$work/c" --metaservers 127.0.0.1:7001)
@@ -36,12 +36,12 @@ refuse_meta --listen 0.0.0.0:7998 "is a wildcard address"
 refuse_meta --listen 7998 "host:port"
 refuse_meta --peers 1=127.0.0.1 "host:port"
 refuse_meta --shards 100 "power of two"
-refuse_meta --heartbeat 500ms "do not go together"
-refuse_meta --log-file /nowhere/log "directory is missing"
-refuse_meta --data /nowhere/a/b "above it is missing"
+refuse_meta --heartbeat 500ms "are inconsistent"
+refuse_meta --log-file /nowhere/log "directory does not exist"
+refuse_meta --data /nowhere/a/b "parent directory is missing"
 refuse_chunk --listen 127.0.0.1:x "port is not a number"
 refuse_chunk --metaservers 127.0.0.1:x "port is not a number"
-refuse_chunk --data /nowhere/a/b "above it is missing"
+refuse_chunk --data /nowhere/a/b "parent directory is missing"
 test_key "$work" # of another cluster
 refuse "another cluster's key opens nothing" 5 "does not accept this host's key" "$cairn" status --cluster "127.0.0.1:$port"
 "$meta" --id 2 --data "$work/lone" --listen 127.0.0.1:7995 --peers "1=127.0.0.1:$port,2=127.0.0.1:7995" > "$work/lone.out" 2>&1 &
@@ -59,7 +59,7 @@ import re, sys, zlib
 text = re.sub(rb'version \d+', b'version 1', open(sys.argv[1], 'rb').read().rpartition(b'crc')[0])
 open(sys.argv[2], 'wb').write(text + b'crc %08x\n' % zlib.crc32(text))
 P
-refuse "a metadata directory of an older format" 1 "has format 1, .*nothing converts it" "$meta" --id 3 --key-file "$D/key" --data "$work/old" --listen 127.0.0.1:7996
+refuse "a metadata directory of an older format" 1 "has format 1, .*cannot convert it" "$meta" --id 3 --key-file "$D/key" --data "$work/old" --listen 127.0.0.1:7996
 refuse "a directory with other files" 1 "is not empty" "$meta" --id 3 --key-file "$D/key" --data "$work/files" --listen 127.0.0.1:7996
 unset CAIRN_KEY_FILE
 "$cairn" dev start --dir "$D" all > /dev/null
@@ -89,7 +89,7 @@ cluster_down
 # What cannot work is told before anything is started.
 running() { "$cairn" dev status --dir "$D" | awk 'NR > 1 && $2 != "down"' | grep -q .; }
 mkdir "$work/tree" && touch "$work/tree/main.c"
-refuse "a directory with other files is no place for a cluster" 7 "has files in it" "$cairn" dev up --dir "$work/tree"
+refuse "a directory with other files is no place for a cluster" 7 "is not empty and contains no cluster" "$cairn" dev up --dir "$work/tree"
 check "it stays as it was" test "$(ls "$work/tree")" = main.c
 refuse "a mount point that cannot be made" 3 "mount point" "$cairn" dev up --dir "$D" --mount "$work/no/where"
 refuse "one with files" 1 "not empty" "$cairn" dev up --dir "$D" --mount "$work/tree"

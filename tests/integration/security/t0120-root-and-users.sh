@@ -14,7 +14,7 @@ echo secret | tee "$work/etc/file" "$M/etc/file" "$M/etc/old" > /dev/null
 echo other | tee "$work/other" "$M/other" > /dev/null
 
 # ---- S42: symbolic links in the words of a command ----
-follows='symbolic link of uid 1234 leads to something of uid 0'
+follows='symbolic link owned by uid 1234 points to a file owned by uid 0'
 mkfifo "$work/etc/pipe"
 rm "$M/etc/old"
 user mkdir "$home/own" "$M/home/own"

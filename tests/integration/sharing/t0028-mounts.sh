@@ -72,7 +72,7 @@ check "with the cluster's files" grep -q here "$second/file"
 "$cairn" umount "$second" > /dev/null 2>&1
 umount "$second"
 check "a mount by hand" "$cairn" mount "$D" "$second"
-refuse "is not that of dev up" 1 "mount already" "$cairn" dev up --dir "$D" --mount "$second"
+refuse "is not that of dev up" 1 "already a Cairn mount" "$cairn" dev up --dir "$D" --mount "$second"
 "$cairn" umount "$second" > /dev/null 2>&1
 check "the old place again" "$cairn" dev up --dir "$D" --mount "$M"
 

@@ -32,7 +32,7 @@ check "a user reads what was open then" "${user[@]}" grep -x open "$M/home/.snap
 refuse "and not what was closed" 1 "Permission denied" "${user[@]}" cat "$M/home/.snap/one/secret"
 check "snapshots follow a rename" eval 'mv "$M/home" "$M/moved" && grep -x open "$second/moved/.snap/one/open" && equal "$(snapshots_of moved)" one'
 check "a directory with a snapshot cannot be removed" eval 'take empty s && ! rmdir "$M/empty" && drop empty s && rmdir "$M/empty"'
-check "cairn rm says why" eval 'mkdir "$M/kept" && take kept s && "$cairn" rm -r "$M/kept" 2>&1 | grep "it has snapshots" && drop kept s && rmdir "$M/kept"'
+check "cairn rm says why" eval 'mkdir "$M/kept" && take kept s && "$cairn" rm -r "$M/kept" 2>&1 | grep "directory has snapshots" && drop kept s && rmdir "$M/kept"'
 
 # ---- successors
 mkdir "$M/app"
@@ -87,6 +87,6 @@ check "a snapshot of the export" take tenants/web own
 check "its client sees only that" equal "$(ls "$bound/.snap")" own
 check "copies a file on write" mark 0 "$bound/file"
 check "and clones the old one" eval 'cp "$bound/.snap/own/file" "$bound/back" && holds "$work/data" tenants/web/back && ! copies_of tenants/web/back'
-refuse "it takes no snapshot" 7 "admin|confined" env -u CAIRN_CLUSTER "CAIRN_KEY=$key" "$cairn" snapshot create cairn:/ mine
-refuse "and removes none" 7 "admin|confined" env -u CAIRN_CLUSTER "CAIRN_KEY=$key" "$cairn" snapshot rm cairn:/ own --yes
+refuse "it takes no snapshot" 7 "admin|restricted" env -u CAIRN_CLUSTER "CAIRN_KEY=$key" "$cairn" snapshot create cairn:/ mine
+refuse "and removes none" 7 "admin|restricted" env -u CAIRN_CLUSTER "CAIRN_KEY=$key" "$cairn" snapshot rm cairn:/ own --yes
 check "the metadata is sound" "$cairn" fsck

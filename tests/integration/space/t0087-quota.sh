@@ -26,10 +26,10 @@ for name in draft/a kept/{b,c,d,e}; do head -c 200K /dev/urandom > "$work/source
 check "a quota for a mirror" "$cairn" quota set "$M/mirror" --size 1100K
 check "which nearly fills it" "$cairn" sync "$work/source" cairn:/mirror
 mv "$work/source/draft" "$work/source/final" && head -c 200K /dev/urandom > "$work/source/new"
-refuse "a renamed file and a new one do not fit" 6 'old names stay' "$cairn" sync "$work/source" cairn:/mirror
+refuse "a renamed file and a new one do not fit" 6 'old files were not removed' "$cairn" sync "$work/source" cairn:/mirror
 check "the mirror keeps it under its old name" cmp "$work/source/final/a" "$M/mirror/draft/a"
 mv "$work/source/final/a" "$work/source/a" && rmdir "$work/source/final" && mv "$work/source/a" "$work/source/final"
-refuse "nor in the place of a directory" 6 'old names stay' "$cairn" sync "$work/source" cairn:/mirror
+refuse "nor in the place of a directory" 6 'old files were not removed' "$cairn" sync "$work/source" cairn:/mirror
 check "and the mirror keeps it" cmp "$work/source/final" "$M/mirror/draft/a"
 check "the mirror goes" rm -r "$M/mirror"
 step "a refused write leaves no bytes in the page cache" refused_bytes_are_gone

@@ -25,7 +25,7 @@ check "sync removes first where that makes room for all" mirrors
 make_files 2M "$work"/source/draft/{1..6}
 check "it replaces all files of a nearly full quota" mirrors
 mv "$work/source/draft" "$work/source/final" && make_files 9M "$work/source/large"
-refuse "where not all would fit, old names stay" 6 "old names stay" "$cairn" sync -q --max-delete 99 "$work/source" cairn:/team
+refuse "where not all would fit, old names stay" 6 "old files were not removed" "$cairn" sync -q --max-delete 99 "$work/source" cairn:/team
 check "all of them" equal "$(ls "$M/team/draft" | wc -l)" 6
 rm "$work/source/large"
 check "a renamed directory gets through" mirrors

@@ -186,8 +186,8 @@ static void revive(struct machine *server, const struct backup *b, bool may_cut_
             excuse(EXCUSE_silent_disk, "the restore has waited for a minute");
         struct outcome o = try_to_revive(server, b, allows_silent, past);
         is_back = o.status == 0;
-        if (strstr(o.text, "contradicts itself"))
-            world_fail("the metadata is refused: %s", strstr(o.text, "contradicts itself"));
+        if (strstr(o.text, "metadata is inconsistent"))
+            world_fail("the metadata is refused: %s", strstr(o.text, "metadata is inconsistent"));
         if (!is_back)
             be_patient(begun_us, "the metadata cannot be brought back: %s", o.text);
     }

@@ -119,7 +119,7 @@ static void recover_victim(void)
         struct outcome o = disaster_try_revival(victim, NULL, false);
         uint64_t before = index;
         index = newest_checkpoint().index;
-        if (index > before + UINT32_MAX / 2 && !strstr(o.text, "names from the"))
+        if (index > before + UINT32_MAX / 2 && !strstr(o.text, "metadata from the"))
             world_fail("the new history has begun without a report: %s", o.text);
         if (o.status == 0)
             break;

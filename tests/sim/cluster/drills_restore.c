@@ -475,14 +475,14 @@ static int64_t recover_without_the_last_disk(struct machine *survivor)
     chunkservers_start(0, 2);
     world_sleep_us(SECOND);
     o = disaster_try_revival(survivor, NULL, false);
-    EXPECT(o.status == 1 && strstr(o.text, "permanently lost: --allow-silent"));
+    EXPECT(o.status == 1 && strstr(o.text, "permanently lost, add --allow-silent"));
     o = disaster_try_revival(survivor, NULL, true);
     const char *silent = strstr(o.text, "s3.1 at ");
     EXPECT(o.status == 0 && silent && strstr(silent, "does not reply") &&
-           strstr(o.text, "do this again"));
+           strstr(o.text, "repeat this step"));
     EXPECT(strstr(o.text, "lost all later writes: 2\n"));
     int64_t listed_ns = time_behind(o.text, "-newerct @");
-    EXPECT(strstr(o.text, "may have old bytes: ") &&
+    EXPECT(strstr(o.text, "may have outdated data: ") &&
            time_behind(o.text, "-newerct '@") < listed_ns);
     chunkservers_start(2, 3);
     daemon_start(&survivor->daemons[METASERVER]);

@@ -77,8 +77,8 @@ static void watchers_only_watch(void)
     (void)sample_put("d/f", BLOCK_SIZE);
     install_key("monitor --watch");
     expect_allowed("client ls");
-    expect_refused("cat cairn:/d/f", "may only watch");
-    expect_refused("config set scrub_every 7d", "may only watch");
+    expect_refused("cat cairn:/d/f", "for monitoring only");
+    expect_refused("config set scrub_every 7d", "for monitoring only");
 }
 
 static void readers_change_nothing(void)

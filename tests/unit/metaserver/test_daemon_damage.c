@@ -48,7 +48,7 @@ static void damage_makes_no_checkpoint(void)
     CU_ASSERT_EQUAL(status_get(&status), 0);
     (void)ask(MSG_meta_checkpoint, &(struct bytes){0});
     CU_ASSERT_EQUAL_FATAL(count_files(), FILES);
-    CU_ASSERT_EQUAL(alone_count_said("starting again"), 1);
+    CU_ASSERT_EQUAL(alone_count_said("restarting, which"), 1);
     CU_ASSERT_EQUAL(ask(MSG_meta_checkpoint, &(struct bytes){0})->status, 0);
     CU_ASSERT_EQUAL(alone_end(SIGTERM, WITHIN_MS), 0);
 }

@@ -135,7 +135,7 @@ static void refused_and_forced(void)
     CU_ASSERT_EQUAL(answer->status, -ERR_REFUSED);
     CU_ASSERT_STRING_EQUAL(
         answer->detail,
-        "new files with 2 replicas need as many servers and 1 would stay: add a server");
+        "new files with 2 replicas need as many servers, but 1 would remain: add a server");
     CU_ASSERT_EQUAL(target_now(servers[0].id).admin, TARGET_ACTIVE);
     CU_ASSERT_EQUAL(ask_about(MSG_job_start, two, 2, true)->status, 0);
     struct listed l = list_jobs();
@@ -220,7 +220,7 @@ static void never_backwards(void)
     bool is_changed = false;
     struct answer *answer = ask_about(MSG_target_remove, &one, 1, false);
     CU_ASSERT_EQUAL(answer->status, -ERR_REFUSED);
-    CU_ASSERT_PTR_NOT_NULL(strstr(answer->detail, "still holds copies of"));
+    CU_ASSERT_PTR_NOT_NULL(strstr(answer->detail, "still holds data of"));
     while (now.newest.state != JOB_DONE && loop_now_ms() - begun < 3 * WAIT_MS) {
         beat_all();
         (void)work(1);

@@ -214,30 +214,32 @@ static const char *explained(struct drain_plan plan)
 static void explanations(void)
 {
     start();
-    CU_ASSERT_STRING_EQUAL(
-        explained(
-            (struct drain_plan){.checks = {{JOB_CHECK_SPACE, false, 1979120929996u, 1024, 0, 0},
-                                           {JOB_CHECK_SERVERS, true, 2, 3, 0, 0}}}),
-        "1.7 TiB must move and the others can take 1.0 KiB: add a server or drain fewer at a time");
+    CU_ASSERT_STRING_EQUAL(explained((struct drain_plan){
+                               .checks = {{JOB_CHECK_SPACE, false, 1979120929996u, 1024, 0, 0},
+                                          {JOB_CHECK_SERVERS, true, 2, 3, 0, 0}}}),
+                           "1.7 TiB must move, but the other disks can take only 1.0 KiB: add a "
+                           "server or drain fewer disks at a time");
     CU_ASSERT_STRING_EQUAL(
         explained((struct drain_plan){.checks = {{JOB_CHECK_SPACE, false, 2048, 1024, 0, 4}}}),
-        "2.0 KiB must move and the others can take 1.0 KiB: wait for c4, which is in maintenance, "
-        "or add a server or drain fewer at a time");
+        "2.0 KiB must move, but the other disks can take only 1.0 KiB: wait for c4, which is in "
+        "maintenance, "
+        "or add a server or drain fewer disks at a time");
     CU_ASSERT_STRING_EQUAL(
         explained((struct drain_plan){.checks = {{JOB_CHECK_SERVERS, false, 3, 2, 0, 0},
                                                  {JOB_CHECK_COPIES, false, 3, 2, 3, 0},
                                                  {JOB_CHECK_COPIES, false, 5, 2, 5, 0}}}),
-        "new files with 3 replicas need as many servers and 2 would stay: add a server; "
-        "files with 5 replicas need as many servers and 2 would stay: add a "
+        "new files with 3 replicas need as many servers, but 2 would remain: add a server; "
+        "files with 5 replicas need as many servers, but 2 would remain: add a "
         "server");
     CU_ASSERT_STRING_EQUAL(
         explained((struct drain_plan){.checks = {{JOB_CHECK_ZONES, false, 3, 2, 0, 0},
                                                  {JOB_CHECK_FULLEST, false, 973, 950, 0, 4}}}),
-        "copies stand in 3 zones and 2 would stay: add a server in another zone; c4 would be 97.3 "
+        "the data spans 3 zones, but 2 would remain: add a server in another zone; c4 would be "
+        "97.3 "
         "% full: add a server");
     CU_ASSERT_STRING_EQUAL(
         explained((struct drain_plan){.checks = {{JOB_CHECK_LAST_COPY, false, 7, 0, 0, 0}}}),
-        "the only good copy of 7 shards is there and the server is away: start it");
+        "the only up-to-date replica of 7 shards is on a server that is down: start it");
     stop();
 }
 
@@ -253,7 +255,7 @@ static void removal(void)
         count += shard_has_member(shard_of(n), COPIES, 1, &state);
     CU_ASSERT_EQUAL(jobs_may_remove(fs_shard_table(m.fs), 1, false, &why), -ERR_REFUSED);
     (void)snprintf(expected, sizeof expected,
-                   "c1 still holds copies of %u shards: drain it first; if it is permanently lost, "
+                   "c1 still holds data of %u shards: drain it first; if it is permanently lost, "
                    "forget it with --data-loss",
                    count);
     CU_ASSERT_STRING_EQUAL(why.text, expected);
@@ -261,13 +263,14 @@ static void removal(void)
     uint32_t gone = shard_of(shard)->slot[shard_of(shard)->slot[0].target == 1].target;
     offline(gone);
     CU_ASSERT_EQUAL(jobs_may_remove(fs_shard_table(m.fs), 1, false, &why), -ERR_REFUSED);
-    CU_ASSERT_PTR_NOT_NULL(strstr(why.text, "of them the only good one"));
+    CU_ASSERT_PTR_NOT_NULL(strstr(why.text, "including the only up-to-date replica"));
     CU_ASSERT_EQUAL(APPLY(&m, target_register, .uuid = {{77}}, .incarnation = 1, .name = S("new"),
                           .address = S("new"), .host = S("new")),
                     0);
     CU_ASSERT_EQUAL(jobs_may_remove(fs_shard_table(m.fs), 7, false, &why), 0);
     CU_ASSERT_EQUAL(jobs_may_remove(fs_shard_table(m.fs), 1, true, &why), -ERR_REFUSED);
-    CU_ASSERT_STRING_EQUAL(why.text, "c1 is up, so nothing is lost: drain it, or stop it first");
+    CU_ASSERT_STRING_EQUAL(why.text,
+                           "c1 is up, so its data is not lost; drain it, or stop it first");
     CU_ASSERT_EQUAL(jobs_may_remove(fs_shard_table(m.fs), gone, true, &why), 0);
     CU_ASSERT_EQUAL(jobs_may_remove(fs_shard_table(m.fs), 4711, false, &why), 0);
     move(shard = held(1, 0), 1, 7); /* on its way to it */

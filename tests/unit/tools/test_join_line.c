@@ -70,7 +70,8 @@ static void old_lines_say_so(void)
     struct uuid web1 = key_client_make();
     make("10.0.0.11:7001", 1700000000, line);
     CU_ASSERT_EQUAL(join_line_read(line, &got, &as, &why), -ERR_REFUSED);
-    CU_ASSERT_PTR_NOT_NULL(strstr(why.text, "ago; on a server of the cluster: sudo cairn token"));
+    CU_ASSERT_PTR_NOT_NULL(
+        strstr(why.text, "ago; for a new one, run on a server: sudo cairn token"));
     client = &web1;
     make("10.0.0.11:7001", 1700000000, line);
     CU_ASSERT_EQUAL(join_line_read(line, &got, &as, &why), -ERR_REFUSED);

@@ -8,7 +8,7 @@ from .base import Expected
 NOT_FOUND = 3   # the tool's exit code
 FILL_S = 60     # the leader logs a cap of the names once, and it lasts as long as the fill
 # The excuse -> the disk that must have been filled, and what the leader must have logged.
-SHORTAGES = {'trash_evicted': ('disk', 'space is short'), 'trash_capped': ('system', 'the metaservers have little space')}
+SHORTAGES = {'trash_evicted': ('disk', 'free space is low'), 'trash_capped': ('system', 'the metaservers are low on space')}
 
 
 def judge_loss(workload, excuse, removed, *words):

@@ -44,7 +44,7 @@ static void strangers_stay_out(void)
             CU_ASSERT_PTR_NOT_NULL(strstr(why, "does not accept this host's key"));
         CU_ASSERT(wait_for(&f.rejected, i + 1));
         CU_ASSERT_EQUAL(f.last_status, -ERR_WRONG_CLUSTER);
-        CU_ASSERT_PTR_NOT_NULL(strstr(f.last_why, i == 0 ? "another cluster" : "does not show"));
+        CU_ASSERT_PTR_NOT_NULL(strstr(f.last_why, i == 0 ? "another cluster" : "did not present"));
         tls_destroy(tls[i]);
     }
     CU_ASSERT_EQUAL(f.served + f.connected, 0);
@@ -198,7 +198,7 @@ static void both_keys_open_until_one_ends(void)
     for (unsigned i = 0; i < 5; i++)
         CU_ASSERT_EQUAL(ask_with(tls[i], ROLE_CLIENT, why) == 0, i == 1 || i == 3);
     CU_ASSERT_EQUAL(ask_with(tls[0], ROLE_CLIENT, why), -ERR_WRONG_CLUSTER); /* S16 */
-    CU_ASSERT_PTR_NOT_NULL(strstr(why, "was changed; to join again"));
+    CU_ASSERT_PTR_NOT_NULL(strstr(why, "was changed, or is from another cluster); to rejoin"));
     for (unsigned i = 0; i < 5; i++)
         tls_destroy(tls[i]);
     fixture_stop_server();
