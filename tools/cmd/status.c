@@ -152,11 +152,15 @@ static void print_releases(const struct msg_status_r *s)
         note_release(&r, m.release, m.level_max);
     for (struct slice at = s->targets.raw; rec_target_status_next(&at, &t);)
         note_release(&r, t.release, t.level_max);
-    bool is_unfinished = r.level_max > s->level || s->client_level < level_for_clients(s->level);
-    (void)printf("release  %.*s%s%.*s   level %u%s\n", (int)r.first.size,
+    const char *upgrade = "";
+    if (r.level_max > s->level)
+        upgrade = "   an upgrade is not finished; see: cairn upgrade";
+    else if (s->client_level < level_for_clients(s->level))
+        upgrade =
+            "   servers upgraded (no downgrade possible), clients not finished; see: cairn upgrade";
+    (void)printf("release  %.*s%s%.*s   format level %u%s\n", (int)r.first.size,
                  (const char *)r.first.data, r.other.size ? " and " : "", (int)r.other.size,
-                 (const char *)r.other.data, s->level,
-                 is_unfinished ? "   an upgrade is not finished; see: cairn upgrade" : "");
+                 (const char *)r.other.data, s->level, upgrade);
 }
 
 static void print_room(const struct msg_status_r *s)

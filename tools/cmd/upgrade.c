@@ -1,4 +1,5 @@
 /* cairn upgrade: which programs can run at the next level, and the step to it. */
+#include "config.h"
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -111,6 +112,26 @@ static unsigned level_of_servers(const struct survey *s, bool of_all)
     return level > s->level ? level : s->level;
 }
 
+/* The oldest release among the servers that know the level. */
+static const char *oldest_running(const struct survey *s, unsigned level)
+{
+    const char *oldest = NULL;
+    for (const struct running *r = s->all; r < s->all + s->count; r++)
+        if (r->is_server && r->program.level_max >= level &&
+            (!oldest || strverscmp(r->program.release, oldest) < 0))
+            oldest = r->program.release;
+    return oldest ? oldest : "the current release";
+}
+
+/* The first release that a client level admits. The servers stand in for a level that is newer than
+ * the table, and NULL for one that is older. */
+static const char *oldest_admitted(const struct survey *s, unsigned client_level)
+{
+    static const char *const first[] = {[4] = "0.5.0", [5] = "0.6.0"};
+    return client_level < sizeof first / sizeof *first ? first[client_level]
+                                                       : oldest_running(s, client_level);
+}
+
 /* Prints "3 of 4 servers". The daemons of one machine are one server. Returns how many do not know
  * the level. */
 static unsigned print_count(const struct survey *s, bool of_servers, unsigned level)
@@ -138,8 +159,8 @@ static void print_behind(const struct survey *s, unsigned level)
     for (unsigned i = 0; i < s->count; i++) {
         const struct running *r = &s->all[i];
         if (r->program.level_max < level && named++ < NAMED_MAX)
-            (void)printf("%s %s (%s)", named == 1 ? "Not yet:" : ",", r->name,
-                         r->program.level_max ? r->program.release : "does not answer");
+            (void)printf("%s %s (%s)", named == 1 ? "Not upgraded yet:" : ",", r->name,
+                         r->program.level_max ? r->program.release : "does not respond");
     }
     if (named > NAMED_MAX)
         (void)printf(", and %u more", named - NAMED_MAX);
@@ -179,15 +200,15 @@ static void print_clients(const struct survey *s, unsigned level, enum fate fate
         if (fate_of(s, &c, level) != fate)
             continue;
         if (is_first)
-            (void)puts(
-                fate == FATE_REFUSED
-                    ? "These clients are refused, unless they were upgraded since their visit:"
-                    : "Finishing shuts out these clients, unless they are upgraded:");
+            (void)puts(fate == FATE_REFUSED ? "These clients are refused, unless they have been "
+                                              "upgraded since they last connected:"
+                                            : "Finishing the upgrade will lock out these clients, "
+                                              "unless you upgrade them first:");
         is_first = false;
         (void)text_duration(
             s->time_ns > c.seen_ns ? (uint64_t)(s->time_ns - c.seen_ns) / 1000000 : 0, ago);
         (void)printf("  %s (%s, %s %s ago)\n", escape_text(c.name, name, sizeof name),
-                     c.level_max ? program_of(c.release, 0, 0).release : "release not known",
+                     c.level_max ? program_of(c.release, 0, 0).release : "unknown release",
                      c.is_refused ? "refused" : "seen", ago);
     }
 }
@@ -211,25 +232,28 @@ static json_t *clients_json(const struct survey *s)
 static void print_survey(const struct survey *s)
 {
     unsigned level = level_of_servers(s, false);
-    (void)printf("The cluster is at level %u. Level %u is known to ", s->level, level);
+    const char *admitted = oldest_admitted(s, s->client_level);
     unsigned servers_behind = print_count(s, true, level);
     (void)printf(" and ");
     (void)print_count(s, false, level);
-    (void)printf(".\n");
+    (void)printf(" run %s or a compatible release.\n", oldest_running(s, level));
     print_behind(s, level);
-    if (s->client_level != 0)
-        (void)printf("Clients below level %u are refused.\n", s->client_level);
+    if (admitted)
+        (void)printf("Clients older than %s are refused.\n", admitted);
     print_clients(s, level, FATE_REFUSED);
     print_clients(s, level, FATE_SHUT_OUT);
     if (level == s->level && admits_old_clients(s, level))
-        (void)printf("While clients below level %u may connect, some features are off. "
-                     "Upgrade all mounts, then: cairn upgrade finish\n",
-                     level_for_clients(level));
+        (void)printf("The servers are upgraded and can no longer be downgraded, but some features "
+                     "stay off while clients older than %s can connect.\n"
+                     "Next: upgrade and remount these clients, then run: cairn upgrade finish\n",
+                     oldest_admitted(s, level_for_clients(level)));
     else if (level == s->level)
-        (void)printf("No server knows a higher level: there is nothing to finish.\n");
+        (void)printf("The cluster uses the newest formats that its servers support, so there is "
+                     "nothing to finish.\n");
     else if (servers_behind == 0)
-        (void)printf(
-            "Next: upgrade the clients, and mount again there. Then: cairn upgrade finish\n");
+        (void)printf("Next: upgrade and remount the clients, then run: cairn upgrade finish\n");
+    else
+        (void)printf("Next: upgrade the remaining servers, and start any that are down.\n");
 }
 
 static json_t *survey_json(const struct survey *s)
@@ -249,37 +273,46 @@ static json_t *survey_json(const struct survey *s)
 
 static int confirm_finish(const struct survey *s, unsigned level, bool is_confirmed)
 {
-    char question[200];
+    char question[300];
     print_clients(s, level, FATE_SHUT_OUT);
     (void)fflush(stdout);
     if (level == s->level)
         (void)snprintf(question, sizeof question,
-                       "Refuse mounts and tools below level %u from now on?",
-                       level_for_clients(level));
+                       "Refuse mounts and tools older than %s from now on?",
+                       oldest_admitted(s, level_for_clients(level)));
     else
         (void)snprintf(
             question, sizeof question,
-            "Raise the level from %u to %u? Older releases cannot be servers afterwards%s.",
-            s->level, level,
-            admits_old_clients(s, level) ? ", nor clients, unless one is connected now" : "");
+            "You cannot downgrade the servers after this step.%s Finish the upgrade to %s?",
+            admits_old_clients(s, level)
+                ? " Older clients will be refused, unless one of them is connected now."
+                : "",
+            oldest_running(s, level));
     return confirm_or_refuse(is_confirmed, question);
 }
 
-/* F19: the leader refuses it while an older client has a session. */
-static int raise_client_level(struct blocking_client *client, unsigned level)
+/* F19: the leader refuses it while an older client has a session. The level of the servers has
+ * risen all the same, so the operator must not take the failure for "nothing has changed". */
+static int raise_client_level(struct blocking_client *client, const struct survey *s,
+                              unsigned level)
 {
     struct err_text why = {""};
     struct msg_level_raise raise = {.level = (uint16_t)level,
                                     .client_level = (uint16_t)level_for_clients(level)};
     (void)fflush(stdout);
-    if (admin_do(client, MESSAGE_OF(level_raise, &raise), &why) != 0)
-        return complain_text(EXIT_PARTIAL,
-                             "some features stay off until all clients are upgraded: %s\n"
-                             "  upgrade or unmount old clients, then run this again; to list "
-                             "them: cairn upgrade",
-                             why.text);
-    (void)printf("Clients below level %u are refused now.\n", level_for_clients(level));
-    return EXIT_GOOD;
+    if (admin_do(client, MESSAGE_OF(level_raise, &raise), &why) == 0) {
+        (void)printf("Clients older than %s are refused from now on.\n",
+                     oldest_admitted(s, raise.client_level));
+        return EXIT_GOOD;
+    }
+    print_behind(s, raise.client_level);
+    (void)fflush(stdout);
+    return complain_text(
+        EXIT_PARTIAL,
+        "the servers are upgraded and can no longer be downgraded, but some "
+        "features stay off until all clients are upgraded: %s\n"
+        "  upgrade and remount the old clients, or unmount them; then repeat: cairn upgrade finish",
+        why.text);
 }
 
 static int finish(struct blocking_client *client, const struct survey *s, bool is_confirmed)
@@ -289,7 +322,7 @@ static int finish(struct blocking_client *client, const struct survey *s, bool i
     bool rises = level > s->level;
     if (!rises && level_of_servers(s, false) > level) {
         print_behind(s, level + 1);
-        return complain_text(EXIT_REFUSED, "the level is not raised: upgrade all servers first");
+        return complain_text(EXIT_REFUSED, "cannot finish the upgrade: upgrade all servers first");
     }
     int code =
         rises || admits_old_clients(s, level) ? confirm_finish(s, level, is_confirmed) : EXIT_GOOD;
@@ -297,10 +330,15 @@ static int finish(struct blocking_client *client, const struct survey *s, bool i
         return code;
     int status = rises ? admin_do(client, MESSAGE(level_raise, .level = (uint16_t)level), &why) : 0;
     if (status != 0)
-        return complain_text((enum exit_code)exit_of(status), "the level is not raised: %s",
+        return complain_text((enum exit_code)exit_of(status), "cannot finish the upgrade: %s",
                              why.text);
-    (void)printf("The cluster is at level %u %s.\n", level, rises ? "now" : "already");
-    return admits_old_clients(s, level) ? raise_client_level(client, level) : EXIT_GOOD;
+    if (rises)
+        (void)printf(
+            "The servers use the formats of %s from now on. They can no longer be downgraded.\n",
+            oldest_running(s, level));
+    else
+        (void)printf("The servers already use the formats of %s.\n", oldest_running(s, level));
+    return admits_old_clients(s, level) ? raise_client_level(client, s, level) : EXIT_GOOD;
 }
 
 static int run_upgrade(const struct arguments *a)
@@ -310,7 +348,9 @@ static int run_upgrade(const struct arguments *a)
     struct survey s = {0};
     struct err_text why = {""};
     if (a->word_count == 1 && strcmp(a->words[0], "finish") != 0)
-        return complain_text(EXIT_USAGE, "unknown word '%.40s'\n  try: cairn upgrade finish",
+        return complain_text(EXIT_USAGE,
+                             "unknown argument '%.40s'\n"
+                             "  try: cairn upgrade finish",
                              a->words[0]);
     int code = cluster_of(a, cluster);
     if (code == EXIT_GOOD)
@@ -319,7 +359,7 @@ static int run_upgrade(const struct arguments *a)
         return code;
     int status = take_survey(client, &s, &why);
     if (status != 0)
-        code = complain(status, "no status from %s (%s)", cluster, why.text);
+        code = complain(status, "cannot get the status of %s (%s)", cluster, why.text);
     else if (a->word_count == 1)
         code = finish(client, &s, option_given(a, "yes"));
     else if (a->is_json)

@@ -11,7 +11,7 @@ import json, sys
 print(*[p['pid'] for p in json.load(sys.stdin) if p['name'] == '$1' and p['pid']])"; }
 is_stopped() { [ -z "$(pid_of "$1")" ]; }
 stop() { kill "$(pid_of "$1")" && wait_for 60 is_stopped "$1"; }
-is_whole() { all_copies && "$cairn" upgrade --cluster "$D" | grep -q 'servers' && ! "$cairn" upgrade --cluster "$D" | grep -E '\b[mc][0-9] \(does not answer'; }
+is_whole() { all_copies && "$cairn" upgrade --cluster "$D" | grep -q 'servers' && ! "$cairn" upgrade --cluster "$D" | grep -E '\b[mc][0-9] \(does not (answer|respond)'; }
 restart() { stop "$2" && "$1" dev start --dir "$D" "$2" && wait_for 60 is_whole; } # TOOL NAME
 roll() { # TOOL NAME...
     local tool=$1 names=("${@:2}") at

@@ -10,7 +10,7 @@ old=$cairn new=$stand_ins/next/tools/cairn later=$stand_ins/later/tools/cairn
 
 few_shards 64 --chunk 3
 cluster_up
-level=$("$old" upgrade --cluster "$D" | grep -oP 'is at level \K[0-9]+')
+level=$("$old" status --cluster "$D" | grep -oP 'format level \K[0-9]+')
 next=$((level + 1))
 studio7() { CAIRN_KEY=$key "$1" ls cairn:/ --cluster "$(paste -sd, "$D/metaservers")"; } # TOOL
 key=$("$old" client add studio7 --print-key --cluster "$D")
@@ -18,7 +18,7 @@ check "a workstation uses the old cluster, and is switched off" studio7 "$old"
 check "a new mount works with old servers" "$new" mount "$D" "$second"
 python3 "$here/steady_load.py" "$M" "$second" "$work/stop" "$work/manifest" > "$work/load.out" 2>&1 &
 load=$!
-check "nothing is to be finished" says "level $level already" "$new" upgrade finish
+check "nothing is to be finished" says "already use the formats" "$new" upgrade finish
 refuse "a tool that is too new is refused" 5 "too new for level $level; use an older release" "$later" status --cluster "$D"
 
 for round in $(seq "${ROUNDS:-1}"); do
@@ -27,10 +27,10 @@ for round in $(seq "${ROUNDS:-1}"); do
 done
 
 check "all but c3 are upgraded" roll "$new" m1 m2 m3 c1 c2
-check "upgrade names who is behind" says "^Not yet: c3 \([0-9.]+\), .*:$M \([0-9.]+\)$" "$old" upgrade
+check "upgrade names who is behind" says "^Not upgraded yet: c3 \([0-9.]+\), .*:$M \([0-9.]+\)$" "$old" upgrade
 check "status shows both releases" says "^release .*\+next.* level $level .*not finished" "$old" status
 check "so does server ls" says '^c2 .*\+next' "$new" server ls
-refuse "finish needs every server" 7 'Not yet: c3' "$new" upgrade finish --yes --cluster "$D"
+refuse "finish needs every server" 7 'Not upgraded yet: c3' "$new" upgrade finish --yes --cluster "$D"
 stop c3
 refuse "also one that is down" 7 'c3 is not responding' "$new" upgrade finish --yes --cluster "$D"
 check "a chunkserver that is too new is refused" bash -c "! '$later' dev start --dir '$D' c3 && grep 'too new for level $level' '$D/c3/log'"
@@ -39,7 +39,10 @@ wait_for 60 is_whole
 refuse "finish asks first" 7 'yes' "$new" upgrade finish --cluster "$D"
 check "upgrade names the workstation" says '^  studio7 .[0-9.]+, seen' "$new" upgrade
 refuse "finish names the old mount" 6 "until all clients are upgraded.*${M:0:40}" "$new" upgrade finish --yes --cluster "$D"
-check "but it has raised the level" says "level $next .*not finished" "$new" status
+refuse "and says that there is no way back" 6 "servers are upgraded and can no longer be downgraded" "$new" upgrade finish --yes --cluster "$D"
+refuse "and which mount is left" 6 "^Not upgraded yet: .*:$M " "$new" upgrade finish --yes --cluster "$D"
+check "status agrees" says "level $next .*no downgrade possible.*clients not finished" "$new" status
+check "so does upgrade" says "can no longer be downgraded" "$new" upgrade
 check "the new formats survive restarts" roll "$new" "${servers[@]}"
 
 touch "$work/stop"
@@ -60,7 +63,7 @@ check "the new one goes on from there" "$new" dev start --dir "$D" m3
 check "the cluster is whole" wait_for 60 is_whole
 
 "$old" umount "$M"
-check "without the old mount the upgrade is finished" wait_for 90 says "below level $next are refused" "$new" upgrade finish --yes
+check "without the old mount the upgrade is finished" wait_for 90 says "older than .*next are refused" "$new" upgrade finish --yes
 refuse "F19: an old mount is refused, with advice" 0 'too old' sh -c "! '$old' mount '$D' '$M'"
 is_told_by_next_leader() {
     ! studio7 "$old" && sleep 3 && "$new" meta transfer m1 --cluster "$D"

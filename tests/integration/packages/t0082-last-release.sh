@@ -59,7 +59,7 @@ own_disk || { echo "ok $test_name # skipped: no loop devices"; exit 0; }
 cairn=$old
 few_shards 64 --chunk 3
 cluster_up
-old_level=$("$old" upgrade --cluster "$D" | grep -oP 'is at level \K[0-9]+')
+old_level=$("$old" status --cluster "$D" | grep -oP '^release .* level \K[0-9]+')
 level=$(grep -m1 -oP 'level_max = \K[0-9]+' "$top/common/base/level.c")
 studio7() { CAIRN_KEY=$key "$1" ls cairn:/ --cluster "$(paste -sd, "$D/metaservers")"; } # TOOL
 key=$("$old" client add studio7 --print-key --cluster "$D")
@@ -85,7 +85,7 @@ check "status says that a step is left" says "level $old_level .*not finished" "
 check "upgrade shuts out no client" eval '! says studio7 "$new" upgrade'
 
 start_load finished
-check "the upgrade is finished beside the old mount" says "level $level now" "$new" upgrade finish --yes
+check "the upgrade is finished beside the old mount" says "can no longer be downgraded" "$new" upgrade finish --yes
 check "status says so" says "level $level\$" "$new" status
 mkdir "$M/old" && echo kept > "$M/old/file" && rm -r "$M/old" && sync "$M"
 check "what the old mount removes is restored" "$new" trash restore "$second/old"

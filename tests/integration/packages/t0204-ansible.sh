@@ -151,7 +151,7 @@ check "the operator ends the maintenance" on n2 timeout 60 cairn server maintena
 check "site.yml changes nothing, though newer packages are offered" is_idle site.yml
 must "the upgrade runs to its end" play upgrade.yml
 check "all hosts have the new packages" upgraded $hosts
-check "all daemons and mounts run them" grep -q 'known to 4 of 4 servers and 3 of 3 mounts' "$work/played"
+check "all daemons and mounts run them" grep -q '4 of 4 servers and 3 of 3 mounts run' "$work/played"
 check "a second upgrade changes nothing" is_idle upgrade.yml
 check "finishing needs a confirmation" refuses 'cannot go back' finish-upgrade.yml
 check "so far, the level is the old one" holds "s['level'] == $level"

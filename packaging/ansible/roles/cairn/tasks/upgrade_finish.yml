@@ -13,7 +13,7 @@
     - name: Run cairn upgrade finish
       ansible.builtin.command: cairn upgrade finish --yes
       register: cairn_finish
-      changed_when: "' now.' in cairn_finish.stdout"
+      changed_when: "'from now on.' in cairn_finish.stdout"
 
     - name: Show the result
       ansible.builtin.debug:
