@@ -134,7 +134,7 @@ def restore_takes_what_fits():
     subprocess.run(['rm', '-r', f'{here}/d'], check=True)
     os.truncate(create_closed(f'{here}/newer'), 100)
     done = restore(here)
-    assert done.returncode != 0 and 'd/large: it does not fit the quota' in done.stderr, done
+    assert done.returncode != 0 and 'd/large: it would exceed the quota' in done.stderr, done
     assert os.listdir(f'{here}/d/below') == ['small']
 
 
@@ -150,7 +150,7 @@ def restored_while_open():
         os.fsync(fd)
         if name == 'before':
             os.pwrite(fd, b'x', 100 * MIB)
-            assert 'does not fit' in restore(f'{here}/{name}').stderr
+            assert 'would exceed' in restore(f'{here}/{name}').stderr
             os.ftruncate(fd, 4)
         assert (done := restore(f'{here}/{name}')).returncode == 0, done
         fails(errno.EDQUOT, os.pwrite, fd, b'x', 100 * MIB)

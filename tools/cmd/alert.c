@@ -43,11 +43,12 @@ static int send_test(const char *if_not)
     struct err_text why = {""};
     (void)settings_destination(&sender.settings, to);
     if (sender_test(&sender, &why) != 0)
-        return complain_text(EXIT_ERROR, "the test to %s was not sent: %s%s", to, why.text, if_not);
+        return complain_text(EXIT_ERROR, "the test alert to %s could not be sent: %s%s", to,
+                             why.text, if_not);
     if (sender.settings.is_url)
-        (void)printf("%s has taken a test.\n", to);
+        (void)printf("%s accepted the test alert.\n", to);
     else
-        (void)printf("sendmail has taken a test for %s. Check that it arrives.\n", to);
+        (void)printf("sendmail accepted a test alert for %s. Check that it arrives.\n", to);
     return EXIT_GOOD;
 }
 
@@ -85,14 +86,15 @@ static void enter(void)
     if (status == 0) {
         struct sender_notes all = senders_of(&s);
         if (all.count == (senders_find(&all, sender.machine) ? 1 : 0))
-            (void)printf("No alert comes while %s is down. Run the same command on a second "
-                         "server; you will still get each alert once.\n",
+            (void)printf("You get no alerts while %s is down. Run the same command on a second "
+                         "server; you will still get each alert only once.\n",
                          sender.machine);
     } else {
-        text_print_line(stdout,
-                        "The cluster has not noted this sender (%s). Until it does, health misses "
-                        "its failures, and it repeats the alerts of others.",
-                        why.text);
+        text_print_line(
+            stdout,
+            "This machine could not be registered as an alert sender (%s). Until it is registered, "
+            "cairn health does not report its failures, and you may get duplicate alerts.",
+            why.text);
     }
     bytes_release(&bytes);
 }
@@ -116,12 +118,14 @@ static int run_set(const struct arguments *a)
         return complain_text(EXIT_ERROR, "%s\n  nothing was changed", why.text);
     if (host_switch_alerts(false, &at_boot, &why) != 0 ||
         host_switch_alerts(true, &at_boot, &why) != 0)
-        return complain_text(EXIT_PARTIAL, "the settings are saved, but NO alerts are sent: %s",
-                             why.text);
-    (void)printf("%s now sends an alert when a problem has lasted for %s, and when it has ended.\n",
-                 sender.machine, text_duration(settings.after_ms, after));
+        return complain_text(EXIT_PARTIAL,
+                             "the settings were saved, but NO alerts will be sent: %s", why.text);
+    (void)printf(
+        "%s now sends an alert when a problem has lasted for %s, and again when it is resolved.\n",
+        sender.machine, text_duration(settings.after_ms, after));
     if (!at_boot)
-        (void)puts("There is no systemd. Have this started at each boot: cairn alert run");
+        (void)puts("This machine has no systemd. Make sure that this command runs at every boot: "
+                   "cairn alert run");
     enter();
     return EXIT_GOOD;
 }
@@ -193,8 +197,8 @@ static int ask_cluster(const char *removed, bool must_exist)
         if (note)
             status = sender_remove(client, note, &why);
         else if (must_exist)
-            status =
-                err_set(ERR_NO_ENTRY, &why, "%.64s is no sender; see: cairn alert ls", removed);
+            status = err_set(ERR_NO_ENTRY, &why,
+                             "%.64s is not an alert sender; see: cairn alert ls", removed);
         bytes_clear(&bytes);
         if (status == 0)
             status = status_fetch(client, &bytes, &s, &why);
@@ -241,15 +245,17 @@ static int run_off(const struct arguments *a)
     (void)unlink(ALERT_STATE_FILE);
     if (unlink(ALERT_SETTINGS_FILE) != 0 && errno != ENOENT)
         return complain_text(EXIT_PARTIAL,
-                             "alerts are stopped, but " ALERT_SETTINGS_FILE " stays: %s",
+                             "alerts are stopped, but " ALERT_SETTINGS_FILE
+                             " could not be removed: %s",
                              strerror(errno));
-    (void)printf("%s sends no more alerts.\n", machine);
+    (void)printf("%s no longer sends alerts.\n", machine);
     (void)fflush(stdout);
     if (ask_cluster(machine, false) != EXIT_GOOD)
-        return complain_text(EXIT_PARTIAL,
-                             "health was not told, and will miss this sender\n  run later on a "
-                             "server: sudo cairn alert off %s",
-                             machine);
+        return complain_text(
+            EXIT_PARTIAL,
+            "this sender could not be unregistered, so cairn health will report it as missing\n"
+            "  run this later on a server: sudo cairn alert off %s",
+            machine);
     return EXIT_GOOD;
 }
 

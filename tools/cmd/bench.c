@@ -165,7 +165,7 @@ static void measure_files(struct bench *b, uint64_t dir)
     b->has_files = status == 0;
     b->is_partial = b->is_partial || status != 0;
     if (status != 0)
-        (void)complain(status, "files were not measured");
+        (void)complain(status, "file I/O was not measured");
 }
 
 /* ---- reporting ---- */
@@ -211,8 +211,8 @@ static unsigned report_outliers(const struct section *s, json_t *list)
                                                       "value", json_of_number(row->values[i]),
                                                       "others", json_of_number(usual)));
             else
-                text_print_line(stdout, "outlier      %s %s %s; the others, %s", row->name,
-                                f->words, text_of(f, row->values[i], own),
+                text_print_line(stdout, "outlier      %s %s %s; typical of the others: %s",
+                                row->name, f->words, text_of(f, row->values[i], own),
                                 text_of(f, usual, others));
         }
     return count;
@@ -250,7 +250,7 @@ static void print_report(const struct bench *b)
         (void)printf("large file   %s: written at %s, read back at %s (from the servers' caches)\n",
                      text_bytes(f->large_bytes, x), text_rate(f->write_rate, 1000, y),
                      text_rate(f->read_rate, 1000, z));
-        (void)printf("small files  %s a second: %s each, with fsync, %u at a time\n",
+        (void)printf("small files  %s files/s (%s each, with fsync, %u in parallel)\n",
                      text_count(f->small_per_s, x), text_bytes(BENCH_SMALL_BYTES, y),
                      BENCH_SMALL_AT_ONCE);
         (void)printf("fsync        %.2f ms after an overwrite; p99 %.2f ms\n", f->fsync_us / 1000.0,

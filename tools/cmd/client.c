@@ -81,10 +81,10 @@ static const char *rights_text(uint8_t rights, uint32_t uid, uint32_t gid,
                    rights & CLIENT_NAMES   ? "status, names"
                    : rights & CLIENT_WATCH ? "status only"
                                            : "files",
-                   rights & CLIENT_READ_ONLY ? " for reading" : "",
-                   rights & CLIENT_ADMIN ? " and cluster" : "",
+                   rights & CLIENT_READ_ONLY ? ", read-only" : "",
+                   rights & CLIENT_ADMIN ? ", admin" : "",
                    rights & CLIENT_AS            ? as
-                   : rights & CLIENT_SQUASH_ROOT ? ", root is nobody"
+                   : rights & CLIENT_SQUASH_ROOT ? ", root squashed"
                                                  : "");
     return ret_text;
 }
@@ -138,12 +138,13 @@ static int find_dir(const struct clients *c, const char *path, struct msg_client
 static int complain_add(int status, const char *name, const char *only, const struct err_text *why)
 {
     if (status == -ERR_INVALID)
-        return complain_text(EXIT_USAGE, "%s: a name has letters, digits, '.', '-' and '_'", name);
+        return complain_text(
+            EXIT_USAGE, "invalid client name %s: use only letters, digits, '.', '-' and '_'", name);
     if (status == -ERR_NOT_EMPTY)
         return complain_text(
             EXIT_REFUSED,
-            "%s has files in it, attributes or snapshots\n  name a directory that is not there "
-            "yet, and mv the files into it",
+            "%s cannot become an export, because it already has files, attributes or snapshots\n"
+            "  specify a directory that does not exist yet, then move the files into it",
             only);
     if (only && status == -ERR_REFUSED && strcmp(why->text, err_text(status)) == 0)
         return complain_text(EXIT_REFUSED, "%s is inside the export of another client", only);
@@ -157,7 +158,7 @@ static int parse_as(const char *text, struct msg_client_add *ret)
     if (isdigit((uint8_t)*text) && end[0] == ':' && isdigit((uint8_t)end[1]))
         gid = strtoull(end + 1, &end, 10);
     if (*end || uid == 0 || gid == 0 || uid >= UINT32_MAX || gid >= UINT32_MAX)
-        return complain_text(EXIT_USAGE, "--as takes two numbers other than 0, such as 1501:100");
+        return complain_text(EXIT_USAGE, "--as takes a nonzero UID and GID, such as 1501:100");
     ret->rights |= CLIENT_AS | CLIENT_SQUASH_ROOT;
     ret->as_uid = (uint32_t)uid;
     ret->as_gid = (uint32_t)gid;
@@ -175,15 +176,18 @@ static int parse_rights(const struct arguments *a, struct msg_client_add *ret)
                   (option_given(a, "watch") ? CLIENT_WATCH : 0);
     if (only && (ret->rights & CLIENT_ADMIN))
         return complain_text(
-            EXIT_USAGE, "--only and --admin exclude each other: an admin has access to all files");
+            EXIT_USAGE,
+            "--only and --admin cannot be combined, because an admin has access to all files");
     if ((ret->rights & CLIENT_WATCH) && (only || ret->rights != CLIENT_WATCH))
-        return complain_text(EXIT_USAGE, "--watch excludes other rights: such a key opens no file");
+        return complain_text(EXIT_USAGE, "--watch cannot be combined with other rights, because a "
+                                         "monitoring key cannot open files");
     if (option_given(a, "names") && !(ret->rights & CLIENT_WATCH))
-        return complain_text(EXIT_USAGE, "--names needs --watch: all other keys see names anyway");
+        return complain_text(EXIT_USAGE,
+                             "--names requires --watch; all other keys can already see file names");
     ret->rights |= option_given(a, "names") ? CLIENT_NAMES : 0;
     if ((as || space) && !only)
         return complain_text(EXIT_USAGE,
-                             "--%s needs --only: the chunkservers tell only exports apart",
+                             "--%s requires --only, because the chunkservers enforce it per export",
                              as ? "as" : "space");
     if (space && strcmp(space, "none") == 0)
         ret->space = UINT64_MAX;
@@ -206,10 +210,11 @@ static void warn_of_schedule(struct clients *c, const char *only)
                              memcmp(only, d.path.data, d.path.size) == 0 &&
                              (d.path.size == 1 || only[d.path.size] == '/'));
     if (is_below)
-        text_print_line(stderr,
-                        "cairn: the snapshots of the directory above leave this export out; for "
-                        "its own: cairn snapshot schedule cairn:%s --daily 7",
-                        only);
+        text_print_line(
+            stderr,
+            "cairn: the scheduled snapshots of the parent directory do not include this export; to "
+            "schedule snapshots for it: cairn snapshot schedule cairn:%s --daily 7",
+            only);
     bytes_release(&out);
 }
 
@@ -237,18 +242,21 @@ static int add(const struct arguments *a, struct clients *c)
                    status == 0 ? (const char *)r.path.data : "");
     bytes_release(&out);
     if (status == -ERR_INVALID && (ask.rights & CLIENT_NAMES))
-        (void)fputs("cairn: --names needs a cluster whose upgrade is finished; or else:\n", stderr);
+        (void)fputs("cairn: --names works only after cairn upgrade finish; if the upgrade is "
+                    "already finished, the cause is:\n",
+                    stderr);
     if (status != 0)
         return complain_add(status, name, only, &why);
     (void)rights_text(r.rights, r.as_uid, r.as_gid, texts);
     if (is_other)
-        return complain_text(EXIT_REFUSED,
-                             "%s is there, with other rights: %s%s%s\n  to change them: cairn "
-                             "client rm %s, then the same command again",
-                             name, texts, *path ? " in " : "", path, name);
+        return complain_text(
+            EXIT_REFUSED,
+            "client %s already exists with different rights: %s%s%s\n"
+            "  to change the rights, run cairn client rm %s, then repeat this command",
+            name, texts, *path ? " in " : "", path, name);
     if (is_known)
-        (void)fprintf(stderr, "%s is known, with its rights: %s%s\n", name, texts,
-                      ask.space ? "; its --space is changed" : "");
+        (void)fprintf(stderr, "Client %s already exists and keeps its rights: %s%s\n", name, texts,
+                      ask.space ? "; its --space limit was updated" : "");
     else if (only)
         warn_of_schedule(c, path);
     return print_line(c, &r, name, option_given(a, "print-key"));
@@ -301,7 +309,9 @@ static int take_away(struct clients *c, const char *name)
     uint64_t begun_ms = loop_now_ms();
     char took[TEXT_SIZE];
     if (!find(c, name, &one))
-        return complain_text(EXIT_NOT_FOUND, "no client is called %s\n  try: cairn client ls",
+        return complain_text(EXIT_NOT_FOUND,
+                             "there is no client named %s\n"
+                             "  try: cairn client ls",
                              name);
     int status = admin_do(c->client, MESSAGE(client_remove, .client = one.client), &why);
     if (status != 0)
@@ -311,11 +321,13 @@ static int take_away(struct clients *c, const char *name)
            loop_now_ms() < begun_ms + KNOWN_MS)
         (void)usleep(POLL_US);
     if (status != 0)
-        return complain_text((enum exit_code)exit_of(status), "%s is out, but: %s", name, why.text);
-    (void)printf("%s is out: %u %s ended, %u of %u %s (%s)\n", name, sessions,
+        return complain_text(
+            (enum exit_code)exit_of(status),
+            "the key of %s was revoked, but it is unknown whether all disks have been notified: %s",
+            name, why.text);
+    (void)printf("Revoked the key of %s: %u %s ended, %u of %u %s (took %s)\n", name, sessions,
                  text_plural(sessions, "session", "sessions"), c->list.targets_told,
-                 c->list.targets,
-                 text_plural(c->list.targets, "chunkserver knows", "chunkservers know"),
+                 c->list.targets, text_plural(c->list.targets, "disk notified", "disks notified"),
                  text_duration(loop_now_ms() - begun_ms, took));
     return EXIT_GOOD;
 }
@@ -365,7 +377,7 @@ static const char *space_text(const struct rec_client_info *one, char ret_text[T
 
 static void print_table(const struct clients *c)
 {
-    static const char *const head[] = {"NAME", "MAY USE", "DIRECTORY", "SESSIONS",
+    static const char *const head[] = {"NAME", "RIGHTS",  "DIRECTORY", "SESSIONS",
                                        "SEEN", "RELEASE", "SPACE"};
     struct slice cursor = c->list.clients.raw;
     struct rec_client_info one;
@@ -501,26 +513,30 @@ static int evict(const struct arguments *a, struct clients *c)
     char label[TABLE_CELL_MAX], question[4 * TABLE_CELL_MAX];
     unsigned count = find_session(c, word, &one);
     if (count == 0)
-        return complain_text(EXIT_NOT_FOUND, "no session is called %s\n  try: cairn client ls",
+        return complain_text(EXIT_NOT_FOUND,
+                             "there is no session named %s\n"
+                             "  try: cairn client ls",
                              word);
     if (count > 1)
         return complain_text(EXIT_USAGE,
-                             "%u sessions are called %s\n  name one by its number: cairn client ls",
+                             "%u sessions match %s\n"
+                             "  specify the session by its number; see: cairn client ls",
                              count, word);
-    (void)snprintf(question, sizeof question,
-                   "%s loses its locks, and all writes and changes that it has not synced. End its "
-                   "session?",
-                   session_label(&one, label));
+    (void)snprintf(
+        question, sizeof question,
+        "%s will lose its locks and all changes that it has not synced. End its session?",
+        session_label(&one, label));
     int code = confirm_or_refuse(option_given(a, "yes"), question);
     if (code != EXIT_GOOD)
         return code;
     int status = admin_do(c->client, MESSAGE(session_evict, .evicted = one.session), &why);
     if (status != 0)
         return complain_text((enum exit_code)exit_of(status), "%s: %s", label, why.text);
-    (void)printf("session %llu of %s has ended; a mount that still runs begins a new one\n",
-                 (unsigned long long)one.session, label);
+    (void)printf(
+        "Ended session %llu of %s. If the mount is still running, it will open a new session.\n",
+        (unsigned long long)one.session, label);
     if (one.client.size > 0)
-        (void)printf("  to keep the host out: cairn client remove %s\n",
+        (void)printf("  to revoke the host's access: cairn client remove %s\n",
                      escape_text(one.client, label, sizeof label));
     return EXIT_GOOD;
 }

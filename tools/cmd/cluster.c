@@ -44,7 +44,8 @@ static int find_host(const struct arguments *a, const char *toward, struct disks
     if (class_choose(a, &ret_host->choice) != EXIT_GOOD)
         return EXIT_USAGE;
     if (ret_host->choice.is_named && a->repeated_count == 0)
-        return complain_text(EXIT_USAGE, "--class is for the disks that --disk names");
+        return complain_text(EXIT_USAGE,
+                             "--class applies only to disks that you specify with --disk");
     for (unsigned i = 0; i < a->repeated_count; i++) {
         const char *word = a->repeated[i].value;
         struct host_place *place = &disks->places[i];
@@ -112,8 +113,9 @@ static int refuse_member(const struct key *key)
     char id[UUID_TEXT_SIZE];
     short_id(key, id);
     return complain_text(EXIT_REFUSED,
-                         "this machine belongs to cluster %s already\n  to see it: sudo cairn "
-                         "status\n  for another server: sudo cairn token",
+                         "this machine already belongs to cluster %s\n"
+                         "  to see that cluster: sudo cairn status\n"
+                         "  to add another server to it: sudo cairn token",
                          id);
 }
 
@@ -159,7 +161,8 @@ static int run_cluster_init(const struct arguments *a)
         code = enter_chunks(&h, &key);
     if (code == EXIT_GOOD && h.choice.disk_class != CLASS_DEFAULT)
         enter_say("files",
-                  "need disks of class default, until: sudo cairn storage set cairn:/ --disks %s",
+                  "cannot be stored without disks of class default until you run: sudo cairn "
+                  "storage set cairn:/ --disks %s",
                   disk_class_name(h.choice.disk_class));
     if (code == EXIT_GOOD)
         code = fetch_list(&cluster, &why) == 0 ? join_line_print(&cluster, NULL, NULL)
@@ -185,11 +188,11 @@ static int run_token(const struct arguments *a)
     (void)a;
     int status = fetch_list(&cluster, &why);
     if (status == 0 && !key_is_server(&cluster.key))
-        status = err_set(ERR_REFUSED, &why, "this host has the key of a client");
+        status = err_set(ERR_REFUSED, &why, "this host has a client key, not a server key");
     return status == 0 ? join_line_print(&cluster, NULL, NULL)
                        : complain_text((enum exit_code)exit_of(status),
-                                       "no line can be made here: %s\n  on a server of the "
-                                       "cluster: sudo cairn token",
+                                       "cannot create a join line on this machine: %s\n"
+                                       "  run this on a server of the cluster: sudo cairn token",
                                        why.text);
 }
 
@@ -210,7 +213,7 @@ static int read_line(const char *word, struct client_cluster *ret_cluster, struc
     struct err_text why = {""};
     bool is_input = strcmp(word, "-") == 0;
     if (is_input && !fgets(line, sizeof line, stdin))
-        return complain_text(EXIT_USAGE, "no line on standard input");
+        return complain_text(EXIT_USAGE, "expected a join line on standard input, but got none");
     int status = join_line_read(is_input ? line : word, ret_cluster, ret_client, &why);
     OPENSSL_cleanse(line, sizeof line);
     if (!is_input)
@@ -230,7 +233,10 @@ static int own_has_files(const struct host *h, bool *ret_has_files)
         return code;
     int status = status_fetch(client, &bytes, &s, &why);
     if (status != 0) {
-        code = complain(status, "no status of this machine's own cluster (%s)", why.text);
+        code = complain(
+            status,
+            "cannot get the status of the cluster that this machine already belongs to (%s)",
+            why.text);
     } else {
         struct slice cursor = s.targets.raw;
         *ret_has_files = s.file_count > 0 || s.metas.count > 1;
@@ -253,15 +259,17 @@ static int give_up_own(const struct host *h, const struct key *own)
     short_id(own, id);
     if (!host_has_cluster())
         return complain_text(EXIT_REFUSED,
-                             "this machine has the key of another cluster, %s\n  if it is needed "
-                             "no more: sudo rm " KEY_FILE_DEFAULT,
+                             "this machine has the key of another cluster, %s\n"
+                             "  if you no longer need that key: sudo rm " KEY_FILE_DEFAULT,
                              id);
     int code = own_has_files(h, &has_files);
     if (code != EXIT_GOOD)
-        return complain_text((enum exit_code)code,
-                             "this machine belongs to cluster %s, and it cannot be seen whether "
-                             "that has files\n  start it: its services",
-                             id);
+        return complain_text(
+            (enum exit_code)code,
+            "this machine belongs to cluster %s, which does not respond, so it is unknown whether "
+            "that cluster has files\n"
+            "  start cairn-metaserver and cairn-chunkserver on this machine, then try again",
+            id);
     if (has_files)
         return complain_text(EXIT_REFUSED,
                              "this machine belongs to cluster %s, which has files or other "
@@ -270,9 +278,9 @@ static int give_up_own(const struct host *h, const struct key *own)
     int status = host_set_aside(h, id, &why);
     if (status != 0)
         return complain_text((enum exit_code)exit_of(status), "%s", why.text);
-    enter_say("given up",
-              "this machine's own cluster %s had no files; its directories are kept as *.%s", id,
-              id);
+    enter_say("set aside",
+              "this machine's previous cluster %s had no files; its directories are kept as *.%s",
+              id, id);
     return EXIT_GOOD;
 }
 
@@ -298,10 +306,11 @@ static int ask_key(const struct client_cluster *line, struct key *ret_key, char 
     }
     bytes_release(&answer);
     return status == 0 ? EXIT_GOOD
-                       : complain_text((enum exit_code)exit_of(status),
-                                       "%s does not let this machine join: %s\n  is a metaserver "
-                                       "up there, and its port open?",
-                                       ret_from, why.text);
+                       : complain_text(
+                             (enum exit_code)exit_of(status),
+                             "cannot join the cluster through %s: %s\n"
+                             "  check that a metaserver is running there and that its port is open",
+                             ret_from, why.text);
 }
 
 /* Writes this machine's list of metaservers, merged with the addresses of the join line. */
@@ -358,22 +367,21 @@ static int take_client_key(const struct client_cluster *line, const struct uuid 
                   memcmp(&key.mark, &line->key.mark, sizeof key.mark) == 0;
         if (memcmp(&key.cluster, &line->key.cluster, sizeof key.cluster) != 0)
             return complain_text(EXIT_REFUSED,
-                                 "this machine has the key of another cluster, %s\n  if it is "
-                                 "needed no more: sudo rm " KEY_FILE_DEFAULT,
+                                 "this machine has the key of another cluster, %s\n"
+                                 "  if you no longer need that key: sudo rm " KEY_FILE_DEFAULT,
                                  id);
         if (key_is_server(&key))
-            return complain_text(EXIT_REFUSED,
-                                 "this machine is a server of the cluster, and can do all that a "
-                                 "client can\n  try: sudo cairn mount " CLIENT_DIR_DEFAULT
-                                 " %s --at-boot",
-                                 dir);
-        /* The running mount would keep the rights of the other client. */
-        if (memcmp(&key.client, client, sizeof key.client) != 0 && dir_has_cairn(dir))
             return complain_text(
                 EXIT_REFUSED,
-                "%s is mounted with the key of another client\n  first: sudo cairn "
-                "umount %s, then the same command again",
-                dir, dir);
+                "this machine is a server of the cluster, so it can mount without a client key\n"
+                "  try: sudo cairn mount " CLIENT_DIR_DEFAULT " %s --at-boot",
+                dir);
+        /* The running mount would keep the rights of the other client. */
+        if (memcmp(&key.client, client, sizeof key.client) != 0 && dir_has_cairn(dir))
+            return complain_text(EXIT_REFUSED,
+                                 "%s is mounted with the key of another client\n"
+                                 "  run sudo cairn umount %s, then repeat this command",
+                                 dir, dir);
     } else if (status != -ERR_NO_ENTRY) {
         return complain_text((enum exit_code)exit_of(status), "%s", why.text);
     }
@@ -397,8 +405,9 @@ static int join_as_client(const struct client_cluster *line, const struct uuid *
     struct statvfs st;
     bool at_boot = false;
     if (!dir || dir[0] != '/')
-        return complain_text(EXIT_USAGE, "this line is for a client: give a mount point\n"
-                                         "  try: sudo cairn join LINE /mnt/cairn");
+        return complain_text(EXIT_USAGE,
+                             "this join line is for a client, so you must specify a mount point\n"
+                             "  try: sudo cairn join LINE /mnt/cairn");
     if (geteuid() != 0)
         return complain_text(EXIT_NOT_ALLOWED, "this needs root: sudo cairn ...");
     int code = take_client_key(line, client, dir);
@@ -408,8 +417,8 @@ static int join_as_client(const struct client_cluster *line, const struct uuid *
     if (status != 0)
         return complain_text((enum exit_code)exit_of(status), "%s", why.text);
     bool is_read_only = statvfs(dir, &st) == 0 && (st.f_flag & ST_RDONLY) != 0;
-    enter_say("mounted", "%s%s%s", dir, is_read_only ? "   for reading only" : "",
-              at_boot ? "   again at each boot (/etc/fstab)" : "");
+    enter_say("mounted", "%s%s%s", dir, is_read_only ? "   read-only" : "",
+              at_boot ? "   also at every boot (/etc/fstab)" : "");
     return EXIT_GOOD;
 }
 
@@ -450,10 +459,12 @@ static int run_join(const struct arguments *a)
     if (code == EXIT_GOOD && uuid_is_custom(&client))
         return join_as_client(&line, &client, a->word_count > 1 ? a->words[1] : NULL);
     if (code == EXIT_GOOD && a->word_count > 1)
-        return complain_text(EXIT_USAGE, "this line is for a server, which takes no mount point\n"
-                                         "  for a client: sudo cairn client add NAME, on a server");
+        return complain_text(
+            EXIT_USAGE,
+            "this join line is for a server, which takes no mount point\n"
+            "  to get a join line for a client, run this on a server: sudo cairn client add NAME");
     if (code == EXIT_GOOD && option_given(a, "metadata-only") && a->repeated_count > 0)
-        return complain_text(EXIT_USAGE, "--metadata-only and --disk exclude each other");
+        return complain_text(EXIT_USAGE, "--metadata-only and --disk cannot be combined");
     if (code == EXIT_GOOD)
         code = find_host(a, line.address[0], &disks, &h);
     if (code != EXIT_GOOD)

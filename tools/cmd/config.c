@@ -31,7 +31,7 @@ static int fetch(struct policy *p)
     if (status == 0)
         status = decode_config_get_r(bytes_slice(&p->bytes), &reply);
     if (status != 0)
-        return complain(status, "the policy cannot be read (%s)", why.text);
+        return complain(status, "cannot read the cluster settings (%s)", why.text);
     struct slice cursor = reply.entries.raw;
     p->count = 0;
     while (p->count < ENTRIES_MAX && rec_config_entry_next(&cursor, &p->entries[p->count]))
@@ -74,8 +74,9 @@ static int no_entry(const struct policy *p, const char *name)
     }
     const char *near = conf_nearest(name, known, p->count);
     return complain_text(EXIT_NOT_FOUND,
-                         "no policy is called '%.40s'%s%s\n  try: cairn config show", name,
-                         near ? "; did you mean: " : "", near ? near : "");
+                         "there is no setting named '%.40s'%s%s\n"
+                         "  try: cairn config show",
+                         name, near ? "; did you mean: " : "", near ? near : "");
 }
 
 static json_t *entry_json(const struct rec_config_entry *e)
@@ -176,8 +177,8 @@ static int run_config_set(const struct arguments *a)
     bool is_default = option_given(a, "default");
     if (is_default != (a->word_count == 1))
         return complain_text(EXIT_USAGE,
-                             "which value?\n  try: cairn config set %s VALUE, or "
-                             "cairn config set %s --default",
+                             "specify either a value or --default\n"
+                             "  try: cairn config set %s VALUE, or cairn config set %s --default",
                              name, name);
     int code = policy_begin(a, &p);
     if (code != EXIT_GOOD)

@@ -372,8 +372,8 @@ static int run_config_script(const struct arguments *a)
         return complain_text(EXIT_ERROR, "cannot write the script: %s", strerror(errno));
     return s.left_out == 0 ? EXIT_GOOD
                            : complain_text(EXIT_PARTIAL,
-                                           "the script lacks the settings of directories whose "
-                                           "paths are too long: %u",
+                                           "the script is incomplete; directories that were "
+                                           "skipped because their paths are too long: %u",
                                            s.left_out);
 }
 

@@ -117,8 +117,8 @@ static int run_command(const struct arguments *a, bool mirrors)
     for (unsigned i = 0; i < a->word_count && code == EXIT_GOOD; i++)
         is_remote |= p.places[i].is_remote;
     if (code == EXIT_GOOD && !is_remote)
-        code = complain_text(EXIT_USAGE, "neither side is in a cluster\n  write cairn:/PATH or a "
-                                         "path inside a mount");
+        code = complain_text(EXIT_USAGE, "neither the source nor the destination is in a cluster\n"
+                                         "  write cairn:/PATH or a path inside a mount");
     if (code == EXIT_GOOD) {
         p.run.tops = xcalloc(a->word_count + 1, sizeof *p.run.tops);
         code = run_planned(&p, cluster, mirrors);

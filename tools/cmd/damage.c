@@ -45,14 +45,14 @@ static void print_name(const struct damaged_name *name)
     print_path(name->path);
     (void)text_bytes(f->lost_bytes, lost);
     if (f->lost_bytes == 0)
-        (void)printf("its copies differ");
+        (void)printf("its replicas differ");
     else if (f->lost_bytes == f->size)
         (void)printf("lost all of %s", lost);
     else if (f->first_lost == f->good_size)
         (void)printf("lost the last %s of %s", lost, text_bytes(f->size, at));
     else
         (void)printf("lost %s, first at %s", lost, text_bytes(f->first_lost, at));
-    (void)printf("   changed %s%s%s\n", changed, f->may_return ? "   (not final)" : "",
+    (void)printf("   changed %s%s%s\n", changed, f->may_return ? "   (may be recoverable)" : "",
                  name->is_removed   ? "   (in the trash)"
                  : is_snapped(name) ? "   (in a snapshot)"
                                     : "");
@@ -93,20 +93,20 @@ static int summarize(const struct damage *found)
                   text_plural(found->file_count, "file", "files"),
                   text_count(found->damaged_count + found->differing_count, some));
     if (may_return)
-        (void)fprintf(stderr, "not final: a server that is away or being refilled may have the "
-                              "bytes; start all servers, and check again\n");
+        (void)fprintf(stderr, "some data may be recoverable from a server that is down or still "
+                              "rebuilding; start all servers, then check again\n");
     if (has_removed)
-        (void)fprintf(stderr, "a damaged file counts while it can be restored; to give it up: "
-                              "cairn trash purge cairn:/PATH\n");
+        (void)fprintf(stderr, "a damaged file in the trash is reported until it is purged; to "
+                              "purge it: cairn trash purge cairn:/PATH\n");
     if (has_snapped)
-        (void)fprintf(stderr, "a damaged file counts in each snapshot that has it; to give one up: "
-                              "cairn snapshot remove cairn:/DIRECTORY NAME\n");
+        (void)fprintf(stderr, "a damaged file is reported for each snapshot that contains it; to "
+                              "delete a snapshot: cairn snapshot remove cairn:/DIRECTORY NAME\n");
     if (found->differing_count > 0)
-        (void)fprintf(stderr, "replicas that differ are a defect, and Cairn keeps all of them: see "
-                              "\"Replicas differ\" in the guide, and report it\n");
+        (void)fprintf(stderr, "replicas should never differ, so Cairn keeps all of them; see "
+                              "\"Replicas differ\" in the guide, and report the bug\n");
     if (found->unchecked_count > 0)
         return complain_text(EXIT_PARTIAL,
-                             "%s %s not checked: the servers do not answer; see: cairn health",
+                             "%s %s not checked, because servers do not respond; see: cairn health",
                              text_count(found->unchecked_count, some),
                              text_plural(found->unchecked_count, "file was", "files were"));
     return found->name_count > 0 ? EXIT_ERROR : EXIT_GOOD;
@@ -128,7 +128,7 @@ static int list_damage(struct disks *d, const struct arguments *a)
             print_json(&found);
         code = summarize(&found);
         if (status != 0)
-            code = complain(status, "health was not told the result (%s)", d->why.text);
+            code = complain(status, "cannot record the result for cairn health (%s)", d->why.text);
     }
     damage_release(&found);
     return code;
@@ -190,7 +190,7 @@ const struct command command_damage_ls = {
 static const char *obstacle_of(const struct damaged_name *name)
 {
     if (is_snapped(name))
-        return "a snapshot never changes; to give it up: cairn snapshot remove";
+        return "snapshots are read-only; to delete the snapshot: cairn snapshot remove";
     return name->is_removed ? "it is in the trash; restore or purge it"
                             : file_cut_obstacle(name->file);
 }
@@ -201,7 +201,7 @@ static void print_cut(const struct damaged_name *name)
     const char *why_not = obstacle_of(name);
     print_path(name->path);
     if (why_not)
-        (void)printf("stays (first lost byte: %llu): %s\n", (unsigned long long)f->first_lost,
+        (void)printf("skipped (first lost byte: %llu): %s\n", (unsigned long long)f->first_lost,
                      why_not);
     else
         (void)printf("from %llu to %llu bytes\n", (unsigned long long)f->size,
@@ -216,12 +216,14 @@ static int cut(struct disks *d, const struct damaged_name *name, struct damage *
     int status = examine_file(d, shown->inode, &(struct examine_options){.waits = true}, &now);
     if (status == 0 && (file_cut_obstacle(&now) || now.lost_bytes == 0 || now.size != shown->size ||
                         now.good_size != shown->good_size || now.mtime_ns != shown->mtime_ns))
-        return complain_text(EXIT_PARTIAL, "%s has changed, and was not cut", name->path);
+        return complain_text(EXIT_PARTIAL,
+                             "%s was not truncated, because it has changed since the check",
+                             name->path);
     struct client_setattr set = {.valid = SETATTR_SIZE, .size = shown->good_size};
     if (status == 0)
         status = blocking_setattr(d->files, caller_self(), shown->inode, NULL, &set, NULL);
     if (status != 0 && status != -ERR_NO_ENTRY)
-        return complain(status, "%s was not cut", name->path);
+        return complain(status, "%s was not truncated", name->path);
     shown->lost_bytes = 0; /* for its other names */
     found->damaged_count--;
     return EXIT_GOOD;
@@ -252,22 +254,22 @@ static int cut_all(struct disks *d, struct damage *found, bool is_agreed)
         has_some = has_some || !obstacle_of(&found->names[i]);
     }
     (void)fflush(stdout);
-    int code = has_some ? confirm_or_refuse(is_agreed, "cut these files?") : EXIT_GOOD;
+    int code = has_some ? confirm_or_refuse(is_agreed, "Truncate these files?") : EXIT_GOOD;
     for (size_t i = 0; code == EXIT_GOOD && i < found->name_count; i++)
         if (found->names[i].file->lost_bytes > 0 && !obstacle_of(&found->names[i]))
             (void)cut(d, &found->names[i], found);
     int status = damage_tell(d, found);
     if (status != 0)
-        return complain(status, "health was not told the result (%s)", d->why.text);
+        return complain(status, "cannot record the result for cairn health (%s)", d->why.text);
     if (code != EXIT_GOOD)
         return code;
-    (void)printf("%llu %s cut\n", (unsigned long long)(before - found->damaged_count),
+    (void)printf("%llu %s truncated\n", (unsigned long long)(before - found->damaged_count),
                  text_plural(before - found->damaged_count, "file was", "files were"));
     uint64_t left = found->damaged_count + found->differing_count;
     if (left + found->unchecked_count == 0)
         return EXIT_GOOD;
     (void)fflush(stdout);
-    return complain_text(EXIT_PARTIAL, "still damaged: %llu; not checked: %llu",
+    return complain_text(EXIT_PARTIAL, "files still damaged: %llu; files not checked: %llu",
                          (unsigned long long)left, (unsigned long long)found->unchecked_count);
 }
 

@@ -37,7 +37,8 @@ int dev_cluster_of(const struct arguments *a, struct dev_cluster *ret_cluster)
     struct err_text why = {""};
     const char *dir = dir_of(a);
     if (!dir)
-        return complain_text(EXIT_USAGE, "which directory?\n  try: --dir DIRECTORY");
+        return complain_text(EXIT_USAGE, "specify the directory of the dev cluster\n"
+                                         "  try: --dir DIRECTORY");
     int status = dev_cluster_load(dir, ret_cluster, &why);
     return status == 0 ? EXIT_GOOD : complain_text((enum exit_code)exit_of(status), "%s", why.text);
 }
@@ -116,8 +117,8 @@ static int check_flags(const struct arguments *a, const struct dev_cluster *c)
         if (asked != have[i])
             return complain_text(
                 EXIT_REFUSED,
-                "the cluster in %s has --%s %u; it cannot become %u\n"
-                "  leave the option out, or make another cluster in another directory",
+                "the cluster in %s was created with --%s %u, which cannot be changed to %u\n"
+                "  omit the option, or create a new cluster in another directory",
                 c->dir, names[i], have[i], asked);
     }
     return EXIT_GOOD;
@@ -167,7 +168,8 @@ static int start_servers(const struct dev_cluster *c, struct cluster_state *ret_
     if (code != EXIT_GOOD)
         return code;
     if (!wait_for(c, 0, LEADER_LIMIT_MS, ret_state))
-        return complain_text(EXIT_NO_LEADER, "no leader among the %u %s after %d s; see %s/m1/log",
+        return complain_text(EXIT_NO_LEADER,
+                             "the %u %s elected no leader within %d s; see %s/m1/log",
                              c->meta_count, text_plural(c->meta_count, "metaserver", "metaservers"),
                              LEADER_LIMIT_MS / 1000, c->dir);
     (void)snprintf(leader, sizeof leader, "leader m%u (term %llu)", ret_state->leader,
@@ -182,13 +184,13 @@ static int start_servers(const struct dev_cluster *c, struct cluster_state *ret_
         return complain_text(
             EXIT_NO_LEADER, "only %u of %u %s registered after %d s; see %s/c1/log",
             ret_state->targets_up, targets,
-            c->target_count > 1 ? "targets have"
+            c->target_count > 1 ? "disks have"
                                 : text_plural(targets, "chunkserver has", "chunkservers have"),
             SERVERS_LIMIT_MS / 1000, c->dir);
     const char *replicas = text_plural(c->copies, "replica", "replicas");
-    (void)snprintf(leader, sizeof leader, "%u %s of everything", c->copies, replicas);
+    (void)snprintf(leader, sizeof leader, "%u %s per file", c->copies, replicas);
     if (c->target_count > 1)
-        (void)snprintf(leader, sizeof leader, "%u %s of everything, %u targets each", c->copies,
+        (void)snprintf(leader, sizeof leader, "%u %s per file, %u disks per server", c->copies,
                        replicas, c->target_count);
     print_line("chunk", "c", c->chunks, c->chunk_count, c->target_count, leader, now_ms() - begun);
     return EXIT_GOOD;
@@ -203,7 +205,8 @@ static int check_mount(const struct dev_cluster *c, const char *wanted)
     if (dev_daemon_pid(c, (struct dev_daemon){DEV_MOUNT, 1}) == 0 || !dev_mount_is_there(c))
         return EXIT_GOOD;
     return complain_text(EXIT_REFUSED,
-                         "the cluster is mounted at %s\n  to have it elsewhere: cairn umount %s",
+                         "the cluster is already mounted at %s\n"
+                         "  to mount it elsewhere, first run: cairn umount %s",
                          c->mount, c->mount);
 }
 
@@ -214,7 +217,7 @@ static int prepare_mount(const char *mount)
     if (dir_has_cairn(mount))
         return EXIT_GOOD; /* the mount itself knows whose it is, and whether it is dead */
     if (mkdir(mount, 0755) != 0 && errno != EEXIST)
-        return complain_text(EXIT_NOT_FOUND, "cannot make the mount point %s: %s", mount,
+        return complain_text(EXIT_NOT_FOUND, "cannot create the mount point %s: %s", mount,
                              strerror(errno));
     if (stat(mount, &st) != 0 || !S_ISDIR(st.st_mode))
         return complain_text(EXIT_NOT_FOUND, "the mount point %s is not a directory", mount);
@@ -243,7 +246,8 @@ static int give_root_to_user(const struct dev_cluster *c)
         return EXIT_GOOD;
     return complain_text(
         EXIT_PARTIAL,
-        "the servers run, but the root directory is not yours yet: %s\n  run this command again",
+        "the servers are running, but you could not be made the owner of the root directory: %s\n"
+        "  run this command again",
         err_text(status));
 }
 
@@ -271,12 +275,12 @@ static void start_web(const struct dev_cluster *c)
     struct err_text why = {""};
     char address[CLIENT_ADDRESS_SIZE];
     if (dev_daemon_start(c, web, &why) != 0 || client_cluster_parse(c->dir, &named, &why) != 0) {
-        (void)complain_text(EXIT_ERROR, "the cluster has no page: %s; see %s/web/log", why.text,
-                            c->dir);
+        (void)complain_text(EXIT_ERROR, "the dashboard could not be started: %s; see %s/web/log",
+                            why.text, c->dir);
         return;
     }
     dev_daemon_address(c, web, address, sizeof address);
-    (void)printf(" \xe2\x9c\x93 %-9s ", "page");
+    (void)printf(" \xe2\x9c\x93 %-9s ", "dashboard");
     web_print_url(&named.key, address);
 }
 
@@ -287,8 +291,8 @@ static int run_dev_up(const struct arguments *a)
     struct err_text why = {""};
     const char *dir = dir_of(a), *mount = option_text(a, "mount");
     if (!dir)
-        return complain_text(
-            EXIT_USAGE, "which directory?\n  try: cairn dev up --dir DIRECTORY --mount MOUNTPOINT");
+        return complain_text(EXIT_USAGE, "specify a directory for the dev cluster\n"
+                                         "  try: cairn dev up --dir DIRECTORY --mount MOUNTPOINT");
     char path[DEV_PATH_MAX + 32];
     (void)snprintf(path, sizeof path, "%s/cluster.ini", dir);
     int code = access(path, F_OK) == 0 ? dev_cluster_of(a, &c) : make(a, dir, &c);
@@ -312,8 +316,9 @@ static int run_dev_up(const struct arguments *a)
         start_web(&c);
     (void)printf("Try:  cairn status --cluster %s%s%s\n", c.dir,
                  c.mount[0] ? "      cp -r /usr/share/doc " : "", c.mount);
-    (void)printf("Stop: cairn dev down --dir %s      Break it: cairn dev kill --dir %s leader\n",
-                 c.dir, c.dir);
+    (void)printf(
+        "Stop: cairn dev down --dir %s      Test failover: cairn dev kill --dir %s leader\n", c.dir,
+        c.dir);
     return EXIT_GOOD;
 }
 
@@ -345,7 +350,7 @@ static int stop_one(const struct dev_cluster *c, struct dev_daemon d)
     if (dev_daemon_stop(c, d, SIGKILL, 5000, &why) != 0)
         return complain_text(EXIT_ERROR, "%s", why.text);
     return complain_text(EXIT_ERROR, "%s and was killed%s", late.text,
-                         is_mount ? "; what it had not written yet is lost" : "");
+                         is_mount ? "; its unwritten data is lost" : "");
 }
 
 static int run_dev_down(const struct arguments *a)
@@ -363,7 +368,7 @@ static int run_dev_down(const struct arguments *a)
     for (unsigned i = 0; i < c.meta_count; i++)
         worst = (code = stop_one(&c, dev_daemon_at(&c, DEV_META, i))) != EXIT_GOOD ? code : worst;
     if (worst == EXIT_GOOD)
-        (void)printf("stopped; its data stays in %s\n", c.dir);
+        (void)printf("Stopped the cluster. Its data is kept in %s\n", c.dir);
     return worst;
 }
 
@@ -426,7 +431,7 @@ static int run_dev_kill(const struct arguments *a)
         if (strcmp(a->words[i], "leader") == 0) {
             struct cluster_state state = {0};
             if (!wait_for(&c, 0, LEADER_LIMIT_MS, &state))
-                return complain_text(EXIT_NO_LEADER, "there is no leader now");
+                return complain_text(EXIT_NO_LEADER, "the cluster currently has no leader");
             d.number = state.leader;
         } else if (dev_daemon_parse(&c, a->words[i], &d, &why) != 0) {
             return complain_text(EXIT_NOT_FOUND, "%s, leader, all", why.text);

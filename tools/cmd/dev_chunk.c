@@ -66,8 +66,8 @@ static int wait_until_up(const struct dev_cluster *c, const char *name, const ch
     if (status != 0)
         return complain_text(EXIT_NO_LEADER, "%s did not register within %d s; see %s/%s/log", name,
                              REGISTER_LIMIT_MS / 1000, c->dir, name);
-    (void)printf("%s (%s) is a server of the cluster, after %s; see: cairn server ls\n", name,
-                 address, text_duration(loop_now_ms() - begun, took));
+    (void)printf("%s (%s) joined the cluster in %s; see: cairn server ls\n", name, address,
+                 text_duration(loop_now_ms() - begun, took));
     return EXIT_GOOD;
 }
 
@@ -115,8 +115,8 @@ static bool all_are_empty(const struct view *v)
 static int not_drained(const struct dev_cluster *c, const char *name)
 {
     return complain_text(EXIT_REFUSED,
-                         "refused: %s still holds what is needed\n  cairn server drain %s --wait "
-                         "--cluster %s",
+                         "refused: %s still holds data that the cluster needs\n"
+                         "  drain it first: cairn server drain %s --wait --cluster %s",
                          name, name, c->dir);
 }
 
@@ -150,7 +150,9 @@ static int run_dev_remove_chunk(const struct arguments *a)
     if (code != EXIT_GOOD)
         return code;
     if (dev_daemon_parse(&c, name, &d, &why) != 0 || d.kind != DEV_CHUNK)
-        return complain_text(EXIT_NOT_FOUND, "no chunkserver '%.40s' here\n  try: cairn dev status",
+        return complain_text(EXIT_NOT_FOUND,
+                             "this cluster has no chunkserver named '%.40s'\n"
+                             "  try: cairn dev status",
                              name);
     code = connect_admin(c.dir, &v.client);
     if (code != EXIT_GOOD)
@@ -159,7 +161,7 @@ static int run_dev_remove_chunk(const struct arguments *a)
     if (status == 0)
         code = remove_known(&c, d, &v, name);
     else if (status != -ERR_NO_ENTRY) /* else it is removed already, and was not forgotten here */
-        code = complain(status, "no status of the cluster (%s)", why.text);
+        code = complain(status, "cannot get the cluster status (%s)", why.text);
     view_end(&v);
     if (code != EXIT_GOOD)
         return code;
@@ -168,7 +170,7 @@ static int run_dev_remove_chunk(const struct arguments *a)
         status = dev_cluster_remove_chunk(&c, d.number, &why);
     if (status != 0)
         return complain_text((enum exit_code)exit_of(status), "%s", why.text);
-    (void)printf("%s is removed; its directory %s/%s is of no more use\n", name, c.dir, name);
+    (void)printf("%s was removed; you can delete its directory %s/%s\n", name, c.dir, name);
     return EXIT_GOOD;
 }
 

@@ -50,7 +50,9 @@ static int run_dev_remove_meta(const struct arguments *a)
     if (code != EXIT_GOOD)
         return code;
     if (dev_daemon_parse(&c, a->words[0], &d, &why) != 0 || d.kind != DEV_META)
-        return complain_text(EXIT_NOT_FOUND, "no metaserver '%.40s' here\n  try: cairn dev status",
+        return complain_text(EXIT_NOT_FOUND,
+                             "this cluster has no metaserver named '%.40s'\n"
+                             "  try: cairn dev status",
                              a->words[0]);
     code = meta_remove(c.dir, d.number, CHANGE_LIMIT_S, KEPT_BY_COMMAND);
     /* Not found: an earlier run was broken off behind the removal. */

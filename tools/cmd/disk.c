@@ -52,7 +52,7 @@ static int look(struct change *c)
     memcpy(c->host.name, c->disks.server, sizeof c->host.name);
     int code = connect_admin(CLIENT_DIR_DEFAULT, &c->client);
     if (code == EXIT_GOOD && (status = status_fetch(c->client, &c->bytes, &c->status, &why)) != 0)
-        code = complain(status, "no status of the cluster (%s)", why.text);
+        code = complain(status, "cannot get the cluster status (%s)", why.text);
     return code;
 }
 
@@ -106,18 +106,22 @@ static int check_line(const struct change *c, const char *word)
                              "restart cairn-chunkserver; then: sudo cairn disk replace %s %s",
                              line->name, line->name, word);
     if (is_old && state == TARGET_UP)
-        return complain_text(EXIT_REFUSED,
-                             "refused: %s is still in use at %s\n  mount the new disk elsewhere, "
-                             "and name that place",
-                             line->name, word);
-    if (is_old && !is_empty)
         return complain_text(
-            EXIT_REFUSED, "refused: %s still holds the old disk\n  mount an empty one there", word);
-    if (!is_old && (is_empty || state == TARGET_FAILED))
+            EXIT_REFUSED,
+            "refused: %s is still in use at %s\n"
+            "  mount the new disk at another directory, and specify that directory",
+            line->name, word);
+    if (is_old && !is_empty)
         return complain_text(EXIT_REFUSED,
-                             "refused: %s is the place of %s\n  with a new disk there: sudo cairn "
-                             "disk replace %s %s",
-                             word, line->name, line->name, word);
+                             "refused: the old disk is still mounted at %s\n"
+                             "  mount an empty disk there",
+                             word);
+    if (!is_old && (is_empty || state == TARGET_FAILED))
+        return complain_text(
+            EXIT_REFUSED,
+            "refused: %s is the mount point of disk %s\n"
+            "  if you have mounted a new disk there: sudo cairn disk replace %s %s",
+            word, line->name, line->name, word);
     return EXIT_GOOD;
 }
 
@@ -130,23 +134,27 @@ static int check_old(struct change *c, const char *name)
     int status = targets_choose(&c->status, &name, 1, true, &c->old, &why);
     const struct host_disk *line = host_disks_find(&c->disks, name);
     if (line && strcmp(line->name, name) != 0)
-        return complain_text(EXIT_USAGE, "%s is a path; name the old disk as %s", name, line->name);
+        return complain_text(EXIT_USAGE, "%s is a path; specify the old disk by its name, %s", name,
+                             line->name);
     if (status == -ERR_NO_ENTRY && line) { /* only its line is left */
         (void)snprintf(c->old.text, sizeof c->old.text, "%s", name);
         if (c->status.classes.count > 0 && !c->choice.is_named)
-            return complain_text(EXIT_REFUSED,
-                                 "refused: %s is removed, so its class is not known\n  add --class "
-                                 "with " DISK_CLASS_NAMES,
-                                 name);
+            return complain_text(
+                EXIT_REFUSED,
+                "refused: %s has already been removed, so its disk class is unknown\n"
+                "  add --class with " DISK_CLASS_NAMES,
+                name);
         return EXIT_GOOD;
     }
     if (status != 0)
-        return complain_text(
-            EXIT_NOT_FOUND,
-            "no disk is called '%s'; it may be replaced already\n  try: sudo cairn disk ls", name);
+        return complain_text(EXIT_NOT_FOUND,
+                             "there is no disk named '%s'; it may have been replaced already\n"
+                             "  try: sudo cairn disk ls",
+                             name);
     if (strncmp(name, c->disks.server, size) != 0 || (name[size] != '\0' && name[size] != '.'))
         return complain_text(EXIT_REFUSED,
-                             "refused: this machine is %s\n  run the command on the server of %s",
+                             "refused: this machine is %s\n"
+                             "  run the command on the server that has the disk %s",
                              c->disks.server, name);
     c->is_old_up = state_of(c, name) == TARGET_UP;
     struct rec_target_status old;
@@ -265,9 +273,9 @@ static int remove_old(struct change *c)
         .client = c->client, .status = &c->status, .set = &c->old, .words = {.is_exact = true}};
     for (unsigned i = 0; i < c->old.count; i++)
         if (c->old.refs[i].target == c->target)
-            return complain_text(EXIT_PARTIAL,
-                                 "nothing is replaced: %s is the old disk, which serves again",
-                                 c->path);
+            return complain_text(
+                EXIT_PARTIAL, "nothing was replaced: %s is the old disk, which is back in service",
+                c->path);
     int code = take_out_begin(&wait);
     if (code == EXIT_GOOD)
         code = job_wait(&wait);
@@ -293,12 +301,13 @@ static void say_what_follows(const struct change *c, bool is_replacement)
     const char *name = disk_class_name(c->choice.disk_class);
     if (!is_replacement && c->choice.disk_class != CLASS_DEFAULT)
         (void)printf(
-            "The new disk stores only directories of the class %s, and stays empty without one.\n"
-            "To move a directory there: sudo cairn storage set DIRECTORY --disks %s -r\n",
+            "The new disk stores only directories of the disk class %s, and stays empty until you "
+            "assign one.\n"
+            "To move a directory to this class: sudo cairn storage set DIRECTORY --disks %s -r\n",
             name, name);
     else
-        (void)printf(
-            "Data is rebalanced onto the new disk in the background: sudo cairn disk ls -w\n");
+        (void)printf("Data is rebalanced onto the new disk in the background. To watch: sudo cairn "
+                     "disk ls -w\n");
 }
 
 static int change_disk(const char *old, const char *word, struct class_choice choice)

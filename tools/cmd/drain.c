@@ -44,7 +44,7 @@ static int choose(struct drain *d)
     struct err_text why = {""};
     int status = status_fetch(d->client, &d->status_bytes, &d->status, &why);
     if (status != 0)
-        return complain(status, "no status of the cluster (%s)", why.text);
+        return complain(status, "cannot get the cluster status (%s)", why.text);
     status = targets_choose(&d->status, d->a->words, d->a->word_count, d->is_exact, &d->set, &why);
     if (status != 0)
         return complain_text((enum exit_code)exit_of(status), "%s\n  try: cairn %s ls", why.text,
@@ -57,7 +57,7 @@ static int find_running(struct drain *d)
     struct err_text why = {""};
     int status = admin_drain_of(d->client, &d->status, &d->set,
                                 d->is_exact ? DRAIN_SAME : DRAIN_SERVER, &d->running, &why);
-    return status == 0 ? EXIT_GOOD : complain(status, "no list of jobs (%s)", why.text);
+    return status == 0 ? EXIT_GOOD : complain(status, "cannot list the jobs (%s)", why.text);
 }
 
 static int show_plan(struct drain *d)
@@ -81,13 +81,14 @@ static int decide(struct drain *d)
 {
     bool is_forced = option_given(d->a, "accept-degraded");
     if (!d->plan.is_good && !is_forced)
-        return complain_text(EXIT_REFUSED,
-                             "refused: %s cannot be drained as the cluster is now\n"
-                             "  fix the failed checks, or start anyway: --accept-degraded (data "
-                             "that has no other place stays and counts as blocked)",
-                             d->set.text);
+        return complain_text(
+            EXIT_REFUSED,
+            "refused: %s cannot be drained in the current state of the cluster\n"
+            "  fix the failed checks, or add --accept-degraded to start anyway (data that cannot "
+            "be moved stays in place and is reported as blocked)",
+            d->set.text);
     bool asks = d->plan.slots > 0 && !option_given(d->a, "yes") && isatty(STDIN_FILENO);
-    if (asks && !confirm_on_terminal("start it?"))
+    if (asks && !confirm_on_terminal("Start the drain?"))
         return complain_text(EXIT_REFUSED, "nothing was changed: not confirmed");
     return EXIT_GOOD;
 }
@@ -101,13 +102,15 @@ static int not_started(struct drain *d, int status, const struct err_text *said)
     if (status == -ERR_REFUSED)
         (void)admin_drain_of(d->client, &d->status, &d->set, DRAIN_ANY, &other, &why);
     if (other.job)
-        return complain_text(EXIT_REFUSED,
-                             "refused: %s drains some of %s already\n  name the same %ss as it "
-                             "does, or first: cairn job cancel %s",
-                             job_name(JOB_DRAIN, other.job, name), d->set.text, noun(d), name);
+        return complain_text(
+            EXIT_REFUSED,
+            "refused: job %s is already draining part of %s\n"
+            "  specify the same %ss as that job, or cancel it first: cairn job cancel %s",
+            job_name(JOB_DRAIN, other.job, name), d->set.text, noun(d), name);
     if (status == -ERR_LIMIT)
-        return complain_text(EXIT_REFUSED, "refused: too many jobs run at a time\n  try: cairn job "
-                                           "ls     (name several servers in one drain)");
+        return complain_text(EXIT_REFUSED,
+                             "refused: too many jobs are running\n"
+                             "  try: cairn job ls     (one drain can include several servers)");
     return complain_text((enum exit_code)exit_of(status), "%s cannot be drained: %s%s", d->set.text,
                          said->text, may_come_back(status) ? "\n  try again in a few seconds" : "");
 }
@@ -135,10 +138,13 @@ static void say_running(const struct drain *d, FILE *out, const char *name)
 {
     unsigned later = d->set.count - d->running.targets;
     if (d->running.is_paused)
-        (void)fprintf(out, "it is paused: no new moves before: cairn job resume %s\n", name);
+        (void)fprintf(
+            out, "The job is paused and moves no data. To resume it: cairn job resume %s\n", name);
     if (later > 0)
-        (void)fprintf(out, "%u %s of %s %s not in it: when it is done, drain once more\n", later,
-                      text_plural(later, "disk", "disks"), d->set.text,
+        (void)fprintf(out,
+                      "%u %s of %s %s not part of this job. When the job has finished, run the "
+                      "drain again.\n",
+                      later, text_plural(later, "disk", "disks"), d->set.text,
                       text_plural(later, "is", "are"));
 }
 
@@ -156,7 +162,7 @@ static void say_started(const struct drain *d, uint32_t job)
     (void)fprintf(out, "draining %s   job %s%s", d->set.text, name,
                   is_new                 ? ""
                   : d->running.is_paused ? " (paused)"
-                                         : " (it runs already)");
+                                         : " (already running)");
     if (d->has_rate && d->rate > 0)
         (void)fprintf(out, "   limit %s/s", text_bytes(d->rate, rate));
     (void)fprintf(out, "\n");
@@ -164,8 +170,8 @@ static void say_started(const struct drain *d, uint32_t job)
         say_running(d, out, name);
     if (!option_given(d->a, "wait"))
         (void)fprintf(out,
-                      "follow it: cairn %s drain %s --wait     or: cairn job ls -w\n"
-                      "end it:    cairn job cancel %s\n",
+                      "To watch:  cairn %s drain %s --wait     or: cairn job ls -w\n"
+                      "To cancel: cairn job cancel %s\n",
                       noun(d), d->set.text, name);
 }
 

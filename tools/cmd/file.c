@@ -379,7 +379,7 @@ static int mkdir_one(struct blocking_client *b, const struct arguments *a, const
     }
     if (status == 0)
         status = blocking_mkdir(b, caller_self(), parent.inode, name_of(name), 0777, NULL);
-    return status == 0 ? EXIT_GOOD : complain(status, "cannot make %s", path);
+    return status == 0 ? EXIT_GOOD : complain(status, "cannot create %s", path);
 }
 
 static int run_mkdir(const struct arguments *a)
@@ -439,8 +439,9 @@ static int run_mv(const struct arguments *a)
     if (code != EXIT_GOOD)
         return code;
     if (!places[0].is_remote || !places[1].is_remote)
-        code = complain_text(EXIT_USAGE, "both paths must be in the cluster\n"
-                                         "  to bring files in or out: cairn cp");
+        code =
+            complain_text(EXIT_USAGE, "both paths must be in the cluster\n"
+                                      "  to copy files into or out of the cluster, use: cairn cp");
     if (code == EXIT_GOOD)
         code = connect_to(cluster, &b);
     if (code == EXIT_GOOD) {
@@ -448,7 +449,9 @@ static int run_mv(const struct arguments *a)
         int status = move(b, cluster, places[0].path, places[1].path, wants_dir);
         (void)blocking_stop(b);
         if (status == -ERR_NOT_DIR && wants_dir)
-            code = complain_text(EXIT_ERROR, "%s is no directory\n  to make it: cairn mkdir %s",
+            code = complain_text(EXIT_ERROR,
+                                 "%s is not a directory\n"
+                                 "  to create it: cairn mkdir %s",
                                  a->words[1], a->words[1]);
         else if (status != 0)
             code = complain(status, "cannot move %s to %s", a->words[0], a->words[1]);

@@ -49,12 +49,12 @@ static void print_report(const struct msg_fsck_r *r)
                  text_count(r->trash_names, e));
     (void)printf("cluster    %s %s   %u %s   %u %s\n", text_count(r->sessions, a),
                  text_plural(r->sessions, "session", "sessions"), r->targets,
-                 text_plural(r->targets, "target", "targets"), r->shards,
+                 text_plural(r->targets, "disk", "disks"), r->shards,
                  text_plural(r->shards, "shard", "shards"));
     (void)printf("checked    by m%u at index %s in %s: ", r->node, text_count(r->index, a),
                  text_duration(r->ms, b));
     if (r->findings.count == 0)
-        (void)printf("nothing is wrong\n");
+        (void)printf("no errors found\n");
     else
         (void)printf("%u %s%s\n", r->findings.count,
                      text_plural(r->findings.count, "finding", "findings"),
@@ -74,18 +74,19 @@ static int check(const struct member *leader, unsigned findings_max, unsigned wa
         status = decode_fsck_r(bytes_slice(&answer), &r);
     if (status == -ERR_TIMEOUT)
         code = complain_text(EXIT_NO_LEADER,
-                             "m%u has not finished within %u s\n  try: a larger --timeout",
+                             "m%u did not finish the check within %u s\n"
+                             "  try again with a larger --timeout",
                              leader->node, wait_s);
     else if (status != 0)
-        code = complain(status, "m%u could not check (%s)", leader->node, why.text);
+        code = complain(status, "m%u could not check the metadata (%s)", leader->node, why.text);
     else {
         json ? print_json_report(&r) : print_report(&r);
         code = r.findings.count ? EXIT_ERROR : EXIT_GOOD;
         (void)fflush(stdout);
         if (r.findings.count)
-            (void)complain_text(
-                EXIT_ERROR, "the metadata is damaged: keep a copy of all metaservers' directories "
-                            "before anything else, and report it");
+            (void)complain_text(EXIT_ERROR,
+                                "the metadata is damaged; before you do anything else, copy the "
+                                "data directories of all metaservers, then report the bug");
     }
     bytes_release(&answer);
     return code;

@@ -32,7 +32,7 @@ static int listing_fetch(struct listing *l)
     int status = status_fetch(l->client, &l->status_bytes, &l->status, &why);
     if (status == 0)
         status = admin_jobs(l->client, &l->job_bytes, &l->jobs, &why);
-    return status == 0 ? EXIT_GOOD : complain(status, "no list of jobs (%s)", why.text);
+    return status == 0 ? EXIT_GOOD : complain(status, "cannot list the jobs (%s)", why.text);
 }
 
 static void listing_end(struct listing *l)
@@ -44,7 +44,10 @@ static void listing_end(struct listing *l)
 
 static int no_job(const char *word)
 {
-    return complain_text(EXIT_NOT_FOUND, "no job is called '%.40s'\n  try: cairn job ls", word);
+    return complain_text(EXIT_NOT_FOUND,
+                         "there is no job named '%.40s'\n"
+                         "  try: cairn job ls",
+                         word);
 }
 
 static int run_job_ls(const struct arguments *a)
@@ -142,18 +145,18 @@ static void say_cancelled(struct listing *l, const struct rec_job_info *job, con
     if (job->kind == JOB_COPIES) {
         char done[JOB_DONE_TEXT_SIZE];
         (void)printf("cancelled %s: %s already; %s\n", name, job_done_text(job, done),
-                     job->goal >= GOAL_COOL ? "the rule stays, and tomorrow's job continues"
-                                            : "new files get what their directory says");
+                     job->goal >= GOAL_COOL ? "the policy remains, so tomorrow's job will continue"
+                                            : "new files still use the setting of their directory");
         return;
     }
     bytes_clear(&l->status_bytes);
     if (status_fetch(l->client, &l->status_bytes, &l->status, &why) != 0)
         l->status = (struct msg_status_r){0}; /* it is cancelled all the same */
-    (void)printf("cancelled %s: %s%s %s (nothing is lost)\n", name,
+    (void)printf("cancelled %s: %s%s %s (no data is lost)\n", name,
                  cancelled_text(&l->status, job->targets, targets),
                  text_count(job->chunks_done, text),
-                 text_plural(job->chunks_done, "chunk was moved and stays where it is",
-                             "chunks were moved and stay where they are"));
+                 text_plural(job->chunks_done, "chunk was already moved and is not moved back",
+                             "chunks were already moved and are not moved back"));
 }
 
 static void say_changed(struct listing *l, const struct rec_job_info *job, enum job_action action,
@@ -164,15 +167,17 @@ static void say_changed(struct listing *l, const struct rec_job_info *job, enum 
     switch (action) {
     case JOB_RATE:
         if (rate)
-            (void)printf("%s: limit %s/s from now on\n", name, text_bytes(rate, text));
+            (void)printf("%s: the bandwidth limit is now %s/s\n", name, text_bytes(rate, text));
         else
-            (void)printf("%s: no job limit from now on\n", name);
+            (void)printf("%s: the job no longer has a bandwidth limit\n", name);
         return;
     case JOB_PAUSE:
-        (void)printf("%s is paused: no new moves\n  resume it: cairn job resume %s\n", name, name);
+        (void)printf("%s is paused and starts no new moves\n"
+                     "  to resume it: cairn job resume %s\n",
+                     name, name);
         return;
     case JOB_RESUME:
-        (void)printf("%s is resumed\n", name);
+        (void)printf("%s was resumed\n", name);
         return;
     case JOB_CANCEL:
         say_cancelled(l, job, name);
@@ -193,12 +198,15 @@ static int change(struct listing *l, const char *word, enum job_action action, u
     /* The leader would accept it. But another job may drain these targets now, so the usual text
      * would mislead. */
     if (action == JOB_CANCEL && job.state == JOB_CANCELLED)
-        return complain_text(EXIT_NOTHING, "%.40s was cancelled before: nothing to do", word);
+        return complain_text(EXIT_NOTHING, "%.40s was already cancelled; there is nothing to do",
+                             word);
     int status = admin_do(
         l->client, MESSAGE(job_set, .job = number, .action = (uint8_t)action, .rate_max = rate),
         &why);
     if (status == -ERR_REFUSED)
-        return complain_text(EXIT_REFUSED, "refused: %.40s has ended (%s)\n  try: cairn job ls",
+        return complain_text(EXIT_REFUSED,
+                             "refused: %.40s has already ended (%s)\n"
+                             "  try: cairn job ls",
                              word, job_state_name(job.state));
     if (status != 0)
         return complain_text((enum exit_code)exit_of(status), "%.40s: %s\n  try: cairn job ls",
@@ -227,7 +235,9 @@ static int run_job_set(const struct arguments *a)
     struct err_text why = {""};
     uint64_t rate = 0;
     if (!text)
-        return complain_text(EXIT_USAGE, "set what?\n  try: cairn job set %s --bwlimit 150M",
+        return complain_text(EXIT_USAGE,
+                             "specify the new limit with --bwlimit\n"
+                             "  try: cairn job set %s --bwlimit 150M",
                              a->words[0]);
     if (rate_parse(text, &rate, &why) != 0)
         return complain_text(EXIT_USAGE, "--bwlimit: %s", why.text);

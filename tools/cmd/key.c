@@ -116,7 +116,7 @@ static int show_clients(const struct change *c)
                                         : "(address unknown)",
                          session_label(&s, label));
     bytes_release(&bytes);
-    return status == 0 ? EXIT_GOOD : complain(status, "no list of the clients (%s)", why.text);
+    return status == 0 ? EXIT_GOOD : complain(status, "cannot list the clients (%s)", why.text);
 }
 
 static int show_hosts(const struct change *c)
@@ -124,7 +124,7 @@ static int show_hosts(const struct change *c)
     struct slice metas = c->status.metas.raw, targets = c->status.targets.raw;
     struct server s;
     unsigned disks = 0, away = 0;
-    (void)printf("Connected, and will get the new key:\n");
+    (void)printf("These hosts are connected and will get the new key:\n");
     while (next_server(&metas, &targets, &s)) {
         disks += s.role == ROLE_CHUNK;
         away += s.role == ROLE_CHUNK && !s.is_up;
@@ -135,17 +135,19 @@ static int show_hosts(const struct change *c)
     if (code != EXIT_GOOD)
         return code;
     if (!c->has_clients)
-        (void)printf("No client gets it. Each must join again (sudo cairn client add NAME)\n");
+        (void)printf("No client will get the new key. Each client must join again (sudo cairn "
+                     "client add NAME).\n");
     metas = c->status.metas.raw;
     targets = c->status.targets.raw;
     while (next_server(&metas, &targets, &s))
         if (!s.is_up)
-            (void)printf("Away, and must join again (sudo cairn token): %s %s\n", s.name,
-                         s.address);
+            (void)printf("Away (not connected), so it must join again (sudo cairn token): %s %s\n",
+                         s.name, s.address);
     (void)fflush(stdout);
     return away * 2 > disks
-               ? complain_text(EXIT_REFUSED, "nothing was changed: most disks are away, and their "
-                                             "servers would be shut out\n  start them first")
+               ? complain_text(EXIT_REFUSED, "nothing was changed: most disks are down, and their "
+                                             "servers would be locked out\n"
+                                             "  start these servers first")
                : EXIT_GOOD;
 }
 
@@ -160,15 +162,16 @@ static int begin(const struct change *c)
         int status = give(&s, &c->keys, c->has_clients, &why);
         if (status != 0)
             return complain_text((enum exit_code)exit_of(status),
-                                 "%s (%s) does not take the new key: %s\n  " GOES_ON, s.name,
-                                 s.address, why.text[0] ? why.text : err_text(status));
+                                 "%s (%s) did not accept the new key: %s\n"
+                                 "  " GOES_ON,
+                                 s.name, s.address, why.text[0] ? why.text : err_text(status));
     }
     if (key_read(c->cluster.key_file, &own, NULL) != 0 ||
         memcmp(&own, &c->keys.first, sizeof own) != 0)
         return complain_text(
             EXIT_REFUSED,
-            "%s has not changed: no server of this machine keeps its key there\n  " GOES_ON
-            ", on a machine whose servers run",
+            "%s was not updated, because no running server on this machine uses that key file\n"
+            "  " GOES_ON ", on a machine that runs a server",
             c->cluster.key_file);
     return EXIT_GOOD;
 }
@@ -182,8 +185,9 @@ static int end(const struct change *c)
     while (next_connected(&metas, &targets, &s)) {
         struct err_text why = {""};
         if (give(&s, &keys, false, &why) != 0)
-            (void)fprintf(stderr, "%s (%s) does not answer; when it does, it ends the old key\n",
-                          s.name, s.address);
+            (void)fprintf(
+                stderr, "%s (%s) does not respond; it will revoke the old key when it reconnects\n",
+                s.name, s.address);
     }
     return EXIT_GOOD;
 }
@@ -198,7 +202,7 @@ static int wait_for_clients(struct change *c, bool asks)
     struct bytes bytes = {0};
     struct msg_status_r now;
     struct err_text why = {""};
-    char question[160];
+    char question[200];
     int status;
     do {
         (void)usleep(POLL_US);
@@ -208,21 +212,21 @@ static int wait_for_clients(struct change *c, bool asks)
              loop_now_ms() < end_ms);
     bytes_release(&bytes);
     if (status != 0)
-        return complain(status, "no leader answers (%s): " GOES_ON, why.text);
+        return complain(status, "no leader responds (%s); " GOES_ON, why.text);
     if (now.term != c->status.term)
         return complain_text(
             EXIT_NO_LEADER,
-            "the leader has changed, and clients get their keys from one: " GOES_ON);
+            "the leader changed while the clients were getting their keys; " GOES_ON);
     if (now.clients_behind == 0)
         return EXIT_GOOD;
-    const char *lack = text_plural(now.clients_behind, "mount or tool of a client lacks its",
-                                   "mounts or tools of clients lack their");
+    const char *lack = text_plural(now.clients_behind, "client mount or tool has not received its",
+                                   "client mounts or tools have not received their");
     (void)snprintf(question, sizeof question,
-                   "%u %s new key, and would have to join again. End the old one?",
+                   "%u %s new key, and would have to join again. Revoke the old key anyway?",
                    now.clients_behind, lack);
     return asks && confirm_on_terminal(question)
                ? EXIT_GOOD
-               : complain_text(EXIT_REFUSED, "%u %s new key: " GOES_ON, now.clients_behind, lack);
+               : complain_text(EXIT_REFUSED, "%u %s new key; " GOES_ON, now.clients_behind, lack);
 }
 
 /* ---- the command ---- */
@@ -250,10 +254,11 @@ static int change(struct change *c, bool is_sure)
     char took[TEXT_SIZE];
     int status = status_fetch(c->client, &c->bytes, &c->status, &why);
     if (status != 0)
-        return complain(status, "no status of the cluster (%s)", why.text);
+        return complain(status, "cannot get the cluster status (%s)", why.text);
     int code = show_hosts(c);
     if (code == EXIT_GOOD)
-        code = confirm_or_refuse(is_sure, "Are all connected hosts yours? Each gets the key.");
+        code = confirm_or_refuse(
+            is_sure, "Each of these hosts will get the new key. Do you trust all of them?");
     uint64_t begun_ms = loop_now_ms();
     if (code == EXIT_GOOD)
         code = begin(c);
@@ -262,12 +267,12 @@ static int change(struct change *c, bool is_sure)
     if (code == EXIT_GOOD)
         code = end(c);
     if (code == EXIT_GOOD)
-        (void)printf("The key is changed: the old one is no longer valid (%s)\n",
+        (void)printf("The key was changed, and the old key is no longer valid (took %s).\n",
                      text_duration(loop_now_ms() - begun_ms, took));
     if (code == EXIT_GOOD && c->is_resumed)
-        (void)printf(
-            "This has finished an earlier change. Hosts that got the key then still have it:\n"
-            "  to shut one of them out, run the command once more\n");
+        (void)printf("This run completed an earlier key change. Hosts that got the key in that run "
+                     "still have it.\n"
+                     "  to lock one of them out, run the command again\n");
     return code;
 }
 

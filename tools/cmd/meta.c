@@ -149,13 +149,14 @@ static int judge(const struct members *all)
         const struct member *m = &all->items[i];
         down += m->status != 0;
         if (m->status != 0)
-            (void)fprintf(stderr, "cairn: m%u does not answer (%s); %s\n", m->node, m->why.text,
+            (void)fprintf(stderr, "cairn: m%u does not respond (%s); %s\n", m->node, m->why.text,
                           text_start_metaserver(slice_str(m->address)));
     }
     if (!all->leader)
-        return complain_text(EXIT_NO_LEADER, "there is no leader: %u of %u %s, more than half must",
-                             all->count - down, all->count,
-                             text_plural(all->count, "metaserver answers", "metaservers answer"));
+        return complain_text(
+            EXIT_NO_LEADER, "there is no leader: %u of %u %s, and a quorum requires more than half",
+            all->count - down, all->count,
+            text_plural(all->count, "metaserver responds", "metaservers respond"));
     return EXIT_GOOD;
 }
 
@@ -194,9 +195,12 @@ static int choose(const struct arguments *a, const struct members *all,
         return EXIT_GOOD;
     if (name)
         return complain_text(EXIT_NOT_FOUND,
-                             "no metaserver is called '%.40s'\n  try: cairn meta ls", name);
+                             "there is no metaserver named '%.40s'\n"
+                             "  try: cairn meta ls",
+                             name);
     return complain_text(EXIT_NO_LEADER,
-                         "there is no leader\n  try: cairn meta ls, or name one with --node m2");
+                         "there is no leader\n"
+                         "  try: cairn meta ls, or specify a metaserver with --node m2");
 }
 
 static int write_checkpoint(const struct member *one, unsigned wait_s, bool json)
@@ -212,16 +216,16 @@ static int write_checkpoint(const struct member *one, unsigned wait_s, bool json
         status = decode_meta_checkpoint_r(bytes_slice(&answer), &r);
     if (status == -ERR_NO_SPACE)
         code = complain_text(EXIT_ERROR,
-                             "m%u wrote no checkpoint: %s\n"
-                             "  free some space on its disk; until then its log grows",
+                             "m%u could not write a checkpoint: %s\n"
+                             "  free some space on its disk; its log keeps growing until you do",
                              one->node, why.text);
     else if (status == -ERR_TIMEOUT)
-        code = complain_text(
-            EXIT_NO_LEADER,
-            "m%u has not finished within %u s; it is still writing\n  try: cairn meta ls",
-            one->node, wait_s);
+        code = complain_text(EXIT_NO_LEADER,
+                             "m%u did not finish within %u s and is still writing the checkpoint\n"
+                             "  try: cairn meta ls",
+                             one->node, wait_s);
     else if (status != 0)
-        code = complain(status, "m%u wrote no checkpoint (%s)", one->node, why.text);
+        code = complain(status, "m%u could not write a checkpoint (%s)", one->node, why.text);
     else if (json)
         json_print(json_pack("{s:i s:i s:o s:o s:o s:i s:b}", "version", 1, "node", (int)r.node,
                              "index", json_of_number(r.index), "term", json_of_number(r.term),
@@ -231,7 +235,7 @@ static int write_checkpoint(const struct member *one, unsigned wait_s, bool json
         (void)printf("m%u wrote a checkpoint at index %s: %s in %u ms\n", r.node,
                      text_count(r.index, index), text_bytes(r.bytes, size), r.ms);
     else
-        (void)printf("m%u has a checkpoint of all it applied, at index %s: %s\n", r.node,
+        (void)printf("m%u already has an up-to-date checkpoint at index %s: %s\n", r.node,
                      text_count(r.index, index), text_bytes(r.bytes, size));
     bytes_release(&answer);
     return code;
@@ -307,20 +311,19 @@ static int transfer(const struct members *all, const struct member *to, unsigned
             again = loop_now_ms() + 2000;
         }
         if (status == -ERR_REFUSED || status == -ERR_NO_ENTRY || status == -ERR_NOT_SUPPORTED)
-            return complain_text((enum exit_code)exit_of(status), "m%u cannot lead: %s", to->node,
-                                 why.text);
+            return complain_text((enum exit_code)exit_of(status),
+                                 "m%u cannot become the leader: %s", to->node, why.text);
         if (leads_now(to)) {
-            (void)printf("m%u leads, after %s\n", to->node,
+            (void)printf("m%u is now the leader (took %s)\n", to->node,
                          text_duration(loop_now_ms() - begun, took));
             return EXIT_GOOD;
         }
         (void)usleep(POLL_US);
     }
-    return complain_text(
-        EXIT_NO_LEADER,
-        "m%u did not take over within %u s%s%s\n  try: cairn meta ls      (does it "
-        "lag far behind?)",
-        to->node, wait_s, why.text[0] ? ": " : "", why.text);
+    return complain_text(EXIT_NO_LEADER,
+                         "m%u did not become the leader within %u s%s%s\n"
+                         "  check whether it lags far behind: cairn meta ls",
+                         to->node, wait_s, why.text[0] ? ": " : "", why.text);
 }
 
 static int run_meta_transfer(const struct arguments *a)
@@ -336,11 +339,13 @@ static int run_meta_transfer(const struct arguments *a)
     const struct member *to = members_find(&all, a->words[0]);
     if (!to)
         code = complain_text(EXIT_NOT_FOUND,
-                             "no metaserver is called '%.40s'\n  try: cairn meta ls", a->words[0]);
+                             "there is no metaserver named '%.40s'\n"
+                             "  try: cairn meta ls",
+                             a->words[0]);
     else if (!all.leader)
         code = complain_text(EXIT_NO_LEADER, "there is no leader\n  try: cairn meta ls");
     else if (to == all.leader)
-        (void)printf("m%u leads already\n", to->node);
+        (void)printf("m%u is already the leader\n", to->node);
     else
         code = transfer(&all, to, wait_s);
     members_release(&all);

@@ -94,8 +94,10 @@ static int read_back(const struct backup *b, int fd, uint32_t wanted_crc, struct
     if (size < 0)
         return failed(b, "read", why);
     if (crc != wanted_crc || (uint64_t)at != b->checkpoint.bytes)
-        return err_set(ERR_CORRUPT, why, "the disk of %.160s returns other bytes than it was given",
-                       b->dir);
+        return err_set(
+            ERR_CORRUPT, why,
+            "verification failed: the disk of %.160s returned different data than was written",
+            b->dir);
     return 0;
 }
 
@@ -183,8 +185,10 @@ static int finish(const struct backup *b, const char *cluster, unsigned keep)
         status = remove_older(b, keep, &why);
     bytes_release(&bytes);
     (void)blocking_stop(client);
-    return status == 0 ? EXIT_GOOD
-                       : complain_text(EXIT_PARTIAL, "the backup is good, but: %s", why.text);
+    return status == 0
+               ? EXIT_GOOD
+               : complain_text(EXIT_PARTIAL, "the backup is valid, but a later step failed: %s",
+                               why.text);
 }
 
 /* ---- the command ---- */
@@ -205,10 +209,10 @@ static bool is_in_cluster(const char *dir, const struct key *key)
 static int open_dir(struct backup *b, struct err_text *why)
 {
     if (mkdir(b->dir, 0700) != 0 && errno != EEXIST)
-        return failed(b, "make a directory", why);
+        return failed(b, "create a directory", why);
     if (is_in_cluster(b->dir, b->leader->key))
         return err_set(ERR_REFUSED, why,
-                       "%.120s is in the cluster itself, and would be lost with it; name a "
+                       "%.120s is in the cluster itself, and would be lost with it; specify a "
                        "directory on another disk",
                        b->dir);
     b->dir_fd = open(b->dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
@@ -230,9 +234,10 @@ static int run_meta_backup(const struct arguments *a)
     if (code != EXIT_GOOD)
         return code;
     struct backup b = {.dir = a->words[0], .dir_fd = -1, .leader = all.leader};
-    int status = key_is_server(&all.key)
-                     ? open_dir(&b, &why)
-                     : err_set(ERR_REFUSED, &why, "this host is a client; run it on a server");
+    int status =
+        key_is_server(&all.key)
+            ? open_dir(&b, &why)
+            : err_set(ERR_REFUSED, &why, "this host is a client; run the command on a server");
     if (status == 0)
         status = save(&b, &why);
     if (status == 0) {

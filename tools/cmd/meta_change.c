@@ -66,7 +66,9 @@ static int run_meta_remove(const struct arguments *a)
     if (option_number(a, "timeout", REMOVE_WAIT_S, 1, 3600, &wait_s, &why) != 0)
         return complain_text(EXIT_USAGE, "%s", why.text);
     if (!parse_member(a->words[0], &node, &rest) || *rest)
-        return complain_text(EXIT_USAGE, "'%.60s' is no metaserver\n  try: cairn meta remove m2",
+        return complain_text(EXIT_USAGE,
+                             "'%.60s' is not the name of a metaserver\n"
+                             "  try: cairn meta remove m2",
                              a->words[0]);
     int code = cluster_of(a, cluster);
     return code == EXIT_GOOD ? meta_remove(cluster, node, wait_s, KEPT_BY_OPERATOR) : code;

@@ -133,19 +133,20 @@ static void print_found(const struct recovery *r)
     struct tm broken;
     time_t seconds = (time_t)(s->time_ns / 1000000000);
     (void)clock_gettime(CLOCK_REALTIME, &now);
-    printf(
-        "%s of cluster %s, directory %s\n  holds entries up to %s of term %llu, applied up to %s\n",
-        name_of(r, name), s->cluster, s->data, text_count(s->last_index, last),
-        (unsigned long long)s->last_term, text_count(s->applied_index, applied));
+    printf("%s of cluster %s, directory %s\n"
+           "  last log entry: %s (term %llu); last applied entry: %s\n",
+           name_of(r, name), s->cluster, s->data, text_count(s->last_index, last),
+           (unsigned long long)s->last_term, text_count(s->applied_index, applied));
     if (s->time_ns != 0 && gmtime_r(&seconds, &broken) &&
         strftime(date, sizeof date, "%Y-%m-%d %H:%M:%S UTC", &broken) > 0)
         printf(
             "  its last change was made at %s, %s ago\n", date,
             text_duration(now.tv_sec > seconds ? (uint64_t)(now.tv_sec - seconds) * 1000 : 0, age));
     else
-        printf("  the time of its last change is not in its log any more\n");
+        printf("  the time of its last change is no longer in its log\n");
     if (!s->is_whole)
-        printf("  it had LOST ITS STATE and was being refilled: any other directory is better\n");
+        printf("  it had LOST ITS STATE and was still resyncing; use any other metaserver's "
+               "directory if you can\n");
 }
 
 /* Refuses if another metaserver answers. It may hold newer entries, and could form a second
@@ -169,13 +170,14 @@ static int ask_others(const struct recovery *r)
         int status = member_fetch(&key, one->address, &bytes, &reply, &why);
         bool is_ours = status == 0 && memcmp(&reply.cluster, &key.cluster, sizeof key.cluster) == 0;
         if (is_ours)
-            printf("  m%u at %s ANSWERS: it holds entries up to %s, is in term %llu\n", one->node,
+            printf("  m%u at %s IS RUNNING: last log entry %s, term %llu\n", one->node,
                    one->address, text_count(reply.last_index, last),
                    (unsigned long long)reply.term);
         else if (status == 0)
-            printf("  m%u: another cluster is at %s\n", one->node, one->address);
+            printf("  m%u: the address %s now belongs to another cluster\n", one->node,
+                   one->address);
         else
-            printf("  m%u at %s does not answer (%s)\n", one->node, one->address, why.text);
+            printf("  m%u at %s does not respond (%s)\n", one->node, one->address, why.text);
         (void)fflush(stdout);
         bytes_release(&bytes);
         size_t at = strlen(answering);
@@ -186,11 +188,11 @@ static int ask_others(const struct recovery *r)
                ? EXIT_GOOD
                : complain_text(
                      EXIT_REFUSED,
-                     "nothing was changed: these metaservers of the cluster still reply: %s\n"
-                     "  if more than half are up, nothing is lost: cairn meta ls\n"
-                     "  if the others are permanently lost, keep the directory with the highest "
-                     "term, "
-                     "then the highest entry, stop all, and run this again there",
+                     "nothing was changed: these metaservers of the cluster are still running: %s\n"
+                     "  if more than half are up, the cluster has a quorum and needs no recovery; "
+                     "see: cairn meta ls\n"
+                     "  if the others are permanently lost, stop all metaservers, and run this "
+                     "command on the one with the highest term (if equal, the highest log entry)",
                      answering);
 }
 
@@ -204,10 +206,11 @@ static int refuse_running(const struct recovery *r)
         dev_daemon_name(d, name);
         pid_t pid = dev_daemon_pid(&r->dev, d);
         if (pid != 0)
-            return complain_text(EXIT_REFUSED,
-                                 "nothing was changed: %s runs (process %d)\n"
-                                 "  when most are permanently lost: cairn dev kill --dir %s %s",
-                                 name, (int)pid, r->dev.dir, name);
+            return complain_text(
+                EXIT_REFUSED,
+                "nothing was changed: %s is still running (process %d)\n"
+                "  if the quorum is permanently lost, stop it first: cairn dev kill --dir %s %s",
+                name, (int)pid, r->dev.dir, name);
     }
     return EXIT_GOOD;
 }
@@ -222,15 +225,19 @@ static void warn(const struct recovery *r)
     fprintf(
         stderr,
         "\n"
-        "WARNING: this makes a cluster of %s alone out of this one directory.\n"
-        "  - What only the others hold is LOST: changes that were acknowledged,\n"
-        "    such as new files, may be missing; changes that were never acknowledged may appear.\n"
-        "  - The others must NEVER start again with their old directories: that would be a second\n"
-        "    cluster of the same name. Remove those directories, or make sure that nothing starts\n"
-        "    them. A silent server may be alive: a network partition looks the same.\n"
-        "  - The disks tell which files have changed since. Start all chunkservers that are left.\n"
-        "  - Only a copy of the directory can undo this. Make one first.\n"
-        "  While others can still come back, wait for them instead.\n\n",
+        "WARNING: this creates a cluster with %s as its only metaserver, from this one directory.\n"
+        "  - Changes that only the other metaservers hold are LOST. Acknowledged changes, such as\n"
+        "    new files, may be missing, and changes that were never acknowledged may appear.\n"
+        "  - The other metaservers must NEVER start again with their old directories, because "
+        "that\n"
+        "    would cause a split brain. Remove those directories, or make sure that nothing "
+        "starts\n"
+        "    them. A server that does not respond may still be running behind a network "
+        "partition.\n"
+        "  - Start all remaining chunkservers. Their disks show which files have changed since.\n"
+        "  - You can undo this only with a copy of the directory. Make that copy first.\n"
+        "  If the other metaservers can still come back, wait for them instead.\n"
+        "\n",
         name);
 }
 
@@ -241,8 +248,8 @@ static int confirm(const struct recovery *r, bool is_confirmed)
         return EXIT_GOOD;
     if (!isatty(STDIN_FILENO))
         return complain_text(EXIT_REFUSED,
-                             "nothing was changed: no terminal to ask on\n"
-                             "  if you are sure: the same command with --yes-i-may-lose-data");
+                             "nothing was changed: there is no terminal to ask for confirmation\n"
+                             "  if you are sure, repeat the command with --yes-i-may-lose-data");
     fprintf(stderr, "Type yes, or the first 8 characters of the cluster's id (%.8s), to continue: ",
             r->found.cluster);
     if (!fgets(typed, sizeof typed, stdin))
@@ -266,10 +273,12 @@ static int forget_others(struct recovery *r)
             number == r->daemon.number ? 0 : dev_cluster_remove_meta(&r->dev, number, &why);
         if (status != 0)
             return complain_text(EXIT_ERROR,
-                                 "it is done, but %s still lists m%u: %s\n  do not start it",
+                                 "the recovery succeeded, but %s still lists m%u: %s\n"
+                                 "  do not start that metaserver",
                                  r->dev.dir, number, why.text);
     }
-    printf("%s lists m%u alone now. Next:\n  cairn dev start --dir %s m%u\n"
+    printf("%s now lists only m%u. Next steps:\n"
+           "  cairn dev start --dir %s m%u\n"
            "  cairn dev add-meta --dir %s\n",
            r->dev.dir, r->daemon.number, r->dev.dir, r->daemon.number, r->dev.dir);
     return EXIT_GOOD;
@@ -282,14 +291,15 @@ static int recover(struct recovery *r)
     run_daemon(r, true, &output);
     if (!WIFEXITED(output.status) || WEXITSTATUS(output.status) != 0)
         return complain_text(EXIT_ERROR,
-                             "the recovery of %s did not finish: %s\n  run it again; or, to wait "
-                             "for the others, first put your copy of the directory back",
+                             "the recovery of %s did not finish: %s\n"
+                             "  run the command again; or, to wait for the other metaservers "
+                             "instead, first restore your copy of the directory",
                              name_of(r, name), last_error_of(&output));
     restore_tell_next();
     if (r->is_dev)
         return forget_others(r);
-    printf("Also: `peers` of %s and `metaservers` of chunkservers and mounts should name it, and "
-           "none of the others\n",
+    printf("Also edit `peers` of %s, and `metaservers` of all chunkservers and mounts, so that "
+           "they list only this metaserver.\n",
            name_of(r, name));
     return EXIT_GOOD;
 }
@@ -303,7 +313,9 @@ static int find_dev(const struct arguments *a, const char *dir, struct recovery 
     if (status != 0)
         return complain_text((enum exit_code)exit_of(status), "%s", why.text);
     if (dev_daemon_parse(&r->dev, a->words[0], &r->daemon, &why) != 0 || r->daemon.kind != DEV_META)
-        return complain_text(EXIT_NOT_FOUND, "no metaserver '%.40s' here\n  try: cairn dev status",
+        return complain_text(EXIT_NOT_FOUND,
+                             "this cluster has no metaserver named '%.40s'\n"
+                             "  try: cairn dev status",
                              a->words[0]);
     dev_daemon_config(&r->dev, r->daemon, r->config);
     r->is_dev = true;
@@ -315,15 +327,16 @@ static int find_metaserver(const struct arguments *a, struct recovery *r)
     const char *config = option_text(a, "config"), *dir = option_text(a, "dir");
     if (!option_given(a, "force-new-cluster"))
         return complain_text(
-            EXIT_USAGE, "--force-new-cluster is required; use it only when the quorum is lost\n"
-                        "  one metaserver of a cluster that works is replaced with: cairn meta "
-                        "remove, cairn meta add");
+            EXIT_USAGE,
+            "--force-new-cluster is required; use it only when the quorum is permanently lost\n"
+            "  to replace a metaserver in a working cluster, use cairn meta remove and cairn meta "
+            "add");
     if (!config && !dir)
         dir = getenv("CAIRN_DEV");
     if (!config == !dir || (dir && a->word_count != 1) || (config && a->word_count != 0))
-        return complain_text(EXIT_USAGE,
-                             "which metaserver?\n  try: --config /etc/cairn/metaserver.conf\n"
-                             "  or, of a dev cluster: --dir DIRECTORY m3");
+        return complain_text(EXIT_USAGE, "specify the metaserver to recover\n"
+                                         "  try: --config /etc/cairn/metaserver.conf\n"
+                                         "  or, in a dev cluster: --dir DIRECTORY m3");
     if (dir)
         return find_dev(a, dir, r);
     if (access(config, R_OK) != 0)

@@ -44,14 +44,17 @@ static int run_daemon(const struct arguments *a, const char *config)
 
 void restore_tell_next(void)
 {
-    (void)printf("No chunk is deleted until: cairn meta restore --finish\n"
-                 "First see which files are lost: cairn damage ls\n"
-                 "It also lists snapshots whose chunks the lost history has freed.\n");
+    (void)printf(
+        "The cluster deletes no chunks until you run: cairn meta restore --finish\n"
+        "Before that, check which files are lost: cairn damage ls\n"
+        "That command also lists snapshots whose data was deleted by changes that are now lost.\n");
 }
 
 static int not_started(const struct err_text *why)
 {
-    return complain_text(EXIT_PARTIAL, "the metadata is restored, but does not run: %s", why->text);
+    return complain_text(EXIT_PARTIAL,
+                         "the metadata was restored, but the metaserver could not be started: %s",
+                         why->text);
 }
 
 /* ---- a dev cluster ---- */
@@ -75,7 +78,8 @@ static int restore_dev(const struct arguments *a)
         status = dev_daemon_start(&c, first, &why);
     if (status != 0)
         return not_started(&why);
-    (void)printf("m%u runs alone. For more: cairn dev add-meta --dir %s\n", first.number, c.dir);
+    (void)printf("m%u is now the only metaserver. To add more: cairn dev add-meta --dir %s\n",
+                 first.number, c.dir);
     restore_tell_next();
     return EXIT_GOOD;
 }
@@ -89,8 +93,8 @@ static int become_metaserver(const struct host *h, struct err_text *why)
     struct client_cluster own = {.count = 1};
     if (host_key(&own.key, why) != 0 || !key_is_server(&own.key))
         return err_set(ERR_REFUSED, why,
-                       "this machine is no server of a cluster; run it on one, or copy its "
-                       "key to " KEY_FILE_DEFAULT " first");
+                       "this machine is not a server of a cluster; run the command on a server, or "
+                       "copy a server's key to " KEY_FILE_DEFAULT " first");
     host_at(h, HOST_META_PORT, own.address[0]);
     int status = host_take_key(h, &own.key, why);
     if (status == 0)
@@ -143,8 +147,9 @@ static int finish(const struct arguments *a)
     int status = admin_do(client, MESSAGE(config_set, .name = slice_str("hold_deletes")), &why);
     (void)blocking_stop(client);
     if (status != 0)
-        return complain(status, "deletes are still held (%s)", why.text);
-    (void)printf("The cluster deletes again. Chunks that no file has go within two hours.\n");
+        return complain(status, "chunk deletion is still suspended (%s)", why.text);
+    (void)printf("Chunk deletion has resumed. Chunks that belong to no file are deleted within two "
+                 "hours.\n");
     return EXIT_GOOD;
 }
 
@@ -152,15 +157,15 @@ static int run_meta_restore(const struct arguments *a)
 {
     const char *config = option_text(a, "config");
     if (option_given(a, "finish") == (a->word_count == 1))
-        return complain_text(EXIT_USAGE, "give a backup, or --finish\n  try: cairn meta restore "
-                                         "--help");
+        return complain_text(EXIT_USAGE, "specify either a backup file or --finish\n"
+                                         "  try: cairn meta restore --help");
     if (a->word_count == 0)
         return finish(a);
     if (!config)
         return option_given(a, "dir") || getenv("CAIRN_DEV") ? restore_dev(a) : restore_host(a);
     int code = run_daemon(a, config);
     if (code == EXIT_GOOD) {
-        (void)printf("Start this metaserver. Then add others, with new numbers and empty "
+        (void)printf("Start this metaserver. Then add the others, with new numbers and empty "
                      "directories: cairn meta add\n");
         restore_tell_next();
     }

@@ -20,21 +20,23 @@ static int mount_at_boot(const struct arguments *a)
     const char *dir = a->words[1];
     bool at_boot = false;
     if (strcmp(a->words[0], CLIENT_DIR_DEFAULT) != 0 || dir[0] != '/' || option_given(a, "options"))
-        return complain_text(EXIT_USAGE,
-                             "--at-boot takes " CLIENT_DIR_DEFAULT ", an absolute path, and no -o\n"
-                             "  for other mounts write the line in /etc/fstab: man mount.cairn");
+        return complain_text(
+            EXIT_USAGE,
+            "--at-boot requires " CLIENT_DIR_DEFAULT
+            " as the cluster and an absolute path, and does not accept -o\n"
+            "  for other mounts, add the line to /etc/fstab yourself; see: man mount.cairn");
     if (geteuid() != 0)
         return complain_text(EXIT_NOT_ALLOWED, "this needs root: sudo cairn ...");
     int status = host_mount(dir, &at_boot, &why);
     if (status != 0)
         return complain_text((enum exit_code)exit_of(status), "%s", why.text);
     if (!at_boot)
-        return complain_text(
-            EXIT_PARTIAL,
-            "%s is mounted, but only until the next boot\n  /etc/fstab has another "
-            "line for it or cannot be written, or mount.cairn is not installed",
-            dir);
-    enter_say("mounted", "%s   again at each boot (/etc/fstab)", dir);
+        return complain_text(EXIT_PARTIAL,
+                             "%s is mounted, but will not be mounted at the next boot\n"
+                             "  /etc/fstab has another line for it or is not writable, or "
+                             "mount.cairn is not installed",
+                             dir);
+    enter_say("mounted", "%s   also at every boot (/etc/fstab)", dir);
     return EXIT_GOOD;
 }
 
@@ -82,9 +84,9 @@ static int write_out(const char *dir)
     if (error == 0)
         return EXIT_GOOD;
     return complain_text(EXIT_ERROR,
-                         "the last changes in %s are lost, or not written yet: %s\n  it stays "
-                         "mounted: check its log and the files, then try again, or: cairn umount "
-                         "--force",
+                         "the last changes in %s are lost or not written yet: %s\n"
+                         "  it is still mounted; check the mount's log and the files, then try "
+                         "again, or use: cairn umount --force",
                          dir, strerror(error));
 }
 
@@ -106,7 +108,10 @@ static int run_umount(const struct arguments *a)
             return EXIT_GOOD;
         return complain_text(
             EXIT_ERROR, "cannot unmount %s: %s%s", dir, strerror(errno),
-            errno == EBUSY ? "\n  files are open there; close them, or: cairn umount --force" : "");
+            errno == EBUSY
+                ? "\n"
+                  "  files are still open there; close them, or use: cairn umount --force"
+                : "");
     }
     (void)execlp("fusermount3", "fusermount3", "-u", option_given(a, "force") ? "-z" : "--", dir,
                  (char *)NULL);

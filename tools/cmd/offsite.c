@@ -28,9 +28,11 @@ static int record(const struct arguments *a, bool expects_more)
                           &why);
     (void)blocking_stop(client);
     if (status != 0)
-        return complain_text((enum exit_code)exit_of(status), "health was not told: %s", why.text);
-    (void)puts(expects_more ? "health expects the next off-site backup within two days"
-                            : "health expects no more off-site backups");
+        return complain_text((enum exit_code)exit_of(status),
+                             "cannot update the off-site backup status: %s", why.text);
+    (void)puts(expects_more ? "Recorded the off-site backup. cairn health warns unless the next "
+                              "one follows within two days."
+                            : "cairn health no longer expects off-site backups.");
     return EXIT_GOOD;
 }
 

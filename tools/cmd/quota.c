@@ -25,7 +25,7 @@ static void say_use(struct blocking_client *b, const char *path, uint64_t dir)
     struct err_text why = {""};
     if (admin_ask(b, MESSAGE(quota_list, .after = dir - 1), MSG_quota_list_r, &out, &why) != 0 ||
         decode_quota_list_r(bytes_slice(&out), &page) != 0) {
-        text_print_line(stdout, "%s: the quota is changed", path);
+        text_print_line(stdout, "%s: the quota was changed", path);
     } else if (!rec_quota_info_next(&page.quotas.raw, &q) || q.dir != dir) {
         text_print_line(stdout, "%s: no quota", path);
     } else {
@@ -58,10 +58,11 @@ static int change_at(const char *cluster, const char *path, struct msg_quota_set
         say_use(b, path, set.dir);
     (void)blocking_stop(b);
     if (status == -ERR_LOCKED)
-        return complain_text(EXIT_REFUSED,
-                             "%s: the quota is not changed; %s\n  wake that client, or see: "
-                             "cairn client ls",
-                             path, why.text);
+        return complain_text(
+            EXIT_REFUSED,
+            "%s: the quota was not changed; %s\n"
+            "  make sure that this client is running and connected; see: cairn client ls",
+            path, why.text);
     return status == 0 ? EXIT_GOOD
                        : complain_text((enum exit_code)exit_of(status), "%s: %s", path, why.text);
 }
@@ -94,7 +95,7 @@ static int parse_count(const char *text, uint64_t *ret_count, struct err_text *w
                     : strcmp(end, "M") == 0     ? 1000000
                                                 : 0;
     if (*text < '0' || *text > '9' || unit == 0 || count > INT64_MAX / unit)
-        return err_set(ERR_CONFIG, why, "'%.40s' is no number such as 5000, 10k or 1M", text);
+        return err_set(ERR_CONFIG, why, "'%.40s' is not a number such as 5000, 10k or 1M", text);
     *ret_count = count * unit;
     return 0;
 }
@@ -109,7 +110,7 @@ static int parse_limit(const struct arguments *a, const char *name, uint64_t *re
     int status = strcmp(name, "size") == 0 ? conf_parse_size(text, ret_limit, &why)
                                            : parse_count(text, ret_limit, &why);
     if (status == 0 && (*ret_limit == 0 || *ret_limit > INT64_MAX))
-        status = err_set(ERR_CONFIG, &why, "a limit is 1 to 2^63 - 1, or: none");
+        status = err_set(ERR_CONFIG, &why, "the limit must be between 1 and 2^63 - 1, or none");
     return status == 0 ? EXIT_GOOD : complain_text(EXIT_USAGE, "--%s: %s", name, why.text);
 }
 
@@ -117,7 +118,9 @@ static int run_quota_set(const struct arguments *a)
 {
     struct msg_quota_set set = {.dir = 0};
     if (!option_given(a, "size") && !option_given(a, "files"))
-        return complain_text(EXIT_USAGE, "which limit?\n  try: cairn quota set %s --size 200G",
+        return complain_text(EXIT_USAGE,
+                             "specify a limit with --size or --files\n"
+                             "  try: cairn quota set %s --size 200G",
                              a->words[0]);
     int code = parse_limit(a, "size", &set.bytes);
     if (code == EXIT_GOOD)
@@ -182,7 +185,7 @@ static int fetch_all(const struct arguments *a, struct bytes *rows)
     if (code != EXIT_GOOD)
         return complain_text(
             (enum exit_code)code,
-            "without a key, name a directory of a mount: cairn quota ls DIRECTORY");
+            "if you have no key, specify a directory in a mount: cairn quota ls DIRECTORY");
     int status = quotas_fetch(b, rows, &why);
     (void)blocking_stop(b);
     return status == 0 ? EXIT_GOOD : complain_text((enum exit_code)exit_of(status), "%s", why.text);

@@ -56,14 +56,16 @@ static int look(struct retirement *r)
     bytes_clear(&r->bytes);
     int status = status_fetch(r->client, &r->bytes, &r->status, &why);
     if (status != 0)
-        return complain(status, "no status of the cluster (%s)", why.text);
+        return complain(status, "cannot get the cluster status (%s)", why.text);
     bool is_first = r->first.text[0] == '\0';
     status = is_first ? machines_choose(&r->status, r->a->words, r->a->word_count, &r->set, &why)
                       : targets_choose(&r->status, r->names, r->name_count, false, &r->set, &why);
     if (status != 0)
-        return complain_text((enum exit_code)exit_of(status),
-                             "%s\n  a retired server is not listed any more; try: cairn server ls",
-                             why.text);
+        return complain_text(
+            (enum exit_code)exit_of(status),
+            "%s\n"
+            "  a server that has been retired is no longer listed; try: cairn server ls",
+            why.text);
     if (is_first)
         keep_servers(r);
     r->set.meta_count = r->first.meta_count;
@@ -115,15 +117,18 @@ static int check_machines(const struct retirement *r)
     struct rec_target_status t, chosen;
     char name[TARGET_NAME_MAX];
     if (!r->set.is_whole)
-        return complain_text(EXIT_USAGE, "name whole servers\n  for a disk: cairn disk drain %s",
+        return complain_text(EXIT_USAGE,
+                             "only whole servers can be retired\n"
+                             "  to empty a single disk: cairn disk drain %s",
                              r->set.text);
     for (struct slice at = r->status.targets.raw; rec_target_status_next(&at, &t);)
         if (t.state != TARGET_OUT && !target_set_has(&r->set, t.target) &&
             targets_find_at(&r->status, &r->set, t.address, &chosen))
-            return complain_text(EXIT_REFUSED,
-                                 "refused: %s runs on the same machine\n  name it too; or keep the "
-                                 "machine, and use: cairn server drain",
-                                 server_name(&r->status, &t, name));
+            return complain_text(
+                EXIT_REFUSED,
+                "refused: %s runs on the same machine\n"
+                "  retire that server too; or, to keep the machine, use: cairn server drain",
+                server_name(&r->status, &t, name));
     return EXIT_GOOD;
 }
 
@@ -158,8 +163,8 @@ static void tell_unplaced(const struct msg_status_r *s)
         for (struct slice at = s->targets.raw; !is_placed && rec_target_status_next(&at, &t);)
             is_placed = is_one_machine(m.address, t.address);
         if (!is_placed)
-            (void)printf("note: no chunkserver has the address of m%u (%.*s), so it is not moved; "
-                         "its machine must stay\n",
+            (void)printf("note: m%u (%.*s) is not moved, because no chunkserver has its address; "
+                         "keep its machine running\n",
                          m.node, (int)m.address.size, (const char *)m.address.data);
     }
 }
@@ -169,23 +174,25 @@ static int check_metas(const struct retirement *r)
     const struct succession *m = &r->metas;
     if (m->voters == 2 && m->next != 0) /* a half-done move of one, or the rest of three? */
         return complain_text(EXIT_REFUSED,
-                             "refused: only 2 metaservers vote\n  run the line of cairn token on a "
-                             "server that has none; or accept fewer: cairn meta remove m%u",
+                             "refused: only 2 metaservers are voting members\n"
+                             "  run the join line from cairn token on a server without a "
+                             "metaserver; or accept fewer metaservers: cairn meta remove m%u",
                              m->next);
     if (m->lacking > m->heir_count)
-        return complain_text(EXIT_REFUSED,
-                             "refused: too few servers are up and stay for %u %s\n  add or start a "
-                             "server; or let a small machine vote: cairn join --metadata-only; "
-                             "or accept fewer: cairn meta remove m%u",
-                             m->wanted, text_plural(m->wanted, "metaserver", "metaservers"),
-                             m->next);
+        return complain_text(
+            EXIT_REFUSED,
+            "refused: too few running servers would remain for %u %s\n"
+            "  add or start a server, or add a small machine with: cairn join --metadata-only\n"
+            "  or accept fewer metaservers: cairn meta remove m%u",
+            m->wanted, text_plural(m->wanted, "metaserver", "metaservers"), m->next);
     if (m->lacking > 0 && !r->is_heir && !m->may_remove)
         return complain_text(EXIT_REFUSED,
-                             "nothing was changed: m%u must move, and this machine cannot take "
-                             "it\n  run the same command with sudo on one of: %s",
+                             "nothing was changed: m%u must move to another server, and this "
+                             "machine cannot host it\n"
+                             "  run the same command with sudo on one of: %s",
                              m->next, m->heirs);
     if (m->next != 0)
-        (void)printf(" \xe2\x9c\x93 metadata   %u will vote%s\n", m->wanted,
+        (void)printf(" \xe2\x9c\x93 metadata   voting metaservers afterwards: %u%s\n", m->wanted,
                      m->lacking > 0 && r->is_heir ? "; this machine gets a metaserver" : "");
     tell_unplaced(&r->status);
     (void)fflush(stdout);
@@ -195,8 +202,9 @@ static int check_metas(const struct retirement *r)
 static void print_duties(const struct retirement *r)
 {
     if (r->duties.size > 0)
-        (void)printf("These end with %s:\n%.*s", r->first.text, (int)r->duties.size,
-                     (const char *)r->duties.data);
+        (void)printf("The following will stop when %s is retired:\n"
+                     "%.*s",
+                     r->first.text, (int)r->duties.size, (const char *)r->duties.data);
     (void)fflush(stdout);
 }
 
@@ -205,7 +213,7 @@ static int tell_duties(struct retirement *r)
     struct err_text why = {""};
     int status = duties_describe(r->client, &r->status, &r->set, &r->duties, &why);
     if (status != 0)
-        return complain(status, "no list of the clients (%s)", why.text);
+        return complain(status, "cannot list the clients (%s)", why.text);
     print_duties(r);
     return EXIT_GOOD;
 }
@@ -225,10 +233,10 @@ static int move_metas(struct retirement *r)
             code = meta_remove(r->cluster, r->metas.next, REMOVE_WAIT_S, KEPT_BY_COMMAND);
     }
     if (code == EXIT_GOOD && r->metas.voters < promised && r->metas.voters < 3)
-        return complain_text(EXIT_PARTIAL,
-                             "not finished: another command has removed a metaserver too, and "
-                             "fewer than 3 vote\n  run the line of cairn token on a server that "
-                             "stays and has none; then the same command again");
+        return complain_text(EXIT_PARTIAL, "not finished: another command has also removed a "
+                                           "metaserver, so fewer than 3 voting members remain\n"
+                                           "  run the join line from cairn token on a remaining "
+                                           "server without a metaserver, then repeat this command");
     return code;
 }
 
@@ -237,8 +245,9 @@ static int check_moved(const struct retirement *r)
     if (r->metas.next == 0)
         return EXIT_GOOD;
     return complain_text(EXIT_PARTIAL,
-                         "NOT safe to power off yet: m%u must still move, and a machine takes only "
-                         "one metaserver\n  run the same command on one of: %s",
+                         "NOT safe to power off yet: m%u must still move, and each machine can "
+                         "host only one metaserver\n"
+                         "  run the same command on one of: %s",
                          r->metas.next, r->metas.heirs);
 }
 
@@ -249,9 +258,12 @@ static int say_safe(const struct retirement *r)
     if (r->is_leaving &&
         (host_stop(&r->host, DEV_CHUNK, &why) != 0 || host_stop(&r->host, DEV_META, &why) != 0))
         return complain_text(
-            EXIT_PARTIAL, "safe to power off, but the daemons here are not stopped: %s", why.text);
+            EXIT_PARTIAL,
+            "safe to power off, but the daemons on this machine could not be stopped: %s",
+            why.text);
     if (!r->is_leaving || r->a->word_count > 1)
-        (void)printf("A retired machine joins again when it boots. To prevent that, run there:\n"
+        (void)printf("A retired machine rejoins the cluster when it boots. To prevent that, run "
+                     "this on it:\n"
                      "  sudo systemctl disable --now cairn-chunkserver cairn-metaserver\n");
     print_duties(r); /* again: the drain may have taken days */
     (void)printf("%s: SAFE TO POWER OFF\n", r->first.text);
@@ -297,7 +309,8 @@ static int retire(struct retirement *r)
         code = tell_duties(r);
     if (code != EXIT_GOOD || option_given(r->a, "dry-run"))
         return code;
-    if (!option_given(r->a, "yes") && isatty(STDIN_FILENO) && !confirm_on_terminal("start it?"))
+    if (!option_given(r->a, "yes") && isatty(STDIN_FILENO) &&
+        !confirm_on_terminal("Start the retirement?"))
         return complain_text(EXIT_REFUSED, "nothing was changed: not confirmed");
     return carry_out(r);
 }

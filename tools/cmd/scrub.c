@@ -79,12 +79,12 @@ static void print_result(const char *name, const struct msg_scrub_r *r)
     if (bad + r->pieces_differing == 0)
         (void)printf("%s: all blocks are good\n", name);
     if (r->pieces_differing > 0)
-        (void)printf("%s: other replicas have different bytes in %s %s\n", name,
+        (void)printf("%s: the data differs from other replicas in %s %s\n", name,
                      text_count(r->pieces_differing, a),
                      text_plural(r->pieces_differing, "place", "places"));
     if (r->pieces_uncompared > 0)
-        (void)printf("%s: up to %s were not compared with other replicas: they are being written, "
-                     "a replica is not in sync, or an upgrade is not finished\n",
+        (void)printf("%s: up to %s were not compared with other replicas, because the data is "
+                     "being written, a replica is not in sync, or an upgrade is not finished\n",
                      name, text_bytes(r->pieces_uncompared << 20, a));
     if (bad > 0)
         (void)printf("%s: blocks repaired %s, lost %s; chunks unusable %s, not repaired %s\n", name,
@@ -165,14 +165,15 @@ static int scrub(struct disks *d, const struct arguments *a, struct rounds *all)
         running = ask_all(d, all, true);
     }
     if (running < 0)
-        return complain_text((enum exit_code)exit_of(running), "no scrub: %s", d->why.text);
+        return complain_text((enum exit_code)exit_of(running), "the scrub failed: %s", d->why.text);
     if (waits && !all->compares) /* a chunkserver of 0.6 does not say so */
-        (void)printf("replicas are compared with each other only after: cairn upgrade finish\n");
+        (void)printf(
+            "Replicas are compared with each other only after you run: cairn upgrade finish\n");
     if (waits)
         return check_files(d, all->is_partial || !all->compares);
     (void)printf(option_given(a, "slow")
-                     ? "the scrub continues at its normal rate\n"
-                     : "the scrub runs at full speed; to follow it: cairn status\n");
+                     ? "The scrub continues at its normal rate.\n"
+                     : "The scrub is running at full speed. To watch its progress: cairn status\n");
     return all->is_partial ? EXIT_PARTIAL : EXIT_GOOD;
 }
 
@@ -182,7 +183,7 @@ static int run_scrub(const struct arguments *a)
     struct rounds all = {.items = NULL};
     struct disks d;
     if (option_given(a, "wait") && option_given(a, "slow"))
-        return complain_text(EXIT_USAGE, "--wait and --slow exclude each other");
+        return complain_text(EXIT_USAGE, "--wait and --slow cannot be combined");
     int code = cluster_of(a, cluster);
     if (code == EXIT_GOOD)
         code = disks_open(cluster, &d);

@@ -43,7 +43,7 @@ static int order_begin(const struct arguments *a, enum naming naming, struct ord
         return code;
     int status = status_fetch(o.client, &o.bytes, &o.status, &why);
     if (status != 0) {
-        code = complain(status, "no status of the cluster (%s)", why.text);
+        code = complain(status, "cannot get the cluster status (%s)", why.text);
     } else {
         status = naming == NAMES_MACHINES
                      ? machines_choose(&o.status, a->words, a->word_count, &o.set, &why)
@@ -78,8 +78,8 @@ static int admin_refused(const struct order *o, int status, const char *what,
         (void)admin_drain_of(o->client, &o->status, &o->set, DRAIN_ANY, &drain, &why);
     if (drain.job)
         return complain_text(EXIT_REFUSED,
-                             "refused: %s is being drained by %s\n  first: cairn job "
-                             "cancel %s     (nothing is lost)",
+                             "refused: %s is being drained by %s\n"
+                             "  cancel the drain first: cairn job cancel %s     (no data is lost)",
                              o->set.text, job_name(JOB_DRAIN, drain.job, name), name);
     return complain_text((enum exit_code)exit_of(status), "%s cannot %s: %s", o->set.text, what,
                          said->text);
@@ -95,14 +95,16 @@ static int read_for(const struct arguments *a, uint64_t *ret_ms)
     if (!text)
         return EXIT_GOOD;
     if (option_given(a, "end"))
-        return complain_text(EXIT_USAGE, "--for and --end exclude each other");
+        return complain_text(EXIT_USAGE, "--for and --end cannot be combined");
     if (strcmp(text, "0") == 0) {
         *ret_ms = 0;
         return EXIT_GOOD;
     }
     if (conf_parse_time(text, ret_ms, &why) != 0 || *ret_ms == 0)
-        return complain_text(EXIT_USAGE, "--for: %s\n  try: --for 30m, or --for 0: until --end",
-                             why.text[0] ? why.text : "no time at all");
+        return complain_text(EXIT_USAGE,
+                             "--for: %s\n"
+                             "  try: --for 30m, or --for 0 to stay in maintenance until --end",
+                             why.text[0] ? why.text : "the duration is zero");
     return EXIT_GOOD;
 }
 
@@ -134,19 +136,19 @@ static int end_maintenance(struct order *o, bool waits)
     struct err_text why = {""};
     int status = waits ? maintenance_await_return(o->client, &o->set, &why) : 0;
     if (status != 0)
-        return complain(status, "no status of the cluster (%s)", why.text);
+        return complain(status, "cannot get the cluster status (%s)", why.text);
     unsigned draining = count_in(o, TARGET_DRAINING);
     o->set = only_in(o, 1u << TARGET_MAINTENANCE);
     if (o->set.count + o->set.meta_count == 0)
         return complain_text(waits ? EXIT_GOOD : EXIT_NOTHING,
-                             "%s is not in maintenance: nothing to end\n"
+                             "%s is not in maintenance, so there is nothing to end\n"
                              "  try: cairn server ls",
                              o->set.text);
     status = activate(o, &why);
     if (status != 0)
         return admin_refused(o, status, "leave maintenance", &why);
     (void)printf("%s is active again%s\n", o->set.text,
-                 draining ? ", but for what is being drained" : "");
+                 draining ? ", except for the disks that are being drained" : "");
     return EXIT_GOOD;
 }
 
@@ -154,13 +156,13 @@ static int end_maintenance(struct order *o, bool waits)
 static int pass_drained(struct order *o, bool waits)
 {
     struct err_text why = {""};
-    int status =
-        waits ? maintenance_await_drained(o->client, &o->set, &why)
-              : err_set(ERR_REFUSED, &why,
-                        "it is drained, and needs none; --wait returns when it may be restarted");
+    int status = waits ? maintenance_await_drained(o->client, &o->set, &why)
+                       : err_set(ERR_REFUSED, &why,
+                                 "a drained server needs no maintenance mode; --wait returns when "
+                                 "you can restart it");
     if (status != 0)
-        return admin_refused(o, status, "go into maintenance", &why);
-    (void)printf("%s is drained: it may be restarted without a maintenance\n", o->set.text);
+        return admin_refused(o, status, "enter maintenance", &why);
+    (void)printf("%s is drained, so you can restart it without maintenance mode\n", o->set.text);
     return EXIT_GOOD;
 }
 
@@ -169,14 +171,15 @@ static int begin_maintenance(struct order *o, const struct arguments *a, uint64_
     struct err_text why = {""};
     char text[TEXT_SIZE];
     if (targets_drop_predecessors(&o->status, &o->set) > 0)
-        (void)printf(
-            "the dead disk that had the name before is left out: its copies are rebuilt\n");
+        (void)printf("A failed disk that previously had this name is excluded, so its data is "
+                     "still rebuilt.\n");
     if (o->set.count > 0 && count_in(o, TARGET_DRAINING) == o->set.count)
         return pass_drained(o, option_given(a, "wait"));
     if (targets_have_drained_server(&o->status, &o->set))
         return admin_refused(
-            o, -ERR_REFUSED, "go into maintenance",
-            &(struct err_text){"one of them is drained whole; name that one by itself"});
+            o, -ERR_REFUSED, "enter maintenance",
+            &(struct err_text){
+                "one of these servers is fully drained; specify that server separately"});
     /* A drained disk keeps its state, or it would be filled again. The leader counts it as away
      * with the other disks of its server. */
     o->set = only_in(o, 1u << TARGET_ACTIVE | 1u << TARGET_MAINTENANCE);
@@ -197,11 +200,11 @@ static int begin_maintenance(struct order *o, const struct arguments *a, uint64_
                 ? "  " SNAPSHOTS_KEEP_REPLICAS "\n"
                 : "");
     if (status != 0)
-        return admin_refused(o, status, "go into maintenance", &why);
+        return admin_refused(o, status, "enter maintenance", &why);
     (void)printf("%s is in maintenance%s%s: %s\n"
-                 "end it: cairn server maintenance %s --end\n",
+                 "To end maintenance: cairn server maintenance %s --end\n",
                  o->set.text, for_ms ? " for " : "", for_ms ? text_duration(for_ms, text) : "",
-                 o->set.count ? "its copies are not rebuilt elsewhere meanwhile"
+                 o->set.count ? "its data is not rebuilt on other servers during this time"
                               : "the other metaservers keep the quorum",
                  o->set.text);
     return EXIT_GOOD;
@@ -223,7 +226,8 @@ static int run_server_maintenance(const struct arguments *a)
     if (code != EXIT_GOOD)
         return code;
     if (o.set.meta_count > 0 && a->word_count > 1)
-        code = complain_text(EXIT_USAGE, "name a metadata-only machine by itself");
+        code = complain_text(EXIT_USAGE,
+                             "specify a metadata-only machine separately from other servers");
     else
         code = option_given(a, "end") ? end_maintenance(&o, option_given(a, "wait"))
                                       : begin_maintenance(&o, a, for_ms);
@@ -258,9 +262,9 @@ static int run_server_activate(const struct arguments *a)
         return code;
     int status = activate(&o, &why);
     if (status == 0)
-        (void)printf("%s is active: it may hold copies again\n", o.set.text);
+        (void)printf("%s is active and can store data again\n", o.set.text);
     else
-        code = admin_refused(&o, status, "be made active", &why);
+        code = admin_refused(&o, status, "be activated", &why);
     order_release(&o);
     return code;
 }
@@ -312,11 +316,11 @@ static int remove_too_early(const struct order *o, const struct drain_found *dra
     if (drain->is_paused)
         return complain_text(EXIT_REFUSED,
                              "refused: %s is being drained by %s, which is paused\n"
-                             "  first: cairn job resume %s",
+                             "  resume the drain first: cairn job resume %s",
                              o->set.text, name, name);
     return complain_text(EXIT_REFUSED,
-                         "refused: %s is being drained by %s, which ends by itself: wait for that\n"
-                         "  see it: cairn job show %s",
+                         "refused: %s is being drained by %s; wait until that job has finished\n"
+                         "  to see its progress: cairn job show %s",
                          o->set.text, name, name);
 }
 
@@ -331,13 +335,16 @@ static int remove_refused(const struct order *o, const struct err_text *said)
         return remove_too_early(o, &drain);
     if (slots_of(o) == 0)
         return complain_text(EXIT_REFUSED, "refused: %s", said->text);
-    (void)snprintf(holds, sizeof holds, "%.120s still holds copies of %s %s", o->set.text,
+    (void)snprintf(holds, sizeof holds, "%.120s still holds data (copies of %s %s)", o->set.text,
                    text_count(slots_of(o), count), text_plural(slots_of(o), "shard", "shards"));
     if (!any_is_up(o))
         (void)snprintf(forget, sizeof forget,
-                       "     or, if the %s is permanently lost:  cairn %s forget %s --data-loss",
+                       "\n"
+                       "  or, if the %s is permanently lost: cairn %s forget %s --data-loss",
                        gone_thing(o), o->noun, o->set.text);
-    return complain_text(EXIT_REFUSED, "refused: %s\n  cairn %s drain %s%s",
+    return complain_text(EXIT_REFUSED,
+                         "refused: %s\n"
+                         "  drain it first: cairn %s drain %s%s",
                          is_told ? said->text : holds, o->noun, o->set.text, forget);
 }
 
@@ -353,7 +360,7 @@ static int remove_them(const struct arguments *a, bool exact)
     int status = targets_remove(o.client, &o.set, false, &why);
     if (status == 0) /* a successor may use the same directory */
         (void)printf("%s%s\n", gone_text(&o.set, successors, "removed", gone),
-                     successors ? "" : "; its directory is of no more use");
+                     successors ? "" : "; its data directory is no longer needed");
     else if (status == -ERR_REFUSED)
         code = remove_refused(&o, &why);
     else
@@ -405,27 +412,28 @@ static int warn_of_loss(const struct order *o)
     uint64_t shards = 0;
     int status = admin_last_copies(o->client, &o->set, &shards, &why);
     if (status != 0)
-        return complain_text(
-            (enum exit_code)exit_of(status),
-            "it cannot be told what would be lost: %s\n  try again, or look: cairn "
-            "status",
-            why.text);
-    (void)fprintf(stderr, "%s has copies of %s %s, of %s the last good one.\n", o->set.text,
-                  text_count(slots_of(o), slots), text_plural(slots_of(o), "shard", "shards"),
-                  text_count(shards, last));
+        return complain_text((enum exit_code)exit_of(status),
+                             "cannot determine which data would be lost: %s\n"
+                             "  try again, or see: cairn status",
+                             why.text);
+    (void)fprintf(stderr, "%s holds copies of %s %s; shards with no other good copy: %s.\n",
+                  o->set.text, text_count(slots_of(o), slots),
+                  text_plural(slots_of(o), "shard", "shards"), text_count(shards, last));
     if (shards)
         (void)fprintf(stderr,
-                      "WHAT ONLY IT HOLDS IS PERMANENTLY LOST: older copies take its place where "
-                      "there are any, the rest reads as an error.\n");
+                      "DATA THAT IS STORED ONLY THERE WILL BE PERMANENTLY LOST. Older copies are "
+                      "used where they exist; reading the rest fails with an I/O error.\n");
     if (o->status.shards_unavailable)
         (void)fprintf(stderr,
-                      "%u %s good copies only on servers that are down: start one of "
-                      "these first, or be sure that another one returns.\n",
+                      "%u %s good copies only on servers that are down. Start one of these servers "
+                      "first, or make sure that one of them will come back.\n",
                       o->status.shards_unavailable,
                       text_plural(o->status.shards_unavailable, "shard has", "shards have"));
     else if (!shards)
-        (void)fprintf(stderr, "Other servers have all of it, as far as the cluster knows.\n");
-    (void)fprintf(stderr, "Disks that are forgotten must not come back to this cluster.\n");
+        (void)fprintf(
+            stderr,
+            "As far as the cluster knows, other servers have copies of all of this data.\n");
+    (void)fprintf(stderr, "A disk that has been forgotten must never rejoin this cluster.\n");
     return EXIT_GOOD;
 }
 
@@ -437,11 +445,12 @@ static int forget_refused(const struct order *o)
     for (unsigned i = 0; i < o->set.count; i++)
         if (target_find(&o->status, o->set.refs[i].target, &t) && t.state != TARGET_UP)
             (void)snprintf(dead, sizeof dead,
-                           "\n  only its dead disk: cairn disk forget %s --data-loss",
+                           "\n"
+                           "  to forget only its failed disk: cairn disk forget %s --data-loss",
                            target_name(&o->status, t.target, name));
     return complain_text(EXIT_REFUSED,
-                         "refused: %s is up, and can be emptied without any loss\n  cairn %s drain "
-                         "%s%s",
+                         "refused: %s is up, so you can drain it without losing data\n"
+                         "  try: cairn %s drain %s%s",
                          o->set.text, o->noun, o->set.text, dead);
 }
 
@@ -449,6 +458,14 @@ static int forget_them(const struct arguments *a, bool exact)
 {
     struct order o;
     struct err_text why = {""};
+    const char *noun = exact ? "disk" : "server";
+    if (!option_given(a, "data-loss"))
+        return complain_text(
+            EXIT_USAGE,
+            "forgetting a %s that was not drained loses all data that is stored only there\n"
+            "  to keep the data: cairn %s drain %s\n"
+            "  or, if it is permanently lost: cairn %s forget %s --data-loss",
+            noun, noun, a->words[0], noun, a->words[0]);
     int code = order_begin(a, exact ? NAMES_TARGETS : NAMES_SERVERS, &o);
     if (code != EXIT_GOOD)
         return code;
@@ -459,7 +476,7 @@ static int forget_them(const struct arguments *a, bool exact)
     if (code == EXIT_GOOD)
         code = warn_of_loss(&o);
     if (code == EXIT_GOOD)
-        code = confirm_or_refuse(option_given(a, "yes"), "forget it?");
+        code = confirm_or_refuse(option_given(a, "yes"), "Forget it permanently?");
     if (code == EXIT_GOOD) {
         int status = targets_remove(o.client, &o.set, true, &why);
         if (status == 0)
@@ -475,13 +492,7 @@ static int forget_them(const struct arguments *a, bool exact)
 
 static int run_server_forget(const struct arguments *a)
 {
-    if (option_given(a, "data-loss"))
-        return forget_them(a, false);
-    return complain_text(EXIT_USAGE,
-                         "forgetting a server that was not drained loses what only it holds\n"
-                         "  cairn server drain %s     or, if it is permanently lost:  cairn server "
-                         "forget %s --data-loss",
-                         a->words[0], a->words[0]);
+    return forget_them(a, false);
 }
 
 const struct command command_server_forget = {
@@ -497,13 +508,7 @@ const struct command command_server_forget = {
 
 static int run_target_forget(const struct arguments *a)
 {
-    if (option_given(a, "data-loss"))
-        return forget_them(a, true);
-    return complain_text(EXIT_USAGE,
-                         "forgetting a disk that was not drained loses what only it holds\n"
-                         "  cairn disk drain %s     or, if it is permanently lost:  cairn disk "
-                         "forget %s --data-loss",
-                         a->words[0], a->words[0]);
+    return forget_them(a, true);
 }
 
 const struct command command_target_forget = {
@@ -533,25 +538,25 @@ static int agree_to_accept(const struct order *o, const struct arguments *a, boo
         }
     *ret_loses = shards > 0;
     if (!faults)
-        return complain_text(EXIT_NOTHING, "there is no warning about %s: nothing to accept",
+        return complain_text(EXIT_NOTHING,
+                             "there is no warning about %s, so there is nothing to accept",
                              o->set.text);
     if (shards == 0)
         return EXIT_GOOD;
     if (!option_given(a, "data-loss"))
-        return complain_text(
-            EXIT_REFUSED,
-            "refused: %s was rolled back to an older state, and no other copy of "
-            "%s %s has been compared with it\n"
-            "  start the other servers, or put the right disk back\n"
-            "  or, if both are permanently lost:  cairn disk accept %s --data-loss",
-            o->set.text, text_count(shards, count), text_plural(shards, "shard", "shards"),
-            o->set.text);
+        return complain_text(EXIT_REFUSED,
+                             "refused: %s was rolled back to an older state, and no other copy of "
+                             "%s %s has been compared with it\n"
+                             "  start the other servers, or reinstall the correct disk\n"
+                             "  or, if both are permanently lost: cairn disk accept %s --data-loss",
+                             o->set.text, text_count(shards, count),
+                             text_plural(shards, "shard", "shards"), o->set.text);
     (void)fprintf(stderr,
-                  "%s %s with the newest copies that are up. WHAT WAS WRITTEN SINCE IS LOST: files "
-                  "read with their old contents, or as an error.\n",
+                  "%s %s from the newest available copies. ALL LATER WRITES WILL BE LOST: affected "
+                  "files return their old contents or an I/O error.\n",
                   text_count(shards, count),
-                  text_plural(shards, "shard continues", "shards continue"));
-    return confirm_or_refuse(option_given(a, "yes"), "accept that?");
+                  text_plural(shards, "shard will be served", "shards will be served"));
+    return confirm_or_refuse(option_given(a, "yes"), "Accept this data loss?");
 }
 
 static int run_target_accept(const struct arguments *a)
@@ -568,7 +573,7 @@ static int run_target_accept(const struct arguments *a)
             o.client, MESSAGE(target_accept, .targets = target_refs(&o.set), .data_loss = loses),
             &why);
         if (status == 0)
-            (void)printf("%s is accepted as it is\n", o.set.text);
+            (void)printf("%s was accepted in its current state\n", o.set.text);
         else if (status == -ERR_REFUSED)
             code = complain_text(EXIT_REFUSED,
                                  "refused: %s is still being compared with the other copies, or is "

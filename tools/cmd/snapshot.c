@@ -72,7 +72,8 @@ static int find_listed(struct order *o, struct msg_snapshot_list_r *list, uint64
     status = blocking_resolve(files, caller_self(), o->path, &attr);
     (void)blocking_stop(files);
     if (status == 0 && inode_is_snapped(attr.inode))
-        return complain_text(EXIT_USAGE, "%s: name the directory above " SNAP_DIR, o->path);
+        return complain_text(EXIT_USAGE, "%s: specify the directory that contains " SNAP_DIR,
+                             o->path);
     *dir = snapshots_find_dir(list, o->path, status == 0 ? attr.inode : 0);
     if (*dir == 0 && status == 0)
         *dir = attr.inode;
@@ -95,16 +96,20 @@ static int refused(const struct order *o, int status)
     case ERR_LOCKED:
         return complain_text(
             EXIT_REFUSED,
-            "%s: no snapshot was taken; %s\n  wake that client, or see: cairn client ls", o->path,
-            o->why.text);
+            "%s: no snapshot was taken; %s\n"
+            "  make sure that this client is running and connected; see: cairn client ls",
+            o->path, o->why.text);
     case ERR_EXISTS:
-        return complain_text(
-            EXIT_ERROR, "%s: a snapshot of that name exists\n  see: cairn snapshot ls", o->path);
+        return complain_text(EXIT_ERROR,
+                             "%s: a snapshot with that name already exists\n"
+                             "  see: cairn snapshot ls",
+                             o->path);
     default:
         return order_fail(o, status);
     }
 }
 
+/* packaging/offsite.sh parses these lines. */
 static void name_exports(struct order *o, uint64_t dir)
 {
     struct msg_export_find_r r = {.next = 0};
@@ -113,7 +118,8 @@ static void name_exports(struct order *o, uint64_t dir)
         if (admin_ask(o->admin, MESSAGE(export_find, .dir = dir, .from = r.next), MSG_export_find_r,
                       &o->reply, &o->why) != 0 ||
             decode_export_find_r(bytes_slice(&o->reply), &r) != 0) {
-            text_print_line(stderr, "cairn: exports below it are left out; see: cairn client ls");
+            text_print_line(
+                stderr, "cairn: exports below this directory are left out; see: cairn client ls");
             return;
         }
         if (r.path.size > 0)
@@ -155,11 +161,12 @@ int order_take(struct order *o, const struct msg_snapshot_create *m, struct msg_
         return refused(o, status);
     bool is_unflushed = ret->is_unflushed != 0;
     if (await_disks(o, m, &is_unflushed) != 0 || is_unflushed)
-        return complain_text(
-            EXIT_PARTIAL,
-            "%s: the snapshot is not on the disks yet, because servers are down or slow\n  it goes "
-            "if they have lost power; see: cairn health, and then: cairn snapshot ls",
-            o->path);
+        return complain_text(EXIT_PARTIAL,
+                             "%s: the snapshot has not been flushed to the disks yet, because "
+                             "servers are down or slow\n"
+                             "  it will be discarded if those servers have lost power; check cairn "
+                             "health, and later cairn snapshot ls",
+                             o->path);
     return EXIT_GOOD;
 }
 
@@ -173,7 +180,7 @@ static int create(struct order *o)
     int code = place_live_dir(o->cluster, o->path, &m.dir);
     if (code != EXIT_GOOD || (code = order_take(o, &m, &r)) != EXIT_GOOD)
         return code;
-    text_print_line(stdout, "%s/" SNAP_DIR "/%s: taken; writers waited %s",
+    text_print_line(stdout, "%s/" SNAP_DIR "/%s: snapshot taken; writes were paused for %s",
                     o->path[1] ? o->path : "", name, text_duration(r.waited_ms, waited));
     name_exports(o, m.dir);
     return EXIT_GOOD;
@@ -183,7 +190,8 @@ static int run_create(const struct arguments *a)
 {
     const char *name = a->words[1];
     if (!*name || strlen(name) > SNAPSHOT_NAME_MAX || strchr(name, '/') || place_is_dots(name))
-        return complain_text(EXIT_USAGE, "the name of a snapshot is a file name of 1 to %d bytes",
+        return complain_text(EXIT_USAGE,
+                             "a snapshot name must be a valid file name of 1 to %d bytes",
                              SNAPSHOT_NAME_MAX);
     return order_run(a, create);
 }
@@ -215,7 +223,8 @@ static int parse_schedule(const struct arguments *a, struct retention *r)
     unsigned kept = retention_total(*r);
     if (kept > SCHEDULE_KEPT_MAX || is_off != (kept == 0))
         return complain_text(EXIT_USAGE,
-                             "keep 1 to %d snapshots, or give only --off\n"
+                             "the retention must total 1 to %d snapshots; to remove the schedule, "
+                             "specify only --off\n"
                              "  try: cairn snapshot schedule %s --hourly 24 --daily 7",
                              SCHEDULE_KEPT_MAX, a->words[0]);
     return EXIT_GOOD;
@@ -225,8 +234,8 @@ static int confirm_loss(const struct order *o, unsigned count)
 {
     if (count == 0)
         return EXIT_GOOD;
-    text_print_line(stderr, "cairn: %s: the schedule then removes %u %s permanently", o->path,
-                    count, text_plural(count, "snapshot", "snapshots"));
+    text_print_line(stderr, "cairn: %s: the retention policy will permanently delete %u %s",
+                    o->path, count, text_plural(count, "snapshot", "snapshots"));
     return confirm_or_refuse(option_given(o->a, "yes"), "Continue?");
 }
 
@@ -255,10 +264,11 @@ static int schedule(struct order *o)
     if (status != 0)
         return refused(o, status);
     if (is_off) {
-        text_print_line(stdout, "%s: no schedule; its snapshots stay", o->path);
+        text_print_line(stdout, "%s: the schedule was removed; existing snapshots are kept",
+                        o->path);
         return EXIT_GOOD;
     }
-    text_print_line(stdout, "%s: keeps %s", o->path, schedule_text(r, text));
+    text_print_line(stdout, "%s: scheduled; retention: %s", o->path, schedule_text(r, text));
     name_exports(o, dir);
     return EXIT_GOOD;
 }
@@ -306,9 +316,10 @@ static int hold(struct order *o)
                              o->path);
     if (status != 0)
         return order_fail(o, status);
-    text_print_line(stdout, "%s: %s", o->path,
-                    is_off ? "its snapshots expire again"
-                           : "none of its snapshots expires; new ones are still taken");
+    text_print_line(
+        stdout, "%s: %s", o->path,
+        is_off ? "retention is resumed, so snapshots expire again"
+               : "retention is suspended, so no snapshot expires; new snapshots are still taken");
     return EXIT_GOOD;
 }
 
@@ -354,7 +365,7 @@ static int remove_named(struct order *o)
     int status = admin_do(o->admin, MESSAGE(snapshot_remove, .number = number), &o->why);
     if (status != 0)
         return order_fail(o, status);
-    text_print_line(stdout, "%s: the snapshot %s is removed", o->path, name);
+    text_print_line(stdout, "%s: the snapshot %s was removed", o->path, name);
     return EXIT_GOOD;
 }
 
@@ -410,7 +421,8 @@ static int run_ls(const struct arguments *a)
     if (a->word_count > 0 && has_shown_versions(a))
         return EXIT_GOOD;
     if (a->word_count > 0 && geteuid() != 0 && strncmp(a->words[0], "cairn:", 6) != 0)
-        return complain_text(EXIT_NOT_FOUND, "no snapshot that you may read has %s", a->words[0]);
+        return complain_text(EXIT_NOT_FOUND, "none of the snapshots that you can read contains %s",
+                             a->words[0]);
     return order_run(a, show);
 }
 

@@ -24,10 +24,12 @@ static int tell_where(const struct order *o, struct msg_snapshot_list_r list, co
         for (struct slice at = list.dirs.raw; rec_snapshot_dir_next(&at, &d);)
             if (d.dir == s.dir && slice_equal(s.name, slice_str(name)))
                 return complain_text(EXIT_NOT_FOUND,
-                                     "%s is in no snapshot %s; %.*s has one\n  if that was moved, "
-                                     "move it back first",
+                                     "%s has no snapshot named %s, but %.*s has one\n"
+                                     "  if that directory was moved, move it back first",
                                      o->path, name, (int)d.path.size, (const char *)d.path.data);
-    return complain_text(EXIT_NOT_FOUND, "%s is in no snapshot %s\n  see: cairn snapshot ls",
+    return complain_text(EXIT_NOT_FOUND,
+                         "%s has no snapshot named %s\n"
+                         "  see: cairn snapshot ls",
                          o->path, name);
 }
 
@@ -70,13 +72,14 @@ static int check_path(const struct order *o, struct put_back *p)
                              "%s is not in that snapshot\n  see: cairn snapshot ls cairn:%s",
                              o->path, o->path);
     case ERR_NOT_DIR:
-        return complain_text(EXIT_ERROR,
-                             "%s: a name in it is no directory, and no link is followed\n  write "
-                             "the real path, or restore the directory above",
-                             o->path);
+        return complain_text(
+            EXIT_ERROR,
+            "%s: a component of the path is not a directory (symbolic links are not followed)\n"
+            "  specify the real path, or restore the parent directory",
+            o->path);
     case ERR_CROSS_DEVICE:
-        return complain_text(EXIT_NOT_FOUND, "%s is in an export, which that snapshot leaves out",
-                             o->path);
+        return complain_text(EXIT_NOT_FOUND,
+                             "%s is in an export, which that snapshot does not include", o->path);
     default:
         return complain_text((enum exit_code)exit_of(status), "%s: %s", o->path, p->why.text);
     }
@@ -97,8 +100,8 @@ static int take_undo(struct order *o, const struct put_back *p, char ret_name[SN
                               .dir = p->dir, .name = slice_str(ret_name), .token = SNAPSHOT_UNDO},
                           &r);
     if (code != EXIT_GOOD)
-        text_print_line(
-            stderr, "cairn: nothing was restored: a snapshot of the present state must come first");
+        text_print_line(stderr, "cairn: nothing was restored, because the snapshot of the current "
+                                "state, which is needed for undo, failed");
     return code == EXIT_PARTIAL ? EXIT_REFUSED : code;
 }
 
@@ -111,7 +114,8 @@ static void tell_undo(const char *path, const char *name)
             bytes_append(&word, "\\", 1);
         bytes_append(&word, c, 1);
     }
-    text_print_line(stdout, "to undo that within %d days: cairn snapshot restore cairn:%.*s %s",
+    text_print_line(stdout,
+                    "to undo this restore within %d days: cairn snapshot restore cairn:%.*s %s",
                     UNDO_KEPT_DAYS, (int)word.size, (const char *)word.data, name);
     bytes_release(&word);
 }
@@ -119,8 +123,8 @@ static void tell_undo(const char *path, const char *name)
 static int tell_end(const struct order *o, const struct put_back *p, int status, const char *undo)
 {
     if (p->changes) {
-        text_print_line(stdout, "%s: %llu put back as they were, %llu brought back, %llu removed",
-                        o->path, (unsigned long long)p->changed, (unsigned long long)p->removed,
+        text_print_line(stdout, "%s: %llu reverted, %llu recreated, %llu removed", o->path,
+                        (unsigned long long)p->changed, (unsigned long long)p->removed,
                         (unsigned long long)p->added);
         tell_undo(o->path, undo);
         (void)fflush(stdout);
@@ -129,8 +133,8 @@ static int tell_end(const struct order *o, const struct put_back *p, int status,
         return complain_text(p->changes ? EXIT_PARTIAL : (enum exit_code)exit_of(status),
                              "%s: not finished: %s\n  run the command again", o->path, p->why.text);
     if (p->failed != 0)
-        return complain_text(EXIT_PARTIAL, "%s: %llu of its names %s; see above", o->path,
-                             (unsigned long long)p->failed,
+        return complain_text(EXIT_PARTIAL, "%s: %llu of its entries %s; see the errors above",
+                             o->path, (unsigned long long)p->failed,
                              p->changes ? "could not be restored" : "cannot be restored");
     return EXIT_GOOD;
 }
@@ -148,8 +152,9 @@ static int compare(struct order *o, bool changes)
     if (code == EXIT_GOOD)
         code = check_path(o, &p);
     if (code == EXIT_GOOD && changes && isatty(STDIN_FILENO))
-        code = confirm_or_refuse(option_given(o->a, "yes"),
-                                 "Replace what has changed, and remove what is newer?");
+        code = confirm_or_refuse(
+            option_given(o->a, "yes"),
+            "Revert all changes since the snapshot, and remove the files that were added?");
     if (code == EXIT_GOOD && changes)
         code = take_undo(o, &p, undo);
     return code != EXIT_GOOD ? code : tell_end(o, &p, put_back_run(&p), undo);

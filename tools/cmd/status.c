@@ -18,17 +18,17 @@ static void print_checked(const struct msg_status_r *s, const struct health_repo
     struct scrub_state scrub = scrub_state(s, &r->figures);
     struct health_note files = health_note(s, NOTE_FILES_CHECKED);
     char age[TEXT_SIZE], count[TEXT_SIZE];
-    (void)printf("checked  blocks: %u %% of this round", scrub.percent);
+    (void)printf("scrub    blocks: %u %% of this pass", scrub.percent);
     if (scrub.age_ms != UINT64_MAX)
-        (void)printf(", the last ended %s ago", text_duration(scrub.age_ms, age));
+        (void)printf(", the last pass ended %s ago", text_duration(scrub.age_ms, age));
     if (files.is_written && files.table_version == 0)
         (void)printf("   files: a check is due, %s damaged so far\n",
                      text_count(files.count, count));
     else if (files.is_written)
-        (void)printf("   files: %s ago, %s damaged\n", text_duration(files.age_ms, age),
+        (void)printf("   files: checked %s ago, %s damaged\n", text_duration(files.age_ms, age),
                      text_count(files.count, count));
     else
-        (void)printf("   files: not yet\n");
+        (void)printf("   files: not checked yet\n");
 }
 
 static void print_cold(const struct msg_status_r *s, const struct health_report *r)
@@ -36,7 +36,7 @@ static void print_cold(const struct msg_status_r *s, const struct health_report 
     char a[TEXT_SIZE], b[TEXT_SIZE], c[TEXT_SIZE];
     if (s->cold_bytes == 0)
         return;
-    (void)printf("cold     %s of files in at most %s; as replicas they took %s\n",
+    (void)printf("cold     %s of files use at most %s (%s as replicas)\n",
                  text_bytes(s->cold_bytes, a), text_bytes(s->cold_part_bytes, b),
                  text_bytes(s->cold_replica_bytes, c));
     if (s->cold_spare < 0)
@@ -45,20 +45,20 @@ static void print_cold(const struct msg_status_r *s, const struct health_report 
         (void)printf("         the weakest stripe survives the loss of %lld more %s%s\n",
                      (long long)s->cold_spare,
                      text_plural((uint64_t)s->cold_spare, "disk", "disks"),
-                     r->figures.lost_chunks > 0 ? ", but for what is lost" : "");
+                     r->figures.lost_chunks > 0 ? ", not counting data that is already lost" : "");
 }
 
 static void print_trash(const struct msg_status_r *s)
 {
     char count[TEXT_SIZE], bytes[TEXT_SIZE], time[TEXT_SIZE];
-    (void)printf("trash    %s %s   %s with all copies", text_count(s->trash_names, count),
+    (void)printf("trash    %s %s   %s including all copies", text_count(s->trash_names, count),
                  text_plural(s->trash_names, "file", "files"), text_bytes(s->trash_bytes, bytes));
     if (s->trash_names > 0)
         (void)printf("   oldest %s", text_duration(trash_age_ms(s), time));
     if (s->trash_keep_ms == 0)
         (void)printf("   off\n");
     else if (s->trash_keep_ms == UINT64_MAX)
-        (void)printf("   kept until space is short\n");
+        (void)printf("   kept until free space runs low\n");
     else
         (void)printf("   kept for %s\n", text_duration(s->trash_keep_ms, time));
 }
@@ -71,8 +71,8 @@ static void print_snapshots(struct blocking_client *client, const struct msg_sta
     struct msg_snapshot_list_r list;
     if (s->snapshot_count == 0)
         return;
-    (void)printf("snapshot %s kept   %s held with all copies", text_count(s->snapshot_count, count),
-                 text_bytes(s->snapshot_bytes, held));
+    (void)printf("snapshot %s kept   %s used, including all copies",
+                 text_count(s->snapshot_count, count), text_bytes(s->snapshot_bytes, held));
     if (snapshots_fetch(client, &bytes, &list, &(struct err_text){""}) == 0 &&
         list.snapshots.count > 0) {
         unsigned schedules = snapshots_count_schedules(&list);
@@ -92,7 +92,7 @@ static void print_backups(const struct msg_status_r *s)
     if (metadata.is_written)
         (void)printf("backup   metadata: %s ago", text_duration(metadata.age_ms, age));
     else
-        (void)printf("backup   metadata: not yet");
+        (void)printf("backup   metadata: none yet");
     if (health_offsite_age(s, &age_ms))
         (void)printf("   off-site backup: %s ago\n", text_duration(age_ms, age));
     else
@@ -105,7 +105,8 @@ static void print_senders(const struct msg_status_r *s)
     if (*senders_text(s, names))
         (void)printf("alerts   sent by %s\n", names);
     else
-        (void)printf("alerts   none; to get them: sudo cairn alert set --mail ADDRESS\n");
+        (void)printf(
+            "alerts   not configured; to set them up: sudo cairn alert set --mail ADDRESS\n");
 }
 
 /* "4m12s ago (1.9 s)", "none yet", "FAILED, the last good one 2h05m ago" */
@@ -117,7 +118,7 @@ static void checkpoint_text(const struct msg_status_r *s, char ret_text[4 * TEXT
         (void)text_duration(s->checkpoint_age_ms, age);
     if (s->checkpoint_error.size)
         (void)snprintf(ret_text, 4 * TEXT_SIZE, "FAILED, %s%s%s",
-                       none ? "there is none" : "the last good one ", none ? "" : age,
+                       none ? "no good checkpoint exists" : "the last good one ", none ? "" : age,
                        none ? "" : " ago");
     else if (none)
         (void)snprintf(ret_text, 4 * TEXT_SIZE, "none yet");
@@ -260,7 +261,7 @@ static int show_once(struct blocking_client *client, const char *cluster, enum w
     int status = is_list ? status_fetch(client, &s.status_bytes, &s.status, &why)
                          : survey_fetch(client, cluster, &s, &why);
     if (status != 0)
-        code = complain(status, "no status from %s (%s)", cluster, why.text);
+        code = complain(status, "cannot get the status of %s (%s)", cluster, why.text);
     else if (is_list)
         show_servers(&s.status, what, json);
     else

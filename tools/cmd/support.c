@@ -109,7 +109,8 @@ static bool collect(struct child ret_children[PARTS])
     }
     for (unsigned i = 0; i < PARTS; i++)
         if (!succeeds(ret_children[i]) && (parts[i].needs_cluster || ret_children[i].pid == 0)) {
-            (void)complain_text(EXIT_PARTIAL, "%s is incomplete; the file says why", parts[i].file);
+            (void)complain_text(EXIT_PARTIAL, "%s is incomplete; see that file for the reason",
+                                parts[i].file);
             is_complete = false;
         }
     return is_complete;
@@ -168,9 +169,10 @@ static int run_support_bundle(const struct arguments *a)
         (void)close(children[i].out);
     if (code != EXIT_GOOD)
         return code;
-    (void)printf("wrote %s\n"
-                 "It has no keys and no file contents, but names of hosts, users and some files.\n"
-                 "Review it before you share it. It has the logs of this host only.\n",
+    (void)printf("Wrote %s\n"
+                 "The bundle contains no keys or file contents, but it does contain names of "
+                 "hosts, users and some files.\n"
+                 "Review it before you share it. It includes only the logs of this host.\n",
                  file);
     return is_complete ? EXIT_GOOD : EXIT_PARTIAL;
 }

@@ -126,7 +126,7 @@ static const char *busiest_text(const struct row *r, char ret_text[TABLE_CELL_MA
     const struct rec_session_info *s = &r->session;
     char silent[TEXT_SIZE];
     if (s->heard_ms == UINT32_MAX)
-        return "(not heard yet)";
+        return "(no report yet)";
     if (r->interval_ms == 0 && s->heard_ms >= EVERY_S * 1000) {
         (void)snprintf(ret_text, TABLE_CELL_MAX, "(silent for %s)",
                        text_duration(s->heard_ms, silent));
@@ -211,7 +211,7 @@ static int follow(struct top *t)
     struct err_text why = {""};
     int status = take_sample(t, &why);
     if (status == 0 && t->is_screen)
-        (void)printf("measuring for %u s; Ctrl-C ends\n", t->every_s);
+        (void)printf("measuring for %u s; press Ctrl-C to stop\n", t->every_s);
     for (bool goes_on = status == 0; goes_on;) {
         (void)sleep(t->every_s);
         status = take_sample(t, &why);
@@ -222,7 +222,8 @@ static int follow(struct top *t)
             print(t);
         goes_on = fflush(stdout) == 0 && goes_on;
         if (status != 0 && goes_on)
-            (void)complain_text(EXIT_NO_LEADER, "no figures, trying again: %s", why.text);
+            (void)complain_text(EXIT_NO_LEADER, "cannot get the statistics, retrying: %s",
+                                why.text);
     }
     return status ? complain_text((enum exit_code)exit_of(status), "%s", why.text) : EXIT_GOOD;
 }

@@ -95,9 +95,10 @@ static int follow(int fd, const char *mount, uint64_t min_us, bool is_json)
             (void)complain_text(EXIT_PARTIAL,
                                 "the trace was interrupted, so operations are missing here");
         if (call.dropped > 0)
-            (void)complain_text(EXIT_PARTIAL,
-                                "%s operations were too many to show; try --slow 10ms",
-                                text_count(call.dropped, count));
+            (void)complain_text(
+                EXIT_PARTIAL,
+                "%s operations were dropped, because they arrived too fast; try --slow 10ms",
+                text_count(call.dropped, count));
         if (!print_records(&call, is_json))
             return complain_text(EXIT_ERROR, "%s: the mount's reply is malformed", mount);
         if (call.size < sizeof call.records / 2)

@@ -75,7 +75,7 @@ static int parse_filter(const struct arguments *a, struct trash_filter *ret)
     if (id && (*id == 'r' || *id == 'u'))
         ret->removal = id;
     else if (id && (conf_parse_number(id, &ret->row, &why) != 0 || ret->row == 0))
-        return complain_text(EXIT_USAGE, "--id: %s is no ID of cairn trash ls", id);
+        return complain_text(EXIT_USAGE, "--id: %s is not an ID from cairn trash ls", id);
     (void)clock_gettime(CLOCK_REALTIME, &now);
     if (age_ms / 1000 < (uint64_t)now.tv_sec)
         ret->since_ns = now.tv_sec * 1000000000 + now.tv_nsec - (int64_t)age_ms * 1000000;
@@ -129,7 +129,7 @@ static const char *names_text(size_t count, char ret_text[2 * TEXT_SIZE])
 {
     char number[TEXT_SIZE];
     (void)snprintf(ret_text, 2 * TEXT_SIZE, "%s %s", text_count(count, number),
-                   text_plural(count, "name", "names"));
+                   text_plural(count, "entry", "entries"));
     return ret_text;
 }
 
@@ -179,20 +179,22 @@ static const char *refusal_text(int status)
 {
     switch (-status) {
     case ERR_EXISTS:
-        return "the name is in use; move that away, or use --to DIR";
+        return "the name is already in use; move the existing file away, or use --to DIR";
     case ERR_NO_ENTRY:
-        return "it has left the trash, or another user has removed its directory; try --to DIR";
+        return "it is no longer in the trash, or another user has removed its directory; try --to "
+               "DIR";
     case ERR_ACCESS:
-        return "permission denied; try --to with a directory of yours";
+        return "permission denied; use --to with a directory that you own";
     case ERR_PERMISSION:
-        return "the file has another name, or has changed since; ask its owner to restore it";
+        return "the file has another hard link, or has changed since it was removed; ask its owner "
+               "to restore it";
     case ERR_CROSS_DEVICE:
-        return "it would cross the border of an export, or its hard links that of a quota";
+        return "it would cross an export boundary, or its hard links would cross a quota boundary";
     case ERR_QUOTA:
-        return "it does not fit the quota, or a program keeps writing to it; make space, stop "
-               "that program, or use --to DIR";
+        return "it would exceed the quota, or a program is still writing to it; free some space, "
+               "stop that program, or use --to DIR";
     case ERR_NO_DATA:
-        return "lost: the trash has given it up for lack of space";
+        return "lost: it was purged early, because free space ran low";
     case ERR_NAME_TOO_LONG:
         return "the tree would be too deep; use --to DIR";
     default:
@@ -208,7 +210,7 @@ static void on_name(void *arg, const struct trash_item *item, int status)
     r->has_vanished |= status == -ERR_NO_ENTRY;
     if (status == 0 && (item->entry.flags & TRASH_WAS_OFF)) {
         r->was_off = true;
-        text_print_line(stderr, "%s: not whole: the trash is off there",
+        text_print_line(stderr, "%s: incomplete, because the trash is off there",
                         trash_word(&r->listing, item, &path));
     }
     if (status != 0 && r->refusals++ < REFUSALS_SHOWN)
@@ -233,27 +235,27 @@ static void tell_result(const struct run *r, const struct trash_restore *job)
     if (u->count == 1)
         text_print_line(stdout, ", removed %s", trash_remover_text(u->newest, by));
     else
-        (void)printf(" of %s removals\n", text_count(u->count, count));
+        (void)printf(" from %s removals\n", text_count(u->count, count));
     if (u->others > 0)
         (void)printf("%s other %s in the trash there; see cairn trash ls, and use --id or --all\n",
                      text_count(u->others, count),
-                     text_plural(u->others, "removal stays", "removals stay"));
+                     text_plural(u->others, "removal remains", "removals remain"));
     if (job->older > 0)
-        (void)printf(
-            "older versions stay in the trash: %s; see cairn trash ls --names, and use --id\n",
-            text_count(job->older, count));
+        (void)printf("older versions that remain in the trash: %s; see cairn trash ls --names, and "
+                     "use --id\n",
+                     text_count(job->older, count));
     (void)fflush(stdout);
 }
 
 static int warn_of_journal(struct run *r)
 {
     struct bytes path = {0};
-    text_print_line(stderr, "%s: held back", trash_word(&r->listing, r->undo.journal, &path));
+    text_print_line(stderr, "%s: not restored", trash_word(&r->listing, r->undo.journal, &path));
     bytes_release(&path);
-    return complain_text(EXIT_PARTIAL,
-                         "files named *-journal stay in the trash: they may undo SQLite's last "
-                         "commit\n  if a database was removed during a transaction, restore its "
-                         "journal by its path before you open it");
+    return complain_text(EXIT_PARTIAL, "files named *-journal stay in the trash, because restoring "
+                                       "them could undo SQLite's last commit\n"
+                                       "  if a database was removed during a transaction, restore "
+                                       "its journal by its path before you open the database");
 }
 
 /* T14: a user who is told nothing takes the tree for whole. */
@@ -264,27 +266,31 @@ static int tell_missing(struct run *r, const struct trash_restore *job)
     if (r->undo.journal)
         code = warn_of_journal(r);
     if (r->undo.may_hide)
-        code = complain_text(
-            EXIT_PARTIAL,
-            "you see only your own files of this removal; its user or root can restore the others");
+        code =
+            complain_text(EXIT_PARTIAL, "you can see only your own files of this removal; the user "
+                                        "who removed them, or root, can restore the others");
     if (job->in_older_dirs > 0 && r->undo.count > 1)
-        code = complain_text(
-            EXIT_PARTIAL, "in earlier directories of the same names: %s; for those, run this again",
-            names_text(job->in_older_dirs, names));
+        code = complain_text(EXIT_PARTIAL,
+                             "not restored from earlier directories with the same names: %s; run "
+                             "the command again to restore them",
+                             names_text(job->in_older_dirs, names));
     if (job->evicted > 0)
-        code = complain_text(
-            EXIT_PARTIAL,
-            "not whole: lost for lack of space: %s\n  to list them: cairn trash ls --names",
-            names_text(job->evicted, names));
+        code =
+            complain_text(EXIT_PARTIAL,
+                          "the restore is incomplete; purged early because free space ran low: %s\n"
+                          "  to list them: cairn trash ls --names",
+                          names_text(job->evicted, names));
     if (r->undo.gone > 0)
         code = complain_text(
-            EXIT_PARTIAL, "not whole: expired or purged, of all that the command had removed: %s",
+            EXIT_PARTIAL,
+            "the restore is incomplete; already expired or purged from this removal: %s",
             names_text(r->undo.gone, names));
     if (job->left > 0 && r->has_vanished)
-        code = complain_text(EXIT_PARTIAL,
-                             "not restored by this command: %s; another one may have restored or "
-                             "purged them\n  to see what is left: cairn trash ls",
-                             names_text(job->left, names));
+        code = complain_text(
+            EXIT_PARTIAL,
+            "not restored by this command: %s; another command may have restored or purged them\n"
+            "  to see what is left: cairn trash ls",
+            names_text(job->left, names));
     else if (job->left > 0)
         code = complain_text(
             EXIT_PARTIAL,
@@ -321,10 +327,11 @@ static int choose_removals(struct run *r)
     if (r->undo.others > 0)
         return complain_text(
             EXIT_NOT_FOUND,
-            "%s: nothing to undo; the trash has only %sreplaced files or journals there\n  see: "
-            "cairn trash ls; replaced files need --to DIR, the others --id",
+            "%s: nothing to undo; the trash has only %sreplaced files or journals there\n"
+            "  see cairn trash ls; restore replaced files with --to DIR, and the others with --id",
             r->word, option_given(r->a, "since") ? "older removals, " : "");
-    return complain_text(EXIT_NOT_FOUND, "%s: nothing of yours is in the trash there%s", r->word,
+    return complain_text(EXIT_NOT_FOUND,
+                         "%s: the trash contains none of your files from this path%s", r->word,
                          r->listing.is_off ? ", and the trash is off" : "");
 }
 
@@ -338,7 +345,8 @@ static int restore(struct run *r)
     if (!word)
         return restore_through(r, &r->top, NULL);
     if (is_remote(word) != is_remote(r->word))
-        return complain_text(EXIT_USAGE, "write both places as cairn:/PATH, or both in one mount");
+        return complain_text(EXIT_USAGE,
+                             "specify both paths as cairn:/PATH, or both inside the same mount");
     code = trash_top_at(r->client, word, &to);
     if (code != EXIT_GOOD)
         return code;
@@ -418,15 +426,16 @@ static int purge(struct run *r)
 {
     char names[2 * TEXT_SIZE], question[4 * TEXT_SIZE];
     size_t chosen = r->listing.chosen_count, purged = 0;
-    (void)snprintf(question, sizeof question, "purge %s permanently?", names_text(chosen, names));
+    (void)snprintf(question, sizeof question, "Purge %s permanently?", names_text(chosen, names));
     int code = chosen ? confirm_or_refuse(option_given(r->a, "yes"), question) : EXIT_GOOD;
     if (code != EXIT_GOOD)
         return code;
     int status = chosen ? purge_chosen(r, &purged) : 0;
     (void)printf("purged %s\n", names_text(purged, names));
     if (status == 0 && purged < chosen)
-        (void)printf("passed over %s: gone meanwhile, or directories with other users' entries\n",
-                     names_text(chosen - purged, names));
+        (void)printf(
+            "skipped %s: no longer in the trash, or directories that contain other users' files\n",
+            names_text(chosen - purged, names));
     (void)fflush(stdout);
     return status ? complain(status, "%s", r->word) : EXIT_GOOD;
 }
@@ -473,11 +482,13 @@ static int set(struct run *r)
     bytes_release(&out);
     trash_top_close(&r->top);
     if (status == -ERR_PERMISSION)
-        return complain_text(EXIT_NOT_ALLOWED, "%s: only its owner and root may do that", r->word);
+        return complain_text(EXIT_NOT_ALLOWED,
+                             "%s: only the directory's owner or root can change its trash setting",
+                             r->word);
     if (status != 0)
         return complain(status, "%s", r->word);
-    text_print_line(stdout, "%s: what is removed there %s", r->word,
-                    is_on ? "goes into the trash" : "is gone at once");
+    text_print_line(stdout, "%s: files that are removed there %s", r->word,
+                    is_on ? "go to the trash" : "are deleted immediately");
     return EXIT_GOOD;
 }
 

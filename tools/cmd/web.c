@@ -61,8 +61,8 @@ static int serve(const char *cluster, const struct client_cluster *named,
     log_info("web.listening", "address=%s hint=\"for the token: cairn web --print-url\"",
              address_text);
     if (!sock_is_loopback(address))
-        log_warn("web.in_clear", "hint=\"no TLS: whoever reads the network sees the token; "
-                                 "use an ssh tunnel or a proxy with TLS\"");
+        log_warn("web.in_clear", "hint=\"no TLS: anyone who can capture network traffic can read "
+                                 "the token; use an ssh tunnel or a proxy with TLS\"");
     struct loop *loop = loop_create();
     loop_watch_signals(loop, on_signal, loop);
     struct watch *watch = watch_start(loop, cluster, named);

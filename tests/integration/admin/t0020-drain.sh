@@ -91,7 +91,7 @@ refuse "one that holds data is not removed" 7 "refused: .*c3" "$cairn" server re
 cp "$work/step.out" "$work/told"
 check "and the way is shown" grep -q "cairn server drain c3" "$work/told"
 refuse "nor forgotten by accident" 2 "data-loss" "$cairn" server forget c3
-refuse "nor while it is up" 7 "c3 is up, and can be emptied" "$cairn" server forget c3 --data-loss --yes
+refuse "nor while it is up" 7 "c3 is up, so you can drain it" "$cairn" server forget c3 --data-loss --yes
 
 refuse "what cannot be written is an error" 1 "standard output: " bash -c "'$cairn' status -o json > /dev/full"
 
@@ -99,8 +99,8 @@ refuse "what cannot be written is an error" 1 "standard output: " bash -c "'$cai
 check "drain, and wait until it is safe" timeout 300 bash -c "'$cairn' server drain c3 --wait > '$work/drain.out' 2> '$work/drain.err'"
 check "it says so" grep -q "c3 holds no needed data: SAFE TO POWER OFF" "$work/drain.out"
 check "progress was told" grep -qE "^d-[0-9]+ drain c3  100%" "$work/drain.err"
-check "it is drained" is c3 condition drained
-refuse "a drained one is not put into maintenance" 7 "it is drained" "$cairn" server maintenance c3
+check "a drained server needs no maintenance" is c3 condition drained
+refuse "a drained one is not put into maintenance" 7 "a drained server needs no maintenance" "$cairn" server maintenance c3
 check "every copy is there" all_copies
 check "health is quiet about it" timeout 20 "$cairn" health
 kill_nine c3; rm -rf "$D/c3/data"
@@ -133,9 +133,9 @@ refuse "nothing that undoes it is advised" 7 "cairn job resume $second" "$cairn"
 check "resume" "$cairn" job resume "$second"
 check "another limit" "$cairn" job set "$second" --bwlimit 32K
 refuse "the job owns it" 7 "is being drained by $second" "$cairn" server maintenance c4
-refuse "and no other has it" 7 "$second drains some of" "$cairn" server drain c4 c5
-refuse "no such job" 3 "no job is called" "$cairn" job cancel d-999
-refuse "the local cluster keeps it" 7 "still holds what is needed" timeout 60 "$cairn" dev remove-chunk --dir "$D" c4
+refuse "and no other has it" 7 "$second is already draining part of" "$cairn" server drain c4 c5
+refuse "no such job" 3 "no job named" "$cairn" job cancel d-999
+refuse "the local cluster keeps it" 7 "still holds data that the cluster needs" timeout 60 "$cairn" dev remove-chunk --dir "$D" c4
 check "cancel" "$cairn" job cancel "$second"
 wait $waiter
 check "the one that waits hears of it" test $? -eq 9
@@ -179,7 +179,7 @@ check "it counts as dead" wait_for 30 is c5 state down
 refuse "it is not removed just so" 7 "refused: .*c5" "$cairn" server remove c5
 refuse "nor forgotten without a word" 7 "no terminal to ask for" "$cairn" server forget c5 --data-loss
 cp "$work/step.out" "$work/told"
-check "which says what is lost" grep -q "shards, of 0 the last good one" "$work/told"
+check "which says what is lost" grep -q "shards with no other good copy: 0\." "$work/told"
 check "forgotten" "$cairn" server forget c5 --data-loss --yes
 check "all copies again" wait_for 120 all_copies
 check "it is gone" is c5 condition ""

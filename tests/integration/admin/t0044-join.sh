@@ -117,7 +117,7 @@ wait_for 30 grep -q 'key' "$work/n5.out"
 check "S14: the list of processes does not show the line" is_hidden
 wait $last
 check "S25: a port that is closed is named" grep -q '^cairn: 10.44.0.[1-4] cannot reach 10.44.0.5:7101' "$work/n5.out"
-check "S24: a cluster without files is given up" grep -q 'given up' "$work/n5.out"
+check "S24: a cluster without files is given up" grep -q 'set aside' "$work/n5.out"
 on n5 nft delete table inet wall
 check "n5 joins" run n5 join "$line"
 check "five servers" holds 'len(s["servers"]) == 5'
@@ -134,7 +134,7 @@ check "$goes is filled again" run n1 server activate "$goes"
 
 check "a client gets a line of its own" run n4 client add web1
 line_of "$work/n4.out" > "$work/client"
-refuse "which makes no server" 2 "for a client: give a mount point" $(at web1) "$cairn" join "$(cat "$work/client")"
+refuse "which makes no server" 2 "for a client, so you must specify a mount point" $(at web1) "$cairn" join "$(cat "$work/client")"
 check "it joins, and has the files" run web1 join "$(cat "$work/client")" /var/lib/mnt
 check "another client" run n4 client add web2 --read-only
 refuse "whose key does not come into use under a mount" 7 "key of another client" $(at web1) "$cairn" join "$(line_of "$work/n4.out")" /var/lib/mnt
@@ -143,7 +143,7 @@ check "the same command again does no harm" run web1 join - /var/lib/mnt < "$wor
 on web1 sed -i '2,$d' /etc/cairn/metaservers
 keeps_list() { on web1 "$cairn" status && [ "$(on web1 grep -c 7001 /etc/cairn/metaservers)" = 3 ]; }
 check "an old list of metaservers is brought up to date" wait_for 20 keeps_list
-refuse "it makes no line for others" 7 "has the key of a client" $(at web1) "$cairn" token
+refuse "it makes no line for others" 7 "has a client key" $(at web1) "$cairn" token
 on web1 bash -c 'head -c 20000000 /dev/urandom | tee /var/lib/mnt/file | sha256sum > /var/lib/sum; sync /var/lib/mnt/file'
 same() { on web1 bash -c 'echo 3 > /proc/sys/vm/drop_caches; sha256sum < /var/lib/mnt/file | cmp - /var/lib/sum'; }
 check "what was written is read" same
@@ -184,7 +184,7 @@ check "two mounts are at work" wait_for 30 both_work 100
 on n2 cat /etc/cairn/key > "$work/old"
 on web1 cat /etc/cairn/key > "$work/old-client"
 kill -STOP $(daemons n5)
-refuse "one server does not take the new key: both open" 5 '^cairn: n5 .*does not take the new key' $(at n2) "$cairn" key change --yes
+refuse "one server does not take the new key: both open" 5 '^cairn: n5 .*did not accept the new key' $(at n2) "$cairn" key change --yes
 refuse "which is no state to stay in" 1 'KEY_CHANGES' $(at n2) "$cairn" health
 refuse "and nobody joins meanwhile" 1 'change of the cluster key is in progress' $(at n5) bash -c 'mv /etc/cairn/key /etc/cairn/kept; "$@"; code=$?; mv /etc/cairn/kept /etc/cairn/key; exit $code' - "$cairn" join - < "$work/line"
 die n5

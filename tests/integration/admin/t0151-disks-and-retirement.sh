@@ -43,7 +43,7 @@ umount /mnt/b
 new_disk /mnt/c
 refuse "a disk is replaced on its own server" 7 "this machine is n2" on n2 cairn disk replace n1 /mnt/c
 refuse "and not by itself" 7 "still in use" on n1 cairn disk replace n1 /mnt/n1
-refuse "its path is not its name" 2 "name the old disk as n1" on n1 cairn disk replace /mnt/n1/cairn /mnt/c
+refuse "its path is not its name" 2 "specify the old disk by its name, n1" on n1 cairn disk replace /mnt/n1/cairn /mnt/c
 interrupt() { # PATTERN COMMAND...: kills it when it has said that
     "${@:2}" > "$work/said" 2>&1 &
     wait_for 60 grep "$1" "$work/said" && kill -9 $! || ! cat "$work/said"
@@ -66,11 +66,11 @@ chown cairn /mnt/n2/cairn/label
 check "the disk is back" wait_for 30 on n2 cairn disk add /mnt/n2
 check "and all is well" wait_for 60 on n1 cairn health
 
-refuse "two servers cannot keep three metaservers" 7 "too few servers" on n4 cairn server retire n2 n3
+refuse "two servers cannot keep three metaservers" 7 "too few running servers" on n4 cairn server retire n2 n3
 refuse "a machine takes no second metaserver" 7 "on one of: n4$" on n1 cairn server retire n3
 on n3 cairn offsite done > /dev/null && on n3 cairn client add web-n3 --watch --print-key > /dev/null
 check "the plan names the duties that end" eval "on n4 cairn server retire n3 --dry-run | grep -Pzo 'off-site backup, made by n3.*\n.*the dashboard'"
-check "and not those of others" eval "on n4 cairn server retire n2 --dry-run > '$work/said' && ! grep 'These end' '$work/said'"
+check "and not those of others" eval "on n4 cairn server retire n2 --dry-run > '$work/said' && ! grep 'The following will stop' '$work/said'"
 check "a retirement is interrupted at four metaservers" interrupt "4 voting metaservers" on n4 cairn server retire n3
 check "another machine finishes it" says "n3: SAFE TO POWER OFF" server retire n3
 check "the chunkserver says why it ends" wait_for 30 grep -Pzo '(?s)target.removed.* stop clean=yes' "$work/n3/lib/chunkserver.log"
@@ -81,4 +81,4 @@ power_off n2
 check "three metaservers are up" says '^meta +3/3 up' status
 check "each file is equal" on n1 sh -c "cairn cp -r cairn:/one/files '$work/back' && diff -r '$work/files' '$work/back'"
 check "one metaserver is removed by hand" on n1 cairn meta remove m5
-refuse "two do not become one" 7 "only 2 metaservers vote" on n3 cairn server retire n4
+refuse "two do not become one" 7 "only 2 metaservers are voting" on n3 cairn server retire n4

@@ -113,7 +113,7 @@ check "a drain of c2 begins before" wait_for 20 grep -q "draining c2" "$work/dra
 kill -HUP $server
 three_up() { targets_are c2.1=up c2.2=up c2.50=up; }
 check "and served after SIGHUP" wait_for 60 three_up
-again() { "$cairn" server drain c2 --cluster "$D" | tee /dev/stderr | grep -F '1 disk of c2 is not in it'; }
+again() { "$cairn" server drain c2 --cluster "$D" | tee /dev/stderr | grep -F '1 disk of c2 is not part of this job'; }
 check "the drain is still found by the server's name" again
 job=$(grep -o 'job d-[0-9]*' "$work/drain.out" | cut -c5-)
 check "the drain goes on without a limit" "$cairn" job set "$job" --cluster "$D" --bwlimit 0

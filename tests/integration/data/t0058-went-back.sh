@@ -52,7 +52,7 @@ check "and serves" has two 60
 "$cairn" dev kill all > /dev/null; rm -r "$D/c1/data"; mv "$work/wrong" "$D/c1/data"
 check "the wrong one comes a second time" start_alone
 check "and is found out again" health_says 'WENT_BACK  c1 .* 100 % of the data is not served'
-refuse "the other server is known to have the last good copies" 7 'of 16 the last good one' "$cairn" server forget c2 --data-loss
+refuse "the other server is known to have the last good copies" 7 'shards with no other good copy: 16\.' "$cairn" server forget c2 --data-loss
 up
 check "with the other server every file is as it was written" has two 60
 check "health still names the disk" health_says 'WENT_BACK  c1 was rolled back to an older state, and'

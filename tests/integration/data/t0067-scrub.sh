@@ -46,7 +46,7 @@ versions=$(replicas)
 refuse "the scrub names a file whose replicas differ with equal CRCs" 1 "replicas differ: /files/needle" "$cairn" scrub --wait
 check "health has an error" wait_for 20 says health "REPLICAS_DIFFER .* 1 chunk,"
 check "also after a restart" eval 'cluster_down && cluster_up && wait_for 60 all_copies && wait_for 20 says health REPLICAS_DIFFER'
-refuse "the check names the file, too" 1 "/files/needle +its copies differ" "$cairn" damage ls
+refuse "the check names the file, too" 1 "/files/needle +its replicas differ" "$cairn" damage ls
 check "both versions stay" test "$(replicas)" = "$versions" -a "$(replicas | uniq | wc -l)" = 2
 dd if="$work/files/needle" of="$M/files/needle" conv=notrunc,fsync status=none
 check "until the file is written again" wait_for 30 eval '"$cairn" damage ls && ! says health "REPLICAS_DIFFER|DAMAGED|CHECK_DUE"'
@@ -65,7 +65,7 @@ check "one scrub ends well" test "${PIPESTATUS[0]}" = 0
 check "all copies are in sync" wait_for 60 all_copies
 check "each is whole" are_whole
 
-check "a restart keeps the time of the last round" eval 'cluster_down && cluster_up && wait_for 20 says status "the last ended"'
+check "a restart keeps the time of the last round" eval 'cluster_down && cluster_up && wait_for 20 says status "the last pass ended"'
 check "and the warning" says health ROTTING
 check "all are in sync again" wait_for 60 all_copies
 python3 "$here/rot.py" "$D" 20 2 2 | sed 's/^/# /'

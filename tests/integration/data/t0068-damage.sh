@@ -41,7 +41,7 @@ holder=${away[0]#"$D"/} holder=${holder%%/*}
 check "the server is away" wait_for 20 says SERVER_DOWN
 rm "${away[1]}"
 refuse "the scrub says which disk it did not read" 6 "not scrubbed: $holder" "$cairn" scrub --wait
-refuse "the loss is not final" 1 "^/away .*not final" "$cairn" damage ls
+refuse "the loss is not final" 1 "^/away .*may be recoverable" "$cairn" damage ls
 refuse "so nothing is cut" 6 "^/away .*may still have" "$cairn" damage truncate --yes
 "$cairn" dev start "$holder" > /dev/null
 check "the server brings the file back" wait_for 30 cmp "$work/data" "$M/away"
@@ -77,7 +77,7 @@ check "the list is exact" equal "$(listed)" "$(unreadable)"
 refuse "locate shows the copies" 1 "c[123] .* 50,000 +bad blocks" "$cairn" file locate "$M/middle"
 refuse "truncate asks first" 7 "from 50013 to 50000" "$cairn" damage truncate
 check "all are in sync before the cut" wait_for 30 all_copies
-refuse "it cuts lost ends" 6 "4 files were cut" "$cairn" damage truncate --yes
+refuse "it cuts lost ends" 6 "4 files were truncated" "$cairn" damage truncate --yes
 check "to the last good byte" equal "$(cd "$M" && stat -c %s gone short far middle last | xargs)" "0 50000 67108864 50000 50000"
 check "the rest is listed" equal "$(listed)" "/last /middle "
 check "and only that is unreadable" equal "$(unreadable)" "/last /middle "

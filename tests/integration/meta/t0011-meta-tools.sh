@@ -63,7 +63,7 @@ sleep 0.5
 "$cairn" meta checkpoint --node "m$follower" --cluster "$D" > "$work/failed" 2>&1
 code=$?
 check "it says that no checkpoint was written" bash -c "cat '$work/failed'; [ $code = 1 -o $code = 3 ] &&
-    grep 'm$follower wrote no checkpoint' '$work/failed'"
+    grep 'm$follower could not write a checkpoint' '$work/failed'"
 refuse "health is an error" 2 "CHECKPOINT_FAILED  m$follower: .*free some space or replace the disk" \
     "$cairn" health --cluster "$D"
 check "ls marks it" bash -c "timeout 20 '$cairn' meta ls --cluster '$D' | grep -E '^m$follower .*FAILED'"
@@ -77,7 +77,7 @@ check "health is good again" wait_for 30 healthy
 leader=$(members "v['leader']")
 to=$(other_than "$leader")
 # It may be the one that was just started, which the leader refuses until it has heard it.
-check "m$to takes over" wait_for 20 bash -c "timeout 60 '$cairn' meta transfer m$to --cluster '$D' --timeout 30 | grep '^m$to leads'"
+check "m$to takes over" wait_for 20 bash -c "timeout 60 '$cairn' meta transfer m$to --cluster '$D' --timeout 30 | grep '^m$to is .* the leader'"
 check "it is the leader" test "$(members "v['leader']")" = "$to"
 check "again: nothing to do" bash -c "timeout 20 '$cairn' meta transfer m$to --cluster '$D' | grep already"
 check "writing goes on" bash -c "echo x > '$M/a/after' && sync '$M/a/after'"
@@ -119,7 +119,7 @@ refuse "a database in use" 2 'cairn fsck while the metaserver is running' "$insp
 # ---- fsck while the service goes on ----
 for i in $(seq 200); do echo "$i" > "$M/a/h$i"; done &
 writer=$!
-check "fsck during writes finds nothing" bash -c "timeout 60 '$cairn' fsck --cluster '$D' | tee '$work/i' && grep -q 'nothing is wrong' '$work/i'"
+check "fsck during writes finds nothing" bash -c "timeout 60 '$cairn' fsck --cluster '$D' | tee '$work/i' && grep -q 'no errors found' '$work/i'"
 check "the writes went on" wait $writer
 names_found() { timeout 60 "$cairn" fsck --cluster "$D" -o json | python3 -c "
 import json,sys

@@ -107,10 +107,10 @@ check "content is equal" diff -r "$source_tree" "$last"
 
 # R12: the majority is lost permanently, and one directory goes on alone: not by accident
 recover=("$cairn" meta recover --force-new-cluster)
-refuse "its daemon runs" 7 "m[356] runs" "${recover[@]}" --dir "$D" m3
+refuse "its daemon runs" 7 "m[356] is still running" "${recover[@]}" --dir "$D" m3
 refuse "something runs on its directory" 7 "nothing was changed: .*(another process|in use)" "${recover[@]}" --config "$D/m3/metaserver.conf" --yes-i-may-lose-data
 kill_nine m3
-refuse "others still answer" 7 "still reply: m5, m6" "${recover[@]}" --config "$D/m3/metaserver.conf" --yes-i-may-lose-data
+refuse "others still answer" 7 "still running: m5, m6" "${recover[@]}" --config "$D/m3/metaserver.conf" --yes-i-may-lose-data
 check "the others go on, and the chunkservers hear of it" wait_for 30 "$cairn" cp -q "$0" cairn:/lost --cluster "$D"
 kill_nine m6; rm -rf "$D/m6/data"
 kill_nine m5; mv "$D/m5/data" "$work/m5-old"
@@ -118,14 +118,14 @@ chown 1234 "$D/m3/data/log"
 refuse "another user's directory" 7 "belongs to user 1234" "${recover[@]}" --dir "$D" m3 --yes-i-may-lose-data
 chown 0 "$D/m3/data/log"
 refuse "say how" 2 "force-new-cluster" "$cairn" meta recover --dir "$D" m3
-refuse "say which" 2 "which metaserver" "${recover[@]}" --yes-i-may-lose-data
+refuse "say which" 2 "specify the metaserver" "${recover[@]}" --yes-i-may-lose-data
 refuse "an empty directory" 7 "contains no cluster" "${recover[@]}" --dir "$D" m6 --yes-i-may-lose-data
 check "which is not made" test ! -e "$D/m6/data"
-refuse "without a terminal it wants to be sure" 7 "no terminal to ask on" "${recover[@]}" --dir "$D" m3 < /dev/null
+refuse "without a terminal it wants to be sure" 7 "no terminal to ask" "${recover[@]}" --dir "$D" m3 < /dev/null
 cp "$work/step.out" "$work/told"
 check "it told what the directory holds" bash -c "
-    grep -qE 'holds entries up to [0-9,]+ of term [0-9]+' '$work/told' && grep -q LOST '$work/told' &&
-    grep -qE 'last change was made at 20' '$work/told' && grep -q 'm5 at .* does not answer' '$work/told'"
+    grep -qE 'last log entry: [0-9,]+ .term [0-9]+' '$work/told' && grep -q LOST '$work/told' &&
+    grep -qE 'last change was made at 20' '$work/told' && grep -q 'm5 at .* does not respond' '$work/told'"
 # The survivor may lack what the others agreed on at last, and whoever saw that says so.
 broken=${broken/other_history|/}
 on_terminal() { script -qec "timeout --foreground 60 $cairn meta recover --force-new-cluster --allow-silent --dir $D m3" /dev/null; }

@@ -33,7 +33,7 @@ refuse "but makes no keys" 7 "only a server can create keys" "$as" boss client a
 
 # S27: one that may only watch.
 check "a key that may only watch" add eye --watch
-refuse "it has no other rights besides" 2 "excludes" "$cairn" client add eye2 --watch --admin --cluster "$D"
+refuse "it has no other rights besides" 2 "cannot be combined" "$cairn" client add eye2 --watch --admin --cluster "$D"
 for words in status health "server ls" "target ls" "meta ls" "job ls" top "client ls" upgrade; do
     check "it may ask: $words" "$as" eye $words
 done
@@ -60,7 +60,7 @@ check "its mount ends" "$cairn" umount "$work/slip.mnt"
 
 # S23: a client with one directory. For it that is the root, and nothing else is there.
 mkdir "$M/full" && touch "$M/full/x"
-refuse "a directory with files is not closed for one client" 7 "has files in it" "$cairn" client add nas --only /full --cluster "$D"
+refuse "a directory with files is not closed for one client" 7 "already has files" "$cairn" client add nas --only /full --cluster "$D"
 check "one that is missing is made" add nas --only /backup
 refuse "none is made inside another" 7 "inside the export of another client" "$cairn" client add nas2 --only /backup/in --cluster "$D"
 check "the client works in it" "$as" nas mkdir cairn:/inside
@@ -79,7 +79,7 @@ refuse "a second name across its border is refused" 1 "cross-device" ln "$M/secr
 # A client that is taken away, while it has a file open.
 exec 7< "$work/reader.mnt/secret"
 "$cairn" client rm reader --cluster "$D" > "$work/rm.out"
-check "taken away, and all chunkservers know it" grep -q "1 session ended, 3 of 3 chunkservers know" "$work/rm.out"
+check "taken away, and all chunkservers know it" grep -q "1 session ended, 3 of 3 disks notified" "$work/rm.out"
 echo 3 > /proc/sys/vm/drop_caches
 if read -r -t 20 line <&7 2> /dev/null; then not_ok "its open file is closed to it ($line)"; else ok "its open file is closed to it"; fi
 exec 7<&-

@@ -44,7 +44,7 @@ check "he answers again" wait_for 30 grep -qs ' start name=c3' "$work/thief/log2
 check "his server is forgotten" "$cairn" server forget c3 --data-loss --yes
 has_one() { [ "$(wc -l < "$work/web1/key")" = 1 ]; }
 wait_for 20 has_one; cp "$work/web1/key" "$work/web1/before"
-refuse "a change without clients" 0 'No client gets it' "$cairn" key change --yes --no-clients
+refuse "a change without clients" 0 'No client will get the new key' "$cairn" key change --yes --no-clients
 check "gives the forgotten server no key" has_no_new_key thief
 check "nor the client" has_no_new_key web1
 check "which is shut out" not opens web1

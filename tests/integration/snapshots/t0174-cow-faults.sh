@@ -55,7 +55,7 @@ is_lost "but not its source" d/rotten
 is_lost "nor the snapshot" d/.snap/monday/rotten
 
 check "all are in sync before the cut" wait_for 60 all_copies
-refuse "damage truncate cannot repair all" 6 "2 files were cut" "$cairn" damage truncate --yes
+refuse "damage truncate cannot repair all" 6 "2 files were truncated" "$cairn" damage truncate --yes
 check "it cuts source and clone, and no snapshot" equal "$(stat -c %s "$M"/{,d/,d/.snap/monday/}gone | xargs)" "0 0 2097152"
 check "no damage is left without snapshot and source" eval 'drop d monday && rm "$M/d/rotten" && purge_trash && wait_for 60 "$cairn" damage ls'
 check "the metadata is sound" "$cairn" fsck

@@ -22,7 +22,7 @@ step "an open file of a removed snapshot never reads newer bytes" views removed_
 # ---- names and rights
 mkdir "$M/home" "$M/empty" && echo open > "$M/home/open" && install -m 600 "$0" "$M/home/secret"
 check "no snapshot is there at first" test ! -e "$second/home/.snap/one"
-check "the command says how long writers waited" eval '"$cairn" snapshot create "$M/home" one | grep "writers waited"'
+check "the command says how long writers waited" eval '"$cairn" snapshot create "$M/home" one | grep "writes were paused"'
 check "another mount sees it at once" equal "$(ls "$second/home/.snap")" one
 check "a name is not given twice" eval '! take home one && equal "$(snapshots_of home)" one'
 refuse "rm asks first" 7 "yes" "$cairn" snapshot rm "$M/home" one

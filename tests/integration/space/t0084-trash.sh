@@ -50,21 +50,21 @@ check "the trash is empty" equal "$(names) $(status_value trash.bytes)" "0 0"
 # ---- single files
 mkdir -p "$M/p/src" "$M/old" && for version in 1 2 3; do echo $version > "$M/p/src/new" && mv "$M/p/src/new" "$M/p/src/a"; done
 check "what a rename has replaced is listed" equal "$(listed "$M/p")" "$M/p/src/a $M/p/src/a"
-refuse "a restore replaces nothing" 6 "src/a: the name is in use" "$cairn" trash restore "$M/p/src/a"
+refuse "a restore replaces nothing" 6 "src/a: the name is already in use" "$cairn" trash restore "$M/p/src/a"
 check "the newest comes back elsewhere" sh -c "'$cairn' trash restore '$M/p/src/a' --to '$M/old' && grep -x 2 '$M/old/a'"
 id=$(trash ls --names "$M/p" | awk 'NR == 2 { print $1 }')
 echo b > "$M/p/src/b" && rm -r "$M/p"
 check "one version comes back by its id, with the directories above" trash restore cairn:/p/src/a --id "$id"
 check "and nothing else" equal "$(cd "$M/p" && find . -type f && cat src/a)" $'./src/a\n1'
 check "--since goes by the time of the removal" equal "$(listed "$M/p" --since 1h | wc -w) $(listed "$M/p" --since 1ms)" "2 "
-refuse "there is nothing to restore elsewhere" 3 "nothing of yours" "$cairn" trash restore "$M/old"
+refuse "there is nothing to restore elsewhere" 3 "none of your files" "$cairn" trash restore "$M/old"
 refuse "purge asks first" 7 "yes" "$cairn" trash purge "$M/p"
 refuse "an empty word is no path" 2 "is empty" env -C "$M" "$cairn" trash purge "" --yes
 check "purge" trash purge "$M/p" --yes
 mkdir -p "$M/made/again" && echo old | tee "$M/made/again/"{f,g,h} > /dev/null && rm -r "$M/made" && mkdir -p "$M/made/again"
 check "a file is found although its directory was made again" equal "$(listed "$M/made/again/f")" "$M/made/again/f"
 check "and comes back into the new one" sh -c "'$cairn' trash restore '$M/made/again/f' --to '$M/made/again' && grep old '$M/made/again/f'"
-check "a purge finds it too, and no other" equal "$(trash purge cairn:/made/again/g --yes) $(listed "$M/made/again/h")" "purged 1 name $M/made/again/h"
+check "a purge finds it too, and no other" equal "$(trash purge cairn:/made/again/g --yes) $(listed "$M/made/again/h")" "purged 1 entry $M/made/again/h"
 in_removed() { mkdir "$M/here" && cd "$M/here" && echo kept > f && rm -r "$M/here" && ! touch g && trash restore . && cd "$M/here" && touch g && grep kept f; }
 check "a working directory is removed, takes no file, and comes back" eval '(in_removed)'
 check "a mount that has just missed a name finds it" sh -c "rm '$M/here/f'; ! ls '$M/here/f' '$second/here/f'; '$cairn' trash restore '$M/here/f' && cat '$M/here/f' '$second/here/f'"

@@ -36,7 +36,7 @@ refuse "and still cannot read it" 1 "Permission denied" "$as" $bob cat "$M/home/
 check "he restores his file that she removed" "$as" $bob sh -c "cairn trash restore '$M/team' && grep plan '$M/team/bobs'"
 check "he purges all that he sees" "$as" $bob cairn trash purge "$M" --yes
 check "she restores her tree" "$as" $ann sh -c "cd '$M/home/ann' && cairn trash restore d && grep secret d/diary"
-refuse "only the owner turns the trash off" 4 "only its owner" "$as" $bob cairn trash off "$M/team"
+refuse "only the owner turns the trash off" 4 "owner or root can change" "$as" $bob cairn trash off "$M/team"
 
 # ---- parts of a mount
 mkdir "$M/part" "$work/part.mnt" && touch "$M/part/inside" "$M/outside" && rm "$M/part/inside" "$M/outside"
@@ -62,7 +62,7 @@ mkdir "$work/nas.mnt/d" && echo saved | tee "$work/nas.mnt/f" > "$work/nas.mnt/d
 check "sees its own trash, and nothing from before" equal "$(listed "$work/nas.mnt" "$cairn")" "d/ d/g f"
 check "also with its key" equal "$(listed cairn:/ env CAIRN_KEY="$(cat "$work/nas")" "$cairn")" "d/ d/g f"
 check "reaches nothing outside" python3 "$here/trash_forger.py" "$work/nas.mnt" "$("$cairn" trash ls "$M/outside" -o json)" 1
-refuse "nothing is restored into it from outside" 6 "border of an export" "$cairn" trash restore "$M/outside" --to "$M/backup"
+refuse "nothing is restored into it from outside" 6 "export boundary" "$cairn" trash restore "$M/outside" --to "$M/backup"
 check "it restores its files" sh -c "'$cairn' trash restore '$work/nas.mnt' && grep saved '$work/nas.mnt/f' '$M/backup/d/g'"
 check "a client whose root is nobody" mounted slip --squash-root
 check "sees nothing of root's" equal "$(listed "$work/slip.mnt" "$cairn")" ""

@@ -58,7 +58,7 @@ check "it ends" "$cairn" umount "$bound"
 
 step "du equals a walk" sums
 check "the sums equal a recount" "$cairn" fsck
-refuse "a limit is needed" 2 'which limit' "$cairn" quota set "$M/files"
+refuse "a limit is needed" 2 'specify a limit' "$cairn" quota set "$M/files"
 refuse "only a directory has a quota" 1 'not a directory' "$cairn" quota set "$M/free" --size 1G
 step "the depth of a tree is bounded" deep_tree
 check "the second mount ends" "$cairn" umount "$second"

@@ -71,13 +71,13 @@ check "the directories on the way are the owner's alone" equal "$(stat -c %u:%a 
 # ---- a part
 rm -r "$M/two" && trash purge "$M/two/photos/a" --yes > /dev/null
 check "one file of it is whole" trash restore "$M/two/photos/b/1"
-refuse "the tree is not" 6 "not whole.* 3 names" "$cairn" trash restore "$M/two"
+refuse "the tree is not" 6 "restore is incomplete.* 3 entries" "$cairn" trash restore "$M/two"
 check "the rest is back" equal "$(files "$M/two/photos")" "./b/1 ./b/2"
 mkdir -m 750 "$M/group" && touch "$M"/group/{old,f} && rm "$M/group/old" && rm -r "$M/group" && install -d -m 750 -g 1002 "$M/group"
 refuse "a directory of another group takes nothing" 6 "in use" "$cairn" trash restore "$M/group"
 check "each restore goes further back" eval 'chgrp 0 "$M/group" && trash restore "$M/group" && trash restore "$M/group" && ls "$M"/group/{old,f}'
 mkdir -p "$M/src/build" && trash off "$M/src/build" > /dev/null && touch "$M/src/build/f" && rm -r "$M/src"
-refuse "a directory without a trash is named" 6 "build: not whole" "$cairn" trash restore "$M/src"
+refuse "a directory without a trash is named" 6 "build: incomplete" "$cairn" trash restore "$M/src"
 mkdir -p "$M/again/src" && touch "$M/again/src/old" && rm -r "$M/again"
 mkdir -p "$M/again/src" && touch "$M/again/src/new" && rm "$M/again/src/new"
 check "the entries of a new directory do not hide those of the old one" eval 'trash ls --names "$M/again/src" | grep /src/$ &&

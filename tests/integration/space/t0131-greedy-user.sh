@@ -27,7 +27,7 @@ check "he never has more than his quota" as $bob python3 - "$M/bob" 18 "${LENGTH
 sed 's/^/# /' "$work/step.out"
 touch "$work/stop"
 check "none of her writes has failed" wait $writer
-refuse "his own files have gone, and a restore says so" 6 "not whole: lost for lack of space" "$cairn" trash restore "$M/bob/first"
+refuse "his own files have gone, and a restore says so" 6 "incomplete; purged early" "$cairn" trash restore "$M/bob/first"
 check "hers are all there" as $ann cairn trash restore --dry-run "$M/ann/thesis"
 
 "$cairn" trash purge "$M/bob" --yes > /dev/null

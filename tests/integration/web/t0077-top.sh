@@ -31,7 +31,7 @@ check "and in the log" logged 'name="e\x1b[2J\x0a\x22\xc2\x9b\xff<b>"'
 exec 7> "$busy/project/lock" && flock 7
 refuse "a lock is held" 1 "^held" bash -c "flock -n '$M/project/lock' true || ! echo held"
 refuse "evict asks first" 7 "nothing was changed" "$cairn" client evict hog < /dev/null
-refuse "and names nobody by guess" 3 "no session is called ho" "$cairn" client evict ho --yes
+refuse "and names nobody by guess" 3 "no session named ho" "$cairn" client evict ho --yes
 check "it ends the session" says "cairn client remove web" client evict hog --yes
 check "which frees the lock" wait_for 20 flock -n "$M/project/lock" true
 check "the leader has logged that" logged "name=\"hog\" mount=\"$busy\" by=leader"

@@ -19,7 +19,7 @@ n2_knows() { grep -q "$1" "$work/n2/lib/alert-state.json"; }
 all_is_told() { wait_for 60 eval '! grep -q "\"text\"" "$work"/n[12]/lib/alert-state.json' && empty_box; }
 
 check "four servers" servers_up n1 n2 n3 n4
-check "status says that nobody is told" says '^alerts +none' status
+check "status says that nobody is told" says '^alerts +not configured' status
 touch "$work/broken-n1"
 refuse "a test that fails sets nothing up" 1 "the relay refuses" on n1 cairn alert set --mail ann@example.org
 check "so there are no settings" test ! -e "$work/n1/etc/alert.json"

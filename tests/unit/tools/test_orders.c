@@ -189,7 +189,7 @@ static void a_disk_stays_a_disk(void)
     setup();
     add_job(17, JOB_RUNNING, 1, 1);
     CU_ASSERT_EQUAL(GIVE(command_target_drain.run, "c1"), EXIT_GOOD);
-    CU_ASSERT_TRUE(says("(it runs already)"));
+    CU_ASSERT_TRUE(says("(already running)"));
     CU_ASSERT_TRUE(says("cairn disk drain c1 --wait"));
     CU_ASSERT_FALSE(says("cairn server"));
 }
@@ -231,7 +231,7 @@ static void a_drain_is_not_undone(void)
     infos[0].state = JOB_PAUSED;
     CU_ASSERT_EQUAL(GIVE(command_server_remove.run, "c3"), EXIT_REFUSED);
     CU_ASSERT_TRUE(says("cairn job resume d-17"));
-    CU_ASSERT_FALSE(says("by itself"));
+    CU_ASSERT_FALSE(says("wait until"));
     job_count = 0; /* what it held is being made anew */
     CU_ASSERT_EQUAL(GIVE(command_server_remove.run, "c3"), EXIT_REFUSED);
     CU_ASSERT_TRUE(says("it does not like to"));
@@ -248,7 +248,7 @@ static void a_running_drain_is_found(void)
     CU_ASSERT_STRING_EQUAL(asked, "");
     CU_ASSERT_TRUE(says("d-17 (paused"));
     CU_ASSERT_TRUE(says("cairn job resume d-17"));
-    CU_ASSERT_FALSE(says("runs already"));
+    CU_ASSERT_FALSE(says("already running"));
     CU_ASSERT_TRUE(says("1 disk"));
     CU_ASSERT_EQUAL(GIVE(command_server_drain.run, "c1", "c2"), EXIT_GOOD);
     CU_ASSERT_STRING_EQUAL(asked, "start;");

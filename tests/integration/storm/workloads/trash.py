@@ -25,8 +25,8 @@ def judge_loss(workload, excuse, removed, *words):
 def restore(workload, client, name, removed):
     """Undoes a removal of that time. Raises Expected if the trash has not kept all of it, and OSError if the command fails otherwise."""
     done = client.cairn('trash', 'restore', workload.path(client, name), limit_s=workload.hang_s, is_quiet=True)
-    is_evicted = 'lost for lack of space' in done.stdout
-    is_gone = (done.returncode == NOT_FOUND and client.is_mounted()) or re.search('not whole: (?!lost for lack of space)', done.stdout)
+    is_evicted = 'incomplete; purged early' in done.stdout
+    is_gone = (done.returncode == NOT_FOUND and client.is_mounted()) or re.search('incomplete(; already expired|, because)', done.stdout)
     if is_evicted:
         judge_loss(workload, 'trash_evicted', removed, name, done.stdout)
     if is_gone:
@@ -34,7 +34,7 @@ def restore(workload, client, name, removed):
     if is_evicted or is_gone:
         raise Expected
     if done.returncode != 0:
-        raise OSError(errno.EDQUOT if 'does not fit the quota' in done.stdout else errno.EIO, f'trash restore: {done.stdout}')
+        raise OSError(errno.EDQUOT if 'would exceed the quota' in done.stdout else errno.EIO, f'trash restore: {done.stdout}')
 
 
 def entries(site, directory=''):
