@@ -75,8 +75,9 @@ static bool find_first(char ret_text[HOST_ADDRESS_SIZE])
 }
 
 /* Checks the address before the cluster learns it, because an unreachable metaserver would stay a
- * member. A machine's own name often resolves to loopback (/etc/hosts). */
-static int check_own(const struct host *h, struct err_text *why)
+ * member. A machine's own name often resolves to loopback (/etc/hosts). A name is replaced by its
+ * address, because the cluster compares those to tell which daemons share a machine. */
+static int resolve_own(struct host *h, struct err_text *why)
 {
     char text[CLIENT_ADDRESS_SIZE];
     struct sock_address address;
@@ -95,6 +96,8 @@ static int check_own(const struct host *h, struct err_text *why)
         status = sock_listen(&address, &fd, &problem);
     if (fd >= 0)
         (void)close(fd);
+    if (status == 0)
+        take_host(&address, h->address);
     return status == 0 ? 0
                        : err_set(ERR_CONFIG, why, "--address %.100s: %.100s\n  see: ip address",
                                  h->address, problem.text);
@@ -121,7 +124,7 @@ int host_find(const char *wanted, const char *toward, struct host *ret_host, str
         return err_set(ERR_CONFIG, why,
                        "cannot find an address at which other hosts can reach this machine; "
                        "specify one with --address");
-    return check_own(h, why);
+    return resolve_own(h, why);
 }
 
 void host_at(const struct host *h, unsigned port, char ret_text[CLIENT_ADDRESS_SIZE])

@@ -13,7 +13,9 @@ join() { on "$1" cairn join "$line" --address "$(address "$1")" "${@:2}"; }
 check "two servers" servers_up n1 n2
 small n3
 refuse "a small system disk gets no data" 7 "only for quorum: --metadata-only" on n3 cairn join "$line" --address "$(address n3)"
-check "it joins for the metadata" join n3 --metadata-only
+echo "$(address n3) third.test" > "$work/hosts" && mount --bind "$work/hosts" /etc/hosts
+check "it joins for the metadata, by a DNS name" on n3 cairn join "$line" --address third.test --metadata-only
+check "the cluster knows its IP address" says "^m3 .*$(address n3):" meta ls
 check "three vote, two have data" eval "says '^meta +3/3 up' status && says ' 2/2 servers up' status"
 check "it is listed by name" eval "wait_for 10 says '^n3 .* metadata-only' server ls && says '^m3 .* n3$' meta ls"
 check "upgrade counts three machines" says ' 3 of 3 servers' upgrade
