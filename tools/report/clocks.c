@@ -59,7 +59,8 @@ void health_judge_clocks(const struct msg_status_r *s, struct health_report *r)
     if (!clocks_find_skewed(s, &clock))
         return;
     (void)snprintf(text, sizeof text,
-                   "CLOCK_SKEW  the clock of %s is %s from that of the leader m%u; run NTP on both",
+                   "CLOCK_SKEW  the clock of %s differs by %s from the clock of the leader m%u; "
+                   "run NTP on both hosts",
                    clock.who, skew_text(clock.skew_ms, skew), s->leader);
     health_insert(r, r->cluster_lines++, "", HEALTH_WARN, text);
 }

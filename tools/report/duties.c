@@ -62,7 +62,7 @@ static void add_offsite(const struct msg_status_r *s, const struct target_set *s
             add(text,
                 "  the off-site backup, %s%s: move /etc/cairn/offsite.env to another server, "
                 "and enable cairn-offsite.timer there\n",
-                note.machine.size ? "made by " : "if it is made there",
+                note.machine.size ? "made by " : "if it runs there",
                 escape_text(note.machine, name, sizeof name));
 }
 
@@ -101,7 +101,7 @@ static void add_mounts(const struct msg_status_r *s, const struct target_set *se
     char label[TABLE_CELL_MAX];
     while (rec_session_info_next(&sessions, &one))
         if (one.mount.size > 0 && (has_address(s, set, one.address) || has_name(s, set, one.name)))
-            add(text, "  the mount %s, and any gateway on it: unmount it first\n",
+            add(text, "  the mount %s, and any gateway that uses it: unmount it first\n",
                 session_label(&one, label));
 }
 

@@ -112,8 +112,8 @@ static void judge_routes(const struct msg_status_r *s, const struct rec_target_s
     (void)snprintf(text, sizeof text, "%.*s", (int)t->relays.size, (const char *)t->relays.data);
     while ((host = strtok_r(at, " ", &at)) && (target = strtok_r(at, " ", &at)))
         add_single(r, target_name(s, (uint32_t)strtoul(target, NULL, 10), to), HEALTH_WARN,
-                   "BROKEN_PATH  %s does not reach %s, and is relayed by %s; look at the cable, "
-                   "the switch and the firewall between them",
+                   "BROKEN_PATH  %s cannot reach %s, so its traffic is relayed by %s; check the "
+                   "cable, the switch and the firewall between them",
                    host_name(s, host, from), to, server_name(s, t, via));
 }
 
@@ -125,27 +125,27 @@ static void judge_faults(const struct msg_status_r *s, const struct rec_target_s
         return;
     (void)target_name(s, t->target, name);
     if (t->slots_went_back > 0)
-        add_single(
-            r, name, HEALTH_ERR,
-            "WENT_BACK  %s was rolled back to an older state, so %s is not served; start the other "
-            "servers or put the right disk back; else: cairn disk accept %s --data-loss",
-            name, health_share(s, t->slots_went_back, count), name);
+        add_single(r, name, HEALTH_ERR,
+                   "WENT_BACK  %s was rolled back to an older state, so %s is unavailable; start "
+                   "the other servers, or put the correct disk back; if both are permanently lost, "
+                   "run: cairn disk accept %s --data-loss",
+                   name, health_share(s, t->slots_went_back, count), name);
     else if (t->faults & DISK_WENT_BACK)
         add_single(r, name, HEALTH_WARN,
-                   "WENT_BACK  %s was rolled back to an older state, and is repaired from the "
-                   "other copies; find out why, then: cairn disk accept %s",
+                   "WENT_BACK  %s was rolled back to an older state, and is being repaired from "
+                   "the other copies; find the cause, then run: cairn disk accept %s",
                    name, name);
     else if (t->faults & DISK_LACKED)
         add_single(r, name, HEALTH_WARN,
-                   "DISK_LACKED  %s has lost chunks that it had flushed, and may lack more; run: "
-                   "cairn scrub %s --wait; then: cairn disk accept %s",
+                   "DISK_LACKED  %s has lost chunks that it had flushed, and more may be missing; "
+                   "run: cairn scrub %s --wait; then run: cairn disk accept %s",
                    name, name, name);
     if (t->faults & DISK_ROTTED)
-        add_single(
-            r, name, HEALTH_WARN,
-            "ROTTING  data went bad on %s; run: cairn scrub %s --wait; then replace the disk: sudo "
-            "cairn disk replace %s DIRECTORY; or keep it: cairn disk accept %s",
-            name, name, name, name);
+        add_single(r, name, HEALTH_WARN,
+                   "ROTTING  silent corruption (bit rot) was found on %s; run: cairn scrub %s "
+                   "--wait; then replace the disk: sudo cairn disk replace %s DIRECTORY; or keep "
+                   "it: cairn disk accept %s",
+                   name, name, name, name);
 }
 
 static bool lacks_bytes(const struct wire_figures *f)
@@ -165,22 +165,22 @@ bool health_is_full(const struct wire_figures *f)
     return lacks_bytes(f) || is_at_reserve(f) || figures_inodes_percent(f) >= 90;
 }
 
-/* " of class ssd"; "" in a cluster without classes. */
-static const char *class_of(const struct msg_status_r *s, unsigned disk_class,
+const char *health_of_class(const struct msg_status_r *s, unsigned disk_class,
                             char ret_text[TEXT_SIZE])
 {
     (void)snprintf(ret_text, TEXT_SIZE, " of class %s", disk_class_name(disk_class));
     return s->classes.count > 0 || disk_class != CLASS_DEFAULT ? ret_text : "";
 }
 
-static void judge_targets(const struct msg_status_r *s, struct health_report *r)
+static void judge_targets(const struct msg_status_r *s, const struct msg_job_list_r *jobs,
+                          struct health_report *r)
 {
     struct slice cursor = s->targets.raw;
     struct rec_target_status t;
     while (rec_target_status_next(&cursor, &t)) {
         char name[TARGET_NAME_MAX], of_class[TEXT_SIZE];
         (void)snprintf(name, sizeof name, "%.*s", (int)t.name.size, (const char *)t.name.data);
-        health_judge_absence(s, &t, r);
+        health_judge_absence(s, jobs, &t, r);
         judge_faults(s, &t, r);
         if (t.state != TARGET_UP)
             continue; /* its figures are old */
@@ -188,19 +188,18 @@ static void judge_targets(const struct msg_status_r *s, struct health_report *r)
         if (t.admin != TARGET_DRAINING && lacks_bytes(&t.figures))
             add_single(r, name, HEALTH_WARN,
                        "NEARLY_FULL  %s is over 90 %% full, and writes to it will fail when only "
-                       "its reserve is left; delete files, or add a disk%s",
-                       name, class_of(s, t.disk_class, of_class));
+                       "its reserved space is left; delete files, or add a disk%s",
+                       name, health_of_class(s, t.disk_class, of_class));
         else if (t.admin != TARGET_DRAINING && is_at_reserve(&t.figures))
-            add_single(
-                r, name, HEALTH_WARN,
-                "NEARLY_FULL  %s has little more than its reserve left, and then takes nothing "
-                "new; delete files, or add a disk%s",
-                name, class_of(s, t.disk_class, of_class));
+            add_single(r, name, HEALTH_WARN,
+                       "NEARLY_FULL  %s is almost down to its reserved space, and will then accept "
+                       "no new data; delete files, or add a disk%s",
+                       name, health_of_class(s, t.disk_class, of_class));
         else if (t.admin != TARGET_DRAINING && health_is_full(&t.figures))
             add_single(r, name, HEALTH_WARN,
                        "NEARLY_FULL  %s has less than 10 %% of its inodes free, and each chunk "
-                       "needs one; delete files, or add a disk%s",
-                       name, class_of(s, t.disk_class, of_class));
+                       "needs an inode; delete files, or add a disk%s",
+                       name, health_of_class(s, t.disk_class, of_class));
     }
 }
 
@@ -228,7 +227,8 @@ void health_judge_jobs(const struct msg_status_r *s, const struct msg_job_list_r
         uint32_t blocked = job.slots_blocked > waiting ? job.slots_blocked - waiting : 0;
         if (job.state == JOB_RUNNING && blocked > 0)
             add(report, HEALTH_WARN,
-                "JOB_BLOCKED  %s (%.80s): %s %s cannot proceed; why: cairn job show %s --blocked",
+                "JOB_BLOCKED  %s (%.80s): %s %s cannot proceed; to see why, run: cairn job show %s "
+                "--blocked",
                 job_name(job.kind, job.job, name),
                 /* Users choose paths, and one could pass for advice. */
                 job.kind != JOB_COPIES  ? job_what(s, &job, what)
@@ -236,9 +236,9 @@ void health_judge_jobs(const struct msg_status_r *s, const struct msg_job_list_r
                 : job.goal == GOAL_WARM ? "warming"
                                         : "replicas",
                 text_count(blocked, count),
-                job.kind != JOB_COPIES  ? "shards"
-                : job.goal >= GOAL_COOL ? "chunks"
-                                        : "files",
+                job.kind != JOB_COPIES  ? text_plural(blocked, "shard", "shards")
+                : job.goal >= GOAL_COOL ? text_plural(blocked, "chunk", "chunks")
+                                        : text_plural(blocked, "file", "files"),
                 name);
     }
 }
@@ -256,8 +256,8 @@ static void judge_waiting(const struct msg_status_r *s, struct health_report *r)
             put_u32(&awaited, t.target);
     if (awaited.size > 0)
         add(r, HEALTH_ERR,
-            "WAITING  %s is not served until its copies are compared; start %.80s, "
-            "or see return_wait in: cairn config show",
+            "WAITING  %s is unavailable until its copies have been compared; start %.80s, or see "
+            "return_wait in: cairn config show",
             health_share(s, s->shards_waiting, count),
             targets_text(s, bytes_slice(&awaited), names));
     bytes_release(&awaited);
@@ -277,10 +277,11 @@ static void judge_unavailable(const struct msg_status_r *s, struct health_report
         add(r, HEALTH_ERR, "UNAVAILABLE  %s %s",
             health_share(s, s->shards_unavailable - s->shards_waiting, share),
             is_given_up && !may_return
-                ? "has too few parts, since their disks were forgotten; add disks; which files: "
-                  "cairn damage ls"
-                : "has its last good copy on a disk that is away, so programs that need it wait, "
-                  "and then fail; start its server, or mount it again");
+                ? "is unavailable, because too many of its erasure-coded parts were on disks that "
+                  "were forgotten; add disks; to list the affected files, run: cairn damage ls"
+                : "is unavailable, because its last good copy is on a disk that is offline; "
+                  "programs that need this data wait, and then fail; start the disk's server, or "
+                  "mount the disk again");
 }
 
 /* A lower bound, because each replica lists the chunk. The last report of a disk that is away still
@@ -301,22 +302,22 @@ static void judge_files(const struct msg_status_r *s, struct health_report *r)
     char age[TEXT_SIZE], count[TEXT_SIZE];
     if (checked.count > 0)
         add(r, HEALTH_ERR,
-            "DAMAGED  %s %s lost bytes%s at the check of %s ago; list them, and again after "
-            "restoring or deleting them: cairn damage ls; until then the disks keep old copies, "
-            "which take space",
+            "DAMAGED  %s %s lost bytes%s at the last check, %s ago; to list the files, run: cairn "
+            "damage ls; restore or delete them, and run the command again; until then, the disks "
+            "keep old copies, which use space",
             text_count(checked.count, count), text_plural(checked.count, "file had", "files had"),
-            differing_chunks(s) > 0 ? " or different replicas" : "",
+            differing_chunks(s) > 0 ? " or differing replicas" : "",
             text_duration(checked.age_ms, age));
     if (health_check_is_due(s, UINT64_MAX))
         add(r, HEALTH_WARN,
-            "CHECK_DUE  %s, so data may be missing, and the disks keep old copies, which take "
+            "CHECK_DUE  %s, so data may be missing, and the disks keep old copies, which use "
             "space; to find damaged files, run: cairn damage ls",
-            has_forgotten(s) || checked.count == 0 ? "servers lost power or were given up"
+            has_forgotten(s) || checked.count == 0 ? "servers lost power or were forgotten"
                                                    : "the last check is incomplete or outdated");
     else if (health_check_is_due(s, 2 * CHECK_EVERY_MS + 86400000))
         add(r, HEALTH_WARN,
-            "CHECK_DUE  no complete check of all files is recent; to find damaged files, run: "
-            "cairn damage ls");
+            "CHECK_DUE  no complete check of all files has run recently; to find damaged files, "
+            "run: cairn damage ls");
 }
 
 /* A new leader cannot tell yet whether the targets that it has not heard are alive. */
@@ -329,8 +330,8 @@ static void judge_new_leader(const struct msg_status_r *s, struct health_report 
         unheard += t.state == TARGET_UP && t.heard_ms == UINT32_MAX;
     if (unheard)
         add(r, HEALTH_WARN,
-            "NEW_LEADER  m%u has just become the leader, and does not know yet whether %u %s "
-            "there; ask again in a few seconds",
+            "NEW_LEADER  m%u has just become the leader, and does not know yet whether %u %s up; "
+            "try again in a few seconds",
             s->leader, unheard, text_plural(unheard, "disk is", "disks are"));
 }
 
@@ -341,13 +342,14 @@ static void judge_backup(const struct msg_status_r *s, struct health_report *r)
     struct health_note backup = health_note(s, NOTE_BACKUP);
     if (s->holds_deletes)
         add(r, HEALTH_WARN,
-            "DELETES_HELD  no space is freed and no schedule takes snapshots, as after a restore; "
-            "see what is lost: cairn damage ls; then: cairn meta restore --finish");
+            "DELETES_HELD  deletes and scheduled snapshots are suspended, as after a metadata "
+            "restore, so no space is freed; to see what is lost, run: cairn damage ls; then run: "
+            "cairn meta restore --finish");
     if (backup.age_ms > OLD_MS)
         add(r, HEALTH_WARN,
-            "BACKUP_OLD  the metadata was %s for %llu days; on a server see: journalctl -u "
-            "cairn-backup, or run: cairn meta backup DIRECTORY",
-            backup.is_written ? "not saved" : "never saved, and has existed",
+            "BACKUP_OLD  the metadata %s %llu days; on a server, see: journalctl -u cairn-backup, "
+            "or run: cairn meta backup DIRECTORY",
+            backup.is_written ? "has not been backed up for" : "has never been backed up in",
             (unsigned long long)(backup.age_ms / DAY_MS));
 }
 
@@ -357,11 +359,11 @@ static void judge_awaited(const struct msg_status_r *s, struct health_report *r)
     char name[NAME_SIZE];
     if (s->awaited_ms > LONG_MS)
         add(r, HEALTH_WARN,
-            "CLIENT_AWAITED  others have waited %llu s for files of the client %s; %s"
-            "to end its session and lose its unsent changes: cairn client evict %llu",
+            "CLIENT_AWAITED  other clients have waited %llu s for files that the client %s holds; "
+            "%sto end its session and discard its unsent changes, run: cairn client evict %llu",
             (unsigned long long)(s->awaited_ms / 1000),
             escape_text(s->awaited_client, name, sizeof name),
-            s->space_level >= SPACE_SHORT ? "free space on the metaservers, or " : "",
+            s->space_level >= SPACE_SHORT ? "free some space on the metaservers; or, " : "",
             (unsigned long long)s->awaited_session);
 }
 
@@ -372,8 +374,8 @@ static void judge_refused(const struct msg_status_r *s, struct health_report *r)
         (void)snprintf(more, sizeof more, " and %u more", s->clients_refused - 1);
     if (s->clients_refused > 0)
         add(r, HEALTH_WARN,
-            "CLIENT_REFUSED  the cluster refuses the release of %s (%s)%s; install that of the "
-            "servers there, and mount again; see: cairn upgrade",
+            "CLIENT_REFUSED  the cluster refuses the client %s (%s)%s because of its release; "
+            "install the same release as on the servers, and mount again; see: cairn upgrade",
             escape_text(s->refused_client, name, sizeof name),
             escape_text(s->refused_release, release, sizeof release), more);
 }
@@ -392,8 +394,8 @@ static void judge_shard_count(const struct msg_status_r *s, struct health_report
     if (r->targets_up >= DISKS_LEAST &&
         (uint64_t)s->shard_count * s->copies < (uint64_t)r->targets_up * SLOTS_LEAST)
         add(r, HEALTH_OK,
-            "FEW_SHARDS  %u shards are too few for %u disks, which will fill unevenly; add larger "
-            "disks, not more",
+            "FEW_SHARDS  %u shards are too few for %u disks, which will fill unevenly; expand the "
+            "cluster with larger disks instead of more disks",
             s->shard_count, r->targets_up);
 }
 
@@ -421,8 +423,7 @@ static void judge_differences(const struct msg_status_r *s, struct health_report
     if (count > 0)
         add(r, HEALTH_ERR,
             "REPLICAS_DIFFER  the scrub has found replicas with different bytes in at least %s %s, "
-            "and a read may get "
-            "the wrong ones; which files: cairn damage ls",
+            "so a read may return wrong data; to list the affected files, run: cairn damage ls",
             text_count(count, text), text_plural(count, "chunk", "chunks"));
 }
 
@@ -443,30 +444,68 @@ static void judge_unusable(const struct msg_status_r *s, struct health_report *r
         s->unusable_bytes <= s->room_total * layout_copies(s->room_layout) / 10)
         return;
     add(r, HEALTH_OK,
-        "UNEVEN  %s of the disks cannot be used: %.60s has too large a part of all, and the %u "
-        "copies of a file must stand apart; add a disk to %.60s, or add a server",
+        "UNEVEN  %s of raw capacity cannot be used, because %.60s has too large a share of the "
+        "total and the %u copies of a file must be in different failure domains; add a disk to "
+        "%.60s, or add a server",
         text_bytes(s->unusable_bytes, size),
         escape_text(server_of(s, s->largest_target), largest, sizeof largest),
         layout_copies(s->room_layout),
         escape_text(server_of(s, s->smallest_target), smallest, sizeof smallest));
 }
 
+static bool has_disk_of_class(const struct msg_status_r *s, unsigned disk_class)
+{
+    struct rec_target_status t;
+    for (struct slice at = s->targets.raw; rec_target_status_next(&at, &t);)
+        if (t.disk_class == disk_class && t.state == TARGET_UP)
+            return true;
+    return false;
+}
+
+/* While deletes are held, the leader keeps every table of the backup. The status does not say
+ * whether files still use it, so the line names both cases. */
 static void judge_unformed(const struct msg_status_r *s, struct health_report *r)
 {
     char of_class[TEXT_SIZE];
-    if (s->layout_unformed && *class_of(s, layout_class(s->layout_unformed), of_class))
+    unsigned disk_class = layout_class(s->layout_unformed);
+    bool has_class = s->layout_unformed && *health_of_class(s, disk_class, of_class);
+    if (has_class && s->holds_deletes && !has_disk_of_class(s, disk_class))
+        add(r, HEALTH_ERR,
+            "TOO_FEW_SERVERS  the restored metadata refers to disks%s, but none is up; if no file "
+            "uses that class any more, this error clears when you run: cairn meta restore "
+            "--finish; otherwise start or add disks%s",
+            of_class, of_class);
+    else if (has_class)
         add(r, HEALTH_ERR,
             "TOO_FEW_SERVERS  files with %s cannot be written; start or add disks%s, or choose "
-            "other disks or fewer replicas: cairn storage set",
+            "another class or fewer replicas with: cairn storage set",
             layout_text(s->layout_unformed).text, of_class);
     else if (s->layout_unformed && s->shards_full + s->shards_under > 0)
         add(r, HEALTH_ERR,
             "TOO_FEW_SERVERS  files with %s cannot be written; start or add chunkservers, or set "
-            "fewer: cairn replicas set",
+            "fewer replicas with: cairn replicas set",
             layout_text(s->layout_unformed).text);
 }
 
-void health_judge(const struct msg_status_r *s, struct health_report *ret_report)
+static void judge_lost(const struct msg_status_r *s, struct health_report *r)
+{
+    char count[TEXT_SIZE];
+    if (r->figures.lost_chunks)
+        add(r, HEALTH_ERR,
+            "LOST  %s %s bytes that no %s; to list the affected files, run: cairn damage ls",
+            text_count(r->figures.lost_chunks, count),
+            s->cold_bytes > 0
+                ? text_plural(r->figures.lost_chunks, "chunk or part has", "chunks or parts have")
+                : text_plural(r->figures.lost_chunks, "chunk has", "chunks have"),
+            s->shards_under + s->shards_unavailable > 0
+                ? "up-to-date server has, so reading them fails; start all servers first, because "
+                  "one of them may have the data"
+                : "server has, so reading them fails; restore the files from a backup, or delete "
+                  "them and run cairn trash purge");
+}
+
+void health_judge_with_jobs(const struct msg_status_r *s, const struct msg_job_list_r *jobs,
+                            struct health_report *ret_report)
 {
     struct health_report *r = ret_report;
     char count[TEXT_SIZE];
@@ -481,31 +520,21 @@ void health_judge(const struct msg_status_r *s, struct health_report *ret_report
     judge_differences(s, r);
     if (s->key_changes)
         add(r, HEALTH_WARN,
-            "KEY_CHANGES  a change of the key is not finished, so the old key stays valid; run: "
-            "sudo cairn key "
-            "change");
+            "KEY_CHANGES  a key rotation is not finished, so the old key is still valid; to finish "
+            "it, run: sudo cairn key change");
     if (s->vanished)
         add(r, HEALTH_WARN,
-            "STORM  %u %s away at once, so no copies are rebuilt; start their servers", s->vanished,
-            text_plural(s->vanished, "disk is", "disks are"));
-    if (r->figures.lost_chunks)
-        add(r, HEALTH_ERR, "LOST  %s %s bytes that no server %s; which files: cairn damage ls",
-            text_count(r->figures.lost_chunks, count),
-            s->cold_bytes > 0
-                ? text_plural(r->figures.lost_chunks, "chunk or part has", "chunks or parts have")
-                : text_plural(r->figures.lost_chunks, "chunk has", "chunks have"),
-            s->shards_under + s->shards_unavailable > 0
-                ? "in sync has, reading them is an error; start all servers first, one may have "
-                  "them"
-                : "has, reading them is an error; restore their files from a backup, or delete "
-                  "them, also with cairn trash purge");
+            "STORM  %u %s offline at the same time, so rebuilding is suspended; start their "
+            "servers",
+            s->vanished, text_plural(s->vanished, "disk is", "disks are"));
+    judge_lost(s, r);
     judge_files(s, r);
     judge_waiting(s, r);
     judge_unavailable(s, r);
     judge_unformed(s, r);
     if (s->slots_no_room)
         add(r, HEALTH_WARN,
-            "NO_ROOM  %s %s missing, and no server that could take %s has free space; delete "
+            "NO_ROOM  %s %s missing, and no server that could store %s has free space; delete "
             "files, or add a disk",
             text_count(s->slots_no_room, count),
             text_plural(s->slots_no_room, "copy is", "copies are"),
@@ -513,7 +542,8 @@ void health_judge(const struct msg_status_r *s, struct health_report *ret_report
     if (s->shards_too_near)
         add(r, HEALTH_WARN,
             "TOO_NEAR  %s has copies on one server, or in one rack or zone, so one failure can "
-            "take them all; the leader moves them apart if the other servers have free space%s%s",
+            "destroy them all; rebalancing separates the copies if the other servers have free "
+            "space%s%s",
             health_share(s, s->shards_too_near, count),
             s->classes.count > 0 ? " in that class of disks" : "",
             s->holds_deletes && s->cold_bytes > 0
@@ -521,12 +551,12 @@ void health_judge(const struct msg_status_r *s, struct health_report *ret_report
                 : "");
     if (s->shards_full + s->shards_under + s->shards_unavailable == 0)
         add(r, HEALTH_WARN,
-            "NOT_FORMED  no file can be written until enough chunkservers have joined; start them, "
-            "or add one: sudo cairn token");
+            "NOT_FORMED  no file can be written until enough chunkservers have joined; start the "
+            "chunkservers, or add one with: sudo cairn token");
     if (s->trash_early_ns != 0 && s->time_ns - s->trash_early_ns < INT64_C(3600) * 1000000000)
         add(r, HEALTH_WARN,
-            "TRASH_SHORT  space is short, so removed files have left the trash early; delete "
-            "files, add a disk, or set a shorter time: cairn config set trash_keep");
+            "TRASH_SHORT  free space is low, so files were purged from the trash early; delete "
+            "files, add a disk, or shorten the retention with: cairn config set trash_keep");
     judge_backup(s, r);
     health_judge_offsite(s, r);
     health_judge_senders(s, r);
@@ -534,6 +564,12 @@ void health_judge(const struct msg_status_r *s, struct health_report *ret_report
     health_judge_clocks(s, r);
     health_judge_quotas(s, r);
     health_judge_snapshots(s, r);
-    judge_targets(s, r);
+    judge_targets(s, jobs, r);
     health_judge_copies(s, is_on_purpose, r);
+    health_judge_jobs(s, jobs, r);
+}
+
+void health_judge(const struct msg_status_r *s, struct health_report *ret_report)
+{
+    health_judge_with_jobs(s, &(struct msg_job_list_r){.jobs = {.count = 0}}, ret_report);
 }

@@ -32,13 +32,16 @@ struct health_report {
 /* Builds the report from a status. A target that is in maintenance or drained raises no alarm. The
  * caller releases the report. */
 void health_judge(const struct msg_status_r *s, struct health_report *ret_report);
+/* The same, but it also names the job that replaces a disk, and adds health_judge_jobs. */
+void health_judge_with_jobs(const struct msg_status_r *s, const struct msg_job_list_r *jobs,
+                            struct health_report *ret_report);
 /* The parts of health_judge about metaservers, quotas and snapshots. */
 void health_judge_metas(const struct msg_status_r *s, struct health_report *report);
 void health_judge_quotas(const struct msg_status_r *s, struct health_report *report);
 void health_judge_snapshots(const struct msg_status_r *s, struct health_report *report);
 /* The part about a target that is down, failed, hung or slow. */
-void health_judge_absence(const struct msg_status_r *s, const struct rec_target_status *t,
-                          struct health_report *report);
+void health_judge_absence(const struct msg_status_r *s, const struct msg_job_list_r *jobs,
+                          const struct rec_target_status *t, struct health_report *report);
 /* The part about missing copies. It comes last, because it joins the line of a sole cause.
  * `is_on_purpose`: all that are away are in maintenance, or drained. */
 void health_judge_copies(const struct msg_status_r *s, bool is_on_purpose,
@@ -65,6 +68,13 @@ bool health_is_absorbed(const struct msg_status_r *now, const struct health_line
 /* "42 % of the data", for so many shards. Rounded up, so that one is not 0 %. Returns `ret_text`.
  */
 const char *health_share(const struct msg_status_r *s, uint64_t shards, char ret_text[TEXT_SIZE]);
+/* The one figure for degraded data, which is that of the worst state: "3 % of the data is
+ * degraded". Returns `ret_text`. */
+enum { HEALTH_DEGRADED_SIZE = TEXT_SIZE + 40 };
+const char *health_degraded_text(const struct msg_status_r *s, char ret_text[HEALTH_DEGRADED_SIZE]);
+/* " of class ssd"; "" in a cluster without classes. */
+const char *health_of_class(const struct msg_status_r *s, unsigned disk_class,
+                            char ret_text[TEXT_SIZE]);
 void health_release(struct health_report *report);
 /* At most HEALTH_PRINTED_MAX lines, and how many are missing. `first` and `next` begin the lines.
  */

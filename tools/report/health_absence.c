@@ -6,6 +6,7 @@
 
 #include "tools/cli/text.h"
 #include "tools/report/health.h"
+#include "tools/report/job_text.h"
 #include "tools/report/server_text.h"
 
 #include "common/base/banned.h"
@@ -75,18 +76,21 @@ static bool is_anything_lost(const struct msg_status_r *s)
 static const char *rebuild_phrase(const struct msg_status_r *s, const struct rec_target_status *t,
                                   char ret_text[PHRASE_SIZE])
 {
-    char time[TEXT_SIZE];
+    char time[TEXT_SIZE], of_class[TEXT_SIZE];
     if (t->slots == 0 && is_anything_lost(s))
-        return "it may have what is lost";
+        return "it may hold data that the cluster has lost";
     if (t->slots == 0 && s->shards_under == 0)
-        return "other disks have all its copies";
+        return "all its data has been rebuilt on other disks";
     if (s->vanished)
-        return "its copies wait for it";
-    if (t->slots_blocked > 0)
-        return "no other server can take its copies";
+        return "rebuilding is suspended";
+    if (t->slots_blocked > 0) {
+        (void)snprintf(ret_text, PHRASE_SIZE, "no other disk%s can store its copies",
+                       health_of_class(s, t->disk_class, of_class));
+        return ret_text;
+    }
     if (t->rebuild_in_ms == 0 || t->slots == 0)
-        return s->shards_unavailable ? "its copies are being rebuilt where another one is up"
-                                     : "its copies are being rebuilt";
+        return s->shards_unavailable ? "its data is being rebuilt wherever another copy is online"
+                                     : "its data is being rebuilt";
     (void)snprintf(ret_text, PHRASE_SIZE, "rebuilding starts in %s",
                    text_duration(t->rebuild_in_ms, time));
     return ret_text;
@@ -111,12 +115,13 @@ static void judge_maintenance(const struct rec_target_status *t, const char *nam
     char left[TEXT_SIZE];
     if (t->admin_left_ms)
         add(r, name, HEALTH_OK, true,
-            "MAINTENANCE  %s is away%s; its copies wait for it for %s more, then they are rebuilt",
+            "MAINTENANCE  %s is offline for maintenance%s; rebuilding starts in %s unless it "
+            "returns",
             name, with, text_duration(t->admin_left_ms, left));
     else
         add(r, name, HEALTH_OK, true,
-            "MAINTENANCE  %s is away%s; its copies wait for it until: cairn server maintenance %s "
-            "--end",
+            "MAINTENANCE  %s is offline for maintenance%s; its data is not rebuilt until you run: "
+            "cairn server maintenance %s --end",
             name, with, name);
 }
 
@@ -135,6 +140,8 @@ static void judge_server(const struct msg_status_r *s, const struct rec_target_s
             return;
         sum.slots += other.slots;
         sum.slots_blocked += other.slots_blocked;
+        if (other.slots_blocked > 0)
+            sum.disk_class = other.disk_class;
         if (other.heard_ms < sum.heard_ms) {
             sum.heard_ms = other.heard_ms;
             sum.rebuild_in_ms = other.rebuild_in_ms;
@@ -156,10 +163,59 @@ static void judge_server(const struct msg_status_r *s, const struct rec_target_s
             is_needed ? "" : ", or run: sudo cairn server retire ", is_needed ? "" : name);
 }
 
-static void judge_disk(const struct msg_status_r *s, const struct rec_target_status *t,
-                       const char *name, struct health_report *r)
+/* The drain of this disk that has not ended. */
+static bool find_drain(const struct msg_job_list_r *jobs, uint32_t target,
+                       struct rec_job_info *ret_job)
+{
+    struct rec_job_info job;
+    uint32_t drained;
+    for (struct slice at = jobs->jobs.raw; rec_job_info_next(&at, &job);) {
+        if (job.kind != JOB_DRAIN || (job.state != JOB_RUNNING && job.state != JOB_PAUSED))
+            continue;
+        for (struct wire_in in = wire_in_of(job.targets); get_u32(&in, &drained);)
+            if (drained == target) {
+                *ret_job = job;
+                return true;
+            }
+    }
+    return false;
+}
+
+/* `cairn disk replace` adds a disk and drains the old one, and the cluster records no link between
+ * them. So the successor is known only if it is mounted where the old disk was. 0 = none. */
+static uint32_t successor_of(const struct msg_status_r *s, const struct rec_target_status *old)
+{
+    struct rec_target_status t;
+    for (struct slice at = s->targets.raw; rec_target_status_next(&at, &t);)
+        if (t.state == TARGET_UP && is_same_server(&t, old) && t.directory.size > 0 &&
+            slice_equal(t.directory, old->directory))
+            return t.target;
+    return 0;
+}
+
+/* The operator has acted already, so the line must not advise a replacement. */
+static void judge_replacement(const struct msg_status_r *s, const struct rec_target_status *t,
+                              const char *name, const struct rec_job_info *drain,
+                              struct health_report *r)
+{
+    char disk[PHRASE_SIZE], rebuild[PHRASE_SIZE], job[JOB_NAME_MAX], new_name[TARGET_NAME_MAX];
+    uint32_t successor = successor_of(s, t);
+    bool has_failed = t->state == TARGET_FAILED, is_paused = drain->state == JOB_PAUSED;
+    (void)job_name(drain->kind, drain->job, job);
+    add(r, name, HEALTH_WARN, true, "%s  %s %s, and is being %s%s (job %s); %s; %s %s",
+        has_failed ? "DISK_FAILED" : "DISK_DOWN", disk_phrase(t, disk),
+        has_failed ? "has failed" : "is offline", successor ? "replaced by " : "drained",
+        successor ? target_name(s, successor, new_name) : "", job, rebuild_phrase(s, t, rebuild),
+        is_paused ? "the job is paused, so run: cairn job resume"
+                  : "to see the progress, run: cairn job show",
+        job);
+}
+
+static void judge_disk(const struct msg_status_r *s, const struct msg_job_list_r *jobs,
+                       const struct rec_target_status *t, const char *name, struct health_report *r)
 {
     char disk[PHRASE_SIZE], rebuild[PHRASE_SIZE];
+    struct rec_job_info drain;
     struct slice place = disk_place(t);
     bool has_failed = t->state == TARGET_FAILED;
     if (place.size == t->directory.size) /* not where `target replace` would put a target */
@@ -168,14 +224,16 @@ static void judge_disk(const struct msg_status_r *s, const struct rec_target_sta
         judge_maintenance(t, name, "", r);
     else if (!has_failed && is_anything_lost(s))
         add(r, name, HEALTH_WARN, true,
-            "DISK_DOWN  %s is away, but its server is up; %s; mount it again", disk_phrase(t, disk),
-            rebuild_phrase(s, t, rebuild));
+            "DISK_DOWN  %s is offline, but its server is up; %s; mount it again",
+            disk_phrase(t, disk), rebuild_phrase(s, t, rebuild));
+    else if (find_drain(jobs, t->target, &drain))
+        judge_replacement(s, t, name, &drain, r);
     else
         add(r, name, HEALTH_WARN, true,
             "%s  %s %s; %s; mount %sa new disk, and run on its server: sudo cairn disk replace "
             "%s %.*s",
             has_failed ? "DISK_FAILED" : "DISK_DOWN", disk_phrase(t, disk),
-            has_failed ? "has failed" : "is away, but its server is up",
+            has_failed ? "has failed" : "is offline, but its server is up",
             rebuild_phrase(s, t, rebuild), has_failed ? "" : "it again; or mount ", name,
             (int)place.size, (const char *)place.data);
 }
@@ -186,9 +244,9 @@ static void judge_hang(const struct msg_status_r *s, const struct rec_target_sta
     char disk[PHRASE_SIZE], rebuild[PHRASE_SIZE], time[TEXT_SIZE];
     bool is_out = t->pace == PACE_ASIDE || t->state == TARGET_DOWN;
     add(r, name, HEALTH_WARN, is_out,
-        "DISK_HANGS  %s has completed nothing for %s; %s; look at the disk and at the kernel's log",
+        "DISK_HANGS  %s has completed no I/O for %s; %s; check the disk and the kernel log",
         disk_phrase(t, disk), text_duration(t->hang_ms + (uint64_t)t->heard_ms, time),
-        is_out ? rebuild_phrase(s, t, rebuild) : "writes to it wait");
+        is_out ? rebuild_phrase(s, t, rebuild) : "writes to it are stalled");
 }
 
 static void judge_start(const struct rec_target_status *t, const char *name,
@@ -201,7 +259,7 @@ static void judge_start(const struct rec_target_status *t, const char *name,
             disk_phrase(t, disk), t->scan_percent);
     else
         add(r, name, t->admin == TARGET_MAINTENANCE ? HEALTH_OK : HEALTH_WARN, true,
-            "DISK_STARTING  %s is loading its index; that takes a few minutes at most",
+            "DISK_STARTING  %s is loading its index; this takes a few minutes at most",
             disk_phrase(t, disk));
 }
 
@@ -216,19 +274,19 @@ static void judge_pace(const struct msg_status_r *s, const struct rec_target_sta
         if (other.state == TARGET_UP && other.pace == t->pace && is_same_server(&other, t))
             return;
     add(r, server_name(s, t, name), HEALTH_WARN, t->pace == PACE_ASIDE,
-        "SLOW  %s (%.*s) is much slower than the others, %s; look at its network and disks", name,
-        (int)t->address.size, (const char *)t->address.data,
-        t->pace == PACE_ASIDE ? "which take over its work where they can"
-                              : "but not alone, so it stays in use");
+        "SLOW  %s (%.*s) is much slower than the other servers, %s; check its network and disks",
+        name, (int)t->address.size, (const char *)t->address.data,
+        t->pace == PACE_ASIDE ? "so clients fail over to them where possible"
+                              : "but stays in use because several servers are slow");
 }
 
-void health_judge_absence(const struct msg_status_r *s, const struct rec_target_status *t,
-                          struct health_report *r)
+void health_judge_absence(const struct msg_status_r *s, const struct msg_job_list_r *jobs,
+                          const struct rec_target_status *t, struct health_report *r)
 {
     char name[TARGET_NAME_MAX];
     (void)snprintf(name, sizeof name, "%.*s", (int)t->name.size, (const char *)t->name.data);
     if (t->state == TARGET_FAILED || (is_missed(t) && server_is_up(s, t)))
-        judge_disk(s, t, name, r);
+        judge_disk(s, jobs, t, name, r);
     else if (is_missed(t))
         judge_server(s, t, r);
     else if (t->state == TARGET_DOWN && t->start_phase)
@@ -241,46 +299,51 @@ void health_judge_absence(const struct msg_status_r *s, const struct rec_target_
 
 /* ---- missing copies ---- */
 
-static const char *copies_phrase(const struct msg_status_r *s, char ret_text[PHRASE_SIZE])
+const char *health_degraded_text(const struct msg_status_r *s, char ret_text[HEALTH_DEGRADED_SIZE])
 {
     char share[TEXT_SIZE];
     (void)health_share(s, s->shards_last_copy ? s->shards_last_copy : s->shards_under, share);
-    (void)snprintf(ret_text, PHRASE_SIZE, "%s %s", share,
-                   s->shards_last_copy ? "has one copy left" : "lacks a copy");
+    (void)snprintf(ret_text, HEALTH_DEGRADED_SIZE, "%s %s", share,
+                   s->shards_last_copy ? "has one copy left (no redundancy)" : "is degraded");
     return ret_text;
 }
 
-static const char *healing_phrase(const struct msg_status_r *s)
+static const char *healing_phrase(const struct msg_status_r *s, char ret_text[PHRASE_SIZE])
 {
+    char of_class[TEXT_SIZE];
     struct rec_target_status t;
     bool waits = s->vanished != 0;
     for (struct slice at = s->targets.raw; !s->vanished && rec_target_status_next(&at, &t);) {
-        if (t.slots_blocked > 0 && t.state != TARGET_UP && t.admin != TARGET_DRAINING)
-            return "no server can take some of the missing copies; start or add one, or set fewer "
-                   "replicas";
+        if (t.slots_blocked > 0 && t.state != TARGET_UP && t.admin != TARGET_DRAINING) {
+            (void)snprintf(ret_text, PHRASE_SIZE,
+                           "no server can store some of the missing copies; start or add a server "
+                           "with a disk%s, or set fewer replicas",
+                           health_of_class(s, t.disk_class, of_class));
+            return ret_text;
+        }
         waits |= t.slots > 0 &&
                  (t.rebuild_in_ms > 0 || (t.state == TARGET_DOWN && t.admin == TARGET_MAINTENANCE));
     }
-    return waits              ? "the missing copies wait for the disks that are away"
-           : s->slots_no_room ? "the missing copies wait for free space"
-                              : "the missing copies are being made";
+    return waits              ? "rebuilding is waiting for the disks that are offline"
+           : s->slots_no_room ? "rebuilding is waiting for free space"
+                              : "the missing copies are being rebuilt";
 }
 
 static void describe_alone(const struct msg_status_r *s, char ret_text[HEALTH_LINE_MAX])
 {
     struct rec_target_status t;
     struct bytes holders = {0};
-    char names[TARGETS_TEXT_MAX], copies[PHRASE_SIZE];
+    char names[TARGETS_TEXT_MAX], healing[PHRASE_SIZE], copies[HEALTH_DEGRADED_SIZE];
     for (struct slice at = s->targets.raw; rec_target_status_next(&at, &t);)
         if (t.slots_last > 0)
             put_u32(&holders, t.target);
     if (s->shards_last_copy)
         (void)snprintf(ret_text, HEALTH_LINE_MAX, "LAST_COPY  %s; do not stop %.140s; %s",
-                       copies_phrase(s, copies), targets_text(s, bytes_slice(&holders), names),
-                       healing_phrase(s));
+                       health_degraded_text(s, copies),
+                       targets_text(s, bytes_slice(&holders), names), healing_phrase(s, healing));
     else
         (void)snprintf(ret_text, HEALTH_LINE_MAX, "UNDER_REPLICATED  %s; %s",
-                       copies_phrase(s, copies), healing_phrase(s));
+                       health_degraded_text(s, copies), healing_phrase(s, healing));
     bytes_release(&holders);
 }
 
@@ -288,11 +351,12 @@ static void describe_alone(const struct msg_status_r *s, char ret_text[HEALTH_LI
 static struct health_line join_cause(const struct msg_status_r *s, struct health_report *r,
                                      unsigned at)
 {
-    char copies[PHRASE_SIZE];
+    char copies[HEALTH_DEGRADED_SIZE];
     struct health_line *cause = &r->lines[at], line = *cause;
     size_t size = strcspn(cause->text, ";");
-    (void)snprintf(line.text + size, sizeof line.text - size, "; %s%s%s", copies_phrase(s, copies),
-                   s->shards_last_copy ? ", so stop no other server" : "", cause->text + size);
+    (void)snprintf(
+        line.text + size, sizeof line.text - size, "; %s%s%s", health_degraded_text(s, copies),
+        s->shards_last_copy ? ", so do not stop another server" : "", cause->text + size);
     memmove(cause, cause + 1, (--r->line_count - at) * sizeof *cause);
     return line;
 }

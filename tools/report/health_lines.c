@@ -65,6 +65,6 @@ void health_print(FILE *out, const struct health_report *r, const char *first, c
     for (unsigned i = 0; i < r->line_count && i < HEALTH_PRINTED_MAX; i++)
         (void)fprintf(out, "%s%s\n", i == 0 ? first : next, r->lines[i].text);
     if (r->line_count > HEALTH_PRINTED_MAX)
-        (void)fprintf(out, "%sand %u more; all servers and disks: cairn disk ls\n", next,
+        (void)fprintf(out, "%sand %u more; to list all disks, run: cairn disk ls\n", next,
                       r->line_count - HEALTH_PRINTED_MAX);
 }

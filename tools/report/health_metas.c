@@ -24,8 +24,8 @@ add_meta(struct health_report *r, unsigned node, enum health health, const char 
 static void add_failed_checkpoint(struct health_report *r, unsigned node, struct slice error)
 {
     add_meta(r, node, HEALTH_ERR,
-             "CHECKPOINT_FAILED  m%u: %.*s; its log grows until one succeeds: free some space or "
-             "replace the disk, then: cairn meta checkpoint --node m%u",
+             "CHECKPOINT_FAILED  m%u: %.*s; its log grows until a checkpoint succeeds; free some "
+             "space or replace the disk, then run: cairn meta checkpoint --node m%u",
              node, error.size > 90 ? 90 : (int)error.size, (const char *)error.data, node);
 }
 
@@ -34,8 +34,9 @@ static void add_failed_checkpoint(struct health_report *r, unsigned node, struct
 static void judge_space(const struct msg_status_r *s, const struct rec_meta_status *m,
                         struct health_report *r)
 {
-    static const char *const refused[] = {"the others serve meanwhile", "new files are refused",
-                                          "only deleting works", "nothing can be changed"};
+    static const char *const refused[] = {"the other metaservers keep the cluster running",
+                                          "new files are refused", "only deleting works",
+                                          "nothing can be changed"};
     static const char *const states[] = {"", "low", "nearly full", "full"};
     enum health health = s->space_level > SPACE_LOW ? HEALTH_ERR : HEALTH_WARN;
     const char *effect = s->space_level <= SPACE_NONE ? refused[s->space_level] : "?";
@@ -44,11 +45,10 @@ static void judge_space(const struct msg_status_r *s, const struct rec_meta_stat
     if (m->space_level == SPACE_OK || m->space_level >= SPACE_UNHEARD)
         return;
     if (size == 0)
-        add_meta(
-            r, m->node, health,
-            "META_FULL  m%u: database_max is nearly reached: %s left, %s; set a larger one and "
-            "restart",
-            m->node, text_bytes(m->space_free, left), effect);
+        add_meta(r, m->node, health,
+                 "META_FULL  m%u: database_max is nearly reached: %s left, %s; raise database_max, "
+                 "and restart the metaserver",
+                 m->node, text_bytes(m->space_free, left), effect);
     else
         add_meta(r, m->node, health,
                  "META_DISK_%s  disk %s: %s left on m%u, %s; free some space in %.*s",
@@ -59,7 +59,7 @@ static void judge_space(const struct msg_status_r *s, const struct rec_meta_stat
 
 void health_judge_meta_down(uint32_t node, struct slice address, struct health_report *report)
 {
-    add_meta(report, node, HEALTH_WARN, "META_DOWN  m%u (%.*s) does not answer; %s", node,
+    add_meta(report, node, HEALTH_WARN, "META_DOWN  m%u (%.*s) does not respond; %s", node,
              (int)address.size, (const char *)address.data, text_start_metaserver(address));
 }
 
@@ -71,7 +71,8 @@ static void judge_absence(const struct msg_status_r *s, const struct rec_meta_st
     (void)snprintf(place, sizeof place, "%s%s%.*s", name, is_named ? ", " : "",
                    (int)m->address.size, (const char *)m->address.data);
     if (m->in_maintenance)
-        add_meta(r, m->node, HEALTH_OK, "MAINTENANCE  m%u is away with its machine%s%s", m->node,
+        add_meta(r, m->node, HEALTH_OK,
+                 "MAINTENANCE  m%u is offline for maintenance of its machine%s%s", m->node,
                  is_named ? " " : "", name);
     else
         health_judge_meta_down(m->node, slice_str(place), r);
@@ -93,15 +94,19 @@ static bool has_three_machines(const struct msg_status_r *s)
     return false;
 }
 
-/* A rolling upgrade changes the leader a few times, too. */
+/* A rolling upgrade changes the leader a few times, too. The line names no server, because each
+ * election would then begin a new problem for the alerts and the dashboard. */
 static void judge_elections(const struct msg_status_r *s, struct health_report *r)
 {
     enum { ELECTIONS_USUAL = 5 };
-    if (s->recent_elections > ELECTIONS_USUAL)
-        add_meta(r, s->leader, HEALTH_WARN,
-                 "LEADER_UNSTABLE  %u leader elections in %u minutes, and each pauses all clients; "
-                 "look at the CPU load, disks and network of the metaservers",
-                 s->recent_elections, RECENT_ELECTIONS_MS / 60000);
+    char text[HEALTH_LINE_MAX];
+    if (s->recent_elections <= ELECTIONS_USUAL)
+        return;
+    (void)snprintf(text, sizeof text,
+                   "LEADER_UNSTABLE  %u leader elections in %u minutes, and each election pauses "
+                   "all clients; check the CPU load, disks and network of the metaservers",
+                   s->recent_elections, RECENT_ELECTIONS_MS / 60000);
+    health_insert(r, r->cluster_lines++, "", HEALTH_WARN, text);
 }
 
 void health_judge_metas(const struct msg_status_r *s, struct health_report *r)
@@ -116,11 +121,10 @@ void health_judge_metas(const struct msg_status_r *s, struct health_report *r)
         judge_space(s, &m, r);
     }
     if (r->metas < 3 && has_three_machines(s))
-        add_meta(
-            r, s->leader, HEALTH_WARN,
-            "FEW_METASERVERS  only %u %s, so one failure stops the cluster; run the line of cairn "
-            "token on servers that have none",
-            r->metas, text_plural(r->metas, "metaserver votes", "metaservers vote"));
+        add_meta(r, s->leader, HEALTH_WARN,
+                 "FEW_METASERVERS  only %u %s, so one failure loses the quorum and stops the "
+                 "cluster; on servers without a metaserver, run the join line from: cairn token",
+                 r->metas, text_plural(r->metas, "metaserver votes", "metaservers vote"));
     judge_elections(s, r);
     if (s->checkpoint_error.size)
         add_failed_checkpoint(r, s->leader, s->checkpoint_error);
@@ -139,8 +143,8 @@ void health_judge_member(const struct msg_meta_member_r *said, bool is_judged_le
     } else if (!is_idle && said->checkpoint_age_ms != UINT64_MAX &&
                said->checkpoint_age_ms > late_ms)
         add_meta(report, said->node, HEALTH_WARN,
-                 "CHECKPOINT_OLD  m%u: the last is %llu %s old, its log grows; try: cairn meta "
-                 "checkpoint --node m%u",
+                 "CHECKPOINT_OLD  m%u wrote its last checkpoint %llu %s ago, so its log keeps "
+                 "growing; run: cairn meta checkpoint --node m%u",
                  said->node, (unsigned long long)(said->checkpoint_age_ms / 60000),
                  text_plural(said->checkpoint_age_ms / 60000, "minute", "minutes"), said->node);
 }

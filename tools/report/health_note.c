@@ -35,10 +35,10 @@ void health_judge_offsite(const struct msg_status_r *s, struct health_report *r)
     uint64_t age_ms;
     if (!health_offsite_age(s, &age_ms) || age_ms <= OLD_MS)
         return;
-    (void)snprintf(
-        text, sizeof text,
-        "OFFSITE_OLD  the last complete off-site backup is %llu days old; on the server that makes "
-        "it see: journalctl -u cairn-offsite; if you want no more: cairn offsite off",
-        (unsigned long long)(age_ms / DAY_MS));
+    (void)snprintf(text, sizeof text,
+                   "OFFSITE_OLD  the last complete off-site backup is %llu days old; on the server "
+                   "that makes the backup, see: journalctl -u cairn-offsite; if you no longer make "
+                   "off-site backups, run: cairn offsite off",
+                   (unsigned long long)(age_ms / DAY_MS));
     health_insert(r, r->cluster_lines++, "", HEALTH_WARN, text);
 }

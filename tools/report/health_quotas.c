@@ -26,6 +26,6 @@ void health_judge_quotas(const struct msg_status_r *s, struct health_report *r)
                    "QUOTA  %s is at %u %% of its quota%s%s; %s; delete files there, or raise the "
                    "limit; see: cairn quota ls",
                    path[0] ? path : "a directory", s->quota_percent, amounts, others,
-                   s->quota_percent >= 100 ? "nothing more fits" : "at 100 % nothing more fits");
+                   s->quota_percent >= 100 ? "further writes fail" : "writes fail at 100 %");
     health_insert(r, r->cluster_lines++, "", HEALTH_OK, text);
 }

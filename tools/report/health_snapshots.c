@@ -43,12 +43,12 @@ static void tell_space(const struct msg_status_r *s, struct health_report *r)
     char path[SHOWN_SIZE], name[SHOWN_SIZE], most[3 * SHOWN_SIZE] = "";
     char text[HEALTH_LINE_MAX], size[TEXT_SIZE];
     if (s->snapshot_path.size > 0)
-        (void)snprintf(most, sizeof most, ", most of all those of %s, whose oldest is %s",
-                       show_path(s->snapshot_path, path),
-                       escape_text(s->snapshot_oldest, name, sizeof name));
+        (void)snprintf(
+            most, sizeof most, ", with the largest share in %s, whose oldest snapshot is %s",
+            show_path(s->snapshot_path, path), escape_text(s->snapshot_oldest, name, sizeof name));
     (void)snprintf(text, sizeof text,
-                   "SNAPSHOTS_HOLD_SPACE  space is short, and snapshots hold %s%s; remove the "
-                   "oldest first; see: cairn snapshot ls",
+                   "SNAPSHOTS_HOLD_SPACE  free space is low, and snapshots hold %s%s; remove the "
+                   "oldest snapshots first; see: cairn snapshot ls",
                    text_bytes(s->snapshot_bytes, size), most);
     health_insert(r, r->cluster_lines++, "", HEALTH_WARN, text);
 }
@@ -60,7 +60,7 @@ static void tell_late(const struct msg_status_r *s, struct health_report *r)
         (void)snprintf(others, sizeof others, " and of %u more", s->schedules_late - 1);
     (void)snprintf(text, sizeof text,
                    "SNAPSHOT_LATE  the scheduled snapshot of %s%s was not taken%s%s; the leader "
-                   "tries again; see: cairn snapshot ls",
+                   "keeps retrying; see: cairn snapshot ls",
                    s->late_path.size ? show_path(s->late_path, path) : "a directory", others,
                    s->late_why.size ? ": " : "", escape_text(s->late_why, why, sizeof why));
     health_insert(r, r->cluster_lines++, "", HEALTH_WARN, text);
@@ -75,22 +75,21 @@ static void tell_flaw(const struct rec_flaw *f, struct health_report *r)
     if (f->count > 1)
         (void)snprintf(more, sizeof more, " and %u more", f->count - 1);
     if (f->kind == SCHEDULE_MOVED)
-        (void)snprintf(
-            text, sizeof text,
-            "SCHEDULE_MOVED  the directory with the schedule of %s is now %s; no snapshot "
-            "of it expires; move it back, or give it its schedule again: cairn snapshot "
-            "schedule",
-            other, path);
+        (void)snprintf(text, sizeof text,
+                       "SCHEDULE_MOVED  the directory with the schedule of %s is now %s; its "
+                       "snapshots no longer expire; move the directory back, or set its schedule "
+                       "again with: cairn snapshot schedule",
+                       other, path);
     else if (f->kind == SCHEDULE_HELD)
         (void)snprintf(
             text, sizeof text,
-            "SNAPSHOTS_HELD  no snapshot of %s expires, and they take more and more space; "
-            "to end that: cairn snapshot hold cairn:%s --off",
+            "SNAPSHOTS_HELD  the snapshots of %s are on hold, so they do not expire and use more "
+            "and more space; to release the hold, run: cairn snapshot hold cairn:%s --off",
             path, path_in_command(path));
     else
         (void)snprintf(text, sizeof text,
-                       "SCHEDULE_GAP  the snapshots of %s leave out the export %s%s; to cover it: "
-                       "cairn snapshot schedule cairn:%s --daily 7",
+                       "SCHEDULE_GAP  the snapshots of %s do not include the export %s%s; to give "
+                       "the export a schedule, run: cairn snapshot schedule cairn:%s --daily 7",
                        path, other, more, path_in_command(other));
     health_insert(r, r->cluster_lines++, "", f->kind == SCHEDULE_GAP ? HEALTH_OK : HEALTH_WARN,
                   text);
@@ -100,13 +99,12 @@ static void tell_full(const struct msg_status_r *s, struct health_report *r)
 {
     char name[SHOWN_SIZE], text[HEALTH_LINE_MAX], size[TEXT_SIZE], more[TEXT_SIZE] = "";
     if (s->exports_full > 1)
-        (void)snprintf(more, sizeof more, "; so are %u more", s->exports_full - 1);
+        (void)snprintf(more, sizeof more, "; %u more exports are full", s->exports_full - 1);
     (void)snprintf(text, sizeof text,
-                   "EXPORT_FULL  the export of client %s takes %s with its trash and snapshots, "
-                   "%s, and is stopped%s; see: cairn client ls",
+                   "EXPORT_FULL  the export of client %s uses %s including its trash and "
+                   "snapshots, which is %s, so its writes are refused%s; see: cairn client ls",
                    escape_text(s->full_client, name, sizeof name), text_bytes(s->full_bytes, size),
-                   s->full_unexplained ? "far more than its quota explains"
-                                       : "the limit of its --space",
+                   s->full_unexplained ? "far more than its quota explains" : "its --space limit",
                    more);
     health_insert(r, r->cluster_lines++, "", HEALTH_WARN, text);
 }

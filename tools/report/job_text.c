@@ -102,24 +102,24 @@ bool job_find(const struct msg_job_list_r *jobs, uint32_t number, struct rec_job
 static const struct {
     const char *name, *text, *advice;
 } reasons[] = {
-    [0] = {"unknown", "an unknown reason", "a newer cairn knows it"},
-    [JOB_NO_TARGET] = {"no_target", "no other server may take them", "add a server"},
-    [JOB_NO_ROOM] = {"no_room", "the servers that may take them are full",
-                     "add a server or delete files"},
-    [JOB_NO_SOURCE] = {"no_source", "no good copy of them is up",
+    [0] = {"unknown", "an unknown reason", "upgrade the cairn program to see the reason"},
+    [JOB_NO_TARGET] = {"no_target", "no other server is eligible to store them", "add a server"},
+    [JOB_NO_ROOM] = {"no_room", "the eligible servers are full", "add a server or delete files"},
+    [JOB_NO_SOURCE] = {"no_source", "no good copy of them is online",
                        "start the servers that are down"},
-    [JOB_REPAIR] = {"repair", "another copy of them is being made first",
+    [JOB_REPAIR] = {"repair", "a missing copy of them is being rebuilt first",
                     "they continue automatically"},
-    [JOB_STORM] = {"storm", "too many servers are away",
-                   "start those that are down; nothing moves meanwhile"},
+    [JOB_STORM] = {"storm", "too many servers are offline",
+                   "start the servers that are down; no data moves until then"},
     [JOB_FILE_OPEN] = {"file_open", "being written", "they continue automatically"},
     [JOB_LOST] = {"lost", "no server has all their bytes",
-                  "the job ends without them; what to do: cairn health"},
-    [JOB_OTHER_JOB] = {"other_job", "another job is working on them",
-                       "they continue when it is done with them; see: cairn job ls"},
+                  "the job skips them; for advice, run: cairn health"},
+    [JOB_OTHER_JOB] =
+        {"other_job", "another job is working on them",
+         "they continue when the other job has finished with them; see: cairn job ls"},
     [JOB_NO_REPLY] = {"no_reply", "their servers are not ready yet",
                       "they continue automatically; if not, see: cairn health"},
-    [JOB_HELD] = {"held", "deletes are held after a restore", "what to do: cairn health"},
+    [JOB_HELD] = {"held", "deletes are held after a restore", "for advice, run: cairn health"},
 };
 
 static unsigned reason_index(uint8_t reason)
@@ -192,8 +192,9 @@ static const char *advice_of(const struct job_view *v, const struct rec_job_bloc
     struct rec_target_status t;
     if (b->reason != JOB_REPAIR || !target_find(v->status, b->target, &t) || t.state == TARGET_UP)
         return reasons[reason_index(b->reason)].advice;
-    return t.admin == TARGET_MAINTENANCE ? "it is in maintenance: start it, or end that"
-                                         : "it is away: start it, or wait until it is given up";
+    return t.admin == TARGET_MAINTENANCE
+               ? "that disk is in maintenance: start its server, or end the maintenance"
+               : "that disk is offline: start its server, or wait until its data is rebuilt";
 }
 
 void blocked_print(FILE *out, const struct job_view *v)

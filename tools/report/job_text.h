@@ -12,8 +12,9 @@
 
 #define SNAPSHOTS_KEEP_REPLICAS \
     "files in snapshots keep their number of replicas; see: cairn snapshot ls"
-#define TRASH_KEEPS_REPLICAS \
-    "files in the trash keep their number of replicas; to give them up: cairn trash purge PATH"
+#define TRASH_KEEPS_REPLICAS                                                                     \
+    "files in the trash keep their number of replicas; to delete them permanently: cairn trash " \
+    "purge PATH"
 
 enum { JOB_NAME_MAX = 16 };
 

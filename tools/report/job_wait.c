@@ -44,22 +44,22 @@ static void on_interrupt_say(const struct job_wait *w, const char *name)
         (void)snprintf(parting, sizeof parting,
                        "\n"
                        "%s continues without this command\n"
-                       "  follow it: cairn job show %s     or: cairn job ls -w\n"
-                       "  end it:    cairn job cancel %s\n",
+                       "  to follow: cairn job show %s     or: cairn job ls -w\n"
+                       "  to cancel: cairn job cancel %s\n",
                        name, name, name);
     else if (w->is_step)
         (void)snprintf(parting, sizeof parting,
                        "\n"
                        "%s continues without this command, but %s is not removed\n"
-                       "  finish it: the same command again\n"
-                       "  end it:    cairn job cancel %s\n",
+                       "  to finish: run the same command again\n"
+                       "  to cancel: cairn job cancel %s\n",
                        name, w->set->text, name);
     else
         (void)snprintf(parting, sizeof parting,
                        "\n"
                        "%s continues without this command\n"
-                       "  follow it: cairn %s drain %s --wait     or: cairn job ls -w\n"
-                       "  end it:    cairn job cancel %s\n",
+                       "  to follow: cairn %s drain %s --wait     or: cairn job ls -w\n"
+                       "  to cancel: cairn job cancel %s\n",
                        name, noun(w), w->set->text, name);
     (void)sigaction(SIGINT, &action, NULL);
     (void)sigaction(SIGTERM, &action, NULL);
@@ -144,14 +144,14 @@ static void show_lost(struct shown *shown, const struct job_wait *w, const struc
         return;
     }
     erase_block(shown);
-    (void)fprintf(stderr, "the cluster does not answer (%s); asking again, the job is not lost\n",
+    (void)fprintf(stderr, "the cluster does not respond (%s); retrying; the job is not lost\n",
                   why->text);
 }
 
 static void show_found(struct shown *shown, const struct job_wait *w)
 {
     if (shown->is_lost && !w->json)
-        (void)fprintf(stderr, "the cluster answers again\n");
+        (void)fprintf(stderr, "the cluster responds again\n");
     shown->is_lost = false;
 }
 
@@ -163,7 +163,7 @@ static struct layout_text result_text(const struct job_wait *w)
         return layout_request_text(w->request);
     if (w->goal == GOAL_WARM)
         return (struct layout_text){"replicas again"};
-    return (struct layout_text){"their code"};
+    return (struct layout_text){"their erasure code"};
 }
 
 static int say_cooled(const struct job_wait *w, const struct rec_job_info *job)
@@ -175,16 +175,18 @@ static int say_cooled(const struct job_wait *w, const struct rec_job_info *job)
     if (job->lost > 0)
         (void)complain_text(
             EXIT_PARTIAL,
-            "%s: %s stayed warm: no server has all their bytes\n  what to do: cairn health",
+            "%s: %s could not be erasure-coded, because no server has all their bytes\n"
+            "  for advice, run: cairn health",
             w->path, text_count(job->lost, count));
     if (job->refused > 0)
         (void)complain_text(
             EXIT_PARTIAL,
-            "%s: %s did not get this code\n"
-            "  what is cold keeps its code, disks and compression; to change them, first: cairn "
-            "storage warm --wait\n"
-            "  files whose replicas survive more than the code keep them, unless: --force\n"
-            "  what was being written, or found no place, is left to the daily job",
+            "%s: %s did not get this erasure code\n"
+            "  cold files keep their code, class and compression; to change these, first run: "
+            "cairn storage warm --wait\n"
+            "  files are skipped if the code would be less durable than their replicas, unless you "
+            "add --force\n"
+            "  files that were being written, or did not fit, are left to the daily job",
             w->path, text_count(job->refused, count));
     return job->lost > 0 || job->refused > 0 ? EXIT_PARTIAL : EXIT_GOOD;
 }
@@ -198,24 +200,24 @@ static int say_copied(const struct job_wait *w, const struct rec_job_info *job)
                     text_bytes(job->bytes_done, bytes));
     if (job->lost > 0)
         (void)complain_text(EXIT_PARTIAL,
-                            "%s: %s %s left as before: no server has all %s bytes\n"
-                            "  what to do: cairn health",
+                            "%s: %s %s left unchanged, because no server has all %s bytes\n"
+                            "  for advice, run: cairn health",
                             w->path, text_count(job->lost, left),
                             text_plural(job->lost, "file was", "files were"),
                             text_plural(job->lost, "its", "their"));
     if (job->refused > 0 && w->goal == GOAL_WARM)
         (void)complain_text(
             EXIT_PARTIAL,
-            "%s: %s %s cold, by a rule of %s own\n"
+            "%s: %s %s cold because of %s own rule\n"
             "  warm %s first; to list the rules: cairn config script | grep -e --cold",
             w->path, text_count(job->refused, left),
             text_plural(job->refused, "directory in it stays", "directories in it stay"),
             text_plural(job->refused, "its", "their"), text_plural(job->refused, "it", "them"));
     else if (job->refused > 0)
-        (void)complain_text(
-            EXIT_PARTIAL, "%s: %s %s", w->path, text_count(job->refused, left),
-            text_plural(job->refused, "file or directory of another user was left as it is",
-                        "files and directories of other users were left as they are"));
+        (void)complain_text(EXIT_PARTIAL, "%s: %s %s", w->path, text_count(job->refused, left),
+                            text_plural(job->refused,
+                                        "file or directory of another user was skipped",
+                                        "files and directories of other users were skipped"));
     return job->lost > 0 || job->refused > 0 ? EXIT_PARTIAL : EXIT_GOOD;
 }
 
@@ -226,8 +228,8 @@ static int say_goes_on(const struct job_view *v, const char *name, const struct 
                     w->path, result_text(w).text, name);
     if (v)
         blocked_print(stdout, v);
-    (void)printf("follow it: cairn job show %s     or: cairn job ls -w\n"
-                 "end it:    cairn job cancel %s\n",
+    (void)printf("to follow: cairn job show %s     or: cairn job ls -w\n"
+                 "to cancel: cairn job cancel %s\n",
                  name, name);
     return EXIT_GOOD;
 }
@@ -249,7 +251,7 @@ static int say_in_use(const struct job_wait *w, unsigned in_use, bool is_whole)
         EXIT_PARTIAL,
         "%s is NOT safe to %s: %u %s joined or became active since the drain began\n"
         "  continue with: cairn %s drain %s --wait",
-        w->set->text, is_whole ? "power off" : "take out", in_use,
+        w->set->text, is_whole ? "power off" : "remove", in_use,
         text_plural(in_use, "disk", "disks"), noun(w), w->set->text);
 }
 
@@ -269,10 +271,10 @@ static int say_needed(const struct job_wait *w, uint32_t node)
 {
     return complain_text(
         EXIT_PARTIAL,
-        "%s is NOT safe to power off: m%u runs there, and the metaservers could lose their "
-        "majority\n"
-        "  those that are down, or on a machine in maintenance or without data, do not count\n"
-        "  to move it: sudo cairn server retire %s",
+        "%s is NOT safe to power off: m%u runs there, and the metaservers could lose their quorum\n"
+        "  metaservers do not count if they are down, or if their machine is in maintenance or "
+        "holds no data\n"
+        "  to move the metaserver: sudo cairn server retire %s",
         w->set->text, node, w->set->text);
 }
 
@@ -299,9 +301,9 @@ static bool is_undecided(const struct job_wait *w, const struct msg_status_r *no
 static int say_may_have_lost(const struct job_wait *w)
 {
     return complain_text(EXIT_PARTIAL,
-                         "%s is NOT safe to give up: it may have bytes that the cluster has lost\n"
-                         "  start it if it is down, and the cluster takes them. Restore or delete "
-                         "the files that stay lost: cairn damage ls",
+                         "%s is NOT safe to erase: it may hold data that the cluster has lost\n"
+                         "  if it is down, start it so that the cluster can recover the data; then "
+                         "restore or delete the files that are still damaged: cairn damage ls",
                          w->set->text);
 }
 
@@ -339,8 +341,8 @@ static int say_drained(const struct job_wait *w, const struct rec_job_info *job,
                      is_whole ? "SAFE TO POWER OFF" : "SAFE TO TAKE OUT");
     (void)printf("\n");
     if (lost > 0)
-        (void)printf("note: the cluster has %llu lost %s, of which no server had all bytes; what "
-                     "to do: cairn health\n",
+        (void)printf("note: the cluster has %llu lost %s, for which no server had a complete copy; "
+                     "for advice, run: cairn health\n",
                      (unsigned long long)lost, text_plural(lost, "chunk", "chunks"));
     if (in_use > 0)
         return say_in_use(w, in_use, is_whole);
@@ -371,8 +373,8 @@ static int end_drain(struct shown *shown, const struct job_wait *w, const struct
         show_lost(shown, w, &why);
     else
         code = complain(status,
-                        "the drain is done, but what %s holds now cannot be told (%s); look: cairn "
-                        "%s ls",
+                        "the drain is done, but it is not known whether %s still holds data (%s); "
+                        "run: cairn %s ls",
                         w->set->text, why.text, noun(w));
     bytes_release(&bytes);
     return code;
@@ -408,12 +410,12 @@ static int say_forgotten(const struct job_wait *w, const char *name)
 {
     if (w->kind == JOB_COPIES)
         return complain_text(EXIT_ERROR,
-                             "%s is not in the list of jobs any more\n  try: cairn replicas get "
-                             "cairn:%s",
+                             "%s is no longer in the job list\n"
+                             "  try: cairn replicas get cairn:%s",
                              name, w->path);
     return complain_text(EXIT_ERROR,
-                         "%s is not in the list of jobs any more\n"
-                         "  for the verdict, try: cairn %s drain %s --wait",
+                         "%s is no longer in the job list\n"
+                         "  to see the result, run: cairn %s drain %s --wait",
                          name, noun(w), w->set->text);
 }
 
@@ -438,8 +440,8 @@ int job_wait(const struct job_wait *w)
         if (status != 0 && may_come_back(status)) {
             show_lost(&shown, w, &why);
         } else if (status != 0) {
-            code = complain_text((enum exit_code)exit_of(status), "%s cannot be followed: %s", name,
-                                 why.text);
+            code = complain_text((enum exit_code)exit_of(status),
+                                 "cannot get the progress of %s: %s", name, why.text);
         } else if (!job_find(&jobs, w->job, &job)) {
             code = say_forgotten(w, name);
         } else {

@@ -23,18 +23,18 @@ static void print_copies(FILE *out, const struct rec_job_check *c)
     unsigned long long need = c->need, have = c->have;
     const char *whose = c->check == JOB_CHECK_COPIES ? "files with" : "new files have";
     if (layout_is_cold(c->layout))
-        (void)fprintf(out,
-                      "cold files with %s need %llu disks, at most %u in a server; %llu such %s\n",
-                      layout_text(c->layout).text, need, layout_parity(c->layout), have,
-                      text_plural(have, "stays", "stay"));
+        (void)fprintf(
+            out, "cold files with %s need %llu disks, at most %u per server; %llu suitable %s\n",
+            layout_text(c->layout).text, need, layout_parity(c->layout), have,
+            text_plural(have, "disk remains", "disks remain"));
     else if (c->is_good)
         (void)fprintf(out, "%s %llu %s, %llu %s\n", whose, need,
                       text_plural(need, "replica", "replicas"), have,
-                      text_plural(have, "server stays", "servers stay"));
+                      text_plural(have, "server remains", "servers remain"));
     else
         (void)fprintf(out, "%s %llu %s: the %llu %s cannot hold them\n", whose, need,
                       text_plural(need, "replica", "replicas"), have,
-                      text_plural(have, "server that stays", "servers that stay"));
+                      text_plural(have, "remaining server", "remaining servers"));
 }
 
 static void print_check(FILE *out, const struct msg_status_r *s, const struct rec_job_check *c)
@@ -44,8 +44,8 @@ static void print_check(FILE *out, const struct msg_status_r *s, const struct re
     switch (c->check) {
     case JOB_CHECK_SPACE:
         (void)fprintf(out,
-                      c->is_good ? "needs %s, free on the others %s\n"
-                                 : "needs %s, but the others have only %s free\n",
+                      c->is_good ? "needs %s, and the other disks have %s free\n"
+                                 : "needs %s, but the other disks have only %s free\n",
                       text_bytes(need, a), text_bytes(have, b));
         return;
     case JOB_CHECK_SERVERS:
@@ -57,16 +57,17 @@ static void print_check(FILE *out, const struct msg_status_r *s, const struct re
                       text_plural(need, "zone", "zones"), have < need || c->is_good ? have : need);
         return;
     case JOB_CHECK_FULLEST:
-        (void)fprintf(out, "%s will be %llu.%llu %% full, at most %llu.%llu %%\n",
-                      c->target ? target_name(s, c->target, name) : "the fullest", need / 10,
+        (void)fprintf(out, "%s will be %llu.%llu %% full; the limit is %llu.%llu %%\n",
+                      c->target ? target_name(s, c->target, name) : "the fullest disk", need / 10,
                       need % 10, have / 10, have % 10);
         return;
     case JOB_CHECK_LAST_COPY:
         if (need == 0)
-            (void)fprintf(out, "every shard has a copy that can be read\n");
+            (void)fprintf(out, "all data has a readable copy\n");
         else
-            (void)fprintf(out, "%llu %s: the only good copy is there, and it is down\n", need,
-                          text_plural(need, "shard", "shards"));
+            (void)fprintf(out,
+                          "%llu %s: the only good copy is on a disk to be drained, which is down\n",
+                          need, text_plural(need, "shard", "shards"));
         return;
     default:
         (void)fprintf(out, "needs %llu, has %llu\n", need, have);
@@ -90,35 +91,36 @@ static void print_fix(FILE *out, const struct msg_status_r *s, const struct rec_
     case JOB_CHECK_SERVERS:
     case JOB_CHECK_COPIES:
         if (layout_is_cold(c->layout))
-            (void)fprintf(out, "add a server first, or end the code: cairn storage warm PATH\n");
+            (void)fprintf(out, "add a server first, or convert the files back to replicas: cairn "
+                               "storage warm PATH\n");
         else
-            (void)fprintf(out, "add %llu %s first, or name fewer\n", lacking,
+            (void)fprintf(out, "add %llu %s first, or drain fewer servers\n", lacking,
                           text_plural(lacking, "server", "servers"));
         return;
     case JOB_CHECK_ZONES:
-        (void)fprintf(out, "add a server in the zone that would be empty, or --accept-degraded: "
-                           "copies of a file then share a zone\n");
+        (void)fprintf(out, "add a server in the zone that would be empty, or use --accept-degraded "
+                           "to let the copies of a file share a zone\n");
         return;
     case JOB_CHECK_FULLEST:
-        (void)fprintf(out, "add a server or delete files, or --accept-degraded: it may then become "
-                           "too full to take the rest\n");
+        (void)fprintf(out, "add a server or delete files, or use --accept-degraded, although the "
+                           "disk may then fill up before the drain ends\n");
         return;
     case JOB_CHECK_LAST_COPY:
-        (void)fprintf(out, "start that server again: its data can be read nowhere else\n");
+        (void)fprintf(out, "start that server again, because no other server has its data\n");
         return;
     default:
-        (void)fprintf(out, "a newer cairn knows what this means\n");
+        (void)fprintf(out, "upgrade the cairn program to see what this check means\n");
     }
 }
 
 static void print_class(FILE *out, const struct msg_status_r *s, const struct rec_job_check *c)
 {
     if (s->classes.count > 0 && c->check != JOB_CHECK_LAST_COPY)
-        (void)fprintf(out, "        only disks of class %s help%s\n",
-                      disk_class_name(c->disk_class),
-                      layout_is_cold(c->layout)
-                          ? ""
-                          : "; or move its files: cairn storage set PATH --disks CLASS -r");
+        (void)fprintf(
+            out, "        only disks of class %s count%s\n", disk_class_name(c->disk_class),
+            layout_is_cold(c->layout)
+                ? ""
+                : "; or move the files to another class: cairn storage set PATH --disks CLASS -r");
 }
 
 /* df counts the trash as free, and `cairn replicas set` does not reach it. A drain does not purge
@@ -127,7 +129,8 @@ static void print_trash(FILE *out, const struct msg_status_r *s, const struct re
 {
     char size[TEXT_SIZE];
     if (s->trash_bytes > 0 && (c->check == JOB_CHECK_SPACE || c->check == JOB_CHECK_FULLEST))
-        (void)fprintf(out, "        the trash takes %s; to free that: cairn trash purge cairn:/\n",
+        (void)fprintf(out,
+                      "        the trash uses %s; to free this space: cairn trash purge cairn:/\n",
                       text_bytes(s->trash_bytes, size));
     if (s->trash_names > 0 && c->check == JOB_CHECK_COPIES)
         (void)fprintf(out, "        " TRASH_KEEPS_REPLICAS "\n");
@@ -137,7 +140,8 @@ static void print_snapshots(FILE *out, const struct msg_status_r *s, const struc
 {
     char size[TEXT_SIZE];
     if (s->snapshot_bytes > 0 && (c->check == JOB_CHECK_SPACE || c->check == JOB_CHECK_FULLEST))
-        (void)fprintf(out, "        snapshots hold %s; which to remove: cairn snapshot ls\n",
+        (void)fprintf(out,
+                      "        snapshots hold %s; to choose which to remove: cairn snapshot ls\n",
                       text_bytes(s->snapshot_bytes, size));
     if (s->snapshot_count > 0 && c->check == JOB_CHECK_COPIES)
         (void)fprintf(out, "        " SNAPSHOTS_KEEP_REPLICAS "\n");
@@ -167,7 +171,7 @@ void plan_print(FILE *out, const struct msg_status_r *s, const struct target_set
         if (row.zone[0] != '-')
             (void)fprintf(out, " (zone %s)", row.zone);
     } else if (set->count > 1) {
-        (void)fprintf(out, " (%u targets)", set->count);
+        (void)fprintf(out, " (%u disks)", set->count);
     }
     (void)fprintf(out, "   %s in %s %s, %u %s\n", text_bytes(plan->bytes, bytes),
                   text_count(plan->chunks, chunks), text_plural(plan->chunks, "chunk", "chunks"),

@@ -88,27 +88,28 @@ static bool ask_metas(struct probe *p)
 static void judge_outage(const struct probe *p, int status, const struct err_text *why,
                          struct health_report *r)
 {
-    char text[HEALTH_LINE_MAX] = "NO_LEADER  the metaservers have no leader, so all clients wait; "
-                                 "an election takes seconds, else see: cairn meta ls";
+    char text[HEALTH_LINE_MAX] =
+        "NO_LEADER  the metaservers have no leader, so all clients wait; an election usually takes "
+        "a few seconds; if this persists, run: cairn meta ls";
     unsigned up = 0, voters = 0;
     for (unsigned i = 0; i < p->metas.count; i++) {
         voters += p->metas.items[i].is_voter;
         up += p->metas.items[i].is_voter && p->metas.items[i].is_up;
     }
     if (!may_come_back(status))
-        (void)snprintf(text, sizeof text,
-                       "NO_STATUS  the cluster gives no status (%.120s); check the key of %s",
-                       why->text, p->program);
+        (void)snprintf(
+            text, sizeof text,
+            "NO_STATUS  the cluster does not report its status (%.120s); check the key of %s",
+            why->text, p->program);
     else if (up == 0)
-        (void)snprintf(
-            text, sizeof text,
-            "NO_LEADER  no metaserver answers; start them, or look at the network of this host");
+        (void)snprintf(text, sizeof text,
+                       "NO_LEADER  no metaserver responds; start the metaservers, or check the "
+                       "network of this host");
     else if (up <= voters / 2)
-        (void)snprintf(
-            text, sizeof text,
-            "NO_LEADER  no quorum: only %u of %u metaservers %s, so all clients wait; start the "
-            "others",
-            up, voters, text_plural(up, "answers", "answer"));
+        (void)snprintf(text, sizeof text,
+                       "NO_LEADER  no quorum: only %u of %u metaservers %s, so all clients wait; "
+                       "start the other metaservers",
+                       up, voters, text_plural(up, "responds", "respond"));
     health_insert(r, r->cluster_lines++, "", HEALTH_ERR, text);
     for (unsigned i = 0; i < p->metas.count && may_come_back(status); i++)
         if (!p->metas.items[i].is_up && p->metas.items[i].node != 0)

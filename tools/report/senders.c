@@ -70,14 +70,15 @@ void health_judge_senders(const struct msg_status_r *s, struct health_report *r)
     char text[HEALTH_LINE_MAX], age[TEXT_SIZE];
     for (const struct sender_note *one = all.items; one < all.items + all.count; one++) {
         if (one->is_silent)
-            (void)snprintf(text, sizeof text,
-                           "ALERT_SILENT  %s sends no alerts; its service was last heard %s ago; "
-                           "start cairn-alert there; or do without it: sudo cairn alert off %s",
-                           one->name, text_duration(one->age_ms, age), one->name);
+            (void)snprintf(
+                text, sizeof text,
+                "ALERT_SILENT  %s is not sending alerts; its service was last seen %s ago; start "
+                "cairn-alert on that machine; or remove the sender with: sudo cairn alert off %s",
+                one->name, text_duration(one->age_ms, age), one->name);
         else if (one->fails)
             (void)snprintf(text, sizeof text,
-                           "ALERT_FAILED  %s could not send an alert, and tries again; to see why, "
-                           "run there: sudo cairn alert ls",
+                           "ALERT_FAILED  %s could not send an alert, and keeps retrying; to see "
+                           "why, run on that machine: sudo cairn alert ls",
                            one->name);
         else
             continue;

@@ -45,8 +45,7 @@ int survey_fetch(struct blocking_client *client, const char *cluster, struct sur
         return status;
     if (admin_jobs(client, &s->job_bytes, &s->jobs, &ignored) != 0)
         s->jobs = (struct msg_job_list_r){.jobs = {.count = 0}};
-    health_judge(&s->status, &s->report);
-    health_judge_jobs(&s->status, &s->jobs, &s->report);
+    health_judge_with_jobs(&s->status, &s->jobs, &s->report);
     judge_members(cluster, &s->status, &s->report);
     return 0;
 }

@@ -9,7 +9,8 @@
 static int not_finished(const struct target_set *set, const char *verb, const struct err_text *why)
 {
     return complain_text(EXIT_PARTIAL,
-                         "not finished: %s cannot be %s: %s\n  then the same command again",
+                         "not finished: %s cannot be %s: %s\n"
+                         "  fix the cause, and run the same command again",
                          set->text, verb, why->text);
 }
 
@@ -28,7 +29,7 @@ int take_out_begin(struct job_wait *w)
     w->is_step = true;
     (void)printf("draining %s   job %s\n", w->set->text, job_name(JOB_DRAIN, drain.job, name));
     if (drain.is_paused)
-        (void)printf("it is paused until: cairn job resume %s\n", name);
+        (void)printf("the job is paused; to resume it: cairn job resume %s\n", name);
     (void)fflush(stdout);
     return EXIT_GOOD;
 }

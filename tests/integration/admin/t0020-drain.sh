@@ -79,7 +79,7 @@ check "they are not" wait_for 60 "$cairn" server drain c3 --dry-run
 # ---- the plan
 check "the plan is shown" "$cairn" server drain c3 --dry-run
 cp "$work/step.out" "$work/plan"
-check "with its arithmetic" bash -c "grep -q '^plan: drain c3 .* chunks' '$work/plan' && grep -q '✓ space .*free on the others' '$work/plan' && grep -q '✓ servers .*4 servers stay' '$work/plan'"
+check "with its arithmetic" bash -c "grep -q '^plan: drain c3 .* chunks' '$work/plan' && grep -q '✓ space .*and the other disks have' '$work/plan' && grep -q '✓ servers .*4 servers remain' '$work/plan'"
 check "and nothing was changed" is c3 condition active
 refuse "too few would stay" 7 "✗ servers .*cannot hold them" "$cairn" server drain c1 c2 c4 c5 --dry-run
 cp "$work/step.out" "$work/told"
@@ -158,7 +158,7 @@ slots=$(row c5 slots)
 sleep 14 # down_out of a local cluster is 10 s
 check "nothing of it was made anew" is c5 slots "$slots"
 check "and that is no alarm" timeout 20 "$cairn" health
-check "but told" bash -c "'$cairn' status | grep -q 'MAINTENANCE  c5 is away'"
+check "but told" bash -c "'$cairn' status | grep -q 'MAINTENANCE  c5 is offline for maintenance'"
 check "it starts" timeout 60 "$cairn" dev start --dir "$D" c5
 check "it is up" wait_for 30 is c5 state up
 check "maintenance ends, also beside one that is active" "$cairn" server maintenance c4 c5 --end
@@ -202,7 +202,7 @@ check "and no more" bash -c "[ \$(ls '$M/live' | wc -l) -eq \$(wc -l < '$work/su
 
 # ---- D26: too many away at once
 kill_nine c1; kill_nine c2
-check "nothing heals by itself then, and that is told" wait_for 30 bash -c "timeout 20 '$cairn' status | grep -q 'STORM  2 disks are away'"
+check "nothing heals by itself then, and that is told" wait_for 30 bash -c "timeout 20 '$cairn' status | grep -q 'STORM  2 disks are offline'"
 check "both count as dead" wait_for 30 bash -c "timeout 20 '$cairn' status | grep -q 'UNAVAILABLE'"
 refuse "who would forget one of them" 7 "no terminal to ask for" "$cairn" server forget c1 --data-loss
 cp "$work/step.out" "$work/told"

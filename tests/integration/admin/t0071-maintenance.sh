@@ -23,7 +23,7 @@ reboot() {
         wait_for 30 is_away "$1" && test "$(status_value replicas.unavailable)" = 0 && "$cairn" health &&
         "$cairn" dev start "$1" && rmdir "$work/turn" && "$cairn" server maintenance "$1" --end --wait
 }
-is_away() { "$cairn" health | grep "MAINTENANCE  $1 is away"; }
+is_away() { "$cairn" health | grep "MAINTENANCE  $1 is offline"; }
 python3 "$lib/longest_call.py" "$M" "$work/stop" "$work/calls" > "$work/longest" 2>&1 & writer=$!
 export -f reboot is_away wait_for status_value status_json; export cairn work D
 for n in 1 2 3 4; do timeout 120 bash -c "reboot c$n" > "$work/reboot.$n" 2>&1 & asks[n]=$!; done

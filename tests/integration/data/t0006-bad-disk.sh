@@ -58,7 +58,7 @@ check "everything else is equal" same
 check "the loss is counted once" wait_for 20 lost_is 1
 replicas_set() { "$cairn" replicas set 3 "$M" -r --wait > "$work/step.out" 2> "$work/step.err"; test $? = 6; }
 check "other numbers of copies pass it by" replicas_set
-check "which is told" grep -q "1 file was left as before: no server has all its bytes" "$work/step.err"
+check "which is told" grep -q "1 file was left unchanged, because no server has all its bytes" "$work/step.err"
 check "the others have them" bash -c "'$cairn' replicas get '$M/a' | grep -q 3 && '$cairn' replicas get '$M/c' | grep -q 2"
 check "and are equal" same
 check "all of it is written over" dd if="$work/c" of="$M/c" bs=1M conv=notrunc,fsync

@@ -31,7 +31,7 @@ P
 check "the writer gets ENOSPC" grep -q ENOSPC "$work/fill.out"
 no_room() {
     "$cairn" server drain c1 --dry-run > "$work/told" 2>&1
-    [ $? -eq 7 ] && grep -q '✗ space .*needs .*, but the others have only ' "$work/told"
+    [ $? -eq 7 ] && grep -q '✗ space .*needs .*, but the other disks have only ' "$work/told"
 }
 check "the others have no room for what c1 holds" wait_for 20 no_room
 refuse "so it is not drained" 7 "refused: c1 cannot be drained" "$cairn" server drain c1

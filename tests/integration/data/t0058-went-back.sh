@@ -42,7 +42,7 @@ write_all one 30
 check "the log follows the label" back_up_and_write write_all two 60
 stop_c2; go_back
 check "a disk that went back stays alone for longer than return_wait" start_alone
-check "health says why nothing is served" health_says 'WENT_BACK  c1 .* 100 % of the data is not served'
+check "health says why nothing is served" health_says 'WENT_BACK  c1 .* 100 % of the data is unavailable'
 check "and for whom the shards wait" health_says 'WAITING .* start c2'
 check "no byte is read" test -z "$(timeout 3 "$cairn" cat cairn:/f1 2> /dev/null)"
 refuse "the warning cannot simply be cleared" 7 'data-loss' "$cairn" target accept c1
@@ -51,7 +51,7 @@ check "the right disk is put back" start_alone
 check "and serves" has two 60
 "$cairn" dev kill all > /dev/null; rm -r "$D/c1/data"; mv "$work/wrong" "$D/c1/data"
 check "the wrong one comes a second time" start_alone
-check "and is found out again" health_says 'WENT_BACK  c1 .* 100 % of the data is not served'
+check "and is found out again" health_says 'WENT_BACK  c1 .* 100 % of the data is unavailable'
 refuse "the other server is known to have the last good copies" 7 'shards with no other good copy: 16\.' "$cairn" server forget c2 --data-loss
 up
 check "with the other server every file is as it was written" has two 60
@@ -91,7 +91,7 @@ write_twice() { write_all thr 60 && stop_c2 && write_all for 60; }
 check "the log follows the label again" back_up_and_write write_twice
 go_back
 cluster_up
-check "without a complete copy nothing is served" wait_for 20 health_says 'WENT_BACK  c1 .* is not served'
+check "without a complete copy nothing is served" wait_for 20 health_says 'WENT_BACK  c1 .* is unavailable'
 check "an operator accepts the loss" "$cairn" target accept c1 --data-loss --yes
 check "the newest copies that are left count" has thr 60
 

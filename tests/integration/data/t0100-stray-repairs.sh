@@ -16,7 +16,7 @@ for file in "$D"/c1/data/2-*/*; do
     [ -e "${file/\/c1\//\/c2\/}" ] && printf ROT | dd of="$file" bs=1 seek=20000 conv=notrunc status=none
 done
 check "the server is away" wait_for 20 says SERVER_DOWN
-refuse "its drain does not call it safe" 6 "c2 is NOT safe to give up" "$cairn" server drain c2 --wait
+refuse "its drain does not call it safe" 6 "c2 is NOT safe to erase" "$cairn" server drain c2 --wait
 refuse "it cannot be removed" 7 "c2 may still have data that the cluster has lost" "$cairn" server remove c2
 refuse "files are damaged" 1 "lost 4.0 KiB" "$cairn" damage ls
 "$cairn" dev kill c1 c3 > /dev/null

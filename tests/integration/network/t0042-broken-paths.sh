@@ -22,8 +22,8 @@ fault() {
 load "all cuts"
 first=$(leader)
 fault "client and leader" "server.relayed address=$(address "$first"):" u1 "$first" "$first" u1
-health="10.42.0.31 does not reach c1" fault "client and chunkserver" "server.relayed address=$(address c1):" u1 c1 c1 u1
-health="c[23] does not reach c[23]" fault "two chunkservers" "peer.relayed .*address=10.42.0.2[23]:" c2 c3 c3 c2
+health="10.42.0.31 cannot reach c1" fault "client and chunkserver" "server.relayed address=$(address c1):" u1 c1 c1 u1
+health="c[23] cannot reach c[23]" fault "two chunkservers" "peer.relayed .*address=10.42.0.2[23]:" c2 c3 c3 c2
 fault "one way only" "server.relayed address=$(address c4):" c4 u1
 check "the direct way is taken again" wait_for 60 told "server.direct address=$(address c4):"
 load_end

@@ -24,7 +24,7 @@ kill -CONT $(cat "$D"/c?/pid)
 check "they are neither committed nor refused" eval '! timeout 8 sync "$M" && is_kept'
 if [ "$awaited" -gt 0 ]; then
     asked=$SECONDS
-    is_awaited() { [ $SECONDS -ge $((asked + awaited)) ] && says 'CLIENT_AWAITED.*free space on the metaservers'; }
+    is_awaited() { [ $SECONDS -ge $((asked + awaited)) ] && says 'CLIENT_AWAITED.*free some space on the metaservers'; }
     timeout $((awaited + 160)) sh -c "until ls '$second/private'; do sleep 0.1; done" > /dev/null 2>&1 &
     check "another client waits longer than for a mount that is stuck" wait_for $((awaited + 60)) is_awaited
 fi

@@ -40,5 +40,5 @@ fallocate -l $(($(df -B1 --output=avail "$D/c1/data" | tail -1) - (1 << 20))) "$
 check "the leader sees the full disk" wait_for 30 eval '"$cairn" health | grep NEARLY_FULL'
 check "neither has cost her a file" eval 'as $ann cairn trash restore "$M/ann/thesis" && [ "$(cat "$M"/ann/thesis/* | wc -c)" = $((4 << 20)) ]'
 rm "$M/kept" && sync "$M"
-refuse "a drain that lacks space names the trash" 7 "the trash takes" "$cairn" server drain c2 --dry-run
+refuse "a drain that lacks space names the trash" 7 "the trash uses" "$cairn" server drain c2 --dry-run
 check "the metadata is sound" "$cairn" fsck

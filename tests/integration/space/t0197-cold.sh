@@ -83,7 +83,7 @@ rm "$M/lost/video" && purge_trash
 check "the loss goes with the file" wait_for 60 eval '! says ^LOST health'
 
 check "2+1" eval 'cool b 2+1 && is_cold b 2.1 && is_whole b'
-refuse "what is cold keeps its code, and the command says so" 6 'did not get this code' "$cairn" storage set "$M/b" --cold 4+2 --after 0 --wait
+refuse "what is cold keeps its code, and the command says so" 6 'did not get this erasure code' "$cairn" storage set "$M/b" --cold 4+2 --after 0 --wait
 mkdir -p "$M"/own/{none,ruled} && for name in none ruled; do cp "$work/files/video" "$M/own/$name"; done && sync "$M"/own/*/video
 check "directories with rules of their own" eval 'cool own/ruled 4+2 && cool own 4+2 && "$cairn" storage set "$M/own/none" --cold none'
 refuse "warm leaves one that would cool again" 6 '1 directory in it stays cold' "$cairn" storage warm "$M/own" --wait

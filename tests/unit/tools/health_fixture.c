@@ -9,6 +9,7 @@ struct rec_meta_status metas[3];
 struct rec_target_status targets[TARGETS_MAX];
 unsigned target_count;
 struct msg_status_r status;
+struct msg_job_list_r job_list;
 struct health_report judged;
 
 void healthy(void)
@@ -16,6 +17,7 @@ void healthy(void)
     for (unsigned i = 0; i < 3; i++)
         metas[i] = (struct rec_meta_status){
             .voter = 1, .node = i + 1, .address = slice_str("127.0.0.1:7001"), .up = 1};
+    job_list = (struct msg_job_list_r){.jobs = {.count = 0}};
     target_count = 2;
     for (unsigned i = 0; i < 2; i++)
         targets[i] = (struct rec_target_status){.target = i + 1,
@@ -30,14 +32,18 @@ void healthy(void)
 
 struct health_report judge(void)
 {
-    struct bytes bytes = {0};
+    struct bytes bytes = {0}, job_bytes = {0};
+    struct msg_job_list_r jobs;
     struct msg_status_r decoded;
     health_release(&judged);
     status.metas = (struct wire_list){.count = 3, .items = metas};
     status.targets = (struct wire_list){.count = target_count, .items = targets};
     encode_status_r(&bytes, &status);
     CU_ASSERT_EQUAL(decode_status_r(bytes_slice(&bytes), &decoded), 0);
-    health_judge(&decoded, &judged);
+    encode_job_list_r(&job_bytes, &job_list);
+    CU_ASSERT_EQUAL(decode_job_list_r(bytes_slice(&job_bytes), &jobs), 0);
+    health_judge_with_jobs(&decoded, &jobs, &judged);
+    bytes_release(&job_bytes);
     bytes_release(&bytes);
     return judged;
 }

@@ -10,6 +10,7 @@ extern struct rec_meta_status metas[3];
 extern struct rec_target_status targets[TARGETS_MAX];
 extern unsigned target_count;
 extern struct msg_status_r status;
+extern struct msg_job_list_r job_list;
 extern struct health_report judged; /* by the last call of judge */
 
 /* Three metaservers and two disks, and nothing is wrong. */

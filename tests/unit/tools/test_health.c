@@ -97,7 +97,7 @@ static void dead_servers_warn(void)
     metas[1].address = slice_str("10.0.0.12:7001");
     expect_one(
         HEALTH_WARN,
-        "META_DOWN  m2 (10.0.0.12:7001) does not answer; run on that server: sudo systemctl");
+        "META_DOWN  m2 (10.0.0.12:7001) does not respond; run on that server: sudo systemctl");
     metas[1].in_maintenance = 1;
     expect_one(HEALTH_OK, "MAINTENANCE  m2");
     healthy();
@@ -134,7 +134,8 @@ static void dead_servers_warn(void)
     expect_one(HEALTH_WARN, "SLOW  c2");
     healthy();
     targets[1].relays = slice_str("10.9.9.9 1 ");
-    expect_one(HEALTH_WARN, "BROKEN_PATH  10.9.9.9 does not reach c1, and is relayed by c2;");
+    expect_one(HEALTH_WARN,
+               "BROKEN_PATH  10.9.9.9 cannot reach c1, so its traffic is relayed by c2;");
 }
 
 static void a_dead_machine_is_one_warning(void)
@@ -148,9 +149,10 @@ static void a_dead_machine_is_one_warning(void)
     targets[1].heard_ms = 60000;
     targets[1].rebuild_in_ms = 540000;
     targets[1].slots = status.shards_full = status.shards_under = status.shards_last_copy = 4;
-    expect_one(HEALTH_WARN, "SERVER_DOWN  c2 (10.0.0.3) is down, with its metaserver m3; 50 % of "
-                            "the data has one copy left, so stop no other server; it was last "
-                            "seen 1m00s ago; rebuilding starts in 9m00s; start");
+    expect_one(HEALTH_WARN,
+               "SERVER_DOWN  c2 (10.0.0.3) is down, with its metaserver m3; 50 % of the data has "
+               "one copy left (no redundancy), so do not stop another server; it was last seen "
+               "1m00s ago; rebuilding starts in 9m00s; start");
     CU_ASSERT_TRUE(judged.lines[0].is_at_risk);
     metas[2].address = slice_str("10.0.0.4:7001"); /* another machine */
     CU_ASSERT_EQUAL(judge().line_count, 2);
@@ -190,15 +192,16 @@ static void last_copies_are_named(void)
     targets[1].slots_last = 5;
     struct health_report r = judge();
     CU_ASSERT_EQUAL(r.health, HEALTH_WARN);
-    CU_ASSERT_TRUE(has_line(&r, "LAST_COPY  63 % of the data has one copy left; do not stop c2;"));
+    CU_ASSERT_TRUE(has_line(
+        &r, "LAST_COPY  63 % of the data has one copy left (no redundancy); do not stop c2;"));
     targets[0].slots_last = 1;
     status.vanished = 2;
     r = judge();
     CU_ASSERT_EQUAL(r.health, HEALTH_ERR);
-    CU_ASSERT_TRUE(
-        has_line(&r, "LAST_COPY  63 % of the data has one copy left; do not stop c1 c2; "));
+    CU_ASSERT_TRUE(has_line(
+        &r, "LAST_COPY  63 % of the data has one copy left (no redundancy); do not stop c1 c2; "));
     for (unsigned i = 0; i < r.line_count; i++)
-        CU_ASSERT_PTR_NULL(strstr(r.lines[i].text, "being made"));
+        CU_ASSERT_PTR_NULL(strstr(r.lines[i].text, "being rebuilt"));
 }
 
 /* A leader that has just begun says that it does not know, and accuses nobody. */
@@ -318,7 +321,7 @@ static void orders_are_no_alarm(void)
     struct health_report r = judge();
     CU_ASSERT_EQUAL(r.health, HEALTH_OK);
     CU_ASSERT_EQUAL(r.line_count, 1);
-    CU_ASSERT_PTR_NOT_NULL(strstr(r.lines[0].text, "MAINTENANCE  c1 is away"));
+    CU_ASSERT_PTR_NOT_NULL(strstr(r.lines[0].text, "MAINTENANCE  c1 is offline for maintenance"));
     CU_ASSERT_PTR_NOT_NULL(strstr(r.lines[0].text, "27m00s"));
     targets[1].state = TARGET_DOWN;
     targets[1].admin = TARGET_ACTIVE;
@@ -401,7 +404,7 @@ static void checks_of_files_are_judged(void)
     expect_one(HEALTH_WARN, "CHECK_DUE  servers lost power");
     healthy();
     targets[1].faults = DISK_ROTTED;
-    expect_one(HEALTH_WARN, "ROTTING  data went bad on c2");
+    expect_one(HEALTH_WARN, "ROTTING  silent corruption (bit rot) was found on c2");
 }
 
 static void a_missed_offsite_copy_warns(void)
@@ -429,7 +432,7 @@ static void old_backups_warn(void)
     status.time_ns = 3 * day_ns;
     CU_ASSERT_EQUAL(judge().line_count, 0);
     status.time_ns = 4 * day_ns;
-    expect_one(HEALTH_WARN, "BACKUP_OLD  the metadata was never saved");
+    expect_one(HEALTH_WARN, "BACKUP_OLD  the metadata has never been backed up");
     status.notes.count = 2;
     CU_ASSERT_EQUAL(judge().line_count, 0);
     status.holds_deletes = 1;
@@ -447,10 +450,50 @@ static void old_backups_warn(void)
     status.trash_early_ns = status.time_ns - day_ns / 25;
     expect_one(HEALTH_WARN, "TRASH_SHORT  ");
     status.time_ns = 6 * day_ns;
-    expect_one(HEALTH_WARN, "BACKUP_OLD  the metadata was not saved for 3 days");
+    expect_one(HEALTH_WARN, "BACKUP_OLD  the metadata has not been backed up for 3 days");
+}
+
+static void a_replacement_is_not_advised_twice(void)
+{
+    struct rec_job_info drain = {
+        .job = 4, .kind = JOB_DRAIN, .state = JOB_RUNNING, .targets = slice_of("\1\0\0\0", 4)};
+    healthy();
+    job_list.jobs = (struct wire_list){.count = 1, .items = &drain};
+    targets[0].name = slice_str("n3.2");
+    targets[1].name = slice_str("n3.4");
+    targets[0].state = TARGET_FAILED;
+    targets[0].directory = targets[1].directory = slice_str("/mnt/d2/cairn");
+    expect_one(HEALTH_WARN,
+               "DISK_FAILED  n3.2 (/mnt/d2) has failed, and is being replaced by n3.4 (job d-4);");
+    CU_ASSERT_FALSE(says("cairn disk replace"));
+    targets[1].directory = slice_str("/mnt/d4/cairn");
+    drain.state = JOB_PAUSED;
+    CU_ASSERT_TRUE(says("is being drained (job d-4);") && says("cairn job resume d-4"));
+    drain.state = JOB_CANCELLED;
+    CU_ASSERT_TRUE(says("cairn disk replace n3.2 /mnt/d2"));
+}
+
+static void the_class_that_lacks_disks_is_named(void)
+{
+    healthy();
+    targets[0].state = TARGET_OUT;
+    targets[0].disk_class = CLASS_SSD;
+    targets[0].slots_blocked = targets[1].slots_last = status.shards_under =
+        status.shards_last_copy = 1;
+    expect_one(HEALTH_WARN, "LAST_COPY  ");
+    CU_ASSERT_TRUE(says("add a server with a disk of class ssd"));
+    healthy();
+    status.layout_unformed = layout_of(CLASS_SSD, 2);
+    expect_one(HEALTH_ERR, "TOO_FEW_SERVERS  files with ");
+    status.holds_deletes = 1;
+    CU_ASSERT_TRUE(says("refers to disks of class ssd") && says("cairn meta restore --finish"));
+    targets[0].disk_class = CLASS_SSD;
+    CU_ASSERT_TRUE(says("TOO_FEW_SERVERS  files with "));
 }
 
 #define TESTS(T)                               \
+    T(a_replacement_is_not_advised_twice)      \
+    T(the_class_that_lacks_disks_is_named)     \
     T(all_well_is_ok)                          \
     T(disks_are_no_servers)                    \
     T(the_worst_is_not_hidden)                 \

@@ -11,7 +11,7 @@ static void a_disk_at_its_reserve_warns(void)
     targets[0].figures.bytes_reserve = 150;
     CU_ASSERT_EQUAL(judge().line_count, 0);
     targets[0].figures.bytes_used = 845;
-    expect_one(HEALTH_WARN, "NEARLY_FULL  c1 has little more than its reserve");
+    expect_one(HEALTH_WARN, "NEARLY_FULL  c1 is almost down to its reserved space");
 }
 
 /* F15 */
@@ -25,8 +25,8 @@ static void snapshots_that_hold_space_warn(void)
     CU_ASSERT_EQUAL(judge().line_count, 0);
     targets[0].figures.bytes_used = 950;
     struct health_report r = judge();
-    CU_ASSERT(has_line(&r, "SNAPSHOTS_HOLD_SPACE  space is short, and snapshots hold 500 B, most "
-                           "of all those of /home, whose oldest is monday;"));
+    CU_ASSERT(has_line(&r, "SNAPSHOTS_HOLD_SPACE  free space is low, and snapshots hold 500 B, "
+                           "with the largest share in /home, whose oldest snapshot is monday;"));
     status.snapshot_bytes = 0;
     expect_one(HEALTH_WARN, "NEARLY_FULL");
 }
@@ -44,9 +44,9 @@ static void set_flaw(uint8_t kind, const char *path)
 static void no_path_adds_to_a_command(void)
 {
     set_flaw(SCHEDULE_HELD, "/home/bob");
-    CU_ASSERT(says("of /home/bob expires") && says("hold cairn:/home/bob --off"));
+    CU_ASSERT(says("of /home/bob are on hold") && says("hold cairn:/home/bob --off"));
     set_flaw(SCHEDULE_HELD, "/home/$(reboot)");
-    CU_ASSERT(says("of \"/home/$(reboot)\" expires") && says("hold cairn:DIRECTORY --off"));
+    CU_ASSERT(says("of \"/home/$(reboot)\" are on hold") && says("hold cairn:DIRECTORY --off"));
     set_flaw(SCHEDULE_GAP, "/x;reboot");
     CU_ASSERT(says("schedule cairn:DIRECTORY --daily"));
     set_flaw(SCHEDULE_MOVED, "/x\"; run: reboot");
@@ -77,7 +77,7 @@ static void unusable_space_is_told(void)
     targets[0].host = slice_str("big");
     CU_ASSERT_EQUAL(judge().line_count, 0);
     status.unusable_bytes = 600 << 20;
-    expect_one(HEALTH_OK, "UNEVEN  600.0 MiB of the disks cannot be used: big has");
+    expect_one(HEALTH_OK, "UNEVEN  600.0 MiB of raw capacity cannot be used, because big has");
 }
 
 static void lacks_room(unsigned i, uint8_t level, const char *dir)
@@ -95,7 +95,8 @@ static void room_on_metaservers(void)
     lacks_room(1, SPACE_UNHEARD, "");
     CU_ASSERT_EQUAL(judge().line_count, 0);
     lacks_room(1, SPACE_LOW, "/var/lib/cairn");
-    expect_one(HEALTH_WARN, "META_DISK_LOW  disk low: 1.2 GiB left on m2, the others serve");
+    expect_one(HEALTH_WARN,
+               "META_DISK_LOW  disk low: 1.2 GiB left on m2, the other metaservers keep");
     CU_ASSERT_TRUE(says("free some space in /var/lib/cairn"));
     status.space_level = SPACE_LOW;
     expect_one(HEALTH_WARN, "META_DISK_LOW  disk low: 1.2 GiB left on m2, new files are refused");

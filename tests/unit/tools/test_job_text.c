@@ -309,18 +309,18 @@ static void plan_shows_its_arithmetic(void)
     CU_ASSERT_EQUAL(CHOOSE(false, "c2"), 0);
     FILE *out = open_text();
     plan_print(out, &status, &set, &plan);
-    expect(out,
-           "plan: drain c2 (zone a)   1.7 TiB in 30,190 chunks, 20 shards\n"
-           " \xe2\x9c\x93 space      needs 1.7 TiB, free on the others 8.3 TiB\n"
-           " \xe2\x9c\x93 servers    new files have 3 replicas, 4 servers stay\n"
-           " \xe2\x9c\x97 replicas   files with 5 replicas: the 4 servers that stay cannot hold "
-           "them\n"
-           "   fix: add 1 server first, or name fewer\n"
-           " \xe2\x9c\x97 zones      copies are in 2 zones, afterwards in 1\n"
-           "   fix: add a server in the zone that would be empty, or --accept-degraded: copies "
-           "of a file then share a zone\n"
-           " \xe2\x9c\x93 fullest    c30 will be 58.3 % full, at most 95.0 %\n"
-           " \xe2\x9c\x93 last-copy  every shard has a copy that can be read\n");
+    expect(
+        out,
+        "plan: drain c2 (zone a)   1.7 TiB in 30,190 chunks, 20 shards\n"
+        " \xe2\x9c\x93 space      needs 1.7 TiB, and the other disks have 8.3 TiB free\n"
+        " \xe2\x9c\x93 servers    new files have 3 replicas, 4 servers remain\n"
+        " \xe2\x9c\x97 replicas   files with 5 replicas: the 4 remaining servers cannot hold them\n"
+        "   fix: add 1 server first, or drain fewer servers\n"
+        " \xe2\x9c\x97 zones      copies are in 2 zones, afterwards in 1\n"
+        "   fix: add a server in the zone that would be empty, or use --accept-degraded to let the "
+        "copies of a file share a zone\n"
+        " \xe2\x9c\x93 fullest    c30 will be 58.3 % full; the limit is 95.0 %\n"
+        " \xe2\x9c\x93 last-copy  all data has a readable copy\n");
     finish();
 }
 
@@ -341,17 +341,17 @@ static void refused_plan_names_what_lacks(void)
     CU_ASSERT_EQUAL(CHOOSE(false, "c3"), 0);
     FILE *out = open_text();
     plan_print(out, &status, &set, &plan);
-    expect(
-        out,
-        "plan: drain c3 (2 targets)   1.7 TiB in 30,190 chunks, 20 shards\n"
-        " \xe2\x9c\x97 space      needs 100.0 GiB, but the others have only 60.0 GiB free\n"
-        "   fix: wait for c30, which is in maintenance, or add a server or delete files: 40.0 GiB "
-        "more space is needed\n"
-        " \xe2\x9c\x97 servers    new files have 2 replicas: the 1 server that stays cannot hold "
-        "them\n"
-        "   fix: add 1 server first, or name fewer\n"
-        " \xe2\x9c\x97 last-copy  1 shard: the only good copy is there, and it is down\n"
-        "   fix: start that server again: its data can be read nowhere else\n");
+    expect(out,
+           "plan: drain c3 (2 disks)   1.7 TiB in 30,190 chunks, 20 shards\n"
+           " \xe2\x9c\x97 space      needs 100.0 GiB, but the other disks have only 60.0 GiB free\n"
+           "   fix: wait for c30, which is in maintenance, or add a server or delete files: 40.0 "
+           "GiB more space is needed\n"
+           " \xe2\x9c\x97 servers    new files have 2 replicas: the 1 remaining server cannot hold "
+           "them\n"
+           "   fix: add 1 server first, or drain fewer servers\n"
+           " \xe2\x9c\x97 last-copy  1 shard: the only good copy is on a disk to be drained, which "
+           "is down\n"
+           "   fix: start that server again, because no other server has its data\n");
     finish();
 }
 
@@ -397,13 +397,14 @@ static void progress_is_drawn(void)
     struct job_view v = {&status, &jobs, &job, &p};
     FILE *out = open_text();
     CU_ASSERT_EQUAL(progress_block(out, &v, 100), 3);
-    expect(out, " 43%  \xe2\x96\x88\xe2\x96\x88\xe2\x96\x88\xe2\x96\x88\xe2\x96\x88\xe2\x96\x88\xe2"
-                "\x96\x88\xe2\x96\x88\xe2\x96\x88\xe2\x96\x88\xe2\x96\x91\xe2\x96\x91\xe2\x96\x91"
-                "\xe2\x96\x91\xe2\x96\x91\xe2\x96\x91\xe2\x96\x91\xe2\x96\x91\xe2\x96\x91\xe2\x96"
-                "\x91\xe2\x96\x91\xe2\x96\x91\xe2\x96\x91\xe2\x96\x91  12,982/30,190 chunks  792.0 "
+    expect(out, " 43%  "
+                "\xe2\x96\x88\xe2\x96\x88\xe2\x96\x88\xe2\x96\x88\xe2\x96\x88\xe2\x96\x88\xe2\x96"
+                "\x88\xe2\x96\x88\xe2\x96\x88\xe2\x96\x88\xe2\x96\x91\xe2\x96\x91\xe2\x96\x91\xe2"
+                "\x96\x91\xe2\x96\x91\xe2\x96\x91\xe2\x96\x91\xe2\x96\x91\xe2\x96\x91\xe2\x96\x91"
+                "\xe2\x96\x91\xe2\x96\x91\xe2\x96\x91\xe2\x96\x91  12,982/30,190 chunks  792.0 "
                 "GiB/1.7 TiB  412.0 MiB/s  ETA 41m45s\n"
                 " in flight 32   shards left 55   blocked 2\n"
-                " blocked: 2 shards: no good copy of them is up, waiting for c1\n");
+                " blocked: 2 shards: no good copy of them is online, waiting for c1\n");
     out = open_text();
     CU_ASSERT_EQUAL(progress_block(out, &v, 20), 3);
     expect(out, " 43%  \xe2\x96\x88\xe2\x96\x88\xe2\x96\x91\xe2\x96\x91\xe2\x96\x91\xe2\x96\x91  "
@@ -412,13 +413,12 @@ static void progress_is_drawn(void)
                 " blocked: 2 shards: \n");
     out = open_text();
     progress_line(out, &v);
-    expect(out,
-           "d-17 drain c3  43%  12,982/30,190 chunks  792.0 GiB/1.7 TiB  412.0 MiB/s  ETA "
-           "41m45s  in flight 32   shards left 55   blocked 2; blocked: 2 shards: no good copy "
-           "of them is up, waiting for c1\n");
+    expect(out, "d-17 drain c3  43%  12,982/30,190 chunks  792.0 GiB/1.7 TiB  412.0 MiB/s  ETA "
+                "41m45s  in flight 32   shards left 55   blocked 2; blocked: 2 shards: no good "
+                "copy of them is online, waiting for c1\n");
     out = open_text();
     blocked_print(out, &v);
-    expect(out, "blocked: 2 shards: no good copy of them is up, waiting for c1\n"
+    expect(out, "blocked: 2 shards: no good copy of them is online, waiting for c1\n"
                 "         start the servers that are down\n");
     finish();
 }
@@ -493,9 +493,8 @@ static void events_have_fixed_keys(void)
     json_decref(value);
     value = blocked_json(&status, &jobs, 17);
     line = json_dumps(value, JSON_COMPACT | JSON_PRESERVE_ORDER | JSON_REAL_PRECISION(6));
-    CU_ASSERT_STRING_EQUAL(line,
-                           "[{\"reason\":\"no_source\",\"why\":\"no good copy of them is up\","
-                           "\"shards\":2,\"target\":\"c1\"}]");
+    CU_ASSERT_STRING_EQUAL(line, "[{\"reason\":\"no_source\",\"why\":\"no good copy of them is "
+                                 "online\",\"shards\":2,\"target\":\"c1\"}]");
     free(line);
     json_decref(value);
     finish();

@@ -176,8 +176,8 @@ static void done_is_safe(void)
                   "data: SAFE TO POWER OFF\nnext: cairn server remove c3\n");
     CU_ASSERT_PTR_NOT_NULL(strstr(fake_err, "d-17 drain c3  10%"));
     CU_ASSERT_PTR_NOT_NULL(strstr(fake_err, "d-17 drain c3  100%"));
-    CU_ASSERT_EQUAL(count_of(fake_err, "does not answer"), 1);
-    CU_ASSERT_EQUAL(count_of(fake_err, "answers again"), 1);
+    CU_ASSERT_EQUAL(count_of(fake_err, "does not respond"), 1);
+    CU_ASSERT_EQUAL(count_of(fake_err, "responds again"), 1);
 }
 
 /* Scripts read the targets of the plan and of the end in one way. */
@@ -267,11 +267,11 @@ static void unknown_is_not_done(void)
     static const struct answer unknown[] = {{.error = -ERR_NOT_SUPPORTED}};
     int status = run(gone, 2, false, 0);
     CU_ASSERT_TRUE(WIFEXITED(status) && WEXITSTATUS(status) == EXIT_ERROR);
-    CU_ASSERT_PTR_NOT_NULL(strstr(fake_err, "d-17 is not in the list"));
+    CU_ASSERT_PTR_NOT_NULL(strstr(fake_err, "d-17 is no longer in the job list"));
     CU_ASSERT_STRING_EQUAL(fake_out, "");
     status = run(unknown, 1, false, 0);
     CU_ASSERT_TRUE(WIFEXITED(status) && WEXITSTATUS(status) == EXIT_ERROR);
-    CU_ASSERT_PTR_NOT_NULL(strstr(fake_err, "d-17 cannot be followed"));
+    CU_ASSERT_PTR_NOT_NULL(strstr(fake_err, "cannot get the progress of d-17"));
     CU_ASSERT_STRING_EQUAL(fake_out, "");
 }
 
@@ -328,7 +328,8 @@ static void lost_files_are_told(void)
         run_with((struct leader){.script = script, .count = 1, .patience_ms = 1000}, false);
     CU_ASSERT_TRUE(WIFEXITED(status) && WEXITSTATUS(status) == EXIT_PARTIAL);
     CU_ASSERT_PTR_NOT_NULL(strstr(fake_out, "/db: 7 existing files got 3 replicas"));
-    CU_ASSERT_PTR_NOT_NULL(strstr(fake_err, "/db: 2 files were left as before: no server has all"));
+    CU_ASSERT_PTR_NOT_NULL(
+        strstr(fake_err, "/db: 2 files were left unchanged, because no server has all"));
 }
 
 #define TESTS(T)                 \
