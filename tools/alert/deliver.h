@@ -5,8 +5,12 @@
 #include "tools/alert/message.h"
 #include "tools/alert/settings.h"
 
-/* Blocks for up to 30 s. Success means that sendmail has taken the mail, or that the URL has
- * replied with 2xx. -ERR_NO_ENTRY: the program is not installed. -ERR_TIMEOUT, -ERR_IO. */
-int deliver(const struct alert_settings *s, const struct message *m, struct err_text *why);
+enum { DELIVER_LIMIT_MS = 30000 };
+
+/* Blocks for up to `limit_ms`, and then kills the program with its children. Success means that
+ * sendmail has taken the mail, or that the URL has replied with 2xx. -ERR_NO_ENTRY: the program is
+ * not installed. -ERR_TIMEOUT, -ERR_IO. */
+int deliver(const struct alert_settings *s, const struct message *m, unsigned limit_ms,
+            struct err_text *why);
 
 #endif

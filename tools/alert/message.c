@@ -48,7 +48,7 @@ static const struct problem *chief_of(const struct problems *p, unsigned *ret_li
 static void write_subject(const struct problems *p, struct message *m)
 {
     enum { WHAT_MAX = 90 };
-    char news[SUBJECT_SIZE - 20] = "All is well again", more[TEXT_SIZE] = "";
+    char news[SUBJECT_SIZE - 20] = "The cluster is healthy again", more[TEXT_SIZE] = "";
     unsigned listed;
     const struct problem *chief = chief_of(p, &listed);
     if (m->is_test) {
@@ -98,14 +98,16 @@ struct message message_make(const struct problems *p, const struct uuid *cluster
     FILE *out = open_memstream(&m.text, &size);
     CHECK(out != NULL);
     if (is_test)
-        (void)fputs("This is a test. Alerts of Cairn reach you this way.\n\n", out);
-    (void)fprintf(out, "The cluster is at %s.\n", health_name(m.health));
+        (void)fputs("This is a test message. Cairn will send its alerts to this destination.\n"
+                    "\n",
+                    out);
+    (void)fprintf(out, "Cluster health: %s\n", health_name(m.health));
     write_part(out, p, PART_NEW, is_test ? "Problems:" : "New:");
-    write_part(out, p, PART_STILL, "As before:");
-    write_part(out, p, PART_ENDED, "Ended:");
-    write_part(out, p, PART_PASSED, "Began and ended before an alert could be sent:");
+    write_part(out, p, PART_STILL, "Ongoing:");
+    write_part(out, p, PART_ENDED, "Resolved:");
+    write_part(out, p, PART_PASSED, "Occurred and resolved before an alert could be sent:");
     (void)fputc('\n', out);
-    text_print_line(out, "Sent by %s. To see how it is now: sudo cairn status", p->machine);
+    text_print_line(out, "Sent by %s. For the current state, run: sudo cairn status", p->machine);
     CHECK(fclose(out) == 0);
     return m;
 }

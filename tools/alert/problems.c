@@ -143,6 +143,16 @@ void problems_mark_told(struct problems *p)
     }
 }
 
+/* Another sender may have seen a change up to one after_ms before this one. */
+bool problems_may_be_told(const struct problems *p, uint64_t age_ms)
+{
+    for (const struct problem *one = p->items; one < p->items + p->count; one++)
+        if ((one->now != one->told || one->is_owed) &&
+            age_ms > p->seen_ms - one->changed_ms + p->after_ms)
+            return false;
+    return true;
+}
+
 enum health problems_health(const struct problems *p)
 {
     enum health worst = HEALTH_OK;

@@ -39,6 +39,9 @@ void problems_see(struct problems *p, const struct health_report *report,
 bool problems_are_due(const struct problems *p);
 /* The operator has got an alert with the problems that are listed now. */
 void problems_mark_told(struct problems *p);
+/* True if an alert that was sent `age_ms` before the last report can have told of all that has
+ * changed. An older alert with the same problems was about an earlier occurrence. */
+bool problems_may_be_told(const struct problems *p, uint64_t age_ms);
 /* The worst of those that are listed. */
 enum health problems_health(const struct problems *p);
 

@@ -130,7 +130,8 @@ int sender_enter(struct sender *s, const struct msg_status_r *status, struct err
     if (own && own->fails == fails && own->age_ms < SENDER_RENEW_MS)
         return 0;
     if (place == SENDERS_MAX)
-        return err_set(ERR_LIMIT, why, "the cluster knows %d senders already", SENDERS_MAX);
+        return err_set(ERR_LIMIT, why, "the cluster already has the maximum of %d alert senders",
+                       SENDERS_MAX);
     return write_note(s->probe.client, NOTE_SENDER + place, fails ? SENDER_FAILS : SENDER_WORKS,
                       s->machine, why);
 }
@@ -172,6 +173,7 @@ static bool was_sent_by_another(const struct sender *s, const struct msg_status_
 {
     struct health_note sent = health_note(status, NOTE_ALERT_SENT);
     return !s->unnoted && !s->failure.text[0] && sent.is_written &&
+           problems_may_be_told(&s->problems, sent.age_ms) &&
            !slice_equal(sent.machine, slice_str(s->machine)) && sent.count == digest_of(s);
 }
 
@@ -202,7 +204,7 @@ static void send_alert(struct sender *s)
     struct message m = message_make(&s->problems, &s->probe.key.cluster, false);
     struct err_text why = {""};
     (void)settings_destination(&s->settings, to);
-    if (deliver(&s->settings, &m, &why) == 0) {
+    if (deliver(&s->settings, &m, DELIVER_LIMIT_MS, &why) == 0) {
         log_info("alert.sent", "to=%s subject=\"%s\"", to, m.subject);
         problems_mark_told(&s->problems);
         s->unnoted = digest_of(s);
@@ -241,7 +243,7 @@ int sender_test(struct sender *s, struct err_text *why)
     (void)look(s, &survey);
     survey_release(&survey);
     struct message m = message_make(&s->problems, &s->probe.key.cluster, true);
-    int status = deliver(&s->settings, &m, why);
+    int status = deliver(&s->settings, &m, DELIVER_LIMIT_MS, why);
     message_release(&m);
     return status;
 }

@@ -26,7 +26,8 @@ int settings_make(const char *mail, const char *url, uint64_t after_ms,
                   struct alert_settings *ret_settings, struct err_text *why)
 {
     if (!mail == !url)
-        return err_set(ERR_CONFIG, why, "give either --mail or --url; for both, use two machines");
+        return err_set(ERR_CONFIG, why,
+                       "give either --mail or --url; to use both, set up two machines");
     if (mail && (!is_one_word(mail) || strlen(mail) > MAIL_MAX))
         return err_set(ERR_CONFIG, why,
                        "--mail takes addresses without spaces: ann@example.org,bob@example.org");
@@ -35,7 +36,7 @@ int settings_make(const char *mail, const char *url, uint64_t after_ms,
         return err_set(ERR_CONFIG, why,
                        "--url takes a URL without spaces that begins with https:// or http://");
     if (after_ms < AFTER_MIN_MS || after_ms > AFTER_MAX_MS)
-        return err_set(ERR_CONFIG, why, "--after takes a time from 1s to 1h");
+        return err_set(ERR_CONFIG, why, "--after takes a duration from 1s to 1h");
     *ret_settings = (struct alert_settings){.is_url = url != NULL, .after_ms = after_ms};
     (void)snprintf(ret_settings->to, sizeof ret_settings->to, "%s", url ? url : mail);
     return 0;
@@ -47,9 +48,9 @@ int settings_read(struct alert_settings *ret_settings, struct err_text *why)
     json_int_t after_ms = 0;
     FILE *file = fopen(ALERT_SETTINGS_FILE, "re");
     if (!file && errno == ENOENT)
-        return err_set(
-            ERR_NO_ENTRY, why,
-            "this machine sends no alerts; to begin: sudo cairn alert set --mail ADDRESS");
+        return err_set(ERR_NO_ENTRY, why,
+                       "this machine sends no alerts; to set them up, run: sudo cairn alert set "
+                       "--mail ADDRESS");
     if (!file)
         return err_set(ERR_IO, why, "cannot read " ALERT_SETTINGS_FILE ": %s", strerror(errno));
     json_t *all = json_loadf(file, 0, NULL);
@@ -58,8 +59,9 @@ int settings_read(struct alert_settings *ret_settings, struct err_text *why)
     if (!all ||
         json_unpack(all, "{s?s s?s s:I}", "mail", &mail, "url", &url, "after_ms", &after_ms) != 0 ||
         settings_make(mail, url, (uint64_t)after_ms, ret_settings, why) != 0)
-        status = err_set(ERR_CONFIG, why,
-                         ALERT_SETTINGS_FILE " is damaged; write it anew: sudo cairn alert set");
+        status =
+            err_set(ERR_CONFIG, why,
+                    ALERT_SETTINGS_FILE " is damaged; to recreate it, run: sudo cairn alert set");
     json_decref(all);
     return status;
 }

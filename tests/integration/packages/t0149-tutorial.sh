@@ -151,8 +151,8 @@ check "and has that path again" wait_for 30 on web1 grep last /projects/bob/last
 type_until /srv/from-cairn
 check "the files have left Cairn as they came" is_equal /srv/from-cairn
 check "the projects have a snapshot" wait_for 30 on old sh -c 'grep last /mnt/cairn/projects/.snap/auto-*/bob/last'
-wait_for 120 has_mail "All is well again"
-check "the second mail of the tutorial has arrived" has_mail "All is well again"
+wait_for 120 has_mail "The cluster is healthy again"
+check "the second mail of the tutorial has arrived" has_mail "The cluster is healthy again"
 check "two servers send, but the first has not come twice" test "$(grep -c '] WARNING: n3 .* m3$' "$mails")" -le 1
 type_until
 check "the disk is free" on n3 umount /mnt/d1

@@ -36,7 +36,7 @@ empty_box
 kill -9 "$(cat "$work/n2/lib/metaserver.pid")"
 check "so does the loss of the leader" gets 'Subject: [^\n]*ERROR: no quorum.*NO_LEADER'
 check "the servers are back" eval 'power_on n2 && power_on n3'
-check "and so does the recovery" gets 'Subject: [^\n]*All is well again.*Ended:'
+check "and so does the recovery" gets 'Subject: [^\n]*healthy again.*Resolved:'
 check "both senders know" all_is_told
 
 touch "$work/broken-n1"

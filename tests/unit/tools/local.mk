@@ -5,6 +5,7 @@
     %D%/test_alert.c \
     %D%/test_command.c \
     %D%/test_copy_filter.c %D%/test_copy_races.c %D%/test_copy_rules.c %D%/test_copy_tree.c \
+    %D%/test_deliver.c \
     %D%/test_dev_cluster.c \
     %D%/test_examine.c \
     %D%/test_figures.c \

@@ -75,7 +75,8 @@ static void each_change_gives_one_alert(void)
     CU_ASSERT_EQUAL(lasts(HOUR_S, HEALTH_ERR, DOWN), 1);
     CU_ASSERT_TRUE(says("] ERROR: n3 is down", "HEALTH_ERR"));
     CU_ASSERT_EQUAL(is_well(MINUTE_S), 1);
-    CU_ASSERT_TRUE(says("All is well again", "Ended:\n  SERVER_DOWN  n3 is down\n"));
+    CU_ASSERT_TRUE(says("The cluster is healthy again", "Resolved:\n"
+                                                        "  SERVER_DOWN  n3 is down\n"));
     CU_ASSERT_EQUAL(is_well(2 * HOUR_S), 0);
     CU_ASSERT_EQUAL(problems.count, 0);
     end();
@@ -112,10 +113,11 @@ static void only_a_status_ends_a_problem(void)
     CU_ASSERT_EQUAL(lasts(MINUTE_S, HEALTH_WARN, DOWN), 1);
     has_status = false;
     CU_ASSERT_EQUAL(lasts(HOUR_S, HEALTH_ERR, NO_LEADER), 1);
-    CU_ASSERT_TRUE(says("ERROR: no quorum", NO_LEADER) && !says("", "Ended"));
+    CU_ASSERT_TRUE(says("ERROR: no quorum", NO_LEADER) && !says("", "Resolved"));
     has_status = true;
     CU_ASSERT_EQUAL(lasts(HOUR_S, HEALTH_WARN, DOWN), 1);
-    CU_ASSERT_TRUE(says("Still WARNING: n3 is down", "Ended:\n  NO_LEADER"));
+    CU_ASSERT_TRUE(says("Still WARNING: n3 is down", "Resolved:\n"
+                                                     "  NO_LEADER"));
     end();
 }
 
@@ -125,10 +127,10 @@ static void a_line_within_its_cause_has_not_ended(void)
     status.shards_under = 1;
     CU_ASSERT_EQUAL(lasts(MINUTE_S, HEALTH_WARN, LAST_COPY), 1);
     CU_ASSERT_EQUAL(lasts(HOUR_S, HEALTH_WARN, DOWN), 1);
-    CU_ASSERT_FALSE(says("", "Ended"));
+    CU_ASSERT_FALSE(says("", "Resolved"));
     status.shards_under = 0;
     CU_ASSERT_EQUAL(is_well(MINUTE_S), 1);
-    CU_ASSERT_TRUE(says("All is well", "LAST_COPY"));
+    CU_ASSERT_TRUE(says("is healthy", "LAST_COPY"));
     end();
 }
 
@@ -163,7 +165,7 @@ static void a_restart_neither_repeats_nor_forgets(void)
     (void)is_well(2 * HOUR_S);
     restart();
     CU_ASSERT_EQUAL(is_well(HOUR_S), 1);
-    CU_ASSERT_TRUE(says("All is well", "before an alert could be sent:\n  SERVER_DOWN"));
+    CU_ASSERT_TRUE(says("is healthy", "before an alert could be sent:\n  SERVER_DOWN"));
     end();
 }
 
@@ -218,16 +220,29 @@ static void health_misses_a_sender(void)
     CU_ASSERT_TRUE(judges_sender(SENDER_OFF, 4, NULL));
 }
 
-#define TESTS(T)                             \
-    T(each_change_gives_one_alert)           \
-    T(notes_and_blips_give_none)             \
-    T(flapping_gives_a_few)                  \
-    T(only_a_status_ends_a_problem)          \
-    T(a_line_within_its_cause_has_not_ended) \
-    T(a_second_sender_waits_for_the_first)   \
-    T(a_restart_neither_repeats_nor_forgets) \
-    T(no_name_adds_a_header)                 \
-    T(a_url_is_shown_without_its_secret)     \
+/* Another sender told of the same problem an hour ago, and was switched off before it ended. */
+static void an_old_alert_does_not_cover_a_new_problem(void)
+{
+    begin(1);
+    CU_ASSERT_EQUAL(is_well(HOUR_S), 0);
+    CU_ASSERT_EQUAL(lasts(40, HEALTH_WARN, DOWN), 0);
+    CU_ASSERT_FALSE(problems_may_be_told(&problems, HOUR_S * 1000));
+    CU_ASSERT_TRUE(problems_may_be_told(&problems, 5000));
+    CU_ASSERT_TRUE(problems_may_be_told(&problems, 45000)); /* the other sender saw it first */
+    end();
+}
+
+#define TESTS(T)                                 \
+    T(an_old_alert_does_not_cover_a_new_problem) \
+    T(each_change_gives_one_alert)               \
+    T(notes_and_blips_give_none)                 \
+    T(flapping_gives_a_few)                      \
+    T(only_a_status_ends_a_problem)              \
+    T(a_line_within_its_cause_has_not_ended)     \
+    T(a_second_sender_waits_for_the_first)       \
+    T(a_restart_neither_repeats_nor_forgets)     \
+    T(no_name_adds_a_header)                     \
+    T(a_url_is_shown_without_its_secret)         \
     T(health_misses_a_sender)
 CU_TestInfo tests_alert[] = {
 #define T(name) {#name, name},

@@ -5,6 +5,7 @@ int main(int argc, char **argv)
 {
     CU_SuiteInfo suites[] = {{"tools/copy/races", NULL, NULL, NULL, NULL, tests_copy_races},
                              {"tools/copy/tree", NULL, NULL, NULL, NULL, tests_copy_tree},
+                             {"tools/deliver", NULL, NULL, NULL, NULL, tests_deliver},
                              {"tools/dev_cluster", NULL, NULL, NULL, NULL, tests_dev_cluster},
                              {"tools/host_class", NULL, NULL, NULL, NULL, tests_host_class},
                              {"tools/job_wait", NULL, NULL, NULL, NULL, tests_job_wait},
