@@ -150,6 +150,7 @@ noinst_LIBRARIES += %D%/libtools.a
     %D%/web/look.c %D%/web/look.h \
     %D%/web/metrics.c \
     %D%/web/overview.c \
+    %D%/web/rebuild.c %D%/web/rebuild.h \
     %D%/web/replies.c %D%/web/replies.h \
     %D%/web/usage.c %D%/web/usage.h \
     %D%/web/watch.c %D%/web/watch.h
@@ -160,8 +161,9 @@ web_files = $(srcdir)/%D%/web/page.html $(srcdir)/%D%/web/page.css $(srcdir)/%D%
     $(srcdir)/%D%/web/commands.js $(srcdir)/%D%/web/draw.js $(srcdir)/%D%/web/openapi.json
 nodist_%C%_libtools_a_SOURCES = %D%/web/files.c
 CLEANFILES += %D%/web/files.c
-%D%/web/files.c: $(srcdir)/%D%/web/embed.sh $(web_files)
-	$(AM_V_GEN)$(MKDIR_P) %D%/web && sh $(srcdir)/%D%/web/embed.sh $(web_files) > $@.new && mv $@.new $@
+%D%/web/files.c: $(srcdir)/%D%/web/embed.sh $(web_files) $(srcdir)/packaging/project.conf Makefile
+	$(AM_V_GEN)$(MKDIR_P) %D%/web && . $(srcdir)/packaging/project.conf && \
+	    sh $(srcdir)/%D%/web/embed.sh "$$PROJECT_URL" '$(docdir)' $(web_files) > $@.new && mv $@.new $@
 
 bin_PROGRAMS += %D%/cairn
 %C%_cairn_SOURCES = %D%/main.c

@@ -56,7 +56,7 @@ int archive_take(struct watch *w, const json_t *file, int64_t wall_ms)
         loop_now_ms() - (wall_ms > saved_wall_ms ? (uint64_t)(wall_ms - saved_wall_ms) : 0);
     history_load(&w->history, json_object_get(file, "ranges"), saved_ms);
     changes_load(&w->changes, json_object_get(file, "changes"), saved_ms);
-    changes_note(&w->changes, HEALTH_OK, "cairn web has started again");
+    changes_note(&w->changes, HEALTH_OK, "cairn web was restarted");
     return 0;
 }
 
@@ -95,7 +95,7 @@ static void read_file(const struct archive *a, struct watch *w)
     (void)snprintf(aside, sizeof aside, "%s.old", a->path);
     (void)rename(a->path, aside);
     log_warn("web.history_set_aside", "file=%s why=\"%s\"", aside,
-             status == -ERR_CORRUPT ? "it cannot be read" : "it is of another cluster");
+             status == -ERR_CORRUPT ? "it cannot be read" : "it belongs to another cluster");
 }
 
 struct archive *archive_open(struct loop *loop, const char *directory, struct watch *w)

@@ -12,14 +12,38 @@
 #include "common/base/escape.h"
 #include "tools/cli/text.h"
 
+enum { REPEAT_MS = 86400000 };
+
+static void drop(struct changes *c, unsigned at)
+{
+    memmove(&c->items[at], &c->items[at + 1], (--c->count - at) * sizeof *c->items);
+}
+
+static void add(struct changes *c, struct change one)
+{
+    for (unsigned i = c->count; i-- > 0 && one.at_ms - c->items[i].at_ms < REPEAT_MS;) {
+        const struct change *old = &c->items[i];
+        if (old->health == one.health && old->is_over == one.is_over &&
+            strcmp(old->text, one.text) == 0) {
+            one.times += old->times;
+            one.span_ms = old->span_ms + (one.at_ms - old->at_ms);
+            drop(c, i);
+            break;
+        }
+    }
+    if (c->count == CHANGES_MAX)
+        drop(c, 0);
+    c->items[c->count++] = one;
+}
+
 void changes_note(struct changes *c, enum health health, const char *format, ...)
 {
-    struct change *one = &c->items[c->count++ % CHANGES_MAX];
+    struct change one = {.at_ms = loop_now_ms(), .times = 1, .health = health};
     va_list args;
-    *one = (struct change){.at_ms = loop_now_ms(), .health = health};
     va_start(args, format);
-    (void)vsnprintf(one->text, sizeof one->text, format, args);
+    (void)vsnprintf(one.text, sizeof one.text, format, args);
     va_end(args);
+    add(c, one);
 }
 
 static bool has_problem(const struct health_report *r, const struct health_line *line)
@@ -30,7 +54,8 @@ static bool has_problem(const struct health_report *r, const struct health_line 
     return false;
 }
 
-/* Notes the problems of `these` that `others` lacks, without their code and advice. */
+/* Notes the problems of `these` that `others` lacks, without their code and advice. NEW_LEADER
+ * only repeats the entry of the election. */
 static void note_problems(struct changes *c, const struct health_report *these,
                           const struct survey *others, bool is_over)
 {
@@ -38,10 +63,15 @@ static void note_problems(struct changes *c, const struct health_report *these,
         const struct health_line *line = &these->lines[i];
         const char *what = line->text + line->code_size + 2;
         if (has_problem(&others->report, line) ||
+            strncmp(line->text, "NEW_LEADER ", line->code_size + 1) == 0 ||
             (is_over && health_is_absorbed(&others->status, line)))
             continue;
-        changes_note(c, is_over ? HEALTH_OK : line->health, "%.*s", (int)strcspn(what, ";"), what);
-        c->items[(c->count - 1) % CHANGES_MAX].is_over = is_over;
+        struct change one = {.at_ms = loop_now_ms(),
+                             .times = 1,
+                             .health = is_over ? HEALTH_OK : line->health,
+                             .is_over = is_over};
+        (void)snprintf(one.text, sizeof one.text, "%.*s", (int)strcspn(what, ";"), what);
+        add(c, one);
     }
 }
 
@@ -96,21 +126,22 @@ void changes_compare(struct changes *c, const struct look *now, const struct loo
     if (is->status.term != was->status.term)
         changes_note(c, HEALTH_OK, "m%u was elected leader", is->status.leader);
     note_jobs(c, is, was);
-    note_servers(c, now, before, "has joined");
+    note_servers(c, now, before, "joined the cluster");
     note_servers(c, before, now, "was removed");
-    note_mounts(c, now, before, "has mounted");
-    note_mounts(c, before, now, "has left");
+    note_mounts(c, now, before, "mounted the cluster");
+    note_mounts(c, before, now, "disconnected");
 }
 
 json_t *changes_json(const struct changes *c, uint64_t now_ms)
 {
     json_t *list = json_array();
-    for (uint64_t back = 1; back <= c->count && back <= CHANGES_MAX; back++) {
-        const struct change *one = &c->items[(c->count - back) % CHANGES_MAX];
-        json_array_append_new(list, json_pack("{s:o s:s s:b s:o}", "age_ms",
-                                              json_of_number(now_ms - one->at_ms), "health",
-                                              health_name(one->health), "is_over", one->is_over,
-                                              "text", json_of_text(one->text)));
+    for (unsigned i = c->count; i-- > 0;) {
+        const struct change *one = &c->items[i];
+        json_array_append_new(
+            list, json_pack("{s:o s:s s:b s:o s:o s:o}", "age_ms",
+                            json_of_number(now_ms - one->at_ms), "health", health_name(one->health),
+                            "is_over", one->is_over, "text", json_of_text(one->text), "times",
+                            json_of_number(one->times), "span_ms", json_of_number(one->span_ms)));
     }
     return list;
 }
@@ -119,16 +150,21 @@ void changes_load(struct changes *c, const json_t *saved, uint64_t saved_ms)
 {
     for (size_t i = json_array_size(saved); i-- > 0;) {
         const char *name, *text;
-        json_int_t age_ms;
+        json_int_t age_ms, times = 1, span_ms = 0;
         int is_over;
         enum health health = HEALTH_ERR;
-        if (json_unpack(json_array_get(saved, i), "{s:I s:s s:b s:s}", "age_ms", &age_ms, "health",
-                        &name, "is_over", &is_over, "text", &text) != 0)
+        if (json_unpack(json_array_get(saved, i), "{s:I s:s s:b s:s s?I s?I}", "age_ms", &age_ms,
+                        "health", &name, "is_over", &is_over, "text", &text, "times", &times,
+                        "span_ms", &span_ms) != 0)
             continue;
         while (health > HEALTH_OK && strcmp(name, health_name(health)) != 0)
             health--;
-        changes_note(c, health, "%s", text);
-        c->items[(c->count - 1) % CHANGES_MAX].at_ms = saved_ms - (uint64_t)age_ms;
-        c->items[(c->count - 1) % CHANGES_MAX].is_over = is_over;
+        struct change one = {.at_ms = saved_ms - (uint64_t)age_ms,
+                             .span_ms = (uint64_t)span_ms,
+                             .times = (unsigned)times,
+                             .health = health,
+                             .is_over = is_over};
+        (void)snprintf(one.text, sizeof one.text, "%s", text);
+        add(c, one);
     }
 }

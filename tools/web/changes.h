@@ -7,18 +7,22 @@
 enum { CHANGES_MAX = 200 };
 
 struct change {
-    uint64_t at_ms;
+    uint64_t at_ms;   /* of its last occurrence */
+    uint64_t span_ms; /* from its first occurrence to the last */
+    unsigned times;
     enum health health;
     bool is_over; /* the text is of a problem that has ended */
     char text[HEALTH_LINE_MAX + 2 * TARGET_NAME_MAX];
 };
 
-/* Zeroed by the owner. A ring: the oldest change is dropped. */
+/* Zeroed by the owner. The oldest change is first, and is dropped when the list is full. */
 struct changes {
     struct change items[CHANGES_MAX];
-    uint64_t count; /* ever added */
+    unsigned count;
 };
 
+/* A change that repeats within a day replaces its earlier entry, and is counted. So nothing that
+ * flaps, such as the leadership, pushes the other changes out. */
 void changes_note(struct changes *c, enum health health, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
 /* Notes problems that began or ended, a new leader, and what changed of jobs, disks and mounts. */

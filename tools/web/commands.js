@@ -15,33 +15,33 @@ export function diskCommands(server, disk) {
   const machine = word(server.id), name = word(disk.id);
   const directory = disk.place.startsWith('/') ? word(disk.place) : 'DIRECTORY';
   return [
-    [`Replace the disk. Mount the new one, and run on ${server.id}`, `sudo cairn disk replace ${name} ${directory}`],
-    ['Move its data to the other disks', `sudo cairn disk drain ${name}`],
-    ['Check all its data', `sudo cairn scrub ${name} --wait`],
+    [`Replace the disk. Mount the new disk, and run on ${server.id}`, `sudo cairn disk replace ${name} ${directory}`],
+    ['Drain the disk: move its data to the other disks', `sudo cairn disk drain ${name}`],
+    ['Scrub the disk: verify all its data', `sudo cairn scrub ${name} --wait`],
     [`Before a reboot of ${server.id}`, `sudo cairn server maintenance ${machine} --wait`],
     ['After the reboot', `sudo cairn server maintenance ${machine} --end --wait`],
     [`Remove ${server.id} permanently`, `sudo cairn server retire ${machine}`]];
 }
 
 export const metaserverCommands = ({id}) => [
-  ['Make it the leader', `sudo cairn meta transfer m${id}`],
+  ['Make this metaserver the leader', `sudo cairn meta transfer m${id}`],
   ['Show all metaservers', 'sudo cairn meta ls']];
 
 export const jobCommands = ({job, state}) => [
-  ['Show why parts of it wait', `sudo cairn job show ${job} --blocked`],
-  state === 'paused' ? ['Resume it', `sudo cairn job resume ${job}`] : ['Pause it', `sudo cairn job pause ${job}`],
-  ['Cancel it', `sudo cairn job cancel ${job}`]];
+  ['Show why the job is waiting or blocked', `sudo cairn job show ${job} --blocked`],
+  state === 'paused' ? ['Resume the job', `sudo cairn job resume ${job}`] : ['Pause the job', `sudo cairn job pause ${job}`],
+  ['Cancel the job', `sudo cairn job cancel ${job}`]];
 
 export const sessionCommands = ({session}) => [
   ['See which users and files cause the load', 'sudo cairn top'],
-  ['End this session. It loses what it has not written', `sudo cairn client evict ${session}`]];
+  ['Evict this session. Its unwritten data is lost', `sudo cairn client evict ${session}`]];
 
 export const clientCommands = ({name}) => [
-  ['Get a new line to join it', `sudo cairn client add ${word(name)}`],
+  ['Create a new join line for this client', `sudo cairn client add ${word(name)}`],
   ['Revoke its key, and end its mounts', `sudo cairn client remove ${word(name)}`]];
 
 export const directoryCommands = path => [
-  ['List it', `sudo cairn ls ${place(path)}`],
+  ['List the directory', `sudo cairn ls ${place(path)}`],
   ['Set its quota', `sudo cairn quota set ${place(path)} --size SIZE`],
   ['Take a snapshot now', `sudo cairn snapshot create ${place(path)} NAME`],
   ['List its snapshots', `sudo cairn snapshot ls ${place(path)}`]];

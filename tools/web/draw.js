@@ -153,7 +153,7 @@ export function graph(spec, points, spanMs, at, now) {
     h('dl.legend', spec.series.map(([key, label], i) =>
       h('div', h(`dt.series-${i}`, label), h('dd', spec.format(shown?.[key]))))),
     h('div.plot', {tabindex: 0, role: 'img',
-                   'aria-label': `${spec.title} over time. The arrow keys choose a moment.`},
+                   'aria-label': `${spec.title} over time. Use the arrow keys to select a time.`},
       h('svg', {viewBox: '0 0 100 100', preserveAspectRatio: 'none'},
         levels.map(y1 => h('line.grid', {x1: 0, x2: 100, y1, y2: y1})),
         lines.reverse(),

@@ -1,7 +1,11 @@
 #!/bin/sh
-# embed.sh FILE...: prints a C file with their bytes, so that the program needs no file beside it.
+# embed.sh PROJECT_URL DOCDIR FILE...: prints a C file with the bytes of the files, so that the
+# program needs no file beside it, and with the places of the guide.
 set -eu
 echo '#include "tools/web/replies.h"'
+echo "const char web_guide_url[] = \"${1:+${1%/}/guide/health.html}\";"
+echo "const char web_guide_path[] = \"$2/docs/guide/health.md\";"
+shift 2
 list= number=0
 for file; do
     number=$((number + 1))

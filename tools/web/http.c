@@ -208,7 +208,7 @@ static void send_reply(struct evhttp_request *request, struct http_reply *take_r
 
 static void refuse(struct evhttp_request *request, struct http_reply *ret_reply)
 {
-    static const char text[] = "This needs the token. To get it: cairn web --print-url\n";
+    static const char text[] = "A token is required. To get it, run: cairn web --print-url\n";
     (void)evhttp_add_header(evhttp_request_get_output_headers(request), "WWW-Authenticate",
                             "Basic realm=\"Cairn\"");
     *ret_reply = (struct http_reply){.code = 401, .type = "text/plain"};

@@ -21,28 +21,36 @@ struct column {
 #define FIGURE(name) offsetof(struct wire_figures, name)
 static const struct column disk_columns[] = {
     {"disk_size_bytes", "gauge", "Size of the disk.", FIGURE(bytes_total)},
-    {"disk_used_bytes", "gauge", "Space used by anybody.", FIGURE(bytes_used)},
-    {"disk_reserve_bytes", "gauge", "With less free space it takes nothing new.",
-     FIGURE(bytes_reserve)},
-    {"disk_inodes", "gauge", "Inodes of the disk; 0 means no limit.", FIGURE(inodes_total)},
-    {"disk_free_inodes", "gauge", "Each chunk needs one.", FIGURE(inodes_free)},
-    {"disk_chunks", "gauge", "Chunks of its shards.", FIGURE(chunks)},
-    {"disk_chunk_bytes", "gauge", "Space used by these chunks.", FIGURE(chunk_bytes)},
+    {"disk_used_bytes", "gauge", "Space used on the disk, including data of other programs.",
+     FIGURE(bytes_used)},
+    {"disk_reserve_bytes", "gauge",
+     "Reserved space. A disk with less free space accepts no new data.", FIGURE(bytes_reserve)},
+    {"disk_inodes", "gauge", "Total inodes of the disk; 0 means no limit.", FIGURE(inodes_total)},
+    {"disk_free_inodes", "gauge", "Free inodes of the disk. Each chunk needs one inode.",
+     FIGURE(inodes_free)},
+    {"disk_chunks", "gauge", "Chunks that the disk stores, excluding stray chunks.",
+     FIGURE(chunks)},
+    {"disk_chunk_bytes", "gauge", "Space used by the disk's chunks, excluding stray chunks.",
+     FIGURE(chunk_bytes)},
     {"disk_lost_chunks", "gauge", "Chunks with bytes that no server has.", FIGURE(lost_chunks)},
-    {"disk_stray_chunks", "gauge", "Chunks of shards that have left it.", FIGURE(stray_chunks)},
+    {"disk_stray_chunks", "gauge",
+     "Stray chunks: old copies of data that has moved to another disk.", FIGURE(stray_chunks)},
     {"disk_stray_bytes", "gauge", "Space used by stray chunks.", FIGURE(stray_bytes)},
-    {"disk_read_bytes_total", "counter", "Bytes read.", FIGURE(read_bytes)},
-    {"disk_written_bytes_total", "counter", "Bytes written.", FIGURE(write_bytes)},
-    {"disk_resync_bytes_total", "counter", "Bytes copied by repairs and moves.",
+    {"disk_read_bytes_total", "counter", "Bytes read from the disk.", FIGURE(read_bytes)},
+    {"disk_written_bytes_total", "counter", "Bytes written to the disk.", FIGURE(write_bytes)},
+    {"disk_resync_bytes_total", "counter", "Bytes copied by rebuilds, drains and rebalancing.",
      FIGURE(resync_bytes)},
-    {"disk_resync_chunks_total", "counter", "Chunks copied by repairs and moves.",
+    {"disk_resync_chunks_total", "counter", "Chunks copied by rebuilds, drains and rebalancing.",
      FIGURE(resync_chunks)},
-    {"disk_checksum_errors_total", "counter", "Bad blocks found.", FIGURE(crc_errors)},
-    {"disk_repaired_blocks_total", "counter", "Bad blocks repaired.", FIGURE(blocks_repaired)},
-    {"disk_scrubbed_bytes", "gauge", "Read by this round of the scrub.", FIGURE(scrub_bytes)},
-    {"disk_scrub_end_timestamp_seconds", "gauge", "When the last round ended; 0 means never.",
+    {"disk_checksum_errors_total", "counter", "Blocks that failed their checksum.",
+     FIGURE(crc_errors)},
+    {"disk_repaired_blocks_total", "counter", "Corrupt blocks that were repaired.",
+     FIGURE(blocks_repaired)},
+    {"disk_scrubbed_bytes", "gauge", "Bytes read by the current scrub pass.", FIGURE(scrub_bytes)},
+    {"disk_scrub_end_timestamp_seconds", "gauge", "When the last scrub pass ended; 0 means never.",
      FIGURE(scrub_ended_s)},
-    {"disk_moved_bytes", "gauge", "Old copies that it keeps for a day; an estimate.",
+    {"disk_moved_bytes", "gauge",
+     "Estimated size of the old copies of moved data, which are kept for a day.",
      FIGURE(moved_bytes)},
 };
 enum { DISK_COLUMNS = sizeof disk_columns / sizeof disk_columns[0] };
@@ -51,17 +59,20 @@ _Static_assert(DISK_COLUMNS * sizeof(uint64_t) == sizeof(struct wire_figures),
 
 #define LOAD(name) offsetof(struct wire_load, name)
 static const struct column session_columns[] = {
-    {"session_read_bytes_total", "counter", "Bytes that its users read.", LOAD(read_bytes)},
-    {"session_written_bytes_total", "counter", "Bytes that its users wrote.", LOAD(write_bytes)},
-    {"session_errors_total", "counter", "Operations that the cluster failed.", LOAD(errors)},
+    {"session_read_bytes_total", "counter", "Bytes read through the mount.", LOAD(read_bytes)},
+    {"session_written_bytes_total", "counter", "Bytes written through the mount.",
+     LOAD(write_bytes)},
+    {"session_errors_total", "counter", "Operations that failed because of a cluster error.",
+     LOAD(errors)},
 };
 
 #define QUOTA(name) offsetof(struct rec_quota_info, name)
 static const struct column quota_columns[] = {
-    {"quota_used_bytes", "gauge", "Sizes of the files below the directory.", QUOTA(bytes)},
-    {"quota_limit_bytes", "gauge", "Their limit; 0 means none.", QUOTA(bytes_max)},
-    {"quota_used_files", "gauge", "Files and directories below it.", QUOTA(files)},
-    {"quota_limit_files", "gauge", "Their limit; 0 means none.", QUOTA(files_max)},
+    {"quota_used_bytes", "gauge", "Total size of the files below the directory.", QUOTA(bytes)},
+    {"quota_limit_bytes", "gauge", "Size limit of the quota; 0 means no limit.", QUOTA(bytes_max)},
+    {"quota_used_files", "gauge", "Number of files and directories below the directory.",
+     QUOTA(files)},
+    {"quota_limit_files", "gauge", "File limit of the quota; 0 means no limit.", QUOTA(files_max)},
 };
 
 static double value_at(const void *row, size_t offset)
@@ -113,7 +124,8 @@ static void write_problems(struct exposition *e, const struct health_report *r)
     static const char *const severities[] = {"info", "warning", "critical"};
     struct bytes labels = {0};
     single(e, "health", "gauge", "0 is HEALTH_OK, 1 HEALTH_WARN, 2 HEALTH_ERR.", r->health);
-    expose_family(e, "problem", "gauge", "Lines of cairn health with this code and server.");
+    expose_family(e, "problem", "gauge",
+                  "Number of problems in cairn health with this code and server.");
     for (unsigned i = 0; i < r->line_count; i++) {
         const struct health_line *line = &r->lines[i];
         unsigned earlier = 0, count = 0;
@@ -135,13 +147,13 @@ static void write_problems(struct exposition *e, const struct health_report *r)
 static void write_watch(struct exposition *e, const struct watch *w)
 {
     char name[TEXT_SIZE];
-    single(e, "up", "gauge", "1 if the leader answers. Most other metrics are absent if not.",
+    single(e, "up", "gauge", "1 if the leader responds. Otherwise most other metrics are absent.",
            watch_current(w) != NULL);
     if (w->last)
-        single(e, "status_age_seconds", "gauge", "Time since the leader last answered.",
+        single(e, "status_age_seconds", "gauge", "Time since the leader last responded.",
                (double)(loop_now_ms() - w->last->at_ms) / 1000);
     write_problems(e, watch_health(w));
-    expose_family(e, "metaserver_up", "gauge", "1 if the metaserver answers.");
+    expose_family(e, "metaserver_up", "gauge", "1 if the metaserver responds.");
     for (const struct probe_meta *m = w->metas.items; m < w->metas.items + w->metas.count; m++)
         labelled(e, "server", m->node ? meta_name(m->node, name) : m->address, m->is_up);
 }
@@ -153,40 +165,43 @@ static void write_cluster(struct exposition *e, const struct msg_status_r *s)
     struct health_note backup = health_note(s, NOTE_BACKUP);
     struct health_note offsite = health_note(s, NOTE_OFFSITE);
     struct health_note checked = health_note(s, NOTE_FILES_CHECKED);
-    single(e, "level", "gauge", "The level of the cluster's formats.", s->level);
+    single(e, "level", "gauge",
+           "Version of the cluster's data formats, which cairn upgrade finish raises.", s->level);
     single(e, "files", "gauge", "Files in the cluster.", (double)s->file_count);
     single(e, "directories", "gauge", "Directories in the cluster.", (double)s->directory_count);
-    single(e, "trash_names", "gauge", "Removed names that can be restored.",
+    single(e, "trash_names", "gauge", "Files and directories in the trash.",
            (double)s->trash_names);
-    single(e, "trash_bytes", "gauge", "Space used by removed files, with all copies.",
+    single(e, "trash_bytes", "gauge", "Space used by the trash, including all replicas.",
            (double)s->trash_bytes);
-    single(e, "trash_oldest_age_seconds", "gauge", "How far back the trash reaches.",
+    single(e, "trash_oldest_age_seconds", "gauge", "Age of the oldest entry in the trash.",
            (double)trash_age_ms(s) / 1000);
     if (s->cold_bytes > 0) {
-        single(e, "cold_bytes", "gauge", "Bytes of files that have an erasure code.",
+        single(e, "cold_bytes", "gauge", "Size of the erasure-coded (cold) data.",
                (double)s->cold_bytes);
-        single(e, "cold_part_bytes", "gauge", "Space of their parts, before compression.",
+        single(e, "cold_part_bytes", "gauge", "Raw space used by cold data, before compression.",
                (double)s->cold_part_bytes);
-        single(e, "cold_spare_disks", "gauge", "Disks that the weakest stripe may still lose.",
-               (double)s->cold_spare);
+        single(e, "cold_spare_disks", "gauge",
+               "Further disk failures that the weakest stripe survives.", (double)s->cold_spare);
     }
     single(e, "snapshots", "gauge", "Snapshots of all directories.", s->snapshot_count);
-    single(e, "snapshot_held_bytes", "gauge", "Space that only snapshots use, with all copies.",
-           (double)s->snapshot_bytes);
+    single(e, "snapshot_held_bytes", "gauge",
+           "Space that only snapshots use, including all replicas.", (double)s->snapshot_bytes);
     single(e, "snapshot_schedules_late", "gauge", "Schedules whose last snapshot has failed.",
            s->schedules_late);
     single(e, "metadata_bytes", "gauge", "Size of the metadata.", (double)s->metadata_bytes);
-    single(e, "sessions", "gauge", "Mounts, and tools at work.", s->session_count);
-    single(e, "pending_deletes", "gauge", "Deletions that chunkservers have still to do.",
-           (double)s->deletes_pending);
-    single(e, "raft_term", "gauge", "Changes with each election.", (double)s->term);
-    single(e, "raft_committed_entries_total", "counter", "Entries of the log.",
+    single(e, "sessions", "gauge", "Client sessions: mounts and running tools.", s->session_count);
+    single(e, "pending_deletes", "gauge",
+           "Deletions that the chunkservers have not yet carried out.", (double)s->deletes_pending);
+    single(e, "raft_term", "gauge", "Raft term, which increases with each leader election.",
+           (double)s->term);
+    single(e, "raft_committed_entries_total", "counter", "Committed entries of the Raft log.",
            (double)s->commit_index);
-    expose_family(e, "shards", "gauge", "Shards by the state of their copies.");
+    expose_family(e, "shards", "gauge", "Shards by replication state.");
     labelled(e, "state", "full", s->shards_full);
     labelled(e, "state", "under_replicated", s->shards_under);
     labelled(e, "state", "unavailable", s->shards_unavailable);
-    single(e, "last_copy_shards", "gauge", "Shards with one copy left.", s->shards_last_copy);
+    single(e, "last_copy_shards", "gauge", "Degraded shards with no redundancy left.",
+           s->shards_last_copy);
     if (s->checkpoint_age_ms != UINT64_MAX)
         single(e, "checkpoint_age_seconds", "gauge", "Time since the leader's last checkpoint.",
                (double)s->checkpoint_age_ms / 1000);
@@ -200,7 +215,8 @@ static void write_cluster(struct exposition *e, const struct msg_status_r *s)
         return;
     single(e, "file_check_age_seconds", "gauge", "Time since cairn damage ls last ran.",
            (double)checked.age_ms / 1000);
-    single(e, "damaged_files", "gauge", "Files that it found damaged.", (double)checked.count);
+    single(e, "damaged_files", "gauge", "Damaged files found by the last file check.",
+           (double)checked.count);
 }
 
 static void write_classes(struct exposition *e, const struct msg_status_r *s)
@@ -209,10 +225,10 @@ static void write_classes(struct exposition *e, const struct msg_status_r *s)
     if (s->classes.count == 0)
         return;
     expose_family(e, "class_room_bytes", "gauge",
-                  "What fits into a class of disks, as df shows it.");
+                  "Usable capacity of a class of disks, as df shows it.");
     for (struct slice at = s->classes.raw; rec_class_room_next(&at, &c);)
         labelled(e, "class", disk_class_name(layout_class(c.layout)), (double)c.total);
-    expose_family(e, "class_room_free_bytes", "gauge", "What is free of that.");
+    expose_family(e, "class_room_free_bytes", "gauge", "Usable free space of a class of disks.");
     for (struct slice at = s->classes.raw; rec_class_room_next(&at, &c);)
         labelled(e, "class", disk_class_name(layout_class(c.layout)), (double)c.free);
 }
@@ -224,11 +240,13 @@ static void write_metas(struct exposition *e, const struct msg_status_r *s)
     expose_family(e, "metaserver_leader", "gauge", "1 for the leader.");
     for (struct slice at = s->metas.raw; rec_meta_status_next(&at, &m);)
         labelled(e, "server", meta_name(m.node, name), m.node == s->leader);
-    expose_family(e, "metaserver_lag_entries", "gauge", "Committed entries that it lacks.");
+    expose_family(e, "metaserver_lag_entries", "gauge",
+                  "Committed log entries that the metaserver has not received yet.");
     for (struct slice at = s->metas.raw; rec_meta_status_next(&at, &m);)
         labelled(e, "server", meta_name(m.node, name),
                  m.match_index < s->commit_index ? (double)(s->commit_index - m.match_index) : 0);
-    expose_family(e, "metaserver_free_bytes", "gauge", "Space left for its metadata.");
+    expose_family(e, "metaserver_free_bytes", "gauge",
+                  "Free space for metadata on the metaserver.");
     for (struct slice at = s->metas.raw; rec_meta_status_next(&at, &m);)
         if (m.up && m.space_level < SPACE_UNHEARD)
             labelled(e, "server", meta_name(m.node, name), (double)m.space_free);
@@ -264,7 +282,7 @@ static void write_disks(struct exposition *e, const struct look *l)
     struct server_row *servers = servers_of(&l->survey.status, &server_count);
     struct bytes *labels = label_disks(l, servers);
     free(servers);
-    expose_family(e, "disk_up", "gauge", "1 if the disk serves.");
+    expose_family(e, "disk_up", "gauge", "1 if the disk is up.");
     for (unsigned i = 0; i < l->disk_count; i++)
         expose(e, &labels[i], l->disks[i].state == TARGET_UP);
     for (const struct column *c = disk_columns; c < disk_columns + DISK_COLUMNS; c++) {
@@ -273,15 +291,17 @@ static void write_disks(struct exposition *e, const struct look *l)
             if (is_heard(&l->disks[i]))
                 expose(e, &labels[i], value_at(&l->disks[i].figures, c->offset));
     }
-    expose_family(e, "disk_operation_duration_seconds", "histogram", "Work on the disk.");
+    expose_family(e, "disk_operation_duration_seconds", "histogram", "Latency of disk operations.");
     for (unsigned i = 0; i < l->disk_count; i++)
         if (is_heard(&l->disks[i]))
             expose_latency(e, &labels[i], &l->disks[i].disk_latency);
-    expose_family(e, "disk_clock_skew_seconds", "gauge", "Its host's clock minus the leader's.");
+    expose_family(e, "disk_clock_skew_seconds", "gauge",
+                  "Clock of the disk's host minus the leader's clock.");
     for (unsigned i = 0; i < l->disk_count; i++)
         if (is_heard(&l->disks[i]))
             expose(e, &labels[i], (double)l->disks[i].skew_ms / 1000);
-    expose_family(e, "disk_info", "gauge", "Always 1; the labels tell its condition and release.");
+    expose_family(e, "disk_info", "gauge",
+                  "Always 1; the labels give the disk's condition and release.");
     for (unsigned i = 0; i < l->disk_count; i++) {
         label_add(&labels[i], "condition", slice_str(target_condition(&l->disks[i])));
         label_add(&labels[i], "release", l->disks[i].release);
@@ -292,13 +312,14 @@ static void write_disks(struct exposition *e, const struct look *l)
 
 static void write_clients(struct exposition *e, const struct wire_load *total)
 {
-    single(e, "client_read_bytes_total", "counter", "Bytes that the users of all clients read.",
+    single(e, "client_read_bytes_total", "counter", "Bytes read by all clients.",
            (double)total->read_bytes);
-    single(e, "client_written_bytes_total", "counter", "Bytes that they wrote.",
+    single(e, "client_written_bytes_total", "counter", "Bytes written by all clients.",
            (double)total->write_bytes);
-    single(e, "client_errors_total", "counter", "Operations that the cluster failed.",
-           (double)total->errors);
-    expose_family(e, "client_call_duration_seconds", "histogram", "Operations of all clients.");
+    single(e, "client_errors_total", "counter",
+           "Operations that failed because of a cluster error.", (double)total->errors);
+    expose_family(e, "client_call_duration_seconds", "histogram",
+                  "Latency of the operations of all clients.");
     expose_latency(e, NULL, &total->latency);
 }
 
@@ -322,7 +343,8 @@ static void write_sessions(struct exposition *e, const struct look *l)
             if (labels[i].size > 0)
                 expose(e, &labels[i], value_at(&l->sessions[i].load, session_columns[c].offset));
     }
-    expose_family(e, "session_call_duration_seconds", "histogram", "Operations of one mount.");
+    expose_family(e, "session_call_duration_seconds", "histogram",
+                  "Latency of the operations of one mount.");
     for (unsigned i = 0; i < l->session_count; i++)
         if (labels[i].size > 0)
             expose_latency(e, &labels[i], &l->sessions[i].load.latency);
@@ -334,7 +356,8 @@ static void write_jobs(struct exposition *e, const struct msg_job_list_r *jobs)
 {
     struct rec_job_info job;
     char name[JOB_NAME_MAX];
-    expose_family(e, "job_progress_ratio", "gauge", "How far a running or paused job is.");
+    expose_family(e, "job_progress_ratio", "gauge",
+                  "Progress of a running or paused job, from 0 to 1.");
     for (struct slice at = jobs->jobs.raw; rec_job_info_next(&at, &job);)
         if (job.state == JOB_RUNNING || job.state == JOB_PAUSED)
             labelled(e, "id", job_name(job.kind, job.job, name),

@@ -1,6 +1,8 @@
 /* All that the page shows, in one reply, so that its parts are of the same moment. */
+#include <limits.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "common/wire/load.h"
 #include "tools/cli/json.h"
@@ -18,8 +20,9 @@ static json_t *disk_json(const struct watch *w, const struct rec_target_status *
     const struct wire_figures *f = &t->figures;
     struct activity a = disk_activity(w->last, t, w->before);
     return json_pack(
-        "{s:o s:o s:o s:o s:s s:b s:b s:b s:o s:o s:o s:o s:i s:o s:o s:o s:o}", "device",
-        json_of_slice(t->device), "id", json_of_slice(t->name), "place",
+        "{s:s s:o s:o s:o s:o s:s s:b s:b s:b s:o s:o s:o s:o s:i s:o s:o s:o s:o}", "class",
+        disk_class_name(t->disk_class), "device", json_of_slice(t->device), "id",
+        json_of_slice(t->name), "place",
         json_of_slice(t->directory.size ? disk_place(t) : t->address), "bytes_moved",
         json_of_number(f->stray_bytes + f->moved_bytes), "condition", target_condition(t), "is_up",
         t->state == TARGET_UP, "is_full", health_is_full(f), "is_slow",
@@ -127,24 +130,44 @@ static json_t *metas_now(const struct watch *w)
     return list;
 }
 
+/* In the words of health, so that the dashboard never shows two different figures. */
+static json_t *redundancy_json(const struct msg_status_r *s)
+{
+    char text[HEALTH_DEGRADED_SIZE], share[TEXT_SIZE];
+    if (s->shards_unavailable > 0)
+        return json_sprintf("%s is unavailable", health_share(s, s->shards_unavailable, share));
+    return s->shards_under > 0 ? json_string(health_degraded_text(s, text)) : json_null();
+}
+
 static json_t *last_json(const struct watch *w, uint64_t now_ms)
 {
     json_t *status = survey_json(&w->last->survey);
     json_object_del(status, "servers");
     json_object_del(status, "problems");
-    return json_pack(
-        "{s:o s:o s:o s:o s:o s:o s:o s:o}", "growth", history_growth_json(&w->history), "age_ms",
-        json_of_number(now_ms - w->last->at_ms), "status", status, "servers", servers_with_disks(w),
-        "clients", clients_with_rates(w), "known_clients", known_clients(w->last), "quotas",
-        quotas_json(bytes_slice(&w->last->quotas)), "snapshots",
-        snapshot_dirs_json(&w->last->snapshot_list, w->last->survey.status.time_ns));
+    return json_pack("{s:o s:o s:o s:o s:o s:o s:o s:o s:o s:o}", "redundancy",
+                     redundancy_json(&w->last->survey.status), "rebuild",
+                     rebuild_json(&w->rebuild, w->last), "growth", history_growth_json(&w->history),
+                     "age_ms", json_of_number(now_ms - w->last->at_ms), "status", status, "servers",
+                     servers_with_disks(w), "clients", clients_with_rates(w), "known_clients",
+                     known_clients(w->last), "quotas", quotas_json(bytes_slice(&w->last->quotas)),
+                     "snapshots",
+                     snapshot_dirs_json(&w->last->snapshot_list, w->last->survey.status.time_ns));
+}
+
+/* Debian's packages compress the guide. */
+static json_t *guide_json(void)
+{
+    char compressed[PATH_MAX];
+    (void)snprintf(compressed, sizeof compressed, "%s.gz", web_guide_path);
+    return json_pack("{s:s s:s}", "url", web_guide_url, "path",
+                     access(compressed, F_OK) == 0 ? compressed : web_guide_path);
 }
 
 json_t *overview_json(const struct watch *w, uint64_t history_ms)
 {
     uint64_t now_ms = loop_now_ms();
     const struct health_report *report = watch_health(w);
-    return json_pack("{s:o s:s s:o s:b s:o s:o s:o s:o}", "space",
+    return json_pack("{s:o s:o s:s s:o s:b s:o s:o s:o s:o}", "guide", guide_json(), "space",
                      history_space_json(&w->history, now_ms), "health", health_name(report->health),
                      "problems", problems_json(report), "is_current", watch_current(w) != NULL,
                      "metaservers", metas_now(w), "last",

@@ -108,12 +108,12 @@ function problem(one) {
 function headline({health, problems}) {
   const errors = problems.filter(p => p.health === 'HEALTH_ERR').length;
   const warnings = problems.filter(p => p.health === 'HEALTH_WARN').length;
-  if (!isCurrent()) return 'The cluster does not answer.';
+  if (!isCurrent()) return 'The cluster does not respond.';
   if (health === 'HEALTH_OK')
-    return problems.some(p => p.code === 'MAINTENANCE') ? 'All is well. Maintenance is under way.'
-                                                        : 'All is well.';
+    return problems.some(p => p.code === 'MAINTENANCE')
+      ? 'The cluster is healthy. Maintenance is in progress.' : 'The cluster is healthy.';
   if (errors) return `${plural(errors, 'error')} ${errors > 1 ? 'need' : 'needs'} attention now.`;
-  return `${plural(warnings, 'warning')} ${warnings > 1 ? 'need' : 'needs'} a look.`;
+  return `${plural(warnings, 'warning')} ${warnings > 1 ? 'need' : 'needs'} attention.`;
 }
 
 function census({metaservers, last}) {
@@ -126,7 +126,7 @@ function census({metaservers, last}) {
 function showVerdict() {
   const {data, failure} = page;
   const {tone, shape, colour} = HEALTH[failure ? 'HEALTH_ERR' : data.health];
-  const title = failure ? 'This page has lost contact with cairn web.' : headline(data);
+  const title = failure ? 'The dashboard has lost contact with cairn web.' : headline(data);
   // The worst first. Among equals, what names a server is the cause, and the rest follows from it.
   const rank = p => dangerOf(p) * 2 + (p.server ? 1 : 0);
   const [problems, more] =
@@ -151,7 +151,7 @@ function powerOff(server) {
 
 function job(one) {
   const left = one.state === 'paused' ? 'paused' : one.shards_blocked ? 'partly blocked'
-    : one.eta_ms == null ? 'estimating the time' : `${duration(one.eta_ms)} left`;
+    : one.eta_ms == null ? 'estimating the time left' : `${duration(one.eta_ms)} left`;
   const total = one.bytes_left == null ? '' : ` of ${bytes(one.bytes_done + one.bytes_left)}`;
   const reasons = [...new Set(one.blocked.map(part => part.why))];
   const isDrain = one.job.startsWith('d');
@@ -161,14 +161,29 @@ function job(one) {
       offer(one.what, jobCommands(one))),
     bar(['info', one.percent / 100]),
     h('div', note(`${bytes(one.bytes_done)}${total}`, one.rate > 0 && ` at ${rate(one.rate)}`,
-                  one.blocked.length > 0 && `; some parts wait: ${reasons.join('; ')}`),
+                  one.blocked.length > 0 && `; some data is waiting: ${reasons.join('; ')}`),
       isDrain && h('span.left.note', 'Do not power off yet')));
 }
 
-function jobs({status, servers}) {
+function rebuilding(one) {
+  const left = one.is_blocked ? 'partly blocked'
+    : one.eta_ms == null ? 'estimating the time left' : `${duration(one.eta_ms)} left`;
+  return h('li.job',
+    h('div', h('strong', `Rebuild of ${one.disks.join(', ')}`), note('automatic'),
+      h('span.left', h('strong', percent(one.percent / 100)), ` · ${left}`)),
+    bar([one.is_blocked ? 'warn' : 'info', one.percent / 100]),
+    h('div', note(`${bytes(one.bytes_done)} copied`,
+                  one.is_blocked ? '; no disk is available for some of the copies'
+                                 : one.rate > 0 && ` at ${rate(one.rate)}`)));
+}
+
+function jobs({status, servers, rebuild}) {
   const safe = isCurrent() ? servers.filter(server => server.safe_to_power_off) : [];
-  const [rows, more] =
-    firstOf('jobs', [...status.jobs.filter(isRunning).map(job), ...safe.map(powerOff)]);
+  const running = status.jobs.filter(isRunning);
+  // While a failed disk is being replaced, its drain shows the same work.
+  const hasRebuild = rebuild?.disks.some(disk => !running.some(one => one.targets.includes(disk)));
+  const [rows, more] = firstOf('jobs',
+    [...hasRebuild ? [rebuilding(rebuild)] : [], ...running.map(job), ...safe.map(powerOff)]);
   // Always an element: the ones behind it keep their places, and so the focus.
   return rows.length ? card('jobs', 'Jobs', null, h('ul', rows), more) : h('section', {hidden: ''});
 }
@@ -184,12 +199,12 @@ function partsOf(disk) {
           [/^drain/.test(disk.condition) ? 'leaving' : 'free']: total - used - reserve};
 }
 
-const PARTS = [['files', 'info', 'Files, all copies'], ['moved', 'moved', 'Moved copies'],
-               ['other', 'other', 'Overhead, other data'], ['leaving', 'leaving', 'Free, but drained'],
-               ['reserve', 'quiet', 'Reserve'], ['free', 'free', 'Free']];
+const PARTS = [['files', 'info', 'Files, with replicas'], ['moved', 'moved', 'Moved copies'],
+               ['other', 'other', 'Overhead, other data'], ['leaving', 'leaving', 'Free on drained disks'],
+               ['reserve', 'quiet', 'Reserved'], ['free', 'free', 'Free']];
 
 function forecast(growth, room) {
-  if (!growth) return 'Known after a day';
+  if (!growth) return 'Available after one day';
   const days = room / growth.bytes_a_day;
   return growth.bytes_a_day <= 0 ? 'Not growing'
     : days > 365 ? 'Capacity for over a year' : `Full in ${duration(days * 86400000)}`;
@@ -200,21 +215,21 @@ function capacity({status, servers, growth}) {
   const total = sum(disks, 'bytes_total'), parts = disks.map(partsOf);
   const shown = PARTS.filter(([key]) => sum(parts, key) > 0);
   const replicas = status.room.replicas || 1, room = status.room.free_bytes;
-  const onClass = status.room.classes.length > 0 ? ` on ${status.room.class}` : '';
+  const onClass = status.room.classes.length > 0 ? ` in class ${status.room.class}` : '';
   const row = (kind, name, value) => h('div', h(`dt.${kind}`, name), h('dd', value));
-  return card('capacity', 'Capacity', `${bytes(total)} of disks are up`,
-    h('p.large', bytes(room), note(` free at ${plural(replicas, 'replica')}${onClass}`)),
+  return card('capacity', 'Capacity', `${bytes(total)} raw, on disks that are up`,
+    h('p.large', bytes(room), note(` free with ${plural(replicas, 'replica')}${onClass}`)),
     bar(...shown.map(([key, kind]) => [kind, sum(parts, key) / total])),
     h('dl.rows', shown.map(([key, kind, name]) => row(`swatch.${kind}`, name, bytes(sum(parts, key)))),
-      status.room.classes.map(c => row('', `Free on ${c.class}`, `${bytes(c.free_bytes)} of ${bytes(c.total_bytes)}`)),
-      status.room.unusable_bytes > 0 && row('', 'Cannot be used', bytes(status.room.unusable_bytes)),
+      status.room.classes.map(c => row('', `Free: ${c.class}`, `${bytes(c.free_bytes)} of ${bytes(c.total_bytes)}`)),
+      status.room.unusable_bytes > 0 && row('', 'Unusable', bytes(status.room.unusable_bytes)),
       status.cold.bytes > 0 && row('', 'Cold', `${bytes(status.cold.bytes)}; saves ${
         bytes(Math.max(0, status.cold.replica_bytes - status.cold.part_bytes))}`),
       row('', 'In the trash', `${bytes(status.trash.bytes)}, ${plural(status.trash.names, 'file')}`),
       status.snapshots.count > 0 && row('', 'Held by snapshots', bytes(status.snapshots.held_bytes)),
       row('', 'Files', count(status.meta.files)),
       row('', 'Directories', count(status.meta.directories)),
-      row('', growth ? `Trend of ${duration(growth.span_ms)}` : 'Trend',
+      row('', growth ? `Trend over ${duration(growth.span_ms)}` : 'Trend',
           forecast(growth, room * replicas))));
 }
 
@@ -232,8 +247,8 @@ function graphs({history}) {
   return GRAPHS.map(spec => graph(spec, history, spanMs, page.pointer, page.receivedAt));
 }
 
-const SPACE = {id: 'space', title: 'Space of the disks', format: bytes, base: 1024, least: 1024,
-               series: [['used', 'Used, with all copies'], ['size', 'Size']]};
+const SPACE = {id: 'space', title: 'Raw capacity', format: bytes, base: 1024, least: 1024,
+               series: [['used', 'Used, with replicas'], ['size', 'Total']]};
 
 // All that is known, whatever the other graphs show.
 const space = ({space: points}) =>
@@ -260,22 +275,22 @@ function usageTable({bytes: total, files, entries, is_whole}) {
   const columns = [['Name', 'name'], ['Share', 'wide'], ['Size', 'number'], ['Files', 'number.spare'],
                    COMMANDS];
   return [rows.length ? table(columns, rows) : note('This directory is empty.'),
-          !is_whole && h('p.note', 'Only its first 100,000 names were compared.'), more];
+          !is_whole && h('p.note', 'Only the first 100,000 entries of this directory were examined.'), more];
 }
 
 function usage() {
   const {state, why, bytes: total} = page.usage ?? {state: 'waiting'};
   if (state === 'refused')
-    return card('usage', 'What takes the space', null,
-      h('p.note', 'The key of this page may not see the names of files. To allow it, run ',
+    return card('usage', 'Usage by directory', null,
+      h('p.note', 'The key of the dashboard is not allowed to see file names. To allow this, run ',
         h('code', 'sudo cairn client add web-names --watch --names --print-key'),
         ', put that key into /etc/cairn/web.env as CAIRN_KEY, and restart cairn-web.'));
   const trail = page.trail.map(({name}, i) =>
     h(i + 1 < page.trail.length ? 'button.link' : 'strong', {'data-depth': i + 1}, i ? `${name}/` : 'cairn:/'));
-  return card('usage', 'What takes the space', total != null && `${bytes(total)}, without copies`,
+  return card('usage', 'Usage by directory', total != null && `${bytes(total)}, excluding replicas`,
     h('p.trail', trail),
     state === 'listed' ? usageTable(page.usage)
-      : note(state === 'failed' ? `It cannot be listed: ${why}.` : 'Waiting for the cluster.'));
+      : note(state === 'failed' ? `The directory cannot be listed: ${why}.` : 'Waiting for the cluster.'));
 }
 
 // ---- chunkservers ----
@@ -294,12 +309,16 @@ const worstOf = server => server.disks.map(stateOf).sort((a, b) => rankOf(a) - r
 
 const machineOf = server => server.address.replace(/:\d+$/, '');
 
+// Without classes, every disk would say "default".
+const hasClasses = () => page.data.last.status.room.classes.length > 0;
+
 function diskTable(servers) {
   const columns = [['Disk', 'name'], ['State'], ['Used', 'wide'], ['Free', 'number.spare'],
                    ['Read', 'number.spare'], ['Write', 'number.spare'], ['Busy', 'number.spare'],
                    ['Latency', 'number.spare'], COMMANDS];
   return table(columns, servers.flatMap(server => sorted(server.disks).map(disk => [
-    [disk.id, note(disk.place), h('span.note.device', [machineOf(server), disk.device].filter(Boolean).join(' · '))],
+    [disk.id, hasClasses() && h('span.class', {title: 'Class of the disk'}, disk.class), note(disk.place),
+     h('span.note.device', [machineOf(server), disk.device].filter(Boolean).join(' · '))],
     stateBadge(stateOf(disk)),
     h('span.meter', bar([disk.is_full ? 'warn' : disk.is_up ? 'info' : 'other', fullness(disk)]),
       percent(fullness(disk))),
@@ -312,7 +331,7 @@ function tile(disk) {
   const state = stateOf(disk), [tone, shape, word] = STATES[state];
   const isBusy = state === 'active' && disk.busy >= 0.8;
   return h(`span.tile.${state === 'active' ? 'level' : tone}`,
-    {title: `${disk.id}: ${word}, ${percent(fullness(disk))} used`,
+    {title: `${disk.id}${hasClasses() ? ` (${disk.class})` : ''}: ${word}, ${percent(fullness(disk))} used`,
      style: `--level:${Math.floor(fullness(disk) * 100)}%`},
     state !== 'active' && icon(shape), isBusy && icon('dot'));
 }
@@ -331,7 +350,7 @@ function serverButton(server) {
 function tileLegend() {
   const sample = (tone, shape, word) =>
     h('span', h(`span.tile.${tone}`, {style: '--level:40%'}, shape && icon(shape)), word);
-  return h('p.key', sample('level', null, 'A disk, and how full'), sample('level', 'dot', 'Busy'),
+  return h('p.key', sample('level', null, 'A disk and its usage'), sample('level', 'dot', 'Busy'),
     ['full', 'slow', 'draining', 'maintenance', 'drained', 'down'].map(s => sample(...STATES[s])));
 }
 
@@ -340,10 +359,10 @@ function chunkservers({servers}) {
   const summary = `${plural(servers.length, 'server')}, ${plural(disks.length, 'disk')}`;
   if (disks.length <= TABLE_DISKS)
     return card('servers', 'Chunkservers', summary,
-                disks.length ? diskTable(sorted(servers)) : note('None has joined yet.'));
+                disks.length ? diskTable(sorted(servers)) : note('No chunkserver has joined yet.'));
   const [shown, more] =
     firstOf('servers', sorted(servers).sort((a, b) => rankOf(worstOf(a)) - rankOf(worstOf(b))));
-  return card('servers', 'Chunkservers', `${summary}; those with a problem first`,
+  return card('servers', 'Chunkservers', `${summary}; servers with problems first`,
               h('div.servers', shown.map(serverButton)), more, tileLegend());
 }
 
@@ -355,7 +374,7 @@ function showDetails() {
                   commandList(page.offer.commands));
   const server = page.data.last?.servers.find(one => one.id === page.server);
   update(element('details'),
-    heading(page.server, !server ? 'was removed' : !isCurrent() ? 'old figures'
+    heading(page.server, !server ? 'was removed' : !isCurrent() ? 'stale data'
       : `${server.address}, release ${server.release || 'unknown'}`),
     server && diskTable([server]));
 }
@@ -366,17 +385,17 @@ function clients(last) {
   const [shown, more] = firstOf('clients', [...last.clients].sort(
     (a, b) => b.weight - a.weight || byName(a.name, b.name)));
   const columns = [['Client', 'name'], ['Read', 'number'], ['Write', 'number'],
-                   ['Ops/s', 'number'], ['Latency', 'number.spare'], ['Busiest', 'name.spare'],
+                   ['Ops/s', 'number'], ['Latency', 'number.spare'], ['Busiest file', 'name.spare'],
                    COMMANDS];
   const where = one => one.name.includes(one.mount) ? null : one.mount ?? 'a tool';
   const rows = shown.map(one => [
     [one.name, where(one) && note(where(one))], figure(rate, one.read), figure(rate, one.write),
     figure(count, one.calls), figure(latency, one.mean_us),
-    one.heard_ms > 3000 ? note(`silent for ${duration(one.heard_ms)}`)
+    one.heard_ms > 3000 ? note(`no contact for ${duration(one.heard_ms)}`)
       : [one.busiest_file, one.busiest_uid != null && note(`uid ${one.busiest_uid}`)],
     offer(one.name, sessionCommands(one))]);
   return card('clients', 'Clients', rows.length > 0 && `${count(last.clients.length)}, by load`,
-              rows.length ? table(columns, rows) : note('Nobody has mounted the cluster.'), more);
+              rows.length ? table(columns, rows) : note('No client has mounted the cluster.'), more);
 }
 
 // Also those that are switched off. Those with a problem first, then the longest away.
@@ -387,12 +406,12 @@ function knownClients({known_clients: all, clients: sessions}) {
   const columns = [['Client', 'name'], ['Release'], ['Last seen', 'number'], COMMANDS];
   const releaseOf = one => sessions.find(its => its.client === one.name)?.release ?? one.release;
   const rows = shown.map(one => [
-    [one.name, (one.watches || one.only !== '') && note(one.watches ? 'only watches' : `only ${one.only}`)],
+    [one.name, (one.watches || one.only !== '') && note(one.watches ? 'watch-only' : `restricted to ${one.only}`)],
     one.is_refused ? badge('warn', 'alert', 'Too old') : releaseOf(one) || '–',
     one.sessions ? badge('good', 'check', 'Now') : one.seen_age_ms == null ? 'Never' : ago(one.seen_age_ms),
     offer(one.name, clientCommands(one))]);
   return rows.length > 0 &&
-    card('known', 'Known clients', `${count(all.length)} with a key of their own`, table(columns, rows), more);
+    card('known', 'Known clients', `${count(all.length)} with their own key`, table(columns, rows), more);
 }
 
 const shareOf = quota => Math.max(quota.bytes_max ? quota.bytes / quota.bytes_max : 0,
@@ -410,7 +429,7 @@ function quotas({quotas: all}) {
     of(bytes, one.bytes, one.bytes_max), of(count, one.files, one.files_max),
     offer(one.path, directoryCommands(one.path))]);
   return rows.length > 0 &&
-    card('quotas', 'Quotas', `${count(all.length)}, the fullest first`, table(columns, rows), more);
+    card('quotas', 'Quotas', `${count(all.length)}, fullest first`, table(columns, rows), more);
 }
 
 function snapshots({snapshots: all}) {
@@ -425,7 +444,7 @@ function snapshots({snapshots: all}) {
     [one.path, note(schedule(one))], one.count ? ago(one.newest_age_ms) : '–', count(one.count),
     bytes(one.held_bytes), offer(one.path, directoryCommands(one.path))]);
   return rows.length > 0 &&
-    card('snapshots', 'Snapshots', `${count(sum(all, 'count'))} in all`, table(columns, rows), more);
+    card('snapshots', 'Snapshots', `${count(sum(all, 'count'))} in total`, table(columns, rows), more);
 }
 
 function metaservers({metaservers: list, last}) {
@@ -440,15 +459,13 @@ function metaservers({metaservers: list, last}) {
               : badge('good', 'check', meta ? 'Follower' : 'Up'),
             one.id > 0 && offer(`m${one.id}`, metaserverCommands(one))];
   });
-  return card('metaservers', 'Metaservers', meta ? null : page.failure ? 'old figures' : 'no leader',
+  return card('metaservers', 'Metaservers', meta ? null : page.failure ? 'stale data' : 'no leader',
               table([['Server', 'name'], ['State'], COMMANDS], rows));
 }
 
 // This and the next three return [tone, text].
-function redundancy({unavailable, under, full}) {
-  const share = part => `${Math.ceil(100 * part / (unavailable + under + full))}\u00a0% of the data`;
-  if (unavailable) return ['bad', `${share(unavailable)} is unavailable`];
-  if (under) return ['warn', `${share(under)} lacks a copy`];
+function redundancy({unavailable, full}, text) {
+  if (text) return [unavailable ? 'bad' : 'warn', text.replace(' %', '\u00a0%')];
   return full ? ['good', 'All copies in sync'] : ['', 'No disks yet'];
 }
 
@@ -469,16 +486,19 @@ function alerts({alert_senders: senders}) {
   const broken = senders.filter(one => one.state !== 'works');
   if (broken.length) return ['warn', `Not sent by ${names(broken)}`];
   return senders.length ? ['good', `Sent by ${names(senders)}`]
-    : ['', ['None ', offer('alerts', [['Get a mail at each change of health',
+    : ['', ['None ', offer('alerts', [['Get an email whenever the health changes',
                                        'sudo cairn alert set --mail ADDRESS']])]];
 }
 
-function stripe(spare) {
-  if (spare < 0) return ['bad', 'Cannot be read'];
-  return [spare > 0 ? 'good' : 'warn', `May lose ${plural(spare, 'more disk')}`];
+// The status does not say whether the degraded data is cold, so there is no tick while any is.
+function stripe({cold: {spare_disks: spare}, replicas: {under, unavailable}}) {
+  if (spare < 0) return ['bad', 'Unreadable'];
+  if (spare === 0) return ['warn', 'No redundancy left'];
+  return under || unavailable ? ['warn', `Survives ${plural(spare, 'more disk failure')}`]
+                              : ['good', `Survives ${plural(spare, 'disk failure')}`];
 }
 
-function safety({status, servers, snapshots: dirs}) {
+function safety({status, servers, snapshots: dirs, redundancy: degraded}) {
   const ages = dirs.filter(one => one.count).map(one => one.newest_age_ms);
   const {scrub_percent, scrub_age_ms} = status.checked;
   const shapes = {good: 'check', warn: 'alert', bad: 'cross'};
@@ -486,17 +506,17 @@ function safety({status, servers, snapshots: dirs}) {
     h('div', h('dt', name), h(`dd.${tone}`, tone && icon(shapes[tone]), text));
   const releases = new Set([...servers, ...status.metaservers].map(one => one.release));
   return card('safety', 'Data safety', null, h('dl.rows',
-    row('Redundancy', ...redundancy(status.replicas)),
-    status.cold.bytes > 0 && row('Weakest stripe', ...stripe(status.cold.spare_disks)),
-    row('Replicas by default', '', status.replicas.wanted),
-    row('Check of disks', '', `${scrub_percent}\u00a0% of this round`,
-        scrub_age_ms != null && `; last ${ago(scrub_age_ms)}`),
-    row('Check of files', ...damage(status)),
-    row('Backup of metadata', ...duty(status.backups.metadata_age_ms, 'BACKUP_OLD')),
+    row('Redundancy', ...redundancy(status.replicas, degraded)),
+    status.cold.bytes > 0 && row('Weakest stripe', ...stripe(status)),
+    row('Default replicas', '', status.replicas.wanted),
+    row('Scrub', '', `${scrub_percent}\u00a0% of this pass`,
+        scrub_age_ms != null && `; last pass ${ago(scrub_age_ms)}`),
+    row('File check', ...damage(status)),
+    row('Metadata backup', ...duty(status.backups.metadata_age_ms, 'BACKUP_OLD')),
     row('Newest snapshot', ...duty(ages.length ? Math.min(...ages) : null, 'SNAPSHOT_LATE', 'None')),
     row('Off-site backup', ...duty(status.backups.offsite_age_ms, 'OFFSITE_OLD', 'None')),
     row('Alerts', ...alerts(status)),
-    row('Release', '', [...releases].filter(Boolean).join(', '), ` (level ${status.level})`)));
+    row('Release', '', [...releases].filter(Boolean).join(', '))));
 }
 
 function changes(data) {
@@ -504,10 +524,11 @@ function changes(data) {
   const mark = ({health, is_over}) => is_over ? badge('good', 'check')
     : health === 'HEALTH_OK' ? badge('quiet', 'dot')
     : badge(HEALTH[health].tone, HEALTH[health].shape);
-  return card('changes', 'Recent changes', null,
+  return card('changes', 'Recent events', null,
     shown.length ? h('ol', shown.map(one => h('li', note(ago(one.age_ms)), mark(one),
-      h('span', one.is_over && 'Resolved: ', one.text))))
-      : note('Nothing has changed yet.'), more);
+      h('span', one.is_over && 'Resolved: ', one.text,
+        one.times > 1 && note(` (${count(one.times)} times in ${duration(one.span_ms)})`)))))
+      : note('No events yet.'), more);
 }
 
 // ---- the whole ----
@@ -516,14 +537,16 @@ function showFigures() {
   const {data} = page, {last} = data;
   const ageMs = last && last.age_ms + Date.now() - page.receivedAt;
   update(element('age'), isCurrent() ? badge('good', 'dot', 'Live')
-    : last && badge('warn', 'alert', `${duration(ageMs)} old`));
+    : last && badge('warn', 'alert', `Stale for ${duration(ageMs)}`));
+  update(element('guide'), data.guide.url ? h('a', {href: data.guide.url, rel: 'noreferrer'}, 'Health codes')
+    : ['The health codes are explained in ', h('code', data.guide.path)]);
   update(element('spans'), last && spans());
   update(element('cluster'), last && `cluster ${last.status.cluster.slice(0, 8)}`);
   const isTall = last?.servers.length + last?.clients.length > 16; // the left column
   element('figures').className = page.failure ? 'old lost' : isCurrent() ? '' : 'old';
   update(element('figures'), !last ? metaservers(data) : [
     h('p.old-notice', isCurrent() ? {hidden: ''} : {}, icon('alert'),
-      `The figures below are old: they are from ${clock(Date.now() - ageMs)}, ${ago(ageMs)}.`),
+      `The figures below are stale: they are from ${clock(Date.now() - ageMs)}, ${ago(ageMs)}.`),
     jobs(last),
     h('div.load', capacity(last), graphs(data)),
     h('div.halves', space(data), usage()),
@@ -562,14 +585,14 @@ async function poll() {
   try {
     const reply = await get(`overview?history_ms=${page.historyMs}`);
     if (!reply.ok)
-      throw new Error(reply.status === 401 ? 'It refuses the token. Run: cairn web --print-url'
-                                           : `It replies with status ${reply.status}.`);
+      throw new Error(reply.status === 401 ? 'The service refuses the token. Run: cairn web --print-url'
+                                           : `The service replies with HTTP status ${reply.status}.`);
     Object.assign(page, {data: await reply.json(), receivedAt: Date.now(), failure: null});
     if (page.data.is_current) await fetchUsage();
   } catch (error) {
     if (Date.now() - page.receivedAt > PATIENCE_MS)
       page.failure = error.name === 'Error' ? error.message
-        : 'The cluster may be healthy. Check the service cairn-web, and the network.';
+        : 'The cluster may be healthy. Check the cairn-web service and the network.';
   }
   setTimeout(poll, POLL_MS);
   show();

@@ -132,6 +132,6 @@ void web_reply(const struct watch *w, const char *path, const char *query, struc
             (struct http_reply){.code = 200, .type = "text/plain; version=0.0.4; charset=utf-8"};
         metrics_write(w, &reply->body);
     } else {
-        reply_error(reply, 404, "no such path; " API "openapi.json lists them");
+        reply_error(reply, 404, "no such path; " API "openapi.json lists all paths");
     }
 }

@@ -22,5 +22,7 @@ struct web_file {
     size_t size;
 };
 extern const struct web_file web_files[];
+/* Where the health codes are explained. The URL is "" while the project has no address. */
+extern const char web_guide_url[], web_guide_path[];
 
 #endif

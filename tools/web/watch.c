@@ -52,6 +52,7 @@ static void take_look(struct watch *w, struct look *take)
     w->before = w->last;
     w->last = take;
     history_add(&w->history, w->last, w->before);
+    rebuild_see(&w->rebuild, w->last, w->before);
     if (w->before)
         changes_compare(&w->changes, w->last, w->before);
 }
@@ -70,10 +71,10 @@ static void attempt_done(struct work *work)
         take_look(w, a->look);
     if (was_out && a->look) {
         log_info("web.connected", "leader=m%u", a->look->survey.status.leader);
-        changes_note(&w->changes, HEALTH_OK, "The cluster answers again");
+        changes_note(&w->changes, HEALTH_OK, "The cluster responds again");
     } else if (!was_out && !a->look) {
         log_warn("web.no_status", "problem=\"%s\"", w->outage.lines[0].text);
-        changes_note(&w->changes, HEALTH_ERR, "The cluster does not answer");
+        changes_note(&w->changes, HEALTH_ERR, "The cluster does not respond");
     }
     loop_timer_start_at_ms(&watcher->timer, watcher->begun_ms + HISTORY_STEP_MS);
 }
@@ -109,11 +110,10 @@ const struct look *watch_current(const struct watch *w)
 
 const struct health_report *watch_health(const struct watch *w)
 {
-    static struct health_line line = {
-        .health = HEALTH_ERR,
-        .code_size = sizeof "NO_STATUS" - 1,
-        .text =
-            "NO_STATUS  cairn web is waiting for the cluster; if this lasts, run: cairn meta ls"};
+    static struct health_line line = {.health = HEALTH_ERR,
+                                      .code_size = sizeof "NO_STATUS" - 1,
+                                      .text = "NO_STATUS  cairn web is waiting for the cluster; if "
+                                              "this persists, run: cairn meta ls"};
     static const struct health_report waiting = {
         .health = HEALTH_ERR, .lines = &line, .line_count = 1};
     const struct look *look = watch_current(w);

@@ -8,6 +8,7 @@
 #include "tools/report/probe.h"
 #include "tools/web/changes.h"
 #include "tools/web/history.h"
+#include "tools/web/rebuild.h"
 #include "tools/web/usage.h"
 
 /* Only watch.c changes it, and archive.c at the start. */
@@ -18,6 +19,7 @@ struct watch {
     struct key key;              /* as its file has it now */
     struct history history;
     struct changes changes;
+    struct rebuild rebuild;
     struct usage *usage;
 };
 

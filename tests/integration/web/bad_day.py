@@ -18,7 +18,7 @@ with browser() as driver:
         assert time.monotonic() < end, text_of(driver, '#verdict')
         time.sleep(0.2)
     for name, pattern in {'verdict': r'At risk\s+n3 .*metaserver m3.*% of the data has one copy.*Rebuilding starts in 9m.*Note\s+/home/ann is at 100 %',
-                          'jobs': 'Drain n5', 'metaservers': 'm3 on n3', 'servers': r'n4\.2\s*/mnt/second-disk', 'capacity': 'free at 2 replicas.*drained.*Reserve'}.items():
+                          'jobs': 'Drain n5', 'metaservers': 'm3 on n3', 'servers': r'n4\.2\s*/mnt/second-disk', 'capacity': 'free with 2 replicas.*drained.*Reserve'}.items():
         assert re.search(pattern, text := text_of(driver, f'#{name}'), re.S), text
     assert 'Resolved: m3' not in text_of(driver, '#changes')
     assert abs(sum(parts := driver.execute_script(BAR)) - 100) < 0.5, parts

@@ -38,7 +38,7 @@ def shows(name, limit_s, **patterns):
 
 
 def is_well(name):
-    shows(name, REPAIRED_S, verdict=r'^All is well\.\s+3 of 3 metaservers and 4 of 4 disks are up\.\s*$', age='Live')
+    shows(name, REPAIRED_S, verdict=r'^The cluster is healthy\.\s+3 of 3 metaservers and 4 of 4 disks are up\.\s*$', age='Live')
 
 
 def write(name, size):
@@ -75,8 +75,8 @@ def failures():
     shows('a killed leader', SHOWN_S, verdict=rf'{leader} \(.*META_DOWN', metaservers=rf'(?=.*Leader).*{leader}\s\S*\s+Down')
     other = 'm2' if leader == 'm1' else 'm1'
     cairn('dev', 'kill', other)
-    shows('no majority, and the figures are marked as old', SHOWN_S, verdict=rf'No quorum(?=.*{leader} \().*{other} \(', age='old',
-          figures='^The figures below are old')
+    shows('no majority, and the figures are marked as old', SHOWN_S, verdict=rf'No quorum(?=.*{leader} \().*{other} \(', age='Stale',
+          figures='^The figures below are stale')
     cairn('dev', 'start', 'all')
     is_well('the metaservers are back')
     driver.execute_script('document.querySelector("#changes .more")?.click()')  # newer ones may follow it
@@ -96,7 +96,7 @@ def full_quota():
     os.mkdir(directory := f'{mount}/<b>quota')
     cairn('quota', 'set', directory, '--size', '1000')
     write('<b>quota/file', 900)
-    shows('a quota that is used to 90 %', SHOWN_S, verdict='^All is well.*/<b>quota is at 90 % of its quota .900 B of 1000 B.*cairn quota ls.*QUOTA')
+    shows('a quota that is used to 90 %', SHOWN_S, verdict='^The cluster is healthy.*/<b>quota is at 90 % of its quota .900 B of 1000 B.*cairn quota ls.*QUOTA')
     os.truncate(f'{directory}/file', 899)
     is_well('it is below that')
 
@@ -143,7 +143,7 @@ def commands():
     shows('back at the root', SHOWN_S, usage='<b>big/.*touch')
     driver.find_element('css selector', '#usage [aria-label*=touch]').click()
     driver.find_element('css selector', '#details [data-copy]').click()
-    shows('a command is copied', SHOWN_S, details='List it.*Copied')
+    shows('a command is copied', SHOWN_S, details='List the directory.*Copied')
     command = driver.execute_script('return String(getSelection())').replace('sudo cairn', program)
     done = subprocess.run(['bash', '-c', command], cwd=cluster, capture_output=True, text=True, check=False)
     assert done.stdout.split()[-1:] == ['inside'] and not os.path.exists(f'{cluster}/owned'), done
@@ -184,4 +184,4 @@ with browser() as driver:
     assert not console, console
     ok('the console is empty')
     cairn('dev', 'kill', 'web')
-    shows('the page tells that it has lost its server', SHOWN_S, verdict='lost contact', figures='^The figures below are old')
+    shows('the page tells that it has lost its server', SHOWN_S, verdict='lost contact', figures='^The figures below are stale')

@@ -13,8 +13,8 @@ check "dev up prints the address of a page" answers 200 "$url"
 check "dev kill ends it" eval '"$cairn" dev kill web && answers 000 "$url"'
 check "dev start starts it" eval '"$cairn" dev start web && answers 200 "$url"'
 wait_for 20 eval 'code "${url}api/v1/overview" && grep "\"is_current\":true" "$work/body"'
-check "it notes a change" wait_for 20 eval '"$cairn" umount "$M"; code "${url}api/v1/overview" && grep "has left" "$work/body"'
-check "which outlives a restart" eval 'cluster_down && cluster_up && code "${url}api/v1/overview" && grep "started again.*has left" "$work/body"'
+check "it notes a change" wait_for 20 eval '"$cairn" umount "$M"; code "${url}api/v1/overview" && grep "disconnected" "$work/body"'
+check "which outlives a restart" eval 'cluster_down && cluster_up && code "${url}api/v1/overview" && grep "was restarted.*disconnected" "$work/body"'
 check "the key is changed" "$cairn" key change --yes
 check "the old token ends with it" wait_for 20 answers 401 "$url"
 url=$("$cairn" dev up | grep -o 'http://.*')

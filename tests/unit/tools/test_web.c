@@ -241,7 +241,49 @@ static void history_is_neither_foreign_nor_future(void)
     CU_ASSERT_EQUAL(archive_take(&watch, NULL, 0), -ERR_CORRUPT);
 }
 
+static void elections_do_not_flood_the_history(void)
+{
+    struct look looks[2] = {{.at_ms = 0}};
+    drained();
+    changes_note(&watch.changes, HEALTH_WARN, "n3 is down");
+    for (unsigned term = 1; term <= 3 * CHANGES_MAX; term++) {
+        struct look *now = &looks[term % 2];
+        now->survey.status = (struct msg_status_r){.term = term, .leader = term % 3 + 1};
+        changes_compare(&watch.changes, now, &looks[1 - term % 2]);
+    }
+    CU_ASSERT_EQUAL(restart_after(0, (struct uuid){{0}}), 0);
+    CU_ASSERT_EQUAL(watch.changes.count, 1 + 3 + 1);
+    CU_ASSERT_STRING_EQUAL(watch.changes.items[0].text, "n3 is down");
+    CU_ASSERT_EQUAL(watch.changes.items[1].times, CHANGES_MAX);
+}
+
+static void see_degraded(uint32_t shards)
+{
+    look.at_ms += 10000;
+    look.survey.status.shards_under = shards;
+    rebuild_see(&watch.rebuild, &look, NULL);
+}
+
+static void a_rebuild_has_progress_and_an_end(void)
+{
+    drained();
+    disks[0] = (struct rec_target_status){.state = TARGET_DOWN, .rebuild_in_ms = 1000};
+    see_degraded(100);
+    CU_ASSERT_TRUE(json_is_null(rebuild_json(&watch.rebuild, &look)));
+    disks[0] = (struct rec_target_status){.state = TARGET_FAILED, .name = slice_str("c1.1")};
+    see_degraded(100);
+    see_degraded(75);
+    json_t *shown = rebuild_json(&watch.rebuild, &look);
+    CU_ASSERT_EQUAL((int)json_number_value(json_object_get(shown, "percent")), 25);
+    CU_ASSERT_EQUAL(json_integer_value(json_object_get(shown, "eta_ms")), 30000);
+    json_decref(shown);
+    see_degraded(0);
+    CU_ASSERT_TRUE(json_is_null(rebuild_json(&watch.rebuild, &look)));
+}
+
 #define TESTS(T)                             \
+    T(elections_do_not_flood_the_history)    \
+    T(a_rebuild_has_progress_and_an_end)     \
     T(power_off_is_safe_only_when_true)      \
     T(a_needed_metaserver_forbids_it)        \
     T(old_figures_are_not_current)           \
