@@ -48,6 +48,9 @@ static int take_value(struct arguments *a, int index, const char *rest, int argc
                       int *at, struct err_text *why)
 {
     const struct option_row *row = &a->command->options[index];
+    if (row->kind == OPTION_ONCE && a->values[index])
+        return err_set(ERR_CONFIG, why, "--%s is given twice; give it once, as --%s %s", row->name,
+                       row->name, row->value);
     a->values[index] = "";
     if (row->kind == OPTION_LIST && a->repeated_count == REPEATED_MAX)
         return err_set(ERR_CONFIG, why, "too many repeated options (the limit is %d) at --%s",

@@ -29,6 +29,7 @@ enum { OPTIONS_MAX = 24, REPEATED_MAX = 64 };
 enum option_kind {
     OPTION_SWITCH,
     OPTION_VALUE,
+    OPTION_ONCE,  /* a value that must not be dropped: a second one is refused */
     OPTION_MAYBE, /* a number behind it is its value */
     OPTION_LIST,  /* a value each time it is given: option_repeated */
 };

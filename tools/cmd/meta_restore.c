@@ -182,7 +182,7 @@ const struct command command_meta_restore = {
                 "sudo cairn meta restore --finish\n",
     .words_max = 1,
     .options = {{"finish", 0, OPTION_SWITCH, NULL, "let the restored cluster delete chunks again"},
-                {"ask", 0, OPTION_VALUE, "HOST:PORT,...",
+                {"ask", 0, OPTION_ONCE, "HOST:PORT,...",
                  "addresses of chunkservers that have moved since the backup"},
                 {"allow-silent", 0, OPTION_SWITCH, NULL,
                  "continue even if some disks do not respond"},

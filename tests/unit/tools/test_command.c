@@ -20,6 +20,7 @@ static const struct command status_row = {
     .options = {OPTION_CLUSTER,
                 OPTION_OUTPUT,
                 {"watch", 'w', OPTION_MAYBE, "SECONDS", ""},
+                {"ask", 0, OPTION_ONCE, "HOST:PORT,...", ""},
                 {"long", 'l', OPTION_SWITCH, NULL, ""}},
 };
 
@@ -122,7 +123,16 @@ static void exit_codes_are_fixed(void)
     CU_ASSERT_EQUAL(exit_of(-ERR_REFUSED), 7);
 }
 
+static void a_second_list_is_refused(void)
+{
+    CU_ASSERT_EQUAL(PARSE(commands[0], "--ask", "a:1,b:1"), 0);
+    CU_ASSERT_STRING_EQUAL(option_text(&got, "ask"), "a:1,b:1");
+    CU_ASSERT_EQUAL(PARSE(commands[0], "--ask", "a:1", "--ask=b:1"), -ERR_CONFIG);
+    CU_ASSERT_PTR_NOT_NULL(strstr(why.text, "as --ask HOST:PORT,..."));
+}
+
 #define TESTS(T)                 \
+    T(a_second_list_is_refused)  \
     T(options_take_values)       \
     T(watch_takes_a_number_only) \
     T(mistakes_are_refused)      \
