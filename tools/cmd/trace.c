@@ -9,6 +9,7 @@
 #include "client/api/trace_ioctl.h"
 #include "common/base/conf.h"
 #include "common/base/dir.h"
+#include "common/base/escape.h"
 #include "tools/cli/json.h"
 #include "tools/cli/text.h"
 #include "tools/cmd/commands.h"
@@ -20,16 +21,19 @@ enum { POLL_MS = 100 };
 static void print_line(const struct trace_record *r, const char *path)
 {
     char clock[TEXT_SIZE] = "?", size[TEXT_SIZE] = "-";
+    char shown_path[4 * TRACE_PATH_SIZE], program[4 * TRACE_NAME_SIZE]; /* \xNN for each byte */
     time_t seconds = (time_t)(r->ended_ns / 1000000000);
     struct tm tm;
     if (localtime_r(&seconds, &tm))
         (void)strftime(clock, sizeof clock, "%H:%M:%S", &tm);
     if (r->bytes > 0)
         (void)text_bytes(r->bytes, size);
+    (void)escape_text(slice_str(path), shown_path, sizeof shown_path);
+    (void)escape_text(slice_str(r->program[0] ? r->program : "-"), program, sizeof program);
     text_print_line(stdout, "%s.%03d %10.3f %7u %-15s %6u %-11s %9s  %s%s%s", clock,
                     (int)(r->ended_ns / 1000000 % 1000), (double)r->duration_us / 1000, r->pid,
-                    r->program[0] ? r->program : "-", r->uid, r->operation, size, path,
-                    r->error ? ": " : "", r->error ? strerror(r->error) : "");
+                    program, r->uid, r->operation, size, shown_path, r->error ? ": " : "",
+                    r->error ? strerror(r->error) : "");
 }
 
 static void print_json(const struct trace_record *r, const char *path)

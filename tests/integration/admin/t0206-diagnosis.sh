@@ -17,10 +17,17 @@ dd if=/dev/zero of="$M/dir/new" bs=4k count=1 conv=fsync status=none
 stat "$M/dir/$(printf 'odd\033name')" 2> /dev/null
 check "a write has its program, size and path" traced " dd +0 write +4.0 KiB  /dir/new$"
 check "a failure has its reason, and names are escaped" traced 'lookup .* /dir/odd.x1bname: No such file'
+stat "$M/dir/"$'caf\xe9' 2> /dev/null
+check "so are bytes that are not UTF-8" traced '/dir/caf.xe9: No such file'
 refuse "one trace at a time" 7 "already running" "$cairn" trace "$M"
 refuse "not for other users" 4 "only root" setpriv --reuid 1502 --regid 1502 --clear-groups "$work/cairn" trace "$M"
 refuse "nor for a container with a volume" 4 "only root" unshare --pid --fork "$cairn" trace "$M/dir"
 refuse "nor outside Cairn" 2 "not a Cairn mount" "$cairn" trace "$work"
+stop_trace
+
+start_trace "$M" -o json
+stat "$M/dir/"$'th\xe9' 2> /dev/null
+check "also in JSON" traced '"path": ?"/dir/th..xe9"'
 stop_trace
 
 start_trace "$M/dir" --slow 700ms -o json
