@@ -163,16 +163,17 @@ static void force_end(void *arg)
         mount_stop(p->mount);
 }
 
+#define OPEN_FILES_TEXT                                                                         \
+    "written data is still saved and a pending fsync can still succeed, but new operations on " \
+    "open files will fail"
+
 static void *unmount_then_end(void *arg)
 {
     struct program *p = arg;
     if (!mount_is_in_place(p->mount))
-        log_warn("mount.detached",
-                 "path=%s was already detached; operations on open files will fail",
-                 p->mount_point);
+        log_warn("mount.detached", "path=%s was already detached; " OPEN_FILES_TEXT, p->mount_point);
     else if (unmount_path(p->mount_point))
-        log_warn("mount.busy", "path=%s detached; operations on open files will fail",
-                 p->mount_point);
+        log_warn("mount.busy", "path=%s detached; " OPEN_FILES_TEXT, p->mount_point);
     /* A detached mount with open files gives no sign: end all the same. */
     loop_post(p->loop, force_end, p);
     return NULL;

@@ -4,8 +4,8 @@
 
 #include <stdbool.h>
 
-/* True when it was busy and had to be detached: files still open there will fail. As root directly,
- * otherwise through fusermount3. Blocks. */
+/* True when it was busy and had to be detached: new operations on its open files will fail. As root
+ * directly, otherwise through fusermount3. Blocks. */
 bool unmount_path(const char *path);
 /* True for a Cairn mount whose process has died. */
 bool unmount_is_dead(const char *path);

@@ -63,6 +63,10 @@ refuse "and its calls fail" 1 "not connected" cat "$at/app/file"
 check "it is mounted by hand, without standard descriptors" timeout 30 sh -c 'exec "$@" <&- >&- 2>&-' sh "$program" "$D" "$at" -o log="$log"
 check "a successor unmounts at SIGTERM" eval 'crash KILL && kill "$(server)" && wait_for 20 is_alone && ! grep " $at " /proc/self/mounts'
 
+mount_it && exec 7< "$at/app/file"
+check "a busy mount says what SIGTERM does to open files" eval 'kill "$(server)" && wait_for 20 is_alone && grep "mount.busy.*pending fsync can still succeed" "$log"'
+exec 7<&-
+
 check "it is mounted a last time" mount_it ,timeout=2s
 exec 7< "$at/app/file"
 "$cairn" dev kill --dir "$D" m1 > /dev/null
