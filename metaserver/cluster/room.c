@@ -174,6 +174,22 @@ static void find_unusable(const struct takers *all, unsigned copies, struct room
     }
 }
 
+/* Targets that are away report nothing, so each of their slots is taken to hold the mean. */
+static uint64_t kept_with_absent(const struct takers *all, unsigned layout)
+{
+    const struct shard *shards = all->table->shards[layout];
+    uint64_t slots = (uint64_t)all->table->shard_count * layout_copies(layout), present = slots;
+    CENSUS_EACH_BUSY(n, all->census, layout)
+        for (unsigned i = 0; i < layout_copies(layout); i++) {
+            const struct target *t = shard_table_target(all->table, shards[n].slot[i].target);
+            present -= t && t->state != TARGET_UP;
+        }
+    if (present == 0 || present == slots)
+        return all->kept;
+    double bytes = (double)all->kept * (double)slots / (double)present;
+    return bytes < (double)SUM_MAX ? (uint64_t)bytes : SUM_MAX;
+}
+
 struct room room_of(const struct cluster_view *view, unsigned layout, struct room_trash trash)
 {
     unsigned copies = layout_copies(layout);
@@ -181,8 +197,9 @@ struct room room_of(const struct cluster_view *view, unsigned layout, struct roo
     struct room room = {.files = 0};
     census_update(view->census, view->table);
     takers_init(&all, view, layout_class(layout));
+    uint64_t kept = kept_with_absent(&all, layout);
+    room.used_bytes = (kept - least(trash.bytes, kept)) / copies;
     trash.bytes = least(trash.bytes, all.kept);
-    room.used_bytes = (all.kept - trash.bytes) / copies;
     for (unsigned n = 1; n <= COPIES_MAX; n++)
         room.bytes[n] = fit_bytes(&all, n, trash.bytes);
     for (unsigned i = 0; i < all.count; i++)

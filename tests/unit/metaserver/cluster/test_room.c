@@ -77,10 +77,22 @@ static void the_trash_is_free_and_a_drained_disk_is_not(void)
     world_finish();
 }
 
-#define TESTS(T)                         \
-    T(a_large_server_has_unusable_space) \
-    T(a_large_disk_counts_in_full)       \
-    T(a_small_zone_bounds_the_room)      \
+static void a_server_that_is_away_frees_nothing(void)
+{
+    start((const char *[]){"a", "b", NULL}, (uint64_t[]){100, 100});
+    world_pass(60, SILENT(2));
+    CU_ASSERT_EQUAL(shard_table_target(&world.l.f.table, 2)->state, TARGET_DOWN);
+    world.l.views[0].figures.chunk_bytes = 20 * GIB;
+    CU_ASSERT_EQUAL(room(0).used_bytes, 20 * GIB);
+    CU_ASSERT_EQUAL(room(10 * GIB).used_bytes, 15 * GIB);
+    world_finish();
+}
+
+#define TESTS(T)                           \
+    T(a_server_that_is_away_frees_nothing) \
+    T(a_large_server_has_unusable_space)   \
+    T(a_large_disk_counts_in_full)         \
+    T(a_small_zone_bounds_the_room)        \
     T(the_trash_is_free_and_a_drained_disk_is_not)
 static CU_TestInfo tests[] = {
 #define T(name) {#name, name},
