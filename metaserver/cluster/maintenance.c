@@ -151,6 +151,15 @@ static bool is_drained(const struct shard_table *table, struct slice address)
     return any;
 }
 
+/* A server that was drained and then removed is as safe to power off, and no target shows that. */
+static bool has_lost_its_server(const struct shard_table *table, const struct rec_meta_status *m)
+{
+    for (const struct target *t = table->targets; t < table->targets + table->target_count; t++)
+        if (is_at(t, m->address) && t->state != TARGET_OUT)
+            return false;
+    return !m->metadata_only;
+}
+
 /* Why the majority cannot count on this metaserver; NULL if it can. */
 static const char *absence(const struct check *c, const struct rec_meta_status *m)
 {
@@ -158,6 +167,9 @@ static const char *absence(const struct check *c, const struct rec_meta_status *
         return "in maintenance";
     if (!m->up || m->joining || m->match_index + LAG_MAX <= c->request->commit_index)
         return "down or catching up";
+    if (has_lost_its_server(c->table, m))
+        return "on a machine without disks, which may be powered off; remove that metaserver, or "
+               "set metadata_only = yes for it";
     return is_drained(c->table, m->address) ? "on a drained server" : NULL;
 }
 

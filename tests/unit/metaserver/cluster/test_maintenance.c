@@ -234,6 +234,19 @@ static void a_drained_machine_does_not_count(void)
     finish();
 }
 
+/* No disk is left at the address of m1. */
+static void a_removed_server_does_not_count(void)
+{
+    start_machines(3);
+    metas[0].address = slice_str("h9:7001");
+    CU_ASSERT_EQUAL(may_go(2, 0), -ERR_LOCKED);
+    CU_ASSERT_PTR_NOT_NULL(strstr(why.text, "m1 is on a machine without disks"));
+    CU_ASSERT_EQUAL(may_go(4, 0), 0);
+    metas[0].metadata_only = 1;
+    CU_ASSERT_EQUAL(may_go(2, 0), 0);
+    finish();
+}
+
 static int may_remove(uint32_t node)
 {
     return maintenance_check_removal(&l.f.table, metas, 3, node, &why);
@@ -257,6 +270,7 @@ static void a_removal_keeps_the_promise(void)
     T(a_copy_stays)                       \
     T(a_majority_stays)                   \
     T(a_drained_machine_does_not_count)   \
+    T(a_removed_server_does_not_count)    \
     T(a_removal_keeps_the_promise)        \
     T(a_draining_disk_goes_with_its_host) \
     T(is_waited_for)                      \
