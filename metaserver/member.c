@@ -179,12 +179,21 @@ static const char *refusal_text(enum raft_change_kind kind, int status)
     }
 }
 
-static int check_removal(struct metaserver *m, uint32_t node, struct err_text *why)
+static int check_removal(struct metaserver *m, const struct msg_meta_change *ask,
+                         struct err_text *why)
 {
     struct rec_meta_status metas[RAFT_MEMBERS_MAX];
     uint64_t commit_index;
     unsigned count = status_fill_metas(m, metas, &commit_index);
-    return maintenance_check_removal(fs_shard_table(m->fs), metas, count, node, why);
+    unsigned staying = 0;
+    for (unsigned i = 0; i < count; i++)
+        staying += metas[i].voter && metas[i].node != ask->node;
+    if (staying < ask->voters_min)
+        return err_set(ERR_REFUSED, why,
+                       "fewer than %u would vote, because another command has removed a "
+                       "metaserver meanwhile; run this command again",
+                       ask->voters_min);
+    return maintenance_check_removal(fs_shard_table(m->fs), metas, count, ask->node, why);
 }
 
 /* Validates the request (R26). The Raft core ensures that no two changes overlap (R12). */
@@ -218,7 +227,7 @@ void member_on_change(struct metaserver *m, struct rpc_request *take_request)
         status = raft_driver_most_answer(m->driver, ask.node, 2 * m->options.election)
                      ? -ERR_BUSY
                      : -ERR_REFUSED;
-    } else if (kind == RAFT_CHANGE_REMOVE && check_removal(m, ask.node, &needed) != 0) {
+    } else if (kind == RAFT_CHANGE_REMOVE && check_removal(m, &ask, &needed) != 0) {
         status = -ERR_REFUSED;
         why = needed.text;
     } else {

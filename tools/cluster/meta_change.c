@@ -17,16 +17,21 @@ enum {
     SAY_MS = 2000,
 };
 
+static int ask_leader(const struct member *leader, struct wire_message change, struct err_text *why)
+{
+    struct bytes answer = {0};
+    int status = member_ask(leader->key, leader->address, change, ASK_MS, MSG_done_r, &answer, why);
+    bytes_release(&answer);
+    return status;
+}
+
 static int ask_change(const struct member *leader, enum meta_change_kind kind, uint32_t node,
                       const char *address, struct err_text *why)
 {
-    struct bytes answer = {0};
-    int status = member_ask(
-        leader->key, leader->address,
+    return ask_leader(
+        leader,
         MESSAGE(meta_change, .kind = (uint8_t)kind, .node = node, .address = slice_str(address)),
-        ASK_MS, MSG_done_r, &answer, why);
-    bytes_release(&answer);
-    return status;
+        why);
 }
 
 /* A repeated change does no harm, and the next list of members shows the outcome. */
@@ -230,7 +235,8 @@ static void say_removed(const struct members *all, uint32_t node, enum meta_keep
                      node, all->leader->address);
 }
 
-int meta_remove(const char *cluster, uint32_t node, unsigned wait_s, enum meta_keeper keeper)
+int meta_remove(const char *cluster, uint32_t node, unsigned voters_min, unsigned wait_s,
+                enum meta_keeper keeper)
 {
     struct err_text why = {""};
     uint64_t end = loop_now_ms() + wait_s * 1000ull;
@@ -241,7 +247,10 @@ int meta_remove(const char *cluster, uint32_t node, unsigned wait_s, enum meta_k
         if (status == 0) {
             bool is_there = find_node(&all, node) != NULL;
             if (is_there)
-                status = ask_change(all.leader, META_CHANGE_REMOVE, node, "", &why);
+                status = ask_leader(all.leader,
+                                    MESSAGE(meta_change, .kind = META_CHANGE_REMOVE, .node = node,
+                                            .voters_min = (uint8_t)voters_min),
+                                    &why);
             else if (was_there)
                 say_removed(&all, node, keeper);
             members_release(&all);

@@ -25,7 +25,9 @@ int meta_promote_all(const char *cluster, unsigned wait_s);
 /* Adds a learner, waits until it has caught up, and makes it a voter. */
 int meta_add(const char *cluster, uint32_t node, const char *address, unsigned wait_s,
              enum meta_keeper keeper);
-/* Removes a member, and waits until the leader no longer lists it. */
-int meta_remove(const char *cluster, uint32_t node, unsigned wait_s, enum meta_keeper keeper);
+/* Removes a member, and waits until the leader no longer lists it. The leader refuses if fewer than
+ * `voters_min` would then vote; release 0.6 ignores that. */
+int meta_remove(const char *cluster, uint32_t node, unsigned voters_min, unsigned wait_s,
+                enum meta_keeper keeper);
 
 #endif

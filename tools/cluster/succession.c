@@ -52,7 +52,8 @@ static int worth(const struct rec_meta_status *m)
     return m->voter ? 1 + (m->up && !m->joining) : 0;
 }
 
-struct succession succession_of(const struct msg_status_r *s, const struct target_set *leaving)
+struct succession succession_of(const struct msg_status_r *s, const struct target_set *leaving,
+                                unsigned wanted_before)
 {
     struct succession plan = {0};
     struct rec_meta_status m, next = {.node = 0};
@@ -68,6 +69,8 @@ struct succession succession_of(const struct msg_status_r *s, const struct targe
     list_heirs(s, leaving, &plan);
     /* An even number is a move that is half done. */
     plan.wanted = plan.voters - (plan.voters > 0 && plan.voters % 2 == 0);
+    if (wanted_before != 0 && plan.wanted > wanted_before) /* two moves are half done */
+        plan.wanted = wanted_before;
     while (plan.wanted > 3 && plan.wanted > staying + plan.heir_count)
         plan.wanted -= 2;
     plan.lacking = plan.wanted > staying ? plan.wanted - staying : 0;

@@ -14,8 +14,10 @@ struct succession {
     char heirs[TARGETS_TEXT_MAX]; /* servers that can get one: "n4 n5" */
 };
 
-/* Judges by the status alone, so it finds the next step after any interruption. */
-struct succession succession_of(const struct msg_status_r *s, const struct target_set *leaving);
+/* Judges by the status alone, so it finds the next step after any interruption. `wanted_before`: of
+ * this command's last look, or 0. */
+struct succession succession_of(const struct msg_status_r *s, const struct target_set *leaving,
+                                unsigned wanted_before);
 /* True if the target is up and stays, and no metaserver votes on its machine. */
 bool succession_is_heir(const struct msg_status_r *s, const struct target_set *leaving,
                         const struct rec_target_status *t);

@@ -54,7 +54,7 @@ static int run_dev_remove_meta(const struct arguments *a)
                              "this cluster has no metaserver named '%.40s'\n"
                              "  try: cairn dev status",
                              a->words[0]);
-    code = meta_remove(c.dir, d.number, CHANGE_LIMIT_S, KEPT_BY_COMMAND);
+    code = meta_remove(c.dir, d.number, 0, CHANGE_LIMIT_S, KEPT_BY_COMMAND);
     /* Not found: an earlier run was broken off behind the removal. */
     if (code != EXIT_GOOD && code != EXIT_NOT_FOUND)
         return code;

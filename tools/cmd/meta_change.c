@@ -71,7 +71,7 @@ static int run_meta_remove(const struct arguments *a)
                              "  try: cairn meta remove m2",
                              a->words[0]);
     int code = cluster_of(a, cluster);
-    return code == EXIT_GOOD ? meta_remove(cluster, node, wait_s, KEPT_BY_OPERATOR) : code;
+    return code == EXIT_GOOD ? meta_remove(cluster, node, 0, wait_s, KEPT_BY_OPERATOR) : code;
 }
 
 const struct command command_meta_remove = {

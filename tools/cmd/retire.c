@@ -70,7 +70,7 @@ static int look(struct retirement *r)
         keep_servers(r);
     r->set.meta_count = r->first.meta_count;
     memcpy(r->set.metas, r->first.metas, sizeof r->set.metas);
-    r->metas = succession_of(&r->status, &r->set);
+    r->metas = succession_of(&r->status, &r->set, r->metas.wanted);
     return EXIT_GOOD;
 }
 
@@ -230,7 +230,8 @@ static int move_metas(struct retirement *r)
         (void)sleep(LEARN_S); /* a mount may know only those that go */
         code = look(r);
         if (code == EXIT_GOOD && r->metas.may_remove)
-            code = meta_remove(r->cluster, r->metas.next, REMOVE_WAIT_S, KEPT_BY_COMMAND);
+            code = meta_remove(r->cluster, r->metas.next, r->metas.wanted, REMOVE_WAIT_S,
+                               KEPT_BY_COMMAND);
     }
     if (code == EXIT_GOOD && r->metas.voters < promised && r->metas.voters < 3)
         return complain_text(EXIT_PARTIAL, "not finished: another command has also removed a "

@@ -96,7 +96,7 @@ static int leave_old_address(const struct host *h, const char *address)
                    strcmp(all.items[i].address, address) != 0;
     members_release(&all);
     return is_dead && host_has_meta(own)
-               ? meta_remove(CLIENT_DIR_DEFAULT, own, VOTE_S, KEPT_BY_COMMAND)
+               ? meta_remove(CLIENT_DIR_DEFAULT, own, 0, VOTE_S, KEPT_BY_COMMAND)
                : EXIT_GOOD;
 }
 

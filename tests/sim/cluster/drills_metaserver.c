@@ -388,6 +388,37 @@ static void meta_install_and_lose_the_others(void)
     judge(d, age);
 }
 
+/* ---- retirement ---- */
+
+static unsigned retiring;
+
+static void retire(void *arg)
+{
+    struct machine *server = arg;
+    server->daemons[CHUNKSERVER].may_exit = true;
+    if (run_on(site.admin, 10 * MINUTE, "cairn server retire %s --yes", server->host->name)
+            .status == EXIT_GOOD)
+        site_drop_server(server);
+    retiring--;
+}
+
+/* Four voters look like a move that is half done, so each command may remove one. */
+static void two_retirements_at_once(void)
+{
+    add_metaservers(4);
+    const struct machine *spared = site.servers[0];
+    while (spared->meta_id == 0)
+        spared = any_server();
+    make_leader(spared);
+    for (unsigned i = 0; i < site.server_count && retiring < 2; i++)
+        if (site.servers[i]->meta_id != 0 && site.servers[i] != spared) {
+            retiring++;
+            world_spawn(retire, site.servers[i]);
+        }
+    AWAIT(retiring == 0);
+    EXPECT(strstr(run_on(site.admin, MINUTE, "cairn status").text, " 3/3 up"));
+}
+
 #define ON_ONE(name)   DRILL(name, 1, 1, 1, .segment_bytes = SEGMENT_BYTES)
 #define ON_THREE(name) DRILL(name, 3, 1, 1, .segment_bytes = SEGMENT_BYTES, .metaservers = 3)
 
@@ -406,5 +437,6 @@ const struct drill metaserver_drills[] = {
     ON_THREE(meta_install_as_first_checkpoint),
     ON_THREE(meta_install_after_wipe),
     ON_THREE(meta_install_and_lose_the_others),
+    DRILL(two_retirements_at_once, 5, 1, 1, .metaservers = 3),
     {NULL, NULL, {0}},
 };

@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "tests/unit/tools/test_tools.h"
+#include "tools/cluster/succession.h"
 #include "tools/web/archive.h"
 #include "tools/web/exposition.h"
 #include "tools/web/replies.h"
@@ -281,9 +282,36 @@ static void a_rebuild_has_progress_and_an_end(void)
     CU_ASSERT_TRUE(json_is_null(rebuild_json(&watch.rebuild, &look)));
 }
 
+/* Two commands have each added a voter to three, and a sixth machine could take another. */
+static void two_retirements_keep_three_voters(void)
+{
+    static const char *const addresses[] = {"a:1", "b:1", "c:1", "d:1", "e:1", "f:1"};
+    struct rec_meta_status voters[5];
+    struct rec_target_status machines[6];
+    struct bytes bytes = {0};
+    for (unsigned i = 0; i < 6; i++)
+        machines[i] = (struct rec_target_status){.target = i + 1,
+                                                 .name = slice_str(addresses[i]),
+                                                 .address = slice_str(addresses[i]),
+                                                 .state = TARGET_UP};
+    for (unsigned i = 0; i < 5; i++)
+        voters[i] = (struct rec_meta_status){
+            .node = i + 1, .address = machines[i].address, .up = 1, .voter = 1};
+    struct msg_status_r s = {.metas = {.count = 5, .items = voters},
+                             .targets = {.count = 6, .items = machines}};
+    struct target_set leaving = {.count = 1, .refs = {{.target = 1}}};
+    encode_status_r(&bytes, &s);
+    CU_ASSERT_EQUAL(decode_status_r(bytes_slice(&bytes), &s), 0);
+    CU_ASSERT_EQUAL(succession_of(&s, &leaving, 0).wanted, 5);
+    struct succession plan = succession_of(&s, &leaving, 3);
+    CU_ASSERT(plan.wanted == 3 && plan.next == 1 && plan.may_remove);
+    bytes_release(&bytes);
+}
+
 #define TESTS(T)                             \
     T(elections_do_not_flood_the_history)    \
     T(a_rebuild_has_progress_and_an_end)     \
+    T(two_retirements_keep_three_voters)     \
     T(power_off_is_safe_only_when_true)      \
     T(a_needed_metaserver_forbids_it)        \
     T(old_figures_are_not_current)           \
