@@ -173,16 +173,31 @@ static int check_old(struct change *c, const char *name)
 
 /* ---- steps ---- */
 
-/* The lowest, since the number decides the port. */
+static bool is_taken(const struct change *c, const char *name)
+{
+    struct rec_target_status t;
+    for (struct slice at = c->status.targets.raw; rec_target_status_next(&at, &t);)
+        if (slice_equal(t.name, slice_str(name)))
+            return true;
+    return host_disks_find(&c->disks, name) != NULL;
+}
+
+/* One above the highest, so that an old command or log line does not mean the new disk. The number
+ * decides the port, so gaps are filled only at the end of the range that the guide tells to open.
+ */
 static unsigned free_number(const struct change *c)
 {
+    enum { USUAL_MAX = 199 };
     char name[TARGET_NAME_MAX];
-    const char *server = c->disks.server;
-    unsigned number = host_disks_find(&c->disks, server) || state_of(c, server) ? 1 : 0;
-    do
-        (void)snprintf(name, sizeof name, "%s.%u", server, ++number);
-    while (host_disks_find(&c->disks, name) || state_of(c, name));
-    return number;
+    unsigned highest = is_taken(c, c->disks.server), lowest_free = 0;
+    for (unsigned number = highest + 1; number <= USUAL_MAX || lowest_free == 0; number++) {
+        (void)snprintf(name, sizeof name, "%s.%u", c->disks.server, number);
+        if (is_taken(c, name))
+            highest = number;
+        else if (lowest_free == 0)
+            lowest_free = number;
+    }
+    return highest < USUAL_MAX ? highest + 1 : lowest_free;
 }
 
 static int drop_line(struct change *c, const char *word)

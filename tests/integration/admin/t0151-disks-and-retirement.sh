@@ -54,6 +54,9 @@ on n1 cairn config set background_bandwidth --default > /dev/null
 check "and goes on" on n1 timeout 120 cairn disk replace n1 /mnt/c
 check "the old disk is free" wait_for 30 umount /mnt/n1
 
+new_disk /mnt/e
+check "a new disk gets no number that was used" says 'n1\.4 .*:7104' disk add /mnt/e
+
 check "n2 has data" wait_for 60 has_chunks n2
 kill "$(cat "$work/n2/lib/chunkserver.pid")"
 check "its chunkserver has stopped" wait_for 30 says UNAVAILABLE health
