@@ -3,9 +3,11 @@
 
 #include <ctype.h>
 #include <errno.h>
+#include <fcntl.h>
 #include <stdbool.h>
 #include <stdio.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "common/base/banned.h"
 
@@ -57,12 +59,15 @@ int address_list_parse(const char *text, struct address_list *ret_list, struct e
 int address_list_read(const char *path, struct address_list *ret_list, struct err_text *why)
 {
     char text[FILE_SIZE_MAX + 1];
-    FILE *file = fopen(path, "re");
-    if (!file)
+    int fd = open(path, O_RDONLY | O_CLOEXEC); /* exit waits for a FILE whose read blocks */
+    if (fd < 0)
         return err_set(ERR_IO, why, "%s: %s", path, strerror(errno));
-    size_t size = fread(text, 1, sizeof text, file);
-    int error = ferror(file) ? errno : size > FILE_SIZE_MAX ? EFBIG : 0;
-    fclose(file);
+    size_t size = 0;
+    ssize_t got = 0;
+    while (size < sizeof text && (got = read(fd, text + size, sizeof text - size)) > 0)
+        size += (size_t)got;
+    int error = got < 0 ? errno : size > FILE_SIZE_MAX ? EFBIG : 0;
+    (void)close(fd);
     if (error != 0) /* a part of the text could end within an address */
         return err_set(ERR_IO, why, "%s: %s", path, strerror(error));
     text[size] = 0;

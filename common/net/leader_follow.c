@@ -2,11 +2,15 @@
  * all metaservers that it was started with have been replaced. A program that was offline during
  * the whole replacement has no metaserver left to ask. It learns them from its file, in which the
  * operator or another program of the host writes them (B23). */
+#include <pthread.h>
+#include <stdatomic.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "common/base/check.h"
 #include "common/base/dir.h"
+#include "common/base/xalloc.h"
 #include "common/net/rpc_leader_internal.h"
 #include "common/wire/codec.h"
 #include "common/base/banned.h"
@@ -72,11 +76,22 @@ static void report(const struct rpc_leader *leader, const char *consequence)
         leader->options.bad_list(leader->options.arg, text);
 }
 
-static void read_list(struct work *work)
+/* A read has a thread and buffers of its own, so that the program can end while the file blocks.
+ * Of the thread and leader_follow_stop, the one that sets `is_over` second frees it. */
+struct list_read {
+    atomic_bool is_over;
+    pthread_t thread;
+    struct rpc_leader *leader;
+    char *path;
+    int status;
+    struct address_list found;
+    struct err_text why;
+};
+
+static void read_destroy(struct list_read *read)
 {
-    struct leader_list *list = CONTAINER_OF(work, struct leader_list, work);
-    const struct rpc_leader *leader = CONTAINER_OF(list, struct rpc_leader, list);
-    work->status = address_list_read(leader->options.list_file, &list->read, &list->why);
+    free(read->path);
+    free(read);
 }
 
 static bool is_listed(const struct rpc_leader *leader, const char *address)
@@ -89,21 +104,69 @@ static bool is_listed(const struct rpc_leader *leader, const char *address)
 
 /* Only adds addresses, because the file may be older than what this process knows. The list of the
  * next leader removes the useless ones. A bad file is reported once, and tried again. */
-static void on_read(struct work *work)
+static void take_read(struct rpc_leader *leader, const struct list_read *read)
 {
-    struct leader_list *list = CONTAINER_OF(work, struct leader_list, work);
-    struct rpc_leader *leader = CONTAINER_OF(list, struct rpc_leader, list);
-    list->is_busy = false;
-    if (leader->is_doomed || leader->found)
-        return;
-    if (work->status != 0 && !list->was_bad)
+    struct leader_list *list = &leader->list;
+    list->why = read->why;
+    if (read->status != 0 && !list->was_bad)
         report(leader, "the addresses in the file are ignored");
-    list->was_bad = work->status != 0;
-    if (list->was_bad)
+    list->was_bad = read->status != 0;
+    for (unsigned i = 0; read->status == 0 && i < read->found.count; i++)
+        if (!is_listed(leader, read->found.address[i]))
+            (void)leader_server_add(leader, read->found.address[i]);
+}
+
+static void on_read(void *arg)
+{
+    struct list_read *read = arg;
+    struct rpc_leader *leader = read->leader;
+    CHECK(pthread_join(read->thread, NULL) == 0);
+    leader->list.read = NULL;
+    leader->list.is_busy = false;
+    if (!leader->is_doomed && !leader->found)
+        take_read(leader, read);
+    read_destroy(read);
+}
+
+static void *read_list(void *arg)
+{
+    struct list_read *read = arg;
+    read->status = address_list_read(read->path, &read->found, &read->why);
+    if (atomic_exchange(&read->is_over, true))
+        read_destroy(read);
+    else
+        loop_post(read->leader->loop, on_read, read);
+    return NULL;
+}
+
+/* If no thread starts, the next timer tries again. */
+static void read_begin(struct rpc_leader *leader)
+{
+    struct list_read *read = xcalloc(1, sizeof *read);
+    sigset_t before;
+    read->leader = leader;
+    read->path = xstrdup(leader->options.list_file);
+    work_block_signals(&before);
+    leader->list.is_busy = pthread_create(&read->thread, NULL, read_list, read) == 0;
+    CHECK(pthread_sigmask(SIG_SETMASK, &before, NULL) == 0);
+    if (leader->list.is_busy)
+        leader->list.read = read;
+    else
+        read_destroy(read);
+}
+
+static void read_cancel(struct rpc_leader *leader)
+{
+    struct list_read *read = leader->list.read;
+    pthread_t thread = read->thread;
+    leader->list.read = NULL;
+    if (!atomic_exchange(&read->is_over, true)) {
+        CHECK(pthread_detach(thread) == 0);
         return;
-    for (unsigned i = 0; i < list->read.count; i++)
-        if (!is_listed(leader, list->read.address[i]))
-            (void)leader_server_add(leader, list->read.address[i]);
+    }
+    CHECK(pthread_join(thread, NULL) == 0);
+    loop_post_cancel(leader->loop, on_read, read);
+    read_destroy(read);
 }
 
 static void write_list(struct work *work)
@@ -182,7 +245,7 @@ static void on_follow(void *arg)
         ask_leader(leader);
     } else if (leader->options.list_file) {
         if (!leader->list.is_busy)
-            use_file(leader, (struct work){.run = read_list, .done = on_read});
+            read_begin(leader);
         loop_timer_start_ms(&leader->follow_timer, FOLLOW_MS);
     }
 }
@@ -204,6 +267,8 @@ void leader_follow_begin(struct rpc_leader *leader)
 void leader_follow_stop(struct rpc_leader *leader)
 {
     loop_timer_stop(&leader->follow_timer);
+    if (leader->list.read)
+        read_cancel(leader);
     if (leader->list.pool)
         work_pool_destroy(leader->list.pool);
     leader->list.pool = NULL;

@@ -57,12 +57,12 @@ struct rpc_leader {
     struct loop_timer follow_timer;
     bool is_following; /* the list is being asked for */
     struct leader_list {
-        struct work_pool *pool; /* NULL until there is something to read or write */
+        struct work_pool *pool; /* NULL until there is something to write */
         struct work work;
         bool is_busy;
         bool was_bad;                /* the last read has failed */
         char text[LEADER_LIST_SIZE]; /* of the file, as it was last written */
-        struct address_list read;    /* of the file, as it was last read */
+        struct list_read *read;      /* that is under way, or NULL */
         struct err_text why;
     } list;
 

@@ -1,10 +1,15 @@
 /* The worker pool and its strands. */
 #include <dirent.h>
+#include <fcntl.h>
 #include <stdatomic.h>
+#include <stdio.h>
 #include <string.h>
 #include <sys/resource.h>
+#include <sys/stat.h>
 #include <time.h>
+#include <unistd.h>
 
+#include "common/net/rpc_leader.h"
 #include "common/net/work.h"
 #include "tests/unit/common/net/fixture.h"
 
@@ -157,10 +162,31 @@ static void threads_behind_are_nice(void)
         work_pool_destroy(pools[i]);
 }
 
-#define TESTS(T)                \
-    T(strands_keep_order)       \
-    T(limit_and_destroy)        \
-    T(threads_come_when_needed) \
+/* Without a leader a worker reads the file of metaservers. Here that is a FIFO, which stays empty.
+ */
+static void a_blocked_list_file_holds_up_no_end(void)
+{
+    char path[64];
+    int writer = -1;
+    (void)snprintf(path, sizeof path, "/tmp/cairn-list-%d", (int)getpid());
+    CU_ASSERT_EQUAL_FATAL(mkfifo(path, 0600), 0);
+    struct rpc_leader *leader = rpc_leader_create(
+        f.loop, &(struct rpc_leader_options){.addresses = (const char *[]){"127.0.0.1:1"},
+                                             .address_count = 1,
+                                             .identity = &f.client_identity,
+                                             .follow = true,
+                                             .list_file = path});
+    for (unsigned i = 0; i < 500 && (writer = open(path, O_WRONLY | O_NONBLOCK)) < 0; i++)
+        run_for_ms(20);
+    rpc_leader_destroy(leader);
+    CU_ASSERT(writer >= 0 && close(writer) == 0 && unlink(path) == 0);
+}
+
+#define TESTS(T)                           \
+    T(a_blocked_list_file_holds_up_no_end) \
+    T(strands_keep_order)                  \
+    T(limit_and_destroy)                   \
+    T(threads_come_when_needed)            \
     T(threads_behind_are_nice)
 static CU_TestInfo tests[] = {
 #define T(name) {#name, name},
