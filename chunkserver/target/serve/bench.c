@@ -187,17 +187,29 @@ static int measure_link(struct co *co, const struct msg_bench_link *ask,
     return status;
 }
 
+/* The tool puts this target's name before an error, so the error must name the other end. */
+static void reply_link_error(const struct co *co, struct rpc_request *take_request, int status,
+                             uint32_t target)
+{
+    const struct target *far = shard_table_target(&co->dt->table, target);
+    struct err_text why = {""};
+    (void)err_set(ERR_UNREACHABLE, &why, "cannot send to %.100s: %s",
+                  far ? far->name : "the other disk", err_text(status));
+    rpc_reply_error(take_request, status, why.text, NULL);
+}
+
 static void run_link(struct co *co, void *arg)
 {
     struct rpc_request *request = arg;
     struct msg_bench_link ask;
     struct msg_bench_link_r reply = {0};
     int status = co_result(co, decode_bench_link(request->body, &ask));
-    if (status == 0)
-        status = is_duration(ask.ms) && ask.target != co->dt->target
-                     ? measure_link(co, &ask, &reply)
-                     : -ERR_INVALID;
-    co_reply(co, request, status, MESSAGE_OF(bench_link_r, &reply));
+    if (status == 0 && (!is_duration(ask.ms) || ask.target == co->dt->target))
+        status = -ERR_INVALID;
+    if (status == 0 && (status = measure_link(co, &ask, &reply)) != 0 && !co->dt->closing)
+        reply_link_error(co, request, status, ask.target);
+    else
+        co_reply(co, request, status, MESSAGE_OF(bench_link_r, &reply));
 }
 
 /* ---- requests. One measurement runs at a time ---- */

@@ -187,14 +187,22 @@ static void cold_fetch_outlasts_a_read(void)
     meter_judge(&meter, s.size, "a degraded read");
 }
 
+/* The table has the dead server as up for some seconds, so its links are tried. */
+static void bench_names_the_far_end(void)
+{
+    char wanted[TEXT_SIZE];
+    const char *far = site.servers[1]->host->name;
+    chunkservers_kill(1, 2);
+    struct outcome o = run_on(site.admin, MINUTE, "cairn bench %s --time 50ms", far);
+    (void)snprintf(wanted, sizeof wanted, "cannot send to %s", far);
+    EXPECT(o.status == EXIT_PARTIAL && strstr(o.text, wanted));
+    chunkservers_start(1, 2);
+}
+
 const struct drill link_drills[] = {
-    DRILL(tool_on_a_slow_link, 2, 1, 1),
-    DRILL(mount_on_a_slow_link, 2, 1, 2),
-    DRILL(chains_on_slow_links, 3, 2, 3),
-    DRILL(resync_on_slow_links, 2, 1, 2),
-    DRILL(adoption_on_slow_links, 2, 1, 2),
-    DRILL(cold_parts_on_slow_links, 3, 2, 2),
-    DRILL(sparse_adoption_on_slow_links, 2, 1, 2),
-    DRILL(cold_fetch_outlasts_a_read, 3, 2, 2),
-    {NULL, NULL, {0}},
+    DRILL(bench_names_the_far_end, 2, 1, 2),    DRILL(tool_on_a_slow_link, 2, 1, 1),
+    DRILL(mount_on_a_slow_link, 2, 1, 2),       DRILL(chains_on_slow_links, 3, 2, 3),
+    DRILL(resync_on_slow_links, 2, 1, 2),       DRILL(adoption_on_slow_links, 2, 1, 2),
+    DRILL(cold_parts_on_slow_links, 3, 2, 2),   DRILL(sparse_adoption_on_slow_links, 2, 1, 2),
+    DRILL(cold_fetch_outlasts_a_read, 3, 2, 2), {NULL, NULL, {0}},
 };
