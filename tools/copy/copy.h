@@ -211,8 +211,8 @@ void copy_name_end(struct bulk_copy *c, struct copy_job *take_job, const struct 
                    int status);
 /* Makes the next temporary name of this run. */
 void copy_temporary(struct bulk_copy *c, char ret_name[TEMPORARY_SIZE]);
-/* True if the error may be transient: another client's write, or a lost session or server. The
- * caller then retries once. */
+/* True if the error may be transient: another client's write, or a lost session or server, or
+ * a power cut that took unflushed chunks of the new file. The caller then retries once. */
 bool copy_may_pass(int status);
 
 /* A file that is not complete: under a temporary name, or without one. */

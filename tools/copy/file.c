@@ -249,7 +249,8 @@ static int make_special(struct bulk_copy *c, const struct copy_job *j, struct sl
 bool copy_may_pass(int status)
 {
     return status == COPY_CHANGED || status == -ERR_STALE_HANDLE || status == -ERR_NO_SESSION ||
-           status == -ERR_IO || status == -ERR_FORGOTTEN || status == -ERR_UNAVAILABLE;
+           status == -ERR_IO || status == -ERR_FORGOTTEN || status == -ERR_UNAVAILABLE ||
+           status == -ERR_LOST_CHUNK;
 }
 
 static int copy_new(struct bulk_copy *c, struct copy_job *j, struct slice text,

@@ -74,17 +74,14 @@ static void cut_power_soon(void *arg)
     *(bool *)arg = true;
 }
 
-/* The first files are written without a flush, so the command may report them as failed. The second
- * run copies only those. */
+/* The first files are written without a flush, so the command must copy them again. */
 static void puts_meet_a_power_cut(void)
 {
     bool has_cut = false;
     write_sources();
     world_spawn(cut_power_soon, &has_cut);
     int status = CAIRN("cp -r --bwlimit 400K /tmp/tree cairn:/d");
-    EXPECT(has_cut && (status == EXIT_GOOD || status == EXIT_PARTIAL));
-    if (status == EXIT_PARTIAL)
-        insist(GOOD, "cp -r /tmp/tree cairn:/d");
+    EXPECT(has_cut && status == EXIT_GOOD);
     check_copies();
     AWAIT(!health_says("LOST")); /* of those files' first chunks, which are garbage */
     expect_sound();
