@@ -3,6 +3,7 @@
  * The order matters. A change of owner clears the set-id bits and the capability, so the owner
  * comes first. Removing an ACL leaves its mask as the group's rights, so the mode is then set
  * again. */
+#include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
 
@@ -72,6 +73,21 @@ void copy_tell_owner(struct bulk_copy *c, const struct entry *from, const struct
         c->has_told_owners = true;
         copy_say(c, "ownership is not preserved, because only root can change the owner of a file");
     }
+}
+
+void copy_tell_class(struct bulk_copy *c, const struct new_file *n, const char *name,
+                     const struct entry *old)
+{
+    unsigned before = layout_class(old->layout), now = layout_class(n->made.layout);
+    char text[160];
+    if (old->layout == 0 || !S_ISREG(old->mode) || before == now)
+        return;
+    (void)snprintf(text, sizeof text,
+                   "has the disk class %s of its directory now, because it could not keep %s%s",
+                   disk_class_name(now), disk_class_name(before),
+                   c->options.verbose ? "" : "; -v names all such files");
+    if (c->counts.classes_changed++ == 0 || c->options.verbose)
+        copy_note(c, n->to, name, text);
 }
 
 static void tell_nfs4_acl(struct bulk_copy *c, const struct node *from)

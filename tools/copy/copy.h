@@ -43,8 +43,9 @@ struct copy_counts {
     uint64_t bytes_found, bytes_done; /* of the files that are copied */
     uint64_t copied, linked, unchanged, removed, failed, differ;
     uint64_t copied_bytes;
-    uint64_t acls_left_out; /* of NFS 4 */
-    bool is_listing;        /* more may be found */
+    uint64_t acls_left_out;   /* of NFS 4 */
+    uint64_t classes_changed; /* replaced files that could not keep their class of disks */
+    bool is_listing;          /* more may be found */
 };
 
 /* A source directory and its counterpart at the target. */
@@ -255,6 +256,9 @@ void copy_pace(struct bulk_copy *c, uint64_t bytes);
 /* ---- attributes.c ---- */
 /* Says once in a run that a copy has another owner than its source. */
 void copy_tell_owner(struct bulk_copy *c, const struct entry *from, const struct entry *to);
+/* Counts and reports the file that has replaced `old`, if it has another class of disks. */
+void copy_tell_class(struct bulk_copy *c, const struct new_file *n, const char *name,
+                     const struct entry *old);
 /* Gives `to` the attributes of `from`, also the extended ones. -ERR_STALE_HANDLE: that cannot be
  * done to this file, and a new copy must take its place. */
 int copy_attributes(struct bulk_copy *c, const struct node *from, struct node *to);

@@ -209,8 +209,12 @@ static int copy_once(struct bulk_copy *c, struct copy_job *j, struct entry *ret_
     status = fill(c, from, &from_node, &to_node);
     close_source(j, from, status);
     *ret_made = to_node.entry;
-    if (status != 0 || !to->side->is_settling)
-        return new_file_end(&n, j->target, status);
+    if (status != 0 || !to->side->is_settling) {
+        status = new_file_end(&n, j->target, status);
+        if (status == 0)
+            copy_tell_class(c, &n, j->target, &j->to);
+        return status;
+    }
     *ret_taken = true;
     settle_add(c, j, n.file, n.temporary, ret_made);
     return 0;

@@ -100,6 +100,7 @@ void report_end(const struct copy_counts *c, bool dry_run, uint64_t took_ms,
                   {"unchanged", c->unchanged},
                   {"removed", c->removed},
                   {"ACLs not copied", c->acls_left_out},
+                  {"disk class changed", c->classes_changed},
                   {"failed", c->failed}};
     (void)snprintf(ret_text, REPORT_SIZE, "%s %s %s (%s)",
                    dry_run ? "dry run: would copy" : "copied", text_count(c->copied, a),

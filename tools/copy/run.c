@@ -203,11 +203,12 @@ static void print_json(const struct bulk_copy *c, int status, uint64_t took_ms)
                                                       json_of_text(c->failures[i].path), "why",
                                                       reason(c->failures[i].status)));
     json_print(json_pack(
-        "{s:o s:o s:o s:o s:o s:o s:o s:o s:o}", "copied", json_of_number(n->copied), "bytes",
+        "{s:o s:o s:o s:o s:o s:o s:o s:o s:o s:o}", "copied", json_of_number(n->copied), "bytes",
         json_of_number(n->copied_bytes), "linked", json_of_number(n->linked), "unchanged",
         json_of_number(n->unchanged), "removed", json_of_number(n->removed), "failed", failed,
         "complete", json_boolean(status == 0 && c->over == 0 && n->failed == 0), "took_ms",
-        json_of_number(took_ms), "acls_left_out", json_of_number(n->acls_left_out)));
+        json_of_number(took_ms), "acls_left_out", json_of_number(n->acls_left_out),
+        "classes_changed", json_of_number(n->classes_changed)));
 }
 
 static int tell(const struct running *r)

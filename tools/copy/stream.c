@@ -102,6 +102,8 @@ int stream_in(struct bulk_copy *c, int fd, struct dir *to, const char *name)
     if (status == 0)
         status = ops->set(&node, &old, ENTRY_MODE | (is_new ? 0 : ENTRY_OWNER));
     status = new_file_end(&n, name, status);
+    if (status == 0)
+        copy_tell_class(c, &n, name, &old);
     c->counts.copied += status == 0;
     return status;
 }

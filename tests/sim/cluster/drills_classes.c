@@ -3,10 +3,12 @@
  * begins with one disk of the default class, and one SSD. */
 #include "config.h"
 #include <stdio.h>
+#include <string.h>
 
 #include "tests/sim/cluster/disasters.h"
 #include "tests/sim/cluster/drill.h"
 #include "tests/sim/cluster/watch.h"
+#include "tests/world/files.h"
 
 enum { SERVERS = 3, REPLICAS = 2 };
 
@@ -126,10 +128,27 @@ static void busy_file_changes_its_class(void)
     sample_check(&writer.sample);
 }
 
+/* The key of a plain client may not choose disks. */
+static void cp_tells_of_a_changed_class(void)
+{
+    struct machine *tenant = site.clients[1];
+    (void)put_on_ssds();
+    insist(GOOD, "storage set cairn:/d --disks default");
+    daemon_stop(&tenant->daemons[MOUNT]);
+    struct outcome o = run_on(site.admin, MINUTE, "cairn client add plain --print-key");
+    const char *key = strstr(o.text, "cairn1-");
+    EXPECT(o.status == EXIT_GOOD && key);
+    files_write(tenant->host, "/etc/cairn/key", slice_of(key, strcspn(key, "\n")));
+    files_write(tenant->host, "/tmp/f", slice_str("new"));
+    o = run_on(tenant->host, MINUTE, "cairn cp /tmp/f cairn:/d/f");
+    EXPECT(o.status == EXIT_GOOD && strstr(o.text, "could not keep ssd"));
+}
+
 #define CLASS_DRILL(name) DRILL(name, SERVERS, 2, REPLICAS, .second_class = CLASS_SSD)
 const struct drill class_drills[] = {
     CLASS_DRILL(restore_of_a_class_that_was_given_up),
     CLASS_DRILL(repair_waits_for_its_class),
     CLASS_DRILL(busy_file_changes_its_class),
+    CLASS_DRILL(cp_tells_of_a_changed_class),
     {NULL, NULL, {0}},
 };
