@@ -75,6 +75,7 @@ struct copy_job {
     bool was_full;              /* there was no space for it once */
     bool is_last_try;           /* if a quota refuses it again, it fails */
     bool has_arrived;           /* the target has its contents already */
+    bool has_grown;             /* it is being written, and begins with the target's contents */
     bool is_unread;             /* it failed because of the source */
     char *target;               /* the name at the target; usually equal to `name` */
     char name[];

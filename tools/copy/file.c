@@ -40,12 +40,12 @@ static bool has_vanished(struct bulk_copy *c, const struct copy_job *j, int stat
 }
 
 /* True if this failure need not stop the removals of `sync`. Some names fail in every run, and
- * would keep all old names for ever: a name without contents, or a file that is being written and
- * whose earlier version is at the target. */
-static bool is_harmless(const struct copy_job *j, int status)
+ * would keep all old names for ever: a name without contents, or a log whose beginning is at
+ * the target. */
+static bool is_harmless(const struct copy_job *j)
 {
     bool has_contents = S_ISREG(j->from.mode) || S_ISLNK(j->from.mode);
-    return !has_contents || j->has_arrived || (status == COPY_CHANGED && S_ISREG(j->to.mode));
+    return !has_contents || j->has_arrived || j->has_grown;
 }
 
 void copy_name_end(struct bulk_copy *c, struct copy_job *take_job, const struct entry *made,
@@ -71,7 +71,7 @@ void copy_name_end(struct bulk_copy *c, struct copy_job *take_job, const struct 
         status = 0;
     if (status != 0 && j->is_unread) /* if it was renamed, its old name has the only copy */
         c->source_failed = true;
-    c->harmless_failures += status != 0 && !c->over && is_harmless(j, status);
+    c->harmless_failures += status != 0 && !c->over && is_harmless(j);
     job_end(c, j, status);
 }
 
@@ -83,6 +83,7 @@ bool copy_may_keep(const struct copy_job *j)
            entry_may_stay(&j->from, &j->to, j->in->to->side->who);
 }
 
+/* Compares as many bytes as the target has. */
 static int compare_contents(struct bulk_copy *c, const struct copy_job *j, bool *ret_equal)
 {
     struct dir *from = j->in->from, *to = j->in->to;
@@ -93,13 +94,22 @@ static int compare_contents(struct bulk_copy *c, const struct copy_job *j, bool 
         return status;
     status = to->side->ops->open(to, j->target, &j->to, &other, &now);
     if (status == 0) {
-        status = copy_compare(c, one, other, j->from.size);
+        status = copy_compare(c, one, other, j->to.size);
         other->side->ops->close(other);
     }
     one->side->ops->close(one);
     *ret_equal = status == 0;
     /* A damaged target is replaced. A damaged source fails again when it is copied. */
     return status == COPY_DIFFERS || status == -ERR_CORRUPT ? 0 : status;
+}
+
+/* True if the target's file is an earlier version of the source. An equal name does not prove that:
+ * the source may have been renamed over that file, and then its only copy is a victim. */
+static bool has_grown(struct bulk_copy *c, const struct copy_job *j)
+{
+    bool is_equal = false;
+    return S_ISREG(j->from.mode) && S_ISREG(j->to.mode) && j->to.size > 0 &&
+           compare_contents(c, j, &is_equal) == 0 && is_equal;
 }
 
 /* Whether the name at the target stays, with the attributes of the source. */
@@ -318,6 +328,8 @@ void copy_name(struct bulk_copy *c, struct copy_job *take_job)
     } else if (status == 0) {
         copy_tell(c, "copy", j);
         status = copy_new(c, j, bytes_slice(&text), &made, &is_taken);
+        if (status == COPY_CHANGED && c->options.mirrors)
+            j->has_grown = has_grown(c, j);
     }
     bytes_release(&text);
     if (is_taken)

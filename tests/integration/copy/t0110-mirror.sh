@@ -8,15 +8,23 @@ from=$work/from to=$M/to
 as_user=(env CAIRN_CLUSTER="$(cluster_for 1234)" setpriv --reuid=1234 --regid=1234 --clear-groups)
 sync=("${as_user[@]}" "$cairn" sync "$from" cairn:/to)
 install -d -o 1234 "$from" "$from/shared" "$to"
-touch "$from"/{1..9} "$from/busy"
+touch "$from"/{1..9}
+echo first > "$from/busy"; echo draft > "$from/draft"; echo old > "$from/final"
 check "a mirror" "${sync[@]}"
 
 rm "$from/1"
-head -c 100K /dev/zero > "$from/busy"
+head -c 100K /dev/zero >> "$from/busy"
 while sleep 0.02; do echo more >> "$from/busy"; done & writer=$!
 refuse "a file that is being written" 6 'busy: .*changed' "${sync[@]}" --bwlimit 100K
 kill $writer; wait $writer
 check "keeps no old name" test ! -e "$to/1"
+
+mv "$from/draft" "$from/final"
+head -c 100K /dev/zero >> "$from/final"
+while sleep 0.02; do echo more >> "$from/final"; done & writer=$!
+refuse "one that was renamed over another file" 6 'old names stay' "${sync[@]}" --bwlimit 100K
+kill $writer; wait $writer
+check "keeps its only copy" grep -x draft "$to/draft"
 
 rm "$from/2"
 mknod "$from/null" c 1 3
