@@ -134,7 +134,12 @@ static void rot_in_all_parts(void)
         EXPECT(sample_read(&lost, handle, end - MIB / 2, MIB / 2 - BLOCK_SIZE) == 0);
     }
     AWAIT(health_says("LOST"));
-    EXPECT(is_damaged(ask("damage ls"), lost.inode));
+    insist(GOOD, "snapshot create cairn:/d first");
+    json_t *damage = ask("damage ls");
+    EXPECT(is_damaged(damage, lost.inode));
+    char path[TEXT_SIZE];
+    (void)snprintf(path, sizeof path, "d/.snap/first/%.40s", lost.path + strlen("d/"));
+    EXPECT(is_damaged(damage, inode_of(path)) && !strstr(json_dumps(damage, 0), "\"inode\": -"));
 }
 
 /* Only written zeros are lost. The reader, `damage ls` and a copy-on-write must all call that a

@@ -4,6 +4,7 @@
 #include <inttypes.h>
 #include <signal.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <sys/stat.h>
 
 #include "common/base/xalloc.h"
@@ -201,7 +202,8 @@ bool is_damaged(const json_t *damage, uint64_t inode)
     size_t i;
     json_t *entry;
     json_array_foreach(json_object_get(damage, "damaged"), i,
-                       entry) if (number_of(entry, "inode") == inode) return true;
+                       entry) if (strtoull(json_string_value(json_object_get(entry, "inode_text")),
+                                           NULL, 10) == inode) return true;
     return false;
 }
 
