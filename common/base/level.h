@@ -18,6 +18,7 @@ enum {
     LEVEL_OF_CLIENTS = 5,
     LEVEL_COMPARES = 6, /* the scrub compares the replicas with each other */
     LEVEL_PROGRESS = 6, /* a caller knows the message progress_r */
+    LEVEL_JOB_RATE = 6, /* a repeated job_start sets the rate of the running job */
 };
 
 /* The client level that turns on all that a cluster's level has brought. */

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "common/base/check.h"
+#include "common/base/level.h"
 
 #include "common/base/banned.h"
 
@@ -130,6 +131,17 @@ static int reply_start(struct op *o, uint32_t number, bool is_new)
     return 0;
 }
 
+/* The rate 0 keeps the job's limit, because that is what a caller sends who names no rate. */
+static int start_again(struct op *o, uint32_t number, uint64_t rate_max)
+{
+    struct job *j = job_of(o->fs, number);
+    if (o->fs->state.level >= LEVEL_JOB_RATE && rate_max != 0 && rate_max != j->rate_max) {
+        j->rate_max = rate_max;
+        job_put(o->fs, j);
+    }
+    return reply_start(o, number, false);
+}
+
 int op_job_start(struct op *o, const struct msg_job_start *m)
 {
     struct job wanted = {.kind = (enum job_kind)m->kind};
@@ -147,7 +159,7 @@ int op_job_start(struct op *o, const struct msg_job_start *m)
     if ((status == 0 || status == -ERR_EXISTS) && !o->check_only)
         job_set_rule(o, m);
     if (status == -ERR_EXISTS)
-        return o->check_only ? 0 : reply_start(o, number, false);
+        return o->check_only ? 0 : start_again(o, number, m->rate_max);
     if (status || o->check_only)
         return status;
     struct job *j = job_append(o->fs);

@@ -41,6 +41,30 @@ static void a_drain_begins_once(void)
     stop();
 }
 
+/* Starts the drain of one target, and returns the rate that its job then has. */
+static uint64_t drain_at(uint64_t rate_max)
+{
+    struct rec_target_ref ref = {2};
+    CU_ASSERT_EQUAL(APPLY(&m, job_start, .kind = JOB_DRAIN, .targets = {.count = 1, .items = &ref},
+                          .rate_max = rate_max, .by = S("alice")),
+                    0);
+    CU_ASSERT_EQUAL(started().job, 1);
+    return fs_job(m.fs, 1)->rate_max;
+}
+
+/* R28: below the level, a metaserver of the last release would keep the old rate. */
+static void a_repeated_start_sets_the_rate(void)
+{
+    start(0);
+    CU_ASSERT_EQUAL(drain_at(1000), 1000);
+    CU_ASSERT_EQUAL(drain_at(2000), 2000);
+    CU_ASSERT_EQUAL(drain_at(0), 2000);
+    machine_check(&m);
+    m.fs->state.level = LEVEL_JOB_RATE - 1;
+    CU_ASSERT_EQUAL(drain_at(3000), 2000);
+    stop();
+}
+
 /* ---- what is counted ---- */
 
 static void expect_done(uint32_t slots, uint64_t chunks)
@@ -486,6 +510,7 @@ static void a_note_replaces_the_last_of_its_kind(void)
     T(a_removed_number_stays_taken)            \
     T(a_lost_target_is_given_up)               \
     T(a_drain_begins_once)                     \
+    T(a_repeated_start_sets_the_rate)          \
     T(a_slot_counts_once_when_it_leaves)       \
     T(a_move_that_failed_counts_for_nothing)   \
     T(one_that_dies_leaving_counts)            \
