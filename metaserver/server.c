@@ -155,7 +155,8 @@ void meta_role_changed(void *arg, enum raft_role role, uint32_t leader, uint64_t
         if (m->driver) /* otherwise meta_leader_tick starts the read */
             start_barrier_read(m);
     }
-    /* A clean shutdown has waited until the leadership was handed over. */
-    if (m->is_stopping && !leads)
+    /* A clean shutdown waits until the successor leads, because it may need this node's vote. If
+     * this node stands for election itself, the transfer has failed. */
+    if (m->is_stopping && !leads && (leader != 0 || role != RAFT_FOLLOWER))
         loop_stop(m->loop);
 }

@@ -48,6 +48,9 @@ void raft_driver_send(struct raft_driver *d, const struct raft_messages *message
         struct rpc_peer *to = raft_peers_find(d, m->to);
         if (!to)
             continue;
+        /* A voter may just have started. A new leader must not wait out the pause to connect. */
+        if (m->kind == RAFT_MSG_VOTE)
+            rpc_peer_hurry(to);
         bytes_clear(&body);
         encode_message(m, own[0] ? own : d->options.address, &body);
         struct rpc_call_options call = {.code = MSG_raft_message, .body = bytes_slice(&body)};
@@ -146,6 +149,10 @@ void raft_driver_on_message(struct raft_driver *d, struct rpc_request *take_requ
         status = -ERR_PROTOCOL; /* no node may speak for another */
     if (status == 0) {
         raft_peers_learn(d, message.from, address);
+        /* The candidate may just have started, and will need this node's replies to commit. */
+        struct rpc_peer *sender = raft_peers_find(d, message.from);
+        if (sender && message.kind == RAFT_MSG_VOTE)
+            rpc_peer_hurry(sender);
         event.recv = &message;
         status = raft_driver_step(d, &event);
         raft_driver_release_entries(entries, message.entry_count);

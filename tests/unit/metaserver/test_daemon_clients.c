@@ -253,19 +253,27 @@ static void other_history(void)
 }
 
 /* SIGTERM hands leadership over first: another one answers before a follower would have stood for
- * election, if the two that stay are there. */
+ * election. As in a rolling upgrade, a follower has just started, and the other one may not have
+ * connected to it again. */
 static void handing_over(void)
 {
-    enum { ELECTION_MS = 500 };
-    uint64_t inode;
-    daemons_wait_all_up();
-    pause_ms(3000); /* until the followers have connected to each other, too */
-    unsigned old = daemons_leader();
-    uint64_t begun = loop_now_ms();
-    daemons_kill(old, SIGTERM);
-    CU_ASSERT_EQUAL(file_create(&two, "after", &inode), 0);
-    CU_ASSERT_TRUE(loop_now_ms() - begun < ELECTION_MS);
-    daemons_start(old);
+    enum { ELECTION_MS = 500, ROUNDS = 6 };
+    for (unsigned round = 0; round < ROUNDS; round++) {
+        char name[16];
+        uint64_t inode;
+        daemons_wait_all_up();
+        unsigned old = daemons_leader(), restarted = (old + 1 + round % 2) % METAS;
+        daemons_kill(restarted, SIGTERM);
+        pause_ms(3000 + 170 * round); /* the pauses between attempts to connect grow */
+        daemons_start(restarted);
+        daemons_wait_all_up();
+        (void)snprintf(name, sizeof name, "after%u", round);
+        uint64_t begun = loop_now_ms();
+        daemons_kill(old, SIGTERM);
+        CU_ASSERT_EQUAL(file_create(&two, name, &inode), 0);
+        CU_ASSERT_TRUE(loop_now_ms() - begun < ELECTION_MS);
+        daemons_start(old);
+    }
 }
 
 /* ---- what is leased (docs/internals/coherence.md) ---- */
