@@ -41,7 +41,8 @@ struct checkpointer {
     char error[300];   /* of the last one; "" = it succeeded */
     uint32_t retry_ms; /* 0 = the last one succeeded */
     uint64_t begun_ms, next_ms;
-    bool has_one;    /* a good one is on the disk */
+    uint64_t free_bytes; /* when the last one began */
+    bool has_one;        /* a good one is on the disk */
     int64_t done_ms; /* on the clock of loop_now_ms; below 0 when the machine was booted since */
     uint32_t took_ms;
     uint64_t size_bytes; /* of the newest one */
@@ -236,8 +237,10 @@ void checkpointer_force(struct metaserver *m)
 
 void checkpointer_hurry(struct metaserver *m)
 {
-    if (m->checkpointer->error[0])
-        m->checkpointer->next_ms = loop_now_ms();
+    struct checkpointer *c = m->checkpointer;
+    /* The removal of the failed file frees space, too, but no more than that attempt had. */
+    if (c->error[0] && space_left_for_database(m) > c->free_bytes)
+        c->next_ms = loop_now_ms();
 }
 
 void checkpointer_tick(struct metaserver *m)
@@ -272,6 +275,7 @@ void checkpointer_tick(struct metaserver *m)
         return;
     }
     c->begun_ms = loop_now_ms();
+    c->free_bytes = space_left_for_database(m);
     c->why.text[0] = '\0';
     if (meta_walk_begin(m, &c->walk) != 0)
         return;

@@ -310,7 +310,8 @@ void checkpointer_force(struct metaserver *m);
 void checkpointer_tick(struct metaserver *m);
 /* Handles a request for a checkpoint. Replies when one covers all entries applied so far. */
 void checkpointer_on_request(struct metaserver *m, struct rpc_request *take_request);
-/* There is free space again. Retries a failed checkpoint at the next tick. */
+/* There is free space again. Retries a failed checkpoint at the next tick, if more is free than
+ * when it began. */
 void checkpointer_hurry(struct metaserver *m);
 struct checkpoint_figures {
     uint64_t index, age_ms; /* age UINT64_MAX = none on disk */

@@ -1,4 +1,5 @@
 /* When a metaserver writes a checkpoint that nobody has asked for. */
+#include <errno.h>
 #include <stdio.h>
 
 #include "tests/unit/metaserver/daemon_fixture.h"
@@ -94,9 +95,46 @@ static void the_first_change_after_a_pause_gets_one(void)
     CU_ASSERT_EQUAL(alone_end(SIGTERM, WITHIN_MS), 0);
 }
 
+/* A checkpoint takes nearly all free space for two seconds, and then fails. */
+static int fill_disk(void *arg, const struct disk_call *call)
+{
+    (void)arg;
+    if (call->kind != DISK_WRITE || !strstr(call->path, "/checkpoints/"))
+        return 0;
+    uint64_t taken = disk_free_bytes(call->disk) - (8 << 20);
+    call->disk->foreign_bytes += taken;
+    world_sleep_us(2 * SECOND);
+    call->disk->foreign_bytes -= taken;
+    return ENOSPC;
+}
+
+/* R21: each attempt makes the metaserver refuse changes. Only new space ends a pause early. */
+static void a_checkpoint_that_does_not_fit_waits(void)
+{
+    struct disk *disk = process_host(process_self())->system;
+    disk->foreign_bytes = disk_free_bytes(disk) / 2;
+    alone_start();
+    make_change();
+    pause_ms(SOON_MS);
+    make_change();
+    disk->fault = fill_disk;
+    CU_ASSERT_NOT_EQUAL(ask(MSG_meta_checkpoint, &(struct bytes){0})->status, 0);
+    pause_ms(50000); /* pauses of 5, 10 and 20 s, and a part of the next 40 s */
+    CU_ASSERT_EQUAL(alone_count_said("checkpoint.failed"), 4);
+    disk->fault = NULL;
+    unsigned before = count_written();
+    disk->foreign_bytes += disk_free_bytes(disk) - (8 << 20);
+    pause_ms(2000);
+    disk->foreign_bytes = 0;
+    pause_ms(2000);
+    CU_ASSERT_EQUAL(count_written(), before + 1);
+    CU_ASSERT_EQUAL(alone_end(SIGTERM, WITHIN_MS), 0);
+}
+
 CU_TestInfo daemon_checkpoint_tests[] = {
     {"restarts_put_off_no_checkpoint", restarts_put_off_no_checkpoint},
     {"a_clock_that_went_back_puts_off_none", a_clock_that_went_back_puts_off_none},
     {"a_crash_begins_a_new_interval", a_crash_begins_a_new_interval},
     {"the_first_change_after_a_pause_gets_one", the_first_change_after_a_pause_gets_one},
+    {"a_checkpoint_that_does_not_fit_waits", a_checkpoint_that_does_not_fit_waits},
     CU_TEST_INFO_NULL};
