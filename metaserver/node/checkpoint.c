@@ -206,6 +206,12 @@ struct checkpointer *checkpointer_create(struct metaserver *m)
      * need it, so a start during an upgrade writes one at once. */
     if (m->fs && fs_level(m->fs) != 0 && fs_level(m->fs) < this_program.level_max)
         c->next_ms = loop_now_ms();
+    /* The last process died in a checkpoint, perhaps killed for lack of memory. This one serves for
+     * an interval first, even during an upgrade, and the log so far does not count as growth. */
+    if (checkpoint_store_had_unfinished(m->checkpoints)) {
+        c->next_ms = loop_now_ms() + m->options.checkpoint_every;
+        c->kept_bytes = UINT64_MAX; /* the first tick lowers it to the size of the log */
+    }
     return c;
 }
 

@@ -19,6 +19,7 @@ struct checkpoint_store {
     uint32_t node;
     pthread_mutex_t lock; /* held over changes of names, and for `receiving` and `writing` */
     bool receiving, writing;
+    bool had_unfinished; /* when it was opened */
 };
 
 void checkpoint_name(struct checkpoint_id id, bool temporary, char ret_name[CHECKPOINT_NAME_SIZE]);

@@ -61,7 +61,7 @@ static unsigned infos_insert(struct checkpoint_info *infos, unsigned count,
 }
 
 /* How many of at most CHECKPOINT_LIST_MAX, or why they cannot be listed. */
-static int scan_dir(const struct checkpoint_store *store,
+static int scan_dir(struct checkpoint_store *store,
                     struct checkpoint_info ret_infos[CHECKPOINT_LIST_MAX], bool remove_temporary)
 {
     int fd = openat(store->dir_fd, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
@@ -81,8 +81,10 @@ static int scan_dir(const struct checkpoint_store *store,
         if (!name_parse(d->d_name, &info.id, &temporary))
             continue;
         if (temporary) {
-            if (remove_temporary)
+            if (remove_temporary) {
+                store->had_unfinished = true;
                 (void)unlinkat(store->dir_fd, d->d_name, 0);
+            }
             continue;
         }
         if (fstatat(store->dir_fd, d->d_name, &status, AT_SYMLINK_NOFOLLOW) != 0)
@@ -140,6 +142,11 @@ void checkpoint_store_close(struct checkpoint_store *store)
     (void)close(store->dir_fd);
     CHECK(pthread_mutex_destroy(&store->lock) == 0);
     free(store);
+}
+
+bool checkpoint_store_had_unfinished(const struct checkpoint_store *store)
+{
+    return store->had_unfinished;
 }
 
 int checkpoint_store_list(struct checkpoint_store *store,

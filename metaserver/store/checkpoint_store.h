@@ -50,6 +50,8 @@ int checkpoint_store_open(const char *dir, const struct uuid *cluster, uint32_t 
                           struct checkpoint_store **ret_store, struct err_text *why);
 /* All readers and receivers must be gone. NULL is allowed. */
 void checkpoint_store_close(struct checkpoint_store *store);
+/* True if the open has found a temporary file: the last process died while it wrote one. */
+bool checkpoint_store_had_unfinished(const struct checkpoint_store *store);
 
 /* Newest first (highest index); returns how many of at most CHECKPOINT_LIST_MAX, or -ERR_IO, ...
  * when the directory cannot be read: that is not "none". By file name only: a listed file may still

@@ -131,10 +131,24 @@ static void a_checkpoint_that_does_not_fit_waits(void)
     CU_ASSERT_EQUAL(alone_end(SIGTERM, WITHIN_MS), 0);
 }
 
+/* The kernel kills a process that runs out of memory. That leaves the mark, and a part of a file.
+ */
+static void a_kill_in_a_checkpoint_begins_a_new_interval(void)
+{
+    struct host *host = process_host(process_self());
+    (void)run_for(SOON_MS);
+    host->wall_offset_us += (int64_t)HOUR;
+    files_write(host, ALONE_DATA "/checkpoints/checkpoint-999-1.tmp", slice_str("a part"));
+    CU_ASSERT_EQUAL(run_for(SOON_MS), 0);
+    CU_ASSERT_EQUAL(run_for(SOON_MS), 1);
+    host->wall_offset_us -= (int64_t)HOUR;
+}
+
 CU_TestInfo daemon_checkpoint_tests[] = {
     {"restarts_put_off_no_checkpoint", restarts_put_off_no_checkpoint},
     {"a_clock_that_went_back_puts_off_none", a_clock_that_went_back_puts_off_none},
     {"a_crash_begins_a_new_interval", a_crash_begins_a_new_interval},
     {"the_first_change_after_a_pause_gets_one", the_first_change_after_a_pause_gets_one},
     {"a_checkpoint_that_does_not_fit_waits", a_checkpoint_that_does_not_fit_waits},
+    {"a_kill_in_a_checkpoint_begins_a_new_interval", a_kill_in_a_checkpoint_begins_a_new_interval},
     CU_TEST_INFO_NULL};
