@@ -47,6 +47,7 @@ void member_on_status(struct metaserver *m, struct rpc_request *take_request)
         .checkpoint_ms = checkpoint.took_ms,
         .checkpoint_every_ms = checkpoint_due_ms(m->options.checkpoint_every, checkpoint.took_ms),
         .checkpoint_error = slice_str(checkpoint.error),
+        .checkpoint_lag_ms = checkpoint.lag_ms,
     };
     r.metas =
         (struct wire_list){.count = status_fill_metas(m, metas, &r.commit_index), .items = metas};

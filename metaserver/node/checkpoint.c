@@ -44,6 +44,10 @@ struct checkpointer {
     uint64_t free_bytes; /* when the last one began */
     bool has_one;        /* a good one is on the disk */
     int64_t done_ms; /* on the clock of loop_now_ms; below 0 when the machine was booted since */
+    /* On the same clock: when `current_index` became the newest checkpoint, or last had the whole
+     * log. A start begins with done_ms, or restarts would hide that no checkpoint succeeds. */
+    int64_t current_ms;
+    uint64_t current_index;
     uint32_t took_ms;
     uint64_t size_bytes; /* of the newest one */
 };
@@ -189,6 +193,10 @@ static void find_written(struct checkpointer *c)
     int64_t since_s = c->has_one ? infos[0].written_s : member_file_written_s(o->data);
     int64_t age_ms = ((int64_t)time(NULL) - since_s) * 1000;
     c->done_ms = (int64_t)loop_now_ms() - (age_ms > 0 ? age_ms : 0);
+    c->current_ms = c->done_ms;
+    c->current_index = c->m->checkpoint.index;
+    if (c->m->recovery.last_index <= c->current_index)
+        c->current_ms = (int64_t)loop_now_ms();
     c->next_ms = loop_now_ms() + checkpoint_due_left_ms(o->checkpoint_every, age_ms);
 }
 
@@ -249,6 +257,14 @@ void checkpointer_hurry(struct metaserver *m)
         c->next_ms = loop_now_ms();
 }
 
+static void note_lag(struct checkpointer *c, uint64_t last_index)
+{
+    uint64_t index = c->m->checkpoint.index;
+    if (index != c->current_index || last_index <= index)
+        c->current_ms = (int64_t)loop_now_ms();
+    c->current_index = index;
+}
+
 void checkpointer_tick(struct metaserver *m)
 {
     struct checkpointer *c = m->checkpointer;
@@ -258,6 +274,7 @@ void checkpointer_tick(struct metaserver *m)
     if (c->is_running)
         return;
     raft_driver_status(m->driver, &status);
+    note_lag(c, status.last_index);
     if (status.log_bytes < c->kept_bytes)
         c->kept_bytes = status.log_bytes;
     bool is_full = status.log_bytes - c->kept_bytes >=
@@ -300,6 +317,7 @@ void checkpointer_figures(const struct metaserver *m, struct checkpoint_figures 
     *ret_figures = (struct checkpoint_figures){
         .index = m->checkpoint.index,
         .age_ms = c->has_one ? (uint64_t)((int64_t)loop_now_ms() - c->done_ms) : UINT64_MAX,
+        .lag_ms = (uint64_t)((int64_t)loop_now_ms() - c->current_ms) + 1,
         .took_ms = c->took_ms,
         .error = c->error};
 }

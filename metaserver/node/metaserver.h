@@ -315,6 +315,7 @@ void checkpointer_on_request(struct metaserver *m, struct rpc_request *take_requ
 void checkpointer_hurry(struct metaserver *m);
 struct checkpoint_figures {
     uint64_t index, age_ms; /* age UINT64_MAX = none on disk */
+    uint64_t lag_ms;        /* as checkpoint_lag_ms of meta_member_r */
     uint32_t took_ms;
     const char *error; /* "" = the last one succeeded */
 };

@@ -137,11 +137,20 @@ void health_judge_member(const struct msg_meta_member_r *said, bool is_judged_le
 {
     uint64_t late_ms = 2 * said->checkpoint_every_ms + 60000;
     bool is_idle = said->applied_index == said->checkpoint_index;
+    bool has_one = said->checkpoint_age_ms != UINT64_MAX;
+    uint64_t lag_ms = said->checkpoint_lag_ms;
+    if (lag_ms == 0 && has_one) /* an older release does not report it */
+        lag_ms = said->checkpoint_age_ms;
+    bool is_late = !is_idle && lag_ms > late_ms;
     if (said->checkpoint_error.size) {
         if (!is_judged_leader)
             add_failed_checkpoint(report, said->node, said->checkpoint_error);
-    } else if (!is_idle && said->checkpoint_age_ms != UINT64_MAX &&
-               said->checkpoint_age_ms > late_ms)
+    } else if (is_late && !has_one)
+        add_meta(report, said->node, HEALTH_WARN,
+                 "CHECKPOINT_OLD  m%u has not written its first checkpoint, so its log keeps "
+                 "growing; run: cairn meta checkpoint --node m%u",
+                 said->node, said->node);
+    else if (is_late)
         add_meta(report, said->node, HEALTH_WARN,
                  "CHECKPOINT_OLD  m%u wrote its last checkpoint %llu %s ago, so its log keeps "
                  "growing; run: cairn meta checkpoint --node m%u",

@@ -144,6 +144,33 @@ static void a_kill_in_a_checkpoint_begins_a_new_interval(void)
     host->wall_offset_us -= (int64_t)HOUR;
 }
 
+static uint64_t ask_lag_ms(void)
+{
+    struct msg_meta_member_r said;
+    struct answer *a = ask(MSG_meta_member, &(struct bytes){0});
+    CU_ASSERT_TRUE_FATAL(a->status == 0 && DECODE(meta_member_r, a, &said) == 0);
+    return said.checkpoint_lag_ms;
+}
+
+/* Health judges by the lag. An idle time adds nothing to it, and a restart does not end it. */
+static void the_lag_begins_with_a_change(void)
+{
+    enum { IDLE_MS = 60000 };
+    alone_start();
+    make_change();
+    pause_ms(SOON_MS);
+    CU_ASSERT_EQUAL(ask(MSG_meta_checkpoint, &(struct bytes){0})->status, 0);
+    pause_ms(IDLE_MS);
+    make_change();
+    pause_ms(SOON_MS);
+    uint64_t lag_ms = ask_lag_ms();
+    CU_ASSERT(lag_ms >= SOON_MS / 2 && lag_ms < IDLE_MS);
+    CU_ASSERT_EQUAL(alone_end(SIGKILL, WITHIN_MS), PROCESS_SIGNALED + SIGKILL);
+    alone_start();
+    CU_ASSERT(ask_lag_ms() >= lag_ms);
+    CU_ASSERT_EQUAL(alone_end(SIGTERM, WITHIN_MS), 0);
+}
+
 CU_TestInfo daemon_checkpoint_tests[] = {
     {"restarts_put_off_no_checkpoint", restarts_put_off_no_checkpoint},
     {"a_clock_that_went_back_puts_off_none", a_clock_that_went_back_puts_off_none},
@@ -151,4 +178,5 @@ CU_TestInfo daemon_checkpoint_tests[] = {
     {"the_first_change_after_a_pause_gets_one", the_first_change_after_a_pause_gets_one},
     {"a_checkpoint_that_does_not_fit_waits", a_checkpoint_that_does_not_fit_waits},
     {"a_kill_in_a_checkpoint_begins_a_new_interval", a_kill_in_a_checkpoint_begins_a_new_interval},
+    {"the_lag_begins_with_a_change", the_lag_begins_with_a_change},
     CU_TEST_INFO_NULL};

@@ -279,6 +279,25 @@ static void checkpoints_of_members(void)
     health_release(&r);
 }
 
+/* What counts is for how long entries have waited for a checkpoint, not the age of the last one. */
+static void a_late_checkpoint_is_judged_by_its_lag(void)
+{
+    struct msg_meta_member_r said = {.node = 2,
+                                     .applied_index = 9,
+                                     .checkpoint_age_ms = 86400000,
+                                     .checkpoint_every_ms = 600000,
+                                     .checkpoint_lag_ms = 1000};
+    struct health_report r = {0};
+    health_judge_member(&said, false, &r);
+    CU_ASSERT_EQUAL(r.line_count, 0);
+    said.checkpoint_age_ms = UINT64_MAX;
+    said.checkpoint_lag_ms = 86400000;
+    health_judge_member(&said, false, &r);
+    CU_ASSERT_EQUAL_FATAL(r.line_count, 1);
+    CU_ASSERT_EQUAL(strncmp(r.lines[0].text, "CHECKPOINT_OLD  m2", 18), 0);
+    health_release(&r);
+}
+
 static void a_late_schedule_warns(void)
 {
     healthy();
@@ -511,7 +530,8 @@ static void the_class_that_lacks_disks_is_named(void)
     T(a_missed_offsite_copy_warns)             \
     T(old_backups_warn)                        \
     T(worst_counts)                            \
-    T(checkpoints_of_members)
+    T(checkpoints_of_members)                  \
+    T(a_late_checkpoint_is_judged_by_its_lag)
 CU_TestInfo tests_health[] = {
 #define T(name) {#name, name},
     TESTS(T)
