@@ -249,6 +249,26 @@ void checkpointer_force(struct metaserver *m)
     m->checkpointer->is_forced = true;
 }
 
+/* The worker may finish another checkpoint meanwhile. The log reaches that one, too. */
+void checkpointer_drop_newest(const struct metaserver *m)
+{
+    struct checkpoint_info infos[CHECKPOINT_LIST_MAX];
+    struct log_range log;
+    int count = checkpoint_store_list(m->checkpoints, infos);
+    log_store_range(m->log, &log);
+    if (count < 1 || log.durable_index < infos[0].id.index)
+        return;
+    bool is_replaceable = count >= 2
+                              ? infos[1].id.index + 1 >= log.first_index &&
+                                    checkpoint_store_verify(m->checkpoints, infos[1].id, NULL) == 0
+                              : log.first_index <= 1 && m->member.first.count > 0;
+    if (is_replaceable && checkpoint_store_remove(m->checkpoints, infos[0].id) == 0)
+        log_warn("checkpoint.bad",
+                 "index=%llu: removed, because it may hold the diverged state; the next start "
+                 "replays the log from an earlier point",
+                 (unsigned long long)infos[0].id.index);
+}
+
 void checkpointer_hurry(struct metaserver *m)
 {
     struct checkpointer *c = m->checkpointer;

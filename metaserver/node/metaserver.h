@@ -307,6 +307,9 @@ void checkpointer_destroy(struct checkpointer *c); /* cancels a running checkpoi
 void checkpointer_cancel(struct metaserver *m);
 /* The newest checkpoint was damaged and is removed. Makes another one due. */
 void checkpointer_force(struct metaserver *m);
+/* For a process that ends because its state has diverged. Removes the newest checkpoint, if the log
+ * and a verified older checkpoint can replace it. Blocks while it reads that one. */
+void checkpointer_drop_newest(const struct metaserver *m);
 void checkpointer_tick(struct metaserver *m);
 /* Handles a request for a checkpoint. Replies when one covers all entries applied so far. */
 void checkpointer_on_request(struct metaserver *m, struct rpc_request *take_request);

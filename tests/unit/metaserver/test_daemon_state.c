@@ -144,24 +144,32 @@ static void change_state(unsigned which)
     free(file);
 }
 
+static void write_checkpoint_on(unsigned which)
+{
+    for (unsigned i = 0; i < 10 && daemons_leader() != which; i++) {
+        struct bytes body = {0};
+        ENCODE(meta_transfer, &body, .node = which + 1);
+        (void)ask(MSG_meta_transfer, &body);
+        pause_ms(1000);
+    }
+    CU_ASSERT_EQUAL_FATAL(daemons_leader(), which);
+    CU_ASSERT_EQUAL(ask(MSG_meta_checkpoint, &(struct bytes){0})->status, 0);
+}
+
 /* A leader whose state is another one than that of both others takes nobody with it: it ends
- * itself, and is as they are when it has built its database anew. */
+ * itself, and is as they are when it has built its database anew. That holds although it has
+ * written the wrong state into its newest checkpoint. */
 static void odd_leader_ends_alone(void)
 {
     session_begin(&one);
     make_many(100);
-    unsigned odd = (daemons_leader() + 1) % METAS;
+    unsigned odd = daemons_leader();
+    write_checkpoint_on(odd);
     daemons_kill(odd, SIGKILL);
     change_state(odd);
     daemons_start(odd);
     daemons_wait_all_up();
-    for (unsigned i = 0; i < 10 && daemons_leader() != odd; i++) {
-        struct bytes body = {0};
-        ENCODE(meta_transfer, &body, .node = odd + 1);
-        (void)ask(MSG_meta_transfer, &body);
-        pause_ms(1000);
-    }
-    CU_ASSERT_EQUAL_FATAL(daemons_leader(), odd);
+    write_checkpoint_on(odd);
     make_many(FS_HASH_INTERVAL + 100);
     CU_ASSERT_EQUAL(daemons_end(odd, WITHIN_MS), PROCESS_SIGNALED + SIGABRT);
     CU_ASSERT(daemons_has_said(odd, "meta.diverged"));
