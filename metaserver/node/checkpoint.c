@@ -37,6 +37,7 @@ struct checkpointer {
     struct meta_walk walk;
     struct fs_stream *snapshot;
     struct checkpoint_id id;
+    struct raft_config config; /* at `id` */
     struct err_text why;
     char error[300];   /* of the last one; "" = it succeeded */
     uint32_t retry_ms; /* 0 = the last one succeeded */
@@ -83,6 +84,8 @@ static void run(struct work *work)
     fs_stream_end(
         c->snapshot); /* early: it keeps old pages of the database from being used again */
     c->snapshot = NULL;
+    if (work->status == 0)
+        meta_store_members(c->m, c->id, &c->config);
 }
 
 /* ---- requests for a checkpoint ---- */
@@ -214,6 +217,8 @@ struct checkpointer *checkpointer_create(struct metaserver *m)
      * need it, so a start during an upgrade writes one at once. */
     if (m->fs && fs_level(m->fs) != 0 && fs_level(m->fs) < this_program.level_max)
         c->next_ms = loop_now_ms();
+    if (m->lacks_checkpoint) /* a power cut would now destroy the only copy of the state */
+        c->next_ms = loop_now_ms();
     /* The last process died in a checkpoint, perhaps killed for lack of memory. This one serves for
      * an interval first, even during an upgrade, and the log so far does not count as growth. */
     if (checkpoint_store_had_unfinished(m->checkpoints)) {
@@ -327,6 +332,7 @@ void checkpointer_tick(struct metaserver *m)
         return;
     }
     fs_stream_position(c->snapshot, &c->id.index, &c->id.term);
+    CHECK(raft_config_decode(slice_of(config, (size_t)config_size), &c->config) == 0);
     c->is_running = true;
     CHECK(work_submit(c->pool, &c->work) == 0);
 }

@@ -3,6 +3,7 @@ noinst_LIBRARIES += %D%/libnode.a
 %C%_libnode_a_SOURCES = \
     %D%/apply.c \
     %D%/checkpoint.c \
+    %D%/checkpoint_members.c \
     %D%/checkpoint_due.h \
     %D%/database_fault.c \
     %D%/database_mark.c \

@@ -72,8 +72,9 @@ struct metaserver {
     struct checkpoint_store *checkpoints;
     struct checkpoint_id checkpoint; /* the newest good one */
     struct raft_config config;       /* at the start: in force at `checkpoint` */
-    bool is_built_anew; /* this process has rebuilt the database from checkpoint or log */
-    bool follows_fault; /* the start found no mark: see meta_has_mark */
+    bool is_built_anew;    /* this process has rebuilt the database from checkpoint or log */
+    bool follows_fault;    /* the start found no mark: see meta_has_mark */
+    bool lacks_checkpoint; /* the start found only damaged ones, and relies on the database */
     struct member_file member;
     struct fs *fs;
     struct fs_view *view; /* the state at the last commit; use meta_view */
@@ -323,6 +324,14 @@ struct checkpoint_figures {
     const char *error; /* "" = the last one succeeded */
 };
 void checkpointer_figures(const struct metaserver *m, struct checkpoint_figures *ret_figures);
+
+/* ---- checkpoint_members.c ---- */
+/* Tries to keep a copy of the configuration that the checkpoint `id` holds. Any thread. */
+void meta_store_members(const struct metaserver *m, struct checkpoint_id id,
+                        const struct raft_config *config);
+/* False if there is no intact copy for this checkpoint. */
+bool meta_load_members(const struct metaserver *m, struct checkpoint_id id,
+                       struct raft_config *ret_config);
 
 /* ---- space.c ---- */
 struct space *space_create(struct metaserver *m);

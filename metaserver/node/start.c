@@ -184,8 +184,10 @@ int meta_fill_database(struct metaserver *m, struct checkpoint_id id,
     if (status != 0)
         return status;
     status = fill(m, fresh, id, ret_config, why);
-    if (status == 0)
+    if (status == 0) {
+        meta_store_members(m, id, ret_config);
         return 0;
+    }
     log_error("checkpoint.bad", "index=%llu error=%s why=\"%s\"", (unsigned long long)id.index,
               err_name(status), why->text);
     (void)remove_dir(fresh, NULL); /* if this fails, the next fill removes it */
@@ -407,6 +409,13 @@ static int open_database(struct metaserver *m, struct err_text *why)
         if (count > 0)
             m->checkpoint = infos[0].id;
         status = m->checkpoint.index ? peek_config(m, m->checkpoint, &m->config, why) : 0;
+        if (status == -ERR_CORRUPT && check_sources(m, infos, count, NULL) != 0 &&
+            meta_load_members(m, m->checkpoint, &m->config)) {
+            log_error("checkpoint.bad", "index=%llu why=\"%s\": starting from the database alone",
+                      (unsigned long long)m->checkpoint.index, why->text);
+            m->lacks_checkpoint = true;
+            status = 0;
+        }
         if (status == 0)
             status = open_state(m, why);
         if (status == 0 && check_log_end(m, why) != 0)

@@ -171,6 +171,38 @@ static void the_lag_begins_with_a_change(void)
     CU_ASSERT_EQUAL(alone_end(SIGTERM, WITHIN_MS), 0);
 }
 
+static void damage_first_block(void *arg, const char *path)
+{
+    files_overwrite(arg, path, 100, slice_str("damage"));
+}
+
+/* Runs a process that must answer, and write so many checkpoints unasked. */
+static void expect_service(unsigned checkpoint_count)
+{
+    struct msg_status_r status;
+    alone_start();
+    CU_ASSERT_EQUAL(status_get(&status), 0);
+    pause_ms(SOON_MS);
+    CU_ASSERT_EQUAL(count_written(), checkpoint_count);
+    CU_ASSERT_EQUAL(alone_end(SIGTERM, WITHIN_MS), 0);
+}
+
+/* No other metaserver could refill this one. The first round damages the checkpoint that it has
+ * loaded, and the second the one that it has written. The last start rebuilds from a new one. */
+static void a_good_database_needs_no_checkpoint(void)
+{
+    struct host *host = process_host(process_self());
+    (void)run_for(SOON_MS);
+    CU_ASSERT_EQUAL_FATAL(alone_recover(WITHIN_MS), 0); /* the log now begins at a checkpoint */
+    expect_service(0);
+    for (unsigned round = 0; round < 2; round++) {
+        files_walk(host, ALONE_DATA "/checkpoints", damage_first_block, host);
+        expect_service(1);
+    }
+    files_remove(host, ALONE_DATA "/database.state");
+    expect_service(0);
+}
+
 CU_TestInfo daemon_checkpoint_tests[] = {
     {"restarts_put_off_no_checkpoint", restarts_put_off_no_checkpoint},
     {"a_clock_that_went_back_puts_off_none", a_clock_that_went_back_puts_off_none},
@@ -179,4 +211,5 @@ CU_TestInfo daemon_checkpoint_tests[] = {
     {"a_checkpoint_that_does_not_fit_waits", a_checkpoint_that_does_not_fit_waits},
     {"a_kill_in_a_checkpoint_begins_a_new_interval", a_kill_in_a_checkpoint_begins_a_new_interval},
     {"the_lag_begins_with_a_change", the_lag_begins_with_a_change},
+    {"a_good_database_needs_no_checkpoint", a_good_database_needs_no_checkpoint},
     CU_TEST_INFO_NULL};
