@@ -26,7 +26,7 @@ static struct kept_file {
 } files[FILES_MAX];
 static unsigned file_count, round_number;
 /* The server whose disk went back in the last round, until a clean stop. Its copies are suspects
- * after a crash, and so blame no other disk (known-issues.md, "DISK_LACKED can miss"). */
+ * after a crash, and so blame no other disk (known-issues.md, "Administration"). */
 static unsigned refilled;
 
 /* What the damage of a round means for health. */
