@@ -18,7 +18,7 @@ check "it joins for the metadata, by a DNS name" on n3 cairn join "$line" --addr
 check "the cluster knows its IP address" says "^m3 .*$(address n3):" meta ls
 check "three vote, two have data" eval "says '^meta +3/3 up' status && says ' 2/2 servers up' status"
 check "it is listed by name" eval "wait_for 10 says '^n3 .* metadata-only' server ls && says '^m3 .* n3$' meta ls"
-check "upgrade counts three machines" says ' 3 of 3 servers' upgrade
+check "upgrade counts three machines" says '\b3 of 3 servers' upgrade
 refuse "it has nothing to drain" 3 "is a metadata-only server" on n1 cairn server drain n3
 refuse "a server with disks does not become one" 7 "has a disk in the cluster" on n2 cairn join "$line" --address "$(address n2)" --metadata-only
 

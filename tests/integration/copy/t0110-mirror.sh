@@ -22,7 +22,7 @@ check "keeps no old name" test ! -e "$to/1"
 mv "$from/draft" "$from/final"
 head -c 100K /dev/zero >> "$from/final"
 while sleep 0.02; do echo more >> "$from/final"; done & writer=$!
-refuse "one that was renamed over another file" 6 'old names stay' "${sync[@]}" --bwlimit 100K
+refuse "one that was renamed over another file" 6 'old files were not removed' "${sync[@]}" --bwlimit 100K
 kill $writer; wait $writer
 check "keeps its only copy" grep -x draft "$to/draft"
 
