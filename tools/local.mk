@@ -133,6 +133,7 @@ noinst_LIBRARIES += %D%/libtools.a
     %D%/report/sessions.c %D%/report/sessions.h \
     %D%/report/snapshots.c %D%/report/snapshots.h \
     %D%/report/survey.c %D%/report/survey.h \
+    %D%/report/directories.c %D%/report/directories.h \
     %D%/report/duties.c %D%/report/duties.h \
     %D%/report/take_out.c %D%/report/take_out.h \
     %D%/snapshot/put_back.c %D%/snapshot/put_back.h \

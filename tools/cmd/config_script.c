@@ -1,28 +1,17 @@
-/* cairn config script: all settings of a cluster as a shell script that sets them again. The
- * settings of directories come from a dump, so it keeps the name of each directory in memory. */
+/* cairn config script: all settings of a cluster as a shell script that sets them again. */
 #include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 
-#include "common/base/map.h"
-#include "common/base/xalloc.h"
 #include "tools/cluster/admin.h"
 #include "tools/cmd/commands.h"
+#include "tools/report/directories.h"
 #include "tools/report/quotas.h"
 #include "tools/report/snapshots.h"
 
 #include "common/base/banned.h"
-
-struct directory {
-    uint64_t inode, parent; /* parent 0: the root, or one without a name */
-    char *name;             /* owned, as the next one is */
-    char *path;             /* only of those that have a setting */
-    uint8_t layout, trash_setting;
-    struct rec_cold_rule_info cold; /* dir 0: it has no rule */
-    bool is_named;                  /* by a client, a quota or a schedule */
-};
 
 /* The lists point into the bytes. */
 struct settings {
@@ -30,67 +19,10 @@ struct settings {
     struct msg_config_get_r policy;
     struct msg_client_list_r known;
     struct msg_snapshot_list_r snapshots;
-    struct map directories; /* inode -> struct directory */
-    unsigned left_out;
+    struct directories directories;
 };
 
 /* ---- fetching ---- */
-
-static struct directory *directory_of(struct settings *s, uint64_t inode)
-{
-    struct directory *d = map_get(&s->directories, inode);
-    if (!d) {
-        d = xcalloc(1, sizeof *d);
-        d->inode = inode;
-        (void)map_put(&s->directories, inode, d);
-    }
-    return d;
-}
-
-static char *copy_of(struct slice text)
-{
-    char *copy = xcalloc(text.size + 1, 1);
-    return text.size > 0 ? memcpy(copy, text.data, text.size) : copy;
-}
-
-static int take_piece(void *arg, const struct msg_meta_dump_r *piece, struct err_text *why)
-{
-    struct rec_dump_name name;
-    struct rec_dump_inode inode;
-    (void)why;
-    for (struct slice at = piece->names.raw; rec_dump_name_next(&at, &name);)
-        if (name.type == INODE_DIRECTORY) {
-            struct directory *d = directory_of(arg, name.inode);
-            free(d->name);
-            d->name = copy_of(name.name);
-            d->parent = name.parent;
-        }
-    for (struct slice at = piece->inodes.raw; rec_dump_inode_next(&at, &inode);)
-        if (S_ISDIR(inode.mode)) {
-            struct directory *d = directory_of(arg, inode.number);
-            d->layout = inode.layout;
-            d->trash_setting = inode.trash_setting;
-        }
-    return 0;
-}
-
-static int fetch_cold_rules(struct blocking_client *b, struct settings *s, struct err_text *why)
-{
-    struct bytes out = {0};
-    struct msg_cold_rules_r r = {.rules.count = 1};
-    struct rec_cold_rule_info rule = {.dir = 0};
-    int status = 0;
-    while (status == 0 && r.rules.count > 0) {
-        bytes_clear(&out);
-        status = admin_ask(b, MESSAGE(cold_rules, .after = rule.dir), MSG_cold_rules_r, &out, why);
-        if (status == 0)
-            status = decode_cold_rules_r(bytes_slice(&out), &r);
-        while (status == 0 && rec_cold_rule_info_next(&r.rules.raw, &rule))
-            directory_of(s, rule.dir)->cold = rule;
-    }
-    bytes_release(&out);
-    return status;
-}
 
 static int fetch(struct blocking_client *b, struct settings *s, struct err_text *why)
 {
@@ -105,43 +37,7 @@ static int fetch(struct blocking_client *b, struct settings *s, struct err_text 
         status = quotas_fetch(b, &s->quotas, why);
     if (status == 0)
         status = snapshots_fetch(b, &s->snapshot_bytes, &s->snapshots, why);
-    if (status == 0)
-        status = fetch_cold_rules(b, s, why);
-    return status ? status : admin_dump(b, false, take_piece, s, why);
-}
-
-/* ---- paths ---- */
-
-/* Leaves the path NULL if the directory has been removed, or if no command would take it. */
-static void find_path(struct settings *s, struct directory *d)
-{
-    char path[PATH_MAX];
-    size_t at = sizeof path;
-    for (const struct directory *up = d; up->inode != ROOT_INODE;) {
-        size_t size = up->name ? strlen(up->name) : 0;
-        if (size == 0 || size + 2 > at) {
-            s->left_out += size > 0;
-            return;
-        }
-        at -= size;
-        memcpy(path + at, up->name, size);
-        path[--at] = '/';
-        up = map_get(&s->directories, up->parent);
-        if (!up)
-            return;
-    }
-    d->path = copy_of(at < sizeof path ? slice_of(path + at, sizeof path - at) : slice_str("/"));
-}
-
-static bool has_own_layout(const struct settings *s, const struct directory *d)
-{
-    const struct directory *parent = map_get(&s->directories, d->parent);
-    return d->layout != 0 && (!parent || parent->layout != d->layout);
-}
-
-static int compare_paths(const void *a, const void *b)
-{
-    return strcmp((*(struct directory *const *)a)->path, (*(struct directory *const *)b)->path);
+    return status ? status : directories_fetch(b, &s->directories, why);
 }
 
 /* The directories that have a setting, each before those below it. The caller frees the array. */
@@ -150,26 +46,15 @@ static struct directory **choose(struct settings *s, size_t *ret_count)
     struct rec_client_info c;
     struct rec_quota_info q;
     struct rec_snapshot_dir lane;
-    size_t count = 0;
     for (struct slice at = s->known.clients.raw; rec_client_info_next(&at, &c);)
         if (c.root != 0)
-            directory_of(s, c.root)->is_named = true;
+            directories_get(&s->directories, c.root)->is_named = true;
     for (struct slice at = bytes_slice(&s->quotas); rec_quota_info_next(&at, &q);)
-        directory_of(s, q.dir)->is_named = true;
+        directories_get(&s->directories, q.dir)->is_named = true;
     for (struct slice at = s->snapshots.dirs.raw; rec_snapshot_dir_next(&at, &lane);)
-        directory_of(s, lane.dir)->is_named |= retention_total(RETENTION_OF(lane)) > 0;
-    struct directory **chosen = xcalloc(s->directories.count + 1, sizeof(struct directory *));
-    MAP_EACH(e, &s->directories) {
-        struct directory *d = e->value;
-        if (d->is_named || d->cold.dir != 0 || d->trash_setting != TRASH_INHERIT ||
-            has_own_layout(s, d))
-            find_path(s, d);
-        if (d->path)
-            chosen[count++] = d;
-    }
-    qsort(chosen, count, sizeof(struct directory *), compare_paths);
-    *ret_count = count;
-    return chosen;
+        directories_get(&s->directories, lane.dir)->is_named |=
+            retention_total(RETENTION_OF(lane)) > 0;
+    return directories_with_settings(&s->directories, ret_count);
 }
 
 /* ---- the script ---- */
@@ -249,8 +134,8 @@ static void print_directory(const struct settings *s, const struct directory *d)
     for (struct slice at = s->known.clients.raw; d->is_named && rec_client_info_next(&at, &c);)
         if (c.root == d->inode)
             print_client(&c, path);
-    if (has_own_layout(s, d)) {
-        const struct directory *parent = map_get(&s->directories, d->parent);
+    if (directories_has_own_layout(&s->directories, d)) {
+        const struct directory *parent = map_get(&s->directories.by_inode, d->parent);
         if (layout_class(d->layout) ==
             (parent && parent != d ? layout_class(parent->layout) : CLASS_DEFAULT))
             (void)snprintf(words, sizeof words, "replicas set %u", layout_copies(d->layout));
@@ -278,7 +163,7 @@ static void print_before(struct settings *s)
         print_directory(s, chosen[i]);
     /* One whose export has no path now keeps the one that it had: it must not get all files. */
     for (struct slice at = s->known.clients.raw; rec_client_info_next(&at, &c);)
-        if (c.root == 0 || !directory_of(s, c.root)->path)
+        if (c.root == 0 || !directories_get(&s->directories, c.root)->path)
             print_client(&c, c.path);
     free(chosen);
 }
@@ -288,7 +173,7 @@ static void print_after(struct settings *s)
     struct rec_quota_info q;
     struct rec_snapshot_dir lane;
     for (struct slice at = bytes_slice(&s->quotas); rec_quota_info_next(&at, &q);) {
-        const char *path = directory_of(s, q.dir)->path;
+        const char *path = directories_get(&s->directories, q.dir)->path;
         if (!path)
             continue;
         print_command("quota set", slice_str(path));
@@ -299,7 +184,7 @@ static void print_after(struct settings *s)
         (void)putchar('\n');
     }
     for (struct slice at = s->snapshots.dirs.raw; rec_snapshot_dir_next(&at, &lane);) {
-        const char *path = directory_of(s, lane.dir)->path;
+        const char *path = directories_get(&s->directories, lane.dir)->path;
         if (!path || retention_total(RETENTION_OF(lane)) == 0)
             continue;
         print_command("snapshot schedule", slice_str(path));
@@ -337,12 +222,7 @@ static void print_script(struct settings *s)
 
 static void release(struct settings *s)
 {
-    MAP_EACH(e, &s->directories) {
-        struct directory *d = e->value;
-        free(d->name);
-        free(d->path);
-    }
-    map_release_and_free(&s->directories);
+    directories_release(&s->directories);
     bytes_release(&s->policy_bytes);
     bytes_release(&s->client_bytes);
     bytes_release(&s->quotas);
@@ -353,14 +233,13 @@ static int run_config_script(const struct arguments *a)
 {
     char cluster[CLUSTER_TEXT_MAX];
     struct blocking_client *client;
-    struct settings s = {.left_out = 0};
+    struct settings s = {0};
     struct err_text why = {""};
     int code = cluster_of(a, cluster);
     if (code == EXIT_GOOD)
         code = connect_admin(cluster, &client);
     if (code != EXIT_GOOD)
         return code;
-    map_init(&s.directories, 0); /* its keys are inode numbers */
     int status = fetch(client, &s, &why);
     (void)blocking_stop(client);
     if (status == 0)
@@ -370,11 +249,11 @@ static int run_config_script(const struct arguments *a)
         return complain(status, "the settings cannot be read (%s)", why.text);
     if (fflush(stdout) != 0 || ferror(stdout))
         return complain_text(EXIT_ERROR, "cannot write the script: %s", strerror(errno));
-    return s.left_out == 0 ? EXIT_GOOD
+    return s.directories.left_out == 0 ? EXIT_GOOD
                            : complain_text(EXIT_PARTIAL,
                                            "the script is incomplete; directories that were "
                                            "skipped because their paths are too long: %u",
-                                           s.left_out);
+                                           s.directories.left_out);
 }
 
 const struct command command_config_script = {
