@@ -8,6 +8,7 @@
 #include "metaserver/daemon.h"
 #include "metaserver/jobs/job_requests.h"
 #include "metaserver/jobs/layout_job_set.h"
+#include "metaserver/jobs/reconciler.h"
 #include "metaserver/node/fsck.h"
 #include "metaserver/sessions/answers.h"
 #include "metaserver/sessions/changes.h"

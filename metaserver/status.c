@@ -7,9 +7,9 @@
 #include "metaserver/cluster/room.h"
 #include "metaserver/cluster/summary.h"
 #include "metaserver/daemon.h"
-#include "metaserver/fs/cold/cold.h"
 #include "metaserver/fs/servers/job.h"
 #include "metaserver/jobs/jobs.h"
+#include "metaserver/jobs/reconciler.h"
 #include "metaserver/node/metaserver.h"
 #include "metaserver/sessions/sessions.h"
 #include "metaserver/sessions/visits.h"
@@ -388,11 +388,8 @@ void status_answer(struct metaserver *m, struct rpc_request *take_request)
     fill_quotas(m, tells_paths, &fullest, &r);
     schedules_report(m, tells_paths ? &texts : NULL, &r);
     if (tells_paths) {
-        struct fs_cold_totals cold = fs_cold_totals(meta_view(m));
-        r.cold_bytes = cold.bytes;
-        r.cold_replica_bytes = cold.replica_bytes;
-        r.cold_part_bytes = cold.part_bytes;
-        r.cold_spare = cold.chunks > 0 ? summary.cold_spare : 0;
+        reconciler_report(m, &r);
+        r.cold_spare = r.cold_bytes > 0 ? summary.cold_spare : 0;
         exports_report(m, &r);
         visits_report(m, &r);
     }

@@ -69,6 +69,7 @@ noinst_LIBRARIES += %D%/libtools.a
     %D%/cmd/storage.c %D%/cmd/storage.h \
     %D%/cmd/storage_cold.c \
     %D%/cmd/storage_get.c \
+    %D%/cmd/storage_report.c \
     %D%/cmd/support.c \
     %D%/cmd/top.c \
     %D%/cmd/trace.c \

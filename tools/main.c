@@ -53,10 +53,7 @@ static const struct command *const replicas_commands[] = {
 };
 
 static const struct command *const storage_commands[] = {
-    &command_storage_set,
-    &command_storage_get,
-    &command_storage_warm,
-    NULL,
+    &command_storage_set, &command_storage_get, &command_storage_ls, &command_storage_warm, NULL,
 };
 
 static const struct command *const quota_commands[] = {

@@ -394,12 +394,12 @@ static bool has_moved_away(const struct chunk_io *io)
            shard_table_is_gone(t->table, table_of(io));
 }
 
-/* E4: the replicas are out of reach, and a newer chunk map may name parts. */
+/* E4: the replicas or parts are out of reach, and a newer chunk map may name other parts. */
 static bool may_have_cooled(const struct chunk_io *io, const struct chain_view *chain)
 {
     const struct shard_table *t = client_shard_table(io->c);
     if (!io->map_may_be_stale || io->cold.layout != 0)
-        return false;
+        return io->map_may_be_stale && chain->reader_count == 0;
     if (chain->reader_count > 0 && shard_table_target(t, chain->reader[0])->state == TARGET_UP &&
         !shard_proof(shard_table_shard(t, io->layout, shard_of(io))).waits)
         return false;

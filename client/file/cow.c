@@ -58,7 +58,7 @@ static void ask_leader(struct resize *r, bool is_copied)
         slots_request(r,
                       MESSAGE(meta_cow, .inode = r->f->inode, .index = r->cow.index,
                               .generation = r->cow.generation, .is_copied = is_copied,
-                              .was_cold = r->cow.was_cold, .in_place = r->cow.is_in_place),
+                              .was_cold = r->cow.cold_layout != 0, .in_place = r->cow.is_in_place),
                       on_reply);
 }
 
@@ -113,9 +113,9 @@ static void copy(struct resize *r, struct chunk_place place)
     io->kind = CHUNK_IO_COW;
     io->length = (uint32_t)(offset_clamp(r->f->attr.size, start, start + CHUNK_SIZE) - start);
     io->new_generation = r->cow.generation = file_map(r->f)->updated_generation;
-    if (r->cow.was_cold != (place.cold.layout != 0)) /* E3: deleted replicas are no damage */
+    if (r->cow.cold_layout != place.cold.layout) /* E3: deleted replicas or parts are no damage */
         r->cow.damaged = 0;
-    r->cow.was_cold = place.cold.layout != 0;
+    r->cow.cold_layout = place.cold.layout;
     io->cold = place.cold;
     io->turn = r->cow.index + r->cow.tries;
     io->keeps_damage = r->cow.damaged >= layout_copies(place.layout);

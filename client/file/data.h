@@ -416,7 +416,7 @@ struct resize {
         uint32_t index, generation; /* of the last copy; generation 0 = there was none */
         unsigned tries, damaged;    /* copies; and the last ones that have met damage */
         bool is_in_place;           /* the copy did not fit, and it has asked to do without */
-        bool was_cold;              /* the chunk, at the last copy */
+        uint8_t cold_layout;        /* of the chunk, at the last copy */
         uint64_t deadline_ms;       /* of an earlier attempt that has yielded; 0 = none */
     } cow;
     client_attr_fn *done; /* or done_plain */

@@ -90,12 +90,12 @@ struct chunk_place chunk_map_locate(const struct chunk_map *map, uint64_t inode,
     };
 }
 
-/* Changes with the chunks, and with each further cold one. Cooling leaves the data_version. */
+/* Changes with the chunks, and with the code of each. Encoding leaves the data_version. */
 static uint64_t news_of(const struct chunk_map *map)
 {
-    uint64_t news = map->data_version * FILE_CHUNKS_MAX;
+    uint64_t news = map->data_version * FILE_CHUNKS_MAX * LAYOUT_END;
     for (uint32_t i = 0; i < map->count; i++)
-        news += map->slots[i].cold.layout != 0;
+        news += map->slots[i].cold.layout;
     return news;
 }
 

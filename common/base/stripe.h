@@ -10,7 +10,7 @@
 #include "common/base/layout.h"
 
 enum {
-    COLD_BYTES_MIN = 1 << 20, /* a smaller chunk keeps its replicas */
+    COLD_BYTES_MIN = 1 << 20, /* a smaller file keeps its replicas */
     COLD_DIGEST_BITS = 29,
     HEAD_BLOCKS_MAX = CHUNK_BLOCK_COUNT * 4 / BLOCK_SIZE,
     PART_SHIFT = 20, /* of a part's number in the index of its id; no file has such an index */

@@ -307,7 +307,27 @@ enum target_admin { TARGET_ACTIVE = 0, TARGET_DRAINING = 1, TARGET_MAINTENANCE =
 enum job_kind { JOB_DRAIN = 1, JOB_COPIES };
 /* What a JOB_COPIES is for. WARM: cold chunks get replicas again. COOL: it sets the cold rule of a
  * directory, and applies it. COOL_ALL: it applies all rules. */
-enum job_goal { GOAL_LAYOUT, GOAL_WARM, GOAL_COOL, GOAL_COOL_ALL };
+enum job_goal {
+    GOAL_LAYOUT,
+    GOAL_WARM,
+    GOAL_COOL,      /* sets the cold rule of a directory, and applies it */
+    GOAL_RECONCILE, /* applies it, because the reconciler has found work. Release 0.6: all rules */
+};
+/* How a chunk compares with the policy of its file (docs/internals/cold.md, "Policies"). */
+enum cold_state {
+    COLD_ENCODED,    /* as its policy says */
+    COLD_REPLICATED, /* its policy has no code */
+    COLD_UNRULED,    /* it is cold, and no rule has a say */
+    COLD_TOO_SMALL,
+    COLD_TOO_SPARSE,
+    COLD_TOO_NEW,
+    COLD_DUE,      /* a job can convert it. In this state and those below, the policy is not met */
+    COLD_SAFER,    /* the code would make it less durable, and is not forced */
+    COLD_SHARED,   /* many files share it, and have different policies */
+    COLD_NO_SPACE, /* it needs a copy, and its class is short of space */
+    COLD_OLD_LEVEL,
+    COLD_STATES_END
+};
 enum job_state { JOB_RUNNING = 1, JOB_PAUSED, JOB_DONE, JOB_CANCELLED };
 enum job_action { JOB_RATE = 1, JOB_PAUSE, JOB_RESUME, JOB_CANCEL };
 /* Why a slot cannot move now. NO_TARGET: no other target may take it. NO_ROOM: those that may are

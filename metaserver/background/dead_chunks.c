@@ -7,6 +7,8 @@
  *   therefore stays true however late it arrives.
  * - The replicas of a cold chunk are dead only while all its parts are known to be good. A new
  *   leader knows that only after it has heard each member of the cold shard.
+ * - So are its parts in another code. That answer can become false, because the chunk may get that
+ *   code later. A target therefore forgets it when it builds the part (E25).
  * - As for a query, the leader must be sure to lead, and reads all that is applied.
  * - Nothing is dead while hold_deletes is set, as after the restore of a backup.
  *
@@ -69,6 +71,18 @@ static bool is_of_other_slot(const struct metaserver *m, uint32_t target,
     return slot >= 0 && stripe_part_at(&id, part->layout, (unsigned)slot) != part_number(&part->id);
 }
 
+/* E25: true if a job may be giving chunks this code. It drops its tries when its rule changes. */
+static bool may_be_new_code(struct metaserver *m, uint8_t layout)
+{
+    unsigned count;
+    const struct job *jobs = fs_jobs(m->fs, &count);
+    for (const struct job *j = jobs; layout_is_cold(layout) && j < jobs + count; j++)
+        if (job_is_running(j) && job_cools(j) &&
+            fs_cold_rule_at(meta_view(m), j->of_copies.inode).layout == layout)
+            return true;
+    return false;
+}
+
 /* E9: the parts of a warm chunk may be those of a try under way, so they live as long as it does.
  */
 static int is_dead_row(struct metaserver *m, uint32_t target, const struct rec_chunk_ref *row,
@@ -78,8 +92,15 @@ static int is_dead_row(struct metaserver *m, uint32_t target, const struct rec_c
     struct cold cold = fs_chunk_cold(meta_view(m), &id);
     if (cold.layout == 0)
         return fs_chunk_is_dead(meta_view(m), &id, private_session(m, id.inode), ret_dead);
-    *ret_dead = (cold.layout != row->layout || is_of_other_slot(m, target, row)) &&
-                are_parts_good(m, cold.layout, row->shard);
+    bool is_other = cold.layout == row->layout ? is_of_other_slot(m, target, row)
+                                               : !may_be_new_code(m, row->layout);
+    /* A damaged part of an earlier code would else count as a loss that keeps it alive. */
+    bool is_own_loss = row->has_lost && layout_is_cold(row->layout) && cold.layout != row->layout;
+    *ret_dead =
+        is_other && (is_own_loss ? shard_cold_is_whole(shard_table_shard(fs_shard_table(m->fs),
+                                                                         cold.layout, row->shard),
+                                                       cold.layout)
+                                 : are_parts_good(m, cold.layout, row->shard));
     return 0;
 }
 

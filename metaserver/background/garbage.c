@@ -22,6 +22,7 @@
 #include "common/base/xalloc.h"
 #include "common/ring/ring.h"
 #include "metaserver/background/garbage.h"
+#include "metaserver/fs/cold/cold.h"
 #include "metaserver/fs/servers/job.h"
 #include "metaserver/node/metaserver.h"
 #include "metaserver/sessions/changes.h"
@@ -109,7 +110,7 @@ static bool is_settled(const struct shard_table *t, const struct shard *s, unsig
     return true;
 }
 
-/* `s` is NULL if the table is gone, as after a restore. The row then has nothing to delete. */
+/* `s` is NULL if the row has nothing to delete, as when a restore has left its table out. */
 static void add_row(struct garbage *c, const struct fs_garbage *g, uint32_t shard,
                     const struct shard *s)
 {
@@ -118,7 +119,7 @@ static void add_row(struct garbage *c, const struct fs_garbage *g, uint32_t shar
         add_chunk(c, s->slot[slot].target, &chunk);
     c->rows[c->row_count] = (struct rec_garbage_ref){.seq = g->seq};
     c->places[c->row_count].shard = shard;
-    c->places[c->row_count].layout = g->layout;
+    c->places[c->row_count].layout = s ? g->layout : 0;
     c->places[c->row_count].epoch = s ? s->epoch : 0;
     c->row_count++;
 }
@@ -134,6 +135,9 @@ static void open_window(struct metaserver *m, struct garbage *c)
         looked_at++;
         uint32_t shard = ring_shard_of_chunk(g.id.inode, g.id.index, t->shard_count);
         const struct shard *s = shard_table_shard(t, g.layout, shard);
+        /* E25: a restore may have found the chunk in the table that its backup had given up. */
+        if (layout_is_cold(g.layout) && fs_chunk_cold(meta_view(m), &g.id).layout == g.layout)
+            s = NULL;
         if (!s || is_settled(t, s, g.layout))
             add_row(c, &g, shard, s);
     }

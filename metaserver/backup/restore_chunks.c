@@ -78,13 +78,13 @@ static const struct target *next_member(struct lane *lane)
     return NULL;
 }
 
-static bool have_all_replied(const struct listing *l, uint8_t layout, uint32_t shard)
+static unsigned count_silent(const struct listing *l, uint8_t layout, uint32_t shard)
 {
     uint32_t members[SLOTS_MAX + 1];
+    unsigned count = 0;
     for (unsigned i = list_members(l, layout, shard, members); i-- > 0;)
-        if (!peer_of(l, shard_table_target(l->table, members[i])))
-            return false;
-    return true;
+        count += !peer_of(l, shard_table_target(l->table, members[i]));
+    return count;
 }
 
 static int by_chunk(const struct copy *a, const struct copy *b)
@@ -133,10 +133,19 @@ static bool is_cold(const struct listing *l, uint32_t shard, const struct folded
     uint8_t warm = parts->cold.warm_layout;
     if (r.count == 0)
         return parts->missing <= layout_parity(parts->cold.layout) ||
-               have_all_replied(l, warm, shard);
+               count_silent(l, warm, shard) == 0;
     if (!parts->is_whole || parts->cold.seq != r.seq)
         return parts->is_whole && parts->cold.seq > r.seq;
     return parts->missing == 0 || r.count < list_members(l, warm, shard, members);
+}
+
+/* E25: true if the chunk may have got another code since the backup, and is better off in that. */
+static bool leaves_code(const struct listing *l, uint32_t shard, const struct cold *known,
+                        unsigned known_count, const struct folded *best)
+{
+    return !cold_equal(&best->cold, known) &&
+           (best->is_whole ||
+            known_count + count_silent(l, known->layout, shard) < layout_needed(known->layout));
 }
 
 /* Adds a copy for each chunk that is cold. */
@@ -151,7 +160,9 @@ static void fold_parts(struct lane *lane)
         qsort(lane->found.data, replica_count, sizeof(struct copy), newest_first);
     for (size_t at = 0, used; at < count; at += used) {
         struct folded best;
-        used = parts_fold(parts + at, count - at, &best);
+        struct cold known = fs_chunk_cold(l->m->view, &parts[at].chunk);
+        unsigned known_count;
+        used = parts_fold(parts + at, count - at, &known, &best, &known_count);
         struct rec_chunk_inventory row = {.id = parts[at].chunk,
                                           .version_epoch = UINT64_MAX,
                                           .version_seq = best.cold.seq,
@@ -159,11 +170,15 @@ static void fold_parts(struct lane *lane)
         struct copy one = copy_of(l, best.cold.warm_layout, &row);
         bool has_cooled = is_cold(l, lane->ask.shard, &best,
                                   find_replicas((void *)lane->found.data, replica_count, &one));
+        bool is_news = !l->table->shards[known.layout] ||
+                       leaves_code(l, lane->ask.shard, &known, known_count, &best);
+        has_cooled = has_cooled || known.layout != 0;
         struct fs_found_cold found = {row.id, has_cooled ? best.cold : (struct cold){0}};
+        one.chunk.is_cold = true;
         one.chunk.is_partial = !best.is_whole;
         if (has_cooled)
             bytes_append(&lane->found, &one, sizeof one);
-        if (!l->table->shards[fs_chunk_cold(l->m->view, &row.id).layout])
+        if (is_news)
             bytes_append(&l->cold, &found, sizeof found);
     }
     bytes_clear(&lane->parts);

@@ -27,9 +27,11 @@ static bool is_better(const struct folded *a, const struct folded *b)
     return a->cold.seq != b->cold.seq ? a->cold.seq > b->cold.seq : a->missing < b->missing;
 }
 
-size_t parts_fold(const struct found_part *parts, size_t count, struct folded *ret)
+size_t parts_fold(const struct found_part *parts, size_t count, const struct cold *known,
+                  struct folded *ret, unsigned *ret_known_count)
 {
     size_t at = 0;
+    *ret_known_count = 0;
     while (at < count && chunk_id_equal(&parts[at].chunk, &parts->chunk)) {
         const struct found_part *first = &parts[at];
         unsigned found = 0, flawless = 0;
@@ -41,7 +43,10 @@ size_t parts_fold(const struct found_part *parts, size_t count, struct folded *r
             .cold = first->cold,
             .is_whole = __builtin_popcount(flawless) >= layout_needed(first->cold.layout),
             .missing = layout_copies(first->cold.layout) - __builtin_popcount(found)};
-        if (first == parts || is_better(&one, ret))
+        bool is_known = cold_equal(&one.cold, known);
+        if (is_known)
+            *ret_known_count = (unsigned)__builtin_popcount(found);
+        if (first == parts || (is_known ? !is_better(ret, &one) : is_better(&one, ret)))
             *ret = one;
     }
     return at;

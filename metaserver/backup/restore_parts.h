@@ -19,7 +19,10 @@ struct folded {
 };
 
 void parts_sort(struct found_part *parts, size_t count);
-/* Folds the first chunk of a sorted list that is not empty. Returns the number of its parts. */
-size_t parts_fold(const struct found_part *parts, size_t count, struct folded *ret);
+/* Folds the first chunk of a sorted list that is not empty. Returns the number of its parts.
+ * `known` is the chunk as the backup has it. Its stripe wins a tie, and *ret_known_count is the
+ * number of its parts. */
+size_t parts_fold(const struct found_part *parts, size_t count, const struct cold *known,
+                  struct folded *ret, unsigned *ret_known_count);
 
 #endif

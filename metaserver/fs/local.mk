@@ -30,7 +30,9 @@ noinst_LIBRARIES += %D%/libfs.a
     %D%/cold/cold.h \
     %D%/cold/cold_rows.c \
     %D%/cold/cold_rules.c \
-    %D%/cold/cool_walk.c %D%/cold/cool_walk.h \
+    %D%/cold/op_chunk_copy.c \
+    %D%/cold/policy.c %D%/cold/policy.h \
+    %D%/cold/votes.c %D%/cold/votes.h \
     %D%/cold/op_cold.c \
     %D%/db/kv.h \
     %D%/db/kv_lmdb.c \

@@ -323,8 +323,16 @@ void file_resize(struct op *o, struct inode *i, uint64_t size);
  * LEFTOVER_COMMIT_ROWS; the targets' inventories find the rest. */
 void chunks_forget(struct op *o, const struct inode *i, uint32_t end, uint8_t layout,
                    uint32_t generation);
-/* All slots get `generation`; the chunks they named become garbage. Updates i->forgot_epoch. */
-void chunks_replace(struct op *o, struct inode *i, uint32_t generation);
+/* slot_replace for a copy that no writer has made. Updates i->forgot_epoch. */
+void slot_relocate(struct op *o, struct inode *i, struct rec_chunk_slot *slot, uint32_t generation);
+/* The same for all slots; with `keeps_cold`, for the warm ones. */
+void chunks_replace(struct op *o, struct inode *i, uint32_t generation, bool keeps_cold);
+/* The cold slots of a file without a cutoff. Reads all slots. */
+struct slot_count {
+    uint32_t count;
+    uint64_t bytes;
+};
+struct slot_count chunks_count_cold(struct fs_view *v, const struct inode *i);
 
 /* ---- numbers of replicas (op_copies.c) ---- */
 

@@ -67,8 +67,8 @@ static unsigned list_readers(const struct shard_table *table, const struct rec_c
     return count;
 }
 
-/* Chooses the source with the least work. Each retry raises the generation by FS_MOVE_STEP, and so
- * breaks a tie differently. Otherwise it would read the same bad copy again. */
+/* Chooses the source with the least work. Each retry raises the generation by 1 or FS_MOVE_STEP,
+ * and so breaks a tie differently. Otherwise it would read the same bad copy again. */
 static int choose(const struct copy_tasks *t, const struct shard_table *table,
                   const struct copy_task *task, uint64_t rate, const struct target **ret)
 {
@@ -77,12 +77,13 @@ static int choose(const struct copy_tasks *t, const struct shard_table *table,
     uint32_t readers[SLOTS_MAX];
     unsigned count = list_readers(table, ask, shard, readers);
     struct chain_view to = shard_table_chain(table, ask->new_layout, shard);
+    uint32_t turn = ask->new_generation / FS_MOVE_STEP + ask->new_generation % FS_MOVE_STEP;
     uint64_t least = UINT64_MAX;
     bool is_any_up = false;
     if (to.insync_count == 0)
         return -ERR_UNAVAILABLE;
     for (unsigned i = 0; i < count; i++) {
-        uint32_t id = readers[(i + ask->new_generation / FS_MOVE_STEP) % count];
+        uint32_t id = readers[(i + turn) % count];
         const struct target *target = shard_table_target(table, id);
         const struct copier *c = map_get(&t->copiers, id);
         if (!target || target->state != TARGET_UP)
@@ -139,18 +140,33 @@ static bool may_get_newer_bytes(const struct shard *s)
     return proof.present > 0 || proof.away > 0 || proof.went_back;
 }
 
+/* The target that the part builders read from; 0 = none. */
+static uint32_t source_of_parts(const struct shard_table *table, const struct rec_copy_task *ask,
+                                uint32_t shard, unsigned turn)
+{
+    uint32_t readers[SLOTS_MAX];
+    unsigned count = list_readers(table, ask, shard, readers), up = 0;
+    for (unsigned i = 0; i < count; i++)
+        if (shard_table_target(table, readers[i])->state == TARGET_UP)
+            readers[up++] = readers[i];
+    if (up == 0 || up < layout_needed(ask->cold.layout) ||
+        (ask->cold.layout == 0 &&
+         may_get_newer_bytes(shard_table_shard(table, ask->layout, shard))))
+        return 0;
+    return readers[(turn + ask->id.index) % up];
+}
+
 int copy_tasks_give_parts(struct copy_tasks *t, const struct shard_table *table,
                           const struct copy_task *task, unsigned turn, uint64_t rate)
 {
     struct copy_task one = *task;
     const struct rec_copy_task *ask = &task->ask;
     uint32_t shard = ring_shard_of_chunk(ask->id.inode, ask->id.index, table->shard_count);
-    struct chain_view from = shard_table_chain(table, ask->layout, shard);
     const struct shard *to = shard_table_shard(table, ask->new_layout, shard);
     if (!shard_cold_is_whole(to, ask->new_layout))
         return -ERR_NOT_SYNCED;
-    if (from.reader_count == 0 || shard_table_target(table, from.reader[0])->state != TARGET_UP ||
-        may_get_newer_bytes(shard_table_shard(table, ask->layout, shard)))
+    one.ask.replica = source_of_parts(table, ask, shard, turn);
+    if (one.ask.replica == 0)
         return -ERR_UNAVAILABLE;
     for (unsigned i = 0; i < layout_copies(ask->new_layout); i++) {
         const struct target *target = shard_table_target(table, to->slot[i].target);
@@ -158,7 +174,6 @@ int copy_tasks_give_parts(struct copy_tasks *t, const struct shard_table *table,
             !has_room(map_get(&t->copiers, target->id), ask->length, rate))
             return -ERR_BUSY;
     }
-    one.ask.replica = from.reader[(turn + ask->id.index) % from.reader_count];
     for (unsigned i = 0; i < layout_copies(ask->new_layout); i++) {
         one.ask.part = (uint8_t)stripe_part_at(&ask->id, ask->new_layout, i);
         assign(t, shard_table_target(table, to->slot[i].target), &one);

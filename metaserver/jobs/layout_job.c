@@ -1,7 +1,7 @@
 /* Runs the layout jobs at the leader (layout_job.h). Each job in the replicated state gets a *run*,
  * which walks the job's tree a few thousand names at a time. The walk hands each file with chunks
  * to layout_job_file.c. Directories and files without chunks need no copy, so one log entry changes
- * many of them. A job that cools has the walk of cooling.c instead.
+ * many of them. A job that cools gets its files from the reconciler instead (cooling.c).
  *
  * Users create, write and move files during the walk, so one walk proves nothing. A job ends only
  * after a whole walk has found nothing to do, and was not disturbed by a moved directory. Files
@@ -24,8 +24,10 @@
 #include "common/base/log.h"
 #include "common/base/xalloc.h"
 #include "metaserver/cluster/summary.h"
+#include "metaserver/jobs/conversion.h"
 #include "metaserver/jobs/cooling.h"
 #include "metaserver/jobs/layout_job_file.h"
+#include "metaserver/jobs/reconciler.h"
 #include "metaserver/sessions/changes.h"
 #include "metaserver/sessions/delegs.h"
 #include "metaserver/sessions/sessions.h"
@@ -45,7 +47,8 @@ struct layout_jobs *layout_job_create(struct metaserver *m)
 {
     struct layout_jobs *c = xcalloc(1, sizeof *c);
     map_init(&c->by_inode, random_u64());
-    map_init(&c->stripes, 0);
+    map_init(&c->conversions, 0);
+    c->reconciler = reconciler_create();
     map_init(&c->tasks.copiers, random_u64());
     for (unsigned i = 0; i < MOVING_LISTS; i++)
         list_init(&c->files[i]);
@@ -169,7 +172,7 @@ static void tend_files(struct metaserver *m)
     struct layout_jobs *c = m->layout_jobs;
     uint64_t now = loop_now_ms(), lost;
     while ((lost = copy_tasks_find_lost(&c->tasks, fs_shard_table(m->fs))) != 0)
-        if (!cooling_on_lost_task(m, lost))
+        if (!conversion_on_lost_task(m, lost))
             moving_put_off(m, map_get(&c->by_inode, lost), -ERR_UNAVAILABLE);
     for (unsigned i = 0; i < JOBS_RUNNING_MAX; i++)
         if (c->runs[i].cooling)
@@ -292,10 +295,10 @@ static void end_job(struct metaserver *m, struct layout_job_run *run, const stru
     changes_propose(m, MESSAGE_OF(job_end, end), on_job_ended, run);
 }
 
-static void cool_on(struct metaserver *m, struct layout_job_run *run, unsigned looks)
+static void cool_on(struct metaserver *m, struct layout_job_run *run)
 {
     struct msg_job_end end = {.job = run->job};
-    if (cooling_go_on(m, run->cooling, looks, &end) && run->is_running)
+    if (cooling_go_on(m, run->cooling, &end) && run->is_running)
         end_job(m, run, &end);
 }
 
@@ -355,7 +358,7 @@ static void begin_run(struct layout_jobs *c, const struct job *j)
         run->job = j->number;
         run->walk.wanted = j->of_copies;
         if (job_cools(j))
-            run->cooling = cooling_create(run, j);
+            run->cooling = cooling_create(c->reconciler, run, j);
         else
             begin_walk(run);
         return;
@@ -410,12 +413,12 @@ void layout_job_tick(struct metaserver *m)
     if (!may_begin(m))
         return;
     tend_files(m);
-    cooling_start_daily(m);
+    reconciler_tick(m);
     c->turn++;
     for (unsigned i = 0; i < JOBS_RUNNING_MAX; i++) {
         struct layout_job_run *run = &c->runs[(c->turn + i) % JOBS_RUNNING_MAX];
         if (run->cooling)
-            cool_on(m, run, LOOKS_MAX / (c->running + 1) + 1);
+            cool_on(m, run);
         else if (run->job && run->is_running)
             go_on(m, run, LOOKS_MAX / c->running + 1);
         else if (run->job) /* paused: the operator still wants to see what is left */
@@ -431,6 +434,7 @@ void layout_job_start(struct metaserver *m)
     for (unsigned i = 0; i < JOBS_RUNNING_MAX; i++)
         end_run(m, &c->runs[i]);
     copy_tasks_begin(&c->tasks, m->leader_term);
+    reconciler_start(c->reconciler);
 }
 
 void layout_job_destroy(struct metaserver *m)
@@ -443,7 +447,8 @@ void layout_job_destroy(struct metaserver *m)
     loop_timer_stop(&c->soon);
     copy_tasks_release(&c->tasks);
     map_release(&c->by_inode);
-    map_release(&c->stripes);
+    map_release(&c->conversions);
+    reconciler_destroy(c->reconciler);
     free(c);
 }
 
@@ -458,7 +463,7 @@ void layout_job_on_heartbeat(struct metaserver *m, const struct msg_heartbeat *a
     while (rec_copy_result_next(&cursor, &result)) {
         if (!copy_tasks_take(&c->tasks, ask->target, ask->incarnation, result.task, &task))
             continue; /* a repeated result, or the file was put off */
-        if (!cooling_on_result(m, &task, &result))
+        if (!conversion_on_result(m, &task, &result))
             moving_on_result(m, &task, &result);
     }
     if (ask->copied.count > 0) {

@@ -4,7 +4,8 @@
  * 1. WAITING: the leader pins the file (metaserver/sessions/delegs.h), which needs all writers to
  *    be gone.
  * 2. BEGINNING: layout_job_begin reserves a generation for the new chunks.
- * 3. COPYING: each chunk gets a copy task, and chunkservers write it under that generation.
+ * 3. COPYING: each chunk gets a copy task, and chunkservers write it under that generation. Cold
+ *    chunks stay as they are, unless the job warms.
  * 4. ENDING: layout_job_end switches the file to all new chunks at once.
  *
  * Until step 4 is applied the file keeps its old chunks, and no client uses the new ones. So any
@@ -37,6 +38,7 @@
 enum {
     WAIT_FIRST_MS = 1000, /* after an error; then twice as long each time */
     WAIT_MAX_MS = 60000,
+    LOOKS_MAX = 1024, /* slots of one file in one call */
     WAIT_ASKED_MS = 50,
     WAIT_OPEN_MS = 1000, /* between checks of a file that a client writes */
     WAIT_TIMES = 4,      /* after a wasted copy, also wait this multiple of its time */
@@ -269,7 +271,7 @@ void moving_begin(struct metaserver *m, struct moving *f, const struct layout_jo
     f->layout =
         layout_request_apply(m->layout_jobs->runs[f->run].walk.wanted.request, item->attr.layout);
     f->generation = item->attr.chunk_generation + FS_MOVE_STEP - 1;
-    f->next_index = f->given = f->copied = 0;
+    f->next_index = f->given = f->copied = f->cold_count = 0;
     f->begun_ms = loop_now_ms();
     f->reason = 0;
     propose_for(m, f, MOVING_BEGINNING,
@@ -299,7 +301,8 @@ static void on_ended(struct metaserver *m, void *arg, int status)
 void moving_end(struct metaserver *m, struct moving *f)
 {
     CHECK(f->state == MOVING_COPYING && f->copied == f->given);
-    int status = f->copied == f->item.chunk_total ? delegs_pin(m, f->inode) : -ERR_FILE_OPEN;
+    int status =
+        f->copied + f->cold_count == f->item.chunk_total ? delegs_pin(m, f->inode) : -ERR_FILE_OPEN;
     if (status != 0) {
         moving_put_off(m, f, status);
         return;
@@ -307,7 +310,7 @@ void moving_end(struct metaserver *m, struct moving *f)
     propose_for(m, f, MOVING_ENDING,
                 MESSAGE(layout_job_end, .job = m->layout_jobs->runs[f->run].job, .inode = f->inode,
                         .generation = f->generation, .chunk_total = f->item.chunk_total,
-                        .data_version = f->item.attr.data_version),
+                        .data_version = f->item.attr.data_version, .cold_count = f->cold_count),
                 on_ended);
 }
 
@@ -320,6 +323,11 @@ static uint32_t length_in_file(uint64_t size, uint32_t index)
     return left < CHUNK_SIZE ? (uint32_t)left : CHUNK_SIZE;
 }
 
+static bool is_all_given(const struct moving *f)
+{
+    return f->given + f->cold_count == f->item.chunk_total;
+}
+
 /* Issues tasks for the file's next chunks, as far as targets have room. If a client changes the
  * chunks meanwhile, layout_job_end is refused. */
 static void give_chunks(struct metaserver *m, struct moving *f)
@@ -329,7 +337,8 @@ static void give_chunks(struct metaserver *m, struct moving *f)
     const struct job *job = fs_job(m->fs, run->job);
     struct chunk_id id;
     int status = 0;
-    while (job && status == 0 && f->given < f->item.chunk_total) {
+    bool keeps_cold = run->walk.wanted.goal == GOAL_LAYOUT && fs_level(m->fs) >= LEVEL_POLICIES;
+    for (unsigned looks = LOOKS_MAX; job && status == 0 && looks > 0 && !is_all_given(f); looks--) {
         status = fs_next_chunk(meta_view(m), f->inode, f->next_index, &id);
         if (status != 0)
             break;
@@ -342,10 +351,13 @@ static void give_chunks(struct metaserver *m, struct moving *f)
                                          .length = length_in_file(f->item.attr.size, id.index)},
                                  .run = f->run,
                                  .file = f->inode};
-        status = copy_tasks_give(&c->tasks, fs_shard_table(m->fs), &task, job->rate_max);
+        bool stays = keeps_cold && task.ask.cold.layout != 0;
+        if (!stays)
+            status = copy_tasks_give(&c->tasks, fs_shard_table(m->fs), &task, job->rate_max);
         if (status == 0) {
             f->next_index = id.index + 1;
-            f->given++;
+            f->given += !stays;
+            f->cold_count += stays;
         }
     }
     f->reason = status == -ERR_UNAVAILABLE ? JOB_NO_SOURCE : 0;
@@ -355,7 +367,7 @@ static void give_chunks(struct metaserver *m, struct moving *f)
         moving_put_off(m, f, -ERR_FILE_OPEN); /* it is being truncated */
     else if (is_stranded)
         moving_put_off(m, f, status);
-    else if (f->given == f->item.chunk_total) {
+    else if (is_all_given(f)) {
         list_remove(&f->node); /* each chunk has its task */
         list_append(&c->files[MOVING_ALL_ELSE], &f->node);
     }

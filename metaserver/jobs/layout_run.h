@@ -39,6 +39,7 @@ struct moving {
     uint8_t layout;      /* likewise */
     uint32_t next_index; /* chunks from this index on have no task yet */
     uint32_t given, copied;
+    uint32_t cold_count;      /* chunks below next_index that stay cold, and so have no task */
     unsigned lost_tries;      /* tries that have failed with -ERR_LOST_CHUNK */
     struct given_up given_up; /* by this run, and by those that had it before */
 };
@@ -89,9 +90,10 @@ struct layout_jobs {
     struct loop_timer soon;
     struct layout_job_run runs[JOBS_RUNNING_MAX];
     struct copy_tasks tasks;
-    struct map by_inode; /* inode -> struct moving */
-    struct map stripes;  /* of cooling.c, by the key that their tasks have as `file` */
-    uint64_t last_stripe, look_at_rules_ms;
+    struct map by_inode;    /* inode -> struct moving */
+    struct map conversions; /* of conversion.c, by the key that their tasks have as `file` */
+    uint64_t last_conversion;
+    struct reconciler *reconciler;
     struct list files[MOVING_LISTS];
     uint64_t look_at_lost_ms;
     uint64_t barred_bytes, barred_until_ms; /* of the files whose writers may be barred now */

@@ -35,7 +35,8 @@ extern const struct command command_offsite_done, command_offsite_off;
 extern const struct command command_mount, command_umount;
 extern const struct command command_quota_set, command_quota_rm, command_quota_ls;
 extern const struct command command_rm;
-extern const struct command command_storage_set, command_storage_get, command_storage_warm;
+extern const struct command command_storage_set, command_storage_get, command_storage_ls,
+    command_storage_warm;
 extern const struct command command_replicas_set;
 extern const struct command command_server_maintenance, command_server_activate,
     command_server_remove, command_server_forget, command_target_remove, command_target_forget,

@@ -115,6 +115,8 @@ static void print_client(const struct rec_client_info *c, struct slice only)
 static void print_cold_rule(const struct rec_cold_rule_info *rule, struct slice path)
 {
     print_command("storage set", path);
+    if (rule->rate_max != 0)
+        (void)printf(" --bwlimit %llu", (unsigned long long)rule->rate_max);
     if (rule->layout == 0)
         (void)printf(" --cold none\n");
     else

@@ -145,8 +145,9 @@ static void say_cancelled(struct listing *l, const struct rec_job_info *job, con
     if (job->kind == JOB_COPIES) {
         char done[JOB_DONE_TEXT_SIZE];
         (void)printf("cancelled %s: %s already; %s\n", name, job_done_text(job, done),
-                     job->goal >= GOAL_COOL ? "the policy remains, so tomorrow's job will continue"
-                                            : "new files still use the setting of their directory");
+                     job->goal >= GOAL_COOL
+                         ? "the cold rule remains, so another job starts within two hours"
+                         : "new files still use the setting of their directory");
         return;
     }
     bytes_clear(&l->status_bytes);

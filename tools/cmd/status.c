@@ -34,11 +34,13 @@ static void print_checked(const struct msg_status_r *s, const struct health_repo
 static void print_cold(const struct msg_status_r *s, const struct health_report *r)
 {
     char a[TEXT_SIZE], b[TEXT_SIZE], c[TEXT_SIZE];
+    if (s->cold_due_bytes > 0 || s->cold_stuck_bytes > 0)
+        (void)printf("policy   %s due for conversion, %s blocked; see: cairn storage ls\n",
+                     text_bytes(s->cold_due_bytes, a), text_bytes(s->cold_stuck_bytes, b));
     if (s->cold_bytes == 0)
         return;
-    (void)printf("cold     %s of files use at most %s (%s as replicas)\n",
-                 text_bytes(s->cold_bytes, a), text_bytes(s->cold_part_bytes, b),
-                 text_bytes(s->cold_replica_bytes, c));
+    (void)printf("cold     %s of files use %s (%s as replicas)\n", text_bytes(s->cold_bytes, a),
+                 text_bytes(s->cold_part_bytes, b), text_bytes(s->cold_replica_bytes, c));
     if (s->cold_spare < 0)
         (void)printf("         the weakest stripe cannot be read\n");
     else

@@ -53,8 +53,8 @@ static void say_set(const char *path, const struct wire_attr *before, struct lay
                     S_ISDIR(before->mode) ? " for new files" : "");
 }
 
-int storage_start_job(struct blocking_client *b, const struct storage_change *c, const char *path,
-                      const struct wire_attr *attr, struct msg_job_start *start, uint32_t *ret_job)
+int storage_start_job(struct blocking_client *b, const char *path, const struct wire_attr *attr,
+                      struct msg_job_start *start, uint32_t *ret_job)
 {
     char user[40];
     struct bytes out = {0};
@@ -63,7 +63,6 @@ int storage_start_job(struct blocking_client *b, const struct storage_change *c,
     size_t size = strlen(path), cut = size > JOB_WAIT_PATH_MAX ? size - JOB_WAIT_PATH_MAX : 0;
     admin_user(user, sizeof user);
     start->kind = JOB_COPIES;
-    start->rate_max = c->rate;
     start->by = slice_str(user);
     start->inode = attr->inode;
     start->uid = caller_self()->uid;
@@ -76,7 +75,7 @@ int storage_start_job(struct blocking_client *b, const struct storage_change *c,
         *ret_job = reply.job;
     bytes_release(&out);
     if (status == -ERR_LIMIT)
-        return complain_text(EXIT_REFUSED, "%s: too many jobs%s run at a time\n  try: cairn job ls",
+        return complain_text(EXIT_REFUSED, "%s: too many jobs%s are running\n  try: cairn job ls",
                              path, caller_self()->uid ? " of yours, or of all users," : "");
     return status == 0 ? EXIT_GOOD
                        : complain_text((enum exit_code)exit_of(status), "%s: %s", path, why.text);
@@ -180,8 +179,10 @@ static int set_layout(struct blocking_client *b, const struct storage_change *c,
                       const struct wire_attr *attr)
 {
     struct err_text why = {""};
-    struct msg_job_start start = {
-        .copies = c->request.copies, .disks = c->request.disks, .recursive = c->is_recursive};
+    struct msg_job_start start = {.copies = c->request.copies,
+                                  .disks = c->request.disks,
+                                  .recursive = c->is_recursive,
+                                  .rate_max = c->rate};
     uint32_t job = 0;
     bool needs_job = S_ISDIR(attr->mode) && c->is_recursive;
     int status =
@@ -194,10 +195,11 @@ static int set_layout(struct blocking_client *b, const struct storage_change *c,
     if (needs_job) /* the job soon ends the sharing */
         tell_sharing(b, path, attr, c->request);
     if (needs_job && storage_fetch_rule(b, attr->inode).layout != 0)
-        text_print_line(
-            stderr, "cairn: %s: cold chunks get replicas again, until their rule cools them anew",
-            path);
-    int code = needs_job ? storage_start_job(b, c, path, attr, &start, &job) : EXIT_GOOD;
+        text_print_line(stderr,
+                        "cairn: %s: cold files keep their erasure code and their disks; to move "
+                        "them, use --cold-disks",
+                        path);
+    int code = needs_job ? storage_start_job(b, path, attr, &start, &job) : EXIT_GOOD;
     if (needs_job && code == EXIT_GOOD)
         tell_room(b, path, attr, c->request);
     if (code == EXIT_GOOD && (S_ISDIR(attr->mode) || !needs_job))
@@ -261,6 +263,7 @@ static int parse_job_options(const struct arguments *a, struct storage_change *c
     struct err_text why = {""};
     const char *rate = option_text(a, "bwlimit");
     c->is_waiting = option_given(a, "wait");
+    c->names_rate = rate != NULL;
     return rate && rate_parse(rate, &c->rate, &why) != 0
                ? complain_text(EXIT_USAGE, "--bwlimit: %s", why.text)
                : EXIT_GOOD;
@@ -272,18 +275,23 @@ static int set(const struct arguments *a, const char *replicas, const char *disk
 {
     struct storage_change c = {.is_recursive = option_given(a, "recursive"), .cold = cold};
     uint8_t disk_class = CLASS_DEFAULT;
+    if (!replicas && !disks && (cold.is_forced || option_given(a, "bwlimit")))
+        c.cold.is_given = cold.is_given = true; /* these then change the rule */
     if (!replicas && !disks && !cold.is_given)
         return complain_text(EXIT_USAGE, "nothing to set: give --replicas, --disks or --cold");
     if (cold.is_given && (replicas || disks) && c.is_recursive)
         return complain_text(EXIT_USAGE,
                              "with -r, first change the replicas or disks, and then set --cold");
     if (replicas && (replicas[0] < '1' || replicas[0] > '0' + COPIES_MAX || replicas[1] != 0))
-        return complain_text(EXIT_USAGE, "%s is no number of replicas: 1 to %d", replicas,
-                             COPIES_MAX);
+        return complain_text(EXIT_USAGE, "%s is not a valid number of replicas; give 1 to %d",
+                             replicas, COPIES_MAX);
     if (disks && !disk_class_parse(disks, &disk_class))
-        return complain_text(EXIT_USAGE, "%s is no class of disks: " DISK_CLASS_NAMES, disks);
+        return complain_text(EXIT_USAGE,
+                             "%s is not a disk class; the classes are " DISK_CLASS_NAMES, disks);
     if ((disks || cold.is_given) && caller_self()->uid != 0)
-        return complain_text(EXIT_NOT_ALLOWED, "only root chooses disks and codes: sudo cairn ...");
+        return complain_text(
+            EXIT_NOT_ALLOWED,
+            "only root can choose disk classes and erasure codes; run the command with sudo");
     c.request = (struct layout_request){(uint8_t)(replicas ? replicas[0] - '0' : 0),
                                         (uint8_t)(disks ? 1 + disk_class : 0)};
     int code = parse_job_options(a, &c);
@@ -324,14 +332,16 @@ const struct command command_storage_set = {
     .options = {{"replicas", 0, OPTION_VALUE, "N", "the number of replicas, 1 to 5"},
                 {"disks", 0, OPTION_VALUE, "CLASS", "the class of disks: " DISK_CLASS_NAMES},
                 {"class", 0, OPTION_VALUE, "CLASS", "the same as --disks"},
-                {"cold", 0, OPTION_VALUE, "K+M", "erasure-code cold files with this code; or none"},
+                {"cold", 0, OPTION_VALUE, "K+M",
+                 "erasure-code cold files with this code; or none, or inherit"},
                 {"cold-disks", 0, OPTION_VALUE, "CLASS",
                  "disk class for cold files (default: that of the directory)"},
                 {"after", 0, OPTION_VALUE, "TIME",
-                 "a file is cold this long after its last change (default 30d)"},
+                 "a file is cold when its mtime is this old (default 30d)"},
                 {"compress", 0, OPTION_SWITCH, NULL, "also compress cold files"},
+                {"no-compress", 0, OPTION_SWITCH, NULL, "store cold files uncompressed"},
                 {"force", 0, OPTION_SWITCH, NULL,
-                 "set the code even if it is a poor fit for these servers"},
+                 "apply the rule even if it lowers durability or capacity"},
                 SET_OPTIONS},
 };
 
@@ -355,7 +365,7 @@ const struct command command_replicas_set = {
 /* ---- warm ---- */
 
 /* All files are taken to have the layout of the path, and to be cold. */
-static int check_room(struct blocking_client *b, const char *path, const struct wire_attr *attr)
+int storage_check_warming(struct blocking_client *b, const char *path, const struct wire_attr *attr)
 {
     struct bytes out = {0};
     struct err_text why = {""};
@@ -367,32 +377,34 @@ static int check_room(struct blocking_client *b, const char *path, const struct 
         blocking_usage(b, caller_self(), attr->inode, &usage) == 0)
         cold = usage.bytes < s.cold_bytes ? usage.bytes : s.cold_bytes;
     bytes_release(&out);
-    return cold <= room
-               ? EXIT_GOOD
-               : complain_text(
-                     EXIT_REFUSED,
-                     "%s: up to %s are cold, and %s fit with %s\n  to begin anyway: --force", path,
-                     text_bytes(cold, a), text_bytes(room, c), layout_text(attr->layout).text);
+    return cold <= room ? EXIT_GOOD
+                        : complain_text(EXIT_REFUSED,
+                                        "%s: up to %s are erasure-coded, but there is free space "
+                                        "for only %s with %s\n  to begin anyway, add --force",
+                                        path, text_bytes(cold, a), text_bytes(room, c),
+                                        layout_text(attr->layout).text);
 }
 
 static int warm_each(void *arg, struct blocking_client *b, const char *path)
 {
     const struct storage_change *c = arg;
-    struct msg_job_start start = {.goal = GOAL_WARM, .recursive = 1};
+    struct msg_job_start start = {
+        .goal = GOAL_WARM, .recursive = 1, .force = 1, .rate_max = c->rate};
     struct wire_attr attr;
     uint32_t job = 0;
     int code = resolve(b, path, &attr);
     if (code == EXIT_GOOD && !c->cold.is_forced)
-        code = check_room(b, path, &attr);
+        code = storage_check_warming(b, path, &attr);
     if (code == EXIT_GOOD)
-        code = storage_start_job(b, c, path, &attr, &start, &job);
+        code = storage_start_job(b, path, &attr, &start, &job);
     if (code == EXIT_GOOD && S_ISDIR(attr.mode))
-        text_print_line(
-            stdout,
-            "%s: cold rule none; directories in it that have their own keep it, and stay cold",
-            path);
+        text_print_line(stdout,
+                        "%s: cold rule none; subdirectories with a rule of their own keep it, and "
+                        "stay erasure-coded",
+                        path);
     else if (code == EXIT_GOOD && storage_fetch_rule(b, attr.inode).layout != 0)
-        text_print_line(stderr, "cairn: %s: the rule of its directory will cool it again", path);
+        text_print_line(
+            stderr, "cairn: %s: the cold rule of its directory will erasure-code it again", path);
     return code != EXIT_GOOD ? code : storage_await_job(b, c, path, job, GOAL_WARM);
 }
 
@@ -400,7 +412,9 @@ static int run_storage_warm(const struct arguments *a)
 {
     struct storage_change c = {.cold.is_forced = option_given(a, "force")};
     if (caller_self()->uid != 0)
-        return complain_text(EXIT_NOT_ALLOWED, "only root chooses disks and codes: sudo cairn ...");
+        return complain_text(
+            EXIT_NOT_ALLOWED,
+            "only root can choose disk classes and erasure codes; run the command with sudo");
     int code = parse_job_options(a, &c);
     return code != EXIT_GOOD ? code : places_each(a, 0, warm_each, &c);
 }

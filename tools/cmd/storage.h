@@ -6,21 +6,24 @@
 #include "client/api/blocking.h"
 #include "common/wire/codec.h"
 #include "tools/cli/command.h"
+#include "tools/cli/json.h"
 
-enum { COLD_AFTER_DEFAULT_S = 30 * 86400, COLD_RULE_TEXT_SIZE = 96 };
+enum { COLD_AFTER_DEFAULT_S = 30 * 86400, COLD_RULE_TEXT_SIZE = 128 };
 
-/* --cold and its options. */
+/* The options that make a cold rule. What they do not name stays as the directory has it. */
 struct cold_request {
-    bool is_given, compresses, is_forced;
+    bool is_given; /* any of them */
+    enum { CODE_UNNAMED, CODE_NAMED, CODE_INHERIT } names_code;
     uint8_t code;  /* a cold layout of the default class; 0 = none */
-    uint8_t disks; /* 1 + enum disk_class; 0 = that of the directory */
+    uint8_t disks; /* 1 + enum disk_class; 0 = not named */
+    bool names_after, names_compression, compresses, is_forced;
     uint32_t after_s;
 };
 
 struct storage_change {
     struct layout_request request;
     struct cold_request cold;
-    bool is_recursive, is_waiting;
+    bool is_recursive, is_waiting, names_rate;
     uint64_t rate;
 };
 
@@ -32,12 +35,16 @@ bool storage_lacks_key(const char *path);
 uint8_t storage_layout_in_mount(const char *path);
 /* The cold rule that applies to an inode. All zero if there is none, or the leader does not say. */
 struct msg_cold_rule_r storage_fetch_rule(struct blocking_client *b, uint64_t inode);
-/* Fills in the fields of `start` that all jobs of the command have, and sends it. */
-int storage_start_job(struct blocking_client *b, const struct storage_change *c, const char *path,
-                      const struct wire_attr *attr, struct msg_job_start *start, uint32_t *ret_job);
+/* Fills in the fields of `start` that all jobs have, and sends it. */
+int storage_start_job(struct blocking_client *b, const char *path, const struct wire_attr *attr,
+                      struct msg_job_start *start, uint32_t *ret_job);
 /* With --wait to its end; else for a moment. */
 int storage_await_job(struct blocking_client *b, const struct storage_change *c, const char *path,
                       uint32_t job, enum job_goal goal);
+
+/* EXIT_REFUSED if the replicas of the cold files below the path may not fit. */
+int storage_check_warming(struct blocking_client *b, const char *path,
+                          const struct wire_attr *attr);
 
 /* ---- storage_cold.c ---- */
 
@@ -47,5 +54,19 @@ int cold_set(struct blocking_client *b, const struct storage_change *c, const ch
              const struct wire_attr *attr);
 /* "4+2 on hdd after 30d, compressed", or "none". */
 const char *cold_rule_text(const struct msg_cold_rule_r *rule, char ret_text[COLD_RULE_TEXT_SIZE]);
+
+/* ---- storage_report.c ---- */
+
+struct cold_totals {
+    struct rec_cold_total by_state[COLD_STATES_END];
+};
+/* Compares each file at or below the path with its policy. A file with several names counts once.
+ * *ret is valid after EXIT_GOOD and EXIT_PARTIAL. */
+int cold_examine_tree(struct blocking_client *b, const char *path, const struct wire_attr *attr,
+                      struct cold_totals *ret);
+void cold_totals_print(const char *path, const struct cold_totals *t);
+json_t *cold_totals_json(const struct cold_totals *t); /* the caller owns it */
+/* Prints what the job of this directory's rule has had to skip, if anything. */
+void cold_tell_skipped(struct blocking_client *b, const char *path, uint64_t dir);
 
 #endif

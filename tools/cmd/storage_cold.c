@@ -16,13 +16,14 @@
 
 static int parse_code(const char *text, struct cold_request *request)
 {
-    if (strcmp(text, "none") == 0)
+    request->names_code = strcmp(text, "inherit") == 0 ? CODE_INHERIT : CODE_NAMED;
+    if (strcmp(text, "none") == 0 || request->names_code == CODE_INHERIT)
         return EXIT_GOOD;
     unsigned k = (unsigned)(text[0] - '0'), m = strlen(text) == 3 ? (unsigned)(text[2] - '0') : 0;
     if (m < 1 || m > PARITY_MAX || text[1] != '+' || k < DATA_PARTS_MIN || k > DATA_PARTS_MAX)
         return complain_text(EXIT_USAGE,
-                             "%s is no code: give K+M, such as 4+2, or none. K is %d to %d, and M "
-                             "1 to %d. 2+2 takes the space of two copies",
+                             "%s is not an erasure code: give K+M (such as 4+2), none or inherit. "
+                             "K is %d to %d, and M is 1 to %d",
                              text, DATA_PARTS_MIN, DATA_PARTS_MAX, PARITY_MAX);
     request->code = layout_of_code(CLASS_DEFAULT, k, m);
     return EXIT_GOOD;
@@ -32,17 +33,20 @@ int cold_request_parse(const struct arguments *a, struct cold_request *ret_reque
 {
     const char *code = option_text(a, "cold"), *disks = option_text(a, "cold-disks");
     const char *after = option_text(a, "after");
-    struct cold_request w = {.is_given = code != NULL,
+    bool decompresses = option_given(a, "no-compress");
+    struct cold_request w = {.names_after = after != NULL,
                              .compresses = option_given(a, "compress"),
                              .is_forced = option_given(a, "force")};
     struct err_text why = {""};
     uint8_t disk_class = CLASS_DEFAULT;
-    uint64_t after_ms = COLD_AFTER_DEFAULT_S * UINT64_C(1000);
-    if (!code && (disks || after || w.compresses || w.is_forced))
-        return complain_text(EXIT_USAGE,
-                             "--cold-disks, --after, --compress and --force need --cold");
+    uint64_t after_ms = 0;
+    w.names_compression = w.compresses || decompresses;
+    w.is_given = code || disks || after || w.names_compression;
+    if (w.compresses && decompresses)
+        return complain_text(EXIT_USAGE, "give either --compress or --no-compress");
     if (disks && !disk_class_parse(disks, &disk_class))
-        return complain_text(EXIT_USAGE, "%s is no class of disks: " DISK_CLASS_NAMES, disks);
+        return complain_text(EXIT_USAGE,
+                             "%s is not a disk class; the classes are " DISK_CLASS_NAMES, disks);
     if (after && strcmp(after, "0") == 0)
         after_ms = 0;
     else if (after &&
@@ -52,6 +56,9 @@ int cold_request_parse(const struct arguments *a, struct cold_request *ret_reque
     w.after_s = (uint32_t)(after_ms / 1000);
     int exit_code = code ? parse_code(code, &w) : EXIT_GOOD;
     *ret_request = w;
+    if (exit_code == EXIT_GOOD && code && w.code == 0 && (disks || after || w.names_compression))
+        return complain_text(
+            EXIT_USAGE, "--cold-disks, --after and --compress need an erasure code, not %s", code);
     return exit_code;
 }
 
@@ -126,42 +133,90 @@ static int check_code(struct blocking_client *b, const char *path, uint8_t layou
 
 const char *cold_rule_text(const struct msg_cold_rule_r *rule, char ret_text[COLD_RULE_TEXT_SIZE])
 {
-    char age[TEXT_SIZE];
+    char age[TEXT_SIZE], rate[TEXT_SIZE];
     if (rule->layout == 0)
         return "none";
-    (void)snprintf(ret_text, COLD_RULE_TEXT_SIZE, "%s%s%s%s", layout_text(rule->layout).text,
+    (void)snprintf(ret_text, COLD_RULE_TEXT_SIZE, "%s%s%s%s%s%s%s", layout_text(rule->layout).text,
                    rule->after_s ? " after " : "",
                    rule->after_s ? text_duration(rule->after_s * UINT64_C(1000), age) : "",
-                   rule->compresses ? ", compressed" : "");
+                   rule->compresses ? ", compressed" : "", rule->is_forced ? ", forced" : "",
+                   rule->rate_max ? ", at most " : "",
+                   rule->rate_max ? text_rate(rule->rate_max, 1000, rate) : "");
     return ret_text;
+}
+
+/* The rule that results from the options and from `old`, the one that applies now. A --force is
+ * about one code on one class, so it does not carry over if either is named again. */
+static struct msg_cold_rule_r merge_rule(const struct storage_change *c, struct msg_cold_rule_r old,
+                                         uint8_t warm_layout)
+{
+    const struct cold_request *w = &c->cold;
+    struct msg_cold_rule_r rule = old;
+    if (old.layout == 0)
+        rule = (struct msg_cold_rule_r){.after_s = COLD_AFTER_DEFAULT_S, .rate_max = old.rate_max};
+    uint8_t code =
+        w->names_code == CODE_UNNAMED ? old.layout & ((1u << LAYOUT_CLASS_SHIFT) - 1) : w->code;
+    unsigned disk_class =
+        w->disks ? w->disks - 1u : layout_class(old.layout != 0 ? old.layout : warm_layout);
+    rule.layout = code != 0 ? layout_of(disk_class, code) : 0;
+    rule.after_s = code == 0 ? 0 : w->names_after ? w->after_s : rule.after_s;
+    rule.compresses = code != 0 && (w->names_compression ? w->compresses : rule.compresses);
+    rule.is_forced = w->is_forced ||
+                     (old.is_forced && w->names_code == CODE_UNNAMED && old.layout == rule.layout);
+    rule.rate_max = c->names_rate ? c->rate : rule.rate_max;
+    return rule;
+}
+
+static int check_rule(struct blocking_client *b, const char *path, const struct wire_attr *attr,
+                      const struct msg_cold_rule_r *rule, uint8_t warm_layout)
+{
+    if (rule->layout != 0)
+        return check_code(b, path, rule->layout, layout_copies(warm_layout), rule->is_forced);
+    return rule->is_forced ? EXIT_GOOD : storage_check_warming(b, path, attr);
 }
 
 int cold_set(struct blocking_client *b, const struct storage_change *c, const char *path,
              const struct wire_attr *attr)
 {
     char text[COLD_RULE_TEXT_SIZE];
-    const struct cold_request *w = &c->cold;
     uint8_t warm = layout_request_apply(c->request, attr->layout);
-    uint8_t layout =
-        w->code ? layout_of(w->disks ? w->disks - 1u : layout_class(warm), w->code) : 0;
+    struct msg_cold_rule_r old = storage_fetch_rule(b, attr->inode),
+                           rule = merge_rule(c, old, warm);
     struct msg_job_start start = {.goal = GOAL_COOL,
                                   .recursive = 1,
-                                  .force = w->is_forced,
-                                  .cold_layout = layout,
-                                  .compresses = w->compresses,
-                                  .after_s = w->after_s};
+                                  .force = rule.is_forced,
+                                  .rate_max = rule.rate_max,
+                                  .cold_layout = rule.layout,
+                                  .compresses = rule.compresses,
+                                  .after_s = rule.after_s,
+                                  .removes_rule = c->cold.names_code == CODE_INHERIT};
     uint32_t job = 0;
     if (!S_ISDIR(attr->mode))
         return complain_text(EXIT_USAGE, "%s: only a directory can have a cold rule", path);
-    int code = layout ? check_code(b, path, layout, layout_copies(warm), w->is_forced) : EXIT_GOOD;
+    if (c->cold.names_code == CODE_UNNAMED && rule.layout == 0 &&
+        (!old.warms || c->cold.disks || c->cold.names_after || c->cold.names_compression))
+        return complain_text(EXIT_USAGE,
+                             "%s has no erasure code yet, so these options need --cold K+M", path);
+    int code = start.removes_rule ? EXIT_GOOD : check_rule(b, path, attr, &rule, warm);
     if (code == EXIT_GOOD)
-        code = storage_start_job(b, c, path, attr, &start, &job);
+        code = storage_start_job(b, path, attr, &start, &job);
     if (code != EXIT_GOOD)
         return code;
-    struct msg_cold_rule_r rule = {
-        .layout = layout, .compresses = w->compresses, .after_s = w->after_s};
-    text_print_line(stdout, "%s: cold rule %s%s", path, cold_rule_text(&rule, text),
-                    layout ? "; applied now and daily, to what is not cold yet"
-                           : "; what is cold stays so, until: cairn storage warm");
-    return layout ? storage_await_job(b, c, path, job, GOAL_COOL) : EXIT_GOOD;
+    rule = storage_fetch_rule(b, attr->inode);
+    if (start.removes_rule) {
+        text_print_line(stdout, "%s: its own cold rule is removed; inherited rule: %s", path,
+                        cold_rule_text(&rule, text));
+        return EXIT_GOOD;
+    }
+    text_print_line(stdout, "%s: cold rule %s; it applies to existing and future files", path,
+                    cold_rule_text(&rule, text));
+    if (rule.rate_max != start.rate_max || (start.cold_layout == 0 && !rule.warms))
+        text_print_line(stderr,
+                        "cairn: %s: until cairn upgrade finish, a rule does not keep --bwlimit, "
+                        "and none leaves cold files cold; set the rule again afterwards",
+                        path);
+    code = storage_await_job(b, c, path, job, GOAL_COOL);
+    if (code == EXIT_GOOD || code == EXIT_PARTIAL)
+        cold_tell_skipped(b, path, attr->inode);
+    return code;
 }

@@ -12,10 +12,17 @@
 #include "tools/cmd/commands.h"
 #include "tools/cmd/storage.h"
 
+struct tree {
+    char *path; /* owned */
+    struct cold_totals totals;
+};
+
 struct view {
     struct text_table table;
     json_t *list;       /* NULL: the table */
     struct bytes notes; /* lines about what is cold, for below the table */
+    bool is_recursive;
+    struct bytes trees; /* struct tree, for below the notes */
 };
 
 /* Finds the highest ancestor from which the layout can be inherited: all names from it down to
@@ -90,11 +97,18 @@ static void add_json(struct view *v, const char *path, const char *origin,
     (void)json_array_append_new(v->list, row);
 }
 
+/* How many more disks a file with cold chunks may lose. Its weakest chunk may be a warm one. */
+static int spare_of(const struct client_places *p)
+{
+    int warm = (int)p->copies_now - 1;
+    return p->chunk_count > p->cold_count && warm < p->cold_spare ? warm : p->cold_spare;
+}
+
 /* Call it after add_json or add_table. */
 static void add_cold(struct view *v, const char *path, const struct msg_cold_rule_r *rule,
                      const struct client_places *p)
 {
-    char text[COLD_RULE_TEXT_SIZE], cold[160] = "", line[PATH_MAX + 256];
+    char text[COLD_RULE_TEXT_SIZE], cold[192] = "", line[PATH_MAX + 384];
     json_t *row = v->list ? json_array_get(v->list, json_array_size(v->list) - 1) : NULL;
     if (rule->layout == 0 && p->cold_count == 0)
         return;
@@ -102,18 +116,39 @@ static void add_cold(struct view *v, const char *path, const struct msg_cold_rul
         (void)json_object_set_new(row, "cold_rule", json_string(cold_rule_text(rule, text)));
         (void)json_object_set_new(row, "cold_chunks", json_integer(p->cold_count));
         (void)json_object_set_new(row, "cold_spare",
-                                  p->cold_count ? json_integer(p->cold_spare) : json_null());
+                                  p->cold_count ? json_integer(spare_of(p)) : json_null());
         return;
     }
-    char spare[48] = "but too few of their disks are up";
-    if (p->cold_spare >= 0)
-        (void)snprintf(spare, sizeof spare, "with %d %s to spare", p->cold_spare,
-                       text_plural(p->cold_spare, "disk", "disks"));
+    char spare[64] = "but too few disks are up to read the file";
+    if (spare_of(p) >= 0)
+        (void)snprintf(spare, sizeof spare, "and the file survives the loss of %d %s", spare_of(p),
+                       text_plural(spare_of(p), "disk", "disks"));
     if (p->cold_count > 0)
         (void)snprintf(cold, sizeof cold, "%u of %u chunks are cold, %s, %s; ", p->cold_count,
                        p->chunk_count, layout_text(p->cold_layout).text, spare);
     (void)snprintf(line, sizeof line, "%s: %scold rule %s", path, cold, cold_rule_text(rule, text));
     bytes_append(&v->notes, line, strlen(line) + 1);
+}
+
+/* Likewise. */
+static int add_tree(struct view *v, struct blocking_client *b, const char *path,
+                    const struct wire_attr *attr)
+{
+    struct tree t;
+    if (inode_is_snapped(attr->inode))
+        return complain_text(EXIT_USAGE, "%s is in a snapshot, and -r examines only live files",
+                             path);
+    int code = cold_examine_tree(b, path, attr, &t.totals);
+    if (code != EXIT_GOOD && code != EXIT_PARTIAL)
+        return code;
+    if (v->list) {
+        (void)json_object_set_new(json_array_get(v->list, json_array_size(v->list) - 1), "states",
+                                  cold_totals_json(&t.totals));
+        return code;
+    }
+    t.path = xstrdup(path);
+    bytes_append(&v->trees, &t, sizeof t);
+    return code;
 }
 
 static int get_each(void *arg, struct blocking_client *b, const char *path)
@@ -136,7 +171,9 @@ static int get_each(void *arg, struct blocking_client *b, const char *path)
         add_cold(v, path, &rule, p);
     }
     free(p);
-    return status == 0 ? EXIT_GOOD : complain(status, "%s", path);
+    if (status != 0)
+        return complain(status, "%s", path);
+    return v->is_recursive ? add_tree(v, b, path, &attr) : EXIT_GOOD;
 }
 
 /* ---- get through a mount, which tells only the layout ---- */
@@ -168,10 +205,13 @@ static int get_in_mount(struct view *v, const char *word)
 
 static int run_storage_get(const struct arguments *a)
 {
-    struct view v = {.list = NULL};
+    struct view v = {.is_recursive = option_given(a, "recursive")};
     bool json = a->is_json;
-    v.list = json ? json_array() : NULL;
     bool is_keyless = storage_lacks_key(a->words[0]);
+    if (is_keyless && v.is_recursive)
+        return complain_text(EXIT_NOT_ALLOWED,
+                             "-r needs this host's key, so run the command with sudo");
+    v.list = json ? json_array() : NULL;
     text_table_init(&v.table, is_keyless ? 3 : 5);
     text_table_row(&v.table,
                    (const char *const[]){"PATH", "REPLICAS", "FROM", "IN-SYNC", "SERVERS"});
@@ -189,6 +229,12 @@ static int run_storage_get(const struct arguments *a)
     }
     for (size_t at = 0; at < v.notes.size; at += strlen((char *)v.notes.data + at) + 1)
         text_print_line(stdout, "%s", (char *)v.notes.data + at);
+    for (size_t at = 0; at < v.trees.size; at += sizeof(struct tree)) {
+        struct tree *t = (void *)(v.trees.data + at);
+        cold_totals_print(t->path, &t->totals);
+        free(t->path);
+    }
+    bytes_release(&v.trees);
     bytes_release(&v.notes);
     text_table_release(&v.table);
     return code;
@@ -197,11 +243,15 @@ static int run_storage_get(const struct arguments *a)
 const struct command command_storage_get = {
     .name = "get",
     .run = run_storage_get,
-    .usage = "PATH... [-o json]",
+    .usage = "PATH... [-r] [-o json]",
     .summary = "show the storage policy of a path, and the servers that hold its data",
     .examples = "cairn storage get /mnt/cairn/db/a.bin\n"
+                "sudo cairn storage get -r /mnt/cairn/archive\n"
                 "cairn file locate /mnt/cairn/db/a.bin    # also finds lost blocks\n",
     .words_min = 1,
     .words_max = UINT_MAX,
-    .options = {OPTION_CLUSTER, OPTION_OUTPUT},
+    .options = {OPTION_CLUSTER,
+                OPTION_OUTPUT,
+                {"recursive", 'r', OPTION_SWITCH, NULL,
+                 "also show how much of the tree is erasure-coded, and why the rest is not"}},
 };

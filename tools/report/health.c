@@ -243,6 +243,16 @@ void health_judge_jobs(const struct msg_status_r *s, const struct msg_job_list_r
     }
 }
 
+static void judge_policies(const struct msg_status_r *s, struct health_report *r)
+{
+    char bytes[TEXT_SIZE];
+    if (s->cold_stuck_bytes > 0)
+        add(r, HEALTH_WARN,
+            "POLICY_UNMET  %s of files cannot be stored as their cold rule asks; to find the "
+            "directory, run: cairn storage ls",
+            text_bytes(s->cold_stuck_bytes, bytes));
+}
+
 /* Reports shards that wait for a target after a cold start (docs/internals/authority.md).
  * judge_faults reports those that wait because of a rolled-back disk. */
 static void judge_waiting(const struct msg_status_r *s, struct health_report *r)
@@ -529,6 +539,7 @@ void health_judge_with_jobs(const struct msg_status_r *s, const struct msg_job_l
             s->vanished, text_plural(s->vanished, "disk is", "disks are"));
     judge_lost(s, r);
     judge_files(s, r);
+    judge_policies(s, r);
     judge_waiting(s, r);
     judge_unavailable(s, r);
     judge_unformed(s, r);

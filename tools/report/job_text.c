@@ -81,7 +81,7 @@ const char *job_done_text(const struct rec_job_info *job, char ret_text[JOB_DONE
         ret_text, JOB_DONE_TEXT_SIZE, "%s %s %s", text_count(done, count),
         job->goal >= GOAL_COOL ? text_plural(done, "chunk is", "chunks are")
                                : text_plural(done, "file has", "files have"),
-        job->goal >= GOAL_COOL ? "cold"
+        job->goal >= GOAL_COOL ? "converted"
         : job->goal == GOAL_WARM
             ? "replicas"
             : layout_request_text((struct layout_request){job->copies, job->disks}).text);

@@ -163,31 +163,26 @@ static struct layout_text result_text(const struct job_wait *w)
         return layout_request_text(w->request);
     if (w->goal == GOAL_WARM)
         return (struct layout_text){"replicas again"};
-    return (struct layout_text){"their erasure code"};
+    return (struct layout_text){"the form that the rule asks for"};
 }
 
 static int say_cooled(const struct job_wait *w, const struct rec_job_info *job)
 {
     char count[TEXT_SIZE], bytes[TEXT_SIZE];
-    text_print_line(
-        stdout, "%s: %s %s with %s became cold", w->path, text_count(job->slots_done, count),
-        text_plural(job->slots_done, "chunk", "chunks"), text_bytes(job->bytes_done, bytes));
+    text_print_line(stdout, "%s: converted %s %s (%s)", w->path, text_count(job->slots_done, count),
+                    text_plural(job->slots_done, "chunk", "chunks"),
+                    text_bytes(job->bytes_done, bytes));
     if (job->lost > 0)
-        (void)complain_text(
-            EXIT_PARTIAL,
-            "%s: %s could not be erasure-coded, because no server has all their bytes\n"
-            "  for advice, run: cairn health",
-            w->path, text_count(job->lost, count));
+        (void)complain_text(EXIT_PARTIAL,
+                            "%s: %s could not be converted, because no server has all their bytes\n"
+                            "  for advice, run: cairn health",
+                            w->path, text_count(job->lost, count));
     if (job->refused > 0)
-        (void)complain_text(
-            EXIT_PARTIAL,
-            "%s: %s did not get this erasure code\n"
-            "  cold files keep their code, class and compression; to change these, first run: "
-            "cairn storage warm --wait\n"
-            "  files are skipped if the code would be less durable than their replicas, unless you "
-            "add --force\n"
-            "  files that were being written, or did not fit, are left to the daily job",
-            w->path, text_count(job->refused, count));
+        (void)complain_text(EXIT_PARTIAL,
+                            "%s: %s %s not meet the rule yet; Cairn tries again every hour\n"
+                            "  for the reasons, run: cairn storage get -r cairn:%s",
+                            w->path, text_count(job->refused, count),
+                            text_plural(job->refused, "chunk does", "chunks do"), w->path);
     return job->lost > 0 || job->refused > 0 ? EXIT_PARTIAL : EXIT_GOOD;
 }
 
@@ -209,7 +204,7 @@ static int say_copied(const struct job_wait *w, const struct rec_job_info *job)
         (void)complain_text(
             EXIT_PARTIAL,
             "%s: %s %s cold because of %s own rule\n"
-            "  warm %s first; to list the rules: cairn config script | grep -e --cold",
+            "  warm %s first; to list the rules: cairn storage ls",
             w->path, text_count(job->refused, left),
             text_plural(job->refused, "directory in it stays", "directories in it stay"),
             text_plural(job->refused, "its", "their"), text_plural(job->refused, "it", "them"));

@@ -129,7 +129,9 @@ static json_t *trash_json(const struct msg_status_r *s)
 
 static json_t *cold_json(const struct msg_status_r *s)
 {
-    return json_pack("{s:o s:o s:o s:o}", "bytes", json_of_number(s->cold_bytes), "part_bytes",
+    return json_pack("{s:o s:o s:o s:o s:o s:o}", "bytes", json_of_number(s->cold_bytes),
+                     "due_bytes", json_of_number(s->cold_due_bytes), "blocked_bytes",
+                     json_of_number(s->cold_stuck_bytes), "part_bytes",
                      json_of_number(s->cold_part_bytes), "replica_bytes",
                      json_of_number(s->cold_replica_bytes), "spare_disks",
                      s->cold_bytes ? json_integer(s->cold_spare) : json_null());

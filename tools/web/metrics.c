@@ -178,11 +178,16 @@ static void write_cluster(struct exposition *e, const struct msg_status_r *s)
     if (s->cold_bytes > 0) {
         single(e, "cold_bytes", "gauge", "Size of the erasure-coded (cold) data.",
                (double)s->cold_bytes);
-        single(e, "cold_part_bytes", "gauge", "Raw space used by cold data, before compression.",
+        single(e, "cold_part_bytes", "gauge", "Raw space used by cold data.",
                (double)s->cold_part_bytes);
         single(e, "cold_spare_disks", "gauge",
                "Further disk failures that the weakest stripe survives.", (double)s->cold_spare);
     }
+    single(e, "cold_due_bytes", "gauge", "Size of the files whose cold rule has yet to be applied.",
+           (double)s->cold_due_bytes);
+    single(e, "cold_blocked_bytes", "gauge",
+           "Size of the files to which their cold rule cannot be applied.",
+           (double)s->cold_stuck_bytes);
     single(e, "snapshots", "gauge", "Snapshots of all directories.", s->snapshot_count);
     single(e, "snapshot_held_bytes", "gauge",
            "Space that only snapshots use, including all replicas.", (double)s->snapshot_bytes);

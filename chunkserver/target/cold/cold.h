@@ -60,6 +60,7 @@ struct fetch_order {
     /* Not 0: the only source is the replica on this target, in this version. Not for the head. */
     uint32_t replica;
     struct chunk_version version;
+    struct cold source; /* with `replica`: the chunk has these parts in place of replicas */
     bool avoids_holder; /* the part's own member is asked last */
     bool needs_all;     /* of a repair: also a silent disk that is no member sets has_silent */
     bool is_repair;     /* background work; after the members it asks all disks, for strays (E8) */
@@ -94,7 +95,7 @@ int cold_check_chunk(struct co *co, const struct msg_chunk_check *m,
 struct made {
     struct cold cold;
     bool has_lost;  /* it lacks blocks that no disk has */
-    uint64_t bytes; /* written; 0 if the part was there and good */
+    uint64_t bytes; /* written; 0 if a repair has found the part good */
 };
 
 struct part_build_order {
@@ -104,13 +105,17 @@ struct part_build_order {
     /* Not 0: the part is made from the replica on this target. `cold` then has only its layouts,
      * and the length that the replica must have. */
     uint32_t replica;
+    /* With `replica`: the chunk is cold, and is read from these parts instead. `replica` is then a
+     * member to ask for those that are down. */
+    struct cold source;
     bool compresses;
+    bool may_use_reserve;  /* half of it */
     bool keeps_losses;     /* blocks that no disk has are stored as lost */
     struct bucket *bucket; /* limits the rate */
 };
 
 /* 0: the part is on the disk. Sets `*made` also after an error: -ERR_LOST_CHUNK, the sources lack
- * bytes; -ERR_UNAVAILABLE, one has not answered; -ERR_BUSY, this part is being made already;
+ * bytes; -ERR_UNAVAILABLE, one has not answered; -ERR_BUSY, this part is being made or deleted;
  * -ERR_NO_SPACE; those of the store, and of co_status. */
 int part_build(struct co *co, const struct part_build_order *order, struct made *made);
 

@@ -314,6 +314,27 @@ static bool call_member(struct fetch *f, struct ask *a)
     return call_source(a, MSG_part_read);
 }
 
+/* Reads blocks of a chunk that gets another code. The member that has the first of them need not
+ * decode, so it is asked if it is up. */
+static bool call_old_parts(struct fetch *f, struct ask *a)
+{
+    const struct fetch_order *o = &f->order;
+    struct msg_cold_read m = {.id = o->id,
+                              .shard = table_shard_of_chunk(f->dt, &o->id, o->source.layout),
+                              .cold = o->source,
+                              .offset = a->blocks.first * BLOCK_SIZE,
+                              .length = a->blocks.count * BLOCK_SIZE};
+    const struct shard *s = shard_table_shard(&f->dt->table, o->source.layout, m.shard.shard);
+    unsigned part = a->blocks.first / cold_piece_blocks(&o->source);
+    uint32_t holder = s ? s->slot[stripe_slot_of(&o->id, o->source.layout, part)].target : 0;
+    const struct target *t = shard_table_target(&f->dt->table, holder);
+    if (t && t->state == TARGET_UP && !t->aside)
+        a->source.target = holder;
+    bytes_clear(&f->dt->body);
+    encode_cold_read(&f->dt->body, &m);
+    return call_source(a, MSG_cold_read);
+}
+
 /* False if the window lies behind the chunk's end, or the target is unknown. */
 static bool call_replica(struct fetch *f, struct ask *a)
 {
@@ -332,6 +353,8 @@ static bool call_replica(struct fetch *f, struct ask *a)
         a->status = 0;
         return false;
     }
+    if (o->source.layout != 0)
+        return call_old_parts(f, a);
     struct msg_chunk_read m = {.id = o->id,
                                .shard = table_shard_of_chunk(f->dt, &o->id, o->cold.warm_layout),
                                .offset = first * BLOCK_SIZE,

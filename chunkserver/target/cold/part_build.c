@@ -1,7 +1,8 @@
-/* Makes one erasure-coded part on this disk, window by window: from a replica, from the same part
- * elsewhere, or by decoding k other parts. Cooling, repairs, drains and the scrub all come here.
- * part_build, at the end of this file, has the order. A part begins with its *head*, the CRCs of
- * all blocks of the chunk. One piece of the chunk's data or parity follows.
+/* Makes one erasure-coded part on this disk, window by window: from a replica or the parts of
+ * another code, from the same part elsewhere, or by decoding k other parts. Cooling, repairs,
+ * drains and the scrub all come here. part_build, at the end of this file, has the order. A part
+ * begins with its *head*, the CRCs of all blocks of the chunk. One piece of the chunk's data or
+ * parity follows.
  *
  * It is safe to try this at any time, also for a part that exists:
  *   - The new part is a store import. It replaces the old one only when it is whole and flushed.
@@ -9,7 +10,7 @@
  *     writer has computed (E6). Only where the head itself is lost is there nothing to compare.
  *   - A block is stored as lost only if the caller allows it, and no source was silent. A part with
  *     known losses is replaced only by one that has gained a block.
- *   - Only one build of a part runs at a time (parts.making). */
+ *   - Only one build of a part runs at a time (parts.making), and none beside its delete (E25). */
 #include <stdlib.h>
 #include <string.h>
 
@@ -79,7 +80,7 @@ static int look_at_old(void *arg)
     if (status != 0 || chunk_version_compare(&k->old.version, &version) != 0 ||
         k->old.layout != k->ask.cold.layout) {
         k->old = (struct store_entry){0};
-    } else {
+    } else if (k->ask.replica == 0) { /* else it is written anew: its compression may differ */
         store_forget(k->dt->store, &k->old); /* the cache would hide rot on the disk */
         status = verify_old(k);
     }
@@ -167,10 +168,19 @@ static int end_import(void *arg)
 static int read_crcs(const struct part_build *k, uint32_t target, uint32_t length,
                      struct msg_chunk_read_r *r)
 {
-    struct wire_shardref shard = table_shard_of_chunk(k->dt, &k->ask.id, k->ask.cold.warm_layout);
-    int status = co_call(k->co, target,
-                         MESSAGE(chunk_read, .id = k->ask.id, .shard = shard, .length = length,
-                                 .flags = CHUNK_READ_CRCS));
+    const struct cold *source = &k->ask.source;
+    struct wire_shardref shard = table_shard_of_chunk(
+        k->dt, &k->ask.id, source->layout != 0 ? source->layout : k->ask.cold.warm_layout);
+    struct msg_chunk_read warm = {
+        .id = k->ask.id, .shard = shard, .length = length, .flags = CHUNK_READ_CRCS};
+    struct msg_cold_read cold = {.id = k->ask.id,
+                                 .shard = shard,
+                                 .cold = *source,
+                                 .length = length,
+                                 .flags = CHUNK_READ_CRCS};
+    int status =
+        co_call(k->co, target,
+                source->layout != 0 ? MESSAGE_OF(cold_read, &cold) : MESSAGE_OF(chunk_read, &warm));
     return status != 0 ? status : decode_chunk_read_r(k->co->reply.body, r);
 }
 
@@ -201,7 +211,9 @@ static int describe_replica(struct part_build *k)
     struct msg_chunk_read_r r;
     int status = read_crcs(k, k->ask.replica, CHUNK_SIZE, &r);
     if (status != 0)
-        return status == -ERR_LOST_CHUNK ? status : -ERR_UNAVAILABLE;
+        return status == -ERR_LOST_CHUNK || (status == -ERR_CORRUPT && k->ask.source.layout != 0)
+                   ? status
+                   : -ERR_UNAVAILABLE;
     if (r.chunk_length > CHUNK_SIZE)
         return -ERR_PROTOCOL;
     if (r.chunk_length < cold->length)
@@ -213,7 +225,7 @@ static int describe_replica(struct part_build *k)
     memcpy(k->table, r.crcs.data, r.crcs.size);
     cold->digest = cold_digest(k->table, cold->length);
     k->replica_version = (struct chunk_version){r.version_epoch, r.version_seq};
-    return 0;
+    return k->ask.source.layout == 0 || cold->digest == k->ask.source.digest ? 0 : -ERR_CORRUPT;
 }
 
 /* ---- the windows ---- */
@@ -237,6 +249,7 @@ static int fetch_window(struct part_build *k, uint32_t count)
                                              .count = count,
                                              .replica = k->ask.replica,
                                              .version = k->replica_version,
+                                             .source = k->ask.source,
                                              .is_repair = true,
                                              .done = on_fetched,
                                              .arg = k});
@@ -278,13 +291,16 @@ static int copy_window(struct part_build *k)
 
 /* ---- the part ---- */
 
-/* E19: a new part leaves the disk's reserve free. The repair of one that is here may use it. */
+/* E19: a new part leaves the disk's reserve free, or half of it if the part will free space. The
+ * repair of one that is here may use all. */
 static bool has_space(const struct part_build *k, uint32_t bytes)
 {
     const struct store_space *space = &k->dt->housekeeping.space;
+    uint64_t kept = k->ask.may_use_reserve ? space->bytes_reserve / 2 : space->bytes_reserve;
+    uint64_t needed = space->bytes_used + k->dt->parts->making_bytes + bytes + kept;
     bool has_inode = space->inodes_total == 0 || space->inodes_free > 0;
-    return k->old.layout != 0 ||
-           (space->bytes_free >= k->dt->parts->making_bytes + bytes && has_inode);
+    return (k->old.layout != 0 && k->ask.replica == 0) ||
+           (needed <= space->bytes_total && has_inode);
 }
 
 static void tell(const struct part_build *k)
@@ -320,10 +336,12 @@ static int write_part(struct part_build *k)
         k->bytes = 0;
     co_abort_import(k->co, k->dt->behind, k->import);
     k->dt->parts->making_bytes -= bytes;
-    uint64_t *free_bytes = &k->dt->housekeeping.space.bytes_free; /* until it is measured again */
-    if (k->old.layout == 0)
-        *free_bytes -= k->bytes < *free_bytes ? k->bytes : *free_bytes;
-    if (status == 0)
+    struct store_space *space = &k->dt->housekeeping.space; /* until it is measured again */
+    if (k->old.layout == 0) {
+        space->bytes_used += k->bytes;
+        space->bytes_free -= k->bytes < space->bytes_free ? k->bytes : space->bytes_free;
+    }
+    if (status == 0 && k->ask.replica == 0)
         tell(k);
     return status;
 }
@@ -340,12 +358,14 @@ int part_build(struct co *co, const struct part_build_order *order, struct made 
     int status = 0;
     CHECK(cold_is_valid(&order->cold) && order->part < layout_copies(order->cold.layout));
     *made = (struct made){.cold = order->cold};
-    if (map_get_bytes(&dt->parts->making, key))
+    if (map_get_bytes(&dt->parts->making, key) ||
+        (order->replica != 0 && deletes_may_hit(dt, &order->id, order->cold.layout)))
         return -ERR_BUSY;
     (void)map_put_bytes(&dt->parts->making, key, &k);
     k.table = xcalloc(HEAD_BLOCKS_MAX, BLOCK_SIZE);
 
-    if (order->replica != 0 && order->part == 0) /* it is enough that one part asks */
+    if (order->replica != 0 && order->source.layout == 0 &&
+        order->part == 0) /* it is enough that one part asks */
         status = learn_longest(&k);
     if (status == 0 && order->replica != 0)
         status = describe_replica(&k);

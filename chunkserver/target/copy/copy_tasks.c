@@ -1,6 +1,6 @@
 /* Copy tasks: this target's part in a change of a file's replicas (docs/internals/replicas.md). A
  * task copies one chunk, which is in sync here, into the table of the new number of replicas. Or it
- * makes one part of a chunk that cools.
+ * makes one part of a chunk that is being encoded.
  *
  * Each heartbeat reply lists all of this target's tasks whose result the leader lacks. A process
  * starts a task only once. When a late reply arrives, the file may already use the new chunk, and a
@@ -11,6 +11,7 @@
 #include "chunkserver/target/cold/cold.h"
 #include "chunkserver/target/copy/copier.h"
 #include "chunkserver/target/copy/copy.h"
+#include "chunkserver/target/repair/repair.h"
 #include "common/base/check.h"
 #include "common/base/xalloc.h"
 #include "common/wire/prim.h"
@@ -59,8 +60,9 @@ static void end(struct taken_task *c, int status)
 
 static struct cold cold_of(const struct rec_copy_task *ask)
 {
+    uint8_t warm_layout = ask->cold.layout != 0 ? ask->cold.warm_layout : ask->layout;
     return (struct cold){
-        .layout = ask->new_layout, .warm_layout = ask->layout, .length = ask->length};
+        .layout = ask->new_layout, .warm_layout = warm_layout, .length = ask->length};
 }
 
 static int make_part(struct co *co, struct taken_task *c)
@@ -69,9 +71,13 @@ static int make_part(struct co *co, struct taken_task *c)
                                      .cold = cold_of(&c->ask),
                                      .part = c->ask.part,
                                      .replica = c->ask.replica,
+                                     .source = c->ask.cold,
                                      .compresses = c->ask.compresses != 0,
+                                     .may_use_reserve = c->ask.may_use_reserve != 0,
                                      .bucket = &c->dt->copying->tasks.bucket};
+    struct chunk_id part = part_id(&order.id, order.cold.layout, order.part);
     struct made made;
+    dead_chunks_forget(co->dt, &part);
     int status = part_build(co, &order, &made);
     c->cold = made.cold;
     c->bytes = made.bytes;
@@ -136,12 +142,12 @@ static struct taken_task *find(const struct target_copy_tasks *all, uint64_t tas
 static bool is_valid(const struct rec_copy_task *ask)
 {
     struct cold cold = cold_of(ask);
-    if (chunk_id_is_part(&ask->id))
+    if (chunk_id_is_part(&ask->id) || (ask->cold.layout != 0 && !cold_is_valid(&ask->cold)))
         return false;
     if (ask->replica != 0)
         return cold_is_valid(&cold) && ask->part < layout_copies(cold.layout);
     return ask->length <= CHUNK_SIZE && layout_is_valid(ask->layout) &&
-           layout_is_valid(ask->new_layout) && (ask->cold.layout == 0 || cold_is_valid(&ask->cold));
+           layout_is_valid(ask->new_layout);
 }
 
 static void add(struct disk_target *dt, const struct rec_copy_task *ask)

@@ -63,6 +63,11 @@ static void first_verdict_drop(struct dead_chunks *v, struct first_verdict *d)
     free(d);
 }
 
+void dead_chunks_forget(struct disk_target *dt, const struct chunk_id *part)
+{
+    free(map_remove_bytes(&dt->repair->dead_chunks.first_verdicts, id_key(part)));
+}
+
 /* ---- an answer ---- */
 
 /* Since the verdict, this target may have got the part's slot. */
@@ -235,7 +240,10 @@ static void run_batch(struct co *co, void *arg)
         const struct store_entry *e = &b->rows[i];
         if (is_settled(dt, e->layout, e->shard))
             b->asked[b->asked_count++] =
-                (struct rec_chunk_ref){.id = e->id, .layout = e->layout, .shard = e->shard};
+                (struct rec_chunk_ref){.id = e->id,
+                                       .layout = e->layout,
+                                       .shard = e->shard,
+                                       .has_lost = (e->flags & STORE_ENTRY_LOST) != 0};
     }
     if (status == 0 && b->row_count < BATCH_MAX)
         round_end(dt);

@@ -215,6 +215,8 @@ void dead_chunks_start(struct disk_target *dt);
 void dead_chunks_tick(struct disk_target *dt);
 /* Serves chunk_dead from another member, with the same checks as for the leader's verdict. */
 void dead_chunks_on_told(struct disk_target *dt, struct rpc_request *take_request);
+/* Voids the first verdict on a part that is about to be built (E25). */
+void dead_chunks_forget(struct disk_target *dt, const struct chunk_id *part);
 void dead_chunks_release(struct disk_target *dt);
 
 /* ---- survey.c ---- */

@@ -50,6 +50,7 @@ static void dead_part_run(struct work *work)
 static void dead_part_done(struct work *work)
 {
     struct part_delete *d = CONTAINER_OF(work, struct part_delete, work);
+    d->dt->deletes.dead_part_count--;
     if (!d->dt->closing)
         store_status_note(d->dt, work->status);
     if (!d->dt->closing)
@@ -62,7 +63,17 @@ void deletes_dead_part(struct disk_target *dt, const struct rec_chunk_ref *part,
 {
     struct part_delete *d = xmalloc(sizeof *d);
     *d = (struct part_delete){{.run = dead_part_run, .done = dead_part_done}, dt, *part, done};
+    dt->deletes.dead_part_count++;
     CHECK(work_submit(dt->behind, &d->work) == 0);
+}
+
+bool deletes_may_hit(const struct disk_target *dt, const struct chunk_id *id, uint8_t layout)
+{
+    const struct deletes *d = &dt->deletes;
+    for (uint32_t i = 0; i < d->count; i++)
+        if (d->rows[i].layout == layout && chunk_id_equal(&d->rows[i].id, id))
+            return true;
+    return d->dead_part_count > 0;
 }
 
 struct cold_delete {
@@ -95,7 +106,7 @@ static void batch_end(struct disk_target *dt)
         log_debug("delete.retry", "batch=%llu failed=%u", (unsigned long long)d->batch,
                   d->failed_count);
     free(d->rows);
-    *d = (struct deletes){.batch_done = d->batch_done};
+    *d = (struct deletes){.batch_done = d->batch_done, .dead_part_count = d->dead_part_count};
     /* The next batch comes with the answer; after a failure with the next regular heartbeat. */
     if (is_done)
         heartbeat_now(dt);

@@ -114,6 +114,8 @@ void deletes_take(struct disk_target *dt, const struct msg_heartbeat_r *m);
 typedef void part_deleted_fn(struct disk_target *dt, const struct rec_chunk_ref *part);
 void deletes_dead_part(struct disk_target *dt, const struct rec_chunk_ref *part,
                        part_deleted_fn *done);
+/* True if a delete that is under way may remove a part of this chunk in this table. */
+bool deletes_may_hit(const struct disk_target *dt, const struct chunk_id *id, uint8_t layout);
 
 /* ---- table.c ---- */
 

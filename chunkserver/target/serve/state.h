@@ -184,6 +184,7 @@ struct deletes {
     struct rec_chunk_ref *rows; /* of `batch`; its last lane frees them */
     uint32_t count, next;       /* of the rows: all, and the first that no lane has taken */
     uint32_t lane_count, failed_count;
+    uint32_t dead_part_count; /* calls of deletes_dead_part that are under way */
 };
 
 /* What waits for the next message (reports.c). Beyond SHARD_REPORTS_MAX reports are dropped: the

@@ -6,11 +6,11 @@
 
 int check_sealed(struct walk *w, struct slice key, struct slice value)
 {
-    struct rec_cold_chunk c;
+    struct sealed c;
     struct inode i;
     struct rec_chunk_slot slot;
     unsigned long long inode = key_u64(key, 1);
-    if (cold_unpack(key, value, &c) != 0 || fs_find_chunk(w->view, &c.id) != 0)
+    if (sealed_unpack(key, value, &c) != 0 || fs_find_chunk(w->view, &c.id) != 0)
         return WRONG(w, "sealed chunk of inode %llu: unreadable, or of no file", inode);
     if (inode_get(w->view, c.id.inode, &i) == 0 && chunk_get(w->view, &i, c.id.index, &slot) == 0 &&
         slot.generation == c.id.generation && !slot_is_frozen(&i, &slot) &&
@@ -19,7 +19,7 @@ int check_sealed(struct walk *w, struct slice key, struct slice value)
     if (c.cold.layout == 0)
         return 0;
     w->by_layout[c.cold.layout]++;
-    cold_totals_add(&w->cold, &c.cold, 1);
+    cold_totals_add(&w->cold, &c, 1);
     if (row_get(w->view, key_of_cold(&c, w->state.shard_count), &value) != 0)
         return WRONG(w, "cold chunk of inode %llu is not listed in its shard", inode);
     return 0;

@@ -149,9 +149,12 @@ int check_garbage(struct walk *w, struct slice key, struct slice value)
     struct chunk_id id = {load_u64(value.data), load_u32(value.data + 8),
                           load_u32(value.data + 12)};
     w->by_layout[value.data[GARBAGE_SIZE - 1]]++;
-    bool is_replica_of_cold =
-        fs_chunk_cold(w->view, &id).warm_layout == value.data[GARBAGE_SIZE - 1];
-    if (fs_find_chunk(w->view, &id) == 0 && !is_replica_of_cold)
+    uint8_t layout = value.data[GARBAGE_SIZE - 1];
+    /* The replicas of a cold chunk, or the parts of another code or of a failed try. */
+    bool is_former_form = layout_is_cold(layout)
+                              ? chunk_is_sealed(w->view, &id)
+                              : fs_chunk_cold(w->view, &id).warm_layout == layout;
+    if (fs_find_chunk(w->view, &id) == 0 && !is_former_form)
         return WRONG(w, "garbage row %llu names a living chunk",
                      (unsigned long long)key_u64(key, 1));
     return 0;

@@ -275,14 +275,40 @@ static void keep_forgot_epoch(const struct op *o, struct inode *i,
         i->forgot_epoch = s->forgot_epoch;
 }
 
-void chunks_replace(struct op *o, struct inode *i, uint32_t generation)
+void slot_relocate(struct op *o, struct inode *i, struct rec_chunk_slot *slot, uint32_t generation)
+{
+    keep_forgot_epoch(o, i, slot);
+    slot_replace(o, i, slot, generation);
+}
+
+void chunks_replace(struct op *o, struct inode *i, uint32_t generation, bool keeps_cold)
 {
     struct slot_walk walk = {.view = o->view, .inode = i, .changes_rows = true};
     struct rec_chunk_slot slot;
     while (slot_walk_next(&walk, &slot) == 0) {
+        if (keeps_cold)
+            slot_find_cold(o->view, i, &slot);
+        if (!keeps_cold || slot.cold.layout == 0) {
+            slot_relocate(o, i, &slot, generation);
+            continue;
+        }
         keep_forgot_epoch(o, i, &slot);
-        slot_replace(o, i, &slot, generation);
+        shared_follow_cold(o->fs,
+                           slot_chunk(i->number, &slot)); /* or it would keep the old table */
     }
+}
+
+struct slot_count chunks_count_cold(struct fs_view *v, const struct inode *i)
+{
+    struct slot_walk walk = {.view = v, .inode = i};
+    struct rec_chunk_slot slot;
+    struct slot_count cold = {0, 0};
+    while (view_fail(v, slot_walk_next(&walk, &slot)) == 0) {
+        slot_find_cold(v, i, &slot);
+        cold.count += slot.cold.layout != 0;
+        cold.bytes += slot.cold.layout != 0 ? chunk_part(i, slot.index) : 0;
+    }
+    return cold;
 }
 
 void chunks_forget(struct op *o, const struct inode *i, uint32_t end, uint8_t layout,

@@ -51,13 +51,10 @@ bool layout_job_is_needed(struct fs_view *view, const struct job_copies *wanted,
                                      : !layout_request_is_met(wanted->request, layout);
 }
 
-/* A directory with a cold rule cools by its own walk, and would cool again what a job has warmed.
- */
+/* The rule of such a directory would cool again what a job has warmed. */
 static bool stays_out(struct layout_job_walk *w, struct fs_view *view, uint64_t directory)
 {
-    if (w->wanted.goal == GOAL_LAYOUT || !fs_has_cold_rule(view, directory))
-        return false;
-    if (w->wanted.goal == GOAL_WARM && fs_cold_rule_of(view, directory).layout == 0)
+    if (w->wanted.goal != GOAL_WARM || fs_cold_rule_at(view, directory).layout == 0)
         return false;
     w->refused++;
     return true;
@@ -73,9 +70,7 @@ static bool look_at(struct layout_job_walk *w, struct fs_view *view, const struc
         return false;
     if (is_directory && w->depth > 0 && stays_out(w, view, i->number))
         return false;
-    bool is_right = w->wanted.goal == GOAL_COOL
-                        ? is_directory || i->size < COLD_BYTES_MIN
-                        : !layout_job_is_needed(view, &w->wanted, i->number, i->layout);
+    bool is_right = !layout_job_is_needed(view, &w->wanted, i->number, i->layout);
     if (w->wanted.uid != 0 && w->wanted.uid != i->uid) {
         w->refused += is_directory || !is_right;
         return false;

@@ -2,9 +2,7 @@
  * not yet the wanted one. The cursor is in memory only: a new leader walks again,
  * and skips what is done.
  *
- * A job that warms or cools stays out of the directories that have a cold rule of their own, but
- * one that warms enters those with the rule "none". For GOAL_COOL the walk yields all files that
- * are large enough.
+ * A job that warms stays out of the directories that have a code of their own.
  *
  * The walk is depth first, and keeps its position in each directory on the current path. One
  * thread. */

@@ -18,7 +18,7 @@ static int check_goal(const struct msg_job_start *m)
 {
     if (m->goal == GOAL_LAYOUT)
         return layout_request_check((struct layout_request){m->copies, m->disks}, m->uid);
-    if (m->goal > GOAL_COOL_ALL || m->copies || m->disks ||
+    if (m->goal > GOAL_RECONCILE || m->copies || m->disks ||
         (m->cold_layout != 0 && (m->goal != GOAL_COOL || !layout_is_cold(m->cold_layout))))
         return -ERR_INVALID;
     return m->uid != 0 ? -ERR_PERMISSION : 0;
@@ -60,11 +60,18 @@ void job_set_rule(struct op *o, const struct msg_job_start *m)
     if (m->kind != JOB_COPIES || (m->goal != GOAL_COOL && m->goal != GOAL_WARM) ||
         inode_get(o->view, m->inode, &i) != 0 || !S_ISDIR(i.mode))
         return;
+    bool has_policies = o->fs->state.level >= LEVEL_POLICIES;
+    if (m->removes_rule) {
+        cold_rule_remove(o->fs, m->inode);
+        return;
+    }
     cold_rule_put(o->fs, &(struct fs_cold_rule){.dir = m->inode,
                                                 .layout = m->cold_layout,
                                                 .compresses = m->compresses != 0,
                                                 .is_forced = m->force != 0,
+                                                .warms = has_policies && m->cold_layout == 0,
                                                 .after_s = m->after_s,
+                                                .rate_max = has_policies ? m->rate_max : 0,
                                                 .set_ns = o->now_ns});
 }
 
@@ -230,16 +237,22 @@ int op_layout_job_end(struct op *o, const struct msg_layout_job_end *m)
     if (!i.moving_layout || m->generation != i.chunk_generation - 1 ||
         m->data_version != i.data_version || m->chunk_total != i.chunk_total)
         return -ERR_FILE_OPEN;
+    /* A chunk never becomes warm. So an equal count means the same chunks that were skipped. */
+    struct slot_count cold =
+        m->cold_count ? chunks_count_cold(o->view, &i) : (struct slot_count){0};
+    if (cold.count != m->cold_count)
+        return -ERR_FILE_OPEN;
     if (o->check_only)
         return 0;
-    chunks_replace(o, &i, m->generation); /* before inode_set_layout: garbage of the old table */
+    /* Before inode_set_layout, because the garbage is in the old table. */
+    chunks_replace(o, &i, m->generation, m->cold_count != 0);
     inode_set_layout(o->fs, &i, layout_request_apply(j->of_copies.request, i.layout));
     generation_raise(&i, FS_MOVE_STEP - 1); /* inode_relocated adds the last one */
     inode_relocated(o, &i);
     inode_put(o->fs, &i);
     j->slots_done++;
-    j->chunks_done += i.chunk_total;
-    j->bytes_done += fs_copied_bytes(i.size, i.chunk_total);
+    j->chunks_done += i.chunk_total - cold.count;
+    j->bytes_done += fs_copied_bytes(i.size - cold.bytes, i.chunk_total - cold.count);
     job_put(o->fs, j);
     return reply_done(o);
 }

@@ -15,31 +15,46 @@ struct row_key;
 
 /* ---- chunks (cold_rows.c) ---- */
 
-/* All zero if the chunk is warm. Leaves the view's cursor. */
+/* A row of TABLE_SEALED. */
+struct sealed {
+    struct chunk_id id;
+    struct cold cold; /* all zero while it is warm */
+    bool compresses;
+    /* E25: 1 + the sequence of the last garbage row that names parts of it; 0 = none. */
+    uint64_t garbage;
+    uint64_t recoded_index; /* E3: of the entry that last gave it another code; 0 = none */
+    uint32_t data_blocks, stored_blocks; /* as in cold_commit; 0 = not known */
+};
+
+/* False, and *ret is zero but for its id, if the chunk is not sealed. Leaves the view's cursor, as
+ * the next two do. */
+bool fs_sealed(struct fs_view *v, const struct chunk_id *id, struct sealed *ret);
+/* All zero if the chunk is warm. */
 struct cold fs_chunk_cold(struct fs_view *v, const struct chunk_id *id);
-/* The same, and whether its parts are compressed. */
-struct rec_cold_chunk fs_cold_row(struct fs_view *v, const struct chunk_id *id);
+/* True while targets may still be deleting earlier parts of the chunk. */
+bool fs_sealed_has_garbage(struct fs_view *v, const struct sealed *s);
+/* What all parts of a cold chunk take. Without stored_blocks that is an upper bound. */
+uint64_t sealed_part_bytes(const struct sealed *s);
 /* True if a slot of the file has a cold chunk. Reads them all. */
 bool fs_has_cold(struct fs_view *v, uint64_t inode);
 
 struct fs_cold_totals {
     uint64_t chunks, bytes;
-    uint64_t replica_bytes, part_bytes; /* on the disks: before, and now without compression */
+    uint64_t replica_bytes, part_bytes; /* on the disks: before, and now */
 };
 struct fs_cold_totals fs_cold_totals(struct fs_view *v);
-void cold_totals_add(struct fs_cold_totals *sum, const struct cold *c, int by);
+void cold_totals_add(struct fs_cold_totals *sum, const struct sealed *s, int by);
 
 /* Reads a row of TABLE_SEALED. -ERR_CORRUPT. */
-int cold_unpack(struct slice key, struct slice value, struct rec_cold_chunk *ret);
-struct row_key key_of_cold(const struct rec_cold_chunk *c, uint32_t shard_count);
+int sealed_unpack(struct slice key, struct slice value, struct sealed *ret);
+struct row_key key_of_cold(const struct sealed *s, uint32_t shard_count);
 
 bool chunk_is_sealed(struct fs_view *v, const struct chunk_id *id);
 /* True if a chunk with this inode in its id is sealed. Moves the cursor. */
 bool sealed_any_of(struct fs_view *v, uint64_t inode);
-/* Seals a frozen chunk that has no row yet. */
-void chunk_seal(struct fs *fs, const struct chunk_id *id);
-/* Makes a frozen, warm chunk cold. Its replicas are the caller's duty. */
-void chunk_make_cold(struct fs *fs, const struct rec_cold_chunk *c);
+/* Writes the rows of a frozen chunk, in place of those that it has. Its former replicas or parts
+ * are the caller's duty. */
+void sealed_put(struct fs *fs, const struct sealed *s);
 /* Removes the chunk's rows. Returns the layout of its parts; 0 = it was warm. */
 uint8_t chunk_forget_cold(struct fs *fs, const struct chunk_id *id);
 /* Sets slot->cold, for a reply. */
@@ -52,8 +67,10 @@ struct fs_cold_rule {
     uint64_t dir;
     uint8_t layout; /* 0 = nothing cools here */
     bool compresses;
-    bool is_forced;   /* its code may survive no server, or less than a file's replicas */
-    uint32_t after_s; /* since a file's ctime */
+    bool is_forced;    /* its code may survive no server, or less than a file's replicas */
+    bool warms;        /* with layout 0: cold chunks get replicas. Not in rules of release 0.6 */
+    uint32_t after_s;  /* since the contents of a file last changed */
+    uint64_t rate_max; /* of its jobs, in bytes a second; 0 = no limit */
     int64_t set_ns;
 };
 
@@ -61,6 +78,8 @@ struct fs_cold_rule {
 int fs_next_cold_rule(struct fs_view *v, uint64_t from, struct fs_cold_rule *ret);
 /* That of the nearest directory at or above the inode; all zero if none has one. */
 struct fs_cold_rule fs_cold_rule_of(struct fs_view *v, uint64_t inode);
+/* That of the directory itself; all zero if it has none. */
+struct fs_cold_rule fs_cold_rule_at(struct fs_view *v, uint64_t dir);
 bool fs_has_cold_rule(struct fs_view *v, uint64_t dir);
 int cold_rule_unpack(struct slice key, struct slice value, struct fs_cold_rule *ret);
 void cold_rule_put(struct fs *fs, const struct fs_cold_rule *rule);
@@ -68,7 +87,13 @@ void cold_rule_remove(struct fs *fs, uint64_t dir); /* if there is one */
 
 /* ---- cooling (op_cold.c) ---- */
 
-/* False for a chunk that is small or mostly holes, and for a forged one. */
-bool slot_may_cool(const struct rec_chunk_slot *slot);
+/* False for a chunk without bytes, and for a forged one. Below LEVEL_POLICIES also for one that is
+ * small, or mostly holes. */
+bool slot_may_cool(const struct rec_chunk_slot *slot, unsigned level);
+/* 0 if this job runs and may convert chunks. Else -ERR_CANCELLED, or -ERR_REFUSED while deletes are
+ * held. */
+int cooling_job_check(const struct op *o, uint32_t number);
+/* Adds a converted chunk to the progress of a running job. */
+void cooling_job_count(struct op *o, uint32_t number, uint32_t bytes);
 
 #endif

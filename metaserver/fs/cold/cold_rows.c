@@ -1,5 +1,6 @@
 /* The rows of sealed and cold chunks. */
 #include "metaserver/fs/cold/cold.h"
+#include "metaserver/fs/snapshots/shared.h"
 #include "metaserver/fs/state.h"
 
 enum { ID_SIZE = 16, SHARD_PREFIX = 6, COLD_LIST_MAX = 4096 };
@@ -31,7 +32,7 @@ static struct row_key key_in_shard(uint8_t layout, uint32_t shard, const struct 
     return key;
 }
 
-struct row_key key_of_cold(const struct rec_cold_chunk *c, uint32_t shard_count)
+struct row_key key_of_cold(const struct sealed *c, uint32_t shard_count)
 {
     return key_in_shard(c->cold.layout, ring_shard_of_chunk(c->id.inode, c->id.index, shard_count),
                         &c->id);
@@ -39,38 +40,57 @@ struct row_key key_of_cold(const struct rec_cold_chunk *c, uint32_t shard_count)
 
 /* ---- reading ---- */
 
-int cold_unpack(struct slice key, struct slice value, struct rec_cold_chunk *ret)
+int sealed_unpack(struct slice key, struct slice value, struct sealed *ret)
 {
     struct wire_in in = wire_in_of(value);
-    *ret = (struct rec_cold_chunk){.id = id_in(key, 1)};
-    bool is_good = value.size == 0 || (get_cold(&in, &ret->cold) && cold_is_valid(&ret->cold) &&
-                                       get_u8(&in, &ret->compresses) && in.at == in.end);
+    uint8_t compresses = 0;
+    *ret = (struct sealed){.id = id_in(key, 1)};
+    bool is_good = value.size == 0 || (get_cold(&in, &ret->cold) && get_u8(&in, &compresses));
+    if (is_good && in.at != in.end)
+        is_good = get_u64(&in, &ret->garbage) && get_u64(&in, &ret->recoded_index) &&
+                  get_u32(&in, &ret->data_blocks) && get_u32(&in, &ret->stored_blocks) &&
+                  in.at == in.end;
+    ret->compresses = compresses != 0;
+    is_good = is_good && (ret->cold.layout == 0 || cold_is_valid(&ret->cold));
     return is_good && key.size == 1 + ID_SIZE ? 0 : -ERR_CORRUPT;
 }
 
-static int sealed_get(struct fs_view *v, const struct chunk_id *id, struct rec_cold_chunk *ret)
+bool fs_sealed(struct fs_view *v, const struct chunk_id *id, struct sealed *ret)
 {
     struct row_key key = key_of_sealed(id);
     struct slice value;
-    int status = row_get(v, key, &value);
-    return status != 0 ? status : view_fail(v, cold_unpack(key_slice(&key), value, ret));
-}
-
-struct rec_cold_chunk fs_cold_row(struct fs_view *v, const struct chunk_id *id)
-{
-    struct rec_cold_chunk c;
-    return sealed_get(v, id, &c) == 0 ? c : (struct rec_cold_chunk){0};
+    if (row_get(v, key, &value) == 0 &&
+        view_fail(v, sealed_unpack(key_slice(&key), value, ret)) == 0)
+        return true;
+    *ret = (struct sealed){.id = *id};
+    return false;
 }
 
 struct cold fs_chunk_cold(struct fs_view *v, const struct chunk_id *id)
 {
-    return fs_cold_row(v, id).cold;
+    struct sealed s;
+    (void)fs_sealed(v, id, &s);
+    return s.cold;
 }
 
 bool chunk_is_sealed(struct fs_view *v, const struct chunk_id *id)
 {
-    struct rec_cold_chunk c;
-    return sealed_get(v, id, &c) == 0;
+    struct sealed s;
+    return fs_sealed(v, id, &s);
+}
+
+bool fs_sealed_has_garbage(struct fs_view *v, const struct sealed *s)
+{
+    struct slice value;
+    return s->garbage != 0 &&
+           row_get(v, key_of_u64(TABLE_DELETED, s->garbage - 1), &value) != -ERR_NO_ENTRY;
+}
+
+uint64_t sealed_part_bytes(const struct sealed *s)
+{
+    return s->stored_blocks != 0
+               ? (uint64_t)s->stored_blocks * BLOCK_SIZE
+               : (uint64_t)cold_part_bytes(&s->cold) * layout_copies(s->cold.layout);
 }
 
 bool sealed_any_of(struct fs_view *v, uint64_t inode)
@@ -107,12 +127,13 @@ int query_cold_list(struct query *q, const struct msg_cold_list *m)
     int status = row_seek(q->view, from, SHARD_PREFIX, &key, &value);
     for (; status == 0 && r.end; status = row_next(q->view, from, SHARD_PREFIX, &key, &value)) {
         struct chunk_id id = id_in(key, SHARD_PREFIX);
-        struct rec_cold_chunk c;
-        if (sealed_get(q->view, &id, &c) != 0) {
+        struct sealed s;
+        if (!fs_sealed(q->view, &id, &s)) {
             status = -ERR_CORRUPT;
             break;
         }
-        put_rec_cold_chunk(&list, &c);
+        put_rec_cold_chunk(
+            &list, &(struct rec_cold_chunk){.id = id, .cold = s.cold, .compresses = s.compresses});
         r.end = ++r.chunks.count < COLD_LIST_MAX;
     }
     r.chunks.raw = bytes_slice(&list);
@@ -138,56 +159,72 @@ struct fs_cold_totals fs_cold_totals(struct fs_view *v)
     return t;
 }
 
-void cold_totals_add(struct fs_cold_totals *sum, const struct cold *c, int by)
+void cold_totals_add(struct fs_cold_totals *sum, const struct sealed *s, int by)
 {
     uint64_t times = (uint64_t)(int64_t)by;
+    uint64_t data = s->data_blocks != 0 ? (uint64_t)s->data_blocks * BLOCK_SIZE : s->cold.length;
     sum->chunks += times;
-    sum->bytes += times * c->length;
-    sum->replica_bytes += times * c->length * layout_copies(c->warm_layout);
-    sum->part_bytes += times * cold_part_bytes(c) * layout_copies(c->layout);
+    sum->bytes += times * s->cold.length;
+    sum->replica_bytes += times * data * layout_copies(s->cold.warm_layout);
+    sum->part_bytes += times * sealed_part_bytes(s);
 }
 
 /* E20: a cold chunk keeps its table. */
-static void count(struct fs *fs, const struct cold *c, int by)
+static void count(struct fs *fs, const struct sealed *s, int by)
 {
     struct fs_cold_totals t = fs_cold_totals(&fs->writer);
     uint8_t row[4 * sizeof(uint64_t)];
-    cold_totals_add(&t, c, by);
+    cold_totals_add(&t, s, by);
     store_u64(row, t.chunks);
     store_u64(row + 8, t.bytes);
     store_u64(row + 16, t.replica_bytes);
     store_u64(row + 24, t.part_bytes);
     row_put(fs, key_of_table(TABLE_COLD_TOTALS), slice_of(row, sizeof row));
-    layout_count_garbage(fs, c->layout, by);
+    layout_count_garbage(fs, s->cold.layout, by);
 }
 
 /* ---- changing ---- */
 
-void chunk_seal(struct fs *fs, const struct chunk_id *id)
+static void unlist(struct fs *fs, const struct sealed *s)
 {
-    row_put(fs, key_of_sealed(id), slice_of("", 0));
+    if (s->cold.layout == 0)
+        return;
+    row_remove(fs, key_of_cold(s, fs->state.shard_count));
+    count(fs, s, -1);
 }
 
-void chunk_make_cold(struct fs *fs, const struct rec_cold_chunk *c)
+void sealed_put(struct fs *fs, const struct sealed *s)
 {
     struct bytes row = {0};
-    put_cold(&row, c->cold);
-    put_u8(&row, c->compresses);
-    row_put(fs, key_of_sealed(&c->id), bytes_slice(&row));
-    row_put(fs, key_of_cold(c, fs->state.shard_count), slice_of("", 0));
-    count(fs, &c->cold, 1);
+    struct sealed old;
+    bool has_tail = s->garbage != 0 || s->data_blocks != 0 || s->stored_blocks != 0;
+    (void)fs_sealed(&fs->writer, &s->id, &old);
+    unlist(fs, &old);
+    if (s->cold.layout != 0 || has_tail) {
+        put_cold(&row, s->cold);
+        put_u8(&row, s->compresses);
+    }
+    if (has_tail) {
+        put_u64(&row, s->garbage);
+        put_u64(&row, s->recoded_index);
+        put_u32(&row, s->data_blocks);
+        put_u32(&row, s->stored_blocks);
+    }
+    row_put(fs, key_of_sealed(&s->id), row.size > 0 ? bytes_slice(&row) : slice_of("", 0));
     bytes_release(&row);
+    if (s->cold.layout == 0)
+        return;
+    row_put(fs, key_of_cold(s, fs->state.shard_count), slice_of("", 0));
+    count(fs, s, 1);
+    shared_follow_cold(fs, s->id);
 }
 
 uint8_t chunk_forget_cold(struct fs *fs, const struct chunk_id *id)
 {
-    struct rec_cold_chunk c;
-    if (sealed_get(&fs->writer, id, &c) != 0)
+    struct sealed s;
+    if (!fs_sealed(&fs->writer, id, &s))
         return 0;
     row_remove(fs, key_of_sealed(id));
-    if (c.cold.layout == 0)
-        return 0;
-    row_remove(fs, key_of_cold(&c, fs->state.shard_count));
-    count(fs, &c.cold, -1);
-    return c.cold.layout;
+    unlist(fs, &s);
+    return s.cold.layout;
 }

@@ -189,7 +189,7 @@ static int follow_files(struct op *o, struct fs_found *chunks, size_t count,
     return status;
 }
 
-/* E11: each chunk that the state names is cold if the disks have it so. renew_files has frozen it.
+/* E11: each chunk that the state names is cold if the disks have it so. renew_files freezes it.
  * Its replicas are left to the inventories. */
 static int follow_cold(struct op *o, const struct fs_found_cold *found, size_t count)
 {
@@ -201,13 +201,11 @@ static int follow_cold(struct op *o, const struct fs_found_cold *found, size_t c
         for (size_t end = at + BATCH_INODES; at < count && at < end; at++) {
             if (fs_find_chunk(o->view, &found[at].id) != 0)
                 continue;
-            if (found[at].cold.layout != 0) {
-                (void)chunk_forget_cold(o->fs, &found[at].id);
-                chunk_make_cold(
-                    o->fs, &(struct rec_cold_chunk){.id = found[at].id, .cold = found[at].cold});
-            } else if (!chunk_is_sealed(o->view, &found[at].id)) {
-                chunk_seal(o->fs, &found[at].id);
-            }
+            struct sealed old;
+            bool is_sealed = fs_sealed(o->view, &found[at].id, &old);
+            if (!is_sealed || found[at].cold.layout != 0)
+                sealed_put(o->fs,
+                           &(struct sealed){found[at].id, found[at].cold, .garbage = old.garbage});
         }
         status = fs_commit_batch(o->fs);
     }
@@ -224,7 +222,7 @@ static bool is_silent(const struct fs *fs, const struct layout_set *silent, cons
     struct layout_set its = silent[ring_shard_of_chunk(id.inode, id.index, fs->table.shard_count)];
     TABLE_EACH(layout)
         if (layout_set_has(its, layout) &&
-            (layout == i->layout || (layout_is_cold(layout) && slot->length >= COLD_BYTES_MIN)))
+            (layout == i->layout || (layout_is_cold(layout) && i->size >= COLD_BYTES_MIN)))
             return true;
     return false;
 }
@@ -328,6 +326,8 @@ int fs_restore(struct fs *fs, struct shard_table *take_newest, const struct fs_s
     status = fs_commit_batch(fs);
     if (status == 0)
         status = sweep_all(&o);
+    if (status == 0) /* first, because a move leaves cold chunks; again below, for new ones */
+        status = follow_cold(&o, seen->cold, seen->cold_count);
     if (status == 0)
         status = follow_files(&o, seen->newer, seen->newer_count, ret);
     if (status == 0 && seen->silent)

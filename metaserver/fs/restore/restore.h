@@ -17,6 +17,7 @@ struct fs_found {
     bool is_newer : 1;         /* it was written after the backup */
     bool is_after_restore : 1; /* it was written after another restore, since the backup */
     bool is_draft : 1;         /* a copy that was never finished; it may be torn */
+    bool is_cold : 1;          /* `layout` is then only that of the replicas that it had */
     bool is_partial : 1;       /* it is cold, and fewer than k flawless parts are there */
     /* fs_keep_newer sets the rest. */
     bool is_in_backup : 1;  /* the backup names it */
@@ -42,8 +43,7 @@ struct fs_found_cold {
 struct fs_seen {
     struct fs_found *newer; /* all that fs_keep_newer has kept; fs_restore sorts them */
     size_t newer_count;
-    struct fs_found_cold
-        *cold; /* without those that the backup has as cold in a table that exists */
+    struct fs_found_cold *cold; /* without those that keep the code that the backup has */
     size_t cold_count;
     /* For each shard number, the layouts whose shard has a silent member. Or NULL. */
     struct layout_set *silent;

@@ -76,13 +76,19 @@ static bool is_slot_chunk(const struct fs_found *chunk, const struct inode *i,
                           const struct rec_chunk_slot *slot)
 {
     struct chunk_id id = slot_chunk(i->number, slot);
-    return chunk_id_equal(&chunk->id, &id) && chunk->layout == i->layout;
+    return chunk_id_equal(&chunk->id, &id) && (chunk->layout == i->layout || chunk->is_cold);
+}
+
+/* E27: a cold chunk needs no table of replicas, so it fits a file of any layout. */
+static bool fits_table(const struct fs_found *chunk, uint8_t layout)
+{
+    return chunk->layout == layout || (chunk->is_cold && !chunk->is_in_backup);
 }
 
 /* F7: a copy-on-write looks like a truncate and a rewrite. */
 static bool may_be_cow(const struct fs_found *chunk, const struct inode *i)
 {
-    return !chunk->is_in_backup && chunk->layout == i->layout &&
+    return !chunk->is_in_backup && fits_table(chunk, i->layout) &&
            chunk->id.generation >= i->chunk_generation;
 }
 
@@ -174,6 +180,8 @@ size_t restore_sort_newer(struct fs_view *v, struct fs_found *chunks, size_t cou
         if (view_fail(v, slot_in_backup(v, &chunks[n].id, &i, &slot)) != 0 || slot.origin == 0)
             continue;
         struct fs_found old = {.id = slot_chunk(i.number, &slot), .layout = i.layout};
+        struct cold cold = fs_chunk_cold(v, &old.id);
+        old.layout = cold.layout != 0 ? cold.warm_layout : old.layout;
         const struct fs_found *found = bsearch(&old, chunks, count, sizeof *chunks, by_chunk);
         chunks[n].has_old = found && !found->is_partial;
     }
@@ -191,7 +199,7 @@ static bool follow_move(struct op *o, struct inode *i, const struct fs_found *ch
         n = run_length(first, count - at, by_move);
         if (first->is_in_backup || !may_be_moved(first, i) || !replaces(i, first, n))
             continue;
-        chunks_replace(o, i, first->id.generation);
+        chunks_replace(o, i, first->id.generation, false);
         inode_set_layout(o->fs, i, first->layout);
         i->chunk_generation = first->id.generation + 1;
         i->data_version = o->index;
@@ -201,30 +209,56 @@ static bool follow_move(struct op *o, struct inode *i, const struct fs_found *ch
     return false;
 }
 
-/* The table that the file has now. Copy-on-write operations after a move leave no whole generation
- * there, but still a chunk for each slot. */
-static uint8_t present_table(const struct inode *i, const struct fs_found *chunks, size_t count)
+/* True if the file can be whole in this table, and some of the backup's chunks are missing. Each
+ * slot needs a chunk that fits, or must be cold: a move does not copy those. But if a cold chunk is
+ * gone and has successors, one of them must fit. `chunks` are sorted by slot. */
+static bool is_whole_in(struct fs_view *v, const struct inode *i, uint8_t layout,
+                        const struct fs_found *chunks, size_t count, uint32_t cold_count)
 {
-    struct fs_found *its = xcalloc(count + 1, sizeof *its);
+    bool is_needed = false;
+    uint64_t slots = cold_count;
+    for (size_t at = 0, n; at < count; at += n) {
+        struct rec_chunk_slot slot = {0};
+        bool has_fit = false;
+        n = run_length(chunks + at, count - at, by_slot);
+        for (size_t k = at; k < at + n; k++)
+            has_fit |= fits_table(&chunks[k], layout);
+        (void)chunk_get(v, i, chunks[at].id.index, &slot);
+        slot_find_cold(v, i, &slot);
+        if (!has_fit && !chunks[at].has_old)
+            return false;
+        slots += has_fit && slot.cold.layout == 0;
+        is_needed |= has_fit && !chunks[at].has_old;
+    }
+    return is_needed && slots == i->chunk_total;
+}
+
+/* The table that the file has now. Copy-on-write operations after a move leave no whole generation
+ * there, and nor does a move that has left cold chunks. */
+static uint8_t present_table(struct fs_view *v, const struct inode *i,
+                             const struct fs_found *chunks, size_t count)
+{
+    struct fs_found *sorted = xcalloc(count + 1, sizeof *sorted);
+    uint32_t cold_count = chunks_count_cold(v, i).count;
+    bool has_cold = cold_count > 0;
     uint8_t found = i->layout;
     struct layout_set tried = {0};
+    for (size_t n = 0; n < count; n++) {
+        sorted[n] = chunks[n];
+        has_cold |= chunks[n].is_cold;
+    }
+    qsort(sorted, count, sizeof *sorted, by_slot);
     layout_set_add(&tried, i->layout);
     for (const struct fs_found *next = chunks; next < chunks + count && found == i->layout;
          next++) {
-        size_t total = 0, slots = 0;
-        if (layout_set_has(tried, next->layout) || is_of_a_move(i, next->id.generation))
+        if (layout_set_has(tried, next->layout) || next->is_cold ||
+            (!has_cold && is_of_a_move(i, next->id.generation)))
             continue;
         layout_set_add(&tried, next->layout);
-        for (size_t n = 0; n < count; n++)
-            if (chunks[n].layout == next->layout)
-                its[total++] = chunks[n];
-        qsort(its, total, sizeof *its, by_slot);
-        for (size_t n = 0; n < total; n += run_length(its + n, total - n, by_slot))
-            its[slots++] = its[n];
-        if (replaces(i, its, slots))
+        if (is_whole_in(v, i, next->layout, sorted, count, cold_count))
             found = next->layout;
     }
-    free(its);
+    free(sorted);
     return found;
 }
 
@@ -243,12 +277,12 @@ static bool is_intact(const struct inode *i, const struct fs_found *chunks, size
 static bool follow_cow(struct op *o, struct inode *i, const struct fs_found *chunks, size_t count)
 {
     uint32_t highest = 0;
-    uint8_t layout = present_table(i, chunks, count);
+    uint8_t layout = present_table(o->view, i, chunks, count);
     struct rec_chunk_slot slot;
     if (layout == i->layout && is_intact(i, chunks, count))
         return false;
     for (const struct fs_found *chunk = chunks; chunk < chunks + count; chunk++) {
-        bool is_copy = layout == i->layout ? may_be_cow(chunk, i) : chunk->layout == layout;
+        bool is_copy = layout == i->layout ? may_be_cow(chunk, i) : fits_table(chunk, layout);
         bool is_abandoned =
             layout == i->layout && chunk->has_old && is_of_a_move(i, chunk->id.generation);
         if (!is_copy || is_abandoned || chunk_get(o->view, i, chunk->id.index, &slot) != 0 ||

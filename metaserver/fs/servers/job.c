@@ -102,7 +102,7 @@ static bool get_copies(struct wire_in *in, struct job_copies *c)
     if (!get_u64(in, &c->inode) || !get_u8(in, &request) || !get_u8(in, &kind) ||
         !get_u32(in, &c->uid) || !get_u64(in, &c->refused) || !get_u64(in, &c->lost) ||
         !get_str(in, &path) || path.size >= JOB_PATH_MAX || memchr(path.data, 0, path.size) ||
-        c->inode == 0 || kind >> 1 > GOAL_COOL_ALL)
+        c->inode == 0 || kind >> 1 > GOAL_RECONCILE)
         return false;
     c->request = (struct layout_request){request & 0xf, request >> 4};
     c->is_recursive = kind & 1;

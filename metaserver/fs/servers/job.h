@@ -61,7 +61,7 @@ static inline bool job_is_running(const struct job *j)
 
 static inline bool job_cools(const struct job *j)
 {
-    return j->of_copies.goal == GOAL_COOL || j->of_copies.goal == GOAL_COOL_ALL;
+    return j->of_copies.goal == GOAL_COOL || j->of_copies.goal == GOAL_RECONCILE;
 }
 
 /* The jobs as of the last applied entry, ascending numbers; held in memory like the shard table.

@@ -135,7 +135,8 @@ static int reply_start(struct op *o, uint32_t number, bool is_new)
 static int start_again(struct op *o, uint32_t number, uint64_t rate_max)
 {
     struct job *j = job_of(o->fs, number);
-    if (o->fs->state.level >= LEVEL_JOB_RATE && rate_max != 0 && rate_max != j->rate_max) {
+    bool is_named = rate_max != 0 || job_cools(j); /* a rule comes with all its options */
+    if (o->fs->state.level >= LEVEL_JOB_RATE && is_named && rate_max != j->rate_max) {
         j->rate_max = rate_max;
         job_put(o->fs, j);
     }

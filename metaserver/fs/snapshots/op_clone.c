@@ -49,6 +49,18 @@ static bool has_no_shared_chunks(struct op *o, const struct inode *i)
            cover_reader(o->view, h, cover_of(o->view, h, i)) == 0;
 }
 
+/* E3: a copy is void if the chunk has been encoded meanwhile. The copier may have found the
+ * replicas or the old parts deleted, and mistaken that for damage. The copy began at the file's
+ * data_version. */
+static bool has_same_source(struct op *o, const struct msg_meta_cow *m, const struct inode *i,
+                            const struct rec_chunk_slot *slot)
+{
+    struct chunk_id id = slot_chunk(i->number, slot);
+    struct sealed s;
+    (void)fs_sealed(o->view, &id, &s);
+    return s.cold.layout == 0 || (m->was_cold && s.recoded_index < i->data_version);
+}
+
 /* Each call raises the file's generation. So no two copiers write the same chunk, and a late
  * request finds that its copy is out of date (F1). */
 int op_meta_cow(struct op *o, const struct msg_meta_cow *m)
@@ -66,9 +78,7 @@ int op_meta_cow(struct op *o, const struct msg_meta_cow *m)
     bool has_slot = view_fail(o->view, chunk_get(o->view, &i, m->index, &slot)) == 0;
     bool is_current = m->generation == i.chunk_generation;
     slot_find_cold(o->view, &i, &slot);
-    /* A copy from replicas is void if the chunk has been erasure-coded meanwhile. The copier may
-     * have found the replicas deleted, and mistaken that for damage (E3). */
-    bool is_copied = m->is_copied && (slot.cold.layout == 0 || m->was_cold);
+    bool is_copied = m->is_copied && has_same_source(o, m, &i, &slot);
     bool is_cow_done = has_slot && slot_is_frozen(&i, &slot) && is_copied && is_current;
     if (is_cow_done)
         slot_replace(o, &i, &slot, m->generation);
@@ -140,6 +150,23 @@ static bool is_unflushed(struct op *o, uint64_t source, uint64_t snapshot)
     return unflushed_state_of(o->view, source) != UNFLUSHED_NONE;
 }
 
+/* E26: true if the clone would get a code that its own rule does not ask for. */
+static bool has_foreign_code(struct op *o, const struct inode *i, const struct clone *c)
+{
+    if (o->fs->state.level < LEVEL_POLICIES)
+        return false;
+    uint8_t code = 0;
+    for (const struct rec_chunk_slot *slot = c->slots; slot < c->slots + c->count; slot++) {
+        struct chunk_id id = slot_chunk(i->number, slot);
+        uint8_t its = fs_chunk_cold(o->view, &id).layout;
+        if (its != 0 && code == 0)
+            code = fs_cold_rule_of(o->view, i->number).layout;
+        if (its != 0 && its != code)
+            return true;
+    }
+    return false;
+}
+
 static int clone_check(struct op *o, const struct msg_meta_clone *m, struct inode *i,
                        struct clone *c)
 {
@@ -157,7 +184,7 @@ static int clone_check(struct op *o, const struct msg_meta_clone *m, struct inod
         return status;
     if (c->end <= m->offset || c->source.layout != i->layout ||
         export_of(c->source.number) != export_of(i->number) ||
-        is_unflushed(o, c->source.number, snapshot))
+        is_unflushed(o, c->source.number, snapshot) || has_foreign_code(o, i, c))
         return -ERR_NOT_SUPPORTED;
     return quota_admit(o, i->counted_in, (struct quota_amount){.bytes = c->end - m->offset});
 }

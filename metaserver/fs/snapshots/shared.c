@@ -21,7 +21,7 @@ static struct row_key key_of_shared(struct chunk_id id)
 int shared_unpack(struct slice value, struct shared *ret)
 {
     const uint8_t *p = value.data;
-    if (value.size != SHARED_SIZE || !layout_is_valid(p[36]))
+    if (value.size != SHARED_SIZE || !layout_is_table(p[36]))
         return -ERR_CORRUPT;
     *ret = (struct shared){.slots = load_u64(p),
                            .saved = load_u64(p + 8),
@@ -60,7 +60,8 @@ bool shared_or_behind_cutoff(struct fs_view *v, struct chunk_id id)
 
 uint64_t shared_held_bytes(const struct shared *z)
 {
-    return z->slots == 0 ? (uint64_t)z->blocks * BLOCK_SIZE * layout_copies(z->layout) : 0;
+    unsigned copies = layout_is_cold(z->layout) ? 1 : layout_copies(z->layout);
+    return z->slots == 0 ? (uint64_t)z->blocks * BLOCK_SIZE * copies : 0;
 }
 
 /* Adds the row to the totals (`by` is 1), or subtracts it (-1). It counts as a user of its shard
@@ -100,11 +101,30 @@ bool shared_any_of(struct fs_view *v, uint64_t inode)
     return row_first_of(v, TABLE_SHARED, inode, &key, &value) != -ERR_NO_ENTRY;
 }
 
+static void follow_cold(struct fs *fs, struct chunk_id id, struct shared *z)
+{
+    struct sealed s;
+    if (fs->state.level < LEVEL_POLICIES || !fs_sealed(&fs->writer, &id, &s) || s.cold.layout == 0)
+        return;
+    z->layout = s.cold.layout;
+    z->blocks = (uint32_t)blocks_of(sealed_part_bytes(&s));
+}
+
+void shared_follow_cold(struct fs *fs, struct chunk_id id)
+{
+    struct shared z;
+    if (fs->state.level < LEVEL_POLICIES || !get_and_uncount(fs, id, &z))
+        return;
+    follow_cold(fs, id, &z);
+    put_and_count(fs, id, &z);
+}
+
 void shared_add(struct fs *fs, struct chunk_id id, uint8_t layout, uint32_t blocks, uint64_t holder)
 {
     struct shared z = {
         .slots = 1, .since = fs->state.applied_index, .blocks = blocks, .layout = layout};
     (void)get_and_uncount(fs, id, &z);
+    follow_cold(fs, id, &z);
     z.slots += holder == 0;
     z.saved += holder != 0;
     z.holder = holder > z.holder ? holder : z.holder;

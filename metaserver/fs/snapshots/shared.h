@@ -11,8 +11,8 @@ struct shared {
     uint64_t saved;  /* rows of the history */
     uint64_t since;  /* a log index after its last write */
     uint64_t holder; /* the newest snapshot that reads one of the saved rows */
-    uint32_t blocks;
-    uint8_t layout;
+    uint32_t blocks; /* of one replica; with a cold layout, of all parts */
+    uint8_t layout;  /* of a cold chunk its code, unless the row is from before LEVEL_POLICIES */
 };
 
 int shared_unpack(struct slice value, struct shared *ret); /* -ERR_CORRUPT */
@@ -33,6 +33,8 @@ void shared_add(struct fs *fs, struct chunk_id id, uint8_t layout, uint32_t bloc
 /* Drops the reference of a slot of `inode`, or with 0 that of a saved row. After the last one the
  * chunk is garbage. */
 void shared_drop(struct fs *fs, struct chunk_id id, uint8_t layout, uint64_t inode);
+/* Makes the row of a cold chunk, if it has one, count in the table of its parts. */
+void shared_follow_cold(struct fs *fs, struct chunk_id id);
 /* This snapshot reads the chunk. It becomes the holder, unless a newer one is. */
 void shared_pass_on(struct fs *fs, struct chunk_id id, uint64_t snapshot);
 

@@ -83,9 +83,12 @@ rm "$M/lost/video" && purge_trash
 check "the loss goes with the file" wait_for 60 eval '! says ^LOST health'
 
 check "2+1" eval 'cool b 2+1 && is_cold b 2.1 && is_whole b'
-refuse "what is cold keeps its code, and the command says so" 6 'did not get this erasure code' "$cairn" storage set "$M/b" --cold 4+2 --after 0 --wait
+check "from there to 4+2" eval 'cool b 4+2 && is_cold b 4.2 && wait_for 30 has_files "$M/b/video" 6 && is_whole b'
+check "one option keeps the others" says 'cold rule 4.2, compressed;' storage set "$M/b" --compress --wait
+check "storage ls has the rules" says '^/b +2 +default +4.2, compressed +[0-9.]+ MiB' storage ls
+check "storage get -r says why the rest is not cold" says 'too small .[0-9]+ files' storage get -r "$M/b"
 mkdir -p "$M"/own/{none,ruled} && for name in none ruled; do cp "$work/files/video" "$M/own/$name"; done && sync "$M"/own/*/video
-check "directories with rules of their own" eval 'cool own/ruled 4+2 && cool own 4+2 && "$cairn" storage set "$M/own/none" --cold none'
+check "directories with rules of their own" eval 'cool own/ruled 4+2 && cool own 4+2 && "$cairn" storage set "$M/own/none" --cold none --force --wait'
 refuse "warm leaves one that would cool again" 6 '1 directory in it stays cold' "$cairn" storage warm "$M/own" --wait
 check "but no other" eval 'is_cold own/ruled 4.2 && ! says cold storage get "$M/own/none/video"'
 "$cairn" replicas set 3 "$M/own" > /dev/null

@@ -212,7 +212,7 @@ static bool set_disks(void)
     return true;
 }
 
-/* Mostly it cools all at once, beside the writers. What is cold in the other code stays so. */
+/* Usually it cools all at once, beside the writers. What is cold changes its code. */
 static bool cool(void)
 {
     uint8_t code = site.codes[site.codes[1] && world_one_in(2)];
@@ -222,7 +222,7 @@ static bool cool(void)
                   "storage set cairn:/%s/%s --cold %u+%u --cold-disks %s --after %s --force%s",
                   era.name, world_one_in(4) ? any_directory() : "", layout_needed(code),
                   layout_parity(code), disk_class_name(layout_class(code)),
-                  world_one_in(6) ? "1m" : "0", world_one_in(2) ? " --compress" : "");
+                  world_one_in(6) ? "1m" : "0", world_one_in(2) ? " --compress" : " --no-compress");
     return true;
 }
 

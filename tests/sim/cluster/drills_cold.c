@@ -69,10 +69,11 @@ static void cooling_while_a_read_waits(void)
     AWAIT(read.has_ended);
 }
 
-/* E10: a file, its snapshot, and a clone of that share a chunk. Only the clone has a rule. */
+/* E10: a file, its snapshot, and a clone of that share a chunk. Only the clone's job runs. */
 static void shared_chunks_cool(void)
 {
     make_directory("e");
+    insist(GOOD, "storage set cairn:/e --cold 4+2 --after 30d --wait");
     struct sample file = sample_put("e/f", 2 * MIB);
     insist(GOOD, "snapshot create cairn:/e s");
     world_sleep_us(10 * SECOND);
@@ -150,7 +151,7 @@ static void trash_beside_a_full_class(void)
 
 static void check_reserve(struct drive *drive, const struct disk_call *call)
 {
-    EXPECT(drive->number == 0 || disk_free_bytes(call->disk) + MIB / 2 >= call->disk->bytes / 20);
+    EXPECT(drive->number == 0 || disk_free_bytes(call->disk) + MIB / 2 >= call->disk->bytes / 40);
 }
 
 /* E19: the disks have room for few parts, so the job must wait for its own deletes. */
@@ -199,10 +200,10 @@ static void new_code_during_a_job(void)
         s[i] = put_numbered("d", i, 2 * MIB);
     insist(GOOD, "storage set cairn:/d --cold 4+2 --after 0 --force --bwlimit 100KiB");
     AWAIT(replicas_of(0).count < 2 * FILES);
-    EXPECT(
-        run_on(site.admin, HOUR, "cairn storage set cairn:/d --cold 2+2 --after 0 --force --wait")
-            .status == EXIT_PARTIAL);
-    AWAIT(replicas_of(0).count == 0);
+    EXPECT(run_on(site.admin, HOUR,
+                  "cairn storage set cairn:/d --cold 2+2 --after 0 --force --bwlimit 0 --wait")
+               .status == EXIT_GOOD);
+    AWAIT(replicas_of(0).count == 0 && parts_of(0).count == 4 * FILES);
     for (unsigned i = 0; i < FILES; i++)
         sample_check(&s[i]);
 }
@@ -212,17 +213,16 @@ static int rule_status(const char *options)
     return run_on(site.admin, HOUR, "cairn storage set cairn:/d --wait --cold %s", options).status;
 }
 
-/* A file has more replicas than its directory. Then rules come that its cold chunk does not follow.
- */
+/* A file has more replicas than its directory. Only a forced rule may make it less durable. */
 static void rules_that_leave_a_file(void)
 {
     struct sample s = sample_put("d/f", 2 * MIB);
     EXPECT(run_on(site.admin, HOUR, "cairn replicas set 3 cairn:/d/f --wait").status == EXIT_GOOD);
     EXPECT(rule_status("2+1 --after 0") == EXIT_PARTIAL && parts_of(s.inode).count == 0);
     EXPECT(rule_status("2+1 --after 0 --force") == EXIT_GOOD && parts_of(s.inode).count == 3);
-    EXPECT(rule_status("2+1 --after 1d") == EXIT_GOOD);
-    EXPECT(rule_status("2+1 --after 0 --compress") == EXIT_PARTIAL);
-    EXPECT(rule_status("4+2 --after 1d") == EXIT_PARTIAL);
+    EXPECT(rule_status("4+2") == EXIT_GOOD);
+    EXPECT(rule_status("2+1") == EXIT_PARTIAL);
+    AWAIT(parts_of(s.inode).count == PARTS);
     sample_check(&s);
 }
 

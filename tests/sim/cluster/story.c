@@ -3,6 +3,7 @@
 
 #include "tests/sim/cluster/last_act.h"
 #include "tests/sim/cluster/links.h"
+#include "tests/sim/cluster/policies.h"
 #include "tests/sim/cluster/rows.h"
 #include "tests/sim/cluster/verdict.h"
 #include "tests/sim/cluster/workload.h"
@@ -35,8 +36,10 @@ void story_storm(void *arg)
         if (n < eras && rows_play_one(disasters))
             continue;
         verdict_on_era();
-        if (n == eras)
+        if (n == eras) {
+            verdict_on_policies();
             last_act();
+        }
         verdict_clear_era();
     }
     if (world_one_in(4))

@@ -41,6 +41,7 @@ static bool may_stay(const char *line, bool is_restored)
         {"TRASH_SHORT", site.short_us != 0},             /* for an hour */
         {"BROKEN_PATH", true},                           /* for an hour */
         {"BACKUP_OLD", site.wall_jump_us != 0},
+        {"POLICY_UNMET", site.codes[0] != 0}, /* policies.c judges that */
         {"FEW_SHARDS", true},
         {"UNEVEN", true},
         {"FEW_METASERVERS", site.meta_count == 1},

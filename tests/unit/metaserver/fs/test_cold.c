@@ -133,6 +133,59 @@ static void a_copy_of_deleted_replicas_does_not_count(void)
     end();
 }
 
+/* E25: the parts may have been deleted since the tasks made them. */
+static void no_commit_beside_a_delete(void)
+{
+    struct sealed row;
+    begin();
+    CU_ASSERT_EQUAL(seal(inode().data_version), 0);
+    CU_ASSERT_EQUAL(APPLY(&m, cold_abort, id, CODE), 0);
+    CU_ASSERT_TRUE(fs_sealed(m.view, &id, &row) && garbage_count() == 1);
+    machine_check(&m);
+    CU_ASSERT_EQUAL(APPLY(&m, cold_commit, job, id, cold(), 0, shard()->epoch, row.garbage),
+                    -ERR_STALE);
+    struct rec_garbage_ref done = {.seq = row.garbage - 1};
+    CU_ASSERT_EQUAL(APPLY(&m, garbage_done, .rows = {.count = 1, .items = &done}), 0);
+    CU_ASSERT_EQUAL(commit(shard()->epoch), -ERR_STALE);
+    CU_ASSERT_EQUAL(APPLY(&m, cold_commit, job, id, cold(), 0, shard()->epoch, row.garbage), 0);
+    CU_ASSERT_EQUAL(APPLY(&m, cold_abort, id, CODE), 0); /* too late */
+    CU_ASSERT_EQUAL(garbage_count(), 1);                 /* the replicas */
+    end();
+}
+
+/* E3: the copier has read parts of a code that the chunk no longer has. */
+static void a_copy_of_another_code_does_not_count(void)
+{
+    begin_cold();
+    CU_ASSERT_EQUAL(APPLY(&m, meta_cow, ROOT, file), 0);
+    struct cold other = cold();
+    other.layout = layout_of_code(CLASS_DEFAULT, 2, 1);
+    CU_ASSERT_EQUAL(APPLY(&m, cold_seal, job, file, 0, 0, other.layout), 0);
+    CU_ASSERT_EQUAL(APPLY(&m, shards_form, .layout = other.layout), 0);
+    uint64_t epoch = shard_table_shard(fs_shard_table(m.fs), other.layout, shard_number())->epoch;
+    CU_ASSERT_EQUAL(APPLY(&m, cold_commit, job, id, other, 0, epoch), 0);
+    CU_ASSERT_EQUAL(APPLY(&m, meta_cow, ROOT, file, 0, inode().chunk_generation, 1, 0, 1), 0);
+    CU_ASSERT_EQUAL(inode().first.generation, id.generation);
+    end();
+}
+
+/* A writer has begun its own copy-on-write meanwhile. */
+static void a_writer_voids_the_leaders_copy(void)
+{
+    begin_cold();
+    for (unsigned has_writer = 2; has_writer-- > 0;) {
+        struct chunk_id copy = {file, 0, inode().chunk_generation + 1};
+        CU_ASSERT_EQUAL(APPLY(&m, chunk_copy_begin, job, file, 0, copy.generation), 0);
+        if (has_writer)
+            CU_ASSERT_EQUAL(APPLY(&m, meta_cow, ROOT, file), 0);
+        CU_ASSERT_EQUAL(APPLY(&m, chunk_copy_end, job, copy, file, inode().data_version),
+                        has_writer ? -ERR_FILE_OPEN : 0);
+        CU_ASSERT_EQUAL(APPLY(&m, chunk_copy_abort, copy, 1), 0);
+        CU_ASSERT_EQUAL(inode().first.generation, has_writer ? id.generation : copy.generation);
+    }
+    end();
+}
+
 static void nothing_cools_while_deletes_are_held(void)
 {
     begin();
@@ -175,9 +228,9 @@ static void clients_name_no_part(void)
                               .by = S("root"), .path = S("/")),
                         0);
     struct rec_chunk_slot slot = {.generation = 1, .length = LENGTH, .blocks = LENGTH / BLOCK_SIZE};
-    CU_ASSERT_TRUE(slot_may_cool(&slot));
+    CU_ASSERT_TRUE(slot_may_cool(&slot, LEVEL_POLICIES));
     slot.index = part_id(&(struct chunk_id){file, 0, 1}, CODE, 1).index;
-    CU_ASSERT_FALSE(slot_may_cool(&slot));
+    CU_ASSERT_FALSE(slot_may_cool(&slot, LEVEL_POLICIES));
     end();
 }
 
@@ -185,6 +238,9 @@ static void clients_name_no_part(void)
     T(only_unchanged_bytes_are_sealed)           \
     T(a_commit_needs_the_part_builders_in_sync)  \
     T(a_copy_of_deleted_replicas_does_not_count) \
+    T(no_commit_beside_a_delete)                 \
+    T(a_copy_of_another_code_does_not_count)     \
+    T(a_writer_voids_the_leaders_copy)           \
     T(nothing_cools_while_deletes_are_held)      \
     T(a_cold_chunk_keeps_its_table)              \
     T(clients_name_no_part)                      \

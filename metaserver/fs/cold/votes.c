@@ -1,0 +1,67 @@
+/* Counts the votes on shared chunks; see votes.h. */
+#include "metaserver/fs/cold/votes.h"
+
+#include "common/base/xalloc.h"
+
+#include "common/base/banned.h"
+
+enum { FORMS_MAX = 3 }; /* votes for further forms count as against all */
+enum { TURNS_MAX = 1024 };
+
+struct ballot {
+    uint64_t slots;
+    uint32_t abstained, counts[FORMS_MAX];
+    uint16_t forms[FORMS_MAX];
+};
+
+void votes_init(struct votes *v, uint64_t seed, const struct votes *before)
+{
+    map_init(&v->ballots, seed);
+    v->turns = before ? before->turns : 1;
+    v->turn = before ? before->turn + 1 : 0;
+    if (before && before->ballots.count >= VOTES_CHUNKS_MAX && v->turns < TURNS_MAX)
+        v->turns *= 2;
+    else if (before && before->ballots.count < VOTES_CHUNKS_MAX / 4 && v->turns > 1 &&
+             v->turn % v->turns == 0)
+        v->turns /= 2;
+}
+
+void votes_release(struct votes *v)
+{
+    map_release_and_free(&v->ballots);
+}
+
+void votes_add(struct votes *v, const struct chunk_id *id, uint64_t slots, uint16_t form)
+{
+    struct ballot *b = map_get_bytes(&v->ballots, slice_of(id, sizeof *id));
+    if (!b &&
+        (v->ballots.count >= VOTES_CHUNKS_MAX || (id->inode + id->index + v->turn) % v->turns != 0))
+        return;
+    if (!b) {
+        b = xcalloc(1, sizeof *b);
+        b->slots = slots;
+        (void)map_put_bytes(&v->ballots, slice_of(id, sizeof *id), b);
+    }
+    if (b->slots != slots)
+        b->slots = 0;
+    b->abstained += form == 0;
+    for (unsigned i = 0; form != 0 && i < FORMS_MAX; i++)
+        if (b->forms[i] == form || b->forms[i] == 0) {
+            b->forms[i] = form;
+            b->counts[i]++;
+            break;
+        }
+}
+
+struct vote_result votes_count(const struct votes *v, const struct chunk_id *id, uint16_t form)
+{
+    const struct ballot *b = map_get_bytes(&v->ballots, slice_of(id, sizeof *id));
+    struct vote_result r = {0};
+    if (!b)
+        return r;
+    r.slots = b->slots;
+    r.abstained = b->abstained;
+    for (unsigned i = 0; i < FORMS_MAX; i++)
+        r.in_favour += b->forms[i] == form ? b->counts[i] : 0;
+    return r;
+}

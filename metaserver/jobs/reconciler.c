@@ -1,0 +1,385 @@
+/* The reconciler; see reconciler.h. A *pass* scans all inodes over many ticks, while files change.
+ * So its results are only hints: a job judges each chunk again before each step, and whatever a
+ * pass has missed, the next one finds. That is also why a new leader needs nothing from the old
+ * one.
+ *
+ * Invariant: `found` is of one complete pass, and a feed is ready only together with the votes of
+ * its pass. */
+#include "metaserver/jobs/reconciler.h"
+
+#include <stdlib.h>
+
+#include "common/base/check.h"
+#include "common/base/log.h"
+#include "common/base/wall.h"
+#include "common/base/xalloc.h"
+#include "metaserver/jobs/layout_run.h"
+#include "metaserver/sessions/changes.h"
+#include "metaserver/targets/targets.h"
+
+#include "common/base/banned.h"
+
+enum {
+    PASS_LOOKS = 20000,    /* in one tick: a few ms of the loop */
+    EXAMINE_LOOKS = 20000, /* for one request */
+    FEED_FILES_MAX = 65536,
+    JOBS_STARTED_MAX = 4, /* at a time; the operator needs the other places */
+    SHORT_PERCENT = 85,   /* a class with a disk that is so full is short of space */
+    REST_MS = 3600000,    /* between two passes, and between two jobs of a rule */
+    REST_SHORT_MS = 2000, /* between passes while space is short, plus REST_TIMES the last one */
+    REST_TIMES = 4,
+    REST_FAILED_MS = 600000, /* while space is short, after a job that has achieved nothing */
+};
+
+/* The results of one pass. */
+struct findings {
+    struct map totals; /* directory of a rule -> struct policy_totals */
+    struct votes votes;
+};
+
+struct reconciler {
+    struct list feeds;
+    struct findings found, finding; /* of the last complete pass, and of the one under way */
+    bool is_wanted, is_scanning, has_passed;
+    uint64_t inode; /* where the pass continues */
+    uint32_t index; /* not 0: within that file */
+    bool is_in_file;
+    uint64_t begun_ms, ended_ms, took_ms;
+    uint64_t last_started; /* the rule of the last job, so that all rules take turns */
+};
+
+static void findings_init(struct findings *f, const struct votes *before)
+{
+    map_init(&f->totals, random_u64());
+    votes_init(&f->votes, random_u64(), before);
+}
+
+static void findings_release(struct findings *f)
+{
+    map_release_and_free(&f->totals);
+    votes_release(&f->votes);
+}
+
+struct reconciler *reconciler_create(void)
+{
+    struct reconciler *r = xcalloc(1, sizeof *r);
+    list_init(&r->feeds);
+    findings_init(&r->found, NULL);
+    findings_init(&r->finding, NULL);
+    return r;
+}
+
+void reconciler_start(struct reconciler *r)
+{
+    CHECK(list_empty(&r->feeds));
+    findings_release(&r->found);
+    findings_release(&r->finding);
+    r->is_wanted = true;
+    r->is_scanning = r->has_passed = false;
+}
+
+void reconciler_destroy(struct reconciler *take_reconciler)
+{
+    reconciler_start(take_reconciler);
+    free(take_reconciler);
+}
+
+void reconciler_fill(struct reconciler *r, struct feed *f)
+{
+    list_remove(&f->node);
+    list_append(&r->feeds, &f->node);
+    bytes_clear(&f->files);
+    f->state = FEED_WANTED;
+    f->has_more = false;
+    f->due = (struct rec_cold_total){0};
+    r->is_wanted = true;
+}
+
+void reconciler_leave(struct reconciler *r, struct feed *f)
+{
+    list_remove(&f->node);
+    bytes_release(&f->files);
+    r->is_wanted = true;
+}
+
+/* ---- the context ---- */
+
+static bool is_less_safe(void *arg, uint8_t to, uint8_t from)
+{
+    (void)arg;
+    return layout_copies(to) - layout_needed(to) < layout_copies(from) - layout_needed(from);
+}
+
+/* Returns true if any class is short. */
+static bool find_short_classes(const struct metaserver *m, bool ret_is_short[CLASS_COUNT])
+{
+    const struct shard_table *table = fs_shard_table(m->fs);
+    bool is_any = false;
+    for (const struct target *t = table->targets; t < table->targets + table->target_count; t++) {
+        const struct target_report *h = targets_report(m, t->id);
+        if (t->state == TARGET_UP && target_ring_weight(t) > 0 && h && h->has_figures &&
+            h->figures.bytes_used > h->figures.bytes_total / 100 * SHORT_PERCENT)
+            is_any = ret_is_short[t->disk_class] = true;
+    }
+    return is_any;
+}
+
+struct policy_context reconciler_context(struct metaserver *m, int64_t looks)
+{
+    struct policy_context c = {.fs = m->fs,
+                               .view = meta_view(m),
+                               .now_ns = wall_now_ns(),
+                               .votes = &m->layout_jobs->reconciler->found.votes,
+                               .is_less_safe = is_less_safe,
+                               .arg = m,
+                               .looks = looks};
+    (void)find_short_classes(m, c.is_short);
+    return c;
+}
+
+/* ---- starting jobs ---- */
+
+struct jobs_of_rule {
+    bool is_running;        /* any job for its directory, also a paused one */
+    const struct job *last; /* the last that has applied the rule, and has ended; or NULL */
+};
+
+static struct jobs_of_rule find_jobs(const struct metaserver *m, uint64_t dir)
+{
+    struct jobs_of_rule found = {false, NULL};
+    unsigned count;
+    const struct job *jobs = fs_jobs(m->fs, &count);
+    for (const struct job *j = jobs; j < jobs + count; j++) {
+        if (j->kind != JOB_COPIES || j->of_copies.inode != dir || j->of_copies.goal == GOAL_LAYOUT)
+            continue;
+        found.is_running = found.is_running || job_is_running(j);
+        found.last = job_is_running(j) ? found.last : j;
+    }
+    return found;
+}
+
+static bool has_rested(const struct job *last, bool is_short)
+{
+    if (!last)
+        return true;
+    bool has_failed = last->chunks_done == 0 && last->of_copies.refused + last->of_copies.lost > 0;
+    int64_t rest_ms = !is_short || last->state == JOB_CANCELLED ? REST_MS / 2
+                      : has_failed                              ? REST_FAILED_MS
+                                                                : 0;
+    int64_t rested_ms = (wall_now_ns() - last->ended_ns) / 1000000;
+    return rested_ms >= rest_ms || rested_ms < -REST_MS; /* the clock was set back */
+}
+
+static void start_job(struct metaserver *m, const struct fs_cold_rule *rule, uint64_t due_bytes)
+{
+    struct fs_quota named = {.dir = rule->dir};
+    (void)fs_quota_find_path(meta_view(m), &named, &(unsigned){0});
+    size_t size = strlen(named.path), cut = size >= JOB_PATH_MAX ? size - JOB_PATH_MAX + 1 : 0;
+    log_info("cooling.due", "dir=%llu bytes=%llu: a job applies the cold rule",
+             (unsigned long long)rule->dir, (unsigned long long)due_bytes);
+    changes_propose(m,
+                    MESSAGE(job_start, .kind = JOB_COPIES, .goal = GOAL_RECONCILE,
+                            .inode = rule->dir, .recursive = 1, .rate_max = rule->rate_max,
+                            .by = slice_str("the leader"), .path = slice_str(named.path + cut)),
+                    NULL, NULL);
+}
+
+static void start_jobs(struct metaserver *m, struct reconciler *r)
+{
+    bool is_short = find_short_classes(m, (bool[CLASS_COUNT]){false});
+    unsigned count, running = 0;
+    const struct job *jobs = fs_jobs(m->fs, &count);
+    for (const struct job *j = jobs; j < jobs + count; j++)
+        running += j->state == JOB_RUNNING && j->of_copies.goal == GOAL_RECONCILE;
+    uint64_t turn = r->last_started;
+    for (unsigned half = 0; half < 2; half++) {
+        struct fs_cold_rule rule = {.dir = half == 0 ? turn : 0};
+        while (running < JOBS_STARTED_MAX &&
+               fs_next_cold_rule(meta_view(m), rule.dir + 1, &rule) == 0 &&
+               (half == 0 || rule.dir <= turn)) {
+            const struct policy_totals *t = map_get(&r->found.totals, rule.dir);
+            struct jobs_of_rule its = find_jobs(m, rule.dir);
+            if (!t || t->by_state[COLD_DUE].chunks == 0 || its.is_running ||
+                !has_rested(its.last, is_short))
+                continue;
+            start_job(m, &rule, t->by_state[COLD_DUE].bytes);
+            r->last_started = rule.dir;
+            running++;
+        }
+    }
+}
+
+/* ---- a pass ---- */
+
+static void feed_add(struct feed *f, const struct verdict *v)
+{
+    if (f->state != FEED_FILLING || f->dir != v->rule.dir || v->inode < f->last ||
+        (v->inode == f->last && f->files.size == 0))
+        return;
+    f->due.chunks += v->state == COLD_DUE;
+    f->due.bytes += v->state == COLD_DUE ? v->length : 0;
+    if (v->inode == f->last)
+        return;
+    f->has_more = f->files.size == FEED_FILES_MAX * sizeof v->inode;
+    if (f->has_more)
+        return;
+    bytes_append(&f->files, &v->inode, sizeof v->inode);
+    f->last = v->inode;
+}
+
+static bool note(void *arg, const struct verdict *v)
+{
+    struct reconciler *r = arg;
+    if (v->has_vote)
+        votes_add(&r->finding.votes, &v->chunk.id, v->slots, v->vote);
+    if (v->rule.dir == 0)
+        return true;
+    struct policy_totals *t = map_get(&r->finding.totals, v->rule.dir);
+    if (!t) {
+        t = xcalloc(1, sizeof *t);
+        (void)map_put(&r->finding.totals, v->rule.dir, t);
+    }
+    policy_totals_add(t, v);
+    if (v->state >= COLD_DUE)
+        LIST_EACH_OF(struct feed, f, &r->feeds, node)
+            feed_add(f, v);
+    return true;
+}
+
+static void begin_pass(struct reconciler *r)
+{
+    r->is_scanning = true;
+    r->is_wanted = r->is_in_file = false;
+    r->inode = 0;
+    r->begun_ms = loop_now_ms();
+    LIST_EACH_OF(struct feed, f, &r->feeds, node)
+        f->state = f->state == FEED_WANTED ? FEED_FILLING : f->state;
+}
+
+/* True if the pass is complete. After an error of the store it tries again in the next tick. */
+static bool continue_pass(struct metaserver *m, struct reconciler *r)
+{
+    struct policy_context c = reconciler_context(m, PASS_LOOKS);
+    int status = fs_next_cold_rule(c.view, 0, &(struct fs_cold_rule){0});
+    while (status >= 0 && c.looks > 0) {
+        if (!r->is_in_file) {
+            status = policy_next_file(&c, &r->inode);
+            r->is_in_file = status == 1;
+            r->index = 0;
+        } else if (policy_visit(&c, r->inode, &r->index, note, r)) {
+            r->is_in_file = false;
+            r->inode++;
+        }
+    }
+    policy_context_release(&c);
+    return status == -ERR_NO_ENTRY;
+}
+
+static void end_pass(struct metaserver *m, struct reconciler *r)
+{
+    findings_release(&r->found);
+    r->found = r->finding;
+    findings_init(&r->finding, &r->found.votes);
+    r->is_scanning = false;
+    r->has_passed = true;
+    r->ended_ms = loop_now_ms();
+    r->took_ms = r->ended_ms - r->begun_ms;
+    LIST_EACH_OF(struct feed, f, &r->feeds, node)
+        f->state = f->state == FEED_FILLING ? FEED_READY : f->state;
+    log_debug("cooling.pass", "ms=%llu rules=%zu", (unsigned long long)r->took_ms,
+              r->found.totals.count);
+    if (!fs_config(m->fs, CONFIG_hold_deletes))
+        start_jobs(m, r);
+}
+
+static bool is_pass_due(const struct metaserver *m, const struct reconciler *r)
+{
+    uint64_t rested_ms = loop_now_ms() - r->ended_ms;
+    return r->is_wanted || rested_ms >= REST_MS ||
+           (rested_ms >= REST_SHORT_MS + REST_TIMES * r->took_ms &&
+            find_short_classes(m, (bool[CLASS_COUNT]){false}));
+}
+
+void reconciler_tick(struct metaserver *m)
+{
+    struct reconciler *r = m->layout_jobs->reconciler;
+    /* A verdict needs to know which classes are short. */
+    if (!r->is_scanning && is_pass_due(m, r) && !targets_first_unheard(m))
+        begin_pass(r);
+    if (r->is_scanning && continue_pass(m, r))
+        end_pass(m, r);
+}
+
+/* ---- reports ---- */
+
+void reconciler_report(struct metaserver *m, struct msg_status_r *status)
+{
+    struct fs_cold_totals cold = fs_cold_totals(meta_view(m));
+    status->cold_bytes = cold.bytes;
+    status->cold_replica_bytes = cold.replica_bytes;
+    status->cold_part_bytes = cold.part_bytes;
+    MAP_EACH(e, &m->layout_jobs->reconciler->found.totals) {
+        const struct policy_totals *t = e->value;
+        status->cold_due_bytes += t->by_state[COLD_DUE].bytes;
+        status->cold_stuck_bytes +=
+            t->by_state[COLD_SHARED].bytes + t->by_state[COLD_NO_SPACE].bytes;
+        if (t->overdue_bytes > 0 && !find_jobs(m, e->key).is_running)
+            status->cold_stuck_bytes += t->overdue_bytes;
+    }
+}
+
+static void answer(struct rpc_request *take_request, const struct policy_totals *t,
+                   struct msg_cold_report_r *reply)
+{
+    struct rec_cold_total list[COLD_STATES_END];
+    for (unsigned state = 0; t && state < COLD_STATES_END; state++)
+        if (t->by_state[state].chunks > 0)
+            list[reply->totals.count++] = t->by_state[state];
+    reply->totals.items = list;
+    rpc_answer(take_request, MESSAGE_OF(cold_report_r, reply));
+}
+
+void reconciler_on_report(struct metaserver *m, struct rpc_request *take_request)
+{
+    const struct reconciler *r = m->layout_jobs->reconciler;
+    struct msg_cold_report ask;
+    int status = decode_cold_report(take_request->body, &ask);
+    if (status != 0)
+        rpc_reply_error(take_request, status, NULL, NULL);
+    else
+        answer(take_request, map_get(&r->found.totals, ask.dir),
+               &(struct msg_cold_report_r){.age_ms = r->has_passed ? loop_now_ms() - r->ended_ms
+                                                                   : UINT64_MAX});
+}
+
+static bool add_to_totals(void *arg, const struct verdict *v)
+{
+    policy_totals_add(arg, v);
+    return true;
+}
+
+void reconciler_on_examine(struct metaserver *m, struct rpc_request *take_request)
+{
+    struct msg_cold_examine ask;
+    struct policy_totals totals = {0};
+    struct rec_inode_ref file;
+    int status = decode_cold_examine(take_request->body, &ask);
+    if (status == 0)
+        status = meta_refresh_view(m);
+    if (status != 0) {
+        rpc_reply_error(take_request, status, NULL, NULL);
+        return;
+    }
+    struct msg_cold_report_r reply = {.index = ask.index};
+    struct policy_context c = reconciler_context(m, EXAMINE_LOOKS);
+    while (c.looks > 0 && rec_inode_ref_next(&ask.files.raw, &file)) {
+        for (unsigned state = 0; reply.index > 0 && state < COLD_STATES_END; state++)
+            totals.last_inode[state] = file.inode; /* an earlier reply has counted the file */
+        if (!policy_visit(&c, file.inode, &reply.index, add_to_totals, &totals))
+            break;
+        reply.files_done++;
+        reply.index = 0;
+    }
+    policy_context_release(&c);
+    answer(take_request, &totals, &reply);
+}

@@ -1,0 +1,232 @@
+/* The drills of the reconciler: each file follows its own policy (docs/internals/cold.md,
+ * "Policies"). */
+#include "config.h"
+#include <stdio.h>
+#include <string.h>
+
+#include "tests/sim/cluster/disasters.h"
+#include "tests/sim/cluster/drill.h"
+#include "tests/sim/cluster/verdict.h"
+
+enum { PARTS = 6 };
+
+static int set(const char *directory, const char *options)
+{
+    int status =
+        run_on(site.admin, HOUR, "cairn storage set cairn:/%s --wait %s", directory, options)
+            .status;
+    world_sleep_us(10 * SECOND); /* for the deletes */
+    return status;
+}
+
+/* The bytes that `storage get -r` finds in this state. */
+static uint64_t bytes_in(const char *directory, const char *state)
+{
+    json_t *rows = ask("storage get -r cairn:/%s", directory), *one;
+    uint64_t bytes = 0;
+    size_t i;
+    json_array_foreach(json_object_get(json_array_get(rows, 0), "states"), i,
+                       one) if (strcmp(json_string_value(json_object_get(one, "state")), state) ==
+                                0) bytes = number_of(one, "bytes");
+    json_decref(rows);
+    return bytes;
+}
+
+static bool has(uint64_t inode, unsigned replicas, unsigned parts)
+{
+    return replicas_of(inode).count == replicas && parts_of(inode).count == parts;
+}
+
+static void cut(struct sample *s, uint64_t size)
+{
+    struct handle handle = sample_open(s, OPEN_WRITE);
+    must_call(CALL(truncate, .handle = handle, .offset = size));
+    EXPECT(sample_sync(handle) == 0);
+    sample_close(handle);
+    s->size = size;
+}
+
+/* Two chunks, of which the second has 100 bytes. */
+static struct sample put_with_tail(const char *path)
+{
+    struct sample s = sample_put(path, 2 * MIB);
+    sample_store(&s, CHUNK_SIZE, 100);
+    return s;
+}
+
+static void check_both_ends(const struct sample *s)
+{
+    struct handle handle = sample_open(s, OPEN_READ);
+    EXPECT(sample_read(s, handle, 0, 2 * MIB) == 0 && sample_read(s, handle, CHUNK_SIZE, 100) == 0);
+    sample_close(handle);
+}
+
+/* A file is as durable as its weakest chunk. */
+static void a_small_tail_cools(void)
+{
+    struct sample s = put_with_tail("d/f"), small = sample_put("d/small", MIB / 2);
+    cool_all();
+    EXPECT(has(s.inode, 0, 2 * PARTS) && has(small.inode, 2, 0));
+    EXPECT(bytes_in("d", "too small") == MIB / 2);
+    server_leaves(site.servers[1]);
+    check_both_ends(&s);
+}
+
+/* E25: to another code and back, beside a snapshot and a reader with an old chunk map. */
+static void codes_change_in_place(void)
+{
+    struct sample s = sample_put("d/f", 3 * MIB + 1);
+    EXPECT(set("d", "--cold 2+2 --after 0 --force") == EXIT_GOOD);
+    insist(GOOD, "snapshot create cairn:/d s");
+    struct sample snapped = sample_at(&s, "d/.snap/s/f");
+    struct handle old = sample_open(&s, OPEN_READ);
+    EXPECT(sample_read(&s, old, 0, BLOCK_SIZE) == 0);
+    EXPECT(set("d", "--cold 4+2 --force") == EXIT_GOOD && has(s.inode, 0, PARTS));
+    EXPECT(sample_read(&s, old, 3 * MIB, 1) == 0);
+    for (unsigned round = 0; round < 4; round++)
+        insist(GOOD, "storage set cairn:/d --cold %s --force --wait", round % 2 ? "4+2" : "2+2");
+    EXPECT(set("d", "--compress") == EXIT_GOOD && has(s.inode, 0, PARTS));
+    world_sleep_us(3 * HOUR); /* inventories */
+    EXPECT(has(s.inode, 0, PARTS) && bytes_in("d", "erasure-coded") == s.size);
+    sample_check(&snapped);
+    expect_sound();
+}
+
+/* E26: a clone in the archive gets a copy. Clones within it stay shared. */
+static void a_clone_leaves_its_source(void)
+{
+    make_directory("e");
+    struct sample source = sample_put("e/f", 2 * MIB), inside = sample_put("d/g", 2 * MIB);
+    world_sleep_us(MINUTE);
+    struct sample clone = sample_clone(&source, "d/f"), twin = sample_clone(&inside, "d/h");
+    cool_all();
+    EXPECT(has(source.inode, 2, 0) && has(clone.inode, 0, PARTS));
+    EXPECT(has(inside.inode, 0, PARTS) && has(twin.inode, 0, 0));
+
+    struct sample outside = sample_create("e/g", 0);
+    struct handle from = sample_open(&inside, OPEN_READ), to = sample_open(&outside, OPEN_WRITE);
+    EXPECT(mount_call(site.clients[0],
+                      CALL(clone, .handle = to, .source = from, .size = inside.size)) != 0);
+    sample_close(to);
+    sample_check(&source);
+    sample_check(&clone);
+    sample_check(&twin);
+    expect_sound();
+}
+
+static void many_clones_are_reported(void)
+{
+    make_directory("e");
+    struct sample source = sample_put("e/f", 2 * MIB);
+    world_sleep_us(MINUTE);
+    for (unsigned i = 0; i < 4; i++) {
+        char path[NAME_SIZE];
+        (void)snprintf(path, sizeof path, "d/f%u", i);
+        (void)sample_clone(&source, path);
+    }
+    EXPECT(set("d", "--cold 4+2 --after 0") == EXIT_PARTIAL && has(0, 2, 0));
+    EXPECT(bytes_in("d", "shared") == 8 * MIB && health_says("POLICY_UNMET"));
+    insist(GOOD, "rm cairn:/e/f"); /* the trash abstains */
+    EXPECT(set("d", "--cold 4+2") == EXIT_GOOD && has(0, 0, PARTS));
+    AWAIT(!health_says("POLICY_UNMET"));
+}
+
+/* No command follows the changes: the reconciler finds them. */
+static void links_and_renames(void)
+{
+    make_directory("e");
+    make_directory("n");
+    EXPECT(set("n", "--cold none --force") == EXIT_GOOD);
+    EXPECT(set("d", "--cold 4+2 --after 2h") == EXIT_GOOD);
+    struct sample linked = sample_put("e/f", 2 * MIB), kept = sample_put("n/g", 2 * MIB);
+    world_sleep_us(3 * HOUR);
+    must_call(CALL(link, .other = linked.inode, .inode = inode_of("d"), .name = "f"));
+    must_call(CALL(link, .other = kept.inode, .inode = inode_of("d"), .name = "g"));
+    world_sleep_us(HOUR + 5 * MINUTE); /* less than the age, so the link has not reset that */
+    EXPECT(has(linked.inode, 0, PARTS) && has(kept.inode, 2, 0));
+
+    must_call(CALL(rename, .inode = inode_of("d"), .name = "f", .other = inode_of("n"),
+                   .other_name = "f"));
+    world_sleep_us(HOUR + 5 * MINUTE);
+    EXPECT(has(linked.inode, 0, PARTS) && bytes_in("n", "more durable now") == 2 * MIB);
+    insist(GOOD, "rm cairn:/e/f");
+    world_sleep_us(HOUR + 5 * MINUTE);
+    EXPECT(has(linked.inode, 2, 0));
+    linked = sample_at(&linked, "n/f");
+    sample_check(&linked);
+    expect_sound();
+}
+
+static void a_cut_chunk_is_trimmed(void)
+{
+    struct sample s = sample_put("d/f", 8 * MIB);
+    cool_all();
+    cut(&s, MIB / 2);
+    cool_all();
+    EXPECT(has(s.inode, 2, 0));
+    sample_check(&s);
+    expect_sound();
+}
+
+/* The first chunk is cold, and the second warm. */
+static struct sample put_mixed(void)
+{
+    struct sample s = put_with_tail("d/f");
+    cool_all();
+    EXPECT(set("d", "--after 30d") == EXIT_GOOD);
+    sample_store(&s, CHUNK_SIZE, 100);
+    AWAIT(has(s.inode, 2, PARTS));
+    return s;
+}
+
+/* E27: the backup is from before the move. */
+static void a_move_leaves_cold_chunks(void)
+{
+    struct sample s = put_mixed();
+    EXPECT(take_backup());
+    EXPECT(set("d", "--replicas 3 -r") == EXIT_GOOD && has(s.inode, 3, PARTS));
+    check_both_ends(&s);
+    disaster_restore(era.backups);
+    verdict_heals(true);
+    check_both_ends(&s);
+}
+
+/* E27: since the backup, a chunk was written, has cooled, and the other was written after a move.
+ */
+static void restore_of_two_layouts(void)
+{
+    struct sample s = put_with_tail("d/f");
+    cool_all();
+    EXPECT(take_backup());
+    sample_store(&s, 0, 1);
+    cool_all();
+    EXPECT(set("d", "--after 30d") == EXIT_GOOD && set("d", "--replicas 3 -r") == EXIT_GOOD);
+    sample_store(&s, CHUNK_SIZE, 100);
+    AWAIT(has(s.inode, 3, PARTS));
+    disaster_restore(era.backups);
+    verdict_heals(true);
+    check_both_ends(&s);
+}
+
+/* E25: the backup's code is gone, although its table is not. */
+static void restore_after_a_new_code(void)
+{
+    make_directory("e");
+    struct sample s = sample_put("d/f", 2 * MIB), other = sample_put("e/f", 2 * MIB);
+    EXPECT(set("e", "--cold 4+2 --after 0") == EXIT_GOOD);
+    cool_all();
+    EXPECT(take_backup());
+    EXPECT(set("d", "--cold 2+2 --force") == EXIT_GOOD && has(s.inode, 0, 4));
+    disaster_restore(era.backups);
+    verdict_heals(true);
+    sample_check(&s);
+    sample_check(&other);
+}
+
+const struct drill policy_drills[] = {
+    DRILL(a_small_tail_cools, 3, 2, 2),        DRILL(codes_change_in_place, 3, 2, 2),
+    DRILL(a_clone_leaves_its_source, 3, 2, 2), DRILL(many_clones_are_reported, 3, 2, 2),
+    DRILL(links_and_renames, 3, 2, 2),         DRILL(a_cut_chunk_is_trimmed, 3, 2, 2),
+    DRILL(a_move_leaves_cold_chunks, 3, 2, 2), DRILL(restore_of_two_layouts, 3, 2, 2),
+    DRILL(restore_after_a_new_code, 3, 2, 2),  {NULL, NULL, {0}},
+};
