@@ -127,6 +127,9 @@ uint32_t status_fill_metas(struct metaserver *m, struct rec_meta_status ret[RAFT
                            uint64_t *ret_commit);
 /* Leader. Reply to status, and to meta_statfs. */
 void status_answer(struct metaserver *m, struct rpc_request *take_request);
+/* Sets the fields about fault tolerance, after cold_bytes. `r` borrows from `rows`. */
+void status_fill_tolerances(struct metaserver *m, struct rec_table_tolerance rows[TABLE_COUNT],
+                            struct msg_status_r *r);
 /* A new leader holds the request until it has heard the disks. status_tick then answers it, or
  * status_stop sends it to the next leader. */
 void status_statfs(struct metaserver *m, struct rpc_request *take_request);

@@ -13,7 +13,7 @@ sbin_PROGRAMS += %D%/cairn-metaserver
     %D%/schedule.c \
     %D%/server.c \
     %D%/state_hash.c \
-    %D%/status.c \
+    %D%/status.c %D%/status_tolerance.c \
     %D%/upgrade.c
 %C%_cairn_metaserver_LDADD = metaserver/backup/libbackup.a \
     metaserver/chunkservers/libchunkservers.a metaserver/jobs/libjobs.a metaserver/background/libbackground.a \

@@ -17,6 +17,7 @@
 #include "metaserver/background/garbage.h"
 #include "metaserver/backup/backup.h"
 #include "metaserver/chunkservers/chunkservers.h"
+#include "metaserver/cluster/tolerances.h"
 #include "metaserver/daemon.h"
 #include "metaserver/jobs/jobs.h"
 #include "metaserver/jobs/layout_job.h"
@@ -307,6 +308,7 @@ static int start(struct metaserver *m, struct err_text *why)
     m->schedules = schedules_create();
     exports_init(m);
     m->census = census_create();
+    m->tolerances = tolerances_create();
     m->planner = planner_create();
     jobs_init(m);
     m->layout_jobs = layout_job_create(m);
@@ -354,6 +356,7 @@ static void stop(struct metaserver *m, bool is_clean)
     shard_walk_release(&m->unflushed.walk);
     planner_destroy(m->planner);
     census_destroy(m->census);
+    tolerances_destroy(m->tolerances);
     jobs_release(m);
     layout_job_destroy(m);
     free(m->plan);

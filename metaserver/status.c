@@ -304,7 +304,7 @@ static void fill_classes(struct metaserver *m, const struct fs_status *counts,
     }
 }
 
-/* Adds the lists of metaservers and targets, and replies. */
+/* Adds the lists of metaservers, targets and tables, and replies. */
 static void answer_with_servers(struct metaserver *m, struct rpc_request *take_request,
                                 const struct msg_status_r *figures)
 {
@@ -313,7 +313,10 @@ static void answer_with_servers(struct metaserver *m, struct rpc_request *take_r
     struct rec_target_status *targets = xcalloc(t->target_count + 1, sizeof *targets);
     struct fs_place *places = xcalloc(t->target_count + 1, sizeof *places);
     struct slot_counts *slots = cluster_count_slots(m->census, t, fs_layouts_unused(m->fs));
+    struct rec_table_tolerance tolerances[TABLE_COUNT];
     struct msg_status_r r = *figures;
+    if (may_see_paths(m, take_request->remote))
+        status_fill_tolerances(m, tolerances, &r);
     r.metas =
         (struct wire_list){.count = status_fill_metas(m, metas, &r.commit_index), .items = metas};
     for (unsigned i = 0; i < t->target_count; i++) {
@@ -389,7 +392,6 @@ void status_answer(struct metaserver *m, struct rpc_request *take_request)
     schedules_report(m, tells_paths ? &texts : NULL, &r);
     if (tells_paths) {
         reconciler_report(m, &r);
-        r.cold_spare = r.cold_bytes > 0 ? summary.cold_spare : 0;
         exports_report(m, &r);
         visits_report(m, &r);
     }

@@ -121,6 +121,7 @@ noinst_LIBRARIES += %D%/libtools.a
     %D%/report/health_metas.c \
     %D%/report/health_quotas.c \
     %D%/report/health_snapshots.c \
+    %D%/report/tolerances.c %D%/report/tolerances.h \
     %D%/report/job_list.c \
     %D%/report/job_text.c %D%/report/job_text.h \
     %D%/report/job_wait.c %D%/report/job_wait.h \

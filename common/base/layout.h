@@ -49,12 +49,6 @@ static inline uint8_t layout_copies(unsigned layout)
     return (uint8_t)((layout & ((1u << LAYOUT_PARITY_SHIFT) - 1)) + layout_parity(layout));
 }
 
-/* True if the code survives the loss of fewer disks than so many replicas do. */
-static inline bool layout_is_less_safe(unsigned code, unsigned replicas)
-{
-    return layout_parity(code) + 1u < replicas;
-}
-
 /* How many slots a reader needs. */
 static inline uint8_t layout_needed(unsigned layout)
 {

@@ -63,6 +63,11 @@ uint64_t placement_room(const struct ring *r, unsigned copies, struct placement_
  * no domain that could be avoided. Ids that are not in the ring are left out. At most 16. */
 uint64_t placement_nearness(const struct ring *r, const uint32_t *ids, unsigned count);
 
+/* One of the best-spread shards: that with the most slots on one host. A cold view leaves the plan
+ * this choice. Returns how many targets it has found, which is `copies` (at most 16) unless fewer
+ * have weight. */
+unsigned placement_weakest(const struct ring *r, unsigned copies, uint32_t *ret_ids);
+
 struct placement_spread {
     unsigned hosts, racks, zones; /* in which a target has weight */
     bool too_few_hosts;           /* fewer hosts than copies: some copies must share a host */

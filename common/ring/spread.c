@@ -69,6 +69,36 @@ uint64_t placement_nearness(const struct ring *r, const uint32_t *ids, unsigned 
     return sum;
 }
 
+unsigned placement_weakest(const struct ring *r, unsigned copies, uint32_t *ret_ids)
+{
+    /* By host: its targets with weight. A chosen one outweighs all that are not. */
+    uint64_t *pull = xcalloc(r->host_count + 1, sizeof *pull);
+    uint32_t chosen[COPIES_LIMIT];
+    unsigned count = 0;
+    CHECK(copies <= COPIES_LIMIT);
+    for (uint32_t i = 0; i < r->member_count; i++)
+        pull[r->members[i].host] += r->members[i].has_points;
+    for (; count < copies; count++) {
+        uint64_t least = UINT64_MAX;
+        uint32_t best = NOBODY;
+        for (uint32_t i = 0; i < r->member_count; i++) {
+            uint64_t nearness = ring_nearness_to(r, i, chosen, count);
+            if (!r->members[i].has_points || nearness > least || ring_is_among(i, chosen, count) ||
+                (nearness == least && pull[r->members[i].host] <= pull[r->members[best].host]))
+                continue;
+            least = nearness;
+            best = i;
+        }
+        if (best == NOBODY)
+            break;
+        chosen[count] = best;
+        ret_ids[count] = r->members[best].id;
+        pull[r->members[best].host] += r->member_count;
+    }
+    free(pull);
+    return count;
+}
+
 /* ---- the report ---- */
 
 /* Counts the zones, racks and hosts that have a target with weight. */

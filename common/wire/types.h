@@ -351,14 +351,17 @@ enum job_reason {
 /* The checks before a job, with the meaning of `need` and `have`. SPACE: bytes to move, bytes free
  * on the other targets. SERVERS: copies wanted, servers that stay. COPIES: the same for one shard
  * table. FULLEST: the use of the fullest target afterwards and its limit, in thousandths.
- * LAST_COPY: shards whose only good copy is on the job's targets. */
+ * LAST_COPY: shards whose only good copy is on the job's targets. ZONES, RACKS, HOSTS: how many
+ * such domains must fail to make a table unavailable, before and afterwards. */
 enum job_check_kind {
     JOB_CHECK_SPACE = 1,
     JOB_CHECK_SERVERS,
     JOB_CHECK_COPIES,
     JOB_CHECK_ZONES,
     JOB_CHECK_FULLEST,
-    JOB_CHECK_LAST_COPY
+    JOB_CHECK_LAST_COPY,
+    JOB_CHECK_RACKS,
+    JOB_CHECK_HOSTS
 };
 enum target_state { TARGET_UP = 1, TARGET_DOWN, TARGET_OUT, TARGET_FAILED };
 /* A target's speed, as the leader has compared it with other targets. ASIDE: it was slow, and

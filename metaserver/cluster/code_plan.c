@@ -2,7 +2,6 @@
 #include "metaserver/cluster/code_plan.h"
 
 #include <stdlib.h>
-#include <string.h>
 
 #include "common/base/xalloc.h"
 #include "common/ring/placement.h"
@@ -12,21 +11,24 @@ enum { BETTER_PERCENT = 5 }; /* a smaller gain is not worth wider stripes */
 
 struct site {
     const struct shard_table *table;
+    struct tolerances *tolerances;
+    struct domains *domains;
     struct ring *ring;
     struct placement_disk *disks;
-    bool *counts; /* by the table's order of targets */
-    unsigned disk_count, server_count;
+    unsigned disk_count;
     uint64_t largest_bytes;
 };
 
-static void site_init(struct site *s, const struct cluster_view *view, unsigned disk_class)
+static void site_init(struct site *s, const struct cluster_view *view,
+                      struct tolerances *tolerances, unsigned disk_class)
 {
     const struct shard_table *t = view->table;
     uint32_t *weights = xcalloc(t->target_count + 1, sizeof *weights);
     uint64_t most = (UINT64_C(1) << 58) / (t->target_count + 1); /* for placement_room */
+    bool *counts = xcalloc(t->target_count + 1, sizeof *counts);
     *s = (struct site){.table = t,
-                       .disks = xcalloc(t->target_count + 1, sizeof *s->disks),
-                       .counts = xcalloc(t->target_count + 1, sizeof *s->counts)};
+                       .tolerances = tolerances,
+                       .disks = xcalloc(t->target_count + 1, sizeof *s->disks)};
     for (unsigned i = 0; i < t->target_count; i++) {
         const struct target *x = &t->targets[i];
         const struct target_view *v = plan_view_of(view, x->id);
@@ -35,16 +37,14 @@ static void site_init(struct site *s, const struct cluster_view *view, unsigned 
             continue;
         uint64_t bytes = v->figures.bytes_total - v->figures.bytes_reserve;
         bytes = bytes < most ? bytes : most;
-        bool is_new = true;
-        for (unsigned j = 0; j < i; j++)
-            is_new = is_new && !(s->counts[j] && strcmp(t->targets[j].host, x->host) == 0);
-        s->counts[i] = true;
-        s->server_count += is_new;
+        counts[i] = true;
         s->largest_bytes = bytes > s->largest_bytes ? bytes : s->largest_bytes;
         s->disks[s->disk_count++] = (struct placement_disk){.id = x->id, .free = bytes};
         weights[i] = RING_WEIGHT_MEAN / RING_POINTS_PER_WEIGHT + 1; /* only its domains matter */
     }
     s->ring = shard_table_ring(t, disk_class, weights);
+    s->domains = domains_create(t, counts);
+    free(counts);
     free(weights);
 }
 
@@ -57,37 +57,58 @@ static uint64_t capacity_of(const struct site *s, uint8_t layout)
     return bytes * layout_needed(layout);
 }
 
-static bool survives_a_server(const struct site *s, uint8_t layout)
+/* A new table is formed on the disks that are up. */
+static struct tolerance tolerance_of(const struct site *s, uint8_t layout)
 {
-    return shard_table_cold_places(s->table, layout, s->counts) == layout_copies(layout);
+    return s->table->shards[layout] ? tolerance_placed(s->tolerances, s->table, layout)
+                                    : tolerance_planned(s->domains, layout);
 }
 
-struct msg_code_plan_r code_plan_make(const struct cluster_view *view, uint8_t layout,
-                                      unsigned copies)
+/* The same parity first: a code with less is no better, unless this one is not safe enough. */
+static void find_better(const struct site *s, uint8_t layout, struct tolerance wanted,
+                        struct msg_code_plan_r *r)
 {
-    struct site s;
-    site_init(&s, view, layout_class(layout));
-    struct msg_code_plan_r r = {.servers = s.server_count,
-                                .disks = s.disk_count,
-                                .largest_disk_bytes = s.largest_bytes,
-                                .survives_server = survives_a_server(&s, layout),
-                                .capacity = capacity_of(&s, layout),
-                                .replica_capacity =
-                                    capacity_of(&s, layout_of(layout_class(layout), copies))};
-    uint64_t best = r.survives_server ? r.capacity : 0;
-    /* The same parity first: a code with less is no better, unless this one does not fit. */
+    uint64_t best = tolerance_is_below(tolerance_unpack(r->tolerance), wanted) ? 0 : r->capacity;
     for (unsigned m = layout_parity(layout); m >= 1 && (best == 0 || m == layout_parity(layout));
          m--)
         for (unsigned k = DATA_PARTS_MIN; k <= DATA_PARTS_MAX; k++) {
             uint8_t other = layout_of_code(layout_class(layout), k, m);
-            uint64_t its = survives_a_server(&s, other) ? capacity_of(&s, other) : 0;
+            uint64_t its =
+                tolerance_is_below(tolerance_of(s, other), wanted) ? 0 : capacity_of(s, other);
             if (its <= best + best / 100 * BETTER_PERCENT)
                 continue;
-            best = r.better_capacity = its;
-            r.better_layout = other;
+            best = r->better_capacity = its;
+            r->better_layout = other;
         }
+}
+
+struct msg_code_plan_r code_plan_make(const struct cluster_view *view,
+                                      struct tolerances *tolerances,
+                                      const struct msg_code_plan *ask)
+{
+    struct site s;
+    uint8_t disk_class = layout_class(ask->layout), beside = layout_of(disk_class, ask->copies);
+    site_init(&s, view, tolerances, disk_class);
+    struct tolerance its = tolerance_of(&s, ask->layout), present = {{0}};
+    struct tolerance replicas =
+        tolerance_promised(tolerances, s.table, ask->warm_layout ? ask->warm_layout : beside);
+    if (ask->present_layout != 0 && ask->present_layout != ask->layout)
+        present = tolerance_promised(tolerances, s.table, ask->present_layout);
+    struct msg_code_plan_r r = {.servers = domains_count(s.domains, disk_class, DOMAIN_SERVER),
+                                .racks = domains_count(s.domains, disk_class, DOMAIN_RACK),
+                                .zones = domains_count(s.domains, disk_class, DOMAIN_ZONE),
+                                .disks = s.disk_count,
+                                .largest_disk_bytes = s.largest_bytes,
+                                .survives_server = its.of[DOMAIN_SERVER] > 0,
+                                .tolerance = tolerance_pack(its),
+                                .replica_tolerance = tolerance_pack(replicas),
+                                .present_tolerance = tolerance_pack(present),
+                                .capacity = capacity_of(&s, ask->layout),
+                                .replica_capacity = capacity_of(&s, beside)};
+    find_better(&s, ask->layout,
+                tolerance_max(tolerance_max(replicas, present), TOLERANCE_OF_A_SERVER), &r);
     ring_destroy(s.ring);
+    domains_destroy(s.domains);
     free(s.disks);
-    free(s.counts);
     return r;
 }

@@ -4,10 +4,13 @@
 #define CAIRN_METASERVER_CLUSTER_CODE_PLAN_H
 
 #include "metaserver/cluster/plan.h"
+#include "metaserver/cluster/tolerances.h"
 
-/* Judges the cold `layout`, and compares it with so many `copies` on the same disks. Counts the
- * targets that are up, stay, and have reported their size. Builds a ring. */
-struct msg_code_plan_r code_plan_make(const struct cluster_view *view, uint8_t layout,
-                                      unsigned copies);
+/* Judges the code, and compares it with the replicas and the present code. The layouts of `ask`
+ * must be valid. Counts the targets that are up, stay, and have reported their size. Builds a ring.
+ */
+struct msg_code_plan_r code_plan_make(const struct cluster_view *view,
+                                      struct tolerances *tolerances,
+                                      const struct msg_code_plan *ask);
 
 #endif

@@ -9,13 +9,13 @@
 #include "common/ring/placement.h"
 #include "metaserver/cluster/cluster_ring.h"
 #include "metaserver/cluster/plan_private.h"
+#include "metaserver/cluster/tolerances.h"
 #include "common/base/banned.h"
 
 /* One target, in the order of the table. */
 struct place {
     const struct target *target;
     const struct target_view *seen; /* NULL: not heard */
-    char zone[PLACEMENT_NAME_MAX];  /* "" = not told */
     bool leaves;
     bool leaves_too; /* by another drain: its slots take space first */
     bool receives;   /* up, active, and it stays */
@@ -106,10 +106,7 @@ static void describe(const struct drain *d, const struct target *t, const uint32
     const struct target_view *seen = plan_view_of(d->view, t->id);
     bool has_weight = target_ring_weight(t) > 0, is_up = t->state == TARGET_UP;
     bool returns = t->admin == TARGET_MAINTENANCE && t->state == TARGET_DOWN;
-    struct placement_domain domain;
     *ret = (struct place){.target = t, .seen = seen && seen->has_figures && is_up ? seen : NULL};
-    if (placement_domain_parse(t->host, &domain) == 0)
-        memcpy(ret->zone, domain.zone, sizeof domain.zone);
     for (unsigned i = 0; i < target_count; i++)
         ret->leaves = ret->leaves || targets[i] == t->id;
     ret->leaves_too = !ret->leaves && t->admin == TARGET_DRAINING;
@@ -307,12 +304,19 @@ static unsigned count_hosts(const struct drain *d, bool afterwards)
     return count;
 }
 
-/* The parts that the targets can hold with at most m on a host. */
-static unsigned count_places(const struct drain *d, unsigned layout, bool afterwards)
+/* By the table's order of targets. The caller frees it. */
+static bool *list_counted(const struct drain *d, bool afterwards)
 {
     bool *is_counted = xcalloc(d->table->target_count + 1, sizeof *is_counted);
     for (unsigned i = 0; i < d->table->target_count; i++)
         is_counted[i] = counts(&d->places[i], afterwards);
+    return is_counted;
+}
+
+/* The parts that the targets can hold with at most m on a host. */
+static unsigned count_places(const struct drain *d, unsigned layout, bool afterwards)
+{
+    bool *is_counted = list_counted(d, afterwards);
     unsigned places = shard_table_cold_places(d->table, layout, is_counted);
     free(is_counted);
     return places;
@@ -379,29 +383,49 @@ static void check_servers(const struct drain *d, unsigned layout_of_new, struct 
                 (uint8_t)layout;
 }
 
-static unsigned count_zones(const struct drain *d, bool afterwards)
+static struct domains *create_domains(const struct drain *d, bool afterwards)
 {
-    unsigned count = 0;
-    for (unsigned i = 0; i < d->table->target_count; i++) {
-        const struct place *p = &d->places[i];
-        bool is_new = counts(p, afterwards) && p->zone[0];
-        for (unsigned j = 0; j < i && is_new; j++)
-            is_new = !counts(&d->places[j], afterwards) || strcmp(d->places[j].zone, p->zone) != 0;
-        count += is_new;
-    }
-    return count;
+    bool *is_counted = list_counted(d, afterwards);
+    struct domains *domains = domains_create(d->table, is_counted);
+    free(is_counted);
+    return domains;
 }
 
-/* Copies of one shard can be in so many zones as there are copies at most. */
-static void check_zones(const struct drain *d, unsigned layout_of_new, struct drain_plan *plan)
+/* Keeps the table that loses most; of equal ones, the one that survives most. */
+static void note_worst(struct rec_job_check *worst, uint8_t layout, int before, int after)
 {
-    unsigned before = count_zones(d, false),
-             most = layout_class(layout_of_new) == d->disk_class ? layout_copies(layout_of_new) : 0;
-    LAYOUT_EACH_OF(d->disk_class, layout)
-        if (plan_counts_table(d->view, layout) && layout_copies(layout) > most)
-            most = layout_copies(layout);
-    if (before > 0)
-        (void)check(plan, JOB_CHECK_ZONES, before < most ? before : most, count_zones(d, true));
+    uint64_t need = before < 0 ? 0 : before + 1u, have = after < 0 ? 0 : after + 1u;
+    if (need + worst->have > worst->need + have ||
+        (need + worst->have == worst->need + have && need > worst->need))
+        *worst = (struct rec_job_check){.need = need, .have = have, .layout = layout};
+}
+
+/* No table may survive less than before. A lack of servers has failed another check already. */
+static void check_tolerance(const struct drain *d, unsigned layout_of_new, struct drain_plan *plan)
+{
+    static const enum job_check_kind checks[DOMAIN_KINDS] = {[DOMAIN_SERVER] = JOB_CHECK_HOSTS,
+                                                             [DOMAIN_RACK] = JOB_CHECK_RACKS,
+                                                             [DOMAIN_ZONE] = JOB_CHECK_ZONES};
+    struct domains *before = create_domains(d, false), *after = create_domains(d, true);
+    struct rec_job_check worst[DOMAIN_KINDS] = {{0}};
+    unsigned racks = domains_count(before, d->disk_class, DOMAIN_RACK),
+             zones = domains_count(before, d->disk_class, DOMAIN_ZONE);
+    TABLE_EACH_OF(d->disk_class, layout) {
+        if (layout != layout_of_new && !needs_servers(d, layout))
+            continue;
+        struct tolerance had = tolerance_planned(before, layout),
+                         has = tolerance_planned(after, layout);
+        for (enum domain_kind kind = DOMAIN_SERVER; kind < DOMAIN_KINDS; kind++)
+            if (kind != DOMAIN_SERVER ||
+                (has.of[kind] < had.of[kind] && servers_for(d, layout) >= layout_copies(layout)))
+                note_worst(&worst[kind], layout, had.of[kind], has.of[kind]);
+    }
+    for (enum domain_kind kind = DOMAIN_SERVER; kind < DOMAIN_KINDS; kind++)
+        if (worst[kind].need > 0 && domain_kind_matters(kind, racks, zones))
+            check(plan, checks[kind], worst[kind].need, worst[kind].have)->layout =
+                worst[kind].layout;
+    domains_destroy(before);
+    domains_destroy(after);
 }
 
 static uint64_t per_mille(uint64_t part, uint64_t whole)
@@ -486,7 +510,7 @@ void drain_plan_make(const struct cluster_view *view, const uint32_t *targets,
         d.ring = cluster_ring_create(view->table, i, targets, target_count);
         check_space(&d, ret_plan->load.bytes - bytes_before, ret_plan);
         check_servers(&d, layout, ret_plan);
-        check_zones(&d, layout, ret_plan);
+        check_tolerance(&d, layout, ret_plan);
         check_fullest(&d, ret_plan);
         check_last_copy(&d, ret_plan);
         drain_release(&d);

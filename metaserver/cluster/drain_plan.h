@@ -6,7 +6,7 @@
 
 #include "metaserver/cluster/plan.h"
 
-enum { DRAIN_CHECKS_MAX = CLASS_COUNT * (COPIES_MAX + CODE_COUNT + 5) };
+enum { DRAIN_CHECKS_MAX = CLASS_COUNT * (COPIES_MAX + CODE_COUNT + 7) };
 
 /* The data that has yet to leave the drained targets. A moving slot counts until it is gone. A slot
  * that was reassigned because its target died counts until the new target has its data. */
@@ -38,7 +38,10 @@ struct drain_plan {
  * SERVERS    only in the class of new files: their copies; servers that stay. Hosts; targets where
  *            hosts are too few for the copies already today.
  * COPIES     the same for each table that is formed and used, which all have to be moved.
- * ZONES      only when zones are told: zones over which copies spread today, and afterwards.
+ * ZONES      only with several zones: how many must fail to make a table unavailable, which is its
+ *            fault tolerance plus one; the same afterwards. `layout`: the table that loses most.
+ * RACKS      the same, only with more racks than zones.
+ * HOSTS      the same, only if it fails and SERVERS and COPIES do not.
  * FULLEST    thousandths used of the fullest receiver (or of the fullest that stays) afterwards;
  *            how much it may be: 950, or what it is today.
  * LAST_COPY  shards whose in-sync copies are all on these targets while none of them is up: nothing

@@ -18,5 +18,6 @@ noinst_LIBRARIES += %D%/libcluster.a
     %D%/replace.c \
     %D%/room.c %D%/room.h \
     %D%/summary.c %D%/summary.h \
+    %D%/tolerances.c %D%/tolerances.h \
     %D%/trash_plan.c %D%/trash_plan.h \
     %D%/trash_round.c %D%/trash_round.h

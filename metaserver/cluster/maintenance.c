@@ -6,6 +6,7 @@
 
 #include "common/base/xalloc.h"
 #include "metaserver/cluster/plan_private.h"
+#include "metaserver/cluster/tolerances.h"
 #include "common/base/banned.h"
 
 enum {
@@ -16,6 +17,7 @@ enum {
 struct check {
     const struct maintenance_request *request;
     const struct shard_table *table;
+    struct domains *domains;
     bool *is_named;   /* by the table's order of targets */
     bool *is_resting; /* the same: its server is in maintenance */
 };
@@ -48,6 +50,7 @@ static void check_shard(const struct check *c, unsigned layout, uint32_t number,
 {
     const struct shard *s = &c->table->shards[layout][number];
     const struct target *other = NULL;
+    uint32_t holders[SLOTS_MAX + 1];
     unsigned staying = 0, unnamed = 0;
     bool loses = false;
     for (unsigned i = 0; s->epoch > 0 && i <= layout_copies(layout); i++) {
@@ -55,11 +58,12 @@ static void check_shard(const struct check *c, unsigned layout, uint32_t number,
         if (!shard_has_in_sync(s, layout, member))
             continue;
         size_t at = index_of(c, member);
-        staying += stays(c, at);
+        if (stays(c, at))
+            holders[staying++] = member;
         loses = loses || (c->is_named[at] && c->table->targets[at].state == TARGET_UP);
     }
-    if (!loses || staying >= layout_needed(layout)) /* E14 */
-        return;
+    if (!loses || tolerance_of_shard(c->domains, layout, holders, staying).of[DOMAIN_DISK] >= 0)
+        return; /* E14 */
     for (unsigned i = 0; i < layout_copies(layout); i++) {
         size_t at = index_of(c, s->slot[i].target);
         bool is_there = stays(c, at) && s->slot[i].state == SLOT_INSYNC;
@@ -259,9 +263,11 @@ int maintenance_check(const struct maintenance_request *request, struct err_text
         c.is_resting[i] = c.table->targets[i].admin == TARGET_MAINTENANCE;
     add_draining(c.table, c.is_named);
     add_draining(c.table, c.is_resting);
+    c.domains = domains_create(c.table, NULL);
     int status = check_shards(&c, why);
     if (status == 0)
         status = check_metas(&c, why);
+    domains_destroy(c.domains);
     free(c.is_named);
     free(c.is_resting);
     return status;

@@ -15,6 +15,7 @@
 #include <string.h>
 
 #include "metaserver/cluster/balance.h"
+#include "metaserver/cluster/tolerances.h"
 
 #include "common/base/check.h"
 #include "common/base/xalloc.h"
@@ -299,7 +300,21 @@ static void plan_unform(const struct planning *p)
     }
 }
 
-/* A cold table is formed with more than m parts on a host only if no further target may return. */
+/* True if a table on the targets that are well survives a server, and also a rack or a zone if one
+ * on all targets would. */
+static bool is_apart(const struct shard_table *table, unsigned layout, const bool *is_well)
+{
+    struct domains *all = domains_create(table, NULL), *well = domains_create(table, is_well);
+    struct tolerance wanted =
+        tolerance_min(tolerance_planned(all, layout), (struct tolerance){{1, 1, 1, 1}});
+    bool is_enough = !tolerance_is_below(tolerance_planned(well, layout),
+                                         tolerance_max(wanted, TOLERANCE_OF_A_SERVER));
+    domains_destroy(all);
+    domains_destroy(well);
+    return is_enough;
+}
+
+/* A cold table is formed with its parts too near only if no further target may return. */
 static bool may_form_cold(const struct planning *p, unsigned layout)
 {
     const struct shard_table *table = p->view->table;
@@ -312,9 +327,9 @@ static bool may_form_cold(const struct planning *p, unsigned layout)
         is_well[i] = p->standings[i].standing == STANDING_WELL;
         are_all_well = are_all_well && is_well[i];
     }
-    bool is_apart = shard_table_cold_places(table, layout, is_well) == layout_copies(layout);
+    bool may_form = are_all_well || is_apart(table, layout, is_well);
     free(is_well);
-    return is_apart || are_all_well;
+    return may_form;
 }
 
 static void plan_form(const struct planning *p)

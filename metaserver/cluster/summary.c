@@ -12,16 +12,19 @@ static bool is_good(enum slot_state state)
     return state == SLOT_INSYNC || state == SLOT_LEAVING;
 }
 
-/* How many copies are in sync and up. A target that has just returned still has its parts. */
+bool cluster_slot_is_good(const struct shard_table *table, unsigned layout, const struct slot *slot)
+{
+    const struct target *t = shard_table_target(table, slot->target);
+    CHECK(t != NULL);
+    bool has_parts = layout_is_cold(layout) && slot->held_epoch != 0;
+    return (has_parts || is_good(slot->state)) && t->state == TARGET_UP;
+}
+
 static unsigned good_copies(const struct shard_table *table, unsigned layout, const struct shard *s)
 {
     unsigned good = 0;
-    for (unsigned i = 0; i < layout_copies(layout); i++) {
-        const struct target *t = shard_table_target(table, s->slot[i].target);
-        CHECK(t != NULL);
-        bool has_parts = layout_is_cold(layout) && s->slot[i].held_epoch != 0;
-        good += (has_parts || is_good(s->slot[i].state)) && t->state == TARGET_UP;
-    }
+    for (unsigned i = 0; i < layout_copies(layout); i++)
+        good += cluster_slot_is_good(table, layout, &s->slot[i]);
     return good;
 }
 
@@ -43,14 +46,12 @@ static void count_shard(const struct shard_table *table, unsigned layout, const 
     summary->under += good >= needed && !is_full;
     summary->last_copy += good == needed && layout_copies(layout) > 1 && !shard_proof(s).went_back;
     summary->unavailable += good < needed;
-    if (layout_is_cold(layout) && (int)(good - needed) < summary->cold_spare)
-        summary->cold_spare = (int)(good - needed);
 }
 
 struct cluster_summary cluster_summarize(struct census *census, const struct shard_table *table,
                                          struct layout_set unused)
 {
-    struct cluster_summary summary = {.cold_spare = PARITY_MAX};
+    struct cluster_summary summary = {0};
     census_update(census, table);
     TABLE_EACH(layout) {
         if (layout_set_has(unused, layout))
@@ -58,8 +59,6 @@ struct cluster_summary cluster_summarize(struct census *census, const struct sha
         uint32_t calm = census_calm_shards(census, layout);
         summary.shards += calm;
         summary.full += calm;
-        if (calm > 0 && layout_is_cold(layout) && (int)layout_parity(layout) < summary.cold_spare)
-            summary.cold_spare = (int)layout_parity(layout);
         CENSUS_EACH_BUSY(i, census, layout)
             count_shard(table, layout, &table->shards[layout][i], &summary);
     }

@@ -14,9 +14,11 @@ struct cluster_summary {
     uint32_t last_copy;   /* of these: one, while more are wanted; or k parts */
     uint32_t unavailable; /* none: its in-sync targets are down, or it waits */
     uint32_t waiting;     /* of these: its authority is up, and waits (struct shard_proof) */
-    int cold_spare; /* failures of disks that the weakest cold shard survives; below 0: it lacks
-                       parts */
 };
+
+/* True if the slot has the data, and is up. A target that has just returned still has its parts. */
+bool cluster_slot_is_good(const struct shard_table *table, unsigned layout,
+                          const struct slot *slot);
 
 /* `unused`: tables that do not count. Both functions update the census. */
 struct cluster_summary cluster_summarize(struct census *census, const struct shard_table *table,

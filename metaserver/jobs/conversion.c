@@ -22,6 +22,7 @@
 
 #include "common/base/check.h"
 #include "common/base/xalloc.h"
+#include "metaserver/cluster/tolerances.h"
 #include "metaserver/jobs/job_rates.h"
 #include "metaserver/jobs/reconciler.h"
 #include "metaserver/sessions/changes.h"
@@ -227,12 +228,7 @@ static bool may_form(struct metaserver *m, uint64_t dir)
     struct fs_cold_rule rule = fs_cold_rule_at(meta_view(m), dir);
     if (t->shards[rule.layout])
         return true;
-    bool *stays = xcalloc(t->target_count + 1, sizeof *stays);
-    for (unsigned i = 0; i < t->target_count; i++)
-        stays[i] = t->targets[i].disk_class == layout_class(rule.layout) &&
-                   t->targets[i].state == TARGET_UP && target_ring_weight(&t->targets[i]) > 0;
-    bool is_apart = shard_table_cold_places(t, rule.layout, stays) == layout_copies(rule.layout);
-    free(stays);
+    bool is_apart = tolerance_placed(m->tolerances, t, rule.layout).of[DOMAIN_SERVER] > 0;
     return (is_apart || rule.is_forced) &&
            targets_suffice(m, rule.layout, &(struct err_text){""}) == 0;
 }

@@ -140,13 +140,20 @@ static int may_start(struct metaserver *m, const struct msg_job_start *ask, stru
     return -ERR_REFUSED;
 }
 
-static struct msg_code_plan_r plan_code(struct metaserver *m, uint8_t layout, unsigned copies)
+static struct msg_code_plan_r plan_code(struct metaserver *m, const struct msg_code_plan *ask)
 {
     struct leader_view look;
     targets_look(m, &look);
-    struct msg_code_plan_r plan = code_plan_make(&look.view, layout, copies);
+    struct msg_code_plan_r plan = code_plan_make(&look.view, m->tolerances, ask);
     targets_look_end(&look);
     return plan;
+}
+
+static bool is_valid_code_plan(const struct msg_code_plan *ask)
+{
+    return layout_is_cold(ask->layout) && ask->copies >= 1 && ask->copies <= COPIES_MAX &&
+           (ask->warm_layout == 0 || layout_is_valid(ask->warm_layout)) &&
+           (ask->present_layout == 0 || layout_is_cold(ask->present_layout));
 }
 
 void jobs_on_code_plan(struct metaserver *m, struct rpc_request *take_request)
@@ -155,14 +162,12 @@ void jobs_on_code_plan(struct metaserver *m, struct rpc_request *take_request)
     struct err_text why = {""};
     int status = decode_code_plan(take_request->body, &ask);
     if (status == 0)
-        status = layout_is_cold(ask.layout) && ask.copies >= 1 && ask.copies <= COPIES_MAX
-                     ? may_reckon(m, &why)
-                     : -ERR_INVALID;
+        status = is_valid_code_plan(&ask) ? may_reckon(m, &why) : -ERR_INVALID;
     if (status != 0) {
         rpc_reply_error(take_request, status, why.text, NULL);
         return;
     }
-    struct msg_code_plan_r plan = plan_code(m, ask.layout, ask.copies);
+    struct msg_code_plan_r plan = plan_code(m, &ask);
     rpc_answer(take_request, MESSAGE_OF(code_plan_r, &plan));
 }
 
@@ -174,7 +179,9 @@ static int may_start_cold(struct metaserver *m, const struct msg_job_start *ask,
     int status = may_reckon(m, why);
     if (status == 0)
         status = targets_suffice(m, ask->cold_layout, why);
-    if (status != 0 || ask->force || plan_code(m, ask->cold_layout, 1).survives_server)
+    if (status != 0 || ask->force ||
+        plan_code(m, &(struct msg_code_plan){.layout = ask->cold_layout, .copies = 1})
+            .survives_server)
         return status;
     return err_set(ERR_REFUSED, why, "%s would not survive the loss of a server",
                    layout_text(ask->cold_layout).text);

@@ -5,6 +5,8 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "common/base/tolerance.h"
+
 struct size_text {
     char text[16];
 };
@@ -43,6 +45,21 @@ static const char *name_of(const struct shard_table *table, uint32_t target)
     return t ? t->name : "?";
 }
 
+static void explain_tolerance(const struct rec_job_check *c, enum domain_kind kind,
+                              struct err_text *why)
+{
+    int need = (int)c->need, have = (int)c->have;
+    if (layout_is_cold(c->layout))
+        add(why, "%s survives the loss of %s, but afterwards of %d", layout_text(c->layout).text,
+            domain_count_text(kind, need - 1).text, have > 0 ? have - 1 : 0);
+    else
+        add(why, "the data spans %s, but %d would remain", domain_count_text(kind, need).text,
+            have);
+    add(why, ": add a server");
+    if (kind != DOMAIN_SERVER)
+        add(why, " in another %s", domain_kind_name(kind));
+}
+
 static void explain(const struct shard_table *table, const struct rec_job_check *c,
                     struct err_text *why)
 {
@@ -74,8 +91,13 @@ static void explain(const struct shard_table *table, const struct rec_job_check 
                 need, have);
         break;
     case JOB_CHECK_ZONES:
-        add(why, "the data spans %llu zones, but %llu would remain: add a server in another zone",
-            need, have);
+        explain_tolerance(c, DOMAIN_ZONE, why);
+        break;
+    case JOB_CHECK_RACKS:
+        explain_tolerance(c, DOMAIN_RACK, why);
+        break;
+    case JOB_CHECK_HOSTS:
+        explain_tolerance(c, DOMAIN_SERVER, why);
         break;
     case JOB_CHECK_FULLEST:
         add(why, "%s would be %llu.%llu %% full: add a server", name_of(table, c->target),

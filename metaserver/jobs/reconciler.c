@@ -13,6 +13,7 @@
 #include "common/base/log.h"
 #include "common/base/wall.h"
 #include "common/base/xalloc.h"
+#include "metaserver/cluster/tolerances.h"
 #include "metaserver/jobs/layout_run.h"
 #include "metaserver/sessions/changes.h"
 #include "metaserver/targets/targets.h"
@@ -106,8 +107,8 @@ void reconciler_leave(struct reconciler *r, struct feed *f)
 
 static bool is_less_safe(void *arg, uint8_t to, uint8_t from)
 {
-    (void)arg;
-    return layout_copies(to) - layout_needed(to) < layout_copies(from) - layout_needed(from);
+    struct metaserver *m = arg;
+    return tolerance_falls(m->tolerances, fs_shard_table(m->fs), from, to);
 }
 
 /* Returns true if any class is short. */

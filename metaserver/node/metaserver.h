@@ -38,6 +38,7 @@ enum {
 };
 
 struct census;
+struct tolerances;
 struct plan;
 struct planner;
 struct trial;
@@ -128,9 +129,10 @@ struct metaserver {
     bool is_sweeping;               /* sweep.c: a step is proposed */
     struct schedules *schedules;
     struct exports *exports;
-    struct map tight_exports;  /* a set: those that are near their limit; exports.c keeps it */
-    struct map target_reports; /* leader: target -> struct target_report */
-    struct census *census;     /* of the shard table */
+    struct map tight_exports;      /* a set: those that are near their limit; exports.c keeps it */
+    struct map target_reports;     /* leader: target -> struct target_report */
+    struct census *census;         /* of the shard table */
+    struct tolerances *tolerances; /* likewise */
     struct planner *planner;
     struct plan *plan;
     struct trial *trial; /* slow.c: the running probe, or NULL; and when the last one began */

@@ -12,6 +12,7 @@
 #include "tools/report/server_text.h"
 #include "tools/report/snapshots.h"
 #include "tools/report/survey.h"
+#include "tools/report/tolerances.h"
 
 static void print_checked(const struct msg_status_r *s, const struct health_report *r)
 {
@@ -212,6 +213,7 @@ static void print_status(struct blocking_client *client, const struct msg_status
                  "lost chunks %llu\n",
                  s->copies, s->shards_full, s->shards_under, s->shards_last_copy,
                  s->shards_unavailable, (unsigned long long)f->lost_chunks);
+    tolerances_print(stdout, s);
     (void)printf("repair   resynced %s in %s %s   checksum errors %s   repaired %s\n",
                  text_bytes(f->resync_bytes, a), text_count(f->resync_chunks, b),
                  text_plural(f->resync_chunks, "chunk", "chunks"), text_count(f->crc_errors, c),

@@ -5,6 +5,7 @@
 #include <sys/stat.h>
 
 #include "common/base/conf.h"
+#include "common/base/tolerance.h"
 #include "tools/cli/text.h"
 #include "tools/cluster/admin.h"
 #include "tools/cmd/storage.h"
@@ -64,16 +65,32 @@ int cold_request_parse(const struct arguments *a, struct cold_request *ret_reque
 
 /* ---- what the code gives ---- */
 
+static void tell_tolerance(uint8_t layout, const struct msg_code_plan_r *p)
+{
+    const unsigned counts[DOMAIN_KINDS] = {p->disks, p->servers, p->racks, p->zones};
+    struct tolerance its = tolerance_unpack(p->tolerance);
+    char more[DOMAIN_KINDS][48] = {""};
+    bool is_first_lack = true;
+    for (enum domain_kind kind = DOMAIN_SERVER; kind < DOMAIN_KINDS; kind++) {
+        if (!domain_kind_matters(kind, p->racks, p->zones))
+            continue;
+        if (its.of[kind] > 0)
+            (void)snprintf(more[kind], sizeof more[kind], ", or of %d of your %u %ss", its.of[kind],
+                           counts[kind], domain_kind_name(kind));
+        else
+            (void)snprintf(more[kind], sizeof more[kind], ", %s of a %s (of %u)",
+                           is_first_lack ? "but NOT" : "nor", domain_kind_name(kind), counts[kind]);
+        is_first_lack = is_first_lack && its.of[kind] > 0;
+    }
+    text_print_line(stdout, "%s survives the loss of any %s%s%s%s.", layout_text(layout).text,
+                    domain_count_text(DOMAIN_DISK, its.of[DOMAIN_DISK]).text, more[DOMAIN_SERVER],
+                    more[DOMAIN_RACK], more[DOMAIN_ZONE]);
+}
+
 static void tell_plan(uint8_t layout, unsigned copies, const struct msg_code_plan_r *p)
 {
-    char with[TEXT_SIZE], without[TEXT_SIZE], disk[TEXT_SIZE], time[TEXT_SIZE], servers[64];
-    unsigned m = layout_parity(layout);
-    (void)snprintf(servers, sizeof servers,
-                   p->survives_server ? "or of 1 of your %u servers"
-                                      : "but NOT of a server (of %u)",
-                   p->servers);
-    text_print_line(stdout, "%s survives the loss of any %u %s, %s.", layout_text(layout).text, m,
-                    text_plural(m, "disk", "disks"), servers);
+    char with[TEXT_SIZE], without[TEXT_SIZE], disk[TEXT_SIZE], time[TEXT_SIZE];
+    tell_tolerance(layout, p);
     text_print_line(stdout, "Usable capacity: %s (%s with %u %s).", text_bytes(p->capacity, with),
                     text_bytes(p->replica_capacity, without), copies,
                     text_plural(copies, "replica", "replicas"));
@@ -83,45 +100,75 @@ static void tell_plan(uint8_t layout, unsigned copies, const struct msg_code_pla
                     text_bytes(p->largest_disk_bytes, disk), layout_needed(layout),
                     text_duration(p->largest_disk_bytes / (REBUILD_RATE / 1000), time));
     if (p->better_layout != 0)
-        text_print_line(stdout, "Better on these servers: %s survives one, and holds %s.",
+        text_print_line(stdout, "Better on these servers: %s is durable enough, and holds %s.",
                         layout_text(p->better_layout).text, text_bytes(p->better_capacity, with));
 }
 
+enum { FLAW_SIZE = 160 };
+
+/* False if the code survives all that `other` does. */
+static bool find_shortfall(const struct msg_code_plan_r *p, uint32_t other, const char *whose,
+                           char ret_text[FLAW_SIZE])
+{
+    struct tolerance its = tolerance_unpack(p->tolerance), theirs = tolerance_unpack(other);
+    enum domain_kind kind = tolerance_shortfall(its, theirs);
+    if (kind == DOMAIN_KINDS)
+        return false;
+    if (kind == DOMAIN_RACK && p->racks == p->zones && its.of[DOMAIN_ZONE] < theirs.of[DOMAIN_ZONE])
+        kind = DOMAIN_ZONE;
+    (void)snprintf(ret_text, FLAW_SIZE, "survives the loss of fewer %ss than %s (%d instead of %d)",
+                   domain_kind_name(kind), whose, its.of[kind], theirs.of[kind]);
+    return true;
+}
+
 /* NULL if the code has none on these servers. */
-static const char *flaw_of(uint8_t layout, unsigned copies, const struct msg_code_plan_r *p)
+static const char *flaw_of(const struct msg_code_plan_r *p, char ret_text[FLAW_SIZE])
 {
     if (p->capacity < p->replica_capacity - p->replica_capacity / 100)
         return "holds less than the replicas do";
     if (!p->survives_server)
         return "does not survive the loss of a server";
-    return layout_is_less_safe(layout, copies)
-               ? "survives the loss of fewer disks than the replicas do"
+    return find_shortfall(p, p->replica_tolerance, "the replicas do", ret_text) ||
+                   find_shortfall(p, p->present_tolerance, "the present code does", ret_text)
+               ? ret_text
                : NULL;
 }
 
-static int check_code(struct blocking_client *b, const char *path, uint8_t layout, unsigned copies,
+/* A leader of release 0.6 says only whether the code survives a server. */
+static void complete_plan(const struct msg_code_plan *ask, struct msg_code_plan_r *p)
+{
+    if (p->tolerance != 0)
+        return;
+    p->tolerance = tolerance_pack(
+        (struct tolerance){{(int8_t)layout_parity(ask->layout), (int8_t)p->survives_server}});
+    p->replica_tolerance = tolerance_pack((struct tolerance){{(int8_t)(ask->copies - 1)}});
+    if (layout_parity(p->better_layout) + 1 < ask->copies)
+        p->better_layout = 0;
+}
+
+static int check_code(struct blocking_client *b, const char *path, const struct msg_code_plan *ask,
                       bool is_forced)
 {
     struct bytes out = {0};
     struct err_text why = {""};
     struct msg_code_plan_r plan;
-    int status = admin_ask(b, MESSAGE(code_plan, .layout = layout, .copies = (uint8_t)copies),
-                           MSG_code_plan_r, &out, &why);
+    char text[FLAW_SIZE];
+    uint8_t layout = ask->layout;
+    int status = admin_ask(b, MESSAGE_OF(code_plan, ask), MSG_code_plan_r, &out, &why);
     if (status == 0)
         status = decode_code_plan_r(bytes_slice(&out), &plan);
     bytes_release(&out);
     if (status != 0)
         return complain_text((enum exit_code)exit_of(status), "%s: %s", path, why.text);
-    if (layout_is_less_safe(plan.better_layout, copies))
-        plan.better_layout = 0;
+    complete_plan(ask, &plan);
     if (plan.capacity == 0)
         return complain_text(EXIT_REFUSED, "%s: %s needs %u disks, and %u are up and stay%s%s",
                              path, layout_text(layout).text, layout_copies(layout), plan.disks,
                              plan.better_layout ? "; a code that fits: " : "",
                              plan.better_layout ? layout_text(plan.better_layout).text : "");
-    tell_plan(layout, copies, &plan);
+    tell_plan(layout, ask->copies, &plan);
     (void)fflush(stdout);
-    const char *flaw = flaw_of(layout, copies, &plan);
+    const char *flaw = flaw_of(&plan, text);
     if (is_forced || !flaw)
         return EXIT_GOOD;
     return complain_text(EXIT_REFUSED,
@@ -168,10 +215,15 @@ static struct msg_cold_rule_r merge_rule(const struct storage_change *c, struct 
 }
 
 static int check_rule(struct blocking_client *b, const char *path, const struct wire_attr *attr,
-                      const struct msg_cold_rule_r *rule, uint8_t warm_layout)
+                      const struct msg_cold_rule_r *rule, uint8_t warm_layout,
+                      uint8_t present_layout)
 {
+    struct msg_code_plan ask = {.layout = rule->layout,
+                                .copies = layout_copies(warm_layout),
+                                .warm_layout = warm_layout,
+                                .present_layout = present_layout};
     if (rule->layout != 0)
-        return check_code(b, path, rule->layout, layout_copies(warm_layout), rule->is_forced);
+        return check_code(b, path, &ask, rule->is_forced);
     return rule->is_forced ? EXIT_GOOD : storage_check_warming(b, path, attr);
 }
 
@@ -197,7 +249,7 @@ int cold_set(struct blocking_client *b, const struct storage_change *c, const ch
         (!old.warms || c->cold.disks || c->cold.names_after || c->cold.names_compression))
         return complain_text(EXIT_USAGE,
                              "%s has no erasure code yet, so these options need --cold K+M", path);
-    int code = start.removes_rule ? EXIT_GOOD : check_rule(b, path, attr, &rule, warm);
+    int code = start.removes_rule ? EXIT_GOOD : check_rule(b, path, attr, &rule, warm, old.layout);
     if (code == EXIT_GOOD)
         code = storage_start_job(b, path, attr, &start, &job);
     if (code != EXIT_GOOD)

@@ -11,6 +11,7 @@
 #include "tools/report/clocks.h"
 #include "tools/report/job_text.h"
 #include "tools/report/senders.h"
+#include "tools/report/tolerances.h"
 
 static bool has_forgotten(const struct msg_status_r *s)
 {
@@ -540,6 +541,7 @@ void health_judge_with_jobs(const struct msg_status_r *s, const struct msg_job_l
     judge_lost(s, r);
     judge_files(s, r);
     judge_policies(s, r);
+    health_judge_tolerances(s, r);
     judge_waiting(s, r);
     judge_unavailable(s, r);
     judge_unformed(s, r);

@@ -1,6 +1,7 @@
 /* The plan of a drain with its arithmetic. */
 #include "tools/report/job_text.h"
 
+#include "common/base/tolerance.h"
 #include "tools/cli/json.h"
 #include "tools/cluster/succession.h"
 
@@ -10,11 +11,12 @@ static const char *const check_names[] = {
     [JOB_CHECK_SPACE] = "space",     [JOB_CHECK_SERVERS] = "servers",
     [JOB_CHECK_COPIES] = "replicas", [JOB_CHECK_ZONES] = "zones",
     [JOB_CHECK_FULLEST] = "fullest", [JOB_CHECK_LAST_COPY] = "last-copy",
+    [JOB_CHECK_RACKS] = "racks",     [JOB_CHECK_HOSTS] = "spread",
 };
 
 static const char *check_name(uint8_t check)
 {
-    bool is_known = check >= JOB_CHECK_SPACE && check <= JOB_CHECK_LAST_COPY;
+    bool is_known = check >= JOB_CHECK_SPACE && check <= JOB_CHECK_HOSTS;
     return is_known ? check_names[check] : "other";
 }
 
@@ -37,6 +39,27 @@ static void print_copies(FILE *out, const struct rec_job_check *c)
                       text_plural(have, "remaining server", "remaining servers"));
 }
 
+static enum domain_kind domain_of(const struct rec_job_check *c)
+{
+    return c->check == JOB_CHECK_ZONES   ? DOMAIN_ZONE
+           : c->check == JOB_CHECK_RACKS ? DOMAIN_RACK
+                                         : DOMAIN_SERVER;
+}
+
+static void print_tolerance(FILE *out, const struct rec_job_check *c)
+{
+    int need = (uint8_t)c->need, have = (uint8_t)c->have;
+    if (layout_is_cold(c->layout))
+        (void)fprintf(out, "cold files with %s survive the loss of %s, afterwards of %d\n",
+                      layout_text(c->layout).text, domain_count_text(domain_of(c), need - 1).text,
+                      have > 0 ? have - 1 : 0);
+    else
+        (void)fprintf(out, "copies are %s %s, afterwards %s %d\n",
+                      c->check == JOB_CHECK_HOSTS ? "on" : "in",
+                      domain_count_text(domain_of(c), need).text,
+                      c->check == JOB_CHECK_HOSTS ? "on" : "in", have);
+}
+
 static void print_check(FILE *out, const struct msg_status_r *s, const struct rec_job_check *c)
 {
     char a[TEXT_SIZE], b[TEXT_SIZE], name[TARGET_NAME_MAX];
@@ -53,8 +76,9 @@ static void print_check(FILE *out, const struct msg_status_r *s, const struct re
         print_copies(out, c);
         return;
     case JOB_CHECK_ZONES:
-        (void)fprintf(out, "copies are in %llu %s, afterwards in %llu\n", need,
-                      text_plural(need, "zone", "zones"), have < need || c->is_good ? have : need);
+    case JOB_CHECK_RACKS:
+    case JOB_CHECK_HOSTS:
+        print_tolerance(out, c);
         return;
     case JOB_CHECK_FULLEST:
         (void)fprintf(out, "%s will be %llu.%llu %% full; the limit is %llu.%llu %%\n",
@@ -98,8 +122,15 @@ static void print_fix(FILE *out, const struct msg_status_r *s, const struct rec_
                           text_plural(lacking, "server", "servers"));
         return;
     case JOB_CHECK_ZONES:
-        (void)fprintf(out, "add a server in the zone that would be empty, or use --accept-degraded "
-                           "to let the copies of a file share a zone\n");
+    case JOB_CHECK_RACKS:
+        (void)fprintf(out,
+                      "add a server in the same %s first, or use --accept-degraded to lower the "
+                      "fault tolerance\n",
+                      domain_kind_name(domain_of(c)));
+        return;
+    case JOB_CHECK_HOSTS:
+        (void)fprintf(out, "add a server first, or use --accept-degraded to lower the fault "
+                           "tolerance\n");
         return;
     case JOB_CHECK_FULLEST:
         (void)fprintf(out, "add a server or delete files, or use --accept-degraded, although the "

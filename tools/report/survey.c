@@ -10,6 +10,7 @@
 #include "tools/report/job_text.h"
 #include "tools/report/senders.h"
 #include "tools/report/server_text.h"
+#include "tools/report/tolerances.h"
 
 #include "common/base/banned.h"
 
@@ -213,6 +214,7 @@ json_t *survey_json(const struct survey *s)
     json_object_set_new(all, "checked", checked_json(&s->status, &s->report));
     json_object_set_new(all, "room", room_json(&s->status));
     json_object_set_new(all, "cold", cold_json(&s->status));
+    json_object_set_new(all, "tolerance", tolerances_json(&s->status));
     json_object_set_new(all, "trash", trash_json(&s->status));
     json_object_set_new(all, "snapshots", snapshot_sums_json(&s->status));
     json_object_set_new(all, "backups", backups_json(&s->status));

@@ -498,6 +498,18 @@ function stripe({cold: {spare_disks: spare}, replicas: {under, unavailable}}) {
                               : ['good', `Survives ${plural(spare, 'disk failure')}`];
 }
 
+// Racks and zones are named only where the cluster has them, as in `cairn status`.
+function survives({racks, zones, layouts}) {
+  const kinds = ['disk', 'server', racks > zones && 'rack', zones > 1 && 'zone'].filter(Boolean);
+  return layouts.map(({layout, now, placed, wanted}) => {
+    const counts = kinds.map(kind => plural(now[`${kind}s`], kind));
+    const isLow = Object.keys(now).some(kind => now[kind] < Math.max(placed[kind], wanted[kind]));
+    const name = `With ${layout}`;
+    return now.disks < 0 ? [name, 'bad', 'Partly unavailable']
+      : [name, isLow ? 'warn' : '', `Survives the loss of ${counts.slice(0, -1).join(', ')} or ${counts.at(-1)}`];
+  });
+}
+
 function safety({status, servers, snapshots: dirs, redundancy: degraded}) {
   const ages = dirs.filter(one => one.count).map(one => one.newest_age_ms);
   const {scrub_percent, scrub_age_ms} = status.checked;
@@ -508,6 +520,7 @@ function safety({status, servers, snapshots: dirs, redundancy: degraded}) {
   return card('safety', 'Data safety', null, h('dl.rows',
     row('Redundancy', ...redundancy(status.replicas, degraded)),
     status.cold.bytes > 0 && row('Weakest stripe', ...stripe(status)),
+    ...survives(status.tolerance).map(one => row(...one)),
     row('Default replicas', '', status.replicas.wanted),
     row('Scrub', '', `${scrub_percent}\u00a0% of this pass`,
         scrub_age_ms != null && `; last pass ${ago(scrub_age_ms)}`),

@@ -221,7 +221,7 @@ static void rules_that_leave_a_file(void)
     EXPECT(rule_status("2+1 --after 0") == EXIT_PARTIAL && parts_of(s.inode).count == 0);
     EXPECT(rule_status("2+1 --after 0 --force") == EXIT_GOOD && parts_of(s.inode).count == 3);
     EXPECT(rule_status("4+2") == EXIT_GOOD);
-    EXPECT(rule_status("2+1") == EXIT_PARTIAL);
+    EXPECT(rule_status("2+1") == EXIT_REFUSED);
     AWAIT(parts_of(s.inode).count == PARTS);
     sample_check(&s);
 }

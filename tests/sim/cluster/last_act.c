@@ -6,6 +6,7 @@
 
 #include <signal.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "common/base/xalloc.h"
 #include "tests/sim/cluster/operator.h"
@@ -14,6 +15,7 @@
 #include "tests/sim/cluster/watch.h"
 
 enum domain { DISK, SERVER, RACK, ZONE, DOMAINS };
+static const char *const domain_names[DOMAINS] = {"disks", "servers", "racks", "zones"};
 enum { LOST_MAX = COPIES_MAX };
 
 /* So many failure domains of one kind are lost. */
@@ -74,6 +76,23 @@ static bool is_promised(uint8_t layout)
     return layout_is_cold(layout) ? parts_survive(layout) : replicas_survive(layout);
 }
 
+/* For the kind of the loss; 0 if status does not list the layout. */
+static int reported_tolerance(uint8_t layout)
+{
+    json_t *said = ask("status"), *row;
+    size_t i;
+    int count = 0;
+    json_array_foreach(json_object_get(json_object_get(said, "tolerance"), "layouts"), i, row)
+    {
+        if (strcmp(json_string_value(json_object_get(row, "layout")), layout_text(layout).text) ==
+            0)
+            count = (int)json_integer_value(
+                json_object_get(json_object_get(row, "placed"), domain_names[loss.kind]));
+    }
+    json_decref(said);
+    return count;
+}
+
 /* ---- choosing ---- */
 
 /* Erasure codes first, if the site has some. */
@@ -90,13 +109,12 @@ static uint8_t any_layout(void)
     return chosen;
 }
 
-/* Aims at one shard. Stops where the layout's promise ends. */
-static void choose_loss(uint8_t layout)
+/* Aims at one shard. Stops where the layout's promise ends, which for a code must not be below the
+ * `reported` tolerance. */
+static void choose_loss(uint8_t layout, int reported)
 {
     const struct shard *s = &watch.table.shards[layout][world_below(watch.table.shard_count)];
     unsigned slots = layout_copies(layout), first = (unsigned)world_below(slots);
-    enum domain widest = site.zone_count > 1 ? ZONE : site.rack_count > 1 ? RACK : SERVER;
-    loss.kind = world_one_in(3) ? DISK : world_one_in(2) ? SERVER : widest;
     loss.count = 0;
     for (unsigned i = 0; i < slots && loss.count < slots - layout_needed(layout); i++) {
         const struct drive *d = drive_of_slot(&s->slot[(first + i) % slots]);
@@ -105,9 +123,9 @@ static void choose_loss(uint8_t layout)
         loss.lost[loss.count++] = domain_of(d);
         if (is_promised(layout))
             continue;
-        if (loss.count == 1 && loss.kind >= RACK && replicas_survive(layout))
-            excuse(KNOWN_code_in_one_zone, "%s does not survive a rack or zone",
-                   layout_text(layout).text);
+        if (layout_is_cold(layout) && (int)loss.count <= reported)
+            world_fail("status says that %s survives %u %s", layout_text(layout).text, loss.count,
+                       domain_names[loss.kind]);
         loss.count--;
     }
 }
@@ -171,11 +189,20 @@ static void set_lost(bool is_gone)
 void last_act(void)
 {
     uint8_t layout = any_layout();
-    for (uint64_t begun_us = world_now_us(); !watch_is_whole();)
+    enum domain widest = site.zone_count > 1 ? ZONE : site.rack_count > 1 ? RACK : SERVER;
+    loss.kind = world_one_in(3) ? DISK : world_one_in(2) ? SERVER : widest;
+    int reported = 0;
+    /* The report must be of the table that the loss is chosen from. */
+    for (uint64_t begun_us = world_now_us();;) {
+        uint64_t version = watch.table.version;
+        reported = reported_tolerance(layout);
+        if (watch_is_whole() && watch.table.version == version)
+            break;
         be_patient(begun_us, "a shard does not get all its members");
+    }
     if (layout == 0)
         return;
-    choose_loss(layout);
+    choose_loss(layout, reported);
     bool is_all_promised = true;
     TABLE_EACH(other)
         is_all_promised &= !watch.table.shards[other] || is_promised((uint8_t)other);

@@ -55,6 +55,7 @@ tests_sim_sim_cluster_SOURCES = \
     %D%/drills_store.c \
     %D%/drills_succession.c \
     %D%/drills_targets.c \
+    %D%/drills_zones.c \
     %D%/faults.c %D%/faults.h \
     %D%/fill.c \
     %D%/last_act.c %D%/last_act.h \

@@ -321,6 +321,8 @@ static struct machine *make_server(unsigned count, const struct machine *like)
     static unsigned last_number;
     struct machine *server = make_machine('s', ++last_number);
     server->rack = like ? like->rack : (unsigned)world_below(site.rack_count);
+    if (site.shape.zones != 0 && !like)
+        server->rack = (last_number - 1) % site.shape.zones;
     server->zone = server->rack % site.zone_count;
     attach(&server->system, server, server->host->system, 0);
     for (unsigned i = 0; like && i < DRIVES_MAX; i++)
@@ -412,6 +414,7 @@ static unsigned take_shape(void)
     site.meta_count = site.shape.metaservers != 0 ? site.shape.metaservers : 1;
     site.is_nearly_full = false;
     site.short_us = 0;
+    site.zone_count = site.rack_count = site.shape.zones != 0 ? site.shape.zones : 1;
     drawn.shards = 8;
     drawn.down_out_s = 40;
     return site.shape.servers;

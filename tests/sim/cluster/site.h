@@ -72,6 +72,7 @@ struct shape {
     unsigned servers, drives, replicas;
     uint8_t second_class;   /* of the last disk of each server */
     unsigned metaservers;   /* 0 = one */
+    unsigned zones;         /* the servers take turns; 0 = none */
     unsigned clients;       /* 0 = by lot */
     unsigned segment_bytes; /* of the metaservers' logs, with a tiny ballast; 0 = the default */
 };

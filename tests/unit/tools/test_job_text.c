@@ -317,8 +317,8 @@ static void plan_shows_its_arithmetic(void)
         " \xe2\x9c\x97 replicas   files with 5 replicas: the 4 remaining servers cannot hold them\n"
         "   fix: add 1 server first, or drain fewer servers\n"
         " \xe2\x9c\x97 zones      copies are in 2 zones, afterwards in 1\n"
-        "   fix: add a server in the zone that would be empty, or use --accept-degraded to let the "
-        "copies of a file share a zone\n"
+        "   fix: add a server in the same zone first, or use --accept-degraded to lower the fault "
+        "tolerance\n"
         " \xe2\x9c\x93 fullest    c30 will be 58.3 % full; the limit is 95.0 %\n"
         " \xe2\x9c\x93 last-copy  all data has a readable copy\n");
     finish();

@@ -8,7 +8,7 @@
 
 extern CU_SuiteInfo suite_plan, suite_drain, suite_drain_plan, suite_drain_jobs, suite_maintenance,
     suite_life, suite_balance, suite_capacity, suite_aside, suite_trash_plan, suite_retention,
-    suite_distance, suite_room, suite_classes, suite_cold;
+    suite_distance, suite_room, suite_classes, suite_cold, suite_tolerances;
 
 enum { LEADER_TARGETS_MAX = 32 };
 

@@ -17,6 +17,7 @@ check_PROGRAMS += %D%/test-metaserver-cluster
     %D%/test_life.c \
     %D%/test_retention.c \
     %D%/test_room.c \
+    %D%/test_tolerances.c \
     %D%/test_trash_plan.c \
     tests/unit/common/ring/shard_fixture.c
 %C%_test_metaserver_cluster_LDADD = $(TEST_LIBS) metaserver/cluster/libcluster.a $(RING_LIBS)

@@ -298,6 +298,32 @@ static void zones(void)
     finish();
 }
 
+static void racks(void)
+{
+    static const char *const hosts[] = {"a/1", "a/2", "b/3"};
+    start(3, 2, 100);
+    for (uint32_t id = 1; id <= 3; id++)
+        on_host(id, hosts[id - 1]);
+    make(SET(1), 2);
+    EXPECT(RACKS, 2, 2, 2, 1);
+    make(SET(3), 2);
+    EXPECT(RACKS, 2, 2, 1, 0);
+    finish();
+}
+
+/* Enough disks stay, but on one of two servers. */
+static void three_copies_on_two_hosts(void)
+{
+    start(4, 3, 100);
+    for (uint32_t id = 1; id <= 4; id++)
+        on_host(id, id == 1 ? "one" : "two");
+    make(SET(2), 3);
+    CU_ASSERT_TRUE(plan.is_good);
+    make(SET(1), 3);
+    EXPECT(HOSTS, 3, 2, 1, 0);
+    finish();
+}
+
 /* What only a dead target has cannot be copied; where another one has it too it can (D19). */
 static void last_copy(void)
 {
@@ -377,21 +403,23 @@ static void owed(void)
     finish();
 }
 
-#define TESTS(T)               \
-    T(too_few_inodes)          \
-    T(one_of_five)             \
-    T(two_of_five)             \
-    T(another_drain)           \
-    T(too_full)                \
-    T(room_at_the_wrong_place) \
-    T(full_already)            \
-    T(too_few_for_a_table)     \
-    T(unused_table)            \
-    T(who_stays)               \
-    T(fewer_hosts_than_copies) \
-    T(zones)                   \
-    T(last_copy)               \
-    T(under_way)               \
+#define TESTS(T)                 \
+    T(too_few_inodes)            \
+    T(one_of_five)               \
+    T(two_of_five)               \
+    T(another_drain)             \
+    T(too_full)                  \
+    T(room_at_the_wrong_place)   \
+    T(full_already)              \
+    T(too_few_for_a_table)       \
+    T(unused_table)              \
+    T(who_stays)                 \
+    T(fewer_hosts_than_copies)   \
+    T(racks)                     \
+    T(three_copies_on_two_hosts) \
+    T(zones)                     \
+    T(last_copy)                 \
+    T(under_way)                 \
     T(owed)
 static CU_TestInfo tests[] = {
 #define T(name) {#name, name},
