@@ -13,7 +13,7 @@ nobase_dist_doc_DATA = \
     %D%/guide/README.md %D%/guide/backups.md %D%/guide/comparison.md %D%/guide/concepts.md %D%/guide/containers.md \
     %D%/guide/deploy.md %D%/guide/disasters.md %D%/guide/disks.md %D%/guide/failures.md %D%/guide/faq.md \
     %D%/guide/gateways.md %D%/guide/health.md %D%/guide/install.md %D%/guide/monitoring.md %D%/guide/moving-in.md \
-    %D%/guide/limits.md %D%/guide/network.md \
+    %D%/guide/limits.md %D%/guide/network.md %D%/guide/zones.md \
     %D%/guide/offsite.md %D%/guide/one-machine.md %D%/guide/performance.md %D%/guide/planning.md \
     %D%/guide/ansible.md %D%/guide/classes.md %D%/guide/cold.md %D%/guide/diagnosis.md %D%/guide/mounting.md \
     %D%/guide/quotas.md %D%/guide/replicas.md %D%/guide/security.md %D%/guide/semantics.md %D%/guide/servers.md \

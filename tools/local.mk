@@ -107,6 +107,7 @@ noinst_LIBRARIES += %D%/libtools.a
     %D%/host/host_class.c %D%/host/host_class.h \
     %D%/host/host_disks.c %D%/host/host_disks.h \
     %D%/host/host_place.c %D%/host/host_place.h \
+    %D%/host/host_zone.c %D%/host/host_zone.h \
     %D%/host/host_enter.c %D%/host/host_enter.h \
     %D%/host/host_mount.c \
     %D%/host/join_line.c %D%/host/join_line.h \
@@ -121,6 +122,7 @@ noinst_LIBRARIES += %D%/libtools.a
     %D%/report/health_metas.c \
     %D%/report/health_quotas.c \
     %D%/report/health_snapshots.c \
+    %D%/report/health_zones.c \
     %D%/report/tolerances.c %D%/report/tolerances.h \
     %D%/report/job_list.c \
     %D%/report/job_text.c %D%/report/job_text.h \

@@ -17,6 +17,7 @@
 #include "client/core/state.h"
 #include "common/base/bytes.h"
 #include "common/base/chunk.h"
+#include "common/base/zone.h"
 
 enum { CHUNK_IO_BYTES_MAX = 1 << 20 /* of one write or read */ };
 
@@ -119,10 +120,11 @@ struct chunk_peer {
 };
 
 struct chunk_peers {
-    struct map map;          /* target id -> struct chunk_peer */
-    struct list calling;     /* struct chunk_io under way, the oldest first */
-    struct loop_timer timer; /* while there are any */
-    uint64_t next_op;        /* with the session, it identifies a write */
+    struct map map;            /* target id -> struct chunk_peer */
+    struct list calling;       /* struct chunk_io under way, the oldest first */
+    struct loop_timer timer;   /* while there are any */
+    uint64_t next_op;          /* with the session, it identifies a write */
+    char zone[ZONE_NAME_SIZE]; /* of this machine; "" = none */
 };
 
 void chunk_peers_create(struct client *c); /* sets c->peers */

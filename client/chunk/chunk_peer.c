@@ -6,6 +6,7 @@
 #include "client/chunk/chunk_io.h"
 #include "common/base/stripe.h"
 #include "common/base/xalloc.h"
+#include "common/base/zone.h"
 #include "common/ring/shard_table.h"
 
 #include "client/core/table.h"
@@ -14,6 +15,7 @@
 
 /* A replica with so much more to do than another one loses the reads it would get by rule. */
 #define LOAD_SLACK_BYTES ((uint64_t)4 << 20)
+#define FAR_LOAD         ((uint64_t)1 << 36) /* in another zone; never enough to make a reader decode */
 #define AVOIDED_LOAD     ((uint64_t)1 << 40)
 
 static void on_state(void *arg, struct rpc_peer *rpc, bool is_up, const char *why)
@@ -74,6 +76,7 @@ void chunk_peers_create(struct client *c)
     peers->next_op = prng_next(&c->prng) >> 16; /* a session that is taken over starts elsewhere */
     map_init(&peers->map, prng_next(&c->prng));
     list_init(&peers->calling);
+    zone_read(c->cluster.key_file, peers->zone);
     loop_timer_init(&peers->timer, c->loop, chunk_io_look, c);
 }
 
@@ -159,12 +162,20 @@ bool chunk_peer_is_none_left(const struct chunk_io *io, const struct chain_view 
            (io->cold.layout != 0 && useless >= 2); /* each has asked all parts */
 }
 
+static bool is_far(struct client *c, uint32_t target)
+{
+    const char *zone = c->peers->zone;
+    const struct target *t = zone[0] ? shard_table_target(client_shard_table(c), target) : NULL;
+    return t && !slice_equal(zone_of_host(slice_str(t->host)), slice_str(zone));
+}
+
 static uint64_t load_of(struct client *c, uint32_t target, uint64_t now_ms)
 {
     const struct chunk_peer *peer = chunk_peer_find(c, target);
+    uint64_t load = is_far(c, target) ? FAR_LOAD : 0;
     if (!peer)
-        return 0;
-    return peer->flying_bytes + (peer->avoid_until_ms > now_ms ? AVOIDED_LOAD : 0);
+        return load;
+    return load + peer->flying_bytes + (peer->avoid_until_ms > now_ms ? AVOIDED_LOAD : 0);
 }
 
 uint32_t chunk_peer_choose(struct client *c, const uint32_t *members, unsigned count,

@@ -29,6 +29,7 @@ noinst_LIBRARIES += %D%/libbase.a
     %D%/slice.h \
     %D%/stripe.c %D%/stripe.h \
     %D%/tolerance.c %D%/tolerance.h \
+    %D%/zone.c %D%/zone.h \
     %D%/wall.c %D%/wall.h \
     %D%/write_out.c %D%/write_out.h \
     %D%/xalloc.h

@@ -1,8 +1,9 @@
 /* The planner: puts a server aside that is alive but much slower than the others, and takes it
  * back. Only one at a time: if several are slow, load is the cause, and the rest would get more of
- * it (B3). */
+ * it (B3). A whole zone counts as one, because its link to the leader may be cut (B24). */
 #include "metaserver/cluster/plan_private.h"
 
+#include "common/base/zone.h"
 #include "common/base/banned.h"
 
 static enum target_pace pace_of(const struct planning *p, const struct target *t)
@@ -15,6 +16,21 @@ static enum target_pace pace_of(const struct planning *p, const struct target *t
 static void add(const struct planning *p, const struct target *t)
 {
     p->plan->aside[p->plan->aside_count++] = t->id;
+}
+
+/* True if the slow targets are exactly those of this one's zone, and others are up. */
+static bool is_whole_zone(const struct planning *p, const struct target *slow)
+{
+    const struct shard_table *table = p->view->table;
+    struct slice zone = zone_of_host(slice_str(slow->host));
+    bool has_others = false;
+    for (const struct target *t = table->targets; t < table->targets + table->target_count; t++) {
+        bool is_in_zone = slice_equal(zone_of_host(slice_str(t->host)), zone);
+        if (t->state == TARGET_UP && is_in_zone != (pace_of(p, t) == PACE_SLOW))
+            return false;
+        has_others |= t->state == TARGET_UP && !is_in_zone;
+    }
+    return zone.size > 0 && has_others;
 }
 
 void plan_aside(const struct planning *p)
@@ -38,7 +54,8 @@ void plan_aside(const struct planning *p)
         }
     }
     p->plan->aside_is_over = p->plan->aside_count > 0;
-    if (p->plan->aside_is_over || !is_one_place || !is_quiet || slow * 2 > up)
+    bool is_alone = (is_one_place && slow * 2 <= up) || (first && is_whole_zone(p, first));
+    if (p->plan->aside_is_over || !is_alone || !is_quiet)
         return;
     for (unsigned i = 0; i < table->target_count; i++)
         if (!table->targets[i].aside && p->standings[i].standing == STANDING_WELL &&

@@ -18,6 +18,7 @@
 #include "common/base/log.h"
 #include "common/base/wall.h"
 #include "common/base/xalloc.h"
+#include "common/base/zone.h"
 #include "common/net/work.h"
 #include "metaserver/node/metaserver.h"
 
@@ -38,7 +39,7 @@ struct space_peer {
     enum space_level level;
     uint64_t bytes_free;
     char place[PLACE_SIZE];
-    char machine[FS_MACHINE_SIZE];
+    char machine[FS_MACHINE_SIZE], zone[ZONE_NAME_SIZE];
     bool is_metadata_only;
     struct program_info program;
     uint64_t heard_ms;
@@ -61,6 +62,7 @@ struct space {
     const char *place; /* the directory to free space in; "" = the limit is database_max */
     struct space_peer peers[RAFT_MEMBERS_MAX]; /* those heard last, members or not any more */
     char machine[FS_MACHINE_SIZE];             /* this one */
+    char zone[ZONE_NAME_SIZE];
     uint64_t hand_over_at_ms;
     uint64_t low_since_ms; /* counts only while it leads: it may have begun with a full disk */
 };
@@ -146,6 +148,7 @@ static void send_report(struct space *s)
                                     .place = slice_str(s->place),
                                     .wall_ns = wall_now_ns(),
                                     .machine = slice_str(s->machine),
+                                    .zone = slice_str(s->zone),
                                     .metadata_only = s->m->options.metadata_only != 0};
     raft_driver_broadcast(s->m->driver, MESSAGE_OF(meta_space, &report));
 }
@@ -266,6 +269,7 @@ void space_on_report(struct metaserver *m, struct rpc_request *take_request)
                                     .wall_ns = report.wall_ns,
                                     .is_metadata_only = report.metadata_only != 0};
         (void)escape_text(report.machine, peer->machine, sizeof peer->machine);
+        (void)escape_text(report.zone, peer->zone, sizeof peer->zone);
         size_t size = report.place.size < PLACE_SIZE ? report.place.size : PLACE_SIZE - 1;
         memcpy(peer->place, report.place.data, size);
     }
@@ -318,6 +322,15 @@ int space_refusal(const struct metaserver *m, bool is_awaited, uint16_t code)
     return is_new && find_successor(s) != 0 ? -ERR_BUSY : -ERR_NO_SPACE;
 }
 
+/* Also of a peer that has fallen silent. */
+static const char *zone_of(const struct space *s, uint32_t id)
+{
+    for (unsigned i = 0; i < RAFT_MEMBERS_MAX; i++)
+        if (s->peers[i].id == id)
+            return s->peers[i].zone;
+    return id == s->m->options.id ? s->zone : "";
+}
+
 void space_fill(const struct metaserver *m, uint32_t id, struct rec_meta_status *ret)
 {
     const struct space *s = m->space;
@@ -330,6 +343,7 @@ void space_fill(const struct metaserver *m, uint32_t id, struct rec_meta_status 
     ret->machine = slice_str(id == m->options.id ? s->machine : peer ? peer->machine : "");
     ret->metadata_only =
         id == m->options.id ? m->options.metadata_only != 0 : peer && peer->is_metadata_only;
+    ret->zone = slice_str(zone_of(s, id));
     ret->space_level = SPACE_UNHEARD;
     if (id == m->options.id && s->is_known) {
         ret->space_level = (uint8_t)s->level;
@@ -435,6 +449,7 @@ struct space *space_create(struct metaserver *m)
     s->m = m;
     (void)gethostname(s->machine, sizeof s->machine - 1);
     s->machine[strcspn(s->machine, ".")] = '\0';
+    zone_read(m->options.key_file, s->zone);
     s->pool = work_pool_create(m->loop, 1, 1);
     s->work = (struct work){.run = run, .done = done};
     return s;

@@ -172,13 +172,35 @@ static int compare(const void *a, const void *b)
     return *x < *y ? -1 : *x > *y;
 }
 
+/* True if the probed server is on the machine of this metaserver. */
+static bool is_beside(const struct trial *trial, unsigned i, uint32_t node)
+{
+    const struct target *t = target_of(trial, i);
+    const char *own = raft_driver_peer_address(trial->m->driver, node);
+    const char *end = strrchr(own, ':');
+    return t && end && strncmp(t->address, own, (size_t)(end - own) + 1) == 0;
+}
+
 /* True if the probe does not cross the leader's link. */
 static bool is_local(const struct trial *trial, unsigned i)
 {
-    const struct target *t = target_of(trial, i);
-    const char *own = raft_driver_peer_address(trial->m->driver, (uint32_t)trial->m->options.id);
-    const char *end = strrchr(own, ':');
-    return t && end && strncmp(t->address, own, (size_t)(end - own) + 1) == 0;
+    return is_beside(trial, i, (uint32_t)trial->m->options.id);
+}
+
+/* B24: true if a server is silent together with the metaserver of its machine. The leader still
+ * hears a quorum, so the path to that machine is cut, and its own link is not the cause. */
+static bool has_cut_path(const struct trial *trial)
+{
+    const struct raft_config *config = raft_driver_config(trial->m->driver);
+    for (unsigned k = 0; k < config->count; k++) {
+        uint32_t node = config->servers[k].id;
+        if (node == trial->m->options.id || raft_driver_hears(trial->m->driver, node))
+            continue;
+        for (unsigned i = 0; i < trial->count; i++)
+            if (trial->tried[i].took_ms == NOT_BACK && is_beside(trial, i, node))
+                return true;
+    }
+    return false;
 }
 
 /* The time in ms above which a probe is slow. 0: none came back, or all are slow. A server on the
@@ -189,8 +211,9 @@ static uint32_t limit_of(const struct trial *trial)
 {
     uint32_t took[TRIED_MAX];
     unsigned back = 0;
+    bool counts_local = trial->count == 1 || has_cut_path(trial);
     for (unsigned i = 0; i < trial->count; i++)
-        if (trial->tried[i].took_ms != NOT_BACK && (trial->count == 1 || !is_local(trial, i)))
+        if (trial->tried[i].took_ms != NOT_BACK && (counts_local || !is_local(trial, i)))
             took[back++] = trial->tried[i].took_ms;
     if (back == 0)
         return 0;

@@ -8,6 +8,7 @@
 
 #include "common/base/check.h"
 #include "common/base/conf.h"
+#include "common/base/zone.h"
 #include "common/wire/load.h"
 #include "tools/cli/text.h"
 
@@ -440,10 +441,9 @@ const char *target_condition(const struct rec_target_status *t)
 
 static void zone_of(struct slice host, char ret_zone[TARGET_NAME_MAX])
 {
-    const uint8_t *slash = host.size ? memchr(host.data, '/', host.size) : NULL;
-    if (slash)
-        snprintf(ret_zone, TARGET_NAME_MAX, "%.*s", (int)(slash - host.data),
-                 (const char *)host.data);
+    struct slice zone = zone_of_host(host);
+    if (zone.size > 0)
+        snprintf(ret_zone, TARGET_NAME_MAX, "%.*s", (int)zone.size, (const char *)zone.data);
     else
         snprintf(ret_zone, TARGET_NAME_MAX, "-");
 }

@@ -41,7 +41,8 @@ static int find_host(const struct arguments *a, const char *toward, struct disks
     int status = host_find(option_text(a, "address"), toward, ret_host, &why);
     if (status != 0)
         return complain_text((enum exit_code)exit_of(status), "%s", why.text);
-    if (class_choose(a, &ret_host->choice) != EXIT_GOOD)
+    if (class_choose(a, &ret_host->choice) != EXIT_GOOD ||
+        zone_choose(a, &ret_host->place) != EXIT_GOOD)
         return EXIT_USAGE;
     if (ret_host->choice.is_named && a->repeated_count == 0)
         return complain_text(EXIT_USAGE,
@@ -122,7 +123,7 @@ static int refuse_member(const struct key *key)
 #define HOST_OPTIONS                                                                            \
     {"disk", 0, OPTION_LIST, "DIRECTORY",                                                       \
      "mount point of a disk for file data; repeat for each disk"},                              \
-        OPTION_CLASS,                                                                           \
+        OPTION_CLASS, OPTION_ZONE, OPTION_RACK,                                                 \
     {                                                                                           \
         "address", 0, OPTION_VALUE, "HOST", "address at which other servers reach this machine" \
     }
@@ -146,10 +147,11 @@ static int run_cluster_init(const struct arguments *a)
     int status = host_key(&key, &why);
     if (status == 0 && !was_founded_here(&h))
         return refuse_member(&key);
-    if (status == -ERR_NO_ENTRY)
+    if (status != 0 && status != -ERR_NO_ENTRY)
+        return complain_text((enum exit_code)exit_of(status), "%s", why.text);
+    code = zone_store(&h.place, h.name);
+    if (code == EXIT_GOOD && status == -ERR_NO_ENTRY)
         code = found(&h, &key);
-    else if (status != 0)
-        code = complain_text((enum exit_code)exit_of(status), "%s", why.text);
     if (code != EXIT_GOOD)
         return code;
     enter_say("key", KEY_FILE_DEFAULT);
@@ -173,7 +175,8 @@ static int run_cluster_init(const struct arguments *a)
 const struct command command_cluster_init = {
     .name = "init",
     .run = run_cluster_init,
-    .usage = "[--disk DIRECTORY]... [--class CLASS] [--address HOST] [--shards N]",
+    .usage = "[--disk DIRECTORY]... [--class CLASS] [--zone NAME] [--rack NAME] "
+             "[--address HOST] [--shards N]",
     .summary = "create a cluster with this machine as its first server, and print a join line",
     .examples = "sudo cairn cluster init --disk /mnt/d1 --disk /mnt/d2\n",
     .options = {HOST_OPTIONS,
@@ -398,9 +401,11 @@ static int take_client_key(const struct client_cluster *line, const struct uuid 
     return EXIT_GOOD;
 }
 
-static int join_as_client(const struct client_cluster *line, const struct uuid *client,
-                          const char *dir)
+static int join_as_client(const struct arguments *a, const struct client_cluster *line,
+                          const struct uuid *client)
 {
+    const char *dir = a->word_count > 1 ? a->words[1] : NULL;
+    struct zone_choice place;
     struct err_text why = {""};
     struct statvfs st;
     bool at_boot = false;
@@ -410,7 +415,13 @@ static int join_as_client(const struct client_cluster *line, const struct uuid *
                              "  try: sudo cairn join LINE /mnt/cairn");
     if (geteuid() != 0)
         return complain_text(EXIT_NOT_ALLOWED, "this needs root: sudo cairn ...");
-    int code = take_client_key(line, client, dir);
+    if (option_given(a, "rack"))
+        return complain_text(EXIT_USAGE, "--rack applies only to servers; a client takes --zone");
+    int code = zone_choose(a, &place);
+    if (code == EXIT_GOOD)
+        code = take_client_key(line, client, dir);
+    if (code == EXIT_GOOD)
+        code = zone_store(&place, NULL);
     if (code != EXIT_GOOD)
         return code;
     int status = host_mount(dir, &at_boot, &why);
@@ -457,7 +468,7 @@ static int run_join(const struct arguments *a)
     struct err_text why = {""};
     int code = read_line(a->words[0], &line, &client);
     if (code == EXIT_GOOD && uuid_is_custom(&client))
-        return join_as_client(&line, &client, a->word_count > 1 ? a->words[1] : NULL);
+        return join_as_client(a, &line, &client);
     if (code == EXIT_GOOD && a->word_count > 1)
         return complain_text(
             EXIT_USAGE,
@@ -479,6 +490,8 @@ static int run_join(const struct arguments *a)
     if (status == 0 && !is_own)
         code = give_up_own(&h, &key);
     if (code == EXIT_GOOD)
+        code = zone_store(&h.place, h.name);
+    if (code == EXIT_GOOD)
         code = take_key(&h, &line, is_known, &key);
     return code == EXIT_GOOD ? enter(&h, &key, option_given(a, "metadata-only")) : code;
 }
@@ -487,7 +500,7 @@ const struct command command_join = {
     .name = "join",
     .run = run_join,
     .usage = "LINE|- [DIRECTORY] [--disk DIRECTORY]... [--class CLASS] [--metadata-only] "
-             "[--address HOST]",
+             "[--zone NAME] [--rack NAME] [--address HOST]",
     .summary = "join a cluster with a line from cairn token (server) or cairn client add (client)",
     .examples = "sudo cairn join - --disk /mnt/d1\nsudo cairn join - --metadata-only\nsudo cairn "
                 "join - /mnt/cairn\n",

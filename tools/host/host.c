@@ -300,6 +300,14 @@ bool host_has_chunkserver(void)
     return access(configs[DEV_CHUNK], F_OK) == 0;
 }
 
+bool host_has_domain(const char *domain)
+{
+    char text[TEXT_MAX], line[ZONE_HOST_SIZE + 16];
+    read_config(DEV_CHUNK, text);
+    (void)snprintf(line, sizeof line, "\nhost = %s\n", domain);
+    return strstr(text, line) != NULL;
+}
+
 bool host_has_cluster(void)
 {
     return access(configs[DEV_META], F_OK) == 0;
@@ -333,6 +341,7 @@ static int find_disks(const struct host *h, bool *ret_named, struct err_text *wh
 int host_write_chunk(const struct host *h, struct err_text *why)
 {
     char text[TEXT_MAX], listen[CLIENT_ADDRESS_SIZE], path[HOST_PATH_MAX];
+    char domain[ZONE_HOST_SIZE];
     bool is_named;
     int status = find_disks(h, &is_named, why);
     if (status != 0 || is_named)
@@ -348,6 +357,8 @@ int host_write_chunk(const struct host *h, struct err_text *why)
                                  "; see cairn-chunkserver --help\n[net]\nlisten = %s\nmetaservers "
                                  "= " LIST "\n[node]\nname = %s\n",
                                  listen, h->name);
+    if (zone_host_text(&h->place, h->name, domain) && domain[0])
+        at += (size_t)snprintf(text + at, sizeof text - at, "host = %s\n", domain);
     if (h->choice.disk_class != CLASS_DEFAULT)
         at += (size_t)snprintf(text + at, sizeof text - at, "class = %s\n",
                                disk_class_name(h->choice.disk_class));

@@ -6,6 +6,7 @@
 #include "client/api/client.h"
 #include "tools/host/dev_cluster.h"
 #include "tools/host/host_class.h"
+#include "tools/host/host_zone.h"
 
 enum {
     HOST_ADDRESS_SIZE = 80,
@@ -24,9 +25,10 @@ struct host {
     const char *const *disks;        /* mount points; none: a directory below /var/lib/cairn */
     unsigned disk_count;
     struct class_choice choice; /* for those that are new */
-    bool is_metadata_only;      /* it gets no chunkserver */
-    unsigned shard_count;       /* of the cluster that it founds; else 0 */
-    uid_t user;                 /* of the daemons: "cairn" if that user exists, else root */
+    struct zone_choice place;
+    bool is_metadata_only; /* it gets no chunkserver */
+    unsigned shard_count;  /* of the cluster that it founds; else 0 */
+    uid_t user;            /* of the daemons: "cairn" if that user exists, else root */
     gid_t group;
 };
 
@@ -63,6 +65,8 @@ bool host_has_meta(unsigned number);
 bool host_has_cluster(void);
 /* Whether there is a chunkserver's configuration. */
 bool host_has_chunkserver(void);
+/* Whether that configuration has this failure domain. */
+bool host_has_domain(const char *domain);
 /* Whether there is a chunkserver's data already. */
 bool host_has_chunks(const struct host *h);
 

@@ -253,6 +253,8 @@ static int judge_machine(const struct host *h, const struct msg_status_r *s)
     int code = check_name(h, s);
     if (code == EXIT_GOOD && h->is_metadata_only)
         return check_no_disks(h, s);
+    if (code == EXIT_GOOD && !host_has_chunkserver())
+        code = zone_check_new(&h->place, s);
     return code == EXIT_GOOD && h->disk_count == 0 && !host_has_chunkserver() ? check_system_disk(s)
                                                                               : code;
 }

@@ -536,7 +536,7 @@ void health_judge_with_jobs(const struct msg_status_r *s, const struct msg_job_l
     if (s->vanished)
         add(r, HEALTH_WARN,
             "STORM  %u %s offline at the same time, so rebuilding is suspended; start their "
-            "servers",
+            "servers, or repair the network",
             s->vanished, text_plural(s->vanished, "disk is", "disks are"));
     judge_lost(s, r);
     judge_files(s, r);

@@ -42,6 +42,14 @@ void health_judge_snapshots(const struct msg_status_r *s, struct health_report *
 /* The part about a target that is down, failed, hung or slow. */
 void health_judge_absence(const struct msg_status_r *s, const struct msg_job_list_r *jobs,
                           const struct rec_target_status *t, struct health_report *report);
+/* True if the whole zone of this absent or slow target, or of this metaserver, is unreachable. One
+ * line then speaks for all its servers, which health_judge_zone adds for the first such target. */
+bool health_zone_names_target(const struct msg_status_r *s, const struct rec_target_status *t);
+bool health_zone_names_meta(const struct msg_status_r *s, const struct rec_meta_status *m);
+void health_judge_zone(const struct msg_status_r *s, const struct rec_target_status *t,
+                       struct health_report *report);
+/* The part about a zone that the quorum depends on. report->metas must be set. */
+void health_judge_quorum_zone(const struct msg_status_r *s, struct health_report *report);
 /* The part about missing copies. It comes last, because it joins the line of a sole cause.
  * `is_on_purpose`: all that are away are in maintenance, or drained. */
 void health_judge_copies(const struct msg_status_r *s, bool is_on_purpose,

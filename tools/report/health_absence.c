@@ -285,7 +285,9 @@ void health_judge_absence(const struct msg_status_r *s, const struct msg_job_lis
 {
     char name[TARGET_NAME_MAX];
     (void)snprintf(name, sizeof name, "%.*s", (int)t->name.size, (const char *)t->name.data);
-    if (t->state == TARGET_FAILED || (is_missed(t) && server_is_up(s, t)))
+    if (health_zone_names_target(s, t))
+        health_judge_zone(s, t, r);
+    else if (t->state == TARGET_FAILED || (is_missed(t) && server_is_up(s, t)))
         judge_disk(s, jobs, t, name, r);
     else if (is_missed(t))
         judge_server(s, t, r);

@@ -116,7 +116,7 @@ void health_judge_metas(const struct msg_status_r *s, struct health_report *r)
     while (rec_meta_status_next(&cursor, &m)) {
         r->metas += m.voter;
         r->metas_up += m.voter && m.up;
-        if (!m.up && !health_names_meta(s, &m))
+        if (!m.up && !health_names_meta(s, &m) && !health_zone_names_meta(s, &m))
             judge_absence(s, &m, r);
         judge_space(s, &m, r);
     }
@@ -125,6 +125,7 @@ void health_judge_metas(const struct msg_status_r *s, struct health_report *r)
                  "FEW_METASERVERS  only %u %s, so one failure loses the quorum and stops the "
                  "cluster; on servers without a metaserver, run the join line from: cairn token",
                  r->metas, text_plural(r->metas, "metaserver votes", "metaservers vote"));
+    health_judge_quorum_zone(s, r);
     judge_elections(s, r);
     if (s->checkpoint_error.size)
         add_failed_checkpoint(r, s->leader, s->checkpoint_error);

@@ -1,8 +1,10 @@
 /* The drills of fault tolerance, and of sites with zones (docs/guide/zones.md). */
 #include "config.h"
+#include <stdio.h>
 #include <string.h>
 
 #include "tests/sim/cluster/drill.h"
+#include "tests/world/net.h"
 
 static struct outcome set(const char *options)
 {
@@ -38,9 +40,8 @@ static void a_code_in_two_rooms(void)
         sample_check(&s);
         EXPECT(!health_says("LOW_TOLERANCE"));
         set_zone(zone, server_returns);
-        AWAIT(CAIRN("health") == EXIT_GOOD);
+        expect_sound();
     }
-    expect_sound();
 }
 
 /* E30: the directory gets more replicas than its code can match. */
@@ -56,8 +57,59 @@ static void a_code_below_its_policy(void)
     sample_check(&s);
 }
 
+/* The third server is the tie-breaker. The client is in the first zone. */
+static void set_link(void (*change)(const struct host *from, const struct host *to))
+{
+    for (unsigned far = 1; far < site.server_count; far += 2)
+        for (unsigned near = 0; near < site.server_count; near += 2) {
+            const struct host *other = site.servers[far]->host;
+            const struct host *host = (near == 2 ? site.clients[0] : site.servers[near])->host;
+            change(host, other);
+            change(other, host);
+        }
+}
+
+/* B24: heartbeats pass through the tie-breaker, but data does not. */
+static void the_link_between_rooms_is_cut(void)
+{
+    enum { FILES = 12 };
+    struct sample files[FILES];
+    char path[NAME_SIZE];
+    insist(GOOD, "server drain s3 --yes --wait");
+    daemon_stop(chunkserver(2));
+    remove_drained("server", "s3");
+    make_leader(site.servers[0]);
+    for (unsigned i = 0; i < FILES; i++) {
+        (void)snprintf(path, sizeof path, "d/f%u", i);
+        files[i] = sample_put(path, BLOCK_SIZE);
+    }
+    set_link(net_cut);
+    uint64_t cut_us = world_now_us();
+    for (unsigned i = 0; i < FILES; i++) {
+        sample_store(&files[i], 0, BLOCK_SIZE);
+        sample_check(&files[i]);
+    }
+    world_note("the client has waited %u s", (unsigned)((world_now_us() - cut_us) / SECOND));
+    EXPECT(world_now_us() - cut_us < 30 * SECOND);
+    world_sleep_us(5 * MINUTE);
+    EXPECT(health_says("ZONE_UNREACHABLE") && health_says("is running, but its link"));
+    EXPECT(!health_says("SERVER_DOWN") && !health_says("SLOW") && !health_says("META_DOWN"));
+    sample_store(&files[0], 0, BLOCK_SIZE);
+    set_link(net_repair);
+    AWAIT(CAIRN("health") == EXIT_GOOD);
+    for (unsigned i = 0; i < FILES; i++)
+        sample_check(&files[i]);
+}
+
+static void the_link_between_two_servers_is_cut(void)
+{
+    the_link_between_rooms_is_cut();
+}
+
 const struct drill zone_drills[] = {
     DRILL(a_code_in_two_rooms, 4, 2, 2, .zones = 2),
     DRILL(a_code_below_its_policy, 3, 2, 2),
+    DRILL(the_link_between_rooms_is_cut, 5, 1, 2, .zones = 2, .metaservers = 3),
+    DRILL(the_link_between_two_servers_is_cut, 3, 1, 2, .zones = 2, .metaservers = 3),
     {NULL, NULL, {0}},
 };

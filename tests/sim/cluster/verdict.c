@@ -44,6 +44,7 @@ static bool may_stay(const char *line, bool is_restored)
         {"POLICY_UNMET", site.codes[0] != 0}, /* policies.c judges that */
         {"FEW_SHARDS", true},
         {"UNEVEN", true},
+        {"QUORUM_IN_ZONE", site.zone_count > 1},
         {"FEW_METASERVERS", site.meta_count == 1},
     };
     for (size_t i = 0; i < sizeof warnings / sizeof warnings[0]; i++)

@@ -12,6 +12,7 @@
     %D%/health_fixture.c %D%/health_fixture.h \
     %D%/test_health.c \
     %D%/test_health_space.c \
+    %D%/test_health_zones.c \
     %D%/test_host_class.c \
     %D%/test_job_text.c \
     %D%/test_job_wait.c \

@@ -11,6 +11,7 @@ int main(int argc, char **argv)
                              {"tools/figures", NULL, NULL, NULL, NULL, tests_figures},
                              {"tools/health", NULL, NULL, NULL, NULL, tests_health},
                              {"tools/health/space", NULL, NULL, NULL, NULL, tests_health_space},
+                             {"tools/health/zones", NULL, NULL, NULL, NULL, tests_health_zones},
                              {"tools/job_text", NULL, NULL, NULL, NULL, tests_job_text},
                              {"tools/join_line", NULL, NULL, NULL, NULL, tests_join_line},
                              {"tools/json", NULL, NULL, NULL, NULL, tests_json},

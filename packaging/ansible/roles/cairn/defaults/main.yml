@@ -13,8 +13,15 @@ cairn_apt_component: main
 # The version to take from the repository. Empty means the newest.
 cairn_apt_version: ""
 
+# ---- Servers and clients ----
+
+# The room or building of the host (docs/guide/zones.md). It applies only when the host joins.
+cairn_zone: ""
+
 # ---- Servers ----
 
+# The rack of the server. It applies only when the server joins.
+cairn_rack: ""
 # The mount points of the data disks. You format and mount them, also in /etc/fstab.
 cairn_disks: []
 # The class of the disks that this run adds: ssd, hdd or nvme. It cannot be changed later.

@@ -20,7 +20,7 @@
     cairn_join_command:
       - sh
       - -c
-      - cairn join - {{ cairn_mount_point | quote }}{{ '' if cairn_state.is_mounted else ' && umount ' ~ cairn_mount_point | quote }}
+      - cairn join - {{ ([cairn_mount_point] + cairn_zone_options) | map('quote') | join(' ') }}{{ '' if cairn_state.is_mounted else ' && umount ' ~ cairn_mount_point | quote }}
   when: not cairn_is_server and not cairn_state.key
 
 - name: Mount the cluster

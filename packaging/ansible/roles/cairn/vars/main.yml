@@ -21,8 +21,10 @@ cairn_apt_pattern: >-
      '\1=' ~ cairn_apt_version if cairn_apt_version else '\1' }}
 
 cairn_class_options: "{{ ['--class', cairn_disk_class] if cairn_disk_class and cairn_disks else [] }}"
+cairn_zone_options: "{{ ['--zone', cairn_zone | string] if cairn_zone | string else [] }}"
 cairn_server_options: >-
   {{ ['--disk'] | product(cairn_disks) | flatten + cairn_class_options
+     + cairn_zone_options + (['--rack', cairn_rack | string] if cairn_rack | string else [])
      + (['--address', cairn_address] if cairn_address else [])
      + (['--metadata-only'] if cairn_metadata_only | bool else []) }}
 
