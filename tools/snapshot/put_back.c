@@ -215,6 +215,10 @@ static uint64_t begin_dir(struct walk *w, uint64_t dir, const struct rec_differe
     else if (d->what & DIFFERS_ATTRIBUTES)
         inode =
             send_now(w, (struct msg_snapshot_put_back){.parent = inode, .source = d->old.inode});
+    if (inode != 0 && (d->what & DIFFERS_RULE))
+        text_print_line(stdout,
+                        "%s: its cold rule is now as in the snapshot; see: cairn storage ls",
+                        path_of(w));
     if (inode != 0 && (d->what & DIFFERS_QUOTA))
         put_quota(w, inode, d);
     return inode;

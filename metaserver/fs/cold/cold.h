@@ -84,6 +84,11 @@ bool fs_has_cold_rule(struct fs_view *v, uint64_t dir);
 int cold_rule_unpack(struct slice key, struct slice value, struct fs_cold_rule *ret);
 void cold_rule_put(struct fs *fs, const struct fs_cold_rule *rule);
 void cold_rule_remove(struct fs *fs, uint64_t dir); /* if there is one */
+/* True if both ask for the same, or both are absent. */
+bool cold_rules_agree(const struct fs_cold_rule *a, const struct fs_cold_rule *b);
+/* Gives the directory the rule that another one has or had; none if that is all zero. Does nothing
+ * below LEVEL_POLICIES. */
+void cold_rule_copy(struct op *o, uint64_t dir, struct fs_cold_rule rule);
 
 /* ---- cooling (op_cold.c) ---- */
 

@@ -68,6 +68,27 @@ void cold_rule_remove(struct fs *fs, uint64_t dir)
         row_remove(fs, key_of_u64(TABLE_COLD_RULES, dir));
 }
 
+bool cold_rules_agree(const struct fs_cold_rule *a, const struct fs_cold_rule *b)
+{
+    return (a->dir == 0) == (b->dir == 0) && a->layout == b->layout &&
+           a->compresses == b->compresses && a->is_forced == b->is_forced && a->warms == b->warms &&
+           a->after_s == b->after_s && a->rate_max == b->rate_max;
+}
+
+void cold_rule_copy(struct op *o, uint64_t dir, struct fs_cold_rule rule)
+{
+    struct fs_cold_rule present = fs_cold_rule_at(o->view, dir);
+    if (o->fs->state.level < LEVEL_POLICIES || cold_rules_agree(&present, &rule))
+        return;
+    if (rule.dir == 0) {
+        cold_rule_remove(o->fs, dir);
+        return;
+    }
+    rule.dir = dir;
+    rule.set_ns = o->now_ns;
+    cold_rule_put(o->fs, &rule);
+}
+
 struct fs_cold_rule fs_cold_rule_of(struct fs_view *v, uint64_t inode)
 {
     struct fs_cold_rule rule = {0};

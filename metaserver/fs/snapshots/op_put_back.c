@@ -25,6 +25,7 @@ struct put_back {
     struct inode twin;         /* the live file that `same_as` names */
     uint64_t cookie;           /* the position of the name in `dir` */
     struct bytes xattrs, link; /* of the source; owned */
+    struct fs_cold_rule rule;  /* of the source */
     struct rec_chunk_slot slots[PUT_BACK_SLOTS];
     uint32_t count; /* of `slots` */
     uint32_t next;  /* the chunk index at which the next step continues; 0 = none */
@@ -56,6 +57,8 @@ static int read_source(struct op *o, const struct fs_snapshot *s,
         bytes_append(&p->link, row.data, row.size);
     if (status == 0 && S_ISREG(p->source.mode))
         read_slots(o->view, m->from, p);
+    if (status == 0 && S_ISDIR(p->source.mode))
+        p->rule = fs_cold_rule_at(o->view, p->source.number);
     view_leave(o->view);
     if (status == 0 && !snapshot_covers(o, p->source.number, s->number))
         status = -ERR_STALE_HANDLE;
@@ -146,6 +149,8 @@ static void copy_source_attributes(struct op *o, const struct put_back *p, struc
     xattrs_put(o->fs, i, bytes_slice(&p->xattrs));
     if (i->layout != s->layout && inode_needs_table(i->mode))
         inode_set_layout(o->fs, i, s->layout);
+    if (S_ISDIR(i->mode))
+        cold_rule_copy(o, i->number, p->rule);
     inode_changed(o, i);
     i->mode = p->next ? S_IFREG : s->mode;
     i->uid = p->next ? 0 : s->uid;

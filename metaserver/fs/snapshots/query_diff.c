@@ -20,6 +20,7 @@ struct diff {
     struct fs_snapshot snapshot;
     const struct msg_snapshot_diff *m;
     bool has_same_names; /* the live directory is the old one, and has not changed */
+    bool has_rules;      /* the cluster's level gives cold rules a history */
     bool is_stale;       /* an inode is missing: the snapshot does not have that directory */
     struct msg_snapshot_diff_r reply;
     struct bytes list;
@@ -78,6 +79,13 @@ static bool is_same_file(struct diff *d, const struct inode *old, const struct i
            (!S_ISREG(old->mode) || has_same_chunks(d, old, live));
 }
 
+static bool has_same_rule(struct diff *d, const struct inode *old, const struct inode *live)
+{
+    struct fs_cold_rule then = fs_cold_rule_at(d->old, old->number),
+                        now = fs_cold_rule_at(&d->live, live->number);
+    return !d->has_rules || cold_rules_agree(&then, &now);
+}
+
 static void compare(struct diff *d, const struct inode *old, const struct inode *live,
                     struct rec_difference *ret)
 {
@@ -87,6 +95,7 @@ static void compare(struct diff *d, const struct inode *old, const struct inode 
     if (S_ISDIR(old->mode) && S_ISDIR(live->mode)) {
         has = quota_get(&d->live, live->number).limit;
         ret->what |= has_same_attributes(d, old, live) ? 0 : DIFFERS_ATTRIBUTES;
+        ret->what |= has_same_rule(d, old, live) ? 0 : DIFFERS_ATTRIBUTES | DIFFERS_RULE;
         ret->what |= old->mtime_ns == live->mtime_ns ? 0 : DIFFERS_TIME;
     } else if (old->mode != live->mode || !is_same_file(d, old, live)) {
         ret->what |= DIFFERS_INODE;
@@ -175,6 +184,7 @@ static int open_directories(struct diff *d)
 {
     const struct msg_snapshot_diff *m = d->m;
     struct inode dir = {0};
+    struct fs_state state;
     if (snapshot_get(d->old, m->snapshot, &d->snapshot) != 0)
         return -ERR_STALE_HANDLE;
     if (m->name.size > NAME_LENGTH_MAX)
@@ -184,6 +194,7 @@ static int open_directories(struct diff *d)
         status = -ERR_CROSS_DEVICE;
     if (status == 0 && m->live)
         status = directory_get(&d->live, m->live, &dir);
+    d->has_rules = state_read(&d->live, &state) == 0 && state.level >= LEVEL_POLICIES;
     d->has_same_names = m->old == m->live && dir.version <= m->snapshot;
     return status;
 }

@@ -5,6 +5,9 @@
 
 /* Rows that one log entry reads or removes before it stops: about a millisecond. */
 enum { WORK_MAX = 1024, ROW_WORK = 4 };
+/* So many levels of directories that were made again get their cold rules back, in five reads each.
+ */
+enum { REMADE_DEPTH_MAX = 64 };
 
 /* ---- restore ---- */
 
@@ -94,6 +97,30 @@ static void give_name(struct op *o, struct inode *i, struct inode *dir)
     inode_put(o->fs, i);
 }
 
+/* If `to` was made in the place of the removed directory `from`, it gets that one's cold rule,
+ * unless it has its own. The same holds for the directories above the two. */
+static void keep_cold_rules(struct op *o, struct inode from, struct inode to)
+{
+    uint64_t old[REMADE_DEPTH_MAX], remade[REMADE_DEPTH_MAX], named;
+    struct trash_row row;
+    unsigned count = 0;
+    if (o->fs->state.level < LEVEL_POLICIES)
+        return;
+    for (; from.number != to.number; count++) {
+        if (count == REMADE_DEPTH_MAX || from.nlink > 0 || from.uid != to.uid ||
+            trash_get(o->view, from.trash.row, &row) != 0 ||
+            fs_find_name(o->view, to.parent, row.name, &named) != 0 || named != to.number)
+            return;
+        old[count] = from.number;
+        remade[count] = to.number;
+        if (inode_get(o->view, row.dir, &from) != 0 || inode_get(o->view, to.parent, &to) != 0)
+            return;
+    }
+    while (count-- > 0)
+        if (!fs_has_cold_rule(o->view, remade[count]))
+            cold_rule_copy(o, remade[count], fs_cold_rule_at(o->view, old[count]));
+}
+
 int op_trash_restore(struct op *o, const struct msg_trash_restore *m)
 {
     struct restore r;
@@ -105,6 +132,7 @@ int op_trash_restore(struct op *o, const struct msg_trash_restore *m)
     if (status || o->check_only)
         return status;
     bool is_moved = r.from.number != r.to.number;
+    keep_cold_rules(o, r.from, r.to);
     trash_detach(o->fs, &r.inode);
     trash_remove(o->fs, &r.row, is_moved ? &r.from : &r.to, true);
     if (is_moved)

@@ -421,6 +421,7 @@ static const struct drill *const tables[] = {cold_drills,
                                              history_drills,
                                              path_drills,
                                              zone_drills,
+                                             figure_drills,
                                              NULL};
 
 /* Returns the nth drill that `name` chooses, counted from 0; NULL if there are fewer. */

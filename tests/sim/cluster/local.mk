@@ -49,6 +49,7 @@ tests_sim_sim_cluster_SOURCES = \
     %D%/drills_paths.c \
     %D%/drills_policies.c \
     %D%/policies.c %D%/policies.h \
+    %D%/drills_figures.c \
     %D%/drills_replicas.c \
     %D%/drills_restore.c \
     %D%/drills_rights.c \
