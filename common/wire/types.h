@@ -516,7 +516,7 @@ enum schedule_flaw { SCHEDULE_MOVED = 1, SCHEDULE_HELD, SCHEDULE_GAP };
 /* How a name differs from its snapshot. INODE: it needs another inode, or none. ATTRIBUTES, TIME
  * and QUOTA: of a directory that stays. EXPORT: one of the two is the root of an export. HAS_LANE:
  * the live directory has snapshots of its own. RULE: its cold rule is among the attributes that
- * differ. */
+ * differ. STORAGE, with INODE: only the leader has changed the file, by copying its chunks. */
 enum difference_kinds {
     DIFFERS_INODE = 1,
     DIFFERS_ATTRIBUTES = 2,
@@ -525,6 +525,7 @@ enum difference_kinds {
     DIFFERS_EXPORT = 16,
     DIFFERS_HAS_LANE = 32,
     DIFFERS_RULE = 64,
+    DIFFERS_STORAGE = 128,
 };
 #define SNAP_DIR       ".snap"
 #define SCHEDULED_NAME "auto-%Y.%m.%d-%H.%M.%S" /* for strftime, in UTC */

@@ -205,6 +205,10 @@ bool inode_was_given(const struct fs_state *s, uint64_t number);
 /* Records that the file's chunks are in another shard table now. Contents and mtime stay. Cached
  * chunk maps become stale, and commits of earlier writes are refused. */
 void inode_relocated(struct op *o, struct inode *i);
+/* The file's data_version without the leader's copies, as far as snapshots need to know them. */
+uint64_t inode_contents_version(const struct inode *i);
+/* Notes that this entry raises data_version only for such a copy. Call it before that. */
+void inode_note_copy(struct op *o, struct inode *i);
 /* The time for a change: the leader's, but never before the inode's ctime, because the wall clock
  * can be set back (R25). */
 int64_t inode_stamp(const struct op *o, const struct inode *i);

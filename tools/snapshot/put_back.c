@@ -25,7 +25,7 @@ struct step {
 struct walk {
     struct put_back *p;
     struct bytes path;         /* of the entry at hand */
-    struct map twins, claimed; /* an old file with several names -> its live inode; and those */
+    struct map twins, claimed; /* see meet_file: old inode -> live inode; live inodes */
     struct step steps[STEPS_MAX];
     unsigned count, open;
     struct blocking_call *call;
@@ -137,9 +137,10 @@ static void tell(struct walk *w, const struct rec_difference *d)
     ++*(!d->old.inode ? &p->added : !d->live.inode ? &p->removed : &p->changed);
     if (p->lists)
         text_print_line(stdout, "%-8s%s%s",
-                        !d->old.inode    ? "added"
-                        : !d->live.inode ? "removed"
-                                         : "changed",
+                        !d->old.inode               ? "added"
+                        : !d->live.inode            ? "removed"
+                        : d->what & DIFFERS_STORAGE ? "storage"
+                                                    : "changed",
                         path_of(w), is_dir ? "/" : "");
 }
 
@@ -164,7 +165,8 @@ static uint64_t put_file(struct walk *w, uint64_t dir, const struct rec_differen
     return inode;
 }
 
-/* The first name of a file with several decides its live inode. */
+/* The first name of a file with several decides its live inode. A live inode serves only one old
+ * file, so names that were linked since the snapshot are parted again. */
 static void meet_file(struct walk *w, uint64_t dir, const struct rec_difference *d)
 {
     uint64_t twin = (uintptr_t)map_get(&w->twins, d->old.inode), inode = d->live.inode;
@@ -176,10 +178,12 @@ static void meet_file(struct walk *w, uint64_t dir, const struct rec_difference 
                    (struct msg_snapshot_put_back){.parent = dir, .name = d->name, .same_as = twin});
     else if (differs)
         inode = w->p->changes ? put_file(w, dir, d) : UINT64_MAX;
-    if (d->old.nlink > 1 && !twin && inode != 0) {
+    if (twin || inode == 0)
+        return;
+    if (d->old.nlink > 1)
         (void)map_put(&w->twins, d->old.inode, (void *)(uintptr_t)inode);
+    if (d->old.nlink > 1 || (!differs && d->live.nlink > 1))
         (void)map_put(&w->claimed, inode, w);
-    }
 }
 
 static void put_quota(struct walk *w, uint64_t dir, const struct rec_difference *d)

@@ -35,6 +35,7 @@ int op_chunk_copy_begin(struct op *o, const struct msg_chunk_copy_begin *m)
         return -ERR_FILE_OPEN;
     if (o->check_only)
         return 0;
+    inode_note_copy(o, &i);
     inode_renew(o, &i);
     inode_put(o->fs, &i);
     return reply_done(o);

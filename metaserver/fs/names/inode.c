@@ -171,8 +171,23 @@ void inode_changed(struct op *o, struct inode *i)
     i->version = o->index;
 }
 
+uint64_t inode_contents_version(const struct inode *i)
+{
+    return i->history.copied_at == i->data_version ? i->history.written_at : i->data_version;
+}
+
+void inode_note_copy(struct op *o, struct inode *i)
+{
+    const struct fs_state *s = &o->fs->state;
+    if (s->level < LEVEL_POLICIES || s->history.snapshot_count == 0)
+        return;
+    i->history.written_at = inode_contents_version(i);
+    i->history.copied_at = o->index;
+}
+
 void inode_relocated(struct op *o, struct inode *i)
 {
+    inode_note_copy(o, i);
     inode_changed(o, i);
     i->data_version = o->index; /* clients refetch their cached chunk maps */
     i->moved_generation = generation_raise(i, 1);

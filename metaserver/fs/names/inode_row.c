@@ -41,10 +41,11 @@ enum part_tag {
     PART_FORGOT,
     PART_ENTERED,
     PART_CLOSED,
-    PART_CLASS
+    PART_CLASS,
+    PART_COPIED,
 };
 enum {
-    PART_LAST = PART_CLASS,
+    PART_LAST = PART_COPIED,
     ROW_SIZE_MAX = SHARED_SIZE + FILE_FIELDS_SIZE + PART_LAST * (PART_HEAD_SIZE + UINT8_MAX),
 };
 
@@ -119,6 +120,8 @@ static size_t part_size(enum part_tag tag, uint32_t mode)
         return S_ISREG(mode) ? 21 : 0;
     case PART_FORGOT:
         return S_ISREG(mode) ? 8 : 0;
+    case PART_COPIED:
+        return S_ISREG(mode) ? 16 : 0;
     case PART_CLASS:
         return 1;
     case PART_CLOSED:
@@ -183,6 +186,10 @@ static bool part_pack(enum part_tag tag, const struct inode *i, uint8_t *p)
         store_u16(p, i->history.closed);
         store_u32(p + 2, i->history.closed_gid);
         return i->history.closed || i->history.closed_gid;
+    case PART_COPIED:
+        store_u64(p, i->history.copied_at);
+        store_u64(p + 8, i->history.written_at);
+        return i->history.copied_at != 0 && i->history.copied_at == i->data_version;
     }
     return false;
 }
@@ -248,6 +255,10 @@ static bool part_unpack(enum part_tag tag, struct inode *i, struct slice *rest)
     case PART_CLOSED:
         i->history.closed = load_u16(p);
         i->history.closed_gid = load_u32(p + 2);
+        break;
+    case PART_COPIED:
+        i->history.copied_at = load_u64(p);
+        i->history.written_at = load_u64(p + 8);
         break;
     }
     return true;

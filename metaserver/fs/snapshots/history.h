@@ -36,6 +36,8 @@ struct inode_history {
     uint32_t frozen_below; /* as in struct wire_attr */
     uint16_t closed;       /* directories: the mode bits that their SNAP_DIR lacks */
     uint32_t closed_gid;   /* and its group */
+    /* Files: the data_version that the leader's last copy has set, and the one before its first. */
+    uint64_t copied_at, written_at;
 };
 
 /* A row of TABLE_SAVED. */

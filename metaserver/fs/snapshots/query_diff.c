@@ -6,7 +6,9 @@
  * and the client continues with its `cookie`.
  *
  * Size and times cannot prove that two files are equal (F26). They must also refer to the same
- * chunks. That is enough, because a chunk in a snapshot never changes. */
+ * chunks. That is enough, because a chunk in a snapshot never changes.
+ *
+ * Link counts are not compared. The tool finds the names that were joined or parted. */
 #include "metaserver/fs/snapshots/snapshots.h"
 #include "metaserver/fs/state.h"
 
@@ -36,13 +38,18 @@ static bool has_same_row(struct diff *d, enum table table, const struct inode *o
            row_get(&d->live, key_of_u64(table, live->number), &now) == 0 && slice_equal(then, now);
 }
 
-static bool has_same_attributes(struct diff *d, const struct inode *old, const struct inode *live)
+static bool has_same_but_layout(struct diff *d, const struct inode *old, const struct inode *live)
 {
     return old->mode == live->mode && old->uid == live->uid && old->gid == live->gid &&
            old->rdev == live->rdev && old->trash.setting == live->trash.setting &&
-           (old->layout == live->layout || !inode_needs_table(old->mode)) &&
            old->extras == live->extras &&
            (!old->extras || has_same_row(d, TABLE_XATTRS, old, live));
+}
+
+static bool has_same_attributes(struct diff *d, const struct inode *old, const struct inode *live)
+{
+    return (old->layout == live->layout || !inode_needs_table(old->mode)) &&
+           has_same_but_layout(d, old, live);
 }
 
 /* Returns the file's first chunk slot at or after `index`, or all zeros if there is none. */
@@ -74,9 +81,18 @@ static bool is_same_file(struct diff *d, const struct inode *old, const struct i
     if (old->number == live->number && live->version <= d->snapshot.number)
         return true;
     return old->size == live->size && old->mtime_ns == live->mtime_ns &&
-           (old->nlink > 1 || live->nlink == 1) && has_same_attributes(d, old, live) &&
+           has_same_attributes(d, old, live) &&
            (!S_ISLNK(old->mode) || has_same_row(d, TABLE_LINKS, old, live)) &&
            (!S_ISREG(old->mode) || has_same_chunks(d, old, live));
+}
+
+/* True if the metadata knows of no change but the leader's copies. That does not prove equal bytes:
+ * a copy is not frozen, so a client may have written to it without a commit (F26). */
+static bool is_only_copied(struct diff *d, const struct inode *old, const struct inode *live)
+{
+    return S_ISREG(old->mode) && old->number == live->number && old->size == live->size &&
+           old->mtime_ns == live->mtime_ns && inode_contents_version(live) <= d->snapshot.number &&
+           has_same_but_layout(d, old, live);
 }
 
 static bool has_same_rule(struct diff *d, const struct inode *old, const struct inode *live)
@@ -98,7 +114,7 @@ static void compare(struct diff *d, const struct inode *old, const struct inode 
         ret->what |= has_same_rule(d, old, live) ? 0 : DIFFERS_ATTRIBUTES | DIFFERS_RULE;
         ret->what |= old->mtime_ns == live->mtime_ns ? 0 : DIFFERS_TIME;
     } else if (old->mode != live->mode || !is_same_file(d, old, live)) {
-        ret->what |= DIFFERS_INODE;
+        ret->what |= DIFFERS_INODE | (is_only_copied(d, old, live) ? DIFFERS_STORAGE : 0);
     }
     ret->what |= had.bytes != has.bytes || had.files != has.files ? DIFFERS_QUOTA : 0;
     ret->what |= S_ISDIR(live->mode) && lane_of(&d->live, live->number) >= 0 ? DIFFERS_HAS_LANE : 0;
@@ -124,7 +140,8 @@ static void report_if_different(struct diff *d, struct slice name, uint64_t old_
         d->is_stale = true;
     else
         compare(d, &old, &live, &entry);
-    if (entry.what == 0 && !S_ISDIR(old.mode) && old.nlink == 1 && d->m->name.size == 0)
+    if (entry.what == 0 && !S_ISDIR(old.mode) && old.nlink == 1 && live.nlink == 1 &&
+        d->m->name.size == 0)
         return;
     entry.old = inode_attr(&old);
     entry.live = inode_attr(&live);

@@ -69,8 +69,49 @@ static void the_trash_keeps_rules(void)
     EXPECT(has_code("d/other", "") && check_metadata());
 }
 
+static void diff_lists_real_changes(void)
+{
+    make_directory("backup");
+    struct sample kept = sample_put("d/kept", 2 * MIB), other = sample_put("d/other", 2 * MIB);
+    world_sleep_us(MINUTE);
+    insist(GOOD, "snapshot create cairn:/d s");
+    must_call(CALL(link, .other = kept.inode, .inode = inode_of("backup"), .name = "kept"));
+    cool_all();
+    EXPECT(strcmp(SAID("snapshot diff cairn:/d s"), "changed /d/\n") == 0); /* its new rule */
+    insist(GOOD, "snapshot restore cairn:/d s --yes");
+    EXPECT(inode_of("d/kept") == kept.inode);
+    must_call(CALL(unlink, .inode = inode_of("backup"), .name = "kept"));
+
+    struct call *before = CALL(lookup, .inode = inode_of("d"), .name = "other");
+    must_call(before);
+    sample_store(&other, 0, 1);
+    must_call(CALL(setattr, .inode = other.inode,
+                   .set = {.valid = SETATTR_MTIME, .mtime_ns = before->attr.mtime_ns}));
+    insist(GOOD, "storage set cairn:/d --cold none --force --wait");
+    insist(GOOD, "storage set cairn:/d --replicas 3 -r --wait");
+    EXPECT(strstr(SAID("snapshot diff cairn:/d s"), "storage /d/kept"));
+    EXPECT(strstr(SAID("snapshot diff cairn:/d s"), "changed /d/other"));
+    EXPECT(check_metadata());
+}
+
+/* Two files that were equal have become one. */
+static void a_restore_parts_new_links(void)
+{
+    struct sample a = sample_create("d/a", 0), b = sample_create("d/b", 0);
+    must_call(CALL(setattr, .inode = a.inode, .set = {.valid = SETATTR_MTIME, .mtime_ns = 1}));
+    must_call(CALL(setattr, .inode = b.inode, .set = {.valid = SETATTR_MTIME, .mtime_ns = 1}));
+    insist(GOOD, "snapshot create cairn:/d s");
+    must_call(CALL(unlink, .inode = inode_of("d"), .name = "b"));
+    must_call(CALL(link, .other = a.inode, .inode = inode_of("d"), .name = "b"));
+    insist(GOOD, "snapshot restore cairn:/d s --yes");
+    EXPECT(inode_of("d/a") != inode_of("d/b"));
+    EXPECT(!strstr(SAID("snapshot diff cairn:/d s"), "/d"));
+}
+
 const struct drill figure_drills[] = {
     DRILL(a_restore_brings_rules_back, 3, 2, 2),
     DRILL(the_trash_keeps_rules, 3, 2, 2),
+    DRILL(diff_lists_real_changes, 3, 2, 2),
+    DRILL(a_restore_parts_new_links, 3, 2, 2),
     {NULL, NULL, {0}},
 };
