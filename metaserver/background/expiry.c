@@ -193,22 +193,32 @@ static bool expire(struct metaserver *m, const struct fs_status *counts)
 
 /* ---- the walks of a round ---- */
 
-/* In the tally, the names of a file share its cost. Each chunk has a header of about one block. */
-static void add_cost(struct expiry *e, const struct fs_trashed *file, uint32_t target,
-                     double chunks)
+/* What a chunk takes on each target of its shard. */
+struct placed {
+    uint8_t layout;
+    double bytes;
+};
+
+/* E18: a cold chunk frees its parts. Each replica and each part has a header of about one block. */
+static struct placed place_of(struct metaserver *m, const struct fs_trashed *file,
+                              const struct chunk_id *id)
 {
-    double chunk_bytes = ((double)file->blocks / file->chunk_count + 1) * BLOCK_SIZE;
+    struct sealed s;
+    if (fs_sealed(meta_view(m), id, &s) && s.cold.layout != 0)
+        return (struct placed){s.cold.layout,
+                               (double)sealed_part_bytes(&s) / layout_copies(s.cold.layout) +
+                                   BLOCK_SIZE};
+    return (struct placed){file->layout,
+                           ((double)file->blocks / file->chunk_count + 1) * BLOCK_SIZE};
+}
+
+/* In the tally, the names of a file share its cost. */
+static void add_cost(struct expiry *e, const struct fs_trashed *file, uint32_t target,
+                     double chunks, double chunk_bytes)
+{
     chunks /= e->of_class[e->walker].plan.phase == TRASH_TALLYING ? file->names : 1;
     struct trash_cost cost = {target, chunks * chunk_bytes, chunks};
     bytes_append(&e->costs, &cost, sizeof cost);
-}
-
-/* E18: a cold chunk frees the disks of its parts. */
-static uint8_t layout_of_chunk(struct metaserver *m, const struct fs_trashed *file,
-                               const struct chunk_id *id)
-{
-    uint8_t cold = fs_chunk_cold(meta_view(m), id).layout;
-    return cold != 0 ? cold : file->layout;
 }
 
 static void add_costs(struct metaserver *m, const struct fs_trashed *file)
@@ -217,25 +227,24 @@ static void add_costs(struct metaserver *m, const struct fs_trashed *file)
     struct chunk_id id;
     if (file->chunk_count > PLACED_CHUNKS_MAX &&
         fs_next_chunk(meta_view(m), file->inode, 0, &id) == 0) {
-        uint8_t layout = layout_of_chunk(m, file, &id); /* the first stands for all */
+        struct placed p = place_of(m, file, &id); /* the first stands for all */
         unsigned count = 0;
         for (unsigned i = 0; i < t->target_count; i++)
-            count += t->targets[i].disk_class == layout_class(layout);
+            count += t->targets[i].disk_class == layout_class(p.layout);
         for (unsigned i = 0; i < t->target_count; i++)
-            if (t->targets[i].disk_class == layout_class(layout))
+            if (t->targets[i].disk_class == layout_class(p.layout))
                 add_cost(m->expiry, file, t->targets[i].id,
-                         (double)file->chunk_count * layout_copies(layout) / layout_needed(layout) /
-                             count);
+                         (double)file->chunk_count * layout_copies(p.layout) / count, p.bytes);
         return;
     }
     for (uint32_t n = 0, from = 0;
          n < file->chunk_count && fs_next_chunk(meta_view(m), file->inode, from, &id) == 0;
          n++, from = id.index + 1) {
-        uint8_t layout = layout_of_chunk(m, file, &id);
+        struct placed p = place_of(m, file, &id);
         const struct shard *s =
-            shard_table_shard(t, layout, ring_shard_of_chunk(id.inode, id.index, t->shard_count));
-        for (unsigned i = 0; s && i < layout_copies(layout); i++)
-            add_cost(m->expiry, file, s->slot[i].target, 1.0 / layout_needed(layout));
+            shard_table_shard(t, p.layout, ring_shard_of_chunk(id.inode, id.index, t->shard_count));
+        for (unsigned i = 0; s && i < layout_copies(p.layout); i++)
+            add_cost(m->expiry, file, s->slot[i].target, 1, p.bytes);
     }
 }
 

@@ -150,6 +150,9 @@ struct inode_trash {
     uint64_t row;      /* directories: its own TRASH row, or 0 */
     uint8_t setting;   /* directories: enum trash_setting */
     bool is_shared;    /* its bytes count in trash_state.shared_bytes, too */
+    /* Of `bytes`: parts in another class than that of the file's replicas, and that class. */
+    uint64_t apart_bytes;
+    uint8_t apart_class;
 };
 
 struct inode {

@@ -29,11 +29,7 @@ static bool in_range(const struct walk *w, uint64_t number)
 
 static void count_trashed(struct walk *w, const struct inode *i)
 {
-    w->trash.directories += S_ISDIR(i->mode);
-    w->trash.files += !S_ISDIR(i->mode);
-    w->trash.bytes += i->trash.bytes;
-    w->trash.shared_bytes += i->trash.is_shared ? i->trash.bytes : 0;
-    w->trash.class_bytes[layout_class(i->layout)] += trash_class_bytes(i);
+    trash_state_add(&w->trash, i, 1);
     w->trash_file_bytes += S_ISREG(i->mode) ? i->size : 0;
 }
 

@@ -43,9 +43,10 @@ enum part_tag {
     PART_CLOSED,
     PART_CLASS,
     PART_COPIED,
+    PART_TRASH_APART,
 };
 enum {
-    PART_LAST = PART_COPIED,
+    PART_LAST = PART_TRASH_APART,
     ROW_SIZE_MAX = SHARED_SIZE + FILE_FIELDS_SIZE + PART_LAST * (PART_HEAD_SIZE + UINT8_MAX),
 };
 
@@ -122,6 +123,8 @@ static size_t part_size(enum part_tag tag, uint32_t mode)
         return S_ISREG(mode) ? 8 : 0;
     case PART_COPIED:
         return S_ISREG(mode) ? 16 : 0;
+    case PART_TRASH_APART:
+        return S_ISREG(mode) ? 9 : 0;
     case PART_CLASS:
         return 1;
     case PART_CLOSED:
@@ -190,6 +193,10 @@ static bool part_pack(enum part_tag tag, const struct inode *i, uint8_t *p)
         store_u64(p, i->history.copied_at);
         store_u64(p + 8, i->history.written_at);
         return i->history.copied_at != 0 && i->history.copied_at == i->data_version;
+    case PART_TRASH_APART:
+        store_u64(p, t->apart_bytes);
+        p[8] = t->apart_class;
+        return t->apart_bytes != 0;
     }
     return false;
 }
@@ -260,6 +267,10 @@ static bool part_unpack(enum part_tag tag, struct inode *i, struct slice *rest)
         i->history.copied_at = load_u64(p);
         i->history.written_at = load_u64(p + 8);
         break;
+    case PART_TRASH_APART:
+        i->trash.apart_bytes = load_u64(p);
+        i->trash.apart_class = p[8];
+        return p[8] < CLASS_COUNT;
     }
     return true;
 }

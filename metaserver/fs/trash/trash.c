@@ -181,14 +181,74 @@ void trash_detach(struct fs *fs, struct inode *i)
     i->trash.row = 0;
 }
 
-static uint64_t *counter_of(struct fs *fs, const struct inode *i)
+/* What the chunks of a file take on the disks. */
+struct footprint {
+    uint64_t warm_blocks, cold_blocks; /* with all replicas; of all parts */
+    uint8_t cold_class;
+    bool is_unsure; /* some parts were compressed to an unknown size */
+};
+
+/* S35: of a large file it reads only FS_OPEN_CHUNKS_MAX slots, spread evenly. */
+static struct footprint measure(struct fs_view *v, const struct inode *i)
 {
-    return S_ISDIR(i->mode) ? &fs->state.trash.directories : &fs->state.trash.files;
+    struct footprint f = {0};
+    struct rec_chunk_slot slot;
+    struct sealed s;
+    uint64_t seen = 0, seen_cold = 0; /* blocks with data */
+    bool is_sampled = i->chunk_total > FS_OPEN_CHUNKS_MAX;
+    uint64_t step = is_sampled ? i->size / CHUNK_SIZE / FS_OPEN_CHUNKS_MAX + 1 : 1;
+    for (uint64_t at = 0; at < FILE_CHUNKS_MAX && slot_from(v, i, (uint32_t)at, &slot) == 0;
+         at = slot.index + step) {
+        struct chunk_id id = slot_chunk(i->number, &slot);
+        seen += slot.blocks;
+        if (!fs_sealed(v, &id, &s) || s.cold.layout == 0)
+            continue;
+        seen_cold += slot.blocks;
+        f.cold_blocks += blocks_of(sealed_part_bytes(&s));
+        f.cold_class = layout_class(s.cold.layout);
+        f.is_unsure |= s.compresses && s.stored_blocks == 0;
+    }
+    if (is_sampled && seen > 0) {
+        f.cold_blocks = f.cold_blocks * i->blocks / seen;
+        seen_cold = seen_cold * i->blocks / seen;
+    }
+    f.warm_blocks = (i->blocks - seen_cold) * layout_copies(i->layout);
+    return f;
 }
 
-uint64_t trash_class_bytes(const struct inode *i)
+/* E18: a cold chunk counts with its parts, in their class. Below LEVEL_POLICIES its file counts as
+ * shared instead. */
+static void set_share(struct fs *fs, struct inode *i)
 {
-    return layout_class(i->layout) == CLASS_DEFAULT || i->trash.is_shared ? 0 : i->trash.bytes;
+    struct fs_view *v = &fs->writer;
+    const struct history_state *h = &fs->state.history;
+    if (fs->state.level < LEVEL_POLICIES) {
+        i->trash.bytes = i->blocks * BLOCK_SIZE * layout_copies(i->layout);
+        i->trash.is_shared = chunks_may_free_less(v, h, i);
+        return;
+    }
+    struct footprint f = {.warm_blocks = i->blocks * layout_copies(i->layout)};
+    if (i->chunk_total > 0 && fs_cold_totals(v).chunks > 0)
+        f = measure(v, i);
+    i->trash.bytes = (f.warm_blocks + f.cold_blocks) * BLOCK_SIZE;
+    i->trash.is_shared = f.is_unsure || chunks_may_be_shared(v, h, i);
+    i->trash.apart_class = f.cold_class;
+    i->trash.apart_bytes = f.cold_class != layout_class(i->layout) ? f.cold_blocks * BLOCK_SIZE : 0;
+}
+
+void trash_state_add(struct trash_state *sum, const struct inode *i, int by)
+{
+    const struct inode_trash *t = &i->trash;
+    uint64_t times = (uint64_t)(int64_t)by;
+    *(S_ISDIR(i->mode) ? &sum->directories : &sum->files) += times;
+    sum->bytes += times * t->bytes;
+    if (t->is_shared) {
+        sum->shared_bytes += times * t->bytes;
+        return;
+    }
+    sum->class_bytes[layout_class(i->layout)] += times * (t->bytes - t->apart_bytes);
+    sum->class_bytes[t->apart_class] += times * t->apart_bytes;
+    sum->class_bytes[CLASS_DEFAULT] = 0;
 }
 
 /* The inode remembers its share, so the sum stays right whatever changes the file meanwhile. */
@@ -196,24 +256,17 @@ void trash_count(struct fs *fs, struct inode *i)
 {
     if (!trash_is_only_name(i))
         return;
-    i->trash.bytes = i->blocks * BLOCK_SIZE * layout_copies(i->layout);
-    fs->state.trash.bytes += i->trash.bytes;
-    i->trash.is_shared = chunks_may_free_less(&fs->writer, &fs->state.history, i);
-    fs->state.trash.shared_bytes += i->trash.is_shared ? i->trash.bytes : 0;
-    fs->state.trash.class_bytes[layout_class(i->layout)] += trash_class_bytes(i);
-    ++*counter_of(fs, i);
+    set_share(fs, i);
+    trash_state_add(&fs->state.trash, i, 1);
 }
 
 void trash_uncount(struct fs *fs, struct inode *i)
 {
     if (!trash_is_only_name(i))
         return;
-    fs->state.trash.bytes -= i->trash.bytes;
-    fs->state.trash.shared_bytes -= i->trash.is_shared ? i->trash.bytes : 0;
-    fs->state.trash.class_bytes[layout_class(i->layout)] -= trash_class_bytes(i);
+    trash_state_add(&fs->state.trash, i, -1);
     i->trash.is_shared = false;
-    i->trash.bytes = 0;
-    --*counter_of(fs, i);
+    i->trash.bytes = i->trash.apart_bytes = 0;
 }
 
 /* ---- who may see what ---- */

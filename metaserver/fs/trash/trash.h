@@ -48,8 +48,8 @@ static inline bool trash_is_only_name(const struct inode *i)
  * caller puts it. */
 void trash_count(struct fs *fs, struct inode *i);
 void trash_uncount(struct fs *fs, struct inode *i);
-/* What a counted inode adds to trash_state.class_bytes. */
-uint64_t trash_class_bytes(const struct inode *i);
+/* Adds the share that a counted inode remembers to the counters; `by` is 1 or -1. */
+void trash_state_add(struct trash_state *sum, const struct inode *i, int by);
 
 /* ---- who may see what ---- */
 

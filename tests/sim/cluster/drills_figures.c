@@ -108,10 +108,109 @@ static void a_restore_parts_new_links(void)
     EXPECT(!strstr(SAID("snapshot diff cairn:/d s"), "/d"));
 }
 
+static uint64_t figure(const char *section, const char *name)
+{
+    json_t *status = ask("status");
+    uint64_t number = number_of(json_object_get(status, section), name);
+    json_decref(status);
+    return number;
+}
+
+/* What the simulated disks hold. */
+static uint64_t on_disks(void)
+{
+    uint64_t bytes = 0;
+    world_sleep_us(MINUTE); /* for deletes and heartbeats */
+    for (unsigned i = 0; i < site.server_count; i++)
+        for (const struct drive *d = site.servers[i]->drives;
+             d < site.servers[i]->drives + DRIVES_MAX; d++)
+            bytes += d->disk ? d->disk->used_pages * BLOCK_SIZE : 0;
+    return bytes;
+}
+
+static uint64_t df_used(void)
+{
+    return figure("room", "total_bytes") - figure("room", "free_bytes");
+}
+
+static uint64_t df_free(const char *directory)
+{
+    struct call *statfs = CALL(statfs, .inode = inode_of(directory));
+    must_call(statfs);
+    return statfs->size;
+}
+
+static void expect_near(const char *what, uint64_t said, uint64_t truth)
+{
+    if (said > truth + truth / 20 || said < truth - truth / 20)
+        world_fail("%s: %llu bytes, but %llu on the disks", what, (unsigned long long)said,
+                   (unsigned long long)truth);
+}
+
+/* Half of each block is zero. */
+static void put_compressible(const char *path, uint64_t size)
+{
+    uint8_t *data = xcalloc(size, 1);
+    for (uint64_t at = 0; at < size; at++)
+        data[at] = at % BLOCK_SIZE < BLOCK_SIZE / 2 ? (uint8_t)world_below(256) : 0;
+    files_write(site.admin, "/tmp/source", slice_of(data, size));
+    insist(GOOD, "cp /tmp/source cairn:/%s", path);
+    free(data);
+}
+
+/* E18: of a plain, a compressed and a truncated cold file. */
+static void space_is_that_of_the_disks(void)
+{
+    (void)sample_put("first", 2 * MIB);
+    (void)on_disks();
+    uint64_t used = df_used();
+    struct sample cut = sample_put("d/cut", 16 * MIB);
+    (void)sample_put("d/plain", 12 * MIB);
+    put_compressible("d/text", 16 * MIB);
+    insist(GOOD, "storage set cairn:/d --cold 4+2 --after 0 --compress --wait");
+    struct handle handle = sample_open(&cut, OPEN_WRITE);
+    must_call(CALL(truncate, .handle = handle, .offset = 4 * MIB));
+    sample_close(handle);
+    insist(GOOD, "storage set cairn:/d --cold 4+2 --wait");
+
+    uint64_t full = on_disks(), free_bytes = df_free("d");
+    insist(GOOD, "rm cairn:/d/cut cairn:/d/plain cairn:/d/text");
+    uint64_t parts = figure("cold", "part_bytes"), trash = figure("trash", "bytes");
+    uint64_t gained = df_free("d") - free_bytes;
+    EXPECT(df_used() < used + MIB && check_metadata());
+    insist(GOOD, "trash restore cairn:/d");
+    uint64_t more_used = df_used() - used;
+    insist(GOOD, "rm cairn:/d/cut cairn:/d/plain cairn:/d/text");
+    insist(GOOD, "trash purge cairn:/ --yes");
+    uint64_t truth = full - on_disks();
+    EXPECT(truth < 42 * MIB);
+    expect_near("used space", more_used * site.replicas, truth);
+    expect_near("cold parts", parts, truth);
+    expect_near("the trash", trash, truth);
+    expect_near("space freed by the trash", gained, df_free("d") - free_bytes);
+}
+
+/* E18: the parts are in the default class, and the replicas were not. */
+static void the_trash_frees_the_class_of_the_parts(void)
+{
+    make_directory("e");
+    insist(GOOD, "storage set cairn:/d --disks ssd");
+    (void)sample_put("d/f", 8 * MIB);
+    cool_all();
+    (void)on_disks();
+    uint64_t fast = df_free("d"), slow = df_free("e");
+    insist(GOOD, "rm cairn:/d/f");
+    EXPECT(df_free("d") < fast + MIB && df_free("e") > slow + 3 * MIB && check_metadata());
+    insist(GOOD, "trash restore cairn:/d/f");
+    EXPECT(df_free("e") < slow + MIB && check_metadata());
+}
+
 const struct drill figure_drills[] = {
     DRILL(a_restore_brings_rules_back, 3, 2, 2),
     DRILL(the_trash_keeps_rules, 3, 2, 2),
     DRILL(diff_lists_real_changes, 3, 2, 2),
     DRILL(a_restore_parts_new_links, 3, 2, 2),
+    DRILL(space_is_that_of_the_disks, 3, 2, 2),
+    DRILL(the_trash_frees_the_class_of_the_parts, 3, 3, 2, .second_class = CLASS_SSD),
     {NULL, NULL, {0}},
 };

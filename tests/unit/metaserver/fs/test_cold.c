@@ -234,6 +234,33 @@ static void clients_name_no_part(void)
     end();
 }
 
+static void set_level(uint16_t level)
+{
+    m.fs->state.level = m.fs->committed.level = level;
+}
+
+/* E18: a file that was removed before the upgrade leaves the counters as it came. */
+static void the_trash_counts_parts_from_level_6(void)
+{
+    for (uint16_t level = LEVEL_POLICIES - 1; level <= LEVEL_POLICIES; level++) {
+        struct fs_status status;
+        begin_cold();
+        set_level(level);
+        CU_ASSERT_EQUAL(APPLY(&m, config_set, S("trash_keep"), S("1d")), 0);
+        CU_ASSERT_EQUAL(APPLY(&m, meta_unlink, ROOT, ROOT_INODE, S("f")), 0);
+        set_level(LEVEL_POLICIES);
+        fs_get_status(m.fs, &status);
+        uint64_t parts = fs_cold_totals(m.view).part_bytes;
+        CU_ASSERT_EQUAL(status.trash_bytes, level < LEVEL_POLICIES ? LENGTH : parts);
+        CU_ASSERT_EQUAL(status.trash_freeable[CLASS_DEFAULT], level < LEVEL_POLICIES ? 0 : parts);
+        machine_check(&m);
+        CU_ASSERT_EQUAL(APPLY(&m, trash_expire, .before_ns = INT64_MAX), 0);
+        fs_get_status(m.fs, &status);
+        CU_ASSERT(status.trash_bytes == 0 && status.trash_freeable[CLASS_DEFAULT] == 0);
+        end();
+    }
+}
+
 #define TESTS(T)                                 \
     T(only_unchanged_bytes_are_sealed)           \
     T(a_commit_needs_the_part_builders_in_sync)  \
@@ -243,6 +270,7 @@ static void clients_name_no_part(void)
     T(a_writer_voids_the_leaders_copy)           \
     T(nothing_cools_while_deletes_are_held)      \
     T(a_cold_chunk_keeps_its_table)              \
+    T(the_trash_counts_parts_from_level_6)       \
     T(clients_name_no_part)                      \
     T(a_leftover_part_is_no_successor)
 CU_TestInfo cold_tests[] = {
