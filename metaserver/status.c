@@ -240,6 +240,8 @@ static struct room compute_room(struct metaserver *m, const struct fs_status *co
     targets_look(m, &look);
     struct room room = room_of(&look.view, layout, trash);
     targets_look_end(&look);
+    if (targets_suffice(m, layout, NULL) != 0) /* its table cannot be formed */
+        room.bytes[layout_copies(layout)] = room.files = 0;
     return room;
 }
 
@@ -287,20 +289,27 @@ static unsigned last_class(const struct metaserver *m)
     return last;
 }
 
-/* `r` borrows from `rows`. */
+struct class_rooms {
+    struct rec_class_room rows[CLASS_COUNT];
+    struct err_text needs[CLASS_COUNT];
+};
+
+/* `r` borrows from `all`. */
 static void fill_classes(struct metaserver *m, const struct fs_status *counts,
-                         struct rec_class_room rows[CLASS_COUNT], struct msg_status_r *r)
+                         struct class_rooms *all, struct msg_status_r *r)
 {
     unsigned copies = layout_copies(r->room_layout);
-    r->classes = (struct wire_list){.items = rows};
+    r->classes = (struct wire_list){.items = all->rows};
     for (unsigned i = 0; last_class(m) != CLASS_DEFAULT && i < CLASS_COUNT; i++) {
         if (!shard_table_has_class(fs_shard_table(m->fs), i))
             continue;
         struct room room = find_room(m, counts, layout_of(i, copies));
-        rows[r->classes.count++] =
+        bool suffices = targets_suffice(m, layout_of(i, copies), &all->needs[i]) == 0;
+        all->rows[r->classes.count++] =
             (struct rec_class_room){.layout = layout_of(i, copies),
                                     .total = room.used_bytes + room.bytes[copies],
-                                    .free = room.bytes[copies]};
+                                    .free = room.bytes[copies],
+                                    .needs = slice_str(suffices ? "" : all->needs[i].text)};
     }
 }
 
@@ -381,9 +390,9 @@ void status_answer(struct metaserver *m, struct rpc_request *take_request)
         .snapshot_count = counts.snapshot_count,
         .snapshot_bytes = counts.snapshot_bytes,
     };
-    struct rec_class_room classes[CLASS_COUNT];
+    struct class_rooms classes;
     fill_room(m, &counts, &r);
-    fill_classes(m, &counts, classes, &r);
+    fill_classes(m, &counts, &classes, &r);
     sessions_report_worst(m, &r);
     (void)fs_trash_oldest(meta_view(m), &r.trash_oldest_ns);
     bool tells_paths = may_see_paths(m, take_request->remote);

@@ -180,6 +180,9 @@ static void print_room(const struct msg_status_r *s)
                                          (uint8_t)(1 + layout_class(c.layout))};
         (void)printf("%-8s %s free of %s, for files with %s\n", head, text_bytes(c.free, a),
                      text_bytes(c.total, b), layout_request_text(request).text);
+        if (c.needs.size > 0)
+            text_print_line(stdout, "           (%.*s)", (int)c.needs.size,
+                            (const char *)c.needs.data);
     }
 }
 

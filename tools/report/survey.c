@@ -143,10 +143,11 @@ static json_t *classes_json(const struct msg_status_r *s)
     json_t *list = json_array();
     struct rec_class_room c;
     for (struct slice at = s->classes.raw; rec_class_room_next(&at, &c);)
-        json_array_append_new(list, json_pack("{s:s s:o s:o}", "class",
-                                              disk_class_name(layout_class(c.layout)),
-                                              "total_bytes", json_of_number(c.total), "free_bytes",
-                                              json_of_number(c.free)));
+        json_array_append_new(
+            list,
+            json_pack("{s:s s:o s:o s:o}", "class", disk_class_name(layout_class(c.layout)),
+                      "total_bytes", json_of_number(c.total), "free_bytes", json_of_number(c.free),
+                      "needs", c.needs.size > 0 ? json_of_slice(c.needs) : json_null()));
     return list;
 }
 

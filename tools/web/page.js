@@ -221,7 +221,8 @@ function capacity({status, servers, growth}) {
     h('p.large', bytes(room), note(` free with ${plural(replicas, 'replica')}${onClass}`)),
     bar(...shown.map(([key, kind]) => [kind, sum(parts, key) / total])),
     h('dl.rows', shown.map(([key, kind, name]) => row(`swatch.${kind}`, name, bytes(sum(parts, key)))),
-      status.room.classes.map(c => row('', `Free: ${c.class}`, `${bytes(c.free_bytes)} of ${bytes(c.total_bytes)}`)),
+      status.room.classes.map(c => row('', `Free: ${c.class}`,
+        c.needs ? `None: ${c.needs}` : `${bytes(c.free_bytes)} of ${bytes(c.total_bytes)}`)),
       status.room.unusable_bytes > 0 && row('', 'Unusable', bytes(status.room.unusable_bytes)),
       status.cold.bytes > 0 && row('', 'Cold', `${bytes(status.cold.bytes)}; saves ${
         bytes(Math.max(0, status.cold.replica_bytes - status.cold.part_bytes))}`),

@@ -205,6 +205,15 @@ static void the_trash_frees_the_class_of_the_parts(void)
     EXPECT(df_free("e") < slow + MIB && check_metadata());
 }
 
+/* Each of the two servers has one SSD, and the root asks for three replicas. */
+static void a_class_that_takes_no_file(void)
+{
+    EXPECT(!strstr(SAID("status"), "replicas need"));
+    insist(GOOD, "storage set cairn:/ --replicas 3 --force");
+    EXPECT(strstr(SAID("status"), " 0 B free of 0 B, for files with 3 replicas on ssd"));
+    EXPECT(strstr(SAID("status"), "3 replicas need"));
+}
+
 const struct drill figure_drills[] = {
     DRILL(a_restore_brings_rules_back, 3, 2, 2),
     DRILL(the_trash_keeps_rules, 3, 2, 2),
@@ -212,5 +221,6 @@ const struct drill figure_drills[] = {
     DRILL(a_restore_parts_new_links, 3, 2, 2),
     DRILL(space_is_that_of_the_disks, 3, 2, 2),
     DRILL(the_trash_frees_the_class_of_the_parts, 3, 3, 2, .second_class = CLASS_SSD),
+    DRILL(a_class_that_takes_no_file, 2, 3, 2, .second_class = CLASS_SSD),
     {NULL, NULL, {0}},
 };
