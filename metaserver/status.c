@@ -16,6 +16,7 @@
 #include "metaserver/targets/exports.h"
 #include "metaserver/targets/slow.h"
 #include "metaserver/targets/targets.h"
+#include "metaserver/targets/weights.h"
 
 /* After its last report of progress, a starting target is shown as such for this long. */
 enum { STARTING_SHOWN_MS = 30000 };
@@ -393,6 +394,7 @@ void status_answer(struct metaserver *m, struct rpc_request *take_request)
     struct class_rooms classes;
     fill_room(m, &counts, &r);
     fill_classes(m, &counts, &classes, &r);
+    weights_report(m, &r);
     sessions_report_worst(m, &r);
     (void)fs_trash_oldest(meta_view(m), &r.trash_oldest_ns);
     bool tells_paths = may_see_paths(m, take_request->remote);

@@ -388,6 +388,7 @@ static void beat_send(struct disk_target *dt, bool failed)
         .differing_chunks = (uint32_t)dt->repair->differences.by_chunk.count,
         .lacks_space = h->lacks_space,
         .stray_worth = (uint8_t)held.worth,
+        .tables = {.count = held.table_count, .items = held.tables},
         .rotted = dt->rot.found > dt->rot.told,
         .lacking = {.count = dt->lacking.count, .items = dt->lacking.rows}};
     struct beat *b = xmalloc(sizeof *b);

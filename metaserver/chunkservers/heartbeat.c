@@ -29,6 +29,7 @@
 #include "metaserver/jobs/layout_job.h"
 #include "metaserver/targets/exports.h"
 #include "metaserver/targets/targets.h"
+#include "metaserver/targets/weights.h"
 
 #include "common/base/banned.h"
 
@@ -69,6 +70,7 @@ static void take_figures(struct metaserver *m, struct target_report *h,
     h->silent_ms = ask->silent_ms;
     h->index_unlocked_bytes = ask->index_unlocked_bytes;
     h->differing_chunks = ask->differing_chunks;
+    weights_on_heartbeat(h, ask);
     h->lacks_space = ask->lacks_space != 0;
     /* An index above index_seen is from before a rollback of the metadata. The target's next
      * checkpoint replaces it. */

@@ -140,10 +140,13 @@ static const struct spreads *update_spreads(const struct planning *p, unsigned l
 void plan_count_too_near(struct planning *p)
 {
     TABLE_EACH(layout) {
+        p->plan->too_near_in[table_index(layout)] = 0;
         if (layout_copies(layout) == 1 || !plan_counts_table(p->view, layout))
             continue;
         const uint32_t *counts = update_spreads(p, layout)->counts;
         p->plan->too_near += counts[SPREAD_TOO_NEAR] + counts[SPREAD_SHARES_HOST];
+        p->plan->too_near_in[table_index(layout)] =
+            counts[SPREAD_TOO_NEAR] + counts[SPREAD_SHARES_HOST];
         p->too_near[layout_class(layout)] += counts[SPREAD_TOO_NEAR];
     }
 }

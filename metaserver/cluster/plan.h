@@ -108,7 +108,8 @@ struct plan {
     struct plan_blocked blocked[PLAN_BLOCKED_MAX];
     unsigned waiting;      /* slots that must go and wait for their turn */
     unsigned balance_left; /* slots that shall move so that loads fit weights */
-    unsigned too_near;   /* shards whose copies could stand further apart on targets that are up */
+    unsigned too_near; /* shards whose copies could stand further apart on targets that are up */
+    unsigned too_near_in[TABLE_COUNT]; /* the same, by table_index */
     bool storm;          /* more than a third of the targets vanished: nothing is replaced (D26) */
     unsigned vanished;   /* targets with slots that are away, have not failed, and were not
                           * announced (TARGET_MAINTENANCE) */

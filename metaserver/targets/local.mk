@@ -3,4 +3,5 @@ noinst_LIBRARIES += %D%/libtargets.a
 %C%_libtargets_a_SOURCES = \
     %D%/exports.c %D%/exports.h \
     %D%/slow.c %D%/slow.h \
-    %D%/targets.c %D%/targets.h
+    %D%/targets.c %D%/targets.h \
+    %D%/weights.c %D%/weights.h

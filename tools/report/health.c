@@ -124,13 +124,16 @@ static void judge_faults(const struct msg_status_r *s, const struct rec_target_s
     char name[TARGET_NAME_MAX], count[TEXT_SIZE];
     if (!t->faults || t->state == TARGET_OUT || (t->state == TARGET_FAILED && !t->slots_went_back))
         return;
+    uint64_t went_back_bytes = s->bytes_unavailable /
+                               (s->shards_unavailable + !s->shards_unavailable) *
+                               t->slots_went_back;
     (void)target_name(s, t->target, name);
     if (t->slots_went_back > 0)
         add_single(r, name, HEALTH_ERR,
                    "WENT_BACK  %s was rolled back to an older state, so %s is unavailable; start "
                    "the other servers, or put the correct disk back; if both are permanently lost, "
                    "run: cairn disk accept %s --data-loss",
-                   name, health_share(s, t->slots_went_back, count), name);
+                   name, health_share(s, t->slots_went_back, went_back_bytes, count), name);
     else if (t->faults & DISK_WENT_BACK)
         add_single(r, name, HEALTH_WARN,
                    "WENT_BACK  %s was rolled back to an older state, and is being repaired from "
@@ -269,7 +272,7 @@ static void judge_waiting(const struct msg_status_r *s, struct health_report *r)
         add(r, HEALTH_ERR,
             "WAITING  %s is unavailable until its copies have been compared; start %.80s, or see "
             "return_wait in: cairn config show",
-            health_share(s, s->shards_waiting, count),
+            health_share(s, s->shards_waiting, s->bytes_waiting, count),
             targets_text(s, bytes_slice(&awaited), names));
     bytes_release(&awaited);
 }
@@ -286,7 +289,8 @@ static void judge_unavailable(const struct msg_status_r *s, struct health_report
     }
     if (s->shards_unavailable > s->shards_waiting)
         add(r, HEALTH_ERR, "UNAVAILABLE  %s %s",
-            health_share(s, s->shards_unavailable - s->shards_waiting, share),
+            health_share(s, s->shards_unavailable - s->shards_waiting,
+                         s->bytes_unavailable - s->bytes_waiting, share),
             is_given_up && !may_return
                 ? "is unavailable, because too many of its erasure-coded parts were on disks that "
                   "were forgotten; add disks; to list the affected files, run: cairn damage ls"
@@ -557,7 +561,7 @@ void health_judge_with_jobs(const struct msg_status_r *s, const struct msg_job_l
             "TOO_NEAR  %s has copies on one server, or in one rack or zone, so one failure can "
             "destroy them all; rebalancing separates the copies if the other servers have free "
             "space%s%s",
-            health_share(s, s->shards_too_near, count),
+            health_share(s, s->shards_too_near, s->bytes_too_near, count),
             s->classes.count > 0 ? " in that class of disks" : "",
             s->holds_deletes && s->cold_bytes > 0
                 ? "; cold files wait for: cairn meta restore --finish"

@@ -73,9 +73,10 @@ bool health_is_same(const struct health_line *a, const struct health_line *b);
 /* For a line that the report of `now` lacks: true if the problem lasts, and the line of its cause
  * has taken it in. */
 bool health_is_absorbed(const struct msg_status_r *now, const struct health_line *line);
-/* "42 % of the data", for so many shards. Rounded up, so that one is not 0 %. Returns `ret_text`.
- */
-const char *health_share(const struct msg_status_r *s, uint64_t shards, char ret_text[TEXT_SIZE]);
+/* "42 % of the data", for so many shards with so many of s->data_bytes. The shards count only if
+ * the leader knows no bytes. Rounded up, and never 0 %. Returns `ret_text`. */
+const char *health_share(const struct msg_status_r *s, uint64_t shards, uint64_t bytes,
+                         char ret_text[TEXT_SIZE]);
 /* The one figure for degraded data, which is that of the worst state: "3 % of the data is
  * degraded". Returns `ret_text`. */
 enum { HEALTH_DEGRADED_SIZE = TEXT_SIZE + 40 };

@@ -304,7 +304,8 @@ void health_judge_absence(const struct msg_status_r *s, const struct msg_job_lis
 const char *health_degraded_text(const struct msg_status_r *s, char ret_text[HEALTH_DEGRADED_SIZE])
 {
     char share[TEXT_SIZE];
-    (void)health_share(s, s->shards_last_copy ? s->shards_last_copy : s->shards_under, share);
+    (void)health_share(s, s->shards_last_copy ? s->shards_last_copy : s->shards_under,
+                       s->shards_last_copy ? s->bytes_last_copy : s->bytes_under, share);
     (void)snprintf(ret_text, HEALTH_DEGRADED_SIZE, "%s %s", share,
                    s->shards_last_copy ? "has one copy left (no redundancy)" : "is degraded");
     return ret_text;

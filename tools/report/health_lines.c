@@ -46,11 +46,17 @@ bool health_is_absorbed(const struct msg_status_r *now, const struct health_line
             strncmp(line->text, "UNDER_REPLICATED ", line->code_size + 1) == 0);
 }
 
-const char *health_share(const struct msg_status_r *s, uint64_t shards, char ret_text[TEXT_SIZE])
+const char *health_share(const struct msg_status_r *s, uint64_t shards, uint64_t bytes,
+                         char ret_text[TEXT_SIZE])
 {
-    uint64_t all = (uint64_t)s->shards_full + s->shards_under + s->shards_unavailable;
-    (void)snprintf(ret_text, TEXT_SIZE, "%u %% of the data",
-                   shards < all ? (unsigned)((shards * 100 + all - 1) / all) : 100);
+    uint64_t part = s->data_bytes ? bytes : shards;
+    uint64_t all = s->data_bytes
+                       ? s->data_bytes
+                       : (uint64_t)s->shards_full + s->shards_under + s->shards_unavailable;
+    unsigned percent = 1;
+    while (percent < 100 && (double)percent * (double)all < (double)part * 100)
+        percent++;
+    (void)snprintf(ret_text, TEXT_SIZE, "%u %% of the data", all > 0 ? percent : 100);
     return ret_text;
 }
 

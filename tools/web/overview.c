@@ -135,7 +135,8 @@ static json_t *redundancy_json(const struct msg_status_r *s)
 {
     char text[HEALTH_DEGRADED_SIZE], share[TEXT_SIZE];
     if (s->shards_unavailable > 0)
-        return json_sprintf("%s is unavailable", health_share(s, s->shards_unavailable, share));
+        return json_sprintf("%s is unavailable",
+                            health_share(s, s->shards_unavailable, s->bytes_unavailable, share));
     return s->shards_under > 0 ? json_string(health_degraded_text(s, text)) : json_null();
 }
 

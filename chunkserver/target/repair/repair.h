@@ -188,6 +188,8 @@ void small_file_read(int dir, const struct small_file *file, struct bytes *out);
 struct held {
     struct store_size ours, stray;
     enum stray_worth worth;
+    struct rec_table_bytes tables[TABLE_COUNT]; /* of `ours` */
+    uint32_t table_count;
 };
 bool stray_is(const struct disk_target *dt, unsigned layout, uint32_t shard);
 struct held stray_held(const struct disk_target *dt);

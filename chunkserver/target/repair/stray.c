@@ -55,6 +55,16 @@ static enum stray_worth worth_of(const struct disk_target *dt, const struct stor
     return ls ? ls->worth : STRAYS_UNASKED;
 }
 
+/* The shards come in the order of their layouts. */
+static void add_to_table(struct held *held, const struct store_shard *at)
+{
+    if (!layout_is_table(at->layout))
+        return;
+    if (held->table_count == 0 || held->tables[held->table_count - 1].layout != at->layout)
+        held->tables[held->table_count++].layout = at->layout;
+    held->tables[held->table_count - 1].bytes += at->size.bytes;
+}
+
 struct held stray_held(const struct disk_target *dt)
 {
     struct held held = {0};
@@ -64,6 +74,8 @@ struct held stray_held(const struct disk_target *dt)
         of->chunks += at.size.chunks;
         of->bytes += at.size.bytes;
         of->lost += at.size.lost > 0 && is_head(dt, &at) ? at.size.lost : 0;
+        if (of == &held.ours)
+            add_to_table(&held, &at);
         enum stray_worth worth = of == &held.stray ? worth_of(dt, &at) : STRAYS_SPARE;
         held.worth = worth > held.worth ? worth : held.worth;
     }

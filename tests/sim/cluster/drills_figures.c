@@ -214,6 +214,34 @@ static void a_class_that_takes_no_file(void)
     EXPECT(strstr(SAID("status"), "3 replicas need"));
 }
 
+/* The percentage before these words of health. */
+static unsigned share_before(const char *words)
+{
+    AWAIT(health_says(words));
+    world_sleep_us(10 * SECOND);
+    const char *text = SAID("health"), *at = strstr(text, words);
+    EXPECT(at);
+    while (at > text && at[-1] != ' ')
+        at--;
+    return (unsigned)strtoul(at, NULL, 10);
+}
+
+/* Of two servers each has all files with two replicas. Four replicas keep two copies. */
+static void risk_is_weighed_by_bytes(void)
+{
+    make_directory("e");
+    insist(GOOD, "storage set cairn:/e --replicas 4 --force");
+    for (unsigned i = 0; i < 40; i++) {
+        char path[NAME_SIZE];
+        (void)snprintf(path, sizeof path, "%s/%u", i < 36 ? "d" : "e", i);
+        (void)sample_put(path, MIB / 8);
+    }
+    world_sleep_us(MINUTE);
+    server_leaves(site.servers[1]);
+    unsigned percent = share_before(" % of the data has one copy left");
+    EXPECT(percent >= 88 && percent <= 92);
+}
+
 const struct drill figure_drills[] = {
     DRILL(a_restore_brings_rules_back, 3, 2, 2),
     DRILL(the_trash_keeps_rules, 3, 2, 2),
@@ -222,5 +250,6 @@ const struct drill figure_drills[] = {
     DRILL(space_is_that_of_the_disks, 3, 2, 2),
     DRILL(the_trash_frees_the_class_of_the_parts, 3, 3, 2, .second_class = CLASS_SSD),
     DRILL(a_class_that_takes_no_file, 2, 3, 2, .second_class = CLASS_SSD),
+    DRILL(risk_is_weighed_by_bytes, 2, 2, 2),
     {NULL, NULL, {0}},
 };

@@ -1,0 +1,78 @@
+/* How much data is in the shards that lack copies. A hash spreads the chunks over the shards of a
+ * table, so each shard is taken to hold the mean of its table. That also works for a shard whose
+ * disks have never reported to this leader. */
+#include "metaserver/targets/weights.h"
+
+#include <string.h>
+
+#include "metaserver/cluster/summary.h"
+
+#include "common/base/banned.h"
+
+/* Of one target's report, so that no sum overflows: 4 PiB. */
+#define TABLE_BYTES_MAX ((uint64_t)1 << 52)
+
+void weights_on_heartbeat(struct target_report *h, const struct msg_heartbeat *ask)
+{
+    struct rec_table_bytes table;
+    memset(h->table_bytes, 0, sizeof h->table_bytes);
+    for (struct slice at = ask->tables.raw; rec_table_bytes_next(&at, &table);)
+        if (layout_is_table(table.layout) && table.bytes < TABLE_BYTES_MAX)
+            h->table_bytes[table_index(table.layout)] = table.bytes;
+}
+
+/* A target that is down counts with its last report, as long as it has its slots. */
+static const struct target_report *report_of(const struct metaserver *m, uint32_t target)
+{
+    const struct target_report *h = targets_report(m, target);
+    return h && h->has_figures ? h : NULL;
+}
+
+/* The bytes of one copy of a mean shard. The census must be up to date. */
+static uint64_t shard_bytes(const struct metaserver *m, unsigned layout)
+{
+    const struct shard_table *t = fs_shard_table(m->fs);
+    struct map has_busy_slot = {0};
+    uint64_t slots = 0, bytes = 0;
+    CENSUS_EACH_BUSY(n, m->census, layout)
+        for (unsigned i = 0; i < layout_copies(layout); i++) {
+            const struct slot *slot = &t->shards[layout][n].slot[i];
+            if (!report_of(m, slot->target) || slot->state == SLOT_SYNCING)
+                continue;
+            (void)map_put(&has_busy_slot, slot->target, &has_busy_slot);
+            slots++;
+        }
+    for (unsigned i = 0; i < t->target_count; i++) {
+        const struct target_report *h = report_of(m, t->targets[i].id);
+        uint32_t calm = census_calm_slots(m->census, layout, i);
+        if (!h || (calm == 0 && !map_get(&has_busy_slot, h->target)))
+            continue;
+        slots += calm;
+        bytes += h->table_bytes[table_index(layout)];
+    }
+    map_release(&has_busy_slot);
+    return slots > 0 ? bytes / slots * layout_needed(layout) : 0;
+}
+
+static void add_table(struct metaserver *m, uint8_t layout, struct msg_status_r *r)
+{
+    struct layout_set others;
+    memset(&others, 0xff, sizeof others);
+    layout_set_remove(&others, layout);
+    struct cluster_summary s = cluster_summarize(m->census, fs_shard_table(m->fs), others);
+    uint64_t bytes = shard_bytes(m, layout);
+    r->data_bytes += bytes * s.shards;
+    r->bytes_under += bytes * s.under;
+    r->bytes_last_copy += bytes * s.last_copy;
+    r->bytes_unavailable += bytes * s.unavailable;
+    r->bytes_waiting += bytes * s.waiting;
+    r->bytes_too_near += bytes * m->plan->too_near_in[table_index(layout)];
+}
+
+void weights_report(struct metaserver *m, struct msg_status_r *r)
+{
+    struct layout_set unused = fs_layouts_unused(m->fs);
+    TABLE_EACH(layout)
+        if (fs_shard_table(m->fs)->shards[layout] && !layout_set_has(unused, layout))
+            add_table(m, layout, r);
+}
