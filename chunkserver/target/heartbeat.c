@@ -389,6 +389,7 @@ static void beat_send(struct disk_target *dt, bool failed)
         .lacks_space = h->lacks_space,
         .stray_worth = (uint8_t)held.worth,
         .tables = {.count = held.table_count, .items = held.tables},
+        .lost_parts = {.count = held.lost_count, .items = held.lost},
         .rotted = dt->rot.found > dt->rot.told,
         .lacking = {.count = dt->lacking.count, .items = dt->lacking.rows}};
     struct beat *b = xmalloc(sizeof *b);

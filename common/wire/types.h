@@ -171,6 +171,9 @@ struct wire_figures {
 };
 typedef struct wire_figures wire_figures;
 
+/* A heartbeat lists the lost parts of so many shards. In others each part counts as a chunk. */
+enum { LOST_SHARDS_MAX = 512 };
+
 /* How many more chunks the disk has inodes for. */
 static inline uint64_t figures_inodes_free(const struct wire_figures *f)
 {

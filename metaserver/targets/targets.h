@@ -31,9 +31,11 @@ struct target_report {
     struct fs_place place; /* the same; longer texts are cut */
     uint64_t disk_slow_ms; /* since when its disk is much slower than others; 0 = it is not */
     uint64_t clean_index;  /* as in the heartbeat */
-    uint64_t index_unlocked_bytes;     /* the same */
-    uint32_t differing_chunks;         /* the same */
-    uint64_t table_bytes[TABLE_COUNT]; /* for weights.h, by table_index */
+    uint64_t index_unlocked_bytes;               /* the same */
+    uint32_t differing_chunks;                   /* the same */
+    uint64_t table_bytes[TABLE_COUNT];           /* for weights.h, by table_index */
+    struct rec_lost_parts lost[LOST_SHARDS_MAX]; /* the same */
+    uint32_t lost_count;
     /* Of its last target_starting; the time is 0 once it has registered. */
     uint64_t starting_ms;
     uint8_t start_phase, scan_percent;

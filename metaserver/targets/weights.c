@@ -19,6 +19,10 @@ void weights_on_heartbeat(struct target_report *h, const struct msg_heartbeat *a
     for (struct slice at = ask->tables.raw; rec_table_bytes_next(&at, &table);)
         if (layout_is_table(table.layout) && table.bytes < TABLE_BYTES_MAX)
             h->table_bytes[table_index(table.layout)] = table.bytes;
+    struct slice lost = ask->lost_parts.raw;
+    h->lost_count = 0;
+    while (h->lost_count < LOST_SHARDS_MAX && rec_lost_parts_next(&lost, &h->lost[h->lost_count]))
+        h->lost_count++;
 }
 
 /* A target that is down counts with its last report, as long as it has its slots. */
@@ -69,10 +73,32 @@ static void add_table(struct metaserver *m, uint8_t layout, struct msg_status_r 
     r->bytes_too_near += bytes * m->plan->too_near_in[table_index(layout)];
 }
 
+/* A lost chunk has lost bytes in several parts. Each member of a shard has one part of each chunk,
+ * so the member with most such parts gives the number of chunks, or a lower bound. */
+static uint64_t count_lost_repeats(const struct metaserver *m)
+{
+    const struct shard_table *t = fs_shard_table(m->fs);
+    struct map most_of_shard = {0};
+    uint64_t repeats = 0;
+    for (const struct target *x = t->targets; x < t->targets + t->target_count; x++) {
+        const struct target_report *h = targets_report(m, x->id);
+        for (uint32_t i = 0; h && x->state == TARGET_UP && i < h->lost_count; i++) {
+            uint64_t key = (uint64_t)h->lost[i].layout << 32 | h->lost[i].shard;
+            uintptr_t most = (uintptr_t)map_get(&most_of_shard, key), its = h->lost[i].count;
+            repeats += its < most ? its : most;
+            if (its > most)
+                (void)map_put(&most_of_shard, key, (void *)its);
+        }
+    }
+    map_release(&most_of_shard);
+    return repeats;
+}
+
 void weights_report(struct metaserver *m, struct msg_status_r *r)
 {
     struct layout_set unused = fs_layouts_unused(m->fs);
     TABLE_EACH(layout)
         if (fs_shard_table(m->fs)->shards[layout] && !layout_set_has(unused, layout))
             add_table(m, layout, r);
+    r->lost_repeats = count_lost_repeats(m);
 }

@@ -86,6 +86,8 @@ static bool sum_targets(const struct msg_status_r *s, struct health_report *r)
         on_purpose += t.state != TARGET_UP && t.state != TARGET_FAILED &&
                       (t.admin == TARGET_MAINTENANCE || (t.admin && t.slots == 0));
     }
+    if (s->lost_repeats < r->figures.lost_chunks)
+        r->figures.lost_chunks -= s->lost_repeats;
     return on_purpose > 0 && away == on_purpose;
 }
 
@@ -509,9 +511,7 @@ static void judge_lost(const struct msg_status_r *s, struct health_report *r)
         add(r, HEALTH_ERR,
             "LOST  %s %s bytes that no %s; to list the affected files, run: cairn damage ls",
             text_count(r->figures.lost_chunks, count),
-            s->cold_bytes > 0
-                ? text_plural(r->figures.lost_chunks, "chunk or part has", "chunks or parts have")
-                : text_plural(r->figures.lost_chunks, "chunk has", "chunks have"),
+            text_plural(r->figures.lost_chunks, "chunk has", "chunks have"),
             s->shards_under + s->shards_unavailable > 0
                 ? "up-to-date server has, so reading them fails; start all servers first, because "
                   "one of them may have the data"

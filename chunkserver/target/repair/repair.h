@@ -189,7 +189,8 @@ struct held {
     struct store_size ours, stray;
     enum stray_worth worth;
     struct rec_table_bytes tables[TABLE_COUNT]; /* of `ours` */
-    uint32_t table_count;
+    struct rec_lost_parts lost[LOST_SHARDS_MAX];
+    uint32_t table_count, lost_count;
 };
 bool stray_is(const struct disk_target *dt, unsigned layout, uint32_t shard);
 struct held stray_held(const struct disk_target *dt);

@@ -63,6 +63,9 @@ static void add_to_table(struct held *held, const struct store_shard *at)
     if (held->table_count == 0 || held->tables[held->table_count - 1].layout != at->layout)
         held->tables[held->table_count++].layout = at->layout;
     held->tables[held->table_count - 1].bytes += at->size.bytes;
+    if (layout_is_cold(at->layout) && at->size.lost > 0 && held->lost_count < LOST_SHARDS_MAX)
+        held->lost[held->lost_count++] = (struct rec_lost_parts){
+            .layout = at->layout, .shard = at->shard, .count = (uint32_t)at->size.lost};
 }
 
 struct held stray_held(const struct disk_target *dt)

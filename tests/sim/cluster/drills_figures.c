@@ -242,6 +242,19 @@ static void risk_is_weighed_by_bytes(void)
     EXPECT(percent >= 88 && percent <= 92);
 }
 
+/* Three parts of one chunk have a bad block in the same row. */
+static void lost_counts_chunks(void)
+{
+    struct sample s = sample_put("d/f", 2 * MIB);
+    cool_all();
+    struct places parts = parts_of(s.inode);
+    for (unsigned i = 0; i < 3; i++)
+        spoil_block(&parts.at[i], 3);
+    EXPECT(CAIRN("scrub --wait") != EXIT_GOOD);
+    world_sleep_us(MINUTE);
+    EXPECT(figure("replicas", "lost_chunks") == 1 && health_says("1 chunk has bytes"));
+}
+
 const struct drill figure_drills[] = {
     DRILL(a_restore_brings_rules_back, 3, 2, 2),
     DRILL(the_trash_keeps_rules, 3, 2, 2),
@@ -251,5 +264,6 @@ const struct drill figure_drills[] = {
     DRILL(the_trash_frees_the_class_of_the_parts, 3, 3, 2, .second_class = CLASS_SSD),
     DRILL(a_class_that_takes_no_file, 2, 3, 2, .second_class = CLASS_SSD),
     DRILL(risk_is_weighed_by_bytes, 2, 2, 2),
+    DRILL(lost_counts_chunks, 3, 2, 2),
     {NULL, NULL, {0}},
 };
