@@ -53,6 +53,12 @@ struct backfill {
     struct pass *pass; /* under way */
 };
 
+struct awaited_part {
+    struct chunk_id chunk;
+    bool is_made;
+    struct made made;
+};
+
 static struct slice id_key(const struct chunk_id *id)
 {
     return slice_of(id, sizeof *id);
@@ -191,6 +197,8 @@ static void make_part(struct co *co, struct pass *p, const struct rec_cold_chunk
     all->part_builds--;
     all->backfilled_bytes += made.bytes;
     all->backfilled_count += made.bytes > 0;
+    if (status == 0 && all->awaited && chunk_id_equal(&all->awaited->chunk, &row->id))
+        *all->awaited = (struct awaited_part){row->id, true, made};
     if (status != 0) {
         char chunk[CHUNK_ID_TEXT_SIZE];
         chunk_id_format(&row->id, chunk);
@@ -354,6 +362,22 @@ void backfills_tell(struct disk_target *dt, uint8_t layout, const struct chunk_i
     f->is_due = true;
     if (need == PART_UNVERIFIED && f->unverified.count < UNVERIFIED_MAX)
         (void)map_put_bytes(&f->unverified, id_key(&id), f);
+}
+
+int backfills_repair(struct co *co, uint8_t layout, const struct chunk_id *part,
+                     uint64_t patience_ms, struct made *ret_made)
+{
+    struct awaited_part awaited = {.chunk = part_chunk(part)};
+    uint64_t end_ms = loop_now_ms() + patience_ms;
+    CHECK(!co->dt->parts->awaited);
+    co->dt->parts->awaited = &awaited;
+    backfills_tell(co->dt, layout, part, PART_UNVERIFIED);
+    while (!awaited.is_made && co_status(co) == 0 && loop_now_ms() < end_ms)
+        (void)co_sleep_ms(co, TICK_MS);
+    co->dt->parts->awaited = NULL;
+    if (awaited.is_made)
+        *ret_made = awaited.made;
+    return co_result(co, awaited.is_made ? 0 : -ERR_TIMEOUT);
 }
 
 /* E8: any part of a stray may help. So the strays are needed while anything is lost or

@@ -10,6 +10,7 @@
 #include "common/base/bucket.h"
 
 struct parts {
+    struct awaited_part *awaited; /* by backfills_repair; NULL = none is */
     struct map backfills;         /* layout, shard -> struct backfill */
     uint64_t table_version;       /* that the backfills were last compared with */
     unsigned passes, part_builds; /* of the backfills, under way */
@@ -94,8 +95,9 @@ int cold_check_chunk(struct co *co, const struct msg_chunk_check *m,
 
 struct made {
     struct cold cold;
-    bool has_lost;  /* it lacks blocks that no disk has */
-    uint64_t bytes; /* written; 0 if a repair has found the part good */
+    bool has_lost;                       /* it lacks blocks that no disk has */
+    uint64_t bytes;                      /* written; 0 if a repair has found the part good */
+    uint32_t gained_blocks, lost_blocks; /* of a repair */
 };
 
 struct part_build_order {
@@ -129,6 +131,10 @@ void backfills_set_rate(struct disk_target *dt, uint64_t rate);
 /* Has the part made soon, if this target shall have it. One that is unverified is read first. */
 void backfills_tell(struct disk_target *dt, uint8_t layout, const struct chunk_id *part,
                     enum part_need need);
+/* Tells of an unverified part, and waits until its backfill has made it, perhaps with losses. Only
+ * one caller may wait at a time. -ERR_TIMEOUT after `patience_ms`; those of co_status. */
+int backfills_repair(struct co *co, uint8_t layout, const struct chunk_id *part,
+                     uint64_t patience_ms, struct made *ret_made);
 /* Says whether this target needs the strays of a cold shard. `has_missed`: the store has just found
  * parts of it missing. -ERR_NOT_SYNCED: it does not know yet. */
 int backfills_judge_offer(struct disk_target *dt, const struct msg_stray_offer *m, bool has_missed,

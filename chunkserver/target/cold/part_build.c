@@ -376,6 +376,6 @@ int part_build(struct co *co, const struct part_build_order *order, struct made 
 
     free(k.table);
     (void)map_remove_bytes(&dt->parts->making, key);
-    *made = (struct made){k.ask.cold, k.lost > 0, k.bytes};
+    *made = (struct made){k.ask.cold, k.lost > 0, k.bytes, k.gained, k.lost};
     return co_result(co, status);
 }

@@ -236,17 +236,37 @@ static struct wire_shardref shard_of(const struct scrub *s)
                                   shard_table_chain(&s->dt->table, e->layout, e->shard).epoch};
 }
 
+/* The backfill reads the part, and makes it again. Only a round that a tool has begun waits for
+ * that, to report the result. */
+static void repair_part(struct co *co, struct scrub *s)
+{
+    const struct store_entry *e = faulty(s);
+    const struct store_fault *fault = &s->walk.fault;
+    uint64_t shard = (uint64_t)e->layout << 32 | e->shard;
+    struct made made;
+    if (fault->header || fault->was_lost || !s->walk.place.is_hurried) {
+        backfills_tell(s->dt, e->layout, &e->id, PART_UNVERIFIED);
+        s->found.chunks_unusable += fault->header && !fault->was_lost;
+        s->found.blocks_lost += fault->was_lost;
+    } else if (backfills_repair(co, e->layout, &e->id, shard == s->hopeless ? 0 : PATIENCE_MS,
+                                &made) == 0) {
+        s->found.blocks_repaired += made.gained_blocks;
+        s->found.blocks_lost += made.lost_blocks;
+    } else {
+        s->hopeless = shard;
+        s->found.chunks_left++;
+    }
+}
+
 /* Leaves the fault to others, and returns true, if it is in a stray or in a part. */
-static bool pass_fault_on(struct scrub *s)
+static bool pass_fault_on(struct co *co, struct scrub *s)
 {
     const struct store_entry *e = faulty(s);
     const struct shard *shard = shard_table_shard(&s->dt->table, e->layout, e->shard);
     enum slot_state state;
     bool is_stray = !shard || !shard_has_member(shard, e->layout, s->dt->target, &state);
-    if (!is_stray && layout_is_cold(e->layout)) { /* its backfill reads it, and makes it again */
-        backfills_tell(s->dt, e->layout, &e->id, PART_UNVERIFIED);
-        s->found.chunks_unusable += !s->walk.fault.was_lost;
-    }
+    if (!is_stray && layout_is_cold(e->layout))
+        repair_part(co, s);
     return is_stray || layout_is_cold(e->layout);
 }
 
@@ -260,7 +280,7 @@ static int repair_fault(struct co *co, struct scrub *s, int status)
     const struct store_fault *fault = &s->walk.fault;
     struct wire_shardref shard = shard_of(s);
     struct repaired r;
-    if (pass_fault_on(s)) {
+    if (pass_fault_on(co, s)) {
         next_chunk(&s->walk);
         return 0;
     }

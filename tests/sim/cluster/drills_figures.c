@@ -255,6 +255,19 @@ static void lost_counts_chunks(void)
     EXPECT(figure("replicas", "lost_chunks") == 1 && health_says("1 chunk has bytes"));
 }
 
+static void the_scrub_repairs_a_part(void)
+{
+    struct sample s = sample_put("d/f", 2 * MIB);
+    cool_all();
+    struct places parts = parts_of(s.inode);
+    spoil_block(&parts.at[1], 3);
+    spoil_block(&parts.at[1], 9);
+    EXPECT(strstr(SAID("scrub --wait"),
+                  "blocks repaired 2, lost 0; chunks unusable 0, not repaired 0"));
+    EXPECT(!strstr(SAID("scrub --wait"), "repaired"));
+    sample_check(&s);
+}
+
 const struct drill figure_drills[] = {
     DRILL(a_restore_brings_rules_back, 3, 2, 2),
     DRILL(the_trash_keeps_rules, 3, 2, 2),
@@ -265,5 +278,6 @@ const struct drill figure_drills[] = {
     DRILL(a_class_that_takes_no_file, 2, 3, 2, .second_class = CLASS_SSD),
     DRILL(risk_is_weighed_by_bytes, 2, 2, 2),
     DRILL(lost_counts_chunks, 3, 2, 2),
+    DRILL(the_scrub_repairs_a_part, 3, 2, 2),
     {NULL, NULL, {0}},
 };
