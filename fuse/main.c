@@ -171,7 +171,8 @@ static void *unmount_then_end(void *arg)
 {
     struct program *p = arg;
     if (!mount_is_in_place(p->mount))
-        log_warn("mount.detached", "path=%s was already detached; " OPEN_FILES_TEXT, p->mount_point);
+        log_warn("mount.detached", "path=%s was already detached; " OPEN_FILES_TEXT,
+                 p->mount_point);
     else if (unmount_path(p->mount_point))
         log_warn("mount.busy", "path=%s detached; " OPEN_FILES_TEXT, p->mount_point);
     /* A detached mount with open files gives no sign: end all the same. */

@@ -251,11 +251,12 @@ static int run_config_script(const struct arguments *a)
         return complain(status, "the settings cannot be read (%s)", why.text);
     if (fflush(stdout) != 0 || ferror(stdout))
         return complain_text(EXIT_ERROR, "cannot write the script: %s", strerror(errno));
-    return s.directories.left_out == 0 ? EXIT_GOOD
-                           : complain_text(EXIT_PARTIAL,
-                                           "the script is incomplete; directories that were "
-                                           "skipped because their paths are too long: %u",
-                                           s.directories.left_out);
+    return s.directories.left_out == 0
+               ? EXIT_GOOD
+               : complain_text(EXIT_PARTIAL,
+                               "the script is incomplete; directories that were "
+                               "skipped because their paths are too long: %u",
+                               s.directories.left_out);
 }
 
 const struct command command_config_script = {

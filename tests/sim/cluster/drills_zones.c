@@ -23,7 +23,7 @@ static void set_zone(unsigned zone, void (*action)(struct machine *server))
         action(site.servers[i]);
 }
 
-/* E30 */
+/* E28 */
 static void a_code_in_two_rooms(void)
 {
     struct sample s = sample_put("d/f", 2 * MIB);
@@ -44,7 +44,7 @@ static void a_code_in_two_rooms(void)
     }
 }
 
-/* E30: the directory gets more replicas than its code can match. */
+/* E28: the directory gets more replicas than its code can match. */
 static void a_code_below_its_policy(void)
 {
     struct sample s = sample_put("d/f", 2 * MIB);

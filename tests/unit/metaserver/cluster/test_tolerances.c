@@ -1,4 +1,4 @@
-/* E30: the measure of fault tolerance, against figures worked out by hand and against the planner.
+/* E28: the measure of fault tolerance, against figures worked out by hand and against the planner.
  */
 #include <stdio.h>
 #include <string.h>
