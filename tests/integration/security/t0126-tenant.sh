@@ -70,7 +70,7 @@ if wants silence; then
     check "they tell the new leader nothing, and hold up no file outside" timeout 25 sh -c 'echo third >> "$0" && sync "$0"' "$old"
     for export in silent silent-reader; do sh -c 'echo a > "$0" && sync "$0"' "$M/$export/file" & done
     check "the progress of a reader counts for nothing" wait_for 60 grep -q 'silent-reader has ended' "$work/attack.out"
-    check "health names the writer" wait_for 20 eval '"$cairn" health | grep "CLIENT_AWAITED.* client silent;"'
+    check "health names the writer" wait_for 20 eval '"$cairn" health | grep "CLIENT_AWAITED.* client silent holds;"'
     check "which still has its session" eval '! grep "silent has ended" "$work/attack.out"'
     kill $attacker
 fi

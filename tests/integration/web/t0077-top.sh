@@ -45,13 +45,13 @@ check "a new leader's totals do not leap" figures leader "$busy" "$D"
 check "all is well" wait_for 60 "$cairn" health
 check "a mount that is 90 s behind" skewed -90 mount "$D" "$ahead" -o name=late
 check "has that in its column" wait_for 20 says "late:.* -1m3[0-9]s " client ls
-check "and health names it" says "CLOCK_SKEW .*client late is -1m3" health
+check "and health names it" says "CLOCK_SKEW .*client late differs by -1m3" health
 "$cairn" umount "$ahead" > /dev/null
 check "until it is gone" wait_for 20 "$cairn" health
 "$cairn" dev kill --dir "$D" c1 > /dev/null && skewed 150 dev start --dir "$D" c1 > /dev/null
-check "so it is with a chunkserver" wait_for 20 says "CLOCK_SKEW .*c1 is \+2m[23]" health
+check "so it is with a chunkserver" wait_for 20 says "CLOCK_SKEW .*c1 differs by \+2m[23]" health
 check "which has a column too" says "^c1 .* \+2m[23][0-9]s " server ls
 follower=m$(($(status_value meta.leader) % 3 + 1))
 "$cairn" dev kill --dir "$D" "$follower" > /dev/null && skewed -330 dev start --dir "$D" "$follower" > /dev/null
-check "and with a metaserver" wait_for 20 says "CLOCK_SKEW .*$follower is -5m3" health
+check "and with a metaserver" wait_for 20 says "CLOCK_SKEW .*$follower differs by -5m3" health
 check "and its column" says "^$follower .* -5m3[0-9]s" meta ls
