@@ -55,6 +55,7 @@ struct backfill {
 
 struct awaited_part {
     struct chunk_id chunk;
+    uint8_t layout;
     bool is_made;
     struct made made;
 };
@@ -197,8 +198,9 @@ static void make_part(struct co *co, struct pass *p, const struct rec_cold_chunk
     all->part_builds--;
     all->backfilled_bytes += made.bytes;
     all->backfilled_count += made.bytes > 0;
-    if (status == 0 && all->awaited && chunk_id_equal(&all->awaited->chunk, &row->id))
-        *all->awaited = (struct awaited_part){row->id, true, made};
+    if (status == 0 && all->awaited && all->awaited->layout == f->layout &&
+        chunk_id_equal(&all->awaited->chunk, &row->id))
+        *all->awaited = (struct awaited_part){row->id, all->awaited->layout, true, made};
     if (status != 0) {
         char chunk[CHUNK_ID_TEXT_SIZE];
         chunk_id_format(&row->id, chunk);
@@ -245,6 +247,11 @@ static void run_pass(struct co *co, void *arg)
         f->is_due = true;
     else
         f->backfilled_epoch = p->epoch;
+    /* The leader has not listed the chunk, so the part is garbage and needs no repair. */
+    struct awaited_part *awaited = f->dt->parts->awaited;
+    if (!p->has_failed && awaited && awaited->layout == f->layout &&
+        map_get_bytes(&p->unverified, id_key(&awaited->chunk)))
+        awaited->is_made = true;
     f->due_ms = loop_now_ms() + f->pause_ms;
     if (f->is_due)
         f->pause_ms = f->pause_ms * 2 < PAUSE_MAX_MS ? f->pause_ms * 2 : PAUSE_MAX_MS;
@@ -367,7 +374,7 @@ void backfills_tell(struct disk_target *dt, uint8_t layout, const struct chunk_i
 int backfills_repair(struct co *co, uint8_t layout, const struct chunk_id *part,
                      uint64_t patience_ms, struct made *ret_made)
 {
-    struct awaited_part awaited = {.chunk = part_chunk(part)};
+    struct awaited_part awaited = {.chunk = part_chunk(part), .layout = layout};
     uint64_t end_ms = loop_now_ms() + patience_ms;
     CHECK(!co->dt->parts->awaited);
     co->dt->parts->awaited = &awaited;
