@@ -219,12 +219,14 @@ def nameless_puts(s):
 
 
 def parts_of_tries(s):
-    """The parts of chunks that have not become cold: those with replicas, with a successor, or without a file."""
+    """The parts of chunks that have not become cold: those with replicas, with a successor, without a file, or alone."""
     inodes = {status.st_ino for status in files_below(s, '')[0]} | {entry['inode'] for entry in trash.entries(s.site)}
     ids = {chunk: [int(part, 16) for part in chunk[1].split('.')] for chunk in chunk_files.everything(s.site.work)}
     newest = {(inode, index % PART_INDEX): generation for inode, index, generation in sorted(ids.values(), key=lambda id: id[2])}
+    stripes = [(inode, index % PART_INDEX, generation) for inode, index, generation in ids.values() if index >= PART_INDEX]
     return {chunk for chunk, (inode, index, generation) in ids.items() if index >= PART_INDEX and
-            (inode not in inodes or generation < newest[inode, index % PART_INDEX] or [inode, index % PART_INDEX, generation] in ids.values())}
+            (inode not in inodes or generation < newest[inode, index % PART_INDEX] or stripes.count((inode, index % PART_INDEX, generation)) == 1 or
+             [inode, index % PART_INDEX, generation] in ids.values())}
 
 
 def space_returns(s):

@@ -308,29 +308,42 @@ static void part_deleted_from_a_full_disk(void)
 
 /* ---- E9 ---- */
 
-/* So many disks are full, and the others make their parts. Then the job is cancelled. */
-static void fail_try(const struct sample *s, unsigned full_count)
+/* The server without a replica hangs, and the others make their k parts. The leader dies before it
+ * can discard them, and then the job is cancelled. */
+static void fail_try(const struct sample *s)
 {
-    for (unsigned i = 0; i < full_count; i++) {
-        struct disk *disk = site.servers[i]->drives[0].disk;
-        disk->foreign_bytes = disk_free_bytes(disk) - disk->bytes / 25;
-    }
-    world_sleep_us(10 * SECOND);
+    struct daemon *idle = chunkserver(3 - server_in_chain(s, 0) - server_in_chain(s, 1));
+    insist(GOOD, "config set hold_deletes 1");
     insist(GOOD, COOL_SOON);
-    AWAIT(parts_of(s->inode).count == PARTS - full_count);
+    world_sleep_us(MINUTE); /* until the replicas are flushed */
+    idle->pauses++;
+    daemon_settle(idle);
+    insist(GOOD, "config set hold_deletes 0");
+    for (uint64_t end_us = world_now_us() + MINUTE; parts_of(s->inode).count < PARTS - PARITY;
+         world_sleep_us(10 * MS))
+        EXPECT(world_now_us() < end_us);
+    metaserver(0)->kills++;
+    daemon_settle(metaserver(0));
+    world_sleep_us(MINUTE); /* until the leases have ended */
+    chunkservers_kill(0, site.server_count);
+    idle->pauses--;
+    metaserver(0)->kills--;
+    daemon_settle(metaserver(0));
     insist(GOOD, "job cancel r-1");
-    site_make_room();
-    world_sleep_us(10 * SECOND);
+    chunkservers_start(0, site.server_count);
+    world_sleep_us(MINUTE);
+    EXPECT(parts_of(s->inode).count == PARTS - PARITY);
 }
 
-/* The second try needs only one part, but outlasts two inventories. */
+/* The second try outlasts two inventories. */
 static void inventories_during_a_try(void)
 {
     struct sample s = sample_put("d/f", 16 * MIB);
-    fail_try(&s, 1);
+    fail_try(&s);
     insist(GOOD, COOL_SOON " --bwlimit 2KiB");
     world_sleep_us(13 * MINUTE);
-    EXPECT(replicas_of(s.inode).count > 0);
+    EXPECT(replicas_of(s.inode).count > 0 && parts_of(s.inode).count >= PARTS - PARITY);
+    insist(GOOD, "job set r-2 --bwlimit 0");
     AWAIT(replicas_of(s.inode).count == 0);
     sample_check(&s);
 }
@@ -408,7 +421,7 @@ static void restore_beside_a_failed_try(void)
 {
     struct sample s = sample_put("d/f", 2 * MIB);
     EXPECT(take_backup());
-    fail_try(&s, PARITY);
+    fail_try(&s);
     spoil_block(&parts_of(s.inode).at[0], 0);
     disaster_restore(era.backups);
     verdict_heals(true);

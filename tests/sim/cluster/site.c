@@ -118,8 +118,9 @@ static void write_chunkserver(struct machine *server, const char *path, const st
 static void write_metaserver(struct machine *server, const char *peers)
 {
     char text[CONFIG_SIZE] = "";
-    /* At one site in four. It has disks all the same: the option only keeps it from leading. */
-    bool yields = server->meta_id == 1 && drawn.checkpoint_s % 4 == 0;
+    /* At one site in four. It has disks all the same: the option only keeps it from leading.
+     * A drill with zones chooses its leader. */
+    bool yields = server->meta_id == 1 && drawn.checkpoint_s % 4 == 0 && site.shape.zones == 0;
     add(text, "[node]\nmetadata_only = %s\n", yields ? "yes" : "no");
     add(text,
         "id = %u\ndata = /var/lib/cairn/m%u\njoin = %s\n[net]\nlisten = %s:%u\npeers = %s\n"

@@ -145,7 +145,7 @@ static void bad_targets(void)
     static const struct {
         const char *first, *second, *text;
     } rows[] = {
-        {"--target=2=/tmp/x", NULL, "targets c1 and c1.2 have the same directory"},
+        {"--target=2=/tmp/x", NULL, "disks c1 and c1.2 have the same directory"},
         {"--target=2=/tmp/../tmp/x/", NULL, "the same directory"},
         {"--target=2=/tmp/x/y", NULL, "are nested"},
         {"--target=2=/tmp/y/z", "--target=3=/tmp/y", "are nested"},

@@ -6,7 +6,7 @@
 #include "tests/unit/metaserver/fs/spoil.h"
 
 enum { WITHIN_MS = 30000, FILES = 400 };
-#define FOUND_AT_START "is not what was written when"
+#define FOUND_AT_START "has changed since the last shutdown"
 
 static struct client_session one;
 static uint64_t inodes[FILES];

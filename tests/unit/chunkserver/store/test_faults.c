@@ -98,7 +98,7 @@ static void unreadable_dir_is_no_end(void)
             break;
         refused++;
         CU_ASSERT_EQUAL(status, -ERR_IO);
-        CU_ASSERT(strstr(f.why.text, "cannot be read") != NULL);
+        CU_ASSERT(strstr(f.why.text, "cannot read") != NULL);
     }
     names_left = -1;
     CU_ASSERT_EQUAL_FATAL(status, 0);
