@@ -238,6 +238,6 @@ const char *target_state_name(uint8_t state)
 const char *text_start_metaserver(struct slice address)
 {
     return address.size > 4 && memcmp(address.data, "127.", 4) == 0
-               ? "start it: cairn dev start"
+               ? "start it: cairn dev start NAME"
                : "run on that server: sudo systemctl start cairn-metaserver";
 }

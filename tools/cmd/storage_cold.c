@@ -162,7 +162,8 @@ static int check_code(struct blocking_client *b, const char *path, const struct 
         return complain_text((enum exit_code)exit_of(status), "%s: %s", path, why.text);
     complete_plan(ask, &plan);
     if (plan.capacity == 0)
-        return complain_text(EXIT_REFUSED, "%s: %s needs %u disks, and %u are up and stay%s%s",
+        return complain_text(EXIT_REFUSED,
+                             "%s: %s needs %u disks, but only %u are up and not being drained%s%s",
                              path, layout_text(layout).text, layout_copies(layout), plan.disks,
                              plan.better_layout ? "; a code that fits: " : "",
                              plan.better_layout ? layout_text(plan.better_layout).text : "");
@@ -256,8 +257,10 @@ int cold_set(struct blocking_client *b, const struct storage_change *c, const ch
         return code;
     rule = storage_fetch_rule(b, attr->inode);
     if (start.removes_rule) {
-        text_print_line(stdout, "%s: its own cold rule is removed; inherited rule: %s", path,
-                        cold_rule_text(&rule, text));
+        text_print_line(stdout,
+                        "%s: its own cold rule is removed; inherited rule: %s. Existing files "
+                        "follow it within two hours",
+                        path, cold_rule_text(&rule, text));
         return EXIT_GOOD;
     }
     text_print_line(stdout, "%s: cold rule %s; it applies to existing and future files", path,

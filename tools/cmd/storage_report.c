@@ -28,9 +28,9 @@ static const struct {
     [COLD_TOO_SPARSE] = {"too sparse", "files that are over 99 % holes keep their replicas"},
     [COLD_TOO_NEW] = {"too new", "they are converted once their mtime is older than --after"},
     [COLD_DUE] = {"due", "a job converts them unless they are being written; see cairn job ls"},
-    [COLD_SAFER] =
-        {"more durable now",
-         "the rule would lower their durability; to apply it anyway, set it with --force"},
+    [COLD_SAFER] = {"more durable now",
+                    "the rule would lower their durability; to apply it anyway, set it with "
+                    "--force, and also the rules of their other hard links"},
     [COLD_SHARED] = {"shared", "they are clones of files with another policy; give those the same "
                                "rule, or copy them with cp --reflink=never"},
     [COLD_NO_SPACE] = {"no space",
@@ -49,6 +49,7 @@ static void totals_add(struct cold_totals *t, const struct msg_cold_report_r *re
         sum->files += one.files;
         sum->chunks += one.chunks;
         sum->bytes += one.bytes;
+        sum->cold_bytes += one.cold_bytes;
         sum->disk_bytes += one.disk_bytes;
         sum->replica_bytes += one.replica_bytes;
     }
@@ -60,6 +61,7 @@ static struct rec_cold_total totals_sum(const struct cold_totals *t, unsigned fi
     struct rec_cold_total sum = {0};
     for (const struct rec_cold_total *one = &t->by_state[first]; one < &t->by_state[end]; one++) {
         sum.bytes += one->bytes;
+        sum.cold_bytes += one->cold_bytes;
         sum.disk_bytes += one->disk_bytes;
         sum.replica_bytes += one->replica_bytes;
     }
@@ -88,7 +90,8 @@ json_t *cold_totals_json(const struct cold_totals *t)
         const struct rec_cold_total *one = &t->by_state[state];
         if (one->chunks > 0)
             (void)json_array_append_new(
-                list, json_pack("{s:s s:o s:o s:o s:o}", "state", states[state].name, "files",
+                list, json_pack("{s:s s:o s:o s:o s:o s:o}", "state", states[state].name,
+                                "cold_bytes", json_of_number(one->cold_bytes), "files",
                                 json_of_number(one->files), "bytes", json_of_number(one->bytes),
                                 "disk_bytes", json_of_number(one->disk_bytes), "replica_bytes",
                                 json_of_number(one->replica_bytes)));
@@ -112,9 +115,8 @@ void cold_totals_print(const char *path, const struct cold_totals *t)
 {
     char a[TEXT_SIZE], b[TEXT_SIZE], c[TEXT_SIZE];
     struct rec_cold_total all = totals_sum(t, 0, COLD_STATES_END);
-    uint64_t cold_bytes = t->by_state[COLD_ENCODED].bytes + t->by_state[COLD_UNRULED].bytes;
     (void)putchar('\n');
-    text_print_line(stdout, "%s: %s of %s is erasure-coded", path, text_bytes(cold_bytes, a),
+    text_print_line(stdout, "%s: %s of %s is erasure-coded", path, text_bytes(all.cold_bytes, a),
                     text_bytes(all.bytes, b));
     text_print_line(
         stdout, "  space on the disks: %s (%s as replicas; saved: %s)",
@@ -245,7 +247,7 @@ static void add_policy(struct text_table *table, json_t *list, const struct dire
     (void)snprintf(replicas, sizeof replicas, "%u", layout_copies(d->layout));
     if (t) {
         struct rec_cold_total all = totals_sum(t, 0, COLD_STATES_END);
-        cells[4] = text_bytes(t->by_state[COLD_ENCODED].bytes, figures[0]);
+        cells[4] = text_bytes(all.cold_bytes, figures[0]);
         cells[5] =
             text_bytes(all.replica_bytes > all.disk_bytes ? all.replica_bytes - all.disk_bytes : 0,
                        figures[1]);

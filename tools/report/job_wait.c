@@ -161,9 +161,7 @@ static struct layout_text result_text(const struct job_wait *w)
 {
     if (w->goal == GOAL_LAYOUT)
         return layout_request_text(w->request);
-    if (w->goal == GOAL_WARM)
-        return (struct layout_text){"replicas again"};
-    return (struct layout_text){"the form that the rule asks for"};
+    return (struct layout_text){"replicas again"};
 }
 
 static int say_cooled(const struct job_wait *w, const struct rec_job_info *job)
@@ -219,8 +217,7 @@ static int say_copied(const struct job_wait *w, const struct rec_job_info *job)
 /* Prints that the job continues in the background. `v` is NULL if the leader did not report it. */
 static int say_goes_on(const struct job_view *v, const char *name, const struct job_wait *w)
 {
-    text_print_line(stdout, "%s: existing files get %s by job %s, which runs in the background",
-                    w->path, result_text(w).text, name);
+    text_print_line(stdout, "%s: job %s converts existing files in the background", w->path, name);
     if (v)
         blocked_print(stdout, v);
     (void)printf("to follow: cairn job show %s     or: cairn job ls -w\n"

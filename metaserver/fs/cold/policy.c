@@ -337,6 +337,7 @@ void policy_totals_add(struct policy_totals *t, const struct verdict *v)
     t->last_inode[v->state] = v->inode;
     sum->chunks++;
     sum->bytes += v->length;
+    sum->cold_bytes += v->chunk.cold.layout != 0 ? v->length : 0;
     sum->replica_bytes += replica_bytes / v->slots;
     sum->disk_bytes +=
         (v->chunk.cold.layout != 0 ? sealed_part_bytes(&v->chunk) : replica_bytes) / v->slots;

@@ -315,7 +315,7 @@ static void patience_ends(void)
         run_with((struct leader){.script = silent, .count = 2, .patience_ms = 1000}, false);
     CU_ASSERT_TRUE(WIFEXITED(status) && WEXITSTATUS(status) == EXIT_GOOD);
     CU_ASSERT_TRUE(loop_now_ms() - begun_ms < 12000);
-    CU_ASSERT_PTR_NOT_NULL(strstr(fake_out, "by job r-17, which runs in the background"));
+    CU_ASSERT_PTR_NOT_NULL(strstr(fake_out, "job r-17 converts existing files in the background"));
     (void)run_with((struct leader){.script = gone, .count = 1, .patience_ms = 1000}, false);
     CU_ASSERT_PTR_NOT_NULL(strstr(fake_err, "cairn replicas get cairn:/db"));
 }
