@@ -130,16 +130,26 @@ void meta_leader_tick(struct metaserver *m)
         propose_down_out(m);
 }
 
+/* For LEADER_UNSTABLE. A leadership transfer is planned, as in a rolling restart, and is left out.
+ */
+static void count_election(struct metaserver *m, uint64_t term)
+{
+    struct raft_status raft = {0};
+    if (m->driver)
+        raft_driver_status(m->driver, &raft);
+    m->elected_term = term;
+    if (raft.handover_term != term)
+        m->elected_ms[m->elected_count++ % META_ELECTIONS_KEPT] = loop_now_ms();
+}
+
 void meta_role_changed(void *arg, enum raft_role role, uint32_t leader, uint64_t term)
 {
     struct metaserver *m = arg;
     bool leads = role == RAFT_LEADER;
     log_info("raft.role", "role=%s term=%llu leader=m%u", raft_role_name(role),
              (unsigned long long)term, leader);
-    if (leader != 0 && term != m->elected_term) {
-        m->elected_term = term;
-        m->elected_ms[m->elected_count++ % META_ELECTIONS_KEPT] = loop_now_ms();
-    }
+    if (leader != 0 && term != m->elected_term)
+        count_election(m, term);
     if (m->is_leader && (!leads || term != m->leader_term)) {
         m->is_leader = false;
         m->leader_ready_ms = 0;

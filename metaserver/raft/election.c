@@ -88,6 +88,7 @@ void raft_campaign(struct raft *r, bool transfer)
     r->transfer_election = transfer;
     if (transfer) {
         start_election(r);
+        r->handover_term = r->term;
         return;
     }
     raft_become_pre_candidate(r);

@@ -464,6 +464,7 @@ struct raft_status {
     uint64_t config_index;                  /* as raft_config_get */
     bool config_committed;                  /* leader: the next RAFT_EV_CHANGE may come */
     uint32_t transfer_to;                   /* leader: transfer under way to this node; 0 = none */
+    uint64_t handover_term;                 /* the last term known to begin with a transfer */
     unsigned peer_count;                    /* leader only, otherwise 0 */
     struct raft_peer_status peers[RAFT_MEMBERS_MAX];
 };

@@ -137,6 +137,7 @@ struct raft {
     /* Candidate. */
     uint64_t asked_term; /* of the pre-votes */
     bool transfer_election;
+    uint64_t handover_term; /* see raft_status; voters set it too */
 
     /* Leader. */
     struct raft_progress members[RAFT_MEMBERS_MAX]; /* those of `config`, in no order */

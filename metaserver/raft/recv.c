@@ -115,6 +115,8 @@ int raft_on_recv(struct raft *r, const struct raft_event *event)
     }
     if (m->term > r->term)
         enter_newer_term(r, m);
+    if (m->kind == RAFT_MSG_VOTE && m->transfer)
+        r->handover_term = m->term;
     dispatch(r, m);
     return 0;
 }

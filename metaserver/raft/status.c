@@ -60,6 +60,7 @@ void raft_status_get(const struct raft *raft, struct raft_status *ret_status)
         .config_committed = r->role == RAFT_LEADER && r->commit_index >= r->noop_index &&
                             r->commit_index >= r->config_index,
         .transfer_to = r->transfer_to,
+        .handover_term = r->handover_term,
         .peer_count = 0,
     };
     if (r->role != RAFT_LEADER)

@@ -39,10 +39,13 @@ check "the key is changed" on n1 timeout 60 cairn key change --yes
 check "it has the new one" on n3 cairn status
 line=$(on n3 cairn token 2> /dev/null | line_of)
 
+transfer_often() { for to in m1 m2 m1 m2 m1 m2 m1; do on n1 cairn meta transfer $to; done; wait_for 20 on n1 cairn health; }
+check "planned leadership transfers raise no warning" transfer_often
+
 power_off n2
 check "without one server a file is written" on n1 timeout 60 cairn cp /etc/passwd cairn:/file
 check "the server returns, by a command without its disks" join n2
-check "all is well" wait_for 60 on n1 cairn health
+check "all is well" eval "wait_for 60 on n1 cairn health || on n1 cairn health"
 
 mkdir /run/sbin{,.work} && touch /run/sbin/mount.cairn && chmod +x /run/sbin/mount.cairn &&
     mount -t overlay -o lowerdir=/usr/sbin,upperdir=/run/sbin,workdir=/run/sbin.work sbin /usr/sbin
