@@ -5,7 +5,8 @@
 begin_machines t0210-full-archive
 new_disk() { mkdir -p "$1" && mount -t tmpfs -o mode=755,size=100m disk "$1"; }
 check "three servers" servers_up n1 n2 n3
-M=/mnt/cairn && mkdir $M && on n1 cairn mount /etc/cairn $M > /dev/null 2>&1 || exit
+mount --bind "$work/n1/etc" /etc/cairn && mount --bind "$work/n1/lib" /var/lib/cairn || exit # a mount made by `on` is not visible here
+M=/mnt/cairn && mkdir $M && cairn mount /etc/cairn $M > /dev/null || exit
 fullest() { df --output=pcent /mnt/n? | tr -dc '0-9\n' | sort -n | tail -1; }
 stored_kib() { du -sck /mnt/n?/cairn/[0-9]*-* | tail -1 | cut -f1; }
 stores_at_most() { [ "$(stored_kib)" -le $((file_kib * $1 / 100)) ]; } # PERCENT of the files' size
