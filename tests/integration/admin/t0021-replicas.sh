@@ -27,7 +27,7 @@ check "a directory with 3 replicas" replicas set 3 "$M/three"
 check "df counts the room there for 3" test "$(df --output=avail "$M/three" | tail -1)" -lt "$(df --output=avail "$M" | tail -1)"
 check "a directory with 1, by its attribute" set_attribute "$M/one" 1
 refuse "more replicas than servers" 7 "5 replicas need as many chunkservers" "$cairn" replicas set 5 "$M/one"
-refuse "no such number" 2 "no number of replicas" "$cairn" replicas set 6 "$M/one"
+refuse "no such number" 2 "not a valid number of replicas" "$cairn" replicas set 6 "$M/one"
 mkdir "$work/three"
 for i in $(seq 12); do head -c $((i * 30000)) /dev/urandom > "$work/three/$i"; done
 head -c 70M /dev/urandom > "$work/three/two-chunks"

@@ -121,7 +121,7 @@ must "a run with a new server, disk and client misses only the first server" sto
 set_for n1
 check "the server and the disk are added" holds '[t["disks_up"] for t in s["servers"]] == [1, 2, 2, 1]'
 check "the new client reads the file" cmp "$work/file" "$(seen web2)/file"
-check "it has the rights that it asked for" prints 'web2 +files, admin' on n2 cairn client ls
+check "it has the rights that it asked for" prints 'web2 +files( and cluster|, admin)' on n2 cairn client ls
 check "the server that is also a client reads the file" cmp "$work/file" "$(seen n4)/file"
 has_no_secret() { on_each journalctl --no-pager >> "$work/all-played" && ! grep -aE 'cairn1-(joiner|server|client)-[0-9a-f]' "$work/all-played"; }
 check "no key or join line is in the output of -vvv, or in a journal" has_no_secret

@@ -180,7 +180,8 @@ with browser() as driver:
     is_well('a new cluster')
     for step in names_stay_text, keyboard_and_phone, what_takes_the_space, commands, failures, full_disk, full_quota, damaged_file, drain, duties:
         step()
-    console = driver.get_log('browser')
+    # The browser logs each 503, which is the correct answer while the metaservers have no quorum.
+    console = [line for line in driver.get_log('browser') if 'status of 503' not in line['message']]
     assert not console, console
     ok('the console is empty')
     cairn('dev', 'kill', 'web')
