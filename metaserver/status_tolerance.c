@@ -43,7 +43,7 @@ void status_fill_tolerances(struct metaserver *m, struct rec_table_tolerance row
             .placed = tolerance_pack(tolerance_placed(m->tolerances, table, layout)),
             .wanted = tolerance_pack(wanted[layout])};
         if (layout_is_cold(layout) && now.of[DOMAIN_DISK] < cold_spare)
-            cold_spare = now.of[DOMAIN_DISK];
+            cold_spare = now.of[DOMAIN_DISK]; /* NOLINT(bugprone-signed-char-misuse): a number */
     }
     r->cold_spare = r->cold_bytes > 0 ? cold_spare : 0;
 }

@@ -301,6 +301,7 @@ static int read_log(struct recovery *r)
     if (status != 0 && (status != -ERR_IO || !store_disk_answers(s))) /* else a bad sector */
         return status;
     r->lacks_log = r->log.items == NULL;
+    CHECK(r->log.items || r->log.count == 0);
     for (uint32_t i = 0; i < r->log.count; i++) {
         struct intent *n = &r->log.items[i];
         struct slice key = slice_of(&n->id, sizeof n->id);

@@ -53,6 +53,7 @@ void balance_destroy(struct balance *b)
 /* The target of a slot when its move has ended. */
 static uint32_t holder(const struct shard *s, unsigned slot)
 {
+    CHECK(s);
     bool moves = s->move.incoming && s->slot[slot].target == s->move.outgoing;
     return moves ? s->move.incoming : s->slot[slot].target;
 }

@@ -105,7 +105,7 @@ struct slot_counts *cluster_count_slots(struct census *census, const struct shar
             counts[i].in_sync += census_calm_slots(census, layout, i);
         }
         CENSUS_EACH_BUSY(i, census, layout)
-            if (table->shards[layout][i].epoch != 0)
+            if (table->shards[layout] && table->shards[layout][i].epoch != 0)
                 count_slots(table, layout, &table->shards[layout][i],
                             !layout_set_has(unused, layout), counts);
     }
