@@ -252,7 +252,7 @@ static void print_report(const struct bench *b)
                      text_rate(f->read_rate, 1000, z));
         (void)printf("small files  %s files/s (%s each, with fsync, %u in parallel)\n",
                      text_count(f->small_per_s, x), text_bytes(BENCH_SMALL_BYTES, y),
-                     BENCH_SMALL_AT_ONCE);
+                     (unsigned)BENCH_SMALL_AT_ONCE);
         (void)printf("fsync        %.2f ms after an overwrite; p99 %.2f ms\n", f->fsync_us / 1000.0,
                      f->fsync_p99_us / 1000.0);
     }

@@ -103,7 +103,7 @@ static void judge_elections(const struct msg_status_r *s, struct health_report *
     if (s->recent_elections <= ELECTIONS_USUAL)
         return;
     (void)snprintf(text, sizeof text,
-                   "LEADER_UNSTABLE  %u leader elections in %u minutes, and each election pauses "
+                   "LEADER_UNSTABLE  %u leader elections in %d minutes, and each election pauses "
                    "all clients; check the CPU load, disks and network of the metaservers",
                    s->recent_elections, RECENT_ELECTIONS_MS / 60000);
     health_insert(r, r->cluster_lines++, "", HEALTH_WARN, text);

@@ -163,7 +163,7 @@ static void run_comparison(struct co *co, void *arg)
 {
     struct comparison *c = arg;
     struct chain_done *done = &c->action.done;
-    struct hashes own, theirs;
+    struct hashes own, theirs = {.is_strained = false};
     /* Those for a member that has been removed must not hold up the queue. */
     bool is_stale =
         shard_table_chain(&co->dt->table, c->shard.layout, c->shard.shard).epoch != c->shard.epoch;
