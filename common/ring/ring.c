@@ -165,12 +165,12 @@ struct ring *ring_create(const struct ring_target *targets, unsigned target_coun
     return r;
 }
 
-struct ring *ring_view(const struct ring *r, unsigned layout)
+struct ring *ring_view(const struct ring *r, unsigned layout, bool is_wide)
 {
     struct ring *view = xmalloc(sizeof *view);
     *view = *r;
     view->is_view = true;
-    view->host_spare = layout_is_cold(layout) ? layout_parity(layout) - 1u : 0;
+    view->host_spare = layout_is_cold(layout) && !is_wide ? layout_parity(layout) - 1u : 0;
     return view;
 }
 

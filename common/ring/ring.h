@@ -30,8 +30,8 @@ struct ring *ring_create(const struct ring_target *targets, unsigned target_coun
 void ring_destroy(struct ring *r);
 
 /* The ring as the shards of this layout see it: for a cold one, m slots on a host are not near each
- * other. It borrows from `r`, and the caller destroys it first. */
-struct ring *ring_view(const struct ring *r, unsigned layout);
+ * other, unless the table `is_wide`. It borrows from `r`, and the caller destroys it first. */
+struct ring *ring_view(const struct ring *r, unsigned layout, bool is_wide);
 
 /* Special results of the callback `pending` below. Any other is the number of slots that the target
  * is receiving. */

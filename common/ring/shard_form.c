@@ -53,7 +53,7 @@ static int assign(const struct shard_table *t, unsigned layout, uint32_t *ids)
         if (target_is_up(t, t->targets[i].id))
             weights[i] = target_ring_weight(&t->targets[i]);
     struct ring *ring = shard_table_ring(t, layout_class(layout), weights);
-    struct ring *view = ring_view(ring, layout);
+    struct ring *view = ring_view(ring, layout, false);
     struct placement p = {
         .ring = view, .shard_count = t->shard_count, .copies = layout_copies(layout)};
     int status = placement_plan(&p, ids, NULL);

@@ -149,6 +149,9 @@ static void gather(const struct planning *p, const struct balance *b, struct inp
     CHECK(in->loads != NULL && in->weights != NULL && in->is_changed != NULL &&
           in->is_closed != NULL);
     count_loads(p, b, in->loads);
+    TABLE_EACH_OF(b->disk_class, layout)
+        if (layout_set_has(p->view->wide, layout))
+            in->digest = add_number(in->digest, layout);
     for (unsigned i = 0; i < count; i++)
         if (p->view->table->targets[i].disk_class == b->disk_class)
             note_target(p, i, in);
@@ -224,7 +227,7 @@ static void make(const struct planning *p, const struct inputs *in, struct balan
         b->to[layout] = xcalloc(count + 1, sizeof **b->to);
         read_slots(table, layout, b->from[layout]);
         memcpy(b->to[layout], b->from[layout], count * sizeof **b->to);
-        struct ring *view = ring_view(ring, layout);
+        struct ring *view = ring_view(ring, layout, layout_set_has(p->view->wide, layout));
         placement.ring = view;
         placement.copies = layout_copies(layout);
         b->is_possible &= placement_plan(&placement, b->to[layout], &report) == 0;

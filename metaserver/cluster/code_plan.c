@@ -17,6 +17,8 @@ struct site {
     struct placement_disk *disks;
     unsigned disk_count;
     uint64_t largest_bytes;
+    struct layout_set wide;    /* the tables that are so already */
+    struct tolerance replicas; /* what the rule will ask of its code */
 };
 
 static void site_init(struct site *s, const struct cluster_view *view,
@@ -28,6 +30,7 @@ static void site_init(struct site *s, const struct cluster_view *view,
     bool *counts = xcalloc(t->target_count + 1, sizeof *counts);
     *s = (struct site){.table = t,
                        .tolerances = tolerances,
+                       .wide = view->wide,
                        .disks = xcalloc(t->target_count + 1, sizeof *s->disks)};
     for (unsigned i = 0; i < t->target_count; i++) {
         const struct target *x = &t->targets[i];
@@ -48,10 +51,16 @@ static void site_init(struct site *s, const struct cluster_view *view,
     free(weights);
 }
 
+static bool will_widen(const struct site *s, uint8_t layout)
+{
+    return tolerance_takes_width(s->domains, layout, s->replicas);
+}
+
 /* Bytes of files that the empty disks would hold. */
 static uint64_t capacity_of(const struct site *s, uint8_t layout)
 {
-    struct ring *view = ring_view(s->ring, layout);
+    struct ring *view =
+        ring_view(s->ring, layout, layout_set_has(s->wide, layout) || will_widen(s, layout));
     uint64_t bytes = placement_room(view, layout_copies(layout), s->disks, s->disk_count);
     ring_destroy(view);
     return bytes * layout_needed(layout);
@@ -60,8 +69,9 @@ static uint64_t capacity_of(const struct site *s, uint8_t layout)
 /* A new table is formed on the disks that are up. */
 static struct tolerance tolerance_of(const struct site *s, uint8_t layout)
 {
-    return s->table->shards[layout] ? tolerance_placed(s->tolerances, s->table, layout)
-                                    : tolerance_planned(s->domains, layout);
+    bool is_wide = will_widen(s, layout);
+    return s->table->shards[layout] && !is_wide ? tolerance_placed(s->tolerances, s->table, layout)
+                                                : tolerance_planned(s->domains, layout, is_wide);
 }
 
 /* The same parity first: a code with less is no better, unless this one is not safe enough. */
@@ -89,9 +99,9 @@ struct msg_code_plan_r code_plan_make(const struct cluster_view *view,
     struct site s;
     uint8_t disk_class = layout_class(ask->layout), beside = layout_of(disk_class, ask->copies);
     site_init(&s, view, tolerances, disk_class);
-    struct tolerance its = tolerance_of(&s, ask->layout), present = {{0}};
-    struct tolerance replicas =
+    s.replicas =
         tolerance_promised(tolerances, s.table, ask->warm_layout ? ask->warm_layout : beside);
+    struct tolerance its = tolerance_of(&s, ask->layout), present = {{0}};
     if (ask->present_layout != 0 && ask->present_layout != ask->layout)
         present = tolerance_promised(tolerances, s.table, ask->present_layout);
     struct msg_code_plan_r r = {.servers = domains_count(s.domains, disk_class, DOMAIN_SERVER),
@@ -101,12 +111,12 @@ struct msg_code_plan_r code_plan_make(const struct cluster_view *view,
                                 .largest_disk_bytes = s.largest_bytes,
                                 .survives_server = its.of[DOMAIN_SERVER] > 0,
                                 .tolerance = tolerance_pack(its),
-                                .replica_tolerance = tolerance_pack(replicas),
+                                .replica_tolerance = tolerance_pack(s.replicas),
                                 .present_tolerance = tolerance_pack(present),
                                 .capacity = capacity_of(&s, ask->layout),
                                 .replica_capacity = capacity_of(&s, beside)};
     find_better(&s, ask->layout,
-                tolerance_max(tolerance_max(replicas, present), TOLERANCE_OF_A_SERVER), &r);
+                tolerance_max(tolerance_max(s.replicas, present), TOLERANCE_OF_A_SERVER), &r);
     ring_destroy(s.ring);
     domains_destroy(s.domains);
     free(s.disks);

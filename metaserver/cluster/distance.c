@@ -50,7 +50,7 @@ void plan_update_ring(const struct planning *p)
         p->planner->rings[i] = cluster_ring_create(table, i, NULL, 0);
         for (unsigned m = 0; m <= PARITY_MAX; m++)
             p->planner->views[i][m] =
-                ring_view(p->planner->rings[i], layout_of_code(i, DATA_PARTS_MIN, m));
+                ring_view(p->planner->rings[i], layout_of_code(i, DATA_PARTS_MIN, m), false);
     }
     p->planner->ring_digest = digest;
 }
@@ -122,14 +122,17 @@ static const struct spreads *update_spreads(const struct planning *p, unsigned l
     struct spreads *all = &p->planner->spreads[layout];
     uint64_t least = least_nearness(p, layout);
     bool lacks_hosts = shard_table_class_lacks_hosts(table, layout);
+    bool is_wide = layout_set_has(p->view->wide, layout);
     if (!all->of_shard || all->least_nearness != least || all->lacks_hosts != lacks_hosts ||
-        all->shard_count != table->shard_count || all->version > table->version) {
+        all->is_wide != is_wide || all->shard_count != table->shard_count ||
+        all->version > table->version) {
         free(all->of_shard);
         *all = (struct spreads){.of_shard = xcalloc(table->shard_count + 1, 1),
                                 .shard_count = table->shard_count,
                                 .counts[SPREAD_GOOD] = table->shard_count,
                                 .least_nearness = least,
-                                .lacks_hosts = lacks_hosts};
+                                .lacks_hosts = lacks_hosts,
+                                .is_wide = is_wide};
     }
     SHARD_EACH_CHANGED(n, table, layout, all->version)
         judge_spread(p, all, layout, n);

@@ -265,7 +265,7 @@ static void place_all(struct drain *d, bool others)
 {
     d->no_room_bytes = d->no_target_bytes = 0;
     TABLE_EACH_OF(d->disk_class, layout) {
-        d->ring_of_table = ring_view(d->ring, layout);
+        d->ring_of_table = ring_view(d->ring, layout, layout_set_has(d->view->wide, layout));
         for (uint32_t n = 0; plan_counts_table(d->view, layout) && n < d->table->shard_count; n++)
             place_shard(d, layout, n, others);
         ring_destroy(d->ring_of_table);
@@ -413,8 +413,9 @@ static void check_tolerance(const struct drain *d, unsigned layout_of_new, struc
     TABLE_EACH_OF(d->disk_class, layout) {
         if (layout != layout_of_new && !needs_servers(d, layout))
             continue;
-        struct tolerance had = tolerance_planned(before, layout),
-                         has = tolerance_planned(after, layout);
+        bool is_wide = layout_set_has(d->view->wide, layout);
+        struct tolerance had = tolerance_planned(before, layout, is_wide),
+                         has = tolerance_planned(after, layout, is_wide);
         for (enum domain_kind kind = DOMAIN_SERVER; kind < DOMAIN_KINDS; kind++)
             if (kind != DOMAIN_SERVER ||
                 (has.of[kind] < had.of[kind] && servers_for(d, layout) >= layout_copies(layout)))

@@ -306,8 +306,8 @@ static bool is_apart(const struct shard_table *table, unsigned layout, const boo
 {
     struct domains *all = domains_create(table, NULL), *well = domains_create(table, is_well);
     struct tolerance wanted =
-        tolerance_min(tolerance_planned(all, layout), (struct tolerance){{1, 1, 1, 1}});
-    bool is_enough = !tolerance_is_below(tolerance_planned(well, layout),
+        tolerance_min(tolerance_planned(all, layout, false), (struct tolerance){{1, 1, 1, 1}});
+    bool is_enough = !tolerance_is_below(tolerance_planned(well, layout, false),
                                          tolerance_max(wanted, TOLERANCE_OF_A_SERVER));
     domains_destroy(all);
     domains_destroy(well);

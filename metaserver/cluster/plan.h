@@ -47,8 +47,9 @@ struct cluster_view {
     unsigned drain_count;
     struct layout_set unused; /* nothing needs these tables, and they may go */
     struct layout_set wanted; /* files or directories have them, or had; perhaps not formed yet */
-    bool
-        holds_deletes; /* E13: after a restore; a cold slot then moves only if its target is gone */
+    struct layout_set wide;   /* codes whose parts are kept on as many servers as possible */
+    /* E13: after a restore; a cold slot then moves only if its target is gone. */
+    bool holds_deletes;
     uint64_t now_ms;
     uint64_t leader_since_ms; /* when this leader had applied all entries of earlier terms */
 };

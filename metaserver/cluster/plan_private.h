@@ -74,14 +74,14 @@ struct filling {
     uint64_t since_ms; /* when in_sync last rose, or this record was made */
 };
 
-/* Which shards of a table stand too near. It holds while the ring and its two inputs stay. */
+/* Which shards of a table stand too near. It holds while the ring and its three inputs stay. */
 enum spread { SPREAD_GOOD, SPREAD_TOO_NEAR, SPREAD_SHARES_HOST, SPREAD_END };
 struct spreads {
     uint8_t *of_shard; /* enum spread; NULL = not computed */
     uint32_t shard_count, counts[SPREAD_END];
     uint64_t version; /* of the shard table */
     uint64_t least_nearness;
-    bool lacks_hosts;
+    bool lacks_hosts, is_wide;
 };
 
 struct planner {
@@ -133,7 +133,8 @@ void plan_release_rings(struct planner *planner); /* and the spreads */
 void plan_update_ring(const struct planning *p);
 static inline const struct ring *plan_ring(const struct planning *p, unsigned layout)
 {
-    return p->planner->views[layout_class(layout)][layout_parity(layout)];
+    bool is_wide = layout_set_has(p->view->wide, layout); /* like replicas */
+    return p->planner->views[layout_class(layout)][is_wide ? 0 : layout_parity(layout)];
 }
 /* placement_nearness of the shard's slots, with `incoming` in place of `outgoing` (0 = as is). */
 uint64_t plan_nearness(const struct planning *p, const struct shard *s, unsigned layout,

@@ -156,13 +156,24 @@ static const struct ring *ring_of(struct domains *d, unsigned disk_class)
     return d->rings[disk_class];
 }
 
-struct tolerance tolerance_planned(struct domains *d, unsigned layout)
+struct tolerance tolerance_planned(struct domains *d, unsigned layout, bool is_wide)
 {
     uint32_t targets[SLOTS_MAX];
-    struct ring *view = ring_view(ring_of(d, layout_class(layout)), layout);
+    struct ring *view = ring_view(ring_of(d, layout_class(layout)), layout, is_wide);
     unsigned count = placement_weakest(view, layout_copies(layout), targets);
     ring_destroy(view);
     return tolerance_of_shard(d, layout, targets, count);
+}
+
+static bool is_beyond_one_server(unsigned layout, struct tolerance goal)
+{
+    return layout_is_cold(layout) && goal.of[DOMAIN_SERVER] > 1;
+}
+
+bool tolerance_takes_width(struct domains *d, unsigned layout, struct tolerance goal)
+{
+    return is_beyond_one_server(layout, goal) &&
+           !tolerance_is_below(tolerance_planned(d, layout, true), goal);
 }
 
 /* ---- the cache ---- */
@@ -181,8 +192,9 @@ struct tolerances {
     uint64_t version, digest;
     uint32_t shard_count;
     struct table_tolerances *tables[LAYOUT_END];
-    struct layout_set has_plan;
-    struct tolerance plans[LAYOUT_END];
+    struct layout_set has_plan[2]; /* by is_wide, as the next */
+    struct tolerance plans[2][LAYOUT_END];
+    struct tolerance wanted[LAYOUT_END];
 };
 
 struct tolerances *tolerances_create(void)
@@ -196,9 +208,11 @@ static void forget(struct tolerances *c)
         if (c->tables[layout])
             free(c->tables[layout]->of_shard);
         free(c->tables[layout]);
+        c->tables[layout] = NULL;
     }
     domains_destroy(c->domains);
-    *c = (struct tolerances){.domains = NULL};
+    c->domains = NULL;
+    memset(c->has_plan, 0, sizeof c->has_plan);
 }
 
 void tolerances_destroy(struct tolerances *c)
@@ -298,12 +312,12 @@ static struct tolerance weakest(struct tolerances *c, unsigned layout, enum view
     return result;
 }
 
-static struct tolerance planned(struct tolerances *c, unsigned layout)
+static struct tolerance planned(struct tolerances *c, unsigned layout, bool is_wide)
 {
-    if (!layout_set_has(c->has_plan, layout))
-        c->plans[layout] = tolerance_planned(c->domains, layout);
-    layout_set_add(&c->has_plan, (uint8_t)layout);
-    return c->plans[layout];
+    if (!layout_set_has(c->has_plan[is_wide], layout))
+        c->plans[is_wide][layout] = tolerance_planned(c->domains, layout, is_wide);
+    layout_set_add(&c->has_plan[is_wide], (uint8_t)layout);
+    return c->plans[is_wide][layout];
 }
 
 struct tolerance tolerance_now(struct tolerances *c, const struct shard_table *table,
@@ -318,14 +332,46 @@ struct tolerance tolerance_placed(struct tolerances *c, const struct shard_table
                                   unsigned layout)
 {
     follow(c, table);
-    return table->shards[layout] ? weakest(c, layout, VIEW_PLACED) : planned(c, layout);
+    return table->shards[layout] ? weakest(c, layout, VIEW_PLACED) : planned(c, layout, false);
 }
 
 struct tolerance tolerance_promised(struct tolerances *c, const struct shard_table *table,
                                     unsigned layout)
 {
     struct tolerance placed = tolerance_placed(c, table, layout);
-    return tolerance_max(placed, planned(c, layout));
+    return tolerance_max(placed, planned(c, layout, false));
+}
+
+void tolerances_set_wanted(struct tolerances *c, const struct tolerance wanted[LAYOUT_END])
+{
+    memcpy(c->wanted, wanted, sizeof c->wanted);
+}
+
+/* As tolerance_takes_width. */
+static bool takes_width(struct tolerances *c, unsigned layout, struct tolerance goal)
+{
+    return is_beyond_one_server(layout, goal) &&
+           !tolerance_is_below(planned(c, layout, true), goal);
+}
+
+struct layout_set tolerances_wide_tables(struct tolerances *c, const struct shard_table *table)
+{
+    struct layout_set wide = {{0}};
+    TABLE_EACH(layout) {
+        if (!layout_is_cold(layout) || !table->shards[layout])
+            continue;
+        struct tolerance placed = tolerance_placed(c, table, layout);
+        if (takes_width(c, layout, placed) || takes_width(c, layout, c->wanted[layout]))
+            layout_set_add(&wide, (uint8_t)layout);
+    }
+    return wide;
+}
+
+struct tolerance tolerance_intended(struct tolerances *c, const struct shard_table *table,
+                                    unsigned layout)
+{
+    struct tolerance placed = tolerance_placed(c, table, layout), wanted = c->wanted[layout];
+    return tolerance_is_below(placed, wanted) && takes_width(c, layout, wanted) ? wanted : placed;
 }
 
 bool tolerance_falls(struct tolerances *c, const struct shard_table *table, unsigned from,
@@ -334,7 +380,7 @@ bool tolerance_falls(struct tolerances *c, const struct shard_table *table, unsi
     if (from == to)
         return false;
     struct tolerance before = tolerance_promised(c, table, from);
-    return tolerance_is_below(tolerance_placed(c, table, to), before);
+    return tolerance_is_below(tolerance_intended(c, table, to), before);
 }
 
 const struct domains *tolerances_domains(struct tolerances *c, const struct shard_table *table)

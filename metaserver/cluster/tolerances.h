@@ -1,5 +1,8 @@
 /* Measures the fault tolerance of shards and tables (common/base/tolerance.h). Nothing else counts
- * what data survives. Pure; one thread at a time. */
+ * what data survives. Pure; one thread at a time.
+ *
+ * The planner may put m parts of a stripe on one server, so that unequal servers can all be filled.
+ * Such a table survives one server. A *wide* table has its parts on as many servers as possible. */
 #ifndef CAIRN_METASERVER_CLUSTER_TOLERANCES_H
 #define CAIRN_METASERVER_CLUSTER_TOLERANCES_H
 
@@ -24,7 +27,9 @@ struct tolerance tolerance_of_shard(const struct domains *d, unsigned layout,
                                     const uint32_t *targets, unsigned count);
 /* Of the weakest shard that the planner could make on the targets that count. Below 0 if they are
  * fewer than a reader needs. */
-struct tolerance tolerance_planned(struct domains *d, unsigned layout);
+struct tolerance tolerance_planned(struct domains *d, unsigned layout, bool is_wide);
+/* True if this is a code that survives `goal` with a wide table, and surely only then. */
+bool tolerance_takes_width(struct domains *d, unsigned layout, struct tolerance goal);
 
 /* What each code must survive, unless its rule is forced. */
 #define TOLERANCE_OF_A_SERVER ((struct tolerance){{1, 1, 0, 0}})
@@ -48,7 +53,16 @@ struct tolerance tolerance_placed(struct tolerances *c, const struct shard_table
  * it does not fall while repairs have put copies nearer together. */
 struct tolerance tolerance_promised(struct tolerances *c, const struct shard_table *table,
                                     unsigned layout);
-/* True if data that moves from one layout to the other survives fewer losses of some kind. */
+
+/* Notes what the cold rules ask of each layout. Nothing is asked at first. */
+void tolerances_set_wanted(struct tolerances *c, const struct tolerance wanted[LAYOUT_END]);
+/* E29: the codes that must be wide, to survive what is wanted, or what they survive now. */
+struct layout_set tolerances_wide_tables(struct tolerances *c, const struct shard_table *table);
+/* As placed, or as wanted if the planner is widening the table for that. */
+struct tolerance tolerance_intended(struct tolerances *c, const struct shard_table *table,
+                                    unsigned layout);
+/* True if data that moves from one layout to the other survives fewer losses of some kind, once the
+ * latter is as intended. */
 bool tolerance_falls(struct tolerances *c, const struct shard_table *table, unsigned from,
                      unsigned to);
 /* Valid until the table changes. */

@@ -336,6 +336,10 @@ static int give_parts(struct metaserver *m, struct conversion *c, struct copy_ta
         return -ERR_BUSY;
     if (!shard)
         return -ERR_NO_ENTRY;
+    /* E29: the verdict may rely on a table that the planner is still widening. */
+    if (tolerance_is_below(tolerance_placed(m->tolerances, t, v->rule.layout),
+                           tolerance_intended(m->tolerances, t, v->rule.layout)))
+        return -ERR_NOT_SYNCED;
     task->ask.new_layout = v->rule.layout;
     task->ask.length = v->chunk.cold.layout != 0 ? v->chunk.cold.length : v->length;
     task->ask.compresses = v->rule.compresses;

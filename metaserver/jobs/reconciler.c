@@ -111,6 +111,22 @@ static bool is_less_safe(void *arg, uint8_t to, uint8_t from)
     return tolerance_falls(m->tolerances, fs_shard_table(m->fs), from, to);
 }
 
+void reconciler_find_wanted(struct metaserver *m, struct tolerance ret_wanted[LAYOUT_END])
+{
+    const struct shard_table *table = fs_shard_table(m->fs);
+    struct wire_attr attr;
+    memset(ret_wanted, 0, LAYOUT_END * sizeof *ret_wanted);
+    for (struct fs_cold_rule rule = {.dir = 0};
+         fs_next_cold_rule(meta_view(m), rule.dir + 1, &rule) == 0;) {
+        if (rule.layout == 0 || rule.is_forced || fs_get_attr(meta_view(m), rule.dir, &attr) != 0 ||
+            attr.layout == 0)
+            continue;
+        struct tolerance its = tolerance_max(tolerance_promised(m->tolerances, table, attr.layout),
+                                             TOLERANCE_OF_A_SERVER);
+        ret_wanted[rule.layout] = tolerance_max(ret_wanted[rule.layout], its);
+    }
+}
+
 /* Returns true if any class is short. */
 static bool find_short_classes(const struct metaserver *m, bool ret_is_short[CLASS_COUNT])
 {
@@ -247,8 +263,11 @@ static bool note(void *arg, const struct verdict *v)
     return true;
 }
 
-static void begin_pass(struct reconciler *r)
+static void begin_pass(struct metaserver *m, struct reconciler *r)
 {
+    struct tolerance wanted[LAYOUT_END];
+    reconciler_find_wanted(m, wanted);
+    tolerances_set_wanted(m->tolerances, wanted);
     r->is_scanning = true;
     r->is_wanted = r->is_in_file = false;
     r->inode = 0;
@@ -306,7 +325,7 @@ void reconciler_tick(struct metaserver *m)
     struct reconciler *r = m->layout_jobs->reconciler;
     /* A verdict needs to know which classes are short. */
     if (!r->is_scanning && is_pass_due(m, r) && !targets_first_unheard(m))
-        begin_pass(r);
+        begin_pass(m, r);
     if (r->is_scanning && continue_pass(m, r))
         end_pass(m, r);
 }

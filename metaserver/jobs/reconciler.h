@@ -3,6 +3,7 @@
 #ifndef CAIRN_METASERVER_JOBS_RECONCILER_H
 #define CAIRN_METASERVER_JOBS_RECONCILER_H
 
+#include "common/base/tolerance.h"
 #include "metaserver/fs/cold/policy.h"
 #include "metaserver/node/metaserver.h"
 
@@ -32,6 +33,10 @@ void reconciler_leave(struct reconciler *r, struct feed *f);
 
 /* The context for verdicts on the present state. Release it before the state changes. */
 struct policy_context reconciler_context(struct metaserver *m, int64_t looks);
+
+/* What the rules that are not forced ask of each code: to survive what the replicas of their
+ * directories survive, and a server. All zero for other layouts. */
+void reconciler_find_wanted(struct metaserver *m, struct tolerance ret_wanted[LAYOUT_END]);
 
 /* Sets the fields that count the bytes of cold files, and of those that are due. */
 void reconciler_report(struct metaserver *m, struct msg_status_r *status);

@@ -13,6 +13,7 @@
 #include "common/base/check.h"
 #include "common/base/xalloc.h"
 #include "metaserver/cluster/summary.h"
+#include "metaserver/cluster/tolerances.h"
 #include "metaserver/fs/servers/job.h"
 
 #include "common/base/banned.h"
@@ -120,17 +121,18 @@ void targets_look(const struct metaserver *m, struct leader_view *ret_look)
     MAP_EACH(e, &m->target_reports)
         views[count++] = view_of(e->value);
     qsort(views, count, sizeof *views, compare_views);
-    *ret_look =
-        (struct leader_view){.targets = views,
-                             .view = {.table = fs_shard_table(m->fs),
-                                      .census = m->census,
-                                      .targets = views,
-                                      .target_count = count,
-                                      .unused = fs_layouts_unused(m->fs),
-                                      .wanted = fs_layouts_wanted(m->fs),
-                                      .holds_deletes = fs_config(m->fs, CONFIG_hold_deletes) != 0,
-                                      .now_ms = loop_now_ms(),
-                                      .leader_since_ms = m->leader_ready_ms}};
+    *ret_look = (struct leader_view){
+        .targets = views,
+        .view = {.table = fs_shard_table(m->fs),
+                 .census = m->census,
+                 .targets = views,
+                 .target_count = count,
+                 .unused = fs_layouts_unused(m->fs),
+                 .wanted = fs_layouts_wanted(m->fs),
+                 .wide = tolerances_wide_tables(m->tolerances, fs_shard_table(m->fs)),
+                 .holds_deletes = fs_config(m->fs, CONFIG_hold_deletes) != 0,
+                 .now_ms = loop_now_ms(),
+                 .leader_since_ms = m->leader_ready_ms}};
     look_at_drains(m, ret_look);
 }
 

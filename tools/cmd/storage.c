@@ -385,6 +385,22 @@ int storage_check_warming(struct blocking_client *b, const char *path, const str
                                         layout_text(attr->layout).text);
 }
 
+/* Of a directory, it compares only the rule's code with the directory's replicas. */
+static int check_durability(struct blocking_client *b, const char *path,
+                            const struct wire_attr *attr)
+{
+    struct client_places places;
+    int status = storage_fetch_places(b, attr, &places);
+    if (status != 0)
+        return complain(status, "%s", path);
+    uint8_t code = S_ISDIR(attr->mode)     ? storage_fetch_rule(b, attr->inode).layout
+                   : places.cold_count > 0 ? places.cold_layout
+                                           : 0;
+    return code != 0 ? cold_check_replicas(b, path, code, attr->layout) : EXIT_GOOD;
+}
+
+/* The job that warms converts all files. So without --force a directory is left to the reconciler,
+ * which skips each file that would become less durable. */
 static int warm_each(void *arg, struct blocking_client *b, const char *path)
 {
     const struct storage_change *c = arg;
@@ -393,6 +409,10 @@ static int warm_each(void *arg, struct blocking_client *b, const char *path)
     struct wire_attr attr;
     uint32_t job = 0;
     int code = resolve(b, path, &attr);
+    if (code == EXIT_GOOD && !c->cold.is_forced)
+        code = check_durability(b, path, &attr);
+    if (code == EXIT_GOOD && !c->cold.is_forced && S_ISDIR(attr.mode))
+        return cold_set(b, c, path, &attr);
     if (code == EXIT_GOOD && !c->cold.is_forced)
         code = storage_check_warming(b, path, &attr);
     if (code == EXIT_GOOD)
@@ -410,7 +430,9 @@ static int warm_each(void *arg, struct blocking_client *b, const char *path)
 
 static int run_storage_warm(const struct arguments *a)
 {
-    struct storage_change c = {.cold.is_forced = option_given(a, "force")};
+    struct storage_change c = {.cold = {.is_given = true,
+                                        .names_code = CODE_NAMED,
+                                        .is_forced = option_given(a, "force")}};
     if (caller_self()->uid != 0)
         return complain_text(
             EXIT_NOT_ALLOWED,
@@ -428,7 +450,8 @@ const struct command command_storage_warm = {
     .words_min = 1,
     .words_max = UINT_MAX,
     .options = {OPTION_CLUSTER,
-                {"force", 0, OPTION_SWITCH, NULL, "start even if the replicas may not fit"},
+                {"force", 0, OPTION_SWITCH, NULL,
+                 "convert even if replicas are less durable, or may not fit"},
                 {"bwlimit", 0, OPTION_VALUE, "RATE", "limit in bytes per second, e.g. 150M"},
                 {"wait", 0, OPTION_SWITCH, NULL, "show progress until the job is done"}},
 };

@@ -52,8 +52,16 @@ int cold_request_parse(const struct arguments *a, struct cold_request *ret_reque
 /* Says what the code gives, sets the rule, and starts its job. */
 int cold_set(struct blocking_client *b, const struct storage_change *c, const char *path,
              const struct wire_attr *attr);
+/* EXIT_REFUSED if replicas with this layout survive less than the code does. */
+int cold_check_replicas(struct blocking_client *b, const char *path, uint8_t code, uint8_t layout);
 /* "4+2 on hdd after 30d, compressed", or "none". */
 const char *cold_rule_text(const struct msg_cold_rule_r *rule, char ret_text[COLD_RULE_TEXT_SIZE]);
+
+/* ---- storage_get.c ---- */
+
+/* Where a file's chunks are; of a directory only the layout. Returns 0 or an error. */
+int storage_fetch_places(struct blocking_client *b, const struct wire_attr *attr,
+                         struct client_places *ret);
 
 /* ---- storage_report.c ---- */
 

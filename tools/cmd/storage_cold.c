@@ -146,21 +146,49 @@ static void complete_plan(const struct msg_code_plan *ask, struct msg_code_plan_
         p->better_layout = 0;
 }
 
-static int check_code(struct blocking_client *b, const char *path, const struct msg_code_plan *ask,
-                      bool is_forced)
+static int fetch_plan(struct blocking_client *b, const char *path, const struct msg_code_plan *ask,
+                      struct msg_code_plan_r *ret_plan)
 {
     struct bytes out = {0};
     struct err_text why = {""};
-    struct msg_code_plan_r plan;
-    char text[FLAW_SIZE];
-    uint8_t layout = ask->layout;
     int status = admin_ask(b, MESSAGE_OF(code_plan, ask), MSG_code_plan_r, &out, &why);
     if (status == 0)
-        status = decode_code_plan_r(bytes_slice(&out), &plan);
+        status = decode_code_plan_r(bytes_slice(&out), ret_plan);
     bytes_release(&out);
     if (status != 0)
         return complain_text((enum exit_code)exit_of(status), "%s: %s", path, why.text);
-    complete_plan(ask, &plan);
+    complete_plan(ask, ret_plan);
+    return EXIT_GOOD;
+}
+
+int cold_check_replicas(struct blocking_client *b, const char *path, uint8_t code, uint8_t layout)
+{
+    struct msg_code_plan ask = {
+        .layout = code, .copies = layout_copies(layout), .warm_layout = layout};
+    struct msg_code_plan_r plan = {0};
+    int exit_code = fetch_plan(b, path, &ask, &plan);
+    struct tolerance its = tolerance_unpack(plan.tolerance),
+                     replicas = tolerance_unpack(plan.replica_tolerance);
+    enum domain_kind kind = tolerance_shortfall(replicas, its);
+    if (exit_code != EXIT_GOOD || kind == DOMAIN_KINDS)
+        return exit_code;
+    return complain_text(EXIT_REFUSED,
+                         "%s: with %s, its files would survive the loss of fewer %ss than with %s "
+                         "(%d instead of %d); nothing is changed\n"
+                         "  give it more replicas first, or add --force",
+                         path, layout_text(layout).text, domain_kind_name(kind),
+                         layout_text(code).text, replicas.of[kind], its.of[kind]);
+}
+
+static int check_code(struct blocking_client *b, const char *path, const struct msg_code_plan *ask,
+                      bool is_forced)
+{
+    struct msg_code_plan_r plan = {0};
+    char text[FLAW_SIZE];
+    uint8_t layout = ask->layout;
+    int code = fetch_plan(b, path, ask, &plan);
+    if (code != EXIT_GOOD)
+        return code;
     if (plan.capacity == 0)
         return complain_text(EXIT_REFUSED,
                              "%s: %s needs %u disks, but only %u are up and not being drained%s%s",
@@ -219,10 +247,12 @@ static int check_rule(struct blocking_client *b, const char *path, const struct 
                       const struct msg_cold_rule_r *rule, uint8_t warm_layout,
                       uint8_t present_layout)
 {
-    struct msg_code_plan ask = {.layout = rule->layout,
-                                .copies = layout_copies(warm_layout),
-                                .warm_layout = warm_layout,
-                                .present_layout = present_layout};
+    /* A forced rule need not match the replicas, so the leader does not widen its table. */
+    struct msg_code_plan ask = {
+        .layout = rule->layout,
+        .copies = layout_copies(warm_layout),
+        .warm_layout = rule->is_forced ? layout_of(layout_class(warm_layout), 1) : warm_layout,
+        .present_layout = present_layout};
     if (rule->layout != 0)
         return check_code(b, path, &ask, rule->is_forced);
     return rule->is_forced ? EXIT_GOOD : storage_check_warming(b, path, attr);

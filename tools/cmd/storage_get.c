@@ -51,8 +51,8 @@ static int find_origin(struct blocking_client *b, const char *path, uint8_t layo
     return status;
 }
 
-static int get_places(struct blocking_client *b, const struct wire_attr *attr,
-                      struct client_places *ret)
+int storage_fetch_places(struct blocking_client *b, const struct wire_attr *attr,
+                         struct client_places *ret)
 {
     struct client_opened opened;
     *ret = (struct client_places){.layout = attr->layout};
@@ -159,7 +159,7 @@ static int get_each(void *arg, struct blocking_client *b, const char *path)
     struct client_places *p = xmalloc(sizeof *p);
     int status = blocking_resolve(b, caller_self(), path, &attr);
     if (status == 0)
-        status = get_places(b, &attr, p);
+        status = storage_fetch_places(b, &attr, p);
     if (status == 0)
         status = find_origin(b, path, attr.layout, origin);
     if (status == 0 && v->list)

@@ -78,7 +78,7 @@ check "a block that three parts have lost is an error" eval 'drop_pages "$M/lost
 check "its neighbour is not" cmp <(block_of "$M/lost/video" 448) <(block_of "$work/files/video" 448)
 check "health says so" wait_for 60 says '^LOST' health
 check "damage ls names the file" says lost/video damage ls
-refuse "storage warm ends" 6 . "$cairn" storage warm "$M/lost" --wait
+refuse "storage warm ends" 6 . "$cairn" storage warm --force "$M/lost" --wait
 rm "$M/lost/video" && purge_trash
 check "the loss goes with the file" wait_for 60 eval '! says ^LOST health'
 
@@ -89,7 +89,7 @@ check "storage ls has the rules" says '^/b +2 +default +4.2, compressed +[0-9.]+
 check "storage get -r says why the rest is not cold" says 'too small .[0-9]+ files' storage get -r "$M/b"
 mkdir -p "$M"/own/{none,ruled} && for name in none ruled; do cp "$work/files/video" "$M/own/$name"; done && sync "$M"/own/*/video
 check "directories with rules of their own" eval 'cool own/ruled 4+2 && cool own 4+2 && "$cairn" storage set "$M/own/none" --cold none --force --wait'
-refuse "warm leaves one that would cool again" 6 '1 directory in it stays cold' "$cairn" storage warm "$M/own" --wait
+refuse "warm leaves one that would cool again" 6 '1 directory in it stays cold' "$cairn" storage warm --force "$M/own" --wait
 check "but no other" eval 'is_cold own/ruled 4.2 && ! says cold storage get "$M/own/none/video"'
 "$cairn" replicas set 3 "$M/own" > /dev/null
 refuse "a code that survives less than the replicas" 7 'fewer disks than the replicas' "$cairn" storage set "$M/own" --cold 2+1
@@ -98,7 +98,7 @@ rm -r "$M/own" && purge_trash
 check "a write into a cold chunk" eval 'cp "$work/files/video" "$work/changed" && for f in "$work/changed" "$M/b/video"; do echo new | dd of="$f" bs=1 seek=77777 conv=notrunc,fsync; done && drop_pages "$M/b" && cmp "$work/changed" "$M/b/video"'
 check "leaves the snapshot" is_whole b/.snap/kept
 cp "$work/files/video" "$M/b/video"
-check "storage warm" eval 'timeout 60 "$cairn" storage warm "$M/b" --wait && ! says cold storage get "$M/b/text" && is_whole b && is_whole b/.snap/kept'
+check "storage warm" eval 'timeout 60 "$cairn" storage warm --force "$M/b" --wait && ! says cold storage get "$M/b/text" && is_whole b && is_whole b/.snap/kept'
 "$cairn" snapshot rm "$M/b" kept --yes > /dev/null
 check "E20: its parts go" wait_for 60 has_files "$M/b/text" 2
 

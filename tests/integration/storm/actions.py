@@ -189,7 +189,7 @@ def cool(e):
     """2+2 leaves one of the five servers free. Mostly all files that are large enough cool at once, beside their writers."""
     directory = e.chance.choice(['', '', 'clones', 'snapshots'])
     if e.chance.randrange(6) == 0:
-        command(e, 'storage', 'warm', f'cairn:/{directory}')
+        command(e, 'storage', 'warm', f'cairn:/{directory}', '--force')
     else:
         command(e, 'storage', 'set', f'cairn:/{directory}', '--cold', '2+2', '--after', 0, '--force', *['--compress'] * e.chance.randrange(2))
 

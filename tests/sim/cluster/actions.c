@@ -229,8 +229,8 @@ static bool cool(void)
 static bool warm(void)
 {
     if (site.codes[0] != 0)
-        (void)attempt(GOOD_OR_REFUSED | EXITS(EXIT_PARTIAL), "storage warm cairn:/%s/%s", era.name,
-                      world_one_in(2) ? "" : any_directory());
+        (void)attempt(GOOD_OR_REFUSED | EXITS(EXIT_PARTIAL), "storage warm cairn:/%s/%s --force",
+                      era.name, world_one_in(2) ? "" : any_directory());
     return site.codes[0] != 0;
 }
 

@@ -57,6 +57,62 @@ static void a_code_below_its_policy(void)
     sample_check(&s);
 }
 
+static void expect_two_servers(const struct sample *s)
+{
+    EXPECT(strstr(run_on(site.admin, MINUTE, "cairn status").text,
+                  "4+2: the loss of 2 disks or 2 servers\n"));
+    for (unsigned i = 1; i <= 2; i++)
+        server_leaves(site.servers[i]);
+    sample_check(s);
+    for (unsigned i = 1; i <= 2; i++)
+        server_returns(site.servers[i]);
+    expect_sound();
+}
+
+/* E29: six servers with one disk each have one part each. That stays so when they get more. */
+static void new_disks_keep_the_tolerance(void)
+{
+    struct sample s = sample_put("d/f", 2 * MIB);
+    EXPECT(set("--cold 4+2").status == EXIT_GOOD);
+    for (unsigned i = 0; i < 4; i++)
+        (void)site_add_drive(site.servers[1 + i % 2]);
+    world_sleep_us(20 * MINUTE);
+    expect_two_servers(&s);
+    EXPECT(is_refused(run_on(site.admin, MINUTE, "cairn server drain s6 --yes"),
+                      "4+2 survive the loss of 2 servers, afterwards of 1"));
+}
+
+/* E29: three replicas survive two servers, so their code gets a wide table, also after a repair. */
+static void a_code_matches_three_replicas(void)
+{
+    struct sample s = sample_put("d/f", 2 * MIB);
+    struct outcome o = set("--cold 4+2");
+    EXPECT(o.status == EXIT_GOOD && strstr(o.text, "2 of your 6 servers"));
+    AWAIT(replicas_of(s.inode).count == 0);
+    expect_two_servers(&s);
+    server_leaves(site.servers[1]);
+    AWAIT(health_says("LOW_TOLERANCE"));
+    server_returns(site.servers[1]);
+    AWAIT(!health_says("LOW_TOLERANCE"));
+    expect_sound();
+    expect_two_servers(&s);
+}
+
+/* E28: two replicas survive fewer disks than 4+2. Three do not, once the file has them, too. */
+static void warming_keeps_the_tolerance(void)
+{
+    struct sample s = sample_put("d/f", 2 * MIB);
+    EXPECT(set("--cold 4+2").status == EXIT_GOOD);
+    EXPECT(is_refused(run_on(site.admin, MINUTE, "cairn storage warm cairn:/d"), "fewer disks"));
+    EXPECT(is_refused(run_on(site.admin, MINUTE, "cairn storage warm cairn:/d/f"), "fewer disks"));
+    insist(GOOD, "replicas set 3 cairn:/d");
+    EXPECT(CAIRN("storage warm cairn:/d --wait") == EXIT_PARTIAL && parts_of(s.inode).count == 6);
+    insist(GOOD, "replicas set 3 cairn:/d -r --wait");
+    insist(GOOD, "storage warm cairn:/d --wait");
+    AWAIT(replicas_of(s.inode).count == 3 && parts_of(s.inode).count == 0);
+    sample_check(&s);
+}
+
 /* The third server is the tie-breaker. The client is in the first zone. */
 static void set_link(void (*change)(const struct host *from, const struct host *to))
 {
@@ -109,6 +165,9 @@ static void the_link_between_two_servers_is_cut(void)
 const struct drill zone_drills[] = {
     DRILL(a_code_in_two_rooms, 4, 2, 2, .zones = 2),
     DRILL(a_code_below_its_policy, 3, 2, 2),
+    DRILL(new_disks_keep_the_tolerance, 6, 1, 2),
+    DRILL(a_code_matches_three_replicas, 6, 2, 3),
+    DRILL(warming_keeps_the_tolerance, 3, 2, 2),
     DRILL(the_link_between_rooms_is_cut, 5, 1, 2, .zones = 2, .metaservers = 3),
     DRILL(the_link_between_two_servers_is_cut, 3, 1, 2, .zones = 2, .metaservers = 3),
     {NULL, NULL, {0}},

@@ -105,7 +105,7 @@ static void a_wide_code_forms_quickly(void)
     for (unsigned i = 0; i < TARGETS; i++)
         weights[i] = RING_WEIGHT_MEAN;
     struct ring *ring = shard_table_ring(&f.table, CLASS_DEFAULT, weights),
-                *view = ring_view(ring, code);
+                *view = ring_view(ring, code, false);
     clock_t begun = clock();
     CU_ASSERT_EQUAL(
         placement_plan(
