@@ -212,6 +212,16 @@ static bool set_disks(void)
     return true;
 }
 
+/* The whole era, one of the two directories that exchange files, or any other. */
+static const char *directory_for_a_rule(void)
+{
+    const char *archive = world_one_in(2) ? workload_archive.name : workload_library.name;
+    for (unsigned i = 0; i < era.shelf_count; i++)
+        if (era.shelves[i].workload->name == archive && world_one_in(2))
+            return archive;
+    return world_one_in(4) ? any_directory() : "";
+}
+
 /* Usually it cools all at once, beside the writers. What is cold changes its code. */
 static bool cool(void)
 {
@@ -219,18 +229,19 @@ static bool cool(void)
     if (code == 0)
         return false;
     (void)attempt(GOOD_OR_REFUSED | EXITS(EXIT_PARTIAL),
-                  "storage set cairn:/%s/%s --cold %u+%u --cold-disks %s --after %s --force%s",
-                  era.name, world_one_in(4) ? any_directory() : "", layout_needed(code),
-                  layout_parity(code), disk_class_name(layout_class(code)),
-                  world_one_in(6) ? "1m" : "0", world_one_in(2) ? " --compress" : " --no-compress");
+                  "storage set cairn:/%s/%s --cold %u+%u --cold-disks %s --after %s%s%s", era.name,
+                  directory_for_a_rule(), layout_needed(code), layout_parity(code),
+                  disk_class_name(layout_class(code)), world_one_in(6) ? "1m" : "0",
+                  world_one_in(4) ? "" : " --force",
+                  world_one_in(2) ? " --compress" : " --no-compress");
     return true;
 }
 
 static bool warm(void)
 {
     if (site.codes[0] != 0)
-        (void)attempt(GOOD_OR_REFUSED | EXITS(EXIT_PARTIAL), "storage warm cairn:/%s/%s --force",
-                      era.name, world_one_in(2) ? "" : any_directory());
+        (void)attempt(GOOD_OR_REFUSED | EXITS(EXIT_PARTIAL), "storage warm cairn:/%s/%s%s",
+                      era.name, directory_for_a_rule(), world_one_in(3) ? "" : " --force");
     return site.codes[0] != 0;
 }
 
@@ -342,7 +353,7 @@ const struct row actions[] = {
     ROW(set_replicas, 3, CLAIM_LAYOUT),
     ROW(set_disks, 6, CLAIM_LAYOUT),
     ROW(cool, 12, CLAIM_LAYOUT),
-    ROW(warm, 1, CLAIM_LAYOUT),
+    ROW(warm, 2, CLAIM_LAYOUT),
     ROW(evict, 1, 0),
     ROW(sync_mount, 4, 0),
     ROW(unmount, 2, 0),

@@ -146,6 +146,8 @@ enum count blame_for(const struct machine *client, uint64_t since_us, int status
     look();
     if (status == -ERR_QUOTA || status == -ERR_QUOTA_HELD)
         return is_recent(site.quota_us, since_us) ? EXCUSE_no_space : NO_DOUBT;
+    if (status == -ERR_CROSS_DEVICE)
+        return is_recent(site.quota_us, since_us) ? EXCUSE_quota_border : NO_DOUBT;
     if (status == -ERR_NO_SPACE && is_within(site.short_us, SPACE_US, since_us))
         return EXCUSE_no_space;
     if (mount_has_lost_since(client, since_us) ||

@@ -75,6 +75,7 @@ tests_sim_sim_cluster_SOURCES = \
     %D%/verdict.c %D%/verdict.h \
     %D%/watch.c %D%/watch.h \
     %D%/workload.c %D%/workload.h \
+    %D%/workload_archive.c \
     %D%/workload_bursts.c \
     %D%/workload_data.c \
     %D%/workload_names.c \

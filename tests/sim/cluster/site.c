@@ -404,7 +404,7 @@ static void draw_codes(void)
     bool cools = rows_draw_is_on("cool", 2) && !site.has_small_disks;
     for (unsigned tries = 0; cools && tries < 4 && site.codes[0] == 0; tries++)
         site.codes[0] = draw_code();
-    site.codes[1] = site.codes[0] != 0 && world_one_in(3) ? draw_code() : 0;
+    site.codes[1] = site.codes[0] != 0 && !world_one_in(3) ? draw_code() : 0;
 }
 
 /* Returns the number of servers. */

@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <sys/stat.h>
 
+#include "common/base/map.h"
 #include "common/base/xalloc.h"
 #include "tests/sim/cluster/copies.h"
 #include "tests/sim/cluster/operator.h"
@@ -227,6 +228,7 @@ static void judge_damage(void)
 struct sums {
     uint64_t bytes, directories;
     uint64_t *to_list;
+    struct map counted; /* the inodes of files: one with several names counts once */
 };
 
 static void add_entry(void *arg, const struct client_dirent *entry)
@@ -236,14 +238,16 @@ static void add_entry(void *arg, const struct client_dirent *entry)
         s->to_list = xrealloc(s->to_list, (s->directories + 1) * sizeof *s->to_list);
         s->to_list[s->directories++] = entry->attr.inode;
     }
-    s->bytes += S_ISDIR(entry->attr.mode) ? 0 : entry->attr.size;
+    if (!S_ISDIR(entry->attr.mode) && !map_get(&s->counted, entry->attr.inode))
+        s->bytes += entry->attr.size;
+    (void)map_put(&s->counted, entry->attr.inode, s);
 }
 
-/* Only empty files have several names. */
 static void judge_sums(void)
 {
     struct sums s = {.bytes = 0};
     struct step step = step_begin();
+    map_init(&s.counted, 0);
     CHECK(step_list(&step, era.inode, add_entry, &s));
     for (uint64_t i = 0; i < s.directories; i++)
         CHECK(step_list(&step, s.to_list[i], add_entry, &s));
@@ -254,6 +258,7 @@ static void judge_sums(void)
                    json_dumps(row, 0), s.bytes, s.directories);
     json_decref(said);
     free(s.to_list);
+    map_release(&s.counted);
 }
 
 static void judge_metaservers(void)

@@ -13,19 +13,9 @@
 #include "tests/sim/cluster/watch.h"
 
 const struct workload *const workloads[] = {
-    &workload_files,
-    &workload_logs,
-    &workload_images,
-    &workload_copies,
-    &workload_readers,
-    &workload_trees,
-    &workload_names,
-    &workload_locks,
-    &workload_bursts,
-    &workload_scratch,
-    &workload_spool,
-    &workload_saves,
-    NULL,
+    &workload_files, &workload_logs,  &workload_images,  &workload_copies,  &workload_readers,
+    &workload_trees, &workload_names, &workload_locks,   &workload_bursts,  &workload_scratch,
+    &workload_spool, &workload_saves, &workload_archive, &workload_library, NULL,
 };
 
 struct era era;
@@ -48,9 +38,9 @@ struct step step_begin(void)
 /* Such an error says something about the names. No fault makes it true. */
 static bool is_definite(int status)
 {
-    static const enum err errors[] = {
-        ERR_NO_ENTRY, ERR_EXISTS,  ERR_NOT_DIR,    ERR_IS_DIR,   ERR_NOT_EMPTY, ERR_PERMISSION,
-        ERR_ACCESS,   ERR_INVALID, ERR_BAD_HANDLE, ERR_PROTOCOL, ERR_READ_ONLY, ERR_CROSS_DEVICE};
+    static const enum err errors[] = {ERR_NO_ENTRY,   ERR_EXISTS,     ERR_NOT_DIR,  ERR_IS_DIR,
+                                      ERR_NOT_EMPTY,  ERR_PERMISSION, ERR_ACCESS,   ERR_INVALID,
+                                      ERR_BAD_HANDLE, ERR_PROTOCOL,   ERR_READ_ONLY};
     for (size_t i = 0; i < sizeof errors / sizeof errors[0]; i++)
         if (status == -(int)errors[i])
             return true;
@@ -162,6 +152,14 @@ static uint64_t make_old_directory(uint64_t parent, const char *name)
     return mkdir->attr.inode;
 }
 
+/* Each site has some old files, and each site that cools has many. */
+static bool draw_is_on(const struct workload *w)
+{
+    if (w == &workload_archive || w == &workload_library)
+        return site.codes[0] != 0 && rows_draw_is_on(w->name, 1);
+    return rows_draw_is_on(w->name, w == &workload_copies ? 1 : 2);
+}
+
 void era_begin(void)
 {
     static unsigned last_number;
@@ -172,8 +170,7 @@ void era_begin(void)
     (void)snprintf(era.name, sizeof era.name, "e%u", ++last_number);
     era.inode = make_old_directory(ROOT_INODE, era.name);
     for (const struct workload *const *w = workloads; *w; w++) {
-        unsigned one_in = *w == &workload_copies ? 1 : 2; /* each site has some old files */
-        if (rows_draw_is_on((*w)->name, one_in))
+        if (draw_is_on(*w))
             era.shelves[era.shelf_count++] =
                 (struct shelf){.workload = *w, .inode = make_old_directory(era.inode, (*w)->name)};
     }

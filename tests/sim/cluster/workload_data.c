@@ -104,7 +104,7 @@ static void replace(struct writer *old)
                    (world_one_in(3) || writer_overwrite(&w)) &&
                    (world_one_in(2) || writer_sync(&w));
     if (!writer_close(&w) || !is_good || !file_is_settled(old->file) ||
-        !file_move(&w.step, w.shelf, w.file, old->file))
+        !file_move(&w.step, w.shelf, w.file, w.shelf, old->file))
         return;
     /* D43: the rename has synced what this mount wrote. */
     struct view now = {VIEW_LIVE, world_now_us() + 1, NEVER};

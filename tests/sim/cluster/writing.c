@@ -307,17 +307,27 @@ bool file_unlink(struct step *step, struct shelf *shelf, struct file *f)
     return unlink->status == 0;
 }
 
-bool file_move(struct step *step, struct shelf *shelf, struct file *from, struct file *to)
+bool file_move(struct step *step, struct shelf *from_shelf, struct file *from,
+               struct shelf *to_shelf, struct file *to)
 {
     struct content *c = from->naming->content;
-    struct call *rename = CALL(rename, .inode = shelf->inode, .name = from->name,
-                               .other = shelf->inode, .other_name = to->name, .tag = c->tag);
+    struct call *rename = CALL(rename, .inode = from_shelf->inode, .name = from->name,
+                               .other = to_shelf->inode, .other_name = to->name, .tag = c->tag);
     struct naming *given = file_rename(to, step->client, c);
     struct naming *taken = file_rename(from, step->client, NULL);
     c->gone_us = NEVER;
     deed_end(&taken->deed, change_name(step, from, rename));
     given->deed = taken->deed;
     return rename->status == 0;
+}
+
+bool file_link(struct step *step, const struct file *from, struct shelf *to_shelf, struct file *to)
+{
+    struct content *c = from->naming->content;
+    struct call *link = CALL(link, .other = c->inode, .inode = to_shelf->inode, .name = to->name);
+    struct naming *naming = file_rename(to, step->client, c);
+    deed_end(&naming->deed, step_call(step, link));
+    return link->status == 0;
 }
 
 /* Why a name that was removed then may have left the trash; NO_DOUBT if it may not. */

@@ -42,7 +42,10 @@ void writer_show(struct writer *w);
 /* fsync of the directory. */
 bool file_commit(struct step *step, struct shelf *shelf, struct file *f);
 bool file_unlink(struct step *step, struct shelf *shelf, struct file *f);
-bool file_move(struct step *step, struct shelf *shelf, struct file *from, struct file *to);
+bool file_move(struct step *step, struct shelf *from_shelf, struct file *from,
+               struct shelf *to_shelf, struct file *to);
+/* `to` must certainly not exist. */
+bool file_link(struct step *step, const struct file *from, struct shelf *to_shelf, struct file *to);
 /* Restores a file that has just been removed, with `cairn trash restore`. */
 void file_restore(struct shelf *shelf, struct file *f);
 
