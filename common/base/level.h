@@ -19,6 +19,7 @@ enum {
     LEVEL_COMPARES = 6, /* the scrub compares the replicas with each other */
     LEVEL_PROGRESS = 6, /* a caller knows the message progress_r */
     LEVEL_JOB_RATE = 6, /* a repeated job_start sets the rate of the running job */
+    LEVEL_EPOCHS = 6,   /* a new table begins above the losses of all others */
     LEVEL_POLICIES = 6, /* chunks follow the policy of their file (docs/internals/cold.md) */
 };
 

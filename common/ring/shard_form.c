@@ -102,6 +102,20 @@ int shard_table_form(struct shard_table *t, uint64_t version, unsigned layout)
     return status;
 }
 
+void shard_table_raise_above_losses(struct shard_table *t, unsigned layout)
+{
+    uint64_t highest = 0;
+    LAYOUT_EACH(other) {
+        highest = t->unformed[other] > highest ? t->unformed[other] : highest;
+        for (uint32_t i = 0; t->shards[other] && i < t->shard_count; i++)
+            if (t->shards[other][i].forgot_epoch > highest)
+                highest = t->shards[other][i].forgot_epoch;
+    }
+    for (uint32_t i = 0; i < t->shard_count; i++)
+        if (t->shards[layout][i].epoch <= highest)
+            t->shards[layout][i].epoch = highest + 1;
+}
+
 bool shard_table_unform(struct shard_table *t, uint64_t version, unsigned layout)
 {
     if (!layout_is_table(layout) || !t->shards[layout])

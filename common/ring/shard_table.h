@@ -290,6 +290,10 @@ int shard_table_set_maintenance(struct shard_table *t, uint64_t version, uint32_
  * sync, because all are empty. -ERR_EXISTS when formed already, -ERR_NO_SPACE when too few are up.
  */
 int shard_table_form(struct shard_table *t, uint64_t version, unsigned layout);
+/* Raises the epochs of a table that has just been formed above each forgot_epoch that any table has
+ * or had. A file brings such an epoch along when it moves, and its later writes must not look older
+ * (D42). */
+void shard_table_raise_above_losses(struct shard_table *t, unsigned layout);
 /* Gives up the unused table for `layout`. If it is formed again it gets higher epochs, so that no
  * late message about the old table applies. False if it is not formed. */
 bool shard_table_unform(struct shard_table *t, uint64_t version, unsigned layout);

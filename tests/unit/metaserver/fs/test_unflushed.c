@@ -249,6 +249,10 @@ static void a_move_keeps_the_loss(void)
                           i.data_version),
                     0);
     CU_ASSERT(inode_now().forgot_epoch > epoch);
+    /* A write to a later table does not look older than that loss. */
+    CU_ASSERT_EQUAL(enlist(2, 1), 0);
+    CU_ASSERT_EQUAL_FATAL(APPLY(&m, shards_form, .layout = 2), 0);
+    CU_ASSERT(m.fs->table.shards[2][0].epoch >= inode_now().forgot_epoch);
     end();
 }
 
