@@ -310,18 +310,28 @@ static bool is_being_encoded(const struct metaserver *m, const struct chunk_id *
     return false;
 }
 
-/* E19: true if the commit will free at least as much of the same class as the parts take. */
-static bool frees_space(const struct verdict *v)
+static bool relieves(const struct metaserver *m, const struct conversion *c)
 {
-    uint8_t from = v->chunk.cold.layout != 0 ? v->chunk.cold.layout : v->layout,
-            to = v->rule.layout;
-    unsigned before = layout_copies(from) * layout_needed(to),
-             after = layout_copies(to) * layout_needed(from);
-    if (layout_class(from) != layout_class(to))
-        return false;
-    if (layout_is_cold(from))
-        return after <= before && v->rule.compresses >= v->chunk.compresses;
-    return after < before;
+    return policy_frees_space_on(&c->plan, fs_shard_table(m->fs), c->of->full_target);
+}
+
+/* E30: each stripe may need this disk, so only a chunk that frees space there can unblock the job.
+ * Those go first, and the one that has just failed goes last. */
+static void put_relief_first(const struct metaserver *m, struct conversion *failed,
+                             uint32_t full_target)
+{
+    struct conversions *all = failed->of;
+    struct list *first = NULL; /* of the others; the loop only moves nodes before it */
+    all->full_target = full_target;
+    list_remove(&failed->node);
+    LIST_EACH_OF(struct conversion, c, &all->all, node)
+        if (!relieves(m, c)) {
+            first = first ? first : &c->node;
+        } else if (first) {
+            list_remove(&c->node);
+            list_insert_before(first, &c->node);
+        }
+    list_append(&all->all, &failed->node);
 }
 
 static int give_parts(struct metaserver *m, struct conversion *c, struct copy_task *task,
@@ -343,7 +353,7 @@ static int give_parts(struct metaserver *m, struct conversion *c, struct copy_ta
     task->ask.new_layout = v->rule.layout;
     task->ask.length = v->chunk.cold.layout != 0 ? v->chunk.cold.length : v->length;
     task->ask.compresses = v->rule.compresses;
-    task->ask.may_use_reserve = frees_space(v);
+    task->ask.may_use_reserve = policy_frees_space(v) + relieves(m, c);
     c->epoch = shard->epoch;
     c->tasks_left = layout_copies(v->rule.layout);
     return copy_tasks_give_parts(&m->layout_jobs->tasks, t, task, c->tries, rate);
@@ -427,7 +437,7 @@ static bool fits(struct conversion *c, const struct cold *made)
            made->warm_layout == (old->layout != 0 ? old->warm_layout : c->plan.layout);
 }
 
-bool conversion_on_result(struct metaserver *m, const struct copy_task *task,
+bool conversion_on_result(struct metaserver *m, uint32_t target, const struct copy_task *task,
                           const struct rec_copy_result *result)
 {
     struct conversion *c = map_get(&m->layout_jobs->conversions, task->file);
@@ -436,6 +446,8 @@ bool conversion_on_result(struct metaserver *m, const struct copy_task *task,
     CHECK(c->step == STEP_TRYING && c->tasks_left > 0);
     pace_copied(m->pace, c->of->run->job, result->bytes);
     c->bytes += result->bytes;
+    if (result->error == ERR_NO_SPACE && !copies(c))
+        put_relief_first(m, c, target);
     if (result->error != 0 || (!copies(c) && !fits(c, &result->cold)))
         try_failed(m, c, result->error);
     else
@@ -465,6 +477,7 @@ static void on_committed(struct metaserver *m, void *arg, int status)
     }
     c->of->moved_ms = c->found_ms = loop_now_ms();
     c->of->rest_ms = PAUSE_FIRST_MS;
+    c->of->full_target = 0;
     c->of->window += c->of->window < c->of->count;
     c->tries = 0;
     if (!copies(c))

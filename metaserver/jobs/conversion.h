@@ -15,6 +15,7 @@ struct conversions {
     unsigned count;
     unsigned trying, window;        /* tries under way, and how many may be */
     uint64_t rest_end_ms, rest_ms;  /* no try begins until then, because a disk was full */
+    uint32_t full_target;           /* that disk, until the next commit; else 0 */
     uint64_t given_ms, given_bytes; /* what the last try writes */
     uint64_t moved_ms;              /* when the last one succeeded, or the job began */
     uint64_t refused, lost;         /* chunks that were given up: as blocked, and as damaged */
@@ -34,7 +35,7 @@ uint32_t conversions_count(const struct metaserver *m, const struct conversions 
                            uint32_t blocked[JOB_REASONS_END]);
 
 /* A task has ended, or its target is gone. False: the task is of a moving file. */
-bool conversion_on_result(struct metaserver *m, const struct copy_task *task,
+bool conversion_on_result(struct metaserver *m, uint32_t target, const struct copy_task *task,
                           const struct rec_copy_result *result);
 bool conversion_on_lost_task(struct metaserver *m, uint64_t key);
 

@@ -463,7 +463,7 @@ void layout_job_on_heartbeat(struct metaserver *m, const struct msg_heartbeat *a
     while (rec_copy_result_next(&cursor, &result)) {
         if (!copy_tasks_take(&c->tasks, ask->target, ask->incarnation, result.task, &task))
             continue; /* a repeated result, or the file was put off */
-        if (!conversion_on_result(m, &task, &result))
+        if (!conversion_on_result(m, ask->target, &task, &result))
             moving_on_result(m, &task, &result);
     }
     if (ask->copied.count > 0) {

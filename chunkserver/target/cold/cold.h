@@ -111,9 +111,9 @@ struct part_build_order {
      * member to ask for those that are down. */
     struct cold source;
     bool compresses;
-    bool may_use_reserve;  /* half of it */
-    bool keeps_losses;     /* blocks that no disk has are stored as lost */
-    struct bucket *bucket; /* limits the rate */
+    uint8_t may_use_reserve; /* as in rec_copy_task */
+    bool keeps_losses;       /* blocks that no disk has are stored as lost */
+    struct bucket *bucket;   /* limits the rate */
 };
 
 /* 0: the part is on the disk. Sets `*made` also after an error: -ERR_LOST_CHUNK, the sources lack

@@ -291,12 +291,13 @@ static int copy_window(struct part_build *k)
 
 /* ---- the part ---- */
 
-/* E19: a new part leaves the disk's reserve free, or half of it if the part will free space. The
- * repair of one that is here may use all. */
+/* E19: a new part leaves the disk's reserve free; half of it if the part will free space; an eighth
+ * if that is on a full disk (E30). The repair of one that is here may use all. */
 static bool has_space(const struct part_build *k, uint32_t bytes)
 {
     const struct store_space *space = &k->dt->housekeeping.space;
-    uint64_t kept = k->ask.may_use_reserve ? space->bytes_reserve / 2 : space->bytes_reserve;
+    uint8_t use = k->ask.may_use_reserve;
+    uint64_t kept = space->bytes_reserve / (use == 0 ? 1 : use == 1 ? 2 : 8);
     uint64_t needed = space->bytes_used + k->dt->parts->making_bytes + bytes + kept;
     bool has_inode = space->inodes_total == 0 || space->inodes_free > 0;
     return (k->old.layout != 0 && k->ask.replica == 0) ||

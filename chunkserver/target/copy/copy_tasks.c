@@ -73,7 +73,7 @@ static int make_part(struct co *co, struct taken_task *c)
                                      .replica = c->ask.replica,
                                      .source = c->ask.cold,
                                      .compresses = c->ask.compresses != 0,
-                                     .may_use_reserve = c->ask.may_use_reserve != 0,
+                                     .may_use_reserve = c->ask.may_use_reserve,
                                      .bucket = &c->dt->copying->tasks.bucket};
     struct chunk_id part = part_id(&order.id, order.cold.layout, order.part);
     struct made made;

@@ -242,6 +242,34 @@ static void judge_slot(struct policy_context *c, const struct inode *i,
     c->looks -= SLOT_LOOKS;
 }
 
+/* ---- space ---- */
+
+static uint8_t present_layout(const struct verdict *v)
+{
+    return v->chunk.cold.layout != 0 ? v->chunk.cold.layout : v->layout;
+}
+
+bool policy_frees_space(const struct verdict *v)
+{
+    uint8_t from = present_layout(v), to = v->rule.layout;
+    if (v->action != POLICY_ENCODE || layout_class(from) != layout_class(to))
+        return false;
+    unsigned before = layout_copies(from) * layout_needed(to),
+             after = layout_copies(to) * layout_needed(from);
+    if (layout_is_cold(from))
+        return after <= before && v->rule.compresses >= v->chunk.compresses;
+    return after < before;
+}
+
+bool policy_frees_space_on(const struct verdict *v, const struct shard_table *table,
+                           uint32_t target)
+{
+    uint32_t number = ring_shard_of_chunk(v->chunk.id.inode, v->chunk.id.index, table->shard_count);
+    const struct shard *s = shard_table_shard(table, present_layout(v), number);
+    return target != 0 && s && policy_frees_space(v) &&
+           shard_has_in_sync(s, present_layout(v), target);
+}
+
 /* ---- files ---- */
 
 static bool file_get(struct policy_context *c, uint64_t inode, struct inode *ret)

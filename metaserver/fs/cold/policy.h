@@ -55,6 +55,13 @@ void policy_context_release(struct policy_context *c);
 /* Judges one slot. False: the file has none there. Takes no heed of the budget. */
 bool policy_judge(struct policy_context *c, uint64_t inode, uint32_t index, struct verdict *ret);
 
+/* E19: true if the action is to encode, and frees at least as much of its class as the parts take.
+ */
+bool policy_frees_space(const struct verdict *v);
+/* The same, and this target has some of what is freed. False for target 0. */
+bool policy_frees_space_on(const struct verdict *v, const struct shard_table *table,
+                           uint32_t target);
+
 /* Calls `each` for the file's slots from *index on, and advances *index. Stops when `each` returns
  * false, or the budget is used up; but judges at least one slot. True: no slot is left. */
 typedef bool policy_visit_fn(void *arg, const struct verdict *v);

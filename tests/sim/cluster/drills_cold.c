@@ -151,7 +151,7 @@ static void trash_beside_a_full_class(void)
 
 static void check_reserve(struct drive *drive, const struct disk_call *call)
 {
-    EXPECT(drive->number == 0 || disk_free_bytes(call->disk) + MIB / 2 >= call->disk->bytes / 40);
+    EXPECT(drive->number == 0 || disk_free_bytes(call->disk) + MIB / 2 >= call->disk->bytes / 160);
 }
 
 /* E19: the disks have room for few parts, so the job must wait for its own deletes. */
@@ -171,6 +171,40 @@ static void cooling_when_nearly_full(void)
     site_make_room();
     world_sleep_us(MINUTE);
     EXPECT(replicas_of(0).count == 0);
+    for (unsigned i = 0; i < FILES; i++)
+        sample_check(&s[i]);
+}
+
+/* Leaves one in `of_reserve` of each disk's reserve free, and `more` bytes. */
+static void leave_free(unsigned of_reserve, uint64_t more)
+{
+    for (unsigned i = 0; i < site.server_count; i++)
+        for (struct drive *d = site.servers[i]->drives; d < site.servers[i]->drives + DRIVES_MAX;
+             d++)
+            if (d->disk)
+                d->disk->foreign_bytes +=
+                    disk_free_bytes(d->disk) - d->disk->bytes / 20 / of_reserve - more;
+}
+
+/* E19: no part takes the last eighth of the reserve. E30: then each disk can take three parts. One
+ * that has no replica of those chunks is full after them. */
+static void cooling_relieves_the_fullest_disk(void)
+{
+    enum { FILES = 36 };
+    struct sample s[FILES];
+    for (unsigned i = 0; i < FILES; i++)
+        s[i] = put_numbered("d", i, 2 * MIB);
+    leave_free(8, 0);
+    world_sleep_us(10 * SECOND);
+    insist(GOOD, "storage set cairn:/d --cold 4+2 --after 0 --force");
+    world_sleep_us(20 * SECOND);
+    EXPECT(replicas_of(0).count == 2 * FILES);
+    leave_free(2, 2 * MIB);
+    site.on_disk_call = check_reserve;
+    world_sleep_us(5 * MINUTE);
+    EXPECT(replicas_of(0).count <= FILES); /* a disk with few replicas may stop it later */
+    site_make_room();
+    AWAIT(replicas_of(0).count == 0);
     for (unsigned i = 0; i < FILES; i++)
         sample_check(&s[i]);
 }
@@ -246,6 +280,7 @@ const struct drill cold_drills[] = {
     DRILL(trash_of_two_classes, 3, 3, 2, .second_class = CLASS_DEFAULT + 1),
     DRILL(trash_beside_a_full_class, 3, 3, 2, .second_class = CLASS_SSD),
     DRILL(cooling_when_nearly_full, 3, 2, 2),
+    DRILL(cooling_relieves_the_fullest_disk, 3, 2, 2),
     DRILL(small_chunks_keep_the_rate, 3, 2, 2),
     DRILL(new_code_during_a_job, 3, 2, 2),
     DRILL(rules_that_leave_a_file, 3, 2, 2),
