@@ -167,6 +167,42 @@ static enum cold_state copy_if_space(const struct trial *t)
     return t->c->is_short[layout_class(t->v->layout)] ? COLD_NO_SPACE : act(t, POLICY_COPY);
 }
 
+/* The snapshot epoch of the last move of the file, or of a directory between it and its rule. */
+static uint64_t arrival_epoch(const struct trial *t)
+{
+    uint64_t epoch = t->file->history.entered;
+    struct inode dir = {.parent = t->file->counted_in};
+    for (unsigned depth = 0;
+         dir.parent != t->v->rule.dir && dir.parent != ROOT_INODE && depth <= 3 * FS_DEPTH_MAX &&
+         inode_get(t->c->view, dir.parent, &dir) == 0;
+         depth++) {
+        epoch = dir.history.entered > epoch ? dir.history.entered : epoch;
+        t->c->looks--;
+    }
+    return epoch;
+}
+
+/* True if a snapshot from before that move has this chunk. It may be of another directory. */
+static bool is_in_earlier_snapshot(const struct trial *t)
+{
+    struct fs_view *view = t->c->view;
+    const struct history_state *h = &t->c->fs->state.history;
+    struct cover cover = cover_of(view, h, t->file);
+    uint64_t arrived = cover.newest != 0 ? arrival_epoch(t) : 0;
+    cover.newest = arrived < cover.newest ? arrived : cover.newest;
+    struct inode old;
+    struct rec_chunk_slot slot;
+    view->as_of = cover.newest != 0 ? cover_reader(view, h, cover) : 0;
+    bool has_slot = view->as_of != 0 && inode_get(view, t->file->number, &old) == 0 &&
+                    chunk_get(view, &old, t->slot.index, &slot) == 0;
+    view->as_of = 0;
+    t->c->looks -= SLOT_LOOKS;
+    if (!has_slot)
+        return false;
+    struct chunk_id id = slot_chunk(old.number, &slot);
+    return chunk_id_equal(&id, &t->v->chunk.id);
+}
+
 /* E26. Snapshots follow their own file, and the trash follows any. But only a policy of their own
  * may make them less durable. */
 static enum cold_state encode_or_copy(const struct trial *t)
@@ -175,8 +211,10 @@ static enum cold_state encode_or_copy(const struct trial *t)
     struct vote_result r = {.slots = 1, .in_favour = 1};
     if (v->slots > 1)
         r = votes_count(t->c->votes, &v->chunk.id, v->vote);
-    bool has_bystanders = r.abstained > 0 || (t->shared.saved > 0 && t->slot.origin != 0);
-    bool is_unanimous = r.in_favour + r.abstained >= r.slots && !(has_bystanders && weakens(t));
+    bool harms_bystanders =
+        weakens(t) && (r.abstained > 0 || (t->shared.saved > 0 && t->slot.origin != 0) ||
+                       is_in_earlier_snapshot(t));
+    bool is_unanimous = r.in_favour + r.abstained >= r.slots && !harms_bystanders;
     if (r.slots == 0 || r.in_favour == 0 || (is_unanimous && r.slots != v->slots))
         return COLD_DUE; /* the next pass decides */
     if (is_unanimous)

@@ -114,6 +114,22 @@ static void a_clone_leaves_its_source(void)
     expect_sound();
 }
 
+/* E26: 2+1 survives less than three replicas. Nobody has forced it on the snapshot of `e`. */
+static void a_move_leaves_its_snapshot(void)
+{
+    make_directory("e");
+    insist(GOOD, "mkdir cairn:/e/sub");
+    struct sample moved = sample_put("e/f", 2 * MIB), below = sample_put("e/sub/f", 2 * MIB),
+                  own = sample_put("d/g", 2 * MIB);
+    insist(GOOD, "snapshot create cairn:/e s");
+    insist(GOOD, "snapshot create cairn:/d s");
+    insist(GOOD, "mv cairn:/e/f cairn:/d/f");
+    insist(GOOD, "mv cairn:/e/sub cairn:/d/sub");
+    insist(GOOD, "storage set cairn:/d --cold 2+1 --after 0 --force --wait");
+    world_sleep_us(MINUTE);
+    EXPECT(has(moved.inode, 3, 3) && has(below.inode, 3, 3) && has(own.inode, 0, 3));
+}
+
 static void many_clones_are_reported(void)
 {
     make_directory("e");
@@ -224,9 +240,15 @@ static void restore_after_a_new_code(void)
 }
 
 const struct drill policy_drills[] = {
-    DRILL(a_small_tail_cools, 3, 2, 2),        DRILL(codes_change_in_place, 3, 2, 2),
-    DRILL(a_clone_leaves_its_source, 3, 2, 2), DRILL(many_clones_are_reported, 3, 2, 2),
-    DRILL(links_and_renames, 3, 2, 2),         DRILL(a_cut_chunk_is_trimmed, 3, 2, 2),
-    DRILL(a_move_leaves_cold_chunks, 3, 2, 2), DRILL(restore_of_two_layouts, 3, 2, 2),
-    DRILL(restore_after_a_new_code, 3, 2, 2),  {NULL, NULL, {0}},
+    DRILL(a_small_tail_cools, 3, 2, 2),
+    DRILL(codes_change_in_place, 3, 2, 2),
+    DRILL(a_clone_leaves_its_source, 3, 2, 2),
+    DRILL(a_move_leaves_its_snapshot, 3, 2, 3),
+    DRILL(many_clones_are_reported, 3, 2, 2),
+    DRILL(links_and_renames, 3, 2, 2),
+    DRILL(a_cut_chunk_is_trimmed, 3, 2, 2),
+    DRILL(a_move_leaves_cold_chunks, 3, 2, 2),
+    DRILL(restore_of_two_layouts, 3, 2, 2),
+    DRILL(restore_after_a_new_code, 3, 2, 2),
+    {NULL, NULL, {0}},
 };
