@@ -44,7 +44,7 @@ void cooling_destroy(struct metaserver *m, struct cooling *take_cooling)
     if (!take_cooling)
         return;
     conversions_drop(m, &take_cooling->hand);
-    reconciler_leave(m->layout_jobs->reconciler, &take_cooling->feed);
+    reconciler_leave(&take_cooling->feed);
     free(take_cooling);
 }
 

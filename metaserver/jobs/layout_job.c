@@ -336,6 +336,7 @@ static void end_run(struct metaserver *m, struct layout_job_run *run)
     if (c->changes.run == run && !c->changes.is_proposed)
         clear(m, &c->changes);
     cooling_destroy(m, run->cooling);
+    reconciler_wake(c->reconciler);
     layout_job_walk_release(&run->walk);
     layout_job_walk_release(&run->count);
     *run = (struct layout_job_run){.job = 0, .is_ending = run->is_ending};

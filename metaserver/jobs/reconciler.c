@@ -85,6 +85,11 @@ void reconciler_destroy(struct reconciler *take_reconciler)
     free(take_reconciler);
 }
 
+void reconciler_wake(struct reconciler *r)
+{
+    r->is_wanted = true;
+}
+
 void reconciler_fill(struct reconciler *r, struct feed *f)
 {
     list_remove(&f->node);
@@ -96,11 +101,10 @@ void reconciler_fill(struct reconciler *r, struct feed *f)
     r->is_wanted = true;
 }
 
-void reconciler_leave(struct reconciler *r, struct feed *f)
+void reconciler_leave(struct feed *f)
 {
     list_remove(&f->node);
     bytes_release(&f->files);
-    r->is_wanted = true;
 }
 
 /* ---- the context ---- */
@@ -119,12 +123,23 @@ void reconciler_find_wanted(struct metaserver *m, struct tolerance ret_wanted[LA
     for (struct fs_cold_rule rule = {.dir = 0};
          fs_next_cold_rule(meta_view(m), rule.dir + 1, &rule) == 0;) {
         if (rule.layout == 0 || rule.is_forced || fs_get_attr(meta_view(m), rule.dir, &attr) != 0 ||
-            attr.layout == 0)
+            attr.layout == 0 || attr.nlink == 0)
             continue;
-        struct tolerance its = tolerance_max(tolerance_promised(m->tolerances, table, attr.layout),
-                                             TOLERANCE_OF_A_SERVER);
-        ret_wanted[rule.layout] = tolerance_max(ret_wanted[rule.layout], its);
+        const struct policy_totals *t =
+            map_get(&m->layout_jobs->reconciler->found.totals, rule.dir);
+        struct tolerance *wanted = &ret_wanted[rule.layout];
+        *wanted = tolerance_max(*wanted, TOLERANCE_OF_A_SERVER);
+        LAYOUT_EACH(layout)
+            if (layout == attr.layout || (t && layout_set_has(t->replaced, layout)))
+                *wanted = tolerance_max(*wanted, tolerance_promised(m->tolerances, table, layout));
     }
+}
+
+static void tell_planner(struct metaserver *m)
+{
+    struct tolerance wanted[LAYOUT_END];
+    reconciler_find_wanted(m, wanted);
+    tolerances_set_wanted(m->tolerances, wanted);
 }
 
 /* Returns true if any class is short. */
@@ -265,9 +280,7 @@ static bool note(void *arg, const struct verdict *v)
 
 static void begin_pass(struct metaserver *m, struct reconciler *r)
 {
-    struct tolerance wanted[LAYOUT_END];
-    reconciler_find_wanted(m, wanted);
-    tolerances_set_wanted(m->tolerances, wanted);
+    tell_planner(m);
     r->is_scanning = true;
     r->is_wanted = r->is_in_file = false;
     r->inode = 0;
@@ -302,6 +315,7 @@ static void end_pass(struct metaserver *m, struct reconciler *r)
     findings_init(&r->finding, &r->found.votes);
     r->is_scanning = false;
     r->has_passed = true;
+    tell_planner(m);
     r->ended_ms = loop_now_ms();
     r->took_ms = r->ended_ms - r->begun_ms;
     LIST_EACH_OF(struct feed, f, &r->feeds, node)

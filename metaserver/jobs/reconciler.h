@@ -28,14 +28,17 @@ void reconciler_tick(struct metaserver *m);
 
 /* Has the next pass fill the feed with the files above f->last. It may have joined before. */
 void reconciler_fill(struct reconciler *r, struct feed *f);
-/* Forgets the feed and frees its files. A pass follows, to report what the job has left. */
-void reconciler_leave(struct reconciler *r, struct feed *f);
+/* Forgets the feed and frees its files. */
+void reconciler_leave(struct feed *f);
+
+/* Asks for another pass soon, because a job has changed files. */
+void reconciler_wake(struct reconciler *r);
 
 /* The context for verdicts on the present state. Release it before the state changes. */
 struct policy_context reconciler_context(struct metaserver *m, int64_t looks);
 
-/* What the rules that are not forced ask of each code: to survive what the replicas of their
- * directories survive, and a server. All zero for other layouts. */
+/* What the rules that are not forced ask of each code: to survive a server, and what the replicas
+ * of their directories and of their cold files would survive. All zero for other layouts. */
 void reconciler_find_wanted(struct metaserver *m, struct tolerance ret_wanted[LAYOUT_END]);
 
 /* Sets the fields that count the bytes of cold files, and of those that are due. */

@@ -407,5 +407,7 @@ void policy_totals_add(struct policy_totals *t, const struct verdict *v)
     sum->replica_bytes += replica_bytes / v->slots;
     sum->disk_bytes +=
         (v->chunk.cold.layout != 0 ? sealed_part_bytes(&v->chunk) : replica_bytes) / v->slots;
+    if (v->chunk.cold.layout != 0 && v->chunk.cold.layout == v->rule.layout)
+        layout_set_add(&t->replaced, v->layout);
     t->overdue_bytes += v->is_overdue ? v->length : 0;
 }

@@ -77,6 +77,7 @@ struct policy_totals {
     struct rec_cold_total by_state[COLD_STATES_END];
     uint64_t last_inode[COLD_STATES_END]; /* so that a file counts once in each */
     uint64_t overdue_bytes;
+    struct layout_set replaced; /* the layouts of the files that have their rule's code */
 };
 void policy_totals_add(struct policy_totals *t, const struct verdict *v);
 

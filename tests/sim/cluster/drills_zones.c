@@ -57,6 +57,17 @@ static void a_code_below_its_policy(void)
     sample_check(&s);
 }
 
+/* E28: the rule's own directory has two replicas. */
+static void a_file_asks_for_more_than_its_rule(void)
+{
+    (void)sample_put("d/f", 2 * MIB);
+    EXPECT(set("--cold 4+2").status == EXIT_GOOD && !health_says("LOW_TOLERANCE"));
+    insist(GOOD, "replicas set 3 cairn:/d/f --wait");
+    world_sleep_us(10 * SECOND);
+    EXPECT(health_says("LOW_TOLERANCE"));
+    EXPECT(set("--force").status == EXIT_GOOD && !health_says("LOW_TOLERANCE"));
+}
+
 static void expect_two_servers(const struct sample *s)
 {
     EXPECT(strstr(run_on(site.admin, MINUTE, "cairn status").text,
@@ -165,6 +176,7 @@ static void the_link_between_two_servers_is_cut(void)
 const struct drill zone_drills[] = {
     DRILL(a_code_in_two_rooms, 4, 2, 2, .zones = 2),
     DRILL(a_code_below_its_policy, 3, 2, 2),
+    DRILL(a_file_asks_for_more_than_its_rule, 3, 2, 2),
     DRILL(new_disks_keep_the_tolerance, 6, 1, 2),
     DRILL(a_code_matches_three_replicas, 6, 2, 3),
     DRILL(warming_keeps_the_tolerance, 3, 2, 2),
