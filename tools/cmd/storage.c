@@ -411,8 +411,12 @@ static int warm_each(void *arg, struct blocking_client *b, const char *path)
     int code = resolve(b, path, &attr);
     if (code == EXIT_GOOD && !c->cold.is_forced)
         code = check_durability(b, path, &attr);
-    if (code == EXIT_GOOD && !c->cold.is_forced && S_ISDIR(attr.mode))
-        return cold_set(b, c, path, &attr);
+    if (code == EXIT_GOOD && !c->cold.is_forced && S_ISDIR(attr.mode)) {
+        code = cold_set(b, c, path, &attr);
+        if (code == EXIT_GOOD && !storage_fetch_rule(b, attr.inode).warms)
+            return complain_text(EXIT_PARTIAL, "%s: to convert its files now, add --force", path);
+        return code;
+    }
     if (code == EXIT_GOOD && !c->cold.is_forced)
         code = storage_check_warming(b, path, &attr);
     if (code == EXIT_GOOD)

@@ -122,9 +122,9 @@ static bool find_shortfall(const struct msg_code_plan_r *p, uint32_t other, cons
 }
 
 /* NULL if the code has none on these servers. */
-static const char *flaw_of(const struct msg_code_plan_r *p, char ret_text[FLAW_SIZE])
+static const char *flaw_of(const struct msg_code_plan_r *p, bool is_new, char ret_text[FLAW_SIZE])
 {
-    if (p->capacity < p->replica_capacity - p->replica_capacity / 100)
+    if (is_new && p->capacity < p->replica_capacity - p->replica_capacity / 100)
         return "holds less than the replicas do";
     if (!p->survives_server)
         return "does not survive the loss of a server";
@@ -197,7 +197,7 @@ static int check_code(struct blocking_client *b, const char *path, const struct 
                              plan.better_layout ? layout_text(plan.better_layout).text : "");
     tell_plan(layout, ask->copies, &plan);
     (void)fflush(stdout);
-    const char *flaw = flaw_of(&plan, text);
+    const char *flaw = flaw_of(&plan, layout != ask->present_layout, text);
     if (is_forced || !flaw)
         return EXIT_GOOD;
     return complain_text(EXIT_REFUSED,
@@ -211,7 +211,7 @@ const char *cold_rule_text(const struct msg_cold_rule_r *rule, char ret_text[COL
 {
     char age[TEXT_SIZE], rate[TEXT_SIZE];
     if (rule->layout == 0)
-        return "none";
+        return rule->is_forced ? "none, forced" : "none";
     (void)snprintf(ret_text, COLD_RULE_TEXT_SIZE, "%s%s%s%s%s%s%s", layout_text(rule->layout).text,
                    rule->after_s ? " after " : "",
                    rule->after_s ? text_duration(rule->after_s * UINT64_C(1000), age) : "",

@@ -97,7 +97,7 @@ static bool rule_names(const char *rule, uint8_t layout)
     struct layout_text code = layout_text(layout);
     size_t size = strlen(code.text);
     if (!layout_is_cold(layout))
-        return strcmp(rule, "none") == 0;
+        return strncmp(rule, "none", 4) == 0;
     return strncmp(rule, code.text, size) == 0 && strncmp(rule + size, " on ", 4) != 0;
 }
 
