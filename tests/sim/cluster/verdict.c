@@ -214,6 +214,11 @@ bool is_damaged(const json_t *damage, uint64_t inode)
 static void judge_damage(void)
 {
     int status = CAIRN("scrub --wait");
+    if (status == EXIT_PARTIAL) {
+        excuse(EXCUSE_scrub_repeated, "scrub --wait has skipped something");
+        world_sleep_us(MINUTE);
+        status = CAIRN("scrub --wait");
+    }
     json_t *damage = ask("damage ls");
     json_t *entry = json_array_get(json_object_get(damage, "damaged"), 0);
     if (!entry && status != EXIT_GOOD)
