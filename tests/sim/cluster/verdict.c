@@ -43,6 +43,8 @@ static bool may_stay(const char *line, bool is_restored)
         {"BROKEN_PATH", true},                           /* for an hour */
         {"BACKUP_OLD", site.wall_jump_us != 0},
         {"POLICY_UNMET", site.codes[0] != 0}, /* policies.c judges that */
+        /* E13; or the operator has added replicas, or accepted a degrading drain. */
+        {"LOW_TOLERANCE", site.codes[0] != 0},
         {"FEW_SHARDS", true},
         {"UNEVEN", true},
         {"QUORUM_IN_ZONE", site.zone_count > 1},
