@@ -189,6 +189,15 @@ static int follow_files(struct op *o, struct fs_found *chunks, size_t count,
     return status;
 }
 
+/* A chunk of a move that was under way does not count, because its file may take a newer one. */
+static bool is_named(struct fs_view *v, const struct chunk_id *id)
+{
+    struct inode i;
+    return fs_find_chunk(v, id) == 0 &&
+           !(inode_get(v, id->inode, &i) == 0 && i.moving_layout != 0 &&
+             id->generation == i.chunk_generation - 1);
+}
+
 /* E11: each chunk that the state names is cold if the disks have it so. renew_files freezes it.
  * Its replicas are left to the inventories. */
 static int follow_cold(struct op *o, const struct fs_found_cold *found, size_t count)
@@ -199,7 +208,7 @@ static int follow_cold(struct op *o, const struct fs_found_cold *found, size_t c
         if (status != 0)
             return status;
         for (size_t end = at + BATCH_INODES; at < count && at < end; at++) {
-            if (fs_find_chunk(o->view, &found[at].id) != 0)
+            if (!is_named(o->view, &found[at].id))
                 continue;
             struct sealed old;
             bool is_sealed = fs_sealed(o->view, &found[at].id, &old);

@@ -224,6 +224,21 @@ static void restore_of_two_layouts(void)
     check_both_ends(&s);
 }
 
+/* E27: the chunk of a move that the backup has met has cooled, and the file has left it again. */
+static void restore_from_within_a_move(void)
+{
+    struct sample s = sample_put("d/f", 8 * MIB);
+    insist(GOOD, "replicas set 3 cairn:/d -r --bwlimit 500KiB");
+    EXPECT(take_backup());
+    world_sleep_us(2 * MINUTE);
+    cool_all();
+    insist(GOOD, "snapshot create cairn:/d s");
+    sample_store(&s, 0, 1);
+    disaster_restore(era.backups);
+    verdict_heals(true);
+    sample_check(&s);
+}
+
 /* E25: the backup's code is gone, although its table is not. */
 static void restore_after_a_new_code(void)
 {
@@ -240,15 +255,10 @@ static void restore_after_a_new_code(void)
 }
 
 const struct drill policy_drills[] = {
-    DRILL(a_small_tail_cools, 3, 2, 2),
-    DRILL(codes_change_in_place, 3, 2, 2),
-    DRILL(a_clone_leaves_its_source, 3, 2, 2),
-    DRILL(a_move_leaves_its_snapshot, 3, 2, 3),
-    DRILL(many_clones_are_reported, 3, 2, 2),
-    DRILL(links_and_renames, 3, 2, 2),
-    DRILL(a_cut_chunk_is_trimmed, 3, 2, 2),
-    DRILL(a_move_leaves_cold_chunks, 3, 2, 2),
-    DRILL(restore_of_two_layouts, 3, 2, 2),
-    DRILL(restore_after_a_new_code, 3, 2, 2),
-    {NULL, NULL, {0}},
+    DRILL(a_small_tail_cools, 3, 2, 2),        DRILL(codes_change_in_place, 3, 2, 2),
+    DRILL(a_clone_leaves_its_source, 3, 2, 2), DRILL(a_move_leaves_its_snapshot, 3, 2, 3),
+    DRILL(many_clones_are_reported, 3, 2, 2),  DRILL(links_and_renames, 3, 2, 2),
+    DRILL(a_cut_chunk_is_trimmed, 3, 2, 2),    DRILL(a_move_leaves_cold_chunks, 3, 2, 2),
+    DRILL(restore_of_two_layouts, 3, 2, 2),    DRILL(restore_from_within_a_move, 3, 2, 2),
+    DRILL(restore_after_a_new_code, 3, 2, 2),  {NULL, NULL, {0}},
 };
