@@ -82,8 +82,10 @@ refuse "storage warm ends" 6 . "$cairn" storage warm --force "$M/lost" --wait
 rm "$M/lost/video" && purge_trash
 check "the loss goes with the file" wait_for 60 eval '! says ^LOST health'
 
+# After that loss, a replica that a move has left behind stays until all files have been checked.
+has_parts() { [ "$(files_of "$1" ! -path '*/2-*' | wc -l)" = "$2" ]; }
 check "2+1" eval 'cool b 2+1 && is_cold b 2.1 && is_whole b'
-check "from there to 4+2" eval 'cool b 4+2 && is_cold b 4.2 && wait_for 30 has_files "$M/b/video" 6 && is_whole b'
+check "from there to 4+2" eval 'cool b 4+2 && is_cold b 4.2 && wait_for 30 has_parts "$M/b/video" 6 && is_whole b'
 check "one option keeps the others" says 'cold rule 4.2, compressed;' storage set "$M/b" --compress --wait
 check "storage ls has the rules" says '^/b +2 +default +4.2, compressed +[0-9.]+ MiB' storage ls
 check "storage get -r says why the rest is not cold" says 'too small .[0-9]+ files' storage get -r "$M/b"
