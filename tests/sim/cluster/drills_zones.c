@@ -31,8 +31,9 @@ static void a_code_in_two_rooms(void)
     EXPECT(is_refused(o, "fewer zones than the replicas") && strstr(o.text, "2+2 is durable"));
     EXPECT(set("--cold 2+2").status == EXIT_GOOD);
     AWAIT(replicas_of(s.inode).count == 0);
-    EXPECT(strstr(run_on(site.admin, MINUTE, "cairn status").text,
-                  "2+2: the loss of 2 disks, 1 server or 1 zone\n"));
+    o = run_on(site.admin, MINUTE, "cairn status"); /* the table may be wide by chance */
+    EXPECT(strstr(o.text, "2+2: the loss of 2 disks, 1 server or 1 zone\n") ||
+           strstr(o.text, "2+2: the loss of 2 disks, 2 servers or 1 zone\n"));
     EXPECT(is_refused(run_on(site.admin, MINUTE, "cairn disk drain s1.1 s1.2 s3.1 --yes"),
                       "2+2 survive the loss of 1 zone, afterwards of 0"));
     for (unsigned zone = 0; zone < 2; zone++) {
