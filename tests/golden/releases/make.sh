@@ -50,7 +50,12 @@ check "another snapshot" "$cairn" snapshot create "$M/kept" second
 check "a put, a clone and a thaw" sh -c "cd '$M/kept' && '$cairn' cp '$D/snapshot' cairn:/kept/put && cp source late && echo more >> source && sync source"
 check "a file is put back" "$cairn" snapshot restore "$M/kept/removed" first --yes
 check "a sweep" "$cairn" snapshot rm "$M/kept" second --yes
-check "compressed parts" cool packed --compress
+check "parts that are encoded again, with compression" eval 'cool packed && cool packed --compress'
+mkdir "$M/cold/ends"
+for name in cut short; do yes "$name is at rest" | head -c 1500001 > "$M/cold/ends/$name"; done
+check "a short last chunk" eval 'truncate -s 64M "$M/cold/ends/short" && echo end >> "$M/cold/ends/short" && sync "$M"/cold/ends/*'
+check "a rule with a rate" cool ends --bwlimit 50M
+check "a copy by the reconciler" eval 'truncate -s 1100000 "$M/cold/ends/cut" && cool ends'
 check "a clone and a thaw of cold chunks" sh -c "cd '$M/cold/plain' && '$cairn' cp cairn:/cold/plain/file cairn:/cold/clone && echo more >> thawed && sync thawed"
 for name in plain packed; do check "the replicas of $name are gone" wait_for 60 has_only_parts "$M/cold/$name/file"; done
 echo new > "$M/fast/new"
