@@ -229,11 +229,15 @@ static bool list_from_cache(struct client *c, const struct msg_meta_readdir *m,
 void client_readdir(struct client *c, const struct client_caller *who, uint64_t inode,
                     uint64_t cookie, uint32_t bytes_max, client_readdir_fn *done, void *arg)
 {
-    const struct msg_meta_readdir m = {
+    enum { GAP_BYTES = 2048 }; /* some entries, also with the longest names */
+    struct msg_meta_readdir m = {
         .caller = meta_caller(who), .inode = inode, .cookie = cookie, .bytes_max = bytes_max};
     walk_note_listing(&c->walk);
     if (list_from_cache(c, &m, done, arg))
         return;
+    if (bytes_max > GAP_BYTES &&
+        attr_cache_lacks_little(&c->cache, inode, cookie, client_lease_ms()))
+        m.bytes_max = GAP_BYTES;
     struct meta_op *op = listing_new(c, &m, arg);
     op->fn.readdir = done;
     c->walk.misses += cookie == 0 && client_is_mount(c);

@@ -127,7 +127,7 @@ bool attr_cache_is_whole_since(const struct attr_cache *cache, uint64_t dir, uin
 /* Returns a number that changes with each local change of an entry in the directory. */
 uint64_t attr_cache_name_changes(const struct attr_cache *cache, uint64_t parent);
 
-/* Listings. */
+/* Listings. They follow the changes of their entries, so a local change does not drop one. */
 /* Stores the order of a reply's entries, which follow `cookie`, if all before them are known. Store
  * the entries themselves first. With the last one the directory becomes whole. `leased_at` as in
  * attr_cache_name_put; it must be 0 while a change of the directory awaits its reply (L51). */
@@ -137,6 +137,10 @@ void attr_cache_list_put(struct attr_cache *cache, uint64_t parent, uint64_t coo
  * entry's attributes are unknown. The cache owns the name, until its next change. */
 enum name_found attr_cache_list(struct attr_cache *cache, uint64_t parent, uint64_t cookie,
                                 uint64_t now_ms, struct rec_dirent *ret_entry);
+/* True if the cache can serve all but a few of the next thousand entries after `cookie`. A small
+ * reply then closes the gap. */
+bool attr_cache_lacks_little(struct attr_cache *cache, uint64_t parent, uint64_t cookie,
+                             uint64_t now_ms);
 
 /* Prefetch. git looks up each name separately, and one listing can replace many lookups. */
 /* Counts a lookup in the directory that the leader has served. */

@@ -6,11 +6,14 @@
 
 #include "common/base/check.h"
 #include "common/base/xalloc.h"
+#include "common/wire/cookie.h"
 
 #include "common/base/banned.h"
 
 #define LISTED UINT64_MAX
 enum { GUESS_BYTES = 16 << 10, GUESS_DOUBLINGS = 3 };
+/* One large reply has about GAP_LOOK entries. It is cheaper than more than GAPS_MAX small ones. */
+enum { GAP_LOOK = 1024, GAPS_MAX = 4 };
 
 /* A directory entry. The key is the parent (8 bytes), then the name. */
 struct name_entry {
@@ -24,16 +27,85 @@ struct name_entry {
 
 enum { NAME_KEY_MAX = 8 + NAME_LENGTH_MAX };
 
-/* A value of name_entry.inode: the entry is being changed, and its directory is whole. */
+/* A value of name_entry.inode: the entry is being changed, and its directory is whole or
+ * listed up to it. */
 #define NAME_UNSURE UINT64_MAX
 
 /* The first entries of a directory, in order. It has only entries of the cache, under the
- * directory's current lease, and is dropped when one of them changes or is evicted. */
+ * directory's current lease, and no negative ones. It follows their changes, and is dropped when
+ * one of them is evicted. */
 struct listing {
     uint32_t count, capacity;
-    bool is_complete;
+    uint64_t end; /* it has all entries up to this cookie; LISTED = it is complete */
     struct name_entry *names[];
 };
+
+/* ---- the order of entries ---- */
+
+static struct slice name_of(const struct name_entry *e)
+{
+    return slice_of(e->key + 8, e->key_size - 8);
+}
+
+static uint64_t listed_end(const struct attr_entry *dir)
+{
+    return dir->listing ? dir->listing->end : 0;
+}
+
+static struct listing *listing_grow(struct attr_entry *dir, uint32_t more)
+{
+    struct listing head = dir->listing ? *dir->listing : (struct listing){0};
+    if (dir->listing && head.count + more <= head.capacity)
+        return dir->listing;
+    head.capacity = 2 * head.count + more;
+    dir->listing =
+        xrealloc(dir->listing, sizeof head + head.capacity * sizeof(struct name_entry *));
+    memcpy(dir->listing, &head, sizeof head);
+    return dir->listing;
+}
+
+static uint32_t first_after(const struct listing *l, uint64_t cookie)
+{
+    uint32_t low = 0, high = l->count;
+    while (low < high) {
+        uint32_t middle = low + (high - low) / 2;
+        if (l->names[middle]->cookie <= cookie)
+            low = middle + 1;
+        else
+            high = middle;
+    }
+    return low;
+}
+
+static bool is_listed(const struct listing *l, const struct name_entry *e)
+{
+    uint32_t at = first_after(l, e->cookie);
+    return at > 0 && l->names[at - 1] == e;
+}
+
+/* Keeps the listing in step with an entry that has changed. A name with a hash of its own has the
+ * first cookie of that hash. Among names with the same hash only the leader knows the order, so the
+ * listing is dropped (L63). */
+static void listing_follow(struct attr_entry *dir, struct name_entry *e)
+{
+    struct listing *l = dir->listing;
+    uint64_t first = cookie_first(name_of(e)), last = first + COOKIE_COLLISIONS_MAX - 1;
+    uint32_t at = first_after(l, first - 1);
+    bool was_listed = is_listed(l, e);
+    if (!was_listed && (e->inode == 0 || first > l->end))
+        return;
+    bool is_alone = last <= l->end && first_after(l, last) == at;
+    if (was_listed ? e->cookie != first : !is_alone) {
+        attr_entry_forget_listing(dir);
+    } else if (!was_listed) {
+        l = listing_grow(dir, 1);
+        memmove(l->names + at + 1, l->names + at, (l->count++ - at) * sizeof(struct name_entry *));
+        l->names[at] = e;
+        e->cookie = first;
+    } else if (e->inode == 0) {
+        memmove(l->names + at, l->names + at + 1, (--l->count - at) * sizeof(struct name_entry *));
+    }
+}
 
 /* ---- directory entries ---- */
 
@@ -105,12 +177,12 @@ static void name_set(struct attr_cache *cache, struct attr_entry *dir, struct sl
         CHECK(map_put_bytes(&cache->names, key, e) == NULL);
     }
     bool was_there = e->lease == dir->lease && e->inode != 0;
-    bool is_complete = dir->listing && dir->listing->is_complete;
-    if (was_there ? e->inode != inode : inode != 0 && is_complete)
-        attr_entry_forget_listing(dir);
+    bool is_same = was_there && e->inode == inode && inode != NAME_UNSURE;
     dir->present += (uint32_t)(inode != 0) - (uint32_t)was_there;
     e->inode = inode;
     e->lease = dir->lease;
+    if (dir->listing && !is_same)
+        listing_follow(dir, e);
 }
 
 enum name_found attr_cache_name(struct attr_cache *cache, uint64_t parent, struct slice name,
@@ -136,12 +208,19 @@ enum name_found attr_cache_name(struct attr_cache *cache, uint64_t parent, struc
     return e->inode != 0 ? NAME_KNOWN : NAME_ABSENT;
 }
 
-/* Makes an entry unknown. A whole directory needs a marker, because there a missing entry means
- * that the name does not exist. */
+static bool is_within_listing(const struct attr_cache *cache, const struct attr_entry *dir,
+                              struct slice name)
+{
+    return attr_entry_is_leased(cache, dir) && dir->listing &&
+           cookie_first(name) <= dir->listing->end;
+}
+
+/* Makes an entry unknown. A whole directory and a listing need a marker, because there a missing
+ * entry means that the name does not exist. */
 static void name_drop(struct attr_cache *cache, struct attr_entry *dir, struct slice key)
 {
     struct name_entry *e = map_get_bytes(&cache->names, key);
-    if (is_whole(cache, dir))
+    if (is_whole(cache, dir) || is_within_listing(cache, dir, slice_of(key.data + 8, key.size - 8)))
         name_set(cache, dir, key, NAME_UNSURE);
     else if (e)
         name_remove(cache, e);
@@ -197,8 +276,7 @@ void attr_cache_name_change(struct attr_cache *cache, uint64_t parent, struct sl
     uint8_t space[NAME_KEY_MAX];
     struct attr_entry *dir = attr_entry_get(cache, parent);
     dir->names_changed = ++cache->moment;
-    attr_entry_forget_listing(dir);
-    if (name.size <= NAME_LENGTH_MAX)
+    if (name.size > 0 && name.size <= NAME_LENGTH_MAX)
         name_drop(cache, dir, name_key(parent, name, space));
 }
 
@@ -210,20 +288,23 @@ uint64_t attr_cache_name_changes(const struct attr_cache *cache, uint64_t parent
 
 /* ---- listings ---- */
 
-static uint64_t last_cookie(const struct listing *l)
+/* The entries of a reply are known by now. So a name between these cookies that is still unsure
+ * does not exist. */
+static void settle(struct attr_entry *dir, uint64_t after, uint64_t last)
 {
-    return l && l->count > 0 ? l->names[l->count - 1]->cookie : 0;
-}
-
-static struct listing *listing_grow(struct attr_entry *dir, uint32_t more)
-{
-    struct listing head = dir->listing ? *dir->listing : (struct listing){0};
-    if (head.count + more > head.capacity)
-        head.capacity = 2 * head.count + more;
-    dir->listing =
-        xrealloc(dir->listing, sizeof head + head.capacity * sizeof(struct name_entry *));
-    memcpy(dir->listing, &head, sizeof head);
-    return dir->listing;
+    struct listing *l = dir->listing;
+    uint32_t kept = first_after(l, after), end = first_after(l, last);
+    for (uint32_t at = kept; at < end; at++) {
+        if (l->names[at]->inode != NAME_UNSURE) {
+            l->names[kept++] = l->names[at];
+            continue;
+        }
+        l->names[at]->inode = 0;
+        dir->present--;
+    }
+    if (kept < end)
+        memmove(l->names + kept, l->names + end, (l->count - end) * sizeof(struct name_entry *));
+    l->count -= end - kept;
 }
 
 void attr_cache_list_put(struct attr_cache *cache, uint64_t parent, uint64_t cookie,
@@ -232,36 +313,27 @@ void attr_cache_list_put(struct attr_cache *cache, uint64_t parent, uint64_t coo
     uint8_t space[NAME_KEY_MAX];
     struct attr_entry *dir = attr_entry_find(cache, parent);
     struct slice rest = reply->entries.raw;
+    uint64_t last = cookie;
     if (!attr_entry_is_leased(cache, dir) || leased_at == 0 || leased_at < dir->names_changed ||
-        cookie > last_cookie(dir->listing))
+        cookie > listed_end(dir))
         return;
     struct listing *l = listing_grow(dir, reply->entries.count);
-    for (struct rec_dirent r; rec_dirent_next(&rest, &r);) {
+    for (struct rec_dirent r; rec_dirent_next(&rest, &r); last = r.cookie) {
         struct name_entry *e = map_get_bytes(&cache->names, name_key(parent, r.name, space));
         if (!e || e->lease != dir->lease || e->inode != r.attr.inode)
             return; /* evicted again */
-        if (r.cookie <= last_cookie(l))
+        if (r.cookie <= last || (r.cookie > l->end && is_listed(l, e)))
+            return; /* S43: out of order, or a name for the second time */
+        if (r.cookie <= l->end)
             continue;
-        e->cookie = r.cookie;
+        l->end = e->cookie = r.cookie;
         l->names[l->count++] = e;
     }
+    settle(dir, cookie, reply->end ? LISTED : last);
     if (reply->end) {
-        l->is_complete = true;
+        l->end = LISTED;
         dir->whole = dir->lease;
     }
-}
-
-static uint32_t first_after(const struct listing *l, uint64_t cookie)
-{
-    uint32_t low = 0, high = l->count;
-    while (low < high) {
-        uint32_t middle = low + (high - low) / 2;
-        if (l->names[middle]->cookie <= cookie)
-            low = middle + 1;
-        else
-            high = middle;
-    }
-    return low;
 }
 
 enum name_found attr_cache_list(struct attr_cache *cache, uint64_t parent, uint64_t cookie,
@@ -272,16 +344,28 @@ enum name_found attr_cache_list(struct attr_cache *cache, uint64_t parent, uint6
         return NAME_UNKNOWN;
     uint32_t at = first_after(dir->listing, cookie);
     if (at == dir->listing->count)
-        return dir->listing->is_complete ? NAME_ABSENT : NAME_UNKNOWN;
+        return dir->listing->end == LISTED ? NAME_ABSENT : NAME_UNKNOWN;
     struct name_entry *e = dir->listing->names[at];
     const struct wire_attr *attr = attr_cache_get(cache, e->inode, now_ms);
     if (!attr)
         return NAME_UNKNOWN;
     list_remove(&e->node);
     list_prepend(&cache->names_used, &e->node);
-    *ret_entry = (struct rec_dirent){
-        .cookie = e->cookie, .name = slice_of(e->key + 8, e->key_size - 8), .attr = *attr};
+    *ret_entry = (struct rec_dirent){.cookie = e->cookie, .name = name_of(e), .attr = *attr};
     return NAME_KNOWN;
+}
+
+bool attr_cache_lacks_little(struct attr_cache *cache, uint64_t parent, uint64_t cookie,
+                             uint64_t now_ms)
+{
+    const struct attr_entry *dir = attr_entry_use(cache, parent, now_ms);
+    if (!dir || !dir->listing)
+        return false;
+    const struct listing *l = dir->listing;
+    uint32_t at = first_after(l, cookie), end = at + GAP_LOOK, gaps = 0;
+    for (; at < end && at < l->count && gaps <= GAPS_MAX; at++)
+        gaps += attr_cache_get(cache, l->names[at]->inode, now_ms) == NULL;
+    return gaps <= GAPS_MAX && (at == end || l->end == LISTED);
 }
 
 /* ---- prefetch ---- */

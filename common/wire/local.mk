@@ -2,6 +2,7 @@
 noinst_LIBRARIES += %D%/libwire.a
 %C%_libwire_a_SOURCES = \
     %D%/codec.c %D%/codec.h %D%/messages.tbl \
+    %D%/cookie.c %D%/cookie.h \
     %D%/frame.c %D%/frame.h \
     %D%/load.c %D%/load.h \
     %D%/lock_row.c %D%/lock_row.h \

@@ -7,21 +7,11 @@
 #include "metaserver/fs/snapshots/snapshots.h"
 
 #include "common/base/check.h"
-#include "common/base/checksum.h"
+#include "common/wire/cookie.h"
 
 #include "common/base/banned.h"
 
-enum { COLLISIONS_MAX = 256, DENTRY_FIXED_SIZE = 9 };
-
-/* SHA-1; part of the format. With a simpler hash, such as FNV-1a, a user could compute collisions
- * in a second, and make creates fail (S26). */
-static uint64_t first_cookie(struct slice name)
-{
-    uint8_t digest[SHA1_SIZE];
-    checksum_sha1(name.data, name.size, digest);
-    uint64_t h = load_u64(digest) >> 9;
-    return (h ? h : 1) << 8;
-}
+enum { DENTRY_FIXED_SIZE = 9 };
 
 int dentry_unpack(struct slice key, struct slice value, struct dentry *ret)
 {
@@ -41,13 +31,13 @@ int dentry_unpack(struct slice key, struct slice value, struct dentry *ret)
 static int search(struct fs_view *v, uint64_t parent, struct slice name, struct dentry *ret,
                   uint64_t *ret_free)
 {
-    uint64_t first = first_cookie(name), expected = first;
+    uint64_t first = cookie_first(name), expected = first;
     struct row_key start = key_of_pair(TABLE_NAMES, parent, first);
     struct slice key, value;
     int status = row_seek(v, start, OWNER_PREFIX, &key, &value);
     for (; status == 0; status = row_next(v, start, OWNER_PREFIX, &key, &value)) {
         struct dentry d;
-        if (key_u64(key, 9) >= first + COLLISIONS_MAX)
+        if (key_u64(key, 9) >= first + COOKIE_COLLISIONS_MAX)
             break;
         if (row_is_absent(v, value))
             continue;
@@ -82,7 +72,7 @@ int dentry_place(struct fs_view *v, uint64_t parent, struct slice name, uint64_t
         return status ? status : -ERR_EXISTS;
     if (slice_equal(name, slice_str(SNAP_DIR)) && lane_of(v, parent) >= 0)
         return -ERR_PERMISSION;
-    if (place >= first_cookie(name) + COLLISIONS_MAX)
+    if (place >= cookie_first(name) + COOKIE_COLLISIONS_MAX)
         return -ERR_NO_SPACE;
     *ret_cookie = place;
     return 0;

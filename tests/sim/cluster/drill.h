@@ -24,7 +24,8 @@ struct drill {
 extern const struct drill cold_drills[], policy_drills[], loss_drills[], link_drills[],
     resync_drills[], store_drills[], class_drills[], rights_drills[], put_drills[],
     succession_drills[], metaserver_drills[], replica_drills[], target_drills[], authority_drills[],
-    restore_drills[], history_drills[], path_drills[], zone_drills[], figure_drills[];
+    restore_drills[], history_drills[], path_drills[], zone_drills[], figure_drills[],
+    cache_drills[];
 
 #define EXPECT(condition)                                                    \
     do {                                                                     \

@@ -24,12 +24,14 @@ static bool is_successor, is_ending;
 static int exit_status;
 static char **arguments;
 static struct ledger *ledger; /* or NULL */
-static struct map inherited;  /* number -> struct client_handle */
+static const struct call *starting;
+static struct map inherited; /* number -> struct client_handle */
 
 /* ---- replies ---- */
 
 static void on_done(void *arg, int status)
 {
+    ((struct call *)arg)->was_local = arg == starting;
     if (!is_ending)
         probe_session(client_session(client));
     probe_call_done(arg, status);
@@ -205,9 +207,8 @@ static void start_on_file(struct call *call, const struct client_caller *who)
     }
 }
 
-static void start(void *arg)
+static void start_call(struct call *call)
 {
-    struct call *call = arg;
     struct client *c = client;
     const struct client_caller who = {.gid = call->tag, .removal.id = call->tag};
     struct slice name = slice_str(call->name ? call->name : "");
@@ -258,6 +259,13 @@ static void start(void *arg)
     default:
         return start_on_file(call, &who);
     }
+}
+
+static void start(void *call)
+{
+    starting = call;
+    start_call(call);
+    starting = NULL;
 }
 
 /* This thread stands for the kernel. */
