@@ -477,8 +477,13 @@ static void start(struct lock_call *call)
     }
     if (call->is_behind)
         return;
+    struct rec_lock lock = record_of(&call->lock);
+    if (call->found && attr_cache_lock_is_free(&f->c->cache, f->inode, &lock, client_lease_ms())) {
+        end(call, 0);
+        return;
+    }
     loop_timer_stop(&call->pause);
-    lock_judge(f, (struct lock_question){.lock = record_of(&call->lock),
+    lock_judge(f, (struct lock_question){.lock = lock,
                                          .is_query = call->found != NULL,
                                          .deadline_ms = client_deadline(f->c),
                                          .done = call->found ? on_found : on_taken,

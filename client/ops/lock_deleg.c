@@ -81,6 +81,8 @@ static void finish_question(struct meta_op *op, int status, struct rpc_reply *re
                                    .index = done.index};
     if (status == 0 && found.locks.count > 0)
         (void)rec_lock_next(&found.locks.raw, &verdict.found);
+    if (status == 0 && found.has_all && op->leased_at != 0)
+        attr_cache_locks_put(&op->c->cache, p->f->inode, found.all.raw);
     p->f->lock_rpcs--;
     conclude(p, &verdict);
 }
@@ -106,6 +108,7 @@ static void ask_leader(struct pending *take_p)
     f->lock_rpcs++;
     if (take_p->question.is_query) {
         struct msg_meta_lock_find m = lock_find_message(f, l);
+        m.wants_lease = l->kind == LOCK_FCNTL;
         encode_meta_lock_find(&op->call.body, &m);
         meta_op_start(op, META_READ, MSG_meta_lock_find);
         return;

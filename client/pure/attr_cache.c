@@ -6,6 +6,7 @@
 
 #include "common/base/check.h"
 #include "common/base/xalloc.h"
+#include "common/wire/lock_row.h"
 
 #include "common/base/banned.h"
 
@@ -32,6 +33,7 @@ static void attr_remove(struct attr_cache *cache, struct attr_entry *e)
     CHECK(map_remove(&cache->attrs, e->attr.inode) == e);
     forget_xattrs(e);
     attr_entry_forget_listing(e);
+    bytes_release(&e->locks);
     free(e);
 }
 
@@ -122,12 +124,12 @@ static uint64_t recall_snap_dirs(struct attr_cache *cache, uint64_t now_ms)
 uint64_t attr_cache_recall(struct attr_cache *cache, uint64_t inode, uint64_t now_ms)
 {
     struct attr_entry *e = attr_entry_find(cache, inode),
-                      *dir = attr_entry_find(cache, rights_key(inode));
+                      *part = attr_entry_find(cache, rights_key(inode));
     if (inode == SNAP_DIRS_KEY)
         return recall_snap_dirs(cache, now_ms);
-    if (dir)
-        dir->rights = 0;
-    if (dir && !e)
+    if (part)
+        part->rights = part->locks_lease = 0;
+    if (part && !e)
         return 0; /* the kernel caches nothing under that lease */
     if (!e)
         return wait_until(cache, cache->dropped_ms, now_ms);
@@ -293,4 +295,28 @@ uint64_t attr_cache_swap_next(struct attr_cache *cache, uint64_t inode, uint64_t
     if (e)
         e->next_listed = next;
     return earlier;
+}
+
+/* ---- locks ---- */
+
+void attr_cache_locks_put(struct attr_cache *cache, uint64_t inode, struct slice all)
+{
+    if (!lock_row_is_sane(all) || lock_row_count(all) > LOCKS_LEASED_MAX)
+        return;
+    struct attr_entry *e = attr_entry_get(cache, inode);
+    bytes_release(&e->locks);
+    bytes_append(&e->locks, all.data, all.size);
+    e->locks_lease = ++cache->leases;
+}
+
+/* The locks of other sessions have owner 0, so that owner would take them for its own. */
+bool attr_cache_lock_is_free(const struct attr_cache *cache, uint64_t inode,
+                             const struct rec_lock *lock, uint64_t now_ms)
+{
+    const struct attr_entry *e = attr_entry_find(cache, inode);
+    struct rec_lock other;
+    if (!e || e->locks_lease <= cache->ended || now_ms >= cache->until_ms)
+        return false;
+    return lock->kind == LOCK_FCNTL && lock_is_sane(lock) &&
+           !lock_row_find(bytes_slice(&e->locks), lock, lock->owner != 0, &other);
 }

@@ -97,6 +97,14 @@ void attr_cache_xattrs_put(struct attr_cache *cache, uint64_t inode, struct slic
  * none. */
 uint64_t attr_cache_swap_next(struct attr_cache *cache, uint64_t inode, uint64_t next);
 
+/* A file's fcntl locks have a lease of their own, which a recall of its locks_key ends. */
+/* Stores a copy of meta_lock_r.all from a reply that has a lease. */
+void attr_cache_locks_put(struct attr_cache *cache, uint64_t inode, struct slice all);
+/* True if surely no lock conflicts with this one. Otherwise only the leader knows, because an
+ * unlock recalls nothing. */
+bool attr_cache_lock_is_free(const struct attr_cache *cache, uint64_t inode,
+                             const struct rec_lock *lock, uint64_t now_ms);
+
 enum name_found { NAME_UNKNOWN, NAME_KNOWN, NAME_ABSENT };
 /* Looks up a directory entry. `*ret_inode` is its inode for NAME_KNOWN. Snapshots come without a
  * recall, so a SNAP_DIR or a name in one is never NAME_ABSENT. */

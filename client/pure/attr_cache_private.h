@@ -24,6 +24,8 @@ struct attr_entry {
     uint64_t cookie; /* where the next prefetch starts; LISTED = the listing is complete */
     uint8_t *xattrs; /* owned; NULL = not known under this lease */
     size_t xattrs_size;
+    uint64_t locks_lease;    /* the number of the lease on a file's locks; 0 = none */
+    struct bytes locks;      /* meta_lock_r.all, under that lease */
     uint64_t snap_dir;       /* its SNAP_DIR, under this lease; 0 = not known */
     uint64_t next_listed;    /* see attr_cache_swap_next */
     uint64_t parent;         /* see attr_cache_parent */

@@ -16,11 +16,12 @@ enum { RELEASE_SIZE = 32 };
 enum {
     /* The last level that has brought something that each mount and tool must know. */
     LEVEL_OF_CLIENTS = 5,
-    LEVEL_COMPARES = 6, /* the scrub compares the replicas with each other */
-    LEVEL_PROGRESS = 6, /* a caller knows the message progress_r */
-    LEVEL_JOB_RATE = 6, /* a repeated job_start sets the rate of the running job */
-    LEVEL_EPOCHS = 6,   /* a new table begins above the losses of all others */
-    LEVEL_POLICIES = 6, /* chunks follow the policy of their file (docs/internals/cold.md) */
+    LEVEL_COMPARES = 6,    /* the scrub compares the replicas with each other */
+    LEVEL_PROGRESS = 6,    /* a caller knows the message progress_r */
+    LEVEL_JOB_RATE = 6,    /* a repeated job_start sets the rate of the running job */
+    LEVEL_EPOCHS = 6,      /* a new table begins above the losses of all others */
+    LEVEL_POLICIES = 6,    /* chunks follow the policy of their file (docs/internals/cold.md) */
+    LEVEL_LOCK_LEASES = 7, /* each leader recalls the leases on a file's locks before a new lock */
 };
 
 /* The client level that turns on all that a cluster's level has brought. */

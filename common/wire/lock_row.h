@@ -7,6 +7,15 @@
 #include "common/wire/codec.h"
 
 enum { LOCK_ROW_MAX = 1024 }; /* locks; each change rewrites the row */
+/* Records in meta_lock_r.all. An office program takes a few locks, and 32 records need 1 KB. */
+enum { LOCKS_LEASED_MAX = 32 };
+
+/* Names the lease on a file's fcntl locks, in the leader's table and in recalls. It is the file's
+ * rights_key, which only directories use otherwise. No forged number makes it an inode's key. */
+static inline uint64_t locks_key(uint64_t inode)
+{
+    return inode | rights_key(0);
+}
 
 /* True for a lock or an unlock that a program can ask for. */
 bool lock_is_sane(const struct rec_lock *lock);

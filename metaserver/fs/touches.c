@@ -1,6 +1,7 @@
 /* Expands touches.tbl, and finds the inodes in the replies to queries. */
 #include "metaserver/fs/touches.h"
 
+#include "common/wire/lock_row.h"
 #include "metaserver/fs/fs.h"
 
 #include "common/base/banned.h"
@@ -62,7 +63,24 @@ static void describe_listing(const struct fs_exchange *x, struct bytes *out)
         describe(out, entry.attr.inode);
 }
 
+static void describe_locks(const struct fs_exchange *x, struct bytes *out)
+{
+    struct msg_meta_lock_find ask;
+    struct msg_meta_lock_r found;
+    if (x->status == 0 && decode_meta_lock_r(x->reply, &found) == 0 && found.has_all &&
+        decode_meta_lock_find(x->request, &ask) == 0)
+        describe(out, locks_key(ask.inode));
+}
+
 /* ---- each row of touches.tbl defines a name ---- */
+
+/* L65: a client takes back a lock that has timed out. That unlock must not overtake the lock, which
+ * may still wait for recalls. A collision only delays a command. */
+static uint64_t order_key_of(const struct msg_meta_lock *m)
+{
+    const uint64_t odd = 0x9e3779b97f4a7c15u;
+    return ((m->caller.session * odd + m->owner) * odd + m->inode) * odd | 1;
+}
 
 struct query_row {
     void (*describe)(const struct fs_exchange *x, struct bytes *out);

@@ -25,11 +25,12 @@ enum { TOUCHED_ENTRIES = 2 };
 
 /* 0 and false stand for none. */
 struct touches {
-    uint64_t inode; /* whose attributes change */
+    uint64_t inode; /* whose attributes change; or the locks_key of one that gets a lock */
     struct touched_entry entries[TOUCHED_ENTRIES];
-    uint32_t listed; /* so many inodes in a list change instead: msg_each_inode yields them */
-    uint64_t made;   /* the number that the client has chosen for a new inode */
-    uint64_t closed; /* the sender says that it does not have this victim open */
+    uint32_t listed;    /* so many inodes in a list change instead: msg_each_inode yields them */
+    uint64_t made;      /* the number that the client has chosen for a new inode */
+    uint64_t closed;    /* the sender says that it does not have this victim open */
+    uint64_t order_key; /* without entries: commands with the same key keep their order */
     /* The sender's caches do not learn of the change from its reply, so its own leases are recalled
      * too. Else a mount would go on saying that a restored name is missing (T6). */
     bool bypasses_caches;

@@ -168,6 +168,7 @@ void delegs_recall_file(struct metaserver *m, uint64_t inode)
 struct expired {
     struct list node; /* m->sessions->expired */
     uint64_t session, until_ms;
+    uint64_t trusts_ms; /* its mount may use its caches until then, which is not after until_ms */
     uint8_t rights;
     uint64_t root;
     char name[SESSION_NAME_SIZE];
@@ -200,6 +201,7 @@ void delegs_expired(struct metaserver *m, const struct session_state *s)
 {
     uint64_t heard_ms = s->keeps && !s->is_abandoned ? s->heard_ms : 0; /* 0: it trusts nothing */
     struct expired *e = wait_for(m, s->id, harmless_at(m, loop_now_ms(), heard_ms));
+    e->trusts_ms = heard_ms != 0 ? heard_ms + HOLDER_SILENT_MS : 0;
     e->rights = s->rights;
     e->root = s->root;
     session_name(s, e->name);
@@ -213,8 +215,18 @@ void delegs_began(struct metaserver *m)
     if (m->allowlist_loss_ms == 0 || loop_now_ms() >= until_ms)
         return;
     deleg_table_add_unknown(m->sessions->deleg_table, HOLDER_FORMER, 0, false);
-    (void)snprintf(wait_for(m, HOLDER_FORMER, until_ms)->name, SESSION_NAME_SIZE,
-                   "a client of the previous leader");
+    struct expired *e = wait_for(m, HOLDER_FORMER, until_ms);
+    e->trusts_ms = m->allowlist_loss_ms + HOLDER_SILENT_MS;
+    (void)snprintf(e->name, SESSION_NAME_SIZE, "a client of the previous leader");
+}
+
+bool delegs_lost_may_cache(const struct metaserver *m, uint64_t inode)
+{
+    LIST_EACH_OF(const struct expired, e, &m->sessions->expired, node)
+        if (loop_now_ms() < e->trusts_ms &&
+            (e->root == 0 || inode_is_snapped(inode) || export_of(e->root) == export_of(inode)))
+            return true;
+    return false;
 }
 
 const char *delegs_find_unfenced(struct metaserver *m, struct fs_scope scope)

@@ -38,6 +38,9 @@ void delegs_began(struct metaserver *m);
 /* Names a lost session whose writes to the scope can be in flight; NULL if there is none. The text
  * is borrowed until the next tick. */
 const char *delegs_find_unfenced(struct metaserver *m, struct fs_scope scope);
+/* True if the mount of a lost session may not know that yet, and may still use a lease on the
+ * inode. The table of leases has forgotten it. */
+bool delegs_lost_may_cache(const struct metaserver *m, uint64_t inode);
 void delegs_tick(struct metaserver *m);
 
 /* Sends the replies and recalls that are due. See sessions_go_on. */

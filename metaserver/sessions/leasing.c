@@ -134,6 +134,8 @@ void leasing_begin(struct metaserver *m, struct leasing_change *c,
         const struct touched_entry *e = &c->touches.entries[i];
         c->change.names[i] = e->name.size > 0 ? leases_name(e->parent, e->name) : 0;
     }
+    if (c->touches.order_key != 0)
+        c->change.names[0] = c->touches.order_key;
     if (leases_queue(m->sessions->leases, &c->change))
         leasing_take_turn(m, c);
 }

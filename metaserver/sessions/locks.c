@@ -5,8 +5,10 @@
 #include <string.h>
 
 #include "common/base/xalloc.h"
+#include "metaserver/fs/touches.h"
 #include "metaserver/sessions/answers.h"
 #include "metaserver/sessions/changes.h"
+#include "metaserver/sessions/delegs.h"
 #include "metaserver/sessions/locks.h"
 #include "metaserver/sessions/state.h"
 
@@ -261,6 +263,17 @@ static int check_free(struct metaserver *m, const struct fs_lock *wanted)
     return other.lock.kind == LOCK_DELEGATED ? -ERR_BUSY : -ERR_LOCKED;
 }
 
+/* L64: no recall reaches an evicted mount, so a new lock waits until its leases have run out. */
+static int check_leases(struct metaserver *m, const struct rpc_request *request,
+                        uint64_t *ret_pinned, struct err_text *why)
+{
+    uint64_t key = fs_touches(request->code, request->body).inode;
+    (void)ret_pinned, (void)why;
+    return key != 0 && delegs_lost_may_cache(m, key) ? -ERR_BUSY : 0;
+}
+
+static const struct change_steps lock_steps = {.check = check_leases};
+
 void locks_on_lock(struct metaserver *m, struct rpc_request *take_request)
 {
     struct msg_meta_lock ask;
@@ -269,7 +282,7 @@ void locks_on_lock(struct metaserver *m, struct rpc_request *take_request)
     if (refusal != 0)
         changes_refuse(m, take_request, refusal, "");
     else
-        changes_on_request(m, take_request);
+        changes_submit(m, take_request, &lock_steps);
 }
 
 static bool is_awaited(const struct metaserver *m, uint64_t inode)
@@ -287,7 +300,7 @@ void locks_on_take(struct metaserver *m, struct rpc_request *take_request)
     if (decode_meta_lock_take(take_request->body, &ask) == 0 && is_awaited(m, ask.inode))
         changes_refuse(m, take_request, -ERR_LOCKED, "");
     else
-        changes_on_request(m, take_request);
+        changes_submit(m, take_request, &lock_steps);
 }
 
 /* ---- sessions and terms ---- */

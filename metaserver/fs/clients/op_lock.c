@@ -62,10 +62,45 @@ bool fs_locks_conflict(const struct fs_lock *wanted, const struct fs_lock *other
            lock_conflicts(&wanted->lock, &other->lock, wanted->session == other->session);
 }
 
+/* Adds a lock to a list with room for LOCKS_LEASED_MAX. When that is full, its last record grows to
+ * conflict with all that this lock conflicts with. */
+static void cover(struct rec_lock *all, uint32_t *count, struct rec_lock lock)
+{
+    struct rec_lock *rest = &all[LOCKS_LEASED_MAX - 1];
+    if (*count < LOCKS_LEASED_MAX)
+        all[(*count)++] = lock;
+    else
+        *rest = (struct rec_lock){.kind = LOCK_FCNTL,
+                                  .type = LOCK_EXCLUSIVE,
+                                  .first = lock.first < rest->first ? lock.first : rest->first,
+                                  .last = lock.last > rest->last ? lock.last : rest->last};
+}
+
+/* Lists the fcntl locks in the file of `wanted`, as its session may see them. */
+static int list_locks(struct fs_view *v, const struct fs_lock *wanted, struct rec_lock *all,
+                      uint32_t *count)
+{
+    struct slice key, value;
+    struct row_key from = key_of_u64(TABLE_LOCKS, wanted->inode);
+    int status = row_seek(v, from, from.size, &key, &value);
+    for (; status == 0; status = row_next(v, from, from.size, &key, &value)) {
+        bool is_own = key_u64(key, 9) == wanted->session;
+        if (!is_own && !session_exists(v, key_u64(key, 9)))
+            continue; /* its locks have ended with it */
+        for (struct rec_lock l; rec_lock_next(&value, &l);) {
+            l.owner = is_own ? l.owner : 0;
+            l.pid = 0;
+            if (l.kind != LOCK_FLOCK)
+                cover(all, count, l);
+        }
+    }
+    return status == -ERR_NO_ENTRY ? 0 : status;
+}
+
 int query_meta_lock_find(struct query *q, const struct msg_meta_lock_find *m)
 {
     struct fs_lock other, wanted = FS_LOCK_OF(m);
-
+    struct rec_lock all[LOCKS_LEASED_MAX];
     int status = lock_is_sane(&wanted.lock) ? fs_find_lock(q->view, &wanted, &other) : -ERR_INVALID;
     if (status && status != -ERR_NO_ENTRY)
         return status;
@@ -73,9 +108,15 @@ int query_meta_lock_find(struct query *q, const struct msg_meta_lock_find *m)
         return -ERR_BUSY;
     if (status == 0 && other.session != wanted.session)
         other.lock.owner = other.lock.pid = 0;
-    encode_meta_lock_r(
-        q->out, &(struct msg_meta_lock_r){.locks = {.count = status == 0, .items = &other.lock}});
-    return 0;
+    struct msg_meta_lock_r reply = {.locks = {.count = status == 0, .items = &other.lock},
+                                    .all.items = all};
+    /* L64: below that level, the next leader may be one that grants locks without a recall. */
+    reply.has_all =
+        m->wants_lease && m->type != LOCK_NONE && q->fs->state.level >= LEVEL_LOCK_LEASES;
+    status = reply.has_all ? list_locks(q->view, &wanted, all, &reply.all.count) : 0;
+    if (status == 0)
+        encode_meta_lock_r(q->out, &reply);
+    return status;
 }
 
 /* ---- changes ---- */

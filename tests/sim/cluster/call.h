@@ -37,7 +37,8 @@
     X(keep)      /* handle; gives other: its number in the ledger */                            \
     X(inherit)   /* other: such a number; gives the successor's handle */                       \
     X(hand_over) /* returns when the process executes its successor */                          \
-    X(lock)      /* handle, flags: a lock_type, tag: the owner */
+    X(lock)      /* handle, offset, size (0 = all), flags: a lock_type, tag: the owner */       \
+    X(find_lock) /* the same; gives other: the type of a lock in the way */
 
 enum call_kind {
 #define X(name) CALL_##name,

@@ -1,9 +1,12 @@
 /* Drills on what a mount answers without a request, as a gateway for desktops needs it. */
 #include "config.h"
 
+#include <inttypes.h>
 #include <stdio.h>
 
 #include "tests/sim/cluster/drill.h"
+#include "tests/sim/cluster/watch.h"
+#include "tests/world/net.h"
 
 /* ---- L51, L63: a listing outlives the mount's own changes ---- */
 
@@ -82,7 +85,188 @@ static void listing_outlives_own_changes(void)
     }
 }
 
+/* ---- L64: a cached answer to F_GETLK misses no lock ---- */
+
+enum { READER, SECOND_READER, LOCKER, MOUNTS, ASKER = 1, OWNER = 2, AT = 100 };
+
+static struct handle handles[MOUNTS];
+
+static struct call find(unsigned mount, uint32_t owner, uint64_t offset)
+{
+    struct call *call = CALL(find_lock, .handle = handles[mount], .flags = LOCK_EXCLUSIVE,
+                             .tag = owner, .offset = offset, .size = 1);
+    EXPECT(mount_call(site.clients[mount], call) == 0);
+    return *call;
+}
+
+static bool sees_lock(unsigned mount)
+{
+    return find(mount, ASKER, AT).other != LOCK_NONE;
+}
+
+static bool knows_it_is_free(unsigned mount, uint32_t owner, uint64_t offset)
+{
+    struct call found = find(mount, owner, offset);
+    return found.was_local && found.other == LOCK_NONE;
+}
+
+static void lock_at(unsigned mount, enum lock_type type, uint64_t offset)
+{
+    EXPECT(mount_call(site.clients[mount], CALL(lock, .handle = handles[mount], .flags = type,
+                                                .tag = OWNER, .offset = offset, .size = 1)) == 0);
+}
+
+static void await_leases(void)
+{
+    AWAIT(knows_it_is_free(READER, ASKER, AT) && knows_it_is_free(SECOND_READER, ASKER, AT));
+}
+
+static void open_on(unsigned mount, uint64_t inode, uint32_t flags)
+{
+    struct call *open = CALL(open, .inode = inode, .flags = flags);
+    EXPECT(mount_call(site.clients[mount], open) == 0);
+    handles[mount] = open->handle;
+}
+
+/* All open the file for reading, so no delegation keeps a lock waiting. */
+static uint64_t share_a_file(void)
+{
+    uint64_t inode = sample_put("d/drawing", BLOCK_SIZE).inode;
+    for (unsigned mount = 0; mount < MOUNTS; mount++) {
+        AWAIT(mount_is_up(site.clients[mount]));
+        open_on(mount, inode, OPEN_READ);
+    }
+    await_leases();
+    return inode;
+}
+
+static void lock_leases_are_recalled(void)
+{
+    uint64_t inode = share_a_file();
+    sample_close(handles[READER]);
+    open_on(READER, inode, OPEN_READ);
+    EXPECT(knows_it_is_free(READER, ASKER, AT));
+    for (unsigned mount = 0; mount < MOUNTS; mount++) {
+        lock_at(mount, LOCK_SHARED, AT);
+        EXPECT(sees_lock(READER) && sees_lock(SECOND_READER));
+        AWAIT(knows_it_is_free(READER, ASKER, AT + 1)); /* a lock elsewhere costs no request */
+        AWAIT(knows_it_is_free(mount, OWNER, AT));      /* nor does one's own */
+        EXPECT(sees_lock(READER));
+        EXPECT((find(READER, OWNER, AT).other == LOCK_NONE) == (mount == READER));
+        lock_at(mount, LOCK_NONE, AT);
+        EXPECT(!sees_lock(READER) && !sees_lock(SECOND_READER));
+        await_leases();
+    }
+}
+
+/* The first lock after the take is one that the leader never sees. */
+static void lock_leases_and_delegations(void)
+{
+    enum { TAKE_AFTER = 8 };
+    uint8_t byte = 0;
+    open_on(LOCKER, share_a_file(), OPEN_READ | OPEN_WRITE);
+    EXPECT(mount_call(site.clients[LOCKER],
+                      CALL(write, .handle = handles[LOCKER], .size = 1, .data = &byte)) == 0);
+    world_sleep_us(5 * SECOND);
+    for (unsigned i = 0; i < TAKE_AFTER; i++)
+        lock_at(LOCKER, i % 2 ? LOCK_NONE : LOCK_EXCLUSIVE, AT);
+    await_leases();
+    lock_at(LOCKER, LOCK_EXCLUSIVE, AT);
+    EXPECT(sees_lock(READER) && sees_lock(LOCKER));
+}
+
+static void each_path_of_reader(void (*change)(const struct host *, const struct host *))
+{
+    for (unsigned i = 0; i < site.server_count; i++) {
+        change(site.clients[READER]->host, site.servers[i]->host);
+        change(site.servers[i]->host, site.clients[READER]->host);
+    }
+}
+
+static void reconnect_reader(void *arg)
+{
+    (void)arg;
+    world_sleep_us(SECOND);
+    each_path_of_reader(net_repair);
+}
+
+static void change_leader(void)
+{
+    make_leader(site.servers[watch.leader == site.servers[0]]);
+}
+
+static void evict_reader(void)
+{
+    insist(GOOD, "client evict %" PRIu64 " --yes", mount_on_eviction(site.clients[READER]));
+}
+
+/* The reader hears no recall, and nothing of what `meanwhile` does. */
+static void lock_behind_its_back(void (*meanwhile)(void))
+{
+    (void)share_a_file();
+    world_sleep_us(10 * SECOND); /* a new metaserver waits for sessions that it may not know */
+    await_leases();
+    site.clients[READER]->silences++;
+    each_path_of_reader(net_cut);
+    if (meanwhile)
+        meanwhile();
+    lock_at(LOCKER, LOCK_SHARED, AT);
+    world_spawn(reconnect_reader, NULL);
+    EXPECT(sees_lock(READER) && sees_lock(SECOND_READER));
+}
+
+static void lock_leases_of_a_silent_mount(void)
+{
+    lock_behind_its_back(NULL);
+}
+
+static void lock_leases_of_the_last_leader(void)
+{
+    lock_behind_its_back(change_leader);
+}
+
+static void lock_leases_of_an_evicted_mount(void)
+{
+    lock_behind_its_back(evict_reader);
+}
+
+static void evict_and_change_leader(void)
+{
+    evict_reader();
+    change_leader();
+}
+
+static void lock_leases_evicted_before_an_election(void)
+{
+    lock_behind_its_back(evict_and_change_leader);
+}
+
+/* It is asked before it has heard anything, and it keeps its session. */
+static void lock_leases_of_a_sleeping_mount(void)
+{
+    struct daemon *d = &site.clients[READER]->daemons[MOUNT];
+    (void)share_a_file();
+    uint64_t begun_us = world_now_us();
+    each_path_of_reader(net_cut);
+    d->pauses++;
+    daemon_settle(d);
+    lock_at(LOCKER, LOCK_SHARED, AT);
+    d->pauses--;
+    daemon_settle(d);
+    world_spawn(reconnect_reader, NULL);
+    EXPECT(sees_lock(READER) && !mount_has_lost_since(site.clients[READER], begun_us));
+}
+
+#define LOCK_DRILL(name) DRILL(name, 3, 1, 2, .metaservers = 3, .clients = MOUNTS)
+
 const struct drill cache_drills[] = {
     DRILL(listing_outlives_own_changes, 3, 1, 2, .clients = 2),
+    LOCK_DRILL(lock_leases_are_recalled),
+    LOCK_DRILL(lock_leases_and_delegations),
+    LOCK_DRILL(lock_leases_of_a_silent_mount),
+    LOCK_DRILL(lock_leases_of_the_last_leader),
+    LOCK_DRILL(lock_leases_of_an_evicted_mount),
+    LOCK_DRILL(lock_leases_evicted_before_an_election),
+    LOCK_DRILL(lock_leases_of_a_sleeping_mount),
     {NULL, NULL, {0}},
 };

@@ -98,6 +98,12 @@ static void on_cloned(void *arg, int status, uint64_t size)
     on_done(arg, status);
 }
 
+static void on_lock_found(void *arg, int status, const struct client_lock *lock)
+{
+    ((struct call *)arg)->other = lock->type;
+    on_done(arg, status);
+}
+
 /* ---- succession, as in fuse/succession.c ---- */
 
 static void hand_over(void *call)
@@ -169,8 +175,11 @@ static void forge(struct call *call, const struct client_file *file)
 static void start_on_file(struct call *call, const struct client_caller *who)
 {
     struct client_handle *h = call->handle.of_client;
-    struct client_lock lock = {
-        .kind = LOCK_FCNTL, .type = call->flags, .owner = call->tag, .last = LOCK_END};
+    struct client_lock lock = {.kind = LOCK_FCNTL,
+                               .type = call->flags,
+                               .owner = call->tag,
+                               .first = call->offset,
+                               .last = call->size ? call->offset + call->size - 1 : LOCK_END};
     call->was_committed = !h->file->dirty && client->queue.added == client->queue.answered;
     switch (call->kind) {
     case CALL_read:
@@ -193,6 +202,8 @@ static void start_on_file(struct call *call, const struct client_caller *who)
         return (call->flags ? client_fdatasync : client_fsync)(h, on_done, call);
     case CALL_lock:
         return client_lock(h, &lock, false, on_done, call);
+    case CALL_find_lock:
+        return client_lock_find(h, &lock, on_lock_found, call);
     case CALL_forge:
         return forge(call, h->file);
     case CALL_keep:

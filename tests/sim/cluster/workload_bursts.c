@@ -1,5 +1,6 @@
 /* bursts: programs change the lock of an open file many times, as SQLite does. Mostly one mount is
- * busy, so it takes the lock delegation, and the others recall that (L12, L49). */
+ * busy, so it takes the lock delegation, and the others recall that (L12, L49). Others
+ * only ask for locks, as Samba does, and so hold leases on them (L64). */
 #include "config.h"
 
 #include "common/base/xalloc.h"
@@ -12,6 +13,7 @@ enum { THREADS = 3, LOCKS_MAX = 40 };
 struct grant {
     bool is_taken; /* by a thread */
     enum lock_type type;
+    uint64_t since_us;
     struct step step;
 };
 
@@ -40,10 +42,24 @@ static bool lock_once(const struct grant *all, struct grant *own, struct call *l
         return lock->status == -ERR_LOCKED;
     }
     own->type = lock->flags;
+    own->since_us = world_now_us();
     judge(all, own);
     bool goes_on = workload_nap(world_below(world_one_in(20) ? 10 * SECOND : 100 * MS));
     lock->flags = own->type = LOCK_NONE;
     return step_call(&own->step, lock) && goes_on;
+}
+
+/* A lock that was granted before the question must be found. Returns whether it has an answer. */
+static bool ask_once(const struct grant *all, struct grant *own, struct call *find)
+{
+    uint64_t begun_us = world_now_us();
+    if (!step_call(&own->step, find))
+        return false;
+    for (const struct grant *g = all; g < all + THREADS; g++)
+        if (find->other == LOCK_NONE && g->type != LOCK_NONE && g->since_us < begun_us)
+            excuse(has_lost(g) ? EXCUSE_lock_lost : NO_DOUBT, "%s does not see the lock of %s",
+                   own->step.client->host->name, g->step.client->host->name);
+    return true;
 }
 
 static void step_bursts(struct shelf *shelf)
@@ -65,6 +81,11 @@ static void step_bursts(struct shelf *shelf)
         for (uint64_t n = is_busy ? world_between(1, LOCKS_MAX) : 1;
              n > 0 && lock_once(shelf->state, own, lock); n--)
             (void)workload_nap(world_below(100 * MS));
+        struct call *find =
+            CALL(find_lock, .handle = open->handle, .flags = LOCK_EXCLUSIVE, .tag = lock->tag);
+        for (uint64_t n = world_one_in(4) ? world_between(1, LOCKS_MAX) : 0;
+             n > 0 && ask_once(shelf->state, own, find); n--)
+            (void)workload_nap(world_below(200 * MS));
         step_release(&own->step, open->handle);
     }
     own->is_taken = false;

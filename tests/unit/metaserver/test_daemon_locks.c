@@ -183,14 +183,44 @@ static void stuck_judge(void)
     CU_ASSERT_EQUAL(session_alive(&two, false, NULL, 0, NULL), -ERR_NO_SESSION);
 }
 
-#define TESTS(T)     \
-    T(in_order)      \
-    T(taken_back)    \
-    T(circle)        \
-    T(new_leader)    \
-    T(silent_holder) \
-    T(stuck_judge)   \
-    T(own_no_more)   \
+/* L65: a lock waits for a silent mount's leases. The unlock that takes it back must wait, too. */
+static void unlock_keeps_its_place(void)
+{
+    struct client_session silent = {.keeps = 1};
+    struct answer answers[2] = {0};
+    struct bytes body = {0};
+    session_begin(&one);
+    session_begin(&two);
+    session_begin(&silent);
+    CU_ASSERT_EQUAL(file_create(&one, "overtaken", &file), 0);
+    daemons_change_leader();
+    for (unsigned i = 0; i < 2; i++) {
+        struct wire_caller caller = caller_of(&one, true);
+        caller.lowest_unanswered -= i;
+        ENCODE(meta_lock, &body, .caller = caller, .inode = file, .owner = 1, .kind = LOCK_FCNTL,
+               .type = i == 0 ? LOCK_EXCLUSIVE : LOCK_NONE);
+        ask_async(MSG_meta_lock, &body, &answers[i]);
+    }
+    CU_ASSERT_FALSE(is_done_within(&answers[0], SOON_MS));
+    for (unsigned i = 0; i < 2; i++) {
+        wait_answer(&answers[i]);
+        CU_ASSERT_EQUAL(end_of(&answers[i]), 0);
+    }
+    CU_ASSERT_EQUAL(session_alive(&one, true, NULL, 0, NULL), 0);
+    CU_ASSERT_EQUAL(lock(&two, 1, LOCK_EXCLUSIVE, 0, 0), 0);
+    ENCODE(session_close, &body, .session = silent.id);
+    (void)ask(MSG_session_close, &body);
+}
+
+#define TESTS(T)              \
+    T(in_order)               \
+    T(taken_back)             \
+    T(circle)                 \
+    T(new_leader)             \
+    T(silent_holder)          \
+    T(stuck_judge)            \
+    T(unlock_keeps_its_place) \
+    T(own_no_more)            \
     T(listed_all_the_same)
 
 /* L24: a mount that has not given back all files to a new leader says already what is not its own

@@ -1,5 +1,6 @@
 /* L12: locks of files. A model that knows the owner of each byte agrees with the rows. */
 #include "common/base/prng.h"
+#include "common/wire/lock_row.h"
 #include "metaserver/fs/state.h"
 #include "tests/unit/metaserver/fs/fixture.h"
 
@@ -225,7 +226,44 @@ static void delegation(void)
     end();
 }
 
+static struct msg_meta_lock_r ask_for_all(uint8_t wants_lease, enum lock_type type)
+{
+    struct msg_meta_lock_r reply = {0};
+    m.session = sessions[0];
+    CU_ASSERT_EQUAL(ASK(&m, meta_lock_find, caller_of(&m, 0, 0), file, 1, LOCK_FCNTL, (uint8_t)type,
+                        .wants_lease = wants_lease),
+                    0);
+    CU_ASSERT_EQUAL(decode_meta_lock_r(bytes_slice(&m.out), &reply), 0);
+    return reply;
+}
+
+/* L64: the list for a lease covers any number of locks, and names only the session's own owners. An
+ * older mount gets none, and nobody does while an older metaserver could become the leader. */
+static void listed_for_a_lease(void)
+{
+    enum { OWN = SESSIONS, OTHERS = SESSIONS + 1, END = 4 * LOCKS_LEASED_MAX };
+    struct rec_lock found;
+    begin();
+    CU_ASSERT_EQUAL(lock(OWN, LOCK_EXCLUSIVE, 0, 0), 0);
+    for (uint64_t at = END; at > 0; at -= 2)
+        CU_ASSERT_EQUAL(lock(OTHERS, LOCK_EXCLUSIVE, at, at), 0);
+    struct msg_meta_lock_r reply = ask_for_all(1, LOCK_SHARED);
+    CU_ASSERT_TRUE(reply.has_all && reply.all.count == LOCKS_LEASED_MAX);
+    for (uint64_t at = 0; at <= END + 2; at += 2) {
+        struct fs_lock wanted = lock_of(OWN, LOCK_SHARED, at, at);
+        CU_ASSERT_EQUAL(lock_row_find(reply.all.raw, &wanted.lock, true, &found),
+                        at > 0 && at <= END);
+    }
+    CU_ASSERT_FALSE(ask_for_all(0, LOCK_SHARED).has_all || ask_for_all(1, LOCK_NONE).has_all);
+    uint16_t level = m.fs->state.level;
+    m.fs->state.level = LEVEL_LOCK_LEASES - 1;
+    CU_ASSERT_FALSE(ask_for_all(1, LOCK_SHARED).has_all);
+    m.fs->state.level = level;
+    end();
+}
+
 #define TESTS(T)               \
+    T(listed_for_a_lease)      \
     T(ranges_follow_the_model) \
     T(kinds_are_apart)         \
     T(end_with_the_session)    \
