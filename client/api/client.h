@@ -461,6 +461,7 @@ void client_unlock(struct client_handle *h, enum lock_kind kind, uint64_t owner,
 struct client_lost_lock {
     const struct client_handle *handle; /* through which it was taken */
     enum lock_kind kind;
+    uint64_t owner;
     uint32_t pid;      /* of the last client_lock */
     uint64_t taken_ms; /* when that began, by CLOCK_BOOTTIME */
 };

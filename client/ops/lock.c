@@ -39,7 +39,8 @@ struct lock_call {
     struct list node;        /* c->lock_calls */
     struct client_handle *h; /* a reference */
     struct client_lock lock;
-    uint64_t began_ms; /* by client_lease_ms */
+    uint64_t began_ms;    /* by client_lease_ms */
+    uint64_t lock_losses; /* of the client, then */
     bool waits, is_interrupted;
     bool is_behind;           /* something is being unlocked in this file */
     struct meta_op *question; /* the leader will say when it is free */
@@ -191,6 +192,20 @@ static bool builds_on_lost(const struct lock_call *call)
            (l->handle == call->h || !byte_set_is_within(&l->bytes, range_of(&call->lock)));
 }
 
+/* L39: true if another owner may have lost a lock in the file while the call was under way. The
+ * caller may be a holder of that lock. */
+static bool has_met_loss(const struct lock_call *call)
+{
+    const struct client_file *f = call->h->file;
+    if (call->lock_losses == f->c->lock_losses || find_locker(f, call->lock.kind, call->lock.owner))
+        return false;
+    LIST_EACH_OF(const struct locker, l, &f->lockers, node) {
+        if (is_lost(l))
+            return true;
+    }
+    return false;
+}
+
 unsigned client_lost_locks(const struct client *c, uint64_t inode,
                            struct client_lost_lock **ret_locks)
 {
@@ -201,7 +216,8 @@ unsigned client_lost_locks(const struct client *c, uint64_t inode,
         if (inode != 0 && l->handle->file->inode != inode)
             continue;
         *ret_locks = xrealloc(*ret_locks, (count + 1) * sizeof **ret_locks);
-        (*ret_locks)[count++] = (struct client_lost_lock){l->handle, l->kind, l->pid, l->taken_ms};
+        (*ret_locks)[count++] =
+            (struct client_lost_lock){l->handle, l->kind, l->owner, l->pid, l->taken_ms};
     }
     return count;
 }
@@ -445,6 +461,9 @@ static void on_taken(void *arg, const struct lock_verdict *verdict)
     if (status == 0 && call->lock.type != LOCK_NONE && (has_ended || builds_on_lost(call))) {
         status = -ERR_IO;
         is_final = false;
+    } else if (status == 0 && call->lock.type != LOCK_NONE && has_met_loss(call)) {
+        status = call->is_interrupted ? -ERR_INTERRUPTED : -ERR_ASK_AGAIN;
+        is_final = false;
     }
     if (status == 0)
         note(call, verdict->index);
@@ -497,6 +516,7 @@ static void begin(struct lock_call as)
     struct lock_call *call = xmalloc(sizeof *call);
     *call = as;
     call->began_ms = client_lease_ms();
+    call->lock_losses = c->lock_losses;
     loop_timer_init(&call->pause, c->loop, on_pause, call);
     list_append(&c->lock_calls, &call->node);
     file_handle_hold(call->h);

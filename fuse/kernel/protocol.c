@@ -182,3 +182,20 @@ uint32_t protocol_lock_process(const uint8_t *request, size_t size)
            field(request, size, FUSE_SETLKW, sizeof(struct fuse_lk_in),
                  offsetof(struct fuse_lk_in, lk.pid));
 }
+
+bool protocol_takes_lock(const uint8_t *request, size_t size, uint64_t *ret_owner,
+                         bool *ret_is_flock)
+{
+    struct fuse_lk_in lock;
+    const uint8_t *in = arguments(request, size, FUSE_SETLK, sizeof lock);
+    if (!in)
+        in = arguments(request, size, FUSE_SETLKW, sizeof lock);
+    if (!in)
+        return false;
+    memcpy(&lock, in, sizeof lock);
+    if (lock.lk.type == F_UNLCK)
+        return false;
+    *ret_owner = lock.owner;
+    *ret_is_flock = (lock.lk_flags & FUSE_LK_FLOCK) != 0;
+    return true;
+}

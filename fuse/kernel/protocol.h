@@ -51,6 +51,9 @@ bool protocol_is_write_back(const uint8_t *request, size_t size);
 uint32_t protocol_ioctl(const uint8_t *request, size_t size);
 /* The process in a SETLK or SETLKW, which libfuse does not pass on for flock; else 0. */
 uint32_t protocol_lock_process(const uint8_t *request, size_t size);
+/* True for a SETLK or SETLKW that is no unlock. */
+bool protocol_takes_lock(const uint8_t *request, size_t size, uint64_t *ret_owner,
+                         bool *ret_is_flock);
 
 /* Another descriptor of the same connection as the device `fd`, or -errno. It does not block. Its
  * close fails only the requests that were read from it; the last close ends the connection. */

@@ -177,7 +177,7 @@ static bool holds(const struct process *line, unsigned count, const struct holde
             return false;
         if (has_inherited(line + i, count - i, locker ? locker : opener, lock, device))
             return true;
-        if (!is_passed_on)
+        if (!is_passed_on && !lock->counts_children)
             return false;
     }
     return false;

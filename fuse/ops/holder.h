@@ -5,6 +5,8 @@
  *     anew, unless kcmp(2) shows that it shares none of these with the process that took the lock;
  *   - for flock also the process that opened the descriptor, as a shell does for flock(1), and
  *     all that a holder has started since the open.
+ * For a new lock in the same file, all that a holder has started since the open count with fcntl,
+ * too: a program may test its lock from a child, as CTDB does.
  * A process counts as the one of an earlier moment only if it was started by then, because the
  * kernel reuses numbers.
  *
@@ -25,6 +27,7 @@ struct holder_thread {
 struct holder_lock {
     uint64_t inode;
     bool is_flock;
+    bool counts_children; /* the question is about a new lock in its file */
     struct holder_thread locker, opener;
     struct holder_thread *openers; /* of all descriptors of the file, also of this one */
     unsigned opener_count;

@@ -93,6 +93,7 @@ static void kept_destroy(struct kept *k)
 enum harm {
     HARM_NONE,
     HARM_READ,   /* it matters only to the holder of a lock in this file */
+    HARM_LOCK,   /* the same, and to the processes that such a holder has started */
     HARM_CHANGE, /* it matters to the holder of any lock */
 };
 
@@ -108,6 +109,9 @@ static enum harm harm_of(const uint8_t *request, size_t size)
         return protocol_open_flags(request, size) & O_TRUNC ? HARM_CHANGE : HARM_NONE;
     case FUSE_WRITE:
         return protocol_is_write_back(request, size) ? HARM_NONE : HARM_CHANGE;
+    case FUSE_SETLK:
+    case FUSE_SETLKW:
+        return HARM_LOCK;
     case FUSE_IOCTL:
         return protocol_ioctl(request, size) == TRASH_IOCTL ? HARM_CHANGE : HARM_NONE;
     case FUSE_CREATE:
@@ -130,6 +134,20 @@ static enum harm harm_of(const uint8_t *request, size_t size)
     }
 }
 
+/* Every process may unlock. The client judges the owner of a lost lock, who may take it again. */
+static bool is_for_client(const uint8_t *request, size_t size, const struct client_lost_lock *lost,
+                          unsigned count)
+{
+    uint64_t owner;
+    bool is_flock;
+    if (!protocol_takes_lock(request, size, &owner, &is_flock))
+        return true;
+    for (unsigned i = 0; i < count; i++)
+        if (lost[i].owner == owner && (lost[i].kind == LOCK_FLOCK) == is_flock)
+            return true;
+    return false;
+}
+
 /* Returns the number of lost locks that matter to the request. `ret_locks` gets an array that the
  * caller frees. */
 static unsigned locks_against(const struct lock_filter *f, const uint8_t *request, size_t size,
@@ -139,8 +157,9 @@ static unsigned locks_against(const struct lock_filter *f, const uint8_t *reques
     *ret_locks = NULL;
     if (harm == HARM_NONE)
         return 0;
-    return client_lost_locks(f->m->client, harm == HARM_READ ? header_of(request).nodeid : 0,
-                             ret_locks);
+    unsigned count = client_lost_locks(
+        f->m->client, harm == HARM_CHANGE ? 0 : header_of(request).nodeid, ret_locks);
+    return harm == HARM_LOCK && is_for_client(request, size, *ret_locks, count) ? 0 : count;
 }
 
 /* ---- the worker ---- */
@@ -152,7 +171,7 @@ static void inquire(struct work *work)
     struct cleared now = {q->thread, holder_started_ms(q->thread), q->losses};
     q->holds = false;
     if (known->thread == now.thread && known->started_ms == now.started_ms &&
-        known->losses == now.losses)
+        known->losses == now.losses && !q->locks->counts_children)
         return;
     q->holds = holder_holds(q->thread, q->locks, q->lock_count, q->device);
     if (!q->holds && q->is_all)
@@ -224,15 +243,18 @@ static void ask(struct lock_filter *f, struct kept *k, const struct client_lost_
                 unsigned count)
 {
     struct inquiry *q = &f->inquiry;
+    enum harm harm = harm_of(k->request, k->size);
     q->work = (struct work){.run = inquire, .done = on_inquired};
     q->thread = (pid_t)header_of(k->request).pid;
     q->locks = xcalloc(count, sizeof *q->locks);
     q->lock_count = count;
-    for (unsigned i = 0; i < count; i++)
+    for (unsigned i = 0; i < count; i++) {
         q->locks[i] = describe(&lost[i], i > 0 ? &q->locks[i - 1] : NULL);
+        q->locks[i].counts_children = harm == HARM_LOCK;
+    }
     memcpy(q->device, f->m->device, sizeof q->device);
     q->losses = client_lock_losses(f->m->client);
-    q->is_all = harm_of(k->request, k->size) == HARM_CHANGE;
+    q->is_all = harm == HARM_CHANGE;
     if (!f->pool)
         f->pool = work_pool_create(f->m->loop, 1, 2); /* one may be ending */
     CHECK(work_submit(f->pool, &q->work) == 0);

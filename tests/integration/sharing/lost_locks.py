@@ -290,6 +290,21 @@ def reads_its_journal(top):
     yield said(os.preadv, reader, [mmap.mmap(-1, 4096)], 4096)
 
 
+def tests_from_a_child(top):
+    """As CTDB's helper does. The child's first lock waits while the mount stands still."""
+    def child():
+        os.close(held)
+        fd = opened(f"{top}/tested")
+        yield "ready"
+        while True:
+            yield said(fcntl.lockf, fd, fcntl.LOCK_EX, 1, 1)
+
+    fcntl.lockf(held := opened(f"{top}/tested"), fcntl.LOCK_EX, 1)
+    tester = Program(child)
+    yield tester.value()
+    yield tester.step(), said(fcntl.lockf, held, fcntl.LOCK_UN), tester.step()
+
+
 def contents(top):
     with open(f"{top}/file", "rb") as file:
         return sorted(os.listdir(top)), file.read(), os.listxattr(file.fileno()), os.fstat(file.fileno()).st_mode
@@ -311,6 +326,13 @@ def each_way(top):
 
     def unlock(fd, start, length):
         return said(lock_range, fd, fcntl.F_UNLCK, start, length)
+
+    def locks_anew(fd, name, *before):
+        """A child that has only a descriptor of its own."""
+        def child():
+            os.close(fd)
+            return " ".join([call() for call in before] + [said(lock_range, opened(f"{top}/{name}"), fcntl.F_WRLCK, 0, 1)])
+        return in_child(child)
 
     def maps(_):
         file = opened(f"{top}/mapped")
@@ -366,6 +388,10 @@ def each_way(top):
         ("a part is unlocked", ranged, lambda fd: (unlock(fd, 12, 2), change(), unlock(fd, 10, 10), change()), ("ok", "EIO", "EIO", "ok")),
         ("locked again", ranged, lambda fd: (said(ranged, fd), change(), said(ranged, opened(f"{top}/locked again")), change()), ("EIO", "EIO", "ok", "ok")),
         ("more is locked", ranged, lambda fd: (said(lock_range, opened(f"{top}/more is locked"), fcntl.F_WRLCK, 0, 1), change()), ("EIO", "EIO")),
+        ("a child locks the file", ranged, lambda fd: locks_anew(fd, "a child locks the file", change), "ok EIO"),
+        ("a child locks another file", ranged, lambda fd: locks_anew(fd, "not locked"), "ok"),
+        ("a second flock", flock, lambda fd: said(flock, opened(f"{top}/a second flock")), "EIO"),
+        ("closed and locked again", flock, lambda fd: (os.close(fd), said(flock, opened(f"{top}/closed and locked again")))[1], "ok"),
         ("closed", flock, lambda fd: (os.close(fd), change())[1], "ok"),
         ("unlocked before", lambda fd: (ranged(fd), unlock(fd, 10, 10)), lambda fd: change(), "ok"),
         ("a command of a process with a fcntl lock", ranged, lambda fd: touch(), "ok"),
@@ -378,7 +404,7 @@ def each_way(top):
     yield "a background job", Program(background_job, "a background job"), "EIO"
     yield "a thread that has ended opened the locked file", Program(
         way, "no lock", lambda fd: in_thread(opened, f"{top}/another thread"), lambda fd: change()), "ok"
-    yield "the locked file is open", Program(way, "another thread", lambda fd: 0, lambda fd: (change(), said(os.pread, fd, 1, 0))), ("ok", "ok")
+    yield "the locked file is open", Program(way, "another thread", lambda fd: 0, lambda fd: (change(), said(os.pread, fd, 1, 0), said(ranged, fd))), ("ok",) * 3
 
 
 def holders(here, there, pid):
@@ -402,10 +428,13 @@ def holders(here, there, pid):
         file.write(bytes(8192))
     reader = Program(reads_its_journal, here)
     expect("the reader's start", reader.value(), "ready")
+    tester = Program(tests_from_a_child, here)
+    expect("the tester's start", tester.value(), "ready")
     with standing_still(pid):
-        for program in programs + [reader]:
+        for program in programs + [reader, tester]:
             program.go_on()
         fcntl.lockf(opened(f"{there}/{names[0][0]}/lock"), fcntl.LOCK_EX)
+    expect("a child's lock that waited, the unlock, and its next lock", tester.value(), ("EIO", "EIO", "ok"))
     expect("a read that waited", reader.value(), "ENOLCK")
     for (name, _, locks), program in zip(names, programs):
         expect(f"{name}: a call that waited", program.value(), "EIO" if locks else "ok")
@@ -416,7 +445,7 @@ def holders(here, there, pid):
         expect(f"{name}: it has taken effect", said(contents, f"{there}/{name}") != "ok" or contents(f"{there}/{name}") != untouched, True)
     for name, program, wanted in ways:
         expect(name, program.step(), wanted)
-    for program in programs + [reader] + [program for _, program, _ in ways]:
+    for program in programs + [reader, tester] + [program for _, program, _ in ways]:
         program.end()
 
 

@@ -229,7 +229,23 @@ static void ends_while_somebody_waits(void)
     CU_ASSERT_EQUAL(status, -ERR_CANCELLED);
 }
 
+/* L39: a lock of another owner is under way while a lock in its file is lost. It is taken back, so
+ * that the mount can judge its caller. */
+static void under_way_at_a_loss(void)
+{
+    struct client_handle *h = open_file("f");
+    struct client_lock other = {.kind = LOCK_FCNTL, .type = LOCK_SHARED, .owner = 8};
+    CU_ASSERT_EQUAL(take_bytes(h, LOCK_SHARED, 10, 19), 0);
+    fake_meta_expire(fx.meta);
+    client_lock(h, &other, false, fx_on_done, &fx);
+    CU_ASSERT_EQUAL(fx_wait(), -ERR_ASK_AGAIN);
+    client_lock(h, &other, false, fx_on_done, &fx);
+    CU_ASSERT_TRUE(fx_wait() == 0 && fx.meta->unlocks == 1);
+    client_release(h);
+}
+
 #define TESTS(T)                    \
+    T(under_way_at_a_loss)          \
     T(waits_until_it_is_free)       \
     T(interrupted)                  \
     T(closing_unlocks)              \
