@@ -1,5 +1,5 @@
 #!/bin/bash
-# docs/guide/gateways.md with the sample files. A tree goes in and out by SMB, NFS and S3. In the middle of each way the leader and a
+# A single gateway with the sample files. A tree goes in and out by SMB, NFS and S3. In the middle of each way the leader and a
 # chunkserver are killed. The gateways see the changes and the locks of another mount, and serve nothing without their own.
 # A forged handle of NFS reaches all of the gateway's export, and nothing outside.
 # Debian's rclone serves no S3: RCLONE names one from 1.65 on, or else micromamba installs one.
@@ -23,6 +23,7 @@ check "pc mounts the whole cluster" add_client n1 pc
 
 check "the gateways are set up" on gw sh -ex << 'E'
 useradd -u 1500 ann
+sed -i '/ cairn /s/_netdev/&,dirsync/' /etc/fstab
 install -d -o ann -g ann /mnt/cairn/shared
 cp /usr/share/cairn/smb.conf /etc/samba/smb.conf
 printf 'secret\nsecret\n' | smbpasswd -s -a ann
