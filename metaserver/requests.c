@@ -1,5 +1,6 @@
 /* The way of each request into a metaserver: finds its row in requests.tbl, checks the sender's
  * rights and limits, and calls its handler. */
+#include <string.h>
 #include <sys/stat.h>
 
 #include "metaserver/background/dead_chunks.h"
@@ -85,6 +86,17 @@ static void on_config_set(struct metaserver *m, struct rpc_request *take_request
         rpc_reply_error(take_request, status, why.text, NULL);
     else
         changes_on_request(m, take_request);
+}
+
+/* A client must not speak for another gateway, so the leader names the key itself. The field is the
+ * first one, and the request owns its body. */
+static void on_gateway_set(struct metaserver *m, struct rpc_request *take_request)
+{
+    const struct rpc_remote *remote = take_request->remote;
+    struct uuid client = remote->has_client_key ? remote->identity.client : (struct uuid){{0}};
+    if (take_request->body.size >= UUID_SIZE)
+        memcpy((void *)(uintptr_t)take_request->body.data, client.bytes, UUID_SIZE);
+    changes_on_request(m, take_request);
 }
 
 static void on_raft_message(struct metaserver *m, struct rpc_request *take_request)

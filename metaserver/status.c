@@ -176,12 +176,13 @@ static uint32_t count_recent_elections(const struct metaserver *m)
     return count;
 }
 
-/* The list points into `rows`. */
-static struct wire_list list_notes(struct metaserver *m, struct bytes *rows)
+/* The list points into `rows`. The notes of gateways have the names of clients. */
+static struct wire_list list_notes(struct metaserver *m, bool with_gateways, struct bytes *rows)
 {
     struct rec_note note;
     uint32_t count = 0;
-    for (enum note_kind kind = NOTE_FOUNDED; kind < NOTE_KINDS_END; kind++)
+    enum note_kind end = with_gateways ? NOTE_KINDS_END : NOTE_GATEWAY;
+    for (enum note_kind kind = NOTE_FOUNDED; kind < end; kind++)
         if (fs_get_note(meta_view(m), kind, &note) == 0) {
             put_rec_note(rows, &note);
             count++;
@@ -345,6 +346,7 @@ void status_answer(struct metaserver *m, struct rpc_request *take_request)
     const struct shard_table *t = fs_shard_table(m->fs);
     struct cluster_summary summary = cluster_summarize(m->census, t, fs_layouts_unused(m->fs));
     struct bytes notes = {0};
+    bool tells_paths = may_see_paths(m, take_request->remote);
     struct checkpoint_figures checkpoint;
     struct fs_quota fullest;
     struct fs_status counts;
@@ -380,7 +382,7 @@ void status_answer(struct metaserver *m, struct rpc_request *take_request)
         .key_changes = tls_has_two(m->tls),
         .clients_behind = sessions_behind(m),
         .vanished = m->plan->storm ? m->plan->vanished : 0,
-        .notes = list_notes(m, &notes),
+        .notes = list_notes(m, tells_paths, &notes),
         .time_ns = meta_time_ns(m),
         .holds_deletes = (uint8_t)fs_config(m->fs, CONFIG_hold_deletes),
         .trash_names = counts.trash_names,
@@ -397,7 +399,6 @@ void status_answer(struct metaserver *m, struct rpc_request *take_request)
     weights_report(m, &r);
     sessions_report_worst(m, &r);
     (void)fs_trash_oldest(meta_view(m), &r.trash_oldest_ns);
-    bool tells_paths = may_see_paths(m, take_request->remote);
     struct snapshot_texts texts = {.flaws = {0}};
     fill_quotas(m, tells_paths, &fullest, &r);
     schedules_report(m, tells_paths ? &texts : NULL, &r);

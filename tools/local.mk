@@ -48,6 +48,7 @@ noinst_LIBRARIES += %D%/libtools.a
     %D%/cmd/dump.c \
     %D%/cmd/file.c \
     %D%/cmd/fsck.c \
+    %D%/cmd/gateway.c \
     %D%/cmd/job.c \
     %D%/cmd/key.c \
     %D%/cmd/locate.c \
@@ -115,6 +116,7 @@ noinst_LIBRARIES += %D%/libtools.a
     %D%/host/recover.c %D%/host/recover.h \
     %D%/report/clocks.c %D%/report/clocks.h \
     %D%/report/dump_json.c %D%/report/dump_json.h \
+    %D%/report/gateways.c %D%/report/gateways.h \
     %D%/report/health.c %D%/report/health.h \
     %D%/report/health_absence.c \
     %D%/report/health_lines.c \

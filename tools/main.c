@@ -106,6 +106,13 @@ static const struct command *const offsite_commands[] = {
     NULL,
 };
 
+static const struct command *const gateway_commands[] = {
+    &command_gateway_ls,
+    &command_gateway_forget,
+    &command_gateway_report,
+    NULL,
+};
+
 static const struct command *const alert_commands[] = {
     &command_alert_set, &command_alert_test, &command_alert_ls,
     &command_alert_off, &command_alert_run,  NULL,
@@ -214,6 +221,12 @@ static const struct command offsite_group = {
     .subcommands = offsite_commands,
 };
 
+static const struct command gateway_group = {
+    .name = "gateway",
+    .summary = "list the SMB and NFS gateways that fail over",
+    .subcommands = gateway_commands,
+};
+
 static const struct command alert_group = {
     .name = "alert",
     .summary = "send alerts by mail or webhook when health changes",
@@ -229,7 +242,7 @@ static const struct command *const commands[] = {
     &command_bench, &command_support_bundle,
     COMMAND_HEADING("Manage the cluster"),
     &server_group, &disk_group, &meta_group, &client_group, &job_group, &config_group, &key_group,
-    &command_upgrade,
+    &gateway_group, &command_upgrade,
     COMMAND_HEADING("Manage storage"),
     &storage_group, &replicas_group, &quota_group, &snapshot_group, &trash_group, &offsite_group,
     COMMAND_HEADING("Check integrity"),

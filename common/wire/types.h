@@ -407,9 +407,20 @@ enum copy_presence { COPY_PRESENT = 1, COPY_ABSENT, COPY_UNUSABLE };
  * history at the log index `count`. OFFSITE: all files were copied elsewhere; with
  * `count` 0 no more copies are expected. ALERT_SENT: the last alert; `count` is a digest of its
  * problems and its destination. SENDER and the next two: a machine that sends alerts; `count` is an
- * enum sender_state. Only the state machine writes FOUNDED, FORGOT and RESTORED. */
+ * enum sender_state. GATEWAY and those after it: a host that runs cairn-gateway; `count` is an enum
+ * gateway_state. Only the state machine writes FOUNDED, FORGOT and RESTORED. */
 enum { SENDERS_MAX = 3 };
 enum sender_state { SENDER_OFF, SENDER_WORKS, SENDER_FAILS };
+/* Eight pairs of gateways; further ones are refused. The address is IPv4, as text with its NUL. */
+enum { GATEWAYS_MAX = 16, GATEWAY_ADDRESS_SIZE = 16 };
+enum gateway_state {
+    GATEWAY_REMOVED, /* no note has this state */
+    GATEWAY_SERVING,
+    GATEWAY_STANDBY,
+    GATEWAY_FAILED,
+    GATEWAY_STOPPED,
+    GATEWAY_STATES_END
+};
 enum note_kind {
     NOTE_FOUNDED = 1,
     NOTE_FILES_CHECKED,
@@ -419,7 +430,8 @@ enum note_kind {
     NOTE_OFFSITE,
     NOTE_ALERT_SENT,
     NOTE_SENDER,
-    NOTE_KINDS_END = NOTE_SENDER + SENDERS_MAX
+    NOTE_GATEWAY = NOTE_SENDER + SENDERS_MAX,
+    NOTE_KINDS_END = NOTE_GATEWAY + GATEWAYS_MAX
 };
 
 /* RESERVE: the write has no bytes, and a struct block_map in place of its CRCs. The targets

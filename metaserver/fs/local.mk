@@ -64,6 +64,7 @@ noinst_LIBRARIES += %D%/libfs.a
     %D%/servers/job.c %D%/servers/job.h \
     %D%/servers/note.c \
     %D%/servers/op_cluster.c \
+    %D%/servers/op_gateway.c \
     %D%/servers/op_job.c \
     %D%/servers/op_remove.c \
     %D%/servers/op_target.c \

@@ -25,6 +25,7 @@ extern const struct command command_server_retire, command_target_add, command_t
 extern const struct command command_meta_dump;
 extern const struct command command_ls, command_stat, command_cat, command_mkdir, command_mv;
 extern const struct command command_fsck;
+extern const struct command command_gateway_ls, command_gateway_forget, command_gateway_report;
 extern const struct command command_job_ls, command_job_show, command_job_set, command_job_pause,
     command_job_resume, command_job_cancel;
 extern const struct command command_key_change;

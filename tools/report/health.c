@@ -10,6 +10,7 @@
 #include "tools/cli/text.h"
 #include "tools/report/clocks.h"
 #include "tools/report/job_text.h"
+#include "tools/report/gateways.h"
 #include "tools/report/senders.h"
 #include "tools/report/tolerances.h"
 
@@ -577,6 +578,7 @@ void health_judge_with_jobs(const struct msg_status_r *s, const struct msg_job_l
     judge_backup(s, r);
     health_judge_offsite(s, r);
     health_judge_senders(s, r);
+    health_judge_gateways(s, r);
     judge_clients(s, r);
     health_judge_clocks(s, r);
     health_judge_quotas(s, r);

@@ -27,7 +27,7 @@ int fs_get_note(struct fs_view *view, enum note_kind kind, struct rec_note *ret)
 /* The notes about alerts need a machine, and so the level of that field. */
 static bool may_be_set(const struct msg_note_set *m)
 {
-    if (m->kind >= NOTE_ALERT_SENT && m->kind < NOTE_KINDS_END)
+    if (m->kind >= NOTE_ALERT_SENT && m->kind < NOTE_GATEWAY)
         return m->machine.size > 0;
     return m->kind == NOTE_FILES_CHECKED || m->kind == NOTE_BACKUP || m->kind == NOTE_OFFSITE;
 }

@@ -510,6 +510,40 @@ static void the_class_that_lacks_disks_is_named(void)
     CU_ASSERT_TRUE(says("TOO_FEW_SERVERS  files with "));
 }
 
+static struct rec_note gateway_note(unsigned place, const char *name, enum gateway_state state)
+{
+    return (struct rec_note){.kind = (uint8_t)(NOTE_GATEWAY + place),
+                             .count = state,
+                             .machine = slice_str(name),
+                             .address = slice_str("10.0.0.100")};
+}
+
+static void gateways_need_a_standby(void)
+{
+    const int64_t second_ns = 1000000000;
+    struct rec_note notes[] = {gateway_note(0, "g1", GATEWAY_SERVING),
+                               gateway_note(5, "g2", GATEWAY_STANDBY)};
+    healthy();
+    status.time_ns = 60 * second_ns;
+    status.notes = (struct wire_list){.count = 1, .items = notes};
+    expect_one(HEALTH_WARN, "GATEWAY_ALONE  g1 serves 10.0.0.100 ");
+    CU_ASSERT_TRUE(says("has no standby"));
+    status.notes.count = 2;
+    CU_ASSERT_EQUAL(judge().line_count, 0);
+
+    notes[1].address = slice_str("10.0.0.101"); /* a standby for another address is no help */
+    CU_ASSERT_EQUAL(judge().line_count, 2);
+    notes[1] = gateway_note(5, "g2", GATEWAY_FAILED);
+    CU_ASSERT_TRUE(says("g2 is not ready (failed)"));
+
+    notes[1] = gateway_note(5, "g2", GATEWAY_SERVING); /* g1 has died */
+    notes[1].time_ns = 10 * second_ns;
+    expect_one(HEALTH_WARN, "GATEWAY_ALONE  g2 serves ");
+    CU_ASSERT_TRUE(says("g1 is not ready (silent)"));
+    status.time_ns = 80 * second_ns;
+    expect_one(HEALTH_WARN, "GATEWAY_DOWN  no gateway serves 10.0.0.100,");
+}
+
 #define TESTS(T)                               \
     T(a_replacement_is_not_advised_twice)      \
     T(the_class_that_lacks_disks_is_named)     \
@@ -528,6 +562,7 @@ static void the_class_that_lacks_disks_is_named(void)
     T(blocked_jobs_warn)                       \
     T(checks_of_files_are_judged)              \
     T(a_missed_offsite_copy_warns)             \
+    T(gateways_need_a_standby)                 \
     T(old_backups_warn)                        \
     T(worst_counts)                            \
     T(checkpoints_of_members)                  \

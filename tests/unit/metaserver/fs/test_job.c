@@ -505,8 +505,40 @@ static void a_note_replaces_the_last_of_its_kind(void)
     stop();
 }
 
+static int report_gateway(const char *name, enum gateway_state state, const char *address)
+{
+    return APPLY(&m, gateway_set, .name = slice_str(name), .state = (uint8_t)state,
+                 .address = slice_str(address));
+}
+
+/* A client's key has one note, whatever name it gives. */
+static void each_gateway_has_one_note(void)
+{
+    struct rec_note note = {0};
+    const struct uuid key = {{0, 0, 0, 0, 0, 0, 0x80, 0, 0x80, 2, 1}};
+    start(0);
+    CU_ASSERT_EQUAL(APPLY(&m, client_add, .client = key, .name = S("g1")), 0);
+    CU_ASSERT_EQUAL(APPLY(&m, gateway_set, key, S("a"), 0, GATEWAY_STANDBY, S("10.0.0.9")), 0);
+    CU_ASSERT_EQUAL(APPLY(&m, gateway_set, key, S("b"), 0, GATEWAY_SERVING, S("10.0.0.9")), 0);
+    CU_ASSERT_EQUAL(fs_get_note(m.view, NOTE_GATEWAY, &note), 0);
+    CU_ASSERT_TRUE(slice_equal(note.machine, S("g1")) && note.count == GATEWAY_SERVING);
+    CU_ASSERT_EQUAL(fs_get_note(m.view, NOTE_GATEWAY + 1, &note), -ERR_NO_ENTRY);
+    CU_ASSERT_EQUAL(APPLY(&m, note_set, NOTE_GATEWAY, 1, 0, S("n1")), -ERR_INVALID);
+    CU_ASSERT_EQUAL(report_gateway("n1", GATEWAY_SERVING, "1.2.3.\033"), -ERR_INVALID);
+    CU_ASSERT_EQUAL(report_gateway("n1", GATEWAY_STATES_END, "10.0.0.9"), -ERR_INVALID);
+    for (unsigned i = 1; i <= GATEWAYS_MAX; i++)
+        CU_ASSERT_EQUAL(report_gateway((char[]){(char)('a' + i), 0}, GATEWAY_STANDBY, "10.0.0.9"),
+                        i < GATEWAYS_MAX ? 0 : -ERR_LIMIT);
+    CU_ASSERT_EQUAL(report_gateway("unknown", GATEWAY_REMOVED, ""), 0);
+    CU_ASSERT_EQUAL(report_gateway("g1", GATEWAY_REMOVED, ""), 0);
+    CU_ASSERT_EQUAL(fs_get_note(m.view, NOTE_GATEWAY, &note), -ERR_NO_ENTRY);
+    CU_ASSERT_EQUAL(report_gateway("n1", GATEWAY_SERVING, "10.0.0.9"), 0);
+    stop();
+}
+
 #define TESTS(T)                               \
     T(an_empty_target_is_removed)              \
+    T(each_gateway_has_one_note)               \
     T(a_removed_number_stays_taken)            \
     T(a_lost_target_is_given_up)               \
     T(a_drain_begins_once)                     \
