@@ -1,6 +1,7 @@
 # Documents, manual pages, and docs/reference/protocol.md, which is made from the message table.
 dist_man1_MANS = %D%/reference/man/cairn.1
 dist_man8_MANS = \
+    %D%/reference/man/cairn-gateway.8 \
     %D%/reference/man/cairn-inspect.8 \
     %D%/reference/man/cairn-metaserver.8 \
     %D%/reference/man/cairn-chunkserver.8 \
@@ -24,7 +25,7 @@ nobase_dist_doc_DATA = \
     %D%/images/architecture.svg %D%/images/page-light.png %D%/images/page-dark.png \
     %D%/internals/benchmarks.md %D%/internals/leftovers.md %D%/internals/snapshots.md \
     %D%/internals/authority.md %D%/internals/power-cuts.md %D%/internals/client.md %D%/internals/coherence.md %D%/internals/succession.md \
-    %D%/internals/backup.md %D%/internals/database.md %D%/internals/figures.md \
+    %D%/internals/backup.md %D%/internals/database.md %D%/internals/figures.md %D%/internals/gateways.md \
     %D%/internals/data-path.md %D%/internals/decisions.md %D%/internals/hazards.md \
     %D%/internals/placement.md %D%/internals/raft.md %D%/internals/replicas.md \
     %D%/internals/quotas.md %D%/internals/known-issues.md \

@@ -11,7 +11,7 @@ install -D "$(dirname "$0")/install-bundle.sh" "$stage/$name/install"
 mv "$stage/usr/local" "$stage/$name/files"
 cd "$stage/$name/files"
 
-programs="bin/cairn $(echo sbin/cairn-*)"
+programs="bin/cairn $(find sbin -name 'cairn-*' ! -name cairn-gateway)" # that one is a script
 loader=$(basename "$(patchelf --print-interpreter bin/cairn)")
 # glibc loads libgcc only for a backtrace, so ldd does not list it.
 # shellcheck disable=SC2086

@@ -15,18 +15,20 @@ scripts += offsite
 dist_pkgdata_DATA += %D%/offsite.env
 dist_pkgdata_DATA += %D%/gateways/smb.conf %D%/gateways/ganesha.conf %D%/gateways/cairn-s3.service \
     %D%/gateways/needs-cairn.conf
+units += cairn-gateway.service
 dist_pkgdata_DATA += %D%/kubernetes/volume.yaml
 # The Ansible role is used from the sources, on a machine that needs no Cairn.
 EXTRA_DIST = %D%/ansible
 
 # fill SOURCE TARGET MODE. The paths are filled in only now, because "make install prefix=..." may change them.
 define_fill = fill() { rm -f "$$2" && sed -e 's|[@]bindir@|$(bindir)|g; s|[@]sbindir@|$(sbindir)|g' \
-    -e 's|[@]pkglibexecdir@|$(pkglibexecdir)|g; s|[@]sysusersdir@|$(sysusersdir)|g' \
+    -e 's|[@]pkglibexecdir@|$(pkglibexecdir)|g; s|[@]sysusersdir@|$(sysusersdir)|g; s|[@]pkgdatadir@|$(pkgdatadir)|g' \
     "$(srcdir)/%D%/$$1" > "$$2" && chmod $$3 "$$2"; }
 install-data-local:
-	$(MKDIR_P) "$(DESTDIR)$(bashcompletiondir)" "$(DESTDIR)$(unitdir)" "$(DESTDIR)$(pkglibexecdir)"
+	$(MKDIR_P) "$(DESTDIR)$(bashcompletiondir)" "$(DESTDIR)$(unitdir)" "$(DESTDIR)$(pkglibexecdir)" "$(DESTDIR)$(sbindir)"
 	$(INSTALL_DATA) $(srcdir)/%D%/cairn.bash "$(DESTDIR)$(bashcompletiondir)/cairn"
 	$(AM_V_at)$(define_fill); \
+	fill gateway.sh "$(DESTDIR)$(sbindir)/cairn-gateway" 755 || exit; \
 	for name in $(units); do fill systemd/$$name "$(DESTDIR)$(unitdir)/$$name" 644 || exit; done; \
 	for name in $(scripts); do fill $$name.sh "$(DESTDIR)$(pkglibexecdir)/$$name" 755 || exit; done
 
@@ -38,7 +40,7 @@ install-data-hook:
 	    echo "No service and no user was set up. A server needs them: see docs/guide/install.md"; fi
 uninstall-local:
 	@if $(is_for_system) && test -x "$(pkglibexecdir)/setup"; then "$(pkglibexecdir)/setup" remove; fi
-	rm -f "$(DESTDIR)$(bashcompletiondir)/cairn"
+	rm -f "$(DESTDIR)$(bashcompletiondir)/cairn" "$(DESTDIR)$(sbindir)/cairn-gateway"
 	for name in $(units); do rm -f "$(DESTDIR)$(unitdir)/$$name"; done
 	for name in $(scripts); do rm -f "$(DESTDIR)$(pkglibexecdir)/$$name"; done
 

@@ -48,7 +48,7 @@ restart)
     "@sbindir@/cairn-mount" --replace || true
     ;;
 remove)
-    timers="$timers cairn-offsite.timer"
+    timers="$timers cairn-offsite.timer" daemons="cairn-gateway.service $daemons"
     if runs_systemd; then systemctl stop $daemons $timers; fi
     if has systemctl; then systemctl --quiet disable $daemons $timers; fi
     for helper in $helpers; do
