@@ -113,6 +113,7 @@ static void finish_open(struct meta_op *op, int status, struct rpc_reply *reply)
     c->copies = r.copies;
     c->shard_count = r.shard_count;
     credits_reset(c);
+    c->quotas.limits_owners = r.limits_owners != 0;
     pause_driver_reset(c, r.quota_epoch);
     c->pause.snapshot_epoch = r.snapshot_epoch;
     keep_session(c);
@@ -324,7 +325,8 @@ static void finish_alive(struct meta_op *op, int status, struct rpc_reply *reply
         s->clean_index = r.clean_index > s->clean_index ? r.clean_index : s->clean_index;
         write_behind_heard(c, r.is_ample != 0);
         if (r.recalls_credit && !s->is_leaving)
-            credits_recalled(c);
+            credits_recalled(c, r.recalled_owner);
+        c->quotas.limits_owners = r.limits_owners != 0;
         pause_driver_hear(c, &r);
         return_idle(c);
         unsynced_heard(c, &r);

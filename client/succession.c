@@ -46,7 +46,7 @@ bool client_come_to_rest(struct client *c)
     queue_hurry(c);
     read_times_tell(c);
     if (is_at_rest)
-        credits_recalled(c);
+        credits_recalled(c, 0);
     return is_at_rest && c->session.state == SESSION_UP && c->queue.added == c->queue.answered &&
            !has_calls(c, META_CHANGE) && !has_calls(c, META_DELEG) && credits_hold_nothing(c) &&
            !participant_is_in_pause(&c->pause) && !write_behind_is_awaited(c);
@@ -124,6 +124,8 @@ static void restore_session(struct client *c)
     s->is_returning = true;
     c->identity.client = kept.owner;
     c->pause.epoch = kept.quota_epoch;
+    /* Until the leader says otherwise: needless credit does no harm. */
+    c->quotas.limits_owners = kept.level >= LEVEL_OWNERS && kept.quota_epoch != 0;
     c->pause.snapshot_epoch = kept.snapshot_epoch;
     c->queue.losses = kept.losses;
     c->queue.losses_told = kept.losses_told;

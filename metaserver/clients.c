@@ -172,6 +172,21 @@ bool clients_admit(struct metaserver *m, struct rpc_request *request,
     return status == 0;
 }
 
+uint64_t clients_ownership(struct metaserver *m, const struct rpc_request *request,
+                           uint64_t claimed)
+{
+    struct fs_client c;
+    uint32_t uid = ownership_id(claimed, OWNER_USER), gid = ownership_id(claimed, OWNER_GROUP);
+    if (!request->remote->has_client_key ||
+        fs_find_client(meta_view(m), &request->remote->identity.client, &c) != 0)
+        return claimed;
+    if (c.rights & CLIENT_AS)
+        return ownership_of(c.as_uid, c.as_gid);
+    return c.rights & CLIENT_SQUASH_ROOT
+               ? ownership_of(uid ? uid : ID_NOBODY, gid ? gid : ID_NOBODY)
+               : claimed;
+}
+
 int clients_key(struct metaserver *m, const struct rpc_request *request, const struct key *server,
                 struct key *ret_key, struct err_text *why)
 {

@@ -81,6 +81,9 @@ bool clients_know(void *arg, const struct uuid *client);
  * the request is refused and taken. */
 bool clients_admit(struct metaserver *m, struct rpc_request *request,
                    const struct request_needs *needs);
+/* The ownership that a caller on the request's host really has (--as, --squash-root). */
+uint64_t clients_ownership(struct metaserver *m, const struct rpc_request *request,
+                           uint64_t claimed);
 /* The key that a joining host gets: a client's key, or `server`, which is ours. -ERR_REFUSED: the
  * client of the join line was removed. */
 int clients_key(struct metaserver *m, const struct rpc_request *request, const struct key *server,

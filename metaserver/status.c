@@ -445,7 +445,7 @@ static void answer_statfs(struct metaserver *m, struct rpc_request *take_request
     struct bytes rooms = {0};
     struct msg_meta_statfs ask;
     if (decode_meta_statfs(take_request->body, &ask) != 0)
-        ask.inode = 0;
+        ask = (struct msg_meta_statfs){.inode = 0};
     fs_get_status(m->fs, &counts);
     unsigned layout = layout_at(m, &counts, ask.inode);
     struct room room = find_room(m, &counts, layout);
@@ -462,7 +462,8 @@ static void answer_statfs(struct metaserver *m, struct rpc_request *take_request
                                   .age_ms = room_age_ms(m),
                                   .rooms = bytes_slice(&rooms)};
     if (ask.inode != 0)
-        fs_quota_statfs(meta_view(m), ask.inode, &r);
+        fs_quota_statfs(meta_view(m), ask.inode, clients_ownership(m, take_request, ask.ownership),
+                        &r);
     rpc_answer(take_request, MESSAGE_OF(meta_statfs_r, &r));
     bytes_release(&rooms);
 }

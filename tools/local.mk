@@ -4,6 +4,7 @@ noinst_LIBRARIES += %D%/libtools.a
     %D%/alert/deliver.c %D%/alert/deliver.h \
     %D%/alert/message.c %D%/alert/message.h \
     %D%/alert/problems.c %D%/alert/problems.h \
+    %D%/alert/quota_mail.c %D%/alert/quota_mail.h \
     %D%/alert/sender.c %D%/alert/sender.h \
     %D%/alert/settings.c %D%/alert/settings.h \
     %D%/bench/files.c %D%/bench/files.h \
@@ -129,6 +130,7 @@ noinst_LIBRARIES += %D%/libtools.a
     %D%/report/job_list.c \
     %D%/report/job_text.c %D%/report/job_text.h \
     %D%/report/job_wait.c %D%/report/job_wait.h \
+    %D%/report/owners.c %D%/report/owners.h \
     %D%/report/plan_text.c \
     %D%/report/probe.c %D%/report/probe.h \
     %D%/report/progress.c %D%/report/progress.h \

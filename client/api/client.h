@@ -276,12 +276,16 @@ struct client_statfs {
     uint32_t age_ms; /* the leader has heard from each disk within this time */
 };
 typedef void client_statfs_fn(void *arg, int status, const struct client_statfs *statfs);
-/* The figures within the quotas of `inode`; with 0 those of the cluster. */
-void client_statfs(struct client *c, uint64_t inode, client_statfs_fn *done, void *arg);
+/* The figures within the quotas of `inode` and of the caller, who may be NULL. With inode 0 those
+ * of the cluster. */
+void client_statfs(struct client *c, const struct client_caller *who, uint64_t inode,
+                   client_statfs_fn *done, void *arg);
 
 /* What lies below a directory, as far as it is committed; or one file. */
 struct client_usage {
     uint64_t bytes, files, dirs;
+    bool has_stored; /* these two as in meta_usage_r */
+    uint64_t stored_bytes;
 };
 /* Fills `*ret_usage`, which must live until `done`. */
 void client_usage(struct client *c, const struct client_caller *who, uint64_t inode,

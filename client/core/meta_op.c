@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "common/base/xalloc.h"
+#include "common/wire/owners.h"
 
 #include "client/core/clock.h"
 #include "client/core/upcalls.h"
@@ -180,7 +181,8 @@ static void finish_usage(struct meta_op *op, int status, struct rpc_reply *reply
         status =
             reply->code == MSG_meta_usage_r ? decode_meta_usage_r(reply->body, &r) : -ERR_PROTOCOL;
     if (status == 0)
-        *op->ret_usage = (struct client_usage){r.bytes, r.files, r.dirs};
+        *op->ret_usage =
+            (struct client_usage){r.bytes, r.files, r.dirs, r.has_stored != 0, r.stored_bytes};
     op->fn.done(op->arg, status);
 }
 
@@ -223,11 +225,15 @@ static void send_statfs(void *take_op, int status)
         meta_op_start(take_op, META_PLAIN, MSG_meta_statfs);
 }
 
-void client_statfs(struct client *c, uint64_t inode, client_statfs_fn *done, void *arg)
+void client_statfs(struct client *c, const struct client_caller *who, uint64_t inode,
+                   client_statfs_fn *done, void *arg)
 {
     struct meta_op *op = meta_op_new(c, finish_statfs, arg);
     op->fn.statfs = done;
-    encode_meta_statfs(&op->call.body, &(struct msg_meta_statfs){.inode = inode});
+    encode_meta_statfs(
+        &op->call.body,
+        &(struct msg_meta_statfs){.inode = inode,
+                                  .ownership = who ? ownership_of(who->uid, who->gid) : 0});
     if (c->pause.epoch != 0 && inode_is_made_here(c, inode))
         client_sync(c, send_statfs, op); /* the leader may not know it yet */
     else

@@ -202,8 +202,9 @@ struct client_delegs {
 
 /* ---- file/credit.c ---- */
 struct client_quotas {
-    struct map credits; /* quota -> struct credit */
-    struct map placing; /* the inodes whose quota is being asked for */
+    struct list credits; /* one for each quota, user and group that has paid in the last seconds */
+    bool limits_owners;  /* as in session_alive_r */
+    struct map placing;  /* the inodes whose quota is being asked for */
     struct loop_timer idle;
 };
 
@@ -318,6 +319,7 @@ struct client_file {
 
     /* file/credit.c: the quota that it pays into. `attr` may lose it to a listing. */
     uint64_t quota, quota_epoch;
+    uint64_t paid_ownership; /* of the credit that covers its uncommitted growth */
 
     /* ops/lock.c */
     struct list lockers;

@@ -120,6 +120,7 @@ void file_commit(struct client_file *f, uint64_t size_min, int64_t mtime_ns,
                            .touched = {.count = count - added, .items = records + added},
                            .unsynced = {.count = slots->unsynced_count, .items = slots->unsynced},
                            .is_synced = slots->is_synced,
+                           .ownership = f->paid_ownership,
                            .generation = f->dirty ? f->dirty_generation : file_map(f)->generation,
                        });
     op->call.deadline_ms = deadline_ms;

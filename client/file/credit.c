@@ -2,10 +2,12 @@
 #include "client/file/credit.h"
 
 #include <stdlib.h>
+#include <sys/stat.h>
 
 #include "client/core/meta_op.h"
 #include "client/file/data.h"
 #include "common/base/xalloc.h"
+#include "common/wire/owners.h"
 
 #include "client/core/clock.h"
 
@@ -16,9 +18,18 @@ enum {
     AGAIN_MS = 10,  /* between two requests, while others return their credit */
 };
 
-/* Of one quota. */
+/* What a credit is reserved in. All zero: nothing limits the change. */
+struct payer {
+    uint64_t quota;
+    uint64_t ownership; /* 0 while no user or group has a limit */
+    uint16_t export_id; /* of that ownership */
+};
+
 struct credit {
-    uint64_t quota, epoch;
+    struct list node; /* of quotas.credits */
+    struct payer payer;
+    uint64_t epoch;
+    bool is_unlimited;     /* as in its last grant */
     uint64_t bytes, files; /* not spent yet */
     bool is_asked;         /* a request is in flight; it has returned all that was not spent */
     bool is_held;          /* the leader may have some in this session's name */
@@ -29,32 +40,72 @@ struct credit {
 
 /* ---- what is paid for and not committed ---- */
 
-static uint64_t owed_to(const struct client *c, uint64_t quota)
+static struct payer payer_of(uint64_t quota, uint64_t inode, uint64_t ownership)
+{
+    return (struct payer){quota, ownership, ownership != 0 ? export_of(inode) : 0};
+}
+
+static uint64_t limited_ownership(const struct client *c, uint32_t uid, uint32_t gid)
+{
+    return c->quotas.limits_owners ? ownership_of(uid, gid) : 0;
+}
+
+static bool is_same(struct payer a, struct payer b)
+{
+    return a.quota == b.quota && a.ownership == b.ownership && a.export_id == b.export_id;
+}
+
+static bool is_free(struct payer payer)
+{
+    return payer.quota == 0 && payer.ownership == 0;
+}
+
+static uint64_t owed_to(const struct client *c, struct payer payer)
 {
     uint64_t bytes = 0;
     LIST_EACH_OF(const struct client_file, f, &c->inodes.files, node)
-        if (f->quota == quota)
+        if (is_same(payer_of(f->quota, f->inode, f->paid_ownership), payer))
             bytes += flush_owed_bytes(f);
     return bytes;
 }
 
-static void commit_if_paid(struct client_file *f, void *arg)
+/* As recalled_owner. */
+static bool is_recalled(struct payer payer, uint64_t owner)
 {
-    (void)arg;
-    if (f->quota != 0)
+    enum owner_kind kind = owner_kind(owner);
+    return owner == 0 ||
+           owner == owner_of(payer.export_id, kind, ownership_id(payer.ownership, kind));
+}
+
+static void commit_if_paid(struct client_file *f, void *owner)
+{
+    struct payer payer = payer_of(f->quota, f->inode, f->paid_ownership);
+    if (!is_free(payer) && is_recalled(payer, *(const uint64_t *)owner))
         flush_growth(f);
 }
 
 /* ---- requests ---- */
 
-static struct credit *credit_of(struct client *c, uint64_t quota)
+static struct credit *find_or_add(struct client *c, struct payer payer)
 {
-    struct credit *credit = map_get(&c->quotas.credits, quota);
-    if (!credit) {
-        credit = xcalloc(1, sizeof *credit);
-        credit->quota = quota;
-        (void)map_put(&c->quotas.credits, quota, credit);
-    }
+    LIST_EACH_OF(struct credit, credit, &c->quotas.credits, node)
+        if (is_same(credit->payer, payer))
+            return credit;
+    struct credit *added = xcalloc(1, sizeof *added);
+    added->payer = payer;
+    list_append(&c->quotas.credits, &added->node);
+    return added;
+}
+
+static void credit_free(struct credit *take_credit)
+{
+    list_remove(&take_credit->node);
+    free(take_credit);
+}
+
+static struct credit *credit_of(struct client *c, struct payer payer)
+{
+    struct credit *credit = find_or_add(c, payer);
     if (!loop_timer_is_running(&c->quotas.idle))
         loop_timer_start_ms(&c->quotas.idle, IDLE_MS);
     if (!participant_trusts(&c->pause, credit->epoch))
@@ -102,6 +153,11 @@ static int take_grant(struct credit *credit, const struct msg_meta_credit_r *r)
     credit->epoch = r->epoch;
     credit->bytes = r->bytes;
     credit->files = r->files;
+    credit->is_unlimited = r->is_unlimited != 0;
+    if (r->error == ERR_BUSY) { /* this session has too many credits, until some are idle */
+        credit->again_ms = now_ms + IDLE_MS / 10;
+        return 0;
+    }
     if (r->error != ERR_QUOTA_HELD) {
         credit->give_up_ms = 0;
         return r->error < ERR_MAX ? -(int)r->error : -ERR_PROTOCOL;
@@ -139,8 +195,10 @@ static void ask(struct client *c, struct credit *credit, uint64_t inode, uint64_
 {
     struct meta_op *op = meta_op_new(c, finish_ask, credit);
     struct msg_meta_credit m = {.inode = inode != 0 ? inode : ROOT_INODE,
-                                .quota = credit->quota,
-                                .owed_bytes = owed_to(c, credit->quota),
+                                .quota = credit->payer.quota,
+                                .ownership = credit->payer.ownership,
+                                .export_id = credit->payer.export_id,
+                                .owed_bytes = owed_to(c, credit->payer),
                                 .wants = inode != 0,
                                 .need_bytes = need_bytes};
     credit->bytes = credit->files = 0;
@@ -163,27 +221,25 @@ static void on_idle(void *arg)
     struct client *c = arg;
     if (c->session.is_leaving) /* its credit ends with it */
         return;
-    MAP_EACH(e, &c->quotas.credits) {
-        struct credit *credit = e->value;
+    LIST_EACH_OF(struct credit, credit, &c->quotas.credits, node) {
         if (credit->is_asked || loop_now_ms() < credit->used_ms + IDLE_MS)
             continue;
         if (credit->is_held)
             ask(c, credit, 0, 0);
         else
-            free(map_remove(&c->quotas.credits, credit->quota));
+            credit_free(credit);
     }
-    if (c->quotas.credits.count != 0)
+    if (!list_empty(&c->quotas.credits))
         loop_timer_start_ms(&c->quotas.idle, IDLE_MS / 5);
 }
 
-void credits_recalled(struct client *c)
+void credits_recalled(struct client *c, uint64_t owner)
 {
-    MAP_EACH(e, &c->quotas.credits) {
-        struct credit *credit = e->value;
-        if (credit->is_held && !credit->is_asked)
+    LIST_EACH_OF(struct credit, credit, &c->quotas.credits, node) {
+        if (credit->is_held && !credit->is_asked && is_recalled(credit->payer, owner))
             ask(c, credit, 0, 0);
     }
-    files_each(c, commit_if_paid, NULL);
+    files_each(c, commit_if_paid, &owner);
 }
 
 /* ---- paying ---- */
@@ -204,41 +260,70 @@ static int find_quota(struct client_file *f)
     return 0;
 }
 
-int credit_pay_growth(struct client_file *f, uint64_t bytes)
+static struct payer payer_of_file(const struct client_file *f)
 {
-    struct client *c = f->c;
-    if (bytes == 0)
+    return payer_of(f->quota, f->inode, limited_ownership(f->c, f->attr.uid, f->attr.gid));
+}
+
+/* 0 if the credit has so many bytes. Else it asks the leader, and returns GATE_WAIT. */
+static int provide(struct client_file *f, struct credit *credit, uint64_t bytes)
+{
+    if (credit->bytes >= bytes)
         return 0;
-    int status = find_quota(f);
-    if (status != 0 || f->quota == 0)
-        return status;
-    struct credit *credit = credit_of(c, f->quota);
-    if (credit->bytes >= bytes) {
-        credit->bytes -= bytes;
-        return 0;
-    }
-    if (may_ask(c, credit, f->inode))
-        ask(c, credit, f->inode, bytes);
+    if (may_ask(f->c, credit, f->inode))
+        ask(f->c, credit, f->inode, bytes);
     return GATE_WAIT;
 }
 
-/* Q7: a file without a name may get one below any quota. */
-int credit_allow_space(struct client_file *f)
+/* Q12: a commit names one ownership. So after a chown the new one also pays for what is owed. */
+int credit_pay_growth(struct client_file *f, uint64_t bytes)
 {
+    if (bytes == 0)
+        return 0;
     int status = find_quota(f);
-    bool may_enter = f->attr.nlink == 0 && f->c->pause.epoch != 0;
-    return status == 0 && (f->quota != 0 || may_enter) ? -ERR_NOT_SUPPORTED : status;
+    if (status != 0)
+        return status;
+    struct payer payer = payer_of_file(f);
+    if (payer.ownership != f->paid_ownership)
+        bytes += flush_owed_bytes(f);
+    if (!is_free(payer)) {
+        struct credit *credit = credit_of(f->c, payer);
+        if (provide(f, credit, bytes) != 0)
+            return GATE_WAIT;
+        credit->bytes -= bytes;
+    }
+    f->paid_ownership = payer.ownership;
+    return 0;
 }
 
-bool credit_pay_inode(struct client *c, const struct wire_attr *dir)
+/* Q7: a file without a name may get one below any quota. */
+int credit_allow_space(struct client_file *f, uint64_t bytes, bool *ret_is_hint)
+{
+    int status = find_quota(f);
+    if (status != 0)
+        return status;
+    if (f->quota != 0 || (f->attr.nlink == 0 && f->c->pause.epoch != 0))
+        return -ERR_NOT_SUPPORTED;
+    struct payer payer = payer_of_file(f);
+    struct credit *credit = is_free(payer) ? NULL : credit_of(f->c, payer);
+    if (credit && provide(f, credit, bytes) != 0)
+        return GATE_WAIT;
+    *ret_is_hint = credit && !credit->is_unlimited;
+    return 0;
+}
+
+bool credit_pay_inode(struct client *c, const struct client_caller *who,
+                      const struct wire_attr *dir)
 {
     if (!participant_trusts(&c->pause, dir->quota_epoch)) {
         place(c, dir->inode);
         return false;
     }
-    if (dir->quota == 0)
+    uint32_t gid = dir->mode & S_ISGID ? dir->gid : who->gid;
+    struct payer payer = payer_of(dir->quota, dir->inode, limited_ownership(c, who->uid, gid));
+    if (is_free(payer))
         return true;
-    struct credit *credit = credit_of(c, dir->quota);
+    struct credit *credit = credit_of(c, payer);
     if (credit->files > 0) {
         credit->files--;
         return true;
@@ -258,8 +343,7 @@ bool credit_is_same_quota(const struct client *c, const struct wire_attr *a,
 
 void credits_expect_space(struct client *c)
 {
-    MAP_EACH(e, &c->quotas.credits) {
-        struct credit *credit = e->value;
+    LIST_EACH_OF(struct credit, credit, &c->quotas.credits, node) {
         if (loop_now_ms() >= credit->give_up_ms)
             credit->give_up_ms = 0;
     }
@@ -269,28 +353,27 @@ void credits_expect_space(struct client *c)
 
 void credits_reset(struct client *c)
 {
-    MAP_EACH(e, &c->quotas.credits) {
-        struct credit *credit = e->value;
+    LIST_EACH_OF(struct credit, credit, &c->quotas.credits, node) {
         credit->bytes = credit->files = credit->give_up_ms = 0;
     }
 }
 
 bool credits_hold_nothing(const struct client *c)
 {
-    MAP_EACH(e, &c->quotas.credits)
-        if (((const struct credit *)e->value)->is_held)
+    LIST_EACH_OF(const struct credit, credit, &c->quotas.credits, node)
+        if (credit->is_held)
             return false;
     return true;
 }
 
 bool credits_expect_recall(const struct client *c)
 {
-    return c->quotas.credits.count != 0;
+    return !list_empty(&c->quotas.credits);
 }
 
 void credits_init(struct client *c)
 {
-    map_init(&c->quotas.credits, prng_next(&c->prng));
+    list_init(&c->quotas.credits);
     map_init(&c->quotas.placing, prng_next(&c->prng));
     loop_timer_init(&c->quotas.idle, c->loop, on_idle, c);
 }
@@ -298,8 +381,7 @@ void credits_init(struct client *c)
 void credits_release(struct client *c)
 {
     loop_timer_stop(&c->quotas.idle);
-    MAP_EACH(e, &c->quotas.credits)
-        free(e->value);
-    map_release(&c->quotas.credits);
+    LIST_EACH_OF(struct credit, credit, &c->quotas.credits, node)
+        credit_free(credit);
     map_release(&c->quotas.placing);
 }

@@ -238,8 +238,17 @@ static int check_pause(const struct data_call *call)
 
 static int check_credit(const struct data_call *call)
 {
-    return reserves_beyond_end(call) ? credit_allow_space(call->f)
-                                     : credit_pay_growth(call->f, growth_by(call));
+    if (!reserves_beyond_end(call))
+        return credit_pay_growth(call->f, growth_by(call));
+    struct resize *r = call->resize;
+    uint64_t size = file_size(call->f);
+    bool is_hint = false;
+    int status = credit_allow_space(call->f, r->reserve_end - size, &is_hint);
+    if (is_hint && r->reserve_from < size)
+        r->reserve_end = size;
+    else if (is_hint)
+        r->reserve_from = r->reserve_end = 0;
+    return status;
 }
 
 struct gate_step {

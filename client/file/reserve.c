@@ -157,7 +157,7 @@ static void ask_room(void *arg)
     r->at_leader = true;
     r->is_idle = client_is_mount(r->f->c);
     r->room_asked_ms = loop_now_ms();
-    client_statfs(r->f->c, 0, on_room, r);
+    client_statfs(r->f->c, NULL, 0, on_room, r);
 }
 
 void reserve_begin(struct resize *r)

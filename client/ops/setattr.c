@@ -81,6 +81,16 @@ static void on_flushed(void *arg, int status)
         send_rest(s);
 }
 
+/* A later commit would put the time of the last write over the one asked for. And the leader must
+ * know the whole size of a file that is to fit another group's quota. */
+static bool needs_commit(const struct client_file *f, const struct client_caller *who,
+                         const struct client_setattr *set)
+{
+    return (set->valid & (SETATTR_MTIME | SETATTR_MTIME_NOW)) != 0 ||
+           (f->c->quotas.limits_owners && who->uid != 0 && (set->valid & SETATTR_GID) &&
+            set->gid != f->attr.gid);
+}
+
 void client_setattr(struct client *c, const struct client_caller *who, uint64_t inode,
                     struct client_handle *handle, const struct client_setattr *set,
                     client_attr_fn *done, void *arg)
@@ -103,8 +113,7 @@ void client_setattr(struct client *c, const struct client_caller *who, uint64_t 
                               &(struct change){MSG_meta_setattr, .inode = inode, .set = *set,
                                                .done = done, .arg = arg}))
         return;
-    if (f && f->dirty && (set->valid & (SETATTR_MTIME | SETATTR_MTIME_NOW)) != 0) {
-        /* A later commit would put the time of the last write over the one asked for. */
+    if (f && f->dirty && needs_commit(f, who, set)) {
         struct setattr_steps *s = steps_new(c, who, file_hold(f), by_handle, set, done, arg);
         file_data_flush(f, FLUSH_CLOSE, s->deadline_ms, on_flushed, s);
         return;

@@ -196,7 +196,7 @@ bool write_behind_mkdir(struct client *c, const struct client_caller *who, uint6
 {
     const struct wire_attr *dir = dir_of(c, who, parent);
     struct bytes body = {0};
-    if (!dir || !is_free(c, parent, name) || !provide_number(c) || !credit_pay_inode(c, dir))
+    if (!dir || !is_free(c, parent, name) || !provide_number(c) || !credit_pay_inode(c, who, dir))
         return false;
     struct wire_attr attr =
         make(c, who, dir, name, S_IFDIR | (mode & MODE_BITS & ~(who->umask & 0777)));
@@ -219,7 +219,7 @@ bool write_behind_symlink(struct client *c, const struct client_caller *who, uin
     const struct wire_attr *dir = dir_of(c, who, parent);
     struct bytes body = {0};
     if (!dir || !is_free(c, parent, name) || !provide_number(c) || link_target.size == 0 ||
-        !credit_pay_inode(c, dir))
+        !credit_pay_inode(c, who, dir))
         return false;
     struct wire_attr attr = make(c, who, dir, name, S_IFLNK | 0777);
     attr.size = link_target.size;
@@ -244,7 +244,7 @@ bool write_behind_create(struct client *c, const struct client_caller *who, uint
      * end. */
     if (c->session.is_returning || !dir || (flags & OPEN_NAMELESS) || !is_free(c, parent, name) ||
         (mode & S_ISGID) /* the leader may take it away */ || !provide_number(c) ||
-        !credit_pay_inode(c, dir))
+        !credit_pay_inode(c, who, dir))
         return false;
     struct wire_attr attr =
         make(c, who, dir, name, S_IFREG | (mode & MODE_BITS & ~(who->umask & 0777)));

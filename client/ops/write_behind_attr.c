@@ -21,8 +21,8 @@ static struct kept_queued only_inode(const struct wire_attr *attr)
 }
 
 /* The leader would allow it, and would change no more than was asked for. */
-static bool may_set(const struct wire_attr *attr, const struct client_caller *who,
-                    const struct client_setattr *set)
+static bool may_set(const struct client *c, const struct wire_attr *attr,
+                    const struct client_caller *who, const struct client_setattr *set)
 {
     bool has_rights =
         !S_ISDIR(attr->mode) && (attr->mode & (S_ISUID | S_ISGID)); /* go with chown */
@@ -32,6 +32,8 @@ static bool may_set(const struct wire_attr *attr, const struct client_caller *wh
         return true;
     uint32_t uid = set->valid & SETATTR_UID ? set->uid : attr->uid;
     uint32_t gid = set->valid & SETATTR_GID ? set->gid : attr->gid;
+    if (c->quotas.limits_owners && (uid != attr->uid || gid != attr->gid))
+        return false; /* the file must fit the new owner's quota */
     bool sets_sgid = (set->valid & SETATTR_MODE) && (set->mode & S_ISGID);
     if (who->flags & CALLER_CHECKED)
         return who->uid == attr->uid && (!sets_sgid || gid == who->gid || S_ISDIR(attr->mode));
@@ -59,7 +61,7 @@ bool write_behind_setattr(struct client *c, const struct client_caller *who, uin
     struct client_file *f = file_find(c, inode);
     struct bytes body = {0};
     if (!known || known->nlink == 0 || needs_commit(c, f, set) ||
-        write_behind_is_squashed(c, who) || !may_set(known, who, set))
+        write_behind_is_squashed(c, who) || !may_set(c, known, who, set))
         return false;
     struct wire_attr attr = *known;
     int64_t now_ns = client_time_ns(c);

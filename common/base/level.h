@@ -15,19 +15,21 @@ enum { RELEASE_SIZE = 32 };
 /* What the code compares a level with. A feature of the highest level gets its constant here. */
 enum {
     /* The last level that has brought something that each mount and tool must know. */
-    LEVEL_OF_CLIENTS = 5,
+    LEVEL_OF_CLIENTS = 7,
     LEVEL_COMPARES = 6,    /* the scrub compares the replicas with each other */
     LEVEL_PROGRESS = 6,    /* a caller knows the message progress_r */
     LEVEL_JOB_RATE = 6,    /* a repeated job_start sets the rate of the running job */
     LEVEL_EPOCHS = 6,      /* a new table begins above the losses of all others */
     LEVEL_POLICIES = 6,    /* chunks follow the policy of their file (docs/internals/cold.md) */
+    LEVEL_OWNERS = 7,      /* usage and quotas of users and groups. Clients must pay with credit */
     LEVEL_LOCK_LEASES = 7, /* each leader recalls the leases on a file's locks before a new lock */
 };
 
 /* The client level that turns on all that a cluster's level has brought. */
 static inline unsigned level_for_clients(unsigned level)
 {
-    return level < LEVEL_OF_CLIENTS ? level : LEVEL_OF_CLIENTS;
+    /* Level 6 has asked nothing new of clients. */
+    return level < LEVEL_OF_CLIENTS ? (level < 5 ? level : 5) : LEVEL_OF_CLIENTS;
 }
 
 struct program_info {

@@ -285,7 +285,6 @@ enum { AT_UID = 24, AT_GROUPS_SIZE = 32 }; /* in an encoded caller */
 
 void caller_squash_root(uint8_t *body, size_t size)
 {
-    enum { NOBODY = 65534 };
     struct wire_in in = wire_in_of(slice_of(body, size));
     struct wire_caller c;
     if (!get_caller(&in, &c))
@@ -294,7 +293,7 @@ void caller_squash_root(uint8_t *body, size_t size)
     *flags = 0; /* a squashed root could give any process of its host a capability */
     for (uint8_t *id = body + AT_UID; id < flags; id += 4)
         if (id != body + AT_GROUPS_SIZE && load_u32(id) == 0)
-            store_u32(id, NOBODY);
+            store_u32(id, ID_NOBODY);
 }
 
 void caller_become(uint8_t *body, size_t size, uint32_t uid, uint32_t gid)

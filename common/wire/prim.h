@@ -165,6 +165,7 @@ bool tail_get_end(struct wire_in *in, struct tail_in *t);
     if (tail_get_field(in, &tail, since) && !get_##type(in, &(place))) \
         return false;
 
+enum { ID_NOBODY = 65534 }; /* as a uid and a gid */
 /* Maps uid 0 and gid 0 to 65534, and clears the caller's flags. Works in place, on a body that
  * begins with a caller. */
 void caller_squash_root(uint8_t *body, size_t size);

@@ -439,10 +439,12 @@ static void on_written_for_umount(void *arg, int status)
  * type. With a reply it would assume a generic FUSE mount, and skip umount.fuse.cairn (L29). */
 void ops_statfs(fuse_req_t req, fuse_ino_t inode)
 {
-    if (caller_is_named(fuse_req_ctx(req)->pid, "umount"))
+    const struct fuse_ctx *context = fuse_req_ctx(req);
+    const struct client_caller who = {.uid = context->uid, .gid = context->gid};
+    if (caller_is_named(context->pid, "umount"))
         client_sync_all(request_mount(req)->client, on_written_for_umount, request_new(req));
     else
-        client_statfs(request_mount(req)->client, inode, on_statfs, request_new(req));
+        client_statfs(request_mount(req)->client, &who, inode, on_statfs, request_new(req));
 }
 
 void ops_ioctl(fuse_req_t req, fuse_ino_t inode, unsigned command, void *argument,

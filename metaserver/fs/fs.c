@@ -362,6 +362,7 @@ bool fs_is_ample(const struct fs *fs)
 int fs_commit_batch(struct fs *fs)
 {
     CHECK(fs->in_batch);
+    sums_settle(fs); /* of a restore, which runs outside the log */
     state_write(fs);
     int status = fs->writer.failure;
     if (status) {

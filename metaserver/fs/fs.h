@@ -20,6 +20,7 @@
 #include "common/base/level.h"
 #include "common/ring/shard_table.h"
 #include "common/wire/codec.h"
+#include "common/wire/owners.h"
 #include "metaserver/fs/db/kv.h"
 
 enum {
@@ -41,8 +42,9 @@ enum {
     FS_HASH_INTERVAL = 1024, /* a state hash is kept for each multiple of this (R28) */
     FS_HASHES_KEPT = 16,
     FS_LINK_MAX = 0x7fffffff,
-    FS_DEPTH_MAX = 4096,    /* of directories: each change updates the sums of all above it (Q5) */
-    FS_QUOTAS_MAX = 16384,  /* each status reads them all */
+    FS_DEPTH_MAX = 4096,   /* of directories: each change updates the sums of all above it (Q5) */
+    FS_QUOTAS_MAX = 16384, /* each status reads them all */
+    FS_OWNER_LIMITS_MAX = 65536,
     FS_EVICTIONS_MAX = 256, /* in one trash_evict: about a millisecond */
 };
 #define FS_VICTIM_NONE   UINT64_MAX
@@ -128,7 +130,9 @@ struct fs_result {
     /* A meta_many has made directories below FS_DEPTH_MAX. They were acknowledged, so they stay.
      * The leader recalls the session's private inodes, and then refuses the next mkdir. */
     bool is_too_deep;
-    uint64_t held_quota;     /* credit of this quota is in the way of the change; 0 = of none */
+    uint64_t held_quota; /* credit of this quota is in the way of the change; 0 = of none */
+    uint64_t held_owners[OWNER_KINDS]; /* the same */
+    bool owner_limit_changed;
     uint64_t quota_epoch;    /* this entry has begun it; 0 = it has begun none */
     uint64_t snapshot_epoch; /* the same */
     uint32_t snapshots_lost; /* removed, because a power cut has come before their flush */
@@ -215,11 +219,13 @@ int fs_find_name(struct fs_view *view, uint64_t parent, struct slice name, uint6
 
 /* True if `sweep` has work to do. */
 bool fs_has_leftovers(struct fs_view *view);
+bool fs_is_counting(const struct fs *fs); /* the usage of users and groups, after an upgrade */
 
 struct fs_quota {
     uint64_t dir;
     struct quota_amount limit, used; /* limit 0 = none */
     char path[QUOTA_PATH_MAX + 1];   /* when it was last set */
+    char mail[QUOTA_MAIL_MAX + 1];
 };
 /* The first quota with dir > after; -ERR_NO_ENTRY. */
 int fs_next_quota(struct fs_view *view, uint64_t after, struct fs_quota *ret);
@@ -232,16 +238,22 @@ bool fs_path_is_stale(struct fs_view *view, const char *path, uint64_t dir);
 uint64_t fs_quota_of(struct fs_view *view, uint64_t inode);
 /* The log index of the last pause; 0 = there was none. */
 uint64_t fs_quota_epoch(struct fs_view *view);
-/* Narrows the cluster's figures in `r` to what the inode's quotas allow. */
-void fs_quota_statfs(struct fs_view *view, uint64_t inode, struct msg_meta_statfs_r *r);
+/* True if some user or group has a quota. */
+bool fs_limits_owners(const struct fs *fs);
+/* Narrows the cluster's figures in `r` to what the inode's quotas allow, and those of a caller with
+ * this ownership. */
+void fs_quota_statfs(struct fs_view *view, uint64_t inode, uint64_t ownership,
+                     struct msg_meta_statfs_r *r);
 /* True if the session has credit of a quota at or below the directory. */
 bool fs_has_credit(struct fs_view *view, uint64_t session, uint64_t dir);
 /* True if the inode is `dir`, or counts below it. Adds the rows that it has read to *reads. */
 bool fs_counts_below(struct fs_view *view, uint64_t inode, uint64_t dir, uint64_t *reads);
 /* The first inode with a number >= from; 0 = none. */
 uint64_t fs_next_inode(struct fs_view *view, uint64_t from);
-/* The first session > after with credit of this quota, or of one inside it; 0 = none. */
-uint64_t fs_next_credit_holder(struct fs_view *view, uint64_t quota, uint64_t after);
+/* The first session > after with credit of this quota or of one inside it, or with credit of this
+ * owner; 0 = none. At least one of the two is 0. If both are, any credit counts. */
+uint64_t fs_next_credit_holder(struct fs_view *view, uint64_t quota, uint64_t owner,
+                               uint64_t after);
 
 struct fs_session {
     uint64_t id;

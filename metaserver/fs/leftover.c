@@ -150,7 +150,7 @@ void leftover_end_session(struct op *o, uint64_t session)
 {
     bool is_done = drop_each(o, TABLE_HOLDS, session, hold_drop) &&
                    drop_each(o, TABLE_LOCKED_FILES, session, locks_drop);
-    credits_end_of_session(o, session); /* others wait for it; at most one row for each quota */
+    credits_end_of_session(o, session); /* others wait for it; a session has few rows */
     is_done = is_done && drop_each(o, TABLE_ANSWERS, session, answer_drop) &&
               drop_each(o, TABLE_TAKEN, session, taken_drop);
     if (!is_done)
@@ -191,5 +191,6 @@ int op_sweep(struct op *o, const struct msg_sweep *m)
            leftover_spend(o, LEFTOVER_ROWS))
         status = sweep_file(o, number);
     history_sweep(o);
+    owners_count(o);
     return status ? status : reply_done(o);
 }

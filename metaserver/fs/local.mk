@@ -16,6 +16,7 @@ noinst_LIBRARIES += %D%/libfs.a
     %D%/check/fs_check_sums.c \
     %D%/check/fs_check_tree.c \
     %D%/chunks/chunk_map.c \
+    %D%/chunks/footprint.c %D%/chunks/footprint.h \
     %D%/chunks/layout_count.c \
     %D%/chunks/layout_job_walk.c %D%/chunks/layout_job_walk.h \
     %D%/chunks/dead.c \
@@ -54,6 +55,8 @@ noinst_LIBRARIES += %D%/libfs.a
     %D%/names/query.c \
     %D%/names/xattr.c \
     %D%/quotas/credit.c \
+    %D%/quotas/owner_limits.c \
+    %D%/quotas/owners.c %D%/quotas/owners.h \
     %D%/quotas/query_quota.c \
     %D%/quotas/quota.c %D%/quotas/quota.h \
     %D%/quotas/sums.c %D%/quotas/sums.h \

@@ -11,6 +11,7 @@
 #include "metaserver/fs/snapshots/history.h"
 #include "metaserver/fs/servers/job.h"
 #include "metaserver/fs/mode.h"
+#include "metaserver/fs/quotas/owners.h"
 #include "metaserver/fs/quotas/quota.h"
 #include "metaserver/fs/db/rows.h"
 #include "metaserver/fs/quotas/sums.h"
@@ -64,6 +65,8 @@ struct fs_state {
     struct layout_state by_layout[TABLE_COUNT]; /* by table_index */
     struct trash_state trash;
     struct history_state history;
+    uint64_t counted_below; /* the usage of owners has the inodes with lower numbers (owners.h) */
+    uint32_t owner_limit_count;
     struct layout_set layouts_used; /* stored as the LAYOUTS rows */
 };
 
@@ -175,7 +178,11 @@ struct inode {
     /* The layout that a job is moving the file to (op_layout_job.c). 0 = no move, or a
      * write has cancelled it. */
     uint8_t moving_layout;
-    uint8_t extras; /* enum attr_extras: 0 = there is no XATTRS row */
+    uint8_t extras;  /* enum attr_extras: 0 = there is no XATTRS row */
+    bool is_charged; /* sums_is_charged, if the inode is counted (owners.h) */
+    struct {
+        uint64_t data_blocks, part_blocks;
+    } cold; /* as footprint_renew has last found them */
     struct inode_trash trash;
     struct inode_history history;
 };
@@ -192,6 +199,15 @@ static inline struct totals totals_of_file(const struct inode *i)
 static inline struct totals totals_of_orphan(const struct inode *i)
 {
     return (struct totals){.orphans = {S_ISREG(i->mode) ? i->size : 0, 1}};
+}
+static inline uint64_t inode_owner(const struct inode *i, enum owner_kind kind)
+{
+    return owner_of(export_of(i->number), kind, kind == OWNER_USER ? i->uid : i->gid);
+}
+/* The group of a new inode in the directory, for a caller with this one. */
+static inline uint32_t group_in(const struct inode *dir, uint32_t gid)
+{
+    return dir->mode & S_ISGID ? dir->gid : gid;
 }
 enum inode_type inode_type(uint32_t mode); /* 0 for a mode without a known type */
 /* Builds and counts a new inode in `parent`: number, owner, group, inherited set-gid bit and ACLs.
@@ -429,6 +445,7 @@ int session_admit(struct fs_view *v, const struct wire_caller *c, struct slice *
 void session_remember(struct fs *fs, const struct wire_caller *c, int status, uint16_t code,
                       struct slice body);
 bool session_exists(struct fs_view *v, uint64_t session);
+int session_get(struct fs_view *v, uint64_t session, struct fs_session *ret); /* -ERR_NO_ENTRY */
 /* Q1: true if a session that began after `last`, and so has not voted, may write in the scope. */
 bool session_is_newer(struct op *o, uint64_t last, struct fs_scope scope);
 /* The WINDOWS row: the part of a session that changes with its requests. */

@@ -510,6 +510,8 @@ static void commit(struct metaserver *m, struct conversion *c)
         cold.data_blocks = plan->chunk.data_blocks != 0 ? plan->chunk.data_blocks : plan->blocks;
         cold.stored_blocks = (uint32_t)(c->bytes / BLOCK_SIZE);
     }
+    if (fs_level(m->fs) >= LEVEL_OWNERS)
+        cold.inode = plan->inode;
     propose(m, c, STEP_COMMITTING,
             copies(c) ? MESSAGE_OF(chunk_copy_end, &end) : MESSAGE_OF(cold_commit, &cold),
             on_committed);

@@ -16,25 +16,49 @@
 
 void quotas_applied(struct metaserver *m, const struct fs_result *result)
 {
+    struct sessions *all = m->sessions;
     if (result->quota_epoch != 0)
-        m->sessions->quota_epoch = result->quota_epoch;
-    if (result->held_quota != 0) {
-        (void)map_put(&m->sessions->held_quotas, result->held_quota, m);
+        all->quota_epoch = result->quota_epoch;
+    if (result->owner_limit_changed) { /* a default may concern any credit */
+        all->limits_owners = fs_limits_owners(m->fs);
+        all->recalls_all_credit = true;
+    }
+    if (result->held_quota != 0)
+        (void)map_put(&all->held_quotas, result->held_quota, m);
+    for (enum owner_kind kind = 0; kind < OWNER_KINDS; kind++)
+        if (result->held_owners[kind] != 0)
+            (void)map_put(&all->held_owners, result->held_owners[kind], m);
+    if (all->recalls_all_credit || all->held_quotas.count != 0 || all->held_owners.count != 0)
         sessions_go_on(m);
+}
+
+/* As fs_next_credit_holder names it. */
+static void recall_credit(struct metaserver *m, uint64_t quota, uint64_t owner)
+{
+    for (uint64_t s = 0; (s = fs_next_credit_holder(meta_view(m), quota, owner, s)) != 0;) {
+        struct session_state *holder = session_find(m, s);
+        if (!holder)
+            continue;
+        bool has_other = holder->is_credit_wanted && holder->wanted_owner != owner;
+        holder->wanted_owner = has_other ? 0 : owner;
+        holder->is_credit_wanted = true;
+        sessions_answer(m, s);
     }
 }
 
 /* A recall may be lost. The call that lacks the credit is repeated, and recalls it again. */
 void quotas_go_on(struct metaserver *m)
 {
+    if (m->sessions->recalls_all_credit)
+        recall_credit(m, 0, 0);
+    m->sessions->recalls_all_credit = false;
     MAP_EACH(e, &m->sessions->held_quotas) {
-        for (uint64_t s = 0; (s = fs_next_credit_holder(meta_view(m), e->key, s)) != 0;) {
-            struct session_state *holder = session_find(m, s);
-            if (holder)
-                holder->is_credit_wanted = true;
-            sessions_answer(m, s);
-        }
+        recall_credit(m, e->key, 0);
         (void)map_remove(&m->sessions->held_quotas, e->key);
+    }
+    MAP_EACH(e, &m->sessions->held_owners) {
+        recall_credit(m, 0, e->key);
+        (void)map_remove(&m->sessions->held_owners, e->key);
     }
 }
 
@@ -50,7 +74,10 @@ static struct msg_quota_change change_of(const struct metaserver *m, struct slic
                                      .files = ask.files,
                                      .path = ask.path,
                                      .is_paused = is_paused,
-                                     .session_last = m->sessions->newest};
+                                     .session_last = m->sessions->newest,
+                                     .owner = ask.owner,
+                                     .sets_mail = ask.sets_mail,
+                                     .mail = ask.mail};
 }
 
 static void propose(struct metaserver *m, struct slice request, bool is_paused)
@@ -68,13 +95,23 @@ static int check(struct metaserver *m, struct slice request, uint64_t *ret_dir,
     int status = decode_quota_set(request, &ask);
     if (status != 0)
         return status;
+    if ((ask.owner != 0 || ask.sets_mail || ask.mail.size > 0) &&
+        fs_client_level(m->fs) < LEVEL_OWNERS)
+        return err_set(ERR_REFUSED, why,
+                       "this needs release 0.8.0 on all servers and clients; upgrade them, and "
+                       "then run: cairn upgrade finish");
     struct msg_quota_change change = change_of(m, request, false);
     encode_quota_change(&body, &change);
     (void)fs_check_request(m->fs, meta_view(m), MSG_quota_change, bytes_slice(&body), &result);
     bytes_release(&body);
     if (result.status == -ERR_RANGE)
-        return err_set(ERR_REFUSED, why, "a cluster can have at most %d quotas", FS_QUOTAS_MAX);
-    *ret_dir = ask.dir;
+        return err_set(ERR_REFUSED, why, "a cluster can have at most %d quotas of this kind",
+                       ask.owner != 0 ? FS_OWNER_LIMITS_MAX : FS_QUOTAS_MAX);
+    if (result.status == -ERR_UNAVAILABLE)
+        return err_set(ERR_REFUSED, why,
+                       "the cluster is still counting the files of each user after its upgrade; "
+                       "try again when cairn du --users succeeds");
+    *ret_dir = ask.owner != 0 ? ROOT_INODE : ask.dir;
     return result.status == -ERR_BUSY ? PAUSE_NEEDED : result.status;
 }
 

@@ -329,9 +329,11 @@ static void answer_alive(struct metaserver *m, struct session_state *s)
     r.pause = word.id;
     r.phase = word.phase;
     r.quota_epoch = m->sessions->quota_epoch;
+    r.limits_owners = m->sessions->limits_owners;
     r.snapshot_epoch = m->sessions->snapshot_epoch;
     r.holds_writes = word.id != 0 && m->sessions->pausing.command->holds_writes;
     r.recalls_credit = s->is_credit_wanted;
+    r.recalled_owner = s->is_credit_wanted ? s->wanted_owner : 0;
     s->is_credit_wanted = false;
     rpc_answer(request, MESSAGE_OF(session_alive_r, &r));
 }

@@ -28,6 +28,7 @@ struct session_state {
     bool is_ousted;               /* obstacles.c has ended it */
     bool is_abandoned;            /* the successor of its crashed process has said so */
     bool is_credit_wanted;        /* its next keep-alive reply recalls its credit */
+    uint64_t wanted_owner;        /* as recalled_owner of that reply */
     bool may_hold;                /* it may still hold delegations of the last leader */
     uint64_t lease_number;        /* the lease number of its delegations */
     struct uuid key;              /* mark of the client's newest key */
@@ -87,6 +88,9 @@ struct sessions {
     /* quotas.c */
     uint64_t quota_epoch;   /* of the last applied entry, also if its batch is taken back */
     struct map held_quotas; /* those whose credit is to be recalled */
+    struct map held_owners; /* the same */
+    bool limits_owners;     /* fs_limits_owners, as of quota_epoch or later */
+    bool recalls_all_credit;
 };
 
 /* Resumes waiting work at the end of this loop iteration. Call it after any event that may end a

@@ -13,9 +13,14 @@ static void on_swept(struct metaserver *m, void *arg, int status)
         sweep_tick(m);
 }
 
+static bool has_work(struct metaserver *m)
+{
+    return fs_has_leftovers(meta_view(m)) || fs_is_counting(m->fs);
+}
+
 void sweep_tick(struct metaserver *m)
 {
-    if (!meta_is_ready(m) || m->is_sweeping || !fs_has_leftovers(meta_view(m)) ||
+    if (!meta_is_ready(m) || m->is_sweeping || !has_work(m) ||
         space_refusal(m, false, MSG_sweep) != 0)
         return;
     m->is_sweeping = true;

@@ -83,6 +83,7 @@ void sessions_start(struct metaserver *m)
     all->leases = leases_create(first_number, LEASES_MAX);
     all->deleg_table = deleg_table_create(m->leader_term);
     all->quota_epoch = fs_quota_epoch(meta_view(m));
+    all->limits_owners = fs_limits_owners(m->fs);
     all->snapshot_epoch = fs_snapshot_epoch(m->fs);
     pause_init(&all->pausing.pause, first_number);
     m->sessions = all;
@@ -114,6 +115,7 @@ void sessions_stop(struct metaserver *m)
     changes_stop(m, ended);
     map_release_and_free(&ended->by_id);
     map_release(&ended->held_quotas);
+    map_release(&ended->held_owners);
     map_release_and_free(&ended->obstacles);
     free(ended);
 }

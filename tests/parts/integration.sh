@@ -6,7 +6,7 @@ quick="t0001 t0004 t0034"
 # take turns.
 full="t0094 t0200 t0005 t0035 t0040 t0031 t0049 t0202"
 # Other systems, compilers and programs: only `ports` runs these.
-ports="t0141 t0142 t0143 t0144 t0145 t0146 t0147 t0148 t0220 t0221 t0222"
+ports="t0141 t0142 t0143 t0144 t0145 t0146 t0147 t0148 t0212 t0220 t0221 t0222"
 # Only `soak` runs these, or a check that names them.
 long="t0173"
 # These run under ASan. The others run on the release build, and in `soak` under ASan.

@@ -9,9 +9,11 @@
 #include "common/base/check.h"
 #include "common/base/dir.h"
 #include "common/base/escape.h"
+#include "common/base/level.h"
 #include "common/base/log.h"
 #include "common/net/loop.h"
 #include "tools/alert/deliver.h"
+#include "tools/alert/quota_mail.h"
 #include "tools/cli/json.h"
 #include "tools/cluster/admin.h"
 #include "tools/report/survey.h"
@@ -54,6 +56,7 @@ void sender_load(struct sender *s)
     problems_load(&s->problems, json_object_get(all, "problems"), loop_now_ms());
     (void)snprintf(s->failure.text, sizeof s->failure.text, "%s", failure ? failure : "");
     s->unnoted = (uint64_t)json_integer_value(json_object_get(all, "unnoted"));
+    s->warned_quotas = json_incref(json_object_get(all, "warned_quotas"));
     json_decref(all);
 }
 
@@ -63,6 +66,8 @@ static void save(struct sender *s)
     struct err_text why = {""};
     json_t *all = json_pack("{s:o s:o s:o}", "problems", problems_save(&s->problems), "failure",
                             json_of_text(s->failure.text), "unnoted", json_of_number(s->unnoted));
+    if (json_object_size(s->warned_quotas) > 0)
+        (void)json_object_set(all, "warned_quotas", s->warned_quotas);
     char *text = json_dumps(all, JSON_INDENT(2));
     CHECK(text != NULL);
     json_decref(all);
@@ -221,6 +226,15 @@ static void send_alert(struct sender *s)
     message_release(&m);
 }
 
+/* Only the first sender does this. One that takes over may repeat its mails. */
+static void warn_of_quotas(struct sender *s, const struct msg_status_r *status)
+{
+    if (status->level < LEVEL_OWNERS || s->problems.rank != 0 || loop_now_ms() < s->quotas_ms)
+        return;
+    quota_mail_send_due(s->probe.client, &s->warned_quotas);
+    s->quotas_ms = loop_now_ms() + 2 * s->settings.after_ms;
+}
+
 uint64_t sender_step(struct sender *s)
 {
     struct survey survey = {0};
@@ -229,8 +243,10 @@ uint64_t sender_step(struct sender *s)
         problems_mark_told(&s->problems);
     if (s->failure.text[0] ? loop_now_ms() >= s->retry_ms : problems_are_due(&s->problems))
         send_alert(s);
-    if (has_status)
+    if (has_status) {
         write_notes(s, &survey.status);
+        warn_of_quotas(s, &survey.status);
+    }
     save(s);
     survey_release(&survey);
     uint64_t step_ms = s->settings.after_ms / STEPS;

@@ -25,6 +25,8 @@ struct sender {
     uint64_t retry_ms, pause_ms; /* when to try again, and how long that was put off */
     uint64_t unnoted;            /* the digest of an alert that has no note yet; 0 = none */
     bool is_refused;             /* the cluster did not take its last note */
+    json_t *warned_quotas;       /* as quota_mail_send_due keeps it */
+    uint64_t quotas_ms;          /* when to look at them next */
     char *saved;                 /* what ALERT_STATE_FILE has */
 };
 

@@ -49,7 +49,7 @@ static void start_statfs(struct blocking_call *waiting, struct client *client, v
 {
     struct call *c = arg;
     c->waiting = waiting;
-    client_statfs(client, c->bench->dir, on_statfs, c);
+    client_statfs(client, caller_self(), c->bench->dir, on_statfs, c);
 }
 
 static void on_created(void *arg, int status, const struct client_opened *opened)

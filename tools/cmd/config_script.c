@@ -8,6 +8,7 @@
 #include "tools/cluster/admin.h"
 #include "tools/cmd/commands.h"
 #include "tools/report/directories.h"
+#include "tools/report/owners.h"
 #include "tools/report/quotas.h"
 #include "tools/report/snapshots.h"
 
@@ -20,6 +21,7 @@ struct settings {
     struct msg_client_list_r known;
     struct msg_snapshot_list_r snapshots;
     struct directories directories;
+    struct owner_list owners;
 };
 
 /* ---- fetching ---- */
@@ -35,6 +37,8 @@ static int fetch(struct blocking_client *b, struct settings *s, struct err_text 
         status = decode_client_list_r(bytes_slice(&s->client_bytes), &s->known);
     if (status == 0)
         status = quotas_fetch(b, &s->quotas, why);
+    if (status == 0 && (status = owners_fetch(b, SIZE_MAX, &s->owners, why)) == -ERR_REFUSED)
+        status = 0; /* an older release has no such quotas */
     if (status == 0)
         status = snapshots_fetch(b, &s->snapshot_bytes, &s->snapshots, why);
     return status ? status : directories_fetch(b, &s->directories, why);
@@ -170,6 +174,50 @@ static void print_before(struct settings *s)
     free(chosen);
 }
 
+static void print_limit(const char *option, uint64_t limit)
+{
+    if (limit != 0)
+        (void)printf(" --%s %llu", option, (unsigned long long)limit);
+}
+
+/* Ends the line. */
+static void print_limits(uint64_t bytes, uint64_t files, struct slice mail)
+{
+    print_limit("size", bytes);
+    print_limit("files", files);
+    if (mail.size > 0) {
+        (void)fputs(" --mail", stdout);
+        print_word("", mail);
+    }
+    (void)putchar('\n');
+}
+
+/* An export without a client is not made again, so its quotas are left out. */
+static void print_owner_quotas(struct settings *s)
+{
+    for (const struct rec_owner_info *o = s->owners.items; o < s->owners.items + s->owners.count;
+         o++) {
+        const char *path = NULL;
+        struct rec_client_info c;
+        for (struct slice at = s->known.clients.raw; rec_client_info_next(&at, &c);)
+            if (c.root != 0 && export_of(c.root) == owner_export(o->owner))
+                path = directories_get(&s->directories, c.root)->path;
+        if (!owner_has_own_quota(o) || (owner_export(o->owner) != 0 && !path))
+            continue;
+        (void)printf("    run quota set --%s ",
+                     owner_kind(o->owner) == OWNER_USER ? "user" : "group");
+        if (owner_id(o->owner) == OWNER_DEFAULT)
+            (void)fputs("default", stdout);
+        else
+            (void)printf("%u", owner_id(o->owner));
+        if (path) {
+            (void)fputs(" --export", stdout);
+            print_word("cairn:", slice_str(path));
+        }
+        print_limits(o->own_bytes_max, o->own_files_max, o->own_mail);
+    }
+}
+
 static void print_after(struct settings *s)
 {
     struct rec_quota_info q;
@@ -179,12 +227,9 @@ static void print_after(struct settings *s)
         if (!path)
             continue;
         print_command("quota set", slice_str(path));
-        if (q.bytes_max != 0)
-            (void)printf(" --size %llu", (unsigned long long)q.bytes_max);
-        if (q.files_max != 0)
-            (void)printf(" --files %llu", (unsigned long long)q.files_max);
-        (void)putchar('\n');
+        print_limits(q.bytes_max, q.files_max, q.mail);
     }
+    print_owner_quotas(s);
     for (struct slice at = s->snapshots.dirs.raw; rec_snapshot_dir_next(&at, &lane);) {
         const char *path = directories_get(&s->directories, lane.dir)->path;
         if (!path || retention_total(RETENTION_OF(lane)) == 0)
@@ -228,6 +273,7 @@ static void release(struct settings *s)
     bytes_release(&s->policy_bytes);
     bytes_release(&s->client_bytes);
     bytes_release(&s->quotas);
+    owners_release(&s->owners);
     bytes_release(&s->snapshot_bytes);
 }
 

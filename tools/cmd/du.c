@@ -1,6 +1,10 @@
-/* cairn du: the sums that the metaservers keep for each directory. */
+/* cairn du: the sums that the metaservers keep for each directory, user and group. */
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/stat.h>
 
 #include "common/base/xalloc.h"
@@ -8,51 +12,154 @@
 #include "tools/cli/text.h"
 #include "tools/cluster/path.h"
 #include "tools/cmd/commands.h"
+#include "tools/report/owners.h"
 #include "tools/trash/top.h"
 
 #define IN_SNAPSHOT (-ERR_REFUSED) /* a snapshot has no sums */
 
-struct listing {
-    json_t *list; /* NULL: lines of text */
-    bool has_head;
+enum { DEPTH_MAX = 64 };
+
+/* ---- the lines ---- */
+
+struct line {
+    char *path; /* owned */
+    struct client_usage usage;
+    uint64_t rank; /* for --sort: the highest comes first */
 };
 
-/* The path comes last, so that it is never cut. */
-static void print_line(struct listing *l, const char *path, const struct client_usage *u)
+struct listing {
+    struct bytes lines; /* struct line each */
+    unsigned depth;
+    int code; /* the worst so far */
+};
+
+static void fail(struct listing *l, const char *path, int status)
 {
-    char bytes[TEXT_SIZE], files[TEXT_SIZE], dirs[TEXT_SIZE];
-    if (!l->has_head)
-        (void)printf("%10s  %13s  %11s  %s\n", "SIZE", "FILES", "DIRECTORIES", "PATH");
-    l->has_head = true;
-    text_print_line(stdout, "%10s  %13s  %11s  %s", text_bytes(u->bytes, bytes),
-                    text_count(u->files, files), text_count(u->dirs, dirs), path);
+    int code = status == IN_SNAPSHOT ? place_refuse_snapped(path) : complain(status, "%s", path);
+    l->code = code > l->code ? code : l->code;
 }
 
-static int show(struct listing *l, const char *path, int status, struct client_usage u)
+/* True if it has added a line. */
+static bool add(struct listing *l, const char *path, int status, struct client_usage u)
 {
-    if (status == IN_SNAPSHOT)
-        return place_refuse_snapped(path);
     if (status != 0)
-        return complain(status, "%s", path);
-    if (l->list)
-        (void)json_array_append_new(
-            l->list, json_pack("{s:o s:o s:o s:o}", "path", json_of_text(path), "bytes",
-                               json_of_number(u.bytes), "files", json_of_number(u.files),
-                               "directories", json_of_number(u.dirs)));
+        fail(l, path, status);
     else
-        print_line(l, path, &u);
-    return EXIT_GOOD;
+        bytes_append(&l->lines, &(struct line){xstrdup(path), u, 0}, sizeof(struct line));
+    return status == 0;
+}
+
+static int compare_lines(const void *first, const void *second)
+{
+    const struct line *a = first, *b = second;
+    return a->rank != b->rank ? (a->rank > b->rank ? -1 : 1) : strcmp(a->path, b->path);
+}
+
+static uint64_t rank_of(const struct client_usage *u, const char *sort)
+{
+    return strcmp(sort, "size") == 0    ? u->bytes
+           : strcmp(sort, "disk") == 0  ? u->stored_bytes
+           : strcmp(sort, "files") == 0 ? u->files + u->dirs
+                                        : 0;
+}
+
+/* The path comes last, so that it is never cut. */
+static void print_line(const struct line *line)
+{
+    char bytes[TEXT_SIZE], stored[TEXT_SIZE], files[TEXT_SIZE], dirs[TEXT_SIZE];
+    const struct client_usage *u = &line->usage;
+    text_print_line(stdout, "%10s  %10s  %13s  %11s  %s", text_bytes(u->bytes, bytes),
+                    u->has_stored ? text_bytes(u->stored_bytes, stored) : "-",
+                    text_count(u->files, files), text_count(u->dirs, dirs), line->path);
+}
+
+static json_t *line_json(const struct line *line)
+{
+    const struct client_usage *u = &line->usage;
+    return json_pack("{s:o s:o s:o s:o s:o}", "path", json_of_text(line->path), "bytes",
+                     json_of_number(u->bytes), "disk_bytes",
+                     u->has_stored ? json_of_number(u->stored_bytes) : json_null(), "files",
+                     json_of_number(u->files), "directories", json_of_number(u->dirs));
+}
+
+/* `sort` NULL: in the order of the arguments. */
+static void print_and_release(struct listing *l, const char *sort, bool is_json)
+{
+    struct line *lines = (struct line *)(void *)l->lines.data;
+    size_t count = l->lines.size / sizeof *lines;
+    json_t *list = is_json ? json_array() : NULL;
+    for (size_t i = 0; sort && i < count; i++)
+        lines[i].rank = rank_of(&lines[i].usage, sort);
+    if (sort && count > 0)
+        qsort(lines, count, sizeof *lines, compare_lines);
+    if (!is_json && count > 0)
+        (void)printf("%10s  %10s  %13s  %11s  %s\n", "SIZE", "ON DISKS", "FILES", "DIRECTORIES",
+                     "PATH");
+    for (size_t i = 0; i < count; i++) {
+        if (is_json)
+            (void)json_array_append_new(list, line_json(&lines[i]));
+        else
+            print_line(&lines[i]);
+        free(lines[i].path);
+    }
+    if (is_json)
+        json_print(list);
+    bytes_release(&l->lines);
+}
+
+/* ---- with a key ---- */
+
+struct subdirectory {
+    uint64_t inode;
+    char name[NAME_LENGTH_MAX + 1];
+};
+
+static void take_subdirectory(void *list, const struct client_dirent *entry)
+{
+    struct subdirectory sub = {.inode = entry->attr.inode};
+    if (!S_ISDIR(entry->attr.mode) || entry->name.size >= sizeof sub.name)
+        return;
+    memcpy(sub.name, entry->name.data, entry->name.size);
+    bytes_append(list, &sub, sizeof sub);
+}
+
+static void add_tree(struct listing *l, struct blocking_client *b, const char *path, uint64_t inode,
+                     unsigned depth)
+{
+    struct client_usage u = {.bytes = 0};
+    struct bytes list = {0};
+    int status = blocking_usage(b, caller_self(), inode, &u);
+    if (status == -ERR_NO_ENTRY && depth > 0) /* removed meanwhile */
+        return;
+    bool is_done = !add(l, path, status, u) || depth == l->depth || u.dirs == 0;
+    for (uint64_t cursor = 0; !is_done;) {
+        status =
+            blocking_readdir(b, caller_self(), inode, &cursor, take_subdirectory, &list, &is_done);
+        if (status != 0)
+            fail(l, path, status);
+        is_done |= status != 0;
+    }
+    const struct subdirectory *subs = (const struct subdirectory *)(const void *)list.data;
+    for (size_t i = 0; i < list.size / sizeof *subs; i++) {
+        char below[PATH_MAX];
+        if (place_join(path, subs[i].name, below) == 0)
+            add_tree(l, b, below, subs[i].inode, depth + 1);
+        else
+            fail(l, path, -ERR_NAME_TOO_LONG);
+    }
+    bytes_release(&list);
 }
 
 static int du_each(void *arg, struct blocking_client *b, const char *path)
 {
+    struct listing *l = arg;
     struct wire_attr attr;
-    struct client_usage u = {.bytes = 0};
     int status = blocking_resolve(b, caller_self(), path, &attr);
-    if (status == 0)
-        status = inode_is_snapped(attr.inode) ? IN_SNAPSHOT
-                                              : blocking_usage(b, caller_self(), attr.inode, &u);
-    return show(arg, path, status, u);
+    if (status == 0 && !inode_is_snapped(attr.inode))
+        add_tree(l, b, path, attr.inode, 0);
+    else
+        fail(l, path, status != 0 ? status : IN_SNAPSHOT);
+    return l->code;
 }
 
 /* ---- through a mount, which needs no key ---- */
@@ -70,7 +177,7 @@ static int ask_mount(const char *word, struct client_usage *ret)
                  ? IN_SNAPSHOT
                  : trash_ask(&top, MESSAGE(meta_usage, .inode = top.inode), &out);
     if (status == 0 && (status = decode_meta_usage_r(bytes_slice(&out), &r)) == 0)
-        *ret = (struct client_usage){.bytes = r.bytes, .files = r.files, .dirs = r.dirs};
+        *ret = (struct client_usage){r.bytes, r.files, r.dirs, r.has_stored != 0, r.stored_bytes};
     bytes_release(&out);
     trash_top_close(&top);
     return status;
@@ -95,8 +202,34 @@ static struct measured measure(const char *word)
     return m;
 }
 
-/* False: some word needs a key, and nothing was printed. */
-static bool du_in_mounts(const struct arguments *a, struct listing *l, int *code)
+/* `word` leads to the directory on this host, and `path` is what the listing calls it. */
+static void add_tree_in_mount(struct listing *l, const char *word, const char *path,
+                              struct measured m, unsigned depth)
+{
+    if (depth > 0 && (m.status == -ERR_NO_ENTRY || m.status == -ERR_CROSS_DEVICE))
+        return; /* removed meanwhile, or another file system is mounted there */
+    if (!add(l, path, m.status, m.usage) || depth == l->depth || m.usage.dirs == 0)
+        return;
+    struct dirent **entries;
+    int count = scandir(word, &entries, NULL, NULL);
+    if (count < 0)
+        fail(l, path, err_from_errno(errno));
+    for (int i = 0; i < count; free(entries[i++])) {
+        char its_word[PATH_MAX], its_path[PATH_MAX];
+        const char *name = entries[i]->d_name;
+        if (entries[i]->d_type != DT_DIR || place_is_dots(name))
+            continue;
+        if (place_join(word, name, its_word) == 0 && place_join(path, name, its_path) == 0)
+            add_tree_in_mount(l, its_word, its_path, measure(its_word), depth + 1);
+        else
+            fail(l, path, -ERR_NAME_TOO_LONG);
+    }
+    if (count >= 0)
+        free(entries);
+}
+
+/* False: some word needs a key, and nothing was done. */
+static bool du_in_mounts(const struct arguments *a, struct listing *l)
 {
     struct measured *all = xcalloc(a->word_count, sizeof *all);
     struct place place;
@@ -106,31 +239,79 @@ static bool du_in_mounts(const struct arguments *a, struct listing *l, int *code
         count++;
     for (unsigned i = 0; count == a->word_count && i < count; i++) {
         const char *path = place_parse(a->words[i], &place) == 0 ? place.path : a->words[i];
-        int its = show(l, path, all[i].status, all[i].usage);
-        *code = its > *code ? its : *code;
+        add_tree_in_mount(l, a->words[i], path, all[i], 0);
     }
     free(all);
     return count == a->word_count;
 }
 
+/* ---- users and groups ---- */
+
+static int du_owners(const struct arguments *a, enum owner_kind kind)
+{
+    char cluster[CLUSTER_TEXT_MAX];
+    struct blocking_client *b;
+    struct owner_list list = {.count = 0};
+    struct err_text why = {""};
+    if (a->word_count > 0 || option_given(a, "depth") || option_given(a, "sort") ||
+        (option_given(a, "users") && option_given(a, "groups")))
+        return complain_text(EXIT_USAGE,
+                             "--users and --groups show the whole cluster, largest first; give "
+                             "one of them alone\n  try: cairn du --users");
+    int code = cluster_of(a, cluster);
+    if (code == EXIT_GOOD)
+        code = connect_admin(cluster, &b);
+    if (code != EXIT_GOOD)
+        return code;
+    int status = owners_fetch(b, SIZE_MAX, &list, &why);
+    (void)blocking_stop(b);
+    owners_sort_by_usage(&list);
+    if (status != 0)
+        code = complain_text((enum exit_code)exit_of(status), "%s", why.text);
+    else
+        owners_print(&list, kind, owner_is_used, a->is_json);
+    if (status == 0 && !list.is_complete)
+        code = complain_text(EXIT_PARTIAL,
+                             "these figures are incomplete: the cluster counts its files in the "
+                             "background after cairn upgrade finish; try again later");
+    owners_release(&list);
+    return code;
+}
+
+/* ---- the command ---- */
+
 static int run_du(const struct arguments *a)
 {
-    struct listing l = {.list = a->is_json ? json_array() : NULL};
-    int code = EXIT_GOOD;
-    if (!du_in_mounts(a, &l, &code))
-        code = places_each(a, 0, du_each, &l);
-    if (l.list)
-        json_print(l.list);
+    struct listing l = {.code = EXIT_GOOD};
+    struct err_text why = {""};
+    const char *sort = option_text(a, "sort");
+    if (option_given(a, "users") || option_given(a, "groups"))
+        return du_owners(a, option_given(a, "users") ? OWNER_USER : OWNER_GROUP);
+    if (a->word_count == 0)
+        return complain_text(EXIT_USAGE, "specify a path, or --users or --groups\n"
+                                         "  try: cairn du cairn:/ --depth 1");
+    if (option_number(a, "depth", 0, 0, DEPTH_MAX, &l.depth, &why) != 0)
+        return complain_text(EXIT_USAGE, "%s", why.text);
+    if (sort && strcmp(sort, "size") != 0 && strcmp(sort, "disk") != 0 &&
+        strcmp(sort, "files") != 0 && strcmp(sort, "name") != 0)
+        return complain_text(EXIT_USAGE, "--sort takes size, disk, files or name");
+    int code = du_in_mounts(a, &l) ? l.code : places_each(a, 0, du_each, &l);
+    print_and_release(&l, sort ? sort : l.depth > 0 ? "name" : NULL, a->is_json);
     return code;
 }
 
 const struct command command_du = {
     .name = "du",
     .run = run_du,
-    .usage = "PATH... [-o json]",
-    .summary = "show the size and file count of a directory tree, without scanning it",
-    .examples = "cairn du /mnt/cairn/home/*\n",
-    .words_min = 1,
+    .usage = "PATH... [--depth N] [--sort KEY] | --users | --groups",
+    .summary = "show the space that directories, users or groups take, without a scan",
+    .examples = "cairn du /mnt/cairn/home --depth 1 --sort disk\n"
+                "sudo cairn du --users\n",
     .words_max = UINT_MAX,
-    .options = {OPTION_CLUSTER, OPTION_OUTPUT},
+    .options = {OPTION_CLUSTER,
+                OPTION_OUTPUT,
+                {"depth", 'd', OPTION_VALUE, "N", "also show N levels of subdirectories"},
+                {"sort", 0, OPTION_VALUE, "KEY", "size, disk or files (largest first), or name"},
+                {"users", 0, OPTION_SWITCH, NULL, "show each user's usage in the whole cluster"},
+                {"groups", 0, OPTION_SWITCH, NULL, "show each group's usage in the whole cluster"}},
 };

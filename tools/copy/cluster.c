@@ -7,6 +7,7 @@
 #include <sys/stat.h>
 
 #include "common/base/xalloc.h"
+#include "tools/cluster/path.h"
 #include "tools/copy/side.h"
 
 #include "common/base/banned.h"
@@ -515,7 +516,7 @@ static int cluster_room(struct dir *d, struct side_room *ret_room)
     struct answer place = ask(d->side), figures = ask(d->side);
     /* No cache answers this. The attributes of a listing lack the quota. */
     client_lookup(d->side->client, d->side->who, d->inode, slice_str("."), on_attr, &place);
-    client_statfs(d->side->client, d->inode, on_statfs, &figures);
+    client_statfs(d->side->client, caller_self(), d->inode, on_statfs, &figures);
     int status = wait_for(d->side, &place), other = wait_for(d->side, &figures);
     *ret_room =
         (struct side_room){place.attr.quota, figures.statfs.bytes_free, figures.statfs.files_free};

@@ -28,10 +28,11 @@ static json_t *json_of_limit(uint64_t limit)
 
 static json_t *quota_json(const struct rec_quota_info *q)
 {
-    return json_pack("{s:o s:o s:o s:o s:o s:o}", "path", json_of_slice(q->path), "inode",
+    return json_pack("{s:o s:o s:o s:o s:o s:o s:o}", "path", json_of_slice(q->path), "inode",
                      json_of_number(q->dir), "bytes", json_of_number(q->bytes), "bytes_max",
                      json_of_limit(q->bytes_max), "files", json_of_number(q->files), "files_max",
-                     json_of_limit(q->files_max));
+                     json_of_limit(q->files_max), "mail",
+                     q->mail.size ? json_of_slice(q->mail) : json_null());
 }
 
 json_t *quotas_json(struct slice rows)

@@ -8,6 +8,7 @@
 #include "tools/cluster/admin.h"
 #include "tools/cluster/member.h"
 #include "tools/report/job_text.h"
+#include "tools/report/owners.h"
 #include "tools/report/senders.h"
 #include "tools/report/server_text.h"
 #include "tools/report/tolerances.h"
@@ -37,6 +38,31 @@ static void judge_members(const char *cluster, const struct msg_status_r *s,
     }
 }
 
+/* Answers "who is filling the disks?" in the first line about a full one. A key that may not see
+ * names gets no answer. */
+static void name_largest_users(struct blocking_client *client, struct health_report *r)
+{
+    enum { NAMED_MAX = 3 };
+    struct owner_list list = {.count = 0};
+    struct health_line *line = r->lines;
+    while (line < r->lines + r->line_count && strncmp(line->text, "NEARLY_FULL ", 12) != 0)
+        line++;
+    if (line == r->lines + r->line_count)
+        return;
+    bool is_known = owners_fetch(client, OWNERS_WATCHED_MAX, &list, &(struct err_text){""}) == 0;
+    owners_sort_by_usage(&list);
+    for (size_t i = 0; is_known && list.is_complete && i < list.count && i < NAMED_MAX; i++) {
+        char name[OWNER_TEXT_SIZE], bytes[TEXT_SIZE];
+        const struct rec_owner_info *o = &list.items[i];
+        size_t size = strlen(line->text);
+        if (owner_kind(o->owner) == OWNER_USER && o->stored_bytes > 0)
+            (void)snprintf(line->text + size, sizeof line->text - size, "%s%.40s (%s)",
+                           i == 0 ? "; the largest users are " : ", ",
+                           owner_text(&list, o->owner, name), text_bytes(o->stored_bytes, bytes));
+    }
+    owners_release(&list);
+}
+
 int survey_fetch(struct blocking_client *client, const char *cluster, struct survey *s,
                  struct err_text *why)
 {
@@ -48,6 +74,8 @@ int survey_fetch(struct blocking_client *client, const char *cluster, struct sur
         s->jobs = (struct msg_job_list_r){.jobs = {.count = 0}};
     health_judge_with_jobs(&s->status, &s->jobs, &s->report);
     judge_members(cluster, &s->status, &s->report);
+    if (s->status.level >= LEVEL_OWNERS)
+        name_largest_users(client, &s->report);
     return 0;
 }
 

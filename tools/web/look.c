@@ -12,6 +12,16 @@
 
 #include "common/base/banned.h"
 
+static void fetch_owners(struct blocking_client *client, struct look *l)
+{
+    if (l->survey.status.level < LEVEL_OWNERS)
+        return;
+    if (owners_fetch(client, OWNERS_WATCHED_MAX, &l->owners, &(struct err_text){""}) != 0 ||
+        !l->owners.is_complete)
+        owners_release(&l->owners);
+    owners_sort_by_usage(&l->owners);
+}
+
 int look_fetch(struct blocking_client *client, const char *cluster, struct look **ret_look,
                struct err_text *why)
 {
@@ -32,6 +42,7 @@ int look_fetch(struct blocking_client *client, const char *cluster, struct look 
         look_destroy(l);
         return status;
     }
+    fetch_owners(client, l);
     struct wire_list disks = l->survey.status.targets, sessions = l->session_list.sessions;
     l->disks = xcalloc(disks.count + 1, sizeof *l->disks);
     l->sessions = xcalloc(sessions.count + 1, sizeof *l->sessions);
@@ -50,6 +61,7 @@ void look_destroy(struct look *look)
     survey_release(&look->survey);
     bytes_release(&look->session_bytes);
     bytes_release(&look->quotas);
+    owners_release(&look->owners);
     bytes_release(&look->client_bytes);
     bytes_release(&look->snapshot_bytes);
     free(look->disks);

@@ -2,13 +2,15 @@
 #ifndef CAIRN_TOOLS_WEB_LOOK_H
 #define CAIRN_TOOLS_WEB_LOOK_H
 
+#include "tools/report/owners.h"
 #include "tools/report/survey.h"
 
 struct look {
     uint64_t at_ms; /* loop_now_ms, when the leader was asked */
     struct survey survey;
     struct bytes session_bytes;
-    struct bytes quotas; /* records quota_info */
+    struct bytes quotas;      /* records quota_info */
+    struct owner_list owners; /* sorted by usage; none if they are not known, or not for this key */
     struct msg_session_list_r session_list;
     struct bytes client_bytes;
     struct msg_client_list_r client_list;

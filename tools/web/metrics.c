@@ -66,6 +66,19 @@ static const struct column session_columns[] = {
      LOAD(errors)},
 };
 
+#define OWNER(name) offsetof(struct rec_owner_info, name)
+static const struct column owner_columns[] = {
+    {"owner_used_bytes", "gauge", "Total size of the files of a user or group.", OWNER(bytes)},
+    {"owner_limit_bytes", "gauge", "Size limit of a user or group; 0 means no limit.",
+     OWNER(bytes_max)},
+    {"owner_used_files", "gauge", "Number of files and directories of a user or group.",
+     OWNER(files)},
+    {"owner_limit_files", "gauge", "File limit of a user or group; 0 means no limit.",
+     OWNER(files_max)},
+    {"owner_disk_bytes", "gauge", "Disk space that the files of a user or group take.",
+     OWNER(stored_bytes)},
+};
+
 #define QUOTA(name) offsetof(struct rec_quota_info, name)
 static const struct column quota_columns[] = {
     {"quota_used_bytes", "gauge", "Total size of the files below the directory.", QUOTA(bytes)},
@@ -384,6 +397,31 @@ static void write_quotas(struct exposition *e, struct slice quotas)
     bytes_release(&labels);
 }
 
+static void write_owners(struct exposition *e, const struct owner_list *list)
+{
+    enum { SERIES_MAX = 1000 }; /* of each kind: the largest */
+    struct bytes labels = {0};
+    for (size_t i = 0; i < sizeof owner_columns / sizeof *owner_columns; i++) {
+        const struct column *c = &owner_columns[i];
+        unsigned counts[OWNER_KINDS] = {0};
+        expose_family(e, c->name, c->type, c->help);
+        for (size_t n = 0; n < list->count; n++, bytes_clear(&labels)) {
+            const struct rec_owner_info *o = &list->items[n];
+            char id[TEXT_SIZE], export_id[TEXT_SIZE];
+            if (!owner_is_used(o) || counts[owner_kind(o->owner)]++ >= SERIES_MAX)
+                continue;
+            (void)snprintf(id, sizeof id, "%u", owner_id(o->owner));
+            (void)snprintf(export_id, sizeof export_id, "%u", owner_export(o->owner));
+            label_add(&labels, "kind",
+                      slice_str(owner_kind(o->owner) == OWNER_USER ? "user" : "group"));
+            label_add(&labels, "id", slice_str(id));
+            label_add(&labels, "export_id", slice_str(export_id));
+            expose(e, &labels, value_at(o, c->offset));
+        }
+    }
+    bytes_release(&labels);
+}
+
 void metrics_write(const struct watch *w, struct bytes *out)
 {
     struct exposition e = {.out = out};
@@ -399,4 +437,5 @@ void metrics_write(const struct watch *w, struct bytes *out)
     write_sessions(&e, look);
     write_jobs(&e, &look->survey.jobs);
     write_quotas(&e, bytes_slice(&look->quotas));
+    write_owners(&e, &look->owners);
 }

@@ -140,19 +140,29 @@ static json_t *redundancy_json(const struct msg_status_r *s)
     return s->shards_under > 0 ? json_string(health_degraded_text(s, text)) : json_null();
 }
 
+static json_t *largest_users(const struct owner_list *list)
+{
+    enum { SHOWN_MAX = 10 };
+    json_t *users = json_array();
+    for (size_t i = 0; i < list->count && json_array_size(users) < SHOWN_MAX; i++)
+        if (owner_kind(list->items[i].owner) == OWNER_USER && list->items[i].stored_bytes > 0)
+            (void)json_array_append_new(users, owner_json(list, &list->items[i]));
+    return users;
+}
+
 static json_t *last_json(const struct watch *w, uint64_t now_ms)
 {
     json_t *status = survey_json(&w->last->survey);
     json_object_del(status, "servers");
     json_object_del(status, "problems");
-    return json_pack("{s:o s:o s:o s:o s:o s:o s:o s:o s:o s:o}", "redundancy",
-                     redundancy_json(&w->last->survey.status), "rebuild",
-                     rebuild_json(&w->rebuild, w->last), "growth", history_growth_json(&w->history),
-                     "age_ms", json_of_number(now_ms - w->last->at_ms), "status", status, "servers",
-                     servers_with_disks(w), "clients", clients_with_rates(w), "known_clients",
-                     known_clients(w->last), "quotas", quotas_json(bytes_slice(&w->last->quotas)),
-                     "snapshots",
-                     snapshot_dirs_json(&w->last->snapshot_list, w->last->survey.status.time_ns));
+    return json_pack(
+        "{s:o s:o s:o s:o s:o s:o s:o s:o s:o s:o s:o}", "largest_users",
+        largest_users(&w->last->owners), "redundancy", redundancy_json(&w->last->survey.status),
+        "rebuild", rebuild_json(&w->rebuild, w->last), "growth", history_growth_json(&w->history),
+        "age_ms", json_of_number(now_ms - w->last->at_ms), "status", status, "servers",
+        servers_with_disks(w), "clients", clients_with_rates(w), "known_clients",
+        known_clients(w->last), "quotas", quotas_json(bytes_slice(&w->last->quotas)), "snapshots",
+        snapshot_dirs_json(&w->last->snapshot_list, w->last->survey.status.time_ns));
 }
 
 /* Debian's packages compress the guide. */

@@ -433,6 +433,16 @@ function quotas({quotas: all}) {
     card('quotas', 'Quotas', `${count(all.length)}, fullest first`, table(columns, rows), more);
 }
 
+function users({largest_users: all}) {
+  const columns = [['User', 'name'], ['On disks', 'number'], ['Size', 'number'],
+                   ['Files', 'number.spare'], ['In trash', 'number.spare']];
+  const rows = all.map(one => [
+    [one.name ?? `uid ${one.uid}`, one.export_id > 0 && note(`in ${one.export ?? 'an export'}`)],
+    bytes(one.disk_bytes), [bytes(one.bytes), one.bytes_max && note(`of ${bytes(one.bytes_max)}`)],
+    count(one.files), bytes(one.trash_bytes)]);
+  return rows.length > 0 && card('users', 'Largest users', 'by space on disks', table(columns, rows));
+}
+
 function snapshots({snapshots: all}) {
   const [shown, more] = firstOf('snapshots', [...all].sort((a, b) => b.held_bytes - a.held_bytes));
   const columns = [['Directory', 'name'], ['Newest', 'number'], ['Snapshots', 'number.spare'],
@@ -564,7 +574,8 @@ function showFigures() {
     jobs(last),
     h('div.load', capacity(last), graphs(data)),
     h('div.halves', space(data), usage()),
-    h('div.columns', h('div', chunkservers(last), clients(last), quotas(last), snapshots(last)),
+    h('div.columns', h('div', chunkservers(last), clients(last), quotas(last), users(last),
+                       snapshots(last)),
       h('div', metaservers(data), safety(last), knownClients(last), isTall && changes(data))),
     !isTall && changes(data)]);
 }

@@ -30,6 +30,8 @@ struct walk {
     struct sums_state sums;
     uint64_t quota_flags, quota_rows;
     struct quota_amount reserved_marks; /* of all credit, less those of the quotas */
+    uint64_t owner_marks; /* of the shares of all inodes and of all credit, less the OWNERS rows */
+    uint64_t owner_limit_rows;
     struct shard_table table;
     uint64_t rows; /* walked, to ask go_on now and then */
     /* The range of inodes: ascending; all that lie in first .. last are here. */

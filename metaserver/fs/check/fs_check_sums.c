@@ -14,17 +14,42 @@ static void count_in(struct walk *w, uint64_t inode, uint64_t dir, struct totals
         totals_add(&parent->recount, its);
 }
 
+/* A sum of these is the same however the usage of each owner is split. */
+static uint64_t mark_usage(uint64_t owner, struct owner_usage u)
+{
+    const uint64_t fields[] = {(uint64_t)u.total.bytes, u.total.files,        u.total.orphans.bytes,
+                               u.total.orphans.files,   u.total.stored_bytes, u.trash_bytes,
+                               u.reserved.bytes,        u.reserved.files};
+    uint64_t sum = 0;
+    for (size_t i = 0; i < sizeof fields / sizeof *fields; i++)
+        sum += (mark_of(mark_of(owner) + i) | 1) * fields[i];
+    return sum;
+}
+
+static int count_for_owners(struct walk *w, const struct inode *i)
+{
+    struct owner_usage share = owner_usage_of(i);
+    for (enum owner_kind kind = 0; kind < OWNER_KINDS; kind++)
+        w->owner_marks += mark_usage(inode_owner(i, kind), share);
+    if (i->is_charged != sums_is_charged(w->view, i))
+        return WRONG(w, "orphan %llu: its row and its charges differ",
+                     (unsigned long long)i->number);
+    return 0;
+}
+
 /* The first pass has reported an unreadable one. */
 static int see_file(struct walk *w, struct slice key, struct slice value)
 {
     struct inode i;
-    if (inode_unpack(key_u64(key, 1), value, &i) != 0 || i.counted_in == 0)
+    if (inode_unpack(key_u64(key, 1), value, &i) != 0)
         return 0;
-    if (i.nlink > 0)
-        count_in(w, i.number, i.counted_in, totals_of_file(&i));
+    bool is_counted = inode_is_counted(&w->state, i.number);
+    if (i.counted_in != 0 && i.nlink > 0)
+        count_in(w, i.number, i.counted_in,
+                 is_counted ? owner_usage_of(&i).total : totals_of_file(&i));
     else if (sums_is_charged(w->view, &i))
         count_in(w, 0, i.counted_in, totals_of_orphan(&i));
-    return 0;
+    return is_counted && walk_find(w, i.number) ? count_for_owners(w, &i) : 0;
 }
 
 int check_sums(struct walk *w, struct slice key, struct slice value)
@@ -67,12 +92,14 @@ static int judge(struct walk *w, const struct seen *s)
         return 0;
     return WRONG(w,
                  "directory %llu: sums/recount: bytes %llu/%llu files %llu/%llu directories "
-                 "%llu/%llu orphans %llu/%llu",
+                 "%llu/%llu orphans %llu/%llu stored %llu/%llu",
                  (unsigned long long)s->number, (unsigned long long)totals_bytes(sums.total),
                  (unsigned long long)totals_bytes(s->recount), (unsigned long long)sums.total.files,
                  (unsigned long long)s->recount.files, (unsigned long long)sums.total.dirs,
                  (unsigned long long)s->recount.dirs, (unsigned long long)sums.total.orphans.files,
-                 (unsigned long long)s->recount.orphans.files);
+                 (unsigned long long)s->recount.orphans.files,
+                 (unsigned long long)sums.total.stored_bytes,
+                 (unsigned long long)s->recount.stored_bytes);
 }
 
 int walk_sums(struct walk *w)
@@ -117,14 +144,38 @@ int check_trashed_quota(struct walk *w, struct slice key, struct slice value)
 
 int check_credit(struct walk *w, struct slice key, struct slice value)
 {
-    struct quota_amount credit;
-    uint64_t session = key_u64(key, 1), quota = key_u64(key, 9);
-    if (key.size != 17 || credit_unpack(value, &credit) != 0 || !session_exists(w->view, session) ||
-        !sums_get(w->view, quota).has_quota)
+    struct credit c;
+    if (credit_unpack(key, value, &c) != 0 || !session_exists(w->view, c.session) ||
+        (c.payer.quota != 0 ? !sums_get(w->view, c.payer.quota).has_quota
+                            : c.payer.owners.ownership == 0))
         return WRONG(w, "credit of session %llu: unreadable, or without session or quota",
-                     (unsigned long long)session);
-    for (; quota != 0; quota = quota_above(w->view, quota))
-        mark_reserved(w, mark_of(quota), credit);
+                     (unsigned long long)key_u64(key, 1));
+    for (uint64_t quota = c.payer.quota; quota != 0; quota = quota_above(w->view, quota))
+        mark_reserved(w, mark_of(quota), c.amount);
+    for (enum owner_kind kind = 0; kind < OWNER_KINDS; kind++)
+        if (owners_get(c.payer.owners, kind) != 0)
+            w->owner_marks += mark_usage(owners_get(c.payer.owners, kind),
+                                         (struct owner_usage){.reserved = c.amount});
+    return 0;
+}
+
+int check_owner(struct walk *w, struct slice key, struct slice value)
+{
+    struct owner_usage usage;
+    uint64_t owner = key_u64(key, 1);
+    if (key.size != 9 || !owner_is_valid(owner) || owner_usage_unpack(value, &usage) != 0)
+        return WRONG(w, "usage of owner %llx: unreadable", (unsigned long long)owner);
+    w->owner_marks -= mark_usage(owner, usage);
+    return 0;
+}
+
+int check_owner_limit(struct walk *w, struct slice key, struct slice value)
+{
+    struct owner_limit limit;
+    uint64_t owner = key_u64(key, 1);
+    w->owner_limit_rows++;
+    if (key.size != 9 || !owner_is_valid(owner) || owner_limit_unpack(value, &limit) != 0)
+        return WRONG(w, "limit of owner %llx: unreadable", (unsigned long long)owner);
     return 0;
 }
 
@@ -150,6 +201,11 @@ int walk_quotas(struct walk *w)
     if (w->counts->findings > 0) /* the chain of parents may have a cycle */
         return 0;
     int status = walk_pass(w, PASS_QUOTAS);
+    if (status == 0 && w->owner_marks != 0)
+        status = WRONG(w, "users and groups: their usage differs from a recount");
+    if (status == 0 && w->owner_limit_rows != w->state.owner_limit_count)
+        status = WRONG(w, "users and groups: %u limits are counted, %llu have a row",
+                       w->state.owner_limit_count, (unsigned long long)w->owner_limit_rows);
     if (status == 0 && (w->reserved_marks.bytes != 0 || w->reserved_marks.files != 0))
         status = WRONG(w, "quotas: what they have reserved is not the credit of the sessions");
     return status;

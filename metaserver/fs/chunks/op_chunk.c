@@ -71,7 +71,7 @@ static void take_slots(struct op *o, struct inode *i, const struct msg_meta_comm
 static bool acts_as_one(struct op *o)
 {
     struct fs_session s;
-    return fs_next_session(o->view, o->result->session - 1, &s) == 0 && (s.rights & CLIENT_AS);
+    return session_get(o->view, o->result->session, &s) == 0 && (s.rights & CLIENT_AS);
 }
 
 int op_meta_commit(struct op *o, const struct msg_meta_commit *m)
@@ -86,7 +86,8 @@ int op_meta_commit(struct op *o, const struct msg_meta_commit *m)
         return status;
     uint64_t old_size = i.size;
     if (m->size_min > i.size) {
-        credit_pay(o, i.counted_in, (struct quota_amount){.bytes = m->size_min - i.size});
+        credit_pay(o, i.counted_in, owners_in(i.number, m->ownership),
+                   (struct quota_amount){.bytes = m->size_min - i.size});
         inode_set_size(o, &i, m->size_min);
     }
     unflushed_add(o, &i, old_size, m);

@@ -118,7 +118,8 @@ static int answer_open(struct op *o, uint64_t session, const struct fs_client *c
                                        .root = client->root,
                                        .quota_epoch = fs_quota_epoch(o->view),
                                        .snapshot_epoch = s->history.epoch,
-                                       .level = s->level};
+                                       .level = s->level,
+                                       .limits_owners = fs_limits_owners(o->fs)};
     encode_session_open_r(o->reply, &reply);
     return 0;
 }
@@ -211,7 +212,10 @@ void hold_drop(struct op *o, uint64_t session, uint64_t inode)
     row_remove(o->fs, key_of_pair(TABLE_ORPHANS, inode, session));
     if (inode_get(o->view, inode, &i) != 0)
         return;
+    bool was_charged = i.is_charged;
     sums_discharge(o, &i, session);
+    if (i.is_charged != was_charged)
+        inode_put(o->fs, &i);
     if (is_held(o->view, inode))
         return;
     CHECK(i.nlink == 0);
@@ -248,7 +252,10 @@ int op_orphan_hold(struct op *o, const struct msg_orphan_hold *m)
         hold_put(o->fs, m->session, m->inode, false);
         o->result->orphan_inode = m->inode;
     }
+    bool was_charged = i.is_charged;
     sums_charge(o, &i, m->session);
+    if (i.is_charged != was_charged)
+        inode_put(o->fs, &i);
     return reply_done(o);
 }
 
@@ -319,17 +326,12 @@ static void cut_text(char *ret, size_t capacity, struct slice text)
     ret[size] = 0;
 }
 
-int fs_next_session(struct fs_view *v, uint64_t after, struct fs_session *ret)
+static int session_unpack(struct slice key, struct slice value, struct fs_session *ret)
 {
-    struct slice key, value, name, mount;
+    struct slice name, mount;
     struct uuid client, owner;
     uint8_t rights, keeps;
     uint64_t root;
-    if (after == UINT64_MAX)
-        return -ERR_NO_ENTRY;
-    int status = row_seek(v, key_of_u64(TABLE_SESSIONS, after + 1), 1, &key, &value);
-    if (status)
-        return status;
     struct wire_in in = wire_in_of(value);
     if (key.size != 9 || !get_uuid(&in, &client) || !get_uuid(&in, &owner) ||
         !get_str(&in, &name) || !get_str(&in, &mount) || !get_u8(&in, &rights) ||
@@ -340,6 +342,23 @@ int fs_next_session(struct fs_view *v, uint64_t after, struct fs_session *ret)
     cut_text(ret->name, sizeof ret->name, name);
     cut_text(ret->mount, sizeof ret->mount, mount);
     return 0;
+}
+
+int fs_next_session(struct fs_view *v, uint64_t after, struct fs_session *ret)
+{
+    struct slice key, value;
+    if (after == UINT64_MAX)
+        return -ERR_NO_ENTRY;
+    int status = row_seek(v, key_of_u64(TABLE_SESSIONS, after + 1), 1, &key, &value);
+    return status ? status : session_unpack(key, value, ret);
+}
+
+int session_get(struct fs_view *v, uint64_t session, struct fs_session *ret)
+{
+    struct row_key key = key_of_u64(TABLE_SESSIONS, session);
+    struct slice value;
+    int status = row_get(v, key, &value);
+    return status ? status : session_unpack(key_slice(&key), value, ret);
 }
 
 bool fs_scope_admits(struct fs_view *v, struct fs_scope scope, uint8_t rights, uint64_t root)

@@ -2,6 +2,7 @@
  * shard make their parts, and cold_commit gives up the replicas or the old parts; or cold_abort the
  * new ones. The leader proposes them (metaserver/jobs/conversion.c), and each checks its conditions
  * again. */
+#include "metaserver/fs/chunks/footprint.h"
 #include "metaserver/fs/chunks/unflushed.h"
 #include "metaserver/fs/cold/cold.h"
 #include "metaserver/fs/snapshots/shared.h"
@@ -103,6 +104,13 @@ static int commit_check(struct op *o, const struct msg_cold_commit *m, struct se
     return m->slots != 0 && shared_get(o->view, m->id, &z) && z.slots > m->slots ? -ERR_STALE : 0;
 }
 
+static void measure_file(struct op *o, uint64_t number)
+{
+    struct inode i;
+    if (inode_get(o->view, number, &i) == 0 && footprint_renew(o->fs, &i))
+        inode_put_unsaved(o->fs, &i);
+}
+
 int op_cold_commit(struct op *o, const struct msg_cold_commit *m)
 {
     struct sealed old;
@@ -124,6 +132,9 @@ int op_cold_commit(struct op *o, const struct msg_cold_commit *m)
     if (old.cold.layout == 0)
         garbage_put(o->fs, m->id, m->cold.warm_layout);
     cooling_job_count(o, m->job, m->cold.length);
+    measure_file(o, m->id.inode);
+    if (m->inode != m->id.inode) /* no row leads to further clones */
+        measure_file(o, m->inode);
     return reply_done(o);
 }
 

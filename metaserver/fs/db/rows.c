@@ -306,6 +306,20 @@ static void put_history(struct bytes *out, const struct fs_state *s)
     put_u8(out, s->history.is_guarded);
 }
 
+static bool get_owners(struct wire_in *in, struct fs_state *s)
+{
+    return s->level < LEVEL_OWNERS ||
+           (get_u64(in, &s->counted_below) && get_u32(in, &s->owner_limit_count));
+}
+
+static void put_owners(struct bytes *out, const struct fs_state *s)
+{
+    if (s->level < LEVEL_OWNERS)
+        return;
+    put_u64(out, s->counted_below);
+    put_u32(out, s->owner_limit_count);
+}
+
 /* The end of the row. It is left out until a further table is used. */
 static bool get_classes(struct wire_in *in, struct fs_state *s)
 {
@@ -346,8 +360,8 @@ static bool get_state(struct wire_in *in, struct fs_state *s)
            get_u64(in, &s->orphan_count) && get_u32(in, &s->session_count) &&
            get_u64(in, &s->expired_index) && get_u64(in, &s->hash) && get_hashes(in, s) &&
            get_u32(in, &s->target_next) && get_default_class(in, s) &&
-           (s->level == 0 ||
-            (get_trash(in, &s->trash) && get_history(in, s) && get_classes(in, s))) &&
+           (s->level == 0 || (get_trash(in, &s->trash) && get_history(in, s) && get_owners(in, s) &&
+                              get_classes(in, s))) &&
            in->at == in->end;
 }
 
@@ -435,6 +449,7 @@ void state_write(struct fs *fs)
     if (s->level != 0) { /* before cluster_init the row ends here */
         put_trash(&out, &s->trash);
         put_history(&out, s);
+        put_owners(&out, s);
         put_classes(&out, s);
     }
     /* Not through row_put: the hash must not depend on where a replica's batches end. */

@@ -4,6 +4,7 @@
 
 #include "common/base/check.h"
 #include "common/ring/ring.h"
+#include "metaserver/fs/chunks/footprint.h"
 #include "metaserver/fs/trash/trash.h"
 
 #include "common/base/banned.h"
@@ -130,7 +131,7 @@ struct inode inode_make(struct op *o, const struct inode *parent, uint32_t mode,
         .layout = parent->layout,
         .nlink = S_ISDIR(mode) ? 2 : 1,
         .uid = caller->uid,
-        .gid = caller->gid,
+        .gid = group_in(parent, caller->gid),
         .atime_ns = o->now_ns,
         .mtime_ns = o->now_ns,
         .ctime_ns = o->now_ns,
@@ -143,11 +144,8 @@ struct inode inode_make(struct op *o, const struct inode *parent, uint32_t mode,
                                            : first_generation(o),
     };
     acl_inherit(o, parent, &i, umask);
-    if (parent->mode & S_ISGID) {
-        i.gid = parent->gid;
-        if (S_ISDIR(mode))
-            i.mode |= S_ISGID;
-    }
+    if (S_ISDIR(mode))
+        i.mode |= parent->mode & S_ISGID;
     /* A caller outside the group must not create a program that runs with the group's rights. */
     if (!S_ISDIR(mode) && (i.mode & (S_ISGID | S_IXGRP)) == (S_ISGID | S_IXGRP) &&
         !caller_keeps_sgid(caller, &i))
@@ -192,6 +190,8 @@ void inode_relocated(struct op *o, struct inode *i)
     i->data_version = o->index; /* clients refetch their cached chunk maps */
     i->moved_generation = generation_raise(i, 1);
     i->moving_layout = 0;
+    if (i->cold.data_blocks != 0)
+        (void)footprint_renew(o->fs, i);
 }
 
 void inode_contents_changed(struct op *o, struct inode *i)
@@ -202,6 +202,8 @@ void inode_contents_changed(struct op *o, struct inode *i)
     i->data_version = o->index;
     if (S_ISREG(i->mode)) /* a writer must not gain the program's capabilities */
         capability_drop(o, i);
+    if (i->cold.data_blocks != 0)
+        (void)footprint_renew(o->fs, i);
 }
 
 void inode_set_size(struct op *o, struct inode *i, uint64_t size)
@@ -232,6 +234,7 @@ void inode_free(struct op *o, struct inode *i)
         s->file_count--;
     }
     layout_count_inode(o->fs, i, -1);
+    owners_follow(o->fs, i->number, NULL);
     row_remove(o->fs, key_of_u64(TABLE_INODES, i->number));
     o->result->freed_count++;
     o->result->freed_inode = i->number;

@@ -44,9 +44,11 @@ enum part_tag {
     PART_CLASS,
     PART_COPIED,
     PART_TRASH_APART,
+    PART_CHARGED,
+    PART_COLD,
 };
 enum {
-    PART_LAST = PART_TRASH_APART,
+    PART_LAST = PART_COLD,
     ROW_SIZE_MAX = SHARED_SIZE + FILE_FIELDS_SIZE + PART_LAST * (PART_HEAD_SIZE + UINT8_MAX),
 };
 
@@ -122,15 +124,43 @@ static size_t part_size(enum part_tag tag, uint32_t mode)
     case PART_FORGOT:
         return S_ISREG(mode) ? 8 : 0;
     case PART_COPIED:
+    case PART_COLD:
         return S_ISREG(mode) ? 16 : 0;
     case PART_TRASH_APART:
         return S_ISREG(mode) ? 9 : 0;
     case PART_CLASS:
+    case PART_CHARGED:
         return 1;
     case PART_CLOSED:
         return S_ISDIR(mode) ? 6 : 0;
     }
     return 0;
+}
+
+static bool trash_part_pack(const struct inode *i, uint8_t *p)
+{
+    const struct inode_trash *t = &i->trash;
+    store_u32(p, t->names);
+    store_u32(p + 4, t->restores);
+    store_u64(p + 8, S_ISDIR(i->mode) ? t->entries : t->bytes);
+    if (S_ISDIR(i->mode)) {
+        store_u64(p + 16, t->row);
+        p[24] = t->setting;
+    }
+    return t->names || t->restores || t->entries || t->setting;
+}
+
+static void trash_part_unpack(struct inode *i, const uint8_t *p)
+{
+    i->trash.names = load_u32(p);
+    i->trash.restores = load_u32(p + 4);
+    if (S_ISDIR(i->mode)) {
+        i->trash.entries = load_u64(p + 8);
+        i->trash.row = load_u64(p + 16);
+        i->trash.setting = p[24];
+    } else {
+        i->trash.bytes = load_u64(p + 8);
+    }
 }
 
 /* Writes the value. False if the row can leave it out. */
@@ -148,14 +178,7 @@ static bool part_pack(enum part_tag tag, const struct inode *i, uint8_t *p)
         return i->blocks != blocks_of(i->size) || i->first.length != chunk_part(i, 0) ||
                i->first.blocks != blocks_of(i->first.length);
     case PART_TRASH:
-        store_u32(p, t->names);
-        store_u32(p + 4, t->restores);
-        store_u64(p + 8, S_ISDIR(i->mode) ? t->entries : t->bytes);
-        if (S_ISDIR(i->mode)) {
-            store_u64(p + 16, t->row);
-            p[24] = t->setting;
-        }
-        return t->names || t->restores || t->entries || t->setting;
+        return trash_part_pack(i, p);
     case PART_COUNTED_IN:
         store_u64(p, i->counted_in);
         return i->counted_in != 0;
@@ -197,6 +220,13 @@ static bool part_pack(enum part_tag tag, const struct inode *i, uint8_t *p)
         store_u64(p, t->apart_bytes);
         p[8] = t->apart_class;
         return t->apart_bytes != 0;
+    case PART_CHARGED:
+        p[0] = i->is_charged;
+        return i->is_charged;
+    case PART_COLD:
+        store_u64(p, i->cold.data_blocks);
+        store_u64(p + 8, i->cold.part_blocks);
+        return i->cold.data_blocks != 0;
     }
     return false;
 }
@@ -220,15 +250,7 @@ static bool part_unpack(enum part_tag tag, struct inode *i, struct slice *rest)
         i->first.length = load_u32(p + 10);
         break;
     case PART_TRASH:
-        i->trash.names = load_u32(p);
-        i->trash.restores = load_u32(p + 4);
-        if (S_ISDIR(i->mode)) {
-            i->trash.entries = load_u64(p + 8);
-            i->trash.row = load_u64(p + 16);
-            i->trash.setting = p[24];
-        } else {
-            i->trash.bytes = load_u64(p + 8);
-        }
+        trash_part_unpack(i, p);
         break;
     case PART_COUNTED_IN:
         i->counted_in = load_u64(p);
@@ -271,6 +293,13 @@ static bool part_unpack(enum part_tag tag, struct inode *i, struct slice *rest)
         i->trash.apart_bytes = load_u64(p);
         i->trash.apart_class = p[8];
         return p[8] < CLASS_COUNT;
+    case PART_CHARGED:
+        i->is_charged = p[0] != 0;
+        break;
+    case PART_COLD:
+        i->cold.data_blocks = load_u64(p);
+        i->cold.part_blocks = load_u64(p + 8);
+        break;
     }
     return true;
 }
@@ -377,6 +406,7 @@ void inode_put(struct fs *fs, const struct inode *i)
 void inode_put_unsaved(struct fs *fs, const struct inode *i)
 {
     uint8_t b[ROW_SIZE_MAX];
+    owners_follow(fs, i->number, i);
     store_u16(b, (uint16_t)i->mode);
     b[2] = (uint8_t)(layout_copies(i->layout) | layout_copies(i->moving_layout) << 4);
     store_u32(b + 3, i->nlink);

@@ -29,10 +29,13 @@ static int place_admit(struct op *o, uint64_t parent, struct slice name,
                        const struct wire_caller *c, struct place *ret)
 {
     int status = place_check(o->view, parent, name, c, ret);
-    return status ? status : quota_admit(o, parent, (struct quota_amount){.files = 1});
+    return status ? status
+                  : quota_admit(o, parent, owners_of_new(&ret->parent, c),
+                                (struct quota_amount){.files = 1});
 }
 
-static void place_fill(struct op *o, struct place *p, struct slice name, struct inode *i)
+static void place_fill(struct op *o, struct place *p, struct slice name, struct inode *i,
+                       uint32_t uid)
 {
     sums_name_added(o, i, p->parent.number);
     dentry_put(o->fs, p->parent.number, p->cookie, i->number, i->mode, name);
@@ -102,14 +105,15 @@ static int create_nameless(struct op *o, const struct msg_meta_create *m)
     int status = directory_get(o->view, m->parent, &dir);
     if (status == 0)
         status = directory_writable(o->view, &dir, &m->caller);
-    uint64_t quota = quota_at(o->view, m->parent);
-    if (status == 0 && quota != 0)
-        status = quota_admit(o, quota, (struct quota_amount){.files = 1});
+    uint64_t place = sums_place_of_orphan(o, m->parent);
+    if (status == 0 && place != 0)
+        status = quota_admit(o, place, owners_of_new(&dir, &m->caller),
+                             (struct quota_amount){.files = 1});
     if (status || o->check_only)
         return status;
     struct inode i = inode_make(o, &dir, S_IFREG | (m->mode & MODE_BITS), m->umask, &m->caller);
     i.nlink = 0;
-    i.counted_in = quota;
+    i.counted_in = place;
     hold_put(o->fs, o->result->session, i.number, true);
     sums_charge(o, &i, o->result->session);
     o->fs->state.orphan_count++;
@@ -136,7 +140,7 @@ int op_meta_create(struct op *o, const struct msg_meta_create *m)
         return status;
     struct inode i =
         inode_make(o, &p.parent, S_IFREG | (m->mode & MODE_BITS), m->umask, &m->caller);
-    place_fill(o, &p, m->name, &i);
+    place_fill(o, &p, m->name, &i, m->caller.uid);
     return reply_open(o->view, &o->fs->state, &i, true, o->index, o->reply);
 }
 
@@ -152,7 +156,7 @@ static int make_directory(struct op *o, struct place *p, struct slice name, uint
         return status;
     struct inode i = inode_make(o, &p->parent, S_IFDIR | (mode & MODE_BITS), umask, c);
     p->parent.nlink++;
-    place_fill(o, p, name, &i);
+    place_fill(o, p, name, &i, c->uid);
     return reply_entry(o, &i);
 }
 
@@ -177,7 +181,7 @@ int op_meta_mknod(struct op *o, const struct msg_meta_mknod *m)
     struct inode i =
         inode_make(o, &p.parent, (m->mode & S_IFMT) | (m->mode & MODE_BITS), m->umask, &m->caller);
     i.rdev = device ? m->rdev : 0;
-    place_fill(o, &p, m->name, &i);
+    place_fill(o, &p, m->name, &i, m->caller.uid);
     return reply_entry(o, &i);
 }
 
@@ -243,7 +247,7 @@ int export_get(struct op *o, uint64_t parent, struct slice name, uint64_t *ret_i
     } else {
         p.parent.nlink++;
     }
-    place_fill(o, &p, name, &i);
+    place_fill(o, &p, name, &i, root.uid);
     *ret_inode = i.number;
     return 0;
 }
@@ -267,6 +271,6 @@ int op_meta_symlink(struct op *o, const struct msg_meta_symlink *m)
     struct inode i = inode_make(o, &p.parent, S_IFLNK | 0777, 0, &m->caller);
     i.size = m->link_target.size;
     row_put(o->fs, key_of_u64(TABLE_LINKS, i.number), m->link_target);
-    place_fill(o, &p, m->name, &i);
+    place_fill(o, &p, m->name, &i, m->caller.uid);
     return reply_entry(o, &i);
 }

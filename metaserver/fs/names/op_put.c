@@ -92,7 +92,8 @@ int op_meta_put(struct op *o, const struct msg_meta_put *m)
     if (status == 0)
         status = chunk_check(o, m, &p.dir);
     if (status == 0) /* beside the old file, which may live on as an orphan */
-        status = quota_admit(o, m->parent, (struct quota_amount){.bytes = m->size, .files = 1});
+        status = quota_admit(o, m->parent, owners_in(m->parent, ownership_of(m->uid, m->gid)),
+                             (struct quota_amount){.bytes = m->size, .files = 1});
     if (status == 0)
         status = number_use_for_put(o, m->number, m->parent);
     if (status || o->check_only)

@@ -224,7 +224,8 @@ int op_meta_rename(struct op *o, const struct msg_meta_rename *m)
     if (replaces)
         status = inode_check_victim(o, &r.to.inode);
     if (status == 0 && (m->flags & RENAME_FLAG_WHITEOUT))
-        status = quota_admit(o, m->parent, (struct quota_amount){.files = 1});
+        status = quota_admit(o, m->parent, owners_of_new(&r.from.dir, &m->caller),
+                             (struct quota_amount){.files = 1});
     if (status || o->check_only)
         return status;
     struct msg_meta_rename_r reply = {.index = o->index};

@@ -67,6 +67,18 @@ static int setattr_check(struct fs_view *v, const struct msg_meta_setattr *m, st
     return status;
 }
 
+/* The usage moves with the owner. Only root may move it beyond a limit. A client queues no such
+ * change of another user while there are limits. */
+static int admit_new_owners(struct op *o, const struct inode *i, const struct msg_meta_setattr *m)
+{
+    uint32_t uid = (m->valid & SETATTR_UID) && m->uid != i->uid ? m->uid : 0;
+    uint32_t gid = (m->valid & SETATTR_GID) && m->gid != i->gid ? m->gid : 0;
+    if (m->caller.uid == 0 || o->block != 0 || (uid == 0 && gid == 0))
+        return 0;
+    return quota_admit(o, 0, owners_in(i->number, ownership_of(uid, gid)),
+                       quota_used(owner_usage_of(i).total));
+}
+
 static void set_mode_and_owner(struct op *o, struct inode *i, const struct msg_meta_setattr *m)
 {
     if (m->valid & (OWNER_BITS | SETATTR_KILL_SUID))
@@ -94,7 +106,10 @@ int op_meta_setattr(struct op *o, const struct msg_meta_setattr *m)
         unflushed_state_of(o->view, i.number) == UNFLUSHED_LOST)
         status = -ERR_BUSY; /* the cut comes first */
     if (status == 0 && (m->valid & SETATTR_SIZE) && m->size > i.size)
-        status = quota_admit(o, i.counted_in, (struct quota_amount){.bytes = m->size - i.size});
+        status = quota_admit(o, i.counted_in, owners_of_inode(&i),
+                             (struct quota_amount){.bytes = m->size - i.size});
+    if (status == 0)
+        status = admit_new_owners(o, &i, m);
     if (status || o->check_only)
         return status;
     if (changes_nothing(&i, m))

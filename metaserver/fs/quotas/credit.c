@@ -6,6 +6,13 @@
 
 enum {
     CREDIT_SIZE = 16,
+    KEY_PLAIN_SIZE = 17, /* the table, the session and the quota */
+    KEY_OWNERS_SIZE = KEY_PLAIN_SIZE + 10,
+    /* Of one session: its end removes them in one entry. A gateway has one for each user who has
+     * written in the last seconds. The sessions of a key share it, down to the minimum. So a key
+     * has at most about 20,000 in all. */
+    OWNED_CREDITS_MAX = 1024,
+    OWNED_CREDITS_MIN = 16,
     /* A grant has this much more than the call needs: one request for each chunk. Near a limit it
      * is a share of what is left, so that other sessions still get some. */
     EXTRA_BYTES = CHUNK_SIZE,
@@ -18,78 +25,156 @@ static uint64_t smaller(uint64_t a, uint64_t b)
     return a < b ? a : b;
 }
 
-int credit_unpack(struct slice value, struct quota_amount *ret)
+/* ---- rows ---- */
+
+static struct row_key key_of_credit(uint64_t session, struct payer payer)
 {
-    if (value.size != CREDIT_SIZE)
-        return -ERR_CORRUPT;
-    *ret = (struct quota_amount){load_u64(value.data), load_u64(value.data + 8)};
-    return 0;
+    struct row_key key = key_of_pair(TABLE_CREDITS, session, payer.quota);
+    const uint8_t export_id[] = {(uint8_t)(payer.owners.export_id >> 8),
+                                 (uint8_t)payer.owners.export_id};
+    if (payer.owners.ownership != 0) {
+        key_add(&key, slice_of(export_id, sizeof export_id));
+        key_add_u64(&key, payer.owners.ownership);
+    }
+    return key;
 }
 
-static struct quota_amount credit_get(struct fs_view *v, uint64_t session, uint64_t quota)
+int credit_unpack(struct slice key, struct slice value, struct credit *ret)
 {
-    struct quota_amount credit = {0};
+    if ((key.size != KEY_PLAIN_SIZE && key.size != KEY_OWNERS_SIZE) || value.size != CREDIT_SIZE)
+        return -ERR_CORRUPT;
+    *ret = (struct credit){.session = key_u64(key, 1),
+                           .payer.quota = key_u64(key, 9),
+                           .amount = {load_u64(value.data), load_u64(value.data + 8)}};
+    if (key.size == KEY_PLAIN_SIZE)
+        return 0;
+    ret->payer.owners =
+        (struct owners){(uint16_t)(key.data[KEY_PLAIN_SIZE] << 8 | key.data[KEY_PLAIN_SIZE + 1]),
+                        key_u64(key, KEY_PLAIN_SIZE + 2)};
+    return ret->payer.owners.ownership != 0 ? 0 : -ERR_CORRUPT;
+}
+
+static bool is_zero(struct quota_amount a)
+{
+    return a.bytes == 0 && a.files == 0;
+}
+
+static struct credit credit_get(struct fs_view *v, uint64_t session, struct payer payer)
+{
+    struct credit credit = {.session = session, .payer = payer};
+    struct row_key key = key_of_credit(session, payer);
     struct slice value;
-    if (row_get(v, key_of_pair(TABLE_CREDITS, session, quota), &value) == 0)
-        view_fail(v, credit_unpack(value, &credit));
+    if (row_get(v, key, &value) == 0)
+        view_fail(v, credit_unpack(key_slice(&key), value, &credit));
     return credit;
 }
 
-/* Credit is reserved in its quota, and in all around it. */
-static void credit_set(struct op *o, uint64_t session, uint64_t quota, struct quota_amount credit)
+/* Credit is reserved in its quota, in all around it, and for its user and group. */
+static void credit_set(struct op *o, const struct credit *old, struct quota_amount amount)
 {
-    struct quota_amount old = credit_get(o->view, session, quota);
+    struct quota_amount by = {amount.bytes - old->amount.bytes, amount.files - old->amount.files};
     uint8_t row[CREDIT_SIZE];
-    store_u64(row, credit.bytes);
-    store_u64(row + 8, credit.files);
-    if (credit.bytes == 0 && credit.files == 0)
-        row_remove(o->fs, key_of_pair(TABLE_CREDITS, session, quota));
+    store_u64(row, amount.bytes);
+    store_u64(row + 8, amount.files);
+    if (is_zero(amount))
+        row_remove(o->fs, key_of_credit(old->session, old->payer));
     else
-        row_put(o->fs, key_of_pair(TABLE_CREDITS, session, quota), slice_of(row, sizeof row));
-    if (credit.bytes == old.bytes && credit.files == old.files)
+        row_put(o->fs, key_of_credit(old->session, old->payer), slice_of(row, sizeof row));
+    if (is_zero(by))
         return;
-    for (; quota != 0; quota = quota_above(o->view, quota)) {
+    for (uint64_t quota = old->payer.quota; quota != 0; quota = quota_above(o->view, quota)) {
         struct quota_row q = quota_get(o->view, quota);
-        q.reserved.bytes += credit.bytes - old.bytes;
-        q.reserved.files += credit.files - old.files;
+        q.reserved.bytes += by.bytes;
+        q.reserved.files += by.files;
         quota_put(o->fs, quota, &q);
     }
+    for (enum owner_kind kind = 0; kind < OWNER_KINDS; kind++)
+        if (owners_get(old->payer.owners, kind) != 0)
+            owner_usage_add(o->fs, owners_get(old->payer.owners, kind),
+                            (struct owner_usage){.reserved = by});
 }
 
-void credit_pay(struct op *o, uint64_t dir, struct quota_amount spent)
+/* Advances `*at` to the next row. Clients return idle credit, so there are few. */
+static bool next_credit(struct fs_view *v, struct credit *at)
 {
-    uint64_t quota = quota_to_pay(o, dir);
-    if (quota == 0)
+    struct row_key from = key_of_credit(at->session, at->payer);
+    struct slice key, value;
+    key_add(&from, slice_of("", 1));
+    return row_seek(v, from, 1, &key, &value) == 0 &&
+           view_fail(v, credit_unpack(key, value, at)) == 0;
+}
+
+/* ---- paying and asking ---- */
+
+/* A client names owners only while it knows that some have limits. Its request for their credit
+ * follows all that it has paid for otherwise. So a change is of the plain credit if the owners'
+ * credit does not exist yet. */
+void credit_pay(struct op *o, uint64_t dir, struct owners owners, struct quota_amount spent)
+{
+    struct payer payer = {quota_to_pay(o, dir), owners};
+    if (payer.quota == 0 && !fs_limits_owners(o->fs))
         return;
-    struct quota_amount credit = credit_get(o->view, o->result->session, quota);
-    credit.bytes -= smaller(credit.bytes, spent.bytes);
-    credit.files -= smaller(credit.files, spent.files);
-    credit_set(o, o->result->session, quota, credit);
+    struct credit credit = credit_get(o->view, o->result->session, payer);
+    if (is_zero(credit.amount))
+        credit = credit_get(o->view, o->result->session, (struct payer){.quota = payer.quota});
+    struct quota_amount has = credit.amount;
+    if (payer.quota != 0 || !is_zero(has))
+        credit_set(o, &credit,
+                   (struct quota_amount){has.bytes - smaller(has.bytes, spent.bytes),
+                                         has.files - smaller(has.files, spent.files)});
+}
+
+static bool has_too_many(struct fs_view *v, uint64_t session)
+{
+    struct row_key from = key_of_u64(TABLE_CREDITS, session);
+    struct slice key, value;
+    struct fs_session s;
+    struct fs_client client = {.sessions = 1};
+    unsigned count = 0;
+    if (session_get(v, session, &s) == 0)
+        (void)fs_find_client(v, &s.owner, &client);
+    for (int status = row_seek(v, from, OWNER_PREFIX, &key, &value); status == 0;
+         status = row_next(v, from, OWNER_PREFIX, &key, &value))
+        count += key.size == KEY_OWNERS_SIZE;
+    return count >= OWNED_CREDITS_MIN && (uint64_t)count * client.sessions >= OWNED_CREDITS_MAX;
+}
+
+static int check_request(struct op *o, const struct msg_meta_credit *m)
+{
+    if (!m->wants)
+        return 0;
+    if (m->ownership != 0 && m->export_id != export_of(m->inode))
+        return -ERR_INVALID; /* it would reserve what belongs to another export */
+    bool has_payer = m->quota != 0 || m->ownership != 0;
+    return has_payer && fs_quota_of(o->view, m->inode) == m->quota ? 0 : -ERR_STALE_HANDLE;
 }
 
 /* The session's old credit goes back also when it gets no new one. So two sessions that both lack
  * what the other holds do not wait for each other. */
 int op_meta_credit(struct op *o, const struct msg_meta_credit *m)
 {
-    uint64_t session = m->caller.session;
-    if (m->wants && (m->quota == 0 || fs_quota_of(o->view, m->inode) != m->quota))
-        return -ERR_STALE_HANDLE;
-    if (o->check_only)
-        return 0;
+    int status = check_request(o, m);
+    if (status != 0 || o->check_only)
+        return status;
     struct msg_meta_credit_r reply = {.epoch = fs_quota_epoch(o->view)};
     struct quota_amount left = {0}, need = {.bytes = m->need_bytes};
-    struct quota_amount credit = {
-        .bytes = smaller(credit_get(o->view, session, m->quota).bytes, m->owed_bytes)};
-    credit_set(o, session, m->quota, credit);
+    struct payer payer = {m->quota, {m->export_id, m->ownership}};
+    struct credit credit = credit_get(o->view, m->caller.session, payer);
+    struct quota_amount owed = {.bytes = smaller(credit.amount.bytes, m->owed_bytes)};
+    credit_set(o, &credit, owed);
+    credit.amount = owed;
     if (need.bytes > FS_FILE_SIZE_MAX)
         reply.error = ERR_FILE_TOO_BIG;
+    else if (m->wants && m->ownership != 0 && is_zero(owed) &&
+             has_too_many(o->view, credit.session))
+        reply.error = ERR_BUSY;
     else if (m->wants)
-        reply.error = (uint32_t)-quota_judge(o, m->quota, need, &left);
+        reply.error = (uint32_t)-quota_judge(o, payer, need, &left);
     if (m->wants && reply.error == 0) {
         reply.bytes = need.bytes + smaller(EXTRA_BYTES, left.bytes / EXTRA_SHARE);
         reply.files = smaller(EXTRA_FILES, left.files / EXTRA_SHARE);
-        credit_set(o, session, m->quota,
-                   (struct quota_amount){credit.bytes + reply.bytes, reply.files});
+        reply.is_unlimited = m->ownership != 0 && left.bytes == UINT64_MAX;
+        credit_set(o, &credit, (struct quota_amount){owed.bytes + reply.bytes, reply.files});
     }
     encode_meta_credit_r(o->reply, &reply);
     return 0;
@@ -99,28 +184,15 @@ int op_meta_credit(struct op *o, const struct msg_meta_credit *m)
 
 void credits_end_of_session(struct op *o, uint64_t session)
 {
-    struct slice key, value;
-    while (o->view->failure == 0 &&
-           row_first_of(o->view, TABLE_CREDITS, session, &key, &value) == 0)
-        credit_set(o, session, key_u64(key, 9), (struct quota_amount){0});
-}
-
-/* Clients return idle credit, so there are few rows. */
-static bool next_credit(struct fs_view *v, uint64_t *session, uint64_t *quota)
-{
-    struct slice key, value;
-    if (row_seek(v, key_of_pair(TABLE_CREDITS, *session, *quota + 1), 1, &key, &value) != 0)
-        return false;
-    *session = key_u64(key, 1);
-    *quota = key_u64(key, 9);
-    return key.size == 17;
+    for (struct credit c = {.session = session}; next_credit(o->view, &c) && c.session == session;)
+        credit_set(o, &c, (struct quota_amount){0});
 }
 
 void credits_end_of_quota(struct op *o, uint64_t quota)
 {
-    for (uint64_t session = 0, its = 0; next_credit(o->view, &session, &its);)
-        if (its == quota)
-            credit_set(o, session, its, (struct quota_amount){0});
+    for (struct credit c = {.session = 0}; next_credit(o->view, &c);)
+        if (c.payer.quota == quota)
+            credit_set(o, &c, (struct quota_amount){0});
 }
 
 static bool is_below(struct fs_view *v, uint64_t quota, uint64_t dir)
@@ -130,24 +202,30 @@ static bool is_below(struct fs_view *v, uint64_t quota, uint64_t dir)
 
 void credits_end_below(struct op *o, uint64_t dir)
 {
-    for (uint64_t session = 0, its = 0; next_credit(o->view, &session, &its);)
-        if (is_below(o->view, its, dir))
-            credit_set(o, session, its, (struct quota_amount){0});
+    for (struct credit c = {.session = 0}; next_credit(o->view, &c);)
+        if (is_below(o->view, c.payer.quota, dir))
+            credit_set(o, &c, (struct quota_amount){0});
 }
+
+/* ---- for the leader ---- */
 
 bool fs_has_credit(struct fs_view *v, uint64_t session, uint64_t dir)
 {
-    for (uint64_t at = session, its = 0; next_credit(v, &at, &its) && at == session;)
-        if (is_below(v, its, dir))
+    for (struct credit c = {.session = session}; next_credit(v, &c) && c.session == session;)
+        if (is_below(v, c.payer.quota, dir))
             return true;
     return false;
 }
 
-uint64_t fs_next_credit_holder(struct fs_view *v, uint64_t quota, uint64_t after)
+uint64_t fs_next_credit_holder(struct fs_view *v, uint64_t quota, uint64_t owner, uint64_t after)
 {
-    for (uint64_t session = after + 1, its = 0; next_credit(v, &session, &its);)
-        for (uint64_t around = its; around != 0; around = quota_above(v, around))
+    for (struct credit c = {.session = after + 1}; next_credit(v, &c);) {
+        if (owner != 0 ? owners_get(c.payer.owners, owner_kind(owner)) == owner : quota == 0)
+            return c.session;
+        for (uint64_t around = c.payer.quota; quota != 0 && around != 0;
+             around = quota_above(v, around))
             if (around == quota)
-                return session;
+                return c.session;
+    }
     return 0;
 }

@@ -135,12 +135,14 @@ static int list_quotas(struct query *q, uint64_t after, struct surroundings *nea
             (void)fs_quota_find_path(q->view, &one, reads);
         else if (!is_above(near, &one) && !is_below(near, &one))
             continue;
-        put_rec_quota_info(&rows, &(struct rec_quota_info){.dir = one.dir,
-                                                           .path = slice_str(one.path),
-                                                           .bytes = one.used.bytes,
-                                                           .files = one.used.files,
-                                                           .bytes_max = one.limit.bytes,
-                                                           .files_max = one.limit.files});
+        put_rec_quota_info(&rows,
+                           &(struct rec_quota_info){.dir = one.dir,
+                                                    .path = slice_str(one.path),
+                                                    .bytes = one.used.bytes,
+                                                    .files = one.used.files,
+                                                    .bytes_max = one.limit.bytes,
+                                                    .files_max = one.limit.files,
+                                                    .mail = slice_str(near ? "" : one.mail)});
         reply.quotas.count++;
     }
     reply.quotas.raw = bytes_slice(&rows);

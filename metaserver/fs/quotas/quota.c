@@ -4,18 +4,28 @@
 
 #include "common/base/banned.h"
 
-enum { QUOTA_FIXED_SIZE = 32 };
+/* The path follows the fixed fields. With an address, a zero byte and that address follow. */
+enum {
+    QUOTA_FIXED_SIZE = 32,
+    QUOTA_SIZE_MAX = QUOTA_FIXED_SIZE + QUOTA_PATH_MAX + 1 + QUOTA_MAIL_MAX,
+};
 
 /* ---- rows ---- */
 
 int quota_unpack(struct slice value, struct quota_row *ret)
 {
     const uint8_t *p = value.data;
-    if (value.size < QUOTA_FIXED_SIZE || value.size > QUOTA_FIXED_SIZE + QUOTA_PATH_MAX)
+    if (value.size < QUOTA_FIXED_SIZE)
+        return -ERR_CORRUPT;
+    const char *texts = (const char *)p + QUOTA_FIXED_SIZE;
+    size_t size = value.size - QUOTA_FIXED_SIZE, path_size = strnlen(texts, size);
+    if (path_size > QUOTA_PATH_MAX || size - path_size > 1 + QUOTA_MAIL_MAX)
         return -ERR_CORRUPT;
     *ret = (struct quota_row){.limit = {load_u64(p), load_u64(p + 8)},
                               .reserved = {load_u64(p + 16), load_u64(p + 24)}};
-    memcpy(ret->path, p + QUOTA_FIXED_SIZE, value.size - QUOTA_FIXED_SIZE);
+    memcpy(ret->path, texts, path_size);
+    if (size > path_size)
+        memcpy(ret->mail, texts + path_size + 1, size - path_size - 1);
     return 0;
 }
 
@@ -30,13 +40,15 @@ struct quota_row quota_get(struct fs_view *v, uint64_t quota)
 
 static void put_in(struct fs *fs, struct row_key key, const struct quota_row *row)
 {
-    uint8_t b[QUOTA_FIXED_SIZE + QUOTA_PATH_MAX];
-    size_t size = strlen(row->path);
+    uint8_t b[QUOTA_SIZE_MAX];
+    size_t size = strlen(row->path), mail_size = strlen(row->mail);
     store_u64(b, row->limit.bytes);
     store_u64(b + 8, row->limit.files);
     store_u64(b + 16, row->reserved.bytes);
     store_u64(b + 24, row->reserved.files);
-    memcpy(b + QUOTA_FIXED_SIZE, row->path, size);
+    memcpy(b + QUOTA_FIXED_SIZE, row->path, size + 1);
+    memcpy(b + QUOTA_FIXED_SIZE + size + 1, row->mail, mail_size);
+    size += mail_size > 0 ? 1 + mail_size : 0;
     row_put(fs, key, slice_of(b, QUOTA_FIXED_SIZE + size));
 }
 
@@ -135,6 +147,21 @@ static struct quota_amount with_orphans(struct quota_amount a, struct totals t)
     return (struct quota_amount){totals_bytes(sum), a.files + t.orphans.files};
 }
 
+struct quota_amount quota_used(struct totals t)
+{
+    return with_orphans(named_in(t), t);
+}
+
+struct owners owners_of_inode(const struct inode *i)
+{
+    return owners_in(i->number, ownership_of(i->uid, i->gid));
+}
+
+struct owners owners_of_new(const struct inode *dir, const struct wire_caller *c)
+{
+    return owners_in(dir->number, ownership_of(c->uid, group_in(dir, c->gid)));
+}
+
 static uint64_t less(uint64_t a, uint64_t b)
 {
     return a > b ? a - b : 0;
@@ -152,48 +179,68 @@ static int judge_one(uint64_t limit, uint64_t used, uint64_t reserved, uint64_t 
     return need > unused ? -ERR_QUOTA : need > unreserved ? -ERR_QUOTA_HELD : 0;
 }
 
-int quota_judge(struct op *o, uint64_t quota, struct quota_amount need,
+/* Of one quota. */
+static int judge_both(struct quota_amount limit, struct totals total, struct quota_amount reserved,
+                      struct quota_amount need, struct quota_amount *left)
+{
+    struct quota_amount used = named_in(total);
+    /* The leader hears of a close a moment later. So a call waits for orphans as for credit. */
+    reserved = with_orphans(reserved, total);
+    int bytes = judge_one(limit.bytes, used.bytes, reserved.bytes, need.bytes, &left->bytes);
+    int files = judge_one(limit.files, used.files, reserved.files, need.files, &left->files);
+    return bytes == -ERR_QUOTA || files == -ERR_QUOTA ? -ERR_QUOTA : bytes ? bytes : files;
+}
+
+int quota_judge(struct op *o, struct payer payer, struct quota_amount need,
                 struct quota_amount *ret_left)
 {
     struct quota_amount left = {UINT64_MAX, UINT64_MAX};
-    uint64_t held = 0;
+    uint64_t held_quota = 0, held_owners[OWNER_KINDS] = {0};
     sums_flush(o);
-    for (; quota != 0; quota = quota_above(o->view, quota)) {
+    for (uint64_t quota = payer.quota; quota != 0; quota = quota_above(o->view, quota)) {
         struct quota_row q = quota_get(o->view, quota);
-        struct totals total = sums_get(o->view, quota).total;
-        struct quota_amount used = named_in(total);
-        /* The leader hears of a close a moment later. So a call waits for orphans as for credit. */
-        q.reserved = with_orphans(q.reserved, total);
-        int bytes = judge_one(q.limit.bytes, used.bytes, q.reserved.bytes, need.bytes, &left.bytes);
-        int files = judge_one(q.limit.files, used.files, q.reserved.files, need.files, &left.files);
-        if (bytes == -ERR_QUOTA || files == -ERR_QUOTA)
-            return -ERR_QUOTA;
-        if (bytes != 0 || files != 0)
-            held = quota; /* the outermost one has the credit of all */
+        int status = judge_both(q.limit, sums_get(o->view, quota).total, q.reserved, need, &left);
+        if (status == -ERR_QUOTA)
+            return status;
+        if (status != 0)
+            held_quota = quota; /* the outermost one has the credit of all */
     }
-    o->result->held_quota = held;
+    for (enum owner_kind kind = 0; fs_limits_owners(o->fs) && kind < OWNER_KINDS; kind++) {
+        uint64_t owner = owners_get(payer.owners, kind);
+        struct owner_usage u = owner_usage_get(o->view, owner);
+        int status = judge_both(owner_limit_in_force(o->view, owner).limit, u.total, u.reserved,
+                                need, &left);
+        if (status == -ERR_QUOTA)
+            return status;
+        if (status != 0)
+            held_owners[kind] = owner;
+    }
+    o->result->held_quota = held_quota;
+    memcpy(o->result->held_owners, held_owners, sizeof held_owners);
     *ret_left = left;
-    return held != 0 ? -ERR_QUOTA_HELD : 0;
+    return held_quota || held_owners[OWNER_USER] || held_owners[OWNER_GROUP] ? -ERR_QUOTA_HELD : 0;
 }
 
-int quota_admit(struct op *o, uint64_t dir, struct quota_amount need)
+int quota_admit(struct op *o, uint64_t dir, struct owners owners, struct quota_amount need)
 {
     struct quota_amount left;
     if (o->block != 0) {
-        credit_pay(o, dir, need);
+        credit_pay(o, dir, owners, need);
         return 0;
     }
-    uint64_t quota = quota_at(o->view, dir);
-    return quota != 0 ? quota_judge(o, quota, need, &left) : 0;
+    struct payer payer = {quota_at(o->view, dir), owners};
+    return payer.quota != 0 || fs_limits_owners(o->fs) ? quota_judge(o, payer, need, &left) : 0;
 }
 
 int quota_admit_name(struct op *o, const struct inode *i, uint64_t dir)
 {
     if (i->nlink > 0)
         return quota_check_border(o->view, i->counted_in, dir);
-    if (sums_is_charged(o->view, i) && quota_check_border(o->view, i->counted_in, dir) == 0)
+    bool is_charged = sums_is_charged(o->view, i); /* then its owners count it already */
+    if (is_charged && quota_check_border(o->view, i->counted_in, dir) == 0)
         return 0;
-    return quota_admit(o, dir, (struct quota_amount){totals_bytes(totals_of_file(i)), 1});
+    return quota_admit(o, dir, is_charged ? (struct owners){0} : owners_of_inode(i),
+                       (struct quota_amount){totals_bytes(totals_of_file(i)), 1});
 }
 
 /* ---- set and remove ---- */
@@ -259,9 +306,7 @@ static bool needs_pause(struct fs_view *v, uint64_t dir, struct quota_amount lim
     return is_lower(limit.bytes, old.bytes) || is_lower(limit.files, old.files);
 }
 
-/* No client has anything left to pay below the directory. Each forgets all its credit when it hears
- * the epoch, and then returns that of other quotas. */
-static void begin_epoch(struct op *o, uint64_t dir)
+void quota_begin_epoch(struct op *o, uint64_t dir)
 {
     struct sums_state state = state_of(o->view);
     credits_end_below(o, dir);
@@ -269,30 +314,55 @@ static void begin_epoch(struct op *o, uint64_t dir)
     sums_state_put(o->fs, &state);
 }
 
+bool quota_is_paused(struct op *o, const struct msg_quota_change *m, uint64_t dir)
+{
+    return m->is_paused && !session_is_newer(o, m->session_last, (struct fs_scope){dir, true});
+}
+
+int quota_take_change(const struct msg_quota_change *m, struct quota_amount *limit,
+                      char mail[QUOTA_MAIL_MAX + 1])
+{
+    if (m->mail.size > QUOTA_MAIL_MAX)
+        return -ERR_INVALID;
+    if (m->bytes != QUOTA_UNCHANGED)
+        limit->bytes = m->bytes;
+    if (m->files != QUOTA_UNCHANGED)
+        limit->files = m->files;
+    if (m->sets_mail)
+        memset(mail, 0, QUOTA_MAIL_MAX + 1);
+    if (m->sets_mail && m->mail.size > 0)
+        memcpy(mail, m->mail.data, m->mail.size);
+    return 0;
+}
+
 int op_quota_change(struct op *o, const struct msg_quota_change *m)
 {
     struct inode dir;
+    if (m->owner != 0)
+        return owner_limit_change(o, m);
     int status = directory_get(o->view, m->dir, &dir);
     if (status != 0)
         return status;
     if (m->path.size > QUOTA_PATH_MAX)
         return -ERR_NAME_TOO_LONG;
-    struct quota_amount old = quota_get(o->view, m->dir).limit;
-    struct quota_amount limit = {m->bytes == QUOTA_UNCHANGED ? old.bytes : m->bytes,
-                                 m->files == QUOTA_UNCHANGED ? old.files : m->files};
-    bool has_limit = limit.bytes != 0 || limit.files != 0;
+    struct quota_row row = quota_get(o->view, m->dir);
+    struct quota_amount old = row.limit;
+    status = quota_take_change(m, &row.limit, row.mail);
+    if (status != 0)
+        return status;
+    bool has_limit = row.limit.bytes != 0 || row.limit.files != 0;
     if (has_limit && !sums_get(o->view, m->dir).has_quota &&
         state_of(o->view).quota_count >= FS_QUOTAS_MAX)
         return -ERR_RANGE;
-    bool pauses = needs_pause(o->view, m->dir, limit, old);
-    if (pauses &&
-        (!m->is_paused || session_is_newer(o, m->session_last, (struct fs_scope){m->dir, true})))
+    bool pauses = needs_pause(o->view, m->dir, row.limit, old);
+    if (pauses && !quota_is_paused(o, m, m->dir))
         return -ERR_BUSY;
     if (o->check_only)
         return 0;
     if (pauses)
-        begin_epoch(o, m->dir);
-    struct quota_row row = {.limit = limit, .reserved = quota_get(o->view, m->dir).reserved};
+        quota_begin_epoch(o, m->dir);
+    row.reserved = quota_get(o->view, m->dir).reserved;
+    memset(row.path, 0, sizeof row.path);
     memcpy(row.path, m->path.data, m->path.size);
     set(o, m->dir, has_limit ? &row : NULL);
     return reply_done(o);
@@ -304,8 +374,9 @@ static struct fs_quota describe(struct fs_view *v, uint64_t quota)
 {
     struct quota_row row = quota_get(v, quota);
     struct totals t = sums_get(v, quota).total;
-    struct fs_quota q = {.dir = quota, .limit = row.limit, .used = with_orphans(named_in(t), t)};
+    struct fs_quota q = {.dir = quota, .limit = row.limit, .used = quota_used(t)};
     memcpy(q.path, row.path, sizeof q.path);
+    memcpy(q.mail, row.mail, sizeof q.mail);
     return q;
 }
 
@@ -329,13 +400,25 @@ static void narrow(uint64_t limit, uint64_t used, uint64_t *least, uint64_t *ret
     }
 }
 
-void fs_quota_statfs(struct fs_view *v, uint64_t inode, struct msg_meta_statfs_r *r)
+void fs_quota_statfs(struct fs_view *v, uint64_t inode, uint64_t ownership,
+                     struct msg_meta_statfs_r *r)
 {
     struct quota_amount left = {UINT64_MAX, UINT64_MAX}, used = {0};
+    struct wire_caller c = {.uid = ownership_id(ownership, OWNER_USER),
+                            .gid = ownership_id(ownership, OWNER_GROUP)};
+    struct inode i;
     for (uint64_t quota = fs_quota_of(v, inode); quota != 0; quota = quota_above(v, quota)) {
         struct fs_quota q = describe(v, quota);
         narrow(q.limit.bytes, q.used.bytes, &left.bytes, &used.bytes);
         narrow(q.limit.files, q.used.files, &left.files, &used.files);
+    }
+    bool has_owners = ownership != 0 && inode_get(v, inode, &i) == 0;
+    for (enum owner_kind kind = 0; has_owners && kind < OWNER_KINDS; kind++) {
+        uint64_t owner = owners_get(owners_of_new(&i, &c), kind);
+        struct quota_amount limit = owner_limit_in_force(v, owner).limit;
+        struct quota_amount its = quota_used(owner_usage_get(v, owner).total);
+        narrow(limit.bytes, its.bytes, &left.bytes, &used.bytes);
+        narrow(limit.files, its.files, &left.files, &used.files);
     }
     if (left.bytes != UINT64_MAX) {
         r->bytes_free = left.bytes < r->bytes_free ? left.bytes : r->bytes_free;

@@ -1,5 +1,6 @@
 /* Sums: each directory knows the bytes, files and directories below it (docs/internals/quotas.md).
  */
+#include "metaserver/fs/chunks/footprint.h"
 #include "metaserver/fs/snapshots/snapshots.h"
 #include "metaserver/fs/state.h"
 
@@ -7,7 +8,9 @@
 
 enum {
     SUMS_SIZE = 45,
-    SUMS_WITH_ORPHANS_SIZE = 61,
+    ORPHANS_SIZE = 16, /* these two follow in this order, each unless it is zero */
+    STORED_SIZE = 8,
+    SUMS_SIZE_MAX = SUMS_SIZE + ORPHANS_SIZE + STORED_SIZE,
     SUMS_STATE_SIZE = 28,
 };
 
@@ -40,7 +43,8 @@ void sums_state_put(struct fs *fs, const struct sums_state *s)
 int sums_unpack(struct slice value, struct sums *ret)
 {
     const uint8_t *p = value.data;
-    if (value.size != SUMS_SIZE && value.size != SUMS_WITH_ORPHANS_SIZE)
+    size_t tail = value.size - SUMS_SIZE;
+    if (value.size < SUMS_SIZE || value.size > SUMS_SIZE_MAX || tail % STORED_SIZE != 0)
         return -ERR_CORRUPT;
     *ret = (struct sums){
         .parent = load_u64(p),
@@ -48,8 +52,10 @@ int sums_unpack(struct slice value, struct sums *ret)
         .height = load_u32(p + 32),
         .has_quota = p[36] != 0};
     ret->total.bytes |= (unsigned __int128)load_u64(p + 37) << 64;
-    if (value.size == SUMS_WITH_ORPHANS_SIZE)
+    if (tail >= ORPHANS_SIZE)
         ret->total.orphans = (struct quota_amount){load_u64(p + 45), load_u64(p + 53)};
+    if (tail % ORPHANS_SIZE != 0)
+        ret->total.stored_bytes = load_u64(p + value.size - STORED_SIZE);
     return 0;
 }
 
@@ -64,7 +70,7 @@ struct sums sums_get(struct fs_view *v, uint64_t dir)
 
 void sums_put(struct fs *fs, uint64_t dir, const struct sums *s)
 {
-    uint8_t row[SUMS_WITH_ORPHANS_SIZE];
+    uint8_t row[SUMS_SIZE_MAX];
     bool has_orphans = s->total.orphans.bytes != 0 || s->total.orphans.files != 0;
     if (s->parent == 0 && !s->has_quota && totals_are_equal(s->total, (struct totals){0})) {
         row_remove(fs, key_of_u64(TABLE_SUMS, dir));
@@ -79,7 +85,10 @@ void sums_put(struct fs *fs, uint64_t dir, const struct sums *s)
     store_u64(row + 37, (uint64_t)(s->total.bytes >> 64));
     store_u64(row + 45, s->total.orphans.bytes);
     store_u64(row + 53, s->total.orphans.files);
-    row_put(fs, key_of_u64(TABLE_SUMS, dir), slice_of(row, has_orphans ? sizeof row : SUMS_SIZE));
+    size_t size = has_orphans ? SUMS_SIZE + ORPHANS_SIZE : SUMS_SIZE;
+    store_u64(row + size, s->total.stored_bytes);
+    size += s->total.stored_bytes != 0 ? STORED_SIZE : 0;
+    row_put(fs, key_of_u64(TABLE_SUMS, dir), slice_of(row, size));
 }
 
 /* ---- up the tree ---- */
@@ -98,33 +107,55 @@ static void merge(struct sums_change *into, const struct sums_change *c)
     into->height = c->height > into->height ? c->height : into->height;
 }
 
-/* Ends at the root, or at a directory whose own change is pending. */
-static void climb(struct op *o, struct sums_change c)
+/* Ends at the root, or at a directory whose own change is pending. Returns the greatest height that
+ * it has given. */
+static uint32_t climb(struct fs *fs, struct sums_change c)
 {
+    uint32_t height = 0;
     while (c.dir != 0) {
-        struct sums_change *waiting = find_pending(o->fs, c.dir);
+        struct sums_change *waiting = find_pending(fs, c.dir);
         if (waiting) {
             merge(waiting, &c);
-            return;
+            break;
         }
-        struct sums s = sums_get(o->view, c.dir);
+        struct sums s = sums_get(&fs->writer, c.dir);
         totals_add(&s.total, c.by);
         if ((int64_t)c.by.dirs < 0 && s.total.dirs < s.height)
             s.height = (uint32_t)s.total.dirs;
         s.height = c.height > s.height ? c.height : s.height;
-        sums_put(o->fs, c.dir, &s);
-        if (c.height > FS_DEPTH_MAX && o->block != 0)
-            o->result->is_too_deep = true;
-        o->depth = c.height > o->depth ? c.height : o->depth;
+        sums_put(fs, c.dir, &s);
+        height = c.height;
         c.height += c.height != 0;
         c.dir = s.parent;
     }
+    return height;
 }
 
 void sums_flush(struct op *o)
 {
-    while (o->fs->pending_count > 0)
-        climb(o, o->fs->pending[--o->fs->pending_count]);
+    while (o->fs->pending_count > 0) {
+        uint32_t height = climb(o->fs, o->fs->pending[--o->fs->pending_count]);
+        if (height > FS_DEPTH_MAX && o->block != 0)
+            o->result->is_too_deep = true;
+        o->depth = height > o->depth ? height : o->depth;
+    }
+}
+
+void sums_settle(struct fs *fs)
+{
+    while (fs->pending_count > 0)
+        (void)climb(fs, fs->pending[--fs->pending_count]);
+}
+
+void sums_stored(struct fs *fs, uint64_t dir, uint64_t by)
+{
+    struct sums_change c = {.dir = dir, .by.stored_bytes = by};
+    if (dir == 0 || by == 0)
+        return;
+    if (fs->pending_count == SUMS_PENDING_MAX || find_pending(fs, dir))
+        (void)climb(fs, c);
+    else
+        fs->pending[fs->pending_count++] = c;
 }
 
 /* The changes of one log entry gather, and go up together. */
@@ -138,11 +169,6 @@ static void change(struct op *o, struct sums_change c)
     if (o->fs->pending_count == SUMS_PENDING_MAX)
         sums_flush(o);
     o->fs->pending[o->fs->pending_count++] = c;
-}
-
-static struct totals negated(struct totals t)
-{
-    return (struct totals){-t.bytes, -t.files, -t.dirs, {-t.orphans.bytes, -t.orphans.files}};
 }
 
 /* ---- directories ---- */
@@ -159,7 +185,7 @@ static void set_parent(struct op *o, uint64_t dir, uint64_t parent)
     s.parent = parent;
     sums_put(o->fs, dir, &s);
     if (old != 0)
-        change(o, (struct sums_change){.dir = old, .by = negated(all)});
+        change(o, (struct sums_change){.dir = old, .by = totals_negated(all)});
     if (parent != 0)
         change(o, (struct sums_change){.dir = parent, .by = all, .height = s.height + 1});
 }
@@ -204,7 +230,7 @@ static void count_in(struct op *o, struct inode *i, uint64_t dir)
     if (i->counted_in == dir)
         return;
     if (i->counted_in != 0)
-        change(o, (struct sums_change){.dir = i->counted_in, .by = negated(its)});
+        change(o, (struct sums_change){.dir = i->counted_in, .by = totals_negated(its)});
     if (dir != 0)
         change(o, (struct sums_change){.dir = dir, .by = its});
     i->counted_in = dir;
@@ -278,7 +304,7 @@ void sums_name_removed(struct op *o, struct inode *i, uint64_t dir)
         quota_dir_removed(o, i->number);
     sums_name_moved(o, i, dir, 0);
     if (!S_ISDIR(i->mode) && i->nlink == 1)
-        i->counted_in = quota_at(o->view, dir);
+        i->counted_in = sums_place_of_orphan(o, dir);
 }
 
 void sums_resized(struct op *o, const struct inode *i, uint64_t old_size)
@@ -291,6 +317,12 @@ void sums_resized(struct op *o, const struct inode *i, uint64_t old_size)
 }
 
 /* ---- orphans ---- */
+
+uint64_t sums_place_of_orphan(struct op *o, uint64_t dir)
+{
+    uint64_t quota = quota_at(o->view, dir);
+    return quota == 0 && o->fs->state.level >= LEVEL_OWNERS ? ROOT_INODE : quota;
+}
 
 /* 0 = none. */
 static uint64_t first_charger(struct fs_view *v, const struct inode *i)
@@ -320,22 +352,26 @@ bool sums_lacks_charge(struct fs_view *v, const struct inode *i, uint64_t sessio
            !is_charger(v, i, session);
 }
 
-void sums_charge(struct op *o, const struct inode *i, uint64_t session)
+void sums_charge(struct op *o, struct inode *i, uint64_t session)
 {
     if (!sums_lacks_charge(o->view, i, session))
         return;
     if (!sums_is_charged(o->view, i))
         change(o, (struct sums_change){.dir = i->counted_in, .by = totals_of_orphan(i)});
     row_put(o->fs, key_of_pair(TABLE_CHARGES, i->number, session), slice_of(NULL, 0));
+    i->is_charged = o->fs->state.level >= LEVEL_OWNERS;
 }
 
-void sums_discharge(struct op *o, const struct inode *i, uint64_t session)
+void sums_discharge(struct op *o, struct inode *i, uint64_t session)
 {
     if (!is_charger(o->view, i, session))
         return;
     row_remove(o->fs, key_of_pair(TABLE_CHARGES, i->number, session));
-    if (!sums_is_charged(o->view, i))
-        change(o, (struct sums_change){.dir = i->counted_in, .by = negated(totals_of_orphan(i))});
+    if (sums_is_charged(o->view, i))
+        return;
+    change(o,
+           (struct sums_change){.dir = i->counted_in, .by = totals_negated(totals_of_orphan(i))});
+    i->is_charged = false;
 }
 
 void sums_adopt(struct op *o, struct inode *i)
@@ -359,6 +395,9 @@ int query_meta_usage(struct query *q, const struct msg_meta_usage *m)
     struct totals t = S_ISDIR(i.mode) ? sums_get(q->view, i.number).total : totals_of_file(&i);
     struct msg_meta_usage_r reply = {
         .is_complete = true, .bytes = totals_bytes(t), .files = t.files, .dirs = t.dirs};
+    reply.has_stored = q->fs->state.counted_below == OWNERS_COUNTED;
+    if (reply.has_stored)
+        reply.stored_bytes = S_ISDIR(i.mode) ? t.stored_bytes : footprint_bytes(&i);
     if (m->with_sharing)
         snapshots_tell_sharing(q->view, &i, &reply);
     if (q->view->failure == 0)

@@ -17,6 +17,7 @@ struct totals {
     uint64_t files;          /* inodes that are not directories */
     uint64_t dirs;
     struct quota_amount orphans; /* that are charged; not part of the others */
+    uint64_t stored_bytes;       /* on the disks; owners.c keeps it */
 };
 
 /* A SUMS row. A directory without one has all zeros. */
@@ -49,12 +50,20 @@ static inline void totals_add(struct totals *to, struct totals more)
     to->dirs += more.dirs;
     to->orphans.bytes += more.orphans.bytes;
     to->orphans.files += more.orphans.files;
+    to->stored_bytes += more.stored_bytes;
+}
+
+static inline struct totals totals_negated(struct totals t)
+{
+    return (struct totals){
+        -t.bytes, -t.files, -t.dirs, {-t.orphans.bytes, -t.orphans.files}, -t.stored_bytes};
 }
 
 static inline bool totals_are_equal(struct totals a, struct totals b)
 {
     return a.bytes == b.bytes && a.files == b.files && a.dirs == b.dirs &&
-           a.orphans.bytes == b.orphans.bytes && a.orphans.files == b.orphans.files;
+           a.orphans.bytes == b.orphans.bytes && a.orphans.files == b.orphans.files &&
+           a.stored_bytes == b.stored_bytes;
 }
 
 /* For replies and limits, which end at INT64_MAX. */
@@ -77,15 +86,22 @@ void sums_name_moved(struct op *o, struct inode *i, uint64_t from, uint64_t to);
 void sums_resized(struct op *o, const struct inode *i, uint64_t old_size);
 /* Writes the reported changes into the rows. Runs at the end of each log entry. */
 void sums_flush(struct op *o);
+/* The same where no directory can have become deeper. */
+void sums_settle(struct fs *fs);
+/* Adds to the stored bytes of a directory, which may be 0 for none. Leaves the view's cursor. */
+void sums_stored(struct fs *fs, uint64_t dir, uint64_t by);
 
-/* Q10: an inode that loses its last name below a quota keeps that quota's directory as counted_in.
- * It is *charged* there while a session is known to have it open. A hold alone does not say that: a
- * sleeping mount gets one for each file that it may have open. */
+/* Q10: an inode that loses its last name keeps the directory of its quota as counted_in, and the
+ * root if it has none. It is *charged* there, and to its owners, while a session is known to have
+ * it open. A hold alone does not say that: a sleeping mount gets one for each file that it may have
+ * open. Below LEVEL_OWNERS an orphan without a quota is never charged. */
+uint64_t sums_place_of_orphan(struct op *o, uint64_t dir);
 bool sums_is_charged(struct fs_view *v, const struct inode *i);
 /* True if the session holds this orphan, and sums_charge would note that. */
 bool sums_lacks_charge(struct fs_view *v, const struct inode *i, uint64_t session);
-void sums_charge(struct op *o, const struct inode *i, uint64_t session);
-void sums_discharge(struct op *o, const struct inode *i, uint64_t session);
+/* These two may change i->is_charged. The caller then puts the inode. */
+void sums_charge(struct op *o, struct inode *i, uint64_t session);
+void sums_discharge(struct op *o, struct inode *i, uint64_t session);
 /* Before sums_name_added for an inode that may have no name. */
 void sums_adopt(struct op *o, struct inode *i);
 

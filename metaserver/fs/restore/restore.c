@@ -3,6 +3,7 @@
 #include "metaserver/fs/restore/restore.h"
 
 #include "common/ring/ring.h"
+#include "metaserver/fs/chunks/footprint.h"
 #include "metaserver/fs/restore/restore_newer.h"
 #include "metaserver/fs/state.h"
 #include "metaserver/fs/chunks/unflushed.h"
@@ -130,6 +131,7 @@ static int raise_generations(struct fs *fs, uint32_t generation, uint64_t *next,
             i.history.frozen_below = i.chunk_generation;
             i.history.frozen_at = fs->state.applied_index;
         }
+        (void)footprint_renew(fs, &i);
         inode_put_unsaved(fs, &i);
     }
     return 1;

@@ -17,6 +17,7 @@ int op_cluster_init(struct op *o, const struct msg_cluster_init *m)
         return 0;
     s->level = m->level ? m->level : 1; /* fs_apply refuses an old one */
     s->history.client_level = (uint16_t)level_for_clients(s->level);
+    s->counted_below = s->level >= LEVEL_OWNERS ? OWNERS_COUNTED : 0;
     s->cluster = m->cluster;
     s->layout = m->copies;
     s->shard_count = m->shard_count;

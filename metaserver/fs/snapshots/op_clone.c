@@ -7,6 +7,7 @@
  * chunk generation, under which a chunkserver copies the chunk. The second call makes the file
  * refer to that copy, provided that the file's generation is still the same. Otherwise the copy
  * becomes garbage, and the client starts again. */
+#include "metaserver/fs/chunks/footprint.h"
 #include "metaserver/fs/leftover.h"
 #include "metaserver/fs/snapshots/shared.h"
 #include "metaserver/fs/snapshots/snapshots.h"
@@ -22,9 +23,10 @@ static int file_get(struct op *o, uint64_t number, struct inode *ret)
     return S_ISREG(ret->mode) ? 0 : -ERR_INVALID;
 }
 
-static int put_and_reply(struct op *o, const struct inode *i, struct rec_chunk_slot *slots,
+static int put_and_reply(struct op *o, struct inode *i, struct rec_chunk_slot *slots,
                          uint32_t count)
 {
+    (void)footprint_renew(o->fs, i);
     inode_put(o->fs, i);
     for (uint32_t n = 0; n < count; n++)
         slot_find_cold(o->view, i, &slots[n]);
@@ -186,7 +188,8 @@ static int clone_check(struct op *o, const struct msg_meta_clone *m, struct inod
         export_of(c->source.number) != export_of(i->number) ||
         is_unflushed(o, c->source.number, snapshot) || has_foreign_code(o, i, c))
         return -ERR_NOT_SUPPORTED;
-    return quota_admit(o, i->counted_in, (struct quota_amount){.bytes = c->end - m->offset});
+    return quota_admit(o, i->counted_in, owners_of_inode(i),
+                       (struct quota_amount){.bytes = c->end - m->offset});
 }
 
 int op_meta_clone(struct op *o, const struct msg_meta_clone *m)

@@ -10,6 +10,7 @@
  * The tool takes a snapshot before it starts, so that the restore can be undone. A step refuses to
  * remove the last name of a file that was written since the newest snapshot. All checks come before
  * the first change. */
+#include "metaserver/fs/chunks/footprint.h"
 #include "metaserver/fs/leftover.h"
 #include "metaserver/fs/snapshots/shared.h"
 #include "metaserver/fs/snapshots/snapshots.h"
@@ -175,6 +176,7 @@ static uint64_t restore_into(struct op *o, const struct put_back *p, struct inod
         i->data_version = o->index;
         i->moving_layout = 0;
     }
+    (void)footprint_renew(o->fs, i);
     inode_put(o->fs, i);
     return i->number;
 }

@@ -2,6 +2,7 @@
 #include "metaserver/fs/trash/trash.h"
 
 #include "common/base/check.h"
+#include "metaserver/fs/chunks/footprint.h"
 
 #include "common/base/banned.h"
 
@@ -181,41 +182,6 @@ void trash_detach(struct fs *fs, struct inode *i)
     i->trash.row = 0;
 }
 
-/* What the chunks of a file take on the disks. */
-struct footprint {
-    uint64_t warm_blocks, cold_blocks; /* with all replicas; of all parts */
-    uint8_t cold_class;
-    bool is_unsure; /* some parts were compressed to an unknown size */
-};
-
-/* S35: of a large file it reads only FS_OPEN_CHUNKS_MAX slots, spread evenly. */
-static struct footprint measure(struct fs_view *v, const struct inode *i)
-{
-    struct footprint f = {0};
-    struct rec_chunk_slot slot;
-    struct sealed s;
-    uint64_t seen = 0, seen_cold = 0; /* blocks with data */
-    bool is_sampled = i->chunk_total > FS_OPEN_CHUNKS_MAX;
-    uint64_t step = is_sampled ? i->size / CHUNK_SIZE / FS_OPEN_CHUNKS_MAX + 1 : 1;
-    for (uint64_t at = 0; at < FILE_CHUNKS_MAX && slot_from(v, i, (uint32_t)at, &slot) == 0;
-         at = slot.index + step) {
-        struct chunk_id id = slot_chunk(i->number, &slot);
-        seen += slot.blocks;
-        if (!fs_sealed(v, &id, &s) || s.cold.layout == 0)
-            continue;
-        seen_cold += slot.blocks;
-        f.cold_blocks += blocks_of(sealed_part_bytes(&s));
-        f.cold_class = layout_class(s.cold.layout);
-        f.is_unsure |= s.compresses && s.stored_blocks == 0;
-    }
-    if (is_sampled && seen > 0) {
-        f.cold_blocks = f.cold_blocks * i->blocks / seen;
-        seen_cold = seen_cold * i->blocks / seen;
-    }
-    f.warm_blocks = (i->blocks - seen_cold) * layout_copies(i->layout);
-    return f;
-}
-
 /* E18: a cold chunk counts with its parts, in their class. Below LEVEL_POLICIES its file counts as
  * shared instead. */
 static void set_share(struct fs *fs, struct inode *i)
@@ -227,9 +193,7 @@ static void set_share(struct fs *fs, struct inode *i)
         i->trash.is_shared = chunks_may_free_less(v, h, i);
         return;
     }
-    struct footprint f = {.warm_blocks = i->blocks * layout_copies(i->layout)};
-    if (i->chunk_total > 0 && fs_cold_totals(v).chunks > 0)
-        f = measure(v, i);
+    struct footprint f = footprint_measure(fs, i);
     i->trash.bytes = (f.warm_blocks + f.cold_blocks) * BLOCK_SIZE;
     i->trash.is_shared = f.is_unsure || chunks_may_be_shared(v, h, i);
     i->trash.apart_class = f.cold_class;

@@ -46,7 +46,7 @@ check "each goes back" roll "$last/packages"
 check "and runs the old release" runs "$last"
 check "each is upgraded again" roll "$packages"
 check "a client gets the new packages while it is mounted" put web1 "$packages"
-check "the upgrade is finished beside the old mounts" says n1 'can no longer be downgraded' cairn upgrade finish --yes
+check "the servers finish the upgrade beside the old mounts" says n1 'can no longer be downgraded' cairn upgrade finish --yes
 touch "$work/stop"
 check "no call has failed" wait $load
 sed 's/^[^#]/# &/' "$work/load.out"
@@ -64,4 +64,5 @@ check "the new mount meets the limit" says web1 'quota exceeded' dd if=/dev/zero
 check "the old release mounts again" on web2 sh -c 'umount /mnt/cairn && mount /mnt/cairn && ls /mnt/cairn/old && umount /mnt/cairn'
 check "web2 gets the new packages" put web2 "$packages"
 check "and mounts" on web2 mount /mnt/cairn
+check "then the upgrade is finished" wait_for 90 on n1 cairn upgrade finish --yes
 check "the metadata is sound" on n1 cairn fsck

@@ -48,7 +48,7 @@ user() { setpriv --reuid 1001 --regid 1001 --clear-groups env -i "$work/cairn" "
 paths() { awk 'NR > 1 { print $NF }' | sort | xargs; }
 chown 1001 "$M/team" && mv "$M/team" "$M/old" && mkdir "$M/team" && "$cairn" quota set "$M/team" --files 5
 check "a quota's path follows a rename" equal "$("$cairn" quota ls | paths)" "/old /team"
-check "a user sees sums" equal "$(user du "$M/old" "$M/old/final/1" | awk 'NR > 1 { print $1, $3 }' | xargs)" "12.0 6 2.0 1"
+check "a user sees sums" equal "$(user du "$M/old" "$M/old/final/1" | awk 'NR > 1 { print $1, $(NF - 2) }' | xargs)" "12.0 6 2.0 1"
 check "and replicas" equal "$(user replicas get "$M/old/final/1" | awk 'NR > 1 { print $2, $3 }')" "2 $M"
 check "the quota above a directory" equal "$(user quota ls "$M/old/final" | paths)" "$M/old"
 check "and below one only his own" equal "$(user quota ls "$M" | paths)" "$M/old"

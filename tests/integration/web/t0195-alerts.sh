@@ -11,7 +11,7 @@ cat > "$work/part.\$\$" && mv "$work/part.\$\$" "$work/mail/\$(hostname).\$\$"
 END
 chmod +x /run/bin/sendmail
 mails() { grep -lzPr "(?s)$1" "$work/mail"; } # PATTERN
-gets() { wait_for 60 mails "$1" || ! tail -n 20 "$work"/mail/* "$work"/n?/lib/alert.log; }
+gets() { wait_for 60 mails "$1" || { tail -n 20 "$work"/mail/* "$work"/n?/lib/alert.log; false; }; }
 empty_box() { rm -f "$work"/mail/*; }
 power_on() { on "$1" cairn join "$line" --address "$(address "$1")" --disk "/mnt/$1"; }
 # n2 has sent this code, or has seen that n1 did. So it will not send it later.
@@ -49,6 +49,22 @@ check "the first tries again" gets 'SERVER_DOWN  n3 .*Sent by n1'
 check "which ends the warning" wait_for 30 says '^alerts +sent by n1, n2$' status
 check "the server is back" power_on n3
 check "all is well" all_is_told
+
+# ---- quotas ----
+user_has() { # MIB: the file of the user daemon gets this size
+    head -c "$1M" /dev/zero > "$work/owned" && chown daemon "$work/owned" &&
+        on n1 sh -c "cairn rm -f cairn:/team/owned && cairn cp '$work/owned' cairn:/team/"
+}
+is_warned() { grep -q '"owner ' "$work/n1/lib/alert-state.json"; }
+check "quotas get contacts" on n1 sh -c 'cairn mkdir cairn:/team && cairn quota set cairn:/team --size 10M --mail lead@example.org &&
+    cairn quota set --user default --size 10M --mail @example.org'
+check "a user nearly fills both" user_has 9
+check "the user gets a mail" gets 'To: daemon@example.org\nSubject: [^\n]*user daemon is 90 % full.*9.0 MiB of 10.0 MiB'
+check "and so does the directory's contact" gets 'To: lead@example.org\nSubject: [^\n]*directory /team is 90 % full'
+check "below 80 % the warning is forgotten" eval 'wait_for 30 is_warned && user_has 7 && wait_for 30 eval "! is_warned"'
+check "each had one mail" eval '[ "$(mails "% full" | wc -l)" = 2 ] && empty_box'
+check "and gets another" eval 'user_has 9 && gets "To: daemon@example.org"'
+check "the file goes" eval 'on n1 cairn rm cairn:/team/owned && empty_box'
 
 # ---- a URL ----
 python3 - "$work" > "$work/http.log" 2>&1 << 'P' &

@@ -287,6 +287,22 @@ static bool ample_quota(void)
     return true;
 }
 
+/* The same for one user, or for all. Each inode has a group of its own, and so needs a credit of
+ * its own meanwhile. */
+static bool user_quota(void)
+{
+    char user[NAME_SIZE] = "default";
+    if (world_one_in(2))
+        (void)snprintf(user, sizeof user, "%u", FIRST_USER + (unsigned)world_below(USERS));
+    site.quota_us = NEVER;
+    (void)attempt(GOOD, "quota set --user %s --size %llu", user, 1ull << world_between(20, 32));
+    rows_hold();
+    rows_hold();
+    insist(GOOD, "quota rm --user %s", user);
+    site.quota_us = world_now_us();
+    return true;
+}
+
 static bool scrub(void)
 {
     (void)attempt(GOOD, "scrub");
@@ -361,6 +377,7 @@ const struct row actions[] = {
     ROW(unmount, 2, 0),
     ROW(quota, 2, CLAIM_QUOTA),
     ROW(ample_quota, 1, 0),
+    ROW(user_quota, 2, CLAIM_QUOTA),
     ROW(scrub, 1, 0),
     ROW(schedule, 1, 0),
     ROW(snapshot, 4, CLAIM_SNAPSHOTS),

@@ -46,6 +46,8 @@ enum call_kind {
 #undef X
 };
 
+enum { FIRST_USER = 1001, USERS = 3 };
+
 /* An open file. It dies with the mount's process. */
 struct handle {
     struct client_handle *of_client; /* NULL: none */
@@ -60,7 +62,9 @@ struct call {
     uint64_t offset, size;
     uint8_t *data;
     uint32_t flags;
-    uint32_t tag; /* becomes the group of a new inode, by which the oracle knows it */
+    uint32_t tag;  /* becomes the group of a new inode, by which the oracle knows it */
+    uint32_t uid;  /* of the caller; 0 = root, or for a new inode one of USERS by its tag */
+    bool is_roots; /* also a new inode is root's */
     struct client_setattr set;
     void (*each)(void *arg, const struct client_dirent *entry); /* on the client's loop */
     void *arg;

@@ -316,6 +316,7 @@ static bool finish(const struct past *past)
     if (site.has_rotted) /* later, a bad header would count as the disk's fault */
         (void)CAIRN("scrub --wait");
     insist(GOOD, "meta restore --finish");
+    verdict_on_users();
     verdict_clear_era();
     return true;
 }

@@ -47,6 +47,7 @@ tests_sim_sim_cluster_SOURCES = \
     %D%/drills_put.c \
     %D%/drills_resync.c \
     %D%/drills_metaserver.c \
+    %D%/drills_owners.c \
     %D%/drills_paths.c \
     %D%/drills_policies.c \
     %D%/policies.c %D%/policies.h \

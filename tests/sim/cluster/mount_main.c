@@ -218,10 +218,22 @@ static void start_on_file(struct call *call, const struct client_caller *who)
     }
 }
 
+/* The simulated kernel allows everything. */
+static struct client_caller caller_of(const struct call *call)
+{
+    bool makes = call->kind == CALL_mknod || call->kind == CALL_mkdir ||
+                 call->kind == CALL_symlink ||
+                 (call->kind == CALL_create && (call->flags & OPEN_EXCLUSIVE));
+    bool is_users = makes && call->tag != 0 && !call->is_roots;
+    uint32_t uid = call->uid ? call->uid : is_users ? FIRST_USER + call->tag % USERS : 0;
+    return (struct client_caller){
+        .uid = uid, .gid = call->tag, .flags = uid ? CALLER_CHECKED : 0, .removal.id = call->tag};
+}
+
 static void start_call(struct call *call)
 {
     struct client *c = client;
-    const struct client_caller who = {.gid = call->tag, .removal.id = call->tag};
+    const struct client_caller who = caller_of(call);
     struct slice name = slice_str(call->name ? call->name : "");
     if (is_ending)
         return; /* the end of the process fails the call */
@@ -257,7 +269,7 @@ static void start_call(struct call *call)
         return call->inode == ROOT_INODE ? client_sync_all(c, on_synced, call)
                                          : client_write_out(c, false, on_synced, call);
     case CALL_statfs:
-        return client_statfs(c, call->inode, on_statfs, call);
+        return client_statfs(c, &who, call->inode, on_statfs, call);
     case CALL_create:
         return client_create_file(c, &who, call->inode, name, 0644, call->flags, on_opened, call);
     case CALL_open:

@@ -268,6 +268,57 @@ static void judge_sums(void)
     map_release(&s.counted);
 }
 
+/* What a walk finds of each user. Index 0 is for all but the USERS. */
+struct owned {
+    struct quota_amount by_user[USERS + 1];
+    struct map counted;
+    struct bytes to_list; /* uint64_t each */
+};
+
+static struct quota_amount *share_of(struct owned *o, uint64_t uid)
+{
+    return &o->by_user[uid - FIRST_USER < USERS ? uid - FIRST_USER + 1 : 0];
+}
+
+static void add_owned(void *arg, const struct client_dirent *entry)
+{
+    struct owned *o = arg;
+    if (map_put(&o->counted, entry->attr.inode, o))
+        return;
+    share_of(o, entry->attr.uid)->files++;
+    share_of(o, entry->attr.uid)->bytes += S_ISREG(entry->attr.mode) ? entry->attr.size : 0;
+    if (S_ISDIR(entry->attr.mode))
+        bytes_append(&o->to_list, &entry->attr.inode, sizeof entry->attr.inode);
+}
+
+/* The walk, less what `cairn du --users` says. */
+static bool users_equal_walk(void)
+{
+    struct owned o = {.by_user = {{.files = 1}}}; /* the root */
+    struct step step = step_begin();
+    size_t i;
+    CHECK(step_list(&step, ROOT_INODE, add_owned, &o));
+    for (size_t at = 0; at < o.to_list.size; at += sizeof(uint64_t))
+        CHECK(step_list(&step, load_u64(o.to_list.data + at), add_owned, &o));
+    json_t *said = ask("du --users"), *row;
+    json_array_foreach(said, i, row)
+    {
+        share_of(&o, number_of(row, "uid"))->files -= number_of(row, "files");
+        share_of(&o, number_of(row, "uid"))->bytes -= number_of(row, "bytes");
+    }
+    json_decref(said);
+    map_release(&o.counted);
+    bytes_release(&o.to_list);
+    return memcmp(o.by_user, (struct quota_amount[USERS + 1]){{0}}, sizeof o.by_user) == 0;
+}
+
+/* The orphans of a mount that was killed count until its session ends. */
+void verdict_on_users(void)
+{
+    for (uint64_t begun_us = world_now_us(); !users_equal_walk();)
+        be_patient(begun_us, "du --users differs from a walk");
+}
+
 static void judge_metaservers(void)
 {
     for (unsigned i = 0; i < site.server_count; i++)
@@ -289,6 +340,7 @@ void verdict_on_era(void)
     judge_damage();
     copies_judge();
     judge_sums();
+    verdict_on_users();
     judge_metaservers();
 }
 

@@ -13,6 +13,8 @@ void verdict_heals(bool is_restored);
 void verdict_on_era(void);
 /* Reads all files and snapshots of the era. */
 void verdict_reads_everything(void);
+/* The usage of each user equals a walk of the whole tree. Nothing may change meanwhile. */
+void verdict_on_users(void);
 /* Removes the era's directory with its snapshots, and empties the trash. */
 void verdict_clear_era(void);
 /* After that, the disks give all their space back. */

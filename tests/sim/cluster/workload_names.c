@@ -45,6 +45,7 @@ bool names_carry_out(struct machine *client, const uint64_t directories[2], bool
                         .other_name = (const char *)history_name(op->slot2, other_name).data,
                         .flags = op->flags,
                         .tag = op->value,
+                        .is_roots = true, /* the uid is the value that the history follows */
                         .set = {.valid = SETATTR_UID, .uid = op->value},
                         .each = note_entry,
                         .arg = op};

@@ -71,7 +71,8 @@ static void on_heartbeat(struct leader *l, struct rpc_request *q)
                                 .table_version = l->table.version,
                                 .index_term = l->term,
                                 .level = this_program.level_max,
-                                .client_level = LEVEL_OF_CLIENTS - l->admits_old_clients,
+                                .client_level = l->admits_old_clients ? this_program.level_min - 1
+                                                                      : LEVEL_OF_CLIENTS,
                                 .scrub_every_ms = l->scrub_every_ms,
                                 .holds_deletes = l->holds_deletes,
                                 .frees_space = l->frees_space};

@@ -1,6 +1,7 @@
 /* What a process knows of itself and its host, and how it ends. It runs as root. */
 #include "tests/world/libc/sys.h"
 
+#include <grp.h>
 #include <pwd.h>
 #include <signal.h>
 #include <stdio.h>
@@ -100,6 +101,33 @@ int sys_getpwuid_r(uid_t uid, struct passwd *entry, char *space, size_t size,
                    struct passwd **ret_found)
 {
     (void)uid, (void)entry, (void)space, (void)size;
+    *ret_found = NULL;
+    return 0;
+}
+
+SYS(getpwnam_r);
+int sys_getpwnam_r(const char *name, struct passwd *entry, char *space, size_t size,
+                   struct passwd **ret_found)
+{
+    (void)name, (void)entry, (void)space, (void)size;
+    *ret_found = NULL;
+    return 0;
+}
+
+SYS(getgrgid_r);
+int sys_getgrgid_r(gid_t gid, struct group *entry, char *space, size_t size,
+                   struct group **ret_found)
+{
+    (void)gid, (void)entry, (void)space, (void)size;
+    *ret_found = NULL;
+    return 0;
+}
+
+SYS(getgrnam_r);
+int sys_getgrnam_r(const char *name, struct group *entry, char *space, size_t size,
+                   struct group **ret_found)
+{
+    (void)name, (void)entry, (void)space, (void)size;
     *ret_found = NULL;
     return 0;
 }

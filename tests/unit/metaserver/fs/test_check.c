@@ -182,6 +182,16 @@ static void unreadable_sweep(void)
     row_put(m.fs, key_of_table(TABLE_SWEEP), S("x"));
 }
 
+static void wrong_usage(void)
+{
+    owner_usage_add(m.fs, owner_of(0, OWNER_USER, 7), (struct owner_usage){.total.files = 1});
+}
+
+static void unreadable_limit(void)
+{
+    row_put(m.fs, key_of_u64(TABLE_OWNER_LIMITS, 7), S("x"));
+}
+
 /* Its value grows beyond what a string of a message holds. */
 static void grow_row(struct row_key key)
 {
@@ -245,6 +255,8 @@ static void each_damage_is_named(void)
         {stray_order, "snapshot 7: listed in a lane"},
         {stray_prefix, "prefix 9: unreadable, or of no snapshot"},
         {unreadable_sweep, "the sweep of saved rows"},
+        {wrong_usage, "users and groups: their usage differs"},
+        {unreadable_limit, "limit of owner 7: unreadable"},
     };
     for (unsigned i = 0; i < sizeof damages / sizeof damages[0]; i++) {
         build();

@@ -248,7 +248,7 @@ static void the_trash_counts_parts_from_level_6(void)
         set_level(level);
         CU_ASSERT_EQUAL(APPLY(&m, config_set, S("trash_keep"), S("1d")), 0);
         CU_ASSERT_EQUAL(APPLY(&m, meta_unlink, ROOT, ROOT_INODE, S("f")), 0);
-        set_level(LEVEL_POLICIES);
+        CU_ASSERT_EQUAL(APPLY(&m, level_raise, this_program.level_max), 0);
         fs_get_status(m.fs, &status);
         uint64_t parts = fs_cold_totals(m.view).part_bytes;
         CU_ASSERT_EQUAL(status.trash_bytes, level < LEVEL_POLICIES ? LENGTH : parts);

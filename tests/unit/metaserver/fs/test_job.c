@@ -62,6 +62,7 @@ static void a_repeated_start_sets_the_rate(void)
     machine_check(&m);
     m.fs->state.level = LEVEL_JOB_RATE - 1;
     CU_ASSERT_EQUAL(drain_at(3000), 2000);
+    CU_ASSERT_EQUAL(APPLY(&m, level_raise, this_program.level_max), 0);
     stop();
 }
 

@@ -72,7 +72,7 @@ static void limits_are_exact(void)
     CU_ASSERT_EQUAL(set_quota(outer, 500, QUOTA_UNCHANGED, true), 0);
     CU_ASSERT_EQUAL(resize(900), 0); /* still over the limit, but less so */
     CU_ASSERT_EQUAL(resize(400), 0);
-    fs_quota_statfs(m.view, file, &df);
+    fs_quota_statfs(m.view, file, 0, &df);
     CU_ASSERT(df.bytes_total == 500 && df.bytes_free == 100 && df.file_count == 4 &&
               !df.files_free);
     end();
@@ -101,8 +101,8 @@ static void credit_is_reserved(void)
     CU_ASSERT_EQUAL(APPLY(&m, meta_setattr, caller, file, SETATTR_SIZE, .size = 701),
                     -ERR_QUOTA_HELD);
     CU_ASSERT_EQUAL(m.result.held_quota, outer);
-    CU_ASSERT_EQUAL(fs_next_credit_holder(m.view, outer, 0), m.session);
-    CU_ASSERT_EQUAL(fs_next_credit_holder(m.view, outer, m.session), 0);
+    CU_ASSERT_EQUAL(fs_next_credit_holder(m.view, outer, 0, 0), m.session);
+    CU_ASSERT_EQUAL(fs_next_credit_holder(m.view, outer, 0, m.session), 0);
     CU_ASSERT_EQUAL(ask(250, 800).error, ERR_QUOTA_HELD); /* it has returned the rest */
     CU_ASSERT_EQUAL(reserved(outer), 250);
     CU_ASSERT_EQUAL(APPLY(&m, meta_commit, ROOT, file, .size_min = 200), 0);

@@ -1,0 +1,57 @@
+/* Users and groups, as usage and quotas name them (docs/internals/quotas.md). Pure; any thread.
+ *
+ * An *owner* is one user or one group of one export: each export has its own uids and gids. An
+ * *ownership* is the uid and the gid of an inode together. Both numbers are stored and sent. */
+#ifndef CAIRN_WIRE_OWNERS_H
+#define CAIRN_WIRE_OWNERS_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+enum owner_kind { OWNER_USER, OWNER_GROUP, OWNER_KINDS };
+enum { QUOTA_MAIL_MAX = 127 }; /* bytes of the address that gets a quota's warning */
+
+/* As the id of a limit: it applies to each owner without a limit of its own. No inode of an honest
+ * host has this id, because chown takes it for "unchanged". */
+#define OWNER_DEFAULT UINT32_MAX
+/* As an owner's own limit: there is none, whatever the default says. */
+#define QUOTA_UNLIMITED ((uint64_t)INT64_MAX)
+
+/* Owners sort by export, kind and id. 0 is root outside all exports. */
+static inline uint64_t owner_of(uint16_t export_id, enum owner_kind kind, uint32_t id)
+{
+    return (uint64_t)export_id << 40 | (uint64_t)kind << 32 | id;
+}
+
+static inline uint16_t owner_export(uint64_t owner)
+{
+    return (uint16_t)(owner >> 40);
+}
+
+static inline enum owner_kind owner_kind(uint64_t owner)
+{
+    return owner >> 32 & 1 ? OWNER_GROUP : OWNER_USER;
+}
+
+static inline uint32_t owner_id(uint64_t owner)
+{
+    return (uint32_t)owner;
+}
+
+static inline bool owner_is_valid(uint64_t owner)
+{
+    return owner == owner_of(owner_export(owner), owner_kind(owner), owner_id(owner));
+}
+
+/* 0 is that of root:root, which no limit binds. */
+static inline uint64_t ownership_of(uint32_t uid, uint32_t gid)
+{
+    return (uint64_t)uid << 32 | gid;
+}
+
+static inline uint32_t ownership_id(uint64_t ownership, enum owner_kind kind)
+{
+    return (uint32_t)(kind == OWNER_USER ? ownership >> 32 : ownership);
+}
+
+#endif

@@ -1,0 +1,55 @@
+#!/bin/bash
+# Quotas of users and groups, and usage, through the kernel: with two mounts, real users, and an export.
+. "$(dirname "$0")/../../lib/integration.sh"
+begin t0211-user-quotas
+export CAIRN_CLUSTER=$D CAIRN_DEV=$D
+second=$work/second third=$work/third
+mkdir "$second" "$third" && chmod 755 "$work"
+trap 'code=$?; for mount in "$second" "$third"; do "$cairn" umount --force "$mount" > /dev/null 2>&1; done; (exit $code); finish' EXIT
+as=$work/as # UID COMMAND...
+printf '#!/bin/sh\nuid=$1; shift; exec setpriv --reuid $uid --regid $uid --groups 1600 "$@"\n' > "$as" && chmod +x "$as"
+says() { "$cairn" "${@:2}" | grep -E -- "$1"; } # PATTERN WORDS...
+size_of() { stat -c %s "$@" | awk '{ sum += $1 } END { print sum }'; }
+equal() { [ "$1" = "$2" ] || { echo "$1 is not $2"; return 1; }; }
+three_writers_fill() { # UID MIB
+    local file files=("$M/pub/$1.a" "$M/pub/$1.b" "$second/pub/$1.c")
+    for file in "${files[@]}"; do "$as" "$1" dd if=/dev/zero of="$file" bs=64k count=1000 conv=fsync 2> "$work/${file##*/}" & done
+    wait
+    equal "$(cat "$work/$1".? | grep -c 'quota exceeded')" 3 && equal "$(size_of "${files[@]}")" $(($2 << 20))
+}
+
+few_shards 32 --meta 3 --chunk 2
+cluster_up
+check "a second mount" "$cairn" mount "$D" "$second" -o name=pc7
+mkdir -m 1777 "$M/pub"
+check "a default" "$cairn" quota set --user default --size 20M --files 100
+check "and a user's own limit" says '^user 1502: 0 B of 30.0 MiB, 0 of 100 files' quota set --user 1502 --size 30M
+refuse "root has none" 2 "root cannot have a quota" "$cairn" quota set --user root --size 1M
+refuse "an unknown name" 2 "knows no user" "$cairn" quota set --user no-such-user --size 1M
+check "three writers on two mounts stop at the default exactly" three_writers_fill 1501 20
+check "and at the user's own limit" three_writers_fill 1502 30
+check "df shows each user that limit" equal "$("$as" 1502 df -B1M --output=size,avail "$second" | tail -1 | xargs)" "30 0"
+check "root has no limit" dd if=/dev/zero of="$M/pub/roots" bs=1M count=40 conv=fsync
+check "du names the users, the largest first" equal "$("$cairn" du --users | awk 'NR > 1 { print $1, $3, $NF }' | xargs)" "40.0 80.0 root 30.0 60.0 1502 20.0 40.0 1501"
+check "quota ls has them" says '30.0 MiB +100 +100% +1502$' quota ls
+check "and so has the script of the settings" says "quota set --user default --size 20971520 --files 100" config script
+check "rm frees the quota at once" "$as" 1501 sh -c "cd '$M/pub' && rm 1501.? && head -c 20M /dev/zero > 1501.new && sync 1501.new"
+refuse "a restore must fit" 6 "quota" "$cairn" trash restore "$M/pub/1501.a"
+refuse "a removed file counts while it is open" 1 "quota exceeded" "$as" 1503 sh -c "cd '$M/pub' && exec 3> open && rm open && head -c 21M /dev/zero >&3"
+check "the limit of files is exact, too" equal "$("$as" 1504 sh -c "mkdir '$M/pub/many' && cd '$M/pub/many' && touch \$(seq 150) 2> /dev/null; ls | wc -l")" 99
+check "a group's limit" "$cairn" quota set --group 1600 --size 1M
+refuse "a user's chgrp must fit it" 1 "quota exceeded" "$as" 1501 chgrp 1600 "$M/pub/1501.new"
+check "root's need not" chgrp 1600 "$M/pub/1501.new"
+
+key=$("$cairn" client add office --only /office --print-key 2> /dev/null)
+check "an export is mounted" env CAIRN_KEY="$key" "$cairn" mount "$(paste -sd, "$D/metaservers")" "$third"
+chmod 1777 "$third"
+check "a limit for a user in that export" "$cairn" quota set --user 1502 --export cairn:/office --size 2M
+refuse "binds there" 1 "quota exceeded" "$as" 1502 dd if=/dev/zero of="$third/file" bs=1M count=3 conv=fsync
+check "and counts apart" says '^ +2.0 MiB .* 1502 in /office$' du --users
+
+for place in "$M" cairn:/; do
+    check "du of $place has depth and order" equal "$("$cairn" du "$place" --depth 1 --sort disk | awk 'NR > 1 { print $3, $NF }' | xargs)" "184.0 / 180.0 /pub 4.0 /office"
+done
+
+check "the metadata is sound" "$cairn" fsck

@@ -1,0 +1,135 @@
+/* Drills on the quotas of users and groups (Q4, Q12). */
+#include "config.h"
+
+#include <string.h>
+#include <sys/stat.h>
+
+#include "tests/sim/cluster/drill.h"
+#include "tests/sim/cluster/verdict.h"
+
+enum { ANN = FIRST_USER, BOB = FIRST_USER + 1, STAFF = 50, PIECE = 64 << 10, WRITERS = 3 };
+
+struct writer_of_user {
+    struct machine *client;
+    struct handle handle;
+    uint64_t inode, size;
+};
+
+static struct writer_of_user create_as(unsigned client, uint32_t uid, const char *name)
+{
+    struct call *call = CALL(create, .inode = inode_of("d"), .name = name, .uid = uid, .tag = STAFF,
+                             .flags = OPEN_WRITE | OPEN_EXCLUSIVE);
+    EXPECT(mount_call(site.clients[client], call) == 0);
+    return (struct writer_of_user){site.clients[client], call->handle, call->attr.inode, 0};
+}
+
+static int append_piece(struct writer_of_user *w)
+{
+    static uint8_t data[PIECE];
+    int status = mount_call(w->client, CALL(write, .handle = w->handle, .offset = w->size,
+                                            .size = PIECE, .data = data));
+    EXPECT(status == 0 || status == -ERR_QUOTA);
+    w->size += status == 0 ? PIECE : 0;
+    return status;
+}
+
+static void finish(struct writer_of_user *w)
+{
+    EXPECT(mount_call(w->client, CALL(fsync, .handle = w->handle)) == 0);
+    EXPECT(mount_call(w->client, CALL(release, .handle = w->handle)) == 0);
+}
+
+/* Takes turns by lot until each is refused. Returns their bytes. */
+static uint64_t fill(struct writer_of_user writers[WRITERS])
+{
+    uint64_t sum = 0;
+    for (unsigned refused = 0; refused != (1u << WRITERS) - 1;) {
+        unsigned i = (unsigned)world_below(WRITERS);
+        refused |= append_piece(&writers[i]) != 0 ? 1u << i : 0;
+    }
+    for (unsigned i = 0; i < WRITERS; i++) {
+        finish(&writers[i]);
+        sum += writers[i].size;
+    }
+    return sum;
+}
+
+static void writers_stop_at_the_limit(void)
+{
+    struct writer_of_user ann[] = {create_as(0, ANN, "a"), create_as(0, ANN, "b"),
+                                   create_as(1, ANN, "c")};
+    EXPECT(append_piece(&ann[2]) == 0); /* without credit, and not committed */
+    insist(GOOD, "quota set --user default --size 3M");
+    insist(GOOD, "quota set --group %u --size 5M", STAFF);
+    EXPECT(fill(ann) == 3 * MIB);
+    struct call *df = CALL(statfs, .inode = ROOT_INODE, .uid = BOB, .tag = STAFF);
+    EXPECT(mount_call(site.clients[1], df) == 0 && df->size == 2 * MIB);
+    struct writer_of_user bob[] = {create_as(1, BOB, "d"), create_as(0, BOB, "e"),
+                                   create_as(1, BOB + 1, "f")};
+    EXPECT(fill(bob) == 2 * MIB);
+    verdict_on_users();
+    expect_sound();
+}
+
+/* The directory's quota must stay exact while the payers change. */
+static void owners_change_under_a_quota(void)
+{
+    insist(GOOD, "quota set cairn:/d --size 4M");
+    insist(GOOD, "quota set --user default --size 1G");
+    struct writer_of_user all[] = {create_as(0, ANN, "a"), create_as(0, BOB, "b"),
+                                   create_as(1, BOB, "c")};
+    for (unsigned round = 0; round < 12; round++) {
+        struct client_setattr set = {.valid = SETATTR_UID, .uid = ANN + round % 2};
+        for (unsigned i = 0; i < WRITERS; i++)
+            EXPECT(append_piece(&all[i]) == 0);
+        EXPECT(mount_call(site.clients[round / 2 % 2],
+                          CALL(setattr, .inode = all[world_below(WRITERS)].inode, .set = set)) ==
+               0);
+    }
+    EXPECT(fill(all) == 4 * MIB);
+    insist(GOOD, "quota rm cairn:/d");
+    expect_sound();
+}
+
+static void space_is_not_reserved_past_a_limit(void)
+{
+    insist(GOOD, "quota set --user %u --size 1M", ANN);
+    struct writer_of_user ann = create_as(0, ANN, "a"), bob = create_as(0, BOB, "b");
+    struct call *reserve =
+        CALL(allocate, .handle = ann.handle, .size = 2 * MIB, .flags = CLIENT_ALLOCATE_KEEP_SIZE);
+    EXPECT(mount_call(ann.client, reserve) == -ERR_QUOTA);
+    reserve->size = MIB;
+    EXPECT(mount_call(ann.client, reserve) == 0 && replicas_of(ann.inode).count == 0);
+    reserve->handle = bob.handle;
+    EXPECT(mount_call(bob.client, reserve) == 0 && replicas_of(bob.inode).count > 0);
+    finish(&ann);
+    finish(&bob);
+}
+
+static uint64_t disk_bytes(const char *what, size_t row)
+{
+    json_t *said = ask("du %s", what);
+    uint64_t bytes = number_of(json_array_get(said, row), "disk_bytes");
+    json_decref(said);
+    return bytes;
+}
+
+static void cold_files_count_their_parts(void)
+{
+    struct sample s = sample_put("d/archive", 4 * MIB);
+    EXPECT(disk_bytes("cairn:/d", 0) == 8 * MIB && disk_bytes("--users", 0) == 8 * MIB);
+    cool_all();
+    uint64_t cold = disk_bytes("cairn:/d", 0);
+    EXPECT(cold >= 6 * MIB && cold < 6 * MIB + MIB / 4 && disk_bytes("--users", 0) == cold);
+    sample_store(&s, 0, 1);
+    EXPECT(disk_bytes("cairn:/d", 0) == 8 * MIB);
+    expect_sound();
+}
+
+const struct drill owner_drills[] = {
+    DRILL(writers_stop_at_the_limit, 2, 1, 1, .clients = 2),
+    DRILL(owners_change_under_a_quota, 2, 1, 1, .clients = 2),
+    DRILL(space_is_not_reserved_past_a_limit, 2, 1, 1),
+    DRILL(cold_files_count_their_parts, 3, 2, 2),
+    {NULL, NULL, {0}},
+};
