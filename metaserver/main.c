@@ -25,6 +25,7 @@
 #include "metaserver/node/metaserver.h"
 #include "metaserver/node/start.h"
 #include "metaserver/sessions/sessions.h"
+#include "metaserver/sessions/auditing.h"
 #include "metaserver/sessions/sweep.h"
 #include "metaserver/sessions/visits.h"
 #include "metaserver/targets/exports.h"
@@ -142,6 +143,7 @@ static void on_tick(void *arg)
     sessions_tick(m);
     visits_tick(m);
     sweep_tick(m);
+    auditing_tick(m);
     schedules_tick(m);
     chunkservers_tick(m);
     machines_tick(m);

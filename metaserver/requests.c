@@ -12,6 +12,7 @@
 #include "metaserver/jobs/reconciler.h"
 #include "metaserver/node/fsck.h"
 #include "metaserver/sessions/answers.h"
+#include "metaserver/sessions/auditing.h"
 #include "metaserver/sessions/changes.h"
 #include "metaserver/sessions/delegs.h"
 #include "metaserver/sessions/freezing.h"
@@ -112,7 +113,7 @@ static void on_snapshot_fetch(struct metaserver *m, struct rpc_request *take_req
 /* ---- the table ---- */
 
 struct request_row {
-    enum { SERVER_ANY, SERVER_MEMBER, SERVER_LEADER } server;
+    enum { SERVER_ANY, SERVER_MEMBER, SERVER_LEADER, SERVER_AUDITOR } server;
     meta_request_fn *handler;
     limit_fn *limit;
     struct request_needs (*needs)(struct slice body);
@@ -188,6 +189,8 @@ static void dispatch_at_leader(struct metaserver *m, const struct request_row *r
     visits_note(m, take_request->remote, status == -ERR_VERSION);
     if (status == 0)
         status = limits_check(m, take_request, row->limit, &why);
+    if (status == 0 && row->server == SERVER_AUDITOR)
+        auditing_note(m, take_request);
     if (status == 0)
         row->handler(m, take_request);
     else
@@ -213,7 +216,7 @@ void meta_dispatch(void *arg, struct rpc_request *take_request)
         if (!clients_admit(m, take_request, &needs))
             return;
     }
-    if (row->server != SERVER_LEADER)
+    if (row->server == SERVER_ANY || row->server == SERVER_MEMBER)
         row->handler(m, take_request);
     else if (meta_is_ready(m))
         dispatch_at_leader(m, row, take_request);

@@ -32,6 +32,7 @@ noinst_LIBRARIES += %D%/libtools.a
     %D%/cluster/targets.c %D%/cluster/targets.h \
     %D%/cluster/temporary.c %D%/cluster/temporary.h \
     %D%/cmd/alert.c \
+    %D%/cmd/audit.c \
     %D%/cmd/bench.c \
     %D%/cmd/client.c \
     %D%/cmd/cluster.c \
@@ -115,6 +116,7 @@ noinst_LIBRARIES += %D%/libtools.a
     %D%/host/join_line.c %D%/host/join_line.h \
     %D%/host/launch.c %D%/host/launch.h \
     %D%/host/recover.c %D%/host/recover.h \
+    %D%/report/audit_log.c %D%/report/audit_log.h \
     %D%/report/clocks.c %D%/report/clocks.h \
     %D%/report/dump_json.c %D%/report/dump_json.h \
     %D%/report/gateways.c %D%/report/gateways.h \

@@ -1,9 +1,13 @@
 /* cairn: the groups of commands, in the order of --help. The commands are in cmd/. */
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
+#include "common/net/rpc_client.h"
 #include "config.h"
 #include "tools/cmd/commands.h"
+#include "tools/report/redact.h"
 
 static const struct command *const dev_commands[] = {
     &command_dev_up,           &command_dev_down,
@@ -239,7 +243,7 @@ static const struct command *const commands[] = {
     &cluster_group, &command_token, &command_join, &command_mount, &command_umount, &dev_group,
     COMMAND_HEADING("Monitor and diagnose"),
     &command_status, &command_health, &alert_group, &command_web, &command_top, &command_trace,
-    &command_bench, &command_support_bundle,
+    &command_audit, &command_bench, &command_support_bundle,
     COMMAND_HEADING("Manage the cluster"),
     &server_group, &disk_group, &meta_group, &client_group, &job_group, &config_group, &key_group,
     &gateway_group, &command_upgrade,
@@ -253,6 +257,28 @@ static const struct command *const commands[] = {
     NULL,
 };
 /* clang-format on */
+
+/* For the audit log, if this command changes the cluster. */
+static void note_purpose(int argc, char **argv)
+{
+    struct bytes line = {0}, safe = {0};
+    const char *user = getenv("SUDO_USER");
+    for (int i = 1; i < argc && line.size < 2 * sizeof rpc_purpose.command; i++) {
+        bytes_append(&line, " ", 1);
+        bytes_append(&line, argv[i], strlen(argv[i]));
+    }
+    redact(bytes_slice(&line), &safe);
+    bytes_append(&safe, "", 1);
+    (void)snprintf(rpc_purpose.command, sizeof rpc_purpose.command, "cairn%s", (char *)safe.data);
+    if (user && *user)
+        (void)snprintf(rpc_purpose.user, sizeof rpc_purpose.user, "%s", user);
+    else if (getuid() == 0)
+        (void)snprintf(rpc_purpose.user, sizeof rpc_purpose.user, "root");
+    else /* the user database may be slow, and each command passes here */
+        (void)snprintf(rpc_purpose.user, sizeof rpc_purpose.user, "%u", getuid());
+    bytes_release(&line);
+    bytes_release(&safe);
+}
 
 int main(int argc, char **argv)
 {
@@ -268,5 +294,6 @@ int main(int argc, char **argv)
         argv[end] = help;
         argc = end + 1;
     }
+    note_purpose(argc, argv);
     return command_end(command_run(commands, "cairn", argc, argv));
 }

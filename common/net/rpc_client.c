@@ -15,6 +15,8 @@
 #include "common/wire/codec.h"
 #include "common/base/banned.h"
 
+struct rpc_purpose rpc_purpose;
+
 enum {
     PAUSE_MIN_MS = 20,
     PAUSE_MAX_MS = 1000,
@@ -305,7 +307,9 @@ static void say_hello(struct rpc_peer *peer)
                               .meeting = meeting,
                               .release = slice_str(this_program.release),
                               .level_min = this_program.level_min,
-                              .level_max = this_program.level_max};
+                              .level_max = this_program.level_max,
+                              .user = slice_str(rpc_purpose.user),
+                              .command = slice_str(rpc_purpose.command)};
     struct bytes body = {0};
     encode_hello(&body, &hello);
     (void)peer_send_frame(peer, 1, MSG_hello, bytes_slice(&body), NULL, 0);

@@ -22,6 +22,11 @@
 
 struct rpc_peer;
 
+/* What each hello of this process tells the audit log. Set it before any thread starts. */
+extern struct rpc_purpose {
+    char user[RPC_USER_SIZE], command[RPC_COMMAND_SIZE];
+} rpc_purpose;
+
 /* The outcome of a call, borrowed for the callback. */
 struct rpc_reply {
     int status;          /* 0: the reply in code, body, payload; else a negated err: of the reply

@@ -187,16 +187,7 @@ static void on_hello(struct rpc_session *session, const struct conn_message *mes
         conn_close(session->conn, -ERR_PROTOCOL, "sent a malformed handshake");
         return;
     }
-    session->remote.identity = (struct rpc_identity){.cluster = hello.cluster,
-                                                     .role = hello.role,
-                                                     .node = hello.node,
-                                                     .instance = hello.instance,
-                                                     .client = hello.client};
-    const struct uuid *client = conn_client(session->conn);
-    if (!uuid_is_zero(client))
-        session->remote.identity.client = *client; /* whatever the hello says */
-    session->remote.has_client_key = !uuid_is_zero(client);
-    session->remote.program = program_of(hello.release, hello.level_min, hello.level_max);
+    rpc_session_describe(session, &hello);
     struct err_text why = {""};
     int status = admit_hello(session, &hello, &why);
     if (status) {

@@ -12,7 +12,7 @@
 #include "common/net/relay.h"
 #include "common/net/rpc_server_internal.h"
 #include "common/net/tls.h"
-#include "common/wire/types.h"
+#include "common/wire/codec.h"
 #include "common/base/banned.h"
 
 enum {
@@ -328,4 +328,27 @@ void rpc_server_disconnect(struct rpc_server *server, uint64_t connection)
         if (session->remote.connection == connection)
             loop_defer_schedule(&session->disconnect);
     }
+}
+
+/* `to` is all zero. */
+static void copy_text(char *to, size_t size, struct slice text)
+{
+    if (text.size > 0)
+        memcpy(to, text.data, text.size < size ? text.size : size - 1);
+}
+
+void rpc_session_describe(struct rpc_session *session, const struct msg_hello *hello)
+{
+    session->remote.identity = (struct rpc_identity){.cluster = hello->cluster,
+                                                     .role = hello->role,
+                                                     .node = hello->node,
+                                                     .instance = hello->instance,
+                                                     .client = hello->client};
+    const struct uuid *client = conn_client(session->conn);
+    if (!uuid_is_zero(client))
+        session->remote.identity.client = *client; /* whatever the hello says */
+    session->remote.has_client_key = !uuid_is_zero(client);
+    session->remote.program = program_of(hello->release, hello->level_min, hello->level_max);
+    copy_text(session->remote.user, RPC_USER_SIZE, hello->user);
+    copy_text(session->remote.command, RPC_COMMAND_SIZE, hello->command);
 }

@@ -35,7 +35,20 @@ struct rpc_remote {
     bool gets_new_key;   /* was connected when the key change began */
     uint64_t connection; /* never used twice by one server: tells a reconnect apart */
     char address[64];    /* numeric, for logs */
+    char user[RPC_USER_SIZE], command[RPC_COMMAND_SIZE]; /* as its hello says; may be cut */
+    /* The last request that the audit log has recorded, and its term; 0 = none. */
+    uint64_t audited_term;
+    uint16_t audited_code;
 };
+
+/* The only fields that a handler may change. */
+static inline void rpc_remote_set_audited(const struct rpc_remote *remote, uint64_t term,
+                                          uint16_t code)
+{
+    struct rpc_remote *its = (struct rpc_remote *)(uintptr_t)remote;
+    its->audited_term = term;
+    its->audited_code = code;
+}
 
 /* One request. Belongs to the handler until it is given to rpc_reply, rpc_reply_error or
  * rpc_request_drop, now or later, on the loop; each request to exactly one of them. Fields are

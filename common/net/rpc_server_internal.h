@@ -110,4 +110,8 @@ void rpc_session_reject(struct rpc_session *session, int status, const char *why
 /* conn_owner.closed: the end of a session's life. */
 void rpc_session_on_closed(void *arg, int status, const char *why);
 
+/* Fills session->remote from the caller's hello and its key. */
+struct msg_hello;
+void rpc_session_describe(struct rpc_session *session, const struct msg_hello *hello);
+
 #endif

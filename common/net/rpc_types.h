@@ -24,6 +24,8 @@ struct rpc_identity {
     uint16_t client_level; /* the same */
 };
 
+enum { RPC_USER_SIZE = 64, RPC_COMMAND_SIZE = 512 }; /* of these fields of a hello, with a NUL */
+
 /* A part of a payload to send. The sender takes references of its own: the caller keeps its one. */
 struct net_slice {
     struct buf *buf;

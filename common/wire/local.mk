@@ -1,6 +1,7 @@
 # common/wire: sees common/base.
 noinst_LIBRARIES += %D%/libwire.a
 %C%_libwire_a_SOURCES = \
+    %D%/audit.h \
     %D%/codec.c %D%/codec.h %D%/messages.tbl \
     %D%/cookie.c %D%/cookie.h \
     %D%/frame.c %D%/frame.h \

@@ -217,9 +217,15 @@ int fs_get_extent(struct fs_view *view, uint64_t inode, struct fs_extent *ret); 
 /* -ERR_NO_ENTRY for no such name; used by the leader to learn what an unlink or rename will hit. */
 int fs_find_name(struct fs_view *view, uint64_t parent, struct slice name, uint64_t *ret_inode);
 
-/* True if `sweep` has work to do. */
+/* `sweep` has work to do if one of these is true, or fs_audit.is_over_size. */
 bool fs_has_leftovers(struct fs_view *view);
 bool fs_is_counting(const struct fs *fs); /* the usage of users and groups, after an upgrade */
+
+struct fs_audit {
+    bool is_on, is_over_size;
+    uint64_t bytes, cap; /* cap: as in audit_cap */
+};
+struct fs_audit fs_audit(const struct fs *fs);
 
 struct fs_quota {
     uint64_t dir;

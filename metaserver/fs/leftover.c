@@ -1,6 +1,8 @@
 /* Makes and removes leftovers; leftover.h says what they are. */
 #include "metaserver/fs/leftover.h"
 
+#include "metaserver/fs/audit.h"
+
 #include "common/base/banned.h"
 
 enum { CUTOFF_SIZE = 13 };
@@ -192,5 +194,6 @@ int op_sweep(struct op *o, const struct msg_sweep *m)
         status = sweep_file(o, number);
     history_sweep(o);
     owners_count(o);
+    audit_rotate(o->fs, LEFTOVER_ROWS);
     return status ? status : reply_done(o);
 }

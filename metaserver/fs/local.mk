@@ -1,6 +1,7 @@
 # metaserver/fs: sees common/base, common/wire, common/ring; only db/kv_lmdb*.c do input and output.
 noinst_LIBRARIES += %D%/libfs.a
 %C%_libfs_a_SOURCES = \
+    %D%/audit.c %D%/audit.h \
     %D%/fs.c %D%/fs.h \
     %D%/leftover.c %D%/leftover.h \
     %D%/mode.h \

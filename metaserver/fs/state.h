@@ -43,6 +43,12 @@ struct trash_state {
     uint64_t class_bytes[CLASS_COUNT];
 };
 
+/* Of the audit log; part of the COUNTERS row. */
+struct audit_state {
+    uint64_t first, next; /* the numbers of its oldest event, and of the next one */
+    uint64_t bytes, cap;  /* as in struct fs_audit */
+};
+
 /* The COUNTERS row, with the global counters. It is read at open, and written with each batch. */
 struct fs_state {
     uint16_t level; /* of the cluster; operations write nothing of a later level */
@@ -67,6 +73,7 @@ struct fs_state {
     struct history_state history;
     uint64_t counted_below; /* the usage of owners has the inodes with lower numbers (owners.h) */
     uint32_t owner_limit_count;
+    struct audit_state audit;
     struct layout_set layouts_used; /* stored as the LAYOUTS rows */
 };
 
@@ -110,6 +117,7 @@ struct op {
     struct fs_view *view;
     uint64_t index;
     int64_t now_ns;
+    int64_t batch_ns; /* with `block`: the leader's time, while now_ns is the client's */
     uint64_t victim;
     struct slice holders;
     bool check_only;
@@ -178,8 +186,9 @@ struct inode {
     /* The layout that a job is moving the file to (op_layout_job.c). 0 = no move, or a
      * write has cancelled it. */
     uint8_t moving_layout;
-    uint8_t extras;  /* enum attr_extras: 0 = there is no XATTRS row */
-    bool is_charged; /* sums_is_charged, if the inode is counted (owners.h) */
+    uint8_t extras;          /* enum attr_extras: 0 = there is no XATTRS row */
+    bool is_charged;         /* sums_is_charged, if the inode is counted (owners.h) */
+    uint32_t audited_writer; /* audit_write; 0 = none */
     struct {
         uint64_t data_blocks, part_blocks;
     } cold; /* as footprint_renew has last found them */

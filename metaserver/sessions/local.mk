@@ -2,6 +2,7 @@
 noinst_LIBRARIES += %D%/libsessions.a
 %C%_libsessions_a_SOURCES = \
     %D%/answers.c %D%/answers.h \
+    %D%/auditing.c %D%/auditing.h \
     %D%/changes.c %D%/changes.h \
     %D%/delegs.c %D%/delegs.h \
     %D%/freezing.c %D%/freezing.h \

@@ -91,6 +91,9 @@ struct sessions {
     struct map held_owners; /* the same */
     bool limits_owners;     /* fs_limits_owners, as of quota_epoch or later */
     bool recalls_all_credit;
+
+    /* auditing.c */
+    bool is_capping; /* an audit_cap is proposed */
 };
 
 /* Resumes waiting work at the end of this loop iteration. Call it after any event that may end a

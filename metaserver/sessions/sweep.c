@@ -15,7 +15,7 @@ static void on_swept(struct metaserver *m, void *arg, int status)
 
 static bool has_work(struct metaserver *m)
 {
-    return fs_has_leftovers(meta_view(m)) || fs_is_counting(m->fs);
+    return fs_has_leftovers(meta_view(m)) || fs_is_counting(m->fs) || fs_audit(m->fs).is_over_size;
 }
 
 void sweep_tick(struct metaserver *m)

@@ -4,7 +4,8 @@
 
 #include "metaserver/node/metaserver.h"
 
-/* Proposes the next step of sweeping leftovers, if there are any. */
+/* Proposes the next step of sweeping leftovers, of the count after an upgrade, and of shrinking the
+ * audit log, if there is any. */
 void sweep_tick(struct metaserver *m);
 
 #endif

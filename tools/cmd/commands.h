@@ -14,7 +14,7 @@ extern const struct command command_config_show, command_config_get, command_con
 extern const struct command command_cp, command_sync;
 extern const struct command command_damage_ls, command_damage_truncate, command_scrub;
 extern const struct command command_bench, command_trace, command_support_bundle;
-extern const struct command command_du;
+extern const struct command command_audit, command_du;
 extern const struct command command_file_locate;
 extern const struct command command_dev_up, command_dev_down, command_dev_status, command_dev_kill,
     command_dev_start;

@@ -1,4 +1,5 @@
 /* The check of all invariants: findings, rows, counters, the mirror of the shard table. */
+#include "metaserver/fs/audit.h"
 #include "metaserver/fs/check/fs_check_private.h"
 
 #include <stdarg.h>
@@ -89,6 +90,19 @@ int walk_pass(struct walk *w, enum pass pass)
     return status;
 }
 
+int check_event(struct walk *w, struct slice key, struct slice value)
+{
+    struct rec_audit_event event;
+    uint64_t number = key_u64(key, 1);
+    w->audit.next++;
+    w->audit.bytes += audit_weight(value.size);
+    if (key.size != 9 || number < w->state.audit.first || number >= w->state.audit.next ||
+        !rec_audit_event_next(&value, &event) || value.size != 0)
+        return WRONG(w, "audit log: event %llu is unreadable, or not counted",
+                     (unsigned long long)number);
+    return 0;
+}
+
 int check_counters(struct walk *w)
 {
     const struct fs_state *a = &w->state;
@@ -114,6 +128,10 @@ int check_counters(struct walk *w)
                      (unsigned long long)a->file_bytes, (unsigned long long)b->file_bytes,
                      (unsigned long long)a->garbage_count, (unsigned long long)b->garbage,
                      (unsigned long long)a->orphan_count, (unsigned long long)w->orphans);
+    if (a->audit.next - a->audit.first != w->audit.next || a->audit.bytes != w->audit.bytes)
+        return WRONG(w, "counters of the audit log: events %llu/%llu",
+                     (unsigned long long)(a->audit.next - a->audit.first),
+                     (unsigned long long)w->audit.next);
     TABLE_EACH(layout)
         if (a->by_layout[table_index(layout)].count != w->by_layout[layout])
             return WRONG(w, "counters: %llu/%llu with %u replicas",

@@ -32,6 +32,7 @@ struct walk {
     struct quota_amount reserved_marks; /* of all credit, less those of the quotas */
     uint64_t owner_marks; /* of the shares of all inodes and of all credit, less the OWNERS rows */
     uint64_t owner_limit_rows;
+    struct audit_state audit; /* `next` is the number of rows */
     struct shard_table table;
     uint64_t rows; /* walked, to ask go_on now and then */
     /* The range of inodes: ascending; all that lie in first .. last are here. */

@@ -1,4 +1,5 @@
 /* Contents: commit of what was written, open and its slots, collected garbage. */
+#include "metaserver/fs/audit.h"
 #include "metaserver/fs/leftover.h"
 #include "metaserver/fs/snapshots/shared.h"
 #include "metaserver/fs/snapshots/snapshots.h"
@@ -92,6 +93,7 @@ int op_meta_commit(struct op *o, const struct msg_meta_commit *m)
     }
     unflushed_add(o, &i, old_size, m);
     take_slots(o, &i, m);
+    audit_write(o, m->caller.uid, &i);
     inode_contents_changed(o, &i);
     if ((i.mode & (S_ISUID | S_ISGID)) && acts_as_one(o))
         i.mode &= ~set_id_rights(&i, &m->caller);

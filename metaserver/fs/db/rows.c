@@ -306,18 +306,25 @@ static void put_history(struct bytes *out, const struct fs_state *s)
     put_u8(out, s->history.is_guarded);
 }
 
-static bool get_owners(struct wire_in *in, struct fs_state *s)
+static bool get_owners_and_audit(struct wire_in *in, struct fs_state *s)
 {
+    struct audit_state *a = &s->audit;
     return s->level < LEVEL_OWNERS ||
-           (get_u64(in, &s->counted_below) && get_u32(in, &s->owner_limit_count));
+           (get_u64(in, &s->counted_below) && get_u32(in, &s->owner_limit_count) &&
+            get_u64(in, &a->first) && get_u64(in, &a->next) && get_u64(in, &a->bytes) &&
+            get_u64(in, &a->cap));
 }
 
-static void put_owners(struct bytes *out, const struct fs_state *s)
+static void put_owners_and_audit(struct bytes *out, const struct fs_state *s)
 {
     if (s->level < LEVEL_OWNERS)
         return;
     put_u64(out, s->counted_below);
     put_u32(out, s->owner_limit_count);
+    put_u64(out, s->audit.first);
+    put_u64(out, s->audit.next);
+    put_u64(out, s->audit.bytes);
+    put_u64(out, s->audit.cap);
 }
 
 /* The end of the row. It is left out until a further table is used. */
@@ -360,8 +367,8 @@ static bool get_state(struct wire_in *in, struct fs_state *s)
            get_u64(in, &s->orphan_count) && get_u32(in, &s->session_count) &&
            get_u64(in, &s->expired_index) && get_u64(in, &s->hash) && get_hashes(in, s) &&
            get_u32(in, &s->target_next) && get_default_class(in, s) &&
-           (s->level == 0 || (get_trash(in, &s->trash) && get_history(in, s) && get_owners(in, s) &&
-                              get_classes(in, s))) &&
+           (s->level == 0 || (get_trash(in, &s->trash) && get_history(in, s) &&
+                              get_owners_and_audit(in, s) && get_classes(in, s))) &&
            in->at == in->end;
 }
 
@@ -449,7 +456,7 @@ void state_write(struct fs *fs)
     if (s->level != 0) { /* before cluster_init the row ends here */
         put_trash(&out, &s->trash);
         put_history(&out, s);
-        put_owners(&out, s);
+        put_owners_and_audit(&out, s);
         put_classes(&out, s);
     }
     /* Not through row_put: the hash must not depend on where a replica's batches end. */

@@ -46,9 +46,10 @@ enum part_tag {
     PART_TRASH_APART,
     PART_CHARGED,
     PART_COLD,
+    PART_AUDITED,
 };
 enum {
-    PART_LAST = PART_COLD,
+    PART_LAST = PART_AUDITED,
     ROW_SIZE_MAX = SHARED_SIZE + FILE_FIELDS_SIZE + PART_LAST * (PART_HEAD_SIZE + UINT8_MAX),
 };
 
@@ -107,6 +108,7 @@ static size_t part_size(enum part_tag tag, uint32_t mode)
     switch (tag) {
     case PART_MOVED:
     case PART_CUT:
+    case PART_AUDITED:
         return S_ISREG(mode) ? 4 : 0;
     case PART_SPARSE:
         return S_ISREG(mode) ? 14 : 0;
@@ -227,6 +229,9 @@ static bool part_pack(enum part_tag tag, const struct inode *i, uint8_t *p)
         store_u64(p, i->cold.data_blocks);
         store_u64(p + 8, i->cold.part_blocks);
         return i->cold.data_blocks != 0;
+    case PART_AUDITED:
+        store_u32(p, i->audited_writer);
+        return i->audited_writer != 0;
     }
     return false;
 }
@@ -299,6 +304,9 @@ static bool part_unpack(enum part_tag tag, struct inode *i, struct slice *rest)
     case PART_COLD:
         i->cold.data_blocks = load_u64(p);
         i->cold.part_blocks = load_u64(p + 8);
+        break;
+    case PART_AUDITED:
+        i->audited_writer = load_u32(p);
         break;
     }
     return true;

@@ -1,4 +1,5 @@
 /* New names: create, mknod, mkdir, symlink. */
+#include "metaserver/fs/audit.h"
 #include "metaserver/fs/state.h"
 #include "metaserver/fs/trash/trash.h"
 
@@ -37,6 +38,7 @@ static int place_admit(struct op *o, uint64_t parent, struct slice name,
 static void place_fill(struct op *o, struct place *p, struct slice name, struct inode *i,
                        uint32_t uid)
 {
+    audit_name(o, AUDIT_CREATE, uid, i, p->parent.number, name, slice_of(NULL, 0));
     sums_name_added(o, i, p->parent.number);
     dentry_put(o->fs, p->parent.number, p->cookie, i->number, i->mode, name);
     inode_put(o->fs, i);
@@ -239,6 +241,7 @@ int export_get(struct op *o, uint64_t parent, struct slice name, uint64_t *ret_i
         i.gid = old.gid;
         inode_set_layout(o->fs, &i, old.layout);
         i.trash.setting = old.trash.setting;
+        audit_name(o, AUDIT_REMOVE, root.uid, &old, parent, name, slice_of(NULL, 0));
         sums_name_removed(o, &old, parent);
         quota_dir_restored(o, old.number, i.number);
         if (old.trash.entries > 0) /* its removed names stay outside the export */

@@ -1,4 +1,5 @@
 /* The commands link, unlink and rmdir. */
+#include "metaserver/fs/audit.h"
 #include "metaserver/fs/state.h"
 #include "metaserver/fs/trash/trash.h"
 
@@ -38,6 +39,7 @@ int op_meta_link(struct op *o, const struct msg_meta_link *m)
         status = quota_admit_name(o, &i, dir.number);
     if (status || o->check_only)
         return status;
+    audit_name(o, AUDIT_LINK, m->caller.uid, &i, dir.number, m->name, slice_of(NULL, 0));
     if (i.nlink == 0)
         holds_forget(o, i.number);
     sums_adopt(o, &i);
@@ -86,6 +88,7 @@ int op_meta_unlink(struct op *o, const struct msg_meta_unlink *m)
         status = inode_check_victim(o, &i);
     if (status || o->check_only)
         return status;
+    audit_name(o, AUDIT_REMOVE, m->caller.uid, &i, dir.number, m->name, m->program);
     dentry_remove(o->fs, dir.number, cookie);
     trash_add(o, &i, &dir, m->name,
               &(struct remover){m->caller.uid, m->removal, m->program, false});
@@ -107,6 +110,7 @@ int op_meta_rmdir(struct op *o, const struct msg_meta_rmdir *m)
         status = -ERR_NOT_EMPTY;
     if (status || o->check_only)
         return status;
+    audit_name(o, AUDIT_REMOVE, m->caller.uid, &i, dir.number, m->name, m->program);
     dentry_remove(o->fs, dir.number, cookie);
     trash_add(o, &i, &dir, m->name,
               &(struct remover){m->caller.uid, m->removal, m->program, false});

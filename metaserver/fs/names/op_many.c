@@ -195,13 +195,12 @@ static int run_one(struct op *o, const struct rec_change *c)
 static int run_rest(struct op *o, struct slice changes, uint8_t *done)
 {
     struct rec_change change;
-    int64_t now_ns = o->now_ns;
     for (unsigned n = 0; rec_change_next(&changes, &change); n++) {
         if (n < *done)
             continue;
         if (o->climbed_levels >= CLIMBED_LEVELS_MAX)
             return -ERR_BUSY;
-        o->now_ns = change.time_ns < now_ns ? change.time_ns : now_ns;
+        o->now_ns = change.time_ns < o->batch_ns ? change.time_ns : o->batch_ns;
         o->number = 0;
         int status = run_one(o, &change);
         bytes_clear(o->reply);
@@ -249,6 +248,7 @@ int op_meta_many(struct op *o, const struct msg_meta_many *m)
         return -ERR_INVALID;
     if (o->check_only)
         return 0;
+    o->batch_ns = o->now_ns;
     int status = run_rest(o, m->changes.raw, &w.batch_done);
     bool goes_on = status == -ERR_BUSY;
     if (status != 0 && !goes_on)

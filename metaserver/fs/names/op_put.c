@@ -1,5 +1,6 @@
 /* put: a complete small file gets its inode and its name in one log entry. The client has flushed
  * its chunk before, under a reserved inode number (docs/internals/client.md, "Put"). */
+#include "metaserver/fs/audit.h"
 #include "metaserver/fs/state.h"
 #include "metaserver/fs/trash/trash.h"
 
@@ -102,12 +103,14 @@ int op_meta_put(struct op *o, const struct msg_meta_put *m)
     struct msg_meta_rename_r reply = {.moved = inode_attr(&i), .index = o->index};
     dentry_put(o->fs, m->parent, p.cookie, i.number, i.mode, m->name);
     if (p.old.number != 0) {
+        audit_name(o, AUDIT_REMOVE, m->caller.uid, &p.old, m->parent, m->name, m->program);
         sums_name_removed(o, &p.old, m->parent);
         trash_add(o, &p.old, &p.dir, m->name,
                   &(struct remover){m->caller.uid, m->removal, m->program, true});
         inode_drop_link(o, &p.old);
         reply.replaced = inode_attr(&p.old);
     }
+    audit_name(o, AUDIT_CREATE, m->caller.uid, &i, m->parent, m->name, m->program);
     inode_contents_changed(o, &p.dir);
     inode_put(o->fs, &p.dir);
     encode_meta_rename_r(o->reply, &reply);

@@ -1,4 +1,5 @@
 /* rename: move, replace, exchange. */
+#include "metaserver/fs/audit.h"
 #include "metaserver/fs/state.h"
 #include "metaserver/fs/trash/trash.h"
 #include "metaserver/fs/chunks/unflushed.h"
@@ -153,6 +154,8 @@ static void put_moved(struct op *o, struct side *from, const struct side *to)
 static void exchange_apply(struct op *o, struct rename *r, const struct msg_meta_rename *m)
 {
     struct inode *a = &r->from.inode, *b = &r->to.inode;
+    audit_rename(o, m, a, false);
+    audit_rename(o, m, b, true);
     dentry_put(o->fs, m->parent, r->from.cookie, b->number, b->mode, m->name);
     dentry_put(o->fs, m->new_parent, r->to.cookie, a->number, a->mode, m->new_name);
     put_moved(o, &r->from, &r->to);
@@ -165,6 +168,7 @@ static void exchange_apply(struct op *o, struct rename *r, const struct msg_meta
 static void put_whiteout(struct op *o, const struct side *from, const struct msg_meta_rename *m)
 {
     struct inode i = inode_make(o, &from->dir, S_IFCHR, 0, &m->caller);
+    audit_name(o, AUDIT_CREATE, m->caller.uid, &i, m->parent, m->name, m->program);
     dentry_put(o->fs, m->parent, from->cookie, i.number, i.mode, m->name);
     sums_name_added(o, &i, from->dir.number);
     inode_put(o->fs, &i);
@@ -175,6 +179,10 @@ static void move_apply(struct op *o, struct rename *r, const struct msg_meta_ren
     struct inode *moved = &r->from.inode;
     int link = S_ISDIR(moved->mode) ? 1 : 0;
     int to_links = link;
+    if (r->to.exists)
+        audit_name(o, AUDIT_REMOVE, m->caller.uid, &r->to.inode, m->new_parent, m->new_name,
+                   m->program);
+    audit_rename(o, m, moved, false);
     if (m->flags & RENAME_FLAG_WHITEOUT)
         put_whiteout(o, &r->from, m);
     else

@@ -1,4 +1,5 @@
 /* setattr: chmod, chown, truncate, utimens; and times of reading. */
+#include "metaserver/fs/audit.h"
 #include "metaserver/fs/snapshots/snapshots.h"
 #include "metaserver/fs/state.h"
 #include "metaserver/fs/chunks/unflushed.h"
@@ -81,6 +82,8 @@ static int admit_new_owners(struct op *o, const struct inode *i, const struct ms
 
 static void set_mode_and_owner(struct op *o, struct inode *i, const struct msg_meta_setattr *m)
 {
+    uint64_t old_ownership = ownership_of(i->uid, i->gid);
+    uint32_t old_mode = i->mode;
     if (m->valid & (OWNER_BITS | SETATTR_KILL_SUID))
         i->mode &= ~set_id_rights(i, &m->caller);
     if (m->valid & SETATTR_UID)
@@ -94,6 +97,10 @@ static void set_mode_and_owner(struct op *o, struct inode *i, const struct msg_m
         if (!caller_keeps_sgid(&m->caller, i))
             i->mode &= ~(uint32_t)S_ISGID;
     }
+    if (ownership_of(i->uid, i->gid) != old_ownership)
+        audit_rights(o, AUDIT_CHOWN, m->caller.uid, i, slice_of(NULL, 0));
+    if ((m->valid & SETATTR_MODE) && i->mode != old_mode)
+        audit_rights(o, AUDIT_CHMOD, m->caller.uid, i, slice_of(NULL, 0));
 }
 
 int op_meta_setattr(struct op *o, const struct msg_meta_setattr *m)
@@ -117,6 +124,7 @@ int op_meta_setattr(struct op *o, const struct msg_meta_setattr *m)
     set_mode_and_owner(o, &i, m);
     inode_changed(o, &i);
     if (m->valid & SETATTR_SIZE) {
+        audit_write(o, m->caller.uid, &i);
         file_resize(o, &i, m->size);
         inode_contents_changed(o, &i);
         if (m->caller.uid != 0)

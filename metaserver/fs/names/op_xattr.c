@@ -4,6 +4,7 @@
  *   trusted.   root's; others do not even see them
  *   security.  read by all, set by root; but see may_drop_capability
  *   ACLs       read by all, set by the owner */
+#include "metaserver/fs/audit.h"
 #include "metaserver/fs/state.h"
 #include "metaserver/fs/snapshots/snapshots.h"
 
@@ -170,6 +171,8 @@ int op_meta_set_xattr(struct op *o, const struct msg_meta_set_xattr *m)
     if (status == 0 && o->block != 0 && row.size > XATTRS_SMALL)
         status = -ERR_INVALID; /* S35: one batch would rewrite a large row 128 times */
     if (status == 0 && !o->check_only) {
+        if (begins_with(m->name, "system.") || begins_with(m->name, "security."))
+            audit_rights(o, AUDIT_XATTR, m->caller.uid, &i, m->name);
         xattrs_put(o->fs, &i, bytes_slice(&row));
         inode_changed(o, &i);
         inode_put(o->fs, &i);

@@ -7,6 +7,7 @@
  * chunk generation, under which a chunkserver copies the chunk. The second call makes the file
  * refer to that copy, provided that the file's generation is still the same. Otherwise the copy
  * becomes garbage, and the client starts again. */
+#include "metaserver/fs/audit.h"
 #include "metaserver/fs/chunks/footprint.h"
 #include "metaserver/fs/leftover.h"
 #include "metaserver/fs/snapshots/shared.h"
@@ -205,6 +206,7 @@ int op_meta_clone(struct op *o, const struct msg_meta_clone *m)
         inode_put(o->fs, &c.source);
     }
     inode_renew(o, &i);
+    audit_write(o, m->caller.uid, &i);
     inode_set_size(o, &i, c.end);
     for (const struct rec_chunk_slot *slot = c.slots; slot < c.slots + c.count; slot++) {
         shared_add(o->fs, slot_chunk(i.number, slot), i.layout, slot->blocks, 0);

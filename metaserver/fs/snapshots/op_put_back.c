@@ -10,6 +10,7 @@
  * The tool takes a snapshot before it starts, so that the restore can be undone. A step refuses to
  * remove the last name of a file that was written since the newest snapshot. All checks come before
  * the first change. */
+#include "metaserver/fs/audit.h"
 #include "metaserver/fs/chunks/footprint.h"
 #include "metaserver/fs/leftover.h"
 #include "metaserver/fs/snapshots/shared.h"
@@ -208,6 +209,7 @@ static uint64_t add_hard_link(struct op *o, struct put_back *p)
 static void remove_victim(struct op *o, struct slice name, struct put_back *p)
 {
     bool is_replaced = !S_ISDIR(p->victim.mode) && (p->source.number || p->twin.number);
+    audit_name(o, AUDIT_REMOVE, 0, &p->victim, p->dir.number, name, slice_of(NULL, 0));
     dentry_remove(o->fs, p->dir.number, p->cookie);
     trash_add(o, &p->victim, &p->dir, name, &(struct remover){.replaces = is_replaced});
     sums_name_removed(o, &p->victim, p->dir.number);
@@ -219,8 +221,11 @@ static void remove_victim(struct op *o, struct slice name, struct put_back *p)
 static uint64_t apply_request(struct op *o, const struct msg_snapshot_put_back *m,
                               struct put_back *p)
 {
-    if (m->name.size == 0)
-        return restore_into(o, p, &p->dir);
+    if (m->name.size == 0) {
+        (void)restore_into(o, p, &p->dir);
+        audit_rights(o, AUDIT_RESTORE, 0, &p->dir, slice_of(NULL, 0));
+        return p->dir.number;
+    }
     if (m->from != 0)
         return restore_into(o, p, &p->victim);
     /* Nothing is to do if the name already is a directory, the wanted link, or absent, as asked. */
@@ -230,9 +235,12 @@ static uint64_t apply_request(struct op *o, const struct msg_snapshot_put_back *
     if (p->victim.number != 0)
         remove_victim(o, m->name, p);
     uint64_t number = m->same_as ? add_hard_link(o, p) : m->source ? make_new(o, p) : 0;
-    if (number != 0)
-        dentry_put(o->fs, m->parent, p->cookie, number, m->same_as ? p->twin.mode : p->source.mode,
-                   m->name);
+    if (number != 0) {
+        struct inode made = m->same_as ? p->twin : p->source;
+        made.number = number;
+        dentry_put(o->fs, m->parent, p->cookie, number, made.mode, m->name);
+        audit_name(o, AUDIT_RESTORE, 0, &made, m->parent, m->name, slice_of(NULL, 0));
+    }
     inode_contents_changed(o, &p->dir);
     inode_put(o->fs, &p->dir);
     return number;

@@ -1,4 +1,5 @@
 /* Changes of the trash: restore, purge, expiry, and its setting for a directory. */
+#include "metaserver/fs/audit.h"
 #include "metaserver/fs/trash/trash.h"
 
 #include "common/base/banned.h"
@@ -143,6 +144,7 @@ int op_trash_restore(struct op *o, const struct msg_trash_restore *m)
     take_rights(o, &r.inode, &m->caller);
     give_name(o, &r.inode, &r.to);
     dentry_put(o->fs, r.to.number, r.cookie, r.inode.number, r.inode.mode, m->name);
+    audit_name(o, AUDIT_RESTORE, m->caller.uid, &r.inode, r.to.number, m->name, slice_of(NULL, 0));
     inode_contents_changed(o, &r.to);
     if (m->sets_mtime && !is_moved)
         r.to.mtime_ns = r.row.dir_mtime_ns;
@@ -197,8 +199,16 @@ int op_trash_purge(struct op *o, const struct msg_trash_purge *m)
         struct trash_row row;
         struct inode i;
         reply.taken++;
-        reply.purged += trash_get(o->view, ref.row, &row) == 0 &&
-                        trash_scope_see(&s, &row, &i) == 0 && purge(o, &row, &work) == 0;
+        if (trash_get(o->view, ref.row, &row) != 0 || trash_scope_see(&s, &row, &i) != 0)
+            continue;
+        uint8_t name[NAME_LENGTH_MAX]; /* the purge removes its row */
+        size_t size = row.name.size < sizeof name ? row.name.size : sizeof name;
+        memcpy(name, row.name.data, size);
+        if (purge(o, &row, &work) != 0)
+            continue;
+        audit_name(o, AUDIT_PURGE, m->caller.uid, &i, row.dir, slice_of(name, size),
+                   slice_of(NULL, 0));
+        reply.purged++;
     }
     encode_trash_purge_r(o->reply, &reply);
     return 0;

@@ -1,5 +1,5 @@
 #!/bin/bash
-# A desktop's user behind a real Samba: the quota is exact and shows as the size of the share.
+# A desktop's user behind a real Samba: the quota is exact and shows as the size of the share, and the audit log names the user.
 . "$(dirname "$0")/../../lib/integration.sh"
 begin t0212-samba-users
 export CAIRN_CLUSTER=$D CAIRN_DEV=$D PATH=$PATH:/usr/sbin
@@ -32,3 +32,11 @@ check "Samba answers" wait_for 60 smb ls
 check "the user gets a quota" "$cairn" quota set --user $user --size 20M
 check "which is the size of the share" eval 'smb ls | grep "20480 blocks of size 1024"'
 check "two desktops and a mount stop at the limit exactly" three_writers_fill
+
+check "the audit log is turned on" "$cairn" config set audit_size 1M
+check "a user moves a file on a mount" setpriv --reuid $user --regid $user --clear-groups mv "$M/shared/c" "$M/shared/first"
+check "the leader is killed" "$cairn" dev kill "m$(status_value meta.leader)"
+check "and on a desktop" smb "rename first second"
+"$cairn" audit cairn:/shared/second > "$work/events"
+check "the log names the user and host of the first" grep -E "$user on $(hostname) +rename +/shared/c -> /shared/first" "$work/events"
+check "and of the second" grep -E "$user on gateway1 +rename +/shared/first -> /shared/second" "$work/events"

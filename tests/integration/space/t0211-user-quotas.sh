@@ -1,5 +1,5 @@
 #!/bin/bash
-# Quotas of users and groups, and usage, through the kernel: with two mounts, real users, and an export.
+# Quotas of users and groups, usage, and the audit log, through the kernel: with two mounts, real users, and an export.
 . "$(dirname "$0")/../../lib/integration.sh"
 begin t0211-user-quotas
 export CAIRN_CLUSTER=$D CAIRN_DEV=$D
@@ -52,4 +52,22 @@ for place in "$M" cairn:/; do
     check "du of $place has depth and order" equal "$("$cairn" du "$place" --depth 1 --sort disk | awk 'NR > 1 { print $3, $NF }' | xargs)" "184.0 / 180.0 /pub 4.0 /office"
 done
 
+check "the audit log is turned on" "$cairn" config set audit_size 1M
+"$cairn" audit --follow -o json > "$work/followed" 2> "$work/followed.errors" &
+follower=$!
+"$as" 1505 sh -c "mkdir '$M/pub/plans' && echo text > '$M/pub/plans/q3' && sync '$M/pub/plans/q3'"
+leader=m$(status_value meta.leader)
+check "the leader is killed" "$cairn" dev kill "$leader"
+check "a user moves a directory" "$as" 1505 mv "$second/pub/plans" "$second/pub/old"
+check "the log names the user and the host" says "1505 on pc7 +rename +/pub/plans -> /pub/old" audit "$M/pub/old"
+check "and has the file's earlier path" says " write +/pub/plans/q3$" audit cairn:/pub/old/q3
+is_followed() { python3 - "$work/followed" << 'P'
+import json, sys
+events = [json.loads(line) for line in open(sys.argv[1])]
+assert [e['number'] for e in events] == list(range(5)), events
+assert [e['action'] for e in events] == ['admin', 'create', 'create', 'write', 'rename'], events
+P
+}
+check "a reader that follows gets all events once" wait_for 30 is_followed
+kill $follower
 check "the metadata is sound" "$cairn" fsck

@@ -303,6 +303,16 @@ static bool user_quota(void)
     return true;
 }
 
+/* Often so small that it rotates. fsck checks it, and the metaservers compare it. */
+static bool audit(void)
+{
+    (void)attempt(GOOD, "config set audit_size %llu",
+                  world_one_in(4) ? 0 : 1ull << world_between(12, 22));
+    (void)attempt(GOOD | EXITS(EXIT_NOTHING) | EXITS(EXIT_ERROR), "audit cairn:/%s/%s --since 10s",
+                  era.name, any_directory());
+    return true;
+}
+
 static bool scrub(void)
 {
     (void)attempt(GOOD, "scrub");
@@ -378,6 +388,7 @@ const struct row actions[] = {
     ROW(quota, 2, CLAIM_QUOTA),
     ROW(ample_quota, 1, 0),
     ROW(user_quota, 2, CLAIM_QUOTA),
+    ROW(audit, 1, 0),
     ROW(scrub, 1, 0),
     ROW(schedule, 1, 0),
     ROW(snapshot, 4, CLAIM_SNAPSHOTS),

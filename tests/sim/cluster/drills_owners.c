@@ -1,4 +1,4 @@
-/* Drills on the quotas of users and groups (Q4, Q12). */
+/* Drills on the quotas of users and groups (Q4, Q12), and on the audit log. */
 #include "config.h"
 
 #include <string.h>
@@ -126,10 +126,97 @@ static void cold_files_count_their_parts(void)
     expect_sound();
 }
 
+/* ---- the audit log ---- */
+
+static void move_as(uint32_t uid, const char *dir, const char *name, const char *new_name)
+{
+    uint64_t parent = inode_of(dir);
+    EXPECT(mount_call(site.clients[1], CALL(rename, .inode = parent, .name = name, .other = parent,
+                                            .other_name = new_name, .uid = uid)) == 0);
+}
+
+/* `lines`: the end of each line, in order. Ends with NULL. */
+static void expect_events(const char *arguments, const char *const *lines)
+{
+    struct outcome o = run_on(site.admin, MINUTE, "cairn audit %s", arguments);
+    const char *at = o.text;
+    for (; o.status == EXIT_GOOD && *lines; lines++) {
+        size_t size = strcspn(at, "\n"), wanted = strlen(*lines);
+        if (size < wanted || memcmp(at + size - wanted, *lines, wanted) != 0)
+            break;
+        at += size + 1;
+    }
+    if (*lines || *at || o.status != EXIT_GOOD)
+        world_fail("cairn audit %s: expected \"%s\" in: %s", arguments, *lines ? *lines : "",
+                   o.text);
+}
+#define EVENTS(...) ((const char *const[]){__VA_ARGS__, NULL})
+
+static void events_keep_their_paths(void)
+{
+    make_directory("other");
+    insist(GOOD, "mkdir cairn:/d/plans");
+    struct sample old = sample_put("d/plans/old", 10);
+    EXPECT(run_on(site.admin, MINUTE, "cairn audit").status == EXIT_NOTHING);
+    insist(GOOD, "config set audit_size 1M");
+    sample_store(&old, 0, 10);
+    (void)sample_put("other/file", 10);
+    move_as(ANN, "d/plans", "old", "new");
+    move_as(BOB, "d", "plans", "moved");
+    must_call(CALL(setattr, .inode = old.inode, .set = {.valid = SETATTR_MODE, .mode = 0640}));
+    must_call(CALL(unlink, .inode = inode_of("d/moved"), .name = "new"));
+    must_call(CALL(sync, .inode = ROOT_INODE));
+    expect_events("cairn:/d/moved",
+                  EVENTS("write  /d/plans/old", "rename  /d/plans/old -> /d/plans/new",
+                         "rename  /d/plans -> /d/moved", "chmod  /d/moved/new (0640)",
+                         "remove  /d/moved/new"));
+    expect_events("cairn:/d/plans/old",
+                  EVENTS("write  /d/plans/old", "-> /d/plans/new", "-> /d/moved"));
+    expect_events("--user 1002", EVENTS("rename  /d/plans -> /d/moved"));
+    world_sleep_us(10 * SECOND);
+    insist(GOOD, "snapshot create cairn:/d first");
+    expect_events("--since 8s",
+                  EVENTS("admin  cairn snapshot create cairn:/d first (snapshot_create)"));
+    expect_sound();
+}
+
+/* Each acknowledged rename is there once, although its leader may have died at any moment. */
+static void no_failover_leaves_a_gap(void)
+{
+    enum { ROUNDS = 4, MOVES = 5 };
+    char from[NAME_SIZE], to[NAME_SIZE];
+    (void)sample_put("d/0", 10);
+    insist(GOOD, "config set audit_size 1M");
+    for (unsigned n = 0; n < ROUNDS * MOVES; n++) {
+        (void)snprintf(from, sizeof from, "%u", n);
+        (void)snprintf(to, sizeof to, "%u", n + 1);
+        if (n % MOVES == 0)
+            make_leader(site.servers[n / MOVES % 3]);
+        move_as(ANN, "d", from, to);
+        if (n % MOVES == 1)
+            daemon_kill(metaserver(n / MOVES % 3));
+        if (n % MOVES == MOVES - 1)
+            daemon_start(metaserver(n / MOVES % 3));
+    }
+    EXPECT(mount_call(site.clients[1], CALL(sync, .inode = ROOT_INODE)) == 0);
+    struct outcome o = run_on(site.admin, MINUTE, "cairn audit cairn:/d");
+    const char *at = o.text;
+    for (unsigned n = 0; n < ROUNDS * MOVES; n++) {
+        char line[TEXT_SIZE];
+        (void)snprintf(line, sizeof line, "rename  /d/%u -> /d/%u\n", n, n + 1);
+        const char *found = strstr(at, line);
+        EXPECT(found && found + strlen(line) == strchr(at, '\n') + 1);
+        at = found + strlen(line);
+    }
+    EXPECT(*at == '\0');
+}
+
 const struct drill owner_drills[] = {
     DRILL(writers_stop_at_the_limit, 2, 1, 1, .clients = 2),
     DRILL(owners_change_under_a_quota, 2, 1, 1, .clients = 2),
     DRILL(space_is_not_reserved_past_a_limit, 2, 1, 1),
     DRILL(cold_files_count_their_parts, 3, 2, 2),
+    DRILL(events_keep_their_paths, 2, 1, 1, .clients = 2),
+    DRILL(no_failover_leaves_a_gap, 3, 1, 1, .metaservers = 3, .clients = 2),
     {NULL, NULL, {0}},
 };

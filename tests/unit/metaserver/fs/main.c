@@ -24,6 +24,7 @@ int main(int argc, char **argv)
                              {"fs/sums", NULL, NULL, NULL, NULL, sums_tests},
                              {"fs/quota", NULL, NULL, NULL, NULL, quota_tests},
                              {"fs/owners", NULL, NULL, NULL, NULL, owner_tests},
+                             {"fs/audit", NULL, NULL, NULL, NULL, audit_tests},
                              {"fs/check", NULL, NULL, NULL, NULL, check_tests},
                              {"fs/job", NULL, NULL, NULL, NULL, job_tests},
                              {"fs/drains", NULL, NULL, NULL, NULL, drain_tests},

@@ -192,6 +192,11 @@ static void unreadable_limit(void)
     row_put(m.fs, key_of_u64(TABLE_OWNER_LIMITS, 7), S("x"));
 }
 
+static void stray_event(void)
+{
+    row_put(m.fs, key_of_u64(TABLE_AUDIT, 7), S("x"));
+}
+
 /* Its value grows beyond what a string of a message holds. */
 static void grow_row(struct row_key key)
 {
@@ -257,6 +262,7 @@ static void each_damage_is_named(void)
         {unreadable_sweep, "the sweep of saved rows"},
         {wrong_usage, "users and groups: their usage differs"},
         {unreadable_limit, "limit of owner 7: unreadable"},
+        {stray_event, "audit log: event 7"},
     };
     for (unsigned i = 0; i < sizeof damages / sizeof damages[0]; i++) {
         build();

@@ -1,0 +1,13 @@
+/* The leader's part in the audit log (docs/internals/audit.md): it logs the commands of operators,
+ * and keeps the log from growing while space is short. Runs on the loop of a ready leader. */
+#ifndef CAIRN_METASERVER_SESSIONS_AUDITING_H
+#define CAIRN_METASERVER_SESSIONS_AUDITING_H
+
+#include "metaserver/node/metaserver.h"
+
+/* Proposes an event for an operator's request. Call it before the request's handler: the event then
+ * precedes the command's effects in the log, so no failover can leave these without it. */
+void auditing_note(struct metaserver *m, const struct rpc_request *request);
+void auditing_tick(struct metaserver *m);
+
+#endif
