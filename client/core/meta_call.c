@@ -9,6 +9,7 @@
 #include "client/core/queue.h"
 #include "common/base/xalloc.h"
 #include "common/wire/codec.h"
+#include "common/wire/prim.h"
 
 #include "client/core/clock.h"
 #include "client/core/table.h"
@@ -162,6 +163,24 @@ static void translate_back(const struct client *c, const struct rpc_reply *reply
 
 /* ---- replies ---- */
 
+/* Q14: while a create waits for a quota, the kernel keeps its directory locked for all users. So a
+ * user who has just waited in vain waits no more, except briefly for the end of a closed orphan. */
+static void shorten_wait_for_quota(struct meta_call *call, uint64_t now_ms)
+{
+    enum { VAIN_MS = 30000, ORPHAN_MS = 100 };
+    struct client_quotas *q = &call->c->quotas;
+    struct wire_in in = wire_in_of(bytes_slice(&call->body));
+    struct wire_caller caller;
+    if (!msg_has_caller(call->code) || !get_caller(&in, &caller))
+        return;
+    struct held_user *user = &q->held_users[caller.uid % HELD_USERS];
+    bool expects_space = q->orphan_closed_ms != 0 && now_ms < q->orphan_closed_ms + QUOTA_HELD_MS;
+    if (call->op.held_until_ms == 0 && user->uid == caller.uid && now_ms < user->until_ms)
+        call->op.held_until_ms = expects_space ? now_ms + ORPHAN_MS : now_ms;
+    if (call->op.held_until_ms != 0 && now_ms >= call->op.held_until_ms)
+        *user = (struct held_user){caller.uid, now_ms + VAIN_MS};
+}
+
 static void on_rpc(void *arg, struct rpc_reply *reply)
 {
     struct meta_call *call = arg;
@@ -175,6 +194,8 @@ static void on_rpc(void *arg, struct rpc_reply *reply)
     ev.is_remote =
         reply->is_remote && !(call->kind == META_PLAIN && reply->status == -ERR_NO_SESSION);
     ev.sent_once = !reply->is_repeated;
+    if (ev.status == -ERR_QUOTA_HELD)
+        shorten_wait_for_quota(call, ev.now_ms);
     step(call, &ev, reply);
 }
 

@@ -201,11 +201,19 @@ struct client_delegs {
 };
 
 /* ---- file/credit.c ---- */
+enum { HELD_USERS = 64 };
 struct client_quotas {
     struct list credits; /* one for each quota, user and group that has paid in the last seconds */
     bool limits_owners;  /* as in session_alive_r */
     struct map placing;  /* the inodes whose quota is being asked for */
     struct loop_timer idle;
+    /* core/meta_call.c: users whose changes have lately waited for a quota in vain, by their uid
+     * modulo HELD_USERS. */
+    struct held_user {
+        uint32_t uid;
+        uint64_t until_ms;
+    } held_users[HELD_USERS];
+    uint64_t orphan_closed_ms; /* when this client last closed one; 0 = never */
 };
 
 /* ---- ops/open_ahead.c ---- */

@@ -343,6 +343,7 @@ bool credit_is_same_quota(const struct client *c, const struct wire_attr *a,
 
 void credits_expect_space(struct client *c)
 {
+    c->quotas.orphan_closed_ms = loop_now_ms();
     LIST_EACH_OF(struct credit, credit, &c->quotas.credits, node) {
         if (loop_now_ms() >= credit->give_up_ms)
             credit->give_up_ms = 0;

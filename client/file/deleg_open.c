@@ -54,7 +54,7 @@ bool delegs_is_closing(const struct client *c, uint64_t inode)
 void delegs_closed(const struct client_file *f)
 {
     struct file_deleg *t = file_deleg_find(f->c, f->inode);
-    if (f->attr.nlink == 0 && f->attr.size > 0)
+    if (f->attr.nlink == 0 && f->attr.inode != 0)
         credits_expect_space(f->c);
     if (!t)
         return;

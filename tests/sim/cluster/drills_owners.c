@@ -91,6 +91,22 @@ static void owners_change_under_a_quota(void)
     expect_sound();
 }
 
+/* Q14. */
+static void a_full_user_waits_only_once(void)
+{
+    insist(GOOD, "quota set --user %u --files 1", ANN);
+    struct writer_of_user ann = create_as(0, ANN, "a");
+    must_call(CALL(unlink, .inode = inode_of("d"), .name = "a"));
+    struct call *more = CALL(mknod, .inode = inode_of("d"), .name = "b", .uid = ANN);
+    EXPECT(mount_call(ann.client, more) == -ERR_QUOTA);
+    uint64_t begun_us = world_now_us();
+    for (unsigned i = 0; i < 10; i++)
+        EXPECT(mount_call(ann.client, more) == -ERR_QUOTA);
+    EXPECT(world_now_us() - begun_us < 2 * SECOND);
+    finish(&ann);
+    EXPECT(mount_call(ann.client, more) == 0);
+}
+
 static void space_is_not_reserved_past_a_limit(void)
 {
     insist(GOOD, "quota set --user %u --size 1M", ANN);
@@ -214,6 +230,7 @@ static void no_failover_leaves_a_gap(void)
 const struct drill owner_drills[] = {
     DRILL(writers_stop_at_the_limit, 2, 1, 1, .clients = 2),
     DRILL(owners_change_under_a_quota, 2, 1, 1, .clients = 2),
+    DRILL(a_full_user_waits_only_once, 2, 1, 1),
     DRILL(space_is_not_reserved_past_a_limit, 2, 1, 1),
     DRILL(cold_files_count_their_parts, 3, 2, 2),
     DRILL(events_keep_their_paths, 2, 1, 1, .clients = 2),
