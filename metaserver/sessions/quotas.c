@@ -149,3 +149,35 @@ void quotas_on_restore(struct metaserver *m, struct rpc_request *take_request)
     static const struct change_steps steps = {.check = pin_for_restore};
     changes_submit(m, take_request, &steps);
 }
+
+/* ---- chgrp ---- */
+
+/* Q12: a user's chgrp must fit with all that another mount has written. That mount learns of the
+ * new group with its next delegation. The sender has committed its own writes. */
+static int pin_for_chgrp(struct metaserver *m, const struct rpc_request *request,
+                         uint64_t *ret_pinned, struct err_text *why)
+{
+    enum { BAR_MS = 1000 }; /* longer than the sender's pause between two tries */
+    (void)why;
+    struct msg_meta_setattr ask;
+    struct wire_attr attr;
+    if (!fs_limits_owners(m->fs) || decode_meta_setattr(request->body, &ask) != 0 ||
+        ask.caller.uid == 0 || !(ask.valid & SETATTR_GID) ||
+        fs_get_attr(meta_view(m), ask.inode, &attr) != 0 || !S_ISREG(attr.mode) ||
+        attr.gid == ask.gid || attr.uid != ask.caller.uid ||
+        deleg_table_is_alone(m->sessions->deleg_table, ask.caller.session, ask.inode))
+        return 0;
+    delegs_bar_writers(m, ask.inode, loop_now_ms() + BAR_MS);
+    int status = delegs_pin(m, ask.inode);
+    if (status == -ERR_BUSY)
+        return status;
+    delegs_unbar_writers(m, ask.inode);
+    *ret_pinned = status == 0 ? ask.inode : 0;
+    return 0; /* a tool that writes cannot be asked */
+}
+
+void quotas_on_setattr(struct metaserver *m, struct rpc_request *take_request)
+{
+    static const struct change_steps steps = {.check = pin_for_chgrp, .only_reads_pinned = true};
+    changes_submit(m, take_request, &steps);
+}

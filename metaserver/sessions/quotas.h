@@ -13,5 +13,7 @@ void quotas_go_on(struct metaserver *m); /* See sessions_go_on */
 void quotas_on_set(struct metaserver *m, struct rpc_request *take_request);
 /* Handles trash_restore. */
 void quotas_on_restore(struct metaserver *m, struct rpc_request *take_request);
+/* Handles meta_setattr. */
+void quotas_on_setattr(struct metaserver *m, struct rpc_request *take_request);
 
 #endif

@@ -91,6 +91,27 @@ static void owners_change_under_a_quota(void)
     expect_sound();
 }
 
+/* The bytes are not committed, and only one mount knows of them. */
+static void chgrp_counts_all_writes(void)
+{
+    insist(GOOD, "quota set --group %u --size 100K", STAFF + 1);
+    struct writer_of_user ann = create_as(0, ANN, "a");
+    struct call *chgrp = CALL(setattr, .inode = ann.inode, .uid = ANN,
+                              .set = {.valid = SETATTR_GID, .gid = STAFF + 1});
+    must_call(CALL(sync, .inode = ROOT_INODE));
+    for (unsigned client = 0; client < 2; client++) {
+        EXPECT(mount_call(ann.client, CALL(truncate, .handle = ann.handle)) == 0);
+        ann.size = 0;
+        EXPECT(append_piece(&ann) == 0 && append_piece(&ann) == 0);
+        EXPECT(mount_call(site.clients[client], chgrp) == -ERR_QUOTA);
+    }
+    EXPECT(mount_call(ann.client, CALL(truncate, .handle = ann.handle)) == 0);
+    ann.size = 0;
+    EXPECT(append_piece(&ann) == 0 && mount_call(site.clients[1], chgrp) == 0);
+    EXPECT(append_piece(&ann) == -ERR_QUOTA);
+    finish(&ann);
+}
+
 /* Q14. */
 static void a_full_user_waits_only_once(void)
 {
@@ -230,6 +251,7 @@ static void no_failover_leaves_a_gap(void)
 const struct drill owner_drills[] = {
     DRILL(writers_stop_at_the_limit, 2, 1, 1, .clients = 2),
     DRILL(owners_change_under_a_quota, 2, 1, 1, .clients = 2),
+    DRILL(chgrp_counts_all_writes, 2, 1, 1, .clients = 2),
     DRILL(a_full_user_waits_only_once, 2, 1, 1),
     DRILL(space_is_not_reserved_past_a_limit, 2, 1, 1),
     DRILL(cold_files_count_their_parts, 3, 2, 2),
