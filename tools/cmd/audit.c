@@ -133,7 +133,7 @@ static void print_text(struct printer *p, const struct audit_entry *entry)
         (void)snprintf(detail, sizeof detail, " (%s)", text);
     (void)escape_text(user_of(p, e), user, sizeof user);
     (void)printf("%s  %s on %s%s%s%s  %s  ", when, *user ? user : "?",
-                 e->host.size ? escape_text(e->host, host, sizeof host) : "?",
+                 e->host.size ? escape_text(e->host, host, sizeof host) : "a server",
                  e->key.size ? " (key " : "", escape_text(e->key, key, sizeof key),
                  e->key.size ? ")" : "", kind_name(e));
     (void)text_print_name(stdout, entry->path ? entry->path : text);
@@ -185,13 +185,24 @@ static void tidy(char *path)
     path[size] = '\0';
 }
 
+static void resolve(struct blocking_client *b, const char *path, uint64_t *ret_inode,
+                    struct map *above)
+{
+    struct wire_attr attr = {.inode = ROOT_INODE};
+    for (size_t size; *path == '/' && (size = strcspn(path + 1, "/")) > 0; path += 1 + size) {
+        (void)map_put(above, attr.inode, above);
+        if (blocking_lookup(b, caller_self(), attr.inode, slice_of(path + 1, size), &attr) != 0)
+            return;
+    }
+    *ret_inode = attr.inode;
+}
+
 /* The path need not exist any more. */
 static int find_path(const struct arguments *a, char ret_cluster[CLUSTER_TEXT_MAX],
-                     char ret_path[PATH_MAX], uint64_t *ret_inode)
+                     char ret_path[PATH_MAX], uint64_t *ret_inode, struct map *above)
 {
     struct place *places;
     struct blocking_client *b;
-    struct wire_attr attr;
     int code = places_parse(a, 0, &places, ret_cluster);
     if (code != EXIT_GOOD)
         return code;
@@ -207,8 +218,7 @@ static int find_path(const struct arguments *a, char ret_cluster[CLUSTER_TEXT_MA
         code = connect_to(ret_cluster, &b);
     if (code != EXIT_GOOD)
         return code;
-    if (blocking_resolve(b, caller_self(), ret_path, &attr) == 0)
-        *ret_inode = attr.inode;
+    resolve(b, ret_path, ret_inode, above);
     (void)blocking_stop(b);
     return EXIT_GOOD;
 }
@@ -231,7 +241,8 @@ static int judge(const struct audit_log *log, uint64_t from, bool is_continued, 
         return code;
     if (!log->is_on)
         (void)complain_text(EXIT_GOOD, "the audit log is off, so changes are not being recorded\n"
-                                       "  to turn it on: cairn config set audit_size 256MiB");
+                                       "  to turn it on: cairn config set audit_size 256MiB\n"
+                                       "  (after an upgrade, first run: cairn upgrade finish)");
     else if (log->is_capped)
         (void)complain_text(EXIT_GOOD, "the audit log is shorter than its configured size, because "
                                        "the metaservers are short of disk space");
@@ -269,17 +280,20 @@ static int run_audit(const struct arguments *a)
 {
     char cluster[CLUSTER_TEXT_MAX] = "", path[PATH_MAX];
     struct blocking_client *b;
-    struct audit_filter filter = {.path = a->word_count > 0 ? path : NULL};
+    struct map above = {0};
+    struct audit_filter filter = {.path = a->word_count > 0 ? path : NULL, .above = &above};
     struct printer p = {.is_json = a->is_json, .uid = OWNER_DEFAULT};
     int code = parse_options(a, &filter, &p);
     if (code == EXIT_GOOD)
-        code = filter.path ? find_path(a, cluster, path, &filter.inode) : cluster_of(a, cluster);
+        code = filter.path ? find_path(a, cluster, path, &filter.inode, &above)
+                           : cluster_of(a, cluster);
     if (code == EXIT_GOOD)
         code = connect_admin(cluster, &b);
-    if (code != EXIT_GOOD)
-        return code;
-    code = read_log(a, b, &filter, &p);
-    (void)blocking_stop(b);
+    if (code == EXIT_GOOD) {
+        code = read_log(a, b, &filter, &p);
+        (void)blocking_stop(b);
+    }
+    map_release(&above);
     map_release_and_free(&p.names);
     if (code == EXIT_GOOD && p.count == 0 && !a->is_json)
         (void)complain_text(EXIT_GOOD, "the audit log has no such event");

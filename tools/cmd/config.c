@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "common/base/conf.h"
+#include "tools/cli/confirm.h"
 #include "tools/cli/json.h"
 #include "tools/cli/text.h"
 #include "tools/cluster/admin.h"
@@ -169,6 +170,22 @@ const struct command command_config_get = {
     .options = {OPTION_CLUSTER},
 };
 
+/* A smaller audit log loses its oldest events. */
+static int confirm_loss(const struct arguments *a, const struct rec_config_entry *e,
+                        const char *value)
+{
+    char text[TABLE_CELL_MAX];
+    struct err_text why = {""};
+    uint64_t old, size;
+    cell_of(e->value, text);
+    if (!slice_equal(e->name, slice_str("audit_size")) || conf_parse_size(text, &old, &why) != 0 ||
+        conf_parse_size(value, &size, &why) != 0 || size == 0 || size >= old)
+        return EXIT_GOOD;
+    return confirm_or_refuse(
+        option_given(a, "yes"),
+        "The oldest events beyond this size will be deleted permanently. Continue?");
+}
+
 static int run_config_set(const struct arguments *a)
 {
     struct policy p;
@@ -183,8 +200,8 @@ static int run_config_set(const struct arguments *a)
     int code = policy_begin(a, &p);
     if (code != EXIT_GOOD)
         return code;
-    if (!find(&p, name)) {
-        code = no_entry(&p, name);
+    code = find(&p, name) ? confirm_loss(a, find(&p, name), value) : no_entry(&p, name);
+    if (code != EXIT_GOOD) {
         policy_end(&p);
         return code;
     }
@@ -212,5 +229,6 @@ const struct command command_config_set = {
     .words_min = 1,
     .words_max = 2,
     .options = {OPTION_CLUSTER,
-                {"default", 0, OPTION_SWITCH, NULL, "reset the setting to its default"}},
+                {"default", 0, OPTION_SWITCH, NULL, "reset the setting to its default"},
+                {"yes", 'y', OPTION_SWITCH, NULL, "do not ask before shrinking the audit log"}},
 };

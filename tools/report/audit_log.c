@@ -130,7 +130,8 @@ struct place {
 };
 
 /* Where the inode was at the event `index`. `dir`: that of a file, which may have several names;
- * 0 for a directory. What was in the trash by then has the place of its removal. */
+ * 0 for a directory, or a file without a name. What was in the trash by then has the place of its
+ * removal. */
 static struct place place_at(struct audit_log *l, size_t index, uint64_t inode, uint64_t dir)
 {
     const struct bytes *list = map_get(&l->moves, inode);
@@ -228,15 +229,15 @@ static bool resolve(struct audit_log *l, const struct audit_filter *f, size_t in
     if (e.name.size == 0 && !may_match(l, f, index, &e))
         return false;
     if (e.name.size == 0 && e.inode != ROOT_INODE)
-        place = e.dir != 0 ? place_at(l, index, e.inode, e.dir) : place;
+        place = place_at(l, index, e.inode, e.dir);
     ret->path = path_at(l, index, e.inode, place, f->inode, &meets);
     if (e.kind == AUDIT_RENAME)
         ret->new_path =
             path_at(l, index, e.inode, (struct place){e.new_dir, e.new_name}, f->inode, &meets);
     if (!f->path || meets || is_within(ret->path, f->path))
         return true;
-    return ret->new_path && (is_within(ret->new_path, f->path) || is_within(f->path, ret->path) ||
-                             is_within(f->path, ret->new_path));
+    return ret->new_path && (map_get(f->above, e.inode) || is_within(ret->new_path, f->path) ||
+                             is_within(f->path, ret->path) || is_within(f->path, ret->new_path));
 }
 
 /* ---- all of it ---- */

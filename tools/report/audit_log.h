@@ -36,6 +36,7 @@ struct audit_filter {
     int64_t since_ns;
     const char *path; /* events at or below it, and renames of the directories above it */
     uint64_t inode;   /* with `path`: what is there now. Also its events under earlier paths */
+    const struct map *above; /* with `path`: the directories above it now. Also their renames */
 };
 
 /* Calls `each` for the matching events up to the present, oldest first. The entry is borrowed.

@@ -70,4 +70,5 @@ P
 }
 check "a reader that follows gets all events once" wait_for 30 is_followed
 kill $follower
+refuse "a smaller log needs a confirmation" 7 "yes" "$cairn" config set audit_size 1K < /dev/null
 check "the metadata is sound" "$cairn" fsck

@@ -306,7 +306,7 @@ static bool user_quota(void)
 /* Often so small that it rotates. fsck checks it, and the metaservers compare it. */
 static bool audit(void)
 {
-    (void)attempt(GOOD, "config set audit_size %llu",
+    (void)attempt(GOOD, "config set audit_size %llu --yes",
                   world_one_in(4) ? 0 : 1ull << world_between(12, 22));
     (void)attempt(GOOD | EXITS(EXIT_NOTHING) | EXITS(EXIT_ERROR), "audit cairn:/%s/%s --since 10s",
                   era.name, any_directory());

@@ -210,6 +210,12 @@ static void events_keep_their_paths(void)
     expect_events("cairn:/d/plans/old",
                   EVENTS("write  /d/plans/old", "-> /d/plans/new", "-> /d/moved"));
     expect_events("--user 1002", EVENTS("rename  /d/plans -> /d/moved"));
+    insist(GOOD, "mkdir cairn:/other/deep cairn:/other/deep/deeper");
+    insist(GOOD, "mv cairn:/other/deep cairn:/d/moved/deep");
+    move_as(BOB, "d", "moved", "last");
+    expect_events("cairn:/d/last/deep/deeper --since 1h",
+                  EVENTS("-> /d/moved", "create  /other/deep/deeper", "-> /d/moved/deep (cairn)",
+                         "-> /d/last"));
     world_sleep_us(10 * SECOND);
     insist(GOOD, "snapshot create cairn:/d first");
     expect_events("--since 8s",
