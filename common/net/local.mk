@@ -11,6 +11,7 @@ noinst_LIBRARIES += %D%/libnet.a
     %D%/loop_timer.c \
     %D%/relay.c %D%/relay.h \
     %D%/resolve.c %D%/resolve.h \
+    %D%/rpc_budget.c \
     %D%/rpc_calls.c \
     %D%/rpc_client.c %D%/rpc_client.h %D%/rpc_client_internal.h \
     %D%/rpc_leader.c %D%/rpc_leader.h %D%/rpc_leader_internal.h \

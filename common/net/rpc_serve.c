@@ -1,4 +1,4 @@
-/* The serving end of rpc: hello, requests, replies, limits. */
+/* The serving end of rpc: hello, requests, replies. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -18,13 +18,9 @@ enum {
     FREE_REQUESTS_MAX = 4096, /* about 3 MiB with their body space */
     BODY_SPACE_MIN = 512,     /* most metadata requests */
     BODY_SPACE_KEPT = 4096,   /* larger ones are given back */
-    CLIENT_CONNECTIONS_MAX = 256,
-    CLIENT_PART = 4,      /* one client gets a quarter of the memory for requests */
-    REQUEST_BYTES = 1024, /* what a request takes beside its frame */
-    PING_MAX = 65 << 10,  /* a race of routes sends 64 KiB */
-    KNOWN_MS = 100,
-    PROGRESS_MS = 500,              /* far below all time limits of callers */
-    CLIENT_REPLIES_MAX = 128 << 20, /* bytes: twice what a mount reads ahead */
+    REQUEST_BYTES = 1024,     /* what a request takes beside its frame */
+    PING_MAX = 65 << 10,      /* a race of routes sends 64 KiB */
+    PROGRESS_MS = 500,        /* far below all time limits of callers */
 };
 
 /* ---- sending ---- */
@@ -85,35 +81,6 @@ static const char *refuse_role(const struct uuid *client, unsigned role)
                                           "new one, run on a server: sudo cairn token";
 }
 
-/* Assigns the session its budget. Each client key has its own, so that one client cannot take all
- * connections or all memory (S21). False if the client has too many connections. */
-static bool take_budget(struct rpc_session *session)
-{
-    struct rpc_server *server = session->server;
-    const struct uuid *client = &session->remote.identity.client;
-    struct rpc_budget *own = NULL;
-    if (session->remote.identity.role == ROLE_CHUNK)
-        session->budget = &server->chunkservers;
-    if (!session->remote.has_client_key)
-        return true;
-    LIST_EACH_OF(struct rpc_budget, budget, &server->clients, node) {
-        if (memcmp(&budget->client, client, sizeof *client) == 0)
-            own = budget;
-    }
-    if (!own) {
-        own = xcalloc(1, sizeof *own);
-        *own =
-            (struct rpc_budget){.bytes_max = server->others.bytes_max / CLIENT_PART,
-                                .requests_per_connection = server->others.requests_per_connection,
-                                .whole = &server->others,
-                                .client = *client};
-        list_init(&own->waiting);
-        list_append(&server->clients, &own->node);
-    }
-    session->budget = own;
-    return ++own->session_count <= CLIENT_CONNECTIONS_MAX;
-}
-
 /* S21: all clients together leave a tenth of the connections to servers and operators. */
 static bool take_client_place(struct rpc_session *session)
 {
@@ -168,7 +135,7 @@ static int admit_hello(struct rpc_session *session, const struct msg_hello *hell
         status = program_may_call(caller, &this_program, mine->level, why);
     if (status == 0 && hello->role == ROLE_CLIENT)
         status = program_may_mount(caller, mine->client_level, why);
-    if (status == 0 && !take_budget(session))
+    if (status == 0 && !rpc_session_take_budget(session))
         status = err_set(ERR_LIMIT, why, "this client has too many connections to this server");
     if (status == 0 && !take_client_place(session))
         status = err_set(ERR_LIMIT, why,
@@ -251,76 +218,7 @@ void rpc_session_done(struct rpc_session *session, uint64_t request_id)
     send_done(session, request_id, NULL);
 }
 
-/* ---- limits ---- */
-
-static void wake_waiting(const struct rpc_server *server, struct rpc_budget *budget)
-{
-    if (list_empty(&budget->waiting) || server->is_quiet)
-        return;
-    if (budget->bytes > budget->bytes_max - budget->bytes_max / 4 ||
-        budget->reply_bytes > CLIENT_REPLIES_MAX)
-        return;
-    LIST_EACH(node, &budget->waiting) {
-        list_remove(node);
-        conn_resume(CONTAINER_OF(node, struct rpc_session, waiting)->conn);
-    }
-}
-
-void rpc_session_return(const struct rpc_session *session, uint64_t bytes)
-{
-    for (struct rpc_budget *budget = session->budget; budget; budget = budget->whole) {
-        CHECK(bytes <= budget->bytes);
-        budget->bytes -= bytes;
-        wake_waiting(session->server, budget);
-    }
-}
-
-/* Only a client's own budget counts replies. Else a few stalled peers would stop all others. */
-static void count_replies(const struct rpc_session *session, uint64_t before, uint64_t now)
-{
-    struct rpc_budget *budget = session->budget;
-    if (!budget->whole)
-        return;
-    budget->reply_bytes += now - before;
-    if (now < before)
-        wake_waiting(session->server, budget);
-}
-
-void rpc_session_count_queued(struct rpc_session *session, uint64_t bytes)
-{
-    count_replies(session, session->queued_bytes, bytes);
-    session->queued_bytes = bytes;
-}
-
-bool rpc_budget_is_known(const struct rpc_server *server, struct rpc_budget *budget)
-{
-    const struct rpc_server_options *o = &server->options;
-    if (!budget->whole || !o->knows)
-        return true;
-    if (loop_tick_ms(server->loop) >= budget->known_ms + KNOWN_MS) {
-        budget->is_known = o->knows(o->arg, &budget->client);
-        budget->known_ms = loop_tick_ms(server->loop);
-    }
-    return budget->is_known;
-}
-
-/* An unknown client gets one request at a time: a removed key still passes the handshake (P9). */
-static bool has_room(const struct rpc_server *server, struct rpc_budget *budget, uint64_t size)
-{
-    if (!rpc_budget_is_known(server, budget))
-        return budget->bytes == 0 && budget->reply_bytes == 0;
-    return (budget->bytes == 0 || budget->bytes + size <= budget->bytes_max) &&
-           budget->reply_bytes <= CLIENT_REPLIES_MAX;
-}
-
-/* The budget that has no room for `size` bytes: the client's or the shared one. NULL = none. */
-static struct rpc_budget *find_full(const struct rpc_session *session, uint64_t size)
-{
-    struct rpc_budget *budget = session->budget;
-    while (budget && has_room(session->server, budget, size))
-        budget = budget->whole;
-    return budget;
-}
+/* ---- admission ---- */
 
 static int admit(void *arg, const struct frame_header *header)
 {
@@ -336,7 +234,7 @@ static int admit(void *arg, const struct frame_header *header)
     } else if (session->request_count >= session->budget->requests_per_connection) {
         session->is_full = true;
         return -ERR_BUSY;
-    } else if ((full = find_full(session, size)) != NULL) {
+    } else if ((full = rpc_session_find_full(session, size)) != NULL) {
         list_remove(&session->waiting);
         list_append(&full->waiting, &session->waiting);
         return -ERR_BUSY;
@@ -520,7 +418,7 @@ static struct rpc_request_memory *memory_of(struct rpc_request *request)
 void rpc_request_expect(const struct rpc_request *request, uint32_t reply_bytes)
 {
     struct rpc_request_memory *memory = memory_of((struct rpc_request *)(uintptr_t)request);
-    count_replies(memory->session, memory->reply_bytes, REQUEST_BYTES + reply_bytes);
+    rpc_session_count_replies(memory->session, memory->reply_bytes, REQUEST_BYTES + reply_bytes);
     memory->reply_bytes = REQUEST_BYTES + reply_bytes;
 }
 
@@ -543,7 +441,7 @@ void rpc_request_drop(struct rpc_request *take_request)
     struct rpc_session *session = request->session;
     struct rpc_server *server = session->server;
     uint64_t bytes = request->bytes;
-    count_replies(session, request->reply_bytes, 0);
+    rpc_session_count_replies(session, request->reply_bytes, 0);
     buf_unref(request->public.payload);
     buf_unref(request->body_owner);
     give_back_memory(server, request);

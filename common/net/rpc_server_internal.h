@@ -1,4 +1,4 @@
-/* The inside of the rpc server, shared by rpc_server.c, rpc_serve.c and relay.c. */
+/* The inside of the rpc server, shared by its files and by relay.c. */
 #ifndef CAIRN_NET_RPC_SERVER_INTERNAL_H
 #define CAIRN_NET_RPC_SERVER_INTERNAL_H
 
@@ -94,6 +94,13 @@ extern const struct conn_owner rpc_session_owner;
 
 /* Frees the session when nothing refers to it any more. */
 void rpc_session_release(struct rpc_session *session);
+/* Assigns the session its budget. Each client key has its own, so that one client cannot take all
+ * connections or all memory (S21). False if the client has too many connections. */
+bool rpc_session_take_budget(struct rpc_session *session);
+/* The budget that has no room for `size` bytes: the client's or the shared one. NULL = none. */
+struct rpc_budget *rpc_session_find_full(const struct rpc_session *session, uint64_t size);
+/* Updates the budget: replies that took `before` bytes take `now` bytes from now on. */
+void rpc_session_count_replies(const struct rpc_session *session, uint64_t before, uint64_t now);
 /* Returns the bytes of a frame or request to the budgets, and resumes sessions that wait for
  * room. */
 void rpc_session_return(const struct rpc_session *session, uint64_t bytes);
