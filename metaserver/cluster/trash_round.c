@@ -2,9 +2,11 @@
  * so that bytes and inodes of different disks add up. */
 #include "metaserver/cluster/trash_round.h"
 
+#include <float.h>
 #include <stdlib.h>
 
 #include "common/base/xalloc.h"
+#include "metaserver/fs/fs.h"
 
 #include "common/base/banned.h"
 
@@ -17,7 +19,7 @@
 
 enum {
     NAMES = 0,            /* in the place of a target */
-    ACCOUNTS_MAX = 65536, /* further ones share one account */
+    ACCOUNTS_MAX = 65536, /* of one export; further ones share one account */
     BISECTIONS = 50,
 };
 
@@ -26,6 +28,13 @@ struct shortage {
     double capacity; /* in bytes, inodes or names */
     double deficit;  /* it lacks so much of its reserve: freeing less lets no write in */
     double need, trash;
+};
+
+/* The accounts of one export, or of all files outside the exports. */
+struct group {
+    double balance;      /* first: fair_share takes a group for a double */
+    double share;        /* what each of its accounts may keep */
+    struct map accounts; /* -> double: the balance */
 };
 
 /* ---- shortages ---- */
@@ -108,14 +117,29 @@ static double amount_of(const struct shortage *s, const struct trash_cost *cost)
     return (s->is_of_inodes ? cost->chunks : cost->bytes) / s->capacity;
 }
 
+static struct group *group_of(struct trash_round *r, uint64_t account)
+{
+    uint64_t export_id = (uint16_t)(account >> TRASH_ACCOUNT_EXPORT_SHIFT);
+    if (!map_get(&r->groups, export_id))
+        (void)map_put(&r->groups, export_id, xcalloc(1, sizeof(struct group)));
+    return map_get(&r->groups, export_id);
+}
+
 static double *balance_of(struct trash_round *r, uint64_t account)
 {
-    if (r->accounts.count >= ACCOUNTS_MAX && !map_get(&r->accounts, account))
+    struct map *accounts = &group_of(r, account)->accounts;
+    if (accounts->count >= ACCOUNTS_MAX && !map_get(accounts, account))
         account = UINT64_MAX;
-    double *balance = map_get(&r->accounts, account);
-    if (!balance)
-        (void)map_put(&r->accounts, account, balance = xcalloc(1, sizeof *balance));
-    return balance;
+    if (!map_get(accounts, account))
+        (void)map_put(accounts, account, xcalloc(1, sizeof(double)));
+    return map_get(accounts, account);
+}
+
+static void forget_accounts(struct trash_round *r)
+{
+    MAP_EACH(e, &r->groups)
+        map_release_and_free(&((struct group *)e->value)->accounts);
+    map_release_and_free(&r->groups);
 }
 
 void trash_round_tally(struct trash_round *r, const struct trash_candidate *entry)
@@ -127,26 +151,37 @@ void trash_round_tally(struct trash_round *r, const struct trash_candidate *entr
             continue;
         s->trash += amount_of(s, &e.costs[i]);
         *balance_of(r, e.account) += amount_of(s, &e.costs[i]);
+        group_of(r, e.account)->balance += amount_of(s, &e.costs[i]);
     }
 }
 
-/* What goes if no account keeps more than `share`. */
-static double excess_over(const struct trash_round *r, double share)
+/* What goes if none of the balances keeps more than `share`. */
+static double excess_over(const struct map *balances, double share)
 {
     double sum = 0;
-    MAP_EACH(e, &r->accounts)
+    MAP_EACH(e, balances)
         sum += *(double *)e->value > share ? *(double *)e->value - share : 0;
     return sum;
 }
 
-static double fair_share(const struct trash_round *r, double need)
+static double fair_share(const struct map *balances, double need)
 {
-    double low = 0, high = excess_over(r, 0);
+    double low = 0, high = excess_over(balances, 0);
     for (unsigned i = 0; i < BISECTIONS; i++) {
         double middle = (low + high) / 2;
-        *(excess_over(r, middle) >= need ? &low : &high) = middle;
+        *(excess_over(balances, middle) >= need ? &low : &high) = middle;
     }
     return low;
+}
+
+/* S51: exports first, so that a client gains nothing by using many uids. */
+static void divide(struct trash_round *r, double need)
+{
+    double share = fair_share(&r->groups, need);
+    MAP_EACH(e, &r->groups) {
+        struct group *g = e->value;
+        g->share = g->balance > share ? fair_share(&g->accounts, g->balance - share) : DBL_MAX;
+    }
 }
 
 enum trash_verdict trash_round_decide(struct trash_round *r, bool takes_all)
@@ -170,10 +205,10 @@ enum trash_verdict trash_round_decide(struct trash_round *r, bool takes_all)
     if (r->shortages.count == 0)
         return TRASH_KEEP_ALL;
     if (is_tally_wrong) {
-        map_release_and_free(&r->accounts);
+        forget_accounts(r);
         return TRASH_TALLY_AGAIN;
     }
-    r->share = fair_share(r, need);
+    divide(r, need);
     return TRASH_CHOOSE;
 }
 
@@ -182,7 +217,8 @@ bool trash_round_choose(struct trash_round *r, const struct trash_candidate *ent
     struct trash_candidate e = as_counted(r, entry);
     double *balance = balance_of(r, e.account);
     bool helps = false;
-    if (*balance <= r->share) /* T18: else one user's churn would empty the trash of all */
+    /* T18: else one user's churn would empty the trash of all. */
+    if (*balance <= group_of(r, e.account)->share)
         return false;
     for (size_t i = 0; i < e.cost_count; i++) {
         struct shortage *s = map_get(&r->shortages, e.costs[i].target);
@@ -205,6 +241,6 @@ bool trash_round_has_enough(const struct trash_round *r)
 void trash_round_release(struct trash_round *r)
 {
     map_release_and_free(&r->shortages);
-    map_release_and_free(&r->accounts);
-    *r = (struct trash_round){.share = 0};
+    forget_accounts(r);
+    *r = (struct trash_round){.helps = false};
 }

@@ -2,8 +2,9 @@
  * thread.
  *
  * The caller names the shortages, and then walks the trash twice, oldest entry first: to tally, and
- * to choose. Only entries go that help a shortage. The largest accounts are cut down to one common
- * share: max-min fairness (Bertsekas and Gallager, Data Networks, 1992, section 6.5.2). */
+ * to choose. Only entries go that help a shortage. The largest exports are cut down to one common
+ * share, and so are the largest accounts within each: max-min fairness (Bertsekas and Gallager,
+ * Data Networks, 1992, section 6.5.2). */
 #ifndef CAIRN_METASERVER_CLUSTER_TRASH_ROUND_H
 #define CAIRN_METASERVER_CLUSTER_TRASH_ROUND_H
 
@@ -31,7 +32,7 @@ struct trash_cost {
 };
 
 struct trash_candidate {
-    uint64_t account;
+    uint64_t account;               /* as in struct fs_trashed */
     const struct trash_cost *costs; /* borrowed; a target may stand there several times */
     size_t cost_count;
 };
@@ -43,8 +44,7 @@ struct trash_round {
      * space; it can give one all that it needs. */
     bool helps, suffices;
     /* private */
-    struct map shortages, accounts;
-    double share;
+    struct map shortages, groups;
 };
 
 /* These two return whether there is a shortage. A round is for disks or for names. `is_blocked`: a

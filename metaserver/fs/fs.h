@@ -316,10 +316,11 @@ int fs_next_hold(struct fs_view *view, uint64_t session, uint64_t after, uint64_
 uint64_t fs_trash_keep_ms(const struct fs *fs);
 /* When the first entry of the trash was removed; -ERR_NO_ENTRY. */
 int fs_trash_oldest(struct fs_view *view, int64_t *ret_time_ns);
+enum { TRASH_ACCOUNT_EXPORT_SHIFT = 32 };
 /* An entry of the trash, as the leader needs it to choose what to evict. */
 struct fs_trashed {
     uint64_t row;
-    uint64_t account; /* whose share of the trash it takes */
+    uint64_t account; /* whose share of the trash it takes. Bits 32 to 47 are its export */
     uint64_t inode;   /* 0 = its eviction would free no chunk, and the rest is zero, too */
     uint64_t blocks;
     uint32_t chunk_count;

@@ -100,8 +100,8 @@ bool trash_may_evict(struct fs_view *v, const struct trash_row *row, struct inod
  * push out what its user has removed by mistake. */
 static uint64_t account_of(const struct trash_row *row)
 {
-    return (uint64_t)(row->flags & TRASH_REPLACED) << 48 | (uint64_t)export_of(row->dir) << 32 |
-           row->uid;
+    return (uint64_t)(row->flags & TRASH_REPLACED) << 48 |
+           (uint64_t)export_of(row->dir) << TRASH_ACCOUNT_EXPORT_SHIFT | row->uid;
 }
 
 int fs_next_trashed(struct fs_view *v, uint64_t after, struct fs_trashed *ret)

@@ -1,6 +1,7 @@
 /* How much of the trash goes when space is short: enough, and not the same shortage twice (T8,
  * T12). It goes only where that helps (T17), and from the largest accounts (T18). */
 #include "metaserver/cluster/trash_plan.h"
+#include "metaserver/fs/fs.h"
 #include "tests/unit/metaserver/cluster/cluster_fixture.h"
 
 #define GIB ((uint64_t)1 << 30)
@@ -273,7 +274,7 @@ static void choose_among_900(struct trash_round *r, unsigned ret_gone[3])
 
 static void inodes_count_too(void)
 {
-    struct trash_round r = {.share = 0};
+    struct trash_round r = {.helps = false};
     unsigned gone[3] = {0};
     struct trash_disk disk = {.target = 1, .figures = {.inodes_total = 1000, .chunks = 1000}};
     CU_ASSERT(trash_round_add_disk(&r, &disk, false));
@@ -284,7 +285,7 @@ static void inodes_count_too(void)
 /* Of names, here. */
 static void the_largest_account_gives_way(void)
 {
-    struct trash_round r = {.share = 0};
+    struct trash_round r = {.helps = false};
     struct trash_candidate small = {.account = 1}, large = {.account = 2};
     CU_ASSERT_FALSE(trash_round_add_names(&r, TRASH_NAMES_MAX / 2));
     CU_ASSERT(trash_round_add_names(&r, TRASH_NAMES_MAX));
@@ -292,6 +293,22 @@ static void the_largest_account_gives_way(void)
         trash_round_tally(&r, i < 1000 ? &small : &large);
     CU_ASSERT_EQUAL(trash_round_decide(&r, false), TRASH_CHOOSE);
     CU_ASSERT(!trash_round_choose(&r, &small) && trash_round_choose(&r, &large));
+    trash_round_release(&r);
+}
+
+/* S51: each of the tenant's accounts is smaller than that of the other user. */
+static void many_uids_gain_nothing(void)
+{
+    struct trash_round r = {.helps = false};
+    struct trash_candidate other = {.account = 1};
+    struct trash_candidate tenant = {.account = UINT64_C(1) << TRASH_ACCOUNT_EXPORT_SHIFT};
+    CU_ASSERT(trash_round_add_names(&r, TRASH_NAMES_MAX));
+    for (unsigned i = 0; i < 1000; i++)
+        trash_round_tally(&r, &other);
+    for (unsigned i = 0; i < TRASH_NAMES_MAX / 50; i++)
+        trash_round_tally(&r, &(struct trash_candidate){.account = tenant.account + i / 100});
+    CU_ASSERT_EQUAL(trash_round_decide(&r, false), TRASH_CHOOSE);
+    CU_ASSERT(!trash_round_choose(&r, &other) && trash_round_choose(&r, &tenant));
     trash_round_release(&r);
 }
 
@@ -320,6 +337,7 @@ static void names_go_only_for_a_database_that_grows(void)
     T(trash_stays_while_there_is_room)               \
     T(a_disk_that_others_fill_costs_no_trash)        \
     T(the_largest_account_gives_way)                 \
+    T(many_uids_gain_nothing)                        \
     T(slow_deletes_cost_no_more_trash)               \
     T(slow_sweeps_cost_no_more_trash)                \
     T(a_purge_costs_no_other_trash)                  \
