@@ -6,6 +6,7 @@
 #include "metaserver/daemon.h"
 #include "metaserver/fs/servers/job.h"
 #include "metaserver/sessions/changes.h"
+#include "metaserver/sessions/key_limits.h"
 #include "metaserver/sessions/sessions.h"
 
 #include "common/base/banned.h"
@@ -17,6 +18,8 @@ enum {
     /* A client in an export writes at most 16 TiB of a file. A change of replicas switches all
      * these chunks in one entry, which takes a second. */
     CONFINED_CHUNKS = 262144,
+    /* Of one key: a keep-alive for each session, its waits for locks, and five busy mounts. */
+    UNANSWERED_MAX = 8192,
 };
 
 /* ---- chunks ---- */
@@ -30,15 +33,19 @@ static bool adds_beyond(const struct msg_meta_commit *commit, uint64_t size)
     return false;
 }
 
-/* Limits the chunks that a commit adds. A quota does not: it counts only the file's size. */
-static int check_commit(struct metaserver *m, bool is_confined, struct slice body,
-                        struct err_text *why)
+static bool is_confined(const struct metaserver *m, const struct rpc_request *request)
 {
-    struct msg_meta_commit commit;
+    uint64_t root = 0;
+    uint8_t rights;
+    return sessions_rights(m, request, &rights, &root) && root != 0;
+}
+
+/* Limits the chunks that a commit adds. A quota does not: it counts only the file's size. */
+static int check_chunks(struct metaserver *m, const struct rpc_request *request,
+                        struct msg_meta_commit commit, struct err_text *why)
+{
     struct fs_extent file = {0};
-    if (decode_meta_commit(body, &commit) != 0)
-        return 0;
-    if (is_confined && adds_beyond(&commit, (uint64_t)CONFINED_CHUNKS * CHUNK_SIZE))
+    if (is_confined(m, request) && adds_beyond(&commit, (uint64_t)CONFINED_CHUNKS * CHUNK_SIZE))
         return err_set(ERR_FILE_TOO_BIG, why,
                        "a client that is restricted to an export cannot write beyond 16 TiB");
     if (adds_beyond(&commit, (uint64_t)FILE_CHUNKS_MAX * CHUNK_SIZE)) /* E17: the id of a part */
@@ -56,16 +63,22 @@ static int check_commit(struct metaserver *m, bool is_confined, struct slice bod
                    BEYOND_MAX);
 }
 
-static bool is_confined(const struct metaserver *m, const struct rpc_request *request)
+/* Adds its chunks to `*count`. */
+static int check_commit(struct metaserver *m, const struct rpc_request *request, struct slice body,
+                        uint32_t *count, struct err_text *why)
 {
-    uint64_t root = 0;
-    uint8_t rights;
-    return sessions_rights(m, request, &rights, &root) && root != 0;
+    struct msg_meta_commit commit;
+    if (decode_meta_commit(body, &commit) != 0)
+        return 0;
+    *count += commit.added.count + commit.touched.count;
+    return check_chunks(m, request, commit, why);
 }
 
 int limit_commit(struct metaserver *m, const struct rpc_request *request, struct err_text *why)
 {
-    return check_commit(m, is_confined(m, request), request->body, why);
+    uint32_t count = 0;
+    int status = check_commit(m, request, request->body, &count, why);
+    return status ? status : key_limits_take_chunks(m, request, count);
 }
 
 /* A clone adds chunks as a commit does. */
@@ -83,10 +96,13 @@ int limit_batch(struct metaserver *m, const struct rpc_request *request, struct 
 {
     struct slice changes = msg_changes(request->code, request->body);
     struct rec_change change;
+    uint32_t count = 0;
     int status = 0;
     while (status == 0 && rec_change_next(&changes, &change))
         if (change.code == MSG_meta_commit)
-            status = check_commit(m, is_confined(m, request), change.body, why);
+            status = check_commit(m, request, change.body, &count, why);
+    if (status == 0)
+        status = key_limits_take_chunks(m, request, count);
     return status ? status : limit_create(m, request, why);
 }
 
@@ -167,11 +183,23 @@ int limit_job(struct metaserver *m, const struct rpc_request *request, struct er
                          "too many jobs are running; wait for one to finish (see cairn job ls)");
 }
 
+/* S48: a request that waits for a recall is tried again and again, at no cost to its key. The
+ * requests that end such a wait have a reserve. */
+static bool has_too_many_waiting(const struct rpc_request *request)
+{
+    uint16_t code = request->code;
+    bool may_end_wait = code == MSG_meta_many || code == MSG_meta_commit || code == MSG_meta_claim;
+    return code != MSG_session_alive &&
+           rpc_request_siblings(request) >= UNANSWERED_MAX * (may_end_wait ? 2u : 1u);
+}
+
 int limits_check(struct metaserver *m, const struct rpc_request *request, limit_fn *limit,
                  struct err_text *why)
 {
     if (request->remote->identity.role != ROLE_CLIENT && !request->remote->has_client_key)
         return 0;
+    if (has_too_many_waiting(request))
+        return -ERR_BUSY;
     int status = fs_is_command(request->code) ? check_entry(request, why) : 0;
     if (status == 0 && limit)
         status = limit(m, request, why);

@@ -264,6 +264,7 @@ static int start_server(struct metaserver *m, struct err_text *why)
         .table_version = table_version,
         .find = find_member,
         .knows = clients_know,
+        .shares_time = true,
         .arg = m,
     };
     return rpc_server_create(m->loop, &options, &m->server, why);

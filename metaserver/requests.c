@@ -16,6 +16,7 @@
 #include "metaserver/sessions/changes.h"
 #include "metaserver/sessions/delegs.h"
 #include "metaserver/sessions/freezing.h"
+#include "metaserver/sessions/key_limits.h"
 #include "metaserver/sessions/locks.h"
 #include "metaserver/sessions/private_inodes.h"
 #include "metaserver/sessions/quotas.h"

@@ -18,6 +18,7 @@ struct permit_cache {
     struct block_permit {
         uint64_t index, session, first;
         uint32_t generation;
+        uint8_t disk_class; /* a target that changes its class is in the tables of two */
     } blocks[1 << BLOCK_BITS];
 };
 
@@ -37,8 +38,9 @@ static struct chunk_permit *chunk_place(const struct permits *p, const struct ch
 static struct block_permit *block_place(const struct permits *p,
                                         const struct rec_permit_request *request)
 {
-    return &p->cache->blocks[place_of(p, request->session, request->id.inode >> NUMBERS_SHIFT,
-                                      BLOCK_BITS)];
+    uint64_t rest =
+        (request->id.inode >> NUMBERS_SHIFT) * CLASS_COUNT + layout_class(request->layout);
+    return &p->cache->blocks[place_of(p, request->session, rest, BLOCK_BITS)];
 }
 
 void permits_release(struct permits *p)
@@ -62,14 +64,15 @@ void permits_take(struct permits *p, uint64_t index, const struct rec_permit_req
         *chunk_place(p, &request->id) = (struct chunk_permit){index, request->id, request->layout};
     if (permit->unused != 0)
         *block_place(p, request) =
-            (struct block_permit){index, request->session, permit->unused, permit->generation};
+            (struct block_permit){index, request->session, permit->unused, permit->generation,
+                                  layout_class(request->layout)};
 }
 
 static bool block_allows(const struct block_permit *b, const struct rec_permit_request *request)
 {
     const struct chunk_id *id = &request->id;
-    return b->session == request->session && id->inode >= b->first &&
-           id->inode >> NUMBERS_SHIFT == b->first >> NUMBERS_SHIFT &&
+    return b->session == request->session && b->disk_class == layout_class(request->layout) &&
+           id->inode >= b->first && id->inode >> NUMBERS_SHIFT == b->first >> NUMBERS_SHIFT &&
            id->generation <= (uint64_t)b->generation + PERMIT_GENERATIONS;
 }
 

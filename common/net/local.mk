@@ -17,6 +17,7 @@ noinst_LIBRARIES += %D%/libnet.a
     %D%/rpc_leader.c %D%/rpc_leader.h %D%/rpc_leader_internal.h \
     %D%/rpc_serve.c \
     %D%/rpc_server.c %D%/rpc_server.h %D%/rpc_server_internal.h \
+    %D%/rpc_turns.c \
     %D%/rpc_types.h \
     %D%/send_queue.c %D%/send_queue.h \
     %D%/service.c %D%/service.h \

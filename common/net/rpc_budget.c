@@ -15,6 +15,17 @@ enum {
     CLIENT_REPLIES_MAX = 128 << 20, /* bytes: twice what a mount reads ahead */
 };
 
+void rpc_budgets_forget(struct rpc_server *server, bool is_all)
+{
+    LIST_EACH_OF(struct rpc_budget, budget, &server->clients, node) {
+        if (budget->session_count > 0 || (!is_all && rpc_turns_matter(server, budget)))
+            continue;
+        list_remove(&budget->turns.node);
+        list_remove(&budget->node);
+        free(budget);
+    }
+}
+
 bool rpc_session_take_budget(struct rpc_session *session)
 {
     struct rpc_server *server = session->server;
@@ -24,6 +35,7 @@ bool rpc_session_take_budget(struct rpc_session *session)
         session->budget = &server->chunkservers;
     if (!session->remote.has_client_key)
         return true;
+    rpc_budgets_forget(server, false);
     LIST_EACH_OF(struct rpc_budget, budget, &server->clients, node) {
         if (memcmp(&budget->client, client, sizeof *client) == 0)
             own = budget;
@@ -36,9 +48,11 @@ bool rpc_session_take_budget(struct rpc_session *session)
                                 .whole = &server->others,
                                 .client = *client};
         list_init(&own->waiting);
+        rpc_turns_init_key(own);
         list_append(&server->clients, &own->node);
     }
     session->budget = own;
+    rpc_turns_connected(session);
     return ++own->session_count <= CLIENT_CONNECTIONS_MAX;
 }
 

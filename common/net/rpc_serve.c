@@ -31,6 +31,7 @@ static void send_frame(struct rpc_session *session, struct frame_header header, 
     const struct rpc_server_options *o = &session->server->options;
     header.table_version = o->table_version ? o->table_version(o->arg) : 0;
     conn_send(session->conn, &header, body, payload, payload_count);
+    rpc_turns_charge_reply(session, body.size);
     rpc_session_count_queued(session, conn_queued_bytes(session->conn));
 }
 
@@ -238,6 +239,8 @@ static int admit(void *arg, const struct frame_header *header)
         list_remove(&session->waiting);
         list_append(&full->waiting, &session->waiting);
         return -ERR_BUSY;
+    } else if (!rpc_turns_admit(session, header)) {
+        return -ERR_BUSY;
     }
     for (struct rpc_budget *budget = session->budget; budget; budget = budget->whole)
         budget->bytes += size;
@@ -339,6 +342,20 @@ static void on_take_keys(struct rpc_session *session, const struct conn_message 
         rpc_session_error(session, message->header.request_id, status, why.text);
 }
 
+/* The handler may end the request and the connection. The extra count keeps the session. */
+static void dispatch(struct rpc_request_memory *request)
+{
+    struct rpc_session *session = request->session;
+    const struct rpc_server_options *o = &session->server->options;
+    uint64_t began_us = request->estimate_us != 0 ? request->read_us : 0;
+    session->request_count++;
+    o->dispatch(o->arg, &request->public);
+    session->request_count--;
+    if (began_us != 0)
+        rpc_turns_charge(session, loop_now_us() - began_us);
+    rpc_session_release(session);
+}
+
 static void on_request(struct rpc_session *session, struct conn_message *message)
 {
     struct rpc_server *server = session->server;
@@ -363,8 +380,10 @@ static void on_request(struct rpc_session *session, struct conn_message *message
     rpc_request_expect(&request->public, 0);
     session->request_count++;
     server->request_count++;
+    session->budget->request_count++;
+    rpc_turns_begin(request);
     if (may_ask(session, header->code))
-        server->options.dispatch(server->options.arg, &request->public);
+        dispatch(request);
     else
         refuse_request(&request->public);
 }
@@ -422,6 +441,13 @@ void rpc_request_expect(const struct rpc_request *request, uint32_t reply_bytes)
     memory->reply_bytes = REQUEST_BYTES + reply_bytes;
 }
 
+unsigned rpc_request_siblings(const struct rpc_request *request)
+{
+    const struct rpc_budget *budget =
+        memory_of((struct rpc_request *)(uintptr_t)request)->session->budget;
+    return budget->whole ? budget->request_count - 1 : 0;
+}
+
 void rpc_request_progress(struct rpc_request *request)
 {
     struct rpc_request_memory *memory = memory_of(request);
@@ -442,12 +468,14 @@ void rpc_request_drop(struct rpc_request *take_request)
     struct rpc_server *server = session->server;
     uint64_t bytes = request->bytes;
     rpc_session_count_replies(session, request->reply_bytes, 0);
+    rpc_turns_end(request);
     buf_unref(request->public.payload);
     buf_unref(request->body_owner);
     give_back_memory(server, request);
 
     session->request_count--;
     server->request_count--;
+    session->budget->request_count--;
     /* At half, not at once: each pause costs a copy of what was received behind it. */
     if (session->is_full &&
         session->request_count <= session->budget->requests_per_connection / 2) {

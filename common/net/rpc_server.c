@@ -59,11 +59,8 @@ void rpc_session_release(struct rpc_session *session)
     CHECK_OBJ(session, RPC_SESSION_MAGIC);
     if (session->conn || session->request_count > 0)
         return;
-    struct rpc_budget *budget = session->budget;
-    if (budget->whole && --budget->session_count == 0) {
-        list_remove(&budget->node);
-        free(budget);
-    }
+    if (session->budget->whole)
+        session->budget->session_count--;
     session->magic = 0;
     free(session);
 }
@@ -255,6 +252,7 @@ int rpc_server_create(struct loop *loop, const struct rpc_server_options *option
     list_init(&server->half_open);
     list_init(&server->relays);
     budgets_init(server);
+    rpc_turns_init(server);
     server->listen_fd = fd;
     loop_timer_init(&server->accept_timer, loop, on_accept_again, server);
     loop_watch_init(&server->listen_watch, loop, fd, on_accept, NULL, server);
@@ -284,6 +282,8 @@ void rpc_server_destroy(struct rpc_server *server)
         detach(session);
         rpc_session_release(session);
     }
+    rpc_budgets_forget(server, true);
+    rpc_turns_release(server);
     while (server->free_requests) {
         struct rpc_request_memory *request = server->free_requests;
         server->free_requests = request->next_free;

@@ -9,7 +9,8 @@
  * is not read until it has caught up; when all requests together hold too many bytes, no
  * connection is read until some are answered. A client with a key of its own may use a quarter of
  * that, and 128 MiB for its replies; one that the server does not know gets one request at a
- * time. Nothing is dropped and nothing grows without limit.
+ * time. With options.shares_time, it also gets only a share of the server's time. Nothing is
+ * dropped and nothing grows without limit.
  *
  * Chunkservers have limits of their own. A client's write is held until the next server of its
  * chain has it; if that one took nothing because it is full of clients' writes, too, both would
@@ -103,6 +104,9 @@ struct rpc_server_options {
     void *arg; /* of these functions */
 
     enum net_encrypt encrypt;
+    /* Each client's key gets a share of the time (docs/internals/fairness.md). The server measures
+     * `dispatch`; handlers report later work with rpc_request_charge. */
+    bool shares_time;
     /* Limits; 0 = the default in the comment. Clients get at most nine tenths of the connections.
      * Above either of the first two limits, the oldest connection without a hello is closed. */
     unsigned connections_max;           /* 4096 */
@@ -138,6 +142,10 @@ void rpc_server_relays(struct rpc_server *server, char *ret_text, size_t size);
 /* Closes the connection with this remote->connection, if it is still there. Its event comes later.
  */
 void rpc_server_disconnect(struct rpc_server *server, uint64_t connection);
+/* Calls `fn` with remote->connection of each connection that is not read because its client has
+ * used up its share of time. `fn` must not call the server. */
+void rpc_server_each_held(struct rpc_server *server, void (*fn)(void *arg, uint64_t connection),
+                          void *arg);
 
 /* ---- answers ---- */
 
@@ -145,6 +153,13 @@ void rpc_server_disconnect(struct rpc_server *server, uint64_t connection);
  * client's budget from now on. Else a few small requests could take gigabytes (S21). A later call
  * replaces the number. */
 void rpc_request_expect(const struct rpc_request *request, uint32_t reply_bytes);
+
+/* The number of other requests of the same client key that have no reply yet; 0 for a server's key.
+ */
+unsigned rpc_request_siblings(const struct rpc_request *request);
+/* Charges its client for `us` microseconds of work on the request, outside the dispatch function.
+ */
+void rpc_request_charge(const struct rpc_request *request, uint64_t us);
 
 /* Tells the caller that the work for the request moves, so that its time limit starts again (B21).
  * Call it as often as you like: the caller hears of it twice a second at most, and not at all if it

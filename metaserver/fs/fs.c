@@ -319,6 +319,7 @@ static void forget_batch(struct fs *fs)
 {
     fs->in_batch = false;
     fs->state = fs->committed;
+    fs->export_change = (struct export_change){.export_id = 0};
     if (fs->mirrors_touched)
         load_committed(fs);
     fs->mirrors_touched = false;
@@ -363,6 +364,7 @@ int fs_commit_batch(struct fs *fs)
 {
     CHECK(fs->in_batch);
     sums_settle(fs); /* of a restore, which runs outside the log */
+    export_usage_settle(fs);
     state_write(fs);
     int status = fs->writer.failure;
     if (status) {
@@ -476,6 +478,7 @@ int fs_apply(struct fs *fs, uint64_t index, uint64_t term, struct slice envelope
     o.holders = c.holders;
     execute(&o, c.code, c.body);
     int64_t code = ret->status;
+    export_usage_settle(fs);
     state_mix(&fs->state, &code, sizeof code);
     state_mix(&fs->state, ret->body.data, ret->body.size);
     int status = fs->writer.failure;

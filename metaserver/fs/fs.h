@@ -246,6 +246,8 @@ uint64_t fs_quota_of(struct fs_view *view, uint64_t inode);
 uint64_t fs_quota_epoch(struct fs_view *view);
 /* True if some user or group has a quota. */
 bool fs_limits_owners(const struct fs *fs);
+/* About the bytes of the store that the export's rows take. Rows of level 6 do not count. */
+uint64_t fs_export_row_bytes(struct fs_view *view, uint16_t export_id);
 /* Narrows the cluster's figures in `r` to what the inode's quotas allow, and those of a caller with
  * this ownership. */
 void fs_quota_statfs(struct fs_view *view, uint64_t inode, uint64_t ownership,

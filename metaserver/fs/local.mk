@@ -57,6 +57,7 @@ noinst_LIBRARIES += %D%/libfs.a
     %D%/names/xattr.c \
     %D%/quotas/credit.c \
     %D%/quotas/owner_limits.c \
+    %D%/quotas/export_usage.c %D%/quotas/export_usage.h \
     %D%/quotas/owners.c %D%/quotas/owners.h \
     %D%/quotas/query_quota.c \
     %D%/quotas/quota.c %D%/quotas/quota.h \

@@ -11,6 +11,7 @@
 #include "metaserver/fs/snapshots/history.h"
 #include "metaserver/fs/servers/job.h"
 #include "metaserver/fs/mode.h"
+#include "metaserver/fs/quotas/export_usage.h"
 #include "metaserver/fs/quotas/owners.h"
 #include "metaserver/fs/quotas/quota.h"
 #include "metaserver/fs/db/rows.h"
@@ -107,6 +108,7 @@ struct fs {
     struct bytes reply;                           /* of the last fs_apply or fs_check_request */
     struct sums_change pending[SUMS_PENDING_MAX]; /* of the entry that is being applied */
     unsigned pending_count;
+    struct export_change export_change; /* the same */
     uint64_t head_inode; /* history.c has computed `head` for it, in this entry; 0 = none */
     struct saved head;
 };

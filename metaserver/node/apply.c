@@ -192,13 +192,14 @@ static int apply_entry(struct metaserver *m, uint64_t index)
     const struct raft_entry *entry = raft_driver_entry(m->driver, index);
     struct fs_result result;
     CHECK(entry != NULL && entry->index == index);
+    uint64_t began_us = loop_now_us();
     int status = meta_apply_to_state(m, entry, &result);
     if (status != 0 || entry->kind != RAFT_ENTRY_COMMAND)
         return status;
     if (result.diverged)
         meta_end_diverged(m, index);
-    meta_note_result(m, index, &result);
     after_apply(m, index, &result);
+    meta_note_result(m, index, &result, loop_now_us() - began_us);
     return 0;
 }
 

@@ -296,8 +296,11 @@ int meta_find_result(const struct metaserver *m, uint64_t index, uint16_t *ret_c
                      struct slice *ret_body);
 /* After meta_find_result has returned 0: true if that is the stored reply to an earlier try. */
 bool meta_is_repeated(const struct metaserver *m, uint64_t index);
+/* The microseconds that it took to apply that entry; 0 if it is of an earlier batch. */
+uint64_t meta_cost_us(const struct metaserver *m, uint64_t index);
 /* Keeps a copy of an applied entry's result, for the reply to its proposal. */
-void meta_note_result(struct metaserver *m, uint64_t index, const struct fs_result *result);
+void meta_note_result(struct metaserver *m, uint64_t index, const struct fs_result *result,
+                      uint64_t cost_us);
 /* Drops the kept results, and begins a batch of at most META_APPLY_MAX entries at `first`. */
 void meta_begin_results(struct metaserver *m, uint64_t first);
 struct meta_results *meta_results_create(void);
@@ -354,6 +357,9 @@ void space_fill(const struct metaserver *m, uint32_t id, struct rec_meta_status 
 bool space_is_ample(const struct metaserver *m);
 /* The bytes by which this node's database can still grow; UINT64_MAX before the first check. */
 uint64_t space_left_for_database(const struct metaserver *m);
+/* The bytes that the rows of one export may take: half of what is free for rows at the leader and
+ * at a majority. */
+uint64_t space_export_ceiling(struct metaserver *m);
 /* True if the leader and a majority have space for the write-behind queues of all clients. These
  * changes are already acknowledged to programs, so they must not be refused (L8). */
 bool space_is_for_all(const struct metaserver *m, size_t session_count);

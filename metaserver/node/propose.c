@@ -20,6 +20,7 @@ struct meta_results {
         uint16_t reply_code;
         bool is_set, is_repeated;
         size_t at, size; /* of the reply, in `bodies` */
+        uint64_t cost_us;
     } items[META_APPLY_MAX];
     uint64_t first;
     unsigned count; /* no item from this position on is set */
@@ -48,13 +49,15 @@ void meta_begin_results(struct metaserver *m, uint64_t first)
     bytes_clear(&r->bodies);
 }
 
-void meta_note_result(struct metaserver *m, uint64_t index, const struct fs_result *result)
+void meta_note_result(struct metaserver *m, uint64_t index, const struct fs_result *result,
+                      uint64_t cost_us)
 {
     struct meta_results *r = m->results;
     CHECK(index >= r->first && index - r->first < META_APPLY_MAX);
     if (index - r->first >= r->count)
         r->count = (unsigned)(index - r->first) + 1;
     r->items[index - r->first].is_set = true;
+    r->items[index - r->first].cost_us = cost_us;
     r->items[index - r->first].is_repeated = result->repeated;
     r->items[index - r->first].status = result->status;
     r->items[index - r->first].reply_code = result->code;
@@ -79,6 +82,12 @@ int meta_find_result(const struct metaserver *m, uint64_t index, uint16_t *ret_c
 bool meta_is_repeated(const struct metaserver *m, uint64_t index)
 {
     return m->results->items[index - m->results->first].is_repeated;
+}
+
+uint64_t meta_cost_us(const struct metaserver *m, uint64_t index)
+{
+    const struct meta_results *r = m->results;
+    return index - r->first < r->count ? r->items[index - r->first].cost_us : 0;
 }
 
 int64_t meta_time_ns(struct metaserver *m)

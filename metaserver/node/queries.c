@@ -25,6 +25,7 @@ struct item {
     struct query_answer answer;
     size_t at, size;
     size_t described_at, described_size;
+    uint64_t cost_us;
 };
 
 struct block {
@@ -139,6 +140,7 @@ static void block_run(struct fs *fs, struct fs_view *view, int status, struct bl
         struct item *item = &b->items[i];
         const struct rpc_request *r = item->answer.request;
         item->at = b->out.size;
+        uint64_t began_us = r->remote->has_client_key ? loop_now_us() : 0;
         item->answer.status = status;
         if (status == 0)
             item->answer.status = fs_query(fs, view, r->code, r->body, &item->answer.code, &b->out);
@@ -150,6 +152,7 @@ static void block_run(struct fs *fs, struct fs_view *view, int status, struct bl
                                            slice_of(b->out.data + item->at, item->size)},
                      &b->described);
         item->described_size = b->described.size - item->described_at;
+        item->cost_us = began_us != 0 ? loop_now_us() - began_us : 0;
     }
     for (unsigned i = 0; i < b->count; i++) { /* the buffers no longer move */
         struct item *item = &b->items[i];
@@ -163,8 +166,11 @@ static void block_answer(struct queries *q, struct block *b)
 {
     struct query_answer answers[QUERIES_BLOCK];
     unsigned count = b->count;
-    for (unsigned i = 0; i < count; i++)
+    for (unsigned i = 0; i < count; i++) {
         answers[i] = b->items[i].answer;
+        if (b->items[i].cost_us != 0)
+            rpc_request_charge(answers[i].request, b->items[i].cost_us);
+    }
     q->options.answer(q->options.arg, answers, count);
     block_give_back(q, b);
 }

@@ -368,6 +368,37 @@ uint64_t space_left_for_database(const struct metaserver *m)
     return !m->space->is_known ? UINT64_MAX : database < m->space->left ? database : m->space->left;
 }
 
+/* A voter that has not reported counts as having as much as the leader. */
+static uint64_t left_at_majority(const struct metaserver *m)
+{
+    const struct raft_config *config = raft_driver_config(m->driver);
+    uint64_t own = space_left_for_database(m), left[RAFT_MEMBERS_MAX], best = 0;
+    unsigned count = 0;
+    for (unsigned i = 0; i < config->count; i++) {
+        const struct space_peer *peer = find_peer(m->space, config->servers[i].id);
+        if (config->servers[i].voter)
+            left[count++] = peer && peer->bytes_free < own ? peer->bytes_free : own;
+    }
+    for (unsigned i = 0; i < count; i++) {
+        unsigned with_as_much = 0;
+        for (unsigned k = 0; k < count; k++)
+            with_as_much += left[k] >= left[i];
+        if (with_as_much > count / 2 && left[i] > best)
+            best = left[i];
+    }
+    return best;
+}
+
+/* The database's file never shrinks, so its unused pages count as free. */
+uint64_t space_export_ceiling(struct metaserver *m)
+{
+    struct fs_status counts;
+    uint64_t used = fs_view_bytes(meta_view(m));
+    fs_get_status(m->fs, &counts);
+    return left_at_majority(m) / 2 +
+           (counts.store_bytes > used ? counts.store_bytes - used : 0) / 2;
+}
+
 /* A session's queue holds up to 4,096 changes, or about as many bytes in larger ones. */
 bool space_is_for_all(const struct metaserver *m, size_t session_count)
 {

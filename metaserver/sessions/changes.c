@@ -4,6 +4,7 @@
 #include "common/base/check.h"
 #include "common/base/xalloc.h"
 #include "metaserver/sessions/changes.h"
+#include "metaserver/sessions/export_ceiling.h"
 #include "metaserver/sessions/leasing.h"
 #include "metaserver/sessions/private_inodes.h"
 #include "metaserver/sessions/delegs.h"
@@ -79,6 +80,8 @@ static void on_applied(void *arg, int status, uint64_t index)
     struct bytes copy = {0};
     uint16_t code = 0;
     bool is_same_term = m->sessions && m->leader_term == p->term;
+    if (status == 0)
+        rpc_request_charge(p->request, meta_cost_us(m, index));
     /* S35: the batch needs another entry. The client would repeat it, too, but after a pause. */
     if (status == 0 && is_same_term && p->steps->is_batch &&
         meta_find_result(m, index, &code, &body) == -ERR_BUSY) {
@@ -176,6 +179,8 @@ static int refusal_of(struct metaserver *m, struct pending *p, struct err_text *
         space_refusal(m, sessions_is_unknown(m, p->change.change.session), p->request->code);
     if (refusal == -ERR_NO_SPACE)
         (void)err_set(ERR_NO_SPACE, why, "the disks of the metaservers are full");
+    if (refusal == 0)
+        refusal = export_ceiling_refusal(m, p->request, why);
     if (refusal == 0 && pausing_holds(m, p->request))
         return -ERR_BUSY;
     return refusal || !p->steps->check ? refusal : p->steps->check(m, p->request, &p->pinned, why);

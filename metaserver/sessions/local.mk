@@ -5,7 +5,9 @@ noinst_LIBRARIES += %D%/libsessions.a
     %D%/auditing.c %D%/auditing.h \
     %D%/changes.c %D%/changes.h \
     %D%/delegs.c %D%/delegs.h \
+    %D%/export_ceiling.c %D%/export_ceiling.h \
     %D%/freezing.c %D%/freezing.h \
+    %D%/key_limits.c %D%/key_limits.h \
     %D%/leasing.c %D%/leasing.h \
     %D%/locks.c %D%/locks.h \
     %D%/obstacles.c %D%/obstacles.h \

@@ -23,10 +23,9 @@ struct obstacle {
     char name[SESSION_NAME_SIZE];
 };
 
-/* The id of a client's key is random, and an operator has chosen it. */
 static uint64_t key_of(const struct uuid *owner, uint64_t session)
 {
-    return uuid_is_custom(owner) ? load_u64(owner->bytes) ^ load_u64(owner->bytes + 8) : session;
+    return uuid_is_custom(owner) ? number_of_key(owner) : session;
 }
 
 static bool is_blamed(const struct obstacle *o)

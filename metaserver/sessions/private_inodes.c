@@ -6,6 +6,7 @@
 #include "common/base/xalloc.h"
 #include "metaserver/sessions/changes.h"
 #include "metaserver/sessions/delegs.h"
+#include "metaserver/sessions/key_limits.h"
 #include "metaserver/sessions/leasing.h"
 #include "metaserver/sessions/sessions.h"
 #include "metaserver/sessions/state.h"
@@ -13,9 +14,10 @@
 #include "common/base/banned.h"
 
 enum {
-    ASK_AGAIN_MS = 500,      /* a client that gets a new lease number forgets the recall */
-    PAUSE_MS = 900,          /* after two recalls a client makes nothing private for a second */
-    BELOW_READS_MAX = 65536, /* rows for one request; then all that is taken counts as below */
+    ASK_AGAIN_MS = 500,       /* a client that gets a new lease number forgets the recall */
+    PAUSE_MS = 900,           /* after two recalls a client makes nothing private for a second */
+    BELOW_READS_MAX = 65536,  /* rows for one request; then all that is taken counts as below */
+    DIR_DELEG_LATE_MS = 5000, /* after its recall; the key then gets no more for a while */
 };
 
 struct waiter {
@@ -146,6 +148,8 @@ void private_recall(struct metaserver *m, uint64_t session)
         return;
     if (now_ms >= p->asked_ms + PAUSE_MS)
         p->since_ms = now_ms;
+    if (p->taken.size != 0 && now_ms >= p->since_ms + DIR_DELEG_LATE_MS)
+        key_limits_bar_delegations(m, &session_find(m, session)->owner);
     p->asked_ms = now_ms;
     p->is_asked = true;
     leases_recall_contents(m->sessions->leases, session, 0);
@@ -421,7 +425,7 @@ static bool may_ask(struct metaserver *m, const struct rpc_request *request,
                     const struct msg_meta_dir_deleg *ask)
 {
     const struct session_state *s = session_find(m, ask->session);
-    if (!s || (s->rights & CLIENT_AS) ||
+    if (!s || (s->rights & CLIENT_AS) || !key_limits_allow_delegation(m, &s->owner) ||
         !sessions_take_delegs(m, s->id, request->remote->connection))
         return false;
     (void)private_on_alive(m, s->id, ask->private_from);

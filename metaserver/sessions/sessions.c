@@ -9,6 +9,7 @@
 #include "common/base/xalloc.h"
 #include "common/net/tls.h"
 #include "metaserver/sessions/changes.h"
+#include "metaserver/sessions/export_ceiling.h"
 #include "metaserver/sessions/locks.h"
 #include "metaserver/sessions/obstacles.h"
 #include "metaserver/sessions/pausing.h"
@@ -303,6 +304,11 @@ static bool is_behind_with_set(const struct metaserver *m, const struct session_
            s->lease_number != leases_echoed(m->sessions->leases, s->id, connection);
 }
 
+static bool is_export_ample(struct metaserver *m, uint16_t export_id)
+{
+    return !map_get(&m->tight_exports, export_id) && !export_ceiling_is_near(m, export_id);
+}
+
 static void answer_alive(struct metaserver *m, struct session_state *s)
 {
     struct rpc_request *request = s->alive;
@@ -314,7 +320,7 @@ static void answer_alive(struct metaserver *m, struct session_state *s)
         .time_ns = meta_time_ns(m),
         .clean_index = m->unflushed.clean_index,
         .is_ample = m->is_data_ample && !(s->rights & CLIENT_AS) &&
-                    (s->root == 0 || !map_get(&m->tight_exports, export_of(s->root))) &&
+                    (s->root == 0 || is_export_ample(m, export_of(s->root))) &&
                     space_is_for_all(m, sessions_count(m)),
         .level = fs_level(m->fs)};
     char text[KEYS_TEXT_SIZE] = "";
@@ -405,9 +411,28 @@ static bool is_given_up(const struct session_state *s, uint64_t now)
            now > s->heard_ms + COURTESY_MS;
 }
 
+static void note_held(void *held, uint64_t connection)
+{
+    (void)map_put(held, connection, held);
+}
+
+/* S48: a keep-alive may lie unread behind the other requests of a key that waits for its turn. */
+static void excuse_held(struct metaserver *m)
+{
+    struct map held;
+    map_init(&held, 0);
+    rpc_server_each_held(m->server, note_held, &held);
+    MAP_EACH(e, &m->sessions->by_id) {
+        if (map_get(&held, ((struct session_state *)e->value)->connection))
+            note_alive(m, e->key);
+    }
+    map_release(&held);
+}
+
 void sessions_tick(struct metaserver *m)
 {
     uint64_t now = loop_now_ms(), listened = meta_listened_ms(m, now);
+    excuse_held(m);
     MAP_EACH(e, &m->sessions->by_id) {
         struct session_state *s = e->value;
         if (!(s->rights & CLIENT_READ_ONLY) && space_refusal(m, s->may_hold, MSG_meta_commit) != 0)

@@ -83,6 +83,8 @@ struct sessions {
     struct map lock_recalls; /* locks.c: inode -> struct lock_recall */
     struct pausing pausing;
     struct map obstacles;    /* obstacles.c */
+    struct map exports_over; /* export_ceiling.c: export -> bytes, as a pointer */
+    struct map key_limits;   /* key_limits.c: by number_of_key */
     uint64_t snapshot_epoch; /* freezing.c; like quota_epoch */
 
     /* quotas.c */
@@ -116,6 +118,12 @@ void obstacles_blame(struct metaserver *m, const struct session_state *s);
 static inline struct session_state *session_find(const struct metaserver *m, uint64_t id)
 {
     return m->sessions ? map_get(&m->sessions->by_id, id) : NULL;
+}
+
+/* A client's key as the key of a map. Its id is random, and no client has chosen it. */
+static inline uint64_t number_of_key(const struct uuid *owner)
+{
+    return load_u64(owner->bytes) ^ load_u64(owner->bytes + 8);
 }
 
 /* For the callback of a command, which may outlive the session. */

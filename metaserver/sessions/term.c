@@ -117,6 +117,8 @@ void sessions_stop(struct metaserver *m)
     map_release(&ended->held_quotas);
     map_release(&ended->held_owners);
     map_release_and_free(&ended->obstacles);
+    map_release_and_free(&ended->key_limits);
+    map_release(&ended->exports_over);
     free(ended);
 }
 

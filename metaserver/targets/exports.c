@@ -20,6 +20,7 @@ struct export
 {
     uint64_t used, limit; /* limit 0: none */
     bool is_unexplained;  /* no operator has set the limit */
+    uint64_t rows_over;   /* the bytes of its rows, if they are above the ceiling; else 0 */
     char client[FS_CLIENT_NAME_MAX + 1];
 };
 
@@ -116,6 +117,14 @@ static void add_limit(struct metaserver *m, const struct fs_client *c, uint64_t 
     memcpy(e->client, c->name, sizeof e->client);
 }
 
+/* Only for the report: sessions/export_ceiling.c enforces it. */
+static void note_rows(struct metaserver *m, const struct fs_client *c, uint64_t ceiling)
+{
+    struct export *e = map_get(&m->exports->by_id, export_of(c->root));
+    uint64_t bytes = fs_export_row_bytes(meta_view(m), export_of(c->root));
+    e->rows_over = bytes > ceiling ? bytes : 0;
+}
+
 /* Each target gets a share of the room, so that all together stay within it. */
 static void sum_up(struct metaserver *m)
 {
@@ -124,10 +133,13 @@ static void sum_up(struct metaserver *m)
     MAP_EACH(e, &all->by_id)
         *(struct export *)e->value = (struct export){0};
     struct disks up = add_reports(m);
+    uint64_t ceiling = space_export_ceiling(m);
     for (bool is_first = true; fs_next_client(meta_view(m), is_first ? NULL : &c.id, &c) == 0;
          is_first = false)
-        if (c.root != 0)
+        if (c.root != 0) {
             add_limit(m, &c, up.bytes_free);
+            note_rows(m, &c, ceiling);
+        }
     bytes_clear(&all->rooms);
     all->room_count = 0;
     MAP_EACH(entry, &all->by_id) {
@@ -169,6 +181,10 @@ void exports_report(const struct metaserver *m, struct msg_status_r *r)
 {
     MAP_EACH(entry, &m->exports->by_id) {
         const struct export *e = entry->value;
+        if (e->rows_over > r->crowded_bytes) {
+            r->crowded_client = slice_str(e->client);
+            r->crowded_bytes = e->rows_over;
+        }
         if (e->limit == 0 || e->used < e->limit)
             continue;
         r->exports_full++;

@@ -16,7 +16,8 @@ check_PROGRAMS += %D%/security/who-may
 # Of t0125 and t0126: a client with a good key and bad intentions.
 check_PROGRAMS += %D%/security/hostile
 %C%_security_hostile_SOURCES = %D%/security/hostile.h %D%/security/hostile.c %D%/security/hostile_aimed.c \
-    %D%/security/hostile_random.c %D%/security/hostile_snapshots.c %D%/security/hostile_values.c
+    %D%/security/hostile_random.c %D%/security/hostile_share.c %D%/security/hostile_snapshots.c \
+    %D%/security/hostile_values.c
 %C%_security_hostile_LDADD = $(CLIENT_LIBS)
 # Of t0173: the power is cut after each message.
 check_PROGRAMS += %D%/snapshots/cut-at.so

@@ -324,7 +324,8 @@ static const char *advice(int status)
         return "\n"
                "  try: cairn server ls     (a server that stores the data is down; start it)";
     case ERR_NO_SPACE:
-        return "\n  try: cairn server ls     (delete files or add a chunkserver)";
+        return "\n"
+               "  try: cairn health        (the disks, the metaservers or an export are full)";
     case ERR_NO_SESSION:
         return "\n"
                "  the connection was down for too long; run the command again";

@@ -109,10 +109,24 @@ static void tell_full(const struct msg_status_r *s, struct health_report *r)
     health_insert(r, r->cluster_lines++, "", HEALTH_WARN, text);
 }
 
+static void tell_crowded(const struct msg_status_r *s, struct health_report *r)
+{
+    char name[SHOWN_SIZE], text[HEALTH_LINE_MAX], size[TEXT_SIZE];
+    (void)snprintf(text, sizeof text,
+                   "EXPORT_FULL  the export of client %s has %s of metadata, more than half of the "
+                   "metaservers' free space, so it cannot create files; free space on the "
+                   "metaservers, or remove files of that export and purge them from the trash",
+                   escape_text(s->crowded_client, name, sizeof name),
+                   text_bytes(s->crowded_bytes, size));
+    health_insert(r, r->cluster_lines++, "", HEALTH_WARN, text);
+}
+
 void health_judge_snapshots(const struct msg_status_r *s, struct health_report *r)
 {
     if (s->exports_full > 0)
         tell_full(s, r);
+    if (s->crowded_bytes > 0)
+        tell_crowded(s, r);
     if (s->snapshot_count > 0 && s->snapshot_bytes > 0 && is_space_short(s))
         tell_space(s, r);
     if (s->schedules_late > 0)

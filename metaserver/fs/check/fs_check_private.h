@@ -31,6 +31,7 @@ struct walk {
     uint64_t quota_flags, quota_rows;
     struct quota_amount reserved_marks; /* of all credit, less those of the quotas */
     uint64_t owner_marks; /* of the shares of all inodes and of all credit, less the OWNERS rows */
+    uint64_t class_marks; /* of the inodes of exports, less the EXPORTS rows */
     uint64_t owner_limit_rows;
     struct audit_state audit; /* `next` is the number of rows */
     struct shard_table table;

@@ -26,11 +26,17 @@ static uint64_t mark_usage(uint64_t owner, struct owner_usage u)
     return sum;
 }
 
+static uint64_t mark_class(uint16_t export_id, unsigned disk_class)
+{
+    return export_id == 0 ? 0 : mark_of((uint64_t)export_id * CLASS_COUNT + disk_class) | 1;
+}
+
 static int count_for_owners(struct walk *w, const struct inode *i)
 {
     struct owner_usage share = owner_usage_of(i);
     for (enum owner_kind kind = 0; kind < OWNER_KINDS; kind++)
         w->owner_marks += mark_usage(inode_owner(i, kind), share);
+    w->class_marks += mark_class(export_of(i->number), layout_class(i->layout));
     if (i->is_charged != sums_is_charged(w->view, i))
         return WRONG(w, "orphan %llu: its row and its charges differ",
                      (unsigned long long)i->number);
@@ -169,6 +175,19 @@ int check_owner(struct walk *w, struct slice key, struct slice value)
     return 0;
 }
 
+/* Its bytes cannot be recounted: rows of level 6 are left out of them. */
+int check_export(struct walk *w, struct slice key, struct slice value)
+{
+    struct export_usage usage;
+    uint64_t id = key_u64(key, 1);
+    if (key.size != 9 || id == 0 || id >= PREFIX_SNAPSHOTS ||
+        export_usage_unpack(value, &usage) != 0)
+        return WRONG(w, "usage of export %llu: unreadable", (unsigned long long)id);
+    for (unsigned i = 0; i < CLASS_COUNT; i++)
+        w->class_marks -= usage.inodes[i] * mark_class((uint16_t)id, i);
+    return 0;
+}
+
 int check_owner_limit(struct walk *w, struct slice key, struct slice value)
 {
     struct owner_limit limit;
@@ -203,6 +222,8 @@ int walk_quotas(struct walk *w)
     int status = walk_pass(w, PASS_QUOTAS);
     if (status == 0 && w->owner_marks != 0)
         status = WRONG(w, "users and groups: their usage differs from a recount");
+    if (status == 0 && w->class_marks != 0)
+        status = WRONG(w, "exports: their inodes by disk class differ from a recount");
     if (status == 0 && w->owner_limit_rows != w->state.owner_limit_count)
         status = WRONG(w, "users and groups: %u limits are counted, %llu have a row",
                        w->state.owner_limit_count, (unsigned long long)w->owner_limit_rows);

@@ -53,10 +53,25 @@ static int judge_chunk(const struct judge *j)
     return inode_was_given(&j->state, id->inode) ? 0 : -ERR_STALE_HANDLE; /* S36 */
 }
 
+/* S50: a client in an export keeps to the disk classes that an admin has given to its files. */
+static bool is_foreign_class(const struct judge *j)
+{
+    struct fs_session s;
+    if (export_of(j->request.id.inode) == 0 || j->state.level < LEVEL_OWNERS ||
+        j->state.counted_below != OWNERS_COUNTED ||
+        session_get(j->view, j->request.session, &s) != 0 || s.root == 0)
+        return false;
+    unsigned disk_class = layout_class(j->request.layout);
+    return disk_class >= CLASS_COUNT ||
+           export_usage_get(j->view, export_of(s.root)).inodes[disk_class] == 0;
+}
+
 static struct rec_permit permit_for(struct judge *j)
 {
     uint64_t inode = j->request.id.inode;
     struct session_window *w = &j->window;
+    if (is_foreign_class(j))
+        return (struct rec_permit){.error = ERR_STALE_HANDLE};
     if (window_get(j->view, j->request.session, w) != 0 ||
         export_of(inode) >= j->state.export_next ||
         block_of_inode(w->number) != block_of_inode(inode))

@@ -220,7 +220,9 @@ void row_put_unsaved(struct fs *fs, struct row_key key, struct slice value)
     state_mix(&fs->state, key.bytes, key.size);
     state_mix(&fs->state, value.data, value.size);
     fs->batch_weight += 1 + value.size / 4096;
+    struct export_change growth = export_usage_of_row(fs, &key, &value);
     view_fail(&fs->writer, fs->kv->ops->put(fs->kv, slice_of(key.bytes, key.size), value));
+    export_usage_add(fs, growth);
     history_changed(fs, &key, false);
 }
 
@@ -236,7 +238,9 @@ void row_remove(struct fs *fs, struct row_key key)
     history_keep(fs, &key);
     state_mix(&fs->state, key.bytes, key.size);
     fs->batch_weight++;
+    struct export_change growth = export_usage_of_row(fs, &key, NULL);
     view_fail(&fs->writer, fs->kv->ops->remove(fs->kv, slice_of(key.bytes, key.size)));
+    export_usage_add(fs, growth);
     history_changed(fs, &key, true);
 }
 

@@ -105,6 +105,13 @@ bool inode_is_counted(const struct fs_state *s, uint64_t number)
     return number < s->counted_below;
 }
 
+static void count_class(struct fs *fs, const struct inode *i, int by)
+{
+    struct export_change change = {.export_id = export_of(i->number)};
+    change.by.inodes[layout_class(i->layout)] = (uint64_t)(int64_t)by;
+    export_usage_add(fs, change);
+}
+
 /* Either may be NULL. */
 static void replace_share(struct fs *fs, const struct inode *old, const struct inode *new)
 {
@@ -113,9 +120,12 @@ static void replace_share(struct fs *fs, const struct inode *old, const struct i
         less = owner_usage_of(old);
         less.total = totals_negated(less.total);
         less.trash_bytes = -less.trash_bytes;
+        count_class(fs, old, -1);
     }
-    if (new)
+    if (new) {
         more = owner_usage_of(new);
+        count_class(fs, new, 1);
+    }
     for (enum owner_kind kind = 0; kind < OWNER_KINDS; kind++) {
         uint64_t from = inode_owner(old ? old : new, kind), to = inode_owner(new ? new : old, kind);
         if (from != to)

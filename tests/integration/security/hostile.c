@@ -37,8 +37,10 @@ struct actor *actor_create(const char *name, uint8_t rights, const char *export)
 {
     struct uuid id = key_client_make();
     struct slice dir = slice_str(export);
+    char path[64];
+    (void)snprintf(path, sizeof path, "%s%s", *export ? "/" : "", export);
     CHECK(ASK(&world.server, NULL, NULL, client_add, .client = id, .name = slice_str(name),
-              .rights = rights, .path = dir, .parent = ROOT_INODE, .dir = dir) == 0);
+              .rights = rights, .path = slice_str(path), .parent = ROOT_INODE, .dir = dir) == 0);
     struct key key = key_of_client(&world.cluster.key, &id);
     return actor_with_key(name, &key);
 }
@@ -168,7 +170,10 @@ int main(int argc, char **argv)
                    {"work", attack_work},         {"sequence", attack_sequence},
                    {"replies", attack_replies},   {"silence", attack_silence},
                    {"groups", attack_groups},     {"races", attack_races},
-                   {"huge", attack_huge},         {"snapshots", attack_snapshots}};
+                   {"huge", attack_huge},         {"snapshots", attack_snapshots},
+                   {"flood", attack_flood},       {"probe", attack_probe},
+                   {"rows", attack_rows},         {"numbers", attack_numbers},
+                   {"keeper", attack_keeper}};
     struct err_text why = {"usage: hostile DIRECTORY ATTACK [COUNT]"};
     if (argc < 3 || client_cluster_parse(argv[1], &world.cluster, &why) != 0)
         return fprintf(stderr, "hostile: %s\n", why.text), 2;

@@ -56,6 +56,12 @@ int ask(struct actor *a, const char *address, uint16_t code, struct slice body,
 #define ASK(a, address, ret_body, name, ...)                                                    \
     (bytes_clear(&ask_scratch), encode_##name(&ask_scratch, &(struct msg_##name){__VA_ARGS__}), \
      ask((a), (address), MSG_##name, bytes_slice(&ask_scratch), (ret_body)))
+/* To the leader, without waiting for a reply. */
+#define SEND(a, name, ...)                                                                      \
+    (bytes_clear(&ask_scratch), encode_##name(&ask_scratch, &(struct msg_##name){__VA_ARGS__}), \
+     (void)rpc_peer_send(                                                                       \
+         actor_peer(a, ROLE_CLIENT, leader_address()),                                          \
+         &(struct rpc_call_options){.code = MSG_##name, .body = bytes_slice(&ask_scratch)}))
 extern struct bytes ask_scratch;
 /* A new session. `keeps`: as a mount. */
 int actor_begin(struct actor *a, bool keeps);
@@ -69,6 +75,13 @@ void values_make(struct actor *a, uint16_t code, struct bytes *out);
 /* Remembers the values of a reply. */
 void values_learn(struct actor *a, uint16_t code, struct slice body);
 void values_note(const char *field, uint64_t value);
+
+/* ---- hostile_aimed.c ---- */
+
+/* A new client in the export of that name, with a session. */
+struct actor *tenant(const char *name, uint8_t rights, bool keeps);
+struct wire_attr create(struct actor *a, uint64_t parent, unsigned number); /* that is its name */
+bool expect_status(const char *what, int status, int wanted);               /* prints the status */
 
 /* ---- the attacks: each prints what it saw, and returns whether that is right ---- */
 
@@ -86,5 +99,11 @@ bool attack_jobs(uint64_t count);
 bool attack_replies(uint64_t count);
 bool attack_silence(uint64_t count);
 bool attack_snapshots(uint64_t count); /* hostile_snapshots.c */
+/* hostile_share.c */
+bool attack_flood(uint64_t count);
+bool attack_probe(uint64_t ms);
+bool attack_rows(uint64_t count);
+bool attack_numbers(uint64_t count);
+bool attack_keeper(uint64_t count);
 
 #endif

@@ -8,14 +8,14 @@
 #include "common/base/xalloc.h"
 #include "tests/integration/security/hostile.h"
 
-static struct actor *tenant(const char *name, uint8_t rights, bool keeps)
+struct actor *tenant(const char *name, uint8_t rights, bool keeps)
 {
     struct actor *a = actor_create(name, rights, name);
     CHECK(actor_begin(a, keeps) == 0);
     return a;
 }
 
-static struct wire_attr create(struct actor *a, uint64_t parent, unsigned number)
+struct wire_attr create(struct actor *a, uint64_t parent, unsigned number)
 {
     char name[16];
     struct slice body;
@@ -27,7 +27,7 @@ static struct wire_attr create(struct actor *a, uint64_t parent, unsigned number
     return r.attr;
 }
 
-static bool expect(const char *what, int status, int wanted)
+bool expect_status(const char *what, int status, int wanted)
 {
     (void)printf("%s: %s\n", what, status ? err_name(status) : "done");
     return status == wanted;
@@ -141,14 +141,17 @@ bool attack_chunks(uint64_t count)
     struct wire_attr file = create(a, a->root, 0);
     int status = 0;
     (void)count;
-    bool is_right = expect("a long commit", commit(a, &file, 0, MANY, (uint64_t)MANY * CHUNK_SIZE),
-                           -ERR_FILE_TOO_BIG);
-    is_right &= expect("chunks beyond the end", commit(a, &file, 0, STEP, 0), 0);
-    is_right &= expect("a chunk at 16 TiB", commit(a, &file, 1 << 18, 1, UINT64_C(17) << 40),
-                       -ERR_FILE_TOO_BIG);
+    bool is_right = expect_status(
+        "a long commit", commit(a, &file, 0, MANY, (uint64_t)MANY * CHUNK_SIZE), -ERR_FILE_TOO_BIG);
+    is_right &= expect_status("chunks beyond the end", commit(a, &file, 0, STEP, 0), 0);
+    is_right &= expect_status("a chunk at 16 TiB", commit(a, &file, 1 << 18, 1, UINT64_C(17) << 40),
+                              -ERR_FILE_TOO_BIG);
+    unsigned delays = 0;
     for (uint32_t first = STEP; status == 0 && first < MANY; first += STEP)
-        status = commit(a, &file, first, STEP, 0);
-    is_right &= expect("more and more of them", status, -ERR_FILE_TOO_BIG);
+        for (; (status = commit(a, &file, first, STEP, 0)) == -ERR_BUSY; delays++)
+            (void)usleep(50000);
+    is_right &= expect_status("some of them have waited", delays > 0 ? 0 : -ERR_INVALID, 0);
+    is_right &= expect_status("more and more of them", status, -ERR_FILE_TOO_BIG);
     return is_right && ASK(a, NULL, NULL, meta_setattr, .caller = actor_caller(a),
                            .inode = file.inode, .valid = SETATTR_SIZE) == 0;
 }
@@ -157,7 +160,7 @@ bool attack_chunks(uint64_t count)
 bool attack_huge(uint64_t count)
 {
     enum { STEP = 50000 };
-    struct actor *a = actor_create("huge", 0, "");
+    struct actor *a = &world.server; /* a client's commits would be rationed */
     CHECK(actor_begin(a, false) == 0);
     struct wire_attr file = create(a, ROOT_INODE, 0);
     int status =
@@ -171,9 +174,8 @@ bool attack_huge(uint64_t count)
     int closed; /* the long commits can cost an election, so the close may be sent twice */
     while ((closed = ASK(a, NULL, NULL, session_close, .session = a->session)) == -ERR_BUSY)
         (void)usleep(20000);
-    actor_remove(a);
-    return expect("its commits", status, 0) &&
-           (closed == -ERR_NO_SESSION || expect("its close", closed, 0));
+    return expect_status("its commits", status, 0) &&
+           (closed == -ERR_NO_SESSION || expect_status("its close", closed, 0));
 }
 
 static void send_set(struct actor *a, const struct rec_inode_ref *refs, uint32_t count)
@@ -208,7 +210,7 @@ bool attack_opens(uint64_t count)
         refs[i].inode = a->root + (1 << 30) + i;
     CHECK(actor_begin(a, false) == 0);
     send_set(a, refs, FALSE_FILES);
-    bool is_right = expect("an open after a million false ones", open_file(a, last), 0);
+    bool is_right = expect_status("an open after a million false ones", open_file(a, last), 0);
     for (uint32_t i = 0; i < FILES; i++) {
         refs[i].inode = create(a, a->root, i).inode;
         if (i % 256 == 0)
@@ -222,7 +224,7 @@ bool attack_opens(uint64_t count)
         send_set(a, refs, FILES);
         status = open_file(a, last);
     }
-    return expect("an open after a million true ones", status, -ERR_BUSY) && is_right;
+    return expect_status("an open after a million true ones", status, -ERR_BUSY) && is_right;
 }
 
 /* Its reply stayed in the state for ever, and fsck called that damage. */
@@ -231,9 +233,10 @@ bool attack_sequence(uint64_t count)
     struct actor *a = tenant("sequence", 0, false);
     (void)count;
     a->sequence = UINT64_MAX - 1;
-    return expect("the last sequence number",
-                  ASK(a, NULL, NULL, meta_setattr, .caller = actor_caller(a), .inode = a->root),
-                  -ERR_INVALID);
+    return expect_status(
+        "the last sequence number",
+        ASK(a, NULL, NULL, meta_setattr, .caller = actor_caller(a), .inode = a->root),
+        -ERR_INVALID);
 }
 
 /* Its files are open for writing, so its jobs never end. */
@@ -253,12 +256,6 @@ bool attack_jobs(uint64_t count)
 }
 
 /* ---- S32: small requests that cause much work ---- */
-
-#define SEND(a, name, ...)                                                                      \
-    (bytes_clear(&ask_scratch), encode_##name(&ask_scratch, &(struct msg_##name){__VA_ARGS__}), \
-     (void)rpc_peer_send(                                                                       \
-         actor_peer(a, ROLE_CLIENT, leader_address()),                                          \
-         &(struct rpc_call_options){.code = MSG_##name, .body = bytes_slice(&ask_scratch)}))
 
 static uint64_t log_index(void)
 {
@@ -303,11 +300,11 @@ static bool wait_often(struct actor *a, uint64_t inode)
                  .kind = LOCK_FLOCK, .type = LOCK_EXCLUSIVE, .last = LOCK_END, .wait = n);
         CHECK(ASK(a, NULL, NULL, ping, 0) == 0);
     }
-    return expect("one more wait for a lock",
-                  ASK(a, NULL, NULL, meta_lock_find, .caller = {.session = a->session},
-                      .inode = inode, .kind = LOCK_FLOCK, .type = LOCK_EXCLUSIVE, .last = LOCK_END,
-                      .wait = EACH + 1),
-                  -ERR_LOCKED);
+    return expect_status("one more wait for a lock",
+                         ASK(a, NULL, NULL, meta_lock_find, .caller = {.session = a->session},
+                             .inode = inode, .kind = LOCK_FLOCK, .type = LOCK_EXCLUSIVE,
+                             .last = LOCK_END, .wait = EACH + 1),
+                         -ERR_LOCKED);
 }
 
 /* Many sessions lease one file, and many changes name it a thousand times each. The caller looks at
@@ -374,7 +371,7 @@ bool attack_groups(uint64_t depth)
     struct actor *a = tenant("groups", 0, false);
     struct slice body;
     struct msg_meta_entry_r made = {.attr.inode = a->root};
-    bool is_right = expect("a long ACL", set_default_acl(a, 8000), -ERR_NO_SPACE);
+    bool is_right = expect_status("a long ACL", set_default_acl(a, 8000), -ERR_NO_SPACE);
     CHECK(set_default_acl(a, 507) == 0);
     for (uint64_t i = 0; i < depth; i++)
         CHECK(ASK(a, NULL, &body, meta_mkdir, .caller = actor_caller(a), .parent = made.attr.inode,
@@ -389,7 +386,7 @@ bool attack_groups(uint64_t depth)
         ASK(a, NULL, NULL, trash_dir, .caller = user, .top = a->root, .dir = made.attr.inode);
     uint64_t took_ms = loop_now_us() / 1000 - began_ms;
     (void)printf("a path in the trash: %llu ms\n", (unsigned long long)took_ms);
-    return expect("that path", status, 0) && is_right && took_ms < 5000;
+    return expect_status("that path", status, 0) && is_right && took_ms < 5000;
 }
 
 /* ---- S21: replies that it never reads ---- */
@@ -437,7 +434,8 @@ bool attack_replies(uint64_t count)
     CHECK(make_chunk(a, &id, 2, &id) == 0);
     CHECK(ASK(a, head, NULL, chunk_change, .id = id, .shard = shard, .session = a->session,
               .op = ++a->sequence, .kind = CHANGE_TRUNCATE, .length = READ_SIZE) == 0);
-    if (!expect("a long ping", ping(actor_peer(a, ROLE_CLIENT, head), READ_SIZE), -ERR_CLOSED))
+    if (!expect_status("a long ping", ping(actor_peer(a, ROLE_CLIENT, head), READ_SIZE),
+                       -ERR_CLOSED))
         return false;
     struct rpc_peer **peers = xcalloc(count, sizeof(struct rpc_peer *));
     for (unsigned i = 0; i < count; i++) {

@@ -128,8 +128,78 @@ static void root_becomes_another_user(void)
     EXPECT(change_mode(tenant(), made->attr.inode, S_ISUID | 0755) == -ERR_PERMISSION);
 }
 
+/* ---- a fair share ---- */
+
+static void tenant_saves(const char *name, uint8_t disk_class)
+{
+    static uint8_t data[BLOCK_SIZE] = {1};
+    struct call *made = CALL(create, .inode = ROOT_INODE, .name = name, .flags = OPEN_WRITE);
+    EXPECT(mount_call(tenant(), made) == 0);
+    EXPECT(mount_call(tenant(),
+                      CALL(write, .handle = made->handle, .size = sizeof data, .data = data)) == 0);
+    EXPECT(mount_call(tenant(), CALL(fsync, .handle = made->handle)) == 0);
+    EXPECT(mount_call(tenant(), CALL(release, .handle = made->handle)) == 0);
+    struct places p = replicas_of(made->attr.inode);
+    EXPECT(p.count > 0 && p.at[0].drive->disk_class == disk_class);
+}
+
+/* S50: an honest tenant is never refused. */
+static void tenants_follow_their_class(void)
+{
+    mount_with_key("web --only /export");
+    tenant_saves("first", CLASS_DEFAULT);
+    insist(GOOD, "storage set cairn:/export --disks ssd");
+    tenant_saves("second", CLASS_SSD);
+    insist(GOOD, "storage set cairn:/export --disks default -r --wait");
+    tenant_saves("third", CLASS_DEFAULT);
+}
+
+static int tenant_links(unsigned number)
+{
+    static uint8_t target[4000];
+    char name[NAME_SIZE];
+    memset(target, 'x', sizeof target);
+    (void)snprintf(name, sizeof name, "%u", number);
+    return mount_call(tenant(), CALL(symlink, .inode = ROOT_INODE, .name = name,
+                                     .size = sizeof target, .data = target));
+}
+
+/* S49, L44: each link that the mount has acknowledged exists. */
+static void a_tenant_fills_only_its_share(void)
+{
+    unsigned count = 0;
+    int status;
+    mount_with_key("web --only /export");
+    while ((status = tenant_links(count)) == 0)
+        count++;
+    EXPECT(status == -ERR_NO_SPACE && count > 1000 && count < 3000); /* a third of 32 MiB */;
+    EXPECT(mount_call(tenant(), CALL(sync, .inode = ROOT_INODE)) == 0);
+    insist(GOOD, "stat cairn:/export/%u", count - 1);
+    AWAIT(health_says("EXPORT_FULL"));
+    make_leader(site.servers[0]);
+    make_leader(site.servers[1]);
+    EXPECT(tenant_links(count) == -ERR_NO_SPACE);
+    struct sample others = sample_create("d/f", BLOCK_SIZE);
+    sample_check(&others);
+    insist(GOOD, "snapshot create cairn:/d s");
+
+    for (unsigned i = 0; i < count / 2; i++) {
+        char name[NAME_SIZE];
+        (void)snprintf(name, sizeof name, "%u", i);
+        EXPECT(mount_call(tenant(), CALL(unlink, .inode = ROOT_INODE, .name = name)) == 0);
+    }
+    insist(GOOD, "trash purge cairn:/export --yes");
+    AWAIT(tenant_links(count) == 0);
+    expect_sound();
+}
+
 const struct drill rights_drills[] = {
-    DRILL(only_admins_administer, 2, 1, 1),    DRILL(watchers_only_watch, 2, 1, 1),
-    DRILL(readers_change_nothing, 2, 1, 1),    DRILL(tenants_stay_in_their_export, 2, 1, 1),
-    DRILL(root_becomes_another_user, 2, 1, 1), {NULL, NULL, {0}},
+    DRILL(only_admins_administer, 2, 1, 1),
+    DRILL(watchers_only_watch, 2, 1, 1),
+    DRILL(readers_change_nothing, 2, 1, 1),
+    DRILL(tenants_stay_in_their_export, 2, 1, 1),
+    DRILL(root_becomes_another_user, 2, 1, 1),
+    DRILL(tenants_follow_their_class, 2, 2, 1, .second_class = CLASS_SSD),
+    DRILL(a_tenant_fills_only_its_share, 3, 1, 1, .metaservers = 3, .database_mib = 32),
+    {NULL, NULL, {0}},
 };

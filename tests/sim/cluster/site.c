@@ -125,10 +125,10 @@ static void write_metaserver(struct machine *server, const char *peers)
     add(text,
         "id = %u\ndata = /var/lib/cairn/m%u\njoin = %s\n[net]\nlisten = %s:%u\npeers = %s\n"
         "[cluster]\nreplicas = %u\nshards = %u\ninitial_targets = %u\ndown_out = %us\n"
-        "[store]\ncheckpoint_every = %us\ndatabase_max = 1GiB\n",
+        "[store]\ncheckpoint_every = %us\ndatabase_max = %uMiB\n",
         server->meta_id, server->meta_id, server->founds ? "no" : "yes", server->host->address,
         META_PORT, peers, site.replicas, drawn.shards, drawn.initial_targets, drawn.down_out_s,
-        drawn.checkpoint_s);
+        drawn.checkpoint_s, site.shape.database_mib ? site.shape.database_mib : 1024);
     files_write(server->host, METASERVER_CONF, slice_str(text));
 }
 

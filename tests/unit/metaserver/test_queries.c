@@ -118,7 +118,9 @@ static void ask(uint16_t code)
                                                                  .bytes_max = 1 << 20});
     else
         encode_meta_getattr(&a->body, &(struct msg_meta_getattr){.inode = f.inodes[a->file]});
-    a->request = (struct rpc_request){.code = code, .body = bytes_slice(&a->body)};
+    static const struct rpc_remote remote;
+    a->request =
+        (struct rpc_request){.remote = &remote, .code = code, .body = bytes_slice(&a->body)};
     f.asked++;
     queries_add(f.queries, &a->request, f.asked, 0);
 }

@@ -13,6 +13,7 @@
     %D%/test_service.c \
     %D%/test_sock.c \
     %D%/test_tls.c \
+    %D%/test_turns.c \
     %D%/test_work.c
 
 IN_WORLD += %D%/test-common-net

@@ -187,6 +187,11 @@ static void wrong_usage(void)
     owner_usage_add(m.fs, owner_of(0, OWNER_USER, 7), (struct owner_usage){.total.files = 1});
 }
 
+static void wrong_class(void)
+{
+    export_usage_add(m.fs, (struct export_change){.export_id = 1, .by.inodes = {1}});
+}
+
 static void unreadable_limit(void)
 {
     row_put(m.fs, key_of_u64(TABLE_OWNER_LIMITS, 7), S("x"));
@@ -261,6 +266,7 @@ static void each_damage_is_named(void)
         {stray_prefix, "prefix 9: unreadable, or of no snapshot"},
         {unreadable_sweep, "the sweep of saved rows"},
         {wrong_usage, "users and groups: their usage differs"},
+        {wrong_class, "exports: their inodes by disk class differ"},
         {unreadable_limit, "limit of owner 7: unreadable"},
         {stray_event, "audit log: event 7"},
     };

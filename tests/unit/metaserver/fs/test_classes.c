@@ -124,9 +124,42 @@ static void a_moved_file_is_trash_of_its_new_class(void)
     end();
 }
 
+static int permit_error(uint64_t session, uint64_t inode, uint8_t layout)
+{
+    struct rec_permit_request request = {{.inode = inode, .generation = 1}, layout, session};
+    struct msg_permit_get_r r;
+    struct rec_permit permit = {0};
+    CU_ASSERT_EQUAL_FATAL(ASK(&m, permit_get, {.count = 1, .items = &request}), 0);
+    CU_ASSERT_FATAL(decode_permit_get_r(bytes_slice(&m.out), &r) == 0 &&
+                    rec_permit_next(&r.permits.raw, &permit));
+    return (int)permit.error;
+}
+
+/* S50: a removed file does not tell which class its chunks must have. */
+static void a_tenant_keeps_to_its_classes(void)
+{
+    const struct uuid id = {{0, 0, 0, 0, 0, 0, 0x80, 0, 0x80, 2, 1}};
+    struct msg_session_open_r s;
+    struct fs_client c;
+    begin();
+    CU_ASSERT_EQUAL(APPLY(&m, client_add, id, S("web"), 0, S("/web"), ROOT_INODE, S("web")), 0);
+    CU_ASSERT_EQUAL(APPLY(&m, session_open, .client = {{9}}, .name = S("s"), .owner = id), 0);
+    CU_ASSERT_FATAL(decode_session_open_r(m.result.body, &s) == 0 &&
+                    fs_find_client(m.view, &id, &c) == 0);
+    uint64_t file = machine_make(&m, ROOT, c.root, "f", S_IFREG | 0644);
+    CU_ASSERT_EQUAL(APPLY(&m, meta_unlink, ROOT, c.root, S("f")), 0);
+    CU_ASSERT_EQUAL(permit_error(s.session, file, 1), 0);
+    CU_ASSERT_EQUAL(permit_error(s.session, file, SSD(1)), ERR_STALE_HANDLE);
+    uint64_t dir = machine_make(&m, ROOT, c.root, "fast", S_IFDIR | 0755);
+    CU_ASSERT_EQUAL(set(ROOT, dir, 0, REQUEST_SSD), 0);
+    CU_ASSERT_EQUAL(permit_error(s.session, file, SSD(1)), 0);
+    end();
+}
+
 #define TESTS(T)                       \
     T(a_request_changes_what_it_names) \
     T(a_disk_keeps_its_class)          \
+    T(a_tenant_keeps_to_its_classes)   \
     T(the_root_frees_its_first_class)  \
     T(a_moved_file_is_trash_of_its_new_class)
 

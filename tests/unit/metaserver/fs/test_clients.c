@@ -190,9 +190,34 @@ static void nothing_leaves_an_export(void)
     end();
 }
 
+/* S49 */
+static void the_rows_of_an_export_are_counted(void)
+{
+    static const uint8_t value[10000];
+    begin();
+    CU_ASSERT_EQUAL(add_to(&web1, "web1", ROOT_INODE, "one"), 0);
+    CU_ASSERT_EQUAL(add_to(&web2, "web2", ROOT_INODE, "two"), 0);
+    uint64_t root = root_of(&web1), empty = fs_export_row_bytes(m.view, 1);
+    uint64_t other = fs_export_row_bytes(m.view, 2);
+    uint64_t file = make(root, "f", S_IFREG | 0644), with_file = fs_export_row_bytes(m.view, 1);
+    CU_ASSERT(with_file > empty && with_file < empty + 1000);
+    CU_ASSERT_EQUAL(APPLY(&m, meta_set_xattr, .caller = caller_of(&m, 0, 0), .inode = file,
+                          .name = S("user.a"), .value = slice_of(value, sizeof value)),
+                    0);
+    CU_ASSERT(fs_export_row_bytes(m.view, 1) > with_file + sizeof value);
+    CU_ASSERT_EQUAL(APPLY(&m, meta_set_xattr, .caller = caller_of(&m, 0, 0), .inode = file,
+                          .name = S("user.a"), .flags = XATTR_REMOVE),
+                    0);
+    (void)make(ROOT_INODE, "outside", S_IFREG | 0644);
+    CU_ASSERT_EQUAL(fs_export_row_bytes(m.view, 1), with_file);
+    CU_ASSERT_EQUAL(fs_export_row_bytes(m.view, 2), other);
+    end();
+}
+
 CU_TestInfo client_tests[] = {
     {"clients_get_exports", clients_get_exports},
     {"nothing_leaves_an_export", nothing_leaves_an_export},
+    {"the_rows_of_an_export_are_counted", the_rows_of_an_export_are_counted},
     {"names_are_known_once", names_are_known_once},
     {"sessions_go_with_their_client", sessions_go_with_their_client},
     {"one_client_cannot_take_all_sessions", one_client_cannot_take_all_sessions},

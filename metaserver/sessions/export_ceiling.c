@@ -1,0 +1,69 @@
+/* The ceiling on an export's rows (export_ceiling.h).
+ *
+ * The ceiling can fall at any moment, because it follows the free space. So the steps beyond it
+ * are measured by growth: from the size that the export had when this leader first found it above
+ * the ceiling. An honest mount therefore always has room for what it has acknowledged. */
+#include "metaserver/sessions/export_ceiling.h"
+
+#include "metaserver/sessions/state.h"
+
+#include "common/base/banned.h"
+
+enum {
+    GRACE_BYTES = 32 << 20,        /* for changes of existing files */
+    ACKNOWLEDGED_BYTES = 96 << 20, /* then eight full write-behind queues more */
+};
+
+bool export_ceiling_is_near(struct metaserver *m, uint16_t export_id)
+{
+    return fs_export_row_bytes(meta_view(m), export_id) > space_export_ceiling(m) / 3 * 2;
+}
+
+static bool is_acknowledged(uint16_t code)
+{
+    return code == MSG_meta_many || code == MSG_meta_commit || code == MSG_meta_cow;
+}
+
+/* ops.tbl lets these pass at any level, because they can also remove. */
+static bool sets_attribute_or_lock(const struct rpc_request *request)
+{
+    struct msg_meta_set_xattr xattr;
+    struct msg_meta_lock lock;
+    if (request->code == MSG_meta_set_xattr)
+        return decode_meta_set_xattr(request->body, &xattr) == 0 && !(xattr.flags & XATTR_REMOVE);
+    return request->code == MSG_meta_lock && decode_meta_lock(request->body, &lock) == 0 &&
+           lock.type != LOCK_NONE;
+}
+
+static enum space_level level_for(struct metaserver *m, uint16_t export_id, uint16_t code)
+{
+    struct map *firsts = &m->sessions->exports_over;
+    uint64_t bytes = fs_export_row_bytes(meta_view(m), export_id);
+    if (bytes <= space_export_ceiling(m)) {
+        (void)map_remove(firsts, export_id);
+        return SPACE_OK;
+    }
+    if (!map_get(firsts, export_id))
+        (void)map_put(firsts, export_id, (void *)(uintptr_t)bytes);
+    uint64_t grace = is_acknowledged(code) ? ACKNOWLEDGED_BYTES : GRACE_BYTES;
+    return bytes > (uintptr_t)map_get(firsts, export_id) + grace ? SPACE_SHORT : SPACE_LOW;
+}
+
+int export_ceiling_refusal(struct metaserver *m, const struct rpc_request *request,
+                           struct err_text *why)
+{
+    uint64_t root = 0;
+    uint8_t rights;
+    if (!msg_names_session(request->code) || !sessions_rights(m, request, &rights, &root) ||
+        root == 0)
+        return 0;
+    enum space_level level = level_for(m, export_of(root), request->code);
+    if (!fs_is_refused_at(request->code, level) &&
+        !(level == SPACE_SHORT && sets_attribute_or_lock(request)))
+        return 0;
+    if (request->code == MSG_meta_many)
+        return -ERR_BUSY;
+    return err_set(ERR_NO_SPACE, why,
+                   "this export has used up its share of the metaservers' disks; remove files, and "
+                   "purge them from the trash");
+}
