@@ -19,7 +19,7 @@ static bool is_address(struct slice text)
 static int find_kind(struct fs_view *view, struct slice name, uint8_t *ret_kind, bool *ret_exists)
 {
     uint8_t unused = 0;
-    for (uint8_t kind = NOTE_GATEWAY; kind < NOTE_GATEWAY + GATEWAYS_MAX; kind++) {
+    for (uint8_t kind = NOTE_GATEWAY; kind < (uint8_t)(NOTE_GATEWAY + GATEWAYS_MAX); kind++) {
         struct rec_note note;
         int status = fs_get_note(view, (enum note_kind)kind, &note);
         if (status != 0 && status != -ERR_NO_ENTRY)
