@@ -226,6 +226,15 @@ static void name_drop(struct attr_cache *cache, struct attr_entry *dir, struct s
         name_remove(cache, e);
 }
 
+/* Such an entry is true under its own lease, also if a change of another name has overtaken the
+ * reply that repeats it. */
+static bool is_known_as(const struct attr_cache *cache, const struct attr_entry *dir,
+                        struct slice key, uint64_t inode)
+{
+    const struct name_entry *e = map_get_bytes(&cache->names, key);
+    return e && attr_entry_is_leased(cache, dir) && e->lease == dir->lease && e->inode == inode;
+}
+
 void attr_cache_name_put(struct attr_cache *cache, uint64_t parent, struct slice name,
                          uint64_t inode, uint64_t leased_at)
 {
@@ -243,6 +252,8 @@ void attr_cache_name_put(struct attr_cache *cache, uint64_t parent, struct slice
     struct attr_entry *e = attr_entry_find(cache, inode);
     if (e)
         e->parent = parent;
+    if (!is_leased && is_known_as(cache, dir, key, inode))
+        return;
     if (!is_leased || (inode == 0 && inode_is_snap_dir(parent)))
         name_drop(cache, dir, key);
     else

@@ -239,10 +239,21 @@ static void equal_hashes_drop_the_listing(void)
     CU_ASSERT_NOT_EQUAL(list(NAMES + 1), 0);
 }
 
+static void an_overtaken_listing_erases_no_name(void)
+{
+    uint64_t asked_at = cache.moment;
+    attr_cache_name_change(&cache, DIR_INODE, slice_str("other"));
+    attr_cache_name_put(&cache, DIR_INODE, slice_str("f"), FILE_INODE, asked_at);
+    CU_ASSERT(served(NOW_MS) & NAME);
+    attr_cache_name_put(&cache, DIR_INODE, slice_str("f"), FILE_INODE + 1, asked_at);
+    CU_ASSERT_FALSE(served(NOW_MS) & NAME);
+}
+
 #define TESTS(T)                           \
     T(a_listing_follows_changes)           \
     T(a_part_of_a_listing_follows_changes) \
     T(equal_hashes_drop_the_listing)       \
+    T(an_overtaken_listing_erases_no_name) \
     T(leases_expire)                       \
     T(a_directory_is_recalled)             \
     T(a_listed_file_is_recalled)           \

@@ -182,7 +182,7 @@ static void cache_names(void)
     CU_ASSERT_EQUAL(find(1, 10), NAME_UNKNOWN);
     attr_cache_name_put(&cache, 1, slice_str("a"), 9, cache.moment);
     CU_ASSERT_EQUAL(find(1, 10), NAME_KNOWN);
-    attr_cache_name_put(&cache, 1, slice_str("a"), 9, 0);
+    attr_cache_name_put(&cache, 1, slice_str("a"), 8, 0);
     CU_ASSERT_EQUAL(find(1, 10), NAME_UNKNOWN);
     attr_cache_release(&cache);
 }
