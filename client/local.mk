@@ -88,4 +88,5 @@ noinst_LIBRARIES += %D%/libclient.a
     %D%/pure/chunk_state.c %D%/pure/chunk_state.h \
     %D%/pure/deleg.c %D%/pure/deleg.h \
     %D%/pure/op.c %D%/pure/op.h \
+    %D%/pure/open_order.c %D%/pure/open_order.h \
     %D%/pure/participant.c %D%/pure/participant.h

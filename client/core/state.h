@@ -7,6 +7,7 @@
 #include "client/api/page_cache.h"
 #include "client/pure/attr_cache.h"
 #include "client/pure/busiest.h"
+#include "client/pure/open_order.h"
 #include "client/pure/participant.h"
 #include "common/base/check.h"
 #include "common/base/list.h"
@@ -218,11 +219,8 @@ struct client_quotas {
 
 /* ---- ops/open_ahead.c ---- */
 struct client_ahead {
-    struct map notes;  /* inode -> struct note */
-    struct list order; /* the same, as they were listed */
-    struct map held;   /* inode -> struct held */
-    unsigned streak;   /* opens of noted files in a row */
-    uint64_t opened_ms;
+    struct open_order order;
+    struct map held; /* inode -> struct held */
 };
 
 /* ---- ops/readdir.c ---- */

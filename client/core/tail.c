@@ -50,23 +50,44 @@ static struct tail *make(struct client_inode *owner, uint64_t offset, struct sli
     return t;
 }
 
-void tail_write(struct client_file *f, uint64_t size, uint64_t offset, struct slice data)
+/* `take_t` may be NULL. */
+static void replace(struct client_file *f, struct tail *take_t)
 {
     struct client_inodes *all = &f->c->inodes;
     struct client_inode *owner = f->owner;
-    uint64_t end = offset + data.size;
-    if (!owner->deleg || (owner->tail && end <= owner->tail->offset))
-        return;
-    struct tail *t = end >= size ? make(owner, offset, data) : NULL;
     drop(f->c, owner->tail);
-    if (!t)
+    if (!take_t)
         return;
-    owner->tail = t;
-    list_append(&all->tails, &t->node);
-    all->tail_bytes += bytes_of(t);
+    owner->tail = take_t;
+    list_append(&all->tails, &take_t->node);
+    all->tail_bytes += bytes_of(take_t);
     LIST_EACH_OF(struct tail, oldest, &all->tails, node) {
         if (all->tail_bytes <= f->c->read_ahead_bytes)
             break;
         drop(f->c, oldest);
     }
+}
+
+void tail_write(struct client_file *f, uint64_t size, uint64_t offset, struct slice data)
+{
+    struct client_inode *owner = f->owner;
+    uint64_t end = offset + data.size;
+    if (owner->deleg && !(owner->tail && end <= owner->tail->offset))
+        replace(f, end >= size ? make(owner, offset, data) : NULL);
+}
+
+void tail_fetched(struct client_file *f, struct slice data)
+{
+    struct tail *t = xmalloc(sizeof *t);
+    CHECK(f->owner->deleg);
+    *t = (struct tail){
+        .owner = f->owner, .end = data.size, .buf = buf_create(data.size), .is_fetched = true};
+    memcpy(t->buf->data, data.data, data.size);
+    replace(f, t);
+}
+
+bool tail_is_fetched(const struct client *c, uint64_t inode)
+{
+    const struct client_inode *owner = client_inode_find(c, inode);
+    return owner && owner->tail && owner->tail->is_fetched;
 }

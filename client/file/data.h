@@ -494,6 +494,8 @@ void fetch_unref(struct fetch *fetch);
 bool read_ahead_note(struct file_data *fd, uint64_t offset, uint64_t end, uint64_t *ret_until);
 /* Begins fetching ahead up to `until`. */
 void read_ahead_run(struct file_data *fd, uint64_t from, uint64_t until);
+/* If one fetch has all of the file, keeps its bytes beyond the close (client/core/tail.h). */
+void read_ahead_keep(struct client_file *f);
 /* Cached data that touches the range is not right any more. */
 void read_ahead_drop(struct file_data *fd, uint64_t offset, uint64_t end);
 void read_ahead_abandon(struct file_data *fd);

@@ -330,12 +330,24 @@ static void add_stored(struct read *r, uint64_t offset, uint64_t end, uint64_t g
     }
 }
 
-/* Returns where the file's tail begins if the read puts all of it into the page cache; else r->end.
- */
+/* Returns from where on the file's tail serves a read into the page cache; else r->end. */
 static uint64_t tail_offset(const struct read *r)
 {
     const struct tail *t = r->f->owner->tail;
-    return t && r->is_for_pages && r->offset <= t->offset && r->end == t->end ? t->offset : r->end;
+    if (!t || !r->is_for_pages || r->end <= t->offset || r->end > t->end)
+        return r->end;
+    return r->offset > t->offset ? r->offset : t->offset;
+}
+
+/* The kernel caches what it reads, so the tail goes with its last byte. */
+static void add_tail(struct read *r, uint64_t offset)
+{
+    const struct tail *t = r->f->owner->tail;
+    struct segment *s = segment_new(r, offset, r->end - offset);
+    s->buf = buf_ref(t->buf);
+    s->at = (size_t)(offset - t->offset);
+    if (r->end == t->end)
+        tail_drop(r->f->c, r->f->inode);
 }
 
 /* True if the read reaches growth behind a failed write. The next flush takes that back. Until then
@@ -383,11 +395,9 @@ static void begin(struct read *r)
         }
         at = stop;
     }
-    if (at < r->end) {
-        segment_new(r, at, r->end - at)->buf = buf_ref(f->owner->tail->buf);
-        tail_drop(f->c, f->inode);
-    }
-    if (until > r->end)
+    if (at < r->end)
+        add_tail(r, at);
+    else if (until > r->end)
         read_ahead_run(fd, r->end, until);
     if (--r->pending == 0)
         finish(r);

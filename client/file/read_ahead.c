@@ -5,6 +5,7 @@
 #include "common/base/xalloc.h"
 
 #include "client/core/clock.h"
+#include "client/core/tail.h"
 
 #include "common/base/banned.h"
 
@@ -225,6 +226,18 @@ bool read_ahead_note(struct file_data *fd, uint64_t offset, uint64_t end, uint64
     uint64_t until = fd->stream_next + ahead;
     *ret_until = until < file_end ? until : file_end;
     return true;
+}
+
+/* The end of a delegation and each change drop the fetch, so it is still true. */
+void read_ahead_keep(struct client_file *f)
+{
+    uint64_t size = file_size(f), next = size;
+    if (!f->data || f->dirty || file_data_is_busy(f) || size == 0 ||
+        !client_has_deleg(f->c, f->inode))
+        return;
+    const struct fetch *fetch = find(f->data, 0, &next);
+    if (fetch && fetch->ready && fetch->io.data_size >= size)
+        tail_fetched(f, slice_of(fetch->io.data->data, size));
 }
 
 /* ---- dropping ---- */

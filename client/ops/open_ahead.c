@@ -9,26 +9,15 @@
 #include "common/base/xalloc.h"
 
 #include "client/core/clock.h"
+#include "client/core/tail.h"
 #include "client/ops/ops.h"
 
 #include "common/base/banned.h"
 
 enum {
-    SMALL_BYTES = 256 << 10, /* a larger file is a stream by itself */
-    RECENT_S = 3,            /* its writer may go on, and would have to wait for us */
-    NOTES_MAX = 8192,        /* P6: the oldest go */
-    STREAK = 3,              /* so many opens in a row, */
-    HOLD_MS = 1000,          /* each so soon after the last; and so long a file is kept open */
-    WINDOW = 32,             /* files of one directory */
-    HELD_MAX = 256,          /* of all: a walk leaves a window open in each directory above it */
-    TRIES_MAX = 2,           /* a walk comes back from a subdirectory when they are closed again */
-};
-
-/* A small file that was listed, and not opened since. */
-struct note {
-    struct list node; /* c->ahead.order */
-    uint64_t inode, directory;
-    unsigned tries;
+    RECENT_S = 3,   /* its writer may go on, and would have to wait for us */
+    HOLD_MS = 1000, /* a file is kept open for so long. Then its bytes become its tail */
+    HELD_MAX = 512,
 };
 
 struct held {
@@ -55,6 +44,13 @@ static void let_go(void *arg)
     free(h);
 }
 
+static void on_expired(void *arg)
+{
+    const struct held *h = arg;
+    read_ahead_keep(h->handle->file);
+    let_go(arg);
+}
+
 static void on_deleg(void *arg, int status)
 {
     struct held *h = arg;
@@ -65,7 +61,7 @@ static void on_deleg(void *arg, int status)
     }
     struct client_file *f = h->handle->file;
     loop_timer_start_ms(&h->timer, HOLD_MS);
-    if (!f->dirty && file_size(f) <= SMALL_BYTES) /* a fetch would miss what is buffered */
+    if (!f->dirty && file_size(f) <= SMALL_FILE_BYTES) /* a fetch would miss what is buffered */
         read_ahead_run(file_data_get(f), 0, file_size(f));
 }
 
@@ -80,104 +76,59 @@ static void on_opened(void *arg, int status, const struct client_opened *opened)
 }
 
 /* Not a file that is in use here, or was: the kernel has its pages, most likely. */
-static void hold(struct client *c, struct note *n)
+static bool hold(void *arg, uint64_t inode)
 {
-    if (n->tries == TRIES_MAX || c->ahead.held.count == HELD_MAX || file_find(c, n->inode) ||
-        map_get(&c->ahead.held, n->inode) || (n->tries == 0 && client_has_deleg(c, n->inode)))
-        return;
+    struct client *c = arg;
+    if (c->ahead.held.count == HELD_MAX || file_find(c, inode) || map_get(&c->ahead.held, inode) ||
+        client_has_deleg(c, inode))
+        return false;
     struct held *h = xmalloc(sizeof *h);
-    *h = (struct held){.c = c, .inode = n->inode, .is_busy = true};
-    loop_timer_init(&h->timer, c->loop, let_go, h);
+    *h = (struct held){.c = c, .inode = inode, .is_busy = true};
+    loop_timer_init(&h->timer, c->loop, on_expired, h);
     (void)map_put(&c->ahead.held, h->inode, h);
-    n->tries++;
     /* A program gets the bytes only through its own open. */
     file_open(c, &(struct client_caller){.flags = CALLER_CHECKED}, h->inode, OPEN_READ, on_opened,
               h);
+    return true;
 }
 
-/* ---- notes ---- */
+/* ---- what programs do ---- */
 
-static void note_drop(struct client *c, struct note *take_note)
+void open_ahead_note(struct client *c, uint64_t directory, const struct client_dirent *entries,
+                     unsigned count)
 {
-    CHECK(map_remove(&c->ahead.notes, take_note->inode) == take_note);
-    list_remove(&take_note->node);
-    free(take_note);
-}
-
-static struct note *note_at(struct client *c, struct list *node, uint64_t directory)
-{
-    struct note *n = node == &c->ahead.order ? NULL : CONTAINER_OF(node, struct note, node);
-    return n && n->directory == directory ? n : NULL;
-}
-
-/* The files from `after` on, and then those up to `before`: a program may go by another order. */
-static void hold_around(struct client *c, uint64_t directory, struct list *before,
-                        struct list *after)
-{
-    unsigned count = 0;
-    for (struct note *n; count < WINDOW && (n = note_at(c, after, directory)); count++) {
-        hold(c, n);
-        after = after->next;
+    if (!client_is_mount(c) || client_is_squashed(c))
+        return;
+    int64_t old_ns = client_time_ns(c) - (int64_t)RECENT_S * 1000000000;
+    for (unsigned i = 0; i < count; i++) {
+        const struct wire_attr *attr = &entries[i].attr;
+        if (S_ISREG(attr->mode) && attr->size <= SMALL_FILE_BYTES && attr->ctime_ns <= old_ns)
+            open_order_add(&c->ahead.order, directory, attr->inode, entries[i].name, attr->size,
+                           loop_now_ms());
     }
-    for (struct note *n; count < WINDOW && (n = note_at(c, before, directory)); count++) {
-        hold(c, n);
-        before = before->previous;
-    }
-}
-
-static bool is_in_streak(const struct client *c)
-{
-    return c->ahead.streak >= STREAK && loop_now_ms() < c->ahead.opened_ms + HOLD_MS;
 }
 
 void open_ahead_listed(struct client *c, uint64_t directory, const struct client_dirent *entries,
                        unsigned count)
 {
-    struct client_ahead *a = &c->ahead;
-    struct note *first = NULL;
-    if (!client_is_mount(c) || client_is_squashed(c))
-        return;
-    int64_t old_ns = client_time_ns(c) - (int64_t)RECENT_S * 1000000000;
-    for (unsigned i = 0; i < count && i < NOTES_MAX; i++) {
-        const struct wire_attr *attr = &entries[i].attr;
-        if (!S_ISREG(attr->mode) || attr->size > SMALL_BYTES || attr->ctime_ns > old_ns)
-            continue;
-        struct note *n = map_get(&a->notes, attr->inode);
-        if (n && n == first)
-            continue; /* a second link */
-        if (n || a->notes.count == NOTES_MAX)
-            note_drop(c, n ? n : CONTAINER_OF(a->order.next, struct note, node));
-        n = xmalloc(sizeof *n);
-        *n = (struct note){.inode = attr->inode, .directory = directory};
-        list_append(&a->order, &n->node);
-        (void)map_put(&a->notes, n->inode, n);
-        first = first ? first : n;
-    }
-    if (first && is_in_streak(c))
-        hold_around(c, directory, &a->order, &first->node);
+    open_ahead_note(c, directory, entries, count);
+    open_order_listed(&c->ahead.order, directory, loop_now_ms());
 }
 
 void open_ahead_opened(struct client *c, uint64_t inode, uint32_t flags)
 {
-    struct client_ahead *a = &c->ahead;
-    struct note *n = map_get(&a->notes, inode);
-    struct held *h = map_get(&a->held, inode);
+    struct held *h = map_get(&c->ahead.held, inode);
+    bool is_hit = h || tail_is_fetched(c, inode);
     if (h)
         let_go(h);
-    if (!n || flags != OPEN_READ)
-        return;
-    a->streak = loop_now_ms() < a->opened_ms + HOLD_MS ? a->streak + (a->streak < STREAK) : 1;
-    a->opened_ms = loop_now_ms();
-    if (is_in_streak(c))
-        hold_around(c, n->directory, n->node.previous, n->node.next);
-    note_drop(c, n);
+    if (flags == OPEN_READ)
+        open_order_opened(&c->ahead.order, inode, is_hit, loop_now_ms());
 }
 
 void open_ahead_init(struct client *c)
 {
-    map_init(&c->ahead.notes, prng_next(&c->prng));
+    open_order_init(&c->ahead.order, prng_next(&c->prng), hold, c);
     map_init(&c->ahead.held, prng_next(&c->prng));
-    list_init(&c->ahead.order);
 }
 
 void open_ahead_release(struct client *c)
@@ -189,8 +140,6 @@ void open_ahead_release(struct client *c)
         else
             let_go(h);
     }
-    while (!list_empty(&c->ahead.order))
-        note_drop(c, CONTAINER_OF(c->ahead.order.next, struct note, node));
-    map_release(&c->ahead.notes);
+    open_order_release(&c->ahead.order);
     map_release(&c->ahead.held);
 }

@@ -156,6 +156,7 @@ static void end_guess(const struct meta_op *op, const struct client_dirent *entr
     struct client *c = op->c;
     attr_cache_guessed(&c->cache, op->parent, count > 0 ? entries[count - 1].cookie : 0, is_end);
     c->walk.flying--;
+    open_ahead_note(c, op->parent, entries, count);
     walk_push(&c->walk, entries, count, op->flags);
     walk_go_on(c);
 }

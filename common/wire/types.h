@@ -487,7 +487,8 @@ enum {
 enum {
     NUMBERS_SHIFT = 17, /* log2 of the inode numbers that a client gets at a time */
     PUT_WINDOW = 1024, /* puts may use their numbers so far out of order; a copy runs 256 at once */
-    PUT_BYTES_MAX = 256 << 10, /* of a put. A larger file spends most of its time on its data */
+    SMALL_FILE_BYTES = 256 << 10, /* to fetch such a file again costs little more than a message */
+    PUT_BYTES_MAX = 256 << 10,    /* of a put. A larger file spends most of its time on its data */
 };
 
 /* The inode number without its export prefix, and the block of numbers that it is in. */

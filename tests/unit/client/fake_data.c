@@ -409,6 +409,11 @@ void read_ahead_run(struct file_data *fd, uint64_t from, uint64_t until)
     (void)fd, (void)from, (void)until;
 }
 
+void read_ahead_keep(struct client_file *f)
+{
+    (void)f;
+}
+
 void client_await_size(struct client *c, uint64_t inode, client_done_fn *done, void *arg)
 {
     (void)c, (void)inode;

@@ -188,6 +188,7 @@ int main(int argc, char **argv)
         {"client/op", NULL, NULL, NULL, NULL, tests_op},
         {"client/deleg", NULL, NULL, NULL, NULL, tests_deleg},
         {"client/chunk_map", NULL, NULL, NULL, NULL, tests_chunk_map},
+        {"client/open_order", NULL, NULL, NULL, NULL, tests_open_order},
         {"client/attr_cache", NULL, NULL, cache_setup, cache_teardown, tests_attr_cache},
         {"client/meta", NULL, NULL, client_setup, client_teardown, tests_client},
         {"client/lock", NULL, NULL, client_setup, client_teardown, tests_lock},

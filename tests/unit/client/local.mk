@@ -14,6 +14,7 @@ EXTRA_PROGRAMS += %D%/test-client.img
     %D%/test_lock.c \
     %D%/test_meta.c \
     %D%/test_op.c \
+    %D%/test_open_order.c \
     %D%/test_write_behind.c \
     %D%/test_session.c tests/lib/blocking_calls.c tests/lib/blocking_calls.h \
     %D%/test_deleg.c
