@@ -277,10 +277,11 @@ static uint64_t pause_ms(struct client *c, bool is_answered)
 }
 
 /* A mount that falls asleep with taken inodes loses its session to the next client that looks at
- * one. With write delegations or other private inodes, it loses it to a snapshot (F11). */
+ * one. With write delegations, it loses it to a snapshot (F11). And another mount that has waited
+ * for a private inode may not take it for a while. */
 static void return_idle(struct client *c)
 {
-    enum { DIR_DELEG_IDLE_MS = 2000, IDLE_MS = 60000, LOOK_MS = 5000 };
+    enum { DIR_DELEG_IDLE_MS = 2000, PRIVATE_IDLE_MS = 5000, IDLE_MS = 60000, LOOK_MS = 5000 };
     struct client_session *s = &c->session;
     uint64_t now_ms = loop_now_ms(), changes = c->queue.added + c->behind.next;
     bool has_snapshots = c->pause.snapshot_epoch != 0,
@@ -290,8 +291,8 @@ static void return_idle(struct client *c)
     if (changes != s->changes_seen)
         s->changed_ms = now_ms;
     s->changes_seen = changes;
-    if (c->behind.from != c->behind.next && (has_dir_deleg || has_snapshots) &&
-        now_ms >= s->changed_ms + (has_dir_deleg ? DIR_DELEG_IDLE_MS : IDLE_MS))
+    if (c->behind.from != c->behind.next &&
+        now_ms >= s->changed_ms + (has_dir_deleg ? DIR_DELEG_IDLE_MS : PRIVATE_IDLE_MS))
         write_behind_recalled(c);
     if (!has_snapshots || now_ms < s->idle_look_ms)
         return;

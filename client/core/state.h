@@ -199,6 +199,7 @@ struct client_delegs {
     struct list used; /* all struct file_deleg, most recently used first */
     struct list queued;
     struct loop_timer silence;
+    uint64_t idle_recalled_ms; /* when an idle file was last recalled */
 };
 
 /* ---- file/credit.c ---- */

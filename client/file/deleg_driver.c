@@ -22,9 +22,12 @@
 #include "common/base/banned.h"
 
 enum {
-    FILES_MAX = 65536, /* the least recently used one is returned */
     AGAIN_MS = 50,     /* something could not be written out yet */
     IDLE_RETURNS_MAX = 4096,
+    /* Another mount goes through the idle files of this one: */
+    IDLE_MS = 2000,
+    STREAK_MS = 1000, /* between two recalls */
+    NEIGHBOURS = 32,  /* on each side of a recalled file, in the order of their last use */
 };
 
 /* ---- the records ---- */
@@ -56,7 +59,7 @@ struct file_deleg *file_deleg_get(struct client *c, uint64_t inode)
     client_inode_get(c, inode)->deleg = t;
     c->inodes.deleg_count++;
     list_prepend(&c->delegs.used, &t->node);
-    if (c->inodes.deleg_count > FILES_MAX) {
+    if (c->inodes.deleg_count > c->cache.entries_max) {
         struct file_deleg *oldest = CONTAINER_OF(c->delegs.used.previous, struct file_deleg, node);
         list_remove(&oldest->node); /* the next file that comes takes the place of another one */
         list_prepend(&c->delegs.used, &oldest->node);
@@ -373,11 +376,44 @@ static void ask_back(struct file_deleg *t)
     deleg_recalled(&t->deleg);
 }
 
+/* Only a small file, because the mount loses its pages. */
+static bool is_idle(const struct file_deleg *t)
+{
+    const struct wire_attr *attr = attr_cache_last(&t->c->cache, t->inode);
+    return t->deleg.mode != DELEG_MODE_NONE && t->deleg.phase == DELEG_STEADY &&
+           !t->deleg.is_recalled && loop_now_ms() >= t->deleg.served_ms + IDLE_MS &&
+           !file_find(t->c, t->inode) && attr && attr->size <= SMALL_FILE_BYTES;
+}
+
+/* Each recall costs the other mount three round trips. A reader needs no READ back. */
+static void return_neighbours(const struct file_deleg *recalled)
+{
+    struct client_delegs *all = &recalled->c->delegs;
+    bool is_streak = loop_now_ms() < all->idle_recalled_ms + STREAK_MS;
+    all->idle_recalled_ms = loop_now_ms();
+    for (unsigned side = 0; side < 2 && is_streak; side++) {
+        const struct list *at = &recalled->node;
+        for (unsigned n = 0; n < NEIGHBOURS; n++) {
+            struct list *next = side == 0 ? at->next : at->previous;
+            if ((at = next) == &all->used)
+                break;
+            struct file_deleg *t = CONTAINER_OF(next, struct file_deleg, node);
+            if (t->deleg.mode >= recalled->deleg.mode && is_idle(t)) {
+                ask_back(t);
+                loop_timer_start_ms(&t->timer, 0);
+            }
+        }
+    }
+}
+
 void delegs_recalled(struct client *c, uint64_t inode)
 {
     if (!client_is_mount(c) || c->closing)
         return;
-    struct file_deleg *t = file_deleg_get(c, inode); /* created if missing, to report mode NONE */
+    struct file_deleg *t = file_deleg_find(c, inode);
+    if (t && is_idle(t))
+        return_neighbours(t);
+    t = file_deleg_get(c, inode); /* created if missing, to report mode NONE */
     if (!list_empty(&t->queued))                     /* an open has brought it meanwhile */
         queue(t);
     ask_back(t);

@@ -82,7 +82,7 @@ bool deleg_table_is_alone(const struct deleg_table *c, uint64_t session, uint64_
 /* True if `matches` is true of a file that the session may write. It must not change the table. */
 bool deleg_table_any_written(const struct deleg_table *c, uint64_t session,
                              bool (*matches)(void *arg, uint64_t inode), void *arg);
-/* The file has lost its last name. Asks all sessions except `session` whether they have it open. */
+/* Asks all sessions except `session` whether they have the file open. That starts no deadline. */
 void deleg_table_ask_all(struct deleg_table *c, uint64_t inode, uint64_t session, uint64_t now_ms);
 /* The same for all files of which `matches` is true. Returns their number. It looks at every file.
  */

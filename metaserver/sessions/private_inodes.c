@@ -386,6 +386,16 @@ static bool may_delegate(struct metaserver *m, uint64_t session, uint64_t dir, u
            fs_may_delegate(meta_view(m), dir, inode);
 }
 
+/* Another mount may hold the file only because it has once made or read it. Then the next request
+ * gets the file. No request waits for this recall, so it starts no deadline for a sleeping host. */
+static void ask_idle_holders(struct metaserver *m, uint64_t session, uint64_t dir, uint64_t inode)
+{
+    struct wire_attr attr;
+    if (fs_may_delegate(meta_view(m), dir, inode) && fs_get_attr(meta_view(m), inode, &attr) == 0 &&
+        attr.size <= SMALL_FILE_BYTES)
+        deleg_table_ask_all(m->sessions->deleg_table, inode, session, loop_now_ms());
+}
+
 /* The inodes are private from now on, before the leases of others are recalled. So no other client
  * can begin to use one. The request loses those that it may not take. False: its directory is one
  * of them. */
@@ -404,8 +414,11 @@ static bool delegate_inodes(struct metaserver *m, struct rpc_request *request,
             bytes_append(&kept, from, (size_t)(at.data - from));
         } else if (count == 0) {
             break;
+        } else {
+            ask_idle_holders(m, ask.session, dir, ref.inode);
         }
     }
+    sessions_go_on(m);
     wire_list_shorten(&request->body, &ask.inodes, count, bytes_slice(&kept));
     bytes_release(&kept);
     return count != 0;
