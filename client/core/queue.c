@@ -5,7 +5,8 @@
  *   - A *change*: an encoded request, such as a create or a rename.
  *   - A *place*: reserved for a change that is not known yet. That is the commit of a closed file
  *     whose data is still on its way. Later entries wait behind it. Its owner fills it, which makes
- *     it a change, or leaves it. It expires if the owner takes too long.
+ *     it a change, or leaves it. It expires if the owner takes too long, unless it is *needed*: a
+ *     rename behind it must never take effect without its synced commit (P11).
  *   - *Empty*: a place that was left or has expired. Nothing is sent for it.
  *
  * The entries at the head, up to the first place, go to the leader as one *batch*: one message
@@ -16,8 +17,9 @@
  * were removed. A caller that needs the changes so far notes `added`, and waits until `answered`
  * has reached that.
  *
- * If a batch fails, the session is given up, since later changes may build on it (L8). All entries
- * are then lost. The inodes that they name remember that, and their next fsync fails.
+ * If a batch or a needed place fails, the session is given up, since later changes may build on it
+ * (L8). All entries are then lost. The inodes that they name remember that, and their next fsync
+ * fails.
  * The keep_ functions record the same in shared memory, for the next process after a crash. */
 #include "client/core/queue.h"
 
@@ -40,6 +42,7 @@ enum {
     /* The pause between two batches, unless a caller waits. Each batch costs all metaservers a
      * flush, however small it is. */
     PAUSE_MS = 10,
+    SLOW_MS = 500, /* behind so old a place, the mount acknowledges nothing that needs it */
 };
 
 /* An entry. It is a place while it has an owner; else a change if it has a code; else empty. */
@@ -48,6 +51,7 @@ struct queued {
     uint64_t moment;       /* the attribute cache's count of changes when this was appended */
     struct queued **owner; /* the owner's pointer to this place; cleared when it is none any more */
     uint64_t since_ms;     /* when the place was reserved */
+    bool is_needed;        /* it never expires, and nothing passes it until it is filled */
     /* Of a change. */
     uint16_t code;
     struct bytes body;
@@ -209,7 +213,7 @@ static unsigned gather(const struct client_queue *q, struct rec_change *ret_chan
     size_t bytes = 0;
     *ret_count = 0;
     LIST_EACH_OF(const struct queued, entry, &q->entries, node) {
-        if (entry->owner || *ret_count == MANY_MAX || bytes > BATCH_BYTES)
+        if (entry->owner || entry->is_needed || *ret_count == MANY_MAX || bytes > BATCH_BYTES)
             break;
         taken++;
         bytes += entry->body.size;
@@ -241,6 +245,24 @@ static bool may_gather(const struct client_queue *q)
            q->added - q->answered < MANY_MAX;
 }
 
+static const struct queued *head_of(const struct client_queue *q)
+{
+    return list_empty(&q->entries) ? NULL : CONTAINER_OF(q->entries.next, struct queued, node);
+}
+
+static bool is_head_failed(const struct client_queue *q)
+{
+    const struct queued *head = head_of(q);
+    return head && head->is_needed && !head->owner;
+}
+
+/* The place at the head, if it is that old; else NULL. */
+static const struct queued *slow_place(const struct client_queue *q)
+{
+    const struct queued *head = head_of(q);
+    return head && head->owner && loop_now_ms() >= head->since_ms + SLOW_MS ? head : NULL;
+}
+
 /* Sends the next batch, if it may go now. Empty entries alone end without a message. */
 static void send_next(struct client *c)
 {
@@ -254,8 +276,11 @@ static void send_next(struct client *c)
             send_batch(c, changes, count);
             return;
         }
-        if (taken == 0)
+        if (taken == 0) {
+            if (is_head_failed(q))
+                loop_timer_start_ms(&q->place_timer, 0); /* outside the caller's stack frames */
             return;
+        }
         end_entries(c, taken, (struct batch_result){0});
         wake_waiters(c, 0);
     }
@@ -285,8 +310,12 @@ static uint64_t place_end_ms(const struct client *c, const struct queued *place)
 static void expire_places(void *arg)
 {
     struct client *c = arg;
+    if (is_head_failed(&c->queue)) {
+        session_lost(c, c->session.id);
+        return;
+    }
     LIST_EACH_OF(struct queued, entry, &c->queue.entries, node) {
-        if (!entry->owner)
+        if (!entry->owner || entry->is_needed)
             continue;
         if (loop_now_ms() < place_end_ms(c, entry)) {
             loop_timer_start_at_ms(&c->queue.place_timer, place_end_ms(c, entry));
@@ -307,11 +336,12 @@ uint64_t queue_deadline(void)
 
 bool queue_may_add(const struct client *c)
 {
+    const struct queued *slow = slow_place(&c->queue);
     /* It needs inode numbers, free space, a valid lease, and no recall by another client.
      * And the leader must not be stopping all writers, as for a snapshot. */
     return c->behind.next != 0 && c->behind.has_room && !c->behind.is_recalled && !c->closing &&
            client_lease_ms() < c->cache.until_ms && queue_has_room(c) &&
-           !participant_is_blocked(&c->pause);
+           !participant_is_blocked(&c->pause) && !(slow && slow->is_needed);
 }
 
 static struct queued *append(struct client *c)
@@ -345,6 +375,7 @@ void queue_fill(struct client *c, struct queued *place, uint16_t code, int64_t t
 {
     CHECK(place->code == 0 && code != 0);
     release_place(place);
+    place->is_needed = false;
     place->code = code;
     place->time_ns = time_ns;
     place->body = *take_body;
@@ -352,6 +383,22 @@ void queue_fill(struct client *c, struct queued *place, uint16_t code, int64_t t
     place->done = done;
     place->arg = arg;
     send_next(c);
+}
+
+bool queue_is_slow(const struct client *c)
+{
+    return slow_place(&c->queue) != NULL;
+}
+
+void queue_need(struct queued *place)
+{
+    CHECK(place->owner);
+    place->is_needed = true;
+}
+
+bool queue_is_needed(const struct queued *place)
+{
+    return place->is_needed;
 }
 
 void queue_leave(struct client *c, struct queued *place)

@@ -34,7 +34,13 @@ void queue_place(struct client *c, struct queued **ret_place);
  * leader's reply, or with an error if the session is lost. */
 void queue_fill(struct client *c, struct queued *place, uint16_t code, int64_t time_ns,
                 struct bytes *take_body, queued_fn *done, void *arg);
+/* If the place is needed, this loses all later changes, and the session. */
 void queue_leave(struct client *c, struct queued *place);
+/* Later changes must not take effect unless the place is filled. It no longer expires. */
+void queue_need(struct queued *place);
+bool queue_is_needed(const struct queued *place);
+/* True if the queue has waited long for a place: its chunkservers may be down. */
+bool queue_is_slow(const struct client *c);
 
 /* Calls `each` for the inodes that the unanswered changes name. */
 void queue_each_inode(const struct client *c, bool (*each)(void *arg, uint64_t *inode), void *arg);

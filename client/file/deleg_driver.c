@@ -22,7 +22,7 @@
 #include "common/base/banned.h"
 
 enum {
-    AGAIN_MS = 50,     /* something could not be written out yet */
+    AGAIN_MS = 50, /* something could not be written out yet */
     IDLE_RETURNS_MAX = 4096,
     /* Another mount goes through the idle files of this one: */
     IDLE_MS = 2000,
@@ -414,7 +414,7 @@ void delegs_recalled(struct client *c, uint64_t inode)
     if (t && is_idle(t))
         return_neighbours(t);
     t = file_deleg_get(c, inode); /* created if missing, to report mode NONE */
-    if (!list_empty(&t->queued))                     /* an open has brought it meanwhile */
+    if (!list_empty(&t->queued))  /* an open has brought it meanwhile */
         queue(t);
     ask_back(t);
     file_deleg_pump(t);

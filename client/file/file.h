@@ -125,6 +125,11 @@ enum flush_kind {
  * Takes its own reference to the file. */
 void file_data_flush(struct client_file *f, enum flush_kind kind, uint64_t deadline_ms,
                      client_done_fn *done, void *arg);
+/* True if the file is closed, and the write-behind queue has its synced commit, or a place for it.
+ */
+bool flush_is_queued(const struct client_file *f);
+/* After that: later changes in the queue are lost unless the commit is synced. */
+void flush_hold_queue(struct client_file *f);
 /* A `done` for a flush that no caller waits for (file.c). file_fail keeps an error, or client_close
  * reports it. */
 void flush_nobody_waits(void *arg, int status);

@@ -453,6 +453,7 @@ void flush_start(struct file_data *fd, enum flush_kind kind, uint64_t deadline_m
     if (fd->piece_count != 0) {
         fd->push = true;
         fd->sync_next = syncs_data && write_buf_is_one_run(fd);
+        flush->is_one_write = fd->sync_next && fd->chunks->count == 0;
         write_send(fd);
     }
     flush_resume(fd);
@@ -471,6 +472,32 @@ void flush_abandon(struct file_data *fd, int status)
         else
             flush_free(flush);
     }
+}
+
+/* ---- a rename behind the sync of a close ---- */
+
+/* The mount has the bytes of a single write until they are on the disks, so no power cut can make
+ * this flush fail. */
+bool flush_is_queued(const struct client_file *f)
+{
+    const struct file_data *fd = f->data;
+    if (!fd || !f->is_promised || list_empty(&fd->flushes) || !list_empty(&fd->waiting) ||
+        !list_empty(&fd->resizes))
+        return false;
+    const struct flush *first = CONTAINER_OF(fd->flushes.next, struct flush, node);
+    if (f->place)
+        return first->is_one_write && is_fsync(first->kind) && !queue_is_slow(f->c);
+    return first->slots.is_synced && fd->queued_count == fd->write_count;
+}
+
+void flush_hold_queue(struct client_file *f)
+{
+    if (!f->place)
+        return;
+    struct flush *first = CONTAINER_OF(f->data->flushes.next, struct flush, node);
+    first->deadline_ms = queue_deadline();
+    loop_timer_stop(&first->timer);
+    queue_need(f->place);
 }
 
 /* ---- growth that the leader does not know ---- */

@@ -14,6 +14,7 @@ struct flush {
     enum flush_kind kind;
     bool abandoned;
     bool is_for_recall;
+    bool is_one_write; /* all of the file goes out in one request, with SYNC */
     bool has_renewed;
     bool has_committed; /* the commit has its reply */
     bool stays_dirty;   /* it has left the commit to the next one */

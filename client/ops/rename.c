@@ -1,7 +1,8 @@
 /* A rename, from the call to its end. The functions stand in the order of its steps:
  *
  *   1. If the rename cannot replace a file, go to step 5.
- *   2. Find the inode that moves. If it has no unsynced writes, go to step 5.
+ *   2. Find the inode that moves. If it has no unsynced writes, go to step 5. If the write-behind
+ *      queue has its sync, queue the rename behind that, and end.
  *   3. Look the new name up. If it is free, go to step 5.
  *   4. Sync the file that moves. An exchange then repeats steps 2 to 4 for its other file.
  *   5. Submit the rename: to write-behind if all is private, and else to the leader.
@@ -143,10 +144,33 @@ static int unreported_loss(const struct rename *r)
     return client_inode_error(r->c, r->source);
 }
 
+/* Runs at once, so the file's place is still before the rename. */
+static void on_queued_behind_sync(void *arg, int status, const struct wire_attr *attr)
+{
+    const struct rename *r = arg;
+    flush_hold_queue(file_find(r->c, r->source));
+    end_try(arg, status, attr);
+}
+
+/* D63: the leader gets the rename only behind the file's synced commit. */
+static bool queue_behind_sync(struct rename *r)
+{
+    const struct rename_args *a = &r->args;
+    const struct client_file *f = file_find(r->c, r->source);
+    uint64_t source;
+    return !r->is_second_try && a->flags == 0 && f && flush_is_queued(f) &&
+           unreported_loss(r) == 0 && r->lock_losses == r->c->lock_losses &&
+           find_cached(r->c, a->parent, a->name, &source) == NAME_KNOWN && source == r->source &&
+           write_behind_rename(r->c, &r->who, a->parent, a->name, a->new_parent, a->new_name,
+                               on_queued_behind_sync, r);
+}
+
 static void check_source(struct rename *r)
 {
     if (inode_is_made_here(r->c, r->source))
         r->c->behind.synced_closes = SYNCED_CLOSES;
+    if (queue_behind_sync(r))
+        return;
     if (r->is_second_try || unsynced_has(r->c, r->source) || unreported_loss(r) != 0)
         find_new_name(r);
     else

@@ -55,6 +55,7 @@ tests_sim_sim_cluster_SOURCES = \
     %D%/drills_replicas.c \
     %D%/drills_restore.c \
     %D%/drills_rights.c \
+    %D%/drills_small.c \
     %D%/drills_store.c \
     %D%/drills_succession.c \
     %D%/drills_targets.c \

@@ -409,6 +409,17 @@ void read_ahead_run(struct file_data *fd, uint64_t from, uint64_t until)
     (void)fd, (void)from, (void)until;
 }
 
+bool flush_is_queued(const struct client_file *f)
+{
+    (void)f;
+    return false;
+}
+
+void flush_hold_queue(struct client_file *f)
+{
+    (void)f;
+}
+
 void read_ahead_keep(struct client_file *f)
 {
     (void)f;
