@@ -4,6 +4,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "common/base/log.h"
 #include "common/base/xalloc.h"
 #include "common/net/key.h"
 #include "metaserver/daemon.h"
@@ -158,6 +159,17 @@ bool clients_know(void *arg, const struct uuid *client)
     struct metaserver *m = arg;
     struct fs_client row;
     return m->driver && fs_find_client(meta_view(m), client, &row) == 0;
+}
+
+void clients_on_throttled(struct metaserver *m, const struct rpc_remote *remote)
+{
+    struct fs_client row;
+    if (m->driver && fs_find_client(meta_view(m), &remote->identity.client, &row) == 0)
+        log_warn(
+            "client.throttled",
+            "client=%s peer=%s: it sends so many requests that it must yield to other clients; "
+            "run fewer jobs in parallel with this key",
+            row.name, remote->address);
 }
 
 bool clients_admit(struct metaserver *m, struct rpc_request *request,

@@ -77,6 +77,8 @@ void maintenance_on_admin(struct metaserver *m, struct rpc_request *take_request
 /* ---- clients.c ---- */
 /* As rpc_server_options.knows; `arg` is the metaserver. */
 bool clients_know(void *arg, const struct uuid *client);
+/* Logs which client floods this metaserver. */
+void clients_on_throttled(struct metaserver *m, const struct rpc_remote *remote);
 /* Checks a request against the rights of its client key (S8).  False:
  * the request is refused and taken. */
 bool clients_admit(struct metaserver *m, struct rpc_request *request,

@@ -32,6 +32,8 @@ void meta_server_event(void *arg, enum rpc_server_event event, const struct rpc_
                  why);
     if (event == RPC_SERVER_REJECTED && status == -ERR_VERSION)
         visits_note(arg, remote, true);
+    if (event == RPC_SERVER_THROTTLED)
+        clients_on_throttled(arg, remote);
     if (event == RPC_SERVER_KEYS)
         log_info("key.given", "peer=%s answer=%s %s", remote->address,
                  status ? err_name(status) : "taken", why);

@@ -24,8 +24,8 @@ enum {
 
 /* ---- sessions ---- */
 
-static void event(struct rpc_session *session, enum rpc_server_event what, int status,
-                  const char *why)
+void rpc_session_event(struct rpc_session *session, enum rpc_server_event what, int status,
+                       const char *why)
 {
     struct rpc_server *server = session->server;
     if (server->options.event)
@@ -50,7 +50,7 @@ void rpc_session_reject(struct rpc_session *session, int status, const char *why
     }
     server->rejected_told++;
     (void)snprintf(text, sizeof text, "%s; %u more were not logged", why, server->rejected_untold);
-    event(session, RPC_SERVER_REJECTED, status, server->rejected_untold ? text : why);
+    rpc_session_event(session, RPC_SERVER_REJECTED, status, server->rejected_untold ? text : why);
     server->rejected_untold = 0;
 }
 
@@ -94,7 +94,7 @@ void rpc_session_on_closed(void *arg, int status, const char *why)
     else if (session->has_hello && status == -ERR_PROTOCOL)
         rpc_session_reject(session, status, why);
     if (session->has_hello)
-        event(session, RPC_SERVER_DISCONNECTED, status, why);
+        rpc_session_event(session, RPC_SERVER_DISCONNECTED, status, why);
     rpc_session_release(session);
 }
 

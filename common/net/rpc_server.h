@@ -79,6 +79,7 @@ enum rpc_server_event {
     RPC_SERVER_REJECTED,     /* garbage, slow hello, wrong cluster, too many connections: worth a
                                 log line. At most one per connection, and eight in 10 s */
     RPC_SERVER_KEYS,         /* the peer sent new keys; `status` 0 = they were accepted */
+    RPC_SERVER_THROTTLED,    /* its key floods the server, and yields to others. Twice a minute */
 };
 /* `remote` is borrowed for the call; before a hello its identity is all zero. Requests of a
  * DISCONNECTED connection stay valid and are to be answered (into the void) as any other. */

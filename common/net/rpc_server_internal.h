@@ -22,9 +22,10 @@ struct rpc_turns {
     uint64_t flooded_us;          /* the end of its last window with a flood; 0 = forgotten */
     uint64_t held_us, resumed_us; /* when it last had to wait, and when its last turn began */
     bool has_turn;
-    uint64_t average_us; /* of its last requests */
-    struct list held;    /* sessions that are paused until it has time again, the oldest first */
-    struct list node;    /* of server->held_keys */
+    uint64_t quiet_until_us; /* then RPC_SERVER_THROTTLED may be told again */
+    uint64_t average_us;     /* of its last requests */
+    struct list held; /* sessions that are paused until it has time again, the oldest first */
+    struct list node; /* of server->held_keys */
 };
 
 /* The memory limit for all requests of one kind of caller, or of one client. */
@@ -99,7 +100,7 @@ struct rpc_server {
     /* The last two budgets whose clients have worked, the latest first. `key` is only compared. */
     struct rpc_worker {
         const struct rpc_budget *key;
-        uint64_t at_us;
+        uint64_t until_us; /* floods yield to it until then */
     } workers[2];
     struct loop_timer resume_timer;
     struct loop_defer resume_defer;
@@ -142,6 +143,9 @@ void rpc_session_error(struct rpc_session *session, uint64_t request_id, int sta
 void rpc_session_done(struct rpc_session *session, uint64_t request_id);
 /* Reports a REJECTED event, once. */
 void rpc_session_reject(struct rpc_session *session, int status, const char *why);
+/* Calls options.event. */
+void rpc_session_event(struct rpc_session *session, enum rpc_server_event what, int status,
+                       const char *why);
 /* conn_owner.closed: the end of a session's life. */
 void rpc_session_on_closed(void *arg, int status, const char *why);
 

@@ -28,11 +28,14 @@ enum {
     /* A key floods if it takes more than this share of a window, or has more requests in progress
      * on average. One `rm -r` takes 16 parts; one `cairn cp` takes 21, with 256 requests. */
     SHARE_FLOOD = 24,
-    DEPTH_FLOOD = 512,
+    DEPTH_FLOOD = 1536,
     WINDOW_US = 500000,
-    FLOOD_US = 120000000,   /* then the key gets a window to show whether it still floods */
-    CALM_US = 5000000,      /* or after so long without waiting */
-    CONTENDED_US = 1000000, /* after another client's last request */
+    FLOOD_US = 30000000, /* then the key gets a window to show whether it still floods */
+    CALM_US = 5000000,   /* or after so long without waiting */
+    /* Each request of another client throttles floods for so long, up to the second limit. So a
+     * client that asks seldom costs a bulk job little. */
+    CONTENDED_US = 100000,
+    CONTENDED_MAX_US = 1000000,
     /* Between two turns of a throttled key. Each turn costs a flush of the log and a commit of the
      * database, however little it does. */
     RESUME_EVERY_US = 4000,
@@ -77,14 +80,18 @@ static void note_work(struct rpc_server *server, const struct rpc_budget *key, u
         return;
     if (server->workers[0].key != key)
         server->workers[1] = server->workers[0];
-    server->workers[0] = (struct rpc_worker){key, now_us};
+    uint64_t from_us = server->workers[0].until_us > now_us ? server->workers[0].until_us : now_us;
+    server->workers[0].key = key;
+    server->workers[0].until_us = from_us + CONTENDED_US < now_us + CONTENDED_MAX_US
+                                      ? from_us + CONTENDED_US
+                                      : now_us + CONTENDED_MAX_US;
 }
 
 static bool is_throttled(const struct rpc_server *server, const struct rpc_budget *key,
                          uint64_t now_us)
 {
     const struct rpc_worker *other = &server->workers[server->workers[0].key == key];
-    return floods(&key->turns, now_us) && other->at_us != 0 && now_us < other->at_us + CONTENDED_US;
+    return floods(&key->turns, now_us) && now_us < other->until_us;
 }
 
 /* ---- the bucket ---- */
@@ -158,6 +165,10 @@ static void hold(struct rpc_session *session, uint64_t now_us)
     struct rpc_turns *t = &session->budget->turns;
     t->has_turn = false;
     t->held_us = now_us;
+    if (now_us >= t->quiet_until_us && is_throttled(server, session->budget, now_us)) {
+        t->quiet_until_us = now_us + FLOOD_US;
+        rpc_session_event(session, RPC_SERVER_THROTTLED, 0, "");
+    }
     list_remove(&session->waiting);
     list_append(&t->held, &session->waiting);
     if (list_empty(&t->node))

@@ -19,9 +19,27 @@ bool export_ceiling_is_near(struct metaserver *m, uint16_t export_id)
     return fs_export_row_bytes(meta_view(m), export_id) > space_export_ceiling(m) / 3 * 2;
 }
 
-static bool is_acknowledged(uint16_t code)
+/* An unlock can split a range, and a lock delegation comes back with any number of locks. */
+static bool may_add_held_locks(const struct rpc_request *request)
 {
-    return code == MSG_meta_many || code == MSG_meta_commit || code == MSG_meta_cow;
+    struct msg_meta_lock lock;
+    struct msg_meta_lock_return back;
+    if (request->code == MSG_meta_lock_return)
+        return decode_meta_lock_return(request->body, &back) == 0 && back.locks.count > 1;
+    return request->code == MSG_meta_lock && decode_meta_lock(request->body, &lock) == 0 &&
+           lock.type == LOCK_NONE && lock.first != 0 && lock.last != LOCK_END;
+}
+
+/* These must not fail, so they wait. */
+static bool is_promised(const struct rpc_request *request)
+{
+    return request->code == MSG_meta_many || may_add_held_locks(request);
+}
+
+static bool is_acknowledged(const struct rpc_request *request)
+{
+    return is_promised(request) || request->code == MSG_meta_commit ||
+           request->code == MSG_meta_cow;
 }
 
 /* ops.tbl lets these pass at any level, because they can also remove. */
@@ -35,7 +53,8 @@ static bool sets_attribute_or_lock(const struct rpc_request *request)
            lock.type != LOCK_NONE;
 }
 
-static enum space_level level_for(struct metaserver *m, uint16_t export_id, uint16_t code)
+static enum space_level level_for(struct metaserver *m, uint16_t export_id,
+                                  const struct rpc_request *request)
 {
     struct map *firsts = &m->sessions->exports_over;
     uint64_t bytes = fs_export_row_bytes(meta_view(m), export_id);
@@ -45,7 +64,7 @@ static enum space_level level_for(struct metaserver *m, uint16_t export_id, uint
     }
     if (!map_get(firsts, export_id))
         (void)map_put(firsts, export_id, (void *)(uintptr_t)bytes);
-    uint64_t grace = is_acknowledged(code) ? ACKNOWLEDGED_BYTES : GRACE_BYTES;
+    uint64_t grace = is_acknowledged(request) ? ACKNOWLEDGED_BYTES : GRACE_BYTES;
     return bytes > (uintptr_t)map_get(firsts, export_id) + grace ? SPACE_SHORT : SPACE_LOW;
 }
 
@@ -57,7 +76,9 @@ int export_ceiling_refusal(struct metaserver *m, const struct rpc_request *reque
     if (!msg_names_session(request->code) || !sessions_rights(m, request, &rights, &root) ||
         root == 0)
         return 0;
-    enum space_level level = level_for(m, export_of(root), request->code);
+    enum space_level level = level_for(m, export_of(root), request);
+    if (level == SPACE_SHORT && is_promised(request))
+        return -ERR_BUSY;
     if (!fs_is_refused_at(request->code, level) &&
         !(level == SPACE_SHORT && sets_attribute_or_lock(request)))
         return 0;
@@ -65,5 +86,5 @@ int export_ceiling_refusal(struct metaserver *m, const struct rpc_request *reque
         return -ERR_BUSY;
     return err_set(ERR_NO_SPACE, why,
                    "this export has used up its share of the metaservers' disks; remove files, and "
-                   "purge them from the trash");
+                   "purge them from the trash and from snapshots");
 }

@@ -115,7 +115,8 @@ static void tell_crowded(const struct msg_status_r *s, struct health_report *r)
     (void)snprintf(text, sizeof text,
                    "EXPORT_FULL  the export of client %s has %s of metadata, more than half of the "
                    "metaservers' free space, so it cannot create files; free space on the "
-                   "metaservers, or remove files of that export and purge them from the trash",
+                   "metaservers, or remove files of that export, purge them from the trash, "
+                   "and remove its snapshots that have them",
                    escape_text(s->crowded_client, name, sizeof name),
                    text_bytes(s->crowded_bytes, size));
     health_insert(r, r->cluster_lines++, "", HEALTH_WARN, text);

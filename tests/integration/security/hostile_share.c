@@ -211,6 +211,20 @@ static int set_attribute(struct actor *a, uint64_t inode, uint32_t flags)
                .value = slice_of(value, flags & XATTR_REMOVE ? 0 : sizeof value));
 }
 
+/* It has taken the lock delegation of each file but the first, and returns it with many locks. */
+static int return_locks(struct actor *a, const uint64_t *inodes, uint64_t count)
+{
+    static struct rec_lock locks[1024];
+    int status = 0;
+    for (unsigned i = 0; i < 1024; i++)
+        locks[i] = (struct rec_lock){
+            .kind = LOCK_FCNTL, .type = LOCK_EXCLUSIVE, .first = 2ull * i, .last = 2ull * i};
+    for (uint64_t i = 1; i < count && status == 0; i++)
+        status = ASK(a, NULL, NULL, meta_lock_return, .caller = actor_caller(a), .inode = inodes[i],
+                     .locks = {.count = 1024, .items = locks});
+    return status;
+}
+
 /* It makes `count` empty files while it may, and then gives each a large attribute. It leaves its
  * export /rows just above the ceiling for these. */
 bool attack_rows(uint64_t count)
@@ -223,6 +237,9 @@ bool attack_rows(uint64_t count)
             inodes[i] = create(a, a->root, i).inode;
         else if ((status = set_attribute(a, inodes[filled], 0)) == 0)
             filled++;
+        if (i > 0 && i < count)
+            CHECK(ASK(a, NULL, NULL, meta_lock_take, .caller = actor_caller(a),
+                      .inode = inodes[i]) == 0);
         if (i % 256 == 0)
             CHECK(ASK(a, NULL, NULL, session_alive, .session = a->session) == 0);
     }
@@ -237,6 +254,8 @@ bool attack_rows(uint64_t count)
                       ASK(a, NULL, NULL, meta_lock, .caller = actor_caller(a), .inode = inodes[0],
                           .kind = LOCK_FLOCK, .type = LOCK_SHARED, .last = LOCK_END),
                       -ERR_NO_SPACE);
+    is_right &=
+        expect_status("locks that it had judged itself", return_locks(a, inodes, count), -ERR_BUSY);
     is_right &= expect_status("a removal", set_attribute(a, inodes[0], XATTR_REMOVE), 0);
     return ASK(a, NULL, NULL, session_close, .session = a->session) == 0 && is_right;
 }

@@ -27,7 +27,8 @@ if wants flood; then
     KIND=lookups "$build/tests/integration/security/hostile" "$D" flood > "$work/flood" &
     check "a key floods the leader" wait_for 60 eval '[ "$(grep -c replies "$work/flood")" -gt 1 ]'
     check "another client is served" hostile probe 200
-    check "and so is the flood" eval 'kill $! && ! grep -v " 0 errors" "$work/flood" | grep replies'
+    check "the leader says who is throttled" grep "client.throttled client=lookups" "$D/m1/log"
+    check "the flood gets no errors" eval 'kill $! && ! grep -v " 0 errors" "$work/flood" | grep replies'
     wait
 fi
 

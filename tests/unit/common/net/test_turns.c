@@ -122,6 +122,15 @@ static void a_flood_yields_only_while_others_work(void)
     end();
 }
 
+static void a_rare_request_costs_a_flood_little(void)
+{
+    begin_flood();
+    start(&other, 1, 1, 800);
+    run_for_ms(1000); /* its handshake counts, too */
+    CU_ASSERT(share_of(&flood) > 60);
+    end();
+}
+
 static void reconnecting_gains_nothing(void)
 {
     begin_flood();
@@ -167,6 +176,7 @@ static void two_floods_share_the_server(void)
 
 #define TESTS(T)                                      \
     T(a_flood_yields_only_while_others_work)          \
+    T(a_rare_request_costs_a_flood_little)            \
     T(reconnecting_gains_nothing)                     \
     T(a_key_that_has_calmed_down_gets_its_share_back) \
     T(busy_clients_are_not_throttled)                 \
