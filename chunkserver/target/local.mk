@@ -18,6 +18,7 @@ noinst_LIBRARIES += %D%/libtarget.a
     %D%/copy/copy.c %D%/copy/copy.h \
     %D%/copy/copy_tasks.c \
     %D%/copy/cow.c \
+    %D%/copy/draft.c %D%/copy/draft.h \
     %D%/repair/dead_chunks.c \
     %D%/repair/differences.c \
     %D%/repair/kept_table.c \

@@ -14,27 +14,21 @@
 #include "chunkserver/target/copy/copier.h"
 
 #include "chunkserver/target/cold/cold.h"
+#include "chunkserver/target/copy/draft.h"
 #include "chunkserver/target/repair/repair.h"
 #include "common/base/check.h"
 #include "common/base/banned.h"
 
 enum {
     PIECE_SIZE = COPIER_PIECE_SIZE,
-    RETRY_MS_MIN = 5, /* enough to fetch a table; each retry doubles it */
-    RETRY_MS_MAX = 200,
-    PATIENCE_MS = 30000,     /* a dead head is replaced within a lease or two */
     READ_PATIENCE_MS = 5000, /* then another member is asked */
 };
-
-/* Results within this file, besides 0 and the errors. */
-enum { TRY_AGAIN = 1, START_OVER };
 
 struct copier {
     struct co *co;
     struct disk_target *dt;
     const struct copier_order *ask;
-    uint64_t bytes;            /* written to the new chunk */
-    uint64_t epoch;            /* of the new shard, at its first acknowledged write; 0 = none yet */
+    struct draft to;
     uint32_t hole_end;         /* the length to set if the chunk ends in a hole; else 0 */
     struct block_map reserved; /* the reserved blocks of the old chunk */
     /* with keeps_damage */
@@ -53,25 +47,6 @@ struct piece {
     bool is_last;
 };
 
-/* The retries of one request. */
-struct retries {
-    uint64_t patience_ms; /* from the first failure */
-    uint64_t deadline_ms, pause_ms;
-};
-
-/* Returns TRY_AGAIN after a pause, or `status` if the request has failed for too long. */
-static int pause_after(const struct copier *c, struct retries *r, int status)
-{
-    if (r->deadline_ms == 0)
-        r->deadline_ms = loop_now_ms() + r->patience_ms;
-    if (loop_now_ms() >= r->deadline_ms)
-        return status;
-    r->pause_ms = r->pause_ms == 0 ? RETRY_MS_MIN : 2 * r->pause_ms;
-    r->pause_ms = r->pause_ms < RETRY_MS_MAX ? r->pause_ms : RETRY_MS_MAX;
-    (void)co_sleep_ms(c->co, r->pause_ms);
-    return co_result(c->co, c->dt->life == LIFE_SERVING ? TRY_AGAIN : -ERR_UNAVAILABLE);
-}
-
 static bool is_cold(const struct copier *c)
 {
     return c->ask->cold.layout != 0;
@@ -83,20 +58,9 @@ static struct wire_shardref old_shard(const struct copier *c)
     return table_shard_of_chunk(c->dt, &ask->id, is_cold(c) ? ask->cold.layout : ask->layout);
 }
 
-static struct wire_shardref new_shard(const struct copier *c)
-{
-    return table_shard_of_chunk(c->dt, &c->ask->new_id, c->ask->new_layout);
-}
-
 static uint32_t block_end(uint32_t size)
 {
     return (size + BLOCK_SIZE - 1) / BLOCK_SIZE * BLOCK_SIZE;
-}
-
-/* True if the new shard's epoch has changed since the first write. */
-static bool may_be_lost(const struct copier *c)
-{
-    return c->epoch != 0 && new_shard(c).epoch != c->epoch;
 }
 
 /* ---- losses (F6) ---- */
@@ -240,7 +204,7 @@ static int read_piece(struct copier *c, struct piece *p, uint32_t size, struct r
         return 0;
     }
     if (status != 0)
-        return is_final_read(status) ? status : pause_after(c, retries, status);
+        return is_final_read(status) ? status : retries_pause(c->co, retries, status);
     c->own_length = p->got.read.length;
     c->is_short = c->own_length < ask->known_length && !is_cold(c); /* or it had stayed warm */
     if (c->is_short && !ask->keeps_damage)
@@ -250,90 +214,10 @@ static int read_piece(struct copier *c, struct piece *p, uint32_t size, struct r
     p->is_last = got < PIECE_SIZE || left <= PIECE_SIZE;
     p->size = got < left ? got : left;
     status = verify_piece(c, p);
-    return status == TRY_AGAIN ? pause_after(c, retries, -ERR_CORRUPT) : status;
+    return status == TRY_AGAIN ? retries_pause(c->co, retries, -ERR_CORRUPT) : status;
 }
 
 /* ---- writing ---- */
-
-/* One attempt to send `m` to the head of the new chain. `data` may be NULL.
- *
- * D12, F1: a change without a reply may still be on its way. If a retry completed the copy, that
- * change could land on a client's writes: the head remembers only the last operation ids. */
-static int send(const struct copier *c, struct wire_message m, const struct net_slice *data,
-                bool is_sync, struct retries *retries)
-{
-    struct wire_shardref shard = new_shard(c);
-    struct chain_view chain = shard_table_chain(&c->dt->table, shard.layout, shard.shard);
-    if (co_status(c->co) != 0)
-        return co_status(c->co);
-    if (chain.insync_count == 0 || !peers_can_call(c->dt, chain.member[0])) {
-        table_refresh(c->dt);
-        return pause_after(c, retries, -ERR_UNAVAILABLE);
-    }
-    struct rpc_call_options options = {
-        .payload = data, .payload_count = data ? 1 : 0, .bulk_bytes = data ? data->size : 0};
-    int status = co_call_with(c->co, chain.member[0], m, options);
-    if (status == 0)
-        return 0;
-    bool is_remote = c->co->reply.is_remote;
-    bool may_come_late = !is_remote && status != -ERR_UNREACHABLE && !is_sync;
-    bool is_final = is_remote && (err_retry(status) == RETRY_NEVER || status == -ERR_LOST_CHUNK);
-    if (c->ask->is_cow && status != -ERR_NO_SPACE)
-        status = -ERR_UNAVAILABLE; /* the client must not blame the old chunk */
-    return is_final || may_come_late ? status : pause_after(c, retries, status);
-}
-
-/* Completes `m`, and sends it. Its retries have the same operation id. */
-static int send_write(struct copier *c, struct msg_chunk_write m, const struct net_slice *data)
-{
-    struct retries retries = {.patience_ms = PATIENCE_MS};
-    int status = TRY_AGAIN;
-    m.id = c->ask->new_id;
-    m.session = (m.flags & CHUNK_WRITE_SYNC ? ALLOWLIST_SERVERS : ALLOWLIST_DRAFTS) | c->dt->target;
-    m.op = ++c->dt->copying->last_op;
-    while (status == TRY_AGAIN) {
-        m.shard = new_shard(c);
-        status = send(c, MESSAGE_OF(chunk_write, &m), data, false, &retries);
-    }
-    if (status == 0 && c->epoch == 0)
-        c->epoch = m.shard.epoch;
-    c->bytes += status == 0 ? m.length : 0;
-    return status;
-}
-
-static int send_change(const struct copier *c, enum chunk_change_kind kind, uint32_t offset,
-                       uint32_t length)
-{
-    struct retries retries = {.patience_ms = PATIENCE_MS};
-    struct msg_chunk_change m = {.id = c->ask->new_id,
-                                 .session = ALLOWLIST_DRAFTS | c->dt->target,
-                                 .op = ++c->dt->copying->last_op,
-                                 .kind = (uint8_t)kind,
-                                 .offset = offset,
-                                 .length = length};
-    int status = may_be_lost(c) ? START_OVER : TRY_AGAIN;
-    while (status == TRY_AGAIN) {
-        m.shard = new_shard(c);
-        status = send(c, MESSAGE_OF(chunk_change, &m), NULL, false, &retries);
-    }
-    return status;
-}
-
-/* A sync counts only in the epoch of the first write. It changes no content, so it may be repeated
- * even if it got no reply. */
-static int send_sync(const struct copier *c)
-{
-    struct retries retries = {.patience_ms = PATIENCE_MS};
-    int status = TRY_AGAIN;
-    CHECK(c->epoch != 0);
-    while (status == TRY_AGAIN && !may_be_lost(c))
-        status = send(c,
-                      MESSAGE(chunk_change, .id = c->ask->new_id, .shard = new_shard(c),
-                              .session = ALLOWLIST_DRAFTS | c->dt->target,
-                              .op = ++c->dt->copying->last_op, .kind = CHANGE_SYNC),
-                      NULL, true, &retries);
-    return status == TRY_AGAIN ? START_OVER : status;
-}
 
 /* A write without bytes. It creates the new chunk if there was no data to copy: the metadata names
  * the chunk, so a missing one would count as lost (D8). It also reserves the old chunk's reserved
@@ -342,7 +226,7 @@ static int send_reservation(struct copier *c)
 {
     struct msg_chunk_write m = {.flags = CHUNK_WRITE_CREATE | CHUNK_WRITE_RESERVE,
                                 .crcs = slice_of(&c->reserved, sizeof c->reserved)};
-    return send_write(c, m, NULL);
+    return draft_write(&c->to, m, NULL);
 }
 
 /* Writes each run of data blocks. Skips holes and lost blocks, which have the CRC 0 here. */
@@ -360,7 +244,7 @@ static int write_piece(struct copier *c, const struct piece *p)
                                     .length = size,
                                     .flags = CHUNK_WRITE_CREATE,
                                     .crcs = slice_of(crcs + first, (end - first) * sizeof *crcs)};
-        status = send_write(c, m, &(struct net_slice){p->got.data, at, size});
+        status = draft_write(&c->to, m, &(struct net_slice){p->got.data, at, size});
     }
     if (count > 0)
         c->hole_end = crcs[count - 1] == 0 ? p->at + p->size : 0;
@@ -374,7 +258,7 @@ static int copy_piece(struct copier *c, struct piece *p)
     struct retries retries = {.patience_ms = READ_PATIENCE_MS};
     uint32_t left = c->ask->length - p->at;
     uint32_t size = left < PIECE_SIZE ? block_end(left) : PIECE_SIZE;
-    uint64_t bytes_before = c->bytes;
+    uint64_t bytes_before = c->to.bytes;
     int status = co_throttle(c->co, c->ask->bucket, size);
     if (status != 0)
         return status;
@@ -384,7 +268,8 @@ static int copy_piece(struct copier *c, struct piece *p)
     if (status == 0)
         status = write_piece(c, p);
     if (status == 0 && c->ask->bucket) /* holes cost nothing */
-        bucket_take(c->ask->bucket, (int64_t)block_end((uint32_t)(c->bytes - bytes_before)) - size);
+        bucket_take(c->ask->bucket,
+                    (int64_t)block_end((uint32_t)(c->to.bytes - bytes_before)) - size);
     co_read_release(&p->got);
     return status;
 }
@@ -395,33 +280,34 @@ static int make_draft(struct copier *c)
 {
     struct piece p = {.copier = c};
     int status = 0;
-    c->epoch = 0;
+    c->to.epoch = 0;
     for (; status == 0 && !p.is_last && p.at < c->ask->length; p.at += PIECE_SIZE) {
-        status = may_be_lost(c) ? START_OVER : copy_piece(c, &p);
+        status = draft_may_be_lost(&c->to) ? START_OVER : copy_piece(c, &p);
         if (status == 0 && c->is_short)
             status = prove_longest(c);
     }
-    if (status == 0 && (c->epoch == 0 || !block_map_is_empty(&c->reserved)))
+    if (status == 0 && (c->to.epoch == 0 || !block_map_is_empty(&c->reserved)))
         status = send_reservation(c);
     if (status == 0 && c->hole_end != 0)
-        status = send_change(c, CHANGE_TRUNCATE, 0, c->hole_end);
+        status = draft_change(&c->to, CHANGE_TRUNCATE, 0, c->hole_end);
     for (uint32_t first, end = 0; status == 0 && block_map_next_run(&c->lost, end, &first, &end);)
-        status = send_change(c, CHANGE_LOSE, first * BLOCK_SIZE, (end - first) * BLOCK_SIZE);
-    return status != 0 ? status : send_sync(c);
+        status = draft_change(&c->to, CHANGE_LOSE, first * BLOCK_SIZE, (end - first) * BLOCK_SIZE);
+    return status != 0 ? status : draft_sync(&c->to);
 }
 
-/* The seal is a synced write without bytes. It cannot be part of the sync, because a flush may
- * write the header before the blocks. */
 int copy_chunk(struct co *co, const struct copier_order *order, uint64_t *bytes)
 {
-    struct copier c = {.co = co, .dt = co->dt, .ask = order};
+    struct copier c = {.co = co,
+                       .dt = co->dt,
+                       .ask = order,
+                       .to = {co, order->new_id, order->new_layout, order->is_cow}};
     CHECK(order->length <= CHUNK_SIZE && order->known_length <= order->length);
     int status = c.dt->life == LIFE_SERVING ? START_OVER : -ERR_UNAVAILABLE;
     while (status == START_OVER)
         status = make_draft(&c);
     if (status == 0)
-        status = send_write(&c, (struct msg_chunk_write){.flags = CHUNK_WRITE_SYNC}, NULL);
+        status = draft_seal(&c.to);
     CHECK(status <= 0);
-    *bytes += c.bytes;
+    *bytes += c.to.bytes;
     return co_result(co, status);
 }
