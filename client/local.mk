@@ -18,6 +18,7 @@ noinst_LIBRARIES += %D%/libclient.a
     %D%/api/trash_ioctl.h \
     %D%/chunk/chunk_crc.c \
     %D%/chunk/chunk_io.c %D%/chunk/chunk_io.h \
+    %D%/chunk/chunk_packed.c \
     %D%/chunk/chunk_peer.c \
     %D%/core/clock.c %D%/core/clock.h \
     %D%/core/inode.c %D%/core/inode.h \

@@ -11,7 +11,7 @@ dist_man8_MANS = \
 # Installed with their directories, so that the links between them work.
 nobase_dist_doc_DATA = \
     README.md ARCHITECTURE.md CONTRIBUTING.md NEWS SECURITY.md packaging/project.conf \
-    %D%/guide/README.md %D%/guide/audit.md %D%/guide/backups.md %D%/guide/comparison.md %D%/guide/concepts.md %D%/guide/containers.md \
+    %D%/guide/README.md %D%/guide/audit.md %D%/guide/small-files.md %D%/guide/backups.md %D%/guide/comparison.md %D%/guide/concepts.md %D%/guide/containers.md \
     %D%/guide/deploy.md %D%/guide/disasters.md %D%/guide/disks.md %D%/guide/failures.md %D%/guide/faq.md \
     %D%/guide/gateways.md %D%/guide/health.md %D%/guide/install.md %D%/guide/monitoring.md %D%/guide/moving-in.md \
     %D%/guide/limits.md %D%/guide/network.md %D%/guide/zones.md \
@@ -24,7 +24,7 @@ nobase_dist_doc_DATA = \
     %D%/reference/settings.md \
     %D%/images/architecture.svg %D%/images/page-light.png %D%/images/page-dark.png \
     %D%/internals/benchmarks.md %D%/internals/leftovers.md %D%/internals/snapshots.md \
-    %D%/internals/audit.md %D%/internals/authority.md %D%/internals/power-cuts.md %D%/internals/client.md %D%/internals/coherence.md %D%/internals/succession.md \
+    %D%/internals/audit.md %D%/internals/bundles.md %D%/internals/authority.md %D%/internals/power-cuts.md %D%/internals/client.md %D%/internals/coherence.md %D%/internals/succession.md \
     %D%/internals/backup.md %D%/internals/database.md %D%/internals/fairness.md %D%/internals/figures.md %D%/internals/gateways.md \
     %D%/internals/data-path.md %D%/internals/decisions.md %D%/internals/hazards.md \
     %D%/internals/placement.md %D%/internals/raft.md %D%/internals/replicas.md \

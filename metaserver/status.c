@@ -9,6 +9,7 @@
 #include "metaserver/daemon.h"
 #include "metaserver/fs/servers/job.h"
 #include "metaserver/jobs/jobs.h"
+#include "metaserver/jobs/packer.h"
 #include "metaserver/jobs/reconciler.h"
 #include "metaserver/node/metaserver.h"
 #include "metaserver/sessions/sessions.h"
@@ -404,6 +405,7 @@ void status_answer(struct metaserver *m, struct rpc_request *take_request)
     schedules_report(m, tells_paths ? &texts : NULL, &r);
     if (tells_paths) {
         reconciler_report(m, &r);
+        packer_report(m, &r);
         exports_report(m, &r);
         visits_report(m, &r);
     }

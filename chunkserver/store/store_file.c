@@ -148,7 +148,7 @@ static int create_chunk(struct store *s, struct chunk *c, const struct store_wri
     char name[FILE_NAME_SIZE];
     c->header = (struct chunk_header){.id = w->id, .shard = w->shard, .layout = w->layout};
     c->intent_generation = 0; /* an earlier entry may name another directory */
-    int status = store_take_space(s, 2 * (uint64_t)HEADER_SIZE);
+    int status = store_take_space_for(s, w, 2 * (uint64_t)HEADER_SIZE);
     if (status == 0)
         status = intent_cover(s, c, false);
     if (status != 0)
@@ -215,7 +215,7 @@ static int write_plan(struct store *s, struct chunk *c, const struct plan *p, bo
         homeless += !chunk_has_place(c, block);
     }
     if (homeless > 0)
-        status = store_take_space(s, (uint64_t)homeless * BLOCK_SIZE);
+        status = store_take_space_for(s, p->w, (uint64_t)homeless * BLOCK_SIZE);
     if (status == 0 && holes <= range.last - range.first)
         status = chunk_check_shared(s, c, range, RESERVE_QUARTER);
     /* A suspect may have bytes under its holes, so a missed write there leaves no zeros (D35). */

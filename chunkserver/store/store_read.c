@@ -6,6 +6,7 @@
 #include <sys/uio.h>
 
 #include "chunkserver/store/store_private.h"
+#include "common/base/bundle.h"
 #include "common/base/banned.h"
 
 static int read_bytes(struct chunk *c, uint32_t offset, uint32_t size, bool nowait, uint8_t *into)
@@ -26,9 +27,10 @@ static int read_bytes(struct chunk *c, uint32_t offset, uint32_t size, bool nowa
 
 /* The kernel cuts one request to the device's read-ahead, so it gets several. They reach the disk
  * together. */
+enum { PIECE = 128 << 10 };
+
 static void read_ahead(const struct chunk *c, uint32_t offset, uint32_t size)
 {
-    enum { PIECE = 128 << 10 };
     uint32_t from = (offset + STORE_COPY_WINDOW - 1) / STORE_COPY_WINDOW * STORE_COPY_WINDOW;
     if (from >= offset + size)
         return;
@@ -111,6 +113,16 @@ static int read_locked(struct store *s, struct chunk *c, uint32_t offset, uint32
     return 0;
 }
 
+/* A program that reads one file of a bundle mostly reads its neighbours, too, but in any order. On
+ * a hard disk they cost a sixth of the seek that is due anyway. */
+static void read_neighbours(const struct chunk *c, uint32_t offset)
+{
+    enum { WINDOW = 2 * PIECE };
+    uint32_t from = offset / WINDOW * WINDOW;
+    for (uint32_t at = from; at < from + WINDOW; at += PIECE)
+        (void)posix_fadvise(c->fd, (off_t)(DATA_AT + at), PIECE, POSIX_FADV_WILLNEED);
+}
+
 int store_read(struct store *s, const struct chunk_id *id, uint32_t offset, uint32_t size,
                unsigned flags, void *into, uint32_t *ret_crcs, struct store_read *ret_read,
                struct store_fault *ret_fault)
@@ -127,6 +139,8 @@ int store_read(struct store *s, const struct chunk_id *id, uint32_t offset, uint
     status = chunk_usable(c, ret_fault);
     if (status == 0 && (flags & STORE_READ_AHEAD))
         read_ahead(c, offset, size);
+    if (status == 0 && into && chunk_id_is_bundle(id) && !(flags & STORE_READ_NOWAIT))
+        read_neighbours(c, offset);
     if (status == 0)
         status = read_locked(s, c, offset, size, flags, into, ret_crcs, ret_read, ret_fault);
     chunk_let_go(s, c, false);

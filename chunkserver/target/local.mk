@@ -13,6 +13,7 @@ noinst_LIBRARIES += %D%/libtarget.a
     %D%/cold/load.c \
     %D%/cold/part_build.c \
     %D%/cold/read.c \
+    %D%/copy/bundler.c %D%/copy/bundler.h \
     %D%/copy/cloner.c \
     %D%/copy/copier.c %D%/copy/copier.h \
     %D%/copy/copy.c %D%/copy/copy.h \

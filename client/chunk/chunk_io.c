@@ -32,7 +32,8 @@ static void attempt(struct chunk_io *io);
 
 static uint32_t shard_of(const struct chunk_io *io)
 {
-    return ring_shard_of_chunk(io->id.inode, io->id.index, client_shard_table(io->c)->shard_count);
+    struct chunk_id id = chunk_io_stored(io);
+    return ring_shard_of_chunk(id.inode, id.index, client_shard_table(io->c)->shard_count);
 }
 
 static uint8_t table_of(const struct chunk_io *io)
@@ -139,8 +140,9 @@ static int take_read(struct chunk_io *io, struct rpc_reply *reply)
     if (reply->code != MSG_chunk_read_r)
         return -ERR_PROTOCOL;
     int status = decode_chunk_read_r(reply->body, &r);
-    if (status != 0 || reply->payload_size > io->length)
+    if (status != 0 || reply->payload_size > chunk_io_size(io))
         return -ERR_PROTOCOL;
+    r.chunk_length = chunk_io_length_in(io, r.chunk_length);
     if (r.chunk_length < io->known_length &&
         r.chunk_length < io->offset + io->length - io->unwanted)
         return -ERR_LOST_CHUNK; /* D8: a power cut has taken its end */
@@ -148,9 +150,10 @@ static int take_read(struct chunk_io *io, struct rpc_reply *reply)
     io->chunk_length = r.chunk_length;
     if (io->flags & CHUNK_READ_CRCS)
         return take_crcs(io, r.crcs);
-    uint32_t bad_block = 0, first_block = io->offset / BLOCK_SIZE;
+    struct chunk_id id = chunk_io_stored(io);
+    uint32_t bad_block = 0, first_block = chunk_io_offset(io) / BLOCK_SIZE;
     if (reply->payload)
-        status = chunk_crc_check(&io->id, first_block, reply->payload->data, reply->payload_size,
+        status = chunk_crc_check(&id, first_block, reply->payload->data, reply->payload_size,
                                  r.crcs, &bad_block);
     io->c->counters.crc_errors += status == -ERR_CORRUPT;
     if (status == -ERR_CORRUPT && io->cold.layout == 0) {
@@ -161,7 +164,7 @@ static int take_read(struct chunk_io *io, struct rpc_reply *reply)
         struct chain_view chain = shard_table_chain(table, io->layout, shard);
         encode_chunk_suspect(
             &body, &(struct msg_chunk_suspect){
-                       .id = io->id,
+                       .id = id,
                        .shard = {.layout = io->layout, .shard = shard, .epoch = chain.epoch},
                        .block = bad_block,
                        .session = io->session});
@@ -175,6 +178,8 @@ static int take_read(struct chunk_io *io, struct rpc_reply *reply)
     io->data = reply->payload;
     io->data_size = reply->payload ? reply->payload_size : 0;
     reply->payload = NULL;
+    if (io->packed.bundle != 0 && io->data_size > 0 && io->offset + io->data_size > r.chunk_length)
+        io->data_size = r.chunk_length > io->offset ? r.chunk_length - io->offset : 0;
     io->c->counters.bytes_read += io->data_size;
     return 0;
 }
@@ -293,20 +298,20 @@ static void encode(struct chunk_io *io, struct wire_shardref shard, struct bytes
         if (io->cold.layout != 0) {
             options->code = MSG_cold_read;
             shard.layout = io->cold.layout;
-            encode_cold_read(body, &(struct msg_cold_read){.id = io->id,
+            encode_cold_read(body, &(struct msg_cold_read){.id = chunk_io_stored(io),
                                                            .shard = shard,
                                                            .cold = io->cold,
-                                                           .offset = io->offset,
-                                                           .length = io->length,
+                                                           .offset = chunk_io_offset(io),
+                                                           .length = chunk_io_size(io),
                                                            .flags = (uint8_t)io->flags,
                                                            .session = io->session});
             return;
         }
         options->code = MSG_chunk_read;
-        encode_chunk_read(body, &(struct msg_chunk_read){.id = io->id,
+        encode_chunk_read(body, &(struct msg_chunk_read){.id = chunk_io_stored(io),
                                                          .shard = shard,
-                                                         .offset = io->offset,
-                                                         .length = io->length,
+                                                         .offset = chunk_io_offset(io),
+                                                         .length = chunk_io_size(io),
                                                          .flags = (uint8_t)io->flags,
                                                          .session = io->session});
         return;
@@ -324,7 +329,7 @@ static void encode(struct chunk_io *io, struct wire_shardref shard, struct bytes
         return;
     case CHUNK_IO_COW:
         options->code = MSG_chunk_cow;
-        encode_chunk_cow(body, &(struct msg_chunk_cow){.id = io->id,
+        encode_chunk_cow(body, &(struct msg_chunk_cow){.id = chunk_io_stored(io),
                                                        .shard = shard,
                                                        .session = io->session,
                                                        .new_inode = io->inode,
@@ -332,7 +337,9 @@ static void encode(struct chunk_io *io, struct wire_shardref shard, struct bytes
                                                        .length = io->length,
                                                        .known_length = io->known_length,
                                                        .keeps_damage = io->keeps_damage,
-                                                       .cold = io->cold});
+                                                       .cold = io->cold,
+                                                       .base = io->packed.block * BLOCK_SIZE,
+                                                       .packed_length = io->packed.length});
         return;
     }
     UNREACHABLE("chunk io %d", io->kind);
@@ -394,7 +401,8 @@ static bool has_moved_away(const struct chunk_io *io)
            shard_table_is_gone(t->table, table_of(io));
 }
 
-/* E4: the replicas or parts are out of reach, and a newer chunk map may name other parts. */
+/* E4: the replicas or parts are out of reach, and a newer chunk map may name other parts, or a
+ * bundle. */
 static bool may_have_cooled(const struct chunk_io *io, const struct chain_view *chain)
 {
     const struct shard_table *t = client_shard_table(io->c);
@@ -403,6 +411,8 @@ static bool may_have_cooled(const struct chunk_io *io, const struct chain_view *
     if (chain->reader_count > 0 && shard_table_target(t, chain->reader[0])->state == TARGET_UP &&
         !shard_proof(shard_table_shard(t, io->layout, shard_of(io))).waits)
         return false;
+    if (io->id.index == 0 && io->c->session.level >= LEVEL_BUNDLES)
+        return true;
     TABLE_EACH(layout)
         if (layout_is_cold(layout) && t->shards[layout])
             return true;

@@ -38,6 +38,7 @@ struct chunk_io {
     struct chunk_id id;
     uint8_t layout;
     struct cold cold;        /* READ, COW: of a cold chunk */
+    struct packed packed;    /* READ, COW: of a packed one. All else is as if it were not */
     uint32_t offset, length; /* READ: whole blocks */
     uint32_t unwanted;       /* READ: bytes at the end of the last block that the caller ignores */
     uint32_t flags;          /* WRITE: enum chunk_write_flags; READ: enum chunk_read_flags */
@@ -142,4 +143,14 @@ bool chunk_peer_is_none_left(const struct chunk_io *io, const struct chain_view 
  * per MiB of a file, for the servers' page caches, unless the load differs by several requests. */
 uint32_t chunk_peer_choose(struct client *c, const uint32_t *members, unsigned count,
                            const struct chunk_io *io);
+/* ---- chunk_packed.c: what the requests name. For a chunk that is not packed, it is all as in `io`
+ * ---- */
+
+struct chunk_id chunk_io_stored(const struct chunk_io *io);
+/* These two give the range of a read. It never reaches into another member (E32). */
+uint32_t chunk_io_offset(const struct chunk_io *io);
+uint32_t chunk_io_size(const struct chunk_io *io);
+/* The chunk's length, if the stored one has `stored` bytes. */
+uint32_t chunk_io_length_in(const struct chunk_io *io, uint32_t stored);
+
 #endif

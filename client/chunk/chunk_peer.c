@@ -130,8 +130,9 @@ struct chain_view chunk_peer_cold_readers(const struct chunk_io *io, uint32_t sh
     const struct shard_table *table = client_shard_table(io->c);
     const struct shard *s = shard_table_shard(table, io->cold.layout, shard);
     unsigned count = layout_copies(io->cold.layout);
-    uint32_t part = io->offset / BLOCK_SIZE / cold_piece_blocks(&io->cold) % count;
-    unsigned holder = stripe_slot_of(&io->id, io->cold.layout, part), turn = io->offset >> 20;
+    struct chunk_id id = chunk_io_stored(io);
+    uint32_t part = chunk_io_offset(io) / BLOCK_SIZE / cold_piece_blocks(&io->cold) % count;
+    unsigned holder = stripe_slot_of(&id, io->cold.layout, part), turn = io->offset >> 20;
     struct chain_view view = {.epoch = s ? s->epoch : 0};
     for (unsigned i = 0; view.epoch != 0 && i < count && view.reader_count < COPIES_MAX; i++) {
         const struct slot *slot =

@@ -181,6 +181,8 @@ struct client_puts {
     uint64_t next, end;  /* the unused inode numbers of this session */
     uint32_t generation; /* of the chunks of files with these numbers */
     bool is_asked;       /* a request for numbers is in flight */
+    bool makes_bundles;
+    unsigned writes;     /* in flight */
     struct list waiting; /* struct put without a number; the caller limits them */
     struct list running; /* the others, by number */
 };

@@ -113,10 +113,13 @@ static void copy(struct resize *r, struct chunk_place place)
     io->kind = CHUNK_IO_COW;
     io->length = (uint32_t)(offset_clamp(r->f->attr.size, start, start + CHUNK_SIZE) - start);
     io->new_generation = r->cow.generation = file_map(r->f)->updated_generation;
-    if (r->cow.cold_layout != place.cold.layout) /* E3: deleted replicas or parts are no damage */
+    /* E3: deleted replicas, parts or bundles are no damage. */
+    if (r->cow.cold_layout != place.cold.layout || r->cow.bundle != place.packed.bundle)
         r->cow.damaged = 0;
     r->cow.cold_layout = place.cold.layout;
+    r->cow.bundle = place.packed.bundle;
     io->cold = place.cold;
+    io->packed = place.packed;
     io->turn = r->cow.index + r->cow.tries;
     io->keeps_damage = r->cow.damaged >= layout_copies(place.layout);
     chunk_io_start(io);

@@ -417,6 +417,7 @@ struct resize {
         unsigned tries, damaged;    /* copies; and the last ones that have met damage */
         bool is_in_place;           /* the copy did not fit, and it has asked to do without */
         uint8_t cold_layout;        /* of the chunk, at the last copy */
+        uint64_t bundle;            /* the same */
         uint64_t deadline_ms;       /* of an earlier attempt that has yielded; 0 = none */
     } cow;
     client_attr_fn *done; /* or done_plain */

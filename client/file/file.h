@@ -31,7 +31,7 @@ static inline struct chunk_place file_locate(const struct client_file *f, uint64
 }
 static inline bool file_is_frozen_at(const struct client_file *f, struct chunk_place place)
 {
-    return place.exists && (place.has_origin || place.cold.layout != 0 ||
+    return place.exists && (place.has_origin || chunk_place_is_sealed(&place) ||
                             place.id.generation < f->attr.frozen_below);
 }
 /* The leader has said that the file need not be frozen in this snapshot epoch. */

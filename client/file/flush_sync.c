@@ -76,10 +76,10 @@ static void on_refreshed(void *arg, int status)
         return;
     }
     const struct client_file *f = sync->flush->f;
-    if (status == 0)
-        status = file_locate(f, (uint64_t)sync->io.id.index * CHUNK_SIZE).cold.layout != 0
-                     ? -ERR_STALE_HANDLE
-                     : -ERR_LOST_CHUNK;
+    if (status == 0) {
+        struct chunk_place place = file_locate(f, (uint64_t)sync->io.id.index * CHUNK_SIZE);
+        status = chunk_place_is_sealed(&place) ? -ERR_STALE_HANDLE : -ERR_LOST_CHUNK;
+    }
     sync_end(sync, status);
 }
 
@@ -104,7 +104,7 @@ void flush_sync_chunk(struct flush *flush, uint32_t index)
         file_fail(f, -ERR_FORGOTTEN); /* the leader has cut it off */
     if (!place.exists)
         return;
-    if (place.cold.layout != 0 && !unsynced_is_forgotten(f->c, f->inode, state)) { /* E5 */
+    if (chunk_place_is_sealed(&place) && !unsynced_is_forgotten(f->c, f->inode, state)) { /* E5 */
         unflushed_synced(flush->fd, state,
                          chunk_map_length(file_map(f), index, place.id.generation));
         return;

@@ -113,6 +113,7 @@ static void ask_chunk(struct seek *seek)
         .id = place.id,
         .layout = place.layout,
         .cold = place.cold,
+        .packed = place.packed,
         .offset = place.offset,
         .length = place.length < seek->span ? place.length : seek->span,
         .map_may_be_stale = !seek->refreshed,

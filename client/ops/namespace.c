@@ -370,7 +370,7 @@ static void finish_put(struct meta_op *op, int status, struct rpc_reply *reply)
     op->fn.attr(op->arg, 0, &r.moved);
 }
 
-void meta_send_put(struct client *c, const struct client_put *file, uint64_t number, uint64_t epoch,
+void meta_send_put(struct client *c, const struct client_put *file, struct msg_meta_put m,
                    client_attr_fn *done, void *arg)
 {
     struct meta_op *op = op_made(c, file->parent, file->name, done, arg);
@@ -381,7 +381,7 @@ void meta_send_put(struct client *c, const struct client_put *file, uint64_t num
     encode_meta_put(&op->call.body, &(struct msg_meta_put){.caller = meta_caller(file->who),
                                                            .parent = file->parent,
                                                            .name = file->name,
-                                                           .number = number,
+                                                           .number = m.number,
                                                            .mode = file->mode,
                                                            .uid = file->uid,
                                                            .gid = file->gid,
@@ -389,7 +389,10 @@ void meta_send_put(struct client *c, const struct client_put *file, uint64_t num
                                                            .mtime_ns = file->mtime_ns,
                                                            .size = file->size,
                                                            .layout = file->layout,
-                                                           .epoch = epoch,
+                                                           .epoch = m.epoch,
+                                                           .bundle = m.bundle,
+                                                           .bundle_block = m.bundle_block,
+                                                           .bundle_blocks = m.bundle_blocks,
                                                            .closed = op->inode,
                                                            .removal = by->id,
                                                            .program = slice_str(by->program)});

@@ -18,8 +18,9 @@ uint64_t name_closed_file(struct client *c, uint64_t parent, struct slice name);
 /* Updates cache and delegation after a reply which says that `op` has removed a name of this inode.
  * op->inode is what name_closed_file has returned for the request. */
 void name_note_removed(const struct meta_op *op, const struct wire_attr *attr);
-/* The last step of client_put. `number` and `epoch`: as in meta_put. */
-void meta_send_put(struct client *c, const struct client_put *file, uint64_t number, uint64_t epoch,
+/* The last step of client_put. `m` has the fields that say where the bytes are: number, epoch, and
+ * those of the bundle. */
+void meta_send_put(struct client *c, const struct client_put *file, struct msg_meta_put m,
                    client_attr_fn *done, void *arg);
 
 /* ---- rename.c ---- */

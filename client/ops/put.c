@@ -1,5 +1,8 @@
 /* Puts a small file: writes and flushes its chunk under a reserved inode number, and then has the
- * leader make the file (docs/internals/client.md, "Put"). */
+ * leader make the file (docs/internals/client.md, "Put").
+ *
+ * Puts that arrive while a write is in flight wait for it, and then go out together as one bundle.
+ * So a lone put never waits, and many need no timer (as in Nagle's algorithm, RFC 896). */
 #include <stdlib.h>
 #include <string.h>
 
@@ -10,11 +13,16 @@
 
 #include "common/base/banned.h"
 
+enum { BUNDLE_FILES_MIN = 4 };
+
 struct put {
     struct list node; /* puts.waiting or puts.running */
     struct client *c;
     const struct client_put *file;
-    struct chunk_io io;
+    struct msg_meta_put place; /* see meta_send_put */
+    struct put *next_member;   /* of the same bundle */
+    struct chunk_io io;        /* of a bundle, only its first put has this, and `bundle` */
+    struct buf *bundle;
     bool is_writing;
     client_attr_fn *done;
     void *arg;
@@ -30,11 +38,12 @@ static struct put *first_of(const struct list *puts)
 static void end(struct put *take_put, int status, const struct wire_attr *attr)
 {
     list_remove(&take_put->node);
+    buf_unref(take_put->bundle);
     take_put->done(take_put->arg, status, attr);
     free(take_put);
 }
 
-/* ---- one file ---- */
+/* ---- one write ---- */
 
 static void on_named(void *take_put, int status, const struct wire_attr *attr)
 {
@@ -46,39 +55,120 @@ static void on_named(void *take_put, int status, const struct wire_attr *attr)
 
 static void on_written(struct chunk_io *io, int status)
 {
-    struct put *p = CONTAINER_OF(io, struct put, io);
-    p->is_writing = false;
-    if (status == 0)
-        meta_send_put(p->c, p->file, io->id.inode, io->version_epoch, on_named, p);
-    else
-        on_named(p, status, NULL);
+    struct put *first = CONTAINER_OF(io, struct put, io);
+    struct client *c = first->c;
+    c->puts.writes--;
+    for (struct put *p = first; p; p = p->next_member) {
+        p->is_writing = false;
+        p->place.epoch = io->version_epoch;
+    }
+    for (struct put *p = first, *next; p; p = next) {
+        next = p->next_member;
+        if (status == 0)
+            meta_send_put(c, p->file, p->place, on_named, p);
+        else
+            end(p, status, NULL);
+    }
+    go_on(c);
 }
 
-static void begin(struct put *p)
+static uint16_t export_of_put(const struct put *p)
 {
-    struct client *c = p->c;
-    const struct client_put *file = p->file;
-    uint64_t dir = file->parent == ROOT_INODE ? c->session.root : file->parent;
+    return export_of(p->file->parent == ROOT_INODE ? p->c->session.root : p->file->parent);
+}
+
+static uint64_t take_number(const struct put *p)
+{
+    return (uint64_t)export_of_put(p) << EXPORT_SHIFT | p->c->puts.next++;
+}
+
+/* Takes the first put that waits. */
+static struct put *admit(struct client_puts *all)
+{
+    struct put *p = first_of(&all->waiting);
     list_remove(&p->node);
-    list_append(&c->puts.running, &p->node);
+    list_append(&all->running, &p->node);
+    p->place.number = take_number(p);
+    p->is_writing = p->file->data != NULL;
+    return p;
+}
+
+static void write_chunk(struct put *p, struct chunk_id id, struct buf *data, uint32_t size)
+{
     p->io = (struct chunk_io){
-        .c = c,
+        .c = p->c,
         .kind = CHUNK_IO_WRITE,
-        .id = {.inode = (uint64_t)export_of(dir) << EXPORT_SHIFT | c->puts.next++,
-               .generation = c->puts.generation},
-        .layout = file->layout,
-        .length = file->size,
+        .inode = id.inode,
+        .id = id,
+        .layout = p->file->layout,
+        .length = size,
         .flags = CHUNK_WRITE_CREATE | CHUNK_WRITE_SYNC,
-        .slices = {{.buf = file->data, .size = file->size}},
+        .slices = {{.buf = data, .size = size}},
         .slice_count = 1,
         .done = on_written,
     };
-    p->is_writing = true;
-    p->io.inode = p->io.id.inode;
-    if (file->data)
-        chunk_io_start(&p->io);
+    p->c->puts.writes++;
+    chunk_io_start(&p->io);
+}
+
+static void begin_alone(struct client *c)
+{
+    struct put *p = admit(&c->puts);
+    if (p->file->data)
+        write_chunk(p, (struct chunk_id){p->place.number, 0, c->puts.generation}, p->file->data,
+                    p->file->size);
     else
-        on_written(&p->io, 0);
+        meta_send_put(c, p->file, p->place, on_named, p);
+}
+
+/* ---- bundles ---- */
+
+/* The first puts that wait, as far as they fit into one bundle. */
+struct batch {
+    uint32_t count, blocks;
+    bool is_full; /* no further put can join it */
+};
+
+static struct batch next_batch(const struct client_puts *all)
+{
+    const struct put *first = first_of(&all->waiting);
+    struct batch b = {.is_full = true};
+    if (!all->makes_bundles)
+        return b;
+    LIST_EACH_OF(const struct put, p, &all->waiting, node) {
+        uint32_t blocks = member_blocks(p->file->size);
+        if (!p->file->data || p->file->layout != first->file->layout ||
+            export_of_put(p) != export_of_put(first) || b.blocks + blocks > PUT_BUNDLE_BLOCKS)
+            return b;
+        b.count++;
+        b.blocks += blocks;
+    }
+    b.is_full = false;
+    return b;
+}
+
+/* The bundle's number follows those of its files, so the leader's window passes it last. */
+static void begin_bundle(struct client *c, struct batch b)
+{
+    struct buf *data = buf_create(b.blocks * BLOCK_SIZE);
+    struct put *first = NULL, **tail = &first;
+    for (uint32_t block = 0; block < b.blocks; tail = &(*tail)->next_member) {
+        struct put *p = *tail = admit(&c->puts);
+        uint8_t *at = data->data + (size_t)block * BLOCK_SIZE;
+        uint32_t size = p->file->size;
+        memcpy(at, p->file->data->data, size);
+        memset(at + size, 0, member_blocks(size) * BLOCK_SIZE - size);
+        p->place.bundle_block = block;
+        block += member_blocks(size);
+    }
+    CHECK(first != NULL);
+    uint64_t number = take_number(first);
+    for (struct put *p = first; p; p = p->next_member) {
+        p->place.bundle = number;
+        p->place.bundle_blocks = b.blocks;
+    }
+    first->bundle = data;
+    write_chunk(first, (struct chunk_id){number, BUNDLE_OF_CLIENT, 0}, data, b.blocks * BLOCK_SIZE);
 }
 
 /* ---- numbers ---- */
@@ -95,6 +185,7 @@ static void finish_numbers(struct meta_op *op, int status, struct rpc_reply *rep
         c->puts.next = r.first;
         c->puts.end = r.first + r.count;
         c->puts.generation = r.generation;
+        c->puts.makes_bundles = r.takes_bundles != 0;
     }
     while (status != 0 && !list_empty(&c->puts.waiting))
         end(first_of(&c->puts.waiting), status, NULL);
@@ -102,19 +193,34 @@ static void finish_numbers(struct meta_op *op, int status, struct rpc_reply *rep
 }
 
 /* The leader would give up the number of a put that PUT_WINDOW later ones have overtaken. */
-static bool has_number(const struct client_puts *all)
+static bool has_numbers(const struct client_puts *all, uint32_t count)
 {
-    return all->next != all->end &&
+    return all->end - all->next >= count &&
            (list_empty(&all->running) ||
-            all->next - number_of_inode(first_of(&all->running)->io.id.inode) < PUT_WINDOW);
+            all->next + count - number_of_inode(first_of(&all->running)->place.number) <=
+                PUT_WINDOW);
+}
+
+/* False: the first put has to wait. */
+static bool begin_next(struct client *c)
+{
+    struct batch b = next_batch(&c->puts);
+    bool is_bundle = b.count >= BUNDLE_FILES_MIN;
+    if ((!b.is_full && c->puts.writes > 0) || !has_numbers(&c->puts, is_bundle ? b.count + 1 : 1))
+        return false;
+    if (is_bundle)
+        begin_bundle(c, b);
+    else
+        begin_alone(c);
+    return true;
 }
 
 /* A new block of numbers ends the last one, so it waits for all running puts. */
 static void go_on(struct client *c)
 {
     struct client_puts *all = &c->puts;
-    while (!list_empty(&all->waiting) && has_number(all))
-        begin(first_of(&all->waiting));
+    while (!list_empty(&all->waiting) && begin_next(c))
+        continue;
     if (list_empty(&all->waiting) || !list_empty(&all->running) || all->is_asked)
         return;
     all->is_asked = true;
@@ -142,7 +248,10 @@ void client_put(struct client *c, const struct client_put *file, client_attr_fn 
     }
     struct put *p = xmalloc(sizeof *p);
     *p = (struct put){.c = c, .file = file, .done = done, .arg = arg};
-    list_append(&c->puts.waiting, &p->node);
+    if (file->data)
+        list_append(&c->puts.waiting, &p->node);
+    else /* it must not split a bundle */
+        list_prepend(&c->puts.waiting, &p->node);
     go_on(c);
 }
 
@@ -154,7 +263,10 @@ void puts_abandon(struct client *c, int status)
     LIST_EACH_OF(struct put, p, &c->puts.running, node) {
         if (!p->is_writing)
             continue;
-        chunk_io_cancel(&p->io);
+        if (p->io.c) {
+            chunk_io_cancel(&p->io);
+            c->puts.writes--;
+        }
         end(p, status, NULL);
     }
 }

@@ -231,7 +231,8 @@ static unsigned count_chunk(const struct client_file *f, uint32_t index, struct 
 {
     const struct shard_table *table = client_shard_table(f->c);
     struct chunk_place place = file_locate(f, (uint64_t)index * CHUNK_SIZE);
-    uint32_t shard = ring_shard_of_chunk(place.id.inode, place.id.index, table->shard_count);
+    struct chunk_id id = chunk_place_stored(&place);
+    uint32_t shard = ring_shard_of_chunk(id.inode, id.index, table->shard_count);
     struct chain_view chain = shard_table_chain(table, place.layout, shard);
     unsigned good = 0;
     for (unsigned i = 0; i < chain.insync_count; i++) {
@@ -249,8 +250,9 @@ static void count_cold(const struct client_file *f, struct chunk_place place,
 {
     const struct shard_table *table = client_shard_table(f->c);
     uint8_t layout = place.cold.layout;
+    struct chunk_id id = chunk_place_stored(&place);
     const struct shard *s = shard_table_shard(
-        table, layout, ring_shard_of_chunk(place.id.inode, place.id.index, table->shard_count));
+        table, layout, ring_shard_of_chunk(id.inode, id.index, table->shard_count));
     int spare = (s ? (int)shard_cold_in_sync(s, layout) : 0) - layout_needed(layout);
     for (unsigned i = 0; s && i < layout_copies(layout); i++)
         if (s->slot[i].state == SLOT_INSYNC)

@@ -85,17 +85,18 @@ struct chunk_place chunk_map_locate(const struct chunk_map *map, uint64_t inode,
                .generation = slot ? slot->generation : 0},
         .layout = map->layout,
         .cold = slot ? slot->cold : (struct cold){0},
+        .packed = slot ? slot->packed : (struct packed){0},
         .offset = within,
         .length = CHUNK_SIZE - within,
     };
 }
 
-/* Changes with the chunks, and with the code of each. Encoding leaves the data_version. */
+/* Changes with the chunks, and with the code and bundle of each. These leave the data_version. */
 static uint64_t news_of(const struct chunk_map *map)
 {
     uint64_t news = map->data_version * FILE_CHUNKS_MAX * LAYOUT_END;
     for (uint32_t i = 0; i < map->count; i++)
-        news += map->slots[i].cold.layout;
+        news += map->slots[i].cold.layout + map->slots[i].packed.bundle * 0x9e3779b97f4a7c15u;
     return news;
 }
 
@@ -124,7 +125,7 @@ bool chunk_map_find_frozen(const struct chunk_map *map, uint32_t frozen_below, u
          from < end && at < map->count && (uint64_t)map->slots[at].index * CHUNK_SIZE < end; at++) {
         *ret_index = map->slots[at].index;
         if (map->slots[at].origin != 0 || map->slots[at].cold.layout != 0 ||
-            map->slots[at].generation < frozen_below)
+            map->slots[at].packed.bundle != 0 || map->slots[at].generation < frozen_below)
             return true;
     }
     return false;
@@ -189,11 +190,15 @@ static int put_all(struct chunk_map *map, const struct wire_list *slots)
         if (!rec_chunk_slot_next(&cursor, &r) || r.index >= FILE_CHUNKS_MAX ||
             r.length > CHUNK_SIZE || (r.cold.layout != 0 && !cold_is_valid(&r.cold)))
             return -ERR_PROTOCOL;
+        struct packed packed = slot_packed(&r);
+        if (packed.bundle != 0 && !packed_is_valid(&packed))
+            return -ERR_PROTOCOL;
         put(map, (struct chunk_slot){.index = r.index,
                                      .generation = r.generation,
                                      .length = r.length,
                                      .origin = r.origin,
-                                     .cold = r.cold});
+                                     .cold = r.cold,
+                                     .packed = packed});
     }
     return 0;
 }

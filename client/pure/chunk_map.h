@@ -20,6 +20,7 @@ struct chunk_slot {
     bool is_made;    /* by this client, and the leader does not know it yet */
     uint64_t origin; /* as in rec_chunk_slot */
     struct cold cold;
+    struct packed packed;
 };
 
 enum chunk_map_state {
@@ -71,8 +72,19 @@ struct chunk_place {
     struct chunk_id id;
     uint8_t layout;
     struct cold cold;        /* readers go there if it is not zero */
+    struct packed packed;    /* the same; `cold` is then that of the bundle */
     uint32_t offset, length; /* in the chunk: where the range begins, and how long it can be */
 };
+/* True if its replicas are gone: it is cold or packed. All its writes were flushed before. */
+static inline bool chunk_place_is_sealed(const struct chunk_place *place)
+{
+    return place->cold.layout != 0 || place->packed.bundle != 0;
+}
+/* The chunk that has its bytes. */
+static inline struct chunk_id chunk_place_stored(const struct chunk_place *place)
+{
+    return place->packed.bundle != 0 ? packed_bundle(&place->packed) : place->id;
+}
 /* Says which chunk to ask for the bytes from `offset` on. The map must be loaded. */
 struct chunk_place chunk_map_locate(const struct chunk_map *map, uint64_t inode, uint64_t offset);
 

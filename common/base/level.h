@@ -23,6 +23,7 @@ enum {
     LEVEL_POLICIES = 6,    /* chunks follow the policy of their file (docs/internals/cold.md) */
     LEVEL_OWNERS = 7,      /* usage and quotas of users and groups. Clients must pay with credit */
     LEVEL_AUDIT = 7,       /* the audit log */
+    LEVEL_BUNDLES = 7,     /* small chunks are packed. Clients must read them there */
     LEVEL_LOCK_LEASES = 7, /* each leader recalls the leases on a file's locks before a new lock */
 };
 

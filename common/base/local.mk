@@ -5,6 +5,7 @@ noinst_LIBRARIES += %D%/libbase.a
     %D%/banned.h \
     %D%/bucket.c %D%/bucket.h \
     %D%/buf.c %D%/buf.h \
+    %D%/bundle.h \
     %D%/bytes.c %D%/bytes.h \
     %D%/check.c %D%/check.h \
     %D%/checksum.c %D%/checksum.h \

@@ -214,6 +214,12 @@ bool shard_has_in_sync(const struct shard *s, unsigned layout, uint32_t target);
 
 /* Summarises the marks of the shard's slots. */
 struct shard_proof shard_proof(const struct shard *s);
+/* E22: true if a member that returns may still bring newer bytes than the readers have. */
+static inline bool shard_may_get_newer_bytes(const struct shard *s)
+{
+    struct shard_proof proof = shard_proof(s);
+    return proof.present > 0 || proof.away > 0 || proof.went_back;
+}
 /* Whether a slot of the target has SLOT_WENT_BACK: nothing has vouched for that shard yet. */
 bool shard_table_has_went_back(const struct shard_table *t, uint32_t target);
 

@@ -125,4 +125,10 @@ static inline struct chunk_id slot_chunk(uint64_t inode, const struct rec_chunk_
     return (struct chunk_id){slot->origin ? slot->origin : inode, slot->index, slot->generation};
 }
 
+static inline struct packed slot_packed(const struct rec_chunk_slot *slot)
+{
+    return (struct packed){slot->bundle, slot->bundle_index, slot->bundle_block,
+                           slot->packed_length};
+}
+
 #endif

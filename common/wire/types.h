@@ -4,6 +4,7 @@
 
 #include <stdint.h>
 
+#include "common/base/bundle.h"
 #include "common/base/checksum.h"
 #include "common/base/chunk.h"
 #include "common/base/layout.h"

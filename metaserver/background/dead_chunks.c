@@ -9,6 +9,7 @@
  *   leader knows that only after it has heard each member of the cold shard.
  * - So are its parts in another code. That answer can become false, because the chunk may get that
  *   code later. A target therefore forgets it when it builds the part (E25).
+ * - The same holds for what a packed chunk has left, and the copies of its bundle.
  * - As for a query, the leader must be sure to lead, and reads all that is applied.
  * - Nothing is dead while hold_deletes is set, as after the restore of a backup.
  *
@@ -21,7 +22,7 @@
 
 #include "common/base/log.h"
 #include "common/base/xalloc.h"
-#include "metaserver/fs/cold/cold.h"
+#include "metaserver/fs/bundles/bundles.h"
 #include "metaserver/fs/servers/job.h"
 #include "metaserver/sessions/changes.h"
 #include "metaserver/sessions/delegs.h"
@@ -47,12 +48,15 @@ static int asker_check(const struct metaserver *m, const struct msg_inventory_ch
     return ask->chunks.count <= CHUNKS_MAX ? 0 : -ERR_INVALID;
 }
 
-/* True if each member of the cold shard is in sync, and has lost nothing. */
-static bool are_parts_good(const struct metaserver *m, uint8_t layout, uint32_t shard)
+/* True if each member of the shard is in sync, and has lost nothing. */
+static bool are_copies_good(const struct metaserver *m, uint8_t layout, uint32_t shard)
 {
     const struct shard_table *t = fs_shard_table(m->fs);
     const struct shard *s = shard_table_shard(t, layout, shard);
-    bool are_good = shard_cold_is_whole(s, layout);
+    bool are_good =
+        layout_is_cold(layout)
+            ? shard_cold_is_whole(s, layout)
+            : s && shard_table_chain(t, layout, shard).insync_count >= layout_copies(layout);
     for (unsigned i = 0; are_good && i < layout_copies(layout); i++) {
         const struct target_report *h = targets_report(m, s->slot[i].target);
         are_good = h && h->has_figures && h->table_version >= s->changed_version &&
@@ -83,13 +87,28 @@ static bool may_be_new_code(struct metaserver *m, uint8_t layout)
     return false;
 }
 
+static bool is_bundle_good(struct metaserver *m, const struct sealed *member)
+{
+    struct chunk_id id = packed_bundle(&member->packed);
+    struct bundle b;
+    uint32_t shard = ring_shard_of_chunk(id.inode, id.index, fs_shard_table(m->fs)->shard_count);
+    return fs_bundle(meta_view(m), &id, &b) &&
+           are_copies_good(m, member->cold.layout != 0 ? member->cold.layout : b.layout, shard);
+}
+
 /* E9: the parts of a warm chunk may be those of a try under way, so they live as long as it does.
  */
 static int is_dead_row(struct metaserver *m, uint32_t target, const struct rec_chunk_ref *row,
                        bool *ret_dead)
 {
     struct chunk_id id = layout_is_cold(row->layout) ? part_chunk(&row->id) : row->id;
-    struct cold cold = fs_chunk_cold(meta_view(m), &id);
+    struct sealed s;
+    (void)fs_stored(meta_view(m), &id, &s);
+    if (s.packed.bundle != 0) {
+        *ret_dead = is_bundle_good(m, &s);
+        return 0;
+    }
+    struct cold cold = s.cold;
     if (cold.layout == 0)
         return fs_chunk_is_dead(meta_view(m), &id, private_session(m, id.inode), ret_dead);
     bool is_other = cold.layout == row->layout ? is_of_other_slot(m, target, row)
@@ -100,7 +119,7 @@ static int is_dead_row(struct metaserver *m, uint32_t target, const struct rec_c
         is_other && (is_own_loss ? shard_cold_is_whole(shard_table_shard(fs_shard_table(m->fs),
                                                                          cold.layout, row->shard),
                                                        cold.layout)
-                                 : are_parts_good(m, cold.layout, row->shard));
+                                 : are_copies_good(m, cold.layout, row->shard));
     return 0;
 }
 

@@ -25,8 +25,10 @@
 #include "common/base/xalloc.h"
 #include "common/ring/ring.h"
 #include "metaserver/cluster/trash_plan.h"
+#include "metaserver/fs/bundles/bundles.h"
 #include "metaserver/fs/cold/cold.h"
 #include "metaserver/fs/servers/job.h"
+#include "metaserver/jobs/packer.h"
 #include "metaserver/sessions/changes.h"
 #include "metaserver/targets/targets.h"
 
@@ -129,7 +131,8 @@ static struct trash_sight look(struct metaserver *m, const struct fs_status *cou
                             .bytes = bytes_of(counts, disk_class),
                             .garbage_made = counts->garbage_made,
                             .garbage_done = counts->garbage_made - counts->garbage_count,
-                            .has_leftovers = fs_has_leftovers(meta_view(m)),
+                            .has_leftovers =
+                                fs_has_leftovers(meta_view(m)) || packer_frees_space(m, disk_class),
                             .is_blocked = is_blocked(m, disk_class),
                             .is_meta_tight = has_names && space_is_tight(m, in_checkpoints),
                             .meta_bytes = counts->store_bytes};
@@ -197,6 +200,7 @@ static bool expire(struct metaserver *m, const struct fs_status *counts)
 struct placed {
     uint8_t layout;
     double bytes;
+    struct chunk_id at; /* the chunk itself, or its bundle */
 };
 
 /* E18: a cold chunk frees its parts. Each replica and each part has a header of about one block. */
@@ -204,12 +208,16 @@ static struct placed place_of(struct metaserver *m, const struct fs_trashed *fil
                               const struct chunk_id *id)
 {
     struct sealed s;
-    if (fs_sealed(meta_view(m), id, &s) && s.cold.layout != 0)
-        return (struct placed){s.cold.layout,
-                               (double)sealed_part_bytes(&s) / layout_copies(s.cold.layout) +
-                                   BLOCK_SIZE};
-    return (struct placed){file->layout,
-                           ((double)file->blocks / file->chunk_count + 1) * BLOCK_SIZE};
+    (void)fs_stored(meta_view(m), id, &s);
+    bool is_packed = s.packed.bundle != 0;
+    struct placed p = {file->layout, (double)file->blocks / file->chunk_count * BLOCK_SIZE,
+                       is_packed ? packed_bundle(&s.packed) : *id};
+    if (s.cold.layout != 0) {
+        p.layout = s.cold.layout;
+        p.bytes = (double)sealed_part_bytes(&s) / layout_copies(s.cold.layout);
+    }
+    p.bytes += is_packed ? 0 : BLOCK_SIZE;
+    return p;
 }
 
 /* In the tally, the names of a file share its cost. */
@@ -241,8 +249,8 @@ static void add_costs(struct metaserver *m, const struct fs_trashed *file)
          n < file->chunk_count && fs_next_chunk(meta_view(m), file->inode, from, &id) == 0;
          n++, from = id.index + 1) {
         struct placed p = place_of(m, file, &id);
-        const struct shard *s =
-            shard_table_shard(t, p.layout, ring_shard_of_chunk(id.inode, id.index, t->shard_count));
+        const struct shard *s = shard_table_shard(
+            t, p.layout, ring_shard_of_chunk(p.at.inode, p.at.index, t->shard_count));
         for (unsigned i = 0; s && i < layout_copies(p.layout); i++)
             add_cost(m->expiry, file, s->slot[i].target, 1, p.bytes);
     }

@@ -22,13 +22,6 @@ static bool is_void(const struct rec_note *checked)
     return checked->kind != 0 && checked->table_version == 0;
 }
 
-bool file_check_suspects_loss(struct metaserver *m)
-{
-    struct rec_note checked = note_of(m, NOTE_FILES_CHECKED);
-    return checked.count > 0 || is_void(&checked) ||
-           note_of(m, NOTE_FORGOT).table_version > checked.table_version;
-}
-
 /* True if a slot is filled from a copy that has lost power since the slot's former target was in
  * sync. Nobody compares the two copies then. */
 static bool drops_older_copy(const struct shard *s, unsigned layout)
@@ -61,7 +54,7 @@ void file_check_on_reports(struct metaserver *m, const struct rec_shard_report *
 
 void file_check_on_heartbeat(struct metaserver *m, const struct msg_heartbeat *beat)
 {
-    if (beat->differing_chunks == 0 || file_check_suspects_loss(m) ||
+    if (beat->differing_chunks == 0 || fs_suspects_loss(meta_view(m)) ||
         changes_is_pending(m, MSG_note_set))
         return;
     log_warn("check.due", "target=%u: a scrub found replicas that differ", beat->target);

@@ -6,9 +6,6 @@
 
 #include "metaserver/node/metaserver.h"
 
-/* True if the last check has found damaged files, or data may have been lost since. Its age alone
- * does not count. */
-bool file_check_suspects_loss(struct metaserver *m);
 /* Call it before the reports are proposed. Proposes that a check is due, if one of them may turn a
  * copy from before a power cut into a stray. */
 void file_check_on_reports(struct metaserver *m, const struct rec_shard_report *reports,

@@ -6,6 +6,7 @@ noinst_LIBRARIES += %D%/libbackup.a
     %D%/new_history.c \
     %D%/recover.c \
     %D%/restore.c \
+    %D%/restore_bundles.c %D%/restore_bundles.h \
     %D%/restore_chunks.c \
     %D%/restore_parts.c %D%/restore_parts.h \
     %D%/restore_survey.c

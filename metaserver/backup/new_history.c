@@ -39,6 +39,8 @@ static int change_state(struct history *h, const struct raft_config *metaservers
     status = fs_restore(m->fs, &newest, &seen, h->now_ns, &h->restored);
     free(seen.newer);
     free(seen.cold);
+    free(seen.bundles);
+    free(seen.packed);
     free(seen.silent);
     if (status == 0)
         status = fs_view_renew(m->view);

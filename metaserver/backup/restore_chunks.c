@@ -1,12 +1,14 @@
 /* A restore lists the chunks on the disks, and keeps those that are newer than the backup
  * (docs/internals/backup.md, "Files with newer chunks"). A slot of a file has the same shard number
- * in every table, so one shard number at a time is enough. */
+ * in every table, so one shard number at a time is enough. A first listing finds the bundles, and
+ * the second counts their members as copies. */
 #include <limits.h>
 #include <stdlib.h>
 
 #include "common/base/xalloc.h"
 #include "common/net/rpc_client.h"
 #include "metaserver/backup/backup.h"
+#include "metaserver/backup/restore_bundles.h"
 #include "metaserver/backup/restore_parts.h"
 #include "metaserver/fs/cold/cold.h"
 
@@ -16,6 +18,8 @@ enum { LANES = 32, LIST_MS = 60000 };
 struct copy {
     struct fs_found chunk;
     struct chunk_version version;
+    struct cold cold;   /* if chunk.is_cold */
+    bool has_all_parts; /* the same */
 };
 
 /* One of LANES parallel series of requests. It lists one shard number after the other. */
@@ -32,8 +36,12 @@ struct listing {
     struct metaserver *m;
     const struct shard_table *table;
     struct rpc_peer *const *peers;
-    struct bytes newer; /* struct fs_found */
-    struct bytes cold;  /* struct fs_found_cold */
+    struct bytes newer;  /* struct fs_found */
+    struct bytes cold;   /* struct fs_found_cold */
+    struct bytes packed; /* struct fs_found_packed */
+    struct bundle_search bundles;
+    bool only_bundles;
+    struct fs_seen *seen;
     uint64_t seq_of_backup;
     /* Below all that a restore since would stamp. That steps from what the disks have recorded,
      * which may lie before this backup. */
@@ -176,18 +184,73 @@ static void fold_parts(struct lane *lane)
         struct fs_found_cold found = {row.id, has_cooled ? best.cold : (struct cold){0}};
         one.chunk.is_cold = true;
         one.chunk.is_partial = !best.is_whole;
+        one.cold = best.cold;
+        one.has_all_parts = best.missing == 0;
         if (has_cooled)
             bytes_append(&lane->found, &one, sizeof one);
-        if (is_news)
+        if (is_news && !l->only_bundles)
             bytes_append(&l->cold, &found, sizeof found);
     }
     bytes_clear(&lane->parts);
+}
+
+/* Adds a copy for each chunk in a new bundle, and decides its place. The bundle takes the place of
+ * other copies only if it is complete. Otherwise it may be that of a failed try. */
+static void add_members(struct lane *lane)
+{
+    struct listing *l = lane->listing;
+    size_t count, replica_count = lane->found.size / sizeof(struct copy);
+    const struct found_member *all = bundle_search_members(&l->bundles, lane->ask.shard, &count);
+    if (count > 0 && replica_count > 0)
+        qsort(lane->found.data, replica_count, sizeof(struct copy), newest_first);
+    for (size_t n = 0; n < count; n++) {
+        struct fs_found_packed found = all[n].chunk;
+        const struct fs_found_bundle *b = all[n].bundle;
+        struct copy one = copy_of(l, b->layout,
+                                  &(struct rec_chunk_inventory){.id = found.id,
+                                                                .version_epoch = UINT64_MAX,
+                                                                .version_seq = found.seq,
+                                                                .length = found.packed.length});
+        struct replicas r = find_replicas((void *)lane->found.data, replica_count, &one);
+        if (r.seq > found.seq) /* written after an earlier restore that has not seen the bundle */
+            continue;
+        bool has_other = (r.count > 0 && r.seq == found.seq) ||
+                         fs_is_in_found_bundle(l->m->view, l->seen, &found.id);
+        one.chunk.is_partial = b->state == BUNDLE_UNREADABLE;
+        if (has_other && b->state != BUNDLE_COMPLETE)
+            found.packed = (struct packed){0};
+        else
+            bytes_append(&lane->found, &one, sizeof one);
+        bytes_append(&l->packed, &found, sizeof found);
+    }
+}
+
+/* `best` is the first copy of a bundle in a sorted list. */
+static void add_bundle(struct lane *lane, const struct copy *best, const struct copy *end)
+{
+    struct listing *l = lane->listing;
+    struct replicas r = find_replicas(best, (size_t)(end - best), best);
+    uint32_t members[SLOTS_MAX + 1];
+    bool has_all = best->chunk.is_cold
+                       ? best->has_all_parts
+                       : r.count >= list_members(l, best->chunk.layout, lane->ask.shard, members);
+    if (!best->chunk.is_draft)
+        bundle_search_add(&l->bundles, &(struct fs_found_bundle){
+                                           .id = best->chunk.id,
+                                           .cold = best->cold,
+                                           .length = best->chunk.length,
+                                           .layout = best->chunk.layout,
+                                           .state = best->chunk.is_partial ? BUNDLE_UNREADABLE
+                                                    : has_all              ? BUNDLE_COMPLETE
+                                                                           : BUNDLE_DEGRADED,
+                                           .is_new = fs_bundle_is_new(l->m->view, &best->chunk)});
 }
 
 /* The newest copy stands for its chunk. Any one member may have lost its own (F7). */
 static void end_shard(struct lane *lane)
 {
     struct listing *l = lane->listing;
+    add_members(lane);
     fold_parts(lane);
     struct copy *all = (void *)lane->found.data;
     size_t total = lane->found.size / sizeof *all, count = 0;
@@ -195,9 +258,14 @@ static void end_shard(struct lane *lane)
         return;
     qsort(all, total, sizeof *all, newest_first);
     struct fs_found *chunks = xcalloc(total, sizeof *chunks);
-    for (size_t n = 0; n < total; n++)
-        if (n == 0 || by_chunk(&all[n - 1], &all[n]) != 0)
+    for (size_t n = 0; n < total; n++) {
+        if (n > 0 && by_chunk(&all[n - 1], &all[n]) == 0)
+            continue;
+        if (l->only_bundles)
+            add_bundle(lane, &all[n], all + total);
+        else
             chunks[count++] = all[n].chunk;
+    }
     int status = fs_keep_newer(l->m->view, chunks, &count);
     if (status != 0)
         l->status = err_set((enum err) - status, l->why, "cannot read the new database: %s",
@@ -217,7 +285,8 @@ static bool advance(struct lane *lane)
             end_shard(lane);
             if (l->shard_next == l->table->shard_count)
                 return false;
-            lane->ask = (struct msg_chunk_list){.shard = l->shard_next++};
+            lane->ask =
+                (struct msg_chunk_list){.shard = l->shard_next++, .only_bundles = l->only_bundles};
         }
         lane->ask.layout = table_next(lane->ask.layout);
         lane->member_next = 0;
@@ -231,17 +300,17 @@ static struct copy copy_of(const struct listing *l, uint8_t layout,
                            const struct rec_chunk_inventory *row)
 {
     bool is_bad = row->version_epoch == 0;
-    return (struct copy){{.id = row->id,
-                          .length = is_bad ? CHUNK_SIZE : row->length,
-                          .layout = layout,
-                          .is_newer = row->version_seq > l->seq_of_backup,
-                          .is_after_restore = row->version_seq > l->seq_of_restore,
-                          .is_draft = !is_bad && chunk_seq_is_draft(row->version_seq)},
-                         {row->version_epoch, row->version_seq}};
+    return (struct copy){.chunk = {.id = row->id,
+                                   .length = is_bad ? CHUNK_SIZE : row->length,
+                                   .layout = layout,
+                                   .is_newer = row->version_seq > l->seq_of_backup,
+                                   .is_after_restore = row->version_seq > l->seq_of_restore,
+                                   .is_draft = !is_bad && chunk_seq_is_draft(row->version_seq)},
+                         .version = {row->version_epoch, row->version_seq}};
 }
 
-/* A part without a header says nothing. Nor does a replica of a chunk that the backup has cold: no
- * reader would ask it, and its delete may be queued (E11). */
+/* A part without a header says nothing. Nor does a replica of a chunk that the backup has cold or
+ * packed: no reader would ask it, and its delete may be queued (E11). */
 static void note_row(struct lane *lane, const struct rec_chunk_inventory *row)
 {
     struct copy one = copy_of(lane->listing, lane->ask.layout, row);
@@ -250,10 +319,19 @@ static void note_row(struct lane *lane, const struct rec_chunk_inventory *row)
                               .number = (uint8_t)part_number(&row->id),
                               .is_flawed = row->suspect != 0};
     bool is_part = layout_is_cold(lane->ask.layout);
-    if (!is_part && fs_chunk_cold(lane->listing->m->view, &row->id).layout == 0)
+    struct listing *l = lane->listing;
+    struct sealed s;
+    if (chunk_id_is_bundle(&row->id) != l->only_bundles)
+        return;
+    (void)fs_sealed(l->m->view, &row->id, &s);
+    if (!is_part && l->only_bundles && row->id.index == BUNDLE_CONTENTS) {
+        if (!one.chunk.is_draft)
+            bundle_search_add_holder(&l->bundles, row->id.inode, peer_of(l, lane->target));
+    } else if (!is_part && s.cold.layout == 0 && s.packed.bundle == 0) {
         bytes_append(&lane->found, &one, sizeof one);
-    else if (is_part && cold_is_valid(&part.cold))
+    } else if (is_part && cold_is_valid(&part.cold)) {
         bytes_append(&lane->parts, &part, sizeof part);
+    }
 }
 
 static void ask(struct lane *lane);
@@ -290,6 +368,31 @@ static void ask(struct lane *lane)
     bytes_release(&body);
 }
 
+/* Lists all shards. */
+static void list_all(struct listing *l, bool only_bundles)
+{
+    struct lane lanes[LANES];
+    l->only_bundles = only_bundles;
+    l->shard_next = 0;
+    for (unsigned i = 0; i < LANES; i++) {
+        lanes[i] = (struct lane){
+            .listing = l,
+            .ask = {.shard = UINT32_MAX,
+                    .layout = layout_of_code(CLASS_COUNT - 1, DATA_PARTS_MAX, PARITY_MAX)},
+            .member_next = UINT_MAX};
+        if (advance(&lanes[i]))
+            ask(&lanes[i]);
+    }
+    if (l->under_way > 0)
+        loop_run(l->m->loop);
+    if (l->under_way > 0) /* a signal */
+        exit(1);
+    for (unsigned i = 0; i < LANES; i++) {
+        bytes_release(&lanes[i].found);
+        bytes_release(&lanes[i].parts);
+    }
+}
+
 int restore_list_chunks(struct metaserver *m, const struct shard_table *table,
                         struct rpc_peer *const *peers, struct fs_seen *seen, struct err_text *why)
 {
@@ -298,32 +401,32 @@ int restore_list_chunks(struct metaserver *m, const struct shard_table *table,
     struct listing l = {.m = m,
                         .table = table,
                         .peers = peers,
+                        .bundles = {.m = m, .shard_count = table->shard_count},
+                        .seen = seen,
                         .seq_of_backup = chunk_seq_at(backup.applied_index),
                         .seq_of_restore = chunk_seq_at(backup.applied_index + FS_RESTORE_STEP / 2),
                         .why = why};
-    struct lane lanes[LANES];
-    for (unsigned i = 0; i < LANES; i++) {
-        lanes[i] =
-            (struct lane){.listing = &l,
-                          .ask.layout = layout_of_code(CLASS_COUNT - 1, DATA_PARTS_MAX, PARITY_MAX),
-                          .member_next = UINT_MAX};
-        if (advance(&lanes[i]))
-            ask(&lanes[i]);
+    list_all(&l, true);
+    if (l.status == 0) {
+        bundle_search_read(&l.bundles);
+        seen->bundles = (void *)l.bundles.bundles.data;
+        seen->bundle_count = l.bundles.bundles.size / sizeof *seen->bundles;
+        if (l.bundles.generation > seen->generation)
+            seen->generation = l.bundles.generation;
+        list_all(&l, false);
     }
-    if (l.under_way > 0)
-        loop_run(m->loop);
-    if (l.under_way > 0) /* a signal */
-        exit(1);
-    for (unsigned i = 0; i < LANES; i++) {
-        bytes_release(&lanes[i].found);
-        bytes_release(&lanes[i].parts);
-    }
+    bundle_search_release(&l.bundles);
     if (l.status != 0) {
         bytes_release(&l.newer);
         bytes_release(&l.cold);
+        bytes_release(&l.packed);
+        bytes_release(&l.bundles.bundles);
+        seen->bundles = NULL;
     }
     seen->cold = (void *)l.cold.data;
     seen->cold_count = l.cold.size / sizeof *seen->cold;
+    seen->packed = (void *)l.packed.data;
+    seen->packed_count = l.packed.size / sizeof *seen->packed;
     seen->newer = (void *)l.newer.data;
     seen->newer_count = l.newer.size / sizeof *seen->newer;
     return l.status;

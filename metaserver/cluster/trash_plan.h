@@ -19,7 +19,7 @@ struct trash_sight {
     uint64_t now_ms;
     uint64_t names, bytes;               /* in the trash; bytes with all copies */
     uint64_t garbage_made, garbage_done; /* rows since the cluster began */
-    bool has_leftovers;                  /* sweeps will make more of them */
+    bool has_leftovers;                  /* sweeps or compaction will make more of them */
     bool is_blocked;                     /* a repair or a drain finds no room */
     bool is_meta_tight;  /* the metaservers will refuse new files if their database grows much */
     uint64_t meta_bytes; /* its size, which never falls */

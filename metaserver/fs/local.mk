@@ -2,6 +2,8 @@
 noinst_LIBRARIES += %D%/libfs.a
 %C%_libfs_a_SOURCES = \
     %D%/audit.c %D%/audit.h \
+    %D%/bundles/bundle_rows.c %D%/bundles/bundles.h \
+    %D%/bundles/op_bundle.c \
     %D%/fs.c %D%/fs.h \
     %D%/leftover.c %D%/leftover.h \
     %D%/mode.h \
@@ -65,6 +67,7 @@ noinst_LIBRARIES += %D%/libfs.a
     %D%/restore/dump.c %D%/restore/dump.h \
     %D%/restore/restore.c %D%/restore/restore.h \
     %D%/restore/restore_newer.c %D%/restore/restore_newer.h \
+    %D%/restore/restore_packed.c \
     %D%/servers/config.c %D%/servers/config.tbl \
     %D%/servers/job.c %D%/servers/job.h \
     %D%/servers/note.c \

@@ -109,6 +109,7 @@ struct fs {
     struct sums_change pending[SUMS_PENDING_MAX]; /* of the entry that is being applied */
     unsigned pending_count;
     struct export_change export_change; /* the same */
+    uint64_t members_dropped;           /* see fs_members_dropped */
     uint64_t head_inode; /* history.c has computed `head` for it, in this entry; 0 = none */
     struct saved head;
 };
@@ -230,6 +231,10 @@ uint32_t first_generation(const struct op *o);
 /* Raises the file's chunk generation, and returns it. F22: it stops at UINT32_MAX, where the file
  * takes no more writes. */
 uint32_t generation_raise(struct inode *i, uint32_t by);
+/* Issues an inode number. It decides where chunks lie, so this takes, of the next few, the one that
+ * lets most of the first `chunks_ahead` chunks avoid a full disk. If no first chunk fits, it takes
+ * the next number, and the chunkserver refuses the write. */
+uint64_t number_take(struct op *o, uint16_t export_id, uint8_t layout, uint32_t chunks_ahead);
 /* True if this inode number has been issued. The inode need not exist. */
 bool inode_was_given(const struct fs_state *s, uint64_t number);
 /* Records that the file's chunks are in another shard table now. Contents and mtime stay. Cached

@@ -22,8 +22,10 @@
 
 #include "common/base/check.h"
 #include "common/base/xalloc.h"
-#include "metaserver/cluster/tolerances.h"
+#include "metaserver/fs/bundles/bundles.h"
+#include "metaserver/jobs/bundling.h"
 #include "metaserver/jobs/job_rates.h"
+#include "metaserver/jobs/readiness.h"
 #include "metaserver/jobs/reconciler.h"
 #include "metaserver/sessions/changes.h"
 #include "metaserver/sessions/delegs.h"
@@ -173,9 +175,12 @@ static bool judge(struct metaserver *m, struct conversion *c, struct verdict *re
                    ret->rule.dir == c->of->dir;
     c->of->looks += context.looks;
     policy_context_release(&context);
-    if (is_ours && ret->action != POLICY_NOTHING)
+    if (is_ours && ret->action != POLICY_NOTHING && ret->action != POLICY_PACK)
         return true;
-    c->of->refused += is_ours && ret->state >= COLD_DUE;
+    if (is_ours && ret->action == POLICY_PACK) /* its copy is small */
+        bundlings_add_due(m, c->of->small, ret);
+    else
+        c->of->refused += is_ours && ret->state >= COLD_DUE;
     drop(m, c);
     return false;
 }
@@ -221,18 +226,6 @@ static void on_prepared(struct metaserver *m, void *arg, int status)
         m->plan_at_ms = 0;
 }
 
-/* E15: servers may have gone since the rule was set. */
-static bool may_form(struct metaserver *m, uint64_t dir)
-{
-    const struct shard_table *t = fs_shard_table(m->fs);
-    struct fs_cold_rule rule = fs_cold_rule_at(meta_view(m), dir);
-    if (t->shards[rule.layout])
-        return true;
-    bool is_apart = tolerance_placed(m->tolerances, t, rule.layout).of[DOMAIN_SERVER] > 0;
-    return (is_apart || rule.is_forced) &&
-           targets_suffice(m, rule.layout, &(struct err_text){""}) == 0;
-}
-
 /* A copy, like a move, is void as soon as the file's generation rises. */
 static bool is_being_copied(const struct metaserver *m, uint64_t inode)
 {
@@ -258,7 +251,7 @@ static void prepare(struct metaserver *m, struct conversion *c)
         return;
     bool is_unwritten = v.data_version == c->plan.data_version;
     c->plan = v;
-    if (!copies(c) && !may_form(m, v.rule.dir)) {
+    if (!copies(c) && !code_may_form(m, v.rule.dir)) {
         put_off(m, c, STEP_FOUND, JOB_NO_TARGET);
         return;
     }
@@ -346,9 +339,7 @@ static int give_parts(struct metaserver *m, struct conversion *c, struct copy_ta
         return -ERR_BUSY;
     if (!shard)
         return -ERR_NO_ENTRY;
-    /* E29: the verdict may rely on a table that the planner is still widening. */
-    if (tolerance_is_below(tolerance_placed(m->tolerances, t, v->rule.layout),
-                           tolerance_intended(m->tolerances, t, v->rule.layout)))
+    if (!code_is_wide_enough(m, v->rule.layout))
         return -ERR_NOT_SYNCED;
     task->ask.new_layout = v->rule.layout;
     task->ask.length = v->chunk.cold.layout != 0 ? v->chunk.cold.length : v->length;
@@ -362,6 +353,7 @@ static int give_parts(struct metaserver *m, struct conversion *c, struct copy_ta
 static int give_copy(struct metaserver *m, struct conversion *c, struct copy_task *task,
                      uint64_t rate)
 {
+    fs_find_source(meta_view(m), &c->plan.chunk.id, &task->ask);
     task->ask.new_layout = c->plan.layout;
     task->ask.new_inode = c->copy.inode;
     task->ask.new_generation = c->copy.generation;
@@ -519,10 +511,15 @@ static void commit(struct metaserver *m, struct conversion *c)
 
 /* ---- all conversions of a job ---- */
 
-void conversions_init(struct conversions *all, struct layout_job_run *run, uint64_t dir)
+void conversions_init(struct conversions *all, struct layout_job_run *run, uint64_t dir,
+                      struct bundlings *small)
 {
-    *all = (struct conversions){
-        .run = run, .dir = dir, .window = 1, .rest_ms = PAUSE_FIRST_MS, .moved_ms = loop_now_ms()};
+    *all = (struct conversions){.run = run,
+                                .dir = dir,
+                                .small = small,
+                                .window = 1,
+                                .rest_ms = PAUSE_FIRST_MS,
+                                .moved_ms = loop_now_ms()};
     list_init(&all->all);
 }
 

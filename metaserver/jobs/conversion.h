@@ -10,7 +10,8 @@ enum { CONVERSIONS_MAX = 256 }; /* of one job; a shard that is not whole holds u
 /* The conversions of one job, and what paces them. */
 struct conversions {
     struct layout_job_run *run;
-    uint64_t dir; /* of its rule */
+    uint64_t dir;            /* of its rule */
+    struct bundlings *small; /* takes the copies that are to be packed */
     struct list all;
     unsigned count;
     unsigned trying, window;        /* tries under way, and how many may be */
@@ -23,7 +24,8 @@ struct conversions {
     bool is_stuck;                  /* the job should end, because nothing moves */
 };
 
-void conversions_init(struct conversions *all, struct layout_job_run *run, uint64_t dir);
+void conversions_init(struct conversions *all, struct layout_job_run *run, uint64_t dir,
+                      struct bundlings *small);
 /* Takes a chunk in hand. The verdict has an action. */
 void conversions_add(struct metaserver *m, struct conversions *all, const struct verdict *v);
 /* Advances each conversion as far as it can go now. */

@@ -133,13 +133,6 @@ int copy_tasks_give(struct copy_tasks *t, const struct shard_table *table, struc
     return 0;
 }
 
-/* E22: a member that returns may still bring newer bytes than the readers have. */
-static bool may_get_newer_bytes(const struct shard *s)
-{
-    struct shard_proof proof = shard_proof(s);
-    return proof.present > 0 || proof.away > 0 || proof.went_back;
-}
-
 /* The target that the part builders read from; 0 = none. */
 static uint32_t source_of_parts(const struct shard_table *table, const struct rec_copy_task *ask,
                                 uint32_t shard, unsigned turn)
@@ -151,7 +144,7 @@ static uint32_t source_of_parts(const struct shard_table *table, const struct re
             readers[up++] = readers[i];
     if (up == 0 || up < layout_needed(ask->cold.layout) ||
         (ask->cold.layout == 0 &&
-         may_get_newer_bytes(shard_table_shard(table, ask->layout, shard))))
+         shard_may_get_newer_bytes(shard_table_shard(table, ask->layout, shard))))
         return 0;
     return readers[(turn + ask->id.index) % up];
 }
@@ -239,11 +232,11 @@ uint64_t copy_tasks_find_lost(const struct copy_tasks *t, const struct shard_tab
 }
 
 uint64_t copy_tasks_rate(const struct copy_tasks *t, uint32_t target,
-                         const uint64_t rates[JOBS_RUNNING_MAX])
+                         const uint64_t rates[RUNS_END])
 {
     const struct copier *c = map_get(&t->copiers, target);
     uint64_t sum = 0;
-    for (unsigned r = 0; c && r < JOBS_RUNNING_MAX; r++) {
+    for (unsigned r = 0; c && r < RUNS_END; r++) {
         if (c->by_run[r] == 0)
             continue;
         if (rates[r] == 0)

@@ -10,13 +10,15 @@
 enum {
     COPY_TASKS_MAX = 64, /* of one target: several round trips of work with small files */
     COPY_AHEAD_S = 10,   /* seconds of work issued under a rate limit, so a change soon acts */
+    RUN_OF_PACKER = JOBS_RUNNING_MAX,
+    RUNS_END,
 };
 #define COPY_TASK_BYTES_MAX ((uint64_t)128 << 20) /* of one target; it may always have one task */
 
 /* The order to copy one chunk of `file`. */
 struct copy_task {
     struct rec_copy_task ask;
-    unsigned run; /* the job's index in layout_jobs.runs */
+    unsigned run; /* the job's index in layout_jobs.runs, or RUN_OF_PACKER */
     uint64_t file;
 };
 
@@ -26,13 +28,13 @@ struct copier {
     uint64_t incarnation; /* of the process that got the tasks */
     unsigned count;
     uint64_t bytes;
-    unsigned by_run[JOBS_RUNNING_MAX];
+    unsigned by_run[RUNS_END];
     struct copy_task tasks[COPY_TASKS_MAX]; /* ascending numbers */
 };
 
 struct copy_tasks {
     struct map copiers; /* target -> struct copier; those without tasks are not there */
-    unsigned copiers_of[JOBS_RUNNING_MAX];
+    unsigned copiers_of[RUNS_END];
     uint64_t last; /* the last task number that was issued */
 };
 
@@ -62,6 +64,6 @@ const struct copier *copy_tasks_of(const struct copy_tasks *t, uint32_t target,
 /* Bytes a second that the jobs allow the target; 0 = no limit. Each job divides its rate equally
  * among its copiers. `rates` is indexed by run. */
 uint64_t copy_tasks_rate(const struct copy_tasks *t, uint32_t target,
-                         const uint64_t rates[JOBS_RUNNING_MAX]);
+                         const uint64_t rates[RUNS_END]);
 
 #endif

@@ -15,6 +15,7 @@
  * - A run ends its job only when each file in its hand is given up.
  * - The batch of changes belongs to one run, and does not change while it is proposed. Each file in
  *   it is pinned, because a mount may have written chunks that it has not committed yet. */
+#include "metaserver/jobs/bundling.h"
 #include "metaserver/jobs/layout_job.h"
 
 #include <stdlib.h>
@@ -27,6 +28,7 @@
 #include "metaserver/jobs/conversion.h"
 #include "metaserver/jobs/cooling.h"
 #include "metaserver/jobs/layout_job_file.h"
+#include "metaserver/jobs/packer.h"
 #include "metaserver/jobs/reconciler.h"
 #include "metaserver/sessions/changes.h"
 #include "metaserver/sessions/delegs.h"
@@ -49,6 +51,9 @@ struct layout_jobs *layout_job_create(struct metaserver *m)
     map_init(&c->by_inode, random_u64());
     map_init(&c->conversions, 0);
     c->reconciler = reconciler_create();
+    c->packer = packer_create();
+    map_init(&c->bundlings, 0);
+    map_init(&c->overlong, 0);
     map_init(&c->tasks.copiers, random_u64());
     for (unsigned i = 0; i < MOVING_LISTS; i++)
         list_init(&c->files[i]);
@@ -172,11 +177,12 @@ static void tend_files(struct metaserver *m)
     struct layout_jobs *c = m->layout_jobs;
     uint64_t now = loop_now_ms(), lost;
     while ((lost = copy_tasks_find_lost(&c->tasks, fs_shard_table(m->fs))) != 0)
-        if (!conversion_on_lost_task(m, lost))
+        if (!conversion_on_lost_task(m, lost) && !bundling_on_lost_task(m, lost))
             moving_put_off(m, map_get(&c->by_inode, lost), -ERR_UNAVAILABLE);
     for (unsigned i = 0; i < JOBS_RUNNING_MAX; i++)
         if (c->runs[i].cooling)
             cooling_tend(m, c->runs[i].cooling);
+    packer_tend(m);
     LIST_EACH_OF(struct moving, f, &c->files[MOVING_HUNGRY], node) {
         if (!delegs_is_pin_kept(m, f->inode))
             moving_put_off(m, f, -ERR_FILE_OPEN);
@@ -415,6 +421,7 @@ void layout_job_tick(struct metaserver *m)
         return;
     tend_files(m);
     reconciler_tick(m);
+    packer_tick(m);
     c->turn++;
     for (unsigned i = 0; i < JOBS_RUNNING_MAX; i++) {
         struct layout_job_run *run = &c->runs[(c->turn + i) % JOBS_RUNNING_MAX];
@@ -434,6 +441,7 @@ void layout_job_start(struct metaserver *m)
     struct layout_jobs *c = m->layout_jobs;
     for (unsigned i = 0; i < JOBS_RUNNING_MAX; i++)
         end_run(m, &c->runs[i]);
+    packer_start(m);
     copy_tasks_begin(&c->tasks, m->leader_term);
     reconciler_start(c->reconciler);
 }
@@ -445,10 +453,13 @@ void layout_job_destroy(struct metaserver *m)
         return;
     for (unsigned i = 0; i < JOBS_RUNNING_MAX; i++)
         end_run(m, &c->runs[i]);
+    packer_destroy(m, c->packer);
     loop_timer_stop(&c->soon);
     copy_tasks_release(&c->tasks);
     map_release(&c->by_inode);
     map_release(&c->conversions);
+    map_release(&c->bundlings);
+    map_release(&c->overlong);
     reconciler_destroy(c->reconciler);
     free(c);
 }
@@ -464,7 +475,8 @@ void layout_job_on_heartbeat(struct metaserver *m, const struct msg_heartbeat *a
     while (rec_copy_result_next(&cursor, &result)) {
         if (!copy_tasks_take(&c->tasks, ask->target, ask->incarnation, result.task, &task))
             continue; /* a repeated result, or the file was put off */
-        if (!conversion_on_result(m, ask->target, &task, &result))
+        if (!conversion_on_result(m, ask->target, &task, &result) &&
+            !bundling_on_result(m, &task, &result))
             moving_on_result(m, &task, &result);
     }
     if (ask->copied.count > 0) {
@@ -475,7 +487,7 @@ void layout_job_on_heartbeat(struct metaserver *m, const struct msg_heartbeat *a
 
 bool layout_job_any_running(const struct metaserver *m)
 {
-    return m->layout_jobs->running > 0;
+    return m->layout_jobs->running > 0 || packer_is_busy(m);
 }
 
 void layout_job_fill(struct metaserver *m, const struct msg_heartbeat *ask,
@@ -483,7 +495,7 @@ void layout_job_fill(struct metaserver *m, const struct msg_heartbeat *ask,
 {
     const struct copier *copier =
         copy_tasks_of(&m->layout_jobs->tasks, ask->target, ask->incarnation);
-    uint64_t rates[JOBS_RUNNING_MAX] = {0};
+    uint64_t rates[RUNS_END] = {[RUN_OF_PACKER] = fs_config(m->fs, CONFIG_background_bandwidth)};
     if (!copier)
         return;
     for (unsigned i = 0; i < copier->count; i++)

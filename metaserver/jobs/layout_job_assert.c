@@ -6,7 +6,7 @@
 
 #include "common/base/banned.h"
 
-/* Each task is of a stripe, or of a file that is being copied. */
+/* Each task is of a stripe, a bundle, or a file that is being copied. */
 static uint64_t count_tasks_of_files(const struct layout_jobs *c)
 {
     uint64_t count = 0;
@@ -15,7 +15,8 @@ static uint64_t count_tasks_of_files(const struct layout_jobs *c)
         for (unsigned i = 0; i < copier->count; i++) {
             const struct moving *f = map_get(&c->by_inode, copier->tasks[i].file);
             CHECK(f ? f->state == MOVING_COPYING
-                    : map_get(&c->conversions, copier->tasks[i].file) != NULL);
+                    : map_get(&c->conversions, copier->tasks[i].file) != NULL ||
+                          map_get(&c->bundlings, copier->tasks[i].file) != NULL);
             count += f != NULL;
         }
     }
@@ -45,17 +46,17 @@ static void assert_files(const struct layout_jobs *c)
 
 static void assert_tasks(const struct layout_jobs *c)
 {
-    unsigned copiers[JOBS_RUNNING_MAX] = {0};
+    unsigned copiers[RUNS_END] = {0};
     MAP_EACH(e, &c->tasks.copiers) {
         const struct copier *copier = e->value;
         uint64_t bytes = 0;
         for (unsigned i = 0; i < copier->count; i++)
             bytes += copier->tasks[i].ask.length;
         CHECK(bytes == copier->bytes);
-        for (unsigned i = 0; i < JOBS_RUNNING_MAX; i++)
+        for (unsigned i = 0; i < RUNS_END; i++)
             copiers[i] += copier->by_run[i] > 0;
     }
-    for (unsigned i = 0; i < JOBS_RUNNING_MAX; i++)
+    for (unsigned i = 0; i < RUNS_END; i++)
         CHECK(copiers[i] == c->tasks.copiers_of[i]);
 }
 

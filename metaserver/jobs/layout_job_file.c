@@ -23,6 +23,7 @@
  * Invariants: a file has tasks only while it is COPYING, one for each chunk that is given and not
  * yet copied. It has at most one pending begin or end, and is not freed before that command's
  * callback. */
+#include "metaserver/fs/bundles/bundles.h"
 #include "metaserver/jobs/layout_job_file.h"
 
 #include <stdlib.h>
@@ -342,16 +343,15 @@ static void give_chunks(struct metaserver *m, struct moving *f)
         status = fs_next_chunk(meta_view(m), f->inode, f->next_index, &id);
         if (status != 0)
             break;
-        struct copy_task task = {.ask = {.id = id,
-                                         .layout = f->item.attr.layout,
-                                         .cold = fs_chunk_cold(meta_view(m), &id),
+        struct copy_task task = {.ask = {.layout = f->item.attr.layout,
                                          .new_layout = f->layout,
-                                         .new_inode = id.inode != f->inode ? f->inode : 0,
                                          .new_generation = f->generation,
                                          .length = length_in_file(f->item.attr.size, id.index)},
                                  .run = f->run,
                                  .file = f->inode};
-        bool stays = keeps_cold && task.ask.cold.layout != 0;
+        fs_find_source(meta_view(m), &id, &task.ask);
+        task.ask.new_inode = task.ask.id.inode != f->inode ? f->inode : 0;
+        bool stays = keeps_cold && task.ask.cold.layout != 0 && task.ask.packed_length == 0;
         if (!stays)
             status = copy_tasks_give(&c->tasks, fs_shard_table(m->fs), &task, job->rate_max);
         if (status == 0) {

@@ -94,6 +94,9 @@ struct layout_jobs {
     struct map conversions; /* of conversion.c, by the key that their tasks have as `file` */
     uint64_t last_conversion;
     struct reconciler *reconciler;
+    struct map bundlings; /* of bundling.c, by the bundle's number: the `file` of their tasks */
+    struct map overlong;  /* as in policy_context. Bundlings find them; it is only a hint */
+    struct packer *packer;
     struct list files[MOVING_LISTS];
     uint64_t look_at_lost_ms;
     uint64_t barred_bytes, barred_until_ms; /* of the files whose writers may be barred now */

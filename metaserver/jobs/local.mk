@@ -1,6 +1,7 @@
 # metaserver/jobs: drains, changes of layout and cooling at the leader.
 noinst_LIBRARIES += %D%/libjobs.a
 %C%_libjobs_a_SOURCES = \
+    %D%/bundling.c %D%/bundling.h \
     %D%/conversion.c %D%/conversion.h \
     %D%/cooling.c %D%/cooling.h \
     %D%/copy_tasks.c %D%/copy_tasks.h \
@@ -13,4 +14,6 @@ noinst_LIBRARIES += %D%/libjobs.a
     %D%/layout_job_file.c %D%/layout_job_file.h \
     %D%/layout_job_set.c %D%/layout_job_set.h \
     %D%/layout_run.c %D%/layout_run.h \
+    %D%/packer.c %D%/packer.h \
+    %D%/readiness.c %D%/readiness.h \
     %D%/reconciler.c %D%/reconciler.h

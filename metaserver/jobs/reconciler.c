@@ -25,7 +25,6 @@ enum {
     EXAMINE_LOOKS = 20000, /* for one request */
     FEED_FILES_MAX = 65536,
     JOBS_STARTED_MAX = 4, /* at a time; the operator needs the other places */
-    SHORT_PERCENT = 85,   /* a class with a disk that is so full is short of space */
     REST_MS = 3600000,    /* between two passes, and between two jobs of a rule */
     REST_SHORT_MS = 2000, /* between passes while space is short, plus REST_TIMES the last one */
     REST_TIMES = 4,
@@ -150,7 +149,7 @@ static bool find_short_classes(const struct metaserver *m, bool ret_is_short[CLA
     for (const struct target *t = table->targets; t < table->targets + table->target_count; t++) {
         const struct target_report *h = targets_report(m, t->id);
         if (t->state == TARGET_UP && target_ring_weight(t) > 0 && h && h->has_figures &&
-            h->figures.bytes_used > h->figures.bytes_total / 100 * SHORT_PERCENT)
+            h->figures.bytes_used > h->figures.bytes_total / 100 * CLASS_SHORT_PERCENT)
             is_any = ret_is_short[t->disk_class] = true;
     }
     return is_any;
@@ -162,6 +161,7 @@ struct policy_context reconciler_context(struct metaserver *m, int64_t looks)
                                .view = meta_view(m),
                                .now_ns = wall_now_ns(),
                                .votes = &m->layout_jobs->reconciler->found.votes,
+                               .overlong = &m->layout_jobs->overlong,
                                .is_less_safe = is_less_safe,
                                .arg = m,
                                .looks = looks};

@@ -7,6 +7,8 @@
 #include "metaserver/fs/cold/policy.h"
 #include "metaserver/node/metaserver.h"
 
+enum { CLASS_SHORT_PERCENT = 85 }; /* a class with a disk that is so full is short of space */
+
 /* The files that one pass has found for a job: those of its rule that do not meet their policy. The
  * job owns the struct. */
 struct feed {

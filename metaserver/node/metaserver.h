@@ -130,6 +130,7 @@ struct metaserver {
     struct schedules *schedules;
     struct exports *exports;
     struct map tight_exports;      /* a set: those that are near their limit; exports.c keeps it */
+    struct slice command_reply;    /* see changes_propose */
     struct map target_reports;     /* leader: target -> struct target_report */
     struct census *census;         /* of the shard table */
     struct tolerances *tolerances; /* likewise */

@@ -286,10 +286,9 @@ static void end_command(struct command *take_c, int status)
 static void on_command(void *arg, int status, uint64_t index)
 {
     struct command *c = arg;
-    struct slice body;
     uint16_t code;
     if (status == 0)
-        status = meta_find_result(c->m, index, &code, &body);
+        status = meta_find_result(c->m, index, &code, &c->m->command_reply);
     end_command(c, status);
 }
 

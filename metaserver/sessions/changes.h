@@ -27,7 +27,8 @@ void changes_submit(struct metaserver *m, struct rpc_request *take_request,
 void changes_refuse(struct metaserver *m, struct rpc_request *take_request, int status,
                     const char *detail);
 /* Proposes a command of the leader itself. `done` gets its result, and may be NULL. -ERR_CLOSED:
- * the term has ended, and the next leader may still commit the command. */
+ * the term has ended, and the next leader may still commit the command. After a success,
+ * m->command_reply is its reply, until `done` proposes another or returns. */
 typedef void meta_command_fn(struct metaserver *m, void *arg, int status);
 void changes_propose(struct metaserver *m, struct wire_message message, meta_command_fn *done,
                      void *arg);

@@ -125,16 +125,19 @@ static void add_file(struct damage *found, const struct file_report *report)
 
 static int examine_all(struct disks *d, const struct map *suspect_files, struct damage *found)
 {
+    struct map bundles = {0};
+    int status = 0;
     MAP_EACH(e, suspect_files) {
         struct file_report report;
-        int status = examine_file(d, e->key, &(struct examine_options){0}, &report);
-        if (status == -ERR_NO_ENTRY)
-            continue;
+        status = examine_file(d, e->key, &(struct examine_options){.bundles = &bundles}, &report);
+        if (status == 0)
+            add_file(found, &report);
+        status = status == -ERR_NO_ENTRY ? 0 : status;
         if (status != 0)
-            return status;
-        add_file(found, &report);
+            break;
     }
-    return 0;
+    map_release_and_free(&bundles);
+    return status;
 }
 
 static void add_name(void *arg, void *file, const char *path, bool is_removed)

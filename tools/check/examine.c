@@ -3,13 +3,14 @@
 
 #include <string.h>
 
+#include "common/base/xalloc.h"
 #include "tools/check/cold.h"
 #include "tools/cluster/admin.h"
 #include "tools/cluster/path.h"
 
 #include "common/base/banned.h"
 
-enum { SLOTS_AT_A_TIME = 1024, STARTS_MAX = 5 };
+enum { SLOTS_AT_A_TIME = 1024, STARTS_MAX = 5, KEPT_BUNDLES_MAX = 4096 };
 
 /* ---- what a reader gets ---- */
 
@@ -75,7 +76,7 @@ static bool is_final(const struct disks *d, const struct chunk_report *c)
 
 void file_report_add(struct file_report *f, const struct chunk_report *c, bool is_settled)
 {
-    uint64_t begin = (uint64_t)c->id.index * CHUNK_SIZE;
+    uint64_t begin = chunk_report_offset(c);
     struct loss loss = loss_of(c);
     f->is_unchecked = f->is_unchecked || c->copy_count == 0;
     f->differs = f->differs || c->differs;
@@ -203,6 +204,41 @@ static int check_chunk(struct disks *d, void *arg)
                                                                                  : 0;
 }
 
+/* ---- a packed chunk ---- */
+
+static void narrow_copy(struct copy_report *copy, const struct packed *p)
+{
+    struct block_map bad = {0};
+    uint32_t base = p->block * BLOCK_SIZE, rest = copy->length > base ? copy->length - base : 0;
+    for (uint32_t n = 0; n < member_blocks(p->length); n++)
+        if (block_map_has(&copy->bad, p->block + n))
+            block_map_set(&bad, n, n + 1, true);
+    copy->bad = bad;
+    copy->has_lost = !block_map_is_empty(&bad);
+    copy->length = rest < p->length ? rest : p->length;
+}
+
+/* Checks the bundle, and keeps of its copies what concerns the member. */
+static int check_member(struct disks *d, struct chunk_check *check, struct map *bundles)
+{
+    struct chunk_report *c = &check->report;
+    const struct chunk_report member = *c, *known = bundles ? map_get(bundles, c->id.inode) : NULL;
+    int status = 0;
+    c->length = c->part = member.packed.block * BLOCK_SIZE + member.packed.length;
+    if (known)
+        *c = *known;
+    else
+        status = disks_persist(d, check_chunk, check);
+    if (bundles && !known && status == 0 && c->copy_count > 0 && bundles->count < KEPT_BUNDLES_MAX)
+        (void)map_put(bundles, c->id.inode, memcpy(xmalloc(sizeof *c), c, sizeof *c));
+    c->packed = member.packed;
+    c->length = member.length;
+    c->part = member.part;
+    for (unsigned i = 0; i < c->copy_count; i++)
+        narrow_copy(&c->copy[i], &c->packed);
+    return status;
+}
+
 /* ---- the file ---- */
 
 static void take_session(struct blocking_call *call, struct client *c, void *ret_session)
@@ -224,8 +260,14 @@ static int fetch_slots(struct disks *d, uint64_t inode, uint32_t first, uint32_t
 struct examination {
     const struct examine_options *options;
     struct file_report report;
-    uint32_t cold_count; /* of the chunks so far */
+    uint64_t places; /* the sum of place_of, of the chunks so far */
 };
+
+/* Changes when the chunk gets a code, or another bundle. */
+static uint64_t place_of(const struct rec_chunk_slot *slot)
+{
+    return slot->bundle * LAYOUT_END + slot->cold.layout;
+}
 
 static int examine_slots(struct disks *d, const struct msg_meta_chunks_r *r, struct examination *x,
                          uint32_t *ret_next)
@@ -234,21 +276,25 @@ static int examine_slots(struct disks *d, const struct msg_meta_chunks_r *r, str
     struct rec_chunk_slot slot;
     while (rec_chunk_slot_next(&cursor, &slot)) {
         uint64_t begin = (uint64_t)slot.index * CHUNK_SIZE;
-        struct chunk_id id = slot_chunk(x->report.inode, &slot);
+        struct packed packed = slot_packed(&slot);
+        struct chunk_id id =
+            slot.bundle != 0 ? packed_bundle(&packed) : slot_chunk(x->report.inode, &slot);
         uint64_t left = x->report.size > begin ? x->report.size - begin : 0;
         struct chunk_check check = {
             .report = {.id = id,
+                       .packed = packed,
                        .cold = slot.cold,
                        .layout = slot.cold.layout != 0 ? slot.cold.layout : r->layout,
                        .shard = ring_shard_of_chunk(id.inode, id.index, d->table.shard_count),
                        .length = slot.length,
                        .part = left < CHUNK_SIZE ? (uint32_t)left : CHUNK_SIZE},
             .waits = x->options->waits};
-        int status = disks_persist(d, check_chunk, &check);
+        int status = slot.bundle != 0 ? check_member(d, &check, x->options->bundles)
+                                      : disks_persist(d, check_chunk, &check);
         if (status != 0 && status != -ERR_UNAVAILABLE)
             return status;
 
-        x->cold_count += slot.cold.layout != 0;
+        x->places += place_of(&slot);
         file_report_add(&x->report, &check.report, is_final(d, &check.report));
         if (x->options->each)
             x->options->each(x->options->arg, &check.report);
@@ -265,8 +311,8 @@ static int fetch_attr(struct disks *d, uint64_t inode, struct wire_attr *ret_att
     return status ? err_set((enum err) - status, &d->why, "%s", err_text(status)) : 0;
 }
 
-/* -ERR_STALE if the file has another number of cold chunks now. */
-static int check_cold_count(struct disks *d, uint64_t inode, uint32_t count)
+/* -ERR_STALE if the file has chunks in other places now. */
+static int check_places(struct disks *d, uint64_t inode, uint64_t places)
 {
     struct bytes answer = {0};
     struct msg_meta_chunks_r r = {.end = 0};
@@ -275,23 +321,24 @@ static int check_cold_count(struct disks *d, uint64_t inode, uint32_t count)
     for (uint32_t next = 0; status == 0 && !r.end; next = r.resume != 0 ? r.resume : next) {
         status = fetch_slots(d, inode, next, SLOTS_AT_A_TIME, &answer, &r);
         for (; status == 0 && rec_chunk_slot_next(&r.chunks.raw, &slot); next = slot.index + 1)
-            count -= slot.cold.layout != 0;
+            places -= place_of(&slot);
     }
     bytes_release(&answer);
-    return status == -ERR_STALE_HANDLE ? -ERR_NO_ENTRY
-           : status == 0 && count != 0 ? -ERR_STALE
-                                       : status;
+    return status == -ERR_STALE_HANDLE  ? -ERR_NO_ENTRY
+           : status == 0 && places != 0 ? -ERR_STALE
+                                        : status;
 }
 
-/* A chunk goes or shrinks only after the file's generation has risen, or when it cools. If neither
- * has happened, the copies should have had all that the slots name. Else -ERR_STALE. */
+/* A chunk goes or shrinks only after the file's generation has risen, or when it cools or is
+ * packed. If none has happened, the copies should have had all that the slots name. Else
+ * -ERR_STALE. */
 static int examine_once(struct disks *d, uint64_t inode, struct examination *x)
 {
     struct bytes answer = {0};
     struct msg_meta_chunks_r r = {.end = 0};
     struct wire_attr before = {0}, after;
     int status = fetch_attr(d, inode, &before);
-    x->cold_count = 0;
+    x->places = 0;
     x->report = (struct file_report){.inode = inode,
                                      .size = before.size,
                                      .mtime_ns = before.mtime_ns,
@@ -310,7 +357,7 @@ static int examine_once(struct disks *d, uint64_t inode, struct examination *x)
     if (status == 0 &&
         (after.chunk_generation != before.chunk_generation || after.layout != before.layout))
         return -ERR_STALE;
-    return status != 0 ? status : check_cold_count(d, inode, x->cold_count);
+    return status != 0 ? status : check_places(d, inode, x->places);
 }
 
 int examine_file(struct disks *d, uint64_t inode, const struct examine_options *options,

@@ -17,6 +17,7 @@ struct copy_report {
 
 struct chunk_report {
     struct chunk_id id;
+    struct packed packed;         /* if it is; `id` is then its bundle */
     struct cold cold;             /* if it is; `layout` is then that of its parts */
     const char *parts[SLOTS_MAX]; /* their conditions, by slot */
     uint8_t layout;
@@ -27,6 +28,12 @@ struct chunk_report {
     struct copy_report copy[CHAIN_VIEW_MAX];
     bool differs; /* the copies contradict each other, which only a defect can cause */
 };
+
+/* Where the chunk begins in its file. */
+static inline uint64_t chunk_report_offset(const struct chunk_report *c)
+{
+    return c->packed.bundle != 0 ? 0 : (uint64_t)c->id.index * CHUNK_SIZE;
+}
 
 struct file_report {
     uint64_t inode, size;
@@ -47,6 +54,7 @@ struct examine_options {
     bool waits; /* for a while, until may_return is false */
     chunk_report_fn *each;
     void *arg;
+    struct map *bundles; /* NULL; or it keeps reports, so that each is read once. Free the values */
 };
 /* Checks each chunk on all in-sync copies. -ERR_NO_ENTRY: the file is gone. Other errors are those
  * of the leader, or -ERR_PERMISSION. */

@@ -63,11 +63,12 @@ static FILE *temporary_file(void)
 static void add_chunk(struct fetch *f, uint8_t layout, const struct rec_dump_chunk *r)
 {
     struct chunk_id id = {r->origin ? r->origin : r->inode, r->index, r->generation};
+    id = r->bundle.inode != 0 ? r->bundle : id;
     struct named_chunk c;
     memset(&c, 0, sizeof c); /* with its padding */
     c.id = id;
     c.file = r->inode;
-    c.length = r->length;
+    c.length = r->bundle_base + r->length;
     c.shard = (uint16_t)ring_shard_of_chunk(id.inode, id.index, f->shard_count);
     c.layout = layout;
     (void)fwrite(&c, sizeof c, 1, f->chunks);
@@ -96,7 +97,9 @@ static int add_inode(struct fetch *f, const struct rec_dump_inode *i)
                   &(struct rec_dump_chunk){.inode = i->number,
                                            .generation = i->first_generation,
                                            .length = i->first_length,
-                                           .origin = i->first_origin});
+                                           .origin = i->first_origin,
+                                           .bundle = i->first_bundle,
+                                           .bundle_base = i->first_bundle_base});
     for (; f->next.inode != 0 && f->next.inode <= i->number; read_further(f))
         if (f->next.inode == i->number)
             add_chunk(f, i->layout, &f->next);

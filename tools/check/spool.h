@@ -7,7 +7,8 @@
 
 #include "tools/check/disks.h"
 
-/* A chunk that a file has, now or in a snapshot. Many files can name one chunk. */
+/* A chunk that a file has, now or in a snapshot. Many files can name one chunk. For a packed one it
+ * is the bundle, up to the end of the member. */
 struct named_chunk {
     struct chunk_id id;
     uint64_t file;

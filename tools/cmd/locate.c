@@ -30,12 +30,14 @@ static void add_row(struct listing *l, const struct chunk_report *c, uint32_t ta
                        (unsigned long long)copy->version.seq);
         length = json_integer(copy->length);
     }
-    json_array_append_new(l->rows,
-                          json_pack("{s:o s:s s:s s:o s:s? s:o s:s}", "offset",
-                                    json_of_number((uint64_t)c->id.index * CHUNK_SIZE), "chunk",
-                                    chunk, "shard", shard, "disk",
-                                    json_of_text(disks_name(l->disks, target)), "version",
-                                    is_present ? version : NULL, "length", length, "state", state));
+    json_array_append_new(
+        l->rows,
+        json_pack("{s:o s:s s:s s:o s:s? s:o s:s s:o}", "offset",
+                  json_of_number(chunk_report_offset(c)), "chunk", chunk, "shard", shard, "disk",
+                  json_of_text(disks_name(l->disks, target)), "version",
+                  is_present ? version : NULL, "length", length, "state", state, "bundle_offset",
+                  c->packed.bundle != 0 ? json_integer((json_int_t)c->packed.block * BLOCK_SIZE)
+                                        : json_null()));
 }
 
 static void add_parts(struct listing *l, const struct chunk_report *c)
@@ -101,6 +103,11 @@ static void print_rows(const json_t *rows)
     }
     text_table_print(&t);
     text_table_release(&t);
+    const json_t *at = json_object_get(json_array_get(rows, 0), "bundle_offset");
+    if (json_is_integer(at))
+        (void)printf(
+            "the first chunk is packed: it begins at byte %lld of a bundle of small files\n",
+            (long long)json_integer_value(at));
 }
 
 static int locate(struct disks *d, const char *path, bool is_json)

@@ -32,6 +32,17 @@ static void print_checked(const struct msg_status_r *s, const struct health_repo
         (void)printf("   files: not checked yet\n");
 }
 
+static void print_bundles(const struct msg_status_r *s)
+{
+    char a[TEXT_SIZE], b[TEXT_SIZE], c[TEXT_SIZE];
+    if (s->bundle_count > 0)
+        (void)printf("packed   %s small %s in %s %s; %s of removed files await compaction\n",
+                     text_count(s->packed_count, a), text_plural(s->packed_count, "file", "files"),
+                     text_count(s->bundle_count, b),
+                     text_plural(s->bundle_count, "bundle", "bundles"),
+                     text_bytes(s->bundle_dead_bytes, c));
+}
+
 static void print_cold(const struct msg_status_r *s, const struct health_report *r)
 {
     char a[TEXT_SIZE], b[TEXT_SIZE], c[TEXT_SIZE];
@@ -222,6 +233,7 @@ static void print_status(struct blocking_client *client, const struct msg_status
                  text_plural(f->resync_chunks, "chunk", "chunks"), text_count(f->crc_errors, c),
                  text_count(f->blocks_repaired, d));
     print_checked(s, r);
+    print_bundles(s);
     print_cold(s, r);
     print_trash(s);
     print_snapshots(client, s);

@@ -24,8 +24,9 @@ static const struct {
     [COLD_ENCODED] = {"erasure-coded", NULL},
     [COLD_REPLICATED] = {"replicated", "no cold rule asks for an erasure code"},
     [COLD_UNRULED] = {"cold, no rule", "they stay erasure-coded until a rule applies to them"},
-    [COLD_TOO_SMALL] = {"too small", "files under 1 MiB keep their replicas"},
-    [COLD_TOO_SPARSE] = {"too sparse", "files that are over 99 % holes keep their replicas"},
+    [COLD_TOO_SMALL] = {"too small", "files under 1 MiB keep their replicas if they are clones, or "
+                                     "until: cairn upgrade finish"},
+    [COLD_TOO_SPARSE] = {"too sparse", "files that are mostly holes keep their replicas"},
     [COLD_TOO_NEW] = {"too new", "they are converted once their mtime is older than --after"},
     [COLD_DUE] = {"due", "a job converts them unless they are being written; see cairn job ls"},
     [COLD_SAFER] = {"more durable now",

@@ -243,6 +243,10 @@ json_t *survey_json(const struct survey *s)
     json_object_set_new(all, "checked", checked_json(&s->status, &s->report));
     json_object_set_new(all, "room", room_json(&s->status));
     json_object_set_new(all, "cold", cold_json(&s->status));
+    json_object_set_new(all, "bundles",
+                        json_pack("{s:o s:o s:o}", "count", json_of_number(s->status.bundle_count),
+                                  "files", json_of_number(s->status.packed_count), "dead_bytes",
+                                  json_of_number(s->status.bundle_dead_bytes)));
     json_object_set_new(all, "tolerance", tolerances_json(&s->status));
     json_object_set_new(all, "trash", trash_json(&s->status));
     json_object_set_new(all, "snapshots", snapshot_sums_json(&s->status));

@@ -196,6 +196,11 @@ static void write_cluster(struct exposition *e, const struct msg_status_r *s)
         single(e, "cold_spare_disks", "gauge",
                "Further disk failures that the weakest stripe survives.", (double)s->cold_spare);
     }
+    single(e, "bundles", "gauge", "Bundles of small files.", (double)s->bundle_count);
+    single(e, "packed_files", "gauge", "Small files in bundles.", (double)s->packed_count);
+    single(e, "bundle_dead_bytes", "gauge",
+           "Size of the removed files that bundles hold until they are compacted.",
+           (double)s->bundle_dead_bytes);
     single(e, "cold_due_bytes", "gauge", "Size of the files whose cold rule has yet to be applied.",
            (double)s->cold_due_bytes);
     single(e, "cold_blocked_bytes", "gauge",

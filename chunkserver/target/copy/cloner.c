@@ -92,9 +92,9 @@ static int clone_pieces(const struct cloner *c, const struct copier_order *order
 
 int clone_chunk(struct co *co, const struct copier_order *order)
 {
-    CHECK(order->layout == order->new_layout && order->id.index == order->new_id.index);
-    if (!may_clone(co->dt, order))
+    if (order->packed_length != 0 || !may_clone(co->dt, order))
         return co_result(co, CLONE_DECLINED);
+    CHECK(order->layout == order->new_layout && order->id.index == order->new_id.index);
     struct wire_shardref shard = table_shard_of_chunk(co->dt, &order->id, order->layout);
     struct chain_view chain = shard_table_chain(&co->dt->table, shard.layout, shard.shard);
     struct cloner c = {.co = co, .new_id = order->new_id, .shard = shard, .head = chain.member[0]};

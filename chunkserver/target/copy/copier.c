@@ -63,6 +63,14 @@ static uint32_t block_end(uint32_t size)
     return (size + BLOCK_SIZE - 1) / BLOCK_SIZE * BLOCK_SIZE;
 }
 
+/* The length of the old chunk, if the one that was read has `stored` bytes. */
+static uint32_t length_of(const struct copier *c, uint32_t stored)
+{
+    uint32_t rest = stored > c->ask->base ? stored - c->ask->base : 0;
+    return c->ask->packed_length != 0 && c->ask->packed_length < rest ? c->ask->packed_length
+                                                                      : rest;
+}
+
 /* ---- losses (F6) ---- */
 
 static bool are_all_present(const struct copier *c)
@@ -78,8 +86,8 @@ static int prove_lost(const struct copier *c, const struct piece *p)
     struct repaired r;
     if (is_cold(c)) /* its read has asked all parts */
         return are_all_present(c) ? 0 : -ERR_UNAVAILABLE;
-    int status =
-        repair_range(c->co, &c->ask->id, &shard, p->at, block_end(p->size), REPAIR_FROM_ALL, &r);
+    int status = repair_range(c->co, &c->ask->id, &shard, c->ask->base + p->at, block_end(p->size),
+                              REPAIR_FROM_ALL, &r);
     if ((status != 0 && status != -ERR_CORRUPT) || (r.lost > 0 && !are_all_present(c)))
         return -ERR_UNAVAILABLE;
     return r.repaired > 0 || r.lost != p->lost_count ? TRY_AGAIN : 0;
@@ -107,7 +115,7 @@ static int prove_longest(struct copier *c)
             status = decode_chunk_read_r(c->co->reply.body, &r);
         if (status != 0 && status != -ERR_LOST_CHUNK)
             return -ERR_UNAVAILABLE;
-        if (r.chunk_length > c->own_length)
+        if (length_of(c, r.chunk_length) > c->own_length)
             return -ERR_LOST_CHUNK;
     }
     return -ERR_UNAVAILABLE;
@@ -120,8 +128,8 @@ static int note_bad_block(struct piece *p, uint32_t block)
 {
     struct copier *c = p->copier;
     bool is_lost = is_cold(c); /* its read has asked all parts */
-    p->bad_block = block;
-    int status = is_lost ? 0 : store_lost_block(c->dt->store, &c->ask->id, block, &is_lost);
+    p->bad_block = c->ask->base / BLOCK_SIZE + block;
+    int status = is_lost ? 0 : store_lost_block(c->dt->store, &c->ask->id, p->bad_block, &is_lost);
     if (status != 0)
         return status;
     if (!is_lost || !c->ask->keeps_damage)
@@ -139,7 +147,8 @@ static int convert_crcs(void *arg)
     struct copier *c = p->copier;
     uint32_t first = p->at / BLOCK_SIZE, *crcs = p->got.crcs;
     int status = 0;
-    (void)store_reserved(c->dt->store, &c->ask->id, &c->reserved);
+    if (c->ask->packed_length == 0)
+        (void)store_reserved(c->dt->store, &c->ask->id, &c->reserved);
     p->lost_count = 0;
     block_map_set(&c->lost, first, CHUNK_BLOCK_COUNT, false); /* of an earlier read */
     for (uint32_t i = 0; status == 0 && i * BLOCK_SIZE < p->size; i++) {
@@ -147,7 +156,7 @@ static int convert_crcs(void *arg)
         uint32_t left = p->size - i * BLOCK_SIZE;
         if (crcs[i] == 0)
             continue;
-        if (chunk_block_crc(&c->ask->id, first + i, block) != crcs[i]) {
+        if (chunk_block_crc(&c->ask->id, c->ask->base / BLOCK_SIZE + first + i, block) != crcs[i]) {
             status = note_bad_block(p, first + i);
             crcs[i] = 0;
             continue;
@@ -172,8 +181,9 @@ static int read_stored(const struct copier *c, struct piece *p, uint32_t size)
 {
     const struct copier_order *ask = c->ask;
     struct msg_chunk_read warm = {
-        .id = ask->id, .shard = old_shard(c), .offset = p->at, .length = size};
-    struct msg_cold_read cold = {.id = ask->id, .cold = ask->cold, .offset = p->at, .length = size};
+        .id = ask->id, .shard = old_shard(c), .offset = ask->base + p->at, .length = size};
+    struct msg_cold_read cold = {
+        .id = ask->id, .cold = ask->cold, .offset = ask->base + p->at, .length = size};
     co_read_release(&p->got);
     if (!is_cold(c))
         return co_read(c->co, &warm, &p->got);
@@ -205,13 +215,13 @@ static int read_piece(struct copier *c, struct piece *p, uint32_t size, struct r
     }
     if (status != 0)
         return is_final_read(status) ? status : retries_pause(c->co, retries, status);
-    c->own_length = p->got.read.length;
+    c->own_length = length_of(c, p->got.read.length);
     c->is_short = c->own_length < ask->known_length && !is_cold(c); /* or it had stayed warm */
     if (c->is_short && !ask->keeps_damage)
         return -ERR_LOST_CHUNK;
     uint32_t length = c->own_length < ask->length ? c->own_length : ask->length;
     uint32_t left = length > p->at ? length - p->at : 0, got = p->got.read.size;
-    p->is_last = got < PIECE_SIZE || left <= PIECE_SIZE;
+    p->is_last = got < PIECE_SIZE || left <= PIECE_SIZE || ask->packed_length != 0;
     p->size = got < left ? got : left;
     status = verify_piece(c, p);
     return status == TRY_AGAIN ? retries_pause(c->co, retries, -ERR_CORRUPT) : status;
@@ -256,7 +266,10 @@ static int write_piece(struct copier *c, const struct piece *p)
 static int copy_piece(struct copier *c, struct piece *p)
 {
     struct retries retries = {.patience_ms = READ_PATIENCE_MS};
-    uint32_t left = c->ask->length - p->at;
+    uint32_t end = c->ask->packed_length != 0 && c->ask->packed_length < c->ask->length
+                       ? c->ask->packed_length
+                       : c->ask->length;
+    uint32_t left = end - p->at;
     uint32_t size = left < PIECE_SIZE ? block_end(left) : PIECE_SIZE;
     uint64_t bytes_before = c->to.bytes;
     int status = co_throttle(c->co, c->ask->bucket, size);

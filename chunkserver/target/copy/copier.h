@@ -11,12 +11,24 @@ struct copier_order {
     struct chunk_id id, new_id;
     uint8_t layout, new_layout; /* their tables */
     struct cold cold;           /* if the old chunk is cold: any target can copy it then */
-    uint32_t length;            /* at most so many bytes are copied; up to CHUNK_SIZE */
-    uint32_t known_length;      /* a shorter copy has lost its end; up to `length` */
-    bool keeps_damage;          /* losses are copied, if no server can undo them */
-    bool is_cow;                /* a client gets the error */
-    struct bucket *bucket;      /* limits the rate; NULL = no limit */
+    /* Unless the second is 0, the old chunk is packed: `id` and `cold` are then of its bundle. */
+    uint32_t base, packed_length;
+    uint32_t length;       /* at most so many bytes are copied; up to CHUNK_SIZE */
+    uint32_t known_length; /* a shorter copy has lost its end; up to `length` */
+    bool keeps_damage;     /* losses are copied, if no server can undo them */
+    bool is_cow;           /* a client gets the error */
+    struct bucket *bucket; /* limits the rate; NULL = no limit */
 };
+
+/* False if the request has a bad place in a bundle, or lacks one. */
+static inline bool copier_source_is_valid(const struct chunk_id *id, uint32_t base,
+                                          uint32_t packed_length)
+{
+    struct packed p = {id->inode, (uint8_t)id->index, base / BLOCK_SIZE, packed_length};
+    return chunk_id_is_bundle(id)
+               ? packed_is_valid(&p) && p.index == id->index && base % BLOCK_SIZE == 0
+               : base == 0 && packed_length == 0;
+}
 
 /* Copies a chunk that is cold, or in sync here. 0: all replicas of the new chunk are synced. Adds
  * what it writes to `*bytes`, also if it fails. Errors:

@@ -1,6 +1,6 @@
 /* Copy tasks: this target's part in a change of a file's replicas (docs/internals/replicas.md). A
  * task copies one chunk, which is in sync here, into the table of the new number of replicas. Or it
- * makes one part of a chunk that is being encoded.
+ * makes one part of a chunk that is being encoded, or a bundle.
  *
  * Each heartbeat reply lists all of this target's tasks whose result the leader lacks. A process
  * starts a task only once. When a late reply arrives, the file may already use the new chunk, and a
@@ -9,6 +9,7 @@
 #include <stdlib.h>
 
 #include "chunkserver/target/cold/cold.h"
+#include "chunkserver/target/copy/bundler.h"
 #include "chunkserver/target/copy/copier.h"
 #include "chunkserver/target/copy/copy.h"
 #include "chunkserver/target/repair/repair.h"
@@ -27,8 +28,9 @@ struct taken_task {
     struct list node;
     struct disk_target *dt;
     struct rec_copy_task ask;
-    struct co *co;    /* NULL unless it runs */
-    struct cold cold; /* of the part that was made */
+    struct co *co;                  /* NULL unless it runs */
+    struct cold cold;               /* of the part that was made */
+    struct bytes members, contents; /* of a bundle: `ask` borrows the first */
     bool has_ended;
     bool is_unasked; /* the leader no longer lists it; freed when its coroutine ends */
     int status;
@@ -39,6 +41,8 @@ static void copy_free(struct taken_task *c)
 {
     CHECK(!c->co);
     list_remove(&c->node);
+    bytes_release(&c->members);
+    bytes_release(&c->contents);
     free(c);
 }
 
@@ -86,21 +90,29 @@ static int make_part(struct co *co, struct taken_task *c)
 
 static int make_copy(struct co *co, struct taken_task *c)
 {
-    struct copier_order order = {.id = c->ask.id,
-                                 .new_id = {c->ask.new_inode ? c->ask.new_inode : c->ask.id.inode,
-                                            c->ask.id.index, c->ask.new_generation},
-                                 .layout = c->ask.layout,
-                                 .new_layout = c->ask.new_layout,
-                                 .cold = c->ask.cold,
-                                 .length = c->ask.length,
-                                 .bucket = &c->dt->copying->tasks.bucket};
+    bool is_packed = c->ask.packed_length != 0;
+    struct copier_order order = {
+        .id = c->ask.id,
+        .new_id = {c->ask.new_inode ? c->ask.new_inode : c->ask.id.inode,
+                   is_packed ? 0 : c->ask.id.index, c->ask.new_generation},
+        .layout = c->ask.layout,
+        .new_layout = c->ask.new_layout,
+        .cold = c->ask.cold,
+        .base = c->ask.base,
+        .packed_length = c->ask.packed_length,
+        .length = c->ask.length,
+        .known_length = c->ask.packed_length < c->ask.length ? c->ask.packed_length : c->ask.length,
+        .bucket = &c->dt->copying->tasks.bucket};
     return copy_chunk(co, &order, &c->bytes);
 }
 
 static void run_task(struct co *co, void *arg)
 {
     struct taken_task *c = arg;
-    int status = c->ask.replica != 0 ? make_part(co, c) : make_copy(co, c);
+    struct bucket *bucket = &c->dt->copying->tasks.bucket;
+    int status = c->ask.members.size > 0 ? bundler_run(co, &c->ask, bucket, &c->contents, &c->bytes)
+                 : c->ask.replica != 0   ? make_part(co, c)
+                                         : make_copy(co, c);
     c->co = NULL;
     c->dt->copying->tasks.running--;
     if (c->is_unasked || c->dt->closing)
@@ -144,10 +156,13 @@ static bool is_valid(const struct rec_copy_task *ask)
     struct cold cold = cold_of(ask);
     if (chunk_id_is_part(&ask->id) || (ask->cold.layout != 0 && !cold_is_valid(&ask->cold)))
         return false;
+    if (ask->members.size > 0)
+        return bundler_is_valid(ask);
     if (ask->replica != 0)
         return cold_is_valid(&cold) && ask->part < layout_copies(cold.layout);
     return ask->length <= CHUNK_SIZE && layout_is_valid(ask->layout) &&
-           layout_is_valid(ask->new_layout);
+           layout_is_valid(ask->new_layout) &&
+           copier_source_is_valid(&ask->id, ask->base, ask->packed_length);
 }
 
 static void add(struct disk_target *dt, const struct rec_copy_task *ask)
@@ -156,6 +171,8 @@ static void add(struct disk_target *dt, const struct rec_copy_task *ask)
     struct taken_task *c = xcalloc(1, sizeof *c);
     c->dt = dt;
     c->ask = *ask;
+    bytes_append(&c->members, ask->members.data, ask->members.size);
+    c->ask.members = bytes_slice(&c->members);
     list_append(&all->tasks, &c->node);
     bool is_old = ask->task <= all->last;
     if (is_old)
@@ -204,7 +221,8 @@ uint32_t copy_tasks_report(struct disk_target *dt,
             list[count++] = (struct rec_copy_result){.task = c->ask.task,
                                                      .error = (uint32_t)-c->status,
                                                      .bytes = c->bytes,
-                                                     .cold = c->cold};
+                                                     .cold = c->cold,
+                                                     .members = bytes_slice(&c->contents)};
     }
     return count;
 }

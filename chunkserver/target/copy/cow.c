@@ -82,16 +82,18 @@ static void run_cow(struct co *co, void *arg)
 {
     struct cow *t = arg;
     const struct msg_chunk_cow *m = &t->ask;
-    struct copier_order order = {.id = m->id,
-                                 .new_id = {m->new_inode, m->id.index, m->new_generation},
-                                 .layout = m->shard.layout,
-                                 .new_layout = m->shard.layout,
-                                 .cold = m->cold,
-                                 .length = m->length,
-                                 .known_length =
-                                     m->known_length < m->length ? m->known_length : m->length,
-                                 .keeps_damage = m->keeps_damage != 0,
-                                 .is_cow = true};
+    struct copier_order order = {
+        .id = m->id,
+        .new_id = {m->new_inode, m->packed_length != 0 ? 0 : m->id.index, m->new_generation},
+        .layout = m->shard.layout,
+        .new_layout = m->shard.layout,
+        .cold = m->cold,
+        .base = m->base,
+        .packed_length = m->packed_length,
+        .length = m->length,
+        .known_length = m->known_length < m->length ? m->known_length : m->length,
+        .keeps_damage = m->keeps_damage != 0,
+        .is_cow = true};
     char chunk[CHUNK_ID_TEXT_SIZE];
     uint64_t bytes = 0;
     int status = clone_chunk(co, &order);
@@ -124,7 +126,9 @@ static int check(const struct disk_target *dt, const struct msg_chunk_cow *m,
     if (status != 0)
         return status;
     bool is_same = m->new_inode == m->id.inode && m->new_generation == m->id.generation;
-    if (is_same || inode_is_snapped(m->new_inode) || m->length > CHUNK_SIZE ||
+    if (is_same || m->new_generation == 0 /* E39 */ ||
+        !copier_source_is_valid(&m->id, m->base, m->packed_length) ||
+        inode_is_snapped(m->new_inode) || m->length > CHUNK_SIZE ||
         (m->cold.layout != 0 && !cold_is_valid(&m->cold)))
         return -ERR_INVALID;
     if (shard_table_chain(&dt->table, m->shard.layout, m->shard.shard).epoch == 0)

@@ -226,6 +226,7 @@ void dead_chunks_release(struct disk_target *dt);
 
 /* Serve chunk_list and chunk_check, for an operator's tool. */
 void survey_on_list(struct disk_target *dt, struct rpc_request *take_request);
+void survey_on_contents(struct disk_target *dt, struct rpc_request *take_request);
 void survey_on_check(struct disk_target *dt, struct rpc_request *take_request);
 /* Answers a repair_read from a stray, which the core does not know. */
 void survey_read_stray(struct pending *take_pending, const struct msg_repair_read *m);

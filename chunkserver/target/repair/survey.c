@@ -22,6 +22,7 @@ struct survey {
     struct store *store;
     struct msg_chunk_list list;
     struct msg_repair_read read;
+    uint64_t bundle;
     uint16_t code;
     struct store_entry *rows; /* of a listing */
     uint32_t row_count;
@@ -90,8 +91,14 @@ static void list_run(struct work *work)
     const struct msg_chunk_list *m = &v->list;
     struct store_cursor cursor = {m->after, m->shard, m->layout, m->after.inode != 0};
     v->rows = xmalloc(LIST_MAX * sizeof *v->rows);
-    work->status =
-        store_list(v->store, m->layout, m->shard, &cursor, v->rows, LIST_MAX, &v->row_count);
+    for (uint32_t count = 1; count > 0 && v->row_count == 0;) {
+        work->status =
+            store_list(v->store, m->layout, m->shard, &cursor, v->rows, LIST_MAX, &count);
+        count = work->status == 0 ? count : 0;
+        for (uint32_t i = 0; i < count; i++)
+            if (!m->only_bundles || chunk_id_is_bundle(&v->rows[i].id))
+                v->rows[v->row_count++] = v->rows[i];
+    }
 }
 
 void survey_on_list(struct disk_target *dt, struct rpc_request *take_request)
@@ -105,6 +112,53 @@ void survey_on_list(struct disk_target *dt, struct rpc_request *take_request)
     struct survey *v = xcalloc(1, sizeof *v);
     v->list = m;
     survey_submit(v, pending_create(dt, take_request), list_run);
+}
+
+/* ---- the table of contents of a bundle ---- */
+
+/* -ERR_LOST_CHUNK: it is not here, or was never finished. */
+static int read_contents(struct store *store, uint64_t bundle, struct bytes *ret_members)
+{
+    struct chunk_id id = bundle_contents_id(bundle);
+    struct store_read read;
+    uint8_t *data = xmalloc(MEMBER_BYTES_MAX);
+    uint32_t crcs[MEMBER_BYTES_MAX / BLOCK_SIZE];
+    int status =
+        store_read(store, &id, 0, MEMBER_BYTES_MAX, STORE_READ_VERIFY, data, crcs, &read, NULL);
+    if (status == 0 && chunk_seq_is_draft(read.version.seq))
+        status = -ERR_LOST_CHUNK;
+    if (status == 0 && (read.size < 4 || load_u32(data) > read.size - 4))
+        status = -ERR_CORRUPT;
+    for (uint32_t i = 0; status == 0 && i < member_blocks(read.size); i++)
+        status = crcs[i] == 0 ? -ERR_CORRUPT : 0;
+    if (status == 0)
+        bytes_append(ret_members, data + 4, load_u32(data));
+    free(data);
+    return status;
+}
+
+static void contents_run(struct work *work)
+{
+    struct survey *v = CONTAINER_OF(work, struct survey, work);
+    struct bytes members = {0};
+    work->status = read_contents(v->store, v->bundle, &members);
+    v->code = MSG_bundle_contents_r;
+    encode_bundle_contents_r(&v->answer,
+                             &(struct msg_bundle_contents_r){.members = bytes_slice(&members)});
+    bytes_release(&members);
+}
+
+void survey_on_contents(struct disk_target *dt, struct rpc_request *take_request)
+{
+    struct msg_bundle_contents m;
+    int status = decode_bundle_contents(take_request->body, &m);
+    if (status != 0) {
+        rpc_reply_error(take_request, status, NULL, NULL);
+        return;
+    }
+    struct survey *v = xcalloc(1, sizeof *v);
+    v->bundle = m.bundle;
+    survey_submit(v, pending_create(dt, take_request), contents_run);
 }
 
 /* ---- one copy, as a reader would find it ---- */

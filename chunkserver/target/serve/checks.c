@@ -155,6 +155,16 @@ static void check_start(struct pending *p, void (*run)(struct work *))
         pending_reply(p, -ERR_BUSY, (struct chunk_version){0}, NULL);
 }
 
+/* E37: only a new bundle frees the space of removed members. So it may use most of the reserve, and
+ * pass its export's limit. Its refusal must not cost any trash. */
+static void check_room_for_bundle(struct pending *p)
+{
+    const struct store_space *space = &p->dt->housekeeping.space;
+    p->lacks_room = space->bytes_used + p->dt->space_bytes_pending + space->bytes_reserve / 8 >
+                    space->bytes_total;
+    p->over_limit = p->lacks_room ? -ERR_NO_SPACE : 0;
+}
+
 void checks_start_write(struct pending *p, struct chain_event *e)
 {
     enum { INODES_FEW = 16384 }; /* more than are used between two space measurements */
@@ -168,6 +178,8 @@ void checks_start_write(struct pending *p, struct chain_event *e)
     p->lacks_room = space->bytes_free <= p->dt->space_bytes_pending;
     p->over_limit = ceilings_check(p->dt, m->id.inode);
     p->lacks_room = p->lacks_room || p->over_limit != 0;
+    if (chunk_id_is_servers(&m->id))
+        check_room_for_bundle(p);
     if (p->payload_size <= CHECK_INLINE_MAX && !p->meets_loss && !p->lacks_room &&
         !p->may_hide_loss && !p->counts_inodes) {
         checked(p, pending_check(p));

@@ -69,7 +69,9 @@ static int check(const struct disk_target *dt, const struct rpc_request *q)
                                  n.writes);
     if (status == 0 && dt->table.shard_count == 0)
         return -ERR_STALE;
-    if (status == 0 && (chunk_id_is_part(&n.id) /* E17 */ ||
+    bool changes_bundle =
+        status == 0 && n.writes && q->code != MSG_chunk_cow && chunk_id_is_servers(&n.id); /* E39 */
+    if (status == 0 && (changes_bundle || chunk_id_is_part(&n.id) /* E17 */ ||
                         strangers_is_misplaced(dt, dt->table.shard_count, &n.id, n.shard)))
         return -ERR_INVALID;
     return status;

@@ -1,8 +1,55 @@
 /* The check of sealed and cold chunks, and of the rules. */
 #include <string.h>
 
+#include "metaserver/fs/bundles/bundles.h"
 #include "metaserver/fs/check/fs_check_private.h"
 #include "metaserver/fs/snapshots/history.h"
+
+/* Sums of these are equal only if each bundle has its own members. */
+static uint64_t mark_bundle(uint64_t number, uint64_t members, uint64_t blocks)
+{
+    return (members + (blocks << 24)) * (mark_of(number) | 1);
+}
+
+static int check_member(struct walk *w, const struct sealed *c)
+{
+    struct chunk_id id = packed_bundle(&c->packed);
+    struct bundle b;
+    struct inode i;
+    struct sealed listed;
+    unsigned long long inode = c->id.inode;
+    w->bundle_marks += mark_bundle(id.inode, 1, member_blocks(c->packed.length));
+    if (!fs_bundle(w->view, &id, &b) || export_of(id.inode) != export_of(inode) ||
+        c->packed.block + member_blocks(c->packed.length) > b.blocks)
+        return WRONG(w, "packed chunk of inode %llu is outside its bundle", inode);
+    w->member_count++;
+    if (fs_next_member(w->view, id.inode, c->packed.block, &listed) != 0 ||
+        !chunk_id_equal(&listed.id, &c->id))
+        return WRONG(w, "packed chunk of inode %llu is not listed in its bundle", inode);
+    if (inode_get(w->view, inode, &i) == 0 && i.first.origin == 0 &&
+        i.first.generation == c->id.generation && i.layout != b.layout)
+        return WRONG(w, "packed chunk of inode %llu has another layout than its bundle", inode);
+    return 0;
+}
+
+int check_member_row(struct walk *w, struct slice key, struct slice value)
+{
+    (void)key, (void)value;
+    w->member_count--;
+    return 0;
+}
+
+int check_bundle(struct walk *w, struct slice key, struct slice value)
+{
+    struct bundle b;
+    if (bundle_unpack(key, value, &b) != 0 || !inode_was_given(&w->state, b.id.inode))
+        return WRONG(w, "bundle %llu: unreadable, or of no number that was given out",
+                     (unsigned long long)key_u64(key, 1));
+    w->bundle_marks -= mark_bundle(b.id.inode, b.members, b.live_blocks);
+    w->by_layout[b.layout]++;
+    w->by_layout[b.code] += b.code != 0;
+    return 0;
+}
 
 int check_sealed(struct walk *w, struct slice key, struct slice value)
 {
@@ -16,6 +63,8 @@ int check_sealed(struct walk *w, struct slice key, struct slice value)
         slot.generation == c.id.generation && !slot_is_frozen(&i, &slot) &&
         !inode_is_due(w->view, &w->state.history, &i))
         return WRONG(w, "sealed chunk of inode %llu is not frozen", inode);
+    if (c.packed.bundle != 0)
+        return check_member(w, &c);
     if (c.cold.layout == 0)
         return 0;
     w->by_layout[c.cold.layout]++;
@@ -46,6 +95,8 @@ int check_cold_rule(struct walk *w, struct slice key, struct slice value)
 int check_cold_totals(struct walk *w)
 {
     struct fs_cold_totals said = fs_cold_totals(w->view);
+    if (w->bundle_marks != 0 || w->member_count != 0)
+        return WRONG(w, "bundles: their members differ from a recount");
     if (w->cold_listed != w->cold.chunks || memcmp(&said, &w->cold, sizeof said) != 0)
         return WRONG(w, "counters of cold chunks: %llu/%llu, %llu listed",
                      (unsigned long long)said.chunks, (unsigned long long)w->cold.chunks,

@@ -30,8 +30,10 @@ struct walk {
     struct sums_state sums;
     uint64_t quota_flags, quota_rows;
     struct quota_amount reserved_marks; /* of all credit, less those of the quotas */
-    uint64_t owner_marks; /* of the shares of all inodes and of all credit, less the OWNERS rows */
-    uint64_t class_marks; /* of the inodes of exports, less the EXPORTS rows */
+    uint64_t owner_marks;  /* of the shares of all inodes and of all credit, less the OWNERS rows */
+    uint64_t class_marks;  /* of the inodes of exports, less the EXPORTS rows */
+    uint64_t bundle_marks; /* of the packed chunks, less the BUNDLES rows */
+    uint64_t member_count; /* of the same, less the MEMBERS rows */
     uint64_t owner_limit_rows;
     struct audit_state audit; /* `next` is the number of rows */
     struct shard_table table;

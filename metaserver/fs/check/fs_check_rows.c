@@ -150,10 +150,11 @@ int check_garbage(struct walk *w, struct slice key, struct slice value)
                           load_u32(value.data + 12)};
     w->by_layout[value.data[GARBAGE_SIZE - 1]]++;
     uint8_t layout = value.data[GARBAGE_SIZE - 1];
-    /* The replicas of a cold chunk, or the parts of another code or of a failed try. */
-    bool is_former_form = layout_is_cold(layout)
-                              ? chunk_is_sealed(w->view, &id)
-                              : fs_chunk_cold(w->view, &id).warm_layout == layout;
+    /* The replicas of a cold or packed chunk, or the parts of another code or of a failed try. */
+    struct sealed s;
+    bool is_former_form =
+        fs_sealed(w->view, &id, &s) &&
+        (layout_is_cold(layout) || s.cold.warm_layout == layout || s.packed.bundle != 0);
     if (fs_find_chunk(w->view, &id) == 0 && !is_former_form)
         return WRONG(w, "garbage row %llu names a living chunk",
                      (unsigned long long)key_u64(key, 1));

@@ -2,6 +2,7 @@
  *
  * The slot of chunk 0 is in the inode, so a small file needs no CHUNKS row. chunk_get, chunk_put
  * and slot_walk_next hide that from the operations. */
+#include "metaserver/fs/bundles/bundles.h"
 #include "metaserver/fs/leftover.h"
 #include "metaserver/fs/snapshots/shared.h"
 
@@ -346,7 +347,7 @@ int chunks_list(struct fs_view *v, const struct inode *i, uint32_t first, uint32
             continue;
         if (v->as_of != 0)
             slot.origin = slot_chunk(i->number, &slot).inode;
-        slot_find_cold(v, i, &slot);
+        slot_find_place(v, i, &slot);
         put_rec_chunk_slot(list, &slot);
         ret->chunks.count++;
     }

@@ -1,4 +1,5 @@
 /* Which chunks are part of a file, and which can never be again. */
+#include "metaserver/fs/bundles/bundles.h"
 #include "metaserver/fs/snapshots/shared.h"
 
 #include "common/base/banned.h"
@@ -23,7 +24,8 @@ int fs_chunk_is_dead(struct fs_view *v, const struct chunk_id *id, uint64_t sess
     struct session_window w;
     struct inode i;
     struct rec_chunk_slot slot;
-    if (shared_or_behind_cutoff(v, *id)) { /* F4: its own file may be gone */
+    /* F4: its own file may be gone. */
+    if (chunk_id_is_bundle(id) ? bundle_exists(v, id) : shared_or_behind_cutoff(v, *id)) {
         *ret_dead = false;
         return 0;
     }
@@ -43,6 +45,10 @@ int fs_chunk_is_dead(struct fs_view *v, const struct chunk_id *id, uint64_t sess
     }
     if (status != 0)
         return status;
+    if (chunk_id_is_bundle(id)) { /* forged: a bundle has a number of its own */
+        *ret_dead = true;
+        return 0;
+    }
     if (!S_ISREG(i.mode) || id->generation + (i.moving_layout ? 1ull : 0) >= i.chunk_generation) {
         *ret_dead = false;
         return 0;
@@ -85,8 +91,15 @@ int fs_chunk_written_at(struct fs_view *v, const struct chunk_id *id, uint64_t *
     struct inode i;
     struct rec_chunk_slot slot;
     struct shared z;
-    if (fs_chunk_cold(v, id).layout != 0) /* E10: its replicas were deleted */
+    struct sealed s;
+    struct bundle b;
+    /* E10: its replicas were deleted. */
+    if (fs_sealed(v, id, &s) && (s.cold.layout != 0 || s.packed.bundle != 0))
         return -ERR_NO_ENTRY;
+    if (fs_bundle(v, id, &b)) {
+        *ret_index = b.since;
+        return b.members > 0 ? 0 : -ERR_NO_ENTRY;
+    }
     if (shared_get(v, *id, &z)) {
         *ret_index = z.since;
         return 0;

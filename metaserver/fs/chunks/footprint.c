@@ -1,6 +1,8 @@
 /* What the chunks of a file take on the disks (footprint.h). */
 #include "metaserver/fs/chunks/footprint.h"
 
+#include "metaserver/fs/bundles/bundles.h"
+
 #include "common/base/banned.h"
 
 static struct footprint measure(struct fs_view *v, const struct inode *i)
@@ -15,7 +17,7 @@ static struct footprint measure(struct fs_view *v, const struct inode *i)
          at = slot.index + step) {
         struct chunk_id id = slot_chunk(i->number, &slot);
         seen += slot.blocks;
-        if (!fs_sealed(v, &id, &s) || s.cold.layout == 0)
+        if (!fs_stored(v, &id, &s) || s.cold.layout == 0)
             continue;
         seen_cold += slot.blocks;
         f.cold_blocks += blocks_of(sealed_part_bytes(&s));
@@ -49,6 +51,13 @@ bool footprint_renew(struct fs *fs, struct inode *i)
     i->cold.data_blocks = f.cold_data_blocks;
     i->cold.part_blocks = part_blocks;
     return is_changed;
+}
+
+void footprint_renew_file(struct fs *fs, uint64_t number)
+{
+    struct inode i;
+    if (inode_get(&fs->writer, number, &i) == 0 && footprint_renew(fs, &i))
+        inode_put_unsaved(fs, &i);
 }
 
 /* A sweep may have dropped blocks since the file was measured. */

@@ -17,6 +17,8 @@ struct footprint footprint_measure(struct fs *fs, const struct inode *i);
 /* Notes in i->cold what footprint_measure finds, from LEVEL_OWNERS on. True if that is a change;
  * the caller puts the inode. Call it when the file has got or lost cold chunks. */
 bool footprint_renew(struct fs *fs, struct inode *i);
+/* The same for a file that may be gone. It puts the inode. */
+void footprint_renew_file(struct fs *fs, uint64_t number);
 /* The bytes, by the inode's row alone. */
 uint64_t footprint_bytes(const struct inode *i);
 

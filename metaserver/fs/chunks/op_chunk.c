@@ -1,5 +1,6 @@
 /* Contents: commit of what was written, open and its slots, collected garbage. */
 #include "metaserver/fs/audit.h"
+#include "metaserver/fs/bundles/bundles.h"
 #include "metaserver/fs/leftover.h"
 #include "metaserver/fs/snapshots/shared.h"
 #include "metaserver/fs/snapshots/snapshots.h"
@@ -245,6 +246,8 @@ int fs_find_chunk(struct fs_view *v, const struct chunk_id *id)
 {
     struct inode i;
     struct rec_chunk_slot slot;
+    if (chunk_id_is_bundle(id))
+        return bundle_exists(v, id) ? 0 : -ERR_NO_ENTRY;
     if (shared_or_behind_cutoff(v, *id))
         return 0;
     int status = inode_get(v, id->inode, &i);

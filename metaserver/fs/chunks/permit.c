@@ -2,6 +2,7 @@
  *
  * An honest client is never refused. So a chunk that is dead is permitted: its writer may be late,
  * and the inventory removes it. */
+#include "metaserver/fs/bundles/bundles.h"
 #include "metaserver/fs/snapshots/shared.h"
 
 #include "common/base/banned.h"
@@ -33,11 +34,26 @@ static int judge_slot(const struct judge *j, const struct inode *i,
     return j->request.layout == i->layout ? 0 : -ERR_STALE_HANDLE;
 }
 
+/* E39. A chunkserver lets no client ask for a server's bundle. A client's own is written before its
+ * first put. */
+static int judge_bundle(const struct judge *j)
+{
+    const struct chunk_id *id = &j->request.id;
+    struct bundle b;
+    if (fs_bundle(j->view, id, &b))
+        return b.members == 0 && j->request.layout == b.layout ? 0 : -ERR_READ_ONLY;
+    bool is_coming = id->index == BUNDLE_OF_CLIENT && j->window.number != 0 &&
+                     number_may_come(&j->window, id->inode);
+    return is_coming ? 0 : -ERR_STALE_HANDLE;
+}
+
 static int judge_chunk(const struct judge *j)
 {
     const struct chunk_id *id = &j->request.id;
     struct rec_chunk_slot slot;
     struct inode i;
+    if (chunk_id_is_bundle(id))
+        return judge_bundle(j);
     bool has_file = view_fail(j->view, inode_get(j->view, id->inode, &i)) == 0 && S_ISREG(i.mode);
     if (has_file && i.chunk_generation == UINT32_MAX)
         return -ERR_FILE_TOO_BIG;

@@ -22,8 +22,11 @@ struct sealed {
     bool compresses;
     /* E25: 1 + the sequence of the last garbage row that names parts of it; 0 = none. */
     uint64_t garbage;
-    uint64_t recoded_index; /* E3: of the entry that last gave it another code; 0 = none */
+    uint64_t recoded_index; /* E3: of the entry that last gave it another code or bundle; or 0 */
     uint32_t data_blocks, stored_blocks; /* as in cold_commit; 0 = not known */
+    /* A packed chunk has only these two and recoded_index (bundles.h). */
+    struct packed packed;
+    uint64_t seq; /* of the version that its replicas had */
 };
 
 /* False, and *ret is zero but for its id, if the chunk is not sealed. Leaves the view's cursor, as
@@ -57,7 +60,7 @@ bool sealed_any_of(struct fs_view *v, uint64_t inode);
 void sealed_put(struct fs *fs, const struct sealed *s);
 /* Removes the chunk's rows. Returns the layout of its parts; 0 = it was warm. */
 uint8_t chunk_forget_cold(struct fs *fs, const struct chunk_id *id);
-/* Sets slot->cold, for a reply. */
+/* Sets slot->cold. It is zero for a packed chunk. */
 void slot_find_cold(struct fs_view *v, const struct inode *i, struct rec_chunk_slot *slot);
 
 /* ---- rules (cold_rules.c) ---- */
@@ -95,6 +98,10 @@ void cold_rule_copy(struct op *o, uint64_t dir, struct fs_cold_rule rule);
 /* False for a chunk without bytes, and for a forged one. Below LEVEL_POLICIES also for one that is
  * small, or mostly holes. */
 bool slot_may_cool(const struct rec_chunk_slot *slot, unsigned level);
+/* Freezes the file, and seals the slot's chunk, unless o->check_only. -ERR_FILE_OPEN: the file has
+ * another data_version, or unflushed tails. -ERR_INVALID: its generations are used up. */
+int slot_seal(struct op *o, struct inode *i, const struct rec_chunk_slot *slot,
+              uint64_t data_version);
 /* 0 if this job runs and may convert chunks. Else -ERR_CANCELLED, or -ERR_REFUSED while deletes are
  * held. */
 int cooling_job_check(const struct op *o, uint32_t number);

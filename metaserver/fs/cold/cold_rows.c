@@ -1,9 +1,11 @@
 /* The rows of sealed and cold chunks. */
 #include "metaserver/fs/cold/cold.h"
+#include "metaserver/fs/bundles/bundles.h"
+#include "common/base/check.h"
 #include "metaserver/fs/snapshots/shared.h"
 #include "metaserver/fs/state.h"
 
-enum { ID_SIZE = 16, SHARD_PREFIX = 6, COLD_LIST_MAX = 4096 };
+enum { ID_SIZE = 16, SHARD_PREFIX = 6, COLD_LIST_MAX = 4096, PACKED_SIZE = 33 };
 
 static void key_add_id(struct row_key *key, const struct chunk_id *id)
 {
@@ -40,11 +42,31 @@ struct row_key key_of_cold(const struct sealed *c, uint32_t shard_count)
 
 /* ---- reading ---- */
 
+static int packed_unpack(const uint8_t *p, struct sealed *ret)
+{
+    ret->packed = (struct packed){load_u64(p), p[8], load_u32(p + 9), load_u32(p + 13)};
+    ret->seq = load_u64(p + 17);
+    ret->recoded_index = load_u64(p + 25);
+    return packed_is_valid(&ret->packed) ? 0 : -ERR_CORRUPT;
+}
+
+static void put_packed(struct bytes *row, const struct sealed *s)
+{
+    put_u64(row, s->packed.bundle);
+    put_u8(row, s->packed.index);
+    put_u32(row, s->packed.block);
+    put_u32(row, s->packed.length);
+    put_u64(row, s->seq);
+    put_u64(row, s->recoded_index);
+}
+
 int sealed_unpack(struct slice key, struct slice value, struct sealed *ret)
 {
     struct wire_in in = wire_in_of(value);
     uint8_t compresses = 0;
     *ret = (struct sealed){.id = id_in(key, 1)};
+    if (key.size == 1 + ID_SIZE && value.size == PACKED_SIZE)
+        return packed_unpack(value.data, ret);
     bool is_good = value.size == 0 || (get_cold(&in, &ret->cold) && get_u8(&in, &compresses));
     if (is_good && in.at != in.end)
         is_good = get_u64(&in, &ret->garbage) && get_u64(&in, &ret->recoded_index) &&
@@ -110,9 +132,10 @@ void slot_find_cold(struct fs_view *v, const struct inode *i, struct rec_chunk_s
 bool fs_has_cold(struct fs_view *v, uint64_t inode)
 {
     struct chunk_id id;
+    struct sealed s;
     for (uint32_t from = 0; from < FILE_CHUNKS_MAX && fs_next_chunk(v, inode, from, &id) == 0;
          from = id.index + (id.index < UINT32_MAX))
-        if (fs_chunk_cold(v, &id).layout != 0)
+        if (fs_stored(v, &id, &s) && s.cold.layout != 0)
             return true;
     return false;
 }
@@ -200,6 +223,9 @@ void sealed_put(struct fs *fs, const struct sealed *s)
     bool has_tail = s->garbage != 0 || s->data_blocks != 0 || s->stored_blocks != 0;
     (void)fs_sealed(&fs->writer, &s->id, &old);
     unlist(fs, &old);
+    CHECK(s->packed.bundle == 0 || (s->cold.layout == 0 && !has_tail));
+    if (s->packed.bundle != 0)
+        put_packed(&row, s);
     if (s->cold.layout != 0 || has_tail) {
         put_cold(&row, s->cold);
         put_u8(&row, s->compresses);

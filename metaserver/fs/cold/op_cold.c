@@ -34,6 +34,26 @@ void cooling_job_count(struct op *o, uint32_t number, uint32_t bytes)
     job_put(o->fs, j);
 }
 
+int slot_seal(struct op *o, struct inode *i, const struct rec_chunk_slot *slot,
+              uint64_t data_version)
+{
+    struct chunk_id id = slot_chunk(i->number, slot);
+    if (i->data_version != data_version || unflushed_state_of(o->view, i->number) != UNFLUSHED_NONE)
+        return -ERR_FILE_OPEN;
+    if (i->chunk_generation > GENERATION_OF_JOBS_MAX)
+        return -ERR_INVALID;
+    if (o->check_only)
+        return 0;
+    if (!slot_is_frozen(i, slot)) {
+        generation_raise(i, FS_MOVE_STEP - 1); /* so that a restore still knows a later move */
+        inode_freeze(o, i);
+        inode_put(o->fs, i);
+    }
+    if (!chunk_is_sealed(o->view, &id))
+        sealed_put(o->fs, &(struct sealed){.id = id});
+    return 0;
+}
+
 /* -ERR_FILE_OPEN: the file has changed since the leader found all its writes flushed. */
 int op_cold_seal(struct op *o, const struct msg_cold_seal *m)
 {
@@ -52,20 +72,12 @@ int op_cold_seal(struct op *o, const struct msg_cold_seal *m)
             layout_use(o->fs, m->layout);
         return reply_done(o);
     }
-    if (i.data_version != m->data_version ||
-        unflushed_state_of(o->view, i.number) != UNFLUSHED_NONE)
-        return -ERR_FILE_OPEN;
-    if (!slot_may_cool(&slot, o->fs->state.level) || i.chunk_generation > GENERATION_OF_JOBS_MAX)
-        return -ERR_INVALID;
-    if (o->check_only)
-        return 0;
-    if (!slot_is_frozen(&i, &slot)) {
-        generation_raise(&i, FS_MOVE_STEP - 1); /* so that a restore still knows a later move */
-        inode_freeze(o, &i);
-        inode_put(o->fs, &i);
-    }
-    if (!chunk_is_sealed(o->view, &id))
-        sealed_put(o->fs, &(struct sealed){.id = id});
+    status = slot_may_cool(&slot, o->fs->state.level) || i.data_version != m->data_version ||
+                     unflushed_state_of(o->view, i.number) != UNFLUSHED_NONE
+                 ? slot_seal(o, &i, &slot, m->data_version)
+                 : -ERR_INVALID;
+    if (status != 0 || o->check_only)
+        return status;
     layout_use(o->fs, m->layout);
     return reply_done(o);
 }
@@ -89,7 +101,7 @@ static int commit_check(struct op *o, const struct msg_cold_commit *m, struct se
     int status = cold_is_valid(&m->cold) ? cooling_job_check(o, m->job) : -ERR_INVALID;
     if (status != 0)
         return status;
-    if (!fs_sealed(o->view, &m->id, ret_old))
+    if (!fs_sealed(o->view, &m->id, ret_old) || ret_old->packed.bundle != 0)
         return -ERR_NO_ENTRY;
     struct cold same_bytes = ret_old->cold;
     same_bytes.layout = m->cold.layout;
@@ -102,13 +114,6 @@ static int commit_check(struct op *o, const struct msg_cold_commit *m, struct se
     if (ret_old->garbage != m->garbage || fs_sealed_has_garbage(o->view, ret_old))
         return -ERR_STALE;
     return m->slots != 0 && shared_get(o->view, m->id, &z) && z.slots > m->slots ? -ERR_STALE : 0;
-}
-
-static void measure_file(struct op *o, uint64_t number)
-{
-    struct inode i;
-    if (inode_get(o->view, number, &i) == 0 && footprint_renew(o->fs, &i))
-        inode_put_unsaved(o->fs, &i);
 }
 
 int op_cold_commit(struct op *o, const struct msg_cold_commit *m)
@@ -132,9 +137,9 @@ int op_cold_commit(struct op *o, const struct msg_cold_commit *m)
     if (old.cold.layout == 0)
         garbage_put(o->fs, m->id, m->cold.warm_layout);
     cooling_job_count(o, m->job, m->cold.length);
-    measure_file(o, m->id.inode);
+    footprint_renew_file(o->fs, m->id.inode);
     if (m->inode != m->id.inode) /* no row leads to further clones */
-        measure_file(o, m->inode);
+        footprint_renew_file(o->fs, m->inode);
     return reply_done(o);
 }
 
@@ -146,8 +151,8 @@ int op_cold_abort(struct op *o, const struct msg_cold_abort *m)
     if (!layout_is_cold(m->layout))
         return -ERR_INVALID;
     bool is_sealed = fs_sealed(o->view, &m->id, &s);
-    if (o->check_only || s.cold.layout == m->layout || fs_sealed_has_garbage(o->view, &s) ||
-        !layout_set_has(fs_layouts_wanted(o->fs), m->layout))
+    if (o->check_only || s.cold.layout == m->layout || s.packed.bundle != 0 ||
+        fs_sealed_has_garbage(o->view, &s) || !layout_set_has(fs_layouts_wanted(o->fs), m->layout))
         return reply_done(o);
     if (is_sealed) {
         discard_parts(o->fs, &s, m->layout);

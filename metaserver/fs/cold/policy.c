@@ -10,6 +10,7 @@
 #include "metaserver/fs/cold/policy.h"
 
 #include "common/base/xalloc.h"
+#include "metaserver/fs/bundles/bundles.h"
 #include "metaserver/fs/leftover.h"
 #include "metaserver/fs/snapshots/shared.h"
 
@@ -115,6 +116,11 @@ struct trial {
 static bool is_cold(const struct trial *t)
 {
     return t->v->chunk.cold.layout != 0;
+}
+
+static bool is_packed(const struct trial *t)
+{
+    return t->v->chunk.packed.bundle != 0;
 }
 
 static bool weakens(const struct trial *t)
@@ -231,6 +237,31 @@ static enum cold_state judge_without_code(const struct trial *t)
     return !t->v->rule.is_forced && weakens(t) ? COLD_SAFER : copy_if_space(t);
 }
 
+bool policy_is_overlong(const struct policy_context *c, const struct chunk_id *id)
+{
+    return c->overlong && (uintptr_t)map_get(c->overlong, id->inode) == id->generation;
+}
+
+/* A small chunk gets a code only in a bundle. No votes are counted for it, so it must have one
+ * file. A packed chunk of a file that has grown gets a chunk of its own first. */
+static enum cold_state judge_small(const struct trial *t, bool is_refused)
+{
+    const struct verdict *v = t->v;
+    if (fs_client_level(t->c->fs) < LEVEL_BUNDLES || v->length == 0 || v->slots > 1)
+        return COLD_TOO_SMALL;
+    if (!slot_may_pack(&t->slot))
+        return COLD_TOO_SPARSE;
+    if (!is_cold(t) && is_too_new(t))
+        return COLD_TOO_NEW;
+    if (is_refused)
+        return COLD_SAFER;
+    bool harms_snapshots =
+        weakens(t) && ((t->shared.saved > 0 && t->slot.origin != 0) || is_in_earlier_snapshot(t));
+    bool is_overlong = policy_is_overlong(t->c, &v->chunk.id);
+    return harms_snapshots || is_overlong || t->file->size >= COLD_BYTES_MIN ? copy_if_space(t)
+                                                                             : act(t, POLICY_PACK);
+}
+
 /* Sets v->action, and the vote. */
 static enum cold_state judge(const struct trial *t)
 {
@@ -239,14 +270,16 @@ static enum cold_state judge(const struct trial *t)
     v->has_vote = i->nlink == 0 && v->slots > 1;
     if (v->rule.layout == 0)
         return judge_without_code(t);
-    if (is_cold(t) && needs_trim(t))
+    if (is_cold(t) && !is_packed(t) && needs_trim(t))
         return act(t, POLICY_COPY);
     if (v->chunk.cold.layout == v->rule.layout && v->chunk.compresses == v->rule.compresses)
         return COLD_ENCODED;
     bool is_refused = !v->rule.is_forced && weakens(t);
+    if (is_packed(t) || (!is_cold(t) && i->size < COLD_BYTES_MIN))
+        return judge_small(t, is_refused);
     v->has_vote = !is_refused && v->slots > 1;
     v->vote = vote_for(v->rule.layout, v->rule.compresses);
-    if (!is_cold(t) && (i->size < COLD_BYTES_MIN || v->length == 0))
+    if (!is_cold(t) && v->length == 0)
         return COLD_TOO_SMALL;
     if (!is_cold(t) && i->blocks * BLOCK_SIZE < (uint64_t)i->chunk_total * DATA_PER_CHUNK_MIN)
         return COLD_TOO_SPARSE;
@@ -272,7 +305,7 @@ static void judge_slot(struct policy_context *c, const struct inode *i,
                             .blocks = slot->blocks,
                             .length_in_file = chunk_part(i, slot->index),
                             .slots = t.shared.slots > 1 ? t.shared.slots : 1};
-    ret->is_sealed = fs_sealed(c->view, &id, &ret->chunk);
+    ret->is_sealed = fs_stored(c->view, &id, &ret->chunk);
     ret->state = judge(&t);
     int64_t since_ns = c->now_ns - DAY_NS;
     ret->is_overdue = ret->state == COLD_DUE && rule->set_ns < since_ns && i->ctime_ns < since_ns &&
@@ -367,7 +400,8 @@ static bool may_matter(struct policy_context *c, const struct inode *i)
 {
     if (!S_ISREG(i->mode) || i->chunk_total == 0)
         return false;
-    if (i->size >= COLD_BYTES_MIN || i->first.origin != 0)
+    if (i->size >= COLD_BYTES_MIN || i->first.origin != 0 ||
+        fs_client_level(c->fs) >= LEVEL_BUNDLES)
         return true;
     if (!slot_is_frozen(i, &i->first))
         return false;

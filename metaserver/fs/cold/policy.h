@@ -11,6 +11,7 @@ enum policy_action {
     POLICY_NOTHING,
     POLICY_ENCODE, /* make the parts of the rule's code, under the chunk's id */
     POLICY_COPY,   /* give the slot a warm chunk of its own */
+    POLICY_PACK,   /* copy it into a new bundle with the rule's code */
 };
 
 /* The result for one slot of a file. */
@@ -25,7 +26,7 @@ struct verdict {
     uint8_t layout;      /* of the file */
     bool is_frozen;      /* the slot */
 
-    struct sealed chunk;
+    struct sealed chunk; /* as fs_stored gives it */
     bool is_sealed;
     uint32_t length, blocks; /* of the slot */
     uint32_t length_in_file; /* the bytes before the file's end, with holes */
@@ -42,6 +43,8 @@ struct policy_context {
     int64_t now_ns;
     bool is_short[CLASS_COUNT]; /* of space */
     const struct votes *votes;  /* of the last complete pass */
+    /* NULL; or inode -> the generation of a chunk that the disks have too long for a bundle. */
+    const struct map *overlong;
     /* True if data in the layout `to` survives fewer failures of some kind than in `from`. */
     bool (*is_less_safe)(void *arg, uint8_t to, uint8_t from);
     void *arg;
@@ -68,7 +71,7 @@ typedef bool policy_visit_fn(void *arg, const struct verdict *v);
 bool policy_visit(struct policy_context *c, uint64_t inode, uint32_t *index, policy_visit_fn *each,
                   void *arg);
 
-/* Advances *inode to the first file from there on that is large or may be cold, and returns 1.
+/* Advances *inode to the first file from there on that a rule can concern, and returns 1.
  * 0: the budget is used up first. -ERR_NO_ENTRY: there is none. Or an error of the store. */
 int policy_next_file(struct policy_context *c, uint64_t *inode);
 
@@ -80,5 +83,7 @@ struct policy_totals {
     struct layout_set replaced; /* the layouts of the files that have their rule's code */
 };
 void policy_totals_add(struct policy_totals *t, const struct verdict *v);
+/* True if a truncate has left so much of a small file's chunk that it needs a copy to be packed. */
+bool policy_is_overlong(const struct policy_context *c, const struct chunk_id *id);
 
 #endif

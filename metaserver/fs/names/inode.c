@@ -92,19 +92,14 @@ static bool meets_full_disk(const struct shard_table *t, uint8_t layout, uint64_
     return s && is_full(t, s->move.incoming);
 }
 
-/* Picks an inode number. It decides where the file's chunks lie, so this takes, of the next few,
- * the one that lets the file grow furthest before it meets a full disk. If no first chunk fits, it
- * takes the next number, and the chunkserver refuses the write. */
-static uint64_t take_number(struct op *o, const struct inode *parent, uint32_t mode)
+uint64_t number_take(struct op *o, uint16_t export_id, uint8_t layout, uint32_t chunks_ahead)
 {
     struct fs_state *s = &o->fs->state;
-    uint16_t export_id = o->new_export ? o->new_export : export_of(parent->number);
     uint64_t first = (uint64_t)export_id << EXPORT_SHIFT | s->inode_next, number = first;
     uint32_t most = 0;
-    for (unsigned i = 0; S_ISREG(mode) && i < NUMBERS_TRIED && most < CHUNKS_AHEAD; i++) {
+    for (unsigned i = 0; i < NUMBERS_TRIED && most < chunks_ahead; i++) {
         uint32_t chunks = 0;
-        while (chunks < CHUNKS_AHEAD &&
-               !meets_full_disk(&o->fs->table, parent->layout, first + i, chunks))
+        while (chunks < chunks_ahead && !meets_full_disk(&o->fs->table, layout, first + i, chunks))
             chunks++;
         if (chunks > most) {
             most = chunks;
@@ -113,6 +108,12 @@ static uint64_t take_number(struct op *o, const struct inode *parent, uint32_t m
     }
     s->inode_next += number - first + 1;
     return number;
+}
+
+static uint64_t take_number(struct op *o, const struct inode *parent, uint32_t mode)
+{
+    return number_take(o, o->new_export ? o->new_export : export_of(parent->number), parent->layout,
+                       S_ISREG(mode) ? CHUNKS_AHEAD : 0);
 }
 
 bool inode_was_given(const struct fs_state *s, uint64_t number)

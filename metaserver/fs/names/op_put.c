@@ -1,6 +1,7 @@
 /* put: a complete small file gets its inode and its name in one log entry. The client has flushed
  * its chunk before, under a reserved inode number (docs/internals/client.md, "Put"). */
 #include "metaserver/fs/audit.h"
+#include "metaserver/fs/bundles/bundles.h"
 #include "metaserver/fs/state.h"
 #include "metaserver/fs/trash/trash.h"
 
@@ -12,6 +13,7 @@ struct put {
     struct inode dir;
     struct inode old; /* that has the name; number 0 = none */
     uint64_t cookie;
+    struct bundle bundle; /* that has the bytes, if one does; without members if it is new */
 };
 
 static int old_check(struct op *o, const struct msg_meta_put *m, struct put *p)
@@ -60,8 +62,52 @@ static int chunk_check(const struct op *o, const struct msg_meta_put *m, const s
     return m->epoch != 0 && m->epoch < o->fs->table.unformed[dir->layout] ? -ERR_STALE_HANDLE : 0;
 }
 
+/* E39. The first put of a bundle uses its number up, so none can name a bundle that was deleted.
+ * The number is of the session's block, so the bundle is the client's own. */
+static int bundle_check(struct op *o, const struct msg_meta_put *m, struct bundle *ret)
+{
+    struct packed place = {m->bundle, BUNDLE_OF_CLIENT, m->bundle_block, m->size};
+    struct chunk_id id = packed_bundle(&place);
+    uint32_t blocks = member_blocks(m->size);
+    uint64_t session = o->result->session;
+    struct sealed next;
+    if (fs_client_level(o->fs) < LEVEL_BUNDLES || !packed_is_valid(&place) || m->epoch == 0 ||
+        m->bundle_blocks > PUT_BUNDLE_BLOCKS || m->bundle_block + blocks > m->bundle_blocks ||
+        m->bundle <= m->number || m->bundle - m->number >= PUT_WINDOW ||
+        block_of_inode(m->bundle) != block_of_inode(m->number))
+        return -ERR_INVALID;
+    if (block_of_inode(m->number) != fs_block_of(o->view, session) ||
+        export_of(m->number) != export_of(m->parent) ||
+        !fs_number_may_come(o->view, session, m->number))
+        return -ERR_STALE_HANDLE;
+    if (!fs_bundle(o->view, &id, ret)) {
+        *ret = (struct bundle){
+            .id = id, .blocks = m->bundle_blocks, .layout = m->layout, .since = o->index};
+        return number_use_for_put(o, m->bundle, m->parent);
+    }
+    bool is_taken = fs_next_member(o->view, m->bundle, m->bundle_block, &next) == 0 &&
+                    next.packed.block < m->bundle_block + blocks;
+    return is_taken || ret->layout != m->layout || ret->blocks != m->bundle_blocks ||
+                   ret->live_blocks + blocks > ret->blocks
+               ? -ERR_INVALID
+               : 0;
+}
+
+/* A packed chunk is frozen from the start. */
+static void join_bundle(struct op *o, const struct msg_meta_put *m, struct inode *i,
+                        struct bundle *b)
+{
+    member_add(o->fs, b,
+               &(struct sealed){.id = slot_chunk(i->number, &i->first),
+                                .packed = {m->bundle, BUNDLE_OF_CLIENT, m->bundle_block, m->size},
+                                .seq = chunk_seq_at(o->index)});
+    bundle_put(o->fs, b);
+    (void)generation_raise(i, FS_MOVE_STEP - 1); /* as slot_seal does */
+    inode_freeze(o, i);
+}
+
 /* A copy has the permissions of its source, so it inherits no ACL. */
-static struct inode make_file(struct op *o, const struct msg_meta_put *m, const struct put *p)
+static struct inode make_file(struct op *o, const struct msg_meta_put *m, struct put *p)
 {
     struct inode without_acl = p->dir;
     without_acl.extras = 0;
@@ -80,6 +126,8 @@ static struct inode make_file(struct op *o, const struct msg_meta_put *m, const 
                                   .length = m->size};
     if (m->epoch != 0)
         chunk_commit_slot(o, &i, &slot, true);
+    if (m->bundle != 0)
+        join_bundle(o, m, &i, &p->bundle);
     inode_put(o->fs, &i);
     return i;
 }
@@ -95,6 +143,8 @@ int op_meta_put(struct op *o, const struct msg_meta_put *m)
     if (status == 0) /* beside the old file, which may live on as an orphan */
         status = quota_admit(o, m->parent, owners_in(m->parent, ownership_of(m->uid, m->gid)),
                              (struct quota_amount){.bytes = m->size, .files = 1});
+    if (status == 0 && m->bundle != 0) /* after it has passed, the next step cannot fail */
+        status = bundle_check(o, m, &p.bundle);
     if (status == 0)
         status = number_use_for_put(o, m->number, m->parent);
     if (status || o->check_only)

@@ -1,6 +1,7 @@
 /* The namespace as records, for dumps. */
 #include "metaserver/fs/restore/dump.h"
 
+#include "metaserver/fs/cold/cold.h"
 #include "metaserver/fs/leftover.h"
 #include "metaserver/fs/trash/trash.h"
 
@@ -86,16 +87,29 @@ static int add_xattrs(struct slice key, struct slice value, struct fs_dump_rows 
     return 1;
 }
 
+static struct packed place_of(const struct fs_dump_rows *rows, uint64_t inode,
+                              const struct rec_chunk_slot *slot)
+{
+    struct chunk_id id = slot_chunk(inode, slot);
+    struct sealed s = {.id = id};
+    if (rows->with_trash && rows->view && slot->index == 0 && slot->generation != 0)
+        (void)fs_sealed(rows->view, &id, &s);
+    return s.packed;
+}
+
 static int add_slot(uint64_t inode, const struct rec_chunk_slot *slot, uint8_t saved_layout,
                     struct fs_dump_rows *rows)
 {
+    struct packed packed = place_of(rows, inode, slot);
     struct rec_dump_chunk r = {.inode = inode,
                                .index = slot->index,
                                .generation = slot->generation,
                                .blocks = slot->blocks,
                                .length = slot->length,
                                .origin = slot->origin,
-                               .saved_layout = saved_layout};
+                               .saved_layout = saved_layout,
+                               .bundle = packed_bundle(&packed),
+                               .bundle_base = packed.block * BLOCK_SIZE};
     put_rec_dump_chunk(&rows->chunks, &r);
     rows->chunk_count++;
     return 1;
@@ -140,6 +154,7 @@ static int add_inode(struct slice key, struct slice value, struct fs_dump_rows *
         return -ERR_CORRUPT;
     if (!is_dumped(&i, rows))
         return 0;
+    struct packed packed = place_of(rows, i.number, &i.first);
     struct rec_dump_inode r = {.number = i.number,
                                .mode = i.mode,
                                .layout = i.layout,
@@ -159,7 +174,9 @@ static int add_inode(struct slice key, struct slice value, struct fs_dump_rows *
                                .first_blocks = i.first.blocks,
                                .first_length = i.first.length,
                                .first_origin = i.first.origin,
-                               .trash_setting = i.trash.setting};
+                               .trash_setting = i.trash.setting,
+                               .first_bundle = packed_bundle(&packed),
+                               .first_bundle_base = packed.block * BLOCK_SIZE};
     put_rec_dump_inode(&rows->inodes, &r);
     rows->inode_count++;
     return 1;
@@ -296,7 +313,9 @@ int fs_dump_next(struct fs_view *view, struct slice after, struct fs_dump_rows *
          from = key_of_table(from.bytes[0] + 1)) {
         if (table_info(from.bytes[0])->dump == TABLE_NO_DUMP)
             continue;
+        rows->view = view;
         int status = walk_table(view, from, rows, ret_last);
+        rows->view = NULL;
         if (status)
             return status;
     }

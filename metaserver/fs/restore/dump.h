@@ -12,6 +12,7 @@ struct fs_dump_rows {
     /* Set by the caller: also dump the names in the trash, after the links, and their inodes; and
      * first of all the slots that snapshots have saved. */
     bool with_trash;
+    struct fs_view *view; /* private: only set while fs_dump_next runs */
     struct bytes names, xattrs, chunks, links, inodes;
     uint32_t name_count, xattr_count, chunk_count, link_count, inode_count;
 };

@@ -173,13 +173,13 @@ static int sweep_all(struct op *o)
     return 0;
 }
 
-static int follow_files(struct op *o, struct fs_found *chunks, size_t count,
-                        struct fs_restored *restored)
+static int follow_files(struct op *o, const struct fs_seen *seen, struct fs_restored *restored)
 {
+    struct fs_found *chunks = seen->newer;
     int status = fs_begin_batch(o->fs);
     if (status != 0)
         return status;
-    count = restore_sort_newer(o->view, chunks, count);
+    size_t count = restore_sort_newer(o->view, seen);
     status = fs_commit_batch(o->fs);
     for (size_t at = 0; status == 0 && at < count;) {
         status = fs_begin_batch(o->fs);
@@ -215,10 +215,26 @@ static int follow_cold(struct op *o, const struct fs_found_cold *found, size_t c
                 continue;
             struct sealed old;
             bool is_sealed = fs_sealed(o->view, &found[at].id, &old);
-            if (!is_sealed || found[at].cold.layout != 0)
+            if (!is_sealed || (found[at].cold.layout != 0 && old.packed.bundle == 0))
                 sealed_put(o->fs,
                            &(struct sealed){found[at].id, found[at].cold, .garbage = old.garbage});
         }
+        status = fs_commit_batch(o->fs);
+    }
+    return status;
+}
+
+/* E34. The replicas and bundles that these chunks leave are left to the inventories. */
+static int follow_packed(struct op *o, const struct fs_seen *seen)
+{
+    int status = 0;
+    for (size_t at = 0; status == 0 && at < seen->packed_count;) {
+        status = fs_begin_batch(o->fs);
+        if (status != 0)
+            return status;
+        for (size_t end = at + BATCH_INODES; at < seen->packed_count && at < end; at++)
+            if (is_named(o->view, &seen->packed[at].id))
+                restore_follow_member(o, seen, &seen->packed[at]);
         status = fs_commit_batch(o->fs);
     }
     return status;
@@ -342,10 +358,12 @@ int fs_restore(struct fs *fs, struct shard_table *take_newest, const struct fs_s
     if (status == 0) /* first, because a move leaves cold chunks; again below, for new ones */
         status = follow_cold(&o, seen->cold, seen->cold_count);
     if (status == 0)
-        status = follow_files(&o, seen->newer, seen->newer_count, ret);
+        status = follow_files(&o, seen, ret);
     if (status == 0 && seen->silent)
         status = mark_maybe_old(&o, seen->silent, ret);
     if (status == 0)
         status = renew_files(fs, (uint32_t)generation, &ret->changed_ns);
-    return status != 0 ? status : follow_cold(&o, seen->cold, seen->cold_count);
+    if (status == 0)
+        status = follow_cold(&o, seen->cold, seen->cold_count);
+    return status != 0 ? status : follow_packed(&o, seen);
 }

@@ -39,12 +39,34 @@ struct fs_found_cold {
     struct cold cold;
 };
 
+/* A bundle that the disks hold. */
+struct fs_found_bundle {
+    struct chunk_id id;
+    struct cold cold; /* all zero if its replicas count */
+    uint32_t length;
+    uint8_t layout;
+    enum { BUNDLE_UNREADABLE, BUNDLE_DEGRADED, BUNDLE_COMPLETE } state;
+    bool is_new; /* see fs_bundle_is_new */
+};
+
+/* A chunk that the table of contents of a new bundle names. If `packed` is zero, it keeps the place
+ * that it has, and is only sealed. */
+struct fs_found_packed {
+    struct chunk_id id;
+    struct packed packed;
+    uint64_t seq;
+};
+
 /* What the disks know. Each number is the highest that any of them has seen. */
 struct fs_seen {
     struct fs_found *newer; /* all that fs_keep_newer has kept; fs_restore sorts them */
     size_t newer_count;
     struct fs_found_cold *cold; /* without those that keep the code that the backup has */
     size_t cold_count;
+    struct fs_found_bundle *bundles; /* in the order of fs_found_bundle_compare */
+    size_t bundle_count;
+    struct fs_found_packed *packed;
+    size_t packed_count;
     /* For each shard number, the layouts whose shard has a silent member. Or NULL. */
     struct layout_set *silent;
     uint64_t term, index;
@@ -52,6 +74,15 @@ struct fs_seen {
     uint16_t export_id;
     uint32_t generation;
 };
+
+int fs_found_bundle_compare(const void *left, const void *right); /* for qsort */
+/* NULL if the disks do not hold the bundle of this place. */
+const struct fs_found_bundle *fs_found_bundle(const struct fs_seen *seen, const struct packed *p);
+/* True if the state has the chunk packed, in a bundle that the disks hold and that can be read. */
+bool fs_is_in_found_bundle(struct fs_view *v, const struct fs_seen *seen,
+                           const struct chunk_id *id);
+/* True if a server has made the bundle, and the backup has neither committed nor discarded it. */
+bool fs_bundle_is_new(struct fs_view *v, const struct fs_found *found);
 
 struct fs_restored {
     int64_t changed_ns; /* the last change of a file in the backup */

@@ -168,18 +168,25 @@ static bool replaces(const struct inode *i, const struct fs_found *chunks, size_
     return is_needed && count == i->chunk_total;
 }
 
-/* The chunk of a slot with an origin lies in another shard, so sift_slot has not seen it. */
-size_t restore_sort_newer(struct fs_view *v, struct fs_found *chunks, size_t count)
+/* The chunk of a slot with an origin lies in another shard, and so does a bundle. So sift_slot has
+ * not seen them. */
+size_t restore_sort_newer(struct fs_view *v, const struct fs_seen *seen)
 {
+    struct fs_found *chunks = seen->newer;
+    size_t count = seen->newer_count;
     struct inode i;
     struct rec_chunk_slot slot;
     size_t kept = 0;
     if (count > 0)
         qsort(chunks, count, sizeof *chunks, by_chunk);
     for (size_t n = 0; n < count; n++) {
-        if (view_fail(v, slot_in_backup(v, &chunks[n].id, &i, &slot)) != 0 || slot.origin == 0)
+        if (view_fail(v, slot_in_backup(v, &chunks[n].id, &i, &slot)) != 0 || slot.generation == 0)
             continue;
         struct fs_found old = {.id = slot_chunk(i.number, &slot), .layout = i.layout};
+        bool is_packed = fs_is_in_found_bundle(v, seen, &old.id);
+        chunks[n].has_old |= is_packed;
+        if (is_packed || slot.origin == 0)
+            continue;
         struct cold cold = fs_chunk_cold(v, &old.id);
         old.layout = cold.layout != 0 ? cold.warm_layout : old.layout;
         const struct fs_found *found = bsearch(&old, chunks, count, sizeof *chunks, by_chunk);

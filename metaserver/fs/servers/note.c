@@ -24,6 +24,17 @@ int fs_get_note(struct fs_view *view, enum note_kind kind, struct rec_note *ret)
     return 0;
 }
 
+/* A note without a table version stands for no complete check. */
+bool fs_suspects_loss(struct fs_view *view)
+{
+    struct rec_note checked, forgot;
+    if (fs_get_note(view, NOTE_FILES_CHECKED, &checked) != 0)
+        checked = (struct rec_note){.kind = 0};
+    return checked.count > 0 || (checked.kind != 0 && checked.table_version == 0) ||
+           (fs_get_note(view, NOTE_FORGOT, &forgot) == 0 &&
+            forgot.table_version > checked.table_version);
+}
+
 /* The notes about alerts need a machine, and so the level of that field. */
 static bool may_be_set(const struct msg_note_set *m)
 {

@@ -8,6 +8,7 @@
  * refer to that copy, provided that the file's generation is still the same. Otherwise the copy
  * becomes garbage, and the client starts again. */
 #include "metaserver/fs/audit.h"
+#include "metaserver/fs/bundles/bundles.h"
 #include "metaserver/fs/chunks/footprint.h"
 #include "metaserver/fs/leftover.h"
 #include "metaserver/fs/snapshots/shared.h"
@@ -30,7 +31,7 @@ static int put_and_reply(struct op *o, struct inode *i, struct rec_chunk_slot *s
     (void)footprint_renew(o->fs, i);
     inode_put(o->fs, i);
     for (uint32_t n = 0; n < count; n++)
-        slot_find_cold(o->view, i, &slots[n]);
+        slot_find_place(o->view, i, &slots[n]);
     encode_meta_open_r(o->reply,
                        &(struct msg_meta_open_r){.attr = quota_attr(o->view, i),
                                                  .chunk_total = i->chunk_total,
@@ -52,8 +53,8 @@ static bool has_no_shared_chunks(struct op *o, const struct inode *i)
            cover_reader(o->view, h, cover_of(o->view, h, i)) == 0;
 }
 
-/* E3: a copy is void if the chunk has been encoded meanwhile. The copier may have found the
- * replicas or the old parts deleted, and mistaken that for damage. The copy began at the file's
+/* E3: a copy is void if the chunk has been encoded or packed meanwhile. The copier may have found
+ * the replicas or the old parts deleted, and mistaken that for damage. The copy began at the file's
  * data_version. */
 static bool has_same_source(struct op *o, const struct msg_meta_cow *m, const struct inode *i,
                             const struct rec_chunk_slot *slot)
@@ -61,6 +62,8 @@ static bool has_same_source(struct op *o, const struct msg_meta_cow *m, const st
     struct chunk_id id = slot_chunk(i->number, slot);
     struct sealed s;
     (void)fs_sealed(o->view, &id, &s);
+    if (s.packed.bundle != 0)
+        return s.recoded_index < i->data_version;
     return s.cold.layout == 0 || (m->was_cold && s.recoded_index < i->data_version);
 }
 

@@ -7,6 +7,7 @@
  * the original file. */
 #include "metaserver/fs/snapshots/shared.h"
 
+#include "metaserver/fs/bundles/bundles.h"
 #include "metaserver/fs/snapshots/snapshots.h"
 
 #include "common/base/banned.h"
@@ -175,7 +176,7 @@ void shared_pass_on(struct fs *fs, struct chunk_id id, uint64_t snapshot)
 
 void garbage_add(struct fs *fs, struct chunk_id id, uint8_t layout)
 {
-    if (shared_exists(&fs->writer, id))
+    if (shared_exists(&fs->writer, id) || member_forget(fs, &id))
         return;
     uint8_t cold_layout = chunk_forget_cold(fs, &id);
     garbage_put(fs, id, cold_layout != 0 ? cold_layout : layout);

@@ -19,6 +19,7 @@ new_cluster() { # SHARDS REPLICAS
     cluster_up
     must "$cairn" config set down_out 1h
     must "$cairn" config set scrub_every forever
+    must "$cairn" config set pack_after forever # each file is to be a chunk
 }
 c1_starts() { "$cairn" dev start c1 > /dev/null; wait_for 600 all_copies; }
 c1_calls() { awk '/^sysc[rw]:/ { sum += $2 } END { print sum }' "/proc/$(c1_pid)/io" 2> /dev/null || echo 0; }

@@ -171,9 +171,9 @@ int main(int argc, char **argv)
                    {"replies", attack_replies},   {"silence", attack_silence},
                    {"groups", attack_groups},     {"races", attack_races},
                    {"huge", attack_huge},         {"snapshots", attack_snapshots},
-                   {"flood", attack_flood},       {"probe", attack_probe},
-                   {"rows", attack_rows},         {"numbers", attack_numbers},
-                   {"keeper", attack_keeper}};
+                   {"bundles", attack_bundles},   {"flood", attack_flood},
+                   {"probe", attack_probe},       {"rows", attack_rows},
+                   {"numbers", attack_numbers},   {"keeper", attack_keeper}};
     struct err_text why = {"usage: hostile DIRECTORY ATTACK [COUNT]"};
     if (argc < 3 || client_cluster_parse(argv[1], &world.cluster, &why) != 0)
         return fprintf(stderr, "hostile: %s\n", why.text), 2;

@@ -99,6 +99,7 @@ bool attack_jobs(uint64_t count);
 bool attack_replies(uint64_t count);
 bool attack_silence(uint64_t count);
 bool attack_snapshots(uint64_t count); /* hostile_snapshots.c */
+bool attack_bundles(uint64_t count);   /* the same */
 /* hostile_share.c */
 bool attack_flood(uint64_t count);
 bool attack_probe(uint64_t ms);

@@ -166,3 +166,82 @@ bool attack_snapshots(uint64_t count)
         CHECK(ASK(all[i], NULL, NULL, session_close, .session = all[i]->session) == 0);
     return wrong_count == 0;
 }
+
+/* ---- E39: both exports have a file "packed" in a server's bundle ---- */
+
+static struct rec_chunk_slot packed_slot(struct actor *a)
+{
+    struct slice body;
+    struct msg_meta_chunks_r r;
+    struct rec_chunk_slot slot;
+    uint64_t file = look_up(a, a->root, "packed");
+    CHECK(ASK(a, NULL, &body, meta_chunks, .caller = actor_caller(a), .inode = file,
+              .count_max = 1) == 0);
+    CHECK(decode_meta_chunks_r(body, &r) == 0 && rec_chunk_slot_next(&r.chunks.raw, &slot));
+    CHECK(slot.bundle != 0 && slot.bundle_index == BUNDLE_OF_SERVER);
+    return slot;
+}
+
+/* Reads the chunk, or with `into` copies its first block into that file. */
+static int take_from(struct actor *a, struct chunk_id id, uint64_t into)
+{
+    struct wire_shardref shard;
+    const char *head = head_of(&id, 2, &shard);
+    int status;
+    CHECK(head != NULL);
+    do /* until the target knows the session */
+        status = into == 0 ? ASK(a, head, NULL, chunk_read, .id = id, .shard = shard,
+                                 .length = BLOCK_SIZE, .session = a->session)
+                           : ASK(a, head, NULL, chunk_cow, .id = id, .shard = shard,
+                                 .session = a->session, .new_inode = into, .new_generation = 99,
+                                 .length = BLOCK_SIZE, .packed_length = BLOCK_SIZE);
+    while (status == -ERR_NO_LEASE || status == -ERR_BUSY);
+    return status;
+}
+
+static int put_into(struct actor *a, uint64_t bundle)
+{
+    struct slice body;
+    struct msg_meta_numbers_r r;
+    CHECK(ASK(a, NULL, &body, meta_numbers, .caller = actor_caller(a)) == 0 &&
+          decode_meta_numbers_r(body, &r) == 0);
+    uint64_t number = inode_with_prefix(r.first, export_of(a->root));
+    return ASK(a, NULL, NULL, meta_put, .caller = actor_caller(a), .parent = a->root,
+               .name = slice_str("stolen"), .number = number, .size = BLOCK_SIZE, .layout = 2,
+               .epoch = 1, .bundle = bundle != 0 ? bundle : number + 1, .bundle_blocks = 1);
+}
+
+static void expect_invalid(const char *what, int line, int status)
+{
+    expect(what, line, false, status == -ERR_INVALID ? -ERR_REFUSED : status);
+}
+
+bool attack_bundles(uint64_t count)
+{
+    static const uint8_t kinds[] = {0, CHANGE_TRUNCATE, CHANGE_ZERO, CHANGE_DELETE};
+    struct actor *victim = actor_create("victim", 0, "victim"),
+                 *a = actor_create("intruder", 0, "intruder");
+    (void)count;
+    CHECK(actor_begin(victim, false) == 0 && actor_begin(a, false) == 0);
+    uint64_t theirs = packed_slot(victim).bundle, own = packed_slot(a).bundle;
+    uint64_t file = look_up(a, a->root, "packed");
+    expect("its own bundle", __LINE__, true, take_from(a, (struct chunk_id){.inode = own}, 0));
+    for (uint32_t index = BUNDLE_OF_SERVER; index <= BUNDLE_OF_CLIENT; index++) {
+        expect("a read", __LINE__, false, take_from(a, (struct chunk_id){theirs, index, 0}, 0));
+        expect_invalid("a copy", __LINE__, take_from(a, (struct chunk_id){theirs, index, 0}, file));
+        for (unsigned i = 0; i < sizeof kinds; i++) {
+            expect_invalid("a change", __LINE__,
+                           change_chunk(a, (struct chunk_id){theirs, index, 0}, kinds[i]));
+            if (index != BUNDLE_OF_CLIENT)
+                expect_invalid("a change of its own", __LINE__,
+                               change_chunk(a, (struct chunk_id){own, index, 0}, kinds[i]));
+        }
+    }
+    expect_invalid("a put", __LINE__, put_into(a, theirs));
+    expect_invalid("a put into a server's bundle", __LINE__, put_into(a, own));
+    expect("a put into a bundle of its block", __LINE__, true, put_into(a, 0));
+    EXPECT(true, a, meta_unlink, .parent = a->root, .name = slice_str("stolen"));
+    CHECK(ASK(victim, NULL, NULL, session_close, .session = victim->session) == 0);
+    CHECK(ASK(a, NULL, NULL, session_close, .session = a->session) == 0);
+    return wrong_count == 0;
+}

@@ -9,7 +9,7 @@ few_shards 32 --meta 1 --chunk 3 --targets 2
 sed -i '/^\[store\]/a stray_grace = 1ms\ninventory_every = 1s' "$D"/c?/chunkserver.conf
 cluster_up
 
-# A tree of sources, whose files are too small to cool; an archive of more; a sparse image of ext4 with two chunks; bytes like a video's.
+# A tree of sources, whose files cool in a bundle; an archive of more; a sparse image of ext4 with two chunks; bytes like a video's.
 mkdir "$work"/{files,in_image} && cd "$work/files" || exit
 cp -r "$top/common/ring" tree && tar -cf text -C "$top" client common metaserver && head -c 9000001 /dev/urandom > video &&
     cp -r video "$top/docs" "$work/in_image" && mkfs.ext4 -q -d "$work/in_image" image 18M > /dev/null &&
@@ -51,7 +51,6 @@ without() { # DISK DISK
     status=$?
     "${back[@]}" && wait_for 30 has_spare 2 && wait_for 30 all_copies && return $status
 }
-check "small files need three replicas to survive two disks" "$cairn" replicas set 3 -r --wait "$M/a/tree"
 disks=(c{1,2,3}.{1,2})
 for ((i = 0; i < 6; i++)); do for ((j = i + 1; j < 6; j++)); do
     check "without ${disks[i]} and ${disks[j]}" without "${disks[i]}" "${disks[j]}"
@@ -88,7 +87,7 @@ check "2+1" eval 'cool b 2+1 && is_cold b 2.1 && is_whole b'
 check "from there to 4+2" eval 'cool b 4+2 && is_cold b 4.2 && wait_for 30 has_parts "$M/b/video" 6 && is_whole b'
 check "one option keeps the others" says 'cold rule 4.2, compressed;' storage set "$M/b" --compress --wait
 check "storage ls has the rules" says '^/b +2 +default +4.2, compressed +[0-9.]+ MiB' storage ls
-check "storage get -r says why the rest is not cold" says 'too small .[0-9]+ files' storage get -r "$M/b"
+check "storage get -r counts the small files, too" says 'erasure-coded .[0-9]{2,} files' storage get -r "$M/b"
 mkdir -p "$M"/own/{none,ruled} && for name in none ruled; do cp "$work/files/video" "$M/own/$name"; done && sync "$M"/own/*/video
 check "directories with rules of their own" eval 'cool own/ruled 4+2 && cool own 4+2 && "$cairn" storage set "$M/own/none" --cold none --force --wait'
 refuse "warm leaves one that would cool again" 6 '1 directory in it stays cold' "$cairn" storage warm --force "$M/own" --wait

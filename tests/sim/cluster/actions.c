@@ -105,6 +105,13 @@ static bool throttle(void)
     return true;
 }
 
+static bool pack(void)
+{
+    static const char *const ages[] = {"1s", "1s", "10s", "1m", "forever"};
+    (void)attempt(GOOD, "config set pack_after %s", ages[world_below(5)]);
+    return true;
+}
+
 /* ---- metaservers ---- */
 
 /* One more is added, and any one is removed. */
@@ -382,6 +389,7 @@ const struct row actions[] = {
     ROW(set_disks, 6, CLAIM_LAYOUT),
     ROW(cool, 12, CLAIM_LAYOUT),
     ROW(warm, 2, CLAIM_LAYOUT),
+    ROW(pack, 2, 0),
     ROW(evict, 1, 0),
     ROW(sync_mount, 4, 0),
     ROW(unmount, 2, 0),

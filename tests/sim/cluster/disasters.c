@@ -318,6 +318,10 @@ static bool finish(const struct past *past)
     insist(GOOD, "meta restore --finish");
     verdict_on_users();
     verdict_clear_era();
+    for (unsigned i = 0; site.quota_us != 0 && i < USERS; i++) /* the backup may have one */
+        insist(GOOD, "quota rm --user %u", FIRST_USER + i);
+    if (site.quota_us != 0)
+        insist(GOOD, "quota rm --user default");
     return true;
 }
 

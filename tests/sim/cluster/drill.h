@@ -25,7 +25,7 @@ extern const struct drill cold_drills[], policy_drills[], loss_drills[], link_dr
     resync_drills[], store_drills[], class_drills[], rights_drills[], put_drills[],
     succession_drills[], metaserver_drills[], replica_drills[], target_drills[], authority_drills[],
     restore_drills[], history_drills[], path_drills[], zone_drills[], figure_drills[],
-    cache_drills[], owner_drills[], small_drills[];
+    cache_drills[], owner_drills[], small_drills[], bundle_drills[];
 
 #define EXPECT(condition)                                                    \
     do {                                                                     \
@@ -101,6 +101,13 @@ void spoil_block(const struct place *p, uint64_t block);
 
 /* Cools cairn:/d to 4+2, and waits for the end of the job and of its deletes. */
 void cool_all(void);
+/* Another program takes all of the class but the reserve, and so many bytes of each disk. */
+void crowd(uint8_t disk_class, uint64_t left);
+const struct backup *make_backup(void);
+/* Restores the backup on the first server, and mounts again. */
+void restore_backup(const struct backup *b, bool allows_silent);
+void finish_restore(void);
+bool is_listed_as_damaged(const char *path);
 /* Kills its chunkserver, until server_returns. */
 void server_leaves(struct machine *server);
 void server_returns(struct machine *server);

@@ -101,8 +101,7 @@ static void shared_chunks_cool(void)
     EXPECT(replicas_of(0).count == 0 && parts_of(0).count == 0 && check_metadata());
 }
 
-/* Another program takes all of the class but the reserve, and so many bytes of each disk. */
-static void crowd(uint8_t disk_class, uint64_t left)
+void crowd(uint8_t disk_class, uint64_t left)
 {
     for (unsigned i = 0; i < site.server_count; i++)
         for (struct drive *d = site.servers[i]->drives; d < site.servers[i]->drives + DRIVES_MAX;

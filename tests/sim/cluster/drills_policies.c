@@ -66,8 +66,8 @@ static void a_small_tail_cools(void)
 {
     struct sample s = put_with_tail("d/f"), small = sample_put("d/small", MIB / 2);
     cool_all();
-    EXPECT(has(s.inode, 0, 2 * PARTS) && has(small.inode, 2, 0));
-    EXPECT(bytes_in("d", "too small") == MIB / 2);
+    EXPECT(has(s.inode, 0, 2 * PARTS) && has(small.inode, 0, 0));
+    EXPECT(parts_of(0).count == 3 * PARTS && bytes_in("d", "too small") == 0);
     server_leaves(site.servers[1]);
     check_both_ends(&s);
 }
@@ -179,7 +179,7 @@ static void a_cut_chunk_is_trimmed(void)
     cool_all();
     cut(&s, MIB / 2);
     cool_all();
-    EXPECT(has(s.inode, 2, 0));
+    EXPECT(has(s.inode, 0, 0) && parts_of(0).count == PARTS); /* those of a bundle */
     sample_check(&s);
     expect_sound();
 }

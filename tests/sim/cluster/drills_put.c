@@ -5,6 +5,7 @@
 #include <stdio.h>
 
 #include "common/base/xalloc.h"
+#include "tests/sim/cluster/disasters.h"
 #include "tests/sim/cluster/drill.h"
 #include "tests/world/files.h"
 
@@ -87,8 +88,42 @@ static void puts_meet_a_power_cut(void)
     expect_sound();
 }
 
+static void kill_leader_soon(void *arg)
+{
+    (void)arg;
+    world_sleep_us(world_below(100 * MS));
+    daemon_kill(metaserver(0));
+    daemon_start(metaserver(0));
+}
+
+/* The bundles of a client survive a restart of the leader, and a restore after they were repacked.
+ */
+static void puts_share_bundles(void)
+{
+    write_sources();
+    bool is_killed = world_one_in(2); /* a new leader may take no puts yet */
+    if (is_killed)
+        world_spawn(kill_leader_soon, NULL);
+    insist(GOOD, "cp -r /tmp/tree cairn:/d");
+    EXPECT(is_killed || replicas_of(0).count < FILES);
+    for (unsigned i = FILES / 2; i < FILES; i += 3) { /* each write copies a member out */
+        sources[i].inode = inode_of(sources[i].path);
+        sample_store(&sources[i], sources[i].size / 2, 100);
+    }
+    check_copies();
+    const struct backup *b = make_backup();
+    cool_all();
+    disaster_lose_metaservers(NULL);
+    restore_backup(b, false);
+    finish_restore();
+    world_sleep_us(2 * MINUTE);
+    check_copies();
+    expect_sound();
+}
+
 const struct drill put_drills[] = {
     DRILL(puts_outlive_a_power_cut, 3, 1, 2),
     DRILL(puts_meet_a_power_cut, 3, 1, 2),
+    DRILL(puts_share_bundles, 6, 1, 2),
     {NULL, NULL, {0}},
 };

@@ -69,7 +69,7 @@ static void await_chunk_files(const struct sample *s, unsigned count)
     AWAIT(replicas_of(s->inode).count == count);
 }
 
-static bool is_listed_as_damaged(const char *path)
+bool is_listed_as_damaged(const char *path)
 {
     char line[TEXT_SIZE];
     struct outcome o = run_on(site.admin, HOUR, "cairn damage ls");
@@ -78,7 +78,7 @@ static bool is_listed_as_damaged(const char *path)
     return o.status == 1 && at && (at == o.text || at[-1] == '\n');
 }
 
-static const struct backup *back_up(void)
+const struct backup *make_backup(void)
 {
     EXPECT(take_backup());
     world_sleep_us(LEASE_US);
@@ -91,14 +91,14 @@ static void unmount_all(void)
         daemon_stop(&site.clients[i]->daemons[MOUNT]);
 }
 
-static void restore(const struct backup *b, bool allows_silent)
+void restore_backup(const struct backup *b, bool allows_silent)
 {
     AWAIT(disaster_try_revival(site.servers[0], b, allows_silent).status == 0);
     daemon_start(metaserver(0));
     remount();
 }
 
-static void finish(void)
+void finish_restore(void)
 {
     insist(GOOD, "meta restore --finish");
     EXPECT(check_metadata());
@@ -126,7 +126,7 @@ static void restore_during_a_rebuild(void)
         (void)snprintf(path, sizeof path, "d/f%u", i);
         files[i] = sample_put(path, 800 << 10);
     }
-    const struct backup *b = back_up();
+    const struct backup *b = make_backup();
     set_replicas(3, "");
     AWAIT(replicas_of(0).count == 3 * FILES);
     unmount_all();
@@ -138,7 +138,7 @@ static void restore_during_a_rebuild(void)
     EXPECT(is_rebuilding(3));
     disaster_lose_metaservers(NULL);
 
-    restore(b, true);
+    restore_backup(b, true);
     insist(GOOD, "config set return_wait 1s");
     for (unsigned i = 0; i < FILES; i++)
         expect_file(&files[i]);
@@ -197,7 +197,7 @@ static const struct backup *back_up_with_an_orphan(void)
     struct handle handle = sample_open(&orphan, OPEN_READ);
     must_call(CALL(unlink, .inode = inode_of("limited"), .name = "orphan"));
     must_call(CALL(sync, .inode = ROOT_INODE));
-    const struct backup *b = back_up();
+    const struct backup *b = make_backup();
     sample_close(handle);
     return b;
 }
@@ -231,13 +231,13 @@ static void restore_after_copies_on_write(void)
 
     disaster_lose_metaservers(NULL);
     chunkservers_start(0, site.server_count);
-    restore(b, false);
+    restore_backup(b, false);
     verdict_heals(true);
     for (struct sample **s = files; *s; s++)
         expect_file(*s);
     mark(&twice, 2); /* no chunk of the lost history shows in it */
     expect_file(&twice);
-    finish();
+    finish_restore();
     insist(GOOD, "damage ls");
 }
 
@@ -258,14 +258,14 @@ static void restore_of_a_removed_snapshot(void)
                   old_kept = as_now(&kept);
     take("d", "s");
     take("kept", "s");
-    const struct backup *b = back_up();
+    const struct backup *b = make_backup();
     drop("d", "s");
     mark(&written, 1);
     mark(&kept, 1);
     await_chunk_files(&written, 2);
 
     disaster_lose_metaservers(NULL);
-    restore(b, false);
+    restore_backup(b, false);
     verdict_heals(true);
     expect_file(&written);
     expect_file(&old_kept); /* it is intact */
@@ -282,7 +282,7 @@ static void restore_of_a_removed_snapshot(void)
     insist(GOOD, "snapshot schedule cairn:/planned --daily 1");
     world_sleep_us(2 * MINUTE);
     EXPECT(!has_scheduled_snapshot()); /* while deletes are held */
-    finish();
+    finish_restore();
     AWAIT(has_scheduled_snapshot());
     drop("d", "s");
     insist(GOOD, "damage ls");
@@ -295,7 +295,7 @@ static void go_back_to(const struct backup *b)
 {
     unmount_all();
     disaster_lose_metaservers(NULL);
-    restore(b, false);
+    restore_backup(b, false);
     verdict_heals(true);
 }
 
@@ -308,11 +308,11 @@ static void restore_of_a_newer_backup(void)
     struct sample file = sample_create("d/f", 2 * MIB), kept = sample_create("kept/f", 2 * MIB);
     struct sample old_file = as_now(&file), old_kept = as_now(&kept);
     take("kept", "s");
-    const struct backup *older = back_up();
+    const struct backup *older = make_backup();
     mark(&kept, 7);
     EXPECT(replicas_of(sample_clone(&file, "d/clone").inode).count == 0);
     take("d", "s");
-    const struct backup *newer = back_up();
+    const struct backup *newer = make_backup();
     mark(&kept, 8);
 
     go_back_to(older);
@@ -327,7 +327,7 @@ static void restore_of_a_newer_backup(void)
     expect_file_at(&old_file, "d/.snap/s/f");
     expect_file_at(&old_file, "d/.snap/s/clone");
     expect_file(&kept);
-    finish();
+    finish_restore();
 }
 
 /* ---- F7: chunks that are newer than the backup are damaged ---- */
@@ -381,7 +381,7 @@ static void restore_beside_bad_replicas(void)
         (void)snprintf(path, sizeof path, "d/f%u", i);
         files[i] = sample_create(path, 2 * BLOCK_SIZE);
     }
-    const struct backup *b = back_up();
+    const struct backup *b = make_backup();
     take("d", "s");
     for (unsigned i = 0; i < FILES; i++)
         mark(&files[i], 1);
@@ -399,7 +399,7 @@ static void restore_beside_bad_replicas(void)
             files_remove(p.drive->machine->host, p.path);
     }
     chunkservers_start(0, site.server_count);
-    restore(b, false);
+    restore_backup(b, false);
     verdict_heals(true);
     for (unsigned i = 0; i < FILES; i++)
         expect_file(&files[i]);
@@ -416,7 +416,7 @@ static void restore_beside_lost_chunks(void)
     struct sample *files[] = {&moved, &seen, &unseen, NULL};
     for (struct sample **s = files; *s; s++)
         mark_both_chunks(*s);
-    const struct backup *b = back_up();
+    const struct backup *b = make_backup();
     take("d", "s");
     mark_both_chunks(&seen);
     mark_both_chunks(&unseen);
@@ -443,7 +443,7 @@ static void restore_beside_lost_chunks(void)
     chunkservers_kill(0, site.server_count);
     spoil_header(&lost[2]);
     chunkservers_start(0, site.server_count);
-    restore(b, false);
+    restore_backup(b, false);
     verdict_heals(true);
     for (struct sample **s = files; *s; s++) {
         expect_second_chunk_lost(*s);
@@ -540,7 +540,7 @@ static void recovery_from_behind(void)
         expect_file(s);
     }
     EXPECT(health_says("DELETES_HELD"));
-    finish();
+    finish_restore();
 }
 
 const struct drill restore_drills[] = {

@@ -172,7 +172,7 @@ static void a_tenant_fills_only_its_share(void)
     mount_with_key("web --only /export");
     while ((status = tenant_links(count)) == 0)
         count++;
-    EXPECT(status == -ERR_NO_SPACE && count > 1000 && count < 3000); /* a third of 32 MiB */;
+    EXPECT(status == -ERR_NO_SPACE && count > 1000 && count < 3000); /* a third of 32 MiB */
     EXPECT(mount_call(tenant(), CALL(sync, .inode = ROOT_INODE)) == 0);
     insist(GOOD, "stat cairn:/export/%u", count - 1);
     AWAIT(health_says("EXPORT_FULL"));

@@ -38,6 +38,7 @@ tests_sim_sim_cluster_SOURCES = \
     %D%/disasters.c %D%/disasters.h \
     %D%/drill.c %D%/drill.h \
     %D%/drills_authority.c \
+    %D%/drills_bundles.c \
     %D%/drills_caches.c \
     %D%/drills_classes.c \
     %D%/drills_cold.c \

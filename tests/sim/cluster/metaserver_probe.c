@@ -1,7 +1,7 @@
 /* In the image of the metaserver: shows each applied entry to watch.c, and asserts the leader's
  * invariants at each tick. It also gives a drill's log its small segments. */
 #include "metaserver/chunkservers/chunkservers.h"
-#include "metaserver/fs/cold/cold.h"
+#include "metaserver/fs/bundles/bundles.h"
 #include "metaserver/fs/fs.h"
 #include "metaserver/jobs/layout_job.h"
 #include "metaserver/sessions/sessions.h"
@@ -24,7 +24,12 @@ void __wrap_log_store_options_defaults(struct log_store_options *ret_options)
 
 static bool is_live(void *m, const struct chunk_id *id)
 {
-    return fs_find_chunk(meta_view(m), id) == 0;
+    struct sealed s;
+    struct bundle b;
+    if (fs_bundle(meta_view(m), id, &b))
+        return b.members > 0;
+    return fs_find_chunk(meta_view(m), id) == 0 &&
+           !(fs_sealed(meta_view(m), id, &s) && s.packed.bundle != 0);
 }
 
 static struct cold cold_of(void *m, const struct chunk_id *id)

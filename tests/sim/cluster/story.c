@@ -3,6 +3,7 @@
 
 #include "tests/sim/cluster/last_act.h"
 #include "tests/sim/cluster/links.h"
+#include "tests/sim/cluster/operator.h"
 #include "tests/sim/cluster/policies.h"
 #include "tests/sim/cluster/rows.h"
 #include "tests/sim/cluster/verdict.h"
@@ -29,6 +30,8 @@ void story_storm(void *arg)
     const struct story *story = arg;
     site_found(false);
     links_saturate();
+    if (!world_one_in(4))
+        insist(GOOD, "config set pack_after 3s");
     rows_draw();
     uint64_t eras = world_one_in(2) && rows_has_any(disasters) ? world_between(2, 3) : 1;
     for (uint64_t n = 1; n <= eras; n++) {

@@ -432,6 +432,17 @@ static void see_table(const struct shard_table *t, bool follows)
             duplicate(t->shards[layout], t->shard_count * sizeof(struct shard));
 }
 
+static void count_bundle(struct slice body)
+{
+    struct msg_bundle_commit commit;
+    struct rec_member member;
+    CHECK(decode_bundle_commit(body, &commit) == 0);
+    while (rec_member_next(&commit.members.raw, &member))
+        count(member.bundle != 0 ? EVENT_chunk_repacked : EVENT_chunk_packed);
+    if (commit.cold.layout != 0)
+        count(EVENT_bundle_cooled);
+}
+
 static void see_command(const struct fs_command *command, const struct fs_result *result)
 {
     struct msg_layout_job_end end;
@@ -444,6 +455,8 @@ static void see_command(const struct fs_command *command, const struct fs_result
         return;
     if (command->code == MSG_cold_commit)
         count(EVENT_chunk_cooled);
+    if (command->code == MSG_bundle_commit)
+        count_bundle(command->body);
     if (command->code == MSG_meta_dir_deleg)
         count(EVENT_dir_deleg);
     if (command->code == MSG_layout_job_end && decode_layout_job_end(command->body, &end) == 0) {

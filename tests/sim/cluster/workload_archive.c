@@ -1,6 +1,6 @@
-/* The workloads "archive" and "library": two directories of files that are large enough to cool.
- * The operator gives them different rules, and their files are cloned, linked and moved from one to
- * the other. A name is given only once. */
+/* The workloads "archive" and "library": two directories of files that cool, the small ones in
+ * bundles. The operator gives them different rules, and their files are cloned, linked and moved
+ * from one to the other. A name is given only once. */
 #include "config.h"
 
 #include "common/base/xalloc.h"

@@ -164,7 +164,9 @@ bool writer_overwrite(struct writer *w)
 
 bool writer_fill(struct writer *w)
 {
-    return write_out(w, draw_write(w, 0, COLD_BYTES_MIN + world_below(WINDOW_BYTES / 2)));
+    uint64_t size = world_one_in(3) ? world_between(1, COLD_BYTES_MIN / 8)
+                                    : COLD_BYTES_MIN + world_below(WINDOW_BYTES / 2);
+    return write_out(w, draw_write(w, 0, size));
 }
 
 /* Cairn refuses a reservation beyond the end of a file below a quota. */

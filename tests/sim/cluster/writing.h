@@ -24,7 +24,8 @@ bool writer_close(struct writer *w);
 /* Writes, punches, reserves or truncates somewhere in the file's windows, by lot. */
 bool writer_change(struct writer *w);
 bool writer_overwrite(struct writer *w);
-/* Writes so much to an empty file that it may cool. */
+/* Writes to an empty file: usually so much that it cools by itself, else so little that it is
+ * packed. */
 bool writer_fill(struct writer *w);
 bool writer_truncate(struct writer *w, uint64_t size);
 /* Truncates the file to zero with this setattr, or with this open, which leaves the file open. */

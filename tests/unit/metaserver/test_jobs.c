@@ -342,7 +342,7 @@ static void copying_is_shared(void)
 static void copying_is_paced(void)
 {
     int status;
-    uint64_t rates[JOBS_RUNNING_MAX] = {1000, 0};
+    uint64_t rates[RUNS_END] = {1000, 0};
     unsigned given = 0;
     start();
     CU_ASSERT_EQUAL(APPLY(&m, shards_form, .layout = 3), 0);

@@ -137,6 +137,41 @@ static void numbers_are_its_own(void)
     end();
 }
 
+#define PACKED(name, number, in, block)                                                        \
+    PUT(ROOT, name, number, .size = 4097, .epoch = 1, .bundle = (in), .bundle_block = (block), \
+        .bundle_blocks = 6)
+
+static bool is_bundle_dead(uint64_t number)
+{
+    bool dead = false;
+    struct chunk_id id = {number, BUNDLE_OF_CLIENT, 0};
+    CU_ASSERT_EQUAL(fs_chunk_is_dead(m.view, &id, m.session, &dead), 0);
+    return dead;
+}
+
+/* E39 */
+static void shares_a_bundle(void)
+{
+    begin(0755);
+    uint64_t bundle = first + 4;
+    CU_ASSERT_EQUAL(APPLY(&m, config_set, S("trash_keep"), S("0s")), 0);
+    CU_ASSERT_FALSE(is_bundle_dead(bundle));
+    CU_ASSERT_EQUAL(PACKED("a", first, first, 0), -ERR_INVALID);
+    CU_ASSERT_EQUAL(PACKED("a", first, bundle, 5), -ERR_INVALID);
+    CU_ASSERT_EQUAL(PACKED("a", first, bundle | UINT64_C(1) << EXPORT_SHIFT, 0), -ERR_INVALID);
+    CU_ASSERT_EQUAL(PACKED("a", first + 1, bundle, 2), 0);
+    CU_ASSERT_EQUAL(PACKED("b", first, bundle, 1), -ERR_INVALID);
+    CU_ASSERT_EQUAL(PACKED("b", first, bundle, 0), 0);
+    CU_ASSERT_EQUAL(PUT(ROOT, "c", bundle), -ERR_STALE_HANDLE);
+    machine_check(&m);
+    CU_ASSERT_EQUAL(APPLY(&m, meta_unlink, ROOT, dir, S("a")), 0);
+    CU_ASSERT_FALSE(is_bundle_dead(bundle));
+    CU_ASSERT_EQUAL(APPLY(&m, meta_unlink, ROOT, dir, S("b")), 0);
+    CU_ASSERT_TRUE(is_bundle_dead(bundle));
+    CU_ASSERT_EQUAL(PACKED("c", first + 2, bundle, 4), -ERR_STALE_HANDLE);
+    end();
+}
+
 CU_TestInfo put_tests[] = {
     {"makes and replaces", makes_and_replaces},
     {"gives no rights", gives_no_rights},
@@ -144,5 +179,6 @@ CU_TestInfo put_tests[] = {
     {"needs its table", needs_its_table},
     {"numbers in any order", numbers_in_any_order},
     {"numbers are its own", numbers_are_its_own},
+    {"shares a bundle", shares_a_bundle},
     CU_TEST_INFO_NULL,
 };

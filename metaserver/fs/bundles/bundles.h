@@ -1,0 +1,69 @@
+/* Bundles of small chunks, in the metadata (docs/internals/bundles.md). The place of a member is in
+ * its sealed row (cold.h).
+ *
+ * The functions that begin with fs_ are for the leader, the others for the state machine. An
+ * unreadable row becomes the view's failure. */
+#ifndef CAIRN_METASERVER_FS_BUNDLES_BUNDLES_H
+#define CAIRN_METASERVER_FS_BUNDLES_BUNDLES_H
+
+#include "metaserver/fs/cold/cold.h"
+
+/* A row of TABLE_BUNDLES. Without members it is a *draft*: a server is still writing it. */
+struct bundle {
+    struct chunk_id id;
+    uint32_t members;
+    uint32_t blocks, live_blocks; /* all, and those of the members */
+    uint8_t layout;               /* of its members, and of its replicas or table of contents */
+    uint8_t code;                 /* that a draft is to get; else 0 */
+    uint64_t since;               /* the log index of its begin, or of its commit */
+};
+
+int bundle_unpack(struct slice key, struct slice value, struct bundle *ret); /* -ERR_CORRUPT */
+/* `id` may also be that of its table of contents. False if there is none. */
+bool fs_bundle(struct fs_view *v, const struct chunk_id *id, struct bundle *ret);
+/* Also true after a read error, so that an error never deletes a chunk. */
+bool bundle_exists(struct fs_view *v, const struct chunk_id *id);
+/* The first with an inode number of at least `from`; -ERR_NO_ENTRY. Moves the cursor. */
+int fs_next_bundle(struct fs_view *v, uint64_t from, struct bundle *ret);
+/* The member that begins at this block or behind it; -ERR_NO_ENTRY. Moves the cursor. */
+int fs_next_member(struct fs_view *v, uint64_t bundle, uint32_t block, struct sealed *ret);
+/* Rises whenever a member leaves a bundle that stays. It is no part of the replicated state. */
+uint64_t fs_members_dropped(const struct fs *fs);
+
+/* As fs_sealed. But a packed chunk has the code of its bundle, and its share of the parts. */
+bool fs_stored(struct fs_view *v, const struct chunk_id *id, struct sealed *ret);
+/* Sets slot->cold and the place in a bundle, for a reply. */
+void slot_find_place(struct fs_view *v, const struct inode *i, struct rec_chunk_slot *slot);
+/* Sets the fields of a copy task that say where the chunk is: id, cold, base and packed_length. */
+void fs_find_source(struct fs_view *v, const struct chunk_id *id, struct rec_copy_task *task);
+
+/* Writes the row, in place of the one that it has. */
+void bundle_put(struct fs *fs, const struct bundle *b);
+/* Removes the row, and makes the bundle garbage. It has no members. */
+void bundle_discard(struct fs *fs, const struct bundle *b);
+/* Makes a frozen chunk a member of *b, whose row the caller then puts. It leaves its former bundle;
+ * its former replicas are the caller's duty. */
+void member_add(struct fs *fs, struct bundle *b, const struct sealed *member);
+/* Removes the rows of a chunk that nothing names any more. False if it is not packed. */
+bool member_forget(struct fs *fs, const struct chunk_id *id);
+
+/* True if the file's first slot is small and dense enough for a bundle. */
+bool slot_may_pack(const struct rec_chunk_slot *slot);
+
+/* A file whose only chunk may be packed. */
+struct small_file {
+    uint64_t inode, data_version;
+    struct chunk_id chunk;
+    uint32_t length; /* of the slot */
+    uint8_t layout;
+    bool is_frozen;
+};
+/* False if the inode is no such file. */
+bool fs_small_file(struct fs_view *v, uint64_t inode, struct small_file *ret);
+/* Finds the first such file from *inode on that has a name, is neither packed nor cold, and has not
+ * changed since `before_ns`. Advances *inode past it, and returns 1. 0: `*looks`, of which each row
+ * takes one, is used up first. -ERR_NO_ENTRY: there is none. Or an error of the store. */
+int fs_next_loose_file(struct fs_view *v, uint64_t *inode, int64_t before_ns, int64_t *looks,
+                       struct small_file *ret);
+
+#endif

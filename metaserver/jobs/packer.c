@@ -1,0 +1,376 @@
+/* The packer (packer.h). It runs two scans side by side, each over many ticks: one of the inodes,
+ * for files at rest, and one of the bundles, for sparse ones. Their results are only hints: each
+ * command checks again, and whatever a scan has missed, the next one finds.
+ *
+ * It cannot loop. A packed file is never found again, and a compacted bundle has no dead blocks. A
+ * bundle that has outlived its compaction, because a member cannot be read, rests for an hour. */
+#include "metaserver/jobs/packer.h"
+
+#include <stdlib.h>
+
+#include "common/base/wall.h"
+#include "common/base/xalloc.h"
+#include "metaserver/fs/bundles/bundles.h"
+#include "metaserver/jobs/bundling.h"
+#include "metaserver/jobs/readiness.h"
+#include "metaserver/jobs/reconciler.h"
+#include "metaserver/sessions/changes.h"
+#include "metaserver/targets/targets.h"
+
+#include "common/base/banned.h"
+
+enum {
+    LOOKS = 20000, /* rows in one tick: a few ms of the loop */
+    FILES_MIN = 16,
+    REST_MS = 3600000, /* between two scans of the inodes, unless pack_after is shorter */
+    REST_MIN_MS = 2000,
+    BUNDLES_MS = 60000, /* between two scans of the bundles */
+    BUNDLES_SHORT_MS = 300,
+    RETRY_MS = 10000, /* after a bundle has outlived its compaction; it doubles up to REST_MS */
+    FULL_PERCENT = 90,
+    SPARSE_MAX = 4096, /* of one scan */
+};
+
+struct sparse {
+    uint64_t number;
+    uint32_t live_blocks, blocks;
+};
+
+struct tried {
+    uint64_t due_ms, pause_ms;
+    bool is_found; /* by the present scan */
+};
+
+struct totals {
+    uint64_t bundles, members, dead_blocks;
+};
+
+struct packer {
+    struct { /* files at rest */
+        struct bundlings hand;
+        bool is_scanning;
+        uint64_t inode, ended_ms;
+    } files;
+    struct { /* compaction */
+        struct bundlings hand;
+        enum { SCAN_RESTING, SCAN_LOOKING, SCAN_COMPACTING } phase;
+        uint64_t next, ended_ms;
+        uint64_t dropped;          /* fs_members_dropped, when the scan began */
+        uint64_t index, old_index; /* the log's, when this scan and the one before began */
+        bool was_short, has_more;
+        struct bytes sparse; /* struct sparse, the emptiest first */
+        size_t at;
+        struct map tried; /* bundle -> struct tried */
+        struct totals found, finding;
+    } bundles;
+};
+
+struct packer *packer_create(void)
+{
+    struct packer *p = xcalloc(1, sizeof *p);
+    p->files.hand.members_min = FILES_MIN;
+    bundlings_init(&p->files.hand);
+    bundlings_init(&p->bundles.hand);
+    map_init(&p->bundles.tried, 0);
+    return p;
+}
+
+static void drop_all(struct metaserver *m, struct packer *p)
+{
+    bundlings_drop(m, &p->files.hand);
+    bundlings_drop(m, &p->bundles.hand);
+    bytes_release(&p->bundles.sparse);
+    map_release_and_free(&p->bundles.tried);
+}
+
+void packer_destroy(struct metaserver *m, struct packer *take_packer)
+{
+    drop_all(m, take_packer);
+    free(take_packer);
+}
+
+/* The first scan of the inodes comes after a minute, so that failovers do not put it off for ever.
+ */
+void packer_start(struct metaserver *m)
+{
+    struct packer *p = m->layout_jobs->packer;
+    drop_all(m, p);
+    p->files.is_scanning = false;
+    p->files.ended_ms = loop_now_ms() + BUNDLES_MS - REST_MS; /* may wrap */
+    p->bundles.phase = SCAN_RESTING;
+    p->bundles.ended_ms = loop_now_ms() - BUNDLES_MS;
+    p->bundles.index = meta_applied(m);
+}
+
+/* ---- files at rest ---- */
+
+/* A file that the job of a rule will pack is left to it. */
+static void take_file(struct metaserver *m, struct packer *p, struct policy_context *c,
+                      const struct small_file *f)
+{
+    struct verdict v;
+    c->looks -= 4;
+    if (!policy_judge(c, f->inode, 0, &v) || v.action != POLICY_NOTHING ||
+        policy_is_overlong(c, &f->chunk) || c->is_short[layout_class(f->layout)])
+        return;
+    bundlings_add(m, &p->files.hand, (struct bundle_form){.layout = f->layout}, &f->chunk, f->inode,
+                  f->length);
+}
+
+static void scan_files(struct metaserver *m, struct packer *p, uint64_t after_ms)
+{
+    struct policy_context c = reconciler_context(m, LOOKS);
+    struct small_file f;
+    int64_t before_ns = c.now_ns - (int64_t)after_ms * 1000000;
+    int status = 0;
+    while (status >= 0 && c.looks > 0 && bundlings_have_room(m, &p->files.hand)) {
+        status = fs_next_loose_file(c.view, &p->files.inode, before_ns, &c.looks, &f);
+        if (status == 1)
+            take_file(m, p, &c, &f);
+    }
+    policy_context_release(&c);
+    if (status >= 0)
+        return;
+    bundlings_close(m, &p->files.hand);
+    p->files.is_scanning = false;
+    p->files.ended_ms = loop_now_ms();
+}
+
+/* While data may be lost, a copy that is kept could be the wrong one. */
+static void tend_files(struct metaserver *m, struct packer *p)
+{
+    uint64_t after_ms = fs_config(m->fs, CONFIG_pack_after);
+    uint64_t rest_ms = after_ms > REST_MS       ? REST_MS
+                       : after_ms < REST_MIN_MS ? REST_MIN_MS
+                                                : after_ms;
+    if (after_ms > (uint64_t)wall_now_ns() / 1000000) {
+        bundlings_drop(m, &p->files.hand);
+        p->files.is_scanning = false;
+    } else if (p->files.is_scanning) {
+        scan_files(m, p, after_ms);
+    } else if (!list_empty(&p->files.hand.all)) {
+        p->files.ended_ms = loop_now_ms();
+    } else if (loop_now_ms() - p->files.ended_ms >= rest_ms) {
+        p->files.is_scanning = !fs_suspects_loss(meta_view(m));
+        p->files.inode = 0;
+        p->files.ended_ms = loop_now_ms();
+    }
+}
+
+/* ---- compaction ---- */
+
+/* A lost block of a removed file would keep health from ever being OK. */
+static bool is_sparse(const struct metaserver *m, const struct class_disks *disks,
+                      const struct bundle *b)
+{
+    uint64_t dead = b->blocks > b->live_blocks ? b->blocks - b->live_blocks : 0;
+    struct cold cold = dead > 0 ? fs_chunk_cold(m->view, &b->id) : (struct cold){0};
+    const struct class_disks *d = &disks[layout_class(cold.layout ? cold.layout : b->layout)];
+    if (d->fullest_percent >= FULL_PERCENT || d->has_losses ||
+        map_get(&m->tight_exports, export_of(b->id.inode)))
+        return dead > 0;
+    return dead * (d->fullest_percent >= CLASS_SHORT_PERCENT ? 8 : 2) >= b->blocks;
+}
+
+static bool is_resting(struct packer *p, uint64_t number)
+{
+    struct tried *t = map_get(&p->bundles.tried, number);
+    if (t)
+        t->is_found = true;
+    return t && loop_now_ms() < t->due_ms;
+}
+
+static int emptiest_first(const void *left, const void *right)
+{
+    const struct sparse *a = left, *b = right;
+    uint64_t x = (uint64_t)a->live_blocks * b->blocks, y = (uint64_t)b->live_blocks * a->blocks;
+    return x != y ? (x > y) - (x < y) : (a->number > b->number) - (a->number < b->number);
+}
+
+static void keep_emptiest(struct packer *p)
+{
+    struct bytes *all = &p->bundles.sparse;
+    size_t count = all->size / sizeof(struct sparse);
+    if (count > 0)
+        qsort(all->data, count, sizeof(struct sparse), emptiest_first);
+    p->bundles.has_more = p->bundles.has_more || count > SPARSE_MAX;
+    all->size = (count < SPARSE_MAX ? count : SPARSE_MAX) * sizeof(struct sparse);
+}
+
+/* The puts of a client's new bundle may still be arriving, so it waits for the next scan. */
+static void look_at(struct metaserver *m, struct packer *p, const struct class_disks *disks,
+                    const struct bundle *b)
+{
+    struct totals *sum = &p->bundles.finding;
+    if (b->members == 0) {
+        if (!bundling_is_under_way(m, b->id.inode))
+            bytes_append(&p->bundles.sparse, &(struct sparse){b->id.inode, 0, 1},
+                         sizeof(struct sparse));
+        return;
+    }
+    sum->bundles++;
+    sum->members += b->members;
+    sum->dead_blocks += b->blocks > b->live_blocks ? b->blocks - b->live_blocks : 0;
+    if (is_resting(p, b->id.inode) || !is_sparse(m, disks, b))
+        return;
+    if (b->id.index == BUNDLE_OF_CLIENT && b->since > p->bundles.old_index)
+        p->bundles.has_more = true;
+    else
+        bytes_append(&p->bundles.sparse, &(struct sparse){b->id.inode, b->live_blocks, b->blocks},
+                     sizeof(struct sparse));
+}
+
+static void scan_bundles(struct metaserver *m, struct packer *p)
+{
+    struct class_disks disks[CLASS_COUNT];
+    struct bundle b;
+    int status = 0;
+    for (unsigned disk_class = 0; disk_class < CLASS_COUNT; disk_class++)
+        disks[disk_class] = class_disks_of(m, disk_class);
+    for (unsigned looks = 0; looks < LOOKS / 4 && status == 0; looks++) {
+        status = fs_next_bundle(meta_view(m), p->bundles.next, &b);
+        if (status != 0)
+            break;
+        p->bundles.next = b.id.inode + 1;
+        look_at(m, p, disks, &b);
+    }
+    keep_emptiest(p);
+    if (status == 0)
+        return;
+    p->bundles.found = p->bundles.finding;
+    p->bundles.phase = SCAN_COMPACTING;
+    p->bundles.at = 0;
+    MAP_EACH(e, &p->bundles.tried) {
+        struct tried *t = e->value;
+        if (!t->is_found)
+            free(map_remove(&p->bundles.tried, e->key));
+        else
+            t->is_found = false;
+    }
+}
+
+static void note_try(struct packer *p, uint64_t number)
+{
+    struct tried *t = map_get(&p->bundles.tried, number);
+    if (!t)
+        (void)map_put(&p->bundles.tried, number, t = xcalloc(1, sizeof *t));
+    t->pause_ms = t->pause_ms == 0 ? RETRY_MS : 2 * t->pause_ms;
+    t->pause_ms = t->pause_ms < REST_MS ? t->pause_ms : REST_MS;
+    t->due_ms = loop_now_ms() + t->pause_ms;
+}
+
+/* While space is short, each old bundle goes before the next new one is written. */
+static void compact(struct metaserver *m, struct packer *p, uint64_t number)
+{
+    struct bundle b;
+    struct sealed whole, member;
+    if (fs_next_bundle(meta_view(m), number, &b) != 0 || b.id.inode != number)
+        return;
+    if (b.members == 0 && !bundling_is_under_way(m, number))
+        changes_propose(m, MESSAGE(bundle_abort, .bundle = number), NULL, NULL);
+    if (b.members == 0)
+        return;
+    (void)fs_sealed(meta_view(m), &b.id, &whole);
+    struct bundle_form form = {b.layout, whole.cold.layout, whole.compresses};
+    for (uint32_t block = 0; fs_next_member(meta_view(m), number, block, &member) == 0;
+         block = member.packed.block + 1)
+        bundlings_add(m, &p->bundles.hand, form, &member.id, 0, member.packed.length);
+    note_try(p, number);
+    if (p->bundles.was_short)
+        bundlings_close(m, &p->bundles.hand);
+}
+
+static void compact_some(struct metaserver *m, struct packer *p)
+{
+    const struct sparse *all = (const void *)p->bundles.sparse.data;
+    size_t count = p->bundles.sparse.size / sizeof *all;
+    for (unsigned n = 0; n < 8 && p->bundles.at < count && bundlings_have_room(m, &p->bundles.hand);
+         n++)
+        compact(m, p, all[p->bundles.at++].number);
+    if (p->bundles.at < count)
+        return;
+    bundlings_close(m, &p->bundles.hand);
+    if (!list_empty(&p->bundles.hand.all))
+        return;
+    p->bundles.phase = SCAN_RESTING;
+    p->bundles.ended_ms = loop_now_ms();
+    bytes_clear(&p->bundles.sparse);
+}
+
+static bool has_news(const struct metaserver *m, const struct packer *p)
+{
+    return p->bundles.has_more || !p->bundles.was_short ||
+           p->bundles.dropped != fs_members_dropped(m->fs);
+}
+
+static void begin_scan(struct metaserver *m, struct packer *p, bool is_short)
+{
+    p->bundles.phase = SCAN_LOOKING;
+    p->bundles.next = 0;
+    p->bundles.dropped = fs_members_dropped(m->fs);
+    p->bundles.old_index = p->bundles.index;
+    p->bundles.index = meta_applied(m);
+    p->bundles.was_short = p->bundles.hand.frees_space = is_short;
+    p->bundles.has_more = false;
+    p->bundles.finding = (struct totals){0};
+    bytes_clear(&p->bundles.sparse);
+}
+
+static void tend_bundles(struct metaserver *m, struct packer *p)
+{
+    uint64_t rested_ms = loop_now_ms() - p->bundles.ended_ms;
+    if (p->bundles.phase == SCAN_RESTING && rested_ms >= BUNDLES_SHORT_MS) {
+        bool is_short = any_class_is_short(m) || m->tight_exports.count > 0;
+        uint64_t rest_ms = fs_config(m->fs, CONFIG_pack_after) < BUNDLES_MS || is_short
+                               ? RETRY_MS / 2
+                               : BUNDLES_MS;
+        if (rested_ms >= rest_ms || (is_short && has_news(m, p)))
+            begin_scan(m, p, is_short);
+    }
+    if (p->bundles.phase == SCAN_LOOKING)
+        scan_bundles(m, p);
+    if (p->bundles.phase == SCAN_COMPACTING && bundles_are_allowed(m))
+        compact_some(m, p);
+}
+
+/* ---- both ---- */
+
+void packer_tend(struct metaserver *m)
+{
+    bundlings_tend(m, &m->layout_jobs->packer->files.hand);
+    bundlings_tend(m, &m->layout_jobs->packer->bundles.hand);
+}
+
+void packer_tick(struct metaserver *m)
+{
+    if (fs_client_level(m->fs) < LEVEL_BUNDLES || targets_first_unheard(m))
+        return;
+    tend_bundles(m, m->layout_jobs->packer);
+    if (bundles_are_allowed(m))
+        tend_files(m, m->layout_jobs->packer);
+}
+
+bool packer_is_busy(const struct metaserver *m)
+{
+    const struct packer *p = m->layout_jobs->packer;
+    return p->files.hand.closed_count + p->bundles.hand.closed_count > 0;
+}
+
+bool packer_frees_space(const struct metaserver *m, unsigned disk_class)
+{
+    const struct packer *p = m->layout_jobs->packer;
+    if (!bundles_are_allowed(m) ||
+        class_disks_of(m, disk_class).fullest_percent < CLASS_SHORT_PERCENT)
+        return false;
+    return p->bundles.sparse.size > 0 || p->bundles.has_more ||
+           p->bundles.dropped != fs_members_dropped(m->fs) ||
+           (p->bundles.phase == SCAN_LOOKING && p->bundles.found.bundles > 0);
+}
+
+void packer_report(const struct metaserver *m, struct msg_status_r *status)
+{
+    const struct totals *t = &m->layout_jobs->packer->bundles.found;
+    status->bundle_count = t->bundles;
+    status->packed_count = t->members;
+    status->bundle_dead_bytes = t->dead_blocks * BLOCK_SIZE;
+}
