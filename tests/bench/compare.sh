@@ -1,6 +1,6 @@
 #!/bin/bash
 # Cairn, MooseFS and GlusterFS side by side on this machine, with 2 copies each, and its local disk. Cairn has 3 metaservers.
-#   tests/bench/compare.sh [BUILD]      PEERS="moosefs gluster local" ROUNDS=1 SZ=1024 NF=2000 RT=5 PARTS="bulk mount day_two" TREE=/usr/include
+#   tests/bench/compare.sh [BUILD]      PEERS="moosefs gluster local" ROUNDS=1 SZ=1024 NF=2000 RT=5 PARTS="bulk mount day_two beside field" TREE=/usr/include
 # Prints one line per figure and, at the end, a table of medians. Needs root; installs the peers' packages and
 # fio. Figures are worth comparing within one run only; the machine should do nothing else.
 set -u
@@ -79,7 +79,42 @@ part_day_two() {
         put_away
     done
 }
-for part in ${PARTS:-bulk mount day_two}; do "part_$part"; done | tee "$work/figures"
+# The same jobs on a second mount, while the one that has made the tree stays mounted and idle.
+part_beside() {
+    for _ in $(seq "${ROUNDS:-1}"); do
+        up
+        "$here/day-two.sh" prepare "$work/cairn-mnt" && mount_second || exit 1
+        "$here/day-two.sh" run cairn "$work/cairn-second" | sed 's/ / beside_/'
+        umount_second
+        [[ $peers != *moosefs* ]] || { "$here/day-two.sh" prepare "$work/moosefs/mnt" &&
+            "$here/day-two.sh" run moosefs "$work/moosefs/second" | sed 's/ / beside_/'; }
+        put_away
+    done
+}
+mount_second() { mkdir -p "$work/cairn-second" && "$build/tools/cairn" mount "$work/cairn" "$work/cairn-second" &> /dev/null; }
+umount_second() { "$build/tools/cairn" umount "$work/cairn-second" >&2; }
+# The jobs of field.py, in operations a second. A data set is written on one mount, and read on the other.
+field_jobs() { # NAME MOUNT SECOND-MOUNT
+    local name=$1 one=$2/field other=$3/field names=${NAMES:-20000}
+    field() { "$here/field.py" "$@" | awk -v name="$name" '{ print name, $1, $3 }'; }
+    mkdir "$one"
+    for job in create rename unlink; do field $job "$one" -n "$names" -p 1; done
+    for job in hard-create hard-stat hard-read hard-remove; do field $job "$one" "$other" -n $((NF / 4)) -p 4; done
+    for job in shared-write shared-read; do field $job "$one" "$other" -n 100 -p 4; done
+    field data-make "$one" -n "$NF" && field epoch "$other" -n "$NF" --order shuffled
+    field overwrite "$one" -n 1000 -p 1
+}
+part_field() {
+    for _ in $(seq "${ROUNDS:-1}"); do
+        up
+        mount_second || exit 1
+        field_jobs cairn "$work/cairn-mnt" "$work/cairn-second"
+        umount_second
+        [[ $peers != *moosefs* ]] || field_jobs moosefs "$work/moosefs/mnt" "$work/moosefs/second"
+        put_away
+    done
+}
+for part in ${PARTS:-bulk mount day_two beside field}; do "part_$part"; done | tee "$work/figures"
 [ "${PIPESTATUS[0]}" = 0 ] || exit 1
 python3 - "$work/figures" <<'P'
 import statistics, sys
