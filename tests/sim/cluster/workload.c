@@ -57,6 +57,10 @@ enum count step_blame(const struct step *step, int status)
 /* P4: no number of faults makes a read report damage while each block has a good copy. */
 void step_judge_read(struct step *step, const struct content *c, int status, const char *where)
 {
+    if (status == -ERR_IO && mount_dropped_us(step->client, c->inode) >= step->begun_us) {
+        excuse(EXCUSE_dropped_write, "%s cannot be read behind a dropped write", where);
+        return;
+    }
     bool is_damage = !step->meets_damage && (status == -ERR_CORRUPT || status == -ERR_LOST_CHUNK);
     excuse(!is_damage                         ? step_blame(step, status)
            : !step->is_calm && rot_has_hit(c) ? EXCUSE_rot_while_alone
