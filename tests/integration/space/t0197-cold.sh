@@ -87,7 +87,7 @@ check "2+1" eval 'cool b 2+1 && is_cold b 2.1 && is_whole b'
 check "from there to 4+2" eval 'cool b 4+2 && is_cold b 4.2 && wait_for 30 has_parts "$M/b/video" 6 && is_whole b'
 check "one option keeps the others" says 'cold rule 4.2, compressed;' storage set "$M/b" --compress --wait
 check "storage ls has the rules" says '^/b +2 +default +4.2, compressed +[0-9.]+ MiB' storage ls
-check "storage get -r counts the small files, too" says 'erasure-coded .[0-9]{2,} files' storage get -r "$M/b"
+check "storage get -r counts the small files, too" says '/b/tree: ([0-9.]+ KiB) of \1 is erasure-coded' storage get -r "$M/b/tree"
 mkdir -p "$M"/own/{none,ruled} && for name in none ruled; do cp "$work/files/video" "$M/own/$name"; done && sync "$M"/own/*/video
 check "directories with rules of their own" eval 'cool own/ruled 4+2 && cool own 4+2 && "$cairn" storage set "$M/own/none" --cold none --force --wait'
 refuse "warm leaves one that would cool again" 6 '1 directory in it stays cold' "$cairn" storage warm --force "$M/own" --wait
