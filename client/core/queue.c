@@ -6,7 +6,8 @@
  *   - A *place*: reserved for a change that is not known yet. That is the commit of a closed file
  *     whose data is still on its way. Later entries wait behind it. Its owner fills it, which makes
  *     it a change, or leaves it. It expires if the owner takes too long, unless it is *needed*: a
- *     rename behind it must never take effect without its synced commit (P11).
+ *     rename behind it must never take effect without its synced commit (P11). If a needed place
+ *     is left, that rename is *taken back*.
  *   - *Empty*: a place that was left or has expired. Nothing is sent for it.
  *
  * The entries at the head, up to the first place, go to the leader as one *batch*: one message
@@ -17,9 +18,8 @@
  * were removed. A caller that needs the changes so far notes `added`, and waits until `answered`
  * has reached that.
  *
- * If a batch or a needed place fails, the session is given up, since later changes may build on it
- * (L8). All entries are then lost. The inodes that they name remember that, and their next fsync
- * fails.
+ * If a batch fails, the session is given up, since later changes may build on it (L8). All entries
+ * are then lost. The inodes that they name remember that, and their next fsync fails.
  * The keep_ functions record the same in shared memory, for the next process after a crash. */
 #include "client/core/queue.h"
 
@@ -51,7 +51,8 @@ struct queued {
     uint64_t moment;       /* the attribute cache's count of changes when this was appended */
     struct queued **owner; /* the owner's pointer to this place; cleared when it is none any more */
     uint64_t since_ms;     /* when the place was reserved */
-    bool is_needed;        /* it never expires, and nothing passes it until it is filled */
+    struct queued *dependent;      /* the later change that needs this place; or NULL */
+    queue_take_back_fn *take_back; /* for that change */
     /* Of a change. */
     uint16_t code;
     struct bytes body;
@@ -87,6 +88,7 @@ static void release_place(struct queued *entry)
     if (entry->owner)
         *entry->owner = NULL;
     entry->owner = NULL;
+    entry->dependent = NULL;
 }
 
 /* ---- replies ---- */
@@ -213,7 +215,7 @@ static unsigned gather(const struct client_queue *q, struct rec_change *ret_chan
     size_t bytes = 0;
     *ret_count = 0;
     LIST_EACH_OF(const struct queued, entry, &q->entries, node) {
-        if (entry->owner || entry->is_needed || *ret_count == MANY_MAX || bytes > BATCH_BYTES)
+        if (entry->owner || *ret_count == MANY_MAX || bytes > BATCH_BYTES)
             break;
         taken++;
         bytes += entry->body.size;
@@ -250,12 +252,6 @@ static const struct queued *head_of(const struct client_queue *q)
     return list_empty(&q->entries) ? NULL : CONTAINER_OF(q->entries.next, struct queued, node);
 }
 
-static bool is_head_failed(const struct client_queue *q)
-{
-    const struct queued *head = head_of(q);
-    return head && head->is_needed && !head->owner;
-}
-
 /* The place at the head, if it is that old; else NULL. */
 static const struct queued *slow_place(const struct client_queue *q)
 {
@@ -276,11 +272,8 @@ static void send_next(struct client *c)
             send_batch(c, changes, count);
             return;
         }
-        if (taken == 0) {
-            if (is_head_failed(q))
-                loop_timer_start_ms(&q->place_timer, 0); /* outside the caller's stack frames */
+        if (taken == 0)
             return;
-        }
         end_entries(c, taken, (struct batch_result){0});
         wake_waiters(c, 0);
     }
@@ -310,12 +303,8 @@ static uint64_t place_end_ms(const struct client *c, const struct queued *place)
 static void expire_places(void *arg)
 {
     struct client *c = arg;
-    if (is_head_failed(&c->queue)) {
-        session_lost(c, c->session.id);
-        return;
-    }
     LIST_EACH_OF(struct queued, entry, &c->queue.entries, node) {
-        if (!entry->owner || entry->is_needed)
+        if (!entry->owner || entry->dependent)
             continue;
         if (loop_now_ms() < place_end_ms(c, entry)) {
             loop_timer_start_at_ms(&c->queue.place_timer, place_end_ms(c, entry));
@@ -341,7 +330,7 @@ bool queue_may_add(const struct client *c)
      * And the leader must not be stopping all writers, as for a snapshot. */
     return c->behind.next != 0 && c->behind.has_room && !c->behind.is_recalled && !c->closing &&
            client_lease_ms() < c->cache.until_ms && queue_has_room(c) &&
-           !participant_is_blocked(&c->pause) && !(slow && slow->is_needed);
+           !participant_is_blocked(&c->pause) && !(slow && slow->dependent);
 }
 
 static struct queued *append(struct client *c)
@@ -375,7 +364,6 @@ void queue_fill(struct client *c, struct queued *place, uint16_t code, int64_t t
 {
     CHECK(place->code == 0 && code != 0);
     release_place(place);
-    place->is_needed = false;
     place->code = code;
     place->time_ns = time_ns;
     place->body = *take_body;
@@ -390,21 +378,39 @@ bool queue_is_slow(const struct client *c)
     return slow_place(&c->queue) != NULL;
 }
 
-void queue_need(struct queued *place)
+void queue_need(struct client *c, struct queued *place, queue_take_back_fn *take_back)
 {
-    CHECK(place->owner);
-    place->is_needed = true;
+    CHECK(place->owner && !place->dependent);
+    place->dependent = CONTAINER_OF(c->queue.entries.previous, struct queued, node);
+    place->take_back = take_back;
+    CHECK(place->dependent->code != 0);
 }
 
 bool queue_is_needed(const struct queued *place)
 {
-    return place->is_needed;
+    return place && place->dependent;
+}
+
+static void take_back(struct client *c, const struct queued *place, struct queued *change)
+{
+    change->code = place->take_back(c, &change->body);
+    for (unsigned i = 0; i < 2; i++) {
+        if (change->inodes.files[i] != 0)
+            file_lost(c, change->inodes.files[i], -ERR_IO);
+        queue_directory_lost(c, change->inodes.directories[i]);
+    }
+    queue_lost(c);
+    client_tell(c, &(struct client_news){
+                       .event = CLIENT_CHANGES_LOST, .address = "", .count = 1, .status = -ERR_IO});
 }
 
 void queue_leave(struct client *c, struct queued *place)
 {
+    struct queued *dependent = place->dependent;
     CHECK(place->owner && *place->owner == place);
     release_place(place);
+    if (dependent && !c->closing)
+        take_back(c, place, dependent);
     loop_timer_start_ms(&c->queue.place_timer, 0); /* outside the caller's stack frames */
 }
 

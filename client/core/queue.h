@@ -34,11 +34,15 @@ void queue_place(struct client *c, struct queued **ret_place);
  * leader's reply, or with an error if the session is lost. */
 void queue_fill(struct client *c, struct queued *place, uint16_t code, int64_t time_ns,
                 struct bytes *take_body, queued_fn *done, void *arg);
-/* If the place is needed, this loses all later changes, and the session. */
+/* If the place is needed, the change that needs it is taken back, and counts as lost. */
 void queue_leave(struct client *c, struct queued *place);
-/* Later changes must not take effect unless the place is filled. It no longer expires. */
-void queue_need(struct queued *place);
-bool queue_is_needed(const struct queued *place);
+/* Rewrites the body of a queued change into one that does no harm, and that leaves the later
+ * changes valid. Returns the new code. */
+typedef uint16_t queue_take_back_fn(struct client *c, struct bytes *body);
+/* The change that was added last must not take effect unless the place is filled. The place no
+ * longer expires. */
+void queue_need(struct client *c, struct queued *place, queue_take_back_fn *take_back);
+bool queue_is_needed(const struct queued *place); /* false for NULL */
 /* True if the queue has waited long for a place: its chunkservers may be down. */
 bool queue_is_slow(const struct client *c);
 

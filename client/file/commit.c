@@ -124,7 +124,7 @@ void file_commit(struct client_file *f, uint64_t size_min, int64_t mtime_ns,
                            .generation = f->dirty ? f->dirty_generation : file_map(f)->generation,
                        });
     op->call.deadline_ms = deadline_ms;
-    if (f->place && queue_is_needed(f->place) && !slots->is_synced) /* D63 */
+    if (queue_is_needed(f->place) && !slots->is_synced) /* D63 */
         queue_leave(f->c, f->place);
     if (f->place) {
         struct wire_attr shown = f->attr;

@@ -3,6 +3,7 @@
 #ifndef CAIRN_CLIENT_FILE_FILE_H
 #define CAIRN_CLIENT_FILE_FILE_H
 
+#include "client/core/queue.h"
 #include "client/core/inode.h"
 #include "client/core/upcalls.h"
 
@@ -128,8 +129,8 @@ void file_data_flush(struct client_file *f, enum flush_kind kind, uint64_t deadl
 /* True if the file is closed, and the write-behind queue has its synced commit, or a place for it.
  */
 bool flush_is_queued(const struct client_file *f);
-/* After that: later changes in the queue are lost unless the commit is synced. */
-void flush_hold_queue(struct client_file *f);
+/* After that: the change that was queued last is taken back unless the commit is synced. */
+void flush_hold_queue(struct client_file *f, queue_take_back_fn *take_back);
 /* A `done` for a flush that no caller waits for (file.c). file_fail keeps an error, or client_close
  * reports it. */
 void flush_nobody_waits(void *arg, int status);

@@ -486,18 +486,19 @@ bool flush_is_queued(const struct client_file *f)
         return false;
     const struct flush *first = CONTAINER_OF(fd->flushes.next, struct flush, node);
     if (f->place)
-        return first->is_one_write && is_fsync(first->kind) && !queue_is_slow(f->c);
+        return first->is_one_write && is_fsync(first->kind) && !queue_is_slow(f->c) &&
+               !queue_is_needed(f->place);
     return first->slots.is_synced && fd->queued_count == fd->write_count;
 }
 
-void flush_hold_queue(struct client_file *f)
+void flush_hold_queue(struct client_file *f, queue_take_back_fn *take_back)
 {
     if (!f->place)
         return;
     struct flush *first = CONTAINER_OF(f->data->flushes.next, struct flush, node);
     first->deadline_ms = queue_deadline();
     loop_timer_stop(&first->timer);
-    queue_need(f->place);
+    queue_need(f->c, f->place, take_back);
 }
 
 /* ---- growth that the leader does not know ---- */

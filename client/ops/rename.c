@@ -148,7 +148,7 @@ static int unreported_loss(const struct rename *r)
 static void on_queued_behind_sync(void *arg, int status, const struct wire_attr *attr)
 {
     const struct rename *r = arg;
-    flush_hold_queue(file_find(r->c, r->source));
+    flush_hold_queue(file_find(r->c, r->source), write_behind_take_back_rename);
     end_try(arg, status, attr);
 }
 

@@ -278,8 +278,10 @@ bool write_behind_link(struct client *c, const struct client_caller *who, uint64
     bool may = dir && inode_is_made_here(c, inode) && export_of(inode) == export_of(parent) &&
                is_free(c, parent, name);
     const struct wire_attr *known = may ? client_known_attr(c, inode) : NULL;
+    const struct client_file *f = file_find(c, inode);
     struct bytes body = {0};
     if (!known || !S_ISREG(known->mode) || known->nlink != 1 ||
+        (f && queue_is_needed(f->place)) /* it may yet lose its name */ ||
         !credit_is_same_quota(c, known, dir))
         return false;
     struct wire_attr attr = *known;
@@ -408,6 +410,27 @@ bool write_behind_rename(struct client *c, const struct client_caller *who, uint
               (struct kept_queued){{file_of(&attr), replaced}, {parent, new_parent}});
     done(arg, 0, &attr);
     return true;
+}
+
+/* D63. Removing the old name leaves the same names as the rename would, so later changes by name
+ * stay valid. The mount keeps the new file's delegation, so that lives on as an orphan, and later
+ * changes of its attributes stay valid, too. The cache is wrong from now on, and is dropped. */
+uint16_t write_behind_take_back_rename(struct client *c, struct bytes *body)
+{
+    struct bytes rename = *body;
+    struct msg_meta_rename m;
+    CHECK(decode_meta_rename(bytes_slice(&rename), &m) == 0);
+    *body = (struct bytes){0};
+    encode_meta_unlink(body, &(struct msg_meta_unlink){.caller = m.caller,
+                                                       .parent = m.parent,
+                                                       .name = m.name,
+                                                       .closed = m.closed,
+                                                       .removal = m.removal,
+                                                       .program = m.program});
+    bytes_release(&rename);
+    c->behind.is_unleased = true;
+    write_behind_recalled(c);
+    return MSG_meta_unlink;
 }
 
 /* ---- recalls ---- */

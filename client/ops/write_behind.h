@@ -34,6 +34,8 @@ bool write_behind_remove(struct client *c, const struct client_caller *who, uint
 bool write_behind_rename(struct client *c, const struct client_caller *who, uint64_t parent,
                          struct slice name, uint64_t new_parent, struct slice new_name,
                          client_attr_fn *done, void *arg);
+/* A queue_take_back_fn for a rename over a file: the old file stays, and the new one is removed. */
+uint16_t write_behind_take_back_rename(struct client *c, struct bytes *body);
 bool write_behind_setattr(struct client *c, const struct client_caller *who, uint64_t inode,
                           const struct client_setattr *set, client_attr_fn *done, void *arg);
 /* Like client_set_xattr, for an ACL that equals a mode: `cp -a` sets one on each file. True if it

@@ -167,10 +167,15 @@ static void a_failed_write_takes_its_rename_along(void)
         struct disk *disk = site.servers[i]->drives[0].disk;
         disk->foreign_bytes += disk_free_bytes(disk);
     }
+    struct call *later = CALL(mkdir, .inode = dir, .name = "new");
     EXPECT(save(dir, 2));
+    must_call(later);
+    EXPECT(later->was_local);
     AWAIT(mount_has_lost_since(site.clients[0], begun_us));
     EXPECT(mount_call(site.clients[0], CALL(sync, .inode = dir)) == -ERR_IO);
+    EXPECT(read_file(site.clients[0], dir, "f", &us) == 1);
     EXPECT(read_file(site.clients[1], dir, "f", &us) == 1);
+    EXPECT(mount_call(site.clients[1], CALL(lookup, .inode = dir, .name = "new")) == 0);
 }
 
 #define SMALL_DRILL(name) DRILL(name, 2, 1, 2, .clients = 2)

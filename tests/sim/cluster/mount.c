@@ -29,8 +29,7 @@ static struct mount {
     } proposed;                   /* the last expiry that the newest leader has proposed */
     struct list waiting, running; /* calls */
     struct list receiver;
-    struct map dropped;   /* inode -> time */
-    uint64_t no_space_us; /* when it last dropped data for lack of space */
+    struct map dropped; /* inode -> time */
 } mounts[HOSTS_MAX];
 
 static struct mount *mount_of(const struct host *h)
@@ -188,8 +187,6 @@ void mount_on_disaster(void)
 
 static void judge_lost_session(struct mount *m)
 {
-    if (m->no_space_us != 0 && world_now_us() < m->no_space_us + MINUTE) /* D63 */
-        m->reason_to_expire = EXCUSE_save_without_space;
     for (unsigned i = 0; i < site.client_count; i++)
         if (mount_of(site.clients[i]->host) == m)
             excuse(m->reason_to_expire != NO_DOUBT ? m->reason_to_expire
@@ -251,7 +248,6 @@ void probe_news(const struct client_news *news)
             world_fail("a mount has lost its session without a fault");
         m->lost_us = world_now_us();
     } else if (news->event == CLIENT_DATA_DROPPED) {
-        m->no_space_us = news->status == -ERR_NO_SPACE ? world_now_us() : m->no_space_us;
         world_note("data of %" PRIx64 " is dropped: %s", news->inode, err_name(news->status));
         (void)map_put(&m->dropped, news->inode, (void *)(uintptr_t)NEVER);
     }

@@ -415,9 +415,9 @@ bool flush_is_queued(const struct client_file *f)
     return false;
 }
 
-void flush_hold_queue(struct client_file *f)
+void flush_hold_queue(struct client_file *f, queue_take_back_fn *take_back)
 {
-    (void)f;
+    (void)f, (void)take_back;
 }
 
 void read_ahead_keep(struct client_file *f)
