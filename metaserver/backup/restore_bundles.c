@@ -13,6 +13,7 @@ enum { READERS = 32, READ_MS = 60000 };
 struct holder {
     uint64_t bundle;
     struct rpc_peer *peer;
+    uint8_t layout;
 };
 
 struct reading {
@@ -25,7 +26,7 @@ struct reading {
 /* One of READERS parallel series of requests. It asks the holders of a bundle in turn. */
 struct reader {
     struct reading *reading;
-    const struct fs_found_bundle *bundle;
+    struct fs_found_bundle *bundle;
     const struct holder *holder, *holder_end;
 };
 
@@ -34,9 +35,10 @@ void bundle_search_add(struct bundle_search *s, const struct fs_found_bundle *b)
     bytes_append(&s->bundles, b, sizeof *b);
 }
 
-void bundle_search_add_holder(struct bundle_search *s, uint64_t bundle, struct rpc_peer *peer)
+void bundle_search_add_holder(struct bundle_search *s, uint64_t bundle, uint8_t layout,
+                              struct rpc_peer *peer)
 {
-    bytes_append(&s->holders, &(struct holder){bundle, peer}, sizeof(struct holder));
+    bytes_append(&s->holders, &(struct holder){bundle, peer, layout}, sizeof(struct holder));
 }
 
 /* ---- reading ---- */
@@ -64,7 +66,7 @@ static void add_members(struct bundle_search *s, const struct fs_found_bundle *b
 static bool take_bundle(struct reader *r)
 {
     struct reading *all = r->reading;
-    const struct fs_found_bundle *bundles = (void *)all->search->bundles.data;
+    struct fs_found_bundle *bundles = (void *)all->search->bundles.data;
     const struct holder *holders = (void *)all->search->holders.data;
     size_t holder_count = all->search->holders.size / sizeof *holders;
     while (all->bundle_next < all->search->bundles.size / sizeof *bundles) {
@@ -79,6 +81,7 @@ static bool take_bundle(struct reader *r)
             continue;
         r->holder = holders + all->holder_next;
         r->holder_end = holders + end;
+        r->bundle->contents_layout = r->holder->layout;
         return true;
     }
     return false;

@@ -25,7 +25,8 @@ struct found_member {
 
 /* These two collect what a listing finds, in any order. `peer` must live until the read is over. */
 void bundle_search_add(struct bundle_search *s, const struct fs_found_bundle *b);
-void bundle_search_add_holder(struct bundle_search *s, uint64_t bundle, struct rpc_peer *peer);
+void bundle_search_add_holder(struct bundle_search *s, uint64_t bundle, uint8_t layout,
+                              struct rpc_peer *peer);
 /* Sorts s->bundles, and reads the table of contents of each new one. Runs the loop. Prints a
  * warning if no holder can read one. */
 void bundle_search_read(struct bundle_search *s);

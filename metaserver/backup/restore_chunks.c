@@ -326,7 +326,8 @@ static void note_row(struct lane *lane, const struct rec_chunk_inventory *row)
     (void)fs_sealed(l->m->view, &row->id, &s);
     if (!is_part && l->only_bundles && row->id.index == BUNDLE_CONTENTS) {
         if (!one.chunk.is_draft)
-            bundle_search_add_holder(&l->bundles, row->id.inode, peer_of(l, lane->target));
+            bundle_search_add_holder(&l->bundles, row->id.inode, lane->ask.layout,
+                                     peer_of(l, lane->target));
     } else if (!is_part && s.cold.layout == 0 && s.packed.bundle == 0) {
         bytes_append(&lane->found, &one, sizeof one);
     } else if (is_part && cold_is_valid(&part.cold)) {

@@ -115,7 +115,6 @@ static void release(struct bundling *take_b)
 static void drop(struct metaserver *m, struct bundling *b)
 {
     struct bundlings *set = b->set;
-    CHECK(set != NULL);
     abort_try(m, b);
     if (set->run)
         layout_job_less_left(set->run, &(struct layout_job_left){b->count, b->count,
@@ -132,10 +131,10 @@ static bool is_answered(struct metaserver *m, struct bundling *b)
 {
     CHECK(b->pending > 0);
     b->pending--;
-    if (b->set)
-        layout_job_hurry(m->layout_jobs);
     bool is_alive = b->set != NULL;
-    if (!is_alive && b->pending == 0)
+    if (is_alive)
+        layout_job_hurry(m->layout_jobs);
+    else if (b->pending == 0)
         release(b);
     return is_alive;
 }
@@ -304,6 +303,11 @@ static void seal_all(struct metaserver *m, struct bundling *b)
 
 /* ---- 3. a number ---- */
 
+static enum job_reason obstacle_of(struct metaserver *m, const struct bundling *b)
+{
+    return bundle_obstacle(m, b->number, b->form.layout, b->form.code, b->set->frees_space);
+}
+
 static void on_begun(struct metaserver *m, void *arg, int status)
 {
     struct bundling *b = arg;
@@ -319,7 +323,7 @@ static void on_begun(struct metaserver *m, void *arg, int status)
     b->number = r.bundle;
     (void)map_put(&m->layout_jobs->bundlings, b->number, b);
     enter(b, STEP_READY);
-    if (b->form.code != 0 && !fs_shard_table(m->fs)->shards[b->form.code])
+    if (obstacle_of(m, b) == JOB_NO_TARGET) /* a table must be formed */
         m->plan_at_ms = 0;
 }
 
@@ -335,11 +339,6 @@ static void begin(struct metaserver *m, struct bundling *b)
 }
 
 /* ---- 4. writing ---- */
-
-static enum job_reason obstacle_of(struct metaserver *m, const struct bundling *b)
-{
-    return bundle_obstacle(m, b->number, b->form.layout, b->form.code, b->set->frees_space);
-}
 
 static struct copy_task task_of(const struct metaserver *m, const struct bundling *b)
 {
@@ -395,6 +394,7 @@ static void write_bundle(struct metaserver *m, struct bundling *b)
         return;
     }
     task.ask.members = bytes_slice(&b->plan);
+    task.ask.contents_layout = bundle_contents_layout(b->form.layout, b->form.code);
     if (reason == 0 &&
         copy_tasks_give(&m->layout_jobs->tasks, fs_shard_table(m->fs), &task, rate_of(m, b)) == 0)
         enter(b, STEP_WRITING);

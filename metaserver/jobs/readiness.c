@@ -1,6 +1,7 @@
 /* Whether disks and tables are ready for a job's data (readiness.h). */
 #include "metaserver/jobs/readiness.h"
 
+#include "metaserver/fs/bundles/bundles.h"
 #include "metaserver/cluster/tolerances.h"
 #include "metaserver/fs/cold/cold.h"
 #include "metaserver/jobs/reconciler.h"
@@ -66,8 +67,11 @@ enum job_reason bundle_obstacle(struct metaserver *m, uint64_t bundle, uint8_t l
     const struct shard_table *t = fs_shard_table(m->fs);
     for (uint32_t index = BUNDLE_OF_SERVER; index <= BUNDLE_CONTENTS; index++) {
         uint32_t shard = ring_shard_of_chunk(bundle, index, t->shard_count);
-        if (shard_table_chain(t, layout, shard).insync_count <
-            (frees_space ? 1 : layout_copies(layout)))
+        uint8_t table = index == BUNDLE_CONTENTS ? bundle_contents_layout(layout, code) : layout;
+        if (!t->shards[table])
+            return JOB_NO_TARGET;
+        if (shard_table_chain(t, table, shard).insync_count <
+            (frees_space ? 1 : layout_copies(table)))
             return JOB_REPAIR;
     }
     if (code == 0)

@@ -231,7 +231,7 @@ bool bundler_is_valid(const struct rec_copy_task *ask)
             return false;
     }
     return chunk_id_is_bundle(&ask->id) && ask->id.index == BUNDLE_OF_SERVER &&
-           layout_is_valid(ask->new_layout);
+           layout_is_valid(ask->new_layout) && layout_is_valid(ask->contents_layout);
 }
 
 static int write_members(struct bundler *b, struct slice members, struct bucket *bucket,
@@ -272,8 +272,9 @@ int bundler_run(struct co *co, const struct rec_copy_task *ask, struct bucket *b
     int status = write_members(b, ask->members, bucket, ret_contents);
     *ret_bytes = b->out.draft.bytes;
     buf_unref(b->out.piece);
-    b->out = (struct output){
-        .draft = {.co = co, .id = bundle_contents_id(ask->id.inode), .layout = ask->new_layout}};
+    b->out = (struct output){.draft = {.co = co,
+                                       .id = bundle_contents_id(ask->id.inode),
+                                       .layout = ask->contents_layout}};
     if (status == 0 && *ret_bytes > 0)
         status = write_contents(&b->out, bytes_slice(ret_contents));
     buf_unref(b->out.piece);

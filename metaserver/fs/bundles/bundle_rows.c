@@ -9,11 +9,19 @@
 
 #include "common/base/banned.h"
 
-enum { BUNDLE_SIZE = 23, MEMBER_SIZE = 12 };
+enum { BUNDLE_SIZE = 24, MEMBER_SIZE = 12 };
 
 static struct row_key key_of_bundle(const struct chunk_id *id)
 {
     return key_of_u64(TABLE_BUNDLES, id->inode);
+}
+
+/* The class of a code has enough failure domains for these replicas. */
+uint8_t bundle_contents_layout(uint8_t layout, uint8_t code)
+{
+    return layout_copies(layout) > layout_parity(code)
+               ? layout
+               : layout_of(layout_class(code), layout_parity(code) + 1u);
 }
 
 /* ---- reading ---- */
@@ -21,7 +29,8 @@ static struct row_key key_of_bundle(const struct chunk_id *id)
 int bundle_unpack(struct slice key, struct slice value, struct bundle *ret)
 {
     const uint8_t *p = value.data;
-    if (key.size != 9 || value.size != BUNDLE_SIZE || !layout_is_valid(p[21]))
+    if (key.size != 9 || value.size != BUNDLE_SIZE || !layout_is_valid(p[21]) ||
+        (p[23] != 0 && !layout_is_valid(p[23])))
         return -ERR_CORRUPT;
     *ret = (struct bundle){.id = {key_u64(key, 1), p[20], 0},
                            .since = load_u64(p),
@@ -29,7 +38,8 @@ int bundle_unpack(struct slice key, struct slice value, struct bundle *ret)
                            .blocks = load_u32(p + 12),
                            .live_blocks = load_u32(p + 16),
                            .layout = p[21],
-                           .code = p[22]};
+                           .code = p[22],
+                           .contents_layout = p[23]};
     return ret->code == 0 || layout_is_cold(ret->code) ? 0 : -ERR_CORRUPT;
 }
 
@@ -175,6 +185,8 @@ static void count(struct fs *fs, const struct bundle *b, int by)
     layout_count_garbage(fs, b->layout, by);
     if (b->code != 0)
         layout_count_garbage(fs, b->code, by);
+    if (b->contents_layout != 0)
+        layout_count_garbage(fs, b->contents_layout, by);
 }
 
 void bundle_put(struct fs *fs, const struct bundle *b)
@@ -189,8 +201,9 @@ void bundle_put(struct fs *fs, const struct bundle *b)
     row[20] = (uint8_t)b->id.index;
     row[21] = b->layout;
     row[22] = b->code;
+    row[23] = b->contents_layout;
     row_put(fs, key_of_bundle(&b->id), slice_of(row, sizeof row));
-    if (exists && old.code == b->code)
+    if (exists && old.code == b->code && old.contents_layout == b->contents_layout)
         return;
     count(fs, b, 1);
     if (exists)
@@ -204,8 +217,8 @@ void bundle_discard(struct fs *fs, const struct bundle *b)
     garbage_add(fs, b->id, b->layout);
     if (b->code != 0)
         garbage_put(fs, b->id, b->code);
-    if (b->id.index == BUNDLE_OF_SERVER)
-        garbage_put(fs, bundle_contents_id(b->id.inode), b->layout);
+    if (b->contents_layout != 0)
+        garbage_put(fs, bundle_contents_id(b->id.inode), b->contents_layout);
     count(fs, b, -1);
 }
 

@@ -13,11 +13,15 @@ struct bundle {
     struct chunk_id id;
     uint32_t members;
     uint32_t blocks, live_blocks; /* all, and those of the members */
-    uint8_t layout;               /* of its members, and of its replicas or table of contents */
+    uint8_t layout;               /* of its members, and of its replicas */
+    uint8_t contents_layout;      /* of its table of contents; 0 = it has none */
     uint8_t code;                 /* that a draft is to get; else 0 */
     uint64_t since;               /* the log index of its begin, or of its commit */
 };
 
+/* The layout for the table of contents of a new bundle; `code` is 0 for a warm one. It survives the
+ * loss of as many disks as the bundle does (E40). */
+uint8_t bundle_contents_layout(uint8_t layout, uint8_t code);
 int bundle_unpack(struct slice key, struct slice value, struct bundle *ret); /* -ERR_CORRUPT */
 /* `id` may also be that of its table of contents. False if there is none. */
 bool fs_bundle(struct fs_view *v, const struct chunk_id *id, struct bundle *ret);

@@ -46,9 +46,11 @@ int op_bundle_begin(struct op *o, const struct msg_bundle_begin *m)
     struct bundle b = {.id = {.inode = number_take(o, m->export_id, m->layout, 2)},
                        .layout = m->layout,
                        .code = m->code,
+                       .contents_layout = bundle_contents_layout(m->layout, m->code),
                        .since = o->index};
     if (m->code != 0)
         layout_use(o->fs, m->code);
+    layout_use(o->fs, b.contents_layout);
     bundle_put(o->fs, &b);
     encode_bundle_begin_r(o->reply, &(struct msg_bundle_begin_r){.bundle = b.id.inode});
     return 0;

@@ -48,6 +48,7 @@ int check_bundle(struct walk *w, struct slice key, struct slice value)
     w->bundle_marks -= mark_bundle(b.id.inode, b.members, b.live_blocks);
     w->by_layout[b.layout]++;
     w->by_layout[b.code] += b.code != 0;
+    w->by_layout[b.contents_layout] += b.contents_layout != 0;
     return 0;
 }
 

@@ -40,8 +40,10 @@ static int judge_bundle(const struct judge *j)
 {
     const struct chunk_id *id = &j->request.id;
     struct bundle b;
-    if (fs_bundle(j->view, id, &b))
-        return b.members == 0 && j->request.layout == b.layout ? 0 : -ERR_READ_ONLY;
+    if (fs_bundle(j->view, id, &b)) {
+        uint8_t layout = id->index == BUNDLE_CONTENTS ? b.contents_layout : b.layout;
+        return b.members == 0 && j->request.layout == layout ? 0 : -ERR_READ_ONLY;
+    }
     bool is_coming = id->index == BUNDLE_OF_CLIENT && j->window.number != 0 &&
                      number_may_come(&j->window, id->inode);
     return is_coming ? 0 : -ERR_STALE_HANDLE;

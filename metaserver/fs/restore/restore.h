@@ -44,7 +44,7 @@ struct fs_found_bundle {
     struct chunk_id id;
     struct cold cold; /* all zero if its replicas count */
     uint32_t length;
-    uint8_t layout;
+    uint8_t layout, contents_layout;
     enum { BUNDLE_UNREADABLE, BUNDLE_DEGRADED, BUNDLE_COMPLETE } state;
     bool is_new; /* see fs_bundle_is_new */
 };

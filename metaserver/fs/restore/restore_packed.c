@@ -53,6 +53,7 @@ static struct bundle adopt(struct op *o, const struct fs_found_bundle *found)
     b = (struct bundle){.id = found->id,
                         .blocks = member_blocks(found->length),
                         .layout = found->layout,
+                        .contents_layout = found->contents_layout,
                         .since = o->index};
     if (found->cold.layout != 0)
         sealed_put(o->fs,

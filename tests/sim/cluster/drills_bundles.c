@@ -310,6 +310,21 @@ static void restore_follows_a_cold_bundle(void)
     expect_nothing_left();
 }
 
+/* E40: 4+2 survives two disks, and so must the table of contents of files with two replicas. */
+static void restore_survives_what_the_code_does(void)
+{
+    struct sample *f = make_files(FILES, SIZE);
+    const struct backup *b = make_backup();
+    cool_all();
+    await_packed(f, FILES);
+    struct places contents = replicas_of(home_of(&f[0]));
+    disaster_lose_metaservers(NULL);
+    for (unsigned i = 0; i < 2; i++)
+        site_drop_drive(contents.at[i].drive);
+    restore_backup(b, true);
+    check_files(f, 0, FILES);
+}
+
 /* A file that was written in place before it was packed is among those that the restore names. */
 static void restore_names_a_packed_write(void)
 {
@@ -335,6 +350,7 @@ const struct drill bundle_drills[] = {
     DRILL(removal_frees_a_full_cluster, 2, 1, 2),
     DRILL(restore_finds_packed_files, 3, 1, 2),
     DRILL(restore_follows_a_cold_bundle, 6, 1, 2),
+    DRILL(restore_survives_what_the_code_does, 6, 1, 2),
     DRILL(restore_names_a_packed_write, 3, 1, 2),
     {NULL, NULL, {0}},
 };
