@@ -80,7 +80,7 @@ noinst_LIBRARIES += %D%/libtools.a
     %D%/cmd/upgrade.c \
     %D%/cmd/web.c \
     %D%/copy/attributes.c \
-    %D%/copy/cluster.c \
+    %D%/copy/cluster.c %D%/copy/cluster.h %D%/copy/cluster_file.c \
     %D%/copy/copy.c %D%/copy/copy.h \
     %D%/copy/data.c \
     %D%/copy/directory.c \

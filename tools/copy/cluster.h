@@ -1,0 +1,56 @@
+/* Shared by the two files of the cluster's side (side.h): cluster.c has names and attributes,
+ * cluster_file.c has file contents. */
+#ifndef CAIRN_TOOLS_COPY_CLUSTER_H
+#define CAIRN_TOOLS_COPY_CLUSTER_H
+
+#include "tools/copy/side.h"
+
+/* ---- a task's wait for one callback of the client, whose `arg` is the answer ---- */
+
+struct answer {
+    struct task *task;
+    bool is_there;
+    int status;
+    struct wire_attr attr;
+    struct client_opened opened;
+    struct buf *into; /* of a read */
+    struct client_statfs statfs;
+    size_t size;
+    struct bytes *text;
+    struct names *names;
+    struct xattrs *xattrs;
+    bool is_root;
+    uint64_t cookie, offset;
+    bool is_end;
+};
+
+struct answer answer_new(const struct side *side);
+void answer_give(struct answer *a, int status);
+/* Both return the status. */
+int answer_wait(const struct side *side, const struct answer *a);
+int answer_wait_for_entry(const struct side *side, const struct answer *a, struct entry *ret_entry);
+void answer_on_done(void *arg, int status);
+void answer_on_attr(void *arg, int status, const struct wire_attr *attr);
+
+void cluster_entry(const struct wire_attr *attr, struct entry *ret_entry);
+
+/* ---- cluster_file.c: members of struct side_ops ---- */
+int cluster_open(struct dir *d, const char *name, const struct entry *entry,
+                 struct side_file **ret_file, struct entry *ret_now);
+int cluster_create(struct dir *d, const char *name, uint8_t layout, struct side_file **ret_file,
+                   struct entry *ret_made);
+int cluster_put(struct dir *d, const char *name, const struct entry *old, const struct entry *like,
+                struct buf *data, struct entry *ret_made);
+int cluster_look_again(struct side_file *f, struct entry *ret_now);
+int cluster_read(struct side_file *f, uint64_t offset, size_t size, struct buf *into,
+                 size_t *ret_size);
+int cluster_write(struct side_file *f, uint64_t offset, struct buf *take_block, size_t size);
+int cluster_clone(struct side_file *from, struct side_file *to, uint64_t size);
+int cluster_next_data(struct side_file *f, uint64_t offset, uint64_t size, uint64_t *ret_begin,
+                      uint64_t *ret_end);
+int cluster_reserve(struct side_file *f, uint64_t size);
+int cluster_room(struct dir *d, struct side_room *ret_room);
+int cluster_finish(struct side_file *f, uint64_t size);
+void cluster_close(struct side_file *f);
+
+#endif
