@@ -121,13 +121,13 @@ noinst_LIBRARIES += %D%/libtools.a
     %D%/report/dump_json.c %D%/report/dump_json.h \
     %D%/report/gateways.c %D%/report/gateways.h \
     %D%/report/health.c %D%/report/health.h \
-    %D%/report/health_absence.c \
-    %D%/report/health_lines.c \
-    %D%/report/health_note.c \
-    %D%/report/health_metas.c \
-    %D%/report/health_quotas.c \
-    %D%/report/health_snapshots.c \
-    %D%/report/health_zones.c \
+    %D%/report/health/absence.c \
+    %D%/report/health/lines.c \
+    %D%/report/health/note.c \
+    %D%/report/health/metas.c \
+    %D%/report/health/quotas.c \
+    %D%/report/health/snapshots.c \
+    %D%/report/health/zones.c \
     %D%/report/tolerances.c %D%/report/tolerances.h \
     %D%/report/job_list.c \
     %D%/report/job_text.c %D%/report/job_text.h \
